@@ -8,7 +8,7 @@
 #   make chaos         single faults with real processes: all of them on one cluster under load, overlapping, then by themselves on another (SEED=…, RUNS=…, FAULTS=a,b); see docs/chaos.md
 #   make chaos-long    one cluster after the other, SEED=… MINUTES=… (default 60)
 #   make clients       real Kafka clients in six languages; writes docs/clients.md (PARTS="vtop tools franz kfake", the default; apache is one more)
-#   make sim           the whole cluster on virtual time, LIVES (1000) lives from SEED (1) on; make sim SEED=… LIVES=1 repeats one (docs/testing.md)
+#   make sim           the whole cluster on virtual time, RUNS (1000) runs from SEED (1) on; make sim SEED=… RUNS=1 repeats one (docs/testing.md)
 #   make metasim       the metadata group with the real Raft and disks that forget, RUNS (250) runs from SEED (1) on (docs/testing.md)
 #   make sim-mutants   plants mistakes and wants the simulation to find each
 #   make fuzz          every decoder, FUZZTIME each (default 60s)
@@ -49,13 +49,13 @@ generated:
 tidy:
 	$(GO) mod tidy -diff
 
-# The overlay takes the chance out of the Go runtime, so that a seed repeats a life exactly; where it does not fit this Go, the
+# The overlay takes the chance out of the Go runtime, so that a seed repeats a run exactly; where it does not fit this Go, the
 # plain runtime has to do.
 sim:
 	@overlay=$$($(GO) run ./test/sim/overlay bin/sim) && overlay="-overlay $$overlay" || overlay=; \
 	$(GO) test $$overlay -c -o bin/sim/sim.test ./test/sim && cd test/sim && \
-	VTOP_SIM_SEED=$(or $(SEED),1) VTOP_SIM_LIVES=$(or $(LIVES),1000) VTOP_SIM_FRESH=1 GOMAXPROCS=1 GOGC=off GOMEMLIMIT=3GiB \
-	../../bin/sim/sim.test -test.run '^TestLives$$' -test.timeout 60m -test.v | grep -v '^=== '; exit $${PIPESTATUS[0]}
+	VTOP_SIM_SEED=$(or $(SEED),1) VTOP_SIM_RUNS=$(or $(RUNS),1000) VTOP_SIM_FRESH=1 GOMAXPROCS=1 GOGC=off GOMEMLIMIT=3GiB \
+	../../bin/sim/sim.test -test.run '^TestRuns$$' -test.timeout 60m -test.v | grep -v '^=== '; exit $${PIPESTATUS[0]}
 
 metasim:
 	VTOP_METASIM_SEED=$(or $(SEED),1) VTOP_METASIM_RUNS=$(or $(RUNS),250) GOMAXPROCS=1 \

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// VTOP_SIM_SEED is the first seed (default 1), VTOP_SIM_LIVES how many lives there are (default 40, so that `go test
+// VTOP_SIM_SEED is the first seed (default 1), VTOP_SIM_RUNS how many lives there are (default 40, so that `go test
 // ./...` stays quick; make sim runs more), VTOP_SIM_BUDGET after how many seconds none begins any more. VTOP_SIM_FRESH
 // gives each life a process of its own, so that nothing is left of those before it. VTOP_SIM_TRACE prints what happened
 // in each.
@@ -57,7 +57,7 @@ func live(t *testing.T, seed uint64) (res Result) {
 		stuck.Load().Stop()
 		if len(res.Failures) > 0 {
 			t.Errorf("seed %d after %d events, %s of virtual time:\n%s\nthe last of the trace:\n%s\nagain: make sim SEED=%d "+
-				"LIVES=1",
+				"RUNS=1",
 				seed, res.Events, res.Took.Round(time.Millisecond), strings.Join(res.Failures, "\n"), lastLines(res.Tail, 60), seed)
 		}
 	})
@@ -75,8 +75,8 @@ const countsMark = "counts of the life:"
 // liveApart runs one life in a process of its own, which is this program.
 func liveApart(t *testing.T, seed int) (c counts) {
 	t.Helper()
-	run := exec.Command(os.Args[0], "-test.run", "^TestLives$", "-test.v")
-	run.Env = append(os.Environ(), fmt.Sprintf("VTOP_SIM_SEED=%d", seed), "VTOP_SIM_LIVES=1", "GOMAXPROCS=1", "GOGC=off",
+	run := exec.Command(os.Args[0], "-test.run", "^TestRuns$", "-test.v")
+	run.Env = append(os.Environ(), fmt.Sprintf("VTOP_SIM_SEED=%d", seed), "VTOP_SIM_RUNS=1", "GOMAXPROCS=1", "GOGC=off",
 		"GOMEMLIMIT=3GiB")
 	out, err := run.CombinedOutput()
 	if err != nil {
@@ -92,10 +92,10 @@ func liveApart(t *testing.T, seed int) (c counts) {
 	return c
 }
 
-// TestLives is the simulation: many short lives of a cluster, each from the next seed.
-func TestLives(t *testing.T) {
+// TestRuns is the simulation: many short lives of a cluster, each from the next seed.
+func TestRuns(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	first, lives := envInt("VTOP_SIM_SEED", 1), envInt("VTOP_SIM_LIVES", 40)
+	first, lives := envInt("VTOP_SIM_SEED", 1), envInt("VTOP_SIM_RUNS", 40)
 	if testing.Short() {
 		lives = min(lives, 10)
 	}
@@ -133,9 +133,9 @@ func TestLives(t *testing.T) {
 	}
 }
 
-// TestLives_OfOneSeed measures how far a seed repeats a life: it runs some seeds twice and compares the hashes of all
+// TestRuns_RepeatWithTheSameSeed measures how far a seed repeats a life: it runs some seeds twice and compares the hashes of all
 // that happened. That they are equal is not asserted: docs/testing.md says why they may not be.
-func TestLives_OfOneSeed(t *testing.T) {
+func TestRuns_RepeatWithTheSameSeed(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	first, seeds := envInt("VTOP_SIM_SEED", 1), envInt("VTOP_SIM_TWICE", 5)
 	same := 0

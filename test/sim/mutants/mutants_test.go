@@ -123,8 +123,8 @@ func build(t *testing.T, name, pkg, test string, edits []Edit) *exec.Cmd {
 }
 
 func findInLives(t *testing.T, m Mutant) {
-	run := build(t, m.Name, "test/sim", "TestLives", m.Edits)
-	run.Env = append(os.Environ(), "VTOP_SIM_SEED=1", fmt.Sprintf("VTOP_SIM_LIVES=%d", m.Lives), "VTOP_SIM_TRACE=")
+	run := build(t, m.Name, "test/sim", "TestRuns", m.Edits)
+	run.Env = append(os.Environ(), "VTOP_SIM_SEED=1", fmt.Sprintf("VTOP_SIM_RUNS=%d", m.Lives), "VTOP_SIM_TRACE=")
 	began := time.Now()
 	out, err := run.CombinedOutput()
 	found := seedOf.FindSubmatch(out)
