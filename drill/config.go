@@ -34,8 +34,8 @@ type Admin interface {
 
 // Progress is told how a drill gets on, by many goroutines at once.
 type Progress interface {
-	// Tell says something that happened.
-	Tell(text string)
+	// Event says something that happened.
+	Event(text string)
 	// Tick comes about once a second while the load runs.
 	Tick(now Snapshot)
 }

@@ -72,7 +72,7 @@ func Run(ctx context.Context, cfg Config, admin Admin) (*Report, error) {
 
 func (r *runner) tell(format string, args ...any) {
 	if r.cfg.Progress != nil {
-		r.cfg.Progress.Tell(fmt.Sprintf(format, args...))
+		r.cfg.Progress.Event(fmt.Sprintf(format, args...))
 	}
 }
 

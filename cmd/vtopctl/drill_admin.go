@@ -114,8 +114,8 @@ type drillLines struct {
 	drawn bool
 }
 
-// Tell implements drill.Progress.
-func (l *drillLines) Tell(text string) {
+// Event implements drill.Progress.
+func (l *drillLines) Event(text string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.wipe()

@@ -20,7 +20,7 @@ func TestDrillLines(t *testing.T) {
 	for s := range 25 {
 		l.Tick(snap(time.Duration(s) * time.Second))
 	}
-	l.Tell("fault 1: kill -9 of n1")
+	l.Event("fault 1: kill -9 of n1")
 	l.close()
 	if got := strings.Count(out.String(), "480/s"); got != 2 {
 		t.Errorf("%d lines in 25 seconds, want 2:\n%s", got, out.String())
@@ -31,7 +31,7 @@ func TestDrillLines(t *testing.T) {
 	out.Reset()
 	l = &drillLines{out: &out, live: true}
 	l.Tick(snap(time.Second))
-	l.Tell("fault 1: kill -9 of n1")
+	l.Event("fault 1: kill -9 of n1")
 	l.Tick(snap(2 * time.Second))
 	l.close()
 	if got := strings.Count(out.String(), "\r\x1b[K"); got != 2 ||
