@@ -30,6 +30,8 @@ var layers = []struct {
 	{"storage/journal", []string{"", "storage/codec", "storage/iolock", "storage/vfs"},
 		"promises and marks are kept without knowing a log"},
 	{"storage/producers", []string{"", "batch", "storage/codec"}, "the producer state is a pure function of the batches"},
+	{"storage/staging", []string{"", "batch", "storage/codec", "storage/layout", "storage/manifest", "storage/pace",
+		"storage/producers", "storage/vfs"}, "staged segments are not part of any log"},
 	{"storage/...", []string{"", "batch", "storage/..."}, "one node's disk knows nothing of nodes or metadata"},
 	{"transport/...", []string{"", "loglimit", "wait", "transport/..."}, "bytes between nodes, whatever they mean"},
 	{"cluster/protocol/...", []string{"", "cluster/protocol/..."}, "the protocol core is pure"},

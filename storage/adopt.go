@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,14 +8,11 @@ import (
 	"strings"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/storage/journal"
-	"github.com/vtop-log/vtop/storage/manifest"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/producers"
+	"github.com/vtop-log/vtop/storage/staging"
 )
-
-// AdoptSegment names one segment of an Adoption.
-type AdoptSegment = Want
 
 // Adoption says what a new replica is to begin with.
 type Adoption struct {
@@ -27,7 +23,7 @@ type Adoption struct {
 	// LogStart is the leader's: from Base to the end of the last segment, or Base if there is none.
 	LogStart vtop.Offset
 	// Segments are in order and continuous from Base, each whole in the staging. Other staged segments are dropped.
-	Segments []AdoptSegment
+	Segments []staging.Ref
 	// Replaces, if not 0, is a replica of the range here that may be set aside though it is not lost.
 	Replaces vtop.ReplicaID
 }
@@ -75,11 +71,6 @@ func (s *Store) Adopt(r vtop.Range, id vtop.ReplicaID, a Adoption) (*Log, error)
 	s.log.Info("adopted", "range", r.String(), "replica", uint64(id), "base", a.Base, "end", a.end(), "segments",
 		len(a.Segments))
 	return l, nil
-}
-
-// AdoptEmpty is Adopt for a range of which nothing is sealed yet.
-func (s *Store) AdoptEmpty(r vtop.Range, id vtop.ReplicaID, base vtop.Offset, producers []byte) (*Log, error) {
-	return s.Adopt(r, id, Adoption{Base: base, LogStart: base, Producers: producers})
 }
 
 func (s *Store) adopt(r vtop.Range, id vtop.ReplicaID, a *Adoption) (*Log, error) {
@@ -170,26 +161,8 @@ func (s *Store) commitAdoption(r vtop.Range, id vtop.ReplicaID, a *Adoption) err
 	if err != nil {
 		return err
 	}
-	staged := map[vtop.Offset]StagedSegment{}
-	for _, seg := range g.Segments() {
-		staged[seg.Base] = seg
-	}
-	for _, want := range a.Segments {
-		got := staged[want.Base]
-		if !got.Whole || got.End != want.End || got.Bytes != want.Bytes || got.Root != want.Root {
-			return fmt.Errorf("%w: segment %d to %d with root %x is not staged whole", vtop.ErrNotReady, want.Base, want.End,
-				want.Root)
-		}
-		delete(staged, want.Base)
-	}
-	if err := g.checkProducers(a); err != nil {
+	if err := g.PrepareAdoption(a.Segments, a.Producers, s.opt.producers()); err != nil {
 		return err
-	}
-	g.close()
-	for base := range staged {
-		if err := g.removeStaged(base); err != nil {
-			return fmt.Errorf("%w: %w", vtop.ErrStorage, err)
-		}
 	}
 	dir := s.stageDir(r)
 	if a.Base > 0 {
@@ -207,40 +180,9 @@ func (s *Store) commitAdoption(r vtop.Range, id vtop.ReplicaID, a *Adoption) err
 	return nil
 }
 
-// checkProducers replays the first segment from the producer state that came with it: it must lead to the state that
-// the manifest has at its end. What cannot be checked so is trusted as a reset trusts the leader.
-func (g *Staging) checkProducers(a *Adoption) error {
-	if len(a.Segments) == 0 {
-		return nil
-	}
-	first := a.Segments[0]
-	m, err := g.wholeManifest(first.Base)
-	if err != nil {
-		return err
-	}
-	state, err := producers.Decode(g.store.opt.producers(), a.Producers)
-	if err != nil {
-		return err
-	}
-	f, err := g.store.fs.Open(g.path(first.Base, logSuffix))
-	if err != nil {
-		return fmt.Errorf("%w: %w", vtop.ErrStorage, err)
-	}
-	defer f.Close()
-	if _, err := manifest.Walk(f, m.Size, first.Base, func(_ int64, b batch.Batch) error {
-		state.Add(b)
-		return nil
-	}); err != nil {
-		return fmt.Errorf("segment %d: %w", first.Base, err)
-	}
-	if !bytes.Equal(state.Encode(), m.Producers) && (state.Len() > 0 || len(m.Producers) > 0) {
-		return fmt.Errorf("%w: the producer state at %d does not lead to that of segment %d", vtop.ErrDamaged, a.Base,
-			first.Base)
-	}
-	return nil
+func (s *Store) stageDir(r vtop.Range) *replicaDir {
+	return &replicaDir{s.fs, r, layout.StagingPath(s.dir, r)}
 }
-
-func (s *Store) stageDir(r vtop.Range) *replicaDir { return &replicaDir{s.fs, r, s.stagePath(r)} }
 
 // committedAdoption reads the file `replica` of a staging. Zero if there is none; one that cannot be read never became
 // durable, since it is put there by a rename.
@@ -260,13 +202,13 @@ func (s *Store) committedAdoption(r vtop.Range) (replicaMeta, error) {
 
 // finishAdoptions does what was committed before a crash.
 func (s *Store) finishAdoptions() {
-	names, err := s.fs.ReadDir(filepath.Join(s.dir, stagingDir))
+	names, err := s.fs.ReadDir(filepath.Join(s.dir, layout.StagingDir))
 	if err != nil {
 		s.log.Error("the stagings cannot be listed", "error", err)
 		return
 	}
 	for _, name := range names {
-		r, ok := parseDirName(name)
+		r, ok := layout.ParseDirName(name)
 		if !ok {
 			s.log.Warn("unknown name among the stagings is left alone", "name", name)
 			continue
@@ -301,7 +243,7 @@ func (s *Store) finishAdoption(r vtop.Range, id vtop.ReplicaID) error {
 	if err != nil {
 		return err
 	}
-	for _, parent := range []string{rangesDir, stagingDir} {
+	for _, parent := range []string{layout.RangesDir, layout.StagingDir} {
 		if err := s.fs.SyncDir(filepath.Join(s.dir, parent)); err != nil {
 			return err
 		}
@@ -322,7 +264,7 @@ func (s *Store) finishAdoption(r vtop.Range, id vtop.ReplicaID) error {
 // moveAdoption puts a committed staging in the place of the replica: promise and mark of the new replica go to the
 // journal, the old replica ends and is set aside, and the staging gets its name.
 func (s *Store) moveAdoption(r vtop.Range, id vtop.ReplicaID) error {
-	from, to := s.stagePath(r), filepath.Join(s.dir, rangesDir, dirName(r))
+	from, to := layout.StagingPath(s.dir, r), filepath.Join(s.dir, layout.RangesDir, layout.DirName(r))
 	if err := s.fs.SyncDir(from); err != nil { // the commit itself may have failed in that
 		return err
 	}
@@ -345,7 +287,7 @@ func (s *Store) moveAdoption(r vtop.Range, id vtop.ReplicaID) error {
 		return err
 	}
 	if _, err := s.fs.Stat(to); err == nil {
-		if err := s.moveAside(dirName(r), fmt.Sprintf("replaced by the repaired replica %d", id)); err != nil {
+		if err := s.moveAside(layout.DirName(r), fmt.Sprintf("replaced by the repaired replica %d", id)); err != nil {
 			return err
 		}
 	} else if !errors.Is(err, fs.ErrNotExist) {
@@ -360,21 +302,21 @@ func (s *Store) adoptedEnd(r vtop.Range) (vtop.Offset, error) {
 	if err != nil {
 		return 0, err
 	}
-	names, err := s.fs.ReadDir(s.stagePath(r))
+	names, err := s.fs.ReadDir(layout.StagingPath(s.dir, r))
 	if err != nil {
 		return 0, err
 	}
 	last := ""
 	for _, name := range names {
-		if strings.HasSuffix(name, manifestSuffix) {
+		if strings.HasSuffix(name, layout.Manifest) {
 			last = name
 		}
 	}
-	base, ok := parseFileName(last, manifestSuffix)
+	base, ok := layout.ParseFileName(last, layout.Manifest)
 	if !ok {
 		return meta.base, nil
 	}
-	m, err := readManifest(s.fs, filepath.Join(s.stagePath(r), last), base)
+	m, err := layout.ReadManifest(s.fs, filepath.Join(layout.StagingPath(s.dir, r), last), base)
 	if err != nil {
 		return 0, err
 	}

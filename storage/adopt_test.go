@@ -8,7 +8,9 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/producers"
+	"github.com/vtop-log/vtop/storage/staging"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -57,7 +59,7 @@ func TestAdopt_WholePosition(t *testing.T) {
 			if _, err := durable.Stat(l.dir); err != nil {
 				t.Fatalf("not durable under its name: %v", err)
 			}
-			names, err := fsys.ReadDir(testDir + "/" + asideDir)
+			names, err := fsys.ReadDir(testDir + "/" + layout.AsideDir)
 			if err != nil || len(names) != map[string]int{"none": 0, "lost": 2, "set aside before": 2}[old] { // and why
 				t.Fatalf("%s: aside: %v, %v", old, names, err)
 			}
@@ -119,7 +121,7 @@ func TestAdopt_Empty(t *testing.T) {
 	ok(t, err)
 	fsys := vfs.NewCrashFS(2)
 	s := openStore(t, fsys)
-	l, err := s.AdoptEmpty(testRange(0), 5, base, producers)
+	l, err := s.Adopt(testRange(0), 5, Adoption{Base: base, LogStart: base, Producers: producers})
 	ok(t, err)
 	if info := l.Info(); base == 0 || info.Start != base || info.End != base || info.State != StateHealthy {
 		t.Fatalf("%+v", info)
@@ -129,7 +131,7 @@ func TestAdopt_Empty(t *testing.T) {
 	l = openStore(t, fsys.CrashClone(newRand(1), vfs.KeepNone())).Get(testRange(0))
 	ok(t, l.Err())
 	ok(t, ld.holds(l))
-	_, err = s.AdoptEmpty(testRange(1), 6, 0, nil)
+	_, err = s.Adopt(testRange(1), 6, Adoption{})
 	ok(t, err)
 }
 
@@ -139,7 +141,7 @@ func TestAdopt_Refusals(t *testing.T) {
 	good := ld.adoption(t)
 	change := func(fn func(a *Adoption)) Adoption {
 		a := good
-		a.Segments = append([]AdoptSegment(nil), good.Segments...)
+		a.Segments = append([]staging.Ref(nil), good.Segments...)
 		fn(&a)
 		return a
 	}
@@ -156,7 +158,7 @@ func TestAdopt_Refusals(t *testing.T) {
 		"another root":         {5, change(func(a *Adoption) { a.Segments[1].Root[0]++ }), vtop.ErrNotReady},
 		"another size":         {5, change(func(a *Adoption) { a.Segments[1].Bytes++ }), vtop.ErrNotReady},
 		"not staged": {5,
-			change(func(a *Adoption) { a.Segments = append(a.Segments, Want{Base: a.end(), End: a.end() + 1}) }),
+			change(func(a *Adoption) { a.Segments = append(a.Segments, staging.Ref{Base: a.end(), End: a.end() + 1}) }),
 			vtop.ErrNotReady},
 		"half staged":              {5, good, vtop.ErrNotReady},
 		"log start below":          {5, change(func(a *Adoption) { a.LogStart = -1 }), nil},
@@ -302,7 +304,7 @@ func TestAdopt_LeavesNoStageFile(t *testing.T) {
 	names, err := fsys.ReadDir(l.dir)
 	ok(t, err)
 	for _, name := range names {
-		if name == stageName || strings.HasSuffix(name, partSuffix) || strings.HasSuffix(name, wantSuffix) {
+		if name == layout.StageFile || strings.HasSuffix(name, layout.Part) || strings.HasSuffix(name, layout.Want) {
 			t.Fatalf("left: %v", names)
 		}
 	}
@@ -325,10 +327,10 @@ func TestAdopt_OnlyWhatIsNamed(t *testing.T) {
 	names, err := fsys.ReadDir(l.dir)
 	ok(t, err)
 	for _, name := range names {
-		if base, ok := parseFileName(name, logSuffix); ok && base >= a.end() {
+		if base, ok := layout.ParseFileName(name, layout.Log); ok && base >= a.end() {
 			t.Fatalf("left: %v", names)
 		}
-		if base, ok := parseFileName(name, manifestSuffix); ok && base >= a.end() {
+		if base, ok := layout.ParseFileName(name, layout.Manifest); ok && base >= a.end() {
 			t.Fatalf("left: %v", names)
 		}
 	}
@@ -351,7 +353,7 @@ func TestAdopt_MarkIsTheEnd(t *testing.T) {
 	ok(t, err)
 	after := fsys.CrashClone(newRand(1), vfs.KeepNone())
 	last := ld.all[len(ld.all)-1]
-	for _, suffix := range []string{logSuffix, manifestSuffix} {
+	for _, suffix := range []string{layout.Log, layout.Manifest} {
 		ok(t, after.Remove(l.path(last.Base, suffix)))
 	}
 	wantErr(t, openStore(t, after).Get(testRange(0)).Err(), vtop.ErrReplicaLost)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/journal"
+	"github.com/vtop-log/vtop/storage/layout"
 )
 
 // Create makes the directory of a new replica, empty, with its log beginning at start. All is durable when it
@@ -62,7 +63,7 @@ func (s *Store) createAll(metas []replicaMeta) ([]*Log, error) {
 		})
 	}
 	wait.Wait()
-	if err := s.fs.SyncDir(filepath.Join(s.dir, rangesDir)); err != nil {
+	if err := s.fs.SyncDir(filepath.Join(s.dir, layout.RangesDir)); err != nil {
 		return nil, errors.Join(append(errs, fmt.Errorf("%w: create replicas: %w", vtop.ErrStorage, err))...)
 	}
 	if err := s.markNew(metas, made); err != nil {
@@ -115,8 +116,8 @@ func (s *Store) existing(meta replicaMeta) (*Log, error) {
 // createDir makes a whole directory under another name, and gives it its own: a directory of that name without
 // the file `replica` is always damage.
 func (s *Store) createDir(meta replicaMeta) error {
-	root := filepath.Join(s.dir, rangesDir)
-	tmp := filepath.Join(root, newPrefix+dirName(meta.rng))
+	root := filepath.Join(s.dir, layout.RangesDir)
+	tmp := filepath.Join(root, newPrefix+layout.DirName(meta.rng))
 	err := s.fs.RemoveAll(tmp)
 	if err == nil {
 		err = s.fs.MkdirAll(tmp)
@@ -128,11 +129,11 @@ func (s *Store) createDir(meta replicaMeta) error {
 	if err == nil {
 		err = dir.writeMeta(meta)
 	}
-	if _, missing := s.fs.Stat(filepath.Join(root, dirName(meta.rng))); err == nil && missing == nil {
-		err = s.moveAside(dirName(meta.rng), "left by a creation that failed")
+	if _, missing := s.fs.Stat(filepath.Join(root, layout.DirName(meta.rng))); err == nil && missing == nil {
+		err = s.moveAside(layout.DirName(meta.rng), "left by a creation that failed")
 	}
 	if err == nil {
-		err = s.fs.Rename(tmp, filepath.Join(root, dirName(meta.rng)))
+		err = s.fs.Rename(tmp, filepath.Join(root, layout.DirName(meta.rng)))
 	}
 	if err != nil {
 		return fmt.Errorf("%w: create replica %d of range %s: %w", vtop.ErrStorage, meta.replicaID, meta.rng, err)

@@ -9,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/storage/codec"
 	"github.com/vtop-log/vtop/storage/journal"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
@@ -59,7 +60,7 @@ func (l *Log) keepDamage(base vtop.Offset, hole bool, reason string) {
 	l.log.Error("damaged data", "segment", base, "hole", hole, "reason", reason)
 	var err error
 	if hole {
-		err = vfs.WriteFileAtomic(l.fs, l.path(base, holeSuffix), codec.Encode(magicHole, []byte(reason)))
+		err = vfs.WriteFileAtomic(l.fs, l.path(base, layout.Hole), codec.Encode(magicHole, []byte(reason)))
 	} else {
 		err = l.store.journal.Write(l.key().Lost())
 	}

@@ -3,6 +3,7 @@ package storage
 import (
 	"testing"
 
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -17,8 +18,8 @@ func TestDamage_ManifestGoneWithoutASnapshot(t *testing.T) {
 		ok(t, err)
 		ok(t, l.Seal(second, root))
 		ok(t, s.Close())
-		ok(t, fsys.Remove(l.path(0, manifestSuffix)))
-		ok(t, fsys.Remove(l.path(second, producerSuffix)))
+		ok(t, fsys.Remove(l.path(0, layout.Manifest)))
+		ok(t, fsys.Remove(l.path(second, layout.Producers)))
 	})
 	if closed := l.Closed(); len(closed) != 1 || closed[0].Base != 0 {
 		t.Fatalf("closed and not sealed: %+v, want the first", closed)

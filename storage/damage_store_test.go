@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -36,7 +37,7 @@ func TestStore_CreateAndRemoveAgain(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s := openStore(t, fsys)
 	refuse := func() {
-		fsys.SetHook(vfs.FailOnce(vfs.On(vfs.OpSyncDir, rangesDir), vfs.ErrLocked))
+		fsys.SetHook(vfs.FailOnce(vfs.On(vfs.OpSyncDir, layout.RangesDir), vfs.ErrLocked))
 	}
 	refuse()
 	_, err := s.Create(testRange(0), 1, 0)
@@ -69,9 +70,12 @@ func TestStore_SetsAsideAndDeletes(t *testing.T) {
 	mustLead(t, l, 1, plainBatch(1, 10, 1))
 	ok(t, s.Promise([]Promise{{testRange(0), 1, 3}})[0])
 	ok(t, s.Close())
-	ok(t, fsys.MkdirAll(filepath.Join(testDir, rangesDir, "lost+found")))
+	ok(t, fsys.MkdirAll(filepath.Join(testDir, layout.RangesDir, "lost+found")))
 	s = openStore(t, fsys)
-	aside := func() string { names, _ := fsys.ReadDir(filepath.Join(testDir, asideDir)); return fmt.Sprint(names) }
+	aside := func() string {
+		names, _ := fsys.ReadDir(filepath.Join(testDir, layout.AsideDir))
+		return fmt.Sprint(names)
+	}
 	if got := aside(); got != "[lost+found.1 lost+found.1.why]" {
 		t.Fatalf("aside: %s", got)
 	}
@@ -79,7 +83,7 @@ func TestStore_SetsAsideAndDeletes(t *testing.T) {
 		t.Fatal("a replica is made over another")
 	}
 	ok(t, s.SetAside(testRange(0), "replaced"))
-	if got := aside(); !strings.Contains(got, dirName(testRange(0))+".1") {
+	if got := aside(); !strings.Contains(got, layout.DirName(testRange(0))+".1") {
 		t.Fatalf("aside: %s", got)
 	}
 	l, err := s.Create(testRange(0), 2, 0)

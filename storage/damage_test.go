@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -86,7 +87,7 @@ func TestDamage_SealedSegmentIsAHole(t *testing.T) {
 		ok(t, err)
 		ok(t, l.Seal(0, root))
 		end := l.Segments()[0].End
-		edit(t, fsys, l.path(0, logSuffix), flip(at))
+		edit(t, fsys, l.path(0, layout.Log), flip(at))
 		if at >= 0 {
 			_, err = readAll(l, 0, end)
 		} else {
@@ -121,35 +122,36 @@ func TestDamage_BelowTheMarkIsLost(t *testing.T) {
 	}{
 		{"bit in the closed segment", func(f *vfs.CrashFS,
 			l *Log) {
-			edit(t, f, l.path(l.Segments()[1].Base, logSuffix), flip(500))
+			edit(t, f, l.path(l.Segments()[1].Base, layout.Log), flip(500))
 		}},
-		{"bit in the tail", func(f *vfs.CrashFS, l *Log) { edit(t, f, l.path(l.tailBase(), logSuffix), flip(30)) }},
+		{"bit in the tail", func(f *vfs.CrashFS, l *Log) { edit(t, f, l.path(l.tailBase(), layout.Log), flip(30)) }},
 		{"tail cut short", func(f *vfs.CrashFS, l *Log) {
-			edit(t, f, l.path(l.tailBase(), logSuffix), func(b []byte) []byte { return b[:len(b)-1] })
+			edit(t, f, l.path(l.tailBase(), layout.Log), func(b []byte) []byte { return b[:len(b)-1] })
 		}},
 		{"tail emptied", func(f *vfs.CrashFS, l *Log) {
-			edit(t, f, l.path(l.tailBase(), logSuffix), func(b []byte) []byte { return nil })
+			edit(t, f, l.path(l.tailBase(), layout.Log), func(b []byte) []byte { return nil })
 		}},
 		{"tail zeroed", func(f *vfs.CrashFS, l *Log) {
-			edit(t, f, l.path(l.tailBase(), logSuffix), func(b []byte) []byte { clear(b); return b })
+			edit(t, f, l.path(l.tailBase(), layout.Log), func(b []byte) []byte { clear(b); return b })
 		}},
-		{"tail removed", func(f *vfs.CrashFS, l *Log) { ok(t, f.Remove(l.path(l.tailBase(), logSuffix))) }},
-		{"closed segment removed", func(f *vfs.CrashFS, l *Log) { ok(t, f.Remove(l.path(l.Segments()[1].Base, logSuffix))) }},
+		{"tail removed", func(f *vfs.CrashFS, l *Log) { ok(t, f.Remove(l.path(l.tailBase(), layout.Log))) }},
+		{"closed segment removed",
+			func(f *vfs.CrashFS, l *Log) { ok(t, f.Remove(l.path(l.Segments()[1].Base, layout.Log))) }},
 		{"all segments removed", func(f *vfs.CrashFS, l *Log) {
 			for _, s := range l.Segments() {
-				ok(t, f.Remove(l.path(s.Base, logSuffix)))
-				_ = f.Remove(l.path(s.Base, manifestSuffix))
+				ok(t, f.Remove(l.path(s.Base, layout.Log)))
+				_ = f.Remove(l.path(s.Base, layout.Manifest))
 			}
 		}},
-		{"replica file removed", func(f *vfs.CrashFS, l *Log) { ok(t, f.Remove(filepath.Join(l.dir, metaName))) }},
+		{"replica file removed", func(f *vfs.CrashFS, l *Log) { ok(t, f.Remove(filepath.Join(l.dir, layout.ReplicaFile))) }},
 		{"replica file emptied", func(f *vfs.CrashFS, l *Log) {
-			edit(t, f, filepath.Join(l.dir, metaName), func(b []byte) []byte { return nil })
+			edit(t, f, filepath.Join(l.dir, layout.ReplicaFile), func(b []byte) []byte { return nil })
 		}},
 		{"replica file halved", func(f *vfs.CrashFS, l *Log) {
-			edit(t, f, filepath.Join(l.dir, metaName), func(b []byte) []byte { return b[:len(b)/2] })
+			edit(t, f, filepath.Join(l.dir, layout.ReplicaFile), func(b []byte) []byte { return b[:len(b)/2] })
 		}},
 		{"replica file zeroed", func(f *vfs.CrashFS, l *Log) {
-			edit(t, f, filepath.Join(l.dir, metaName), func(b []byte) []byte { clear(b); return b })
+			edit(t, f, filepath.Join(l.dir, layout.ReplicaFile), func(b []byte) []byte { clear(b); return b })
 		}},
 		{"directory removed", func(f *vfs.CrashFS, l *Log) { ok(t, f.RemoveAll(l.dir)) }},
 	} {
@@ -180,7 +182,7 @@ func segmentFiles(t testing.TB, fsys vfs.FS, l *Log) string {
 	var out strings.Builder
 	names, _ := fsys.ReadDir(l.dir)
 	for _, name := range names {
-		if strings.HasSuffix(name, logSuffix) {
+		if strings.HasSuffix(name, layout.Log) {
 			data, err := vfs.ReadFile(fsys, filepath.Join(l.dir, name), 1<<30)
 			ok(t, err)
 			fmt.Fprintf(&out, "%s %x\n", name, data)
@@ -227,7 +229,7 @@ func TestDamage_RebuiltFromTheLog(t *testing.T) {
 	empty := func([]byte) []byte { return nil }
 	for name, change := range map[string]func([]byte) []byte{"halved": halve, "zeroed": zero, "emptied": empty,
 		"flipped": flip(25)} {
-		for _, suffix := range []string{indexSuffix, producerSuffix, manifestSuffix} {
+		for _, suffix := range []string{layout.Index, layout.Producers, layout.Manifest} {
 			t.Run(suffix+" "+name, func(t *testing.T) {
 				s, l := damaged(t, func(fsys *vfs.CrashFS, l *Log) {
 					names, err := fsys.ReadDir(l.dir)
@@ -292,7 +294,7 @@ func TestDamage_TornTail(t *testing.T) {
 			mustFlush(t, l)
 			want := mustRead(t, l, 0, 10-vtop.Offset(c.lost))
 			after := fsys.CrashClone(newRand(1), vfs.KeepAll()) // no mark was written yet
-			edit(t, after, l.path(0, logSuffix), c.change)
+			edit(t, after, l.path(0, layout.Log), c.change)
 			l = openStore(t, after).Get(testRange(0))
 			ok(t, l.Err())
 			checkLog(t, l)
@@ -334,7 +336,7 @@ func TestDamage_FloorDecidesWithoutAMark(t *testing.T) {
 			ok(t, s.journal.Write(l.key().Forget()))
 		}
 		clone := fsys.CrashClone(newRand(1), vfs.KeepAll())
-		edit(t, clone, l.path(0, logSuffix), flip(-1))
+		edit(t, clone, l.path(0, layout.Log), flip(-1))
 		l = openStore(t, clone).Get(testRange(0))
 		ok(t, l.Err())
 		err := l.Verify(2)
@@ -358,9 +360,9 @@ func TestDamage_MissingSealedSegment(t *testing.T) {
 			ok(t, err)
 			ok(t, l.Seal(second, root))
 			ok(t, s.Close())
-			ok(t, fsys.Remove(l.path(0, logSuffix)))
+			ok(t, fsys.Remove(l.path(0, layout.Log)))
 			if alsoManifest {
-				ok(t, fsys.Remove(l.path(0, manifestSuffix)))
+				ok(t, fsys.Remove(l.path(0, layout.Manifest)))
 			}
 		})
 		if info := l.Info(); info.State != StateHoles || info.End != 95 || l.Err() != nil {

@@ -6,40 +6,17 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/storage/codec"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/producers"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
-
-// Names of the files of a replica. The number is the base offset, 20 digits, so that names sort.
-const (
-	metaName       = "replica"
-	logSuffix      = ".log"
-	indexSuffix    = ".index"
-	manifestSuffix = ".manifest"
-	producerSuffix = ".producers"
-	holeSuffix     = ".hole"
-)
-
-func fileName(base vtop.Offset, suffix string) string { return fmt.Sprintf("%020d%s", base, suffix) }
-
-// parseFileName returns the base offset of a name that fileName gave.
-func parseFileName(name, suffix string) (vtop.Offset, bool) {
-	digits, ok := strings.CutSuffix(name, suffix)
-	if !ok || len(digits) != 20 {
-		return 0, false
-	}
-	n, err := strconv.ParseInt(digits, 10, 64)
-	return vtop.Offset(n), err == nil && n >= 0
-}
 
 // replicaDir reads and writes the files of one replica's directory. It keeps no state and takes no lock: Log.opMu and
 // the flusher see to it that nobody writes a name at the same time.
@@ -50,12 +27,12 @@ type replicaDir struct {
 }
 
 func (d *replicaDir) path(base vtop.Offset, suffix string) string {
-	return filepath.Join(d.dir, fileName(base, suffix))
+	return filepath.Join(d.dir, layout.FileName(base, suffix))
 }
 
 // readMeta reads the file `replica`.
 func (d *replicaDir) readMeta() (replicaMeta, error) {
-	data, err := vfs.ReadFile(d.fs, filepath.Join(d.dir, metaName), codec.MaxFile)
+	data, err := vfs.ReadFile(d.fs, filepath.Join(d.dir, layout.ReplicaFile), codec.MaxFile)
 	if err != nil {
 		return replicaMeta{}, err
 	}
@@ -64,7 +41,7 @@ func (d *replicaDir) readMeta() (replicaMeta, error) {
 
 // writeMeta writes the file `replica`, durably.
 func (d *replicaDir) writeMeta(meta replicaMeta) error {
-	return vfs.WriteFileAtomic(d.fs, filepath.Join(d.dir, metaName), meta.encode())
+	return vfs.WriteFileAtomic(d.fs, filepath.Join(d.dir, layout.ReplicaFile), meta.encode())
 }
 
 // writeBase commits that nothing below base belongs to the log any more.
@@ -79,7 +56,7 @@ func (d *replicaDir) writeBase(base vtop.Offset) error {
 
 // readSnapshot returns the encoded producer state at an offset. vtop.ErrDamaged if there is no good one.
 func (d *replicaDir) readSnapshot(at vtop.Offset) ([]byte, error) {
-	data, err := vfs.ReadFile(d.fs, d.path(at, producerSuffix), codec.MaxFile)
+	data, err := vfs.ReadFile(d.fs, d.path(at, layout.Producers), codec.MaxFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w: no producer snapshot at %d", vtop.ErrDamaged, at)
 	}
@@ -91,12 +68,12 @@ func (d *replicaDir) readSnapshot(at vtop.Offset) ([]byte, error) {
 
 // writeSnapshot writes the encoded producer state at an offset, durably.
 func (d *replicaDir) writeSnapshot(at vtop.Offset, state []byte) error {
-	return vfs.WriteFileAtomic(d.fs, d.path(at, producerSuffix), producers.EncodeSnapshot(d.rng, at, state))
+	return vfs.WriteFileAtomic(d.fs, d.path(at, layout.Producers), producers.EncodeSnapshot(d.rng, at, state))
 }
 
 // readHole returns why a segment is a hole, as it was noted.
 func (d *replicaDir) readHole(base vtop.Offset) string {
-	data, err := vfs.ReadFile(d.fs, d.path(base, holeSuffix), codec.MaxFile)
+	data, err := vfs.ReadFile(d.fs, d.path(base, layout.Hole), codec.MaxFile)
 	if err == nil {
 		data, err = codec.Decode(magicHole, data)
 	}
@@ -108,7 +85,7 @@ func (d *replicaDir) readHole(base vtop.Offset) string {
 
 // readIndex returns the index of a segment of size bytes.
 func (d *replicaDir) readIndex(base vtop.Offset, size, every int64) (*index, error) {
-	data, err := vfs.ReadFile(d.fs, d.path(base, indexSuffix), codec.MaxFile)
+	data, err := vfs.ReadFile(d.fs, d.path(base, layout.Index), codec.MaxFile)
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +94,7 @@ func (d *replicaDir) readIndex(base vtop.Offset, size, every int64) (*index, err
 
 // writeIndex stores an index, without a sync: it can be rebuilt.
 func (d *replicaDir) writeIndex(base vtop.Offset, encoded []byte, log hclog.Logger) {
-	name := d.path(base, indexSuffix)
+	name := d.path(base, layout.Index)
 	f, err := d.fs.Create(name)
 	if err == nil {
 		_, err = f.WriteAt(encoded, 0)
@@ -145,7 +122,7 @@ func (d *replicaDir) removeAbove(keep, at vtop.Offset) error {
 		return err
 	}
 	for _, name := range slices.Backward(names) {
-		base, ok := parseFileName(name, logSuffix)
+		base, ok := layout.ParseFileName(name, layout.Log)
 		if !ok || base <= keep {
 			continue
 		}
@@ -157,8 +134,8 @@ func (d *replicaDir) removeAbove(keep, at vtop.Offset) error {
 		}
 	}
 	for _, name := range names {
-		state, isState := parseFileName(name, producerSuffix)
-		base, isIndex := parseFileName(name, indexSuffix)
+		state, isState := layout.ParseFileName(name, layout.Producers)
+		base, isIndex := layout.ParseFileName(name, layout.Index)
 		if isState && state > at || isIndex && base >= keep {
 			if err := d.remove(filepath.Join(d.dir, name)); err != nil {
 				return err
@@ -178,7 +155,7 @@ func (d *replicaDir) shorten(base, at vtop.Offset, rewrite bool) error {
 	if err != nil {
 		return err
 	}
-	name, open := d.path(base, logSuffix), d.fs.OpenRW
+	name, open := d.path(base, layout.Log), d.fs.OpenRW
 	if rewrite {
 		open = d.fs.Open
 	}
@@ -205,7 +182,7 @@ var errFound = errors.New("found")
 // positionOf reads a segment up to the batch that begins at an offset, or to the end of its records if that is
 // the offset, and returns where it is. The batches before it are verified.
 func (d *replicaDir) positionOf(base, at vtop.Offset) (int64, error) {
-	f, err := d.fs.Open(d.path(base, logSuffix))
+	f, err := d.fs.Open(d.path(base, layout.Log))
 	if err != nil {
 		return 0, err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/journal"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -48,10 +49,10 @@ func TestLog_FailedSync(t *testing.T) {
 		fsys.SetHook(rec.Hook)
 		ok(t, l.Reopen())
 		for _, op := range rec.Take() {
-			if op.Kind == vfs.OpRename && op.To == l.path(0, logSuffix) {
+			if op.Kind == vfs.OpRename && op.To == l.path(0, layout.Log) {
 				break // the name is another file's from here on
 			}
-			if op.Kind.IsSync() && op.Kind != vfs.OpSyncDir && op.Name == l.path(0, logSuffix) && op.N > 0 {
+			if op.Kind.IsSync() && op.Kind != vfs.OpSyncDir && op.Name == l.path(0, layout.Log) && op.N > 0 {
 				t.Fatalf("the file whose sync failed is synced again: %s", op)
 			}
 		}
@@ -145,7 +146,7 @@ func TestLog_HangingFileHoldsUpNobody(t *testing.T) {
 	b, err := s.Create(testRange(1), 2, 0)
 	ok(t, err)
 	gate := vfs.NewGate(func(op vfs.Op) bool {
-		return op.Kind == vfs.OpSyncData && op.Name == a.path(0, logSuffix)
+		return op.Kind == vfs.OpSyncData && op.Name == a.path(0, layout.Log)
 	})
 	fsys.SetHook(gate.Hook)
 	defer gate.Open()
@@ -268,7 +269,7 @@ func TestStore_Probe(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s := openStore(t, fsys)
 	ok(t, s.Probe(context.Background()))
-	gate := vfs.NewGate(vfs.On(vfs.OpSync, probeName))
+	gate := vfs.NewGate(vfs.On(vfs.OpSync, layout.ProbeFile))
 	fsys.SetHook(gate.Hook)
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -278,6 +279,6 @@ func TestStore_Probe(t *testing.T) {
 	<-gate.Arrived()
 	gate.Open()
 	ok(t, s.Probe(context.Background()))
-	fsys.SetHook(vfs.Fail(vfs.On(vfs.OpSync, probeName), syscall.EIO))
+	fsys.SetHook(vfs.Fail(vfs.On(vfs.OpSync, layout.ProbeFile), syscall.EIO))
 	wantErr(t, s.Probe(context.Background()), vtop.ErrStorage)
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -154,7 +155,7 @@ func TestLog_ResetTo(t *testing.T) {
 	root, _, err := other.Root(first.Base)
 	ok(t, err)
 	ok(t, other.Seal(first.Base, root))
-	ok(t, twice.fs.Remove(other.path(first.End, producerSuffix)))
+	ok(t, twice.fs.Remove(other.path(first.End, layout.Producers)))
 	ok(t, other.SetLogStart(first.End))
 	if at, state, err := other.ResetPoint(); err != nil || at != first.End || len(state) == 0 {
 		t.Fatalf("reset point %d with %d bytes: %v", at, len(state), err)

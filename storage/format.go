@@ -15,13 +15,12 @@ import (
 //	producers   see package producers
 //	index       8 base, 8 size of the segment, 4 count, then entries (see index.go)
 //	hole        the reason, as text
-//	stage       16 cluster id, 16 topic id, 4 range index
+//	stage       see package staging
 const (
 	magicIdentity = "vtopidnt"
 	magicReplica  = "vtoprepl"
 	magicIndex    = "vtopindx"
 	magicHole     = "vtophole"
-	magicStage    = "vtopstge"
 )
 
 // replicaMeta is what the file `replica` tells.
@@ -55,24 +54,4 @@ func decodeReplicaMeta(data []byte) (replicaMeta, error) {
 		return replicaMeta{}, fmt.Errorf("%w: base %d, range index %d", vtop.ErrDamaged, m.base, m.rng.Index)
 	}
 	return m, nil
-}
-
-// stageMeta is what the file `stage` of a staging tells.
-type stageMeta struct {
-	cluster vtop.ClusterID
-	rng     vtop.Range
-}
-
-func (m stageMeta) encode() []byte {
-	return codec.Encode(magicStage, codec.AppendRange(append([]byte(nil), m.cluster[:]...), m.rng))
-}
-
-func decodeStageMeta(data []byte) (stageMeta, error) {
-	payload, err := codec.Decode(magicStage, data)
-	if err != nil {
-		return stageMeta{}, err
-	}
-	r := codec.Reader{Rest: payload}
-	m := stageMeta{cluster: r.UUID(), rng: r.Range()}
-	return m, r.Done()
 }

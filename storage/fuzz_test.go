@@ -6,6 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/codec"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -25,7 +26,7 @@ func FuzzRecoverTail(f *testing.F) {
 		fsys := vfs.NewCrashFS(1)
 		s, l := newLogOn(t, fsys)
 		ok(t, s.Close())
-		file, err := fsys.CreateNew(l.path(0, logSuffix))
+		file, err := fsys.CreateNew(l.path(0, layout.Log))
 		ok(t, err)
 		_, err = file.WriteAt(data, 0)
 		ok(t, err)
@@ -58,13 +59,9 @@ func FuzzSmallFiles(f *testing.F) {
 	x.add(9, 100, 2)
 	f.Add(x.encode(5, 200))
 	f.Add(codec.Encode(magicHole, []byte("reason")))
-	f.Add(stageMeta{vtop.UUID{1}, testRange(3)}.encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if m, err := decodeReplicaMeta(data); err == nil && !bytes.Equal(m.encode(), data) {
 			t.Fatalf("replica meta %+v", m)
-		}
-		if m, err := decodeStageMeta(data); err == nil && !bytes.Equal(m.encode(), data) {
-			t.Fatalf("stage meta %+v", m)
 		}
 		if id, err := decodeIdentity(data); err == nil && !bytes.Equal(id.encode(), data) {
 			t.Fatalf("identity %+v", id)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -210,7 +211,7 @@ func (s *Store) openGather() {
 // findSyncer may take as long as a sync.
 func (s *Store) findSyncer() {
 	defer s.flushers.Done()
-	all, err := s.fs.SyncFS(filepath.Join(s.dir, rangesDir))
+	all, err := s.fs.SyncFS(filepath.Join(s.dir, layout.RangesDir))
 	switch {
 	case errors.Is(err, errors.ErrUnsupported):
 		s.log.Debug("syncs of many logs are not gathered", "reason", err)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -27,7 +28,7 @@ type roundWatch struct {
 func (w *roundWatch) Hook(op vfs.Op) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	switch tail := strings.HasSuffix(op.Name, logSuffix); {
+	switch tail := strings.HasSuffix(op.Name, layout.Log); {
 	case op.Kind == vfs.OpWrite && tail:
 		if w.running {
 			w.t.Errorf("%s while a round runs", op)

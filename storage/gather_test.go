@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -58,7 +59,7 @@ func (c *counter) want(t *testing.T, kind vfs.OpKind, n int64) {
 // onKind matches one verb, and of files the tails.
 func onKind(kind vfs.OpKind) vfs.Match {
 	if kind == vfs.OpSyncFS {
-		return vfs.On(kind, rangesDir)
+		return vfs.On(kind, layout.RangesDir)
 	}
 	return vfs.On(kind, "*.log")
 }
@@ -263,10 +264,10 @@ func reopenUnsynced(t *testing.T, fsys *vfs.CrashFS, l *Log) {
 	fsys.SetHook(rec.Hook)
 	ok(t, l.Reopen())
 	for _, op := range rec.Take() {
-		if op.Kind == vfs.OpRename && op.To == l.path(0, logSuffix) {
+		if op.Kind == vfs.OpRename && op.To == l.path(0, layout.Log) {
 			break // the name is another file's from here on
 		}
-		if op.Kind.IsSync() && op.Name == l.path(0, logSuffix) {
+		if op.Kind.IsSync() && op.Name == l.path(0, layout.Log) {
 			t.Fatalf("the file whose sync failed is synced again: %s", op)
 		}
 	}
@@ -279,7 +280,7 @@ func TestGather_FailedWriteOut(t *testing.T) {
 	_, logs := newLogs(t, fsys, 2, gathering(1))
 	out := vfs.NewGate(onKind(vfs.OpWriteOut))
 	fsys.SetHook(vfs.Chain(out.Hook, func(op vfs.Op) error {
-		if op.Kind == vfs.OpWriteOut && op.Name == logs[0].path(0, logSuffix) {
+		if op.Kind == vfs.OpWriteOut && op.Name == logs[0].path(0, layout.Log) {
 			return syscall.ENOSPC
 		}
 		return nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -15,8 +16,8 @@ import (
 func newGather(t *testing.T, threshold int, clock *testClock) (*gather, *vfs.CrashFS, [2]*handle) {
 	t.Helper()
 	fsys := vfs.NewCrashFS(1)
-	ok(t, fsys.MkdirAll("/"+rangesDir))
-	all, err := fsys.SyncFS("/" + rangesDir)
+	ok(t, fsys.MkdirAll("/"+layout.RangesDir))
+	all, err := fsys.SyncFS("/" + layout.RangesDir)
 	ok(t, err)
 	g := &gather{threshold: threshold, clock: func() time.Duration { return clock.now }, log: hclog.NewNullLogger(),
 		fs: all}

@@ -10,6 +10,8 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/codec"
+	"github.com/vtop-log/vtop/storage/layout"
+	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")
@@ -19,12 +21,19 @@ func TestFormat_Golden(t *testing.T) {
 	x := newIndex(10)
 	x.add(5, 0, 100)
 	x.add(9, 61, 50)
+	s := openStore(t, vfs.NewCrashFS(1))
+	ok(t, s.SetCluster(vtop.UUID{2}))
+	_, err := s.Stage(testRange(3))
+	ok(t, err)
+	stage, err := vfs.ReadFile(s.fs, filepath.Join(layout.StagingPath(s.dir, testRange(3)), layout.StageFile),
+		codec.MaxFile)
+	ok(t, err)
 	for name, got := range map[string][]byte{
 		"identity": Identity{vtop.UUID{1}, vtop.UUID{2}, 3}.encode(),
 		"replica":  replicaMeta{vtop.UUID{2}, testRange(3), 7, 100}.encode(),
 		"index":    x.encode(5, 200),
 		"hole":     codec.Encode(magicHole, []byte("its file is missing")),
-		"stage":    stageMeta{vtop.UUID{2}, testRange(3)}.encode(),
+		"stage":    stage,
 	} {
 		file := filepath.Join("testdata", name+".golden")
 		if *update {

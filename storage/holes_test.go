@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -33,7 +34,7 @@ func TestHoles_AnyFilesOfASealedSegmentAreLost(t *testing.T) {
 	}
 	ld.seal(t)
 	table := epochsOf(t, ld.l)
-	suffixes := []string{logSuffix, manifestSuffix, indexSuffix, producerSuffix}
+	suffixes := []string{layout.Log, layout.Manifest, layout.Index, layout.Producers}
 	for at, w := range ld.all {
 		for set := 1; set < 1<<len(suffixes); set++ {
 			var lost []string
@@ -48,18 +49,18 @@ func TestHoles_AnyFilesOfASealedSegmentAreLost(t *testing.T) {
 				ok(t, s.Close())
 				for _, suffix := range lost {
 					base := w.Base
-					if suffix == producerSuffix { // it bears the end
+					if suffix == layout.Producers { // it bears the end
 						base = w.End
 					}
 					_ = fsys.Remove(l.path(base, suffix))
 				}
-				if at == len(ld.all)-1 && len(lost) >= 3 && !slices.Contains(lost, indexSuffix) || at == len(ld.all)-1 &&
+				if at == len(ld.all)-1 && len(lost) >= 3 && !slices.Contains(lost, layout.Index) || at == len(ld.all)-1 &&
 					len(lost) == 4 {
 					// Nothing here knows the producers at its end, where the tail begins: the replica is rebuilt.
 					wantErr(t, openStore(t, fsys).Get(testRange(0)).Err(), vtop.ErrReplicaLost)
 					return
 				}
-				ok(t, ld.holds(fillHoles(t, fsys, ld, table, slices.Contains(lost, logSuffix))))
+				ok(t, ld.holds(fillHoles(t, fsys, ld, table, slices.Contains(lost, layout.Log))))
 			})
 		}
 	}

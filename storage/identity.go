@@ -11,10 +11,9 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/codec"
 	"github.com/vtop-log/vtop/storage/journal"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
-
-const identityName = "identity"
 
 // Identity is who the data directory is.
 type Identity struct {
@@ -57,7 +56,7 @@ var ErrBadDirectory = errors.New("the data directory cannot be used")
 // nothing else either. One that was used and has no good identity is refused: taken for a new one, it would forget what
 // it has promised.
 func readIdentity(fsys vfs.FS, dir string) (Identity, error) {
-	name := filepath.Join(dir, identityName)
+	name := filepath.Join(dir, layout.IdentityFile)
 	data, err := vfs.ReadFile(fsys, name, codec.MaxFile)
 	var id Identity
 	switch {
@@ -87,7 +86,7 @@ func usedBy(fsys vfs.FS, dir string) (string, error) {
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return "", fmt.Errorf("%w: %w", vtop.ErrStorage, err)
 	}
-	for _, sub := range []string{rangesDir, stagingDir, asideDir, trashDir} {
+	for _, sub := range []string{layout.RangesDir, layout.StagingDir, layout.AsideDir, layout.TrashDir} {
 		names, err := fsys.ReadDir(filepath.Join(dir, sub))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return "", fmt.Errorf("%w: %w", vtop.ErrStorage, err)
@@ -152,7 +151,7 @@ func (s *Store) updateIdentity(change func(*Identity) error) error {
 
 // writeIdentity makes an identity durable, and then that of the store. Nobody else writes it meanwhile.
 func (s *Store) writeIdentity(id Identity) error {
-	if err := vfs.WriteFileAtomic(s.fs, filepath.Join(s.dir, identityName), id.encode()); err != nil {
+	if err := vfs.WriteFileAtomic(s.fs, filepath.Join(s.dir, layout.IdentityFile), id.encode()); err != nil {
 		return fmt.Errorf("%w: %w", vtop.ErrStorage, err)
 	}
 	s.identity = id

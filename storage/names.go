@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
 )
 
 // CheckNames looks whether the directory still holds what the log has open: somebody may have removed it, or put
@@ -75,7 +76,7 @@ func (l *Log) missingName() (why string, err error) {
 
 // missingIdentity looks at the file `replica`, and reads it where it is not the one that was read last.
 func (l *Log) missingIdentity() (why string, err error) {
-	name := filepath.Join(l.dir, metaName)
+	name := filepath.Join(l.dir, layout.ReplicaFile)
 	info, err := l.fs.Stat(name)
 	if err == nil && info == l.identity {
 		return "", nil

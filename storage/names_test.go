@@ -8,22 +8,23 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 // I10: whoever removes files of a live replica, or puts others in their place, makes it one that may have forgotten:
 // the next look finds it, tells it once, and a restart knows it.
 func TestNames_RemovedUnderALiveLog(t *testing.T) {
-	tail := func(l *Log) string { return l.path(l.tailBase(), logSuffix) }
+	tail := func(l *Log) string { return l.path(l.tailBase(), layout.Log) }
 	cases := map[string]struct {
 		remove func(t *testing.T, fsys vfs.FS, l *Log)
 		reason string
 	}{
 		"directory": {func(t *testing.T, fsys vfs.FS, l *Log) { ok(t, fsys.RemoveAll(l.dir)) }, "its directory"},
-		"identity": {func(t *testing.T, fsys vfs.FS, l *Log) { ok(t, fsys.Remove(filepath.Join(l.dir, metaName))) },
+		"identity": {func(t *testing.T, fsys vfs.FS, l *Log) { ok(t, fsys.Remove(filepath.Join(l.dir, layout.ReplicaFile))) },
 			"replica is gone"},
 		"tail": {func(t *testing.T, fsys vfs.FS, l *Log) { ok(t, fsys.Remove(tail(l))) }, "its file is missing"},
-		"closed": {func(t *testing.T, fsys vfs.FS, l *Log) { ok(t, fsys.Remove(l.path(l.Closed()[0].Base, logSuffix))) },
+		"closed": {func(t *testing.T, fsys vfs.FS, l *Log) { ok(t, fsys.Remove(l.path(l.Closed()[0].Base, layout.Log))) },
 			"its file is missing"},
 		"other tail":  {replaceFile(tail), "another file"},
 		"other owner": {otherOwner, "now that of replica 99"},
@@ -72,7 +73,7 @@ func otherOwner(t *testing.T, fsys vfs.FS, l *Log) {
 	meta, err := l.readMeta()
 	ok(t, err)
 	meta.replicaID = 99
-	ok(t, vfs.WriteFileAtomic(fsys, filepath.Join(l.dir, metaName), meta.encode()))
+	ok(t, vfs.WriteFileAtomic(fsys, filepath.Join(l.dir, layout.ReplicaFile), meta.encode()))
 }
 
 // What is whole is not lost, whatever the log is doing: closing, giving an empty tail up, sealing, retention, a failed
@@ -123,8 +124,8 @@ func TestScrub_NameOfTheFile(t *testing.T) {
 	ld := newLeader(t, 330)
 	_, err := ld.s.Scrub(bg, testRange(0), 0, ld.want) // they are open now
 	ok(t, err)
-	ok(t, ld.fs.Remove(ld.l.path(ld.all[1].Base, logSuffix)))
-	replaceFile(func(l *Log) string { return l.path(ld.all[2].Base, logSuffix) })(t, ld.fs, ld.l)
+	ok(t, ld.fs.Remove(ld.l.path(ld.all[1].Base, layout.Log)))
+	replaceFile(func(l *Log) string { return l.path(ld.all[2].Base, layout.Log) })(t, ld.fs, ld.l)
 	verdicts, err := ld.s.Scrub(bg, testRange(0), 0, ld.want)
 	ok(t, err)
 	for i, v := range verdicts {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/producers"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -122,12 +123,13 @@ func (r *recovery) list() error {
 	if err != nil {
 		return err
 	}
-	kinds := map[string]map[vtop.Offset]bool{logSuffix: {}, manifestSuffix: {}, producerSuffix: {}, holeSuffix: {},
-		indexSuffix: {}}
+	kinds := map[string]map[vtop.Offset]bool{layout.Log: {}, layout.Manifest: {}, layout.Producers: {}, layout.Hole: {},
+		layout.Index: {}}
 	for _, name := range names {
-		base, ok := parseFileName(name, filepath.Ext(name))
+		base, ok := layout.ParseFileName(name, filepath.Ext(name))
 		kind := kinds[filepath.Ext(name)]
-		leftover := strings.HasSuffix(name, vfs.TempSuffix) || name == stageName || ok && kind != nil && base < r.meta.base
+		leftover := strings.HasSuffix(name, vfs.TempSuffix) || name == layout.StageFile || ok && kind != nil &&
+			base < r.meta.base
 		switch {
 		case leftover:
 			if err := l.fs.Remove(filepath.Join(l.dir, name)); err != nil {
@@ -135,12 +137,12 @@ func (r *recovery) list() error {
 			}
 		case ok && kind != nil:
 			kind[base] = true
-		case name != metaName:
+		case name != layout.ReplicaFile:
 			l.log.Warn("unknown file in the replica's directory is left alone", "file", name)
 		}
 	}
-	r.logs, r.manifests, r.snapshots, r.holes = kinds[logSuffix], kinds[manifestSuffix], kinds[producerSuffix],
-		kinds[holeSuffix]
+	r.logs, r.manifests, r.snapshots, r.holes = kinds[layout.Log], kinds[layout.Manifest], kinds[layout.Producers],
+		kinds[layout.Hole]
 	for base := range r.logs {
 		r.bases = append(r.bases, base)
 	}
@@ -156,8 +158,8 @@ func (r *recovery) list() error {
 // readManifests takes every good manifest. A damaged one is as good as none: the segment is read and sealed again.
 func (r *recovery) readManifests() {
 	for base := range r.manifests {
-		name := r.log.path(base, manifestSuffix)
-		m, err := readManifest(r.log.store.fs, name, base)
+		name := r.log.path(base, layout.Manifest)
+		m, err := layout.ReadManifest(r.log.store.fs, name, base)
 		if err != nil {
 			r.log.log.Warn("manifest is damaged; the segment is read again", "file", name, "error", err)
 			continue
@@ -165,18 +167,6 @@ func (r *recovery) readManifests() {
 		r.sealed[base] = m
 		r.sealedEnd = max(r.sealedEnd, m.End)
 	}
-}
-
-func readManifest(fsys vfs.FS, name string, base vtop.Offset) (*manifest.Manifest, error) {
-	data, err := vfs.ReadFile(fsys, name, manifest.MaxEncodedSize)
-	if err != nil {
-		return nil, err
-	}
-	m, err := manifest.Decode(data)
-	if err == nil && m.Base != base {
-		err = fmt.Errorf("%w: manifest of segment %d", vtop.ErrDamaged, m.Base)
-	}
-	return m, err
 }
 
 // segment takes the segment at base, which follows r.end.

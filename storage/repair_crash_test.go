@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
+	"github.com/vtop-log/vtop/storage/staging"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -158,7 +160,7 @@ func (w *repairWorld) goOn(s *Store) error {
 	return nil
 }
 
-func (w *repairWorld) replace(s *Store, want Want) error {
+func (w *repairWorld) replace(s *Store, want staging.Ref) error {
 	g, err := s.Stage(testRange(0))
 	if err != nil {
 		return err
@@ -213,7 +215,7 @@ func (w *repairWorld) run(seed uint64) {
 	l = w.s.Get(testRange(0))
 	want := w.a.Segments[rng.IntN(len(w.a.Segments))]
 	w.update(func() { w.step, w.hole = "damage", true })
-	switch name := l.path(want.Base, logSuffix); rng.IntN(3) {
+	switch name := l.path(want.Base, layout.Log); rng.IntN(3) {
 	case 0:
 		ok(t, w.fs.Remove(name))
 		ok(t, w.fs.SyncDir(filepath.Dir(name)))

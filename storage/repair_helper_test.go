@@ -10,6 +10,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/producers"
+	"github.com/vtop-log/vtop/storage/staging"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -21,7 +22,7 @@ type leader struct {
 	s  *Store
 	l  *Log
 	// all are the segments that were ever sealed: the catalogue.
-	all []Want
+	all []staging.Ref
 }
 
 // newLeader makes a log of n batches of an idempotent producer, with every closed segment sealed.
@@ -61,7 +62,7 @@ func (ld *leader) seal(t testing.TB) {
 		root, size, err := ld.l.Root(seg.Base)
 		ok(t, err)
 		ok(t, ld.l.Seal(seg.Base, root))
-		ld.all = append(ld.all, Want{Base: seg.Base, End: seg.End, Bytes: size, Root: root})
+		ld.all = append(ld.all, staging.Ref{Base: seg.Base, End: seg.End, Bytes: size, Root: root})
 	}
 }
 
@@ -115,7 +116,7 @@ func (ld *leader) follower(t testing.TB, s *Store, id vtop.ReplicaID, segments i
 }
 
 // transfer brings one segment into a staging, whatever is there of it.
-func (ld *leader) transfer(g *Staging, w Want) error {
+func (ld *leader) transfer(g *staging.Area, w staging.Ref) error {
 	encoded, err := ld.s.ReadManifest(testRange(0), w.Base, w.Root)
 	if err != nil {
 		return err

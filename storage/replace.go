@@ -7,7 +7,9 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/manifest"
+	"github.com/vtop-log/vtop/storage/staging"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -19,29 +21,29 @@ import (
 // Errors: vtop.ErrUnknownRange, ErrReplicaLost, ErrOffsetOutOfRange (retention took the segment: nothing is to be
 // replaced), ErrNotReady (not staged whole, or not sealed here), ErrDamaged (the staged bytes are not those of root), a
 // *BoundaryError (the hole does not hold the segment), ErrStorage.
-func (s *Store) ReplaceSegment(r vtop.Range, base vtop.Offset, root [32]byte, from *Staging) error {
+func (s *Store) ReplaceSegment(r vtop.Range, base vtop.Offset, root [32]byte, from *staging.Area) error {
 	l := s.Get(r)
 	if l == nil {
 		return fmt.Errorf("replace segment %d: %w: no replica of range %s here", base, vtop.ErrUnknownRange, r)
 	}
-	if from == nil || from.rng != r {
+	if from == nil || from.Range() != r {
 		return fmt.Errorf("replace segment %d of range %s: %w: the staging is of another range", base, r, vtop.ErrNotReady)
 	}
 	l.opMu.Lock()
 	defer l.opMu.Unlock()
-	seg, err := from.take(base, false)
+	seg, err := from.Hold(base)
 	if err != nil {
 		return err
 	}
-	defer seg.io.Unlock()
-	if needed, err := l.holeFor(base, root, seg.info.End); !needed {
+	defer seg.Release()
+	if needed, err := l.holeFor(base, root, seg.End()); !needed {
 		return err
 	}
-	m, err := from.verifyWhole(seg, root)
+	m, err := seg.Verify(root)
 	if err != nil {
 		return fmt.Errorf("replace segment %d of range %s: %w", base, r, err)
 	}
-	if err := l.replaceFiles(from, m); err != nil {
+	if err := l.replaceFiles(seg.Path(), m); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
 			err = errors.Join(err, l.checkNames()) // its directory may be gone
 		}
@@ -53,8 +55,7 @@ func (s *Store) ReplaceSegment(r vtop.Range, base vtop.Offset, root [32]byte, fr
 	l.mu.Unlock()
 	s.files.retire(old)
 	l.log.Info("a damaged segment is replaced", "segment", base, "end", m.End, "state", state)
-	from.forget(seg)
-	if err := errors.Join(from.removeStaged(base), s.fs.SyncDir(from.dir)); err != nil {
+	if err := seg.Remove(); err != nil {
 		l.log.Warn("what was staged of the replaced segment is not removed", "error", err)
 	}
 	return nil
@@ -86,44 +87,20 @@ func (l *Log) holeFor(base vtop.Offset, root [32]byte, end vtop.Offset) (bool, e
 	return true, nil
 }
 
-// verifyWhole reads a staged segment that is whole against the root that is wanted. Its io is held for writing.
-func (g *Staging) verifyWhole(seg *stagedSegment, root [32]byte) (*manifest.Manifest, error) {
-	base := seg.info.Base
-	if !seg.info.Whole || seg.info.Root != root {
-		return nil, fmt.Errorf("%w: it is not staged whole with root %x", vtop.ErrNotReady, root)
-	}
-	m, err := g.wholeManifest(base)
-	if err == nil && m.Root != root {
-		err = fmt.Errorf("%w: the staged manifest has root %x, want %x", vtop.ErrDamaged, m.Root, root)
-	}
-	if err != nil {
-		return nil, err
-	}
-	f, err := g.store.fs.Open(g.path(base, logSuffix))
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", vtop.ErrStorage, err)
-	}
-	defer f.Close()
-	if bad := m.Verify(f, m.Size); len(bad) > 0 {
-		return nil, bad[0]
-	}
-	return m, nil
-}
-
 // replaceFiles puts the files of a staged segment in place. The manifest goes first: with it and without the bytes the
 // segment is a hole to recovery; bytes without it could be taken for a segment that was never sealed.
-func (l *Log) replaceFiles(from *Staging, m *manifest.Manifest) error {
+func (l *Log) replaceFiles(staged string, m *manifest.Manifest) error {
 	fsys := l.fs
-	if err := vfs.WriteFileAtomic(fsys, l.path(m.Base, manifestSuffix), m.Encode()); err != nil {
+	if err := vfs.WriteFileAtomic(fsys, l.path(m.Base, layout.Manifest), m.Encode()); err != nil {
 		return err
 	}
-	if err := fsys.Rename(from.path(m.Base, logSuffix), l.path(m.Base, logSuffix)); err != nil {
+	if err := fsys.Rename(staged, l.path(m.Base, layout.Log)); err != nil {
 		return err
 	}
 	if err := fsys.SyncDir(l.dir); err != nil {
 		return err
 	}
-	for _, suffix := range []string{indexSuffix, holeSuffix} {
+	for _, suffix := range []string{layout.Index, layout.Hole} {
 		if err := fsys.Remove(l.path(m.Base, suffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

@@ -2,9 +2,12 @@ package storage
 
 import (
 	"fmt"
+	"path/filepath"
 	"testing"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
+	"github.com/vtop-log/vtop/storage/staging"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -26,7 +29,7 @@ func TestReplaceSegment_Damaged(t *testing.T) {
 		fsys := vfs.NewCrashFS(2)
 		s, l := sealedFollower(t, fsys, ld)
 		w := ld.all[at]
-		flipInPlace(t, fsys, l.path(w.Base, logSuffix), 70)
+		flipInPlace(t, fsys, l.path(w.Base, layout.Log), 70)
 		ok(t, s.Promise([]Promise{{testRange(0), 3, 120}})[0])
 		wantErr(t, l.VerifySegment(bg, w.Base), vtop.ErrDamaged)
 		g := mustStage(t, s)
@@ -54,12 +57,12 @@ func TestReplaceSegment_Damaged(t *testing.T) {
 				t.Fatalf("after a power cut: %+v", info)
 			}
 		}
-		ok(t, g.Discard())
+		discardStagings(t, s)
 	}
 }
 
 // g2 stages the segment again.
-func g2(t *testing.T, ld *leader, g *Staging, w Want) *Staging {
+func g2(t *testing.T, ld *leader, g *staging.Area, w staging.Ref) *staging.Area {
 	t.Helper()
 	ok(t, ld.transfer(g, w))
 	return g
@@ -75,11 +78,11 @@ func TestReplaceSegment_Missing(t *testing.T) {
 			s, l := sealedFollower(t, fsys, ld)
 			ok(t, s.Close())
 			for _, i := range order {
-				for _, suffix := range []string{logSuffix, indexSuffix, producerSuffix} {
+				for _, suffix := range []string{layout.Log, layout.Index, layout.Producers} {
 					_ = fsys.Remove(l.path(ld.all[i].Base, suffix))
 				}
 				if !manifests {
-					ok(t, fsys.Remove(l.path(ld.all[i].Base, manifestSuffix)))
+					ok(t, fsys.Remove(l.path(ld.all[i].Base, layout.Manifest)))
 				}
 			}
 			s = openStore(t, fsys)
@@ -157,9 +160,9 @@ func TestReplaceSegment_Refusals(t *testing.T) {
 	ok(t, l.SetLogStart(ld.all[0].End))
 	wantErr(t, s.ReplaceSegment(testRange(0), 0, ld.all[0].Root, g), vtop.ErrOffsetOutOfRange)
 	// Rot in the staging is found before the segment is replaced.
-	flipInPlace(t, fsys, l.path(ld.all[1].Base, logSuffix), 70)
+	flipInPlace(t, fsys, l.path(ld.all[1].Base, layout.Log), 70)
 	wantErr(t, l.VerifySegment(bg, ld.all[1].Base), vtop.ErrDamaged)
-	flipInPlace(t, fsys, g.path(ld.all[1].Base, logSuffix), 90)
+	flipInPlace(t, fsys, filepath.Join(stagingPath, layout.FileName(ld.all[1].Base, layout.Log)), 90)
 	wantErr(t, s.ReplaceSegment(testRange(0), ld.all[1].Base, ld.all[1].Root, g), vtop.ErrDamaged)
 	ok(t, l.Lose("test"))
 	wantErr(t, s.ReplaceSegment(testRange(0), ld.all[1].Base, ld.all[1].Root, g), vtop.ErrReplicaLost)
@@ -176,11 +179,11 @@ func TestCrashSweep_ReplaceMissing(t *testing.T) {
 		s, l := sealedFollower(t, fsys, ld)
 		ok(t, s.Close())
 		for _, w := range missing {
-			for _, suffix := range []string{logSuffix, indexSuffix, producerSuffix, manifestSuffix} {
+			for _, suffix := range []string{layout.Log, layout.Index, layout.Producers, layout.Manifest} {
 				_ = fsys.Remove(l.path(w.Base, suffix))
 			}
 		}
-		ok(t, fsys.Remove(l.path(missing[len(missing)-1].End, producerSuffix)))
+		ok(t, fsys.Remove(l.path(missing[len(missing)-1].End, layout.Producers)))
 		ok(t, fsys.SyncDir(l.dir))
 		s = openStore(t, fsys)
 		l = s.Get(testRange(0))
@@ -208,7 +211,7 @@ func TestCrashSweep_ReplaceMissing(t *testing.T) {
 }
 
 // fillAll opens what a power cut left and replaces what is missing.
-func fillAll(ld *leader, fsys vfs.FS, missing []Want) error {
+func fillAll(ld *leader, fsys vfs.FS, missing []staging.Ref) error {
 	s, err := tryOpen(fsys)
 	if err != nil {
 		return err

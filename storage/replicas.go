@@ -5,37 +5,21 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/journal"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 // newPrefix begins the name of a replica's directory until it is whole.
 const newPrefix = ".new-"
 
-// dirName returns the name of a range's directory: topic id and index.
-func dirName(r vtop.Range) string { return r.Topic.String() + "-" + strconv.Itoa(int(r.Index)) }
-
-func parseDirName(name string) (vtop.Range, bool) {
-	if len(name) < 38 || name[36] != '-' {
-		return vtop.Range{}, false
-	}
-	topic, err := vtop.ParseUUID(name[:36])
-	if err != nil {
-		return vtop.Range{}, false
-	}
-	index, err := strconv.ParseInt(name[37:], 10, 32)
-	r := vtop.Range{Topic: topic, Index: int32(index)}
-	return r, err == nil && index >= 0 && dirName(r) == name
-}
-
 // openReplicas recovers all replicas, some at once. lost, if not empty, says why none may vote.
 func (s *Store) openReplicas(lost string) error {
-	root := filepath.Join(s.dir, rangesDir)
+	root := filepath.Join(s.dir, layout.RangesDir)
 	names, err := s.fs.ReadDir(root)
 	if err != nil {
 		return err
@@ -43,7 +27,7 @@ func (s *Store) openReplicas(lost string) error {
 	slots := make(chan struct{}, openParallel)
 	var wait sync.WaitGroup
 	for _, name := range names {
-		r, ok := parseDirName(name)
+		r, ok := layout.ParseDirName(name)
 		switch {
 		case strings.HasPrefix(name, newPrefix): // never whole, never used
 			if err := s.fs.RemoveAll(filepath.Join(root, name)); err != nil {
@@ -69,7 +53,7 @@ func (s *Store) openReplicas(lost string) error {
 }
 
 func (s *Store) newLog(r vtop.Range, id vtop.ReplicaID) *Log {
-	dir := filepath.Join(s.dir, rangesDir, dirName(r))
+	dir := filepath.Join(s.dir, layout.RangesDir, layout.DirName(r))
 	return &Log{
 		store: s, replicaDir: replicaDir{s.fs, r, dir}, replicaID: id, log: s.log.With("range", r.String()),
 		segLimit: s.opt.SegmentBytes, suspect: -1, zero: zeroState{used: &s.zeroAhead},
@@ -84,7 +68,7 @@ func (l *Log) open(lost string) {
 		err = fmt.Errorf("%w: it is of range %s", vtop.ErrDamaged, meta.rng)
 	}
 	if err != nil {
-		l.openLost(0, fmt.Sprintf("the file %s: %v", filepath.Join(l.dir, metaName), err))
+		l.openLost(0, fmt.Sprintf("the file %s: %v", filepath.Join(l.dir, layout.ReplicaFile), err))
 		return
 	}
 	l.replicaID = meta.replicaID
@@ -150,7 +134,7 @@ func (s *Store) noteLost() error {
 			continue
 		}
 		s.missing[key] = fmt.Sprintf("the directory %s of replica %d is missing",
-			filepath.Join(s.dir, rangesDir, dirName(key.Range)), key.ReplicaID)
+			filepath.Join(s.dir, layout.RangesDir, layout.DirName(key.Range)), key.ReplicaID)
 		s.log.Error("the replica is lost", "range", key.Range.String(), "reason", s.missing[key])
 	}
 	return s.journal.Write(entries...)
@@ -161,7 +145,7 @@ func (s *Store) noteLost() error {
 // removed then, and by the next start if that fails.
 func (s *Store) Delete(r vtop.Range) error {
 	return s.takeOut(r, func(from string) error {
-		to, err := vfs.FreeName(s.fs, filepath.Join(s.dir, trashDir), dirName(r))
+		to, err := vfs.FreeName(s.fs, filepath.Join(s.dir, layout.TrashDir), layout.DirName(r))
 		if err != nil {
 			return err
 		}
@@ -178,7 +162,7 @@ func (s *Store) Delete(r vtop.Range) error {
 // SetAside moves the directory of a replica to aside/, where nothing touches it any more, and forgets it: its
 // promise and mark too, so that the range can have a replica under a new id.
 func (s *Store) SetAside(r vtop.Range, why string) error {
-	return s.takeOut(r, func(string) error { return s.moveAside(dirName(r), why) })
+	return s.takeOut(r, func(string) error { return s.moveAside(layout.DirName(r), why) })
 }
 
 // takeOut ends a replica: no operation on it is running when its directory moves, and none begins after.
@@ -235,15 +219,15 @@ func (l *Log) shutDown() error {
 
 // moveAside moves a directory out of ranges/, with a note beside it that says why.
 func (s *Store) moveAside(name, why string) error {
-	to, err := vfs.FreeName(s.fs, filepath.Join(s.dir, asideDir), name)
+	to, err := vfs.FreeName(s.fs, filepath.Join(s.dir, layout.AsideDir), name)
 	if err != nil {
 		return err
 	}
 	s.log.Warn("set aside", "directory", name, "to", to, "reason", why)
-	if err := vfs.WriteFileAtomic(s.fs, to+".why", []byte(why+"\n")); err != nil {
+	if err := vfs.WriteFileAtomic(s.fs, to+layout.Why, []byte(why+"\n")); err != nil {
 		s.log.Warn("the reason is not noted", "error", err)
 	}
-	return s.move(filepath.Join(s.dir, rangesDir, name), to)
+	return s.move(filepath.Join(s.dir, layout.RangesDir, name), to)
 }
 
 // move renames a directory from one parent to another, durably. The new parent is synced first: a crash leaves it
@@ -257,7 +241,7 @@ func (s *Store) move(from, to string) error {
 
 // sweepTrash removes what deletions have left.
 func (s *Store) sweepTrash() {
-	dir := filepath.Join(s.dir, trashDir)
+	dir := filepath.Join(s.dir, layout.TrashDir)
 	names, err := s.fs.ReadDir(dir)
 	for _, name := range names {
 		err = errors.Join(err, s.fs.RemoveAll(filepath.Join(dir, name)))

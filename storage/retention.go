@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/producers"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
@@ -83,7 +84,7 @@ func (l *Log) reclaim() error {
 
 // keptProducers reports whether there is a snapshot of the producer state at a segment's end.
 func (l *Log) keptProducers(end vtop.Offset) bool {
-	_, err := l.store.fs.Stat(l.path(end, producerSuffix))
+	_, err := l.store.fs.Stat(l.path(end, layout.Producers))
 	return err == nil
 }
 
@@ -92,11 +93,11 @@ func (l *Log) keepProducers(s *segment) error {
 	if _, err := l.readSnapshot(s.end); !errors.Is(err, vtop.ErrDamaged) {
 		return err
 	}
-	m, err := readManifest(l.store.fs, l.path(s.base, manifestSuffix), s.base)
+	m, err := layout.ReadManifest(l.store.fs, l.path(s.base, layout.Manifest), s.base)
 	if err != nil {
 		return err
 	}
-	return vfs.WriteFileAtomic(l.store.fs, l.path(s.end, producerSuffix),
+	return vfs.WriteFileAtomic(l.store.fs, l.path(s.end, layout.Producers),
 		producers.EncodeSnapshot(l.rng, s.end, m.Producers))
 }
 
@@ -121,7 +122,7 @@ func (l *Log) unlink(victims []*segment) error {
 	var errs []error
 	l.store.files.retire(victims...)
 	for _, s := range victims {
-		for _, suffix := range []string{logSuffix, indexSuffix, manifestSuffix, producerSuffix, holeSuffix} {
+		for _, suffix := range []string{layout.Log, layout.Index, layout.Manifest, layout.Producers, layout.Hole} {
 			if err := l.store.fs.Remove(l.path(s.base, suffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				errs = append(errs, err)
 			}

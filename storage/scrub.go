@@ -7,7 +7,9 @@ import (
 	"io/fs"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/manifest"
+	"github.com/vtop-log/vtop/storage/pace"
 )
 
 // Health is what a scrub found out about one segment.
@@ -68,7 +70,7 @@ func (s *Store) ScrubEach(ctx context.Context, r vtop.Range, bytesPerSecond int6
 	if err := errors.Join(l.CheckNames(), l.Err()); err != nil && !errors.Is(err, vtop.ErrStorage) {
 		return fmt.Errorf("scrub: %w", err)
 	}
-	c := scrubber{ctx: ctx, log: l, pace: newPacer(bytesPerSecond)}
+	c := scrubber{ctx: ctx, log: l, pacer: pace.New(bytesPerSecond)}
 	for _, seg := range l.Segments() {
 		if seg.State == SegmentTail {
 			continue
@@ -87,9 +89,9 @@ func (s *Store) ScrubEach(ctx context.Context, r vtop.Range, bytesPerSecond int6
 
 // scrubber reads the sealed segments of one log at a pace.
 type scrubber struct {
-	ctx  context.Context
-	log  *Log
-	pace *pacer
+	ctx   context.Context
+	log   *Log
+	pacer *pace.Pacer
 }
 
 // judge fills in the verdict on one segment. known says that the catalogue has it, with root v.Want.
@@ -128,11 +130,11 @@ func (c *scrubber) judge(v *Verdict, known bool) {
 // not on the disk, or the file was put back: the segment is served again.
 func (c *scrubber) readsWell(v *Verdict) bool {
 	l, base := c.log, v.Segment.Base
-	m, err := readManifest(l.fs, l.path(base, manifestSuffix), base)
+	m, err := layout.ReadManifest(l.fs, l.path(base, layout.Manifest), base)
 	if err != nil || m.Root != v.Want {
 		return false
 	}
-	f, err := l.fs.Open(l.path(base, logSuffix))
+	f, err := l.fs.Open(l.path(base, layout.Log))
 	if err != nil {
 		return false
 	}
@@ -161,7 +163,7 @@ func (l *Log) closeHole(m *manifest.Manifest) bool {
 	if needed, err := l.holeFor(m.Base, m.Root, m.End); !needed {
 		return err == nil
 	}
-	err := l.fs.Remove(l.path(m.Base, holeSuffix))
+	err := l.fs.Remove(l.path(m.Base, layout.Hole))
 	if err == nil || errors.Is(err, fs.ErrNotExist) {
 		err = l.fs.SyncDir(l.dir)
 	}
@@ -208,7 +210,7 @@ func (c *scrubber) readChunks(m *manifest.Manifest, v *Verdict, read func(i int,
 	defer c.log.store.pieces.Put(buf)
 	for i := range m.Chunks {
 		_, length := m.ChunkRange(i)
-		if err := c.pace.take(c.ctx, length); err != nil {
+		if err := c.pacer.Take(c.ctx, length); err != nil {
 			return fmt.Errorf("read up to byte %d of %d: %w", v.Read, m.Size, err)
 		}
 		if err := read(i, buf[:length]); err != nil {

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -18,8 +18,8 @@ func TestScrub_Verdicts(t *testing.T) {
 	_, err := ld.l.CloseTail(30)
 	ok(t, err)
 	settle(t, ld.l)
-	flipInPlace(t, ld.fs, ld.l.path(ld.all[1].Base, logSuffix), -1)
-	edit(t, ld.fs, ld.l.path(ld.all[2].Base, manifestSuffix), flip(40))
+	flipInPlace(t, ld.fs, ld.l.path(ld.all[1].Base, layout.Log), -1)
+	edit(t, ld.fs, ld.l.path(ld.all[2].Base, layout.Manifest), flip(40))
 	var told []Damage
 	ld.s.opt.OnDamage = func(d Damage) { told = append(told, d) }
 	want := func(base vtop.Offset) ([32]byte, bool) {
@@ -72,7 +72,7 @@ func TestScrub_Verdicts(t *testing.T) {
 func TestScrub_SegmentThatReadsWellAgain(t *testing.T) {
 	ld := newLeader(t, 330)
 	settle(t, ld.l)
-	path := ld.l.path(ld.all[1].Base, logSuffix)
+	path := ld.l.path(ld.all[1].Base, layout.Log)
 	for _, restart := range []bool{false, true} {
 		flipInPlace(t, ld.fs, path, -1)
 		verdicts, err := ld.s.Scrub(bg, testRange(0), 0, ld.want)
@@ -114,7 +114,8 @@ func TestScrub_CouldNotLook(t *testing.T) {
 	})
 	wantErr(t, err, cause)
 	ld.s.files.drop(ld.l.segs[1])
-	ld.fs.SetHook(vfs.Fail(vfs.On(vfs.OpOpen, fileName(ld.all[1].Base, logSuffix)), errors.New("too many open files")))
+	ld.fs.SetHook(vfs.Fail(vfs.On(vfs.OpOpen, layout.FileName(ld.all[1].Base, layout.Log)),
+		errors.New("too many open files")))
 	verdicts, err := ld.s.Scrub(bg, testRange(0), 0, ld.want)
 	ok(t, err)
 	if verdicts[1].Health != HealthUnknown || len(ld.l.Holes()) != 0 {
@@ -125,25 +126,4 @@ func TestScrub_CouldNotLook(t *testing.T) {
 	ok(t, ld.l.Lose("test"))
 	_, err = ld.s.Scrub(bg, testRange(0), 0, ld.want)
 	wantErr(t, err, vtop.ErrReplicaLost)
-}
-
-// The pacer asks for the time that the bytes are worth, and forgives no more than a second of idleness.
-func TestPacer_Due(t *testing.T) {
-	p := newPacer(1000)
-	at := p.began
-	if wait := p.due(500, at); wait != 500*time.Millisecond {
-		t.Fatalf("wait %s", wait)
-	}
-	if wait := p.due(500, at.Add(500*time.Millisecond)); wait != 500*time.Millisecond {
-		t.Fatalf("wait %s", wait)
-	}
-	if wait := p.due(1000, at.Add(time.Hour)); wait != 0 {
-		t.Fatalf("after an idle hour: wait %s", wait)
-	}
-	if wait := p.due(1000, at.Add(time.Hour)); wait != time.Second {
-		t.Fatalf("wait %s", wait)
-	}
-	ctx, cancel := context.WithCancel(bg)
-	cancel()
-	wantErr(t, newPacer(1).take(ctx, 1<<30), context.Canceled)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
@@ -103,7 +104,7 @@ func (l *Log) compute(base vtop.Offset) (*manifest.Manifest, error) {
 		return computed, nil
 	}
 	if plan.sealed {
-		return readManifest(l.store.fs, l.path(base, manifestSuffix), base)
+		return layout.ReadManifest(l.store.fs, l.path(base, layout.Manifest), base)
 	}
 	state, err := l.readSnapshot(plan.limit)
 	if err != nil {
@@ -183,7 +184,7 @@ func (l *Log) Seal(base vtop.Offset, want [32]byte) error {
 	if plan.sealed {
 		return nil
 	}
-	if err := vfs.WriteFileAtomic(l.store.fs, l.path(base, manifestSuffix), m.Encode()); err != nil {
+	if err := vfs.WriteFileAtomic(l.store.fs, l.path(base, layout.Manifest), m.Encode()); err != nil {
 		return fmt.Errorf("range %s: %w: seal %d: %w", l.rng, vtop.ErrStorage, base, err)
 	}
 	l.mu.Lock()
@@ -205,7 +206,7 @@ func (l *Log) Manifest(base vtop.Offset) (*manifest.Manifest, error) {
 	if err != nil {
 		return nil, err
 	}
-	return readManifest(l.store.fs, l.path(base, manifestSuffix), base)
+	return layout.ReadManifest(l.store.fs, l.path(base, layout.Manifest), base)
 }
 
 // VerifySegment reads a sealed segment whole and checks it against its manifest; damage makes it a hole and is

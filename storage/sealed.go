@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
@@ -128,7 +129,7 @@ func (r *SealedReader) damaged(reason string) error {
 
 // readChunks reads the manifest of the log's segment, all but the producer state.
 func (r *SealedReader) readChunks() (*manifest.Manifest, error) {
-	m, err := readManifest(r.store.fs, r.log.path(r.info.Base, manifestSuffix), r.info.Base)
+	m, err := layout.ReadManifest(r.store.fs, r.log.path(r.info.Base, layout.Manifest), r.info.Base)
 	switch {
 	case errors.Is(err, vtop.ErrDamaged):
 		return nil, r.damaged(fmt.Sprintf("its manifest cannot be read: %v", err))
@@ -148,7 +149,7 @@ func (s *Store) ReadManifest(r vtop.Range, base vtop.Offset, root [32]byte) ([]b
 		return nil, err
 	}
 	defer reader.Close()
-	m, err := readManifest(s.fs, reader.log.path(base, manifestSuffix), base)
+	m, err := layout.ReadManifest(s.fs, reader.log.path(base, layout.Manifest), base)
 	if errors.Is(err, vtop.ErrDamaged) || err == nil && m.Root != root {
 		return nil, reader.damaged(fmt.Sprintf("its manifest is not what it was: %v", err))
 	} else if err != nil {

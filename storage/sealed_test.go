@@ -6,12 +6,14 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/manifest"
+	"github.com/vtop-log/vtop/storage/staging"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 // readSealed reads a segment whole.
-func readSealed(s *Store, w Want) ([]byte, error) {
+func readSealed(s *Store, w staging.Ref) ([]byte, error) {
 	r, err := s.OpenSealed(testRange(0), w.Base, w.Root)
 	if err != nil {
 		return nil, err
@@ -46,7 +48,7 @@ func TestSealedReader_FinishesUnderRetention(t *testing.T) {
 func TestSealedReader_AnyRead(t *testing.T) {
 	ld := bigLeader(t, 9)
 	w := ld.all[0]
-	want, err := vfs.ReadFile(ld.fs, ld.l.path(w.Base, logSuffix), 1<<30)
+	want, err := vfs.ReadFile(ld.fs, ld.l.path(w.Base, layout.Log), 1<<30)
 	ok(t, err)
 	if len(want) <= 2*manifest.ChunkSize {
 		t.Fatalf("%d bytes are too few chunks", len(want))
@@ -85,7 +87,7 @@ func TestSealedReader_NeverServesDamage(t *testing.T) {
 		ld := bigLeader(t, 9)
 		ld.s.opt.OnDamage = func(d Damage) { told = append(told, d) }
 		w := ld.all[0]
-		flipInPlace(t, ld.fs, ld.l.path(w.Base, logSuffix), at)
+		flipInPlace(t, ld.fs, ld.l.path(w.Base, layout.Log), at)
 		r, err := ld.s.OpenSealed(testRange(0), w.Base, w.Root)
 		ok(t, err)
 		place := (at + w.Bytes) % w.Bytes
@@ -133,11 +135,11 @@ func TestOpenSealed_Refusals(t *testing.T) {
 		open func() error
 		want error
 	}{
-		{"another root", func() error { _, err := readSealed(ld.s, Want{Base: 0, Root: [32]byte{1}}); return err },
+		{"another root", func() error { _, err := readSealed(ld.s, staging.Ref{Base: 0, Root: [32]byte{1}}); return err },
 			ErrWrongRoot},
-		{"the tail", func() error { _, err := readSealed(ld.s, Want{Base: ld.l.tailBase(), Root: root}); return err },
+		{"the tail", func() error { _, err := readSealed(ld.s, staging.Ref{Base: ld.l.tailBase(), Root: root}); return err },
 			ErrNoSegment},
-		{"inside a segment", func() error { _, err := readSealed(ld.s, Want{Base: 1, Root: root}); return err },
+		{"inside a segment", func() error { _, err := readSealed(ld.s, staging.Ref{Base: 1, Root: root}); return err },
 			ErrNoSegment},
 		{"no such range", func() error { _, err := ld.s.OpenSealed(testRange(3), 0, root); return err },
 			vtop.ErrUnknownRange},
@@ -148,9 +150,9 @@ func TestOpenSealed_Refusals(t *testing.T) {
 
 // A manifest or a file that vanished or rotted is damage of the segment too.
 func TestOpenSealed_FilesGone(t *testing.T) {
-	for _, suffix := range []string{logSuffix, manifestSuffix} {
+	for _, suffix := range []string{layout.Log, layout.Manifest} {
 		for _, how := range []string{"removed", "flipped"} {
-			if suffix == logSuffix && how == "flipped" {
+			if suffix == layout.Log && how == "flipped" {
 				continue
 			}
 			ld := newLeader(t, 100)

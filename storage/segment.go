@@ -2,6 +2,7 @@ package storage
 
 import (
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
 )
 
 // segment is one file of batches. Except where told, its fields are under the log's mu.
@@ -38,7 +39,7 @@ type segment struct {
 }
 
 func (l *Log) newSegment(base vtop.Offset) *segment {
-	return &segment{base: base, end: base, path: l.path(base, logSuffix), index: newIndex(l.store.opt.IndexBytes)}
+	return &segment{base: base, end: base, path: l.path(base, layout.Log), index: newIndex(l.store.opt.IndexBytes)}
 }
 
 // segmentAtLocked returns the position in segs of the segment that holds offset o; o at the log end gives the

@@ -11,6 +11,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/journal"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -26,7 +27,7 @@ func tree(t testing.TB, fsys vfs.FS, dir string) string {
 		ok(t, err)
 		if info.IsDir {
 			fmt.Fprintf(&out, "%s/\n%s", path, tree(t, fsys, path))
-		} else if name != lockName {
+		} else if name != layout.LockFile {
 			data, err := vfs.ReadFile(fsys, path, 1<<30)
 			ok(t, err)
 			fmt.Fprintf(&out, "%s %x\n", path, data)
@@ -43,8 +44,8 @@ func written(b []byte) int { return len(bytes.TrimRight(b, "\x00")) }
 func TestStart_SmallFiles(t *testing.T) {
 	ld := newLeader(t, 250)
 	first, second := ld.all[0], ld.all[1]
-	replica := filepath.Join(rangesDir, dirName(testRange(0)))
-	stage := filepath.Join(stagingDir, dirName(testRange(0)))
+	replica := filepath.Join(layout.RangesDir, layout.DirName(testRange(0)))
+	stage := filepath.Join(layout.StagingDir, layout.DirName(testRange(0)))
 	for _, file := range []struct {
 		name string
 		// refused: the store does not open, and nothing is changed. Otherwise state is that of the replica, and missing the
@@ -54,17 +55,18 @@ func TestStart_SmallFiles(t *testing.T) {
 		// reason is in the error, or in the reason of the replica.
 		reason string
 	}{
-		{identityName, true, 0, 0, filepath.Join(testDir, identityName)},
+		{layout.IdentityFile, true, 0, 0, filepath.Join(testDir, layout.IdentityFile)},
 		{journal.FileName, false, StateLost, StateLost, "the journal is damaged"},
-		{filepath.Join(replica, metaName), false, StateLost, StateLost, filepath.Join(testDir, replica, metaName)},
+		{filepath.Join(replica, layout.ReplicaFile), false, StateLost, StateLost,
+			filepath.Join(testDir, replica, layout.ReplicaFile)},
 		// sealed again
-		{filepath.Join(replica, fileName(first.Base, manifestSuffix)), false, StateHoles, StateHoles, "segment 92"},
-		{filepath.Join(replica, fileName(first.Base, indexSuffix)), false, StateHoles, StateHoles, "segment 92"},
-		{filepath.Join(replica, fileName(first.End, producerSuffix)), false, StateHoles, StateHoles, "segment 92"},
+		{filepath.Join(replica, layout.FileName(first.Base, layout.Manifest)), false, StateHoles, StateHoles, "segment 92"},
+		{filepath.Join(replica, layout.FileName(first.Base, layout.Index)), false, StateHoles, StateHoles, "segment 92"},
+		{filepath.Join(replica, layout.FileName(first.End, layout.Producers)), false, StateHoles, StateHoles, "segment 92"},
 		// until the next scrub
-		{filepath.Join(replica, fileName(92, holeSuffix)), false, StateHoles, StateHealthy, "cannot be read"},
-		{filepath.Join(stage, stageName), false, StateHoles, StateHoles, "segment 92"},
-		{filepath.Join(stage, fileName(second.Base, wantSuffix)), false, StateHoles, StateHoles, "segment 92"},
+		{filepath.Join(replica, layout.FileName(92, layout.Hole)), false, StateHoles, StateHealthy, "cannot be read"},
+		{filepath.Join(stage, layout.StageFile), false, StateHoles, StateHoles, "segment 92"},
+		{filepath.Join(stage, layout.FileName(second.Base, layout.Want)), false, StateHoles, StateHoles, "segment 92"},
 	} {
 		for what, change := range map[string]func([]byte) []byte{
 			"emptied": func([]byte) []byte { return nil },
@@ -76,7 +78,7 @@ func TestStart_SmallFiles(t *testing.T) {
 			t.Run(filepath.Base(file.name)+" "+what, func(t *testing.T) {
 				fsys := vfs.NewCrashFS(2)
 				s, l := sealedFollower(t, fsys, ld)
-				flipInPlace(t, fsys, l.path(92, logSuffix), 70)
+				flipInPlace(t, fsys, l.path(92, layout.Log), 70)
 				wantErr(t, l.VerifySegment(bg, 92), vtop.ErrDamaged)
 				ld.begin(t, mustStage(t, s), second)
 				ok(t, s.Close())
@@ -137,9 +139,9 @@ func TestStart_NewDirectory(t *testing.T) {
 	fsys.SetHook(nil)
 	ok(t, failed)
 	ok(t, s.Close())
-	for _, left := range [][]string{{journal.FileName}, {rangesDir}, {journal.FileName, rangesDir}, nil} {
+	for _, left := range [][]string{{journal.FileName}, {layout.RangesDir}, {journal.FileName, layout.RangesDir}, nil} {
 		clone := fsys.KillClone()
-		for _, name := range []string{identityName, journal.FileName, rangesDir} {
+		for _, name := range []string{layout.IdentityFile, journal.FileName, layout.RangesDir} {
 			if !slices.Contains(left, name) {
 				ok(t, clone.RemoveAll(filepath.Join(testDir, name)))
 			}

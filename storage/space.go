@@ -7,24 +7,24 @@ import (
 	"path/filepath"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
 )
 
 // Admits returns nil, or vtop.ErrNoSpace while free space, less what is buffered, is under the reserve that is
 // kept for promises, manifests, log-start moves and the metadata. Cheap: memory only.
-func (s *Store) Admits() error {
+func (s *Store) Admits() error { return s.checkSpace(0) }
+
+// checkSpace returns vtop.ErrNoSpace if writing this many more bytes would use the reserve.
+func (s *Store) checkSpace(bytes int64) error {
 	free, reserve, buffered := s.free.Load(), s.reserve.Load(), uint64(max(s.buffered.Load(), 0))
-	if free >= reserve+buffered {
+	if free >= reserve+buffered+uint64(bytes) {
 		return nil
 	}
-	return s.noSpace(free, reserve)
+	return fmt.Errorf("%w: %d bytes are free in %s, %d are kept in reserve", vtop.ErrNoSpace, free, s.dir, reserve)
 }
 
 // Space is the free space seen last, and how much of it is kept in reserve.
 func (s *Store) Space() (free, reserve uint64) { return s.free.Load(), s.reserve.Load() }
-
-func (s *Store) noSpace(free, reserve uint64) error {
-	return fmt.Errorf("%w: %d bytes are free in %s, %d are kept in reserve", vtop.ErrNoSpace, free, s.dir, reserve)
-}
 
 // look measures the free space.
 func (s *Store) look() error {
@@ -82,7 +82,7 @@ func (s *Store) runProbe(done chan struct{}) {
 
 // probeOnce writes a new file each time: a failed sync is never asked again of the same one.
 func (s *Store) probeOnce() error {
-	f, err := s.fs.Create(filepath.Join(s.dir, probeName))
+	f, err := s.fs.Create(filepath.Join(s.dir, layout.ProbeFile))
 	if err == nil {
 		_, err = f.WriteAt([]byte("vtop probes its disk\n"), 0)
 		if err == nil {

@@ -10,11 +10,13 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/manifest"
+	"github.com/vtop-log/vtop/storage/staging"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-func mustStage(t testing.TB, s *Store) *Staging {
+func mustStage(t testing.TB, s *Store) *staging.Area {
 	t.Helper()
 	g, err := s.Stage(testRange(0))
 	ok(t, err)
@@ -22,7 +24,7 @@ func mustStage(t testing.TB, s *Store) *Staging {
 }
 
 // begin puts a segment's manifest into a staging and returns the bytes of the segment.
-func (ld *leader) begin(t testing.TB, g *Staging, w Want) ([]byte, *manifest.Manifest) {
+func (ld *leader) begin(t testing.TB, g *staging.Area, w staging.Ref) ([]byte, *manifest.Manifest) {
 	t.Helper()
 	encoded, err := ld.s.ReadManifest(testRange(0), w.Base, w.Root)
 	ok(t, err)
@@ -60,7 +62,7 @@ func TestStaging_Resumes(t *testing.T) {
 	}
 	kept := fsys.CrashClone(newRand(1), vfs.KeepAll())
 	none := fsys.CrashClone(newRand(1), vfs.KeepNone())
-	ok(t, g.Close())
+	g.Close()
 	wantErr(t, g.WriteChunk(w.Base, 2, chunkOf(m, data, 2)), vtop.ErrClosed)
 	_, err = g.Missing(w.Base)
 	wantErr(t, err, vtop.ErrClosed)
@@ -92,10 +94,10 @@ func TestStaging_Resumes(t *testing.T) {
 		ok(t, g.Finish(w.Base))
 		after := fsys.CrashClone(newRand(3), vfs.KeepNone())
 		segs := mustStage(t, openStore(t, after)).Segments()
-		if len(segs) != 1 || !segs[0].Whole || segs[0].Root != w.Root || segs[0].Have != w.Bytes {
+		if len(segs) != 1 || !segs[0].Complete || segs[0].Root != w.Root || segs[0].Have != w.Bytes {
 			t.Fatalf("%s: %+v", name, segs)
 		}
-		got, err := vfs.ReadFile(after, filepath.Join(s.stagePath(testRange(0)), fileName(w.Base, logSuffix)), 1<<30)
+		got, err := vfs.ReadFile(after, filepath.Join(stagingPath, layout.FileName(w.Base, layout.Log)), 1<<30)
 		if err != nil || !bytes.Equal(got, data) {
 			t.Fatalf("%s: other bytes are staged: %v", name, err)
 		}
@@ -136,7 +138,7 @@ func TestStaging_RefusesWhatDoesNotVerify(t *testing.T) {
 	if segs := g.Segments(); segs[0].Have != 0 {
 		t.Fatalf("%+v", segs)
 	}
-	got, err := vfs.ReadFile(s.fs, filepath.Join(g.dir, fileName(w.Base, partSuffix)), 1<<30)
+	got, err := vfs.ReadFile(s.fs, filepath.Join(stagingPath, layout.FileName(w.Base, layout.Part)), 1<<30)
 	if err != nil || len(got) != 0 {
 		t.Fatalf("%d bytes were written: %v", len(got), err)
 	}
@@ -164,11 +166,11 @@ func TestStaging_AnotherRootReplaces(t *testing.T) {
 		other.seal(t)
 		ok(t, other.transfer(g, other.all[0]))
 		segs := g.Segments()
-		if len(segs) != 1 || !segs[0].Whole || segs[0].Root != other.all[0].Root {
+		if len(segs) != 1 || !segs[0].Complete || segs[0].Root != other.all[0].Root {
 			t.Fatalf("%+v", segs)
 		}
 		ok(t, g.Drop(0))
-		if names, _ := s.fs.ReadDir(g.dir); len(names) != 1 || len(g.Segments()) != 0 {
+		if names, _ := s.fs.ReadDir(stagingPath); len(names) != 1 || len(g.Segments()) != 0 {
 			t.Fatalf("left: %v", names)
 		}
 	}
@@ -237,8 +239,7 @@ func TestStaging_Sweep(t *testing.T) {
 	if len(removed) != 1 || removed[0] != testRange(1) || len(s.Stagings()) != 1 {
 		t.Fatalf("%v, %+v", removed, s.Stagings())
 	}
-	_, err = s.SweepStaging(func(vtop.Range) bool { return false })
-	ok(t, err)
+	discardStagings(t, s)
 	_, err = g.Begin(0, ld.all[0].Root, nil)
 	if err == nil {
 		t.Fatal("a swept staging goes on")
@@ -250,18 +251,18 @@ func TestStaging_Sweep(t *testing.T) {
 	g = mustStage(t, s)
 	ok(t, ld.transfer(g, ld.all[0]))
 	ok(t, s.Close())
-	edit(t, fsys, filepath.Join(g.dir, stageName), flip(20))
+	edit(t, fsys, filepath.Join(stagingPath, layout.StageFile), flip(20))
 	s = openStore(t, fsys)
 	if segs := mustStage(t, s).Segments(); len(segs) != 0 {
 		t.Fatalf("a staging that does not say whose it is is believed: %+v", segs)
 	}
 	ok(t, ld.transfer(mustStage(t, s), ld.all[0]))
 	ok(t, s.SetCluster(vtop.UUID{7}))
-	ok(t, mustStage(t, s).Close())
+	mustStage(t, s).Close()
 	if segs := mustStage(t, s).Segments(); len(segs) != 0 {
 		t.Fatalf("a staging of another cluster is believed: %+v", segs)
 	}
-	ok(t, mustStage(t, s).Discard())
+	discardStagings(t, s)
 	if infos := s.Stagings(); len(infos) != 0 {
 		t.Fatalf("%+v", infos)
 	}
@@ -277,10 +278,10 @@ func TestStaging_TakeLocal(t *testing.T) {
 			s := openStore(t, fsys)
 			l := ld.follower(t, s, 3, 4)
 			if where == "aside without manifests" {
-				ok(t, fsys.Remove(l.path(ld.all[0].Base, manifestSuffix)))
+				ok(t, fsys.Remove(l.path(ld.all[0].Base, layout.Manifest)))
 			}
-			flipInPlace(t, fsys, l.path(ld.all[1].Base, logSuffix), 100)
-			edit(t, fsys, l.path(ld.all[2].Base, logSuffix), func(b []byte) []byte { return b[:len(b)-1] })
+			flipInPlace(t, fsys, l.path(ld.all[1].Base, layout.Log), 100)
+			edit(t, fsys, l.path(ld.all[2].Base, layout.Log), func(b []byte) []byte { return b[:len(b)-1] })
 			ok(t, l.Lose("test"))
 			if where != "lost" {
 				ok(t, s.SetAside(testRange(0), "test"))
@@ -294,7 +295,7 @@ func TestStaging_TakeLocal(t *testing.T) {
 			}
 			other := ld.all[0]
 			other.Root[0]++
-			if wrong, err := g.TakeLocal(bg, 0, []Want{other}); err != nil || len(wrong) != 0 {
+			if wrong, err := g.TakeLocal(bg, 0, []staging.Ref{other}); err != nil || len(wrong) != 0 {
 				t.Fatalf("another root: took %v, %v", wrong, err)
 			}
 			again, err := g.TakeLocal(bg, 0, ld.all[:1])
@@ -308,7 +309,7 @@ func TestStaging_TakeLocal(t *testing.T) {
 				t.Fatal("the old directory was changed")
 			}
 			for _, seg := range g.Segments() {
-				if !seg.Whole {
+				if !seg.Complete {
 					t.Fatalf("%+v", seg)
 				}
 			}
@@ -334,7 +335,7 @@ func TestStaging_TakeLocalStopsAndCopies(t *testing.T) {
 	cancel(cause)
 	_, err := g.TakeLocal(ctx, 0, ld.all)
 	wantErr(t, err, cause)
-	if names, _ := fsys.ReadDir(g.dir); strings.Join(names, " ") != stageName {
+	if names, _ := fsys.ReadDir(stagingPath); strings.Join(names, " ") != layout.StageFile {
 		t.Fatalf("left: %v", names)
 	}
 	// Closing ends a search that reads slowly; it does not wait for it.
@@ -347,7 +348,7 @@ func TestStaging_TakeLocalStopsAndCopies(t *testing.T) {
 	}()
 	<-linked.Arrived()
 	linked.Open()
-	ok(t, g.Close())
+	g.Close()
 	wantErr(t, <-ended, vtop.ErrClosed)
 	g = mustStage(t, s)
 	fsys.SetHook(vfs.Fail(vfs.On(vfs.OpLink, "*"), syscall.EPERM))
@@ -385,8 +386,17 @@ func TestStaging_ManyAtOnce(t *testing.T) {
 		ok(t, <-done)
 	}
 	for _, seg := range g.Segments() {
-		if !seg.Whole {
+		if !seg.Complete {
 			t.Fatalf("%+v", seg)
 		}
 	}
+}
+
+// stagingPath is the directory of the area that mustStage opens.
+var stagingPath = layout.StagingPath(testDir, testRange(0))
+
+func discardStagings(t testing.TB, s *Store) {
+	t.Helper()
+	_, err := s.SweepStaging(func(vtop.Range) bool { return false })
+	ok(t, err)
 }

@@ -16,18 +16,10 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/iolock"
 	"github.com/vtop-log/vtop/storage/journal"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/manifest"
+	"github.com/vtop-log/vtop/storage/staging"
 	"github.com/vtop-log/vtop/storage/vfs"
-)
-
-// Names in the data directory.
-const (
-	lockName   = "lock"
-	probeName  = "probe"
-	rangesDir  = "ranges"
-	stagingDir = "staging"
-	asideDir   = "aside"
-	trashDir   = "trash"
 )
 
 // Store is one data directory. All methods may be called by many goroutines at once.
@@ -71,7 +63,7 @@ type Store struct {
 
 	// stageMu is held while stagings are opened or removed. It comes after createMu.
 	stageMu  iolock.Mutex
-	stagings map[vtop.Range]*Staging
+	stagings map[vtop.Range]*staging.Area
 
 	// mu guards the map, not the logs in it.
 	mu     sync.Mutex
@@ -93,7 +85,7 @@ func Open(fsys vfs.FS, dir string, opt Options) (*Store, error) {
 	s := &Store{
 		fs: fsys, dir: dir, opt: opt, log: opt.Log.Named("storage"),
 		files: &fileCache{fs: fsys, limit: opt.OpenFiles}, ioSlots: make(chan struct{}, opt.FlushParallel),
-		logs: map[vtop.Range]*Log{}, missing: map[journal.Key]string{}, stagings: map[vtop.Range]*Staging{},
+		logs: map[vtop.Range]*Log{}, missing: map[journal.Key]string{}, stagings: map[vtop.Range]*staging.Area{},
 	}
 	s.gather.threshold, s.gather.clock, s.gather.log = opt.GatherSyncs, opt.Clock, s.log
 	if opt.GatherSyncs > 0 {
@@ -120,7 +112,7 @@ func (s *Store) open() error {
 	if err := vfs.MkdirAllSync(s.fs, s.dir); err != nil {
 		return err
 	}
-	lock, err := s.fs.Lock(filepath.Join(s.dir, lockName))
+	lock, err := s.fs.Lock(filepath.Join(s.dir, layout.LockFile))
 	if err != nil {
 		return err
 	}
@@ -129,7 +121,7 @@ func (s *Store) open() error {
 	if err != nil {
 		return err
 	}
-	for _, name := range []string{rangesDir, stagingDir, asideDir, trashDir} {
+	for _, name := range []string{layout.RangesDir, layout.StagingDir, layout.AsideDir, layout.TrashDir} {
 		sub := filepath.Join(s.dir, name)
 		if err := s.fs.MkdirAll(sub); err != nil {
 			return err
@@ -169,7 +161,7 @@ func (s *Store) openIdentity(id Identity) (lost string, err error) {
 			return "", err
 		}
 	}
-	opened, damage, err := journal.Open(s.fs, s.dir, filepath.Join(s.dir, asideDir), id.Storage,
+	opened, damage, err := journal.Open(s.fs, s.dir, filepath.Join(s.dir, layout.AsideDir), id.Storage,
 		id.Incarnation == 0, s.log)
 	if err != nil {
 		return "", err
@@ -307,4 +299,10 @@ func (s *Store) writeMarks() error {
 		}
 		return entries
 	})
+}
+
+func (s *Store) isClosed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.closed
 }

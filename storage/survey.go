@@ -11,6 +11,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/journal"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -31,7 +32,7 @@ type SurveyedReplica struct {
 // TakeSurvey reads the data directory of a stopped node. It holds the directory's lock until Close; vfs.ErrLocked says
 // that the node is running. Apart from the lock file nothing is written.
 func TakeSurvey(fsys vfs.FS, dir string, log hclog.Logger) (_ *Survey, err error) {
-	lock, err := fsys.Lock(filepath.Join(dir, lockName))
+	lock, err := fsys.Lock(filepath.Join(dir, layout.LockFile))
 	if err != nil {
 		return nil, err
 	}
@@ -69,12 +70,12 @@ func TakeSurvey(fsys vfs.FS, dir string, log hclog.Logger) (_ *Survey, err error
 func (s *Survey) Close() error { return s.lock.Close() }
 
 func (s *Store) surveyReplicas() ([]SurveyedReplica, error) {
-	staged, err := s.fs.ReadDir(filepath.Join(s.dir, stagingDir))
+	staged, err := s.fs.ReadDir(filepath.Join(s.dir, layout.StagingDir))
 	if err != nil {
 		return nil, err
 	}
 	for _, name := range staged {
-		if r, ok := parseDirName(name); ok {
+		if r, ok := layout.ParseDirName(name); ok {
 			if meta, err := s.committedAdoption(r); err != nil || meta.replicaID != 0 {
 				return nil, errors.Join(fmt.Errorf("replica %d of range %s was being put in place when the node ended: start "+
 					"vtopd once, which finishes that, stop it, and try again",
@@ -82,13 +83,13 @@ func (s *Store) surveyReplicas() ([]SurveyedReplica, error) {
 			}
 		}
 	}
-	names, err := s.fs.ReadDir(filepath.Join(s.dir, rangesDir))
+	names, err := s.fs.ReadDir(filepath.Join(s.dir, layout.RangesDir))
 	if err != nil {
 		return nil, err
 	}
 	var logs []*Log
 	for _, name := range names {
-		if r, ok := parseDirName(name); ok {
+		if r, ok := layout.ParseDirName(name); ok {
 			logs = append(logs, s.newLog(r, 0))
 		}
 	}

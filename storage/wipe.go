@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -17,7 +18,7 @@ func (s *Store) Wipe(r vtop.Range) error {
 	if l == nil {
 		return fmt.Errorf("wipe range %s: no replica here: %w", r, vtop.ErrUnknownRange)
 	}
-	to, err := vfs.FreeName(s.fs, filepath.Join(s.dir, trashDir), dirName(r))
+	to, err := vfs.FreeName(s.fs, filepath.Join(s.dir, layout.TrashDir), layout.DirName(r))
 	if err == nil {
 		s.log.Warn("a drill takes the directory of a replica away", "range", r, "replica", l.ReplicaID(), "to", to)
 		err = s.fs.Rename(l.dir, to)

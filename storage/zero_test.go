@@ -3,6 +3,7 @@ package storage
 import (
 	"testing"
 
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -31,7 +32,7 @@ func TestZero_FollowsTheWriteRate(t *testing.T) {
 	s, l := newLogOn(t, fsys, func(o *Options) { o.SegmentBytes = 1 << 20 })
 	mustLead(t, l, 1, plainBatch(1, 50, 1))
 	mustFlush(t, l)
-	info, err := fsys.Stat(l.path(0, logSuffix))
+	info, err := fsys.Stat(l.path(0, layout.Log))
 	ok(t, err)
 	if info.Size != l.Info().Bytes {
 		t.Fatalf("the file has %d bytes for %d after one flush", info.Size, l.Info().Bytes)
@@ -64,7 +65,7 @@ func TestZero_SealedSegmentHasNoSlack(t *testing.T) {
 		if info := again.Info(); info.State != StateHealthy {
 			t.Fatalf("after a power cut: %s: %s", info.State, info.Reason)
 		}
-		stat, err := clone.Stat(again.path(0, logSuffix))
+		stat, err := clone.Stat(again.path(0, layout.Log))
 		ok(t, err)
 		if stat.Size != size {
 			t.Fatalf("the sealed segment has %d bytes, want %d", stat.Size, size)

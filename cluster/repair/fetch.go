@@ -225,14 +225,14 @@ func (x *transfer) open(ctx context.Context, src *source, in *incoming) (used in
 		return 0, err
 	}
 	used = min(len(encoded), chunkSize)
-	m, err := x.staging.Begin(in.Base, in.Root, encoded)
+	m, err := x.area.Begin(in.Base, in.Root, encoded)
 	if errors.Is(err, vtop.ErrDamaged) || err == nil && (m.End != in.End || m.Size != in.Bytes) {
 		x.drop(src, in.SealedSegment, -1, err)
 		return used, nil
 	}
 	var missing []int
 	if err == nil {
-		missing, err = x.staging.Missing(in.Base)
+		missing, err = x.area.Missing(in.Base)
 	}
 	if err != nil {
 		x.disk(err)
@@ -264,7 +264,7 @@ func (x *transfer) fetch(ctx context.Context, src *source, it item) (used int, e
 	if err := x.read(ctx, src, in, pos, buf[:n]); err != nil {
 		return n, err
 	}
-	err = x.staging.WriteChunk(in.Base, chunk, buf[:n])
+	err = x.area.WriteChunk(in.Base, chunk, buf[:n])
 	if errors.Is(err, vtop.ErrDamaged) {
 		x.drop(src, in.SealedSegment, chunk, err)
 		return n, nil
@@ -312,7 +312,7 @@ func (x *transfer) read(ctx context.Context, src *source, in *incoming, pos int6
 
 // finish makes a segment durable that has all its chunks.
 func (x *transfer) finish(in *incoming) {
-	err := x.staging.Finish(in.Base)
+	err := x.area.Finish(in.Base)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if err == nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
+	"github.com/vtop-log/vtop/storage/staging"
 	"github.com/vtop-log/vtop/transport"
 )
 
@@ -27,14 +28,14 @@ func (t *task) fillHoles(ctx context.Context, s scene) turn {
 	if len(wanted) == 0 {
 		return to(fsm.RepairPromoting)
 	}
-	staging, err := t.r.cfg.Store.Stage(t.rng)
+	area, err := t.r.cfg.Store.Stage(t.rng)
 	if err != nil {
 		return t.outOfPatience(t.diskFailed(err))
 	}
 	t.p.Segments, t.p.SealedEnd = int32(len(wanted)), wanted[len(wanted)-1].End
-	switch h := t.transfer(ctx, s, staging, wanted, vtop.NoEpoch); h.kind {
+	switch h := t.transfer(ctx, s, area, wanted, vtop.NoEpoch); h.kind {
 	case haltWhole:
-		return t.outOfPatience(t.replaceAll(wanted, staging))
+		return t.outOfPatience(t.replaceAll(wanted, area))
 	case haltFailed:
 		return fail(fsm.OutcomeFailed, "%s", h.why)
 	default:
@@ -43,16 +44,16 @@ func (t *task) fillHoles(ctx context.Context, s scene) turn {
 }
 
 // replaceAll puts the staged segments in the places of the damaged ones. Whether that was all is looked at again.
-func (t *task) replaceAll(wanted []transport.SealedSegment, staging *storage.Staging) turn {
+func (t *task) replaceAll(wanted []transport.SealedSegment, area *staging.Area) turn {
 	for _, seg := range wanted {
-		err := t.r.cfg.Store.ReplaceSegment(t.rng, seg.Base, seg.Root, staging)
+		err := t.r.cfg.Store.ReplaceSegment(t.rng, seg.Base, seg.Root, area)
 		if err != nil && !errors.Is(err, vtop.ErrOffsetOutOfRange) { // below the log start by now: nothing to replace
 			return t.diskFailed(fmt.Errorf("replace segment %d: %w", seg.Base, err))
 		}
 		if err == nil {
 			t.log.Info("damaged segment replaced", "base", seg.Base, "end", seg.End)
 		}
-		if err := staging.Drop(seg.Base); err != nil {
+		if err := area.Drop(seg.Base); err != nil {
 			t.log.Debug("staged segment is left to the sweeper", "base", seg.Base, "error", err)
 		}
 	}

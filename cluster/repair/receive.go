@@ -9,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
+	"github.com/vtop-log/vtop/storage/staging"
 )
 
 // transferring brings all listed segments into the staging.
@@ -36,16 +37,16 @@ func (t *task) receive(ctx context.Context, s scene) (next turn, ok bool) {
 	if len(t.list.Segments) == 0 {
 		return turn{}, true
 	}
-	staging, err := t.r.cfg.Store.Stage(t.rng)
+	area, err := t.r.cfg.Store.Stage(t.rng)
 	if errors.Is(err, vtop.ErrNotReady) {
 		return turn{}, true // its adoption was committed
 	} else if err != nil {
 		return t.diskFailed(err), false
 	}
-	if err := t.takeLocal(ctx, s, staging); err != nil {
+	if err := t.takeLocal(ctx, s, area); err != nil {
 		return t.diskFailed(err), false
 	}
-	h := t.transfer(ctx, s, staging, t.list.Segments, t.list.Epoch)
+	h := t.transfer(ctx, s, area, t.list.Segments, t.list.Epoch)
 	switch h.kind {
 	case haltWhole:
 		t.p.CopiedTo = t.list.SealedEnd
@@ -70,7 +71,7 @@ func (t *task) diskFailed(err error) turn {
 
 // takeLocal takes over what of the list is whole on this disk already: in the directory of the replica that is lost, or
 // in one that was set aside. Once in the life of a task.
-func (t *task) takeLocal(ctx context.Context, s scene, staging *storage.Staging) error {
+func (t *task) takeLocal(ctx context.Context, s scene, area *staging.Area) error {
 	if t.tookLocal {
 		return nil
 	}
@@ -90,8 +91,8 @@ func (t *task) takeLocal(ctx context.Context, s scene, staging *storage.Staging)
 		if t.limit != nil {
 			rate = t.limit.rate
 		}
-		got, err := staging.TakeLocal(ctx, int64(rate),
-			[]storage.Want{{Base: seg.Base, End: seg.End, Bytes: seg.Bytes, Root: seg.Root}})
+		got, err := area.TakeLocal(ctx, int64(rate),
+			[]staging.Ref{{Base: seg.Base, End: seg.End, Bytes: seg.Bytes, Root: seg.Root}})
 		if err != nil {
 			return err
 		}
@@ -109,19 +110,19 @@ func (t *task) takeLocal(ctx context.Context, s scene, staging *storage.Staging)
 }
 
 // staged lists what is in the staging; nothing if it cannot be opened now.
-func (t *task) staged() []storage.StagedSegment {
-	staging, err := t.r.cfg.Store.Stage(t.rng)
+func (t *task) staged() []staging.Segment {
+	area, err := t.r.cfg.Store.Stage(t.rng)
 	if err != nil {
 		return nil
 	}
-	return staging.Segments()
+	return area.Segments()
 }
 
 // isWhole answers for the staging as it is now.
 func (t *task) isWhole() func(base vtop.Offset) bool {
 	whole := map[vtop.Offset]bool{}
 	for _, seg := range t.staged() {
-		whole[seg.Base] = seg.Whole
+		whole[seg.Base] = seg.Complete
 	}
 	return func(base vtop.Offset) bool { return whole[base] }
 }
@@ -165,7 +166,7 @@ func (t *task) adoption(s scene) storage.Adoption {
 		LogStart: min(max(s.rg.LogStart, t.list.Segments[0].Base), t.list.SealedEnd),
 	}
 	for _, seg := range t.list.Segments {
-		a.Segments = append(a.Segments, storage.AdoptSegment{Base: seg.Base, End: seg.End, Bytes: seg.Bytes, Root: seg.Root})
+		a.Segments = append(a.Segments, staging.Ref{Base: seg.Base, End: seg.End, Bytes: seg.Bytes, Root: seg.Root})
 	}
 	if old := t.r.cfg.Store.Get(t.rng); old != nil {
 		// The metadata has no replica on this node but the new one, or calls the others lost.

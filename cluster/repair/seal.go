@@ -201,7 +201,7 @@ func (t *task) take(snap *transport.Snapshot) {
 func (t *task) copiedTo() vtop.Offset {
 	at := t.p.CopiedTo
 	for _, seg := range t.staged() {
-		if seg.Whole && seg.Base <= at {
+		if seg.Complete && seg.Base <= at {
 			at = max(at, seg.End)
 		}
 	}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/manifest"
+	"github.com/vtop-log/vtop/storage/staging"
 	"github.com/vtop-log/vtop/transport"
 )
 
@@ -20,9 +20,9 @@ import (
 // next, so that each gives as fast as it can. It ends with a halt; what was received by then stays.
 type transfer struct {
 	// Set once.
-	t       *task
-	r       *Runner
-	staging *storage.Staging
+	t    *task
+	r    *Runner
+	area *staging.Area
 	// epoch is the lease's under which the sources are asked; 0 for any.
 	epoch vtop.Epoch
 	wg    sync.WaitGroup
@@ -105,19 +105,19 @@ func (x *transfer) patience() time.Duration {
 }
 
 // transfer fetches the segments that are not whole in the staging.
-func (t *task) transfer(ctx context.Context, s scene, staging *storage.Staging, segments []transport.SealedSegment,
+func (t *task) transfer(ctx context.Context, s scene, area *staging.Area, segments []transport.SealedSegment,
 	epoch vtop.Epoch) halt {
 	x := &transfer{
-		t: t, r: t.r, staging: staging, epoch: epoch, changed: make(chan struct{}), sources: map[vtop.NodeName]*source{},
+		t: t, r: t.r, area: area, epoch: epoch, changed: make(chan struct{}), sources: map[vtop.NodeName]*source{},
 		moved: time.Now(),
 	}
-	have := map[vtop.Offset]storage.StagedSegment{}
-	for _, seg := range staging.Segments() {
+	have := map[vtop.Offset]staging.Segment{}
+	for _, seg := range area.Segments() {
 		have[seg.Base] = seg
 	}
 	for _, seg := range segments {
 		got := have[seg.Base]
-		if got.Whole && got.Root == seg.Root {
+		if got.Complete && got.Root == seg.Root {
 			continue
 		}
 		x.wanted = append(x.wanted,

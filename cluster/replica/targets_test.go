@@ -256,7 +256,8 @@ func TestRepair_ReceivingIsNoReplicaYet(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := d.store.AdoptEmpty(r, learner, base, producers); err != nil {
+	empty := storage.Adoption{Base: base, LogStart: base, Producers: producers}
+	if _, err := d.store.Adopt(r, learner, empty); err != nil {
 		t.Fatal(err)
 	}
 	d.engine.WakeRange(r)

@@ -106,7 +106,7 @@ var All = []Mutant{
 		{"cluster/protocol/forgot.go", "return end < acked && acked > logStart", "return end < 0 && acked > logStart"},
 	}},
 	{"believe what comes from a source", 600, []Edit{{
-		"storage/staging_write.go", "	if err := m.VerifyChunk(i, data); err != nil {\n		return",
+		"storage/staging/write.go", "	if err := m.VerifyChunk(i, data); err != nil {\n		return",
 		"	if err := error(nil); err != nil {\n		return",
 	}}},
 	{"a floor above what is committed", 100, []Edit{{

@@ -1,4 +1,5 @@
-package storage
+// Package pace limits the rate of background reads, so that they leave disk bandwidth for clients.
+package pace
 
 import (
 	"context"
@@ -7,20 +8,20 @@ import (
 	"time"
 )
 
-// pacer holds background reading to a number of bytes in a second.
-type pacer struct {
+// Pacer holds background reading to a number of bytes in a second.
+type Pacer struct {
 	rate  int64
 	began time.Time
 	mu    sync.Mutex
 	taken int64
 }
 
-// newPacer returns a pacer; 0 or less is unbounded.
-func newPacer(bytesPerSecond int64) *pacer { return &pacer{rate: bytesPerSecond, began: time.Now()} }
+// New returns a Pacer; 0 or less is unbounded.
+func New(bytesPerSecond int64) *Pacer { return &Pacer{rate: bytesPerSecond, began: time.Now()} }
 
-// take waits until n bytes more may be read, or for the end of ctx. What was not used in time is not made up for beyond
+// Take waits until n bytes more may be read, or for the end of ctx. What was not used in time is not made up for beyond
 // a second.
-func (p *pacer) take(ctx context.Context, n int) error {
+func (p *Pacer) Take(ctx context.Context, n int) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -42,7 +43,7 @@ func (p *pacer) take(ctx context.Context, n int) error {
 }
 
 // due counts n bytes and says how long to wait for them at a moment.
-func (p *pacer) due(n int, now time.Time) time.Duration {
+func (p *Pacer) due(n int, now time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	passed := now.Sub(p.began)
@@ -53,15 +54,17 @@ func (p *pacer) due(n int, now time.Time) time.Duration {
 	return time.Duration(float64(p.taken)/float64(p.rate)*float64(time.Second)) - passed
 }
 
-// pacedReader reads at a pace, until its context ends.
-type pacedReader struct {
+// Reader returns a reader that reads from r at this rate and fails once ctx ends.
+func (p *Pacer) Reader(ctx context.Context, r io.ReaderAt) io.ReaderAt { return reader{ctx, p, r} }
+
+type reader struct {
 	ctx  context.Context
-	pace *pacer
+	pace *Pacer
 	io.ReaderAt
 }
 
-func (r pacedReader) ReadAt(p []byte, off int64) (int, error) {
-	if err := r.pace.take(r.ctx, len(p)); err != nil {
+func (r reader) ReadAt(p []byte, off int64) (int, error) {
+	if err := r.pace.Take(r.ctx, len(p)); err != nil {
 		return 0, err
 	}
 	return r.ReaderAt.ReadAt(p, off)

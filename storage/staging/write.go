@@ -1,4 +1,4 @@
-package storage
+package staging
 
 import (
 	"errors"
@@ -7,31 +7,32 @@ import (
 	"syscall"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 // take finds a segment, or makes room for it in the table, and holds its io for writing: the caller gives it back.
-func (g *Staging) take(base vtop.Offset, create bool) (*stagedSegment, error) {
+func (a *Area) lockSegment(base vtop.Offset, create bool) (*stagedSegment, error) {
 	for {
-		g.mu.Lock()
-		seg := g.segs[base]
+		a.mu.Lock()
+		seg := a.segs[base]
 		switch {
-		case g.closed:
-			g.mu.Unlock()
-			return nil, fmt.Errorf("staging of range %s: %w", g.rng, vtop.ErrClosed)
+		case a.closed:
+			a.mu.Unlock()
+			return nil, a.wrap(vtop.ErrClosed)
 		case seg == nil && !create:
-			g.mu.Unlock()
-			return nil, fmt.Errorf("staging of range %s: %w: segment %d was not begun", g.rng, vtop.ErrNotReady, base)
+			a.mu.Unlock()
+			return nil, a.notBegun(base)
 		case seg == nil:
-			seg = &stagedSegment{info: StagedSegment{Base: base}}
-			g.segs[base] = seg
+			seg = &stagedSegment{info: Segment{Base: base}}
+			a.segs[base] = seg
 		}
-		g.mu.Unlock()
+		a.mu.Unlock()
 		seg.io.Lock()
-		g.mu.Lock()
-		same, closed := g.segs[base] == seg, g.closed
-		g.mu.Unlock()
+		a.mu.Lock()
+		same, closed := a.segs[base] == seg, a.closed
+		a.mu.Unlock()
 		if same && !closed {
 			return seg, nil
 		}
@@ -40,15 +41,15 @@ func (g *Staging) take(base vtop.Offset, create bool) (*stagedSegment, error) {
 }
 
 // forget takes a segment out of the table. Its io is held for writing.
-func (g *Staging) forget(seg *stagedSegment) {
+func (a *Area) forget(seg *stagedSegment) {
 	if seg.file != nil {
 		_ = seg.file.Close() // nobody wants what was written
 		seg.file = nil
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.segs[seg.info.Base] == seg {
-		delete(g.segs, seg.info.Base)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.segs[seg.info.Base] == seg {
+		delete(a.segs, seg.info.Base)
 	}
 }
 
@@ -58,32 +59,32 @@ func (g *Staging) forget(seg *stagedSegment) {
 // missing.
 //
 // Errors: vtop.ErrDamaged (the manifest is not that of base and root), ErrNoSpace, ErrOverloaded (Options.StageFiles
-// segments are half received), ErrStorage, ErrClosed.
-func (g *Staging) Begin(base vtop.Offset, root [32]byte, encoded []byte) (*manifest.Manifest, error) {
+// segments are partial received), ErrStorage, ErrClosed.
+func (a *Area) Begin(base vtop.Offset, root [32]byte, encoded []byte) (*manifest.Manifest, error) {
 	m, err := manifest.Decode(encoded)
 	if err == nil && (m.Base != base || m.Root != root) {
 		err = fmt.Errorf("%w: it is of segment %d with root %x", vtop.ErrDamaged, m.Base, m.Root)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("staging of range %s: manifest of segment %d with root %x: %w", g.rng, base, root, err)
+		return nil, a.wrap(fmt.Errorf("manifest of segment %d with root %x: %w", base, root, err))
 	}
-	seg, err := g.take(base, true)
+	seg, err := a.lockSegment(base, true)
 	if err != nil {
 		return nil, err
 	}
 	defer seg.io.Unlock()
-	if seg.info.Root == root && (seg.info.Whole || seg.file != nil) {
+	if seg.info.Root == root && (seg.info.Complete || seg.file != nil) {
 		return m, nil
 	}
-	if err := g.admitHalf(m.Size); err != nil {
+	if err := a.admitPartial(m.Size); err != nil {
 		if seg.info.Root == ([32]byte{}) {
-			g.forget(seg)
+			a.forget(seg)
 		}
 		return nil, err
 	}
-	if err := g.begin(seg, m, encoded); err != nil {
-		g.forget(seg)
-		return nil, fmt.Errorf("staging of range %s: begin segment %d: %w", g.rng, base, diskError(err))
+	if err := a.begin(seg, m, encoded); err != nil {
+		a.forget(seg)
+		return nil, a.wrap(fmt.Errorf("begin segment %d: %w", base, diskError(err)))
 	}
 	return m, nil
 }
@@ -96,40 +97,39 @@ func diskError(err error) error {
 	return fmt.Errorf("%w: %w", vtop.ErrStorage, err)
 }
 
-// admitHalf refuses a segment that the disk has no room for, or one too many (I13).
-func (g *Staging) admitHalf(size int64) error {
-	g.mu.Lock()
-	half := 0
-	for _, seg := range g.segs {
+// admitPartial refuses a segment that the disk has no room for, or one too many (I13).
+func (a *Area) admitPartial(size int64) error {
+	a.mu.Lock()
+	partial := 0
+	for _, seg := range a.segs {
 		if seg.want != nil {
-			half++
+			partial++
 		}
 	}
-	g.mu.Unlock()
-	if limit := g.store.opt.StageFiles; half >= limit {
-		return fmt.Errorf("staging of range %s: %w: %d segments are half received, at most %d may be", g.rng,
-			vtop.ErrOverloaded, half, limit)
+	a.mu.Unlock()
+	if limit := a.cfg.MaxPartial; partial >= limit {
+		return a.wrap(fmt.Errorf("%w: %d segments are partial received, at most %d may be",
+			vtop.ErrOverloaded, partial, limit))
 	}
-	s := g.store
-	if free, reserve := s.free.Load(), s.reserve.Load(); free < reserve+uint64(max(s.buffered.Load(), 0)+size) {
-		return fmt.Errorf("staging of range %s: segment of %d bytes: %w", g.rng, size, s.noSpace(free, reserve))
+	if err := a.cfg.CheckSpace(size); err != nil {
+		return a.wrap(fmt.Errorf("segment of %d bytes: %w", size, err))
 	}
 	return nil
 }
 
 // begin opens the file of a segment, hashes what is in it, and puts the manifest beside it.
-func (g *Staging) begin(seg *stagedSegment, m *manifest.Manifest, encoded []byte) error {
+func (a *Area) begin(seg *stagedSegment, m *manifest.Manifest, encoded []byte) error {
 	if seg.info.Root != m.Root {
-		if err := g.empty(seg); err != nil {
+		if err := a.empty(seg); err != nil {
 			return err
 		}
 	}
-	name := g.path(m.Base, partSuffix)
-	f, err := g.store.fs.OpenRW(name)
+	name := a.path(m.Base, layout.Part)
+	f, err := a.cfg.FS.OpenRW(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		f, err = g.store.fs.CreateNew(name)
+		f, err = a.cfg.FS.CreateNew(name)
 	} else if err == nil { // received by an earlier process: what the disk has refused is received again
-		f, err = vfs.ReadBack(g.store.fs, f, 0)
+		f, err = vfs.ReadBack(a.cfg.FS, f, 0)
 	}
 	if err != nil {
 		if f != nil {
@@ -139,31 +139,31 @@ func (g *Staging) begin(seg *stagedSegment, m *manifest.Manifest, encoded []byte
 	}
 	have, bytes, err := haveChunks(f, m)
 	if err == nil && seg.info.Root != m.Root {
-		err = vfs.WriteFileAtomic(g.store.fs, g.path(m.Base, wantSuffix), encoded)
+		err = vfs.WriteFileAtomic(a.cfg.FS, a.path(m.Base, layout.Want), encoded)
 	}
 	if err != nil {
 		return errors.Join(err, f.Close())
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	seg.file, seg.want, seg.have = f, m, have
-	seg.info = StagedSegment{Base: m.Base, End: m.End, Bytes: m.Size, Root: m.Root, Have: bytes}
+	seg.info = Segment{Base: m.Base, End: m.End, Bytes: m.Size, Root: m.Root, Have: bytes}
 	return nil
 }
 
 // empty removes what is staged of a segment. Its io is held for writing.
-func (g *Staging) empty(seg *stagedSegment) error {
+func (a *Area) empty(seg *stagedSegment) error {
 	if seg.file != nil {
 		_ = seg.file.Close() // nobody wants what was written
 	}
-	g.mu.Lock()
+	a.mu.Lock()
 	seg.file, seg.want, seg.have = nil, nil, nil
-	seg.info = StagedSegment{Base: seg.info.Base}
-	g.mu.Unlock()
-	return g.removeStaged(seg.info.Base)
+	seg.info = Segment{Base: seg.info.Base}
+	a.mu.Unlock()
+	return a.removeStaged(seg.info.Base)
 }
 
-// haveChunks hashes what is in a half received file.
+// haveChunks hashes what is in a partial received file.
 func haveChunks(f vfs.File, m *manifest.Manifest) (have []bool, bytes int64, err error) {
 	have = make([]bool, len(m.Chunks))
 	size, err := f.Size()
@@ -193,17 +193,17 @@ func haveChunks(f vfs.File, m *manifest.Manifest) (have []bool, bytes int64, err
 }
 
 // Missing returns the chunks that a begun segment lacks, in order; none if it is whole.
-func (g *Staging) Missing(base vtop.Offset) ([]int, error) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	seg := g.segs[base]
+func (a *Area) Missing(base vtop.Offset) ([]int, error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	seg := a.segs[base]
 	switch {
-	case g.closed:
-		return nil, fmt.Errorf("staging of range %s: %w", g.rng, vtop.ErrClosed)
-	case seg != nil && seg.info.Whole:
+	case a.closed:
+		return nil, a.wrap(vtop.ErrClosed)
+	case seg != nil && seg.info.Complete:
 		return nil, nil
 	case seg == nil || seg.want == nil:
-		return nil, fmt.Errorf("staging of range %s: %w: segment %d was not begun", g.rng, vtop.ErrNotReady, base)
+		return nil, a.notBegun(base)
 	}
 	var out []int
 	for i, have := range seg.have {
@@ -217,40 +217,40 @@ func (g *Staging) Missing(base vtop.Offset) ([]int, error) {
 // WriteChunk verifies chunk i of a begun segment against its manifest and writes it. Not durable before Finish. A chunk
 // that is there is not written again. Errors: vtop.ErrDamaged (the bytes are not those of the chunk: nothing was
 // written, blame the source), ErrNoSpace, ErrStorage, ErrNotReady (not begun), ErrClosed.
-func (g *Staging) WriteChunk(base vtop.Offset, i int, data []byte) error {
-	g.mu.Lock()
-	seg, closed := g.segs[base], g.closed
-	g.mu.Unlock()
+func (a *Area) WriteChunk(base vtop.Offset, i int, data []byte) error {
+	a.mu.Lock()
+	seg, closed := a.segs[base], a.closed
+	a.mu.Unlock()
 	if closed {
-		return fmt.Errorf("staging of range %s: %w", g.rng, vtop.ErrClosed)
+		return a.wrap(vtop.ErrClosed)
 	}
 	if seg == nil {
-		return fmt.Errorf("staging of range %s: %w: segment %d was not begun", g.rng, vtop.ErrNotReady, base)
+		return a.notBegun(base)
 	}
 	seg.io.RLock()
 	defer seg.io.RUnlock()
-	g.mu.Lock()
+	a.mu.Lock()
 	m, f := seg.want, seg.file
-	done := seg.info.Whole || m != nil && i >= 0 && i < len(seg.have) && seg.have[i]
-	g.mu.Unlock()
+	done := seg.info.Complete || m != nil && i >= 0 && i < len(seg.have) && seg.have[i]
+	a.mu.Unlock()
 	if done {
 		return nil
 	}
 	if f == nil { // finished, dropped or closed meanwhile, or of an earlier life
-		return fmt.Errorf("staging of range %s: %w: segment %d is not begun", g.rng, vtop.ErrNotReady, base)
+		return a.notBegun(base)
 	}
 	if err := m.VerifyChunk(i, data); err != nil {
-		return fmt.Errorf("staging of range %s segment %d: %w", g.rng, base, err)
+		return a.wrap(fmt.Errorf("segment %d: %w", base, err))
 	}
-	if err := g.store.Admits(); err != nil {
-		return fmt.Errorf("staging of range %s: %w", g.rng, err)
+	if err := a.cfg.CheckSpace(0); err != nil {
+		return a.wrap(err)
 	}
 	pos, _ := m.ChunkRange(i)
 	if err := writeEvenly(f, data, pos); err != nil {
-		return fmt.Errorf("staging of range %s: write chunk %d of segment %d: %w", g.rng, i, base, diskError(err))
+		return a.wrap(fmt.Errorf("write chunk %d of segment %d: %w", i, base, diskError(err)))
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	if !seg.have[i] {
 		seg.have[i] = true
 		seg.info.Have += int64(len(data))
@@ -277,68 +277,67 @@ func writeEvenly(f vfs.File, data []byte, pos int64) error {
 
 // Finish makes a segment that lacks nothing durable. vtop.ErrNotReady if chunks are missing; after vtop.ErrStorage the
 // segment was dropped and has to be received again, since a failed sync is never repeated. Finishing again is fine.
-func (g *Staging) Finish(base vtop.Offset) error {
-	seg, err := g.take(base, false)
+func (a *Area) Finish(base vtop.Offset) error {
+	seg, err := a.lockSegment(base, false)
 	if err != nil {
 		return err
 	}
 	defer seg.io.Unlock()
-	if seg.info.Whole {
+	if seg.info.Complete {
 		return nil
 	}
 	if seg.file == nil || seg.info.Have < seg.info.Bytes {
-		return fmt.Errorf("staging of range %s: %w: segment %d has %d of %d bytes", g.rng, vtop.ErrNotReady, base,
-			seg.info.Have, seg.info.Bytes)
+		return a.wrap(fmt.Errorf("%w: segment %d has %d of %d bytes", vtop.ErrNotReady, base,
+			seg.info.Have, seg.info.Bytes))
 	}
-	if err := g.finish(seg); err != nil {
-		g.forget(seg)
-		err = errors.Join(err, g.removeStaged(base))
-		return fmt.Errorf("staging of range %s: finish segment %d: %w", g.rng, base, diskError(err))
+	if err := a.finish(seg); err != nil {
+		a.forget(seg)
+		err = errors.Join(err, a.removeStaged(base))
+		return a.wrap(fmt.Errorf("finish segment %d: %w", base, diskError(err)))
 	}
 	return nil
 }
 
 // finish syncs a segment's bytes, which are all there, and gives both its files the names of a whole one. Its io is
 // held for writing.
-func (g *Staging) finish(seg *stagedSegment) error {
-	base, fsys := seg.info.Base, g.store.fs
+func (a *Area) finish(seg *stagedSegment) error {
+	base, fsys := seg.info.Base, a.cfg.FS
 	err := seg.file.Sync()
 	err = errors.Join(err, seg.file.Close())
 	seg.file = nil
 	if err != nil {
 		return err
 	}
-	if err := fsys.Rename(g.path(base, partSuffix), g.path(base, logSuffix)); err != nil {
+	if err := fsys.Rename(a.path(base, layout.Part), a.path(base, layout.Log)); err != nil {
 		return err
 	}
-	if err := fsys.Rename(g.path(base, wantSuffix), g.path(base, manifestSuffix)); err != nil {
+	if err := fsys.Rename(a.path(base, layout.Want), a.path(base, layout.Manifest)); err != nil {
 		return err
 	}
-	if err := fsys.SyncDir(g.dir); err != nil {
+	if err := fsys.SyncDir(a.dir); err != nil {
 		return err
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	seg.info.Whole, seg.info.Have = true, seg.info.Bytes
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	seg.info.Complete, seg.info.Have = true, seg.info.Bytes
 	seg.want, seg.have = nil, nil
 	return nil
 }
 
 // Drop removes one segment from the staging, whole or not.
-func (g *Staging) Drop(base vtop.Offset) error {
-	seg, err := g.take(base, true)
+func (a *Area) Drop(base vtop.Offset) error {
+	seg, err := a.lockSegment(base, true)
 	if err != nil {
 		return err
 	}
 	defer seg.io.Unlock()
-	g.forget(seg)
-	if err := g.removeStaged(base); err != nil {
-		return fmt.Errorf("staging of range %s: drop segment %d: %w: %w", g.rng, base, vtop.ErrStorage, err)
+	a.forget(seg)
+	if err := a.removeStaged(base); err != nil {
+		return a.wrap(fmt.Errorf("drop segment %d: %w: %w", base, vtop.ErrStorage, err))
 	}
 	return nil
 }
 
-// wholeManifest returns the manifest of a segment that is whole.
-func (g *Staging) wholeManifest(base vtop.Offset) (*manifest.Manifest, error) {
-	return readManifest(g.store.fs, g.path(base, manifestSuffix), base)
+func (a *Area) notBegun(base vtop.Offset) error {
+	return a.wrap(fmt.Errorf("%w: Begin was not called for segment %d", vtop.ErrNotReady, base))
 }

@@ -1,0 +1,93 @@
+// Package layout names the files and directories of a data directory. docs/format.md describes their contents.
+package layout
+
+import (
+	"fmt"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/manifest"
+	"github.com/vtop-log/vtop/storage/vfs"
+)
+
+// Names at the top of the data directory. The journal package names its own file.
+const (
+	IdentityFile = "identity"
+	LockFile     = "lock"
+	ProbeFile    = "probe"
+	RangesDir    = "ranges"
+	StagingDir   = "staging"
+	AsideDir     = "aside"
+	TrashDir     = "trash"
+)
+
+// Names in a replica's directory. See FileName for the suffixes.
+const (
+	ReplicaFile = "replica"
+	Log         = ".log"
+	Index       = ".index"
+	Manifest    = ".manifest"
+	Producers   = ".producers"
+	Hole        = ".hole"
+)
+
+// Additional names in a staging area. A partly received segment has a Part file for its data and a Want file for its
+// manifest. The segment is complete once both have been renamed, to Log and Manifest.
+const (
+	StageFile = "stage"
+	Part      = ".part"
+	Want      = ".want"
+)
+
+// Why is the suffix of the note that explains why a directory was moved to AsideDir.
+const Why = ".why"
+
+// FileName returns the name of a segment's file. The offset has 20 digits, so that names sort by offset.
+func FileName(base vtop.Offset, suffix string) string { return fmt.Sprintf("%020d%s", base, suffix) }
+
+// ParseFileName returns the base offset of a name that FileName gave.
+func ParseFileName(name, suffix string) (vtop.Offset, bool) {
+	digits, ok := strings.CutSuffix(name, suffix)
+	if !ok || len(digits) != 20 {
+		return 0, false
+	}
+	n, err := strconv.ParseInt(digits, 10, 64)
+	return vtop.Offset(n), err == nil && n >= 0
+}
+
+// DirName returns the name of a range's directory: topic id and index.
+func DirName(r vtop.Range) string { return r.Topic.String() + "-" + strconv.Itoa(int(r.Index)) }
+
+// ParseDirName is the inverse of DirName.
+func ParseDirName(name string) (vtop.Range, bool) {
+	if len(name) < 38 || name[36] != '-' {
+		return vtop.Range{}, false
+	}
+	topic, err := vtop.ParseUUID(name[:36])
+	if err != nil {
+		return vtop.Range{}, false
+	}
+	index, err := strconv.ParseInt(name[37:], 10, 32)
+	r := vtop.Range{Topic: topic, Index: int32(index)}
+	return r, err == nil && index >= 0 && DirName(r) == name
+}
+
+// ReadManifest reads a manifest file and checks that it belongs to the segment at base.
+func ReadManifest(fsys vfs.FS, name string, base vtop.Offset) (*manifest.Manifest, error) {
+	data, err := vfs.ReadFile(fsys, name, manifest.MaxEncodedSize)
+	if err != nil {
+		return nil, err
+	}
+	m, err := manifest.Decode(data)
+	if err == nil && m.Base != base {
+		err = fmt.Errorf("%w: manifest of segment %d", vtop.ErrDamaged, m.Base)
+	}
+	return m, err
+}
+
+// StagingPath returns the directory of a range's staging area.
+func StagingPath(dataDir string, r vtop.Range) string {
+	return filepath.Join(dataDir, StagingDir, DirName(r))
+}

@@ -1,0 +1,138 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
+	"github.com/vtop-log/vtop/storage/staging"
+)
+
+// StagingInfo describes a staging as operators see it: a replica that is being received.
+type StagingInfo struct {
+	Range vtop.Range
+	// Segments and Bytes are what is on disk, whole or not.
+	Segments int
+	Bytes    int64
+	// Open is true while somebody works on it; Committed once it is to become a replica whatever happens.
+	Open, Committed bool
+}
+
+// Stage opens the staging of a range, or makes it. Opening one that is open returns the same. What an earlier life has
+// left is kept: a finished segment is believed as a sealed one is, a half one is hashed again chunk by chunk when Begin
+// names it. Errors: vtop.ErrStorage, ErrNotReady (its adoption was committed: call Adopt again), ErrClosed.
+func (s *Store) Stage(r vtop.Range) (*staging.Area, error) {
+	s.stageMu.Lock()
+	defer s.stageMu.Unlock()
+	if s.isClosed() {
+		return nil, vtop.ErrClosed
+	}
+	if g := s.stagings[r]; g != nil && !g.Closed() {
+		return g, nil
+	}
+	if _, err := s.fs.Stat(filepath.Join(layout.StagingPath(s.dir, r), layout.ReplicaFile)); err == nil {
+		return nil, fmt.Errorf("staging of range %s: %w: its adoption was committed and is to be finished first", r,
+			vtop.ErrNotReady)
+	}
+	g, err := staging.Open(staging.Config{
+		FS: s.fs, DataDir: s.dir, Cluster: s.Identity().Cluster, Range: r, MaxPartial: s.opt.StageFiles,
+		CheckSpace: s.checkSpace, Log: s.log.With("range", r.String()),
+	})
+	if err != nil {
+		return nil, fmt.Errorf("staging of range %s: %w: %w", r, vtop.ErrStorage, err)
+	}
+	s.stagings[r] = g
+	return g, nil
+}
+
+// Stagings describes all stagings on disk, ordered by range.
+func (s *Store) Stagings() []StagingInfo {
+	names, err := s.fs.ReadDir(filepath.Join(s.dir, layout.StagingDir))
+	if err != nil {
+		return nil
+	}
+	var out []StagingInfo
+	for _, name := range names {
+		if r, ok := layout.ParseDirName(name); ok {
+			out = append(out, s.stagingInfo(r))
+		}
+	}
+	slices.SortFunc(out, func(a, b StagingInfo) int { return a.Range.Compare(b.Range) })
+	return out
+}
+
+func (s *Store) stagingInfo(r vtop.Range) StagingInfo {
+	out := StagingInfo{Range: r}
+	s.stageMu.Lock()
+	out.Open = s.stagings[r] != nil && !s.stagings[r].Closed()
+	s.stageMu.Unlock()
+	names, _ := s.fs.ReadDir(layout.StagingPath(s.dir, r))
+	for _, name := range names {
+		switch ext := filepath.Ext(name); {
+		case name == layout.ReplicaFile:
+			out.Committed = true
+		case ext == layout.Log || ext == layout.Part:
+			if info, err := s.fs.Stat(filepath.Join(layout.StagingPath(s.dir, r), name)); err == nil {
+				out.Segments++
+				out.Bytes += info.Size
+			}
+		}
+	}
+	return out
+}
+
+// SweepStaging removes the stagings for which keep is false, because no job wants them any more; one that is open is
+// closed first. Those whose adoption was committed stay. It returns what it removed.
+func (s *Store) SweepStaging(keep func(vtop.Range) bool) (removed []vtop.Range, err error) {
+	names, err := s.fs.ReadDir(filepath.Join(s.dir, layout.StagingDir))
+	if err != nil {
+		return nil, fmt.Errorf("sweep stagings: %w: %w", vtop.ErrStorage, err)
+	}
+	var errs []error
+	for _, name := range names {
+		r, ok := layout.ParseDirName(name)
+		if !ok || keep(r) {
+			continue
+		}
+		if gone, err := s.discard(r); err != nil {
+			errs = append(errs, err)
+		} else if gone {
+			removed = append(removed, r)
+		}
+	}
+	return removed, errors.Join(errs...)
+}
+
+// discard closes and removes the staging of a range; false if its adoption was committed.
+func (s *Store) discard(r vtop.Range) (bool, error) {
+	s.createMu.Lock() // against its adoption
+	defer s.createMu.Unlock()
+	s.stageMu.Lock()
+	defer s.stageMu.Unlock()
+	if _, err := s.fs.Stat(filepath.Join(layout.StagingPath(s.dir, r), layout.ReplicaFile)); err == nil {
+		return false, nil
+	}
+	if g := s.stagings[r]; g != nil {
+		g.Close()
+		delete(s.stagings, r)
+	}
+	err := s.fs.RemoveAll(layout.StagingPath(s.dir, r))
+	if err == nil {
+		err = s.fs.SyncDir(filepath.Join(s.dir, layout.StagingDir))
+	}
+	if err != nil {
+		return false, fmt.Errorf("remove the staging of range %s: %w: %w", r, vtop.ErrStorage, err)
+	}
+	return true, nil
+}
+
+func (s *Store) closeStagings() {
+	s.stageMu.Lock()
+	defer s.stageMu.Unlock()
+	for _, g := range s.stagings {
+		g.Close()
+	}
+}

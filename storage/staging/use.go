@@ -1,0 +1,127 @@
+package staging
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/storage/layout"
+	"github.com/vtop-log/vtop/storage/manifest"
+	"github.com/vtop-log/vtop/storage/producers"
+)
+
+// PrepareAdoption checks that all given segments are complete and that state is the producer state at the base of the
+// first one. It then closes the area and removes every other segment. If a check fails, nothing changes.
+func (a *Area) PrepareAdoption(segments []Ref, state []byte, limits producers.Limits) error {
+	staged := map[vtop.Offset]Segment{}
+	for _, seg := range a.Segments() {
+		staged[seg.Base] = seg
+	}
+	for _, want := range segments {
+		got := staged[want.Base]
+		if !got.Complete || got.End != want.End || got.Bytes != want.Bytes || got.Root != want.Root {
+			return fmt.Errorf("%w: segment %d to %d with root %x is not staged whole", vtop.ErrNotReady, want.Base, want.End,
+				want.Root)
+		}
+		delete(staged, want.Base)
+	}
+	if len(segments) > 0 {
+		if err := a.checkProducers(segments[0], state, limits); err != nil {
+			return err
+		}
+	}
+	a.Close()
+	for base := range staged {
+		if err := a.removeStaged(base); err != nil {
+			return fmt.Errorf("%w: %w", vtop.ErrStorage, err)
+		}
+	}
+	return nil
+}
+
+// checkProducers replays the first segment from the producer state that came with it: it must lead to the state that
+// the manifest has at its end. What cannot be checked so is trusted as a reset trusts the leader.
+func (a *Area) checkProducers(first Ref, encoded []byte, limits producers.Limits) error {
+	m, err := a.manifestOf(first.Base)
+	if err != nil {
+		return err
+	}
+	state, err := producers.Decode(limits, encoded)
+	if err != nil {
+		return err
+	}
+	f, err := a.cfg.FS.Open(a.path(first.Base, layout.Log))
+	if err != nil {
+		return fmt.Errorf("%w: %w", vtop.ErrStorage, err)
+	}
+	defer f.Close()
+	if _, err := manifest.Walk(f, m.Size, first.Base, func(_ int64, b batch.Batch) error {
+		state.Add(b)
+		return nil
+	}); err != nil {
+		return fmt.Errorf("segment %d: %w", first.Base, err)
+	}
+	if !bytes.Equal(state.Encode(), m.Producers) && (state.Len() > 0 || len(m.Producers) > 0) {
+		return fmt.Errorf("%w: the producer state at %d does not lead to that of segment %d", vtop.ErrDamaged,
+			first.Base, first.Base)
+	}
+	return nil
+}
+
+// Held is a staged segment that no other goroutine can change until Release.
+type Held struct {
+	area *Area
+	seg  *stagedSegment
+}
+
+// Hold locks a segment so that the caller can move it into a replica. Errors: vtop.ErrNotReady (not staged), ErrClosed.
+func (a *Area) Hold(base vtop.Offset) (Held, error) {
+	seg, err := a.lockSegment(base, false)
+	return Held{a, seg}, err
+}
+
+// Release unlocks the segment.
+func (h Held) Release() { h.seg.io.Unlock() }
+
+// End returns the offset after the segment's last record.
+func (h Held) End() vtop.Offset { return h.seg.info.End }
+
+// Path returns the data file of the segment, once it is complete.
+func (h Held) Path() string { return h.area.path(h.seg.info.Base, layout.Log) }
+
+// Remove durably deletes the segment's remaining files from the area.
+func (h Held) Remove() error {
+	h.area.forget(h.seg)
+	return errors.Join(h.area.removeStaged(h.seg.info.Base), h.area.cfg.FS.SyncDir(h.area.dir))
+}
+
+// Verify reads a staged segment that is whole against the root that is wanted. Its io is held for writing.
+func (h Held) Verify(root [32]byte) (*manifest.Manifest, error) {
+	a, seg, base := h.area, h.seg, h.seg.info.Base
+	if !seg.info.Complete || seg.info.Root != root {
+		return nil, fmt.Errorf("%w: it is not staged whole with root %x", vtop.ErrNotReady, root)
+	}
+	m, err := a.manifestOf(base)
+	if err == nil && m.Root != root {
+		err = fmt.Errorf("%w: the staged manifest has root %x, want %x", vtop.ErrDamaged, m.Root, root)
+	}
+	if err != nil {
+		return nil, err
+	}
+	f, err := a.cfg.FS.Open(a.path(base, layout.Log))
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", vtop.ErrStorage, err)
+	}
+	defer f.Close()
+	if bad := m.Verify(f, m.Size); len(bad) > 0 {
+		return nil, bad[0]
+	}
+	return m, nil
+}
+
+// manifestOf returns the manifest of a segment that is whole.
+func (a *Area) manifestOf(base vtop.Offset) (*manifest.Manifest, error) {
+	return layout.ReadManifest(a.cfg.FS, a.path(base, layout.Manifest), base)
+}
