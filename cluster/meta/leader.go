@@ -191,6 +191,7 @@ func (m *Meta) TransferLeadership(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.witness.unreachable.transferTerm.Store(s.raft.CurrentTerm())
 	err = await(ctx, func() error {
 		return s.raft.LeadershipTransferToServer(target.ID, target.Address).Error()
 	})

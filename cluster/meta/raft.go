@@ -90,6 +90,7 @@ func (m *Meta) startRaft(founders []member) (*server, error) {
 		_ = trans.Close()
 		return nil, m.notStarted(err)
 	}
+	seen.unreachable.raft.Store(s.raft)
 	m.spawn(func() { seen.receive(s.raft) })
 	s.events = make(chan raft.Observation, 64)
 	s.watch = raft.NewObserver(s.events, false, func(o *raft.Observation) bool {

@@ -17,6 +17,8 @@ type witness struct {
 	book *book
 	in   chan raft.RPC
 	done chan struct{}
+
+	unreachable unreachable
 }
 
 func newWitness(trans *raft.NetworkTransport, b *book) *witness {
@@ -31,8 +33,12 @@ func (w *witness) AppendEntries(id raft.ServerID, target raft.ServerAddress, req
 	resp *raft.AppendEntriesResponse) error {
 	err := w.NetworkTransport.AppendEntries(id, target, req, resp)
 	if err != nil {
+		if !isHeartbeat(req) {
+			w.unreachable.awaitAnswer(id, req.Term)
+		}
 		return err
 	}
+	w.unreachable.answered(id)
 	stored := uint64(0)
 	if resp.Success {
 		stored = min(req.PrevLogEntry+uint64(len(req.Entries)), req.LeaderCommitIndex)
