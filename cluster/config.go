@@ -55,6 +55,8 @@ type Config struct {
 	RepairHold time.Duration
 	// OnDiskStall ends the process.
 	OnDiskStall func(stalled time.Duration)
+	// OnSync receives the duration of each fsync of records; see storage.Options. Optional.
+	OnSync func(time.Duration)
 	// OnFault ends the process at a committed command that this build cannot read or understand; the node panics without
 	// it.
 	OnFault func(*fsm.Fault)

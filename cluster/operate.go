@@ -84,6 +84,9 @@ func (n *Node) Disk() (stalled time.Duration, failing bool) {
 	return n.disk.Stalled(), n.disk.Failing()
 }
 
+// DiskSpace returns the free bytes of the data disk, and the reserve below which the node rejects records.
+func (n *Node) DiskSpace() (free, reserve uint64) { return n.store.Space() }
+
 // FullDisk describes the data disk of this node while it accepts no records because there is no space.
 type FullDisk struct {
 	Path string

@@ -61,6 +61,8 @@ type producePart struct {
 	r     vtop.Range // zero if the topic is not known
 	key   producerKey
 	first int32 // sequence of the first record
+	// records and bytes are the size of the batch, for the metrics. They are set once the batch is validated.
+	records, bytes int
 	// appended is the time that the records got; -1 if they kept the producer's.
 	appended int64
 	result   vtop.AppendResult
@@ -227,6 +229,7 @@ func (a *admission) part(part *producePart, r vtop.Range, records []byte, config
 		part.fail(err)
 		return
 	}
+	part.records, part.bytes = int(b.Count()), len(b)
 	if id := b.ProducerID(); id >= 0 {
 		part.key, part.first = producerKey{r, id, b.ProducerEpoch()}, b.BaseSequence()
 	}
@@ -342,6 +345,7 @@ func (c *conn) partAnswer(part *producePart) kmsg.ProduceResponseTopicPartition 
 	} else {
 		err = part.topic.during(c.server.node.State(), part.result.Err)
 	}
+	c.server.topics.produced(part, err)
 	if err == nil {
 		rp.BaseOffset, rp.LogStartOffset, rp.LogAppendTime = int64(part.result.Base), int64(part.result.LogStart),
 			part.appended

@@ -45,6 +45,7 @@ type fetch struct {
 	ranges []vtop.Range // of the known ranges, for Watch
 	// What the last pass saw.
 	bytes     int
+	reads     []rangeRead  // the ranges that had records or an error
 	final     bool         // there is something to tell beyond records
 	promoting bool         // a range is worth waiting for: its leader is coming, here or elsewhere
 	leadBy    bool         // one of them no longer than Config.LeaderWait: it is refused then
@@ -67,7 +68,8 @@ func (c *conn) answerFetch(f *frame) error {
 	if err != nil {
 		return err
 	}
-	w := &fetch{conn: c, frame: f, req: req.(*kmsg.FetchRequest), quota: c.fetchLimit(f), ranges: c.fetchRanges[:0]}
+	w := &fetch{conn: c, frame: f, req: req.(*kmsg.FetchRequest), quota: c.fetchLimit(f), ranges: c.fetchRanges[:0],
+		reads: c.fetchReads[:0]}
 	defer w.keepRanges()
 	if owed := c.fetchDebt(f); owed > 0 {
 		return w.throttled(owed)
@@ -77,6 +79,7 @@ func (c *conn) answerFetch(f *frame) error {
 		return err
 	}
 	c.chargeFetch(f, out)
+	c.server.topics.fetched(w.reads)
 	defer c.server.responses.release(held)
 	defer c.server.pool.put(out)
 	c.fetchSize = len(out.b)
@@ -88,8 +91,8 @@ func (c *conn) answerFetch(f *frame) error {
 
 // keepRanges leaves the list of ranges to the connection's next fetch, unless it is a long one.
 func (w *fetch) keepRanges() {
-	if cap(w.ranges) <= maxKeptRanges {
-		w.conn.fetchRanges = w.ranges
+	if max(cap(w.ranges), cap(w.reads)) <= maxKeptRanges {
+		w.conn.fetchRanges, w.conn.fetchReads = w.ranges, w.reads
 	}
 }
 
@@ -175,7 +178,7 @@ func (w *fetch) pass(out *buffer) {
 	v := &view{state, w.conn.server.node}
 	e := fetchEncoder{b: out.b[:0], version: w.frame.version, committed: w.req.IsolationLevel == 1}
 	w.bytes, w.final, w.promoting, w.leadBy, w.outdated = 0, false, false, false, false
-	w.ranges, w.leaders, w.doubtful = w.ranges[:0], w.leaders[:0], w.doubtful[:0]
+	w.ranges, w.leaders, w.doubtful, w.reads = w.ranges[:0], w.leaders[:0], w.doubtful[:0], w.reads[:0]
 	e.begin(w.frame.corr, 0, len(w.req.Topics))
 	for i := range w.req.Topics {
 		t := &w.req.Topics[i]
@@ -239,6 +242,9 @@ func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *km
 	n := len(result.Dst) - len(e.b)
 	e.b = result.Dst
 	w.bytes += n
+	if n > 0 {
+		w.reads = append(w.reads, rangeRead{topic: r.Topic, bytes: n})
+	}
 	w.final = w.final || result.Diverging != nil
 	w.frame.note(false)
 	if spec.Offset > result.HighWatermark && result.Diverging == nil {
@@ -279,6 +285,7 @@ func (w *fetch) makeSure() {
 // fail closes a partition with an error; records that were appended are taken back.
 func (w *fetch) fail(e *fetchEncoder, v *view, r vtop.Range, err error, result vtop.FetchResult) {
 	e.b = e.b[:e.records]
+	w.reads = append(w.reads, rangeRead{topic: r.Topic, failed: true})
 	high, start := vtop.Offset(-1), vtop.Offset(-1)
 	if errors.Is(err, vtop.ErrOffsetOutOfRange) {
 		high, start = result.HighWatermark, result.LogStart

@@ -50,6 +50,9 @@ type Config struct {
 	// DefaultRanges and DefaultReplicas are used where a client leaves the number to the broker.
 	DefaultRanges   int32
 	DefaultReplicas int16
+
+	// MetricsMaxTopics is the number of topics that get their own metric series. 0 turns per-topic metrics off.
+	MetricsMaxTopics int
 }
 
 // DefaultConfig returns the shipped defaults.
@@ -72,6 +75,7 @@ func DefaultConfig() Config {
 		AutoCreate:          true,
 		DefaultRanges:       1,
 		DefaultReplicas:     3,
+		MetricsMaxTopics:    1000,
 	}
 }
 
@@ -97,6 +101,8 @@ func (c Config) Validate() error {
 	case c.IdleTimeout <= 0 || c.FrameTimeout <= 0 || c.WriteTimeout <= 0 || c.AdminTimeout <= 0 || c.MaxTimeout <= 0 ||
 		c.LeaderWait < 0:
 		return fmt.Errorf("kafka: timeouts must be above zero")
+	case c.MetricsMaxTopics < 0:
+		return fmt.Errorf("kafka: MetricsMaxTopics %d: want 0 or more", c.MetricsMaxTopics)
 	case c.DefaultRanges < 1 || c.DefaultReplicas < 1:
 		return fmt.Errorf("kafka: DefaultRanges %d, DefaultReplicas %d: want at least 1", c.DefaultRanges, c.DefaultReplicas)
 	}

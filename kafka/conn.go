@@ -48,8 +48,9 @@ type conn struct {
 	timer       *time.Timer
 	fetchSize   int          // size of the last fetch answer: the next buffer begins there
 	fetchRanges []vtop.Range // memory for the ranges of the next fetch
-	fetchCap    int          // most bytes of records in one answer: falls for a client that reads slowly
-	failures    int          // answers in a row that were errors throughout
+	fetchReads  []rangeRead
+	fetchCap    int // most bytes of records in one answer: falls for a client that reads slowly
+	failures    int // answers in a row that were errors throughout
 }
 
 const readBuffer = 16 << 10

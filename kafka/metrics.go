@@ -88,6 +88,9 @@ func (m *Metrics) watch(s *Server) {
 	if m.reg == nil {
 		return
 	}
+	if err := m.reg.Register(s.topics); err != nil {
+		s.log.Warn("cannot register the per-topic metrics", "error", err)
+	}
 	gauge := func(name, help string, value func() float64) {
 		g := prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "vtop_kafka_" + name, Help: help}, value)
 		if err := m.reg.Register(g); err != nil {

@@ -26,6 +26,7 @@ type Server struct {
 	node    Node
 	log     hclog.Logger
 	metrics *Metrics
+	topics  *topicMetrics
 	apis    []api
 	flexMin map[int16]int16 // the first flexible version of each API
 
@@ -64,7 +65,7 @@ func New(cfg Config, node Node, metrics *Metrics, log hclog.Logger) (*Server, er
 		quotas:    clientQuotas{limit: cfg.MaxConnections, byID: map[string]*clientQuota{}},
 		requests:  newBudget(cfg.RequestBytes), responses: newBudget(cfg.ResponseBytes), work: newBudget(cfg.RequestBytes),
 		draining: make(chan struct{}), listeners: map[net.Listener]struct{}{}, conns: map[*conn]struct{}{},
-		perIP: map[string]int{},
+		perIP: map[string]int{}, topics: newTopicMetrics(cfg.MetricsMaxTopics, node.State),
 	}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	for i := range s.apis {

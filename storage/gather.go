@@ -43,6 +43,7 @@ type gather struct {
 	threshold int
 	clock     func() time.Duration
 	log       hclog.Logger
+	onSync    func(time.Duration) // Options.OnSync
 	// open makes rounds possible, in the background; nil for never.
 	open func()
 
@@ -108,6 +109,10 @@ func (g *gather) goLocked() *gatherRound {
 // sync ends a flush: it returns when what was written to the file since enter is durable. After an error the file
 // may not be synced again.
 func (g *gather) sync(h *handle) error {
+	if g.onSync != nil {
+		began := g.clock()
+		defer func() { g.onSync(g.clock() - began) }()
+	}
 	if !g.gathers(h) {
 		err := h.file.SyncData()
 		g.leave()

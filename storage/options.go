@@ -28,6 +28,8 @@ type Options struct {
 	// OnDamage is called for every damage found, by the goroutine that found it and outside all locks of the
 	// store. It must not block. Optional.
 	OnDamage func(Damage)
+	// OnSync receives the time that each flush waited for its records to become durable. It must not block. Optional.
+	OnSync func(time.Duration)
 
 	// SegmentBytes is the size at which a leader closes the tail. Default 256 MiB; at most 1 GiB. A log can be
 	// given its own: see Log.SetSegmentBytes.

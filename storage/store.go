@@ -88,6 +88,7 @@ func Open(fsys vfs.FS, dir string, opt Options) (*Store, error) {
 		logs: map[vtop.Range]*Log{}, missing: map[journal.Key]string{}, stagings: map[vtop.Range]*staging.Area{},
 	}
 	s.gather.threshold, s.gather.clock, s.gather.log = opt.GatherSyncs, opt.Clock, s.log
+	s.gather.onSync = opt.OnSync
 	if opt.GatherSyncs > 0 {
 		s.gather.open = s.openGather
 	}

@@ -45,6 +45,11 @@ var (
 	descLost       = desc("replicas_lost", "Replicas of the cluster that may have forgotten what they held.")
 	descPending    = desc("nodes_pending", "Data directories that claim the name of another.")
 	descApplied    = desc("metadata_applied_index", "Raft index of the applied state.")
+
+	descLeaderless  = desc("ranges_without_leader", "Ranges of the cluster that have no serving leader in the metadata.")
+	descNoFollower  = desc("ranges_follower_missing", "Ranges led by this node with a voter that is not following.")
+	descDiskFree    = desc("disk_free_bytes", "Free space on the data disk.")
+	descDiskReserve = desc("disk_reserve_bytes", "The node rejects records when less than this is free.")
 )
 
 // Describe implements prometheus.Collector.
@@ -66,6 +71,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 			gauge(descRanges, float64(n), role)
 		}
 		gauge(descUnder, float64(m.UnderReplicated))
+		gauge(descNoFollower, float64(m.FollowerMissing))
 		gauge(descWaiting, float64(m.Waiting))
 		count(descAppends, m.Appends)
 		count(descSent, m.SentBytes)
@@ -79,6 +85,9 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	stalled, failing := c.node.Disk()
 	gauge(descStalled, stalled.Seconds())
 	gauge(descFailing, truth(failing))
+	free, reserve := c.node.DiskSpace()
+	gauge(descDiskFree, float64(free))
+	gauge(descDiskReserve, float64(reserve))
 	gauge(descClock, truth(c.node.ClockDoubt() != nil))
 	gauge(descTimeLeft, max(0, c.node.TimeLeft().Seconds()))
 	gauge(descRaftLeader, truth(c.node.IsRaftLeader()))
@@ -91,11 +100,14 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 }
 
 func (c *Collector) collectState(state *fsm.State, gauge func(*prometheus.Desc, float64, ...string)) {
-	leases, lost, pending := 0, 0, 0
+	leases, lost, pending, leaderless := 0, 0, 0, 0
 	for range state.LeasesOf(c.node.Self()) {
 		leases++
 	}
 	for r := range state.Ranges() {
+		if !r.Started {
+			leaderless++
+		}
 		for _, rep := range r.Replicas {
 			if rep.Lost != "" {
 				lost++
@@ -109,6 +121,7 @@ func (c *Collector) collectState(state *fsm.State, gauge func(*prometheus.Desc, 
 	}
 	gauge(descLeases, float64(leases))
 	gauge(descLost, float64(lost))
+	gauge(descLeaderless, float64(leaderless))
 	gauge(descPending, float64(pending))
 	gauge(descApplied, float64(state.Index()))
 }

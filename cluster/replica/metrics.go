@@ -21,6 +21,9 @@ type Metrics struct {
 	// UnderReplicated counts led ranges of which a voter is lost, does not follow, or has not acknowledged the high
 	// watermark.
 	UnderReplicated int
+	// FollowerMissing counts the led ranges with a voter that is not following. Unlike UnderReplicated, it stays 0 on
+	// a healthy cluster under load.
+	FollowerMissing int
 }
 
 // Metrics returns a snapshot. It walks the ranges.
@@ -46,8 +49,14 @@ func (e *Engine) Metrics() Metrics {
 		case RoleFailed:
 			m.Failed++
 		}
-		if ld := s.leading.Load(); ld != nil && ld.underReplicated() {
-			m.UnderReplicated++
+		if ld := s.leading.Load(); ld != nil {
+			missing, behind := ld.followerHealth()
+			if missing {
+				m.FollowerMissing++
+			}
+			if missing || behind {
+				m.UnderReplicated++
+			}
 		}
 	}
 	e.peersMu.Lock()
@@ -58,15 +67,15 @@ func (e *Engine) Metrics() Metrics {
 	return m
 }
 
-func (l *leadership) underReplicated() bool {
+// followerHealth reports whether any voter is not following, and whether any is behind the high watermark.
+func (l *leadership) followerHealth() (missing, behind bool) {
 	live := l.live(false)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	marks := l.book.Marks()
 	for _, id := range l.book.Voters().Present {
-		if !live[id] || marks.Of(id) < l.book.HighWatermark() {
-			return true
-		}
+		missing = missing || !live[id]
+		behind = behind || marks.Of(id) < l.book.HighWatermark()
 	}
-	return false
+	return missing, behind
 }

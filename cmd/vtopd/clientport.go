@@ -15,6 +15,7 @@ func (c *config) kafkaConfig() kafka.Config {
 	out.MaxProduceFrame, out.RequestBytes, out.ResponseBytes = int(c.MaxRequest), int64(c.RequestMemory),
 		int64(c.ResponseMemory)
 	out.ProduceQuota, out.FetchQuota = int64(c.ProduceQuota), int64(c.FetchQuota)
+	out.MetricsMaxTopics = c.MetricsMaxTopics
 	return out
 }
 
@@ -52,6 +53,12 @@ func (c *config) checkClientPort() (errs []error) {
 	case !asked && c.KafkaTLSCA != "":
 		refuse("--kafka-tls-ca says whose client certificates are taken, and no client is asked for one: add " +
 			"--kafka-client-auth request or require")
+	}
+	if c.MetricsMaxTopics < 0 {
+		refuse("--metrics-max-topics %d: must be 0 (off) or more", c.MetricsMaxTopics)
+	}
+	if c.MetricsMaxGroupSeries < 0 {
+		refuse("--metrics-max-group-series %d: must be 0 (off) or more", c.MetricsMaxGroupSeries)
 	}
 	if c.OffsetsRetention == 0 {
 		refuse("--offsets-retention 0s: want how long offsets are kept, or below 0 for ever")

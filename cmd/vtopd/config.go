@@ -84,6 +84,9 @@ type config struct {
 	ResponseMemory      size `toml:"kafka-response-memory"`
 	ProduceQuota        size `toml:"produce-quota"`
 	FetchQuota          size `toml:"fetch-quota"`
+
+	MetricsMaxTopics      int `toml:"metrics-max-topics"`
+	MetricsMaxGroupSeries int `toml:"metrics-max-group-series"`
 }
 
 // defaults are what a flag's help shows.
@@ -118,6 +121,9 @@ func defaults() config {
 		MaxRequest:       size(limits.MaxProduceFrame),
 		RequestMemory:    size(limits.RequestBytes),
 		ResponseMemory:   size(limits.ResponseBytes),
+
+		MetricsMaxTopics:      limits.MetricsMaxTopics,
+		MetricsMaxGroupSeries: 10_000,
 	}
 }
 

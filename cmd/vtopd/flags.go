@@ -78,6 +78,10 @@ func bindFlags(f *pflag.FlagSet, c *config) {
 
 // bindClientFlags are the limits for Kafka clients and what topics get without a number.
 func bindClientFlags(f *pflag.FlagSet, c *config) {
+	f.IntVar(&c.MetricsMaxTopics, "metrics-max-topics", c.MetricsMaxTopics,
+		"topics that get their own metrics on this node; the rest are added up (0: no per-topic metrics)")
+	f.IntVar(&c.MetricsMaxGroupSeries, "metrics-max-group-series", c.MetricsMaxGroupSeries,
+		"maximum number of metric series about consumer groups on this node (0: no per-group metrics)")
 	f.IntVar(&c.MaxConnections, "kafka-max-connections", c.MaxConnections,
 		"connections of Kafka clients; more are closed at once")
 	f.IntVar(&c.MaxConnectionsPerIP, "kafka-max-connections-per-ip", c.MaxConnectionsPerIP,

@@ -136,7 +136,9 @@ func (d *daemon) serve(ctx context.Context) error {
 		return err
 	}
 	var err error
-	if d.node, err = cluster.Start(d.nodeConfig()); err != nil {
+	cfg := d.nodeConfig()
+	cfg.OnSync = registerFsyncLatency(d.registry)
+	if d.node, err = cluster.Start(cfg); err != nil {
 		return err
 	}
 	d.operators.Attach(d.node)
@@ -251,6 +253,9 @@ func (d *daemon) openKafka() error {
 		return err
 	}
 	if err := d.registry.Register(inspect.NewCollector(d.node)); err != nil {
+		return err
+	}
+	if err := d.registry.Register(inspect.NewConsumerCollector(d.node, d.cfg.MetricsMaxGroupSeries)); err != nil {
 		return err
 	}
 	cfg := d.cfg.kafkaConfig()

@@ -1,0 +1,131 @@
+package inspect
+
+import (
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/group"
+	"github.com/vtop-log/vtop/fsm"
+)
+
+var (
+	descConsumerState   = desc("consumer_group_state", "1 for the current state of the group.", "group", "state")
+	descConsumerMembers = desc("consumer_group_members", "Members of the group.", "group")
+	descConsumerReaders = desc("consumer_group_topic_members",
+		"Members of the group that are assigned at least one range of the topic.", "group", "topic")
+	descConsumerLag = desc("consumer_group_lag_records",
+		"Records after the group's committed offsets, summed over the ranges of the topic.", "group", "topic")
+	descConsumersOmitted = desc("consumer_groups_omitted",
+		"Groups that this node coordinates but does not export because of --metrics-max-group-series.")
+)
+
+// ConsumerCollector exports the lag, members and state of the consumer groups that one node coordinates. It takes the
+// end of each range from the floor in the applied metadata, so a scrape never waits for another node.
+type ConsumerCollector struct {
+	node      *cluster.Node
+	maxSeries int
+}
+
+// NewConsumerCollector returns a collector of at most maxSeries series with a group label. With 0 it exports nothing.
+func NewConsumerCollector(n *cluster.Node, maxSeries int) *ConsumerCollector {
+	return &ConsumerCollector{n, maxSeries}
+}
+
+// Describe implements prometheus.Collector.
+func (c *ConsumerCollector) Describe(ch chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{descConsumerState, descConsumerMembers, descConsumerReaders, descConsumerLag,
+		descConsumersOmitted} {
+		ch <- d
+	}
+}
+
+// Collect implements prometheus.Collector. A node that is still catching up with the metadata exports nothing.
+func (c *ConsumerCollector) Collect(ch chan<- prometheus.Metric) {
+	coordinator, err := c.node.Groups()
+	if err != nil || c.maxSeries == 0 {
+		return
+	}
+	groups, err := coordinator.List()
+	if err != nil {
+		return
+	}
+	collectConsumers(c.node.State(), groups, c.maxSeries, func(d *prometheus.Desc, v int64, labels ...string) {
+		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(v), labels...)
+	})
+}
+
+// collectConsumers exports each group completely or not at all. Groups with members come first, so that abandoned
+// groups can't use up the limit.
+func collectConsumers(state *fsm.State, groups []group.Listed, room int,
+	gauge func(*prometheus.Desc, int64, ...string)) {
+	const seriesPerGroup, seriesPerTopic = 2, 2
+	var omitted int64
+	for _, active := range []bool{true, false} {
+		for _, listed := range groups {
+			g, ok := state.Group(listed.ID)
+			if !ok || (g.Members > 0) != active {
+				continue
+			}
+			topics := consumedTopics(state, g.ID)
+			series := seriesPerGroup + seriesPerTopic*len(topics)
+			if series > room {
+				omitted++
+				continue
+			}
+			room -= series
+			label := groupLabel(g.ID)
+			gauge(descConsumerState, 1, label, listed.State)
+			gauge(descConsumerMembers, int64(g.Members), label)
+			for id, use := range topics {
+				if topic, ok := state.Topic(id); ok {
+					gauge(descConsumerReaders, use.members, label, topic.Name)
+					if use.committed {
+						gauge(descConsumerLag, use.lag, label, topic.Name)
+					}
+				}
+			}
+		}
+	}
+	gauge(descConsumersOmitted, omitted)
+}
+
+// consumedTopic describes how one group reads one topic. Without a committed offset the lag is unknown.
+type consumedTopic struct {
+	members, lag int64
+	committed    bool
+}
+
+func consumedTopics(state *fsm.State, groupID string) map[vtop.TopicID]consumedTopic {
+	topics := map[vtop.TopicID]consumedTopic{}
+	for o := range state.Offsets(groupID) {
+		if r, ok := state.Range(o.Range); ok && o.Offset >= 0 {
+			// The floor trails the high watermark, so a fast consumer can be ahead of it.
+			lag := max(0, int64(r.Floor-o.Offset))
+			topics[r.ID.Topic] = consumedTopic{lag: topics[r.ID.Topic].lag + lag, committed: true}
+		}
+	}
+	for _, m := range group.StoredMembers(state, groupID) {
+		for i, r := range m.Assigned { // sorted by topic
+			if i == 0 || m.Assigned[i-1].Topic != r.Topic {
+				use := topics[r.Topic]
+				use.members++
+				topics[r.Topic] = use
+			}
+		}
+	}
+	return topics
+}
+
+// groupLabel turns a group id, which a client chose, into a label value. Prometheus requires valid UTF-8, so other ids
+// are quoted. Ids that start with a quote are quoted too, because two groups with one label would fail the scrape.
+func groupLabel(id string) string {
+	if !utf8.ValidString(id) || strings.HasPrefix(id, `"`) {
+		return strconv.Quote(id)
+	}
+	return id
+}
