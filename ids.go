@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"strconv"
+	"sync/atomic"
 )
 
 // NodeName is the name that an operator has given to a node: one vtopd process and its data directory.
@@ -69,8 +70,25 @@ type Range struct {
 	Index int32
 }
 
-// String returns topic-id/index. People see topic-name/index instead, which only the state machine knows.
-func (r Range) String() string { return r.Topic.String() + "/" + strconv.Itoa(int(r.Index)) }
+// rangeNamer is the function that NameRanges installed.
+var rangeNamer atomic.Pointer[func(Range) string]
+
+// NameRanges makes Range.String call name from now on, in the entire process; nil restores the default. vtopd calls it
+// once, with a lookup in its applied metadata. Logs and errors then print orders/0 even in packages that know a topic
+// only by its id. name must not block, take locks or call Range.String.
+func NameRanges(name func(Range) string) { rangeNamer.Store(&name) }
+
+// String returns the name that people see (see NameRanges), or IDString by default. The result changes when the topic
+// is created or deleted, so use it only in messages: never as a key, in a path or in replicated state.
+func (r Range) String() string {
+	if name := rangeNamer.Load(); name != nil && *name != nil {
+		return (*name)(r)
+	}
+	return r.IDString()
+}
+
+// IDString returns topic-id/index, which never changes.
+func (r Range) IDString() string { return r.Topic.String() + "/" + strconv.Itoa(int(r.Index)) }
 
 // Compare orders ranges by topic id, then index.
 func (r Range) Compare(o Range) int {

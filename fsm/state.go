@@ -267,7 +267,7 @@ func (s *State) RangeName(id vtop.Range) string {
 	if t, ok := s.Topic(id.Topic); ok {
 		return t.Name + "/" + strconv.Itoa(int(id.Index))
 	}
-	return id.String()
+	return id.IDString()
 }
 
 // Catalogue iterates over the sealed segments of a range by base, from the first one that ends above the log start.

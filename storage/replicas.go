@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
@@ -55,7 +57,7 @@ func (s *Store) openReplicas(lost string) error {
 func (s *Store) newLog(r vtop.Range, id vtop.ReplicaID) *Log {
 	dir := filepath.Join(s.dir, layout.RangesDir, layout.DirName(r))
 	return &Log{
-		store: s, replicaDir: replicaDir{s.fs, r, dir}, replicaID: id, log: s.log.With("range", r.String()),
+		store: s, replicaDir: replicaDir{s.fs, r, dir}, replicaID: id, log: s.log.With("range", hclog.Fmt("%s", r)),
 		segLimit: s.opt.SegmentBytes, suspect: -1, zero: zeroState{used: &s.zeroAhead},
 		buffer: writeBuffer{pool: &s.chunks, all: &s.buffered},
 	}

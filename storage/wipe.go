@@ -20,7 +20,8 @@ func (s *Store) Wipe(r vtop.Range) error {
 	}
 	to, err := vfs.FreeName(s.fs, filepath.Join(s.dir, layout.TrashDir), layout.DirName(r))
 	if err == nil {
-		s.log.Warn("a drill takes the directory of a replica away", "range", r, "replica", l.ReplicaID(), "to", to)
+		s.log.Warn("a drill takes the directory of a replica away", "range", r.String(), "replica", l.ReplicaID(),
+			"to", to)
 		err = s.fs.Rename(l.dir, to)
 	}
 	if err != nil {

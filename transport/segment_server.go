@@ -150,7 +150,8 @@ func (m *Mux) sendSegment(w http.ResponseWriter, r *http.Request, seg SegmentRef
 			err = readStep(bytes.Bytes, step, off)
 		}
 		if err != nil {
-			m.log.Warn("cannot send the rest of a segment", "range", seg.Range, "base", seg.Base, "at", off, "error", err)
+			m.log.Warn("cannot send the rest of a segment", "range", seg.Range.String(), "base", seg.Base, "at", off,
+				"error", err)
 			panic(http.ErrAbortHandler)
 		}
 	}

@@ -188,7 +188,7 @@ func (a *Admin) localOffsets(ctx context.Context, req adminapi.LocalOffsetsReque
 		if o, err := offsetAt(engine, r.ID, req.At); err == nil {
 			out = append(out, adminapi.LocalOffset{Range: r.ID.Index, Offset: int64(o)})
 		} else {
-			a.log.Debug("no offset for a time", "range", r.ID, "error", err)
+			a.log.Debug("no offset for a time", "range", r.ID.String(), "error", err)
 		}
 	}
 	return out, nil

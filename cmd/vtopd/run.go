@@ -141,6 +141,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	if d.node, err = cluster.Start(cfg); err != nil {
 		return err
 	}
+	vtop.NameRanges(func(r vtop.Range) string { return d.node.State().RangeName(r) })
 	d.operators.Attach(d.node)
 	ctx, stop := context.WithCancel(ctx)
 	var watch sync.WaitGroup

@@ -39,7 +39,8 @@ func TestSeal_TwiceNeverWrittenAndStaleEpoch(t *testing.T) {
 	}
 	c.WaitCaughtUp("ledger", 30*time.Second)
 	unchanged(t, c, "a seal under a stale epoch", func() {
-		refused(t, holder, []string{"fenced", "epoch"}, "seal", "ledger/0", "--epoch", strconv.Itoa(int(before.Epoch)))
+		refused(t, holder, []string{"fenced: range ledger/0 ", "epoch"}, "seal", "ledger/0", "--epoch",
+			strconv.Itoa(int(before.Epoch)))
 	})
 	unchanged(t, c, "seal and repair of a range that was never written", func() {
 		refused(t, holder, []string{"never", "produce to the range"}, "seal", "empty/0")
