@@ -178,7 +178,7 @@ func (n *Node) openMeta() (err error) {
 	n.engine, err = replica.New(replica.Config{
 		Self: n.cfg.Name, Incarnation: func() vtop.Incarnation { return n.who.Self().Incarnation }, Machine: n.machine,
 		Store:   n.store,
-		Network: network{n}, Propose: n.meta.Propose, CaughtUp: func() bool { return n.joined.Load() && n.meta.CaughtUp() },
+		Network: n.peers(), Propose: n.meta.Propose, CaughtUp: func() bool { return n.joined.Load() && n.meta.CaughtUp() },
 		CatchUp:    n.meta.CatchUp,
 		RepairHold: n.cfg.RepairHold, DiskFull: func(node vtop.NodeName) bool { return n.Verdict(node).Health.NoSpace },
 		RepairRate: n.cfg.RepairRate, Now: func() time.Time { return n.clock.Now() },
@@ -189,8 +189,8 @@ func (n *Node) openMeta() (err error) {
 	}
 	close(n.opened)
 	n.machine.Observe(n.observeNodes)
-	n.mux.SetHandler(transport.Join(n.meta.Handler(), n.engine, controlSide{n}).WithSegments(n.engine))
-	n.mux.HandleStream(transport.Replication, n.engine.ServeStream)
+	n.mux.SetHandler(transport.Join(n.meta.Handler(), n.engine, controlSide{n: n}).WithSegments(n.engine.Source))
+	n.mux.HandleStream(transport.Replication, n.engine.Receiver.ServeStream)
 	return nil
 }
 

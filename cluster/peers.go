@@ -7,7 +7,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/controller"
-	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
@@ -21,60 +20,15 @@ func (n *Node) target(node vtop.NodeName) (transport.Target, error) {
 	return transport.Target{Name: node, Addr: addr}, nil
 }
 
-// network is the peer plane as the engine sees it: by node name.
-type network struct{ n *Node }
-
-// Dial implements replica.Network.
-func (w network) Dial(ctx context.Context, to vtop.NodeName) (*transport.Stream, error) {
-	target, err := w.n.target(to)
-	if err != nil {
-		return nil, err
-	}
-	return w.n.dialer.DialStream(ctx, target, transport.Replication)
-}
-
-// Peer implements replica.Network.
-func (w network) Peer(to vtop.NodeName) replica.Peer { return peer{w.n, to} }
-
-type peer struct {
-	n  *Node
-	to vtop.NodeName
-}
-
-// Fence implements replica.Peer.
-func (p peer) Fence(ctx context.Context, req *peerpb.FenceRequest) (*peerpb.FenceResponse, error) {
-	target, err := p.n.target(p.to)
-	if err != nil {
-		return nil, err
-	}
-	return p.n.client.Fence(ctx, target, req)
-}
-
-// ReadLog implements replica.Peer.
-func (p peer) ReadLog(ctx context.Context, req *peerpb.ReadLogRequest) (*peerpb.ReadLogResponse, error) {
-	target, err := p.n.target(p.to)
-	if err != nil {
-		return nil, err
-	}
-	return p.n.client.ReadLog(ctx, target, req)
-}
-
-// LogEnds implements replica.Peer.
-func (p peer) LogEnds(ctx context.Context, req *peerpb.LogEndsRequest) (*peerpb.LogEndsResponse, error) {
-	target, err := p.n.target(p.to)
-	if err != nil {
-		return nil, err
-	}
-	return p.n.client.LogEnds(ctx, target, req)
+// peers calls other nodes by name.
+func (n *Node) peers() transport.Nodes {
+	return transport.Nodes{Client: n.client, Dialer: n.dialer, Target: n.target}
 }
 
 // controlSide answers what operators asked another node; only the Raft leader can.
-type controlSide struct{ n *Node }
-
-// Drain implements transport.ControlHandler.
-func (s controlSide) Drain(ctx context.Context, from transport.Caller,
-	req *peerpb.DrainRequest) (*peerpb.DrainResponse, error) {
-	return transport.Refuser{}.Drain(ctx, from, req)
+type controlSide struct {
+	transport.Refuser
+	n *Node
 }
 
 // TransferLease implements transport.ControlHandler.

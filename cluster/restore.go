@@ -25,10 +25,10 @@ func (n *Node) startRepairs() error {
 	self := n.who.Self()
 	runner, err := repair.New(repair.Config{
 		Self: self.Name, Incarnation: self.Incarnation, Machine: n.machine, Store: n.store,
-		Peers:   repair.ClientPeers{Client: n.client, Target: n.target},
+		Peers:   n.peers(),
 		Propose: n.meta.Propose, CaughtUp: n.meta.CaughtUp,
 		Follows: func(r vtop.Range) repair.Following { return follows(n.engine, r) },
-		Wake:    n.engine.WakeRange, Alive: n.Alive, Pressure: n.engine.Pressure, Log: n.cfg.Log,
+		Wake:    n.engine.WakeRange, Alive: n.Alive, Pressure: n.engine.Pressure.Level, Log: n.cfg.Log,
 	})
 	if err != nil {
 		return err
@@ -69,7 +69,7 @@ func (n *Node) scrub() {
 		began := monotonic()
 		bad := 0
 		for _, info := range n.store.List() {
-			for n.engine.Pressure() > scrubCalm {
+			for n.engine.Pressure.Level() > scrubCalm {
 				if wait.Sleep(n.ctx, scrubPause) != nil {
 					return
 				}

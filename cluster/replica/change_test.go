@@ -83,7 +83,7 @@ func TestChangeReplicas_UnknownFateStaysJoint(t *testing.T) {
 	c.await("a and c to have it", func() bool {
 		return a.store.Get(r).Durable() == 2 && c.nodes["c"].store.Get(r).Durable() == 2
 	})
-	if items, ok := a.engine.slotOf(r, false).leading.Load().floorReport(); ok {
+	if items, ok := a.engine.slots.get(r, false).leading.Load().floorReport(); ok {
 		t.Fatalf("a floor would be reported in the joint phase: %+v", items)
 	}
 	select {
@@ -131,7 +131,7 @@ func TestChangeReplicas_RefusedHoldsNothingBack(t *testing.T) {
 	waiting := a.send(r, -1, plain("y"))
 	c.await("a to count c's acknowledgement", func() bool {
 		id, _ := c.rangeOf(r).VoterOn("c")
-		ld := a.engine.slotOf(r, false).leading.Load()
+		ld := a.engine.slots.get(r, false).leading.Load()
 		ld.mu.Lock()
 		defer ld.mu.Unlock()
 		return ld.book.Marks().Of(id.ID) == 2 && a.store.Get(r).Durable() == 2

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -17,7 +18,7 @@ func (e *Engine) Close(ctx context.Context) error {
 	e.admitting.Store(false)
 	e.drain(ctx)
 	err := e.ReportFloors(ctx)
-	if releaseErr := e.ReleaseAll(ctx, "orderly stop"); err == nil {
+	if releaseErr := e.releaseAll(ctx, "orderly stop"); err == nil {
 		err = releaseErr
 	}
 	cause := fmt.Errorf("%w: node %q is stopping", vtop.ErrClosed, e.self)
@@ -28,7 +29,7 @@ func (e *Engine) Close(ctx context.Context) error {
 	e.closed = true
 	e.wgMu.Unlock()
 	e.wg.Wait()
-	for _, s := range e.allSlots() {
+	for _, s := range e.slots.all() {
 		s.stopLeading(cause)
 		if log := s.opened(); log != nil {
 			log.OnDurable(nil)
@@ -53,7 +54,7 @@ func (e *Engine) drain(ctx context.Context) {
 }
 
 func (e *Engine) waiting() (n int) {
-	for _, s := range e.allSlots() {
+	for _, s := range e.slots.all() {
 		if ld := s.leading.Load(); ld != nil {
 			ld.mu.Lock()
 			n += ld.all.len() + ld.one.len()
@@ -63,8 +64,8 @@ func (e *Engine) waiting() (n int) {
 	return n
 }
 
-// ReleaseAll gives back every lease that the applied state holds for this process, in few commands.
-func (e *Engine) ReleaseAll(ctx context.Context, reason string) error {
+// releaseAll gives back every lease that the applied state holds for this process, in few commands.
+func (e *Engine) releaseAll(ctx context.Context, reason string) error {
 	var items []fsm.Release
 	for rg := range e.machine.State().LeasesOf(e.self) {
 		if rg.Lease.HeldBy(e.self, e.cfg.Incarnation()) {
@@ -72,7 +73,7 @@ func (e *Engine) ReleaseAll(ctx context.Context, reason string) error {
 		}
 	}
 	var last error
-	for part := range chunks(items, fsm.MaxItems) {
+	for part := range slices.Chunk(items, fsm.MaxItems) {
 		out, err := e.cfg.Propose(ctx, &fsm.ReleaseLeases{Items: part, At: e.cfg.Now().UnixMilli()})
 		if err == nil {
 			err = out.Err()

@@ -20,15 +20,9 @@ import (
 type Network interface {
 	// Dial opens a replication stream to a node.
 	Dial(ctx context.Context, to vtop.NodeName) (*transport.Stream, error)
-	// Peer answers with what to call on a node; calls fail by themselves if it cannot be reached.
-	Peer(to vtop.NodeName) Peer
-}
-
-// Peer is one node's answering side for promotion and health. Errors keep their sentinels over the wire.
-type Peer interface {
-	Fence(ctx context.Context, req *peerpb.FenceRequest) (*peerpb.FenceResponse, error)
-	ReadLog(ctx context.Context, req *peerpb.ReadLogRequest) (*peerpb.ReadLogResponse, error)
-	LogEnds(ctx context.Context, req *peerpb.LogEndsRequest) (*peerpb.LogEndsResponse, error)
+	Fence(ctx context.Context, to vtop.NodeName, req *peerpb.FenceRequest) (*peerpb.FenceResponse, error)
+	ReadLog(ctx context.Context, to vtop.NodeName, req *peerpb.ReadLogRequest) (*peerpb.ReadLogResponse, error)
+	LogEnds(ctx context.Context, to vtop.NodeName, req *peerpb.LogEndsRequest) (*peerpb.LogEndsResponse, error)
 }
 
 // Config is what an Engine is made of. All fields without a default are required.
@@ -47,14 +41,8 @@ type Config struct {
 	CaughtUp func() bool
 	// CatchUp returns nil once this node has applied everything that the metadata had committed when it was called.
 	CatchUp func(ctx context.Context) error
-	// OnNoSpace is told, at most about once a second, that this node leads ranges it can no longer write for want of
-	// space. It must not block. Optional.
-	OnNoSpace func(ranges []vtop.Range)
 	// DiskFull says whether the data disk of another node is nearly full. Default: as if none were.
 	DiskFull func(vtop.NodeName) bool
-	// Adopting says whether a repair job is about to bring this node a replica of the range: no directory is made for it
-	// then. It must not block. Default: as the active jobs of the applied state say.
-	Adopting func(vtop.Range) bool
 	// RepairRate in bytes a second limits the jobs that this node asks for; 0 leaves it to a budget that yields to
 	// clients.
 	RepairRate int64

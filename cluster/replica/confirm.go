@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -96,7 +97,7 @@ func (e *Engine) askVoters(ctx context.Context, c *confirmation, byNode map[vtop
 	defer wg.Wait()
 	for node, items := range byNode {
 		wg.Go(func() {
-			for part := range chunks(items, maxFenceItems) {
+			for part := range slices.Chunk(items, maxFenceItems) {
 				if e.askVoter(ctx, c, node, part) {
 					cancel()
 				}
@@ -118,7 +119,7 @@ func (e *Engine) askVoter(ctx context.Context, c *confirmation, node vtop.NodeNa
 		}
 		req.Items = append(req.Items, item)
 	}
-	resp, err := e.cfg.Network.Peer(node).LogEnds(ctx, req)
+	resp, err := e.cfg.Network.LogEnds(ctx, node, req)
 	if err != nil || len(resp.Results) != len(items) {
 		return false
 	}

@@ -63,11 +63,11 @@ func TestDeposed_ByItsFollowers(t *testing.T) {
 	a := c.nodes["a"]
 	a.mustProduce(r, "one")
 	c.awaitSame("a", r)
-	ld := a.engine.slotOf(r, false).leading.Load()
+	ld := a.engine.slots.get(r, false).leading.Load()
 	resume := a.lag()
 	defer resume()
 	c.lead("b", r)
-	c.await("a to learn that it leads no more", func() bool { return len(a.engine.Leading()) == 0 })
+	c.await("a to learn that it leads no more", func() bool { return a.engine.Metrics().Leading == 0 })
 	<-ld.ctx.Done()
 	if err := context.Cause(ld.ctx); !errors.Is(err, vtop.ErrFenced) {
 		t.Fatalf("a seal that waited is answered %v, want that it is fenced", err)

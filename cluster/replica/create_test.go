@@ -17,10 +17,8 @@ func TestCreateMissing_TopicIsDeletedMeanwhile(t *testing.T) {
 	c.mustPropose(&fsm.DeleteTopic{ID: made})
 	a := c.nodes["a"]
 	gone := func() bool {
-		a.engine.slotsMu.RLock()
-		defer a.engine.slotsMu.RUnlock()
-		return a.store.Get(ranges[0]) == nil && a.store.Get(ranges[1]) == nil && a.engine.slots[ranges[0]] == nil &&
-			a.engine.slots[ranges[1]] == nil
+		return a.store.Get(ranges[0]) == nil && a.store.Get(ranges[1]) == nil &&
+			a.engine.slots.get(ranges[0], false) == nil && a.engine.slots.get(ranges[1], false) == nil
 	}
 	c.await("the deletion to be seen to", gone)
 	a.engine.createMissing(old, ranges)

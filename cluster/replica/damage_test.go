@@ -95,7 +95,7 @@ func TestRecover_WhatWasToldOfLostOffsetsIsVoid(t *testing.T) {
 		t.Fatalf("floor %d", f)
 	}
 	a := c.nodes["a"]
-	a.engine.slotOf(r, false).tell(c.rangeOf(r).LastEpoch, 3) // as a leader may have told before a's log was cut
+	a.engine.slots.get(r, false).tell(c.rangeOf(r).LastEpoch, 3) // as a leader may have told before a's log was cut
 	c.kill("b")
 	c.kill("c")
 	own, _ := c.rangeOf(r).On("a")

@@ -38,9 +38,6 @@ type ReplicaDescription struct {
 	State, Why string
 }
 
-// name is TOPIC/N for the log, or the topic's id where the metadata does not know it.
-func (e *Engine) name(r vtop.Range) string { return e.machine.State().RangeName(r) }
-
 // Describe tells what this node knows of a range. Only the leader knows its followers; elsewhere the others are
 // unknown.
 func (e *Engine) Describe(r vtop.Range) (Description, error) {
@@ -49,7 +46,7 @@ func (e *Engine) Describe(r vtop.Range) (Description, error) {
 		return Description{}, fmt.Errorf("%w: %s", vtop.ErrUnknownRange, r)
 	}
 	d := Description{Range: r, Epoch: rg.Lease.Epoch, HighWatermark: -1, LogEnd: -1, LogStart: rg.LogStart}
-	s := e.slotOf(r, false)
+	s := e.slots.get(r, false)
 	var ld *leadership
 	own := ReplicaDescription{State: "unknown", LogEnd: -1, Durable: -1, Lag: -1}
 	if s != nil {
@@ -110,17 +107,6 @@ func (f *flow) describe(end vtop.Offset) ReplicaDescription {
 	}
 	if f.durable > 0 || f.state == flowLive {
 		out.LogEnd, out.Durable, out.Lag = max(f.end, f.durable), f.durable, max(end-f.durable, 0)
-	}
-	return out
-}
-
-// Leading lists the ranges that this node leads now.
-func (e *Engine) Leading() []vtop.Range {
-	var out []vtop.Range
-	for _, s := range e.allSlots() {
-		if s.leading.Load() != nil {
-			out = append(out, s.r)
-		}
 	}
 	return out
 }

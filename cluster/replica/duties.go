@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -57,25 +56,12 @@ func (e *Engine) Duties(ctx context.Context) error {
 
 // pulse answers what waits too long, looks for stuck replicas, and tells who has no room.
 func (e *Engine) pulse(now time.Time) {
-	var full []vtop.Range
-	for _, s := range e.allSlots() {
+	for _, s := range e.slots.all() {
 		if ld := s.leading.Load(); ld != nil {
 			ld.expire(now)
-			if ld.noSpace.Swap(false) {
-				full = append(full, s.r)
-			}
 		}
 	}
-	if len(full) > 0 && e.cfg.OnNoSpace != nil {
-		e.cfg.OnNoSpace(full)
-	}
-	e.peersMu.Lock()
-	peers := make([]*peer, 0, len(e.peers))
-	for _, p := range e.peers {
-		peers = append(peers, p)
-	}
-	e.peersMu.Unlock()
-	for _, p := range peers {
+	for _, p := range e.sender.allPeers() {
 		p.watchdog(now, e.cfg.StallTimeout)
 	}
 }
@@ -85,7 +71,7 @@ func (e *Engine) pulse(now time.Time) {
 func (e *Engine) ReportFloors(ctx context.Context) error {
 	var items []fsm.FloorReport
 	var of []*leadership
-	for _, s := range e.allSlots() {
+	for _, s := range e.slots.all() {
 		if ld := s.leading.Load(); ld != nil {
 			if item, ok := ld.floorReport(); ok {
 				items, of = append(items, item), append(of, ld)
@@ -148,9 +134,9 @@ func (e *Engine) housekeep(ctx context.Context) {
 	if !e.caughtUp() {
 		return
 	}
-	defer e.mend(ctx)
+	defer e.holes.mend(ctx)
 	st := e.machine.State()
-	for _, s := range e.allSlots() {
+	for _, s := range e.slots.all() {
 		if ctx.Err() != nil || e.ctx.Err() != nil {
 			return
 		}
@@ -161,22 +147,9 @@ func (e *Engine) housekeep(ctx context.Context) {
 		}
 		// Again: the last record of a segment may have come after word of it, and nothing behind it.
 		e.closeCatalogued(st, s.r, log)
-		e.publish(st, s, log)
+		s.publish(st, log)
 		if ld := s.leading.Load(); ld != nil {
 			e.lead(ctx, st, rg, ld)
-		}
-	}
-}
-
-// publish seals what the catalogue has and this replica holds closed; another root than the catalogue's is damage (I9).
-func (e *Engine) publish(st *fsm.State, s *slot, log *storage.Log) {
-	for _, seg := range log.Closed() {
-		entry, ok := st.Segment(s.r, seg.Base)
-		if !ok || entry.End != seg.End {
-			continue
-		}
-		if err := log.Seal(seg.Base, entry.Root); err != nil {
-			e.log.Error("cannot seal a segment", "range", st.RangeName(s.r), "base", seg.Base, "end", seg.End, "error", err)
 		}
 	}
 }
@@ -199,64 +172,11 @@ func (e *Engine) lead(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *lea
 	} else if rolled {
 		ld.kick()
 	}
-	e.register(ctx, st, rg, ld)
+	ld.register(ctx, st, rg)
 	st = e.machine.State() // what was catalogued just now is subject to retention in this round
 	if rg, ok = st.Range(ld.r); ok {
 		e.retain(ctx, st, rg, ld, cfg)
 	}
-}
-
-// register catalogues closed segments that are committed as a whole. The root is computed under no lock.
-func (e *Engine) register(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *leadership) {
-	select {
-	case ld.registering <- struct{}{}:
-		defer func() { <-ld.registering }()
-	case <-ctx.Done():
-		return
-	}
-	if now, ok := e.machine.State().Range(ld.r); ok {
-		st, rg = e.machine.State(), now // it may have been another's turn
-	}
-	for _, seg := range ld.log.Closed() {
-		if _, known := st.Segment(ld.r, seg.Base); known || seg.End > ld.highWatermark() || seg.Base < rg.CatalogueEnd {
-			continue
-		}
-		root, bytes, err := ld.log.Root(seg.Base)
-		if err != nil {
-			e.log.Error("cannot compute the root of a segment", "range", st.RangeName(ld.r), "base", seg.Base, "error", err)
-			return
-		}
-		ld.mu.Lock()
-		version := ld.book.Version()
-		ld.mu.Unlock()
-		e.sealStep(ld.r, SealCommitted)
-		cmd := &fsm.RegisterSegment{Range: ld.r, Epoch: ld.epoch, Config: version, Base: seg.Base, End: seg.End, Bytes: bytes,
-			Root: root, SealedAt: e.cfg.Now().UnixMilli()}
-		if !e.duty(ctx, ld, cmd) {
-			return
-		}
-		e.sealStep(ld.r, SealCatalogued)
-		if err := ld.log.Seal(seg.Base, root); err != nil {
-			e.log.Error("cannot seal a segment", "range", st.RangeName(ld.r), "base", seg.Base, "error", err)
-			return
-		}
-	}
-}
-
-// duty proposes under the lease's context.
-func (e *Engine) duty(ctx context.Context, ld *leadership, cmd fsm.Command) bool {
-	ctx, cancel := context.WithTimeout(ctx, dutyTime)
-	defer cancel()
-	stop := context.AfterFunc(ld.ctx, cancel)
-	defer stop()
-	out, err := e.cfg.Propose(ctx, cmd)
-	if err == nil {
-		err = out.Err()
-	}
-	if err != nil && ld.ctx.Err() == nil {
-		e.log.Debug("duty", "command", cmd.Op(), "range", e.name(ld.r), "error", err)
-	}
-	return err == nil
 }
 
 // tailBytes is the size of what is not closed yet.

@@ -83,12 +83,7 @@ func TestFaults_FollowerWithAFailedSyncIsFedAgain(t *testing.T) {
 }
 
 func TestFaults_FullDiskRefusesWritesKeepsReadsAndHeals(t *testing.T) {
-	told := make(chan []vtop.Range, 100)
-	c := newCluster(t, 3, 1, withCrashFS(), withConfig(func(name vtop.NodeName, cfg *Config) {
-		if name == "a" {
-			cfg.OnNoSpace = func(r []vtop.Range) { told <- r }
-		}
-	}))
+	c := newCluster(t, 3, 1, withCrashFS())
 	r := c.r(0)
 	c.lead("a", r)
 	a := c.nodes["a"]
@@ -107,13 +102,8 @@ func TestFaults_FullDiskRefusesWritesKeepsReadsAndHeals(t *testing.T) {
 		t.Fatalf("reads must go on: %v", err)
 	}
 	c.duties("a")
-	select {
-	case got := <-told:
-		if len(got) != 1 || got[0] != r {
-			t.Fatalf("told of %v", got)
-		}
-	default:
-		t.Fatal("nobody was told that there is no space")
+	if got := a.engine.Metrics().NoSpace; got != 1 {
+		t.Fatalf("%d batches were counted as refused by the full disk, want 1", got)
 	}
 	crashFS(c, "a").SetCapacity(1 << 40)
 	if err := a.store.Tick(); err != nil {
@@ -242,7 +232,7 @@ func TestPeer_StaleAcknowledgementsCountForNothing(t *testing.T) {
 	a.isolate()
 	waiting := a.send(r, -1, plain("y"))
 	c.await("y to be on a's disk", func() bool { return a.store.Get(r).Durable() == 2 })
-	ld := a.engine.slotOf(r, false).leading.Load()
+	ld := a.engine.slots.get(r, false).leading.Load()
 	for _, f := range *ld.flows.Load() {
 		for _, e := range []vtop.Epoch{epoch - 1, epoch, epoch + 1} {
 			f.peer.acknowledged(transport.Ack{Handle: f.handle, Epoch: e, Durable: 2, End: 2})
@@ -272,7 +262,7 @@ func TestPeer_WatchdogRebuildsAStuckStream(t *testing.T) {
 	a := c.nodes["a"]
 	a.mustProduce(r, "x")
 	c.awaitSame("a", r)
-	p := a.engine.peerOf("c")
+	p := a.engine.sender.peerOf("c")
 	c.await("c to follow", func() bool { return following(t, a.engine, r) == 2 })
 	p.mu.Lock()
 	for _, f := range p.flows {

@@ -125,7 +125,7 @@ func (e *Engine) prepare(ctx context.Context, ask protocol.Ask) (*storage.Log, p
 	if !ok {
 		return nil, promised{err: e.noReplica(st, rg, ask), told: protocol.NoOffset}
 	}
-	s := e.slotOf(ask.Lease.Range, true)
+	s := e.slots.get(ask.Lease.Range, true)
 	s.slow.Lock()
 	defer s.slow.Unlock()
 	s.forgive(rg)
@@ -183,7 +183,7 @@ func (e *Engine) position(ctx context.Context, ask protocol.Ask, log *storage.Lo
 	}
 	end, durable, runs := log.Position()
 	told := protocol.NoOffset
-	if s := e.slotOf(ask.Lease.Range, false); s != nil {
+	if s := e.slots.get(ask.Lease.Range, false); s != nil {
 		s.mu.Lock()
 		told = s.told
 		s.mu.Unlock()
@@ -234,7 +234,7 @@ func (e *Engine) logEnd(r vtop.Range, id vtop.ReplicaID) *peerpb.LogEndsResult {
 		return &peerpb.LogEndsResult{Code: transport.CodeOf(err), Message: err.Error(),
 			HighWatermark: int64(protocol.NoOffset)}
 	}
-	s := e.slotOf(r, false)
+	s := e.slots.get(r, false)
 	if s == nil {
 		return refuse(fmt.Errorf("%w: node %q has no replica of %s", vtop.ErrUnknownRange, e.self, r))
 	}
@@ -276,7 +276,7 @@ func (e *Engine) ReadLog(_ context.Context, from transport.Caller,
 	if err != nil {
 		return nil, err
 	}
-	s := e.slotOf(r, false)
+	s := e.slots.get(r, false)
 	if s == nil || s.opened() == nil {
 		return nil, fmt.Errorf("%w: node %q has no open replica of %s", vtop.ErrUnknownRange, e.self, r)
 	}

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,8 +16,8 @@ import (
 // applied state shows them or makes them pointless. It holds at most one lease per range, and one entry per replica
 // (I13).
 type handIn struct {
-	engine *Engine
-	wake   wait.Signal
+	*env
+	wake wait.Signal
 
 	mu       sync.Mutex
 	releases map[vtop.Range]fsm.Release
@@ -34,8 +35,8 @@ type lossReason struct {
 	why  string
 }
 
-func newHandIn(e *Engine) *handIn {
-	return &handIn{engine: e, wake: wait.NewSignal(), releases: make(map[vtop.Range]fsm.Release),
+func newHandIn(e *env) *handIn {
+	return &handIn{env: e, wake: wait.NewSignal(), releases: make(map[vtop.Range]fsm.Release),
 		losses: make(map[vtop.ReplicaID]loss)}
 }
 
@@ -55,16 +56,15 @@ func (h *handIn) lost(node vtop.NodeName, r fsm.LostReplica, why string) {
 }
 
 func (h *handIn) run() {
-	e := h.engine
 	for {
 		select {
 		case <-h.wake:
-		case <-e.ctx.Done():
+		case <-h.ctx.Done():
 			return
 		}
 		pause := retry
 		for h.once() {
-			if pause.Sleep(e.ctx) != nil {
+			if pause.Sleep(h.ctx) != nil {
 				return
 			}
 		}
@@ -84,17 +84,16 @@ func (h *handIn) once() bool {
 		byReason[l.reason] = append(byReason[l.reason], l.replica)
 	}
 	h.mu.Unlock()
-	e := h.engine
-	at := e.cfg.Now().UnixMilli()
-	for part := range chunks(releases, fsm.MaxItems) {
+	at := h.cfg.Now().UnixMilli()
+	for part := range slices.Chunk(releases, fsm.MaxItems) {
 		h.propose(&fsm.ReleaseLeases{Items: part, At: at})
 	}
 	for reason, items := range byReason {
-		node, ok := e.machine.State().Node(reason.node)
+		node, ok := h.machine.State().Node(reason.node)
 		if !ok {
 			continue // its replicas are gone, too
 		}
-		for part := range chunks(items, fsm.MaxItems) {
+		for part := range slices.Chunk(items, fsm.MaxItems) {
 			h.propose(&fsm.MarkReplicasLost{
 				Node: node.Name, Storage: node.Storage, Incarnation: node.Incarnation, Items: part, Reason: reason.why, At: at,
 			})
@@ -107,25 +106,25 @@ func (h *handIn) once() bool {
 }
 
 func (h *handIn) propose(cmd fsm.Command) {
-	ctx, cancel := context.WithTimeout(h.engine.ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(h.ctx, 5*time.Second)
 	defer cancel()
-	out, err := h.engine.cfg.Propose(ctx, cmd)
+	out, err := h.cfg.Propose(ctx, cmd)
 	if err == nil {
 		err = out.Err()
 	}
-	if err != nil && h.engine.ctx.Err() == nil {
-		h.engine.log.Warn("handing in", "command", cmd.Op(), "error", err)
+	if err != nil && h.ctx.Err() == nil {
+		h.log.Warn("handing in", "command", cmd.Op(), "error", err)
 	}
 }
 
 // prune drops what the applied state shows already, or what it has overtaken.
 func (h *handIn) prune() {
-	st := h.engine.machine.State()
+	st := h.machine.State()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for r, release := range h.releases {
 		rg, ok := st.Range(r)
-		if !ok || rg.Lease.Epoch != release.Epoch || !rg.Lease.HeldBy(h.engine.self, h.engine.cfg.Incarnation()) {
+		if !ok || rg.Lease.Epoch != release.Epoch || !rg.Lease.HeldBy(h.self, h.cfg.Incarnation()) {
 			delete(h.releases, r)
 		}
 	}
@@ -136,18 +135,5 @@ func (h *handIn) prune() {
 			}
 		}
 		delete(h.losses, id)
-	}
-}
-
-// chunks cuts items into parts of at most n.
-func chunks[T any](items []T, n int) func(func([]T) bool) {
-	return func(yield func([]T) bool) {
-		for len(items) > 0 {
-			k := min(n, len(items))
-			if !yield(items[:k]) {
-				return
-			}
-			items = items[k:]
-		}
 	}
 }

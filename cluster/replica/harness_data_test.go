@@ -131,13 +131,7 @@ func (n *node) rejoin() {
 
 // breakConnections closes this node's connections to those that follow it, and waits until none is left.
 func (e *Engine) breakConnections() {
-	e.peersMu.Lock()
-	peers := make([]*peer, 0, len(e.peers))
-	for _, p := range e.peers {
-		peers = append(peers, p)
-	}
-	e.peersMu.Unlock()
-	for _, p := range peers {
+	for _, p := range e.sender.allPeers() {
 		for {
 			p.mu.Lock()
 			stream := p.stream

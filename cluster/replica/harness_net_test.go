@@ -8,7 +8,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
-	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
 // ledger stands for Raft: one list of commands, applied to each node's machine by a goroutine of its own, so that a
@@ -56,13 +55,15 @@ func (l *ledger) next(index uint64) (fsm.Command, <-chan struct{}) {
 	return nil, l.grown
 }
 
-// Dial and Peer are the node's Network.
-func (n *node) Dial(ctx context.Context, to vtop.NodeName) (*transport.Stream, error) {
-	target, err := n.target(to)
-	if err != nil {
-		return nil, err
-	}
-	stream, err := n.dialer.DialStream(ctx, target, transport.Replication)
+// network is the real network, except that it remembers its streams so that cutOff can close them.
+type network struct {
+	transport.Nodes
+	n *node
+}
+
+func (w network) Dial(ctx context.Context, to vtop.NodeName) (*transport.Stream, error) {
+	n := w.n
+	stream, err := w.Nodes.Dial(ctx, to)
 	if err != nil {
 		return nil, err
 	}
@@ -99,37 +100,6 @@ func (n *node) target(to vtop.NodeName) (transport.Target, error) {
 		return transport.Target{}, fmt.Errorf("%w: %s", transport.ErrUnreachable, to)
 	}
 	return transport.Target{Name: to, Addr: addr}, nil
-}
-
-func (n *node) Peer(to vtop.NodeName) Peer { return remote{n, to} }
-
-type remote struct {
-	n  *node
-	to vtop.NodeName
-}
-
-func (r remote) Fence(ctx context.Context, req *peerpb.FenceRequest) (*peerpb.FenceResponse, error) {
-	target, err := r.n.target(r.to)
-	if err != nil {
-		return nil, err
-	}
-	return r.n.client.Fence(ctx, target, req)
-}
-
-func (r remote) ReadLog(ctx context.Context, req *peerpb.ReadLogRequest) (*peerpb.ReadLogResponse, error) {
-	target, err := r.n.target(r.to)
-	if err != nil {
-		return nil, err
-	}
-	return r.n.client.ReadLog(ctx, target, req)
-}
-
-func (r remote) LogEnds(ctx context.Context, req *peerpb.LogEndsRequest) (*peerpb.LogEndsResponse, error) {
-	target, err := r.n.target(r.to)
-	if err != nil {
-		return nil, err
-	}
-	return r.n.client.LogEnds(ctx, target, req)
 }
 
 var addresses sync.Map // of *cluster and node name, since nodes start and stop while others dial

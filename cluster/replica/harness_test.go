@@ -218,7 +218,7 @@ func (n *node) listen() {
 func (n *node) run() {
 	cfg := Config{
 		Self: n.name, Incarnation: func() vtop.Incarnation { return n.self.Incarnation }, Machine: n.machine, Store: n.store,
-		Network: n,
+		Network: network{transport.Nodes{Client: n.client, Dialer: n.dialer, Target: n.target}, n},
 		Propose: n.propose, CaughtUp: func() bool { return n.machine.Applied() >= n.goal }, CatchUp: n.catchUp,
 		Log:          n.c.log.Named(string(n.name)),
 		DutyInterval: -1, TargetInterval: -1,
@@ -230,8 +230,8 @@ func (n *node) run() {
 	if n.engine, err = New(cfg); err != nil {
 		n.c.t.Fatal(err)
 	}
-	n.mux.SetHandler(transport.Join(nil, n.engine, nil).WithSegments(n.engine))
-	n.mux.HandleStream(transport.Replication, n.engine.ServeStream)
+	n.mux.SetHandler(transport.Join(nil, n.engine, nil).WithSegments(n.engine.Source))
+	n.mux.HandleStream(transport.Replication, n.engine.Receiver.ServeStream)
 	n.wg.Add(1)
 	go n.apply()
 	if n.c.runs {

@@ -37,8 +37,6 @@ type leadership struct {
 	visible atomic.Int64
 	// flows are the replicas fed; the slice is replaced, never edited. Written under mu.
 	flows atomic.Pointer[[]*flow]
-	// noSpace: a batch was refused for want of space since the duties looked last.
-	noSpace atomic.Bool
 	// registering has room for the one goroutine that computes roots and proposes segments.
 	registering chan struct{}
 	repairs     repairWatch
@@ -249,7 +247,7 @@ func (l *leadership) refeedLocked(rg *fsm.Range) (dropped []*flow) {
 			slices.ContainsFunc(kept, func(f *flow) bool { return f.replica == rep.ID }) {
 			continue
 		}
-		kept = append(kept, l.slot.engine.peerOf(rep.Node).feed(l, rep.ID))
+		kept = append(kept, l.slot.engine.sender.peerOf(rep.Node).feed(l, rep.ID))
 	}
 	l.flows.Store(&kept)
 	return dropped
@@ -307,4 +305,30 @@ func epochAt(runs []vtop.EpochRun, o vtop.Offset) vtop.Epoch {
 		epoch = run.Epoch
 	}
 	return epoch
+}
+
+// deposed ends a leadership because another node knows of a later epoch. This node's own metadata may not show it for a
+// while: a full disk takes no entry of Raft's log, for example.
+func (l *leadership) deposed(granted vtop.Epoch, by vtop.NodeName) {
+	s := l.slot
+	if s.leading.Load() != l {
+		return
+	}
+	s.mu.Lock()
+	s.dropped = max(s.dropped, l.epoch)
+	s.mu.Unlock()
+	s.stopLeading(fmt.Errorf("%w: epoch %d was granted, as node %q reports, and this node has not applied it yet",
+		vtop.ErrFenced, granted, by))
+}
+
+// live returns the replicas that follow this leadership now, itself among them: connected, and reconciled under its
+// epoch. caughtUp leaves out those that still copy what the log held before they connected.
+func (l *leadership) live(caughtUp bool) map[vtop.ReplicaID]bool {
+	out := map[vtop.ReplicaID]bool{l.self: true}
+	for _, f := range *l.flows.Load() {
+		f.peer.mu.Lock()
+		out[f.replica] = f.state == flowLive && (!caughtUp || f.durable >= f.goal)
+		f.peer.mu.Unlock()
+	}
+	return out
 }

@@ -12,7 +12,7 @@ import (
 // aside is a session that nobody reads: what it would send stays in answers.
 func (n *node) aside(from *node) *session {
 	return &session{
-		engine: n.engine, from: transport.Caller{Self: from.self},
+		receiver: n.engine.Receiver, from: transport.Caller{Self: from.self},
 		wake: wait.NewSignal(), links: map[uint32]*link{},
 	}
 }
@@ -34,7 +34,7 @@ func TestLink_DeposedLeaderTakesNothingAway(t *testing.T) {
 	c.nodes["b"].mustProduce(r, "y")
 	c.awaitSame("b", r)
 	node := c.nodes["c"]
-	sl := node.engine.slotOf(r, false)
+	sl := node.engine.slots.get(r, false)
 	present := sl.following.Load()
 	if present == nil || !present.active.Load() || present.epoch != epoch {
 		t.Fatalf("c follows %+v, want epoch %d", present, epoch)

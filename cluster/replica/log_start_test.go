@@ -32,7 +32,7 @@ func TestLead_AppliedLogStartHoldsFromTheFirstAnswer(t *testing.T) {
 	held.Store(true)
 	a := c.start("a")
 	for i := range slowWorkers { // the workers take the ranges in their order, and each waits for a disk
-		s := a.engine.slotOf(c.r(i), true)
+		s := a.engine.slots.get(c.r(i), true)
 		s.slow.Lock()
 		t.Cleanup(s.slow.Unlock)
 	}

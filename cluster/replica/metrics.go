@@ -4,7 +4,7 @@ import "sync/atomic"
 
 // metrics are counters since the start.
 type metrics struct {
-	appends, sentBytes, cuts, resets, storageFailures, noSpace atomic.Uint64
+	appends, cuts, storageFailures, noSpace atomic.Uint64
 }
 
 // Metrics is a snapshot of what the engine counts and holds.
@@ -29,11 +29,11 @@ type Metrics struct {
 // Metrics returns a snapshot. It walks the ranges.
 func (e *Engine) Metrics() Metrics {
 	m := Metrics{
-		Waiting: e.waiting(), Appends: e.metrics.appends.Load(), SentBytes: e.metrics.sentBytes.Load(),
-		Cuts:   e.metrics.cuts.Load(),
-		Resets: e.metrics.resets.Load(), StorageFailures: e.metrics.storageFailures.Load(), NoSpace: e.metrics.noSpace.Load(),
+		Waiting: e.waiting(), Appends: e.metrics.appends.Load(), SentBytes: e.sender.sentBytes.Load(),
+		Cuts: e.metrics.cuts.Load(), Resets: e.Receiver.resets.Load(),
+		StorageFailures: e.metrics.storageFailures.Load(), NoSpace: e.metrics.noSpace.Load(),
 	}
-	for _, s := range e.allSlots() {
+	for _, s := range e.slots.all() {
 		s.mu.Lock()
 		role := s.role
 		s.mu.Unlock()
@@ -59,9 +59,7 @@ func (e *Engine) Metrics() Metrics {
 			}
 		}
 	}
-	e.peersMu.Lock()
-	defer e.peersMu.Unlock()
-	for _, p := range e.peers {
+	for _, p := range e.sender.allPeers() {
 		m.Rebuilds += p.rebuilds.Load()
 	}
 	return m

@@ -31,7 +31,7 @@ func (e *Engine) runNames() {
 // checkNames has each log look at its names once. One that finds them gone is lost (I10): the slow step ends
 // its part in the range, as a leader and as a follower alike.
 func (e *Engine) checkNames() {
-	for _, s := range e.allSlots() {
+	for _, s := range e.slots.all() {
 		log := s.opened()
 		if log == nil || e.ctx.Err() != nil {
 			continue

@@ -21,7 +21,7 @@ import (
 // it while there is a flow: one sends, one receives. Ranges with something to send wait in a queue and take turns, a
 // frame each, so that a range that is far behind does not hold up the others.
 type peer struct {
-	engine *Engine
+	sender *sender
 	node   vtop.NodeName
 	log    hclog.Logger
 	ctx    context.Context
@@ -38,20 +38,6 @@ type peer struct {
 	marks    bool // told high watermarks are to be sent
 	stream   *transport.Stream
 	downErr  error
-}
-
-// peerOf returns the peer of a node and starts it with its first use.
-func (e *Engine) peerOf(node vtop.NodeName) *peer {
-	e.peersMu.Lock()
-	defer e.peersMu.Unlock()
-	p := e.peers[node]
-	if p == nil {
-		p = &peer{engine: e, node: node, log: e.log.With("peer", node), ctx: e.ctx,
-			wake: wait.NewSignal(), flows: make(map[uint32]*flow)}
-		e.peers[node] = p
-		e.goroutine(p.run)
-	}
-	return p
 }
 
 // feed makes a flow for one replica and asks it to follow.
@@ -170,7 +156,7 @@ func (p *peer) awaitFlows() bool {
 
 // connect dials, sends and receives until the connection breaks.
 func (p *peer) connect() error {
-	stream, err := p.engine.dial(p.ctx, p.node)
+	stream, err := p.sender.dial(p.ctx, p.node)
 	if err != nil {
 		return err
 	}
@@ -302,7 +288,7 @@ func (p *peer) followed(m *peerpb.FollowOK) {
 	end, durable := vtop.Offset(m.End), vtop.Offset(m.Durable)
 	err := f.ld.mayFeed(f.replica, m)
 	if errors.Is(err, vtop.ErrReplicaLost) {
-		p.engine.handIn.lost(p.node, fsm.LostReplica{Range: f.ld.r, ReplicaID: f.replica}, err.Error())
+		p.sender.handIn.lost(p.node, fsm.LostReplica{Range: f.ld.r, ReplicaID: f.replica}, err.Error())
 	}
 	p.mu.Lock()
 	if !f.waitsLocked() {
@@ -310,7 +296,7 @@ func (p *peer) followed(m *peerpb.FollowOK) {
 		return
 	}
 	if err != nil {
-		p.log.Error("replica does not fit the leader's log", "range", p.engine.name(f.ld.r), "replica", f.replica, "error",
+		p.log.Error("replica does not fit the leader's log", "range", p.sender.name(f.ld.r), "replica", f.replica, "error",
 			err)
 		p.pauseLocked(f, err)
 		p.mu.Unlock()
@@ -326,7 +312,7 @@ func (p *peer) followed(m *peerpb.FollowOK) {
 	p.mu.Unlock()
 	p.wake.Send()
 	f.ld.acknowledge(f.replica, durable)
-	f.ld.slot.engine.watches.moved(f.ld.r)
+	p.sender.watches.moved(f.ld.r)
 }
 
 // rewound goes on from where the follower's log ends.
@@ -354,12 +340,12 @@ func (p *peer) refused(m *peerpb.Refuse) {
 	}
 	if granted := vtop.Epoch(m.Granted); granted > f.ld.epoch {
 		p.mu.Unlock()
-		p.engine.deposed(f.ld, granted, p.node)
+		f.ld.deposed(granted, p.node)
 		return
 	}
 	defer p.mu.Unlock()
 	if f.refusals == 0 {
-		p.log.Info("replica refuses to follow", "range", p.engine.name(f.ld.r), "replica", f.replica, "epoch", f.ld.epoch,
+		p.log.Info("replica refuses to follow", "range", p.sender.name(f.ld.r), "replica", f.replica, "epoch", f.ld.epoch,
 			"error", err)
 	}
 	p.pauseLocked(f, err)

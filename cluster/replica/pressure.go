@@ -19,8 +19,10 @@ const (
 	activeTime     = time.Second
 )
 
-// pressure is the last look at how busy the node is with its clients.
-type pressure struct {
+// Pressure is the last look at how busy the node is with its clients.
+type Pressure struct {
+	*env
+
 	mu   sync.Mutex
 	at   time.Time
 	last int
@@ -36,11 +38,10 @@ type backlog struct {
 	since   time.Time
 }
 
-// Pressure says how busy this node is with its clients, from 0 to 100: how long, in parts of 50 ms, the oldest batch
+// Level says how busy this node is with its clients, from 0 to 100: how long, in parts of 50 ms, the oldest batch
 // waits for its acknowledgement, or a follower's log for the disk; and at least 25 while there are clients at all.
 // Transfers read it and yield. A store that takes no writes is 100.
-func (e *Engine) Pressure() int {
-	p := &e.pressure
+func (p *Pressure) Level() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
@@ -50,7 +51,7 @@ func (e *Engine) Pressure() int {
 	var oldest time.Duration
 	var written vtop.Offset
 	behind := make(map[vtop.Range]backlog)
-	for _, s := range e.allSlots() {
+	for _, s := range p.slots.all() {
 		if ld := s.leading.Load(); ld != nil {
 			oldest = max(oldest, ld.oldest(now))
 		}
@@ -77,7 +78,7 @@ func (e *Engine) Pressure() int {
 	if !p.moved.IsZero() && now.Sub(p.moved) < activeTime {
 		p.last = max(p.last, pressureActive)
 	}
-	if e.store.Admits() != nil {
+	if p.store.Admits() != nil {
 		p.last = 100
 	}
 	return p.last

@@ -12,10 +12,10 @@ func TestPressure_ClientsAreTold(t *testing.T) {
 	for _, n := range []*node{a, b} {
 		c.await("pressure beside a client", func() bool {
 			a.mustProduce(r, "x")
-			return n.engine.Pressure() >= pressureActive
+			return n.engine.Pressure.Level() >= pressureActive
 		})
 	}
 	for _, n := range []*node{a, b} {
-		c.await("no pressure without one", func() bool { return n.engine.Pressure() == 0 })
+		c.await("no pressure without one", func() bool { return n.engine.Pressure.Level() == 0 })
 	}
 }

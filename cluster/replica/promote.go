@@ -9,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/protocol"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -34,10 +35,6 @@ const (
 	promoteDone                        // proposed and taken; the applied state begins the leadership
 	promoteOver                        // the lease moved, or was given up
 )
-
-func (s promotionState) String() string {
-	return [...]string{"asking the voters", "fetching the longest log", "starting the epoch", "started", "over"}[s]
-}
 
 // promotion is one lease of this process on its way to serve. One chunk at a time works on it.
 type promotion struct {
@@ -253,10 +250,10 @@ func (p *promoter) askPeer(ctx context.Context, node vtop.NodeName, asked []*pro
 	for i, pr := range asked {
 		ids[i] = pr.voterOn(node)
 		req.GrantIndex = max(req.GrantIndex, pr.grant)
-		req.Items = append(req.Items, &peerpb.FenceItem{Range: rangeTo(pr.r), ReplicaId: uint64(ids[i]),
+		req.Items = append(req.Items, &peerpb.FenceItem{Range: transport.RangeTo(pr.r), ReplicaId: uint64(ids[i]),
 			Epoch: int32(pr.lease.Epoch)})
 	}
-	resp, err := p.engine.cfg.Network.Peer(node).Fence(ctx, req)
+	resp, err := p.engine.cfg.Network.Fence(ctx, node, req)
 	if err == nil && len(resp.Results) != len(asked) {
 		err = fmt.Errorf("node %q answered %d of %d ranges", node, len(resp.Results), len(asked))
 	}

@@ -14,7 +14,7 @@ func TestPromotion_LateWordOfALeaseThatMoved(t *testing.T) {
 	c.nodes["a"].mustProduce(r, "x")
 	c.awaitSame("a", r)
 	b := c.nodes["b"]
-	s := b.engine.slotOf(r, false)
+	s := b.engine.slots.get(r, false)
 	role := func() Role {
 		s.mu.Lock()
 		defer s.mu.Unlock()

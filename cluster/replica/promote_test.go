@@ -95,7 +95,7 @@ func TestPromotion_BelowTheFloorStaysUnavailable(t *testing.T) {
 		t.Fatalf("%v", err)
 	}
 	c.start("c") // the one who has the rest
-	c.await("the range to be served again", func() bool { return len(a.engine.Leading()) == 1 })
+	c.await("the range to be served again", func() bool { return a.engine.Metrics().Leading == 1 })
 	a.mustProduce(r, "after")
 	if got := c.awaitSame("a", r); len(got) != 6 {
 		t.Fatalf("I1: %v", got)
@@ -193,7 +193,7 @@ func TestPromotion_RenewsAboveAPromise(t *testing.T) {
 	a := c.nodes["a"]
 	c.await("a to lead above the promise", func() bool {
 		rg := c.rangeOf(r)
-		return rg.Lease.Epoch > 40 && rg.Started && len(a.engine.Leading()) == 1
+		return rg.Lease.Epoch > 40 && rg.Started && a.engine.Metrics().Leading == 1
 	})
 	a.mustProduce(r, "y")
 	c.awaitSame("a", r)

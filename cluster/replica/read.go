@@ -16,7 +16,7 @@ func nothing() error { return nil }
 // serving returns the leadership that may answer for r now: the lease is held, started, and its deadline has not passed
 // (I7). clientEpoch is what the client believes.
 func (e *Engine) serving(r vtop.Range, clientEpoch vtop.Epoch) (*leadership, error) {
-	s := e.slotOf(r, false)
+	s := e.slots.get(r, false)
 	if s == nil {
 		return nil, e.notHere(r)
 	}
@@ -50,16 +50,6 @@ func checkRead(r vtop.Range, read, own vtop.Epoch) error {
 	return fmt.Errorf("%w: range %s is at epoch %d, the client has read under %d", vtop.ErrEpochUnknown, r, own, read)
 }
 
-func (e *Engine) notHere(r vtop.Range) error {
-	if !e.caughtUp() {
-		return e.errBehind()
-	}
-	if _, ok := e.machine.State().Range(r); ok {
-		return fmt.Errorf("%w: node %q has no replica of range %s", vtop.ErrNotLeader, e.self, r)
-	}
-	return fmt.Errorf("%w: %s", vtop.ErrUnknownRange, r)
-}
-
 // notLeading says what this node does with a range instead of leading it.
 func (e *Engine) notLeading(s *slot) error {
 	s.mu.Lock()
@@ -86,7 +76,7 @@ func (e *Engine) notLeading(s *slot) error {
 func (e *Engine) Append(_ context.Context, r vtop.Range, clientEpoch vtop.Epoch, b batch.Batch, acks int16,
 	done func(vtop.AppendResult)) {
 	refuse := func(err error) { done(vtop.AppendResult{Base: -1, LogStart: -1, Err: err}) }
-	s := e.slotOf(r, false)
+	s := e.slots.get(r, false)
 	if s == nil {
 		refuse(e.notHere(r))
 		return
@@ -109,7 +99,7 @@ func (e *Engine) Append(_ context.Context, r vtop.Range, clientEpoch vtop.Epoch,
 	}
 	base, dup, err := ld.log.AppendLead(ld.epoch, b)
 	if err != nil {
-		refuse(e.appendRefused(s, ld, err))
+		refuse(e.appendRefused(err))
 		return
 	}
 	last := base + vtop.Offset(b.LastOffsetDelta())
@@ -127,13 +117,12 @@ func (e *Engine) Append(_ context.Context, r vtop.Range, clientEpoch vtop.Epoch,
 }
 
 // appendRefused puts what the log said into a client's words.
-func (e *Engine) appendRefused(s *slot, ld *leadership, err error) error {
+func (e *Engine) appendRefused(err error) error {
 	switch {
 	case errors.Is(err, vtop.ErrFenced):
 		return fmt.Errorf("%w: %w", vtop.ErrNotLeader, err)
 	case errors.Is(err, vtop.ErrNoSpace):
 		e.metrics.noSpace.Add(1)
-		ld.noSpace.Store(true)
 	case errors.Is(err, vtop.ErrStorage):
 		return fmt.Errorf("%w: %w", vtop.ErrNotLeader, err)
 	}
@@ -328,7 +317,7 @@ func (e *Engine) WaitLeading(ctx context.Context, r vtop.Range) error {
 		if !ok {
 			return fmt.Errorf("%w: %s", vtop.ErrUnknownRange, r)
 		}
-		if s := e.slotOf(r, false); s != nil && s.leading.Load() != nil {
+		if s := e.slots.get(r, false); s != nil && s.leading.Load() != nil {
 			return nil
 		}
 		if !rg.Lease.HeldBy(e.self, e.cfg.Incarnation()) {

@@ -39,7 +39,7 @@ func TestFaults_FollowerWithoutRoomIsAskedLessAndLess(t *testing.T) {
 // refusalsOf is how often in a row a node has refused the one range that it is fed; a connection that is built again
 // begins to count again.
 func refusalsOf(from *node, to vtop.NodeName) (n int) {
-	p := from.engine.peerOf(to)
+	p := from.engine.sender.peerOf(to)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, f := range p.flows {

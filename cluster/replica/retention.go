@@ -37,7 +37,7 @@ func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *l
 		if start > hold.given {
 			move.Overtakes = fsm.Clip(hold.why)
 		}
-		if e.duty(ctx, ld, move) {
+		if ld.duty(ctx, move) {
 			e.log.Info("retention moved the log start", "range", st.RangeName(ld.r), "from", rg.LogStart, "to", start,
 				"overtakes", move.Overtakes)
 		}
@@ -118,7 +118,7 @@ func (e *Engine) limitSealTimes(ctx context.Context, st *fsm.State, ld *leadersh
 	if !ok || time.UnixMilli(last.SealedAt).Sub(now) <= wallclock.Tolerance {
 		return
 	}
-	if e.duty(ctx, ld, &fsm.LimitSealTimes{Range: ld.r, Epoch: ld.epoch, Latest: now.UnixMilli()}) {
+	if ld.duty(ctx, &fsm.LimitSealTimes{Range: ld.r, Epoch: ld.epoch, Latest: now.UnixMilli()}) {
 		e.log.Warn("segments had a seal time in the future: they count as sealed now", "range", st.RangeName(ld.r),
 			"sealed_at", time.UnixMilli(last.SealedAt).UTC(), "now", now.UTC())
 	}

@@ -30,13 +30,6 @@ const (
 // sealLook is how often a seal looks whether the files of what it closed are finished, which nobody tells it.
 const sealLook = 20 * time.Millisecond
 
-// sealStep tells the listener that a seal of r has come to a step.
-func (e *Engine) sealStep(r vtop.Range, step SealStep) {
-	if e.cfg.SealStep != nil {
-		e.cfg.SealStep(r, step)
-	}
-}
-
 // SealTail closes the tail of a range that this node leads, waits until all below is committed, catalogued and sealed
 // here, and answers with the list of the sealed segments. The epoch of the request is what the log itself
 // checks, in the critical section in which it closes (I3): a stale one is vtop.ErrFenced and has changed nothing.
@@ -44,96 +37,96 @@ func (e *Engine) sealStep(r vtop.Range, step SealStep) {
 // a success; over a closed segment that is not catalogued yet, after waiting for that. Nothing more than the close
 // happens under the lease: what publishes it is proposed under the epoch, and refused once that is over. It implements
 // transport.SegmentHandler.
-func (e *Engine) SealTail(ctx context.Context, _ transport.Caller,
+func (src *Source) SealTail(ctx context.Context, _ transport.Caller,
 	req *peerpb.SealTailRequest) (*peerpb.SealTailResponse, error) {
 	r, err := transport.RangeFrom(req.GetRange())
 	if err != nil {
 		return nil, err
 	}
-	ld, err := e.leadingUnder(r, vtop.Epoch(req.GetEpoch()))
+	ld, err := src.leadingUnder(r, vtop.Epoch(req.GetEpoch()))
 	if err != nil {
 		return nil, err
 	}
-	e.sealStep(r, SealAsked)
+	src.sealStep(r, SealAsked)
 	closed, err := ld.log.CloseTail(vtop.Epoch(req.GetEpoch()))
 	if err != nil {
-		return nil, e.closeRefused(ld, err)
+		return nil, src.closeRefused(ld, err)
 	}
 	ld.kick()
-	e.sealStep(r, SealClosed)
-	if err := e.awaitSealed(ctx, ld, closed.End); err != nil {
+	src.sealStep(r, SealClosed)
+	if err := src.awaitSealed(ctx, ld, closed.End); err != nil {
 		return nil, err
 	}
-	e.sealStep(r, SealPublished)
-	snapshot, err := e.snapshotOf(ld, closed.End)
+	src.sealStep(r, SealPublished)
+	snapshot, err := src.snapshotOf(ld, closed.End)
 	if err == nil {
 		// else the destination would ask a leader that is none
-		err = e.machine.Leases().Hold(r, ld.epoch, vtop.FenceLead, nothing)
+		err = src.machine.Leases().Hold(r, ld.epoch, vtop.FenceLead, nothing)
 	}
 	if err != nil {
 		return nil, err
 	}
-	e.log.Info("tail sealed", "range", e.name(r), "epoch", ld.epoch, "end", closed.End, "records", closed.Records)
+	src.log.Info("tail sealed", "range", src.name(r), "epoch", ld.epoch, "end", closed.End, "records", closed.Records)
 	return &peerpb.SealTailResponse{SealedEnd: int64(closed.End), RecordsSealed: closed.Records, Snapshot: snapshot}, nil
 }
 
 // ListSealed lists what SealTail lists, without closing the tail: of a range that was never sealed, nothing. It
 // implements transport.SegmentHandler.
-func (e *Engine) ListSealed(_ context.Context, _ transport.Caller,
+func (src *Source) ListSealed(_ context.Context, _ transport.Caller,
 	req *peerpb.ListSealedRequest) (*peerpb.ListSealedResponse, error) {
 	r, err := transport.RangeFrom(req.GetRange())
 	if err != nil {
 		return nil, err
 	}
-	ld, err := e.leadingUnder(r, vtop.Epoch(req.GetEpoch()))
+	ld, err := src.leadingUnder(r, vtop.Epoch(req.GetEpoch()))
 	if err != nil {
 		return nil, err
 	}
-	s, err := e.snapshotOf(ld, math.MaxInt64)
+	s, err := src.snapshotOf(ld, math.MaxInt64)
 	return &peerpb.ListSealedResponse{Snapshot: s}, err
 }
 
 // leadingUnder returns the leadership of r if it is of the given epoch; else vtop.ErrFenced, or an error that names
 // what is missing. It is a courtesy: what takes effect is checked again where it does.
-func (e *Engine) leadingUnder(r vtop.Range, epoch vtop.Epoch) (*leadership, error) {
-	if !e.caughtUp() {
-		return nil, e.errBehind()
+func (src *Source) leadingUnder(r vtop.Range, epoch vtop.Epoch) (*leadership, error) {
+	if !src.caughtUp() {
+		return nil, src.errBehind()
 	}
-	s := e.slotOf(r, false)
+	s := src.slots.get(r, false)
 	if s == nil {
-		return nil, e.notHere(r)
+		return nil, src.notHere(r)
 	}
-	if err := e.machine.Leases().Hold(r, epoch, vtop.FenceLead, nothing); err != nil {
+	if err := src.machine.Leases().Hold(r, epoch, vtop.FenceLead, nothing); err != nil {
 		return nil, err
 	}
 	ld := s.leading.Load()
 	if ld == nil || ld.epoch != epoch {
-		return nil, fmt.Errorf("%w: node %q is about to lead range %s under epoch %d", vtop.ErrNotReady, e.self, r, epoch)
+		return nil, fmt.Errorf("%w: node %q is about to lead range %s under epoch %d", vtop.ErrNotReady, src.self, r, epoch)
 	}
 	return ld, nil
 }
 
-func (e *Engine) closeRefused(ld *leadership, err error) error {
+func (src *Source) closeRefused(ld *leadership, err error) error {
 	if errors.Is(err, storage.ErrNeverWritten) {
 		return fmt.Errorf("%w: %s: produce to the range before repairing from it", transport.ErrNeverWritten,
-			e.machine.State().RangeName(ld.r))
+			src.name(ld.r))
 	}
 	return err
 }
 
 // awaitSealed waits until everything below end is committed, catalogued and sealed here. It helps: the clock of the
 // duties is not waited for. After Config.SealTimeout, or when ctx ends, the error is a *transport.NotCommittedError.
-func (e *Engine) awaitSealed(ctx context.Context, ld *leadership, end vtop.Offset) error {
-	ctx, cancel := context.WithTimeout(ctx, e.cfg.SealTimeout)
+func (src *Source) awaitSealed(ctx context.Context, ld *leadership, end vtop.Offset) error {
+	ctx, cancel := context.WithTimeout(ctx, src.cfg.SealTimeout)
 	defer cancel()
 	wake := make(chan struct{}, 1)
-	defer e.watches.add([]vtop.Range{ld.r}, wake)()
+	defer src.watches.add([]vtop.Range{ld.r}, wake)()
 	look := time.NewTicker(sealLook)
 	defer look.Stop()
 	for {
 		if ld.highWatermark() >= end {
-			e.catalogue(ctx, ld)
-			if rg, ok := e.machine.State().Range(ld.r); ok && rg.CatalogueEnd >= end && sealedBelow(ld.log, end) {
+			ld.catalogue(ctx)
+			if rg, ok := src.machine.State().Range(ld.r); ok && rg.CatalogueEnd >= end && sealedBelow(ld.log, end) {
 				return nil
 			}
 		}
@@ -151,18 +144,6 @@ func (e *Engine) awaitSealed(ctx context.Context, ld *leadership, end vtop.Offse
 	}
 }
 
-// catalogue does at once what the duties do on their clock: publishes what the catalogue has, and registers what is
-// committed.
-func (e *Engine) catalogue(ctx context.Context, ld *leadership) {
-	st := e.machine.State()
-	rg, ok := st.Range(ld.r)
-	if !ok {
-		return
-	}
-	e.publish(st, ld.slot, ld.log)
-	e.register(ctx, st, rg, ld)
-}
-
 // sealedBelow reports whether every segment that begins below end is sealed here, be it a hole.
 func sealedBelow(log *storage.Log, end vtop.Offset) bool {
 	for _, seg := range log.Segments() {
@@ -175,12 +156,12 @@ func sealedBelow(log *storage.Log, end vtop.Offset) bool {
 
 // snapshotOf lists the leader's sealed segments up to end. What is a hole here is listed as the catalogue has it:
 // others can serve it.
-func (e *Engine) snapshotOf(ld *leadership, end vtop.Offset) (*peerpb.Snapshot, error) {
+func (src *Source) snapshotOf(ld *leadership, end vtop.Offset) (*peerpb.Snapshot, error) {
 	segments, base, producers, err := ld.log.Sealed()
 	if err != nil {
 		return nil, err
 	}
-	st := e.machine.State()
+	st := src.machine.State()
 	s := &transport.Snapshot{
 		Epoch: ld.epoch, Replica: ld.self, LogStart: base, SealedEnd: base, Producers: producers,
 	}
@@ -191,7 +172,7 @@ func (e *Engine) snapshotOf(ld *leadership, end vtop.Offset) (*peerpb.Snapshot, 
 		if info.End > end {
 			break
 		}
-		for _, seg := range e.sealedAs(st, ld.r, info) {
+		for _, seg := range sealedAs(st, ld.r, info) {
 			if seg.Base != s.SealedEnd {
 				return nil, fmt.Errorf("%w: segment %d to %d of range %s is damaged here, and the catalogue does not have it "+
 					"any more: ask again",
@@ -211,7 +192,7 @@ func (e *Engine) snapshotOf(ld *leadership, end vtop.Offset) (*peerpb.Snapshot, 
 
 // sealedAs lists a segment of the log as the wire wants it; a hole, which may stand for several, as the catalogue has
 // it.
-func (e *Engine) sealedAs(st *fsm.State, r vtop.Range, info storage.SegmentInfo) []transport.SealedSegment {
+func sealedAs(st *fsm.State, r vtop.Range, info storage.SegmentInfo) []transport.SealedSegment {
 	if info.Hole == "" {
 		out := transport.SealedSegment{Base: info.Base, End: info.End, Bytes: info.Bytes, Root: info.Root, SealEpoch: 1}
 		if entry, ok := st.Segment(r, info.Base); ok {

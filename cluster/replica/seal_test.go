@@ -29,7 +29,7 @@ func (c *cluster) targetOf(name vtop.NodeName) transport.Target {
 }
 
 func (c *cluster) sealRequest(r vtop.Range) *peerpb.SealTailRequest {
-	return &peerpb.SealTailRequest{Range: rangeTo(r), Epoch: int32(c.rangeOf(r).LastEpoch)}
+	return &peerpb.SealTailRequest{Range: transport.RangeTo(r), Epoch: int32(c.rangeOf(r).LastEpoch)}
 }
 
 func waiting(t testing.TB) context.Context {
@@ -138,7 +138,8 @@ func TestSealTail_Refusals(t *testing.T) {
 	}
 	// Case: a range that is not there.
 	if _, err := c.sealAt(waiting(t), "b", "a",
-		&peerpb.SealTailRequest{Range: rangeTo(vtop.Range{Topic: uuid()}), Epoch: 1}); !errors.Is(err, vtop.ErrUnknownRange) {
+		&peerpb.SealTailRequest{Range: transport.RangeTo(vtop.Range{Topic: uuid()}),
+			Epoch: 1}); !errors.Is(err, vtop.ErrUnknownRange) {
 		t.Fatalf("unknown range: %v", err)
 	}
 	c.wantListing("a", before)

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -64,7 +65,7 @@ func (p *peer) step(stream *transport.Stream, f *flow, buf *[]byte) (int, error)
 		p.mu.Unlock()
 		return 128, stream.SendControl(&peerpb.Follow{
 			Handle: f.handle, Range: transport.RangeTo(f.ld.r), ReplicaId: uint64(f.replica), Epoch: int32(f.ld.epoch),
-			GrantIndex: f.ld.index, Leader: string(p.engine.self),
+			GrantIndex: f.ld.index, Leader: string(p.sender.self),
 			HighWatermark: int64(max(f.ld.highWatermark(), 0)), LogStart: int64(f.ld.log.Start()),
 		})
 	case flowLive:
@@ -107,7 +108,7 @@ func (p *peer) sendBatches(stream *transport.Stream, f *flow, from vtop.Offset, 
 		p.readyLocked(f)
 	}
 	p.mu.Unlock()
-	p.engine.metrics.sentBytes.Add(uint64(len(batches)))
+	p.sender.sentBytes.Add(uint64(len(batches)))
 	first := batch.Batch(batches).BaseOffset()
 	return len(batches), stream.SendAppend(transport.Append{
 		Handle: f.handle, Epoch: f.ld.epoch, SegmentBase: base, Base: first, HighWatermark: max(hw, 0), LogStart: log.Start(),
@@ -127,7 +128,7 @@ func (p *peer) unreadable(stream *transport.Stream, f *flow, err error) (int, er
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if f.state == flowLive {
-		p.log.Warn("cannot read for a replica that is behind", "range", p.engine.name(f.ld.r), "at", f.next, "error", err)
+		p.log.Warn("cannot read for a replica that is behind", "range", p.sender.name(f.ld.r), "at", f.next, "error", err)
 		p.pauseLocked(f, err)
 	}
 	return 0, nil
@@ -166,7 +167,7 @@ func (p *peer) sendMarks(stream *transport.Stream) error {
 		}
 	}
 	p.mu.Unlock()
-	for part := range chunks(marks, 4096) {
+	for part := range slices.Chunk(marks, 4096) {
 		if err := stream.SendMarks(part); err != nil {
 			return err
 		}

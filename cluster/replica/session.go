@@ -21,10 +21,10 @@ const maxLinks = 200_000
 // session is the follower's end of one connection from a leading node. One goroutine reads and appends, one answers;
 // slow steps run in the engine's pool.
 type session struct {
-	engine *Engine
-	from   transport.Caller
-	stream *transport.Stream
-	wake   wait.Signal
+	receiver *Receiver
+	from     transport.Caller
+	stream   *transport.Stream
+	wake     wait.Signal
 
 	// links is used by the reading goroutine alone.
 	links map[uint32]*link
@@ -36,42 +36,6 @@ type session struct {
 	rewinds []transport.Rewind
 }
 
-// ServeStream is the follower's side of a replication stream; it returns when the stream has ended. It is what
-// transport.Mux.HandleStream wants for transport.Replication.
-func (e *Engine) ServeStream(ctx context.Context, stream *transport.Stream) {
-	ended := make(chan struct{})
-	ok := e.goroutine(func() {
-		defer close(ended)
-		e.serve(ctx, stream)
-	})
-	if !ok {
-		_ = stream.End(vtop.ErrClosed)
-		stream.Close()
-		return
-	}
-	<-ended
-}
-
-func (e *Engine) serve(ctx context.Context, stream *transport.Stream) {
-	s := &session{engine: e, from: stream.Peer(), stream: stream, wake: wait.NewSignal(),
-		links: make(map[uint32]*link)}
-	stop := context.AfterFunc(e.ctx, func() { stream.Close() })
-	defer stop()
-	wctx, cancel := context.WithCancel(ctx)
-	written := make(chan struct{})
-	go func() {
-		defer close(written)
-		if err := s.write(wctx); err != nil {
-			stream.Close() // the reader ends by it
-		}
-	}()
-	err := s.read()
-	cancel()
-	s.end(err)
-	stream.Close()
-	<-written
-}
-
 // end lets go of all replicas that followed over this session.
 func (s *session) end(err error) {
 	s.mu.Lock()
@@ -80,8 +44,8 @@ func (s *session) end(err error) {
 	for _, f := range s.links {
 		s.forget(f, fmt.Errorf("connection to the leader ended: %w", err))
 	}
-	if s.engine.ctx.Err() == nil && len(s.links) > 0 {
-		s.engine.log.Info("replication session ended", "from", s.from.Name, "ranges", len(s.links), "cause", err)
+	if s.receiver.ctx.Err() == nil && len(s.links) > 0 {
+		s.receiver.log.Info("replication session ended", "from", s.from.Name, "ranges", len(s.links), "cause", err)
 	}
 }
 
@@ -91,7 +55,7 @@ func (s *session) forget(f *link, cause error) {
 	s.mu.Lock()
 	f.over = true
 	s.mu.Unlock()
-	if sl := s.engine.slotOf(f.r, false); sl != nil && sl.following.CompareAndSwap(f, nil) {
+	if sl := s.receiver.slots.get(f.r, false); sl != nil && sl.following.CompareAndSwap(f, nil) {
 		sl.become(RoleIdle, cause.Error())
 	}
 }
@@ -152,7 +116,7 @@ func (s *session) handle(frame transport.Frame) error {
 }
 
 func (s *session) told(f *link, hw vtop.Offset) {
-	if sl := s.engine.slotOf(f.r, false); sl != nil {
+	if sl := s.receiver.slots.get(f.r, false); sl != nil {
 		sl.tell(f.epoch, min(hw, f.log.End()))
 	}
 }
@@ -173,12 +137,12 @@ func (s *session) follow(m *peerpb.Follow) error {
 		return nil
 	}
 	s.links[m.Handle] = f
-	if !s.engine.caughtUp() {
-		s.refuse(f, s.engine.errBehind())
+	if !s.receiver.caughtUp() {
+		s.refuse(f, s.receiver.errBehind())
 		return nil
 	}
-	s.engine.slotOf(r, true).park(f)
-	s.engine.slow.add(r)
+	s.receiver.slots.get(r, true).park(f)
+	s.receiver.slow.add(r)
 	return nil
 }
 
@@ -192,8 +156,8 @@ func (s *session) reset(m *peerpb.Reset) {
 	s.mu.Lock()
 	f.reset = m
 	s.mu.Unlock()
-	s.engine.slotOf(f.r, true).park(f)
-	s.engine.slow.add(f.r)
+	s.receiver.slots.get(f.r, true).park(f)
+	s.receiver.slow.add(f.r)
 }
 
 // append takes one frame of batches. A link that is not active any more has been answered for already.
@@ -215,25 +179,10 @@ func (s *session) append(a transport.Append, batches []byte) {
 		return
 	}
 	if errors.Is(err, vtop.ErrCorruptBatch) {
-		s.engine.log.Error("the leader sent a batch that does not hold", "range", s.engine.name(f.r), "from", s.from.Name,
+		s.receiver.log.Error("the leader sent a batch that does not hold", "range", s.receiver.name(f.r), "from", s.from.Name,
 			"error", err)
 	}
-	s.engine.unfollow(f, err)
-}
-
-// unfollow ends a link for a reason that the leader is told; it may ask again.
-func (e *Engine) unfollow(f *link, cause error) {
-	var diverged *storage.DivergedError
-	var boundary *storage.BoundaryError
-	if s := e.slotOf(f.r, false); s != nil {
-		if errors.As(cause, &diverged) || errors.As(cause, &boundary) {
-			s.touched()
-		}
-		if s.following.CompareAndSwap(f, nil) {
-			s.become(RoleIdle, cause.Error())
-		}
-	}
-	f.session.refuse(f, cause)
+	s.receiver.unfollow(f, err)
 }
 
 // refuse tells the leader that this link is over and why.
@@ -246,8 +195,8 @@ func (s *session) refuse(f *link, cause error) {
 	}
 	f.over = true
 	s.mu.Unlock()
-	lease, _ := s.engine.machine.Leases().Get(f.r)
-	s.control(transport.RefuseFollow(s.engine.self, f.handle, f.epoch, lease.Epoch, cause))
+	lease, _ := s.receiver.machine.Leases().Get(f.r)
+	s.control(transport.RefuseFollow(s.receiver.self, f.handle, f.epoch, lease.Epoch, cause))
 }
 
 // control queues a control frame.
@@ -307,7 +256,7 @@ func (s *session) write(ctx context.Context) error {
 
 // ackOf says how far the replica is durable under the link's epoch, if that epoch is still the applied one.
 func (s *session) ackOf(f *link) (transport.Ack, bool) {
-	lease, started := s.engine.machine.Leases().Get(f.r)
+	lease, started := s.receiver.machine.Leases().Get(f.r)
 	if !f.active.Load() || lease.Epoch != f.epoch || !started {
 		return transport.Ack{}, false
 	}

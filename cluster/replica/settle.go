@@ -29,7 +29,7 @@ func (e *Engine) settle(r vtop.Range) {
 	st := e.machine.State()
 	rg, mine, ok := e.mine(st, r)
 	// directories are made ahead of slots, for a topic that may be deleted meanwhile
-	s := e.slotOf(r, ok || e.store.Get(r) != nil)
+	s := e.slots.get(r, ok || e.store.Get(r) != nil)
 	if s == nil {
 		return
 	}
@@ -44,12 +44,12 @@ func (e *Engine) settle(r vtop.Range) {
 	s.forgive(rg)
 	log, err := e.openSlow(s, st, rg, mine)
 	if err != nil {
-		e.settleFollow(ctx, s, st, rg, mine, nil, err)
+		e.Receiver.settleFollow(ctx, s, st, rg, mine, nil, err)
 		return
 	}
 	e.followLogStart(s, rg, log)
 	e.closeCatalogued(st, r, log)
-	e.settleFollow(ctx, s, st, rg, mine, log, nil)
+	e.Receiver.settleFollow(ctx, s, st, rg, mine, log, nil)
 }
 
 // clear takes away the replica of a range that the metadata does not keep on this node. Only a tombstone deletes (E4);
@@ -82,9 +82,7 @@ func (e *Engine) clear(s *slot, st *fsm.State) {
 		}
 		e.log.Info("replica taken away", "range", e.name(s.r), "deleted", st.Deleted(s.r.Topic))
 	}
-	e.slotsMu.Lock()
-	delete(e.slots, s.r)
-	e.slotsMu.Unlock()
+	e.slots.remove(s.r)
 	if _, _, back := e.mine(e.machine.State(), s.r); back {
 		e.dirty.add(s.r)
 	}
@@ -274,7 +272,7 @@ func (e *Engine) again(s *slot, cause error) {
 func (e *Engine) lose(s *slot, mine fsm.Replica, why string) error {
 	lost := fmt.Errorf("%w: range %s replica %d: %s", vtop.ErrReplicaLost, s.r, mine.ID, why)
 	if ld := s.leading.Load(); ld != nil {
-		e.giveUp(s, ld.epoch, lost)
+		s.giveUp(ld.epoch, lost)
 	}
 	s.stopFollowing(lost)
 	s.mu.Lock()

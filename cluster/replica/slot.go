@@ -138,13 +138,6 @@ func (s *slot) local(mine fsm.Replica) protocol.Local {
 	return l
 }
 
-// viewOf is what the applied state says of the range, as the protocol asks it.
-func (e *Engine) viewOf(st *fsm.State, rg *fsm.Range) protocol.View {
-	return protocol.View{
-		CaughtUp: e.caughtUp(), Index: st.Index(), Lease: rg.Lease, Started: rg.Started, Table: rg.Epochs, Floor: rg.Floor,
-	}
-}
-
 // reconcile compares the log with the epoch table under the present lease, and cuts what the table proves divergent
 // (I8). slow is held. It is the one place from which a log is ever cut.
 func (s *slot) reconcile(ctx context.Context, st *fsm.State, rg *fsm.Range, log *storage.Log) error {
@@ -225,4 +218,37 @@ func (s *slot) onDurable(log *storage.Log, err error) {
 	if f := s.following.Load(); f != nil && f.log == log {
 		f.session.acknowledge(f)
 	}
+}
+
+// stopLeading ends the leadership if there is one.
+func (s *slot) stopLeading(cause error) {
+	ld := s.leading.Load()
+	if ld == nil {
+		return
+	}
+	s.leading.CompareAndSwap(ld, nil)
+	s.tell(ld.epoch, ld.highWatermark())
+	s.become(RoleIdle, cause.Error())
+	ld.stop(cause)
+	s.engine.log.Info("no longer leading", "range", s.engine.name(s.r), "epoch", ld.epoch, "cause", cause)
+}
+
+// stopFollowing ends the link to the leader if there is one.
+func (s *slot) stopFollowing(cause error) {
+	f := s.following.Load()
+	if f == nil || !s.following.CompareAndSwap(f, nil) {
+		return
+	}
+	s.become(RoleIdle, cause.Error())
+	f.session.refuse(f, cause)
+}
+
+// giveUp ends this process's part in an epoch that the metadata still holds for it, and hands the lease back.
+func (s *slot) giveUp(epoch vtop.Epoch, cause error) {
+	s.mu.Lock()
+	s.dropped = max(s.dropped, epoch)
+	s.promotion = nil
+	s.mu.Unlock()
+	s.stopLeading(cause)
+	s.engine.handIn.release(fsm.Release{Range: s.r, Epoch: epoch, Reason: fsm.Clip(cause.Error())})
 }

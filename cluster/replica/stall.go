@@ -11,7 +11,7 @@ import (
 // unknown; the retry of an idempotent producer is deduplicated. Clients so find the next leader without waiting out
 // their own timeouts.
 func (e *Engine) RefuseWaiting(why string) {
-	for _, s := range e.allSlots() {
+	for _, s := range e.slots.all() {
 		ld := s.leading.Load()
 		if ld == nil {
 			continue

@@ -12,8 +12,6 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-func rangeTo(r vtop.Range) *peerpb.Range { return transport.RangeTo(r) }
-
 // promisedFrom reads one result of a Fence call.
 func promisedFrom(m *peerpb.FenceResult) (promised, error) {
 	a := promised{end: vtop.Offset(m.DurableEnd), logEnd: vtop.Offset(m.LogEnd), start: vtop.Offset(m.LogStart),
@@ -119,10 +117,9 @@ func (p *promoter) fetchFrom(ctx context.Context, pr *promotion, source vtop.Rep
 	if log == nil {
 		return fmt.Errorf("%w: log of range %s", vtop.ErrClosed, pr.r)
 	}
-	peer := p.engine.cfg.Network.Peer(pr.nodes[source])
 	for end := log.End(); end < pr.choice.End; {
-		resp, err := peer.ReadLog(ctx, &peerpb.ReadLogRequest{
-			Range: rangeTo(pr.r), ReplicaId: uint64(source), Epoch: int32(pr.lease.Epoch),
+		resp, err := p.engine.cfg.Network.ReadLog(ctx, pr.nodes[source], &peerpb.ReadLogRequest{
+			Range: transport.RangeTo(pr.r), ReplicaId: uint64(source), Epoch: int32(pr.lease.Epoch),
 			From: int64(end), Limit: int64(pr.choice.End), MaxBytes: 4 << 20,
 		})
 		if err != nil {

@@ -48,7 +48,7 @@ func (e *Engine) FollowTargets(ctx context.Context) (busy bool) {
 		return false
 	}
 	st := e.machine.State()
-	for _, s := range e.allSlots() {
+	for _, s := range e.slots.all() {
 		ld := s.leading.Load()
 		rg, ok := st.Range(s.r)
 		if ld == nil || !ok || rg.Lease.Epoch != ld.epoch || ctx.Err() != nil || onTarget(rg) {

@@ -20,7 +20,7 @@ func (n *node) startRunner() {
 	var err error
 	n.runner, err = repair.New(repair.Config{
 		Self: n.name, Incarnation: n.self.Incarnation, Machine: n.machine, Store: n.store, Propose: n.propose,
-		Peers:    repair.ClientPeers{Client: n.client, Target: n.target},
+		Peers:    transport.Nodes{Client: n.client, Target: n.target},
 		CaughtUp: func() bool { return n.machine.Applied() >= n.goal },
 		Follows: func(r vtop.Range) repair.Following {
 			d, err := n.engine.Describe(r)
@@ -29,7 +29,7 @@ func (n *node) startRunner() {
 			}
 			return repair.Following{HighWatermark: d.HighWatermark, Why: d.Why}
 		},
-		Wake: n.engine.WakeRange, Pressure: n.engine.Pressure, Log: n.c.log.Named(string(n.name)),
+		Wake: n.engine.WakeRange, Pressure: n.engine.Pressure.Level, Log: n.c.log.Named(string(n.name)),
 	})
 	if err != nil {
 		n.c.t.Fatal(err)
@@ -211,7 +211,7 @@ func TestFollowTargets_NoMajority(t *testing.T) {
 	})
 	c.kill("b")
 	c.kill("c")
-	ld := a.slotOf(r, false).leading.Load()
+	ld := a.slots.get(r, false).leading.Load()
 	c.await("a to know", func() bool {
 		live := ld.live(false)
 		maps.DeleteFunc(live, func(_ vtop.ReplicaID, live bool) bool { return !live })

@@ -26,14 +26,6 @@ func (w peers) Dial(ctx context.Context, to vtop.NodeName) (*transport.Stream, e
 	return w.p.dialer.DialStream(ctx, transport.Target{Name: to, Addr: string(to)}, transport.Replication)
 }
 
-// Peer implements replica.Network.
-func (w peers) Peer(to vtop.NodeName) replica.Peer { return peer{w.p, to} }
-
-type peer struct {
-	p  *process
-	to vtop.NodeName
-}
-
 func (p *process) replicas() (*replica.Engine, error) {
 	if e := p.engine.Load(); e != nil {
 		return e, nil
@@ -54,9 +46,18 @@ func on[Q, A any](method func(*replica.Engine, context.Context, transport.Caller
 	}
 }
 
-// Fence implements replica.Peer.
-func (r peer) Fence(ctx context.Context, req *peerpb.FenceRequest) (*peerpb.FenceResponse, error) {
-	return call(ctx, r.p, r.to, req,
+// onSource calls one method of the repair source of another node.
+func onSource[Q, A any](method func(*replica.Source, context.Context, transport.Caller, Q) (A,
+	error)) func(context.Context, *process, transport.Caller, Q) (A, error) {
+	return on(func(e *replica.Engine, ctx context.Context, from transport.Caller, req Q) (A, error) {
+		return method(e.Source, ctx, from, req)
+	})
+}
+
+// Fence implements replica.Network.
+func (w peers) Fence(ctx context.Context, to vtop.NodeName,
+	req *peerpb.FenceRequest) (*peerpb.FenceResponse, error) {
+	return call(ctx, w.p, to, req,
 		func(ctx context.Context, q *process, from transport.Caller, req *peerpb.FenceRequest) (*peerpb.FenceResponse,
 			error) {
 			resp, err := on((*replica.Engine).Fence)(ctx, q, from, req)
@@ -67,32 +68,34 @@ func (r peer) Fence(ctx context.Context, req *peerpb.FenceRequest) (*peerpb.Fenc
 		})
 }
 
-// ReadLog implements replica.Peer.
-func (r peer) ReadLog(ctx context.Context, req *peerpb.ReadLogRequest) (*peerpb.ReadLogResponse, error) {
-	return call(ctx, r.p, r.to, req, on((*replica.Engine).ReadLog))
+// ReadLog implements replica.Network.
+func (w peers) ReadLog(ctx context.Context, to vtop.NodeName,
+	req *peerpb.ReadLogRequest) (*peerpb.ReadLogResponse, error) {
+	return call(ctx, w.p, to, req, on((*replica.Engine).ReadLog))
 }
 
-// LogEnds implements replica.Peer.
-func (r peer) LogEnds(ctx context.Context, req *peerpb.LogEndsRequest) (*peerpb.LogEndsResponse, error) {
-	return call(ctx, r.p, r.to, req, on((*replica.Engine).LogEnds))
+// LogEnds implements replica.Network.
+func (w peers) LogEnds(ctx context.Context, to vtop.NodeName,
+	req *peerpb.LogEndsRequest) (*peerpb.LogEndsResponse, error) {
+	return call(ctx, w.p, to, req, on((*replica.Engine).LogEnds))
 }
 
 // SealTail implements repair.Peers.
 func (w peers) SealTail(ctx context.Context, to vtop.NodeName,
 	req *peerpb.SealTailRequest) (*peerpb.SealTailResponse, error) {
-	return call(ctx, w.p, to, req, on((*replica.Engine).SealTail))
+	return call(ctx, w.p, to, req, onSource((*replica.Source).SealTail))
 }
 
 // ListSealed implements repair.Peers.
 func (w peers) ListSealed(ctx context.Context, to vtop.NodeName,
 	req *peerpb.ListSealedRequest) (*peerpb.ListSealedResponse, error) {
-	return call(ctx, w.p, to, req, on((*replica.Engine).ListSealed))
+	return call(ctx, w.p, to, req, onSource((*replica.Source).ListSealed))
 }
 
 // ReportDamage implements repair.Peers.
 func (w peers) ReportDamage(ctx context.Context, to vtop.NodeName,
 	req *peerpb.ReportDamageRequest) (*peerpb.ReportDamageResponse, error) {
-	return call(ctx, w.p, to, req, on((*replica.Engine).ReportDamage))
+	return call(ctx, w.p, to, req, onSource((*replica.Source).ReportDamage))
 }
 
 // FetchRange implements repair.Peers. Now and then a byte comes over wrong: what is not verified shows.
@@ -100,7 +103,7 @@ func (w peers) FetchRange(ctx context.Context, to vtop.NodeName, seg transport.S
 	buf []byte) (transport.Fetched, error) {
 	none := transport.Fetched{Pressure: transport.PressureUnknown}
 	got, err := exchange(ctx, w.p, to, func(ctx context.Context, q *process) ([]byte, error) {
-		return w.open(ctx, q, seg, off, len(buf), (*replica.Engine).OpenSegment)
+		return w.open(ctx, q, seg, off, len(buf), (*replica.Source).OpenSegment)
 	})
 	if err != nil {
 		return none, err
@@ -115,11 +118,11 @@ func (w peers) FetchRange(ctx context.Context, to vtop.NodeName, seg transport.S
 func (w peers) FetchManifest(ctx context.Context, to vtop.NodeName, seg transport.SegmentRef,
 	limit int) ([]byte, error) {
 	return exchange(ctx, w.p, to, func(ctx context.Context, q *process) ([]byte, error) {
-		return w.open(ctx, q, seg, 0, limit, (*replica.Engine).OpenManifest)
+		return w.open(ctx, q, seg, 0, limit, (*replica.Source).OpenManifest)
 	})
 }
 
-type opener func(*replica.Engine, context.Context, transport.Caller, transport.SegmentRef) (*transport.SegmentBytes,
+type opener func(*replica.Source, context.Context, transport.Caller, transport.SegmentRef) (*transport.SegmentBytes,
 	error)
 
 // open reads at most n bytes of what another process opens.
@@ -129,7 +132,7 @@ func (w peers) open(ctx context.Context, q *process, seg transport.SegmentRef, o
 	if err != nil {
 		return nil, err
 	}
-	s, err := open(e, ctx, transport.Caller{Self: w.p.self(), Addr: w.p.name()}, seg)
+	s, err := open(e.Source, ctx, transport.Caller{Self: w.p.self(), Addr: w.p.name()}, seg)
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +152,7 @@ func (p *process) logEnds(ctx context.Context, node vtop.NodeName, asks []contro
 	for _, a := range asks {
 		req.Items = append(req.Items, &peerpb.LogEndsItem{Range: transport.RangeTo(a.Range), ReplicaId: uint64(a.Replica)})
 	}
-	resp, err := peer{p, node}.LogEnds(ctx, req)
+	resp, err := peers{p}.LogEnds(ctx, node, req)
 	if err != nil {
 		return nil, err
 	}

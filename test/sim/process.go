@@ -199,7 +199,8 @@ func (p *process) join(ctx context.Context) {
 	runner, err := repair.New(repair.Config{
 		Self: p.host.name, Incarnation: p.id.Incarnation, Machine: p.machine, Store: p.store, Peers: peers{p},
 		Propose:  p.propose,
-		CaughtUp: p.caughtUp, Alive: p.alive, Wake: engine.WakeRange, Pressure: engine.Pressure, Log: p.log, Chunks: 4,
+		CaughtUp: p.caughtUp, Alive: p.alive, Wake: engine.WakeRange, Pressure: engine.Pressure.Level,
+		Log: p.log, Chunks: 4,
 		Follows: func(r vtop.Range) repair.Following {
 			d, err := engine.Describe(r)
 			if err != nil {
@@ -214,7 +215,7 @@ func (p *process) join(ctx context.Context) {
 	}
 	p.engine.Store(engine)
 	p.runner.Store(runner)
-	p.mux.HandleStream(transport.Replication, engine.ServeStream)
+	p.mux.HandleStream(transport.Replication, engine.Receiver.ServeStream)
 	p.sender.Store(liveness.StartSender(liveness.SenderConfig{
 		Interval: beatInterval, AckTimeout: 2 * nodeTimeout, Voters: p.others, Beat: p.beat, Extend: p.extend,
 		Gone:  func(vtop.NodeName) {},

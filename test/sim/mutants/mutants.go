@@ -76,18 +76,18 @@ var All = []Mutant{
 	}},
 	{"reuse offsets after a failed write", 100, []Edit{
 		{"storage/append.go", "	if c.epoch <= l.bannedEpoch {", "	if c.epoch < 0 {"},
-		{"cluster/replica/engine.go", "	if ld := s.leading.Load(); ld != nil {\n		e.giveUp(s, ld.epoch, err)",
-			"	if ld := s.leading.Load(); ld != nil && ld.epoch < 0 {\n		e.giveUp(s, ld.epoch, err)"},
+		{"cluster/replica/engine.go", "	if ld := s.leading.Load(); ld != nil {\n		s.giveUp(ld.epoch, err)",
+			"	if ld := s.leading.Load(); ld != nil && ld.epoch < 0 {\n		s.giveUp(ld.epoch, err)"},
 	}},
 	{"answer a duplicate from the table", 200, []Edit{{
 		"cluster/replica/read.go", "		base, last = dup.Base, dup.Last\n",
-		"		done(Result{Base: dup.Base, LogStart: ld.log.Start()})\n		return\n",
+		"		done(vtop.AppendResult{Base: dup.Base, LogStart: ld.log.Start()})\n		return\n",
 	}}},
 	{"do not look for duplicates", 60, []Edit{{
 		"storage/append.go", "if c.batch.ProducerID() != batch.NoProducer {", "if c.batch.ProducerID() < -1 {",
 	}}},
 	{"catalogue before it is committed", 600, []Edit{{
-		"cluster/replica/duties.go", "known || seg.End > ld.highWatermark() || seg.Base < rg.CatalogueEnd",
+		"cluster/replica/catalogue.go", "known || seg.End > l.highWatermark() || seg.Base < rg.CatalogueEnd",
 		"known || seg.Base < rg.CatalogueEnd",
 	}}},
 	{"serve above the high watermark", 100, []Edit{{

@@ -12,7 +12,20 @@ import (
 	"github.com/vtop-log/vtop/transport"
 )
 
-var _ transport.SegmentHandler = (*Engine)(nil)
+// Source is the source side of repair. It seals and lists segments (seal.go), serves them to other nodes, and verifies
+// the segments that those nodes report as damaged (damage.go).
+type Source struct {
+	*env
+	pressure *Pressure
+	suspects *suspects
+	served   chan struct{} // one entry per segment that is open for another node
+}
+
+var _ transport.SegmentHandler = (*Source)(nil)
+
+func newSource(e *env, pressure *Pressure) *Source {
+	return &Source{env: e, pressure: pressure, suspects: newSuspects(), served: make(chan struct{}, maxServed)}
+}
 
 // maxServed bounds the segments that are read for others at once (I13); more are refused with vtop.ErrOverloaded.
 const maxServed = 64
@@ -20,47 +33,47 @@ const maxServed = 64
 // OpenSegment opens a sealed segment for another node, from a healthy replica: a leader's or a follower's. A hole is
 // refused, and so is a replica that may have forgotten, is in quarantine, or is being received itself. It implements
 // transport.SegmentHandler.
-func (e *Engine) OpenSegment(_ context.Context, _ transport.Caller,
+func (src *Source) OpenSegment(_ context.Context, _ transport.Caller,
 	seg transport.SegmentRef) (*transport.SegmentBytes, error) {
-	if err := e.mayServe(seg); err != nil {
+	if err := src.mayServe(seg); err != nil {
 		return nil, err
 	}
 	select {
-	case e.served <- struct{}{}:
+	case src.served <- struct{}{}:
 	default:
-		return nil, fmt.Errorf("%w: node %q reads %d segments for others", vtop.ErrOverloaded, e.self, maxServed)
+		return nil, fmt.Errorf("%w: node %q reads %d segments for others", vtop.ErrOverloaded, src.self, maxServed)
 	}
-	reader, err := e.store.OpenSealed(seg.Range, seg.Base, seg.Root)
+	reader, err := src.store.OpenSealed(seg.Range, seg.Base, seg.Root)
 	if err != nil {
-		<-e.served
+		<-src.served
 		return nil, onWire(err)
 	}
-	return &transport.SegmentBytes{Bytes: wireReader{reader}, Size: reader.Size(), Pressure: e.Pressure(),
+	return &transport.SegmentBytes{Bytes: wireReader{reader}, Size: reader.Size(), Pressure: src.pressure.Level(),
 		Release: func() {
 			_ = reader.Close()
-			<-e.served
+			<-src.served
 		}}, nil
 }
 
 // OpenManifest opens the manifest of what OpenSegment would open. It implements transport.SegmentHandler.
-func (e *Engine) OpenManifest(_ context.Context, _ transport.Caller,
+func (src *Source) OpenManifest(_ context.Context, _ transport.Caller,
 	seg transport.SegmentRef) (*transport.SegmentBytes, error) {
-	if err := e.mayServe(seg); err != nil {
+	if err := src.mayServe(seg); err != nil {
 		return nil, err
 	}
-	raw, err := e.store.ReadManifest(seg.Range, seg.Base, seg.Root)
+	raw, err := src.store.ReadManifest(seg.Range, seg.Base, seg.Root)
 	if err != nil {
 		return nil, onWire(err)
 	}
-	return &transport.SegmentBytes{Bytes: bytes.NewReader(raw), Size: int64(len(raw)), Pressure: e.Pressure()}, nil
+	return &transport.SegmentBytes{Bytes: bytes.NewReader(raw), Size: int64(len(raw)), Pressure: src.pressure.Level()}, nil
 }
 
 // mayServe looks whether this node may be a source of the range for whoever asks under that epoch.
-func (e *Engine) mayServe(seg transport.SegmentRef) error {
-	if !e.caughtUp() {
-		return e.errBehind()
+func (src *Source) mayServe(seg transport.SegmentRef) error {
+	if !src.caughtUp() {
+		return src.errBehind()
 	}
-	st := e.machine.State()
+	st := src.machine.State()
 	rg, ok := st.Range(seg.Range)
 	if !ok {
 		return fmt.Errorf("%w: %s", vtop.ErrUnknownRange, seg.Range)
@@ -69,25 +82,25 @@ func (e *Engine) mayServe(seg transport.SegmentRef) error {
 		return &vtop.FencedError{Range: seg.Range, Claimed: seg.Epoch, Applied: rg.Lease,
 			Reason: "the repair is of an earlier lease"}
 	}
-	mine, ok := rg.On(e.self)
+	mine, ok := rg.On(src.self)
 	if !ok {
-		if why, lost := lostOn(rg, e.self); lost {
-			return fmt.Errorf("%w: range %s on node %q: %s", vtop.ErrReplicaLost, seg.Range, e.self, why)
+		if why, lost := lostOn(rg, src.self); lost {
+			return fmt.Errorf("%w: range %s on node %q: %s", vtop.ErrReplicaLost, seg.Range, src.self, why)
 		}
-		return fmt.Errorf("%w: range %s has no replica on node %q", vtop.ErrUnknownRange, seg.Range, e.self)
+		return fmt.Errorf("%w: range %s has no replica on node %q", vtop.ErrUnknownRange, seg.Range, src.self)
 	}
 	if seg.Replica != 0 && seg.Replica != mine.ID {
 		return fmt.Errorf("%w: replica %d of range %s is asked for, replica %d is here", vtop.ErrFenced, seg.Replica,
 			seg.Range, mine.ID)
 	}
-	return e.wholeEnough(st, rg, mine)
+	return src.wholeEnough(st, rg, mine)
 }
 
-func (e *Engine) wholeEnough(st *fsm.State, rg *fsm.Range, mine fsm.Replica) error {
-	if e.receiving(st, rg, mine) {
+func (src *Source) wholeEnough(st *fsm.State, rg *fsm.Range, mine fsm.Replica) error {
+	if src.receiving(st, rg, mine) {
 		return fmt.Errorf("%w: replica %d of range %s is being received itself", vtop.ErrNotReady, mine.ID, rg.ID)
 	}
-	if s := e.slotOf(rg.ID, false); s != nil {
+	if s := src.slots.get(rg.ID, false); s != nil {
 		s.mu.Lock()
 		why := s.contradiction
 		s.mu.Unlock()
@@ -95,7 +108,7 @@ func (e *Engine) wholeEnough(st *fsm.State, rg *fsm.Range, mine fsm.Replica) err
 			return &storage.QuarantineError{Range: rg.ID, Reason: why}
 		}
 	}
-	if log := e.store.Get(rg.ID); log != nil && log.ReplicaID() != mine.ID {
+	if log := src.store.Get(rg.ID); log != nil && log.ReplicaID() != mine.ID {
 		return fmt.Errorf("%w: the directory of range %s is replica %d's, not replica %d's", vtop.ErrReplicaLost, rg.ID,
 			log.ReplicaID(), mine.ID)
 	}

@@ -18,7 +18,7 @@ func TestListSealed_DoesNotSeal(t *testing.T) {
 	a := c.nodes["a"]
 	ask := func() (*transport.Snapshot, error) {
 		resp, err := c.nodes["b"].client.ListSealed(waiting(t), c.targetOf("a"),
-			&peerpb.ListSealedRequest{Range: rangeTo(r), Epoch: int32(c.rangeOf(r).LastEpoch)})
+			&peerpb.ListSealedRequest{Range: transport.RangeTo(r), Epoch: int32(c.rangeOf(r).LastEpoch)})
 		if err != nil {
 			return nil, err
 		}
@@ -104,7 +104,7 @@ func TestOpenSegment_WhoServesWhat(t *testing.T) {
 	// Case: a report of damage is looked into: b's is bad, a's is not.
 	report := func(node vtop.NodeName) peerpb.DamageVerdict {
 		resp, err := c.nodes["c"].client.ReportDamage(waiting(t), c.targetOf(node), &peerpb.ReportDamageRequest{
-			Range: rangeTo(r), ReplicaId: uint64(c.nodes[node].store.Get(r).ReplicaID()), Base: int64(seg.Base),
+			Range: transport.RangeTo(r), ReplicaId: uint64(c.nodes[node].store.Get(r).ReplicaID()), Base: int64(seg.Base),
 			Root: seg.Root[:], Reason: "test",
 		})
 		if err != nil {

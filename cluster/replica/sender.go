@@ -1,0 +1,51 @@
+package replica
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/transport"
+	"github.com/vtop-log/vtop/wait"
+)
+
+// sender is the leader's side of replication. It keeps one peer for each node that follows this node.
+type sender struct {
+	*env
+	handIn *handIn
+
+	sentBytes atomic.Uint64
+
+	mu    sync.Mutex
+	peers map[vtop.NodeName]*peer
+}
+
+// peerOf returns the peer of a node and starts it with its first use.
+func (s *sender) peerOf(node vtop.NodeName) *peer {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p := s.peers[node]
+	if p == nil {
+		p = &peer{sender: s, node: node, log: s.log.With("peer", node), ctx: s.ctx,
+			wake: wait.NewSignal(), flows: make(map[uint32]*flow)}
+		s.peers[node] = p
+		s.goroutine(p.run)
+	}
+	return p
+}
+
+func (s *sender) dial(ctx context.Context, to vtop.NodeName) (*transport.Stream, error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	return s.cfg.Network.Dial(ctx, to)
+}
+
+func (s *sender) allPeers() []*peer {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Values(s.peers))
+}

@@ -1,0 +1,48 @@
+package replica
+
+import (
+	"sync"
+
+	"github.com/vtop-log/vtop"
+)
+
+// slotTable holds one slot for each range of this node.
+type slotTable struct {
+	engine *Engine
+
+	mu    sync.RWMutex
+	slots map[vtop.Range]*slot
+}
+
+// get returns the slot of r. If the slot does not exist, get creates it or returns nil.
+func (t *slotTable) get(r vtop.Range, create bool) *slot {
+	t.mu.RLock()
+	s := t.slots[r]
+	t.mu.RUnlock()
+	if s != nil || !create {
+		return s
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if s = t.slots[r]; s == nil {
+		s = newSlot(t.engine, r)
+		t.slots[r] = s
+	}
+	return s
+}
+
+func (t *slotTable) all() []*slot {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	out := make([]*slot, 0, len(t.slots))
+	for _, s := range t.slots {
+		out = append(out, s)
+	}
+	return out
+}
+
+func (t *slotTable) remove(r vtop.Range) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.slots, r)
+}
