@@ -19,11 +19,11 @@ func grep(t *testing.T, args ...string) []string {
 	return strings.Split(strings.TrimSpace(string(out)), "\n")
 }
 
-// faultGroups says how many faults each group of docs/faults.md has: a row that gets lost takes its tests out of sight.
+// faultGroups has the minimum number of faults in each group of docs/faults.md, so that a deleted row is noticed.
 var faultGroups = map[byte]int{'A': 9, 'B': 8, 'C': 6, 'D': 6, 'E': 15, 'F': 7, 'G': 7, 'H': 6, 'M': 9, 'J': 6, 'S': 6,
 	'L': 4}
 
-// testFile is a file with tests, as its package and its build constraint go.
+// testFile is the package and the build constraint of a test file.
 type testFile struct{ pkg, constraint string }
 
 // testsByName finds the tests of the repository, named as docs/faults.md names them: "package: TestName".
@@ -45,7 +45,7 @@ func testsByName(t *testing.T) map[string]testFile {
 	return found
 }
 
-// target is the target of the Makefile that runs the tests of a file, empty if none does. Benchmarks are no tests.
+// target returns the Makefile target that runs the file's tests; empty if no target does.
 func (f testFile) target() string {
 	switch {
 	case f.constraint == "", f.constraint == "linux":
@@ -72,8 +72,8 @@ func chaosFaults(t *testing.T) map[string]bool {
 	return found
 }
 
-// docs/faults.md is only worth something while the tests that it names are there and some target runs them, each fault
-// has one, and the faults that comments name are in it.
+// Every fault in docs/faults.md must name a test, every such test must exist and be run by a Makefile target, and
+// every fault that a comment refers to must be listed.
 func TestDocs_FaultsAreNamedByTestsThatExist(t *testing.T) {
 	page, err := os.ReadFile("docs/faults.md")
 	if err != nil {
@@ -103,7 +103,7 @@ func TestDocs_FaultsAreNamedByTestsThatExist(t *testing.T) {
 			case target == "" || !strings.Contains(string(makefile), "\n"+target+":"):
 				t.Errorf("docs/faults.md names %s: %s, which no target of the Makefile runs (built for %q)", pkg, m[2],
 					file.constraint)
-			case !strings.HasPrefix(m[2], "Benchmark"): // which measures, and fails for nothing
+			case !strings.HasPrefix(m[2], "Benchmark"): // a benchmark checks nothing
 				tests++
 			}
 		}

@@ -43,7 +43,7 @@ func TestEpochTable_WithRefusesEpochThatDoesNotRise(t *testing.T) {
 	tab := table(t, EpochStart{3, 7})
 	for _, e := range []Epoch{2, 3} {
 		if _, err := tab.With(e, 9); err == nil {
-			t.Fatalf("epoch %d after 3 was taken", e)
+			t.Fatalf("epoch %d after 3 was accepted", e)
 		}
 	}
 }
@@ -87,7 +87,7 @@ func TestEpochTable_Cut(t *testing.T) {
 		"a log that follows the table keeps all": {EpochTable{{1, 0}, {2, 5}}, []EpochRun{{1, 0}, {2, 5}},
 			9, 0, false},
 		"an empty table knows nothing and cuts nothing": {nil, []EpochRun{{1, 0}}, 9, 0, false},
-		"a suffix beyond the span of its epoch goes": {EpochTable{{1, 0}, {2, 5}}, []EpochRun{{1, 0}}, 8, 5,
+		"a suffix beyond the span of its epoch is cut": {EpochTable{{1, 0}, {2, 5}}, []EpochRun{{1, 0}}, 8, 5,
 			true},
 		"a suffix that ends where the next epoch starts stays": {EpochTable{{1, 0}, {2, 5}}, []EpochRun{{1, 0}}, 5, 0,
 			false},
@@ -99,7 +99,7 @@ func TestEpochTable_Cut(t *testing.T) {
 			0, false},
 		"known history begins in the middle of a run of old epoch": {EpochTable{{5, 100}}, []EpochRun{{2, 0}}, 120, 100,
 			true},
-		"an epoch that begins below its span goes from there": {EpochTable{{1, 0}, {2, 5}}, []EpochRun{{1, 0}, {2, 3}},
+		"an epoch that begins below its span is cut from there": {EpochTable{{1, 0}, {2, 5}}, []EpochRun{{1, 0}, {2, 3}},
 			9, 3, true},
 		"an epoch that begins in a hole contradicts nothing": {EpochTable{{1, 0}, {2, 5}, {3, 7}},
 			[]EpochRun{{1, 0}, {NoEpoch, 4}, {3, 8}}, 9, 0, false},
@@ -125,7 +125,7 @@ func TestUUID_RoundTripAndRefusal(t *testing.T) {
 	for _, bad := range []string{"", "12340000-0000-0000-0000-0000000000f", "12340000x0000-0000-0000-0000000000ff",
 		"zz340000-0000-0000-0000-0000000000ff"} {
 		if _, err := ParseUUID(bad); err == nil {
-			t.Fatalf("ParseUUID(%q) was taken", bad)
+			t.Fatalf("ParseUUID(%q) was accepted", bad)
 		}
 	}
 }

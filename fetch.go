@@ -31,7 +31,7 @@ type FetchResult struct {
 	Diverging *EpochOffset
 }
 
-// EpochOffset is an offset and its leader epoch, each -1 if there is none.
+// EpochOffset is an offset and its leader epoch, each -1 if it does not exist.
 type EpochOffset struct {
 	Epoch  Epoch
 	Offset Offset

@@ -106,7 +106,7 @@ func (r Range) Compare(o Range) int {
 	return 0
 }
 
-// Lease is the right to lead a range, as granted by the state machine. The zero Lease means that there is none.
+// Lease is the right to lead a range, as granted by the state machine. The zero Lease means that no node holds it.
 type Lease struct {
 	Range       Range
 	Holder      NodeName

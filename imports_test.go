@@ -19,7 +19,7 @@ var layers = []struct {
 	may    []string
 	reason string
 }{
-	{"", nil, "the vocabulary stands on the standard library alone"},
+	{"", nil, "the shared types use only the standard library"},
 	{"batch", []string{""}, "record batch bytes are below every store and protocol"},
 	{"topicconfig", []string{""}, "a topic's configuration is values and their checks"},
 	{"loglimit", nil, "log lines that remote hosts cause: every port uses it"},
@@ -38,9 +38,9 @@ var layers = []struct {
 	{"cluster/...", []string{"", "batch", "topicconfig", "fsm/...", "storage/...", "transport/...", "cluster/...",
 		"loglimit", "wait"}, "one node put together"},
 	{"kafka/...", []string{"", "batch", "topicconfig", "fsm", "cluster/...", "kafka/...", "loglimit", "wait"},
-		"the client face stands on the node"},
+		"the Kafka API is built on the node"},
 	{"drill/...", []string{"", "transport/adminapi", "drill/...", "wait"},
-		"a drill sees a cluster as its users do: the Kafka protocol and the admin port; the tool and the tests stand on it"},
+		"a drill sees a cluster as its users do: the Kafka protocol and the admin port; vtopctl and the tests use it"},
 	{"cmd/vtopctl/...", []string{"", "batch", "drill/...", "storage/...", "transport/...", "cmd/vtopctl/...", "wait"},
 		"the operator's tool speaks to nodes; storage is for offline work only"},
 	{"cmd/vtopd/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...",
@@ -107,7 +107,7 @@ func checkImports(t *testing.T, p listed) {
 				t.Errorf("%s imports %s: %s", p.ImportPath, imp, layer.reason)
 			}
 			if rel, ours := relative(imp); ours && strings.HasSuffix(rel, "test") && !covers("test/...", pkg) {
-				t.Errorf("%s imports %s, which is there for tests", p.ImportPath, imp)
+				t.Errorf("%s imports %s, which is only for tests", p.ImportPath, imp)
 			}
 		}
 		for _, imp := range append(p.TestImports, p.XTestImports...) {
@@ -117,7 +117,7 @@ func checkImports(t *testing.T, p listed) {
 		}
 		return
 	}
-	t.Errorf("%s stands in no layer: add it to the table with its reason", p.ImportPath)
+	t.Errorf("%s is in no layer: add it to the table with its reason", p.ImportPath)
 }
 
 func granted(may []string, pkg string) bool {

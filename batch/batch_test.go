@@ -151,7 +151,7 @@ func TestCheck_Refusals(t *testing.T) {
 		{"transactional", attributes(maskTransactional), vtop.ErrUnsupportedBatch},
 		{"log append time", attributes(maskLogAppendTime), nil},
 		{"codec 5", attributes(5), vtop.ErrUnsupportedBatch},
-		{"codec 4", attributes(4), nil}, // whether the bytes are zstd is for the consumer to find
+		{"codec 4", attributes(4), nil}, // only the consumer checks that the bytes are zstd
 		{"sequence -1 of an idempotent producer", put32(offBaseSequence, -1), vtop.ErrCorruptBatch},
 		{"producer epoch -1", func(b Batch) { b[offProducerEpoch] = 0xff }, vtop.ErrCorruptBatch},
 		{"producer id -2", func(b Batch) { copy(b[offProducerID:], "\xff\xff\xff\xff\xff\xff\xff\xfe") },
@@ -244,7 +244,7 @@ func TestBatch_NothingIsAllocated(t *testing.T) {
 }
 
 // Another implementation of the format can read what Build writes, and the reverse.
-func TestBatch_MeetsAnotherImplementation(t *testing.T) {
+func TestBatch_MatchesAnotherImplementation(t *testing.T) {
 	for _, codec := range codecs {
 		b := idempotent(50, codec)
 		var other kmsg.RecordBatch

@@ -44,7 +44,7 @@ func FuzzParse(f *testing.F) {
 				return
 			}
 			if b.Size() != len(b) || len(b) < HeaderSize || len(b)+len(after) != len(rest) {
-				t.Fatalf("batch of %d bytes tells %d, %d of %d are left", len(b), b.Size(), len(after), len(rest))
+				t.Fatalf("batch of %d bytes reports %d, %d of %d are left", len(b), b.Size(), len(after), len(rest))
 			}
 			if err := b.Check(); err != nil && !known(err) {
 				t.Fatal(err)

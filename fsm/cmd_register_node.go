@@ -31,9 +31,9 @@ import (
 //	a repeat      with the same incarnation and nonce changes nothing and succeeds; replicas created since then are not
 //	              marked lost
 //
-// Expected tells a restored copy from a delayed command of an earlier start: only a process that is running now can
-// have read the present registration. So the node itself sets Expected; a node that forwards the command must not
-// change it.
+// Expected distinguishes a restored copy from a delayed command of an earlier start: only a process that is running
+// now can have read the present registration. So the node itself sets Expected; a node that forwards the command
+// must not change it.
 type RegisterNode struct {
 	Name vtop.NodeName
 	Identity

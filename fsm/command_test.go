@@ -121,7 +121,7 @@ func TestCommands_TableIsComplete(t *testing.T) {
 	}
 	for i, row := range commands {
 		if row.op != Op(i+1) {
-			t.Errorf("row %d holds op %d: rows stand in order of their ops", i, row.op)
+			t.Errorf("row %d holds op %d: rows must be sorted by op", i, row.op)
 		}
 		if row.since < LevelFirst || row.since > LevelMax {
 			t.Errorf("%s: since level %d", row.name, row.since)
@@ -142,11 +142,11 @@ func TestCommands_RoundTripEveryField(t *testing.T) {
 	}, &RecoverRange{Range: rangeID(3, 1), Empty: "n4", Config: 5, Epoch: 4, To: 90, Reason: "why"}) {
 		switch {
 		case cmd.Op() == OpChangeReplicas: // node and replica id exclude each other
-		case cmd.Op() == OpRecoverRange: // the replica that stays and the node of an empty one, too
+		case cmd.Op() == OpRecoverRange: // so do the kept replica and the node for an empty one
 			c := *cmd.(*RecoverRange)
 			c.Keep, c.Empty, c.From, c.At = 1, "n4", 1, 1
 			noZero(t, "RecoverRange", reflect.ValueOf(c))
-		case cmd.Op() == OpAlterClientQuotas: // and a client id and the default
+		case cmd.Op() == OpAlterClientQuotas: // so do a client id and the default
 			item := cmd.(*AlterClientQuotas).Items[0]
 			item.Default = true
 			noZero(t, "AlterClientQuotas.Items[0]", reflect.ValueOf(item))
@@ -310,7 +310,7 @@ func TestCheckProposal(t *testing.T) {
 		t.Errorf("grant: %v", err)
 	}
 	below := w.s.fork()
-	below.cluster.Level = 0 // as a command of a later level looks to a cluster that was not raised yet
+	below.cluster.Level = 0 // like a command from a higher feature level
 	if err := below.CheckProposal(w.grantOf("n1")); !errors.Is(err, &Refusal{Code: CodeLevel}) {
 		t.Errorf("above the cluster's level: %v", err)
 	}

@@ -60,7 +60,7 @@ func TestUpdateGroups_NumberOfGroups(t *testing.T) {
 	}
 	one.Group = "g7"
 	if err := s.CheckGroupItem(&one); err != nil {
-		t.Errorf("a group that is there: %v", err)
+		t.Errorf("an existing group: %v", err)
 	}
 }
 
@@ -115,7 +115,7 @@ func TestGroupItem_RefusesBadShape(t *testing.T) {
 }
 
 // A command that is filled according to the sizes of its items is not too long.
-func TestGroupItem_SizeIsWhatItTakes(t *testing.T) {
+func TestGroupItem_SizeCoversTheEncoding(t *testing.T) {
 	cmd := &UpdateGroups{Node: "n1", Incarnation: 1, Sequence: 1}
 	empty := 40
 	sum := 0

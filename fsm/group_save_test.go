@@ -69,7 +69,7 @@ func TestLoad_RefusesGroupsThatDoNotFit(t *testing.T) {
 		"a slot that is none": {rewrite(cluster, rec(recordCoordinator, &fsmpb.CoordinatorRecord{Slot: 64, Epoch: 1})),
 			"slot 64"},
 		"a slot twice":              {rewrite(cluster, held, held), "duplicate"},
-		"a holder nobody knows":     {rewrite(cluster, held), "unknown, gone or in an earlier incarnation"},
+		"an unknown holder":         {rewrite(cluster, held), "unknown, gone or in an earlier incarnation"},
 		"a group without header":    {rewrite(cluster, rec(recordGroup, &fsmpb.GroupRecord{Id: []byte("g")})), "kind 0"},
 		"a group twice":             {rewrite(cluster, group, group), "duplicate"},
 		"a member of no group":      {rewrite(cluster, member), "of unknown group"},
@@ -111,12 +111,12 @@ func TestState_CheckSeesEveryBreachOfGroups(t *testing.T) {
 		breach func(*State)
 		want   string
 	}{
-		"a slot in another's place": {slot(func(c *Coordinator) { c.Slot++ }), "has the lease of slot"},
-		"held under no epoch":       {slot(func(c *Coordinator) { c.Epoch = 0 }), "I5:"},
-		"held and not granted":      {slot(func(c *Coordinator) { c.GrantIndex = 0 }), "I5:"},
-		"held by nobody we know":    {slot(func(c *Coordinator) { c.Holder = "n9" }), "I5: held by"},
-		"held by a life to come":    {slot(func(c *Coordinator) { c.Incarnation = 2 }), "I5: held by"},
-		"traces of a holder":        {slot(func(c *Coordinator) { c.Holder = "" }), "no holder, but"},
+		"a slot in another's place":    {slot(func(c *Coordinator) { c.Slot++ }), "has the lease of slot"},
+		"held under no epoch":          {slot(func(c *Coordinator) { c.Epoch = 0 }), "I5:"},
+		"held and not granted":         {slot(func(c *Coordinator) { c.GrantIndex = 0 }), "I5:"},
+		"held by an unknown node":      {slot(func(c *Coordinator) { c.Holder = "n9" }), "I5: held by"},
+		"held by a future incarnation": {slot(func(c *Coordinator) { c.Incarnation = 2 }), "I5: held by"},
+		"traces of a holder":           {slot(func(c *Coordinator) { c.Holder = "" }), "no holder, but"},
 		"a holder that is gone": {func(s *State) { n, _ := s.Node("n1"); x := *n; x.State = NodeGone; s.nodes.Set(&x) },
 			"gone"},
 		"a kind unknown":     {group(func(g *Group) { g.Kind = 0 }), "kind 0"},
@@ -145,7 +145,7 @@ func TestState_CheckSeesEveryBreachOfGroups(t *testing.T) {
 }
 
 // The changes of groups that a machine reports to its observers.
-func TestMachine_TellsOfGroups(t *testing.T) {
+func TestMachine_ReportsGroupChanges(t *testing.T) {
 	w := newWorld(t)
 	m := New(Options{})
 	m.Replace(w.s)

@@ -128,7 +128,7 @@ func TestReleaseCoordinators_GivesBackWhatTheProcessHolds(t *testing.T) {
 	w.grantSlot("other", "n2")
 	if out := w.ok(&ReleaseCoordinators{Node: "n1", Incarnation: 2}); out.Items != nil ||
 		len(slices.Collect(w.s.CoordinatorsOf("n1"))) != 2 {
-		t.Errorf("another life gave back %+v", out.Items)
+		t.Errorf("another incarnation released %+v", out.Items)
 	}
 	release := &ReleaseCoordinators{Node: "n1", Incarnation: 1}
 	if out := w.ok(release); len(out.Items) != 2 || w.s.CoordinatorOf("g").Holder != "" || w.s.CoordinatorOf("g").
@@ -178,20 +178,20 @@ func TestCoordinator_EndsWithItsNode(t *testing.T) {
 func TestUpdateGroups_IsFenced(t *testing.T) {
 	w := groupWorld(t)
 	header := &GroupHeader{Kind: GroupClassic, Epoch: 4}
-	update := func(node vtop.NodeName, life vtop.Incarnation, epoch vtop.Epoch, sequence uint64) *UpdateGroups {
-		return &UpdateGroups{Node: node, Incarnation: life, Sequence: sequence,
+	update := func(node vtop.NodeName, inc vtop.Incarnation, epoch vtop.Epoch, sequence uint64) *UpdateGroups {
+		return &UpdateGroups{Node: node, Incarnation: inc, Sequence: sequence,
 			Items: []GroupItem{{Group: "g", Epoch: epoch, Header: header}}}
 	}
 	w.refused(update("n7", 1, 1, 9), CodeUnknownNode)
 	w.refused(update("n1", 2, 1, 9), CodeStaleIncarnation)
 	w.refused(update("n2", 1, 1, 9), CodeStaleEpoch) // not its holder
-	w.refused(update("n1", 1, 2, 9), CodeStaleEpoch) // an epoch never minted
+	w.refused(update("n1", 1, 2, 9), CodeStaleEpoch) // an epoch that was never granted
 	w.refused(update("n1", 1, 1, 1), CodeOvertaken)  // the sequence that made the group
 	w.ok(update("n1", 1, 1, 5))
-	w.refused(update("n1", 1, 1, 4), CodeOvertaken) // proposed before, came later
+	w.refused(update("n1", 1, 1, 4), CodeOvertaken) // proposed earlier, applied later
 	w.grantSlot("g", "n2")
 	w.refused(update("n1", 1, 1, 9), CodeStaleEpoch) // deposed
-	w.ok(update("n2", 1, 2, 1))                      // under a new epoch the count begins anew
+	w.ok(update("n2", 1, 2, 1))                      // the sequence restarts in a new epoch
 	w.grantSlot("g", "n1")
 	w.refused(update("n1", 1, 1, 99), CodeStaleEpoch) // its old epoch is not its new one
 	other := update("n1", 1, 1, 99)
@@ -209,9 +209,9 @@ func TestUpdateGroups_TakesItemByItem(t *testing.T) {
 	out := w.do(w.updateOf(
 		GroupItem{Group: "g", PutOffsets: []GroupOffset{{Range: r0, Offset: 11}}},
 		GroupItem{Group: "theirs", Header: header},
-		GroupItem{Group: "mine", PutOffsets: []GroupOffset{{Range: r0, Offset: 1}}}, // not made yet
+		GroupItem{Group: "mine", PutOffsets: []GroupOffset{{Range: r0, Offset: 1}}}, // not created yet
 		GroupItem{Group: "mine", Header: header},
-		GroupItem{Group: "mine", PutOffsets: []GroupOffset{{Range: r0, Offset: 2}}}, // made by the item before
+		GroupItem{Group: "mine", PutOffsets: []GroupOffset{{Range: r0, Offset: 2}}}, // created by the previous item
 	))
 	var codes []Code
 	for _, item := range out.Items {
@@ -280,12 +280,12 @@ func TestUpdateGroups_DeletesTheWholeGroup(t *testing.T) {
 	}
 	w.ok(w.updateOf(GroupItem{Group: "g", Delete: true}))
 	w.refused(w.updateOf(GroupItem{Group: "g", PutOffsets: []GroupOffset{{Range: r0, Offset: 1}}}), CodeUnknownGroup)
-	// another life begins where it likes
+	// a recreated group may start with any epoch
 	w.ok(w.updateOf(GroupItem{Group: "g", Header: &GroupHeader{Kind: GroupConsumer, Epoch: 1}}))
 }
 
 // A commit that is applied after its topic was deleted stores no offset, in whatever order the two were proposed.
-func TestDeleteTopic_TakesTheOffsetsAlong(t *testing.T) {
+func TestDeleteTopic_DeletesCommittedOffsets(t *testing.T) {
 	w := groupWorld(t)
 	w.ok(&CreateTopic{ID: uuid(2), Name: "stays", Ranges: [][]vtop.NodeName{{"n1"}}})
 	kept := GroupOffset{Range: rangeID(2, 0), Offset: 7}

@@ -42,7 +42,7 @@ func TestState_CheckSeesEveryBreach(t *testing.T) {
 		want   string
 	}{
 		"two nodes share a broker id": {node(func(n *Node) { n.Broker = 1 }), "share broker id"},
-		"a broker id never minted":    {node(func(n *Node) { n.Broker = 99 }), "not in 1 to"},
+		"a broker id never issued":    {node(func(n *Node) { n.Broker = 99 }), "not in 1 to"},
 		"two nodes share a disk":      {node(func(n *Node) { n.Storage = n1.Storage }), "share data directory"},
 		"two nodes share a raft id":   {node(func(n *Node) { n.RaftID = n1.RaftID }), "share raft id"},
 		"a node without incarnation":  {node(func(n *Node) { n.Incarnation = 0 }), "incarnation 0"},
@@ -58,7 +58,7 @@ func TestState_CheckSeesEveryBreach(t *testing.T) {
 			r.Replicas[0].ID = 1
 			s.ranges.Set(r)
 		}, "I10: ranges"},
-		"a replica id never minted": {edit(func(r *Range) { r.Replicas[3].ID = 999 }), "above the last one assigned"},
+		"a replica id never issued": {edit(func(r *Range) { r.Replicas[3].ID = 999 }), "above the last one assigned"},
 		"no voter":                  {edit(func(r *Range) { r.Replicas = r.Replicas[3:] }), "invalid configuration"},
 		"no target":                 {edit(func(r *Range) { r.Target = nil }), "I13: invalid target"},
 		"no replication factor":     {edit(func(r *Range) { r.Factor = 0 }), "I13: invalid target"},
@@ -67,7 +67,7 @@ func TestState_CheckSeesEveryBreach(t *testing.T) {
 		"a node twice in the target": {edit(func(r *Range) { r.Target = []vtop.NodeName{"n1", "n1"} }),
 			"is unknown or a duplicate"},
 		"a role unknown":                {edit(func(r *Range) { r.Replicas[0].Role = 7 }), "role 7"},
-		"two whole replicas on a node":  {edit(func(r *Range) { r.Replicas[1].Lost = "" }), "two replicas that are not lost"},
+		"two good replicas on a node":   {edit(func(r *Range) { r.Replicas[1].Lost = "" }), "two replicas that are not lost"},
 		"a history without end":         {edit(func(r *Range) { r.Losses = make([]Loss, MaxLosses+1) }), "I13: history"},
 		"a lease of another range":      {edit(func(r *Range) { r.Lease.Range = r1 }), "I5: invalid lease"},
 		"a lease behind the last epoch": {edit(func(r *Range) { r.LastEpoch++ }), "I5: invalid lease"},
@@ -77,7 +77,7 @@ func TestState_CheckSeesEveryBreach(t *testing.T) {
 		"epochs that do not rise": {edit(func(r *Range) {
 			r.Epochs = append(vtop.EpochTable{{Epoch: 1, Start: 3}}, r.Epochs...)
 		}), "I8: epoch table entry"},
-		"an epoch never minted": {edit(func(r *Range) {
+		"an epoch never issued": {edit(func(r *Range) {
 			r.Epochs[0].Epoch = 9
 			r.Started = false
 			r.QuorumPosition = NoOffset
@@ -150,7 +150,7 @@ func TestState_CheckSeesEveryBreachOfRepairs(t *testing.T) {
 		breach func(*State)
 		want   string
 	}{
-		"an id never minted": {func(s *State) { s.lastRepair = 2 }, "repair 3 (last id 2)"},
+		"an id never issued": {func(s *State) { s.lastRepair = 2 }, "repair 3 (last id 2)"},
 		"a step unknown":     {edit(2, func(j *RepairJob) { j.Step = 99 }), "step 99"},
 		"no step version":    {edit(1, func(j *RepairJob) { j.StepVersion = 0 }), "version 0"},
 		"attempts without end": {edit(1, func(j *RepairJob) { j.Attempts = MaxRepairAttempts + 1 }),
@@ -165,11 +165,11 @@ func TestState_CheckSeesEveryBreachOfRepairs(t *testing.T) {
 		"a replica that is not there":   {edit(1, func(j *RepairJob) { j.Replica = 99 }), "I10: repairs replica 99"},
 		"two active jobs of one kind": {func(s *State) { s.lastRepair = 4; j := job(1).clone(); j.ID = 4; s.setRepair(j) },
 			"not the only active one"},
-		"ended, nobody knows when":       {edit(2, func(j *RepairJob) { j.Ended = 0 }), "I12: repair 2"},
+		"ended without an end time":      {edit(2, func(j *RepairJob) { j.Ended = 0 }), "I12: repair 2"},
 		"ended without an outcome":       {edit(2, func(j *RepairJob) { j.Outcome = OutcomeNone }), "I12: repair 2"},
-		"failed and whole":               {edit(2, func(j *RepairJob) { j.Outcome = OutcomeWhole }), "I12: repair 2"},
-		"whole without a vote":           {edit(3, func(j *RepairJob) { j.Voter = false }), "I12: repair 3"},
-		"whole with a gap":               {edit(3, func(j *RepairJob) { j.Gap = 4 }), "I12: repair 3"},
+		"failed and healthy":             {edit(2, func(j *RepairJob) { j.Outcome = OutcomeWhole }), "I12: repair 2"},
+		"healthy without a vote":         {edit(3, func(j *RepairJob) { j.Voter = false }), "I12: repair 3"},
+		"healthy with a gap":             {edit(3, func(j *RepairJob) { j.Gap = 4 }), "I12: repair 3"},
 		"an ended job out of the order":  {func(s *State) { s.ended.PopMin() }, "not in the index of ended repairs"},
 		"an active job out of the index": {func(s *State) { s.repairsTo.PopMin() }, "not in the index of"},
 		"an index of ranges that lags":   {func(s *State) { s.repairing.Set(rangeRepair{r0, "n2", 9}) }, "2 in the index"},
@@ -185,7 +185,7 @@ func TestState_CheckSeesEveryBreachOfRepairs(t *testing.T) {
 		}, "is not in the target"},
 		"a destination that is gone": {func(s *State) { n, _ := s.Node("n4"); c := *n; c.State = NodeGone; s.nodes.Set(&c) },
 			"gone"},
-		"a replica that may have forgotten": {func(s *State) {
+		"a replica that may have lost data": {func(s *State) {
 			old, _ := s.Range(r0)
 			r := old.clone()
 			r.Replicas = slices.Clone(r.Replicas)

@@ -10,7 +10,7 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-func TestGrantLeases_EpochIsMintedAboveAllBefore(t *testing.T) {
+func TestGrantLeases_EpochIsAboveAllEarlierOnes(t *testing.T) {
 	w := newWorld(t)
 	if e := w.grant("n1"); e != 1 {
 		t.Errorf("first epoch is %d", e)
@@ -50,7 +50,7 @@ func TestGrantLeases_OnlyToPresentVoters(t *testing.T) {
 	w.ok(w.lostOf("n2", w.rng(r0).Replicas[1].ID))
 	w.refused(w.grantOf("n2"), CodeReplicaLost)
 	w.ok(w.changeOf(AddLearner, "n2", 0))
-	w.refused(w.grantOf("n2"), CodeReplicaLost) // the learner beside it does not vote either
+	w.refused(w.grantOf("n2"), CodeReplicaLost) // the learner on the same node does not vote either
 	g := w.grantOf("n3")
 	g.Items[0].Holder = "n9"
 	w.refused(g, CodeUnknownNode)
@@ -61,7 +61,7 @@ func TestGrantLeases_OnlyToPresentVoters(t *testing.T) {
 }
 
 // If one item is refused, the others still take effect.
-func TestGrantLeases_ItemsStandAlone(t *testing.T) {
+func TestGrantLeases_ItemsAreIndependent(t *testing.T) {
 	w := newWorld(t)
 	out := w.do(&GrantLeases{Items: []Grant{
 		{Range: rangeID(1, 0), Holder: "n1", Incarnation: 1},
@@ -102,7 +102,7 @@ func TestStartEpochs(t *testing.T) {
 
 // A later leader may start at a lower offset than an earlier one whose last records it never received: an epoch ends
 // at the lowest later start.
-func TestStartEpochs_LowerStartSwallowsOlderEntries(t *testing.T) {
+func TestStartEpochs_LowerStartRemovesOlderEntries(t *testing.T) {
 	w := newWorld(t)
 	w.lead("n1", 0)
 	w.lead("n2", 100)
@@ -113,7 +113,7 @@ func TestStartEpochs_LowerStartSwallowsOlderEntries(t *testing.T) {
 			starts = append(starts, start)
 		}
 	}
-	if !slices.Equal(starts, []vtop.Offset{0, 100, 50}) { // the history keeps what the table lets go
+	if !slices.Equal(starts, []vtop.Offset{0, 100, 50}) { // the history keeps entries that the table drops
 		t.Errorf("starts %v in %+v", starts, w.rng(r0).Changes)
 	}
 	want := vtop.EpochTable{{Epoch: 1, Start: 0}, {Epoch: 3, Start: 50}}
@@ -182,7 +182,7 @@ func TestMoveLogStart(t *testing.T) {
 	move := func(start vtop.Offset) *MoveLogStart { return &MoveLogStart{Range: r0, Epoch: e, Start: start} }
 	w.refused(move(51), CodeAboveFloor) // I1
 	w.ok(move(25))
-	w.ok(move(12)) // never back
+	w.ok(move(12)) // never decreases
 	bases := []vtop.Offset{}
 	for seg := range w.s.Catalogue(r0) {
 		bases = append(bases, seg.Base)
@@ -203,8 +203,7 @@ func TestMoveLogStart(t *testing.T) {
 	}
 }
 
-// F1: retention leaves to a repair what it still has to copy, or says why it does not. A client's deletion waits for
-// nothing.
+// F1: retention keeps what a repair still has to copy, or records why it did not. A client's deletion never waits.
 func TestMoveLogStart_RetentionWaitsForRepairs(t *testing.T) {
 	w := newWorld(t)
 	e := w.lead("n1", 0)
@@ -213,7 +212,7 @@ func TestMoveLogStart_RetentionWaitsForRepairs(t *testing.T) {
 		return &MoveLogStart{Range: r0, Epoch: e, Start: start, Retention: true, Overtakes: why}
 	}
 	id := w.bring("n4", "n2")
-	w.ok(retention(10, "")) // the repair is queued: nothing was promised to it
+	w.ok(retention(10, "")) // a queued repair holds nothing back
 	w.step(id, RepairSealing, nil)
 	w.refused(retention(20, ""), CodeConflict)
 	w.step(id, RepairTransferring, func(p *RepairProgress) { p.SealedEnd, p.CopiedTo = 80, 40 })
@@ -225,7 +224,7 @@ func TestMoveLogStart_RetentionWaitsForRepairs(t *testing.T) {
 	}
 	w.ok(retention(60, "no progress"))
 	if j, start := w.job(id), w.rng(r0).LogStart; j.Overtaken != "no progress" || start != 60 {
-		t.Errorf("the log starts at %d, and the repair was told %q", start, j.Overtaken)
+		t.Errorf("the log starts at %d, and the repair recorded %q", start, j.Overtaken)
 	}
 	w.ok(&CancelRepairs{IDs: []RepairID{id}, Reason: "test"})
 	w.ok(retention(70, ""))
@@ -322,7 +321,7 @@ func TestRegisterSegment_AroundTheLogStart(t *testing.T) {
 }
 
 // Two states that were derived from the same one share what did not change, and do not change each other's histories.
-func TestState_BranchesDoNotMeet(t *testing.T) {
+func TestState_BranchesAreIndependent(t *testing.T) {
 	w := newWorld(t)
 	for range 2 {
 		w.lead("n1", 0)

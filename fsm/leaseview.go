@@ -84,7 +84,7 @@ func (v *LeaseView) SetDeadline(t time.Duration) {
 // running continue.
 func (v *LeaseView) Expire() { v.deadline.Store(0) }
 
-// Deadline returns the deadline, 0 if there is none.
+// Deadline returns the deadline, 0 if none is set.
 func (v *LeaseView) Deadline() time.Duration { return time.Duration(v.deadline.Load()) }
 
 // Get returns the range's lease in the applied state and whether its epoch has started. The result may be outdated

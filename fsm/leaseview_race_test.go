@@ -63,7 +63,7 @@ func TestLeaseView_Race(t *testing.T) {
 						return
 					default:
 					}
-					runtime.Gosched() // else spinning appenders keep the one that is inside from its processor
+					runtime.Gosched() // or spinning appenders starve the one that holds the lock
 					lease, _ := m.Leases().Get(r.id)
 					for _, e := range []vtop.Epoch{lease.Epoch, lease.Epoch - 1} {
 						if err := r.append(m, e); err != nil && !errors.Is(err, vtop.ErrFenced) {

@@ -100,7 +100,7 @@ func TestLeaseView_Modes(t *testing.T) {
 	// Case: the lease belongs to an earlier incarnation of this node (I5).
 	e = grantTo(t, m, r0, "n1")
 	v.SetIdentity("n1", 2)
-	expect("held by my earlier life", r0, e, other, other, "not started", "", "unknown mode")
+	expect("held by my earlier incarnation", r0, e, other, other, "not started", "", "unknown mode")
 
 	found := v.shard(r0).get(r0)
 	step(t, m, &DeleteTopic{ID: uuid(1)})
@@ -146,7 +146,7 @@ func TestLeaseView_Deadline(t *testing.T) {
 	now.Store(100)
 	expect(vtop.FenceLead, "deadline passed")
 	expect(vtop.FenceCut, "")
-	v.SetDeadline(90) // an answer that was overtaken
+	v.SetDeadline(90) // a response that arrives out of order
 	v.SetDeadline(150)
 	v.SetDeadline(120)
 	now.Store(149)
@@ -172,7 +172,7 @@ func TestLeaseView_HoldReturnsWhatTheFunctionReturns(t *testing.T) {
 	if err := m.Leases().Hold(r0, e, vtop.FenceCut, func() error { return want }); err != want {
 		t.Errorf("error %v", err)
 	}
-	func() { // a function that panics lets go of the cell
+	func() { // a function that panics unlocks the cell
 		defer func() { _ = recover() }()
 		_ = m.Leases().Hold(r0, e, vtop.FenceCut, func() error { panic("boom") })
 	}()
@@ -201,7 +201,7 @@ func TestLeaseView_ApplyWaitsForTheCellItChangesAndNoOther(t *testing.T) {
 	go func() {
 		left <- v.Hold(r0, e, vtop.FenceLead, func() error {
 			close(inside)
-			<-leave // a real function never waits: this stands for one that is slow
+			<-leave // simulates a slow function; real ones never wait
 			if r, _ := m.State().Range(r0); r.Lease.Epoch != e {
 				return fmt.Errorf("I3: lease moved to epoch %d while a function ran under %d", r.Lease.Epoch, e)
 			}
@@ -249,7 +249,7 @@ func TestLeaseView_RestoreActsOnTheDifference(t *testing.T) {
 	step(t, m, &StartEpochs{Items: []EpochStart{{r1, e1, 0}}})
 	step(t, m, &CreateTopic{ID: uuid(2), Name: "short", Ranges: [][]vtop.NodeName{{"n1"}}})
 
-	far := New(Options{}) // another node, which applied on
+	far := New(Options{}) // another node, which has applied more
 	far.Replace(m.State())
 	again := grantTo(t, far, r0, "n1")
 	step(t, far, startOf(again, 7))
@@ -283,7 +283,7 @@ func TestLeaseView_RestoreActsOnTheDifference(t *testing.T) {
 }
 
 // Deleted ranges leave no cells behind, so that creating and deleting topics does not fill the memory (I13).
-func TestLeaseView_CellsOfDeletedRangesGo(t *testing.T) {
+func TestLeaseView_RemovesCellsOfDeletedRanges(t *testing.T) {
 	m, _ := viewUnder(t)
 	for i := range uint64(200) {
 		step(t, m, &CreateTopic{ID: uuid(10 + i), Name: "t", Ranges: [][]vtop.NodeName{{"n1"}}})

@@ -113,8 +113,8 @@ func TestMachine_ApplyBatch(t *testing.T) {
 // A committed entry that cannot be read stops the node, and nothing of its batch is published.
 func TestMachine_StopsAtWhatItCannotRead(t *testing.T) {
 	for name, bad := range map[string][]byte{"unknown op": {1, 0, 200}, "garbage": {1, 0, 5, 0xff}, "empty": nil} {
-		var told *Fault
-		m := New(Options{OnFault: func(f *Fault) { told = f }})
+		var reported *Fault
+		m := New(Options{OnFault: func(f *Fault) { reported = f }})
 		func() {
 			defer func() {
 				fault, ok := recover().(*Fault)
@@ -123,10 +123,10 @@ func TestMachine_StopsAtWhatItCannotRead(t *testing.T) {
 				}
 			}()
 			applyRaw(m, 0, [][]byte{encode(t, &BootstrapCluster{ID: uuid(1), Level: 1}), bad})
-			t.Errorf("%s: went on", name)
+			t.Errorf("%s: the machine did not stop", name)
 		}()
-		if told == nil || told.Index != 2 {
-			t.Errorf("%s: nobody was told to end the process: %v", name, told)
+		if reported == nil || reported.Index != 2 {
+			t.Errorf("%s: the fatal error was not reported: %v", name, reported)
 		}
 		if m.Applied() != 0 {
 			t.Errorf("%s: part of the batch is visible", name)
@@ -149,14 +149,14 @@ func TestMachine_StopsAtASnapshotOfANewerLevel(t *testing.T) {
 		if !whole {
 			b[at] ^= 1
 		}
-		var told *Fault
-		m := New(Options{OnFault: func(f *Fault) { told = f }})
+		var reported *Fault
+		m := New(Options{OnFault: func(f *Fault) { reported = f }})
 		err := m.Restore(io.NopCloser(bytes.NewReader(b)))
-		if err == nil || m.Applied() != 0 || (told != nil) != whole {
-			t.Fatalf("bit of byte %d of %d: %v, told %v, applied %d", at, len(b), err, told, m.Applied())
+		if err == nil || m.Applied() != 0 || (reported != nil) != whole {
+			t.Fatalf("bit of byte %d of %d: %v, reported %v, applied %d", at, len(b), err, reported, m.Applied())
 		}
-		if whole && (told.Index != w.s.Index() || !strings.Contains(told.Error(), "feature level 2")) {
-			t.Errorf("told %v", told)
+		if whole && (reported.Index != w.s.Index() || !strings.Contains(reported.Error(), "feature level 2")) {
+			t.Errorf("reported %v", reported)
 		}
 	}
 }
@@ -183,7 +183,7 @@ func TestMachine_WaitApplied(t *testing.T) {
 	}
 }
 
-func TestMachine_SnapshotIsOfItsMoment(t *testing.T) {
+func TestMachine_SnapshotIgnoresLaterChanges(t *testing.T) {
 	log, _ := randomLog(t, 1, 300)
 	m := New(Options{})
 	applyRaw(m, 0, log[:200])

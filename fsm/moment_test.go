@@ -39,7 +39,7 @@ func TestMachine_StateAt(t *testing.T) {
 				t.Errorf("seed %d: %d states were given away, and the end is another", seed, asked)
 			}
 			if m.moments.lowest.Load() != noMoment {
-				t.Errorf("seed %d: a moment is still wanted", seed)
+				t.Errorf("seed %d: a StateAt request is still pending", seed)
 			}
 		})
 	}

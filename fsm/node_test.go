@@ -239,13 +239,13 @@ func TestUpdateNode(t *testing.T) {
 	w.ok(&RegisterNode{Name: "n6",
 		Identity: func() Identity { id := identityOf("n5", 0, 3); id.RaftID = "new"; return id }()})
 	w.refused(&UpdateNode{Name: "n5", State: NodeActive}, CodeConflict) // its disk is n6 now
-	w.ok(&RegisterNode{Name: "n5", Identity: identityOf("n5", 1, 1)})   // a gone name is free
+	w.ok(&RegisterNode{Name: "n5", Identity: identityOf("n5", 1, 1)})   // the name of a removed node is free
 	if n := w.node("n5"); n.Broker != 5 || n.State != NodeActive {
 		t.Errorf("node %+v", n)
 	}
 }
 
-func TestAllocateProducerIDs_BlocksNeverMeet(t *testing.T) {
+func TestAllocateProducerIDs_BlocksNeverOverlap(t *testing.T) {
 	w := newWorld(t)
 	next := int64(1)
 	for _, count := range []int32{1, MaxProducerBlock, 7} {
@@ -266,7 +266,7 @@ func TestSetFeatureLevel(t *testing.T) {
 	w.ok(&SetFeatureLevel{Level: 1})
 	w.refused(&SetFeatureLevel{Level: 2}, CodeConflict) // no node understands it
 	w.s.cluster.Level = 3
-	w.refused(&SetFeatureLevel{Level: 2}, CodeConflict) // never falls
+	w.refused(&SetFeatureLevel{Level: 2}, CodeConflict) // never decreases
 	w.s.cluster.Level = 1
 	for i := 1; i <= 5; i++ {
 		name := vtop.NodeName([]string{"n1", "n2", "n3", "n4", "n5"}[i-1])
@@ -277,7 +277,7 @@ func TestSetFeatureLevel(t *testing.T) {
 	defer func() {
 		var fault *Fault
 		if err, _ := recover().(error); !errors.As(err, &fault) {
-			t.Errorf("this build went on at a level that it does not understand: %v", err)
+			t.Errorf("this build continued at a level that it does not understand: %v", err)
 		}
 	}()
 	w.do(&SetFeatureLevel{Level: 2})

@@ -94,8 +94,8 @@ type Node struct {
 	Broker vtop.BrokerID
 	Identity
 	State NodeState
-	// Pending is another data directory that claims the name while the process of its owner is not alive; nil if there is
-	// none. For how long a claim exists, see RegisterNode and DropClaim.
+	// Pending is another data directory that claims the name while the process of its owner is not alive; otherwise
+	// nil. For how long a claim exists, see RegisterNode and DropClaim.
 	Pending *Claim
 	// RegisteredAt is for display only: Unix milliseconds.
 	RegisteredAt int64
@@ -241,7 +241,7 @@ type Range struct {
 	// at 1.
 	ConfigVersion uint64
 
-	// Lease is the present lease; zero if there is none.
+	// Lease is the present lease; zero if no node holds the range.
 	Lease vtop.Lease
 	// Started says that the epoch of the lease has started to serve: StartEpochs was applied.
 	Started bool

@@ -113,7 +113,7 @@ func randomTopicCommand(s *State, choose chooser, names []vtop.NodeName) Command
 }
 
 func randomRangeCommand(s *State, r *Range, choose chooser) Command {
-	e := r.LastEpoch - vtop.Epoch(choose(8)/7) // now and then the one before
+	e := r.LastEpoch - vtop.Epoch(choose(8)/7) // sometimes the previous one
 	if e < 1 || r.Lease.Holder == "" || choose(10) == 0 {
 		return randomGrant(s, r, choose)
 	}

@@ -115,11 +115,11 @@ func stepGroups(from, to *State, out Outcome) error {
 		if !ok || now.Index != g.Index ||
 			!slices.EqualFunc(slices.Collect(from.Members(g.ID)), slices.Collect(to.Members(g.ID)),
 				func(a, b *GroupMember) bool { return a == b }) {
-			return fmt.Errorf("group %+v became %+v, and nobody said so", g, now)
+			return fmt.Errorf("group %+v became %+v without a command", g, now)
 		}
 		for o := range from.Offsets(g.ID) {
 			if now, ok := to.Offset(g.ID, o.Range); ok == to.Deleted(o.Range.Topic) || ok && now != o {
-				return fmt.Errorf("group %q: offset %+v became %+v, and nobody said so", g.ID, o, now)
+				return fmt.Errorf("group %q: offset %+v became %+v without a command", g.ID, o, now)
 			}
 		}
 	}

@@ -34,7 +34,7 @@ func stepRepairs(from, to *State) error {
 		case j.Outcome == OutcomeWhole:
 			r, _ := to.Range(j.Range)
 			if rep, ok := r.VoterOn(j.Destination); !ok || rep.ID != j.Replica {
-				return fmt.Errorf("I12: repair %d calls replica %d whole, the voter is %d", j.ID, j.Replica, rep.ID)
+				return fmt.Errorf("I12: repair %d calls replica %d healthy, the voter is %d", j.ID, j.Replica, rep.ID)
 			}
 		}
 	}
@@ -129,7 +129,7 @@ func stepRange(from, to *State, old, r *Range) error {
 	case r.Lease != old.Lease && r.Lease.Holder != "" && r.Lease.Epoch <= old.LastEpoch:
 		return fmt.Errorf("I5: lease %+v came after epoch %d", r.Lease, old.LastEpoch)
 	}
-	for o := r.LogStart; o < min(old.Floor, kept); o++ { // what is promised has one history, for ever
+	for o := r.LogStart; o < min(old.Floor, kept); o++ { // the epoch of a committed offset never changes
 		a, okA := old.Epochs.At(o)
 		b, okB := r.Epochs.At(o)
 		if okA && (a != b || !okB) {
@@ -193,7 +193,8 @@ func stepVoters(old, r *Range) error {
 		}
 	}
 	if changed > 1 || (changed == 1 && (!old.Settled() || r.ConfigVersion == old.ConfigVersion || r.Settled())) {
-		return fmt.Errorf("I1: %d voters changed at once, settled before: %t, after: %t", changed, old.Settled(), r.Settled())
+		return fmt.Errorf("I1: %d voters changed in one step, settled before: %t, after: %t",
+			changed, old.Settled(), r.Settled())
 	}
 	for _, rep := range old.Replicas {
 		if now, ok := r.Replica(rep.ID); ok && rep.Lost != "" && now.Lost == "" {

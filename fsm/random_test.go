@@ -41,7 +41,7 @@ func TestState_InvariantsHoldOnLongWalks(t *testing.T) {
 	}
 	for _, row := range commands {
 		if taken[row.op] == 0 && row.op != OpSetFeatureLevel {
-			t.Errorf("%s was never taken: the walk does not reach it", row.name)
+			t.Errorf("%s was never accepted: the walk does not reach it", row.name)
 		}
 	}
 }

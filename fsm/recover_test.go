@@ -55,18 +55,18 @@ func TestRecoverRange_LostMajority(t *testing.T) {
 		t.Errorf("lost offsets %+v, losses %+v", r.LostOffsets, r.Losses)
 	}
 	if len(r.Target) != 3 {
-		t.Errorf("target %v: how many voters are wanted is not forgotten", r.Target)
+		t.Errorf("target %v: the desired number of voters must be kept", r.Target)
 	}
-	for _, cmd := range late { // words of the old leader
+	for _, cmd := range late { // commands of the old leader
 		w.refused(cmd, CodeStaleEpoch)
 	}
 	w.refused(w.grantOf("n1"), CodeNotVoter)
 
 	next := w.lead("n3", 100)
 	if start, end, bounded, ok := w.rng(r0).Epochs.Span(e); next != e+1 || ok {
-		t.Errorf("I8: epoch %d owns [%d, %d) (bounded %t) beside epoch %d", e, start, end, bounded, next)
+		t.Errorf("I8: epoch %d owns [%d, %d) (bounded %t) next to epoch %d", e, start, end, bounded, next)
 	}
-	w.ok(w.segmentOf(90, 105)) // the catalogue goes on where the first lost segment began
+	w.ok(w.segmentOf(90, 105)) // the catalogue continues where the first lost segment began
 	w.report(110, 110)
 	if r := w.rng(r0); r.Floor != 110 || len(r.LostOffsets) != 1 {
 		t.Errorf("range %+v", r)
@@ -178,15 +178,15 @@ func TestRecoverRange_Refused(t *testing.T) {
 	w.refused(with(func(c *RecoverRange) { c.Epoch-- }), CodeStaleEpoch)
 	w.refused(with(func(c *RecoverRange) { c.Keep = 999 }), CodeUnknownReplica)
 	w.refused(with(func(c *RecoverRange) { c.From = 19 }), CodeBelowFloor)
-	w.refused(with(func(c *RecoverRange) { c.To = 49 }), CodeConflict) // less than what is promised
+	w.refused(with(func(c *RecoverRange) { c.To = 49 }), CodeConflict) // below the floor
 	measured := w.recoverOf("n3", 30, 50)
 	w.report(51, 51)
-	w.refused(measured, CodeConflict) // somebody writes
+	w.refused(measured, CodeConflict) // the floor has moved since the measurement
 	measured = w.recoverOf("n3", 30, 51)
 	w.ok(w.lostOf("n3", w.replicaOn("n3")))
 	w.refused(measured, CodeStaleConfig)
 	measured.Config = w.rng(r0).ConfigVersion
-	w.ok(measured) // the operator's word, and a measured log, count for more than the mark
+	w.ok(measured) // an operator may recover from a replica that is marked lost
 	if kept, _ := w.rng(r0).Replica(measured.Keep); !kept.CanVote() {
 		t.Errorf("the kept replica is still lost: %+v", kept)
 	}

@@ -100,7 +100,7 @@ type RangeRecovery struct {
 	Start, End vtop.Offset
 	// Floor is the offset below which all records were acknowledged. LogEnd is the highest log end ever reported.
 	Floor, LogEnd vtop.Offset
-	// Reason says why the survivor's replica is not used; empty if it is used, or if there is none.
+	// Reason says why the survivor's replica is not used; empty if it is used or does not exist.
 	Reason string
 }
 

@@ -137,7 +137,7 @@ func TestRecover_RangesWithoutAUsableReplica(t *testing.T) {
 		"its directory is gone":      {Survivor{Node: "n3"}, FateLost},
 		"its directory is of another replica": {Survivor{Node: "n3",
 			Replicas: map[vtop.Range]SurvivingReplica{r0: {ID: 99, End: 90}}}, FateLost},
-		"it may have forgotten": {Survivor{Node: "n3",
+		"it may have lost data": {Survivor{Node: "n3",
 			Replicas: map[vtop.Range]SurvivingReplica{r0: {ID: 3, End: 90, Unusable: "lost"}}}, FateLost},
 		"a minority survives, on more than one": {Survivor{Node: "n5", Others: []vtop.NodeName{"n2"}}, FateUndecided},
 		"the other survivors have it, this has not": {Survivor{Node: "n5", Others: []vtop.NodeName{"n1", "n2"}},

@@ -13,7 +13,7 @@ import (
 )
 
 // If a command removes something that a job depends on, the same entry ends the job and records the cause.
-func TestRepairs_EndWithWhatTheyWorkFor(t *testing.T) {
+func TestRepairs_EndWhenADependencyIsRemoved(t *testing.T) {
 	for name, c := range map[string]struct {
 		do    func(w *world, learner vtop.ReplicaID)
 		step  RepairStep
@@ -82,7 +82,7 @@ func TestRepairs_StartAgainWhenTheReplicaIsLost(t *testing.T) {
 			j.Attempts != before.Attempts+1 || j.LastError == "" {
 			t.Fatalf("job %+v", j)
 		}
-		w.ok(w.changeOf(RemoveLearner, "", learner)) // the leader clears up: it is not the job's any more
+		w.ok(w.changeOf(RemoveLearner, "", learner)) // the leader removes it: it no longer belongs to the job
 		if !w.job(id).Active() {
 			t.Fatalf("job %+v", w.job(id))
 		}
@@ -227,7 +227,7 @@ func TestRepairs_SaveAndLoadEveryField(t *testing.T) {
 }
 
 // The changes of jobs that a machine reports to its observers.
-func TestMachine_TellsOfRepairs(t *testing.T) {
+func TestMachine_ReportsRepairChanges(t *testing.T) {
 	w := newWorld(t)
 	w.lead("n1", 0)
 	m := New(Options{})

@@ -77,7 +77,7 @@ func TestRepair_FromQueuedToDone(t *testing.T) {
 	w.report(100, 100)
 	w.ok(w.changeOf(RemoveVoter, "", lost))
 	w.step(id, RepairPromoting, nil)
-	w.refused(w.stepOf(id, RepairDone, whole), CodeNotVoter) // I12: told, but not so
+	w.refused(w.stepOf(id, RepairDone, whole), CodeNotVoter) // I12: reported, but not true
 	w.report(100, 100)
 	w.ok(w.changeOf(PromoteLearner, "", learner))
 	w.step(id, RepairDone, whole)
@@ -151,20 +151,20 @@ func TestUpdateRepairs_Shape(t *testing.T) {
 		step RepairStep
 		say  func(*RepairProgress)
 	}{
-		"done without an outcome":      {RepairDone, nil},
-		"whole and not done":           {RepairPromoting, whole},
-		"whole without a vote":         {RepairDone, func(p *RepairProgress) { whole(p); p.Voter = false }},
-		"whole below the floor":        {RepairDone, func(p *RepairProgress) { whole(p); p.LogEnd = 99 }},
-		"whole with a gap":             {RepairDone, func(p *RepairProgress) { whole(p); p.Gap = 1 }},
-		"a gap of nothing":             {RepairDone, func(p *RepairProgress) { p.Outcome, p.Cause = OutcomeGap, "why" }},
-		"a gap without a cause":        {RepairDone, func(p *RepairProgress) { p.Outcome, p.Gap = OutcomeGap, 4 }},
-		"failed without a cause":       {RepairFailed, func(p *RepairProgress) { p.Outcome = OutcomeRefused }},
-		"failed and goes on":           {RepairTransferring, failed},
-		"cancelled by its runner":      {RepairCancelled, func(p *RepairProgress) { p.Outcome = OutcomeCancelled }},
-		"an outcome that nobody knows": {RepairDone, func(p *RepairProgress) { p.Outcome = 77 }},
-		"a negative count":             {RepairTransferring, func(p *RepairProgress) { p.BytesDone = -1 }},
-		"an offset below none":         {RepairTransferring, func(p *RepairProgress) { p.SealedEnd = -2 }},
-		"no step":                      {0, nil},
+		"done without an outcome": {RepairDone, nil},
+		"healthy and not done":    {RepairPromoting, whole},
+		"healthy without a vote":  {RepairDone, func(p *RepairProgress) { whole(p); p.Voter = false }},
+		"healthy below the floor": {RepairDone, func(p *RepairProgress) { whole(p); p.LogEnd = 99 }},
+		"healthy with a gap":      {RepairDone, func(p *RepairProgress) { whole(p); p.Gap = 1 }},
+		"a gap of nothing":        {RepairDone, func(p *RepairProgress) { p.Outcome, p.Cause = OutcomeGap, "why" }},
+		"a gap without a cause":   {RepairDone, func(p *RepairProgress) { p.Outcome, p.Gap = OutcomeGap, 4 }},
+		"failed without a cause":  {RepairFailed, func(p *RepairProgress) { p.Outcome = OutcomeRefused }},
+		"failed but still active": {RepairTransferring, failed},
+		"cancelled by its runner": {RepairCancelled, func(p *RepairProgress) { p.Outcome = OutcomeCancelled }},
+		"an unknown outcome":      {RepairDone, func(p *RepairProgress) { p.Outcome = 77 }},
+		"a negative count":        {RepairTransferring, func(p *RepairProgress) { p.BytesDone = -1 }},
+		"an offset below none":    {RepairTransferring, func(p *RepairProgress) { p.SealedEnd = -2 }},
+		"no step":                 {0, nil},
 		"too many sources": {RepairTransferring,
 			func(p *RepairProgress) { p.ActiveSources = make([]vtop.NodeName, MaxRepairSources+1) }},
 		"a text without end": {RepairTransferring,

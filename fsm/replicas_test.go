@@ -31,7 +31,7 @@ func TestChangeReplicas_RepairInPlace(t *testing.T) {
 	w.report(100, 100)
 	lost := w.replicaOn("n2")
 	w.ok(w.lostOf("n2", lost))
-	w.refused(w.changeOf(RemoveVoter, "", lost), CodeNotSettled) // the loss made every leader count anew
+	w.refused(w.changeOf(RemoveVoter, "", lost), CodeNotSettled) // the loss reset the quorum position
 	w.report(100, 100)
 	out := w.ok(w.changeOf(AddLearner, "n2", 0))
 	if out.ReplicaID == lost || out.ReplicaID == 0 || out.ConfigVersion != w.rng(r0).ConfigVersion {
@@ -79,7 +79,7 @@ func TestChangeReplicas_MoveAVoter(t *testing.T) {
 	w.report(10, 10)
 	id := w.ok(w.changeOf(AddLearner, "n4", 0)).ReplicaID
 	w.report(10, 10)
-	w.ok(w.changeOf(PromoteLearner, "", id)) // a living one is removed after
+	w.ok(w.changeOf(PromoteLearner, "", id)) // a live voter is removed afterwards
 	w.refused(w.changeOf(RemoveVoter, "", w.replicaOn("n3")), CodeNotSettled)
 	w.report(10, 10)
 	w.refused(w.changeOf(RemoveVoter, "", w.replicaOn("n1")), CodeRemovesLeader)
@@ -118,7 +118,7 @@ func TestChangeReplicas_Refusals(t *testing.T) {
 	w.refused(stale, CodeStaleConfig)
 	w.ok(w.lostOf("n4", id))
 	w.refused(w.changeOf(PromoteLearner, "", id), CodeReplicaLost)
-	w.ok(w.changeOf(RemoveLearner, "", id)) // learners wait for nothing
+	w.ok(w.changeOf(RemoveLearner, "", id)) // learners need not wait
 	if next := w.ok(w.changeOf(AddLearner, "n4", 0)).ReplicaID; next == id {
 		t.Error("I10: a replica id was given out twice")
 	}

@@ -135,7 +135,7 @@ func TestSetTargets_Refused(t *testing.T) {
 	if h := w.s.Heal(); !h.Paused || h.Why != "disks are moved" || h.Index == 0 || h.At != 5 {
 		t.Errorf("heal %+v", h)
 	}
-	w.bring("n5", "") // an operator's is taken
+	w.bring("n5", "") // an operator's request is accepted
 	w.ok(&SetHeal{})
 	w.ok(with(heal, "n1", "n2", "n5"))
 	balance := func(e *RangeTarget) { e.Origin = OriginBalance }
@@ -206,7 +206,7 @@ func TestCancelRepairs_FromEveryStep(t *testing.T) {
 }
 
 // The target after a repair was cancelled or has failed is the one before the repair, without the nodes that are gone.
-func TestRepairs_GiveThePlaceBack(t *testing.T) {
+func TestRepairs_RestoreThePreviousTarget(t *testing.T) {
 	for name, c := range map[string]struct {
 		do     func(w *world) RepairID
 		want   []vtop.NodeName
@@ -283,7 +283,7 @@ func TestFillHoles(t *testing.T) {
 	if w.job(id).Replica != w.replicaOn("n2") {
 		t.Fatalf("job %+v", w.job(id))
 	}
-	w.ok(target("n1", "n3")) // its replica will go, and still serves until then
+	w.ok(target("n1", "n3")) // its replica serves until it is removed
 	w.step(id, RepairDone, whole)
 	id = w.ok(of("n2")).Items[0].Repair
 	w.ok(&CancelRepairs{IDs: []RepairID{id}, Reason: "x"})

@@ -50,7 +50,7 @@ func TestDeleteTopic_EpochsOfANewTopicBeginAbove(t *testing.T) {
 		t.Errorf("state after deletion: %d ranges, %d segments", w.s.RangeCount(), w.s.SegmentCount())
 	}
 	w.refused(&DeleteTopic{ID: uuid(2)}, CodeUnknownRange)
-	// an id lives once
+	// an id is never reused
 	w.refused(&CreateTopic{ID: uuid(1), Name: "lines", Ranges: [][]vtop.NodeName{{"n1"}}}, CodeConflict)
 	w.ok(&CreateTopic{ID: uuid(2), Name: "lines", Ranges: [][]vtop.NodeName{{"n1"}}})
 	again := rangeID(2, 0)

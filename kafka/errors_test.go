@@ -136,7 +136,7 @@ func TestErrors_RefusalsOfAdministratorsHaveCodes(t *testing.T) {
 			}
 		}
 	}
-	few := fmt.Errorf("place: %w", &placement.TooFewNodesError{Wanted: 3, Have: 2})
+	few := fmt.Errorf("place: %w", &placement.TooFewNodesError{Need: 3, Have: 2})
 	if got := s.adminCode(few); got != kerr.InvalidReplicationFactor.Code {
 		t.Errorf("%v has code %v, want %v", few, kerr.ErrorForCode(got), kerr.InvalidReplicationFactor)
 	}

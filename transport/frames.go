@@ -263,7 +263,7 @@ func control(t FrameType) proto.Message {
 	return nil
 }
 
-// ControlType returns the frame type for m; ok is false if there is none.
+// ControlType returns the frame type for m; ok is false if m is not a control message.
 func ControlType(m proto.Message) (t FrameType, ok bool) {
 	switch m.(type) {
 	case *peerpb.End:

@@ -75,7 +75,7 @@ func proveName(name, proven vtop.NodeName, addr string) error {
 
 // checkHello decides on the receiving side whether to accept a hello.
 func (o Options) checkHello(h *peerpb.Hello, from Caller, raft bool) error {
-	o.hear(from)
+	o.noteCaller(from)
 	if h.GetProtocol() != protocolVersion {
 		return refusef(ErrInvalid, "node %q at %s uses version %d of the peer protocol, this node uses version %d: upgrade "+
 			"the older one",

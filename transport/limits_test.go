@@ -74,26 +74,26 @@ func TestStrangers_GetNoMemory(t *testing.T) {
 	from := fmt.Sprintf("Vtop-Protocol: 1\r\nVtop-From: a\r\nVtop-Generation: 0\r\nVtop-Incarnation: "+
 		"0\r\nVtop-Cluster: %s\r\n", clusterA)
 	rows := map[string][]byte{
-		"hello of 2 GiB":              []byte(preambleStream + "\x7f\xff\xff\xff"),
-		"hello of 4 GiB":              []byte(preambleRaft + "\xff\xff\xff\xff"),
-		"hello that is no message":    []byte(preambleRaft + "\x00\x00\x00\x04\xff\xff\xff\xff"),
-		"hello with a huge field":     []byte(preambleStream + "\x00\x00\x00\x06\x12\xff\xff\xff\xff\x07"),
-		"frame of 2 GiB":              frame(1<<31 - 1),
-		"frame of 4 GiB":              frame(1<<32 - 1),
-		"frame just above the cap":    frame(MaxFrame + 1),
-		"control frame of 64 MiB":     append(hello(t, Replication), byte(FrameFollow), 4, 0, 0, 0),
-		"frame at the cap, cut":       frame(MaxFrame),
-		"tls hello":                   []byte("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03"),
-		"call of 2 GiB by nobody":     []byte(call + "Content-Length: 2147483647\r\n\r\n"),
-		"call of 2 GiB by a node":     []byte(call + from + "Content-Length: 2147483647\r\n\r\n"),
-		"call of negative length":     []byte(call + from + "Content-Length: -1\r\n\r\n"),
-		"headers without end":         []byte(call + strings.Repeat("X-Y: "+strings.Repeat("z", 1000)+"\r\n", 100)),
-		"half a preamble":             []byte("VTOP"),
-		"http of another kind":        []byte("GET / HTTP/1.1\r\nHost: b\r\nConnection: close\r\n\r\n"),
-		"nothing, then hanging up":    nil,
-		"kafka request":               {0, 0, 0, 20, 0, 18, 0, 3, 0, 0, 0, 1, 0, 4, 't', 'e', 's', 't', 0, 0},
-		"kafka request of 2 GiB":      {0x7f, 0xff, 0xff, 0xff, 0, 18, 0, 3, 0, 0, 0, 1},
-		"chunked call without an end": []byte(call + from + "Transfer-Encoding: chunked\r\n\r\n7fffffff\r\n"),
+		"hello of 2 GiB":                 []byte(preambleStream + "\x7f\xff\xff\xff"),
+		"hello of 4 GiB":                 []byte(preambleRaft + "\xff\xff\xff\xff"),
+		"hello that is no message":       []byte(preambleRaft + "\x00\x00\x00\x04\xff\xff\xff\xff"),
+		"hello with a huge field":        []byte(preambleStream + "\x00\x00\x00\x06\x12\xff\xff\xff\xff\x07"),
+		"frame of 2 GiB":                 frame(1<<31 - 1),
+		"frame of 4 GiB":                 frame(1<<32 - 1),
+		"frame just above the cap":       frame(MaxFrame + 1),
+		"control frame of 64 MiB":        append(hello(t, Replication), byte(FrameFollow), 4, 0, 0, 0),
+		"frame at the cap, cut":          frame(MaxFrame),
+		"tls hello":                      []byte("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03"),
+		"call of 2 GiB without a sender": []byte(call + "Content-Length: 2147483647\r\n\r\n"),
+		"call of 2 GiB by a node":        []byte(call + from + "Content-Length: 2147483647\r\n\r\n"),
+		"call of negative length":        []byte(call + from + "Content-Length: -1\r\n\r\n"),
+		"headers without end":            []byte(call + strings.Repeat("X-Y: "+strings.Repeat("z", 1000)+"\r\n", 100)),
+		"half a preamble":                []byte("VTOP"),
+		"http of another kind":           []byte("GET / HTTP/1.1\r\nHost: b\r\nConnection: close\r\n\r\n"),
+		"nothing, then hanging up":       nil,
+		"kafka request":                  {0, 0, 0, 20, 0, 18, 0, 3, 0, 0, 0, 1, 0, 4, 't', 'e', 's', 't', 0, 0},
+		"kafka request of 2 GiB":         {0x7f, 0xff, 0xff, 0xff, 0, 18, 0, 3, 0, 0, 0, 1},
+		"chunked call without an end":    []byte(call + from + "Transfer-Encoding: chunked\r\n\r\n7fffffff\r\n"),
 	}
 	grown := growth(func() {
 		for range 3 {
@@ -119,8 +119,8 @@ func TestStrangers_GetNoMemory(t *testing.T) {
 	}
 }
 
-// TestStrangers_LongFrameClosesAtOnce: the node closes the connection although the peer keeps it open.
-func TestStrangers_LongFrameClosesAtOnce(t *testing.T) {
+// TestStrangers_LongFrameDisconnects: the node closes the connection although the peer keeps it open.
+func TestStrangers_LongFrameDisconnects(t *testing.T) {
 	w := newWorld(t, false)
 	b := w.node("b", clusterA)
 	refused := make(chan error, 1)
@@ -137,8 +137,8 @@ func TestStrangers_LongFrameClosesAtOnce(t *testing.T) {
 	}
 }
 
-// TestStrangers_SilentCrowdGivesWay: many silent connections do not keep a real node out.
-func TestStrangers_SilentCrowdGivesWay(t *testing.T) {
+// TestStrangers_IdleOnesAreEvicted: many silent connections do not keep a real node out.
+func TestStrangers_IdleOnesAreEvicted(t *testing.T) {
 	onBoth(t, func(t *testing.T, w *world) {
 		a, b := w.node("a", clusterA), w.node("b", clusterA, func(o *Options) { o.MaxPending = 4 })
 		b.SetHandler(&echo{})

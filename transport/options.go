@@ -117,7 +117,7 @@ const (
 
 // admit decides whether a caller may do what the row for what in the access table requires.
 func (o Options) admit(from Caller, to vtop.NodeName, what string) error {
-	o.hear(from)
+	o.noteCaller(from)
 	a, ok := access[what]
 	if !ok {
 		return refusef(ErrUnimplemented, "node %q does not serve %s", o.Self().Name, what)
@@ -134,7 +134,7 @@ func (o Options) admit(from Caller, to vtop.NodeName, what string) error {
 	return nil
 }
 
-func (o Options) hear(from Caller) {
+func (o Options) noteCaller(from Caller) {
 	if o.Heard != nil && !from.Cluster.IsZero() && o.Self().Cluster.IsZero() {
 		o.Heard(from)
 	}

@@ -85,9 +85,9 @@ func TestCall_ErrorsKeepIdentityAndText(t *testing.T) {
 			if row.err == context.DeadlineExceeded || row.err == context.Canceled {
 				continue
 			}
-			b.SetHandler(&echo{err: fmt.Errorf("range x/1: wanted 7, found 8: %w", row.err)})
+			b.SetHandler(&echo{err: fmt.Errorf("range x/1: want 7, found 8: %w", row.err)})
 			_, err := a.client.Propose(limit(t), b.target(), &peerpb.ProposeRequest{})
-			if !errors.Is(err, row.err) || !strings.Contains(err.Error(), "range x/1: wanted 7, found 8") ||
+			if !errors.Is(err, row.err) || !strings.Contains(err.Error(), "range x/1: want 7, found 8") ||
 				!strings.Contains(err.Error(), `node "b"`) {
 				t.Errorf("%s came back as %v", row.code, err)
 			}
@@ -129,7 +129,7 @@ func TestCall_NotRaftLeaderNamesTheLeader(t *testing.T) {
 	}
 }
 
-func TestCall_RefusedUntilSomebodyAnswers(t *testing.T) {
+func TestCall_RefusedUntilAHandlerIsSet(t *testing.T) {
 	w := newWorld(t, false)
 	a, b := w.node("a", clusterA), w.node("b", clusterA)
 	_, err := a.client.ReadIndex(limit(t), b.target(), &peerpb.ReadIndexRequest{})
@@ -260,7 +260,7 @@ func refusedBy(t *testing.T, what string, from, to *node, want error) {
 	}
 }
 
-func TestAdmit_HasTheLastWord(t *testing.T) {
+func TestAdmit_CanRefuseAnyCaller(t *testing.T) {
 	w := newWorld(t, false)
 	b := w.node("b", clusterA, func(o *Options) {
 		o.Admit = func(c Caller, a Access) error {

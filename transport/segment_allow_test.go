@@ -59,7 +59,7 @@ func TestRepair_AllowlistComesFirst(t *testing.T) {
 			{fmt.Errorf("%w: not caught up", vtop.ErrNotReady), vtop.ErrNotReady},
 		} {
 			refusal.Store(&row.says)
-			b.transfers.Store(maxTransfers) // even an overload is nothing that it learns
+			b.transfers.Store(maxTransfers) // it must not even learn of an overload
 			for call, err := range repairCalls(limit(t), c, b.target()) {
 				if !errors.Is(err, row.want) || !strings.Contains(err.Error(), row.says.Error()) {
 					t.Errorf("%s: %v, want %v", call, err, row.want)

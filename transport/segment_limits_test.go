@@ -44,9 +44,9 @@ func impostor(t *testing.T, answer string) Target {
 	return Target{Name: "b", Addr: ln.Addr().String()}
 }
 
-// TestFetch_BelievesNothingUnproven: no memory is allocated for what a source claims to have, and a response for
-// another segment is refused.
-func TestFetch_BelievesNothingUnproven(t *testing.T) {
+// TestFetch_ValidatesResponses: no memory is allocated for what a source claims to have, and a response for another
+// segment is refused.
+func TestFetch_ValidatesResponses(t *testing.T) {
 	w := newWorld(t, false)
 	a := w.node("a", clusterA)
 	who := fmt.Sprintf("Vtop-Protocol: 1\r\nVtop-From: b\r\nVtop-Generation: 0\r\nVtop-Incarnation: "+

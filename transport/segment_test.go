@@ -73,7 +73,7 @@ func (s *source) SealTail(context.Context, Caller, *peerpb.SealTailRequest) (*pe
 	return &peerpb.SealTailResponse{SealedEnd: 9, Snapshot: &peerpb.Snapshot{SealedEnd: 9}}, s.err
 }
 
-func TestFetch_BringsTheBytes(t *testing.T) {
+func TestFetch_ReturnsTheBytes(t *testing.T) {
 	onBoth(t, func(t *testing.T, w *world) {
 		a, b := w.node("a", clusterA), w.node("b", clusterA)
 		s, data := newSource(3*SegmentStep + 5)
@@ -94,7 +94,7 @@ func TestFetch_BringsTheBytes(t *testing.T) {
 		if !bytes.Equal(manifest, s.manifest) {
 			t.Errorf("manifest %q", manifest)
 		}
-		must(t, b.Close()) // all that was served has ended
+		must(t, b.Close()) // all requests have ended
 		if s.opened.Load() == 0 || s.opened.Load() != s.released.Load() {
 			t.Errorf("%d opened, %d released", s.opened.Load(), s.released.Load())
 		}
@@ -109,7 +109,7 @@ func TestFetch_RefusalsKeepIdentityAndText(t *testing.T) {
 		fetch := func(seg SegmentRef, off int64) error {
 			got, err := a.client.FetchRange(limit(t), b.target(), seg, off, make([]byte, 100))
 			if err != nil && got != (Fetched{}) {
-				t.Errorf("%+v beside %v", got, err)
+				t.Errorf("got %+v with error %v", got, err)
 			}
 			return err
 		}
@@ -138,10 +138,10 @@ func TestFetch_RefusalsKeepIdentityAndText(t *testing.T) {
 			}
 		}
 		for _, row := range codes {
-			s.err = fmt.Errorf("range x/1: wanted 7, found 8: %w", row.err)
+			s.err = fmt.Errorf("range x/1: want 7, found 8: %w", row.err)
 			err := fetch(s.ref, 0)
 			if !errors.Is(err, ErrorOf(row.code, "").(*PeerError).Unwrap()) ||
-				!strings.Contains(err.Error(), "wanted 7, found 8") || !strings.Contains(err.Error(), `node "b"`) {
+				!strings.Contains(err.Error(), "want 7, found 8") || !strings.Contains(err.Error(), `node "b"`) {
 				t.Errorf("%s came back as %v", row.code, err)
 			}
 		}
@@ -197,9 +197,9 @@ func (f *failing) ReadAt(p []byte, off int64) (int, error) {
 	return f.r.ReadAt(p, off)
 }
 
-// TestFetch_GoesOnAtTheByte: the caller gets the complete segment from a source that fails again and again, at places
-// that depend on a seed.
-func TestFetch_GoesOnAtTheByte(t *testing.T) {
+// TestFetch_ResumesAfterFailure: the caller gets the complete segment from a source that fails again and again, at
+// places that depend on a seed.
+func TestFetch_ResumesAfterFailure(t *testing.T) {
 	onBoth(t, func(t *testing.T, w *world) {
 		a, b := w.node("a", clusterA), w.node("b", clusterA)
 		s, data := newSource(5*SegmentStep + 77)
@@ -312,7 +312,7 @@ func TestSegments_AreReadInSteps(t *testing.T) {
 	}
 }
 
-func TestSegments_ManyAtOnce(t *testing.T) {
+func TestSegments_ConcurrentRequests(t *testing.T) {
 	onBoth(t, func(t *testing.T, w *world) {
 		a, c, b := w.node("a", clusterA), w.node("c", clusterA), w.node("b", clusterA)
 		s, data := newSource(2*SegmentStep + 123)

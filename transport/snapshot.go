@@ -10,7 +10,7 @@ type Snapshot struct {
 	// Epoch is the epoch of the lease at that time. Replica is the leader's replica.
 	Epoch   vtop.Epoch
 	Replica vtop.ReplicaID
-	// SealedEnd is the end of the last segment, or LogStart if there is none.
+	// SealedEnd is the end of the last segment, or LogStart if there are no segments.
 	LogStart, SealedEnd   vtop.Offset
 	HighWatermark, LogEnd vtop.Offset
 	ConfigVersion         uint64

@@ -224,8 +224,8 @@ func (s *Stream) writePair(a, b []byte) error {
 		_, err := s.c.Write(b)
 		return err
 	}
-	// The *net.TCPConn below conn writes both at once. TLS writes each record of 16 KiB separately; combining these
-	// writes brought no gain in measurements.
+	// The *net.TCPConn below conn writes both in one system call. TLS writes each record of 16 KiB separately;
+	// combining these writes brought no gain in measurements.
 	s.vec = [2][]byte{a, b}
 	s.bufs = s.vec[:]
 	w := io.Writer(s.c.Conn)
@@ -311,8 +311,8 @@ func (s *Stream) recvError(err error) error {
 	return brokenError("receive from "+s.peerText(), err)
 }
 
-// End tells the peer that no more frames follow, and why; nil means an orderly end. It flushes. The stream can still
-// receive. Call Close after that.
+// End notifies the peer that no more frames follow, and why; nil means an orderly end. It flushes. The stream can
+// still receive. Call Close after that.
 func (s *Stream) End(reason error) error {
 	end := new(peerpb.End)
 	if reason != nil {

@@ -140,7 +140,7 @@ func TestStream_EndSaysWhy(t *testing.T) {
 	})
 }
 
-func TestStream_CutIsNoEnd(t *testing.T) {
+func TestStream_BrokenConnectionIsNotACleanEnd(t *testing.T) {
 	onBoth(t, func(t *testing.T, w *world) {
 		s, _, _ := pair(t, w, Replication, func(_ context.Context, s *Stream) { _ = s.Close() }) // the case
 		if _, err := s.Recv(); !errors.Is(err, ErrCut) || errors.Is(err, io.EOF) && err == io.EOF {
@@ -178,7 +178,7 @@ func TestStream_CloseEndsAWaitingRecv(t *testing.T) {
 	})
 }
 
-func TestStream_PurposeNobodyServes(t *testing.T) {
+func TestStream_PurposeWithoutAHandler(t *testing.T) {
 	w := newWorld(t, false)
 	a, b := w.node("a", clusterA), w.node("b", clusterA)
 	for p, want := range map[Purpose]error{Replication: vtop.ErrNotReady, 0: ErrUnimplemented, 77: ErrUnimplemented} {

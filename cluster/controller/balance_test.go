@@ -10,8 +10,8 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// obey does what the leaders of ranges and the destinations of repairs do: the replicas become those of the
-// targets, as far as the leases allow.
+// obey plays the leaders of ranges and the destinations of repairs: it makes the replicas match the targets, as far
+// as the leases allow.
 func (w *world) obey() {
 	w.t.Helper()
 	w.startAll()

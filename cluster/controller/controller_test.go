@@ -94,20 +94,20 @@ func (w *world) must(cmds ...fsm.Command) fsm.Outcome {
 
 func (w *world) clock() time.Duration { return time.Since(w.start) + time.Duration(w.jump.Load()) }
 
-func (w *world) register(node vtop.NodeName, life vtop.Incarnation) {
-	w.alive[node] = life
+func (w *world) register(node vtop.NodeName, inc vtop.Incarnation) {
+	w.alive[node] = inc
 	w.must(&fsm.RegisterNode{
-		Name: node, Expected: life - 1, At: 1,
+		Name: node, Expected: inc - 1, At: 1,
 		Identity: fsm.Identity{
-			Storage: vtop.UUID{1, node[1]}, RaftID: "raft-" + string(node), Incarnation: life,
-			BootNonce: vtop.UUID{2, node[1], byte(life)},
+			Storage: vtop.UUID{1, node[1]}, RaftID: "raft-" + string(node), Incarnation: inc,
+			BootNonce: vtop.UUID{2, node[1], byte(inc)},
 			Addresses: fsm.Addresses{Peer: string(node) + ":1"}, Rack: w.racks[node], MaxLevel: fsm.LevelMax,
 		},
 	})
 }
 
-// run creates a world of three nodes and one topic with one range on all of them. It runs fn in virtual time,
-// while all nodes that are not silent go on sending beats.
+// run creates a world of three nodes and one topic with one range on all of them. It runs fn in virtual time, while
+// all nodes that are not silent keep sending beats.
 func run(t *testing.T, fn func(w *world)) { runHealing(t, 0, fn) }
 
 // runHealing is run with healing enabled.
@@ -133,7 +133,7 @@ func runJudging(t *testing.T, silence, after time.Duration, fn func(w *world)) {
 			Tracker: w.tracker, Address: func(vtop.NodeName) (string, bool) { return "", false },
 			Evidence: func(vtop.NodeName) {}, Log: hclog.NewNullLogger(),
 		})
-		w.beat() // or the controller could begin before it has heard of the preferred node
+		w.beat() // or the controller could start before the preferred node's first beat
 		w.control = Start(Config{
 			Self: "n1", Machine: w.machine, Quorum: w, Tracker: w.tracker, Receiver: receiver,
 			SelfHealth: func() liveness.Health { return liveness.Health{Incarnation: 1} },
@@ -157,9 +157,9 @@ func runJudging(t *testing.T, silence, after time.Duration, fn func(w *world)) {
 
 // beat sends a beat from every node that is not silent.
 func (w *world) beat() {
-	for n, life := range w.alive {
+	for n, inc := range w.alive {
 		if !w.silent[n] {
-			w.tracker.Beat(n, 1, liveness.Health{Incarnation: life})
+			w.tracker.Beat(n, 1, liveness.Health{Incarnation: inc})
 		}
 	}
 }
@@ -220,7 +220,7 @@ func TestController_SilentHolderLosesTheLeaseToTheOneFurthestAhead(t *testing.T)
 	})
 }
 
-func TestController_RefusedConnectionMovesTheLeaseAtOnce(t *testing.T) {
+func TestController_RefusedConnectionMovesTheLeaseImmediately(t *testing.T) {
 	run(t, func(w *world) {
 		w.pass(time.Second)
 		w.started(0)
@@ -249,7 +249,7 @@ func TestController_RestartedHolderGetsANewEpoch(t *testing.T) {
 	})
 }
 
-func TestController_HolderThatDoesNotStartLosesTheLeaseWithGrowingPatience(t *testing.T) {
+func TestController_HolderThatDoesNotStartLosesTheLeaseWithBackoff(t *testing.T) {
 	run(t, func(w *world) {
 		w.pass(time.Second)
 		w.wantHolder("n2", 1)
@@ -283,14 +283,14 @@ func TestController_GrantIsAboveEveryPromise(t *testing.T) {
 	})
 }
 
-func TestController_NoVoterLeftIsSaidAndHealsByItself(t *testing.T) {
+func TestController_NoVoterLeftIsReportedAndRecovers(t *testing.T) {
 	run(t, func(w *world) {
 		w.pass(time.Second)
 		w.started(0)
 		for n := range w.alive {
 			w.set(func() { w.silent[n] = true })
 		}
-		delete(w.alive, "n1") // this node itself goes on, but has no voter that is whole
+		delete(w.alive, "n1") // this node keeps running, but has no healthy voter
 		w.must(&fsm.MarkReplicasLost{Node: "n1", Storage: vtop.UUID{1, '1'}, Incarnation: 1, Reason: "test",
 			Items: []fsm.LostReplica{{Range: w.rangeOf().ID, ReplicaID: w.voter("n1")}}})
 		w.pass(5 * time.Second)
@@ -316,7 +316,7 @@ func (w *world) voter(n vtop.NodeName) vtop.ReplicaID {
 	return 0
 }
 
-func TestController_LeaseReturnsHomeOnceTheNodeHasBeenWellForAWhile(t *testing.T) {
+func TestController_LeaseReturnsToAStablePreferredNode(t *testing.T) {
 	run(t, func(w *world) {
 		w.pass(time.Second)
 		r := w.started(0)
@@ -338,7 +338,7 @@ func TestController_LeaseReturnsHomeOnceTheNodeHasBeenWellForAWhile(t *testing.T
 	})
 }
 
-func TestController_TransferRefusesWhoCannotLead(t *testing.T) {
+func TestController_TransferRefusesNodesThatCannotLead(t *testing.T) {
 	run(t, func(w *world) {
 		w.pass(time.Second)
 		r := w.started(0)

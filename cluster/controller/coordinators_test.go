@@ -117,7 +117,7 @@ func TestCoordinators_LeaveANodeThatStopsDrainsOrRestarts(t *testing.T) {
 
 // After a restart, slots with groups return a few at a time, to a node that has been fit for a while. Slots
 // without groups return immediately.
-func TestCoordinators_ReturnGently(t *testing.T) {
+func TestCoordinators_ReturnGradually(t *testing.T) {
 	run(t, func(w *world) {
 		w.pass(2 * time.Second)
 		w.busy()
@@ -146,7 +146,7 @@ func TestCoordinators_ReturnGently(t *testing.T) {
 }
 
 // The last running node keeps its slots, even if it should be drained. Released slots get a holder again.
-func TestCoordinators_StayWhereNobodyElseIs(t *testing.T) {
+func TestCoordinators_StayOnTheLastNode(t *testing.T) {
 	run(t, func(w *world) {
 		w.pass(2 * time.Second)
 		w.set(func() { w.silent["n2"], w.silent["n3"] = true, true })
@@ -207,7 +207,7 @@ func checkSpread(t *rapid.T, s *spread) {
 	placed := len(s.grants)
 	s.even()
 	evened := len(s.grants)
-	for _, h := range s.slots { // those that are left did not move
+	for _, h := range s.slots { // the remaining slots did not move
 		for _, to := range s.sites {
 			if from := siteOf(s, h.lease.Holder); h.lost == "" && !h.busy && to.HasRoom && from.slots-to.slots > 1 {
 				t.Fatalf("%s holds %d slots, one of them without groups, %s holds %d", from.Name, from.slots, to.Name, to.slots)
@@ -237,7 +237,7 @@ func checkSpread(t *rapid.T, s *spread) {
 			t.Fatalf("slot %d is lost, granted: %t, a node is fit: %t", h.lease.Slot, seen[h.lease.Slot], anyFit)
 		}
 		if h.lost == "" && h.busy && moves(s.grants[placed:evened], h.lease.Slot) {
-			t.Fatalf("slot %d has groups and moved at once", h.lease.Slot)
+			t.Fatalf("slot %d has groups and moved immediately", h.lease.Slot)
 		}
 	}
 	if anyFit == (s.unplaced > 0) {

@@ -127,7 +127,7 @@ func processLost(state *fsm.State, verdicts map[vtop.NodeName]liveness.Verdict, 
 }
 
 // holderFull returns a reason if the disk of the holder is full while another voter has space. If no voter has
-// space, the holder keeps the lease, so that reads, retention and deletion go on.
+// space, the holder keeps the lease, so that reads, retention and deletion continue.
 func holderFull(state *fsm.State, verdicts map[vtop.NodeName]liveness.Verdict, r *fsm.Range) string {
 	holder := verdicts[r.Lease.Holder]
 	if !r.Started || holder.HasRoom {

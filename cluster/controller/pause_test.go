@@ -20,7 +20,7 @@ func (w *world) pause(d time.Duration) {
 
 // H4: a Raft leader that was paused, or whose machine was suspended, does not take leases away because of a
 // silence or delay that it caused itself. After that it judges the nodes as before.
-func TestController_OwnPauseCondemnsNobody(t *testing.T) {
+func TestController_OwnPauseMarksNoNodeDead(t *testing.T) {
 	for _, silence := range []time.Duration{500 * time.Millisecond, 3 * time.Second} {
 		for _, pause := range []time.Duration{silence + silence/4, time.Minute, 10 * time.Hour} {
 			runJudging(t, silence, 0, func(w *world) {
@@ -46,7 +46,7 @@ func TestController_OwnPauseCondemnsNobody(t *testing.T) {
 
 // H4: a holder is not late with its promotion because the Raft leader, which it needs for the promotion, was
 // paused.
-func TestController_OwnPauseIsNobodysLateness(t *testing.T) {
+func TestController_OwnPauseMakesNoPromotionLate(t *testing.T) {
 	run(t, func(w *world) {
 		w.pass(2 * time.Second)
 		before := w.rangeOf().Lease // granted, not started

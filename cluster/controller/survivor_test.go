@@ -8,11 +8,11 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// A range with two replicas loses one. The other one has every acknowledged record, continues alone, and gets a
-// second one again. It does not continue if it may lack a record.
+// A range with two replicas loses one. The survivor has every acknowledged record, so it continues alone until a
+// second replica is rebuilt. It must not continue if it may lack a record.
 func TestTargets_OneOfTwoReplicasIsLost(t *testing.T) {
 	for name, c := range map[string]struct {
-		strike    func(w *world)
+		inject    func(w *world)
 		end       vtop.Offset
 		continues bool
 	}{
@@ -30,7 +30,7 @@ func TestTargets_OneOfTwoReplicasIsLost(t *testing.T) {
 					Factor: 2, Transfer: fsm.Transfer{Origin: fsm.OriginOperator}}}})
 				w.change(fsm.RemoveVoter, "", w.voter("n1"))
 				w.set(func() { w.ends["n2"] = []LogEnd{{Range: w.rangeOf().ID, End: c.end, LastEpoch: 1}} })
-				c.strike(w)
+				c.inject(w)
 				w.pass(healAfter + 5*time.Second)
 				r := w.rangeOf()
 				if _, votes := r.VoterOn("n2"); !votes || (len(r.Voters()) == 1) != c.continues {

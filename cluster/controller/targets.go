@@ -325,7 +325,7 @@ func (h *targeter) replace(r *fsm.Range, node vtop.NodeName, a aim) aim {
 	return a
 }
 
-// home finds a node for a replica, or returns the reason why there is none.
+// home finds a node for a replica, or returns the reason why no node can take it.
 func (h *targeter) home(r *fsm.Range, leaving vtop.NodeName) (home vtop.NodeName, why string) {
 	sites := slices.Clone(h.sites)
 	for i := range sites {

@@ -384,7 +384,7 @@ func TestTargets_RepairThatCannotEnd(t *testing.T) {
 // A holder outside the target keeps its replica until it has transferred the lease. The lease is transferred as
 // soon as every node of the target has a voter, but not earlier, even if the node that replaced the holder is
 // draining by then.
-func TestTargets_HolderOutsideTheTargetHandsOver(t *testing.T) {
+func TestTargets_HolderOutsideTheTargetLosesTheLease(t *testing.T) {
 	for name, drains := range map[string]bool{"": false, "its successor drains": true} {
 		t.Run(name, func(t *testing.T) {
 			runHealing(t, healAfter, func(w *world) {
@@ -418,7 +418,7 @@ func TestTargets_HolderOutsideTheTargetHandsOver(t *testing.T) {
 	}
 }
 
-func TestController_WholeVoterLeadsRatherThanDamaged(t *testing.T) {
+func TestController_PrefersAHealthyVoterToADamagedOne(t *testing.T) {
 	run(t, func(w *world) {
 		w.pass(time.Second)
 		r := w.started(0)

@@ -85,9 +85,9 @@ type assignStep struct {
 	topic vtop.TopicID
 }
 
-// relieve passes on one range of a member, along the shortest chain to a member with at least two fewer ranges.
-// It returns false if there is none. Then no member that was reached can be relieved either, because members with
-// more ranges were tried earlier; they are marked as settled.
+// relieve passes on one range of a member, along the shortest chain to a member with at least two fewer ranges. It
+// returns false if no such chain exists. Then no member that was reached can be relieved either, because members
+// with more ranges were tried earlier; they are marked as settled.
 func (g *assignGraph) relieve(from int, settled []bool) bool {
 	reached := map[int]assignStep{from: {from: -1}}
 	asked := map[vtop.TopicID]bool{}

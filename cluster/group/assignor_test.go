@@ -131,7 +131,7 @@ func TestAssign_EveryRangeOnce(t *testing.T) {
 	}
 }
 
-func TestAssign_OrderOfMembersIsOfNoMatter(t *testing.T) {
+func TestAssign_IgnoresMemberOrder(t *testing.T) {
 	eachSeed(t, 1000, func(d dice) {
 		members := assignWorld(d, d.between(0, 1) == 0, 4, 8, 6)
 		name := assignNames[d.IntN(len(assignNames))]
@@ -216,8 +216,8 @@ func checkSticky(t *testing.T, members []assignMember, next []rangeSet) {
 	}
 }
 
-// TestAssignUniform_NewMemberTakesOfEveryTopic: a new member gets ranges of all topics.
-func TestAssignUniform_NewMemberTakesOfEveryTopic(t *testing.T) {
+// TestAssignUniform_NewMemberGetsPartOfEachTopic: a new member gets ranges of all topics.
+func TestAssignUniform_NewMemberGetsPartOfEachTopic(t *testing.T) {
 	topics := []assignTopic{{topicN(1), 10}, {topicN(2), 10}, {topicN(3), 10}}
 	first := assign(AssignorUniform, []assignMember{{key: "a", topics: topics}})
 	got := assign(AssignorUniform, []assignMember{{key: "a", topics: topics, owned: first[0]}, {key: "b", topics: topics}})

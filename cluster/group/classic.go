@@ -85,7 +85,7 @@ type classicMember struct {
 
 	order            uint64 // order of joining: the oldest member leads
 	joining, syncing ticket
-	// unnamed: the member has not been told its id yet, so it can't return after a lost connection.
+	// unnamed: the member has not received its id yet, so it can't return after a lost connection.
 	unnamed bool
 	// expires is the end of its session; zero while it waits for an answer.
 	expires  time.Time
@@ -253,7 +253,7 @@ func (g *classicGroup) reply(t ticket, j Joined) {
 	g.answers = append(g.answers, answer{to: t, joined: &j})
 }
 
-// elect makes the oldest matching member the leader. If there is none, the group has no leader.
+// elect makes the oldest matching member the leader. If no member matches, the group has no leader.
 func (g *classicGroup) elect(fits func(*classicMember) bool) {
 	var best *classicMember
 	for _, m := range g.members {

@@ -37,7 +37,7 @@ func (g *classicGroup) replace(now time.Time, t ticket, r *Join, old *classicMem
 
 // resumed is the answer to a new process that took the place of a static member. If it is the leader, it must not
 // assign ranges, because the other members are not waiting for an assignment. A client that does not support
-// SkipAssignment is told that another member is the leader, so it sends no assignment.
+// SkipAssignment gets another member's id as the leader, so it sends no assignment.
 func (g *classicGroup) resumed(m *classicMember, led bool, oldID string, skips bool) Joined {
 	j := g.joined(m)
 	switch {

@@ -42,7 +42,7 @@ func (g *classicGroup) current(c Claim) (*classicMember, error) {
 	return nil, fmt.Errorf("%w: %d, group %q is at %d", ErrIllegalGeneration, c.Generation, g.id, g.generation)
 }
 
-// sessionOf returns the session timeout of the member that a claim identifies; 0 if there is none.
+// sessionOf returns the session timeout of the member that a claim identifies; 0 if the member is unknown.
 func (g *classicGroup) sessionOf(c Claim) time.Duration {
 	m, err := g.member(c)
 	if err != nil {

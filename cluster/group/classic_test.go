@@ -16,7 +16,7 @@ func TestClassic_FirstMembersWaitForOthers(t *testing.T) {
 	one := w.join(nil)
 	w.pass(900 * time.Millisecond)
 	two := w.join(nil)
-	w.pass(900 * time.Millisecond) // beyond the first second, but somebody came
+	w.pass(900 * time.Millisecond) // after the first second, but a member has joined
 	if w.joins[one] != nil {
 		t.Fatal("the delay was not restarted")
 	}
@@ -27,7 +27,7 @@ func TestClassic_FirstMembersWaitForOthers(t *testing.T) {
 	}
 }
 
-func TestClassic_WhoIsAwayIsLeftOut(t *testing.T) {
+func TestClassic_AbsentMemberIsLeftOut(t *testing.T) {
 	w := newClassicWorld(t)
 	ids := w.stable(3)
 	g := w.g.generation
@@ -39,7 +39,7 @@ func TestClassic_WhoIsAwayIsLeftOut(t *testing.T) {
 	if err := w.g.checkCommit(w.now, Claim{MemberID: ids[1], Generation: g}); err != nil {
 		t.Errorf("commit: %v", err)
 	}
-	for range 8 { // one goes on beating, and never joins; the other is silent
+	for range 8 { // one sends heartbeats but never joins; the other is silent
 		w.pass(5 * time.Second)
 		w.beat(ids[1], g)
 	}
@@ -53,7 +53,7 @@ func TestClassic_WhoIsAwayIsLeftOut(t *testing.T) {
 	}
 }
 
-func TestClassic_MemberThatNeverSyncsGoes(t *testing.T) {
+func TestClassic_MemberThatNeverSyncsIsRemoved(t *testing.T) {
 	w := newClassicWorld(t)
 	j := w.joinedAs(w.join(nil))
 	for range 7 {
@@ -103,7 +103,7 @@ func TestClassic_SyncWaitsForTheLeader(t *testing.T) {
 	w.wantSync(waiting, ErrRebalance, "")
 }
 
-func TestClassic_LostGenerationIsNotGivenOutAgain(t *testing.T) {
+func TestClassic_LostGenerationIsNotReused(t *testing.T) {
 	w := newClassicWorld(t)
 	ids := w.stable(2)
 	g := w.g.generation
@@ -111,7 +111,7 @@ func TestClassic_LostGenerationIsNotGivenOutAgain(t *testing.T) {
 		w.join(func(r *Join) { r.MemberID = id })
 	}
 	w.wantState(classicSyncing, g+1, 2)
-	w.failOver() // before the leader brought the assignments
+	w.failOver() // before the leader sent the assignments
 	w.wantState(classicJoining, g+1, 2)
 	for _, claim := range []Claim{{MemberID: ids[0], Generation: g}, {MemberID: ids[1], Generation: g + 1}} {
 		if err := w.g.heartbeat(w.now, claim); !errors.Is(err, ErrRebalance) {
@@ -192,7 +192,7 @@ func TestClassic_Refusals(t *testing.T) {
 			w.stable(2)
 			g := w.g.generation
 			w.wantJoin(w.join(tc.edit), tc.want)
-			w.wantState(classicStable, g, 2) // and nobody was disturbed
+			w.wantState(classicStable, g, 2) // and no member was affected
 		})
 	}
 }
@@ -205,7 +205,7 @@ func TestClassic_Bounds(t *testing.T) {
 	w.wantJoin(w.join(needsID), ErrMemberIDRequired)
 	w.wantJoin(w.join(needsID), ErrGroupFull)
 	w.wantJoin(w.join(nil), ErrGroupFull)
-	w.pass(10 * time.Second) // the id that was given out is good for a session only
+	w.pass(10 * time.Second) // the assigned id expires after one session
 	if len(w.g.pending) > 0 {
 		t.Errorf("pending: %v", w.g.pending)
 	}

@@ -24,7 +24,7 @@ type Join struct {
 	Protocols []Protocol
 	// NeedsID: a new member must join again with the id that it gets (KIP-394).
 	NeedsID bool
-	// SkipsAssignment: the client supports KIP-814, so a leader may be told that there is nothing to assign.
+	// SkipsAssignment: the client supports KIP-814, so the coordinator can ask a leader to skip the assignment.
 	SkipsAssignment bool
 }
 

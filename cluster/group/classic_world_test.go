@@ -144,7 +144,7 @@ func (w *classicWorld) check() {
 	w.checkStored()
 }
 
-// checkStored checks that a coordinator that starts now would have everything that the members were told.
+// checkStored checks that a coordinator that starts now would have everything that the members have received.
 func (w *classicWorld) checkStored() {
 	w.t.Helper()
 	if w.header == nil {
@@ -243,7 +243,7 @@ func (w *classicWorld) pass(d time.Duration) {
 			break
 		}
 		if n > 10_000 {
-			w.t.Fatalf("tick is wanted without end, at %s in state %s", at, w.g.state)
+			w.t.Fatalf("endless ticks, at %s in state %s", at, w.g.state)
 		}
 		w.now = at
 		w.took(w.g.tick(w.now))
@@ -293,7 +293,7 @@ func (w *classicWorld) stable(n int) []string {
 	for range n {
 		tickets = append(tickets, w.join(nil))
 	}
-	// The first one made a generation of its own; it joins again, and all are in.
+	// The first member started a generation alone. It rejoins, so that the next one includes all members.
 	if n > 1 {
 		first := w.joinedAs(tickets[0]).MemberID
 		tickets[0] = w.join(func(r *Join) { r.MemberID = first })

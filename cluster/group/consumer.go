@@ -77,7 +77,7 @@ type consumerMember struct {
 
 	// expires is the end of its session. revokeBy is the deadline for giving up revoking; zero if that is empty.
 	expires, revokeBy time.Time
-	// resend: it is not known what the member was told last, so the next answer must be complete.
+	// resend: the member's last received answer is unknown, so the next answer must be complete.
 	resend bool
 }
 

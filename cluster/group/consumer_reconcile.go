@@ -9,7 +9,7 @@ import (
 // reconcile moves a member one step towards its target. owned are the ranges that the member reports to have. nil
 // means that it did not report any, so it may still have all of them.
 //
-//  1. The member is told to revoke the ranges that are not in its target. It stays in its epoch and holds these
+//  1. The member must revoke the ranges that are not in its target. It stays in its epoch and holds these
 //     ranges until it reports that it has given them up.
 //  2. Then it enters the newest epoch, and gets the free ranges of its target.
 //  3. It gets the other ranges of its target in the same epoch, as soon as other members release them.

@@ -43,9 +43,9 @@ func TestConsumer_Refused(t *testing.T) {
 			func(h *ConsumerHeartbeat) { h.Regex = ptr(strings.Repeat("[ab]{900}", 100)) }), ErrInvalidRegex},
 		{"too many names", with(join("a"),
 			func(h *ConsumerHeartbeat) { h.Topics = []string{strings.Repeat("a", consumerMaxNames)} }), ErrInvalidRequest},
-		{"nobody's heartbeat", alive("x", 1), ErrUnknownMember},
-		{"nobody leaves", alive("x", consumerLeaves), ErrUnknownMember},
-		{"nobody's instance id", with(alive("s", 1), func(h *ConsumerHeartbeat) { h.InstanceID = ptr("j") }),
+		{"heartbeat of an unknown member", alive("x", 1), ErrUnknownMember},
+		{"an unknown member leaves", alive("x", consumerLeaves), ErrUnknownMember},
+		{"unknown instance id", with(alive("s", 1), func(h *ConsumerHeartbeat) { h.InstanceID = ptr("j") }),
 			ErrUnknownMember},
 		{"another's instance id", with(alive("x", 1), func(h *ConsumerHeartbeat) { h.InstanceID = ptr("i") }),
 			ErrFencedInstance},
@@ -123,8 +123,8 @@ func TestConsumer_TopicsComeGrowAndGo(t *testing.T) {
 	}
 }
 
-// TestConsumer_TopicsChangedWhileNobodyLooked: the next coordinator notices that topics have changed.
-func TestConsumer_TopicsChangedWhileNobodyLooked(t *testing.T) {
+// TestConsumer_TopicsChangedDuringFailover: the next coordinator notices that topics have changed.
+func TestConsumer_TopicsChangedDuringFailover(t *testing.T) {
 	w := newConsumerWorld(t)
 	id := w.topic("t", 1)
 	w.must(join("a", "t"))
@@ -140,7 +140,7 @@ func TestConsumer_TopicsChangedWhileNobodyLooked(t *testing.T) {
 	}
 	w.tick()
 	if a := w.must(alive("a", 1)); a.Epoch != 2 || len(a.Assigned) != 2 {
-		t.Fatalf("told %+v", a)
+		t.Fatalf("got %+v", a)
 	}
 }
 
@@ -203,7 +203,7 @@ func TestConsumer_CommitsAndFetches(t *testing.T) {
 		{"in the epoch before, of what it had not", "a", 1, fresh, ErrStaleMemberEpoch},
 		{"in an epoch to come", "a", 3, old, ErrStaleMemberEpoch},
 		{"without an epoch", "a", -1, old, ErrStaleMemberEpoch},
-		{"of nobody", "b", 2, old, ErrUnknownMember},
+		{"of an unknown member", "b", 2, old, ErrUnknownMember},
 		{"without a name", "", -1, old, ErrUnknownMember},
 	} {
 		if err := w.g.checkCommitOf(row.member, nil, row.epoch, row.r); !errors.Is(err, row.want) {
@@ -218,7 +218,7 @@ func TestConsumer_CommitsAndFetches(t *testing.T) {
 	}{
 		{"in its epoch", ptr("a"), 2, nil},
 		{"in the epoch before", ptr("a"), 1, ErrStaleMemberEpoch},
-		{"of nobody", ptr("b"), 2, ErrUnknownMember},
+		{"of an unknown member", ptr("b"), 2, ErrUnknownMember},
 		{"of no member", nil, -1, nil},
 		{"of no member, spelt out", ptr(""), -1, nil},
 	} {
@@ -242,7 +242,7 @@ func TestConsumer_CommitsAndFetches(t *testing.T) {
 	}
 }
 
-func TestConsumer_TakenOutByOthers(t *testing.T) {
+func TestConsumer_RemovedByOthers(t *testing.T) {
 	w := newConsumerWorld(t)
 	w.topic("t", 1)
 	h := join("a", "t")
@@ -317,7 +317,7 @@ func TestConsumer_UnreadableMembers(t *testing.T) {
 	w.must(alive("b", 2))
 	w.want("b", "epoch 3: [1/0 1/1] revoking [] target [1/0 1/1]")
 	if _, err := w.beat(alive("a", 1)); !errors.Is(err, ErrUnknownMember) {
-		t.Fatalf("told %v", err)
+		t.Fatalf("got %v", err)
 	}
 }
 

@@ -20,9 +20,8 @@ type simConsumer struct {
 	assignor     string
 
 	joined, away bool
-	// reads are the ranges that it reads now, told those of the last answer, and said those of its last
-	// heartbeat.
-	reads, told, said rangeSet
+	// The ranges that the client reads now, those in the last answer, and those in its last heartbeat.
+	reads, assigned, reported rangeSet
 	// busy is the number of heartbeats before it gives up ranges.
 	busy int
 	// unsure: an answer was lost, so the next heartbeat has all fields.
@@ -73,7 +72,7 @@ func (s *consumerSim) heartbeat(c *simConsumer) {
 	if !c.joined {
 		h.Epoch = consumerJoins
 	}
-	if !c.joined || c.unsure || !c.reads.equal(c.said) {
+	if !c.joined || c.unsure || !c.reads.equal(c.reported) {
 		h.Owned = append([]vtop.Range{}, c.reads...)
 	}
 	switch s.d.between(0, 19) {
@@ -81,7 +80,7 @@ func (s *consumerSim) heartbeat(c *simConsumer) {
 		c.unsure = true
 		s.lost++
 		return
-	case 1: // the answer does not
+	case 1: // the answer does not arrive
 		_, _ = s.beat(h)
 		c.heard, c.unsure = s.now, true
 		s.lost++
@@ -107,13 +106,13 @@ func (s *consumerSim) answered(c *simConsumer, h *ConsumerHeartbeat, a ConsumerA
 		s.t.Fatalf("%+v: %v", h, err)
 	}
 	if h.Owned != nil {
-		c.said = c.reads
+		c.reported = c.reads
 	}
 	c.joined, c.unsure, c.epoch = true, false, a.Epoch
 	if a.Assigned != nil {
-		c.told = newRangeSet(slices.Clone(a.Assigned))
-		c.reads = c.reads.or(c.told)
-		if !c.reads.equal(c.told) && c.busy == 0 {
+		c.assigned = newRangeSet(slices.Clone(a.Assigned))
+		c.reads = c.reads.or(c.assigned)
+		if !c.reads.equal(c.assigned) && c.busy == 0 {
 			c.busy = s.d.between(1, 4)
 		}
 	}
@@ -121,7 +120,7 @@ func (s *consumerSim) answered(c *simConsumer, h *ConsumerHeartbeat, a ConsumerA
 		c.busy--
 	}
 	if c.busy == 0 {
-		c.reads = c.told
+		c.reads = c.assigned
 	}
 	for _, r := range c.reads {
 		if s.readers[r] != c.id {
@@ -134,7 +133,7 @@ func (s *consumerSim) answered(c *simConsumer, h *ConsumerHeartbeat, a ConsumerA
 // reset makes a client give up all ranges and join again.
 func (c *simConsumer) reset(id string) {
 	c.id, c.epoch, c.joined, c.unsure, c.busy = id, 0, false, false, 0
-	c.reads, c.told, c.said = nil, nil, nil
+	c.reads, c.assigned, c.reported = nil, nil, nil
 }
 
 // alone fails if two clients read the same range. Members that were removed because they were late don't count,
@@ -202,12 +201,12 @@ func (s *consumerSim) depart() {
 	case !c.joined:
 	case c.instance != "" && s.d.between(0, 1) == 0:
 		if _, err := s.beat(alive(c.id, consumerAway)); err == nil {
-			c.away, c.reads, c.told = true, nil, nil
+			c.away, c.reads, c.assigned = true, nil, nil
 		}
 	case s.d.between(0, 1) == 0:
 		_, _ = s.beat(alive(c.id, consumerLeaves))
 		s.clients = slices.Delete(s.clients, at, at+1)
-	default: // nobody hears of it until its session ends
+	default: // the coordinator notices only when the session expires
 		s.clients = slices.Delete(s.clients, at, at+1)
 	}
 }
@@ -291,6 +290,6 @@ func TestConsumer_NoRangeHasTwoReaders(t *testing.T) {
 	})
 	t.Logf("%d times a range passed to another reader, %d messages lost, %d coordinators died", handed, lost, failed)
 	if handed < 2000 || lost < 1000 || failed < 500 {
-		t.Fatalf("too little happened: %d handed over, %d lost, %d failed over", handed, lost, failed)
+		t.Fatalf("too little happened: %d reassigned, %d lost, %d failed over", handed, lost, failed)
 	}
 }

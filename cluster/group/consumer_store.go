@@ -16,10 +16,10 @@ import (
 // errConsumerStored: the stored state of a member can't be decoded.
 var errConsumerStored = errors.New("unreadable member of a consumer group")
 
-// loadConsumerGroup loads a group from the applied state, with the same members, epochs and assignments. The
-// timers start at v.now. Every member gets its complete assignment again, because it is not known what it was
-// told last. Members that can't be decoded are left out and reported in the error, and the next item deletes
-// them. The group is valid even if there is an error.
+// loadConsumerGroup loads a group from the applied state, with the same members, epochs and assignments. The timers
+// start at v.now. Every member gets its complete assignment again, because its last received answer is unknown.
+// Members that can't be decoded are left out and reported in the error, and the next item deletes them. The group
+// is valid even if there is an error.
 func loadConsumerGroup(old *fsm.Group, members iter.Seq[*fsm.GroupMember], v view,
 	limits *Limits) (*consumerGroup, error) {
 	g := newConsumerGroup(old.ID, old.Epoch, limits)

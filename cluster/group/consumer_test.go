@@ -26,19 +26,19 @@ func TestConsumer_RevokedBeforeAssigned(t *testing.T) {
 	id := w.topic("t", 4)
 	a := w.must(join("a", "t"))
 	if a.Epoch != 1 || !slices.Equal(a.Assigned, ranges(id, 0, 1, 2, 3)) || a.Interval != w.limits.ConsumerHeartbeat {
-		t.Fatalf("the first member is told %+v", a)
+		t.Fatalf("the first member got %+v", a)
 	}
 	b := w.must(join("b", "t"))
 	if b.Epoch != 2 || b.Assigned == nil || len(b.Assigned) != 0 || b.Interval >= w.limits.ConsumerHeartbeat {
-		t.Fatalf("the second member is told %+v: want nothing to read yet, and to come back soon", b)
+		t.Fatalf("the second member got %+v: want nothing to read yet, and to come back soon", b)
 	}
 	if got := w.g.stateName(); got != "Reconciling" {
 		t.Fatalf("the group is %s", got)
 	}
-	// Case: the first member is told to revoke ranges. It stays in its epoch, and holds them until it reports that it has
+	// Case: the first member must revoke ranges. It stays in its epoch, and holds them until it reports that it has
 	// given them up.
 	if a = w.must(alive("a", 1)); a.Epoch != 1 || !slices.Equal(a.Assigned, ranges(id, 0, 1)) {
-		t.Fatalf("told to revoke: %+v", a)
+		t.Fatalf("want a revocation, got %+v", a)
 	}
 	w.must(owning("a", 1, ranges(id, 0, 1, 2, 3)...))
 	w.must(alive("a", 1))
@@ -50,20 +50,20 @@ func TestConsumer_RevokedBeforeAssigned(t *testing.T) {
 		t.Fatalf("after revoking: %+v, want the new epoch and nothing new", a)
 	}
 	if b = w.must(alive("b", 2)); !slices.Equal(b.Assigned, ranges(id, 2, 3)) || b.Epoch != 2 {
-		t.Fatalf("the second is told %+v", b)
+		t.Fatalf("the second member got %+v", b)
 	}
 	if got := w.g.stateName(); got != "Stable" {
 		t.Fatalf("the group is %s", got)
 	}
 }
 
-func TestConsumer_LeavesForGood(t *testing.T) {
+func TestConsumer_LeavesPermanently(t *testing.T) {
 	w := newConsumerWorld(t)
 	w.topic("t", 2)
 	w.must(join("a", "t"))
 	w.must(join("b", "t"))
 	if a := w.must(alive("a", consumerLeaves)); a.Epoch != consumerLeaves || a.Assigned != nil {
-		t.Fatalf("a leaving member is told %+v", a)
+		t.Fatalf("a leaving member got %+v", a)
 	}
 	w.want("a", "gone")
 	w.must(alive("b", 2))
@@ -86,7 +86,7 @@ func TestConsumer_SessionEnds(t *testing.T) {
 	w.must(alive("b", 2))
 	w.want("b", "epoch 3: [1/0 1/1] revoking [] target [1/0 1/1]")
 	if _, err := w.beat(alive("a", 1)); !errors.Is(err, ErrUnknownMember) {
-		t.Fatalf("the member that is gone is told %v", err)
+		t.Fatalf("the removed member got %v", err)
 	}
 }
 
@@ -135,7 +135,7 @@ func TestConsumer_LostAnswers(t *testing.T) {
 			t.Fatalf("%+v: %v", h, err)
 		}
 	}
-	w.must(alive("a", 2)) // now it has said that it knows epoch 2
+	w.must(alive("a", 2)) // now it has confirmed epoch 2
 	if _, err := w.beat(alive("a", 1)); !errors.Is(err, ErrFencedMemberEpoch) {
 		t.Fatalf("an epoch that it left behind: %v", err)
 	}
@@ -145,7 +145,7 @@ func TestConsumer_LostAnswers(t *testing.T) {
 		t.Fatalf("after a failover: %+v", a)
 	}
 	if a := w.must(alive("a", 2)); a.Assigned != nil {
-		t.Fatalf("told again: %+v", a)
+		t.Fatalf("the assignment was sent again: %+v", a)
 	}
 	// Case: the answer to a complete heartbeat is complete.
 	h := join("a", "t")
@@ -171,7 +171,7 @@ func TestConsumer_StaticMembers(t *testing.T) {
 	w.must(owning("a", 1, w.g.members["a"].target...))
 	w.must(alive("b", 2))
 	if _, err := w.beat(static("x", 0)); !errors.Is(err, ErrUnreleasedInstance) {
-		t.Fatalf("a second process under the instance id is told %v", err)
+		t.Fatalf("a second process under the instance id got %v", err)
 	}
 	had := w.g.members["a"].assigned
 	if a := w.must(alive("a", consumerAway)); a.Epoch != consumerAway {
@@ -184,10 +184,10 @@ func TestConsumer_StaticMembers(t *testing.T) {
 	}
 	w.want("a", "gone")
 	if _, err := w.beat(static("a", 2)); !errors.Is(err, ErrFencedInstance) {
-		t.Fatalf("the old process is told %v", err)
+		t.Fatalf("the old process got %v", err)
 	}
 	if _, err := w.beat(alive("a", 2)); !errors.Is(err, ErrUnknownMember) {
-		t.Fatalf("the old process without instance id is told %v", err)
+		t.Fatalf("the old process without instance id got %v", err)
 	}
 	// Case: a member that is away longer than its session timeout is removed.
 	w.must(alive("c", consumerAway))
@@ -208,7 +208,7 @@ func TestConsumer_AwayHoldsOnlyItsTarget(t *testing.T) {
 	w.must(h)
 	w.must(alive("a", consumerAway))
 	if b := w.must(join("b", "t")); len(b.Assigned) != 2 {
-		t.Fatalf("the new member is told %+v", b)
+		t.Fatalf("the new member got %+v", b)
 	}
 	w.want("a", "epoch -2: [1/0 1/1] revoking [] target [1/0 1/1]")
 }

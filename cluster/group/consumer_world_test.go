@@ -94,7 +94,7 @@ func (w *consumerWorld) pass(d time.Duration) {
 		w.now = at
 		w.tick()
 		if next := w.g.deadline(); !next.IsZero() && !next.After(at) {
-			w.t.Fatalf("after the tick at %s the next is wanted at %s", at, next)
+			w.t.Fatalf("after the tick at %s the next is due at %s", at, next)
 		}
 	}
 	w.now = end

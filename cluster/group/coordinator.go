@@ -90,7 +90,7 @@ func (c *Coordinator) observe(change fsm.Change) {
 	c.wake.Send()
 }
 
-// run loads and drops groups when slots are granted and lost, tells consumer groups about changed topics, and
+// run loads and drops groups when slots are granted and lost, notifies consumer groups of changed topics, and
 // deletes expired offsets.
 func (c *Coordinator) run() {
 	sweep := time.NewTicker(c.cfg.Sweep)
@@ -127,7 +127,7 @@ func (c *Coordinator) reconcile() {
 	}
 }
 
-// dropSlot drops the groups of a lost slot. Waiting clients are told to find the new coordinator.
+// dropSlot drops the groups of a lost slot. Waiting clients get an error that makes them find the new coordinator.
 func (c *Coordinator) dropSlot(slot fsm.Slot, epoch vtop.Epoch) {
 	groups := c.inMemory(func(g *group) bool { return g.slot == slot && g.epoch == epoch })
 	for _, g := range groups {
@@ -158,7 +158,7 @@ func (c *Coordinator) loadSlot(st *fsm.State, slot fsm.Slot, epoch vtop.Epoch) {
 	c.log.Debug("coordinator slot loaded", "slot", slot, "epoch", epoch, "groups", loaded)
 }
 
-// lookAtTopics tells the consumer groups that topics have changed.
+// lookAtTopics notifies the consumer groups that topics have changed.
 func (c *Coordinator) lookAtTopics() {
 	for _, g := range c.inMemory(func(*group) bool { return true }) {
 		g.mu.Lock()

@@ -14,9 +14,9 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// TestCoordinator_CommitsGather: a thousand consumers that commit every five seconds cause only a few entries. A
+// TestCoordinator_BatchesCommits: a thousand consumers that commit every five seconds cause only a few entries. A
 // single consumer that commits after each record does not have to wait.
-func TestCoordinator_CommitsGather(t *testing.T) {
+func TestCoordinator_BatchesCommits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
 		c := w.start("n1")

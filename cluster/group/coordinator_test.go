@@ -12,7 +12,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-func TestCoordinator_NextOneGoesOn(t *testing.T) {
+func TestCoordinator_SuccessorContinues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 2)
 		one, two := w.start("n1"), w.start("n2")
@@ -92,9 +92,8 @@ func TestCoordinator_UnknownOutcome(t *testing.T) {
 	}
 }
 
-// TestCoordinator_NothingIsToldBeforeItIsDurable: while the quorum does not answer, JoinGroup and SyncGroup don't
-// either.
-func TestCoordinator_NothingIsToldBeforeItIsDurable(t *testing.T) {
+// TestCoordinator_RespondsOnlyWhenDurable: while the quorum does not answer, JoinGroup and SyncGroup don't either.
+func TestCoordinator_RespondsOnlyWhenDurable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
 		c := w.start("n1")
@@ -118,7 +117,7 @@ func TestCoordinator_NothingIsToldBeforeItIsDurable(t *testing.T) {
 			t.Fatalf("joined without a quorum: %+v", j)
 		default:
 		}
-		if err := w.commit(c, w.commitOf("h", 1)); !errors.Is(err, ErrLoading) { // another slot, that nobody holds
+		if err := w.commit(c, w.commitOf("h", 1)); !errors.Is(err, ErrLoading) { // another slot, without a holder
 			t.Errorf("commit to a group of another slot: %v", err)
 		}
 		close(hold)
@@ -184,9 +183,9 @@ func TestCoordinator_DeposedMidway(t *testing.T) {
 	})
 }
 
-// TestCoordinator_SessionsStandStillWhileItCannotServe: members are not removed because of heartbeats that the
+// TestCoordinator_SessionsPauseWhileItCannotServe: members are not removed because of heartbeats that the
 // coordinator could not accept.
-func TestCoordinator_SessionsStandStillWhileItCannotServe(t *testing.T) {
+func TestCoordinator_SessionsPauseWhileItCannotServe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
 		c := w.start("n1")
@@ -205,7 +204,7 @@ func TestCoordinator_SessionsStandStillWhileItCannotServe(t *testing.T) {
 	})
 }
 
-func TestCoordinator_CallerThatIsGoneHoldsNobodyUp(t *testing.T) {
+func TestCoordinator_DisconnectedCallerDoesNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
 		w.limits.InitialDelay = time.Second
@@ -263,12 +262,12 @@ func TestCoordinator_KindsDoNotMix(t *testing.T) {
 	})
 }
 
-// TestCoordinator_RestartedNodeNamesNobody: after a restart, the applied state may be old and name this node as
-// the coordinator. So the node waits until it has caught up.
-func TestCoordinator_RestartedNodeNamesNobody(t *testing.T) {
+// TestCoordinator_RestartedNodeCatchesUp: after a restart, the applied state may be old and name this node as the
+// coordinator. So the node waits until it has caught up.
+func TestCoordinator_RestartedNodeCatchesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 2)
-		w.grant("g", "n1") // to the process before
+		w.grant("g", "n1") // to the previous process
 		caughtUp := false
 		c, err := New(Config{
 			Self: "n1", Incarnation: 2, Machine: w.machine, Propose: w.propose, Clock: func() time.Duration { return 0 },

@@ -8,11 +8,11 @@
 // process as an fsm.GroupItem. The proposer collects the items of all groups into a few commands (UpdateGroups).
 // An answer that depends on an item is sent only after the item was applied.
 //
-// So the replicated state always includes what clients were told. A generation is never used twice, the next
-// coordinator knows every member that got its assignment, and no acknowledged commit is lost. The next
-// coordinator loads the groups from the applied state, and continues with the same members and generation; only
-// the session timers start again. If an item is refused because the coordinator was replaced, the group is
-// dropped from memory, and waiting clients get a retriable error.
+// So the replicated state always includes what clients have received. A generation is never used twice, the next
+// coordinator knows every member that got its assignment, and no acknowledged commit is lost. The next coordinator
+// loads the groups from the applied state, and continues with the same members and generation; only the session
+// timers start again. If an item is refused because the coordinator was replaced, the group is dropped from memory,
+// and waiting clients get a retriable error.
 //
 // The package knows neither connections nor encodings; package kafka does.
 package group

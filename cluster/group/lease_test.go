@@ -10,16 +10,16 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// TestCoordinator_TellsAMemberNothingBeyondItsSession: if the quorum has not answered this process for a session
+// TestCoordinator_HeartbeatNeedsARecentLeaseRenewal: if the quorum has not answered this process for a session
 // timeout, another coordinator may have removed the member, so the member gets no positive answer.
-func TestCoordinator_TellsAMemberNothingBeyondItsSession(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // or the sessions could end while the machine is held up
+func TestCoordinator_HeartbeatNeedsARecentLeaseRenewal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // or sessions could expire on a slow machine
 		w := newWorld(t, 1)
 		c := w.start("n1")
 		w.grant("g", "n1")
 		w.grant("h", "n1")
 		w.machine.Leases().Expire()
-		w.machine.Leases().SetDeadline(10 * time.Second) // the quorum's last word came at 0
+		w.machine.Leases().SetDeadline(10 * time.Second) // the lease was last renewed at 0
 		short := joinRequest("h", "")
 		short.Session = 6 * time.Second
 		claims := map[string]Claim{"g": w.memberOf(c, joinRequest("g", "")), "h": w.memberOf(c, short)}
@@ -31,11 +31,11 @@ func TestCoordinator_TellsAMemberNothingBeyondItsSession(t *testing.T) {
 			w.set(func() { w.clock = at.silence })
 			for id, want := range map[string]error{"g": at.g, "h": at.h} {
 				if err := c.Heartbeat(t.Context(), id, claims[id]); !errors.Is(err, want) {
-					t.Errorf("heartbeat of a member of %s after %s without a word from the quorum: %v, want %v", id, at.silence, err,
+					t.Errorf("heartbeat of a member of %s after %s without a lease renewal: %v, want %v", id, at.silence, err,
 						want)
 				}
 				if s := c.Sync(t.Context(), Sync{Group: id, Claim: claims[id]}); !errors.Is(s.Err, want) {
-					t.Errorf("sync of a member of %s after %s without a word from the quorum: %v, want %v", id, at.silence, s.Err,
+					t.Errorf("sync of a member of %s after %s without a lease renewal: %v, want %v", id, at.silence, s.Err,
 						want)
 				}
 			}
@@ -49,7 +49,7 @@ func TestCoordinator_TellsAMemberNothingBeyondItsSession(t *testing.T) {
 	})
 }
 
-// TestLimits_LeaseTime: a coordinator that does not know that it was replaced may go on answering for the lease
+// TestLimits_LeaseTime: a coordinator that does not know that it was replaced may keep answering for the lease
 // time.
 func TestLimits_LeaseTime(t *testing.T) {
 	l := DefaultLimits()

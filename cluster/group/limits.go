@@ -71,7 +71,7 @@ func (l *Limits) Validate() error {
 }
 
 // CheckLease checks that the lease time is not longer than the session timeout of the consumer protocol. A
-// coordinator that was replaced may not notice this and go on answering for up to the lease time. Its successor
+// coordinator that was replaced may not notice this and keep answering for up to the lease time. Its successor
 // removes members after a session timeout.
 func (l *Limits) CheckLease(lease time.Duration) error {
 	if lease > l.ConsumerSession {

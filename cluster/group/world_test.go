@@ -33,8 +33,8 @@ type world struct {
 	after     func(*fsm.UpdateGroups, fsm.Outcome) error
 	entries   int
 	asleep    bool          // the lease deadline has passed
-	clock     time.Duration // of that deadline, while it has not
-	late      []fsm.Command // on their way, to be applied by deliver
+	clock     time.Duration // of that deadline, until it has passed
+	late      []fsm.Command // delayed until deliver is called
 	retention time.Duration
 	expiry    func() (wallclock.Reading, error)
 }

@@ -111,7 +111,7 @@ func TestBeats_DeadlineCountsFromABeatThatAVerifiedLeaderAnswered(t *testing.T) 
 	// The leader records the beats. Its verification takes long, and more beats arrive meanwhile.
 	pending := r.Pending()
 	f.clock.Add(int64(10 * time.Second))
-	early := f.begun.Load() // what is on its way may be of these
+	early := f.begun.Load() // beats in flight may be among these
 	eventually(t, "a later beat", func() bool { return beats() > early })
 	r.Acknowledge(pending, 1, "v")
 	eventually(t, "the acknowledgement", func() bool { return len(f.extended()) > 0 })
@@ -183,7 +183,7 @@ func TestBeats_VotersReportTheirTime(t *testing.T) {
 				return own.dialer.DialStream(ctx, to, transport.Heartbeat)
 			},
 			Beat:   func() *peerpb.Beat { return &peerpb.Beat{DiskOk: true} },
-			Extend: func(time.Duration) { t.Error("A2: extended by an answer that only tells the time") },
+			Extend: func(time.Duration) { t.Error("A2: extended by an answer that only reports the time") },
 			Time: func(from vtop.NodeName, sent time.Duration, r wallclock.Report) {
 				if from != "v" || sent != time.Minute {
 					t.Errorf("time of %q for a beat sent at %s", from, sent)
@@ -193,7 +193,7 @@ func TestBeats_VotersReportTheirTime(t *testing.T) {
 			Gone: func(vtop.NodeName) {}, Clock: func() time.Duration { return time.Minute }, Log: hclog.NewNullLogger(),
 		})
 		if got := <-heard; !got.Time.Equal(report.Time) || got.Steady != report.Steady {
-			t.Errorf("heard %+v, want %+v", got, report)
+			t.Errorf("got %+v, want %+v", got, report)
 		}
 		s.Close()
 	}

@@ -16,7 +16,7 @@ import (
 type DiskConfig struct {
 	// Probe writes and fsyncs a few bytes on the data disk. It may hang as long as the disk does.
 	Probe func(context.Context) error
-	// InFlight returns how long the present write of the Raft log has taken; 0 if there is none. May be nil.
+	// InFlight returns how long the present write of the Raft log has taken; 0 if no write is running. May be nil.
 	InFlight func() time.Duration
 	// Interval is the time between two probes.
 	Interval time.Duration

@@ -125,7 +125,7 @@ func (s *Sender) adjust(voters []transport.Target) {
 	}
 }
 
-// keep opens a stream to the voter whenever there is none, until ctx ends.
+// keep maintains a stream to the voter, and reopens it when needed, until ctx ends.
 func (s *Sender) keep(ctx context.Context, l *link) {
 	defer s.wg.Done()
 	defer l.cancel()

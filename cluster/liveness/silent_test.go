@@ -188,7 +188,7 @@ func TestSender_GivesUpAStreamWithoutAcknowledgements(t *testing.T) {
 
 // Voters that don't lead acknowledge nothing. Their streams stay open while the leader acknowledges beats. When
 // the leader stops, they are opened again, because one of these voters may be the new leader.
-func TestSender_KeepsStreamsToThoseWhoDoNotLead(t *testing.T) {
+func TestSender_KeepsStreamsToRaftFollowers(t *testing.T) {
 	follower := &answering{answers: func(int) bool { return false }}
 	beating(t, map[vtop.NodeName]*answering{"v": {answers: func(int) bool { return true }}, "w": follower},
 		func(extended func() time.Duration) {

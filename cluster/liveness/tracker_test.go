@@ -43,7 +43,7 @@ func TestTracker_SilenceIsJudgedByElapsedTime(t *testing.T) {
 	}
 }
 
-func TestTracker_NodeNeverHeardOfGetsTheWholeLimit(t *testing.T) {
+func TestTracker_UnknownNodeGetsTheFullTimeout(t *testing.T) {
 	tr, clock := newTestTracker()
 	if !tr.Verdict("n1").Alive {
 		t.Fatal("considered dead at the first look")
@@ -54,7 +54,7 @@ func TestTracker_NodeNeverHeardOfGetsTheWholeLimit(t *testing.T) {
 	}
 }
 
-func TestTracker_RefusedConnectionIsEvidenceAtOnce(t *testing.T) {
+func TestTracker_RefusedConnectionCountsImmediately(t *testing.T) {
 	tr, _ := newTestTracker()
 	tr.Beat("n1", 1, Health{Incarnation: 4})
 	tr.Lost("n1", 4, false)
@@ -72,7 +72,7 @@ func TestTracker_RefusedConnectionIsEvidenceAtOnce(t *testing.T) {
 }
 
 // A7: evidence and beats of an earlier incarnation don't affect the present one.
-func TestTracker_WordsOfAnEarlierLifeAreIgnored(t *testing.T) {
+func TestTracker_IgnoresEarlierIncarnations(t *testing.T) {
 	tr, _ := newTestTracker()
 	tr.Beat("n1", 1, Health{Incarnation: 5})
 	tr.Lost("n1", 4, true)
@@ -87,7 +87,7 @@ func TestTracker_WordsOfAnEarlierLifeAreIgnored(t *testing.T) {
 	}
 }
 
-func TestTracker_StalledDiskAndLeavingLoseLeasesNoSpaceOnlyRoom(t *testing.T) {
+func TestTracker_StalledOrLeavingIsUnfitButFullIsNot(t *testing.T) {
 	tr, _ := newTestTracker()
 	for name, c := range map[string]struct {
 		health      Health
@@ -106,7 +106,7 @@ func TestTracker_StalledDiskAndLeavingLoseLeasesNoSpaceOnlyRoom(t *testing.T) {
 	}
 }
 
-func TestTracker_AnotherDiskOfTheNameCountsItsStartsAnew(t *testing.T) {
+func TestTracker_NewDiskRestartsTheIncarnationCount(t *testing.T) {
 	tr, _ := newTestTracker()
 	old, young := vtop.StorageID{1}, vtop.StorageID{2}
 	tr.Beat("n1", 7, Health{Storage: old, Incarnation: 3})
@@ -121,7 +121,7 @@ func TestTracker_AnotherDiskOfTheNameCountsItsStartsAnew(t *testing.T) {
 
 // H4: after a pause of the observer no node is considered dead because of the silence during the pause, whichever
 // goroutine looks first. Refused connections remain known.
-func TestTracker_OwnPauseGivesTheWholeLimitAgain(t *testing.T) {
+func TestTracker_OwnPauseRestartsTheTimeout(t *testing.T) {
 	tr, clock := newTestTracker()
 	for _, n := range []vtop.NodeName{"n1", "n2", "n3"} {
 		tr.Beat(n, 1, Health{Incarnation: 4})
@@ -167,7 +167,7 @@ func TestTracker_ShortGapsCount(t *testing.T) {
 // E9, I7: a node that sends beats but does not apply metadata may not know that it lost its lease. It becomes
 // unfit when it has lacked an entry for the whole limit, measured by the index in its beats and not by their age.
 // It is fit again when it has the entry.
-func TestTracker_WhoTakesUpNoMetadataIsUnfit(t *testing.T) {
+func TestTracker_NodeWithStaleMetadataIsUnfit(t *testing.T) {
 	clock := &handClock{}
 	tr := NewTracker(Limits{Silence: 3 * time.Second, DiskStall: 2 * time.Second, Behind: 10 * time.Second}, clock.read)
 	beat := func(applied uint64) Verdict {

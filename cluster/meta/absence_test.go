@@ -52,7 +52,7 @@ func TestView_ReplacedWhateverTheClocksSay(t *testing.T) {
 				job, _ := m.machine.State().ActiveRepair(r, "c")
 				return job.ID
 			}
-			tell := func(id fsm.RepairID, step fsm.RepairStep) {
+			report := func(id fsm.RepairID, step fsm.RepairStep) {
 				at++
 				must(&fsm.UpdateRepairs{Node: "c", Incarnation: 1, At: at,
 					Items: []fsm.RepairUpdate{{ID: id, StepVersion: 1, Step: step, Progress: fsm.NewRepairProgress()}}})
@@ -76,7 +76,7 @@ func TestView_ReplacedWhateverTheClocksSay(t *testing.T) {
 			away()
 			want("it was there already", false)
 			want("and has not moved", false)
-			tell(id, fsm.RepairQueued)
+			report(id, fsm.RepairQueued)
 			want("it moves", true)
 			away()
 			want("it was there already", false)

@@ -28,8 +28,8 @@ import (
 //     configuration has all members, so nothing is committed before a majority of them is running.
 //
 // A pledge is void only if the coordinator itself reports that it is not bootstrapping that cluster. Then it gave
-// up before its decision, or it lost its disk. If it lost its disk after the decision, there are two cases.
-// Either a member knows the cluster and tells the next coordinator, or no member knows it, and then that cluster
+// up before its decision, or it lost its disk. If it lost its disk after the decision, there are two cases. Either
+// a member knows the cluster and reports it to the next coordinator, or no member knows it, and then that cluster
 // never had a majority.
 //
 // All members may lose their disks while other nodes of their cluster are running. Those nodes call the addresses

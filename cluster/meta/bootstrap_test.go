@@ -14,7 +14,7 @@ func seeds(short, long uint64) uint64 {
 
 // In any order, with lost calls, power failures at any point and one founder's disk lost at any time, all nodes
 // end up in one cluster, and it has a majority.
-func TestBootstrap_OneClusterAndItLives(t *testing.T) {
+func TestBootstrap_FormsOneWorkingCluster(t *testing.T) {
 	for seed := range seeds(50, 400) {
 		n := newBootstrapSim(t, seed, "d e a b c", 3, 3)
 		n.run(120, 1)
@@ -78,7 +78,7 @@ func TestBootstrap_NeverTwoLivingClusters(t *testing.T) {
 
 // All nodes of --join lose their disks while other nodes of their cluster are running. These call them, and no
 // second cluster is bootstrapped.
-func TestBootstrap_EmptiedFoundersHearTheOthers(t *testing.T) {
+func TestBootstrap_EmptiedFoundersFindTheirCluster(t *testing.T) {
 	w := newWorld(t, 3, "a", "b", "c", "d", "e")
 	w.tune = func(c *Config) { c.BootstrapWait = 4 * c.HeartbeatTimeout }
 	w.startAll("a", "b", "c")

@@ -28,31 +28,31 @@ func (w *onceWritten) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-type closeTold struct {
+type closeNotifier struct {
 	net.Listener
 	once   sync.Once
 	closed chan struct{}
 }
 
-func (l *closeTold) Close() error {
+func (l *closeNotifier) Close() error {
 	l.once.Do(func() { close(l.closed) })
 	return l.Listener.Close()
 }
 
-// A node may be stopped while it starts Raft and gossip. Nothing may continue after Close has returned: Raft
-// would use a closed database, and gossip would tell other nodes that this one is alive.
+// A node may be stopped while it starts Raft and gossip. Nothing may continue after Close has returned: Raft would
+// use a closed database, and gossip would announce that this node is alive.
 func TestClose_WhileItStarts(t *testing.T) {
 	w := newWorld(t, 1, "a")
 	w.join, w.gossip = nil, true
 	starting := make(chan struct{})
-	listener := &closeTold{closed: make(chan struct{})}
+	listener := &closeNotifier{closed: make(chan struct{})}
 	w.tune = func(cfg *Config) {
 		listener.Listener, cfg.RaftListener = cfg.RaftListener, listener
 		cfg.Log = hclog.New(&hclog.LoggerOptions{Level: hclog.Info,
 			Output: &onceWritten{text: "initial configuration", then: func() {
 				close(starting)
 				select {
-				case <-listener.closed: // Close has found no server yet, and goes on without
+				case <-listener.closed: // Close has found no server to stop yet
 				case <-time.After(time.Second): // Close waits for this
 				}
 			}}})
@@ -66,10 +66,10 @@ func TestClose_WhileItStarts(t *testing.T) {
 		t.Errorf("close: %v", err)
 	}
 	if s := b.meta.server.Load(); s == nil || s.raft.State() != raft.Shutdown {
-		t.Errorf("Raft goes on after Close: %+v", s)
+		t.Errorf("Raft still runs after Close: %+v", s)
 	}
 	if udp, err := net.ListenPacket("udp", b.gossip); err != nil {
-		t.Errorf("gossip goes on after Close: %v", err)
+		t.Errorf("gossip still runs after Close: %v", err)
 	} else {
 		_ = udp.Close()
 	}
@@ -79,13 +79,13 @@ func TestClose_WhileItStarts(t *testing.T) {
 func TestClose_BeforeItStarts(t *testing.T) {
 	w := newWorld(t, 1, "a")
 	w.join, w.gossip = nil, true
-	before, listener := make(chan struct{}), &closeTold{closed: make(chan struct{})}
+	before, listener := make(chan struct{}), &closeNotifier{closed: make(chan struct{})}
 	w.tune = func(cfg *Config) {
 		listener.Listener, cfg.RaftListener = cfg.RaftListener, listener
 		write := cfg.SetCluster
 		cfg.SetCluster = func(id vtop.ClusterID) error {
 			close(before)
-			<-listener.closed // Close is past all that it stops
+			<-listener.closed // Close has stopped everything
 			return write(id)
 		}
 	}

@@ -119,8 +119,8 @@ type clusterStore struct {
 
 	mu    sync.Mutex
 	state clusterState
-	// broken is the first write error. The file may then have the old or the new state, and only a restart can
-	// tell.
+	// broken is the first write error. The file may then have the old or the new state, and only a restart shows
+	// which.
 	broken error
 }
 

@@ -126,7 +126,7 @@ func TestMeta_CutOffVoterDoesNotRaiseTheTerm(t *testing.T) {
 // The leader is alive and has a majority. Only its connection to one voter breaks for a while. This voter has
 // evidence that the leader is dead, and would get all votes, but must first ask the leader (M6). So it starts no
 // election. It waits as long as any follower without a leader, and then asks for votes, which it does not get.
-func TestMeta_BrokenConnectionIsNoDeath(t *testing.T) {
+func TestMeta_BrokenConnectionCausesNoElection(t *testing.T) {
 	w, cables := newCabledWorld(t, nil)
 	w.startVoters("a", "b", "c")
 	for range 3 {
@@ -190,7 +190,7 @@ func deafVoter(t *testing.T, behind bool) {
 		oneLeader()
 		return victim.meta.IsLeader() || victim.meta.Stats()["state"] == "Candidate"
 	})
-	asked := cables[victim.name].said.Load() // a candidate says nothing but that it wants votes
+	asked := cables[victim.name].said.Load() // a candidate sends only vote requests
 	w.until("the victim to lead, or to have asked in vain for a while", func() bool {
 		oneLeader()
 		return victim.meta.IsLeader() || cables[victim.name].said.Load() > asked+8

@@ -111,7 +111,7 @@ func judgeDisk(self transport.Self, boot vtop.UUID, disk raftDisk, answers []ans
 // olderThan describes what is missing on the disk, if another node knows a later state of this data directory;
 // otherwise it returns "".
 func (d raftDisk) olderThan(self transport.Self, boot vtop.UUID, k *peerpb.KnownNode) string {
-	// an id that can't be read is zero, which is nobody's
+	// an unreadable id is zero, which matches no node
 	storage, _ := transport.UUIDFrom("known.storage_id", k.GetStorageId())
 	started := vtop.Incarnation(k.GetIncarnation())
 	startedBy, _ := transport.UUIDFrom("known.boot_nonce", k.GetBootNonce())

@@ -56,7 +56,7 @@ func TestMeta_DamagedSnapshots(t *testing.T) {
 	}
 	for _, c := range []struct {
 		what   string
-		tail   uint64 // entries of the log that are kept behind a snapshot
+		tail   uint64 // log entries that are kept after a snapshot
 		damage func(*testing.T, string)
 		stops  bool
 	}{
@@ -81,7 +81,7 @@ func TestMeta_DamagedSnapshots(t *testing.T) {
 				if _, err := w.createTopic(a, fmt.Sprint("t", i)); err != nil {
 					t.Fatal(err)
 				}
-				if i%10 == 5 { // the last few are in the log alone
+				if i%10 == 5 { // the last few are only in the log
 					if err := a.meta.server.Load().raft.Snapshot().Error(); err != nil {
 						t.Fatal(err)
 					}
@@ -96,7 +96,7 @@ func TestMeta_DamagedSnapshots(t *testing.T) {
 				t.Fatalf("%s; want it to wait: %v", a.meta.Status(), c.stops)
 			}
 			if !c.stops && a.fsm.State().TopicCount() != topics {
-				t.Fatalf("went on with %d topics of %d", a.fsm.State().TopicCount(), topics)
+				t.Fatalf("continued with %d topics of %d", a.fsm.State().TopicCount(), topics)
 			}
 			if raft := a.meta.server.Load(); c.stops && raft != nil {
 				t.Fatal("a node with damaged metadata takes part in Raft")
@@ -175,7 +175,7 @@ func TestMeta_NodeTakesTheFormerAddressOfAnother(t *testing.T) {
 
 // A leadership transfer may never end in Raft, which then refuses all proposals. The node reports this and stops
 // (M1).
-func TestMeta_HandOverThatNeverEndsIsGivenUp(t *testing.T) {
+func TestMeta_StuckLeadershipTransferTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &Meta{log: hclog.NewNullLogger(), fatal: make(chan error, 1)}
 		refused := fmt.Errorf("apply: %w", raft.ErrLeadershipTransferInProgress)
@@ -190,7 +190,7 @@ func TestMeta_HandOverThatNeverEndsIsGivenUp(t *testing.T) {
 		m.noteTransfer(refused)
 		time.Sleep(transferLimit - time.Second)
 		m.noteTransfer(refused)
-		m.noteTransfer(nil) // it came to an end: the next one is another
+		m.noteTransfer(nil) // this transfer has ended; the next one is timed separately
 		time.Sleep(time.Minute)
 		m.noteTransfer(refused)
 		time.Sleep(transferLimit)
@@ -201,14 +201,14 @@ func TestMeta_HandOverThatNeverEndsIsGivenUp(t *testing.T) {
 		time.Sleep(time.Second)
 		m.noteTransfer(refused)
 		if given() == nil {
-			t.Fatal("a hand-over that never ends is waited for without end")
+			t.Fatal("a stuck leadership transfer did not time out")
 		}
 	})
 }
 
 // After a long partition, no node has any other in its list of members. So nodes must never stop calling the
 // seeds (H3).
-func TestGossip_CallsSeedsForEver(t *testing.T) {
+func TestGossip_NeverStopsCallingSeeds(t *testing.T) {
 	here, there := transporttest.FreeAddr(t), transporttest.FreeAddr(t)
 	a := startTestGossip(t, "a", here)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -221,7 +221,7 @@ func TestGossip_CallsSeedsForEver(t *testing.T) {
 	defer cancel()
 	w := &world{t: t}
 	w.until("the seed to be called in vain", func() bool { return asked.Load() >= 2 })
-	b := startTestGossip(t, "b", there) // it calls nobody
+	b := startTestGossip(t, "b", there) // it has no seeds to call
 	w.until("both to know each other", func() bool { return len(a.members()) == 2 && len(b.members()) == 2 })
 }
 

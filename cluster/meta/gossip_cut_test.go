@@ -72,7 +72,7 @@ func (w *gossipEnd) WriteTo(b []byte, addr string) (time.Time, error) {
 	if other := w.to(addr); other != nil {
 		select {
 		case other.packets <- &memberlist.Packet{Buf: append([]byte(nil), b...), From: w.addr, Timestamp: now}:
-		default: // lost, as packets are
+		default: // dropped, like any lost packet
 		}
 	}
 	return now, nil
@@ -95,7 +95,7 @@ func (w *gossipEnd) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 
 // H3: all nodes are disconnected from each other for ten minutes. That is twenty times as long as gossip
 // remembers dead nodes and tries to reach them. Afterwards they find each other again without any intervention.
-func TestGossip_CutLongerThanItsMemory(t *testing.T) {
+func TestGossip_RecoversFromALongPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ws := &gossipNet{nodes: map[string]*gossipEnd{}, cut: map[*gossipEnd]bool{}}
 		names := []vtop.NodeName{"a", "b", "c"}
@@ -149,6 +149,6 @@ func TestGossip_CutLongerThanItsMemory(t *testing.T) {
 		for _, g := range all {
 			g.close()
 		}
-		time.Sleep(time.Minute) // what memberlist leaves behind ends by its own time limits
+		time.Sleep(time.Minute) // memberlist's remaining goroutines end after their timeouts
 	})
 }

@@ -33,7 +33,7 @@ func startTestGossip(t *testing.T, name vtop.NodeName, addr string) *gossip {
 
 // The list of members is read while nodes update their metadata. memberlist modifies the objects that it returns.
 // The race detector would report unsafe access.
-func TestGossip_MembersWhileOneSpeaks(t *testing.T) {
+func TestGossip_MembersDuringUpdates(t *testing.T) {
 	there := transporttest.FreeAddr(t)
 	a, b := startTestGossip(t, "a", there), startTestGossip(t, "b", transporttest.FreeAddr(t))
 	if _, err := b.list.Join([]string{there}); err != nil {
@@ -54,7 +54,7 @@ func TestGossip_MembersWhileOneSpeaks(t *testing.T) {
 		}
 	})
 	for range 5 {
-		if err := b.list.UpdateNode(time.Minute); err != nil { // returns when it was told on
+		if err := b.list.UpdateNode(time.Minute); err != nil { // returns after the update was broadcast
 			t.Error(err)
 		}
 	}

@@ -22,7 +22,7 @@ const (
 	// hintStagger is the delay between the followers. If two start an election at the same time, they split the vote,
 	// which costs an election timeout. A vote takes three writes to the disk.
 	hintStagger = 150 * time.Millisecond
-	// hintRefuted: if the leader is heard this long after the evidence, it is alive.
+	// hintRefuted: if the leader sends a message this long after the evidence, it is alive.
 	hintRefuted = 250 * time.Millisecond
 	// hintSilence is how long the leader must also have been silent, in tenths of the heartbeat timeout. A leader that
 	// is alive sends a heartbeat at least every two tenths.

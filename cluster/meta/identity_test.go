@@ -30,7 +30,7 @@ func TestMeta_WipedRaftDB(t *testing.T) {
 
 // The complete disk is lost. The old disk keeps the node's name as long as it may return. Then the new disk takes
 // over the name.
-func TestMeta_WipedWhollyIsPending(t *testing.T) {
+func TestMeta_WipedDiskIsPending(t *testing.T) {
 	w := newWorld(t, 3, "a", "b", "c")
 	w.heal = 1500 * time.Millisecond
 	w.startVoters("a", "b", "c")
@@ -55,13 +55,13 @@ func TestMeta_WipedWhollyIsPending(t *testing.T) {
 // A second live node with the same name is refused, and the message has both nodes.
 func TestMeta_SecondNodeOfOneName(t *testing.T) {
 	w := newWorld(t, 3, "a", "b", "c")
-	w.heal = 20 * time.Second // longer than a busy machine holds up the owner of the name
+	w.heal = 20 * time.Second // longer than a busy machine can delay the name's owner
 	w.startVoters("a", "b", "c")
 	twin := &box{w: w, name: "b", peer: transporttest.FreeAddr(t), gossip: transporttest.FreeAddr(t)}
 	twin.wipe()
 	twin.start()
 	defer twin.kill()
-	w.until("the twin is told who holds the name", func() bool {
+	w.until("the twin learns which node holds the name", func() bool {
 		s := twin.meta.Status()
 		return contains(s, "refused") && contains(s, w.box("b").disk.storage.String()) && contains(s, w.box("b").peer) &&
 			contains(s, twin.disk.storage.String())
@@ -75,7 +75,7 @@ func TestMeta_SecondNodeOfOneName(t *testing.T) {
 	twin.disk = w.box("b").copyDisk()
 	removeAll(t, twin.disk.dir+"/raft")
 	twin.start()
-	w.until("the copy is told", func() bool { return contains(twin.meta.Status(), "copy") })
+	w.until("the copy is refused", func() bool { return contains(twin.meta.Status(), "copy") })
 	if n, _ := w.leader().fsm.State().Node("b"); n.Addresses.Peer != w.box("b").peer {
 		t.Fatalf("b is registered at %s, the original is at %s", n.Addresses.Peer, w.box("b").peer)
 	}
@@ -95,10 +95,10 @@ func TestMeta_RestoredCopy(t *testing.T) {
 	b.start()
 	w.joined("b")
 	if b.who.Self().ServerID == server {
-		t.Fatal("an old raft.db went on voting")
+		t.Fatal("an old raft.db kept voting")
 	}
 	if b.meta.ReplicasLost() == "" {
-		t.Fatal("replicas of an old copy are not said to be lost")
+		t.Fatal("replicas of an old copy are not reported as lost")
 	}
 	if n, _ := w.leader().fsm.State().Node("b"); n.Incarnation <= 2 {
 		t.Fatalf("registered incarnation %d, want more than 2", n.Incarnation)

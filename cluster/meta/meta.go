@@ -269,7 +269,7 @@ func (m *Meta) setReplicasLost(reason string) {
 	}
 }
 
-// LogStall returns how long the present write of Raft's log has taken; 0 if there is none. The disk watchdog
+// LogStall returns how long the present write of Raft's log has taken; 0 if no write is running. The disk watchdog
 // needs it, because Raft itself remains the leader if its disk hangs.
 func (m *Meta) LogStall() time.Duration { return m.db().log.stall() }
 

@@ -81,7 +81,7 @@ func TestMeta_ProposeFromEveryNode(t *testing.T) {
 		if _, ok := b.fsm.State().TopicByName("topic-" + string(b.name)); !ok {
 			t.Fatalf("%s: proposed, not applied here", b.name)
 		}
-		// Case: a refusal is a result and travels.
+		// Case: a refusal is a result, and is returned to the proposing node.
 		out, err = w.createTopic(b, "topic-"+string(b.name))
 		if err != nil || out.Refusal == nil || out.Refusal.Code != fsm.CodeTopicExists {
 			t.Fatalf("%s: second create: %v %+v", b.name, err, out)
@@ -206,7 +206,7 @@ func TestMeta_SixNodes(t *testing.T) {
 // majority).
 func TestMeta_LongGoneVoterIsReplaced(t *testing.T) {
 	w := newWorld(t, 3, "a", "b", "c", "d")
-	w.heal = 6 * time.Second // a voter that a busy machine holds up keeps its vote
+	w.heal = 6 * time.Second // a voter that is only slow keeps its vote
 	w.startVoters("a", "b", "c")
 	w.startAll("d")
 	w.joined("d")
@@ -244,7 +244,7 @@ func TestMeta_LeadershipEvents(t *testing.T) {
 	}
 	w.until("another leads", func() bool { return w.leader() != leader })
 	if err := leader.meta.TransferLeadership(ctx); err == nil {
-		t.Fatal("a follower handed over leadership")
+		t.Fatal("a follower transferred leadership")
 	}
 }
 
@@ -252,7 +252,7 @@ func TestMeta_LeadershipEvents(t *testing.T) {
 // cluster.
 func TestMeta_FailoverTimes(t *testing.T) {
 	w := newWorld(t, 3, "a", "b", "c")
-	w.tune = func(c *Config) { c.HeartbeatTimeout = max(time.Second, w.pace) } // the shipped default, if it can be
+	w.tune = func(c *Config) { c.HeartbeatTimeout = max(time.Second, w.pace) } // the default, on a fast machine
 	w.startVoters("a", "b", "c")
 	rounds := 3
 	if testing.Short() {
@@ -329,7 +329,7 @@ func TestMeta_LogIsBoundedInBytes(t *testing.T) {
 
 // Five nodes are started in any order with --bootstrap-expect 3, killed, wiped and started again. There are never
 // two clusters, and in the end all nodes are in one cluster with the same state.
-func TestMeta_BootstrapUnderFire(t *testing.T) {
+func TestMeta_BootstrapWithFaults(t *testing.T) {
 	rounds := uint64(3)
 	if testing.Short() {
 		rounds = 1
@@ -357,7 +357,7 @@ func bootstrapUnderFire(t *testing.T, seed uint64) {
 				b.wipe()
 			}
 		}
-		time.Sleep(time.Duration(rng.IntN(200)) * time.Millisecond) // the pace of the fire
+		time.Sleep(time.Duration(rng.IntN(200)) * time.Millisecond) // the pause between faults
 		w.wantOneCluster()
 	}
 	for _, n := range names {

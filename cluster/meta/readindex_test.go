@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Many callers put few questions, and each gets the answer to a question that was put after it came.
+// Concurrent callers share requests. Each gets the result of a request that was sent after its call began.
 func TestSharedReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		committed, questions := uint64(0), 0
@@ -47,7 +47,7 @@ func TestSharedReads(t *testing.T) {
 	})
 }
 
-// A caller that comes alone does not wait for others.
+// A single caller does not wait for others.
 func TestSharedReads_OneCallerIsAnsweredImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reads := newSharedReads(func(context.Context) (uint64, error) { return 7, nil })

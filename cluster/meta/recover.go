@@ -373,8 +373,8 @@ func swap(current, fresh, old string, at func(step string) error) error {
 
 // dialRefused finds out why another Raft server answers at an address that this server called. There are two
 // possible reasons. The other node was recovered while this node was paused: then this node must stop, even if it
-// has joined, because both clusters would acknowledge records. Or the disk of the other node was emptied: then
-// this call tells it that its cluster exists.
+// has joined, because both clusters would acknowledge records. Or the disk of the other node was emptied: then it
+// learns from this call that its cluster exists.
 func (m *Meta) dialRefused(to transport.Target, err error) {
 	if m.endIfRecovered(to, err) || !errors.Is(err, transport.ErrWrongNode) || !m.calling.CompareAndSwap(false, true) {
 		return

@@ -50,7 +50,7 @@ func lostCluster(t *testing.T) *world {
 
 // If the recovery is interrupted at any point, the node has either the old or the new metadata, and the next run
 // completes the recovery.
-func TestRecover_CutShortAtEveryStep(t *testing.T) {
+func TestRecover_InterruptedAtEveryStep(t *testing.T) {
 	w := lostCluster(t)
 	c := w.box("c")
 	whole := c.disk
@@ -212,7 +212,7 @@ func TestRecover_OldNodesThatRunEnd(t *testing.T) {
 				if !errors.Is(err, transport.ErrWrongGeneration) {
 					t.Errorf("%s ends with: %v", old.name, err)
 				}
-				old.kill() // as the process ends then
+				old.kill() // the real process exits here
 				return true
 			default:
 				return false

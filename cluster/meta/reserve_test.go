@@ -12,7 +12,7 @@ import (
 
 // I13: on a full disk, the second half of raft.db's reserve is only for commands that free space or keep ranges
 // available.
-func TestMeta_LowReserveIsForWhatCannotWait(t *testing.T) {
+func TestMeta_LowReserveIsForUrgentCommands(t *testing.T) {
 	m := &Meta{}
 	m.stores.Store(&stores{})
 	for _, c := range []struct {

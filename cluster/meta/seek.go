@@ -15,9 +15,9 @@ import (
 const (
 	// askTimeout limits one request to one peer.
 	askTimeout = 1500 * time.Millisecond
-	// askAtOnce limits the requests in flight, and maxTargets the peers in one round.
-	askAtOnce  = 16
-	maxTargets = 128
+	// maxParallelAsks limits the requests in flight, and maxTargets the peers in one round.
+	maxParallelAsks = 16
+	maxTargets      = 128
 )
 
 // answer is the result of an Identify request to one address.
@@ -84,8 +84,8 @@ func (m *Meta) targets(servers []raft.Server) []answer {
 	return out
 }
 
-// seek asks all known addresses which node is there, and stores what it learns. The requests also tell the other
-// nodes this node's address.
+// seek asks all known addresses which node is there, and stores what it learns. The requests also announce this
+// node's address.
 func (m *Meta) seek(ctx context.Context, servers ...raft.Server) []answer {
 	out := m.targets(servers)
 	inParallel(len(out), func(i int) {

@@ -99,7 +99,7 @@ func checkHeader(meta *raft.SnapshotMeta, id string, source io.Reader) (int64, e
 	return int64(len(header)), nil
 }
 
-// verify opens every snapshot. It returns the newest readable one, with index 0 if there is none. bad are the
+// verify opens every snapshot. It returns the newest readable one, with index 0 if none is readable. bad are the
 // names of the unreadable ones, and lost is their highest index.
 func (s snapshotStore) verify() (newest raft.SnapshotMeta, bad []string, lost uint64, err error) {
 	entries, err := os.ReadDir(s.dir)

@@ -42,21 +42,21 @@ func keepTerm(t *testing.T, cause error, heals bool) {
 	inner := &brokenStable{InmemStore: raft.NewInmemStore()}
 	inner.err.Store(&cause)
 	closed := make(chan struct{})
-	var told []error
+	var reported []error
 	s := &stableStore{StableStore: inner, log: hclog.NewNullLogger(), closed: closed,
-		fatal: func(err error) { told = append(told, err) }}
+		fatal: func(err error) { reported = append(reported, err) }}
 	returned, ended := false, make(chan struct{})
 	go func() {
 		defer close(ended)
 		if err := s.SetUint64(currentTermKey, 7); err != nil {
-			t.Errorf("Raft is told: %v", err)
+			t.Errorf("Raft got an error: %v", err)
 		}
 		returned = true
 	}()
 	synctest.Wait()
 	waits := !errors.Is(cause, syscall.EIO)
-	if waits != (len(told) == 0) {
-		t.Fatalf("told of %v for %v", told, cause)
+	if waits != (len(reported) == 0) {
+		t.Fatalf("reported %v for %v", reported, cause)
 	}
 	if !heals || !waits {
 		close(closed)
@@ -71,7 +71,7 @@ func keepTerm(t *testing.T, cause error, heals bool) {
 
 // E9: if the disk is full, the start fails with this reason, and the message does not advise to remove undamaged
 // files.
-func TestStores_NoRoomIsNoDamage(t *testing.T) {
+func TestStores_FullDiskIsNotDamage(t *testing.T) {
 	err := damagedDB("/data/raft/raft.db", fmt.Errorf("write: %w", syscall.ENOSPC))
 	if errors.Is(err, ErrBadRaftDB) || !errors.Is(err, syscall.ENOSPC) || strings.Contains(err.Error(), "remove") {
 		t.Error(err)

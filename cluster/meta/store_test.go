@@ -102,7 +102,7 @@ func TestStores_DamagedRaftDB(t *testing.T) {
 				t.Fatal("a damaged raft.db opened")
 			}
 			if !errors.Is(err, ErrBadRaftDB) {
-				t.Fatalf("not said to be damaged: %v", err)
+				t.Fatalf("not reported as damaged: %v", err)
 			}
 			if text := err.Error(); strings.Contains(text, "\n") || strings.Contains(text, "goroutine") ||
 				!contains(text, path) {

@@ -12,7 +12,7 @@ import (
 type timedStore struct {
 	raft.LogStore
 
-	// started is the start of the present write in nanoseconds since base, plus one; 0 if there is none.
+	// started is the start of the present write in nanoseconds since base, plus one; 0 if no write is running.
 	started atomic.Int64
 	base    time.Time
 	// last is the duration of the last finished write in nanoseconds.
@@ -62,7 +62,7 @@ func (s *timedStore) DeleteRange(first, last uint64) error {
 	return s.LogStore.DeleteRange(first, last)
 }
 
-// stall returns how long the present write has taken; 0 if there is none.
+// stall returns how long the present write has taken; 0 if no write is running.
 func (s *timedStore) stall() time.Duration {
 	started := s.started.Load()
 	if started == 0 {

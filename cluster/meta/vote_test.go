@@ -78,7 +78,7 @@ func TestVote_DiskRolledBackToARunningSnapshot(t *testing.T) {
 	w.joined("a", "b", "c")
 	w.knowTopic("t")
 	if w.box("c").who.Self().ServerID == server {
-		t.Error("c goes on as the Raft server that forgot")
+		t.Error("c kept its Raft server id after the rollback")
 	}
 	if w.box("c").meta.ReplicasLost() == "" {
 		t.Error("the replicas on a disk that was rolled back are not reported as lost")
@@ -170,7 +170,7 @@ func TestVote_CopyFoundWhileItRunsRaft(t *testing.T) {
 			t.Fatal(err)
 		}
 	case <-time.After(patience):
-		t.Fatalf("the copy goes on: %s", twin.meta.Status())
+		t.Fatalf("the copy still runs: %s", twin.meta.Status())
 	}
 	twin.kill()
 	twin.start()

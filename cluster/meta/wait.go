@@ -89,9 +89,9 @@ func (m *Meta) retry(try func(log *repeatLog) (done bool, err error)) error {
 	}
 }
 
-// inParallel calls do for 0 to n-1, askAtOnce calls at a time, and returns when all have returned.
+// inParallel calls do for 0 to n-1, maxParallelAsks calls at a time, and returns when all have returned.
 func inParallel(n int, do func(i int)) {
-	slots := make(chan struct{}, askAtOnce)
+	slots := make(chan struct{}, maxParallelAsks)
 	var wg sync.WaitGroup
 	for i := range n {
 		slots <- struct{}{}

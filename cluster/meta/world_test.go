@@ -43,7 +43,7 @@ func (d *disk) setCluster(id vtop.ClusterID) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !d.of.IsZero() && d.of != id {
-		return fmt.Errorf("disk of cluster %s told to be of %s", d.of, id)
+		return fmt.Errorf("disk of cluster %s was assigned to cluster %s", d.of, id)
 	}
 	d.of = id
 	return nil
@@ -73,7 +73,7 @@ type world struct {
 	gossip bool
 	tune   func(*Config)
 	disks  int
-	pace   time.Duration // the least heartbeat timeout that this machine keeps at present
+	pace   time.Duration // the shortest heartbeat timeout that this machine can meet now
 }
 
 func newWorld(t *testing.T, expect int, names ...string) *world {
@@ -182,9 +182,9 @@ func (b *box) tryStart() (err error) {
 	b.who = NewWho(b.name, d.storage, d.incarnation)
 	log := testLog(b.w.t).Named(string(b.name))
 	b.fsm = fsm.New(fsm.Options{Log: log})
-	var hears atomic.Pointer[Meta]
+	var running atomic.Pointer[Meta]
 	opt := transport.Options{Self: b.who.Self, Log: log, Heard: func(from transport.Caller) {
-		if m := hears.Load(); m != nil {
+		if m := running.Load(); m != nil {
 			m.Heard(from)
 		}
 	}}
@@ -218,7 +218,7 @@ func (b *box) tryStart() (err error) {
 	if b.meta, err = Open(context.Background(), cfg); err != nil {
 		return errors.Join(err, b.client.Close(), b.mux.Close())
 	}
-	hears.Store(b.meta)
+	running.Store(b.meta)
 	b.mux.SetHandler(transport.Join(b.meta.Handler(), nil, nil))
 	return nil
 }

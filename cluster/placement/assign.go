@@ -25,13 +25,13 @@ type Site struct {
 var ErrTooFewNodes = errors.New("too few nodes")
 
 // TooFewNodesError says that a topic needs more replicas than there are nodes.
-type TooFewNodesError struct{ Wanted, Have int }
+type TooFewNodesError struct{ Need, Have int }
 
 // Error implements error.
 func (e *TooFewNodesError) Error() string {
 	return fmt.Sprintf("replication factor %d needs %d live nodes, but there are %d: "+
 		"add nodes or use a lower replication factor",
-		e.Wanted, e.Wanted, e.Have)
+		e.Need, e.Need, e.Have)
 }
 
 // Is implements errors.Is.
@@ -45,7 +45,7 @@ func Assign(sites []Site, ranges, replicas int) ([][]vtop.NodeName, error) {
 		return nil, fmt.Errorf("%d ranges with %d replicas: both must be at least 1", ranges, replicas)
 	}
 	if replicas > len(sites) {
-		return nil, &TooFewNodesError{Wanted: replicas, Have: len(sites)}
+		return nil, &TooFewNodesError{Need: replicas, Have: len(sites)}
 	}
 	ring := rackAlternating(sites)
 	out := make([][]vtop.NodeName, ranges)

@@ -47,7 +47,7 @@ func TestPlan_PrefersTheVoterFurthestAhead(t *testing.T) {
 	}
 }
 
-func TestPlan_NeverChoosesTheUnfitTheLostOrTheStranger(t *testing.T) {
+func TestPlan_NeverChoosesUnfitLostOrUnknownNodes(t *testing.T) {
 	nodes := fit("b", "c", "d")
 	nodes[0].Fit = false
 	r := rangeOf(0, 3, "a", Voter{Node: "b", End: 50}, Voter{Node: "c", Lost: true, End: 60}, Voter{Node: "gone", End: 70})
@@ -123,7 +123,7 @@ func TestAssign_TopicsOfOneRangeDoNotAllPreferTheSameNode(t *testing.T) {
 	}
 }
 
-func TestBalance_BringsHomeOnlyWhatIsCaughtUp(t *testing.T) {
+func TestBalance_ReturnsLeasesOnlyToCaughtUpReplicas(t *testing.T) {
 	home := rangeOf(0, 4, "b", Voter{Node: "a", LastEpoch: 4, End: 9}, Voter{Node: "b", LastEpoch: 4, End: 9})
 	behind := rangeOf(1, 4, "b", Voter{Node: "a", LastEpoch: 4, End: 8}, Voter{Node: "b", LastEpoch: 4, End: 9})
 	unknown := rangeOf(2, 4, "b", Voter{Node: "a", End: UnknownEnd}, Voter{Node: "b", LastEpoch: 4, End: 9})
@@ -137,7 +137,7 @@ func TestBalance_BringsHomeOnlyWhatIsCaughtUp(t *testing.T) {
 func TestAssign_RefusesMoreReplicasThanNodes(t *testing.T) {
 	_, err := Assign([]Site{{Name: "a"}, {Name: "b"}}, 1, 3)
 	var few *TooFewNodesError
-	if !errors.As(err, &few) || few.Have != 2 || few.Wanted != 3 {
+	if !errors.As(err, &few) || few.Have != 2 || few.Need != 3 {
 		t.Fatalf("got %v", err)
 	}
 }
@@ -174,7 +174,7 @@ func TestAssign_Properties(t *testing.T) {
 				seen[name], used[rackOf[name]] = true, true
 			}
 			if len(nodes) != replicas || len(used) < min(replicas, len(racks)) {
-				t.Fatalf("%v: %d racks used of %d, %d replicas wanted", nodes, len(used), len(racks), replicas)
+				t.Fatalf("%v: %d racks used of %d, %d replicas requested", nodes, len(used), len(racks), replicas)
 			}
 			firsts[nodes[0]]++
 		}

@@ -157,9 +157,9 @@ func (s *spread) replica(m measure) (Move, bool) {
 	return Move{}, false
 }
 
-// best returns the range that balances two nodes best if it moves from one to the other; nil if there is none.
-// That is not always the largest range: if a node has more bytes and more replicas, it gives away ranges of
-// medium size, so that both measures become even.
+// best returns the range that balances two nodes best if it moves from one to the other; nil if no range can move.
+// That is not always the largest range: if a node has more bytes and more replicas, it gives away ranges of medium
+// size, so that both measures become even.
 func (s *spread) best(from, to *load, m measure) *Holding {
 	if to.Full {
 		return nil

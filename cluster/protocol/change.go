@@ -87,7 +87,7 @@ func (l *Leading) Begin(c Change, logEnd vtop.Offset,
 // a change that succeeded: the second copy of the proposal is refused because the first one changed the version,
 // and that refusal can arrive before the leader has applied either copy.
 //
-// A timeout is not a refusal. The proposal may still succeed, so both sets of voters must go on acknowledging.
+// A timeout is not a refusal. The proposal may still succeed, so both sets of voters must keep acknowledging.
 func (l *Leading) Refused(version uint64) bool {
 	if version != l.version {
 		return false

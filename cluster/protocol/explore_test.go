@@ -92,8 +92,8 @@ func TestExplore_SwarmKeepsInvariants(t *testing.T) {
 		{"lost metadata and more epochs", rules{}, inRewind4, sceneEmpty, 1000, 150},
 		{"changes of voters", rules{}, inGrow, sceneGrown, 3000, 90},
 		{"changes of five voters", rules{}, inFive, sceneHalf, 2000, 90},
-		{"all faults at once", rules{}, inAll, sceneEmpty, 1000, 300},
-		{"all faults at once, with a learner", rules{}, inAll, sceneGrown, 1000, 300},
+		{"all faults together", rules{}, inAll, sceneEmpty, 1000, 300},
+		{"all faults together, with a learner", rules{}, inAll, sceneGrown, 1000, 300},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			steps := 0
@@ -166,10 +166,10 @@ func TestExplore_EveryRuleIsNeeded(t *testing.T) {
 	}
 }
 
-// TestExplore_TwoLocks: as long as no metadata is lost, the durable promise and the barrier after a restart prevent the
-// same failure, and each of them is sufficient. The promise is necessary if metadata was lost (I6), or if a bug lets a
-// restarted node act on an old snapshot. TestExplore_EveryRuleIsNeeded shows both.
-func TestExplore_TwoLocks(t *testing.T) {
+// TestExplore_PromiseOrBarrierIsEnough: as long as no metadata is lost, the durable promise and the barrier after a
+// restart prevent the same failure, and each of them is sufficient. The promise is necessary if metadata was lost
+// (I6), or if a bug lets a restarted node act on an old snapshot. TestExplore_EveryRuleIsNeeded shows both.
+func TestExplore_PromiseOrBarrierIsEnough(t *testing.T) {
 	for _, c := range []row{
 		{"no durable promise", rules{volatilePromise: true}, inRestart, sceneRivals, 2000, 90},
 		{"no barrier", rules{staleRestart: true}, inRestart, sceneRivals, 2000, 90},
@@ -184,10 +184,11 @@ func TestExplore_TwoLocks(t *testing.T) {
 	}
 }
 
-// TestExplore_WhatNobodyKnows shows a limit of the protocol. If a disk is set back and loses only records that it
-// acknowledged after the last report, the metadata can't detect the loss, and a majority may lack a committed record.
-// Only the leader of the epoch can detect it (see Leading.Resume). docs/assumptions.md says what operators should do.
-func TestExplore_WhatNobodyKnows(t *testing.T) {
+// TestExplore_UndetectableRollback shows a limit of the protocol. If a disk is set back and loses only records that
+// it acknowledged after the last report, the metadata can't detect the loss, and a majority may lack a committed
+// record. Only the leader of the epoch can detect it (see Leading.Resume). docs/assumptions.md says what operators
+// should do.
+func TestExplore_UndetectableRollback(t *testing.T) {
 	lim := inRevert
 	lim.unreported = true
 	for seed := range uint64(4000) {

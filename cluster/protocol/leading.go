@@ -90,10 +90,10 @@ func (l *Leading) Acknowledge(epoch vtop.Epoch, id vtop.ReplicaID, end vtop.Offs
 	return l.marks.raise(id, end) && l.advance()
 }
 
-// Resume decides whether a replica may go on following in this epoch. Its log was compared and ends at end. A
-// voter that acknowledged more in this epoch has lost records, because its disk was set back to an earlier state
-// (I10). The leader must check this, because the metadata learns what voters acknowledged only with the leader's
-// next report. A learner may start again at any offset, because its acknowledgements don't count for the quorum.
+// Resume decides whether a replica may keep following in this epoch. Its log was compared and ends at end. A voter
+// that acknowledged more in this epoch has lost records, because its disk was set back to an earlier state (I10).
+// The leader must check this, because the metadata learns what voters acknowledged only with the leader's next
+// report. A learner may start again at any offset, because its acknowledgements don't count for the quorum.
 func (l *Leading) Resume(id vtop.ReplicaID, end, logStart vtop.Offset) error {
 	acked := l.marks.Of(id)
 	switch {

@@ -118,7 +118,7 @@ func (w *world) check() violation {
 func (w *world) holds(n *node, m *meta) int {
 	log := n.log[:n.durable]
 	if last, _ := m.view.Table.Last(); len(log) > 0 && log[len(log)-1].epoch > last.Epoch {
-		return len(w.committed) // will be quarantined: cannot promote anybody
+		return len(w.committed) // will be quarantined, so it cannot vote
 	}
 	if cut, ok := m.view.Table.Cut(runsOf(log), vtop.Offset(len(log))); ok {
 		log = log[:cut]

@@ -14,7 +14,7 @@ const (
 	actApply         // node n moves its view to hist[k]
 	actDeliver
 	actCommit // a proposal reaches the metadata log
-	actStart  // a candidate that may start proposes so
+	actStart  // a candidate proposes to start its epoch
 	actFetch  // a candidate fetches one record from node k
 	actProduce
 	actSync
@@ -25,7 +25,7 @@ const (
 	actChange
 	actRewind
 	actSave   // a snapshot is taken of a running node's disk
-	actRevert // the disk goes back to it
+	actRevert // the disk is rolled back to it
 	actKinds
 )
 
@@ -264,7 +264,7 @@ func (w *world) reconcile(n *node, before Compared) violation {
 	}
 	d := Reconcile(v, known, runsOf(n.log), n.end())
 	if cut, ok := v.Table.Cut(runsOf(n.log), n.end()); w.rules.leaseQuarantine && ok && n.lastEpoch() <= v.Lease.Epoch {
-		d = Decision{Action: Cut, At: cut} // records above the table's last epoch pass for superseded ones
+		d = Decision{Action: Cut, At: cut} // records above the table's last epoch count as superseded
 	}
 	switch d.Action {
 	case Quarantine:

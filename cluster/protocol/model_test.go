@@ -20,24 +20,24 @@ var nodeNames = [maxNodes]vtop.NodeName{"n0", "n1", "n2", "n3", "n4"}
 // rules turns off single rules of the protocol. The zero value is the real protocol.
 type rules struct {
 	volatilePromise   bool // I6: the promise is forgotten at a restart
-	staleRestart      bool // §barrier: a restarted node acts on an old snapshot of the metadata
-	leaseOutlives     bool // I5: a restarted node goes on in its epoch
+	staleRestart      bool // a restarted node acts on an old snapshot of the metadata
+	leaseOutlives     bool // I5: a restarted node continues its epoch
 	nextStartDecides  bool // I8: a span ends at the next entry's start, not at the lowest later one
 	oneSetInFlight    bool // the leader counts the present set only while a change is in flight
-	settleByHigh      bool // the high watermark settles a change, which never goes back
-	reuseOffset       bool // after a failed write the leader goes on in its epoch
-	eagerDuplicate    bool // a recognised duplicate is acknowledged at once
+	settleByHigh      bool // the high watermark, which never decreases, settles a change
+	reuseOffset       bool // after a failed write the leader continues its epoch
+	eagerDuplicate    bool // a recognised duplicate is acknowledged immediately
 	ackUnreconciled   bool // a follower accepts and acknowledges without comparing its log with the started epoch
 	compareOnce       bool // the comparison made for the fence counts for following too
-	countNodes        bool // I10: a wiped node goes on under its old replica id
-	ackByOffset       bool // a waiting request succeeds when the node's high watermark passes its offset, whoever leads
+	countNodes        bool // I10: a wiped node keeps its old replica id
+	ackByOffset       bool // a request succeeds when the high watermark passes its offset, in any epoch
 	showEarly         bool // I7: a new leader shows its high watermark before it has reached the epoch's start
-	floorGuard        bool // a cut below the committed floor is refused, whoever wrote the records
+	floorGuard        bool // every cut below the committed floor is refused
 	leaseQuarantine   bool // records above the *lease's* epoch are quarantined, not those above the last started
 	marksSurviveEpoch bool // acknowledgements of an earlier epoch count in a later one
 	leadBelowPromise  bool // I6: a holder leads although it promised a higher epoch
 	refusedEarly      bool // a refusal closes a change before the leader has applied up to it
-	proposeUnsettled  bool // a change is proposed unsettled, and one refusal is taken for the end of all its copies
+	proposeUnsettled  bool // a change is proposed unsettled, and one refusal counts for all its copies
 	trustsDisk        bool // I10: a replica votes although it has less than it acknowledged
 }
 
@@ -46,15 +46,15 @@ type limits struct {
 	nodes, voters          int
 	epochs                 vtop.Epoch
 	values                 uint8 // distinct records that producers try to write
-	retries                int   // produce requests in all
-	bounces, wipes, fails  int   // faults in all
+	retries                int   // produce requests in total
+	bounces, wipes, fails  int   // faults in total
 	changes, spares        int   // voter changes, learner creations
 	rewinds                int   // recoveries of lost metadata
-	reverts                int   // disks that go back to an earlier moment of the same incarnation
-	unreported             bool  // they also forget what the metadata does not know they acknowledged
+	reverts                int   // rollbacks of a disk within one incarnation
+	unreported             bool  // rollbacks may also lose unreported acknowledgements
 	jumps, floors, partial bool  // snapshot jumps; floor reports; syncs and losses of a part
 	firstHolder            bool  // the first grant goes to n0: all nodes are alike then
-	quiet                  bool  // followers are not told high watermarks
+	quiet                  bool  // followers receive no high watermarks
 	maxNet                 int   // messages in flight, after which the oldest is dropped; 0 for no bound
 }
 
@@ -102,8 +102,8 @@ type node struct {
 	saved   *disk   // a snapshot of the disk, taken in this incarnation
 	// In memory.
 	reconciled Compared
-	high       vtop.Offset // high watermark as earlier leaders told it
-	known      vtop.Offset // below it the own records are committed
+	high       vtop.Offset // high watermark received from earlier leaders
+	known      vtop.Offset // this node's records below it are committed
 	asked      vtop.Epoch  // promoting
 	answers    []Answer
 	ended      vtop.Epoch // resigned: never leads this epoch again
@@ -157,7 +157,7 @@ type world struct {
 	gen   uint8
 	min   vtop.Epoch // minimum named by refused fences
 	// The history, for checking the invariants.
-	committed []rec        // below somebody's high watermark, or acknowledged
+	committed []rec        // below any leader's high watermark, or acknowledged
 	written   []writtenRec // by leaders
 	shown     [16]vtop.Offset
 	done      uint16 // values acknowledged to their producers

@@ -15,8 +15,8 @@ func TestPlan_Order(t *testing.T) {
 	const (
 		stays = iota
 		leaves
-		down // and wanted
-		gone // and not wanted
+		down // and in the target
+		gone // and not in the target
 		lost
 	)
 	members := func(conditions ...int) (out []Member) {
@@ -211,11 +211,11 @@ func (f *fleet) calm() {
 	f.logf("all is calm; nodes that are up: %v", f.up)
 }
 
-func (f *fleet) wanted(r fleetReplica) bool { return slices.Contains(f.target, r.node) }
+func (f *fleet) targeted(r fleetReplica) bool { return slices.Contains(f.target, r.node) }
 
 func (f *fleet) onTarget() bool {
 	return len(f.replicas) == len(f.target) &&
-		!slices.ContainsFunc(f.replicas, func(r fleetReplica) bool { return !r.voter || r.lost || !f.wanted(r) })
+		!slices.ContainsFunc(f.replicas, func(r fleetReplica) bool { return !r.voter || r.lost || !f.targeted(r) })
 }
 
 // proceed does what a cluster does by itself: choose a leader, add learners, replicate, and take one step of the
@@ -258,16 +258,16 @@ func (f *fleet) lead() {
 		if !r.voter || !f.answers(r) {
 			continue
 		}
-		if longest = max(longest, r.end); next < 0 || f.wanted(r) {
+		if longest = max(longest, r.end); next < 0 || f.targeted(r) {
 			next = i
 		}
-		if f.wanted(r) {
+		if f.targeted(r) {
 			voters++
 		}
 	}
 	i := slices.IndexFunc(f.replicas,
 		func(r fleetReplica) bool { return f.leading != nil && r.id == f.leading.self && f.answers(r) })
-	if i >= 0 && (f.wanted(f.replicas[i]) || voters < len(f.target) || f.rnd.IntN(2) == 0) {
+	if i >= 0 && (f.targeted(f.replicas[i]) || voters < len(f.target) || f.rnd.IntN(2) == 0) {
 		return
 	}
 	if f.leading = nil; !f.majority(f.answers) {
@@ -310,7 +310,7 @@ func (f *fleet) step() {
 	plan := Plan{Self: f.leading.self, Target: len(f.target), Marks: f.leading.Marks(),
 		HighWatermark: f.leading.HighWatermark()}
 	for _, r := range f.replicas {
-		m := Member{Replica: r.id, InTarget: f.wanted(r), Lost: r.lost, Live: r.live}
+		m := Member{Replica: r.id, InTarget: f.targeted(r), Lost: r.lost, Live: r.live}
 		if r.voter {
 			plan.Voters = append(plan.Voters, m)
 		} else {
@@ -364,7 +364,7 @@ func (f *fleet) step() {
 // acknowledged.
 func (f *fleet) has() (copies, quorum int) {
 	for _, r := range f.replicas {
-		if r.live && (r.voter || f.wanted(r)) {
+		if r.live && (r.voter || f.targeted(r)) {
 			copies++
 		}
 	}

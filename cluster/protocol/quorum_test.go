@@ -45,7 +45,7 @@ func genMarks(t *rapid.T) (Marks, map[vtop.ReplicaID]vtop.Offset) {
 	return m, twin
 }
 
-func TestSet_CommittedEqualsTheSlowTwin(t *testing.T) {
+func TestSet_CommittedMatchesTheReference(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := genSet(t, "set", 0)
 		m, twin := genMarks(t)
@@ -66,10 +66,9 @@ func TestVoters_CommittedNeedsBothSets(t *testing.T) {
 	})
 }
 
-// TestChange_QuorumsOfOneStepMeet: any majority before a change and any majority after it have a common member.
-// This is why voters change one at a time. After two changes it need not be true, and the settle mark exists for
-// that.
-func TestChange_QuorumsOfOneStepMeet(t *testing.T) {
+// TestChange_MajoritiesOverlap: any majority before a change and any majority after it have a common member. This
+// is why voters change one at a time. After two changes it need not be true, and the settle mark exists for that.
+func TestChange_MajoritiesOverlap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := genSet(t, "set", 1)
 		c := Change{ChangeKind(rapid.IntRange(1, 2).Draw(t, "kind")), vtop.ReplicaID(rapid.IntRange(1, 9).Draw(t, "replica"))}

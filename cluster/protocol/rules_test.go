@@ -71,7 +71,7 @@ func TestServe_PromiseBindsTheHolder(t *testing.T) {
 	checkCode(t, "no obstacle", Serve(lease(5), 2, view, local), 0)
 	other := lease(5)
 	other.Incarnation++
-	checkCode(t, "the lease of another life (I5)", Serve(other, 2, view, local), NotGranted)
+	checkCode(t, "the lease of another incarnation (I5)", Serve(other, 2, view, local), NotGranted)
 	local.Promise.Epoch = 6
 	checkCode(t, "a higher epoch was promised (I6)", Serve(lease(5), 2, view, local), Promised)
 }

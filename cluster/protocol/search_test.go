@@ -232,7 +232,7 @@ func retrace(r *rules, lim *limits, tree []edge, id int32) (trace []action) {
 func walk(r *rules, lim *limits, from scene, seed uint64, steps int) found {
 	rng := rand.New(rand.NewPCG(seed, 0x9e3779b97f4a7c15))
 	var weights [actKinds]float64
-	for i := range weights[:actSave] { // later kinds draw nothing, so that a seed goes on giving the same walk
+	for i := range weights[:actSave] { // later kinds draw nothing, so a seed keeps its walk
 		weights[i] = []float64{0.1, 1, 1, 4}[rng.IntN(4)]
 	}
 	weights[actDeliver], weights[actApply], weights[actSave], weights[actRevert] = 4, 1, 0.3, 0.1
@@ -240,7 +240,7 @@ func walk(r *rules, lim *limits, from scene, seed uint64, steps int) found {
 	for _, k := range []actKind{actBounce, actWipe, actFail, actRewind, actLearner} {
 		weights[k] = []float64{0.01, 0.05, 0.3}[rng.IntN(3)]
 	}
-	var lazy [maxNodes]float64 // some nodes hear little of the metadata, some little of their peers
+	var lazy [maxNodes]float64 // some nodes rarely get metadata, others rarely get messages
 	var deaf [maxNodes]float64
 	for i := range lazy {
 		lazy[i] = []float64{0.02, 0.3, 1, 3}[rng.IntN(4)]

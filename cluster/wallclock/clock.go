@@ -63,7 +63,7 @@ type peer struct {
 	from time.Duration
 }
 
-// Report is what a node tells other nodes about its clock. The zero value means that the node does not trust its
+// Report is what a node sends to other nodes about its clock. The zero value means that the node does not trust its
 // clock at present.
 type Report struct {
 	Time time.Time

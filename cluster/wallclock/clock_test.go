@@ -126,7 +126,7 @@ func TestClock_WrongFromTheStart(t *testing.T) {
 	w.pass(3 * SettleTime)
 	w.expire("n1 wrong for days", "n2", "n3")
 	w.wrong["n1"] = 0
-	w.expire("n1 corrected: the others confirm it at once", "n1", "n2", "n3")
+	w.expire("n1 corrected: the others confirm it immediately", "n1", "n2", "n3")
 }
 
 func TestClock_DifferenceIsReported(t *testing.T) {
@@ -211,7 +211,7 @@ func TestClock_DownNode(t *testing.T) {
 	w.expire("n3 down, n2 wrong", "n1")
 }
 
-func TestClock_LateAnswerSaysNothing(t *testing.T) {
+func TestClock_LateAnswerIsIgnored(t *testing.T) {
 	w := newWorld(t, 3)
 	w.restart("n1")
 	c := w.clocks["n1"]

@@ -4,11 +4,11 @@
 // 	protoc        v3.21.12
 // source: transport/peerpb/peer.proto
 
-// Package vtop.peer.v1 is what one node says to another on the peer port, except record batches and the hot
-// frames of a replication stream, whose bytes are drawn in docs/format.md.
+// Package vtop.peer.v1 defines the messages between nodes on the peer port. Record batches and the frequent frames
+// of a replication stream don't use protobuf; see docs/format.md.
 //
-// Field numbers are never used twice. Identities are 16 raw bytes; a field of another length is refused.
-// Who calls, from which cluster and generation, is in the headers of each request, not in the messages.
+// Field numbers are never reused. Ids are 16 raw bytes; any other length is refused. The caller's name, cluster and
+// generation are in the request headers, not in the messages.
 
 package peerpb
 
@@ -27,8 +27,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Code is the reason of a refusal. Numbers are written out, appended, never reordered; transport/errors.go
-// holds the one table between them and Go errors.
+// Code is the reason for a refusal. Add new numbers at the end, and never change existing ones. transport/errors.go
+// maps them to Go errors.
 type Code int32
 
 const (
@@ -232,8 +232,8 @@ func (JoinOutcome) EnumDescriptor() ([]byte, []int) {
 	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{1}
 }
 
-// ErrorDetail travels beside each refused call, inside Refuse and End frames, and as the body of a refused
-// segment request.
+// ErrorDetail is sent with each refused call, inside Refuse and End frames, and as the body of a refused segment
+// request.
 type ErrorDetail struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Code    Code                   `protobuf:"varint,1,opt,name=code,proto3,enum=vtop.peer.v1.Code" json:"code,omitempty"`
@@ -598,20 +598,21 @@ func (x *Addresses) GetAdmin() string {
 	return ""
 }
 
-// NodeInfo is what a node says of itself.
+// NodeInfo is a node's description of itself.
 type NodeInfo struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Name      string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	StorageId []byte                 `protobuf:"bytes,2,opt,name=storage_id,json=storageId,proto3" json:"storage_id,omitempty"`
 	// server_id is the Raft server id kept inside raft.db.
 	ServerId string `protobuf:"bytes,3,opt,name=server_id,json=serverId,proto3" json:"server_id,omitempty"`
-	// incarnation is 0 until the node's Raft server runs: until then the process may be one on a copy of the node's disk.
+	// incarnation is 0 until the node's Raft server runs, because until then the process may be running on a copied
+	// disk.
 	Incarnation uint64 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	// boot_nonce makes a repeated registration of one start idempotent.
 	BootNonce []byte     `protobuf:"bytes,5,opt,name=boot_nonce,json=bootNonce,proto3" json:"boot_nonce,omitempty"`
 	Addresses *Addresses `protobuf:"bytes,6,opt,name=addresses,proto3" json:"addresses,omitempty"`
 	Rack      string     `protobuf:"bytes,7,opt,name=rack,proto3" json:"rack,omitempty"`
-	// feature_level is the highest the binary knows.
+	// feature_level is the highest level that the binary supports.
 	FeatureLevel  uint32 `protobuf:"varint,8,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
 	Version       string `protobuf:"bytes,9,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -842,7 +843,7 @@ func (x *PledgeMember) GetPeerAddr() string {
 
 type IdentifyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// node is the caller, so that two nodes of one name find each other before any cluster does.
+	// node is the caller. It lets two nodes with the same name detect the conflict before they join a cluster.
 	Node *NodeInfo `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// names asks what the answering node knows of these nodes, from its applied state and from its disk.
 	Names         []string `protobuf:"bytes,2,rep,name=names,proto3" json:"names,omitempty"`
@@ -904,15 +905,16 @@ type IdentifyResponse struct {
 	Pledge *PledgeState `protobuf:"bytes,4,opt,name=pledge,proto3" json:"pledge,omitempty"`
 	Leader *LeaderHint  `protobuf:"bytes,5,opt,name=leader,proto3" json:"leader,omitempty"`
 	Known  []*KnownNode `protobuf:"bytes,6,rep,name=known,proto3" json:"known,omitempty"`
-	// join and bootstrap_expect are the node's own configuration, compared between the nodes of a birth.
+	// join and bootstrap_expect are the node's own configuration. Nodes compare them before they bootstrap.
 	Join            []string `protobuf:"bytes,7,rep,name=join,proto3" json:"join,omitempty"`
 	BootstrapExpect uint32   `protobuf:"varint,8,opt,name=bootstrap_expect,json=bootstrapExpect,proto3" json:"bootstrap_expect,omitempty"`
 	// caught_up: the node applied an index that the leader gave after a barrier in its own term.
 	CaughtUp     bool   `protobuf:"varint,9,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
 	AppliedIndex uint64 `protobuf:"varint,10,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
-	// empty: the node holds neither Raft state nor data, and may be born into a cluster.
+	// empty: the node holds neither Raft state nor data, and may bootstrap a cluster.
 	Empty bool `protobuf:"varint,11,opt,name=empty,proto3" json:"empty,omitempty"`
-	// copy_of is set if another process runs on the caller's data directory: its peer address. The caller runs on a copy.
+	// copy_of is set if the caller runs on a copied data directory. It is the peer address of the process on the
+	// original.
 	CopyOf        string `protobuf:"bytes,12,opt,name=copy_of,json=copyOf,proto3" json:"copy_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1044,7 +1046,7 @@ type KnownNode struct {
 	// known to have been in. Both are 0 if the answering node does not know.
 	RaftIndex uint64 `protobuf:"varint,8,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
 	RaftTerm  uint64 `protobuf:"varint,9,opt,name=raft_term,json=raftTerm,proto3" json:"raft_term,omitempty"`
-	// boot_nonce is that of the start which had the incarnation.
+	// boot_nonce belongs to the start with that incarnation.
 	BootNonce     []byte `protobuf:"bytes,10,opt,name=boot_nonce,json=bootNonce,proto3" json:"boot_nonce,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1145,10 +1147,10 @@ func (x *KnownNode) GetBootNonce() []byte {
 
 type PledgeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// cluster_id was minted by the coordinator.
+	// cluster_id was generated by the coordinator.
 	ClusterId   []byte        `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Coordinator *PledgeMember `protobuf:"bytes,2,opt,name=coordinator,proto3" json:"coordinator,omitempty"`
-	// members is the whole first voter set, the coordinator among them.
+	// members lists all initial voters, including the coordinator.
 	Members         []*PledgeMember `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`
 	BootstrapExpect uint32          `protobuf:"varint,4,opt,name=bootstrap_expect,json=bootstrapExpect,proto3" json:"bootstrap_expect,omitempty"`
 	unknownFields   protoimpl.UnknownFields
@@ -1216,9 +1218,9 @@ func (x *PledgeRequest) GetBootstrapExpect() uint32 {
 type PledgeResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Granted bool                   `protobuf:"varint,1,opt,name=granted,proto3" json:"granted,omitempty"`
-	// pledge is the pledge that stands: this one if granted, an earlier one if not.
+	// pledge is the node's current pledge: the requested one if granted, otherwise an earlier one.
 	Pledge *PledgeState `protobuf:"bytes,2,opt,name=pledge,proto3" json:"pledge,omitempty"`
-	// reason says why not, naming both sides.
+	// reason explains a refusal, with the values of both sides.
 	Reason        string    `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	Node          *NodeInfo `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1286,9 +1288,9 @@ func (x *PledgeResponse) GetNode() *NodeInfo {
 type JoinRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  *NodeInfo              `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// cluster_id is what the node's data directory says; empty if it never had a cluster.
+	// cluster_id comes from the node's data directory; empty if it never had a cluster.
 	ClusterId []byte `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// replicas_lost: the node may have forgotten what its replicas held (I10).
+	// replicas_lost: the node's replicas may have lost data (I10).
 	ReplicasLost  bool   `protobuf:"varint,3,opt,name=replicas_lost,json=replicasLost,proto3" json:"replicas_lost,omitempty"`
 	LostReason    string `protobuf:"bytes,4,opt,name=lost_reason,json=lostReason,proto3" json:"lost_reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1769,7 +1771,7 @@ func (x *FenceItem) GetEpoch() int32 {
 
 type FenceResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// results stand in the order of the items, one each.
+	// results has one entry per item, in the same order.
 	Results       []*FenceResult `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1821,9 +1823,9 @@ type FenceResult struct {
 	LogEnd     int64       `protobuf:"varint,4,opt,name=log_end,json=logEnd,proto3" json:"log_end,omitempty"`
 	LogStart   int64       `protobuf:"varint,5,opt,name=log_start,json=logStart,proto3" json:"log_start,omitempty"`
 	Runs       []*EpochRun `protobuf:"bytes,6,rep,name=runs,proto3" json:"runs,omitempty"`
-	// high_watermark is the last one the replica was told; -1 if none.
+	// high_watermark is the last one that the replica received; -1 if none.
 	HighWatermark int64 `protobuf:"varint,7,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
-	// promised is the epoch that the replica's promise stands at, given or refused.
+	// promised is the epoch that the replica has promised, whether or not this request succeeded.
 	Promised      int32 `protobuf:"varint,8,opt,name=promised,proto3" json:"promised,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2067,7 +2069,7 @@ type LogEndsResult struct {
 	LastEpoch     int32                  `protobuf:"varint,7,opt,name=last_epoch,json=lastEpoch,proto3" json:"last_epoch,omitempty"`
 	HighWatermark int64                  `protobuf:"varint,8,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
 	Promised      int32                  `protobuf:"varint,9,opt,name=promised,proto3" json:"promised,omitempty"`
-	// state is the replica's own word: leading, following, promoting, lost, …
+	// state is the state that the replica reports: leading, following, promoting, lost, …
 	State         string `protobuf:"bytes,10,opt,name=state,proto3" json:"state,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2262,10 +2264,10 @@ func (x *ReadLogRequest) GetMaxBytes() int32 {
 type ReadLogResponse struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	SegmentBase int64                  `protobuf:"varint,1,opt,name=segment_base,json=segmentBase,proto3" json:"segment_base,omitempty"`
-	// next is the offset behind the last batch.
+	// next is the offset after the last batch.
 	Next   int64 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`
 	LogEnd int64 `protobuf:"varint,3,opt,name=log_end,json=logEnd,proto3" json:"log_end,omitempty"`
-	// batches are whole record batches of one segment, verbatim; at least one unless from is the end.
+	// batches are complete record batches of one segment, verbatim; at least one unless from is the end.
 	Batches       []byte `protobuf:"bytes,4,opt,name=batches,proto3" json:"batches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -25,9 +25,9 @@ type DamageVerdict int32
 
 const (
 	DamageVerdict_DAMAGE_VERDICT_UNSPECIFIED DamageVerdict = 0
-	// The source has put the segment on its list and will say later what it found.
+	// The source has queued the segment for a check.
 	DamageVerdict_DAMAGE_VERDICT_PENDING DamageVerdict = 1
-	// The segment is damaged, was marked, and is served no more.
+	// The segment is marked as damaged and is no longer served.
 	DamageVerdict_DAMAGE_VERDICT_BAD DamageVerdict = 2
 	// The source's own bytes verify.
 	DamageVerdict_DAMAGE_VERDICT_OK DamageVerdict = 3
@@ -83,7 +83,8 @@ func (DamageVerdict) EnumDescriptor() ([]byte, []int) {
 type SealTailRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Range *Range                 `protobuf:"bytes,1,opt,name=range,proto3" json:"range,omitempty"`
-	// epoch is the lease's as the caller knows it; another one is refused as fenced, and nothing is closed.
+	// epoch is the lease epoch that the caller expects. On a mismatch the call is refused as fenced, and nothing is
+	// closed.
 	Epoch         int32 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -137,7 +138,7 @@ type SealTailResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// sealed_end is where the tail was closed. All below it is committed, catalogued and durable here.
 	SealedEnd int64 `protobuf:"varint,1,opt,name=sealed_end,json=sealedEnd,proto3" json:"sealed_end,omitempty"`
-	// records_sealed are those that this call sealed: 0 if the tail was empty over a sealed prefix.
+	// records_sealed counts the records that this call sealed; 0 if the tail was empty.
 	RecordsSealed int64     `protobuf:"varint,2,opt,name=records_sealed,json=recordsSealed,proto3" json:"records_sealed,omitempty"`
 	Snapshot      *Snapshot `protobuf:"bytes,3,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -299,7 +300,7 @@ type Snapshot struct {
 	// replica_id is the leader's replica.
 	ReplicaId uint64 `protobuf:"varint,2,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
 	LogStart  int64  `protobuf:"varint,3,opt,name=log_start,json=logStart,proto3" json:"log_start,omitempty"`
-	// sealed_end is the end of the last segment, or the log start if there is none.
+	// sealed_end is the end of the last segment, or the log start if there are no segments.
 	SealedEnd     int64  `protobuf:"varint,4,opt,name=sealed_end,json=sealedEnd,proto3" json:"sealed_end,omitempty"`
 	HighWatermark int64  `protobuf:"varint,5,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
 	LogEnd        int64  `protobuf:"varint,6,opt,name=log_end,json=logEnd,proto3" json:"log_end,omitempty"`
@@ -489,9 +490,9 @@ type ReportDamageRequest struct {
 	// replica_id is the source's replica; a source that has another one by now ignores the report.
 	ReplicaId uint64 `protobuf:"varint,2,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
 	Base      int64  `protobuf:"varint,3,opt,name=base,proto3" json:"base,omitempty"`
-	// root is the catalogue's, which the bytes do not give.
+	// root is the hash in the catalogue, which the received bytes did not match.
 	Root []byte `protobuf:"bytes,4,opt,name=root,proto3" json:"root,omitempty"`
-	// chunk is the first that does not verify; -1 if it is the manifest.
+	// chunk is the first chunk that failed verification; -1 for the manifest.
 	Chunk         int64  `protobuf:"varint,5,opt,name=chunk,proto3" json:"chunk,omitempty"`
 	Reason        string `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields

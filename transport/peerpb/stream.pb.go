@@ -73,8 +73,8 @@ func (Purpose) EnumDescriptor() ([]byte, []int) {
 	return file_transport_peerpb_stream_proto_rawDescGZIP(), []int{0}
 }
 
-// Hello opens a Raft or stream connection, behind the preamble. HelloReply answers it, and only then does
-// either side send anything else.
+// Hello opens a Raft or stream connection, after the preamble. HelloReply answers it, and only then does either
+// side send anything else.
 type Hello struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// protocol is the version of what follows; 1.
@@ -302,7 +302,7 @@ type Follow struct {
 	Range     *Range                 `protobuf:"bytes,2,opt,name=range,proto3" json:"range,omitempty"`
 	ReplicaId uint64                 `protobuf:"varint,3,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
 	Epoch     int32                  `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// grant_index is the Raft index that the follower applies before it judges the request.
+	// grant_index is the Raft index that the follower applies before it checks the request.
 	GrantIndex    uint64 `protobuf:"varint,5,opt,name=grant_index,json=grantIndex,proto3" json:"grant_index,omitempty"`
 	Leader        string `protobuf:"bytes,6,opt,name=leader,proto3" json:"leader,omitempty"`
 	HighWatermark int64  `protobuf:"varint,7,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
@@ -488,8 +488,8 @@ type Refuse struct {
 	Handle uint32                 `protobuf:"varint,1,opt,name=handle,proto3" json:"handle,omitempty"`
 	Epoch  int32                  `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Error  *ErrorDetail           `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
-	// granted is the last epoch of the range that the follower knows to be granted: above epoch, it proves that the lease of the
-	// node that leads under epoch is over.
+	// granted is the latest epoch of the range that the follower knows. If it is above epoch, the leader's lease has
+	// ended.
 	Granted       int32 `protobuf:"varint,4,opt,name=granted,proto3" json:"granted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -553,7 +553,7 @@ func (x *Refuse) GetGranted() int32 {
 	return 0
 }
 
-// Reset tells a follower whose end is below the log start to begin again there, in one step.
+// Reset makes a follower whose log ends below the log start restart its log there, atomically.
 type Reset struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Handle      uint32                 `protobuf:"varint,1,opt,name=handle,proto3" json:"handle,omitempty"`
@@ -696,7 +696,7 @@ func (x *Unfollow) GetReason() string {
 type Beat struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Seq   uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
-	// sent_ns is the sender's monotonic clock; it comes back in nothing and is compared with no other clock.
+	// sent_ns is the sender's monotonic clock. It is never sent back or compared with another clock.
 	SentNs        int64  `protobuf:"varint,2,opt,name=sent_ns,json=sentNs,proto3" json:"sent_ns,omitempty"`
 	DiskOk        bool   `protobuf:"varint,3,opt,name=disk_ok,json=diskOk,proto3" json:"disk_ok,omitempty"`
 	DiskStalledMs uint32 `protobuf:"varint,4,opt,name=disk_stalled_ms,json=diskStalledMs,proto3" json:"disk_stalled_ms,omitempty"`
@@ -706,7 +706,8 @@ type Beat struct {
 	Leases        uint32 `protobuf:"varint,8,opt,name=leases,proto3" json:"leases,omitempty"`
 	AppliedIndex  uint64 `protobuf:"varint,9,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
 	NoSpace       bool   `protobuf:"varint,10,opt,name=no_space,json=noSpace,proto3" json:"no_space,omitempty"`
-	// durable_count counts fsyncs of the data disk that succeeded since the start: progress, not position.
+	// durable_count counts the successful fsyncs of the data disk since startup. It shows that the disk makes
+	// progress.
 	DurableCount  uint64 `protobuf:"varint,11,opt,name=durable_count,json=durableCount,proto3" json:"durable_count,omitempty"`
 	DiskReason    string `protobuf:"bytes,12,opt,name=disk_reason,json=diskReason,proto3" json:"disk_reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -832,14 +833,14 @@ type BeatAck struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Seq    uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
 	Leader bool                   `protobuf:"varint,2,opt,name=leader,proto3" json:"leader,omitempty"`
-	// quorum_verified: the answering leader heard from a majority of voters after the beat arrived.
+	// quorum_verified: the answering leader reached a majority of voters after the beat arrived.
 	QuorumVerified bool   `protobuf:"varint,3,opt,name=quorum_verified,json=quorumVerified,proto3" json:"quorum_verified,omitempty"`
 	Term           uint64 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
 	LeaderName     string `protobuf:"bytes,5,opt,name=leader_name,json=leaderName,proto3" json:"leader_name,omitempty"`
 	LeaderAddr     string `protobuf:"bytes,6,opt,name=leader_addr,json=leaderAddr,proto3" json:"leader_addr,omitempty"`
 	CommitIndex    uint64 `protobuf:"varint,7,opt,name=commit_index,json=commitIndex,proto3" json:"commit_index,omitempty"`
-	// unix_ms is the time of day at the voter, and steady_ms how long its clock has run on since somebody set it or its process
-	// started. unix_ms is 0 in an answer that says nothing of it, and -1 if the voter does not vouch for its clock.
+	// unix_ms is the voter's wall clock: 0 if this answer has no time, and -1 if the voter does not trust its clock.
+	// steady_ms is the time since that clock was last set, or since the process started.
 	UnixMs        int64  `protobuf:"varint,8,opt,name=unix_ms,json=unixMs,proto3" json:"unix_ms,omitempty"`
 	SteadyMs      uint64 `protobuf:"varint,9,opt,name=steady_ms,json=steadyMs,proto3" json:"steady_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -131,7 +131,7 @@ func TestHandshake_RefusesOldTLSAndNoCertificate(t *testing.T) {
 	old := c.ClientConfig("b")
 	old.MinVersion, old.MaxVersion = tls.VersionTLS12, tls.VersionTLS12
 	if _, _, err := shake(t, b.ServerConfig([]Role{Node}), old); err == nil {
-		t.Error("TLS 1.2 was taken")
+		t.Error("TLS 1.2 was accepted")
 	}
 	bare := c.ClientConfig("b")
 	bare.Certificates = nil
@@ -185,7 +185,7 @@ func TestIdentity_RenewsWithoutRestart(t *testing.T) {
 	// Case: a file is missing, and then exists again.
 	must(t, os.Rename(f.CA, f.CA+".away"))
 	if id.ReloadErr() == nil {
-		t.Error("a file is gone and nothing says so")
+		t.Error("the missing file was not reported")
 	}
 	must(t, os.Rename(f.CA+".away", f.CA))
 
@@ -268,7 +268,7 @@ func TestAuthority_RoundTripsAndLimits(t *testing.T) {
 		"no key":                   {a.CertPEM(), a.CertPEM()},
 	} {
 		if _, err := ParseAuthority(pair[0], pair[1]); err == nil {
-			t.Errorf("%s: taken for an authority", name)
+			t.Errorf("%s: accepted as an authority", name)
 		}
 	}
 	for _, name := range []string{"", "a/b", "a b", "ä", strings.Repeat("x", 64)} {

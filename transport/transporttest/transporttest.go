@@ -30,16 +30,16 @@ func (p patiently) Run() int {
 	return code
 }
 
-// claims are the port numbers that this process has for as long as it lives. They lie below those that the kernel gives
-// to outgoing connections, so that an address is still free when a node that was down starts again.
+// claims are the ports that this process has reserved until it exits. They are below the kernel's ephemeral range,
+// so that a node's address is still free when the node restarts.
 var claims struct {
 	sync.Mutex
 	next int
 	held []net.Listener
 }
 
-// FreeAddr is an address on loopback that nobody listens on now, TCP or UDP, and that no other test on this machine is
-// given.
+// FreeAddr returns a loopback address whose TCP and UDP ports are unused. No other test on this machine gets the
+// same one.
 func FreeAddr(t testing.TB) string {
 	t.Helper()
 	return net.JoinHostPort("127.0.0.1", FreePort(t))
@@ -93,8 +93,8 @@ func RefusingAddr(t testing.TB) string {
 	return addr
 }
 
-// Refuse is RefusingAddr without a test at hand: the address refuses until free is called. Its port is bound, so that
-// nobody else gets it, and nobody listens.
+// Refuse is like RefusingAddr, for callers without a test. The address refuses connections until free is called:
+// its port is bound, so that no other process gets it, but has no listener.
 func Refuse() (addr string, free func(), err error) {
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
 	if err != nil {

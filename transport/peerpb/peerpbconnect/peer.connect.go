@@ -2,11 +2,11 @@
 //
 // Source: transport/peerpb/peer.proto
 
-// Package vtop.peer.v1 is what one node says to another on the peer port, except record batches and the hot
-// frames of a replication stream, whose bytes are drawn in docs/format.md.
+// Package vtop.peer.v1 defines the messages between nodes on the peer port. Record batches and the frequent frames
+// of a replication stream don't use protobuf; see docs/format.md.
 //
-// Field numbers are never used twice. Identities are 16 raw bytes; a field of another length is refused.
-// Who calls, from which cluster and generation, is in the headers of each request, not in the messages.
+// Field numbers are never reused. Ids are 16 raw bytes; any other length is refused. The caller's name, cluster and
+// generation are in the request headers, not in the messages.
 package peerpbconnect
 
 import (
@@ -63,19 +63,20 @@ const (
 
 // PeerServiceClient is a client for the vtop.peer.v1.PeerService service.
 type PeerServiceClient interface {
-	// Identify says who the node is. It works before a cluster exists, and never changes anything.
+	// Identify returns the node's identity. It works before a cluster exists, and never changes anything.
 	Identify(context.Context, *connect.Request[peerpb.IdentifyRequest]) (*connect.Response[peerpb.IdentifyResponse], error)
-	// Pledge asks an empty node to be born into one cluster. A node pledges once, durably, for ever.
+	// Pledge asks an empty node to take part in the bootstrap of one cluster. The node stores its pledge durably, and
+	// never has two.
 	Pledge(context.Context, *connect.Request[peerpb.PledgeRequest]) (*connect.Response[peerpb.PledgeResponse], error)
 	// Join registers a node, or a new incarnation of it, with the Raft leader.
 	Join(context.Context, *connect.Request[peerpb.JoinRequest]) (*connect.Response[peerpb.JoinResponse], error)
-	// Propose hands a command to the Raft leader and returns what applying it said.
+	// Propose sends a command to the Raft leader and returns the result of applying it.
 	Propose(context.Context, *connect.Request[peerpb.ProposeRequest]) (*connect.Response[peerpb.ProposeResponse], error)
-	// ReadIndex returns a commit index that the leader gave after a barrier in its own term.
+	// ReadIndex returns the leader's commit index, read after a barrier in its own term.
 	ReadIndex(context.Context, *connect.Request[peerpb.ReadIndexRequest]) (*connect.Response[peerpb.ReadIndexResponse], error)
 	// Fence asks replicas to promise epochs. When it returns, given promises are durable (I6).
 	Fence(context.Context, *connect.Request[peerpb.FenceRequest]) (*connect.Response[peerpb.FenceResponse], error)
-	// LogEnds asks how far replicas have come. It changes nothing.
+	// LogEnds returns the log ends of replicas. It changes nothing.
 	LogEnds(context.Context, *connect.Request[peerpb.LogEndsRequest]) (*connect.Response[peerpb.LogEndsResponse], error)
 	// ReadLog reads durable batches of a replica that promised the caller's epoch.
 	ReadLog(context.Context, *connect.Request[peerpb.ReadLogRequest]) (*connect.Response[peerpb.ReadLogResponse], error)
@@ -225,19 +226,20 @@ func (c *peerServiceClient) TransferLease(ctx context.Context, req *connect.Requ
 
 // PeerServiceHandler is an implementation of the vtop.peer.v1.PeerService service.
 type PeerServiceHandler interface {
-	// Identify says who the node is. It works before a cluster exists, and never changes anything.
+	// Identify returns the node's identity. It works before a cluster exists, and never changes anything.
 	Identify(context.Context, *connect.Request[peerpb.IdentifyRequest]) (*connect.Response[peerpb.IdentifyResponse], error)
-	// Pledge asks an empty node to be born into one cluster. A node pledges once, durably, for ever.
+	// Pledge asks an empty node to take part in the bootstrap of one cluster. The node stores its pledge durably, and
+	// never has two.
 	Pledge(context.Context, *connect.Request[peerpb.PledgeRequest]) (*connect.Response[peerpb.PledgeResponse], error)
 	// Join registers a node, or a new incarnation of it, with the Raft leader.
 	Join(context.Context, *connect.Request[peerpb.JoinRequest]) (*connect.Response[peerpb.JoinResponse], error)
-	// Propose hands a command to the Raft leader and returns what applying it said.
+	// Propose sends a command to the Raft leader and returns the result of applying it.
 	Propose(context.Context, *connect.Request[peerpb.ProposeRequest]) (*connect.Response[peerpb.ProposeResponse], error)
-	// ReadIndex returns a commit index that the leader gave after a barrier in its own term.
+	// ReadIndex returns the leader's commit index, read after a barrier in its own term.
 	ReadIndex(context.Context, *connect.Request[peerpb.ReadIndexRequest]) (*connect.Response[peerpb.ReadIndexResponse], error)
 	// Fence asks replicas to promise epochs. When it returns, given promises are durable (I6).
 	Fence(context.Context, *connect.Request[peerpb.FenceRequest]) (*connect.Response[peerpb.FenceResponse], error)
-	// LogEnds asks how far replicas have come. It changes nothing.
+	// LogEnds returns the log ends of replicas. It changes nothing.
 	LogEnds(context.Context, *connect.Request[peerpb.LogEndsRequest]) (*connect.Response[peerpb.LogEndsResponse], error)
 	// ReadLog reads durable batches of a replica that promised the caller's epoch.
 	ReadLog(context.Context, *connect.Request[peerpb.ReadLogRequest]) (*connect.Response[peerpb.ReadLogResponse], error)

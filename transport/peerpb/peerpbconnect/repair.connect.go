@@ -45,12 +45,12 @@ const (
 
 // RepairServiceClient is a client for the vtop.peer.v1.RepairService service.
 type RepairServiceClient interface {
-	// SealTail closes the tail of a range at its leader, and returns once all up to the end at which it was
-	// closed is committed, sealed and catalogued: with the list of sealed segments.
+	// SealTail closes the tail of a range on its leader. It returns the list of sealed segments once the closed tail
+	// is committed, sealed and in the catalogue.
 	SealTail(context.Context, *connect.Request[peerpb.SealTailRequest]) (*connect.Response[peerpb.SealTailResponse], error)
 	// ListSealed returns the same list without closing the tail.
 	ListSealed(context.Context, *connect.Request[peerpb.ListSealedRequest]) (*connect.Response[peerpb.ListSealedResponse], error)
-	// ReportDamage tells a source that bytes it sent do not verify, so that it looks for itself.
+	// ReportDamage reports to a source that its bytes failed verification, so that it checks its own copy.
 	ReportDamage(context.Context, *connect.Request[peerpb.ReportDamageRequest]) (*connect.Response[peerpb.ReportDamageResponse], error)
 }
 
@@ -110,12 +110,12 @@ func (c *repairServiceClient) ReportDamage(ctx context.Context, req *connect.Req
 
 // RepairServiceHandler is an implementation of the vtop.peer.v1.RepairService service.
 type RepairServiceHandler interface {
-	// SealTail closes the tail of a range at its leader, and returns once all up to the end at which it was
-	// closed is committed, sealed and catalogued: with the list of sealed segments.
+	// SealTail closes the tail of a range on its leader. It returns the list of sealed segments once the closed tail
+	// is committed, sealed and in the catalogue.
 	SealTail(context.Context, *connect.Request[peerpb.SealTailRequest]) (*connect.Response[peerpb.SealTailResponse], error)
 	// ListSealed returns the same list without closing the tail.
 	ListSealed(context.Context, *connect.Request[peerpb.ListSealedRequest]) (*connect.Response[peerpb.ListSealedResponse], error)
-	// ReportDamage tells a source that bytes it sent do not verify, so that it looks for itself.
+	// ReportDamage reports to a source that its bytes failed verification, so that it checks its own copy.
 	ReportDamage(context.Context, *connect.Request[peerpb.ReportDamageRequest]) (*connect.Response[peerpb.ReportDamageResponse], error)
 }
 
