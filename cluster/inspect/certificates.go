@@ -91,7 +91,8 @@ func refusedProblem(node vtop.NodeName, err error) (adminapi.Problem, bool) {
 	if !errors.As(err, &e) || e.Code != adminapi.CodeCertificate {
 		return adminapi.Problem{}, false
 	}
-	return adminapi.Problem{Kind: kindCertRefused, Subject: string(node), Message: e.Message, Hint: e.Hint}, true
+	return adminapi.Problem{Kind: kindCertRefused, Subject: string(node), Node: string(node),
+		Message: e.Message, Hint: e.Hint}, true
 }
 
 // roughly is a duration as a person would say it.

@@ -27,8 +27,8 @@ type gossipPath struct {
 	fault    adminapi.LocalGossipFault
 }
 
-// judgeGossip reports the gossip ports that living nodes can't reach.
-func (p *picture) judgeGossip(s *adminapi.Status) {
+// checkGossip reports the gossip ports that living nodes can't reach.
+func (p *picture) checkGossip(s *adminapi.Status) {
 	var paths []gossipPath
 	for name, local := range p.locals {
 		for _, f := range local.GossipFaults {
@@ -86,7 +86,7 @@ func blockedNode(paths []gossipPath) string {
 // own.
 func gossipProblem(node string, paths []gossipPath) adminapi.Problem {
 	problem := adminapi.Problem{
-		Kind: kindGossipBlocked, Subject: node,
+		Kind: kindGossipBlocked, Subject: node, Node: node,
 		Hint: "let UDP and TCP through to this port from every node, in both directions; is --gossip-advertise right, " +
 			"and --gossip-key the one of the others?",
 	}

@@ -43,7 +43,7 @@ func TestStatus_BlockedGossipPort(t *testing.T) {
 				})
 			}
 			s := &adminapi.Status{}
-			p.judgeGossip(s)
+			p.checkGossip(s)
 			if len(s.Problems) != len(c.want) {
 				t.Fatalf("problems %+v, want %q", s.Problems, c.want)
 			}

@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -99,6 +100,12 @@ func (p *picture) lease(t *fsm.Topic, r *fsm.Range) adminapi.Lease {
 	}
 	leader := p.leader(r)
 	out.State, out.Reason = p.stateOf(r, leader)
+	if o := p.outageOf(r); o != nil {
+		out.Needs = o.needs
+		if o.noMajority && out.State != "serving" {
+			out.State, out.Reason = "unavailable", cmp.Or(out.Reason, o.reason())
+		}
+	}
 	if leader != nil && leader.Role == "leading" {
 		out.HighWatermark, out.LogEnd = leader.HighWatermark, leader.LogEnd
 		out.LogStart = max(out.LogStart, leader.LogStart)
@@ -217,6 +224,21 @@ func (p *picture) getLease(_ context.Context, req adminapi.RangeRequest) (*admin
 	if err != nil {
 		return nil, err
 	}
+	return p.leaseDetail(t, r), nil
+}
+
+func (p *picture) getTopicLeases(_ context.Context, req adminapi.TopicRequest) (out []*adminapi.LeaseDetail, _ error) {
+	t, err := topicNamed(p.state, req.Topic)
+	if err != nil {
+		return nil, err
+	}
+	for r := range p.state.RangesOfTopic(t.ID) {
+		out = append(out, p.leaseDetail(t, r))
+	}
+	return out, nil
+}
+
+func (p *picture) leaseDetail(t *fsm.Topic, r *fsm.Range) *adminapi.LeaseDetail {
 	out := &adminapi.LeaseDetail{
 		Lease: p.lease(t, r), TopicID: t.ID.String(), Incarnation: uint64(r.Lease.Incarnation),
 		Why: r.GrantReason, TimeLeftMS: adminapi.Unknown, ConfigVersion: r.ConfigVersion,
@@ -238,7 +260,7 @@ func (p *picture) getLease(_ context.Context, req adminapi.RangeRequest) (*admin
 		})
 	}
 	out.Changes = changesOf(r)
-	return out, nil
+	return out
 }
 
 // changesOf lists the last changes of a lease, newest first, each with where its epoch starts if that is known.

@@ -107,7 +107,7 @@ func verdictOf(n *cluster.Node, name vtop.NodeName) adminapi.LocalVerdict {
 	return adminapi.LocalVerdict{
 		Node: string(name), Alive: v.Alive, Reason: v.Reason, SilentMS: v.SilentFor.Milliseconds(),
 		DiskStalledMS: v.Health.DiskStalled.Milliseconds(), DiskFailing: v.Health.DiskFailing, NoSpace: v.Health.NoSpace,
-		FreeBytes: freeBytes(v.Health.FreeBytes),
+		FreeBytes: freeBytes(v.Health.FreeBytes), Incarnation: uint64(v.Incarnation),
 	}
 }
 

@@ -16,8 +16,12 @@ import (
 
 // alive is the Raft leader's verdict, by which leases are given; without one, whether the node answered just now.
 func (p *picture) alive(name vtop.NodeName) bool {
-	if v, ok := p.verdicts()[name]; ok {
-		return v.Alive
+	if p.judge != nil {
+		for _, v := range p.judge.Verdicts {
+			if v.Node == string(name) {
+				return v.Alive
+			}
+		}
 	}
 	return p.locals[name] != nil
 }

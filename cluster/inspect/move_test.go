@@ -227,7 +227,7 @@ func TestHeal(t *testing.T) {
 	w.apply(&fsm.SetHeal{Paused: true, Why: "moving racks"})
 	p = w.look()
 	s := &adminapi.Status{}
-	p.judgeRepairs(s)
+	p.checkRepairs(s)
 	if h = p.heal(); !h.Paused || h.Why != "moving racks" || len(s.Problems) != 1 || s.Problems[0].Kind != "heal_paused" {
 		t.Fatalf("got %+v, %+v", h, s.Problems)
 	}

@@ -18,7 +18,7 @@ func TestStatus_NodeThatAnswersIsNotDown(t *testing.T) {
 			p.locals["n3"] = &adminapi.Local{Node: "n3"}
 		}
 		s := &adminapi.Status{Nodes: []adminapi.Node{{Name: "n3", State: "active", PeerAddr: "n3:9640"}}}
-		p.judgeNodes(s)
+		p.checkNodes(s)
 		want, words := "node_down", "start vtopd"
 		if answers {
 			want, words = "node_unfit", "n3:9640"
@@ -41,11 +41,11 @@ func TestStatus_FullDisksComeFirst(t *testing.T) {
 		Nodes:    []adminapi.Node{{Name: "n3", State: "active", Alive: true}},
 		Problems: []adminapi.Problem{{Kind: "no_raft_leader"}},
 	}
-	p.judgeNodes(s)
-	fullDisksFirst(s.Problems)
+	p.checkNodes(s)
+	sortProblems(s.Problems)
 	if len(s.Problems) != 2 || s.Problems[0].Kind != "disk_full" ||
-		s.Problems[0].Message != "/data/n3 has 0 B free, and accepts records once 64 MiB are free; 16 MiB are kept for "+
-			"deleting topics and moving leases" {
+		s.Problems[0].Message != "/data/n3 needs 64 MiB more (0 B free, 64 MiB reserve). Until then the node accepts "+
+			"no records; reads continue, and 16 MiB are set aside for deleting topics and moving leases" {
 		t.Errorf("%+v", s.Problems)
 	}
 }

@@ -41,6 +41,7 @@ func (a *Admin) handleTopics(mux *http.ServeMux) {
 	adminapi.DeleteTopic.Handle(mux, a.deleteTopic)
 	adminapi.ListLeases.Handle(mux, surveying(a, ofTopic, (*picture).listLeases))
 	adminapi.GetLease.Handle(mux, surveying(a, ofTopic, (*picture).getLease))
+	adminapi.GetTopicLeases.Handle(mux, surveying(a, ofTopic, (*picture).getTopicLeases))
 	adminapi.TransferLease.Handle(mux, a.transferLease)
 	adminapi.ListSegments.Handle(mux, a.listSegments)
 	adminapi.ListLocalSegments.Handle(mux, a.localSegments)

@@ -19,7 +19,7 @@ func TestStatus_CoordinatorSlots(t *testing.T) {
 	problem := func() string {
 		t.Helper()
 		s := &adminapi.Status{}
-		if w.look().judgeSlots(s); len(s.Problems) == 0 {
+		if w.look().checkSlots(s); len(s.Problems) == 0 {
 			return ""
 		}
 		return s.Problems[0].Kind + ": " + s.Problems[0].Message

@@ -55,7 +55,7 @@ func differences(h *adminapi.StateHashes) []adminapi.Problem {
 		}
 	}
 	p := adminapi.Problem{
-		Kind: "metadata_differs", Subject: strings.Join(differ, ", "),
+		Kind: kindMetadataDiffers, Subject: strings.Join(differ, ", "),
 		Message: fmt.Sprintf("has other metadata than %s at index %d", strings.Join(same, ", "), h.Index),
 		Hint: "stop vtopd there, move raft/ in its data directory away, and start it again: it gets the metadata from " +
 			"the other nodes, and its records stay",

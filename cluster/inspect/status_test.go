@@ -14,7 +14,10 @@ import (
 
 // status is what vtopctl status gets from a picture of w.
 func (w *world) status(p *picture, copies ...meta.Copy) *adminapi.Status {
-	leader, _ := w.RaftLeader()
+	leader, known := w.RaftLeader()
+	if !known {
+		leader = ""
+	}
 	s := &adminapi.Status{RaftLeader: string(leader), Health: "ok"}
 	if w.state.Coordinator(0).Holder == "" {
 		grants := &fsm.GrantCoordinators{}

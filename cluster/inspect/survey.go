@@ -3,6 +3,8 @@ package inspect
 import (
 	"context"
 	"fmt"
+	"strings"
+	"syscall"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -30,11 +32,16 @@ type survey struct {
 	uptimes map[vtop.NodeName]time.Duration
 	// refusals are of nodes that could not be asked because one end did not take the other's certificate.
 	refusals []adminapi.Problem
+	// unreachable are the nodes that neither responded nor refused the connection, so they may still be running.
+	unreachable map[vtop.NodeName]bool
+	// reaches caches the results of picture.reachOf.
+	reaches map[vtop.NodeName]reach
 }
 
 func newSurvey() *survey {
 	return &survey{locals: map[vtop.NodeName]*adminapi.Local{}, others: map[vtop.NodeName]string{},
-		uptimes: map[vtop.NodeName]time.Duration{}}
+		uptimes: map[vtop.NodeName]time.Duration{}, unreachable: map[vtop.NodeName]bool{},
+		reaches: map[vtop.NodeName]reach{}}
 }
 
 // survey asks every node that was not removed what it alone knows.
@@ -46,6 +53,10 @@ func (a *Admin) survey(ctx context.Context, state *fsm.State, topic string) *sur
 	})
 	a.logSilent(errs)
 	out := newSurvey()
+	for name, err := range errs {
+		// An adminapi.Error keeps only the text of the network error.
+		out.unreachable[name] = !strings.Contains(err.Error(), syscall.ECONNREFUSED.Error())
+	}
 	for node := range state.Nodes() {
 		if local := locals[node.Name]; local != nil {
 			out.add(node, vtop.Generation(state.Cluster().Generation), local)

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -12,34 +13,80 @@ import (
 )
 
 func leaseCommand(o *options) *cobra.Command {
-	cmd := &cobra.Command{Use: "lease", Short: "Who may write what, since when, up to where it is safe"}
+	cmd := &cobra.Command{Use: "lease", Short: "Show and move the leadership of ranges"}
 	cmd.AddCommand(leaseListCommand(o), leaseShowCommand(o), leaseTransferCommand(o))
 	return cmd
 }
 
 func leaseListCommand(o *options) *cobra.Command {
-	return &cobra.Command{
+	var filter leaseFilter
+	cmd := &cobra.Command{
 		Use:   "list [TOPIC]",
-		Short: "List the leases of all topics, or of one",
-		Long: `Lists a line for each range: who leads it under which epoch, the committed floor (promised for ever), the high
-watermark, the log end and the log start, and its replicas with their lag. A question mark is a position that
-could not be learned.`,
-		Args: cobra.MaximumNArgs(1),
+		Short: "List the leader, offsets and replicas of each range",
+		Long: `Lists the ranges of all topics, or of one: the leader (the lease holder) and its epoch, the committed floor,
+the high watermark, the log end and start, and the replicas with their lag. Records below the floor are permanently
+committed. A question mark is an offset that is not known.`,
+		Example: "  vtopctl lease list --unavailable\n  vtopctl lease list orders --node n2",
+		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return show(o, cmd, adminapi.ListLeases, adminapi.OfTopic{Topic: strings.Join(args, "")}, drawLeases)
+			leases, err := call(o, cmd, adminapi.ListLeases, adminapi.OfTopic{Topic: strings.Join(args, "")})
+			if err != nil {
+				return err
+			}
+			leases = slices.DeleteFunc(leases, filter.excludes)
+			if len(leases) == 0 && filter.node != "" {
+				if err := requireNode(o, cmd, filter.node); err != nil {
+					return err
+				}
+			}
+			return o.print(cmd, leases, func(w io.Writer) { drawLeases(w, leases) })
 		},
 	}
+	cmd.Flags().BoolVar(&filter.unavailable, "unavailable", false, "list only ranges that take no writes")
+	cmd.Flags().StringVar(&filter.node, "node", "", "list only ranges that have a replica on this node")
+	return cmd
+}
+
+// leaseFilter holds the flags of lease list. A range must match all of them.
+type leaseFilter struct {
+	unavailable bool
+	node        string
+}
+
+func (f leaseFilter) excludes(l adminapi.Lease) bool {
+	if f.unavailable && leaseState(l) == "serving" {
+		return true
+	}
+	return f.node != "" && !slices.ContainsFunc(l.Replicas, func(r adminapi.Replica) bool { return r.Node == f.node })
+}
+
+// requireNode fails for an unknown node, so that a typo does not look like a node without problems.
+func requireNode(o *options, cmd *cobra.Command, name string) error {
+	nodes, err := call(o, cmd, adminapi.ListNodes, adminapi.None{})
+	if err != nil || slices.ContainsFunc(nodes, func(n adminapi.Node) bool { return n.Name == name }) {
+		return err
+	}
+	return adminapi.Errorf(adminapi.CodeNotFound, "node %q not found", name).WithHint("vtopctl node list shows the nodes")
+}
+
+// leaseState returns "serving" only for a range that takes writes.
+func leaseState(l adminapi.Lease) string {
+	switch {
+	case l.Needs != "" && l.State == "serving":
+		return "read-only: needs " + l.Needs
+	case l.Needs != "" && l.State == "unavailable":
+		return "unavailable: needs " + l.Needs
+	case l.Reason != "":
+		return l.State + ": " + l.Reason
+	}
+	return l.State
 }
 
 func drawLeases(w io.Writer, leases []adminapi.Lease) {
 	table(w, "RANGE HOLDER EPOCH FLOOR HIGH-WATERMARK LOG-END LOG-START REPLICAS STATE", leases,
 		func(l adminapi.Lease) row {
-			state := l.State
-			if l.Reason != "" {
-				state += " (" + l.Reason + ")"
-			}
 			return row{rangeName(l.Topic, l.Range), l.Holder, l.Epoch, l.Floor, l.HighWatermark, l.LogEnd, l.LogStart,
-				replicasText(l.Replicas), state}
+				replicasText(l.Replicas), leaseState(l)}
 		})
 }
 
@@ -64,10 +111,14 @@ func replicasText(replicas []adminapi.Replica) string {
 
 func leaseShowCommand(o *options) *cobra.Command {
 	return &cobra.Command{
-		Use:   "show TOPIC/N",
-		Short: "Show the whole story of one range",
-		Args:  cobra.ExactArgs(1),
+		Use:     "show TOPIC[/N]",
+		Short:   "Show the lease, replicas and history of one range, or of all ranges of a topic",
+		Example: "  vtopctl lease show orders/0\n  vtopctl lease show orders",
+		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if args[0] != "" && !strings.Contains(args[0], "/") {
+				return show(o, cmd, adminapi.GetTopicLeases, adminapi.TopicRequest{Topic: args[0]}, drawTopicLeases)
+			}
 			r, err := rangeArg(args[0])
 			if err != nil {
 				return err
@@ -77,14 +128,24 @@ func leaseShowCommand(o *options) *cobra.Command {
 	}
 }
 
+func drawTopicLeases(w io.Writer, leases []*adminapi.LeaseDetail) {
+	for i, l := range leases {
+		if i > 0 {
+			fmt.Fprint(w, "\n---\n\n")
+		}
+		drawLease(w, l)
+	}
+}
+
 func drawLease(w io.Writer, l *adminapi.LeaseDetail) {
 	fmt.Fprintf(w, "range           %s/%d (topic id %s)\n", l.Topic, l.Range, l.TopicID)
-	fmt.Fprintf(w, "state           %s", l.State)
-	if l.Reason != "" {
-		fmt.Fprintf(w, ": %s", l.Reason)
+	state := leaseState(l.Lease)
+	fmt.Fprint(w, wrapped("state           ", state))
+	if !strings.Contains(state, l.Reason) {
+		fmt.Fprint(w, wrapped("reason          ", l.Reason))
 	}
-	fmt.Fprintf(w, "\nholder          %s (incarnation %d)\n", orDash(l.Holder), l.Incarnation)
-	fmt.Fprintf(w, "epoch           %d, since %s: %s\n", l.Epoch, moment(l.Since), orDash(l.Why))
+	fmt.Fprintf(w, "holder          %s (incarnation %d)\n", orDash(l.Holder), l.Incarnation)
+	fmt.Fprint(w, wrapped("epoch           ", fmt.Sprintf("%d, since %s: %s", l.Epoch, moment(l.Since), orDash(l.Why))))
 	fmt.Fprintf(w, "time left       %s by the holder's clock\n", milliseconds(l.TimeLeftMS))
 	fmt.Fprintf(w, "committed floor %s\nhigh watermark  %s\nlog end         %s\nlog start       %s\n\n",
 		number(l.Floor), number(l.HighWatermark), number(l.LogEnd), number(l.LogStart))
@@ -121,7 +182,7 @@ func leaseTransferCommand(o *options) *cobra.Command {
 				})
 		},
 	}
-	cmd.Flags().StringVar(&to, "to", "", "node that is to hold the lease; a voter of the range")
+	cmd.Flags().StringVar(&to, "to", "", "node to move the lease to; it must have a voting replica of the range")
 	if err := cmd.MarkFlagRequired("to"); err != nil {
 		panic(err)
 	}

@@ -6,7 +6,6 @@ import (
 	"io"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -28,20 +27,6 @@ func (o *options) print(cmd *cobra.Command, v any, draw func(w io.Writer)) error
 
 // row is one line of a table. Empty cells are shown as a dash, and what was not learned as a question mark.
 type row []any
-
-// table writes a row for each item under a header, in columns.
-func table[T any](out io.Writer, header string, items []T, cells func(T) row) {
-	w := tabwriter.NewWriter(out, 0, 4, 3, ' ', 0)
-	fmt.Fprintln(w, strings.ReplaceAll(header, " ", "\t"))
-	for _, item := range items {
-		var texts []string
-		for _, cell := range cells(item) {
-			texts = append(texts, cellText(cell))
-		}
-		fmt.Fprintln(w, strings.Join(texts, "\t"))
-	}
-	_ = w.Flush()
-}
 
 func cellText(cell any) string {
 	switch v := cell.(type) {

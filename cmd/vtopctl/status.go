@@ -1,43 +1,88 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
+	"sync"
+	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
+const (
+	// screenHeight is the number of lines that the status fills at most without --all. It leaves room for the error
+	// message and the prompt on a terminal of 24 lines.
+	screenHeight = 22
+	// shownSymptoms is the number of symptoms that are listed under one cause without --all.
+	shownSymptoms = 3
+	// probeTimeout limits the attempt to reach the nodes that the cluster cannot reach.
+	probeTimeout = time.Second
+)
+
 func statusCommand(o *options) *cobra.Command {
-	return &cobra.Command{
+	var all bool
+	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "What is well and what is not",
-		Long: `Shows the cluster as the answering node sees it: its nodes, its ranges, and every problem with what to do.
-Exit code 0 if all is well or only degraded, 1 if some range takes no writes or the node is in no cluster yet.`,
+		Short: "Show whether anything is unavailable, why, and what to do",
+		Long: `Shows the cluster as the responding node sees it, on one screen. The first line says whether any range takes
+no writes, and what to do. The root causes follow, the most urgent first, each with its symptoms.
+
+The exit code is 0 if all ranges take writes, and 1 if some range does not or the node is not ready.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, err := once(o, cmd, adminapi.GetStatus, adminapi.None{}) // a node that is not ready answers, too
+			s, err := once(o, cmd, adminapi.GetStatus, adminapi.None{}) // a node responds even if it is not ready
 			if err != nil {
 				return err
 			}
-			if err := o.print(cmd, s, func(w io.Writer) { drawStatus(w, s) }); err != nil {
-				return err
-			}
-			return judge(s)
+			err = o.print(cmd, s, func(w io.Writer) { drawStatus(w, s, probeUnreachable(cmd.Context(), o, s.Nodes), all) })
+			return cmp.Or(err, statusError(s))
 		},
 	}
+	cmd.Flags().BoolVar(&all, "all", false, "list every problem and every node, even if that takes more than one screen")
+	return cmd
 }
 
-// judge is nil if every range takes writes, as far as the node can tell.
-func judge(s *adminapi.Status) error {
+// probeUnreachable returns the nodes that the cluster cannot reach but vtopctl can. The cluster alone cannot
+// distinguish a machine that is off from one behind a broken network.
+func probeUnreachable(ctx context.Context, o *options, nodes []adminapi.Node) []string {
+	f, err := o.fleet()
+	if err != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	running := make([]string, len(nodes))
+	var wg sync.WaitGroup
+	for i, n := range nodes {
+		if n.Condition != adminapi.NodeUnreachable {
+			continue
+		}
+		client := f.client(n.AdminAddr)
+		wg.Go(func() {
+			if l, err := adminapi.GetLocal.Call(ctx, client, adminapi.OfTopic{}); err == nil && l.StorageID == n.StorageID {
+				running[i] = n.Name
+			}
+		})
+	}
+	wg.Wait()
+	return slices.DeleteFunc(running, func(name string) bool { return name == "" })
+}
+
+// statusError returns nil if every range is known to take writes.
+func statusError(s *adminapi.Status) error {
 	switch {
 	case s.ClusterID == "":
 		return &exitError{exitFailed, fmt.Errorf("node %s is in no cluster yet", s.Node)}
 	case !s.Ready:
-		return &exitError{exitFailed, fmt.Errorf("node %s is not ready: what the cluster is doing is not known here", s.Node)}
+		return &exitError{exitFailed, fmt.Errorf("node %s is not ready: it does not know the state of the cluster", s.Node)}
 	case s.Health == "unavailable":
 		return &exitError{exitFailed, fmt.Errorf("%d of %d ranges take no writes", s.Counts.Ranges-s.Counts.RangesServing,
 			s.Counts.Ranges)}
@@ -45,62 +90,134 @@ func judge(s *adminapi.Status) error {
 	return nil
 }
 
-func drawStatus(w io.Writer, s *adminapi.Status) {
-	if s.ClusterID == "" {
-		fmt.Fprintf(w, "node    %s, in no cluster yet\nwaits   %s\n", s.Node, orDash(s.Reason))
-		return
-	}
+// drawStatus prints the summary, the causes, the totals and the nodes. Without all, it leaves out what does not fit on
+// one screen: first the nodes, then the least urgent causes. running is the result of probeUnreachable.
+func drawStatus(w io.Writer, s *adminapi.Status, running []string, all bool) {
+	head := statusHead(s, running)
 	if !s.Ready {
-		fmt.Fprintf(w, "cluster %s\nnode    %s, not ready: it can't tell of the others\nwaits   %s\n", s.ClusterID, s.Node,
-			orDash(s.Reason))
+		fmt.Fprint(w, head, "\n", notReadyText(s), problemsText(s.Problems))
 		return
 	}
-	fmt.Fprintf(w, "cluster %s, generation %s, feature level %d\n", s.ClusterID, vtop.Generation(s.Generation),
-		s.FeatureLevel)
-	drawRecoveries(w, s.Recoveries)
-	fmt.Fprintf(w, "health  %s\nraft    leader %s, applied index %d on %s\n", s.Health, orDash(s.RaftLeader),
-		s.AppliedIndex, s.Node)
-	fmt.Fprintf(w, "nodes   %d of %d alive\n", s.Counts.NodesAlive, s.Counts.Nodes)
-	fmt.Fprintf(w, "ranges  %d in %d topics: %d serving, %d promoting, %d unavailable\n\n",
-		s.Counts.Ranges, s.Counts.Topics, s.Counts.RangesServing, s.Counts.RangesPromoting, s.Counts.RangesUnavailable)
-	drawNodes(w, s.Nodes)
-	for _, n := range s.Nodes {
-		if n.Starting {
-			fmt.Fprintf(w, "\n%s started %d s ago and is catching up\n", n.Name, n.UptimeMS/1000)
+	totals := totalsText(s, all)
+	room := screenHeight - height(head+totals) - 2 // an empty line, and the last line that points to --all
+	fmt.Fprint(w, head)
+	var hidden []string
+	for i, c := range s.Causes {
+		text := causeText(c, all)
+		if !all && i > 0 && height(text) > room {
+			hidden = append(hidden, english.Plural(len(s.Causes)-i, "more cause", ""))
+			break
 		}
+		fmt.Fprint(w, text)
+		room -= height(text)
 	}
-	drawDrills(w, s.Nodes)
-	if len(s.Problems) > 0 {
-		fmt.Fprintln(w)
+	fmt.Fprint(w, "\n", totals)
+	var nodes strings.Builder
+	drawNodeStates(&nodes, s.Nodes)
+	if all || len(hidden) == 0 && height(nodes.String()) < room {
+		fmt.Fprint(w, "\n", nodes.String())
+	} else {
+		hidden = append(hidden, "the nodes")
 	}
-	for _, p := range s.Problems {
-		fmt.Fprintf(w, "%s: %s: %s\n", p.Kind, p.Subject, p.Message)
+	if len(s.Problems) > len(s.Causes) {
+		hidden = append(hidden, english.Plural(len(s.Problems), "individual problem", ""))
+	}
+	if all {
+		fmt.Fprint(w, problemsText(s.Problems))
+	} else if len(hidden) > 0 {
+		fmt.Fprintf(w, "(vtopctl status --all also lists %s)\n", english.WordSeries(hidden, "and"))
+	}
+}
+
+func height(text string) int { return strings.Count(text, "\n") }
+
+// statusHead returns the summary, and what is known about nodes that are running but not alive.
+func statusHead(s *adminapi.Status, running []string) string {
+	text := wrapped("", cmp.Or(s.Summary, "health: "+s.Health)) // an older vtopd sends no summary
+	if len(running) > 0 {
+		text += wrapped("", fmt.Sprintf("The network between the nodes is cut: vtopctl reaches %s, but %s does not",
+			english.WordSeries(running, "and"), s.Node))
+	}
+	starting := slices.DeleteFunc(slices.Clone(s.Nodes), func(n adminapi.Node) bool { return !n.Starting })
+	if len(starting) > 2 {
+		return text + fmt.Sprintf("%d nodes have just started and are catching up\n", len(starting))
+	}
+	for _, n := range starting {
+		text += fmt.Sprintf("%s started %d s ago and is catching up\n", n.Name, n.UptimeMS/1000)
+	}
+	return text
+}
+
+func notReadyText(s *adminapi.Status) string {
+	reason := wrapped("reason  ", orDash(s.Reason))
+	if s.ClusterID == "" {
+		return fmt.Sprintf("node    %s, in no cluster yet\n%s", s.Node, reason)
+	}
+	return fmt.Sprintf("cluster %s\nnode    %s, not ready\n%s", s.ClusterID, s.Node, reason)
+}
+
+func causeText(c adminapi.Cause, all bool) string {
+	text := "\n" + wrapped("* ", c.Message)
+	for i, symptom := range c.Symptoms {
+		if !all && i == shownSymptoms && len(c.Symptoms) > i+1 {
+			text += fmt.Sprintf("    - and %d more symptoms\n", len(c.Symptoms)-i)
+			break
+		}
+		text += wrapped("    - ", symptom)
+	}
+	if c.Hint != "" {
+		text += wrapped("  To do: ", c.Hint)
+	}
+	return text
+}
+
+func problemsText(problems []adminapi.Problem) string {
+	var text strings.Builder
+	for i, p := range problems {
+		if i == 0 {
+			text.WriteString("\n")
+		}
+		text.WriteString(wrapped(p.Kind+": ", p.Subject+": "+p.Message))
 		if p.Hint != "" {
-			fmt.Fprintf(w, "  %s\n", p.Hint)
+			text.WriteString(wrapped("  ", p.Hint))
 		}
 	}
+	return text.String()
 }
 
-// drawRecoveries shows when the metadata was rebuilt from one disk, and what that cost.
-func drawRecoveries(w io.Writer, recoveries []adminapi.Recovery) {
-	for _, r := range recoveries {
-		fmt.Fprintf(w, "        recovered from %s at %s as generation %s, without %s: %d ranges may lack acknowledged "+
-			"records (vtopctl lease show TOPIC/N), %d had no usable replica\n",
-			r.Node, moment(r.At), r.Generation, strings.Join(r.Lost, ", "), r.Truncated, r.Unavailable)
+func totalsText(s *adminapi.Status, all bool) string {
+	c := s.Counts
+	text := fmt.Sprintf("health  %s, %d of %d nodes alive\n", s.Health, c.NodesAlive, c.Nodes)
+	text += fmt.Sprintf("ranges  %d in %s: %d serving, %d promoting, %d unavailable\n", c.Ranges,
+		english.Plural(c.Topics, "topic", ""), c.RangesServing, c.RangesPromoting, c.RangesUnavailable)
+	text += fmt.Sprintf("raft    leader %s, applied index %d on %s\n", cmp.Or(s.RaftLeader, "unknown"), s.AppliedIndex,
+		s.Node)
+	text += fmt.Sprintf("cluster %s, generation %s, feature level %d\n", s.ClusterID, vtop.Generation(s.Generation),
+		s.FeatureLevel)
+	for i, r := range s.Recoveries {
+		if all || i == len(s.Recoveries)-1 {
+			text += wrapped("        ", fmt.Sprintf("recovered from %s at %s as generation %s, without %s: %d ranges may "+
+				"lack acknowledged records (vtopctl lease show TOPIC/N), %d had no usable replica",
+				r.Node, moment(r.At), r.Generation, strings.Join(r.Lost, ", "), r.Truncated, r.Unavailable))
+		}
 	}
+	return text + drillsText(s.Nodes, all)
 }
 
-// drawDrills names the nodes that allow drills: they should not be forgotten in that state.
-func drawDrills(w io.Writer, nodes []adminapi.Node) {
+// drillsText names the nodes that allow drills, so that the flag is not left on by accident.
+func drillsText(nodes []adminapi.Node, all bool) string {
 	var names []string
 	for _, n := range nodes {
-		if n.AllowsDrills {
-			names = append(names, n.Name+" (comes back by "+n.ReturnsBy+")")
+		if n.AllowsDrills && all {
+			names = append(names, n.Name+" (restarted by "+n.ReturnsBy+")")
+		} else if n.AllowsDrills {
+			names = append(names, n.Name)
 		}
 	}
-	if len(names) > 0 {
-		fmt.Fprintf(w, "\ndrills may kill, pause and wipe (--allow-drills): %s\n", strings.Join(names, ", "))
+	if len(names) == 0 {
+		return ""
 	}
+	return wrapped("drills  ", "may kill, pause and wipe (--allow-drills): "+strings.Join(names, ", "))
 }
 
 func nodeCommand(o *options) *cobra.Command {
@@ -111,7 +228,15 @@ func nodeCommand(o *options) *cobra.Command {
 }
 
 func drawNodes(w io.Writer, nodes []adminapi.Node) {
-	table(w, "NAME ID STATE ALIVE INCARNATION RAFT LEASES REPLICAS SLOTS RACK DISK KAFKA PEER ADMIN", nodes,
+	drawNodeStates(w, nodes)
+	fmt.Fprintln(w)
+	table(w, "NAME KAFKA PEER ADMIN", nodes, func(n adminapi.Node) row {
+		return row{n.Name, n.KafkaAddr, n.PeerAddr, n.AdminAddr}
+	})
+}
+
+func drawNodeStates(w io.Writer, nodes []adminapi.Node) {
+	table(w, "NAME ID STATE ALIVE INCARNATION RAFT LEASES REPLICAS SLOTS RACK DISK", nodes,
 		func(n adminapi.Node) row {
 			alive := "no"
 			switch {
@@ -119,8 +244,10 @@ func drawNodes(w io.Writer, nodes []adminapi.Node) {
 				alive = "yes"
 			case n.Starting:
 				alive = "starting"
+			case n.Condition != "" && n.Condition != adminapi.NodeDown:
+				alive = n.Condition
 			}
 			return row{n.Name, n.ID, n.State, alive, n.Incarnation, n.RaftRole, n.Leases, n.Replicas, n.CoordinatorSlots,
-				n.Rack, n.DiskState, n.KafkaAddr, n.PeerAddr, n.AdminAddr}
+				n.Rack, n.DiskState}
 		})
 }

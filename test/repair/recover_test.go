@@ -81,7 +81,7 @@ func TestRecoverMetadata_OneOfThreeDisksSurvives(t *testing.T) {
 	survivor.Start()
 	survivor.WaitReady()
 	c.VerifyReadable("ledger", acks)
-	if out, _, _ := survivor.Ctl("status"); !strings.Contains(out, "recovered from "+survivor.Name) ||
+	if out, _, _ := survivor.Ctl("status", "--all"); !strings.Contains(out, "recovered from "+survivor.Name) ||
 		!strings.Contains(out, "ledger/0 has 1 of 3") || strings.Contains(out, "health  ok") {
 		t.Errorf("status does not show the recovery and the missing replicas:\n%s", out)
 	}

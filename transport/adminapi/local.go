@@ -44,6 +44,9 @@ type LocalFullDisk struct {
 
 // LocalVerdict is what the node believes of another.
 type LocalVerdict struct {
+	// Incarnation is the one that sent the last heartbeat; 0 if no heartbeat has arrived.
+	Incarnation uint64 `json:"incarnation"`
+
 	Node          string `json:"node"`
 	Alive         bool   `json:"alive"`
 	Reason        string `json:"reason,omitempty"`

@@ -14,6 +14,8 @@ var (
 
 	ListLeases = Route[OfTopic, []Lease]{"GET", "/v1/leases"}
 	GetLease   = Route[RangeRequest, *LeaseDetail]{"GET", "/v1/leases/{topic}/{range}"}
+	// GetTopicLeases returns the details of every range of a topic.
+	GetTopicLeases = Route[TopicRequest, []*LeaseDetail]{"GET", "/v1/leases/{topic}"}
 	// TransferLease returns once the new holder serves, or says why it does not.
 	TransferLease = Route[TransferRequest, *LeaseDetail]{"POST", "/v1/leases/{topic}/{range}/transfer"}
 

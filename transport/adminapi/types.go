@@ -11,6 +11,10 @@ const Unknown = -1
 
 // Status is the state of the cluster as the answering node sees it.
 type Status struct {
+	// Summary says in one line whether anything is unavailable, and what to do. Its wording may change.
+	Summary string `json:"summary"`
+	// Causes condenses Problems into root causes, the most urgent first.
+	Causes []Cause `json:"causes"`
 	// ClusterID is empty on a node that is in no cluster yet.
 	ClusterID    string `json:"cluster_id"`
 	Generation   uint64 `json:"generation"`
@@ -62,6 +66,8 @@ type Problem struct {
 	Subject string `json:"subject"`
 	Message string `json:"message"`
 	Hint    string `json:"hint,omitempty"`
+	// Node is set if the problem is on one node.
+	Node string `json:"node,omitempty"`
 }
 
 // Counts are totals over the cluster.
@@ -83,6 +89,8 @@ type Node struct {
 	// State is active, draining or gone.
 	State string `json:"state"`
 	Alive bool   `json:"alive"`
+	// Condition is NodeUp, or the reason why the node is not alive.
+	Condition string `json:"condition"`
 	// Starting: it is not alive yet because its process has just started, UptimeMS ago.
 	Starting bool `json:"starting,omitempty"`
 	// UptimeMS is -1 if the node did not answer.
@@ -196,6 +204,9 @@ type Lease struct {
 	HighWatermark int64  `json:"high_watermark"`
 	LogEnd        int64  `json:"log_end"`
 	LogStart      int64  `json:"log_start"`
+	// Needs says what the range needs to take writes again, for example "n2 or n4"; empty if it takes writes. A range
+	// whose leader still serves reads has the state serving.
+	Needs string `json:"needs,omitempty"`
 	// Replicas are voters first, in preferred order, then learners.
 	Replicas []Replica `json:"replicas"`
 }

@@ -1,0 +1,260 @@
+package inspect
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// addTopic creates a topic whose ranges are on the given nodes and are led by the first of them.
+func (w *world) addTopic(name string, ranges int, nodes ...vtop.NodeName) (ids []vtop.Range) {
+	id := uuid(1000 + w.state.Index())
+	w.apply(&fsm.CreateTopic{ID: id, Name: name, Ranges: slices.Repeat([][]vtop.NodeName{nodes}, ranges)})
+	grants, starts := &fsm.GrantLeases{}, &fsm.StartEpochs{}
+	for r := range w.state.RangesOfTopic(id) {
+		ids = append(ids, r.ID)
+		grants.Items = append(grants.Items, fsm.Grant{Range: r.ID, Holder: nodes[0], Incarnation: 1})
+		starts.Items = append(starts.Items, fsm.EpochStart{Range: r.ID, Epoch: 1})
+	}
+	w.apply(grants)
+	w.apply(starts)
+	return ids
+}
+
+// without stops some nodes and returns the picture. Running holders lead the ranges that addTopic created.
+func (w *world) without(down ...vtop.NodeName) *picture {
+	for _, name := range down {
+		w.down[name] = true
+	}
+	p := w.look()
+	for r := range w.state.Ranges() {
+		if held := p.ranges[r.Lease.Holder]; held != nil && r.ID != lines {
+			held[r.ID] = &adminapi.LocalRange{Role: "leading", Epoch: 1, TimeLeftMS: 5000}
+		}
+	}
+	return p
+}
+
+// loseAndRebuild marks the replicas of n3 in some ranges lost, and rebuilds the first of them.
+func (w *world) loseAndRebuild(ids []vtop.Range, rebuilt int) {
+	n, _ := w.state.Node("n3")
+	lost := &fsm.MarkReplicasLost{Node: "n3", Storage: n.Storage, Incarnation: 1, Reason: "its directory is gone"}
+	for _, id := range ids {
+		r, _ := w.state.Range(id)
+		rep, _ := r.On("n3")
+		lost.Items = append(lost.Items, fsm.LostReplica{Range: id, ReplicaID: rep.ID})
+	}
+	w.apply(lost)
+	for _, old := range lost.Items[:rebuilt] {
+		r, _ := w.state.Range(old.Range)
+		w.apply(&fsm.SetTargets{At: 1, Items: []fsm.RangeTarget{
+			{Range: r.ID, Nodes: r.Target, Transfer: fsm.Transfer{Origin: fsm.OriginHeal, Reason: "lost"}}}})
+		change := func(c fsm.ChangeReplicas) {
+			c.Range, c.Epoch, c.Config = r.ID, 1, r.ConfigVersion
+			w.apply(&c)
+			r, _ = w.state.Range(r.ID)
+			w.apply(&fsm.ReportFloors{Items: []fsm.FloorReport{{Range: r.ID, Epoch: 1, Config: r.ConfigVersion}}})
+		}
+		change(fsm.ChangeReplicas{Change: fsm.AddLearner, Node: "n3"})
+		change(fsm.ChangeReplicas{Change: fsm.RemoveVoter, ReplicaID: old.ReplicaID})
+		change(fsm.ChangeReplicas{Change: fsm.PromoteLearner, ReplicaID: r.Learners()[0].ID})
+		job, _ := w.state.ActiveRepair(r.ID, "n3")
+		done := job.RepairProgress
+		done.Outcome, done.Voter, done.Floor, done.LogEnd, done.Gap = fsm.OutcomeWhole, true, 0, 0, 0
+		w.apply(&fsm.UpdateRepairs{Node: "n3", Incarnation: 1, At: 2, Items: []fsm.RepairUpdate{
+			{ID: job.ID, StepVersion: job.StepVersion, Step: fsm.RepairDone, Progress: done}}})
+	}
+}
+
+// situations are checked for the first line, the kinds of all root causes in order, and texts of the first cause.
+var situations = map[string]struct {
+	build          func(*world) *picture
+	summary, kinds string
+	texts          []string
+}{
+	"healthy": {
+		func(w *world) *picture { return w.without() },
+		"All ranges take writes. No problems", "", nil,
+	},
+	"one node is down": {
+		func(w *world) *picture { return w.without("n3") },
+		"All ranges take writes. Degraded: n3 is down. Start n3", "node_down", []string{"lines/0 has 2 of 3"},
+	},
+	"two of three replicas are away": {
+		func(w *world) *picture {
+			w.addTopic("orders", 50, "n2", "n4", "n1")
+			return w.without("n2", "n4")
+		},
+		"50 ranges take no writes: they need n2 or n4. Start one of them", "node_down",
+		[]string{"n2 and n4 are down", "orders/0, orders/1, orders/2 and 47 more take no writes"},
+	},
+	"ranges need different nodes": {
+		func(w *world) *picture {
+			w.addTopic("audit", 1, "n2", "n4")
+			w.addTopic("orders", 5, "n4")
+			return w.without("n2", "n4")
+		},
+		"6 ranges take no writes: 5 of them need n4. Start n4", "node_down",
+		[]string{"audit/0 takes no writes: it needs n2 and n4"},
+	},
+	"Raft has no majority": {
+		func(w *world) *picture {
+			w.noRaft = true
+			return w.without("n2", "n3")
+		},
+		"lines/0 takes no writes: Raft has no majority without n2 or n3. Start one of them", "no_raft_leader node_down",
+		[]string{"vtopd recover"},
+	},
+	"Raft holds an election": {
+		func(w *world) *picture {
+			w.noRaft = true
+			return w.without()
+		},
+		"Writes stop within 10s: Raft is electing a leader. Check again in a few seconds", "no_raft_leader", nil,
+	},
+	"a node restarts": {
+		func(w *world) *picture {
+			p := w.without("n3")
+			p.locals["n3"], p.uptimes["n3"] = w.answer("n3", 0), 3*time.Second
+			return p
+		},
+		"All ranges take writes. No problems", "", nil,
+	},
+	"a node that is needed is already starting": {
+		func(w *world) *picture {
+			p := w.without("n2", "n3")
+			p.uptimes["n3"] = 3 * time.Second
+			return p
+		},
+		"lines/0 takes no writes: it needs n2 or n3. Wait for n3 to catch up", "node_down", nil,
+	},
+	"a node lost its files": {
+		func(w *world) *picture {
+			w.loseAndRebuild(w.addTopic("orders", 153, "n1", "n2", "n3"), 40)
+			return w.without()
+		},
+		"All ranges take writes. Degraded: 153 ranges on n3: files are gone; rebuilding, 40 done. No action is needed",
+		"replica_lost", []string{"113 of 154 ranges"},
+	},
+	"a rebuild is paused": {
+		func(w *world) *picture {
+			w.lose("n3")
+			w.apply(&fsm.SetHeal{Paused: true, Why: "maintenance", At: 1})
+			return w.without()
+		},
+		"All ranges take writes. Degraded: 1 range on n3: files are gone; healing is paused. Run vtopctl heal resume",
+		"replica_lost heal_paused", nil,
+	},
+	"two of three replicas are lost": {
+		func(w *world) *picture {
+			w.lose("n2")
+			w.lose("n3")
+			return w.without()
+		},
+		"lines/0 takes no writes: it needs recovery, because too many replicas are lost. See vtopctl range recover --help",
+		"replica_lost replica_lost", []string{"cannot be rebuilt without a majority"},
+	},
+	"a leader has no followers although all nodes are alive": {
+		func(w *world) *picture {
+			w.flows["n2"], w.flows["n3"] = "connecting", "refused"
+			return w.without()
+		},
+		"lines/0 takes no writes: it needs n2 or n3. Check the vtopd log on n2 and n3", "range_unavailable", nil,
+	},
+	"the network between two nodes is cut": {
+		func(w *world) *picture {
+			p := w.without("n3")
+			p.locals["n2"].Verdicts = []adminapi.LocalVerdict{{Node: "n3", Alive: true, Incarnation: 1}}
+			return p
+		},
+		"All ranges take writes. Degraded: n3 cannot reach n1. Repair the network between the nodes", "network_cut",
+		[]string{"n3 reaches n2 but not n1", "n3:9640"},
+	},
+	"a node responds only on its admin port": {
+		func(w *world) *picture {
+			p := w.without("n3")
+			p.locals["n3"], p.locals["n2"].Verdicts = w.answer("n3", time.Hour), p.locals["n1"].Verdicts
+			return p
+		},
+		"All ranges take writes. Degraded: n3 cannot reach n1 or n2. Repair the network between the nodes", "network_cut",
+		[]string{"n3 is running but cannot reach n1 or n2"},
+	},
+	"a machine is silent": {
+		func(w *world) *picture {
+			p := w.without("n3")
+			p.unreachable["n3"] = true
+			return p
+		},
+		"All ranges take writes. Degraded: n3 is unreachable. Check the network and that machine", "node_down",
+		[]string{"n3 is unreachable from n1, which reaches n2 and n4"},
+	},
+	"the responding node is isolated": {
+		func(w *world) *picture {
+			w.noRaft = true
+			p := w.without("n2", "n3")
+			p.unreachable["n2"], p.unreachable["n3"] = true, true
+			return p
+		},
+		"Availability is unknown: n1 reaches no Raft majority without n2 or n3. Check the network and those machines",
+		"no_raft_leader node_down", nil,
+	},
+	"the responding node is cut off from the Raft leader": {
+		func(w *world) *picture {
+			w.noRaft = true
+			p := w.without()
+			p.judge = p.locals["n2"]
+			p.judge.Verdicts = []adminapi.LocalVerdict{{Node: "n1", SilentMS: 9000}}
+			p.locals["n3"].Verdicts = p.judge.Verdicts
+			return p
+		},
+		"Availability is unknown: n1 is cut off from the Raft leader. Ask n2 with --endpoint",
+		"no_raft_leader network_cut", nil,
+	},
+	"the disk of a leader is full": {
+		func(w *world) *picture {
+			p := w.without()
+			p.locals["n1"].FullDisk = &adminapi.LocalFullDisk{Path: "/data", FreeBytes: 24 << 20, NeededBytes: 64 << 20}
+			return p
+		},
+		"lines/0 takes no writes: it needs disk space. Delete topics or add space on n1", "disk_full",
+		[]string{"/data needs 40 MiB more", "reads continue", "resume without a restart"},
+	},
+}
+
+func TestStatus_Situations(t *testing.T) {
+	for name, c := range situations {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			s := w.status(c.build(w))
+			unavailable := strings.Contains(c.summary, "no writes") || strings.Contains(c.summary, "is unknown")
+			if s.Summary != c.summary || (s.Health == "unavailable") != unavailable {
+				t.Errorf("health %s, first line:\n got %s\nwant %s", s.Health, s.Summary, c.summary)
+			}
+			var kinds []string
+			for _, cause := range s.Causes {
+				kinds = append(kinds, cause.Kind)
+			}
+			if strings.Join(kinds, " ") != c.kinds {
+				t.Fatalf("causes are %+v, want %s", s.Causes, c.kinds)
+			}
+			for _, want := range c.texts {
+				first := s.Causes[0]
+				if !strings.Contains(first.Message+first.Hint+strings.Join(first.Symptoms, "\n"), want) {
+					t.Errorf("%+v does not contain %q", first, want)
+				}
+			}
+		})
+	}
+}
+
+func TestStatus_NodeThatStartedAloneNamesTheOtherVoters(t *testing.T) {
+	const want = "Availability is unknown: n1 is waiting for a Raft majority. Check that it can reach vtopd on n2 or n3"
+	if got := notReadySummary(newWorld(t), &adminapi.Status{ClusterID: "7f0c"}); got != want {
+		t.Errorf("got %s", got)
+	}
+}

@@ -1,0 +1,187 @@
+package inspect
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// shortfall is what a group of voters lacks for a majority: count of the nodes in from.
+type shortfall struct {
+	count int
+	from  []vtop.NodeName
+}
+
+// String returns "n2 or n4", "n2 and n4" or "2 of n2, n3 and n4".
+func (s shortfall) String() string {
+	switch s.count {
+	case 1:
+		return anyOf(nodeNames(s.from))
+	case len(s.from):
+		return allOf(nodeNames(s.from))
+	}
+	return fmt.Sprintf("%d of %s", s.count, allOf(nodeNames(s.from)))
+}
+
+// raftShortfall returns what Raft lacks for a majority if only the voters for which present is true count.
+func raftShortfall(n operable, present func(vtop.NodeName) bool) shortfall {
+	voters := raftVoters(n)
+	absent := slices.DeleteFunc(slices.Clone(voters), present)
+	return shortfall{count: len(voters)/2 + 1 - (len(voters) - len(absent)), from: absent}
+}
+
+// remedy returns the simplest action that brings back enough of the missing nodes.
+func (p *picture) remedy(s shortfall) string {
+	by := map[string][]vtop.NodeName{}
+	for _, name := range s.from {
+		by[p.condition(name)] = append(by[p.condition(name)], name)
+	}
+	down, starting := by[adminapi.NodeDown], by[adminapi.NodeStarting]
+	switch left := s.count - len(starting); {
+	case left <= 0:
+		return "wait for " + allOf(nodeNames(starting)) + " to catch up"
+	case left == 1 && len(down) > 1 && len(down) == len(s.from):
+		return "start one of them"
+	case len(down) > 0:
+		return "start " + shortfall{min(left, len(down)), down}.String()
+	case len(by[adminapi.NodeUnreachable]) > 0:
+		return "check the network and " + plural(len(s.from), "that machine", "those machines")
+	}
+	for _, name := range s.from {
+		switch {
+		case p.noSpace(name):
+			return fmt.Sprintf("free disk space on %s", name)
+		case len(p.reachOf(name).missedBy) > 0:
+			return "repair the network between the nodes"
+		case p.claimed(name):
+			return fmt.Sprintf("start %s with its registered disk", name)
+		}
+	}
+	return "check the vtopd log on " + allOf(nodeNames(s.from))
+}
+
+// outage says why ranges take no writes.
+type outage struct {
+	// needs completes the sentence "the range needs …".
+	needs string
+	// action is the one thing to do.
+	action string
+	// nodes are the nodes whose problems cause the outage.
+	nodes []vtop.NodeName
+	// noMajority is set if too few voters are usable; transient if a failover is in progress.
+	noMajority, transient bool
+	// ranges are the names of the affected ranges.
+	ranges []string
+}
+
+// outageOf returns why a range takes no writes, or nil if it takes them.
+func (p *picture) outageOf(r *fsm.Range) *outage {
+	name, holder := p.state.RangeName(r.ID), r.Lease.Holder
+	state, _ := p.stateOf(r, p.leader(r))
+	short := p.rangeShortfall(r)
+	o := &outage{ranges: []string{name}, nodes: []vtop.NodeName{holder}}
+	switch {
+	case short.count > len(short.from):
+		o.needs, o.action = "recovery, because too many replicas are lost", "see vtopctl range recover --help"
+		o.noMajority, o.nodes = true, nil
+		for _, v := range r.Voters() {
+			if !v.CanVote() {
+				o.nodes = append(o.nodes, v.Node)
+			}
+		}
+	case p.noSpace(holder) && state == "serving":
+		o.needs, o.action = "disk space", fmt.Sprintf("delete topics or add space on %s", holder)
+	case short.count > 0:
+		o.needs, o.action, o.nodes, o.noMajority = short.String(), p.remedy(short), short.from, true
+	case state == "serving":
+		return nil
+	case state == "unavailable":
+		o.needs, o.action = "a leader", "see why with vtopctl lease show "+name
+	default:
+		o.needs, o.action, o.transient = "a new leader to take over", "check again in a few seconds", true
+	}
+	return o
+}
+
+// rangeShortfall returns what a range lacks for a majority. A lost voter counts for the size of the majority, but
+// starting its node does not help (I10).
+func (p *picture) rangeShortfall(r *fsm.Range) shortfall {
+	voters := r.Voters()
+	out := shortfall{count: len(voters)/2 + 1}
+	for _, v := range voters {
+		switch {
+		case !v.CanVote():
+		case p.acknowledges(r, v):
+			out.count--
+		default:
+			out.from = append(out.from, v.Node)
+		}
+	}
+	slices.Sort(out.from)
+	return out
+}
+
+// acknowledges reports whether a voter can acknowledge records. It is not enough that its node is alive: the leader of
+// the range must be able to replicate to it.
+func (p *picture) acknowledges(r *fsm.Range, v fsm.Replica) bool {
+	if !p.alive(v.Node) || p.noSpace(v.Node) {
+		return false
+	}
+	leader := p.leader(r)
+	if leader == nil {
+		return true
+	}
+	return !p.cutBetween(r.Lease.Holder, v.Node) &&
+		!slices.ContainsFunc(leader.Followers, func(f adminapi.LocalReplica) bool {
+			return f.ReplicaID == uint64(v.ID) && f.State != "following"
+		})
+}
+
+// groupOutages merges the outages that need the same thing. Those that need an operator come first, largest first.
+func groupOutages(all []*outage) (out []*outage) {
+	byNeed := map[string]*outage{}
+	for _, o := range all {
+		if first := byNeed[o.needs]; first != nil {
+			first.ranges = append(first.ranges, o.ranges...)
+			continue
+		}
+		byNeed[o.needs] = o
+		out = append(out, o)
+	}
+	slices.SortStableFunc(out, func(a, b *outage) int {
+		return cmp.Or(cmp.Compare(truth(a.transient), truth(b.transient)), len(b.ranges)-len(a.ranges))
+	})
+	return out
+}
+
+// reason returns "it needs n2 or n4" or "they need n2 or n4".
+func (o *outage) reason() string { return plural(len(o.ranges), "it needs ", "they need ") + o.needs }
+
+// String names the first ranges, and what they need.
+func (o *outage) String() string {
+	return fmt.Sprintf("%s %s no writes: %s", someOf(o.ranges), plural(len(o.ranges), "takes", "take"), o.reason())
+}
+
+// whyNoRaftLeader explains why no Raft leader is known, and returns the one thing to do.
+func (p *picture) whyNoRaftLeader() (reason, action string) {
+	short := raftShortfall(p.node, func(name vtop.NodeName) bool {
+		return p.locals[name] != nil && !p.cutBetween(p.node.Self(), name)
+	})
+	if short.count > 0 && len(short.from) > 0 {
+		// Voters that may be running can have a majority without this node.
+		if slices.ContainsFunc(short.from, func(n vtop.NodeName) bool { return p.unreachable[n] || p.locals[n] != nil }) {
+			return fmt.Sprintf("%s reaches no Raft majority without %s", p.node.Self(), short), p.remedy(short)
+		}
+		return fmt.Sprintf("Raft has no majority without %s", short), p.remedy(short)
+	}
+	for _, name := range raftVoters(p.node) {
+		if p.noSpace(name) {
+			return "Raft has no leader", fmt.Sprintf("free disk space on %s", name)
+		}
+	}
+	return "Raft is electing a leader", "check again in a few seconds"
+}

@@ -1,0 +1,394 @@
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/meta"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// Kinds of problems. Scripts rely on these names.
+const (
+	kindNoRaftLeader    = "no_raft_leader"
+	kindNetworkCut      = "network_cut"
+	kindDiskStalled     = "disk_stalled"
+	kindNodeDown        = "node_down"
+	kindNodePending     = "node_pending"
+	kindNodeUnfit       = "node_unfit"
+	kindReplicaLost     = "replica_lost"
+	kindNoMajority      = "range_no_majority"
+	kindUnavailable     = "range_unavailable"
+	kindMetadataDiffers = "metadata_differs"
+	kindNoCoordinator   = "no_coordinator"
+	kindUnderReplicated = "under_replicated"
+	kindRepairStuck     = "repair_stuck"
+)
+
+// getStatus answers before the node is ready, unlike the other calls, as far as it can.
+func (a *Admin) getStatus(ctx context.Context, _ adminapi.None) (*adminapi.Status, error) {
+	n, err := a.attached()
+	if err != nil {
+		return nil, err
+	}
+	state := n.State()
+	c := state.Cluster()
+	leader, _ := n.RaftLeader()
+	s := &adminapi.Status{
+		ClusterID: clusterID(n), Generation: c.Generation, FeatureLevel: uint32(c.Level), Version: n.Version(),
+		Node:  string(n.Self()),
+		Ready: true, RaftLeader: string(leader), RaftTerm: n.RaftTerm(), AppliedIndex: state.Index(), Health: "ok",
+		Problems: []adminapi.Problem{}, Nodes: []adminapi.Node{}, PendingNodes: []adminapi.PendingNode{},
+		LostReplicas: []adminapi.LostReplica{}, StalledDisks: []adminapi.StalledDisk{}, Recoveries: recoveries(state),
+		Causes: []adminapi.Cause{},
+	}
+	p, err := a.look(ctx, "")
+	if err != nil {
+		s.Ready, s.Reason, s.Health = false, strings.TrimPrefix(err.Error(), vtop.ErrNotReady.Error()+": "), "unavailable"
+		if local, err := a.local(ctx, adminapi.OfTopic{Topic: noTopic}); err == nil && local.FullDisk != nil {
+			s.Problems = append(s.Problems, fullDiskProblem(string(n.Self()), local.FullDisk))
+		}
+		s.Summary = notReadySummary(n, s)
+		return s, nil
+	}
+	p.describe(s, n.Copies())
+	return s, nil
+}
+
+// describe fills in the status: first every single problem, then their root causes, then the summary.
+func (p *picture) describe(s *adminapi.Status, copies []meta.Copy) {
+	s.Nodes = p.nodes()
+	p.checkRaft(s)
+	p.checkNodes(s)
+	p.checkNetwork(s)
+	p.checkClaims(s)
+	p.checkGossip(s)
+	outages := p.checkRanges(s)
+	p.checkCopies(s)
+	p.checkSlots(s)
+	p.checkRepairs(s)
+	p.addReported(s)
+	for _, c := range copies {
+		s.Problems = append(s.Problems, p.copyProblem(c))
+	}
+	sortProblems(s.Problems)
+	found := p.rootCauses(s.Problems, outages)
+	for _, c := range found {
+		s.Causes = append(s.Causes, c.Cause)
+	}
+	s.Summary = p.summary(s, outages, found)
+	switch {
+	case len(outages) > 0:
+		s.Health = "unavailable"
+	case len(s.Problems) > 0:
+		s.Health = "degraded"
+	}
+}
+
+// addReported adds the problems that came with the responses of the nodes.
+func (p *picture) addReported(s *adminapi.Status) {
+	for _, name := range slices.Sorted(maps.Keys(p.locals)) {
+		for _, problem := range p.locals[name].Problems {
+			problem.Subject, problem.Node = fmt.Sprintf("%s on %s", problem.Subject, name), string(name)
+			s.Problems = append(s.Problems, problem)
+		}
+	}
+	s.Problems = append(s.Problems, p.refusals...)
+	if p.judge != nil {
+		s.Problems = append(s.Problems, p.judge.ClusterProblems...)
+	}
+}
+
+func (p *picture) checkRaft(s *adminapi.Status) {
+	if s.RaftLeader != "" {
+		return
+	}
+	reason, action := p.whyNoRaftLeader()
+	s.Problems = append(s.Problems, adminapi.Problem{
+		Kind: kindNoRaftLeader, Subject: "metadata", Message: reason + ": leases cannot be renewed or moved",
+		Hint: action + ". If most voters have lost their disks, see vtopd recover --help",
+	})
+}
+
+func recoveries(st *fsm.State) []adminapi.Recovery {
+	out := []adminapi.Recovery{}
+	for _, r := range st.Recoveries() {
+		lost := make([]string, len(r.Lost))
+		for i, n := range r.Lost {
+			lost[i] = string(n)
+		}
+		out = append(out, adminapi.Recovery{
+			Generation: r.Generation.String(), Node: string(r.Node), Lost: lost, At: time.UnixMilli(r.At),
+			Truncated: r.Truncated, Unavailable: r.Unavailable,
+		})
+	}
+	return out
+}
+
+// copyProblem describes a node that runs on a copy of another one's disk.
+func (p *picture) copyProblem(c meta.Copy) adminapi.Problem {
+	out := adminapi.Problem{
+		Kind: "copied_disk", Subject: string(c.Name), Node: string(c.Name),
+		Message: fmt.Sprintf("a copy of its data directory was started at %s and is refused; the node itself runs at %s",
+			c.Copy, c.Original),
+		Hint: "stop the copy; to add a node, start it with an empty data directory and another --node-id",
+	}
+	if !p.present(c.Name) {
+		out.Message = fmt.Sprintf("a copy of its data directory runs at %s and is refused; the node itself ran at %s and "+
+			"does not answer now", c.Copy, c.Original)
+		out.Hint = "start the node itself. If its disk is gone for good, the log of the copy says how it takes the " +
+			"node's place"
+	}
+	return out
+}
+
+// clusterID is empty for a node that is in no cluster.
+func clusterID(n *cluster.Node) string {
+	if id, ok := n.ClusterID(); ok {
+		return id.String()
+	}
+	return ""
+}
+
+func (p *picture) checkNodes(s *adminapi.Status) {
+	verdicts := p.verdicts()
+	for _, n := range s.Nodes {
+		if n.State == fsm.NodeGone.String() {
+			continue
+		}
+		s.Counts.Nodes++
+		if n.Alive {
+			s.Counts.NodesAlive++
+		}
+		name := vtop.NodeName(n.Name)
+		v, judged := verdicts[name]
+		local, other := p.locals[name], p.others[name]
+		problem := adminapi.Problem{Subject: n.Name, Node: n.Name, Message: v.Reason}
+		switch {
+		case judged && (v.DiskStalledMS > 1000 || v.DiskFailing):
+			problem.Kind = kindDiskStalled
+			if problem.Message == "" {
+				problem.Message = fmt.Sprintf("storage stalled for %dms", v.DiskStalledMS)
+			}
+			problem.Hint = "it holds no lease until its disk answers again; look at the disk and the kernel log"
+			s.StalledDisks = append(s.StalledDisks,
+				adminapi.StalledDisk{Node: n.Name, StalledMS: v.DiskStalledMS, Reason: problem.Message})
+		case local != nil && local.FullDisk != nil:
+			problem = fullDiskProblem(n.Name, local.FullDisk)
+		case n.Starting, !n.Alive && p.claimed(name): // checkClaims has one problem for the node and the claim
+			continue
+		case judged && v.NoSpace:
+			problem.Kind, problem.Hint = kindFullDisk, fullDiskHint
+		case !n.Alive && other != "":
+			problem.Kind, problem.Message = kindNodeUnfit, other
+			problem.Hint = "look at the log of the vtopd that runs there"
+		case !n.Alive && (local != nil || n.Condition == adminapi.NodeCutOff):
+			problem.Kind = kindNodeUnfit
+			problem.Message = cmp.Or(problem.Message, "not responding")
+			problem.Hint = fmt.Sprintf("vtopd is running there: check its log, and whether the other nodes reach it at "+
+				"%s (--peer-advertise)", n.PeerAddr)
+		case !n.Alive:
+			problem.Kind, problem.Message = kindNodeDown, cmp.Or(problem.Message, "not responding")
+			problem.Hint = "start vtopd there; the replicas catch up automatically"
+			if n.Condition == adminapi.NodeUnreachable {
+				problem.Hint = "check whether the network is cut, the machine is off, or vtopd hangs"
+			}
+		default:
+			continue
+		}
+		s.Problems = append(s.Problems, problem)
+	}
+}
+
+func (p *picture) checkClaims(s *adminapi.Status) {
+	for n := range p.state.Nodes() {
+		claim := n.Pending
+		if claim == nil {
+			continue
+		}
+		pending := adminapi.PendingNode{
+			Name: string(n.Name), StorageID: claim.Storage.String(), HolderStorageID: n.Storage.String(),
+			PeerAddr: claim.Addresses.Peer,
+		}
+		since := time.UnixMilli(claim.ClaimedAt).UTC().Format(time.RFC3339)
+		if p.present(n.Name) {
+			pending.Reason = fmt.Sprintf("runs; vtopd at %s claims its name with another data directory since %s, and is "+
+				"refused", pending.PeerAddr, since)
+			pending.Hint = "stop the other vtopd, or give it a --node-id of its own"
+		} else {
+			p.explainClaim(n.Name, since, &pending)
+		}
+		s.PendingNodes = append(s.PendingNodes, pending)
+		s.Problems = append(s.Problems,
+			adminapi.Problem{Kind: kindNodePending, Subject: pending.Name, Node: pending.Name,
+				Message: pending.Reason, Hint: pending.Hint})
+	}
+}
+
+// explainClaim says of a node that is down what the other data directory under its name waits for.
+func (p *picture) explainClaim(node vtop.NodeName, since string, out *adminapi.PendingNode) {
+	out.Reason = fmt.Sprintf("its registered disk does not answer; vtopd at %s waits since %s to take its place with "+
+		"another one, and has no replicas until then", out.PeerAddr, since)
+	out.Hint = fmt.Sprintf("if the registered disk is gone for good: vtopctl node replace %s %s, or wait for "+
+		"--heal-after; else start the node with it", node, node)
+	if copies := p.lastCopies(node); len(copies) > 0 {
+		out.Reason += "; the registered disk may have the last copy of " + describeCopies(copies)
+		out.Hint = fmt.Sprintf("start %s with its registered disk if there is any hope for it; else see vtopctl node "+
+			"replace %s %s --dry-run", node, node, node)
+	}
+}
+
+// present reports whether a node is alive, or has just started and soon will be.
+func (p *picture) present(name vtop.NodeName) bool {
+	return p.alive(name) || p.condition(name) == adminapi.NodeStarting
+}
+
+// claimed reports whether another data directory claims the name of a node.
+func (p *picture) claimed(name vtop.NodeName) bool {
+	n, ok := p.state.Node(name)
+	return ok && n.Pending != nil
+}
+
+// checkRanges counts the ranges by state, reports their problems, and returns the outages.
+func (p *picture) checkRanges(s *adminapi.Status) []*outage {
+	var outages []*outage
+	for t := range p.state.Topics() {
+		s.Counts.Topics++
+		for r := range p.state.RangesOfTopic(t.ID) {
+			s.Counts.Ranges++
+			p.checkLost(s, t, r)
+			o := p.outageOf(r)
+			switch {
+			case o == nil:
+				s.Counts.RangesServing++
+				continue
+			case o.transient:
+				s.Counts.RangesPromoting++
+			default:
+				s.Counts.RangesUnavailable++
+				s.Problems = append(s.Problems, p.rangeProblems(r, o)...)
+			}
+			outages = append(outages, o)
+		}
+	}
+	return groupOutages(outages)
+}
+
+func (p *picture) rangeProblems(r *fsm.Range, o *outage) (out []adminapi.Problem) {
+	name := p.state.RangeName(r.ID)
+	if o.noMajority {
+		voters := len(r.Voters())
+		usable := voters/2 + 1 - p.rangeShortfall(r).count
+		out = append(out, adminapi.Problem{
+			Kind: kindNoMajority, Subject: name,
+			Message: fmt.Sprintf("takes no writes with %d of its %d voters: %s", usable, voters, o.reason()),
+			Hint: fmt.Sprintf("%s; if the disks are permanently lost, run vtopctl range recover %s --from NODE --dry-run",
+				o.action, name),
+		})
+	}
+	if state, reason := p.stateOf(r, p.leader(r)); state == "unavailable" || !o.noMajority {
+		out = append(out, adminapi.Problem{Kind: kindUnavailable, Subject: name, Message: cmp.Or(reason, o.reason()),
+			Hint: "see vtopctl lease show " + name})
+	}
+	return out
+}
+
+func (p *picture) checkLost(s *adminapi.Status, t *fsm.Topic, r *fsm.Range) {
+	for _, rep := range r.Replicas {
+		if rep.Lost == "" {
+			continue
+		}
+		name, node := p.state.RangeName(r.ID), string(rep.Node)
+		s.LostReplicas = append(s.LostReplicas,
+			adminapi.LostReplica{Topic: t.Name, Range: r.ID.Index, Node: node, ReplicaID: uint64(rep.ID), Reason: rep.Lost})
+		s.Problems = append(s.Problems, adminapi.Problem{
+			Kind: kindReplicaLost, Subject: name + " on " + node, Node: node, Message: rep.Lost,
+			Hint: fmt.Sprintf("the replica no longer votes, and is rebuilt automatically if its node is alive; otherwise run "+
+				"vtopctl repair %s --node OTHER --replace %s", name, node),
+		})
+	}
+}
+
+// checkCopies names the ranges that have fewer copies than they should. Those on a node that is just starting are
+// there.
+func (p *picture) checkCopies(s *adminapi.Status) {
+	short, fewest, has, want := 0, "", 0, 0
+	for r := range p.state.Ranges() {
+		copies := 0
+		for _, v := range r.Voters() {
+			if v.CanVote() && p.present(v.Node) {
+				copies++
+			}
+		}
+		if copies >= int(r.Factor) {
+			continue
+		}
+		if short++; short == 1 || copies < has {
+			fewest, has, want = p.state.RangeName(r.ID), copies, int(r.Factor)
+		}
+	}
+	if short > 0 {
+		s.Problems = append(s.Problems, adminapi.Problem{
+			Kind: kindUnderReplicated, Subject: "replicas",
+			Message: fmt.Sprintf("%d of %d ranges have fewer live replicas than they should; the fewest: %s has %d of %d", short,
+				s.Counts.Ranges, fewest, has, want),
+			Hint: "start the nodes that are down, or add nodes: missing replicas are then rebuilt without a command (vtopctl " +
+				"heal status)",
+		})
+	}
+}
+
+// checkSlots names the coordinator slots that no living process holds, and how many groups wait for a coordinator.
+func (p *picture) checkSlots(s *adminapi.Status) {
+	slots, groups := 0, 0
+	for c := range p.state.Coordinators() {
+		n, ok := p.state.Node(c.Holder)
+		if ok && c.HeldBy(n.Name, n.Incarnation) && p.alive(n.Name) {
+			continue
+		}
+		slots++
+		for range p.state.GroupsOf(c.Slot) {
+			groups++
+		}
+	}
+	if slots > 0 {
+		s.Problems = append(s.Problems, adminapi.Problem{
+			Kind: kindNoCoordinator, Subject: "consumer groups",
+			Message: fmt.Sprintf("%d of %d coordinator slots are held by no living node; groups that wait: %d", slots,
+				fsm.GroupSlots, groups),
+			Hint: "the Raft leader gives them within seconds to nodes that are active, answer and have free space: is there " +
+				"a leader, and such a node?",
+		})
+	}
+}
+
+// checkRepairs names the repairs that do not move, and a pause that somebody may have forgotten.
+func (p *picture) checkRepairs(s *adminapi.Status) {
+	for j := range p.state.Repairs() {
+		if !j.Active() {
+			continue
+		}
+		if r := describeRepair(j, p.alive); r.Waiting != "" {
+			s.Problems = append(s.Problems, adminapi.Problem{
+				Kind: kindRepairStuck, Subject: fmt.Sprintf("repair %d of %s on %s", r.ID, r.Range, r.Destination),
+				Node: r.Destination, Message: r.Waiting,
+				Hint: fmt.Sprintf("vtopctl repair status %d tells more; vtopctl repair cancel %d ends it", r.ID, r.ID),
+			})
+		}
+	}
+	if h := p.state.Heal(); h.Paused {
+		s.Problems = append(s.Problems, adminapi.Problem{
+			Kind: "heal_paused", Subject: "healing",
+			Message: fmt.Sprintf("paused since %s: %s", time.UnixMilli(h.At).UTC().Format(time.RFC3339), h.Why),
+			Hint:    "vtopctl heal resume",
+		})
+	}
+}
