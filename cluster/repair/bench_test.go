@@ -6,8 +6,8 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// BenchmarkTransfer is the pipeline from the sources' disk to the destination's, without a network: reading and
-// verifying there, verifying, writing and syncing here. One operation is one replica of 256 MiB in segments of 64 MiB.
+// BenchmarkTransfer measures a transfer without a network: the source reads and verifies, and the destination verifies,
+// writes and syncs. One operation is one replica of 256 MiB in segments of 64 MiB.
 func BenchmarkTransfer(b *testing.B) {
 	const segments, size = 4, 64 << 20
 	var total int64

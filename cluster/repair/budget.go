@@ -5,25 +5,26 @@ import (
 	"time"
 )
 
-// A budget is a rate that yields to clients: additive increase, multiplicative decrease. Pressure is how busy a node is
-// with its clients, 0 to 100, as that node says itself: the own one ten times a second, a source with each answer.
+// A budget is a transfer rate that adapts to the client load: additive increase, multiplicative decrease. Each node
+// measures its own load as a pressure from 0 to 100. This node's pressure is read ten times per second, and a source
+// sends its pressure with each response.
 //
-//	at the beginning              rateFirst, and rateIdle as soon as the node says that it has no clients
-//	pressure below pressureLow    nobody is there: the rate doubles each stepTime until pressure was met once, and rises
-//	                              by rateStep after that; only while the rate is what holds the transfer back
-//	between                       clients are there, and well: at most rateShared, to which the rate rises by rateStep
-//	pressure from pressureHigh    the rate falls to rateCut of what really went through, once in cutTime
-//	not known                     the rate stays
+//	initially           rateFirst, then rateIdle as soon as the node reports that it has no clients
+//	below pressureLow   no clients: the rate doubles every stepTime, or rises by rateStep if there was
+//	                    pressure before; it rises only while it is the transfer's bottleneck
+//	in between          clients are active and not delayed: the rate rises by rateStep, up to rateShared
+//	from pressureHigh   the rate falls to rateCut times the measured throughput, at most once per cutTime
+//	unknown             the rate does not change
 //
-// There is one for the node that receives, and one for each source, since each may be busy for itself. All jobs without
-// a rate of their own share them; the budget goes when the last such job has gone.
+// The receiving node and each source have their own budget, because their loads differ. All jobs without a fixed rate
+// share the budgets. A budget is dropped when the last of these jobs ends.
 const (
 	pressureLow  = 20
 	pressureHigh = 60
 
 	rateFirst  = 32 << 20
 	rateIdle   = 256 << 20
-	rateShared = 40 << 20 // of each node that has clients: they keep their latencies (docs/performance.md)
+	rateShared = 40 << 20 // per node with clients; low enough to preserve their latency (docs/performance.md)
 	rateFloor  = 4 << 20
 	rateTop    = 16 << 30
 	rateStep   = 4 << 20
@@ -38,54 +39,54 @@ type budget struct {
 	*throttle
 
 	mu sync.Mutex
-	// met says that there was pressure: from then on the rate rises slowly.
-	met                bool
+	// sawPressure is set once there was pressure. From then on the rate rises slowly.
+	sawPressure        bool
 	stepped, cut, seen time.Time
-	// flow is what went through, in bytes a second, measured at each look.
-	flow float64
-	told int
+	// flow is the last measured throughput in bytes per second.
+	flow     float64
+	observed int
 }
 
 func newBudget() *budget {
 	now := time.Now()
 	return &budget{throttle: newThrottle(rateFirst), stepped: now, cut: now.Add(-cutTime), seen: now, flow: rateFirst,
-		told: -1}
+		observed: -1}
 }
 
-// reset begins again.
+// reset returns the budget to its initial state.
 func (b *budget) reset() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()
-	b.met, b.stepped, b.cut, b.seen, b.flow, b.told = false, now, now.Add(-cutTime), now, rateFirst, -1
+	b.sawPressure, b.stepped, b.cut, b.seen, b.flow, b.observed = false, now, now.Add(-cutTime), now, rateFirst, -1
 	b.setRate(rateFirst)
 }
 
-// observe takes in how busy the node is; negative if it does not say.
+// observe adapts the rate to the node's pressure. A negative pressure means unknown.
 func (b *budget) observe(pressure int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()
-	b.told = pressure
+	b.observed = pressure
 	switch {
 	case pressure >= pressureHigh && now.Sub(b.cut) >= cutTime:
 		b.measureLocked(now)
-		b.met, b.cut, b.stepped = true, now, now
+		b.sawPressure, b.cut, b.stepped = true, now, now
 		b.setRate(max(min(b.current(), b.flow)*rateCut, rateFloor))
 	case pressure >= pressureLow && pressure < pressureHigh:
-		b.met = true
+		b.sawPressure = true
 		if b.current() > rateShared {
 			b.setRate(rateShared)
 		}
 		b.stepLocked(now, rateShared)
-	case pressure >= 0 && pressure < pressureLow && !b.met && b.current() < rateIdle:
+	case pressure >= 0 && pressure < pressureLow && !b.sawPressure && b.current() < rateIdle:
 		b.setRate(rateIdle)
 	case pressure >= 0 && pressure < pressureLow:
 		b.stepLocked(now, rateTop)
 	}
 }
 
-// stepLocked raises the rate towards top, once in stepTime, if it is what holds the transfer back.
+// stepLocked raises the rate towards top, at most once per stepTime, and only if the rate is the bottleneck.
 func (b *budget) stepLocked(now time.Time, top float64) {
 	if now.Sub(b.stepped) < stepTime {
 		return
@@ -96,7 +97,7 @@ func (b *budget) stepLocked(now time.Time, top float64) {
 		return
 	}
 	rate := b.current()
-	if b.met {
+	if b.sawPressure {
 		rate += rateStep
 	} else {
 		rate *= 2
@@ -104,7 +105,7 @@ func (b *budget) stepLocked(now time.Time, top float64) {
 	b.setRate(min(rate, max(top, b.current())))
 }
 
-// measureLocked measures the flow since the last look, and says whether the rate held it back.
+// measureLocked measures the throughput since the last call, and reports whether the rate limited it.
 func (b *budget) measureLocked(now time.Time) (held bool) {
 	span := now.Sub(b.seen).Seconds()
 	b.throttle.mu.Lock()
@@ -119,29 +120,29 @@ func (b *budget) measureLocked(now time.Time) (held bool) {
 	return held
 }
 
-// current is the rate in bytes a second.
+// current returns the rate in bytes per second.
 func (b *budget) current() float64 {
 	b.throttle.mu.Lock()
 	defer b.throttle.mu.Unlock()
 	return b.throttle.rate
 }
 
-// pressure is what was told last.
+// pressure returns the last observed pressure.
 func (b *budget) pressure() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.told
+	return b.observed
 }
 
-// meter is the rate of the last few seconds, for people. One goroutine uses it.
+// meter computes the rate over the last few seconds, for display. It is not safe for concurrent use.
 type meter struct {
 	at    time.Time
 	bytes int64
 	rate  float64
 }
 
-// look takes in how many bytes there have been in all, and returns bytes a second.
-func (m *meter) look(total int64, now time.Time) int64 {
+// update takes the total number of bytes so far and returns bytes per second.
+func (m *meter) update(total int64, now time.Time) int64 {
 	span := now.Sub(m.at).Seconds()
 	if m.at.IsZero() || total < m.bytes {
 		m.at, m.bytes = now, total

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// drain takes as fast as the throttle lets it, for so long, and returns bytes a second.
+// drain takes bytes as fast as the throttle allows for the duration d, and returns bytes per second.
 func drain(t *testing.T, b *throttle, d time.Duration, each func()) float64 {
 	t.Helper()
 	began, total := time.Now(), 0
@@ -31,7 +31,7 @@ func TestThrottle_HoldsItsRate(t *testing.T) {
 		if rate := drain(t, b, 20*time.Second, nil); rate < 97*(1<<20) || rate > 103*(1<<20) {
 			t.Errorf("rate %.0f", rate)
 		}
-		// Case: what is given back is there for others, and a wait that is ended takes nothing.
+		// Case: returned bytes are available to other callers, and a cancelled wait takes nothing.
 		b.setRate(1)
 		ctx, cancel := context.WithCancelCause(context.Background())
 		why := errors.New("over")
@@ -41,12 +41,13 @@ func TestThrottle_HoldsItsRate(t *testing.T) {
 			t.Errorf("take: %v", err)
 		}
 		if b.taken != before {
-			t.Errorf("%d bytes were taken for nothing", b.taken-before)
+			t.Errorf("a cancelled wait took %d bytes", b.taken-before)
 		}
 	})
 }
 
-// L3: an idle node gives all it has within seconds, a busy one its floor, and one that was busy comes back gently.
+// L3: the rate reaches its maximum within seconds on an idle node, falls to the minimum on a busy one, and recovers
+// slowly afterwards.
 func TestBudget_YieldsToClients(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := newBudget()
@@ -64,7 +65,7 @@ func TestBudget_YieldsToClients(t *testing.T) {
 		pressure = 50
 		drain(t, b.throttle, 5*time.Second, look)
 		if rate := b.current(); rate != rateShared {
-			t.Errorf("beside clients that are well the rate went to %.0f", rate)
+			t.Errorf("with moderate client load the rate went to %.0f", rate)
 		}
 		pressure = 90
 		drain(t, b.throttle, 10*time.Second, look)
@@ -73,29 +74,30 @@ func TestBudget_YieldsToClients(t *testing.T) {
 		if rate := b.current(); rate < rateFloor+2*rateStep || rate > rateFloor+11*rateStep {
 			t.Errorf("a second after the pressure the rate is %.0f", rate)
 		}
-		// Case: clients come where there were none.
+		// Case: clients arrive at an idle node.
 		drain(t, b.throttle, 20*time.Second, look)
 		pressure = 25
 		look()
 		if rate := b.current(); rate != rateShared {
-			t.Errorf("the first client was met with a rate of %.0f", rate)
+			t.Errorf("the rate is %.0f after the first client arrived", rate)
 		}
-		// Case: nobody knows.
+		// Case: the pressure is unknown.
 		before := b.current()
 		pressure = -1
 		drain(t, b.throttle, 5*time.Second, look)
 		if b.current() != before {
-			t.Error("no information moved the rate")
+			t.Error("an unknown pressure changed the rate")
 		}
 	})
 }
 
-// A rate that nothing uses up does not grow: pressure would have to bring it down from where nobody has been.
-func TestBudget_GrowsOnlyWhileItHolds(t *testing.T) {
+// A rate that is not fully used does not grow. Otherwise pressure would first have to lower it from a value that was
+// never reached.
+func TestBudget_GrowsOnlyWhileItIsTheBottleneck(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := newBudget()
 		for range 1000 {
-			time.Sleep(100 * time.Millisecond) // 10 MiB/s, by something else
+			time.Sleep(100 * time.Millisecond) // another bottleneck allows only 10 MiB/s
 			ok(t, b.take(context.Background(), chunkSize))
 			b.observe(0)
 		}
@@ -104,7 +106,7 @@ func TestBudget_GrowsOnlyWhileItHolds(t *testing.T) {
 		}
 		b.observe(100)
 		if rate := b.current(); rate > 0.7*10*(1<<20) {
-			t.Errorf("pressure left a rate of %.0f, of 10 MiB/s that went through", rate)
+			t.Errorf("the rate is %.0f under pressure, with a throughput of 10 MiB/s", rate)
 		}
 	})
 }
@@ -114,17 +116,17 @@ func TestMeter_FollowsTheRate(t *testing.T) {
 	now, total := time.Unix(1, 0), int64(0)
 	for range 30 {
 		total += 1 << 20
-		m.look(total, now)
+		m.update(total, now)
 		now = now.Add(time.Second)
 	}
-	if rate := m.look(total, now); rate < 700<<10 || rate > 1<<20 {
-		t.Errorf("rate %d of a MiB a second", rate)
+	if rate := m.update(total, now); rate < 700<<10 || rate > 1<<20 {
+		t.Errorf("rate %d, want 1 MiB/s", rate)
 	}
 	for range 200 {
 		now = now.Add(time.Second)
-		m.look(total, now)
+		m.update(total, now)
 	}
-	if rate := m.look(total, now); rate != 0 {
-		t.Errorf("rate %d of nothing", rate)
+	if rate := m.update(total, now); rate != 0 {
+		t.Errorf("rate %d without traffic", rate)
 	}
 }

@@ -2,7 +2,7 @@ package repair
 
 import "context"
 
-// buffers bounds the memory of all transfers: so many chunks, made when they are first needed.
+// buffers limits the memory of all transfers to a fixed number of chunks, which are allocated on first use.
 type buffers struct{ free chan []byte }
 
 func newBuffers(n int) *buffers {
@@ -26,10 +26,10 @@ func (b *buffers) get(ctx context.Context) ([]byte, error) {
 	}
 }
 
-// put gives one back. The memory is kept for the next chunk.
+// put returns a buffer for reuse.
 func (b *buffers) put(buf []byte) { b.free <- buf }
 
-// drop lets the memory of all buffers go that nobody uses.
+// drop frees the memory of all unused buffers.
 func (b *buffers) drop() {
 	for range cap(b.free) {
 		select {

@@ -12,54 +12,55 @@ import (
 	"github.com/vtop-log/vtop/storage"
 )
 
-// Config is what a Runner is made of. All fields without a default are required.
+// Config configures a Runner. All fields without a default are required.
 type Config struct {
 	Self        vtop.NodeName
 	Incarnation vtop.Incarnation
 	Machine     *fsm.Machine
 	Store       *storage.Store
 	Peers       Peers
-	// Propose hands a command to the metadata leader and returns when it is applied on this node, or with an error if
-	// that is not known. A refusal is in the outcome, not in the error.
+	// Propose sends a command to the Raft leader and waits until this node has applied it. An error means that the
+	// outcome is unknown. A refusal is returned in the outcome, not as an error.
 	Propose func(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error)
-	// CaughtUp reports whether this process has applied all that was committed when it started. Nothing is done before.
+	// CaughtUp reports whether this process has applied everything that was committed when it started. The runner does
+	// nothing until then.
 	CaughtUp func() bool
-	// Follows tells what the engine knows of a replica that follows on this node.
+	// Follows returns the replica engine's view of a follower on this node.
 	Follows func(r vtop.Range) Following
-	// Wake has the engine look at a range again: its replica was adopted, or it may make a directory now. It must not
-	// block. Optional.
+	// Wake makes the replica engine check a range again, because its replica was adopted or its directory may now be
+	// created. It must not block. Optional.
 	Wake func(r vtop.Range)
-	// Alive says whether this node believes that another runs; a source that does not is not asked. Default: all do.
+	// Alive reports whether another node appears to be running. Only such nodes are used as sources. Default: always
+	// true.
 	Alive func(vtop.NodeName) bool
-	// Pressure says how busy this node is with its clients, from 0 (idle) to 100; negative if it cannot tell. It is
-	// called ten times a second while something is received. Default: idle.
+	// Pressure returns this node's client load, from 0 (idle) to 100, or a negative value if unknown. It is called ten
+	// times per second during transfers. Default: idle.
 	Pressure func() int
-	// Now is the wall clock, for times that are shown. Default time.Now.
+	// Now is the wall clock, for displayed times. Default time.Now.
 	Now func() time.Time
 	Log hclog.Logger
 
-	// Receiving is how many jobs receive segments at once; others wait for their turn. Default 2.
+	// Receiving is how many jobs may receive segments at the same time. Other jobs wait. Default 2.
 	Receiving int
-	// Following is how many jobs may be between adoption and their end before no other one begins. Default 16.
+	// Following limits the unfinished jobs that have adopted their replica. At the limit, no new job begins. Default
+	// 16.
 	Following int
-	// Chunks bounds the memory of all transfers: buffers of storage/manifest.ChunkSize bytes. Default 16.
+	// Chunks limits the memory of all transfers, in buffers of storage/manifest.ChunkSize bytes. Default 16.
 	Chunks int
-	// PerSource is how many requests one job has under way with one source. Default 3.
+	// PerSource is how many concurrent requests one job sends to one source. Default 3.
 	PerSource int
-	// OpenSegments is how many segments of one job are half received at once; each costs the memory of its manifest.
-	// Default 4.
+	// OpenSegments limits the partly received segments of one job. Each keeps its manifest in memory. Default 4.
 	OpenSegments int
-	// Patience is how long a job may bring nothing, over all its pauses in this process, before it fails with the reason
-	// for which it last waited. Once the replica is adopted it does not count while most voters of the range are lost.
-	// Default 24 h.
+	// Patience is how long a job may make no progress in this process. It then fails with the reason for its last wait.
+	// After adoption, time does not count while most voters of the range are lost. Default 24 h.
 	Patience time.Duration
 }
 
-// Following is what the engine knows of a replica on this node.
+// Following is the replica engine's view of a replica on this node.
 type Following struct {
-	// HighWatermark is what the leader told last; fsm.NoOffset if nothing.
+	// HighWatermark is the last one received from the leader, or fsm.NoOffset.
 	HighWatermark vtop.Offset
-	// Why says why it does not follow; empty if it does.
+	// Why is the reason why the replica does not follow. It is empty if the replica follows.
 	Why string
 }
 
@@ -89,7 +90,7 @@ func (c Config) withDefaults() (Config, error) {
 		value int
 	}{{&c.Receiving, 2}, {&c.Following, 16}, {&c.Chunks, 16}, {&c.PerSource, 3}, {&c.OpenSegments, 4}} {
 		if *n.field < 0 {
-			return c, errors.New("repair runner: a bound is negative")
+			return c, errors.New("repair runner: Receiving, Following, Chunks, PerSource and OpenSegments must not be negative")
 		}
 		if *n.field == 0 {
 			*n.field = n.value
@@ -101,7 +102,7 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
-// Bounds of single calls. Each is made again, so they decide only how long a wait can go unseen.
+// Timeouts of single calls. Every call is retried, so they only determine how soon a wait becomes visible.
 const (
 	sealTimeout    = time.Minute
 	listTimeout    = 30 * time.Second

@@ -1,15 +1,15 @@
-// Package repair brings replicas back: it is what a node does for the repair jobs whose destination it is.
+// Package repair rebuilds replicas. It runs the repair jobs whose destination is this node.
 //
-// A job is an object of the state machine (fsm.RepairJob); the Runner of its destination is the only one that moves it.
-// A task is one job in this process: one method for each step of the job (steps), which looks at the world again on
-// entry, so that a step can be begun again after any crash. What has to outlive the process is in the job and in the
-// staging on disk (staging.Area); a task that is lost costs a question to the leader.
+// A job is stored in the state machine (fsm.RepairJob), and only the Runner on its destination advances it. A task runs
+// one job in this process, with one method per step (see steps). Each method reads the current state first, so any step
+// can be repeated after a crash. All durable state is in the job and in the staging directory (staging.Area). After a
+// restart, the task only has to ask the leader for the list of segments again.
 //
-// A transfer fetches the sealed segments of a plan from several sources at once: workers of each source take the next
-// chunk that is missing, so that a fast source does more; every chunk is verified against a manifest whose root is the
-// catalogue's before it counts, and a source that sent others is dropped and told. A budget holds it to what clients
-// leave over.
+// A transfer fetches the listed segments from several sources in parallel. The workers of each source take the next
+// missing chunk, so a faster source sends more. Every chunk is verified against a manifest whose root hash is in the
+// catalogue. A source that sends bad data is dropped and notified. A budget limits the transfer to the capacity that
+// clients do not use.
 //
-// The package changes no replicas of a range: learners are asked of the leader, voters are the leader's to make. It
-// serves no segments: that is the other side.
+// This package does not change the replicas of a range: the leader adds learners and promotes them to voters. It does
+// not serve segments either: replica.Source does.
 package repair

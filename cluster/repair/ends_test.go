@@ -13,8 +13,8 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// Every wait has an end: a learner that nobody makes a voter, for whatever reason, ends its job when its patience has.
-func TestRunner_PatienceAfterTheAdoption(t *testing.T) {
+// Every wait is bounded: if a learner is never promoted, its job fails after Config.Patience.
+func TestRunner_TimesOutAfterTheAdoption(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "d")
 		w.tune = func(c *Config) { c.Patience = time.Minute }
@@ -23,7 +23,7 @@ func TestRunner_PatienceAfterTheAdoption(t *testing.T) {
 		id, began := w.submit(), time.Now()
 		w.awaitStep(id, fsm.RepairCatchingUp)
 		var job *fsm.RepairJob
-		for job = w.job(id); job.Active(); job = w.job(id) { // the leader feeds it, and does no more
+		for job = w.job(id); job.Active(); job = w.job(id) { // the leader replicates, but never promotes
 			if log := w.dest.Get(w.rng); log != nil && log.ReplicaID() == job.Replica {
 				w.follow(log)
 			}
@@ -41,13 +41,13 @@ func TestRunner_PatienceAfterTheAdoption(t *testing.T) {
 	})
 }
 
-// A majority that is lost is the operator's to end: what was received may be all that is left, and the job keeps it.
-func TestRunner_NoPatienceEndsWhileTheMajorityIsLost(t *testing.T) {
+// Only an operator can resolve a lost majority. The job keeps its data, which may be the last copy.
+func TestRunner_NoTimeoutWhileTheMajorityIsLost(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "d")
 		w.tune = func(c *Config) { c.Patience = time.Minute }
 		w.segments(1, 200_000)
-		w.slowly(fsm.RepairPromoting)
+		w.holdAt(fsm.RepairPromoting)
 		w.start()
 		id := w.submit()
 		w.awaitStep(id, fsm.RepairCatchingUp)
@@ -65,8 +65,8 @@ func TestRunner_NoPatienceEndsWhileTheMajorityIsLost(t *testing.T) {
 	})
 }
 
-// A learner that comes nearer, however slowly, brings something: patience is for those that don't.
-func TestRunner_PatienceIsNotForTheSlow(t *testing.T) {
+// A learner that catches up, however slowly, makes progress and does not time out.
+func TestRunner_SlowLearnerDoesNotTimeOut(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "d")
 		w.tune = func(c *Config) { c.Patience = time.Minute }
@@ -90,11 +90,11 @@ func TestRunner_PatienceIsNotForTheSlow(t *testing.T) {
 				t.Fatalf("ended at %d of %d: %s", log.End(), w.leader.End(), job.Cause)
 			}
 		}
-		w.whole(w.finish(id))
+		w.wantRepaired(w.finish(id))
 	})
 }
 
-// A replica that turns out to be lost is not waited for: it has no holes any more that could be filled.
+// A job that fills holes fails without waiting if the entire replica turns out to be lost.
 func TestRunner_HoleOfALostReplica(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "c")
@@ -114,15 +114,15 @@ func TestRunner_HoleOfALostReplica(t *testing.T) {
 		began := time.Now()
 		job := w.await(w.submit(func(q *order) { q.Holes = true }), "ended",
 			func(j *fsm.RepairJob) bool { return !j.Active() })
-		if job.Outcome != fsm.OutcomeFailed || !strings.Contains(job.Cause, "rebuilt as a whole") {
+		if job.Outcome != fsm.OutcomeFailed || !strings.Contains(job.Cause, "rebuilt completely") {
 			t.Errorf("%s: %s, after %s", job.Outcome, job.Cause, time.Since(began))
 		}
 	})
 }
 
-// The destination may lead by the time when its job waits for the replaced voter to go: the job says what it waits for,
-// and not for itself.
-func TestRunner_WaitsForNobodyWhereItLeads(t *testing.T) {
+// The destination may be the leader by the time its job waits for the removal of the replaced voter. The job must
+// report that reason, and not that this node leads.
+func TestRunner_ReportsTheReasonWhenTheDestinationLeads(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "d")
 		w.segments(1, 200_000)
@@ -136,9 +136,9 @@ func TestRunner_WaitsForNobodyWhereItLeads(t *testing.T) {
 		job := w.await(id, "waiting for the replaced voter", func(j *fsm.RepairJob) bool {
 			return j.Step == fsm.RepairPromoting && j.Waiting != ""
 		})
-		if !strings.Contains(job.Waiting, "has not left the voters yet") {
-			t.Errorf("it says %q", job.Waiting)
+		if !strings.Contains(job.Waiting, "is still a voter") {
+			t.Errorf("the job reports %q", job.Waiting)
 		}
-		w.whole(w.finish(id))
+		w.wantRepaired(w.finish(id))
 	})
 }

@@ -19,8 +19,8 @@ type item struct {
 	chunk int
 }
 
-// work is one worker of a source: it asks the budget first, and takes the next item only when it may fetch it, so that
-// a source that is held back holds nothing that others could bring.
+// work runs one worker of a source. It waits for the budget before it takes an item, so that a throttled source does
+// not hold an item that another source could fetch.
 func (x *transfer) work(ctx context.Context, src *source) {
 	for x.ready(ctx, src) {
 		if x.take(ctx, src) != nil {
@@ -35,7 +35,7 @@ func (x *transfer) work(ctx context.Context, src *source) {
 	}
 }
 
-// ready waits until there is something for the source to do, and its pause is over; false once ctx has ended.
+// ready waits until the source has work and its backoff has ended. It returns false once ctx has ended.
 func (x *transfer) ready(ctx context.Context, src *source) bool {
 	for {
 		x.mu.Lock()
@@ -47,7 +47,7 @@ func (x *transfer) ready(ctx context.Context, src *source) bool {
 			return ctx.Err() == nil
 		}
 		if pause <= 0 {
-			pause = stealAfter // a chunk that another one holds may be worth stealing by then
+			pause = stealAfter // by then, another source may be late with a chunk
 		}
 		timer := time.NewTimer(pause)
 		select {
@@ -61,7 +61,8 @@ func (x *transfer) ready(ctx context.Context, src *source) bool {
 	}
 }
 
-// take takes the bytes of a chunk from the budgets: the job's own, or that of this node and that of the source.
+// take reserves one chunk from the job's fixed rate if it has one. Otherwise it uses the budgets of the source and of
+// this node.
 func (x *transfer) take(ctx context.Context, src *source) error {
 	if x.t.limit != nil {
 		return x.t.limit.take(ctx, chunkSize)
@@ -98,24 +99,24 @@ func (x *transfer) next(src *source) (item, bool) {
 		it.in.state = isOpening
 		return it, true
 	}
-	f := it.in.flying[it.chunk]
+	f := it.in.inFlight[it.chunk]
 	if f == nil {
 		it.in.missing = slices.DeleteFunc(it.in.missing, func(i int) bool { return i == it.chunk })
 		f = &flight{}
-		it.in.flying[it.chunk] = f
+		it.in.inFlight[it.chunk] = f
 	}
 	f.since, f.by = time.Now(), append(f.by, src.node)
 	return it, true
 }
 
-// findLocked finds the next item for a source: a chunk of a segment that is open, in order; else the manifest of the
-// next segment, if not too many are open; else a chunk that another source has for too long.
+// findLocked finds the next item for a source. It prefers the next chunk of an open segment, then the manifest of the
+// next segment unless too many are open, then a chunk that another source is late with.
 func (x *transfer) findLocked(src *source) (item, bool) {
 	if x.halted != nil || x.sources[src.node] != src {
 		return item{}, false
 	}
 	open := 0
-	for _, in := range x.wanted {
+	for _, in := range x.needed {
 		switch in.state {
 		case isOpen:
 			open++
@@ -127,17 +128,17 @@ func (x *transfer) findLocked(src *source) (item, bool) {
 		}
 	}
 	if open < x.r.cfg.OpenSegments {
-		for _, in := range x.wanted {
+		for _, in := range x.needed {
 			if in.state == isPending && in.refused[src.node] == "" {
 				return item{in, nil, -1}, true
 			}
 		}
 	}
-	for _, in := range x.wanted {
+	for _, in := range x.needed {
 		if in.refused[src.node] != "" {
 			continue
 		}
-		for i, f := range in.flying {
+		for i, f := range in.inFlight {
 			if len(f.by) == 1 && f.by[0] != src.node && time.Since(f.since) > stealAfter {
 				return item{in, in.m, i}, true
 			}
@@ -177,7 +178,7 @@ func (x *transfer) do(ctx context.Context, src *source, it item) (used int) {
 	return used
 }
 
-// putLocked puts an item back that was not brought.
+// putLocked requeues an item unless it was fetched.
 func (x *transfer) putLocked(src *source, it item) {
 	if it.chunk < 0 {
 		if it.in.state == isOpening {
@@ -185,18 +186,18 @@ func (x *transfer) putLocked(src *source, it item) {
 		}
 		return
 	}
-	f := it.in.flying[it.chunk]
+	f := it.in.inFlight[it.chunk]
 	if f == nil {
 		return // written, by this source or another one
 	}
 	f.by = slices.DeleteFunc(f.by, func(n vtop.NodeName) bool { return n == src.node })
 	if len(f.by) == 0 {
-		delete(it.in.flying, it.chunk)
+		delete(it.in.inFlight, it.chunk)
 		it.in.missing = append([]int{it.chunk}, it.in.missing...)
 	}
 }
 
-// ref names a segment for a source.
+// ref builds the reference with which a segment is requested from a source.
 func (x *transfer) ref(src *source, seg transport.SealedSegment) transport.SegmentRef {
 	return transport.SegmentRef{
 		Range: x.t.rng, Base: seg.Base, Root: seg.Root, Size: seg.Bytes, Replica: src.replica, Epoch: x.epoch,
@@ -215,7 +216,8 @@ const (
 	manifestFrame = 128
 )
 
-// open fetches the manifest of a segment and begins it. Begin compares its root with the catalogue's.
+// open fetches a segment's manifest and starts staging the segment. Area.Begin compares the manifest's root hash with
+// the catalogue's.
 func (x *transfer) open(ctx context.Context, src *source, in *incoming) (used int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, chunkTimeout)
 	defer cancel()
@@ -252,7 +254,7 @@ func (x *transfer) open(ctx context.Context, src *source, in *incoming) (used in
 	return used, nil
 }
 
-// fetch brings one chunk: it is written only if it verifies.
+// fetch fetches one chunk, and writes it only if it passes verification.
 func (x *transfer) fetch(ctx context.Context, src *source, it item) (used int, err error) {
 	in, chunk := it.in, it.chunk
 	buf, err := x.r.buffers.get(ctx)
@@ -272,14 +274,14 @@ func (x *transfer) fetch(ctx context.Context, src *source, it item) (used int, e
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	switch {
-	case in.flying[chunk] == nil:
+	case in.inFlight[chunk] == nil:
 		return n, nil // another source was faster, and the segment may be finished
 	case err != nil:
 		x.haltLocked(halt{kind: haltWait, why: x.t.diskFailed(err).why})
 		return n, nil
 	}
 	x.r.count(func(c *Counts) { c.Chunks++; c.Bytes += int64(n) })
-	delete(in.flying, chunk)
+	delete(in.inFlight, chunk)
 	in.left--
 	x.left -= int64(n)
 	x.done += int64(n)
@@ -289,8 +291,8 @@ func (x *transfer) fetch(ctx context.Context, src *source, it item) (used int, e
 	return n, nil
 }
 
-// read fills buf from a source. Where a connection breaks after some bytes, the same source is asked for the rest:
-// bytes of two sources are never mixed in a chunk, so that it is known whom to blame.
+// read fills buf from a source. If the connection breaks midway, it asks the same source for the rest. A chunk never
+// mixes data from two sources, so the source of a bad chunk is always known.
 func (x *transfer) read(ctx context.Context, src *source, in *incoming, pos int64, buf []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, chunkTimeout)
 	defer cancel()
@@ -310,24 +312,24 @@ func (x *transfer) read(ctx context.Context, src *source, in *incoming, pos int6
 	}
 }
 
-// finish makes a segment durable that has all its chunks.
+// finish makes a segment durable once it has all its chunks.
 func (x *transfer) finish(in *incoming) {
 	err := x.area.Finish(in.Base)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if err == nil {
-		in.state, in.m = isWhole, nil
+		in.state, in.m = isComplete, nil
 		x.moved = time.Now()
 		return
 	}
-	// A sync that failed is never repeated: what was received of the segment was dropped.
+	// A failed fsync is never retried. The staging has dropped the segment, so it must be fetched again.
 	in.state, in.m = isPending, nil
 	x.left += in.Bytes
 	x.done = max(x.done-in.Bytes, 0)
 	x.haltLocked(halt{kind: haltWait, why: x.t.diskFailed(err).why})
 }
 
-// disk ends the transfer for the trouble of this node's disk.
+// disk stops the transfer because of an error of this node's disk.
 func (x *transfer) disk(err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

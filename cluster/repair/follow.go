@@ -12,14 +12,14 @@ import (
 	"github.com/vtop-log/vtop/storage"
 )
 
-// followPause is between two looks at a learner.
+// followPause is the interval at which a learner's progress is checked.
 const followPause = 250 * time.Millisecond
 
-// catchingUp waits until the learner has all that is promised.
-func (t *task) catchingUp(_ context.Context, s scene) turn {
+// catchingUp waits until the learner has all committed records.
+func (t *task) catchingUp(_ context.Context, s jobState) decision {
 	log, next, ok := t.replica(s)
 	if !ok {
-		return t.outOfPatienceAdopted(s, next)
+		return t.failAdoptedIfStalled(s, next)
 	}
 	end, durable, _ := log.Position()
 	moved := end != t.read
@@ -32,40 +32,41 @@ func (t *task) catchingUp(_ context.Context, s scene) turn {
 		return to(fsm.RepairPromoting)
 	}
 	if moved {
-		return turn{pause: followPause}
+		return decision{pause: followPause}
 	}
-	return t.outOfPatienceAdopted(s, turn{why: t.whyBehind(s, durable), pause: followPause})
+	return t.failAdoptedIfStalled(s, decision{why: t.whyBehind(s, durable), pause: followPause})
 }
 
-// outOfPatienceAdopted is outOfPatience for a job that has made a learner. While most voters of the range are lost,
-// nobody can become one, and what was received may be all that an operator has left to recover the range from: the job
-// goes on then.
-func (t *task) outOfPatienceAdopted(s scene, next turn) turn {
+// failAdoptedIfStalled is failIfStalled for a job that has a learner. The job does not time out while most voters of
+// the range are lost. No learner can become a voter then, and the copied data may be all that an operator has left to
+// recover the range from.
+func (t *task) failAdoptedIfStalled(s jobState, next decision) decision {
 	if s.rg.AbleVoters() <= len(s.rg.Voters())/2 {
 		t.moved = time.Now()
 	}
-	return t.outOfPatience(next)
+	return t.failIfStalled(next)
 }
 
 // replica finds the log of the job's replica on this node.
-func (t *task) replica(s scene) (*storage.Log, turn, bool) {
+func (t *task) replica(s jobState) (*storage.Log, decision, bool) {
 	if _, ok := s.rg.Replica(s.job.Replica); !ok {
-		return nil, waiting("replica %d is not of the range any more, which the job is about to learn", s.job.Replica), false
+		return nil, waiting("replica %d was removed from the range; waiting for the job to be updated", s.job.Replica), false
 	}
 	log := t.r.cfg.Store.Get(t.rng)
 	switch {
 	case log == nil || log.ReplicaID() != s.job.Replica:
 		t.r.cfg.Wake(t.rng)
-		return nil, turn{why: fmt.Sprintf("the directory of replica %d is not there yet", s.job.Replica), pause: followPause},
+		return nil, decision{why: fmt.Sprintf("the directory of replica %d does not exist yet", s.job.Replica),
+				pause: followPause},
 			false
 	case log.Err() != nil:
 		return nil, waiting("replica %d on this node: %v", s.job.Replica, log.Err()), false
 	}
-	return log, turn{}, true
+	return log, decision{}, true
 }
 
-// whyBehind says why the learner does not catch up.
-func (t *task) whyBehind(s scene, durable vtop.Offset) string {
+// whyBehind explains why the learner has not caught up.
+func (t *task) whyBehind(s jobState, durable vtop.Offset) string {
 	if _, why := t.leader(s); why != "" {
 		return why
 	}
@@ -76,13 +77,13 @@ func (t *task) whyBehind(s scene, durable vtop.Offset) string {
 	return text
 }
 
-// promoting waits until the leader has made the replica a voter, and until the one that it replaces has gone; then the
-// job ends with what is read back from this node's disk (I12).
-func (t *task) promoting(_ context.Context, s scene) turn {
+// promoting waits until the leader has made the replica a voter and removed the voter that it replaces. It then ends
+// the job with the position read from this node's disk (I12).
+func (t *task) promoting(_ context.Context, s jobState) decision {
 	rep, ok := s.rg.Replica(s.job.Replica)
-	log, next, there := t.replica(s)
-	if !there {
-		return t.outOfPatienceAdopted(s, next)
+	log, next, found := t.replica(s)
+	if !found {
+		return t.failAdoptedIfStalled(s, next)
 	}
 	end, durable, _ := log.Position()
 	t.p.LogEnd, t.p.Floor, t.p.CopiedTo, t.p.Voter = end, s.rg.Floor, end, ok && rep.CanVote()
@@ -93,27 +94,27 @@ func (t *task) promoting(_ context.Context, s scene) turn {
 		}
 	}
 	if why := t.whyNotVoter(s, rep); why != "" {
-		return t.outOfPatienceAdopted(s, turn{why: why, pause: followPause})
+		return t.failAdoptedIfStalled(s, decision{why: why, pause: followPause})
 	}
 	if durable < s.rg.Floor {
-		return t.outOfPatienceAdopted(s, turn{why: t.whyBehind(s, durable), pause: followPause})
+		return t.failAdoptedIfStalled(s, decision{why: t.whyBehind(s, durable), pause: followPause})
 	}
 	return t.readBack(s, log)
 }
 
-// whyNotVoter says what the promotion waits for; empty: nothing.
-func (t *task) whyNotVoter(s scene, rep fsm.Replica) string {
+// whyNotVoter returns what the promotion is waiting for, or "" if it is complete.
+func (t *task) whyNotVoter(s jobState, rep fsm.Replica) string {
 	_, noLeader := t.leader(s)
 	if s.rg.Lease.Holder == t.r.cfg.Self {
-		noLeader = "" // it waits for nobody else then
+		noLeader = "" // this node is the leader
 	}
 	if !rep.CanVote() {
 		for _, v := range s.rg.Voters() {
 			if v.Lost != "" {
-				return orElse(noLeader, fmt.Sprintf("the lost voter %d on node %q has to go first", v.ID, v.Node))
+				return orElse(noLeader, fmt.Sprintf("the lost voter %d on node %q must be removed first", v.ID, v.Node))
 			}
 		}
-		return orElse(noLeader, fmt.Sprintf("node %q, which leads, has not made replica %d a voter yet", s.rg.Lease.Holder,
+		return orElse(noLeader, fmt.Sprintf("the leader %q has not made replica %d a voter yet", s.rg.Lease.Holder,
 			rep.ID))
 	}
 	if s.job.Replace == "" || s.job.Holes {
@@ -121,7 +122,7 @@ func (t *task) whyNotVoter(s scene, rep fsm.Replica) string {
 	}
 	for _, v := range s.rg.Voters() {
 		if v.Node == s.job.Replace && !slices.Contains(s.rg.Target, v.Node) {
-			return orElse(noLeader, fmt.Sprintf("replica %d on node %q, which it replaces, has not left the voters yet", v.ID,
+			return orElse(noLeader, fmt.Sprintf("the replaced replica %d on node %q is still a voter", v.ID,
 				v.Node))
 		}
 	}
@@ -135,13 +136,13 @@ func orElse(a, b string) string {
 	return b
 }
 
-// readBack ends the job with the position that is on this disk.
-func (t *task) readBack(s scene, log *storage.Log) turn {
+// readBack ends the job with the position of the log on this node's disk.
+func (t *task) readBack(s jobState, log *storage.Log) decision {
 	info := log.Info()
 	t.p.LogEnd, t.p.Floor, t.p.Voter = info.End, s.rg.Floor, true
 	gap, cause := t.p.Gap, t.p.Cause
 	logStart := s.rg.LogStart
-	if now, ok := t.r.cfg.Machine.State().Range(t.rng); ok { // the log may have followed it already
+	if now, ok := t.r.cfg.Machine.State().Range(t.rng); ok { // the log may already have a newer log start
 		logStart = now.LogStart
 	}
 	if missing := int64(info.Start - logStart); missing > 0 {
@@ -150,17 +151,17 @@ func (t *task) readBack(s scene, log *storage.Log) turn {
 	}
 	for _, hole := range log.Holes() {
 		if hole.End <= logStart {
-			continue // the next step of retention takes it
+			continue // retention is about to delete it
 		}
 		gap += int64(hole.End - max(hole.Base, logStart))
 		cause = joined(cause, fmt.Sprintf("segment %d to %d is damaged: %s", hole.Base, hole.End, hole.Hole))
 	}
 	if gap > 0 {
 		t.p.Gap = gap
-		return turn{step: fsm.RepairDone, outcome: fsm.OutcomeGap, cause: orElse(cause, "offsets are missing")}
+		return decision{step: fsm.RepairDone, outcome: fsm.OutcomeGap, cause: orElse(cause, "offsets are missing")}
 	}
 	t.p.Cause = ""
-	return turn{step: fsm.RepairDone, outcome: fsm.OutcomeWhole}
+	return decision{step: fsm.RepairDone, outcome: fsm.OutcomeWhole}
 }
 
 func joined(parts ...string) string {

@@ -12,40 +12,40 @@ import (
 	"github.com/vtop-log/vtop/transport"
 )
 
-// fillHoles replaces the damaged sealed segments of a replica that stays: each by itself, by its root.
-func (t *task) fillHoles(ctx context.Context, s scene) turn {
+// fillHoles replaces the damaged sealed segments of an existing replica one by one, identified by their root hashes.
+func (t *task) fillHoles(ctx context.Context, s jobState) decision {
 	log := t.r.cfg.Store.Get(t.rng)
 	switch {
 	case log == nil || log.ReplicaID() != s.job.Replica:
-		return t.outOfPatience(waiting("replica %d is not on this node", s.job.Replica))
+		return t.failIfStalled(waiting("replica %d is not on this node", s.job.Replica))
 	case errors.Is(log.Err(), vtop.ErrReplicaLost):
-		return fail(fsm.OutcomeFailed, "replica %d on this node is lost, and is rebuilt as a whole: %v", s.job.Replica,
+		return fail(fsm.OutcomeFailed, "replica %d on this node is lost and will be rebuilt completely: %v", s.job.Replica,
 			log.Err())
 	case log.Err() != nil:
-		return t.outOfPatience(waiting("replica %d on this node: %v", s.job.Replica, log.Err()))
+		return t.failIfStalled(waiting("replica %d on this node: %v", s.job.Replica, log.Err()))
 	}
-	wanted := catalogued(s.st, t.rng, log.Holes())
-	if len(wanted) == 0 {
+	needed := catalogued(s.st, t.rng, log.Holes())
+	if len(needed) == 0 {
 		return to(fsm.RepairPromoting)
 	}
 	area, err := t.r.cfg.Store.Stage(t.rng)
 	if err != nil {
-		return t.outOfPatience(t.diskFailed(err))
+		return t.failIfStalled(t.diskFailed(err))
 	}
-	t.p.Segments, t.p.SealedEnd = int32(len(wanted)), wanted[len(wanted)-1].End
-	switch h := t.transfer(ctx, s, area, wanted, vtop.NoEpoch); h.kind {
-	case haltWhole:
-		return t.outOfPatience(t.replaceAll(wanted, area))
+	t.p.Segments, t.p.SealedEnd = int32(len(needed)), needed[len(needed)-1].End
+	switch h := t.transfer(ctx, s, area, needed, vtop.NoEpoch); h.kind {
+	case haltComplete:
+		return t.failIfStalled(t.replaceAll(needed, area))
 	case haltFailed:
 		return fail(fsm.OutcomeFailed, "%s", h.why)
 	default:
-		return t.outOfPatience(turn{why: h.why, pause: h.pause})
+		return t.failIfStalled(decision{why: h.why, pause: h.pause})
 	}
 }
 
-// replaceAll puts the staged segments in the places of the damaged ones. Whether that was all is looked at again.
-func (t *task) replaceAll(wanted []transport.SealedSegment, area *staging.Area) turn {
-	for _, seg := range wanted {
+// replaceAll replaces the damaged segments with the staged ones. The next run of the step checks for remaining holes.
+func (t *task) replaceAll(needed []transport.SealedSegment, area *staging.Area) decision {
+	for _, seg := range needed {
 		err := t.r.cfg.Store.ReplaceSegment(t.rng, seg.Base, seg.Root, area)
 		if err != nil && !errors.Is(err, vtop.ErrOffsetOutOfRange) { // below the log start by now: nothing to replace
 			return t.diskFailed(fmt.Errorf("replace segment %d: %w", seg.Base, err))
@@ -54,13 +54,13 @@ func (t *task) replaceAll(wanted []transport.SealedSegment, area *staging.Area) 
 			t.log.Info("damaged segment replaced", "base", seg.Base, "end", seg.End)
 		}
 		if err := area.Drop(seg.Base); err != nil {
-			t.log.Debug("staged segment is left to the sweeper", "base", seg.Base, "error", err)
+			t.log.Debug("cannot remove a staged segment: it will be cleaned up later", "base", seg.Base, "error", err)
 		}
 	}
-	return turn{pause: shortPause}
+	return decision{pause: shortPause}
 }
 
-// catalogued finds the segments of the catalogue that fill the holes. A hole may stand for several.
+// catalogued returns the catalogue's segments that fill the holes. A hole may span several segments.
 func catalogued(st *fsm.State, r vtop.Range, holes []storage.SegmentInfo) []transport.SealedSegment {
 	var out []transport.SealedSegment
 	for _, hole := range holes {

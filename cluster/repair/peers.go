@@ -8,9 +8,9 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// Peers is what the runner asks of other nodes. All methods are called concurrently, return when ctx ends, find the
-// node's address themselves, and give errors that match the sentinels of transport and vtop. What FetchRange and
-// FetchManifest return is believed only once it is verified.
+// Peers is how the runner calls other nodes; transport.Nodes implements it. The methods look up the node's address, are
+// called concurrently, and return when ctx ends. Their errors match the sentinels of packages transport and vtop. The
+// runner verifies all data from FetchRange and FetchManifest before using it.
 type Peers interface {
 	SealTail(ctx context.Context, to vtop.NodeName, req *peerpb.SealTailRequest) (*peerpb.SealTailResponse, error)
 	ListSealed(ctx context.Context, to vtop.NodeName, req *peerpb.ListSealedRequest) (*peerpb.ListSealedResponse, error)

@@ -12,17 +12,17 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// peers is the edge: the other nodes as the runner reaches them, over the leader's real store.
+// peers is a fake of the other nodes, backed by the leader's real store.
 type peers struct {
 	w *world
 
 	mu sync.Mutex
-	// dead do not answer; liars give other bytes; deaf refuse with an error.
-	dead, liars map[vtop.NodeName]bool
-	fails       map[vtop.NodeName]error
-	// before is called with each request for bytes, and may wait; its error is the answer.
+	// Nodes in dead do not answer, those in corrupt send wrong bytes, and those in refusing return an error.
+	dead, corrupt map[vtop.NodeName]bool
+	fails         map[vtop.NodeName]error
+	// before is called for each request for data. It may block, and its error fails the request.
 	before func(ctx context.Context, node vtop.NodeName, seg transport.SegmentRef, chunk int64) error
-	// sealFails are the answers to come. While noLearner is set, the leader adds none.
+	// sealFails holds the errors for the next seal requests. While noLearner is set, the leader adds no learner.
 	sealFails []error
 	noLearner bool
 	afterSeal func()
@@ -40,7 +40,7 @@ type peers struct {
 
 func newPeers(w *world) *peers {
 	return &peers{
-		w: w, dead: map[vtop.NodeName]bool{}, liars: map[vtop.NodeName]bool{}, fails: map[vtop.NodeName]error{},
+		w: w, dead: map[vtop.NodeName]bool{}, corrupt: map[vtop.NodeName]bool{}, fails: map[vtop.NodeName]error{},
 		fetched: map[vtop.NodeName]int64{}, chunks: map[vtop.Offset]int{}, using: map[*byte]bool{},
 		buffers: map[*byte]bool{},
 	}
@@ -67,7 +67,7 @@ func pop(errs *[]error) error {
 	return err
 }
 
-// leads checks what every leader checks.
+// leads checks the lease and the epoch, as a real leader does.
 func (p *peers) leads(node vtop.NodeName, epoch int32) error {
 	rg, found := p.w.machine.State().Range(p.w.rng)
 	if !found {
@@ -204,7 +204,7 @@ func (p *peers) FetchRange(ctx context.Context, to vtop.NodeName, seg transport.
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.liars[to] {
+	if p.corrupt[to] {
 		buf[len(buf)/2] ^= 1
 	}
 	p.fetched[to] += int64(len(buf))

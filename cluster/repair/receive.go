@@ -12,34 +12,34 @@ import (
 	"github.com/vtop-log/vtop/storage/staging"
 )
 
-// transferring brings all listed segments into the staging.
-func (t *task) transferring(ctx context.Context, s scene) turn {
+// transferring copies all listed segments to the staging directory.
+func (t *task) transferring(ctx context.Context, s jobState) decision {
 	if s.job.Holes {
 		return t.fillHoles(ctx, s)
 	}
-	if next, ok := t.there(s); ok {
+	if next, ok := t.skipCopy(s); ok {
 		return next
 	}
 	if next, ok := t.receive(ctx, s); !ok {
-		return t.outOfPatience(next)
+		return t.failIfStalled(next)
 	}
 	return to(fsm.RepairAdopting)
 }
 
-// receive brings what the list lacks; ok once nothing is lacking. Where the leader is another one, or the log start has
-// passed something that is missing, the leader is asked for its list again.
-func (t *task) receive(ctx context.Context, s scene) (next turn, ok bool) {
+// receive copies the listed segments that are missing. ok is true once all are staged. It requests the list again if
+// the leader has changed or the log start has passed a missing segment.
+func (t *task) receive(ctx context.Context, s jobState) (next decision, ok bool) {
 	if t.list == nil || t.list.Epoch != s.rg.Lease.Epoch || t.copiedTo() < s.rg.LogStart {
 		if next, ok := t.askList(ctx, s, false); !ok {
 			return next, false
 		}
 	}
 	if len(t.list.Segments) == 0 {
-		return turn{}, true
+		return decision{}, true
 	}
 	area, err := t.r.cfg.Store.Stage(t.rng)
 	if errors.Is(err, vtop.ErrNotReady) {
-		return turn{}, true // its adoption was committed
+		return decision{}, true // the staged segments are already adopted
 	} else if err != nil {
 		return t.diskFailed(err), false
 	}
@@ -48,44 +48,44 @@ func (t *task) receive(ctx context.Context, s scene) (next turn, ok bool) {
 	}
 	h := t.transfer(ctx, s, area, t.list.Segments, t.list.Epoch)
 	switch h.kind {
-	case haltWhole:
+	case haltComplete:
 		t.p.CopiedTo = t.list.SealedEnd
-		return turn{}, true
+		return decision{}, true
 	case haltFailed:
 		return fail(fsm.OutcomeFailed, "%s", h.why), false
 	}
-	return turn{why: h.why, pause: h.pause}, false
+	return decision{why: h.why, pause: h.pause}, false
 }
 
-// shortPause is before a step goes on by itself.
+// shortPause is the pause before a step continues that has nothing to wait for.
 const shortPause = 50 * time.Millisecond
 
-// diskFailed says what of this node's disk the job waits for.
-func (t *task) diskFailed(err error) turn {
+// diskFailed makes the job wait because of an error of this node's disk.
+func (t *task) diskFailed(err error) decision {
 	t.p.LastError = fsm.Clip(err.Error())
 	if errors.Is(err, vtop.ErrNoSpace) {
 		return waiting("the disk of this node is full: %v", err)
 	}
-	return waiting("the disk of this node: %v", err)
+	return waiting("the disk of this node failed: %v", err)
 }
 
-// takeLocal takes over what of the list is whole on this disk already: in the directory of the replica that is lost, or
-// in one that was set aside. Once in the life of a task.
-func (t *task) takeLocal(ctx context.Context, s scene, area *staging.Area) error {
+// takeLocal reuses the listed segments that are intact on this disk, in the lost replica's directory or in one that was
+// set aside. It runs once per task.
+func (t *task) takeLocal(ctx context.Context, s jobState, area *staging.Area) error {
 	if t.tookLocal {
 		return nil
 	}
-	whole := t.isWhole()
-	taken, said := 0, time.Now()
+	complete := t.stagedComplete()
+	taken, reportedAt := 0, time.Now()
 	for i, seg := range t.list.Segments {
-		if whole(seg.Base) {
+		if complete(seg.Base) {
 			continue
 		}
-		if time.Since(said) > reportPause {
-			said = time.Now()
-			t.p.Waiting = fmt.Sprintf("reads what is good on this node's own disk: %d of %d segments looked at", i,
+		if time.Since(reportedAt) > reportPause {
+			reportedAt = time.Now()
+			t.p.Waiting = fmt.Sprintf("looking for intact segments on this node's disk: %d of %d checked", i,
 				len(t.list.Segments))
-			t.r.report.tell(s.job, t.p)
+			t.r.report.record(s.job, t.p)
 		}
 		rate := t.r.own.current()
 		if t.limit != nil {
@@ -98,18 +98,18 @@ func (t *task) takeLocal(ctx context.Context, s scene, area *staging.Area) error
 		}
 		if len(got) > 0 {
 			taken++
-			t.p.BytesTotal = max(t.p.BytesTotal-seg.Bytes, 0) // it is not to be copied
+			t.p.BytesTotal = max(t.p.BytesTotal-seg.Bytes, 0) // no need to copy it
 		}
 		t.r.own.observe(t.r.cfg.Pressure())
 	}
 	t.tookLocal, t.p.Waiting = true, ""
 	if taken > 0 {
-		t.log.Info("segments of this node's disk are good and need no copy", "segments", taken, "of", len(t.list.Segments))
+		t.log.Info("reusing intact segments from this node's disk", "segments", taken, "of", len(t.list.Segments))
 	}
 	return nil
 }
 
-// staged lists what is in the staging; nothing if it cannot be opened now.
+// staged lists the staged segments. It returns nil if the staging directory cannot be opened now.
 func (t *task) staged() []staging.Segment {
 	area, err := t.r.cfg.Store.Stage(t.rng)
 	if err != nil {
@@ -118,41 +118,41 @@ func (t *task) staged() []staging.Segment {
 	return area.Segments()
 }
 
-// isWhole answers for the staging as it is now.
-func (t *task) isWhole() func(base vtop.Offset) bool {
-	whole := map[vtop.Offset]bool{}
+// stagedComplete returns a function that reports whether a segment was completely staged at the time of this call.
+func (t *task) stagedComplete() func(base vtop.Offset) bool {
+	complete := map[vtop.Offset]bool{}
 	for _, seg := range t.staged() {
-		whole[seg.Base] = seg.Complete
+		complete[seg.Base] = seg.Complete
 	}
-	return func(base vtop.Offset) bool { return whole[base] }
+	return func(base vtop.Offset) bool { return complete[base] }
 }
 
-// adopting makes what was received the log of a new replica, in one step (I11).
-func (t *task) adopting(ctx context.Context, s scene) turn {
-	if next, ok := t.there(s); ok {
+// adopting atomically turns the staged segments into the log of a new replica (I11).
+func (t *task) adopting(ctx context.Context, s jobState) decision {
+	if next, ok := t.skipCopy(s); ok {
 		t.r.cfg.Wake(t.rng)
 		return next
 	}
-	// Where nothing is left of the task's first life, leader and sources are asked again: nothing that is staged is
-	// fetched twice.
+	// After a restart, the task asks the leader and the sources again. Staged data is not fetched twice.
 	if next, ok := t.receive(ctx, s); !ok {
-		return t.outOfPatience(next)
+		return t.failIfStalled(next)
 	}
 	rep, ok := s.rg.On(t.r.cfg.Self)
 	if !ok {
 		_, why := t.leader(s)
-		return t.outOfPatience(waiting("%s",
-			orElse(why, fmt.Sprintf("node %q, which leads, has not added the replica yet", s.rg.Lease.Holder))))
+		return t.failIfStalled(waiting("%s",
+			orElse(why, fmt.Sprintf("the leader %q has not added the replica yet", s.rg.Lease.Holder))))
 	}
 	if len(t.list.Segments) == 0 {
-		// Nothing is sealed: the engine makes an empty directory, and all comes from the leader's log.
+		// The range has no sealed segments. The engine creates an empty directory, and the leader replicates all
+		// records.
 		return to(fsm.RepairCatchingUp)
 	}
 	if _, err := t.r.cfg.Store.Adopt(t.rng, rep.ID, t.adoption(s)); err != nil {
 		if errors.Is(err, vtop.ErrDamaged) || errors.Is(err, vtop.ErrNotReady) {
-			t.list = nil // the leader's word of what comes before does not fit
+			t.list = nil // the leader's state before the first segment does not match: request the list again
 		}
-		return t.outOfPatience(t.diskFailed(fmt.Errorf("adoption: %w", err)))
+		return t.failIfStalled(t.diskFailed(fmt.Errorf("adoption: %w", err)))
 	}
 	t.log.Info("adopted", "replica", rep.ID, "from", t.list.Segments[0].Base, "end", t.list.SealedEnd, "segments",
 		len(t.list.Segments))
@@ -160,7 +160,7 @@ func (t *task) adopting(ctx context.Context, s scene) turn {
 	return to(fsm.RepairCatchingUp)
 }
 
-func (t *task) adoption(s scene) storage.Adoption {
+func (t *task) adoption(s jobState) storage.Adoption {
 	a := storage.Adoption{
 		Base: t.list.Segments[0].Base, Producers: t.list.Producers,
 		LogStart: min(max(s.rg.LogStart, t.list.Segments[0].Base), t.list.SealedEnd),
@@ -169,7 +169,7 @@ func (t *task) adoption(s scene) storage.Adoption {
 		a.Segments = append(a.Segments, staging.Ref{Base: seg.Base, End: seg.End, Bytes: seg.Bytes, Root: seg.Root})
 	}
 	if old := t.r.cfg.Store.Get(t.rng); old != nil {
-		// The metadata has no replica on this node but the new one, or calls the others lost.
+		// The old directory can be replaced: the metadata no longer lists its replica, or marks it as lost.
 		a.Replaces = old.ReplicaID()
 	}
 	return a

@@ -3,6 +3,7 @@ package repair
 import (
 	"context"
 	"errors"
+	"fmt"
 	"reflect"
 	"sync"
 	"time"
@@ -12,37 +13,38 @@ import (
 )
 
 const (
-	// reportPause is the time between two reports of what moved; a new step goes at once.
+	// reportPause is the interval between progress reports. A change of step is reported immediately.
 	reportPause = time.Second
-	// wordsPause is the longest time between two reports of a job that does not move, however often it says something
-	// else: each is written to the disks of all Raft voters. It begins with reportPause and doubles.
-	wordsPause = time.Minute
+	// maxIdlePause is the longest interval between reports of a job whose messages change but that makes no progress.
+	// The interval starts at reportPause and doubles, because every report is written to the disks of all Raft voters.
+	maxIdlePause = time.Minute
 )
 
-// reporter tells the state machine how the jobs stand: all of them in one command, about once a second, and at each
-// change of a step.
+// reporter sends the progress of all jobs to the state machine in one command, about once per second and at each change
+// of step.
 type reporter struct {
 	r   *Runner
-	now wait.Signal // something is urgent
+	now wait.Signal // a change of step is waiting
 
 	mu      sync.Mutex
 	entries map[fsm.RepairID]*entry
 }
 
-// entry is what is to be told of one job. Under reporter.mu.
+// entry is the pending report of one job. It is guarded by reporter.mu.
 type entry struct {
 	update fsm.RepairUpdate
-	// told is the progress that the state machine has, as far as is known here.
-	told fsm.RepairProgress
-	// done takes the answer to a change of the step; nil if there is none under way.
+	// reported is the progress that the state machine has, as far as this node knows.
+	reported fsm.RepairProgress
+	// done receives the result of a change of step. It is nil if no change is in progress.
 	done chan error
-	// words counts the reports since the job moved; due is when the next of that kind may go.
-	words int
-	due   time.Time
+	// idleReports counts the reports since the job last made progress. due is the earliest time for the next such
+	// report.
+	idleReports int
+	due         time.Time
 }
 
-// moved reports whether a job's progress is another, beyond what it says of why it moves or does not. The floor moves
-// without the job.
+// moved reports whether a job has made progress. It ignores messages, sources and the rate, and also the floor, which
+// advances independently of the job.
 func moved(a, b fsm.RepairProgress) bool {
 	for _, p := range []*fsm.RepairProgress{&a, &b} {
 		p.LastError, p.Waiting, p.ActiveSources, p.BytesPerSecond, p.Floor = "", "", nil, 0, 0
@@ -50,15 +52,15 @@ func moved(a, b fsm.RepairProgress) bool {
 	return !reflect.DeepEqual(a, b)
 }
 
-// errMoved says that the job is not what the task believes: it is to be read again.
-var errMoved = errors.New("the repair job has moved")
+// errJobChanged means that the task's copy of the job is stale and must be read again.
+var errJobChanged = errors.New("the repair job has changed")
 
 func newReporter(r *Runner) *reporter {
 	return &reporter{r: r, now: wait.NewSignal(), entries: map[fsm.RepairID]*entry{}}
 }
 
-// tell notes the progress of a job, for the next report.
-func (p *reporter) tell(job *fsm.RepairJob, progress fsm.RepairProgress) {
+// record stores the progress of a job for the next report.
+func (p *reporter) record(job *fsm.RepairJob, progress fsm.RepairProgress) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	e := p.entryLocked(job)
@@ -70,15 +72,14 @@ func (p *reporter) tell(job *fsm.RepairJob, progress fsm.RepairProgress) {
 func (p *reporter) entryLocked(job *fsm.RepairJob) *entry {
 	e := p.entries[job.ID]
 	if e == nil {
-		e = &entry{told: job.RepairProgress}
+		e = &entry{reported: job.RepairProgress}
 		p.entries[job.ID] = e
 	}
 	return e
 }
 
-// advance takes a job to another step. It returns nil once the state machine has taken it, errMoved if the job was
-// changed by somebody else, or what else it was refused for. An error of the way is not one of these: it is tried again
-// until ctx ends.
+// advance moves a job to another step. It returns nil once the state machine has accepted the change, errJobChanged if
+// the job was changed concurrently, or another refusal. It retries after network errors until ctx ends.
 func (p *reporter) advance(ctx context.Context, job *fsm.RepairJob, step fsm.RepairStep,
 	progress fsm.RepairProgress) error {
 	done := make(chan error, 1)
@@ -143,16 +144,16 @@ func (p *reporter) urgent() bool {
 	return false
 }
 
-// pending collects what is to be told.
+// pending collects the reports that are due.
 func (p *reporter) pending() (items []fsm.RepairUpdate, entries []*entry, waits []chan error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
 	for _, e := range p.entries {
-		if e.update.StepVersion == 0 || e.done == nil && reflect.DeepEqual(e.update.Progress, e.told) {
+		if e.update.StepVersion == 0 || e.done == nil && reflect.DeepEqual(e.update.Progress, e.reported) {
 			continue
 		}
-		if e.done == nil && now.Before(e.due) && !moved(e.update.Progress, e.told) {
+		if e.done == nil && now.Before(e.due) && !moved(e.update.Progress, e.reported) {
 			continue
 		}
 		items, entries, waits = append(items, e.update), append(entries, e), append(waits, e.done)
@@ -163,10 +164,10 @@ func (p *reporter) pending() (items []fsm.RepairUpdate, entries []*entry, waits 
 	return items, entries, waits
 }
 
-// maxReport bounds the jobs in one command; what is left goes with the next one.
+// maxReport limits the jobs in one command. The remaining jobs go into the next one.
 const maxReport = 1000
 
-// flush proposes what is to be told, once.
+// flush proposes the pending reports once.
 func (p *reporter) flush() {
 	items, entries, waits := p.pending()
 	if len(items) == 0 {
@@ -178,11 +179,11 @@ func (p *reporter) flush() {
 	out, err := cfg.Propose(ctx, &fsm.UpdateRepairs{Node: cfg.Self, Incarnation: cfg.Incarnation, Items: items,
 		At: cfg.Now().UnixMilli()})
 	if err == nil && out.Refusal == nil && len(out.Items) != len(items) {
-		err = errors.New("the answer has another number of items")
+		err = fmt.Errorf("got %d results for %d reports", len(out.Items), len(items))
 	}
 	if err != nil {
-		p.r.log.Debug("progress is told later", "jobs", len(items), "error", err)
-		p.lookWhetherTaken(entries, items, waits)
+		p.r.log.Debug("cannot report repair progress: retrying later", "jobs", len(items), "error", err)
+		p.resolveFromState(entries, items, waits)
 		return
 	}
 	p.mu.Lock()
@@ -196,9 +197,9 @@ func (p *reporter) flush() {
 	}
 }
 
-// lookWhetherTaken answers the changes of a step that the applied state shows to be decided, though their answer was
-// lost.
-func (p *reporter) lookWhetherTaken(entries []*entry, items []fsm.RepairUpdate, waits []chan error) {
+// resolveFromState completes the changes of step whose response was lost, if the applied state shows that the job has
+// changed.
+func (p *reporter) resolveFromState(entries []*entry, items []fsm.RepairUpdate, waits []chan error) {
 	st := p.r.cfg.Machine.State()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -208,34 +209,34 @@ func (p *reporter) lookWhetherTaken(entries []*entry, items []fsm.RepairUpdate, 
 			continue
 		}
 		e.done, e.update.StepVersion = nil, 0
-		waits[i] <- errMoved
+		waits[i] <- errJobChanged
 	}
 }
 
 func (p *reporter) answerLocked(e *entry, item fsm.RepairUpdate, wait chan error, refusal *fsm.Refusal) {
-	if moved(item.Progress, e.told) {
-		e.words, e.due = 0, time.Time{}
+	if moved(item.Progress, e.reported) {
+		e.idleReports, e.due = 0, time.Time{}
 	} else {
-		e.due = time.Now().Add(min(reportPause<<min(e.words, 10), wordsPause))
-		e.words++
+		e.due = time.Now().Add(min(reportPause<<min(e.idleReports, 10), maxIdlePause))
+		e.idleReports++
 	}
-	e.told = item.Progress // refused or not, it is not told again
+	e.reported = item.Progress // do not send it again, even if it was refused
 	var err error
 	if refusal != nil {
 		err = refusal
 		if refusal.Code == fsm.CodeStaleStep || refusal.Code == fsm.CodeRepairEnded || refusal.Code == fsm.CodeUnknownRepair {
-			err = errors.Join(errMoved, refusal)
+			err = errors.Join(errJobChanged, refusal)
 		} else {
-			p.r.log.Warn("the metadata refuses the progress of a repair", "repair", uint64(item.ID), "step", item.Step, "reason",
+			p.r.log.Warn("the metadata refused a repair progress report", "repair", uint64(item.ID), "step", item.Step, "reason",
 				refusal.Message)
 		}
 	}
 	if wait != nil && wait == e.done {
 		e.done = nil
-		e.update.StepVersion = 0 // the task tells under the new one
+		e.update.StepVersion = 0 // the task's next report has the new version
 		wait <- err
 	}
 }
 
-// retry is the pause after a failure. Each goroutine copies it.
+// retry is the backoff after a failure. Each goroutine uses its own copy.
 var retry = wait.Backoff{Min: 100 * time.Millisecond, Max: 30 * time.Second}

@@ -12,16 +12,16 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// A job that does not move is told at a slow rate, whatever it says and however often; what moves is told every second,
-// and at once.
-func TestReporter_WordsAloneAreToldSlowly(t *testing.T) {
+// A job without progress is reported rarely, however often its messages change. Progress is reported every second,
+// without delay.
+func TestReporter_BacksOffWithoutProgress(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		var told atomic.Int64
+		var reported atomic.Int64
 		var last atomic.Pointer[fsm.RepairProgress]
 		r := &Runner{log: hclog.NewNullLogger(), cfg: Config{Now: time.Now}}
 		r.ctx, r.cancel = context.WithCancelCause(t.Context())
 		r.cfg.Propose = func(_ context.Context, cmd fsm.Command) (fsm.Outcome, error) {
-			told.Add(1)
+			reported.Add(1)
 			u := cmd.(*fsm.UpdateRepairs).Items[0]
 			last.Store(&u.Progress)
 			return fsm.Outcome{Items: []fsm.Item{{Repair: u.ID}}}, nil
@@ -35,27 +35,27 @@ func TestReporter_WordsAloneAreToldSlowly(t *testing.T) {
 		p := job.RepairProgress
 		time.Sleep(reportPause / 2) // between two reports
 		say := func(seconds int, change func(i int)) (n int64) {
-			before := told.Load()
+			before := reported.Load()
 			for i := range seconds {
 				change(i)
-				report.tell(job, p)
+				report.record(job, p)
 				time.Sleep(time.Second)
 			}
-			return told.Load() - before
+			return reported.Load() - before
 		}
-		words := func(i int) {
+		idleReports := func(i int) {
 			p.Waiting, p.LastError = fmt.Sprintf("for %d", i%3), fmt.Sprintf("at %d", i%2)
-			p.Floor++ // clients go on
+			p.Floor++ // clients keep writing
 		}
-		if n := say(1200, words); n < 20 || n > 30 {
-			t.Errorf("%d reports in 20 minutes of a job that does not move, want one a minute", n)
+		if n := say(1200, idleReports); n < 20 || n > 30 {
+			t.Errorf("%d reports in 20 minutes without progress, want one per minute", n)
 		}
-		if n := say(10, func(i int) { words(i); p.LogEnd++ }); n < 9 {
-			t.Errorf("%d reports in 10 s of a job that moves", n)
+		if n := say(10, func(i int) { idleReports(i); p.LogEnd++ }); n < 9 {
+			t.Errorf("%d reports in 10 s with progress", n)
 		}
-		// Case: it stops; what it says first is told at once.
+		// Case: the job stalls. Its first message is reported immediately.
 		if say(2, func(int) { p.Waiting = "new" }); last.Load().Waiting != "new" {
-			t.Errorf("told %q", last.Load().Waiting)
+			t.Errorf("reported %q", last.Load().Waiting)
 		}
 	})
 }

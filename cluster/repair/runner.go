@@ -18,7 +18,7 @@ import (
 
 const chunkSize = manifest.ChunkSize
 
-// Runner moves the repair jobs whose destination is this node. All methods are safe for concurrent use.
+// Runner runs the repair jobs whose destination is this node. All methods are safe for concurrent use.
 type Runner struct {
 	// Set once.
 	cfg     Config
@@ -28,12 +28,12 @@ type Runner struct {
 	report  *reporter
 	own     *budget
 	buffers *buffers
-	// wake has room for one: look at the jobs; sweep: look for stagings that no job wants.
+	// wake triggers a check of the jobs. sweep triggers the removal of staging directories that no job needs.
 	wake, sweep wait.Signal
 	wg          sync.WaitGroup
 
 	mu sync.Mutex
-	// tasks are the active jobs, by id; ranges those of their ranges.
+	// tasks holds the active jobs by id, and ranges holds their ranges.
 	tasks  map[fsm.RepairID]*task
 	ranges map[vtop.Range]bool
 	closed bool
@@ -46,10 +46,10 @@ type Runner struct {
 	budgetStop  chan struct{}
 }
 
-// errClosed ends what runs when the runner is closed.
+// errClosed is the cause with which Close cancels all work.
 var errClosed = fmt.Errorf("repair runner: %w", vtop.ErrClosed)
 
-// New starts a runner. It does nothing before the node has caught up with the metadata. Close ends it.
+// New starts a runner, which does nothing until the node has caught up with the metadata. Close stops it.
 func New(cfg Config) (*Runner, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -70,8 +70,8 @@ func New(cfg Config) (*Runner, error) {
 	return r, nil
 }
 
-// Close stops all work where it stands and waits for it: the jobs go on in the next life of the node. What was received
-// stays. The store stays open.
+// Close interrupts all work and waits for it to stop. The received data is kept, and the jobs resume when the node
+// restarts. The store stays open.
 func (r *Runner) Close() {
 	r.mu.Lock()
 	r.closed = true
@@ -91,8 +91,9 @@ func (r *Runner) goroutine(fn func()) bool {
 	return true
 }
 
-// Here reports whether an active job of the range brings a whole replica to this node and has not adopted it yet:
-// nobody else is to make or move a directory for it meanwhile. It reads the applied state only and never waits.
+// Here reports whether an active job is copying a full replica of the range to this node and has not adopted it yet.
+// Until then, nothing else may create or move the replica's directory. Here only reads the applied state and never
+// blocks.
 func (r *Runner) Here(id vtop.Range) bool {
 	job, ok := r.cfg.Machine.State().ActiveRepair(id, r.cfg.Self)
 	return ok && !job.Holes && job.Step <= fsm.RepairAdopting
@@ -113,14 +114,14 @@ func (r *Runner) concerns(ranges []vtop.Range) bool {
 }
 
 const (
-	// lookPause is the shortest time between two looks at the jobs.
-	lookPause = 10 * time.Millisecond
-	// catchUpPause is between two looks whether the metadata has caught up.
+	// schedulePause is the minimum interval between two calls of schedule.
+	schedulePause = 10 * time.Millisecond
+	// catchUpPause is the interval at which Config.CaughtUp is polled.
 	catchUpPause = 50 * time.Millisecond
 	longPause    = time.Hour
 )
 
-// loop starts what is due, and ends what nobody wants any more.
+// loop starts the tasks that are due and stops those whose job has ended.
 func (r *Runner) loop() {
 	timer := time.NewTimer(longPause)
 	defer timer.Stop()
@@ -132,12 +133,12 @@ func (r *Runner) loop() {
 		}
 		next := catchUpPause
 		if caughtUp {
-			next = r.look()
+			next = r.schedule()
 		}
-		timer.Reset(max(next, lookPause))
+		timer.Reset(max(next, schedulePause))
 		select {
 		case <-r.wake:
-			if wait.Sleep(r.ctx, lookPause) != nil {
+			if wait.Sleep(r.ctx, schedulePause) != nil {
 				return
 			}
 		case <-timer.C:
@@ -147,8 +148,8 @@ func (r *Runner) loop() {
 	}
 }
 
-// look compares the tasks with the jobs, once, and says when the next one is due.
-func (r *Runner) look() time.Duration {
+// schedule matches the tasks to the jobs and starts those that are due. It returns the time until the next one is due.
+func (r *Runner) schedule() time.Duration {
 	st := r.cfg.Machine.State()
 	jobs := slices.Collect(st.RepairsTo(r.cfg.Self))
 	r.mu.Lock()
@@ -189,10 +190,10 @@ func (r *Runner) look() time.Duration {
 	return next
 }
 
-// receives says that a job is, or soon will be, at work on the disk and the network.
+// receives reports whether a job is copying segments, or has yet to do so.
 func receives(job *fsm.RepairJob) bool { return job.Step <= fsm.RepairAdopting }
 
-// matchLocked makes the tasks those of the jobs.
+// matchLocked creates a task for each new job and removes the tasks of jobs that have ended.
 func (r *Runner) matchLocked(jobs []*fsm.RepairJob) {
 	active := make(map[fsm.RepairID]bool, len(jobs))
 	clear(r.ranges)
@@ -207,14 +208,14 @@ func (r *Runner) matchLocked(jobs []*fsm.RepairJob) {
 			continue
 		}
 		if t.running {
-			t.cancel(errEnded) // it is looked at again when it has stopped
+			t.cancel(errEnded) // it is removed once it has stopped
 			continue
 		}
 		r.forgetLocked(t)
 	}
 }
 
-// forgetLocked lets go of a task whose job has ended.
+// forgetLocked removes a task whose job has ended.
 func (r *Runner) forgetLocked(t *task) {
 	delete(r.tasks, t.id)
 	r.report.forget(t.id)
@@ -224,7 +225,7 @@ func (r *Runner) forgetLocked(t *task) {
 
 func (r *Runner) startLocked(t *task, st *fsm.State) {
 	t.running = true
-	t.seen = lookOf(st, t.rng)
+	t.seen = viewOf(st, t.rng)
 	ctx, cancel := context.WithCancelCause(r.ctx)
 	t.cancel = cancel
 	r.wg.Go(func() {
@@ -238,7 +239,7 @@ func (r *Runner) startLocked(t *task, st *fsm.State) {
 	})
 }
 
-// sweeper removes the stagings that no job wants any more: of jobs that ended otherwise, in this life or in another.
+// sweeper removes the staging directories of jobs that have ended, including those from before a restart.
 func (r *Runner) sweeper() {
 	for {
 		select {
@@ -247,14 +248,14 @@ func (r *Runner) sweeper() {
 			return
 		}
 		removed, err := r.cfg.Store.SweepStaging(func(id vtop.Range) bool {
-			_, wanted := r.cfg.Machine.State().ActiveRepair(id, r.cfg.Self)
-			return wanted
+			_, needed := r.cfg.Machine.State().ActiveRepair(id, r.cfg.Self)
+			return needed
 		})
 		if len(removed) > 0 {
-			r.log.Info("removed what was received for repairs that have ended", "ranges", len(removed))
+			r.log.Info("removed the staged data of repairs that have ended", "ranges", len(removed))
 		}
 		if err != nil && !errors.Is(err, vtop.ErrClosed) {
-			r.log.Warn("cannot remove what was received for repairs that have ended", "error", err)
+			r.log.Warn("cannot remove the staged data of repairs that have ended", "error", err)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/vtop-log/vtop/transport"
 )
 
-// The process of the destination ends at each step; the next one goes on, and fetches nothing twice that was whole.
+// The destination crashes at each step. After the restart it resumes, and fetches no complete segment twice.
 func TestRunner_CrashAtEveryStep(t *testing.T) {
 	for step := fsm.RepairQueued; step <= fsm.RepairPromoting; step++ {
 		t.Run(step.String(), func(t *testing.T) {
@@ -22,21 +22,21 @@ func TestRunner_CrashAtEveryStep(t *testing.T) {
 					w.stop()
 					id := w.submit(sealTail)
 					w.crash()
-					w.whole(w.finish(id))
+					w.wantRepaired(w.finish(id))
 					return
 				}
-				w.slowly(step)
+				w.holdAt(step)
 				id := w.submit(sealTail)
 				w.awaitStep(id, step)
-				w.quick()
+				w.release()
 				w.crash()
-				w.whole(w.finish(id))
+				w.wantRepaired(w.finish(id))
 			})
 		})
 	}
 }
 
-// The process ends again and again while segments are copied.
+// The destination crashes repeatedly while segments are copied.
 func TestRunner_CrashesWhileCopying(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "d")
@@ -67,7 +67,7 @@ func TestRunner_CrashesWhileCopying(t *testing.T) {
 			w.crash()
 		}
 		w.peers.with(func() { w.peers.before = nil })
-		w.whole(w.finish(id))
+		w.wantRepaired(w.finish(id))
 		total := 0
 		for _, n := range w.peers.chunks {
 			total += n
@@ -85,12 +85,12 @@ func TestRunner_CancelAtEveryStep(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				w := newWorld(t, "d")
 				w.segments(3, 2_200_000)
-				w.slowly(step)
+				w.holdAt(step)
 				w.start()
 				id := w.submit(sealTail)
 				w.awaitStep(id, step)
-				w.must(&fsm.CancelRepairs{IDs: []fsm.RepairID{id}, Reason: "not wanted"})
-				w.quick()
+				w.must(&fsm.CancelRepairs{IDs: []fsm.RepairID{id}, Reason: "no longer needed"})
+				w.release()
 				synctestWait()
 				synctestWait()
 				if left := w.dest.Stagings(); len(left) != 0 {
@@ -99,10 +99,10 @@ func TestRunner_CancelAtEveryStep(t *testing.T) {
 				if n := len(w.state().Learners()); n != 0 {
 					t.Errorf("%d learners are left", n)
 				}
-				if log := w.dest.Get(w.rng); log != nil { // the engine's to take away
+				if log := w.dest.Get(w.rng); log != nil { // the engine would remove it
 					ok(t, w.dest.SetAside(w.rng, "no replica of it here"))
 				}
-				w.whole(w.finish(w.submit(sealTail)))
+				w.wantRepaired(w.finish(w.submit(sealTail)))
 			})
 		})
 	}

@@ -18,12 +18,12 @@ func TestRunner_TopicDeleted(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "d")
 		w.segments(3, 2_200_000)
-		w.slowly(fsm.RepairTransferring)
+		w.holdAt(fsm.RepairTransferring)
 		w.start()
 		id := w.submit()
 		w.awaitStep(id, fsm.RepairTransferring)
 		w.must(&fsm.DeleteTopic{ID: w.topic})
-		w.quick()
+		w.release()
 		job := w.await(id, "ended", func(j *fsm.RepairJob) bool { return !j.Active() })
 		synctestWait()
 		if left := w.dest.Stagings(); job.Step != fsm.RepairCancelled || len(left) != 0 {
@@ -32,7 +32,7 @@ func TestRunner_TopicDeleted(t *testing.T) {
 	})
 }
 
-// A full disk stops the job where it is, says so, and lets it go on when there is room.
+// A full disk pauses the job, which reports the reason and resumes when space is available.
 func TestRunner_DiskFull(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "d")
@@ -42,14 +42,14 @@ func TestRunner_DiskFull(t *testing.T) {
 		w.dest = w.openStoreReserve(1 << 20)
 		w.start()
 		id := w.submit()
-		w.await(id, "waiting for room", func(j *fsm.RepairJob) bool { return strings.Contains(j.Waiting, "full") })
+		w.await(id, "waiting for disk space", func(j *fsm.RepairJob) bool { return strings.Contains(j.Waiting, "full") })
 		w.fs.SetFree(1<<30, 1<<30)
 		ok(t, w.dest.Tick())
-		w.whole(w.finish(id))
+		w.wantRepaired(w.finish(id))
 	})
 }
 
-// The disk fails some calls; the job goes on.
+// Some disk operations fail, and the job still completes.
 func TestRunner_DiskFails(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "d")
@@ -59,12 +59,12 @@ func TestRunner_DiskFails(t *testing.T) {
 		id := w.submit()
 		job := w.finish(id)
 		w.fs.SetHook(nil)
-		w.whole(job)
+		w.wantRepaired(job)
 	})
 }
 
-// I12: the destination became whole by itself: there is nothing to repair, and the position is read back.
-func TestRunner_WholeMeanwhile(t *testing.T) {
+// I12: the destination's replica became healthy by itself. The job copies nothing and reads the position from disk.
+func TestRunner_HealthyMeanwhile(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "d")
 		w.segments(2, 200_000)
@@ -82,13 +82,13 @@ func TestRunner_WholeMeanwhile(t *testing.T) {
 	})
 }
 
-// At most two jobs receive at a time, the oldest first; those that wait say so.
+// At most two jobs receive at a time, the oldest first. The others report that they are waiting.
 func TestRunner_TwoAtATime(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "d")
 		w.must(&fsm.CreateTopic{ID: id(10), Name: "more", Ranges: [][]vtop.NodeName{{"a", "b", "c"}, {"a", "b", "c"}}})
 		w.segments(2, 200_000)
-		w.slowly(fsm.RepairTransferring)
+		w.holdAt(fsm.RepairTransferring)
 		w.start()
 		first := w.submit()
 		w.awaitStep(first, fsm.RepairTransferring)
@@ -111,13 +111,13 @@ func TestRunner_TwoAtATime(t *testing.T) {
 			!slices.Equal(status.Waiting, []fsm.RepairID{third}) {
 			t.Errorf("status %+v", status)
 		}
-		w.quick()
-		w.whole(w.finish(first))
+		w.release()
+		w.wantRepaired(w.finish(first))
 		w.awaitStep(third, fsm.RepairSealing)
 	})
 }
 
-// L3: a job's own rate holds; the metadata hears of it once a second.
+// L3: a job keeps to its fixed rate, and reports to the metadata once per second.
 func TestRunner_MaxRate(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "d")
@@ -132,9 +132,9 @@ func TestRunner_MaxRate(t *testing.T) {
 		})
 		w.awaitStep(id, fsm.RepairAdopting)
 		if took := time.Since(began); took < 9*time.Second || took > 12*time.Second {
-			t.Errorf("20 MB at 2 MB/s took %s of the bubble's time", took)
+			t.Errorf("20 MB at 2 MB/s took %s of simulated time", took)
 		}
-		w.whole(w.finish(id))
+		w.wantRepaired(w.finish(id))
 		if n := w.updates - before; n > 20+6 {
 			t.Errorf("%d reports in 10 seconds", n)
 		}
@@ -151,17 +151,17 @@ func TestRunner_MemoryIsBounded(t *testing.T) {
 			if chunk < 0 {
 				return nil
 			}
-			return wait.Sleep(ctx, 10*time.Millisecond) // so that all that may be under way is
+			return wait.Sleep(ctx, 10*time.Millisecond) // let the concurrent requests reach their limit
 		}
 		w.start()
-		w.whole(w.finish(w.submit()))
+		w.wantRepaired(w.finish(w.submit()))
 		if w.peers.mostUsed != 3 || len(w.peers.buffers) != 3 {
-			t.Errorf("%d buffers at once, %d in all, want 3", w.peers.mostUsed, len(w.peers.buffers))
+			t.Errorf("%d buffers at the same time, %d in total, want 3", w.peers.mostUsed, len(w.peers.buffers))
 		}
 	})
 }
 
-// The answer to a report is lost: what was taken is seen, and nothing is done twice.
+// The response to a report is lost. The runner sees that the report was applied, and repeats no work.
 func TestRunner_LostReplies(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "d")
@@ -180,7 +180,7 @@ func TestRunner_LostReplies(t *testing.T) {
 			}
 			return !j.Active()
 		})
-		w.whole(job)
+		w.wantRepaired(job)
 		if job.Attempts != 1 {
 			t.Errorf("it began %d times", job.Attempts)
 		}
@@ -199,7 +199,7 @@ func TestRunner_LostAgain(t *testing.T) {
 		ok(t, log.Lose("test"))
 		w.lose("d")
 		lost := log.ReplicaID()
-		w.await(id, "begun anew", func(j *fsm.RepairJob) bool {
+		w.await(id, "restarted", func(j *fsm.RepairJob) bool {
 			return j.Attempts == 2 && j.Replica != lost &&
 				j.Replica != 0
 		})
@@ -208,12 +208,12 @@ func TestRunner_LostAgain(t *testing.T) {
 				w.change(fsm.RemoveLearner, rep.ID)
 			}
 		}
-		w.whole(w.finish(id))
+		w.wantRepaired(w.finish(id))
 	})
 }
 
-// G5: a job that brings nothing for long ends, and says what it waited for.
-func TestRunner_Patience(t *testing.T) {
+// G5: a job that makes no progress for a long time fails, and reports what it waited for.
+func TestRunner_TimesOutWithoutProgress(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "d")
 		w.tune = func(c *Config) { c.Patience = time.Minute }

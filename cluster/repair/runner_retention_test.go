@@ -12,7 +12,7 @@ import (
 	"github.com/vtop-log/vtop/transport"
 )
 
-// F1: retention leaves to a repair what it still has to copy, from the moment when the leader lists it.
+// F1: from the moment the leader lists the segments, retention keeps those that the repair has yet to copy.
 func TestRunner_RetentionWaits(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "d")
@@ -25,20 +25,20 @@ func TestRunner_RetentionWaits(t *testing.T) {
 		w.peers.afterSeal = func() {
 			if out, err := w.propose(context.Background(), early()); err != nil || out.Refusal == nil ||
 				out.Refusal.Code != fsm.CodeConflict {
-				t.Errorf("retention goes past a repair that begins: %+v", out)
+				t.Errorf("retention overtook a repair that had just begun: %+v", out)
 			}
 		}
 		w.start()
 		job := w.finish(w.submit(sealTail))
-		w.whole(job)
+		w.wantRepaired(job)
 		if len(w.peers.chunks) != 5 {
-			t.Errorf("fetched segments %v, want all five that were promised", w.peers.chunks)
+			t.Errorf("fetched segments %v, want all five that were listed", w.peers.chunks)
 		}
 		w.must(early())
 	})
 }
 
-// F1: where retention does not wait, the gap is measured and its cause named; it is never a silent success.
+// F1: if retention does not wait, the job reports the size and the cause of the gap. It never succeeds silently.
 func TestRunner_RetentionOvertakes(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "d")
@@ -59,20 +59,20 @@ func TestRunner_RetentionOvertakes(t *testing.T) {
 	})
 }
 
-// What a client deletes is not missing.
+// Records that a client deletes do not count as a gap.
 func TestRunner_DeletedRecordsAreNoGap(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "d")
 		w.segments(4, 1_200_000)
 		w.peers.afterSeal = func() { w.deleteRecords(2) }
 		w.start()
-		w.whole(w.finish(w.submit(sealTail)))
+		w.wantRepaired(w.finish(w.submit(sealTail)))
 	})
 }
 
-// A segment that the leader lists and, being damaged there, does not hold: when retention takes it nobody has it, and
-// the job neither waits forever nor hides it.
-func TestRunner_RetentionTakesWhatNobodyHas(t *testing.T) {
+// The leader lists a segment that no source can serve because it is damaged. When retention deletes the segment, the
+// job stops waiting and reports the gap.
+func TestRunner_RetentionDeletesAnUnavailableSegment(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "d")
 		w.segments(3, 1_200_000)
@@ -97,7 +97,7 @@ func TestRunner_RetentionTakesWhatNobodyHas(t *testing.T) {
 	})
 }
 
-// The gap that an earlier life has noted outlives a crash, and one that it could not note is found.
+// A gap that was recorded before a crash is kept, and one that was not recorded yet is found after the restart.
 func TestRunner_RetentionOvertakesAcrossACrash(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "d")
@@ -117,7 +117,7 @@ func TestRunner_RetentionOvertakesAcrossACrash(t *testing.T) {
 		gone := w.leader.Segments()[3].Base
 		w.start()
 		id := w.submit()
-		w.await(id, "one segment here", func(*fsm.RepairJob) bool {
+		w.await(id, "one segment staged", func(*fsm.RepairJob) bool {
 			for _, s := range w.dest.Stagings() {
 				if s.Bytes >= 1_200_000 {
 					return true

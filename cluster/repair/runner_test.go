@@ -15,7 +15,7 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// A replica is made on a spare node from nothing, and takes the place of a living one.
+// A replica is built from scratch on a spare node and replaces a live one.
 func TestRunner_SpareNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "d")
@@ -24,14 +24,14 @@ func TestRunner_SpareNode(t *testing.T) {
 		w.start()
 		id := w.submit(sealTail, func(q *order) { q.Replace = "c" })
 		w.awaitStep(id, fsm.RepairCatchingUp)
-		w.write(100_000) // what is written meanwhile comes over the leader's log
+		w.write(100_000) // records written meanwhile arrive by replication
 		job := w.finish(id)
-		w.whole(job)
+		w.wantRepaired(job)
 		if job.RecordsSealed != 2 || job.Segments != 4 || job.BytesDone != job.BytesTotal || job.BytesTotal < 7_800_000 {
 			t.Errorf("the job says %+v", job)
 		}
-		if _, there := w.state().On("c"); there {
-			t.Error("the replica that was to be replaced is still there")
+		if _, found := w.state().On("c"); found {
+			t.Error("the replaced replica still exists")
 		}
 		if len(w.peers.fetched) < 2 {
 			t.Errorf("fetched from %v only", w.peers.fetched)
@@ -39,21 +39,20 @@ func TestRunner_SpareNode(t *testing.T) {
 	})
 }
 
-// At the lowest rate that vtopctl takes, a chunk needs longer than a transfer may bring nothing: it is not given up for
-// that.
-func TestRunner_LowRateGetsThere(t *testing.T) {
+// At the lowest rate that vtopctl accepts, one chunk takes longer than idleLimit. The transfer must still continue.
+func TestRunner_CompletesAtTheLowestRate(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "d")
 		w.segments(2, 2_500_000)
 		w.start()
 		id := w.submit(func(q *order) { q.MaxRate = 64 << 10 })
 		job := w.finish(id)
-		w.whole(job)
+		w.wantRepaired(job)
 	})
 }
 
-// A lost replica is rebuilt on its own node, and what its disk still has is not copied.
-func TestRunner_LostReplicaKeepsWhatIsGood(t *testing.T) {
+// A lost replica is rebuilt on the same node. Segments that are intact on its disk are not copied.
+func TestRunner_LostReplicaReusesIntactSegments(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "c")
 		w.segments(4, 1_500_000)
@@ -65,7 +64,7 @@ func TestRunner_LostReplicaKeepsWhatIsGood(t *testing.T) {
 		w.start()
 		id := w.submit()
 		job := w.finish(id)
-		w.whole(job)
+		w.wantRepaired(job)
 		if len(w.peers.chunks) != 1 || w.peers.chunks[bad.Base] == 0 {
 			t.Errorf("fetched chunks of %v, want those of segment %d alone", w.peers.chunks, bad.Base)
 		}
@@ -78,8 +77,7 @@ func TestRunner_LostReplicaKeepsWhatIsGood(t *testing.T) {
 	})
 }
 
-// The metadata calls a replica lost that its own disk knows nothing of, as after a restored copy: it makes room all the
-// same.
+// The metadata marks a replica as lost although its files look healthy, as after a restore. It is still replaced.
 func TestRunner_LostInTheMetadataAlone(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "c")
@@ -87,14 +85,14 @@ func TestRunner_LostInTheMetadataAlone(t *testing.T) {
 		w.copyOf(w.replicaOf("c"))
 		w.lose("c")
 		w.start()
-		w.whole(w.finish(w.submit()))
+		w.wantRepaired(w.finish(w.submit()))
 		if len(w.peers.chunks) != 0 {
 			t.Errorf("fetched chunks of %v, all were here", w.peers.chunks)
 		}
 	})
 }
 
-// A damaged sealed segment is replaced by itself: the replica stays.
+// Only the damaged sealed segment is replaced. The replica is kept.
 func TestRunner_Hole(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "c")
@@ -109,10 +107,10 @@ func TestRunner_Hole(t *testing.T) {
 		w.start()
 		id := w.submit(func(q *order) { q.Holes = true })
 		if w.runner.Here(w.rng) {
-			t.Error("the engine was told to keep away from a replica that stays")
+			t.Error("a job that only fills holes claims the replica's directory")
 		}
 		job := w.finish(id)
-		w.whole(job)
+		w.wantRepaired(job)
 		if job.Replica != log.ReplicaID() || w.dest.Get(w.rng) != log {
 			t.Errorf("replica %d, it was %d", job.Replica, log.ReplicaID())
 		}
@@ -131,21 +129,21 @@ func TestRunner_Hole(t *testing.T) {
 	})
 }
 
-// Nothing is sealed: all comes over the leader's log.
+// The range has no sealed segments, so all records arrive by replication.
 func TestRunner_NothingSealed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "d")
 		w.write(100_000)
 		w.start()
 		job := w.finish(w.submit())
-		w.whole(job)
+		w.wantRepaired(job)
 		if job.Segments != 0 || job.BytesTotal != 0 {
 			t.Errorf("the job says %+v", job)
 		}
 	})
 }
 
-// Refusals that no repeat helps end the job, and say what to do.
+// A refusal that a retry cannot fix ends the job, with a message that says what to do.
 func TestRunner_Refused(t *testing.T) {
 	for name, row := range map[string]struct {
 		err  error
@@ -168,7 +166,7 @@ func TestRunner_Refused(t *testing.T) {
 	}
 }
 
-// Each wait says why, and ends by itself.
+// The job reports the reason for each wait, and resumes by itself.
 func TestRunner_SaysWhyItWaits(t *testing.T) {
 	rows := map[string]struct {
 		set   func(w *world)
@@ -179,7 +177,7 @@ func TestRunner_SaysWhyItWaits(t *testing.T) {
 			func(w *world) {
 				open := error(&transport.NotCommittedError{ClosedEnd: 70, HighWatermark: 60})
 				w.peers.sealFails = slices.Repeat([]error{open}, 8)
-			}, "closed at 70, and a majority has 60", func(*world) {},
+			}, "closed at offset 70, but a majority has only reached 60", func(*world) {},
 		},
 		"no leader": {
 			func(w *world) {
@@ -201,7 +199,7 @@ func TestRunner_SaysWhyItWaits(t *testing.T) {
 			}, "source offline", func(w *world) { w.peers.with(func() { clear(w.peers.dead) }) },
 		},
 		"no replica yet": {
-			func(w *world) { w.slowly(fsm.RepairAdopting) }, "has not added the replica yet", func(w *world) { w.quick() },
+			func(w *world) { w.holdAt(fsm.RepairAdopting) }, "has not added the replica yet", func(w *world) { w.release() },
 		},
 	}
 	for name, row := range rows {
@@ -214,13 +212,13 @@ func TestRunner_SaysWhyItWaits(t *testing.T) {
 				id := w.submit(sealTail)
 				w.await(id, "waiting: "+row.want, func(j *fsm.RepairJob) bool { return strings.Contains(j.Waiting, row.want) })
 				row.clear(w)
-				w.whole(w.finish(id))
+				w.wantRepaired(w.finish(id))
 			})
 		})
 	}
 }
 
-// A source that dies midway, one whose connections break, and one that never answers cost nothing but time.
+// A source that dies midway, loses its connections or never answers only delays the job.
 func TestRunner_SourcesFail(t *testing.T) {
 	rows := map[string]func(w *world, requests int, node vtop.NodeName, ctx context.Context) error{
 		"one dies": func(w *world, requests int, node vtop.NodeName, _ context.Context) error {
@@ -270,57 +268,58 @@ func TestRunner_SourcesFail(t *testing.T) {
 				began := time.Now()
 				job := w.finish(w.submit())
 				if took := time.Since(began); took >= chunkTimeout {
-					t.Errorf("it took %s: others did not take over what one source held", took)
+					t.Errorf("it took %s: the other sources did not take over the stalled chunks", took)
 				}
-				w.whole(job)
+				w.wantRepaired(job)
 				if len(job.DroppedSources) != 0 {
-					t.Errorf("dropped for no damage: %+v", job.DroppedSources)
+					t.Errorf("dropped a source that sent no bad data: %+v", job.DroppedSources)
 				}
 				if name == "connections break" && w.peers.resumed == 0 {
-					t.Error("no chunk was gone on with at the byte where the connection broke")
+					t.Error("no chunk was resumed at the byte where the connection broke")
 				}
 			})
 		})
 	}
 }
 
-// I9: bytes that do not verify never reach the replica; who sent them is named, asked no more, and told.
+// I9: data that fails verification never reaches the replica. Its source is named in the job, dropped and notified.
 func TestRunner_CorruptSource(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "d")
 		w.segments(3, 2_500_000)
-		w.peers.liars["b"] = true
-		told := func() (yes bool) { w.peers.with(func() { yes = len(w.peers.reports) > 0 }); return yes }
+		w.peers.corrupt["b"] = true
+		reported := func() (yes bool) { w.peers.with(func() { yes = len(w.peers.reports) > 0 }); return yes }
 		w.peers.before = func(ctx context.Context, node vtop.NodeName, _ transport.SegmentRef, chunk int64) error {
-			for node != "b" && chunk >= 0 && !told() && ctx.Err() == nil { // else others may be done before it is asked
+			for node != "b" && chunk >= 0 && !reported() && ctx.Err() == nil { // or the others may finish before b is asked
 				_ = wait.Sleep(ctx, time.Millisecond)
 			}
 			return ctx.Err()
 		}
 		w.start()
 		job := w.finish(w.submit())
-		w.whole(job)
+		w.wantRepaired(job)
 		if len(job.DroppedSources) != 1 || job.DroppedSources[0].Node != "b" {
 			t.Errorf("dropped %+v", job.DroppedSources)
 		}
 		if len(w.peers.reports) != 1 || w.peers.reports[0].GetReplicaId() != uint64(w.replicaOf("b")) ||
 			w.peers.reports[0].GetChunk() < 0 {
-			t.Errorf("told %+v", w.peers.reports)
+			t.Errorf("damage reports: %+v", w.peers.reports)
 		}
 	})
 }
 
-// Where nobody's bytes verify the job ends, and names them all.
+// If the data of all sources fails verification, the job fails and names them all.
 func TestRunner_AllSourcesCorrupt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, "d")
 		w.segments(2, 1_200_000)
 		for _, node := range []vtop.NodeName{"a", "b", "c"} {
-			w.peers.liars[node] = true
+			w.peers.corrupt[node] = true
 		}
 		w.start()
 		job := w.finish(w.submit())
-		if job.Step != fsm.RepairFailed || len(job.DroppedSources) != 3 || !strings.Contains(job.Cause, "verify") {
+		if job.Step != fsm.RepairFailed || len(job.DroppedSources) != 3 ||
+			!strings.Contains(job.Cause, "failed verification") {
 			t.Fatalf("ended as %+v", job)
 		}
 		synctestWait()
@@ -330,7 +329,7 @@ func TestRunner_AllSourcesCorrupt(t *testing.T) {
 	})
 }
 
-// The lease moves in every phase of the work; the job goes on with the new leader.
+// The lease moves in each phase of the job, which continues with the new leader.
 func TestRunner_LeaderMoves(t *testing.T) {
 	for _, at := range []string{"before the seal", "after the seal", "while segments are copied", "before the learner"} {
 		t.Run(at, func(t *testing.T) {
@@ -351,7 +350,7 @@ func TestRunner_LeaderMoves(t *testing.T) {
 				case "after the seal":
 					w.peers.afterSeal = move
 				case "before the learner":
-					w.slowly(fsm.RepairAdopting)
+					w.holdAt(fsm.RepairAdopting)
 				}
 				w.start()
 				id := w.submit(sealTail)
@@ -361,10 +360,10 @@ func TestRunner_LeaderMoves(t *testing.T) {
 				case "before the learner":
 					w.awaitStep(id, fsm.RepairAdopting)
 					move()
-					w.quick()
+					w.release()
 				}
 				job := w.finish(id)
-				w.whole(job)
+				w.wantRepaired(job)
 				if job.Attempts != 1 {
 					t.Errorf("it began %d times", job.Attempts)
 				}

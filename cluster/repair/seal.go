@@ -12,9 +12,9 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// queued decides which way the job goes.
-func (t *task) queued(_ context.Context, s scene) turn {
-	if next, ok := t.there(s); ok {
+// queued chooses the first step of the job.
+func (t *task) queued(_ context.Context, s jobState) decision {
+	if next, ok := t.skipCopy(s); ok {
 		return next
 	}
 	if s.job.Holes {
@@ -23,15 +23,15 @@ func (t *task) queued(_ context.Context, s scene) turn {
 	return to(fsm.RepairSealing)
 }
 
-// there finds a replica on this node that needs no segments: one that became whole meanwhile, and a learner that
-// follows already. Both only wait to be voters, and are read back as any other.
-func (t *task) there(s scene) (turn, bool) {
+// skipCopy checks whether this node has a replica that needs no segments: a replica that became healthy meanwhile, or a
+// learner that already follows. The job then only waits until it is a voter, and reads its position as usual.
+func (t *task) skipCopy(s jobState) (decision, bool) {
 	if s.job.Holes {
-		return turn{}, false
+		return decision{}, false
 	}
 	rep, ok := s.rg.On(t.r.cfg.Self)
 	if !ok {
-		return turn{}, false
+		return decision{}, false
 	}
 	log := t.r.cfg.Store.Get(t.rng)
 	switch open := log != nil && log.ReplicaID() == rep.ID; {
@@ -40,42 +40,42 @@ func (t *task) there(s scene) (turn, bool) {
 	case open && log.Err() == nil:
 		return to(fsm.RepairCatchingUp), true
 	case open:
-		return t.outOfPatience(waiting("replica %d on this node is not whole, which the metadata is about to learn: %v",
+		return t.failIfStalled(waiting("replica %d on this node is unhealthy; waiting for the metadata to record that: %v",
 			rep.ID, log.Err())), true
 	}
-	return turn{}, false
+	return decision{}, false
 }
 
-// sealing asks the leader for the list of sealed segments; after it has closed its tail, if the job wants that. From
-// this step on retention waits for the job (fsm.RepairJob.Keeps).
-func (t *task) sealing(ctx context.Context, s scene) turn {
-	if next, ok := t.there(s); ok {
+// sealing requests the list of sealed segments from the leader, which first closes its tail if the job asks for that.
+// From this step on, retention waits for the job (fsm.RepairJob.Keeps).
+func (t *task) sealing(ctx context.Context, s jobState) decision {
+	if next, ok := t.skipCopy(s); ok {
 		return next
 	}
 	if next, ok := t.askList(ctx, s, s.job.SealTail); !ok {
-		return t.outOfPatience(next)
+		return t.failIfStalled(next)
 	}
 	t.p.BytesTotal = t.lacking()
 	return to(fsm.RepairTransferring)
 }
 
-// lacking counts the bytes of the list that are not here whole.
+// lacking returns the size of the listed segments that are not completely staged.
 func (t *task) lacking() (bytes int64) {
-	whole := t.isWhole()
+	complete := t.stagedComplete()
 	for _, seg := range t.list.Segments {
-		if !whole(seg.Base) {
+		if !complete(seg.Base) {
 			bytes += seg.Bytes
 		}
 	}
 	return bytes
 }
 
-// askList has the leader list its sealed segments, under the epoch of its lease. ok once the list agrees with the
-// catalogue as applied here; else the turn says what it waits for.
-func (t *task) askList(ctx context.Context, s scene, seal bool) (next turn, ok bool) {
+// askList requests the list of sealed segments from the leader, with the epoch of its lease. ok is true once the list
+// matches the catalogue on this node. Otherwise next says what the job waits for.
+func (t *task) askList(ctx context.Context, s jobState, seal bool) (next decision, ok bool) {
 	leader, why := t.leader(s)
 	if leader == "" {
-		return turn{why: why}, false
+		return decision{why: why}, false
 	}
 	snap, sealed, err := t.ask(ctx, s, leader, seal)
 	if err != nil {
@@ -84,21 +84,22 @@ func (t *task) askList(ctx context.Context, s scene, seal bool) (next turn, ok b
 	if why, err := t.agrees(ctx, snap); err != nil {
 		return t.failed("list segments", leader, err), false
 	} else if why != "" {
-		return turn{why: why}, false
+		return decision{why: why}, false
 	}
 	t.take(snap)
-	t.p.RecordsSealed = max(t.p.RecordsSealed, sealed) // an answer that was lost has said it all
-	return turn{}, true
+	t.p.RecordsSealed = max(t.p.RecordsSealed, sealed) // a repeated seal reports 0 records
+	return decision{}, true
 }
 
-func (t *task) ask(ctx context.Context, s scene, leader vtop.NodeName,
+func (t *task) ask(ctx context.Context, s jobState, leader vtop.NodeName,
 	seal bool) (snap *transport.Snapshot, sealed int64, err error) {
 	var m *peerpb.Snapshot
 	epoch := int32(s.rg.Lease.Epoch)
 	if seal {
 		ctx, cancel := context.WithTimeout(ctx, sealTimeout)
 		defer cancel()
-		resp, err := t.r.cfg.Peers.SealTail(ctx, leader, &peerpb.SealTailRequest{Range: rangeTo(t.rng), Epoch: epoch})
+		resp, err := t.r.cfg.Peers.SealTail(ctx, leader,
+			&peerpb.SealTailRequest{Range: transport.RangeTo(t.rng), Epoch: epoch})
 		if err != nil {
 			return nil, 0, err
 		}
@@ -106,7 +107,8 @@ func (t *task) ask(ctx context.Context, s scene, leader vtop.NodeName,
 	} else {
 		ctx, cancel := context.WithTimeout(ctx, listTimeout)
 		defer cancel()
-		resp, err := t.r.cfg.Peers.ListSealed(ctx, leader, &peerpb.ListSealedRequest{Range: rangeTo(t.rng), Epoch: epoch})
+		resp, err := t.r.cfg.Peers.ListSealed(ctx, leader,
+			&peerpb.ListSealedRequest{Range: transport.RangeTo(t.rng), Epoch: epoch})
 		if err != nil {
 			return nil, 0, err
 		}
@@ -114,28 +116,30 @@ func (t *task) ask(ctx context.Context, s scene, leader vtop.NodeName,
 	}
 	snap, err = transport.SnapshotFrom(m)
 	if err == nil && snap.Epoch != s.rg.Lease.Epoch {
-		err = fmt.Errorf("%w: asked under epoch %d, answered under epoch %d", transport.ErrInvalid, s.rg.Lease.Epoch,
+		err = fmt.Errorf("%w: the request had epoch %d, but the response has epoch %d", transport.ErrInvalid,
+			s.rg.Lease.Epoch,
 			snap.Epoch)
 	}
 	return snap, sealed, err
 }
 
-// notSealed says why there is no list yet.
-func (t *task) notSealed(leader vtop.NodeName, err error) turn {
+// notSealed converts the error of a list or seal request to a decision.
+func (t *task) notSealed(leader vtop.NodeName, err error) decision {
 	var open *transport.NotCommittedError
 	if errors.As(err, &open) {
 		t.p.LastError = fsm.Clip(err.Error())
-		return waiting("the tail is closed at %d, and a majority has %d: not committed yet", open.ClosedEnd,
+		return waiting("the tail is closed at offset %d, but a majority has only reached %d: not committed yet",
+			open.ClosedEnd,
 			open.HighWatermark)
 	}
 	return t.failed("seal", leader, err)
 }
 
-// catalogueTimeout bounds the wait for this node to apply what the leader has.
+// catalogueTimeout is how long this node waits to apply the catalogue entries that the leader has.
 const catalogueTimeout = 5 * time.Second
 
-// agrees compares a list with the catalogue, once this node has applied as much as the leader. The text says what it
-// waits for.
+// agrees waits until this node has applied as much as the leader, then compares the list with the catalogue. If the
+// wait times out, why is the reason.
 func (t *task) agrees(ctx context.Context, snap *transport.Snapshot) (why string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, catalogueTimeout)
 	defer cancel()
@@ -156,19 +160,19 @@ func (t *task) agrees(ctx context.Context, snap *transport.Snapshot) (why string
 			return "", err
 		}
 		if t.r.cfg.Machine.WaitApplied(ctx, t.r.cfg.Machine.Applied()+1) != nil {
-			return "this node has not applied all that the leader has catalogued", nil
+			return "this node has not applied the leader's latest catalogue entries yet", nil
 		}
 	}
 }
 
-// snapshotAgrees compares a snapshot with the catalogue as this node has applied it: each segment above the log start
-// must be there, with that root. behind says that the catalogue here ends before the snapshot does.
+// snapshotAgrees compares a snapshot with the catalogue on this node. Each segment above the log start must be in the
+// catalogue with the same root hash. behind is true if the catalogue ends before the snapshot does.
 func snapshotAgrees(s *transport.Snapshot, logStart vtop.Offset,
 	known func(base vtop.Offset) (end vtop.Offset, root [32]byte, ok bool)) (behind bool, err error) {
 	for _, seg := range s.Segments {
 		end, root, ok := known(seg.Base)
 		switch {
-		case seg.End <= logStart: // no longer in the catalogue: the leader's word, and the chain of the log, must do
+		case seg.End <= logStart: // no longer catalogued: rely on the leader's list and on the log's continuity
 		case !ok:
 			behind = true
 		case end != seg.End || root != seg.Root:
@@ -180,10 +184,10 @@ func snapshotAgrees(s *transport.Snapshot, logStart vtop.Offset,
 	return behind, nil
 }
 
-// take makes a list the one to copy. What lies between the last one's copied part and this one is gone: a client
-// deleted it, or retention did not wait, and then it is a gap.
+// take makes snap the list to copy. Records between the copied part and the start of this list are gone. Either a
+// client deleted them, or retention did not wait; only the second case counts as a gap.
 func (t *task) take(snap *transport.Snapshot) {
-	if t.p.SealedEnd == fsm.NoOffset { // the first list is what the job was promised
+	if t.p.SealedEnd == fsm.NoOffset { // the first list defines what the job must copy
 		t.p.SealedEnd, t.p.CopiedTo = snap.SealedEnd, snap.LogStart
 	}
 	from, to := t.copiedTo(), min(snap.LogStart, t.p.SealedEnd)
@@ -197,7 +201,7 @@ func (t *task) take(snap *transport.Snapshot) {
 	t.p.CopiedTo, t.p.Epoch, t.p.Segments = max(from, snap.LogStart), snap.Epoch, int32(len(snap.Segments))
 }
 
-// copiedTo is the end of the staged segments that follow each other from what was reported as copied.
+// copiedTo returns the end of the contiguous staged segments, starting at the offset last reported as copied.
 func (t *task) copiedTo() vtop.Offset {
 	at := t.p.CopiedTo
 	for _, seg := range t.staged() {

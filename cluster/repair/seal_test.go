@@ -8,7 +8,7 @@ import (
 	"github.com/vtop-log/vtop/transport"
 )
 
-// snapshotOf has segments of 10 records from segment first to before last; the log start is in the first.
+// snapshotOf returns the segments [first, last) with 10 records each. The log start is in the first segment.
 func snapshotOf(first, last int) *transport.Snapshot {
 	s := &transport.Snapshot{Epoch: 1, LogStart: vtop.Offset(10 * first), SealedEnd: vtop.Offset(10 * last),
 		Producers: []byte{byte(first)}}
@@ -20,7 +20,7 @@ func snapshotOf(first, last int) *transport.Snapshot {
 	return s
 }
 
-// What the leader lists must be what the catalogue has.
+// The leader's list must match the catalogue.
 func TestSnapshotAgrees(t *testing.T) {
 	s := snapshotOf(1, 4)
 	known := func(edit func(base vtop.Offset, end *vtop.Offset, root *[32]byte) bool) func(vtop.Offset) (vtop.Offset,

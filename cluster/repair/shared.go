@@ -9,21 +9,21 @@ import (
 
 // Counts are totals of this process.
 type Counts struct {
-	// Chunks and Bytes were received and verified.
+	// Chunks and Bytes count the data that was received and verified.
 	Chunks, Bytes int64
-	// DroppedSources sent something that did not verify.
+	// DroppedSources counts the sources that sent data that failed verification.
 	DroppedSources int64
 }
 
-// Status is what the runner does now, for people. What matters of a job is in the job itself.
+// Status describes the runner's current activity, for display. The progress of a job is in the job itself.
 type Status struct {
-	// Running are the jobs at work, Waiting those in a pause or waiting for their turn.
+	// Running lists the jobs that are working. Waiting lists those that are paused or queued.
 	Running, Waiting []fsm.RepairID
-	// Budget is the rate in bytes a second that this node allows its transfers now, and Pressure what it followed; -1 if
-	// it is not known.
+	// Budget is this node's current transfer limit in bytes per second. Pressure is the client load that it is based
+	// on, or -1 if unknown.
 	Budget   int64
 	Pressure int
-	// Sources are the nodes that give bytes now.
+	// Sources lists the nodes that are sending data.
 	Sources []SourceStatus
 	Counts  Counts
 }
@@ -35,7 +35,7 @@ type SourceStatus struct {
 	Pressure int
 }
 
-// Status tells what the runner does now.
+// Status returns the runner's current activity.
 func (r *Runner) Status() Status {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -65,7 +65,7 @@ type sharedBudget struct {
 	users int
 }
 
-// budgetOf returns the budget of a source, to be released with releaseBudget.
+// budgetOf returns the budget of a source. Release it with releaseBudget.
 func (r *Runner) budgetOf(node vtop.NodeName) *budget {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -88,8 +88,8 @@ func (r *Runner) releaseBudget(node vtop.NodeName) {
 	}
 }
 
-// useBudget has this node's budget follow its pressure until the answer is called; when nobody uses it any more it
-// begins again, and the buffers' memory goes.
+// useBudget makes this node's budget follow its pressure until end is called. When the last user ends, the budget is
+// reset and the buffers are freed.
 func (r *Runner) useBudget() (end func()) {
 	r.budgetMu.Lock()
 	defer r.budgetMu.Unlock()

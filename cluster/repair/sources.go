@@ -15,29 +15,29 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// source is one node that a transfer fetches from. The mutable part is under transfer.mu.
+// source is one node that a transfer fetches from. Its mutable fields are guarded by transfer.mu.
 type source struct {
 	node    vtop.NodeName
 	replica vtop.ReplicaID
 	budget  *budget
 	cancel  context.CancelCauseFunc
 
-	// until is when it is asked again after failures in a row.
+	// failures counts consecutive failures, and until is the end of the backoff.
 	failures int
 	until    time.Time
 	lastErr  string
-	// fresh are the bytes that it gave since they were last looked at.
+	// fresh counts the bytes received since the last progress report.
 	fresh int64
 }
 
-// offlinePause is between two looks whether a source lives again: nothing is asked of anybody for it.
+// offlinePause is how often the job checks whether a source is back. The check sends no requests.
 const offlinePause = 2 * time.Second
 
 var errNoSource = errors.New("no longer a source")
 
-// candidates are the replicas on other nodes that may give bytes: voters that are not lost, of those that the job
-// names, if it names any. A dropped one is not among them.
-func (t *task) candidates(s scene) (sources map[vtop.NodeName]vtop.ReplicaID, dead []string) {
+// candidates returns the possible sources: voters on other nodes that are neither lost nor dropped. If the job names
+// sources, only those are considered.
+func (t *task) candidates(s jobState) (sources map[vtop.NodeName]vtop.ReplicaID, dead []string) {
 	sources = map[vtop.NodeName]vtop.ReplicaID{}
 	for _, rep := range s.rg.Replicas {
 		switch {
@@ -56,8 +56,8 @@ func (t *task) dropped(node vtop.NodeName) bool {
 	return slices.ContainsFunc(t.p.DroppedSources, func(d fsm.DroppedSource) bool { return d.Node == node })
 }
 
-// refresh makes the sources those of the applied state, and ends the transfer if its list of segments is out of date.
-func (x *transfer) refresh(ctx context.Context, s scene) {
+// refresh updates the sources from the applied state, and stops the transfer if its list of segments is out of date.
+func (x *transfer) refresh(ctx context.Context, s jobState) {
 	if x.epoch != vtop.NoEpoch && s.rg.Lease.Epoch != x.epoch {
 		x.halt(halt{why: fmt.Sprintf("the lease has moved to epoch %d", s.rg.Lease.Epoch), pause: shortPause})
 		return
@@ -92,9 +92,9 @@ func (x *transfer) removeLocked(src *source) {
 	x.broadcastLocked()
 }
 
-// noSourceLocked says what becomes of a transfer that has nobody to ask.
+// noSourceLocked decides how a transfer without sources ends.
 func (x *transfer) noSourceLocked() *halt {
-	s, ok := x.t.look()
+	s, ok := x.t.state()
 	if !ok {
 		return &halt{kind: haltWait, pause: shortPause}
 	}
@@ -109,7 +109,7 @@ func (x *transfer) noSourceLocked() *halt {
 		for _, d := range x.t.p.DroppedSources {
 			parts = append(parts, fmt.Sprintf("node %q: %s", d.Node, d.Reason))
 		}
-		return &halt{kind: haltFailed, why: "no source is left whose bytes verify: " + strings.Join(parts, "; ")}
+		return &halt{kind: haltFailed, why: "all sources sent data that failed verification: " + strings.Join(parts, "; ")}
 	}
 	why := "no voter of the range is on another node"
 	if len(s.job.Sources) > 0 {
@@ -119,8 +119,8 @@ func (x *transfer) noSourceLocked() *halt {
 	return &halt{kind: haltWait, why: why}
 }
 
-// drop takes a source out for good, since what it sent is not what the catalogue has, and tells it. chunk is -1 for the
-// manifest.
+// drop permanently excludes a source whose data does not match the catalogue, and reports the damage to it. chunk is -1
+// for the manifest.
 func (x *transfer) drop(src *source, seg transport.SealedSegment, chunk int, cause error) {
 	reason := fsm.Clip(fmt.Sprintf("segment %d to %d, chunk %d: %v", seg.Base, seg.End, chunk, cause))
 	if chunk < 0 {
@@ -138,23 +138,24 @@ func (x *transfer) drop(src *source, seg transport.SealedSegment, chunk int, cau
 	if known {
 		return
 	}
-	x.t.log.Error("a source sent bytes that do not verify: it is not asked any more", "node", src.node, "replica",
+	x.t.log.Error("dropped a source whose data failed verification", "node", src.node, "replica",
 		uint64(src.replica), "reason", reason)
 	x.r.count(func(c *Counts) { c.DroppedSources++ })
 	req := &peerpb.ReportDamageRequest{
-		Range: rangeTo(x.t.rng), ReplicaId: uint64(src.replica), Base: int64(seg.Base), Root: seg.Root[:],
+		Range: transport.RangeTo(x.t.rng), ReplicaId: uint64(src.replica), Base: int64(seg.Base), Root: seg.Root[:],
 		Chunk: int64(chunk), Reason: reason,
 	}
 	x.r.goroutine(func() {
 		ctx, cancel := context.WithTimeout(x.r.ctx, reportTimeout)
 		defer cancel()
 		resp, err := x.r.cfg.Peers.ReportDamage(ctx, src.node, req)
-		x.r.log.Info("told a source of damage", "node", src.node, "base", seg.Base, "verdict", resp.GetVerdict(), "says",
+		x.r.log.Info("reported damage to a source", "node", src.node, "base", seg.Base, "verdict", resp.GetVerdict(),
+			"message",
 			resp.GetMessage(), "error", err)
 	})
 }
 
-// failed sorts what a request to a source came to. Items go back to the queue by the caller.
+// failed handles the error of a request to a source. The caller requeues the item.
 func (x *transfer) failed(ctx context.Context, src *source, in *incoming, chunk int, err error) {
 	switch {
 	case ctx.Err() != nil: // the transfer is over, or the source was dropped
@@ -165,7 +166,7 @@ func (x *transfer) failed(ctx context.Context, src *source, in *incoming, chunk 
 		x.refused(src, in, err)
 	default:
 		x.mu.Lock()
-		if now := time.Now(); !now.Before(src.until) { // one pause for all that were under way
+		if now := time.Now(); !now.Before(src.until) { // concurrent requests count as one failure
 			src.until = now.Add(wait.Pause(src.failures, retry.Min, retry.Max))
 			src.failures++
 		}
@@ -179,6 +180,6 @@ func (x *transfer) refused(src *source, in *incoming, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	in.refused[src.node] = fsm.Clip(err.Error())
-	x.t.p.LastError = fsm.Clip(fmt.Sprintf("node %q does not give segment %d to %d: %v", src.node, in.Base, in.End, err))
+	x.t.p.LastError = fsm.Clip(fmt.Sprintf("node %q cannot serve segment %d to %d: %v", src.node, in.Base, in.End, err))
 	x.broadcastLocked()
 }

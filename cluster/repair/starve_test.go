@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// slowDisk writes what it is given in order, so many bytes a second.
+// slowDisk handles writes in order, at a fixed number of bytes per second.
 type slowDisk struct {
 	mu     sync.Mutex
 	rate   float64
@@ -29,9 +29,8 @@ func (d *slowDisk) write(n int) time.Duration {
 	return wait
 }
 
-// L3: a repair writes to a disk that clients write to as well, and the disk is so slow that the repair alone could keep
-// it busy. With the default budget the clients get what they ask for, soon; when they are gone, the repair takes most
-// of the disk, without anybody setting anything back.
+// L3: a repair shares a disk with clients, and could saturate it alone. With the default budget, the clients keep their
+// throughput and a low latency. When they stop, the repair automatically takes most of the disk.
 func TestBudget_DoesNotStarveClientsOfASlowDisk(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		const clientBytes, every, writers = 64 << 10, 20 * time.Millisecond, 9 // 3 MiB/s of 24
@@ -53,7 +52,7 @@ func TestBudget_DoesNotStarveClientsOfASlowDisk(t *testing.T) {
 				}
 			})
 		}
-		wg.Go(func() { // as a node tells its own pressure, ten times a second
+		wg.Go(func() { // measure the pressure ten times per second, as a node does
 			for ctx.Err() == nil {
 				time.Sleep(100 * time.Millisecond)
 				mu.Lock()
@@ -74,7 +73,7 @@ func TestBudget_DoesNotStarveClientsOfASlowDisk(t *testing.T) {
 			waits = append(waits, wait)
 		}
 		mu.Lock()
-		beside := repaired
+		withClients := repaired
 		clients, repaired = false, 0
 		mu.Unlock()
 		const idle = 20
@@ -84,17 +83,16 @@ func TestBudget_DoesNotStarveClientsOfASlowDisk(t *testing.T) {
 		mu.Unlock()
 		cancel()
 		wg.Wait()
-		steady := waits[len(waits)/4:] // the first seconds tell the budget that there are clients
+		steady := waits[len(waits)/4:] // skip the first seconds, in which the budget adapts
 		slices.Sort(steady)
 		half, most := steady[len(steady)/2], steady[len(steady)*95/100]
-		t.Logf("beside clients: half of their writes within %s, 95 of 100 within %s, the repair got %.1f MiB/s; alone it "+
-			"takes %.0f %% of the disk",
-			half, most, float64(beside)/20/(1<<20), alone*100)
+		t.Logf("with clients: write latency p50 %s, p95 %s, repair %.1f MiB/s; without clients it uses %.0f %% of the disk",
+			half, most, float64(withClients)/20/(1<<20), alone*100)
 		if half > 30*time.Millisecond || most > 150*time.Millisecond {
-			t.Errorf("clients waited %s (half), %s (95 of 100)", half, most)
+			t.Errorf("clients waited %s (p50) and %s (p95)", half, most)
 		}
-		if beside == 0 {
-			t.Error("the repair did not move at all")
+		if withClients == 0 {
+			t.Error("the repair made no progress")
 		}
 		if alone < 0.7 {
 			t.Errorf("without clients the repair takes %.0f %% of the disk", alone*100)

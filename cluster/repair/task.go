@@ -13,50 +13,49 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
-	"github.com/vtop-log/vtop/transport/peerpb"
 	"github.com/vtop-log/vtop/wait"
 )
 
-// task is one active job in this process. What it knows beyond the job can be asked again.
+// task runs one active job in this process. Its state can be rebuilt after a restart.
 type task struct {
 	// Set once.
 	r   *Runner
 	id  fsm.RepairID
 	rng vtop.Range
 	log hclog.Logger
-	// limit holds the job to its own rate; nil if it has none.
+	// limit enforces the job's fixed rate. It is nil if the job has none.
 	limit *throttle
 
-	// Under Runner.mu. receives says that it holds a turn of those that receive.
+	// Guarded by Runner.mu. receives is true if the task counts towards Config.Receiving.
 	running, receives bool
 	due               time.Time
 	seen              view
 	cancel            context.CancelCauseFunc
 
-	// Used by the goroutine that runs it, one at a time.
+	// Only the goroutine that currently runs the task uses the remaining fields.
 	p       fsm.RepairProgress
 	version uint64
-	// list has the segments to copy, as the leader listed them; nil if it is to be asked, again or for the first time.
+	// list is the leader's list of segments to copy. It is nil if it must be requested.
 	list *transport.Snapshot
-	// used are the sources that gave something.
+	// used holds the sources that have sent data.
 	used map[vtop.NodeName]bool
-	// tookLocal says that the local directories were looked through.
+	// tookLocal is true once the local directories were searched for intact segments.
 	tookLocal bool
 	failures  int
-	// moved is when the job last brought something, read the log end seen last.
+	// moved is when the job last made progress. read is the last log end seen.
 	moved time.Time
 	read  vtop.Offset
 	meter meter
 }
 
-// view is what of a range a waiting task waits for, beside time.
+// view is the part of a range's state whose change wakes a waiting task early.
 type view struct {
 	lease   vtop.Lease
 	started bool
 	config  uint64
 }
 
-func lookOf(st *fsm.State, id vtop.Range) view {
+func viewOf(st *fsm.State, id vtop.Range) view {
 	rg, ok := st.Range(id)
 	if !ok {
 		return view{}
@@ -75,56 +74,58 @@ func newTask(r *Runner, job *fsm.RepairJob) *task {
 	return t
 }
 
-// dueLocked says how long the task still waits; 0: it is due.
+// dueLocked returns how much longer the task must wait, or 0 if it is due.
 func (t *task) dueLocked(st *fsm.State, now time.Time) time.Duration {
-	if lookOf(st, t.rng) != t.seen {
+	if viewOf(st, t.rng) != t.seen {
 		return 0
 	}
 	return max(t.due.Sub(now), 0)
 }
 
-// awaitTurnLocked says that the job waits for others.
+// awaitTurnLocked reports that the job is queued behind other jobs.
 func (t *task) awaitTurnLocked(job *fsm.RepairJob, following bool) {
 	why := fmt.Sprintf("waits for its turn: node %q receives at most %d replicas at a time", t.r.cfg.Self,
 		t.r.cfg.Receiving)
 	if following {
 		why = fmt.Sprintf("waits for its turn: %d replicas on node %q wait to become voters", t.r.cfg.Following, t.r.cfg.Self)
 	}
-	if p := job.RepairProgress; p.Waiting != why { // there may be many that wait
+	if p := job.RepairProgress; p.Waiting != why { // report only changes, because many jobs may be queued
 		p.BytesPerSecond, p.ActiveSources, p.Waiting = 0, nil, why
-		t.r.report.tell(job, p)
+		t.r.report.record(job, p)
 	}
 }
 
-// scene is the applied state that one step looks at.
-type scene struct {
+// jobState is the applied state that one step works with.
+type jobState struct {
 	st  *fsm.State
 	job *fsm.RepairJob
 	rg  *fsm.Range
 }
 
-// turn is what a step decided.
-type turn struct {
-	// step is where the job goes; 0: it stays.
+// decision is the result of a step.
+type decision struct {
+	// step is the job's next step, or 0 to stay in the current one.
 	step fsm.RepairStep
-	// Of a job that stays: why it is not moving, empty if it is; and when to look again, 0 for growing pauses.
+	// If the job stays: why is the reason for waiting, or empty if it makes progress. pause is the time until the next
+	// attempt, or 0 for exponential backoff.
 	why   string
 	pause time.Duration
-	// Of a job that ends.
+	// Set if the job ends.
 	outcome fsm.RepairOutcome
 	cause   string
 }
 
-func to(step fsm.RepairStep) turn { return turn{step: step} }
+func to(step fsm.RepairStep) decision { return decision{step: step} }
 
-func waiting(format string, args ...any) turn { return turn{why: fmt.Sprintf(format, args...)} }
+func waiting(format string, args ...any) decision { return decision{why: fmt.Sprintf(format, args...)} }
 
-func fail(outcome fsm.RepairOutcome, format string, args ...any) turn {
-	return turn{step: fsm.RepairFailed, outcome: outcome, cause: fmt.Sprintf(format, args...)}
+func fail(outcome fsm.RepairOutcome, format string, args ...any) decision {
+	return decision{step: fsm.RepairFailed, outcome: outcome, cause: fmt.Sprintf(format, args...)}
 }
 
-// steps is one method for each step of a job. Each looks at the world on entry, and may be called again at any time.
-var steps = map[fsm.RepairStep]func(*task, context.Context, scene) turn{
+// steps has one method for each step of a job. Each checks the current state first, and may be called again at any
+// time.
+var steps = map[fsm.RepairStep]func(*task, context.Context, jobState) decision{
 	fsm.RepairQueued:       (*task).queued,
 	fsm.RepairSealing:      (*task).sealing,
 	fsm.RepairTransferring: (*task).transferring,
@@ -133,12 +134,12 @@ var steps = map[fsm.RepairStep]func(*task, context.Context, scene) turn{
 	fsm.RepairPromoting:    (*task).promoting,
 }
 
-// run takes the job on until it has to wait, and says for how long.
+// run advances the job until it has to wait, and returns how long to wait.
 func (t *task) run(ctx context.Context) time.Duration {
 	for ctx.Err() == nil {
-		s, ok := t.look()
+		s, ok := t.state()
 		if !ok {
-			return longPause // the loop sees the same
+			return longPause // the job has ended, and the runner's loop will remove the task
 		}
 		if s.job.StepVersion != t.version {
 			t.resume(s.job)
@@ -151,13 +152,13 @@ func (t *task) run(ctx context.Context) time.Duration {
 			return t.rest(s.job, next)
 		}
 		if receives(s.job) && next.step > fsm.RepairAdopting {
-			break // another takes its turn
+			break // let another job receive
 		}
 	}
 	return 0
 }
 
-func (t *task) look() (s scene, ok bool) {
+func (t *task) state() (s jobState, ok bool) {
 	s.st = t.r.cfg.Machine.State()
 	if s.job, ok = s.st.Repair(t.id); !ok || !s.job.Active() {
 		return s, false
@@ -166,11 +167,11 @@ func (t *task) look() (s scene, ok bool) {
 	return s, ok
 }
 
-// resume takes over where the job stands.
+// resume loads the task's progress from the job.
 func (t *task) resume(job *fsm.RepairJob) {
 	t.p, t.version = job.RepairProgress, job.StepVersion
 	for _, node := range t.p.ActiveSources {
-		t.used[node] = true // in an earlier life of the task
+		t.used[node] = true // possibly before a restart
 	}
 	t.p.ActiveSources, t.p.BytesPerSecond, t.p.Waiting = t.sourcesAt(job.Step), 0, ""
 	t.p.DroppedSources = slices.Clone(t.p.DroppedSources)
@@ -179,8 +180,8 @@ func (t *task) resume(job *fsm.RepairJob) {
 	}
 }
 
-// advance takes the job to another step; false if it could not, and is to wait.
-func (t *task) advance(ctx context.Context, job *fsm.RepairJob, next turn) bool {
+// advance moves the job to another step. It returns false if that was refused and the job must wait.
+func (t *task) advance(ctx context.Context, job *fsm.RepairJob, next decision) bool {
 	p := t.p
 	p.Waiting, p.Outcome, p.ActiveSources = "", next.outcome, t.sourcesAt(next.step)
 	if next.cause != "" {
@@ -188,7 +189,7 @@ func (t *task) advance(ctx context.Context, job *fsm.RepairJob, next turn) bool 
 	}
 	if !next.step.Active() {
 		p.BytesPerSecond = 0
-		t.log.Info("repair ends", "step", next.step, "outcome", next.outcome, "cause", p.Cause, "log_end", p.LogEnd, "floor",
+		t.log.Info("repair ended", "step", next.step, "outcome", next.outcome, "cause", p.Cause, "log_end", p.LogEnd, "floor",
 			p.Floor)
 	} else {
 		t.log.Info("repair", "step", next.step)
@@ -197,7 +198,7 @@ func (t *task) advance(ctx context.Context, job *fsm.RepairJob, next turn) bool 
 	switch {
 	case err == nil:
 		t.failures, t.moved = 0, time.Now()
-	case errors.Is(err, errMoved):
+	case errors.Is(err, errJobChanged):
 		t.version = 0
 	case ctx.Err() == nil:
 		t.p.LastError = fsm.Clip(err.Error())
@@ -206,8 +207,8 @@ func (t *task) advance(ctx context.Context, job *fsm.RepairJob, next turn) bool 
 	return true
 }
 
-// sourcesAt are the sources that a job of this step tells while nothing flows: none before the transfer, afterwards
-// those that bytes came from.
+// sourcesAt returns the sources to report while no transfer runs: none before the transfer, and afterwards those that
+// sent data.
 func (t *task) sourcesAt(step fsm.RepairStep) []vtop.NodeName {
 	if step <= fsm.RepairTransferring {
 		return nil
@@ -216,34 +217,34 @@ func (t *task) sourcesAt(step fsm.RepairStep) []vtop.NodeName {
 	return nodes[:min(len(nodes), fsm.MaxRepairSources)]
 }
 
-// rest says why the job waits, and returns for how long.
-func (t *task) rest(job *fsm.RepairJob, next turn) time.Duration {
+// rest reports why the job waits, and returns how long to wait.
+func (t *task) rest(job *fsm.RepairJob, next decision) time.Duration {
 	t.p.Waiting = fsm.Clip(next.why)
 	if next.step != 0 {
-		t.p.Waiting = fsm.Clip(fmt.Sprintf("the metadata does not let it become %s: %s", next.step, t.p.LastError))
+		t.p.Waiting = fsm.Clip(fmt.Sprintf("the metadata refused the step %s: %s", next.step, t.p.LastError))
 	}
 	t.p.ActiveSources, t.p.BytesPerSecond = t.sourcesAt(job.Step), 0
-	t.r.report.tell(job, t.p)
+	t.r.report.record(job, t.p)
 	if next.pause > 0 {
 		t.failures = 0
 		return next.pause
 	}
 	pause := wait.Pause(t.failures, retry.Min, retry.Max)
 	t.failures++
-	t.log.Debug("repair waits", "step", job.Step, "why", t.p.Waiting, "pause", pause)
+	t.log.Debug("repair is waiting", "step", job.Step, "reason", t.p.Waiting, "pause", pause)
 	return pause
 }
 
-// outOfPatience ends a job that has brought nothing for long.
-func (t *task) outOfPatience(next turn) turn {
+// failIfStalled fails a job that has made no progress for Config.Patience.
+func (t *task) failIfStalled(next decision) decision {
 	if next.step == 0 && next.why != "" && time.Since(t.moved) > t.r.cfg.Patience {
-		return fail(fsm.OutcomeFailed, "nothing came for %s: %s", t.r.cfg.Patience, next.why)
+		return fail(fsm.OutcomeFailed, "no progress for %s: %s", t.r.cfg.Patience, next.why)
 	}
 	return next
 }
 
-// leader is the node that leads the range now; the text says why there is none.
-func (t *task) leader(s scene) (leader vtop.NodeName, why string) {
+// leader returns the other node that leads the range, or the reason why no other node does.
+func (t *task) leader(s jobState) (leader vtop.NodeName, why string) {
 	switch lease := s.rg.Lease; {
 	case lease.Holder == "":
 		return "", "the range has no leader"
@@ -256,8 +257,8 @@ func (t *task) leader(s scene) (leader vtop.NodeName, why string) {
 	}
 }
 
-// failed is what a call that failed leads to: an end, where no repeat can help; else a wait.
-func (t *task) failed(what string, node vtop.NodeName, err error) turn {
+// failed handles a failed call. It ends the job if a retry cannot help, and makes it wait otherwise.
+func (t *task) failed(what string, node vtop.NodeName, err error) decision {
 	text := fmt.Sprintf("%s at node %q: %v", what, node, err)
 	t.p.LastError = fsm.Clip(text)
 	switch {
@@ -267,7 +268,5 @@ func (t *task) failed(what string, node vtop.NodeName, err error) turn {
 		return fail(fsm.OutcomeRefused, "%s: put node %q on the transfer allowlist of the cluster's nodes", text,
 			t.r.cfg.Self)
 	}
-	return turn{why: text}
+	return decision{why: text}
 }
-
-func rangeTo(r vtop.Range) *peerpb.Range { return transport.RangeTo(r) }

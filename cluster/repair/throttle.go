@@ -8,14 +8,15 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// throttle is a token bucket, in bytes. Who takes more than there is waits until the debt is paid, so that requests of
-// any size pass at the rate. Its burst is what the rate gives in burstTime, and at least one chunk.
+// throttle is a token bucket that counts bytes. A caller may take more than the bucket holds and then waits until the
+// deficit is refilled, so requests of any size pass at the rate. The burst is rate times burstTime, and at least one
+// chunk.
 type throttle struct {
 	mu     sync.Mutex
-	rate   float64 // bytes a second
-	tokens float64 // negative: owed
+	rate   float64 // bytes per second
+	tokens float64 // negative for a deficit
 	at     time.Time
-	// taken counts what was taken and not given back; waited says that somebody had to wait since it was last asked.
+	// taken counts the bytes taken and not returned. waited is true if a caller had to wait since the last measurement.
 	taken  int64
 	waited bool
 }
@@ -40,7 +41,8 @@ func (b *throttle) setRate(rate float64) {
 	b.rate = rate
 }
 
-// take takes n bytes and waits until they are there; if ctx ends first they are given back, and the cause is returned.
+// take reserves n bytes and waits until they are available. If ctx ends first, it undoes the reservation and returns
+// the cause.
 func (b *throttle) take(ctx context.Context, n int) error {
 	b.mu.Lock()
 	b.refillLocked(time.Now())
@@ -61,7 +63,7 @@ func (b *throttle) take(ctx context.Context, n int) error {
 	return nil
 }
 
-// giveBack returns what was taken and not used.
+// giveBack returns unused bytes to the bucket.
 func (b *throttle) giveBack(n int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

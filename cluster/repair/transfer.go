@@ -16,25 +16,26 @@ import (
 	"github.com/vtop-log/vtop/transport"
 )
 
-// transfer brings segments into a staging from several sources at once. The workers of each source take what is missing
-// next, so that each gives as fast as it can. It ends with a halt; what was received by then stays.
+// transfer copies segments to a staging directory from several sources in parallel. The workers of each source take the
+// next missing item, so each source sends as fast as it can. A transfer ends with a halt, and keeps the data received
+// until then.
 type transfer struct {
 	// Set once.
 	t    *task
 	r    *Runner
 	area *staging.Area
-	// epoch is the lease's under which the sources are asked; 0 for any.
+	// epoch is the lease epoch to send to the sources, or 0 for any.
 	epoch vtop.Epoch
 	wg    sync.WaitGroup
 
 	mu      sync.Mutex
-	changed chan struct{} // closed and replaced when something moved
-	// wanted are the segments that are not whole yet, in order.
-	wanted  []*incoming
+	changed chan struct{} // closed and replaced on every change
+	// needed lists the incomplete segments, in order.
+	needed  []*incoming
 	sources map[vtop.NodeName]*source
-	// busy are the items in the workers' hands.
+	// busy counts the items that workers are processing.
 	busy int
-	// done and left are bytes that are here and that are missing; before is done at the beginning.
+	// done counts the bytes received, and left those still missing. before is the value of done at the start.
 	done, left, before int64
 	moved              time.Time
 	halted             *halt
@@ -50,24 +51,25 @@ type halt struct {
 type haltKind uint8
 
 const (
-	// haltWait: nothing moves; again after a pause.
+	// haltWait: no progress is possible now; retry after a pause.
 	haltWait haltKind = iota
-	// haltWhole: all segments are whole.
-	haltWhole
-	// haltFailed: no repeat helps.
+	// haltComplete: all segments are complete.
+	haltComplete
+	// haltFailed: a retry cannot help.
 	haltFailed
 )
 
-// incoming is one segment on its way. Under transfer.mu.
+// incoming is one segment to receive. It is guarded by transfer.mu.
 type incoming struct {
 	transport.SealedSegment
 	state incomingState
 	m     *manifest.Manifest
-	// missing are the chunks that nobody fetches; flying those that somebody does; left how many are not written.
-	missing []int
-	flying  map[int]*flight
-	left    int
-	// refused are the sources that do not give it, with why.
+	// missing lists the chunks that no worker has taken, and inFlight those being fetched. left counts the chunks not
+	// yet written.
+	missing  []int
+	inFlight map[int]*flight
+	left     int
+	// refused maps each source that cannot serve the segment to its reason.
 	refused map[vtop.NodeName]string
 }
 
@@ -78,7 +80,7 @@ const (
 	isOpening               // its manifest is being fetched
 	isOpen
 	isFinishing
-	isWhole
+	isComplete
 )
 
 // flight is one chunk being fetched, by one source or, when it takes long, by two.
@@ -87,16 +89,15 @@ type flight struct {
 	by    []vtop.NodeName
 }
 
-// stealAfter is how long a chunk may be on its way before an idle source fetches it too.
+// stealAfter is how long a chunk may be in flight before an idle source fetches it too.
 const stealAfter = 5 * time.Second
 
-// idleLimit is how long a transfer may bring nothing before it gives up its turn, where its rate would let it bring
-// something.
+// idleLimit is how long a transfer may receive nothing, although its rate allows it, before it lets another job run.
 const idleLimit = 15 * time.Second
 
-// patience is idleLimit and the time that the job's own rate needs for what all workers have asked for: each chunk is
-// paid for as a whole before it is fetched.
-func (x *transfer) patience() time.Duration {
+// idleTimeout returns idleLimit plus the time that the job's fixed rate needs for the chunks of all workers. A worker
+// reserves a full chunk before it fetches it.
+func (x *transfer) idleTimeout() time.Duration {
 	if x.t.limit == nil {
 		return idleLimit
 	}
@@ -104,8 +105,8 @@ func (x *transfer) patience() time.Duration {
 	return idleLimit + time.Duration(asked/x.t.limit.rate*float64(time.Second))
 }
 
-// transfer fetches the segments that are not whole in the staging.
-func (t *task) transfer(ctx context.Context, s scene, area *staging.Area, segments []transport.SealedSegment,
+// transfer fetches the segments that are not completely staged.
+func (t *task) transfer(ctx context.Context, s jobState, area *staging.Area, segments []transport.SealedSegment,
 	epoch vtop.Epoch) halt {
 	x := &transfer{
 		t: t, r: t.r, area: area, epoch: epoch, changed: make(chan struct{}), sources: map[vtop.NodeName]*source{},
@@ -120,13 +121,13 @@ func (t *task) transfer(ctx context.Context, s scene, area *staging.Area, segmen
 		if got.Complete && got.Root == seg.Root {
 			continue
 		}
-		x.wanted = append(x.wanted,
-			&incoming{SealedSegment: seg, refused: map[vtop.NodeName]string{}, flying: map[int]*flight{}})
+		x.needed = append(x.needed,
+			&incoming{SealedSegment: seg, refused: map[vtop.NodeName]string{}, inFlight: map[int]*flight{}})
 		x.left += seg.Bytes
 	}
 	x.done = max(t.p.BytesTotal-x.left, 0)
-	if len(x.wanted) == 0 {
-		return halt{kind: haltWhole}
+	if len(x.needed) == 0 {
+		return halt{kind: haltComplete}
 	}
 	x.before = x.done
 	h := x.run(ctx, s)
@@ -137,13 +138,13 @@ func (t *task) transfer(ctx context.Context, s scene, area *staging.Area, segmen
 	return h
 }
 
-// run lets the sources work and looks after them.
-func (x *transfer) run(ctx context.Context, s scene) halt {
+// run starts the workers and supervises them until the transfer ends.
+func (x *transfer) run(ctx context.Context, s jobState) halt {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer x.stop(cancel)
 	defer x.r.useBudget()()
 	x.refresh(ctx, s)
-	x.tell(s)
+	x.reportProgress(s)
 	second := time.NewTicker(time.Second)
 	defer second.Stop()
 	for {
@@ -156,12 +157,12 @@ func (x *transfer) run(ctx context.Context, s scene) halt {
 		select {
 		case <-changed:
 		case <-second.C:
-			now, ok := x.t.look()
+			now, ok := x.t.state()
 			if !ok || now.job.StepVersion != s.job.StepVersion {
 				return halt{kind: haltWait, pause: shortPause}
 			}
 			x.refresh(ctx, now)
-			x.tell(now)
+			x.reportProgress(now)
 		case <-ctx.Done():
 			return halt{kind: haltWait}
 		}
@@ -184,7 +185,7 @@ func (x *transfer) broadcastLocked() {
 	x.changed = make(chan struct{})
 }
 
-// halt ends the transfer, for the first reason that comes.
+// halt ends the transfer. Only the first reason is kept.
 func (x *transfer) halt(h halt) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -198,21 +199,21 @@ func (x *transfer) haltLocked(h halt) {
 	}
 }
 
-// verdictLocked says whether, and why, the transfer is over.
+// verdictLocked returns why the transfer has ended, or nil if it continues.
 func (x *transfer) verdictLocked() *halt {
-	x.wanted = slices.DeleteFunc(x.wanted, func(in *incoming) bool { return in.state == isWhole })
+	x.needed = slices.DeleteFunc(x.needed, func(in *incoming) bool { return in.state == isComplete })
 	switch {
 	case x.halted != nil:
 		return x.halted
-	case len(x.wanted) == 0:
-		return &halt{kind: haltWhole}
+	case len(x.needed) == 0:
+		return &halt{kind: haltComplete}
 	case x.busy > 0:
 		return nil
 	case len(x.sources) == 0:
 		return x.noSourceLocked()
 	}
 	stuck := 0
-	for _, in := range x.wanted {
+	for _, in := range x.needed {
 		if !x.refusedByAllLocked(in) {
 			continue
 		}
@@ -221,7 +222,7 @@ func (x *transfer) verdictLocked() *halt {
 		}
 		stuck++
 	}
-	if stuck == len(x.wanted) || time.Since(x.moved) > x.patience() {
+	if stuck == len(x.needed) || time.Since(x.moved) > x.idleTimeout() {
 		return &halt{kind: haltWait, why: x.whyStuckLocked()}
 	}
 	return nil
@@ -245,7 +246,7 @@ func (x *transfer) whyRefused(in *incoming) string {
 	return strings.Join(parts, "; ")
 }
 
-// whyStuckLocked says why nothing moves.
+// whyStuckLocked explains why the transfer makes no progress.
 func (x *transfer) whyStuckLocked() string {
 	var parts []string
 	for name, s := range x.sources {
@@ -255,23 +256,23 @@ func (x *transfer) whyStuckLocked() string {
 	}
 	if len(parts) > 0 {
 		slices.Sort(parts)
-		return "no source gives anything: " + strings.Join(parts, "; ")
+		return "no source is sending data: " + strings.Join(parts, "; ")
 	}
-	for _, in := range x.wanted {
+	for _, in := range x.needed {
 		if x.refusedByAllLocked(in) {
 			return fmt.Sprintf("no source has segment %d to %d: %s", in.Base, in.End, x.whyRefused(in))
 		}
 	}
-	return "nothing came for a while"
+	return "no data received recently"
 }
 
-// tell reports how far it is.
-func (x *transfer) tell(s scene) {
+// reportProgress passes the transfer's progress to the reporter.
+func (x *transfer) reportProgress(s jobState) {
 	x.mu.Lock()
 	p := &x.t.p
 	p.BytesDone, p.BytesTotal, p.ActiveSources = x.done, x.done+x.left, nil
-	if len(x.wanted) > 0 {
-		p.CopiedTo = max(p.CopiedTo, x.wanted[0].Base)
+	if len(x.needed) > 0 {
+		p.CopiedTo = max(p.CopiedTo, x.needed[0].Base)
 	}
 	for _, name := range slices.Sorted(maps.Keys(x.sources)) {
 		src := x.sources[name]
@@ -285,13 +286,13 @@ func (x *transfer) tell(s scene) {
 	}
 	p.ActiveSources = p.ActiveSources[:min(len(p.ActiveSources), fsm.MaxRepairSources)]
 	switch {
-	case time.Since(x.moved) > 2*time.Second+x.patience()-idleLimit:
+	case time.Since(x.moved) > 2*time.Second+x.idleTimeout()-idleLimit:
 		p.Waiting = fsm.Clip(x.whyStuckLocked())
 	case x.done > x.before:
-		p.Waiting = "" // until then it waits for what it waited for
+		p.Waiting = "" // the previous reason is kept until data arrives
 	}
-	p.BytesPerSecond = x.t.meter.look(x.done, time.Now())
-	told := *p // the workers go on changing the other one
+	p.BytesPerSecond = x.t.meter.update(x.done, time.Now())
+	reported := *p // copy it, because the workers keep changing p
 	x.mu.Unlock()
-	x.t.r.report.tell(s.job, told)
+	x.t.r.report.record(s.job, reported)
 }

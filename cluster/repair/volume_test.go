@@ -15,7 +15,7 @@ import (
 	"github.com/vtop-log/vtop/transport"
 )
 
-// lineCount counts the lines of a log, and those that a node writes by default.
+// lineCount counts all log lines, and those at the default log level.
 type lineCount struct {
 	mu       sync.Mutex
 	all, out int
@@ -37,9 +37,9 @@ func (c *lineCount) counts() (all, out int) {
 	return c.all, c.out
 }
 
-// G5: all sources are gone, for ten minutes and then for good. The job tries again with pauses, says so in its state
-// and not in the log, proposes little, and ends.
-func TestRunner_SaysLittleWhileSourcesAreGone(t *testing.T) {
+// G5: all sources are down, first for ten minutes and then permanently. The job retries with backoff, reports that in
+// its state and not in the log, proposes few updates, and finally fails.
+func TestRunner_StaysQuietWhileSourcesAreDown(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w, lines := newWorld(t, "d"), new(lineCount)
 		w.tune = func(c *Config) {
@@ -69,7 +69,7 @@ func TestRunner_SaysLittleWhileSourcesAreGone(t *testing.T) {
 		for range minutes * 60 {
 			time.Sleep(time.Second)
 			if job := w.job(id); job.Waiting == "" || job.LastError == "" {
-				t.Fatalf("it says that it is moving: %+v", job.RepairProgress)
+				t.Fatalf("the job reports progress: %+v", job.RepairProgress)
 			}
 		}
 		look()

@@ -20,8 +20,8 @@ import (
 	"github.com/vtop-log/vtop/transport"
 )
 
-// engine is one turn of what the engines of destination and leader do: the learner follows, and then takes the place of
-// the one it replaces.
+// engine simulates one round of the replica engines on the destination and the leader: the learner catches up, and then
+// replaces the old voter.
 func (w *world) engine() {
 	w.t.Helper()
 	rg := w.state()
@@ -47,7 +47,7 @@ func (w *world) engine() {
 	}
 	for _, job := range w.jobs() {
 		if rep, votes := rg.VoterOn(w.self); votes && job.Replace != "" && job.Replace != w.self {
-			if old, there := rg.VoterOn(job.Replace); there && old.ID < rep.ID {
+			if old, found := rg.VoterOn(job.Replace); found && old.ID < rep.ID {
 				w.change(fsm.RemoveVoter, old.ID)
 			}
 		}
@@ -61,7 +61,7 @@ func (w *world) jobs() (out []*fsm.RepairJob) {
 	return out
 }
 
-// addLearner is what a leader does for a destination that has all sealed segments.
+// addLearner adds a learner, as a leader does once the destination has all sealed segments.
 func (w *world) addLearner(id fsm.RepairID) {
 	w.t.Helper()
 	job, refused := w.job(id), false
@@ -75,7 +75,7 @@ func (w *world) addLearner(id fsm.RepairID) {
 	}
 }
 
-// follow brings a log to the leader's end.
+// follow copies records to a log until it reaches the leader's log end.
 func (w *world) follow(log *storage.Log) {
 	w.t.Helper()
 	if start := w.leader.Start(); log.End() < start {
@@ -95,7 +95,7 @@ func (w *world) follow(log *storage.Log) {
 	ok(w.t, log.Flush(context.Background()))
 }
 
-// promote makes a learner a voter, after the lost ones have gone.
+// promote removes the lost voters and then makes a learner a voter.
 func (w *world) promote(rep fsm.Replica) {
 	w.t.Helper()
 	for _, v := range w.state().Voters() {
@@ -127,15 +127,15 @@ func (w *world) lose(node vtop.NodeName) {
 	})
 }
 
-// whole fails the test unless the destination's log is the leader's, byte by byte and segment by segment.
-func (w *world) whole(job *fsm.RepairJob) {
+// wantRepaired fails the test unless the destination's log has the same bytes and segments as the leader's.
+func (w *world) wantRepaired(job *fsm.RepairJob) {
 	w.t.Helper()
 	if job.Step != fsm.RepairDone || job.Outcome != fsm.OutcomeWhole || !job.Voter || job.Gap != 0 ||
 		job.LogEnd < job.Floor {
 		w.t.Fatalf("the repair ended as %+v", job)
 	}
 	if job.BytesDone > 0 && len(job.ActiveSources) == 0 {
-		w.t.Fatalf("I12: %d bytes came, and the ended job names no source: %+v", job.BytesDone, job)
+		w.t.Fatalf("I12: %d bytes were received, but the ended job names no source: %+v", job.BytesDone, job)
 	}
 	w.same()
 	synctestWait()
@@ -177,10 +177,10 @@ func (w *world) same() {
 	}
 }
 
-// synctestWait lets what is under way come to rest, in a bubble or outside.
+// synctestWait lets background work finish, inside or outside a synctest bubble.
 func synctestWait() { time.Sleep(3 * time.Second) }
 
-// bubble runs a test in its own time.
+// bubble runs a test in simulated time.
 func bubble(t *testing.T, fn func(t *testing.T)) {
 	t.Helper()
 	synctest.Test(t, fn)
@@ -190,8 +190,8 @@ func segmentFile(dir string, r vtop.Range, base vtop.Offset) string {
 	return filepath.Join(dir, "ranges", fmt.Sprintf("%s-%d", r.Topic, r.Index), fmt.Sprintf("%020d.log", base))
 }
 
-// slowly has the job stay in a step until quick is called.
-func (w *world) slowly(step fsm.RepairStep) {
+// holdAt keeps the job in a step until release is called.
+func (w *world) holdAt(step fsm.RepairStep) {
 	forever := slices.Repeat([]error{vtop.ErrNotReady}, 1000)
 	w.peers.with(func() {
 		switch step {
@@ -211,7 +211,7 @@ func (w *world) slowly(step fsm.RepairStep) {
 	})
 }
 
-func (w *world) quick() {
+func (w *world) release() {
 	w.peers.with(func() { w.peers.sealFails, w.peers.noLearner, w.peers.before = nil, false, nil })
 }
 
@@ -222,7 +222,7 @@ func (w *world) openStoreReserve(reserve uint64) *storage.Store {
 	return s
 }
 
-// failSome has every n-th changing call of the destination's disk fail.
+// failSome makes every n-th modifying operation on the destination's disk fail.
 func (w *world) failSome(n uint64) {
 	w.fs.SetHook(func(op vfs.Op) error {
 		if op.N > 0 && op.N%n == 0 && op.N < 400 {

@@ -29,9 +29,9 @@ func ok(t testing.TB, err error) {
 	}
 }
 
-// world is a cluster of which only the destination's runner, machine and store are real, and the store of a leader. The
-// other nodes are faces of peers over that one store, whose bytes are the same as theirs would be; the engine is a
-// method here.
+// world is a cluster with few real parts: the destination's runner, state machine and store, and the leader's store.
+// The type peers fakes all other nodes with the leader's store, because their data would be identical. The method
+// engine fakes the replica engines.
 type world struct {
 	t       testing.TB
 	machine *fsm.Machine
@@ -48,7 +48,7 @@ type world struct {
 	runner *Runner
 	tune   func(*Config)
 
-	// mu orders the commands; the rest is under it.
+	// mu orders the commands and guards the fields below.
 	mu          sync.Mutex
 	index       uint64
 	incarnation map[vtop.NodeName]vtop.Incarnation
@@ -76,7 +76,7 @@ func testLog() hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{Level: hclog.LevelFromString(os.Getenv("VTOP_TEST_LOG")), Output: os.Stderr})
 }
 
-// newWorld is a range with voters on a, which leads, b and c, and a node d. self is the destination.
+// newWorld creates a range with voters on a (the leader), b and c, and a spare node d. self is the destination.
 func newWorld(t testing.TB, self vtop.NodeName) *world {
 	w := &world{
 		t: t, machine: fsm.New(fsm.Options{}), topic: id(9), self: self, incarnation: map[vtop.NodeName]vtop.Incarnation{},
@@ -141,7 +141,7 @@ func (w *world) stop() {
 	w.runner = nil
 }
 
-// crash ends the process of the destination and begins another one on the same directory.
+// crash stops the destination and restarts it on the same directory.
 func (w *world) crash() {
 	w.stop()
 	ok(w.t, w.dest.Close())
@@ -149,7 +149,7 @@ func (w *world) crash() {
 	w.start()
 }
 
-// propose is what the metadata leader does with a command.
+// propose applies a command, as the Raft leader would.
 func (w *world) propose(_ context.Context, cmd fsm.Command) (fsm.Outcome, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -217,7 +217,7 @@ func (w *world) lead(node vtop.NodeName, start vtop.Offset) {
 	w.must(&fsm.StartEpochs{Items: []fsm.EpochStart{{Range: w.rng, Epoch: out.Items[0].Epoch, Start: start}}})
 }
 
-// write appends records until the segment has about so many bytes.
+// write appends records until the segment has about the given size.
 func (w *world) write(bytes int) {
 	w.t.Helper()
 	rng := rand.New(rand.NewPCG(1, uint64(w.leader.End())))
@@ -237,7 +237,7 @@ func (w *world) write(bytes int) {
 	w.floor()
 }
 
-// floor reports what the leader has as safe.
+// floor reports the leader's records as committed.
 func (w *world) floor() {
 	w.t.Helper()
 	rg := w.state()
@@ -253,7 +253,7 @@ func (w *world) seal() (records int64) {
 	closed, err := w.leader.CloseTail(w.state().Lease.Epoch)
 	ok(w.t, err)
 	ok(w.t, w.leader.Flush(context.Background()))
-	for !w.finished() { // by the flusher, in its time
+	for !w.finished() { // the flusher finishes them asynchronously
 		time.Sleep(time.Millisecond)
 	}
 	for _, seg := range w.leader.Closed() {
@@ -269,7 +269,7 @@ func (w *world) seal() (records int64) {
 	return closed.Records
 }
 
-// finished says that the files of all closed segments are.
+// finished reports whether the files of all closed segments are finished.
 func (w *world) finished() bool {
 	closed := 0
 	for _, seg := range w.leader.Segments() {
@@ -280,7 +280,7 @@ func (w *world) finished() bool {
 	return len(w.leader.Closed()) == closed
 }
 
-// segments makes so many sealed segments of a size.
+// segments creates n sealed segments of the given size.
 func (w *world) segments(n, bytes int) {
 	for range n {
 		w.write(bytes)
@@ -288,7 +288,7 @@ func (w *world) segments(n, bytes int) {
 	}
 }
 
-// deleteRecords is what a client may do at any moment: the log start moves to the base of the sealed segment i.
+// deleteRecords moves the log start to the base of sealed segment i, as a client may do at any time.
 func (w *world) deleteRecords(i int) {
 	w.t.Helper()
 	start := w.leader.Segments()[i].Base
@@ -296,7 +296,7 @@ func (w *world) deleteRecords(i int) {
 	ok(w.t, w.leader.SetLogStart(start))
 }
 
-// overtake has retention move the log start to the base of the sealed segment i, and wait for no repair.
+// overtake makes retention move the log start to the base of sealed segment i without waiting for repairs.
 func (w *world) overtake(i int) {
 	w.t.Helper()
 	start := w.leader.Segments()[i].Base
@@ -305,8 +305,7 @@ func (w *world) overtake(i int) {
 	ok(w.t, w.leader.SetLogStart(start))
 }
 
-// order is what a test wants of the destination: a replica in the place of another node's, or one more; or that its
-// holes are filled.
+// order is a test's repair request: replace another node's replica, add a replica, or fill holes.
 type order struct {
 	fsm.Transfer
 	Range   vtop.Range
@@ -314,7 +313,7 @@ type order struct {
 	Holes   bool
 }
 
-// submit gives an order, and returns the repair that follows from it.
+// submit submits an order and returns the resulting repair job.
 func (w *world) submit(edit ...func(*order)) fsm.RepairID {
 	w.t.Helper()
 	q := order{Range: w.rng, Transfer: fsm.Transfer{Origin: fsm.OriginOperator, Reason: "test"}}
@@ -348,7 +347,7 @@ func (w *world) job(id fsm.RepairID) *fsm.RepairJob {
 	return job
 }
 
-// await waits, in the bubble's time, until the job is as wanted.
+// await waits, in simulated time, until the job meets the condition.
 func (w *world) await(id fsm.RepairID, what string, as func(*fsm.RepairJob) bool) *fsm.RepairJob {
 	w.t.Helper()
 	for deadline := time.Now().Add(time.Hour); ; {
@@ -357,7 +356,7 @@ func (w *world) await(id fsm.RepairID, what string, as func(*fsm.RepairJob) bool
 			return job
 		}
 		if !time.Now().Before(deadline) {
-			w.t.Fatalf("the repair never was: %s; it is %+v", what, w.job(id))
+			w.t.Fatalf("the repair never reached the state: %s; it is %+v", what, w.job(id))
 		}
 		time.Sleep(5 * time.Millisecond)
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/protocol"
 )
 
-// answerOf puts a voter's answer into the protocol's words.
+// answerOf converts a voter's response to a protocol.Answer.
 func answerOf(id vtop.ReplicaID, epoch vtop.Epoch, a promised) protocol.Answer {
 	out := protocol.Answer{Replica: id, Epoch: epoch}
 	if a.err != nil {
@@ -24,8 +24,8 @@ func answerOf(id vtop.ReplicaID, epoch vtop.Epoch, a promised) protocol.Answer {
 	return out
 }
 
-// refusalOf turns an error, perhaps of another node, into the protocol's refusal. Only one that names an epoch at or
-// above the asked one makes the candidate give up.
+// refusalOf converts an error, which may come from another node, to a protocol.Refusal. The candidate gives up only if
+// the refusal names an epoch at or above the requested one.
 func refusalOf(epoch vtop.Epoch, a promised) *protocol.Refusal {
 	var own *protocol.Refusal
 	if errors.As(a.err, &own) {
@@ -41,7 +41,7 @@ func refusalOf(epoch vtop.Epoch, a promised) *protocol.Refusal {
 	return r
 }
 
-// explainLocked writes down why a range is not served yet, for people.
+// explainLocked records for operators why a range is not served yet.
 func (p *promoter) explainLocked(pr *promotion) {
 	why := pr.choice.Why
 	if why == "" {
@@ -51,9 +51,9 @@ func (p *promoter) explainLocked(pr *promotion) {
 	}
 	switch pr.choice.Step {
 	case protocol.StepBelowFloor, protocol.StepConflict:
-		why += "; the rest may be on " + pr.others()
+		why += "; the missing records may be on " + pr.others()
 		if pr.tries == 1 {
-			p.engine.log.Error("range stays unavailable", "range", p.engine.name(pr.r), "epoch", pr.lease.Epoch, "why", why)
+			p.engine.log.Error("range stays unavailable", "range", p.engine.name(pr.r), "epoch", pr.lease.Epoch, "reason", why)
 		}
 	case protocol.StepWait:
 		for _, a := range pr.choice.Refused {
@@ -67,7 +67,7 @@ func (p *promoter) explainLocked(pr *promotion) {
 	pr.slot.mu.Unlock()
 }
 
-// forgetPromotion ends the part of a promotion whose lease has moved: what it still has to say is of the past.
+// forgetPromotion detaches a promotion whose lease has moved, so that its late results no longer change the slot.
 func (s *slot) forgetPromotion() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -85,7 +85,7 @@ func (s *slot) forgetPromotion() {
 	}
 }
 
-// others names the voters that have not promised, with their nodes.
+// others lists the voters that have not promised, with their nodes.
 func (pr *promotion) others() string {
 	text := ""
 	note := func(id vtop.ReplicaID, how string) {
@@ -101,7 +101,7 @@ func (pr *promotion) others() string {
 		note(a.Replica, a.Refusal.Error())
 	}
 	if text == "" {
-		return "no voter that is left"
+		return "none of the remaining voters"
 	}
 	return text
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// BenchmarkEngine_Synchronous is one producer with one 1 KiB batch in flight, three replicas on one disk; beside it the
-// disk's own write and fdatasync, to compare with.
+// BenchmarkEngine_Synchronous runs one producer with one 1 KiB batch in flight, and three replicas on one disk. For
+// comparison it also measures a plain write and fdatasync.
 func BenchmarkEngine_Synchronous(b *testing.B) {
 	c := newCluster(b, 3, 1)
 	r := c.r(0)

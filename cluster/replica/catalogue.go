@@ -7,7 +7,8 @@ import (
 	"github.com/vtop-log/vtop/storage"
 )
 
-// publish seals what the catalogue has and this replica holds closed; another root than the catalogue's is damage (I9).
+// publish seals the closed segments of this replica that are in the catalogue. A segment whose root hash differs from
+// the catalogue's is damaged (I9).
 func (s *slot) publish(st *fsm.State, log *storage.Log) {
 	for _, seg := range log.Closed() {
 		entry, ok := st.Segment(s.r, seg.Base)
@@ -21,8 +22,8 @@ func (s *slot) publish(st *fsm.State, log *storage.Log) {
 	}
 }
 
-// catalogue does at once what the duties do on their clock: publishes what the catalogue has, and registers what is
-// committed.
+// catalogue publishes catalogued segments and registers committed ones now, without waiting for the next round of
+// duties.
 func (l *leadership) catalogue(ctx context.Context) {
 	st := l.slot.engine.machine.State()
 	rg, ok := st.Range(l.r)
@@ -33,7 +34,7 @@ func (l *leadership) catalogue(ctx context.Context) {
 	l.register(ctx, st, rg)
 }
 
-// register catalogues closed segments that are committed as a whole. The root is computed under no lock.
+// register adds closed, fully committed segments to the catalogue. It holds no mutex while it computes a root hash.
 func (l *leadership) register(ctx context.Context, st *fsm.State, rg *fsm.Range) {
 	e := l.slot.engine
 	select {
@@ -43,7 +44,7 @@ func (l *leadership) register(ctx context.Context, st *fsm.State, rg *fsm.Range)
 		return
 	}
 	if now, ok := e.machine.State().Range(l.r); ok {
-		st, rg = e.machine.State(), now // it may have been another's turn
+		st, rg = e.machine.State(), now // another goroutine may have registered segments meanwhile
 	}
 	for _, seg := range l.log.Closed() {
 		if _, known := st.Segment(l.r, seg.Base); known || seg.End > l.highWatermark() || seg.Base < rg.CatalogueEnd {
@@ -55,12 +56,12 @@ func (l *leadership) register(ctx context.Context, st *fsm.State, rg *fsm.Range)
 			return
 		}
 		l.mu.Lock()
-		version := l.book.Version()
+		version := l.quorum.Version()
 		l.mu.Unlock()
 		e.sealStep(l.r, SealCommitted)
 		cmd := &fsm.RegisterSegment{Range: l.r, Epoch: l.epoch, Config: version, Base: seg.Base, End: seg.End, Bytes: bytes,
 			Root: root, SealedAt: e.cfg.Now().UnixMilli()}
-		if !l.duty(ctx, cmd) {
+		if !l.propose(ctx, cmd) {
 			return
 		}
 		e.sealStep(l.r, SealCatalogued)
@@ -71,8 +72,8 @@ func (l *leadership) register(ctx context.Context, st *fsm.State, rg *fsm.Range)
 	}
 }
 
-// duty proposes under the lease's context.
-func (l *leadership) duty(ctx context.Context, cmd fsm.Command) bool {
+// propose proposes a command and reports whether it was accepted. It gives up when the leadership ends.
+func (l *leadership) propose(ctx context.Context, cmd fsm.Command) bool {
 	e := l.slot.engine
 	ctx, cancel := context.WithTimeout(ctx, dutyTime)
 	defer cancel()
@@ -83,7 +84,7 @@ func (l *leadership) duty(ctx context.Context, cmd fsm.Command) bool {
 		err = out.Err()
 	}
 	if err != nil && l.ctx.Err() == nil {
-		e.log.Debug("duty", "command", cmd.Op(), "range", e.name(l.r), "error", err)
+		e.log.Debug("proposal failed", "command", cmd.Op(), "range", e.name(l.r), "error", err)
 	}
 	return err == nil
 }

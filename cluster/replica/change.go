@@ -10,7 +10,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// voterChange is a change of the replicas that was proposed and whose fate is not known yet.
+// voterChange is a proposed change of the replicas whose outcome is not known yet.
 type voterChange struct {
 	cmd  *fsm.ChangeReplicas
 	done chan struct{} // closed when out and err are set
@@ -18,11 +18,15 @@ type voterChange struct {
 	err  error
 }
 
-// ChangeReplicas changes one replica of a range that this node leads: node for fsm.AddLearner, id for the others. From
-// the proposal until the applied state shows it taken or refused, only what majorities of both sets have acknowledged
-// is committed and no floor is reported, however long that takes; ctx bounds the caller's wait alone. It returns the id
-// of a learner that was added. Errors: vtop.ErrNotLeader, protocol's ErrChangeInFlight, ErrNotSettled and ErrChange, an
-// *fsm.Refusal, or vtop.ErrTimeout if the outcome is not known yet.
+// ChangeReplicas changes one replica of a range that this node leads. fsm.AddLearner uses node and returns the id of
+// the new learner; the other changes use id.
+//
+// Until the applied state shows that the proposal was accepted or refused, a record is committed only when majorities
+// of both the old and the new voters have acknowledged it, and no floor is reported. This phase has no time limit: ctx
+// only limits how long the caller waits.
+//
+// Errors: vtop.ErrNotLeader; protocol.ErrChangeInFlight, ErrNotSettled and ErrChange; an *fsm.Refusal; or
+// vtop.ErrTimeout if the outcome is not known yet.
 func (e *Engine) ChangeReplicas(ctx context.Context, r vtop.Range, change fsm.ReplicaChange, node vtop.NodeName,
 	id vtop.ReplicaID) (vtop.ReplicaID, error) {
 	ld, err := e.serving(r, vtop.AnyEpoch)
@@ -47,8 +51,8 @@ func (e *Engine) ChangeReplicas(ctx context.Context, r vtop.Range, change fsm.Re
 	return c.out.ReplicaID, c.out.Err()
 }
 
-// beginChange opens the book's joint phase where voters change. The settle mark is the log end: nothing above it can
-// have been committed by the present set alone, since from now on, and under this same lock, both sets are asked.
+// beginChange prepares the command, and starts the joint phase if the voters change. The settle mark is the log end.
+// The old voters alone cannot have committed anything above it, because the joint phase starts under the same lock.
 func (l *leadership) beginChange(change fsm.ReplicaChange, node vtop.NodeName,
 	id vtop.ReplicaID) (*voterChange, error) {
 	rg, ok := l.slot.engine.machine.State().Range(l.r)
@@ -68,22 +72,23 @@ func (l *leadership) beginChange(change fsm.ReplicaChange, node vtop.NodeName,
 		fsm.RemoveVoter: protocol.RemoveVoter}[change]
 	if kind != 0 {
 		applied := protocol.Settlement{Mark: rg.SettleMark, Quorum: rg.QuorumPosition}
-		if rg.ConfigVersion != l.book.Version() || rg.Lease.Epoch != l.epoch {
-			return nil, fmt.Errorf("range %s: configuration version %d applied, %d in the book: %w", l.r, rg.ConfigVersion,
-				l.book.Version(), protocol.ErrChangeInFlight)
+		if rg.ConfigVersion != l.quorum.Version() || rg.Lease.Epoch != l.epoch {
+			return nil, fmt.Errorf("range %s: configuration version %d is applied, but the leader still uses %d: %w", l.r,
+				rg.ConfigVersion,
+				l.quorum.Version(), protocol.ErrChangeInFlight)
 		}
-		if _, _, err := l.book.Begin(protocol.Change{Kind: kind, Replica: id}, mark, applied); err != nil {
+		if _, _, err := l.quorum.Begin(protocol.Change{Kind: kind, Replica: id}, mark, applied); err != nil {
 			return nil, err
 		}
 	}
 	l.change = &voterChange{done: make(chan struct{}), cmd: &fsm.ChangeReplicas{
-		Range: l.r, Epoch: l.epoch, Config: l.book.Version(), Change: change, Node: node, ReplicaID: id, SettleMark: mark,
+		Range: l.r, Epoch: l.epoch, Config: l.quorum.Version(), Change: change, Node: node, ReplicaID: id, SettleMark: mark,
 	}}
 	return l.change, nil
 }
 
-// driveChange proposes until the fate is known or the leadership has ended. A repeat is harmless: the version that it
-// names lets one copy through at most, and one refused copy proves that no other can be taken later.
+// driveChange repeats the proposal until its outcome is known or the leadership ends. Repeating is safe: the command
+// names a configuration version, so at most one copy is accepted, and none is accepted after one was refused.
 func (e *Engine) driveChange(ld *leadership, c *voterChange) {
 	defer close(c.done)
 	pause := retry
@@ -98,7 +103,7 @@ func (e *Engine) driveChange(ld *leadership, c *voterChange) {
 		moved := ok && rg.ConfigVersion > c.cmd.Config
 		if err != nil && moved {
 			err, out.Refusal = nil, &fsm.Refusal{Code: fsm.CodeStaleConfig,
-				Message: "the configuration moved before the outcome was known"}
+				Message: "the configuration changed before the outcome was known"}
 		}
 		if err == nil {
 			if c.out = out; moved && out.Refusal != nil {
@@ -114,13 +119,13 @@ func (e *Engine) driveChange(ld *leadership, c *voterChange) {
 	ld.endChange(c)
 }
 
-// endChange takes the change out of the book, and answers what only the refused set held back.
+// endChange ends the change. If it was refused, the batches that waited only for the proposed voters are acknowledged.
 func (l *leadership) endChange(c *voterChange) {
 	var ready []waiter
 	l.mu.Lock()
 	l.change = nil
-	// does nothing if it was taken: then the version is higher
-	moved := c.err == nil && l.book.Refused(c.cmd.Config) && l.ended == nil
+	// Refused does nothing if the change was accepted, because the version is higher then.
+	moved := c.err == nil && l.quorum.Refused(c.cmd.Config) && l.ended == nil
 	if moved {
 		ready = l.raiseLocked(nil)
 	}
@@ -128,7 +133,7 @@ func (l *leadership) endChange(c *voterChange) {
 	l.answer(ready, moved)
 }
 
-// changeRefusal looks whether an earlier copy of a refused command was taken.
+// changeRefusal returns nil if an earlier copy of the refused command was accepted, and refused otherwise.
 func changeRefusal(rg *fsm.Range, cmd *fsm.ChangeReplicas, refused *fsm.Refusal) *fsm.Refusal {
 	rep, there := rg.Replica(cmd.ReplicaID)
 	switch cmd.Change {
@@ -144,8 +149,9 @@ func changeRefusal(rg *fsm.Range, cmd *fsm.ChangeReplicas, refused *fsm.Refusal)
 	return refused
 }
 
-// DeleteRecords moves the log start to before (the high watermark if -1), and returns it once it is applied and readers
-// here see it. The metadata refuses to give up what is not promised yet, so the floor is reported first.
+// DeleteRecords moves the log start to before, or to the high watermark if before is -1. It returns the new log start
+// once that is applied and visible to readers on this node. It reports the floor first, because the metadata refuses a
+// log start above the floor.
 func (e *Engine) DeleteRecords(ctx context.Context, r vtop.Range, before vtop.Offset) (vtop.Offset, error) {
 	ld, err := e.serving(r, vtop.AnyEpoch)
 	if err != nil {

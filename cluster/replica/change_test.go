@@ -56,8 +56,8 @@ func TestChangeReplicas_RemoveAndAddAgain(t *testing.T) {
 	}
 }
 
-// While a change's fate is unknown both sets must acknowledge, however long that takes.
-func TestChangeReplicas_UnknownFateStaysJoint(t *testing.T) {
+// While the outcome of a change is unknown, both voter sets must acknowledge, however long that takes.
+func TestChangeReplicas_UnknownOutcomeStaysJoint(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	r := c.r(0)
 	c.lead("a", r)
@@ -75,7 +75,7 @@ func TestChangeReplicas_UnknownFateStaysJoint(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
 	defer cancel()
 	if _, err := a.engine.ChangeReplicas(ctx, r, fsm.RemoveVoter, "", victim.ID); !errors.Is(err, vtop.ErrTimeout) {
-		t.Fatalf("unknown fate: %v", err)
+		t.Fatalf("unknown outcome: %v", err)
 	}
 	// {a, b, c} would commit with a and c, {a, b} does not.
 	resume := c.stallFollower("a", "b")
@@ -89,18 +89,18 @@ func TestChangeReplicas_UnknownFateStaysJoint(t *testing.T) {
 	select {
 	case res := <-waiting:
 		t.Fatalf("committed by one of two sets: %+v", res)
-	case <-time.After(50 * time.Millisecond): // an absence, not a moment: more time could only make it fail more often
+	case <-time.After(50 * time.Millisecond): // nothing may happen, so a slow machine cannot fail this
 	}
 	c.refuse(nil)
 	resume()
 	if res := c.answer(waiting); res.Err != nil {
 		t.Fatal(res.Err)
 	}
-	c.await("the change to be taken", func() bool { return len(c.rangeOf(r).Voters()) == 2 })
+	c.await("the change to be accepted", func() bool { return len(c.rangeOf(r).Voters()) == 2 })
 }
 
-// What only the set of a refused change held back is committed when it is refused, not with the next acknowledgement:
-// on an idle range there may be none.
+// Records that waited only for the voters of a refused change are committed at the refusal. An idle range may never get
+// another acknowledgement.
 func TestChangeReplicas_RefusedHoldsNothingBack(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	r := c.r(0)
@@ -112,7 +112,7 @@ func TestChangeReplicas_RefusedHoldsNothingBack(t *testing.T) {
 	refused := make(chan struct{})
 	c.refuse(func(cmd fsm.Command) error {
 		if cmd, ok := cmd.(*fsm.ChangeReplicas); ok {
-			cmd.ReplicaID = 99 // nobody: the state machine refuses it when it is asked again
+			cmd.ReplicaID = 99 // no such replica: the state machine refuses the retry
 			select {
 			case <-refused:
 			default:
@@ -125,16 +125,16 @@ func TestChangeReplicas_RefusedHoldsNothingBack(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
 	defer cancel()
 	if _, err := a.engine.ChangeReplicas(ctx, r, fsm.RemoveVoter, "", victim.ID); !errors.Is(err, vtop.ErrTimeout) {
-		t.Fatalf("unknown fate: %v", err)
+		t.Fatalf("unknown outcome: %v", err)
 	}
-	c.stallFollower("a", "b") // and it stays so: a and c are a majority of what is there, not of {a, b}
+	c.stallFollower("a", "b") // never resumed: a and c are a majority of the current voters, but not of {a, b}
 	waiting := a.send(r, -1, plain("y"))
 	c.await("a to count c's acknowledgement", func() bool {
 		id, _ := c.rangeOf(r).VoterOn("c")
 		ld := a.engine.slots.get(r, false).leading.Load()
 		ld.mu.Lock()
 		defer ld.mu.Unlock()
-		return ld.book.Marks().Of(id.ID) == 2 && a.store.Get(r).Durable() == 2
+		return ld.quorum.Marks().Of(id.ID) == 2 && a.store.Get(r).Durable() == 2
 	})
 	close(refused)
 	if res := c.answer(waiting); res.Err != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// writer is one idempotent producer with a ledger of what was acknowledged. It sends a sequence number until it is
-// acknowledged, as a client does: to whoever leads, again and again, the same bytes.
+// writer is an idempotent producer that records its acknowledged batches. Like a client, it resends the same bytes to
+// the current leader until they are acknowledged.
 type writer struct {
 	c     *cluster
 	r     vtop.Range
@@ -26,8 +26,8 @@ type writer struct {
 
 // write sends value with sequence number seq until it is acknowledged or stop is closed.
 //
-// A leader that was deposed and does not know it yet may want an older sequence number. A client does not ask it, for
-// it has seen a higher epoch; this one asks everybody, so only a dead end counts as an error (D2).
+// A leader that does not know that it was deposed may expect an older sequence number. A real client would not ask it,
+// having seen a higher epoch. This writer asks every node, so only a permanent refusal is an error (D2).
 func (w *writer) write(seq int32, value string, stop <-chan struct{}) bool {
 	for strikes := 0; ; {
 		for _, n := range w.c.alive() {
@@ -52,14 +52,14 @@ func (w *writer) write(seq int32, value string, stop <-chan struct{}) bool {
 					w.c.t.Errorf("D2: sequence %d of producer %d: %v", seq, w.id, res.Err)
 					return false
 				}
-			case <-time.After(300 * time.Millisecond): // a client's patience: it asks elsewhere
+			case <-time.After(300 * time.Millisecond): // the client times out and tries another node
 			}
 		}
 		time.Sleep(time.Millisecond)
 	}
 }
 
-// alive lists the nodes that run, in some order.
+// alive lists the running nodes in no particular order.
 func (c *cluster) alive() []*node {
 	c.nodesMu.Lock()
 	defer c.nodesMu.Unlock()
@@ -70,9 +70,9 @@ func (c *cluster) alive() []*node {
 	return out
 }
 
-// TestChaos_NothingAcknowledgedIsLost kills, cuts off, pauses and deposes nodes, and cuts their power, in an order that
-// a seed gives, while producers write; then it compares their ledgers with every replica (K1, K2, K4, K5).
-// VTOP_CHAOS_ROUNDS and VTOP_CHAOS_SEED widen it.
+// TestChaos_NothingAcknowledgedIsLost kills, isolates, pauses and deposes nodes and cuts their power while producers
+// write. A seed determines the order. It then compares the acknowledged records with every replica (K1, K2, K4, K5).
+// VTOP_CHAOS_ROUNDS and VTOP_CHAOS_SEED set the length and the seed.
 func TestChaos_NothingAcknowledgedIsLost(t *testing.T) {
 	rounds, seed := envInt("VTOP_CHAOS_ROUNDS", 12),
 		uint64(envInt("VTOP_CHAOS_SEED", int(time.Now().UnixNano()%1_000_000)))
@@ -94,9 +94,9 @@ func TestChaos_NothingAcknowledgedIsLost(t *testing.T) {
 		}
 	}
 	for range rounds {
-		c.mischief(rng, all)
+		c.injectFault(rng, all)
 	}
-	for _, name := range c.names { // everyone comes back
+	for _, name := range c.names { // restart all nodes
 		c.revive(name)
 	}
 	leader := c.names[rng.IntN(3)]
@@ -149,10 +149,10 @@ func (w *writer) check(log []string) int {
 	}
 	for offset, value := range w.acked {
 		if got := at[fmt.Sprint(offset)]; got != value {
-			w.c.t.Errorf("K1: %s was acknowledged at %d, there is %q", value, offset, got)
+			w.c.t.Errorf("K1: %s was acknowledged at %d, but the log has %q", value, offset, got)
 		}
 		if times[value] != 1 {
-			w.c.t.Errorf("K4: %s is there %d times", value, times[value])
+			w.c.t.Errorf("K4: %s is in the log %d times", value, times[value])
 		}
 	}
 	return len(w.acked)
@@ -165,8 +165,8 @@ func envInt(name string, otherwise int) int {
 	return otherwise
 }
 
-// mischief does one thing to the cluster, then has somebody who runs lead, and waits for an acknowledgement under it.
-func (c *cluster) mischief(rng *rand.Rand, all []*writer) {
+// injectFault injects one fault, makes a running node the leader, and waits for an acknowledgement from it.
+func (c *cluster) injectFault(rng *rand.Rand, all []*writer) {
 	victim := c.names[rng.IntN(len(c.names))]
 	undo := func() {}
 	switch n := c.nodes[victim]; {
@@ -175,7 +175,7 @@ func (c *cluster) mischief(rng *rand.Rand, all []*writer) {
 	default:
 		switch rng.IntN(7) {
 		case 0:
-			if len(c.nodes) == len(c.names) { // a majority stays
+			if len(c.nodes) == len(c.names) { // keep a majority running
 				c.kill(victim)
 			}
 		case 1:
@@ -209,14 +209,14 @@ func (c *cluster) mischief(rng *rand.Rand, all []*writer) {
 			running = append(running, name)
 		}
 	}
-	// Grants follow one another fast: some are overtaken before they start.
+	// Grant leases in quick succession, so that some are replaced before they start.
 	for _, w := range all {
 		for range 1 + rng.IntN(2) {
 			c.grant(running[rng.IntN(len(running))], w.r)
 		}
 	}
 	for range rng.IntN(20) {
-		time.Sleep(time.Duration(rng.IntN(500)) * time.Microsecond) // the fault's length, not a wait for anything
+		time.Sleep(time.Duration(rng.IntN(500)) * time.Microsecond) // the duration of the fault
 	}
 	undo()
 	before := all[0].count()
@@ -225,7 +225,7 @@ func (c *cluster) mischief(rng *rand.Rand, all []*writer) {
 	}
 }
 
-// revive starts a node that does not run.
+// revive starts a stopped node.
 func (c *cluster) revive(name vtop.NodeName) {
 	if c.nodes[name] == nil {
 		c.start(name)

@@ -10,10 +10,10 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// Close ends the engine: it admits nothing more, waits for what was admitted while ctx lasts, reports the last floors,
-// gives its leases back, and ends all streams. When it returns, no goroutine of the engine runs, no append,
-// acknowledgement, promise, cut or proposal of it can happen any more, and every Append has been answered. The machine,
-// the metadata and the store outlive it: it uses all three to the end. Closing twice is fine.
+// Close stops the engine. It refuses new batches, waits for the admitted ones until ctx ends, reports the last floors,
+// releases its leases, and ends all streams. When it returns, every Append has been answered and no goroutine of the
+// engine runs, so the engine can no longer append, acknowledge, promise, truncate or propose. The state machine, the
+// metadata and the store must stay open until then. Close may be called twice.
 func (e *Engine) Close(ctx context.Context) error {
 	e.admitting.Store(false)
 	e.drain(ctx)
@@ -38,7 +38,7 @@ func (e *Engine) Close(ctx context.Context) error {
 	return err
 }
 
-// drain waits until nothing that was admitted waits for its acknowledgement.
+// drain waits until all admitted batches have been answered.
 func (e *Engine) drain(ctx context.Context) {
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
@@ -64,7 +64,7 @@ func (e *Engine) waiting() (n int) {
 	return n
 }
 
-// releaseAll gives back every lease that the applied state holds for this process, in few commands.
+// releaseAll releases every lease that this process holds in the applied state, in as few commands as possible.
 func (e *Engine) releaseAll(ctx context.Context, reason string) error {
 	var items []fsm.Release
 	for rg := range e.machine.State().LeasesOf(e.self) {

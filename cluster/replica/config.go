@@ -15,8 +15,8 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// Network is what the engine needs of the peer plane. Both methods find the node's address themselves; they are
-// called concurrently, and return when ctx ends.
+// Network is how the engine calls other nodes; transport.Nodes implements it. The methods look up the node's address,
+// are called concurrently, and return when ctx ends. Their errors match the sentinels that the other node returned.
 type Network interface {
 	// Dial opens a replication stream to a node.
 	Dial(ctx context.Context, to vtop.NodeName) (*transport.Stream, error)
@@ -25,53 +25,53 @@ type Network interface {
 	LogEnds(ctx context.Context, to vtop.NodeName, req *peerpb.LogEndsRequest) (*peerpb.LogEndsResponse, error)
 }
 
-// Config is what an Engine is made of. All fields without a default are required.
+// Config configures an Engine. All fields without a default are required.
 type Config struct {
 	Self vtop.NodeName
-	// Incarnation is that of this process. It is asked for once CaughtUp is true.
+	// Incarnation returns the incarnation of this process. It is called once CaughtUp is true.
 	Incarnation func() vtop.Incarnation
 	Machine     *fsm.Machine
 	Store       *storage.Store
 	Network     Network
-	// Propose hands a command to the metadata leader and returns when it is applied on this node, or with an error if
-	// that is not known. A refusal is in the outcome, not in the error.
+	// Propose sends a command to the Raft leader and waits until this node has applied it. An error means that the
+	// outcome is unknown. A refusal is returned in the outcome, not as an error.
 	Propose func(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error)
-	// CaughtUp reports whether this process has applied all that was committed when it started. It never turns
-	// false again. Call Engine.Wake when it turns true.
+	// CaughtUp reports whether this process has applied everything that was committed when it started. Once true, it
+	// stays true. Call Engine.Wake when it becomes true.
 	CaughtUp func() bool
 	// CatchUp returns nil once this node has applied everything that the metadata had committed when it was called.
 	CatchUp func(ctx context.Context) error
-	// DiskFull says whether the data disk of another node is nearly full. Default: as if none were.
+	// DiskFull reports whether the data disk of another node is nearly full. Default: always false.
 	DiskFull func(vtop.NodeName) bool
-	// RepairRate in bytes a second limits the jobs that this node asks for; 0 leaves it to a budget that yields to
-	// clients.
+	// RepairRate limits the repair jobs that this node requests, in bytes per second. With 0, the rate adapts to the
+	// client load.
 	RepairRate int64
-	// SealStep is called between the steps of a seal, by the goroutine that seals and outside all locks, so that tests can
-	// have the world change there. Optional.
+	// SealStep lets tests inject events between the steps of a seal. The sealing goroutine calls it without holding a
+	// lock. Optional.
 	SealStep func(r vtop.Range, step SealStep)
 	Log      hclog.Logger
 
-	// AckTimeout is how long an admitted batch may wait for its majority before it is answered vtop.ErrTimeout.
-	// Default 30 s.
+	// AckTimeout is how long an admitted batch may wait for a majority before it fails with vtop.ErrTimeout. Default 30
+	// s.
 	AckTimeout time.Duration
 	// FenceTimeout bounds one round of asking for promises. Default 3 s.
 	FenceTimeout time.Duration
-	// StallTimeout is how long a replica that is behind may make no progress before its connection is built again.
-	// Default 10 s.
+	// StallTimeout is how long a lagging replica may make no progress before the leader restarts its replication. After
+	// twice that time, the leader reconnects. Default 10 s.
 	StallTimeout time.Duration
-	// DutyInterval is the clock of floors, rolling, sealing and retention. Default 1 s; negative: only when Engine.Duties
-	// is called, for tests.
+	// DutyInterval is the interval of the duties: reporting floors, rolling, sealing and retention. Default 1 s. If it
+	// is negative, they run only when a test calls Engine.Duties.
 	DutyInterval time.Duration
-	// SealTimeout is how long a seal waits for the closed tail to be committed and catalogued before it is answered
+	// SealTimeout is how long a seal waits for the closed tail to be committed and catalogued before it fails with
 	// *transport.NotCommittedError. Default 20 s.
 	SealTimeout time.Duration
 	// RepairHold is how long retention waits for a repair that makes no progress. Default 2 min.
 	RepairHold time.Duration
-	// TargetInterval is how often a leader looks whether its ranges have the replicas of their targets, beside at every
-	// change. Default 5 s; negative: only when Engine.FollowTargets is called, for tests.
+	// TargetInterval is how often a leader compares the replicas of its ranges with their targets. It also does so
+	// after every change. Default 5 s. If it is negative, this happens only when a test calls Engine.FollowTargets.
 	TargetInterval time.Duration
-	// Now gives the time that is stored and shown, Expiry the time by which records expire, or the reason why none may
-	// expire now: wallclock.Clock has both. Default: the machine's clock, never in doubt.
+	// Now returns the time to store and display. Expiry returns the time that retention uses, or the reason why no
+	// record may expire now. wallclock.Clock provides both. Default: the system clock, always trusted.
 	Now    func() time.Time
 	Expiry func() (wallclock.Reading, error)
 }

@@ -13,19 +13,19 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// confirmTime bounds each of the two ways in which Confirm asks: the voters, then the metadata.
+// confirmTime limits each of Confirm's two attempts: asking the voters, then asking the metadata.
 const confirmTime = time.Second
 
-// Confirm reports for each range whether this node still led it at some moment after the call. The error is nil if it
-// did, and vtop.ErrNotLeader or vtop.ErrNotReady if it did not or if that cannot be known.
+// Confirm reports for each range whether this node still led it at some moment after the call began. The error is nil
+// if it did, and vtop.ErrNotLeader or vtop.ErrNotReady if it did not or if that is unknown.
 //
-// A node may hold a lease that is over and not know it: it is cut off from the metadata, or its disk takes no entry of
-// Raft's log. Its log then ends below what the next leader has acknowledged. So a client gets the answer that there is
-// nothing above an offset only after the lease was confirmed (I7).
+// A node may not know that its lease has ended, because it is cut off from the metadata or cannot write to its Raft
+// log. The next leader may then have acknowledged records beyond this node's log end. So the lease must be confirmed
+// before a client receives the answer that no records exist above an offset (I7).
 //
-// A later epoch starts only with promises of a majority of the voters. If a majority has made none, nobody else has
-// led. Where too few voters answer, the metadata is asked: what it had committed when it was asked shows who holds the
-// lease.
+// A later epoch starts only after a majority of the voters has promised it. If a majority has not promised a later
+// epoch, no other node has led. If too few voters answer, Confirm catches up with the metadata and checks the lease
+// there.
 func (e *Engine) Confirm(ctx context.Context, ranges []vtop.Range) []error {
 	c := &confirmation{errs: make([]error, len(ranges)), asked: make([]askedLease, len(ranges))}
 	byNode := make(map[vtop.NodeName][]int)
@@ -63,12 +63,12 @@ type confirmation struct {
 
 type askedLease struct {
 	ld *leadership
-	// by are the replicas that have promised no later epoch.
+	// by holds the replicas that have not promised a later epoch.
 	by protocol.Set
 	ok bool
 }
 
-// answered takes a voter's promise into account and reports whether the lease of range i is confirmed.
+// answered records a voter's promise and reports whether the lease of range i is confirmed.
 func (c *confirmation) answered(i int, id vtop.ReplicaID, promised vtop.Epoch) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -86,10 +86,10 @@ func (c *confirmation) answered(i int, id vtop.ReplicaID, promised vtop.Epoch) b
 func (l *leadership) confirmedBy(by protocol.Set) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.book.Confirmed(by)
+	return l.quorum.Confirmed(by)
 }
 
-// askVoters asks the nodes that this one feeds, all at once, until the lease of every range is confirmed.
+// askVoters asks all followers in parallel, until the lease of every range is confirmed.
 func (e *Engine) askVoters(ctx context.Context, c *confirmation, byNode map[vtop.NodeName][]int) {
 	ctx, cancel := context.WithTimeout(ctx, confirmTime)
 	defer cancel()
@@ -106,7 +106,7 @@ func (e *Engine) askVoters(ctx context.Context, c *confirmation, byNode map[vtop
 	}
 }
 
-// askVoter asks one node for the promises of its replicas. It reports whether nothing is left to ask.
+// askVoter asks one node for the promises of its replicas. It reports whether all leases are confirmed now.
 func (e *Engine) askVoter(ctx context.Context, c *confirmation, node vtop.NodeName, items []int) (done bool) {
 	req := &peerpb.LogEndsRequest{}
 	for _, i := range items {
@@ -133,7 +133,7 @@ func (e *Engine) askVoter(ctx context.Context, c *confirmation, node vtop.NodeNa
 	return c.open == 0
 }
 
-// askMetadata applies what the metadata has committed, and looks who holds the leases that the voters did not confirm.
+// askMetadata catches up with the metadata, then checks the leases that the voters did not confirm.
 func (e *Engine) askMetadata(ctx context.Context, c *confirmation, ranges []vtop.Range) {
 	ctx, cancel := context.WithTimeout(ctx, confirmTime)
 	defer cancel()

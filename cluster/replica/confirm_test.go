@@ -18,25 +18,25 @@ func TestConfirm_HolderThatWasReplaced(t *testing.T) {
 	c.awaitSame("a", r)
 	confirm := func(n *node) error { return n.engine.Confirm(context.Background(), []vtop.Range{r})[0] }
 	if err := confirm(a); err != nil {
-		t.Fatalf("the leader and its voters are there: %v", err)
+		t.Fatalf("with the leader and all voters up: %v", err)
 	}
 	defer a.lag()()
 	a.isolate()
 	c.lead("b", r)
 	b.mustProduce(r, "two")
 	if end, err := a.engine.EndOffset(r, vtop.AnyEpoch); err != nil || end.Offset != 1 {
-		t.Fatalf("the case did not come about: the replaced leader says %+v %v", end, err)
+		t.Fatalf("setup failed: the replaced leader returned %+v %v", end, err)
 	}
 	if err := confirm(a); !errors.Is(err, vtop.ErrNotLeader) {
 		t.Fatalf("a leader that was replaced and is cut off confirms its lease: %v", err)
 	}
-	// Its peers are there again, and its metadata still stands still: they know better.
+	// It can reach its peers again, but its metadata is still stale. The peers know the later epoch.
 	a.rejoin()
 	if err := confirm(a); !errors.Is(err, vtop.ErrNotLeader) {
 		t.Fatalf("a leader that was replaced confirms its lease: %v", err)
 	}
 	if err := confirm(b); err != nil {
-		t.Fatalf("the present leader: %v", err)
+		t.Fatalf("the current leader: %v", err)
 	}
 }
 
@@ -54,8 +54,8 @@ func TestConfirm_ByTheMetadata(t *testing.T) {
 	}
 }
 
-// A leader's own metadata stands still, because its disk takes no entry of Raft's log. Its followers tell it that the
-// lease has moved.
+// A leader's metadata is stale because it cannot write its Raft log. It learns from its followers that the lease has
+// moved.
 func TestDeposed_ByItsFollowers(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	r := c.r(0)
@@ -67,13 +67,13 @@ func TestDeposed_ByItsFollowers(t *testing.T) {
 	resume := a.lag()
 	defer resume()
 	c.lead("b", r)
-	c.await("a to learn that it leads no more", func() bool { return a.engine.Metrics().Leading == 0 })
+	c.await("a to learn that it no longer leads", func() bool { return a.engine.Metrics().Leading == 0 })
 	<-ld.ctx.Done()
 	if err := context.Cause(ld.ctx); !errors.Is(err, vtop.ErrFenced) {
-		t.Fatalf("a seal that waited is answered %v, want that it is fenced", err)
+		t.Fatalf("the waiting seal returned %v, want a fenced error", err)
 	}
 	if _, err := a.engine.EndOffset(r, vtop.AnyEpoch); !errors.Is(err, vtop.ErrNotLeader) {
-		t.Fatalf("a says an end: %v", err)
+		t.Fatalf("a still returns an end offset: %v", err)
 	}
 	c.nodes["b"].mustProduce(r, "two")
 	resume()

@@ -7,8 +7,8 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// J3: a topic is made and deleted at once, as a node that comes back hears of it. The directories that it began to make
-// are made after the deletion was seen to: they go all the same.
+// J3: a restarting node applies the creation and the deletion of a topic in quick succession. It creates the
+// directories after it has handled the deletion. They must still be removed.
 func TestCreateMissing_TopicIsDeletedMeanwhile(t *testing.T) {
 	c := newCluster(t, 1, 1)
 	made := c.createTopic("brief", 2, nil, "a")
@@ -20,7 +20,7 @@ func TestCreateMissing_TopicIsDeletedMeanwhile(t *testing.T) {
 		return a.store.Get(ranges[0]) == nil && a.store.Get(ranges[1]) == nil &&
 			a.engine.slots.get(ranges[0], false) == nil && a.engine.slots.get(ranges[1], false) == nil
 	}
-	c.await("the deletion to be seen to", gone)
+	c.await("the deletion to be handled", gone)
 	a.engine.createMissing(old, ranges)
-	c.await("the directories of a deleted topic to go", gone)
+	c.await("the directories of the deleted topic to be removed", gone)
 }

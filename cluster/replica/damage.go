@@ -14,17 +14,17 @@ import (
 )
 
 const (
-	// maxSuspects bounds the segments that others have reported and that are not looked at yet (I13).
+	// maxSuspects limits the reported segments that wait for verification (I13).
 	maxSuspects = 64
-	// reportPatience is how long a report waits for the verdict; after that it is pending, and the look goes on.
-	reportPatience = 8 * time.Second
+	// verdictTimeout is how long ReportDamage waits. It then answers "pending", and the verification continues.
+	verdictTimeout = 8 * time.Second
 )
 
-// suspects are segments that another node could not verify. They are read one after another.
+// suspects queues the segments that another node could not verify. They are verified one at a time.
 type suspects struct {
 	mu sync.Mutex
-	of map[suspect]*look
-	// next has room for all of them.
+	of map[suspect]*verification
+	// next has a capacity of maxSuspects.
 	next chan suspect
 }
 
@@ -33,18 +33,18 @@ type suspect struct {
 	base vtop.Offset
 }
 
-// look is one segment being read; done is closed when err is set.
-type look struct {
+// verification is the check of one segment. done is closed when err is set.
+type verification struct {
 	done chan struct{}
 	err  error
 }
 
 func newSuspects() *suspects {
-	return &suspects{of: make(map[suspect]*look), next: make(chan suspect, maxSuspects)}
+	return &suspects{of: make(map[suspect]*verification), next: make(chan suspect, maxSuspects)}
 }
 
-// ReportDamage reads this node's own bytes of a segment that another node could not verify. What is bad becomes a hole:
-// it is served no more, and mended. It implements transport.SegmentHandler.
+// ReportDamage verifies the local copy of a segment that another node could not verify. A damaged segment becomes a
+// hole: it is no longer served, and it is repaired. ReportDamage implements transport.SegmentHandler.
 func (src *Source) ReportDamage(ctx context.Context, from transport.Caller,
 	req *peerpb.ReportDamageRequest) (*peerpb.ReportDamageResponse, error) {
 	r, err := transport.RangeFrom(req.GetRange())
@@ -59,49 +59,50 @@ func (src *Source) ReportDamage(ctx context.Context, from transport.Caller,
 		return answer(peerpb.DamageVerdict_DAMAGE_VERDICT_UNKNOWN, "replica %d of range %s is not on node %q",
 			req.GetReplicaId(), r, src.self)
 	}
-	src.log.Warn("another node could not verify a segment that it read here", "range", src.name(r), "base", req.GetBase(),
-		"chunk", req.GetChunk(),
-		"node", from.Name, "reason", fsm.Clip(req.GetReason()))
-	l, err := src.suspects.add(suspect{r, vtop.Offset(req.GetBase())})
+	src.log.Warn("another node could not verify a segment that it fetched from this node", "range", src.name(r),
+		"base", req.GetBase(),
+		"chunk", req.GetChunk(), "node", from.Name, "reason", fsm.Clip(req.GetReason()))
+	v, err := src.suspects.add(suspect{r, vtop.Offset(req.GetBase())})
 	if err != nil {
 		return nil, err
 	}
-	timer := time.NewTimer(reportPatience)
+	timer := time.NewTimer(verdictTimeout)
 	defer timer.Stop()
 	select {
-	case <-l.done:
+	case <-v.done:
 	case <-timer.C:
-		return answer(peerpb.DamageVerdict_DAMAGE_VERDICT_PENDING, "it is being read")
+		return answer(peerpb.DamageVerdict_DAMAGE_VERDICT_PENDING, "the segment is being verified")
 	case <-ctx.Done():
-		return answer(peerpb.DamageVerdict_DAMAGE_VERDICT_PENDING, "it is being read")
+		return answer(peerpb.DamageVerdict_DAMAGE_VERDICT_PENDING, "the segment is being verified")
 	}
 	switch {
-	case l.err == nil:
-		return answer(peerpb.DamageVerdict_DAMAGE_VERDICT_OK, "its bytes verify on node %q: they were damaged on the way",
+	case v.err == nil:
+		return answer(peerpb.DamageVerdict_DAMAGE_VERDICT_OK,
+			"the segment is intact on node %q: the data was damaged in transit",
 			src.self)
-	case errors.Is(l.err, vtop.ErrDamaged):
-		return answer(peerpb.DamageVerdict_DAMAGE_VERDICT_BAD, "%v", l.err)
+	case errors.Is(v.err, vtop.ErrDamaged):
+		return answer(peerpb.DamageVerdict_DAMAGE_VERDICT_BAD, "%v", v.err)
 	}
-	return answer(peerpb.DamageVerdict_DAMAGE_VERDICT_UNKNOWN, "%v", l.err)
+	return answer(peerpb.DamageVerdict_DAMAGE_VERDICT_UNKNOWN, "%v", v.err)
 }
 
-func (q *suspects) add(s suspect) (*look, error) {
+func (q *suspects) add(s suspect) (*verification, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if l := q.of[s]; l != nil {
-		return l, nil
+	if v := q.of[s]; v != nil {
+		return v, nil
 	}
-	l := &look{done: make(chan struct{})}
+	v := &verification{done: make(chan struct{})}
 	select {
 	case q.next <- s:
-		q.of[s] = l
-		return l, nil
+		q.of[s] = v
+		return v, nil
 	default:
-		return nil, fmt.Errorf("%w: %d reported segments wait to be read", vtop.ErrOverloaded, maxSuspects)
+		return nil, fmt.Errorf("%w: %d reported segments are waiting for verification", vtop.ErrOverloaded, maxSuspects)
 	}
 }
 
-// runSuspects reads what was reported.
+// runSuspects verifies the reported segments.
 func (src *Source) runSuspects() {
 	q := src.suspects
 	for {
@@ -112,11 +113,11 @@ func (src *Source) runSuspects() {
 				err = log.VerifySegment(src.ctx, s.base)
 			}
 			q.mu.Lock()
-			l := q.of[s]
+			v := q.of[s]
 			delete(q.of, s)
 			q.mu.Unlock()
-			l.err = err
-			close(l.done)
+			v.err = err
+			close(v.done)
 		case <-src.ctx.Done():
 			return
 		}

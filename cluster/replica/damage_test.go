@@ -12,8 +12,8 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// I9: a leader with a bad segment hands its lease to a voter that is whole, and a job fetches that one segment.
-func TestRepair_DamagedLeaderHandsOverAndIsMended(t *testing.T) {
+// I9: a leader with a damaged segment releases its lease for a healthy voter, and a job fetches only that segment.
+func TestRepair_DamagedLeaderStepsDownAndIsRepaired(t *testing.T) {
 	c := newCluster(t, 3, 1, withRepairs(), withCrashFS())
 	r := c.written("a", "a", "b", "c")
 	c.awaitSame("a", r)
@@ -34,8 +34,9 @@ func TestRepair_DamagedLeaderHandsOverAndIsMended(t *testing.T) {
 		t.Fatalf("description %+v, %v", d, err)
 	}
 	c.duties("a")
-	c.await("the lease to be given back", func() bool { return !c.rangeOf(r).Lease.HeldBy("a", a.self.Incarnation) })
-	if rg := c.rangeOf(r); rg.LastEpoch != before || !strings.Contains(rg.Changes[len(rg.Changes)-1].Reason, "is whole") {
+	c.await("the lease to be released", func() bool { return !c.rangeOf(r).Lease.HeldBy("a", a.self.Incarnation) })
+	if rg := c.rangeOf(r); rg.LastEpoch != before ||
+		!strings.Contains(rg.Changes[len(rg.Changes)-1].Reason, "is healthy") {
 		t.Fatalf("last change %+v", rg.Changes[len(rg.Changes)-1])
 	}
 	c.lead("b", r)
@@ -49,18 +50,18 @@ func TestRepair_DamagedLeaderHandsOverAndIsMended(t *testing.T) {
 	if !job.Holes || job.Destination != "a" || job.Origin != fsm.OriginHeal {
 		t.Fatalf("job %+v", job)
 	}
-	c.awaitWhole(job.ID)
+	c.awaitRepaired(job.ID)
 	if holes := a.store.Get(r).Holes(); len(holes) != 0 {
 		t.Fatalf("holes %+v", holes)
 	}
 	c.wantSegments(r, "b", "a")
 	if c.changes(r) != nil {
-		t.Fatal("the replica was to keep its id and its vote")
+		t.Fatal("the replica must keep its id and its vote")
 	}
 }
 
-// Where no other voter is whole the leader keeps the lease.
-func TestRepair_DamagedLeaderWithoutAWholeVoterGoesOn(t *testing.T) {
+// If no other voter is healthy, the leader keeps the lease.
+func TestRepair_DamagedLeaderStaysWithoutAHealthyVoter(t *testing.T) {
 	c := newCluster(t, 2, 1, withCrashFS())
 	r := c.written("a", "a", "b")
 	c.awaitSame("a", r)
@@ -79,9 +80,9 @@ func TestRepair_DamagedLeaderWithoutAWholeVoterGoesOn(t *testing.T) {
 	c.nodes["a"].mustProduce(r, "still led by a")
 }
 
-// A majority is lost for good, and an operator accepts the loss: what a process was told of the lost offsets does not
-// keep the range from being led.
-func TestRecover_WhatWasToldOfLostOffsetsIsVoid(t *testing.T) {
+// A majority is permanently lost, and an operator accepts the data loss. An old high watermark within the lost offsets
+// must not prevent a node from leading.
+func TestRecover_IgnoresHighWatermarkOfLostOffsets(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	r := c.r(0)
 	c.lead("b", r)
@@ -95,7 +96,7 @@ func TestRecover_WhatWasToldOfLostOffsetsIsVoid(t *testing.T) {
 		t.Fatalf("floor %d", f)
 	}
 	a := c.nodes["a"]
-	a.engine.slots.get(r, false).tell(c.rangeOf(r).LastEpoch, 3) // as a leader may have told before a's log was cut
+	a.engine.slots.get(r, false).noteCommitted(c.rangeOf(r).LastEpoch, 3) // received before a's log was truncated
 	c.kill("b")
 	c.kill("c")
 	own, _ := c.rangeOf(r).On("a")
@@ -112,35 +113,35 @@ func TestRecover_WhatWasToldOfLostOffsetsIsVoid(t *testing.T) {
 	}
 }
 
-func TestSlot_ToldAfterALoss(t *testing.T) {
+func TestSlot_CommittedAfterALoss(t *testing.T) {
 	s := newSlot(&Engine{}, vtop.Range{})
 	loss := func(index uint64, epoch vtop.Epoch, from vtop.Offset) *fsm.Range {
 		return &fsm.Range{LostOffsets: []fsm.LostOffsets{{From: from, To: from + 1, Epoch: epoch, Index: index}}}
 	}
-	s.tell(3, 10)
-	s.forgive(&fsm.Range{})
-	if s.told != 10 {
-		t.Fatalf("told %d without a loss", s.told)
+	s.noteCommitted(3, 10)
+	s.applyAcceptedLoss(&fsm.Range{})
+	if s.committed != 10 {
+		t.Fatalf("committed %d without a loss", s.committed)
 	}
-	s.forgive(loss(7, 3, 5))
-	s.tell(3, 9) // on its way when the loss was accepted
-	if s.told != 5 {
-		t.Fatalf("told %d, want 5", s.told)
+	s.applyAcceptedLoss(loss(7, 3, 5))
+	s.noteCommitted(3, 9) // in flight when the loss was accepted
+	if s.committed != 5 {
+		t.Fatalf("committed %d, want 5", s.committed)
 	}
-	s.tell(4, 8)
-	s.forgive(loss(7, 3, 5)) // the same loss again binds nothing that came later
-	if s.told != 8 {
-		t.Fatalf("told %d, want 8", s.told)
+	s.noteCommitted(4, 8)
+	s.applyAcceptedLoss(loss(7, 3, 5)) // applying the same loss again does not affect later epochs
+	if s.committed != 8 {
+		t.Fatalf("committed %d, want 8", s.committed)
 	}
-	s.forgive(loss(9, 4, 6))
-	if s.told != 6 {
-		t.Fatalf("told %d, want 6", s.told)
+	s.applyAcceptedLoss(loss(9, 4, 6))
+	if s.committed != 6 {
+		t.Fatalf("committed %d, want 6", s.committed)
 	}
 }
 
-// A follower loses a sealed segment in which an epoch begins, with its manifest, so that it does not know any more
-// which epochs its records had. It is no contradiction to the metadata: the replica keeps its vote and its id, and the
-// one segment is fetched again.
+// A follower loses a sealed segment in which an epoch begins, and its manifest, so it no longer knows the epochs of
+// those records. That does not contradict the metadata: the replica keeps its vote and its id, and only that segment is
+// fetched again.
 func TestRepair_SegmentInWhichAnEpochBeginsIsLost(t *testing.T) {
 	c := newCluster(t, 3, 1, withRepairs(), withCrashFS())
 	c.topic = c.createTopic("written", 1, nil, "a", "b", "c")
@@ -192,10 +193,10 @@ func TestRepair_SegmentInWhichAnEpochBeginsIsLost(t *testing.T) {
 	if !job.Holes || job.Destination != "c" {
 		t.Fatalf("job %+v", job)
 	}
-	c.awaitWhole(job.ID)
+	c.awaitRepaired(job.ID)
 	c.wantSegments(r, "b", "c")
 	c.awaitSame("b", r)
 	if c.changes(r) != nil {
-		t.Fatal("the replica was to keep its id and its vote")
+		t.Fatal("the replica must keep its id and its vote")
 	}
 }

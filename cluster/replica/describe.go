@@ -8,20 +8,20 @@ import (
 	"github.com/vtop-log/vtop/storage"
 )
 
-// Description is what this node knows of one range. Offsets are -1 where it does not know.
+// Description is this node's view of one range. Unknown offsets are -1.
 type Description struct {
 	Range vtop.Range
-	// Role is this node's own, Why its reason: why a range in promotion is not served yet, or what was lost.
+	// Role is this node's role. Why explains it: for example why a promotion is not finished, or which data was lost.
 	Role  Role
 	Why   string
 	Epoch vtop.Epoch
-	// HighWatermark is the leader's knowledge; on others the last that was told.
+	// HighWatermark is current on the leader. On other nodes it is the last value received.
 	HighWatermark, LogEnd, LogStart vtop.Offset
-	// Damaged says which sealed segment of this node's replica is not served; empty if all are.
+	// Damaged describes a sealed segment that this node's replica cannot serve. It is empty if all are intact.
 	Damaged string
-	// Joint says that a change of voters is in flight.
+	// Joint is true while a change of voters is in progress.
 	Joint bool
-	// Replicas has one entry for each replica that the metadata names, in its order.
+	// Replicas has one entry for each replica in the metadata, in the same order.
 	Replicas []ReplicaDescription
 }
 
@@ -30,16 +30,15 @@ type ReplicaDescription struct {
 	Node vtop.NodeName
 	ID   vtop.ReplicaID
 	Role fsm.Role
-	// LogEnd and Durable are as the replica told last; Lag is what it lacks of the leader's log, in records. -1 if not
-	// known.
+	// LogEnd and Durable are the values that the replica last reported. Lag is the number of records by which it is
+	// behind the leader. Each is -1 if unknown.
 	LogEnd, Durable, Lag vtop.Offset
 	// State is leading, following, connecting, asked to follow, refused, receiving, damaged, lost, or unknown; Why
 	// explains it.
 	State, Why string
 }
 
-// Describe tells what this node knows of a range. Only the leader knows its followers; elsewhere the others are
-// unknown.
+// Describe returns this node's view of a range. Only the leader knows the state of the other replicas.
 func (e *Engine) Describe(r vtop.Range) (Description, error) {
 	rg, ok := e.machine.State().Range(r)
 	if !ok {
@@ -52,7 +51,7 @@ func (e *Engine) Describe(r vtop.Range) (Description, error) {
 	if s != nil {
 		ld = s.leading.Load()
 		s.mu.Lock()
-		d.Role, d.Why, d.HighWatermark = s.role, s.why, s.told
+		d.Role, d.Why, d.HighWatermark = s.role, s.why, s.committed
 		log := s.log
 		s.mu.Unlock()
 		own.State, own.Why = d.Role.String(), d.Why
@@ -70,7 +69,7 @@ func (e *Engine) Describe(r vtop.Range) (Description, error) {
 	if ld != nil {
 		d.HighWatermark, own.Lag = ld.highWatermark(), 0
 		ld.mu.Lock()
-		d.Joint = ld.book.Voters().Joint()
+		d.Joint = ld.quorum.Voters().Joint()
 		ld.mu.Unlock()
 	}
 	for _, rep := range rg.Replicas {

@@ -28,7 +28,7 @@ func (l *logLines) String() string {
 	return l.all.String()
 }
 
-// Whoever reads the log knows topics by name: a range is TOPIC/N in every line of the engine while its topic is there.
+// Operators know topics by name, so the engine logs a range as TOPIC/N while its topic exists.
 func TestLog_NamesRangesByTopic(t *testing.T) {
 	lines := &logLines{}
 	log := hclog.New(&hclog.LoggerOptions{Level: hclog.Debug, Output: lines})
@@ -42,14 +42,14 @@ func TestLog_NamesRangesByTopic(t *testing.T) {
 	c.start("b") // it is lost
 	c.await("the loss to be known", func() bool { _, there := c.rangeOf(r).On("b"); return !there })
 	c.lead("c", r)
-	c.await("a to have said all", func() bool {
+	c.await("a to log the end of its leadership", func() bool {
 		return strings.Contains(lines.String(),
 			"no longer leading: range=events/0")
 	})
 	for _, want := range []string{"leading: range=events/0", "no longer leading: range=events/0",
-		"may have forgotten what it held", "role: range=events/0"} {
+		"replica may have lost data", "role: range=events/0"} {
 		if !strings.Contains(lines.String(), want) {
-			t.Errorf("nothing logged of %q", want)
+			t.Errorf("the log does not contain %q", want)
 		}
 	}
 	for line := range strings.Lines(lines.String()) {

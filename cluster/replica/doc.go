@@ -1,16 +1,22 @@
-// Package replica implements the Engine of one node: it turns the applied metadata into replicas that promote,
-// lead and follow, and moves record batches between them.
+// Package replica runs the replicas of one node. It makes them lead or follow as the applied metadata requires, and
+// replicates record batches between nodes. docs/protocol.md defines the terms.
 //
-// An Engine holds one slot per range that the node has a replica of. The machine tells it which ranges changed;
-// the engine's loop compares each with the applied state and moves the slot along its list of roles (roles.go).
-// What waits for a disk or a peer runs elsewhere: slow steps in a small pool keyed by range (work.go), promotions in
-// the promoter, which asks each peer once for a whole chunk of ranges (promote.go).
+// The Engine holds one slot for each range that has a replica on this node. When the state machine reports that a range
+// changed, the engine's loop updates the slot's role (roles.go). The loop never waits for a disk or for another node.
+// Disk work runs as a "slow step" in a small worker pool, one step per range at a time (settle.go, work.go). Periodic
+// work, such as reporting floors and retention, is called "duties" (duties.go).
 //
-// A leadership (lead.go) is one epoch of one range: it admits batches, counts durable ends by replica id, moves the
-// high watermark by the rules of package protocol, and completes what waits for it. It lives in a context that dies
-// with the lease. A peer (peer.go) is the one connection from a leading node to a following one, whatever the number
-// of ranges; a session (session.go) is its other end.
+// The parts of the engine:
 //
-// The package decides nothing about who may lead: that is the metadata's. It never changes a log but through
-// storage, which asks the fence inside its own critical section (I3).
+//	promoter    turns granted leases into started epochs, with one call per node for many ranges
+//	leadership  one epoch of one range: admits batches, advances the high watermark, answers producers
+//	sender      the leader's side of replication: one peer per following node, one flow per replica
+//	Receiver    the follower's side: one session per leading node, one link per replica
+//	Source      serves sealed segments to the repairs of other nodes
+//	holeFiller  requests repairs for damaged segments of this node
+//	reporter    reports released leases and lost replicas to the metadata
+//	Pressure    measures the client load, so that repairs can slow down
+//
+// The metadata decides which node may lead, and package protocol has the rules for the high watermark. This package
+// changes logs only through package storage, which checks the fence inside its own critical section (I3).
 package replica

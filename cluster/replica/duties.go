@@ -10,13 +10,14 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// dutyTime bounds one proposal of a duty.
+// dutyTime is the timeout for one proposal of a duty.
 const dutyTime = 5 * time.Second
 
-// runDuties does what a leader owes on its own clock: floors first, for they are quick and others wait for them.
+// runDuties runs the periodic work of a leader. Floors come first, because they are quick and other work waits for
+// them.
 func (e *Engine) runDuties() {
-	keeper := wait.NewSignal()
-	if !e.goroutine(func() { e.runKeeper(keeper) }) || e.cfg.DutyInterval < 0 {
+	housekeeping := wait.NewSignal()
+	if !e.goroutine(func() { e.runHousekeeping(housekeeping) }) || e.cfg.DutyInterval < 0 {
 		return
 	}
 	tick := time.NewTicker(e.cfg.DutyInterval)
@@ -27,14 +28,15 @@ func (e *Engine) runDuties() {
 		case <-e.ctx.Done():
 			return
 		}
-		e.pulse(time.Now())
+		e.checkTimeouts(time.Now())
 		_ = e.ReportFloors(e.ctx)
-		keeper.Send()
+		housekeeping.Send()
 	}
 }
 
-// runKeeper does the slow duties: rolling, sealing, retention. They read whole segments and so run beside the floors.
-func (e *Engine) runKeeper(due <-chan struct{}) {
+// runHousekeeping runs the slow duties: rolling, sealing and retention. They read entire segments, so they have their
+// own goroutine and do not delay the floors.
+func (e *Engine) runHousekeeping(due <-chan struct{}) {
 	for {
 		select {
 		case <-due:
@@ -45,17 +47,17 @@ func (e *Engine) runKeeper(due <-chan struct{}) {
 	}
 }
 
-// Duties does one round of all duties now. The daemon's clock calls them by itself.
+// Duties runs one round of all duties now. In vtopd a timer runs them.
 func (e *Engine) Duties(ctx context.Context) error {
-	e.pulse(time.Now())
+	e.checkTimeouts(time.Now())
 	err := e.ReportFloors(ctx)
-	e.checkNames()
+	e.checkFiles()
 	e.housekeep(ctx)
 	return err
 }
 
-// pulse answers what waits too long, looks for stuck replicas, and tells who has no room.
-func (e *Engine) pulse(now time.Time) {
+// checkTimeouts fails the batches that have waited too long, and looks for stalled followers.
+func (e *Engine) checkTimeouts(now time.Time) {
 	for _, s := range e.slots.all() {
 		if ld := s.leading.Load(); ld != nil {
 			ld.expire(now)
@@ -66,8 +68,8 @@ func (e *Engine) pulse(now time.Time) {
 	}
 }
 
-// ReportFloors tells the metadata how far the ranges that this node leads are safe: only what moved since it was told
-// last, in few commands. While a change of voters is in flight nothing is reported for its range.
+// ReportFloors reports to the metadata how far the ranges that this node leads are committed. It sends only the floors
+// that changed, in batches. It skips a range while a change of its voters is in progress.
 func (e *Engine) ReportFloors(ctx context.Context) error {
 	var items []fsm.FloorReport
 	var of []*leadership
@@ -98,7 +100,7 @@ func (e *Engine) reportFloors(ctx context.Context, items []fsm.FloorReport, of [
 	}
 	if err != nil {
 		if e.ctx.Err() == nil {
-			e.log.Debug("report floors", "ranges", len(items), "error", err)
+			e.log.Debug("cannot report floors", "ranges", len(items), "error", err)
 		}
 		return err
 	}
@@ -112,29 +114,29 @@ func (e *Engine) reportFloors(ctx context.Context, items []fsm.FloorReport, of [
 	return nil
 }
 
-// floorReport is what there is to tell, ok only if it differs from what was told.
+// floorReport returns the current report. ok is true only if it differs from the last one sent.
 func (l *leadership) floorReport() (item fsm.FloorReport, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	pos, ok := l.book.Position()
+	pos, ok := l.quorum.Position()
 	if !ok || l.ended != nil {
 		return item, false
 	}
 	end := l.log.End()
 	item = fsm.FloorReport{Range: l.r, Epoch: pos.Epoch, Config: pos.Version, Floor: pos.Floor,
 		QuorumPosition: min(pos.Quorum, end), LogEnd: end}
-	for _, k := range l.book.Marks() {
+	for _, k := range l.quorum.Marks() {
 		item.Acked = append(item.Acked, fsm.ReplicaEnd{ID: k.Replica, End: min(k.End, end)})
 	}
 	return item, !item.Equal(l.reported)
 }
 
-// housekeep goes through all ranges once.
+// housekeep runs the slow duties once for every range.
 func (e *Engine) housekeep(ctx context.Context) {
 	if !e.caughtUp() {
 		return
 	}
-	defer e.holes.mend(ctx)
+	defer e.holes.fill(ctx)
 	st := e.machine.State()
 	for _, s := range e.slots.all() {
 		if ctx.Err() != nil || e.ctx.Err() != nil {
@@ -145,18 +147,19 @@ func (e *Engine) housekeep(ctx context.Context) {
 		if !ok || log == nil || log.Err() != nil {
 			continue
 		}
-		// Again: the last record of a segment may have come after word of it, and nothing behind it.
+		// The slow step does this too, but a segment's last record may arrive after its catalogue entry, with no later
+		// record to close the segment.
 		e.closeCatalogued(st, s.r, log)
 		s.publish(st, log)
 		if ld := s.leading.Load(); ld != nil {
-			e.lead(ctx, st, rg, ld)
+			e.leaderDuties(ctx, st, rg, ld)
 		}
 	}
 }
 
-// lead does the duties of one leadership. Each effect is under the lease: in the metadata by the epoch, on disk by the
-// fence.
-func (e *Engine) lead(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *leadership) {
+// leaderDuties runs the duties of one leadership. Every effect requires the lease: the metadata checks the epoch, and
+// the log checks the fence.
+func (e *Engine) leaderDuties(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *leadership) {
 	topic, ok := st.Topic(rg.ID.Topic)
 	if !ok {
 		return
@@ -165,21 +168,21 @@ func (e *Engine) lead(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *lea
 	ld.log.SetSegmentBytes(cfg.RollBytes())
 	age := cfg.RollAge()
 	if tailBytes(ld.log) >= cfg.RollBytes() {
-		age = 0 // it was set lower since, and nobody appends
+		age = 0 // the size limit was lowered, and no append has rolled the tail since
 	}
 	if rolled, err := ld.log.Roll(ld.epoch, time.Now(), age); err != nil {
 		e.log.Debug("roll", "range", e.name(ld.r), "error", err)
 	} else if rolled {
-		ld.kick()
+		ld.wakeFlows()
 	}
 	ld.register(ctx, st, rg)
-	st = e.machine.State() // what was catalogued just now is subject to retention in this round
+	st = e.machine.State() // retention also applies to the segments that were just catalogued
 	if rg, ok = st.Range(ld.r); ok {
 		e.retain(ctx, st, rg, ld, cfg)
 	}
 }
 
-// tailBytes is the size of what is not closed yet.
+// tailBytes returns the size of the open segment.
 func tailBytes(log *storage.Log) (size int64) {
 	for _, s := range log.Segments() {
 		if s.State == storage.SegmentTail {

@@ -30,8 +30,8 @@ func (c *cluster) duties(on vtop.NodeName) {
 	}
 }
 
-// catalogued has a leader do its duties until the catalogue has n segments, and returns the last one. A segment that
-// was closed is finished by the store in its own time.
+// catalogued runs a leader's duties until the catalogue has n segments, and returns the last one. The store finishes
+// closed segments asynchronously.
 func (c *cluster) catalogued(leader vtop.NodeName, r vtop.Range, n int) (last *fsm.Segment) {
 	c.t.Helper()
 	c.await(fmt.Sprintf("%d segments in the catalogue", n), func() bool {
@@ -64,8 +64,8 @@ func TestDuties_FloorsAreReportedOnlyWhenTheyMoved(t *testing.T) {
 	}
 }
 
-// Segments roll at the leader's word, are catalogued once committed, and every replica publishes the same bytes (I9).
-func TestDuties_SegmentsAreSealedAlikeEverywhere(t *testing.T) {
+// The leader decides when segments roll. They are catalogued once committed, and are identical on every replica (I9).
+func TestDuties_SealedSegmentsAreIdenticalOnAllReplicas(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	c.topic = c.createTopic("small", 1, map[string]string{topicconfig.SegmentBytes: "1048576"}, c.names...)
 	r := c.r(0)
@@ -127,8 +127,8 @@ func TestDuties_RetentionByTimeCountsFromSealing(t *testing.T) {
 	c.awaitSame("a", r)
 }
 
-// The leader's clock is 8 days ahead: it must not delete what is seconds old, and must not store its time either.
-func TestDuties_NothingExpiresByAClockInDoubt(t *testing.T) {
+// The leader's clock is 8 days ahead. The leader must neither delete new records nor store that time.
+func TestDuties_NothingExpiresWithAnUntrustedClock(t *testing.T) {
 	right := time.UnixMilli(1_000_000_000)
 	var doubt error = wallclock.ErrNotCompared
 	clock := wallclock.Reading{Now: right}
@@ -145,7 +145,7 @@ func TestDuties_NothingExpiresByAClockInDoubt(t *testing.T) {
 	last := c.catalogued("a", r, 1)
 	c.duties("a")
 	if start := c.rangeOf(r).LogStart; start != 0 {
-		t.Fatalf("log start %d, though the clock is in doubt", start)
+		t.Fatalf("log start %d, although the clock is not trusted", start)
 	}
 	if last.SealedAt != right.UnixMilli() {
 		t.Fatalf("sealed at %d, want %d", last.SealedAt, right.UnixMilli())
@@ -157,7 +157,7 @@ func TestDuties_NothingExpiresByAClockInDoubt(t *testing.T) {
 	}
 }
 
-// Segments that were sealed by a clock that was a year ahead expire all the same, once a clock is proven.
+// Segments that were sealed while the clock was a year ahead still expire, once the clock is verified.
 func TestDuties_SealTimesInTheFutureAreCorrected(t *testing.T) {
 	now := time.UnixMilli(1_000_000_000)
 	sealing, clock := now.Add(365*24*time.Hour), wallclock.Reading{Now: now}
@@ -200,14 +200,14 @@ func TestDuties_RetentionByBytesKeepsAtLeastWhatIsConfigured(t *testing.T) {
 	}
 	log := a.store.Get(r)
 	c.await("retention", func() bool { c.duties("a"); return log.Start() > 0 })
-	c.await("the segments to go", func() bool { c.duties("a"); return log.Info().Bytes < 2_000_000+2<<20 })
+	c.await("the segments to be deleted", func() bool { c.duties("a"); return log.Info().Bytes < 2_000_000+2<<20 })
 	if left := log.Info().Bytes; left < 2_000_000 {
 		t.Fatalf("%d bytes are left", left)
 	}
 }
 
-// F6: with segments of the default size, 1 GiB, a topic that keeps 1 MiB is closed by that: nothing could go else. So
-// is what was written before the setting, though nothing comes after it.
+// F6: a topic that retains 1 MiB rolls its segments by that size, not by the default of 1 GiB. Otherwise nothing could
+// be deleted. This includes data from before the setting, even if nothing is written afterwards.
 func TestDuties_SmallRetentionClosesLargeSegments(t *testing.T) {
 	const kept = 1 << 20
 	c := newCluster(t, 3, 1)
@@ -222,7 +222,8 @@ func TestDuties_SmallRetentionClosesLargeSegments(t *testing.T) {
 		}
 		for _, name := range c.names {
 			log := c.nodes[name].store.Get(r)
-			c.await(string(name)+" to keep little", func() bool { c.duties("a"); return log.Info().Bytes < 2*kept+65<<10 })
+			c.await(string(name)+" to delete old segments",
+				func() bool { c.duties("a"); return log.Info().Bytes < 2*kept+65<<10 })
 			if left := log.Info().Bytes; left < kept {
 				t.Fatalf("%d bytes are left on %s", left, name)
 			}
@@ -236,13 +237,14 @@ func TestDuties_SmallRetentionClosesLargeSegments(t *testing.T) {
 	}
 	c.duties("a")
 	if n := len(c.nodes["a"].store.Get(r).Segments()); n != 1 {
-		t.Fatalf("%d segments of a topic that keeps all", n)
+		t.Fatalf("%d segments in a topic with unlimited retention", n)
 	}
 	c.mustPropose(&fsm.AlterTopicConfig{Topic: c.topic, Set: bounded})
 	c.catalogued("a", r, 1)
 }
 
-// A follower that was away while retention passed it begins again at the log start, with the producer state (D3, B8).
+// A follower that was down while retention passed its log end restarts at the log start, with the producer state (D3,
+// B8).
 func TestDuties_FollowerBelowTheLogStartIsReset(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	c.topic = c.createTopic("small", 1,
@@ -293,15 +295,14 @@ func TestDeleteRecords(t *testing.T) {
 		t.Fatalf("%d %v", start, err)
 	}
 	a.mustProduce(r, "goes on")
-	// A replica that starts now is fed from a batch below the log start, or reset: either way it agrees.
+	// A replica that starts now either receives a batch from below the log start or is reset. Both give the same log.
 	c.kill("b")
 	c.start("b")
 	c.awaitSame("a", r)
 }
 
-// E4: a replica that the metadata does not know, of a topic that nobody deleted, is set aside with all its bytes and
-// never deleted.
-func TestStart_SetsAsideWhatNobodyDeleted(t *testing.T) {
+// E4: a replica that is not in the metadata, and whose topic was not deleted, is set aside intact and never deleted.
+func TestStart_SetsAsideAnUnknownReplica(t *testing.T) {
 	c := newCluster(t, 3, 1, withCrashFS())
 	r := c.r(0)
 	c.lead("a", r)
@@ -313,7 +314,7 @@ func TestStart_SetsAsideWhatNobodyDeleted(t *testing.T) {
 	}
 	c.kill("b")
 	b := c.start("b")
-	c.await("the stranger to leave", func() bool { return b.store.Get(stranger) == nil })
+	c.await("the unknown replica to be set aside", func() bool { return b.store.Get(stranger) == nil })
 	c.awaitSame("a", r)
 	kept, err := c.fs["b"].ReadDir(filepath.Join(c.dirs["b"], "aside"))
 	if err != nil || len(kept) != 2 || !strings.HasPrefix(kept[0], stranger.Topic.String()) {
@@ -325,7 +326,7 @@ func TestStart_SetsAsideWhatNobodyDeleted(t *testing.T) {
 	}
 }
 
-func TestTopicDeletion_TakesTheDirectoriesAway(t *testing.T) {
+func TestTopicDeletion_RemovesTheDirectories(t *testing.T) {
 	c := newCluster(t, 3, 2)
 	r := c.r(0)
 	c.lead("a", r)
@@ -334,7 +335,7 @@ func TestTopicDeletion_TakesTheDirectoriesAway(t *testing.T) {
 	c.awaitSame("a", r)
 	c.mustPropose(&fsm.DeleteTopic{ID: c.topic})
 	for _, n := range c.nodes {
-		c.await("the directories to go", func() bool { return n.store.Get(r) == nil && n.store.Get(c.r(1)) == nil })
+		c.await("the directories to be removed", func() bool { return n.store.Get(r) == nil && n.store.Get(c.r(1)) == nil })
 	}
 	if res := a.produce(r, "y"); !errors.Is(res.Err, vtop.ErrUnknownRange) {
 		t.Fatalf("%+v", res)

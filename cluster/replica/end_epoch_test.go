@@ -6,9 +6,9 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// C1, C4: a holder that is cut off answers for the end until its deadline, and its follower leads already. A client can
-// tell the old word from the new one only by the epoch of the answer, also before the first record of the new epoch.
-func TestEngine_EndIsToldUnderTheEpochOfItsLeader(t *testing.T) {
+// C1, C4: an isolated leader returns end offsets until its deadline, while its follower already leads. A client can
+// distinguish the two only by the epoch in the response. That must work before the new epoch has a record.
+func TestEngine_EndOffsetHasTheLeadersEpoch(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	r := c.r(0)
 	c.lead("a", r)
@@ -26,7 +26,7 @@ func TestEngine_EndIsToldUnderTheEpochOfItsLeader(t *testing.T) {
 		return err == nil
 	})
 	if after.Offset != before.Offset || after.Epoch <= before.Epoch {
-		t.Errorf("the old leader told end %d of epoch %d, the new one %d of epoch %d: want the same end under a later epoch",
+		t.Errorf("the old leader returned end %d in epoch %d, the new one %d in epoch %d: want the same end, a later epoch",
 			before.Offset, before.Epoch, after.Offset, after.Epoch)
 	}
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// slowWorkers is how many ranges may wait for the disk at once in their slow steps.
+// slowWorkers is the number of ranges that can run their slow step at the same time.
 const slowWorkers = 8
 
-// Engine holds the replicas of one node and does with each what the applied metadata wants. All methods are safe for
+// Engine holds the replicas of one node and keeps them in line with the applied metadata. All methods are safe for
 // concurrent use.
 type Engine struct {
 	*env
@@ -31,7 +31,7 @@ type Engine struct {
 
 	sender   *sender
 	promoter *promoter
-	handIn   *handIn
+	reporter *reporter
 	holes    *holeFiller
 
 	cancel     context.CancelCauseFunc
@@ -41,8 +41,8 @@ type Engine struct {
 	metrics    metrics
 }
 
-// New starts an engine over an open store. It leads, follows and changes nothing before the metadata has caught up.
-// The store's fence must be the machine's lease view. Close ends it; the store stays open.
+// New starts an engine on an open store. The engine does nothing until the node has caught up with the metadata. The
+// store's fence must be the state machine's lease view. Close stops the engine and leaves the store open.
 func New(cfg Config) (*Engine, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -54,8 +54,8 @@ func New(cfg Config) (*Engine, error) {
 		slots: &slotTable{engine: e, slots: make(map[vtop.Range]*slot)}, watches: newWatches(), slow: newWork(),
 	}
 	e.ctx, e.cancel = context.WithCancelCause(context.Background())
-	e.promoter, e.handIn = newPromoter(e), newHandIn(e.env)
-	e.sender = &sender{env: e.env, handIn: e.handIn, peers: make(map[vtop.NodeName]*peer)}
+	e.promoter, e.reporter = newPromoter(e), newReporter(e.env)
+	e.sender = &sender{env: e.env, reporter: e.reporter, peers: make(map[vtop.NodeName]*peer)}
 	e.Receiver = &Receiver{env: e.env}
 	e.Pressure = &Pressure{env: e.env}
 	e.Source = newSource(e.env, e.Pressure)
@@ -64,20 +64,20 @@ func New(cfg Config) (*Engine, error) {
 	e.machine.Observe(e.observe)
 	e.goroutine(e.loop)
 	e.goroutine(e.promoter.run)
-	e.goroutine(e.handIn.run)
+	e.goroutine(e.reporter.run)
 	e.goroutine(e.runDuties)
 	e.goroutine(e.awaitCaughtUp)
 	e.goroutine(e.runTargets)
 	e.goroutine(e.Source.runSuspects)
 	e.goroutine(e.holes.run)
-	e.goroutine(e.runNames)
+	e.goroutine(e.runFileChecks)
 	for range slowWorkers {
 		e.goroutine(e.slowWorker)
 	}
 	return e, nil
 }
 
-// observe runs on the machine's apply goroutine: it copies and enqueues.
+// observe runs on the state machine's apply goroutine, so it only enqueues work.
 func (e *Engine) observe(c fsm.Change) {
 	e.dirty.add(c.Ranges...)
 	if c.Restored || c.Topics || c.Nodes {
@@ -88,7 +88,7 @@ func (e *Engine) observe(c fsm.Change) {
 	}
 }
 
-// Wake has the engine look at all its ranges again.
+// Wake makes the engine check all its ranges again.
 func (e *Engine) Wake() {
 	for rg := range e.machine.State().RangesOf(e.self) {
 		e.dirty.add(rg.ID)
@@ -98,11 +98,11 @@ func (e *Engine) Wake() {
 	}
 }
 
-// WakeRange has the engine look at one range again: its replica was adopted, or its repair has ended. It does not
+// WakeRange makes the engine check one range again, after its replica was adopted or its repair has ended. It does not
 // block.
 func (e *Engine) WakeRange(r vtop.Range) { e.dirty.add(r) }
 
-// awaitCaughtUp turns the engine on.
+// awaitCaughtUp activates the engine once the node has caught up with the metadata.
 func (e *Engine) awaitCaughtUp() {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
@@ -114,18 +114,18 @@ func (e *Engine) awaitCaughtUp() {
 		}
 	}
 	e.ready.Store(true)
-	e.adopt()
+	e.addStoredSlots()
 	e.Wake()
 }
 
-// adopt looks at the directories that were there before the metadata was.
-func (e *Engine) adopt() {
+// addStoredSlots creates a slot for each replica on disk, whether or not the metadata lists it.
+func (e *Engine) addStoredSlots() {
 	for _, info := range e.store.List() {
 		e.slots.get(info.Range, true)
 	}
 }
 
-// loop compares each changed range with the applied state. It waits for nothing but work.
+// loop compares each changed range with the applied state. It blocks only while it has no work.
 func (e *Engine) loop() {
 	for {
 		ranges, ok := e.dirty.takeAll()
@@ -133,19 +133,19 @@ func (e *Engine) loop() {
 			return
 		}
 		if !e.caughtUp() {
-			continue // awaitCaughtUp looks at everything
+			continue // awaitCaughtUp will enqueue all ranges
 		}
 		st := e.machine.State()
 		for _, r := range ranges {
-			e.turn(st, r)
+			e.updateRole(st, r)
 		}
 		e.promoter.wake.Send()
 		e.settleLater(st, ranges)
 	}
 }
 
-// settleLater hands the ranges to the slow workers; where many directories are to be made, those are made together
-// first.
+// settleLater queues the ranges for their slow step. If there are several, it first creates their missing directories
+// together.
 func (e *Engine) settleLater(st *fsm.State, ranges []vtop.Range) {
 	if len(ranges) < 2 {
 		e.slow.add(ranges...)
@@ -157,15 +157,15 @@ func (e *Engine) settleLater(st *fsm.State, ranges []vtop.Range) {
 	})
 }
 
-// turn does at once what can be done at once, and hands the rest to the slow workers and the promoter.
-func (e *Engine) turn(st *fsm.State, r vtop.Range) {
+// updateRole makes the role changes that need no waiting. The slow workers and the promoter do the rest.
+func (e *Engine) updateRole(st *fsm.State, r vtop.Range) {
 	rg, mine, ok := e.mine(st, r)
 	s := e.slots.get(r, ok)
 	if s == nil {
 		return
 	}
 	if !ok {
-		gone := fmt.Errorf("%w: the metadata names no replica of range %s on this node", vtop.ErrUnknownRange, r)
+		gone := fmt.Errorf("%w: the metadata lists no replica of range %s on this node", vtop.ErrUnknownRange, r)
 		s.stopLeading(gone)
 		s.stopFollowing(gone)
 		return
@@ -177,23 +177,23 @@ func (e *Engine) turn(st *fsm.State, r vtop.Range) {
 	if f := s.following.Load(); f != nil && (f.epoch != rg.Lease.Epoch || f.replica != mine.ID) {
 		s.stopFollowing(&vtop.FencedError{Range: r, Claimed: f.epoch, Applied: rg.Lease, Reason: "lease moved"})
 	}
-	s.forgive(rg)
+	s.applyAcceptedLoss(rg)
 	if !held {
 		s.forgetPromotion()
 	}
 	switch {
 	case held && rg.Started && mine.CanVote():
-		e.turnLeader(s, st, rg, mine)
+		e.ensureLeading(s, st, rg, mine)
 	case held && mine.CanVote():
 		e.promoter.add(s, rg, mine)
 	}
 	if s.leading.Load() == nil {
-		e.watches.moved(r) // whoever waits for this node to lead looks again
+		e.watches.moved(r) // wake the callers of WaitLeading
 	}
 }
 
-// turnLeader begins or goes on leading an epoch that the metadata has started.
-func (e *Engine) turnLeader(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.Replica) {
+// ensureLeading begins or continues to lead an epoch that the metadata has started.
+func (e *Engine) ensureLeading(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.Replica) {
 	if ld := s.leading.Load(); ld != nil {
 		ld.applied(rg)
 		return
@@ -202,11 +202,12 @@ func (e *Engine) turnLeader(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.Repl
 	log, dropped := s.log, s.dropped
 	s.mu.Unlock()
 	if dropped == rg.Lease.Epoch {
-		return // given up: the release is on its way
+		return // this node gave up the epoch and is releasing the lease
 	}
 	err := e.mayLead(s, st, rg, mine, log)
 	if err == nil {
-		// Before the first answer: the log start on disk may be older, and records below the applied one are deleted (I7).
+		// Raise the log start before serving. The value on disk may be older, and records below the applied log start
+		// count as deleted (I7).
 		err = log.RaiseLogStart(rg.LogStart)
 	}
 	var ld *leadership
@@ -230,31 +231,32 @@ func (e *Engine) turnLeader(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.Repl
 	e.watches.moved(s.r)
 }
 
-// mayLead looks whether the log is the one with which the epoch started.
+// mayLead checks that the log is still as it was when the epoch started.
 func (e *Engine) mayLead(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.Replica, log *storage.Log) error {
 	if log == nil || log.ReplicaID() != mine.ID {
 		return errors.New("the epoch started, but its log is not open")
 	}
 	start, _ := rg.Epochs.Last()
 	if end, durable, _ := log.Position(); end != start.Start || durable != end {
-		// An earlier proposal, thought lost, was taken after the log had grown by a longer voter's records: they lie beyond
-		// the start, and to append behind them would give their offsets a second meaning (I2).
+		// An earlier proposal that seemed lost was accepted after this log had fetched more records from another voter.
+		// These records lie beyond the epoch's start. Appending after them would assign their offsets twice (I2).
 		return fmt.Errorf("epoch %d started at %d, but this log ends at %d (durable %d)", rg.Lease.Epoch, start.Start, end,
 			durable)
 	}
 	s.mu.Lock()
 	if s.reconciled.Epoch == rg.Lease.Epoch {
-		s.reconciled.Started = true // the log ends where the epoch starts: the new entry of the table changes nothing
+		s.reconciled.Started = true // the log ends at the epoch's start, so the new table entry changes nothing
 	}
 	s.mu.Unlock()
 	return protocol.Serve(rg.Lease, mine.ID, e.viewOf(st, rg), s.local(mine))
 }
 
-// failed is told that the disk failed under a log: its epoch ends, and the log is read again before anything else.
+// failed handles a disk failure of a log. It ends the replica's part in the epoch; the log must be reopened before it
+// is used again.
 func (e *Engine) failed(s *slot, err error) {
 	e.metrics.storageFailures.Add(1)
-	e.log.Error("storage failed under a range", "range", e.name(s.r), "error", err)
-	s.touched()
+	e.log.Error("storage failed for a range", "range", e.name(s.r), "error", err)
+	s.requireReconcile()
 	if ld := s.leading.Load(); ld != nil {
 		s.giveUp(ld.epoch, err)
 	}

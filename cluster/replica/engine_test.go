@@ -88,7 +88,8 @@ func TestEngine_TwoQuickFailoversCutOnlyWhatDiverged(t *testing.T) {
 	b.send(r, -1, plain("lost2"))
 	c.await("b to have its lone record on disk", func() bool { return b.store.Get(r).Durable() == 3 })
 	c.kill("b")
-	// a has kept, lost1; c has kept, kept2. Whoever of them leads, kept2 must survive (I1), lost1 must not (I2).
+	// a has kept and lost1; c has kept and kept2. With either as leader, kept2 must survive (I1) and lost1 must not
+	// (I2).
 	c.start("a")
 	c.lead("c", r)
 	c.nodes["c"].mustProduce(r, "kept3")
@@ -158,7 +159,7 @@ func following(t testing.TB, e *Engine, r vtop.Range) (n int) {
 	return n
 }
 
-func TestEngine_LaggingFollowerIsFedFromDisk(t *testing.T) {
+func TestEngine_LaggingFollowerCatchesUpFromDisk(t *testing.T) {
 	c := newCluster(t, 3, 2)
 	r, other := c.r(0), c.r(1)
 	c.lead("a", r, other)
@@ -175,7 +176,7 @@ func TestEngine_LaggingFollowerIsFedFromDisk(t *testing.T) {
 	c.awaitSame("a", other)
 }
 
-// A follower whose metadata lags accepts nothing of an epoch that it has not applied, and catches up when it has.
+// A follower whose metadata lags refuses records of an epoch that it has not applied. It catches up afterwards.
 func TestEngine_LaggingMetadataIsWaitedFor(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	r := c.r(0)
@@ -188,7 +189,7 @@ func TestEngine_LaggingMetadataIsWaitedFor(t *testing.T) {
 	c.lead("b", r) // c applies none of it
 	c.nodes["b"].mustProduce(r, "y")
 	if end := c.nodes["c"].store.Get(r).End(); end != 1 {
-		t.Fatalf("I3: a follower took a record of an epoch it has not applied; it ends at %d", end)
+		t.Fatalf("I3: a follower accepted a record of an epoch that it has not applied; it ends at %d", end)
 	}
 	resume()
 	c.awaitSame("b", r)
@@ -205,7 +206,7 @@ func TestEngine_DuplicateIsAnsweredAsItsOriginal(t *testing.T) {
 	if res := c.answer(a.send(r, -1, idempotent(7, 0, "one", "two"))); res.Err != nil || res.Base != 0 {
 		t.Fatalf("D1: duplicate: %+v", res)
 	}
-	// An uncommitted original: the duplicate must wait as it does.
+	// If the original is not committed, the duplicate must wait too.
 	a.isolate()
 	first := a.send(r, -1, idempotent(7, 2, "three"))
 	second := a.send(r, -1, idempotent(7, 2, "three"))
@@ -224,7 +225,7 @@ func TestEngine_DuplicateIsAnsweredAsItsOriginal(t *testing.T) {
 	if res := c.answer(first); res.Err != nil || res.Base != 2 {
 		t.Fatalf("original: %+v", res)
 	}
-	c.lead("b", r) // D3: the state travels with the log
+	c.lead("b", r) // D3: the producer state is replicated with the log
 	if res := c.answer(c.nodes["b"].send(r, -1, idempotent(7, 2, "three"))); res.Err != nil || res.Base != 2 {
 		t.Fatalf("D3: duplicate at the next leader: %+v", res)
 	}
@@ -233,7 +234,7 @@ func TestEngine_DuplicateIsAnsweredAsItsOriginal(t *testing.T) {
 	}
 }
 
-func TestEngine_AcksOneIsDurableHereAlone(t *testing.T) {
+func TestEngine_AcksOneWaitsOnlyForTheLeadersDisk(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	r := c.r(0)
 	c.lead("a", r)
@@ -250,11 +251,11 @@ func TestEngine_AcksOneIsDurableHereAlone(t *testing.T) {
 		t.Fatalf("acks=0: %+v", res)
 	}
 	if at, err := a.engine.EndOffset(r, vtop.AnyEpoch); err != nil || at.Offset != 1 {
-		t.Fatalf("I7: readers see %+v %v, want 1: the rest is on no majority", at, err)
+		t.Fatalf("I7: readers see %+v %v, want 1: the other records are not on a majority", at, err)
 	}
 }
 
-func TestEngine_LeaderThatLosesItsLeaseFailsWhatWaits(t *testing.T) {
+func TestEngine_LeaderThatLosesItsLeaseFailsWaitingBatches(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	r := c.r(0)
 	c.lead("a", r)
@@ -272,8 +273,8 @@ func TestEngine_LeaderThatLosesItsLeaseFailsWhatWaits(t *testing.T) {
 	c.awaitSame("b", r)
 }
 
-// A leader that the metadata forgot, so to speak: its machine lags. It must not commit anything, since its followers
-// have moved on (A9), and its late records must not survive in place of others (I2).
+// A deposed leader's state machine lags. It must not commit anything, because its followers are in a later epoch (A9).
+// Its late records must not replace other records (I2).
 func TestEngine_PausedLeaderCommitsNothing(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	r := c.r(0)
@@ -283,7 +284,7 @@ func TestEngine_PausedLeaderCommitsNothing(t *testing.T) {
 	c.awaitSame("a", r)
 	resume := a.lag()
 	defer resume()
-	a.isolate() // or its followers would tell it at once
+	a.isolate() // otherwise its followers would report the new epoch immediately
 	c.lead("b", r)
 	c.nodes["b"].mustProduce(r, "y")
 	late := a.send(r, -1, plain("late"))
@@ -353,9 +354,9 @@ func TestEngine_CloseAnswersEverythingAndLeavesNothingRunning(t *testing.T) {
 		t.Fatalf("%+v", res)
 	}
 	if res := a.produce(r, "z"); res.Err == nil {
-		t.Fatal("admits after Close")
+		t.Fatal("a batch was accepted after Close")
 	}
 	if rg := c.rangeOf(r); rg.Lease.Holder != "" && ctx.Err() == nil {
-		t.Fatalf("the lease was not given back: %+v", rg.Lease)
+		t.Fatalf("the lease was not released: %+v", rg.Lease)
 	}
 }

@@ -33,7 +33,7 @@ type env struct {
 	wg     sync.WaitGroup
 }
 
-// goroutine runs fn until it returns; Close waits for it. Nothing is started once Close has begun to wait.
+// goroutine runs fn in a goroutine that Close waits for. Once Close is waiting, it starts nothing and returns false.
 func (e *env) goroutine(fn func()) bool {
 	e.wgMu.Lock()
 	defer e.wgMu.Unlock()
@@ -50,12 +50,12 @@ func (e *env) goroutine(fn func()) bool {
 
 func (e *env) caughtUp() bool { return e.ready.Load() }
 
-// errBehind answers for a node that does not know yet which replicas it has, and under which leases.
+// errBehind is the error of a node that does not know its replicas and leases yet.
 func (e *env) errBehind() error {
 	return fmt.Errorf("%w: node %q has not caught up with the metadata", vtop.ErrNotReady, e.self)
 }
 
-// mine finds the range and the replica of it that this node is to keep.
+// mine returns the range and this node's replica of it.
 func (e *env) mine(st *fsm.State, r vtop.Range) (*fsm.Range, fsm.Replica, bool) {
 	rg, ok := st.Range(r)
 	if !ok {
@@ -65,7 +65,7 @@ func (e *env) mine(st *fsm.State, r vtop.Range) (*fsm.Range, fsm.Replica, bool) 
 	return rg, mine, ok
 }
 
-// name is TOPIC/N for the log, or the topic's id where the metadata does not know it.
+// name returns the range as orders/0, or with the topic id if the metadata does not have the topic.
 func (e *env) name(r vtop.Range) string { return e.machine.State().RangeName(r) }
 
 func (e *env) notHere(r vtop.Range) error {
@@ -78,15 +78,15 @@ func (e *env) notHere(r vtop.Range) error {
 	return fmt.Errorf("%w: %s", vtop.ErrUnknownRange, r)
 }
 
-// viewOf is what the applied state says of the range, as the protocol asks it.
+// viewOf converts the applied state of a range to a protocol.View.
 func (e *env) viewOf(st *fsm.State, rg *fsm.Range) protocol.View {
 	return protocol.View{
 		CaughtUp: e.caughtUp(), Index: st.Index(), Lease: rg.Lease, Started: rg.Started, Table: rg.Epochs, Floor: rg.Floor,
 	}
 }
 
-// receiving reports whether an active repair job brings this node the replica, and has not adopted it yet: then no
-// directory is made for it, what is there is left to the job, and nothing of it is served (I11).
+// receiving reports whether an active repair job is copying the replica to this node and has not adopted it yet. Until
+// then, the engine does not create, change or serve the replica's directory (I11).
 func (e *env) receiving(st *fsm.State, rg *fsm.Range, mine fsm.Replica) bool {
 	if mine.Role != fsm.Learner {
 		return false
@@ -98,7 +98,7 @@ func (e *env) receiving(st *fsm.State, rg *fsm.Range, mine fsm.Replica) bool {
 	return ok && !job.Holes && job.Step <= fsm.RepairAdopting
 }
 
-// sealStep tells the listener that a seal of r has come to a step.
+// sealStep calls Config.SealStep if it is set.
 func (e *env) sealStep(r vtop.Range, step SealStep) {
 	if e.cfg.SealStep != nil {
 		e.cfg.SealStep(r, step)

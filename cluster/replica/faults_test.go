@@ -38,8 +38,8 @@ type vfsError struct{ op string }
 func (e *vfsError) Error() string        { return "sync " + e.op + ": input/output error" }
 func (e *vfsError) Is(target error) bool { return target == syscall.EIO }
 
-// A leader whose disk fails ends its epoch: nothing that was admitted is acknowledged, the lease goes back, the log is
-// read again, and the node follows the next leader without a restart.
+// A leader whose disk fails ends its epoch. It acknowledges no waiting batch, releases the lease, reopens the log, and
+// follows the next leader without a restart.
 func TestFaults_LeaderWithAFailedSyncStepsDown(t *testing.T) {
 	c := newCluster(t, 3, 1, withCrashFS())
 	r := c.r(0)
@@ -52,7 +52,7 @@ func TestFaults_LeaderWithAFailedSyncStepsDown(t *testing.T) {
 	if res.Err != nil && !errors.Is(res.Err, vtop.ErrNotLeader) {
 		t.Fatalf("answered %v: the client must look for the next leader", res.Err)
 	}
-	c.await("the lease to be given back", func() bool { return c.rangeOf(r).Lease.Holder == "" })
+	c.await("the lease to be released", func() bool { return c.rangeOf(r).Lease.Holder == "" })
 	heal()
 	if got := c.lead("b", r); got <= epoch {
 		t.Fatalf("I5: epoch %d after %d", got, epoch)
@@ -67,7 +67,7 @@ func TestFaults_LeaderWithAFailedSyncStepsDown(t *testing.T) {
 	}
 }
 
-func TestFaults_FollowerWithAFailedSyncIsFedAgain(t *testing.T) {
+func TestFaults_FollowerWithAFailedSyncCatchesUp(t *testing.T) {
 	c := newCluster(t, 3, 1, withCrashFS())
 	r := c.r(0)
 	c.lead("a", r)
@@ -79,7 +79,7 @@ func TestFaults_FollowerWithAFailedSyncIsFedAgain(t *testing.T) {
 	c.await("c to notice", func() bool { return c.nodes["c"].engine.Metrics().StorageFailures > 0 })
 	heal()
 	a.mustProduce(r, "z")
-	c.awaitSame("a", r) // G7: without a restart of anything
+	c.awaitSame("a", r) // G7: without any restart
 }
 
 func TestFaults_FullDiskRefusesWritesKeepsReadsAndHeals(t *testing.T) {
@@ -99,7 +99,7 @@ func TestFaults_FullDiskRefusesWritesKeepsReadsAndHeals(t *testing.T) {
 	if _, err := a.engine.Fetch(r,
 		vtop.FetchSpec{Offset: 0, MaxBytes: 1 << 10, AtLeastOne: true, ClientEpoch: -1, LastFetchedEpoch: -1},
 		nil); err != nil {
-		t.Fatalf("reads must go on: %v", err)
+		t.Fatalf("reads must still work: %v", err)
 	}
 	c.duties("a")
 	if got := a.engine.Metrics().NoSpace; got != 1 {
@@ -113,7 +113,7 @@ func TestFaults_FullDiskRefusesWritesKeepsReadsAndHeals(t *testing.T) {
 	c.awaitSame("a", r)
 }
 
-// All nodes lose power at once, again and again, under load: what was acknowledged is there (I1), at its offset (I2).
+// All nodes repeatedly lose power together under load. Every acknowledged record survives (I1) at its offset (I2).
 func TestFaults_PowerCutOfAllNodes(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	c := newCluster(t, 3, 1, withCrashFS())
@@ -129,13 +129,13 @@ func TestFaults_PowerCutOfAllNodes(t *testing.T) {
 			v := fmt.Sprintf("r%d-%d", round, i)
 			values, answers = append(values, v), append(answers, n.send(r, -1, plain(v)))
 		}
-		for i := range 10 { // the rest is on its way when the power goes
+		for i := range 10 { // the other batches are in flight when the power fails
 			if res := c.answer(answers[i]); res.Err == nil {
 				acked[res.Base] = values[i]
 			}
 		}
 		c.powerCut(rng, c.names...)
-		for i := 10; i < 20; i++ { // what was acknowledged before the cut is promised too
+		for i := 10; i < 20; i++ { // those acknowledged before the power cut must survive too
 			if res := c.answer(answers[i]); res.Err == nil {
 				acked[res.Base] = values[i]
 			}
@@ -175,7 +175,7 @@ func TestFollowTargets_WipedReplicaIsReplacedOnItsNode(t *testing.T) {
 	wipe(t, c, "c", r)
 	n := c.start("c")
 	c.await("the loss to be known", func() bool { rep, _ := c.rangeOf(r).Replica(old.ID); return rep.Lost != "" })
-	// Its promise is gone with it: it must not help anybody to lead.
+	// Its promise was lost too, so it must not vote for any leader.
 	resp, err := n.engine.Fence(context.Background(), transport.Caller{Self: a.self}, fenceRequest(c.rangeOf(r), old.ID))
 	if err != nil || transport.ErrorOf(resp.Results[0].Code, resp.Results[0].Message) == nil {
 		t.Fatalf("I10: a lost replica promised: %+v %v", resp, err)
@@ -221,8 +221,8 @@ func wipe(t *testing.T, c *cluster, name vtop.NodeName, r vtop.Range) {
 	}
 }
 
-// Acknowledgements of another epoch, replica or handle count for nothing (A7).
-func TestPeer_StaleAcknowledgementsCountForNothing(t *testing.T) {
+// Acknowledgements for another epoch, replica or handle are ignored (A7).
+func TestPeer_StaleAcknowledgementsAreIgnored(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	r := c.r(0)
 	epoch := c.lead("a", r)
@@ -242,7 +242,7 @@ func TestPeer_StaleAcknowledgementsCountForNothing(t *testing.T) {
 	ld.acknowledge(999, 2)
 	select {
 	case res := <-waiting:
-		t.Fatalf("A7: acknowledged by news of a broken connection: %+v", res)
+		t.Fatalf("A7: an acknowledgement from a broken connection was counted: %+v", res)
 	default:
 	}
 	if hw := ld.highWatermark(); hw != 1 {
@@ -254,7 +254,7 @@ func TestPeer_StaleAcknowledgementsCountForNothing(t *testing.T) {
 	}
 }
 
-// A replica that is behind and makes no progress has its stream built again, and is then fed (G7).
+// If a lagging follower makes no progress, the leader restarts its stream and the follower catches up (G7).
 func TestPeer_WatchdogRebuildsAStuckStream(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	r := c.r(0)
@@ -266,11 +266,11 @@ func TestPeer_WatchdogRebuildsAStuckStream(t *testing.T) {
 	c.await("c to follow", func() bool { return following(t, a.engine, r) == 2 })
 	p.mu.Lock()
 	for _, f := range p.flows {
-		f.next += 5 // a lost wake-up, or a bug: the follower will never get what it lacks
+		f.next += 5 // simulate a lost wake-up or a bug: the missing records are never sent
 	}
 	p.mu.Unlock()
 	a.mustProduce(r, "y")
-	c.await("the watchdog to help", func() bool {
+	c.await("the watchdog to restart the stream", func() bool {
 		p.watchdog(time.Now().Add(time.Minute), time.Second)
 		return c.nodes["c"].store.Get(r).Durable() == 2
 	})
@@ -296,8 +296,8 @@ func (c *cluster) gate(name vtop.NodeName) (waits, let chan struct{}, open func(
 	return waits, let, sync.OnceFunc(func() { close(opened) })
 }
 
-// An acknowledgement is a majority of syncs (I1): no more, so that a disk that hangs costs nothing, and no less: what a
-// replica has in memory counts for nothing, its own leader's included.
+// An acknowledgement needs fsyncs on exactly a majority (I1). One hung disk does not delay it, and data that is only in
+// memory does not count, even on the leader.
 func TestEngine_AcknowledgementIsAMajorityOfSyncs(t *testing.T) {
 	for _, hung := range [][]vtop.NodeName{{"a"}, {"b"}, {"a", "b"}, {"b", "c"}} {
 		t.Run(fmt.Sprint(hung), func(t *testing.T) {
@@ -343,12 +343,12 @@ func TestEngine_AcknowledgementIsAMajorityOfSyncs(t *testing.T) {
 			c.await("the disk that works to have both batches", func() bool { return count() >= 1 })
 			durable := count()
 			if durable != 1 {
-				t.Fatalf("the gate does not hold: %d have the second batch", durable)
+				t.Fatalf("the gate did not block: %d replicas have the second batch", durable)
 			}
 			select {
 			case res := <-second:
 				t.Fatalf("I1: acknowledged with %d syncs of 3: %+v", durable, res)
-			case <-time.After(50 * time.Millisecond): // an absence
+			case <-time.After(50 * time.Millisecond): // nothing may happen
 			}
 		})
 	}

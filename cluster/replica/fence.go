@@ -18,9 +18,9 @@ import (
 const (
 	// maxFenceItems bounds one Fence call (I13); the promoter's chunks are far smaller.
 	maxFenceItems = 4096
-	// fenceParallel is how many ranges of one call are reconciled and flushed at once.
+	// fenceParallel is how many ranges of one call are reconciled and flushed in parallel.
 	fenceParallel = 16
-	// fenceWait bounds how long a voter waits for the grant to be applied here.
+	// fenceWait is how long a voter waits until it has applied the grant.
 	fenceWait = 2 * time.Second
 )
 
@@ -28,16 +28,17 @@ const (
 type promised struct {
 	end, logEnd, start vtop.Offset
 	runs               []vtop.EpochRun
-	told               vtop.Offset
-	epoch              vtop.Epoch // the promise as it stands, given or refused
+	committed          vtop.Offset
+	epoch              vtop.Epoch // the voter's current promise, also after a refusal
 	err                error
 }
 
-// Fence is the voter's side of a promotion, as transport wants it. Every promise in the answer is durable (I6).
+// Fence is the voter's side of a promotion. Every promise in the response is durable (I6).
 func (e *Engine) Fence(ctx context.Context, from transport.Caller,
 	req *peerpb.FenceRequest) (*peerpb.FenceResponse, error) {
 	if len(req.Items) > maxFenceItems {
-		return nil, fmt.Errorf("%w: %d ranges in one fence, at most %d", vtop.ErrOverloaded, len(req.Items), maxFenceItems)
+		return nil, fmt.Errorf("%w: %d ranges in one Fence request, at most %d", vtop.ErrOverloaded, len(req.Items),
+			maxFenceItems)
 	}
 	asks := make([]protocol.Ask, len(req.Items))
 	for i, item := range req.Items {
@@ -64,7 +65,7 @@ func (e *Engine) Fence(ctx context.Context, from transport.Caller,
 func (a promised) message() *peerpb.FenceResult {
 	m := &peerpb.FenceResult{
 		DurableEnd: int64(a.end), LogEnd: int64(a.logEnd), LogStart: int64(a.start), Runs: transport.RunsTo(a.runs),
-		HighWatermark: int64(a.told), Promised: int32(a.epoch),
+		HighWatermark: int64(a.committed), Promised: int32(a.epoch),
 	}
 	if a.err != nil {
 		m.Code, m.Message = transport.CodeOf(a.err), a.err.Error()
@@ -72,8 +73,8 @@ func (a promised) message() *peerpb.FenceResult {
 	return m
 }
 
-// promise answers many asks with one sync. Each range is reconciled first, so that nothing of a lower epoch is on its
-// way; then the promises are made durable, and then what the logs hold is flushed and told.
+// promise answers many requests with one fsync. It first reconciles each range, so that no write of a lower epoch is in
+// progress. It then makes the promises durable. Finally it flushes the logs and returns their positions.
 func (e *Engine) promise(ctx context.Context, grant uint64, asks []protocol.Ask) ([]promised, error) {
 	if !e.caughtUp() {
 		return nil, e.errBehind()
@@ -81,7 +82,7 @@ func (e *Engine) promise(ctx context.Context, grant uint64, asks []protocol.Ask)
 	wait, cancel := context.WithTimeout(ctx, fenceWait)
 	defer cancel()
 	if err := e.machine.WaitApplied(wait, grant); err != nil {
-		return nil, fmt.Errorf("%w: node %q has applied %d, the grant is at %d", vtop.ErrNotReady, e.self,
+		return nil, fmt.Errorf("%w: node %q has applied Raft index %d, but the grant is at %d", vtop.ErrNotReady, e.self,
 			e.machine.Applied(), grant)
 	}
 	if len(asks) > 1 {
@@ -117,18 +118,18 @@ func (e *Engine) promise(ctx context.Context, grant uint64, asks []protocol.Ask)
 	return answers, nil
 }
 
-// prepare opens and reconciles one replica and decides whether it may promise. From the grant's application on, nothing
-// of a lower epoch can enter the log: the fence refuses it.
+// prepare opens and reconciles one replica and decides whether it may promise. Once the grant is applied, the fence
+// keeps writes of lower epochs out of the log.
 func (e *Engine) prepare(ctx context.Context, ask protocol.Ask) (*storage.Log, promised) {
 	st := e.machine.State()
 	rg, mine, ok := e.mine(st, ask.Lease.Range)
 	if !ok {
-		return nil, promised{err: e.noReplica(st, rg, ask), told: protocol.NoOffset}
+		return nil, promised{err: e.noReplica(st, rg, ask), committed: protocol.NoOffset}
 	}
 	s := e.slots.get(ask.Lease.Range, true)
 	s.slow.Lock()
 	defer s.slow.Unlock()
-	s.forgive(rg)
+	s.applyAcceptedLoss(rg)
 	log, err := e.openSlow(s, st, rg, mine)
 	if err == nil && rg.Lease.Epoch == ask.Lease.Epoch {
 		err = s.reconcile(ctx, st, rg, log)
@@ -145,10 +146,11 @@ func (e *Engine) prepare(ctx context.Context, ask protocol.Ask) (*storage.Log, p
 	return log, promised{}
 }
 
-// noReplica says why this node cannot answer for the replica that was asked for.
+// noReplica explains why this node does not have the requested replica.
 func (e *Engine) noReplica(st *fsm.State, rg *fsm.Range, ask protocol.Ask) error {
 	if rg == nil {
-		return fmt.Errorf("%w: %s is not in the state at %d of node %q", vtop.ErrUnknownRange, ask.Lease.Range, st.Index(),
+		return fmt.Errorf("%w: %s is not in the metadata at Raft index %d on node %q", vtop.ErrUnknownRange,
+			ask.Lease.Range, st.Index(),
 			e.self)
 	}
 	if rep, ok := rg.Replica(ask.Replica); ok && rep.Lost != "" {
@@ -157,9 +159,9 @@ func (e *Engine) noReplica(st *fsm.State, rg *fsm.Range, ask protocol.Ask) error
 	return fmt.Errorf("%w: node %q holds no replica %d of %s", vtop.ErrReplicaLost, e.self, ask.Replica, ask.Lease.Range)
 }
 
-// refusal names the promise that stands, so that the next grant can be above it.
+// refusal builds a refusal that includes the current promise, so that the next grant can use a higher epoch.
 func refusal(ask protocol.Ask, log *storage.Log, err error) promised {
-	a := promised{err: err, told: protocol.NoOffset}
+	a := promised{err: err, committed: protocol.NoOffset}
 	var no *protocol.Refusal
 	if errors.As(err, &no) && (no.Code == protocol.Promised || no.Code == protocol.Superseded) {
 		a.epoch = no.Epoch
@@ -174,24 +176,26 @@ func refusal(ask protocol.Ask, log *storage.Log, err error) promised {
 	return a
 }
 
-// position flushes one promised log and reads where it stands.
+// position flushes a log that has promised, and returns its position.
 func (e *Engine) position(ctx context.Context, ask protocol.Ask, log *storage.Log) promised {
 	if log.Durable() < log.End() {
 		if err := log.Flush(ctx); err != nil {
-			return promised{err: fmt.Errorf("flush before the answer: %w", err), epoch: ask.Lease.Epoch, told: protocol.NoOffset}
+			return promised{err: fmt.Errorf("flush the log after promising: %w", err), epoch: ask.Lease.Epoch,
+				committed: protocol.NoOffset}
 		}
 	}
 	end, durable, runs := log.Position()
-	told := protocol.NoOffset
+	committed := protocol.NoOffset
 	if s := e.slots.get(ask.Lease.Range, false); s != nil {
 		s.mu.Lock()
-		told = s.told
+		committed = s.committed
 		s.mu.Unlock()
 	}
-	return promised{end: durable, logEnd: end, start: log.Start(), runs: runs, told: told, epoch: ask.Lease.Epoch}
+	return promised{end: durable, logEnd: end, start: log.Start(), runs: runs, committed: committed,
+		epoch: ask.Lease.Epoch}
 }
 
-// each runs fn for 0 to n-1, some at once, and waits for all.
+// each calls fn for 0 to n-1, at most fenceParallel at a time, and waits for all calls.
 func each(n int, fn func(int)) {
 	if n == 1 {
 		fn(0)
@@ -209,14 +213,15 @@ func each(n int, fn func(int)) {
 	wg.Wait()
 }
 
-// LogEnds tells how far this node's replicas have come. It changes nothing.
+// LogEnds returns the positions of this node's replicas. It changes nothing.
 func (e *Engine) LogEnds(_ context.Context, _ transport.Caller,
 	req *peerpb.LogEndsRequest) (*peerpb.LogEndsResponse, error) {
 	if !e.caughtUp() {
 		return nil, e.errBehind()
 	}
 	if len(req.Items) > maxFenceItems {
-		return nil, fmt.Errorf("%w: %d ranges in one question, at most %d", vtop.ErrOverloaded, len(req.Items), maxFenceItems)
+		return nil, fmt.Errorf("%w: %d ranges in one LogEnds request, at most %d", vtop.ErrOverloaded, len(req.Items),
+			maxFenceItems)
 	}
 	resp := &peerpb.LogEndsResponse{Results: make([]*peerpb.LogEndsResult, len(req.Items))}
 	for i, item := range req.Items {
@@ -239,24 +244,25 @@ func (e *Engine) logEnd(r vtop.Range, id vtop.ReplicaID) *peerpb.LogEndsResult {
 		return refuse(fmt.Errorf("%w: node %q has no replica of %s", vtop.ErrUnknownRange, e.self, r))
 	}
 	s.mu.Lock()
-	log, role, told := s.log, s.role, s.told
+	log, role, committed := s.log, s.role, s.committed
 	s.mu.Unlock()
 	if log == nil && role == RoleLost {
-		log = e.store.Get(r) // not followed or led, but the range may be recovered from its files
+		log = e.store.Get(r) // it neither leads nor follows, but the range may be recovered from its files
 	}
 	if log == nil {
 		return refuse(fmt.Errorf("%w: node %q has no open replica of %s", vtop.ErrUnknownRange, e.self, r))
 	}
 	if id != 0 && log.ReplicaID() != id {
-		return refuse(fmt.Errorf("%w: replica %d lives here, not %d", vtop.ErrReplicaLost, log.ReplicaID(), id))
+		return refuse(fmt.Errorf("%w: this node has replica %d, not %d", vtop.ErrReplicaLost, log.ReplicaID(), id))
 	}
 	if ld := s.leading.Load(); ld != nil {
-		told = ld.highWatermark()
+		committed = ld.highWatermark()
 	}
 	end, durable, _ := log.Position()
 	m := &peerpb.LogEndsResult{
 		ReplicaId: uint64(log.ReplicaID()), DurableEnd: int64(durable), LogEnd: int64(end), LogStart: int64(log.Start()),
-		LastEpoch: int32(log.LastEpoch()), HighWatermark: int64(told), Promised: int32(log.Promised()), State: role.String(),
+		LastEpoch: int32(log.LastEpoch()), HighWatermark: int64(committed), Promised: int32(log.Promised()),
+		State: role.String(),
 	}
 	if err := log.Err(); err != nil {
 		m.Code, m.Message = transport.CodeOf(err), err.Error()
@@ -266,10 +272,11 @@ func (e *Engine) logEnd(r vtop.Range, id vtop.ReplicaID) *peerpb.LogEndsResult {
 	return m
 }
 
-// maxReadLog bounds one answer of ReadLog in bytes, unless a single batch is larger.
+// maxReadLog limits the bytes in one ReadLog response, unless a single batch is larger.
 const maxReadLog = 8 << 20
 
-// ReadLog serves the missing part of the longest log to the holder that this replica promised its epoch to (A9).
+// ReadLog lets a new lease holder fetch the records that it is missing. This replica must have promised the holder's
+// epoch (A9).
 func (e *Engine) ReadLog(_ context.Context, from transport.Caller,
 	req *peerpb.ReadLogRequest) (*peerpb.ReadLogResponse, error) {
 	r, err := transport.RangeFrom(req.Range)
@@ -284,10 +291,10 @@ func (e *Engine) ReadLog(_ context.Context, from transport.Caller,
 	lease, _ := e.machine.Leases().Get(r)
 	switch {
 	case log.ReplicaID() != vtop.ReplicaID(req.ReplicaId):
-		return nil, fmt.Errorf("%w: replica %d lives here, not %d", vtop.ErrReplicaLost, log.ReplicaID(), req.ReplicaId)
+		return nil, fmt.Errorf("%w: this node has replica %d, not %d", vtop.ErrReplicaLost, log.ReplicaID(), req.ReplicaId)
 	case log.Promised() != epoch || lease.Epoch != epoch || !lease.HeldBy(from.Name, from.Incarnation):
 		return nil, &vtop.FencedError{Range: r, Claimed: epoch, Applied: lease,
-			Reason: fmt.Sprintf("promise is of epoch %d", log.Promised())}
+			Reason: fmt.Sprintf("this replica promised epoch %d", log.Promised())}
 	}
 	if err := log.Err(); err != nil {
 		return nil, err

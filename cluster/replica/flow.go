@@ -6,26 +6,26 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// The bounds of replication (I13). What does not fit waits in the leader's log, on disk or in its tail buffer.
+// The limits of replication (I13). Data beyond them waits in the leader's log, on disk or in its tail buffer.
 const (
-	// flowWindow is how many bytes may be on their way to one replica of one range without being durable there.
+	// flowWindow limits the bytes that were sent to one replica and are not durable there yet.
 	flowWindow = 4 << 20
-	// peerWindow is the same for one connection, all ranges together.
+	// peerWindow is the same limit for all ranges of one connection together.
 	peerWindow = 16 << 20
 	// sendChunk is the size of one Append frame in bytes, unless a single batch is larger.
 	sendChunk = 512 << 10
-	// flushAfter is how much is gathered before a write, where more is waiting to be sent.
+	// flushAfter is how many bytes are buffered before a write while more data is waiting to be sent.
 	flushAfter = 256 << 10
 )
 
-// flowState is the leader's view of one replica that it feeds.
+// flowState is the leader's view of one follower.
 type flowState uint8
 
 const (
-	flowFresh  flowState = iota // Follow is to be sent
+	flowFresh  flowState = iota // Follow has not been sent yet
 	flowAsked                   // Follow or Reset was sent, no answer yet
 	flowLive                    // batches are sent and acknowledged
-	flowPaused                  // the follower refused; asked again after a pause
+	flowPaused                  // the follower refused; the leader retries after a pause
 	flowGone                    // dropped: the leadership or the replica ended
 )
 
@@ -43,8 +43,8 @@ func (s flowState) String() string {
 	return "gone"
 }
 
-// flow is one replica that a leadership feeds over its peer's connection. It costs no goroutine and, while idle, no
-// wake-up.
+// flow is the replication of one leadership to one follower, over the peer's connection. It has no goroutine of its own
+// and causes no wake-ups while idle.
 type flow struct {
 	ld      *leadership
 	peer    *peer
@@ -52,28 +52,27 @@ type flow struct {
 	handle  uint32
 
 	// Guarded by peer.mu.
-	state    flowState
-	queued   bool
-	next     vtop.Offset // to be sent next
-	durable  vtop.Offset // acknowledged
-	end      vtop.Offset // the follower's log end as it told last
-	told     vtop.Offset // high watermark sent last
-	goal     vtop.Offset // the leader's log end when it became live; below it are old records that it has to copy first
-	inflight sentQueue
-	moved    time.Time // of the last progress, or since when it is behind
-	retry    *time.Timer
-	refusals int
-	why      error
+	state     flowState
+	queued    bool
+	next      vtop.Offset // next offset to send
+	durable   vtop.Offset // acknowledged
+	end       vtop.Offset // the log end that the follower last reported
+	committed vtop.Offset // the last high watermark sent
+	goal      vtop.Offset // the leader's log end when the flow became live; the follower must catch up to it
+	inflight  sentQueue
+	moved     time.Time // when the follower last made progress, or fell behind
+	retry     *time.Timer
+	refusals  int
+	why       error
 }
 
 // behind reports whether the leader's log holds something that the follower has not acknowledged.
 func (f *flow) behind() bool { return f.durable < f.ld.log.End() }
 
-// waitsLocked reports whether the replica may answer that it follows.
+// waitsLocked reports whether the flow accepts a FollowOK in its current state.
 func (f *flow) waitsLocked() bool { return f.state == flowAsked || f.state == flowLive }
 
-// startOverLocked brings the flow back to asking its replica to follow. It returns the bytes that are no longer in
-// flight.
+// startOverLocked resets the flow, so that Follow is sent again. It returns the bytes that are no longer in flight.
 func (f *flow) startOverLocked() int64 {
 	f.state = flowFresh
 	if f.retry != nil {
@@ -84,7 +83,7 @@ func (f *flow) startOverLocked() int64 {
 	return f.inflight.clear()
 }
 
-// sentQueue remembers what was sent and not yet acknowledged as durable.
+// sentQueue tracks the frames that were sent and not yet acknowledged as durable.
 type sentQueue struct {
 	frames []sentFrame
 	head   int
@@ -104,7 +103,7 @@ func (q *sentQueue) push(end vtop.Offset, bytes int) {
 	q.bytes += int64(bytes)
 }
 
-// upTo takes out the frames that end at or below durable and returns their bytes.
+// upTo removes the frames that end at or below durable and returns their size.
 func (q *sentQueue) upTo(durable vtop.Offset) (freed int64) {
 	for q.head < len(q.frames) && q.frames[q.head].end <= durable {
 		freed += q.frames[q.head].bytes

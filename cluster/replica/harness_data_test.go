@@ -17,7 +17,7 @@ import (
 // plain makes a batch of records with these values.
 func plain(values ...string) batch.Batch { return build(nil, values...) }
 
-// idempotent makes one of an idempotent producer.
+// idempotent makes a batch of an idempotent producer.
 func idempotent(id int64, sequence int32, values ...string) batch.Batch {
 	return build(&batch.Producer{ID: id, Sequence: sequence}, values...)
 }
@@ -30,7 +30,7 @@ func build(p *batch.Producer, values ...string) batch.Batch {
 	return batch.Build(spec)
 }
 
-// send appends a batch and returns where its answer will be.
+// send appends a batch and returns a channel for the result.
 func (n *node) send(r vtop.Range, acks int16, b batch.Batch) <-chan vtop.AppendResult {
 	answer := make(chan vtop.AppendResult, 2)
 	n.engine.Append(context.Background(), r, vtop.AnyEpoch, b, acks, func(res vtop.AppendResult) { answer <- res })
@@ -64,7 +64,7 @@ func (n *node) mustProduce(r vtop.Range, values ...string) vtop.Offset {
 	return res.Base
 }
 
-// readLog reads a replica's own log from its start to its end, whoever leads.
+// readLog reads this node's entire log, whether or not the node leads.
 func (n *node) readLog(r vtop.Range) []string {
 	n.c.t.Helper()
 	log := n.store.Get(r)
@@ -117,7 +117,7 @@ func (c *cluster) awaitSame(leader vtop.NodeName, r vtop.Range) []string {
 	return want
 }
 
-// isolate cuts the node off from its peers as a leader: its connections break and no new ones come about.
+// isolate breaks the node's outgoing connections and prevents new ones.
 func (n *node) isolate() {
 	n.cutOff(n.c.names...)
 }
@@ -129,7 +129,7 @@ func (n *node) rejoin() {
 	clear(n.cut)
 }
 
-// breakConnections closes this node's connections to those that follow it, and waits until none is left.
+// breakConnections closes this node's connections to its followers, and waits until all are closed.
 func (e *Engine) breakConnections() {
 	for _, p := range e.sender.allPeers() {
 		for {
@@ -145,7 +145,7 @@ func (e *Engine) breakConnections() {
 	}
 }
 
-// stallFollower keeps one leader from feeding one follower.
+// stallFollower stops the replication from one leader to one follower.
 func (c *cluster) stallFollower(leader, follower vtop.NodeName) (resume func()) {
 	n := c.nodes[leader]
 	n.cutOff(follower)
@@ -156,7 +156,7 @@ func (c *cluster) stallFollower(leader, follower vtop.NodeName) (resume func()) 
 	}
 }
 
-// fenceRequest asks for a promise of the range's present lease by one replica.
+// fenceRequest asks one replica to promise the epoch of the range's current lease.
 func fenceRequest(rg *fsm.Range, id vtop.ReplicaID) *peerpb.FenceRequest {
 	return &peerpb.FenceRequest{GrantIndex: rg.GrantIndex, Items: []*peerpb.FenceItem{{
 		Range: transport.RangeTo(rg.ID), ReplicaId: uint64(id), Epoch: int32(rg.Lease.Epoch),

@@ -10,14 +10,14 @@ import (
 	"github.com/vtop-log/vtop/transport"
 )
 
-// ledger stands for Raft: one list of commands, applied to each node's machine by a goroutine of its own, so that a
-// test can let one lag behind.
+// ledger replaces Raft with one list of commands. Each node applies them in its own goroutine, so that a test can make
+// a node lag.
 type ledger struct {
 	mu      sync.Mutex
 	state   *fsm.State
 	cmds    []fsm.Command
 	grown   chan struct{}
-	refuses func(fsm.Command) error // before it is taken; nil takes all
+	refuses func(fsm.Command) error // may fail a command before it is appended; nil accepts all
 }
 
 func newLedger() *ledger { return &ledger{state: fsm.NewState(), grown: make(chan struct{})} }
@@ -45,7 +45,7 @@ func (l *ledger) propose(cmd fsm.Command) (fsm.Outcome, error) {
 	return outs[0], nil
 }
 
-// next returns the command at index and a channel that is closed when there is one.
+// next returns the command at index or, if it does not exist yet, a channel that is closed when the list grows.
 func (l *ledger) next(index uint64) (fsm.Command, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -69,7 +69,7 @@ func (w network) Dial(ctx context.Context, to vtop.NodeName) (*transport.Stream,
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.cut[to] { // meanwhile
+	if n.cut[to] { // cut off while dialing
 		stream.Close()
 		return nil, fmt.Errorf("%w: %s", transport.ErrUnreachable, to)
 	}
@@ -77,8 +77,8 @@ func (w network) Dial(ctx context.Context, to vtop.NodeName) (*transport.Stream,
 	return stream, nil
 }
 
-// cutOff breaks the connections to the nodes, also those that the engine is only just getting, and has none come about
-// until they are taken from n.cut. When it returns no more gets through.
+// cutOff breaks the connections to the given nodes, including those being opened, and prevents new ones until the nodes
+// are removed from n.cut. No data gets through after it returns.
 func (n *node) cutOff(to ...vtop.NodeName) {
 	n.mu.Lock()
 	for _, other := range to {
@@ -102,7 +102,7 @@ func (n *node) target(to vtop.NodeName) (transport.Target, error) {
 	return transport.Target{Name: to, Addr: addr}, nil
 }
 
-var addresses sync.Map // of *cluster and node name, since nodes start and stop while others dial
+var addresses sync.Map // by cluster and node name; nodes start and stop while others dial
 
 type addressKey struct {
 	c    *cluster

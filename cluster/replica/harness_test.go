@@ -23,11 +23,10 @@ import (
 
 func TestMain(m *testing.M) { transporttest.Main(m) }
 
-// patience ends a test that hangs; a machine that is busy may need many times what it needs alone. Nothing is asserted
-// of how long anything takes.
+// patience only ends a hung test. It is generous because the machine may be busy. No test asserts a duration.
 const patience = 2 * time.Minute
 
-// cluster is some engines over loopback, with real stores.
+// cluster is a set of engines with real stores, connected over loopback.
 type cluster struct {
 	t      testing.TB
 	log    hclog.Logger
@@ -37,14 +36,14 @@ type cluster struct {
 	nodes  map[vtop.NodeName]*node // written by the test's goroutine under nodesMu
 	topic  vtop.TopicID
 	tune   func(vtop.NodeName, *Config)
-	runs   bool // repair jobs are carried out
+	runs   bool // the nodes run repair jobs
 	fs     map[vtop.NodeName]vfs.FS
 	dirs   map[vtop.NodeName]string
 
 	nodesMu sync.Mutex
 }
 
-// node is one life of one node.
+// node is one node from its start to its stop.
 type node struct {
 	c       *cluster
 	name    vtop.NodeName
@@ -59,21 +58,21 @@ type node struct {
 
 	stop chan struct{}
 	wg   sync.WaitGroup
-	gate sync.Mutex // held: the machine applies nothing
-	goal uint64     // the index that stood when the node started
+	gate sync.Mutex // while held, the state machine applies nothing
+	goal uint64     // the committed index when the node started
 
-	dead atomic.Bool // its proposals reach nobody
+	dead atomic.Bool // its proposals fail
 
 	mu      sync.Mutex
-	cut     map[vtop.NodeName]bool              // nothing is dialed to these
-	streams map[vtop.NodeName]*transport.Stream // the last one dialed to each, open or not
+	cut     map[vtop.NodeName]bool              // nodes that cannot be dialed
+	streams map[vtop.NodeName]*transport.Stream // the last stream to each node, open or closed
 }
 
 type option func(*cluster)
 
 func withConfig(fn func(vtop.NodeName, *Config)) option { return func(c *cluster) { c.tune = fn } }
 
-// withRepairs has every node carry out the repair jobs to it.
+// withRepairs makes every node run its repair jobs.
 func withRepairs() option { return func(c *cluster) { c.runs = true } }
 func withCrashFS() option {
 	return func(c *cluster) {
@@ -160,7 +159,7 @@ func (c *cluster) mustPropose(cmd fsm.Command) fsm.Outcome {
 	return out
 }
 
-// start opens the node's store and brings a new life of it into the cluster.
+// start opens the node's store and adds a new incarnation of the node to the cluster.
 func (c *cluster) start(name vtop.NodeName) *node {
 	c.t.Helper()
 	n := &node{c: c, name: name, stop: make(chan struct{}), cut: map[vtop.NodeName]bool{},
@@ -239,7 +238,7 @@ func (n *node) run() {
 	}
 }
 
-// apply is the node's Raft: it applies one command after another, unless the gate is shut.
+// apply replaces the node's Raft: it applies commands in order, except while gate is held.
 func (n *node) apply() {
 	defer n.wg.Done()
 	for index := uint64(1); ; {
@@ -265,13 +264,13 @@ func (n *node) apply() {
 	}
 }
 
-// lag keeps the node's machine where it is until the function returned is called.
+// lag pauses the node's state machine until resume is called.
 func (n *node) lag() (resume func()) {
 	n.gate.Lock()
 	return sync.OnceFunc(n.gate.Unlock)
 }
 
-// catchUp is a read of the metadata, which a node that is cut off cannot make.
+// catchUp reads the committed metadata. It fails if the node is cut off.
 func (n *node) catchUp(ctx context.Context) error {
 	n.mu.Lock()
 	alone := len(n.cut) > 0
@@ -293,7 +292,7 @@ func (n *node) propose(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error
 	return out, n.machine.WaitApplied(ctx, out.Index)
 }
 
-// kill ends a node as kill -9 does, as far as one process can: no farewell, no flush by the engine.
+// kill simulates kill -9 within this process: the engine neither releases its leases nor flushes.
 func (c *cluster) kill(name vtop.NodeName) {
 	c.t.Helper()
 	n := c.nodes[name]
@@ -326,8 +325,7 @@ func (n *node) end(abrupt bool) {
 	}
 }
 
-// powerCut kills nodes together, with what a power cut leaves of their disks: unsynced writes survive or not, in any
-// order.
+// powerCut kills nodes together and simulates a power cut on their disks: any unsynced write may or may not survive.
 func (c *cluster) powerCut(rng *rand.Rand, names ...vtop.NodeName) {
 	c.t.Helper()
 	for _, name := range names {
@@ -361,7 +359,7 @@ func (c *cluster) rangeOf(r vtop.Range) *fsm.Range {
 	return rg
 }
 
-// grant gives a lease to a node that runs and returns its epoch.
+// grant grants leases to a running node and returns the epoch.
 func (c *cluster) grant(to vtop.NodeName, ranges ...vtop.Range) vtop.Epoch {
 	c.t.Helper()
 	cmd := &fsm.GrantLeases{}
@@ -392,7 +390,7 @@ func (c *cluster) lead(to vtop.NodeName, ranges ...vtop.Range) vtop.Epoch {
 	return epoch
 }
 
-// await looks again and again until ok.
+// await polls until ok returns true.
 func (c *cluster) await(what string, ok func() bool) {
 	c.t.Helper()
 	deadline := time.Now().Add(patience)

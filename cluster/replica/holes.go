@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// mendFirst and mendLast bound the pause between two attempts to repair the holes of one replica.
-	mendFirst, mendLast = 10 * time.Second, 10 * time.Minute
+	// fillPauseMin and fillPauseMax bound the pause between two attempts to repair the holes of one replica.
+	fillPauseMin, fillPauseMax = 10 * time.Second, 10 * time.Minute
 	// StateDamaged is the state of a replica with holes. LogEnds also reports it to other nodes.
 	StateDamaged = "damaged"
 )
@@ -28,8 +28,8 @@ type holeFiller struct {
 	mu    iolock.Mutex // allows one round at a time
 }
 
-// Damaged is told by the store what it found damaged or gone; it does not block. A hole is mended, a lost replica
-// handed in.
+// Damaged is called by the store when it finds damaged or missing files. The engine then requests a repair for a hole,
+// or reports a lost replica. Damaged does not block.
 func (e *Engine) Damaged(d storage.Damage) {
 	if !d.Hole {
 		e.slow.add(d.Range)
@@ -38,21 +38,21 @@ func (e *Engine) Damaged(d storage.Damage) {
 	e.holes.found.Send()
 }
 
-// run looks at the holes of this node's replicas when one was found, and with every round of the duties.
+// run calls fill whenever the store finds a hole. Every round of the duties calls fill too.
 func (h *holeFiller) run() {
 	for {
 		select {
 		case <-h.found:
-			h.mend(h.ctx)
+			h.fill(h.ctx)
 		case <-h.ctx.Done():
 			return
 		}
 	}
 }
 
-// mend goes through the replicas of this node that have holes (I9): where this node leads and another voter is whole,
-// the lease goes there; and a repair job is asked for that fetches the missing segments alone.
-func (h *holeFiller) mend(ctx context.Context) {
+// fill requests a repair job for each replica of this node that has holes (I9). The job fetches only the missing
+// segments. If this node leads the range and another voter is healthy, fill also releases the lease.
+func (h *holeFiller) fill(ctx context.Context) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !h.caughtUp() {
@@ -65,31 +65,31 @@ func (h *holeFiller) mend(ctx context.Context) {
 		}
 		info := log.Info()
 		if info.State != storage.StateHoles {
-			s.mended = mending{}
+			s.fillBackoff = fillBackoff{}
 			continue
 		}
 		st := h.machine.State()
 		rg, mine, ok := h.mine(st, s.r)
-		if !ok || !mine.CanVote() || log.ReplicaID() != mine.ID || time.Now().Before(s.mended.due) {
+		if !ok || !mine.CanVote() || log.ReplicaID() != mine.ID || time.Now().Before(s.fillBackoff.due) {
 			continue
 		}
 		if ld := s.leading.Load(); ld != nil {
-			h.handOver(ctx, rg, ld, info.Reason)
+			h.yieldLease(ctx, rg, ld, info.Reason)
 		}
-		h.askMending(ctx, st, rg, info.Reason)
-		s.mended.due = time.Now().Add(wait.Pause(s.mended.tries, mendFirst, mendLast))
-		s.mended.tries++
+		h.requestRepair(ctx, st, rg, info.Reason)
+		s.fillBackoff.due = time.Now().Add(wait.Pause(s.fillBackoff.tries, fillPauseMin, fillPauseMax))
+		s.fillBackoff.tries++
 	}
 }
 
-// mending counts the attempts to have one replica mended. It belongs to Engine.mend.
-type mending struct {
+// fillBackoff counts the attempts to repair the holes of one replica.
+type fillBackoff struct {
 	tries int
 	due   time.Time
 }
 
-// askMending asks for a repair job that fills this node's holes, unless there is one.
-func (h *holeFiller) askMending(ctx context.Context, st *fsm.State, rg *fsm.Range, why string) {
+// requestRepair requests a repair job that fills this node's holes, unless one is active or healing is paused.
+func (h *holeFiller) requestRepair(ctx context.Context, st *fsm.State, rg *fsm.Range, why string) {
 	if _, ok := st.ActiveRepair(rg.ID, h.self); ok || st.Heal().Paused {
 		return
 	}
@@ -107,27 +107,28 @@ func (h *holeFiller) askMending(ctx context.Context, st *fsm.State, rg *fsm.Rang
 		err = out.Items[0].Err()
 	}
 	if err != nil {
-		h.log.Warn("damaged segments are not mended yet", "range", st.RangeName(rg.ID), "error", err)
+		h.log.Warn("cannot request the repair of damaged segments", "range", st.RangeName(rg.ID), "error", err)
 		return
 	}
-	h.log.Info("damaged segments are to be fetched again", "range", st.RangeName(rg.ID), "repair", out.Items[0].Repair)
+	h.log.Info("requested the repair of damaged segments", "range", st.RangeName(rg.ID), "repair", out.Items[0].Repair)
 }
 
-// handOver gives the lease back if another voter that follows says of itself that it is whole.
-func (h *holeFiller) handOver(ctx context.Context, rg *fsm.Range, ld *leadership, why string) {
+// yieldLease releases the lease if another voter follows and reports that it is healthy.
+func (h *holeFiller) yieldLease(ctx context.Context, rg *fsm.Range, ld *leadership, why string) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	live := ld.live(false)
 	for _, rep := range rg.Voters() {
-		if rep.ID == ld.self || !rep.CanVote() || !live[rep.ID] || !h.saysWhole(ctx, rg.ID, rep) {
+		if rep.ID == ld.self || !rep.CanVote() || !live[rep.ID] || !h.reportsHealthy(ctx, rg.ID, rep) {
 			continue
 		}
-		ld.slot.giveUp(ld.epoch, fmt.Errorf("%w: replica %d on %q is whole: %s", vtop.ErrDamaged, rep.ID, rep.Node, why))
+		ld.slot.giveUp(ld.epoch,
+			fmt.Errorf("%w: replica %d on %q is healthy and can lead instead: %s", vtop.ErrDamaged, rep.ID, rep.Node, why))
 		return
 	}
 }
 
-func (h *holeFiller) saysWhole(ctx context.Context, r vtop.Range, rep fsm.Replica) bool {
+func (h *holeFiller) reportsHealthy(ctx context.Context, r vtop.Range, rep fsm.Replica) bool {
 	resp, err := h.cfg.Network.LogEnds(ctx, rep.Node, &peerpb.LogEndsRequest{
 		Items: []*peerpb.LogEndsItem{{Range: transport.RangeTo(r), ReplicaId: uint64(rep.ID)}},
 	})

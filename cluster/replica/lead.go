@@ -16,58 +16,59 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// maxPending bounds the batches of one range that wait for their acknowledgement (I13). Beyond it Append answers
+// maxPending limits the batches of one range that wait for their acknowledgement (I13). Beyond it, Append fails with
 // vtop.ErrOverloaded.
 const maxPending = 16384
 
-// leadership is one epoch of one range that this process leads. It begins when StartEpoch is applied and ends with
-// the lease; its context ends with it, the cause being the error that ended it. It is never used again.
+// leadership is one epoch of one range that this process leads. It begins when StartEpochs is applied and ends with the
+// lease. Its context is then cancelled with the error that ended it. A leadership is never reused.
 type leadership struct {
 	slot  *slot
 	r     vtop.Range
 	epoch vtop.Epoch
-	start vtop.Offset // where the epoch began to serve
+	start vtop.Offset // first offset of the epoch
 	self  vtop.ReplicaID
 	log   *storage.Log
-	index uint64 // applied when it began: a follower that has applied as much knows of the epoch
+	index uint64 // Raft index at the start; a follower that has applied it knows the epoch
 	ctx   context.Context
 	end   context.CancelCauseFunc
 
 	// visible is the high watermark; it only rises. Written under mu.
 	visible atomic.Int64
-	// flows are the replicas fed; the slice is replaced, never edited. Written under mu.
+	// flows has one entry per follower. The slice is replaced under mu, never modified.
 	flows atomic.Pointer[[]*flow]
-	// registering has room for the one goroutine that computes roots and proposes segments.
+	// registering is a semaphore: only one goroutine at a time computes root hashes and proposes segments.
 	registering chan struct{}
 	repairs     repairWatch
 
 	mu       sync.Mutex
 	ended    error
-	book     *protocol.Leading
+	quorum   *protocol.Leading
 	all      waitList // acks=all
 	one      waitList // acks=1
 	change   *voterChange
-	reported fsm.FloorReport // what the state machine was told last
+	reported fsm.FloorReport // the last report that the state machine accepted
 }
 
-// lead opens a leadership. The log is reconciled, durable up to start, and the metadata has started the epoch.
+// lead creates a leadership. The metadata must have started the epoch, and the log must be reconciled and durable up to
+// the epoch's start.
 func (s *slot) lead(rg *fsm.Range, self vtop.ReplicaID, log *storage.Log, index uint64) (*leadership, error) {
 	start, _ := rg.Epochs.Last()
-	book, err := protocol.Lead(rg.Lease.Epoch, start.Start, self, membersOf(rg), s.knownHighWatermark(rg.Floor))
+	quorum, err := protocol.Lead(rg.Lease.Epoch, start.Start, self, membersOf(rg), s.knownHighWatermark(rg.Floor))
 	if err != nil {
 		return nil, err
 	}
 	l := &leadership{slot: s, r: s.r, epoch: rg.Lease.Epoch, start: start.Start, self: self, log: log, index: index,
-		book:        book,
+		quorum:      quorum,
 		registering: make(chan struct{}, 1)}
 	l.ctx, l.end = context.WithCancelCause(s.engine.ctx)
-	l.visible.Store(int64(book.HighWatermark()))
+	l.visible.Store(int64(quorum.HighWatermark()))
 	l.flows.Store(new([]*flow))
 	return l, nil
 }
 
-// membersOf reads who counts from the applied state. A lost voter is in the set, since it counts in the quorum's size,
-// but what it says counts for nothing (I10).
+// membersOf returns the voters and learners in the applied state. A lost voter still counts towards the size of the
+// quorum, but its acknowledgements are ignored (I10).
 func membersOf(rg *fsm.Range) protocol.Members {
 	var voters, learners, lost []vtop.ReplicaID
 	for _, rep := range rg.Replicas {
@@ -87,12 +88,12 @@ func membersOf(rg *fsm.Range) protocol.Members {
 // highWatermark is the offset below which everything is durable on a majority.
 func (l *leadership) highWatermark() vtop.Offset { return vtop.Offset(l.visible.Load()) }
 
-// settled reports whether the high watermark has reached the epoch's start, so that an end offset told now is not
-// below one that an earlier leader told (I7).
+// settled reports whether the high watermark has reached the epoch's start. From then on, it cannot be below an end
+// offset that an earlier leader returned (I7).
 func (l *leadership) settled() bool { return l.highWatermark() >= l.start }
 
-// admit has done answered when the batch [base, last] is safe enough for acks. The batch is in the log already. A
-// recognised duplicate comes by the same door and waits as its original would.
+// admit calls done when the batch [base, last], which is already in the log, is as durable as acks requires. A
+// duplicate batch takes the same path and waits as long as the original would.
 func (l *leadership) admit(base, last vtop.Offset, acks int16, done func(vtop.AppendResult)) {
 	now := time.Now()
 	w := waiter{base: base, last: last, since: now, expires: now.Add(l.slot.engine.cfg.AckTimeout), done: done}
@@ -101,11 +102,11 @@ func (l *leadership) admit(base, last vtop.Offset, acks int16, done func(vtop.Ap
 	case l.ended != nil:
 		err := l.ended
 		l.mu.Unlock()
-		done(vtop.AppendResult{Base: base, LogStart: -1, Err: err}) // it is in the log: its fate is unknown
+		done(vtop.AppendResult{Base: base, LogStart: -1, Err: err}) // the batch is in the log: the outcome is unknown
 		return
 	case acks == 1 && last >= l.log.Durable():
 		l.one.add(w)
-	case acks != 1 && l.book.Verdict(protocol.Pending{Epoch: l.epoch, End: last + 1}) == protocol.Wait:
+	case acks != 1 && l.quorum.Verdict(protocol.Pending{Epoch: l.epoch, End: last + 1}) == protocol.Wait:
 		l.all.add(w)
 	default:
 		l.mu.Unlock()
@@ -122,8 +123,8 @@ func (l *leadership) full() bool {
 	return l.all.len() >= maxPending || l.one.len() >= maxPending
 }
 
-// acknowledge notes that replica id has everything below end durable under this epoch, moves the high watermark by
-// the majority rule, and answers what became safe. Ends that go back are old news and change nothing (A7).
+// acknowledge records that replica id is durable up to end in this epoch. It advances the high watermark by the
+// majority rule and answers the batches that are now safe. An end below an earlier one is stale and ignored (A7).
 func (l *leadership) acknowledge(id vtop.ReplicaID, end vtop.Offset) {
 	var room [32]waiter
 	l.mu.Lock()
@@ -131,7 +132,7 @@ func (l *leadership) acknowledge(id vtop.ReplicaID, end vtop.Offset) {
 		l.mu.Unlock()
 		return
 	}
-	moved := l.book.Acknowledge(l.epoch, id, end)
+	moved := l.quorum.Acknowledge(l.epoch, id, end)
 	ready := room[:0]
 	if id == l.self {
 		ready = l.one.below(end, ready)
@@ -143,15 +144,15 @@ func (l *leadership) acknowledge(id vtop.ReplicaID, end vtop.Offset) {
 	l.answer(ready, moved)
 }
 
-// raiseLocked publishes the book's high watermark and takes out what it covers.
+// raiseLocked publishes the quorum's high watermark and moves the waiters below it to ready.
 func (l *leadership) raiseLocked(ready []waiter) []waiter {
-	l.visible.Store(int64(l.book.HighWatermark()))
+	l.visible.Store(int64(l.quorum.HighWatermark()))
 	return l.all.below(l.highWatermark(), ready)
 }
 
-// answer completes waiters; no lock may be held. What became safe is told under a lease that is still held: a process
-// that slept, and finds in its sockets what followers acknowledged before, acknowledges nothing once its deadline has
-// passed. The records are where they are; the client asks the next leader.
+// answer completes waiters; the caller must hold no lock. It reports success only while the lease is held. A process
+// that was paused may find old acknowledgements in its sockets, and must not act on them after its lease deadline. The
+// records stay in the log, and the client retries with the next leader.
 func (l *leadership) answer(ready []waiter, moved bool) {
 	if len(ready) > 0 {
 		start := l.log.Start()
@@ -168,8 +169,8 @@ func (l *leadership) answer(ready []waiter, moved bool) {
 	}
 }
 
-// stop ends the leadership: its context, and every batch that still waits, with an error that tells the client to
-// look for the next leader. It waits for nothing and may be called twice.
+// stop ends the leadership. It cancels the context and fails all waiting batches with an error that makes the client
+// look for the next leader. It does not block and may be called twice.
 func (l *leadership) stop(cause error) {
 	l.mu.Lock()
 	if l.ended != nil {
@@ -191,7 +192,7 @@ func (l *leadership) stop(cause error) {
 	l.slot.engine.watches.moved(l.r)
 }
 
-// expire answers the batches whose time is over: the outcome is unknown.
+// expire fails the batches that have timed out. Their outcome is unknown.
 func (l *leadership) expire(now time.Time) {
 	l.mu.Lock()
 	late := l.one.expired(now, l.all.expired(now, nil))
@@ -203,26 +204,26 @@ func (l *leadership) expire(now time.Time) {
 	}
 }
 
-// kick tells the senders that the log has grown.
-func (l *leadership) kick() {
+// wakeFlows notifies the flows that the log has grown.
+func (l *leadership) wakeFlows() {
 	for _, f := range *l.flows.Load() {
 		f.peer.ready(f)
 	}
 }
 
-// applied takes over what the applied state says of the range's replicas: who counts, and who is to be fed.
+// applied updates the quorum and the flows from the range's replicas in the applied state.
 func (l *leadership) applied(rg *fsm.Range) {
 	l.mu.Lock()
 	if l.ended != nil {
 		l.mu.Unlock()
 		return
 	}
-	moved := l.book.Applied(membersOf(rg))
+	moved := l.quorum.Applied(membersOf(rg))
 	var ready []waiter
 	if moved {
 		ready = l.raiseLocked(nil)
 	}
-	dropped := l.refeedLocked(rg)
+	dropped := l.updateFlowsLocked(rg)
 	l.mu.Unlock()
 	for _, f := range dropped {
 		f.peer.drop(f)
@@ -230,9 +231,8 @@ func (l *leadership) applied(rg *fsm.Range) {
 	l.answer(ready, moved)
 }
 
-// refeedLocked makes the flows those of the replicas that are neither lost nor this one, and returns the flows that are
-// no longer wanted.
-func (l *leadership) refeedLocked(rg *fsm.Range) (dropped []*flow) {
+// updateFlowsLocked keeps one flow for each other replica that is not lost. It returns the flows to drop.
+func (l *leadership) updateFlowsLocked(rg *fsm.Range) (dropped []*flow) {
 	old := *l.flows.Load()
 	kept := make([]*flow, 0, len(rg.Replicas))
 	for _, f := range old {
@@ -247,14 +247,14 @@ func (l *leadership) refeedLocked(rg *fsm.Range) (dropped []*flow) {
 			slices.ContainsFunc(kept, func(f *flow) bool { return f.replica == rep.ID }) {
 			continue
 		}
-		kept = append(kept, l.slot.engine.sender.peerOf(rep.Node).feed(l, rep.ID))
+		kept = append(kept, l.slot.engine.sender.peerOf(rep.Node).addFlow(l, rep.ID))
 	}
 	l.flows.Store(&kept)
 	return dropped
 }
 
-// fits checks what a follower says of its reconciled log: it must be a prefix of this one.
-func (l *leadership) fits(end, durable vtop.Offset, runs []vtop.EpochRun) error {
+// checkPrefix checks that a follower's reconciled log is a prefix of the leader's log.
+func (l *leadership) checkPrefix(end, durable vtop.Offset, runs []vtop.EpochRun) error {
 	own := l.log.End()
 	if end > own || durable > end {
 		return fmt.Errorf("follower ends at %d (durable %d), the leader's log ends at %d: it was not reconciled", end,
@@ -262,7 +262,7 @@ func (l *leadership) fits(end, durable vtop.Offset, runs []vtop.EpochRun) error 
 	}
 	mine := l.log.Runs()
 	for i, run := range runs {
-		// the last: a hole there
+		// NoEpoch marks a hole in the follower's log.
 		if run.Start >= end || len(mine) == 0 || run.Start < mine[0].Start || run.Epoch == vtop.NoEpoch {
 			continue
 		}
@@ -271,7 +271,7 @@ func (l *leadership) fits(end, durable vtop.Offset, runs []vtop.EpochRun) error 
 			last = runs[i+1].Start - 1
 		}
 		for _, at := range [2]vtop.Offset{run.Start, last} {
-			if e := epochAt(mine, at); at >= mine[0].Start && e != run.Epoch && e != vtop.NoEpoch { // or a hole here
+			if e := epochAt(mine, at); at >= mine[0].Start && e != run.Epoch && e != vtop.NoEpoch { // NoEpoch: a local hole
 				return fmt.Errorf("follower has epoch %d at offset %d, the leader has epoch %d: it was not reconciled", run.Epoch,
 					at, e)
 			}
@@ -280,19 +280,19 @@ func (l *leadership) fits(end, durable vtop.Offset, runs []vtop.EpochRun) error 
 	return nil
 }
 
-// mayFeed checks what a replica says of its log before it is fed: it must be a prefix of the leader's, and hold all
-// that the replica acknowledged in this epoch. No lock of a peer may be held.
-func (l *leadership) mayFeed(id vtop.ReplicaID, m *peerpb.FollowOK) error {
+// checkFollower checks a follower's log before replication starts. The log must be a prefix of the leader's, and
+// contain everything that the follower acknowledged in this epoch. The caller must not hold a peer's lock.
+func (l *leadership) checkFollower(id vtop.ReplicaID, m *peerpb.FollowOK) error {
 	runs, err := transport.RunsFrom(m.Runs)
 	if err != nil {
 		return err
 	}
-	if err := l.fits(vtop.Offset(m.End), vtop.Offset(m.Durable), runs); err != nil {
+	if err := l.checkPrefix(vtop.Offset(m.End), vtop.Offset(m.Durable), runs); err != nil {
 		return err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.book.Resume(id, vtop.Offset(m.End), l.log.Start())
+	return l.quorum.Resume(id, vtop.Offset(m.End), l.log.Start())
 }
 
 // epochAt returns the epoch of the record at o in a log of these runs.
@@ -307,8 +307,8 @@ func epochAt(runs []vtop.EpochRun, o vtop.Offset) vtop.Epoch {
 	return epoch
 }
 
-// deposed ends a leadership because another node knows of a later epoch. This node's own metadata may not show it for a
-// while: a full disk takes no entry of Raft's log, for example.
+// deposed ends the leadership because another node knows a later epoch. This node may not apply that epoch for a while,
+// for example if its disk is too full to write the Raft log.
 func (l *leadership) deposed(granted vtop.Epoch, by vtop.NodeName) {
 	s := l.slot
 	if s.leading.Load() != l {
@@ -321,8 +321,8 @@ func (l *leadership) deposed(granted vtop.Epoch, by vtop.NodeName) {
 		vtop.ErrFenced, granted, by))
 }
 
-// live returns the replicas that follow this leadership now, itself among them: connected, and reconciled under its
-// epoch. caughtUp leaves out those that still copy what the log held before they connected.
+// live returns the leader's replica and the followers that are connected and reconciled in this epoch. If caughtUp is
+// set, it omits followers that are still copying records from before they connected.
 func (l *leadership) live(caughtUp bool) map[vtop.ReplicaID]bool {
 	out := map[vtop.ReplicaID]bool{l.self: true}
 	for _, f := range *l.flows.Load() {

@@ -17,7 +17,7 @@ type link struct {
 	r       vtop.Range
 	replica vtop.ReplicaID
 	epoch   vtop.Epoch
-	index   uint64 // to be applied before the request is judged
+	index   uint64 // Raft index to apply before deciding on the request
 
 	// log is set before active becomes true.
 	log    *storage.Log
@@ -29,10 +29,10 @@ type link struct {
 	reset  *peerpb.Reset
 }
 
-// park leaves a request for the slow worker, which judges it when the applied state is far enough. A newer one takes
-// the place of an older one: the leader has asked again. One of a lower epoch than the one that waits is refused at
-// once: a deposed leader that has not heard of it, since its disk hangs, asks over and over, and would push out the
-// request of the present one, which asks once and waits for the answer. Whichever is pushed out is told so.
+// park stores a Follow request for the slow worker, which decides on it once this node has applied its Raft index.
+//
+// A new request replaces the stored one, unless its epoch is lower. A deposed leader whose disk hangs keeps asking, and
+// must not displace the current leader, which asks once and then waits. The request that loses is refused immediately.
 func (s *slot) park(f *link) {
 	s.mu.Lock()
 	out := s.parked
@@ -46,7 +46,7 @@ func (s *slot) park(f *link) {
 	}
 	s.mu.Unlock()
 	if out != nil {
-		out.session.refuse(out, fmt.Errorf("%w: another request to follow range %s waits to be judged", vtop.ErrNotReady,
+		out.session.refuse(out, fmt.Errorf("%w: another request to follow range %s is pending", vtop.ErrNotReady,
 			s.r))
 	}
 }
@@ -73,14 +73,14 @@ func (f *link) gone() bool {
 	return f.over || f.session.closed
 }
 
-// append takes one frame of batches into the log. It runs on the session's reading goroutine and touches memory only.
+// append appends one frame of batches to the log. It runs on the session's reading goroutine and does no disk I/O.
 func (f *link) append(a transport.Append, batches []byte) error {
 	end, err := f.log.AppendFollow(f.epoch, vtop.FenceFollow, a.SegmentBase, batches)
 	if err != nil {
 		return err
 	}
 	if s := f.session.receiver.slots.get(f.r, false); s != nil {
-		s.tell(f.epoch, min(a.HighWatermark, end))
+		s.noteCommitted(f.epoch, min(a.HighWatermark, end))
 	}
 	return nil
 }

@@ -10,9 +10,8 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// A node restarts, takes the lease back, and its disk is so busy that no slow step gets its turn. Records that
-// DeleteRecords has deleted must not be served, not even by the first answer: the log start of the metadata holds, not
-// the one on disk (I7).
+// A node restarts and gets the lease back while its disk is so busy that no slow step runs. Even its first response
+// must not contain deleted records: the log start in the metadata applies, not the one on disk (I7).
 func TestLead_AppliedLogStartHoldsFromTheFirstAnswer(t *testing.T) {
 	var held atomic.Bool // the node that starts has not caught up yet
 	c := newCluster(t, 3, slowWorkers+1, withConfig(func(_ vtop.NodeName, cfg *Config) {
@@ -31,7 +30,7 @@ func TestLead_AppliedLogStartHoldsFromTheFirstAnswer(t *testing.T) {
 	c.kill("a")
 	held.Store(true)
 	a := c.start("a")
-	for i := range slowWorkers { // the workers take the ranges in their order, and each waits for a disk
+	for i := range slowWorkers { // block all workers on the disk; they take the ranges in order
 		s := a.engine.slots.get(c.r(i), true)
 		s.slow.Lock()
 		t.Cleanup(s.slow.Unlock)

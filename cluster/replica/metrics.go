@@ -2,27 +2,27 @@ package replica
 
 import "sync/atomic"
 
-// metrics are counters since the start.
+// metrics count events since the engine started.
 type metrics struct {
 	appends, cuts, storageFailures, noSpace atomic.Uint64
 }
 
-// Metrics is a snapshot of what the engine counts and holds.
+// Metrics is a snapshot of the engine's counters and gauges.
 type Metrics struct {
 	// Leading, Following, Promoting, Lost and Failed count the ranges in that role.
 	Leading, Following, Promoting, Lost, Failed int
-	// Waiting is the number of batches whose acknowledgement is awaited.
+	// Waiting is the number of batches that wait for their acknowledgement.
 	Waiting int
-	// Appends counts batches admitted; SentBytes what went to followers.
+	// Appends counts admitted batches. SentBytes counts the bytes sent to followers.
 	Appends, SentBytes uint64
-	// Cuts counts divergent suffixes cut, Resets logs begun again, StorageFailures failed writes and syncs, NoSpace
-	// batches refused for want of space, Rebuilds connections torn down because a replica made no progress.
+	// Cuts counts truncations of divergent records. Resets counts logs that restarted at the log start. StorageFailures
+	// counts failed writes and fsyncs. NoSpace counts batches refused because the disk was full. Rebuilds counts
+	// connections that were closed because a follower made no progress.
 	Cuts, Resets, StorageFailures, NoSpace, Rebuilds uint64
-	// UnderReplicated counts led ranges of which a voter is lost, does not follow, or has not acknowledged the high
-	// watermark.
+	// UnderReplicated counts the ranges led by this node in which a voter is lost, does not follow, or has not
+	// acknowledged the high watermark.
 	UnderReplicated int
-	// FollowerMissing counts the led ranges with a voter that is not following. Unlike UnderReplicated, it stays 0 on
-	// a healthy cluster under load.
+	// Metrics returns a snapshot. Its cost grows with the number of ranges.
 	FollowerMissing int
 }
 
@@ -70,10 +70,10 @@ func (l *leadership) followerHealth() (missing, behind bool) {
 	live := l.live(false)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	marks := l.book.Marks()
-	for _, id := range l.book.Voters().Present {
+	marks := l.quorum.Marks()
+	for _, id := range l.quorum.Voters().Present {
 		missing = missing || !live[id]
-		behind = behind || marks.Of(id) < l.book.HighWatermark()
+		behind = behind || marks.Of(id) < l.quorum.HighWatermark()
 	}
 	return missing, behind
 }

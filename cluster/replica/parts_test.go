@@ -13,7 +13,7 @@ import (
 func TestWaitList_AnswersInOrderOfOffsets(t *testing.T) {
 	rng := rand.New(rand.NewPCG(7, 7))
 	var list waitList
-	var slow []vtop.Offset // the obvious twin
+	var slow []vtop.Offset // a naive reference implementation
 	for range 5000 {
 		if rng.IntN(3) > 0 {
 			last := vtop.Offset(rng.IntN(1000))
@@ -36,13 +36,13 @@ func TestWaitList_AnswersInOrderOfOffsets(t *testing.T) {
 		}
 		for i := range got {
 			if got[i].last != want[i] {
-				t.Fatalf("below %d: %d is answered where %d is due", end, got[i].last, want[i])
+				t.Fatalf("below %d: %d was answered, want %d", end, got[i].last, want[i])
 			}
 		}
 	}
 }
 
-func TestWaitList_ExpiresOnlyWhatIsLate(t *testing.T) {
+func TestWaitList_ExpiresOnlyLateWaiters(t *testing.T) {
 	var list waitList
 	now := time.Now()
 	for i := range 10 {
@@ -56,7 +56,7 @@ func TestWaitList_ExpiresOnlyWhatIsLate(t *testing.T) {
 	}
 }
 
-func TestSentQueue_CountsWhatIsOnItsWay(t *testing.T) {
+func TestSentQueue_CountsBytesInFlight(t *testing.T) {
 	var q sentQueue
 	for i := range 1000 {
 		q.push(vtop.Offset(i+1), 10)
@@ -73,15 +73,15 @@ func TestSentQueue_CountsWhatIsOnItsWay(t *testing.T) {
 	}
 }
 
-// A range is with one worker at a time, and a change made meanwhile brings it back: no wake-up is lost (G7).
-func TestWork_OneWorkerARangeAndNothingLost(t *testing.T) {
+// Only one worker has a range at a time, and a change during its work queues the range again (G7).
+func TestWork_OneWorkerPerRangeAndNoLostWakeUp(t *testing.T) {
 	w := newWork()
 	ranges := make([]vtop.Range, 8)
 	for i := range ranges {
 		ranges[i].Index = int32(i)
 	}
 	var mu sync.Mutex
-	busy, wanted, seen := map[vtop.Range]bool{}, map[vtop.Range]int{}, map[vtop.Range]int{}
+	busy, requested, seen := map[vtop.Range]bool{}, map[vtop.Range]int{}, map[vtop.Range]int{}
 	var workers, adders sync.WaitGroup
 	for range 4 {
 		workers.Go(func() {
@@ -95,7 +95,7 @@ func TestWork_OneWorkerARangeAndNothingLost(t *testing.T) {
 					t.Errorf("two workers have range %d", r.Index)
 				}
 				busy[r] = true
-				seen[r] = wanted[r]
+				seen[r] = requested[r]
 				mu.Unlock()
 				mu.Lock()
 				busy[r] = false
@@ -109,7 +109,7 @@ func TestWork_OneWorkerARangeAndNothingLost(t *testing.T) {
 			for range 2000 {
 				r := ranges[rand.IntN(len(ranges))]
 				mu.Lock()
-				wanted[r]++
+				requested[r]++
 				mu.Unlock()
 				w.add(r)
 			}
@@ -120,12 +120,12 @@ func TestWork_OneWorkerARangeAndNothingLost(t *testing.T) {
 	for settled := false; !settled; {
 		mu.Lock()
 		settled = true
-		for r, n := range wanted {
+		for r, n := range requested {
 			settled = settled && seen[r] == n
 		}
 		mu.Unlock()
 		if time.Now().After(deadline) {
-			t.Fatalf("lost: wanted %v, seen %v", wanted, seen)
+			t.Fatalf("lost a wake-up: want %v, seen %v", requested, seen)
 		}
 		time.Sleep(time.Millisecond)
 	}
@@ -143,7 +143,7 @@ func TestWatches_WakeOnceAndStop(t *testing.T) {
 	<-wake
 	select {
 	case <-wake:
-		t.Fatal("woken twice for one look")
+		t.Fatal("two wake-ups were queued, want one")
 	default:
 	}
 	stop()

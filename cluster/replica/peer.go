@@ -17,9 +17,9 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// peer is this node's one connection for feeding another node's replicas, whatever their number. Two goroutines run
-// it while there is a flow: one sends, one receives. Ranges with something to send wait in a queue and take turns, a
-// frame each, so that a range that is far behind does not hold up the others.
+// peer is the single connection over which this node replicates all its ranges to one other node. While it has flows,
+// one goroutine sends and one receives. Flows with data wait in a queue and send one frame per turn, so that a range
+// that is far behind does not delay the others.
 type peer struct {
 	sender *sender
 	node   vtop.NodeName
@@ -27,7 +27,7 @@ type peer struct {
 	ctx    context.Context
 	wake   wait.Signal
 
-	rebuilds atomic.Uint64 // connections torn down because a replica made no progress
+	rebuilds atomic.Uint64 // connections closed because a follower made no progress
 
 	mu       sync.Mutex
 	flows    map[uint32]*flow // by handle
@@ -35,13 +35,13 @@ type peer struct {
 	queue    []*flow
 	head     int
 	inflight int64
-	marks    bool // told high watermarks are to be sent
+	marks    bool // high watermarks need to be sent
 	stream   *transport.Stream
 	downErr  error
 }
 
-// feed makes a flow for one replica and asks it to follow.
-func (p *peer) feed(ld *leadership, id vtop.ReplicaID) *flow {
+// addFlow creates a flow for one replica and asks the replica to follow.
+func (p *peer) addFlow(ld *leadership, id vtop.ReplicaID) *flow {
 	f := &flow{ld: ld, peer: p, replica: id, moved: time.Now()}
 	p.mu.Lock()
 	p.handles++
@@ -53,7 +53,7 @@ func (p *peer) feed(ld *leadership, id vtop.ReplicaID) *flow {
 	return f
 }
 
-// drop ends a flow. The follower learns it from the lease, and by Unfollow when there is a connection.
+// drop ends a flow. The follower notices from the lease, and from an Unfollow frame if it is connected.
 func (p *peer) drop(f *flow) {
 	p.mu.Lock()
 	known := f.state != flowFresh && f.state != flowGone
@@ -62,7 +62,7 @@ func (p *peer) drop(f *flow) {
 	if !known || p.stream == nil {
 		delete(p.flows, f.handle)
 	} else {
-		p.enqueueLocked(f) // to say Unfollow
+		p.enqueueLocked(f) // to send Unfollow
 	}
 	p.mu.Unlock()
 	p.wake.Send()
@@ -97,7 +97,7 @@ func (p *peer) enqueueLocked(f *flow) {
 	p.queue = append(p.queue, f)
 }
 
-// pop takes the next flow out of the queue; nil if there is none or the connection's window is full.
+// pop removes the next flow from the queue. It returns nil if the queue is empty or the connection's window is full.
 func (p *peer) pop() (f *flow, marks bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -116,10 +116,10 @@ func (p *peer) pop() (f *flow, marks bool) {
 	return f, marks
 }
 
-// retry is the pause after a failure that is likely to pass soon. Each goroutine copies it.
+// retry is the backoff after a transient failure. Each goroutine uses its own copy.
 var retry = wait.Backoff{Min: 20 * time.Millisecond, Max: time.Second}
 
-// run keeps a connection while there is anything to feed.
+// run keeps a connection open while the peer has flows.
 func (p *peer) run() {
 	pause := retry
 	for p.awaitFlows() {
@@ -174,7 +174,7 @@ func (p *peer) connect() error {
 		err = cause
 	}
 	if p.ctx.Err() != nil {
-		_ = stream.End(nil) // the connection goes either way
+		_ = stream.End(nil) // the connection is closed even if this fails
 	}
 	stream.Close()
 	<-received
@@ -182,7 +182,7 @@ func (p *peer) connect() error {
 	return err
 }
 
-// lost brings all flows back to their beginning after the connection broke.
+// lost resets all flows after the connection broke.
 func (p *peer) lost(err error) {
 	now := time.Now()
 	p.mu.Lock()
@@ -252,8 +252,8 @@ func (p *peer) answered(frame transport.Frame) error {
 	return nil
 }
 
-// acknowledged counts one acknowledgement. It counts under the epoch of the flow only, and for its replica id: an
-// answer of an earlier life, epoch or connection finds no flow (A7).
+// acknowledged handles one acknowledgement. It counts only for the flow's epoch and replica id. An acknowledgement from
+// an earlier replica, epoch or connection matches no flow (A7).
 func (p *peer) acknowledged(a transport.Ack) {
 	p.mu.Lock()
 	f := p.flows[a.Handle]
@@ -276,7 +276,7 @@ func (p *peer) acknowledged(a transport.Ack) {
 	f.ld.acknowledge(f.replica, a.Durable)
 }
 
-// followed begins to feed a replica that has reconciled its log under the flow's epoch.
+// followed starts sending to a replica that has reconciled its log in the flow's epoch.
 func (p *peer) followed(m *peerpb.FollowOK) {
 	p.mu.Lock()
 	f := p.flows[m.Handle]
@@ -286,9 +286,9 @@ func (p *peer) followed(m *peerpb.FollowOK) {
 		return
 	}
 	end, durable := vtop.Offset(m.End), vtop.Offset(m.Durable)
-	err := f.ld.mayFeed(f.replica, m)
+	err := f.ld.checkFollower(f.replica, m)
 	if errors.Is(err, vtop.ErrReplicaLost) {
-		p.sender.handIn.lost(p.node, fsm.LostReplica{Range: f.ld.r, ReplicaID: f.replica}, err.Error())
+		p.sender.reporter.lost(p.node, fsm.LostReplica{Range: f.ld.r, ReplicaID: f.replica}, err.Error())
 	}
 	p.mu.Lock()
 	if !f.waitsLocked() {
@@ -296,7 +296,8 @@ func (p *peer) followed(m *peerpb.FollowOK) {
 		return
 	}
 	if err != nil {
-		p.log.Error("replica does not fit the leader's log", "range", p.sender.name(f.ld.r), "replica", f.replica, "error",
+		p.log.Error("follower's log does not match the leader's log", "range", p.sender.name(f.ld.r), "replica", f.replica,
+			"error",
 			err)
 		p.pauseLocked(f, err)
 		p.mu.Unlock()
@@ -304,7 +305,7 @@ func (p *peer) followed(m *peerpb.FollowOK) {
 	}
 	p.inflight -= f.inflight.clear()
 	if durable > f.durable {
-		f.refusals = 0 // who follows and takes nothing has refused once more when it refuses the next batch
+		f.refusals = 0 // only progress resets the backoff: a replica may accept Follow and then refuse every batch
 	}
 	f.state, f.next, f.end, f.durable, f.goal = flowLive, end, end, durable, f.ld.log.End()
 	f.moved, f.why = time.Now(), nil
@@ -315,7 +316,7 @@ func (p *peer) followed(m *peerpb.FollowOK) {
 	p.sender.watches.moved(f.ld.r)
 }
 
-// rewound goes on from where the follower's log ends.
+// rewound resumes sending at the follower's log end.
 func (p *peer) rewound(r transport.Rewind) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -329,7 +330,7 @@ func (p *peer) rewound(r transport.Rewind) {
 	p.wake.Send()
 }
 
-// refused asks again later, unless the follower knows that the lease of this leader is over.
+// refused schedules a retry. If the follower knows a later epoch, it ends the leadership instead.
 func (p *peer) refused(m *peerpb.Refuse) {
 	err := transport.RefusalOf(m)
 	p.mu.Lock()

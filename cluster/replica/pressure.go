@@ -8,27 +8,26 @@ import (
 )
 
 const (
-	// pressureFull is how long something of the clients' has to wait for this node's disk or followers for the pressure to
-	// be 100.
+	// pressureFull is how long a client's write must wait for the disk or for followers to give a pressure of 100.
 	pressureFull = 50 * time.Millisecond
-	// pressureAge is how long one look at it is good for.
+	// pressureAge is how long a measurement is cached.
 	pressureAge = 20 * time.Millisecond
-	// pressureActive is what a node says at least that wrote something for clients within the last activeTime, here or for
-	// a leader elsewhere.
+	// pressureActive is the minimum pressure of a node that wrote records within activeTime, as leader or follower.
 	pressureActive = 25
 	activeTime     = time.Second
 )
 
-// Pressure is the last look at how busy the node is with its clients.
+// Pressure measures how busy this node is with its clients.
 type Pressure struct {
 	*env
 
 	mu   sync.Mutex
 	at   time.Time
 	last int
-	// behind are the logs that had something undurable at the last look, with their durable ends and since when.
+	// behind holds the logs that had unsynced data at the last measurement: the durable end, and since when it has not
+	// changed.
 	behind map[vtop.Range]backlog
-	// written is the sum of the durable ends of all logs at the last look, moved when it changed last.
+	// written is the sum of the durable ends of all logs at the last measurement. moved is when it last changed.
 	written vtop.Offset
 	moved   time.Time
 }
@@ -38,9 +37,9 @@ type backlog struct {
 	since   time.Time
 }
 
-// Level says how busy this node is with its clients, from 0 to 100: how long, in parts of 50 ms, the oldest batch
-// waits for its acknowledgement, or a follower's log for the disk; and at least 25 while there are clients at all.
-// Transfers read it and yield. A store that takes no writes is 100.
+// Level returns the client load from 0 to 100; transfers slow down when it is high. It is the longest current wait, of
+// a batch for its acknowledgement or of a log for the disk, as a percentage of 50 ms. It is at least 25 while clients
+// write, and 100 if the store refuses writes.
 func (p *Pressure) Level() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -70,7 +69,7 @@ func (p *Pressure) Level() int {
 			oldest = max(oldest, now.Sub(was.since))
 		}
 	}
-	if written != p.written && now.Sub(p.at) < activeTime { // else nobody knows when
+	if written != p.written && now.Sub(p.at) < activeTime { // after a longer gap, the time of the write is unknown
 		p.moved = now
 	}
 	p.at, p.behind, p.written = now, behind, written
@@ -84,14 +83,14 @@ func (p *Pressure) Level() int {
 	return p.last
 }
 
-// oldest is how long the first of the waiting batches has waited.
+// oldest returns how long the oldest waiting batch has waited.
 func (l *leadership) oldest(now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return max(l.all.age(now), l.one.age(now))
 }
 
-// age is how long the first one has waited; 0 if none does.
+// age returns how long the first waiter has waited, or 0 if the list is empty.
 func (w *waitList) age(now time.Time) time.Duration {
 	if w.len() == 0 {
 		return 0

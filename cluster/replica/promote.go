@@ -15,37 +15,37 @@ import (
 )
 
 const (
-	// promoteChunk is how many ranges one Fence call asks for at most.
+	// promoteChunk is the maximum number of ranges in one Fence call.
 	promoteChunk = 512
-	// promoteParallel is how many chunks are on their way at once: one that waits for a peer does not hold up the others.
+	// promoteParallel is how many chunks run in parallel, so that a chunk that waits for a node does not delay others.
 	promoteParallel = 4
-	// fetchParallel is how many ranges fetch the missing part of their log at once.
+	// fetchParallel is how many ranges fetch their missing records in parallel.
 	fetchParallel = 4
-	// fetchTime bounds the fetch of one range's missing part; what was fetched stays for the next attempt.
+	// fetchTime limits one range's fetch of missing records. The next attempt keeps the records fetched so far.
 	fetchTime = 30 * time.Second
 )
 
-// promotionState is the list of steps from a lease to its start.
+// promotionState is a step between the grant of a lease and the start of its epoch.
 type promotionState uint8
 
 const (
-	promoteAsk   promotionState = iota // the voters are to be asked, or asked again
-	promoteFetch                       // a majority has promised; the longest log is another's
-	promoteStart                       // StartEpoch is to be proposed
-	promoteDone                        // proposed and taken; the applied state begins the leadership
+	promoteAsk   promotionState = iota // ask the voters for their promises
+	promoteFetch                       // a majority has promised; another voter has the longest log
+	promoteStart                       // propose StartEpochs
+	promoteDone                        // accepted; the leadership begins when it is applied
 	promoteOver                        // the lease moved, or was given up
 )
 
-// promotion is one lease of this process on its way to serve. One chunk at a time works on it.
+// promotion is a lease of this process whose epoch has not started yet. It is in at most one chunk at a time.
 type promotion struct {
 	slot   *slot
 	r      vtop.Range
 	lease  vtop.Lease
 	grant  uint64
 	self   vtop.ReplicaID
-	nodes  map[vtop.ReplicaID]vtop.NodeName // voters that can vote, this one too
+	nodes  map[vtop.ReplicaID]vtop.NodeName // voters that can vote, including this one
 	rule   protocol.Promotion
-	ctx    context.Context // dies with the lease
+	ctx    context.Context // ends with the lease
 	cancel context.CancelCauseFunc
 
 	// Guarded by promoter.mu.
@@ -58,11 +58,11 @@ type promotion struct {
 	why     string
 }
 
-// promoter brings granted leases to their start: it gathers, and asks each peer once for all ranges of a chunk.
+// promoter starts the epochs of granted leases. It groups ranges into chunks and calls each node once per chunk.
 type promoter struct {
 	engine *Engine
 	wake   wait.Signal
-	room   chan struct{} // one entry per chunk on its way
+	room   chan struct{} // one entry per running chunk
 	fetch  chan struct{}
 
 	mu      sync.Mutex
@@ -74,7 +74,8 @@ func newPromoter(e *Engine) *promoter {
 		fetch: make(chan struct{}, fetchParallel), pending: make(map[vtop.Range]*promotion)}
 }
 
-// add notes a lease of this process that is not started. The same lease again changes nothing. kick begins the work.
+// add registers a lease of this process whose epoch has not started. Adding the same lease again has no effect. The
+// work begins when wake is signalled.
 func (p *promoter) add(s *slot, rg *fsm.Range, mine fsm.Replica) {
 	s.mu.Lock()
 	dropped := s.dropped
@@ -109,7 +110,7 @@ func (p *promoter) add(s *slot, rg *fsm.Range, mine fsm.Replica) {
 	s.mu.Unlock()
 }
 
-// run hands out chunks of promotions that are due.
+// run starts a goroutine for each chunk of promotions that are due.
 func (p *promoter) run() {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
@@ -136,8 +137,8 @@ func (p *promoter) run() {
 	}
 }
 
-// due takes out the promotions whose time has come, at most a chunk, and otherwise says when the next one's comes.
-// What the applied state has overtaken is dropped here.
+// due returns up to one chunk of promotions that are due, and the time until the next one is. It drops the promotions
+// that the applied state has made obsolete.
 func (p *promoter) due(now time.Time) (chunk []*promotion, next time.Duration) {
 	st := p.engine.machine.State()
 	next = time.Hour
@@ -169,15 +170,15 @@ func (p *promoter) due(now time.Time) (chunk []*promotion, next time.Duration) {
 
 // fenced is one peer's answer to one Fence call.
 type fenced struct {
-	asked   []*promotion
-	answers []protocol.Answer // one for each of asked, for the replica on that peer
-	told    []vtop.Offset
-	err     error
-	node    vtop.NodeName
+	asked     []*promotion
+	answers   []protocol.Answer // one per entry of asked, for the replica on that node
+	committed []vtop.Offset
+	err       error
+	node      vtop.NodeName
 }
 
-// chunk asks all voters of all its promotions, goes on with each range as soon as a majority of *its* voters has
-// promised, and sets the time of the next attempt for those that came no further.
+// chunk asks the voters of all its promotions. Each range proceeds as soon as a majority of its own voters has
+// promised. Unfinished promotions are scheduled for another attempt.
 func (p *promoter) chunk(chunk []*promotion) {
 	ctx, cancel := context.WithTimeout(p.engine.ctx, p.engine.cfg.FenceTimeout)
 	defer cancel()
@@ -195,7 +196,7 @@ func (p *promoter) chunk(chunk []*promotion) {
 		switch pr.state {
 		case promoteOver:
 			continue
-		case promoteDone: // the applied state takes it out of here; should it not, it is asked again
+		case promoteDone: // due drops it once the start is applied; otherwise it is retried
 			pr.state, pr.due = promoteAsk, now.Add(retry.Max)
 			continue
 		}
@@ -205,7 +206,7 @@ func (p *promoter) chunk(chunk []*promotion) {
 	}
 }
 
-// ask sends one Fence to each node that has a voter of the chunk's ranges, the local one by a plain call.
+// ask sends one Fence request to each node that has a voter of the chunk's ranges. It calls this node directly.
 func (p *promoter) ask(ctx context.Context, chunk []*promotion) (<-chan fenced, int) {
 	byNode := make(map[vtop.NodeName][]*promotion)
 	for _, pr := range chunk {
@@ -213,7 +214,7 @@ func (p *promoter) ask(ctx context.Context, chunk []*promotion) (<-chan fenced, 
 			byNode[node] = append(byNode[node], pr)
 		}
 	}
-	results := make(chan fenced, len(byNode)) // room for all: nobody waits who is not listened to
+	results := make(chan fenced, len(byNode)) // buffered, so that no sender blocks
 	for node, asked := range byNode {
 		go func() {
 			if node == p.engine.self {
@@ -238,7 +239,7 @@ func (p *promoter) askSelf(ctx context.Context, asked []*promotion) fenced {
 	out.err = err
 	for i, a := range promises {
 		out.answers = append(out.answers, answerOf(asked[i].self, asked[i].lease.Epoch, a))
-		out.told = append(out.told, a.told)
+		out.committed = append(out.committed, a.committed)
 	}
 	return out
 }
@@ -264,10 +265,10 @@ func (p *promoter) askPeer(ctx context.Context, node vtop.NodeName, asked []*pro
 	for i, m := range resp.Results {
 		a, err := promisedFrom(m)
 		if err != nil {
-			a = promised{err: err, told: protocol.NoOffset}
+			a = promised{err: err, committed: protocol.NoOffset}
 		}
 		out.answers = append(out.answers, answerOf(ids[i], asked[i].lease.Epoch, a))
-		out.told = append(out.told, a.told)
+		out.committed = append(out.committed, a.committed)
 	}
 	return out
 }
@@ -281,7 +282,7 @@ func (pr *promotion) voterOn(node vtop.NodeName) vtop.ReplicaID {
 	return 0
 }
 
-// take adds one peer's answers and chooses for each range what comes next. It returns those that go on.
+// take records one node's answers and chooses the next step for each range. It returns the promotions that can proceed.
 func (p *promoter) take(f fenced) (next []*promotion) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -294,7 +295,7 @@ func (p *promoter) take(f fenced) (next []*promotion) {
 			continue // decided without this voter
 		}
 		pr.answers = append(dropAnswer(pr.answers, f.answers[i].Replica), f.answers[i])
-		pr.rule.Floor = max(pr.rule.Floor, f.told[i])
+		pr.rule.Floor = max(pr.rule.Floor, f.committed[i])
 		pr.choice = pr.rule.Choose(pr.answers)
 		switch pr.choice.Step {
 		case protocol.StepStart:
@@ -321,7 +322,7 @@ func dropAnswer(answers []protocol.Answer, id vtop.ReplicaID) []protocol.Answer 
 	return out
 }
 
-// advance starts the epochs that are ready in one proposal, and works on the others beside it.
+// advance starts all epochs that are ready with one proposal. It handles the other promotions concurrently.
 func (p *promoter) advance(next []*promotion, later *sync.WaitGroup) {
 	var start []*promotion
 	for _, pr := range next {

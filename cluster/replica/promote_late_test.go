@@ -4,10 +4,10 @@ import (
 	"testing"
 )
 
-// A lease is granted to one node and, before it has started, to another. What the first one's promotion still has to
-// say comes when that node follows already: it must not be told to be in promotion forever, to people and to clients,
-// which would wait for it (seen in chaos).
-func TestPromotion_LateWordOfALeaseThatMoved(t *testing.T) {
+// A lease is granted to one node and, before the epoch starts, to another. The first node's promotion finishes when
+// that node already follows. Its role must not go back to "promoting", or clients would keep waiting for it. The chaos
+// test found this.
+func TestPromotion_LateResultAfterTheLeaseMoved(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	r := c.r(0)
 	c.lead("a", r)
@@ -37,7 +37,7 @@ func TestPromotion_LateWordOfALeaseThatMoved(t *testing.T) {
 		"the grant itself": func() {
 			mine, _ := granted.On("b")
 			b.engine.promoter.add(s, granted, mine)
-			b.engine.dirty.add(r) // the applied state has moved since, and is looked at
+			b.engine.dirty.add(r) // make the engine check the newer applied state
 		},
 		"nothing": func() {},
 	} {
@@ -49,7 +49,7 @@ func TestPromotion_LateWordOfALeaseThatMoved(t *testing.T) {
 		c.awaitSame("a", r)
 		c.await("b to say that it follows, after "+name, func() bool { return role() == RoleFollowing })
 	}
-	// Case: nobody feeds it. It is idle, not in promotion.
+	// Case: no leader connects. The replica is idle, not promoting.
 	b.cutOff("a", "c")
 	c.grant("b", r)
 	c.await("b to be in promotion", func() bool { return role() == RolePromoting })

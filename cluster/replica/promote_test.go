@@ -14,8 +14,8 @@ import (
 	"github.com/vtop-log/vtop/transport"
 )
 
-// A start that was proposed, thought lost, and taken after all, when the candidate's log had meanwhile grown by a
-// longer voter's records: to lead from there would give the offsets above the start a second meaning (I2).
+// A proposal to start an epoch seems lost, but is accepted after the candidate has fetched more records from another
+// voter. Leading with that log would assign the offsets above the start twice (I2).
 func TestPromotion_LateStartBelowTheLogEndIsGivenUp(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	r := c.r(0)
@@ -39,7 +39,7 @@ func TestPromotion_LateStartBelowTheLogEndIsGivenUp(t *testing.T) {
 		if late == nil {
 			late = start
 		}
-		return fmt.Errorf("%w: it is on its way", vtop.ErrTimeout)
+		return fmt.Errorf("%w: the proposal is in flight", vtop.ErrTimeout)
 	})
 	epoch := c.grant("a", r)
 	c.await("the first start to be proposed", func() bool { mu.Lock(); defer mu.Unlock(); return late != nil })
@@ -49,7 +49,7 @@ func TestPromotion_LateStartBelowTheLogEndIsGivenUp(t *testing.T) {
 		t.Fatalf("the test wants a start at 1, have %+v", late.Items)
 	}
 	c.mustPropose(late)
-	c.await("a to give the lease back", func() bool { return c.rangeOf(r).Lease.Holder == "" })
+	c.await("a to release the lease", func() bool { return c.rangeOf(r).Lease.Holder == "" })
 	c.refuse(nil)
 	last.rejoin()
 	if got := c.lead("b", r); got <= epoch {
@@ -61,7 +61,8 @@ func TestPromotion_LateStartBelowTheLogEndIsGivenUp(t *testing.T) {
 	}
 }
 
-// A majority without the committed records leads nothing: the range says why, and who might have the rest (I1).
+// A majority that lacks committed records cannot lead. The range reports why, and which nodes may have the records
+// (I1).
 func TestPromotion_BelowTheFloorStaysUnavailable(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	r := c.r(0)
@@ -70,12 +71,12 @@ func TestPromotion_BelowTheFloorStaysUnavailable(t *testing.T) {
 		c.nodes["c"].mustProduce(r, fmt.Sprint(i))
 	}
 	c.awaitSame("c", r)
-	// The floor alone is reported, not who acknowledged it: else the two would count as lost (TestForgot_…).
+	// Report only the floor, not the replicas that acknowledged it. Otherwise the two would count as lost.
 	rg := c.rangeOf(r)
 	c.mustPropose(&fsm.ReportFloors{Items: []fsm.FloorReport{{Range: r, Epoch: rg.Lease.Epoch, Config: rg.ConfigVersion,
 		Floor: 5, QuorumPosition: 5, LogEnd: 5}}})
-	// Two disks forget the same records below the durable mark: more than the quorum can bear. Here by their machines
-	// alone: the floor says more than they have.
+	// Two disks lose the same durable records, which is more than the quorum tolerates. The floor in the metadata is
+	// then above their log ends.
 	for _, name := range []vtop.NodeName{"a", "b"} {
 		c.kill(name)
 	}
@@ -86,7 +87,7 @@ func TestPromotion_BelowTheFloorStaysUnavailable(t *testing.T) {
 	c.start("b")
 	c.grant("a", r)
 	a := c.nodes["a"]
-	c.await("a to say why", func() bool {
+	c.await("a to report the reason", func() bool {
 		d, err := a.engine.Describe(r)
 		return err == nil && d.Role == RolePromoting && strings.Contains(d.Why, "committed floor 5") &&
 			strings.Contains(d.Why, `on "c"`)
@@ -94,7 +95,7 @@ func TestPromotion_BelowTheFloorStaysUnavailable(t *testing.T) {
 	if err := a.engine.WaitLeading(expired(), r); !errors.Is(err, vtop.ErrNotReady) {
 		t.Fatalf("%v", err)
 	}
-	c.start("c") // the one who has the rest
+	c.start("c") // c has the missing records
 	c.await("the range to be served again", func() bool { return a.engine.Metrics().Leading == 1 })
 	a.mustProduce(r, "after")
 	if got := c.awaitSame("a", r); len(got) != 6 {
@@ -108,8 +109,7 @@ func expired() context.Context {
 	return ctx
 }
 
-// shorten makes the replica of a node that does not run end at offset end, whole and without a trace: as if it had
-// never had the rest.
+// shorten truncates a stopped node's replica at end. The result looks healthy, as if it never had the later records.
 func (c *cluster) shorten(name vtop.NodeName, r vtop.Range, end vtop.Offset) {
 	c.t.Helper()
 	rg := c.rangeOf(r)
@@ -147,7 +147,7 @@ func (freeFence) Hold(_ vtop.Range, _ vtop.Epoch, _ vtop.FenceMode, fn func() er
 	return fn()
 }
 
-// A promise outlives a restart, and a lower epoch is refused forever, naming the promise (I6).
+// A promise survives a restart. A lower epoch is always refused, and the refusal names the promise (I6).
 func TestFence_PromiseOutlivesTheProcess(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	r := c.r(0)
@@ -173,14 +173,14 @@ func TestFence_PromiseOutlivesTheProcess(t *testing.T) {
 	}
 }
 
-// Metadata that went back grants epochs that were promised before: the next grant is above the promise.
+// Metadata that was rolled back grants epochs that were already promised. The next grant must be above the promise.
 func TestPromotion_RenewsAboveAPromise(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	r := c.r(0)
 	c.lead("a", r)
 	c.nodes["a"].mustProduce(r, "x")
 	c.awaitSame("a", r)
-	for _, name := range []vtop.NodeName{"b", "c"} { // promises of a history that the metadata has lost
+	for _, name := range []vtop.NodeName{"b", "c"} { // promises from before the rollback
 		n := c.nodes[name]
 		rep, _ := c.rangeOf(r).On(name)
 		for _, err := range n.store.Promise([]storage.Promise{{Range: r, ReplicaID: rep.ID, Epoch: 40}}) {
@@ -199,7 +199,7 @@ func TestPromotion_RenewsAboveAPromise(t *testing.T) {
 	c.awaitSame("a", r)
 }
 
-// Until a node has caught up it answers no fence and follows nobody.
+// Until a node has caught up, it refuses Fence requests and does not follow.
 func TestEngine_NothingBeforeItHasCaughtUp(t *testing.T) {
 	var ready sync.Map
 	c := newCluster(t, 3, 1, withConfig(func(name vtop.NodeName, cfg *Config) {

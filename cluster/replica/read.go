@@ -13,8 +13,8 @@ import (
 
 func nothing() error { return nil }
 
-// serving returns the leadership that may answer for r now: the lease is held, started, and its deadline has not passed
-// (I7). clientEpoch is what the client believes.
+// serving returns the leadership of r if it may serve clients now: the lease is held, its epoch has started, and its
+// deadline has not passed (I7). clientEpoch is the leader epoch that the client sent.
 func (e *Engine) serving(r vtop.Range, clientEpoch vtop.Epoch) (*leadership, error) {
 	s := e.slots.get(r, false)
 	if s == nil {
@@ -35,28 +35,28 @@ func checkEpoch(r vtop.Range, client, own vtop.Epoch) error {
 	case client == vtop.AnyEpoch || client == own:
 		return nil
 	case client < own:
-		return fmt.Errorf("%w: range %s is at epoch %d, the client named %d", vtop.ErrEpochFenced, r, own, client)
+		return fmt.Errorf("%w: range %s is at epoch %d, but the client sent epoch %d", vtop.ErrEpochFenced, r, own, client)
 	}
-	return fmt.Errorf("%w: range %s is at epoch %d, the client named %d", vtop.ErrEpochUnknown, r, own, client)
+	return fmt.Errorf("%w: range %s is at epoch %d, but the client sent epoch %d", vtop.ErrEpochUnknown, r, own, client)
 }
 
-// checkRead refuses to say anything of an epoch above the leader's own, under which a client has read: somebody led
-// after this holder, which is not yet due to know, and what the client has may be in a log that goes on where this one
-// ends (I7).
+// checkRead refuses a client that has read records of an epoch above this leader's. Another node has led since,
+// although this node's deadline has not passed yet. The client's records may lie beyond the end of this log (I7).
 func checkRead(r vtop.Range, read, own vtop.Epoch) error {
 	if read <= own {
 		return nil
 	}
-	return fmt.Errorf("%w: range %s is at epoch %d, the client has read under %d", vtop.ErrEpochUnknown, r, own, read)
+	return fmt.Errorf("%w: range %s is at epoch %d, but the client has read records of epoch %d", vtop.ErrEpochUnknown, r,
+		own, read)
 }
 
-// notLeading says what this node does with a range instead of leading it.
+// notLeading returns the error for a range that this node does not lead. The error names the node's role.
 func (e *Engine) notLeading(s *slot) error {
 	s.mu.Lock()
 	role, why := s.role, s.why
 	s.mu.Unlock()
 	if role == RolePromoting {
-		return fmt.Errorf("%w: range %s is in promotion here: %s", vtop.ErrNotReady, s.r, why)
+		return fmt.Errorf("%w: this node is still becoming the leader of range %s: %s", vtop.ErrNotReady, s.r, why)
 	}
 	if _, ok := e.machine.State().Range(s.r); !ok {
 		return fmt.Errorf("%w: %s", vtop.ErrUnknownRange, s.r)
@@ -64,15 +64,16 @@ func (e *Engine) notLeading(s *slot) error {
 	return fmt.Errorf("%w: node %q is %s for range %s", vtop.ErrNotLeader, e.self, role, s.r)
 }
 
-// Append admits one checked batch to a range that this node leads. It touches memory only. b is stamped and copied
-// before it returns. done is called exactly once, perhaps before it returns, never under a lock of this package:
+// Append adds one validated batch to a range that this node leads. It does no disk I/O. It writes the offset and epoch
+// into b and copies b before it returns. done is called exactly once, possibly before Append returns, and never under a
+// lock of this package:
 //
-//	acks  0: with the admission;
-//	acks  1: when durable here;
-//	acks -1: when durable on a majority of the voters under the epoch of the admission (I1).
+//	acks  0: when the batch is admitted;
+//	acks  1: when it is durable on this node;
+//	acks -1: when it is durable on a majority of the voters, in the epoch that admitted it (I1).
 //
-// A batch that was admitted and whose epoch ends is answered vtop.ErrNotLeader, one that waits too long
-// vtop.ErrTimeout: in both cases its fate is unknown, and the retry of an idempotent producer is deduplicated.
+// An admitted batch fails with vtop.ErrNotLeader if its epoch ends, and with vtop.ErrTimeout if it waits too long. In
+// both cases the outcome is unknown, and the retry of an idempotent producer is deduplicated.
 func (e *Engine) Append(_ context.Context, r vtop.Range, clientEpoch vtop.Epoch, b batch.Batch, acks int16,
 	done func(vtop.AppendResult)) {
 	refuse := func(err error) { done(vtop.AppendResult{Base: -1, LogStart: -1, Err: err}) }
@@ -106,7 +107,7 @@ func (e *Engine) Append(_ context.Context, r vtop.Range, clientEpoch vtop.Epoch,
 	if dup != nil {
 		base, last = dup.Base, dup.Last
 	} else {
-		ld.kick()
+		ld.wakeFlows()
 		e.metrics.appends.Add(1)
 	}
 	if acks == 0 {
@@ -116,7 +117,7 @@ func (e *Engine) Append(_ context.Context, r vtop.Range, clientEpoch vtop.Epoch,
 	ld.admit(base, last, acks, done)
 }
 
-// appendRefused puts what the log said into a client's words.
+// appendRefused converts an error of the log to the error for the client.
 func (e *Engine) appendRefused(err error) error {
 	switch {
 	case errors.Is(err, vtop.ErrFenced):
@@ -129,9 +130,9 @@ func (e *Engine) appendRefused(err error) error {
 	return err
 }
 
-// Fetch reads whole batches below the high watermark and appends them verbatim to dst: at most spec.MaxBytes, but one
-// at least if spec.AtLeastOne and there is one. Nothing to read yet is no error. The errors are those of package vtop;
-// with vtop.ErrOffsetOutOfRange the watermarks are filled in.
+// Fetch reads complete batches below the high watermark and appends them unchanged to dst. It reads at most
+// spec.MaxBytes, except that with spec.AtLeastOne the first batch may be larger. An empty result is not an error. The
+// errors are those of package vtop; with vtop.ErrOffsetOutOfRange the watermarks are filled in.
 func (e *Engine) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.FetchResult, error) {
 	res := vtop.FetchResult{Dst: dst, HighWatermark: -1, LogStart: -1}
 	ld, err := e.serving(r, spec.ClientEpoch)
@@ -144,16 +145,18 @@ func (e *Engine) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.Fetc
 	hw, start := ld.highWatermark(), ld.log.Start()
 	res.LogStart = start
 	if hw >= ld.start {
-		res.HighWatermark = hw // before that an earlier leader may have shown a higher one (I7)
+		res.HighWatermark = hw // until then, an earlier leader may have returned a higher one (I7)
 	}
 	outside := func(end vtop.Offset) error {
-		return fmt.Errorf("%w: %d is outside %d to %d of range %s", vtop.ErrOffsetOutOfRange, spec.Offset, start, end, r)
+		return fmt.Errorf("%w: offset %d is outside %d to %d of range %s", vtop.ErrOffsetOutOfRange, spec.Offset, start,
+			end, r)
 	}
 	end := ld.log.End()
 	if spec.Offset < start {
 		return res, outside(end)
 	}
-	// told before any end of the log: a client that hears where it parts need not begin again
+	// Check for divergence before checking the log end: a client that learns where it diverged need not reset its
+	// offset.
 	if spec.LastFetchedEpoch >= 0 {
 		if res.Diverging = e.diverging(ld, spec); res.Diverging != nil {
 			return res, nil
@@ -169,7 +172,7 @@ func (e *Engine) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.Fetc
 	got, _, _, err := ld.log.Read(spec.Offset, max(spec.MaxBytes, 1), hw, room)
 	switch {
 	case errors.Is(err, vtop.ErrOffsetOutOfRange) && spec.Offset >= ld.log.Start():
-		return res, nil // between two looks the end moved; the client asks again
+		return res, nil // the log end moved since it was read; the client fetches again
 	case err != nil:
 		return res, err
 	case len(got) > spec.MaxBytes && !spec.AtLeastOne:
@@ -183,11 +186,11 @@ func (e *Engine) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.Fetc
 	return res, nil
 }
 
-// diverging says where the client's log and this one part, nil if they do not.
+// diverging returns where the client's log diverges from this one, or nil.
 func (e *Engine) diverging(ld *leadership, spec vtop.FetchSpec) *vtop.EpochOffset {
 	at := e.epochEnd(ld, spec.LastFetchedEpoch)
 	if at.Epoch < 0 && spec.Offset == ld.log.Start() {
-		return nil // what the client had is below the log start: nothing proves divergence
+		return nil // the client's records are below the log start, so divergence cannot be proven
 	}
 	if at.Epoch < spec.LastFetchedEpoch || at.Offset < spec.Offset {
 		return &at
@@ -195,9 +198,9 @@ func (e *Engine) diverging(ld *leadership, spec vtop.FetchSpec) *vtop.EpochOffse
 	return nil
 }
 
-// EndOffset is the high watermark and the epoch of the leader that tells it, not that of the record below: so a client
-// knows the word of a deposed leader, whose deadline has not come, from that of the next one, also before that wrote
-// (C1). vtop.ErrOffsetNotAvailable until the high watermark has reached the start of the epoch (I7).
+// EndOffset returns the high watermark with this leader's epoch, not the epoch of the last record. A client can then
+// distinguish a deposed leader whose deadline has not passed from the next leader, even before that one has written
+// (C1). The error is vtop.ErrOffsetNotAvailable until the high watermark reaches the epoch's start (I7).
 func (e *Engine) EndOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error) {
 	ld, err := e.serving(r, clientEpoch)
 	if err != nil {
@@ -210,7 +213,7 @@ func (e *Engine) EndOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffs
 	return vtop.EpochOffset{Epoch: ld.epoch, Offset: ld.highWatermark()}, nil
 }
 
-// StartOffset is the log start and the epoch that owns it.
+// StartOffset returns the log start and the epoch of that offset.
 func (e *Engine) StartOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error) {
 	ld, err := e.serving(r, clientEpoch)
 	if err != nil {
@@ -229,8 +232,8 @@ func (e *Engine) ownerOf(r vtop.Range, o vtop.Offset, fallback vtop.Epoch) vtop.
 	return fallback
 }
 
-// OffsetForTime finds the first record below the high watermark whose timestamp (ms since 1970) is at least ts; found
-// is false if there is none.
+// OffsetForTime finds the first record below the high watermark whose timestamp (ms since 1970) is at least ts. found
+// is false if no such record exists.
 func (e *Engine) OffsetForTime(r vtop.Range, clientEpoch vtop.Epoch,
 	ts int64) (at vtop.TimeOffset, found bool, err error) {
 	ld, err := e.serving(r, clientEpoch)
@@ -251,8 +254,8 @@ func (e *Engine) OffsetForTime(r vtop.Range, clientEpoch vtop.Epoch,
 	return vtop.TimeOffset{Timestamp: when, Offset: o, Epoch: e.ownerOf(r, o, ld.epoch)}, true, nil
 }
 
-// latest finds the first record below limit with the greatest timestamp by halving the times in question: some sixty
-// looks into the indexes at most.
+// latest finds the first record below limit that has the greatest timestamp. It is a binary search over timestamps,
+// with about 60 index lookups at most.
 func latest(log *storage.Log, limit vtop.Offset) (o vtop.Offset, when int64, found bool, err error) {
 	o, when, found, err = log.OffsetForTime(0, limit)
 	for high := int64(math.MaxInt64); err == nil && found && when < high; {
@@ -270,9 +273,9 @@ func latest(log *storage.Log, limit vtop.Offset) (o vtop.Offset, when int64, fou
 	return o, when, found, err
 }
 
-// EpochEnd answers from the epoch table: the largest epoch at or below epoch that has a span, and where it ends: the
-// next epoch's start, or the log end for this leader's own. Epoch and offset are -1 if there is none. An epoch above
-// this leader's own is vtop.ErrEpochUnknown.
+// EpochEnd returns the largest epoch in the epoch table that is at or below epoch, and its end offset. That is the next
+// epoch's start, or the log end for the current epoch. Both values are -1 if no such epoch exists. For an epoch above
+// this leader's, the error is vtop.ErrEpochUnknown.
 func (e *Engine) EpochEnd(r vtop.Range, clientEpoch, epoch vtop.Epoch) (vtop.EpochOffset, error) {
 	ld, err := e.serving(r, clientEpoch)
 	if err != nil {
@@ -301,14 +304,14 @@ func (e *Engine) epochEnd(ld *leadership, epoch vtop.Epoch) vtop.EpochOffset {
 	return vtop.EpochOffset{Epoch: -1, Offset: -1}
 }
 
-// Watch sends on wake, never blocking, whenever the visible end, the log start or the lease of one of the ranges
-// changes, until stop is called. wake must have room for one. Watch first, then look.
+// Watch sends on wake, without blocking, whenever the high watermark, the log start or the lease of one of the ranges
+// changes, until stop is called. wake must be buffered. Call Watch before reading, so that no change is missed.
 func (e *Engine) Watch(ranges []vtop.Range, wake chan<- struct{}) (stop func()) {
 	return e.watches.add(ranges, wake)
 }
 
-// WaitLeading waits while this node holds the lease of r but is still in promotion. nil: it leads. vtop.ErrNotLeader at
-// once if the lease is elsewhere; vtop.ErrNotReady if ctx ended first.
+// WaitLeading waits while this node holds the lease of r but has not finished its promotion. It returns nil once the
+// node leads, vtop.ErrNotLeader immediately if the node does not hold the lease, and vtop.ErrNotReady if ctx ends.
 func (e *Engine) WaitLeading(ctx context.Context, r vtop.Range) error {
 	wake := make(chan struct{}, 1)
 	defer e.watches.add([]vtop.Range{r}, wake)()
@@ -321,12 +324,12 @@ func (e *Engine) WaitLeading(ctx context.Context, r vtop.Range) error {
 			return nil
 		}
 		if !rg.Lease.HeldBy(e.self, e.cfg.Incarnation()) {
-			return fmt.Errorf("%w: the lease of range %s is with node %q", vtop.ErrNotLeader, r, rg.Lease.Holder)
+			return fmt.Errorf("%w: the lease of range %s is held by node %q", vtop.ErrNotLeader, r, rg.Lease.Holder)
 		}
 		select {
 		case <-wake:
 		case <-ctx.Done():
-			return fmt.Errorf("%w: range %s is in promotion", vtop.ErrNotReady, r)
+			return fmt.Errorf("%w: this node is still becoming the leader of range %s", vtop.ErrNotReady, r)
 		}
 	}
 }

@@ -14,14 +14,14 @@ func TestEngine_RefusesWhereItDoesNotLead(t *testing.T) {
 	epoch := c.lead("a", r)
 	a, b := c.nodes["a"], c.nodes["b"]
 	if res := b.produce(r, "x"); !errors.Is(res.Err, vtop.ErrNotLeader) {
-		t.Fatalf("follower admits: %v", res.Err)
+		t.Fatalf("a follower accepts a batch: %v", res.Err)
 	}
 	if _, err := b.engine.Fetch(r, vtop.FetchSpec{MaxBytes: 1, ClientEpoch: -1, LastFetchedEpoch: -1},
 		nil); !errors.Is(err, vtop.ErrNotLeader) {
 		t.Fatalf("follower serves reads: %v", err)
 	}
 	if _, err := b.engine.EndOffset(r, vtop.AnyEpoch); !errors.Is(err, vtop.ErrNotLeader) {
-		t.Fatalf("follower tells an end: %v", err)
+		t.Fatalf("a follower returns an end offset: %v", err)
 	}
 	a.mustProduce(r, "x")
 	for _, tc := range []struct {
@@ -42,7 +42,7 @@ func TestEngine_RefusesWhereItDoesNotLead(t *testing.T) {
 	if res := a.produce(unknown, "x"); !errors.Is(res.Err, vtop.ErrUnknownRange) {
 		t.Fatalf("unknown range: %v", res.Err)
 	}
-	// I7: the holder's deadline has passed: no more answers, though nobody else leads yet.
+	// I7: after its deadline the holder stops serving, although no other node leads yet.
 	a.machine.Leases().Expire()
 	if _, err := a.engine.EndOffset(r, vtop.AnyEpoch); !errors.Is(err, vtop.ErrNotLeader) {
 		t.Fatalf("I7: serves after its deadline: %v", err)
@@ -56,9 +56,9 @@ func TestEngine_RefusesWhereItDoesNotLead(t *testing.T) {
 	}
 }
 
-// A client that has read under a later epoch than this holder's knows more than it: the holder is deposed and not yet
-// due to know. Nothing that it says of what the client has read is true, so it says nothing (I7).
-func TestEngine_SaysNothingOfALaterEpoch(t *testing.T) {
+// If a client has read records of a later epoch, this holder was deposed and does not know it yet. It cannot answer
+// correctly about those records, so it refuses (I7).
+func TestEngine_RefusesQuestionsAboutALaterEpoch(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	r := c.r(0)
 	epoch := c.lead("a", r)
@@ -75,7 +75,7 @@ func TestEngine_SaysNothingOfALaterEpoch(t *testing.T) {
 			if !errors.Is(err, tc.want) {
 				t.Errorf("where %s ended: %+v, %v, want %v", tc.name, at, err, tc.want)
 			}
-			// The client may have read farther than this log goes: that is no offset out of range either.
+			// The client may have read beyond this log's end. That must not be reported as an offset out of range.
 			for _, offset := range []vtop.Offset{0, 1, 50} {
 				res, err := a.engine.Fetch(r, vtop.FetchSpec{Offset: offset, MaxBytes: 100, ClientEpoch: client,
 					LastFetchedEpoch: tc.epoch}, nil)

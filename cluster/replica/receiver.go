@@ -23,8 +23,8 @@ type Receiver struct {
 	resets atomic.Uint64 // logs that were reset because they ended below the log start
 }
 
-// ServeStream is the follower's side of a replication stream; it returns when the stream has ended. It is what
-// transport.Mux.HandleStream wants for transport.Replication.
+// ServeStream serves one replication stream and returns when it has ended. Register it with transport.Mux.HandleStream
+// for transport.Replication.
 func (rc *Receiver) ServeStream(ctx context.Context, stream *transport.Stream) {
 	ended := make(chan struct{})
 	ok := rc.goroutine(func() {
@@ -49,7 +49,7 @@ func (rc *Receiver) serve(ctx context.Context, stream *transport.Stream) {
 	go func() {
 		defer close(written)
 		if err := s.write(wctx); err != nil {
-			stream.Close() // the reader ends by it
+			stream.Close() // this stops the reader
 		}
 	}()
 	err := s.read()
@@ -59,7 +59,8 @@ func (rc *Receiver) serve(ctx context.Context, stream *transport.Stream) {
 	<-written
 }
 
-// settleFollow judges a parked request. slow is held. err is why there is no usable log.
+// settleFollow accepts or refuses a parked Follow request. If the log is not usable, err is the reason. The caller
+// holds s.slow.
 func (rc *Receiver) settleFollow(ctx context.Context, s *slot, st *fsm.State, rg *fsm.Range, mine fsm.Replica,
 	log *storage.Log, err error) {
 	f := s.takeParked()
@@ -68,7 +69,7 @@ func (rc *Receiver) settleFollow(ctx context.Context, s *slot, st *fsm.State, rg
 	}
 	known := rg.Started && rg.Lease.Epoch == f.epoch && mine.ID == f.replica
 	if st.Index() < f.index && rg.Lease.Epoch <= f.epoch && !known {
-		s.park(f) // the metadata brings the range here again
+		s.park(f) // the range is queued again when the metadata changes
 		if rc.machine.Applied() >= f.index {
 			rc.slow.add(s.r)
 		}
@@ -88,11 +89,11 @@ func (rc *Receiver) settleFollow(ctx context.Context, s *slot, st *fsm.State, rg
 	})
 }
 
-// follow makes the link the one that feeds this replica: reconciled under the epoch, and nothing of an older epoch or
-// link can come in any more.
+// follow reconciles the log in the link's epoch and makes the link the replica's only source of batches. Older epochs
+// and links can no longer append.
 func (rc *Receiver) follow(ctx context.Context, s *slot, st *fsm.State, rg *fsm.Range, mine fsm.Replica,
 	log *storage.Log, f *link) error {
-	// A deposed leader that has not heard of it asks over and over: it must not take the link of the present one away.
+	// A leader that does not know that it was deposed keeps asking. It must not replace the current leader's link.
 	if rg.Lease.Epoch > f.epoch {
 		return &vtop.FencedError{Range: s.r, Claimed: f.epoch, Applied: rg.Lease, Reason: "lease moved"}
 	}
@@ -125,8 +126,9 @@ func (rc *Receiver) follow(ctx context.Context, s *slot, st *fsm.State, rg *fsm.
 	return nil
 }
 
-// reset begins the log again where the leader's begins: proof that it is too old is in one fenced answer, our end below
-// the leader's log start (B8). The log start and the producer state come in the same step; promise and id stay.
+// reset empties the log and restarts it where the leader's log begins. One fenced message proves that the log is too
+// old: it ends below the leader's log start (B8). The log start and the producer state are set in the same step. The
+// promise and the replica id are kept.
 func (rc *Receiver) reset(ctx context.Context, s *slot, rg *fsm.Range, log *storage.Log, m *peerpb.Reset) error {
 	if vtop.Offset(m.Start) > rg.LogStart || log.End() >= rg.LogStart {
 		return fmt.Errorf("%w: reset to %d, but the applied log start is %d and this log ends at %d",
@@ -137,19 +139,18 @@ func (rc *Receiver) reset(ctx context.Context, s *slot, rg *fsm.Range, log *stor
 		return fmt.Errorf("reset to %d: %w", m.SegmentBase, err)
 	}
 	rc.resets.Add(1)
-	rc.log.Warn("log began anew: it ended below the log start", "range", rc.name(s.r), "ended_at", was, "log_start",
-		rg.LogStart,
-		"begins_at", m.SegmentBase, "epoch", rg.Lease.Epoch)
+	rc.log.Warn("reset a log that ended below the log start", "range", rc.name(s.r), "ended_at", was,
+		"log_start", rg.LogStart, "begins_at", m.SegmentBase, "epoch", rg.Lease.Epoch)
 	return nil
 }
 
-// unfollow ends a link for a reason that the leader is told; it may ask again.
+// unfollow ends a link and sends the reason to the leader, which may ask again.
 func (rc *Receiver) unfollow(f *link, cause error) {
 	var diverged *storage.DivergedError
 	var boundary *storage.BoundaryError
 	if s := rc.slots.get(f.r, false); s != nil {
 		if errors.As(cause, &diverged) || errors.As(cause, &boundary) {
-			s.touched()
+			s.requireReconcile()
 		}
 		if s.following.CompareAndSwap(f, nil) {
 			s.become(RoleIdle, cause.Error())

@@ -8,10 +8,10 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// E9: a follower whose disk is full reconciles, follows, and refuses the next batch, over and over. Each round is one
-// refusal more, so that the leader asks less and less often, and its log has one line; with room the replica is fed
-// again, and then its first refusal is one again.
-func TestFaults_FollowerWithoutRoomIsAskedLessAndLess(t *testing.T) {
+// E9: a follower with a full disk repeatedly accepts Follow and refuses the next batch. Each round counts as a refusal,
+// so the leader backs off and logs only one line. Once the disk has space, the follower catches up and the count is
+// reset.
+func TestFaults_LeaderBacksOffFromAFollowerWithAFullDisk(t *testing.T) {
 	c := newCluster(t, 3, 1, withCrashFS())
 	r := c.r(0)
 	c.lead("a", r)
@@ -33,11 +33,10 @@ func TestFaults_FollowerWithoutRoomIsAskedLessAndLess(t *testing.T) {
 	}
 	a.mustProduce(r, "z")
 	c.awaitSame("a", r)
-	c.await("no refusal to be remembered of a replica that follows", func() bool { return refusals() == 0 })
+	c.await("the count of refusals to be reset", func() bool { return refusals() == 0 })
 }
 
-// refusalsOf is how often in a row a node has refused the one range that it is fed; a connection that is built again
-// begins to count again.
+// refusalsOf returns the consecutive refusals of a node for its only range. A new connection restarts the count.
 func refusalsOf(from *node, to vtop.NodeName) (n int) {
 	p := from.engine.sender.peerOf(to)
 	p.mu.Lock()

@@ -14,12 +14,13 @@ import (
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
-// retain moves the log start over catalogued segments that are too old by the time of their sealing, or too many by
-// their bytes, keeping at least the configured bytes. Nothing is too old by a clock that is in doubt. What a running
-// repair still has to copy stays; the metadata checks that again, since a repair may begin at any moment.
+// retain moves the log start past catalogued segments that exceed the retention time, counted from their sealing, or
+// the retention size. Retention by size keeps at least the configured bytes. Nothing expires by time while the clock is
+// not trusted. Segments that a running repair has yet to copy are kept; the metadata checks that again, because a
+// repair may begin at any moment.
 func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *leadership, cfg topicconfig.Config) {
 	clock, doubt := e.cfg.Expiry()
-	hold := ld.repairs.look(st, ld.r, time.Now(), e.cfg.RepairHold, e.fullDisk(rg))
+	hold := ld.repairs.check(st, ld.r, time.Now(), e.cfg.RepairHold, e.fullDisk(rg))
 	start, left := rg.LogStart, bytesAbove(ld.log, rg.LogStart)
 	for seg := range st.Catalogue(ld.r) {
 		if seg.Base < rg.LogStart && seg.End <= rg.LogStart {
@@ -34,10 +35,10 @@ func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *l
 	}
 	if start > rg.LogStart {
 		move := &fsm.MoveLogStart{Range: ld.r, Epoch: ld.epoch, Start: start, Retention: true}
-		if start > hold.given {
+		if start > hold.overtakes {
 			move.Overtakes = fsm.Clip(hold.why)
 		}
-		if ld.duty(ctx, move) {
+		if ld.propose(ctx, move) {
 			e.log.Info("retention moved the log start", "range", st.RangeName(ld.r), "from", rg.LogStart, "to", start,
 				"overtakes", move.Overtakes)
 		}
@@ -47,7 +48,7 @@ func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *l
 	}
 }
 
-// fullDisk names a replica of the range whose disk is nearly full; empty if there is none.
+// fullDisk returns a message that names a replica's node whose disk is nearly full, or "" if all have space.
 func (e *Engine) fullDisk(rg *fsm.Range) string {
 	for _, rep := range rg.Replicas {
 		if rep.Node == e.self && e.store.Admits() != nil || rep.Node != e.self && e.cfg.DiskFull(rep.Node) {
@@ -57,17 +58,17 @@ func (e *Engine) fullDisk(rg *fsm.Range) string {
 	return ""
 }
 
-// hold is what retention leaves to the repairs of a range.
+// hold describes which records retention keeps for the repairs of a range.
 type hold struct {
-	// until is where the first repair that retention waits for goes on to copy.
+	// until is the lowest offset still to be copied by a repair that retention waits for.
 	until vtop.Offset
-	// given is the same for the repairs that retention does not wait for, and why says why it does not.
-	given vtop.Offset
-	why   string
+	// overtakes is the same offset for the repairs that retention no longer waits for, and why is the reason.
+	overtakes vtop.Offset
+	why       string
 }
 
-// repairWatch notices repairs that make no progress. The progress itself is in the metadata, so a new leader goes on
-// holding what the last one held, and only begins to count again.
+// repairWatch detects repairs that make no progress. The progress is in the metadata, so a new leader keeps the same
+// segments as the previous one. Only the timer restarts.
 type repairWatch struct {
 	mu   sync.Mutex
 	seen map[fsm.RepairID]repairProgress
@@ -80,12 +81,12 @@ type repairProgress struct {
 	since       time.Time
 }
 
-// look compares the repairs of a range with what they were at the last look. Retention waits for each until it has made
-// no progress for limit, or until a disk is full.
-func (w *repairWatch) look(st *fsm.State, r vtop.Range, now time.Time, limit time.Duration, full string) hold {
+// check compares the progress of a range's repairs with the previous call. Retention waits for each repair until it has
+// made no progress for limit, or until a disk is full.
+func (w *repairWatch) check(st *fsm.State, r vtop.Range, now time.Time, limit time.Duration, full string) hold {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	out := hold{until: math.MaxInt64, given: math.MaxInt64}
+	out := hold{until: math.MaxInt64, overtakes: math.MaxInt64}
 	seen := map[fsm.RepairID]repairProgress{}
 	for job := range st.ActiveRepairs(r) {
 		if !job.Keeps() {
@@ -99,9 +100,9 @@ func (w *repairWatch) look(st *fsm.State, r vtop.Range, now time.Time, limit tim
 		seen[job.ID] = p
 		switch {
 		case full != "":
-			out.given, out.why = min(out.given, job.CopiedTo), full
+			out.overtakes, out.why = min(out.overtakes, job.CopiedTo), full
 		case now.Sub(p.since) >= limit:
-			out.given = min(out.given, job.CopiedTo)
+			out.overtakes = min(out.overtakes, job.CopiedTo)
 			out.why = fmt.Sprintf("repair %d to node %q made no progress for %s", job.ID, job.Destination, limit)
 		default:
 			out.until = min(out.until, job.CopiedTo)
@@ -111,21 +112,21 @@ func (w *repairWatch) look(st *fsm.State, r vtop.Range, now time.Time, limit tim
 	return out
 }
 
-// limitSealTimes corrects segments that seem to have been sealed in the future, by a clock that was ahead: retention by
-// time would not touch them, nor any segment after them, until that time has come.
+// limitSealTimes corrects seal times in the future, which come from a clock that was ahead. Otherwise retention by time
+// would keep these segments, and all later ones, until that time.
 func (e *Engine) limitSealTimes(ctx context.Context, st *fsm.State, ld *leadership, now time.Time) {
 	last, ok := st.LastSegment(ld.r) // seal times never decrease along a range
 	if !ok || time.UnixMilli(last.SealedAt).Sub(now) <= wallclock.Tolerance {
 		return
 	}
-	if ld.duty(ctx, &fsm.LimitSealTimes{Range: ld.r, Epoch: ld.epoch, Latest: now.UnixMilli()}) {
+	if ld.propose(ctx, &fsm.LimitSealTimes{Range: ld.r, Epoch: ld.epoch, Latest: now.UnixMilli()}) {
 		e.log.Warn("segments had a seal time in the future: they count as sealed now", "range", st.RangeName(ld.r),
 			"sealed_at", time.UnixMilli(last.SealedAt).UTC(), "now", now.UTC())
 	}
 }
 
-// bytesAbove is the size of the segments that hold anything at or above the log start. What is below it and not yet
-// unlinked does not count: it would have retention keep less than was asked for.
+// bytesAbove returns the size of the segments with records at or above start. It ignores older segments that are not
+// unlinked yet: counting them would make retention keep less than configured.
 func bytesAbove(log *storage.Log, start vtop.Offset) (size int64) {
 	for _, s := range log.Segments() {
 		if s.End > start || s.State == storage.SegmentTail {

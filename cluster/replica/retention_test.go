@@ -10,7 +10,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// repairing has a repair of the range to a node that does nothing by itself, at the step where it copies.
+// repairing creates a repair job in its copying step. The destination does nothing; the test reports the progress.
 func (c *cluster) repairing(r vtop.Range, to vtop.NodeName) (report func(copiedTo vtop.Offset)) {
 	c.t.Helper()
 	c.setTarget(r, append(c.rangeOf(r).Target[:2:2], to)...)
@@ -31,9 +31,9 @@ func (c *cluster) repairing(r vtop.Range, to vtop.NodeName) (report func(copiedT
 	return step
 }
 
-// F1: retention leaves to a repair what it still has to copy. The next leader does the same, since it is in the
-// metadata. A client's deletion waits for nothing.
-func TestRetention_LeavesToARepairWhatItCopies(t *testing.T) {
+// F1: retention keeps the segments that a repair has yet to copy. So does the next leader, because the progress is in
+// the metadata. A client's DeleteRecords does not wait.
+func TestRetention_KeepsSegmentsThatARepairNeeds(t *testing.T) {
 	c := newCluster(t, 4, 1)
 	c.topic = c.createTopic("short", 1, map[string]string{"retention.bytes": "1"}, "a", "b", "c")
 	r := c.r(0)
@@ -46,7 +46,7 @@ func TestRetention_LeavesToARepairWhatItCopies(t *testing.T) {
 			t.Fatal(err)
 		}
 		if s := c.wantSealed("a", r, resp, vtop.Offset(4*(i+1)), 4); len(s.Segments) != i+1 {
-			t.Fatalf("retention took what the repair is to copy: %+v", s)
+			t.Fatalf("retention deleted a segment that the repair needs: %+v", s)
 		}
 	}
 	c.nodes["a"].mustProduce(r, "tail")
@@ -87,10 +87,10 @@ func TestRepairWatch_WaitsWithinLimits(t *testing.T) {
 	look := func(after time.Duration, full string, waits bool, why string) {
 		t.Helper()
 		now = now.Add(after)
-		got := w.look(c.state(), r, now, time.Minute, full)
-		want := hold{until: math.MaxInt64, given: 4, why: got.why}
+		got := w.check(c.state(), r, now, time.Minute, full)
+		want := hold{until: math.MaxInt64, overtakes: 4, why: got.why}
 		if waits {
-			want = hold{until: 4, given: math.MaxInt64}
+			want = hold{until: 4, overtakes: math.MaxInt64}
 		}
 		if got != want || !strings.Contains(got.why, why) {
 			t.Fatalf("holds %+v", got)
@@ -100,11 +100,11 @@ func TestRepairWatch_WaitsWithinLimits(t *testing.T) {
 	look(time.Minute-1, "", true, "")
 	look(1, "", false, `to node "d" made no progress for 1m0s`)
 	report(5)
-	report(4) // (progress is what has changed)
+	report(4) // only a change counts as progress
 	look(0, "", false, "no progress")
 	look(0, "the disk of node a is nearly full", false, "nearly full")
 	c.setTarget(r, "a", "b", "c")
-	if got := w.look(c.state(), r, now, time.Minute, ""); got != (hold{until: math.MaxInt64, given: math.MaxInt64}) {
+	if got := w.check(c.state(), r, now, time.Minute, ""); got != (hold{until: math.MaxInt64, overtakes: math.MaxInt64}) {
 		t.Fatalf("holds %+v for a repair that has ended", got)
 	}
 }

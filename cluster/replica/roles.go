@@ -3,25 +3,25 @@ package replica
 // Role is what this node does with its replica of a range right now.
 type Role uint8
 
-// The roles, in the order in which a healthy range meets them.
+// The roles. A healthy replica has only the first four.
 const (
-	// RoleIdle: the replica is open, and nobody leads the range yet or this replica has not met the leader yet.
+	// RoleIdle: the replica is open, but the range has no leader or the leader has not connected yet.
 	RoleIdle Role = iota
-	// RolePromoting: the lease is this process's, and it is not started.
+	// RolePromoting: this process holds the lease, but the epoch has not started.
 	RolePromoting
-	// RoleLeading: the lease is this process's and started.
+	// RoleLeading: this process holds the lease, and the epoch has started.
 	RoleLeading
-	// RoleFollowing: the log is reconciled with the lease's epoch and takes the leader's batches.
+	// RoleFollowing: the log is reconciled with the lease's epoch and accepts the leader's batches.
 	RoleFollowing
-	// RoleLost: the replica may have forgotten; it does not vote, lead or feed others (I10).
+	// RoleLost: the replica may have lost data. It does not vote, lead or serve other replicas (I10).
 	RoleLost
-	// RoleFailed: the disk failed under the replica; it is read again before it does anything.
+	// RoleFailed: a disk operation failed. The log must be reopened before it is used again.
 	RoleFailed
-	// RoleReceiving: a repair job brings the replica; there is no log of it yet.
+	// RoleReceiving: a repair job is copying the replica, which has no log yet.
 	RoleReceiving
 )
 
-// String names the role as people are shown it.
+// String returns the name that operators see.
 func (r Role) String() string {
 	switch r {
 	case RoleIdle:

@@ -21,22 +21,24 @@ type SealStep string
 const (
 	SealAsked  SealStep = "asked"  // the leadership was found; the tail is open
 	SealClosed SealStep = "closed" // the tail is closed; its end may not be committed
-	// a majority has all below the closed end; the root is computed, nothing is catalogued
+	// the closed tail is committed and its root hash is computed, but it is not catalogued
 	SealCommitted  SealStep = "committed"
 	SealCatalogued SealStep = "catalogued" // the catalogue has the segment; its manifest is not published here
-	SealPublished  SealStep = "published"  // the manifest is durable; the answer is not given yet
+	SealPublished  SealStep = "published"  // the manifest is durable; the response is not sent yet
 )
 
-// sealLook is how often a seal looks whether the files of what it closed are finished, which nobody tells it.
-const sealLook = 20 * time.Millisecond
+// sealPoll is how often a seal checks whether the files of the closed tail are finished. No signal exists for that.
+const sealPoll = 20 * time.Millisecond
 
-// SealTail closes the tail of a range that this node leads, waits until all below is committed, catalogued and sealed
-// here, and answers with the list of the sealed segments. The epoch of the request is what the log itself
-// checks, in the critical section in which it closes (I3): a stale one is vtop.ErrFenced and has changed nothing.
-// Retention has no part in it, and leaves the listed segments to a running repair (fsm.MoveLogStart). An empty tail is
-// a success; over a closed segment that is not catalogued yet, after waiting for that. Nothing more than the close
-// happens under the lease: what publishes it is proposed under the epoch, and refused once that is over. It implements
-// transport.SegmentHandler.
+// SealTail closes the tail of a range that this node leads. It waits until all records up to there are committed,
+// catalogued and sealed on this node, and returns the list of sealed segments. It implements transport.SegmentHandler.
+//
+// The log checks the request's epoch in the critical section in which it closes the tail (I3). A stale epoch fails with
+// vtop.ErrFenced and changes nothing. Only the close happens under the fence. The catalogue entry is proposed with the
+// epoch, and refused if the epoch has ended.
+//
+// Sealing an empty tail succeeds, once all closed segments are catalogued. SealTail does not run retention, and
+// retention keeps the listed segments for a running repair (fsm.MoveLogStart).
 func (src *Source) SealTail(ctx context.Context, _ transport.Caller,
 	req *peerpb.SealTailRequest) (*peerpb.SealTailResponse, error) {
 	r, err := transport.RangeFrom(req.GetRange())
@@ -52,7 +54,7 @@ func (src *Source) SealTail(ctx context.Context, _ transport.Caller,
 	if err != nil {
 		return nil, src.closeRefused(ld, err)
 	}
-	ld.kick()
+	ld.wakeFlows()
 	src.sealStep(r, SealClosed)
 	if err := src.awaitSealed(ctx, ld, closed.End); err != nil {
 		return nil, err
@@ -60,7 +62,7 @@ func (src *Source) SealTail(ctx context.Context, _ transport.Caller,
 	src.sealStep(r, SealPublished)
 	snapshot, err := src.snapshotOf(ld, closed.End)
 	if err == nil {
-		// else the destination would ask a leader that is none
+		// Check the lease again, so that the destination does not rely on a deposed leader.
 		err = src.machine.Leases().Hold(r, ld.epoch, vtop.FenceLead, nothing)
 	}
 	if err != nil {
@@ -70,8 +72,8 @@ func (src *Source) SealTail(ctx context.Context, _ transport.Caller,
 	return &peerpb.SealTailResponse{SealedEnd: int64(closed.End), RecordsSealed: closed.Records, Snapshot: snapshot}, nil
 }
 
-// ListSealed lists what SealTail lists, without closing the tail: of a range that was never sealed, nothing. It
-// implements transport.SegmentHandler.
+// ListSealed returns the same list as SealTail without closing the tail. The list is empty if the range was never
+// sealed. It implements transport.SegmentHandler.
 func (src *Source) ListSealed(_ context.Context, _ transport.Caller,
 	req *peerpb.ListSealedRequest) (*peerpb.ListSealedResponse, error) {
 	r, err := transport.RangeFrom(req.GetRange())
@@ -86,8 +88,8 @@ func (src *Source) ListSealed(_ context.Context, _ transport.Caller,
 	return &peerpb.ListSealedResponse{Snapshot: s}, err
 }
 
-// leadingUnder returns the leadership of r if it is of the given epoch; else vtop.ErrFenced, or an error that names
-// what is missing. It is a courtesy: what takes effect is checked again where it does.
+// leadingUnder returns the leadership of r if it has the given epoch. Otherwise it returns vtop.ErrFenced, or an error
+// that says what is missing. This is only an early check: every effect checks the fence again.
 func (src *Source) leadingUnder(r vtop.Range, epoch vtop.Epoch) (*leadership, error) {
 	if !src.caughtUp() {
 		return nil, src.errBehind()
@@ -114,15 +116,16 @@ func (src *Source) closeRefused(ld *leadership, err error) error {
 	return err
 }
 
-// awaitSealed waits until everything below end is committed, catalogued and sealed here. It helps: the clock of the
-// duties is not waited for. After Config.SealTimeout, or when ctx ends, the error is a *transport.NotCommittedError.
+// awaitSealed waits until all records below end are committed, catalogued and sealed on this node. It catalogues them
+// itself instead of waiting for the duties. After Config.SealTimeout, or when ctx ends, it returns a
+// *transport.NotCommittedError.
 func (src *Source) awaitSealed(ctx context.Context, ld *leadership, end vtop.Offset) error {
 	ctx, cancel := context.WithTimeout(ctx, src.cfg.SealTimeout)
 	defer cancel()
 	wake := make(chan struct{}, 1)
 	defer src.watches.add([]vtop.Range{ld.r}, wake)()
-	look := time.NewTicker(sealLook)
-	defer look.Stop()
+	poll := time.NewTicker(sealPoll)
+	defer poll.Stop()
 	for {
 		if ld.highWatermark() >= end {
 			ld.catalogue(ctx)
@@ -135,7 +138,7 @@ func (src *Source) awaitSealed(ctx context.Context, ld *leadership, end vtop.Off
 		}
 		select {
 		case <-wake:
-		case <-look.C:
+		case <-poll.C:
 		case <-ld.ctx.Done():
 			return context.Cause(ld.ctx)
 		case <-ctx.Done():
@@ -144,7 +147,7 @@ func (src *Source) awaitSealed(ctx context.Context, ld *leadership, end vtop.Off
 	}
 }
 
-// sealedBelow reports whether every segment that begins below end is sealed here, be it a hole.
+// sealedBelow reports whether every segment that begins below end is sealed or a hole.
 func sealedBelow(log *storage.Log, end vtop.Offset) bool {
 	for _, seg := range log.Segments() {
 		if seg.Base < end && seg.State != storage.SegmentSealed && seg.Hole == "" {
@@ -154,8 +157,8 @@ func sealedBelow(log *storage.Log, end vtop.Offset) bool {
 	return true
 }
 
-// snapshotOf lists the leader's sealed segments up to end. What is a hole here is listed as the catalogue has it:
-// others can serve it.
+// snapshotOf lists the leader's sealed segments up to end. For a hole it lists the catalogue's entries, because other
+// replicas can serve them.
 func (src *Source) snapshotOf(ld *leadership, end vtop.Offset) (*peerpb.Snapshot, error) {
 	segments, base, producers, err := ld.log.Sealed()
 	if err != nil {
@@ -174,14 +177,14 @@ func (src *Source) snapshotOf(ld *leadership, end vtop.Offset) (*peerpb.Snapshot
 		}
 		for _, seg := range sealedAs(st, ld.r, info) {
 			if seg.Base != s.SealedEnd {
-				return nil, fmt.Errorf("%w: segment %d to %d of range %s is damaged here, and the catalogue does not have it "+
-					"any more: ask again",
+				return nil, fmt.Errorf("%w: segment %d to %d of range %s is damaged on this node and no longer in "+
+					"the catalogue: try again",
 					vtop.ErrNotReady, info.Base, info.End, ld.r)
 			}
 			s.Segments, s.SealedEnd = append(s.Segments, seg), seg.End
 		}
 	}
-	if len(s.Segments) > 0 { // where the log start has moved on meanwhile, the destination follows it later
+	if len(s.Segments) > 0 { // if the log start has moved further, the destination applies that later
 		s.LogStart = min(max(ld.log.Start(), s.LogStart), s.Segments[0].End-1)
 	}
 	// The high watermark is read first: it never passes the log end.
@@ -190,8 +193,8 @@ func (src *Source) snapshotOf(ld *leadership, end vtop.Offset) (*peerpb.Snapshot
 	return transport.SnapshotTo(s), nil
 }
 
-// sealedAs lists a segment of the log as the wire wants it; a hole, which may stand for several, as the catalogue has
-// it.
+// sealedAs converts a segment of the log to its wire form. For a hole, which may span several segments, it returns the
+// catalogue's entries.
 func sealedAs(st *fsm.State, r vtop.Range, info storage.SegmentInfo) []transport.SealedSegment {
 	if info.Hole == "" {
 		out := transport.SealedSegment{Base: info.Base, End: info.End, Bytes: info.Bytes, Root: info.Root, SealEpoch: 1}
@@ -208,7 +211,7 @@ func sealedAs(st *fsm.State, r vtop.Range, info storage.SegmentInfo) []transport
 		}
 	}
 	if len(out) == 0 {
-		out = append(out, transport.SealedSegment{Base: info.End, End: info.End}) // fits nothing: see snapshotOf
+		out = append(out, transport.SealedSegment{Base: info.End, End: info.End}) // makes snapshotOf fail
 	}
 	return out
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// Records that only the leader has are closed and never catalogued; when a majority is back the same question is
-// answered.
+// A tail with records that only the leader has is closed but not catalogued. The same request succeeds once a majority
+// is back.
 func TestSealTail_NotCommitted(t *testing.T) {
-	c := newCluster(t, 3, 1, impatient("a", 100*time.Millisecond))
+	c := newCluster(t, 3, 1, withSealTimeout("a", 100*time.Millisecond))
 	r := c.r(0)
 	c.lead("a", r)
 	a := c.nodes["a"]
@@ -40,7 +40,7 @@ func TestSealTail_NotCommitted(t *testing.T) {
 		t.Fatal(res.Err)
 	}
 	var resp *peerpb.SealTailResponse
-	c.await("the same question to be answered", func() bool {
+	c.await("the same request to succeed", func() bool {
 		var err error
 		resp, err = c.sealAt(waiting(t), "b", "a", c.sealRequest(r))
 		return err == nil
@@ -48,10 +48,10 @@ func TestSealTail_NotCommitted(t *testing.T) {
 	c.wantSealed("a", r, resp, 2, 0)
 }
 
-// The lonely tail is closed, then another leads without its records: what was closed is cut, and its root is never
+// An uncommitted tail is closed, and then a node without its records leads. The closed segment is truncated and never
 // catalogued.
 func TestSealTail_ClosedAndNeverCommittedIsCut(t *testing.T) {
-	c := newCluster(t, 3, 1, impatient("a", 50*time.Millisecond))
+	c := newCluster(t, 3, 1, withSealTimeout("a", 50*time.Millisecond))
 	r := c.r(0)
 	c.lead("a", r)
 	a := c.nodes["a"]
@@ -83,9 +83,10 @@ func TestSealTail_ClosedAndNeverCommittedIsCut(t *testing.T) {
 	}
 }
 
-// A follower that heard of a segment before it had its last record closes its own copy when it has it, though no record
-// follows (I9): what is idle is scrubbed on every replica and sent from any.
-func TestSealTail_FollowerThatHeardOfItTooEarly(t *testing.T) {
+// A follower applies a segment's catalogue entry before it has the segment's last record. It must close its copy once
+// it has that record, even if no record follows (I9). Every replica of an idle range can then scrub and serve the
+// segment.
+func TestSealTail_CatalogueEntryArrivesBeforeTheRecords(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	r := c.r(0)
 	c.lead("a", r)
@@ -108,7 +109,7 @@ func TestSealTail_FollowerThatHeardOfItTooEarly(t *testing.T) {
 	c.await("b to have sealed it", func() bool { _ = b.engine.Duties(waiting(t)); return sealedBelow(b.store.Get(r), 2) })
 }
 
-// A lost answer is asked for again: nothing is sealed twice, the end is the same (G6).
+// A request is repeated after its response was lost. Nothing is sealed twice, and the end is the same (G6).
 func TestSealTail_LostAnswer(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	r := c.r(0)

@@ -17,7 +17,7 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// sealAt asks the leader over the wire, as the node asker, to seal the range's tail.
+// sealAt sends a SealTail request from the node asker to the leader.
 func (c *cluster) sealAt(ctx context.Context, asker, leader vtop.NodeName,
 	req *peerpb.SealTailRequest) (*peerpb.SealTailResponse, error) {
 	c.t.Helper()
@@ -39,7 +39,7 @@ func waiting(t testing.TB) context.Context {
 	return ctx
 }
 
-// wantSealed checks that an answer says what the catalogue and the leader's disk say.
+// wantSealed checks that a response matches the catalogue and the leader's disk.
 func (c *cluster) wantSealed(leader vtop.NodeName, r vtop.Range, resp *peerpb.SealTailResponse, end vtop.Offset,
 	records int64) *transport.Snapshot {
 	c.t.Helper()
@@ -81,7 +81,7 @@ func TestSealTail_AnswersWhenCommittedAndCatalogued(t *testing.T) {
 	if s.Replica != c.nodes["a"].store.Get(r).ReplicaID() || len(s.Segments) != 1 {
 		t.Fatalf("snapshot: %+v", s)
 	}
-	// Case: again, over an empty tail; and once more.
+	// Case: sealing an empty tail, twice.
 	for range 2 {
 		again, err := c.sealAt(waiting(t), "b", "a", c.sealRequest(r))
 		if err != nil {
@@ -136,7 +136,7 @@ func TestSealTail_Refusals(t *testing.T) {
 	if _, err := c.sealAt(waiting(t), "c", "b", c.sealRequest(r)); !errors.Is(err, vtop.ErrFenced) {
 		t.Fatalf("a follower was asked: %v", err)
 	}
-	// Case: a range that is not there.
+	// Case: the range does not exist.
 	if _, err := c.sealAt(waiting(t), "b", "a",
 		&peerpb.SealTailRequest{Range: transport.RangeTo(vtop.Range{Topic: uuid()}),
 			Epoch: 1}); !errors.Is(err, vtop.ErrUnknownRange) {
@@ -151,7 +151,7 @@ type file struct {
 	mtime time.Time
 }
 
-// listing is everything below a node's replicas: names, sizes, times.
+// listing returns the names, sizes and times of all files of a node's replicas.
 func (c *cluster) listing(name vtop.NodeName) map[string]file {
 	c.t.Helper()
 	out := map[string]file{}
@@ -179,9 +179,9 @@ func (c *cluster) wantListing(name vtop.NodeName, want map[string]file) {
 	}
 }
 
-// The lease moves to another node between any two steps of a seal (A4). Before the close the deposed leader refuses and
-// its directory is as it was. After it nothing is published or catalogued under the old epoch, unless the entry was
-// taken before the lease moved; and the new leader's history says what the closed segment becomes.
+// The lease moves to another node between any two steps of a seal (A4). Before the close, the deposed leader refuses
+// and its directory is unchanged. After the close, nothing is published or catalogued in the old epoch, unless the
+// entry was accepted before the lease moved. The new leader's log decides what happens to the closed segment.
 func TestSealTail_LeaseMovesBetweenAnyTwoSteps(t *testing.T) {
 	for _, step := range []SealStep{SealAsked, SealClosed, SealCommitted, SealCatalogued, SealPublished} {
 		t.Run(string(step), func(t *testing.T) {
@@ -210,7 +210,7 @@ func TestSealTail_LeaseMovesBetweenAnyTwoSteps(t *testing.T) {
 			at.Store(&move)
 			resp, err := c.sealAt(waiting(t), "c", "a", req)
 			if at.Load() != nil {
-				t.Fatal("the seal never came to the step")
+				t.Fatal("the seal never reached the step")
 			}
 			if !errors.Is(err, vtop.ErrFenced) {
 				t.Fatalf("deposed at %q: answered %v, %v", step, resp, err)
@@ -225,14 +225,14 @@ func TestSealTail_LeaseMovesBetweenAnyTwoSteps(t *testing.T) {
 					t.Fatalf("A4: segments of the deposed leader: %+v", segs)
 				}
 			}
-			c.goesOn(r, step)
+			c.sealOnNextLeader(r, step)
 		})
 	}
 }
 
-// goesOn has b lead after a was deposed in the middle of a seal, and seal the same records: every replica ends up with
-// the same segments, and nothing was registered twice.
-func (c *cluster) goesOn(r vtop.Range, step SealStep) {
+// sealOnNextLeader makes b lead and seal the same records after a was deposed during a seal. All replicas must end up
+// with the same segments, each registered once.
+func (c *cluster) sealOnNextLeader(r vtop.Range, step SealStep) {
 	t := c.t
 	t.Helper()
 	ctx := waiting(t)
@@ -263,9 +263,8 @@ func (c *cluster) goesOn(r vtop.Range, step SealStep) {
 	}
 }
 
-// impatient has one node give up soon a seal that is not committed. The others wait for as long as a busy machine
-// needs.
-func impatient(name vtop.NodeName, limit time.Duration) option {
+// withSealTimeout gives one node a short seal timeout. The others keep one that is long enough for a busy machine.
+func withSealTimeout(name vtop.NodeName, limit time.Duration) option {
 	return withConfig(func(n vtop.NodeName, cfg *Config) {
 		if cfg.SealTimeout = patience; n == name {
 			cfg.SealTimeout = limit

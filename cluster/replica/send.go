@@ -12,8 +12,8 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// send writes frames until the connection breaks or ctx ends. What is gathered is flushed when there is nothing more to
-// gather, so that a lone batch leaves at once and a crowd shares one write.
+// send writes frames until the connection breaks or ctx ends. It flushes when the queue is empty, so a single batch is
+// sent immediately and many batches share one write.
 func (p *peer) send(ctx context.Context, stream *transport.Stream) error {
 	var buf []byte
 	gathered := 0
@@ -51,7 +51,7 @@ func (p *peer) send(ctx context.Context, stream *transport.Stream) error {
 	}
 }
 
-// step does the one next thing for a flow and returns about how many bytes were written.
+// step sends the next frame of a flow and returns the approximate number of bytes written.
 func (p *peer) step(stream *transport.Stream, f *flow, buf *[]byte) (int, error) {
 	p.mu.Lock()
 	switch f.state {
@@ -77,7 +77,8 @@ func (p *peer) step(stream *transport.Stream, f *flow, buf *[]byte) (int, error)
 	return 0, nil
 }
 
-// sendBatches sends one frame of what the follower does not have, from the tail buffer or from disk, at any distance.
+// sendBatches sends one frame of the batches that the follower is missing. It reads from the tail buffer or from disk,
+// however far behind the follower is.
 func (p *peer) sendBatches(stream *transport.Stream, f *flow, from vtop.Offset, buf *[]byte) (int, error) {
 	log := f.ld.log
 	batches, next, base, err := log.ReadPeer(from, sendChunk, log.End(), *buf)
@@ -98,9 +99,9 @@ func (p *peer) sendBatches(stream *transport.Stream, f *flow, from vtop.Offset, 
 		return 0, nil
 	}
 	behind := f.durable == from
-	f.next, f.told = next, hw
+	f.next, f.committed = next, hw
 	if behind {
-		f.moved = time.Now() // it was not behind before
+		f.moved = time.Now() // the follower was up to date until now
 	}
 	f.inflight.push(next, len(batches))
 	p.inflight += int64(len(batches))
@@ -115,7 +116,7 @@ func (p *peer) sendBatches(stream *transport.Stream, f *flow, from vtop.Offset, 
 	}, batches)
 }
 
-// unreadable decides what a failed read of the leader's own log means for one follower.
+// unreadable handles a failed read of the leader's log: it resets the follower or pauses the flow.
 func (p *peer) unreadable(stream *transport.Stream, f *flow, err error) (int, error) {
 	if errors.Is(err, vtop.ErrOffsetOutOfRange) {
 		p.mu.Lock()
@@ -128,13 +129,13 @@ func (p *peer) unreadable(stream *transport.Stream, f *flow, err error) (int, er
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if f.state == flowLive {
-		p.log.Warn("cannot read for a replica that is behind", "range", p.sender.name(f.ld.r), "at", f.next, "error", err)
+		p.log.Warn("cannot read the log for a lagging follower", "range", p.sender.name(f.ld.r), "at", f.next, "error", err)
 		p.pauseLocked(f, err)
 	}
 	return 0, nil
 }
 
-// sendReset tells a follower that ends below the log start to begin again there.
+// sendReset asks a follower whose log ends below the log start to restart its log there.
 func (p *peer) sendReset(stream *transport.Stream, f *flow) (int, error) {
 	base, producers, err := f.ld.log.ResetPoint()
 	p.mu.Lock()
@@ -155,13 +156,13 @@ func (p *peer) sendReset(stream *transport.Stream, f *flow) (int, error) {
 	})
 }
 
-// sendMarks tells idle followers the high watermark, so that one of them that is promoted begins near it.
+// sendMarks sends the high watermark to idle followers, so that a follower that is promoted starts with a recent one.
 func (p *peer) sendMarks(stream *transport.Stream) error {
 	var marks []transport.Mark
 	p.mu.Lock()
 	for _, f := range p.flows {
-		if hw := f.ld.highWatermark(); f.state == flowLive && f.told < hw {
-			f.told = hw
+		if hw := f.ld.highWatermark(); f.state == flowLive && f.committed < hw {
+			f.committed = hw
 			marks = append(marks, transport.Mark{Handle: f.handle, Epoch: f.ld.epoch, HighWatermark: hw,
 				LogStart: f.ld.log.Start()})
 		}

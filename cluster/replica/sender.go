@@ -16,7 +16,7 @@ import (
 // sender is the leader's side of replication. It keeps one peer for each node that follows this node.
 type sender struct {
 	*env
-	handIn *handIn
+	reporter *reporter
 
 	sentBytes atomic.Uint64
 
@@ -24,7 +24,7 @@ type sender struct {
 	peers map[vtop.NodeName]*peer
 }
 
-// peerOf returns the peer of a node and starts it with its first use.
+// peerOf returns the peer for a node, and starts it on first use.
 func (s *sender) peerOf(node vtop.NodeName) *peer {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -18,15 +18,15 @@ import (
 // maxLinks bounds the ranges of one session (I13); more are refused.
 const maxLinks = 200_000
 
-// session is the follower's end of one connection from a leading node. One goroutine reads and appends, one answers;
-// slow steps run in the engine's pool.
+// session is the follower's end of one connection from a leading node. One goroutine reads and appends, and another
+// sends the responses. Slow steps run in the engine's worker pool.
 type session struct {
 	receiver *Receiver
 	from     transport.Caller
 	stream   *transport.Stream
 	wake     wait.Signal
 
-	// links is used by the reading goroutine alone.
+	// Only the reading goroutine uses links.
 	links map[uint32]*link
 
 	mu      sync.Mutex
@@ -36,7 +36,7 @@ type session struct {
 	rewinds []transport.Rewind
 }
 
-// end lets go of all replicas that followed over this session.
+// end detaches all replicas that followed over this session.
 func (s *session) end(err error) {
 	s.mu.Lock()
 	s.closed = true
@@ -49,7 +49,7 @@ func (s *session) end(err error) {
 	}
 }
 
-// forget ends one link without a word to the leader.
+// forget ends one link without notifying the leader.
 func (s *session) forget(f *link, cause error) {
 	f.active.Store(false)
 	s.mu.Lock()
@@ -90,7 +90,7 @@ func (s *session) handle(frame transport.Frame) error {
 		}
 		for _, m := range marks {
 			if f := s.links[m.Handle]; f != nil && f.epoch == m.Epoch && f.active.Load() {
-				s.told(f, m.HighWatermark)
+				s.committed(f, m.HighWatermark)
 			}
 		}
 		return nil
@@ -107,7 +107,7 @@ func (s *session) handle(frame transport.Frame) error {
 	case *peerpb.Unfollow:
 		if f := s.links[m.Handle]; f != nil && f.epoch == vtop.Epoch(m.Epoch) {
 			delete(s.links, m.Handle)
-			s.forget(f, fmt.Errorf("the leader stopped feeding this replica: %s", m.Reason))
+			s.forget(f, fmt.Errorf("the leader stopped replicating to this replica: %s", m.Reason))
 		}
 	default:
 		return fmt.Errorf("%w: unexpected %s frame from a leader", transport.ErrInvalid, frame.Type)
@@ -115,20 +115,20 @@ func (s *session) handle(frame transport.Frame) error {
 	return nil
 }
 
-func (s *session) told(f *link, hw vtop.Offset) {
+func (s *session) committed(f *link, hw vtop.Offset) {
 	if sl := s.receiver.slots.get(f.r, false); sl != nil {
-		sl.tell(f.epoch, min(hw, f.log.End()))
+		sl.noteCommitted(f.epoch, min(hw, f.log.End()))
 	}
 }
 
-// follow leaves the request to the slow worker of the range, which may have to wait for the metadata.
+// follow queues a Follow request for the range's slow step, because it may have to wait for the metadata.
 func (s *session) follow(m *peerpb.Follow) error {
 	r, err := transport.RangeFrom(m.Range)
 	if err != nil {
 		return err
 	}
 	if old := s.links[m.Handle]; old != nil {
-		s.forget(old, errors.New("the leader asked anew"))
+		s.forget(old, errors.New("the leader sent a new request to follow"))
 	}
 	f := &link{session: s, handle: m.Handle, r: r, replica: vtop.ReplicaID(m.ReplicaId), epoch: vtop.Epoch(m.Epoch),
 		index: m.GrantIndex}
@@ -146,7 +146,7 @@ func (s *session) follow(m *peerpb.Follow) error {
 	return nil
 }
 
-// reset hands a reset to the slow worker; it takes effect together with a new judgement of the link.
+// reset queues a Reset request for the range's slow step, which checks the link again before it resets the log.
 func (s *session) reset(m *peerpb.Reset) {
 	f := s.links[m.Handle]
 	if f == nil || f.epoch != vtop.Epoch(m.Epoch) {
@@ -160,7 +160,7 @@ func (s *session) reset(m *peerpb.Reset) {
 	s.receiver.slow.add(f.r)
 }
 
-// append takes one frame of batches. A link that is not active any more has been answered for already.
+// append handles one frame of batches. It ignores frames for an inactive link, which has been answered already.
 func (s *session) append(a transport.Append, batches []byte) {
 	f := s.links[a.Handle]
 	if f == nil || f.epoch != a.Epoch || !f.active.Load() {
@@ -179,13 +179,13 @@ func (s *session) append(a transport.Append, batches []byte) {
 		return
 	}
 	if errors.Is(err, vtop.ErrCorruptBatch) {
-		s.receiver.log.Error("the leader sent a batch that does not hold", "range", s.receiver.name(f.r), "from", s.from.Name,
+		s.receiver.log.Error("the leader sent a corrupt batch", "range", s.receiver.name(f.r), "from", s.from.Name,
 			"error", err)
 	}
 	s.receiver.unfollow(f, err)
 }
 
-// refuse tells the leader that this link is over and why.
+// refuse ends the link and sends the reason to the leader.
 func (s *session) refuse(f *link, cause error) {
 	f.active.Store(false)
 	s.mu.Lock()
@@ -209,7 +209,7 @@ func (s *session) control(m proto.Message) {
 	s.wake.Send()
 }
 
-// acknowledge has the leader told how far the replica is durable. Many of them go in one frame.
+// acknowledge queues an acknowledgement of the replica's durable end. One frame carries many acknowledgements.
 func (s *session) acknowledge(f *link) {
 	s.mu.Lock()
 	queued := !f.acking && !s.closed
@@ -223,7 +223,7 @@ func (s *session) acknowledge(f *link) {
 	}
 }
 
-// write sends what is queued until ctx ends, one flush for all that is there.
+// write sends the queued frames until ctx ends, with one flush per round.
 func (s *session) write(ctx context.Context) error {
 	var due []*link
 	var acks []transport.Ack
@@ -254,7 +254,7 @@ func (s *session) write(ctx context.Context) error {
 	}
 }
 
-// ackOf says how far the replica is durable under the link's epoch, if that epoch is still the applied one.
+// ackOf returns the acknowledgement for a link, if the link's epoch is still the applied one.
 func (s *session) ackOf(f *link) (transport.Ack, bool) {
 	lease, started := s.receiver.machine.Leases().Get(f.r)
 	if !f.active.Load() || lease.Epoch != f.epoch || !started {

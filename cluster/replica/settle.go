@@ -14,21 +14,21 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// reopenFirst and reopenLast bound the pause between two attempts to read a failed log again.
+// reopenFirst and reopenLast bound the pause between two attempts to reopen a failed log.
 const reopenFirst, reopenLast = time.Second, 10 * time.Second
 
-// slowStepTime bounds one slow step of one range, so that a disk that hangs does not take a worker forever.
+// slowStepTime limits one slow step, so that a hung disk does not block a worker permanently.
 const slowStepTime = time.Minute
 
-// settle brings one range's replica to what the applied state wants, as far as that needs the disk. It compares and
-// acts again each time; whatever changes meanwhile brings the range here again.
+// settle is the slow step: it does the disk work that brings one replica in line with the applied state. Each call
+// compares from scratch. A change during the call queues the range again.
 func (e *Engine) settle(r vtop.Range) {
 	if !e.caughtUp() || e.ctx.Err() != nil {
 		return
 	}
 	st := e.machine.State()
 	rg, mine, ok := e.mine(st, r)
-	// directories are made ahead of slots, for a topic that may be deleted meanwhile
+	// A directory can exist before its slot, and its topic may have been deleted in between.
 	s := e.slots.get(r, ok || e.store.Get(r) != nil)
 	if s == nil {
 		return
@@ -41,7 +41,7 @@ func (e *Engine) settle(r vtop.Range) {
 		e.clear(s, st)
 		return
 	}
-	s.forgive(rg)
+	s.applyAcceptedLoss(rg)
 	log, err := e.openSlow(s, st, rg, mine)
 	if err != nil {
 		e.Receiver.settleFollow(ctx, s, st, rg, mine, nil, err)
@@ -52,12 +52,12 @@ func (e *Engine) settle(r vtop.Range) {
 	e.Receiver.settleFollow(ctx, s, st, rg, mine, log, nil)
 }
 
-// clear takes away the replica of a range that the metadata does not keep on this node. Only a tombstone deletes (E4);
-// everything else is set aside.
+// clear removes a replica that the metadata no longer lists on this node. It deletes the files only if the topic has a
+// tombstone (E4). Otherwise it sets them aside.
 func (e *Engine) clear(s *slot, st *fsm.State) {
 	if f := s.takeParked(); f != nil {
 		if st.Index() < f.index {
-			s.park(f) // what it speaks of has not been applied yet
+			s.park(f) // this node has not applied the request's Raft index yet
 			return
 		}
 		f.session.refuse(f, fmt.Errorf("%w: range %s has no replica on node %q", vtop.ErrUnknownRange, s.r, e.self))
@@ -65,7 +65,7 @@ func (e *Engine) clear(s *slot, st *fsm.State) {
 	if rg, ok := st.Range(s.r); ok {
 		if why, lost := lostOn(rg, e.self); lost {
 			s.become(RoleLost, why)
-			return // nothing has taken its place yet: the bytes may be wanted
+			return // it has no replacement yet, so its data may still be needed
 		}
 	}
 	if e.store.Get(s.r) != nil || s.opened() != nil {
@@ -74,13 +74,13 @@ func (e *Engine) clear(s *slot, st *fsm.State) {
 		if st.Deleted(s.r.Topic) {
 			err = e.store.Delete(s.r)
 		} else {
-			err = e.store.SetAside(s.r, "the metadata names no replica of it on this node")
+			err = e.store.SetAside(s.r, "the metadata lists no replica of the range on this node")
 		}
 		if err != nil {
-			e.log.Error("cannot take a replica away", "range", e.name(s.r), "error", err)
+			e.log.Error("cannot remove a replica", "range", e.name(s.r), "error", err)
 			return
 		}
-		e.log.Info("replica taken away", "range", e.name(s.r), "deleted", st.Deleted(s.r.Topic))
+		e.log.Info("replica removed", "range", e.name(s.r), "deleted", st.Deleted(s.r.Topic))
 	}
 	e.slots.remove(s.r)
 	if _, _, back := e.mine(e.machine.State(), s.r); back {
@@ -88,7 +88,7 @@ func (e *Engine) clear(s *slot, st *fsm.State) {
 	}
 }
 
-// lostOn says why the node's replica of the range is lost in the metadata, if it is.
+// lostOn reports whether the metadata marks the node's replica as lost, and why.
 func lostOn(rg *fsm.Range, self vtop.NodeName) (why string, lost bool) {
 	for _, rep := range rg.Replicas {
 		if rep.Node == self && rep.Lost != "" {
@@ -98,8 +98,9 @@ func lostOn(rg *fsm.Range, self vtop.NodeName) (why string, lost bool) {
 	return "", false
 }
 
-// openSlow returns the open, healthy log of the replica that the metadata names, making its directory where that is
-// right (I10). slow is held. If the replica may have forgotten, its loss is handed in and the error says why.
+// openSlow returns the open, healthy log of this node's replica. It creates the directory if the replica may start
+// empty (I10). If the replica may have lost data, openSlow reports it as lost and returns the reason as an error. The
+// caller holds s.slow.
 func (e *Engine) openSlow(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.Replica) (*storage.Log, error) {
 	s.mu.Lock()
 	log := s.log
@@ -112,23 +113,24 @@ func (e *Engine) openSlow(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.Replic
 	}
 	found := e.store.Get(s.r)
 	if found != nil && found.ReplicaID() != mine.ID {
-		if err := e.makeRoom(s, mine, found); err != nil {
+		if err := e.setAsideOld(s, mine, found); err != nil {
 			return nil, err
 		}
 		found = nil
 	}
 	if found == nil {
-		if why := e.forgot(s.r, mine, nil); why != "" {
-			return nil, e.lose(s, mine, why)
+		if why := e.missingRecords(s.r, mine, nil); why != "" {
+			return nil, e.markLost(s, mine, why)
 		}
 		start := vtop.Offset(0)
-		// above 0 where every record was given up (fsm.RecoverRange); others get their start from the leader
+		// A single replica starts above 0 if an operator accepted the loss of all records (fsm.RecoverRange). Other
+		// replicas get their start from the leader.
 		if len(rg.Replicas) == 1 {
 			start = rg.LogStart
 		}
 		made, err := e.store.Create(s.r, mine.ID, start)
 		if errors.Is(err, vtop.ErrReplicaLost) {
-			return nil, e.lose(s, mine, err.Error())
+			return nil, e.markLost(s, mine, err.Error())
 		}
 		if err != nil {
 			s.become(RoleFailed, err.Error())
@@ -156,20 +158,20 @@ func (e *Engine) openSlow(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.Replic
 	return found, e.checkHealth(s, rg, mine, found)
 }
 
-// receive leaves the replica's directory to the repair job that brings it. slow is held. The error answers for it
-// meanwhile.
+// receive leaves the replica's directory to the repair job that copies it, and returns the error for requests in the
+// meantime. The caller holds s.slow.
 func (s *slot) receive(mine fsm.Replica) error {
 	s.forgetLog()
 	s.become(RoleReceiving, fmt.Sprintf("replica %d is being received", mine.ID))
 	return fmt.Errorf("%w: replica %d of range %s is being received", vtop.ErrNotReady, mine.ID, s.r)
 }
 
-// forgot says which records this node's replica acknowledged and does not have any more, "" if there are none (I10).
-// log is nil for a replica without a directory: if it never acknowledged anything, then it is new, and an empty
-// directory is right. The caller holds the range's slow lock, so that nothing cuts the log meanwhile.
-func (e *Engine) forgot(r vtop.Range, mine fsm.Replica, log *storage.Log) string {
-	// The caller's state may be older than the one under which the log was last cut. The log's end is read after the
-	// state: it may grow, and be acknowledged, at any time.
+// missingRecords describes the records that this node's replica acknowledged but no longer has, or returns "" (I10).
+// log is nil if the replica has no directory. Such a replica is new, and may start empty, if it never acknowledged a
+// record. The caller holds the slot's slow lock, so that the log is not truncated meanwhile.
+func (e *Engine) missingRecords(r vtop.Range, mine fsm.Replica, log *storage.Log) string {
+	// Read the state again: the caller's may be older than the last truncation. Read the log end after the state,
+	// because the log may grow, and be acknowledged, at any time.
 	rg, ok := e.machine.State().Range(r)
 	if !ok || mine.Role != fsm.Voter {
 		return ""
@@ -188,11 +190,11 @@ func (e *Engine) forgot(r vtop.Range, mine fsm.Replica, log *storage.Log) string
 		"an earlier state", end, acked)
 }
 
-// makeRoom sets the directory of another replica id aside: a lost one whose successor is this, or one that the
-// metadata no longer knows.
-func (e *Engine) makeRoom(s *slot, mine fsm.Replica, found *storage.Log) error {
+// setAsideOld sets aside a directory with another replica id: this replica's lost predecessor, or a replica that the
+// metadata no longer lists.
+func (e *Engine) setAsideOld(s *slot, mine fsm.Replica, found *storage.Log) error {
 	if found.ReplicaID() > mine.ID {
-		return e.lose(s, mine, fmt.Sprintf("its directory belongs to the later replica %d", found.ReplicaID()))
+		return e.markLost(s, mine, fmt.Sprintf("its directory belongs to the later replica %d", found.ReplicaID()))
 	}
 	why := fmt.Sprintf("replica %d was replaced by replica %d", found.ReplicaID(), mine.ID)
 	s.forgetLog()
@@ -200,17 +202,17 @@ func (e *Engine) makeRoom(s *slot, mine fsm.Replica, found *storage.Log) error {
 		s.become(RoleFailed, err.Error())
 		return fmt.Errorf("set range %s aside: %w", s.r, err)
 	}
-	e.log.Info("replica set aside", "range", e.name(s.r), "why", why)
+	e.log.Info("replica set aside", "range", e.name(s.r), "reason", why)
 	return nil
 }
 
-// checkHealth returns nil for a log that may vote; it reads a failed one again and hands in the loss of a lost one.
+// checkHealth returns nil if the log may vote. It reopens a failed log and reports a lost one.
 func (e *Engine) checkHealth(s *slot, rg *fsm.Range, mine fsm.Replica, log *storage.Log) error {
 	err := log.Err()
 	switch {
 	case err == nil:
-		if why := e.forgot(s.r, mine, log); why != "" {
-			return e.lose(s, mine, why)
+		if why := e.missingRecords(s.r, mine, log); why != "" {
+			return e.markLost(s, mine, why)
 		}
 		s.mu.Lock()
 		if s.role == RoleFailed {
@@ -219,7 +221,7 @@ func (e *Engine) checkHealth(s *slot, rg *fsm.Range, mine fsm.Replica, log *stor
 		s.mu.Unlock()
 		return nil
 	case errors.Is(err, vtop.ErrReplicaLost):
-		return e.lose(s, mine, err.Error())
+		return e.markLost(s, mine, err.Error())
 	case errors.Is(err, vtop.ErrStorage):
 		return e.reopen(s, rg, mine, log)
 	default:
@@ -228,34 +230,33 @@ func (e *Engine) checkHealth(s *slot, rg *fsm.Range, mine fsm.Replica, log *stor
 	}
 }
 
-// reopen reads a failed log again from the disk. It is tried again with growing pauses, and not between, whatever
-// brings the range here: a disk that was full or failing once is a follower's disk again when it works. A log whose
-// files are gone is lost.
+// reopen reads a failed log from disk again, so that the replica can follow once a full or failing disk works again.
+// Attempts back off, however often the range is queued. If the files are gone, the replica is lost.
 func (e *Engine) reopen(s *slot, rg *fsm.Range, mine fsm.Replica, log *storage.Log) error {
 	if left := time.Until(s.reopenDue); left > 0 {
-		return fmt.Errorf("range %s is read anew in %s: %w", s.r, left.Round(time.Millisecond), log.Err())
+		return fmt.Errorf("range %s will be reopened in %s: %w", s.r, left.Round(time.Millisecond), log.Err())
 	}
-	s.touched()
+	s.requireReconcile()
 	err := log.Reopen()
 	if err == nil {
 		err = log.Err()
 	}
 	switch {
 	case errors.Is(err, vtop.ErrReplicaLost):
-		return e.lose(s, mine, err.Error())
+		return e.markLost(s, mine, err.Error())
 	case err != nil:
 		s.become(RoleFailed, err.Error())
-		e.again(s, err)
-		return fmt.Errorf("read range %s anew: %w", s.r, err)
+		e.retryLater(s, err)
+		return fmt.Errorf("reopen range %s: %w", s.r, err)
 	}
 	s.reopens, s.reopenDue = 0, time.Time{}
-	e.log.Info("log read anew after a storage failure", "range", e.name(s.r), "end", log.End(), "floor", rg.Floor)
-	s.become(RoleIdle, "read anew after a storage failure")
+	e.log.Info("log reopened after a storage failure", "range", e.name(s.r), "end", log.End(), "floor", rg.Floor)
+	s.become(RoleIdle, "reopened after a storage failure")
 	return nil
 }
 
-// again brings the range back to its slow step after a pause. slow is held.
-func (e *Engine) again(s *slot, cause error) {
+// retryLater queues the range's slow step again after a pause. The caller holds s.slow.
+func (e *Engine) retryLater(s *slot, cause error) {
 	pause := wait.Pause(s.reopens, reopenFirst, reopenLast)
 	s.reopens++
 	s.reopenDue = time.Now().Add(pause)
@@ -264,34 +265,34 @@ func (e *Engine) again(s *slot, cause error) {
 			e.slow.add(s.r)
 		}
 	})
-	e.log.Debug("slow step is tried again", "range", e.name(s.r), "pause", pause, "cause", cause)
+	e.log.Debug("cannot reopen a log: retrying later", "range", e.name(s.r), "pause", pause, "cause", cause)
 }
 
-// lose says, here and to the metadata, that the replica may have forgotten (I10): it neither leads nor follows any
-// more. It returns the error that answers for the replica from now on.
-func (e *Engine) lose(s *slot, mine fsm.Replica, why string) error {
+// markLost records, locally and in the metadata, that the replica may have lost data (I10). The replica stops leading
+// and following. markLost returns the error for all further requests to the replica.
+func (e *Engine) markLost(s *slot, mine fsm.Replica, why string) error {
 	lost := fmt.Errorf("%w: range %s replica %d: %s", vtop.ErrReplicaLost, s.r, mine.ID, why)
 	if ld := s.leading.Load(); ld != nil {
 		s.giveUp(ld.epoch, lost)
 	}
 	s.stopFollowing(lost)
 	s.mu.Lock()
-	news := s.lossProposed != mine.ID
+	changed := s.lossProposed != mine.ID
 	s.lossProposed = mine.ID
 	s.becomeLocked(RoleLost, why)
 	s.mu.Unlock()
-	if news {
-		e.log.Error("replica may have forgotten what it held: it does not vote, and is to be repaired",
-			"range", e.name(s.r), "replica", mine.ID, "why", why)
-		e.handIn.lost(e.self, fsm.LostReplica{Range: s.r, ReplicaID: mine.ID}, why)
+	if changed {
+		e.log.Error("replica may have lost data: it does not vote and needs a repair",
+			"range", e.name(s.r), "replica", mine.ID, "reason", why)
+		e.reporter.lost(e.self, fsm.LostReplica{Range: s.r, ReplicaID: mine.ID}, why)
 	}
 	return lost
 }
 
-// followLogStart takes over the applied log start. A log that ends below it waits to be reset by the leader.
+// followLogStart applies the log start from the metadata. A log that ends below it waits until the leader resets it.
 func (e *Engine) followLogStart(s *slot, rg *fsm.Range, log *storage.Log) {
 	if rg.LogStart < log.Start() || log.End() < rg.LogStart {
-		return // (where it is equal, segments may have been closed since, and go now)
+		return // an equal log start is applied again, to delete segments that were closed since
 	}
 	moved := rg.LogStart > log.Start()
 	if err := log.SetLogStart(rg.LogStart); err != nil {
@@ -303,15 +304,15 @@ func (e *Engine) followLogStart(s *slot, rg *fsm.Range, log *storage.Log) {
 	}
 }
 
-// closeCatalogued closes a tail that the catalogue ends at the log end, so that the next record begins a segment here
-// as it does everywhere (I9). A boundary within the log has come with the records beyond it.
+// closeCatalogued closes the tail if the last catalogued segment ends at the log end, so that the next record starts a
+// new segment on every replica (I9). Earlier segment boundaries arrive with the records that follow them.
 func (e *Engine) closeCatalogued(st *fsm.State, r vtop.Range, log *storage.Log) {
 	last, ok := st.LastSegment(r)
 	if !ok || log == nil || last.End != log.End() {
 		return
 	}
 	if err := log.CloseAt(last.End); err != nil {
-		e.log.Warn("cannot close a segment that the catalogue has", "range", st.RangeName(r), "base", last.Base, "end",
+		e.log.Warn("cannot close a catalogued segment", "range", st.RangeName(r), "base", last.Base, "end",
 			last.End, "error", err)
 	}
 }

@@ -14,13 +14,13 @@ import (
 	"github.com/vtop-log/vtop/storage/iolock"
 )
 
-// slot is this node's place for its replica of one range, through all the lives of that replica.
+// slot is this node's state for one range. It stays when the replica is rebuilt with a new id.
 type slot struct {
 	engine *Engine
 	r      vtop.Range
 
-	// slow orders the steps that wait for a disk: opening, reconciling, promising, resetting, reopening. It is taken
-	// before everything else and never on the way of a batch.
+	// slow serializes the steps that wait for a disk: opening, reconciling, promising, resetting and reopening. It is
+	// taken before all other locks, and never on the write path.
 	slow iolock.Mutex
 
 	leading   atomic.Pointer[leadership]
@@ -30,38 +30,40 @@ type slot struct {
 	role Role
 	why  string
 	log  *storage.Log
-	// promise remembers to whom this process gave its promise; the epoch itself is on disk.
+	// promise records which lease holder received this process's promise. Only the epoch is stored on disk.
 	promise protocol.Promise
-	// reconciled is the state of the lease under which the log was last compared with the epoch table. It tells a table
-	// with the epoch's own start from one without: a follower needs the former, for its log may be longer than the start.
+	// reconciled is the state of the lease when the log was last compared with the epoch table. It includes whether the
+	// epoch had started. A follower must compare after the start, because its log may extend beyond the start offset.
 	reconciled protocol.Compared
-	// contradiction says why the log is quarantined by the metadata (I8); empty if it is not.
+	// contradiction describes how a quarantined log contradicts the metadata (I8). It is empty otherwise.
 	contradiction string
-	// told is the offset below which this replica knows its own records to be committed: a high watermark that a leader
-	// told it after it had reconciled under that leader's epoch, at most its log end then, or its own as a leader; -1 if
-	// none.
-	told vtop.Offset
-	// given is the last loss of the range that an operator accepted, as far as this slot has taken note: what was told of
-	// the offsets from there on, under epochs up to that one, is void.
-	given fsm.LostOffsets
-	// parked is a request to follow that waits for its turn.
+	// committed is the offset below which this replica knows that its records are committed, or -1. It is either its
+	// own high watermark as a leader, or one that it received after reconciling in the leader's epoch, capped at its
+	// log end at that time.
+	committed vtop.Offset
+	// acceptedLoss is the last data loss that an operator accepted and that this slot has applied. High watermarks from
+	// epochs up to acceptedLoss.Epoch are valid only up to acceptedLoss.From.
+	acceptedLoss fsm.LostOffsets
+	// parked is a Follow request that waits for the slow step.
 	parked *link
-	// dropped is the last epoch whose leadership this process gave up by itself: it does not take it up again.
+	// dropped is the last epoch that this process gave up. It never leads that epoch again.
 	dropped vtop.Epoch
-	// lossProposed is the replica id whose loss was handed in.
+	// lossProposed is the id of the replica that was last reported as lost.
 	lossProposed vtop.ReplicaID
 	promotion    *promotion
 
-	// mended belongs to Engine.mend.
-	mended mending
+	// fillBackoff is guarded by holeFiller.mu.
+	fillBackoff fillBackoff
 
-	// reopens counts the attempts in a row to read a failed log again, and reopenDue is when the next one may be. Under
-	// slow.
+	// reopens counts consecutive attempts to reopen a failed log, and reopenDue is the earliest time for the next one.
+	// Both are guarded by slow.
 	reopens   int
 	reopenDue time.Time
 }
 
-func newSlot(e *Engine, r vtop.Range) *slot { return &slot{engine: e, r: r, told: protocol.NoOffset} }
+func newSlot(e *Engine, r vtop.Range) *slot {
+	return &slot{engine: e, r: r, committed: protocol.NoOffset}
+}
 
 // opened returns the open log, or nil.
 func (s *slot) opened() *storage.Log {
@@ -70,40 +72,40 @@ func (s *slot) opened() *storage.Log {
 	return s.log
 }
 
-// knownHighWatermark is the highest one that this process knows for sure.
+// knownHighWatermark returns the highest offset that this process knows to be committed.
 func (s *slot) knownHighWatermark(floor vtop.Offset) vtop.Offset {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return max(floor, s.told)
+	return max(floor, s.committed)
 }
 
-// tell notes a high watermark that a leader told under an epoch.
-func (s *slot) tell(epoch vtop.Epoch, hw vtop.Offset) {
+// noteCommitted records a high watermark from the leader of an epoch.
+func (s *slot) noteCommitted(epoch vtop.Epoch, hw vtop.Offset) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if epoch <= s.given.Epoch && s.given.Index != 0 {
-		hw = min(hw, s.given.From)
+	if epoch <= s.acceptedLoss.Epoch && s.acceptedLoss.Index != 0 {
+		hw = min(hw, s.acceptedLoss.From)
 	}
-	s.told = max(s.told, hw)
+	s.committed = max(s.committed, hw)
 }
 
-// forgive takes note of a loss that an operator accepted (fsm.RecoverRange): what this process was told of the lost
-// offsets binds it no more. Otherwise the kept log, which ends there, could never be led again.
-func (s *slot) forgive(rg *fsm.Range) {
+// applyAcceptedLoss applies a data loss that an operator accepted (fsm.RecoverRange): the lost offsets no longer count
+// as committed. Otherwise the remaining log, which ends before them, could never lead again.
+func (s *slot) applyAcceptedLoss(rg *fsm.Range) {
 	if len(rg.LostOffsets) == 0 {
 		return
 	}
 	last := rg.LostOffsets[len(rg.LostOffsets)-1]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if last.Index <= s.given.Index {
+	if last.Index <= s.acceptedLoss.Index {
 		return
 	}
-	s.given = last
-	s.told = min(s.told, last.From)
+	s.acceptedLoss = last
+	s.committed = min(s.committed, last.From)
 }
 
-// become notes the role, and why, for those who ask.
+// become sets the role, and the reason that operators see.
 func (s *slot) become(role Role, why string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -112,12 +114,12 @@ func (s *slot) become(role Role, why string) {
 
 func (s *slot) becomeLocked(role Role, why string) {
 	if s.role != role {
-		s.engine.log.Debug("role", "range", s.engine.name(s.r), "from", s.role, "to", role, "why", why)
+		s.engine.log.Debug("role", "range", s.engine.name(s.r), "from", s.role, "to", role, "reason", why)
 	}
 	s.role, s.why = role, why
 }
 
-// local is what the directory says of the replica, as the protocol asks it.
+// local converts the replica's local state to a protocol.Local.
 func (s *slot) local(mine fsm.Replica) protocol.Local {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -138,11 +140,11 @@ func (s *slot) local(mine fsm.Replica) protocol.Local {
 	return l
 }
 
-// reconcile compares the log with the epoch table under the present lease, and cuts what the table proves divergent
-// (I8). slow is held. It is the one place from which a log is ever cut.
+// reconcile compares the log with the epoch table under the current lease, and truncates the records that the table
+// proves divergent (I8). No other function truncates a log. The caller holds s.slow.
 func (s *slot) reconcile(ctx context.Context, st *fsm.State, rg *fsm.Range, log *storage.Log) error {
 	s.mu.Lock()
-	known := max(s.told, 0)
+	known := max(s.committed, 0)
 	done := s.reconciled == (protocol.Compared{Epoch: rg.Lease.Epoch, Started: rg.Started})
 	s.mu.Unlock()
 	if done {
@@ -159,13 +161,12 @@ func (s *slot) reconcile(ctx context.Context, st *fsm.State, rg *fsm.Range, log 
 	}
 	if cut.Done {
 		s.engine.metrics.cuts.Add(1)
-		s.engine.log.Warn("cut divergent records", "range", st.RangeName(s.r), "from", cut.From, "to", cut.To, "bytes",
-			cut.Bytes,
-			"under_epoch", rg.Lease.Epoch, "proof", d.Why)
+		s.engine.log.Warn("truncated divergent records", "range", st.RangeName(s.r), "from", cut.From, "to", cut.To,
+			"bytes", cut.Bytes, "epoch", rg.Lease.Epoch, "proof", d.Why)
 	}
 	if mine, ok := rg.On(s.engine.self); ok && cut.Done {
-		if why := s.engine.forgot(s.r, mine, log); why != "" { // only what is left after the cut counts
-			return s.engine.lose(s, mine, why)
+		if why := s.engine.missingRecords(s.r, mine, log); why != "" { // check the truncated log
+			return s.engine.markLost(s, mine, why)
 		}
 	}
 	s.mu.Lock()
@@ -174,38 +175,39 @@ func (s *slot) reconcile(ctx context.Context, st *fsm.State, rg *fsm.Range, log 
 	return nil
 }
 
-// quarantine says that the log contradicts the metadata; nothing is cut, and the replica does not vote.
+// quarantine records that the log contradicts the metadata. The log is not truncated, and the replica does not vote.
 func (s *slot) quarantine(why string) error {
 	s.mu.Lock()
-	news := s.contradiction != why
+	changed := s.contradiction != why
 	s.contradiction = why
 	s.becomeLocked(RoleLost, "quarantined: "+why)
 	s.mu.Unlock()
-	if news {
-		s.engine.log.Error("log contradicts the metadata: quarantined, nothing is cut; see docs/operations.md", "range",
-			s.engine.name(s.r), "why", why)
+	if changed {
+		s.engine.log.Error("log contradicts the metadata: quarantined, nothing was truncated; see docs/operations.md",
+			"range",
+			s.engine.name(s.r), "reason", why)
 	}
 	return &storage.QuarantineError{Range: s.r, Reason: why}
 }
 
-// forgetLog closes the chapter of one replica id. slow is held.
+// forgetLog drops all state of the current replica id. The caller holds s.slow.
 func (s *slot) forgetLog() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.reopens, s.reopenDue = 0, time.Time{}
 	s.log, s.promise, s.reconciled = nil, protocol.Promise{}, protocol.Compared{}
-	s.contradiction, s.told = "", protocol.NoOffset
+	s.contradiction, s.committed = "", protocol.NoOffset
 }
 
-// touched says that the log was changed in another way than by appending: it has to be compared again.
-func (s *slot) touched() {
+// requireReconcile records that the log changed other than by an append, so it must be reconciled again.
+func (s *slot) requireReconcile() {
 	s.mu.Lock()
 	s.reconciled = protocol.Compared{}
 	s.mu.Unlock()
 }
 
-// onDurable is told by the log's flusher how far it got. The end is read again here, after the epoch: a cut may have
-// come between.
+// onDurable is called by the log's flusher after an fsync. It reads the durable end itself, after the epoch, because
+// the log may have been truncated in between.
 func (s *slot) onDurable(log *storage.Log, err error) {
 	if err != nil {
 		s.engine.failed(s, err)
@@ -227,7 +229,7 @@ func (s *slot) stopLeading(cause error) {
 		return
 	}
 	s.leading.CompareAndSwap(ld, nil)
-	s.tell(ld.epoch, ld.highWatermark())
+	s.noteCommitted(ld.epoch, ld.highWatermark())
 	s.become(RoleIdle, cause.Error())
 	ld.stop(cause)
 	s.engine.log.Info("no longer leading", "range", s.engine.name(s.r), "epoch", ld.epoch, "cause", cause)
@@ -243,12 +245,12 @@ func (s *slot) stopFollowing(cause error) {
 	f.session.refuse(f, cause)
 }
 
-// giveUp ends this process's part in an epoch that the metadata still holds for it, and hands the lease back.
+// giveUp stops leading or promoting in an epoch whose lease this process still holds, and releases the lease.
 func (s *slot) giveUp(epoch vtop.Epoch, cause error) {
 	s.mu.Lock()
 	s.dropped = max(s.dropped, epoch)
 	s.promotion = nil
 	s.mu.Unlock()
 	s.stopLeading(cause)
-	s.engine.handIn.release(fsm.Release{Range: s.r, Epoch: epoch, Reason: fsm.Clip(cause.Error())})
+	s.engine.reporter.release(fsm.Release{Range: s.r, Epoch: epoch, Reason: fsm.Clip(cause.Error())})
 }

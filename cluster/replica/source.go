@@ -27,12 +27,12 @@ func newSource(e *env, pressure *Pressure) *Source {
 	return &Source{env: e, pressure: pressure, suspects: newSuspects(), served: make(chan struct{}, maxServed)}
 }
 
-// maxServed bounds the segments that are read for others at once (I13); more are refused with vtop.ErrOverloaded.
+// maxServed limits the segments that are open for other nodes (I13). Further requests fail with vtop.ErrOverloaded.
 const maxServed = 64
 
-// OpenSegment opens a sealed segment for another node, from a healthy replica: a leader's or a follower's. A hole is
-// refused, and so is a replica that may have forgotten, is in quarantine, or is being received itself. It implements
-// transport.SegmentHandler.
+// OpenSegment opens a sealed segment for another node. Any healthy replica can serve it, leader or follower.
+// OpenSegment refuses a hole, and a replica that may have lost data, is quarantined, or is still being received. It
+// implements transport.SegmentHandler.
 func (src *Source) OpenSegment(_ context.Context, _ transport.Caller,
 	seg transport.SegmentRef) (*transport.SegmentBytes, error) {
 	if err := src.mayServe(seg); err != nil {
@@ -41,7 +41,7 @@ func (src *Source) OpenSegment(_ context.Context, _ transport.Caller,
 	select {
 	case src.served <- struct{}{}:
 	default:
-		return nil, fmt.Errorf("%w: node %q reads %d segments for others", vtop.ErrOverloaded, src.self, maxServed)
+		return nil, fmt.Errorf("%w: node %q is already serving %d segments", vtop.ErrOverloaded, src.self, maxServed)
 	}
 	reader, err := src.store.OpenSealed(seg.Range, seg.Base, seg.Root)
 	if err != nil {
@@ -55,7 +55,8 @@ func (src *Source) OpenSegment(_ context.Context, _ transport.Caller,
 		}}, nil
 }
 
-// OpenManifest opens the manifest of what OpenSegment would open. It implements transport.SegmentHandler.
+// OpenManifest opens a segment's manifest, under the same conditions as OpenSegment. It implements
+// transport.SegmentHandler.
 func (src *Source) OpenManifest(_ context.Context, _ transport.Caller,
 	seg transport.SegmentRef) (*transport.SegmentBytes, error) {
 	if err := src.mayServe(seg); err != nil {
@@ -68,7 +69,7 @@ func (src *Source) OpenManifest(_ context.Context, _ transport.Caller,
 	return &transport.SegmentBytes{Bytes: bytes.NewReader(raw), Size: int64(len(raw)), Pressure: src.pressure.Level()}, nil
 }
 
-// mayServe looks whether this node may be a source of the range for whoever asks under that epoch.
+// mayServe checks that this node may serve the requested range, replica and epoch.
 func (src *Source) mayServe(seg transport.SegmentRef) error {
 	if !src.caughtUp() {
 		return src.errBehind()
@@ -80,7 +81,7 @@ func (src *Source) mayServe(seg transport.SegmentRef) error {
 	}
 	if seg.Epoch != 0 && seg.Epoch < rg.LastEpoch {
 		return &vtop.FencedError{Range: seg.Range, Claimed: seg.Epoch, Applied: rg.Lease,
-			Reason: "the repair is of an earlier lease"}
+			Reason: "the repair uses an earlier lease"}
 	}
 	mine, ok := rg.On(src.self)
 	if !ok {
@@ -90,15 +91,16 @@ func (src *Source) mayServe(seg transport.SegmentRef) error {
 		return fmt.Errorf("%w: range %s has no replica on node %q", vtop.ErrUnknownRange, seg.Range, src.self)
 	}
 	if seg.Replica != 0 && seg.Replica != mine.ID {
-		return fmt.Errorf("%w: replica %d of range %s is asked for, replica %d is here", vtop.ErrFenced, seg.Replica,
+		return fmt.Errorf("%w: replica %d of range %s was requested, but this node has replica %d", vtop.ErrFenced,
+			seg.Replica,
 			seg.Range, mine.ID)
 	}
-	return src.wholeEnough(st, rg, mine)
+	return src.checkHealthy(st, rg, mine)
 }
 
-func (src *Source) wholeEnough(st *fsm.State, rg *fsm.Range, mine fsm.Replica) error {
+func (src *Source) checkHealthy(st *fsm.State, rg *fsm.Range, mine fsm.Replica) error {
 	if src.receiving(st, rg, mine) {
-		return fmt.Errorf("%w: replica %d of range %s is being received itself", vtop.ErrNotReady, mine.ID, rg.ID)
+		return fmt.Errorf("%w: replica %d of range %s is still being received", vtop.ErrNotReady, mine.ID, rg.ID)
 	}
 	if s := src.slots.get(rg.ID, false); s != nil {
 		s.mu.Lock()
@@ -109,13 +111,14 @@ func (src *Source) wholeEnough(st *fsm.State, rg *fsm.Range, mine fsm.Replica) e
 		}
 	}
 	if log := src.store.Get(rg.ID); log != nil && log.ReplicaID() != mine.ID {
-		return fmt.Errorf("%w: the directory of range %s is replica %d's, not replica %d's", vtop.ErrReplicaLost, rg.ID,
+		return fmt.Errorf("%w: the directory of range %s belongs to replica %d, not to replica %d", vtop.ErrReplicaLost,
+			rg.ID,
 			log.ReplicaID(), mine.ID)
 	}
 	return nil
 }
 
-// onWire gives the errors of the store the sentinels that cross the wire.
+// onWire wraps an error of the store with the sentinel that package transport can send to another node.
 func onWire(err error) error {
 	for _, row := range []struct{ is, as error }{
 		{storage.ErrNoSegment, transport.ErrNoSegment},
@@ -129,7 +132,7 @@ func onWire(err error) error {
 	return err
 }
 
-// wireReader is a reader of the store whose errors cross the wire.
+// wireReader applies onWire to the errors of a segment reader.
 type wireReader struct{ *storage.SealedReader }
 
 // ReadAt implements io.ReaderAt.

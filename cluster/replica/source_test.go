@@ -43,7 +43,7 @@ func TestListSealed_DoesNotSeal(t *testing.T) {
 	}
 }
 
-func TestOpenSegment_WhoServesWhat(t *testing.T) {
+func TestOpenSegment_ServesOnlyMatchingIntactSegments(t *testing.T) {
 	c := newCluster(t, 3, 1, withCrashFS())
 	r := c.r(0)
 	c.lead("a", r)
@@ -101,7 +101,7 @@ func TestOpenSegment_WhoServesWhat(t *testing.T) {
 	if holes := b.store.Get(r).Holes(); len(holes) != 1 {
 		t.Fatalf("holes: %+v", holes)
 	}
-	// Case: a report of damage is looked into: b's is bad, a's is not.
+	// Case: reported damage is verified. b's copy is damaged, and a's is intact.
 	report := func(node vtop.NodeName) peerpb.DamageVerdict {
 		resp, err := c.nodes["c"].client.ReportDamage(waiting(t), c.targetOf(node), &peerpb.ReportDamageRequest{
 			Range: transport.RangeTo(r), ReplicaId: uint64(c.nodes[node].store.Get(r).ReplicaID()), Base: int64(seg.Base),
@@ -120,7 +120,7 @@ func TestOpenSegment_WhoServesWhat(t *testing.T) {
 	}
 }
 
-// flip turns a bit in the middle of a segment's file.
+// flip flips a bit in the middle of a segment's file.
 func (c *cluster) flip(name vtop.NodeName, r vtop.Range, base vtop.Offset) {
 	c.t.Helper()
 	fsys := crashFS(c, name)

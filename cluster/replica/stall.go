@@ -6,10 +6,10 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// RefuseWaiting answers every batch that waits for its acknowledgement with vtop.ErrNotLeader: for a node whose disk
-// hangs, which can acknowledge nothing and is about to lose its leases. The batches stay in the log and their fate is
-// unknown; the retry of an idempotent producer is deduplicated. Clients so find the next leader without waiting out
-// their own timeouts.
+// RefuseWaiting fails all waiting batches with vtop.ErrNotLeader. A node calls it when its disk hangs: it cannot
+// acknowledge anything and is about to lose its leases. Clients then find the next leader without waiting for their own
+// timeouts. The batches stay in the log and their outcome is unknown; the retry of an idempotent producer is
+// deduplicated.
 func (e *Engine) RefuseWaiting(why string) {
 	for _, s := range e.slots.all() {
 		ld := s.leading.Load()

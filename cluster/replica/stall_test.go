@@ -8,7 +8,7 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// hangAll has the disks of all nodes hang in the sync of a segment.
+// hangAll makes segment fsyncs hang on all nodes.
 func (c *cluster) hangAll() (open func()) {
 	var opens []func()
 	for _, name := range c.names {
@@ -23,8 +23,8 @@ func (c *cluster) hangAll() (open func()) {
 	}
 }
 
-// Who waits at a leader whose disk hangs is answered at once, once, and with "look for the next leader"; what was
-// admitted is still there, and the retry of an idempotent producer gets the offset of the original.
+// When a leader's disk hangs, each waiting batch fails immediately, exactly once, with vtop.ErrNotLeader. The batches
+// stay in the log, and the retry of an idempotent producer gets the original offset.
 func TestEngine_RefuseWaiting(t *testing.T) {
 	c := newCluster(t, 3, 1, withCrashFS())
 	r := c.r(0)
@@ -58,8 +58,8 @@ func TestEngine_RefuseWaiting(t *testing.T) {
 	}
 }
 
-// I7: a holder whose deadline has passed acknowledges nothing, though a majority has the record: somebody else may lead
-// by now.
+// I7: a holder whose deadline has passed acknowledges nothing, even if a majority has the record, because another node
+// may lead by now.
 func TestEngine_NothingIsAcknowledgedAfterTheDeadline(t *testing.T) {
 	c := newCluster(t, 3, 1, withCrashFS())
 	r := c.r(0)

@@ -15,7 +15,7 @@ import (
 // promisedFrom reads one result of a Fence call.
 func promisedFrom(m *peerpb.FenceResult) (promised, error) {
 	a := promised{end: vtop.Offset(m.DurableEnd), logEnd: vtop.Offset(m.LogEnd), start: vtop.Offset(m.LogStart),
-		told: vtop.Offset(m.HighWatermark), epoch: vtop.Epoch(m.Promised), err: transport.ErrorOf(m.Code, m.Message)}
+		committed: vtop.Offset(m.HighWatermark), epoch: vtop.Epoch(m.Promised), err: transport.ErrorOf(m.Code, m.Message)}
 	if a.err != nil {
 		return a, nil
 	}
@@ -30,8 +30,8 @@ func promisedFrom(m *peerpb.FenceResult) (promised, error) {
 	return a, nil
 }
 
-// start proposes the epochs of ranges whose log is the longest of a majority, in one command. What is taken is led when
-// the applied state says so: see turnLeader.
+// start proposes, in one command, to start the epochs of ranges whose local log is the longest of a majority. The node
+// begins to lead when the command is applied: see ensureLeading.
 func (p *promoter) start(ready []*promotion) {
 	e, st := p.engine, p.engine.machine.State()
 	items := make([]fsm.EpochStart, len(ready))
@@ -61,8 +61,8 @@ func (p *promoter) start(ready []*promotion) {
 	}
 }
 
-// fetchMissing copies the missing part of the longest log from a voter whose promise is still this epoch, verifies it
-// as any append, makes it durable, and starts the epoch.
+// fetchMissing copies the missing part of the longest log from a voter that has promised this epoch and no later one.
+// It verifies the batches like any append, makes them durable, and starts the epoch.
 func (p *promoter) fetchMissing(pr *promotion) {
 	select {
 	case p.fetch <- struct{}{}:
@@ -126,15 +126,15 @@ func (p *promoter) fetchFrom(ctx context.Context, pr *promotion, source vtop.Rep
 			return fmt.Errorf("replica %d on node %q: %w", source, pr.nodes[source], err)
 		}
 		if len(resp.Batches) == 0 {
-			return fmt.Errorf("replica %d on node %q has nothing at %d, though it said that it ends at %d", source,
+			return fmt.Errorf("replica %d on node %q has no record at offset %d, but reported a log end of %d", source,
 				pr.nodes[source], end, pr.choice.End)
 		}
 		next, err := log.AppendFollow(pr.lease.Epoch, vtop.FencePromote, vtop.Offset(resp.SegmentBase), resp.Batches)
 		if err != nil {
-			return fmt.Errorf("append what replica %d sent: %w", source, err)
+			return fmt.Errorf("append the batches from replica %d: %w", source, err)
 		}
 		if next <= end {
-			return fmt.Errorf("replica %d on node %q sent nothing new at %d", source, pr.nodes[source], end)
+			return fmt.Errorf("replica %d on node %q sent no new records at offset %d", source, pr.nodes[source], end)
 		}
 		end = next
 		if err := log.Flush(ctx); err != nil {
@@ -144,8 +144,8 @@ func (p *promoter) fetchFrom(ctx context.Context, pr *promotion, source vtop.Rep
 	return nil
 }
 
-// renew asks for the same lease under an epoch above a promise that stands in the way: the metadata once went back. If
-// a later epoch was granted, the applied state will say so by itself.
+// renew requests the same lease with an epoch above a voter's promise. This is needed after the metadata was rolled
+// back. If a later epoch was really granted, the applied state will show that instead.
 func (p *promoter) renew(pr *promotion) {
 	e := p.engine
 	minimum := pr.choice.Minimum

@@ -11,11 +11,10 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// learnerPause is how often a leader that feeds learners looks whether one of them can become a voter.
+// learnerPause is how often a leader checks whether one of its learners can become a voter.
 const learnerPause = 500 * time.Millisecond
 
-// runTargets looks now and then whether ranges have the replicas that their targets name, and more often while there
-// are learners.
+// runTargets calls FollowTargets periodically, and more often while a range differs from its target.
 func (e *Engine) runTargets() {
 	if e.cfg.TargetInterval < 0 {
 		return
@@ -40,9 +39,8 @@ func (e *Engine) runTargets() {
 	}
 }
 
-// FollowTargets takes one step in each range that this node leads, from the replicas that it has to those that its
-// target names. It may be called at any time and does nothing where they agree. It reports whether there is a range
-// where they don't.
+// FollowTargets moves each range that this node leads one step towards its target set of replicas. It may be called at
+// any time. It reports whether any range differed from its target.
 func (e *Engine) FollowTargets(ctx context.Context) (busy bool) {
 	if !e.caughtUp() {
 		return false
@@ -70,7 +68,7 @@ func (e *Engine) FollowTargets(ctx context.Context) (busy bool) {
 	return busy
 }
 
-// onTarget reports whether the nodes of the target have a voter each, and no other node has a replica.
+// onTarget reports whether each node of the target has a voter, and no other node has a replica.
 func onTarget(rg *fsm.Range) bool {
 	for _, rep := range rg.Replicas {
 		if !rep.CanVote() || !slices.Contains(rg.Target, rep.Node) {
@@ -80,8 +78,7 @@ func onTarget(rg *fsm.Range) bool {
 	return len(rg.Replicas) == len(rg.Target)
 }
 
-// awaitsLearner finds a node of the target that has received all sealed segments, and that needs a replica to put them
-// in.
+// awaitsLearner finds a node of the target that has copied all sealed segments and waits to be added as a learner.
 func awaitsLearner(st *fsm.State, rg *fsm.Range) (vtop.NodeName, bool) {
 	for job := range st.ActiveRepairs(rg.ID) {
 		if job.Step == fsm.RepairAdopting && job.Replica == 0 {
@@ -91,7 +88,7 @@ func awaitsLearner(st *fsm.State, rg *fsm.Range) (vtop.NodeName, bool) {
 	return "", false
 }
 
-// planFor describes the replicas of a range to the protocol.
+// planFor converts the replicas of a range to a protocol.Plan.
 func planFor(rg *fsm.Range, ld *leadership) protocol.Plan {
 	plan := protocol.Plan{Self: ld.self, Target: len(rg.Target)}
 	live := ld.live(true)
@@ -106,7 +103,7 @@ func planFor(rg *fsm.Range, ld *leadership) protocol.Plan {
 	}
 	ld.mu.Lock()
 	defer ld.mu.Unlock()
-	plan.Marks, plan.HighWatermark = ld.book.Marks(), ld.book.HighWatermark()
+	plan.Marks, plan.HighWatermark = ld.quorum.Marks(), ld.quorum.HighWatermark()
 	return plan
 }
 

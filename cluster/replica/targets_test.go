@@ -36,7 +36,7 @@ func (n *node) startRunner() {
 	}
 }
 
-// setTarget says which nodes are to hold a range.
+// setTarget sets the nodes that should hold a range.
 func (c *cluster) setTarget(r vtop.Range, nodes ...vtop.NodeName) {
 	c.t.Helper()
 	c.mustPropose(&fsm.SetTargets{Items: []fsm.RangeTarget{{
@@ -59,7 +59,7 @@ func (c *cluster) awaitTarget(r vtop.Range) {
 	})
 }
 
-// nudge has every node do its duties and take one step towards the targets of the ranges that it leads.
+// nudge makes every node run its duties and take one step towards the targets of the ranges that it leads.
 func (c *cluster) nudge() {
 	for _, n := range c.alive() {
 		_ = n.engine.Duties(context.Background())
@@ -67,8 +67,8 @@ func (c *cluster) nudge() {
 	}
 }
 
-// awaitWhole waits until a repair has ended, and wants it to have mended all.
-func (c *cluster) awaitWhole(id fsm.RepairID) {
+// awaitRepaired waits until a repair has ended, and checks that it left no gap.
+func (c *cluster) awaitRepaired(id fsm.RepairID) {
 	c.t.Helper()
 	var job *fsm.RepairJob
 	c.await(fmt.Sprintf("repair %d to end", id), func() bool {
@@ -81,7 +81,7 @@ func (c *cluster) awaitWhole(id fsm.RepairID) {
 	}
 }
 
-// changes lists the changes of a range's replicas that were taken, in order.
+// changes lists the accepted changes of a range's replicas, in order.
 func (c *cluster) changes(r vtop.Range) (out []fsm.ReplicaChange) {
 	c.ledger.mu.Lock()
 	defer c.ledger.mu.Unlock()
@@ -113,7 +113,7 @@ func (c *cluster) written(leader vtop.NodeName, on ...vtop.NodeName) vtop.Range 
 	return r
 }
 
-// wantSegments: two nodes have the same sealed segments, by name (K5).
+// wantSegments checks that two nodes have the same sealed segments (K5).
 func (c *cluster) wantSegments(r vtop.Range, a, b vtop.NodeName) {
 	c.t.Helper()
 	sealed := func(n vtop.NodeName) (out []string) {
@@ -129,7 +129,7 @@ func (c *cluster) wantSegments(r vtop.Range, a, b vtop.NodeName) {
 	}
 }
 
-// A range moves to other nodes: it keeps its records, by segment, and the node that is new can lead.
+// A range moves to other nodes. It keeps its records and segments, and the new node can lead.
 func TestFollowTargets_Replace(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
@@ -140,10 +140,10 @@ func TestFollowTargets_Replace(t *testing.T) {
 		{"a dead voter", []vtop.NodeName{"a", "b", "c"}, []vtop.NodeName{"a", "b", "d"},
 			func(c *cluster, _ vtop.Range) { c.kill("c") }},
 		{"a lost voter", []vtop.NodeName{"a", "b", "c"}, []vtop.NodeName{"a", "b", "d"},
-			func(c *cluster, r vtop.Range) { c.lose(r, "c") }},
+			func(c *cluster, r vtop.Range) { c.markLost(r, "c") }},
 		{"the leader", []vtop.NodeName{"a", "b", "c"}, []vtop.NodeName{"d", "b", "c"}, nil},
 		{"the only voter", []vtop.NodeName{"a"}, []vtop.NodeName{"d"}, nil},
-		{"nothing: one more", []vtop.NodeName{"a", "b"}, []vtop.NodeName{"a", "b", "d"}, nil},
+		{"add a voter without replacing one", []vtop.NodeName{"a", "b"}, []vtop.NodeName{"a", "b", "d"}, nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := newCluster(t, 4, 1, withRepairs())
@@ -175,7 +175,7 @@ func TestFollowTargets_Replace(t *testing.T) {
 	}
 }
 
-// The target may change while replicas move: the last one counts, and what was on its way elsewhere is given up.
+// The target may change while replicas move. The last target wins, and copies to other nodes are abandoned.
 func TestFollowTargets_ChangeMidway(t *testing.T) {
 	c := newCluster(t, 5, 1, withRepairs())
 	r := c.written("a", "a", "b", "c")
@@ -186,15 +186,15 @@ func TestFollowTargets_ChangeMidway(t *testing.T) {
 	}
 	c.setTarget(r, "a", "e")
 	if got := c.rangeOf(r).Learners(); len(got) > 0 {
-		t.Fatalf("learner %+v is not wanted any more", got)
+		t.Fatalf("learner %+v remains, but is not in the target", got)
 	}
 	resume()
 	c.awaitTarget(r)
 	c.await("all repairs to end", func() bool { return c.state().ActiveRepairCount() == 0 })
 }
 
-// Two of three voters are down, and the acknowledgements of an idle range look as if they were not: nothing is removed,
-// though a learner is ready.
+// Two of three voters are down, which the acknowledgements of an idle range do not show. No voter is removed, although
+// a learner is ready.
 func TestFollowTargets_NoMajority(t *testing.T) {
 	c := newCluster(t, 4, 1, withRepairs())
 	r := c.written("a", "a", "b", "c")
@@ -212,7 +212,7 @@ func TestFollowTargets_NoMajority(t *testing.T) {
 	c.kill("b")
 	c.kill("c")
 	ld := a.slots.get(r, false).leading.Load()
-	c.await("a to know", func() bool {
+	c.await("a to notice", func() bool {
 		live := ld.live(false)
 		maps.DeleteFunc(live, func(_ vtop.ReplicaID, live bool) bool { return !live })
 		return len(live) == 2
@@ -226,9 +226,9 @@ func TestFollowTargets_NoMajority(t *testing.T) {
 	}
 }
 
-// I11: while a job brings a replica, no directory is made for it and none is served; a half-received replica says that
-// it is one.
-func TestRepair_ReceivingIsNoReplicaYet(t *testing.T) {
+// I11: while a job copies a replica, the engine creates no directory for it, does not serve it, and reports it as
+// receiving.
+func TestRepair_ReplicaIsNotServedWhileReceived(t *testing.T) {
 	c := newCluster(t, 4, 1)
 	r := c.written("a", "a", "b", "c")
 	c.setTarget(r, "a", "b", "c", "d")
@@ -264,8 +264,8 @@ func TestRepair_ReceivingIsNoReplicaYet(t *testing.T) {
 	c.awaitSame("a", r)
 }
 
-// lose marks the voter of a node lost, as after a disk that was replaced.
-func (c *cluster) lose(r vtop.Range, node vtop.NodeName) {
+// markLost marks a node's voter as lost, as if its disk had been replaced.
+func (c *cluster) markLost(r vtop.Range, node vtop.NodeName) {
 	c.t.Helper()
 	rep, _ := c.rangeOf(r).VoterOn(node)
 	self := c.nodes[node].self

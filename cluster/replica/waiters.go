@@ -6,7 +6,7 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// waiter is one admitted batch whose answer waits until everything up to and with its last record is safe.
+// waiter is an admitted batch that is answered when all records up to and including its last one are safe.
 type waiter struct {
 	base, last vtop.Offset
 	since      time.Time
@@ -14,8 +14,8 @@ type waiter struct {
 	done       func(vtop.AppendResult)
 }
 
-// waitList holds waiters of one leadership, and so of one epoch, ordered by last offset. It is guarded by the
-// leadership's mu; the answers are given outside it.
+// waitList holds the waiters of one leadership, ordered by last offset. It is guarded by leadership.mu. Waiters are
+// answered outside that lock.
 type waitList struct {
 	items []waiter
 	head  int
@@ -23,7 +23,7 @@ type waitList struct {
 
 func (w *waitList) len() int { return len(w.items) - w.head }
 
-// add puts in one waiter. Batches are admitted nearly in order, so the place is found from the end.
+// add inserts a waiter. It searches from the end, because batches are admitted nearly in order.
 func (w *waitList) add(n waiter) {
 	i := len(w.items)
 	w.items = append(w.items, n)
@@ -34,7 +34,7 @@ func (w *waitList) add(n waiter) {
 	w.items[i] = n
 }
 
-// below takes out the waiters whose last record lies below end and appends them to out.
+// below moves the waiters whose last record is below end to out.
 func (w *waitList) below(end vtop.Offset, out []waiter) []waiter {
 	for w.head < len(w.items) && w.items[w.head].last < end {
 		out = append(out, w.items[w.head])
@@ -45,7 +45,7 @@ func (w *waitList) below(end vtop.Offset, out []waiter) []waiter {
 	return out
 }
 
-// expired takes out the waiters whose time has passed.
+// expired moves the waiters that have timed out to out.
 func (w *waitList) expired(now time.Time, out []waiter) []waiter {
 	kept := w.items[w.head:w.head]
 	for _, n := range w.items[w.head:] {
@@ -61,14 +61,14 @@ func (w *waitList) expired(now time.Time, out []waiter) []waiter {
 	return out
 }
 
-// all takes out everything.
+// all moves all waiters to out.
 func (w *waitList) all(out []waiter) []waiter {
 	out = append(out, w.items[w.head:]...)
 	*w = waitList{}
 	return out
 }
 
-// compact keeps the slice from creeping through memory.
+// compact reuses the space of removed waiters, so that the slice does not keep growing.
 func (w *waitList) compact() {
 	switch {
 	case w.head == len(w.items):

@@ -7,9 +7,9 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// watches wakes those who wait for a range to move: fetches that found nothing, and WaitLeading.
+// watches wakes the callers that wait for a range to change: fetches that found no records, and WaitLeading.
 type watches struct {
-	any atomic.Int64 // how many are registered: the hot path looks here before it takes the lock
+	any atomic.Int64 // number of watches; lets the write path skip the lock
 	mu  sync.Mutex
 	of  map[vtop.Range]map[chan<- struct{}]int
 }
@@ -18,7 +18,7 @@ func newWatches() *watches {
 	return &watches{of: make(map[vtop.Range]map[chan<- struct{}]int)}
 }
 
-// add has wake signalled, without blocking, whenever one of the ranges moves. stop ends it; it may be called twice.
+// add signals wake, without blocking, whenever one of the ranges changes. stop ends the watch and may be called twice.
 func (w *watches) add(ranges []vtop.Range, wake chan<- struct{}) (stop func()) {
 	ranges = append([]vtop.Range(nil), ranges...)
 	w.mu.Lock()

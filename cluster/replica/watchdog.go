@@ -8,11 +8,11 @@ import (
 	"github.com/vtop-log/vtop/transport"
 )
 
-// watchdog looks for replicas that are behind and make no progress (G7): first they are asked again, and if that does
-// not help, the connection is torn down and built again.
-func (p *peer) watchdog(now time.Time, patience time.Duration) {
+// watchdog looks for lagging followers that make no progress (G7). It first asks them to follow again. If that does not
+// help, it closes the connection, so that the peer reconnects.
+func (p *peer) watchdog(now time.Time, timeout time.Duration) {
 	p.mu.Lock()
-	var tear *transport.Stream
+	var stalled *transport.Stream
 	for _, f := range p.flows {
 		idle := f.state == flowLive && !f.behind()
 		if idle || f.state == flowFresh || f.state == flowGone || f.state == flowPaused {
@@ -22,24 +22,24 @@ func (p *peer) watchdog(now time.Time, patience time.Duration) {
 			continue
 		}
 		switch stuck := now.Sub(f.moved); {
-		case stuck > 2*patience && p.stream != nil:
-			tear = p.stream
+		case stuck > 2*timeout && p.stream != nil:
+			stalled = p.stream
 			f.why = fmt.Errorf("%w: no progress for %s", vtop.ErrTimeout, stuck.Round(time.Second))
-		case stuck > patience && f.state == flowLive:
+		case stuck > timeout && f.state == flowLive:
 			moved := f.moved
 			p.inflight -= f.startOverLocked()
 			f.moved = moved
 			p.enqueueLocked(f)
 		}
-		if f.state == flowLive && f.told < f.ld.highWatermark() {
+		if f.state == flowLive && f.committed < f.ld.highWatermark() {
 			p.marks = true
 		}
 	}
 	p.mu.Unlock()
-	if tear != nil {
+	if stalled != nil {
 		p.rebuilds.Add(1)
-		p.log.Warn("no progress on a replica that is behind: building the connection anew", "patience", patience)
-		tear.Close()
+		p.log.Warn("a lagging follower makes no progress: reconnecting", "timeout", timeout)
+		stalled.Close()
 	}
 	p.wake.Send()
 }

@@ -6,14 +6,13 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// work is a set of ranges that want attention. A range is handed to one worker at a time; one that is added while a
-// worker has it comes again afterwards, so no change is lost and nothing is queued twice. It holds at most one
-// entry per range of the node (I13).
+// work is a queue of ranges to process. Only one worker has a range at a time. A range that is added while a worker has
+// it is queued again afterwards, so no change is lost. The queue holds at most one entry per range (I13).
 type work struct {
 	mu      sync.Mutex
 	ready   *sync.Cond
 	queue   []vtop.Range
-	waiting map[vtop.Range]bool // in queue, or to come again when its worker is done
+	waiting map[vtop.Range]bool // in the queue, or queued again when its worker is done
 	taken   map[vtop.Range]bool
 	closed  bool
 }
@@ -24,7 +23,7 @@ func newWork() *work {
 	return w
 }
 
-// add asks for attention to the ranges. It never blocks.
+// add queues the ranges. It never blocks.
 func (w *work) add(ranges ...vtop.Range) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -40,7 +39,7 @@ func (w *work) add(ranges ...vtop.Range) {
 	}
 }
 
-// take waits for a range; ok is false once the set is closed.
+// take waits for a range. ok is false once the queue is closed.
 func (w *work) take() (r vtop.Range, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -57,7 +56,7 @@ func (w *work) take() (r vtop.Range, ok bool) {
 	return r, true
 }
 
-// takeAll waits for work and returns all of it; the ranges need no done.
+// takeAll waits for work and returns all queued ranges. The caller does not call done for them.
 func (w *work) takeAll() (ranges []vtop.Range, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -74,7 +73,7 @@ func (w *work) takeAll() (ranges []vtop.Range, ok bool) {
 	return ranges, true
 }
 
-// done gives back what take handed out.
+// done releases a range that take returned.
 func (w *work) done(r vtop.Range) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -49,7 +49,7 @@ func TestTopics_CreatedDuringARollingRestart(t *testing.T) {
 		t.Fatalf("%d topics were created: nothing to test", created)
 	}
 	for _, n := range c.Nodes {
-		if lost := strings.Count(n.Log(), "replica may have forgotten what it held"); lost > 0 {
+		if lost := strings.Count(n.Log(), "replica may have lost data"); lost > 0 {
 			t.Errorf("%s reported %d replicas as lost, of %d topics that were created meanwhile", n.Name, lost, created)
 		}
 	}

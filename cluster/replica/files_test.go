@@ -12,9 +12,9 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// I10: somebody removes the directory of a replica while its node lives, under a follower or under the leader. It is
-// lost at the next look, and rebuilt in this life of the node; nothing that was acknowledged is missing.
-func TestNames_DirectoryRemovedUnderALiveNode(t *testing.T) {
+// I10: the directory of a follower or a leader is removed while its node runs. The next file check marks the replica as
+// lost, and it is rebuilt without a restart. No acknowledged record is missing.
+func TestFiles_DirectoryRemovedWhileTheNodeRuns(t *testing.T) {
 	for _, victim := range []vtop.NodeName{"c", "a"} {
 		t.Run(string(victim), func(t *testing.T) {
 			c := newCluster(t, 3, 1, withCrashFS(), withRepairs())
@@ -48,9 +48,8 @@ func TestNames_DirectoryRemovedUnderALiveNode(t *testing.T) {
 	}
 }
 
-// A disk that goes on failing is asked again and again with growing pauses, whatever else brings the range to its slow
-// step.
-func TestNames_ReopeningBacksOff(t *testing.T) {
+// While a disk keeps failing, the attempts to reopen a log back off, however often the range is queued.
+func TestFiles_ReopeningBacksOff(t *testing.T) {
 	c := newCluster(t, 3, 1, withCrashFS())
 	r := c.r(0)
 	c.lead("a", r)
@@ -70,19 +69,19 @@ func TestNames_ReopeningBacksOff(t *testing.T) {
 	defer fs.SetHook(nil)
 	c.nodes["a"].mustProduce(r, "2")
 	c.await("the log to fail", func() bool { return errors.Is(n.store.Get(r).Err(), vtop.ErrStorage) })
-	c.await("an attempt to read it anew", func() bool { return opened.Swap(0) > 0 })
+	c.await("an attempt to reopen it", func() bool { return opened.Swap(0) > 0 })
 	began := time.Now()
 	for range 300 {
 		n.engine.slow.add(r)
 		time.Sleep(time.Millisecond)
 	}
 	files := opened.Load()
-	took := time.Since(began) // on a busy machine long enough for some attempts that are due
+	took := time.Since(began) // on a busy machine, several attempts may be due in this time
 	if most := 4 * int64(1+took/(reopenFirst/2)); files > most {
 		t.Errorf("%d files were opened in %s, want at most %d", files, took, most)
 	}
 	if err := n.store.Get(r).Err(); errors.Is(err, vtop.ErrReplicaLost) {
-		t.Fatalf("EIO says nothing of what is there: %v", err)
+		t.Fatalf("EIO must not count as data loss: %v", err)
 	}
 	fs.SetHook(nil)
 	c.awaitSame("a", r)

@@ -9,8 +9,8 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// A topic is created and written to while one of its nodes is down. When the node starts, its replica has never
-// existed: there is nothing that it can have forgotten (I10), so it follows, and is not reported as lost.
+// A topic is created and written to while one of its nodes is down. That node's replica has never existed, so it cannot
+// have lost data (I10). When the node starts, the replica follows and is not reported as lost.
 func TestNewReplica_CreatedWhileItsNodeWasDown(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	c.kill("c")
@@ -31,9 +31,9 @@ func TestNewReplica_CreatedWhileItsNodeWasDown(t *testing.T) {
 	})
 }
 
-// A node is killed, its disk is set back to a snapshot that was taken while it ran, and it starts again. It had
-// acknowledged more than the snapshot has: the replica counts as lost until it is rebuilt under a new id (I10).
-func TestForgot_DiskSetBackToAnEarlierState(t *testing.T) {
+// A node is killed, its disk is rolled back to a snapshot taken while it ran, and it restarts. It had acknowledged
+// records that are not in the snapshot, so the replica is lost until it is rebuilt with a new id (I10).
+func TestDataLoss_DiskRolledBack(t *testing.T) {
 	for _, tc := range []struct {
 		name     string
 		reported bool
@@ -69,9 +69,9 @@ func TestForgot_DiskSetBackToAnEarlierState(t *testing.T) {
 	}
 }
 
-// Records that a replica acknowledged, but no majority, are cut when the next epoch starts below them. The replica has
-// then less than it once acknowledged, and has forgotten nothing.
-func TestForgot_CutByALaterEpochIsNoLoss(t *testing.T) {
+// Records that only a minority acknowledged are truncated if the next epoch starts below them. The replica then has
+// fewer records than it acknowledged, but that is not data loss.
+func TestDataLoss_TruncationByALaterEpochIsNoLoss(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	r := c.r(0)
 	c.lead("a", r)
