@@ -2,11 +2,15 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/kafka"
 	"github.com/vtop-log/vtop/transport/adminapi"
+	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
 // How often the certificates are looked at, and how often the log is told of the same trouble again.
@@ -62,4 +66,32 @@ func (d *daemon) watchCertificates(ctx context.Context) {
 		case <-time.After(certLook):
 		}
 	}
+}
+
+// loadCertificates reads the certificates of the node and of its Kafka port. Each is nil if it is not configured.
+func (c *config) loadCertificates() (*tlsid.Identity, *kafka.TLS, error) {
+	id, err := c.loadIdentity()
+	if err != nil {
+		return nil, nil, c.sources.explain(err)
+	}
+	kafkaTLS, err := c.loadKafkaTLS()
+	if err != nil {
+		return nil, nil, c.sources.explain(err)
+	}
+	return id, kafkaTLS, nil
+}
+
+func (c *config) loadIdentity() (*tlsid.Identity, error) {
+	if c.TLSCert == "" {
+		return nil, nil
+	}
+	id, err := tlsid.Load(tlsid.Files{Cert: c.TLSCert, Key: c.TLSKey, CA: c.TLSCA})
+	if err != nil {
+		return nil, fmt.Errorf("%w: --tls-cert, --tls-key, --tls-ca: %w", errUsage, err)
+	}
+	if id.Name() != vtop.NodeName(c.NodeID) {
+		return nil, fmt.Errorf("%w: --tls-cert %s is for %q and --node-id is %q: issue one with 'vtopctl cert issue %s'",
+			errUsage, c.TLSCert, id.Name(), c.NodeID, c.NodeID)
+	}
+	return id, nil
 }

@@ -6,14 +6,12 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/hashicorp/go-hclog"
-	"github.com/pelletier/go-toml/v2"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
@@ -87,6 +85,8 @@ type config struct {
 
 	MetricsMaxTopics      int `toml:"metrics-max-topics"`
 	MetricsMaxGroupSeries int `toml:"metrics-max-group-series"`
+
+	sources sources
 }
 
 // defaults are what a flag's help shows.
@@ -180,6 +180,9 @@ func (c *config) validate() error {
 	errs = append(errs, c.checkSecrets()...)
 	errs = append(errs, c.checkLeaseTimes()...)
 	errs = append(errs, c.checkClientPort()...)
+	for i, err := range errs {
+		errs[i] = c.sources.explain(err)
+	}
 	return errors.Join(errs...)
 }
 
@@ -214,8 +217,8 @@ func (c *config) checkLeaseTimes() (errs []error) {
 	}
 	// A Raft election takes up to three heartbeat times; a lease must outlive three of them.
 	if c.LeaseTime < 9*c.RaftHeartbeat {
-		errs = append(errs, fmt.Errorf("--lease-time %s is under nine times --raft-heartbeat %s: an election would end "+
-			"every lease", c.LeaseTime, c.RaftHeartbeat))
+		errs = append(errs, fmt.Errorf("--lease-time %s must be at least nine times --raft-heartbeat %s, or leases "+
+			"expire during a Raft election", c.LeaseTime, c.RaftHeartbeat))
 	}
 	limits := group.DefaultLimits()
 	if err := limits.CheckLease(time.Duration(c.LeaseTime)); err != nil {
@@ -250,24 +253,6 @@ func loopback(addr string) bool {
 	}
 	ip := net.ParseIP(host)
 	return host == "localhost" || ip != nil && ip.IsLoopback()
-}
-
-// readFile lays the file's settings over c. An unknown name is an error that carries its line.
-func (c *config) readFile(path string) error {
-	f, err := os.Open(filepath.Clean(path))
-	if err != nil {
-		return fmt.Errorf("--config: %w", err)
-	}
-	defer f.Close()
-	err = toml.NewDecoder(f).DisallowUnknownFields().Decode(c)
-	var strict *toml.StrictMissingError
-	if errors.As(err, &strict) {
-		return fmt.Errorf("--config %s: unknown setting; the names are those of the flags:\n%s", path, strict.String())
-	}
-	if err != nil {
-		return fmt.Errorf("--config %s: %w", path, err)
-	}
-	return nil
 }
 
 // duration is a time.Duration written as people write it ("10s") in flags, environment and file.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"os"
@@ -26,6 +27,13 @@ const (
 	devStopLimit    = 12 * time.Second
 	devReadyLimit   = 60 * time.Second
 	devMost         = 9
+
+	// The first node's Kafka port is the port base. Its other ports are at the same distance as the default ports.
+	devPortBase     = 9092
+	devPeerOffset   = 9640 - devPortBase
+	devGossipOffset = 9641 - devPortBase
+	devAdminOffset  = 9642 - devPortBase
+	devNodeOffset   = 100 // from one node's ports to the next node's
 )
 
 // devNode is one child of vtopd dev.
@@ -40,52 +48,58 @@ type devNode struct {
 
 func devCommand() *cobra.Command {
 	var dataDir string
-	var nodes int
+	var nodes, portBase int
 	cmd := &cobra.Command{
 		Use:   "dev",
-		Short: "Start a cluster on loopback for a first try",
-		Long: `Starts three nodes on loopback, each a process of its own, and supervises them: one that dies is started again
-after two seconds, so that kill -9 and vtopctl drill are fair experiments. The first node has the default ports, so that
-kcat -b 127.0.0.1:9092 and a bare vtopctl reach it. Ctrl-C stops all of them in an orderly way; the data stays
-in the data directory, and the next vtopd dev goes on with it.`,
+		Short: "Start a local cluster to try vtop",
+		Long: `Starts three nodes on loopback, each in its own process. A node that exits is restarted after two seconds, so you can
+experiment with kill -9 and vtopctl drill.
+
+The first node uses the default ports: kcat -b 127.0.0.1:9092 and vtopctl without flags connect to it. If the ports are
+in use, move them with --port-base. Ctrl-C shuts the cluster down. The next vtopd dev continues with the same data.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return runDev(cmd.Context(), cmd.OutOrStdout(), dataDir, nodes)
+			return runDev(cmd.Context(), cmd.OutOrStdout(), dataDir, nodes, portBase)
 		},
 	}
 	cmd.Flags().StringVar(&dataDir, "data-dir", "./vtop-data", "directory that holds a directory for each node")
 	cmd.Flags().IntVar(&nodes, "nodes", 3, "number of nodes")
+	cmd.Flags().IntVar(&portBase, "port-base", devPortBase,
+		"Kafka port of the first node; all other ports move by the same amount")
 	return cmd
 }
 
-func devNodes(dataDir string, count int) ([]*devNode, error) {
+func devNodes(dataDir string, count, portBase int) ([]*devNode, error) {
 	if count < 1 || count > devMost {
 		return nil, fmt.Errorf("%w: --nodes %d: want 1 to %d", errUsage, count, devMost)
+	}
+	if highest := math.MaxUint16 - devAdminOffset - devNodeOffset*(count-1); portBase < 1 || portBase > highest {
+		return nil, fmt.Errorf("%w: --port-base %d: want 1 to %d", errUsage, portBase, highest)
 	}
 	abs, err := filepath.Abs(dataDir)
 	if err != nil {
 		return nil, err
 	}
-	// Fewer nodes than the cluster was born with may be no majority: they would wait for the others without a word.
-	for born := devMost; born > count; born-- {
-		if _, err := os.Stat(filepath.Join(abs, "n"+strconv.Itoa(born), "store")); err == nil {
-			return nil, fmt.Errorf("%w: --nodes %d, and %s has the data of %d nodes: say --nodes %d, or give another --data-dir",
-				errUsage, count, dataDir, born, born)
+	// Fewer nodes than the cluster was bootstrapped with may not be a majority, and would wait silently for the others.
+	for existing := devMost; existing > count; existing-- {
+		if _, err := os.Stat(filepath.Join(abs, "n"+strconv.Itoa(existing), "store")); err == nil {
+			return nil, fmt.Errorf("%w: --nodes %d, but %s has the data of %d nodes: use --nodes %d, or another --data-dir",
+				errUsage, count, dataDir, existing, existing)
 		}
 	}
 	nodes := make([]*devNode, count)
 	for i := range nodes {
-		name := "n" + strconv.Itoa(i+1)
+		name, port := "n"+strconv.Itoa(i+1), portBase+devNodeOffset*i
 		nodes[i] = &devNode{
 			name: name, dir: filepath.Join(abs, name),
-			kafka: 9092 + 100*i, peer: 9640 + 100*i, gossip: 9641 + 100*i, admin: 9642 + 100*i,
+			kafka: port, peer: port + devPeerOffset, gossip: port + devGossipOffset, admin: port + devAdminOffset,
 		}
 	}
 	return nodes, nil
 }
 
-func runDev(ctx context.Context, out io.Writer, dataDir string, count int) error {
-	nodes, err := devNodes(dataDir, count)
+func runDev(ctx context.Context, out io.Writer, dataDir string, count, portBase int) error {
+	nodes, err := devNodes(dataDir, count, portBase)
 	if err != nil {
 		return err
 	}
@@ -121,11 +135,16 @@ func runDev(ctx context.Context, out io.Writer, dataDir string, count int) error
 }
 
 func portsFree(nodes []*devNode) error {
+	otherBase := 19092
+	if nodes[0].kafka == otherBase {
+		otherBase = 29092
+	}
 	for _, n := range nodes {
 		for _, port := range []int{n.kafka, n.peer, n.gossip, n.admin} {
 			l, err := net.Listen("tcp", loopbackAddr(port))
 			if err != nil {
-				return fmt.Errorf("port %d of node %s: %w; is another vtopd dev running?", port, n.name, err)
+				return fmt.Errorf("node %s can't use port %d: %w; stop the program that uses it (Kafka, or another vtopd dev), "+
+					"or choose other ports: vtopd dev --port-base %d", n.name, port, err, otherBase)
 			}
 			if err := l.Close(); err != nil {
 				return err
@@ -260,11 +279,18 @@ func printDevTable(out io.Writer, nodes []*devNode) {
 			loopbackAddr(n.peer), n.logPath())
 	}
 	_ = w.Flush()
+	ctl := "go run ./cmd/vtopctl"
+	if _, err := exec.LookPath("vtopctl"); err == nil {
+		ctl = "vtopctl"
+	}
+	if nodes[0].kafka != devPortBase {
+		ctl += " --endpoint " + loopbackAddr(nodes[0].admin)
+	}
 	fmt.Fprintf(out, `ready. Try:
   seq 1 1000 | kcat -P -b %[1]s -t numbers
   kcat -C -b %[1]s -t numbers -o beginning -e
-  go run ./cmd/vtopctl lease list
-  go run ./cmd/vtopctl drill leader-kill
+  %[2]s lease list
+  %[2]s drill leader-kill
 Ctrl-C stops the cluster.
-`, loopbackAddr(nodes[0].kafka))
+`, loopbackAddr(nodes[0].kafka), ctl)
 }

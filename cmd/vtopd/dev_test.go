@@ -42,7 +42,7 @@ func TestDev_WhatCannotStartEnds(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	nodes, err := devNodes(file, 1)
+	nodes, err := devNodes(file, 1, devPortBase)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,4 +64,18 @@ type stopAtRestart struct {
 func (s *stopAtRestart) Write(p []byte) (int, error) {
 	s.cancel()
 	return s.Buffer.Write(p)
+}
+
+func TestDev_PortBaseMovesAllPorts(t *testing.T) {
+	nodes, err := devNodes(t.TempDir(), 3, 19092)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n := nodes[2]; n.kafka != 19292 || n.peer != 19840 || n.gossip != 19841 || n.admin != 19842 {
+		t.Errorf("n3 is %+v", n)
+	}
+	var out strings.Builder
+	if printDevTable(&out, nodes); !strings.Contains(out.String(), "vtopctl --endpoint 127.0.0.1:19642 lease list") {
+		t.Errorf("the suggested commands don't reach the cluster:\n%s", &out)
+	}
 }

@@ -103,29 +103,34 @@ func bindClientFlags(f *pflag.FlagSet, c *config) {
 func load(f *pflag.FlagSet, c *config, environ func(string) (string, bool)) error {
 	given := map[string]string{}
 	f.Visit(func(fl *pflag.Flag) { given[fl.Name] = flagText(fl) })
+	*c = defaults()
+	c.sources = sources{}
 	path := given["config"]
 	if path == "" {
 		path, _ = environ("VTOP_CONFIG")
+		c.sources["config"] = "environment variable VTOP_CONFIG"
 	}
-	*c = defaults()
 	if path != "" {
-		if err := c.readFile(path); err != nil {
+		if err := c.readFile(path, f); err != nil {
 			return err
 		}
 	}
 	var err error
 	f.VisitAll(func(fl *pflag.Flag) {
-		text, ok := given[fl.Name]
-		source := "--" + fl.Name
-		if !ok {
-			source = "VTOP_" + strings.ToUpper(strings.ReplaceAll(fl.Name, "-", "_"))
-			text, ok = environ(source)
+		if err != nil || !isSetting(fl.Name) {
+			return
 		}
-		if !ok || err != nil || fl.Name == "config" {
+		variable := "VTOP_" + strings.ToUpper(strings.ReplaceAll(fl.Name, "-", "_"))
+		text, ok := given[fl.Name]
+		if ok {
+			delete(c.sources, fl.Name)
+		} else if text, ok = environ(variable); ok {
+			c.sources[fl.Name] = "environment variable " + variable
+		} else {
 			return
 		}
 		if e := setFlag(fl, text); e != nil {
-			err = fmt.Errorf("%s: %w", source, e)
+			err = c.sources.explain(fmt.Errorf("--%s: %w", fl.Name, e))
 		}
 	})
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/cli"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport"
 )
@@ -34,27 +35,31 @@ func main() {
 	}
 }
 
-// noArgs refuses words that are no flags, as wrong settings.
+// noArgs rejects positional arguments with a usage error.
 func noArgs(cmd *cobra.Command, args []string) error {
-	if err := cobra.NoArgs(cmd, args); err != nil {
-		return fmt.Errorf("%w: %w", errUsage, err)
+	if len(args) > 0 {
+		return fmt.Errorf("%w: %w", errUsage, cli.UnknownCommand(cmd, args[0]))
 	}
 	return nil
 }
 
 func rootCommand() *cobra.Command {
 	c := defaults()
+	var checkOnly bool
 	cmd := &cobra.Command{
 		Use:   "vtopd",
 		Short: "Run one node of a vtop cluster",
 		Long: `Runs one node of a vtop cluster: a replicated commit log for any Kafka client.
 
-Give every machine the same command but for its name and addresses:
+Run the same command on every machine, with that machine's name and addresses:
   vtopd --node-id n1 --peer-addr 10.0.0.1:9640 ... --join 10.0.0.1:9640,10.0.0.2:9640,10.0.0.3:9640 --bootstrap-expect 3
-Settings come from flags, then the environment (VTOP_NODE_ID ...), then the file given by --config.
-SIGTERM hands the leases over and ends the process within ten seconds; nothing is lost.
 
-Exit codes: 0 stopped as asked, 1 failed, 2 wrong settings or a damaged data directory, 5 the disk hung past --disk-stall-limit.`,
+Flags override environment variables (--node-id is VTOP_NODE_ID), which override the file given by --config.
+On SIGTERM the node transfers its leases and exits within ten seconds, without losing data.
+
+Exit codes: 0 stopped on request, 1 failed, 2 invalid settings or damaged data directory,
+5 the disk hung for longer than --disk-stall-limit.`,
+		Version:       cli.Version(),
 		Args:          noArgs,
 		SilenceUsage:  true,
 		SilenceErrors: true,
@@ -62,11 +67,27 @@ Exit codes: 0 stopped as asked, 1 failed, 2 wrong settings or a damaged data dir
 			if err := load(cmd.Flags(), &c, environment); err != nil {
 				return fmt.Errorf("%w: %w", errUsage, err)
 			}
+			if checkOnly {
+				return checkConfig(cmd, c)
+			}
 			return run(cmd.Context(), c)
 		},
 	}
-	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return fmt.Errorf("%w: %w", errUsage, err) })
+	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		return fmt.Errorf("%w: %w", errUsage, cli.FlagError(cmd, err))
+	})
+	cmd.Flags().BoolVar(&checkOnly, "check-config", false, "check the settings and certificates, then exit")
 	bindFlags(cmd.Flags(), &c)
 	cmd.AddCommand(devCommand(), recoverCommand(), markRestoredCommand(), helperCommand())
 	return cmd
+}
+
+// checkConfig finishes the checks of a normal start without opening a port or writing a file, so it is safe to use
+// while the node runs.
+func checkConfig(cmd *cobra.Command, c config) error {
+	if _, _, err := c.loadCertificates(); err != nil {
+		return err
+	}
+	fmt.Fprintf(cmd.OutOrStdout(), "configuration is valid: node %s, data directory %s\n", c.NodeID, c.DataDir)
+	return nil
 }

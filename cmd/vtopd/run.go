@@ -22,6 +22,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect"
+	"github.com/vtop-log/vtop/cmd/internal/cli"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/kafka"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -37,18 +38,7 @@ const stopLimit = 9 * time.Second
 func run(ctx context.Context, c config) error {
 	log, flush := loggerTo(os.Stderr, c, time.Now)
 	defer flush()
-	var id *tlsid.Identity
-	if c.TLSCert != "" {
-		var err error
-		if id, err = tlsid.Load(tlsid.Files{Cert: c.TLSCert, Key: c.TLSKey, CA: c.TLSCA}); err != nil {
-			return fmt.Errorf("%w: %w", errUsage, err)
-		}
-		if id.Name() != vtop.NodeName(c.NodeID) {
-			return fmt.Errorf("%w: --tls-cert %s is for %q and --node-id is %q: issue one with 'vtopctl cert issue %s'",
-				errUsage, c.TLSCert, id.Name(), c.NodeID, c.NodeID)
-		}
-	}
-	kafkaTLS, err := c.loadKafkaTLS()
+	id, kafkaTLS, err := c.loadCertificates()
 	if err != nil {
 		return err
 	}
@@ -201,7 +191,7 @@ func (d *daemon) nodeConfig() cluster.Config {
 		return bind
 	}
 	return cluster.Config{
-		Name: vtop.NodeName(c.NodeID), DataDir: c.DataDir, Rack: c.Rack, Version: version(),
+		Name: vtop.NodeName(c.NodeID), DataDir: c.DataDir, Rack: c.Rack, Version: cli.Version(),
 		PeerBind: c.PeerAddr, GossipBind: c.GossipAddr,
 		Advertise: fsm.Addresses{
 			Kafka: advertise(c.KafkaAddr, c.KafkaAdvertise), Peer: advertise(c.PeerAddr, c.PeerAdvertise),

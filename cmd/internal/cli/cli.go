@@ -1,0 +1,71 @@
+// Package cli contains the parts of the command line that vtopd and vtopctl share: the version, and suggestions for
+// typos.
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// maxTypos is the largest edit distance at which a name is suggested.
+const maxTypos = 2
+
+// Version returns the version that go build derived from the Git tag or commit, or "devel".
+func Version() string {
+	info, ok := debug.ReadBuildInfo()
+	if !ok || info.Main.Version == "" || info.Main.Version == "(devel)" {
+		return "devel"
+	}
+	return info.Main.Version
+}
+
+// SimilarCommands returns the subcommands of cmd whose names are close to word.
+func SimilarCommands(cmd *cobra.Command, word string) []string {
+	cmd.SuggestionsMinimumDistance = maxTypos
+	return cmd.SuggestionsFor(word)
+}
+
+// UnknownCommand returns the error for a word that is not a subcommand of cmd.
+func UnknownCommand(cmd *cobra.Command, word string) error {
+	return fmt.Errorf("unknown command %q for %q; %s", word, cmd.CommandPath(),
+		advice(SimilarCommands(cmd, word), "", cmd.CommandPath()))
+}
+
+// FlagError adds a suggestion to an error about an unknown flag. It returns other errors unchanged.
+func FlagError(cmd *cobra.Command, err error) error {
+	unknown, ok := errors.AsType[*pflag.NotExistError](err)
+	if !ok {
+		return err
+	}
+	name := unknown.GetSpecifiedName()
+	if word := unknown.GetSpecifiedShortnames(); word != "" { // a long flag with only one dash
+		name, _, _ = strings.Cut(word, "=")
+	}
+	return fmt.Errorf("%w; %s", err, advice(similarFlags(cmd.Flags(), name), "--", cmd.CommandPath()))
+}
+
+// UnknownSetting returns the error for a name in a configuration file that is not one of the flags.
+func UnknownSetting(flags *pflag.FlagSet, name string) error {
+	return fmt.Errorf("unknown setting %q; %s", name, advice(similarFlags(flags, name), "", "vtopd"))
+}
+
+// similarFlags presents the flags to cobra as commands, because cobra makes suggestions only for commands.
+func similarFlags(flags *pflag.FlagSet, name string) []string {
+	names := new(cobra.Command)
+	flags.VisitAll(func(f *pflag.Flag) {
+		names.AddCommand(&cobra.Command{Use: f.Name, Hidden: f.Hidden, Run: func(*cobra.Command, []string) {}})
+	})
+	return SimilarCommands(names, name)
+}
+
+func advice(similar []string, prefix, command string) string {
+	if len(similar) == 0 {
+		return "see " + command + " --help"
+	}
+	return "did you mean " + prefix + strings.Join(similar, " or "+prefix) + "?"
+}
