@@ -38,6 +38,7 @@ func (a *Admin) handleTopics(mux *http.ServeMux) {
 	adminapi.GetTopic.Handle(mux, surveying(a, ofTopic, (*picture).getTopic))
 	adminapi.CreateTopic.Handle(mux, a.createTopic)
 	adminapi.AlterTopic.Handle(mux, surveying(a, ofTopic, (*picture).alterTopic))
+	adminapi.ConfigureTopic.Handle(mux, a.configureTopic)
 	adminapi.DeleteTopic.Handle(mux, a.deleteTopic)
 	adminapi.ListLeases.Handle(mux, surveying(a, ofTopic, (*picture).listLeases))
 	adminapi.GetLease.Handle(mux, surveying(a, ofTopic, (*picture).getLease))

@@ -136,6 +136,9 @@ func (o *options) fleet() (*fleet, error) {
 		if o.opened.id, o.openErr = o.identity(); o.openErr == nil {
 			o.opened.endpoints, o.openErr = o.endpoints()
 		}
+		if o.openErr != nil && len(o.variables) > 0 {
+			o.openErr = fmt.Errorf("%w (set in the environment: %s)", o.openErr, strings.Join(o.variables, ", "))
+		}
 	})
 	return o.opened, o.openErr
 }

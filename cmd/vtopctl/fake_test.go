@@ -76,6 +76,7 @@ func (n *fakeNode) handler() http.Handler {
 	mux := adminapi.NewServer(adminapi.Hooks{})
 	adminapi.GetStatus.Handle(mux, n.Status)
 	adminapi.ListNodes.Handle(mux, n.Nodes)
+	adminapi.ListTopics.Handle(mux, n.Topics)
 	adminapi.GetTopic.Handle(mux, n.Topic)
 	adminapi.AlterTopic.Handle(mux, n.AlterTopic)
 	adminapi.DeleteTopic.Handle(mux, n.DeleteTopic)
@@ -331,6 +332,10 @@ func (f *fakeCluster) AlterTopic(ctx context.Context, req adminapi.AlterTopicReq
 			req.ReplicationFactor, req.Topic, req.ReplicationFactor).WithHint("add nodes first")
 	}
 	return f.Topic(ctx, req.TopicRequest)
+}
+
+func (f *fakeCluster) Topics(context.Context, adminapi.None) ([]adminapi.Topic, error) {
+	return []adminapi.Topic{{Name: "orders", Ranges: 2}, {Name: "payments", Ranges: 1}}, nil
 }
 
 func (f *fakeCluster) Topic(_ context.Context, req adminapi.TopicRequest) (*adminapi.TopicDetail, error) {

@@ -129,6 +129,8 @@ the producers', or with message.timestamp.type=LogAppendTime the leaders'.`,
 	}
 	cmd.Flags().StringVar(&to, "to", "",
 		"earliest, latest, an offset (as far as it is in the log), a time such as 2026-02-14T08:00:00Z, or how long ago: -1h")
+	completeFlag(cmd, "to", cobra.FixedCompletions([]string{adminapi.ToEarliest, adminapi.ToLatest},
+		cobra.ShellCompDirectiveNoFileComp))
 	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "show what it comes to, and change nothing")
 	return cmd
 }

@@ -2,9 +2,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"strings"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/cmd/internal/cli"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -24,7 +27,6 @@ const (
 	exitUsage       = 2 // wrong usage, or no node could be reached
 	exitRefused     = 3 // refused, or a segment is damaged
 	exitInterrupted = 130
-	envEndpoint     = "VTOP_ENDPOINT"
 	defaultPort     = "9642"
 	defaultEndpoint = "127.0.0.1:" + defaultPort
 )
@@ -84,6 +86,8 @@ type options struct {
 	endpoint string
 	output   string
 	tls      tlsid.Files
+	// variables are the environment variables that set any of the options above.
+	variables []string
 
 	open    sync.Once
 	opened  *fleet
@@ -94,35 +98,40 @@ func rootCommand() *cobra.Command {
 	o := &options{}
 	cmd := &cobra.Command{
 		Use:   "vtopctl",
-		Short: "Inspect a vtop cluster and drive it",
-		Long: `Inspects a vtop cluster and drives it, through the admin port of any node.
+		Short: "Inspect and manage a vtop cluster",
+		Long: `Inspects and manages a vtop cluster through the admin port of any node.
+A range (orders/0) is a Kafka partition. The node that holds its lease is its leader.
 
-  vtopctl status                       what is well and what is not
-  vtopctl lease list                   who leads which range, under which epoch, up to where it is safe
-  vtopctl lease show orders/0          the whole story of one range
-  vtopctl lease transfer orders/0 --to n2
+  vtopctl status                           show the cluster's health, and what to do about problems
+  vtopctl lease list                       list the leader and offsets of each range
+  vtopctl lease show orders/0              show the replicas and history of one range
+  vtopctl lease transfer orders/0 --to n2  make n2 the leader
+  vtopctl node safe-to-stop n2             check whether n2 can be restarted now
+  vtopctl repair orders/0 --node n4        rebuild a missing, damaged or lagging replica
+  vtopctl node drain n2                    move everything off a node before you remove it
+  vtopctl scrub                            verify all sealed segments
+  vtopctl drill leader-kill                kill leaders under load, and check that no record is lost
 
-  vtopctl node safe-to-stop n2         may it be restarted now
-  vtopctl repair orders/0 --node n4    bring a missing, wiped, damaged or late replica back among the voters
-  vtopctl node drain n2                empty a node, before it is removed
-  vtopctl scrub                        read every sealed segment, and compare
-  vtopctl drill leader-kill            break it under load, and see whether its promises hold
-
-The endpoint is --endpoint, or VTOP_ENDPOINT, or 127.0.0.1:9642; give several with commas, and the first that answers
-is asked. Listings take -o json.
-Exit codes: 0 done, 1 failed, 2 wrong usage or no answer, 3 refused or damaged.`,
+VTOPCTL_ENDPOINT, VTOPCTL_TLS_CERT, VTOPCTL_TLS_KEY and VTOPCTL_TLS_CA set the defaults of the corresponding flags.
+Exit codes: 0 success, 1 failed, 2 usage error or no response, 3 refused or data is damaged.`,
+		Version:       cli.Version(),
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
 	f := cmd.PersistentFlags()
-	f.StringVar(&o.endpoint, "endpoint", envOr(envEndpoint, defaultEndpoint),
-		"admin address of any node, its port if it is not 9642; several with commas")
-	f.StringVarP(&o.output, "output", "o", "table", "table or json")
-	f.StringVar(&o.tls.Cert, "tls-cert", os.Getenv("VTOP_TLS_CERT"),
-		"certificate of the operator (vtopctl cert issue --operator)")
-	f.StringVar(&o.tls.Key, "tls-key", os.Getenv("VTOP_TLS_KEY"), "key of --tls-cert")
-	f.StringVar(&o.tls.CA, "tls-ca", os.Getenv("VTOP_TLS_CA"), "certificate of the cluster's CA")
+	f.StringVar(&o.endpoint, "endpoint", cmp.Or(os.Getenv(variableFor("endpoint")), defaultEndpoint),
+		"admin address of any node, HOST[:PORT]; with a comma-separated list, the first node that responds is used")
+	f.StringVarP(&o.output, "output", "o", "table", "output format: table or json")
+	f.StringVar(&o.tls.Cert, "tls-cert", os.Getenv(variableFor("tls-cert")),
+		"operator's certificate (from vtopctl cert issue --operator)")
+	f.StringVar(&o.tls.Key, "tls-key", os.Getenv(variableFor("tls-key")), "private key for --tls-cert")
+	f.StringVar(&o.tls.CA, "tls-ca", os.Getenv(variableFor("tls-ca")), "certificate of the cluster's CA")
 	cmd.PersistentPreRunE = func(*cobra.Command, []string) error {
+		for _, flag := range []string{"endpoint", "tls-cert", "tls-key", "tls-ca"} {
+			if !f.Changed(flag) && os.Getenv(variableFor(flag)) != "" {
+				o.variables = append(o.variables, variableFor(flag))
+			}
+		}
 		if o.output != "table" && o.output != "json" {
 			return usagef("-o %s: want table or json", o.output)
 		}
@@ -131,36 +140,64 @@ Exit codes: 0 done, 1 failed, 2 wrong usage or no answer, 3 refused or damaged.`
 	cmd.AddCommand(statusCommand(o), nodeCommand(o), topicCommand(o), groupCommand(o), leaseCommand(o), segmentCommand(o),
 		certCommand(),
 		sealCommand(o), repairCommand(o), healCommand(o), balanceCommand(o), scrubCommand(o), rangeCommand(o),
-		gossipCommand(o), drillCommand(o))
-	refuseStrays(cmd)
+		gossipCommand(o), drillCommand(o), versionCommand(o))
+	cmd.InitDefaultCompletionCmd()
+	explainUsageErrors(cmd)
+	o.addCompletion(cmd)
 	return cmd
 }
 
-// refuseStrays has every command that only groups others refuse a word that is none of them: printing help and ending
-// with 0 would look like success to a script.
-func refuseStrays(cmd *cobra.Command) {
-	for _, sub := range cmd.Commands() {
-		refuseStrays(sub)
-		nameWanted(sub)
-		if sub.Runnable() || !sub.HasSubCommands() {
-			continue
-		}
-		sub.RunE = func(c *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return c.Help()
-			}
-			text := fmt.Sprintf("unknown command %q for %q", args[0], c.CommandPath())
-			if near := c.SuggestionsFor(args[0]); len(near) > 0 {
-				text += "; did you mean " + strings.Join(near, " or ") + "?"
-			}
-			return usagef("%s", text)
-		}
+func versionCommand(o *options) *cobra.Command {
+	return &cobra.Command{
+		Use: "version", Short: "Print the version of vtopctl (vtopctl status shows the version of vtopd)", Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return o.print(cmd, map[string]string{"version": cli.Version()}, func(w io.Writer) {
+				fmt.Fprintln(w, "vtopctl version", cli.Version())
+			})
+		},
 	}
 }
 
-// nameWanted has a command that is given too few or too many words say what it wants, by its own usage line and
-// example.
-func nameWanted(cmd *cobra.Command) {
+// explainUsageErrors improves the usage errors of cmd and all commands below it. An unknown subcommand becomes an
+// error: by default cobra prints the help and exits with 0, which looks like success to a script.
+func explainUsageErrors(cmd *cobra.Command) {
+	for _, sub := range cmd.Commands() {
+		explainUsageErrors(sub)
+	}
+	explainArgs(cmd)
+	if !cmd.HasSubCommands() {
+		return
+	}
+	if !cmd.Runnable() {
+		cmd.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
+	}
+	check := cmd.Args
+	cmd.Args = func(c *cobra.Command, args []string) error {
+		if err := unknownSubcommand(c, args); err != nil || check == nil {
+			return err
+		}
+		return check(c, args)
+	}
+	// After a mistyped subcommand, that subcommand's flags are unknown too. Report the cause.
+	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
+		return cmp.Or(unknownSubcommand(c, c.Flags().Args()), cli.FlagError(c, err))
+	})
+}
+
+// unknownSubcommand returns an error if the first argument was meant as a subcommand. For a command that takes a range
+// as well as subcommands, that is assumed only if the argument resembles one of them.
+func unknownSubcommand(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 || !cmd.HasSubCommands() {
+		return nil
+	}
+	if placeholder(cmd.Use, 0) != "" && (strings.Contains(args[0], "/") || len(cli.SimilarCommands(cmd, args[0])) == 0) {
+		return nil
+	}
+	return usagef("%w", cli.UnknownCommand(cmd, args[0]))
+}
+
+// explainArgs adds the usage line and an example to the error for a wrong number of arguments.
+func explainArgs(cmd *cobra.Command) {
 	check := cmd.Args
 	if check == nil {
 		return
@@ -178,9 +215,8 @@ func nameWanted(cmd *cobra.Command) {
 	}
 }
 
-func envOr(name, other string) string {
-	if v := os.Getenv(name); v != "" {
-		return v
-	}
-	return other
+// variableFor returns the environment variable that sets a flag. The prefix differs from vtopd's, so that vtopctl never
+// uses a node's certificate by accident.
+func variableFor(flag string) string {
+	return "VTOPCTL_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }

@@ -1,10 +1,8 @@
 package main
 
 import (
-	"bufio"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -63,7 +61,7 @@ Exit code 0 done (or, with --dry-run, the plan could be made), 2 wrong usage, no
 			}
 			if confirm == "" {
 				drawRecover(cmd.ErrOrStderr(), plan)
-				if err := typed(cmd, args[0]); err != nil {
+				if err := confirmRecovery(cmd, args[0]); err != nil {
 					return err
 				}
 			}
@@ -88,17 +86,12 @@ Exit code 0 done (or, with --dry-run, the plan could be made), 2 wrong usage, no
 	return cmd
 }
 
-// typed has the name of the range typed again.
-func typed(cmd *cobra.Command, name string) error {
+// confirmRecovery asks for the name of the range. Without a terminal it fails.
+func confirmRecovery(cmd *cobra.Command, name string) error {
 	if !terminal(cmd.InOrStdin()) {
-		return usagef("not confirmed, and there is no terminal to ask at: nothing was changed; say --confirm %s", name)
+		return usagef("can't ask for confirmation without a terminal: nothing was changed; add --confirm %s", name)
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "Type %s to go on: ", name)
-	line, err := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
-	if got := strings.TrimSpace(line); got != name {
-		return usagef("%q is not %s: nothing was changed (%v)", got, name, err)
-	}
-	return nil
+	return confirmByName(cmd, name)
 }
 
 func drawRecover(w io.Writer, p *adminapi.RecoverPlan) {

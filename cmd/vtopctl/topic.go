@@ -28,13 +28,9 @@ func topicCreateCommand(o *options) *cobra.Command {
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Name = args[0]
-			req.Config = map[string]string{}
-			for _, kv := range config {
-				k, v, ok := strings.Cut(kv, "=")
-				if !ok {
-					return usagef("--config %q: want NAME=VALUE", kv)
-				}
-				req.Config[k] = v
+			var err error
+			if req.Config, err = parseSettings(config); err != nil {
+				return err
 			}
 			return show(o, cmd, adminapi.CreateTopic, req, func(w io.Writer, t *adminapi.TopicDetail) {
 				fmt.Fprintf(w, "topic %s created: %d ranges, %d replicas, id %s\n", t.Name, t.Ranges, t.Replicas, t.ID)
@@ -45,6 +41,19 @@ func topicCreateCommand(o *options) *cobra.Command {
 	cmd.Flags().IntVar(&req.Replicas, "replicas", 0, "replicas of each range (0: the cluster's default)")
 	cmd.Flags().StringArrayVar(&config, "config", nil, "setting NAME=VALUE under Kafka's name; may be repeated")
 	return cmd
+}
+
+// parseSettings parses the values of --config.
+func parseSettings(pairs []string) (map[string]string, error) {
+	settings := map[string]string{}
+	for _, pair := range pairs {
+		name, value, ok := strings.Cut(pair, "=")
+		if !ok {
+			return nil, usagef("--config %q: want NAME=VALUE", pair)
+		}
+		settings[name] = value
+	}
+	return settings, nil
 }
 
 func drawTopics(w io.Writer, topics []adminapi.Topic) {
@@ -64,7 +73,7 @@ func configText(config map[string]string) string {
 
 func topicDescribeCommand(o *options) *cobra.Command {
 	return &cobra.Command{
-		Use:   "describe NAME",
+		Use:   "describe TOPIC",
 		Short: "Show a topic with its ranges",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -83,11 +92,20 @@ func topicDescribeCommand(o *options) *cobra.Command {
 }
 
 func topicDeleteCommand(o *options) *cobra.Command {
-	return &cobra.Command{
-		Use:   "delete NAME",
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "delete TOPIC",
 		Short: "Delete a topic and all its records",
-		Args:  cobra.ExactArgs(1),
+		Long: `Deletes a topic and all its records permanently. If standard input is a terminal, you must type the topic's name
+to confirm, unless you pass --yes.`,
+		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if !yes && terminal(cmd.InOrStdin()) {
+				fmt.Fprintf(cmd.ErrOrStderr(), "This permanently deletes topic %s and all its records.\n", args[0])
+				if err := confirmByName(cmd, args[0]); err != nil {
+					return err
+				}
+			}
 			if _, err := call(o, cmd, adminapi.DeleteTopic, adminapi.TopicRequest{Topic: args[0]}); err != nil {
 				return err
 			}
@@ -98,4 +116,6 @@ func topicDeleteCommand(o *options) *cobra.Command {
 			return o.print(cmd, gone, func(w io.Writer) { fmt.Fprintf(w, "topic %s deleted\n", args[0]) })
 		},
 	}
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask for confirmation")
+	return cmd
 }

@@ -14,27 +14,33 @@ func topicAlterCommand(o *options) *cobra.Command {
 	var req adminapi.AlterTopicRequest
 	var noWait bool
 	var patience time.Duration
+	var set, unset []string
 	cmd := &cobra.Command{
-		Use:   "alter NAME --replicas N",
-		Short: "Change the replication factor of a topic",
-		Long: `Changes how many replicas each range of a topic has, and waits until all ranges have them. New replicas are copied
-to other nodes, a few ranges at a time. Clients are not interrupted. Ctrl-C stops the waiting, not the change: the
-same command waits for it again, and topic describe shows how far it is.
+		Use:   "alter TOPIC",
+		Short: "Change the settings or the replication factor of a topic",
+		Long: `With --config and --delete-config, changes settings such as retention.ms. Either all changes are applied or none.
 
-Settings such as retention.ms are changed with any Kafka tool.
+With --replicas N, changes the replication factor and waits until every range has N replicas. The cluster copies a few
+ranges at a time and does not interrupt clients. Ctrl-C only stops waiting: run the same command to wait again, or
+topic describe to see the progress.
 
 Exit codes:
-  0  every range has N replicas; with --no-wait, the change has begun
-  1  the topic was deleted, or somebody else changed its replication factor meanwhile
-  2  wrong usage, no such topic, or no node answered
-  3  refused: the cluster has fewer than N nodes, or min.insync.replicas is too high for N
-  130  stopped waiting; the change goes on`,
-		Example: "  vtopctl topic alter orders --replicas 5",
-		Args:    cobra.ExactArgs(1),
+  0    the change is complete; with --no-wait, it has started
+  1    the topic was deleted, or its replication factor was changed again, while waiting
+  2    usage error, invalid setting, topic not found, or no response
+  3    refused: the cluster has fewer than N nodes, or min.insync.replicas is too high for N
+  130  stopped waiting; the change continues`,
+		Example: `  vtopctl topic alter orders --config retention.ms=86400000
+  vtopctl topic alter orders --delete-config retention.ms
+  vtopctl topic alter orders --replicas 5`,
+		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Topic = args[0]
+			if len(set)+len(unset) > 0 {
+				return o.configureTopic(cmd, req.TopicRequest, set, unset)
+			}
 			if req.ReplicationFactor < 1 {
-				return usagef("say how many replicas each range is to have: vtopctl topic alter %s --replicas N", args[0])
+				return usagef("nothing to change: use --config NAME=VALUE, --delete-config NAME, or --replicas N (1 or more)")
 			}
 			t, err := ask(cmd.Context(), o, askLong, adminapi.AlterTopic, req)
 			if err != nil {
@@ -50,10 +56,26 @@ Exit codes:
 			})
 		},
 	}
-	cmd.Flags().IntVar(&req.ReplicationFactor, "replicas", 0, "replicas that each range is to have")
-	cmd.Flags().BoolVar(&noWait, "no-wait", false, "return once the change has begun")
+	cmd.Flags().StringArrayVar(&set, "config", nil, "Kafka topic setting as NAME=VALUE; may be repeated")
+	cmd.Flags().StringSliceVar(&unset, "delete-config", nil, "setting to reset to its default; may be repeated")
+	cmd.Flags().IntVar(&req.ReplicationFactor, "replicas", 0, "new replication factor")
+	cmd.Flags().BoolVar(&noWait, "no-wait", false, "return as soon as the change has started")
 	patienceFlag(cmd, &patience)
 	return cmd
+}
+
+func (o *options) configureTopic(cmd *cobra.Command, topic adminapi.TopicRequest, set, unset []string) error {
+	if cmd.Flags().Changed("replicas") {
+		return usagef("settings and --replicas can't be changed in one step: run two commands")
+	}
+	settings, err := parseSettings(set)
+	if err != nil {
+		return err
+	}
+	req := adminapi.ConfigureTopicRequest{TopicRequest: topic, Set: settings, Delete: unset}
+	return notStarted(show(o, cmd, adminapi.ConfigureTopic, req, func(w io.Writer, t *adminapi.Topic) {
+		fmt.Fprintf(w, "topic %s: %s\n", t.Name, firstOf(configText(t.Config), "all settings have their defaults"))
+	}))
 }
 
 // awaitReplicas waits until every range of a topic has the replicas that it is to have.

@@ -11,6 +11,8 @@ var (
 	// AlterTopic returns once the metadata has the change; the replicas follow.
 	AlterTopic  = Route[AlterTopicRequest, *TopicDetail]{"PATCH", "/v1/topics/{topic}"}
 	DeleteTopic = Route[TopicRequest, None]{"DELETE", "/v1/topics/{topic}"}
+	// ConfigureTopic returns the topic with its new settings.
+	ConfigureTopic = Route[ConfigureTopicRequest, *Topic]{"PATCH", "/v1/topics/{topic}/config"}
 
 	ListLeases = Route[OfTopic, []Lease]{"GET", "/v1/leases"}
 	GetLease   = Route[RangeRequest, *LeaseDetail]{"GET", "/v1/leases/{topic}/{range}"}

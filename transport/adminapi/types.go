@@ -182,6 +182,23 @@ type AlterTopicRequest struct {
 	ReplicationFactor int `json:"replication_factor"`
 }
 
+// ConfigureTopicRequest changes settings of a topic. Settings that it does not name keep their values.
+type ConfigureTopicRequest struct {
+	TopicRequest
+	Set map[string]string `json:"set,omitempty"`
+	// Delete lists the settings to reset to their defaults.
+	Delete []string `json:"delete,omitempty"`
+}
+
+func (req *ConfigureTopicRequest) check() error {
+	for _, name := range req.Delete {
+		if _, ok := req.Set[name]; ok {
+			return Errorf(CodeInvalid, "can't both set and delete %s: choose one", name)
+		}
+	}
+	return nil
+}
+
 // CreateTopicRequest describes a new topic. Ranges and Replicas 0 mean the cluster's defaults.
 type CreateTopicRequest struct {
 	Name     string            `json:"name"`

@@ -1,0 +1,83 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// flagKinds says which flags take the name of a node or a topic.
+var flagKinds = map[string]string{
+	"node": "NODE", "replace": "NODE", "source": "NODE", "from": "NODE", "to": "NODE", "topic": "TOPIC",
+}
+
+// addCompletion sets up shell completion for cmd and all commands below it. The placeholders in a command's usage line
+// (TOPIC, TOPIC/N, NODE) determine which names are offered for each argument.
+func (o *options) addCompletion(cmd *cobra.Command) {
+	for _, sub := range cmd.Commands() {
+		o.addCompletion(sub)
+	}
+	for flag, kind := range flagKinds {
+		if _, done := cmd.GetFlagCompletionFunc(flag); done || cmd.Flag(flag) == nil {
+			continue
+		}
+		completeFlag(cmd, flag, func(c *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
+			return o.complete(c.Context(), kind, prefix)
+		})
+	}
+	cmd.ValidArgsFunction = func(c *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
+		return o.complete(c.Context(), placeholder(c.Use, len(args)), prefix)
+	}
+}
+
+func completeFlag(cmd *cobra.Command, flag string, f cobra.CompletionFunc) {
+	if err := cmd.RegisterFlagCompletionFunc(flag, f); err != nil {
+		panic(err)
+	}
+}
+
+// placeholder returns the word of a usage line that describes argument n, counted from 0, without brackets. It is
+// empty if the command takes fewer arguments.
+func placeholder(use string, n int) string {
+	use, _, _ = strings.Cut(use, "--")
+	for i, word := range strings.Fields(use)[1:] {
+		if i == n || strings.Contains(word, "...") {
+			return strings.Trim(word, "[].")
+		}
+	}
+	return ""
+}
+
+// complete returns the names that fit a placeholder and start with prefix. It returns no names if no node responds: a
+// shell has no place to show the error.
+func (o *options) complete(ctx context.Context, kind, prefix string) ([]string, cobra.ShellCompDirective) {
+	var names []string
+	switch {
+	case kind == "PATH":
+		return nil, cobra.ShellCompDirectiveDefault
+	case kind == "NODE", kind == "OLD", kind == "NEW":
+		nodes, _ := ask(ctx, o, askTime, adminapi.ListNodes, adminapi.None{})
+		for _, n := range nodes {
+			names = append(names, n.Name)
+		}
+	case strings.Contains(kind, "TOPIC"):
+		// Where the range number is optional, offer ranges only after the slash.
+		ranges := strings.Contains(kind, "TOPIC/N") || strings.Contains(kind, "/N") && strings.Contains(prefix, "/")
+		topics, _ := ask(ctx, o, askTime, adminapi.ListTopics, adminapi.None{})
+		for _, t := range topics {
+			if !ranges {
+				names = append(names, t.Name)
+				continue
+			}
+			for n := range int32(t.Ranges) {
+				names = append(names, rangeName(t.Name, n))
+			}
+		}
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, prefix) })
+	return names, cobra.ShellCompDirectiveNoFileComp
+}
