@@ -29,7 +29,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// fake answers with canned values and notes what it was asked.
+// fake returns fixed values and records the requests.
 type fake struct {
 	asked string
 	err   error
@@ -129,7 +129,7 @@ func port(t *testing.T, h answers, server, client *tlsid.Identity) *Client {
 	return c
 }
 
-// identity trusts its own authority and those of also.
+// identity returns an identity that trusts its own CA and the CAs in also.
 func identity(t *testing.T, a *tlsid.Authority, s tlsid.Subject, also ...*tlsid.Authority) *tlsid.Identity {
 	t.Helper()
 	cert, key, err := a.Issue(tlsid.Request{Subject: s, Valid: time.Hour}, time.Now())
@@ -239,10 +239,10 @@ func TestClient_ErrorsKeepCodeAndHint(t *testing.T) {
 	f := &fake{}
 	c := port(t, f, nil, nil)
 	for code, status := range statusOf {
-		f.err = fmt.Errorf("outside: %w", Errorf(code, "wanted 1, found 2").WithHint("try 3"))
+		f.err = fmt.Errorf("outside: %w", Errorf(code, "expected 1, found 2").WithHint("try 3"))
 		_, err := GetLease.Call(context.Background(), c, RangeRequest{"t", 0})
 		var e *Error
-		if !errors.As(err, &e) || *e != (Error{code, "wanted 1, found 2", "try 3"}) {
+		if !errors.As(err, &e) || *e != (Error{code, "expected 1, found 2", "try 3"}) {
 			t.Errorf("%s (%d) came back as %v", code, status, err)
 		}
 	}
@@ -258,7 +258,7 @@ func TestClient_ErrorsKeepCodeAndHint(t *testing.T) {
 	}
 }
 
-func TestServer_RefusesWhatMakesNoSense(t *testing.T) {
+func TestServer_RejectsInvalidRequests(t *testing.T) {
 	f := &fake{}
 	c := port(t, f, nil, nil)
 	for _, row := range []struct {
@@ -295,7 +295,7 @@ func TestServer_RefusesWhatMakesNoSense(t *testing.T) {
 	}
 }
 
-func TestClient_SaysThatNobodyIsThere(t *testing.T) {
+func TestClient_ReportsAnUnreachableNode(t *testing.T) {
 	addr := transporttest.RefusingAddr(t)
 	c := NewClient(addr, nil)
 	defer c.Close()

@@ -7,10 +7,10 @@ import (
 	"net/http"
 )
 
-// Code is the fixed word of a refusal.
+// Code identifies the kind of an error. Its values are stable.
 type Code string
 
-// Codes of refusals, with the HTTP status each is sent with.
+// Error codes. statusOf maps them to HTTP status codes.
 const (
 	CodeInvalid     Code = "invalid"
 	CodeNotFound    Code = "not_found"
@@ -18,19 +18,19 @@ const (
 	CodeConflict    Code = "conflict"
 	CodeNotReady    Code = "not_ready"
 	CodeUnavailable Code = "unavailable"
-	// CodeUnreachable is the client's own: no node answered, or not as a node would.
+	// CodeUnreachable is set by the client: it received no response, or a response that is not from vtopd.
 	CodeUnreachable Code = "unreachable"
-	// CodeCertificate is the client's own, too: one end does not take the other's certificate.
+	// CodeCertificate is set by the client: one side rejected the other's certificate.
 	CodeCertificate Code = "certificate"
 	CodeTimeout     Code = "timeout"
 	CodeNotAllowed  Code = "not_allowed"
-	// CodeFenced: the lease moved, or the epoch is not the lease's.
+	// CodeFenced: the lease moved, or the requested epoch is not the current one.
 	CodeFenced Code = "fenced"
 	// CodeNotCommitted: a tail was closed but a majority does not have all of it yet.
 	CodeNotCommitted Code = "not_committed"
 	// CodeNeverWritten: the range has no record, so there is nothing to repair from.
 	CodeNeverWritten Code = "never_written"
-	// CodeNoSource: no whole replica is left, or reachable, to repair from.
+	// CodeNoSource: no healthy replica is available to repair from.
 	CodeNoSource Code = "no_source"
 	CodeInternal Code = "internal"
 )
@@ -55,8 +55,7 @@ var statusOf = map[Code]int{
 	CodeInternal: http.StatusInternalServerError,
 }
 
-// Error is the body of every answer that is not a success. Message says what was expected and what was
-// found, Hint what to do.
+// Error is the body of every error response. Message describes the problem, and Hint the remedy.
 type Error struct {
 	Code    Code   `json:"code"`
 	Message string `json:"message"`
@@ -78,7 +77,7 @@ func (e *Error) WithHint(format string, args ...any) *Error {
 	return &out
 }
 
-// asError gives the wire form of any error.
+// asError converts any error to an Error.
 func asError(err error) *Error {
 	var e *Error
 	switch {

@@ -11,25 +11,25 @@ import (
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
-// alertTime is how long a node is listened to for the reason why it closed a connection. A busy one takes its time.
+// alertTime is how long to wait for the TLS alert that explains a closed connection. A busy node can be slow.
 const alertTime = 2 * time.Second
 
-// Alerts by which the other end of a handshake refuses a certificate (RFC 8446, section 6).
+// TLS alerts with which the other side rejects a certificate (RFC 8446, section 6).
 var (
 	alertExpired          = tls.AlertError(45)
 	alertUnknownAuthority = tls.AlertError(48)
-	// alertRequired comes if this end has shown none: it shows none that the node's list of authorities has no place for.
+	// alertRequired means that the client sent no certificate. Go sends none if the node does not list its CA.
 	alertRequired     = tls.AlertError(116)
 	certificateAlerts = []tls.AlertError{42, 43, 44, alertExpired, 46, alertUnknownAuthority, 49, alertRequired}
 )
 
-// notTakenError is why this end does not take the node's certificate.
-type notTakenError struct{ err error }
+// untrustedNodeError is the reason why the client rejected the node's certificate.
+type untrustedNodeError struct{ err error }
 
-func (e *notTakenError) Error() string { return e.err.Error() }
-func (e *notTakenError) Unwrap() error { return e.err }
+func (e *untrustedNodeError) Error() string { return e.err.Error() }
+func (e *untrustedNodeError) Unwrap() error { return e.err }
 
-// dialTLS connects and shakes hands. A node that does not take this end's certificate says so only afterwards.
+// dialTLS connects and performs the handshake. If the node rejects the client's certificate, its alert arrives later.
 func (c *Client) dialTLS(ctx context.Context, network, addr string) (net.Conn, error) {
 	raw, err := c.dialer.DialContext(ctx, network, addr)
 	if err != nil {
@@ -39,7 +39,7 @@ func (c *Client) dialTLS(ctx context.Context, network, addr string) (net.Conn, e
 	verify := cfg.VerifyConnection
 	cfg.VerifyConnection = func(cs tls.ConnectionState) error {
 		if err := verify(cs); err != nil {
-			return &notTakenError{err}
+			return &untrustedNodeError{err}
 		}
 		return nil
 	}
@@ -50,7 +50,7 @@ func (c *Client) dialTLS(ctx context.Context, network, addr string) (net.Conn, e
 	return conn, nil
 }
 
-// certificate says which end does not take the other's certificate, if that is why a call failed; else nil.
+// certificate explains a call that failed because either side rejected a certificate. Otherwise it returns nil.
 func (c *Client) certificate(ctx context.Context, err error) *Error {
 	if c.id == nil {
 		return nil
@@ -64,9 +64,9 @@ func (c *Client) certificate(ctx context.Context, err error) *Error {
 }
 
 func (c *Client) certificateIn(err error) *Error {
-	var here *notTakenError
+	var here *untrustedNodeError
 	if errors.As(err, &here) {
-		return c.notTaken(here.err)
+		return c.untrustedNode(here.err)
 	}
 	var op *net.OpError
 	if !errors.As(err, &op) || op.Op != "remote error" || op.Err == nil {
@@ -80,7 +80,7 @@ func (c *Client) certificateIn(err error) *Error {
 	return nil
 }
 
-// refused is for what the node says of this end's certificate.
+// refused returns the error for a node that rejected the client's certificate.
 func (c *Client) refused(alert tls.AlertError) *Error {
 	why := "the node refuses it"
 	switch alert {
@@ -89,33 +89,31 @@ func (c *Client) refused(alert tls.AlertError) *Error {
 	case alertExpired:
 		why = "it has expired"
 	}
-	return Errorf(CodeCertificate, "%s does not take the certificate of %s: %s (%v)", c.base, c.id.Subject(), why, alert).
-		WithHint("have the cluster's authority issue one with vtopctl cert issue NAME --operator, and give it as " +
-			"--tls-cert and --tls-key")
+	return Errorf(CodeCertificate, "%s rejected the certificate of %s: %s (%v)", c.base, c.id.Subject(), why, alert).
+		WithHint("get one from the cluster's CA with vtopctl cert issue NAME --operator, and pass it as --tls-cert and " +
+			"--tls-key")
 }
 
-// notTaken is for what this end says of the node's certificate.
-func (c *Client) notTaken(err error) *Error {
+// untrustedNode returns the error for a node whose certificate the client rejected.
+func (c *Client) untrustedNode(err error) *Error {
 	var authority x509.UnknownAuthorityError
 	var invalid x509.CertificateInvalidError
 	switch {
 	case errors.As(err, &authority):
-		return Errorf(CodeCertificate, "%s: %v: it is none of those in --tls-ca", c.base, err).
-			WithHint("give the ca.crt of the node's cluster as --tls-ca; if it is that, a node of another cluster listens there")
+		return Errorf(CodeCertificate, "%s: %v: its CA is not in --tls-ca", c.base, err).
+			WithHint("give the ca.crt of the node's cluster as --tls-ca; if you did, this node belongs to another cluster")
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		return Errorf(CodeCertificate, "%s: %v", c.base, err).
-			WithHint("have the cluster's authority issue a new one with vtopctl cert issue NODE: the node takes new files " +
-				"up without a restart")
+			WithHint("renew it with vtopctl cert issue NODE; the node loads the new files without a restart")
 	case errors.Is(err, tlsid.ErrWrongName), errors.As(err, &invalid) && invalid.Reason == x509.IncompatibleUsage:
 		return Errorf(CodeCertificate, "%s: %v", c.base, err).
-			WithHint("the node was started with the certificate of somebody else: give it that of vtopctl cert issue NODE")
+			WithHint("the node was started with the wrong certificate: create its own with vtopctl cert issue NODE")
 	}
 	return Errorf(CodeCertificate, "%s: %v", c.base, err).WithHint("is it the admin port of a vtopd of this cluster?")
 }
 
-// alert asks for the reason why a connection ended without an answer. A node that refuses a certificate while the
-// request is on its way closes with bytes unread, and its alert may be lost for that; to a client that is silent it
-// comes.
+// alert reconnects, sends nothing, and returns the node's TLS alert. If a node rejects a certificate while a request
+// is in flight, it closes the connection with unread data, and the resulting reset can discard the alert.
 func (c *Client) alert(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*c.alertTime)
 	defer cancel()

@@ -10,8 +10,8 @@ import (
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
-// TestAdminPort_WantsAKnownCertificate: with TLS, nobody without a certificate of the cluster calls anything, and
-// whoever has another one is told so, whichever end found it: with its own code, and what to do.
+// With TLS, every call requires a certificate of the cluster. If either side rejects a certificate, the client gets
+// CodeCertificate and a hint.
 func TestAdminPort_WantsAKnownCertificate(t *testing.T) {
 	ca, err := tlsid.NewAuthority("c", time.Hour, time.Now())
 	must(t, err)
@@ -26,15 +26,15 @@ func TestAdminPort_WantsAKnownCertificate(t *testing.T) {
 		code           Code
 		message, hint  string
 	}{
-		{"plaintext", identity(t, ca, node), nil, CodeUnreachable, "which vtopd would not", "does it want TLS?"},
+		{"plaintext", identity(t, ca, node), nil, CodeUnreachable, "unexpected response", "requires TLS"},
 		{"TLS to plaintext", nil, identity(t, ca, eve), CodeUnreachable, "no answer from", "--tls-*"},
 		{"the node does not know the client's authority", identity(t, ca, node), identity(t, other, eve, ca), CodeCertificate,
-			"does not take the certificate of vtop://operator/eve: it was issued by an authority that the node does not know",
+			"rejected the certificate of vtop://operator/eve: it was issued by an authority that the node does not know",
 			"vtopctl cert issue NAME --operator"},
 		{"of the same name", identity(t, ca, node), identity(t, namesake, eve, ca), CodeCertificate,
 			"by an authority that the node does not know", "vtopctl cert issue"},
 		{"the client does not know the node's authority", identity(t, ca, node), identity(t, other, eve), CodeCertificate,
-			"certificate of vtop://node/a: x509: certificate signed by unknown authority: it is none of those in --tls-ca",
+			"certificate of vtop://node/a: x509: certificate signed by unknown authority: its CA is not in --tls-ca",
 			"ca.crt"},
 		{"the node has an operator's certificate", identity(t, ca, eve), identity(t, ca, eve), CodeCertificate,
 			"certificate of vtop://operator/eve: x509: certificate specifies an incompatible key usage",
@@ -48,7 +48,7 @@ func TestAdminPort_WantsAKnownCertificate(t *testing.T) {
 			for i := range 50 { // the alert races with the request, and a reset may take it away
 				f := &fake{}
 				c := port(t, f, row.server, row.client)
-				c.alertTime = time.Minute // however busy the machine
+				c.alertTime = time.Minute // long enough for a busy machine
 				_, err := CreateTopic.Call(context.Background(), c,
 					CreateTopicRequest{Name: strings.Repeat("x", 1+i%2*bytes)})
 				var e *Error

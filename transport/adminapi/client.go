@@ -18,20 +18,20 @@ import (
 // maxAnswer bounds an answer in bytes.
 const maxAnswer = 256 << 20
 
-// Client calls the admin port of one node. Errors of the node are *Error; a node that cannot be reached gives an *Error
-// with CodeUnreachable, one that shows or wants another certificate CodeCertificate. It is safe for concurrent use.
+// Client calls the admin port of one node. It returns the node's errors as *Error. An unreachable node causes
+// CodeUnreachable, and a rejected certificate CodeCertificate. It is safe for concurrent use.
 type Client struct {
 	endpoint, base string
 	id             *tlsid.Identity
 	dialer         net.Dialer
 	alertTime      time.Duration
 	http           *http.Client
-	// long is for answers that take as long as they take.
+	// long has no timeout; it is used for streamed responses.
 	long *http.Client
 }
 
-// NewClient is for the admin port at endpoint (host:port). With an identity it speaks TLS and accepts any
-// node that the identity's authority knows.
+// NewClient returns a client for the admin port at endpoint (host:port). With an identity it uses TLS, and accepts
+// any node with a certificate from the identity's CA.
 func NewClient(endpoint string, id *tlsid.Identity) *Client {
 	c := &Client{endpoint: endpoint, base: "http://" + endpoint, id: id, dialer: net.Dialer{Timeout: 5 * time.Second},
 		alertTime: alertTime}
@@ -74,11 +74,11 @@ func (c *Client) request(ctx context.Context, method, path string, in any) (*htt
 	return req, nil
 }
 
-// read reads a whole answer, or what a refusal says.
+// read returns the complete response body, or the error that the response contains.
 func (c *Client) read(resp *http.Response, limit int64) ([]byte, error) {
 	data, err := io.ReadAll(io.LimitReader(resp.Body, limit+1))
 	if err != nil || int64(len(data)) > limit {
-		return nil, Errorf(CodeUnreachable, "answer of %s broke off after %d bytes: %v", c.base, len(data), err)
+		return nil, Errorf(CodeUnreachable, "response from %s was cut off after %d bytes: %v", c.base, len(data), err)
 	}
 	if resp.StatusCode != http.StatusOK {
 		return nil, c.refusal(resp, data)
@@ -86,7 +86,7 @@ func (c *Client) read(resp *http.Response, limit int64) ([]byte, error) {
 	return data, nil
 }
 
-// open posts a request whose answer is read while it comes. The caller closes the body.
+// open posts a request and returns the streamed response body, which the caller must close.
 func (c *Client) open(ctx context.Context, path string, in any) (io.ReadCloser, error) {
 	req, err := c.request(ctx, http.MethodPost, path, in)
 	if err != nil {
@@ -115,14 +115,15 @@ func (c *Client) unreachable(ctx context.Context, err error) error {
 		return e
 	}
 	return Errorf(CodeUnreachable, "no answer from %s: %v", c.base, err).
-		WithHint("is vtopd running there? say --endpoint HOST:PORT of a node's admin port, and --tls-* if it uses TLS")
+		WithHint("is vtopd running there? Set --endpoint or VTOPCTL_ENDPOINT to a node's admin port, and --tls-* if it " +
+			"uses TLS")
 }
 
 func (c *Client) refusal(resp *http.Response, data []byte) error {
 	e := new(Error)
 	if err := json.Unmarshal(data, e); err != nil || e.Code == "" {
-		return Errorf(CodeUnreachable, "%s answers %s, which vtopd would not", c.base, resp.Status).
-			WithHint("is it the admin port of a vtopd? does it want TLS?")
+		return Errorf(CodeUnreachable, "unexpected response from %s: %s", c.base, resp.Status).
+			WithHint("check that this is the admin port of a vtopd, and whether it requires TLS")
 	}
 	return e
 }

@@ -4,30 +4,30 @@ import (
 	"time"
 )
 
-// Faults that a node does to itself when a drill asks.
+// Faults that a node injects into its own process during a drill.
 const (
-	// DrillKill: the process ends by SIGKILL, in the middle of whatever it does.
+	// DrillKill: the process is killed with SIGKILL.
 	DrillKill = "kill"
-	// DrillPause: the process is stopped (SIGSTOP) and goes on after PauseMS.
+	// DrillPause: the process is stopped with SIGSTOP and resumes after PauseMS.
 	DrillPause = "pause"
 	// DrillRestart: the process ends as on SIGTERM.
 	DrillRestart = "restart"
-	// DrillWipe: the directory of one replica is taken away, then as DrillKill.
+	// DrillWipe: the directory of one replica is removed, then the process is killed.
 	DrillWipe = "wipe"
 )
 
 // MaxDrillPause bounds DrillPause.
 const MaxDrillPause = time.Minute
 
-// DrillRequest asks a node to fault its own process.
+// DrillRequest asks a node to inject a fault into its own process.
 type DrillRequest struct {
-	// Node is who is meant; another node refuses.
+	// Node is the target. Any other node refuses the request.
 	Node string `json:"node"`
 	// Fault is kill, pause, restart or wipe.
 	Fault string `json:"fault"`
-	// PauseMS is for how long a pause is, from 1 to MaxDrillPause in milliseconds.
+	// PauseMS is the length of a pause in milliseconds, from 1 to MaxDrillPause.
 	PauseMS int64 `json:"pause_ms,omitempty"`
-	// Topic and Range name the replica that a wipe is of.
+	// Topic and Range identify the replica to wipe.
 	Topic string `json:"topic,omitempty"`
 	Range int32  `json:"range,omitempty"`
 }
@@ -38,13 +38,13 @@ type DrillResult struct {
 	Fault       string `json:"fault"`
 	PID         int    `json:"pid"`
 	Incarnation uint64 `json:"incarnation"`
-	// InMS is how long after the answer the fault follows.
+	// InMS is the delay between the response and the fault.
 	InMS int64 `json:"in_ms"`
-	// ReturnsBy says who starts it again: a supervisor, or itself.
+	// ReturnsBy describes how the process is restarted: by a supervisor, or by itself.
 	ReturnsBy string `json:"returns_by"`
 }
 
-// LocalDrills is what a node that was started with --allow-drills tells of itself.
+// LocalDrills describes a node that was started with --allow-drills.
 type LocalDrills struct {
 	ReturnsBy string `json:"returns_by"`
 }

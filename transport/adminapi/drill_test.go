@@ -26,7 +26,7 @@ func (s *drilled) Drill(_ context.Context, req DrillRequest) (*DrillResult, erro
 
 func (s *drilled) handle(mux *http.ServeMux) { RunDrill.Handle(mux, s.Drill) }
 
-func TestDrill_WhatIsAskedArrivesAndNonsenseDoesNot(t *testing.T) {
+func TestDrill_OnlyValidRequestsArrive(t *testing.T) {
 	node := &drilled{fake: &fake{}}
 	srv := httptest.NewServer(serve(node, Hooks{}))
 	defer srv.Close()

@@ -4,18 +4,18 @@ package adminapi
 type GossipKey struct {
 	// Key is 16, 24 or 32 bytes in base64.
 	Key string `json:"key"`
-	// Step is one of a node's own: add, use or retire.
+	// Step is set in requests to a single node: add, use or retire.
 	Step string `json:"step,omitempty"`
 }
 
-// GossipRotation says how far a change of the gossip key has come.
+// GossipRotation is the progress of a gossip key rotation.
 type GossipRotation struct {
 	// Done: every node uses the new key and accepts no other.
 	Done  bool             `json:"done"`
 	Nodes []GossipKeyState `json:"nodes"`
 }
 
-// GossipKeyState is one node's part in a change of the gossip key.
+// GossipKeyState is one node's progress in a gossip key rotation.
 type GossipKeyState struct {
 	Node string `json:"node"`
 	// Step is the last one that the node has taken with the new key: empty, add, use or retire.

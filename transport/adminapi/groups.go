@@ -7,19 +7,18 @@ import (
 // Group is one line of the list of consumer groups.
 type Group struct {
 	Group string `json:"group"`
-	// Kind is the protocol of its members: classic, in which one of them assigns, or consumer, in which the coordinator
-	// does.
+	// Kind is the group protocol: classic (a member computes the assignment) or consumer (the coordinator does).
 	Kind string `json:"kind"`
-	// State is Kafka's word: Empty, PreparingRebalance, CompletingRebalance, Assigning, Reconciling, Stable; unknown if
-	// its coordinator does not answer.
+	// State uses Kafka's names: Empty, PreparingRebalance, CompletingRebalance, Assigning, Reconciling, Stable. It is
+	// unknown if the coordinator does not respond.
 	State string `json:"state"`
 	// Epoch is the generation of a classic group, the group epoch of a consumer group.
 	Epoch   int32 `json:"epoch"`
 	Members int   `json:"members"`
-	// Offsets is of how many ranges offsets are committed.
+	// Offsets is the number of ranges with a committed offset.
 	Offsets int `json:"offsets"`
-	// Coordinator is the node that coordinates it, under CoordinatorEpoch, the epoch of the lease of Slot; empty while
-	// nobody holds that.
+	// Coordinator is the node that holds the lease of Slot, or empty if no node does. CoordinatorEpoch is the epoch of
+	// that lease.
 	Coordinator      string `json:"coordinator"`
 	Slot             int32  `json:"slot"`
 	CoordinatorEpoch int32  `json:"coordinator_epoch"`
@@ -44,13 +43,14 @@ type GroupMember struct {
 	ClientID   string `json:"client_id"`
 	ClientHost string `json:"client_host"`
 	Rack       string `json:"rack,omitempty"`
-	// Epoch is the member epoch, in a classic group the generation; -2: a static member that is away.
+	// Epoch is the member epoch, or the generation in a classic group. It is -2 for a static member that left
+	// temporarily.
 	Epoch       int32    `json:"epoch"`
 	RebalanceMS int64    `json:"rebalance_ms"`
 	Topics      []string `json:"topics,omitempty"`
 	Regex       string   `json:"regex,omitempty"`
-	// Assigned is what it may read, as TOPIC/N; Revoking what it was told to give up and still has, Target what it will
-	// have (both of consumer groups alone).
+	// Assigned lists the member's ranges as TOPIC/N. With the consumer protocol, Revoking lists the ranges that it still
+	// has to release, and Target is its future assignment.
 	Assigned []string `json:"assigned"`
 	Revoking []string `json:"revoking,omitempty"`
 	Target   []string `json:"target,omitempty"`
@@ -72,7 +72,7 @@ type GroupOffset struct {
 	Member string `json:"member,omitempty"`
 }
 
-// Where a ResetRequest sets the offsets to.
+// Values of ResetRequest.To.
 const (
 	ToEarliest = "earliest"
 	ToLatest   = "latest"
@@ -86,8 +86,8 @@ const AllRanges = -1
 // GroupRequest names a group, whose id may be any bytes.
 type GroupRequest struct {
 	ID string `query:"id"`
-	// At is empty, or the node that the asking node takes for the group's coordinator: another node refuses instead of
-	// sending the request on.
+	// At names the expected coordinator in a forwarded request. Any other node refuses the request instead of forwarding
+	// it again.
 	At string `query:"at"`
 }
 
@@ -100,13 +100,13 @@ func (req *GroupRequest) check() error {
 
 // ResetRequest sets committed offsets. The group must have no members.
 type ResetRequest struct {
-	// At is that of GroupRequest.
+	// At has the same meaning as in GroupRequest.
 	At    string `query:"at" json:"-"`
 	Group string `json:"group"`
 	Topic string `json:"topic"`
 	Range int32  `json:"range"`
-	// To is earliest, latest, offset or time. With offset, Offset counts, as far as it is in the log. With time it is the
-	// first record whose timestamp is Time, in whole milliseconds, or later; the end where there is none.
+	// To is earliest, latest, offset or time. "offset" uses Offset, clamped to the log. "time" selects the first record
+	// with a timestamp at or after Time, in milliseconds, or the end if no such record exists.
 	To     string    `json:"to"`
 	Offset int64     `json:"offset"`
 	Time   time.Time `json:"time,omitzero"`
@@ -120,7 +120,7 @@ func (req *ResetRequest) check() error {
 	return nil
 }
 
-// OffsetReset is what became of one range.
+// OffsetReset is the result of a reset for one range.
 type OffsetReset struct {
 	Topic string `json:"topic"`
 	Range int32  `json:"range"`
@@ -129,7 +129,7 @@ type OffsetReset struct {
 	After  int64 `json:"after"`
 }
 
-// LocalGroup is a group as its coordinator has it in memory. Nodes ask one another for it.
+// LocalGroup is the in-memory state of a group on its coordinator. Only other nodes request it.
 type LocalGroup struct {
 	Group string `json:"group"`
 	State string `json:"state"`
@@ -142,9 +142,9 @@ type LocalOffsetsRequest struct {
 	At int64 `query:"at"`
 }
 
-// LocalOffset is where a range that the answering node leads stands at a time.
+// LocalOffset is the result of a lookup by time, in a range that the responding node leads.
 type LocalOffset struct {
 	Range int32 `json:"range"`
-	// Offset is that of the first record that is not older; the end where there is none.
+	// Offset belongs to the first record at or after that time. It is the end of the range if no such record exists.
 	Offset int64 `json:"offset"`
 }

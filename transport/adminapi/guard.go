@@ -13,8 +13,8 @@ import (
 
 // Guard decides which requests reach the admin port's handler.
 type Guard struct {
-	// Hosts are the names of this machine, with or without a port, by which the port may be asked in plaintext, in
-	// addition to localhost and all IP addresses.
+	// Hosts lists the host names, with or without a port, that plaintext requests may use. localhost and all IP
+	// addresses are always allowed.
 	Hosts []string
 	// AdmitNode returns why a node may not use the port with its certificate. Operators' certificates are always accepted.
 	AdmitNode func(vtop.NodeName) error
@@ -56,7 +56,7 @@ func (g Guard) checkNode(r *http.Request) error {
 	return nil
 }
 
-// crossSite refuses what a page of another site sends, or has the browser load. Links to this port may be followed.
+// crossSite refuses requests that another site's web page triggered. Following a link to this port is allowed.
 func crossSite(r *http.Request) error {
 	err := new(http.CrossOriginProtection).Check(r)
 	site := r.Header.Get("Sec-Fetch-Site")

@@ -4,19 +4,19 @@ import (
 	"time"
 )
 
-// HealStatus says what the cluster heals by itself, and what it does not.
+// HealStatus describes the running and blocked automatic repairs.
 type HealStatus struct {
 	Paused bool `json:"paused"`
-	// Why and Since are of the pause, by the clock of the node that was asked for it.
+	// Why and Since describe the pause. Since uses the clock of the node that received the request.
 	Why   string    `json:"why,omitempty"`
 	Since time.Time `json:"since,omitzero"`
-	// AfterMS is heal.after: how long a node must be gone.
+	// AfterMS is --heal-after: how long a node must be down before its replicas are rebuilt.
 	AfterMS int64 `json:"after_ms"`
-	// Running are the repairs that healing has under way, Limit how many it and drains have at most; -1 if the Raft
-	// leader, who knows, did not answer.
+	// Running counts the automatic repairs in progress. Limit is the maximum for healing and drains together, or -1 if
+	// the Raft leader did not respond.
 	Running int `json:"running"`
 	Limit   int `json:"limit"`
-	// Gone are nodes that are missed, with the time left until their replicas are rebuilt.
+	// Gone lists the nodes that are down, with the time left until their replicas are rebuilt.
 	Gone []GoneNode `json:"gone"`
 	// Stuck are ranges that cannot be healed, and why.
 	Stuck []Reason `json:"stuck"`
@@ -24,10 +24,10 @@ type HealStatus struct {
 	Repairs []Repair `json:"repairs"`
 }
 
-// GoneNode is a node that is missed.
+// GoneNode is a node that is down.
 type GoneNode struct {
 	Node string `json:"node"`
-	// GoneMS is how long; -1 if unknown. LeftMS is until it is replaced; 0 if it is due.
+	// GoneMS is the downtime, or -1 if unknown. LeftMS is the time until the node is replaced, or 0 if that is due.
 	GoneMS   int64 `json:"gone_ms"`
 	LeftMS   int64 `json:"left_ms"`
 	Replicas int   `json:"replicas"`

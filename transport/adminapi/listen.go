@@ -15,7 +15,7 @@ import (
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
-// CheckExposure refuses to open the admin port in plaintext to the network, unless the operator said so.
+// CheckExposure refuses a plaintext admin port on a non-loopback address, unless allowPlaintext is set.
 func CheckExposure(addr string, id *tlsid.Identity, allowPlaintext bool) error {
 	return tlsid.CheckPlaintext("admin", addr, id, allowPlaintext)
 }
@@ -28,8 +28,8 @@ type Listener struct {
 	done      chan error
 }
 
-// Listen opens the admin port: in TLS, for nodes and operators of the cluster, if id is set. The caller has
-// asked CheckExposure.
+// Listen opens the admin port. If id is set, it requires TLS with a node or operator certificate. Call CheckExposure
+// first.
 func Listen(addr string, id *tlsid.Identity, h http.Handler, log hclog.Logger) (*Listener, error) {
 	ln, err := net.Listen("tcp", addr)
 	if err != nil {
@@ -56,7 +56,7 @@ func Listen(addr string, id *tlsid.Identity, h http.Handler, log hclog.Logger) (
 // Addr is the bound address.
 func (l *Listener) Addr() net.Addr { return l.ln.Addr() }
 
-// Close takes no more calls, waits for those that run until ctx ends, then cuts them.
+// Close stops accepting calls, and waits for running calls. When ctx ends, it aborts them.
 func (l *Listener) Close(ctx context.Context) error {
 	err := l.srv.Shutdown(ctx)
 	if err != nil {

@@ -1,17 +1,17 @@
 package adminapi
 
-// Local is what one node alone knows. Nodes ask one another for it, so that any of them can answer for the cluster;
-// it is no part of what operators' scripts rely on.
+// Local is the state that only one node knows. Nodes request it from each other, so that any node can report on the
+// cluster. It is not a stable interface for scripts.
 type Local struct {
 	// Node is empty while the process has not opened its data directory; then only UptimeMS and Reason are set.
 	Node string `json:"node"`
-	// StorageID and Generation say which disk answers, and for which generation of the cluster.
+	// StorageID and Generation identify the node's disk and its cluster generation.
 	StorageID  string `json:"storage_id"`
 	Generation uint64 `json:"generation"`
 	// UptimeMS is how long ago the process started. Reason says what it waits for; empty once it serves.
 	UptimeMS int64  `json:"uptime_ms"`
 	Reason   string `json:"reason,omitempty"`
-	// RaftLeader: this node is the Raft leader, and its Verdicts and Stuck count.
+	// RaftLeader is true on the Raft leader. Only its Verdicts and Stuck are authoritative.
 	RaftLeader bool           `json:"raft_leader"`
 	Verdicts   []LocalVerdict `json:"verdicts"`
 	// Stuck says why ranges have no holder.
@@ -22,7 +22,7 @@ type Local struct {
 	Problems []Problem `json:"problems"`
 	// GossipFaults are the gossip ports that this node can't reach.
 	GossipFaults []LocalGossipFault `json:"gossip_faults,omitempty"`
-	// Healing is what this node, being Raft leader, does about replicas that are missing.
+	// Healing is the state of automatic repairs. Only the Raft leader sets it.
 	Healing *LocalHealing `json:"healing,omitempty"`
 	// Drills is set if this process was started with --allow-drills.
 	Drills *LocalDrills `json:"drills,omitempty"`
@@ -42,7 +42,7 @@ type LocalFullDisk struct {
 	RaftBytes int64 `json:"raft_bytes"`
 }
 
-// LocalVerdict is what the node believes of another.
+// LocalVerdict is the node's view of another node's health.
 type LocalVerdict struct {
 	// Incarnation is the one that sent the last heartbeat; 0 if no heartbeat has arrived.
 	Incarnation uint64 `json:"incarnation"`
@@ -61,13 +61,14 @@ type LocalVerdict struct {
 type LocalGossipFault struct {
 	Node    string `json:"node"`
 	Address string `json:"address"`
-	// UDP and TCP tell which of the two fails.
+	// UDP and TCP are true if that protocol fails.
 	UDP    bool   `json:"udp"`
 	TCP    bool   `json:"tcp"`
 	Reason string `json:"reason"`
 }
 
-// LocalHealing is how many repairs the Raft leader starts at a time, and which ranges want a replica and get none.
+// LocalHealing contains the Raft leader's limit of concurrent repairs, and the ranges that can't get a missing
+// replica.
 type LocalHealing struct {
 	Limit int          `json:"limit"`
 	Stuck []LocalStuck `json:"stuck"`
@@ -80,13 +81,12 @@ type LocalStuck struct {
 	Reason  string `json:"reason"`
 }
 
-// LocalRange is one replica of the node, and if the node leads the range, what it knows of the others.
+// LocalRange describes one replica on the node. On the leader it also describes the followers.
 type LocalRange struct {
 	TopicID   string `json:"topic_id"`
 	Range     int32  `json:"range"`
 	ReplicaID uint64 `json:"replica_id"`
-	// Role is the replica's word for what it does: leading, following, promoting, receiving, damaged, lost, failed,
-	// idle.
+	// Role is leading, following, promoting, receiving, damaged, lost, failed or idle.
 	Role          string `json:"role"`
 	Epoch         int32  `json:"epoch"`
 	Reason        string `json:"reason,omitempty"`
@@ -94,7 +94,7 @@ type LocalRange struct {
 	LogEnd        int64  `json:"log_end"`
 	DurableEnd    int64  `json:"durable_end"`
 	LogStart      int64  `json:"log_start"`
-	// TimeLeftMS of the lease by this node's clock; -1 unless it leads.
+	// TimeLeftMS is the remaining lease time by this node's clock, or -1 if the node is not the leader.
 	TimeLeftMS int64          `json:"time_left_ms"`
 	Followers  []LocalReplica `json:"followers,omitempty"`
 }

@@ -5,11 +5,12 @@ type DrainRequest struct {
 	NodeRequest
 	// Cancel makes a draining node active again.
 	Cancel bool `json:"cancel,omitempty"`
-	// DryRun asks what would leave, and where to.
+	// DryRun only reports what would move, and where to.
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
-// DrainResult says how far a drain is. Draining is a state of the node: it outlives whoever asked for it.
+// DrainResult is the progress of a drain. Draining is a state of the node, so it continues after the client
+// disconnects.
 type DrainResult struct {
 	Node string `json:"node"`
 	// State is active, draining or gone.
@@ -18,13 +19,13 @@ type DrainResult struct {
 	ReplicasLeft int    `json:"replicas_left"`
 	// Repairs are the jobs that move its replicas away.
 	Repairs []uint64 `json:"repairs"`
-	// Stuck says of each replica that has nowhere to go why.
+	// Stuck lists the replicas that can't be moved, with the reasons.
 	Stuck []Reason `json:"stuck"`
 	// Done: nothing is left on the node; it may be stopped and removed.
 	Done bool `json:"done"`
 }
 
-// Reason is one thing that stands in the way, and what to do about it.
+// Reason describes an obstacle and its remedy.
 type Reason struct {
 	// Subject is TOPIC/N or a node's name.
 	Subject string `json:"subject"`
@@ -40,19 +41,19 @@ type RemoveResult struct {
 	Left []Reason `json:"left"`
 }
 
-// ReplaceRequest has a node replaced.
+// ReplaceRequest asks the cluster to replace a node.
 type ReplaceRequest struct {
 	NodeRequest
 	// With is the node that takes its place: another name, or the same one if a pending node claims it.
 	With   string `json:"with"`
 	DryRun bool   `json:"dry_run,omitempty"`
-	// AcceptDataLoss admits a claimant although the disk that it replaces may have the last copy of some records.
+	// AcceptDataLoss admits the pending node even if the old disk may have the last copy of some records.
 	AcceptDataLoss bool `json:"accept_data_loss,omitempty"`
 }
 
 func (req *ReplaceRequest) check() error {
 	if req.With == "" {
-		return Errorf(CodeInvalid, "no node to replace %q with", req.Node).WithHint("say: vtopctl node replace OLD NEW")
+		return Errorf(CodeInvalid, "no node to replace %q with", req.Node).WithHint("use vtopctl node replace OLD NEW")
 	}
 	return nil
 }
@@ -68,7 +69,7 @@ type LastCopy struct {
 type ReplaceResult struct {
 	Node string `json:"node"`
 	With string `json:"with"`
-	// Admitted: With was a pending claimant of the name and has it now.
+	// Admitted is true if a pending node was admitted under the name With.
 	Admitted bool `json:"admitted"`
 	// Repairs are the jobs that rebuild the replicas.
 	Repairs []Repair `json:"repairs"`
@@ -79,10 +80,10 @@ type ReplaceResult struct {
 // SafeToStop says what the cluster would lose while a node is stopped.
 type SafeToStop struct {
 	Node string `json:"node"`
-	// Safe: every range keeps a majority and the metadata its quorum. False also if that could not be found out.
+	// Safe is true if every range and Raft keep their majority. It is false if that could not be checked.
 	Safe bool `json:"safe"`
 	// Reasons say why not.
 	Reasons []Reason `json:"reasons"`
-	// Unknown are what could not be compared.
+	// Unknown lists the checks that could not be made.
 	Unknown []Reason `json:"unknown"`
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Steps of a repair, in the order in which they are taken; the last three end it.
+// Steps of a repair, in order. The last three are final.
 const (
 	StepQueued       = "queued"
 	StepSealing      = "sealing"
@@ -20,21 +20,21 @@ const (
 
 // Outcomes of a repair.
 const (
-	// OutcomeWhole: read back from the destination: at the floor, and voting.
+	// OutcomeWhole: the destination confirmed that it has all records up to the floor, and votes.
 	OutcomeWhole = "whole"
 	// OutcomeGap: it ended, and offsets are missing at the destination; Gap counts them, Cause says why.
 	OutcomeGap = "gap"
-	// OutcomeNothingToRepair: the replica was whole before.
+	// OutcomeNothingToRepair: the replica was already healthy.
 	OutcomeNothingToRepair = "nothing-to-repair"
 	// OutcomeRefused: fenced, not allowed, never written, or nothing to repair from; Cause says which.
 	OutcomeRefused   = "refused"
 	OutcomeFailed    = "failed"
 	OutcomeCancelled = "cancelled"
-	// OutcomePlanned is a dry run's: nothing was started.
+	// OutcomePlanned: a dry run; nothing was started.
 	OutcomePlanned = "planned"
 )
 
-// Repair is one repair job, or the plan of one. Every node answers the same.
+// Repair is a repair job, or the plan for one. All nodes return the same information.
 type Repair struct {
 	// ID is 0 in a plan.
 	ID uint64 `json:"id"`
@@ -42,39 +42,39 @@ type Repair struct {
 	Range       string `json:"range"`
 	TopicID     string `json:"topic_id"`
 	Destination string `json:"destination"`
-	// Replaces is the node whose replica leaves when this one votes; empty if none does.
+	// Replaces is the node whose replica is removed when the new replica votes, if any.
 	Replaces string `json:"replaces,omitempty"`
 	// Origin is operator, heal, drain, replace or balance; Reason says why it was started.
 	Origin   string `json:"origin"`
 	Reason   string `json:"reason,omitempty"`
 	SealTail bool   `json:"seal_tail"`
-	// InPlace: damaged segments of a replica that is whole otherwise are replaced one by one.
+	// InPlace is true if only the damaged segments of an otherwise healthy replica are replaced.
 	InPlace bool `json:"in_place"`
-	// Attempts is how often it began again, say under another leader.
+	// Attempts counts restarts of the job, for example after a leader change.
 	Attempts int `json:"attempts"`
-	// MaxRate is in bytes a second; 0 means the default budget, which yields to clients.
+	// MaxRate is in bytes per second. 0 selects the default budget, which adapts to client load.
 	MaxRate int64 `json:"max_rate"`
 
 	Step string `json:"step"`
-	// Waiting says why it is not moving; empty while it is.
+	// Waiting is the reason why the job makes no progress, if any.
 	Waiting string `json:"waiting"`
-	// Sources are the nodes that bytes come, or came, from; DroppedSources those that are not believed any more.
+	// Sources lists the nodes that data is or was copied from. DroppedSources lists those that are no longer trusted.
 	Sources        []string        `json:"sources"`
 	DroppedSources []DroppedSource `json:"dropped_sources"`
 	LastError      string          `json:"last_error"`
 
-	// SealedEnd is where the sealed segments end that are transferred; -1 before that is known. RecordsSealed are
-	// those that the repair itself sealed.
+	// SealedEnd is the end offset of the segments to copy, or -1 if not known yet. RecordsSealed counts the records that
+	// were sealed for this repair.
 	SealedEnd     int64 `json:"sealed_end"`
 	RecordsSealed int64 `json:"records_sealed"`
-	// Segments and Bytes are what was transferred in the end, or is to be.
+	// Segments and Bytes are the planned amount to copy, or the actual amount when the job has finished.
 	Segments int   `json:"segments"`
 	Bytes    int64 `json:"bytes"`
 	// BytesDone of BytesTotal are verified and on the destination's disk.
 	BytesDone      int64 `json:"bytes_done"`
 	BytesTotal     int64 `json:"bytes_total"`
 	BytesPerSecond int64 `json:"bytes_per_second"`
-	// ETAMS is -1 while it cannot be told.
+	// ETAMS is the estimated remaining time, or -1 if unknown.
 	ETAMS int64 `json:"eta_ms"`
 
 	// ReplicaID is the destination's new replica; 0 before it has one.
@@ -89,7 +89,7 @@ type Repair struct {
 	Outcome string `json:"outcome"`
 	Cause   string `json:"cause"`
 
-	// CreatedAt and UpdatedAt are by the clocks of the nodes that wrote them; they decide nothing.
+	// CreatedAt and UpdatedAt come from the nodes' clocks, and are only informational.
 	CreatedAt time.Time `json:"created_at"`
 	UpdatedAt time.Time `json:"updated_at"`
 }
@@ -111,7 +111,7 @@ func (r Repair) MarshalJSON() ([]byte, error) {
 	return json.Marshal(plain(r))
 }
 
-// DroppedSource is a source that a repair no longer believes.
+// DroppedSource is a source that a repair no longer trusts.
 type DroppedSource struct {
 	Node   string `json:"node"`
 	Reason string `json:"reason"`
@@ -129,37 +129,36 @@ func (req *RepairID) check() error {
 	return nil
 }
 
-// RepairsRequest lists the jobs that have not ended, or with All those that have, too.
+// RepairsRequest lists the unfinished jobs, or all jobs if All is set.
 type RepairsRequest struct {
 	All bool `query:"all"`
 }
 
 // RepairRequest asks for repairs.
 type RepairRequest struct {
-	// Topic and Range name one range. With All they are left out, and every range that Destination has a replica
-	// of that is not whole is meant.
+	// Topic and Range identify one range. Omit them and set All to repair every unhealthy replica on Destination.
 	Topic string `json:"topic,omitempty"`
 	Range int32  `json:"range"`
 	All   bool   `json:"all,omitempty"`
 	// Destination is required.
 	Destination string `json:"destination"`
-	// Replaces is the node whose replica is to leave.
+	// Replaces is the node whose replica should be removed.
 	Replaces string `json:"replaces,omitempty"`
-	// Add makes it one replica more: the replication factor rises.
+	// Add adds a replica and increases the replication factor.
 	Add      bool `json:"add,omitempty"`
 	SealTail bool `json:"seal_tail,omitempty"`
-	// Sources limits where bytes come from; empty means any whole replica.
+	// Sources restricts the nodes to copy from. If it is empty, any healthy replica may be used.
 	Sources []string `json:"sources,omitempty"`
 	// MaxRate is in bytes a second; 0 means the default budget.
 	MaxRate int64 `json:"max_rate,omitempty"`
-	// DryRun asks for the plan alone.
+	// DryRun only returns the plan.
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
-// SealRequest has the tail of a range sealed.
+// SealRequest asks the leader to seal the tail of a range.
 type SealRequest struct {
 	RangeRequest
-	// Epoch is the lease's as the caller knows it; 0 means whatever is current.
+	// Epoch is the expected lease epoch; 0 accepts any epoch.
 	Epoch int32 `json:"epoch,omitempty"`
 }
 
@@ -188,10 +187,10 @@ func (req RepairRequest) InTopic() string { return req.Topic }
 func (req *RepairRequest) check() error {
 	switch {
 	case req.Destination == "":
-		return Errorf(CodeInvalid, "no destination").WithHint("say --node DEST")
+		return Errorf(CodeInvalid, "no destination").WithHint("add --node DEST")
 	case req.All == (req.Topic != ""):
 		return Errorf(CodeInvalid, "topic %q with all %t: want one range or all", req.Topic, req.All).
-			WithHint("say TOPIC/N --node DEST, or --node DEST --all")
+			WithHint("use TOPIC/N --node DEST, or --node DEST --all")
 	case req.Range < 0:
 		return Errorf(CodeInvalid, "range %d: want a number from 0", req.Range).WithHint("name a range as TOPIC/N")
 	case req.MaxRate < 0:
@@ -201,7 +200,7 @@ func (req *RepairRequest) check() error {
 			WithHint("leave --replace out to repair the replica where it is")
 	}
 	if req.Add && (req.All || req.Replaces != "") {
-		return Errorf(CodeInvalid, "add with all %t, replaces %q: one replica more takes nobody's place", req.All,
+		return Errorf(CodeInvalid, "add can't be combined with all (%t) or replaces (%q)", req.All,
 			req.Replaces).WithHint("leave --add out, or name one range without --replace")
 	}
 	for _, s := range req.Sources {

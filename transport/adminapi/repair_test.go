@@ -16,7 +16,7 @@ import (
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
-// able is a fake that can do everything.
+// able is a fake that implements all repair calls.
 type able struct {
 	fake
 	verdicts []ScrubVerdict
@@ -121,7 +121,7 @@ func (a *able) RecoverRange(_ context.Context, req RecoverRequest) (*RecoverPlan
 
 func (a *able) Scrub(ctx context.Context, req ScrubRequest, found func(ScrubVerdict) error) error {
 	if a.hold != nil {
-		defer a.hold(ctx) // also where found has failed already
+		defer a.hold(ctx) // even if found has returned an error
 	}
 	for _, v := range a.verdicts {
 		if err := found(v); err != nil {
@@ -193,7 +193,7 @@ func TestClient_ReachesEveryRepairCall(t *testing.T) {
 	check("found on me", sum, &ScrubSummary{OK: 1}, err)
 }
 
-func TestServer_RefusesRepairsThatMakeNoSense(t *testing.T) {
+func TestServer_RejectsInvalidRepairs(t *testing.T) {
 	a := &able{}
 	c := port(t, a, nil, nil)
 	for path, bodies := range map[string][]string{
@@ -242,7 +242,7 @@ func TestServer_HandlerThatCannotRepair(t *testing.T) {
 	}
 }
 
-func TestScrub_CountsAndTells(t *testing.T) {
+func TestScrub_CountsAndReports(t *testing.T) {
 	all := []ScrubVerdict{
 		{Range: "t/0", Node: "a", Base: 0, Bytes: 5, Verdict: ScrubOK},
 		{Range: "t/0", Node: "b", Base: 0, Bytes: 5, Verdict: ScrubBad, Reason: "chunk 2"},
@@ -258,14 +258,14 @@ func TestScrub_CountsAndTells(t *testing.T) {
 		a.asked != "scrub {Topic:t Range:-1 MaxRate:7}" {
 		t.Errorf("%+v, %+v, asked %q", got, sum, a.asked)
 	}
-	// Case: it fails in the middle; what was found before is told.
+	// Case: the scrub fails midway. The earlier results are still reported.
 	a.err, got = fmt.Errorf("lead: %w", Errorf(CodeUnavailable, "disk").WithHint("wait")), nil
 	_, err = ScrubRanges.Call(context.Background(), c, ScrubRequest{Topic: "t", Range: 0}, collect)
 	var e *Error
 	if !errors.As(err, &e) || *e != (Error{CodeUnavailable, "disk", "wait"}) || len(got) != len(all) {
 		t.Errorf("%v after %d verdicts", err, len(got))
 	}
-	// Case: who asked has seen enough; the handler learns of it, or the port would not close.
+	// Case: the client stops early. The handler must notice, or the port would not close.
 	learned := make(chan struct{})
 	a.err, a.hold = nil, func(ctx context.Context) { <-ctx.Done(); close(learned) }
 	enough := errors.New("enough")
@@ -274,7 +274,7 @@ func TestScrub_CountsAndTells(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	<-learned
-	// Case: a reason without end.
+	// Case: a very long reason.
 	a.hold, a.verdicts, got = nil, []ScrubVerdict{{Verdict: ScrubBad, Reason: strings.Repeat("<", 1<<20)}}, nil
 	sum, err = ScrubRanges.Call(context.Background(), c, ScrubRequest{Topic: "t", Range: 0}, collect)
 	must(t, err)
@@ -283,7 +283,7 @@ func TestScrub_CountsAndTells(t *testing.T) {
 	}
 }
 
-func TestScrub_AnswersThatAreNone(t *testing.T) {
+func TestScrub_InvalidResponses(t *testing.T) {
 	for name, row := range map[string]struct {
 		answer string
 		want   Code

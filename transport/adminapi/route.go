@@ -32,7 +32,7 @@ type Route[Req, Resp any] struct{ Method, Path string }
 // None is the request or response of a call that has none.
 type None struct{}
 
-// Handle has a server answer the call. Errors should be made with Errorf; others are sent as CodeInternal.
+// Handle registers the handler for the call. Create errors with Errorf; other errors are sent as CodeInternal.
 func (r Route[Req, Resp]) Handle(mux *http.ServeMux, answer func(context.Context, Req) (Resp, error)) {
 	mux.HandleFunc(r.Method+" "+r.Path, func(w http.ResponseWriter, httpReq *http.Request) {
 		ctx, cancel := context.WithTimeout(httpReq.Context(), maxCallTime)
@@ -71,7 +71,7 @@ func (r Route[Req, Resp]) Call(ctx context.Context, c *Client, req Req) (out Res
 		return out, err
 	}
 	if err := json.Unmarshal(data, &out); err != nil {
-		return out, Errorf(CodeInternal, "answer of %s is not of this version: %v", c.base, err).
+		return out, Errorf(CodeInternal, "can't decode the response from %s: %v", c.base, err).
 			WithHint("is it the admin port of a vtopd of the same version?")
 	}
 	return out, nil

@@ -1,6 +1,7 @@
 package adminapi
 
-// The calls of the admin API. Those below /v1/local are answered from one node alone; nodes make them to one another.
+// The calls of the admin API. Calls under /v1/local concern only the node that receives them; nodes send them to each
+// other.
 var (
 	GetStatus = Route[None, *Status]{"GET", "/v1/status"}
 
@@ -29,24 +30,24 @@ var (
 	// RecoverRange returns the plan, Applied if the request was for more than a dry run.
 	RecoverRange = Route[RecoverRequest, *RecoverPlan]{"POST", "/v1/ranges/{topic}/{range}/recover"}
 
-	// SubmitRepairs returns one job per range: a new one, or the one that is already under way for the same range and
-	// destination, or, with OutcomeNothingToRepair and no id, what says that there is nothing to do.
+	// SubmitRepairs returns one job per range: a new job, or the running job for the same range and destination. If no
+	// repair is needed, the entry has OutcomeNothingToRepair and no ID.
 	SubmitRepairs = Route[RepairRequest, []Repair]{"POST", "/v1/repairs"}
 	// ListRepairs returns the jobs that have not ended, or all that are known, newest first.
 	ListRepairs = Route[RepairsRequest, []Repair]{"GET", "/v1/repairs"}
 	GetRepair   = Route[RepairID, *Repair]{"GET", "/v1/repairs/{id}"}
-	// CancelRepair returns the job as it is then; cancelling one that has ended changes nothing.
+	// CancelRepair returns the updated job. Cancelling a finished job changes nothing.
 	CancelRepair = Route[RepairID, *Repair]{"POST", "/v1/repairs/{id}/cancel"}
 
 	ListNodes = Route[None, []Node]{"GET", "/v1/nodes"}
 	GetDrain  = Route[NodeRequest, *DrainResult]{"GET", "/v1/nodes/{node}/drain"}
 	DrainNode = Route[DrainRequest, *DrainResult]{"POST", "/v1/nodes/{node}/drain"}
-	// RemoveNode refuses, with Removed false and what is Left, while the node has leases or replicas.
+	// RemoveNode refuses while the node has leases or replicas: Removed is then false, and Left lists them.
 	RemoveNode    = Route[NodeRequest, *RemoveResult]{"DELETE", "/v1/nodes/{node}"}
 	ReplaceNode   = Route[ReplaceRequest, *ReplaceResult]{"POST", "/v1/nodes/{node}/replace"}
 	GetSafeToStop = Route[NodeRequest, *SafeToStop]{"GET", "/v1/nodes/{node}/safe-to-stop"}
 
-	// Pauses of healing and balancing are kept in the metadata: they last until they are ended, whichever nodes restart.
+	// Pauses of healing and balancing are stored in the metadata, so they survive restarts.
 	GetHeal       = Route[None, *HealStatus]{"GET", "/v1/heal"}
 	PauseHeal     = Route[PauseRequest, *HealStatus]{"POST", "/v1/heal/pause"}
 	ResumeHeal    = Route[None, *HealStatus]{"POST", "/v1/heal/resume"}
@@ -75,8 +76,8 @@ var (
 	RotateGossipKey = Route[GossipKey, *GossipRotation]{"POST", "/v1/gossip-key"}
 	StepGossipKey   = Route[GossipKey, *GossipKeyState]{"POST", "/v1/local/gossip-key"}
 
-	// RunDrill answers first and injects the fault into its own process afterwards. It refuses with CodeNotAllowed unless
-	// the process was started for it, and with CodeConflict while another fault is under way.
+	// RunDrill responds first, then injects the fault into the node's process. It returns CodeNotAllowed without
+	// --allow-drills, and CodeConflict while another fault is in progress.
 	RunDrill = Route[DrillRequest, *DrillResult]{"POST", "/v1/local/drill"}
 )
 

@@ -17,20 +17,20 @@ const (
 	ScrubOK = "ok"
 	// ScrubBad: the bytes differ from the root in the catalogue, or cannot be read.
 	ScrubBad = "bad"
-	// ScrubUnknown: there was nothing to compare with, or nobody answered. It is never counted as ok (I12).
+	// ScrubUnknown: no hash is available, or the node did not respond. It never counts as ok (I12).
 	ScrubUnknown = "unknown"
 )
 
-// ScrubRequest says what is read. Without a topic all ranges are meant.
+// ScrubRequest selects the ranges to verify. An empty topic selects all ranges.
 type ScrubRequest struct {
 	Topic string `json:"topic,omitempty"`
-	// Range is that of one range of the topic; -1 means all of them.
+	// Range is a range number, or -1 for all ranges of the topic.
 	Range int32 `json:"range"`
-	// MaxRate is in bytes a second and node; 0 means the node's own pace.
+	// MaxRate is in bytes per second for each node; 0 lets the node choose.
 	MaxRate int64 `json:"max_rate,omitempty"`
 }
 
-// ScrubVerdict is what was found of one segment of one replica.
+// ScrubVerdict is the result for one segment of one replica.
 type ScrubVerdict struct {
 	// Range is TOPIC/N.
 	Range     string `json:"range"`
@@ -42,7 +42,7 @@ type ScrubVerdict struct {
 	// Verdict is ok, bad or unknown; Reason says why it is not ok.
 	Verdict string `json:"verdict"`
 	Reason  string `json:"reason,omitempty"`
-	// Want is the root in the catalogue, Found that of the bytes; empty if there was none.
+	// Want is the root hash in the catalogue; Found is the hash of the data. Each is empty if not available.
 	Want  string `json:"want,omitempty"`
 	Found string `json:"found,omitempty"`
 }
@@ -55,7 +55,7 @@ type ScrubSummary struct {
 	Bytes   int64 `json:"bytes"`
 }
 
-// Add counts one verdict. A word that is not known counts as unknown.
+// Add counts one verdict. An unrecognised verdict counts as unknown.
 func (s *ScrubSummary) Add(v ScrubVerdict) {
 	s.Bytes += v.Bytes
 	switch v.Verdict {
@@ -68,15 +68,15 @@ func (s *ScrubSummary) Add(v ScrubVerdict) {
 	}
 }
 
-// scrubLine is one line of the answer, which is JSON lines: verdicts, now and then an empty object to show that
-// somebody is at work, and at the end a summary or an error. An answer without such an end was cut off.
+// scrubLine is one line of the response, which uses JSON Lines: a verdict, an empty object as a keepalive, or the
+// final summary or error. A response without a final line was cut off.
 type scrubLine struct {
 	Verdict *ScrubVerdict `json:"verdict,omitempty"`
 	Summary *ScrubSummary `json:"summary,omitempty"`
 	Error   *Error        `json:"error,omitempty"`
 }
 
-// Times and sizes of an answer in lines.
+// Limits of a streamed response.
 const (
 	scrubPulse   = 5 * time.Second
 	scrubSilence = time.Minute
@@ -84,15 +84,14 @@ const (
 	maxReason    = 4 << 10
 )
 
-// ScrubRoute is a call whose answer comes in lines while the replicas are read. It has no time limit but that of its
-// context.
+// ScrubRoute is a call that streams results while the replicas are read. Only its context limits its total duration.
 type ScrubRoute struct{ Path string }
 
-// scrub calls found for each segment of each replica meant, in any order, one call at a time. It stops with found's
-// error.
+// scrub calls found for each segment of each selected replica, in any order but never concurrently. It stops if found
+// returns an error.
 type scrub func(ctx context.Context, req ScrubRequest, found func(ScrubVerdict) error) error
 
-// Handle has a server answer the call.
+// Handle registers the handler for the call.
 func (s ScrubRoute) Handle(mux *http.ServeMux, run scrub) {
 	mux.HandleFunc("POST "+s.Path, func(w http.ResponseWriter, r *http.Request) {
 		var req ScrubRequest
@@ -136,10 +135,10 @@ func serveScrub(w http.ResponseWriter, r *http.Request, req ScrubRequest, run sc
 		e.Message = e.Message[:min(len(e.Message), maxReason)]
 		last = scrubLine{Error: &e}
 	}
-	_ = out.write(last) // the client is gone: nobody is left to be told
+	_ = out.write(last) // fails only if the client has disconnected
 }
 
-// lines writes JSON lines, each flushed, to a client that must take them.
+// lines writes and flushes JSON lines. A write fails if the client stops reading.
 type lines struct {
 	ctl *http.ResponseController
 	mu  sync.Mutex
@@ -153,12 +152,12 @@ func (l *lines) write(v any) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_ = l.ctl.SetWriteDeadline(time.Now().Add(scrubSilence)) // a dead connection says so when it is written
+	_ = l.ctl.SetWriteDeadline(time.Now().Add(scrubSilence)) // the write below reports a broken connection
 	_, err = l.w.Write(append(data, '\n'))
 	return errors.Join(err, l.ctl.Flush())
 }
 
-// pulse writes an empty object now and then, and calls gone if nobody takes it.
+// pulse sends keepalives periodically, and calls gone if a write fails.
 func (l *lines) pulse(ctx context.Context, gone func()) {
 	tick := time.NewTicker(scrubPulse)
 	defer tick.Stop()
@@ -194,7 +193,7 @@ func (s ScrubRoute) Call(ctx context.Context, c *Client, req ScrubRequest,
 		watch.Stop()
 		var line scrubLine
 		if err := json.Unmarshal(in.Bytes(), &line); err != nil {
-			return nil, Errorf(CodeInternal, "answer of %s is not of this version: %v", c.base, err)
+			return nil, Errorf(CodeInternal, "can't decode the response from %s: %v", c.base, err)
 		}
 		switch {
 		case line.Error != nil:
@@ -211,6 +210,6 @@ func (s ScrubRoute) Call(ctx context.Context, c *Client, req ScrubRequest,
 	if err == nil {
 		err = io.ErrUnexpectedEOF
 	}
-	return nil, Errorf(CodeUnreachable, "answer of %s broke off: %v", c.base, err).
-		WithHint("what was listed so far is true; start it again for the rest")
+	return nil, Errorf(CodeUnreachable, "response from %s was cut off: %v", c.base, err).
+		WithHint("the results so far are valid; run the scrub again to check the rest")
 }

@@ -14,13 +14,13 @@ type Hooks struct {
 	Page http.Handler
 }
 
-// NewServer returns the admin port's handler. Each call is added to it with Handle of its route. Identity and exposure
-// are the listener's business: serve it with Listen.
+// NewServer returns the admin port's handler. Register calls with Route.Handle. The handler does not authenticate
+// clients: serve it with Listen.
 func NewServer(hooks Hooks) *http.ServeMux {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/v1/", func(w http.ResponseWriter, r *http.Request) {
 		writeError(w, Errorf(CodeNotFound, "no such call: %s %s", r.Method, r.URL.Path).
-			WithHint("vtopctl and vtopd of the same version know the same calls"))
+			WithHint("check that vtopctl and vtopd have the same version"))
 	})
 	for path, hook := range map[string]http.Handler{"/healthz": hooks.Healthz, "/readyz": hooks.Readyz,
 		"/metrics": hooks.Metrics, "/": hooks.Page} {
@@ -48,5 +48,5 @@ func writeJSON(w http.ResponseWriter, status int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.WriteHeader(status)
-	_, _ = w.Write(append(body, '\n')) // the client is gone: nobody is left to be told
+	_, _ = w.Write(append(body, '\n')) // fails only if the client has disconnected
 }

@@ -4,20 +4,19 @@ import (
 	"time"
 )
 
-// Words of a comparison of states.
+// Results of a metadata comparison.
 const (
 	StateSame    = "same"
 	StateDiffers = "differs"
-	// StateUnknown: a node did not answer, or could not be brought to the index of the others. It is never counted as same
-	// (I12).
+	// StateUnknown: a node did not respond, or could not reach the common index. It never counts as same (I12).
 	StateUnknown = "unknown"
 )
 
 // maxStateWait bounds how long a node waits for an index.
 const maxStateWait = 10 * time.Second
 
-// StateHashRequest asks for the hash of a node's own state at Index if it applies that within the wait, else of its
-// present state.
+// StateHashRequest asks for the hash of a node's state at Index. If the node does not apply that index within WaitMS,
+// it hashes its current state.
 type StateHashRequest struct {
 	Index  uint64 `query:"index"`
 	WaitMS int64  `query:"wait_ms"`
@@ -30,23 +29,23 @@ func (req *StateHashRequest) check() error {
 	return nil
 }
 
-// StateHash is what one node's copy of the metadata is.
+// StateHash is the hash of one node's metadata.
 type StateHash struct {
 	Node string `json:"node"`
-	// Index is that of the last command applied; -1 if the node did not tell.
+	// Index is the index of the last applied command, or -1 if the node did not respond.
 	Index int64 `json:"index"`
-	// Hash is the SHA-256 of the state at that index, in hexadecimal: nodes of one version have the same at one index.
+	// Hash is the SHA-256 of the state, in hexadecimal. Nodes with the same version and index must have the same hash.
 	Hash    string `json:"hash,omitempty"`
 	Version string `json:"version,omitempty"`
-	// Verdict is same, differs or unknown, beside the state that most nodes have (of equally many, the first by name);
-	// Reason says why it is not same.
+	// Verdict is same, differs or unknown, compared with the most common state; the first node by name breaks a tie.
+	// Reason explains any verdict other than same.
 	Verdict string `json:"verdict"`
 	Reason  string `json:"reason,omitempty"`
 }
 
 // StateHashes compares the metadata of all nodes that are not gone.
 type StateHashes struct {
-	// Index is the one at which they were compared; -1 if nobody answered.
+	// Index is the Raft index of the comparison, or -1 if no node responded.
 	Index int64 `json:"index"`
 	// Verdict is same if every node's is; else differs if one differs; else unknown.
 	Verdict string `json:"verdict"`

@@ -1,12 +1,12 @@
-// Package adminapi is the API of the admin port: a Route for each call (routes.go), which the server answers and the
-// Client makes, and the types that are sent as JSON. Field names are part of vtop's interface and stay.
+// Package adminapi defines the API of the admin port: a Route for each call (routes.go), the Client, and the JSON
+// types. The JSON field names are a stable interface.
 //
 // Offsets and counts are -1 where the answering node could not learn them: unknown is never shown as 0 (I12).
 package adminapi
 
 import "time"
 
-// Unknown stands for an offset, lag or count that was not learned.
+// Unknown is the value of an offset, lag or count that could not be determined.
 const Unknown = -1
 
 // Status is the state of the cluster as the answering node sees it.
@@ -20,7 +20,7 @@ type Status struct {
 	Generation   uint64 `json:"generation"`
 	FeatureLevel uint32 `json:"feature_level"`
 	Version      string `json:"version"`
-	// Node is who answers.
+	// Node is the name of the responding node.
 	Node string `json:"node"`
 	// Ready: caught up with the metadata; if not, Reason says why.
 	Ready        bool   `json:"ready"`
@@ -32,20 +32,20 @@ type Status struct {
 	Health   string    `json:"health"`
 	Problems []Problem `json:"problems"`
 	Counts   Counts    `json:"counts"`
-	// Nodes are all nodes; PendingNodes claim a name that another storage holds.
+	// Nodes lists all nodes. PendingNodes want to join under a name that belongs to another data directory.
 	Nodes        []Node        `json:"nodes"`
 	PendingNodes []PendingNode `json:"pending_nodes"`
-	// LostReplicas may have forgotten what they held and vote no more (I10).
+	// LostReplicas may have lost data, and no longer vote (I10).
 	LostReplicas []LostReplica `json:"lost_replicas"`
 	// StalledDisks are nodes whose data disk does not finish writes.
 	StalledDisks []StalledDisk `json:"stalled_disks"`
-	// Recoveries are those of the metadata, after most Raft voters were lost; oldest first.
+	// Recoveries lists the runs of vtopd recover, oldest first.
 	Recoveries []Recovery `json:"recoveries"`
 }
 
 // Recovery is one run of vtopd recover.
 type Recovery struct {
-	// Generation as people write it: 2-8f3a01c2.
+	// Generation is in text form, such as 2-8f3a01c2.
 	Generation string `json:"generation"`
 	// Node is the node whose disk the metadata came from, Lost those that were given up.
 	Node string    `json:"node"`
@@ -104,22 +104,23 @@ type Node struct {
 	RaftRole string `json:"raft_role"`
 	Leases   int    `json:"leases"`
 	Replicas int    `json:"replicas"`
-	// CoordinatorSlots of consumer groups are held by it, of 64 in the cluster.
+	// CoordinatorSlots is the number of consumer group slots that the node holds, out of 64.
 	CoordinatorSlots int    `json:"coordinator_slots"`
 	Rack             string `json:"rack,omitempty"`
 	StorageID        string `json:"storage_id"`
 	Version          string `json:"version,omitempty"`
-	// LastSeenMS is how long ago the answering node, or the Raft leader, heard from it; -1 if never.
+	// LastSeenMS is the time since the responding node or the Raft leader last had contact with the node; -1 if never.
 	LastSeenMS int64 `json:"last_seen_ms"`
 	// DiskState is ok, stalled, full, failed or unknown.
 	DiskState string `json:"disk_state"`
 	FreeBytes int64  `json:"free_bytes"`
-	// AllowsDrills: it was started with --allow-drills, and answered so; ReturnsBy says who starts it again when it ends.
+	// AllowsDrills is true if the node reported that it runs with --allow-drills. ReturnsBy describes how it is
+	// restarted.
 	AllowsDrills bool   `json:"allows_drills"`
 	ReturnsBy    string `json:"returns_by,omitempty"`
 }
 
-// PendingNode claims a name that the metadata binds to another storage.
+// PendingNode wants to join under a name that belongs to another data directory.
 type PendingNode struct {
 	Name            string `json:"name"`
 	StorageID       string `json:"storage_id"`
@@ -150,7 +151,7 @@ type Topic struct {
 	Name   string `json:"name"`
 	ID     string `json:"id"`
 	Ranges int    `json:"ranges"`
-	// Replicas is the number of replicas that range 0 has, ReplicationFactor the number that each range is to have.
+	// Replicas is the current number of replicas of range 0. ReplicationFactor is the target for each range.
 	Replicas          int               `json:"replicas"`
 	ReplicationFactor int               `json:"replication_factor"`
 	Config            map[string]string `json:"config"`
@@ -160,15 +161,15 @@ type Topic struct {
 type TopicDetail struct {
 	Topic
 	Leases []Lease `json:"leases"`
-	// Changing are the ranges whose replicas are not, or not yet, those that they are to have.
+	// Changing lists the ranges whose replicas differ from their target.
 	Changing []ChangingRange `json:"changing"`
 }
 
-// ChangingRange compares the replicas of a range with those that it is to have.
+// ChangingRange compares the replicas of a range with its target.
 type ChangingRange struct {
 	Range             string `json:"range"`
 	ReplicationFactor int    `json:"replication_factor"`
-	// Replicas are the nodes that have a replica that votes, Target those that are to have one.
+	// Replicas lists the nodes that have a voting replica. Target lists the nodes that should have one.
 	Replicas []string `json:"replicas"`
 	Target   []string `json:"target"`
 	// Reason says how far the change is, or why it has to wait.
@@ -178,7 +179,7 @@ type ChangingRange struct {
 // AlterTopicRequest changes a topic.
 type AlterTopicRequest struct {
 	TopicRequest
-	// ReplicationFactor is the number of replicas that each range is to have.
+	// ReplicationFactor is the desired number of replicas of each range.
 	ReplicationFactor int `json:"replication_factor"`
 }
 
@@ -233,8 +234,8 @@ type Replica struct {
 	Node string `json:"node"`
 	// Role is voter or learner.
 	Role string `json:"role"`
-	// State is leading, following, catching-up, receiving (a repair is bringing its segments), damaged (a sealed
-	// segment is a hole), lost, offline or unknown.
+	// State is leading, following, catching-up, receiving (a repair is copying its segments), damaged (a sealed segment
+	// is unusable), lost, offline or unknown.
 	State      string `json:"state"`
 	LogEnd     int64  `json:"log_end"`
 	Lag        int64  `json:"lag"`
@@ -260,11 +261,11 @@ type LeaseDetail struct {
 	Losses []Loss `json:"losses,omitempty"`
 }
 
-// Loss is one recovery of a range from one replica: the offsets from From up to, not with, To are gone.
+// Loss records a recovery of a range from one replica. The offsets in [From, To) were lost.
 type Loss struct {
 	From int64 `json:"from"`
 	To   int64 `json:"to"`
-	// Floor is what was promised until then.
+	// Floor is the committed floor before the recovery.
 	Floor int64 `json:"floor"`
 	// Epoch is the last under which a lost record can have been written.
 	Epoch int32 `json:"epoch"`
@@ -290,7 +291,7 @@ type LeaseChange struct {
 	Start int64 `json:"start"`
 }
 
-// TransferRequest names the node that is to hold a lease.
+// TransferRequest names the new holder of a lease.
 type TransferRequest struct {
 	RangeRequest
 	To string `json:"to"`
@@ -298,7 +299,7 @@ type TransferRequest struct {
 
 func (req *TransferRequest) check() error {
 	if req.To == "" {
-		return Errorf(CodeInvalid, "no node to transfer to").WithHint("say --to NODE")
+		return Errorf(CodeInvalid, "no node to transfer to").WithHint("add --to NODE")
 	}
 	return nil
 }
@@ -319,7 +320,7 @@ type Segment struct {
 	State string `json:"state"`
 	// Root is the BLAKE3 root in hexadecimal; empty before sealing.
 	Root string `json:"root,omitempty"`
-	// Catalogued: the metadata names it.
+	// Catalogued is true if the cluster's metadata lists the segment.
 	Catalogued bool      `json:"catalogued"`
 	SealEpoch  int32     `json:"seal_epoch,omitempty"`
 	SealedAt   time.Time `json:"sealed_at,omitzero"`
