@@ -13,57 +13,56 @@ import (
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
-// How often the certificates are looked at, and how often the log is told of the same trouble again.
+// How often certificates are checked, and how often the same problem is logged again.
 const (
-	certLook   = 5 * time.Second
-	certRepeat = 6 * time.Hour
+	certCheckEvery = 5 * time.Second
+	certRepeat     = 6 * time.Hour
 )
 
-// certLog tells the log of what is wrong with the certificates: each trouble once, then again from time to time, and
-// its end.
+// certLog logs each certificate problem when it appears, periodically while it lasts, and when it is resolved.
 type certLog struct {
-	log  hclog.Logger
-	said map[string]certSaid // by the ports
+	log    hclog.Logger
+	logged map[string]certWarning // keyed by the ports that use the certificate
 }
 
-type certSaid struct {
+type certWarning struct {
 	kind string
 	at   time.Time
 }
 
 func newCertLog(log hclog.Logger) *certLog {
-	return &certLog{log: log, said: map[string]certSaid{}}
+	return &certLog{log: log, logged: map[string]certWarning{}}
 }
 
-// tell is given all the problems of now.
-func (c *certLog) tell(problems []adminapi.Problem, now time.Time) {
+// report takes the complete list of current problems.
+func (c *certLog) report(problems []adminapi.Problem, now time.Time) {
 	bad := map[string]bool{}
 	for _, p := range problems {
 		bad[p.Subject] = true
-		if last := c.said[p.Subject]; last.kind == p.Kind && now.Sub(last.at) < certRepeat {
+		if last := c.logged[p.Subject]; last.kind == p.Kind && now.Sub(last.at) < certRepeat {
 			continue
 		}
-		c.said[p.Subject] = certSaid{p.Kind, now}
+		c.logged[p.Subject] = certWarning{p.Kind, now}
 		c.log.Warn(p.Message, "ports", p.Subject, "hint", p.Hint)
 	}
-	for ports := range c.said {
+	for ports := range c.logged {
 		if !bad[ports] {
-			delete(c.said, ports)
+			delete(c.logged, ports)
 			c.log.Info("the certificate was renewed", "ports", ports)
 		}
 	}
 }
 
-// watchCertificates looks until ctx ends.
+// watchCertificates checks the certificates until ctx ends.
 func (d *daemon) watchCertificates(ctx context.Context) {
-	told := newCertLog(d.log)
+	problems := newCertLog(d.log)
 	for {
 		now := time.Now()
-		told.tell(d.operators.CertificateProblems(now), now)
+		problems.report(d.operators.CertificateProblems(now), now)
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(certLook):
+		case <-time.After(certCheckEvery):
 		}
 	}
 }

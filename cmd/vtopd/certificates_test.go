@@ -11,7 +11,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// Trouble with a certificate is one line, another one when it gets worse, one more each few hours, and one at its end.
+// A certificate problem is logged when it appears, when it gets worse, every few hours, and when it is resolved.
 func TestCertLog_SaysLittle(t *testing.T) {
 	var out bytes.Buffer
 	c := newCertLog(hclog.New(&hclog.LoggerOptions{Output: &out}))
@@ -33,7 +33,7 @@ func TestCertLog_SaysLittle(t *testing.T) {
 		{certRepeat + 4*time.Minute, nil, ""},
 	} {
 		out.Reset()
-		c.tell(step.problems, t0.Add(step.after))
+		c.report(step.problems, t0.Add(step.after))
 		if got := out.String(); step.says == "" && got != "" || !strings.Contains(got, step.says) ||
 			strings.Count(got, "\n") > 1 {
 			t.Errorf("step %d: the log has %q, want %q", i, got, step.says)

@@ -2,8 +2,8 @@ package main
 
 import "syscall"
 
-// childAttributes puts a child of vtopd dev into its own process group, so that Ctrl-C reaches the supervisor
-// alone, and has the kernel stop the child should the supervisor be killed.
+// childAttributes puts a child of vtopd dev into its own process group, so that only the supervisor receives Ctrl-C.
+// If the supervisor is killed, the kernel stops the child.
 func childAttributes() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 }

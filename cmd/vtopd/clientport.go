@@ -7,7 +7,7 @@ import (
 	"github.com/vtop-log/vtop/kafka"
 )
 
-// kafkaConfig is what the settings say of the port for Kafka clients, without its certificate.
+// kafkaConfig returns the configuration of the Kafka server, without the certificate.
 func (c *config) kafkaConfig() kafka.Config {
 	out := kafka.DefaultConfig()
 	out.AutoCreate, out.DefaultRanges, out.DefaultReplicas = c.AutoCreateTopics, c.DefaultRanges, c.DefaultReplicas
@@ -19,7 +19,7 @@ func (c *config) kafkaConfig() kafka.Config {
 	return out
 }
 
-// loadKafkaTLS reads the certificate of the client port; nil if it speaks plaintext.
+// loadKafkaTLS reads the certificate of the Kafka port. It returns nil if the port uses plaintext.
 func (c *config) loadKafkaTLS() (*kafka.TLS, error) {
 	if c.KafkaTLSCert == "" {
 		return nil, nil
@@ -33,7 +33,7 @@ func (c *config) loadKafkaTLS() (*kafka.TLS, error) {
 	return t, nil
 }
 
-// checkClientPort compares the settings of the client port with one another.
+// checkClientPort validates the settings of the Kafka port.
 func (c *config) checkClientPort() (errs []error) {
 	refuse := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if (c.KafkaTLSCert == "") != (c.KafkaTLSKey == "") {
@@ -49,10 +49,10 @@ func (c *config) checkClientPort() (errs []error) {
 	case asked && c.KafkaTLSCert == "":
 		refuse("--kafka-client-auth %s needs TLS: give --kafka-tls-cert and --kafka-tls-key", auth)
 	case asked && c.KafkaTLSCA == "":
-		refuse("--kafka-client-auth %s needs --kafka-tls-ca with the authorities whose clients are taken", auth)
+		refuse("--kafka-client-auth %s needs --kafka-tls-ca, the CAs that issue client certificates", auth)
 	case !asked && c.KafkaTLSCA != "":
-		refuse("--kafka-tls-ca says whose client certificates are taken, and no client is asked for one: add " +
-			"--kafka-client-auth request or require")
+		refuse("--kafka-tls-ca has no effect unless clients are asked for a certificate: add --kafka-client-auth " +
+			"request or require")
 	}
 	if c.MetricsMaxTopics < 0 {
 		refuse("--metrics-max-topics %d: must be 0 (off) or more", c.MetricsMaxTopics)
@@ -61,13 +61,13 @@ func (c *config) checkClientPort() (errs []error) {
 		refuse("--metrics-max-group-series %d: must be 0 (off) or more", c.MetricsMaxGroupSeries)
 	}
 	if c.OffsetsRetention == 0 {
-		refuse("--offsets-retention 0s: want how long offsets are kept, or below 0 for ever")
+		refuse("--offsets-retention 0s: want a positive duration, or a negative one to keep offsets permanently")
 	}
 	for flag, n := range map[string]size{"--kafka-max-request": c.MaxRequest, "--kafka-request-memory": c.RequestMemory,
 		"--kafka-response-memory": c.ResponseMemory, "--produce-quota": c.ProduceQuota, "--fetch-quota": c.FetchQuota} {
 		if n > fsm.MaxQuota {
 			refuse("%s %s: want at most %s", flag, n, size(fsm.MaxQuota))
-			return errs // they would not fit what follows
+			return errs // the value would overflow in the checks below
 		}
 	}
 	if c.MaxRequest > 1<<30 {

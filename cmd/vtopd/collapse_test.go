@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// logged runs a story against a logger as a node makes it, and gives the lines without their times.
+// logged runs a scenario against a node's logger, and returns the lines without timestamps.
 func logged(t *testing.T, format string, story func(log hclog.Logger, pass func(time.Duration), done func())) []string {
 	t.Helper()
 	now := time.Unix(1000, 0)
@@ -45,7 +45,7 @@ func wantLines(t *testing.T, got []string, want ...string) {
 	}
 }
 
-// campaigns has a lone survivor stand for election for some time, as Raft's library tells it.
+// campaigns writes the lines that the Raft library logs while the only surviving node keeps starting elections.
 func campaigns(log hclog.Logger, pass func(time.Duration), seconds int) {
 	raft := log.Named("raft")
 	for range seconds {
@@ -56,8 +56,8 @@ func campaigns(log hclog.Logger, pass func(time.Duration), seconds int) {
 	}
 }
 
-// A lone survivor of three stands for election forever. The first of its lines is there at once, and then one a minute
-// of each kind.
+// The only survivor of three nodes starts elections endlessly. Each kind of line is logged immediately, and then once
+// a minute.
 func TestCollapse_LoneSurvivor(t *testing.T) {
 	const a, b = "[INFO]  vtopd.raft: entering candidate state: node=n1 term=3",
 		"[INFO]  vtopd.raft: pre-vote campaign failed, waiting for election timeout: term=3 tally=1 refused=2 votesNeeded=2"
@@ -70,8 +70,7 @@ func TestCollapse_LoneSurvivor(t *testing.T) {
 	wantLines(t, got, ja+"<nil>", jb+"<nil>", ja+"60", jb+"60")
 }
 
-// What is not a repeat is never lost, nor is how often something was repeated: it is told with the next line of any
-// kind, or at the end.
+// Distinct lines are never dropped. Repeat counts are written with the next line of any kind, or at shutdown.
 func TestCollapse_NothingElseIsLost(t *testing.T) {
 	got := logged(t, "text", func(log hclog.Logger, pass func(time.Duration), done func()) {
 		for i := range 3 {
@@ -103,7 +102,7 @@ func TestCollapse_NothingElseIsLost(t *testing.T) {
 	)
 }
 
-// What is remembered is bounded (I13), and what is forgotten is told first.
+// The number of remembered lines is limited (I13). A line's count is written before the line is evicted.
 func TestCollapse_RemembersALimitedNumberOfLines(t *testing.T) {
 	got := logged(t, "text", func(log hclog.Logger, _ func(time.Duration), _ func()) {
 		log.Info("first")

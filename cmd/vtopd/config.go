@@ -20,8 +20,8 @@ import (
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
-// config is all that an operator may set, from flags, environment (VTOP_*) and a file, in that order of weight.
-// The names in the file are the names of the flags.
+// config holds all settings. Flags override environment variables (VTOP_*), which override the file. The names in the
+// file are the names of the flags.
 type config struct {
 	NodeID  string `toml:"node-id"`
 	DataDir string `toml:"data-dir"`
@@ -89,7 +89,7 @@ type config struct {
 	sources sources
 }
 
-// defaults are what a flag's help shows.
+// defaults returns the default settings.
 func defaults() config {
 	host, _ := os.Hostname()
 	limits := kafka.DefaultConfig()
@@ -127,12 +127,12 @@ func defaults() config {
 	}
 }
 
-// validate compares the settings with one another and says what to change.
+// validate checks the settings and their combinations. Each error says what to change.
 func (c *config) validate() error {
 	var errs []error
 	refuse := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if err := tlsid.CheckName(vtop.NodeName(c.NodeID)); err != nil || len(c.NodeID) > 63 {
-		refuse("--node-id %q: want 1 to 63 characters that name this node alone and fit into a certificate (%v)", c.NodeID,
+		refuse("--node-id %q: want a unique name of 1 to 63 characters that is valid in a certificate (%v)", c.NodeID,
 			err)
 	}
 	for _, a := range []struct{ flag, bind, advertise string }{
@@ -144,18 +144,18 @@ func (c *config) validate() error {
 		}
 	}
 	if c.BootstrapExpect < 1 {
-		refuse("--bootstrap-expect %d: want the number of nodes that found the cluster, 1 or more", c.BootstrapExpect)
+		refuse("--bootstrap-expect %d: want the number of initial nodes, 1 or more", c.BootstrapExpect)
 	}
 	if c.BootstrapExpect > 1 && len(c.Join) == 0 {
-		refuse("--bootstrap-expect %d needs --join with the addresses of the founding nodes", c.BootstrapExpect)
+		refuse("--bootstrap-expect %d needs --join with the peer addresses of the initial nodes", c.BootstrapExpect)
 	}
 	for _, name := range c.TransferAllow {
 		if len(name) > 63 {
-			refuse("--transfer-allow %q: want names of nodes", name)
+			refuse("--transfer-allow %q: want node names of at most 63 characters", name)
 		}
 	}
 	if c.RepairRate != 0 && c.RepairRate < 64<<10 {
-		refuse("--repair-rate %s: want 64 KiB a second or more, or 0 for a budget that yields to clients", c.RepairRate)
+		refuse("--repair-rate %s: want at least 64 KiB per second, or 0 to adapt to client load", c.RepairRate)
 	}
 	if c.RepairRate > 1<<40 || c.ScrubRate > 1<<40 {
 		refuse("--repair-rate %s, --scrub-rate %s: want at most 1 TiB a second", c.RepairRate, c.ScrubRate)
@@ -201,12 +201,13 @@ func (c *config) checkSecrets() (errs []error) {
 	}
 	if key, err := base64.StdEncoding.DecodeString(c.GossipKey); err != nil ||
 		!slices.Contains([]int{0, 16, 24, 32}, len(key)) {
-		refuse("--gossip-key: want base64 of 16, 24 or 32 bytes (openssl rand -base64 32), got %d characters that give %d",
+		refuse("--gossip-key: want base64 of 16, 24 or 32 bytes (openssl rand -base64 32), got %d characters that "+
+			"decode to %d bytes",
 			len(c.GossipKey), len(key))
 	}
 	if c.TLSCert != "" && c.GossipKey == "" && !cluster.KeepsGossipKey(c.DataDir) {
-		refuse("--tls-cert needs --gossip-key (or VTOP_GOSSIP_KEY): without a key anybody can speak gossip. Make one " +
-			"with 'openssl rand -base64 32' and give it to every node")
+		refuse("--tls-cert needs --gossip-key (or VTOP_GOSSIP_KEY), because TLS does not protect gossip. Create a key " +
+			"with 'openssl rand -base64 32' and use it on every node")
 	}
 	return errs
 }
@@ -215,7 +216,7 @@ func (c *config) checkLeaseTimes() (errs []error) {
 	if c.RaftHeartbeat < duration(100*time.Millisecond) {
 		errs = append(errs, fmt.Errorf("--raft-heartbeat %s: want 100ms or more", c.RaftHeartbeat))
 	}
-	// A Raft election takes up to three heartbeat times; a lease must outlive three of them.
+	// A Raft election takes up to three heartbeat timeouts. A lease must last for three elections.
 	if c.LeaseTime < 9*c.RaftHeartbeat {
 		errs = append(errs, fmt.Errorf("--lease-time %s must be at least nine times --raft-heartbeat %s, or leases "+
 			"expire during a Raft election", c.LeaseTime, c.RaftHeartbeat))
@@ -236,7 +237,7 @@ func checkAddress(plane, bind, advertise string) error {
 		return fmt.Errorf("port %q: want 1 to 65535", port)
 	}
 	if ip := net.ParseIP(host); advertise == "" && (host == "" || ip != nil && ip.IsUnspecified()) {
-		return fmt.Errorf("listens on every address, which tells others none: give --%s-advertise HOST:PORT", plane)
+		return fmt.Errorf("other machines can't connect to a wildcard address: give --%s-advertise HOST:PORT", plane)
 	}
 	if advertise != "" {
 		if _, _, err := net.SplitHostPort(advertise); err != nil {
@@ -255,7 +256,7 @@ func loopback(addr string) bool {
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// duration is a time.Duration written as people write it ("10s") in flags, environment and file.
+// duration is a time.Duration in the form "10s", for flags, environment variables and the file.
 type duration time.Duration
 
 func (d duration) String() string { return time.Duration(d).String() }
@@ -276,10 +277,10 @@ func (d *duration) UnmarshalText(b []byte) error {
 	return nil
 }
 
-// size is a number of bytes written as people write it ("1GiB"). 0 leaves the choice to vtopd.
+// size is a number of bytes in the form "1GiB". Each setting defines the meaning of 0.
 type size uint64
 
-// String gives a form that is read back as the same number.
+// String returns a text that parses to exactly the same number.
 func (s size) String() string {
 	text := humanize.IBytes(uint64(s))
 	if v, err := humanize.ParseBytes(text); err != nil || v != uint64(s) {

@@ -26,7 +26,7 @@ const (
 	devRestartPause = 2 * time.Second
 	devStopLimit    = 12 * time.Second
 	devReadyLimit   = 60 * time.Second
-	devMost         = 9
+	devMaxNodes     = 9
 
 	// The first node's Kafka port is the port base. Its other ports are at the same distance as the default ports.
 	devPortBase     = 9092
@@ -62,7 +62,7 @@ in use, move them with --port-base. Ctrl-C shuts the cluster down. The next vtop
 			return runDev(cmd.Context(), cmd.OutOrStdout(), dataDir, nodes, portBase)
 		},
 	}
-	cmd.Flags().StringVar(&dataDir, "data-dir", "./vtop-data", "directory that holds a directory for each node")
+	cmd.Flags().StringVar(&dataDir, "data-dir", "./vtop-data", "parent of the nodes' data directories")
 	cmd.Flags().IntVar(&nodes, "nodes", 3, "number of nodes")
 	cmd.Flags().IntVar(&portBase, "port-base", devPortBase,
 		"Kafka port of the first node; all other ports move by the same amount")
@@ -70,8 +70,8 @@ in use, move them with --port-base. Ctrl-C shuts the cluster down. The next vtop
 }
 
 func devNodes(dataDir string, count, portBase int) ([]*devNode, error) {
-	if count < 1 || count > devMost {
-		return nil, fmt.Errorf("%w: --nodes %d: want 1 to %d", errUsage, count, devMost)
+	if count < 1 || count > devMaxNodes {
+		return nil, fmt.Errorf("%w: --nodes %d: want 1 to %d", errUsage, count, devMaxNodes)
 	}
 	if highest := math.MaxUint16 - devAdminOffset - devNodeOffset*(count-1); portBase < 1 || portBase > highest {
 		return nil, fmt.Errorf("%w: --port-base %d: want 1 to %d", errUsage, portBase, highest)
@@ -81,7 +81,7 @@ func devNodes(dataDir string, count, portBase int) ([]*devNode, error) {
 		return nil, err
 	}
 	// Fewer nodes than the cluster was bootstrapped with may not be a majority, and would wait silently for the others.
-	for existing := devMost; existing > count; existing-- {
+	for existing := devMaxNodes; existing > count; existing-- {
 		if _, err := os.Stat(filepath.Join(abs, "n"+strconv.Itoa(existing), "store")); err == nil {
 			return nil, fmt.Errorf("%w: --nodes %d, but %s has the data of %d nodes: use --nodes %d, or another --data-dir",
 				errUsage, count, dataDir, existing, existing)
@@ -170,8 +170,8 @@ func (n *devNode) args(nodes []*devNode) []string {
 	}
 }
 
-// supervise runs the node until ctx ends, starting it again whenever it dies. A usage error is final, and so is a
-// first start that begins no process: what the machine does not allow now it will not allow two seconds later.
+// supervise runs the node until ctx ends, and restarts it whenever it exits. It gives up after a usage error, or if
+// the first process can't be created, because a retry would fail in the same way.
 func (n *devNode) supervise(ctx context.Context, out io.Writer, exe string, nodes []*devNode) error {
 	for first := true; ; first = false {
 		err := n.runOnce(ctx, exe, n.args(nodes), func(pid int) {
@@ -184,7 +184,7 @@ func (n *devNode) supervise(ctx context.Context, out io.Writer, exe string, node
 		}
 		var exit *exec.ExitError
 		if errors.As(err, &exit) && exit.ExitCode() == exitUsage {
-			return fmt.Errorf("node %s refused its settings; see %s", n.name, n.logPath())
+			return fmt.Errorf("node %s has invalid settings; see %s", n.name, n.logPath())
 		}
 		if err != nil && exit == nil && n.currentPID() == 0 {
 			return fmt.Errorf("node %s cannot be started: %w", n.name, err)
@@ -202,7 +202,7 @@ func (n *devNode) supervise(ctx context.Context, out io.Writer, exe string, node
 // endText says how a process ended.
 func endText(err error) string {
 	if err == nil {
-		return "stopped as asked"
+		return "stopped on request"
 	}
 	return err.Error()
 }

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// Wrong words and numbers end with the code upon which no supervisor starts again.
+// Invalid arguments cause the exit code on which supervisors don't restart vtopd.
 func TestCommands_WrongUsageIsFinal(t *testing.T) {
 	three := t.TempDir()
 	for _, n := range []string{"n1", "n2", "n3"} {
@@ -36,7 +36,7 @@ func TestCommands_WrongUsageIsFinal(t *testing.T) {
 	}
 }
 
-// A node whose directory cannot be made never runs; dev says so instead of trying forever.
+// If a node's directory can't be created, vtopd dev reports that instead of retrying.
 func TestDev_WhatCannotStartEnds(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "vtop-data")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
@@ -55,7 +55,7 @@ func TestDev_WhatCannotStartEnds(t *testing.T) {
 	}
 }
 
-// stopAtRestart ends the supervision when it announces another start, which would go on forever.
+// stopAtRestart cancels the supervisor when it announces a restart, so that a failing test ends.
 type stopAtRestart struct {
 	bytes.Buffer
 	cancel context.CancelFunc

@@ -21,28 +21,28 @@ import (
 )
 
 const (
-	// faultDelay lets the answer leave before the fault.
+	// faultDelay is the time for sending the response before the fault is injected.
 	faultDelay = 100 * time.Millisecond
-	// helperLimit bounds the wait for a helper to say that it is there.
+	// helperLimit limits the wait for a helper process to become ready.
 	helperLimit = 5 * time.Second
-	// envSuccessor carries the command that the helper becomes; a JSON list.
+	// envSuccessor holds the command line with which the helper restarts vtopd, as a JSON list.
 	envSuccessor = "VTOP_DRILL_SUCCESSOR"
 )
 
 // drills injects faults into this process when vtopctl drill asks. It implements inspect.Drills.
 type drills struct {
-	// supervisor starts the process again when it has ended; empty if nobody does, and it starts a successor itself.
+	// supervisor names the program that restarts this process. If it is empty, a helper process does the restart.
 	supervisor string
 	log        hclog.Logger
-	busy       atomic.Bool // with a fault
+	busy       atomic.Bool // a fault is in progress
 }
 
 func newDrills(supervised bool, log hclog.Logger) *drills {
 	return &drills{supervisor: supervisorOf(supervised, os.Getpid(), os.Getenv), log: log.Named("drill")}
 }
 
-// supervisorOf says who starts this process again when it ends: whoever --supervised speaks of; systemd, which tells a
-// service the number of its own process; or, for the first process of a container, its runtime. Empty: nobody.
+// supervisorOf names the program that restarts this process: the supervisor declared with --supervised; systemd,
+// which passes a service its own PID; or the container runtime, for PID 1. It returns "" without a supervisor.
 func supervisorOf(supervised bool, pid int, environ func(string) string) string {
 	switch {
 	case supervised:
@@ -67,11 +67,12 @@ func (d *drills) ReturnsBy() string {
 func (d *drills) Inject(req adminapi.DrillRequest, wipe func() error) (*adminapi.DrillResult, error) {
 	if os.Getpid() == 1 && req.Fault != adminapi.DrillRestart {
 		return nil, adminapi.Errorf(adminapi.CodeNotAllowed,
-			"vtopd is process 1 of its container, which the kernel keeps from killing or stopping itself").
-			WithHint("run the container with an init, as docker run --init, and vtopd --supervised; restart works as it is")
+			"vtopd is process 1 of its container, so the kernel does not let it kill or pause itself").
+			WithHint("run the container with an init process (docker run --init) and vtopd --supervised; node-restart " +
+				"works without that")
 	}
 	if !d.busy.CompareAndSwap(false, true) {
-		return nil, adminapi.Errorf(adminapi.CodeConflict, "another fault of a drill is under way in this process")
+		return nil, adminapi.Errorf(adminapi.CodeConflict, "another drill fault is in progress on this node")
 	}
 	if err := d.prepare(req, wipe); err != nil {
 		d.busy.Store(false)
@@ -80,7 +81,7 @@ func (d *drills) Inject(req adminapi.DrillRequest, wipe func() error) (*adminapi
 	return &adminapi.DrillResult{PID: os.Getpid(), InMS: faultDelay.Milliseconds()}, nil
 }
 
-// prepare starts what helps afterwards, and only then the timer of the fault.
+// prepare first starts the helper that will resume or restart this process, and then schedules the fault.
 func (d *drills) prepare(req adminapi.DrillRequest, wipe func() error) error {
 	if req.Fault == adminapi.DrillPause {
 		pause := time.Duration(req.PauseMS) * time.Millisecond
@@ -96,16 +97,16 @@ func (d *drills) prepare(req adminapi.DrillRequest, wipe func() error) error {
 		}
 	}
 	time.AfterFunc(faultDelay, func() {
-		if err := d.fall(req.Fault, wipe); err != nil {
-			d.log.Error("the fault of a drill failed", "fault", req.Fault, "error", err)
+		if err := d.terminate(req.Fault, wipe); err != nil {
+			d.log.Error("failed to inject a drill fault", "fault", req.Fault, "error", err)
 			d.busy.Store(false)
 		}
 	})
 	return nil
 }
 
-// fall ends the process.
-func (d *drills) fall(fault string, wipe func() error) error {
+// terminate ends the process in the way that the fault requires.
+func (d *drills) terminate(fault string, wipe func() error) error {
 	if fault == adminapi.DrillRestart {
 		return syscall.Kill(os.Getpid(), syscall.SIGTERM)
 	}
@@ -115,9 +116,8 @@ func (d *drills) fall(fault string, wipe func() error) error {
 	return syscall.Kill(os.Getpid(), syscall.SIGKILL)
 }
 
-// startHelper starts this program as a helper in a session of its own, so that no signal to this one's group or
-// terminal reaches it, and returns when it is at its post. The helper holds the read end of a pipe that ends when this
-// process does.
+// startHelper starts this program as a helper process, and waits until it is ready. The helper has its own session,
+// so signals to this process group or terminal don't reach it. It detects the exit of this process through a pipe.
 func startHelper(job, arg string) error {
 	exe, err := os.Executable()
 	if err != nil {
@@ -136,7 +136,7 @@ func startHelper(job, arg string) error {
 	cmd.ExtraFiles = []*os.File{alive}
 	cmd.Env = append(os.Environ(), envSuccessor+"="+string(argv))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	post, err := cmd.StdoutPipe()
+	stdout, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()
 	}
@@ -146,9 +146,9 @@ func startHelper(job, arg string) error {
 	}
 	ready := make(chan error, 1)
 	go func() {
-		_, err := bufio.NewReader(post).ReadString('\n')
+		_, err := bufio.NewReader(stdout).ReadString('\n')
 		ready <- err
-		_ = cmd.Wait() // a helper that this process outlives
+		_ = cmd.Wait() // returns only if the helper exits before this process
 		_ = keep.Close()
 	}()
 	select {
@@ -159,24 +159,24 @@ func startHelper(job, arg string) error {
 		return nil
 	case <-time.After(helperLimit):
 		_ = cmd.Process.Kill()
-		return fmt.Errorf("helper was not at its post within %s", helperLimit)
+		return fmt.Errorf("helper process was not ready within %s", helperLimit)
 	}
 }
 
 const helperName = "drill-helper"
 
-// helperCommand is what startHelper starts; it is no command for people.
+// helperCommand is the internal command that startHelper runs.
 func helperCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: helperName, Hidden: true, Args: cobra.ExactArgs(3),
 		RunE: func(_ *cobra.Command, args []string) error {
 			signal.Ignore(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
-			parent, err := os.FindProcess(os.Getppid()) // a handle: a number that is given away again is not mistaken for it
+			parent, err := os.FindProcess(os.Getppid()) // a handle stays safe if the PID is reused
 			if err != nil {
 				return err
 			}
 			if args[0] != strconv.Itoa(parent.Pid) {
-				return fmt.Errorf("helper of process %s, whose parent is %d: it is gone", args[0], parent.Pid)
+				return fmt.Errorf("process %s has exited: its helper's parent is now %d", args[0], parent.Pid)
 			}
 			alive := os.NewFile(3, "alive")
 			gone := make(chan struct{})
@@ -190,14 +190,15 @@ func helperCommand() *cobra.Command {
 				return helpPause(parent, args[2], gone)
 			case "succeed":
 				<-gone
-				return succeed(parent.Pid)
+				return restartParent(parent.Pid)
 			}
 			return fmt.Errorf("%w: helper for %q", errUsage, args[1])
 		},
 	}
 }
 
-// helpPause stops the parent and has it go on, so that nothing that is late can leave it stopped.
+// helpPause both stops and resumes the parent. If the parent stopped itself, a delay could let SIGCONT arrive first,
+// and the parent would stay stopped.
 func helpPause(parent *os.Process, text string, gone <-chan struct{}) error {
 	pause, err := time.ParseDuration(text)
 	if err != nil {
@@ -214,9 +215,9 @@ func helpPause(parent *os.Process, text string, gone <-chan struct{}) error {
 	return parent.Signal(syscall.SIGCONT)
 }
 
-// succeed becomes the command that the parent was. The parent's files are closed by now, its locks with them; it may
-// still be on the process table.
-func succeed(pid int) error {
+// restartParent replaces the helper with the parent's command. The parent's files and locks are already released, but
+// it may still be in the process table.
+func restartParent(pid int) error {
 	var argv []string
 	if err := json.Unmarshal([]byte(os.Getenv(envSuccessor)), &argv); err != nil || len(argv) == 0 {
 		return fmt.Errorf("%w: %s: %w", errUsage, envSuccessor, err)
@@ -225,7 +226,7 @@ func succeed(pid int) error {
 		if errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
 			break
 		}
-		time.Sleep(10 * time.Millisecond) // one whose parent does not wait for it stays for ever
+		time.Sleep(10 * time.Millisecond) // limited, because a zombie may never be reaped
 	}
 	if err := os.Unsetenv(envSuccessor); err != nil {
 		return err

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Who starts the process again decides whether a drill has it start a successor: two of them would fight for one disk.
+// A process must restart itself only if it has no supervisor. Otherwise two processes would compete for one disk.
 func TestSupervisorOf(t *testing.T) {
 	for name, c := range map[string]struct {
 		said      bool
@@ -32,7 +32,7 @@ func TestSupervisorOf(t *testing.T) {
 
 func TestHelper_RefusesAnUnknownJob(t *testing.T) {
 	t.Setenv(envSuccessor, "")
-	if err := succeed(os.Getpid()); err == nil {
+	if err := restartParent(os.Getpid()); err == nil {
 		t.Fatal("a helper without a command became one")
 	}
 }

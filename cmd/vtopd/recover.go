@@ -19,10 +19,10 @@ import (
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
-// listedRanges bounds the ranges that a plan lists; the counts above the list are of all.
+// listedRanges limits the ranges that a plan lists. The counts above the list include all ranges.
 const listedRanges = 100
 
-// recoverOptions are the flags of vtopd recover beside those of the node.
+// recoverOptions are the flags that vtopd recover has in addition to the node's settings.
 type recoverOptions struct {
 	node           config
 	acceptDataLoss bool
@@ -34,19 +34,19 @@ func recoverCommand() *cobra.Command {
 	o := recoverOptions{node: defaults()}
 	cmd := &cobra.Command{
 		Use:   "recover [DATA-DIR...]",
-		Short: "Rebuild the cluster's metadata from this node's disk, after most Raft voters were lost for good",
-		Long: `Without a majority of its Raft voters a cluster grants no leases and takes no writes. If the missing voters can be started again, start
-them: nothing is lost then. If their disks are gone for good, this command makes the node of this data directory the only voter, with everything
-that its disk holds. Run it on a stopped node, with the flags, environment and file that the node is started with.
+		Short: "Rebuild the cluster's metadata from this node's disk after losing most Raft voters",
+		Long: `Without a majority of its Raft voters, a cluster grants no leases and accepts no writes. If you can restart the missing
+voters, do that instead: it loses nothing. If their disks are permanently lost, this command makes this node the only
+voter, with the data on its disk. Stop the node first, and pass the settings that it normally starts with.
 
-  vtopd recover --data-dir /var/lib/vtop                       show what is here and what may be lost; changes nothing
-  vtopd recover --data-dir /var/lib/vtop --accept-data-loss    do it
-  vtopd recover /mnt/n2 /mnt/n3                                compare data directories: recover from the one listed first
+  vtopd recover --data-dir /var/lib/vtop                       show what may be lost; changes nothing
+  vtopd recover --data-dir /var/lib/vtop --accept-data-loss    recover
+  vtopd recover /mnt/n2 /mnt/n3                                find the best data directory to recover from
 
-Then start this node as usual. Nodes that start with empty data directories join it, under the old names or new ones, and get their replicas. The lost
-nodes are refused if they come back with their old data. Steps to copy are in docs/operations.md.
+Then start this node as usual. Nodes with empty data directories can join, under old or new names, and receive replicas.
+A lost node that returns with its old data is refused. docs/operations.md lists the steps.
 
-Exit code 0 done (or shown, or nothing to recover), 1 failed and nothing was changed, 2 wrong usage.`,
+Exit codes: 0 recovered, plan shown or nothing to recover, 1 failed and nothing was changed, 2 usage error.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, dirs []string) error {
 			if err := load(cmd.Flags(), &o.node, environment); err != nil {
@@ -65,11 +65,11 @@ Exit code 0 done (or shown, or nothing to recover), 1 failed and nothing was cha
 	f := cmd.Flags()
 	bindFlags(f, &o.node)
 	f.BoolVar(&o.acceptDataLoss, "accept-data-loss", false,
-		"recover; records that only the lost nodes had are lost for good")
+		"perform the recovery; records that only the lost nodes had are lost permanently")
 	f.StringSliceVar(&o.survivors, "survivor", nil,
 		"names of other nodes whose disks survive: their replicas keep their votes")
 	f.StringVar(&o.joinGeneration, "join-generation", "",
-		"have this node, which was named as a survivor, join the generation that another disk was recovered as")
+		"on a node that was named with --survivor: join this generation, which the recovery printed")
 	return cmd
 }
 
@@ -114,7 +114,7 @@ func (o *recoverOptions) run(ctx context.Context, out io.Writer, log hclog.Logge
 	return nil
 }
 
-// follow has a survivor join the generation that another survivor's disk was recovered as.
+// follow prepares a surviving node to join the generation that was recovered from another node's disk.
 func (o *recoverOptions) follow(out io.Writer, log hclog.Logger) error {
 	generation, err := vtop.ParseGeneration(o.joinGeneration)
 	if err != nil {
@@ -133,7 +133,7 @@ func (o *recoverOptions) follow(out io.Writer, log hclog.Logger) error {
 	return nil
 }
 
-// drawFound shows the metadata on disk, and what becomes of the ranges.
+// drawFound prints the metadata on disk, and the effect of a recovery on each range.
 func drawFound(out io.Writer, dir string, r *cluster.Recovery) {
 	m := r.Metadata
 	var voters []string
@@ -144,15 +144,15 @@ func drawFound(out io.Writer, dir string, r *cluster.Recovery) {
 	fmt.Fprintf(out, "node      %s, data in %s\n", m.Node, dir)
 	fmt.Fprintf(out, "metadata  ends with entry %d of term %d%s\n", m.LastIndex, m.LastTerm, written(m))
 	if m.Damage != nil {
-		fmt.Fprintf(out, "          DAMAGED behind that entry, what follows can't be read: %v\n", m.Damage)
+		fmt.Fprintf(out, "          DAMAGED after that entry; later entries can't be read: %v\n", m.Damage)
 	}
-	fmt.Fprintf(out, "voters    %s: %d of them must run, or nothing can be granted\n", strings.Join(voters, ", "),
+	fmt.Fprintf(out, "voters    %s: %d of them must run for the cluster to work\n", strings.Join(voters, ", "),
 		len(voters)/2+1)
 	fmt.Fprintf(out, "given up  %s\n\n", nameList(r.Lost))
 	fmt.Fprintf(out, "If the disk of another voter survives, run this command there, too. Recover from the disk with "+
 		"the highest term and, among those, the\n")
-	fmt.Fprintf(out, "highest entry. It knows everything that the others know. Name the other survivors with "+
-		"--survivor.\n\n")
+	fmt.Fprintf(out,
+		"highest entry. It has all metadata that the others have. Name the other survivors with --survivor.\n\n")
 
 	counts := map[fsm.RangeFate]int{}
 	var rows [][]string
@@ -166,8 +166,8 @@ func drawFound(out io.Writer, dir string, r *cluster.Recovery) {
 		"a choice, %d have no usable replica\n",
 		len(r.Ranges), counts[fsm.FateComplete], counts[fsm.FateTruncated], counts[fsm.FateUndecided], counts[fsm.FateLost])
 	if len(rows) == 0 {
-		fmt.Fprintf(out, "          As far as this disk can tell, no acknowledged record is lost. Only records written "+
-			"after its last entry may be.\n")
+		fmt.Fprintf(out, "          According to this disk, no acknowledged record is lost. Records written after its "+
+			"last entry may be lost.\n")
 		return
 	}
 	w := tabwriter.NewWriter(out, 0, 4, 3, ' ', 0)
@@ -208,7 +208,7 @@ func lossOf(f fsm.RangeRecovery) string {
 	return ""
 }
 
-// offsets shows the offsets from start up to, and without, end.
+// offsets formats the offsets from start (inclusive) to end (exclusive).
 func offsets(start, end vtop.Offset) string {
 	switch {
 	case end == fsm.NoOffset:

@@ -9,17 +9,17 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// repeatEvery is how often a line of the kinds below is let through, for each peer.
+// repeatEvery is how often each of the messages below is logged per peer.
 const repeatEvery = time.Minute
 
-// repeating are lines that libraries write several times a second while a peer is away, or at every start and stop.
-// They would bury the one line that says what happened.
+// repeating lists messages that libraries log several times per second while a peer is down, or at every start and
+// stop. They would hide the line that explains the cause.
 var repeating = []string{
 	"failed to appendEntries to", "failed to heartbeat to", "failed to make requestVote RPC", "failed to contact",
 	"failed to decode incoming command", "failed to accept connection",
 }
 
-// repeats lets one such line through a minute for each peer, and all others.
+// repeats limits those messages to one per minute and peer. It does not affect other messages.
 type repeats struct {
 	now  func() time.Time
 	mu   sync.Mutex
@@ -54,7 +54,7 @@ func (r *repeats) due(key string) bool {
 	return true
 }
 
-// peerOf finds which peer a line of Raft is about.
+// peerOf returns the peer that a Raft log line is about.
 func peerOf(args []any) string {
 	for i := 0; i+1 < len(args); i += 2 {
 		switch args[i] {

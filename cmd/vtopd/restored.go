@@ -17,15 +17,15 @@ func markRestoredCommand() *cobra.Command {
 	var dataDir string
 	cmd := &cobra.Command{
 		Use:   "mark-restored --data-dir DIR",
-		Short: "Say that a data directory was restored from a snapshot or a backup",
-		Long: `Says that the data directory of a stopped node was restored from a snapshot or a backup, and so lacks what the node
-acknowledged afterwards. Run it once, before the node starts again.
+		Short: "Mark a data directory as restored from a snapshot or a backup",
+		Long: `Marks the data directory of a stopped node as restored from a snapshot or a backup. Such a directory lacks the writes
+that the node acknowledged later. Run this command once, before you start the node.
 
-At its next start the node votes for nothing that it may have forgotten: it joins the cluster as a new Raft server, and its replicas
-are rebuilt from the others. Do this on fewer than half of the nodes at a time, and wait until 'vtopctl status' reports
-no lost replica before the next one.
+Because it may have lost data, the node then gives up its votes: it joins as a new Raft server, and its replicas are
+rebuilt from the other nodes. Restore fewer than half of the nodes at a time, and wait until 'vtopctl status' reports
+no lost replica before you continue.
 
-Exit codes: 0 marked, 1 failed, 2 wrong arguments.`,
+Exit codes: 0 marked, 1 failed, 2 usage error.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if dataDir == "" {

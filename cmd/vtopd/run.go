@@ -33,8 +33,8 @@ import (
 // stopLimit bounds an orderly stop, so that the process ends within ten seconds.
 const stopLimit = 9 * time.Second
 
-// run builds the parts of one node in the order in which they need each other, waits for the signal, and closes
-// them in reverse: clients first, so that nothing is admitted that could not be acknowledged.
+// run starts the parts of a node in dependency order, waits for a signal, and closes them in reverse order. The Kafka
+// server closes first, so that it accepts no write that could not be acknowledged.
 func run(ctx context.Context, c config) error {
 	log, flush := loggerTo(os.Stderr, c, time.Now)
 	defer flush()
@@ -44,7 +44,7 @@ func run(ctx context.Context, c config) error {
 	}
 	d := &daemon{cfg: c, log: log, tls: id, kafkaTLS: kafkaTLS, registry: prometheus.NewRegistry()}
 	d.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	// The admin port opens first: while the disk fails it is the one that can say so.
+	// The admin port opens first, so that it can report a failing disk.
 	if err := d.openAdmin(); err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func run(ctx context.Context, c config) error {
 	return errors.Join(err, d.close(stop))
 }
 
-// loggerTo makes the logger of the whole process; flush, at its end, writes what is kept back of repeated lines.
+// loggerTo creates the logger of the process. Call flush before exiting, to write the counts of suppressed lines.
 func loggerTo(out io.Writer, c config, now func() time.Time) (log hclog.Logger, flush func()) {
 	sink := newCollapse(out, c.LogFormat == "json", now)
 	return hclog.New(&hclog.LoggerOptions{
@@ -66,7 +66,7 @@ func loggerTo(out io.Writer, c config, now func() time.Time) (log hclog.Logger, 
 	}), sink.flush
 }
 
-// daemon is the process: the node and its two ports for users.
+// daemon holds the node, its Kafka server and its admin server.
 type daemon struct {
 	cfg      config
 	log      hclog.Logger
@@ -96,7 +96,7 @@ func (d *daemon) openAdmin() error {
 	if d.cfg.AllowDrills {
 		drills := newDrills(d.cfg.Supervised, d.log)
 		d.operators.AllowDrills(drills)
-		d.log.Warn("drills may kill, pause, restart and wipe this process (--allow-drills)", "returns-by", drills.ReturnsBy())
+		d.log.Warn("drills may kill, pause, restart and wipe this process (--allow-drills)", "returns_by", drills.ReturnsBy())
 	}
 	handler := d.operators.Handler(promhttp.HandlerFor(d.registry, promhttp.HandlerOpts{}), profiles())
 	c := d.cfg
@@ -120,7 +120,7 @@ func profiles() http.Handler {
 	return mux
 }
 
-// serve proves the disk, starts the node and the client face, and returns when ctx ends or something fails for good.
+// serve tests the disk, then starts the node and the Kafka server. It returns when ctx ends or after a fatal error.
 func (d *daemon) serve(ctx context.Context) error {
 	if err := d.awaitDisk(ctx); err != nil {
 		return err
@@ -144,7 +144,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	}
 	select {
 	case <-ctx.Done():
-		d.log.Info("stopping: leases go to others first")
+		d.log.Info("stopping: transferring leases to other nodes first")
 		return nil
 	case err := <-d.node.Fatal():
 		return err
@@ -153,10 +153,10 @@ func (d *daemon) serve(ctx context.Context) error {
 	}
 }
 
-// awaitDisk writes and fsyncs a file in the data directory before anything else is done there. While that fails the
-// node only answers on its admin port, says why, and tries again.
+// awaitDisk writes and fsyncs a test file before the data directory is used. It retries until that succeeds;
+// meanwhile only the admin port is open, and reports the error.
 func (d *daemon) awaitDisk(ctx context.Context) error {
-	prove := func() error {
+	testWrite := func() error {
 		if err := os.MkdirAll(d.cfg.DataDir, 0o750); err != nil {
 			return err
 		}
@@ -164,10 +164,10 @@ func (d *daemon) awaitDisk(ctx context.Context) error {
 		return errors.Join(vfs.WriteFileAtomic(vfs.OS(), probe, []byte("vtop proves its disk\n")), os.Remove(probe))
 	}
 	if err := releaseStartReserve(d.cfg.DataDir); err != nil {
-		d.log.Warn("the space kept for a start on a full disk is not released", "error", err)
+		d.log.Warn("failed to release the disk space reserved for startup", "error", err)
 	}
 	for pause := time.Second; ; pause = min(2*pause, 30*time.Second) {
-		err := prove()
+		err := testWrite()
 		if err == nil {
 			return nil
 		}
@@ -184,9 +184,9 @@ func (d *daemon) awaitDisk(ctx context.Context) error {
 
 func (d *daemon) nodeConfig() cluster.Config {
 	c := d.cfg
-	advertise := func(bind, told string) string {
-		if told != "" {
-			return told
+	advertise := func(bind, advertised string) string {
+		if advertised != "" {
+			return advertised
 		}
 		return bind
 	}
@@ -205,8 +205,8 @@ func (d *daemon) nodeConfig() cluster.Config {
 		DiskReserve:   uint64(c.DiskReserve),
 		TransferAllow: nodeNames(c.TransferAllow), RepairRate: int64(c.RepairRate), ScrubRate: int64(c.ScrubRate),
 		RepairHold:      time.Duration(c.RepairHold),
-		OnDiskStall:     d.endHung,
-		OnFault:         endAtFault,
+		OnDiskStall:     d.exitOnDiskStall,
+		OnFault:         exitOnFault,
 		DefaultReplicas: c.DefaultReplicas, DefaultRanges: c.DefaultRanges,
 		OffsetRetention: time.Duration(c.OffsetsRetention),
 		Log:             d.log,
@@ -220,20 +220,21 @@ func nodeNames(names []string) (out []vtop.NodeName) {
 	return out
 }
 
-// endHung ends a process whose disk hangs. The node has cut its own connections by now; clients' and operators' go too.
-func (d *daemon) endHung(time.Duration) {
+// exitOnDiskStall ends a process whose disk hangs. The node has already closed its peer connections; this closes the
+// Kafka and admin connections.
+func (d *daemon) exitOnDiskStall(time.Duration) {
 	now, cancel := context.WithCancel(context.Background())
 	cancel()
 	if s := d.kafka.Load(); s != nil {
 		go func() { _ = s.Close(now) }()
 	}
 	go func() { _ = d.admin.Close(now) }()
-	time.Sleep(300 * time.Millisecond) // what is not cut by then is left to the kernel
+	time.Sleep(300 * time.Millisecond) // the kernel closes any remaining connections
 	os.Exit(exitDiskStall)
 }
 
-// endAtFault ends a process whose build does not understand what the cluster has committed.
-func endAtFault(fault *fsm.Fault) {
+// exitOnFault ends the process if this version can't apply a command that the cluster has committed.
+func exitOnFault(fault *fsm.Fault) {
 	fmt.Fprintln(os.Stderr, "vtopd:", fault)
 	os.Exit(exitUsage)
 }
@@ -262,13 +263,13 @@ func (d *daemon) openKafka() error {
 	d.serving = make(chan error, 1)
 	d.kafka.Store(server)
 	go func() { d.serving <- server.Serve(l) }()
-	d.log.Info("listening for Kafka clients", "addr", l.Addr(), "tls", d.kafkaTLS != nil, "client-auth",
+	d.log.Info("listening for Kafka clients", "addr", l.Addr(), "tls", d.kafkaTLS != nil, "client_auth",
 		d.cfg.KafkaClientAuth)
 	return nil
 }
 
-// close stops in reverse. The node hands its leases over while clients are still answered, so that they hear at once
-// who leads now; then the client face goes, then the rest.
+// close shuts down in reverse order. The node transfers its leases while the Kafka server still runs, so that clients
+// learn the new leaders immediately.
 func (d *daemon) close(ctx context.Context) error {
 	var errs []error
 	if d.node != nil {

@@ -12,15 +12,16 @@ import (
 )
 
 const (
-	// startReserveName is a file that keeps startReserve bytes of the data disk. A node writes small files when it starts;
-	// on a full disk it removes this one first, because topics can only be deleted while the nodes run.
+	// startReserveName is a file that reserves startReserve bytes on the data disk. A node writes small files at
+	// startup, so on a full disk it deletes this file first. It must be able to start, because only running nodes can
+	// delete topics.
 	startReserveName = "start-reserve"
 	startReserve     = 8 << 20
-	// startReserveEvery lies between two looks whether the disk has room for it.
+	// startReserveEvery is how often the node checks whether the file fits on the disk.
 	startReserveEvery = 10 * time.Second
 )
 
-// releaseStartReserve removes the file if the disk has less free space than it takes.
+// releaseStartReserve deletes the file if less than startReserve bytes are free.
 func releaseStartReserve(dir string) error {
 	free, _, err := vfs.OS().Free(dir)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && free >= startReserve {
@@ -35,7 +36,7 @@ func releaseStartReserve(dir string) error {
 	return nil
 }
 
-// keepStartReserve writes the file once the disk has room for records, and returns when it is there or ctx ends.
+// keepStartReserve creates the file as soon as the disk is not full. It returns when the file exists or ctx ends.
 func (d *daemon) keepStartReserve(ctx context.Context) {
 	name := filepath.Join(d.cfg.DataDir, startReserveName)
 	for pause := time.Duration(0); ; pause = startReserveEvery {
@@ -51,7 +52,7 @@ func (d *daemon) keepStartReserve(ctx context.Context) {
 			return
 		}
 		if err := vfs.WriteFileAtomic(vfs.OS(), name, make([]byte, startReserve)); err != nil {
-			d.log.Warn("no space is kept for a start on a full disk", "error", err)
+			d.log.Warn("failed to reserve disk space for startup", "error", err)
 		}
 	}
 }
