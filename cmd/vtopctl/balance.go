@@ -13,11 +13,11 @@ func balanceCommand(o *options) *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "balance --dry-run",
-		Short: "Equal shares of replicas and leases for all nodes",
-		Long: `The cluster moves replicas from nodes that hold more bytes or more ranges than others to nodes that hold less, a few at a time,
-while no range needs a repair. Replicas stay in as many racks as they are. A node that joins gets its share by itself.
+		Short: "Show or pause the automatic balancing of replicas and leases",
+		Long: `The cluster moves replicas from nodes with more bytes or ranges to nodes with fewer. It moves a few at a time, and only
+while no range needs a repair. A range stays in the same number of racks. A new node gets its share automatically.
 
-Pause it if you place replicas by hand. The cluster keeps the pause until it is resumed. Moves under way are completed.`,
+Pause balancing if you place replicas manually. It stays paused until you resume it. Moves in progress are completed.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !dryRun {
@@ -28,13 +28,13 @@ Pause it if you place replicas by hand. The cluster keeps the pause until it is 
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "list the next moves; change nothing")
 	cmd.AddCommand(
-		pauseCommand(o, "Begin no more moves", "reason, shown by vtopctl balance status", adminapi.PauseBalance, drawBalance),
+		pauseCommand(o, "Pause balancing", "reason, shown by vtopctl balance status", adminapi.PauseBalance, drawBalance),
 		showCommand(o, "status", "Show what each node holds", adminapi.GetBalance, drawBalance),
-		showCommand(o, "resume", "Balance again", adminapi.ResumeBalance, drawBalance))
+		showCommand(o, "resume", "Resume balancing", adminapi.ResumeBalance, drawBalance))
 	return cmd
 }
 
-// showCommand makes a command without arguments that prints the answer of a call.
+// showCommand returns a command without arguments that prints the response to one call.
 func showCommand[Resp any](o *options, name, short string, route adminapi.Route[adminapi.None, Resp],
 	draw func(io.Writer, Resp)) *cobra.Command {
 	return &cobra.Command{Use: name, Short: short, Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
@@ -57,7 +57,7 @@ func drawBalance(w io.Writer, s *adminapi.BalanceStatus) {
 	case s.Paused:
 		fmt.Fprintf(w, "balancing is paused since %s: %s\n", moment(s.Since), firstOf(s.Why, "no reason was given"))
 	case len(s.Repairs)+len(s.Moves) == 0:
-		fmt.Fprintln(w, "balanced: no replica is to move")
+		fmt.Fprintln(w, "balanced: no replica needs to move")
 	default:
 		fmt.Fprintf(w, "balancing: %d replicas are on their way; %d more moves are planned (vtopctl balance --dry-run "+
 			"lists them)\n", len(s.Repairs), len(s.Moves))
@@ -69,7 +69,7 @@ func drawBalance(w io.Writer, s *adminapi.BalanceStatus) {
 
 func drawMoves(w io.Writer, s *adminapi.BalanceStatus) {
 	if len(s.Moves) == 0 {
-		fmt.Fprintln(w, "balanced: no replica is to move")
+		fmt.Fprintln(w, "balanced: no replica needs to move")
 		return
 	}
 	table(w, "RANGE FROM TO COPIES TARGET", s.Moves, func(m adminapi.BalanceMove) row {

@@ -22,14 +22,15 @@ const (
 func certCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cert",
-		Short: "Make the certificates of a cluster",
-		Long: `Makes one certificate authority for a cluster, and certificates for its nodes and operators. With --tls-cert,
---tls-key and --tls-ca on vtopd, the peer and admin planes are mutual TLS bound to the node's name.
+		Short: "Create TLS certificates for a cluster",
+		Long: `Creates a certificate authority (CA) for a cluster, and certificates for its nodes and operators. When vtopd has
+--tls-cert, --tls-key and --tls-ca, its peer and admin ports use mutual TLS. A certificate is valid for one node name.
 
   vtopctl cert init --dir certs
   vtopctl cert issue n1 --dir certs --host 10.0.0.1
   vtopctl cert issue alice --dir certs --operator
-ca.key belongs on no node: keep it where certificates are issued.`,
+
+Don't copy ca.key to the nodes. You need it only to issue certificates.`,
 	}
 	cmd.AddCommand(certInitCommand(), certIssueCommand())
 	return cmd
@@ -40,7 +41,7 @@ func certInitCommand() *cobra.Command {
 	var days int
 	cmd := &cobra.Command{
 		Use:   "init",
-		Short: "Make the certificate authority of a cluster",
+		Short: "Create the certificate authority of a cluster",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ca, err := tlsid.NewAuthority(name, time.Duration(days)*24*time.Hour, time.Now())
@@ -78,7 +79,7 @@ func certIssueCommand() *cobra.Command {
 	var operator bool
 	cmd := &cobra.Command{
 		Use:   "issue NAME",
-		Short: "Make a certificate for a node, or for an operator",
+		Short: "Issue a certificate for a node or an operator",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ca, err := readAuthority(dir)
@@ -109,7 +110,7 @@ func certIssueCommand() *cobra.Command {
 	cmd.Flags().StringVar(&dir, "dir", "certs", "directory of the authority; the certificate is written there")
 	cmd.Flags().StringSliceVar(&hosts, "host", nil, "DNS name or IP address of the node, for browsers; may be repeated")
 	cmd.Flags().IntVar(&days, "days", 397, "days of validity")
-	cmd.Flags().BoolVar(&operator, "operator", false, "for a person with vtopctl instead of a node")
+	cmd.Flags().BoolVar(&operator, "operator", false, "issue the certificate for a user of vtopctl instead of a node")
 	return cmd
 }
 
@@ -129,7 +130,7 @@ func readAuthority(dir string) (*tlsid.Authority, error) {
 func writeNew(path string, data []byte, mode fs.FileMode) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, fs.ErrExist) {
-		return usagef("%s exists: remove it yourself if it is to be replaced", path)
+		return usagef("%s exists: remove it yourself to replace it", path)
 	}
 	if err != nil {
 		return err

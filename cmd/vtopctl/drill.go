@@ -16,34 +16,35 @@ import (
 	"github.com/vtop-log/vtop/drill"
 )
 
-// drillFlags are those of every drill.
+// drillFlags are the flags that all drills share.
 type drillFlags struct {
 	cfg      drill.Config
 	html     string
 	kafkaTLS struct{ ca, cert, key string }
 }
 
-const drillHelp = `Breaks the cluster on purpose, under load, one fault after the other, and says whether its promises held. It writes to a topic
-of its own, which it makes and deletes, reads as the records come, and in the end reads everything back and checks:
+const drillHelp = `Injects faults into the cluster under load, and checks that vtop's guarantees hold. The drill creates a temporary topic,
+and produces and consumes continuously. At the end it reads all records again and checks:
 
   K1  every acknowledged record is at the offset it was acknowledged at
-  K2  an offset has one value, for all readers and forever
-  K3  ends and starts that a client saw never go back
-  K4  the idempotent producer's records are there once and in order
-  K5  below the floor every replica is whole, byte by byte (seal and scrub)
-  K6  one holder for each epoch, and epochs rise
+  K2  all readers always see the same record at an offset
+  K3  the start and end offsets that a client sees never decrease
+  K4  the idempotent producer's records appear exactly once and in order
+  K5  all replicas have identical bytes below the floor (checked with seal and scrub)
+  K6  each epoch has one leader, and epochs increase
 
-A fault is injected only when every replica of the topic votes and follows, and, if it takes a node away, when node safe-to-stop says yes. There is never
-more than one fault at a time, unless --at-once says so. Ctrl-C injects no other fault, heals, checks and reports.
+The drill injects a fault only when all replicas of the topic vote and follow their leader. It takes a node down only if
+node safe-to-stop agrees. It injects one fault at a time, unless you set --at-once. After Ctrl-C it injects no more
+faults, waits for the cluster to recover, and prints the report.
 
-leader-kill, leader-pause, node-restart and wipe-replica need nodes that were started with --allow-drills (vtopd dev does so); they are refused otherwise.
+leader-kill, leader-pause, node-restart and wipe-replica require vtopd --allow-drills, which vtopd dev sets.
 
-Exit codes: 0 faults were injected and all checks held, 1 a check failed (the topic is kept then) or the cluster did not heal, 2 wrong usage or no answer,
-3 refused, 130 interrupted: healed, and what was checked held.`
+Exit codes: 0 faults were injected and all checks passed, 1 a check failed (the topic is kept) or the cluster did not
+recover, 2 usage error or no response, 3 refused, 130 interrupted, but the cluster recovered and all checks passed.`
 
 func drillCommand(o *options) *cobra.Command {
 	var f drillFlags
-	cmd := &cobra.Command{Use: "drill", Short: "Break the cluster on purpose, and see whether its promises hold",
+	cmd := &cobra.Command{Use: "drill", Short: "Inject faults under load, and check that no record is lost",
 		Long: drillHelp}
 	for _, kind := range drill.Kinds() {
 		long := "Drill: " + drill.About(kind) + ".\n\n" + drillHelp
@@ -60,25 +61,25 @@ func drillCommand(o *options) *cobra.Command {
 	}
 	flags := cmd.PersistentFlags()
 	flags.StringVar(&f.cfg.Topic, "topic", "",
-		"work on this topic, which gets the drill's records and keeps them (default: one of the drill's own)")
-	flags.BoolVar(&f.cfg.Keep, "keep", false, "keep the drill's own topic")
+		"use this topic; the test records stay in it (default: a temporary topic)")
+	flags.BoolVar(&f.cfg.Keep, "keep", false, "don't delete the temporary topic")
 	flags.DurationVar(&f.cfg.Duration, "duration", 0, "inject faults for this long (default 2m)")
-	flags.DurationVar(&f.cfg.Interval, "interval", 0, "least time from one fault to the next (default 10s)")
+	flags.DurationVar(&f.cfg.Interval, "interval", 0, "minimum time between faults (default 10s)")
 	flags.DurationVar(&f.cfg.Pause, "pause", 0, "how long leader-pause stops a node (default 5s)")
 	flags.DurationVar(&f.cfg.Patience, "patience", 0,
-		"how long the cluster may take to be whole again, or safe for the next fault (default 2m)")
+		"how long to wait for the cluster to become healthy, or safe for the next fault (default 2m)")
 	flags.IntVar(&f.cfg.AtOnce, "at-once", 0,
-		"inject so many faults at once; only for the first one is the cluster asked whether it is safe (default 1)")
-	flags.IntVar(&f.cfg.Ranges, "ranges", 0, "ranges of the drill's own topic (default 3)")
+		"number of simultaneous faults; only the first is checked for safety (default 1)")
+	flags.IntVar(&f.cfg.Ranges, "ranges", 0, "number of ranges of the temporary topic (default 3)")
 	flags.IntVar(&f.cfg.Replicas, "replicas", 0,
-		"replicas of the drill's own topic (default 3, fewer where there are fewer nodes)")
-	flags.IntVar(&f.cfg.PerSecond, "rate", 0, "records written in a second (default 500)")
-	flags.IntVar(&f.cfg.Size, "record-size", 0, "bytes of a record (default 256)")
+		"replication factor of the temporary topic (default 3, at most the number of nodes)")
+	flags.IntVar(&f.cfg.PerSecond, "rate", 0, "records to produce per second (default 500)")
+	flags.IntVar(&f.cfg.Size, "record-size", 0, "record size in bytes (default 256)")
 	flags.StringVar(&f.html, "html", "",
-		"write the report with its timeline to this file, one page that needs nothing else")
+		"write the report and its timeline to this file, as a self-contained HTML page")
 	flags.StringSliceVar(&f.cfg.Bootstrap, "bootstrap", nil, "Kafka addresses (default: those that the nodes advertise)")
 	flags.StringVar(&f.kafkaTLS.ca, "kafka-tls-ca", "",
-		"the Kafka ports speak TLS: certificates of the authority that they are checked against")
+		"use TLS for Kafka connections, and verify the nodes with these CA certificates")
 	flags.StringVar(&f.kafkaTLS.cert, "kafka-tls-cert", "", "client certificate for the Kafka ports")
 	flags.StringVar(&f.kafkaTLS.key, "kafka-tls-key", "", "key of --kafka-tls-cert")
 	return cmd
@@ -119,14 +120,14 @@ func (o *options) drill(cmd *cobra.Command, f *drillFlags) error {
 	return nil
 }
 
-// onlyFaultsMissing reports whether all that is missing is a fault.
+// onlyFaultsMissing reports whether the drill failed only because it injected no fault.
 func onlyFaultsMissing(r *drill.Report) bool {
 	with := *r
 	with.Faults = append(with.Faults[:len(with.Faults):len(with.Faults)], drill.Fault{})
 	return with.Held()
 }
 
-// kafkaOptions adds what the Kafka ports want.
+// kafkaOptions configures TLS for the Kafka client.
 func (f *drillFlags) kafkaOptions() error {
 	t := f.kafkaTLS
 	if t.ca == "" && t.cert == "" && t.key == "" {
@@ -154,8 +155,8 @@ func (f *drillFlags) kafkaOptions() error {
 	return nil
 }
 
-// pageFile is where the page goes: opened before the drill, so that a name that cannot be written is known before
-// anything is broken, and given its name once it is whole.
+// pageFile is the temporary file for the HTML report. It is created before the drill, so that a bad path is detected
+// before any fault is injected. It is renamed when it is complete.
 type pageFile struct {
 	name string
 	file *os.File
@@ -194,14 +195,14 @@ func (p *pageFile) discard() {
 	}
 }
 
-// drillShow is the progress of a drill.
+// drillShow displays the progress of a drill.
 type drillShow interface {
 	drill.Progress
 	close()
 }
 
-// drillProgress chooses as progress does: one line that moves on a terminal, lines elsewhere, nothing beside JSON
-// unless standard error is a terminal.
+// drillProgress returns a live status line for a terminal, and plain lines otherwise. With JSON output, it shows
+// progress only if standard error is a terminal.
 func (o *options) drillProgress(cmd *cobra.Command) drillShow {
 	out := cmd.OutOrStdout()
 	if o.output == "json" {

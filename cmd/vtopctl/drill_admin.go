@@ -11,8 +11,9 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// lookTime bounds a question that is asked over and over while nodes die: another one is asked soon.
-const lookTime = 4 * time.Second
+// pollTimeout limits calls that are repeated while nodes are being killed. It is short, because the next call follows
+// soon.
+const pollTimeout = 4 * time.Second
 
 // drillAdmin implements drill.Admin through whichever node answers.
 type drillAdmin struct{ *options }
@@ -22,10 +23,10 @@ func (a *drillAdmin) Status(ctx context.Context) (*adminapi.Status, error) {
 }
 
 func (a *drillAdmin) Nodes(ctx context.Context) ([]adminapi.Node, error) {
-	return ask(ctx, a.options, lookTime, adminapi.ListNodes, adminapi.None{})
+	return ask(ctx, a.options, pollTimeout, adminapi.ListNodes, adminapi.None{})
 }
 
-// CreateTopic may be asked of a second node after the first one did it and could not say so.
+// CreateTopic accepts an existing topic on a retry: the first node may have created it and then failed to respond.
 func (a *drillAdmin) CreateTopic(ctx context.Context, req adminapi.CreateTopicRequest) (*adminapi.TopicDetail, error) {
 	tries := 0
 	return try(ctx, a.options, askLong, func(ctx context.Context, c *adminapi.Client) (*adminapi.TopicDetail, error) {
@@ -44,7 +45,7 @@ func (a *drillAdmin) DeleteTopic(ctx context.Context, name string) error {
 }
 
 func (a *drillAdmin) Leases(ctx context.Context, topic string) ([]adminapi.Lease, error) {
-	return ask(ctx, a.options, lookTime, adminapi.ListLeases, adminapi.OfTopic{Topic: topic})
+	return ask(ctx, a.options, pollTimeout, adminapi.ListLeases, adminapi.OfTopic{Topic: topic})
 }
 
 func (a *drillAdmin) Lease(ctx context.Context, topic string, n int32) (*adminapi.LeaseDetail, error) {
@@ -58,10 +59,10 @@ func (a *drillAdmin) TransferLease(ctx context.Context, topic string, n int32,
 }
 
 func (a *drillAdmin) SafeToStop(ctx context.Context, node string) (*adminapi.SafeToStop, error) {
-	return ask(ctx, a.options, lookTime, adminapi.GetSafeToStop, adminapi.NodeRequest{Node: node})
+	return ask(ctx, a.options, pollTimeout, adminapi.GetSafeToStop, adminapi.NodeRequest{Node: node})
 }
 
-// Drill goes to the node itself: it does the fault to its own process.
+// Drill calls the target node directly, because a node injects faults into its own process.
 func (a *drillAdmin) Drill(ctx context.Context, node adminapi.Node,
 	req adminapi.DrillRequest) (*adminapi.DrillResult, error) {
 	if node.AdminAddr == "" {
@@ -77,7 +78,7 @@ func (a *drillAdmin) SubmitRepairs(ctx context.Context, req adminapi.RepairReque
 }
 
 func (a *drillAdmin) Repair(ctx context.Context, id uint64) (*adminapi.Repair, error) {
-	return ask(ctx, a.options, lookTime, adminapi.GetRepair, adminapi.RepairID{ID: id})
+	return ask(ctx, a.options, pollTimeout, adminapi.GetRepair, adminapi.RepairID{ID: id})
 }
 
 func (a *drillAdmin) CancelRepair(ctx context.Context, id uint64) (*adminapi.Repair, error) {
@@ -90,7 +91,7 @@ func (a *drillAdmin) Seal(ctx context.Context, topic string, n int32,
 	return ask(ctx, a.options, askLong, adminapi.SealRange, req)
 }
 
-// Scrub is asked of one node that answers, once: verdicts that were told are not told again by another one.
+// Scrub does not retry on another node, which would report the same segments again.
 func (a *drillAdmin) Scrub(ctx context.Context, req adminapi.ScrubRequest,
 	found func(adminapi.ScrubVerdict) error) (*adminapi.ScrubSummary, error) {
 	if _, err := a.Status(ctx); err != nil {
@@ -100,18 +101,18 @@ func (a *drillAdmin) Scrub(ctx context.Context, req adminapi.ScrubRequest,
 	return adminapi.ScrubRanges.Call(ctx, a.opened.client(endpoints[at]), req, found)
 }
 
-// tellEvery is the pause between two lines of a drill to which nothing happens.
-const tellEvery = 10 * time.Second
+// statusEvery is the interval between status lines when the output is not a terminal.
+const statusEvery = 10 * time.Second
 
-// drillLines writes a line for all that happens. On a terminal the last line is the present moment, elsewhere that is
-// written now and then.
+// drillLines prints a line for each event. On a terminal, the last line shows the current status; otherwise the
+// status is printed periodically.
 type drillLines struct {
 	live bool
 
-	mu    sync.Mutex
-	out   io.Writer
-	told  time.Duration
-	drawn bool
+	mu      sync.Mutex
+	out     io.Writer
+	printed time.Duration
+	drawn   bool
 }
 
 // Event implements drill.Progress.
@@ -135,15 +136,15 @@ func (l *drillLines) Tick(s drill.Snapshot) {
 	switch {
 	case l.live:
 		l.wipe()
-		fmt.Fprint(l.out, "\x1b[?7l"+line+"\x1b[?7h") // cut at the edge, not wrapped: only one line can be wiped
+		fmt.Fprint(l.out, "\x1b[?7l"+line+"\x1b[?7h") // disable wrapping: wipe can clear only one line
 		l.drawn = true
-	case s.Elapsed >= l.told+tellEvery:
-		l.told = s.Elapsed
+	case s.Elapsed >= l.printed+statusEvery:
+		l.printed = s.Elapsed
 		fmt.Fprintln(l.out, line)
 	}
 }
 
-// wipe clears the line that is the present moment.
+// wipe clears the status line.
 func (l *drillLines) wipe() {
 	if l.drawn {
 		fmt.Fprint(l.out, "\r\x1b[K")

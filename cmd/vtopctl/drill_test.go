@@ -9,7 +9,7 @@ import (
 	"github.com/vtop-log/vtop/drill"
 )
 
-// Piped, a drill writes a line for all that happens and one now and then; on a terminal the last line moves.
+// In a pipe, a drill prints each event and a periodic status line. On a terminal, it updates the last line in place.
 func TestDrillLines(t *testing.T) {
 	snap := func(s time.Duration) drill.Snapshot {
 		return drill.Snapshot{Elapsed: s, Duration: time.Minute, Acked: 480, P99MS: 12, Total: 960, Faults: 1,

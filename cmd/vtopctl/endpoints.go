@@ -23,12 +23,12 @@ import (
 const (
 	// dialTime is how long an endpoint may take to answer before the next one is tried.
 	dialTime = 2 * time.Second
-	// askTime bounds a question that any node can answer, askLong one that changes the cluster.
+	// askTime is the timeout for simple queries; askLong is the timeout for changes to the cluster.
 	askTime = 10 * time.Second
 	askLong = 50 * time.Second
 )
 
-// identity loads the TLS identity; nil without one. It refuses half of one.
+// identity loads the TLS identity. It returns nil if no TLS flag is set, and an error if only some are set.
 func (o *options) identity() (*tlsid.Identity, error) {
 	if o.tls == (tlsid.Files{}) {
 		return nil, nil
@@ -37,11 +37,11 @@ func (o *options) identity() (*tlsid.Identity, error) {
 		return nil, usagef("--tls-cert, --tls-key and --tls-ca go together: give all three or none")
 	}
 	id, err := tlsid.Load(o.tls)
-	var stranger x509.UnknownAuthorityError
-	if errors.As(err, &stranger) {
+	var unknownCA x509.UnknownAuthorityError
+	if errors.As(err, &unknownCA) {
 		return nil, &exitError{exitRefused,
-			fmt.Errorf("%w: no node would take it: have the cluster's authority issue one with vtopctl cert issue NAME "+
-				"--operator", err)}
+			fmt.Errorf("%w: the nodes would reject this certificate; get one from the cluster's CA with vtopctl cert "+
+				"issue NAME --operator", err)}
 	}
 	return id, err
 }
@@ -86,7 +86,7 @@ func show[Req, Resp any](o *options, cmd *cobra.Command, route adminapi.Route[Re
 	return o.print(cmd, out, func(w io.Writer) { draw(w, out) })
 }
 
-// call asks a question of one node after the other until one answers; a change is asked for once.
+// call retries a query on each endpoint until a node responds. It sends a change only once.
 func call[Req, Resp any](o *options, cmd *cobra.Command, route adminapi.Route[Req, Resp], req Req) (Resp, error) {
 	if route.Method == http.MethodGet {
 		return ask(cmd.Context(), o, askLong, route, req)
@@ -94,8 +94,7 @@ func call[Req, Resp any](o *options, cmd *cobra.Command, route adminapi.Route[Re
 	return once(o, cmd, route, req)
 }
 
-// once makes a call that must not be made twice. With several endpoints it is made at the first one whose node answers
-// and knows the cluster.
+// once makes a call that must not be repeated. With several endpoints, it uses the first node that is ready.
 func once[Req, Resp any](o *options, cmd *cobra.Command, route adminapi.Route[Req, Resp],
 	req Req) (out Resp, err error) {
 	c, err := o.client(cmd.Context())
@@ -105,7 +104,7 @@ func once[Req, Resp any](o *options, cmd *cobra.Command, route adminapi.Route[Re
 	return route.Call(cmd.Context(), c, req)
 }
 
-// client speaks to the node for a call that is made once.
+// client returns the client for a call that must not be repeated.
 func (o *options) client(ctx context.Context) (*adminapi.Client, error) {
 	f, err := o.fleet()
 	if err != nil {
@@ -117,8 +116,8 @@ func (o *options) client(ctx context.Context) (*adminapi.Client, error) {
 	return f.client(f.endpoints[f.at]), nil
 }
 
-// fleet asks one node after the other until one answers: every node answers the same, and the one that was asked may
-// die while a long job goes on. It is for calls that may be made twice, and safe for concurrent use.
+// fleet holds the endpoints on which idempotent calls are retried. Any node can serve a call, and a node may fail
+// during a long job. It is safe for concurrent use.
 type fleet struct {
 	id *tlsid.Identity
 
@@ -170,7 +169,7 @@ func (o *options) learn(ctx context.Context) {
 	}
 }
 
-// order gives the endpoints, and the place of the one that answered last.
+// order returns the endpoints, and the index of the last one that responded.
 func (f *fleet) order() (endpoints []string, at int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -191,10 +190,10 @@ func ask[Req, Resp any](ctx context.Context, o *options, limit time.Duration, ro
 	})
 }
 
-// try calls one endpoint after the other, from the one that answered last, until a node answers that can: limit bounds
-// each of them. The error is the most telling one.
+// try calls each endpoint in turn until a node can serve the call, starting with the last one that responded. limit
+// is the timeout per endpoint. If all fail, it returns the most informative error.
 func try[T any](ctx context.Context, o *options, limit time.Duration,
-	call func(context.Context, *adminapi.Client) (T, error)) (none T, told error) {
+	call func(context.Context, *adminapi.Client) (T, error)) (none T, bestErr error) {
 	f, err := o.fleet()
 	if err != nil {
 		return none, err
@@ -205,19 +204,19 @@ func try[T any](ctx context.Context, o *options, limit time.Duration,
 		one, cancel := context.WithTimeout(ctx, limit)
 		v, err := call(one, f.client(endpoints[at]))
 		cancel()
-		if err == nil || ctx.Err() != nil || !elsewhere(err) {
+		if err == nil || ctx.Err() != nil || !retryElsewhere(err) {
 			f.answered(at)
 			return v, err
 		}
-		if told == nil || hasCode(told, adminapi.CodeUnreachable) && !hasCode(err, adminapi.CodeUnreachable) {
-			told = err
+		if bestErr == nil || hasCode(bestErr, adminapi.CodeUnreachable) && !hasCode(err, adminapi.CodeUnreachable) {
+			bestErr = err
 		}
 	}
-	return none, told
+	return none, bestErr
 }
 
-// elsewhere reports whether another node may answer what this one did not.
-func elsewhere(err error) bool {
+// retryElsewhere reports whether the call might succeed on another node.
+func retryElsewhere(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) ||
 		hasCode(err, adminapi.CodeUnreachable, adminapi.CodeCertificate, adminapi.CodeNotReady, adminapi.CodeUnavailable,
 			adminapi.CodeTimeout)

@@ -11,7 +11,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// A node that has just started accepts connections and knows nothing yet: the next endpoint is asked.
+// A node that has just started accepts connections but is not ready, so vtopctl tries the next endpoint.
 func TestClient_PassesOverNodesThatAreNotReady(t *testing.T) {
 	node := func(ready bool) (addr string, asked *[]string) {
 		asked = new([]string)

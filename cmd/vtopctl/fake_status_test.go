@@ -6,7 +6,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// Status: n1 has not caught up, n2 is in no cluster; or n1 is as it should be.
+// Status reports that n2 is in no cluster, and that n1 is catching up or, after the ready command, healthy.
 func (f *fakeNode) Status(context.Context, adminapi.None) (*adminapi.Status, error) {
 	s := &adminapi.Status{ClusterID: "7f0c", Node: "n1", Reason: "catching up with the metadata", Health: "unavailable"}
 	f.mu.Lock()

@@ -15,8 +15,8 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// fakeCluster answers as two nodes would that share one metadata: n1 and n2. What becomes of a repair follows from the
-// name of its topic.
+// fakeCluster simulates two nodes, n1 and n2, with shared metadata. The topic name determines the outcome of a
+// repair.
 type fakeCluster struct {
 	mu     sync.Mutex
 	ports  []*adminapi.Listener
@@ -25,18 +25,18 @@ type fakeCluster struct {
 	looked map[uint64]int
 	paused string
 	plan   uint64
-	// drains counts the looks at a drain or at a topic that changes, factor is the replication factor of all topics.
+	// drains counts the polls of a drain or a topic change. factor is the replication factor of all topics.
 	drains, factor int
 	// hashes counts how often states were compared.
 	hashes int
-	// looks counts how often a job that stays was looked at; fatal ends the nodes at the next time.
+	// looks counts the polls of stuck jobs. If fatal is set, the next poll kills the nodes.
 	looks int
 	fatal bool
 	// ready: n1 has caught up.
 	ready bool
 }
 
-// lookedAt returns how often a job that stays was looked at.
+// lookedAt returns how often stuck jobs were polled.
 func (f *fakeCluster) lookedAt() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -112,7 +112,7 @@ func (f *fakeCluster) stop() {
 	}
 }
 
-// kill ends one node at once, in the middle of its answers.
+// kill stops a node immediately, and aborts its responses.
 func (f *fakeCluster) kill(i int) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -160,7 +160,7 @@ func (f *fakeCluster) SubmitRepairs(_ context.Context, req adminapi.RepairReques
 		return nil, adminapi.Errorf(adminapi.CodeUnavailable, "no Raft leader")
 	case "healthy":
 		return []adminapi.Repair{{Range: "healthy/0", Destination: req.Destination, Outcome: adminapi.OutcomeNothingToRepair,
-			Cause: "its replica votes and is whole",
+			Cause: "its replica votes and is healthy",
 			Step:  adminapi.StepDone, Floor: 9, LogEnd: 9, Voter: true}}, nil
 	}
 	return []adminapi.Repair{f.submit(req.Topic, req.Range, req)}, nil
@@ -192,7 +192,7 @@ func (f *fakeCluster) submit(topic string, n int32, req adminapi.RepairRequest) 
 	return j
 }
 
-// Repairs moves the jobs that have not ended on, too, if it is asked for those.
+// Repairs lists jobs. A request for the unfinished jobs also advances them.
 func (n *fakeNode) Repairs(_ context.Context, req adminapi.RepairsRequest) ([]adminapi.Repair, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -211,7 +211,7 @@ func (n *fakeNode) Repairs(_ context.Context, req adminapi.RepairsRequest) ([]ad
 var fakeSteps = []string{adminapi.StepSealing, adminapi.StepTransferring, adminapi.StepAdopting,
 	adminapi.StepCatchingUp, adminapi.StepPromoting}
 
-// Repair moves a job on by a step each time it is looked at.
+// Repair advances a job by one step per call.
 func (n *fakeNode) Repair(_ context.Context, req adminapi.RepairID) (*adminapi.Repair, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -224,7 +224,7 @@ func (n *fakeNode) Repair(_ context.Context, req adminapi.RepairID) (*adminapi.R
 	return &out, nil
 }
 
-// moveOn takes the next step. A job of topic "dies" takes node n1 with it on the way, one of "stays" never moves.
+// moveOn advances a job. A job of topic "dies" kills n1 while it runs; a job of topic "stays" is stuck.
 func (n *fakeNode) moveOn(j *adminapi.Repair) {
 	topic, _, _ := strings.Cut(j.Range, "/")
 	if j.Ended() {
@@ -259,7 +259,7 @@ func endJob(j *adminapi.Repair, topic string) {
 	case "gap":
 		j.Gap, j.LogEnd, j.Voter, j.Outcome, j.Cause = 7, 103, false, adminapi.OutcomeGap,
 			"retention reclaimed [3, 10) before it was copied"
-	case "liar": // says whole, but what was read back is not
+	case "liar": // reports success, but its offsets contradict that
 		j.Voter = false
 	case "fails":
 		j.Step, j.Outcome, j.Cause = adminapi.StepFailed, adminapi.OutcomeFailed, "the disk of n4 is full"
@@ -322,7 +322,7 @@ func (f *fakeCluster) DrainStatus(_ context.Context, req adminapi.NodeRequest) (
 	return d, nil
 }
 
-// AlterTopic begins a change that is done after three looks; a cluster of four nodes refuses more replicas.
+// AlterTopic starts a change that completes after three polls. It refuses more than four replicas.
 func (f *fakeCluster) AlterTopic(ctx context.Context, req adminapi.AlterTopicRequest) (*adminapi.TopicDetail, error) {
 	f.mu.Lock()
 	f.factor, f.drains = req.ReplicationFactor, 0

@@ -13,7 +13,7 @@ import (
 )
 
 func gossipCommand(o *options) *cobra.Command {
-	cmd := &cobra.Command{Use: "gossip", Short: "The key that encrypts gossip between the nodes"}
+	cmd := &cobra.Command{Use: "gossip", Short: "Manage the key that encrypts gossip between nodes"}
 	cmd.AddCommand(gossipRotateCommand(o))
 	return cmd
 }
@@ -23,13 +23,14 @@ func gossipRotateCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rotate --key-file FILE",
 		Short: "Replace the gossip key on all nodes, without a restart",
-		Long: `Replaces the key that encrypts gossip. First all nodes accept the new key, then all use it, then all forget the old ones; each node keeps
-the result on its disk. If a node does not answer, the rotation stops there, and the nodes still understand one another: run the same command again
-once the node is back.
+		Long: `Replaces the gossip encryption key in three steps: all nodes accept the new key, then use it, then drop the old keys.
+Each node stores its keys on disk. If a node does not respond, the rotation stops and gossip keeps working. Run the same
+command again when the node is back.
 
-Afterwards put the new key into the configuration of every node (--gossip-key, VTOP_GOSSIP_KEY): a node that loses its disk starts with that one.
+Afterwards, put the new key into the configuration of every node (--gossip-key, VTOP_GOSSIP_KEY). A node that loses its
+disk starts with the configured key.
 
-Exit code 0 all nodes use the new key only, 1 some don't yet.`,
+Exit codes: 0 all nodes use only the new key, 1 the rotation is incomplete.`,
 		Example: "  vtopctl gossip rotate --key-file gossip.key",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -28,7 +28,7 @@ func drawGroups(w io.Writer, groups []adminapi.Group) {
 func groupDescribeCommand(o *options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "describe GROUP",
-		Short: "Show a group with its members, what they read, and how far it is behind",
+		Short: "Show a group's members, assignments and lag",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return show(o, cmd, adminapi.GetGroup, adminapi.GroupRequest{ID: args[0]}, drawGroup)
@@ -58,7 +58,7 @@ func drawGroup(w io.Writer, g *adminapi.GroupDetail) {
 	}
 }
 
-// visible shows what clients chose without control characters: a terminal takes orders from those.
+// visible quotes a client-supplied string if it contains control characters, which a terminal would interpret.
 func visible(s string) string {
 	for _, r := range s {
 		if !strconv.IsPrint(r) {
@@ -94,12 +94,12 @@ func groupOffsetsResetCommand(o *options) *cobra.Command {
 	var req adminapi.ResetRequest
 	cmd := &cobra.Command{
 		Use:   "reset GROUP TOPIC[/N]",
-		Short: "Set where a group without members will go on reading",
-		Long: `Set where a group without members will go on reading, in all ranges of a topic or in one.
+		Short: "Reset the committed offsets of a group that has no members",
+		Long: `Resets the committed offsets of a group that has no members, for one range or for all ranges of a topic.
 
-A time means the first record whose timestamp is that time or later, and the end of the range where there is none. It is
-written with its zone (RFC 3339), or as how long ago by this machine's clock: -90s, -15m, -1h30m, -7d. The timestamps are
-the producers', or with message.timestamp.type=LogAppendTime the leaders'.`,
+A time selects the first record whose timestamp is that time or later, or the end of the range if no such record exists.
+Write it with a time zone (RFC 3339), or relative to this machine's clock: -90s, -15m, -1h30m, -7d. Producers set the
+timestamps, unless the topic has message.timestamp.type=LogAppendTime.`,
 		Example: `  vtopctl group offsets reset billing orders --to earliest --dry-run
   vtopctl group offsets reset billing orders/3 --to 1200
   vtopctl group offsets reset billing orders --to 2026-02-14T08:00:00Z
@@ -107,7 +107,7 @@ the producers', or with message.timestamp.type=LogAppendTime the leaders'.`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Group, req.Topic, req.Range = args[0], args[1], adminapi.AllRanges
-			if strings.Contains(args[1], "/") { // no topic name has one
+			if strings.Contains(args[1], "/") { // topic names contain no slash
 				r, err := rangeArg(args[1])
 				if err != nil {
 					return err
@@ -128,14 +128,14 @@ the producers', or with message.timestamp.type=LogAppendTime the leaders'.`,
 		},
 	}
 	cmd.Flags().StringVar(&to, "to", "",
-		"earliest, latest, an offset (as far as it is in the log), a time such as 2026-02-14T08:00:00Z, or how long ago: -1h")
+		"earliest, latest, an offset (clamped to the log), a time (2026-02-14T08:00:00Z), or a relative time (-1h)")
 	completeFlag(cmd, "to", cobra.FixedCompletions([]string{adminapi.ToEarliest, adminapi.ToLatest},
 		cobra.ShellCompDirectiveNoFileComp))
-	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "show what it comes to, and change nothing")
+	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "show the new offsets without changing them")
 	return cmd
 }
 
-// resetTo reads the value of --to; now is what a duration counts from.
+// resetTo parses the value of --to. Relative times count back from now.
 func resetTo(req *adminapi.ResetRequest, to string, now time.Time) error {
 	switch to {
 	case adminapi.ToEarliest, adminapi.ToLatest:

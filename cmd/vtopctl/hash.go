@@ -14,12 +14,11 @@ func nodeHashCommand(o *options) *cobra.Command {
 		Use:     "hash",
 		Aliases: []string{"hashkv"},
 		Short:   "Compare the metadata that the nodes have applied",
-		Long: `Has every node hash its copy of the metadata at one index of the Raft log, and compares the hashes. Nothing is changed, and
-writes go on meanwhile. A node that does not answer, or is so far behind that it can't be brought to that index, is
-unknown: never the same. Hashes of different versions of vtopd are only compared if they are equal.
-For the bytes of records see vtopctl scrub.
+		Long: `Compares the hashes of all nodes' metadata at the same Raft index. It changes nothing and does not block writes.
+A node is reported as unknown if it does not respond or can't reach that index. Different versions of vtopd may hash
+differently, so a mismatch between them does not count as a difference. To verify records, use vtopctl scrub.
 
-Exit code 0 all are the same, 1 some are unknown and none differs, 2 wrong usage or no answer, 3 some differ.`,
+Exit codes: 0 all are the same, 1 some are unknown and none differs, 2 usage error or no response, 3 some differ.`,
 		Example: "  vtopctl node hash\n  vtopctl node hash -o json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -12,16 +12,18 @@ import (
 func healCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "heal",
-		Short: "What the cluster repairs by itself",
-		Long: `A node that has been gone for --heal-after has its replicas rebuilt on other nodes, in other racks if there are, a few at a
-time; a lost replica and a damaged segment are rebuilt where they are. Pause it while you move machines; the pause is
-kept by the cluster until it is resumed, and vtopctl status shows it. Repairs that people asked for go on meanwhile.`,
+		Short: "Show or pause automatic repairs",
+		Long: `When a node has been down for --heal-after, the cluster rebuilds its replicas on other nodes, a few at a time and in
+other racks if possible. Lost replicas and damaged segments are rebuilt on the same node.
+
+Pause healing during planned maintenance. It stays paused until you resume it, and vtopctl status shows that. Repairs
+that an operator started continue.`,
 	}
 	cmd.AddCommand(
-		pauseCommand(o, "Start no repairs any more; those under way go on", "reason, shown to whoever asks",
+		pauseCommand(o, "Stop starting automatic repairs", "reason, shown by vtopctl heal status",
 			adminapi.PauseHeal, drawHeal),
-		showCommand(o, "resume", "Heal again", adminapi.ResumeHeal, drawHeal),
-		showCommand(o, "status", "Show who is missed, what is rebuilt, and what can't be", adminapi.GetHeal, drawHeal))
+		showCommand(o, "resume", "Resume automatic repairs", adminapi.ResumeHeal, drawHeal),
+		showCommand(o, "status", "Show missing nodes, and running and blocked repairs", adminapi.GetHeal, drawHeal))
 	return cmd
 }
 
@@ -36,7 +38,7 @@ func drawHeal(w io.Writer, s *adminapi.HealStatus) {
 		fmt.Fprintf(w, "healing: a node gone for %s is replaced; %d%s repairs under way\n", milliseconds(s.AfterMS),
 			s.Running, most)
 		if s.Limit < 0 {
-			fmt.Fprintln(w, "the Raft leader did not answer: what holds healing up, and its limit, are not known")
+			fmt.Fprintln(w, "the Raft leader did not answer: blocked repairs and the repair limit are not known")
 		}
 	}
 	for _, g := range s.Gone {

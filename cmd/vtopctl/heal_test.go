@@ -7,7 +7,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// I12: what no node told is not shown as a number.
+// I12: an unknown value is not shown as a number.
 func TestDrawHeal_UnknownIsNoNumber(t *testing.T) {
 	for limit, want := range map[int]string{8: "0 of at most 8 repairs under way",
 		adminapi.Unknown: "the Raft leader did not answer"} {

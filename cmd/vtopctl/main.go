@@ -1,4 +1,4 @@
-// Command vtopctl inspects a vtop cluster and drives it.
+// Command vtopctl inspects and manages a vtop cluster.
 package main
 
 import (
@@ -23,7 +23,7 @@ import (
 // Exit codes of vtopctl, documented in docs/operations.md.
 const (
 	exitOK          = 0
-	exitFailed      = 1 // the cluster did not do it, or what was asked is not so
+	exitFailed      = 1 // the operation failed, or a check did not pass
 	exitUsage       = 2 // wrong usage, or no node could be reached
 	exitRefused     = 3 // refused, or a segment is damaged
 	exitInterrupted = 130
@@ -31,7 +31,7 @@ const (
 	defaultEndpoint = "127.0.0.1:" + defaultPort
 )
 
-// exitError carries an exit code beside its text.
+// exitError is an error with an exit code.
 type exitError struct {
 	code int
 	err  error
@@ -58,8 +58,8 @@ func main() {
 	os.Exit(exitCode(err))
 }
 
-// exitCode: what a node answered decides between failed and refused; all else that is not marked is usage or an
-// endpoint that could not be reached.
+// exitCode maps an error to an exit code. For an error from a node, its code decides. Any other error that is not an
+// exitError counts as a usage error or an unreachable endpoint.
 func exitCode(err error) int {
 	var marked *exitError
 	var refusal *adminapi.Error

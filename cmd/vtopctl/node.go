@@ -29,14 +29,15 @@ func nodeDrainCommand(o *options) *cobra.Command {
 	var patience time.Duration
 	cmd := &cobra.Command{
 		Use:   "drain NODE",
-		Short: "Empty a node: its leases leave, then its replicas",
-		Long: `Marks a node as draining. Its leases go to other voters at once; its replicas are rebuilt on other nodes and leave when
-those vote, so that no range has fewer copies at any time. The mark is kept by the cluster: it outlives the node's
-restart and this command. An empty node may be stopped and removed; --cancel makes it active again.
+		Short: "Move all leases and replicas off a node",
+		Long: `Marks a node as draining. Its leases move to other voters immediately. Each replica is rebuilt on another node, and is
+removed only when the new replica votes, so no range ever has fewer copies. The drain continues if the node restarts or
+you interrupt this command. When the node is empty, you can stop and remove it. --cancel makes it active again.
 
-Before stopping a node for a while, drain nothing: ask node safe-to-stop, and stop it.
+To stop a node temporarily, don't drain it: check node safe-to-stop, then stop it.
 
-Exit code 0 empty (with --no-wait: marked), 1 a replica has nowhere to go, 2 wrong usage or no answer, 3 refused.`,
+Exit codes: 0 the node is empty (with --no-wait: marked), 1 no other node can take a replica, 2 usage error or no
+response, 3 refused.`,
 		Example: "  vtopctl node drain n2\n  vtopctl node drain n2 --dry-run",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -57,23 +58,23 @@ Exit code 0 empty (with --no-wait: marked), 1 a replica has nowhere to go, 2 wro
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&req.Cancel, "cancel", false, "make the node active again; what has left stays where it is")
-	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "say what would leave, and change nothing")
+	cmd.Flags().BoolVar(&req.Cancel, "cancel", false, "make the node active again; this does not undo completed moves")
+	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "show what would move, and change nothing")
 	cmd.Flags().BoolVar(&noWait, "no-wait", false, "mark the node and return")
 	patienceFlag(cmd, &patience)
 	return cmd
 }
 
-// awaitDrain waits until nothing is left on the node, or all that is left is stuck.
+// awaitDrain waits until the node is empty, or all its remaining replicas are stuck.
 func (o *options) awaitDrain(cmd *cobra.Command, d *adminapi.DrainResult,
 	patience time.Duration) (*adminapi.DrainResult, error) {
 	ctx := cmd.Context()
 	o.learn(ctx)
-	node, told, silent := d.Node, "", time.Now()
+	node, shown, answered := d.Node, "", time.Now()
 	for !d.Done && (len(d.Repairs) > 0 || max(d.LeasesLeft, d.ReplicasLeft) > len(d.Stuck)) {
-		if line := drainLine(d); line != told && o.output != "json" {
+		if line := drainLine(d); line != shown && o.output != "json" {
 			fmt.Fprintln(cmd.OutOrStdout(), line)
-			told = line
+			shown = line
 		}
 		select {
 		case <-ctx.Done():
@@ -85,11 +86,11 @@ func (o *options) awaitDrain(cmd *cobra.Command, d *adminapi.DrainResult,
 		now, err := ask(ctx, o, askTime, adminapi.GetDrain, adminapi.NodeRequest{Node: node})
 		switch {
 		case err == nil:
-			d, silent = now, time.Now()
+			d, answered = now, time.Now()
 		case ctx.Err() != nil:
-		case !elsewhere(err):
+		case !retryElsewhere(err):
 			return nil, err
-		case time.Since(silent) > patience:
+		case time.Since(answered) > patience:
 			return nil, &exitError{exitUsage,
 				fmt.Errorf("no node answered for %s; node %s stays draining: %w", patience, node, err)}
 		}
@@ -97,7 +98,7 @@ func (o *options) awaitDrain(cmd *cobra.Command, d *adminapi.DrainResult,
 	return d, nil
 }
 
-// drainVerdict is nil unless a replica has nowhere to go.
+// drainVerdict returns an error if a replica can't be moved to any node.
 func drainVerdict(d *adminapi.DrainResult) error {
 	if d.Done || len(d.Stuck) == 0 {
 		return nil
@@ -105,7 +106,7 @@ func drainVerdict(d *adminapi.DrainResult) error {
 	return &exitError{exitFailed, fmt.Errorf("%d replicas of %s have nowhere to go", len(d.Stuck), d.Node)}
 }
 
-// awaitEmpty waits until nothing is left on a node that others have replaced.
+// awaitEmpty waits until a replaced node is empty.
 func (o *options) awaitEmpty(cmd *cobra.Command, node string, patience time.Duration) error {
 	d, err := ask(cmd.Context(), o, askTime, adminapi.GetDrain, adminapi.NodeRequest{Node: node})
 	if err == nil {
@@ -142,12 +143,12 @@ func drawDrain(w io.Writer, d *adminapi.DrainResult) {
 func nodeRemoveCommand(o *options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove NODE",
-		Short: "Take an empty node out of the cluster",
-		Long: `Takes a node out of the metadata and out of Raft. It is refused while the node has a lease or a replica, each of which is
-listed: drain it first, or, if it is dead, let healing or repair --replace move its replicas. So a removal never takes
-the last copy of anything.
+		Short: "Remove an empty node from the cluster",
+		Long: `Removes a node from the metadata and from Raft. If the node still has leases or replicas, the command lists them and
+refuses, so it can never remove the last copy of a record. Drain the node first. If the node is down, wait for healing
+or use repair --replace.
 
-Exit code 0 removed, 2 wrong usage or no answer, 3 refused.`,
+Exit codes: 0 removed, 2 usage error or no response, 3 refused.`,
 		Example: "  vtopctl node drain n2 && vtopctl node remove n2",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -157,7 +158,7 @@ Exit code 0 removed, 2 wrong usage or no answer, 3 refused.`,
 			}
 			err = o.print(cmd, r, func(w io.Writer) {
 				if r.Removed {
-					fmt.Fprintf(w, "%s is removed; its data directory is yours to delete\n", r.Node)
+					fmt.Fprintf(w, "%s is removed; you can delete its data directory\n", r.Node)
 					return
 				}
 				drawReasons(w, r.Node+" still has:", r.Left)
@@ -178,18 +179,18 @@ func nodeReplaceCommand(o *options) *cobra.Command {
 	var patience time.Duration
 	cmd := &cobra.Command{
 		Use:   "replace OLD NEW",
-		Short: "Have a node take the place of another",
-		Long: `Rebuilds every replica of OLD on NEW, and has those of OLD leave: a dead one's before, a living one's after the new one
-votes. Where NEW has a replica of the range already, a third node takes the place of OLD. The command ends when OLD is
-empty. If a node is waiting for the name of OLD, with an empty or another disk, OLD and NEW are the same name: it is
-admitted, what the old disk held counts as lost, and is rebuilt.
+		Short: "Replace a node with another node, or with a new disk",
+		Long: `Rebuilds every replica of OLD on NEW, and waits until OLD is empty. If OLD is running, its replicas are removed after
+the new ones vote; if it is down, before. If NEW already has a replica of a range, a third node gets that of OLD.
 
-  vtopctl node replace n2 n4        n4 takes over what n2 has; then: vtopctl node remove n2
-  vtopctl node replace n2 n2        the machine that now claims to be n2 is the new n2
+To admit a node that has restarted with an empty or different disk, pass its name twice. The replicas on the old disk
+then count as lost, and are rebuilt.
 
-If the old disk may have the last copy of some records, they are listed, and nothing is done without --accept-data-loss.
+  vtopctl node replace n2 n4        move the replicas of n2 to n4; then run vtopctl node remove n2
+  vtopctl node replace n2 n2        admit the new machine or disk that uses the name n2
 
-Exit codes are those of repair.`,
+If the old disk may have the last copy of some records, the command lists them and requires --accept-data-loss.
+The exit codes are the same as for vtopctl repair.`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Node, req.With = args[0], args[1]
@@ -212,10 +213,10 @@ Exit codes are those of repair.`,
 			return errors.Join(o.print(cmd, r, func(w io.Writer) { drawReplaced(w, r, req.DryRun, noWait) }), verdict)
 		},
 	}
-	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "say what would be rebuilt, and do nothing")
-	cmd.Flags().BoolVar(&noWait, "no-wait", false, "print the numbers of the jobs and return")
+	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "show what would be rebuilt, and change nothing")
+	cmd.Flags().BoolVar(&noWait, "no-wait", false, "print the repair IDs and return")
 	cmd.Flags().BoolVar(&req.AcceptDataLoss, "accept-data-loss", false,
-		"go on although the last copy of some records may be on the old disk")
+		"continue even if the old disk may have the last copy of some records")
 	patienceFlag(cmd, &patience)
 	return cmd
 }
@@ -223,9 +224,9 @@ Exit codes are those of repair.`,
 func drawReplaced(w io.Writer, r *adminapi.ReplaceResult, dryRun, noWait bool) {
 	switch {
 	case r.Admitted && dryRun:
-		fmt.Fprintf(w, "the node that waits for the name %s would have it\n", r.With)
+		fmt.Fprintf(w, "the waiting node would be admitted as %s\n", r.With)
 	case r.Admitted:
-		fmt.Fprintf(w, "the node that waited for the name %s has it\n", r.With)
+		fmt.Fprintf(w, "the waiting node was admitted as %s\n", r.With)
 	}
 	for _, c := range r.LastCopies {
 		fmt.Fprintf(w, "%s lost its last copy, offsets [%d, %d): start %s with its old disk, or with an empty range: see "+
@@ -233,7 +234,7 @@ func drawReplaced(w io.Writer, r *adminapi.ReplaceResult, dryRun, noWait bool) {
 	}
 	switch {
 	case len(r.Repairs) == 0 && r.Admitted:
-		fmt.Fprintf(w, "it has no replica with records to copy; leaders give it what is empty\n")
+		fmt.Fprintf(w, "no records need to be copied; the leaders will recreate its empty replicas\n")
 	case len(r.Repairs) == 0:
 		fmt.Fprintf(w, "%s has no replica\n", r.Node)
 	case dryRun || noWait:
@@ -246,11 +247,11 @@ func drawReplaced(w io.Writer, r *adminapi.ReplaceResult, dryRun, noWait bool) {
 func nodeSafeToStopCommand(o *options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "safe-to-stop NODE",
-		Short: "May this node be stopped now without a range or the metadata losing its majority?",
-		Long: `Answers yes only if, without the node, every range would keep a majority of voters that live, are whole and have caught up,
-and the metadata a majority of Raft voters. What could not be found out counts as no.
+		Short: "Check whether a node can be stopped without losing a majority",
+		Long: `Checks that, without this node, every range keeps a majority of running, healthy and up-to-date voters, and Raft keeps
+its majority. If anything can't be checked, stopping the node counts as not safe.
 
-Exit code 0 safe, 1 not safe, with every reason; 2 wrong usage or no answer. For a rolling restart:
+Exit codes: 0 safe, 1 not safe (all reasons are listed), 2 usage error or no response. For a rolling restart:
 
   until vtopctl node safe-to-stop n2; do sleep 1; done`,
 		Args: cobra.ExactArgs(1),
@@ -264,7 +265,7 @@ Exit code 0 safe, 1 not safe, with every reason; 2 wrong usage or no answer. For
 					fmt.Fprintf(w, "%s may be stopped: every range and the metadata keep their majority\n", s.Node)
 				}
 				drawReasons(w, s.Node+" must not be stopped now:", s.Reasons)
-				drawReasons(w, "could not be found out:", s.Unknown)
+				drawReasons(w, "could not be checked:", s.Unknown)
 			})
 			if !s.Safe {
 				err = errors.Join(err, &exitError{exitFailed,

@@ -25,7 +25,7 @@ func (o *options) print(cmd *cobra.Command, v any, draw func(w io.Writer)) error
 	return nil
 }
 
-// row is one line of a table. Empty cells are shown as a dash, and what was not learned as a question mark.
+// row is one line of a table. An empty cell is shown as a dash, an unknown value as a question mark.
 type row []any
 
 func cellText(cell any) string {
@@ -42,7 +42,7 @@ func cellText(cell any) string {
 	return fmt.Sprint(cell)
 }
 
-// number shows an offset or count; what was not learned is a question mark, never 0 (I12).
+// number formats an offset or count. An unknown value is a question mark, never 0 (I12).
 func number(n int64) string {
 	if n == adminapi.Unknown {
 		return "?"
@@ -77,11 +77,11 @@ func rangeName(topic string, n int32) string { return fmt.Sprintf("%s/%d", topic
 func rangeArg(arg string) (r adminapi.RangeRequest, err error) {
 	slash := strings.LastIndexByte(arg, '/')
 	if slash < 1 {
-		return r, usagef("%q: want TOPIC/N, as orders/0", arg)
+		return r, usagef("%q: want TOPIC/N, for example orders/0", arg)
 	}
 	n, err := strconv.ParseInt(arg[slash+1:], 10, 32)
 	if err != nil || n < 0 {
-		return r, usagef("%q: want TOPIC/N with the number of a range, as orders/0", arg)
+		return r, usagef("%q: want TOPIC/N where N is a range number, for example orders/0", arg)
 	}
 	return adminapi.RangeRequest{Topic: arg[:slash], Range: int32(n)}, nil
 }

@@ -14,14 +14,14 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// progress shows how jobs get on: a bar on a terminal, lines elsewhere, nothing beside JSON.
+// progress displays the progress of repairs: as a bar on a terminal, otherwise as lines. It never mixes with JSON.
 type progress interface {
 	update(jobs []adminapi.Repair)
 	note(text string)
 	close()
 }
 
-// progress chooses by where the output goes. With -o json a terminal on standard error gets the bar.
+// progress selects the display that suits the output. With -o json, it draws the bar if standard error is a terminal.
 func (o *options) progress(cmd *cobra.Command) progress {
 	out := cmd.OutOrStdout()
 	if o.output == "json" {
@@ -47,7 +47,7 @@ func (noProgress) update([]adminapi.Repair) {}
 func (noProgress) note(string)              {}
 func (noProgress) close()                   {}
 
-// linesEvery is the pause between two lines of a job that only moves bytes.
+// linesEvery is the minimum interval between lines for a job in which only the byte count changes.
 const linesEvery = 5 * time.Second
 
 type shownLine struct {
@@ -56,7 +56,7 @@ type shownLine struct {
 	at   time.Time
 }
 
-// progressLines writes a line when something is new: at once for a step or a reason, now and then for bytes.
+// progressLines prints a line immediately when a job's step or reason changes, and periodically while it copies data.
 type progressLines struct {
 	out   io.Writer
 	shown map[uint64]shownLine
@@ -66,7 +66,7 @@ func (l *progressLines) update(jobs []adminapi.Repair) {
 	for i := range jobs {
 		j := &jobs[i]
 		if ended(j) {
-			continue // the end is told with what was read back
+			continue // drawEnded prints the result
 		}
 		was := l.shown[j.ID]
 		what := j.Step + "\x00" + j.Waiting + "\x00" + j.LastError
@@ -74,15 +74,15 @@ func (l *progressLines) update(jobs []adminapi.Repair) {
 			continue
 		}
 		l.shown[j.ID] = shownLine{what: what, done: j.BytesDone, at: time.Now()}
-		fmt.Fprintf(l.out, "%s on %s: %s\n", j.Range, j.Destination, getsOn(j))
+		fmt.Fprintf(l.out, "%s on %s: %s\n", j.Range, j.Destination, progressText(j))
 	}
 }
 
 func (l *progressLines) note(text string) { fmt.Fprintln(l.out, text) }
 func (l *progressLines) close()           {}
 
-// getsOn says how one job gets on, and why if it does not.
-func getsOn(j *adminapi.Repair) string {
+// progressText describes the progress of a job, or why it is waiting.
+func progressText(j *adminapi.Repair) string {
 	parts := []string{fmt.Sprintf("%s (repair %d)", j.Step, j.ID)}
 	if j.BytesTotal > 0 {
 		parts = append(parts, fmt.Sprintf("%s of %s", size(j.BytesDone), size(j.BytesTotal)))
@@ -103,7 +103,7 @@ func getsOn(j *adminapi.Repair) string {
 	return strings.Join(parts, ", ")
 }
 
-// bar is one bar for all jobs together, with a word about the one that moves.
+// bar is one progress bar for all jobs, labelled with an active job.
 type bar struct {
 	out io.Writer
 	bar *progressbar.ProgressBar
@@ -124,15 +124,14 @@ func (b *bar) update(jobs []adminapi.Repair) {
 	if at < 0 {
 		return
 	}
-	text := jobs[at].Range + " on " + jobs[at].Destination + ": " + getsOn(&jobs[at])
+	text := jobs[at].Range + " on " + jobs[at].Destination + ": " + progressText(&jobs[at])
 	if len(jobs) > 1 {
 		text = fmt.Sprintf("%d of %d done, %s", len(jobs)-open, len(jobs), text)
 	}
 	b.draw(text, done, total)
 }
 
-// draw keeps the bar one byte longer than there is to copy: it is full when the replica votes, not when its last byte
-// is there.
+// draw adds one byte to the total, so that the bar is not full until the replica votes.
 func (b *bar) draw(text string, done, total int64) {
 	if total++; b.bar == nil {
 		b.bar = progressbar.NewOptions64(total, progressbar.OptionSetWriter(b.out), progressbar.OptionSetWidth(24),
@@ -141,7 +140,7 @@ func (b *bar) draw(text string, done, total int64) {
 	} else if total != b.bar.GetMax64() {
 		b.bar.ChangeMax64(total)
 	}
-	_ = b.bar.Set64(min(done, total-1)) // a bar that cannot be drawn stops no repair
+	_ = b.bar.Set64(min(done, total-1)) // a display error must not interrupt the wait
 	b.bar.Describe(text)
 }
 

@@ -22,7 +22,7 @@ func TestBar_IsFullOnlyWhenTheReplicaVotes(t *testing.T) {
 	if !strings.Contains(out.String(), "catching-up") || strings.Contains(out.String(), "100%") || b.bar.IsFinished() {
 		t.Errorf("copied but not voting shows as %q", out.String())
 	}
-	// Case: a rate that goes back, as after a transfer that began again, is drawn, too.
+	// Case: progress that decreases, as after a restarted transfer, is drawn too.
 	j.Step, j.BytesDone, j.BytesTotal = adminapi.StepTransferring, 10, 400
 	b.update([]adminapi.Repair{j})
 	b.close()

@@ -10,38 +10,40 @@ import (
 )
 
 func rangeCommand(o *options) *cobra.Command {
-	cmd := &cobra.Command{Use: "range", Short: "The way out for a range that lost its majority"}
+	cmd := &cobra.Command{Use: "range", Short: "Recover a range that has lost its majority"}
 	cmd.AddCommand(rangeRecoverCommand(o))
 	return cmd
 }
+
+const rangeRecoverHelp = `Makes one replica the only voter of a range that has permanently lost its majority. Records that this replica lacks are
+lost, even if they were acknowledged. The command lists their offsets first, and stores them in the range's history.
+
+If you can bring the other replicas back, do that instead: a range loses nothing while it waits.
+
+  vtopctl range recover orders/0 --from n3 --dry-run             show what would be lost
+  vtopctl range recover orders/0 --from n3 --accept-data-loss    recover
+  vtopctl range recover orders/0 --from n3 --empty --dry-run     if no replica is left: continue with an empty one
+
+After you have seen the plan, type the range's name to confirm it. Without a terminal, pass --confirm TOPIC/N. If the
+range has changed since the plan was made, the recovery is refused.
+
+Exit codes: 0 recovered (with --dry-run: plan shown), 2 usage error, not confirmed or no response, 3 refused.`
 
 func rangeRecoverCommand(o *options) *cobra.Command {
 	var req adminapi.RecoverRequest
 	var confirm string
 	cmd := &cobra.Command{
 		Use:   "recover TOPIC/N --from NODE --accept-data-loss",
-		Short: "Go on from one replica, when a majority of the voters is gone for good",
-		Long: `Makes one replica the only voter of a range whose majority will never come back. Records that it does not have are lost
-for ever, acknowledged or not; which offsets those are is listed first and recorded in the range's history.
-
-While there is hope for the others, bring them back instead: a range that waits has lost nothing.
-
-  vtopctl range recover orders/0 --from n3 --dry-run             what would be lost; changes nothing
-  vtopctl range recover orders/0 --from n3 --accept-data-loss    do it
-  vtopctl range recover orders/0 --from n3 --empty --dry-run     when no replica is left at all: start again with an empty one
-
-The name of the range has to be typed again, after the plan is shown; --confirm TOPIC/N answers in advance, and is
-needed where there is no terminal. What is carried out is the plan that was shown: if the range has changed since, it is refused.
-
-Exit code 0 done (or, with --dry-run, the plan could be made), 2 wrong usage, not confirmed, or no answer, 3 refused.`,
-		Args: cobra.ExactArgs(1),
+		Short: "Continue from one replica after permanently losing a majority of the voters",
+		Long:  rangeRecoverHelp,
+		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := rangeArg(args[0])
 			if err != nil {
 				return err
 			}
 			if !req.DryRun && !req.AcceptDataLoss {
-				return usagef("records would be lost for ever: look at it with --dry-run first, then say --accept-data-loss")
+				return usagef("a recovery can lose records permanently: check with --dry-run first, then add --accept-data-loss")
 			}
 			if confirm != "" && confirm != args[0] {
 				return usagef("--confirm %s is not %s: nothing was changed", confirm, args[0])
@@ -74,12 +76,13 @@ Exit code 0 done (or, with --dry-run, the plan could be made), 2 wrong usage, no
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&req.From, "from", "", "node whose replica is to be the only one: the one that has most")
-	f.BoolVar(&req.AcceptDataLoss, "accept-data-loss", false, "records that this replica does not have are lost for ever")
+	f.StringVar(&req.From, "from", "", "node whose replica to keep; choose the one with the most records")
+	f.BoolVar(&req.AcceptDataLoss, "accept-data-loss", false,
+		"accept the permanent loss of records that this replica lacks")
 	f.BoolVar(&req.Empty, "empty", false,
 		"no replica is left: give up every record, and continue with an empty replica on --from")
 	f.BoolVar(&req.DryRun, "dry-run", false, "list what would be lost, and change nothing")
-	f.StringVar(&confirm, "confirm", "", "the name of the range, in place of typing it")
+	f.StringVar(&confirm, "confirm", "", "name of the range; skips the confirmation prompt")
 	if err := cmd.MarkFlagRequired("from"); err != nil {
 		panic(err)
 	}
@@ -96,27 +99,28 @@ func confirmRecovery(cmd *cobra.Command, name string) error {
 
 func drawRecover(w io.Writer, p *adminapi.RecoverPlan) {
 	if p.Applied {
-		fmt.Fprintf(w, "%s goes on from the replica of %s alone, from epoch %d on\n", p.Range, p.From, p.Epoch)
+		fmt.Fprintf(w, "%s now uses only the replica on %s, starting with epoch %d\n", p.Range, p.From, p.Epoch)
 	} else {
-		fmt.Fprintf(w, "%s would go on from the replica of %s alone\n", p.Range, p.From)
+		fmt.Fprintf(w, "%s would use only the replica on %s\n", p.Range, p.From)
 	}
-	fmt.Fprintf(w, "  it has [%s, %s); everything below %s was promised\n", number(p.LogStart), number(p.KeepEnd),
+	fmt.Fprintf(w, "  it has offsets [%s, %s); all offsets below %s were committed\n",
+		number(p.LogStart), number(p.KeepEnd),
 		number(p.Floor))
 	for _, l := range p.Lost {
-		what := "may have been acknowledged; nobody is left who knows"
+		what := "may have been acknowledged; the remaining nodes don't know"
 		if l.Promised {
-			what = "acknowledged, and promised for ever"
+			what = "acknowledged and committed"
 		}
 		fmt.Fprintf(w, "  lost: [%s, %s), %s\n", number(l.From), number(l.To), what)
 	}
 	if len(p.Lost) == 0 {
-		fmt.Fprintln(w, "  lost: nothing that is known of")
+		fmt.Fprintln(w, "  lost: no known records")
 	}
 	table(w, "VOTER REPLICA ALIVE STATE LOG-END REASON", p.Voters, func(v adminapi.RecoverVoter) row {
 		return row{v.Node, v.ReplicaID, v.Alive, v.State, v.LogEnd, v.Reason}
 	})
-	drawReasons(w, "beware:", p.Warnings)
+	drawReasons(w, "warnings:", p.Warnings)
 	if p.Applied {
-		fmt.Fprintf(w, "give it its copies back: vtopctl repair %s --node NODE\n", p.Range)
+		fmt.Fprintf(w, "to add replicas again: vtopctl repair %s --node NODE\n", p.Range)
 	}
 }

@@ -33,22 +33,22 @@ func (r *byteRate) Set(text string) error {
 	}
 	v, err := humanize.ParseBytes(bare)
 	if err != nil || v > math.MaxInt64 {
-		return usagef("%q is no rate: want bytes a second, as 50MB/s or 50MiB/s", text)
+		return usagef("invalid rate %q: want bytes per second, such as 50MB/s or 50MiB/s", text)
 	}
 	if v == 0 {
-		return usagef("%q would move nothing: leave the flag out for the default budget, which yields to clients", text)
+		return usagef("rate %q is zero: omit the flag to use the default budget, which adapts to client load", text)
 	}
 	if v < minRate {
-		return usagef("%q is too slow to get anywhere: want %s/s or more", text, size(minRate))
+		return usagef("rate %q is too low: want %s/s or more", text, size(minRate))
 	}
 	*r = byteRate(v)
 	return nil
 }
 
-// minRate brings a chunk of a segment in about a quarter of a minute.
+// minRate copies one chunk of a segment in about 15 seconds.
 const minRate = 64 << 10
 
-// size shows bytes; what is not known is a question mark.
+// size formats a byte count. An unknown value is a question mark.
 func size(n int64) string {
 	if n < 0 {
 		return "?"
@@ -63,7 +63,7 @@ func rateText(perSecond int64) string {
 	return size(perSecond) + "/s"
 }
 
-// left shows how long something will still take; empty if nobody can tell.
+// left formats the remaining time. It returns "" if that is unknown.
 func left(ms int64) string {
 	if ms == adminapi.Unknown {
 		return ""

@@ -12,7 +12,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// repairFlags are those of `repair`.
+// repairFlags are the flags of vtopctl repair.
 type repairFlags struct {
 	node, replace string
 	all, add      bool
@@ -24,34 +24,33 @@ type repairFlags struct {
 	patience      time.Duration
 }
 
-const repairHelp = `Brings the replica of a range on a node back, whatever happened to it: missing, wiped, damaged or far behind. The
-sealed segments are copied from whole replicas, every chunk checked; what is above them comes from the leader's log;
-then the replica becomes a voter. Nothing is stopped for it, no file has to be removed by hand, and what is still good
-on the destination is not copied again.
+const repairHelp = `Rebuilds a replica that is missing, wiped, damaged or far behind. The destination node copies the sealed segments from
+healthy replicas and verifies every chunk. It then fetches newer records from the leader, and becomes a voter. You don't
+have to stop anything or delete files. Intact data on the destination is not copied again.
 
-  vtopctl repair orders/0 --node n2                      the replica on n2, where it is
-  vtopctl repair orders/0 --node n4 --replace n2         a new one on n4; that of n2 leaves when it votes
-  vtopctl repair orders/0 --node n4 --add                one replica more, on n4
-  vtopctl repair orders/0 --node n2 --seal-tail          seal first, so that more is copied and less is followed
-  vtopctl repair --node n2 --all                         every range of n2 that is not whole
-  vtopctl repair orders/0 --node n2 --dry-run            what would be copied, and from where
+  vtopctl repair orders/0 --node n2                      repair the replica on n2
+  vtopctl repair orders/0 --node n4 --replace n2         move the replica from n2 to n4
+  vtopctl repair orders/0 --node n4 --add                add a replica on n4
+  vtopctl repair orders/0 --node n2 --seal-tail          seal first, so that fewer records come from the leader
+  vtopctl repair --node n2 --all                         repair all unhealthy replicas on n2
+  vtopctl repair orders/0 --node n2 --dry-run            show what would be copied, and from where
 
-The repair is a job of the cluster: it goes on when vtopctl, the destination, the source or the leader dies. vtopctl
-waits for it and asks another node when the one it asks dies. Ctrl-C stops the waiting, never the job: see repair list,
-status, watch, cancel. The same command again joins the job that is under way; on a whole replica it does nothing.
+A repair is a job in the cluster. It survives a crash of vtopctl, the destination, a source or the leader. vtopctl waits
+for it, and switches to another node if its endpoint fails. Ctrl-C stops the waiting, never the job: use repair cancel.
+If you repeat the command, it waits for the running job. On a healthy replica it does nothing.
 
-It ends with what was read back from the destination. Exit codes:
-  0  at the floor and voting, or there was nothing to repair
-  1  ended with a measured gap, or failed, or was cancelled; the cause is named
-  2  wrong usage, or nobody could be asked
-  3  refused: fenced, not allowed, never written, or nothing to repair from
-  130  stopped waiting; the job goes on`
+The result shows the offsets that were read back from the destination. Exit codes:
+  0    the replica has all records up to the floor and votes (outcome "whole"), or needed no repair
+  1    records are still missing, or the repair failed or was cancelled; the cause is printed
+  2    usage error or no response
+  3    refused: fenced, not allowed, the range was never written, or no source is available
+  130  stopped waiting; the job continues`
 
 func repairCommand(o *options) *cobra.Command {
 	var f repairFlags
 	cmd := &cobra.Command{
 		Use:   "repair TOPIC/N --node DEST | repair --node DEST --all",
-		Short: "Bring a replica back among the voters, from any state",
+		Short: "Rebuild, move or add a replica",
 		Long:  repairHelp,
 		Args:  cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -63,37 +62,37 @@ func repairCommand(o *options) *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&f.node, "node", "", "destination: the node whose replica is to be whole")
+	flags.StringVar(&f.node, "node", "", "node to repair the replica on")
 	flags.StringVar(&f.replace, "replace", "",
-		"node whose replica leaves the range; if it is dead or lost before the new one votes, else after")
-	flags.BoolVar(&f.add, "add", false, "one replica more: the replication factor of the range rises")
-	flags.BoolVar(&f.all, "all", false, "every range of which the destination has a replica that is not whole")
-	flags.BoolVar(&f.sealTail, "seal-tail", false, "have the leader seal its tail first")
+		"node whose replica to remove: after the new replica votes, or before that if the old one is down or lost")
+	flags.BoolVar(&f.add, "add", false, "add a replica, and increase the range's replication factor")
+	flags.BoolVar(&f.all, "all", false, "repair all unhealthy replicas on the node")
+	flags.BoolVar(&f.sealTail, "seal-tail", false, "seal the leader's active segment first")
 	flags.StringSliceVar(&f.sources, "source", nil,
-		"node to copy from; several with commas, or repeated (default: every whole replica)")
+		"nodes to copy from, comma-separated or repeated (default: all healthy replicas)")
 	flags.Var(&f.maxRate, "max-rate",
-		"most bytes a second, as 50MB/s or 50MiB/s (default: a budget that yields to clients)")
-	flags.BoolVar(&f.dryRun, "dry-run", false, "say what would be done, and do nothing")
-	flags.BoolVar(&f.noWait, "no-wait", false, "print the number of the job and return")
+		"maximum copy rate, such as 50MB/s or 50MiB/s (default: adapts to client load)")
+	flags.BoolVar(&f.dryRun, "dry-run", false, "show the plan, and change nothing")
+	flags.BoolVar(&f.noWait, "no-wait", false, "print the repair ID and return")
 	patienceFlag(cmd, &f.patience)
 	cmd.AddCommand(repairListCommand(o), repairStatusCommand(o), repairCancelCommand(o), repairWatchCommand(o))
 	return cmd
 }
 
 func patienceFlag(cmd *cobra.Command, d *time.Duration) {
-	cmd.Flags().DurationVar(d, "patience", 2*time.Minute, "how long to go on asking when no node answers")
+	cmd.Flags().DurationVar(d, "patience", 2*time.Minute, "how long to keep retrying when no node responds")
 }
 
-// request reads what the repair is of.
+// request builds the request from the flags and arguments.
 func (f *repairFlags) request(args []string) (req adminapi.RepairRequest, err error) {
 	switch {
 	case f.node == "":
-		return req, usagef("say the destination: vtopctl repair TOPIC/N --node DEST")
+		return req, usagef("--node is missing: vtopctl repair TOPIC/N --node DEST")
 	case f.all && len(args) > 0:
-		return req, usagef("%s and --all: name one range, or say --all alone", args[0])
+		return req, usagef("got both %s and --all: name one range, or use only --all", args[0])
 	case !f.all && len(args) == 0:
-		return req, usagef("say which range: vtopctl repair TOPIC/N --node %s, or --all for every one that is not whole "+
-			"there", f.node)
+		return req, usagef("the range is missing: use vtopctl repair TOPIC/N --node %s, or --all for all unhealthy "+
+			"replicas on that node", f.node)
 	case f.replace == f.node:
 		return req, usagef("--replace %s: a node cannot replace itself; leave --replace out to repair the replica where "+
 			"it is", f.replace)
@@ -110,24 +109,25 @@ func (f *repairFlags) request(args []string) (req adminapi.RepairRequest, err er
 	return req, nil
 }
 
-// repair submits, waits and tells. A job that is submitted twice is one job, so any node may be asked.
+// repair submits the request, waits, and prints the result. Submitting is idempotent, so it may be retried on any
+// node.
 func (o *options) repair(cmd *cobra.Command, req adminapi.RepairRequest, wait bool, patience time.Duration) error {
 	jobs, err := ask(cmd.Context(), o, askLong, adminapi.SubmitRepairs, req)
 	if err != nil {
 		return notStarted(err)
 	}
 	if req.DryRun || !wait {
-		return o.tell(cmd, jobs, req.All, func(w io.Writer) { drawSubmitted(w, jobs, req) }, repairVerdict(jobs, true))
+		return o.printJobs(cmd, jobs, req.All, func(w io.Writer) { drawSubmitted(w, jobs, req) }, repairVerdict(jobs, true))
 	}
 	if len(jobs) == 0 {
-		return o.tell(cmd, jobs, req.All, func(w io.Writer) {
-			fmt.Fprintf(w, "nothing to repair: every replica of %s is whole\n", req.Destination)
+		return o.printJobs(cmd, jobs, req.All, func(w io.Writer) {
+			fmt.Fprintf(w, "nothing to repair: every replica of %s is healthy\n", req.Destination)
 		}, nil)
 	}
 	return o.follow(cmd, jobs, req.All, patience)
 }
 
-// follow waits for jobs and tells how they ended.
+// follow waits for jobs and prints their results.
 func (o *options) follow(cmd *cobra.Command, jobs []adminapi.Repair, many bool,
 	patience time.Duration) error {
 	o.learn(cmd.Context())
@@ -136,11 +136,11 @@ func (o *options) follow(cmd *cobra.Command, jobs []adminapi.Repair, many bool,
 	if err != nil {
 		return err
 	}
-	return o.tell(cmd, jobs, many, func(w io.Writer) { drawEnded(w, jobs) }, repairVerdict(jobs, false))
+	return o.printJobs(cmd, jobs, many, func(w io.Writer) { drawEnded(w, jobs) }, repairVerdict(jobs, false))
 }
 
-// tell prints jobs, one as an object and many as a list, and gives verdict unless printing failed.
-func (o *options) tell(cmd *cobra.Command, jobs []adminapi.Repair, many bool, draw func(io.Writer),
+// printJobs prints one job as an object, or many as a list. It returns verdict together with any output error.
+func (o *options) printJobs(cmd *cobra.Command, jobs []adminapi.Repair, many bool, draw func(io.Writer),
 	verdict error) error {
 	var v any = jobs
 	if jobs == nil {
@@ -152,7 +152,8 @@ func (o *options) tell(cmd *cobra.Command, jobs []adminapi.Repair, many bool, dr
 	return errors.Join(o.print(cmd, v, draw), verdict)
 }
 
-// notStarted gives the exit code of a submission that came back with an error: 1 is kept for repairs that ended.
+// notStarted sets the exit code for a request that failed before any work started. Code 1 is reserved for repairs
+// that ran.
 func notStarted(err error) error {
 	if hasCode(err, adminapi.CodeNotFound, adminapi.CodeNotReady, adminapi.CodeUnavailable, adminapi.CodeTimeout) {
 		return &exitError{exitUsage, err}
@@ -160,8 +161,8 @@ func notStarted(err error) error {
 	return err
 }
 
-// repairVerdict turns outcomes into the exit code: that of the worst. started says that jobs which have not ended
-// are as they should be.
+// repairVerdict returns the error of the job with the highest exit code. If started is true, unfinished jobs count as
+// successful.
 func repairVerdict(jobs []adminapi.Repair, started bool) error {
 	var worst *exitError
 	for i := range jobs {
@@ -175,7 +176,7 @@ func repairVerdict(jobs []adminapi.Repair, started bool) error {
 	return worst
 }
 
-// verdictOfJob believes the word "whole" only with the position that was read back (I12).
+// verdictOfJob accepts a successful outcome only if the offsets read back from the destination confirm it (I12).
 func verdictOfJob(j *adminapi.Repair, started bool) *exitError {
 	fail := func(code int, format string, args ...any) *exitError {
 		text := fmt.Sprintf("repair of %s on %s ", j.Range, j.Destination) + fmt.Sprintf(format, args...)
@@ -196,7 +197,7 @@ func verdictOfJob(j *adminapi.Repair, started bool) *exitError {
 		if j.Voter && j.Gap == 0 && j.Floor != adminapi.Unknown && j.LogEnd >= j.Floor {
 			return nil
 		}
-		return fail(exitFailed, "ended, but what was read back is not whole (log end %s, floor %s, gap %s, votes: %t)",
+		return fail(exitFailed, "ended, but the replica is not healthy (log end %s, floor %s, gap %s, votes: %t)",
 			number(j.LogEnd), number(j.Floor), number(j.Gap), j.Voter)
 	case adminapi.OutcomeGap:
 		return fail(exitFailed, "ended with a gap of %s offsets", number(j.Gap))
@@ -220,16 +221,17 @@ func firstOf(texts ...string) string {
 	return ""
 }
 
-// drawSubmitted shows a plan, or the numbers of the jobs.
+// drawSubmitted prints the plan, or the IDs of the jobs.
 func drawSubmitted(w io.Writer, jobs []adminapi.Repair, req adminapi.RepairRequest) {
 	if len(jobs) == 0 {
-		fmt.Fprintf(w, "nothing to repair: every replica of %s is whole\n", req.Destination)
+		fmt.Fprintf(w, "nothing to repair: every replica of %s is healthy\n", req.Destination)
 	}
 	for i := range jobs {
 		j := &jobs[i]
 		switch {
 		case j.Outcome == adminapi.OutcomeNothingToRepair:
-			fmt.Fprintf(w, "%s on %s: nothing to repair: %s\n", j.Range, j.Destination, firstOf(j.Cause, "the replica is whole"))
+			fmt.Fprintf(w, "%s on %s: nothing to repair: %s\n", j.Range, j.Destination,
+				firstOf(j.Cause, "the replica is healthy"))
 		case j.Outcome == adminapi.OutcomeRefused:
 			fmt.Fprintf(w, "%s on %s: would be refused: %s\n", j.Range, j.Destination, j.Cause)
 		case j.Outcome == adminapi.OutcomePlanned:
@@ -246,16 +248,16 @@ func drawPlan(w io.Writer, j *adminapi.Repair) {
 	if j.SealTail {
 		fmt.Fprintln(w, "  the leader would seal its tail first")
 	}
-	fmt.Fprintf(w, "  sealed end %s now; what is above it comes from the leader's log\n", number(j.SealedEnd))
+	fmt.Fprintf(w, "  sealed end %s now; later records come from the leader's log\n", number(j.SealedEnd))
 	if j.Replaces != "" {
-		fmt.Fprintf(w, "  the replica of %s would leave\n", j.Replaces)
+		fmt.Fprintf(w, "  the replica of %s would be removed\n", j.Replaces)
 	}
 	if j.Reason != "" {
 		fmt.Fprintf(w, "  %s\n", j.Reason)
 	}
 }
 
-// drawEnded shows what was read back.
+// drawEnded prints the results of finished jobs.
 func drawEnded(w io.Writer, jobs []adminapi.Repair) {
 	if len(jobs) == 1 {
 		drawOutcome(w, &jobs[0])

@@ -17,13 +17,13 @@ func repairListCommand(o *options) *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List the repairs under way, or all that are remembered",
+		Short: "List running repairs",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return show(o, cmd, adminapi.ListRepairs, adminapi.RepairsRequest{All: all}, drawJobs)
 		},
 	}
-	cmd.Flags().BoolVar(&all, "all", false, "those that have ended, too")
+	cmd.Flags().BoolVar(&all, "all", false, "include finished repairs")
 	return cmd
 }
 
@@ -41,9 +41,9 @@ func drawJobs(w io.Writer, jobs []adminapi.Repair) {
 func repairStatusCommand(o *options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status ID|TOPIC/N",
-		Short: "Show one repair: how far it is, from where, and why if it does not move",
-		Long: `Shows one repair, by its number or as the newest of a range. Every node answers the same.
-Exit code 0 if there is such a repair, whatever became of it.`,
+		Short: "Show a repair's progress and sources, or why it is waiting",
+		Long: `Shows the repair with this ID, or the newest repair of a range. You can ask any node.
+The exit code is 0 if the repair exists, whatever its outcome.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			j, err := findRepair(cmd.Context(), o, args[0])
@@ -55,14 +55,14 @@ Exit code 0 if there is such a repair, whatever became of it.`,
 	}
 }
 
-// findRepair finds a job by its number, or the newest of a range.
+// findRepair returns the job with the given ID, or the newest job of a range.
 func findRepair(ctx context.Context, o *options, arg string) (*adminapi.Repair, error) {
 	if id, err := strconv.ParseUint(arg, 10, 64); err == nil {
 		return ask(ctx, o, askTime, adminapi.GetRepair, adminapi.RepairID{ID: id})
 	}
 	r, err := rangeArg(arg)
 	if err != nil {
-		return nil, usagef("%q is no repair: want its number, or TOPIC/N", arg)
+		return nil, usagef("invalid repair %q: want a repair ID or TOPIC/N", arg)
 	}
 	jobs, err := ask(ctx, o, askTime, adminapi.ListRepairs, adminapi.RepairsRequest{All: true})
 	if err != nil {
@@ -76,7 +76,7 @@ func findRepair(ctx context.Context, o *options, arg string) (*adminapi.Repair, 
 		}
 	}
 	if newest == nil {
-		return nil, adminapi.Errorf(adminapi.CodeNotFound, "no repair of %s is remembered", name).
+		return nil, adminapi.Errorf(adminapi.CodeNotFound, "no repair of %s found", name).
 			WithHint("vtopctl repair list --all shows them")
 	}
 	return newest, nil
@@ -116,15 +116,15 @@ func drawJob(w io.Writer, j *adminapi.Repair) {
 	if j.Cause != "" {
 		line("cause", "%s", j.Cause)
 	}
-	line("since", "%s, last news %s", moment(j.CreatedAt), moment(j.UpdatedAt))
+	line("since", "%s, last update %s", moment(j.CreatedAt), moment(j.UpdatedAt))
 }
 
 func repairCancelCommand(o *options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "cancel ID|TOPIC/N...",
-		Short: "End repairs; what the range had before stays as it is",
-		Long: `Ends repairs. The voters that the range has stay as they are, and what was copied may serve the next repair.
-Exit code 0 if they are cancelled, 1 if one had ended before.`,
+		Short: "Cancel repairs",
+		Long: `Cancels repairs. The range keeps its current voters, and a later repair can reuse the data that was copied.
+Exit codes: 0 cancelled, 1 a repair had already finished.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var jobs []adminapi.Repair
@@ -142,7 +142,7 @@ Exit code 0 if they are cancelled, 1 if one had ended before.`,
 					late = &exitError{exitFailed, fmt.Errorf("repair %d had ended: %s", j.ID, firstOf(j.Outcome, j.Step))}
 				}
 			}
-			return o.tell(cmd, jobs, len(args) > 1, func(w io.Writer) {
+			return o.printJobs(cmd, jobs, len(args) > 1, func(w io.Writer) {
 				for i := range jobs {
 					fmt.Fprintf(w, "repair %d of %s on %s: %s\n", jobs[i].ID, jobs[i].Range, jobs[i].Destination,
 						firstOf(jobs[i].Outcome, jobs[i].Step))
@@ -156,9 +156,9 @@ func repairWatchCommand(o *options) *cobra.Command {
 	var patience time.Duration
 	cmd := &cobra.Command{
 		Use:   "watch [ID|TOPIC/N...]",
-		Short: "Wait for repairs, as repair itself does",
-		Long: `Waits for repairs, by default for all that are under way, and ends as repair does: with what was read back, and
-with its exit codes. Ctrl-C stops the waiting, not the repairs.`,
+		Short: "Wait for repairs to finish",
+		Long: `Waits for the given repairs, or for all running repairs. The output and exit codes are the same as for vtopctl repair.
+Ctrl-C stops the waiting, not the repairs.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var jobs []adminapi.Repair
 			if len(args) == 0 {
@@ -175,7 +175,7 @@ with its exit codes. Ctrl-C stops the waiting, not the repairs.`,
 				jobs = append(jobs, *j)
 			}
 			if len(jobs) == 0 {
-				return o.tell(cmd, jobs, true, func(w io.Writer) { fmt.Fprintln(w, "no repair is under way") }, nil)
+				return o.printJobs(cmd, jobs, true, func(w io.Writer) { fmt.Fprintln(w, "no repair is under way") }, nil)
 			}
 			return o.follow(cmd, jobs, len(args) != 1, patience)
 		},

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// watchEvery is how often jobs are looked at, watchPause the longest pause while nobody answers.
+	// watchEvery is the polling interval; watchPause is the longest backoff while no node responds.
 	watchEvery = 200 * time.Millisecond
 	watchPause = 5 * time.Second
-	// lateNode is how long a node may not know a job that another one knew: its metadata may be behind.
+	// lateNode is how long to tolerate "not found" for a known job, because the node's metadata may be behind.
 	lateNode = 15 * time.Second
 )
 
@@ -27,8 +27,8 @@ type watcher struct {
 	show     progress
 }
 
-// wait returns the jobs as they ended. The end of ctx and silence of all nodes stop the waiting alone; the error says
-// that the jobs go on.
+// wait returns the finished jobs. If ctx ends or no node responds, it returns an error that says that the jobs
+// continue.
 func (w *watcher) wait(ctx context.Context, jobs []adminapi.Repair) ([]adminapi.Repair, error) {
 	defer w.show.close()
 	pause, missing := watchEvery, map[uint64]time.Time{}
@@ -40,32 +40,32 @@ func (w *watcher) wait(ctx context.Context, jobs []adminapi.Repair) ([]adminapi.
 		}
 		select {
 		case <-ctx.Done():
-			return nil, goesOn(exitInterrupted, jobs, errors.New("stopped waiting"))
+			return nil, stillRunning(exitInterrupted, jobs, errors.New("stopped waiting"))
 		case <-time.After(pause):
 		}
-		err := w.look(ctx, jobs, missing)
+		err := w.refresh(ctx, jobs, missing)
 		switch {
 		case err == nil:
 			pause, silent = watchEvery, time.Time{}
 			continue
 		case ctx.Err() != nil:
 			continue
-		case !elsewhere(err):
+		case !retryElsewhere(err):
 			return nil, err
 		}
 		if silent.IsZero() {
 			silent = time.Now()
-			w.show.note("no node answers, asking on: " + err.Error())
+			w.show.note("no node responds, retrying: " + err.Error())
 		}
 		if time.Since(silent) > w.patience {
-			return nil, goesOn(exitUsage, jobs, fmt.Errorf("no node answered for %s: %w", w.patience, err))
+			return nil, stillRunning(exitUsage, jobs, fmt.Errorf("no node answered for %s: %w", w.patience, err))
 		}
 		pause = min(2*pause, watchPause)
 	}
 }
 
-// look brings the jobs up to date.
-func (w *watcher) look(ctx context.Context, jobs []adminapi.Repair, missing map[uint64]time.Time) error {
+// refresh updates the jobs.
+func (w *watcher) refresh(ctx context.Context, jobs []adminapi.Repair, missing map[uint64]time.Time) error {
 	known := map[uint64]adminapi.Repair{}
 	if len(jobs) > 1 {
 		active, err := ask(ctx, w.options, askTime, adminapi.ListRepairs, adminapi.RepairsRequest{All: false})
@@ -82,7 +82,7 @@ func (w *watcher) look(ctx context.Context, jobs []adminapi.Repair, missing map[
 			continue
 		}
 		if now, ok := known[j.ID]; ok {
-			*j = follows(*j, now)
+			*j = mergeSources(*j, now)
 			continue
 		}
 		now, err := ask(ctx, w.options, askTime, adminapi.GetRepair, adminapi.RepairID{ID: j.ID})
@@ -97,15 +97,15 @@ func (w *watcher) look(ctx context.Context, jobs []adminapi.Repair, missing map[
 			return err
 		default:
 			delete(missing, j.ID)
-			*j = follows(*j, *now)
+			*j = mergeSources(*j, *now)
 		}
 	}
 	return nil
 }
 
-// follows is the newer picture of a job, with every source that bytes were seen to come from: the job itself names
-// those of the moment.
-func follows(before, now adminapi.Repair) adminapi.Repair {
+// mergeSources returns the newer state of a job with all sources seen so far. The cluster reports only the current
+// sources.
+func mergeSources(before, now adminapi.Repair) adminapi.Repair {
 	for _, s := range before.Sources {
 		if !slices.Contains(now.Sources, s) {
 			now.Sources = append(now.Sources, s)
@@ -115,7 +115,7 @@ func follows(before, now adminapi.Repair) adminapi.Repair {
 	return now
 }
 
-// ended reports whether there is nothing to wait for; what has no number was never a job.
+// ended reports whether a job has finished. ID 0 means that no job was started.
 func ended(j *adminapi.Repair) bool { return j.ID == 0 || j.Ended() }
 
 func allEnded(jobs []adminapi.Repair) bool {
@@ -127,8 +127,8 @@ func allEnded(jobs []adminapi.Repair) bool {
 	return true
 }
 
-// goesOn says that the jobs do without vtopctl.
-func goesOn(code int, jobs []adminapi.Repair, err error) error {
+// stillRunning adds to err that the jobs continue, and how to watch or cancel them.
+func stillRunning(code int, jobs []adminapi.Repair, err error) error {
 	var ids []string
 	for i := range jobs {
 		if !ended(&jobs[i]) {

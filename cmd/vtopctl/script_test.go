@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"vtopctl": main})
 }
 
-// The scripts are the tool as a person meets it: what it says, and with which exit code.
+// The scripts run vtopctl as a user would, and check its output and exit codes.
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata/script",
@@ -62,7 +62,7 @@ func TestScripts(t *testing.T) {
 
 type clusterKey struct{}
 
-// json object|list NAME... wants standard output to be one JSON value that has these names.
+// json object|list NAME... checks that standard output is one JSON value with these fields.
 func cmdJSON(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 1 {
 		ts.Fatalf("usage: json object|list NAME...")
@@ -110,12 +110,12 @@ func cmdInterrupt(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// killnodes ends both nodes once somebody waits for a job.
+// killnodes stops both nodes the next time that a job is polled.
 func cmdKillNodes(ts *testscript.TestScript, _ bool, _ []string) {
 	ts.Value(clusterKey{}).(*fakeCluster).killWhenLookedAt()
 }
 
-// ready has node n1 be as it should be.
+// ready makes node n1 healthy.
 func cmdReady(ts *testscript.TestScript, _ bool, _ []string) {
 	f := ts.Value(clusterKey{}).(*fakeCluster)
 	f.mu.Lock()
@@ -163,7 +163,7 @@ func cmdExits(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// makesegment FILE writes a segment of three batches with its manifest beside it.
+// makesegment FILE writes a segment of three batches, and its manifest.
 func cmdMakeSegment(ts *testscript.TestScript, _ bool, args []string) {
 	var data []byte
 	for i := range 3 {

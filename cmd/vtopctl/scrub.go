@@ -16,12 +16,15 @@ func scrubCommand(o *options) *cobra.Command {
 	var rate byteRate
 	cmd := &cobra.Command{
 		Use:   "scrub [TOPIC[/N]]",
-		Short: "Read every sealed segment of every replica, and compare it with the catalogue",
-		Long: `Has every node read its sealed segments, every byte, and compare each with the root in the catalogue. A verdict is listed
-for each segment of each replica as it comes: ok; bad (that node heals it from a whole replica); unknown, if there was
-nothing to compare with or the node did not answer. Unknown is never ok.
+		Short: "Verify the sealed segments of all replicas",
+		Long: `Every node reads its sealed segments completely, and compares their hashes with the catalogue in the cluster's metadata.
+The command prints a result for each segment of each replica:
 
-Exit code 0 all are ok, 1 some are unknown and none is bad, 2 wrong usage or the answer broke off, 3 some are bad.`,
+  ok       the hash matches
+  bad      the segment is damaged; the node repairs it from a healthy replica
+  unknown  not verified: the catalogue has no hash for it, or the node did not respond
+
+Exit codes: 0 all are ok, 1 some are unknown and none is bad, 2 usage error or incomplete response, 3 some are bad.`,
 		Example: "  vtopctl scrub\n  vtopctl scrub orders --max-rate 50MB/s\n  vtopctl scrub orders/0 -o json",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -50,7 +53,8 @@ Exit code 0 all are ok, 1 some are unknown and none is bad, 2 wrong usage or the
 				return err
 			case sum.Bad > 0:
 				return &exitError{exitRefused,
-					fmt.Errorf("%d segments are bad: they are served to nobody, and healed from whole replicas (vtopctl heal status)",
+					fmt.Errorf("%d segments are bad: they are not served, and will be repaired from healthy replicas (vtopctl "+
+						"heal status)",
 						sum.Bad)}
 			case sum.Unknown > 0:
 				return &exitError{exitFailed, fmt.Errorf("%d segments could not be compared", sum.Unknown)}
@@ -58,11 +62,11 @@ Exit code 0 all are ok, 1 some are unknown and none is bad, 2 wrong usage or the
 			return nil
 		},
 	}
-	cmd.Flags().Var(&rate, "max-rate", "most bytes a second and node, as 50MB/s (default: the node's own pace)")
+	cmd.Flags().Var(&rate, "max-rate", "maximum read rate per node, such as 50MB/s (default: chosen by the node)")
 	return cmd
 }
 
-// scrubOut writes verdicts as they come: there may be more of them than should be held.
+// scrubOut prints results as they arrive, because there may be too many to keep in memory.
 type scrubOut struct {
 	w     io.Writer
 	json  bool
@@ -90,7 +94,8 @@ func (s *scrubOut) verdict(v adminapi.ScrubVerdict) error {
 	return err
 }
 
-// end writes the counts, or in JSON the error, so that what was written is whole JSON also when the answer broke off.
+// end prints the totals. In JSON it also prints the error and closes the document, so that the output is valid even
+// after an incomplete response.
 func (s *scrubOut) end(sum *adminapi.ScrubSummary, failed error) error {
 	if !s.json {
 		if failed != nil {

@@ -13,13 +13,13 @@ func sealCommand(o *options) *cobra.Command {
 	var epoch int32
 	cmd := &cobra.Command{
 		Use:   "seal TOPIC/N",
-		Short: "Seal the tail of a range: close it, commit it, catalogue it",
-		Long: `Has the leader of a range close its tail and seal it, so that the sealed segments, which replicas copy from one another,
-reach its log end. It returns when the sealed segment is committed and in the catalogue. Writes go on meanwhile, into
-the next tail. Sealing an empty tail succeeds with 0 records.
+		Short: "Close and seal the active segment of a range",
+		Long: `The leader closes the range's tail (its active segment) and seals it, so that repairs can copy all current records as
+sealed segments. The command returns when the segment is committed and listed in the cluster's metadata. Writes continue
+in a new segment. Sealing an empty tail succeeds with 0 records.
 
-Exit code 0 sealed; 1 not yet committed (followers are behind: nothing is lost, seal again); 2 wrong usage or no
-answer; 3 refused: the lease moved, or the range was never written.`,
+Exit codes: 0 sealed, 1 not committed yet because followers are behind (nothing is lost; try again), 2 usage error or no
+response, 3 refused: the leader changed, or the range was never written.`,
 		Example: "  vtopctl seal orders/0",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -34,6 +34,6 @@ answer; 3 refused: the lease moved, or the range was never written.`,
 				}))
 		},
 	}
-	cmd.Flags().Int32Var(&epoch, "epoch", 0, "seal only if the lease is of this epoch (0: whichever it is)")
+	cmd.Flags().Int32Var(&epoch, "epoch", 0, "seal only if the lease has this epoch (0: any epoch)")
 	return cmd
 }

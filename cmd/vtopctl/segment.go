@@ -9,7 +9,7 @@ import (
 )
 
 func segmentCommand(o *options) *cobra.Command {
-	cmd := &cobra.Command{Use: "segment", Short: "The files of a range, on a live node or offline"}
+	cmd := &cobra.Command{Use: "segment", Short: "List and verify segment files"}
 	cmd.AddCommand(segmentListCommand(o), segmentVerifyCommand(o))
 	return cmd
 }
@@ -34,6 +34,6 @@ func segmentListCommand(o *options) *cobra.Command {
 				})
 		},
 	}
-	cmd.Flags().StringVar(&node, "node", "", "node to ask (default: the holder of the lease)")
+	cmd.Flags().StringVar(&node, "node", "", "node to ask (default: the leader)")
 	return cmd
 }

@@ -39,7 +39,7 @@ func topicCreateCommand(o *options) *cobra.Command {
 	}
 	cmd.Flags().IntVar(&req.Ranges, "ranges", 0, "number of ranges (0: the cluster's default)")
 	cmd.Flags().IntVar(&req.Replicas, "replicas", 0, "replicas of each range (0: the cluster's default)")
-	cmd.Flags().StringArrayVar(&config, "config", nil, "setting NAME=VALUE under Kafka's name; may be repeated")
+	cmd.Flags().StringArrayVar(&config, "config", nil, "Kafka topic setting as NAME=VALUE; may be repeated")
 	return cmd
 }
 
@@ -83,7 +83,7 @@ func topicDescribeCommand(o *options) *cobra.Command {
 					t.ReplicationFactor, orDash(configText(t.Config)))
 				drawLeases(w, t.Leases)
 				if len(t.Changing) > 0 {
-					fmt.Fprintln(w, "\nranges whose replicas are to change:")
+					fmt.Fprintln(w, "\nranges with pending replica changes:")
 					drawChanging(w, t.Changing)
 				}
 			})

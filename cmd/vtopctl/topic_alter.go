@@ -78,7 +78,7 @@ func (o *options) configureTopic(cmd *cobra.Command, topic adminapi.TopicRequest
 	}))
 }
 
-// awaitReplicas waits until every range of a topic has the replicas that it is to have.
+// awaitReplicas waits until every range of a topic has its target replicas.
 func (o *options) awaitReplicas(
 	cmd *cobra.Command, t *adminapi.TopicDetail, replicas int, patience time.Duration,
 ) (*adminapi.TopicDetail, error) {
@@ -92,7 +92,7 @@ func (o *options) awaitReplicas(
 		}
 		select {
 		case <-ctx.Done():
-			err := fmt.Errorf("stopped waiting; the change goes on: `vtopctl topic describe %s` shows how far it is", name)
+			err := fmt.Errorf("stopped waiting; the change continues: `vtopctl topic describe %s` shows the progress", name)
 			return nil, &exitError{exitInterrupted, err}
 		case <-time.After(watchEvery):
 		}
@@ -106,10 +106,10 @@ func (o *options) awaitReplicas(
 		case err == nil:
 			t, answered = now, time.Now()
 		case ctx.Err() != nil:
-		case !elsewhere(err):
+		case !retryElsewhere(err):
 			return nil, err
 		case time.Since(answered) > patience:
-			err = fmt.Errorf("no node answered for %s; the change of %s goes on: %w", patience, name, err)
+			err = fmt.Errorf("no node answered for %s; the change of %s continues: %w", patience, name, err)
 			return nil, &exitError{exitUsage, err}
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Every command that is called with words it does not take says which ones it does.
-func TestCommands_TooManyWordsNameWhatIsWanted(t *testing.T) {
+// With too many arguments, every command prints its usage line and an example.
+func TestCommands_TooManyArgumentsShowUsage(t *testing.T) {
 	var look func(*cobra.Command)
 	checked := 0
 	look = func(cmd *cobra.Command) {

@@ -27,11 +27,12 @@ type verified struct {
 func segmentVerifyCommand(o *options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "verify PATH...",
-		Short: "Verify segment files of a node that does not run",
-		Long: `Verifies segment files, or all below a directory, without a cluster: every byte of a sealed segment against its
-manifest, every batch of others against its own checksum and the batch before it. It changes nothing. Run it on the
-files of a node that is stopped: the last segments of a running one change under it.
-Exit code 0 if all are whole, 3 if one is damaged, 2 if a path could not be looked at.`,
+		Short: "Verify the segment files of a stopped node",
+		Long: `Verifies segment files, or all segments under a directory, without a cluster and without changing them. Sealed segments
+are compared with their manifests. In other segments, each batch must have a valid checksum and continue the previous
+batch. Stop the node first, because a running node changes its newest segments.
+
+Exit codes: 0 all are intact, 2 a path could not be read, 3 a segment is damaged.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			out := []verified{}
@@ -55,7 +56,7 @@ Exit code 0 if all are whole, 3 if one is damaged, 2 if a path could not be look
 			}
 			if damaged > 0 {
 				return &exitError{exitRefused,
-					fmt.Errorf("%d of %d segments are damaged: don't copy them; let the cluster replace them from a whole replica",
+					fmt.Errorf("%d of %d segments are damaged: don't copy them; let the cluster replace them from a healthy replica",
 						damaged, len(out))}
 			}
 			return nil
