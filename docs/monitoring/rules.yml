@@ -1,0 +1,161 @@
+# Prometheus alert rules for vtop. One job is one cluster. After a change, run: promtool test rules rules_test.yml
+groups:
+  - name: vtop-availability
+    rules:
+      - alert: VtopNodeDown
+        expr: up{job=~"vtop.*"} == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Prometheus cannot scrape {{ $labels.instance }}.'
+          description: 'Check that vtopd runs there. "vtopctl status" shows what is affected.'
+
+      - alert: VtopNodeNotReady
+        expr: up{job=~"vtop.*"} == 1 unless on (job, instance) vtop_ready == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} is running but does not serve clients.'
+          description: '/readyz on its admin port returns the reason.'
+
+      - alert: VtopNoRaftLeader
+        expr: group by (job) (up{job=~"vtop.*"}) unless on (job) vtop_raft_leader == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'No reachable node is the Raft leader. Without one, all reads and writes stop.'
+          description: 'Start or reconnect a majority of the Raft voters. "vtopctl status" names them.'
+
+      - alert: VtopRangesWithoutLeader
+        expr: max by (job) (vtop_ranges_without_leader and vtop_raft_leader == 1) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Some ranges have no leader and accept no reads or writes.'
+          description: '"vtopctl status" names the ranges and the nodes to start.'
+
+      - alert: VtopFollowerMissing
+        expr: sum by (job) (vtop_ranges_follower_missing) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Some ranges have a replica that is not following its leader.'
+          description: 'Do not stop another node. "vtopctl status" shows the cause.'
+
+      - alert: VtopReplicasLost
+        expr: max by (job) (vtop_replicas_lost) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Some replicas may have lost data and are not rebuilt yet.'
+          description: '"vtopctl repair list" shows the progress.'
+
+      - alert: VtopNodePending
+        expr: max by (job) (vtop_nodes_pending) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A node started with a different data directory than the registered one.'
+          description: 'Check that its disk is mounted. "vtopctl status" names the node.'
+
+  - name: vtop-nodes
+    rules:
+      - alert: VtopDiskAlmostFull
+        expr: vtop_disk_free_bytes < 3 * vtop_disk_reserve_bytes
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The data disk of {{ $labels.instance }} is almost full.'
+          description: 'Add space, shorten retention or delete a topic.'
+
+      - alert: VtopDiskFull
+        expr: vtop_disk_free_bytes < vtop_disk_reserve_bytes or increase(vtop_batches_refused_no_space_total[5m]) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} rejects records because its data disk is full.'
+          description: 'Free some space. Writes then resume automatically.'
+
+      - alert: VtopDiskErrors
+        expr: vtop_disk_failing == 1 or increase(vtop_storage_failures_total[5m]) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Writes to the data disk of {{ $labels.instance }} fail.'
+          description: 'Check the kernel log. Replace the disk or the node.'
+
+      - alert: VtopFsyncSlow
+        expr: histogram_quantile(0.99, rate(vtop_fsync_seconds_bucket[5m])) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'More than 1% of fsyncs on {{ $labels.instance }} take over 500 ms.'
+          description: 'Look for a failing disk, or for other processes that use it.'
+
+      - alert: VtopClockDiffers
+        expr: vtop_clock_differs == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The Raft voters do not confirm the clock of {{ $labels.instance }}.'
+          description: 'Check NTP. The node deletes nothing by age until the clocks agree.'
+
+      - alert: VtopCertificateExpiring
+        expr: >-
+          vtop_tls_certificate_expiry_seconds - time() < 14 * 86400
+          or vtop_kafka_tls_certificate_expiry_seconds - time() < 14 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A certificate of {{ $labels.instance }} expires within 14 days.'
+          description: 'Replace the files. vtopd reloads them without a restart.'
+
+      - alert: VtopCertificateReloadFailing
+        expr: vtop_tls_reload_failing == 1 or vtop_kafka_tls_reload_failing == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} cannot load its new certificate files and still uses the old ones.'
+          description: 'Fix the files before the next restart. The log of vtopd has the error.'
+
+  - name: vtop-clients
+    rules:
+      - alert: VtopProduceErrors
+        expr: sum by (job, topic) (rate(vtop_topic_produce_errors_total[2m])) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Writes to topic {{ $labels.topic }} keep failing.'
+          description: 'Run "vtopctl status". If the cluster is healthy, check the logs of the producers.'
+
+      - alert: VtopConnectionsNearLimit
+        expr: vtop_kafka_connections > 0.9 * vtop_kafka_connections_limit
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} uses over 90% of its client connections.'
+          description: 'Look for a client that leaks connections, or raise --kafka-max-connections.'
+
+      - alert: VtopConsumerLag
+        expr: max by (job, group, topic) (vtop_consumer_group_lag_records) > 10000
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Group {{ $labels.group }} is over 10,000 records behind on topic {{ $labels.topic }}.'
+          description: '"vtopctl group describe" shows the lag and the consumer of each range.'
+
+      - alert: VtopConsumerGroupRebalancing
+        expr: max by (job, group) (vtop_consumer_group_state{state!~"Stable|Empty"}) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Group {{ $labels.group }} does not finish rebalancing.'
+          description: 'Look for a consumer that hangs or keeps restarting.'
+
+      - alert: VtopConsumerGroupsOmitted
+        expr: vtop_consumer_groups_omitted > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} does not export some consumer groups, so their lag raises no alert.'
+          description: 'Delete unused groups, or raise --metrics-max-group-series.'

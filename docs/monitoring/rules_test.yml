@@ -1,0 +1,339 @@
+# Run with: promtool test rules rules_test.yml
+#
+# In every test the problem lasts from minute 20 to minute 39. The alert must be silent when the problem begins, fire
+# while it lasts, and clear afterwards.
+rule_files: [rules.yml]
+evaluation_interval: 1m
+
+tests:
+  - name: VtopNodeDown
+    interval: 1m
+    input_series:
+      - series: up{job="vtop",instance="n1"}
+        values: 1x19 0x19 1x30
+    alert_rule_test:
+      - {alertname: VtopNodeDown, eval_time: 20m, exp_alerts: []}
+      - alertname: VtopNodeDown
+        eval_time: 23m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop, instance: n1}
+            exp_annotations:
+              summary: 'Prometheus cannot scrape n1.'
+              description: 'Check that vtopd runs there. "vtopctl status" shows what is affected.'
+      - {alertname: VtopNodeDown, eval_time: 50m, exp_alerts: []}
+
+  - name: VtopNodeNotReady
+    interval: 1m
+    input_series:
+      - series: vtop_ready{job="vtop",instance="n1"}
+        values: 1x19 0x19 1x30
+      - series: up{job="vtop",instance="n1"}
+        values: 1x70
+    alert_rule_test:
+      - {alertname: VtopNodeNotReady, eval_time: 20m, exp_alerts: []}
+      - alertname: VtopNodeNotReady
+        eval_time: 26m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop, instance: n1}
+            exp_annotations:
+              summary: 'n1 is running but does not serve clients.'
+              description: '/readyz on its admin port returns the reason.'
+      - {alertname: VtopNodeNotReady, eval_time: 50m, exp_alerts: []}
+
+  - name: VtopNoRaftLeader
+    interval: 1m
+    input_series:
+      - series: vtop_raft_leader{job="vtop",instance="n1"}
+        values: 1x19 stale _x19 1x30
+      - series: vtop_raft_leader{job="vtop",instance="n2"}
+        values: 0x70
+      - series: up{job="vtop",instance="n1"}
+        values: 1x19 0x19 1x30
+    alert_rule_test:
+      - {alertname: VtopNoRaftLeader, eval_time: 20m, exp_alerts: []}
+      - alertname: VtopNoRaftLeader
+        eval_time: 22m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: vtop}
+            exp_annotations:
+              summary: 'No reachable node is the Raft leader. Without one, all reads and writes stop.'
+              description: 'Start or reconnect a majority of the Raft voters. "vtopctl status" names them.'
+      - {alertname: VtopNoRaftLeader, eval_time: 50m, exp_alerts: []}
+
+  # n2 has outdated metadata. Only the view of the Raft leader counts.
+  - name: VtopRangesWithoutLeader
+    interval: 1m
+    input_series:
+      - series: vtop_ranges_without_leader{job="vtop",instance="n1"}
+        values: 0x19 3x19 0x30
+      - series: vtop_raft_leader{job="vtop",instance="n1"}
+        values: 1x70
+      - series: vtop_ranges_without_leader{job="vtop",instance="n2"}
+        values: 9x70
+    alert_rule_test:
+      - {alertname: VtopRangesWithoutLeader, eval_time: 20m, exp_alerts: []}
+      - alertname: VtopRangesWithoutLeader
+        eval_time: 22m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: vtop}
+            exp_annotations:
+              summary: 'Some ranges have no leader and accept no reads or writes.'
+              description: '"vtopctl status" names the ranges and the nodes to start.'
+      - {alertname: VtopRangesWithoutLeader, eval_time: 50m, exp_alerts: []}
+
+  - name: VtopFollowerMissing
+    interval: 1m
+    input_series:
+      - series: vtop_ranges_follower_missing{job="vtop",instance="n1"}
+        values: 0x19 3x19 0x30
+    alert_rule_test:
+      - {alertname: VtopFollowerMissing, eval_time: 20m, exp_alerts: []}
+      - alertname: VtopFollowerMissing
+        eval_time: 26m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop}
+            exp_annotations:
+              summary: 'Some ranges have a replica that is not following its leader.'
+              description: 'Do not stop another node. "vtopctl status" shows the cause.'
+      - {alertname: VtopFollowerMissing, eval_time: 50m, exp_alerts: []}
+
+  - name: VtopReplicasLost
+    interval: 1m
+    input_series:
+      - series: vtop_replicas_lost{job="vtop",instance="n1"}
+        values: 0x19 1x19 0x30
+    alert_rule_test:
+      - {alertname: VtopReplicasLost, eval_time: 20m, exp_alerts: []}
+      - alertname: VtopReplicasLost
+        eval_time: 36m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop}
+            exp_annotations:
+              summary: 'Some replicas may have lost data and are not rebuilt yet.'
+              description: '"vtopctl repair list" shows the progress.'
+      - {alertname: VtopReplicasLost, eval_time: 50m, exp_alerts: []}
+
+  - name: VtopNodePending
+    interval: 1m
+    input_series:
+      - series: vtop_nodes_pending{job="vtop",instance="n1"}
+        values: 0x19 1x19 0x30
+    alert_rule_test:
+      - {alertname: VtopNodePending, eval_time: 20m, exp_alerts: []}
+      - alertname: VtopNodePending
+        eval_time: 26m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop}
+            exp_annotations:
+              summary: 'A node started with a different data directory than the registered one.'
+              description: 'Check that its disk is mounted. "vtopctl status" names the node.'
+      - {alertname: VtopNodePending, eval_time: 50m, exp_alerts: []}
+
+  - name: VtopDiskAlmostFull
+    interval: 1m
+    input_series:
+      - series: vtop_disk_free_bytes{job="vtop",instance="n1"}
+        values: 400x19 200x19 400x30
+      - series: vtop_disk_reserve_bytes{job="vtop",instance="n1"}
+        values: 100x70
+    alert_rule_test:
+      - {alertname: VtopDiskAlmostFull, eval_time: 20m, exp_alerts: []}
+      - alertname: VtopDiskAlmostFull
+        eval_time: 26m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop, instance: n1}
+            exp_annotations:
+              summary: 'The data disk of n1 is almost full.'
+              description: 'Add space, shorten retention or delete a topic.'
+      - {alertname: VtopDiskAlmostFull, eval_time: 50m, exp_alerts: []}
+
+  - name: VtopDiskFull
+    interval: 1m
+    input_series:
+      - series: vtop_disk_free_bytes{job="vtop",instance="n1"}
+        values: 200x19 50x19 200x30
+      - series: vtop_disk_reserve_bytes{job="vtop",instance="n1"}
+        values: 100x70
+    alert_rule_test:
+      - {alertname: VtopDiskFull, eval_time: 20m, exp_alerts: []}
+      - alertname: VtopDiskFull
+        eval_time: 22m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: vtop, instance: n1}
+            exp_annotations:
+              summary: 'n1 rejects records because its data disk is full.'
+              description: 'Free some space. Writes then resume automatically.'
+      - {alertname: VtopDiskFull, eval_time: 50m, exp_alerts: []}
+
+  - name: VtopDiskErrors
+    interval: 1m
+    input_series:
+      - series: vtop_storage_failures_total{job="vtop",instance="n1"}
+        values: 0x19 1+1x19 20x30
+    alert_rule_test:
+      - {alertname: VtopDiskErrors, eval_time: 20m, exp_alerts: []}
+      - alertname: VtopDiskErrors
+        eval_time: 22m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: vtop, instance: n1}
+            exp_annotations:
+              summary: 'Writes to the data disk of n1 fail.'
+              description: 'Check the kernel log. Replace the disk or the node.'
+      - {alertname: VtopDiskErrors, eval_time: 50m, exp_alerts: []}
+
+  - name: VtopFsyncSlow
+    interval: 1m
+    input_series:
+      - series: vtop_fsync_seconds_bucket{job="vtop",instance="n1",le="0.5"}
+        values: 0+600x70
+      - series: vtop_fsync_seconds_bucket{job="vtop",instance="n1",le="1"}
+        values: 0+600x19 12100+700x19 26000+600x30
+      - series: vtop_fsync_seconds_bucket{job="vtop",instance="n1",le="+Inf"}
+        values: 0+600x19 12100+700x19 26000+600x30
+    alert_rule_test:
+      - {alertname: VtopFsyncSlow, eval_time: 20m, exp_alerts: []}
+      - alertname: VtopFsyncSlow
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop, instance: n1}
+            exp_annotations:
+              summary: 'More than 1% of fsyncs on n1 take over 500 ms.'
+              description: 'Look for a failing disk, or for other processes that use it.'
+      - {alertname: VtopFsyncSlow, eval_time: 50m, exp_alerts: []}
+
+  - name: VtopClockDiffers
+    interval: 1m
+    input_series:
+      - series: vtop_clock_differs{job="vtop",instance="n1"}
+        values: 0x19 1x19 0x30
+    alert_rule_test:
+      - {alertname: VtopClockDiffers, eval_time: 20m, exp_alerts: []}
+      - alertname: VtopClockDiffers
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop, instance: n1}
+            exp_annotations:
+              summary: 'The Raft voters do not confirm the clock of n1.'
+              description: 'Check NTP. The node deletes nothing by age until the clocks agree.'
+      - {alertname: VtopClockDiffers, eval_time: 50m, exp_alerts: []}
+
+  - name: VtopCertificateExpiring
+    interval: 1m
+    input_series:
+      - series: vtop_kafka_tls_certificate_expiry_seconds{job="vtop",instance="n1"}
+        values: 9000000x19 86400x19 9000000x30
+      - series: vtop_tls_certificate_expiry_seconds{job="vtop",instance="n1"}
+        values: 9000000x70
+    alert_rule_test:
+      - {alertname: VtopCertificateExpiring, eval_time: 20m, exp_alerts: []}
+      - alertname: VtopCertificateExpiring
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop, instance: n1}
+            exp_annotations:
+              summary: 'A certificate of n1 expires within 14 days.'
+              description: 'Replace the files. vtopd reloads them without a restart.'
+      - {alertname: VtopCertificateExpiring, eval_time: 50m, exp_alerts: []}
+
+  - name: VtopCertificateReloadFailing
+    interval: 1m
+    input_series:
+      - series: vtop_tls_reload_failing{job="vtop",instance="n1"}
+        values: 0x19 1x19 0x30
+    alert_rule_test:
+      - {alertname: VtopCertificateReloadFailing, eval_time: 20m, exp_alerts: []}
+      - alertname: VtopCertificateReloadFailing
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop, instance: n1}
+            exp_annotations:
+              summary: 'n1 cannot load its new certificate files and still uses the old ones.'
+              description: 'Fix the files before the next restart. The log of vtopd has the error.'
+      - {alertname: VtopCertificateReloadFailing, eval_time: 50m, exp_alerts: []}
+
+  - name: VtopProduceErrors
+    interval: 1m
+    input_series:
+      - series: vtop_topic_produce_errors_total{job="vtop",instance="n1",topic="orders"}
+        values: 0x19 5+5x19 100x30
+    alert_rule_test:
+      - {alertname: VtopProduceErrors, eval_time: 20m, exp_alerts: []}
+      - alertname: VtopProduceErrors
+        eval_time: 26m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: vtop, topic: orders}
+            exp_annotations:
+              summary: 'Writes to topic orders keep failing.'
+              description: 'Run "vtopctl status". If the cluster is healthy, check the logs of the producers.'
+      - {alertname: VtopProduceErrors, eval_time: 50m, exp_alerts: []}
+
+  - name: VtopConnectionsNearLimit
+    interval: 1m
+    input_series:
+      - series: vtop_kafka_connections{job="vtop",instance="n1"}
+        values: 90x19 91x19 90x30
+      - series: vtop_kafka_connections_limit{job="vtop",instance="n1"}
+        values: 100x70
+    alert_rule_test:
+      - {alertname: VtopConnectionsNearLimit, eval_time: 20m, exp_alerts: []}
+      - alertname: VtopConnectionsNearLimit
+        eval_time: 26m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop, instance: n1}
+            exp_annotations:
+              summary: 'n1 uses over 90% of its client connections.'
+              description: 'Look for a client that leaks connections, or raise --kafka-max-connections.'
+      - {alertname: VtopConnectionsNearLimit, eval_time: 50m, exp_alerts: []}
+
+  # The coordinator moves from n1 to n2 in minute 25. That must not restart the 10 minutes.
+  - name: VtopConsumerLag
+    interval: 1m
+    input_series:
+      - series: vtop_consumer_group_lag_records{job="vtop",instance="n1",group="billing",topic="orders"}
+        values: 10000x19 10001x5 stale
+      - series: vtop_consumer_group_lag_records{job="vtop",instance="n2",group="billing",topic="orders"}
+        values: _x25 10001x14 0x30
+    alert_rule_test:
+      - {alertname: VtopConsumerLag, eval_time: 20m, exp_alerts: []}
+      - alertname: VtopConsumerLag
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop, group: billing, topic: orders}
+            exp_annotations:
+              summary: 'Group billing is over 10,000 records behind on topic orders.'
+              description: '"vtopctl group describe" shows the lag and the consumer of each range.'
+      - {alertname: VtopConsumerLag, eval_time: 50m, exp_alerts: []}
+
+  - name: VtopConsumerGroupRebalancing
+    interval: 1m
+    input_series:
+      - series: vtop_consumer_group_state{job="vtop",instance="n1",group="billing",state="Stable"}
+        values: 1x19 stale _x19 1x30
+      - series: vtop_consumer_group_state{job="vtop",instance="n1",group="billing",state="Reconciling"}
+        values: _x20 1x19 stale
+    alert_rule_test:
+      - {alertname: VtopConsumerGroupRebalancing, eval_time: 20m, exp_alerts: []}
+      - alertname: VtopConsumerGroupRebalancing
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop, group: billing}
+            exp_annotations:
+              summary: 'Group billing does not finish rebalancing.'
+              description: 'Look for a consumer that hangs or keeps restarting.'
+      - {alertname: VtopConsumerGroupRebalancing, eval_time: 50m, exp_alerts: []}
+
+  - name: VtopConsumerGroupsOmitted
+    interval: 1m
+    input_series:
+      - series: vtop_consumer_groups_omitted{job="vtop",instance="n1"}
+        values: 0x19 2x19 0x30
+    alert_rule_test:
+      - {alertname: VtopConsumerGroupsOmitted, eval_time: 20m, exp_alerts: []}
+      - alertname: VtopConsumerGroupsOmitted
+        eval_time: 36m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop, instance: n1}
+            exp_annotations:
+              summary: 'n1 does not export some consumer groups, so their lag raises no alert.'
+              description: 'Delete unused groups, or raise --metrics-max-group-series.'
+      - {alertname: VtopConsumerGroupsOmitted, eval_time: 50m, exp_alerts: []}
