@@ -42,6 +42,8 @@ type kind struct {
 	name string
 	// about says it in half a line.
 	about string
+	// noun and verb describe the faults in the verdict, as in "6 leaders killed".
+	noun, verb string
 	// takesNode: a node does the fault to itself, so it must have been started for that, and must be safe to stop.
 	takesNode bool
 	// aim chooses the target of the n-th fault, from 0, in addition to those already chosen.
@@ -53,18 +55,26 @@ type kind struct {
 }
 
 var kinds = []kind{
-	{name: "leader-transfer", about: "move leases from node to node", aim: aimTransfer, inject: transfer,
-		over: transferred},
-	{name: "leader-kill", about: "kill the node that leads a range (SIGKILL)", takesNode: true,
-		aim: aimLeader("kill -9 of %s, which leads range %d"), inject: onNode(adminapi.DrillKill), over: returned},
-	{name: "leader-pause", about: "stop the node that leads a range for a while (SIGSTOP)", takesNode: true,
-		aim: aimLeader("pause of %s, which leads range %d"), inject: onNode(adminapi.DrillPause), over: awake},
-	{name: "node-restart", about: "restart one node after the other (SIGTERM)", takesNode: true, aim: aimNode,
-		inject: onNode(adminapi.DrillRestart), over: returned},
-	{name: "repair", about: "rebuild replicas on another node, with segments copied", aim: aimRepair, inject: submit,
-		over: repaired},
-	{name: "wipe-replica", about: "take the files of a replica away, kill its node", takesNode: true, aim: aimFollower,
-		inject: onNode(adminapi.DrillWipe), over: rebuilt},
+	{name: "leader-transfer", noun: "lease", verb: "transferred",
+		about: "move leases from node to node",
+		aim:   aimTransfer, inject: transfer, over: transferred},
+	{name: "leader-kill", noun: "leader", verb: "killed",
+		about:     "kill the node that leads a range (SIGKILL)",
+		takesNode: true, aim: aimLeader("kill -9 of %s, which leads range %d"), inject: onNode(adminapi.DrillKill),
+		over: returned},
+	{name: "leader-pause", noun: "leader", verb: "paused",
+		about:     "stop the node that leads a range for a while (SIGSTOP)",
+		takesNode: true, aim: aimLeader("pause of %s, which leads range %d"), inject: onNode(adminapi.DrillPause),
+		over: awake},
+	{name: "node-restart", noun: "node", verb: "restarted",
+		about:     "restart one node after the other (SIGTERM)",
+		takesNode: true, aim: aimNode, inject: onNode(adminapi.DrillRestart), over: returned},
+	{name: "repair", noun: "replica", verb: "rebuilt",
+		about: "rebuild replicas on another node, with segments copied",
+		aim:   aimRepair, inject: submit, over: repaired},
+	{name: "wipe-replica", noun: "replica", verb: "wiped",
+		about:     "take the files of a replica away, kill its node",
+		takesNode: true, aim: aimFollower, inject: onNode(adminapi.DrillWipe), over: rebuilt},
 }
 
 // Kinds are the drills there are.

@@ -54,6 +54,7 @@ func (r *runner) round(timed, ctx context.Context, n int) (injected int, healed 
 		cancel()
 		if err != nil {
 			// It may have happened although the answer got lost: it is healed like any other.
+			b.Unconfirmed = true
 			r.note("fault %d (%s) was answered with: %v", b.N, t.what, err)
 		}
 		r.report.Faults = append(r.report.Faults, b)

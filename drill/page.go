@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -14,211 +15,209 @@ import (
 var pageText string
 
 var pageTemplate = template.Must(template.New("page").
-	Funcs(template.FuncMap{"span": span, "float": float, "dash": dash}).Parse(pageText))
+	Funcs(template.FuncMap{"span": span, "float": float, "plural": plural, "thousands": thousands}).Parse(pageText))
 
-// Sizes of the timeline, in the units of its SVG.
 const (
-	pageWidth  = 1000
-	pageLeft   = 70
-	pageRight  = 10
-	rowHeight  = 22
-	rowGap     = 4
-	plotHeight = 150
-	plotGap    = 34
+	// nodeColours is the number of node colours in page.html.
+	nodeColours = 8
+	// These limits keep labels from overlapping on a phone. The gaps are percentages of a chart.
+	maxTicks       = 7
+	faultNumberGap = 3.5 // per digit
+	lineLabelGap   = 14
 )
 
-// page is what the template draws.
+// page is the input of the template. All positions are percentages of a chart, measured from its top left corner. The
+// charts therefore stretch to any width while their labels keep their size.
 type page struct {
 	*Report
-	VerdictText   string
-	OK            bool
-	When          string
-	Width, Height int
-	Left, Right   int
-	Rows          []pageRow
-	Bars          []pageBar
-	Marks         []pageMark
-	Ticks         []pageTick
-	Nodes         []pageNode
-	Latency, Rate pagePlot
-	AxisY, MarkH  int
+	Rows  []pageRow
+	Marks []pageMark
+	Ticks []pageLabel
+	Nodes []pageNode
+	Plots []pagePlot
+
+	lengthMS int64 // of the time axis
 }
 
-type pageRow struct {
-	Y    int
-	Text string
-}
+// pageRow shows the leaders of one range.
+type pageRow []pageBar
 
 type pageBar struct {
-	X, W        float64
-	Y, H        int
-	Class, Text string
-	Tip         string
+	X, W float64
+	Node pageNode
+	Tip  string
 }
 
+// pageMark shows a fault and the pause that it caused.
 type pageMark struct {
-	X, DownX, DownW float64
-	N               int
-	Tip             string
+	X, PauseX, PauseW float64
+	// N is 0 if there is no room for the number of the fault.
+	N   int
+	Tip string
 }
 
-type pageTick struct {
-	X    float64
+type pageLabel struct {
+	At   float64
 	Text string
 }
 
 type pageNode struct{ Name, Class string }
 
 type pagePlot struct {
-	Y, H   int
-	Title  string
-	Lines  []pageLine
-	Grid   []pageGrid
-	Bottom int
+	Title, Caption string
+	Lines          []pageLine
+	Grid           []pageLabel
 }
 
-type pageLine struct{ Class, Points string }
-
-type pageGrid struct {
-	Y    float64
-	Text string
+type pageLine struct {
+	Name string
+	// Parts are the points of each unbroken part of the line.
+	Parts  []string
+	LabelY float64
 }
 
-// HTML writes the report as one page that needs nothing else: no script, no font, no other file.
+// HTML writes the report as one self-contained page, without scripts, fonts or other files.
 func (r *Report) HTML(w io.Writer) error {
 	return pageTemplate.Execute(w, r.page())
 }
 
 func (r *Report) page() *page {
-	p := &page{
-		Report: r, VerdictText: r.Verdict(), OK: r.Held(), When: r.Started.UTC().Format("2006-01-02 15:04:05 MST"),
-		Width: pageWidth, Left: pageLeft, Right: pageWidth - pageRight,
-	}
-	total := r.total()
-	x := func(ms int64) float64 {
-		return round1(pageLeft + float64(ms)/float64(total)*(pageWidth-pageLeft-pageRight))
-	}
-	y := p.drawLeases(x)
-	p.drawLatency(y+plotGap, x)
-	p.drawRate(p.Latency.Bottom+plotGap, x)
-	p.AxisY = p.Rate.Bottom
-	p.MarkH, p.Height = p.AxisY-14, p.AxisY+30
-	for _, b := range r.Faults {
-		m := pageMark{X: x(b.AtMS), N: b.N,
-			Tip: fmt.Sprintf("fault %d at %s: %s; no acknowledgement for %s", b.N, span(b.AtMS), b.What, span(b.DownMS))}
-		if b.DownMS > 0 {
-			m.DownX = x(b.DownFromMS)
-			m.DownW = max(round1(x(b.DownFromMS+b.DownMS)-m.DownX), 1)
-		}
-		p.Marks = append(p.Marks, m)
-	}
-	step := tickStep(total)
-	for ms := int64(0); ms <= total; ms += step {
-		p.Ticks = append(p.Ticks, pageTick{X: x(ms), Text: span(ms)})
+	p := &page{Report: r, lengthMS: max(r.TookMS, 1000)}
+	p.drawLeaders()
+	p.drawFaults()
+	p.Plots = []pagePlot{p.throughput(), p.latency()}
+	for ms, step := int64(0), tickStep(p.lengthMS); ms <= p.lengthMS; ms += step {
+		p.Ticks = append(p.Ticks, pageLabel{p.x(ms), tickText(ms)})
 	}
 	return p
 }
 
-// total is the length of the timeline in milliseconds.
-func (r *Report) total() int64 {
-	total := max(r.TookMS, int64(len(r.Seconds))*1000, 1000)
-	for _, s := range r.Leases {
-		total = max(total, s.ToMS)
-	}
-	return total
-}
+func (p *page) x(ms int64) float64 { return round2(100 * float64(ms) / float64(p.lengthMS)) }
 
-// tickStep gives about ten ticks.
-func tickStep(total int64) int64 {
-	for _, step := range []int64{1000, 2000, 5000, 10_000, 30_000, 60_000, 300_000, 600_000, 1_800_000} {
-		if total/step <= 12 {
-			return step
+// tickStep returns the smallest round step that puts at most maxTicks labels on the time axis.
+func tickStep(lengthMS int64) int64 {
+	for _, seconds := range []int64{1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1800} {
+		if lengthMS/(seconds*1000) < maxTicks {
+			return seconds * 1000
 		}
 	}
-	return total/10 + 1
+	const hour = 3_600_000
+	return (lengthMS/maxTicks/hour + 1) * hour
 }
 
-// nodeClasses is how many colours the page has.
-const nodeClasses = 8
-
-// drawLeases draws a row for each range and returns where they end.
-func (p *page) drawLeases(x func(int64) float64) int {
-	for _, s := range p.Report.Leases {
-		if !slices.ContainsFunc(p.Nodes, func(n pageNode) bool { return n.Name == s.Node }) {
-			p.Nodes = append(p.Nodes, pageNode{Name: s.Node})
-		}
+func tickText(ms int64) string {
+	if ms > 0 && ms%60_000 == 0 {
+		return fmt.Sprintf("%dm", ms/60_000)
 	}
-	slices.SortFunc(p.Nodes, func(a, b pageNode) int { return strings.Compare(a.Name, b.Name) })
-	class := map[string]string{}
-	for i := range p.Nodes {
-		p.Nodes[i].Class = fmt.Sprintf("n%d", i%nodeClasses)
-		class[p.Nodes[i].Name] = p.Nodes[i].Class
-	}
-	top := func(r int32) int { return 24 + int(r)*(rowHeight+rowGap) }
-	for r := range p.Ranges {
-		p.Rows = append(p.Rows, pageRow{Y: top(int32(r)) + 15, Text: fmt.Sprintf("range %d", r)})
-	}
-	for _, s := range p.Report.Leases {
-		b := pageBar{X: x(s.FromMS), Y: top(s.Range), H: rowHeight, Class: class[s.Node]}
-		b.W = max(round1(x(s.ToMS)-b.X), 1)
-		if b.W > 40 {
-			b.Text = fmt.Sprintf("%s · %d", s.Node, s.Epoch)
-		}
-		b.Tip = fmt.Sprintf("range %d: %s under epoch %d, %s to %s", s.Range, s.Node, s.Epoch, span(s.FromMS), span(s.ToMS))
-		p.Bars = append(p.Bars, b)
-	}
-	return top(int32(p.Ranges))
+	return fmt.Sprintf("%ds", ms/1000)
 }
 
-// drawLatency draws p50 and p99 on a logarithmic scale from 1 ms.
-func (p *page) drawLatency(y int, x func(int64) float64) {
-	most := 10.0
+func (p *page) drawLeaders() {
+	var names []string
+	for _, s := range p.Leases {
+		names = append(names, s.Node)
+	}
+	slices.Sort(names)
+	names = slices.Compact(names)
+	for i, name := range names {
+		p.Nodes = append(p.Nodes, pageNode{name, fmt.Sprintf("n%d", i%nodeColours)})
+	}
+	p.Rows = make([]pageRow, p.Ranges)
+	for _, s := range p.Leases {
+		if int(s.Range) >= p.Ranges {
+			continue // the range was added during the drill, so the drill did not write to it
+		}
+		p.Rows[s.Range] = append(p.Rows[s.Range], pageBar{
+			X: p.x(s.FromMS), W: p.x(s.ToMS - s.FromMS), Node: p.Nodes[slices.Index(names, s.Node)],
+			Tip: fmt.Sprintf("%s led range %d in epoch %d, from %s to %s", s.Node, s.Range, s.Epoch, span(s.FromMS),
+				span(s.ToMS)),
+		})
+	}
+}
+
+func (p *page) drawFaults() {
+	nextNumberX := 0.0
+	for _, f := range p.Faults {
+		m := pageMark{X: p.x(f.AtMS), PauseX: p.x(f.DownFromMS), PauseW: p.x(f.DownMS),
+			Tip: fmt.Sprintf("fault %d at %s: %s; pause %s", f.N, span(f.AtMS), f.What, span(f.DownMS))}
+		if f.DownMS < 0 { // the pause did not end
+			m.PauseW = round2(100 - m.PauseX)
+		}
+		if m.X >= nextNumberX {
+			m.N, nextNumberX = f.N, m.X+faultNumberGap*float64(len(strconv.Itoa(len(p.Faults))))
+		}
+		p.Marks = append(p.Marks, m)
+	}
+}
+
+func (p *page) throughput() pagePlot {
+	highest := 10.0
 	for _, s := range p.Seconds {
-		most = max(most, s.P99MS)
+		highest = max(highest, float64(s.Acked))
 	}
-	decades := math.Ceil(math.Log10(most))
-	p.Latency = pagePlot{Y: y, H: plotHeight, Bottom: y + plotHeight,
-		Title: "latency of acknowledgements, p50 and p99 of each second (logarithmic)"}
-	scale := func(ms float64) float64 {
-		return round1(float64(p.Latency.Bottom) - math.Log10(max(ms, 1))/decades*plotHeight)
+	unit := math.Pow(10, math.Floor(math.Log10(highest)))
+	top := math.Ceil(highest/unit) * unit
+	y := func(n float64) float64 { return round2(100 - 100*n/top) }
+	plot := pagePlot{Title: "Throughput",
+		Caption: "Records acknowledged per second. After a pause, the producer catches up."}
+	for _, n := range []float64{0, top / 2, top} {
+		plot.Grid = append(plot.Grid, pageLabel{y(n), thousands(int64(n))})
 	}
+	plot.Lines = []pageLine{p.line("acked", func(s Second) (float64, bool) { return y(float64(s.Acked)), true })}
+	return plot
+}
+
+// latency plots p50 and p99 on a logarithmic scale that starts at 1 ms.
+func (p *page) latency() pagePlot {
+	highest := 10.0
+	for _, s := range p.Seconds {
+		highest = max(highest, s.P99MS)
+	}
+	decades := math.Ceil(math.Log10(highest))
+	y := func(ms float64) float64 { return round2(100 - 100*math.Log10(max(ms, 1))/decades) }
+	plot := pagePlot{Title: "Latency",
+		Caption: "From send to acknowledgement: median (p50) and 99th percentile (p99) per second, on a log scale."}
 	for d := 0.0; d <= decades; d++ {
 		ms := math.Pow(10, d)
-		p.Latency.Grid = append(p.Latency.Grid, pageGrid{Y: scale(ms), Text: span(int64(ms))})
+		plot.Grid = append(plot.Grid, pageLabel{y(ms), span(int64(ms))})
 	}
-	p.Latency.Lines = []pageLine{
-		{"p99", p.line(x, func(s Second) (float64, bool) { return scale(s.P99MS), s.Acked > 0 })},
-		{"p50", p.line(x, func(s Second) (float64, bool) { return scale(s.P50MS), s.Acked > 0 })},
-	}
+	p99 := p.line("p99", func(s Second) (float64, bool) { return y(s.P99MS), s.Acked > 0 })
+	p50 := p.line("p50", func(s Second) (float64, bool) { return y(s.P50MS), s.Acked > 0 })
+	p50.LabelY = max(p50.LabelY, lineLabelGap)
+	p99.LabelY = round2(min(p99.LabelY, p50.LabelY-lineLabelGap))
+	plot.Lines = []pageLine{p99, p50}
+	return plot
 }
 
-func (p *page) drawRate(y int, x func(int64) float64) {
-	most := 1
-	for _, s := range p.Seconds {
-		most = max(most, s.Acked)
-	}
-	p.Rate = pagePlot{Y: y, H: plotHeight, Bottom: y + plotHeight, Title: "records acknowledged in each second"}
-	scale := func(n int) float64 {
-		return round1(float64(p.Rate.Bottom) - float64(n)/float64(most)*plotHeight)
-	}
-	for _, n := range []int{0, most / 2, most} {
-		p.Rate.Grid = append(p.Rate.Grid, pageGrid{Y: scale(n), Text: fmt.Sprint(n)})
-	}
-	p.Rate.Lines = []pageLine{{"rate", p.line(x, func(s Second) (float64, bool) { return scale(s.Acked), true })}}
-}
-
-// line gives the points of one curve. A second without a value has none.
-func (p *page) line(x func(int64) float64, y func(Second) (float64, bool)) string {
-	var b strings.Builder
-	for _, s := range p.Seconds {
-		if v, ok := y(s); ok {
-			fmt.Fprintf(&b, "%g,%g ", x(int64(s.At)*1000+500), v)
+// line returns a line with its label next to the last point. A second without a value leaves a gap.
+func (p *page) line(name string, y func(Second) (float64, bool)) pageLine {
+	line := pageLine{Name: name}
+	var points []string
+	endPart := func() {
+		if len(points) == 1 {
+			points = append(points, points[0]) // browsers draw a dot only if it has two points
+		}
+		if len(points) > 0 {
+			line.Parts, points = append(line.Parts, strings.Join(points, " ")), nil
 		}
 	}
-	return strings.TrimSpace(b.String())
+	for _, s := range p.Seconds {
+		if v, ok := y(s); ok {
+			points, line.LabelY = append(points, fmt.Sprintf("%g,%g", p.x(int64(s.At)*1000+500), v)), v
+		} else {
+			endPart()
+		}
+	}
+	endPart()
+	return line
 }
 
-func round1(v float64) float64 { return math.Round(v*10) / 10 }
+func round2(v float64) float64 { return math.Round(v*100) / 100 }
 
-// Plots are drawn one below the other.
-func (p *page) Plots() []pagePlot { return []pagePlot{p.Latency, p.Rate} }
+// thousands formats a count as 1,234,567.
+func thousands(n int64) string {
+	if n < 1000 {
+		return strconv.FormatInt(n, 10)
+	}
+	return fmt.Sprintf("%s,%03d", thousands(n/1000), n%1000)
+}

@@ -74,6 +74,8 @@ type Fault struct {
 	WholeMS int64 `json:"whole_ms"`
 	// Failed says what went wrong with the fault or the healing after it.
 	Failed string `json:"failed,omitempty"`
+	// Unconfirmed is set if the request to inject the fault returned an error. The fault may not have happened.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
 }
 
 // Down sums up the faults.
@@ -115,15 +117,18 @@ func (r *Report) Verdict() string {
 	case len(r.Faults) == 0:
 		return "FAILED: no fault was injected, so nothing was shown"
 	case r.Interrupted:
-		return fmt.Sprintf("interrupted after %d faults; every check held", len(r.Faults))
+		return "interrupted after " + plural(len(r.Faults), "fault") + ", nothing lost"
+	case slices.ContainsFunc(r.Faults, func(f Fault) bool { return f.Unconfirmed }):
+		return plural(len(r.Faults), "fault") + " attempted, nothing lost"
 	}
-	return fmt.Sprintf("%d faults, every check held", len(r.Faults))
+	k := kindOf(r.Drill)
+	return plural(len(r.Faults), k.noun) + " " + k.verb + ", nothing lost"
 }
 
 // measure fills in what follows from acknowledgements: the load's latency, the seconds, and how long each fault kept
 // ranges from acknowledging.
 func (r *Report) measure(acks []audit.Ack, ended time.Time) {
-	r.Seconds = secondsOf(acks, r.Started)
+	r.Seconds = secondsOf(acks, r.Started, ended)
 	all := make([]float64, len(acks))
 	for i, a := range acks {
 		all[i] = millis(a.At.Sub(a.Sent))
@@ -165,16 +170,17 @@ func downOf(downs []int64) Down {
 	return Down{Faults: len(sorted), MedianMS: sorted[(len(sorted)-1)/2], WorstMS: sorted[len(sorted)-1]}
 }
 
-func secondsOf(acks []audit.Ack, started time.Time) []Second {
+// secondsOf returns every complete second of the load, including seconds without acknowledgements. It leaves out the
+// partial second at the end, which would look like a drop in throughput.
+func secondsOf(acks []audit.Ack, started, ended time.Time) []Second {
 	by := map[int][]float64{}
-	last := -1
 	for _, a := range acks {
 		at := int(a.At.Sub(started) / time.Second)
 		by[at] = append(by[at], millis(a.At.Sub(a.Sent)))
-		last = max(last, at)
 	}
-	out := make([]Second, 0, last+1)
-	for at := range last + 1 {
+	complete := int(ended.Sub(started) / time.Second)
+	out := make([]Second, 0, complete)
+	for at := range complete {
 		l := by[at]
 		slices.Sort(l)
 		out = append(out, Second{At: at, Acked: len(l), P50MS: quantile(l, 0.5), P99MS: quantile(l, 0.99)})
@@ -209,24 +215,24 @@ func (r *Report) Draw(w io.Writer) {
 		plural(len(r.Faults), "fault"), span(r.TookMS), r.Load.Sent, r.Load.RecordSize, r.Load.Acked, r.Load.GivenUp,
 		r.Load.HeldBack, r.Load.Read)
 	fmt.Fprintf(w, "latency p50 %s, p99 %s, most %s\n", float(r.Load.P50MS), float(r.Load.P99MS), float(r.Load.MaxMS))
-	fmt.Fprintf(w, "no acknowledgement after a fault for %s (median), %s (worst)\n\n", span(r.Down.MedianMS),
+	fmt.Fprintf(w, "pause in writes after a fault: %s typical (median), %s longest\n\n", span(r.Down.MedianMS),
 		span(r.Down.WorstMS))
 	rows := make([][]string, 0, len(r.Faults))
 	for _, b := range r.Faults {
 		rows = append(rows, []string{strconv.Itoa(b.N), span(b.AtMS), b.What, span(b.DownMS), span(b.WholeMS),
 			dash(b.Failed)})
 	}
-	columns(w, []string{"FAULT", "AT", "WHAT", "NO-ACK", "WHOLE-AFTER", "FAILED"}, rows)
+	columns(w, []string{"FAULT", "AT", "WHAT", "PAUSE", "HEALTHY-AFTER", "ERROR"}, rows)
 	fmt.Fprintln(w)
 	rows = rows[:0]
 	for _, c := range r.Checks {
-		state := "held"
+		state := "passed"
 		if !c.Held {
-			state = "NOT HELD"
+			state = "FAILED"
 		}
 		rows = append(rows, []string{c.Name, state, fmt.Sprintf("%d %s", c.Looked, c.Of), c.Promise})
 	}
-	columns(w, []string{"CHECK", "", "LOOKED-AT", "PROMISE"}, rows)
+	columns(w, []string{"CHECK", "RESULT", "CHECKED", "GUARANTEE"}, rows)
 	for _, c := range r.Checks {
 		for _, text := range c.Breaches {
 			fmt.Fprintf(w, "  %s: %s\n", c.Name, text)

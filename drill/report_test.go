@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -146,11 +147,52 @@ func TestReport_HeldOnlyIfFaultsWereInjectedAndAllChecksHeld(t *testing.T) {
 		}
 	}
 	r := sample()
-	if !r.Held() || r.Verdict() != "2 faults, every check held" {
+	if !r.Held() || r.Verdict() != "2 leaders killed, nothing lost" {
 		t.Errorf("a good drill: %v, %q", r.Held(), r.Verdict())
 	}
 	if r.Interrupted = true; !r.Held() || !strings.HasPrefix(r.Verdict(), "interrupted after 2 faults") {
 		t.Errorf("an interrupted one: %v, %q", r.Held(), r.Verdict())
+	}
+}
+
+func TestReport_VerdictNamesTheFaults(t *testing.T) {
+	want := map[string]string{
+		"leader-transfer": "1 lease transferred", "leader-kill": "1 leader killed", "leader-pause": "1 leader paused",
+		"node-restart": "1 node restarted", "repair": "1 replica rebuilt", "wipe-replica": "1 replica wiped",
+	}
+	r := sample()
+	r.Faults = r.Faults[:1]
+	for _, r.Drill = range Kinds() {
+		if got := r.Verdict(); got != want[r.Drill]+", nothing lost" {
+			t.Errorf("%s: got %q", r.Drill, got)
+		}
+	}
+	if r.Faults[0].Unconfirmed = true; r.Verdict() != "1 fault attempted, nothing lost" {
+		t.Errorf("unconfirmed fault: got %q", r.Verdict())
+	}
+}
+
+func TestReport_ThroughputCoversCompleteSeconds(t *testing.T) {
+	var acks []audit.Ack
+	for ms := int64(0); ms <= 2010; ms += 10 {
+		acks = append(acks, audit.Ack{Sent: time.UnixMilli(ms), At: time.UnixMilli(ms)})
+	}
+	for name, c := range map[string]struct {
+		endedMS int64
+		want    []int
+	}{
+		"the partial last second is left out": {2020, []int{100, 100}},
+		"an outage at the end is shown":       {4500, []int{100, 100, 2, 0}},
+	} {
+		r := &Report{Started: time.UnixMilli(0)}
+		r.measure(acks, time.UnixMilli(c.endedMS))
+		var got []int
+		for _, s := range r.Seconds {
+			got = append(got, s.Acked)
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
 	}
 }
 

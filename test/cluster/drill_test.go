@@ -275,7 +275,7 @@ func TestDrill_InterruptHeals(t *testing.T) {
 	_ = cmd.Wait() // its exit code is looked at below
 	t.Log("\n" + told.String() + errOut.String())
 	if code := cmd.ProcessState.ExitCode(); code != 130 || faults.Load() != 1 ||
-		!strings.Contains(told.String(), "interrupted after 1 faults; every check held") {
+		!strings.Contains(told.String(), "interrupted after 1 fault, nothing lost") {
 		t.Errorf("exit %d after %d faults", code, faults.Load())
 	}
 	for _, n := range c.Nodes {
