@@ -2,39 +2,39 @@ package drill
 
 import "github.com/vtop-log/vtop/drill/audit"
 
-// promises are what the checks hold, in their order.
+// promises lists the guarantee that each check verifies, in the order of the report.
 var promises = []struct{ name, text string }{
-	{audit.K1, "every acknowledged record is at the offset it was acknowledged at"},
-	{audit.K2, "an offset has one value, for all readers and forever"},
-	{audit.K3, "ends and starts that a client saw never go back"},
-	{audit.K4, "the idempotent producer's records are there once and in order"},
-	{audit.K5, "below the floor every replica is whole, byte by byte"},
-	{audit.K6, "one holder for each epoch, and epochs rise"},
+	{audit.K1, "every acknowledged record is at the offset that the producer received"},
+	{audit.K2, "the record at an offset never changes, for any consumer"},
+	{audit.K3, "start and end offsets never decrease"},
+	{audit.K4, "the idempotent producer's records appear once and in order"},
+	{audit.K5, "all replicas have the same committed data, byte for byte"},
+	{audit.K6, "each epoch has one leader, and epochs only increase"},
 }
 
-// maxBreaches of one check are told.
+// maxBreaches is the number of breaches that the report lists per check.
 const maxBreaches = 10
 
-// Check is one check as it came out.
+// Check is the result of one check.
 type Check struct {
 	Name    string `json:"name"`
 	Promise string `json:"promise"`
 	Held    bool   `json:"held"`
-	// Looked is how much was looked at, in the words of Of. A check that looked at nothing did not hold.
+	// Looked is the number of items checked, and Of is their unit. A check of zero items fails.
 	Looked int64  `json:"looked"`
 	Of     string `json:"of"`
-	// Breaches are the first ones; Count is how many there were.
+	// Breaches lists the first violations. Count is their total number.
 	Breaches []string `json:"breaches"`
 	Count    int      `json:"count"`
-	// Unknown says what could not be looked at; such a check did not hold (I12).
+	// Unknown explains why the check could not be completed. Such a check fails (I12).
 	Unknown string `json:"unknown,omitempty"`
 }
 
-// checksOf sums up: looked and unknown are by the name of the check.
-func checksOf(breaches []audit.Breach, looked map[string]looked, unknown map[string]string) []Check {
+// checksOf returns the result of every check. The keys of both maps are check names.
+func checksOf(breaches []audit.Breach, coverage map[string]coverage, unknown map[string]string) []Check {
 	out := make([]Check, 0, len(promises))
 	for _, p := range promises {
-		c := Check{Name: p.name, Promise: p.text, Looked: looked[p.name].n, Of: looked[p.name].of, Breaches: []string{},
+		c := Check{Name: p.name, Promise: p.text, Looked: coverage[p.name].n, Of: coverage[p.name].of, Breaches: []string{},
 			Unknown: unknown[p.name]}
 		for _, b := range breaches {
 			if b.Check != p.name {
@@ -45,7 +45,7 @@ func checksOf(breaches []audit.Breach, looked map[string]looked, unknown map[str
 			}
 		}
 		if c.Looked == 0 && c.Unknown == "" {
-			c.Unknown = "there was nothing to look at"
+			c.Unknown = "no data to check"
 		}
 		c.Held = c.Count == 0 && c.Unknown == ""
 		out = append(out, c)
@@ -53,8 +53,8 @@ func checksOf(breaches []audit.Breach, looked map[string]looked, unknown map[str
 	return out
 }
 
-// looked is how much a check looked at.
-type looked struct {
+// coverage is the number of items that a check examined, and their unit.
+type coverage struct {
 	n  int64
 	of string
 }

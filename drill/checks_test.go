@@ -6,13 +6,13 @@ import (
 	"github.com/vtop-log/vtop/drill/audit"
 )
 
-// What was not looked at did not hold (I12).
-func TestChecks_NothingLookedAtIsNotHeld(t *testing.T) {
-	all := map[string]looked{}
+// A check that examined nothing, or could not be completed, fails (I12).
+func TestChecks_FailWithoutData(t *testing.T) {
+	all := map[string]coverage{}
 	for _, p := range promises {
-		all[p.name] = looked{1, "things"}
+		all[p.name] = coverage{1, "things"}
 	}
-	all[audit.K3] = looked{}
+	all[audit.K3] = coverage{}
 	breaches := []audit.Breach{audit.Breachf(audit.K1, "lost")}
 	for _, c := range checksOf(breaches, all, map[string]string{audit.K5: "n3 does not answer"}) {
 		want := c.Name != audit.K1 && c.Name != audit.K3 && c.Name != audit.K5

@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A leader refuses records, and nodes that are asked who leads now end before they have answered anything: no record is
-// given up.
-func TestRun_QuestionsWithoutAnAnswerLoseNoRecord(t *testing.T) {
+// A leader rejects records, and the nodes close the connection on the following metadata requests. The producer must
+// retry instead of failing records.
+func TestRun_UnansweredMetadataRequestsFailNoRecord(t *testing.T) {
 	var unanswered atomic.Int32
 	edit := func(f *fakeAdmin, _ *Config) {
 		var refused atomic.Bool
@@ -25,9 +25,10 @@ func TestRun_QuestionsWithoutAnAnswerLoseNoRecord(t *testing.T) {
 			return nil, errors.New("the node was killed"), refused.Load() && unanswered.Add(1) <= 40
 		})
 	}
-	_, r := drilled(t, "leader-transfer", edit, func(*fakeAdmin, *Report) bool { return unanswered.Load() > 40 })
+	_, r := drillUntil(t, "leader-transfer", edit, func(*fakeAdmin, *Report) bool { return unanswered.Load() > 40 })
 	if !r.Held() || r.Load.GivenUp > 0 || unanswered.Load() <= 40 {
-		t.Errorf("held %v: %s; %d questions, load %+v, notes %v", r.Held(), r.Verdict(), unanswered.Load(), r.Load, r.Notes)
+		t.Errorf("passed %v: %s; %d metadata requests, load %+v, notes %v", r.Held(), r.Verdict(), unanswered.Load(), r.Load,
+			r.Notes)
 	}
 }
 

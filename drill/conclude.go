@@ -14,29 +14,30 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// conclude ends the load, reads everything back, and makes the checks.
+// conclude stops the load, reads all records back, and runs the checks.
 func (r *runner) conclude(ctx context.Context) {
-	r.enter("ending the load")
-	r.tell("ending the load, then everything is read back")
+	r.enter("stopping the load")
+	r.event("stopping the load and reading all records back")
 	r.stopLoad(ctx)
 	var breaches []audit.Breach
 	unknown := map[string]string{}
-	seen := map[string]looked{}
+	seen := map[string]coverage{}
 	if err := r.await(ctx, min(r.cfg.Patience, endLimit), r.caughtUp); err != nil {
 		r.fail("the replicas of %s have not caught up: %v", r.topic, err)
 	}
 	acks := r.ledger.Acks()
 	r.letObserverCatchUp(ctx, acks)
-	r.eyes.Stop() // before the ends are asked for: all that it read is below them, whatever others go on to write
-	observed, asked := r.eyes.Counts()
+	// Stop first, so that all observed records are below the end offsets, even if other clients keep writing.
+	r.observer.Stop()
+	observed, asked := r.observer.Counts()
 	read, starts, err := r.readBack(ctx)
 	if err != nil {
 		for _, k := range []string{audit.K1, audit.K2, audit.K4} {
-			unknown[k] = "not everything could be read back: " + err.Error()
+			unknown[k] = "could not read all records back: " + err.Error()
 		}
 	} else {
 		breaches = append(breaches, audit.CheckLedger(acks, read, starts)...)
-		breaches = append(breaches, r.eyes.Check(read)...)
+		breaches = append(breaches, r.observer.Check(read)...)
 	}
 	r.history(ctx, unknown)
 	spans, held, epochs := r.leases.Outcome()
@@ -48,32 +49,33 @@ func (r *runner) conclude(ctx context.Context) {
 	load.Sent, load.HeldBack = r.ledger.Sent()
 	load.Acked, load.Read, load.GivenUp = int64(r.ledger.Count()), observed, len(given)
 	if len(given) > 0 {
-		r.note("%d records were given up, the first: %v", len(given), given[0].Err)
+		r.note("the producer gave up on %d records; first error: %v", len(given), given[0].Err)
 	}
-	seen[audit.K1] = looked{int64(len(acks)), "acknowledged records"}
-	seen[audit.K2] = looked{observed, "records read twice"}
-	seen[audit.K3] = looked{asked, "times asked"}
-	seen[audit.K4] = looked{int64(len(read)), "records read back"}
-	seen[audit.K5] = looked{scrubbed, "segments compared"}
-	seen[audit.K6] = looked{epochs, "epochs seen"}
+	seen[audit.K1] = coverage{int64(len(acks)), "acknowledged records"}
+	seen[audit.K2] = coverage{observed, "records read twice"}
+	seen[audit.K3] = coverage{asked, "offset queries"}
+	seen[audit.K4] = coverage{int64(len(read)), "records read back"}
+	seen[audit.K5] = coverage{scrubbed, "segments compared"}
+	seen[audit.K6] = coverage{epochs, "epochs seen"}
 	r.report.Checks = checksOf(breaches, seen, unknown)
 	r.report.Leases = spans
 	r.report.measure(acks, r.report.Started.Add(time.Duration(r.report.TookMS)*time.Millisecond))
 }
 
-// stopLoad waits until what was sent is answered.
+// stopLoad stops the producer and waits for the responses to records in flight.
 func (r *runner) stopLoad(ctx context.Context) {
 	bounded, cancel := context.WithTimeout(ctx, endLimit)
 	defer cancel()
 	if err := r.ledger.Stop(bounded); err != nil {
-		r.note("some records were not answered within %s of the end", endLimit)
+		r.note("some records got no response within %s after the load stopped", endLimit)
 	}
 	r.report.TookMS = time.Since(r.report.Started).Milliseconds()
 }
 
-// caughtUp is whole, and every replica is as far as its leader, all of it visible.
+// caughtUp returns nil if the topic is healthy, every replica has caught up with its leader, and all records are
+// visible to consumers.
 func (r *runner) caughtUp(ctx context.Context) error {
-	if err := r.whole(ctx); err != nil {
+	if err := r.healthy(ctx); err != nil {
 		return err
 	}
 	leases, err := r.admin.Leases(ctx, r.topic)
@@ -82,30 +84,31 @@ func (r *runner) caughtUp(ctx context.Context) error {
 	}
 	for _, l := range leases {
 		if l.HighWatermark != l.LogEnd || l.LogEnd == adminapi.Unknown {
-			return fmt.Errorf("range %d ends at %d and is visible up to %d", l.Range, l.LogEnd, l.HighWatermark)
+			return fmt.Errorf("range %d has log end %d, but high watermark %d", l.Range, l.LogEnd, l.HighWatermark)
 		}
 		for _, rep := range l.Replicas {
-			if rep.LogEnd != l.LogEnd && r.report.OwnTopic { // others may be writing to another one
-				return fmt.Errorf("range %d ends at %d, on %s at %d", l.Range, l.LogEnd, rep.Node, rep.LogEnd)
+			if rep.LogEnd != l.LogEnd && r.report.OwnTopic { // other clients may still write to an existing topic
+				return fmt.Errorf("range %d has log end %d, but its replica on %s is at %d", l.Range, l.LogEnd, rep.Node,
+					rep.LogEnd)
 			}
 		}
 	}
 	return nil
 }
 
-// readBack reads the topic with a client of its own, from where it ended before the drill, or begins now, to where it
-// ends now. starts are where each range was read from.
+// readBack reads the topic to its end with a new client. It starts each range at its end offset from before the
+// drill, or at its current start offset if that is higher. starts returns these offsets.
 func (r *runner) readBack(ctx context.Context) (read []audit.Read, starts map[int32]int64, err error) {
-	r.enter("reading everything back")
+	r.enter("reading all records back")
 	ctx, cancel := context.WithTimeout(ctx, 5*endLimit)
 	defer cancel()
-	asks, err := r.client(settingsAreRight)
+	offsets, err := r.client(retryEOF)
 	if err != nil {
 		return nil, nil, err
 	}
-	ends, err := kadm.NewClient(asks).ListEndOffsets(ctx, r.topic)
-	firsts, err2 := kadm.NewClient(asks).ListStartOffsets(ctx, r.topic)
-	asks.Close()
+	ends, err := kadm.NewClient(offsets).ListEndOffsets(ctx, r.topic)
+	firsts, err2 := kadm.NewClient(offsets).ListStartOffsets(ctx, r.topic)
+	offsets.Close()
 	if err = errors.Join(err, err2, ends.Error(), firsts.Error()); err != nil {
 		return nil, nil, err
 	}
@@ -123,7 +126,7 @@ func (r *runner) readBack(ctx context.Context) (read []audit.Read, starts map[in
 	if len(left) == 0 {
 		return nil, starts, nil
 	}
-	client, err := r.client(settingsAreRight, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{r.topic: from}))
+	client, err := r.client(retryEOF, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{r.topic: from}))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -132,7 +135,7 @@ func (r *runner) readBack(ctx context.Context) (read []audit.Read, starts map[in
 	return read, starts, err
 }
 
-// readOf takes a record for one of the ledger's if its header says so. If its value is damaged, it has no id.
+// readOf converts a record. The result has an id only if the header names this drill and the value is intact.
 func (r *runner) readOf(rec *kgo.Record) audit.Read {
 	out, _ := audit.ReadOf(rec)
 	if !slices.ContainsFunc(rec.Headers,
@@ -142,15 +145,15 @@ func (r *runner) readOf(rec *kgo.Record) audit.Read {
 	return out
 }
 
-// letObserverCatchUp gives the reader time to see what the ledger wrote last.
+// letObserverCatchUp waits until the observer has read the last acknowledged records.
 func (r *runner) letObserverCatchUp(ctx context.Context, acks []audit.Ack) {
-	err := r.await(ctx, min(r.cfg.Patience, endLimit), func(context.Context) error { return r.eyes.Reached(acks) })
+	err := r.await(ctx, min(r.cfg.Patience, endLimit), func(context.Context) error { return r.observer.Reached(acks) })
 	if err != nil {
-		r.fail("what was written is not read: %v", err)
+		r.fail("the consumer did not receive all acknowledged records: %v", err)
 	}
 }
 
-// history takes in what the cluster itself remembers of its leases.
+// history fetches and checks the cluster's own lease history of every range.
 func (r *runner) history(ctx context.Context, unknown map[string]string) {
 	for n := range r.report.Ranges {
 		err := r.await(ctx, endLimit, func(ctx context.Context) error {
@@ -161,14 +164,15 @@ func (r *runner) history(ctx context.Context, unknown map[string]string) {
 			return err
 		})
 		if err != nil {
-			unknown[audit.K6] = fmt.Sprintf("range %d: its history could not be asked for: %v", n, err)
+			unknown[audit.K6] = fmt.Sprintf("could not get the lease history of range %d: %v", n, err)
 		}
 	}
 }
 
-// scrub seals what was written, so that its root is in the catalogue, and has every replica compared with it (K5).
+// scrub seals every range, which puts the root hashes of its segments into the catalogue. It then compares every
+// replica with the catalogue (K5).
 func (r *runner) scrub(ctx context.Context, unknown map[string]string) (ok int64, out []audit.Breach) {
-	r.enter("sealing, and comparing the replicas")
+	r.enter("sealing segments and comparing replicas")
 	for n := range r.report.Ranges {
 		err := r.await(ctx, endLimit, func(ctx context.Context) error {
 			_, err := r.admin.Seal(ctx, r.topic, int32(n), adminapi.SealRequest{})
@@ -183,7 +187,7 @@ func (r *runner) scrub(ctx context.Context, unknown map[string]string) (ok int64
 			return 0, nil
 		}
 	}
-	// A follower seals when it hears of it: what is unknown is asked for again.
+	// Followers seal a little later than the leader, so retry while any segment could not be compared.
 	err := r.await(ctx, endLimit, func(ctx context.Context) error {
 		ok, out = 0, nil
 		var why error
@@ -194,7 +198,7 @@ func (r *runner) scrub(ctx context.Context, unknown map[string]string) (ok int64
 			case adminapi.ScrubBad:
 				out = append(out, audit.Breachf(audit.K5, "%s on %s: segment %d: %s", v.Range, v.Node, v.Base, v.Reason))
 			default:
-				why = fmt.Errorf("%s on %s: segment %d is not compared: %s", v.Range, v.Node, v.Base, v.Reason)
+				why = fmt.Errorf("%s on %s: could not compare segment %d: %s", v.Range, v.Node, v.Base, v.Reason)
 			}
 			return nil
 		})

@@ -12,8 +12,9 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// Admin is what a drill asks of the cluster. Every call may be made by many goroutines at once, goes to whichever node
-// answers, and ends with ctx; but Drill goes to the node that it names. Errors of nodes are *adminapi.Error.
+// Admin is the part of the admin API that a drill uses. Its methods must be safe for concurrent use and return when
+// ctx ends. Drill goes to the given node; all other calls go to any node that responds. Errors from nodes are of type
+// *adminapi.Error.
 type Admin interface {
 	Status(ctx context.Context) (*adminapi.Status, error)
 	Nodes(ctx context.Context) ([]adminapi.Node, error)
@@ -32,58 +33,59 @@ type Admin interface {
 		error)
 }
 
-// Progress is told how a drill gets on, by many goroutines at once.
+// Progress receives progress reports. Its methods must be safe for concurrent use.
 type Progress interface {
-	// Event says something that happened.
+	// Event reports one event as a line of text.
 	Event(text string)
-	// Tick comes about once a second while the load runs.
+	// Tick is called about once per second while the load runs.
 	Tick(now Snapshot)
 }
 
-// Snapshot is a drill at one moment.
+// Snapshot is the state of a running drill.
 type Snapshot struct {
 	Elapsed, Duration time.Duration
-	// Acked in the last second, and their P99MS; -1 without any.
+	// Acked is the number of records acknowledged in the last second. P99MS is their latency, or -1 if Acked is 0.
 	Acked  int
 	P99MS  float64
 	Total  int64
 	Faults int
-	// Phase says what is being done.
+	// Phase describes the current step.
 	Phase string
-	// Leases say who leads how many ranges, as "n1:2 n3:1".
+	// Leases lists the number of ranges that each node leads, as "n1:2 n3:1".
 	Leases string
 }
 
-// Config says what a drill does. Zero values take the defaults beside them.
+// Config configures a drill. A zero value selects the default shown in parentheses.
 type Config struct {
 	// Kind is one of Kinds.
 	Kind string
-	// Topic to work on; empty: one of its own, deleted in the end unless Keep, or a check failed.
+	// Topic is the topic to write to. If it is empty, the drill creates a topic, and deletes it at the end unless Keep
+	// is set or a check failed.
 	Topic string
 	Keep  bool
-	// Duration (2 min) is how long faults may begin, Interval (10 s) the least time from one to the next.
+	// Duration (2 min) is how long the drill injects faults. Interval (10 s) is the minimum time between faults.
 	Duration, Interval time.Duration
 	// Pause (5 s) is how long a node is paused.
 	Pause time.Duration
-	// Patience (2 min) is how long the cluster may take to be whole again, or safe for the next fault.
+	// Patience (2 min) is how long the cluster may take to become healthy, or safe for the next fault.
 	Patience time.Duration
-	// AtOnce (1) is how many faults are injected at once.
+	// AtOnce (1) is the number of simultaneous faults.
 	AtOnce int
-	// Ranges (3) and Replicas (3, or fewer where there are fewer nodes) of a topic of its own.
+	// Ranges (3) and Replicas (3, or fewer on a small cluster) apply to a topic that the drill creates.
 	Ranges, Replicas int
-	// PerSecond (500) records of Size (256) bytes are written.
+	// The drill writes PerSecond (500) records per second, of Size (256) bytes each.
 	PerSecond, Size int
-	// Bootstrap are Kafka addresses; empty: those that the nodes advertise. Client are further options, as for TLS.
+	// Bootstrap lists Kafka addresses (those that the nodes advertise). Client adds client options, such as TLS.
 	Bootstrap []string
 	Client    []kgo.Opt
 	// Progress may be nil.
 	Progress Progress
 }
 
-// maxRecords of one drill: all are remembered.
+// maxRecords limits the records of one drill, because it tracks all of them in memory.
 const maxRecords = 2_000_000
 
-// Check fills in defaults and says what makes no sense.
+// Check fills in defaults and validates the configuration.
 func (c *Config) Check() error {
 	def(&c.Duration, 2*time.Minute)
 	def(&c.Interval, 10*time.Second)
@@ -95,22 +97,22 @@ func (c *Config) Check() error {
 	def(&c.Size, 256)
 	switch {
 	case !slices.Contains(Kinds(), c.Kind):
-		return fmt.Errorf("there is no drill %q: want one of %v", c.Kind, Kinds())
+		return fmt.Errorf("unknown drill %q: want one of %v", c.Kind, Kinds())
 	case c.Duration < 0 || c.Interval < 0 || c.Patience < 0:
-		return fmt.Errorf("duration %s, interval %s, patience %s: want times above 0", c.Duration, c.Interval, c.Patience)
+		return fmt.Errorf("duration %s, interval %s, patience %s: all must be positive", c.Duration, c.Interval, c.Patience)
 	case c.Pause < time.Millisecond || c.Pause > adminapi.MaxDrillPause:
 		return fmt.Errorf("pause of %s: want up to %s", c.Pause, adminapi.MaxDrillPause)
 	case c.AtOnce < 1:
-		return fmt.Errorf("%d faults at once: want 1 or more", c.AtOnce)
+		return fmt.Errorf("%d simultaneous faults: want 1 or more", c.AtOnce)
 	case c.Ranges < 1 || c.Ranges > 100 || c.Replicas < 0:
-		return fmt.Errorf("%d ranges of %d replicas: want 1 to 100 ranges", c.Ranges, c.Replicas)
+		return fmt.Errorf("%d ranges with %d replicas: want 1 to 100 ranges, and at least 1 replica", c.Ranges, c.Replicas)
 	case c.Size < audit.MinPayload || c.Size > 1<<20:
 		return fmt.Errorf("records of %d bytes: want %d to %d", c.Size, audit.MinPayload, 1<<20)
 	case c.PerSecond < 1:
-		return fmt.Errorf("%d records a second: want 1 or more", c.PerSecond)
+		return fmt.Errorf("%d records per second: want 1 or more", c.PerSecond)
 	case c.Duration.Seconds()*float64(c.PerSecond) > maxRecords:
-		return fmt.Errorf("%s of %d records a second are more than the %d that a drill remembers: take a shorter time or "+
-			"a lower rate", c.Duration, c.PerSecond, maxRecords)
+		return fmt.Errorf("%s at %d records per second exceeds the %d records that a drill can track: use a "+
+			"shorter time or a lower rate", c.Duration, c.PerSecond, maxRecords)
 	}
 	return nil
 }

@@ -13,17 +13,17 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// fakeAdmin is a cluster of three nodes over kfake's records: what it tells of leases it makes up.
+// fakeAdmin imitates a cluster of three nodes. kfake stores the records, and the leases are simulated.
 type fakeAdmin struct {
 	t     *testing.T
 	kafka *kfake.Cluster
 
-	mu      sync.Mutex
-	topics  map[string]int
-	epochs  []int32
-	holders []string
-	lives   map[string]uint64
-	// down are nodes with a fault, and how many more times the drill must look until they are back.
+	mu           sync.Mutex
+	topics       map[string]int
+	epochs       []int32
+	holders      []string
+	incarnations map[string]uint64
+	// down maps each node with a fault to the number of Nodes calls until it is back.
 	down   map[string]int
 	absent int
 	most   int // nodes with a fault at the same time
@@ -46,13 +46,14 @@ func newFake(t *testing.T) *fakeAdmin {
 	}
 	t.Cleanup(k.Close)
 	return &fakeAdmin{
-		t: t, kafka: k, topics: map[string]int{}, lives: map[string]uint64{"n1": 1, "n2": 1, "n3": 1}, down: map[string]int{},
+		t: t, kafka: k, topics: map[string]int{}, incarnations: map[string]uint64{"n1": 1, "n2": 1, "n3": 1},
+		down:   map[string]int{},
 		absent: 3, allow: true,
 		verdict: adminapi.ScrubOK,
 	}
 }
 
-// config is a drill of one second that injects as many faults as it can.
+// config returns a drill of one second that injects as many faults as it can.
 func (f *fakeAdmin) config(kind string) Config {
 	cfg := Config{Kind: kind, Duration: time.Second, Interval: 100 * time.Millisecond, Patience: time.Minute,
 		Pause: 10 * time.Millisecond, Ranges: 2, PerSecond: 1000, Bootstrap: f.kafka.ListenAddrs()}
@@ -83,7 +84,7 @@ func (f *fakeAdmin) Status(context.Context) (*adminapi.Status, error) {
 	return &adminapi.Status{ClusterID: "7f0c", Ready: true, Node: "n1"}, nil
 }
 
-// Nodes brings those that are down nearer to their return.
+// Nodes also counts down to the return of the nodes that are down.
 func (f *fakeAdmin) Nodes(context.Context) ([]adminapi.Node, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -91,12 +92,12 @@ func (f *fakeAdmin) Nodes(context.Context) ([]adminapi.Node, error) {
 	for _, name := range fakeNames {
 		if f.down[name] > 0 {
 			if f.down[name]--; f.down[name] == 0 {
-				f.lives[name]++
+				f.incarnations[name]++
 			}
 		}
 		up := f.down[name] == 0
 		out = append(out, adminapi.Node{Name: name, State: "active", Alive: up, AllowsDrills: up && f.allow,
-			Incarnation: f.lives[name], AdminAddr: name})
+			Incarnation: f.incarnations[name], AdminAddr: name})
 	}
 	return out, nil
 }
@@ -198,7 +199,7 @@ func (f *fakeAdmin) Drill(_ context.Context, node adminapi.Node,
 	defer f.mu.Unlock()
 	f.call(req.Fault)
 	if f.countLocked("safe") == 0 {
-		f.t.Errorf("%s got a fault before anything asked whether it is safe to stop", node.Name)
+		f.t.Errorf("%s got a fault without a safe-to-stop check", node.Name)
 	}
 	f.down[node.Name] = f.absent
 	down := 0
@@ -215,13 +216,13 @@ func (f *fakeAdmin) Drill(_ context.Context, node adminapi.Node,
 }
 
 func (f *fakeAdmin) SubmitRepairs(context.Context, adminapi.RepairRequest) ([]adminapi.Repair, error) {
-	return nil, errors.New("not asked for")
+	return nil, errors.New("unexpected call")
 }
 func (f *fakeAdmin) Repair(context.Context, uint64) (*adminapi.Repair, error) {
-	return nil, errors.New("not asked for")
+	return nil, errors.New("unexpected call")
 }
 func (f *fakeAdmin) CancelRepair(context.Context, uint64) (*adminapi.Repair, error) {
-	return nil, errors.New("not asked for")
+	return nil, errors.New("unexpected call")
 }
 
 func (f *fakeAdmin) Seal(context.Context, string, int32, adminapi.SealRequest) (*adminapi.SealResult, error) {

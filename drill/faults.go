@@ -11,73 +11,73 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// target is what one fault is injected into.
+// target is the node, range or replica that a fault is injected into.
 type target struct {
 	node adminapi.Node
-	// rng is the range that is meant; -1 for none.
+	// rng is the affected range, or -1.
 	rng int32
-	// to is where a lease or a replica goes.
+	// to is the node that a lease or replica moves to.
 	to string
-	// replica is what the node had of the range before.
+	// replica is the id of the node's replica before the fault.
 	replica uint64
 	job     uint64
 	what    string
-	// until is when a pause ends, at the earliest: before, a node that answers has not been paused yet.
+	// until is the earliest end of a pause. A node that responds before then has not been paused yet.
 	until time.Time
-	// missed is when the node was first seen again without what it lost.
+	// missed is when the node was first seen running without its wiped replica.
 	missed time.Time
 }
 
-// world is what a drill sees of the cluster before a fault.
-type world struct {
+// clusterView is the state of the cluster before a fault.
+type clusterView struct {
 	nodes  []adminapi.Node
 	leases []adminapi.Lease
 }
 
-// errNoTarget: no fault can be injected just now.
-var errNoTarget = errors.New("there is no target for a fault")
+// errNoTarget means that no fault can be injected at the moment.
+var errNoTarget = errors.New("no target for a fault")
 
 // kind is one kind of drill.
 type kind struct {
 	name string
-	// about says it in half a line.
+	// about is a short description for the help text.
 	about string
 	// noun and verb describe the faults in the verdict, as in "6 leaders killed".
 	noun, verb string
-	// takesNode: a node does the fault to itself, so it must have been started for that, and must be safe to stop.
+	// takesNode is set if the fault takes a node down. The node must allow drills and must be safe to stop.
 	takesNode bool
-	// aim chooses the target of the n-th fault, from 0, in addition to those already chosen.
-	aim func(w *world, n int, beside []target) (target, error)
+	// choose selects the target of fault n, counted from 0. chosen lists the targets of simultaneous faults.
+	choose func(w *clusterView, n int, chosen []target) (target, error)
 	// inject injects the fault.
 	inject func(ctx context.Context, r *runner, t *target) error
-	// over returns nil when the fault itself has passed; the replicas may not be whole yet.
+	// over returns nil when the fault itself has ended. The replicas may not be healthy yet.
 	over func(ctx context.Context, r *runner, t *target) error
 }
 
 var kinds = []kind{
 	{name: "leader-transfer", noun: "lease", verb: "transferred",
-		about: "move leases from node to node",
-		aim:   aimTransfer, inject: transfer, over: transferred},
+		about:  "move leases from node to node",
+		choose: chooseTransfer, inject: transfer, over: transferred},
 	{name: "leader-kill", noun: "leader", verb: "killed",
 		about:     "kill the node that leads a range (SIGKILL)",
-		takesNode: true, aim: aimLeader("kill -9 of %s, which leads range %d"), inject: onNode(adminapi.DrillKill),
+		takesNode: true, choose: chooseLeader("kill -9 of %s, which leads range %d"), inject: onNode(adminapi.DrillKill),
 		over: returned},
 	{name: "leader-pause", noun: "leader", verb: "paused",
-		about:     "stop the node that leads a range for a while (SIGSTOP)",
-		takesNode: true, aim: aimLeader("pause of %s, which leads range %d"), inject: onNode(adminapi.DrillPause),
+		about:     "pause the node that leads a range (SIGSTOP)",
+		takesNode: true, choose: chooseLeader("pause of %s, which leads range %d"), inject: onNode(adminapi.DrillPause),
 		over: awake},
 	{name: "node-restart", noun: "node", verb: "restarted",
 		about:     "restart one node after the other (SIGTERM)",
-		takesNode: true, aim: aimNode, inject: onNode(adminapi.DrillRestart), over: returned},
+		takesNode: true, choose: chooseNode, inject: onNode(adminapi.DrillRestart), over: returned},
 	{name: "repair", noun: "replica", verb: "rebuilt",
-		about: "rebuild replicas on another node, with segments copied",
-		aim:   aimRepair, inject: submit, over: repaired},
+		about:  "rebuild replicas on another node by copying their segments",
+		choose: chooseRepair, inject: submit, over: repaired},
 	{name: "wipe-replica", noun: "replica", verb: "wiped",
-		about:     "take the files of a replica away, kill its node",
-		takesNode: true, aim: aimFollower, inject: onNode(adminapi.DrillWipe), over: rebuilt},
+		about:     "delete the files of a replica and kill its node",
+		takesNode: true, choose: chooseFollower, inject: onNode(adminapi.DrillWipe), over: rebuilt},
 }
 
-// Kinds are the drills there are.
+// Kinds returns the names of all drills.
 func Kinds() []string {
 	var out []string
 	for _, f := range kinds {
@@ -86,7 +86,7 @@ func Kinds() []string {
 	return out
 }
 
-// About says in half a line what a drill does.
+// About returns a short description of a drill.
 func About(name string) string { return kindOf(name).about }
 
 // NeedsAllowDrills reports whether nodes must have been started with --allow-drills for a drill.
@@ -101,7 +101,7 @@ func kindOf(name string) kind {
 	return kind{}
 }
 
-func (w *world) node(name string) adminapi.Node {
+func (w *clusterView) node(name string) adminapi.Node {
 	for _, n := range w.nodes {
 		if n.Name == name {
 			return n
@@ -110,18 +110,18 @@ func (w *world) node(name string) adminapi.Node {
 	return adminapi.Node{Name: name}
 }
 
-// lease gives the range that the n-th fault is for, first of all.
-func (w *world) lease(n int) *adminapi.Lease { return &w.leases[n%len(w.leases)] }
+// lease returns the lease of the range to try first for fault n.
+func (w *clusterView) lease(n int) *adminapi.Lease { return &w.leases[n%len(w.leases)] }
 
-func aimed(beside []target, node string) bool {
-	return slices.ContainsFunc(beside, func(t target) bool { return t.node.Name == node })
+func isChosen(chosen []target, node string) bool {
+	return slices.ContainsFunc(chosen, func(t target) bool { return t.node.Name == node })
 }
 
-// aimTransfer moves the lease of one range after the other to the next voter that follows.
-func aimTransfer(w *world, n int, beside []target) (target, error) {
+// chooseTransfer selects the ranges in turn. The lease moves to the next voter that is following.
+func chooseTransfer(w *clusterView, n int, chosen []target) (target, error) {
 	for i := range w.leases {
 		l := w.lease(n + i)
-		if slices.ContainsFunc(beside, func(t target) bool { return t.rng == l.Range }) {
+		if slices.ContainsFunc(chosen, func(t target) bool { return t.rng == l.Range }) {
 			continue
 		}
 		at := slices.IndexFunc(l.Replicas, func(r adminapi.Replica) bool { return r.Node == l.Holder })
@@ -129,19 +129,19 @@ func aimTransfer(w *world, n int, beside []target) (target, error) {
 			r := l.Replicas[(at+step)%len(l.Replicas)]
 			if r.Role == "voter" && r.State == "following" && r.Node != l.Holder {
 				return target{node: w.node(l.Holder), rng: l.Range, to: r.Node,
-					what: fmt.Sprintf("lease of range %d from %s to %s", l.Range, l.Holder, r.Node)}, nil
+					what: fmt.Sprintf("transfer of the lease of range %d from %s to %s", l.Range, l.Holder, r.Node)}, nil
 			}
 		}
 	}
-	return target{}, fmt.Errorf("%w: no range has a voter that follows beside its leader", errNoTarget)
+	return target{}, fmt.Errorf("%w: no range has a voter that is following its leader", errNoTarget)
 }
 
-// aimLeader takes the holder of one range after the other, of those that allow it.
-func aimLeader(what string) func(*world, int, []target) (target, error) {
-	return func(w *world, n int, beside []target) (target, error) {
+// chooseLeader selects the leader of each range in turn. It skips nodes that don't allow drills.
+func chooseLeader(what string) func(*clusterView, int, []target) (target, error) {
+	return func(w *clusterView, n int, chosen []target) (target, error) {
 		for i := range w.leases {
 			l := w.lease(n + i)
-			if node := w.node(l.Holder); node.AllowsDrills && !aimed(beside, node.Name) {
+			if node := w.node(l.Holder); node.AllowsDrills && !isChosen(chosen, node.Name) {
 				return target{node: node, rng: l.Range, what: fmt.Sprintf(what, node.Name, l.Range)}, nil
 			}
 		}
@@ -149,17 +149,17 @@ func aimLeader(what string) func(*world, int, []target) (target, error) {
 	}
 }
 
-func aimNode(w *world, n int, beside []target) (target, error) {
+func chooseNode(w *clusterView, n int, chosen []target) (target, error) {
 	for i := range w.nodes {
 		node := w.nodes[(n+i)%len(w.nodes)]
-		if node.AllowsDrills && node.Alive && node.State != "gone" && !aimed(beside, node.Name) {
+		if node.AllowsDrills && node.Alive && node.State != "gone" && !isChosen(chosen, node.Name) {
 			return target{node: node, rng: -1, what: "restart of " + node.Name}, nil
 		}
 	}
-	return target{}, fmt.Errorf("%w: no node that lives allows drills", errNoTarget)
+	return target{}, fmt.Errorf("%w: no running node allows drills", errNoTarget)
 }
 
-// follower gives a voter of l that follows and is wanted, another one with each n.
+// follower returns a voter of l that is following and satisfies want. Successive values of n rotate through them.
 func follower(l *adminapi.Lease, n int, want func(adminapi.Replica) bool) (adminapi.Replica, bool) {
 	var all []adminapi.Replica
 	for _, r := range l.Replicas {
@@ -173,15 +173,15 @@ func follower(l *adminapi.Lease, n int, want func(adminapi.Replica) bool) (admin
 	return all[n%len(all)], true
 }
 
-// aimFollower takes a follower: what it loses is on a majority without it.
-func aimFollower(w *world, n int, beside []target) (target, error) {
+// chooseFollower selects a follower to wipe. The other replicas, a majority, keep the data.
+func chooseFollower(w *clusterView, n int, chosen []target) (target, error) {
 	for i := range w.leases {
 		l := w.lease(n + i)
 		if len(l.Replicas) < 3 {
 			continue
 		}
 		r, ok := follower(l, n/len(w.leases),
-			func(r adminapi.Replica) bool { return w.node(r.Node).AllowsDrills && !aimed(beside, r.Node) })
+			func(r adminapi.Replica) bool { return w.node(r.Node).AllowsDrills && !isChosen(chosen, r.Node) })
 		if ok {
 			return target{node: w.node(r.Node), rng: l.Range, replica: r.ReplicaID,
 				what: fmt.Sprintf("wipe of the replica of range %d on %s", l.Range, r.Node)}, nil
@@ -190,11 +190,11 @@ func aimFollower(w *world, n int, beside []target) (target, error) {
 	return target{}, fmt.Errorf("%w: no range of three replicas has a follower on a node that allows drills", errNoTarget)
 }
 
-// aimRepair has a follower's replica rebuilt on a node that has none.
-func aimRepair(w *world, n int, beside []target) (target, error) {
+// chooseRepair selects a follower's replica, and a node without a replica to rebuild it on.
+func chooseRepair(w *clusterView, n int, chosen []target) (target, error) {
 	for i := range w.leases {
 		l := w.lease(n + i)
-		if slices.ContainsFunc(beside, func(t target) bool { return t.rng == l.Range }) {
+		if slices.ContainsFunc(chosen, func(t target) bool { return t.rng == l.Range }) {
 			continue
 		}
 		var spare []string
@@ -210,9 +210,9 @@ func aimRepair(w *world, n int, beside []target) (target, error) {
 		}
 		to := spare[n%len(spare)]
 		return target{node: w.node(r.Node), rng: l.Range, to: to, replica: r.ReplicaID,
-			what: fmt.Sprintf("replica of range %d from %s to %s", l.Range, r.Node, to)}, nil
+			what: fmt.Sprintf("move of the replica of range %d from %s to %s", l.Range, r.Node, to)}, nil
 	}
-	return target{}, fmt.Errorf("%w: every node has a replica of every range; a repair drill wants a node that has none",
+	return target{}, fmt.Errorf("%w: every node has a replica of every range, and a repair drill needs a node without one",
 		errNoTarget)
 }
 
@@ -221,7 +221,7 @@ func transfer(ctx context.Context, r *runner, t *target) error {
 	return err
 }
 
-// transferred: the cluster may move a lease on, so that it is enough that the range is led.
+// transferred returns nil once the range has any leader, because the cluster may move the lease again.
 func transferred(ctx context.Context, r *runner, t *target) error {
 	l, err := r.lease(ctx, t.rng)
 	if err == nil && l.State != "serving" {
@@ -249,38 +249,38 @@ func onNode(what string) func(context.Context, *runner, *target) error {
 	}
 }
 
-// returned: another life of the node is there, and hears the others.
+// returned returns nil once the node has restarted and is in contact with the cluster.
 func returned(ctx context.Context, r *runner, t *target) error {
 	n, err := r.node(ctx, t.node.Name)
 	switch {
 	case err != nil:
 		return err
 	case n.Incarnation <= t.node.Incarnation:
-		return fmt.Errorf("%s has not come back; who starts it again: %s", n.Name, dash(t.node.ReturnsBy))
+		return fmt.Errorf("%s has not come back (expected to be restarted by: %s)", n.Name, dash(t.node.ReturnsBy))
 	case !n.Alive || !n.AllowsDrills:
-		return fmt.Errorf("%s has come back and does not answer yet", n.Name)
+		return fmt.Errorf("%s has restarted but does not respond yet", n.Name)
 	}
 	return nil
 }
 
-// awake: the pause is over, and the node answers with its own voice. That a paused one still counts as alive says
-// nothing.
+// awake returns nil once the pause is over and the node itself responds. Alive is not enough, because a paused node
+// may still count as alive.
 func awake(ctx context.Context, r *runner, t *target) error {
 	if left := time.Until(t.until); left > 0 {
 		return fmt.Errorf("%s is paused for another %s", t.node.Name, left.Round(time.Millisecond))
 	}
 	n, err := r.node(ctx, t.node.Name)
 	if err == nil && (!n.Alive || !n.AllowsDrills) {
-		err = fmt.Errorf("%s does not answer yet", n.Name)
+		err = fmt.Errorf("%s does not respond yet", n.Name)
 	}
 	return err
 }
 
-// rebuildAfter is how long the cluster may take to rebuild a lost replica by itself before it is asked to: healing may
-// be paused.
+// rebuildAfter is how long the drill waits for the automatic repair of a lost replica before it requests one.
+// Automatic repair may be paused.
 const rebuildAfter = 20 * time.Second
 
-// rebuilt: the node has another replica that votes.
+// rebuilt returns nil once the node has a new replica that is a voter.
 func rebuilt(ctx context.Context, r *runner, t *target) error {
 	if err := returned(ctx, r, t); err != nil {
 		return err
@@ -302,11 +302,12 @@ func rebuilt(ctx context.Context, r *runner, t *target) error {
 			adminapi.RepairRequest{Topic: r.topic, Range: t.rng, Destination: t.node.Name})
 		if err == nil && len(jobs) == 1 && jobs[0].ID != 0 {
 			t.job = jobs[0].ID
-			r.note("the replica of range %d on %s was not rebuilt by itself within %s: a repair was asked for", t.rng,
+			r.note("the replica of range %d on %s was not rebuilt automatically within %s, so the drill requested a repair",
+				t.rng,
 				t.node.Name, rebuildAfter)
 		}
 	}
-	return fmt.Errorf("%s has no new replica of range %d that votes", t.node.Name, t.rng)
+	return fmt.Errorf("%s has no new voting replica of range %d", t.node.Name, t.rng)
 }
 
 func submit(ctx context.Context, r *runner, t *target) error {
@@ -322,7 +323,7 @@ func submit(ctx context.Context, r *runner, t *target) error {
 	return nil
 }
 
-// repaired: the job has ended, and what was read back is whole.
+// repaired returns nil once the job has produced a complete replica, or was cancelled.
 func repaired(ctx context.Context, r *runner, t *target) error {
 	j, err := r.admin.Repair(ctx, t.job)
 	if err != nil {
@@ -334,12 +335,12 @@ func repaired(ctx context.Context, r *runner, t *target) error {
 	case j.Outcome == adminapi.OutcomeCancelled:
 		return nil
 	case j.Outcome != adminapi.OutcomeWhole || !j.Voter || j.Gap != 0:
-		return &final{fmt.Errorf("repair %d ended %s: %s", j.ID, dash(j.Outcome), dash(j.Cause))}
+		return &permanentError{fmt.Errorf("repair %d ended with outcome %s: %s", j.ID, dash(j.Outcome), dash(j.Cause))}
 	}
 	return nil
 }
 
-// final is an error that waiting does not heal.
-type final struct{ error }
+// permanentError is an error that retrying cannot fix.
+type permanentError struct{ error }
 
-func (f *final) Unwrap() error { return f.error }
+func (f *permanentError) Unwrap() error { return f.error }

@@ -10,7 +10,7 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// injectAll injects faults until the time is over or ctx ends, and returns when the last one is healed.
+// injectAll injects faults until the duration is over or ctx ends. It then waits for recovery from the last fault.
 func (r *runner) injectAll(ctx context.Context) {
 	looking, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var wg sync.WaitGroup
@@ -32,13 +32,13 @@ func (r *runner) injectAll(ctx context.Context) {
 	}
 }
 
-// round is one fault, or several at once, with the healing. timed ends when no fault may begin any more; ctx ends
-// with the operator's patience. healed is false if no other fault may follow.
+// round injects one fault, or several simultaneous ones, and waits for recovery. timed ends when no more faults may
+// start; ctx ends when the operator interrupts the drill. If healed is false, no further fault may follow.
 func (r *runner) round(timed, ctx context.Context, n int) (injected int, healed bool) {
-	targets, err := r.aim(timed, n)
+	targets, err := r.choose(timed, n)
 	if err != nil {
 		if timed.Err() == nil {
-			r.note("a fault was held back: %v", err)
+			r.note("skipped a fault: %v", err)
 		}
 		return 0, true
 	}
@@ -47,15 +47,15 @@ func (r *runner) round(timed, ctx context.Context, n int) (injected int, healed 
 		t := &targets[i]
 		r.enter("injecting: " + t.what)
 		b := Fault{N: n + i + 1, What: t.what, Node: t.node.Name, Range: t.rng, AtMS: time.Since(r.report.Started).
-			Milliseconds(), WholeMS: -1, DownFromMS: -1, DownRange: -1}
-		r.tell("fault %d: %s", b.N, t.what)
+			Milliseconds(), HealthyMS: -1, DownFromMS: -1, DownRange: -1}
+		r.event("fault %d: %s", b.N, t.what)
 		call, cancel := context.WithTimeout(context.WithoutCancel(ctx), endLimit)
 		err := r.kind.inject(call, r, t)
 		cancel()
 		if err != nil {
-			// It may have happened although the answer got lost: it is healed like any other.
+			// The fault may have happened with only the response lost, so wait for recovery as usual.
 			b.Unconfirmed = true
-			r.note("fault %d (%s) was answered with: %v", b.N, t.what, err)
+			r.note("the request for fault %d (%s) returned an error: %v", b.N, t.what, err)
 		}
 		r.report.Faults = append(r.report.Faults, b)
 		r.injected.Add(1)
@@ -63,11 +63,11 @@ func (r *runner) round(timed, ctx context.Context, n int) (injected int, healed 
 	return len(targets), r.heal(ctx, targets, r.report.Faults[first:])
 }
 
-// aim waits until the cluster is whole and the target safe to stop. Further targets at once were asked for: they are
-// not asked about.
-func (r *runner) aim(ctx context.Context, n int) ([]target, error) {
-	r.enter("waiting until the cluster is whole")
-	if err := r.await(ctx, r.cfg.Patience, r.whole); err != nil {
+// choose waits until the topic is healthy and the first target is safe to stop. It does not check further targets,
+// because the operator explicitly asked for simultaneous faults.
+func (r *runner) choose(ctx context.Context, n int) ([]target, error) {
+	r.enter("waiting until the topic is healthy")
+	if err := r.await(ctx, r.cfg.Patience, r.healthy); err != nil {
 		return nil, err
 	}
 	var targets []target
@@ -78,7 +78,7 @@ func (r *runner) aim(ctx context.Context, n int) ([]target, error) {
 		}
 		targets = targets[:0]
 		for i := range r.cfg.AtOnce {
-			t, err := r.kind.aim(w, n+i, targets)
+			t, err := r.kind.choose(w, n+i, targets)
 			if err != nil && len(targets) == 0 {
 				return err
 			} else if err != nil {
@@ -89,7 +89,7 @@ func (r *runner) aim(ctx context.Context, n int) ([]target, error) {
 		if !r.kind.takesNode {
 			return nil
 		}
-		r.enter("asking whether " + targets[0].node.Name + " is safe to stop")
+		r.enter("checking whether " + targets[0].node.Name + " is safe to stop")
 		return r.safe(ctx, targets[0].node.Name)
 	})
 	return targets, err
@@ -110,7 +110,7 @@ func (r *runner) safe(ctx context.Context, node string) error {
 	return fmt.Errorf("%s is not safe to stop", node)
 }
 
-func (r *runner) look(ctx context.Context) (*world, error) {
+func (r *runner) look(ctx context.Context) (*clusterView, error) {
 	nodes, err := r.admin.Nodes(ctx)
 	if err != nil {
 		return nil, err
@@ -119,20 +119,20 @@ func (r *runner) look(ctx context.Context) (*world, error) {
 	if err == nil && len(leases) == 0 {
 		err = fmt.Errorf("topic %s has no ranges", r.topic)
 	}
-	return &world{nodes: nodes, leases: leases}, err
+	return &clusterView{nodes: nodes, leases: leases}, err
 }
 
-// heal waits until the faults have passed and every replica votes and follows. The end of ctx cancels what can be
-// cancelled and goes on waiting.
+// heal waits until the faults have ended and the topic is healthy. When ctx ends, it cancels the drill's repair jobs
+// and keeps waiting.
 func (r *runner) heal(ctx context.Context, targets []target, faults []Fault) bool {
-	r.enter("waiting until it is healed")
+	r.enter("waiting for recovery")
 	on := context.WithoutCancel(ctx)
 	stopped := ctx.Done()
 	err := r.await(on, r.cfg.Patience+r.cfg.Pause, func(one context.Context) error {
 		select {
 		case <-stopped:
 			stopped = nil
-			r.tell("interrupted: healing, no other fault follows")
+			r.event("interrupted: injecting no more faults, waiting for recovery")
 			r.cancelJobs(one, targets)
 		default:
 		}
@@ -141,26 +141,26 @@ func (r *runner) heal(ctx context.Context, targets []target, faults []Fault) boo
 				return err
 			}
 		}
-		return r.whole(one)
+		return r.healthy(one)
 	})
 	for i := range faults {
 		if err != nil {
 			faults[i].Failed = err.Error()
 			continue
 		}
-		faults[i].WholeMS = time.Since(r.report.Started).Milliseconds() - faults[i].AtMS
+		faults[i].HealthyMS = time.Since(r.report.Started).Milliseconds() - faults[i].AtMS
 	}
 	if err != nil {
-		r.fail("fault %d (%s) was not healed: %v", faults[0].N, faults[0].What, err)
+		r.fail("the cluster did not recover from fault %d (%s): %v", faults[0].N, faults[0].What, err)
 		return false
 	}
-	r.tell("whole again after %s", span(faults[0].WholeMS))
+	r.event("healthy again after %s", span(faults[0].HealthyMS))
 	return true
 }
 
 func (r *runner) cancelJobs(ctx context.Context, targets []target) {
 	for _, t := range targets {
-		if t.job == 0 || r.kind.takesNode { // what heals a wiped replica goes on
+		if t.job == 0 || r.kind.takesNode { // the repair of a wiped replica must continue
 			continue
 		}
 		if _, err := r.admin.CancelRepair(ctx, t.job); err != nil {
@@ -169,8 +169,8 @@ func (r *runner) cancelJobs(ctx context.Context, targets []target) {
 	}
 }
 
-// whole returns nil if every range of the topic serves and every replica is a voter that leads or follows.
-func (r *runner) whole(ctx context.Context) error {
+// healthy returns nil if every range of the topic is serving, and every replica is a voter that leads or follows.
+func (r *runner) healthy(ctx context.Context) error {
 	leases, err := r.admin.Leases(ctx, r.topic)
 	if err != nil {
 		return err
@@ -187,7 +187,7 @@ func (r *runner) whole(ctx context.Context) error {
 		}
 		for _, rep := range l.Replicas {
 			if rep.Role != "voter" || rep.State != "leading" && rep.State != "following" {
-				return fmt.Errorf("range %d: the replica of %s is a %s and %s", l.Range, rep.Node, rep.Role, rep.State)
+				return fmt.Errorf("range %d: the replica on %s has role %s and state %s", l.Range, rep.Node, rep.Role, rep.State)
 			}
 		}
 	}

@@ -15,7 +15,8 @@ import (
 var pageText string
 
 var pageTemplate = template.Must(template.New("page").
-	Funcs(template.FuncMap{"span": span, "float": float, "plural": plural, "thousands": thousands}).Parse(pageText))
+	Funcs(template.FuncMap{"span": span, "rounded": rounded, "float": float, "plural": plural, "thousands": thousands}).
+	Parse(pageText))
 
 const (
 	// nodeColours is the number of node colours in page.html.
@@ -155,7 +156,7 @@ func (p *page) throughput() pagePlot {
 	for _, s := range p.Seconds {
 		highest = max(highest, float64(s.Acked))
 	}
-	unit := math.Pow(10, math.Floor(math.Log10(highest)))
+	unit := math.Pow(10, math.Floor(math.Log10(highest))) / 5
 	top := math.Ceil(highest/unit) * unit
 	y := func(n float64) float64 { return round2(100 - 100*n/top) }
 	plot := pagePlot{Title: "Throughput",
@@ -176,7 +177,7 @@ func (p *page) latency() pagePlot {
 	decades := math.Ceil(math.Log10(highest))
 	y := func(ms float64) float64 { return round2(100 - 100*math.Log10(max(ms, 1))/decades) }
 	plot := pagePlot{Title: "Latency",
-		Caption: "From send to acknowledgement: median (p50) and 99th percentile (p99) per second, on a log scale."}
+		Caption: "Median (p50) and 99th percentile (p99) per second, log scale. A gap is a second without acknowledgements."}
 	for d := 0.0; d <= decades; d++ {
 		ms := math.Pow(10, d)
 		plot.Grid = append(plot.Grid, pageLabel{y(ms), span(int64(ms))})
@@ -213,6 +214,17 @@ func (p *page) line(name string, y func(Second) (float64, bool)) pageLine {
 }
 
 func round2(v float64) float64 { return math.Round(v*100) / 100 }
+
+// rounded formats a duration for the top of the page, as "310 ms" or "1.4 s".
+func rounded(ms int64) string {
+	switch {
+	case ms < 0:
+		return "?"
+	case ms < 1000:
+		return fmt.Sprintf("%d ms", ms)
+	}
+	return fmt.Sprintf("%.1f s", float64(ms)/1000)
+}
 
 // thousands formats a count as 1,234,567.
 func thousands(n int64) string {

@@ -25,10 +25,10 @@ func render(t *testing.T, r *Report) string {
 
 func TestPage_StartsWithTheVerdictAndThreeFigures(t *testing.T) {
 	r := sample()
-	r.Load.Acked = 1_002_030
+	r.Load.Acked, r.Down.WorstMS = 1_002_030, 1399
 	rest := render(t, r)
 	for _, want := range []string{"<body>\n" + `<h1 class="good">2 leaders killed, nothing lost</h1>`,
-		"<b>1,002,030</b>records", "<b>310ms</b>typical pause", "<b>400ms</b>longest pause", `class="chart"`} {
+		"<b>1,002,030</b>records", "<b>310 ms</b>typical pause", "<b>1.4 s</b>longest pause", `class="chart"`} {
 		var found bool
 		if _, rest, found = strings.Cut(rest, want); !found {
 			t.Fatalf("%q is missing or out of order", want)

@@ -10,7 +10,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// prepare looks whether the drill can be done at all, and makes its topic.
+// prepare checks that the drill can run, and creates its topic.
 func (r *runner) prepare(ctx context.Context) error {
 	s, err := r.admin.Status(ctx)
 	if err != nil {
@@ -38,7 +38,7 @@ func (r *runner) prepare(ctx context.Context) error {
 	return r.prepareTopic(ctx, len(nodes))
 }
 
-// allowed refuses a drill that no node was started for.
+// allowed returns an error if the drill needs --allow-drills and no node has it.
 func (r *runner) allowed(nodes []adminapi.Node) error {
 	if !r.kind.takesNode {
 		return nil
@@ -51,12 +51,12 @@ func (r *runner) allowed(nodes []adminapi.Node) error {
 	}
 	if len(not) == len(nodes) {
 		return adminapi.Errorf(adminapi.CodeNotAllowed,
-			"drill %s needs nodes that were started with --allow-drills, and none was (or none of them answers)", r.cfg.Kind).
-			WithHint("start vtopd with --allow-drills (vtopd dev does so), or run a drill that needs no help: " +
-				"leader-transfer or repair")
+			"drill %s needs nodes that were started with --allow-drills, but no reachable node was", r.cfg.Kind).
+			WithHint("start vtopd with --allow-drills (vtopd dev sets it), or run leader-transfer or repair, which " +
+				"work without it")
 	}
 	if len(not) > 0 {
-		r.note("%s: not started with --allow-drills, or no answer: spared", strings.Join(not, ", "))
+		r.note("no faults are injected into %s: not started with --allow-drills, or not reachable", strings.Join(not, ", "))
 	}
 	return nil
 }
@@ -74,8 +74,8 @@ func (r *runner) prepareTopic(ctx context.Context, nodes int) error {
 		if r.cfg.Replicas < want || r.cfg.Replicas > nodes || r.cfg.Kind == "repair" && r.cfg.Replicas >= nodes {
 			return adminapi.Errorf(adminapi.CodeConflict, "drill %s does not work with %d replicas on %d nodes", r.cfg.Kind,
 				r.cfg.Replicas, nodes).
-				WithHint("a range has at most one replica on a node; leader-transfer and repair want 2 replicas or more, " +
-					"wipe-replica 3, repair a node more than there are replicas")
+				WithHint("each replica needs its own node; leader-transfer and repair need at least 2 replicas, " +
+					"wipe-replica needs 3, and repair also needs one spare node")
 		}
 		r.topic = "vtop-drill-" + r.cfg.Kind + "-" + time.Now().UTC().Format("20060102-150405.000")
 		t, err := r.admin.CreateTopic(ctx,
@@ -84,7 +84,7 @@ func (r *runner) prepareTopic(ctx context.Context, nodes int) error {
 			return err
 		}
 		r.report.OwnTopic = true
-		r.tell("topic %s: %d ranges, %d replicas", t.Name, t.Ranges, t.Replicas)
+		r.event("topic %s: %d ranges, %d replicas", t.Name, t.Ranges, t.Replicas)
 	}
 	r.report.Topic = r.topic
 	if !r.report.OwnTopic {
@@ -92,7 +92,7 @@ func (r *runner) prepareTopic(ctx context.Context, nodes int) error {
 			return err
 		}
 	}
-	err := r.await(ctx, r.cfg.Patience, r.whole)
+	err := r.await(ctx, r.cfg.Patience, r.healthy)
 	if err == nil {
 		var leases []adminapi.Lease
 		if leases, err = r.admin.Leases(ctx, r.topic); err == nil {
@@ -100,20 +100,20 @@ func (r *runner) prepareTopic(ctx context.Context, nodes int) error {
 			return nil
 		}
 	}
-	var told *adminapi.Error
-	if !errors.As(err, &told) && ctx.Err() == nil {
-		err = adminapi.Errorf(adminapi.CodeConflict, "topic %s is not whole, so no drill begins: %v", r.topic, err).
-			WithHint("vtopctl status says what is missing")
+	var refusal *adminapi.Error
+	if !errors.As(err, &refusal) && ctx.Err() == nil {
+		err = adminapi.Errorf(adminapi.CodeConflict, "cannot start the drill: topic %s is not healthy: %v", r.topic, err).
+			WithHint("run vtopctl status to see the cause")
 	}
-	return errors.Join(err, r.leave(ctx, false))
+	return errors.Join(err, r.cleanUp(ctx, false))
 }
 
-// topicExists refuses a topic of the operator's that is not there: waiting does not bring it.
+// topicExists returns an error if the given topic does not exist, so that the drill does not wait for it.
 func (r *runner) topicExists(ctx context.Context) error {
 	_, err := r.admin.Leases(ctx, r.topic)
-	var told *adminapi.Error
-	if errors.As(err, &told) && told.Code == adminapi.CodeNotFound {
-		return adminapi.Errorf(adminapi.CodeConflict, "%s, so no drill begins", told.Message).
+	var refusal *adminapi.Error
+	if errors.As(err, &refusal) && refusal.Code == adminapi.CodeNotFound {
+		return adminapi.Errorf(adminapi.CodeConflict, "cannot start the drill: %s", refusal.Message).
 			WithHint("vtopctl topic list shows the topics")
 	}
 	return nil

@@ -14,18 +14,18 @@ import (
 	"github.com/vtop-log/vtop/drill/audit"
 )
 
-// Report is all that a drill found out. Field names are part of vtop's interface and stay; times in milliseconds count
-// from Started and are -1 where there was nothing to measure.
+// Report is the result of a drill. Its JSON field names are a stable interface. Times in milliseconds count from
+// Started, and are -1 if they could not be measured.
 type Report struct {
 	Drill   string `json:"drill"`
 	Topic   string `json:"topic"`
 	Cluster string `json:"cluster"`
-	// OwnTopic: the drill made the topic. Kept: it is still there.
+	// OwnTopic is set if the drill created the topic. Kept is set if that topic still exists.
 	OwnTopic bool      `json:"own_topic"`
 	Kept     bool      `json:"kept"`
 	Started  time.Time `json:"started"`
 	TookMS   int64     `json:"took_ms"`
-	// Interrupted: it was ended before its time; it healed and checked as otherwise.
+	// Interrupted is set if the drill was stopped early. It still waited for recovery and ran the checks.
 	Interrupted bool         `json:"interrupted"`
 	Ranges      int          `json:"ranges"`
 	Replicas    int          `json:"replicas"`
@@ -35,50 +35,51 @@ type Report struct {
 	Checks      []Check      `json:"checks"`
 	Seconds     []Second     `json:"seconds"`
 	Leases      []audit.Span `json:"leases"`
-	// Notes are what somebody who reads the report should know: faults that were held back, nodes that were spared.
+	// Notes are remarks for the reader, such as skipped faults and excluded nodes.
 	Notes []string `json:"notes"`
-	// Failures are why the drill failed, beside checks that did not hold.
+	// Failures are the reasons why the drill failed, other than failed checks.
 	Failures []string `json:"failures"`
 }
 
-// Load is what was written and read.
+// Load summarizes the records written and read.
 type Load struct {
 	PerSecond  int   `json:"per_second"`
 	RecordSize int   `json:"record_size"`
 	Sent       int64 `json:"sent"`
 	Acked      int64 `json:"acknowledged"`
-	// GivenUp may or may not be in the log; HeldBack were never sent, the client being full.
+	// GivenUp counts failed records, which may or may not be in the log. HeldBack counts records that were never sent
+	// because the client's buffer was full.
 	GivenUp  int   `json:"given_up"`
 	HeldBack int   `json:"held_back"`
 	Read     int64 `json:"read"`
-	// P50MS, P99MS and MaxMS are from the record given to the client to its acknowledgement.
+	// P50MS, P99MS and MaxMS measure the time from passing a record to the client until its acknowledgement.
 	P50MS float64 `json:"p50_ms"`
 	P99MS float64 `json:"p99_ms"`
 	MaxMS float64 `json:"max_ms"`
 }
 
-// Fault is one fault and what came of it.
+// Fault describes one fault and its effect.
 type Fault struct {
 	N int `json:"n"`
-	// What says it for people; Node is who was hit, Range -1 if none was meant.
+	// What is a description for people. Node is the affected node. Range is the targeted range, or -1.
 	What  string `json:"what"`
 	Node  string `json:"node"`
 	Range int32  `json:"range"`
 	AtMS  int64  `json:"at_ms"`
-	// DownMS is the longest time, beginning with the fault and until the cluster was whole again, in which some range
-	// acknowledged nothing; DownFromMS is when that began. -1 if nothing was acknowledged afterwards.
+	// DownMS is the pause: the longest time in which a range acknowledged no record, between the fault and recovery. It
+	// is -1 if the range acknowledged nothing after the fault. DownFromMS is the start of the pause.
 	DownMS     int64 `json:"down_ms"`
 	DownFromMS int64 `json:"down_from_ms"`
 	DownRange  int32 `json:"down_range"`
-	// WholeMS is how long it took until every replica voted and followed again; -1 if that was not seen.
-	WholeMS int64 `json:"whole_ms"`
-	// Failed says what went wrong with the fault or the healing after it.
+	// HealthyMS is the time until every replica voted and followed again, or -1 if the drill did not see that.
+	HealthyMS int64 `json:"whole_ms"`
+	// Failed is the error if the fault or the recovery from it failed.
 	Failed string `json:"failed,omitempty"`
 	// Unconfirmed is set if the request to inject the fault returned an error. The fault may not have happened.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
 }
 
-// Down sums up the faults.
+// Down summarizes the pauses of all faults.
 type Down struct {
 	Faults   int   `json:"faults"`
 	MedianMS int64 `json:"median_ms"`
@@ -93,7 +94,7 @@ type Second struct {
 	P99MS float64 `json:"p99_ms"`
 }
 
-// Held reports whether the drill passed: faults were injected, all checks held, nothing else failed.
+// Held reports whether the drill passed: it injected faults, all checks passed, and nothing else failed.
 func (r *Report) Held() bool {
 	if len(r.Failures) > 0 || len(r.Faults) == 0 || len(r.Checks) == 0 {
 		return false
@@ -101,7 +102,7 @@ func (r *Report) Held() bool {
 	return !slices.ContainsFunc(r.Checks, func(c Check) bool { return !c.Held })
 }
 
-// Verdict says in one line how it ended.
+// Verdict returns the result in one line.
 func (r *Report) Verdict() string {
 	var bad []string
 	for _, c := range r.Checks {
@@ -111,11 +112,11 @@ func (r *Report) Verdict() string {
 	}
 	switch {
 	case len(bad) > 0:
-		return "FAILED: " + strings.Join(bad, ", ") + " did not hold"
+		return "FAILED: " + strings.Join(bad, ", ") + " did not pass"
 	case len(r.Failures) > 0:
 		return "FAILED: " + r.Failures[0]
 	case len(r.Faults) == 0:
-		return "FAILED: no fault was injected, so nothing was shown"
+		return "FAILED: no fault was injected, so nothing was tested"
 	case r.Interrupted:
 		return "interrupted after " + plural(len(r.Faults), "fault") + ", nothing lost"
 	case slices.ContainsFunc(r.Faults, func(f Fault) bool { return f.Unconfirmed }):
@@ -125,8 +126,7 @@ func (r *Report) Verdict() string {
 	return plural(len(r.Faults), k.noun) + " " + k.verb + ", nothing lost"
 }
 
-// measure fills in what follows from acknowledgements: the load's latency, the seconds, and how long each fault kept
-// ranges from acknowledging.
+// measure computes the overall latency, the figures per second, and the pause after each fault.
 func (r *Report) measure(acks []audit.Ack, ended time.Time) {
 	r.Seconds = secondsOf(acks, r.Started, ended)
 	all := make([]float64, len(acks))
@@ -139,8 +139,8 @@ func (r *Report) measure(acks []audit.Ack, ended time.Time) {
 	for i := range r.Faults {
 		f := &r.Faults[i]
 		at, until := r.Started.Add(time.Duration(f.AtMS)*time.Millisecond), ended
-		if f.WholeMS >= 0 {
-			until = at.Add(time.Duration(f.WholeMS) * time.Millisecond)
+		if f.HealthyMS >= 0 {
+			until = at.Add(time.Duration(f.HealthyMS) * time.Millisecond)
 		}
 		out := audit.LongestOutage(acks, at, until)
 		f.DownMS, f.DownFromMS, f.DownRange = out.Lasted.Milliseconds(), out.From.Sub(r.Started).Milliseconds(), out.Range
@@ -152,7 +152,7 @@ func (r *Report) measure(acks []audit.Ack, ended time.Time) {
 	r.Down = downOf(downs)
 }
 
-// downOf: a fault after which nothing was acknowledged is worse than any number.
+// downOf returns the median and the longest pause. A pause that never ended (-1) counts as the longest.
 func downOf(downs []int64) Down {
 	if len(downs) == 0 {
 		return Down{MedianMS: -1, WorstMS: -1}
@@ -192,7 +192,7 @@ func millis(d time.Duration) float64 {
 	return math.Round(float64(d)/float64(time.Millisecond)*100) / 100
 }
 
-// quantile of sorted values; -1 without any.
+// quantile returns quantile q of sorted values, or -1 if sorted is empty.
 func quantile(sorted []float64, q float64) float64 {
 	if len(sorted) == 0 {
 		return -1
@@ -205,21 +205,21 @@ func (r *Report) Draw(w io.Writer) {
 	topic := r.Topic
 	switch {
 	case r.OwnTopic && r.Kept:
-		topic += " (made by the drill, kept)"
+		topic += " (created by the drill, kept)"
 	case r.OwnTopic:
-		topic += " (made by the drill, deleted)"
+		topic += " (created by the drill, deleted)"
 	}
 	fmt.Fprintf(w, "drill %s on cluster %s, topic %s: %d ranges, %d replicas\n", r.Drill, r.Cluster, topic, r.Ranges,
 		r.Replicas)
-	fmt.Fprintf(w, "%s in %s: %d records of %d bytes sent, %d acknowledged, %d given up, %d held back, %d read\n",
+	fmt.Fprintf(w, "%s in %s: %d records of %d bytes sent, %d acknowledged, %d failed, %d skipped, %d read\n",
 		plural(len(r.Faults), "fault"), span(r.TookMS), r.Load.Sent, r.Load.RecordSize, r.Load.Acked, r.Load.GivenUp,
 		r.Load.HeldBack, r.Load.Read)
-	fmt.Fprintf(w, "latency p50 %s, p99 %s, most %s\n", float(r.Load.P50MS), float(r.Load.P99MS), float(r.Load.MaxMS))
+	fmt.Fprintf(w, "latency p50 %s, p99 %s, max %s\n", float(r.Load.P50MS), float(r.Load.P99MS), float(r.Load.MaxMS))
 	fmt.Fprintf(w, "pause in writes after a fault: %s typical (median), %s longest\n\n", span(r.Down.MedianMS),
 		span(r.Down.WorstMS))
 	rows := make([][]string, 0, len(r.Faults))
 	for _, b := range r.Faults {
-		rows = append(rows, []string{strconv.Itoa(b.N), span(b.AtMS), b.What, span(b.DownMS), span(b.WholeMS),
+		rows = append(rows, []string{strconv.Itoa(b.N), span(b.AtMS), b.What, span(b.DownMS), span(b.HealthyMS),
 			dash(b.Failed)})
 	}
 	columns(w, []string{"FAULT", "AT", "WHAT", "PAUSE", "HEALTHY-AFTER", "ERROR"}, rows)
@@ -241,7 +241,7 @@ func (r *Report) Draw(w io.Writer) {
 			fmt.Fprintf(w, "  %s: and %d more\n", c.Name, more)
 		}
 		if c.Unknown != "" {
-			fmt.Fprintf(w, "  %s: not known: %s\n", c.Name, c.Unknown)
+			fmt.Fprintf(w, "  %s: could not check: %s\n", c.Name, c.Unknown)
 		}
 	}
 	for _, n := range r.Notes {
@@ -276,7 +276,7 @@ func dash(s string) string {
 	return s
 }
 
-// span shows milliseconds; what was not measured is a question mark (I12).
+// span formats milliseconds as a duration. A value that was not measured appears as a question mark (I12).
 func span(ms int64) string {
 	if ms < 0 {
 		return "?"

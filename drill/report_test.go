@@ -26,15 +26,15 @@ func sample() *Report {
 		Drill: "leader-kill", Topic: "vtop-drill", Cluster: "7f0c", OwnTopic: true, Started: start, TookMS: 8000, Ranges: 2,
 		Replicas: 3,
 		Load:     Load{PerSecond: 100, RecordSize: 256, Sent: 700, Acked: 700, Read: 700},
-		Faults: []Fault{{N: 1, What: "kill -9 of n1, which leads range 0", Node: "n1", AtMS: 2000, WholeMS: 1500},
-			{N: 2, What: "kill -9 of n2 <&>", Node: "n2", Range: 1, AtMS: 5000, WholeMS: 900}},
+		Faults: []Fault{{N: 1, What: "kill -9 of n1, which leads range 0", Node: "n1", AtMS: 2000, HealthyMS: 1500},
+			{N: 2, What: "kill -9 of n2 <&>", Node: "n2", Range: 1, AtMS: 5000, HealthyMS: 900}},
 		Leases: []audit.Span{
 			{Range: 0, Node: "n1", Epoch: 1, FromMS: 0, ToMS: 2000},
 			{Range: 0, Node: "n2", Epoch: 2, FromMS: 2400, ToMS: 8000},
 			{Range: 1, Node: "n2", Epoch: 1, FromMS: 0, ToMS: 5000},
 			{Range: 1, Node: "n3", Epoch: 2, FromMS: 5300, ToMS: 8000},
 		},
-		Notes:    []string{"a fault was held back: n3 is not safe to stop"},
+		Notes:    []string{"skipped a fault: n3 is not safe to stop"},
 		Failures: []string{},
 	}
 	var acks []audit.Ack
@@ -50,9 +50,9 @@ func sample() *Report {
 		acks = append(acks, audit.Ack{ID: uint64(ms), Range: n, Offset: int64(ms / 20), Sent: at(ms - lat), At: at(ms)})
 	}
 	r.measure(acks, at(8000))
-	all := map[string]looked{}
+	all := map[string]coverage{}
 	for _, p := range promises {
-		all[p.name] = looked{700, "records"}
+		all[p.name] = coverage{700, "records"}
 	}
 	r.Checks = checksOf(nil, all, nil)
 	return r
@@ -71,7 +71,7 @@ func golden(t *testing.T, name string, got []byte) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(got, want) {
-		t.Errorf("%s is not what is drawn now; if that is right: go test ./drill -update\n%s", path, got)
+		t.Errorf("the output differs from %s; to accept it, run go test ./drill -update\n%s", path, got)
 	}
 }
 
@@ -89,7 +89,7 @@ func TestReport_Golden(t *testing.T) {
 			t.Errorf("the page has %q", never)
 		}
 	}
-	// Case: its picture is well formed, whoever draws it.
+	// Case: the SVG is well-formed XML.
 	svg := page.String()
 	svg = svg[strings.Index(svg, "<svg"):]
 	svg = svg[:strings.Index(svg, "</svg>")+len("</svg>")]
@@ -131,10 +131,10 @@ func TestReport_UnavailabilityIsTheLongestOutageOfAnyRange(t *testing.T) {
 	}
 }
 
-func TestReport_HeldOnlyIfFaultsWereInjectedAndAllChecksHeld(t *testing.T) {
+func TestReport_PassesOnlyWithFaultsAndWithoutFailures(t *testing.T) {
 	for name, spoil := range map[string]func(*Report){
-		"FAILED: K4 did not hold":                             func(r *Report) { r.Checks[3].Held = false },
-		"FAILED: no fault was injected, so nothing was shown": func(r *Report) { r.Faults = nil },
+		"FAILED: K4 did not pass":                              func(r *Report) { r.Checks[3].Held = false },
+		"FAILED: no fault was injected, so nothing was tested": func(r *Report) { r.Faults = nil },
 		"FAILED: fault 1 was not healed": func(r *Report) {
 			r.Failures = append(r.Failures,
 				"fault 1 was not healed")
@@ -196,8 +196,8 @@ func TestReport_ThroughputCoversCompleteSeconds(t *testing.T) {
 	}
 }
 
-// Nothing at all is drawn, too: a drill that failed early has a page.
-func TestReport_EmptyIsDrawn(t *testing.T) {
+// An empty report renders, so that a drill that failed early still has a page.
+func TestReport_RendersWhenEmpty(t *testing.T) {
 	r := &Report{Drill: "repair"}
 	r.measure(nil, r.Started)
 	r.Draw(io.Discard)

@@ -18,59 +18,61 @@ import (
 )
 
 const (
-	// lookEvery is the pause between two looks at the leases, and between two questions whether something is over.
-	lookEvery = 100 * time.Millisecond
+	// pollInterval is the time between two polls of the leases, or of a condition that the drill waits for.
+	pollInterval = 100 * time.Millisecond
 	// warmUp is how many records are acknowledged before the first fault, so that there is something to lose.
 	warmUp = 100
-	// maxBuffered records wait for an acknowledgement; while there are so many, no more are written.
+	// maxBuffered limits the records that wait for an acknowledgement. At the limit, new records are skipped.
 	maxBuffered = 50_000
-	// endLimit bounds each step of the end.
+	// endLimit is the timeout of each final step.
 	endLimit = time.Minute
 )
 
-// runner is one drill under way.
+// runner holds the state of a running drill.
 type runner struct {
-	cfg    Config
-	admin  Admin
-	kind   kind
-	topic  string
-	seeds  []string
-	began  map[int32]int64 // the ends of the ranges before the first record
-	report *Report
-	ledger *audit.Ledger
-	eyes   *audit.Observer
-	leases *audit.Leases
-	phase  atomic.Value
+	cfg      Config
+	admin    Admin
+	kind     kind
+	topic    string
+	seeds    []string
+	began    map[int32]int64 // the ends of the ranges before the first record
+	report   *Report
+	ledger   *audit.Ledger
+	observer *audit.Observer
+	leases   *audit.Leases
+	phase    atomic.Value
 	// injected counts faults.
 	injected atomic.Int32
 }
 
-// Run runs one drill. When ctx ends it injects no other fault, heals, checks what there is, and returns a Report that
-// says so. The error is of what kept it from beginning, as an *adminapi.Error with CodeNotAllowed where nodes were not
-// started for it; with it there is no report, and nothing is left of the drill. cfg must have been checked.
+// Run runs one drill. cfg must have passed Check. When ctx ends, Run stops injecting faults, waits for recovery, runs
+// the checks, and returns a Report with Interrupted set.
+//
+// An error means that the drill could not start. Run then returns no report and leaves nothing behind. If no node
+// allows drills, the error is an *adminapi.Error with CodeNotAllowed.
 func Run(ctx context.Context, cfg Config, admin Admin) (*Report, error) {
 	r := &runner{cfg: cfg, admin: admin, kind: kindOf(cfg.Kind), topic: cfg.Topic, report: &Report{
 		Drill: cfg.Kind, Load: Load{PerSecond: cfg.PerSecond, RecordSize: cfg.Size}, Faults: []Fault{}, Notes: []string{},
 		Failures: []string{},
 	}}
-	r.enter("looking at the cluster")
+	r.enter("checking the cluster")
 	if err := r.prepare(ctx); err != nil {
 		return nil, err
 	}
 	if err := r.load(ctx); err != nil {
-		return nil, errors.Join(err, r.leave(ctx, false))
+		return nil, errors.Join(err, r.cleanUp(ctx, false))
 	}
 	r.injectAll(ctx)
 	r.report.Interrupted = ctx.Err() != nil
 	r.conclude(context.WithoutCancel(ctx))
 	broken := slices.ContainsFunc(r.report.Checks, func(c Check) bool { return !c.Held })
-	if err := r.leave(ctx, broken); err != nil {
+	if err := r.cleanUp(ctx, broken); err != nil {
 		r.note("topic %s could not be deleted: %v", r.topic, err)
 	}
 	return r.report, nil
 }
 
-func (r *runner) tell(format string, args ...any) {
+func (r *runner) event(format string, args ...any) {
 	if r.cfg.Progress != nil {
 		r.cfg.Progress.Event(fmt.Sprintf(format, args...))
 	}
@@ -82,49 +84,50 @@ func (r *runner) note(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	if !slices.Contains(r.report.Notes, text) {
 		r.report.Notes = append(r.report.Notes, text)
-		r.tell("note: %s", text)
+		r.event("note: %s", text)
 	}
 }
 
 func (r *runner) fail(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	r.report.Failures = append(r.report.Failures, text)
-	r.tell("failed: %s", text)
+	r.event("failed: %s", text)
 }
 
-// settingsAreRight is for the clients that come after one to which the cluster has answered. A connection that ends
-// before its first answer is a node that dies to them, and no sign that TLS is set up wrongly, on which a client gives
-// up all records that wait.
-var settingsAreRight = kgo.AlwaysRetryEOF()
+// retryEOF is for clients created after the first client has proved the connection settings. A connection that closes
+// before its first response then means a dying node. Without this option, the client would assume wrong TLS settings
+// and fail all buffered records.
+var retryEOF = kgo.AlwaysRetryEOF()
 
-// client has the options of a client that follows a new leader as fast as a good one can.
+// client returns a Kafka client that finds a new leader quickly.
 func (r *runner) client(more ...kgo.Opt) (*kgo.Client, error) {
 	opts := append(audit.ClientOptions(r.seeds),
 		kgo.ClientID("vtop-drill"),
 		kgo.DialTimeout(time.Second),
-		// A node that hangs is given up after two seconds instead of twenty.
+		// Time out on a hung node after two seconds instead of twenty.
 		kgo.ProduceRequestTimeout(time.Second),
 		kgo.RequestTimeoutOverhead(time.Second),
 	)
 	return kgo.NewClient(append(append(opts, more...), r.cfg.Client...)...)
 }
 
-// load starts what writes, reads and looks, and returns when the first records are acknowledged.
+// load starts the producer and the observer, and waits until the first records are acknowledged.
 func (r *runner) load(ctx context.Context) error {
 	r.enter("starting the load")
-	asks, err := r.client()
+	offsets, err := r.client()
 	if err != nil {
 		return err
 	}
-	defer asks.Close()
-	ends, err := kadm.NewClient(asks).ListEndOffsets(ctx, r.topic)
+	defer offsets.Close()
+	ends, err := kadm.NewClient(offsets).ListEndOffsets(ctx, r.topic)
 	if err == nil {
 		err = ends.Error()
 	}
 	if err != nil {
-		return adminapi.Errorf(adminapi.CodeUnreachable, "the Kafka ports %s do not tell where topic %s ends: %v",
+		return adminapi.Errorf(adminapi.CodeUnreachable,
+			"could not query the Kafka addresses %s for the end offsets of topic %s: %v",
 			strings.Join(r.seeds, ","), r.topic, err).
-			WithHint("say --bootstrap HOST:PORT if clients reach them elsewhere, and --kafka-tls-ca if they speak TLS")
+			WithHint("pass --bootstrap HOST:PORT if clients use other addresses, and --kafka-tls-ca if the ports use TLS")
 	}
 	r.began = map[int32]int64{}
 	from := map[int32]kgo.Offset{}
@@ -135,61 +138,61 @@ func (r *runner) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	reads, err := r.client(settingsAreRight, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{r.topic: from}))
+	reads, err := r.client(retryEOF, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{r.topic: from}))
 	if err != nil {
 		writes.Close()
 		return err
 	}
 	r.report.Started = time.Now()
 	r.leases = audit.NewLeases(r.report.Started)
-	r.eyes = audit.StartObserver(reads, audit.ObserverConfig{Topic: r.topic})
+	r.observer = audit.StartObserver(reads, audit.ObserverConfig{Topic: r.topic})
 	r.ledger = audit.StartLedger(writes, audit.LedgerConfig{Run: r.run(), Ranges: int32(r.report.Ranges), Size: r.cfg.Size,
 		PerSecond: r.cfg.PerSecond, SkipWhenFull: true})
 	err = r.await(ctx, endLimit, func(context.Context) error {
 		if acked := r.ledger.Count(); acked < warmUp {
-			return fmt.Errorf("%d of the first %d records are acknowledged", acked, warmUp)
+			return fmt.Errorf("only %d of the first %d records were acknowledged", acked, warmUp)
 		}
 		return nil
 	})
 	if err != nil {
-		r.eyes.Stop()
+		r.observer.Stop()
 		now, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		defer cancel()
-		_ = r.ledger.Stop(now) // the reason stands in err
-		return fmt.Errorf("no drill begins: %w", err)
+		_ = r.ledger.Stop(now) // err already has the cause
+		return fmt.Errorf("cannot start the drill: %w", err)
 	}
 	return nil
 }
 
-// run names this drill in its records.
+// run returns the id of this drill, which its records carry in a header.
 func (r *runner) run() string { return r.report.Started.UTC().Format(time.RFC3339Nano) }
 
-// await asks until check returns nil, says that waiting is of no use, or limit is over; then the error is check's last
-// one.
+// await calls check until it returns nil or a permanent error, or until limit has passed. On a timeout, the result
+// wraps the last error of check.
 func (r *runner) await(ctx context.Context, limit time.Duration, check func(context.Context) error) error {
 	bounded, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var last error
 	for {
 		err := check(bounded)
-		var over *final
-		if err == nil || errors.As(err, &over) || hopeless(err) {
+		var over *permanentError
+		if err == nil || errors.As(err, &over) || isRefusal(err) {
 			return err
 		}
 		if bounded.Err() == nil || last == nil {
 			last = err
 		}
-		if wait.Sleep(bounded, lookEvery) != nil {
+		if wait.Sleep(bounded, pollInterval) != nil {
 			if ctx.Err() != nil {
 				return fmt.Errorf("%w: %w", context.Cause(ctx), last)
 			}
-			return fmt.Errorf("not within %s: %w", limit, last)
+			return fmt.Errorf("timed out after %s: %w", limit, last)
 		}
 	}
 }
 
-// hopeless reports whether asking again changes nothing.
-func hopeless(err error) bool {
+// isRefusal reports whether err is a refusal by a node that retrying cannot change.
+func isRefusal(err error) bool {
 	var e *adminapi.Error
 	return errors.As(err, &e) && (e.Code == adminapi.CodeNotAllowed || e.Code == adminapi.CodeInvalid ||
 		e.Code == adminapi.CodeCertificate)
@@ -205,7 +208,7 @@ func (r *runner) lease(ctx context.Context, n int32) (adminapi.Lease, error) {
 			return l, nil
 		}
 	}
-	return adminapi.Lease{}, fmt.Errorf("range %d of %s is not listed", n, r.topic)
+	return adminapi.Lease{}, fmt.Errorf("range %d of %s not found", n, r.topic)
 }
 
 func (r *runner) node(ctx context.Context, name string) (adminapi.Node, error) {
@@ -218,20 +221,20 @@ func (r *runner) node(ctx context.Context, name string) (adminapi.Node, error) {
 			return n, nil
 		}
 	}
-	return adminapi.Node{}, fmt.Errorf("node %s is not listed", name)
+	return adminapi.Node{}, fmt.Errorf("node %s not found", name)
 }
 
-// watch looks at the leases over and over.
+// watch polls the leases until ctx ends.
 func (r *runner) watch(ctx context.Context) {
 	for ctx.Err() == nil {
 		if leases, err := r.admin.Leases(ctx, r.topic); err == nil {
 			r.leases.Saw(time.Now(), leases)
 		}
-		_ = wait.Sleep(ctx, lookEvery)
+		_ = wait.Sleep(ctx, pollInterval)
 	}
 }
 
-// tick tells the progress once a second.
+// tick reports progress once per second.
 func (r *runner) tick(ctx context.Context) {
 	if r.cfg.Progress == nil {
 		return
@@ -261,15 +264,15 @@ func (r *runner) tick(ctx context.Context) {
 	}
 }
 
-// leave deletes the drill's own topic, unless it is to be kept or somebody must look at it.
-func (r *runner) leave(ctx context.Context, keep bool) error {
+// cleanUp deletes the topic that the drill created, unless the operator asked to keep it or keep is set.
+func (r *runner) cleanUp(ctx context.Context, keep bool) error {
 	if !r.report.OwnTopic {
 		return nil
 	}
 	if r.cfg.Keep || keep {
 		r.report.Kept = true
 		if !r.cfg.Keep {
-			r.note("topic %s is kept, since a check did not hold: look at it, then vtopctl topic delete %s", r.topic, r.topic)
+			r.note("kept topic %s because a check failed; inspect it, then run vtopctl topic delete %s", r.topic, r.topic)
 		}
 		return nil
 	}

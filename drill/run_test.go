@@ -23,9 +23,9 @@ func run(t *testing.T, f *fakeAdmin, cfg Config) *Report {
 	return r
 }
 
-// drilled runs drills of growing length until one is enough: what a second suffices for alone may take a busy machine
-// many. edit changes the fake and the drill, if it isn't nil.
-func drilled(t *testing.T, kind string, edit func(*fakeAdmin, *Config),
+// drillUntil runs longer and longer drills until enough returns true, because a busy machine injects fewer faults per
+// second. edit, if not nil, changes the fake and the configuration.
+func drillUntil(t *testing.T, kind string, edit func(*fakeAdmin, *Config),
 	enough func(*fakeAdmin, *Report) bool) (*fakeAdmin, *Report) {
 	t.Helper()
 	for d := time.Second; ; d *= 4 {
@@ -48,23 +48,23 @@ func checkNamed(r *Report, name string) Check {
 	return r.Checks[slices.IndexFunc(r.Checks, func(c Check) bool { return c.Name == name })]
 }
 
-func TestRun_HoldsAndLeavesNothingBehind(t *testing.T) {
+func TestRun_PassesAndLeavesNothingBehind(t *testing.T) {
 	for _, kind := range []string{"leader-kill", "leader-transfer", "node-restart", "leader-pause"} {
 		t.Run(kind, func(t *testing.T) {
-			f, r := drilled(t, kind, nil, faults(2))
+			f, r := drillUntil(t, kind, nil, faults(2))
 			if !r.Held() || len(r.Faults) < 2 || r.Load.Acked < warmUp || r.Load.Read != r.Load.Acked {
 				t.Errorf("held %v: %s; %d faults, load %+v, failures %v, checks %+v", r.Held(), r.Verdict(), len(r.Faults), r.Load,
 					r.Failures, r.Checks)
 			}
 			if f.most > 1 {
-				t.Errorf("%d nodes had a fault at the same time, and one was asked for", f.most)
+				t.Errorf("%d nodes had a fault at the same time, want 1", f.most)
 			}
 			if len(f.topics) > 0 || f.count("delete") != 1 || r.Kept {
 				t.Errorf("left behind: %v", f.topics)
 			}
 			for i, b := range r.Faults {
-				last := i == len(r.Faults)-1 // the load may end before it is acknowledged anything after this one
-				if b.WholeMS < 0 || b.DownMS < 0 && !last {
+				last := i == len(r.Faults)-1 // the load may stop before any record is acknowledged after the last fault
+				if b.HealthyMS < 0 || b.DownMS < 0 && !last {
 					t.Errorf("fault %+v", b)
 				}
 			}
@@ -82,15 +82,15 @@ func TestRun_RefusedWhereNoNodeAllowsIt(t *testing.T) {
 		t.Fatalf("got %v", err)
 	}
 	if f.count("create") > 0 {
-		t.Error("a topic was made for a drill that was refused")
+		t.Error("a refused drill created a topic")
 	}
-	if _, r := drilled(t, "leader-transfer", func(f *fakeAdmin, _ *Config) { f.allow = false }, faults(1)); !r.Held() {
-		t.Errorf("a drill that needs no help: %s", r.Verdict())
+	if _, r := drillUntil(t, "leader-transfer", func(f *fakeAdmin, _ *Config) { f.allow = false }, faults(1)); !r.Held() {
+		t.Errorf("a drill that works without --allow-drills: %s", r.Verdict())
 	}
 }
 
-// What waiting does not bring is refused at once: a topic that is not there, nodes that are not there.
-func TestRun_RefusedWhatCannotCome(t *testing.T) {
+// A missing topic or too few nodes are refused immediately, because waiting would not help.
+func TestRun_RefusesMissingTopicOrNodes(t *testing.T) {
 	for name, ask := range map[string]func(*Config){
 		"no topic":      func(c *Config) { c.Topic = "nope" },
 		"too few nodes": func(c *Config) { c.Replicas = len(fakeNames) + 1 },
@@ -105,13 +105,13 @@ func TestRun_RefusedWhatCannotCome(t *testing.T) {
 			t.Errorf("%s: got %v, want a refusal with a hint", name, err)
 		}
 		if f.count("create") > 0 {
-			t.Errorf("%s: a topic was made for a drill that was refused", name)
+			t.Errorf("%s: a refused drill created a topic", name)
 		}
 	}
 }
 
 func TestRun_InjectsNothingWhereItIsNotSafe(t *testing.T) {
-	f, r := drilled(t, "leader-kill", func(f *fakeAdmin, cfg *Config) {
+	f, r := drillUntil(t, "leader-kill", func(f *fakeAdmin, cfg *Config) {
 		f.unsafe = true
 		cfg.Patience = 100 * time.Millisecond
 	}, func(_ *fakeAdmin, r *Report) bool { return len(r.Notes) > 0 })
@@ -119,30 +119,30 @@ func TestRun_InjectsNothingWhereItIsNotSafe(t *testing.T) {
 		t.Errorf("%d kills, held %v", f.count(adminapi.DrillKill), r.Held())
 	}
 	if !slices.ContainsFunc(r.Notes, func(n string) bool { return strings.Contains(n, "orders/0: n3 is behind") }) {
-		t.Errorf("the reason is not told: %v", r.Notes)
+		t.Errorf("the notes lack the reason: %v", r.Notes)
 	}
 }
 
-func TestRun_SeveralAtOnceOnlyIfTold(t *testing.T) {
-	f, r := drilled(t, "leader-kill", func(_ *fakeAdmin, cfg *Config) { cfg.AtOnce = 2 }, faults(2))
+func TestRun_InjectsSimultaneousFaultsOnRequest(t *testing.T) {
+	f, r := drillUntil(t, "leader-kill", func(_ *fakeAdmin, cfg *Config) { cfg.AtOnce = 2 }, faults(2))
 	if f.most != 2 || !r.Held() {
-		t.Errorf("%d at once, want 2: %s", f.most, r.Verdict())
+		t.Errorf("%d simultaneous faults, want 2: %s", f.most, r.Verdict())
 	}
 }
 
-// The end of the context is Ctrl-C: no other fault follows, the fault that was injected heals, and all is checked.
+// Cancelling the context acts as Ctrl-C: the drill injects no more faults, waits for recovery, and runs the checks.
 func TestRun_InterruptHealsAndChecks(t *testing.T) {
 	f := newFake(t)
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	f.absent, f.onDrill = 10, cancel
 	cfg := f.config("leader-kill")
-	cfg.Duration = time.Minute // it ends long before
+	cfg.Duration = time.Minute // the interrupt comes much earlier
 	r, err := Run(ctx, cfg, f)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !r.Interrupted || !r.Held() || len(r.Faults) != 1 || r.Faults[0].WholeMS < 0 || f.count(adminapi.DrillKill) != 1 {
+	if !r.Interrupted || !r.Held() || len(r.Faults) != 1 || r.Faults[0].HealthyMS < 0 || f.count(adminapi.DrillKill) != 1 {
 		t.Errorf("interrupted %v, held %v (%s), faults %+v", r.Interrupted, r.Held(), r.Verdict(), r.Faults)
 	}
 	if len(f.topics) > 0 {
@@ -150,15 +150,15 @@ func TestRun_InterruptHealsAndChecks(t *testing.T) {
 	}
 }
 
-// A node that answers is not awake again, but not asleep yet: the next fault waits until the pause is over.
-func TestRun_PauseLastsUntilItIsOver(t *testing.T) {
-	_, r := drilled(t, "leader-pause", func(f *fakeAdmin, cfg *Config) {
+// A node may still respond because its pause has not begun. The next fault must wait until the pause is over.
+func TestRun_WaitsForTheEndOfAPause(t *testing.T) {
+	_, r := drillUntil(t, "leader-pause", func(f *fakeAdmin, cfg *Config) {
 		f.absent = 0
 		cfg.Pause = 300 * time.Millisecond
 	}, faults(1))
 	for _, b := range r.Faults {
-		if b.WholeMS < 350 {
-			t.Errorf("whole %d ms after a pause of 300 ms that begins 50 ms after the answer", b.WholeMS)
+		if b.HealthyMS < 350 {
+			t.Errorf("healthy after %d ms, but the pause of 300 ms begins 50 ms after the response", b.HealthyMS)
 		}
 	}
 	if !r.Held() {
@@ -167,7 +167,7 @@ func TestRun_PauseLastsUntilItIsOver(t *testing.T) {
 }
 
 func TestRun_NodeThatStaysAwayFailsTheDrill(t *testing.T) {
-	_, r := drilled(t, "leader-kill", func(f *fakeAdmin, cfg *Config) {
+	_, r := drillUntil(t, "leader-kill", func(f *fakeAdmin, cfg *Config) {
 		f.absent = 1 << 30
 		cfg.Patience, cfg.Pause = 300*time.Millisecond, time.Millisecond
 	}, faults(1))
@@ -176,7 +176,7 @@ func TestRun_NodeThatStaysAwayFailsTheDrill(t *testing.T) {
 	}
 }
 
-// The drill itself is tested: a cluster that breaks a promise is found out, and its topic is kept.
+// The drill detects a cluster that violates a guarantee, and keeps the topic.
 func TestRun_FindsPlantedBreaches(t *testing.T) {
 	for name, c := range map[string]struct {
 		plant func(*fakeAdmin)
@@ -187,22 +187,22 @@ func TestRun_FindsPlantedBreaches(t *testing.T) {
 		"a replica differs":            {func(f *fakeAdmin) { f.verdict = adminapi.ScrubBad }, audit.K5},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f, r := drilled(t, "leader-transfer", func(f *fakeAdmin, cfg *Config) {
+			f, r := drillUntil(t, "leader-transfer", func(f *fakeAdmin, cfg *Config) {
 				c.plant(f)
-				cfg.Patience = 5 * time.Second // what is lost does not come
+				cfg.Patience = 5 * time.Second // don't wait long for records that are lost
 			}, func(_ *fakeAdmin, r *Report) bool { return !r.Held() })
 			if got := checkNamed(r, c.check); got.Held || got.Count == 0 || r.Held() {
 				t.Errorf("%s: %+v", c.check, got)
 			}
 			if len(f.topics) != 1 || !r.Kept {
-				t.Error("the topic that shows it is gone")
+				t.Error("the topic with the evidence was deleted")
 			}
 		})
 	}
 }
 
-// loseOneBatch has kfake acknowledge one batch, after some good ones, that it does not write. The client goes on behind
-// it.
+// loseOneBatch makes kfake acknowledge one batch without writing it. The batches before and after it are handled
+// normally.
 func (f *fakeAdmin) loseOneBatch() {
 	seen := 0
 	f.kafka.ControlKey(0, func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -226,16 +226,16 @@ func (f *fakeAdmin) loseOneBatch() {
 	})
 }
 
-func TestConfig_SaysWhatMakesNoSense(t *testing.T) {
+func TestConfig_RejectsInvalidValues(t *testing.T) {
 	for want, cfg := range map[string]Config{
-		"there is no drill":      {Kind: "nonsense"},
+		"unknown drill":          {Kind: "nonsense"},
 		"up to 1m0s":             {Kind: "repair", Pause: time.Hour},
-		"at once":                {Kind: "repair", AtOnce: -1},
+		"simultaneous faults":    {Kind: "repair", AtOnce: -1},
 		"ranges":                 {Kind: "repair", Ranges: 1000},
 		"records of":             {Kind: "repair", Size: 3},
-		"a second: want":         {Kind: "repair", PerSecond: -1},
-		"that a drill remembers": {Kind: "repair", Duration: 100 * time.Hour},
-		"want times above 0":     {Kind: "repair", Interval: -1},
+		"per second: want":       {Kind: "repair", PerSecond: -1},
+		"that a drill can track": {Kind: "repair", Duration: 100 * time.Hour},
+		"must be positive":       {Kind: "repair", Interval: -1},
 	} {
 		if err := cfg.Check(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v", want, err)

@@ -11,7 +11,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// wantBreach wants a breach of the check whose text has part; with an empty check none at all.
+// wantBreach expects a breach of check whose text contains part. If check is empty, it expects no breach.
 func wantBreach(t *testing.T, what string, got []Breach, check, part string) {
 	t.Helper()
 	if check == "" {
@@ -28,7 +28,7 @@ func wantBreach(t *testing.T, what string, got []Breach, check, part string) {
 	t.Errorf("%s: got %v, want %s with %q", what, got, check, part)
 }
 
-// A check that cannot fail checks nothing: each planted breach is found, and named.
+// Every planted breach is found and attributed to the right check.
 func TestCheckLedger_FindsPlantedBreaches(t *testing.T) {
 	acks := []Ack{{ID: 1, Offset: 0}, {ID: 2, Offset: 1}, {ID: 3, Offset: 2}}
 	rec := func(id uint64, offset int64) Read { return Read{ID: id, Offset: offset, Epoch: 1, Sum: id + 100} }
@@ -44,21 +44,21 @@ func TestCheckLedger_FindsPlantedBreaches(t *testing.T) {
 		"below the log start": {read: good[1:], starts: map[int32]int64{0: 1}},
 		"others' records":     {read: append(append([]Read(nil), good...), Read{Offset: 3, Epoch: 1, Sum: 7})},
 		"lost": {read: []Read{rec(1, 0), rec(3, 2)}, check: K1,
-			part: "record 2 was acknowledged at 0/1, where nothing stands"},
+			part: "record 2 was acknowledged at 0/1, but that offset has no record"},
 		"moved": {read: []Read{rec(1, 0), rec(2, 1), rec(3, 3)}, check: K1, part: "record 3"},
 		"rewritten by others": {read: []Read{rec(1, 0), {Offset: 1, Epoch: 1, Sum: 9}, rec(3, 2)}, check: K1,
-			part: "where record 0 stands"},
+			part: "but that offset has record 0"},
 		"two values at one offset": {read: append(append([]Read(nil), good...), rec(9, 2)), check: K2, part: "0/2"},
 		"same id, other value": {read: append(append([]Read(nil), good...), Read{ID: 3, Offset: 2, Epoch: 1, Sum: 4}),
 			check: K2, part: "0/2"},
 		"duplicated": {read: append(append([]Read(nil), good...), rec(3, 3)), check: K4,
-			part: "record 3 stands at 0/2 and at 0/3"},
+			part: "record 3 appears twice, at 0/2 and at 0/3"},
 		"reordered": {read: []Read{rec(2, 0), rec(1, 1), rec(3, 2)}, check: K4, part: "order"},
-		"an older epoch behind": {read: []Read{rec(1, 0), rec(2, 1), late}, check: K6,
-			part: "epoch 0, behind records of epoch 1"},
+		"an older epoch after a newer one": {read: []Read{rec(1, 0), rec(2, 1), late}, check: K6,
+			part: "epoch 0, after records of epoch 1"},
 	} {
 		wantBreach(t, name, CheckLedger(acks, c.read, c.starts), c.check, c.part)
-		if c.check == K4 && name == "duplicated" { // which a plain producer may do
+		if c.check == K4 && name == "duplicated" { // allowed for a producer that is not idempotent
 			wantBreach(t, name, CheckPlainLedger(acks, c.read, c.starts), "", "")
 		}
 		if c.check == K1 {
@@ -67,16 +67,16 @@ func TestCheckLedger_FindsPlantedBreaches(t *testing.T) {
 	}
 }
 
-func TestCompareRead_FindsWhatIsGoneOrOther(t *testing.T) {
+func TestCompareRead_FindsMissingAndChangedRecords(t *testing.T) {
 	read := map[place]uint64{{0, 0}: 5, {0, 1}: 6}
-	stands := []Read{{Offset: 0, Sum: 5}, {Offset: 1, Sum: 6}}
-	wantBreach(t, "the same", compareRead(read, stands, nil), "", "")
-	wantBreach(t, "below the start", compareRead(read, stands[1:], map[int32]int64{0: 1}), "", "")
-	wantBreach(t, "gone", compareRead(read, stands[:1], nil), K2, "0/1 is gone")
-	wantBreach(t, "other", compareRead(read, []Read{stands[0], {Offset: 1, Sum: 7}}, nil), K2, "0/1 has another value")
+	stored := []Read{{Offset: 0, Sum: 5}, {Offset: 1, Sum: 6}}
+	wantBreach(t, "the same", compareRead(read, stored, nil), "", "")
+	wantBreach(t, "below the start", compareRead(read, stored[1:], map[int32]int64{0: 1}), "", "")
+	wantBreach(t, "gone", compareRead(read, stored[:1], nil), K2, "0/1 is missing")
+	wantBreach(t, "other", compareRead(read, []Read{stored[0], {Offset: 1, Sum: 7}}, nil), K2, "0/1 has changed")
 }
 
-func TestObserver_FindsWhatGoesBack(t *testing.T) {
+func TestObserver_FindsDecreasingOffsets(t *testing.T) {
 	o := newObserver(ObserverConfig{})
 	now := time.Now()
 	end := func(epoch int32, offset int64) {
@@ -84,22 +84,22 @@ func TestObserver_FindsWhatGoesBack(t *testing.T) {
 	}
 	end(1, 10)
 	end(2, 12)
-	end(1, 9) // an old leader that does not know yet
-	wantBreach(t, "an old leader's word", o.breaches, "", "")
+	end(1, 9) // a deposed leader that has not noticed yet
+	wantBreach(t, "the response of a deposed leader", o.breaches, "", "")
 	end(2, 11)
 	wantBreach(t, "end", o.breaches, K3, "went back from 12 (epoch 2) to 11")
 	o.sawStart(kadm.ListedOffset{Offset: 4}, now)
 	o.sawStart(kadm.ListedOffset{Offset: 3}, now)
 	wantBreach(t, "start", o.Check(nil), K3, "start of range 0 went back from 4 to 3")
 	if n := o.ForgiveStarts(func(_ int32, asked time.Time) bool { return asked.Equal(now) }); n != 1 {
-		t.Errorf("%d lower starts of a deposed holder are forgiven, want 1", n)
+		t.Errorf("ignored %d lower start offsets from a deposed leader, want 1", n)
 	}
 	o.sawRecord(&kgo.Record{Offset: 7})
 	o.sawRecord(&kgo.Record{Offset: 6})
 	wantBreach(t, "reader", o.breaches, K3, "from offset 8 to 6")
 }
 
-func TestLeases_FindsTwoHoldersAndEpochsThatFall(t *testing.T) {
+func TestLeases_FindsTwoHoldersAndDecreasingEpochs(t *testing.T) {
 	seen := func(l *Leases, at time.Duration, holder string, epoch int32) {
 		l.Saw(time.Unix(0, 0).Add(at), []adminapi.Lease{{Range: 1, Holder: holder, Epoch: epoch, State: "serving"}})
 	}
@@ -107,7 +107,7 @@ func TestLeases_FindsTwoHoldersAndEpochsThatFall(t *testing.T) {
 	seen(l, 0, "n1", 3)
 	seen(l, time.Second, "n1", 3)
 	seen(l, 2*time.Second, "n2", 4)
-	seen(l, 3*time.Second, "n1", 3) // a node that is late
+	seen(l, 3*time.Second, "n1", 3) // a node with stale metadata
 	spans, breaches, epochs := l.Outcome()
 	wantBreach(t, "a good history", breaches, "", "")
 	if want := []Span{{1, "n1", 3, 0, 1000}, {1, "n2", 4, 2000, 2000}}; len(spans) != 2 || spans[0] != want[0] ||
@@ -130,11 +130,12 @@ func TestLeases_FindsTwoHoldersAndEpochsThatFall(t *testing.T) {
 		return out
 	}
 	wantBreach(t, "a good history", detail(func(*adminapi.LeaseDetail) {}), "", "")
-	wantBreach(t, "behind what was seen", detail(func(d *adminapi.LeaseDetail) { d.Epoch = 2 }), K6,
+	wantBreach(t, "older than an epoch seen before", detail(func(d *adminapi.LeaseDetail) { d.Epoch = 2 }), K6,
 		"epoch 3 was seen before")
-	wantBreach(t, "another holder then", detail(func(d *adminapi.LeaseDetail) { d.Changes[2].Holder = "n3" }), K6,
+	wantBreach(t, "a different holder in the history",
+		detail(func(d *adminapi.LeaseDetail) { d.Changes[2].Holder = "n3" }), K6,
 		"held by n1 and by n3")
-	wantBreach(t, "table", detail(func(d *adminapi.LeaseDetail) { d.Epochs[1].Epoch = 3 }), K6, "is behind")
+	wantBreach(t, "table", detail(func(d *adminapi.LeaseDetail) { d.Epochs[1].Epoch = 3 }), K6, "comes after")
 	wantBreach(t, "changes", detail(func(d *adminapi.LeaseDetail) { d.Changes[0].Epoch = 2; d.Changes[0].Holder = "" }),
 		K6, "went from epoch 3 to epoch 2")
 }
@@ -164,9 +165,9 @@ func TestLongestOutage(t *testing.T) {
 	}{
 		"an outage from before the fault counts from the fault on": {map[int32][]int{0: {0, 90, 500, 510}}, 100, 505,
 			Outage{0, at(100), 400 * time.Millisecond}},
-		"one that begins after its end is not the fault's": {map[int32][]int{0: {0, 110, 120, 900}}, 100, 115,
+		"an outage that begins after the fault has ended does not count": {map[int32][]int{0: {0, 110, 120, 900}}, 100, 115,
 			Outage{0, at(100), 10 * time.Millisecond}},
-		"nothing came afterwards": {map[int32][]int{0: {0, 50}}, 100, 1000, Outage{0, at(100), -1}},
+		"no acknowledgement after the fault": {map[int32][]int{0: {0, 50}}, 100, 1000, Outage{0, at(100), -1}},
 		"the range that waited longest": {map[int32][]int{0: {110, 120}, 1: {130, 200}}, 100, 150,
 			Outage{1, at(130), 70 * time.Millisecond}},
 		"no records": {nil, 100, 200, Outage{-1, at(100), 0}},

@@ -2,7 +2,7 @@ package audit
 
 import "fmt"
 
-// The checks, by the names of docs/faults.md. K5 compares the replicas, which an audit can't see.
+// The names of the checks, as in docs/faults.md. K5 compares replicas, which this package cannot see.
 const (
 	K1 = "K1"
 	K2 = "K2"
@@ -12,14 +12,14 @@ const (
 	K6 = "K6"
 )
 
-// Breach is one broken promise.
+// Breach is one violation of a guarantee.
 type Breach struct {
 	// Check is K1 to K6.
 	Check string `json:"check"`
 	Text  string `json:"text"`
 }
 
-// Breachf makes a Breach.
+// Breachf returns a Breach with a formatted text.
 func Breachf(check, format string, args ...any) Breach {
 	return Breach{Check: check, Text: fmt.Sprintf(format, args...)}
 }
@@ -38,15 +38,14 @@ type place struct {
 // String is RANGE/OFFSET.
 func (p place) String() string { return fmt.Sprintf("%d/%d", p.r, p.offset) }
 
-// CheckLedger compares what was read, each range from start to end in the order of offsets, with what was acknowledged:
-// K1 at or above starts, K2, K4 with the order within each range, and the epochs of K6. A range that isn't in starts
-// begins at 0.
+// CheckLedger compares the records that were read back with the acknowledgements. read must contain each range from
+// start to end, in offset order. It checks K1 at or above starts, K2, K4 including the order within each range, and
+// the epochs of K6. A range that isn't in starts begins at 0.
 func CheckLedger(acks []Ack, read []Read, starts map[int32]int64) []Breach {
 	return checkLedger(acks, read, starts, true)
 }
 
-// CheckPlainLedger is CheckLedger for a producer that is not idempotent: its records may be there twice, and out of
-// order.
+// CheckPlainLedger is CheckLedger for a producer that is not idempotent. It allows duplicates and reordering.
 func CheckPlainLedger(acks []Ack, read []Read, starts map[int32]int64) []Breach {
 	return checkLedger(acks, read, starts, false)
 }
@@ -64,7 +63,7 @@ func checkLedger(acks []Ack, read []Read, starts map[int32]int64, idempotent boo
 		}
 		at[p] = r
 		if r.Epoch < epochs[r.Range] {
-			out = append(out, Breachf(K6, "offset %s was written under epoch %d, behind records of epoch %d", p, r.Epoch,
+			out = append(out, Breachf(K6, "offset %s was written in epoch %d, after records of epoch %d", p, r.Epoch,
 				epochs[r.Range]))
 		}
 		epochs[r.Range] = r.Epoch
@@ -72,10 +71,10 @@ func checkLedger(acks []Ack, read []Read, starts map[int32]int64, idempotent boo
 			continue
 		}
 		if other, ok := byID[r.ID]; ok && other != p {
-			out = append(out, Breachf(K4, "record %d stands at %s and at %s", r.ID, other, p))
+			out = append(out, Breachf(K4, "record %d appears twice, at %s and at %s", r.ID, other, p))
 		}
 		if r.ID <= last[r.Range] {
-			out = append(out, Breachf(K4, "order: range %d has record %d behind record %d", r.Range, r.ID, last[r.Range]))
+			out = append(out, Breachf(K4, "wrong order: range %d has record %d after record %d", r.Range, r.ID, last[r.Range]))
 		}
 		byID[r.ID], last[r.Range] = p, r.ID
 	}
@@ -85,9 +84,9 @@ func checkLedger(acks []Ack, read []Read, starts map[int32]int64, idempotent boo
 			continue
 		}
 		if got, ok := at[p]; !ok {
-			out = append(out, Breachf(K1, "record %d was acknowledged at %s, where nothing stands", a.ID, p))
+			out = append(out, Breachf(K1, "record %d was acknowledged at %s, but that offset has no record", a.ID, p))
 		} else if got.ID != a.ID {
-			out = append(out, Breachf(K1, "record %d was acknowledged at %s, where record %d stands", a.ID, p, got.ID))
+			out = append(out, Breachf(K1, "record %d was acknowledged at %s, but that offset has record %d", a.ID, p, got.ID))
 		}
 	}
 	return out

@@ -1,9 +1,9 @@
-// Package audit remembers what the clients of a topic wrote and saw, and checks it against the log.
+// Package audit records what the clients of a topic wrote and read, and checks it against the log.
 //
-// A Ledger produces records and remembers every acknowledgement. An Observer reads the records as they come and asks
-// for the start and end of each range. Leases remembers which node held which range. CheckLedger, Observer.Check and
-// Leases.Outcome then report every broken promise as a Breach of K1 to K6, and LongestOutage says for how long no
-// record was acknowledged.
+// A Ledger produces records and keeps every acknowledgement. An Observer consumes the records and polls the start and
+// end offsets of each range. Leases tracks which node led which range. CheckLedger, Observer.Check and Leases.Outcome
+// then report every violated guarantee as a Breach of K1 to K6. LongestOutage measures how long no record was
+// acknowledged.
 //
-// vtopctl drill and the tests with real processes use the same package, so a drill checks as much as a test does.
+// vtopctl drill and the tests with real processes share this package, so a drill checks as much as a test does.
 package audit

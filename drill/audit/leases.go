@@ -11,7 +11,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// Span is a time in which one node led one range under one epoch, as it was seen.
+// Span is a period in which one node was seen to lead one range in one epoch.
 type Span struct {
 	Range int32  `json:"range"`
 	Node  string `json:"node"`
@@ -49,14 +49,14 @@ type Leases struct {
 	breaches []Breach
 }
 
-// NewLeases counts from started.
+// NewLeases returns a Leases whose spans are timed from started.
 func NewLeases(started time.Time) *Leases {
 	return &Leases{started: started, holders: map[epochOf]string{}, highest: map[rangeOf]int32{},
 		open: map[rangeOf]int{}}
 }
 
-// Saw takes in the leases that a node reported. The node may be behind: an older epoch than the highest seen gets no
-// span, but its holder is compared.
+// Saw records the leases that a node reported. The node's metadata may be stale, so an epoch below the highest one
+// seen gets no span. Its holder is still checked.
 func (l *Leases) Saw(at time.Time, leases []adminapi.Lease) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -83,7 +83,7 @@ func (l *Leases) Saw(at time.Time, leases []adminapi.Lease) {
 	}
 }
 
-// heldLocked notes the holder of an epoch; a free lease has none.
+// heldLocked records the holder of an epoch. It ignores a lease without a holder.
 func (l *Leases) heldLocked(r rangeOf, epoch int32, holder string) {
 	if holder == "" {
 		return
@@ -95,20 +95,20 @@ func (l *Leases) heldLocked(r rangeOf, epoch int32, holder string) {
 	l.holders[key] = holder
 }
 
-// History takes in what the cluster remembers of a range in the end.
+// History checks the cluster's own lease history of a range. Call it at the end of a run.
 func (l *Leases) History(d *adminapi.LeaseDetail) {
 	r := ofLease(&d.Lease)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if d.Epoch < l.highest[r] {
 		l.breaches = append(l.breaches,
-			Breachf(K6, "%s is at epoch %d, and epoch %d was seen before", r, d.Epoch, l.highest[r]))
+			Breachf(K6, "%s is at epoch %d, but epoch %d was seen before", r, d.Epoch, l.highest[r]))
 	}
 	l.heldLocked(r, d.Epoch, d.Holder)
 	for i, e := range d.Epochs {
 		if i > 0 && (e.Epoch <= d.Epochs[i-1].Epoch || e.Start < d.Epochs[i-1].Start) {
 			l.breaches = append(l.breaches,
-				Breachf(K6, "epoch table of %s: epoch %d at %d is behind epoch %d at %d", r, e.Epoch, e.Start,
+				Breachf(K6, "epoch table of %s: epoch %d at offset %d comes after epoch %d at offset %d", r, e.Epoch, e.Start,
 					d.Epochs[i-1].Epoch, d.Epochs[i-1].Start))
 		}
 	}
@@ -121,14 +121,14 @@ func (l *Leases) History(d *adminapi.LeaseDetail) {
 	}
 }
 
-// Outcome gives the spans, the breaches, and how many leases were seen: pairs of range and epoch with their holder.
+// Outcome returns the spans, the breaches, and the number of (range, epoch) pairs whose holder was seen.
 func (l *Leases) Outcome() (spans []Span, breaches []Breach, seen int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return append([]Span{}, l.spans...), append([]Breach(nil), l.breaches...), int64(len(l.holders))
 }
 
-// Now says how many ranges each node leads, as "n1:2 n3:1".
+// Now returns the number of ranges that each node leads, as "n1:2 n3:1".
 func (l *Leases) Now() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

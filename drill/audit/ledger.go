@@ -10,19 +10,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// ClientOptions let a client follow a new leader as fast as a good client can.
+// ClientOptions configure a client to find a new leader quickly.
 func ClientOptions(seeds []string) []kgo.Opt {
 	return []kgo.Opt{
 		kgo.SeedBrokers(seeds...),
 		kgo.MetadataMinAge(50 * time.Millisecond),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }),
-		kgo.RequestRetries(10_000), // RetryTimeout ends them: the default of 20 retries is over before a failover is
+		kgo.RequestRetries(10_000), // the default of 20 runs out during a failover; RetryTimeout is the limit
 		kgo.RetryTimeout(2 * time.Minute),
 	}
 }
 
-// ProducerOptions are those that the client of a Ledger needs in addition to ClientOptions. At most buffered records
-// wait for their acknowledgement. The cluster must have answered another client before: see kgo.AlwaysRetryEOF below.
+// ProducerOptions returns the options that the client of a Ledger needs in addition to ClientOptions. At most
+// buffered records wait for an acknowledgement. Verify the connection settings with another client first, because
+// these options include kgo.AlwaysRetryEOF.
 func ProducerOptions(topic string, buffered int) []kgo.Opt {
 	return []kgo.Opt{
 		kgo.DefaultProduceTopic(topic),
@@ -31,8 +32,8 @@ func ProducerOptions(topic string, buffered int) []kgo.Opt {
 		kgo.ProducerLinger(0),
 		kgo.RecordRetries(1_000_000),
 		kgo.MaxBufferedRecords(buffered),
-		// A node that dies may have read the first request of a connection and not answered it. The client takes that for a
-		// wrong setting, as of TLS, and gives up all records that wait, unless it is told that the settings are right.
+		// A dying node may read the first request of a connection and never respond. By default the client treats that as a
+		// configuration error, such as missing TLS, and fails all buffered records.
 		kgo.AlwaysRetryEOF(),
 	}
 }
@@ -42,11 +43,11 @@ type Ack struct {
 	ID     uint64
 	Range  int32
 	Offset int64
-	// Sent is when the record was given to the client, At when its acknowledgement came.
+	// Sent is when the record was passed to the client. At is when its acknowledgement arrived.
 	Sent, At time.Time
 }
 
-// Attempt is a record that the client gave up: it may be in the log or not.
+// Attempt is a record for which the client returned an error. It may or may not be in the log.
 type Attempt struct {
 	ID    uint64
 	Range int32
@@ -57,19 +58,20 @@ type Attempt struct {
 // RunHeader is the key of the record header that names the run. Other clients may write to the same topic.
 const RunHeader = "vtop-drill"
 
-// LedgerConfig says how a Ledger writes.
+// LedgerConfig configures a Ledger.
 type LedgerConfig struct {
-	// Run is the value of RunHeader in every record; without it records have no header.
+	// Run is the value of RunHeader in every record. If it is empty, records have no header.
 	Run string
-	// Ranges to write to, in turn, from range Base on.
+	// Ranges is the number of ranges to write to, round-robin. Base is the first of them.
 	Ranges, Base int32
 	// Size of a value in bytes.
 	Size int
-	// PerSecond bounds the records that are begun in a second; 0 writes as fast as the client takes them.
+	// PerSecond limits the records sent per second. 0 writes as fast as the client accepts them.
 	PerSecond int
-	// First is the id of the first record; 0 means 1. Of two ledgers on one topic the later one has the higher ids.
+	// First is the id of the first record; 0 means 1. If two ledgers write to one topic, the later one must use higher
+	// ids.
 	First uint64
-	// SkipWhenFull leaves out the records for which the client has no room, and counts them, instead of waiting.
+	// SkipWhenFull skips and counts records while the client's buffer is full, instead of waiting.
 	SkipWhenFull bool
 }
 
@@ -90,7 +92,7 @@ type Ledger struct {
 	skipped int
 }
 
-// StartLedger begins to write to the default topic of client until Stop, which closes the client.
+// StartLedger writes to the default topic of client until Stop is called. Stop closes the client.
 func StartLedger(client *kgo.Client, cfg LedgerConfig) *Ledger {
 	ctx, cancel := context.WithCancel(context.Background())
 	cfg.First = max(cfg.First, 1)
@@ -99,11 +101,11 @@ func StartLedger(client *kgo.Client, cfg LedgerConfig) *Ledger {
 	return l
 }
 
-// write keeps the pace: records that could not be written in time follow as soon as the client has room.
+// write produces at the configured rate. After a delay it catches up as fast as the client accepts records.
 func (l *Ledger) write(ctx context.Context) {
 	started := time.Now()
 	for id := l.cfg.First; ctx.Err() == nil; id++ {
-		started = started.Add(l.waitTurn()) // what was not written during a pause is not made up for
+		started = started.Add(l.waitTurn()) // don't catch up on the time between Pause and Resume
 		if l.cfg.PerSecond > 0 {
 			due := time.Duration(float64(id-l.cfg.First) / float64(l.cfg.PerSecond) * float64(time.Second))
 			if ahead := due - time.Since(started); ahead > 10*time.Millisecond {
@@ -118,7 +120,7 @@ func (l *Ledger) write(ctx context.Context) {
 	}
 }
 
-// waitTurn returns once the ledger isn't paused, and how long it was.
+// waitTurn blocks while the ledger is paused, and returns how long it waited.
 func (l *Ledger) waitTurn() time.Duration {
 	since := time.Now()
 	l.turn.Lock()
@@ -138,7 +140,7 @@ func (l *Ledger) produce(id uint64) {
 	l.mu.Unlock()
 	sent := time.Now()
 	done := func(r *kgo.Record, err error) { l.done(id, sent, r, err) }
-	// The context outlives the record, so that Stop lets what was sent be answered.
+	// The context is never cancelled, so that Stop can wait for the responses to records in flight.
 	if l.cfg.SkipWhenFull {
 		l.client.TryProduce(context.Background(), rec, done)
 	} else {
@@ -168,55 +170,55 @@ func (l *Ledger) Count() int {
 	return len(l.acks)
 }
 
-// Sent is the number of records that were sent, and Skipped of those for which the client had no room.
+// Sent returns the number of records sent, and the number skipped because the client's buffer was full.
 func (l *Ledger) Sent() (sent int64, skipped int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.sent, l.skipped
 }
 
-// Acks are the records acknowledged so far, in the order in which the client was told.
+// Acks returns the acknowledgements so far, in the order in which they arrived.
 func (l *Ledger) Acks() []Ack { return l.Since(0) }
 
-// Since gives the acknowledgements from the n-th on.
+// Since returns the acknowledgements from index n on.
 func (l *Ledger) Since(n int) []Ack {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return append([]Ack(nil), l.acks[min(n, len(l.acks)):]...)
 }
 
-// GivenUp are the records that the client gave up, with its errors.
+// GivenUp returns the records for which the client returned an error.
 func (l *Ledger) GivenUp() []Attempt {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return append([]Attempt(nil), l.given...)
 }
 
-// Pause begins no more records and returns when all that were sent were answered. Resume must follow. If ctx ends
-// first, it returns an error, and the ledger continues.
+// Pause stops sending and waits for the responses to all records in flight. The caller must call Resume afterwards.
+// If ctx ends first, Pause returns an error and the ledger keeps writing.
 func (l *Ledger) Pause(ctx context.Context) error {
 	for !l.turn.TryLock() {
 		if ctx.Err() != nil {
-			return fmt.Errorf("a record still waits for room in the client: %w", ctx.Err())
+			return fmt.Errorf("a record is still waiting for space in the client's buffer: %w", ctx.Err())
 		}
 		time.Sleep(time.Millisecond)
 	}
 	if err := l.client.Flush(ctx); err != nil {
 		l.Resume()
-		return fmt.Errorf("records that were sent were not answered: %w", err)
+		return fmt.Errorf("some records got no response: %w", err)
 	}
 	return nil
 }
 
-// Resume lets records begin again.
+// Resume continues writing after Pause.
 func (l *Ledger) Resume() { l.turn.Unlock() }
 
-// Stop ends writing and waits until everything that was sent was answered, or ctx ends. Then it closes the client.
+// Stop stops writing and waits until all records in flight have a response, or ctx ends. Then it closes the client.
 func (l *Ledger) Stop(ctx context.Context) error {
 	l.cancel()
 	err := l.client.Flush(ctx)
 	if err != nil {
-		l.client.Close() // which fails the record that waits for room, if there is one
+		l.client.Close() // unblocks the writer if it is waiting for buffer space
 	}
 	l.wg.Wait()
 	// The first flush made room for a record that the writer was about to send.

@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Observer is a client that only reads: the records as they come, and the start and end of each range all the time.
-// Check compares what it saw with the log in the end: nothing went back (K3), and an offset still has the value that
-// was read there (K2). Its methods are safe for concurrent use.
+// Observer is a read-only client. It consumes records as they arrive, and polls the start and end offsets of each
+// range. Check compares these observations with the final log: no offset decreased (K3), and every offset still has
+// the value that was read from it (K2). Its methods are safe for concurrent use.
 type Observer struct {
 	client *kgo.Client
 	cfg    ObserverConfig
@@ -28,25 +28,25 @@ type Observer struct {
 	asked    int64
 	latest   map[int32]seenEnd
 	first    map[int32]int64
-	// startsBack are answers with a lower start than one before.
+	// startsBack lists the responses whose start offset was lower than an earlier one.
 	startsBack []startBack
 }
 
-// ObserverConfig says what an Observer looks at.
+// ObserverConfig configures an Observer.
 type ObserverConfig struct {
 	Topic string
-	// OnlyPayloads: every record of the topic is a Payload, so a value that isn't one is a breach.
+	// OnlyPayloads declares that every record of the topic is a Payload. Any other value is then a breach.
 	OnlyPayloads bool
-	// Witness also gets what the observer sees, if it isn't nil. The values must be Payloads.
+	// Witness, if not nil, receives all observations. The record values must then be Payloads.
 	Witness Witness
 }
 
-// Witness receives what an Observer sees, one call at a time for each range and kind.
+// Witness receives the observations of an Observer. Calls of one method for one range never overlap.
 type Witness interface {
-	// SawRecords: records without a gap between them, from offset on.
+	// SawRecords reports consecutive records, starting at offset.
 	SawRecords(r int32, offset int64, ids []uint64, at time.Time)
-	// SawEnd: an answer for the end of a range, and the epoch of the leader that gave it. That leader may have been
-	// deposed without being due to know: then others may have been told a later end before it was asked.
+	// SawEnd reports the end offset of a range, and the epoch of the leader that returned it. That leader may be deposed
+	// and still within the time it has to notice. In that case, other clients may already have seen a higher end offset.
 	SawEnd(r int32, end int64, epoch int32, asked, answered time.Time)
 }
 
@@ -61,7 +61,7 @@ type startBack struct {
 	breach Breach
 }
 
-// StartObserver begins to look at a topic with client, which consumes it, until Stop, which closes the client.
+// StartObserver observes a topic until Stop is called. client must consume that topic. Stop closes the client.
 func StartObserver(client *kgo.Client, cfg ObserverConfig) *Observer {
 	ctx, cancel := context.WithCancel(context.Background())
 	o := newObserver(cfg)
@@ -88,35 +88,35 @@ func (o *Observer) consume(ctx context.Context) {
 		fetches.EachError(func(_ string, r int32, err error) {
 			var loss *kgo.ErrDataLoss
 			if errors.As(err, &loss) {
-				o.breach(K3, "the reader of range %d was told of lost data: %v", r, err)
+				o.breach(K3, "the consumer of range %d detected data loss: %v", r, err)
 			}
 		})
 		fetches.EachRecord(o.sawRecord)
 		o.mu.Unlock()
 		if o.cfg.Witness != nil {
-			fetches.EachPartition(func(p kgo.FetchTopicPartition) { o.tellRecords(p, now) })
+			fetches.EachPartition(func(p kgo.FetchTopicPartition) { o.witnessRecords(p, now) })
 		}
 	}
 }
 
 func (o *Observer) sawRecord(r *kgo.Record) {
 	if _, err := PayloadID(r.Value); err != nil && o.cfg.OnlyPayloads {
-		o.breach(K2, "what was read at offset %d/%d was never written: %v", r.Partition, r.Offset, err)
+		o.breach(K2, "the record read at offset %d/%d was never written: %v", r.Partition, r.Offset, err)
 	}
 	if r.Offset < o.next[r.Partition] {
-		o.breach(K3, "the reader of range %d went back from offset %d to %d", r.Partition, o.next[r.Partition], r.Offset)
+		o.breach(K3, "the consumer of range %d went back from offset %d to %d", r.Partition, o.next[r.Partition], r.Offset)
 	}
 	o.next[r.Partition] = r.Offset + 1
 	o.read[place{r.Partition, r.Offset}] = sumOf(r.Value)
 }
 
-// tellRecords gives the witness what came, each run of records without a gap by itself.
-func (o *Observer) tellRecords(p kgo.FetchTopicPartition, at time.Time) {
+// witnessRecords passes fetched records to the witness, with one call per sequence of consecutive offsets.
+func (o *Observer) witnessRecords(p kgo.FetchTopicPartition, at time.Time) {
 	var ids []uint64
 	for i, r := range p.Records {
 		id, err := PayloadID(r.Value)
 		if err != nil {
-			return // a breach already
+			return // sawRecord has reported the breach
 		}
 		ids = append(ids, id)
 		if i+1 == len(p.Records) || p.Records[i+1].Offset != r.Offset+1 {
@@ -155,7 +155,8 @@ func (o *Observer) ask(ctx context.Context) {
 	}
 }
 
-// sawEnd ignores the answer of an older leader epoch than one seen before, as every client does. The witness gets it.
+// sawEnd checks an end offset. Like any Kafka client, it ignores responses from an outdated leader epoch. The witness
+// still receives them.
 func (o *Observer) sawEnd(l kadm.ListedOffset, asked, answered time.Time) {
 	if l.Err != nil {
 		return
@@ -186,8 +187,9 @@ func (o *Observer) sawStart(l kadm.ListedOffset, asked time.Time) {
 	o.first[l.Partition] = max(before, l.Offset)
 }
 
-// ForgiveStarts forgets lower starts that were answered at a moment at which, according to deposed, a holder that had
-// lost the lease was not yet due to know: an answer for the start doesn't have its leader's epoch. It returns how many.
+// ForgiveStarts discards decreases of the start offset that a deposed leader may have caused, and returns their
+// number. deposed reports whether, at the given time, a former leader was still within the time it has to notice. The
+// observer cannot decide this itself, because the response for a start offset lacks the leader's current epoch.
 func (o *Observer) ForgiveStarts(deposed func(r int32, asked time.Time) bool) int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -202,27 +204,28 @@ func (o *Observer) Reached(acks []Ack) error {
 	defer o.mu.Unlock()
 	for _, a := range acks {
 		if o.next[a.Range] <= a.Offset {
-			return fmt.Errorf("the reader of range %d is at %d, and %d is acknowledged", a.Range, o.next[a.Range], a.Offset)
+			return fmt.Errorf("the consumer of range %d is at offset %d, but offset %d is acknowledged", a.Range,
+				o.next[a.Range], a.Offset)
 		}
 	}
 	return nil
 }
 
-// Counts are the records read and the times that the end was asked for.
+// Counts returns the number of records read and the number of queries for the end offsets.
 func (o *Observer) Counts() (read, asked int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return int64(len(o.read)), o.asked
 }
 
-// Stop ends looking.
+// Stop stops the observer and closes its client.
 func (o *Observer) Stop() {
 	o.cancel()
 	o.wg.Wait()
 	o.client.Close()
 }
 
-// Check returns the breaches so far. final is what the topic has now, and nobody writes to it.
+// Check returns the breaches found so far. final is the content of the topic after all writes have stopped.
 func (o *Observer) Check(final []Read) []Breach {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -233,7 +236,7 @@ func (o *Observer) Check(final []Read) []Breach {
 	return append(out, compareRead(o.read, final, o.first)...)
 }
 
-// compareRead compares what was read as it came with what the log has now, at or above starts.
+// compareRead compares the records consumed during the run with the final log, at or above starts.
 func compareRead(read map[place]uint64, final []Read, starts map[int32]int64) (out []Breach) {
 	now := make(map[place]uint64, len(final))
 	for _, r := range final {
@@ -241,9 +244,9 @@ func compareRead(read map[place]uint64, final []Read, starts map[int32]int64) (o
 	}
 	for p, sum := range read {
 		if got, ok := now[p]; ok && got != sum {
-			out = append(out, Breachf(K2, "offset %s has another value now than when it was read first", p))
+			out = append(out, Breachf(K2, "the value at offset %s has changed since it was first read", p))
 		} else if !ok && p.offset >= starts[p.r] {
-			out = append(out, Breachf(K2, "what was read at offset %s is gone", p))
+			out = append(out, Breachf(K2, "the record read earlier at offset %s is missing", p))
 		}
 	}
 	return out

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Outage is a time in which a range acknowledged no record.
+// Outage is a period in which a range acknowledged no record.
 type Outage struct {
 	Range int32
 	From  time.Time
@@ -13,8 +13,8 @@ type Outage struct {
 	Lasted time.Duration
 }
 
-// LongestOutage returns the longest time without an acknowledgement, of any range, that began between a fault and its
-// end. The fault itself counts as a beginning. Ranges without any acknowledgement don't count.
+// LongestOutage returns the longest gap between acknowledgements, in any range, that began between fault and ended. A
+// gap that began earlier counts from fault. Ranges without any acknowledgement are ignored.
 func LongestOutage(acks []Ack, fault, ended time.Time) Outage {
 	byRange := map[int32][]time.Time{}
 	for _, a := range acks {

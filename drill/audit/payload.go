@@ -7,11 +7,11 @@ import (
 	"hash/fnv"
 )
 
-// MinPayload is the least size of a Payload in bytes.
+// MinPayload is the minimum size of a Payload in bytes.
 const MinPayload = 24
 
-// Payload is the value of record id: the id, a filler that follows from it, and a checksum. size is at least
-// MinPayload.
+// Payload returns the value of record id: the id, filler derived from it, and a checksum. The value has size bytes,
+// but at least MinPayload.
 func Payload(id uint64, size int) []byte {
 	b := make([]byte, max(size, MinPayload))
 	binary.BigEndian.PutUint64(b, id)
@@ -24,10 +24,10 @@ func Payload(id uint64, size int) []byte {
 	return b
 }
 
-// PayloadID checks a payload and gives its id.
+// PayloadID verifies a payload and returns its id.
 func PayloadID(b []byte) (uint64, error) {
 	if len(b) < 12 {
-		return 0, fmt.Errorf("payload of %d bytes", len(b))
+		return 0, fmt.Errorf("payload of %d bytes is too short", len(b))
 	}
 	if crc32.ChecksumIEEE(b[:len(b)-4]) != binary.BigEndian.Uint32(b[len(b)-4:]) {
 		return 0, fmt.Errorf("payload of record %d is damaged", binary.BigEndian.Uint64(b))
@@ -35,9 +35,9 @@ func PayloadID(b []byte) (uint64, error) {
 	return binary.BigEndian.Uint64(b), nil
 }
 
-// sumOf tells values apart; it is never 0.
+// sumOf returns a hash of value that is never 0.
 func sumOf(value []byte) uint64 {
 	h := fnv.New64a()
-	_, _ = h.Write(value) // a hash takes everything
+	_, _ = h.Write(value) // writing to a hash cannot fail
 	return max(h.Sum64(), 1)
 }

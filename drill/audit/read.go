@@ -16,11 +16,11 @@ type Read struct {
 	Offset int64
 	// Epoch is the leader epoch in the record's batch.
 	Epoch int32
-	// Sum tells values apart.
+	// Sum is a hash of the value.
 	Sum uint64
 }
 
-// ReadOf gives the record, with an id if its value is a Payload.
+// ReadOf converts a Kafka record. The result has an id only if the value is a Payload.
 func ReadOf(r *kgo.Record) (Read, error) {
 	id, err := PayloadID(r.Value)
 	if err != nil {
