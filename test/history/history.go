@@ -1,7 +1,7 @@
-// Package history holds what clients of one range did and saw against an append-only log: that there is one order of
-// all operations, each at some moment between its call and its answer, in which every append took the offset that it
-// was answered, every read saw a prefix that was committed, and every question for the end was told the end. The search
-// for that order is porcupine's.
+// Package history checks that the operations of clients on one range are linearizable against an append-only log.
+// There must be one order of all operations, each between its call and its response, in which every append got the
+// acknowledged offset, every read saw a committed prefix, and every query for the end offset returned the current
+// end. The porcupine library searches for that order.
 package history
 
 import (
@@ -17,29 +17,29 @@ import (
 // ErrUndecided is wrapped by the error of a check that ran out of time.
 var ErrUndecided = errors.New("not decided in time")
 
-// forever is the answer time of an operation that was never answered.
+// forever is the response time of an operation that got no response.
 const forever = math.MaxInt64
 
-// History of one range. It is checked window by window: each Check ends one, at a moment at which no append is under
-// way, and what stands in the log then is what the next one begins with. Methods are safe for concurrent use.
+// History records the operations on one range, and checks them in windows. Each Check ends a window at a moment when
+// no append is in flight. The next window starts from the log at that moment. The methods are safe for concurrent
+// use.
 type History struct {
 	mu     sync.Mutex
 	began  time.Time
-	window time.Time // when the present window began
-	log    []uint64  // what stood in the log then, from offset 0
+	window time.Time // start of the current window
+	log    []uint64  // the log at that time, from offset 0
 	ops    []porcupine.Operation
 	open   []attempt
 	copies bool
 }
 
-// attempt is an append whose fate its client doesn't know.
+// attempt is an append whose outcome the client doesn't know.
 type attempt struct {
 	id   uint64
 	call int64
 }
 
-// New makes the history of an empty range. With copies a record may stand in the log more than once, as records of a
-// producer that isn't idempotent may.
+// New returns the history of an empty range. copies allows duplicate records, for a producer that isn't idempotent.
 func New(copies bool) *History {
 	now := time.Now()
 	return &History{began: now, window: now, copies: copies}
@@ -64,16 +64,15 @@ func (h *History) Unanswered(id uint64, call time.Time) {
 	h.open = append(h.open, attempt{id, h.at(call)})
 }
 
-// Read notes records that a reader was given, one behind the other from offset on. When they were asked for doesn't
-// matter: what was committed once stays so.
+// Read notes that a reader received consecutive records, starting at offset. The time of the request doesn't matter,
+// because committed records stay committed.
 func (h *History) Read(offset int64, ids []uint64, at time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.add(input{kind: reads, offset: offset, ids: ids}, h.at(at)-1, h.at(at))
 }
 
-// End notes an answer to the question for the end of the log. One that was asked before the window began is passed
-// over.
+// End notes the response to a query for the end offset. It ignores a query that was sent before the current window.
 func (h *History) End(offset int64, call, answered time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -86,15 +85,15 @@ func (h *History) add(in input, call, answered int64) {
 	h.ops = append(h.ops, porcupine.Operation{Input: in, Call: call, Return: answered})
 }
 
-// Len is how many operations the present window has.
+// Len returns the number of operations in the current window.
 func (h *History) Len() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return len(h.ops)
 }
 
-// Check ends the window: final is what stands in the log from offset 0, no append is under way. It returns what can't
-// have come about, or ErrUndecided after limit.
+// Check ends the window. final is the log from offset 0, and no append may be in flight. Check returns an error if
+// the history is not linearizable, or ErrUndecided after limit.
 func (h *History) Check(final []uint64, limit time.Duration) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -114,7 +113,7 @@ func (h *History) Check(final []uint64, limit time.Duration) error {
 	var err error
 	switch porcupine.CheckOperationsTimeout(model(h.log), h.ops, limit) {
 	case porcupine.Illegal:
-		err = fmt.Errorf("%d operations have no order in which they can have happened: %w", len(h.ops), h.explain(final))
+		err = fmt.Errorf("%d operations are not linearizable: %w", len(h.ops), h.explain(final))
 	case porcupine.Unknown:
 		err = fmt.Errorf("%d operations after %s: %w", len(h.ops), limit, ErrUndecided)
 	}
@@ -122,7 +121,7 @@ func (h *History) Check(final []uint64, limit time.Duration) error {
 	return err
 }
 
-// end is a moment behind all answers.
+// end returns a time after all responses.
 func (h *History) end() time.Time {
 	last := h.at(time.Now())
 	for _, op := range h.ops {
@@ -133,9 +132,8 @@ func (h *History) end() time.Time {
 	return h.began.Add(time.Duration(last))
 }
 
-// settle turns each attempt that is in the log, and was not acknowledged there, into an append that may have happened
-// at any time after its call. One that is not in the log never happened: a reader that saw it all the same is told
-// from.
+// settle turns each unacknowledged attempt that is in the log into an append that may have happened at any time after
+// its call. An attempt that is not in the log never happened, so any read of it is an error.
 func (h *History) settle(final []uint64) {
 	acknowledged := map[int64]uint64{}
 	for _, op := range h.ops {
@@ -161,7 +159,7 @@ func (h *History) settle(final []uint64) {
 	h.open = nil
 }
 
-// explain names the first thing that is wrong by itself, whatever the order.
+// explain returns the first operation that is wrong in any order.
 func (h *History) explain(final []uint64) error {
 	written := map[int64]uint64{}
 	for _, op := range h.ops {
@@ -173,13 +171,13 @@ func (h *History) explain(final []uint64) error {
 			return fmt.Errorf("lost: record %d was acknowledged at offset %d, the log ends at %d", in.id, in.offset, len(final))
 		}
 		if got := final[in.offset]; got != in.id {
-			return fmt.Errorf("lost: record %d was acknowledged at offset %d, where record %d stands", in.id, in.offset, got)
+			return fmt.Errorf("lost: record %d was acknowledged at offset %d, which now has record %d", in.id, in.offset, got)
 		}
 		written[in.offset] = in.id
 	}
 	for i := len(h.log); i < len(final); i++ {
 		if _, ok := written[int64(i)]; !ok {
-			return fmt.Errorf("not written: offset %d has record %d, which nobody wrote there", i, final[i])
+			return fmt.Errorf("not written: offset %d has record %d, but no client wrote it there", i, final[i])
 		}
 	}
 	for _, op := range h.ops {
@@ -188,10 +186,10 @@ func (h *History) explain(final []uint64) error {
 			if at := in.offset + int64(k); at >= int64(len(final)) {
 				return fmt.Errorf("gone: record %d was read at offset %d, the log ends at %d", id, at, len(final))
 			} else if final[at] != id {
-				return fmt.Errorf("rewritten: offset %d was read as record %d, record %d stands there", at, id, final[at])
+				return fmt.Errorf("rewritten: offset %d was read as record %d, and now has record %d", at, id, final[at])
 			}
 		}
 	}
-	return errors.New("each is right by itself: something was shown before it was committed, or not shown after it " +
-		"was acknowledged")
+	return errors.New("only the order is wrong: a record was shown before it was committed, or not shown " +
+		"after it was acknowledged")
 }

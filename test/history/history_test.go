@@ -10,8 +10,8 @@ import (
 
 const limit = time.Minute
 
-// play is a range that works, and what its clients note: writers of which several are under way at a time, a reader,
-// and one who asks for the end.
+// play simulates a correct range and records the history of its clients: concurrent writers, a reader, and a client
+// that queries the end offset.
 type play struct {
 	rng   *rand.Rand
 	h     *History
@@ -33,13 +33,13 @@ func newPlay(seed uint64, copies bool) *play {
 	return &play{rng: rand.New(rand.NewPCG(seed, 1)), h: h, now: h.began}
 }
 
-// tick lets a moment pass and gives the one in the middle of it.
+// tick advances the time by one step, and returns the middle of that step.
 func (p *play) tick() time.Time {
 	p.now = p.now.Add(time.Millisecond)
 	return p.now
 }
 
-// run makes so many steps.
+// run simulates the given number of steps.
 func (p *play) run(steps int) {
 	for range steps {
 		switch p.rng.IntN(6) {
@@ -63,7 +63,7 @@ func (p *play) run(steps int) {
 	}
 }
 
-// settleOne puts a record that is under way into the log, or answers its client; some are never answered.
+// settleOne appends one record in flight to the log, or responds to its client. Some clients never get a response.
 func (p *play) settleOne() {
 	if len(p.under) == 0 {
 		return
@@ -83,7 +83,7 @@ func (p *play) settleOne() {
 	p.under = append(p.under[:i], p.under[i+1:]...)
 }
 
-// quiet answers all that is under way; what never reached the log stays without an answer.
+// quiet completes all appends in flight. Records that never reached the log get no response.
 func (p *play) quiet() {
 	for _, c := range p.under {
 		if c.took < 0 {
@@ -97,7 +97,7 @@ func (p *play) quiet() {
 
 func (p *play) check() error { return p.h.Check(append([]uint64(nil), p.log...), limit) }
 
-func TestHistory_OfALogThatWorks(t *testing.T) {
+func TestHistory_AcceptsACorrectLog(t *testing.T) {
 	for seed := range uint64(20) {
 		p := newPlay(seed, false)
 		for window := range 3 {
@@ -111,8 +111,8 @@ func TestHistory_OfALogThatWorks(t *testing.T) {
 	}
 }
 
-// A checker that finds nothing is worth nothing: each of these is planted into a history that is right without it.
-func TestHistory_FindsWhatIsPlanted(t *testing.T) {
+// Each case plants one error in a correct history, and the check must find it.
+func TestHistory_FindsPlantedErrors(t *testing.T) {
 	for name, c := range map[string]struct {
 		plant func(p *play)
 		says  string
@@ -175,7 +175,7 @@ func TestHistory_FindsWhatIsPlanted(t *testing.T) {
 	}
 }
 
-// What a window began with is held as well as what it brought.
+// The check also covers the records of earlier windows.
 func TestHistory_EarlierWindows(t *testing.T) {
 	p := newPlay(3, false)
 	p.run(500)
@@ -185,7 +185,7 @@ func TestHistory_EarlierWindows(t *testing.T) {
 	}
 	p.h.Read(2, []uint64{p.log[3]}, p.tick())
 	if err := p.check(); err == nil {
-		t.Error("a read of an offset of an earlier window is not held against it")
+		t.Error("a wrong read of an offset from an earlier window was accepted")
 	}
 	p.log[4]++
 	if err := p.check(); err == nil || !strings.Contains(err.Error(), "had record") {
@@ -197,7 +197,7 @@ func TestHistory_EarlierWindows(t *testing.T) {
 	}
 }
 
-// A producer that isn't idempotent may leave copies, but only of what it sent.
+// A producer that isn't idempotent may cause duplicates, but only of records that it sent.
 func TestHistory_Copies(t *testing.T) {
 	for _, copies := range []bool{false, true} {
 		p := newPlay(4, copies)
@@ -213,6 +213,6 @@ func TestHistory_Copies(t *testing.T) {
 	p.quiet()
 	p.log = append(p.log, p.last+1)
 	if err := p.check(); err == nil {
-		t.Error("a record that nobody sent is taken for a copy")
+		t.Error("a record that was never sent was accepted as a duplicate")
 	}
 }

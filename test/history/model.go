@@ -17,7 +17,7 @@ type input struct {
 	ids    []uint64 // of a read
 }
 
-// state is the log behind what it began with, as a list whose beginning is shared by all states that have it.
+// state is the part of the log after base, as a linked list. States share their common prefix.
 type state struct {
 	len  int64
 	hash uint64
@@ -29,12 +29,12 @@ type record struct {
 	prev *record
 }
 
-// model of a range whose log begins with base.
+// model returns the model of a range whose log begins with base.
 func model(base []uint64) porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return state{len: int64(len(base))} },
 		Step: func(s, in, _ any) (bool, any) { return step(base, s.(state), in.(input)) },
-		// States that differ and have one hash would be taken for one: two in 2^64.
+		// A hash collision would merge two different states, but its probability is negligible with 64 bits.
 		Equal: func(a, b any) bool { return a.(state).len == b.(state).len && a.(state).hash == b.(state).hash },
 		Hash:  func(s any) uint64 { return s.(state).hash ^ uint64(s.(state).len) },
 	}

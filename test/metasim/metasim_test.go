@@ -19,7 +19,7 @@ func envInt(name string, def int) int {
 	return def
 }
 
-// result is what a run found.
+// result is the outcome of a run.
 type result struct {
 	failures []string
 	trace    []string
@@ -37,7 +37,7 @@ func play(t *testing.T, seed uint64, p *plan) (res result) {
 	defer os.RemoveAll(dir)
 	defer func() {
 		if r := recover(); r != nil {
-			excuse(r)
+			ignoreRaftLeak(r)
 		}
 	}()
 	synctest.Test(t, func(*testing.T) {
@@ -48,10 +48,9 @@ func play(t *testing.T, seed uint64, p *plan) (res result) {
 	return res
 }
 
-// excuse panics again with r, unless r says that goroutines remained at the end of a bubble and all of them wait for a
-// future of Raft: one that is proposed while Raft shuts down is never answered. In vtopd the end of the process ends
-// them.
-func excuse(r any) {
+// ignoreRaftLeak panics again with r, unless r reports leftover goroutines that all wait for a Raft future. Raft
+// never completes a future that is created during its shutdown. In vtopd, these goroutines end with the process.
+func ignoreRaftLeak(r any) {
 	if !strings.Contains(fmt.Sprint(r), "blocked goroutines remain") {
 		panic(r)
 	}
@@ -65,7 +64,7 @@ func excuse(r any) {
 	}
 }
 
-// fastDir is a directory in memory if the machine has one, so that the many syncs of raft.db cost nothing.
+// fastDir returns a directory in memory if the machine has one, which makes the many syncs of raft.db cheap.
 func fastDir() string {
 	if info, err := os.Stat("/dev/shm"); err == nil && info.IsDir() {
 		return "/dev/shm"
@@ -94,9 +93,9 @@ func shrink(t *testing.T, seed uint64, p *plan, res result) (*plan, result) {
 	return p, res
 }
 
-// maxUnsettled is how many runs may end without a leader, if the same plan ends with one when it is played again. Who
-// wins an election is chance, and in rare orders a plan leaves no majority of complete disks. A lost command or a
-// second leader always fails.
+// maxUnsettled is the number of runs that may end without a leader, provided that a replay of the same plan ends with
+// one. Elections are random, and in rare orders a plan leaves no majority of complete disks. A lost command or a
+// second leader always fails the test.
 const maxUnsettled = 2
 
 func onlyWaited(res result) bool {
@@ -139,6 +138,6 @@ func TestRuns(t *testing.T) {
 	t.Logf("%d runs, %s of virtual time in %s: %+v", runs, virtual.Round(time.Second), time.Since(began).
 		Round(time.Millisecond), total)
 	if failed == 0 && runs >= 10 && (total.Topics < runs || total.Elections < runs) {
-		t.Fatalf("%d topics and %d elections in %d runs: that shows nothing", total.Topics, total.Elections, runs)
+		t.Fatalf("only %d topics and %d elections in %d runs: too few to test anything", total.Topics, total.Elections, runs)
 	}
 }

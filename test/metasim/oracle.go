@@ -28,7 +28,7 @@ type oracle struct {
 	repeats  map[string]int // of log messages
 }
 
-// counts are what a run did; a run in which nothing happens shows nothing.
+// counts measure the activity of a run, to detect runs that test nothing.
 type counts struct {
 	Topics, Grants, Elections, Entries, Kills, Emptied, Copies, Rollbacks, Swaps int
 }
@@ -50,7 +50,7 @@ type appliedState struct {
 	by   string
 }
 
-// election is the one that a term may have.
+// election records the only election that a term may have.
 type election struct {
 	winner string
 	at     time.Time
@@ -142,7 +142,7 @@ func (o *oracle) applied(p *process, c fsm.Change) {
 	}
 }
 
-// elected notes who won a term.
+// elected records the winner of a term.
 func (o *oracle) elected(p *process, term uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -154,8 +154,8 @@ func (o *oracle) elected(p *process, term uint64) {
 	o.terms[term] = election{p.id, time.Now()}
 }
 
-// watchLeadership checks, each time a process leads and says that it has applied all that was committed, that it has
-// what was acknowledged before its election.
+// watchLeadership checks that a leader has every command that was acknowledged before its election. It checks each
+// time the process leads and reports that it has applied all committed entries.
 func (o *oracle) watchLeadership(p *process) {
 	for {
 		select {
@@ -195,7 +195,7 @@ func (o *oracle) created(id vtop.TopicID, name string) {
 	o.noteLocked("acknowledged: topic %s", name)
 }
 
-// lacks names an acknowledged topic that a state does not have.
+// lacks returns an acknowledged topic that is missing from s.
 func (o *oracle) lacks(s *fsm.State) string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -207,7 +207,7 @@ func (o *oracle) lacks(s *fsm.State) string {
 	return ""
 }
 
-// maxRepeats is how often a process has one log message in the trace.
+// maxRepeats limits how often the same log message of one process appears in the trace.
 const maxRepeats = 25
 
 func (o *oracle) tooOften(message string) bool {
@@ -217,7 +217,7 @@ func (o *oracle) tooOften(message string) bool {
 	return o.repeats[message] > maxRepeats
 }
 
-// sink reads the log of a process: the elections that it won, and what belongs in the trace of a failed run.
+// sink reads the log of a process, to detect elections and to fill the trace.
 type sink struct{ p *process }
 
 // Accept implements hclog.SinkAdapter.

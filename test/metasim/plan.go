@@ -9,20 +9,20 @@ import (
 	"github.com/vtop-log/vtop/test/simnet"
 )
 
-// plan is what a seed decides before a run begins.
+// plan is the configuration and the steps of a run, derived from its seed.
 type plan struct {
 	nodes int
-	// trailing and threshold are Raft's settings for snapshots: small ones have nodes catch up by a snapshot.
+	// trailing and threshold are Raft's snapshot settings. Small values make nodes catch up from a snapshot.
 	trailing, threshold uint64
 	steps               []step
 }
 
-// step is one thing that happens. Which nodes it means is looked up when it comes.
+// step is one action. Its nodes are resolved when it is executed.
 type step struct {
 	after       time.Duration // since the step before
 	kind        kind
 	node, other int
-	// dur is how long a fault lasts; 0: until a step heals it.
+	// dur is the duration of a fault. With 0, the fault lasts until another step heals it.
 	dur time.Duration
 }
 
@@ -64,19 +64,19 @@ const (
 )
 
 var kindNames = [kinds]string{
-	"create a topic through", "grant a lease through", "kill", "stop", "start", "pause", "cut the way between",
-	"cut both ways between", "isolate",
+	"create a topic through", "grant a lease through", "kill", "stop", "start", "pause", "cut one direction between",
+	"cut both directions between", "isolate",
 	"heal the network, asked by", "start at another address", "empty raft/ of", "empty the disk of", "start a copy of",
 	"save the running disk of",
 	"roll back the disk of", "cut the power of all nodes, and roll back the disk of", "swap the disks of",
 }
 
-// weights say how often a kind comes among the steps that are drawn one by one.
+// weights are the relative frequencies of the kinds among random steps.
 var weights = [kinds]int{30, 12, 6, 3, 8, 5, 3, 4, 6, 3, 3, 4, 4, 5, 6, 5, 0, 3}
 
 func (k kind) String() string { return kindNames[k] }
 
-// newPlan draws the plan of a seed.
+// newPlan derives a plan from a seed.
 func newPlan(seed uint64) *plan {
 	rng := simnet.Rand(seed, "plan")
 	p := &plan{nodes: 3, trailing: 10240, threshold: 8192}
@@ -88,7 +88,7 @@ func newPlan(seed uint64) *plan {
 	}
 	for range 2 + rng.IntN(3) {
 		if rng.IntN(2) == 0 {
-			p.steps = append(p.steps, stories[rng.IntN(len(stories))](p, rng)...)
+			p.steps = append(p.steps, scenarios[rng.IntN(len(scenarios))](p, rng)...)
 			continue
 		}
 		for range 3 + rng.IntN(8) {
@@ -116,7 +116,7 @@ func randomStep(p *plan, rng *rand.Rand) step {
 	return s
 }
 
-// pause is the time between two steps: often less than an election takes, at times more than a node needs to join.
+// pause returns the time between two steps: often shorter than an election, sometimes longer than a join.
 func pause(rng *rand.Rand) time.Duration {
 	switch rng.IntN(4) {
 	case 0:
@@ -127,13 +127,13 @@ func pause(rng *rand.Rand) time.Duration {
 	return time.Duration(rng.IntN(1500)) * time.Millisecond
 }
 
-// stories are sequences of steps that single draws come to too seldom.
-var stories = []func(*plan, *rand.Rand) []step{forgetWhileOneIsAway, forgetWhileOneIsAway, copyAndKill,
+// scenarios are sequences of steps that random choice would produce too rarely.
+var scenarios = []func(*plan, *rand.Rand) []step{forgetWhileOneIsAway, forgetWhileOneIsAway, copyAndKill,
 	powerCutWhileOneIsAway}
 
-// forgetWhileOneIsAway: a node is away while the others commit; one of these loses its disk or gets an old copy of it,
-// the others go down, and the first one comes back. It and the disk that forgot are enough for an election in a group
-// of three, and know nothing of what was committed.
+// forgetWhileOneIsAway keeps one node down while the others commit. One of those then loses its disk or gets an old
+// copy, the rest go down, and the first node returns. In a group of three, the two running nodes could win an
+// election although neither has the committed entries.
 func forgetWhileOneIsAway(p *plan, rng *rand.Rand) []step {
 	order := rng.Perm(p.nodes)
 	away, victim, rest := order[0], order[1], order[2:]
@@ -158,8 +158,8 @@ func forgetWhileOneIsAway(p *plan, rng *rand.Rand) []step {
 	return out
 }
 
-// powerCutWhileOneIsAway: a node is away while the others commit. Then all lose power, and one that had committed gets
-// an old disk. It starts first, and the last one to start is a node that knows what was on its disk.
+// powerCutWhileOneIsAway keeps one node down while the others commit. Then all lose power, and a node that had
+// committed gets an old disk. That node starts first. A node that knows how much it had stored starts last.
 func powerCutWhileOneIsAway(p *plan, rng *rand.Rand) []step {
 	order := rng.Perm(p.nodes)
 	out := []step{
@@ -175,7 +175,7 @@ func powerCutWhileOneIsAway(p *plan, rng *rand.Rand) []step {
 		step{after: 5*time.Second + pause(rng), kind: createTopic, node: order[2]})
 }
 
-// copyAndKill: a copy of a node runs while leaders change. The original may be silent when the copy starts.
+// copyAndKill runs a copy of a node while leaders change. The original may be unreachable when the copy starts.
 func copyAndKill(p *plan, rng *rand.Rand) []step {
 	order := rng.Perm(p.nodes)
 	var out []step
@@ -196,7 +196,7 @@ func copyAndKill(p *plan, rng *rand.Rand) []step {
 
 func (p *plan) String() string {
 	var out strings.Builder
-	fmt.Fprintf(&out, "%d nodes, %d entries kept behind a snapshot, one each %d\n", p.nodes, p.trailing, p.threshold)
+	fmt.Fprintf(&out, "%d nodes, %d trailing entries, a snapshot every %d entries\n", p.nodes, p.trailing, p.threshold)
 	for i, s := range p.steps {
 		fmt.Fprintf(&out, "%3d  after %-8s %s\n", i, s.after.Round(time.Millisecond), s)
 	}

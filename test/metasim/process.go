@@ -21,18 +21,18 @@ import (
 	"github.com/vtop-log/vtop/transport"
 )
 
-// Settings of the simulated nodes. The timeouts of Raft are those of vtopd; a name is free for another disk sooner.
+// Settings of the simulated nodes. Raft has the timeouts of vtopd, but a new disk may take over a node name sooner.
 const (
 	healAfter = 20 * time.Second
 	closeTime = 5 * time.Second
 )
 
-// process is one start of a node: the parts of cluster.Node that take part in the metadata, wired as there.
+// process is one start of a node. It has the metadata components of cluster.Node, wired the same way.
 type process struct {
 	w    *world
 	id   string // "n1#3": the third process that runs as n1
 	addr string
-	dead atomic.Bool // it was killed: nothing that it does reaches anybody
+	dead atomic.Bool // killed: it can no longer affect other processes
 
 	machine *fsm.Machine
 	store   *storage.Store
@@ -54,7 +54,7 @@ func (p *process) DialContext(ctx context.Context, _, addr string) (net.Conn, er
 	return p.w.net.Dial(ctx, p, addr)
 }
 
-// startProcess starts a process of a node on a data directory. The error is what vtopd would end with.
+// startProcess starts a node on a data directory. It returns the error that vtopd would exit with.
 func (w *world) startProcess(id string, name vtop.NodeName, addr, dir string) (_ *process, err error) {
 	p := &process{w: w, id: id, addr: addr, ended: make(chan struct{})}
 	log := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: id, Level: hclog.Off, Output: io.Discard})
@@ -102,7 +102,7 @@ func (w *world) startProcess(id string, name vtop.NodeName, addr, dir string) (_
 	return p, nil
 }
 
-// close ends the parts of the process.
+// close shuts down the components of the process.
 func (p *process) close(ctx context.Context) error {
 	defer close(p.ended)
 	var errs []error
@@ -121,7 +121,7 @@ func (p *process) close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// failed returns the error with which vtopd would end now; nil if it goes on.
+// failed returns the error that vtopd would exit with now, or nil if it would keep running.
 func (p *process) failed() error {
 	select {
 	case err := <-p.meta.Fatal():

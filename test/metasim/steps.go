@@ -17,19 +17,19 @@ import (
 const (
 	// proposeTime is how long a client waits for the answer to a proposal.
 	proposeTime = 10 * time.Second
-	// witnessTime is how long a node that knows what a disk had stored stays at most, if it is not asked.
+	// witnessTime is how long a witness, a node that knows how much a disk had stored, is kept available to be asked.
 	witnessTime = 8 * time.Second
-	// writtenTime is how long a node takes to write down what it knows of the disks of others.
+	// writtenTime is how long a node takes to persist its knowledge of other nodes' disks.
 	writtenTime = 12 * time.Second
-	// lateTime is how much later than the others that node may start after a power cut.
+	// lateTime is how much later than the other nodes the witness may start after a power cut.
 	lateTime = 1500 * time.Millisecond
 )
 
-// do does one step, if the state of the run allows it.
+// do executes one step, if the state of the run allows it.
 func (w *world) do(s step) {
 	n, other := w.nodes[s.node], w.nodes[s.other]
 	if w.swapped && s.kind >= emptyRaft {
-		w.oracle.note("not done: disks are swapped")
+		w.oracle.note("skipped: disks are swapped")
 		return
 	}
 	switch s.kind {
@@ -72,7 +72,7 @@ func (w *world) do(s step) {
 	}
 }
 
-// startLater starts a node after d; never, for a d of 0.
+// startLater starts a node after d. If d is 0, it does nothing.
 func (w *world) startLater(n *node, d time.Duration) {
 	if d > 0 {
 		w.later(d, n.start)
@@ -129,10 +129,10 @@ func (w *world) freeAddr() string {
 	}
 }
 
-// empty kills a node, takes its disk or only its Raft directory, and starts it again.
+// empty kills a node, erases its disk or only its Raft directory, and restarts it.
 func (w *world) empty(n *node, all bool) {
 	if !w.mayForget(n) {
-		w.oracle.note("%s keeps its disk: without it, too few voters would remember", n.name)
+		w.oracle.note("%s keeps its disk: too few voters would have complete data", n.name)
 		return
 	}
 	n.kill()
@@ -177,8 +177,7 @@ func (w *world) save(n *node) {
 	}
 }
 
-// rollBack kills a node, gives it the disk that was saved while it ran, and starts it again. Nothing else happens until
-// a node that knows what the disk had stored was asked.
+// rollBack kills a node and restarts it on its saved disk. No other step runs until the node has asked a witness.
 func (w *world) rollBack(n *node) {
 	if w.witness(n) == nil {
 		return
@@ -187,8 +186,8 @@ func (w *world) rollBack(n *node) {
 	w.awaitDecision(n)
 }
 
-// powerCut kills all nodes and gives one of them the disk that was saved while it ran. That one starts first. After d
-// the others start, the node that knows what the disk had stored a little later than the rest.
+// powerCut kills all nodes, and restarts n on its saved disk. The other nodes start after d, the witness a little
+// later than the rest.
 func (w *world) powerCut(n *node, d time.Duration) {
 	w.net.Heal()
 	if w.advance(writtenTime); len(w.copies) > 0 {
@@ -221,8 +220,7 @@ func (w *world) startOnSavedDisk(n *node) {
 	n.start()
 }
 
-// awaitDecision returns when a node has decided whether it trusts its disk: it runs Raft, or knows that it has
-// forgotten something.
+// awaitDecision waits until a node has checked its disk: it either runs Raft or knows that it has lost data.
 func (w *world) awaitDecision(n *node) {
 	for end := time.Now().Add(witnessTime); time.Now().Before(end); w.advance(10 * time.Millisecond) {
 		if n.proc != nil && (n.proc.meta.RaftServers() != nil || n.proc.meta.ReplicasLost() != "") {
@@ -231,22 +229,22 @@ func (w *world) awaitDecision(n *node) {
 	}
 }
 
-// witness returns a node that knows what the disk of n had stored, if the cluster must survive that n gets its saved
-// disk.
+// witness returns a node that knows how much the disk of n had stored. It returns nil if the cluster is not required
+// to survive a rollback of n.
 func (w *world) witness(n *node) *node {
 	if n.saved == "" || !w.mayForget(n) {
 		return nil
 	}
 	o := w.knownBy(n)
 	if o == nil {
-		w.oracle.note("%s keeps its disk: no other node that runs knows what is on it", n.name)
+		w.oracle.note("%s keeps its disk: no other running node knows how much it has stored", n.name)
 	}
 	return o
 }
 
-// knownBy returns a node that must know how far a node's Raft log reaches: one of the two leads, and the other one
-// follows it and has applied as much. Faults that would end by themselves meanwhile do no harm; new ones come after the
-// node has decided.
+// knownBy returns a node that must know the length of n's Raft log: one of the two leads, and the other follows it
+// and has applied the same index. Faults that expire meanwhile are harmless, and new faults come only after n has
+// checked its disk.
 func (w *world) knownBy(n *node) *node {
 	if n.proc == nil || !n.proc.meta.Joined() {
 		return nil
@@ -278,9 +276,9 @@ func (w *world) swap(a, b *node, d time.Duration) {
 	w.later(d, exchange)
 }
 
-// mayForget reports whether the cluster must survive the loss of a node's Raft state: in every Raft configuration that
-// some node knows, a majority of the voters has forgotten nothing. Then a majority that committed a command and one
-// that elects a leader have a server in common that remembers, and a leader can be elected.
+// mayForget reports whether the cluster must survive the loss of a node's Raft state. It must if, in every Raft
+// configuration that any node knows, a majority of the voters has lost no data. A leader can then be elected, and its
+// voters share an intact server with every majority that committed a command.
 func (w *world) mayForget(n *node) bool {
 	if n.observe(); n.server == "" {
 		return false
@@ -308,7 +306,7 @@ func randomID() (id vtop.UUID) {
 	return id
 }
 
-// createTopic has a topic created through a node. The answer may come later, or never.
+// createTopic creates a topic through a node. The response may arrive later, or never.
 func (w *world) createTopic(n *node) {
 	if n.proc == nil {
 		return
@@ -324,7 +322,7 @@ func (w *world) createTopic(n *node) {
 	})
 }
 
-// grantLease has a node propose a new lease of a range to the node that has the replica.
+// grantLease makes n propose a new lease for the node that has the range's replica.
 func (w *world) grantLease(n *node) {
 	if n.proc == nil {
 		return

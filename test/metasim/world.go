@@ -17,11 +17,10 @@ import (
 
 // Limits in virtual time.
 const (
-	// startLimit is how long the founding of the cluster may take, settleLimit how long a run may need at its end until
-	// all is well.
+	// startLimit is the timeout for bootstrap. settleLimit is the timeout for recovery at the end of a run.
 	startLimit  = time.Minute
 	settleLimit = 5 * time.Minute
-	// look is how often the supervisor of the nodes looks at them.
+	// look is the interval at which the supervisor checks the nodes.
 	look = 250 * time.Millisecond
 	// restartPause is the time between two attempts to start a node.
 	restartPause = 2 * time.Second
@@ -39,15 +38,15 @@ type world struct {
 	join   []string
 	nodes  []*node
 	copies []*node // of running nodes' directories
-	// tookOver: a copy ran Raft in place of its original, which was paused, cut off or down. When the copy ends, the
-	// newest disk of that node is gone. With another lost disk no majority may be left, so that the cluster needs an
+	// tookOver is set if a copy ran Raft in place of its original, which was paused, cut off or down. When the copy
+	// ends, that node's newest disk is gone. One more lost disk may then leave no majority, and the cluster needs an
 	// operator ('vtopd recover').
 	tookOver bool
-	// undo are the ends of faults that last.
+	// undo lists the actions that end the active faults.
 	undo []undo
-	// forgot are the Raft servers whose disk has lost something.
+	// forgot is the set of Raft servers that have lost data.
 	forgot map[string]bool
-	// swapped: two nodes have each other's disks.
+	// swapped is set while two nodes have each other's disks.
 	swapped bool
 
 	background sync.WaitGroup
@@ -58,7 +57,7 @@ type undo struct {
 	fn func()
 }
 
-// node is a data directory with a name, an address, and at times a process.
+// node is a data directory with a name, an address, and possibly a running process.
 type node struct {
 	w      *world
 	name   vtop.NodeName
@@ -66,14 +65,14 @@ type node struct {
 	dir    string
 	starts int
 	proc   *process
-	// down: the plan keeps it from running.
+	// down is set while the plan keeps the node from running.
 	down bool
 	// copyOf is the original if the directory is a copy that runs elsewhere.
 	copyOf *node
 	// server and servers are its Raft server and the Raft configuration as it last knew them.
 	server  string
 	servers []meta.RaftServer
-	// failed is why the last start failed, retry when the next one is due.
+	// failed is the error of the last start. retry is the time of the next attempt.
 	failed string
 	retry  time.Time
 	// saved is a copy of the directory that was taken while the node ran, savedServer the Raft server in it.
@@ -100,8 +99,7 @@ func (w *world) newDir() string {
 	return filepath.Join(w.dir, fmt.Sprint(w.dirs))
 }
 
-// copyDir copies a directory as it is at one moment, like a snapshot of its volume: no process is in the middle of
-// anything.
+// copyDir copies a directory atomically, like a volume snapshot, while all processes are idle.
 func (w *world) copyDir(from string) string {
 	synctest.Wait()
 	to := w.newDir()
@@ -113,7 +111,7 @@ func (w *world) copyDir(from string) string {
 	return to
 }
 
-// start starts a process of the node, unless one runs. A node that can't start is tried again by the supervisor.
+// start starts the node unless it is running. If the start fails, the supervisor retries.
 func (n *node) start() {
 	if n.down = false; n.proc != nil {
 		return
@@ -135,7 +133,7 @@ func (n *node) start() {
 	n.proc, n.failed = p, ""
 }
 
-// observe keeps what the node knows of its Raft group.
+// observe records the node's view of its Raft group.
 func (n *node) observe() {
 	if n.proc == nil {
 		return
@@ -146,8 +144,7 @@ func (n *node) observe() {
 	}
 }
 
-// kill ends the process as kill -9 does. Its directory stays as it is at this moment, whatever the dying parts still
-// write.
+// kill acts like kill -9. The directory keeps its current content, even if components write while they shut down.
 func (n *node) kill() {
 	n.down = true
 	if n.proc == nil {
@@ -165,12 +162,12 @@ func (n *node) kill() {
 	n.w.background.Go(func() {
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
-		_ = p.close(ctx)      // nobody waits for a dead process
-		_ = os.RemoveAll(old) // the run removes all at its end
+		_ = p.close(ctx)      // errors of a killed process don't matter
+		_ = os.RemoveAll(old) // the run removes all directories at its end
 	})
 }
 
-// stop ends the process in good order.
+// stop shuts the process down gracefully.
 func (n *node) stop() {
 	n.down = true
 	if n.proc == nil {
@@ -187,7 +184,7 @@ func (n *node) stop() {
 	n.w.oracle.note("%s was stopped (%v)", p.id, err)
 }
 
-// advance lets virtual time pass, ends the faults whose time has come, and restarts what ended by itself.
+// advance lets virtual time pass, ends expired faults, and restarts processes that have exited.
 func (w *world) advance(d time.Duration) {
 	for end := time.Now().Add(d); ; {
 		now := time.Now()
@@ -206,12 +203,12 @@ func (w *world) advance(d time.Duration) {
 	}
 }
 
-// later has fn called after d.
+// later schedules fn to run after d.
 func (w *world) later(d time.Duration, fn func()) {
 	w.undo = append(w.undo, undo{time.Now().Add(d), fn})
 }
 
-// supervise does what systemd does: it starts again what ended with an error.
+// supervise restarts processes that exited with an error, as systemd does.
 func (w *world) supervise() {
 	for _, n := range slices.Concat(w.nodes, w.copies) {
 		if n.proc != nil {
@@ -228,13 +225,13 @@ func (w *world) supervise() {
 	}
 }
 
-// run founds the cluster, plays the steps, undoes all faults and expects everything back.
+// run bootstraps the cluster, executes the steps, undoes all faults, and expects a full recovery.
 func (w *world) run(steps []step) {
 	defer w.end()
 	for _, n := range w.nodes {
 		n.start()
 	}
-	if !w.await(startLimit, "the cluster to be founded") {
+	if !w.await(startLimit, "the cluster to bootstrap") {
 		return
 	}
 	for _, s := range steps {
@@ -248,10 +245,10 @@ func (w *world) run(steps []step) {
 	w.advance(2 * time.Second)
 	w.restore()
 	if w.tookOver {
-		w.advance(settleLimit / 5) // what was acknowledged must not be lost; there may be no leader
+		w.advance(settleLimit / 5) // acknowledged commands must survive, but there may be no leader
 		return
 	}
-	w.await(settleLimit, "a leader, all nodes, and all that was acknowledged")
+	w.await(settleLimit, "a leader, all nodes, and all acknowledged commands")
 }
 
 // restore undoes all faults.
@@ -281,7 +278,7 @@ func (w *world) await(limit time.Duration, what string) bool {
 	return false
 }
 
-// missing says what keeps the cluster from being healthy; empty if nothing does.
+// missing returns why the cluster is not healthy, or "" if it is.
 func (w *world) missing() string {
 	var leader *node
 	for _, n := range w.nodes {

@@ -15,29 +15,29 @@ import (
 const (
 	// callTimeout bounds a call whose caller has no deadline.
 	callTimeout = 10 * time.Second
-	// lostCall is the chance of a call to lose its question, and of an answer to get lost.
+	// lostCall is the probability that a request is lost, and also that a response is lost.
 	lostCall = 0.004
 )
 
-// exchange is one call from a process to a node: a question, which may be lost, or come twice, and an answer, which may
+// exchange simulates one call from a process to a node. The request may be lost or duplicated, and the response may
 // be lost. serve runs in the called process.
 func exchange[A any](ctx context.Context, p *process, to vtop.NodeName,
 	serve func(context.Context, *process) (A, error)) (A, error) {
 	var none A
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	n, from, dest := p.host.life.net, p.name(), string(to)
+	n, from, dest := p.host.world.net, p.name(), string(to)
 	if err := n.Carry(ctx, from, dest); err != nil {
 		return none, fmt.Errorf("%w: %s: %w", transport.ErrUnreachable, to, err)
 	}
-	q := p.host.life.process(to)
+	q := p.host.world.process(to)
 	if p.dead.Load() || q == nil {
 		return none, fmt.Errorf("%w: %s: connection refused", transport.ErrUnreachable, to)
 	}
 	if n.Chance(from, dest, lostCall) {
-		return none, fmt.Errorf("%w: the question to %s was lost", transport.ErrCut, to)
+		return none, fmt.Errorf("%w: the request to %s was lost", transport.ErrCut, to)
 	}
-	if n.Chance(from, dest, 0.02) { // a copy that was held up somewhere; nobody hears its answer
+	if n.Chance(from, dest, 0.02) { // a delayed duplicate, whose response is dropped
 		late := n.Delay(from, dest) + n.Delay(from, dest)*20
 		q.spawn(func(ctx context.Context) {
 			if simnet.Sleep(ctx, late) == nil {
@@ -65,21 +65,21 @@ func exchange[A any](ctx context.Context, p *process, to vtop.NodeName,
 	select {
 	case r := <-done:
 		if n.Chance(from, dest, lostCall) {
-			return none, fmt.Errorf("%w: the answer of %s was lost", transport.ErrCut, to)
+			return none, fmt.Errorf("%w: the response of %s was lost", transport.ErrCut, to)
 		}
 		if err := n.Carry(ctx, dest, from); err != nil {
 			return none, fmt.Errorf("%w: %s: %w", vtop.ErrTimeout, to, err)
 		}
 		return r.a, r.err
 	case <-q.ctx.Done():
-		_ = simnet.Sleep(ctx, n.Delay(dest, from)) // the next line says what happened
+		_ = simnet.Sleep(ctx, n.Delay(dest, from)) // the next line returns the error
 		return none, fmt.Errorf("%w: %s died", transport.ErrCut, to)
 	case <-ctx.Done():
 		return none, fmt.Errorf("%w: %s: %w", vtop.ErrTimeout, to, context.Cause(ctx))
 	}
 }
 
-// wireError is what is left of an error at the other side, by the table of package transport.
+// wireError converts an error as package transport does when it crosses the network.
 func wireError(q *process, err error) error {
 	if err == nil {
 		return nil
@@ -100,7 +100,7 @@ func call[Q, A proto.Message](ctx context.Context, p *process, to vtop.NodeName,
 	})
 }
 
-// spawn runs fn in the process, which waits for it when it ends; false if it has ended.
+// spawn runs fn in a goroutine that the process waits for on shutdown. It returns false if the process has ended.
 func (p *process) spawn(fn func(context.Context)) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

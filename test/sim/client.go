@@ -15,26 +15,26 @@ import (
 	"github.com/vtop-log/vtop/transport"
 )
 
-// requestTimeout is how long a client waits for one answer before it asks elsewhere.
+// requestTimeout is how long a client waits for a response before it tries another node.
 const requestTimeout = 1500 * time.Millisecond
 
-// client is a producer or a reader outside the cluster, with what a Kafka client knows: who leads, as the newest epoch
-// it has seen says.
+// client is a producer or reader outside the cluster. Like a Kafka client, it uses the leader of the newest epoch
+// that it has seen.
 type client struct {
-	life *life
-	name string
-	rng  *rand.Rand
-	// known is the lease that it believes in, of each range. It never goes back to a lower epoch.
+	world *world
+	name  string
+	rng   *rand.Rand
+	// known is the client's view of the lease of each range. Its epoch never decreases.
 	known map[vtop.Range]vtop.Lease
 }
 
-func newClient(l *life, name string) *client {
-	return &client{life: l, name: name, rng: simnet.Rand(l.seed, "client "+name), known: map[vtop.Range]vtop.Lease{}}
+func newClient(l *world, name string) *client {
+	return &client{world: l, name: name, rng: simnet.Rand(l.seed, "client "+name), known: map[vtop.Range]vtop.Lease{}}
 }
 
 // refresh asks some node for the leader of a range.
 func (c *client) refresh(ctx context.Context, r vtop.Range) {
-	h := c.life.hosts[c.rng.IntN(len(c.life.hosts))]
+	h := c.world.hosts[c.rng.IntN(len(c.world.hosts))]
 	lease, err := ask(ctx, c, h.name, func(_ context.Context, q *process) (vtop.Lease, error) {
 		rg, ok := q.machine.State().Range(r)
 		if !ok {
@@ -47,17 +47,17 @@ func (c *client) refresh(ctx context.Context, r vtop.Range) {
 	}
 }
 
-// ask is one request of a client. Its connection is to the host, whatever process runs there.
+// ask sends one request to a host, regardless of which process runs there.
 func ask[A any](ctx context.Context, c *client, to vtop.NodeName,
 	serve func(context.Context, *process) (A, error)) (A, error) {
 	var none A
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	n, dest := c.life.net, string(to)
+	n, dest := c.world.net, string(to)
 	if err := n.Carry(ctx, c.name, dest); err != nil {
 		return none, err
 	}
-	q := c.life.process(to)
+	q := c.world.process(to)
 	if q == nil {
 		return none, transport.ErrUnreachable
 	}
@@ -90,7 +90,7 @@ func ask[A any](ctx context.Context, c *client, to vtop.NodeName,
 	}
 }
 
-// produce sends one batch to the leader that the client believes in.
+// produce sends one batch to the leader that the client knows.
 func (c *client) produce(ctx context.Context, r vtop.Range, b batch.Batch, acks int16) (vtop.Offset, error) {
 	lease := c.known[r]
 	if lease.Holder == "" {
@@ -105,7 +105,7 @@ func (c *client) produce(ctx context.Context, r vtop.Range, b batch.Batch, acks 
 		last := vtop.Offset(b.LastOffsetDelta())
 		e.Append(ctx, r, vtop.AnyEpoch, b, acks, func(res vtop.AppendResult) {
 			if res.Err == nil && acks == -1 && !q.dead.Load() {
-				c.life.oracle.acknowledging(r, res.Base+last+1)
+				c.world.oracle.acknowledging(r, res.Base+last+1)
 			}
 			answer <- res
 		})
@@ -118,16 +118,16 @@ func (c *client) produce(ctx context.Context, r vtop.Range, b batch.Batch, acks 
 	})
 }
 
-// producer writes to one range until told to stop. An idempotent one sends a batch until it is acknowledged, the same
-// bytes to whoever leads; a plain one gives up what was not acknowledged.
+// producer writes to one range until it is stopped. An idempotent producer resends the same batch to the current
+// leader until it is acknowledged. A plain producer gives up on unacknowledged batches.
 type producer struct {
 	*client
 	r          vtop.Range
 	id         int64
 	idempotent bool
-	// retires is how many records it writes before it rests for the rest of the life; 0: it never does.
+	// retires is the number of records after which the producer stays idle for the rest of the run. 0 means no limit.
 	retires int32
-	// newest is the last batch that was acknowledged with acks=all, and base where.
+	// newest is the last batch that was acknowledged with acks=all, and base is its offset.
 	newest batch.Batch
 	base   vtop.Offset
 }
@@ -164,14 +164,14 @@ func (p *producer) run(ctx context.Context) {
 		for ctx.Err() == nil {
 			base, err := p.produce(ctx, p.r, slices.Clone(b), acks)
 			if err == nil {
-				p.told(base, values, acks)
+				p.acknowledged(base, values, acks)
 				if acks == -1 {
 					p.newest, p.base = b, base
 				}
 				break
 			}
 			if !p.idempotent && !errors.Is(err, vtop.ErrNotLeader) {
-				break // its fate is unknown, and a retry would be another record
+				break // the outcome is unknown, and a retry could create a duplicate
 			}
 			if simnet.Sleep(ctx, time.Duration(5+p.rng.IntN(40))*time.Millisecond) != nil {
 				return
@@ -183,19 +183,19 @@ func (p *producer) run(ctx context.Context) {
 		}
 		seq += int32(n)
 		if p.rng.IntN(4) == 0 {
-			_ = simnet.Sleep(ctx, time.Duration(p.rng.IntN(400))*time.Millisecond) // the loop looks at ctx
+			_ = simnet.Sleep(ctx, time.Duration(p.rng.IntN(400))*time.Millisecond) // the loop checks ctx
 		} else {
 			_ = simnet.Sleep(ctx, time.Duration(10+p.rng.IntN(60))*time.Millisecond)
 		}
 	}
 }
 
-func (p *producer) told(base vtop.Offset, values []string, acks int16) {
+func (p *producer) acknowledged(base vtop.Offset, values []string, acks int16) {
 	if acks != -1 {
 		return // on one disk only
 	}
 	for i, v := range values {
-		p.life.oracle.saw(p.name, p.r, base+vtop.Offset(i), v, true)
+		p.world.oracle.saw(p.name, p.r, base+vtop.Offset(i), v, true)
 	}
 }
 
@@ -212,7 +212,7 @@ func (c *reader) run(ctx context.Context) {
 	c.last = -1
 	for ctx.Err() == nil {
 		c.step(ctx)
-		_ = simnet.Sleep(ctx, time.Duration(30+c.rng.IntN(250))*time.Millisecond) // the loop looks at ctx
+		_ = simnet.Sleep(ctx, time.Duration(30+c.rng.IntN(250))*time.Millisecond) // the loop checks ctx
 	}
 }
 
@@ -242,7 +242,7 @@ func (c *reader) step(ctx context.Context) {
 	case err != nil:
 		c.refresh(ctx, c.r)
 	case res.Diverging != nil:
-		c.life.oracle.fail("I7: %s has read up to %d, epoch %d, of range %d; under epoch %d that diverges at %+v", c.name,
+		c.world.oracle.fail("I7: %s has read up to %d, epoch %d, of range %d; under epoch %d that diverges at %+v", c.name,
 			c.at, c.last, c.r.Index, lease.Epoch, *res.Diverging)
 		c.last = -1
 	default:
@@ -265,19 +265,19 @@ func (c *reader) askEnd(ctx context.Context, lease vtop.Lease) {
 		return
 	}
 	if end < c.end {
-		c.life.oracle.fail("K3: the end of range %d went from %d back to %d for %s, asked for under epoch %d", c.r.Index,
+		c.world.oracle.fail("K3: the end of range %d went from %d back to %d for %s, asked for under epoch %d", c.r.Index,
 			c.end, end, c.name, lease.Epoch)
 	}
 	c.end = max(c.end, end)
 }
 
-// outside: the log start has passed the reader, or what it saw is gone.
+// outside handles an out-of-range response: either the log start has passed the reader, or records were lost.
 func (c *reader) outside(res vtop.FetchResult) {
 	if res.LogStart > c.at {
 		c.at, c.last = res.LogStart, -1
 		return
 	}
-	c.life.oracle.fail("K3: %s has read up to %d of range %d, which is out of range now: start %d", c.name, c.at,
+	c.world.oracle.fail("K3: %s has read up to %d of range %d, which is out of range now: start %d", c.name, c.at,
 		c.r.Index, res.LogStart)
 	c.at, c.last = res.LogStart, -1
 }
@@ -285,35 +285,35 @@ func (c *reader) outside(res vtop.FetchResult) {
 func (c *reader) took(epoch vtop.Epoch, res vtop.FetchResult) {
 	if res.HighWatermark >= 0 {
 		if res.HighWatermark < c.end {
-			c.life.oracle.fail("K3: the end of range %d went from %d back to %d for %s, under epoch %d", c.r.Index, c.end,
+			c.world.oracle.fail("K3: the end of range %d went from %d back to %d for %s, under epoch %d", c.r.Index, c.end,
 				res.HighWatermark, c.name, epoch)
 		}
 		c.end = max(c.end, res.HighWatermark)
 	}
 	if res.LogStart < c.start {
-		c.life.oracle.fail("K3: the start of range %d went from %d back to %d for %s", c.r.Index, c.start, res.LogStart,
+		c.world.oracle.fail("K3: the start of range %d went from %d back to %d for %s", c.r.Index, c.start, res.LogStart,
 			c.name)
 	}
 	c.start = max(c.start, res.LogStart)
 	c.take(res.Dst)
 }
 
-// take hands the oracle what came, from the position on.
+// take passes the fetched records to the oracle, starting at the reader's position.
 func (c *reader) take(raw []byte) {
 	for b, err := range batch.All(raw) {
 		if err == nil {
 			err = b.Check()
 		}
 		if err != nil {
-			c.life.oracle.fail("I9: %s got bytes of range %d at %d that are no batch: %v", c.name, c.r.Index, c.at, err)
+			c.world.oracle.fail("I9: %s got an invalid batch from range %d at %d: %v", c.name, c.r.Index, c.at, err)
 			return
 		}
 		if b.BaseOffset() > c.at {
-			c.life.oracle.fail("K1: %s asked for %d of range %d and got a batch at %d", c.name, c.at, c.r.Index, b.BaseOffset())
+			c.world.oracle.fail("K1: %s asked for %d of range %d and got a batch at %d", c.name, c.at, c.r.Index, b.BaseOffset())
 		}
 		_ = b.Records(1<<20, func(rec batch.Record) error { // Check has passed
 			if rec.Offset >= c.at {
-				c.life.oracle.saw(c.name, c.r, rec.Offset, string(rec.Value), false)
+				c.world.oracle.saw(c.name, c.r, rec.Offset, string(rec.Value), false)
 				c.at, c.last = rec.Offset+1, b.Epoch()
 			}
 			return nil

@@ -10,18 +10,17 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// disk is the hook of one process on the file system of its host: how long syncs take, which one fails, and at which
-// call the process dies.
+// disk hooks into the file system calls of one process. It delays syncs, fails them, or kills the process in a call.
 type disk struct {
 	p *process
 
 	mu     sync.Mutex
 	rng    *rand.Rand
 	live   bool          // the store is open: syncs take time
-	slow   time.Duration // more for each sync
+	slow   time.Duration // additional delay of each sync
 	fail   bool          // the next sync of a log fails
 	frozen chan struct{} // the process is paused until this is closed; nil: it runs
-	dieIn  int           // changing calls until the process dies; 0: it does not
+	dieIn  int           // modifying calls until the process dies; 0 means never
 	died   func()
 }
 
@@ -46,11 +45,12 @@ func (d *disk) hook(op vfs.Op) error {
 	if d.fail && (op.Kind == vfs.OpSyncFS || op.Kind == vfs.OpSyncData && strings.HasSuffix(op.Name, ".log")) {
 		d.fail = false
 		d.mu.Unlock()
-		d.p.host.life.trace.note("%s: sync fails: %s", d.p.name(), op.Name)
+		d.p.host.world.trace.note("%s: sync fails: %s", d.p.name(), op.Name)
 		return syscall.EIO
 	}
 	wait := time.Duration(0)
-	// A staged segment is locked for reading by many, with a lock that virtual time cannot wait for.
+	// Don't delay staged segments: they are under a shared read lock, and virtual time stops while a goroutine waits for
+	// a lock.
 	if d.live && op.Kind.IsSync() && !strings.Contains(op.Name, "/staging/") {
 		wait = 50*time.Microsecond + time.Duration(d.rng.IntN(600))*time.Microsecond
 		if d.slow > 0 {

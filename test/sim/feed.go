@@ -7,7 +7,7 @@ import (
 	"github.com/vtop-log/vtop/test/simnet"
 )
 
-// feed applies the log to a process, one command after another or by a snapshot, while it reaches the leader.
+// feed applies the log to a process, by single commands or by a snapshot, while the process can reach the leader.
 func (g *ledger) feed(p *process) {
 	for next := p.machine.Applied() + 1; ; {
 		g.mu.Lock()
@@ -21,20 +21,20 @@ func (g *ledger) feed(p *process) {
 			}
 			continue
 		}
-		if v := g.viewOf(p); v.leader == "" || !g.life.net.Connected(p.name(), string(v.leader)) {
+		if v := g.viewOf(p); v.leader == "" || !g.world.net.Connected(p.name(), string(v.leader)) {
 			if simnet.Sleep(p.ctx, electionLook) != nil {
 				return
 			}
 			continue
 		}
-		if simnet.Sleep(p.ctx, g.life.net.Delay("raft", p.name())/2+p.host.lagging()) != nil || p.host.thaw(p.ctx) != nil {
+		if simnet.Sleep(p.ctx, g.world.net.Delay("raft", p.name())/2+p.host.lagging()) != nil || p.host.thaw(p.ctx) != nil {
 			return
 		}
 		next = g.apply(p, next)
 	}
 }
 
-// apply brings a process some entries further.
+// apply applies the next entries to a process.
 func (g *ledger) apply(p *process, next uint64) uint64 {
 	g.mu.Lock()
 	have := uint64(len(g.cmds))
@@ -45,7 +45,7 @@ func (g *ledger) apply(p *process, next uint64) uint64 {
 	state := g.states[have-1]
 	g.mu.Unlock()
 	if snapshot {
-		g.life.trace.note("%s: gets a snapshot at %d", p.name(), have)
+		g.world.trace.note("%s: gets a snapshot at %d", p.name(), have)
 		p.machine.Replace(reload(state))
 		return have + 1
 	}
@@ -53,7 +53,7 @@ func (g *ledger) apply(p *process, next uint64) uint64 {
 	return next + n
 }
 
-// reload is a state as it comes out of its snapshot.
+// reload returns s after a round trip through a snapshot.
 func reload(s *fsm.State) *fsm.State {
 	var buf bytes.Buffer
 	if err := s.Save(&buf); err != nil {
@@ -66,7 +66,7 @@ func reload(s *fsm.State) *fsm.State {
 	return out
 }
 
-// at is the state after the command at index.
+// at returns the state after the command at index.
 func (g *ledger) at(index uint64) *fsm.State {
 	g.mu.Lock()
 	defer g.mu.Unlock()

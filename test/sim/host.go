@@ -13,8 +13,8 @@ import (
 
 // host is a machine: it has a disk, and at most one process.
 type host struct {
-	life *life
-	name vtop.NodeName
+	world *world
+	name  vtop.NodeName
 
 	mu    sync.Mutex
 	rng   *rand.Rand
@@ -29,11 +29,12 @@ type host struct {
 	snapshot uint64
 }
 
-func newHost(l *life, name vtop.NodeName) *host {
-	return &host{life: l, name: name, rng: simnet.Rand(l.seed, "host "+string(name)), fs: vfs.NewCrashFS(l.seed), disks: 1}
+func newHost(l *world, name vtop.NodeName) *host {
+	return &host{world: l, name: name, rng: simnet.Rand(l.seed, "host "+string(name)), fs: vfs.NewCrashFS(l.seed),
+		disks: 1}
 }
 
-// running is the process that lives, or nil.
+// running returns the live process, or nil.
 func (h *host) running() *process {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -43,7 +44,7 @@ func (h *host) running() *process {
 	return h.proc
 }
 
-// present is the process that is there, dead or alive.
+// present returns the current process, dead or alive.
 func (h *host) present() *process {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -78,7 +79,7 @@ func (h *host) thaw(ctx context.Context) error {
 	}
 }
 
-// freeze pauses the host, as far as others and its disk can see: nothing comes in or goes out until thawed.
+// freeze pauses the host: all its network and disk I/O blocks until unfreeze.
 func (h *host) freeze() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -88,7 +89,7 @@ func (h *host) freeze() {
 	h.frozen = make(chan struct{})
 	frozen := h.frozen
 	h.proc.disk.with(func() { h.proc.disk.frozen = frozen })
-	h.life.net.SetFrozen(string(h.name), true)
+	h.world.net.SetFrozen(string(h.name), true)
 }
 
 func (h *host) unfreeze() {
@@ -102,10 +103,10 @@ func (h *host) unfreeze() {
 	if h.proc != nil {
 		h.proc.disk.with(func() { h.proc.disk.frozen = nil })
 	}
-	h.life.net.SetFrozen(string(h.name), false)
+	h.world.net.SetFrozen(string(h.name), false)
 }
 
-// kill ends the process. Without power, what was not synced is lost in part, and nobody hears of it.
+// kill kills the process. In a power cut, some unsynced data is lost, and peers are not notified.
 func (h *host) kill(power bool) {
 	h.unfreeze()
 	p := h.present()
@@ -117,16 +118,16 @@ func (h *host) kill(power bool) {
 	old := h.fs
 	h.mu.Unlock()
 	old.PowerCut()
-	h.life.oracle.dies(p) // it asks hosts: not under mu
+	h.world.oracle.dies(p) // calls host methods, so mu must not be held
 	h.mu.Lock()
-	if h.proc != p { // somebody else was quicker
+	if h.proc != p { // another goroutine killed it first
 		h.mu.Unlock()
 		return
 	}
 	h.proc = nil
 	if power {
 		h.fs = old.CrashClone(h.rng, vfs.AnyPolicy(h.rng))
-	} else { // the next process finds all that was written, and the disk may have refused some of it meanwhile
+	} else { // The next process sees all written data, although the writeback of some of it may have failed.
 		h.fs = old.KillClone()
 		h.fs.SetSyncFailure([]vfs.SyncFailure{vfs.KeepCache, vfs.StuckCache}[h.rng.IntN(2)])
 		h.fs.FailWriteBack(h.rng, []float64{0, 0, 0.5}[h.rng.IntN(3)])
@@ -136,17 +137,17 @@ func (h *host) kill(power bool) {
 	}
 	h.mu.Unlock()
 	if power {
-		h.life.net.SetOff(string(h.name), true)
+		h.world.net.SetOff(string(h.name), true)
 	}
-	h.life.net.Sever(p, power)
-	h.life.ledger.leave(p)
-	h.life.graves.Go(p.bury)
+	h.world.net.Sever(p, power)
+	h.world.ledger.leave(p)
+	h.world.reaping.Go(p.reap)
 }
 
-// wipe gives the host, which runs nothing, a new disk.
+// wipe gives the host a new disk. No process may be running.
 func (h *host) wipe() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.disks++
-	h.fs, h.snapshot = vfs.NewCrashFS(h.life.seed+uint64(h.disks)), 0
+	h.fs, h.snapshot = vfs.NewCrashFS(h.world.seed+uint64(h.disks)), 0
 }

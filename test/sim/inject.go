@@ -19,8 +19,8 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// strike carries out one event.
-func (l *life) strike(ctx context.Context, e event) {
+// inject executes one event.
+func (l *world) inject(ctx context.Context, e event) {
 	h, other := l.hosts[e.host], l.hosts[e.other]
 	l.trace.note("EVENT %s %s %s n=%d for %s", e.kind, h.name, other.name, e.n, e.dur)
 	a, b := string(h.name), string(other.name)
@@ -69,15 +69,15 @@ func (l *life) strike(ctx context.Context, e event) {
 	}
 }
 
-// later undoes a fault after its time.
-func (l *life) later(ctx context.Context, d time.Duration, fn func()) {
+// later calls fn after d, to undo a fault.
+func (l *world) later(ctx context.Context, d time.Duration, fn func()) {
 	l.faults.Go(func() {
-		_ = simnet.Sleep(ctx, d) // fn is to be called in any case
+		_ = simnet.Sleep(ctx, d) // call fn even if ctx has ended
 		fn()
 	})
 }
 
-func (l *life) cut(ctx context.Context, d time.Duration, ways ...simnet.Way) {
+func (l *world) cut(ctx context.Context, d time.Duration, ways ...simnet.Way) {
 	l.oracle.add(func(c *counts) { c.cuts++ })
 	set := func(on bool) {
 		for _, w := range ways {
@@ -90,8 +90,8 @@ func (l *life) cut(ctx context.Context, d time.Duration, ways ...simnet.Way) {
 	l.later(ctx, d, func() { set(false) })
 }
 
-// dieAt has the process die in one of its next changing disk calls.
-func (l *life) dieAt(ctx context.Context, h *host, e event, power bool) {
+// dieAt kills the process in one of its next modifying disk calls.
+func (l *world) dieAt(ctx context.Context, h *host, e event, power bool) {
 	p := h.running()
 	if p == nil {
 		return
@@ -109,7 +109,7 @@ func (l *life) dieAt(ctx context.Context, h *host, e event, power bool) {
 		case <-died:
 			l.trace.note("%s: died in a disk call, power %v", h.name, power)
 			l.oracle.add(func(c *counts) { c.kills++ })
-			h.bring(p, power)
+			h.killIfCurrent(p, power)
 			l.revive(ctx, h, e.dur)
 		case <-wait.Done():
 			p.disk.with(func() { p.disk.dieIn = 0 })
@@ -117,8 +117,8 @@ func (l *life) dieAt(ctx context.Context, h *host, e event, power bool) {
 	})
 }
 
-// bring ends a process if it is still the one of the host.
-func (h *host) bring(p *process, power bool) {
+// killIfCurrent kills p if it is still the host's process.
+func (h *host) killIfCurrent(p *process, power bool) {
 	h.mu.Lock()
 	mine := h.proc == p
 	h.mu.Unlock()
@@ -127,7 +127,7 @@ func (h *host) bring(p *process, power bool) {
 	}
 }
 
-func (l *life) die(ctx context.Context, h *host, d time.Duration, power bool) {
+func (l *world) die(ctx context.Context, h *host, d time.Duration, power bool) {
 	if h.running() == nil {
 		return
 	}
@@ -136,13 +136,13 @@ func (l *life) die(ctx context.Context, h *host, d time.Duration, power bool) {
 	l.faults.Go(func() { l.revive(ctx, h, d) })
 }
 
-// revive starts a host again, unless somebody else did.
-func (l *life) revive(ctx context.Context, h *host, d time.Duration) {
-	_ = simnet.Sleep(ctx, d) // then it comes back in any case
+// revive restarts a host, unless it is already running again.
+func (l *world) revive(ctx context.Context, h *host, d time.Duration) {
+	_ = simnet.Sleep(ctx, d) // restart even if ctx has ended
 	h.start()
 }
 
-func (l *life) disturb(ctx context.Context, h *host, e event) {
+func (l *world) disturb(ctx context.Context, h *host, e event) {
 	p := h.running()
 	if p == nil {
 		return
@@ -156,7 +156,7 @@ func (l *life) disturb(ctx context.Context, h *host, e event) {
 }
 
 // leader runs fn on the process that leads the metadata, as an operator's tool would find it.
-func (l *life) leader(fn func(*process)) {
+func (l *world) leader(fn func(*process)) {
 	for _, h := range l.hosts {
 		if p := h.running(); p != nil && l.ledger.leads(p) {
 			fn(p)
@@ -165,7 +165,7 @@ func (l *life) leader(fn func(*process)) {
 	}
 }
 
-func (l *life) moveLease(ctx context.Context, e event) {
+func (l *world) moveLease(ctx context.Context, e event) {
 	l.leader(func(p *process) {
 		l.faults.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
@@ -177,7 +177,7 @@ func (l *life) moveLease(ctx context.Context, e event) {
 }
 
 // seal asks the leader of a range to close its tail, from another node.
-func (l *life) seal(ctx context.Context, e event) {
+func (l *world) seal(ctx context.Context, e event) {
 	p := l.hosts[e.other].running()
 	rg, ok := l.ledger.now().Range(l.r(e.n % l.plan.ranges))
 	if p == nil || !ok || rg.Lease.Holder == "" {
@@ -190,9 +190,9 @@ func (l *life) seal(ctx context.Context, e event) {
 	})
 }
 
-// wipe replaces the disk of a host, if everything is whole: what is lost twice is lost.
-func (l *life) wipe(ctx context.Context, h *host, e event) {
-	if why := l.lossy(); why != "" {
+// wipe replaces the disk of a host, but only if all replicas are healthy, because a second loss could destroy data.
+func (l *world) wipe(ctx context.Context, h *host, e event) {
+	if why := l.whyNoWipe(); why != "" {
 		l.trace.note("no wipe: %s", why)
 		return
 	}
@@ -204,8 +204,8 @@ func (l *life) wipe(ctx context.Context, h *host, e event) {
 	l.faults.Go(func() { l.revive(ctx, h, e.dur) })
 }
 
-// lossy says why no more may be lost now: some replica is not whole, or was not for sure.
-func (l *life) lossy() string {
+// whyNoWipe returns why a further loss is not safe now: a replica is unhealthy, or not known to be healthy.
+func (l *world) whyNoWipe() string {
 	st := l.ledger.now()
 	for i := range l.plan.ranges {
 		rg, _ := st.Range(l.r(i))
@@ -223,14 +223,14 @@ func (l *life) lossy() string {
 	}
 	for n := range st.Nodes() {
 		if p := l.process(n.Name); p == nil || p.id.Storage != n.Storage {
-			return fmt.Sprintf("%s is not itself", n.Name)
+			return fmt.Sprintf("%s is not running on its registered disk", n.Name)
 		}
 	}
 	return ""
 }
 
-// admit is the operator who lets a new disk take the place of an old one.
-func (l *life) admit(ctx context.Context) {
+// admit acts as the operator who lets a new disk replace an old one.
+func (l *world) admit(ctx context.Context) {
 	for n := range l.ledger.now().Nodes() {
 		if n.Pending == nil {
 			continue
@@ -245,9 +245,9 @@ func (l *life) admit(ctx context.Context) {
 	}
 }
 
-// retarget puts a host into the target of a range: in the place of another one, or in addition. What is accepted has to
-// come about.
-func (l *life) retarget(ctx context.Context, e event) {
+// retarget adds a host to the target of a range, or replaces another host with it. The cluster must reach every
+// target that it accepts.
+func (l *world) retarget(ctx context.Context, e event) {
 	p := l.hosts[e.other].running()
 	rg, ok := l.ledger.now().Range(l.r(e.n % l.plan.ranges))
 	if p == nil || !ok {
@@ -273,13 +273,13 @@ func (l *life) retarget(ctx context.Context, e event) {
 	})
 }
 
-// compare is the end: what the leaders serve against what was acknowledged, and every replica against its leader's (K1,
-// K2, K4, K5).
-func (l *life) compare(ctx context.Context) {
+// compare runs the final checks. It compares the leaders' records with the acknowledgements, and every replica with
+// its leader (K1, K2, K4, K5).
+func (l *world) compare(ctx context.Context) {
 	for i := range l.plan.ranges {
 		var rg *fsm.Range
 		var all map[vtop.Offset]string
-		if !l.await(ctx, fmt.Sprintf("range %d to be read whole", i), time.Minute, func() (ok bool) {
+		if !l.await(ctx, fmt.Sprintf("range %d to be read completely", i), time.Minute, func() (ok bool) {
 			rg, _ = l.ledger.now().Range(l.r(i))
 			all, ok = l.readAll(rg)
 			return ok
@@ -301,8 +301,9 @@ func (l *life) compare(ctx context.Context) {
 	}
 }
 
-// readAll reads a range as a client does; false if its lease moves meanwhile, as a lease may that returns home.
-func (l *life) readAll(rg *fsm.Range) (out map[vtop.Offset]string, ok bool) {
+// readAll reads a range as a client does. It returns false if the lease moves meanwhile, for example back to the
+// preferred leader.
+func (l *world) readAll(rg *fsm.Range) (out map[vtop.Offset]string, ok bool) {
 	out = map[vtop.Offset]string{}
 	leader := l.process(rg.Lease.Holder)
 	c := &reader{client: newClient(l, "last"), r: rg.ID, at: rg.LogStart, last: -1}
@@ -317,14 +318,14 @@ func (l *life) readAll(rg *fsm.Range) (out map[vtop.Offset]string, ok bool) {
 			c.take(res.Dst)
 		}
 		if err != nil || c.at == at {
-			l.oracle.fail("K1: range %d, floor %d: nothing comes at %d: %v", rg.ID.Index, rg.Floor, c.at, err)
+			l.oracle.fail("K1: range %d, floor %d: no record at %d: %v", rg.ID.Index, rg.Floor, c.at, err)
 			break
 		}
 		for b, err := range batch.All(res.Dst) {
 			if err != nil {
-				break // take has told
+				break // take has reported the error
 			}
-			// take has told
+			// take has reported any error.
 			_ = b.Records(1<<20, func(rec batch.Record) error { out[rec.Offset] = string(rec.Value); return nil })
 		}
 	}
@@ -332,18 +333,18 @@ func (l *life) readAll(rg *fsm.Range) (out map[vtop.Offset]string, ok bool) {
 }
 
 // same compares one replica with the leader's, byte by byte and segment by segment (K5, I9).
-func (l *life) same(rg *fsm.Range, want *storage.Log, p *process, rep fsm.Replica) {
+func (l *world) same(rg *fsm.Range, want *storage.Log, p *process, rep fsm.Replica) {
 	got := p.store.Get(rg.ID)
 	for from := rg.LogStart; from < rg.Floor; {
 		a, next, _, err1 := want.Read(from, 1<<16, rg.Floor, nil)
 		b, _, _, err2 := got.Read(from, 1<<16, rg.Floor, nil)
 		n := min(len(a), len(b))
 		if err1 != nil || err2 != nil || n == 0 || !bytes.Equal(a[:n], b[:n]) {
-			l.oracle.fail("K5: range %d at %d: replica %d on %s has other bytes than the leader: %d and %d, %v, %v", rg.ID.Index,
+			l.oracle.fail("K5: range %d at %d: replica %d on %s differs from the leader: %d and %d bytes, %v, %v", rg.ID.Index,
 				from, rep.ID, rep.Node, len(b), len(a), err2, err1)
 			return
 		}
-		if len(a) != len(b) { // read on behind the shorter one
+		if len(a) != len(b) { // continue after the shorter read
 			last := batch.Batch(nil)
 			for each := range batch.All(a[:n]) {
 				last = each
@@ -359,16 +360,17 @@ func (l *life) same(rg *fsm.Range, want *storage.Log, p *process, rep fsm.Replic
 	for _, info := range got.Segments() {
 		now := l.ledger.now()
 		if latest, ok := now.Range(rg.ID); !ok || info.End <= latest.LogStart {
-			continue // retention has taken it, and the replica is about to hear of it
+			continue // retention has deleted it, and the replica will apply that soon
 		}
 		seg, ok := now.Segment(rg.ID, info.Base)
 		if info.State == storage.SegmentSealed && (!ok || seg.End != info.End || seg.Root != info.Root) {
-			l.oracle.fail("I9: range %d: the sealed segment %d on %s is not the catalogue's", rg.ID.Index, info.Base, rep.Node)
+			l.oracle.fail("I9: range %d: the sealed segment %d on %s does not match the catalogue", rg.ID.Index, info.Base,
+				rep.Node)
 		}
 	}
 }
 
-// known lists what a replica knows of idempotent producers: by it duplicates are found, whoever leads.
+// known returns a replica's state of idempotent producers, which any future leader needs to detect duplicates.
 func known(log *storage.Log) []producers.Info {
 	all := log.Producers(1000)
 	slices.SortFunc(all, func(a, b producers.Info) int { return cmp.Compare(a.ID, b.ID) })

@@ -14,20 +14,20 @@ import (
 )
 
 const (
-	// electionTimeout is how long a host hears no leader before it stands for election; up to half as much more by chance.
+	// electionTimeout is how long a host waits for a leader before it starts an election, plus up to 50% jitter.
 	electionTimeout = 800 * time.Millisecond
 	electionLook    = 150 * time.Millisecond
 )
 
-// errNotProposed: the command surely did not enter the log.
+// errNotProposed means that the command certainly did not enter the log.
 var errNotProposed = errors.New("not proposed")
 
-// ledger stands for Raft: one log of commands that a leader with a majority extends, and that is applied on each host
-// at its own pace. Hosts may be wrong about who leads; an old leader's verification and its proposals then fail. What
-// an old leader had taken and not committed is committed or dropped by the next one. Its own storage is not simulated:
-// what is committed stays.
+// ledger replaces Raft. It is one log of commands, which a leader with a majority extends and each host applies at
+// its own pace. Hosts may have a stale view of the leadership; a deposed leader's verification and proposals then
+// fail. The next leader commits or drops the uncommitted entries. Raft's storage is not simulated, so committed
+// entries are never lost.
 type ledger struct {
-	life *life
+	world *world
 
 	mu      sync.Mutex
 	rng     *rand.Rand
@@ -38,20 +38,20 @@ type ledger struct {
 	pending []*entry
 	term    uint64
 	leader  vtop.NodeName
-	// views are what the processes believe.
+	// views holds each process's view of the leadership.
 	views map[*process]*view
 }
 
-// view is what one process believes of the leadership.
+// view is one process's view of the leadership.
 type view struct {
 	term   uint64
 	leader vtop.NodeName
-	heard  time.Time     // of its leader
-	wait   time.Duration // how long it hears nothing before it stands
+	heard  time.Time     // last contact with its leader
+	wait   time.Duration // its election timeout
 	ready  uint64        // the term whose barrier it has passed as leader
 }
 
-// entry is a command that its leader has taken and not committed.
+// entry is a command that the leader has accepted but not committed.
 type entry struct {
 	cmd  fsm.Command
 	term uint64
@@ -60,9 +60,9 @@ type entry struct {
 	err  error
 }
 
-func newLedger(l *life) *ledger {
+func newLedger(l *world) *ledger {
 	return &ledger{
-		life: l, rng: simnet.Rand(l.seed, "ledger"), state: fsm.NewState(), grown: make(chan struct{}),
+		world: l, rng: simnet.Rand(l.seed, "ledger"), state: fsm.NewState(), grown: make(chan struct{}),
 		views: map[*process]*view{},
 	}
 }
@@ -70,7 +70,7 @@ func newLedger(l *life) *ledger {
 func (g *ledger) join(p *process) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.views[p] = &view{heard: time.Now(), wait: g.patienceLocked()}
+	g.views[p] = &view{heard: time.Now(), wait: g.electionTimeoutLocked()}
 }
 
 func (g *ledger) leave(p *process) {
@@ -79,30 +79,30 @@ func (g *ledger) leave(p *process) {
 	delete(g.views, p)
 }
 
-func (g *ledger) patienceLocked() time.Duration {
+func (g *ledger) electionTimeoutLocked() time.Duration {
 	return electionTimeout + time.Duration(g.rng.Int64N(int64(electionTimeout/2)))
 }
 
-// majority says whether a host reaches a majority of all hosts whose processes run.
+// majority reports whether a host reaches running processes on a majority of all hosts.
 func (g *ledger) majority(name vtop.NodeName) bool {
 	n := 0
-	for _, h := range g.life.hosts {
-		if p := h.running(); p != nil && g.life.net.Connected(string(name), string(h.name)) {
+	for _, h := range g.world.hosts {
+		if p := h.running(); p != nil && g.world.net.Connected(string(name), string(h.name)) {
 			n++
 		}
 	}
-	return n > len(g.life.hosts)/2
+	return n > len(g.world.hosts)/2
 }
 
-// elect is one look at who leads, in the order of the hosts.
+// elect runs one round of elections, in the order of the hosts.
 func (g *ledger) elect() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := time.Now()
-	for _, h := range g.life.hosts {
+	for _, h := range g.world.hosts {
 		p := h.running()
 		v := g.views[p]
-		if p == nil || v == nil || g.life.net.Frozen(string(h.name)) {
+		if p == nil || v == nil || g.world.net.Frozen(string(h.name)) {
 			continue
 		}
 		g.listenLocked(p, v, now)
@@ -111,15 +111,15 @@ func (g *ledger) elect() {
 		}
 		v.leader, v.ready = "", 0
 		if g.majority(h.name) {
-			g.wonLocked(p, v, "heard no leader")
+			g.wonLocked(p, v, "election timeout")
 		} else {
-			v.heard, v.wait = now, g.patienceLocked()
+			v.heard, v.wait = now, g.electionTimeoutLocked()
 		}
 	}
 	g.commitLocked(len(g.pending))
 }
 
-// listenLocked brings a process what the leaders that it reaches tell it.
+// listenLocked updates a process's view from the leaders that it can reach.
 func (g *ledger) listenLocked(p *process, v *view, now time.Time) {
 	if v.leader == p.host.name { // a leader that reaches no majority steps down
 		if g.majority(p.host.name) && v.term == g.term {
@@ -129,11 +129,11 @@ func (g *ledger) listenLocked(p *process, v *view, now time.Time) {
 			}
 		}
 	}
-	for _, h := range g.life.hosts {
+	for _, h := range g.world.hosts {
 		q := h.running()
 		w := g.views[q]
 		if q == nil || q == p || w == nil || w.leader != h.name || w.term < v.term ||
-			!g.life.net.Connected(string(p.host.name), string(h.name)) {
+			!g.world.net.Connected(string(p.host.name), string(h.name)) {
 			continue
 		}
 		if w.term > v.term || v.leader != h.name {
@@ -143,8 +143,7 @@ func (g *ledger) listenLocked(p *process, v *view, now time.Time) {
 	}
 }
 
-// wonLocked makes a process the leader. What the last one had taken is committed, as far as the log of the new one
-// goes.
+// wonLocked makes a process the leader, and commits the previous leader's pending entries that reached the new one.
 func (g *ledger) wonLocked(p *process, v *view, why string) {
 	g.commitLocked(g.rng.IntN(len(g.pending) + 1))
 	for _, e := range g.pending {
@@ -154,11 +153,11 @@ func (g *ledger) wonLocked(p *process, v *view, why string) {
 	g.pending = nil
 	g.term++
 	g.leader = p.host.name
-	v.term, v.leader, v.heard, v.ready, v.wait = g.term, g.leader, time.Now(), 0, g.patienceLocked()
-	g.life.trace.note("metadata: %s leads term %d: %s", g.leader, g.term, why)
+	v.term, v.leader, v.heard, v.ready, v.wait = g.term, g.leader, time.Now(), 0, g.electionTimeoutLocked()
+	g.world.trace.note("metadata: %s leads term %d: %s", g.leader, g.term, why)
 }
 
-// depose has another host lead at once, if it can.
+// depose transfers the leadership to another host immediately, if that host reaches a majority.
 func (g *ledger) depose(to *host) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -184,18 +183,18 @@ func (g *ledger) commitLocked(n int) {
 		close(e.done)
 		close(g.grown)
 		g.grown = make(chan struct{})
-		g.life.oracle.decided(index, e.cmd, e.out, before, after)
+		g.world.oracle.decided(index, e.cmd, e.out, before, after)
 	}
 }
 
-// now is the state of all that is committed.
+// now returns the state after all committed commands.
 func (g *ledger) now() *fsm.State {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.state
 }
 
-// viewOf is what a process believes of the leadership.
+// viewOf returns a process's view of the leadership.
 func (g *ledger) viewOf(p *process) view {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -205,7 +204,7 @@ func (g *ledger) viewOf(p *process) view {
 	return view{}
 }
 
-// leads says whether a process leads and has passed its barrier, as it believes.
+// leads reports whether a process considers itself the leader and has passed its barrier.
 func (g *ledger) leads(p *process) bool {
 	v := g.viewOf(p)
 	return v.leader == p.host.name && v.term != 0 && v.ready == v.term
@@ -217,7 +216,7 @@ func (g *ledger) verify(ctx context.Context, p *process) error {
 	if v.leader != p.host.name {
 		return fmt.Errorf("%w: not the leader", errNotProposed)
 	}
-	if err := simnet.Sleep(ctx, 2*g.life.net.Delay(p.name(), "raft")); err != nil {
+	if err := simnet.Sleep(ctx, 2*g.world.net.Delay(p.name(), "raft")); err != nil {
 		return err
 	}
 	g.mu.Lock()
@@ -228,8 +227,8 @@ func (g *ledger) verify(ctx context.Context, p *process) error {
 	return nil
 }
 
-// propose takes a command of a process to the leader and back, as cluster/meta does: what was surely not proposed is
-// tried again, and what may have been only if a repeat changes nothing.
+// propose sends a command to the leader and returns the outcome. Like cluster/meta, it retries a command that was
+// certainly not proposed. It retries after an unknown outcome only if the command is idempotent.
 func (g *ledger) propose(ctx context.Context, p *process, cmd fsm.Command) (fsm.Outcome, error) {
 	raw, err := fsm.Encode(cmd)
 	if err != nil {
@@ -260,7 +259,7 @@ func (g *ledger) propose(ctx context.Context, p *process, cmd fsm.Command) (fsm.
 	}
 }
 
-// repeatable says whether a second entry of the same command changes nothing: see cluster/meta.
+// repeatable reports whether a command is idempotent; see cluster/meta.
 func repeatable(cmd fsm.Command) bool {
 	switch cmd.(type) {
 	case *fsm.GrantLeases, *fsm.ChangeReplicas, *fsm.CreateRanges, *fsm.GrantCoordinators, *fsm.UpdateGroups:
@@ -274,7 +273,7 @@ func (g *ledger) proposeOnce(ctx context.Context, p *process, raw []byte) (fsm.O
 	if v.leader == "" || p.dead.Load() {
 		return fsm.Outcome{}, errNotProposed
 	}
-	n, to := g.life.net, string(v.leader)
+	n, to := g.world.net, string(v.leader)
 	if to != p.name() {
 		if ok, _ := n.Passes(p.name(), to); !ok {
 			if err := simnet.Sleep(ctx, 300*time.Millisecond); err != nil {
@@ -320,13 +319,13 @@ func (g *ledger) proposeOnce(ctx context.Context, p *process, raw []byte) (fsm.O
 	return e.out, p.machine.WaitApplied(ctx, e.out.Index)
 }
 
-// take is what the leader does with a proposal that reached it.
+// take handles a proposal on the leader.
 func (g *ledger) take(name vtop.NodeName, raw []byte) (*entry, error) {
 	cmd, err := fsm.Decode(raw)
 	if err != nil {
 		return nil, err
 	}
-	p := g.life.process(name)
+	p := g.world.process(name)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	v := g.views[p]
@@ -343,18 +342,18 @@ func (g *ledger) take(name vtop.NodeName, raw []byte) (*entry, error) {
 	return e, nil
 }
 
-// readIndex is an index that covers all that was committed when it was called.
+// readIndex returns an index that covers all commands committed before the call.
 func (g *ledger) readIndex(ctx context.Context, p *process) (uint64, error) {
 	v := g.viewOf(p)
 	if v.leader == "" {
 		return 0, errNotProposed
 	}
 	if v.leader != p.host.name {
-		if err := g.life.net.Carry(ctx, p.name(), string(v.leader)); err != nil {
+		if err := g.world.net.Carry(ctx, p.name(), string(v.leader)); err != nil {
 			return 0, err
 		}
 	}
-	q := g.life.process(v.leader)
+	q := g.world.process(v.leader)
 	if q == nil || !g.leads(q) {
 		return 0, errNotProposed
 	}
@@ -363,7 +362,7 @@ func (g *ledger) readIndex(ctx context.Context, p *process) (uint64, error) {
 	}
 	index := q.machine.Applied()
 	if v.leader != p.host.name {
-		return index, g.life.net.Carry(ctx, string(v.leader), p.name())
+		return index, g.world.net.Carry(ctx, string(v.leader), p.name())
 	}
 	return index, nil
 }

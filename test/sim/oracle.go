@@ -10,10 +10,10 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// maxFailures is how many failures of one life are told: what follows the first ones follows from them.
+// maxFailures limits the failures reported per run. Later failures are usually consequences of the first.
 const maxFailures = 10
 
-// place is where a record is.
+// place is the position of a record.
 type place struct {
 	r      vtop.Range
 	offset vtop.Offset
@@ -26,39 +26,39 @@ type replicaKey struct {
 	id   vtop.ReplicaID
 }
 
-// oracle knows what was said, and says what contradicts it. Its methods are called at every step of the life.
+// oracle records every response and decision of a run, and reports contradictions.
 type oracle struct {
-	life *life
+	world *world
 
 	mu       sync.Mutex
 	failures []string
-	// values holds what is at an offset, as the first reader or acknowledgement had it (K2).
+	// values holds the value at each offset, as first read or acknowledged (K2).
 	values map[place]string
 	// acked are the records that were acknowledged with acks=all (K1).
 	acked map[place]string
 	// promises are the epochs that replicas have promised in an answer (I6).
 	promises map[replicaKey]vtop.Epoch
-	// durable is how far replicas were ever seen to be durable. They may have been cut or wiped since.
+	// durable is the highest durable end seen for each replica. It may have been truncated or wiped since.
 	durable map[replicaKey]vtop.Offset
 	// holders are the holders of all epochs (K6).
 	holders map[vtop.Range]map[vtop.Epoch]fsm.LeaseChange
 	counts  counts
 }
 
-// counts say what a life did, so that one that did nothing shows.
+// counts measure the activity of a run, to detect runs that test nothing.
 type counts struct {
 	acked, read, grants, repairs, seals, cuts, kills, lost int
 }
 
-func newOracle(l *life) *oracle {
+func newOracle(l *world) *oracle {
 	return &oracle{
-		life: l, values: map[place]string{}, acked: map[place]string{}, promises: map[replicaKey]vtop.Epoch{},
+		world: l, values: map[place]string{}, acked: map[place]string{}, promises: map[replicaKey]vtop.Epoch{},
 		durable: map[replicaKey]vtop.Offset{},
 		holders: map[vtop.Range]map[vtop.Epoch]fsm.LeaseChange{},
 	}
 }
 
-// fail notes that something is not as it must be. The life goes on: what follows may tell more.
+// fail records a failure. The run continues, because later events may help to explain it.
 func (o *oracle) fail(format string, args ...any) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -68,21 +68,21 @@ func (o *oracle) fail(format string, args ...any) {
 func (o *oracle) failLocked(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	if len(o.failures) < maxFailures {
-		o.life.trace.note("FAILURE %s", text)
+		o.world.trace.note("FAILURE %s", text)
 		o.failures = append(o.failures, text)
 	}
 }
 
-// failed gives what was found so far.
+// failed returns the failures so far.
 func (o *oracle) failed() []string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return append([]string(nil), o.failures...)
 }
 
-// saw notes that somebody was told of a value: a reader, or a producer by an acknowledgement.
+// saw records a value that a reader received, or that was acknowledged to a producer.
 func (o *oracle) saw(who string, r vtop.Range, offset vtop.Offset, value string, acknowledged bool) {
-	o.life.trace.mix(who, int64(offset))
+	o.world.trace.mix(who, int64(offset))
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	at := place{r, offset}
@@ -99,9 +99,9 @@ func (o *oracle) saw(who string, r vtop.Range, offset vtop.Offset, value string,
 	}
 }
 
-// decided looks at one step of the metadata. It is called under the lock of the ledger.
+// decided checks one metadata change. It is called with the ledger's lock held.
 func (o *oracle) decided(index uint64, cmd fsm.Command, out fsm.Outcome, before, after *fsm.State) {
-	o.life.trace.note("%4d %s %s", index, cmd.Op(), brief(cmd, out))
+	o.world.trace.note("%4d %s %s", index, cmd.Op(), brief(cmd, out))
 	if err := after.Check(); err != nil {
 		o.fail("the state machine: %v", err)
 	}
@@ -131,10 +131,10 @@ func (o *oracle) decided(index uint64, cmd fsm.Command, out fsm.Outcome, before,
 	}
 }
 
-// acknowledging is called in the leader, as it says success to a producer: the records must be on the disks of a
-// majority of the voters that the metadata has at that moment (I1).
+// acknowledging is called when a leader acknowledges records. They must be durable on a majority of the voters that
+// the metadata lists at that moment (I1).
 func (o *oracle) acknowledging(r vtop.Range, end vtop.Offset) {
-	rg, ok := o.life.ledger.now().Range(r)
+	rg, ok := o.world.ledger.now().Range(r)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if ok {
@@ -142,11 +142,11 @@ func (o *oracle) acknowledging(r vtop.Range, end vtop.Offset) {
 	}
 }
 
-// majorityLocked checks that a majority of the voters have, or had once, everything below end durable.
+// majorityLocked checks that all records below end are, or once were, durable on a majority of the voters.
 func (o *oracle) majorityLocked(rg *fsm.Range, end vtop.Offset, what string) {
 	have, text := 0, ""
 	for _, rep := range rg.Voters() {
-		for _, h := range o.life.hosts {
+		for _, h := range o.world.hosts {
 			if h.name == rep.Node {
 				o.sampleLocked(h.present(), rg.ID)
 			}
@@ -158,11 +158,11 @@ func (o *oracle) majorityLocked(rg *fsm.Range, end vtop.Offset, what string) {
 		text += fmt.Sprintf(" %d on %s to %d", rep.ID, rep.Node, durable)
 	}
 	if have <= len(rg.Voters())/2 {
-		o.failLocked("I1: %s of range %d, epoch %d: durable are only%s", what, rg.ID.Index, rg.Lease.Epoch, text)
+		o.failLocked("I1: %s of range %d, epoch %d: durable only on replicas%s", what, rg.ID.Index, rg.Lease.Epoch, text)
 	}
 }
 
-// sampleLocked notes how far a replica of a process, which may have died, is durable.
+// sampleLocked records the durable end of a replica. Its process may be dead.
 func (o *oracle) sampleLocked(p *process, r vtop.Range) {
 	if p == nil {
 		return
@@ -173,12 +173,12 @@ func (o *oracle) sampleLocked(p *process, r vtop.Range) {
 	}
 }
 
-// dies is told of a process before it is buried.
+// dies is called for a killed process before its components are closed.
 func (o *oracle) dies(p *process) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for i := range o.life.plan.ranges {
-		o.sampleLocked(p, o.life.r(i))
+	for i := range o.world.plan.ranges {
+		o.sampleLocked(p, o.world.r(i))
 	}
 }
 
@@ -198,7 +198,7 @@ func (o *oracle) leasesLocked(index uint64, was, now *fsm.Range) {
 	}
 	if old, ok := all[now.Lease.Epoch]; ok &&
 		(old.Holder != now.Lease.Holder || old.Incarnation != now.Lease.Incarnation) {
-		o.failLocked("K6: range %d: epoch %d was %s's and is %s's", now.ID.Index, now.Lease.Epoch, old.Holder,
+		o.failLocked("K6: range %d: epoch %d was held by %s and is now held by %s", now.ID.Index, now.Lease.Epoch, old.Holder,
 			now.Lease.Holder)
 	}
 	all[now.Lease.Epoch] = fsm.LeaseChange{Holder: now.Lease.Holder, Incarnation: now.Lease.Incarnation}
@@ -249,7 +249,7 @@ func brief(cmd fsm.Command, out fsm.Outcome) string {
 	return text
 }
 
-// promised notes what a voter has answered to a fence.
+// promised records a voter's response to a fence request.
 func (o *oracle) promised(p *process, req *peerpb.FenceRequest, resp *peerpb.FenceResponse) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -279,8 +279,8 @@ func (o *oracle) opened(p *process) {
 	}
 }
 
-// settled compares, at the end of a life, every acknowledgement with what is there, and counts the values of idempotent
-// producers (K1, K4). start is the log start of each range, log what its leader has.
+// settled checks, at the end of a run, that every acknowledged record exists, and that idempotent producers caused no
+// duplicates (K1, K4). start is the log start of the range, and log has its leader's records.
 func (o *oracle) settled(r vtop.Range, start vtop.Offset, log map[vtop.Offset]string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -290,25 +290,25 @@ func (o *oracle) settled(r vtop.Range, start vtop.Offset, log map[vtop.Offset]st
 	}
 	for at, value := range o.acked {
 		if at.r == r && at.offset >= start && log[at.offset] != value {
-			o.failLocked("K1: %.24q was acknowledged at %d of range %d, there is %.24q", value, at.offset, r.Index,
+			o.failLocked("K1: %.24q was acknowledged at %d of range %d, but the log has %.24q", value, at.offset, r.Index,
 				log[at.offset])
 		}
 	}
 	for value, n := range times {
 		if n > 1 && value[0] == 'i' {
-			o.failLocked("K4: %.24q of an idempotent producer is %d times in range %d", value, n, r.Index)
+			o.failLocked("K4: %.24q of an idempotent producer appears %d times in range %d", value, n, r.Index)
 		}
 	}
 }
 
-// add counts something.
+// add updates the counts.
 func (o *oracle) add(fn func(*counts)) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	fn(&o.counts)
 }
 
-// plus adds the counts of another life.
+// plus adds the counts of another run.
 func (c *counts) plus(d counts) {
 	c.acked, c.read, c.grants, c.repairs = c.acked+d.acked, c.read+d.read, c.grants+d.grants, c.repairs+d.repairs
 	c.seals, c.cuts, c.kills, c.lost = c.seals+d.seals, c.cuts+d.cuts, c.kills+d.kills, c.lost+d.lost

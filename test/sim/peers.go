@@ -14,8 +14,8 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// peers is the peer plane of a process: streams are those of package transport over simulated connections, calls are
-// made without HTTP.
+// peers connects a process to other nodes. Streams use package transport over simulated connections. Calls bypass
+// HTTP.
 type peers struct{ p *process }
 
 var _ replica.Network = peers{}
@@ -62,7 +62,7 @@ func (w peers) Fence(ctx context.Context, to vtop.NodeName,
 			error) {
 			resp, err := on((*replica.Engine).Fence)(ctx, q, from, req)
 			if err == nil && !q.dead.Load() {
-				q.host.life.oracle.promised(q, req, resp)
+				q.host.world.oracle.promised(q, req, resp)
 			}
 			return resp, err
 		})
@@ -98,7 +98,7 @@ func (w peers) ReportDamage(ctx context.Context, to vtop.NodeName,
 	return call(ctx, w.p, to, req, onSource((*replica.Source).ReportDamage))
 }
 
-// FetchRange implements repair.Peers. Now and then a byte comes over wrong: what is not verified shows.
+// FetchRange implements repair.Peers. It sometimes corrupts a byte, to expose missing verification.
 func (w peers) FetchRange(ctx context.Context, to vtop.NodeName, seg transport.SegmentRef, off int64,
 	buf []byte) (transport.Fetched, error) {
 	none := transport.Fetched{Pressure: transport.PressureUnknown}
@@ -108,7 +108,7 @@ func (w peers) FetchRange(ctx context.Context, to vtop.NodeName, seg transport.S
 	if err != nil {
 		return none, err
 	}
-	if len(got) > 0 && w.p.host.life.net.Chance(string(to), w.p.name(), 0.1) {
+	if len(got) > 0 && w.p.host.world.net.Chance(string(to), w.p.name(), 0.1) {
 		got[len(got)/2] ^= 0x40
 	}
 	return transport.Fetched{Bytes: copy(buf, got), Size: seg.Size, Pressure: 0}, nil
@@ -146,7 +146,7 @@ func (w peers) open(ctx context.Context, q *process, seg transport.SegmentRef, o
 	return out, nil
 }
 
-// logEnds is what the controller asks before it grants.
+// logEnds queries the log ends that the controller needs before it grants a lease.
 func (p *process) logEnds(ctx context.Context, node vtop.NodeName, asks []controller.Ask) ([]controller.LogEnd, error) {
 	req := &peerpb.LogEndsRequest{}
 	for _, a := range asks {
@@ -157,7 +157,7 @@ func (p *process) logEnds(ctx context.Context, node vtop.NodeName, asks []contro
 		return nil, err
 	}
 	if len(resp.GetResults()) != len(asks) {
-		return nil, errors.New("log ends: answers do not match the questions")
+		return nil, errors.New("log ends: the number of results differs from the number of requests")
 	}
 	var out []controller.LogEnd
 	for i, r := range resp.GetResults() {

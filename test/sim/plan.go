@@ -8,7 +8,7 @@ import (
 	"github.com/vtop-log/vtop/test/simnet"
 )
 
-// plan is what a seed decides before a life begins: how large it is, and when which fault comes.
+// plan is the size of a run and its schedule of faults, derived from the seed.
 type plan struct {
 	hosts, ranges int
 	replicas      int   // of each range, in the beginning
@@ -19,7 +19,7 @@ type plan struct {
 	events        []event
 }
 
-// event is one blow. What it hits is looked up when it comes.
+// event is one fault. Its target is resolved when it is injected.
 type event struct {
 	after time.Duration // since the one before
 	kind  kind
@@ -31,7 +31,7 @@ type event struct {
 
 type kind int
 
-// The kinds of events, with how often they come.
+// The kinds of events, and their relative frequencies.
 const (
 	killAtOp kind = iota
 	killNow
@@ -65,7 +65,7 @@ var weights = [kinds]int{9, 4, 9, 4, 3, 5, 6, 5, 7, 5, 4, 5, 5, 12, 6, 4, 8, 4}
 
 func (k kind) String() string { return kindNames[k] }
 
-// newPlan draws the plan of a seed.
+// newPlan derives a plan from a seed.
 func newPlan(seed uint64) *plan {
 	rng := simnet.Rand(seed, "plan")
 	p := &plan{hosts: 3, replicas: 3, ranges: 1 + rng.IntN(2), zeros: [...]int64{-1, 4096}[rng.IntN(2)], readers: 1,
@@ -88,7 +88,7 @@ func newPlan(seed uint64) *plan {
 		e := event{after: time.Duration(rng.IntN(1800)) * time.Millisecond, host: rng.IntN(p.hosts), other: rng.IntN(p.hosts),
 			n: 1 + rng.IntN(25)}
 		if rng.IntN(4) == 0 {
-			e.after = time.Duration(rng.IntN(60)) * time.Millisecond // while the one before still works
+			e.after = time.Duration(rng.IntN(60)) * time.Millisecond // overlaps with the previous fault
 		}
 		e.dur = duration(rng)
 		pick := rng.IntN(total)
@@ -102,7 +102,7 @@ func newPlan(seed uint64) *plan {
 	return p
 }
 
-// duration of a fault: often shorter than a lease, sometimes longer than all patience.
+// duration returns the length of a fault: often shorter than a lease, sometimes longer than every timeout.
 func duration(rng *rand.Rand) time.Duration {
 	switch rng.IntN(5) {
 	case 0:

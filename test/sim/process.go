@@ -23,7 +23,7 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// Times of the simulated cluster: those of cluster.Config and its constants, shorter, and with fewer beats.
+// Timing of the simulated cluster: like cluster.Config and its constants, but shorter and with fewer heartbeats.
 const (
 	beatInterval      = 400 * time.Millisecond
 	nodeTimeout       = 2 * time.Second
@@ -32,7 +32,7 @@ const (
 	healAfter         = 8 * time.Second
 )
 
-// process is one start of vtopd on a host: the parts of cluster.Node, put together as there.
+// process is one start of vtopd on a host. It has the components of cluster.Node, wired the same way.
 type process struct {
 	host *host
 	disk *disk
@@ -40,7 +40,7 @@ type process struct {
 
 	ctx     context.Context
 	cancel  context.CancelFunc
-	dead    atomic.Bool // it does nothing any more that others could see
+	dead    atomic.Bool // it can no longer affect other processes
 	goal    atomic.Int64
 	leaving atomic.Bool
 
@@ -75,17 +75,17 @@ func (p *process) Dead() bool { return p.dead.Load() }
 
 // DialContext implements transport.NetDialer: an address is the name of a host.
 func (p *process) DialContext(ctx context.Context, _, to string) (net.Conn, error) {
-	return p.host.life.net.Dial(ctx, p, to)
+	return p.host.world.net.Dial(ctx, p, to)
 }
 
 func (p *process) self() transport.Self {
 	return transport.Self{
-		Name: p.host.name, Cluster: p.host.life.cluster, Generation: 1, Storage: p.id.Storage, Incarnation: p.id.Incarnation,
+		Name: p.host.name, Cluster: p.host.world.cluster, Generation: 1, Storage: p.id.Storage, Incarnation: p.id.Incarnation,
 		ServerID: p.serverID,
 	}
 }
 
-// start starts a process on the host, which has power again, unless one is there.
+// start restores the host's power and starts a process, unless one exists.
 func (h *host) start() {
 	h.mu.Lock()
 	taken := h.starting || h.proc != nil
@@ -101,7 +101,7 @@ func (h *host) start() {
 	if p == nil {
 		return
 	}
-	l := h.life
+	l := h.world
 	l.ledger.join(p)
 	l.trace.note("%s: started, incarnation %d", h.name, p.id.Incarnation)
 	p.spawn(func(context.Context) { l.ledger.feed(p) })
@@ -109,9 +109,9 @@ func (h *host) start() {
 	p.spawn(p.catchUp)
 }
 
-// open makes a process up to where it begins to listen; nil if that failed.
+// open initializes a process up to the point where it listens. It returns nil on failure.
 func (h *host) open() *process {
-	l := h.life
+	l := h.world
 	l.net.SetOff(string(h.name), false)
 	p := &process{host: h, closed: make(chan struct{}), boot: l.uuid(), serverID: fmt.Sprintf("%s-%d", h.name, h.disks),
 		log: l.log.Named(string(h.name))}
@@ -131,7 +131,7 @@ func (h *host) open() *process {
 	p.id = p.store.Identity()
 	if p.id.Cluster.IsZero() {
 		if err := p.store.SetCluster(l.cluster); err != nil {
-			l.oracle.fail("name the cluster in the store of %s: %v", h.name, err)
+			l.oracle.fail("set the cluster id in the store of %s: %v", h.name, err)
 			return nil
 		}
 	}
@@ -156,14 +156,14 @@ func (h *host) open() *process {
 }
 
 func (p *process) damaged(d storage.Damage) {
-	p.host.life.trace.note("%s: damage: %+v", p.name(), d)
+	p.host.world.trace.note("%s: damage: %+v", p.name(), d)
 	if e := p.engine.Load(); e != nil {
 		e.Damaged(d)
 	}
 }
 
 func (p *process) startControl() {
-	l := p.host.life
+	l := p.host.world
 	p.receive = liveness.NewReceiver(liveness.ReceiverConfig{
 		Tracker: p.tracker, Address: func(n vtop.NodeName) (string, bool) { return string(n), true },
 		Evidence: func(vtop.NodeName) { p.control.Wake() }, Log: p.log, Dialer: p,
@@ -178,7 +178,7 @@ func (p *process) startControl() {
 	p.mux.HandleStream(transport.Heartbeat, p.receive.Serve)
 }
 
-// join registers this start, and then starts what needs to know that it is.
+// join registers this incarnation, then starts the components that depend on the registration.
 func (p *process) join(ctx context.Context) {
 	for !p.register(ctx) {
 		if simnet.Sleep(ctx, 200*time.Millisecond) != nil {
@@ -193,7 +193,7 @@ func (p *process) join(ctx context.Context) {
 		CaughtUp: p.caughtUp, CatchUp: p.readMetadata, TargetInterval: 2 * time.Second, Log: p.log,
 	})
 	if err != nil {
-		p.host.life.oracle.fail("engine of %s: %v", p.name(), err)
+		p.host.world.oracle.fail("engine of %s: %v", p.name(), err)
 		return
 	}
 	runner, err := repair.New(repair.Config{
@@ -210,7 +210,7 @@ func (p *process) join(ctx context.Context) {
 		},
 	})
 	if err != nil {
-		p.host.life.oracle.fail("runner of %s: %v", p.name(), err)
+		p.host.world.oracle.fail("runner of %s: %v", p.name(), err)
 		return
 	}
 	p.engine.Store(engine)
@@ -219,7 +219,7 @@ func (p *process) join(ctx context.Context) {
 	p.sender.Store(liveness.StartSender(liveness.SenderConfig{
 		Interval: beatInterval, AckTimeout: 2 * nodeTimeout, Voters: p.others, Beat: p.beat, Extend: p.extend,
 		Gone:  func(vtop.NodeName) {},
-		Clock: p.host.life.clock, Log: p.log,
+		Clock: p.host.world.clock, Log: p.log,
 		Dial: func(ctx context.Context, to transport.Target) (*transport.Stream, error) {
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
@@ -234,7 +234,7 @@ func (p *process) register(ctx context.Context) bool {
 		Addresses: fsm.Addresses{Peer: p.name() + ":1", Kafka: p.name() + ":2", Gossip: p.name() + ":3",
 			Admin: p.name() + ":4"},
 	}}
-	if old, known := p.host.life.ledger.now().Node(p.host.name); known {
+	if old, known := p.host.world.ledger.now().Node(p.host.name); known {
 		cmd.Expected = old.Incarnation
 		if old.Pending != nil {
 			cmd.ClaimantGone = old.Pending.Storage // a host runs one process, and this is it
@@ -242,7 +242,8 @@ func (p *process) register(ctx context.Context) bool {
 	}
 	out, err := p.propose(ctx, cmd)
 	if err == nil && out.Refusal != nil && out.Refusal.Code == fsm.CodeRestoredCopy {
-		p.host.life.oracle.fail("I10: %s, incarnation %d, is not let in: %v", p.name(), p.id.Incarnation, out.Refusal)
+		p.host.world.oracle.fail("I10: registration of %s, incarnation %d, was refused: %v", p.name(), p.id.Incarnation,
+			out.Refusal)
 	}
 	return err == nil && out.Refusal == nil
 }
@@ -250,7 +251,7 @@ func (p *process) register(ctx context.Context) bool {
 // catchUp asks for the index that this process must have applied before it does anything.
 func (p *process) catchUp(ctx context.Context) {
 	for {
-		index, err := p.host.life.ledger.readIndex(ctx, p)
+		index, err := p.host.world.ledger.readIndex(ctx, p)
 		if err == nil {
 			p.goal.Store(int64(index))
 			return
@@ -261,9 +262,9 @@ func (p *process) catchUp(ctx context.Context) {
 	}
 }
 
-// readMetadata returns nil once this process has applied what was committed when it was called.
+// readMetadata returns nil once this process has applied all commands committed before the call.
 func (p *process) readMetadata(ctx context.Context) error {
-	index, err := p.host.life.ledger.readIndex(ctx, p)
+	index, err := p.host.world.ledger.readIndex(ctx, p)
 	if err != nil {
 		return err
 	}
@@ -276,7 +277,7 @@ func (p *process) caughtUp() bool {
 }
 
 func (p *process) propose(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
-	return p.host.life.ledger.propose(ctx, p, cmd)
+	return p.host.world.ledger.propose(ctx, p, cmd)
 }
 
 func (p *process) extend(sent time.Duration) { p.machine.Leases().SetDeadline(sent + leaseTime) }
@@ -291,7 +292,7 @@ func (p *process) beat() *peerpb.Beat {
 }
 
 func (p *process) others() (out []transport.Target) {
-	for _, h := range p.host.life.hosts {
+	for _, h := range p.host.world.hosts {
 		if h != p.host {
 			out = append(out, transport.Target{Name: h.name, Addr: string(h.name)})
 		}
@@ -300,30 +301,32 @@ func (p *process) others() (out []transport.Target) {
 }
 
 func (p *process) alive(name vtop.NodeName) bool {
-	if p.machine.Leases().Deadline() <= p.host.life.clock() {
+	if p.machine.Leases().Deadline() <= p.host.world.clock() {
 		return name != p.host.name
 	}
 	return p.tracker.Verdict(name).Alive
 }
 
-// quorum is the process as its controller sees the metadata group.
+// quorum is the controller's interface to the metadata group.
 type quorum struct{ p *process }
 
 // IsLeader implements controller.Quorum.
-func (q quorum) IsLeader() bool { return q.p.host.life.ledger.leads(q.p) }
+func (q quorum) IsLeader() bool { return q.p.host.world.ledger.leads(q.p) }
 
 // Term implements controller.Quorum.
-func (q quorum) Term() uint64 { return q.p.host.life.ledger.viewOf(q.p).term }
+func (q quorum) Term() uint64 { return q.p.host.world.ledger.viewOf(q.p).term }
 
 // VerifyLeader implements controller.Quorum.
-func (q quorum) VerifyLeader(ctx context.Context) error { return q.p.host.life.ledger.verify(ctx, q.p) }
+func (q quorum) VerifyLeader(ctx context.Context) error {
+	return q.p.host.world.ledger.verify(ctx, q.p)
+}
 
 // Propose implements controller.Quorum.
 func (q quorum) Propose(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
 	return q.p.propose(ctx, cmd)
 }
 
-// stop is the orderly end: the leases go to others while the process still serves, as far as patience lasts.
+// stop shuts down gracefully. The process keeps serving for a limited time while its leases move to other nodes.
 func (h *host) stop() {
 	p := h.running()
 	if p == nil {
@@ -336,14 +339,14 @@ func (h *host) stop() {
 	p.control.Wake()
 	_ = simnet.Sleep(p.ctx, 2*time.Second) // whatever happens meanwhile
 	if h.running() != p {
-		return // it died of something else
+		return // another fault killed it
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	p.close(ctx)
-	h.life.oracle.dies(p)
-	if p.dead.Load() { // it died over it
-		h.bring(p, true)
+	h.world.oracle.dies(p)
+	if p.dead.Load() { // it was killed during the shutdown
+		h.killIfCurrent(p, true)
 		return
 	}
 	h.mu.Lock()
@@ -351,13 +354,13 @@ func (h *host) stop() {
 	if h.proc == p {
 		h.proc = nil
 		p.dead.Store(true)
-		h.life.net.Sever(p, false)
-		h.life.ledger.leave(p)
+		h.world.net.Sever(p, false)
+		h.world.ledger.leave(p)
 	}
 }
 
-// bury ends the parts of a process that is dead.
-func (p *process) bury() {
+// reap closes the components of a dead process.
+func (p *process) reap() {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	p.close(ctx)
@@ -391,8 +394,8 @@ func (p *process) close(ctx context.Context) {
 	}
 	p.cancel()
 	p.wg.Wait()
-	_ = errors.Join(err, p.mux.Close(), p.dialer.Close()) // nobody is left to hear it
+	_ = errors.Join(err, p.mux.Close(), p.dialer.Close()) // errors no longer matter
 	if err := p.store.Close(); err != nil && !p.dead.Load() {
-		p.host.life.trace.note("%s: close the store: %v", p.name(), err)
+		p.host.world.trace.note("%s: close the store: %v", p.name(), err)
 	}
 }

@@ -19,11 +19,11 @@ import (
 	"github.com/vtop-log/vtop/test/simnet"
 )
 
-// settleLimit is how long, in virtual time, a healed cluster may take until every replica is whole again.
+// settleLimit is the virtual time within which all replicas must be healthy after the faults have ended.
 const settleLimit = 10 * time.Minute
 
-// life is one run of a cluster. All of it happens in one bubble of virtual time.
-type life struct {
+// world is the state of one run. The run takes place in one bubble of virtual time.
+type world struct {
 	seed   uint64
 	plan   *plan
 	began  time.Time
@@ -37,18 +37,18 @@ type life struct {
 	cluster vtop.ClusterID
 	topic   vtop.TopicID
 	starts  atomic.Int64
-	graves  sync.WaitGroup // of processes that are being buried
-	faults  sync.WaitGroup // what undoes a fault
+	reaping sync.WaitGroup // goroutines that close dead processes
+	faults  sync.WaitGroup // goroutines that undo a fault
 
 	idMu sync.Mutex
 	ids  *rand.Rand
 }
 
-// Result is what a life found.
+// Result is the outcome of a run.
 type Result struct {
 	Seed     uint64
 	Failures []string
-	// Hash is of the trace: two lives of one seed that have the same went the same way.
+	// Hash is the hash of the trace. Two runs with the same seed and hash behaved identically.
 	Hash   uint64
 	Events int
 	// Took is virtual time.
@@ -57,14 +57,14 @@ type Result struct {
 	counts counts
 }
 
-// Live runs one life and returns what it found. It is to be called in a bubble of testing/synctest.
-func Live(seed uint64) Result {
-	l := newLife(seed, newPlan(seed))
-	return l.tell(l.adventures)
+// Run simulates one seed and returns the result. It must be called in a testing/synctest bubble.
+func Run(seed uint64) Result {
+	l := newWorld(seed, newPlan(seed))
+	return l.execute(l.runPlan)
 }
 
-func newLife(seed uint64, p *plan) *life {
-	l := &life{seed: seed, plan: p, began: time.Now(), net: simnet.New(seed), ids: simnet.Rand(seed, "ids"),
+func newWorld(seed uint64, p *plan) *world {
+	l := &world{seed: seed, plan: p, began: time.Now(), net: simnet.New(seed), ids: simnet.Rand(seed, "ids"),
 		log: hclog.NewNullLogger()}
 	if level := os.Getenv("VTOP_TEST_LOG"); level != "" {
 		l.log = hclog.New(&hclog.LoggerOptions{Level: hclog.LevelFromString(level), Output: os.Stderr})
@@ -77,18 +77,18 @@ func newLife(seed uint64, p *plan) *life {
 	return l
 }
 
-// tell runs the life, with a story for what happens in it.
-func (l *life) tell(story func(context.Context)) Result {
-	l.run(story)
+// execute runs a scenario and returns the result.
+func (l *world) execute(scenario func(context.Context)) Result {
+	l.run(scenario)
 	return Result{
 		Seed: l.seed, Failures: l.oracle.failed(), Hash: l.trace.hash(), Events: l.trace.count, Took: time.Since(l.began),
 		Tail: l.trace.tail(traceLines), counts: l.oracle.counts,
 	}
 }
 
-func (l *life) clock() time.Duration { return time.Since(l.began) + time.Hour }
+func (l *world) clock() time.Duration { return time.Since(l.began) + time.Hour }
 
-func (l *life) uuid() (u vtop.UUID) {
+func (l *world) uuid() (u vtop.UUID) {
 	l.idMu.Lock()
 	defer l.idMu.Unlock()
 	for i := range u {
@@ -97,15 +97,15 @@ func (l *life) uuid() (u vtop.UUID) {
 	return u
 }
 
-// process is what runs on a host, or nil.
-func (l *life) process(name vtop.NodeName) *process {
+// process returns the process that runs on a host, or nil.
+func (l *world) process(name vtop.NodeName) *process {
 	if h := l.host(name); h != nil {
 		return h.running()
 	}
 	return nil
 }
 
-func (l *life) host(name vtop.NodeName) *host {
+func (l *world) host(name vtop.NodeName) *host {
 	for _, h := range l.hosts {
 		if h.name == name {
 			return h
@@ -114,27 +114,27 @@ func (l *life) host(name vtop.NodeName) *host {
 	return nil
 }
 
-func (l *life) r(i int) vtop.Range { return vtop.Range{Topic: l.topic, Index: int32(i)} }
+func (l *world) r(i int) vtop.Range { return vtop.Range{Topic: l.topic, Index: int32(i)} }
 
-func (l *life) run(story func(context.Context)) {
+func (l *world) run(scenario func(context.Context)) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var background sync.WaitGroup
 	background.Go(func() { every(ctx, electionLook, l.ledger.elect) })
 	background.Go(func() { every(ctx, time.Second, func() { l.admit(ctx) }) })
-	l.birth(ctx)
+	l.bootstrap(ctx)
 	if len(l.oracle.failed()) == 0 {
-		story(ctx)
+		scenario(ctx)
 	}
 	for _, h := range l.hosts {
 		h.kill(false)
 	}
 	cancel()
 	background.Wait()
-	l.graves.Wait()
+	l.reaping.Wait()
 }
 
-// birth starts the hosts and creates the topic.
-func (l *life) birth(ctx context.Context) {
+// bootstrap starts the hosts and creates the topic.
+func (l *world) bootstrap(ctx context.Context) {
 	for _, h := range l.hosts {
 		h.start()
 	}
@@ -147,7 +147,7 @@ func (l *life) birth(ctx context.Context) {
 		topic.Ranges = append(topic.Ranges, on)
 	}
 	for _, cmd := range []fsm.Command{&fsm.BootstrapCluster{ID: l.cluster, Level: fsm.LevelMax}, topic} {
-		l.await(ctx, "the birth of the cluster", time.Minute, func() bool {
+		l.await(ctx, "the cluster to bootstrap", time.Minute, func() bool {
 			out, err := l.ledger.propose(ctx, l.hosts[0].running(), cmd)
 			return err == nil && out.Err() == nil
 		})
@@ -156,8 +156,8 @@ func (l *life) birth(ctx context.Context) {
 		func() bool { return l.missing() == "" })
 }
 
-// await looks again and again until ok; the life fails if that takes longer than the limit.
-func (l *life) await(ctx context.Context, what string, limit time.Duration, ok func() bool) bool {
+// await polls until ok returns true. The run fails if that takes longer than limit.
+func (l *world) await(ctx context.Context, what string, limit time.Duration, ok func() bool) bool {
 	for end := time.Now().Add(limit); !ok(); {
 		if time.Now().After(end) || simnet.Sleep(ctx, 100*time.Millisecond) != nil {
 			l.oracle.fail("waited %s for: %s", limit, what)
@@ -167,8 +167,8 @@ func (l *life) await(ctx context.Context, what string, limit time.Duration, ok f
 	return true
 }
 
-// adventures is the life proper: clients, faults, healing, and the comparison at the end.
-func (l *life) adventures(ctx context.Context) {
+// runPlan is the standard scenario: it starts clients, injects faults, waits for recovery, and runs the final checks.
+func (l *world) runPlan(ctx context.Context) {
 	work, stop := context.WithCancel(ctx)
 	defer stop()
 	var clients sync.WaitGroup
@@ -190,12 +190,12 @@ func (l *life) adventures(ctx context.Context) {
 	}
 	for _, e := range l.plan.events {
 		_ = simnet.Sleep(ctx, e.after) // ctx outlives it
-		l.strike(ctx, e)
+		l.inject(ctx, e)
 		if len(l.oracle.failed()) > 0 {
 			break
 		}
 	}
-	_ = simnet.Sleep(ctx, time.Second) // let the last one work
+	_ = simnet.Sleep(ctx, time.Second) // let the last fault take effect
 	l.restore()
 	l.faults.Wait()
 	l.restore()
@@ -206,7 +206,7 @@ func (l *life) adventures(ctx context.Context) {
 		return
 	}
 	last := ""
-	if !l.await(ctx, "all replicas to be whole", settleLimit, func() bool { last = l.missing(); return last == "" }) {
+	if !l.await(ctx, "all replicas to be healthy", settleLimit, func() bool { last = l.missing(); return last == "" }) {
 		l.oracle.fail("missing at the end: %s", last)
 		return
 	}
@@ -219,18 +219,18 @@ func (l *life) adventures(ctx context.Context) {
 	l.compare(ctx)
 }
 
-// last sends the newest batch once more, which an idempotent producer must be answered as before, whoever leads now and
-// whatever its replica went through (K4); and then one more record, which must be taken.
+// last resends an idempotent producer's newest batch. The response must be the same as before, regardless of leader
+// changes and repairs (K4). It then sends one more record, which must be accepted.
 func (p *producer) last(ctx context.Context) {
 	if p.idempotent && p.newest != nil {
 		if base, ok := p.insist(ctx, p.newest); ok && base != p.base {
-			p.life.oracle.fail("K4: the batch of %s that was acknowledged at %d of range %d is acknowledged at %d when it "+
-				"comes again", p.name, p.base, p.r.Index, base)
+			p.world.oracle.fail("K4: the batch of %s was acknowledged at %d of range %d, but its retry at %d", p.name, p.base,
+				p.r.Index, base)
 		}
 	}
 	b, values := (&producer{client: p.client, r: p.r, id: p.id + 100}).build(0, 1)
 	if base, ok := p.insist(ctx, b); ok {
-		p.told(base, values, -1)
+		p.acknowledged(base, values, -1)
 	}
 }
 
@@ -242,15 +242,15 @@ func (p *producer) insist(ctx context.Context, b batch.Batch) (vtop.Offset, bool
 			return base, true
 		}
 		if simnet.Sleep(ctx, 50*time.Millisecond) != nil {
-			p.life.oracle.fail("a settled cluster takes no record of range %d: %v", p.r.Index, err)
+			p.world.oracle.fail("the recovered cluster rejects records for range %d: %v", p.r.Index, err)
 			return 0, false
 		}
 		p.refresh(ctx, p.r)
 	}
 }
 
-// restore ends every fault that lasts, and starts what does not run.
-func (l *life) restore() {
+// restore ends all active faults and starts all stopped hosts.
+func (l *world) restore() {
 	l.net.Heal()
 	for _, h := range l.hosts {
 		h.unfreeze()
@@ -258,15 +258,15 @@ func (l *life) restore() {
 		if p := h.running(); p != nil {
 			p.disk.with(func() { p.disk.slow, p.disk.fail, p.disk.dieIn = 0, false, 0 })
 		} else {
-			h.kill(false) // what died and was not found yet
+			h.kill(false) // cleans up a process that died unnoticed
 			h.start()
 		}
 	}
 }
 
-// missing says what is not whole: a range without a leader, a replica that is lost, learning or behind, a job that has
-// not ended; empty if nothing is.
-func (l *life) missing() string {
+// missing returns why the cluster is not healthy, or "" if it is. Reasons are a range without a leader, a replica
+// that is lost, learning or behind, and an unfinished repair.
+func (l *world) missing() string {
 	st := l.ledger.now()
 	for i := range l.plan.ranges {
 		rg, ok := st.Range(l.r(i))
@@ -297,7 +297,7 @@ func (l *life) missing() string {
 	return ""
 }
 
-// offTarget says how the replicas of a range differ from its target; empty if they don't.
+// offTarget returns how the replicas of a range differ from its target, or "" if they match.
 func offTarget(rg *fsm.Range) string {
 	for _, node := range rg.Target {
 		if _, votes := rg.VoterOn(node); !votes {
@@ -310,10 +310,10 @@ func offTarget(rg *fsm.Range) string {
 	return ""
 }
 
-func (l *life) replicaLacks(rg *fsm.Range, rep fsm.Replica, end vtop.Offset) string {
+func (l *world) replicaLacks(rg *fsm.Range, rep fsm.Replica, end vtop.Offset) string {
 	p := l.process(rep.Node)
 	if p == nil {
-		return "nothing runs there"
+		return "the node is not running"
 	}
 	log := p.store.Get(rg.ID)
 	switch {

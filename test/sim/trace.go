@@ -13,7 +13,7 @@ const traceLines = 4000
 // FNV-1a, 64 bits.
 const basis, prime uint64 = 14695981039346656037, 1099511628211
 
-// trace is what happened in a life, in order. Its hash tells whether two lives went the same way.
+// trace lists the events of a run in order. Its hash shows whether two runs behaved identically.
 type trace struct {
 	began time.Time
 
@@ -25,7 +25,7 @@ type trace struct {
 
 func newTrace(began time.Time) *trace { return &trace{began: began, sum: basis} }
 
-// note writes one event down, with the virtual time since the life began.
+// note records an event with the virtual time since the start of the run.
 func (t *trace) note(format string, args ...any) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -38,7 +38,7 @@ func (t *trace) note(format string, args ...any) {
 	t.lines = append(t.lines, line)
 }
 
-// mix counts an event into the hash at its time, without a line of its own: there are too many of its kind.
+// mix adds an event and its time to the hash without recording a line. It is for very frequent events.
 func (t *trace) mix(who string, n int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -59,14 +59,14 @@ func (t *trace) numberLocked(n uint64) {
 	}
 }
 
-// hash is of all events so far.
+// hash returns the hash of all events so far.
 func (t *trace) hash() uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.sum
 }
 
-// tail gives the last n events.
+// tail returns the last n events.
 func (t *trace) tail(n int) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -12,14 +12,14 @@ import (
 	"time"
 )
 
-// chunk is what one Write sent.
+// chunk is the data of one Write.
 type chunk struct {
 	data     []byte
 	sent, at time.Time
 }
 
-// pipe is one direction of a connection: bytes arrive in order, each chunk when its delay has passed and the way is not
-// cut. Writes never wait, since writers may hold locks; the protocols above bound how much is under way.
+// pipe is one direction of a connection. Chunks arrive in order, each after its delay, unless the direction is cut.
+// Writes never block, because writers may hold locks; the protocols above limit the data in flight.
 type pipe struct {
 	net      *Network
 	from, to string
@@ -36,7 +36,7 @@ func newPipe(n *Network, from, to string) *pipe {
 	return &pipe{net: n, from: from, to: to, wake: make(chan struct{}, 1)}
 }
 
-// poke has the reader look again.
+// poke wakes the reader.
 func (p *pipe) poke() {
 	select {
 	case p.wake <- struct{}{}:
@@ -67,7 +67,7 @@ func (p *pipe) breakOff() {
 	p.poke()
 }
 
-// take gives the reader what has arrived. Without anything, it says when to look again; zero: only when woken.
+// take reads the bytes that have arrived. If none have, it returns when to retry; the zero time means after a poke.
 func (p *pipe) take(b []byte) (n int, again time.Time, err error) {
 	open, _ := p.net.Passes(p.from, p.to)
 	p.mu.Lock()
@@ -77,7 +77,7 @@ func (p *pipe) take(b []byte) (n int, again time.Time, err error) {
 	case p.reset:
 		return 0, again, syscall.ECONNRESET
 	case len(p.queue) > 0 && !open:
-		limit := p.queue[0].sent.Add(patienceTCP)
+		limit := p.queue[0].sent.Add(tcpTimeout)
 		if now.Before(limit) {
 			return 0, limit, nil
 		}
@@ -104,7 +104,7 @@ func (p *pipe) take(b []byte) (n int, again time.Time, err error) {
 // conn is one end of a connection.
 type conn struct {
 	in, out *pipe
-	owner   Process // whose end it is
+	owner   Process // of this end
 	other   *conn
 
 	closed   atomic.Bool
@@ -165,7 +165,7 @@ func (c *conn) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// refused breaks the connection if bytes are under way to an end that was closed, and the host of that end can say so.
+// refused resets the connection if data is in flight to a closed end whose host can respond.
 func (c *conn) refused() {
 	if !c.other.closed.Load() || !c.in.net.Connected(c.out.from, c.out.to) {
 		return
@@ -190,7 +190,7 @@ func (c *conn) Close() error {
 	return nil
 }
 
-// die ends the connection of a process that was killed. After a power cut the other side does not learn of it.
+// die closes the connection of a killed process. After a power cut, the other end is not notified.
 func (c *conn) die(power bool) {
 	if c.closed.CompareAndSwap(false, true) {
 		if !power {
@@ -273,7 +273,7 @@ func (l *listener) open() bool {
 	}
 }
 
-// Dial connects a process to a host. It waits while the way is cut, until ctx ends.
+// Dial connects a process to a host. While the network between them is cut, it blocks until ctx ends.
 func (n *Network) Dial(ctx context.Context, p Process, to string) (net.Conn, error) {
 	from := p.Host()
 	for _, w := range []Way{{from, to}, {to, from}} {
@@ -305,7 +305,7 @@ func (n *Network) Dial(ctx context.Context, p Process, to string) (net.Conn, err
 	return mine, nil
 }
 
-// Sever ends all connections of a process that was killed or, with power, lost its power.
+// Sever closes all connections of a process that was killed or, if power is set, lost power.
 func (n *Network) Sever(p Process, power bool) {
 	n.mu.Lock()
 	all := append([]*conn(nil), n.conns...)

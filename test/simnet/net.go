@@ -1,7 +1,7 @@
 // Package simnet simulates the network between processes that run in one test, on virtual time (testing/synctest).
-// Connections are net.Conns in memory. Every chunk of bytes has a delay, drawn from the seed; ways between hosts can be
-// cut in one direction or both, hosts can be paused or lose power, and a killed process closes its connections as a
-// kernel does.
+// Connections are net.Conns in memory. Every chunk of bytes has a random delay derived from the seed. Links between
+// hosts can be cut in one or both directions, and hosts can be paused or lose power. The connections of a killed
+// process are closed as a kernel would close them.
 package simnet
 
 import (
@@ -12,29 +12,29 @@ import (
 	"time"
 )
 
-// patienceTCP is how long bytes may wait behind a cut before the connection breaks.
-const patienceTCP = 12 * time.Second
+// tcpTimeout is how long a cut may block data before the connection breaks.
+const tcpTimeout = 12 * time.Second
 
-// Way is one direction between two hosts. A host is whatever has an address of its own: clients are hosts, too.
+// Way is one direction between two hosts. Anything with its own address is a host, including clients.
 type Way struct{ From, To string }
 
 // Process is the owner of a port or of one end of a connection.
 type Process interface {
 	// Host is the address at which the process listens and from which it dials.
 	Host() string
-	// Dead reports whether the process was killed: nothing that it sends leaves any more.
+	// Dead reports whether the process was killed. Data from a dead process is dropped.
 	Dead() bool
 }
 
-// Network connects hosts. A cut holds back the bytes that are under way, as a router that drops packets does: they
-// arrive after the cut if the connection still exists.
+// Network connects hosts. A cut delays the data in flight, as TCP does when a router drops packets: the data arrives
+// after the cut ends, if the connection still exists.
 type Network struct {
 	seed uint64
 
 	mu      sync.Mutex
 	cut     map[Way]bool
 	frozen  map[string]bool // hosts that are paused
-	off     map[string]bool // hosts without power: they refuse no connection
+	off     map[string]bool // hosts without power, which don't even refuse connections
 	rngs    map[Way]*rand.Rand
 	changed chan struct{} // closed and replaced when the cuts change
 	ports   map[string]*listener
@@ -66,7 +66,7 @@ func (n *Network) rngLocked(w Way) *rand.Rand {
 	return r
 }
 
-// Delay draws how long one message takes.
+// Delay returns a random delay for one message.
 func (n *Network) Delay(from, to string) time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -81,7 +81,7 @@ func (n *Network) Delay(from, to string) time.Duration {
 	return d
 }
 
-// Chance draws whether something of probability p happens to a message.
+// Chance returns true with probability p.
 func (n *Network) Chance(from, to string, p float64) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -120,7 +120,7 @@ func (n *Network) await(ctx context.Context, from, to string) error {
 	}
 }
 
-// Carry returns when one message that is sent now has arrived, or when ctx ends.
+// Carry blocks for the delivery time of one message, or until ctx ends.
 func (n *Network) Carry(ctx context.Context, from, to string) error {
 	if err := n.await(ctx, from, to); err != nil {
 		return err
@@ -131,7 +131,7 @@ func (n *Network) Carry(ctx context.Context, from, to string) error {
 	return n.await(ctx, from, to)
 }
 
-// update changes the cuts, and has every reader look again.
+// update changes the cuts and wakes all readers.
 func (n *Network) update(fn func()) {
 	n.mu.Lock()
 	fn()
@@ -157,7 +157,7 @@ func (n *Network) SetCut(w Way, cut bool) { n.update(func() { n.cut[w] = cut }) 
 // SetFrozen pauses a host, as far as others can see, or resumes it.
 func (n *Network) SetFrozen(host string, on bool) { n.update(func() { n.frozen[host] = on }) }
 
-// SetOff takes the power from a host, or gives it back.
+// SetOff cuts or restores the power of a host.
 func (n *Network) SetOff(host string, on bool) { n.update(func() { n.off[host] = on }) }
 
 // Heal ends all cuts and pauses.

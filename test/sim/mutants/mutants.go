@@ -1,32 +1,32 @@
-// Package mutants lists mistakes that are planted into vtop to see whether the simulation finds them, or another test
-// where lives would have to be too many. A mutant is a few edits of vtop's own files. They are never in the tree: the
-// test that is to find it is built with an overlay that holds the edited files.
+// Package mutants lists deliberate bugs that the simulation must find. Bugs that would need too many runs are
+// assigned to another test. A mutant is a few edits to vtop's source. The edits never touch the working tree: the
+// test is built with an overlay of the edited files.
 package mutants
 
-// Mutant is one planted mistake.
+// Mutant is one deliberate bug.
 type Mutant struct {
 	Name string
-	// Lives is within how many lives, from seed 1 on, the simulation must find it.
-	Lives int
+	// Runs is the number of runs, starting at seed 1, within which the simulation must find the bug.
+	Runs  int
 	Edits []Edit
 }
 
-// Elsewhere is a mistake that lives do not show reliably: what it needs is one order of steps that are microseconds
-// apart. A test that tries every order must fail with it.
+// Elsewhere is a bug that the simulation does not find reliably, because it needs one specific order of steps that
+// are microseconds apart. A test that tries every order must find it.
 type Elsewhere struct {
 	Name string
-	// Package, from the module root, and Test in it.
+	// Package is relative to the module root. Test is the name of a test in it.
 	Package, Test string
 	Edits         []Edit
 }
 
-// Edit replaces the one place of a file that reads Old.
+// Edit replaces the only occurrence of Old in a file.
 type Edit struct {
 	File     string // from the module root
 	Old, New string
 }
 
-// All are the mutants, each a mistake that some system has really made or that an invariant forbids.
+// All lists the mutants of the cluster simulation. Each has occurred in a real system or violates an invariant.
 var All = []Mutant{
 	{"acknowledge before the sync", 60, []Edit{{
 		"storage/flushjob.go", "if err := job.gather.sync(h); err != nil {", "if job.gather.leave(); err != nil {",
@@ -94,7 +94,7 @@ var All = []Mutant{
 		"cluster/replica/read.go", "	hw, start := ld.highWatermark(), ld.log.Start()\n",
 		"	hw, start := ld.log.End(), ld.log.Start()\n",
 	}}},
-	{"tell the end before the epoch's start is committed", 1500, []Edit{{
+	{"report the end before the epoch's start is committed", 1500, []Edit{{
 		"cluster/replica/read.go", "	if hw >= ld.start {\n		res.HighWatermark = hw",
 		"	if hw >= 0 {\n		res.HighWatermark = hw",
 	}}},
@@ -127,7 +127,7 @@ var All = []Mutant{
 	}}},
 }
 
-// Metadata are the mutants that the metadata simulation must find, within Lives runs.
+// Metadata lists the mutants that the metadata simulation must find.
 var Metadata = []Mutant{
 	{"an emptied Raft server votes under its old id", 60, []Edit{
 		{"cluster/meta/witness.go", "if len(r.GetConfiguration().Configuration().Servers) == 0 {",
@@ -154,7 +154,7 @@ var Metadata = []Mutant{
 	}}},
 }
 
-// InOrders are the mistakes that depend on the order of a few steps.
+// InOrders lists the bugs that depend on the order of a few steps.
 var InOrders = []Elsewhere{
 	{"drop the joint majority", "cluster/protocol", "TestExplore_SwarmKeepsInvariants", []Edit{{
 		"cluster/protocol/quorum.go", "	if v.Joint() {\n		end = min(", "	if v.Joint() && v.Next == nil {\n		end = min(",

@@ -15,7 +15,7 @@ import (
 
 const root = "../../.."
 
-// edited gives each file of a mutant as it is to be compiled.
+// edited returns the content of each file after the edits.
 func edited(name string, edits []Edit) (map[string]string, error) {
 	out := map[string]string{}
 	for _, e := range edits {
@@ -28,7 +28,7 @@ func edited(name string, edits []Edit) (map[string]string, error) {
 			text = string(raw)
 		}
 		if n := strings.Count(text, e.Old); n != 1 {
-			return nil, fmt.Errorf("%s has %d places that read %q, want 1: the mutant %q is to be brought up to date", e.File, n,
+			return nil, fmt.Errorf("%s has %d occurrences of %q, want 1: update the mutant %q", e.File, n,
 				e.Old, name)
 		}
 		out[e.File] = strings.Replace(text, e.Old, e.New, 1)
@@ -42,8 +42,8 @@ func TestMutants_StillApply(t *testing.T) {
 		if _, err := edited(m.Name, m.Edits); err != nil {
 			t.Error(err)
 		}
-		if m.Lives < 1 || len(m.Edits) == 0 {
-			t.Errorf("%s: %d lives, %d edits", m.Name, m.Lives, len(m.Edits))
+		if m.Runs < 1 || len(m.Edits) == 0 {
+			t.Errorf("%s: %d runs, %d edits", m.Name, m.Runs, len(m.Edits))
 		}
 	}
 	for _, m := range InOrders {
@@ -58,27 +58,27 @@ func TestMutants_StillApply(t *testing.T) {
 
 var seedOf = regexp.MustCompile(`again: make sim SEED=(\d+)`)
 
-// TestMutants_AreFound builds the simulation, or the test that is named, with each mutant in it, and wants it to fail,
-// within the lives that the list states. It takes some minutes and runs only when VTOP_SIM_MUTANTS is set (make
-// sim-mutants): to all, or to a part of a name.
+// TestMutants_AreFound builds the simulation, or the named test, with each mutant, and expects it to fail within the
+// listed number of runs. It takes minutes, so it runs only if VTOP_SIM_MUTANTS is "all" (make sim-mutants) or part of
+// a mutant's name.
 func TestMutants_AreFound(t *testing.T) {
 	which := os.Getenv("VTOP_SIM_MUTANTS")
 	if which == "" {
 		t.Skip("set VTOP_SIM_MUTANTS=all, or run make sim-mutants")
 	}
-	wanted := func(name string) bool { return which == "all" || strings.Contains(name, which) }
+	selected := func(name string) bool { return which == "all" || strings.Contains(name, which) }
 	for _, m := range All {
-		if wanted(m.Name) {
-			t.Run(m.Name, func(t *testing.T) { findInLives(t, m) })
+		if selected(m.Name) {
+			t.Run(m.Name, func(t *testing.T) { findInSim(t, m) })
 		}
 	}
 	for _, m := range Metadata {
-		if wanted(m.Name) {
-			t.Run(m.Name, func(t *testing.T) { findInRuns(t, m) })
+		if selected(m.Name) {
+			t.Run(m.Name, func(t *testing.T) { findInMetasim(t, m) })
 		}
 	}
 	for _, m := range InOrders {
-		if wanted(m.Name) {
+		if selected(m.Name) {
 			t.Run(m.Name, func(t *testing.T) { findElsewhere(t, m) })
 		}
 	}
@@ -122,40 +122,40 @@ func build(t *testing.T, name, pkg, test string, edits []Edit) *exec.Cmd {
 	return run
 }
 
-func findInLives(t *testing.T, m Mutant) {
+func findInSim(t *testing.T, m Mutant) {
 	run := build(t, m.Name, "test/sim", "TestRuns", m.Edits)
-	run.Env = append(os.Environ(), "VTOP_SIM_SEED=1", fmt.Sprintf("VTOP_SIM_RUNS=%d", m.Lives), "VTOP_SIM_TRACE=")
+	run.Env = append(os.Environ(), "VTOP_SIM_SEED=1", fmt.Sprintf("VTOP_SIM_RUNS=%d", m.Runs), "VTOP_SIM_TRACE=")
 	began := time.Now()
 	out, err := run.CombinedOutput()
 	found := seedOf.FindSubmatch(out)
 	if err == nil {
-		t.Fatalf("not found in %d lives, %s", m.Lives, time.Since(began).Round(time.Second))
+		t.Fatalf("not found in %d runs, %s", m.Runs, time.Since(began).Round(time.Second))
 	}
-	if found == nil { // it crashed, or time stood still: found, too
+	if found == nil { // a crash or deadlock also counts as found
 		t.Logf("found: %v\n%.600s", err, out)
 		return
 	}
-	t.Logf("found in life %s of %d, %s: %s", found[1], m.Lives, time.Since(began).Round(time.Second),
+	t.Logf("found in run %s of %d, %s: %s", found[1], m.Runs, time.Since(began).Round(time.Second),
 		firstFailure(string(out)))
 }
 
 // runOf finds the seed and the failure of a run of the metadata simulation.
 var runOf = regexp.MustCompile(`seed (\d+): (.*)`)
 
-func findInRuns(t *testing.T, m Mutant) {
+func findInMetasim(t *testing.T, m Mutant) {
 	began := time.Now()
 	run := build(t, m.Name, "test/metasim", "TestRuns", m.Edits)
-	run.Env = append(os.Environ(), "VTOP_METASIM_SEED=1", fmt.Sprintf("VTOP_METASIM_RUNS=%d", m.Lives),
+	run.Env = append(os.Environ(), "VTOP_METASIM_SEED=1", fmt.Sprintf("VTOP_METASIM_RUNS=%d", m.Runs),
 		"VTOP_METASIM_SHRINK=no")
 	out, err := run.CombinedOutput()
 	found := runOf.FindSubmatch(out)
 	if err == nil || found == nil {
-		t.Fatalf("not found in %d runs, %s: %v\n%.600s", m.Lives, time.Since(began).Round(time.Second), err, out)
+		t.Fatalf("not found in %d runs, %s: %v\n%.600s", m.Runs, time.Since(began).Round(time.Second), err, out)
 	}
-	t.Logf("found in run %s of %d, %s: %.200s", found[1], m.Lives, time.Since(began).Round(time.Second), found[2])
+	t.Logf("found in run %s of %d, %s: %.200s", found[1], m.Runs, time.Since(began).Round(time.Second), found[2])
 }
 
-// findElsewhere wants the named test to fail, and no other way than a test does.
+// findElsewhere expects the named test to fail with an ordinary test failure.
 func findElsewhere(t *testing.T, m Elsewhere) {
 	began := time.Now()
 	out, err := build(t, m.Name, m.Package, m.Test, m.Edits).CombinedOutput()
@@ -166,7 +166,7 @@ func findElsewhere(t *testing.T, m Elsewhere) {
 	t.Logf("found by %s of %s, %s: %.200s", m.Test, m.Package, time.Since(began).Round(time.Second), why)
 }
 
-// failure is the first thing that a test says.
+// failure matches the first message of a test.
 var failure = regexp.MustCompile(`\w+_test\.go:\d+: .*`)
 
 // firstFailure is the line below the one that names the seed.

@@ -1,11 +1,12 @@
-// Command overlay writes, into the directory that it is given, what makes a run of the simulation a function of its
-// seed: copies of a few files of the Go runtime with the chance taken out of them, and the list that `go test -overlay`
-// reads. Within a bubble of virtual time the order of timers that are due together, the choice of a select with several
-// ready cases, the seeds and the iteration of maps and math/rand's own generator then come from one stream that begins
-// again with each bubble. Besides, no goroutine is preempted by the wall clock, and no mutex becomes fair by it.
+// Command overlay makes the simulation deterministic. It writes patched copies of a few Go runtime files into the
+// given directory, together with the list that `go test -overlay` reads.
 //
-// It prints the path of the list. If the runtime is not the one that it knows, it says so and fails: then only the
-// plain simulation is to be had, whose lives a seed repeats less exactly (docs/testing.md).
+// With the patches, each bubble of virtual time has its own random stream with a fixed start. That stream decides the
+// order of simultaneous timers, the choice among ready select cases, map seeds and iteration order, and math/rand's
+// global generator. The wall clock no longer preempts goroutines or switches mutexes to starvation mode.
+//
+// The command prints the path of the list. It fails if the patches don't fit the installed Go. The simulation then
+// runs on the normal runtime, where a seed reproduces a run less exactly (docs/testing.md).
 package main
 
 import (
@@ -87,7 +88,7 @@ func run(dir string) error {
 			text = string(raw)
 		}
 		if n := strings.Count(text, e.old); n != 1 {
-			return fmt.Errorf("%s of this Go has %d places that read %q, want 1", e.file, n, e.old)
+			return fmt.Errorf("%s of this Go version has %d occurrences of %q, want 1", e.file, n, e.old)
 		}
 		texts[e.file] = strings.Replace(text, e.old, e.new, 1)
 	}
