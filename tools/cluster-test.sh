@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Runs the tests that start real processes, package by package. They live on timing of a machine that may be shared, so
-# up to three tests of a package that fail are run once more, by themselves; each is named, with how it ended. A test that fails
-# twice fails the run, and so does whatever ends without naming a test.
+# Runs the tests that start real processes, package by package. They depend on timing, and the machine may be shared,
+# so up to three failed tests per package are retried once. The output lists them with their results. The run fails if
+# a test fails twice, or if a package fails without naming a test.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 export VTOP_BIN=${VTOP_BIN:-$PWD/bin}

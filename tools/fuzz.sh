@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs every fuzz target of the tree for the given time each (default 60s), one after the other, and stops at
-# the first that fails. The inputs found are kept by the go tool in its cache; failures land in testdata/fuzz.
+# Runs each fuzz target for the given time (default 60s), and stops at the first failure. Go keeps interesting inputs
+# in its cache, and writes failing inputs to testdata/fuzz.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 fuzztime=${1:-60s}

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Makes the Go code of every .proto in the tree beside it, with plugins pinned by go.mod.
+# Generates Go code next to every .proto file, with the plugins pinned by go.mod.
 #   tools/generate.sh           writes the generated files
-#   tools/generate.sh --check   writes nothing; fails if a committed file differs from what would be made
+#   tools/generate.sh --check   writes nothing; fails if a committed file is out of date
 set -euo pipefail
 cd "$(dirname "$0")/.."
 if ! command -v protoc >/dev/null; then
@@ -25,7 +25,7 @@ while read -r made; do
   rel=${made#"$work/out/"}
   if [ "${1:-}" = --check ]; then
     if ! cmp -s "$made" "$rel"; then
-      echo "$rel is not what its .proto makes: run tools/generate.sh and commit" >&2
+      echo "$rel is out of date: run tools/generate.sh and commit" >&2
       stale=1
     fi
   else

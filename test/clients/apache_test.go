@@ -21,8 +21,8 @@ import (
 	"github.com/vtop-log/vtop/transport/transporttest"
 )
 
-// The same scenarios against Apache Kafka of the same version as the Java client: three nodes, each broker and
-// controller, at the defaults save for what three nodes need.
+// The same scenarios against Apache Kafka, in the version of the Java client. It runs three combined broker and
+// controller nodes, with default settings except those that three nodes require.
 func TestClients_Apache(t *testing.T) {
 	jars, err := kafkaJars()
 	if err != nil {
@@ -125,7 +125,7 @@ func (a *apache) close() {
 	}
 }
 
-// with gives fn an admin client for at most limit.
+// with calls fn with an admin client and a timeout.
 func (a *apache) with(limit time.Duration, fn func(ctx context.Context, adm *kadm.Client) error) error {
 	cl, err := kgo.NewClient(harness.ClientOptions(a.seeds())...)
 	if err != nil {
@@ -137,7 +137,7 @@ func (a *apache) with(limit time.Duration, fn func(ctx context.Context, adm *kad
 	return fn(ctx, kadm.NewClient(cl))
 }
 
-// ready waits until so many brokers are there, and every range has all its replicas in sync.
+// ready waits until count brokers are up and all replicas are in sync.
 func (a *apache) ready(count int) error {
 	return eventually(3*time.Minute, "Apache Kafka ready", func() error {
 		return a.with(10*time.Second, func(ctx context.Context, adm *kadm.Client) error {
@@ -192,20 +192,20 @@ func (a *apache) move(topic string) error {
 		return err
 	}
 	order := []int32{from%3 + 1, (from+1)%3 + 1, from}
-	return a.with(some, func(ctx context.Context, adm *kadm.Client) error {
+	return a.with(stepTimeout, func(ctx context.Context, adm *kadm.Client) error {
 		var req kadm.AlterPartitionAssignmentsReq
 		req.Assign(topic, 0, order)
 		answer, err := adm.AlterPartitionAssignments(ctx, req)
 		if err := errors.Join(err, answer.Error()); err != nil {
 			return err
 		}
-		return eventually(some, "election", func() error {
+		return eventually(stepTimeout, "election", func() error {
 			if _, err := adm.ElectLeaders(ctx, kadm.ElectPreferredReplica, kadm.TopicsSet{topic: {0: {}}}); err != nil {
 				return err
 			}
 			now, err := a.leader(topic)
 			if err == nil && now != order[0] {
-				err = fmt.Errorf("the leader is %d, wanted %d", now, order[0])
+				err = fmt.Errorf("the leader is %d, want %d", now, order[0])
 			}
 			return err
 		})

@@ -12,9 +12,10 @@ import (
 // client is one row of the table.
 type client struct {
 	name string
-	// prepare finds or fetches what the program needs, and fills argv and env; its error is why the client doesn't run.
+	// prepare finds or downloads the program's dependencies, and sets argv and env. An error means that the client
+	// cannot run.
 	prepare func(c *client) error
-	// madeByProducing marks a client without admin requests: its topics are made when it first produces.
+	// madeByProducing marks a client without admin requests. Its topics are created by its first produce request.
 	madeByProducing bool
 	argv, env       []string
 	version         string
@@ -22,7 +23,7 @@ type client struct {
 	missing         error // of prepare
 }
 
-// prepared prepares the client once, and says why it can't run.
+// prepared prepares the client once, and returns an error if it can't run.
 func (c *client) prepared() error {
 	c.once.Do(func() { c.missing = c.prepare(c) })
 	return c.missing

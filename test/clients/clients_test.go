@@ -16,10 +16,10 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// lanes is how many clients are at work at once, each against a cluster of its own: most of a scenario is waiting.
+// lanes is the number of clients that run in parallel, each against its own cluster. Scenarios mostly wait.
 const lanes = 2
 
-// Every client at every feature, against three vtopd processes.
+// Tests every feature with every client, against three vtopd processes.
 func TestClients_Vtop(t *testing.T) {
 	var clusters []target
 	for range lanes {
@@ -28,9 +28,9 @@ func TestClients_Vtop(t *testing.T) {
 	matrix(t, "vtop", clusters, func(_ *testing.T, lane target) target { return lane })
 }
 
-// matrix runs all clients at all features and keeps the results. A client has a lane to itself, and goes through the
-// features one by one, each against the server that open gives; what only waits runs at the end, together in the first
-// lane. VTOP_CLIENTS and VTOP_FEATURES, regular expressions, choose some; then nothing is kept.
+// matrix tests every feature with every client and saves the results. Each client has a lane to itself and runs the
+// features in order, against the server that open returns. Features that mostly wait run at the end, together in the
+// first lane. The regular expressions VTOP_CLIENTS and VTOP_FEATURES select a subset, whose results are not saved.
 func matrix(t *testing.T, name string, free []target, open func(t *testing.T, lane target) target) {
 	clients, features := chosen(t)
 	first, pool := free[0], make(chan target, len(free))
@@ -78,8 +78,8 @@ func matrix(t *testing.T, name string, free []target, open func(t *testing.T, la
 	}
 }
 
-// judge runs a client at a feature and keeps what came out. What fails is run once more, with another topic: the
-// machine may be shared. The page names what passed only then.
+// judge tests one feature with one client and records the result. It retries a failure once with a new topic, because
+// the machine may be shared. The page lists the tests that needed the retry.
 func judge(res *results, c *client, f feature, open func() *cell) {
 	x := open()
 	err := x.try(f)
@@ -103,11 +103,11 @@ func judge(res *results, c *client, f feature, open func() *cell) {
 	case errors.As(err, &none):
 		out.Outcome, out.Detail = lacks, string(none)
 		res.add(out)
-		x.t.Skipf("the library doesn't have it: %s", string(none))
+		x.t.Skipf("not supported by the library: %s", string(none))
 	case errors.As(err, &absent):
 		out.Outcome, out.Detail = notRun, string(absent)
 		res.add(out)
-		x.t.Skipf("the server can't show it: %s", string(absent))
+		x.t.Skipf("cannot be tested on this server: %s", string(absent))
 	default:
 		out.Outcome, out.Detail = failed, err.Error()
 		res.add(out)
@@ -118,7 +118,7 @@ func judge(res *results, c *client, f feature, open func() *cell) {
 	}
 }
 
-// try runs the feature with a client of the driver's own beside it.
+// try runs the feature. The driver opens its own client to verify the result.
 func (x *cell) try(f feature) error {
 	cl, err := x.open()
 	if err != nil {
@@ -131,16 +131,16 @@ func (x *cell) try(f feature) error {
 
 func chosen(t *testing.T) ([]*client, []feature) {
 	t.Helper()
-	wanted := func(env string) *regexp.Regexp { return regexp.MustCompile("(?i)" + os.Getenv(env)) }
+	desired := func(env string) *regexp.Regexp { return regexp.MustCompile("(?i)" + os.Getenv(env)) }
 	var clients []*client
 	for _, c := range allClients() {
-		if wanted("VTOP_CLIENTS").MatchString(c.name) {
+		if desired("VTOP_CLIENTS").MatchString(c.name) {
 			clients = append(clients, c)
 		}
 	}
 	var features []feature
 	for _, f := range allFeatures() {
-		if wanted("VTOP_FEATURES").MatchString(strings.ToLower(f.name)) {
+		if desired("VTOP_FEATURES").MatchString(strings.ToLower(f.name)) {
 			features = append(features, f)
 		}
 	}

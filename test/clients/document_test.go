@@ -15,12 +15,12 @@ import (
 	"testing"
 )
 
-// servers are the other servers, as results are kept under their names.
+// servers lists the other servers, by the names under which their results are saved.
 func servers() []struct{ name, what string } {
 	return []struct{ name, what string }{
 		{"kfake", "franz-go's kfake, three nodes in one process, version " +
 			moduleVersion("github.com/twmb/franz-go/pkg/kfake")},
-		{"apache", "Apache Kafka, three nodes, of the version of the Java client"},
+		{"apache", "Apache Kafka, three nodes, same version as the Java client"},
 	}
 }
 
@@ -28,7 +28,7 @@ func servers() []struct{ name, what string } {
 func moduleVersion(path string) string {
 	out, err := exec.Command("go", "list", "-m", "-f", "{{.Version}}", path).Output()
 	if err != nil {
-		return "of a version that is not known"
+		return "unknown"
 	}
 	return strings.TrimSpace(string(out))
 }
@@ -37,7 +37,7 @@ func moduleVersion(path string) string {
 func TestDocument(t *testing.T) {
 	dir, path := os.Getenv("VTOP_CLIENTS_OUT"), os.Getenv("VTOP_CLIENTS_DOC")
 	if dir == "" || path == "" {
-		t.Skip("VTOP_CLIENTS_OUT and VTOP_CLIENTS_DOC say from what and where to; make clients sets them")
+		t.Skip("needs VTOP_CLIENTS_OUT and VTOP_CLIENTS_DOC; make clients sets them")
 	}
 	ours, err := load(dir, "vtop")
 	if err != nil {
@@ -75,31 +75,32 @@ func TestDocument(t *testing.T) {
 
 const docHead = `# Clients
 
-Real clients, each with its own library and runtime, against three vtopd processes. ` + "`make clients`" + ` runs them and
-writes this page; nothing on it is written by hand. What fails is run once more, and what passes only then is named.
-The programs and the driver are in test/clients.
+This page shows which features work with which Kafka clients. Each client runs with its own library and runtime
+against three vtopd processes. ` + "`make clients`" + ` runs the tests and generates this page. A failed test is retried
+once, and the page lists every test that needed the retry. The programs and the driver are in test/clients.
 
 `
 
 const docSettings = `
 ## Settings
 
-Libraries run at their defaults, save for these:
+The libraries use their default settings, with these exceptions:
 
-- Session timeouts of classic groups are 6 s and heartbeats 1 s, so that a death is noticed while the test waits.
-- sarama's producer tries 60 times, 250 ms apart: its default of three tries, 100 ms apart, is shorter than a change of leader.
-- kafka-console-producer's ` + "`--message-send-max-retries`" + ` is the Java producer's own default; the tool's is three.
-- kafkajs has no snappy, lz4 and zstd of its own: it runs with kafkajs-snappy, lz4js and zstd-codec. Without a group it
-  can't consume; where a feature needs none it reads under a group of its own, and keeps its positions itself.
-- kafkajs tries 30 times, at most 2 s apart: its default of five tries ends after ten seconds, and a node that was killed may
-  take as long on a busy machine.
-- kafka-python polls for 2 s at a time: its assignment is lost, for good, if it comes while a poll's time ends.
-- sarama commits what it has read at once, and every 100 ms, not every second, what did not get through.
-- kafka-go commits every 100 ms: a synchronous commit of its Reader is tried again on the connection to the coordinator
-  that died, and its error handed to the application.
-- kafka-console-consumer's ERROR of a LeaveGroup that came to a coordinator which had just changed is taken for none: the
-  Java consumer doesn't ask for the new one, and its session ends by itself.
-- Command-line consumers commit every 100 ms; their default of 5 s would make a death repeat more records than the test writes.
+- Classic groups use a session timeout of 6 s and a heartbeat of 1 s, so that the test detects a dead member in time.
+- sarama's producer retries 60 times, 250 ms apart. Its default of three retries, 100 ms apart, is shorter than a leader change.
+- kafka-console-producer's ` + "`--message-send-max-retries`" + ` is set to the Java producer's default instead of three.
+- kafkajs uses kafkajs-snappy, lz4js and zstd-codec, because it lacks these codecs. It cannot consume without a group, so in
+  tests without one it uses a private group and tracks its own positions.
+- kafkajs retries 30 times, at most 2 s apart. Its default of five retries ends after ten seconds, and a killed node may need
+  that long to return on a busy machine.
+- kafka-python polls for 2 s at a time. It permanently loses an assignment that arrives just as a poll times out.
+- sarama commits immediately after reading, and retries failed commits every 100 ms instead of every second.
+- kafka-go commits every 100 ms. A synchronous commit would retry on the connection to the dead coordinator, and then return
+  the error to the application.
+- The test ignores the ERROR that kafka-console-consumer logs when its LeaveGroup request reaches a former coordinator. The
+  Java consumer does not look up the new coordinator, and its session expires instead.
+- Command-line consumers commit every 100 ms. With their default of 5 s, a killed member would repeat more records than the
+  test writes.
 `
 
 func load(dir, server string) ([]result, error) {
@@ -137,7 +138,7 @@ func find(cells []result, client, feature string) (result, bool) {
 	return result{}, false
 }
 
-// writeTable has features as rows; what isn't a plain yes has a note.
+// writeTable writes one row per feature. Every result other than a plain yes gets a footnote.
 func writeTable(b *strings.Builder, cells []result) {
 	b.WriteString("\n## Results\n\n| feature |")
 	for _, c := range allClients() {
@@ -161,7 +162,7 @@ func writeTable(b *strings.Builder, cells []result) {
 	}
 }
 
-// writeOnce names the cells that passed when they were run again.
+// writeOnce lists the cells that passed only on the retry.
 func writeOnce(b *strings.Builder, cells []result) {
 	for _, c := range cells {
 		if c.Outcome == ok && c.Once != "" {
@@ -191,7 +192,7 @@ func mark(r result, notes *[]string) string {
 	return fmt.Sprintf("%s (%d)", word, len(*notes))
 }
 
-// oneLine leaves out what differs from run to run: addresses and the names of topics.
+// oneLine shortens s to one line, and replaces addresses and topic names, which differ between runs.
 func oneLine(s string) string {
 	s = strings.Join(strings.Fields(s), " ")
 	s = regexp.MustCompile(`127\.0\.0\.1:\d+`).ReplaceAllString(s, "ADDRESS")
@@ -209,7 +210,7 @@ func writeFeatures(b *strings.Builder) {
 	}
 }
 
-// writeDifferences lists the cells that came out otherwise than here, and gives those that nobody has explained.
+// writeDifferences lists the cells whose result differs from vtop's, and returns an error for each unexplained one.
 func writeDifferences(b *strings.Builder, server, what string, ours, theirs []result) []error {
 	fmt.Fprintf(b, "\n## Against %s\n\n", what)
 	var rows []string
@@ -231,9 +232,9 @@ func writeDifferences(b *strings.Builder, server, what string, ours, theirs []re
 		}
 		rows = append(rows, fmt.Sprintf("| %s | %s | %s | %s | %s |\n", r.Client, r.Feature, r.Outcome, t.Outcome, why))
 	}
-	fmt.Fprintf(b, "%d cells come out the same, %d differ.\n", same, len(rows))
+	fmt.Fprintf(b, "%d results are the same, %d differ.\n", same, len(rows))
 	if len(rows) > 0 {
-		b.WriteString("\n| client | feature | vtop | there | why |\n| --- | --- | --- | --- | --- |\n" +
+		b.WriteString("\n| client | feature | vtop | other server | reason |\n| --- | --- | --- | --- | --- |\n" +
 			strings.Join(rows, ""))
 	}
 	return open
@@ -245,8 +246,8 @@ func writeTools(b *strings.Builder, dir string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	b.WriteString("\n## Kafka's command-line tools\n\nThey are of the version of the Java client. What each is asked, " +
-		"and what it must have done, is in\ntest/clients/toolchecks_test.go.\n\n| tool | result |\n| --- | --- |\n")
+	b.WriteString("\n## Kafka's command-line tools\n\nThe tools have the same version as the Java client. The " +
+		"commands and their expected results are in\ntest/clients/toolchecks_test.go.\n\n| tool | result |\n| --- | --- |\n")
 	for _, c := range cells {
 		word := "yes"
 		if c.Outcome != ok {
@@ -276,8 +277,9 @@ func writeFranz(b *strings.Builder, dir string) error {
 			rest = append(rest, "- "+c.Feature+" **fails**.\n")
 		}
 	}
-	fmt.Fprintf(b, "The tests of its kgo package, unmodified, with vtop for their broker: %d tests and sub-tests "+
-		"pass; many need no\nbroker, TestGroupETL with all its balancers and both protocols does.\n\n%s", passed,
+	fmt.Fprintf(b, "The unmodified tests of franz-go's kgo package run against vtop: %d tests and sub-tests "+
+		"pass. Many of them need no\nbroker. TestGroupETL does, and covers all balancers and both group protocols.\n\n%s",
+		passed,
 		strings.Join(rest, ""))
 	for _, s := range franzSkips {
 		fmt.Fprintf(b, "- Left out: %s %s.\n", strings.ReplaceAll(s.tests, "|", ", "), s.why)
@@ -285,20 +287,19 @@ func writeFranz(b *strings.Builder, dir string) error {
 	return err
 }
 
-// differences explains cells, server/client/feature as a regular expression, that come out otherwise than with vtop, if
-// they fail in the way that failure, another one, knows.
+// differences explains results that differ from vtop's. cells is a regular expression for server/client/feature, and
+// failure is one for the error message. Both must match.
 var differences = []struct{ cells, failure, why string }{
 	{`kfake/kcat/(gzip|snappy|lz4)`, `is stored with codec 0`,
-		"librdkafka up to 2.0 takes no codec but zstd for available where Produce does not begin at version 0, and " +
-			"stores records uncompressed without a word; vtop announces versions from 0 on"},
+		"librdkafka up to 2.0 silently disables all codecs except zstd unless the server supports Produce " +
+			"version 0. vtop advertises version 0"},
 	{`kfake/.*/(lease transfer|holder killed|(KIP-848 )?coordinator killed)`,
-		`came as offset 0,|was reset to offset 0|committed are|committed offset of range`,
-		"asked where an epoch ends while nothing is written under the next one, kfake answers that it doesn't know the " +
-			"epoch; the consumer takes that for a log that was cut, and goes back to the start. vtop answers from its epoch " +
-			"table"},
+		`came as offset 0,|was reset to offset 0|committed offsets are|committed offset of range`,
+		"kfake reports an epoch as unknown if the next epoch has no records yet. The consumer assumes that the " +
+			"log was truncated, and restarts from the beginning. vtop returns the end offset from its epoch table"},
 	{`kfake/(Java client|Kafka console tools)/topic`, `"configs" is null`,
-		"kfake answers CreateTopics without a list of the topic's settings where none was asked for; the Java " +
-			"AdminClient wants one, an empty one at least"},
+		"kfake omits the list of configs from the CreateTopics response if the request set none. The Java " +
+			"AdminClient requires the list, even if it is empty"},
 }
 
 func explained(server, client, feature, failure string) string {

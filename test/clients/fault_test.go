@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// disturb does what the feature is about; grown waits until the log has grown by so many records from now on.
+// disturb injects the fault of a feature. grown waits until the log has n more records.
 type disturb func(x *cell, grown func(n int64) error) error
 
 func moveTwice(x *cell, grown func(int64) error) error {
@@ -37,8 +37,8 @@ func killHolder(x *cell, grown func(int64) error) error {
 	return errors.Join(grown(300), restore(), grown(200))
 }
 
-// fault lets the client produce and consume one range, disturbs it, and looks at what stands in the log, and at what
-// the consumer got of it.
+// fault injects a fault while the client produces to and consumes from one range. It then checks the log and the
+// consumed records.
 func fault(do disturb) func(x *cell) error {
 	return func(x *cell) error {
 		if err := x.makeTopic(1); err != nil {
@@ -75,9 +75,9 @@ func fault(do disturb) func(x *cell) error {
 			return err
 		}
 		if err := do(x, func(n int64) error { return x.grown(write, n) }); err != nil {
-			return fmt.Errorf("%w (the producer told: %s)", err, write.warnings())
+			return fmt.Errorf("%w (producer warnings: %s)", err, write.warnings())
 		}
-		if err := write.finish(some); err != nil {
+		if err := write.finish(stepTimeout); err != nil {
 			return fmt.Errorf("produce: %w", err)
 		}
 		return errors.Join(x.checkFault(write.acked(), read, idempotent), writer.quit(), reader.quit())
@@ -87,7 +87,7 @@ func fault(do disturb) func(x *cell) error {
 // grown waits until the log has grown by n records from now on, while op runs.
 func (x *cell) grown(op *operation, n int64) error {
 	from := int64(-1)
-	return eventually(some, fmt.Sprintf("%d more records", n), func() error {
+	return eventually(stepTimeout, fmt.Sprintf("%d more records", n), func() error {
 		op.p.mu.Lock()
 		failed, ended := op.failedLocked(), op.end != nil
 		op.p.mu.Unlock()
@@ -111,7 +111,7 @@ func (x *cell) grown(op *operation, n int64) error {
 	})
 }
 
-// checkFault holds the log against what was acknowledged, and what the consumer got against the log.
+// checkFault compares the log with the acknowledgements, and the consumed records with the log.
 func (x *cell) checkFault(acked int, read *operation, idempotent bool) error {
 	stored, err := x.stored()
 	if err != nil {
@@ -122,10 +122,10 @@ func (x *cell) checkFault(acked int, read *operation, idempotent bool) error {
 		return err
 	}
 	all := func(got []record) bool { return len(got) >= len(log) }
-	if err := read.untilRecords(some, "the consumer has all records", all); err != nil {
-		return fmt.Errorf("consume: %d of %d: %w (it told: %s)", len(read.got()), len(log), err, read.warnings())
+	if err := read.untilRecords(stepTimeout, "the consumer has all records", all); err != nil {
+		return fmt.Errorf("consume: %d of %d: %w (warnings: %s)", len(read.got()), len(log), err, read.warnings())
 	}
-	if err := read.finish(some); err != nil {
+	if err := read.finish(stepTimeout); err != nil {
 		return fmt.Errorf("consume: %w", err)
 	}
 	for i, r := range read.got() {

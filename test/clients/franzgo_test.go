@@ -14,7 +14,7 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// franzSkips are the tests of franz-go's kgo that can't pass, or that speak to a server that isn't there, and why.
+// franzSkips lists, with the reason, the kgo tests that cannot pass or that need another server.
 var franzSkips = []struct{ tests, why string }{
 	{"TestTxnEtl", "needs transactions"},
 	{"TestShareGroup.*|TestConsumeRegexShareSkipsInternal", "need share groups (KIP-932)"},
@@ -23,7 +23,7 @@ var franzSkips = []struct{ tests, why string }{
 		"look for a topic `__consumer_offsets`; vtop keeps offsets in its metadata, and has no such topic"},
 }
 
-// franz-go's own tests of producers, consumers and groups, as its module has them, against three vtopd processes.
+// Runs franz-go's unmodified producer, consumer and group tests against three vtopd processes.
 func TestFranzGo_OwnTests(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--log-level", "info"}})
 	var skips []string
@@ -56,7 +56,7 @@ func TestFranzGo_OwnTests(t *testing.T) {
 	}
 }
 
-// failures gives the lines that tests wrote before they failed.
+// failures returns the lines that tests wrote before they failed.
 func failures(out string) string {
 	var keep []string
 	lines := strings.Split(out, "\n")

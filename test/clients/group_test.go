@@ -21,24 +21,27 @@ const (
 
 func groupFeatures() []feature {
 	return []feature{
-		{"group", "two members share four ranges; all records come; after an orderly end all is committed",
+		{"group", "two members share four ranges, receive all records, and have committed all of them after a clean shutdown",
 			groupOfTwo(classic), false},
-		{"die, resume", "a member dies by kill -9, the other gets its ranges; a new member goes on exactly at what was " +
-			"committed", groupDies(classic), false},
-		{"static member", "a member with an instance id dies and comes back within its session: it has the same ranges again",
+		{"die, resume", "a member is killed (kill -9) and the other takes over its ranges; a new member resumes " +
+			"exactly at the committed offsets", groupDies(classic), false},
+		{"static member", "a member with an instance id is killed, restarts within its session timeout, and gets " +
+			"the same ranges",
 			groupStatic, false},
-		{"coordinator killed", "kill -9 of the group's coordinator: no error, all records come, no committed offset goes " +
-			"back", groupCoordinator(classic), false},
-		{"KIP-848 group", "as group, with the consumer protocol and server-side assignment", groupOfTwo(consumerNew), false},
-		{"KIP-848 die, resume", "as die, resume", groupDies(consumerNew), true},
-		{"KIP-848 coordinator killed", "as coordinator killed", groupCoordinator(consumerNew), false},
+		{"coordinator killed", "the group's coordinator is killed (kill -9); members see no error and receive " +
+			"all records, and no committed offset decreases", groupCoordinator(classic), false},
+		{"KIP-848 group", "like *group*, with the new consumer protocol and server-side assignment", groupOfTwo(consumerNew),
+			false},
+		{"KIP-848 die, resume", "like *die, resume*, with the new consumer protocol", groupDies(consumerNew), true},
+		{"KIP-848 coordinator killed", "like *coordinator killed*, with the new consumer protocol",
+			groupCoordinator(consumerNew), false},
 	}
 }
 
 // groupRanges is the number of ranges of a group's topic.
 const groupRanges = 4
 
-// members is a group at work, and what was written for it.
+// members tracks a running group and the records written for it.
 type members struct {
 	x        *cell
 	protocol string
@@ -68,7 +71,7 @@ func (g *members) join(instance string) (*member, error) {
 	return m, err
 }
 
-// feed writes records, as many to each range.
+// feed writes perRange records to each range.
 func (g *members) feed(perRange int) error {
 	n := perRange * groupRanges
 	err := g.x.write(groupRanges, g.written, n, kgo.NoCompression())
@@ -78,13 +81,15 @@ func (g *members) feed(perRange int) error {
 	return err
 }
 
-// settle feeds the group until one feed was read by all of ms, each range by one of them only and as many by each, as
-// every assignor shares them once it is done, and all of it is committed; and gives their ranges. Commits are waited
-// for since kafka-go keeps those that come between two generations and sends them with the next one, also for ranges
-// that it has no more: the committed offset goes back, at every server, until the next record comes.
+// settle feeds the group until the assignment is stable, and returns the ranges of each member. It is stable when the
+// members in ms have read and committed one feed, with equally many ranges each and no range shared.
+//
+// Waiting for the commits is necessary for kafka-go. It keeps commits made between two generations and sends them in
+// the next one, even for ranges that it no longer owns. On any server, the committed offset then decreases until the
+// next record arrives.
 func (g *members) settle(ms ...*member) ([][]int32, error) {
 	var ranges [][]int32
-	return ranges, eventually(2*some, fmt.Sprintf("%d members share the ranges", len(ms)), func() error {
+	return ranges, eventually(2*stepTimeout, fmt.Sprintf("%d members share the ranges", len(ms)), func() error {
 		before := g.written
 		if err := g.feed(10); err != nil {
 			return err
@@ -108,7 +113,7 @@ func (g *members) settle(ms ...*member) ([][]int32, error) {
 	})
 }
 
-// rangesOf gives the ranges of the records from id on that the member got.
+// rangesOf returns the ranges from which the member received records with an id of at least from.
 func (m *member) rangesOf(from int) []int32 {
 	set := map[int32]bool{}
 	for _, r := range m.op.got() {
@@ -119,7 +124,7 @@ func (m *member) rangesOf(from int) []int32 {
 	return slices.Sorted(maps.Keys(set))
 }
 
-// wait waits until ms together got all records from id on that were written.
+// wait waits until the members in ms have together received all written records with an id of at least from.
 func (g *members) wait(limit time.Duration, ms []*member, from int) error {
 	return eventually(limit, fmt.Sprintf("records %d to %d have come", from, g.written), func() error {
 		missing := map[int]bool{}
@@ -128,7 +133,7 @@ func (g *members) wait(limit time.Duration, ms []*member, from int) error {
 		}
 		for _, m := range ms {
 			if err := m.op.failed(); err != nil {
-				return stopPolling{fmt.Errorf("%w (it told: %s)", err, m.op.warnings())}
+				return stopPolling{fmt.Errorf("%w (warnings: %s)", err, m.op.warnings())}
 			}
 			for _, r := range m.op.got() {
 				id, err := valueID(r.value)
@@ -139,13 +144,14 @@ func (g *members) wait(limit time.Duration, ms []*member, from int) error {
 			}
 		}
 		if len(missing) > 0 {
-			return fmt.Errorf("%d lack, the first is %d", len(missing), slices.Min(slices.Collect(maps.Keys(missing))))
+			return fmt.Errorf("%d are missing, the first is %d", len(missing), slices.Min(slices.Collect(maps.Keys(missing))))
 		}
 		return nil
 	})
 }
 
-// failed is what reached the application so far; an operation that ended by itself is a failure too.
+// failed returns the error that reached the application, if any. An operation that ended without a stop has also
+// failed.
 func (o *operation) failed() error {
 	o.p.mu.Lock()
 	defer o.p.mu.Unlock()
@@ -158,11 +164,11 @@ func (o *operation) failed() error {
 	return nil
 }
 
-// leave ends members in order.
+// leave stops members gracefully.
 func (g *members) leave(ms ...*member) error {
 	for i, m := range ms {
-		if err := m.op.finish(some); err != nil {
-			return fmt.Errorf("member %d at its end: %w (it told: %s)", i, err, m.op.warnings())
+		if err := m.op.finish(stepTimeout); err != nil {
+			return fmt.Errorf("stop member %d: %w (warnings: %s)", i, err, m.op.warnings())
 		}
 		if err := m.p.quit(); err != nil {
 			return err
@@ -171,12 +177,12 @@ func (g *members) leave(ms ...*member) error {
 	return nil
 }
 
-// everything checks that every record that was written came to some member.
-func (g *members) everything() error { return g.wait(some, g.all, 0) }
+// everything checks that every written record was delivered to a member.
+func (g *members) everything() error { return g.wait(stepTimeout, g.all, 0) }
 
-// committed gives the committed offset of each range; 0 where there is none.
+// committed returns the committed offset of each range, or 0 for a range without a commit.
 func (g *members) committed() (map[int32]int64, error) {
-	cl, err := g.x.open() // anew: one that knows a coordinator asks no other while that is down
+	cl, err := g.x.open() // a new client, because an old one would keep using a coordinator that is down
 	if err != nil {
 		return nil, err
 	}
@@ -207,11 +213,11 @@ func (g *members) allCommitted() error {
 		return err
 	}
 	if !maps.Equal(got, ends) {
-		var told []string
+		var warnings []string
 		for _, m := range g.all {
-			told = append(told, m.op.warnings())
+			warnings = append(warnings, m.op.warnings())
 		}
-		return fmt.Errorf("committed are %v, the ranges end at %v (the members told: %q)", got, ends, told)
+		return fmt.Errorf("committed offsets are %v, the ranges end at %v (member warnings: %q)", got, ends, warnings)
 	}
 	return nil
 }
@@ -229,7 +235,7 @@ func groupOfTwo(protocol string) func(x *cell) error {
 		if err != nil {
 			return err
 		}
-		if err := g.wait(some, []*member{a}, 0); err != nil {
+		if err := g.wait(stepTimeout, []*member{a}, 0); err != nil {
 			return err
 		}
 		b, err := g.join("")
@@ -271,7 +277,7 @@ func groupDies(protocol string) func(x *cell) error {
 	}
 }
 
-// resumes writes while nobody is in the group, and looks that a new member reads just that.
+// resumes writes while the group is empty, and checks that a new member reads exactly those records.
 func (g *members) resumes() error {
 	from := g.written
 	if err := g.feed(50); err != nil {
@@ -281,7 +287,7 @@ func (g *members) resumes() error {
 	if err != nil {
 		return err
 	}
-	if err := g.wait(some, []*member{c}, from); err != nil {
+	if err := g.wait(stepTimeout, []*member{c}, from); err != nil {
 		return fmt.Errorf("a new member: %w", err)
 	}
 	for _, r := range c.op.got() {
@@ -347,8 +353,8 @@ func groupCoordinator(protocol string) func(x *cell) error {
 		if err := errors.Join(errA, restore()); err != nil {
 			return fmt.Errorf("after the coordinator died: %w", err)
 		}
-		// Commits go to the new coordinator by themselves, before anybody leaves.
-		if err := eventually(some, "commits at the new coordinator", g.allCommitted); err != nil {
+		// The members must commit to the new coordinator before any of them leaves.
+		if err := eventually(stepTimeout, "commits at the new coordinator", g.allCommitted); err != nil {
 			return err
 		}
 		after, err := g.committed()

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 )
 
-// The same scenarios against franz-go's fake broker, in this process; a new one for each, since one that lost a node
-// may be without a controller forever.
+// The same scenarios against franz-go's fake broker, in this process. Each scenario gets a new cluster, because kfake
+// may permanently lose its controller when a node is removed.
 func TestClients_Kfake(t *testing.T) {
 	matrix(t, "kfake", make([]target, lanes), func(t *testing.T, _ target) target {
 		c, err := kfake.NewCluster(kfake.NumBrokers(3), kfake.AllowAutoTopicCreation(), kfake.DefaultNumPartitions(1),
@@ -26,7 +26,7 @@ func TestClients_Kfake(t *testing.T) {
 	})
 }
 
-// fake is a kfake cluster: nodes are taken out and put back instead of killed.
+// fake is a kfake cluster. It simulates a kill by removing a node and adding it again.
 type fake struct {
 	c     *kfake.Cluster
 	addrs []string // of nodes 0, 1, 2
@@ -45,8 +45,8 @@ func (f fake) killCoordinator(group string) (func() error, error) {
 	return f.kill(f.c.CoordinatorFor(group))
 }
 
-// kill takes out a node, with its connections; kfake gives its ranges and groups to others at once. It comes back where
-// it was.
+// kill removes a node and closes its connections. kfake reassigns its ranges and groups immediately. The node returns
+// at the same address.
 func (f fake) kill(node int32) (func() error, error) {
 	_, port, err := net.SplitHostPort(f.addrs[node])
 	if err != nil {
@@ -67,9 +67,9 @@ func (f fake) kill(node int32) (func() error, error) {
 	}, nil
 }
 
-// hangingUp is a listener whose connections end with it. kfake keeps those of a node that is taken out, and answers on
-// them forever that it leads and coordinates nothing: to a client that knows nodes by their id, the one that was put
-// back would seem to say so.
+// hangingUp is a listener that closes its connections when it is closed. kfake would keep the connections of a
+// removed node, and respond on them that it is neither leader nor coordinator. A client would attribute these
+// responses to the restarted node with the same id.
 type hangingUp struct {
 	net.Listener
 	mu    sync.Mutex

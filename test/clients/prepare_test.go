@@ -16,9 +16,9 @@ import (
 	"time"
 )
 
-// What the programs need is fetched once into a cache outside the tree: VTOP_CLIENTS_CACHE, or vtop-clients under
-// the user's cache directory. A directory there is named for the digest of the file that pins its contents, so that
-// another pin is another directory, and it is whole: it is made beside and renamed.
+// cacheDir returns the cache for the programs' dependencies: VTOP_CLIENTS_CACHE, or vtop-clients in the user's cache
+// directory. Each directory in it is named after the digest of the file that pins its contents, so a changed pin gets
+// a new directory. Directories are filled under a temporary name and then renamed, so they are always complete.
 
 func cacheDir() (string, error) {
 	if dir := os.Getenv("VTOP_CLIENTS_CACHE"); dir != "" {
@@ -31,7 +31,7 @@ func cacheDir() (string, error) {
 	return filepath.Join(base, "vtop-clients"), nil
 }
 
-// cached gives the directory that fill makes from the files of pins, and makes it if it isn't there.
+// cached returns the cache directory for the files in pins. If it does not exist, fill creates its contents.
 func cached(name string, pins []string, fill func(dir string) error) (string, error) {
 	base, err := cacheDir()
 	if err != nil {
@@ -62,7 +62,7 @@ func cached(name string, pins []string, fill func(dir string) error) (string, er
 	return dir, os.Rename(part, dir)
 }
 
-// fetch is tool for what comes over the network: tried three times.
+// fetch is like tool, but tries three times because the command uses the network.
 func fetch(dir, name string, args ...string) error {
 	var err error
 	for range 3 {
@@ -98,7 +98,7 @@ func programs(elem ...string) string {
 	return filepath.Join(append([]string{dir, "programs"}, elem...)...)
 }
 
-// goPrograms builds the programs in Go, every time: the build cache knows what is new.
+// goPrograms builds the Go programs on every run, and relies on the build cache for speed.
 var goPrograms = sync.OnceValues(func() (string, error) {
 	base, err := cacheDir()
 	if err != nil {

@@ -51,7 +51,7 @@ type event struct {
 	Unsupported string   `json:"unsupported"`
 }
 
-// record is what an application got: [range, offset, "value"].
+// record is a record that the application received: [range, offset, "value"].
 type record struct {
 	r      int32
 	offset int64
@@ -136,7 +136,7 @@ func (p *process) read(out, said io.Reader) {
 	for s.Buffer(nil, 16<<20); s.Scan(); {
 		var e event
 		if err := json.Unmarshal(s.Bytes(), &e); err != nil {
-			e = event{Warn: fmt.Sprintf("a line that is no event: %q: %v", s.Text(), err)}
+			e = event{Warn: fmt.Sprintf("invalid event %q: %v", s.Text(), err)}
 		}
 		p.take(e)
 	}
@@ -146,7 +146,7 @@ func (p *process) read(out, said io.Reader) {
 	p.take(event{})
 }
 
-// kept writes standard error to a file of VTOP_PROGRAM_LOGS, a directory, as it is read; to nowhere without it.
+// kept copies standard error to a file in the directory VTOP_PROGRAM_LOGS, if that variable is set.
 func (p *process) kept(said io.Reader) io.Reader {
 	dir := os.Getenv("VTOP_PROGRAM_LOGS")
 	if dir == "" {
@@ -179,7 +179,7 @@ func (p *process) take(e event) {
 	p.notify = make(chan struct{})
 }
 
-// until waits until done, called under p.mu, says so or gives an error, at every event of the program.
+// until calls done, with p.mu held, after every event until it returns true or an error.
 func (p *process) until(limit time.Duration, what string, done func() (bool, error)) error {
 	deadline := time.After(limit)
 	for {
@@ -199,9 +199,9 @@ func (p *process) until(limit time.Duration, what string, done func() (bool, err
 			if ok || err != nil {
 				return err
 			}
-			return fmt.Errorf("the program ended (killed: %v) before %s; it said: %s", killed, what, said)
+			return fmt.Errorf("the program exited (killed: %v) before %s; standard error: %s", killed, what, said)
 		case <-deadline:
-			return fmt.Errorf("%s: not within %s; standard error: %s", what, limit, said)
+			return fmt.Errorf("%s: timed out after %s; standard error: %s", what, limit, said)
 		}
 	}
 }
@@ -242,7 +242,7 @@ func (p *process) call(cmd command, limit time.Duration) (*operation, error) {
 	return op, op.wait(limit)
 }
 
-// kill ends the program and all that it started with SIGKILL.
+// kill sends SIGKILL to the program and its children.
 func (p *process) kill() {
 	p.mu.Lock()
 	p.killed = true
@@ -251,7 +251,7 @@ func (p *process) kill() {
 	<-p.ended
 }
 
-// quit ends the program in order.
+// quit stops the program gracefully.
 func (p *process) quit() error {
 	_ = p.in.Close()
 	select {
@@ -263,7 +263,7 @@ func (p *process) quit() error {
 	}
 }
 
-// stop asks the operation to end in order.
+// stop asks the operation to end gracefully.
 func (o *operation) stop() error {
 	o.p.mu.Lock()
 	o.stopped = true
@@ -271,7 +271,7 @@ func (o *operation) stop() error {
 	return o.p.write(command{Op: "stop", Of: o.id})
 }
 
-// wait waits for the end; its error is what reached the application, or unsupported.
+// wait waits for the operation to end. It returns the error that reached the application, or unsupported.
 func (o *operation) wait(limit time.Duration) error {
 	return o.p.until(limit, "the end of the operation", func() (bool, error) { return o.end != nil, o.failedLocked() })
 }
@@ -296,7 +296,7 @@ func (o *operation) finish(limit time.Duration) error {
 	return o.wait(limit)
 }
 
-// acked is what the program counted as acknowledged; after the end.
+// acked returns the number of acknowledged records. It is valid after the operation has ended.
 func (o *operation) acked() int {
 	o.p.mu.Lock()
 	defer o.p.mu.Unlock()
@@ -306,14 +306,14 @@ func (o *operation) acked() int {
 	return o.end.Acked
 }
 
-// got are the records so far.
+// got returns the records received so far.
 func (o *operation) got() []record {
 	o.p.mu.Lock()
 	defer o.p.mu.Unlock()
 	return o.records[:len(o.records):len(o.records)]
 }
 
-// untilRecords waits until done is content with the records so far.
+// untilRecords waits until done returns true for the records received so far.
 func (o *operation) untilRecords(limit time.Duration, what string, done func([]record) bool) error {
 	return o.p.until(limit, what, func() (bool, error) {
 		if done(o.records) {
@@ -329,7 +329,7 @@ func (o *operation) untilRecords(limit time.Duration, what string, done func([]r
 	})
 }
 
-// warnings are the last ones, for messages.
+// warnings returns the latest warnings, for error messages.
 func (o *operation) warnings() string {
 	o.p.mu.Lock()
 	defer o.p.mu.Unlock()

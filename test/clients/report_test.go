@@ -10,24 +10,24 @@ import (
 	"sync"
 )
 
-// outcome is what stands in a cell.
+// outcome is the result shown in a cell.
 type outcome string
 
 const (
 	ok     outcome = "ok"
 	failed outcome = "failed"
 	lacks  outcome = "lacks"  // the library doesn't have the feature
-	notRun outcome = "notrun" // a runtime is missing, or the server can't show it
+	notRun outcome = "notrun" // a runtime is missing, or the feature cannot be tested on this server
 )
 
-// result is one cell as it is kept.
+// result is the saved form of a cell.
 type result struct {
 	Client  string  `json:"client"`
 	Version string  `json:"version"`
 	Feature string  `json:"feature"`
 	Outcome outcome `json:"outcome"`
 	Detail  string  `json:"detail,omitempty"`
-	// Once is how it failed the first time, if it was run again.
+	// Once is the error of the first attempt, if the test was retried.
 	Once string `json:"once,omitempty"`
 }
 
@@ -46,10 +46,10 @@ func (r *results) add(c result) {
 	r.cells = append(r.cells, c)
 }
 
-// keep writes the results to VTOP_CLIENTS_OUT, a directory, if it is set and the run was whole.
-func (r *results) keep(whole bool) error {
+// keep writes the results to the directory VTOP_CLIENTS_OUT, if it is set and the run was complete.
+func (r *results) keep(complete bool) error {
 	dir := os.Getenv("VTOP_CLIENTS_OUT")
-	if dir == "" || !whole {
+	if dir == "" || !complete {
 		return nil
 	}
 	slices.SortStableFunc(r.cells, func(a, b result) int { return placeOf(a) - placeOf(b) })
@@ -63,7 +63,7 @@ func (r *results) keep(whole bool) error {
 	return os.WriteFile(filepath.Join(dir, r.server+".json"), append(b, '\n'), 0o600)
 }
 
-// placeOf is where a cell stands in the table; cells that stand in none keep their order.
+// placeOf returns the position of a cell in the table. Cells outside the table keep their order.
 func placeOf(r result) int {
 	features := allFeatures()
 	c := slices.IndexFunc(allClients(), func(c *client) bool { return c.name == r.Client })

@@ -18,7 +18,7 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// cell is one client at one feature.
+// cell is the test of one feature with one client.
 type cell struct {
 	t      *testing.T
 	target target
@@ -29,8 +29,8 @@ type cell struct {
 }
 
 const (
-	// some is the limit of what a healthy cluster does at once; JVMs on two busy cores take seconds to begin.
-	some = 90 * time.Second
+	// stepTimeout limits steps that are normally instant. A JVM needs seconds to start on two busy cores.
+	stepTimeout = 90 * time.Second
 	// codecNone to codecZstd are the numbers in a batch's attributes.
 	codecNone, codecGzip, codecSnappy, codecLZ4, codecZstd = 0, 1, 2, 3, 4
 )
@@ -40,38 +40,42 @@ type feature struct {
 	name string
 	what string // one line under the table
 	run  func(x *cell) error
-	// waits marks what disturbs nobody, and waits long: the consumer protocol's session timeout is the server's, 45 s.
+	// waits marks a feature that does not disturb the cluster but waits long: with KIP-848, the server sets the session
+	// timeout of 45 s.
 	waits bool
 }
 
 // allFeatures are the columns, in the order in which they run.
 func allFeatures() []feature {
 	out := []feature{
-		{"topic", "creates a topic of three ranges (kcat: by producing to it)", createTopic, false},
-		{"acks=all", "produces 500 records with acks=all and without idempotence; all are there once, in order",
+		{"topic", "creates a topic with three ranges, which are Kafka's partitions (kcat creates it by producing to it)",
+			createTopic, false},
+		{"acks=all", "produces 500 records with acks=all and without idempotence; each is stored once, in order",
 			produce("", codecNone, false), false},
-		{"gzip", "200 records, stored as gzip batches, and reads such", produce("gzip", codecGzip, false), false},
+		{"gzip", "produces 200 records, which must be stored as gzip batches, and reads them back", produce("gzip",
+			codecGzip, false), false},
 		{"snappy", "the same with snappy", produce("snappy", codecSnappy, false), false},
 		{"lz4", "the same with lz4", produce("lz4", codecLZ4, false), false},
 		{"zstd", "the same with zstd", produce("zstd", codecZstd, false), false},
-		{"idempotent", "500 records under a producer id; all are there once, in order", produce("", codecNone, true), false},
-		{"consume", "reads three ranges with batches of all codecs from the start; nothing lacks, each range in order",
+		{"idempotent", "produces 500 records with a producer id; each is stored once, in order", produce("", codecNone,
+			true), false},
+		{"consume", "reads three ranges with batches of all codecs from the start, completely and in order",
 			consume, false},
-		{"lease transfer", "produces (idempotent if it can) and consumes while the lease moves twice; no error, nothing " +
-			"lost, nothing twice", fault(moveTwice), false},
-		{"holder killed", "the same while kill -9 hits the holder of the lease", fault(killHolder), false},
+		{"lease transfer", "produces (with idempotence if supported) and consumes while the leader changes " +
+			"twice, without errors, lost records or duplicates", fault(moveTwice), false},
+		{"holder killed", "the same while the leader is killed (kill -9)", fault(killHolder), false},
 	}
 	return append(out, groupFeatures()...)
 }
 
-// value is the value of record id; the programs make the same.
+// value returns the value of record id, as the programs generate it.
 func value(id int) string { return fmt.Sprintf("%08d-%s", id, strings.Repeat("vtop", 16)) }
 
-// valueID checks a value and gives its id.
+// valueID verifies a value and returns its id.
 func valueID(v string) (int, error) {
 	var id int
 	if _, err := fmt.Sscanf(v, "%08d-", &id); err != nil || v != value(id) {
-		return 0, fmt.Errorf("the value %.40q is none that was written", v)
+		return 0, fmt.Errorf("the value %.40q was never written", v)
 	}
 	return id, nil
 }
@@ -87,7 +91,7 @@ func (x *cell) program() (*process, error) {
 
 // makeTopic makes the topic of the cell, and waits until each range has a leader.
 func (x *cell) makeTopic(ranges int) error {
-	err := eventually(some, "topic "+x.topic, func() error {
+	err := eventually(stepTimeout, "topic "+x.topic, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
 		resp, err := x.admin.CreateTopic(ctx, int32(ranges), int16(x.target.replicas()), nil, x.topic)
@@ -102,13 +106,13 @@ func (x *cell) makeTopic(ranges int) error {
 	return x.hasRanges(ranges)
 }
 
-// hasRanges waits until every node knows the topic with so many ranges, each with a leader that answers.
+// hasRanges waits until every node reports the given number of ranges, each with a leader that responds.
 func (x *cell) hasRanges(ranges int) error {
 	req := kmsg.NewPtrMetadataRequest()
 	topic := kmsg.NewMetadataRequestTopic()
 	topic.Topic = kmsg.StringPtr(x.topic)
 	req.Topics = append(req.Topics, topic)
-	err := eventually(some, "ranges of "+x.topic, func() error {
+	err := eventually(stepTimeout, "ranges of "+x.topic, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
 		brokers, err := x.admin.ListBrokers(ctx)
@@ -135,7 +139,7 @@ func (x *cell) hasRanges(ranges int) error {
 
 func leads(topic kmsg.MetadataResponseTopic, ranges int) error {
 	if err := kerr.ErrorForCode(topic.ErrorCode); err != nil || len(topic.Partitions) != ranges {
-		return fmt.Errorf("%d ranges, wanted %d: %w", len(topic.Partitions), ranges, err)
+		return fmt.Errorf("%d ranges, want %d: %w", len(topic.Partitions), ranges, err)
 	}
 	for _, p := range topic.Partitions {
 		if err := kerr.ErrorForCode(p.ErrorCode); err != nil || p.Leader < 0 {
@@ -145,15 +149,15 @@ func leads(topic kmsg.MetadataResponseTopic, ranges int) error {
 	return nil
 }
 
-// open makes a client of the driver's own.
+// open creates a client for the driver.
 func (x *cell) open(opts ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append(harness.ClientOptions(x.target.seeds()), opts...)...)
 }
 
-// ends gives the end offset of each range of the topic.
+// ends returns the end offset of each range of the topic.
 func (x *cell) ends() (map[int32]int64, error) {
 	var out map[int32]int64
-	return out, eventually(some, "end offsets of "+x.topic, func() error {
+	return out, eventually(stepTimeout, "end offsets of "+x.topic, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
 		listed, err := x.admin.ListEndOffsets(ctx, x.topic)
@@ -166,7 +170,7 @@ func (x *cell) ends() (map[int32]int64, error) {
 	})
 }
 
-// stored reads all that stands in the topic, by range and in order, with a client of the driver's own.
+// stored reads all records of the topic with the driver's client, by range and in order.
 func (x *cell) stored() (map[int32][]*kgo.Record, error) {
 	ends, err := x.ends()
 	if err != nil {
@@ -177,7 +181,7 @@ func (x *cell) stored() (map[int32][]*kgo.Record, error) {
 		return nil, err
 	}
 	defer cl.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), some)
+	ctx, cancel := context.WithTimeout(context.Background(), stepTimeout)
 	defer cancel()
 	out, left := map[int32][]*kgo.Record{}, int64(0)
 	for _, end := range ends {
@@ -201,7 +205,7 @@ func (x *cell) write(ranges, first, n int, codec kgo.CompressionCodec) error {
 		return err
 	}
 	defer cl.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), some)
+	ctx, cancel := context.WithTimeout(context.Background(), stepTimeout)
 	defer cancel()
 	var records []*kgo.Record
 	for id := first; id < first+n; id++ {
@@ -216,7 +220,7 @@ func createTopic(x *cell) error {
 		return err
 	}
 	if _, err := p.call(command{Op: "create_topic", Topic: x.topic, Ranges: 3, Replicas: x.target.replicas()},
-		some); err != nil {
+		stepTimeout); err != nil {
 		return err
 	}
 	ranges := 3
@@ -226,8 +230,7 @@ func createTopic(x *cell) error {
 	return errors.Join(x.hasRanges(ranges), p.quit())
 }
 
-// produce writes with the client and looks at what stands in the log; with a codec it also reads it back with the
-// client.
+// produce writes with the client and checks the log. With a codec, the client also reads the records back.
 func produce(codec string, attribute uint8, idempotent bool) func(x *cell) error {
 	return func(x *cell) error {
 		count := 500
@@ -241,7 +244,8 @@ func produce(codec string, attribute uint8, idempotent bool) func(x *cell) error
 		if err != nil {
 			return err
 		}
-		op, err := p.call(command{Op: "produce", Topic: x.topic, Count: count, Codec: codec, Idempotent: idempotent}, some)
+		op, err := p.call(command{Op: "produce", Topic: x.topic, Count: count, Codec: codec, Idempotent: idempotent},
+			stepTimeout)
 		if err != nil {
 			return err
 		}
@@ -266,14 +270,14 @@ func produce(codec string, attribute uint8, idempotent bool) func(x *cell) error
 
 func checkStored(stored []*kgo.Record, count int, attribute uint8, idempotent bool) error {
 	if len(stored) != count {
-		return fmt.Errorf("%d records stand in the log, %d were acknowledged", len(stored), count)
+		return fmt.Errorf("the log has %d records, but %d were acknowledged", len(stored), count)
 	}
 	for i, r := range stored {
 		if id, err := valueID(string(r.Value)); err != nil || id != i {
 			return fmt.Errorf("offset %d holds record %d: %w", i, id, err)
 		}
 		if got := r.Attrs.CompressionType(); got != attribute {
-			return fmt.Errorf("offset %d is stored with codec %d, wanted %d", i, got, attribute)
+			return fmt.Errorf("offset %d is stored with codec %d, want %d", i, got, attribute)
 		}
 		if idempotent && r.ProducerID < 0 {
 			return fmt.Errorf("offset %d has no producer id", i)
@@ -282,13 +286,13 @@ func checkStored(stored []*kgo.Record, count int, attribute uint8, idempotent bo
 	return nil
 }
 
-// readBack reads the topic with the client, and holds it against the number of records of each range.
+// readBack reads the topic with the client, and checks the number of records in each range.
 func (x *cell) readBack(p *process, want map[int32]int) error {
 	total := 0
 	for _, n := range want {
 		total += n
 	}
-	op, err := p.call(command{Op: "consume", Topic: x.topic, Count: total}, some)
+	op, err := p.call(command{Op: "consume", Topic: x.topic, Count: total}, stepTimeout)
 	if err != nil {
 		return err
 	}

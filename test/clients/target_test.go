@@ -14,12 +14,11 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// target is a server of the protocol that the scenarios run against. One scenario runs on it at a time, or several that
-// disturb nothing.
+// target is a Kafka server to run scenarios against. Only scenarios without faults may share it concurrently.
 type target interface {
 	seeds() []string
 	replicas() int
-	// move makes another node the leader of range 0 of topic; notHere where it can't be.
+	// move makes another node the leader of range 0 of topic. It returns notHere if the server does not support that.
 	move(topic string) error
 	// killHolder kills the leader of range 0 of topic; restore starts it again and waits until it takes part.
 	killHolder(topic string) (restore func() error, err error)
@@ -27,17 +26,17 @@ type target interface {
 	killCoordinator(group string) (restore func() error, err error)
 }
 
-// notHere is the error of what a target can't show.
+// notHere is the error for a feature that cannot be tested on a target.
 type notHere string
 
 func (n notHere) Error() string { return string(n) }
 
-// stopPolling is an error that no waiting mends.
+// stopPolling is an error that retrying cannot fix.
 type stopPolling struct{ error }
 
 func (s stopPolling) Unwrap() error { return s.error }
 
-// eventually polls check until it gives nil or a stopPolling, and gives its last error after limit.
+// eventually polls check until it returns nil or a stopPolling. After limit, it returns the last error.
 func eventually(limit time.Duration, what string, check func() error) error {
 	deadline := time.Now().Add(limit)
 	for {
@@ -49,7 +48,7 @@ func eventually(limit time.Duration, what string, check func() error) error {
 			return err
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("%s: not within %s: %w", what, limit, err)
+			return fmt.Errorf("%s: timed out after %s: %w", what, limit, err)
 		}
 		time.Sleep(20 * time.Millisecond)
 	}

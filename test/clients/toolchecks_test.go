@@ -52,7 +52,7 @@ func toolTopics(k *kafkaTools) error {
 		k.hasRanges(3),
 		k.want([]string{"^" + t + "$"}, topicsTool, "--list"),
 		k.want(nil, topicsTool, "--delete", "--topic", t),
-		eventually(some, "the topic is gone", func() error {
+		eventually(stepTimeout, "the topic is gone", func() error {
 			topics, err := k.admin.ListTopics(context.Background())
 			if err == nil && topics.Has(t) {
 				err = errors.New("it is listed")
@@ -79,7 +79,7 @@ func toolVerifiableProducer(k *kafkaTools) error {
 		k.total(5000))
 }
 
-// total checks how many records stand in the topic.
+// total checks the number of records in the topic.
 func (k *kafkaTools) total(want int64) error {
 	ends, err := k.ends()
 	if err != nil {
@@ -90,7 +90,7 @@ func (k *kafkaTools) total(want int64) error {
 		got += end
 	}
 	if got != want {
-		return fmt.Errorf("%d records stand in the topic, wanted %d", got, want)
+		return fmt.Errorf("the topic has %d records, want %d", got, want)
 	}
 	return nil
 }
@@ -155,7 +155,7 @@ func (k *kafkaTools) committedAt() error {
 	for r := range int32(groupRanges) {
 		offsets.Add(kadm.Offset{Topic: k.topic, Partition: r, At: 60, LeaderEpoch: -1})
 	}
-	return eventually(some, "commit",
+	return eventually(stepTimeout, "commit",
 		func() error { return k.admin.CommitAllOffsets(context.Background(), k.topic, offsets) })
 }
 
@@ -169,7 +169,7 @@ func toolGroupsDescribe(k *kafkaTools) error {
 		return err
 	}
 	defer cl.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), some)
+	ctx, cancel := context.WithTimeout(context.Background(), stepTimeout)
 	defer cancel()
 	for n := 0; n < groupRanges*100; {
 		fetches := cl.PollFetches(ctx)
@@ -199,7 +199,7 @@ func toolGroupsReset(k *kafkaTools) error {
 		}
 		for r, offset := range got {
 			if offset != want {
-				return fmt.Errorf("the committed offset of range %d is %d, wanted %d", r, offset, want)
+				return fmt.Errorf("the committed offset of range %d is %d, want %d", r, offset, want)
 			}
 		}
 		return nil
@@ -218,7 +218,7 @@ func toolGroupsDelete(k *kafkaTools) error {
 		k.want([]string{`Successful`}, groupsTool, "--group", k.topic, "--topic", k.topic+":1", "--delete-offsets"),
 		k.want([]string{`Deletion of requested consumer groups .* was successful`}, groupsTool, "--group", k.topic,
 			"--delete"),
-		eventually(some, "the group is gone", func() error {
+		eventually(stepTimeout, "the group is gone", func() error {
 			listed, err := k.admin.ListGroups(context.Background())
 			if err == nil && slices.Contains(listed.Groups(), k.topic) {
 				err = errors.New("it is listed")
@@ -248,23 +248,23 @@ func toolReassign(k *kafkaTools) error {
 	if err != nil {
 		return err
 	}
-	wanted := slices.DeleteFunc(slices.Clone(k.ids), func(id int32) bool { return id == before[0] })
+	desired := slices.DeleteFunc(slices.Clone(k.ids), func(id int32) bool { return id == before[0] })
 	file, err := k.file(map[string]any{"version": 1,
-		"partitions": []any{map[string]any{"topic": k.topic, "partition": 0, "replicas": wanted}}})
+		"partitions": []any{map[string]any{"topic": k.topic, "partition": 0, "replicas": desired}}})
 	if err != nil {
 		return err
 	}
 	return errors.Join(
 		k.want([]string{`Successfully started partition reassignment`}, reassignTool, "--reassignment-json-file", file,
 			"--execute"),
-		eventually(2*some, "reassignment", func() error {
+		eventually(2*stepTimeout, "reassignment", func() error {
 			return k.want([]string{`Reassignment of partition ` + k.topic + `-0 is completed`}, reassignTool,
 				"--reassignment-json-file", file, "--verify")
 		}),
-		eventually(some, "replicas on the wanted nodes", func() error {
+		eventually(stepTimeout, "replicas on the target nodes", func() error {
 			after, err := replicas()
-			if err == nil && !slices.Equal(after, slices.Sorted(slices.Values(wanted))) {
-				err = fmt.Errorf("replicas are on %v, wanted %v", after, wanted)
+			if err == nil && !slices.Equal(after, slices.Sorted(slices.Values(desired))) {
+				err = fmt.Errorf("replicas are on %v, want %v", after, desired)
 			}
 			return err
 		}),

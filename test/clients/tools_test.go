@@ -21,7 +21,7 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// kafkaTools is a server that Kafka's own command-line tools are pointed at.
+// kafkaTools runs Kafka's command-line tools against a server.
 type kafkaTools struct {
 	*cell
 	jars string
@@ -29,7 +29,7 @@ type kafkaTools struct {
 	ids  []int32 // of the nodes
 }
 
-// classes are where the scripts of Kafka's distribution point at.
+// The Java classes that the scripts of Kafka's distribution start.
 const (
 	topicsTool     = "org.apache.kafka.tools.TopicCommand"
 	configsTool    = "org.apache.kafka.tools.ConfigCommand"
@@ -51,7 +51,7 @@ const (
 	perfConsumer   = "org.apache.kafka.tools.ConsumerPerformance"
 )
 
-// run runs a tool to its end, for at most two minutes, and gives its standard output.
+// run runs a tool for at most two minutes, and returns its standard output.
 func (k *kafkaTools) run(class string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
@@ -68,7 +68,7 @@ func (k *kafkaTools) run(class string, args ...string) (string, error) {
 		return out.String(), fmt.Errorf("%w: %s %s", err, tail(out.String()), tail(said.String()))
 	}
 	if strings.Contains(said.String(), "] ERROR ") || strings.Contains(said.String(), "Exception in thread") {
-		return out.String(), fmt.Errorf("it told of an error: %s", tail(said.String()))
+		return out.String(), fmt.Errorf("the tool logged an error: %s", tail(said.String()))
 	}
 	return out.String(), nil
 }
@@ -78,7 +78,7 @@ func tail(s string) string {
 	return s[max(0, len(s)-400):]
 }
 
-// want runs a tool and looks for all patterns, regular expressions, in its output.
+// want runs a tool and checks that its output matches all regular expressions in patterns.
 func (k *kafkaTools) want(patterns []string, class string, args ...string) error {
 	out, err := k.run(class, args...)
 	if err != nil {
@@ -86,7 +86,7 @@ func (k *kafkaTools) want(patterns []string, class string, args ...string) error
 	}
 	for _, p := range patterns {
 		if !regexp.MustCompile("(?m)" + p).MatchString(out) {
-			return fmt.Errorf("nothing like %q in: %s", p, tail(out))
+			return fmt.Errorf("no match for %q in: %s", p, tail(out))
 		}
 	}
 	return nil
@@ -123,9 +123,9 @@ func TestTools_Vtop(t *testing.T) {
 
 func toolMatrix(t *testing.T, name, jars string, tg target) {
 	res := newResults(name)
-	wanted := regexp.MustCompile("(?i)" + os.Getenv("VTOP_FEATURES"))
+	desired := regexp.MustCompile("(?i)" + os.Getenv("VTOP_FEATURES"))
 	for i, check := range allTools() {
-		if !wanted.MatchString(check.name) {
+		if !desired.MatchString(check.name) {
 			continue
 		}
 		t.Run(check.name, func(t *testing.T) {

@@ -28,7 +28,7 @@ import org.apache.kafka.common.errors.RebalanceInProgressException;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
-/** The program of Kafka's own Java client. The line protocol is in test/clients/doc.go. */
+/** The test program for Kafka's own Java client. The line protocol is in test/clients/doc.go. */
 public final class Program {
   private static final ObjectMapper JSON = new ObjectMapper();
   private static final Map<Integer, Stop> STOPS = new ConcurrentHashMap<>();
@@ -196,7 +196,7 @@ public final class Program {
         try {
           consumer.commitSync();
         } catch (RebalanceInProgressException | CommitFailedException e) {
-          // The rebalance under way gave the ranges to another member, which reads them again: nothing to mend.
+          // Harmless: a rebalance moved the ranges to another member, which reads the records again.
           write(JSON.createObjectNode().put("id", command.get("id").asInt()).put("warn", "commit: " + e));
         }
       }

@@ -1,10 +1,10 @@
-// The program of kafkajs, with its usual codec packages. The line protocol is in test/clients/doc.go.
+// The test program for kafkajs, with its usual codec packages. The line protocol is in test/clients/doc.go.
 'use strict'
 
 const readline = require('readline')
 const { createRequire } = require('module')
 
-// The packages are installed outside the tree; the driver names where.
+// The packages are installed outside the repository. The driver passes their location.
 const need = createRequire(process.env.VTOP_NODE_MODULES + '/')
 const { Kafka, CompressionTypes, CompressionCodecs, logLevel } = need('kafkajs')
 const lz4 = need('lz4js')
@@ -29,7 +29,7 @@ const sleep = ms => new Promise(resolve => setTimeout(resolve, ms))
 const brokers = process.argv[2].split(',')
 
 function open(id) {
-  // The default is five tries, the last of them ten seconds after the first: what a node takes to come back on a busy machine.
+  // The default of five retries ends after ten seconds, and a node may need that long to return on a busy machine.
   return new Kafka({
     brokers, clientId: 'kafkajs-program', logLevel: logLevel.WARN, retry: { retries: 30, maxRetryTime: 2000 },
     logCreator: () => ({ log }) => write({ id, warn: `${log.message} ${log.error || ''}` }),
@@ -69,8 +69,8 @@ async function produce(command, stop) {
   return acked
 }
 
-// run consumes until stop or count; a crash that kafkajs does not restart from by itself is an error of the application.
-// on is called with the consumer before it runs, each with what was read.
+// run consumes until stop or count. A crash from which kafkajs does not restart counts as an application error.
+// `on` is called with the consumer before it runs, and `each` with the records read.
 async function run(command, stop, config, { on, each }) {
   const consumer = open(command.id).consumer(config)
   let n = 0
@@ -99,8 +99,8 @@ async function run(command, stop, config, { on, each }) {
   await consumer.disconnect()
 }
 
-// consume needs a group, since kafkajs has no other way. It commits nothing, and keeps its positions itself: whenever a leader changes
-// kafkajs joins its group anew, and would go back to what is committed.
+// consume uses a group, because kafkajs requires one. It commits nothing and tracks its own positions, because
+// kafkajs rejoins the group after every leader change and would restart from the committed offsets.
 function consume(command, stop) {
   const next = {}
   const on = consumer => consumer.on(consumer.events.GROUP_JOIN, ({ payload }) => {
@@ -117,7 +117,7 @@ function consume(command, stop) {
   return run(command, stop, { groupId: `kafkajs-${process.pid}-${command.id}`, maxWaitTimeInMs: 500 }, { on, each })
 }
 
-// group commits each batch as eachBatch is given to: a commit that comes in the middle of a rebalance makes it join again.
+// group commits every batch in eachBatch. A commit during a rebalance makes kafkajs rejoin.
 function group(command, stop) {
   if (command.protocol === 'consumer') throw new Unsupported('it speaks the classic protocol only')
   if (command.instance) throw new Unsupported('it has no static members')

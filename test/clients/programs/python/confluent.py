@@ -1,4 +1,4 @@
-"""The program of confluent-kafka (librdkafka, as its wheel brings it)."""
+"""The test program for confluent-kafka (librdkafka, as its wheel brings it)."""
 
 import confluent_kafka
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
@@ -18,7 +18,7 @@ class Client:
             future.result()
 
     def produce(self, command, stop, out):
-        # error_cb tells of broken connections for information; what fails reaches delivered or raises.
+        # error_cb only reports broken connections. Real failures reach delivered or raise an exception.
         producer = Producer({
             "bootstrap.servers": self.seeds, "acks": "all", "compression.type": command.get("codec") or "none",
             "enable.idempotence": command.get("idempotent", False), "linger.ms": 5, "error_cb": out.warn,
@@ -75,7 +75,7 @@ class Client:
         try:
             consumer.commit(asynchronous=False)
         except KafkaException as e:
-            # The rebalance under way gave the ranges to another member, which reads them again: nothing to mend.
+            # Harmless: a rebalance moved the ranges to another member, which reads the records again.
             if e.args[0].code() not in (KafkaError.REBALANCE_IN_PROGRESS, KafkaError.ILLEGAL_GENERATION, KafkaError._NO_OFFSET,
                                         KafkaError.STALE_MEMBER_EPOCH):
                 raise

@@ -1,4 +1,4 @@
-"""The program of kafka-python."""
+"""The test program for kafka-python."""
 
 import kafka
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
@@ -50,13 +50,13 @@ class Client:
             try:
                 consumer.commit()
             except (CommitFailedError, RebalanceInProgressError) as e:
-                # The rebalance under way gave the ranges to another member, which reads them again: nothing to mend.
+                # Harmless: a rebalance moved the ranges to another member, which reads the records again.
                 out.warn("commit: %r" % e)
         consumer.close(autocommit=False)
 
     @staticmethod
     def _poll(consumer, out):
-        # kafka-python 3.0 loses an assignment that comes at the very moment at which a poll's time is over: let that be seldom.
+        # kafka-python 3.0 loses an assignment that arrives just as a poll times out. Long polls make that rare.
         records = [(m.partition, m.offset, m.value) for batch in consumer.poll(timeout_ms=2000).values() for m in batch]
         out.records(records)
         return len(records)

@@ -7,11 +7,11 @@ import time
 
 
 class Unsupported(Exception):
-    """The library doesn't have what was asked."""
+    """The library does not support the operation."""
 
 
 class Stop:
-    """The driver's word to end an operation in order."""
+    """The driver's request to stop an operation gracefully."""
 
     def __init__(self):
         self._event = threading.Event()
@@ -27,7 +27,7 @@ class Stop:
 
 
 class Out:
-    """Where an operation reports what reaches the application."""
+    """Reports the records and warnings of an operation."""
 
     _lock = threading.Lock()
 
@@ -68,7 +68,7 @@ def _run(client, command, stop):
         out.write(done=True, acked=acked or 0)
     except Unsupported as e:
         out.write(done=True, unsupported=str(e))
-    except BaseException as e:  # whatever reaches the application is the answer
+    except BaseException as e:  # report any error that reaches the application
         out.write(done=True, error="%s: %s" % (type(e).__name__, e))
 
 

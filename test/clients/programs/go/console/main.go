@@ -1,4 +1,4 @@
-// Console is the program of Kafka's own command-line tools: kafka-topics, kafka-console-producer and
+// Console is the test program for Kafka's command-line tools: kafka-topics, kafka-console-producer and
 // kafka-console-consumer. VTOP_KAFKA_JARS names the directory of their jars.
 package main
 
@@ -50,7 +50,7 @@ func (c console) produce(cmd program.Command) []string {
 	if codec == "" {
 		codec = "none"
 	}
-	// The tool's own default is three retries, 100 ms apart: of the producer's default only that is put back.
+	// The tool defaults to three retries, 100 ms apart. Restore the Java producer's default for this one setting.
 	return c.java("org.apache.kafka.tools.ConsoleProducer", "--topic", cmd.Topic, "--compression-codec", codec,
 		"--message-send-max-retries", "2147483647",
 		"--command-property", "acks=all", "--command-property", "linger.ms=5",
@@ -90,9 +90,8 @@ func parse(line string) (program.Record, bool) {
 	return program.Read(int32(r), offset, []byte(f[2])), err1 == nil && err2 == nil
 }
 
-// failed takes an error that the tools log for a failure; the client's own warnings of a broken connection are none,
-// and it is none that a consumer which ends tells a coordinator so that is none any more: it doesn't ask for the new
-// one.
+// failed reports whether a log line is a failure. Errors are, but warnings about broken connections are not. Nor is a
+// LeaveGroup request that reached a former coordinator, because a closing consumer does not look up the new one.
 func failed(line string) bool {
 	leaves := strings.Contains(line, "LeaveGroup request") && strings.Contains(line, "not the correct coordinator")
 	return strings.Contains(line, "] ERROR ") && !leaves

@@ -1,4 +1,4 @@
-// Franz is the program of franz-go (github.com/twmb/franz-go).
+// Franz is the test program for franz-go (github.com/twmb/franz-go).
 package main
 
 import (

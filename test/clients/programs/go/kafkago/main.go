@@ -1,4 +1,4 @@
-// Kafkago is the program of kafka-go (github.com/segmentio/kafka-go).
+// Kafkago is the test program for kafka-go (github.com/segmentio/kafka-go).
 package main
 
 import (
@@ -132,8 +132,7 @@ func (c client) Group(ctx context.Context, cmd program.Command, out *program.Out
 	cfg := c.reader(cmd.Topic)
 	cfg.GroupID, cfg.StartOffset = cmd.Group, kafka.FirstOffset
 	cfg.SessionTimeout, cfg.HeartbeatInterval = 6*time.Second, time.Second
-	// A synchronous commit is tried again on the connection to the coordinator that died, and its error given to the
-	// caller.
+	// Commit periodically. A synchronous commit retries on the connection to the dead coordinator, and then fails.
 	cfg.CommitInterval = 100 * time.Millisecond
 	cfg.ErrorLogger = kafka.LoggerFunc(func(format string, args ...any) { out.Warn(format, args...) })
 	r := kafka.NewReader(cfg)

@@ -1,5 +1,5 @@
-// Kcat is the program of kcat (Debian's, on librdkafka). With VTOP_LIBRDKAFKA naming a directory that holds another
-// librdkafka.so.1, kcat runs on that one.
+// Kcat is the test program for Debian's kcat. If VTOP_LIBRDKAFKA names a directory with another librdkafka.so.1, kcat
+// uses that library.
 package main
 
 import (
@@ -31,7 +31,7 @@ func main() {
 	})
 }
 
-// version is that of kcat and of the library that it runs on.
+// version returns the versions of kcat and its librdkafka.
 func version() string {
 	out, _ := exec.Command("kcat", "-V").CombinedOutput()
 	m := regexp.MustCompile(`Version (\S+) .*librdkafka (\S+) `).FindSubmatch(out)
@@ -43,7 +43,7 @@ func version() string {
 
 func (k kcat) line(args ...string) []string { return append([]string{"kcat", "-b", k.seeds}, args...) }
 
-// create produces nothing: kcat has no admin requests, and a topic is made when a producer first asks for it.
+// create starts a producer without records. kcat has no admin requests, so it relies on automatic topic creation.
 func (k kcat) create(cmd program.Command) []string {
 	return []string{"sh", "-c", `echo first | exec "$@"`, "kcat", "kcat", "-b", k.seeds, "-P", "-t", cmd.Topic}
 }
@@ -91,6 +91,6 @@ func parse(line string) (program.Record, bool) {
 	return program.Read(int32(r), offset, []byte(f[2])), err1 == nil && err2 == nil
 }
 
-// failed knows kcat's lines: those that begin with %ERROR or % ERROR tell of broken connections, which librdkafka mends
-// by itself, as its documentation says; what kcat gives up for is in its exit code.
+// failed reports whether a line of kcat is a failure. Lines that begin with %ERROR or % ERROR report broken
+// connections, from which librdkafka recovers by itself. Fatal errors appear in the exit code.
 func failed(line string) bool { return strings.Contains(line, "Delivery failed") }

@@ -1,5 +1,5 @@
-// Package lines makes a program of the line protocol from command-line tools: values go into the standard input of a
-// producer, and records come as lines from the standard output of a consumer.
+// Package lines adapts command-line tools to the line protocol. It writes values to a producer's standard input, and
+// reads records from a consumer's standard output.
 package lines
 
 import (
@@ -15,17 +15,17 @@ import (
 	"github.com/vtop-log/vtop/test/clients/programs/go/program"
 )
 
-// Tool is a command-line client. The first four give a command line.
+// Tool is a command-line client. Its first four fields return a command line.
 type Tool struct {
 	CreateLine, ProduceLine, ConsumeLine func(cmd program.Command) []string
 	GroupLine                            func(cmd program.Command) ([]string, error)
 	// Parse reads a line of a consumer.
 	Parse func(line string) (program.Record, bool)
-	// Failed tells a line of standard error that says that something failed from one that only informs.
+	// Failed reports whether a line of standard error is a failure rather than information.
 	Failed func(line string) bool
 }
 
-// CreateTopic takes the exit code for the answer.
+// CreateTopic runs the tool and checks its exit code.
 func (t Tool) CreateTopic(_ context.Context, cmd program.Command) error {
 	line := t.CreateLine(cmd)
 	if out, err := exec.Command(line[0], line[1:]...).CombinedOutput(); err != nil {
@@ -34,7 +34,7 @@ func (t Tool) CreateTopic(_ context.Context, cmd program.Command) error {
 	return nil
 }
 
-// Produce takes the records for acknowledged if the tool ended well and called none failed.
+// Produce counts the records as acknowledged if the tool exits successfully and reports no failure.
 func (t Tool) Produce(ctx context.Context, cmd program.Command, out *program.Out) (int, error) {
 	p, err := t.start(t.ProduceLine(cmd), out)
 	if err != nil {
@@ -73,7 +73,7 @@ func (t Tool) read(ctx context.Context, line []string, count int, out *program.O
 	if err != nil {
 		return err
 	}
-	// SIGTERM is how one asks these tools to commit, leave and end.
+	// SIGTERM makes these tools commit, leave the group and exit.
 	stop := context.AfterFunc(ctx, p.term)
 	defer stop()
 	n := 0
@@ -101,7 +101,7 @@ type process struct {
 
 func (t Tool) start(line []string, out *program.Out) (*process, error) {
 	p := &process{cmd: exec.Command(line[0], line[1:]...)}
-	// What kills this program kills the tool too.
+	// Kill the tool when this program dies.
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	var err error
 	if p.in, err = p.cmd.StdinPipe(); err != nil {
@@ -133,7 +133,7 @@ func (t Tool) start(line []string, out *program.Out) (*process, error) {
 
 func (p *process) term() { _ = p.cmd.Process.Signal(syscall.SIGTERM) }
 
-// wait waits for the end of the tool; asked means that it was told to end, whatever code it gives then.
+// wait waits for the tool to exit. If it was asked to stop, any exit code is accepted.
 func (p *process) wait(asked bool) error {
 	p.done.Wait()
 	err := p.cmd.Wait()

@@ -61,7 +61,7 @@ type Unsupported string
 
 func (u Unsupported) Error() string { return string(u) }
 
-// Out is where an operation reports what reaches the application.
+// Out reports the records and warnings of an operation.
 type Out struct {
 	id int
 	w  *writer
@@ -74,13 +74,13 @@ func (o *Out) Records(r ...Record) {
 	}
 }
 
-// Warn reports what a library tells for information only.
+// Warn reports an informational message of the library.
 func (o *Out) Warn(format string, args ...any) {
 	o.w.write(event{ID: o.id, Warn: fmt.Sprintf(format, args...)})
 }
 
-// Client is one library. Produce, Consume and Group run until their work is done or ctx ends, which is the driver's
-// word to end in order: flush, commit, leave.
+// Client wraps one library. Produce, Consume and Group run until they are done or ctx ends. When ctx ends, they stop
+// gracefully: flush, commit, leave.
 type Client interface {
 	CreateTopic(ctx context.Context, cmd Command) error
 	Produce(ctx context.Context, cmd Command, out *Out) (acked int, err error)
@@ -114,7 +114,7 @@ func Main(hello Hello, open func(seeds []string) Client) {
 	for lines.Scan() {
 		var cmd Command
 		if err := json.Unmarshal(lines.Bytes(), &cmd); err != nil {
-			fmt.Fprintf(os.Stderr, "a line that is no command: %v\n", err)
+			fmt.Fprintf(os.Stderr, "invalid command: %v\n", err)
 			os.Exit(2)
 		}
 		if cmd.Op == "stop" {
@@ -161,8 +161,8 @@ func run(ctx context.Context, client Client, cmd Command, w *writer) {
 // Value is the value of record id.
 func Value(id int) []byte { return fmt.Appendf(nil, "%08d-%s", id, strings.Repeat("vtop", 16)) }
 
-// Values calls send for every record of a produce command, at its pace, until its count is reached or ctx ends, and
-// returns how many it called for.
+// Values calls send for every record of a produce command, at the command's rate, until its count is reached or ctx
+// ends. It returns the number of calls.
 func Values(ctx context.Context, cmd Command, send func(value []byte)) int {
 	started := time.Now()
 	for n := 0; ; n++ {

@@ -1,4 +1,4 @@
-// Sarama is the program of sarama (github.com/IBM/sarama).
+// Sarama is the test program for sarama (github.com/IBM/sarama).
 package main
 
 import (
@@ -102,7 +102,7 @@ func (c client) Consume(ctx context.Context, cmd program.Command, out *program.O
 			return err
 		}
 		wg.Go(func() { follow(ctx, r, pc, messages, ended) })
-		// sarama's default is to log these errors; it goes on by itself. Closed messages are the end.
+		// By default sarama only logs these errors and retries. It gives up by closing the message channel.
 		wg.Go(func() {
 			for err := range pc.Errors() {
 				out.Warn("%v", err)
@@ -122,7 +122,7 @@ func (c client) Consume(ctx context.Context, cmd program.Command, out *program.O
 	return nil
 }
 
-// follow hands on what pc reads until ctx ends, closes pc, and drains it, as sarama asks.
+// follow forwards the messages of pc until ctx ends. It then closes and drains pc, as sarama requires.
 func follow(ctx context.Context, r int32, pc sarama.PartitionConsumer, messages chan<- *sarama.ConsumerMessage,
 	ended chan<- int32) {
 	stop := context.AfterFunc(ctx, pc.AsyncClose)
@@ -145,7 +145,7 @@ func (c client) Group(ctx context.Context, cmd program.Command, out *program.Out
 	}
 	cfg := config()
 	cfg.Consumer.Offsets.Initial = sarama.OffsetOldest
-	// what a Commit did not get through is not tried again by it
+	// Commit does not retry, so auto-commit has to.
 	cfg.Consumer.Offsets.AutoCommit.Interval = 100 * time.Millisecond
 	cfg.Consumer.Group.Session.Timeout = 6 * time.Second
 	cfg.Consumer.Group.Heartbeat.Interval = time.Second
@@ -177,7 +177,7 @@ type handler struct{ out *program.Out }
 func (handler) Setup(sarama.ConsumerGroupSession) error   { return nil }
 func (handler) Cleanup(sarama.ConsumerGroupSession) error { return nil }
 
-// ConsumeClaim commits once for all that has come meanwhile.
+// ConsumeClaim commits once for all messages that have arrived together.
 func (h handler) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
 	for {
 		select {
