@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// balanceRanges and balanceBytes are what three nodes hold when two more join.
+	// balanceRanges and balanceBytes are the data on three nodes when two more join.
 	balanceRanges = 200
 	balanceBytes  = 2 << 30
 	// balanceShare is how far a node may be from an equal share of the bytes.
@@ -22,8 +22,8 @@ const (
 	balanceLimit = 20 * time.Minute
 )
 
-// BenchmarkBalance lets two nodes join three that hold 200 ranges and 2 GB, and prints how long it takes until each has
-// its share, how far the shares differ, and the latency of a synchronous client before and meanwhile.
+// BenchmarkBalance adds two nodes to three that hold 200 ranges and 2 GB. It prints the time until each node has its
+// share, how much the shares differ, and the latency of a synchronous client before and during balancing.
 func BenchmarkBalance(b *testing.B) {
 	for range b.N {
 		balance(b)
@@ -74,7 +74,7 @@ func balance(b *testing.B) {
 	b.ReportMetric(ratio, "p99-ratio")
 }
 
-// balanced asks once a second whether all five nodes have their share and nothing moves any more.
+// balanced checks, once per second, whether all five nodes have their share and no replica is moving.
 func balanced(b *testing.B, c *harness.Cluster, joined time.Time, asked *time.Time,
 	status *adminapi.BalanceStatus) bool {
 	b.Helper()

@@ -20,9 +20,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The bare quorum is what three processes on this machine can do at best: a leader hands 1 KiB on to two followers, all
-// three write it into a file that was written before and sync it, and the second of the three syncs answers the client.
-// There is no protocol, no check, no second record in flight and nobody else: what vtop takes beyond it is vtop's.
+// The bare quorum is the best latency that three processes can reach on this machine. A leader forwards 1 KiB to two
+// followers, all three write and sync it to a prewritten file, and the client gets its response after the second
+// sync. It has no protocol, checks, pipelining or other clients, so any additional latency is vtop's overhead.
 
 const (
 	bareEnv    = "VTOP_BARE_QUORUM"
@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 	if role := os.Getenv(bareEnv); role != "" {
 		err := bareProcess(role)
 		if errors.Is(err, io.EOF) {
-			os.Exit(0) // the client has seen enough
+			os.Exit(0) // the client has finished
 		}
 		fmt.Fprintln(os.Stderr, "bare quorum:", err)
 		os.Exit(1)
@@ -42,7 +42,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// bareQuorum times one record after the other through the bare quorum.
+// bareQuorum measures the latency of sequential records through the bare quorum.
 func bareQuorum(b *testing.B) (p50, p99 time.Duration) {
 	b.Helper()
 	dir := b.TempDir()
@@ -67,7 +67,7 @@ func bareQuorum(b *testing.B) (p50, p99 time.Duration) {
 	return quantiles(times)
 }
 
-// bareStart starts one process, which ends when its standard input does, and returns its address.
+// bareStart starts one process and returns its address. The process exits when its standard input closes.
 func bareStart(b *testing.B, dir, name, followers string) string {
 	b.Helper()
 	cmd := exec.Command(os.Args[0])
@@ -91,7 +91,7 @@ func bareStart(b *testing.B, dir, name, followers string) string {
 	return strings.TrimSpace(line)
 }
 
-// bareProcess is one of the three.
+// bareProcess runs the leader or a follower.
 func bareProcess(role string) error {
 	path, followers, _ := strings.Cut(role, " ")
 	f, err := os.Create(path)
@@ -142,7 +142,7 @@ func bareFollow(conn net.Conn, f *os.File) error {
 	}
 }
 
-// bareAck is one of the three syncs.
+// bareAck reports one completed sync.
 type bareAck struct {
 	who int
 	seq uint64
@@ -192,7 +192,7 @@ func bareLead(l net.Listener, f *os.File, followers []string) error {
 		}
 		select {
 		case own <- seq:
-		default: // still at the one before: the followers decide
+		default: // still syncing the previous record, so the followers form the majority
 		}
 		for sorted := slices.Sorted(slices.Values(ends)); sorted[1] < seq; sorted = slices.Sorted(slices.Values(ends)) {
 			ack := <-acks

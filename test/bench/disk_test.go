@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// diskFigures are what the disk under the data does by itself.
+// diskFigures are the raw performance of the data disk.
 type diskFigures struct {
 	p50, p99   time.Duration // 4 KiB and fdatasync into a file that was written before
 	sequential float64       // MB/s of 1 MiB writes into such a file, one fdatasync at the end
@@ -25,7 +25,7 @@ func (d diskFigures) String() string {
 		d.p50.Seconds()*1e3, d.p99.Seconds()*1e3, d.sequential)
 }
 
-// measureDisk writes beside where the nodes have their data.
+// measureDisk measures the disk that holds the nodes' data.
 func measureDisk(tb testing.TB) diskFigures {
 	tb.Helper()
 	const size, block, syncs = 256 << 20, 4 << 10, 2000

@@ -1,3 +1,3 @@
-// Package bench holds the benchmarks that run real vtopd processes: make bench. They print what they measured beside
-// what the machine's disk and the client alone can do, in the same run; figures mean something only as ratios.
+// Package bench contains the benchmarks that run real vtopd processes (make bench). Each also measures the disk or
+// the client alone in the same run, because the figures are meaningful only as ratios.
 package bench

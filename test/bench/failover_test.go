@@ -11,9 +11,9 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// BenchmarkFailover kills the holder of a range twenty times, where it is not the Raft leader and where it is, and
-// prints the time from kill -9 to the next acknowledged record. The nodes' settings are the shipped ones; the client
-// looks for a new leader as often as it may, and in a shorter run as often as it does by default.
+// BenchmarkFailover kills the holder of a range twenty times, with and without it being the Raft leader. It prints
+// the time from kill -9 to the next acknowledged record. The nodes use default settings. The client refreshes its
+// metadata as often as possible; a shorter run uses the client's defaults.
 func BenchmarkFailover(b *testing.B) {
 	for _, c := range []struct {
 		name   string
@@ -57,7 +57,7 @@ func failovers(b *testing.B, onLeader, plain bool, kills int) []time.Duration {
 	ledger.WaitMore(100, 30*time.Second)
 	var times []time.Duration
 	for range kills {
-		victim, before := c.HolderBeside("ledger", onLeader)
+		victim, before := c.PlaceHolder("ledger", onLeader)
 		ledger.WaitMore(50, 30*time.Second)
 		killed := time.Now()
 		victim.Kill()
@@ -72,8 +72,8 @@ func failovers(b *testing.B, onLeader, plain bool, kills int) []time.Duration {
 	return times
 }
 
-// firstUnder gives the time of the first acknowledgement of a record of a later epoch than old: one that was on its
-// way when the holder died doesn't count.
+// firstUnder returns the time of the first acknowledgement in an epoch after old. It ignores acknowledgements that
+// were in flight when the holder died.
 func firstUnder(b *testing.B, c *harness.Cluster, ledger *harness.Ledger, old, now int32) time.Time {
 	b.Helper()
 	if now <= old {

@@ -22,15 +22,15 @@ import (
 )
 
 const (
-	// repairBytes is what is copied, by a repair and plainly.
+	// repairBytes is the amount of data for both the repair and the plain copy.
 	repairBytes = 512 << 20
 	// clientTime is how long a client is measured without a repair.
 	clientTime = 4 * time.Second
 )
 
-// BenchmarkRepair prints what a repair of an idle cluster moves in a second, with and without TLS, beside what the disk
-// writes and what a plain copy of a file over loopback TCP reaches in the same run; and the latency of a synchronous
-// client without and during a repair at the default budget.
+// BenchmarkRepair prints the repair throughput of an idle cluster, with and without TLS. For comparison, it measures
+// the disk and a plain file copy over loopback TCP. It also prints the latency of a synchronous client with and
+// without a repair at the default budget.
 func BenchmarkRepair(b *testing.B) {
 	for range b.N {
 		for _, secure := range []bool{false, true} {
@@ -40,7 +40,7 @@ func BenchmarkRepair(b *testing.B) {
 	}
 }
 
-// loaded starts three nodes with a topic that has so many bytes sealed, and a spare node.
+// loaded starts three nodes with repairBytes of sealed data, and a spare node.
 func loaded(b *testing.B, secure bool) (c *harness.Cluster, spare *harness.Node) {
 	b.Helper()
 	c = harness.Start(b, harness.Options{Nodes: 3, TLS: secure})
@@ -110,7 +110,7 @@ func repairRate(b *testing.B, secure bool) {
 	}
 }
 
-// stepTime is when the node's repair took a step, by its log.
+// stepTime returns when the node logged a repair step.
 func stepTime(b *testing.B, n *harness.Node, step string) time.Time {
 	b.Helper()
 	for line := range strings.Lines(n.Log()) {
@@ -206,7 +206,7 @@ func sendFiles(ln net.Listener, files []string, id *tlsid.Identity) error {
 	return nil
 }
 
-// repairLatency measures a synchronous client for a while, and again until a repair beside it has ended.
+// repairLatency measures a synchronous client without a repair, and then during one.
 func repairLatency(b *testing.B) {
 	b.Helper()
 	c, spare := loaded(b, false)
@@ -220,8 +220,8 @@ func repairLatency(b *testing.B) {
 	}
 	took := job.UpdatedAt.Sub(job.CreatedAt)
 	after50, after99 := clientLatency(b, c, nil)
-	fmt.Printf("client beside a repair at the default budget (%.0f MB in %s, %.0f MB/s): p50 %.2f ms, p99 %.2f ms; "+
-		"without: p50 %.2f/%.2f ms, p99 %.2f/%.2f ms (before/after); ratio of p99 %.1f (aim 2)\n",
+	fmt.Printf("client during a repair at the default budget (%.0f MB in %s, %.0f MB/s): p50 %.2f ms, p99 "+
+		"%.2f ms; without: p50 %.2f/%.2f ms, p99 %.2f/%.2f ms (before/after); ratio of p99 %.1f (aim 2)\n",
 		float64(job.Bytes)/1e6, took.Round(time.Millisecond), float64(job.Bytes)/1e6/took.Seconds(), millis(during50),
 		millis(during99),
 		millis(before50), millis(after50), millis(before99), millis(after99), during99.Seconds()/max(before99, after99).
@@ -231,7 +231,7 @@ func repairLatency(b *testing.B) {
 
 func millis(d time.Duration) float64 { return d.Seconds() * 1e3 }
 
-// clientLatency writes one record after the other for as long as more says; nil means clientTime.
+// clientLatency writes one record at a time while more returns true, or for clientTime if more is nil.
 func clientLatency(b *testing.B, c *harness.Cluster, more func() bool) (p50, p99 time.Duration) {
 	b.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(c.Bootstrap()...), kgo.DefaultProduceTopic("sync"),

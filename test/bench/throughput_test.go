@@ -26,17 +26,17 @@ import (
 
 const (
 	ranges = 3
-	// rounds in which vtop and kfake take turns, so that what else the machine does hits both; the median counts.
+	// rounds is how often vtop and kfake alternate, so that background load affects both. The median is reported.
 	rounds      = 3
 	produceTime = 4 * time.Second
 	syncTime    = 4 * time.Second
-	// kfakeBytes bounds what kfake is given: it keeps everything in memory.
+	// kfakeBytes limits the data written to kfake, which keeps all of it in memory.
 	kfakeBytes = 512 << 20
 )
 
 var sizes = []int{100, 1 << 10, 16 << 10}
 
-// rate is what a client reached.
+// rate is the throughput of a client.
 type rate struct {
 	records, mb float64
 	gap         time.Duration // the longest time without an acknowledgement
@@ -51,10 +51,10 @@ func median(of []rate) rate {
 	return of[len(of)/2]
 }
 
-// BenchmarkThroughput prints the figures of three nodes on loopback, every acknowledgement fsynced on a majority:
-// pipelined production by record size, consumption, memory; beside them the
-// disk by itself and the same client against kfake, an in-memory Kafka without a disk. VTOP_PROFILE names a directory
-// for CPU profiles of the nodes under load.
+// BenchmarkThroughput measures three nodes on loopback, with every acknowledged record fsynced on a majority. It
+// prints produce throughput by record size, consume throughput and memory use. For comparison, it measures the disk
+// alone and the same client against kfake, an in-memory Kafka. VTOP_PROFILE names a directory for CPU profiles of the
+// nodes.
 func BenchmarkThroughput(b *testing.B) {
 	for range b.N {
 		throughput(b)
@@ -112,7 +112,7 @@ func aim(applies bool, text string) string {
 	return ""
 }
 
-// makeTopic makes a topic and writes a record to each range, so that what is timed next finds its leaders.
+// makeTopic creates a topic and writes a record to each range, so that all leaders are ready for the measurement.
 func makeTopic(b testing.TB, seeds []string, topic string, ranges int32) {
 	b.Helper()
 	client, err := kgo.NewClient(append(harness.ClientOptions(seeds), kgo.DefaultProduceTopic(topic),
@@ -176,8 +176,8 @@ func produce(b *testing.B, seeds []string, topic string, size int, maxBytes int6
 	return rate{n / took, n * float64(size) / 1e6 / took, time.Duration(gap.Load())}
 }
 
-// BenchmarkSynchronous prints the latency of one producer that waits for each acknowledgement; beside it the disk's own
-// fdatasync, the bare quorum, and the same client against kfake.
+// BenchmarkSynchronous prints the latency of one producer that waits for each acknowledgement. For comparison, it
+// measures fdatasync, the bare quorum, and the same client against kfake.
 func BenchmarkSynchronous(b *testing.B) {
 	for range b.N {
 		latency(b)
@@ -263,7 +263,7 @@ func consume(b *testing.B, seeds []string, topic string) rate {
 			b.Fatalf("read %d of %d records: %v", got, want, ctx.Err())
 		}
 		if started.IsZero() {
-			started = time.Now() // what came with the first answer isn't counted
+			started = time.Now() // the first response is not counted
 			got += int64(fetches.NumRecords())
 			want, got = want-got, 0
 			continue
@@ -282,7 +282,7 @@ func rss(out io.Writer, c *harness.Cluster, when string) {
 	fmt.Fprintln(out, " (aim 150)")
 }
 
-// profile takes a CPU profile of every node while the load runs, if VTOP_PROFILE says where to.
+// profile takes a CPU profile of every node under load, if VTOP_PROFILE names a directory.
 func profile(b *testing.B, c *harness.Cluster, name string) (wait func()) {
 	dir := os.Getenv("VTOP_PROFILE")
 	if dir == "" {

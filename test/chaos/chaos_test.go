@@ -17,13 +17,15 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// defaultSeed is that of the short set, as it runs before every change lands.
+// defaultSeed is the seed of the short run that CI does for every change.
 const defaultSeed = 20_241
 
-// TestChaos injects every fault once, in the order of VTOP_CHAOS_SEED, into each of VTOP_CHAOS_RUNS clusters under
-// load, each with the next seed; with VTOP_CHAOS_MINUTES into one cluster after the other until so much time has
-// passed. VTOP_CHAOS_FAULTS names the only faults to inject, with commas between them. Without names, faults that are
-// injected alone are left out of even seeds.
+// TestChaos injects every fault once into a cluster under load. These variables configure it:
+//   - VTOP_CHAOS_SEED decides the order of the faults. Each further cluster uses the next seed.
+//   - VTOP_CHAOS_RUNS is the number of clusters.
+//   - VTOP_CHAOS_MINUTES starts one cluster after another for that long.
+//   - VTOP_CHAOS_FAULTS is a comma-separated list of the faults to inject. Without it, even seeds skip the faults
+//     that are always injected alone.
 func TestChaos(t *testing.T) {
 	first, runs, minutes := number(t, "VTOP_CHAOS_SEED", defaultSeed), number(t, "VTOP_CHAOS_RUNS", 1),
 		number(t, "VTOP_CHAOS_MINUTES", 0)
@@ -62,7 +64,7 @@ func number(t *testing.T, name string, otherwise uint64) uint64 {
 	return v
 }
 
-// run is one cluster: all rounds of a seed.
+// run executes all rounds of a seed on one cluster.
 func run(t *testing.T, seed uint64, faults []fault, rep *report) {
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -101,15 +103,15 @@ func run(t *testing.T, seed uint64, faults []fault, rep *report) {
 	if err != nil {
 		t.Error(err)
 	}
-	t.Logf("goroutines and open files, idle: before %v, after %v; %d processes ended by their disk watchdog beside "+
-		"those that were meant to", before, after, w.stalls)
+	t.Logf("idle goroutines and open files: before %v, after %v; the disk watchdog ended %d processes unplanned", before,
+		after, w.stalls)
 }
 
-// round injects its faults, lets everything heal, and checks.
+// round injects the faults of a round, waits for recovery, and runs the checks.
 func (w *world) round(r round) {
 	began := time.Now()
-	w.stoodBefore = harness.StoodStill()
-	if err := w.load.more(10, calm); err != nil {
+	w.stalledBefore = harness.Stalled()
+	if err := w.load.more(10, waitLimit); err != nil {
 		w.t.Fatalf("round %d (%s): before the first fault: %v", r.number, r, err)
 	}
 	admins := w.startChurn(r)
@@ -117,7 +119,7 @@ func (w *world) round(r round) {
 	healed := time.Now()
 	var err error
 	if w.taken() == nil { // after a fault that failed, records may never be accepted again
-		err = w.load.more(20, calm)
+		err = w.load.more(20, waitLimit)
 	}
 	if err != nil {
 		err = fmt.Errorf("unavailable after the last fault: %w", err)
@@ -138,8 +140,9 @@ func (w *world) round(r round) {
 	}
 	w.t.Logf("round %d (%s): faults for %s, served %s later, checked in %s; %s; %s", r.number, r, short(healed.Sub(began)),
 		short(served.Sub(healed)), short(time.Since(served)), strings.Join(checks, ", "), admins)
-	if still := w.stoodStill(); still > 0 {
-		w.t.Logf("round %d: the machine, or this process, stood still for %s in all; limits were longer by as much", r.number,
+	if still := w.stallTime(); still > 0 {
+		w.t.Logf("round %d: the machine or this process stalled for %s in total; timeouts were extended by that much",
+			r.number,
 			short(still))
 	}
 	if err != nil {
@@ -147,8 +150,7 @@ func (w *world) round(r round) {
 	}
 }
 
-// inject injects all faults of a round, overlapping one another, and returns those that took place once they are
-// healed.
+// inject injects the faults of a round so that they overlap. After they have ended, it returns those that took place.
 func (w *world) inject(r round) []*injection {
 	var wg sync.WaitGroup
 	var mu sync.Mutex

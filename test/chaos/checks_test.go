@@ -12,17 +12,17 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// decide bounds the search for an order of one range's operations, which takes less than a second.
+// decide is the timeout of the linearizability check of one range, which normally takes less than a second.
 const decide = 10 * time.Minute
 
-// check makes all checks while there is no fault and no producer writes.
+// check runs all checks. No fault may be active, and the producers must be paused.
 func (w *world) check(checks *[]string) error {
-	resume, err := w.load.pause(calm)
+	resume, err := w.load.pause(waitLimit)
 	if err != nil {
 		return fmt.Errorf("unavailable: %w", err)
 	}
 	defer resume()
-	leases, err := w.whole()
+	leases, err := w.healthy()
 	if err != nil {
 		return err
 	}
@@ -40,20 +40,20 @@ func (w *world) check(checks *[]string) error {
 	return errors.Join(append(errs, harness.Joined(breaches))...)
 }
 
-// whole waits until every range is served by three voters that have everything, and nothing is under way.
-func (w *world) whole() (map[string][]harness.Lease, error) {
+// healthy waits until every range is served by three up-to-date voters and no repair is running.
+func (w *world) healthy() (map[string][]harness.Lease, error) {
 	out := map[string][]harness.Lease{}
-	err := harness.Within(calm, func() error {
+	err := harness.Within(waitLimit, func() error {
 		jobs, err := w.c.Repairs(false)
 		if err != nil || len(jobs) > 0 {
-			return fmt.Errorf("repairs under way: %+v (%v)", jobs, err)
+			return fmt.Errorf("running repairs: %+v (%v)", jobs, err)
 		}
 		for _, topic := range topics {
 			leases, err := w.c.Leases(topic)
 			if err != nil {
 				return err
 			}
-			if err := wholeLeases(leases); err != nil {
+			if err := healthyLeases(leases); err != nil {
 				return err
 			}
 			out[topic] = leases
@@ -61,13 +61,13 @@ func (w *world) whole() (map[string][]harness.Lease, error) {
 		return nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("not whole %s after the last fault: %w", calm, err)
+		return nil, fmt.Errorf("not healthy %s after the last fault: %w", waitLimit, err)
 	}
 	return out, nil
 }
 
-// wholeLeases wants three voters at least: a repair to one more node, in nobody's place, makes it four.
-func wholeLeases(leases []harness.Lease) error {
+// healthyLeases requires at least three up-to-date voters per range. A repair that replaces no replica adds a fourth.
+func healthyLeases(leases []harness.Lease) error {
 	if len(leases) == 0 {
 		return errors.New("no leases")
 	}
@@ -84,15 +84,15 @@ func wholeLeases(leases []harness.Lease) error {
 	return nil
 }
 
-// checkTopic reads a topic back: K1 to K5, and the histories of exact.
+// checkTopic reads a topic back and checks K1 to K5. For topic exact, it also checks linearizability.
 func (w *world) checkTopic(topic string, leases []harness.Lease, checks *[]string) error {
 	ends := map[int32]int64{}
 	for _, l := range leases {
 		ends[l.Range] = l.HighWatermark
 	}
 	read := harness.ReadAll(w.t, w.c.Bootstrap(), topic, ends)
-	// Retention goes on while it is read.
-	if err := harness.Within(calm, func() (err error) { leases, err = w.c.Leases(topic); return err }); err != nil {
+	// Retention may have moved the log starts during the read.
+	if err := harness.Within(waitLimit, func() (err error) { leases, err = w.c.Leases(topic); return err }); err != nil {
 		return err
 	}
 	acks := w.load.acks(topic)
@@ -100,14 +100,14 @@ func (w *world) checkTopic(topic string, leases []harness.Lease, checks *[]strin
 	if topic == plain {
 		hold = harness.CheckPlainLedger
 	}
-	errs := []error{hold(acks, read, leases...), w.samesOnDisk(leases)}
+	errs := []error{hold(acks, read, leases...), w.compareOnDisk(leases)}
 	stale := 0
 	if o := w.load.observers[topic]; o != nil {
 		grants, err := w.grants(topic, len(leases))
 		if err != nil {
 			return err
 		}
-		stale = o.ForgiveStarts(func(r int32, asked time.Time) bool { return justGranted(grants[r], asked, w.stoodStill()) })
+		stale = o.ForgiveStarts(func(r int32, asked time.Time) bool { return justGranted(grants[r], asked, w.stallTime()) })
 		errs = append(errs, harness.Joined(o.Check(read)))
 	}
 	*checks = append(*checks, fmt.Sprintf("%s K1-K5 %d acknowledged, %d stale starts", topic, len(acks), stale))
@@ -122,12 +122,12 @@ func (w *world) checkTopic(topic string, leases []harness.Lease, checks *[]strin
 	return errors.Join(errs...)
 }
 
-// samesOnDisk is K5. A segment may have been deleted by retention while it was read: then once more.
-func (w *world) samesOnDisk(leases []harness.Lease) error {
-	return harness.Within(calm, func() error { return w.c.CompareReplicas(leases) })
+// compareOnDisk checks K5. It retries, because retention may delete a segment during the comparison.
+func (w *world) compareOnDisk(leases []harness.Lease) error {
+	return harness.Within(waitLimit, func() error { return w.c.CompareReplicas(leases) })
 }
 
-// checkHistories looks for an order of all that the clients of exact did and saw since the last check.
+// checkHistories checks that the operations on topic exact since the last check are linearizable.
 func (w *world) checkHistories(read []harness.Read, checks *[]string) error {
 	grants, err := w.grants(exact, exactRanges)
 	if err != nil {
@@ -136,7 +136,7 @@ func (w *world) checkHistories(read []harness.Read, checks *[]string) error {
 	final := make([][]uint64, exactRanges)
 	for _, r := range read {
 		if r.Offset != int64(len(final[r.Range])) {
-			return fmt.Errorf("range %d: offset %d was read behind %d records", r.Range, r.Offset, len(final[r.Range]))
+			return fmt.Errorf("range %d: read offset %d after %d records", r.Range, r.Offset, len(final[r.Range]))
 		}
 		final[r.Range] = append(final[r.Range], r.ID)
 	}
@@ -153,11 +153,11 @@ func (w *world) checkHistories(read []harness.Read, checks *[]string) error {
 	return errors.Join(errs...)
 }
 
-// grants asks for the last leases of each range of a topic.
+// grants returns the recent leases of each range of a topic.
 func (w *world) grants(topic string, ranges int) ([][]grant, error) {
 	out := make([][]grant, ranges)
 	for r := range out {
-		err := harness.Within(calm, func() error {
+		err := harness.Within(waitLimit, func() error {
 			d, err := w.c.Running()[0].LeaseDetail(topic, int32(r))
 			if err != nil {
 				return err
@@ -175,11 +175,11 @@ func (w *world) grants(topic string, ranges int) ([][]grant, error) {
 	return out, nil
 }
 
-// stoodStill is for how long the machine stood still since the round began.
-func (w *world) stoodStill() time.Duration { return harness.StoodStill() - w.stoodBefore }
+// stallTime returns how long the machine has stalled since the round began.
+func (w *world) stallTime() time.Duration { return harness.Stalled() - w.stalledBefore }
 
-// unstepped returns the true time of a stamp that may come from a clock that was stepped. Every step is longer than a
-// run: a stamp outside the run is off by the step that brings it back inside.
+// unstepped returns the true time of a timestamp that may come from a stepped clock. Every step is longer than a run,
+// so it corrects a timestamp outside the run by the step that moves it into the run.
 func (w *world) unstepped(stamp time.Time) time.Time {
 	const margin = 10 * time.Minute
 	inside := func(at time.Time) bool { return at.After(w.began.Add(-margin)) && at.Before(time.Now().Add(margin)) }
@@ -196,13 +196,13 @@ func (w *world) unstepped(stamp time.Time) time.Time {
 	return stamp
 }
 
-// checkGroups waits until each group has committed all of exact, and holds that nothing it committed went back.
+// checkGroups waits until each group has committed all of topic exact, and checks that no committed offset decreased.
 func (w *world) checkGroups(ends map[int32]int64, checks *[]string) error {
 	var errs []error
 	acks := w.load.acks(exact)
 	commits := 0
 	for _, m := range w.load.groups {
-		errs = append(errs, harness.Within(calm, func() error { return m.Reached(ends, acks) }))
+		errs = append(errs, harness.Within(waitLimit, func() error { return m.Reached(ends, acks) }))
 		errs = append(errs, m.Breaches()...)
 		n, _, _ := m.Counts()
 		commits += n
@@ -211,16 +211,16 @@ func (w *world) checkGroups(ends map[int32]int64, checks *[]string) error {
 	return errors.Join(errs...)
 }
 
-// nothingLeft waits until no node has files without a name, or directories of replicas that it should not have.
+// nothingLeft waits until no node has deleted files open, or directories of replicas that it should not have.
 func (w *world) nothingLeft() error {
-	return harness.Within(calm, func() error {
+	return harness.Within(waitLimit, func() error {
 		leases, err := w.c.Leases("")
 		if err != nil {
 			return err
 		}
 		for _, n := range w.c.Nodes {
 			if files, size := n.UnlinkedFiles(); len(files) > 0 {
-				return fmt.Errorf("%s holds files without a name open, %d bytes: %v", n.Name, size, files)
+				return fmt.Errorf("%s has deleted files open, %d bytes: %v", n.Name, size, files)
 			}
 			want := 0
 			for _, l := range leases {
@@ -230,7 +230,7 @@ func (w *world) nothingLeft() error {
 			}
 			dirs, err := filepath.Glob(filepath.Join(n.Dir, "store", "ranges", "*"))
 			if err != nil || len(dirs) != want {
-				return fmt.Errorf("%s has %d directories of ranges, and replicas of %d: %v (%v)", n.Name, len(dirs), want, dirs,
+				return fmt.Errorf("%s has %d range directories, but %d replicas: %v (%v)", n.Name, len(dirs), want, dirs,
 					err)
 			}
 		}
@@ -238,7 +238,7 @@ func (w *world) nothingLeft() error {
 	})
 }
 
-// held is what a node's process holds.
+// held counts the resources of a node's process.
 type held struct{ goroutines, files float64 }
 
 func (w *world) holds() (map[string]held, error) {
@@ -254,17 +254,17 @@ func (w *world) holds() (map[string]held, error) {
 	return out, nil
 }
 
-// Allowances of a node that is idle again over what it held when it was new: it may lead and follow more than then, and
+// An idle node may use this much more at the end than at the start. It may lead and follow more ranges by then, and
 // its logs have more segments.
 const (
 	moreGoroutines = 60
-	moreFiles      = 40 // beside one for each segment
+	moreFiles      = 40 // in addition to one per segment
 )
 
-// backTo waits, without clients, until every node holds about what it did before there were any.
+// backTo waits, after all clients have stopped, until every node is back near its initial resource use.
 func (w *world) backTo(before map[string]held) (map[string]held, error) {
 	var now map[string]held
-	err := harness.Within(calm, func() (err error) {
+	err := harness.Within(waitLimit, func() (err error) {
 		if now, err = w.holds(); err != nil {
 			return err
 		}
@@ -275,8 +275,8 @@ func (w *world) backTo(before map[string]held) (map[string]held, error) {
 			}
 			if b := before[name]; h.goroutines > b.goroutines+moreGoroutines ||
 				h.files > b.files+moreFiles+float64(len(segments)) {
-				return fmt.Errorf("%s has %.0f goroutines and %.0f open files without clients, it had %.0f and %.0f before "+
-					"there were any", name, h.goroutines, h.files, b.goroutines, b.files)
+				return fmt.Errorf("%s has %.0f goroutines and %.0f open files after all clients left, but had %.0f and "+
+					"%.0f at the start", name, h.goroutines, h.files, b.goroutines, b.files)
 			}
 		}
 		return nil

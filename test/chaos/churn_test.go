@@ -17,20 +17,20 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// churn is administrators at work: leases are moved, tails sealed, replicas repaired and moved to other nodes, topics
-// created, written to and deleted. What is refused or fails because of a fault is counted, and no breach.
+// churn simulates administrators. It moves leases, seals tails, repairs and moves replicas, and creates, writes and
+// deletes topics. Operations that fail because of a fault are counted, and are not breaches.
 type churn struct {
 	w      *world
 	rng    *rand.Rand
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
-	made   []string // topics that may be there
+	made   []string // topics that may exist
 	did    map[string]int
 	failed map[string]int
 	moved  bool
 }
 
-// brief names a topic of the churn. Names are of one round only: a topic is not made again here.
+// brief returns the name of a short-lived topic. Names are never reused.
 func brief(round, n int) string { return fmt.Sprintf("brief-%d-%d", round, n) }
 
 func (w *world) startChurn(r round) *churn {
@@ -82,7 +82,7 @@ func (c *churn) act(ctx context.Context, number, n int) (what string, err error)
 	}
 }
 
-// reassign has a range on three nodes of the four, whichever it is on.
+// reassign moves a range to the given three of the four nodes.
 func (c *churn) reassign(ctx context.Context, topic string, index int32, on []int) error {
 	lines, err := c.w.c.NodeLines()
 	if err != nil {
@@ -110,7 +110,7 @@ func (c *churn) reassign(ctx context.Context, topic string, index int32, on []in
 	return rs[topic][index].Err
 }
 
-// briefTopic makes a topic, writes some records and deletes it.
+// briefTopic creates a topic, writes some records and deletes it.
 func (c *churn) briefTopic(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -132,11 +132,11 @@ func (c *churn) briefTopic(ctx context.Context, name string) error {
 	return err
 }
 
-// stop ends the work and deletes what it left.
+// stop stops the churn and deletes its remaining topics.
 func (c *churn) stop() error {
 	c.cancel()
 	c.wg.Wait()
-	return harness.Within(calm, func() error {
+	return harness.Within(waitLimit, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
 		there, err := c.w.adm.ListTopics(ctx)
@@ -148,7 +148,7 @@ func (c *churn) stop() error {
 			return nil
 		}
 		_, err = c.w.adm.DeleteTopics(ctx, left...)
-		return fmt.Errorf("topics %v are still there (%v)", left, err)
+		return fmt.Errorf("topics %v still exist (%v)", left, err)
 	})
 }
 

@@ -1,4 +1,4 @@
-// Package chaos strikes a cluster of real processes, each in a network namespace and on a disk of its own, from a seed,
-// while producers, consumer groups and administrators work with it, and holds it after every round against the checks
-// of docs/faults.md. See docs/chaos.md.
+// Package chaos injects faults, chosen from a seed, into a cluster of real processes while producers, consumer groups
+// and administrators use it. Each process has its own network namespace and disk. After every round, the package runs
+// the checks of docs/faults.md. See docs/chaos.md.
 package chaos

@@ -72,14 +72,14 @@ func powerAll(b *injection) error {
 		for _, d := range b.w.disks {
 			d.Remount()
 		}
-		if err := errors.Join(b.startAll(), b.w.load.more(20, calm)); err != nil {
+		if err := errors.Join(b.startAll(), b.w.load.more(20, waitLimit)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// diskFull fills the disk of a node until its leases are elsewhere. With room it heals by itself.
+// diskFull fills the disk of a node until its leases have moved. The node must recover by itself once space is free.
 func diskFull(b *injection) error {
 	as := role(b.rng.IntN(int(raftLeader)))
 	n, release, err := b.claim(as)
@@ -95,7 +95,7 @@ func diskFull(b *injection) error {
 	return errors.Join(err, b.reported("disk_full", false, n), b.ready(n))
 }
 
-// diskFullAll fills all disks: writes are refused, reads go on.
+// diskFullAll fills all disks. Writes must be refused, and reads must keep working.
 func diskFullAll(b *injection) error {
 	defer b.claimAll()()
 	b.inject("all disks filled")
@@ -110,7 +110,7 @@ func diskFullAll(b *injection) error {
 	return err
 }
 
-// fsyncError lets one fdatasync of a node fail.
+// fsyncError makes one fdatasync of a node fail.
 func fsyncError(b *injection) error {
 	as := role(b.rng.IntN(int(raftLeader)))
 	n, release, err := b.claim(as)
@@ -123,7 +123,7 @@ func fsyncError(b *injection) error {
 	if err != nil {
 		return didNotRun(err)
 	}
-	err = harness.Within(calm, func() error {
+	err = harness.Within(waitLimit, func() error {
 		if !strings.Contains(in.Calls(), "EIO") {
 			return errors.New("no fdatasync has failed yet")
 		}
@@ -137,8 +137,8 @@ func fsyncError(b *injection) error {
 	return b.ready(n)
 }
 
-// fsyncHang lets the disk of a Raft leader that holds a range hang until the watchdog ends the process, and is its
-// supervisor.
+// fsyncHang hangs the disk of a Raft leader that also leads a range. It waits until the watchdog ends the process,
+// then restarts it.
 func fsyncHang(b *injection) error {
 	var held harness.Lease
 	n, release, err := b.claimFound("Raft leader that holds a range", b.findLeaderOfBoth(&held))
@@ -154,7 +154,7 @@ func fsyncHang(b *injection) error {
 		return didNotRun(err)
 	}
 	moved := errors.Join(b.holdsNothing(n), b.raftLeaderElsewhere(n))
-	err = harness.Within(calm, func() error {
+	err = harness.Within(waitLimit, func() error {
 		if !strings.Contains(n.Log()[before:], "ending the process") {
 			return fmt.Errorf("the disk of %s hangs, and its watchdog has not ended it: %s", n.Name, n.LogTail(2))
 		}
@@ -164,13 +164,13 @@ func fsyncHang(b *injection) error {
 	if err := errors.Join(moved, err); err != nil {
 		return err
 	}
-	if code := n.WaitEnd(calm); code != exitDiskStall {
+	if code := n.WaitEnd(waitLimit); code != exitDiskStall {
 		return fmt.Errorf("the watchdog ended %s with code %d, want %d", n.Name, code, exitDiskStall)
 	}
 	return b.start(n)
 }
 
-// fsyncSlow lets every sync take seconds, for a while.
+// fsyncSlow temporarily delays every sync by seconds.
 func fsyncSlow(b *injection) error {
 	as := role(b.rng.IntN(int(raftLeader)))
 	n, release, err := b.claim(as)
@@ -188,7 +188,7 @@ func fsyncSlow(b *injection) error {
 	return b.ready(n)
 }
 
-// damaging kills a follower, has its disk damaged, and starts it again.
+// damaging kills a follower, damages its files, and restarts it.
 func damaging(what string, damage func(b *injection, n *harness.Node, dir string) error) func(*injection) error {
 	return func(b *injection) error {
 		n, release, err := b.claim(follower)
@@ -210,10 +210,10 @@ func damaging(what string, damage func(b *injection, n *harness.Node, dir string
 	}
 }
 
-// rangeDirOn is the directory of a range of exact that is replicated on n.
+// rangeDirOn returns the directory of a replica of topic exact on n.
 func (b *injection) rangeDirOn(n *harness.Node) (string, error) {
 	var dirs []string
-	err := harness.Within(calm, func() error {
+	err := harness.Within(waitLimit, func() error {
 		id, err := b.w.c.TopicID(exact)
 		if err != nil {
 			return err
@@ -235,7 +235,7 @@ func flipSealed(b *injection, _ *harness.Node, dir string) error {
 		return flipTail(b, nil, dir) // nothing was sealed yet
 	}
 	file := files[b.rng.IntN(len(files))]
-	return flip(b, file, int64(harness.WholeBatches(contents(file))))
+	return flip(b, file, int64(harness.ValidLength(contents(file))))
 }
 
 func flipTail(b *injection, _ *harness.Node, dir string) error {
@@ -243,7 +243,7 @@ func flipTail(b *injection, _ *harness.Node, dir string) error {
 	if err != nil {
 		return err
 	}
-	return flip(b, tail, int64(harness.WholeBatches(contents(tail))))
+	return flip(b, tail, int64(harness.ValidLength(contents(tail))))
 }
 
 func contents(file string) []byte {
@@ -272,7 +272,7 @@ func flip(b *injection, file string, size int64) error {
 	return flipAt(b, file, b.rng.Int64N(size))
 }
 
-// flipMetadata changes one bit of raft.db where something is written.
+// flipMetadata flips one bit in the used part of raft.db.
 func flipMetadata(b *injection, n *harness.Node, _ string) error {
 	file := filepath.Join(n.Dir, "raft", "raft.db")
 	var written []int64
@@ -302,15 +302,15 @@ func flipAt(b *injection, file string, at int64) error {
 	return errors.Join(err, f.Close())
 }
 
-// tornTails leaves behind the last good batch what a crash may leave there, one thing after another. It is cut off, and
-// no replica is given up for it.
+// tornTails appends, in turn, each kind of garbage that a crash can leave after the last valid batch. The node must
+// truncate it and keep the replica.
 func tornTails(b *injection) error {
-	return b.spoilFollower("garbage behind the last batch", func(n *harness.Node, dir string) error {
-		for _, tear := range []func(whole []byte) []byte{
-			func(whole []byte) []byte { return append(whole, []byte(strings.Repeat("\xa5garbage", 512))...) },
-			func(whole []byte) []byte { return append(whole, make([]byte, 10_000)...) },
-			func(whole []byte) []byte { return append(whole, whole[:min(len(whole), 100)]...) },
-			func(whole []byte) []byte { return whole },
+	return b.spoilFollower("garbage after the last batch", func(n *harness.Node, dir string) error {
+		for _, tear := range []func(healthy []byte) []byte{
+			func(healthy []byte) []byte { return append(healthy, []byte(strings.Repeat("\xa5garbage", 512))...) },
+			func(healthy []byte) []byte { return append(healthy, make([]byte, 10_000)...) },
+			func(healthy []byte) []byte { return append(healthy, healthy[:min(len(healthy), 100)]...) },
+			func(healthy []byte) []byte { return healthy },
 		} {
 			n.Kill()
 			tail, err := lastSegment(dir)
@@ -318,7 +318,7 @@ func tornTails(b *injection) error {
 				return err
 			}
 			data := contents(tail)
-			end := harness.WholeBatches(data)
+			end := harness.ValidLength(data)
 			if err := errors.Join(os.WriteFile(tail, tear(data[:end:end]), 0o600), b.start(n)); err != nil {
 				return err
 			}
@@ -327,7 +327,7 @@ func tornTails(b *injection) error {
 	})
 }
 
-// spoilFollower does something to a follower after which it still has all its replicas.
+// spoilFollower damages a follower in a way that must not cost it any replica.
 func (b *injection) spoilFollower(what string, do func(n *harness.Node, dir string) error) error {
 	n, release, err := b.claim(follower)
 	if err != nil {
@@ -348,7 +348,7 @@ func (b *injection) spoilFollower(what string, do func(n *harness.Node, dir stri
 	})
 }
 
-// wipingRaft removes only raft/: the node is a new Raft server, and its replicas are the old ones.
+// wipingRaft removes only raft/. The node becomes a new Raft server and keeps its replicas.
 func wipingRaft(b *injection) error {
 	return b.spoilFollower("raft directory", func(n *harness.Node, dir string) error {
 		n.Kill()
@@ -356,7 +356,7 @@ func wipingRaft(b *injection) error {
 	})
 }
 
-// wiping removes everything that the replicas of a node knew: all are built again, as others.
+// wiping removes the data of all replicas of a node. They must be rebuilt with new ids.
 func wiping(what string, wipe func(*injection, *harness.Node, string) error) func(*injection) error {
 	return func(b *injection) error {
 		n, release, err := b.claim(follower)
@@ -416,7 +416,7 @@ func deleteSmall(b *injection, n *harness.Node, dir string) error {
 	return os.Remove(file)
 }
 
-// spoilSmallFiles empties a small file of each kind, cuts it in half or fills it with zeros, one after another.
+// spoilSmallFiles damages one small file of each kind in turn: it empties it, halves it, or fills it with zeros.
 func spoilSmallFiles(b *injection) error {
 	b.inject("small files spoiled:")
 	for _, kind := range smallFiles {
@@ -455,8 +455,8 @@ func (b *injection) spoilSmall(n *harness.Node, kind string) error {
 			[...]string{"emptied", "cut in half", "zeroed"}[how])
 		err = os.WriteFile(file, data, 0o600)
 	}
-	// The next file may be another replica's of the same range.
-	return errors.Join(err, b.start(n), harness.Within(calm, func() error { return b.w.c.InSync(exact) }))
+	// Wait for recovery, because the next file may belong to another replica of the same range.
+	return errors.Join(err, b.start(n), harness.Within(waitLimit, func() error { return b.w.c.InSync(exact) }))
 }
 
 func wipeDisk(_ *injection, n *harness.Node, _ string) error {
@@ -475,7 +475,7 @@ func wipeRaft(_ *injection, n *harness.Node, _ string) error {
 	return os.RemoveAll(filepath.Join(n.Dir, "raft"))
 }
 
-// skipped is a fault that this machine can't make.
+// skipped is the error of a fault that this machine cannot inject.
 type skipped struct{ why error }
 
 func (s skipped) Error() string { return "did not run: " + s.why.Error() }

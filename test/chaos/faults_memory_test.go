@@ -17,21 +17,21 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// Disks that lack what their node knew: emptied while a majority is away, copied, or set back to a copy.
+// These faults give a node a disk with outdated data: emptied while a majority is down, copied, or rolled back.
 
 // late is a topic that is created while one node is away.
 const late = "late"
 
-// quartet gives each node its part in wipingBehind.
+// quartet assigns the four nodes their roles in wipingBehind.
 type quartet struct {
-	behind *harness.Node // misses what the others commit
-	wiped  *harness.Node // knows it, and loses its disk
-	last   *harness.Node // knows it, and is down while behind and wiped run
+	behind *harness.Node // misses the commits of the others
+	wiped  *harness.Node // has the commits, then loses its disk
+	last   *harness.Node // has the commits, and is down while behind and wiped run
 	spare  *harness.Node // has no vote in Raft, and is down as well
 }
 
-// wipingBehind has a topic created and records acknowledged while one node is away. Then only that node and an emptied
-// one run: two of three Raft voters by name, but neither knows the topic. They must not elect a leader.
+// wipingBehind creates a topic and writes records while one node is away. Then only that node and an emptied node
+// run. By name they are two of three Raft voters, but neither knows the topic, so they must not elect a leader.
 func wipingBehind(what string, wipe func(*injection, *harness.Node, string) error) func(*injection) error {
 	return func(b *injection) error {
 		defer b.claimAll()()
@@ -66,9 +66,9 @@ func wipingBehind(what string, wipe func(*injection, *harness.Node, string) erro
 	}
 }
 
-// quartet chooses: behind holds a lease, so that the others have to move it.
+// quartet chooses the roles. behind is a leaseholder, so that the other nodes have to move a lease.
 func (b *injection) quartet() (q quartet, err error) {
-	err = harness.Within(calm, func() error {
+	err = harness.Within(waitLimit, func() error {
 		lines, err := b.w.c.NodeLines()
 		if err != nil {
 			return err
@@ -112,7 +112,7 @@ func (b *injection) sendAway(n *harness.Node) (back func()) {
 
 // commitWithout creates a topic and waits until records of every range are acknowledged.
 func (b *injection) commitWithout(away *harness.Node) (acks []harness.Ack, err error) {
-	ctx, cancel := harness.WithLimit(context.Background(), 2*calm)
+	ctx, cancel := harness.WithLimit(context.Background(), 2*waitLimit)
 	defer cancel()
 	if err := b.createTopic(ctx, late); err != nil {
 		return nil, err
@@ -127,26 +127,27 @@ func (b *injection) commitWithout(away *harness.Node) (acks []harness.Ack, err e
 	if acks, err = produce(ctx, client, 1, 50); err != nil {
 		return nil, err
 	}
-	if err := b.w.load.more(20, calm); err != nil {
+	if err := b.w.load.more(20, waitLimit); err != nil {
 		return nil, fmt.Errorf("without %s: %w", away.Name, err)
 	}
 	return acks, nil
 }
 
-// nobodyLeads watches nodes that lack committed metadata. Some of them have just been started: it takes a node up to
-// five seconds to run Raft, and two more to be elected.
+// nobodyLeads checks that nodes that lack committed metadata elect no leader. It allows for nodes that have just
+// started: a node needs up to five seconds to start Raft, and two more to win an election.
 func (b *injection) nobodyLeads(nodes ...*harness.Node) error {
 	for until := time.Now().Add(12 * time.Second); time.Now().Before(until); time.Sleep(100 * time.Millisecond) {
 		for _, n := range nodes {
 			if leads, err := n.Metric("vtop_raft_leader"); err == nil && leads == 1 {
-				return fmt.Errorf("%s leads the metadata, and lacks what was committed without it", n.Name)
+				return fmt.Errorf("%s is the Raft leader although it lacks committed entries", n.Name)
 			}
 		}
 	}
 	return nil
 }
 
-// copyRunning starts a copy of a running node's disk at another address. The copy is refused, and the node goes on.
+// copyRunning starts a copy of a running node's disk at another address. The cluster must refuse the copy and keep
+// the original.
 func copyRunning(b *injection) error {
 	n, release, err := b.claim(anyNode)
 	if err != nil {
@@ -161,11 +162,11 @@ func copyRunning(b *injection) error {
 	pid, twin := n.PID(), n.Twin(copied)
 	b.inject("a copy of the disk of %s, which runs, started at %s", n.Name, twin.Peer)
 	twin.Start()
-	err = harness.Within(calm, func() error { return b.reportsCopy(n, twin) })
+	err = harness.Within(waitLimit, func() error { return b.reportsCopy(n, twin) })
 	b.hold(0, 5*time.Second)
 	twin.Kill()
 	if err == nil && n.PID() != pid {
-		err = fmt.Errorf("%s has ended, although only its copy was to be refused", n.Name)
+		err = fmt.Errorf("%s exited, but only its copy should have been refused", n.Name)
 	}
 	return errors.Join(err, b.ready(n))
 }
@@ -189,8 +190,8 @@ func (b *injection) reportsCopy(n, twin *harness.Node) error {
 	return nil
 }
 
-// rollbackRunning sets the disk of a follower back to a copy that was taken while its process ran, as a snapshot of a
-// virtual machine is. The others know that it has acknowledged more since, so its replicas are built again.
+// rollbackRunning rolls a follower's disk back to a copy taken while it ran, like a virtual machine snapshot. The
+// other nodes know that it has acknowledged more since then, so its replicas must be rebuilt.
 func rollbackRunning(b *injection) error {
 	n, release, err := b.claim(follower)
 	if err != nil {
@@ -205,10 +206,10 @@ func rollbackRunning(b *injection) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(b.ready(n), b.w.load.more(20, calm)); err != nil {
+	if err := errors.Join(b.ready(n), b.w.load.more(20, waitLimit)); err != nil {
 		return err
 	}
-	b.hold(3*time.Second, 6*time.Second) // leaders report once a second how far their followers are
+	b.hold(3*time.Second, 6*time.Second) // leaders report their followers' progress once per second
 	old, err := b.replicasOn(n)
 	if err != nil {
 		return err
@@ -218,7 +219,7 @@ func rollbackRunning(b *injection) error {
 	if err := errors.Join(os.RemoveAll(n.Dir), os.Rename(saved, n.Dir)); err != nil {
 		return err
 	}
-	// else a power cut in a later round empties its files
+	// Sync, or a power cut in a later round would empty the copied files.
 	if out, err := exec.Command("sync", "-f", n.Dir).CombinedOutput(); err != nil {
 		return fmt.Errorf("sync -f %s: %w: %s", n.Dir, err, out)
 	}
@@ -228,8 +229,7 @@ func rollbackRunning(b *injection) error {
 	return b.rebuilt(n, old)
 }
 
-// copyDisk copies a data directory. Files that are deleted meanwhile are left out, as every copy of a running node
-// does.
+// copyDisk copies a data directory. Like any copy of a running node, it skips files that are deleted meanwhile.
 func copyDisk(from, to string) error {
 	out, err := exec.Command("cp", "-a", from, to).CombinedOutput()
 	if _, identity := os.Stat(filepath.Join(to, "store", "identity")); identity != nil {

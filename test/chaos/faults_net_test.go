@@ -16,7 +16,7 @@ func networkFaults() []fault {
 	}
 }
 
-// cutting isolates a node from all others for less or more than a lease time; clients reach it all the same.
+// cutting isolates a node from the other nodes, for shorter or longer than a lease. Clients can still reach it.
 func cutting(as role) func(*injection) error {
 	return func(b *injection) error {
 		n, release, err := b.claim(as)
@@ -32,7 +32,7 @@ func cutting(as role) func(*injection) error {
 	}
 }
 
-// cutOneWay makes a node mute, or deaf.
+// cutOneWay drops either the outgoing or the incoming packets of a node.
 func cutOneWay(b *injection) error {
 	as := role(b.rng.IntN(int(coordinator)))
 	n, release, err := b.claim(as)
@@ -52,15 +52,15 @@ func cutOneWay(b *injection) error {
 			}
 		}
 	}
-	b.inject("%s, %s, is not heard by others: %v; hears nothing from them: %v", n.Name, as, mute, !mute)
+	b.inject("%s, %s: outgoing packets dropped: %v; incoming packets dropped: %v", n.Name, as, mute, !mute)
 	each(b.w.net.CutOneWay)
 	b.hold(time.Second, 14*time.Second)
 	each(b.w.net.HealOneWay)
 	return b.ready(n)
 }
 
-// cutPort closes the peer port of a node to all others, or those of all others to it, while gossip and all else goes
-// on.
+// cutPort blocks either the incoming or the outgoing peer connections of a node. Gossip and all other traffic still
+// work.
 func cutPort(b *injection) error {
 	as := role(b.rng.IntN(int(coordinator)))
 	n, release, err := b.claim(as)
@@ -69,7 +69,7 @@ func cutPort(b *injection) error {
 	}
 	defer release()
 	incoming := b.heads()
-	// A node that gets another address meanwhile would not be healed by its new one.
+	// Save the addresses, because a node may get a new one before the cut is undone.
 	peers := make([]string, nodes)
 	for i, m := range b.w.c.Nodes {
 		peers[i] = m.Peer
@@ -85,7 +85,7 @@ func cutPort(b *injection) error {
 			}
 		}
 	}
-	b.inject("%s, %s: its peer port closed to others: %v; theirs to it: %v", n.Name, as, incoming, !incoming)
+	b.inject("%s, %s: incoming peer connections blocked: %v; outgoing: %v", n.Name, as, incoming, !incoming)
 	each(b.w.net.CutPort)
 	b.hold(time.Second, 14*time.Second)
 	each(b.w.net.HealPort)

@@ -15,7 +15,7 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// catalogue is every fault.
+// catalogue returns all faults.
 func catalogue() []fault {
 	out := []fault{
 		{name: "kill-holder", run: killHolders},
@@ -36,7 +36,7 @@ func catalogue() []fault {
 		{name: "clock-days-all", alone: true, run: clockDaysAll},
 		{name: "rolling-restart", alone: true, run: rollingRestart},
 		{name: "new-address", run: newAddress},
-		{name: "topic-made-again", run: topicMadeAgain},
+		{name: "topic-made-again", run: recreateTopic},
 	}
 	out = append(out, diskFaults()...)
 	return append(out, networkFaults()...)
@@ -85,7 +85,7 @@ func (b *injection) killHolder(n *harness.Node, index int32) error {
 	return errors.Join(b.start(n), b.newEpoch(before))
 }
 
-// killLeaderOfBoth has metadata and records fail over at the same time.
+// killLeaderOfBoth forces a failover of the metadata and of a range at the same time.
 func killLeaderOfBoth(b *injection) error {
 	b.inject("Raft leaders killed that hold a range:")
 	for range 2 {
@@ -127,7 +127,7 @@ func (b *injection) startAll() error {
 	return errors.Join(errs...)
 }
 
-// pausing stops a process for less or for more than a lease time.
+// pausing pauses a process for shorter or longer than a lease.
 func pausing(as role) func(*injection) error {
 	return func(b *injection) error {
 		n, release, err := b.claim(as)
@@ -160,20 +160,20 @@ func pauseAll(b *injection) error {
 	return errors.Join(errs...)
 }
 
-// clockStep sets the clock of a node, which may be the Raft leader, forward or back by hours, and sets it right again.
-// The clocks of the drill itself, and those of the other nodes, go on.
+// clockStep sets the clock of one node, possibly the Raft leader, forward or back by hours, and then corrects it. The
+// clocks of the test and of the other nodes are unaffected.
 func clockStep(b *injection) error {
 	n, release, err := b.claim(role(b.rng.IntN(int(coordinator))))
 	if err != nil {
 		return err
 	}
 	defer release()
-	// more than a run lasts, less than anything is kept for
+	// The step is longer than a run and shorter than any retention time.
 	return b.stepClocks(time.Duration(6+b.rng.IntN(7))*time.Hour, n)
 }
 
-// clockDays sets the clock of a leaseholder off by more than the seven days for which records and committed offsets are
-// kept. The checks after the round find every record that is missing.
+// clockDays shifts the clock of a leaseholder by more than the seven days for which records and committed offsets are
+// retained. The checks after the round detect any missing record.
 func clockDays(b *injection) error {
 	n, release, err := b.claim(holder)
 	if err != nil {
@@ -183,8 +183,7 @@ func clockDays(b *injection) error {
 	return b.stepClocks(b.days(), n)
 }
 
-// clockDaysAll sets all clocks together, as one bad time source does: no node can tell by comparison that its clock is
-// wrong.
+// clockDaysAll shifts all clocks together, as a bad time source does. No node can detect that by comparing clocks.
 func clockDaysAll(b *injection) error {
 	defer b.claimAll()()
 	return b.stepClocks(b.days(), b.w.c.Nodes...)
@@ -192,7 +191,7 @@ func clockDaysAll(b *injection) error {
 
 func (b *injection) days() time.Duration { return time.Duration(8+b.rng.IntN(400)) * 24 * time.Hour }
 
-// stepClocks sets clocks forward or back, and right again after a while.
+// stepClocks sets clocks forward or back, and corrects them after a while.
 func (b *injection) stepClocks(by time.Duration, on ...*harness.Node) error {
 	if b.heads() {
 		by = -by
@@ -206,14 +205,14 @@ func (b *injection) stepClocks(by time.Duration, on ...*harness.Node) error {
 			return didNotRun(err)
 		}
 	}
-	b.hold(3*time.Second, 12*time.Second) // retention looks every second
+	b.hold(3*time.Second, 12*time.Second) // retention runs every second
 	for _, n := range on {
 		errs = append(errs, n.TryStepClock(0), b.ready(n))
 	}
 	return errors.Join(errs...)
 }
 
-// restartInLease starts a holder again long before its lease is over: it must not continue under its old epoch.
+// restartInLease restarts a holder long before its lease expires. It must not continue in its old epoch.
 func restartInLease(b *injection) error {
 	index := b.rng.Int32N(exactRanges)
 	n, release, err := b.claimOf(holder, index)
@@ -245,23 +244,22 @@ func twoFailovers(b *injection) error {
 	}
 	defer releaseSecond()
 	second.Kill()
-	b.did += ", then " + second.Name + ", which held after it"
+	b.did += ", then " + second.Name + ", the next holder"
 	b.hold(0, 2*time.Second)
 	first.Start()
 	second.Start()
 	return errors.Join(b.ready(first), b.ready(second))
 }
 
-// emptyEpochs kills one holder of a range after the other while nobody writes to it: epochs begin and end without a
-// record.
+// emptyEpochs kills successive holders of an idle range, which creates epochs without records.
 func emptyEpochs(b *injection) error {
 	index := b.rng.Int32N(exactRanges)
-	if err := b.w.load.ledgers[exact][index].Pause(calm); err != nil {
-		return fmt.Errorf("no rest for range %d: %w", index, err)
+	if err := b.w.load.ledgers[exact][index].Pause(waitLimit); err != nil {
+		return fmt.Errorf("pause the producer of range %d: %w", index, err)
 	}
 	b.rests = &index
 	defer b.w.load.ledgers[exact][index].Resume()
-	b.inject("range %d of %s has nobody who writes", index, exact)
+	b.inject("producer of range %d of %s paused", index, exact)
 	for range 3 {
 		n, release, err := b.claimOf(holder, index)
 		if err != nil {
@@ -273,18 +271,18 @@ func emptyEpochs(b *injection) error {
 			return err
 		}
 	}
-	// Every replica has all epochs without a write.
-	return harness.Within(calm, func() error {
+	// Every replica must learn all epochs without a new write.
+	return harness.Within(waitLimit, func() error {
 		l, err := b.w.lease(exact, index)
 		if err != nil {
 			return err
 		}
-		return wholeLeases([]harness.Lease{l})
+		return healthyLeases([]harness.Lease{l})
 	})
 }
 
-// endEpoch kills the holder of a range to which nobody writes, waits for the next epoch, which begins and ends where
-// the one before ended, and starts the node again.
+// endEpoch kills the holder of an idle range, waits for the next epoch, and restarts the node. The new epoch must
+// have the same log end.
 func (b *injection) endEpoch(n *harness.Node, index int32) error {
 	before, err := b.w.lease(exact, index)
 	if err != nil || before.Holder != n.Name {
@@ -295,10 +293,10 @@ func (b *injection) endEpoch(n *harness.Node, index int32) error {
 		end = max(end, a.Offset+1)
 	}
 	n.Kill()
-	err = harness.Within(calm, func() error {
+	err = harness.Within(waitLimit, func() error {
 		now, err := b.w.lease(exact, index)
 		if err == nil && (now.Epoch <= before.Epoch || now.HighWatermark != end || now.LogEnd != end) {
-			err = fmt.Errorf("%+v behind epoch %d, which ended at %d", now, before.Epoch, end)
+			err = fmt.Errorf("%+v after epoch %d, which ended at %d", now, before.Epoch, end)
 		}
 		return err
 	})
@@ -306,9 +304,9 @@ func (b *injection) endEpoch(n *harness.Node, index int32) error {
 	return errors.Join(err, b.start(n))
 }
 
-// rollingRestart restarts every node, as fast as the gate for it allows.
+// rollingRestart restarts every node as soon as safe-to-stop allows it.
 func rollingRestart(b *injection) error {
-	b.inject("every node stopped and started when it is safe to")
+	b.inject("rolling restart of all nodes")
 	for _, n := range b.w.c.Nodes {
 		if err := b.restartSafely(n); err != nil {
 			return err
@@ -321,7 +319,7 @@ func (b *injection) restartSafely(n *harness.Node) error {
 	b.w.claims[n.Index].Lock()
 	defer b.w.claims[n.Index].Unlock()
 	other := b.w.c.Nodes[(n.Index+1)%nodes]
-	if err := harness.Within(calm,
+	if err := harness.Within(waitLimit,
 		func() error { return ctl(other, 20*time.Second, "node", "safe-to-stop", n.Name) }); err != nil {
 		return err
 	}
@@ -331,7 +329,7 @@ func (b *injection) restartSafely(n *harness.Node) error {
 	return errors.Join(b.refusesToStopAnother(n), b.start(n))
 }
 
-// newAddress starts a node under other ports; the lists that the others were started with name the old ones.
+// newAddress restarts a node on other ports. The flags of the other nodes still list the old ones.
 func newAddress(b *injection) error {
 	n, release, err := b.claim(anyNode)
 	if err != nil {
@@ -348,10 +346,10 @@ func newAddress(b *injection) error {
 
 const phoenix = "phoenix"
 
-// topicMadeAgain deletes a topic and makes it again under its name while a producer, of a kind that knows it by name
-// only, goes on: the new one has nothing of the old one, and all that it acknowledged.
-func topicMadeAgain(b *injection) error {
-	ctx, cancel := harness.WithLimit(context.Background(), 2*calm)
+// recreateTopic deletes and recreates a topic while a producer that knows it only by name keeps writing. The new
+// topic must have none of the old records, and all records that it acknowledged.
+func recreateTopic(b *injection) error {
+	ctx, cancel := harness.WithLimit(context.Background(), 2*waitLimit)
 	defer cancel()
 	if err := b.createTopic(ctx, phoenix); err != nil {
 		return err
@@ -383,7 +381,7 @@ func topicMadeAgain(b *injection) error {
 			}
 		}
 	}()
-	b.inject("topic %s deleted and made again", phoenix)
+	b.inject("topic %s deleted and recreated", phoenix)
 	_, err = b.w.adm.DeleteTopics(ctx, phoenix)
 	err = errors.Join(err, b.createTopic(ctx, phoenix))
 	close(stop)
@@ -399,10 +397,10 @@ func topicMadeAgain(b *injection) error {
 
 func (b *injection) createTopic(ctx context.Context, name string) error {
 	failed := false
-	err := harness.Within(calm, func() error {
+	err := harness.Within(waitLimit, func() error {
 		resp, err := b.w.adm.CreateTopic(ctx, 1, 3, nil, name)
 		if failed && errors.Is(resp.Err, kerr.TopicAlreadyExists) {
-			return nil // the attempt before created it, although its outcome was not known
+			return nil // an earlier attempt with an unknown outcome created it
 		}
 		err = errors.Join(err, resp.Err)
 		failed = failed || err != nil && !errors.Is(err, kerr.TopicAlreadyExists)
@@ -415,7 +413,7 @@ func (b *injection) createTopic(ctx context.Context, name string) error {
 }
 
 func (b *injection) deleteTopic(ctx context.Context, name string) error {
-	return harness.Within(calm, func() error {
+	return harness.Within(waitLimit, func() error {
 		_, err := b.w.adm.DeleteTopics(ctx, name)
 		return err
 	})
@@ -434,12 +432,12 @@ func produce(ctx context.Context, client *kgo.Client, from, n uint64) (acks []ha
 	return acks, nil
 }
 
-// verifyTopic reads a topic of one range to its end: it has every acknowledged record, and none with an id below first.
+// verifyTopic reads a topic with one range. It must have every acknowledged record, and no id below first.
 func (b *injection) verifyTopic(name string, acks []harness.Ack, first uint64) error {
 	var l harness.Lease
-	if err := harness.Within(calm, func() (err error) {
+	if err := harness.Within(waitLimit, func() (err error) {
 		if l, err = b.w.lease(name, 0); err == nil && l.HighWatermark <= acks[len(acks)-1].Offset {
-			err = fmt.Errorf("%s is committed up to %d, acknowledged was offset %d", name, l.HighWatermark,
+			err = fmt.Errorf("%s is committed up to %d, but offset %d was acknowledged", name, l.HighWatermark,
 				acks[len(acks)-1].Offset)
 		}
 		return err

@@ -12,11 +12,11 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// What single faults must lead to, in addition to the checks after each round.
+// Expectations of individual faults, in addition to the checks after each round.
 
 // newEpoch waits until a range is served under a later epoch than before.
 func (b *injection) newEpoch(before harness.Lease) error {
-	return harness.Within(calm, func() error {
+	return harness.Within(waitLimit, func() error {
 		now, err := b.w.lease(before.Topic, before.Range)
 		if err == nil && now.Epoch <= before.Epoch {
 			err = fmt.Errorf("I5: %s/%d is served under epoch %d, after epoch %d", now.Topic, now.Range, now.Epoch,
@@ -26,9 +26,9 @@ func (b *injection) newEpoch(before harness.Lease) error {
 	})
 }
 
-// raftLeaderElsewhere waits until, according to the other nodes, another node than n leads the Raft group.
+// raftLeaderElsewhere waits until the other nodes report a Raft leader other than n.
 func (b *injection) raftLeaderElsewhere(n *harness.Node) error {
-	return harness.Within(calm, func() error {
+	return harness.Within(waitLimit, func() error {
 		s, err := b.w.c.Status(n)
 		if err == nil && (s.RaftLeader == "" || s.RaftLeader == n.Name) {
 			err = fmt.Errorf("the Raft leader is %q", s.RaftLeader)
@@ -39,7 +39,7 @@ func (b *injection) raftLeaderElsewhere(n *harness.Node) error {
 
 // holdsNothing waits until, according to the other nodes, n holds no range.
 func (b *injection) holdsNothing(n *harness.Node) error {
-	return harness.Within(calm, func() error {
+	return harness.Within(waitLimit, func() error {
 		for _, other := range b.w.c.Running() {
 			var leases []harness.Lease
 			if other == n || other.Get("/v1/leases", &leases) != nil {
@@ -59,7 +59,7 @@ func (b *injection) holdsNothing(n *harness.Node) error {
 
 // reported waits until status has, or no longer has, a problem of this kind for each of the nodes.
 func (b *injection) reported(kind string, want bool, nodes ...*harness.Node) error {
-	return harness.Within(calm, func() error {
+	return harness.Within(waitLimit, func() error {
 		s, err := b.w.c.Status()
 		if err != nil {
 			return err
@@ -79,7 +79,7 @@ func (b *injection) reported(kind string, want bool, nodes ...*harness.Node) err
 
 // replicasOn lists the ids of the replicas of exact on a node, by range.
 func (b *injection) replicasOn(n *harness.Node) (ids map[int32]uint64, err error) {
-	err = harness.Within(calm, func() error {
+	err = harness.Within(waitLimit, func() error {
 		ids = map[int32]uint64{}
 		for index := range int32(exactRanges) {
 			d, err := b.w.c.Running()[0].LeaseDetail(exact, index)
@@ -99,14 +99,14 @@ func (b *injection) replicasOn(n *harness.Node) (ids map[int32]uint64, err error
 
 // rebuilt waits until none of the replicas that a node has lost is in use (I10).
 func (b *injection) rebuilt(n *harness.Node, lost map[int32]uint64) error {
-	return harness.Within(calm, func() error {
+	return harness.Within(waitLimit, func() error {
 		now, err := b.replicasOn(n)
 		if err != nil {
 			return err
 		}
 		for index, id := range now {
 			if lost[index] == id {
-				return fmt.Errorf("I10: replica %d of %s/%d on %s has lost what it knew, and is still in use", id, exact, index,
+				return fmt.Errorf("I10: replica %d of %s/%d on %s has lost data but is still in use", id, exact, index,
 					n.Name)
 			}
 		}
@@ -114,12 +114,12 @@ func (b *injection) rebuilt(n *harness.Node, lost map[int32]uint64) error {
 	})
 }
 
-// kept returns nil if a node still has these replicas: nothing that they knew was lost.
+// kept returns nil if a node still has these replicas, as it must if they lost no data.
 func (b *injection) kept(n *harness.Node, before map[int32]uint64) error {
 	now, err := b.replicasOn(n)
 	for index, id := range before {
 		if err == nil && now[index] != id {
-			err = fmt.Errorf("replica %d of %s/%d on %s was given up for %d, although nothing was lost", id, exact, index,
+			err = fmt.Errorf("replica %d of %s/%d on %s was replaced by %d although it lost no data", id, exact, index,
 				n.Name, now[index])
 		}
 	}
@@ -134,21 +134,21 @@ func (b *injection) withoutHealing(do func() error) error {
 	return errors.Join(do(), b.resumeHealing())
 }
 
-// pauseHealing returns when no repair is under way, and none will begin.
+// pauseHealing pauses automatic repair and waits until no repair is running.
 func (b *injection) pauseHealing() error {
-	return harness.Within(calm, func() error {
+	return harness.Within(waitLimit, func() error {
 		if err := b.heal("pause", "--why", "maintenance"); err != nil {
 			return err
 		}
 		if jobs, err := b.w.c.Repairs(false); err != nil || len(jobs) > 0 {
-			return fmt.Errorf("repairs under way: %+v (%v)", jobs, err)
+			return fmt.Errorf("running repairs: %+v (%v)", jobs, err)
 		}
 		return nil
 	})
 }
 
 func (b *injection) resumeHealing() error {
-	return harness.Within(calm, func() error { return b.heal("resume") })
+	return harness.Within(waitLimit, func() error { return b.heal("resume") })
 }
 
 // heal runs vtopctl heal at the first running node that can do it.
@@ -162,14 +162,14 @@ func (b *injection) heal(args ...string) error {
 	return err
 }
 
-// refusesWrites waits until the leader of a range of plain refuses a record, as disks are full.
+// refusesWrites waits until a leader of topic plain refuses a record because the disks are full.
 func (b *injection) refusesWrites() error {
 	l, err := b.served(plain, 0)
 	if err != nil {
 		return err
 	}
 	raw := harness.DialRaw(b.w.t, b.w.c.Node(l.Holder).Kafka)
-	return harness.Within(calm, func() error {
+	return harness.Within(waitLimit, func() error {
 		resp, err := raw.Ask(harness.ProduceRequest(plain, 0, -1, harness.NotInLedger), time.Minute)
 		if err != nil {
 			return err
@@ -181,7 +181,7 @@ func (b *injection) refusesWrites() error {
 	})
 }
 
-// servesReads reads a range of exact to its end.
+// servesReads reads a range of topic exact to its end.
 func (b *injection) servesReads() error {
 	l, err := b.served(exact, 0)
 	if err == nil {
@@ -190,15 +190,15 @@ func (b *injection) servesReads() error {
 	return err
 }
 
-// served waits for the lease of a range that is served.
+// served waits until a range is served, and returns its lease.
 func (b *injection) served(topic string, index int32) (l harness.Lease, err error) {
-	err = harness.Within(calm, func() (err error) { l, err = b.w.lease(topic, index); return err })
+	err = harness.Within(waitLimit, func() (err error) { l, err = b.w.lease(topic, index); return err })
 	return l, err
 }
 
 // refusesToStopAnother returns nil if safe-to-stop refuses a node that shares a range with one that is down.
 func (b *injection) refusesToStopAnother(down *harness.Node) error {
-	return harness.Within(calm, func() error {
+	return harness.Within(waitLimit, func() error {
 		leases, err := b.w.c.Leases("")
 		if err != nil {
 			return err

@@ -13,8 +13,8 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// errBusy: every node that the fault could take has another one.
-var errBusy = errors.New("every node that is left has another fault")
+// errBusy means that every candidate node already has a fault.
+var errBusy = errors.New("every candidate node already has a fault")
 
 // injection is one fault as it is injected in one round.
 type injection struct {
@@ -24,23 +24,23 @@ type injection struct {
 	began  time.Time
 	healed time.Time
 	did    string // what it did, for the log
-	// rests is the range whose producer the fault itself has rest meanwhile: its silence is none of the cluster's.
+	// rests is the range whose producer the fault pauses. The gap in its acknowledgements is not an outage.
 	rests *int32
 }
 
-// inject notes the moment and what is done.
+// inject records the time and the description of the fault.
 func (b *injection) inject(format string, args ...any) {
 	b.did, b.began = fmt.Sprintf(format, args...), time.Now()
 }
 
-// hold lets time pass between least and most, as the seed says.
+// hold sleeps for a random time between least and most, derived from the seed.
 func (b *injection) hold(least, most time.Duration) {
 	time.Sleep(least + time.Duration(b.rng.Int64N(int64(most-least)+1)))
 }
 
 func (b *injection) heads() bool { return b.rng.IntN(2) == 0 }
 
-// role is what a victim is when it is chosen.
+// role is the function that a node has when it is chosen for a fault.
 type role int
 
 const (
@@ -55,8 +55,8 @@ func (r role) String() string {
 	return [...]string{"a node", "the holder", "a follower", "the Raft leader", "the coordinator"}[r]
 }
 
-// claim chooses a node of the given role without another fault, and keeps it until release. Which range a holder or a
-// follower is chosen by is the seed's choice.
+// claim reserves a node that has the given role and no other fault, until release is called. For a holder or a
+// follower, the seed selects the range.
 func (b *injection) claim(as role) (n *harness.Node, release func(), err error) {
 	return b.claimOf(as, b.rng.Int32N(exactRanges))
 }
@@ -69,7 +69,7 @@ func (b *injection) claimOf(as role, index int32) (n *harness.Node, release func
 // claimFound is claim for the node that find returns.
 func (b *injection) claimFound(as string, find func() (*harness.Node, error)) (n *harness.Node, release func(),
 	err error) {
-	err = harness.Within(calm, func() error {
+	err = harness.Within(waitLimit, func() error {
 		found, err := find()
 		if err != nil {
 			return err
@@ -85,7 +85,7 @@ func (b *injection) claimFound(as string, find func() (*harness.Node, error)) (n
 		return nil
 	})
 	if err != nil {
-		return nil, nil, fmt.Errorf("no %s to take: %w", as, err)
+		return nil, nil, fmt.Errorf("could not claim %s: %w", as, err)
 	}
 	return n, b.w.claims[n.Index].Unlock, nil
 }
@@ -123,7 +123,8 @@ func (b *injection) find(as role, index int32) (*harness.Node, error) {
 	return nil, fmt.Errorf("no follower in %+v", l)
 }
 
-// findLeaderOfBoth finds a Raft leader that also holds a range. If it holds none, it gets one.
+// findLeaderOfBoth finds a Raft leader that also leads a range. If necessary, it transfers a lease to the Raft
+// leader.
 func (b *injection) findLeaderOfBoth(held *harness.Lease) func() (*harness.Node, error) {
 	return func() (*harness.Node, error) {
 		leader, err := b.find(raftLeader, 0)
@@ -163,10 +164,10 @@ func (b *injection) findCoordinator() (*harness.Node, error) {
 			return n, nil
 		}
 	}
-	return nil, fmt.Errorf("%s:%d is no node", r.Host, r.Port)
+	return nil, fmt.Errorf("%s:%d is not a node of the cluster", r.Host, r.Port)
 }
 
-// claimAll keeps every node.
+// claimAll reserves all nodes.
 func (b *injection) claimAll() (release func()) {
 	for i := range b.w.claims {
 		b.w.claims[i].Lock()
@@ -178,7 +179,7 @@ func (b *injection) claimAll() (release func()) {
 	}
 }
 
-// lease gives the lease of a range that is served.
+// lease returns the lease of a range, or an error if the range is not served.
 func (w *world) lease(topic string, index int32) (harness.Lease, error) {
 	leases, err := w.c.Leases(topic)
 	if err != nil {
@@ -191,9 +192,9 @@ func (w *world) lease(topic string, index int32) (harness.Lease, error) {
 	return leases[i], nil
 }
 
-// stop ends a node in an orderly way. It may have been ended by its disk watchdog just before.
+// stop shuts a node down gracefully. Its disk watchdog may have ended it just before.
 func (b *injection) stop(n *harness.Node) error {
-	switch code := n.Stop(calm); code {
+	switch code := n.Stop(waitLimit); code {
 	case 0:
 		return nil
 	case exitDiskStall:
@@ -210,9 +211,9 @@ func (b *injection) start(n *harness.Node) error {
 	return b.ready(n)
 }
 
-// ready waits until a node is ready. One that its disk watchdog ends meanwhile is started again.
+// ready waits until a node is ready. It restarts the node if the disk watchdog ends it meanwhile.
 func (b *injection) ready(n *harness.Node) error {
-	return harness.Within(calm, func() error {
+	return harness.Within(waitLimit, func() error {
 		if code, ended := n.Exited(); ended {
 			if code != exitDiskStall {
 				return fmt.Errorf("%s ended at its start with exit code %d: %s", n.Name, code, n.LogTail(3))

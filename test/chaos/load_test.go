@@ -16,22 +16,22 @@ import (
 	"github.com/vtop-log/vtop/test/history"
 )
 
-// The topics of a run. Those that administrators make and delete have other names.
+// The permanent topics of a run. The churn uses other names.
 const (
-	exact = "exact" // idempotent producers, one a range; its histories are kept
+	exact = "exact" // one idempotent producer per range; checked for linearizability
 	plain = "plain" // a producer that is not idempotent
-	trim  = "trim"  // small segments and a small retention: something is sealed and deleted all the time
+	trim  = "trim"  // small segments and retention, so that segments are constantly sealed and deleted
 
 	exactRanges, plainRanges, trimRanges = 3, 2, 1
 )
 
 var topics = []string{exact, plain, trim}
 
-// load is the clients of a run.
+// load holds the clients of a run.
 type load struct {
 	w         *world
 	ledgers   map[string][]*harness.Ledger
-	counted   map[*harness.Ledger]counted // what of a ledger is in the histories already
+	counted   map[*harness.Ledger]counted // how much of each ledger is already in the histories
 	observers map[string]*audit.Observer
 	groups    []*harness.Members
 	histories []*history.History
@@ -40,7 +40,7 @@ type load struct {
 	ends [exactRanges][]end // asked for since the last check
 }
 
-// end is an answer to the question for the end of a range.
+// end is the response to a query for the end offset of a range.
 type end struct {
 	offset          int64
 	epoch           int32
@@ -101,7 +101,7 @@ func (l *load) all() []*harness.Ledger {
 	return out
 }
 
-// more waits until every ledger has so many more records acknowledged.
+// more waits until every ledger has n more acknowledgements.
 func (l *load) more(n int, limit time.Duration) error {
 	before := map[*harness.Ledger]int{}
 	for _, ledger := range l.all() {
@@ -120,7 +120,7 @@ func (l *load) more(n int, limit time.Duration) error {
 	})
 }
 
-// pause lets all ledgers rest, with everything answered; resume lets them go on.
+// pause pauses all ledgers and waits for their pending responses. resume continues them.
 func (l *load) pause(limit time.Duration) (resume func(), err error) {
 	var paused []*harness.Ledger
 	resume = func() {
@@ -148,15 +148,15 @@ func (l *load) acks(topic string) []harness.Ack {
 	return out
 }
 
-// grant is the moment at which the lease of an epoch was granted, or one before.
+// grant is the time, or a lower bound of it, at which the lease of an epoch was granted.
 type grant struct {
 	epoch int32
 	at    time.Time
 }
 
-// remember puts what the clients of exact did since the last time into the histories. A holder that is cut off answers
-// for the end until its deadline, under its epoch, by design: an answer to a question that was asked when the next
-// epoch was granted already is left out, and counted.
+// remember adds the new operations on topic exact to the histories. By design, an isolated holder keeps returning the
+// end offset of its own epoch until its lease deadline. remember therefore skips and counts responses to queries that
+// were sent after the next epoch was granted.
 func (l *load) remember(grants [][]grant) (stale int) {
 	for r, ledger := range l.ledgers[exact] {
 		acks, given, c := ledger.Acks(), ledger.GivenUp(), l.counted[ledger]
@@ -182,27 +182,26 @@ func (l *load) remember(grants [][]grant) (stale int) {
 	return stale
 }
 
-// deposed reports whether a later epoch than an answer's was granted when the question was asked.
+// deposed reports whether an epoch later than that of e had been granted when the query was sent.
 func deposed(e end, grants []grant) bool {
 	return slices.ContainsFunc(grants, func(g grant) bool { return g.epoch > e.epoch && !g.at.After(e.asked) })
 }
 
-// leaseTime is vtopd's default: a holder that hears of no verified Raft leader stops by then.
+// leaseTime is vtopd's default. A holder without contact to a verified Raft leader stops serving within this time.
 const leaseTime = 10 * time.Second
 
-// grantSlack is how much later than its stamp a grant may come to be committed, beside what the machine stood still.
+// grantSlack is how long after its timestamp a grant may be committed, not counting stalls of the machine.
 const grantSlack = 5 * time.Second
 
-// justGranted reports whether the holder before the present one may have been asked, which was not due to know that it
-// is deposed. A grant has the time at which it was proposed: where the machine stood still meanwhile, the old holder's
-// deadline is later by that.
-func justGranted(grants []grant, asked time.Time, stood time.Duration) bool {
+// justGranted reports whether a query may have reached the previous holder before its lease deadline. A grant carries
+// the time of its proposal, so a stall of the machine extends that deadline.
+func justGranted(grants []grant, asked time.Time, stalled time.Duration) bool {
 	return slices.ContainsFunc(grants,
-		func(g grant) bool { return !g.at.After(asked) && asked.Sub(g.at) < leaseTime+grantSlack+stood })
+		func(g grant) bool { return !g.at.After(asked) && asked.Sub(g.at) < leaseTime+grantSlack+stalled })
 }
 
-// given is an error if a producer gave a record up: nothing here exhausts its retries, and no answer of a node with
-// a fault may be one on which a client stops trying.
+// given returns an error if a producer gave up on a record. No fault should exhaust the retries, or make a node
+// return an error that clients don't retry.
 func (l *load) given() error {
 	var errs []error
 	for _, topic := range topics {
@@ -216,8 +215,8 @@ func (l *load) given() error {
 	return errors.Join(errs...)
 }
 
-// silence is the longest time without an acknowledged record, of the range that had the longest, that began while the
-// fault lasted. For a fault without an end, it lasts from the fault to the next acknowledged record.
+// silence returns the longest gap between acknowledgements, in any range, that began during the fault. For a fault
+// without an end, it is the time from the fault to the next acknowledgement.
 func (l *load) silence(b *injection) time.Duration {
 	acks := slices.DeleteFunc(l.acks(exact), func(a harness.Ack) bool { return b.rests != nil && *b.rests == a.Range })
 	return max(audit.LongestOutage(acks, b.began, b.healed).Lasted, 0)
@@ -226,7 +225,7 @@ func (l *load) silence(b *injection) time.Duration {
 // stop ends all clients.
 func (l *load) stop() {
 	for _, ledger := range l.all() {
-		ledger.Stop(calm)
+		ledger.Stop(waitLimit)
 	}
 	for _, m := range l.groups {
 		m.Stop()

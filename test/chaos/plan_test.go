@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// need is a tool of the machine that a fault is made with.
+// need is a capability of the machine that a fault requires.
 type need string
 
 const (
@@ -18,29 +18,30 @@ const (
 	needStrace  need = "strace"
 )
 
-// fault is one kind of trouble that is injected.
+// fault is one kind of fault.
 type fault struct {
 	name  string
 	needs need
-	// destroys what a replica held: two at once could take a majority's copies, which no log survives.
+	// destroys is set if the fault destroys a replica's data. Two such faults could destroy a majority of the copies,
+	// which no log survives.
 	destroys bool
-	// waits, with a node down, until a range is served again. That comes only if no other copy is gone, and no other
-	// fault waits so.
+	// waits is set if the fault keeps a node down until a range is served again. That requires that no other copy is
+	// destroyed and no other fault waits in the same way.
 	waits bool
-	// alone is injected by itself, as it touches every node.
+	// alone is set if the fault affects every node and must not overlap with another.
 	alone bool
-	// settled: no repair may be under way, so administrators do nothing in this round. A range whose voters are being
-	// replaced may have only two of them, and then it does not survive the loss of one copy.
+	// settled is set if no repair may be running, so the round has no churn. While its voters are being replaced, a
+	// range may have only two, and would not survive the loss of one copy.
 	settled bool
 	run     func(b *injection) error
 }
 
-// beside reports whether two faults may be injected in one round.
-func (f fault) beside(g fault) bool {
+// mayOverlap reports whether two faults may be injected in one round.
+func (f fault) mayOverlap(g fault) bool {
 	return !f.alone && !g.alone && !((f.destroys || f.waits) && (g.destroys || g.waits))
 }
 
-// round is the faults that are injected together, and the seed that says how.
+// round lists the faults that are injected together, and the seed for their random choices.
 type round struct {
 	number int
 	seed   uint64
@@ -57,8 +58,8 @@ func (r round) String() string {
 	return strings.Join(names, " + ")
 }
 
-// plan has every fault once, in the order that the seed gives. With an odd seed two overlap, where they may; with an
-// even one each is injected by itself, which tells what it alone costs.
+// plan schedules every fault once, in an order derived from the seed. With an odd seed, pairs of compatible faults
+// overlap. With an even seed, each fault is injected alone, which measures its own effect.
 func plan(seed uint64, catalogue []fault) []round {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	deck := slices.Clone(catalogue)
@@ -67,7 +68,7 @@ func plan(seed uint64, catalogue []fault) []round {
 	for len(deck) > 0 {
 		r := round{number: len(out) + 1, seed: rng.Uint64(), faults: deck[:1:1]}
 		deck = deck[1:]
-		if i := slices.IndexFunc(deck, r.faults[0].beside); i >= 0 && seed%2 == 1 {
+		if i := slices.IndexFunc(deck, r.faults[0].mayOverlap); i >= 0 && seed%2 == 1 {
 			r.faults = append(r.faults, deck[i])
 			deck = slices.Delete(deck, i, i+1)
 		}
@@ -76,20 +77,20 @@ func plan(seed uint64, catalogue []fault) []round {
 	return out
 }
 
-// only keeps the faults that are named. Without names it keeps all; but with an even seed not those that are injected
-// alone: an odd seed does exactly the same with them.
+// only returns the named faults, or all faults if names is empty. In that case, an even seed omits the faults that
+// never overlap, because an odd seed already tests them in the same way.
 func only(catalogue []fault, names string, seed uint64) []fault {
 	if names == "" {
 		return slices.DeleteFunc(slices.Clone(catalogue), func(f fault) bool { return f.alone && seed%2 == 0 })
 	}
-	wanted := strings.Split(names, ",")
-	return slices.DeleteFunc(slices.Clone(catalogue), func(f fault) bool { return !slices.Contains(wanted, f.name) })
+	selected := strings.Split(names, ",")
+	return slices.DeleteFunc(slices.Clone(catalogue), func(f fault) bool { return !slices.Contains(selected, f.name) })
 }
 
 func TestPlan(t *testing.T) {
 	for seed := range uint64(200) {
 		rounds, again := plan(seed, catalogue()), plan(seed, catalogue())
-		dealt := map[string]int{}
+		scheduled := map[string]int{}
 		if all := len(catalogue()); seed%2 == 0 && len(rounds) != all || seed%2 == 1 && len(rounds) > all*3/4 {
 			t.Errorf("seed %d: %d rounds for %d faults", seed, len(rounds), all)
 		}
@@ -97,9 +98,9 @@ func TestPlan(t *testing.T) {
 			if r.String() != again[i].String() || r.seed != again[i].seed {
 				t.Fatalf("seed %d, round %d: %s and %s", seed, r.number, r, again[i])
 			}
-			copies := 0 // that may be gone at a time
+			copies := 0 // that may be unavailable at the same time
 			for _, f := range r.faults {
-				dealt[f.name]++
+				scheduled[f.name]++
 				if f.destroys || f.waits {
 					copies++
 				}
@@ -112,8 +113,8 @@ func TestPlan(t *testing.T) {
 			}
 		}
 		for _, f := range catalogue() {
-			if dealt[f.name] != 1 {
-				t.Fatalf("seed %d: %s is dealt %d times", seed, f.name, dealt[f.name])
+			if scheduled[f.name] != 1 {
+				t.Fatalf("seed %d: %s is scheduled %d times", seed, f.name, scheduled[f.name])
 			}
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// report is what all runs saw, by kind of fault.
+// report collects the results of all runs, by kind of fault.
 type report struct {
 	silences map[string]*silences
 	skipped  map[string]string
@@ -20,8 +20,8 @@ type report struct {
 	runs     int
 }
 
-// silences are how long no record was acknowledged, from each fault of a kind on: those injected by themselves, and
-// those while another fault lasted, which may have cost the time.
+// silences are the pauses in acknowledgements after faults of one kind. Overlapping faults are listed separately,
+// because the other fault may have caused the pause.
 type silences struct {
 	alone, overlapped []time.Duration
 }
@@ -30,7 +30,7 @@ func newReport() *report {
 	return &report{silences: map[string]*silences{}, skipped: map[string]string{}}
 }
 
-// saw takes the silence that a fault of a round began.
+// saw records the pause after a fault.
 func (r *report) saw(fault string, among int, silence time.Duration) {
 	s := r.silences[fault]
 	if s == nil {
@@ -44,11 +44,11 @@ func (r *report) saw(fault string, among int, silence time.Duration) {
 	}
 }
 
-// String is the table: how long no record was acknowledged in the range that waited longest.
+// String returns a table of the longest pause in any range, per kind of fault.
 func (r *report) String() string {
 	var out strings.Builder
-	fmt.Fprintf(&out, "%d runs, %d rounds; longest time without an acknowledged record from the fault on, in the "+
-		"range of %s that waited longest:\n", r.runs, r.rounds, exact)
+	fmt.Fprintf(&out, "%d runs, %d rounds; longest time without an acknowledgement after the fault, in any "+
+		"range of topic %s:\n", r.runs, r.rounds, exact)
 	tab := tabwriter.NewWriter(&out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(tab, "\tby itself\t\t\twhile another fault lasted\t\t")
 	fmt.Fprintln(tab, "fault\ttimes\tmedian\tworst\ttimes\tmedian\tworst")
@@ -63,7 +63,7 @@ func (r *report) String() string {
 	return out.String()
 }
 
-// columns are how many there are, the median and the worst.
+// columns formats the count, the median and the maximum.
 func columns(all []time.Duration) string {
 	if len(all) == 0 {
 		return "0\t-\t-"

@@ -9,7 +9,7 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// The checks that are made here can fail.
+// These tests show that the checks of this package can fail.
 func TestWhole_SaysWhatIsMissing(t *testing.T) {
 	good := func() harness.Lease {
 		l := harness.Lease{Topic: "t", State: "serving", Floor: 9, HighWatermark: 9, LogEnd: 9}
@@ -18,7 +18,7 @@ func TestWhole_SaysWhatIsMissing(t *testing.T) {
 		}
 		return l
 	}
-	if err := wholeLeases([]harness.Lease{good()}); err != nil {
+	if err := healthyLeases([]harness.Lease{good()}); err != nil {
 		t.Fatal(err)
 	}
 	for name, spoil := range map[string]func(l *harness.Lease){
@@ -30,8 +30,8 @@ func TestWhole_SaysWhatIsMissing(t *testing.T) {
 		"not served":     func(l *harness.Lease) { l.State = "promoting" },
 	} {
 		l := good()
-		if spoil(&l); wholeLeases([]harness.Lease{l}) == nil {
-			t.Errorf("%s: taken for whole", name)
+		if spoil(&l); healthyLeases([]harness.Lease{l}) == nil {
+			t.Errorf("%s: accepted as healthy", name)
 		}
 	}
 }
@@ -54,12 +54,12 @@ func TestJustGranted_IsALeaseTimeBehindAGrant(t *testing.T) {
 	granted := time.UnixMilli(1000)
 	last := leaseTime + grantSlack
 	for _, c := range []struct {
-		after, stood time.Duration
-		want         bool
+		after, stalled time.Duration
+		want           bool
 	}{{-1, 0, false}, {0, 0, true}, {leaseTime, 0, true}, {last, 0, false}, {last, time.Second, true},
 		{last + time.Second, time.Second, false}} {
-		if got := justGranted([]grant{{2, granted}}, granted.Add(c.after), c.stood); got != c.want {
-			t.Errorf("%s behind the grant, the machine stood still for %s: %v", c.after, c.stood, got)
+		if got := justGranted([]grant{{2, granted}}, granted.Add(c.after), c.stalled); got != c.want {
+			t.Errorf("%s after the grant, with a stall of %s: got %v", c.after, c.stalled, got)
 		}
 	}
 }
@@ -73,7 +73,7 @@ func TestUnstepped_IsTheTimeOfAClockThatWasNotStepped(t *testing.T) {
 			moment := time.Now().Add(-ago)
 			for _, stamp := range []time.Time{moment, moment.Add(by)} {
 				if got := w.unstepped(stamp); !got.Equal(moment) {
-					t.Errorf("a clock stepped by %s: %s is taken for %s, want %s", by, stamp, got, moment)
+					t.Errorf("clock stepped by %s: %s is corrected to %s, want %s", by, stamp, got, moment)
 				}
 			}
 		}

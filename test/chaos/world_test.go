@@ -22,28 +22,27 @@ import (
 
 const (
 	founders = 3
-	nodes    = 4 // with one that holds no more than the others leave it
+	nodes    = 4 // one more than the replication factor
 	diskSize = 2 << 30
-	// healAfter is short, so that what was lost is rebuilt within a round.
+	// healAfter is short, so that lost replicas are rebuilt within a round.
 	healAfter = "8s"
-	// calm is how long whatever must come about is waited for at most. It is much longer than anything takes, as the
-	// machine may be shared and slow: a run that is whole never waits for long, and one that isn't waits this long once
-	// or twice.
-	calm = 5 * time.Minute
-	// exitDiskStall is how vtopd ends when its disk hangs for too long.
+	// waitLimit is the timeout of every wait. It is generous because the machine may be shared and slow. A passing run
+	// never waits long, and a failing run waits this long once or twice.
+	waitLimit = 5 * time.Minute
+	// exitDiskStall is the exit code of vtopd when its disk hangs for too long.
 	exitDiskStall = 5
 )
 
-// world is one cluster, with all that works with it, for one run: from a seed to the end of its rounds.
+// world is the cluster and the clients of one run.
 type world struct {
 	t       *testing.T
 	c       *harness.Cluster
 	disks   []*harness.Disk
 	net     *harness.Network
-	missing map[need]string // why the machine can't
+	missing map[need]string // the reason for each missing capability
 	adm     *kadm.Client
 
-	// claims: a node has one fault at a time, and is not the supervisor's meanwhile.
+	// claims ensure that a node has one fault at a time, and that the supervisor leaves it alone meanwhile.
 	claims [nodes]sync.Mutex
 
 	load   *load
@@ -51,13 +50,13 @@ type world struct {
 	report *report
 
 	began time.Time
-	// stoodBefore is for how long the machine stood still before the round.
-	stoodBefore time.Duration
+	// stalledBefore is the total stall time of the machine before the round.
+	stalledBefore time.Duration
 
 	mu     sync.Mutex
-	steps  []time.Duration // by which clocks were set since the run began
+	steps  []time.Duration // the clock steps of this run
 	errs   []error         // found while a round ran
-	stalls int             // processes that the disk watchdog ended, started again
+	stalls int             // restarts after the disk watchdog ended a process
 }
 
 func newWorld(t *testing.T, rep *report) *world {
@@ -90,7 +89,7 @@ func newWorld(t *testing.T, rep *report) *world {
 	return w
 }
 
-// prepare makes disks and the network, and notes what the machine has not.
+// prepare creates the disks and the network, and records which capabilities the machine lacks.
 func (w *world) prepare() {
 	for range nodes {
 		d, err := harness.TryDisk(w.t, diskSize)
@@ -115,7 +114,7 @@ func (w *world) prepare() {
 	}
 }
 
-// fails notes what is wrong; the round ends with it.
+// fails records an error, which fails the round.
 func (w *world) fails(format string, args ...any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -135,8 +134,8 @@ func (w *world) taken() error {
 	return errors.Join(w.errs...)
 }
 
-// supervise does what a supervisor does for processes without a fault: one that its disk watchdog ended is started
-// again; any other end is a fault of vtop's.
+// supervise watches the nodes without a fault. It restarts a process that its disk watchdog ended. Any other exit is
+// a bug in vtop.
 func (w *world) supervise(ctx context.Context) {
 	for ctx.Err() == nil {
 		for i, n := range w.c.Nodes {
@@ -156,7 +155,7 @@ func (w *world) restart(n *harness.Node, code int) {
 	if code == exitDiskStall {
 		w.stalled(n)
 	} else {
-		w.fails("%s ended by itself with exit code %d; it said: %s", n.Name, code, n.LogTail(3))
+		w.fails("%s exited unexpectedly with code %d; its log ends with: %s", n.Name, code, n.LogTail(3))
 	}
 	n.Start()
 }
@@ -168,7 +167,7 @@ func (w *world) stalled(n *harness.Node) {
 	w.t.Logf("%s was ended by its disk watchdog, and is started again", n.Name)
 }
 
-// watchLeases asks the nodes in turn which node holds which range, all the time: no epoch has two holders (K6).
+// watchLeases keeps polling the nodes in turn for their leases, to check that no epoch has two holders (K6).
 func (w *world) watchLeases(ctx context.Context) {
 	for i := 0; ctx.Err() == nil; i++ {
 		if running := w.c.Running(); len(running) > 0 {
@@ -188,7 +187,7 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// ctl runs vtopctl at a node, for limit at most.
+// ctl runs vtopctl against a node, with a timeout.
 func ctl(n *harness.Node, limit time.Duration, args ...string) error {
 	cmd := n.CtlCommand(args...)
 	done := make(chan struct{})
@@ -210,7 +209,7 @@ func ctl(n *harness.Node, limit time.Duration, args ...string) error {
 
 func (w *world) createTopic(name string, ranges int32, config map[string]*string) {
 	w.t.Helper()
-	w.c.Eventually(calm, "topic "+name, func() error {
+	w.c.Eventually(waitLimit, "topic "+name, func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
 		resp, err := w.adm.CreateTopic(ctx, ranges, 3, config, name)

@@ -13,8 +13,8 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// The clock of the leaseholder is 8 days ahead for a moment, and then 8 days behind while it seals segments. The topic
-// keeps its records for 7 days: none may go, neither now nor when the clock is right again.
+// The leaseholder's clock is briefly 8 days ahead, then 8 days behind, while it seals segments. Retention is 7 days.
+// No record may be deleted, either then or after the clock is corrected.
 func TestClock_OffByDaysDeletesNothing(t *testing.T) {
 	const limit = 2 * time.Minute
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
@@ -33,7 +33,7 @@ func TestClock_OffByDaysDeletesNothing(t *testing.T) {
 		}
 		return out
 	}
-	// The holder looks for what is too old right after it has sealed a segment.
+	// The holder applies retention right after it seals a segment.
 	retentionRuns := func(when string) {
 		t.Helper()
 		sealed := func() (last int64) {
@@ -80,7 +80,7 @@ func TestClock_OffByDaysDeletesNothing(t *testing.T) {
 	c.VerifyLedger("ledger", ledger.Stop(limit))
 }
 
-// clockReported looks whether another node's status reports the clock of a node that is 8 days off.
+// clockReported checks whether another node's status reports that the clock of n is 8 days off.
 func clockReported(c *harness.Cluster, n *harness.Node, want bool) error {
 	status, err := c.Status(n)
 	if err != nil {

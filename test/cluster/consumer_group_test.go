@@ -17,7 +17,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// consumer is a member of group "billing" of the consumer protocol that reads topic "orders".
+// consumer returns a member of group "billing" that reads topic "orders" with the KIP-848 protocol.
 func consumer(t *testing.T, c *harness.Cluster) *kgo.Client {
 	t.Helper()
 	cl, err := kgo.NewClient(append(harness.ClientOptions(c.Bootstrap()), kgo.ConsumerGroup("billing"),
@@ -52,7 +52,7 @@ func readAll(t *testing.T, n int, members ...*kgo.Client) {
 	}
 }
 
-// described waits until a node describes the group so that ok says yes.
+// described waits until a node's description of the group satisfies ok.
 func described(t *testing.T, c *harness.Cluster, n *harness.Node, what string,
 	ok func(*adminapi.GroupDetail) bool) (g adminapi.GroupDetail) {
 	t.Helper()
@@ -73,8 +73,7 @@ func described(t *testing.T, c *harness.Cluster, n *harness.Node, what string,
 	return g
 }
 
-// TestConsumerGroup_Operators: what vtopctl says of a group of the consumer protocol is the same at every node, and
-// what it does goes to the coordinator, whichever node is asked.
+// vtopctl shows the same KIP-848 group on every node, and every node forwards changes to the coordinator.
 func TestConsumerGroup_Operators(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
 	createTopic(t, c, "orders", 4, 3)
@@ -99,7 +98,7 @@ func TestConsumerGroup_Operators(t *testing.T) {
 		return g.State == "Stable" && len(g.MembersDetail) == 2 && len(g.MembersDetail[0].Assigned) == 2 &&
 			len(g.MembersDetail[1].Assigned) == 2
 	})
-	put(40) // not earlier: what moves before it is committed is read twice, and would be counted twice
+	put(40) // only now: a range that moves before a commit would be read and counted twice
 	readAll(t, 40, one, two)
 	coordinator := ""
 	for _, n := range c.Nodes {
@@ -117,7 +116,7 @@ func TestConsumerGroup_Operators(t *testing.T) {
 		if n.CtlJSON(&listed, "group", "list"); len(listed) != 1 || listed[0] != g.Group {
 			t.Errorf("%s lists %+v, and describes %+v", n.Name, listed, g.Group)
 		}
-		// Case: a group with members is neither deleted nor moved.
+		// Case: a group with members cannot be deleted or reset.
 		for _, args := range [][]string{{"group", "delete", "billing"},
 			{"group", "offsets", "reset", "billing", "orders", "--to", "earliest"}} {
 			if _, errOut, code := n.Ctl(args...); code != 3 || !strings.Contains(errOut, "stop its members") {
@@ -134,7 +133,7 @@ func TestConsumerGroup_Operators(t *testing.T) {
 	described(t, c, other, "no members",
 		func(g *adminapi.GroupDetail) bool { return g.State == "Empty" && g.Members == 0 && g.Offsets == 4 })
 
-	// Case: by way of another node: a dry run changes nothing, the other does, and the next member reads from there.
+	// Case: through another node, a dry run changes nothing, and a real reset sets where the next member starts.
 	var resets []adminapi.OffsetReset
 	other.CtlJSON(&resets, "group", "offsets", "reset", "billing", "orders/2", "--to", "earliest", "--dry-run")
 	if len(resets) != 1 || resets[0].Before == 0 || resets[0].After != 0 {
@@ -155,7 +154,7 @@ func TestConsumerGroup_Operators(t *testing.T) {
 
 	resetByTime(t, c, other, "billing")
 
-	// Case: deleted by way of another node, it is gone everywhere.
+	// Case: a group that is deleted through another node disappears on all nodes.
 	described(t, c, other, "no members", func(g *adminapi.GroupDetail) bool { return g.Members == 0 })
 	if _, errOut, code := other.Ctl("group", "delete", "billing"); code != 0 {
 		t.Fatalf("delete: exit %d: %s", code, errOut)
@@ -170,8 +169,8 @@ func TestConsumerGroup_Operators(t *testing.T) {
 	}
 }
 
-// resetByTime: each range goes to its first record that is not older, whichever node leads it, and to its end where
-// there is none.
+// resetByTime checks a reset to a timestamp. Each range, on any leader, moves to its first record at or after that
+// time, or to its end if it has no such record.
 func resetByTime(t *testing.T, c *harness.Cluster, asked *harness.Node, group string) {
 	t.Helper()
 	createTopic(t, c, "dated", 3, 3)

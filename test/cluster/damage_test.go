@@ -51,7 +51,7 @@ func flip(t *testing.T, path string, at func(size int64) int64) {
 	}
 }
 
-// segmentFiles gives the segments of a range directory in order.
+// segmentFiles returns the sorted segments of a range directory.
 func segmentFiles(t *testing.T, dir string) []string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.log"))
@@ -62,8 +62,9 @@ func segmentFiles(t *testing.T, dir string) []string {
 	return files
 }
 
-// E3: one bit flips below the floor on one follower, in a sealed segment; it restarts, then the other follower and the
-// leader die. The range may be unavailable; the bad copy is never served. Once the others are back all is read.
+// E3: one bit flips below the floor in a sealed segment of a follower. The follower restarts, then the other follower
+// and the leader die. The range may be unavailable, but the corrupt data is never served. When the other nodes are
+// back, all records are readable.
 func TestDamage_FlippedBitInASealedSegmentIsNeverServed(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
 	createTopic(t, c, "ledger", 1, 3, "--config", "segment.bytes=1048576")
@@ -97,11 +98,12 @@ func TestDamage_FlippedBitInASealedSegmentIsNeverServed(t *testing.T) {
 	for _, n := range []*harness.Node{victim, others[1]} {
 		n.WaitReady()
 	}
-	c.VerifyReadable("ledger", acks) // by the one that is whole, or once it leads
+	c.VerifyReadable("ledger", acks) // from the intact replica, once it leads
 	others[0].Start()
 	others[0].WaitReady()
 	c.WaitInSync("ledger", 60*time.Second)
-	// Now the bad copy leads, if it is let: a reader still gets the right bytes, from it or from another.
+	// Try to make the damaged replica the leader. A consumer must still get correct data, from it or from another
+	// replica.
 	if _, errOut, code := c.RaftLeader().Ctl("lease", "transfer", "ledger/0", "--to", victim.Name); code != 0 {
 		t.Logf("the replica with a hole is refused the lease: %s", errOut)
 	}
@@ -118,7 +120,7 @@ func TestDamage_FlippedBitInASealedSegmentIsNeverServed(t *testing.T) {
 			}
 		}
 		if _, _, code := victim.Ctl("segment", "verify", bad); code == 0 {
-			t.Log("the segment is whole again")
+			t.Log("the segment is repaired")
 			return nil
 		}
 		_, l := c.Holder("ledger", 0)
@@ -126,8 +128,8 @@ func TestDamage_FlippedBitInASealedSegmentIsNeverServed(t *testing.T) {
 	})
 }
 
-// I10: a byte below the durable mark rots in the tail of a follower: what it acknowledged is in doubt. It is named as
-// lost, and built again under another replica id.
+// I10: a byte below the durable mark is corrupted in a follower's tail, so its acknowledgements cannot be trusted.
+// The replica is reported as lost and rebuilt with a new id.
 func TestDamage_TailBelowTheDurableMarkLosesTheReplica(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
 	createTopic(t, c, "ledger", 1, 3)
@@ -213,9 +215,9 @@ func spoil(t *testing.T, path string, how int) {
 	}
 }
 
-// E13, M10: raft.db of a stopped follower is damaged: its first pages are overwritten, or one bit of a log entry flips.
-// The node ends neither with a stack trace nor at all, gets the metadata from the others by itself, and then has the
-// same state. Its segments are kept.
+// E13, M10: the raft.db of a stopped follower is damaged: its first pages are overwritten, or one bit of a log entry
+// flips. The node neither panics nor exits. It fetches the metadata from the other nodes, reaches the same state, and
+// keeps its segments.
 func TestDamage_RaftDatabase(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
 	createTopic(t, c, "ledger", 1, 3)

@@ -17,8 +17,8 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// realFile gives a file of 100 000 lines or more that nobody made for this test: what the package database of the
-// machine knows. Empty lines are left out, since a Kafka record of no bytes is no line for kcat.
+// realFile returns a file of at least 100,000 lines of real data, taken from the machine's package database. It omits
+// empty lines, because kcat does not treat them as records.
 func realFile(t *testing.T) string {
 	t.Helper()
 	sources, err := filepath.Glob("/var/lib/dpkg/info/*.list")
@@ -43,7 +43,7 @@ func realFile(t *testing.T) string {
 		_ = f.Close()
 	}
 	if lines < 100_000 {
-		t.Skipf("the package database of this machine has only %d lines, 100 000 are wanted", lines)
+		t.Skipf("the package database of this machine has only %d lines, need 100,000", lines)
 	}
 	path := filepath.Join(t.TempDir(), "lines")
 	if err := os.WriteFile(path, out.Bytes(), 0o600); err != nil {
@@ -128,8 +128,8 @@ func stopDev(t *testing.T, cmd *exec.Cmd) {
 	}
 }
 
-// The main job: a real file goes in through kcat and comes back byte for byte, also after the leader was killed and
-// after the whole cluster was stopped and started again.
+// The basic use case: a real file is produced with kcat and consumed byte for byte, also after the leader was killed
+// and after a restart of the whole cluster.
 func TestDev_RealFileThroughKcatSurvivesKillOfTheLeader(t *testing.T) {
 	needs(t, "kcat")
 	file := realFile(t)

@@ -12,7 +12,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// waitNotHolder waits, by the word of other, until range 0 of ledger is served by another node under a later epoch.
+// waitNotHolder waits until other reports that a node other than victim serves ledger/0 in a later epoch.
 func waitNotHolder(t *testing.T, other, victim *harness.Node, epoch int32) {
 	t.Helper()
 	harness.Eventually(t, 60*time.Second, "lease away from "+victim.Name, func() error {
@@ -27,14 +27,14 @@ func waitNotHolder(t *testing.T, other, victim *harness.Node, epoch int32) {
 	})
 }
 
-// A3: a disk hangs for a while, shorter than the limit of the watchdog, and heartbeats go on: status names the disk,
-// the node loses its lease, its process stays, and it follows again once the disk answers.
+// A3: a disk hangs for less than the watchdog's limit, while heartbeats continue. Status reports the disk, and the
+// node loses its lease but keeps running. It follows again when the disk responds.
 func TestDisk_HangShorterThanTheLimitHealsByItself(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: append([]string{"--disk-stall-limit", "60s"}, steady...)})
 	createTopic(t, c, "ledger", 1, 3)
 	ledger := harness.StartLedger(t, c.Bootstrap(), "ledger", harness.LedgerOptions{Ranges: 1, InFlight: 32})
 	ledger.WaitMore(200, 30*time.Second)
-	victim, before := c.HolderBeside("ledger", false)
+	victim, before := c.PlaceHolder("ledger", false)
 	strace := victim.Inject("trace=fdatasync,fsync", "inject=fdatasync,fsync:delay_enter=12s")
 	other := c.Nodes[(victim.Index+1)%3]
 	c.Eventually(30*time.Second, "the stalled disk in status", func() error {

@@ -15,9 +15,9 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// J3: a node hangs and then dies while a topic of which it has a replica is deleted and made again under its name, with
-// a replica there, too. When the node is back, nothing of the old topic is served, not even when it leads the new one;
-// the old directory goes by the tombstone. A second topic, deleted for good, leaves nothing there either.
+// J3: a node hangs and then dies while a topic is deleted and recreated. Both topics have a replica on it. When the
+// node is back, it serves no record of the old topic, even as leader of the new one, and the tombstone removes the
+// old directory. A second topic, which is only deleted, leaves no files either.
 func TestTopic_MadeAgainWhileANodeIsDown(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3,
 		Flags: append([]string{"--auto-create-topics=false", "--node-timeout", "20s"}, steady...)})
@@ -33,7 +33,7 @@ func TestTopic_MadeAgainWhileANodeIsDown(t *testing.T) {
 		t.Fatal(err)
 	}
 	late := follower(t, c, "ledger")
-	late.Pause() // and not killed yet: the new topic has to have a replica there
+	late.Pause() // not killed yet, because the new topic must get a replica there
 	ctx, cancel := harness.WithLimit(context.Background(), 3*time.Minute)
 	defer cancel()
 	adm := admin(t, c)
@@ -42,11 +42,11 @@ func TestTopic_MadeAgainWhileANodeIsDown(t *testing.T) {
 	}
 	createAgain(ctx, t, adm, "ledger", 1)
 	late.Kill()
-	const first = 10_000 // far from what the old one had
+	const first = 10_000 // far above the ids in the old topic
 	acks := writeIDs(t, c, "ledger", first, 100)
 	_, lease := c.Holder("ledger", 0)
 	if lease.Epoch <= before.Epoch {
-		t.Errorf("the topic made again has epoch %d, the deleted one had %d", lease.Epoch, before.Epoch)
+		t.Errorf("the recreated topic has epoch %d, the deleted one had %d", lease.Epoch, before.Epoch)
 	}
 	if n := dirsOf(t, late, oldID); n != 1 {
 		t.Fatalf("the node that is down has %d directories of the deleted topic: nothing to test", n)
@@ -71,7 +71,7 @@ func TestTopic_MadeAgainWhileANodeIsDown(t *testing.T) {
 	})
 }
 
-// writeIDs writes so many records to range 0, one after the other.
+// writeIDs writes n records to range 0, one at a time.
 func writeIDs(t *testing.T, c *harness.Cluster, topic string, first uint64, n int) (acks []harness.Ack) {
 	t.Helper()
 	cl, err := kgo.NewClient(append(harness.ClientOptions(c.Bootstrap()), kgo.DefaultProduceTopic(topic),
@@ -95,8 +95,8 @@ func writeIDs(t *testing.T, c *harness.Cluster, topic string, first uint64, n in
 	return acks
 }
 
-// dirsOf counts the range directories of a node whose name has the topic's id, those set aside too; all in use if it is
-// empty.
+// dirsOf counts a node's range directories of a topic, including those set aside. If topicID is empty, it counts all
+// directories in use.
 func dirsOf(t *testing.T, n *harness.Node, topicID string) (count int) {
 	t.Helper()
 	place := "ranges"

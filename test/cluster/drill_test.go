@@ -22,7 +22,7 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// drillRun is one `vtopctl drill` that runs beside the test.
+// drillRun is a `vtopctl drill` that runs in the background.
 type drillRun struct {
 	t       *testing.T
 	cmd     *exec.Cmd
@@ -45,8 +45,8 @@ func startDrill(t *testing.T, cmd *exec.Cmd) *drillRun {
 	return r
 }
 
-// drilled runs drills of growing length until one has injected as many faults as wanted: a busy machine needs longer to
-// be ready for the next one. The last report is returned.
+// drilled runs longer and longer drills until one has injected the given number of faults, because a busy machine
+// recovers more slowly. It returns the last report.
 func drilled(t *testing.T, c *harness.Cluster, faults int, args ...string) *drill.Report {
 	t.Helper()
 	for length := 5 * time.Second; ; length *= 4 {
@@ -54,7 +54,7 @@ func drilled(t *testing.T, c *harness.Cluster, faults int, args ...string) *dril
 			length.String()}, args...)...))
 		code := run.supervise(c)
 		report := run.report()
-		tellDrill(t, report)
+		logReport(t, report)
 		if len(report.Faults) < faults && length < time.Minute {
 			continue
 		}
@@ -66,8 +66,7 @@ func drilled(t *testing.T, c *harness.Cluster, faults int, args ...string) *dril
 	}
 }
 
-// supervise waits for the end of the drill and is the supervisor of the nodes meanwhile: who ends is started again. It
-// returns the exit code.
+// supervise restarts every node that exits until the drill ends. It returns the drill's exit code.
 func (r *drillRun) supervise(c *harness.Cluster) int {
 	r.t.Helper()
 	for deadline := time.Now().Add(6 * time.Minute); ; {
@@ -88,7 +87,7 @@ func (r *drillRun) supervise(c *harness.Cluster) int {
 	}
 }
 
-// report reads what -o json printed.
+// report decodes the output of -o json.
 func (r *drillRun) report() *drill.Report {
 	r.t.Helper()
 	out := new(drill.Report)
@@ -98,16 +97,16 @@ func (r *drillRun) report() *drill.Report {
 	return out
 }
 
-// tellDrill logs a report as an operator would read it.
-func tellDrill(t *testing.T, r *drill.Report) {
+// logReport logs a report as text.
+func logReport(t *testing.T, r *drill.Report) {
 	t.Helper()
 	var text bytes.Buffer
 	r.Draw(&text)
 	t.Log("\n" + text.String())
 }
 
-// Every drill holds on a cluster that keeps its promises, with one endpoint that is a victim, too; the reports are
-// whole, and nothing is left behind.
+// Every drill passes on a correct cluster, even when a fault hits vtopctl's only endpoint. The reports are complete,
+// and no topic is left behind.
 func TestDrill_EachKindHolds(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 4, Flags: []string{"--allow-drills", "--supervised"}})
 	for _, kind := range drill.Kinds() {
@@ -129,7 +128,7 @@ func TestDrill_EachKindHolds(t *testing.T) {
 	}
 }
 
-// nothingLeft wants no topic of a drill on any node; one that was away hears of the deletion a little later.
+// nothingLeft waits until no node lists a drill topic. A node that was down applies the deletion a little later.
 func nothingLeft(t *testing.T, c *harness.Cluster) {
 	t.Helper()
 	c.Eventually(20*time.Second, "no topic of a drill left behind", func() error {
@@ -159,7 +158,7 @@ func inChromium(t *testing.T, page string) {
 	t.Log("did not run: no headless Chromium on this machine to open the page in")
 }
 
-// A node that was not started for it injects no fault, and says why; what needs no help works.
+// A node without --allow-drills refuses faults and gives the reason. Drills that don't need the flag still work.
 func TestDrill_RefusedWithoutAllowDrills(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	pids := []int{c.Nodes[0].PID(), c.Nodes[1].PID(), c.Nodes[2].PID()}
@@ -173,7 +172,7 @@ func TestDrill_RefusedWithoutAllowDrills(t *testing.T) {
 		}
 	}
 	for i, n := range c.Nodes {
-		// Case: nor does it if somebody asks it by itself.
+		// Case: it also refuses a direct request to its admin port.
 		req := fmt.Sprintf(`{"node":%q,"fault":"kill"}`, n.Name)
 		out, _ := exec.Command("curl", "-s", "-X", "POST", "-d", req, "http://"+n.Admin+"/v1/local/drill").CombinedOutput()
 		if !strings.Contains(string(out), "not_allowed") {
@@ -183,7 +182,7 @@ func TestDrill_RefusedWithoutAllowDrills(t *testing.T) {
 			t.Errorf("%s got a fault", n.Name)
 		}
 	}
-	// Case: on a topic that is there, with records of others in it and coming in, twice; it stays, and so do the records.
+	// Case: two drills on an existing topic that another client writes to. The topic and its records remain.
 	createTopic(t, c, "orders", 2, 3)
 	others := harness.StartLedger(t, c.Bootstrap(), "orders",
 		harness.LedgerOptions{Ranges: 2, InFlight: 16, PerSecond: 200})
@@ -200,7 +199,7 @@ func TestDrill_RefusedWithoutAllowDrills(t *testing.T) {
 	}
 }
 
-// A node without a supervisor starts its own successor: the same command, on the same disk.
+// A node without a supervisor restarts itself, with the same command and disk.
 func TestDrill_NodeStartsItsOwnSuccessor(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--allow-drills"}})
 	t.Cleanup(func() { killByDir(t, c) })
@@ -208,7 +207,7 @@ func TestDrill_NodeStartsItsOwnSuccessor(t *testing.T) {
 		"json"))
 	<-run.done
 	report := run.report()
-	tellDrill(t, report)
+	logReport(t, report)
 	if code := run.cmd.ProcessState.ExitCode(); code != 0 {
 		t.Fatalf("exit %d: %s", code, run.errOut.String())
 	}
@@ -226,7 +225,7 @@ func TestDrill_NodeStartsItsOwnSuccessor(t *testing.T) {
 	}
 }
 
-// killByDir ends the processes of all nodes, whoever started them.
+// killByDir kills the processes of all nodes, including those that the test did not start.
 func killByDir(t *testing.T, c *harness.Cluster) {
 	procs, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	if err != nil {
@@ -248,7 +247,7 @@ func killByDir(t *testing.T, c *harness.Cluster) {
 	}
 }
 
-// Ctrl-C in the middle of a inject: no other one falls, the paused node goes on, and what there is is checked.
+// After Ctrl-C during a fault, no further fault is injected, the paused node resumes, and the checks run.
 func TestDrill_InterruptHeals(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--allow-drills", "--supervised"}})
 	cmd := c.Nodes[0].CtlCommand("drill", "leader-pause", "--duration", "5m", "--interval", "1s", "--pause", "6s")
@@ -262,9 +261,9 @@ func TestDrill_InterruptHeals(t *testing.T) {
 		t.Fatal(err)
 	}
 	var faults atomic.Int32
-	var told strings.Builder
+	var output strings.Builder
 	for sc := bufio.NewScanner(lines); sc.Scan(); {
-		told.WriteString(sc.Text() + "\n")
+		output.WriteString(sc.Text() + "\n")
 		if strings.HasPrefix(sc.Text(), "fault ") && faults.Add(1) == 1 {
 			time.Sleep(time.Second) // into the pause
 			if err := cmd.Process.Signal(os.Interrupt); err != nil {
@@ -272,21 +271,21 @@ func TestDrill_InterruptHeals(t *testing.T) {
 			}
 		}
 	}
-	_ = cmd.Wait() // its exit code is looked at below
-	t.Log("\n" + told.String() + errOut.String())
+	_ = cmd.Wait() // the exit code is checked below
+	t.Log("\n" + output.String() + errOut.String())
 	if code := cmd.ProcessState.ExitCode(); code != 130 || faults.Load() != 1 ||
-		!strings.Contains(told.String(), "interrupted after 1 fault, nothing lost") {
+		!strings.Contains(output.String(), "interrupted after 1 fault, nothing lost") {
 		t.Errorf("exit %d after %d faults", code, faults.Load())
 	}
 	for _, n := range c.Nodes {
 		if err := n.Get("/readyz", nil); err != nil {
-			t.Errorf("%s is not well: %v", n.Name, err)
+			t.Errorf("%s is not ready: %v", n.Name, err)
 		}
 	}
 	nothingLeft(t, c)
 }
 
-// The demonstration of the README: vtopd dev allows drills, and a bare vtopctl finds it.
+// The example from the README: vtopd dev allows drills, and vtopctl finds it without flags.
 func TestDrill_OnDev(t *testing.T) {
 	dev := startDev(t, filepath.Join(t.TempDir(), "vtop-data"))
 	defer func() { _ = dev.Process.Kill() }()
@@ -300,7 +299,7 @@ func TestDrill_OnDev(t *testing.T) {
 	stopDev(t, dev)
 }
 
-// Over TLS the operator's certificate is what every other changing verb takes, and no certificate is refused.
+// With TLS, a drill needs the operator's certificate, like every other change. It is refused without one.
 func TestDrill_OverTLS(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, TLS: true, Flags: []string{"--allow-drills", "--supervised"}})
 	out, err := exec.Command(harness.Binary(t, "vtopctl"), "--endpoint", c.Nodes[0].Admin, "drill", "leader-kill",

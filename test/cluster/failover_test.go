@@ -10,7 +10,7 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// steady are flags under which a two-core machine does not elect by accident while tests run.
+// steady lists the common flags of the nodes in these tests.
 var steady = []string{"--log-level", "debug"}
 
 func createTopic(t *testing.T, c *harness.Cluster, name string, ranges, replicas int, config ...string) {
@@ -19,7 +19,7 @@ func createTopic(t *testing.T, c *harness.Cluster, name string, ranges, replicas
 		config...)
 	c.Eventually(20*time.Second, "topic "+name, func() error {
 		if _, errOut, code := c.Running()[0].Ctl(args...); code != 0 {
-			return fmt.Errorf("exit %d: %s", code, errOut) // the first second of a cluster: not all nodes are known alive
+			return fmt.Errorf("exit %d: %s", code, errOut) // a new cluster may not see all nodes as alive yet
 		}
 		return nil
 	})
@@ -28,8 +28,8 @@ func createTopic(t *testing.T, c *harness.Cluster, name string, ranges, replicas
 	}
 }
 
-// I5: a holder that restarts well inside its lease time acknowledges nothing under its old epoch, also where it is the
-// only replica. test/chaos does the same with three.
+// I5: a holder that restarts well within its lease acknowledges nothing in its old epoch, even if it is the only
+// replica. test/chaos covers three replicas.
 func TestFailover_OnlyReplicaRestartsInsideTheLease(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
 	createTopic(t, c, "ledger", 1, 1)

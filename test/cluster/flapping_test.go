@@ -10,20 +10,21 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// A6: the holder falls silent, and every two seconds the Raft leader dies, sooner than silence counts. Each voter has
-// heard the silence for itself, so that an election gives the lease no new time: it moves while the leaders still fall.
+// A6: the holder goes silent, and the Raft leader is killed every two seconds, which is less than the node timeout.
+// Each voter measures the silence itself, so an election does not extend the lease. The lease moves while the Raft
+// leaders are still being killed.
 func TestPause_SilentHolderBesideOneElectionAfterAnother(t *testing.T) {
 	const every, leaders = 2 * time.Second, 15
 	c := harness.Start(t, harness.Options{Nodes: 5, Flags: append([]string{"--node-timeout", "6s"}, steady...)})
 	createTopic(t, c, "ledger", 1, 5)
 	ledger := harness.StartLedger(t, c.Bootstrap(), "ledger", harness.LedgerOptions{Ranges: 1, InFlight: 16})
 	ledger.WaitMore(200, 30*time.Second)
-	holder, before := c.HolderBeside("ledger", false)
+	holder, before := c.PlaceHolder("ledger", false)
 	term := c.RaftTerm()
 	holder.Pause()
 	paused := time.Now()
 	moved := func() error {
-		for _, n := range c.Running() { // not the lease list: who makes one waits a second for the silent node
+		for _, n := range c.Running() { // not the lease list, which waits a second for the silent node
 			if held, err := n.Metric("vtop_leases"); err == nil && held > 0 {
 				return nil
 			}
@@ -37,7 +38,7 @@ func TestPause_SilentHolderBesideOneElectionAfterAnother(t *testing.T) {
 			break
 		}
 		if fallen == leaders {
-			t.Fatalf("%s after the silence began, and after the fall of %d Raft leaders: %v", time.Since(paused).
+			t.Fatalf("%s after the pause began, with %d Raft leaders killed: %v", time.Since(paused).
 				Round(time.Millisecond), fallen, err)
 		}
 		leader := c.RaftLeader()
@@ -49,7 +50,7 @@ func TestPause_SilentHolderBesideOneElectionAfterAnother(t *testing.T) {
 	holder.Resume()
 	c.WaitReady()
 	c.WaitInSync("ledger", 60*time.Second)
-	t.Logf("granted elsewhere %s after the silence began; %d Raft leaders fell meanwhile, %d terms began",
+	t.Logf("granted elsewhere %s after the pause began; %d Raft leaders were killed, %d terms began",
 		took.Round(time.Millisecond), fallen, c.RaftTerm()-term)
 	if _, after := c.Holder("ledger", 0); after.Epoch <= before.Epoch {
 		t.Errorf("lease was %+v, is %+v", before, after)

@@ -12,8 +12,8 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// I10: topics are created all the time while one node after the other is killed and started again. Their replicas are
-// new: none of them can have forgotten anything, and none is reported as lost.
+// I10: topics are created continuously during a rolling restart by SIGKILL. Their replicas are new and cannot have
+// lost data, so none may be reported as lost.
 func TestTopics_CreatedDuringARollingRestart(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
 	createTopic(t, c, "ledger", 1, 3)
@@ -55,9 +55,9 @@ func TestTopics_CreatedDuringARollingRestart(t *testing.T) {
 	}
 }
 
-// I10: a follower's disk is set back to a snapshot that was taken while it ran. While the third node was away, holder
-// and follower had acknowledged records that the snapshot lacks. The follower's replica does not vote again before it
-// was rebuilt, and nothing is lost.
+// I10: a follower's disk is rolled back to a snapshot taken while it ran. The holder and this follower had
+// acknowledged later records while the third node was down. The follower's replica must not vote until it is rebuilt,
+// and no record is lost.
 func TestForgot_DiskSetBackToASnapshotOfARunningNode(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
 	createTopic(t, c, "ledger", 1, 3)

@@ -16,9 +16,9 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// E9: the disk of a node that is Raft leader and leads the range has no room at all, so that raft.db can't be written
-// either. The metadata that it does not get can't tell it that its lease is gone: it is told nothing else, and stops to
-// answer as leader. Elections, whose terms it can't keep, do not end it. With room, it is back by itself.
+// E9: the disk of a node that leads both Raft and a range is completely full, so even raft.db can't be written. The
+// node cannot learn from the metadata that it lost the lease, but must still stop acting as leader. Elections whose
+// terms it cannot store must not crash it. It recovers by itself when space is free.
 func TestDisk_NoRoomForRaftsLog(t *testing.T) {
 	var disks []*harness.Disk
 	for range 3 {
@@ -33,7 +33,7 @@ func TestDisk_NoRoomForRaftsLog(t *testing.T) {
 	ledger := harness.StartLedger(t, c.Bootstrap(), "ledger",
 		harness.LedgerOptions{Ranges: 1, InFlight: 32, PerSecond: 500})
 	ledger.WaitMore(200, 30*time.Second)
-	victim, before := c.HolderBeside("ledger", true)
+	victim, before := c.PlaceHolder("ledger", true)
 	pid, other := victim.PID(), c.Nodes[(victim.Index+1)%3]
 	started := time.Now()
 	step := func(what string) { t.Logf("%6s %s", time.Since(started).Round(10*time.Millisecond), what) }
@@ -68,7 +68,7 @@ func TestDisk_NoRoomForRaftsLog(t *testing.T) {
 	}
 	free()
 	free = func() {}
-	// it answers for the leases, too, as it knows them
+	// Wait for its metadata, because it also answers lease queries from its own state.
 	c.Eventually(120*time.Second, "the metadata at "+victim.Name, func() error {
 		here, err := other.Status()
 		if err != nil {
@@ -81,7 +81,7 @@ func TestDisk_NoRoomForRaftsLog(t *testing.T) {
 		return err
 	})
 	step("its metadata is that of the others")
-	c.WaitInSync("", 120*time.Second) // the replicas that it could not make, too
+	c.WaitInSync("", 120*time.Second) // including the replicas that it could not create
 	step("in sync")
 	if !victim.Runs() || victim.PID() != pid {
 		t.Errorf("%s has ended", victim.Name)
@@ -90,9 +90,9 @@ func TestDisk_NoRoomForRaftsLog(t *testing.T) {
 	c.VerifyLedger("ledger", ledger.Stop(60*time.Second))
 }
 
-// I7: the disk of the holder is full to the last byte, so that its raft.db takes no entry, and the lease moves. The old
-// holder can't learn that from the metadata. It reports no end that is below one that the new holder has reported, and
-// it stops answering as leader.
+// I7: the holder's disk is completely full, so its raft.db accepts no entry, and the lease moves. The old holder
+// can't learn that from the metadata. It must never report an end offset below one that the new holder has reported,
+// and must stop acting as leader.
 func TestDisk_FullHolderReportsNoOldEnd(t *testing.T) {
 	var disks []*harness.Disk
 	for range 3 {
@@ -106,10 +106,10 @@ func TestDisk_FullHolderReportsNoOldEnd(t *testing.T) {
 	ledger := harness.StartLedger(t, c.Bootstrap(), "ledger",
 		harness.LedgerOptions{Ranges: 1, InFlight: 32, PerSecond: 500})
 	ledger.WaitMore(200, 30*time.Second)
-	victim, before := c.HolderBeside("ledger", false)
+	victim, before := c.PlaceHolder("ledger", false)
 	old := harness.DialRaw(t, victim.Kafka)
 	if _, code := endOffset(t, old); code != 0 {
-		t.Fatalf("the holder answers the question for the end with code %d before its disk is full", code)
+		t.Fatalf("ListOffsets on the holder returns code %d before its disk is full", code)
 	}
 	victim.Pause() // it must not learn of the next lease before its disk is full
 	free := disks[victim.Index].FillUp()
@@ -126,7 +126,7 @@ func TestDisk_FullHolderReportsNoOldEnd(t *testing.T) {
 	next, _ := c.Holder("ledger", 0)
 	highest, code := endOffset(t, harness.DialRaw(t, next.Kafka))
 	if code != 0 {
-		t.Fatalf("%s, the new holder, answers the question for the end with code %d", next.Name, code)
+		t.Fatalf("ListOffsets on the new holder %s returns code %d", next.Name, code)
 	}
 	if err := old.Send(endRequest()); err != nil { // it is the first thing that the old holder reads
 		t.Fatal(err)
@@ -151,7 +151,7 @@ func TestDisk_FullHolderReportsNoOldEnd(t *testing.T) {
 	c.VerifyLedger("ledger", ledger.Stop(60*time.Second))
 }
 
-// takeReserve takes the blocks that raft.db owns behind its end, and has not written yet.
+// takeReserve takes away the blocks that raft.db has preallocated beyond its end.
 func takeReserve(t *testing.T, disk *harness.Disk, db string) {
 	t.Helper()
 	harness.Eventually(t, 60*time.Second, "raft.db without a reserve", func() error {
@@ -170,8 +170,8 @@ func takeReserve(t *testing.T, disk *harness.Disk, db string) {
 	})
 }
 
-// E9: other files take all of all three disks, and the nodes are killed and started again. Raft goes on in what it
-// owns, status on every node names the full disks first, and deleting a topic gives the space back, after which records
+// E9: other files fill all three disks, and the nodes are killed and restarted. Raft keeps working in its
+// preallocated space, and status on every node lists the full disks first. Deleting a topic frees space, and writes
 // are accepted again.
 func TestDisk_AllFullAndATopicIsDeleted(t *testing.T) {
 	var disks []*harness.Disk
@@ -239,7 +239,7 @@ func namesFullDisksFirst(c *harness.Cluster, asked *harness.Node) error {
 	return nil
 }
 
-// fullIn asks one node whether the other's disk is full.
+// fullIn returns nil if other reports that the disk of victim is full.
 func fullIn(other, victim *harness.Node) error {
 	s, err := other.Status()
 	if err != nil {
@@ -253,7 +253,7 @@ func fullIn(other, victim *harness.Node) error {
 	return fmt.Errorf("problems are %+v", s.Problems)
 }
 
-// raftLeaderBut waits for a Raft leader other than victim, by its own word.
+// raftLeaderBut waits until a node other than victim reports itself as the Raft leader.
 func raftLeaderBut(t *testing.T, c *harness.Cluster, victim *harness.Node) *harness.Node {
 	t.Helper()
 	var found *harness.Node

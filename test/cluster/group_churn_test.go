@@ -28,7 +28,7 @@ const churnTopic, churnRanges = "work", 24
 
 var errWentBack = errors.New("a committed offset went back")
 
-// churnTime is how long members come and go: VTOP_CHURN (2m), else as long as CI can wait.
+// churnTime returns how long members join and leave: VTOP_CHURN (for example 2m), or a short default for CI.
 func churnTime(t *testing.T) time.Duration {
 	text := os.Getenv("VTOP_CHURN")
 	if text == "" {
@@ -41,23 +41,23 @@ func churnTime(t *testing.T) time.Duration {
 	return d
 }
 
-// churnGroup is a group whose members come and go: what was delivered to it, and the committed offsets that any answer
-// of any node has shown or acknowledged.
+// churnGroup is a group whose members join and leave. It tracks the delivered records, and the committed offsets that
+// any node has returned or acknowledged.
 type churnGroup struct {
 	t     *testing.T
 	name  string
 	seeds []string
 	opts  []kgo.Opt
 
-	commits, answers, shared, unreached, lives atomic.Int64
+	commits, answers, shared, unreached, joins atomic.Int64
 
 	mu    sync.Mutex
 	seen  map[uint64]bool
-	least map[int32]int64 // no answer to a question asked from now on may be below this
+	least map[int32]int64 // later queries must not return lower offsets
 }
 
-// live is one life of a member that commits after each poll; it leaves the group when ctx ends.
-func (g *churnGroup) live(ctx context.Context) {
+// runMember runs one member that commits after each poll. It leaves the group when ctx ends.
+func (g *churnGroup) runMember(ctx context.Context) {
 	cl, err := kgo.NewClient(append([]kgo.Opt{
 		kgo.SeedBrokers(g.seeds...), kgo.ConsumerGroup(g.name), kgo.ConsumeTopics(churnTopic), kgo.DisableAutoCommit(),
 		kgo.BlockRebalanceOnPoll(),
@@ -69,7 +69,7 @@ func (g *churnGroup) live(ctx context.Context) {
 		g.t.Error(err)
 		return
 	}
-	g.lives.Add(1)
+	g.joins.Add(1)
 	for ctx.Err() == nil {
 		g.poll(ctx, cl)
 	}
@@ -81,7 +81,7 @@ func (g *churnGroup) poll(ctx context.Context, cl *kgo.Client) {
 	fetches := cl.PollFetches(ctx)
 	fetches.EachError(func(topic string, p int32, err error) {
 		if ctx.Err() == nil || !errors.Is(err, ctx.Err()) {
-			g.hears(fmt.Sprintf("poll (%s/%d)", topic, p), err)
+			g.onError(fmt.Sprintf("poll (%s/%d)", topic, p), err)
 		}
 	})
 	records := fetches.Records()
@@ -100,16 +100,15 @@ func (g *churnGroup) poll(ctx context.Context, cl *kgo.Client) {
 	}
 	g.mu.Unlock()
 	if err := g.commit(context.WithoutCancel(ctx), cl, records); err != nil {
-		g.hears("commit", err)
+		g.onError("commit", err)
 		return
 	}
 	g.commits.Add(1)
 	g.raise(upTo)
 }
 
-// commit tries again where nothing was reached: franz-go retries what it sends to a coordinator, but gives up at once
-// if it happens to ask the killed node for the coordinator while that is down. No answer of any node is behind such an
-// error.
+// commit retries if it reached no node. franz-go retries requests to a coordinator, but fails immediately if its
+// coordinator lookup goes to the killed node. Such an error is not a response from vtop.
 func (g *churnGroup) commit(ctx context.Context, cl *kgo.Client, records []*kgo.Record) (err error) {
 	for range 10 {
 		err = cl.CommitRecords(ctx, records...)
@@ -122,8 +121,8 @@ func (g *churnGroup) commit(ctx context.Context, cl *kgo.Client, records []*kgo.
 	return err
 }
 
-// hears judges an error that reached an application: it may be none but that the group is sharing again.
-func (g *churnGroup) hears(what string, err error) {
+// onError fails the test for any error that reaches the application, except a rebalance.
+func (g *churnGroup) onError(what string, err error) {
 	var session *kgo.ErrGroupSession
 	var code *kerr.Error
 	switch {
@@ -155,8 +154,8 @@ func (g *churnGroup) floor() map[int32]int64 {
 	return out
 }
 
-// asks looks at the committed offsets by way of one node. What comes back is held against all that anybody was told
-// before the question was asked; that it isn't the coordinator, or that none can be reached, is no answer.
+// asks fetches the committed offsets through one node, and compares them with all offsets seen before the query. It
+// ignores responses that the node is not the coordinator, or that no coordinator is available.
 func (g *churnGroup) asks(by string, fetch func() (map[int32]int64, error)) error {
 	least := g.floor()
 	got, err := fetch()
@@ -167,14 +166,15 @@ func (g *churnGroup) asks(by string, fetch func() (map[int32]int64, error)) erro
 	g.raise(got)
 	for p, want := range least {
 		if at, ok := got[p]; !ok || at < want {
-			return fmt.Errorf("%w: %s: %s says that %s/%d is committed up to %d (there: %v), after %d was acknowledged or shown",
+			return fmt.Errorf("%w: %s: %s reports %s/%d as committed up to %d (exists: %v), but %d was acknowledged "+
+				"or seen before",
 				errWentBack, g.name, by, churnTopic, p, at, ok, want)
 		}
 	}
 	return nil
 }
 
-// overKafka asks one node itself: only the coordinator answers.
+// overKafka queries one specific node. Only the coordinator returns offsets.
 func overKafka(cl *kgo.Client, group string) (map[int32]int64, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
@@ -205,7 +205,7 @@ func overKafka(cl *kgo.Client, group string) (map[int32]int64, error) {
 	return out, nil
 }
 
-// overAdmin asks the admin port of a node, which shows what that node has applied: it may be a moment behind.
+// overAdmin queries the admin port of a node. It returns that node's applied state, which may lag slightly.
 func overAdmin(n *harness.Node, group string) (map[int32]int64, error) {
 	var detail adminapi.GroupDetail
 	if err := n.Get("/v1/group?id="+url.QueryEscape(group), &detail); err != nil {
@@ -218,7 +218,7 @@ func overAdmin(n *harness.Node, group string) (map[int32]int64, error) {
 	return out, nil
 }
 
-// observe asks every node about the groups all the time, until stop.
+// observe keeps querying every node for the groups' offsets until stop is called.
 func observe(t *testing.T, c *harness.Cluster, groups ...*churnGroup) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -271,7 +271,7 @@ func (g *churnGroup) complete(c *harness.Cluster, acks []harness.Ack) {
 	})
 }
 
-// conclude has every node show the group's offsets as they are in the end, and says what was looked at.
+// conclude checks that every node reports the group's final offsets, and logs how much was checked.
 func (g *churnGroup) conclude(c *harness.Cluster) {
 	g.t.Helper()
 	for _, n := range c.Nodes {
@@ -280,17 +280,17 @@ func (g *churnGroup) conclude(c *harness.Cluster) {
 		})
 	}
 	if g.answers.Load() < 50 || g.commits.Load() < 50 {
-		g.t.Errorf("%s: %d answers with offsets and %d commits: nothing was looked at", g.name, g.answers.Load(),
+		g.t.Errorf("%s: only %d offset responses and %d commits: too few to test anything", g.name, g.answers.Load(),
 			g.commits.Load())
 	}
-	g.t.Logf("%s: %d lives of members, %d commits, %d errors that were rebalances, %d commits that reached no node at "+
-		"first, %d answers with offsets",
-		g.name, g.lives.Load(), g.commits.Load(), g.shared.Load(), g.unreached.Load(), g.answers.Load())
+	g.t.Logf("%s: %d members joined, %d commits, %d rebalance errors, %d commits that first reached no node, "+
+		"%d offset responses",
+		g.name, g.joins.Load(), g.commits.Load(), g.shared.Load(), g.unreached.Load(), g.answers.Load())
 }
 
-// TestGroup_Churn: fifty members come and go, half of them in a classic group and half in one of the consumer protocol,
-// while a coordinator is killed every ten seconds. No committed offset goes back or is lost, whichever node is asked;
-// every record is delivered at least once to each group; no application hears of anything but a rebalance.
+// Fifty members join and leave, half in a classic group and half in a KIP-848 group, while a coordinator is killed
+// every ten seconds. On no node does a committed offset decrease or disappear. Each group receives every record at
+// least once, and applications see no error other than a rebalance.
 func TestGroup_Churn(t *testing.T) {
 	const members, every = 50, 10 * time.Second
 	length := churnTime(t)
@@ -312,8 +312,8 @@ func TestGroup_Churn(t *testing.T) {
 		wg.Go(func() {
 			rng := rand.New(rand.NewPCG(1, uint64(i)))
 			for ctx.Err() == nil {
-				life, end := context.WithTimeout(ctx, time.Duration(2000+rng.IntN(18000))*time.Millisecond)
-				groups[i%len(groups)].live(life)
+				session, end := context.WithTimeout(ctx, time.Duration(2000+rng.IntN(18000))*time.Millisecond)
+				groups[i%len(groups)].runMember(session)
 				end()
 			}
 		})
@@ -333,13 +333,13 @@ func TestGroup_Churn(t *testing.T) {
 	}
 	wg.Wait()
 
-	// What the last of them left is read by two that stay, and nothing is struck any more.
+	// No more faults. Two permanent members read the remaining records.
 	stay, leave := context.WithCancel(context.Background())
 	var last sync.WaitGroup
 	defer func() { leave(); last.Wait() }()
 	for _, g := range groups {
 		for range 2 {
-			last.Go(func() { g.live(stay) })
+			last.Go(func() { g.runMember(stay) })
 		}
 	}
 	acks := ledger.Stop(60 * time.Second)

@@ -16,8 +16,7 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// TestGroup_ThousandConsumers: what a thousand consumers commit every five seconds is few entries of the metadata log,
-// and moves no lease.
+// A thousand consumers commit every five seconds. The commits are batched into few Raft entries, and no lease moves.
 func TestGroup_ThousandConsumers(t *testing.T) {
 	const consumers, rounds = 1000, 2
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
@@ -60,7 +59,7 @@ func TestGroup_ThousandConsumers(t *testing.T) {
 		wg.Add(1)
 		go func() {
 			defer wg.Done()
-			time.Sleep(time.Duration(i) * 5 * time.Second / consumers) // spread, as consumers are
+			time.Sleep(time.Duration(i) * 5 * time.Second / consumers) // spread out, like real consumers
 			for round := range rounds {
 				start := time.Now()
 				if err := commit(i, int64(round)); err != nil {
@@ -78,7 +77,7 @@ func TestGroup_ThousandConsumers(t *testing.T) {
 	entries := sumOf(t, c, "vtop_group_entries_total") - entriesBefore
 	t.Logf("%d commits in %.0f entries; the slowest took %s", consumers*rounds, entries, slowest)
 	if entries > consumers*rounds/2 {
-		t.Errorf("%d commits in %.0f entries: they do not gather", consumers*rounds, entries)
+		t.Errorf("%d commits in %.0f entries: they are not batched", consumers*rounds, entries)
 	}
 	after, err := c.Leases("work")
 	if err != nil {

@@ -18,8 +18,8 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// judge fails the test for an error that reaches a member, other than that its group is sharing again. hung says that a
-// node is paused, or was.
+// judge returns a function that fails the test for any member error except a rebalance. hung is set once a node has
+// been paused.
 func judge(t *testing.T, hung *atomic.Bool) func(what string, err error) {
 	return func(what string, err error) {
 		var session *kgo.ErrGroupSession
@@ -27,11 +27,11 @@ func judge(t *testing.T, hung *atomic.Bool) func(what string, err error) {
 		var timeout interface{ Timeout() bool }
 		switch {
 		case errors.Is(err, kerr.RebalanceInProgress), errors.Is(err, kerr.IllegalGeneration):
-			t.Logf("%s while the group shares again: %v", what, err)
+			t.Logf("%s during a rebalance: %v", what, err)
 		case errors.As(err, &session) && !errors.As(err, &code):
-			// franz-go's remark that a connection broke while it joined; it goes on by itself
+			// franz-go reports a connection that broke during a join, and retries by itself.
 		case errors.Is(err, syscall.ECONNREFUSED):
-			// franz-go gives up when it twice happens to ask the node that was killed, of all nodes, for the coordinator.
+			// franz-go gives up if its coordinator lookup goes to the killed node twice.
 			t.Logf("%s: %v", what, err)
 		case hung.Load() && errors.As(err, &timeout) && timeout.Timeout():
 			t.Logf("%s: %v", what, err)
@@ -74,8 +74,8 @@ func coordinatorOf(t *testing.T, c *harness.Cluster, adm *kadm.Client, group str
 	return found
 }
 
-// TestGroup_CoordinatorDies: two members read what a producer writes while their coordinator is killed, stopped and
-// paused. No member sees an error, no acknowledged commit is lost or goes back, and every record is delivered.
+// Two members consume while their coordinator is killed, stopped and paused. No member sees an error, no acknowledged
+// commit is lost or decreases, and every record is delivered.
 func TestGroup_CoordinatorDies(t *testing.T) {
 	protocols := map[string][]kgo.Opt{
 		"classic":  nil,
@@ -108,7 +108,7 @@ func TestGroup_CoordinatorDies(t *testing.T) {
 			victim.Start()
 			victim.WaitReady()
 
-			// Case: it stops in an orderly way.
+			// Case: it shuts down gracefully.
 			victim = coordinatorOf(t, c, adm, group)
 			victim.Stop(30 * time.Second)
 			moreCommits(t, members, 20)
@@ -121,7 +121,7 @@ func TestGroup_CoordinatorDies(t *testing.T) {
 			go func() { defer close(gone); second() }()
 			victim.Kill()
 			if name == "static" {
-				<-gone // or the newcomer would throw it out, as it should
+				<-gone // otherwise the new member would correctly fence it
 			}
 			members.Join(two...)
 			<-gone
@@ -129,8 +129,8 @@ func TestGroup_CoordinatorDies(t *testing.T) {
 			victim.Start()
 			victim.WaitReady()
 
-			// Case: it hangs until another has its slots, and wakes up believing that it has them. What is sent to a process
-			// that hangs has no answer but the client's own time-out.
+			// Case: it hangs until another node has its slots, and then wakes up unaware of that. Requests to a hung process
+			// end only with the client's timeout.
 			victim = coordinatorOf(t, c, adm, group)
 			hung.Store(true)
 			victim.Pause()
@@ -150,7 +150,7 @@ func TestGroup_CoordinatorDies(t *testing.T) {
 			}
 			commits, answers, _ := members.Counts()
 			if answers < 20 {
-				t.Errorf("only %d answers with offsets: nothing was looked at", answers)
+				t.Errorf("only %d offset responses: too few to test anything", answers)
 			}
 			t.Logf("%d records delivered, %d commits, %d answers with offsets", len(acks), commits, answers)
 		})

@@ -20,7 +20,7 @@ import (
 
 const maxGrowth = 64 << 20
 
-// hostile is what strangers send, by the name of what it pretends to be.
+// hostile returns malicious inputs by name.
 func hostile() map[string][]byte {
 	noise := make([]byte, 64<<10)
 	_, _ = rand.Read(noise)
@@ -63,7 +63,7 @@ func hostile() map[string][]byte {
 	}
 }
 
-// send writes b as a stranger would, goes on writing noise while it is taken, and waits for the end of the connection.
+// send writes b, keeps writing noise while the node accepts it, and waits for the connection to close.
 func send(addr string, b []byte, patience time.Duration) (closed bool, err error) {
 	conn, err := net.DialTimeout("tcp", addr, 5*time.Second)
 	if err != nil {
@@ -78,7 +78,7 @@ func send(addr string, b []byte, patience time.Duration) (closed bool, err error
 		if _, err := conn.Write(b); err != nil {
 			return
 		}
-		for more := make([]byte, 256<<10); ; { // as much as it takes, up to the patience
+		for more := make([]byte, 256<<10); ; { // until the node stops reading, or the timeout
 			if _, err := conn.Write(more); err != nil {
 				return
 			}
@@ -90,8 +90,8 @@ func send(addr string, b []byte, patience time.Duration) (closed bool, err error
 	return !errors.Is(err, os.ErrDeadlineExceeded), nil
 }
 
-// I13: strangers' bytes on the Kafka, peer and admin ports get a closed connection. The node's memory does not grow
-// by more than 64 MiB, and clients are not disturbed.
+// I13: the Kafka, peer and admin ports close connections that send malicious input. The node's memory grows by at
+// most 64 MiB, and other clients are unaffected.
 func TestHostile_BytesAreRefusedWithoutMemory(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--log-level", "info"}})
 	createTopic(t, c, "ledger", 1, 3)

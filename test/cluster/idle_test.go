@@ -10,7 +10,7 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// Many ranges: a dead node holds hundreds of leases, which move in batches; idle ones cost next to nothing.
+// When a node with hundreds of leases dies, they move in batches. Idle ranges use almost no resources.
 func TestIdle_HundredsOfRangesMoveAtOnce(t *testing.T) {
 	const ranges = 300
 	c := harness.Start(t, harness.Options{Nodes: 3})
@@ -57,7 +57,7 @@ func TestIdle_HundredsOfRangesMoveAtOnce(t *testing.T) {
 	c.VerifyLedger("ledger", acks)
 }
 
-// idle prints what a node with nothing to do costs.
+// idle logs the CPU and memory use of idle nodes.
 func idle(t *testing.T, c *harness.Cluster) {
 	t.Helper()
 	const span = 5 * time.Second

@@ -14,9 +14,9 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// A node with the only copy of a topic comes back with an empty disk, while the old disk is intact. Neither healing nor
-// an operator who has not accepted the loss gives the copy up. After the loss was accepted, the old disk still brings
-// all records back.
+// A node with the only copy of a topic returns with an empty disk, while the old disk is intact. The copy is
+// abandoned only when an operator accepts the loss, never by automatic healing. Even then, the old disk can restore
+// all records.
 func TestLastCopy_IsGivenUpOnlyByAnOperator(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: append([]string{"--heal-after", "5s"}, steady...)})
 	createTopic(t, c, "single", 1, 1)
@@ -30,7 +30,7 @@ func TestLastCopy_IsGivenUpOnlyByAnOperator(t *testing.T) {
 		return nil
 	})
 	owner, _ := c.Holder("single", 0)
-	time.Sleep(2 * time.Second) // the metadata learns of floors about once a second, and nothing shows when it has
+	time.Sleep(2 * time.Second) // floors reach the metadata about once per second, which the test cannot observe
 	other := c.Nodes[(owner.Index+1)%len(c.Nodes)]
 	swap := func(from, to string) {
 		owner.Kill()

@@ -9,9 +9,9 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// A2: of five nodes, the Raft leader and the holder are cut off together, so that the holder still hears from the
-// leader that it knows. It stops within its lease all the same, since that leader has no majority to renew leases with;
-// the three others go on.
+// A2: the Raft leader and the holder are cut off together from the other three nodes, so the holder still reaches the
+// leader that it knows. It must stop within its lease anyway, because that leader has no majority to renew leases.
+// The other three nodes continue.
 func TestNetwork_HolderAndRaftLeaderCutOffTogether(t *testing.T) {
 	net := harness.NewNetwork(t, 5)
 	c := harness.Start(t, harness.Options{
@@ -21,7 +21,7 @@ func TestNetwork_HolderAndRaftLeaderCutOffTogether(t *testing.T) {
 	createTopic(t, c, "ledger", 1, 5)
 	ledger := harness.StartLedger(t, c.Bootstrap(), "ledger", harness.LedgerOptions{Ranges: 1, InFlight: 16})
 	ledger.WaitMore(200, 30*time.Second)
-	holder, before := c.HolderBeside("ledger", false)
+	holder, before := c.PlaceHolder("ledger", false)
 	minority := []*harness.Node{holder, c.RaftLeader()}
 	var other *harness.Node
 	for _, n := range c.Nodes {

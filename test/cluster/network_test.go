@@ -15,9 +15,9 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// A2, C4: the holder is cut off from the other nodes, in silence, while clients still reach it. Within its lease time
-// it stops to acknowledge and to answer as leader; what the others acknowledge meanwhile is never contradicted, and
-// after the cut it follows again. Once where it is the Raft leader too, once where it is not.
+// A2, C4: the holder is silently cut off from the other nodes, while clients still reach it. Within its lease time,
+// it stops acknowledging and acting as leader. It never contradicts records that the other nodes acknowledge, and
+// follows again after the cut. The test runs with and without the holder being the Raft leader.
 func TestNetwork_HolderCutOffStopsWithinItsLease(t *testing.T) {
 	for _, leader := range []bool{false, true} {
 		t.Run(fmt.Sprintf("Raft leader %v", leader), func(t *testing.T) {
@@ -30,7 +30,7 @@ func TestNetwork_HolderCutOffStopsWithinItsLease(t *testing.T) {
 			createTopic(t, c, "ledger", 1, 3)
 			ledger := harness.StartLedger(t, c.Bootstrap(), "ledger", harness.LedgerOptions{Ranges: 1, InFlight: 16})
 			ledger.WaitMore(200, 30*time.Second)
-			holder, before := c.HolderBeside("ledger", leader)
+			holder, before := c.PlaceHolder("ledger", leader)
 			raw := harness.DialRaw(t, holder.Kafka)
 			if code := mustProduce(t, raw, 1, harness.NotInLedger); code != 0 {
 				t.Fatalf("acks 1 before the cut: code %d", code)
@@ -49,8 +49,8 @@ func TestNetwork_HolderCutOffStopsWithinItsLease(t *testing.T) {
 	}
 }
 
-// untilRefused asks the holder as a client that reaches only it, until it answers neither writes nor questions for the
-// end as leader, and holds that it keeps to that.
+// untilRefused queries only the holder until it refuses both writes and ListOffsets, and checks that it keeps
+// refusing them.
 func untilRefused(t *testing.T, holder *harness.Node, cut time.Time) {
 	t.Helper()
 	raw := harness.DialRaw(t, holder.Kafka)
@@ -69,21 +69,20 @@ func untilRefused(t *testing.T, holder *harness.Node, cut time.Time) {
 			t.Fatal("a holder that had stopped acknowledges again while it is cut off")
 		}
 		if code := latest(t, raw); code == 0 {
-			t.Fatal("a holder that had stopped answers for the end again while it is cut off")
+			t.Fatal("the isolated holder answers ListOffsets again after it had stopped")
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
 }
 
-// latest asks for the end offset of ledger/0 and returns the code of the answer.
+// latest queries the end offset of ledger/0 and returns the error code.
 func latest(t *testing.T, raw *harness.Raw) int16 {
 	t.Helper()
 	_, code := endOffset(t, raw)
 	return code
 }
 
-// endOffset asks one node for the end of ledger/0, as a client that knows no leader epoch. The offset counts only if
-// the code is 0.
+// endOffset queries one node for the end offset of ledger/0, without a leader epoch. end is valid only if code is 0.
 func endOffset(t *testing.T, raw *harness.Raw) (end int64, code int16) {
 	t.Helper()
 	if err := raw.Send(endRequest()); err != nil {
@@ -113,14 +112,14 @@ func receiveEnd(t *testing.T, raw *harness.Raw) (end int64, code int16) {
 	}
 	r := resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]
 	if err := kerr.ErrorForCode(r.ErrorCode); err != nil && !kerr.IsRetriable(err) {
-		t.Fatalf("the end offset is answered with %v, which no client tries again", err)
+		t.Fatalf("ListOffsets returns %v, which clients don't retry", err)
 	}
 	return r.Offset, r.ErrorCode
 }
 
-// I7: a holder is cut off from the other nodes, but not from its clients, and its successor has acknowledged more than
-// the holder has. As long as its lease time lasts the holder serves what it knows to be committed. It does not say that
-// there is nothing above, nor that a batch is missing in front of a producer's next one.
+// I7: a holder is cut off from the other nodes but not from its clients, and its successor has acknowledged more
+// records. Until its lease expires, the holder serves the records that it knows to be committed. It must not claim
+// that the log ends there, or that a producer's sequence has a gap.
 func TestNetwork_HolderCutOffSaysNothingOfTheEnd(t *testing.T) {
 	net := harness.NewNetwork(t, 3)
 	c := harness.Start(t, harness.Options{
@@ -131,7 +130,7 @@ func TestNetwork_HolderCutOffSaysNothingOfTheEnd(t *testing.T) {
 	ledger := harness.StartLedger(t, c.Bootstrap(), "ledger", harness.LedgerOptions{Ranges: 1, InFlight: 16})
 	ledger.WaitMore(200, 30*time.Second)
 	acks := ledger.Stop(60 * time.Second)
-	holder, before := c.HolderBeside("ledger", false)
+	holder, before := c.PlaceHolder("ledger", false)
 	raw := harness.DialRaw(t, holder.Kafka)
 	if code := produceInSequence(t, raw, 0); code != 0 {
 		t.Fatalf("the holder refuses the first batch of a producer with code %d", code)
@@ -159,7 +158,7 @@ func TestNetwork_HolderCutOffSaysNothingOfTheEnd(t *testing.T) {
 		t.Errorf("the holder that is cut off answers for offset %d, which was acknowledged, with %v", last, err)
 	}
 	if code := latest(t, raw); code == 0 {
-		t.Error("the holder that is cut off tells an end, which is below what was acknowledged")
+		t.Error("the isolated holder returns an end offset below acknowledged records")
 	}
 	if code := produceInSequence(t, next, 1); code != 0 {
 		t.Fatalf("the new holder refuses the second batch of a producer with code %d", code)
@@ -173,7 +172,7 @@ func TestNetwork_HolderCutOffSaysNothingOfTheEnd(t *testing.T) {
 	c.VerifyLedger("ledger", acks)
 }
 
-// produceInSequence sends one record of an idempotent producer to ledger/0 and returns the code of the answer.
+// produceInSequence sends one record of an idempotent producer to ledger/0 and returns the error code.
 func produceInSequence(t *testing.T, raw *harness.Raw, sequence int32) int16 {
 	t.Helper()
 	req := harness.ProduceRequest("ledger", 0, -1, harness.NotInLedger)
@@ -192,8 +191,7 @@ func produceInSequence(t *testing.T, raw *harness.Raw, sequence int32) int16 {
 	return code
 }
 
-// fetchCode fetches from an offset of ledger/0 as a client that knows no leader epoch, and returns the code of the
-// answer.
+// fetchCode fetches from an offset of ledger/0, without a leader epoch, and returns the error code.
 func fetchCode(t *testing.T, raw *harness.Raw, at int64) int16 {
 	t.Helper()
 	req := kmsg.NewPtrFetchRequest()
@@ -211,8 +209,8 @@ func fetchCode(t *testing.T, raw *harness.Raw, at int64) int16 {
 	return resp.(*kmsg.FetchResponse).Topics[0].Partitions[0].ErrorCode
 }
 
-// The gossip port of a node is blocked, for one protocol or both, while all else works: status names the node and the
-// port, says nothing of others, and is well again afterwards. A node that is down has no blocked port.
+// Only the gossip port of a node is blocked, for one protocol or both. Status reports exactly that node and port, and
+// clears afterwards. A node that is down is not reported as blocked.
 func TestNetwork_BlockedGossipPortIsReported(t *testing.T) {
 	net := harness.NewNetwork(t, 3)
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: append([]string{"--allow-plaintext"}, steady...),

@@ -11,11 +11,12 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// rawIDs lie above every id of a ledger, so that content tells who wrote a record.
+// rawIDs is above every ledger id, so that the id of a record identifies its producer.
 const rawIDs = uint64(1) << 40
 
-// A holder is paused for three lease times with records in its socket buffers. When it wakes it acknowledges and
-// admits nothing; what had passed the check before may be in its file, and is cut (I3, I7, A1 of the faults).
+// A1, I3, I7: a holder is paused for three lease times with records in its socket buffers. When it resumes, it
+// accepts and acknowledges none of them. Records that had passed the fence earlier may be in its file, and are
+// truncated.
 func TestPause_HolderWakesAfterThreeLeaseTimes(t *testing.T) {
 	const lease = 4500 * time.Millisecond
 	c := harness.Start(t, harness.Options{Nodes: 3,
@@ -32,7 +33,7 @@ func TestPause_HolderWakesAfterThreeLeaseTimes(t *testing.T) {
 }
 
 func pauseHolder(t *testing.T, c *harness.Cluster, ledger *harness.Ledger, leader bool, lease time.Duration) {
-	holder, before := c.HolderBeside("ledger", leader)
+	holder, before := c.PlaceHolder("ledger", leader)
 	var raws []*harness.Raw
 	for _, acks := range []int16{-1, 1} {
 		raw := harness.DialRaw(t, holder.Kafka)
@@ -58,7 +59,7 @@ func pauseHolder(t *testing.T, c *harness.Cluster, ledger *harness.Ledger, leade
 		for range 50 {
 			resp, err := raw.Receive(30 * time.Second)
 			if err != nil {
-				break // closed: as good an answer as a refusal
+				break // a closed connection counts as a refusal
 			}
 			code, offset, err := harness.Produced(resp)
 			if err != nil {
@@ -73,7 +74,8 @@ func pauseHolder(t *testing.T, c *harness.Cluster, ledger *harness.Ledger, leade
 			"connection", i, refused)
 	}
 	ledger.WaitMore(200, 60*time.Second)
-	c.Eventually(30*time.Second, "a later epoch", func() error { // the node that woke may answer, and hear of it last
+	// the resumed node may respond, and is the last to learn the epoch
+	c.Eventually(30*time.Second, "a later epoch", func() error {
 		if _, after := c.Holder("ledger", 0); after.Epoch <= before.Epoch {
 			return fmt.Errorf("lease before %+v, after %+v", before, after)
 		}
@@ -82,7 +84,7 @@ func pauseHolder(t *testing.T, c *harness.Cluster, ledger *harness.Ledger, leade
 	c.WaitInSync("ledger", 60*time.Second)
 }
 
-// mustProduce writes one record, of an id that checkNoRaw doesn't look for, and returns the code of the answer.
+// mustProduce writes one record, with an id that checkNoRaw ignores, and returns the error code.
 func mustProduce(t *testing.T, raw *harness.Raw, acks int16, id uint64) int16 {
 	t.Helper()
 	resp, err := raw.Ask(harness.ProduceRequest("ledger", 0, acks, id), 30*time.Second)

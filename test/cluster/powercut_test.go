@@ -24,8 +24,8 @@ func onDisks(t *testing.T, nodes int, flags ...string) (*harness.Cluster, []*har
 	return c, disks
 }
 
-// E2: one power loss and pauses. Of five nodes two are paused and fall behind, one of the three others loses its power;
-// then the two wake, and the two that know everything are paused. What was acknowledged by the three must be there.
+// E2: two of five nodes are paused and fall behind, and one of the other three loses power. Then the two resume, and
+// the two up-to-date nodes are paused. Every record that the three had acknowledged must survive.
 func TestPowerCut_AndPausesMakeNoFork(t *testing.T) {
 	c, disks := onDisks(t, 5, "--raft-heartbeat", "500ms")
 	createTopic(t, c, "ledger", 2, 5)

@@ -14,13 +14,12 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// reassign asks for a range's replicas, by broker, and waits until exactly those are there, in that order, and nothing
-// moves.
+// reassign assigns a range to the given brokers, and waits until it has exactly those replicas, in that order.
 func reassign(t *testing.T, c *harness.Cluster, adm *kadm.Client, meanwhile func(), brokers ...int32) {
 	t.Helper()
 	ctx, cancel := harness.WithLimit(context.Background(), 3*time.Minute)
 	defer cancel()
-	c.Eventually(30*time.Second, "the assignment to be taken", func() error {
+	c.Eventually(30*time.Second, "the assignment to be accepted", func() error {
 		var req kadm.AlterPartitionAssignmentsReq
 		req.Assign("ledger", 0, brokers)
 		rs, err := adm.AlterPartitionAssignments(ctx, req)
@@ -43,7 +42,7 @@ func reassign(t *testing.T, c *harness.Cluster, adm *kadm.Client, meanwhile func
 		p := topics["ledger"].Partitions[0]
 		if len(moving) > 0 || !slices.Equal(p.Replicas, brokers) || len(p.ISR) != len(brokers) ||
 			!slices.Contains(brokers, p.Leader) {
-			return fmt.Errorf("replicas %v, in sync %v, leader %d, on their way %+v", p.Replicas, p.ISR, p.Leader,
+			return fmt.Errorf("replicas %v, in sync %v, leader %d, pending reassignments %+v", p.Replicas, p.ISR, p.Leader,
 				moving["ledger"][0])
 		}
 		return nil
@@ -51,9 +50,8 @@ func reassign(t *testing.T, c *harness.Cluster, adm *kadm.Client, meanwhile func
 	t.Logf("%v after %s", brokers, time.Since(began).Round(100*time.Millisecond))
 }
 
-// Replicas move, become more and fewer, and change places while an idempotent producer writes; leaders are moved off
-// their nodes, and a node dies in the middle. Nothing that was acknowledged is missing at the end, nothing is there
-// twice.
+// Replicas are moved, added, removed and reordered while an idempotent producer writes. Leaders move too, and a node
+// dies during a move. No acknowledged record is lost or duplicated.
 func TestReassign_MoveGrowAndShrinkUnderLoad(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 5, Flags: steady})
 	createTopic(t, c, "ledger", 1, 3, "--config", "segment.bytes=1048576")
@@ -79,7 +77,7 @@ func TestReassign_MoveGrowAndShrinkUnderLoad(t *testing.T) {
 	reassign(t, c, adm, nothing, off[0], off[1], on[2], on[0], on[1]) // more
 	reassign(t, c, adm, nothing, on[1], on[0])                        // fewer, and the leader not among them
 	ledger.WaitMore(200, 30*time.Second)
-	reassign(t, c, adm, func() { // a holder dies with replicas on their way
+	reassign(t, c, adm, func() { // a holder dies during the move
 		victim, _ := c.Holder("ledger", 0)
 		victim.Kill()
 		victim.Start()

@@ -22,7 +22,7 @@ import (
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
-// impostor speaks to the peer port with the certificate and the identity of a node.
+// impostor connects to the peer port with the certificate and the identity of a node.
 type impostor struct {
 	id     *tlsid.Identity
 	client *transport.Client
@@ -57,7 +57,7 @@ func impersonate(t *testing.T, c *harness.Cluster, n *harness.Node) impostor {
 	return im
 }
 
-// propose has a command proposed by the Raft leader, as a node does for its operator.
+// propose forwards a command to the Raft leader, as a node does for an operator.
 func (im impostor) propose(t *testing.T, c *harness.Cluster, cmd fsm.Command) error {
 	t.Helper()
 	raw, err := fsm.Encode(cmd)
@@ -70,8 +70,8 @@ func (im impostor) propose(t *testing.T, c *harness.Cluster, cmd fsm.Command) er
 	return err
 }
 
-// A removed node keeps its certificate and its data directory. From its removal on, the peer and admin ports of the
-// others refuse it and say why, and cut the connections that it has. With an emptied data directory it may join again
+// A removed node keeps its certificate and its data directory. After the removal, the other nodes close its
+// connections, and their peer and admin ports refuse it with the reason. With an empty data directory, it may rejoin
 // under its name.
 func TestRemovedNode_IsRefusedImmediately(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 4, TLS: true})
@@ -146,7 +146,7 @@ func TestRemovedNode_IsRefusedImmediately(t *testing.T) {
 	}
 }
 
-// A removed node that leads the Raft group does not go on leading it.
+// A removed node stops being the Raft leader.
 func TestRemovedNode_RaftLeader(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 4})
 	removed := c.RaftLeader()

@@ -19,10 +19,9 @@ import (
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
-// S3: the certificates of a running cluster end, on all ports. Two nodes were renewed in time, on disk alone: nothing
-// of theirs shows but the new certificate in each handshake. The third was not, but for its port for clients: it has
-// said for how long it had one, it is refused with that reason by whoever connects again, and comes back when its files
-// are replaced, without a restart.
+// S3: the certificates of a running cluster expire on all ports. Two nodes get new files in time, and the only
+// visible effect is the new certificate in each handshake. The third renews only its Kafka port. It warns before the
+// expiry, new connections to it fail with that reason, and it recovers without a restart when its files are replaced.
 func TestTLS_CertificatesEndWhileTheClusterRuns(t *testing.T) {
 	c := harness.New(t, harness.Options{Nodes: 3, TLS: true, Flags: steady})
 	ca := authorityOf(t, c)
@@ -43,11 +42,11 @@ func TestTLS_CertificatesEndWhileTheClusterRuns(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	second := c.RaftLeader() // and not late, whom a node that starts has to reach to be registered
+	second := c.RaftLeader() // not the node "late", because a starting node has to reach the Raft leader to register
 	first, late := c.Nodes[(second.Index+1)%3], c.Nodes[(second.Index+2)%3]
 	for _, n := range c.Nodes {
 		c.Eventually(30*time.Second, "the end of "+n.Name+"'s certificate in status", func() error {
-			if time.Until(ends[n]) < 10*time.Second { // none yet, or the machine stood still
+			if time.Until(ends[n]) < 10*time.Second { // not issued yet, or the machine stalled
 				ends[n] = renew(t, c, ca, n, 20*time.Second, nodeFiles, kafkaFiles)
 			}
 			return hasProblem(c, "certificate_ending", atPorts(n))
@@ -59,9 +58,9 @@ func TestTLS_CertificatesEndWhileTheClusterRuns(t *testing.T) {
 	for _, n := range []*harness.Node{first, second} {
 		ends[n] = renew(t, c, ca, n, time.Hour, nodeFiles, kafkaFiles)
 	}
-	// clients give a record up rather than take a certificate that has ended, and it may lead
+	// This node may lead, and clients fail records instead of accepting an expired certificate.
 	renew(t, c, ca, late, time.Hour, kafkaFiles)
-	c.Eventually(30*time.Second, "no word of the certificates that were renewed", func() error {
+	c.Eventually(30*time.Second, "no warning about the renewed certificates", func() error {
 		for _, n := range []*harness.Node{first, second} {
 			if hasProblem(c, "certificate_ending", atPorts(n)) == nil {
 				return fmt.Errorf("status still has it for %s", n.Name)
@@ -71,7 +70,7 @@ func TestTLS_CertificatesEndWhileTheClusterRuns(t *testing.T) {
 	})
 	c.Eventually(60*time.Second, "the end of the first certificates", func() error {
 		if err := hasProblem(c, "certificate_expired", atPorts(late)); err != nil {
-			return hasProblem(c, "certificate_refused", late.Name) // who had to connect anew is not told by late
+			return hasProblem(c, "certificate_refused", late.Name) // after a reconnect, its own status is unreachable
 		}
 		return nil
 	})
@@ -83,21 +82,21 @@ func TestTLS_CertificatesEndWhileTheClusterRuns(t *testing.T) {
 	refusedAlone(t, c, ledger, first, late)
 	renewed := time.Now()
 	ends[late] = renew(t, c, ca, late, time.Hour, nodeFiles, kafkaFiles)
-	c.Eventually(60*time.Second, "every node in its place again", func() error {
+	c.Eventually(60*time.Second, "all nodes to be healthy again", func() error {
 		s, err := first.Status()
 		if err == nil && (s.Health != "ok" || s.Counts.NodesAlive != 3) {
 			err = fmt.Errorf("status is %s with %+v", s.Health, s.Problems)
 		}
 		return err
 	})
-	t.Logf("well again %s after the renewal", time.Since(renewed).Round(time.Millisecond))
+	t.Logf("healthy again %s after the renewal", time.Since(renewed).Round(time.Millisecond))
 	shownEverywhere(t, c, late, ends[late])
 	c.WaitInSync("ledger", 60*time.Second)
 	c.VerifyLedger("ledger", ledger.Stop(60*time.Second), client)
 }
 
-// refusedAlone starts first again, which has to connect to late, whose certificate has ended: each says why it has
-// nothing to do with the other, and the rest goes on.
+// refusedAlone restarts a node, which then has to connect to the node with the expired certificate. Both report the
+// reason, and the rest of the cluster keeps working.
 func refusedAlone(t *testing.T, c *harness.Cluster, ledger *harness.Ledger, first, late *harness.Node) {
 	t.Helper()
 	pid := late.PID()
@@ -105,7 +104,7 @@ func refusedAlone(t *testing.T, c *harness.Cluster, ledger *harness.Ledger, firs
 	first.Start()
 	first.WaitReady()
 	ledger.WaitMore(200, 60*time.Second)
-	c.Eventually(60*time.Second, "first says who is refused", func() error {
+	c.Eventually(60*time.Second, "the restarted node to report the refused certificate", func() error {
 		s, err := first.Status()
 		if err != nil {
 			return err
@@ -113,7 +112,7 @@ func refusedAlone(t *testing.T, c *harness.Cluster, ledger *harness.Ledger, firs
 		for _, p := range s.Problems {
 			if p.Kind == "certificate_refused" && p.Subject == late.Name && strings.Contains(p.Message, "expired") &&
 				strings.Contains(p.Hint, "vtopctl cert issue") {
-				t.Logf("%s is told of %s: %s (%s)", first.Name, late.Name, p.Message, p.Hint)
+				t.Logf("%s reports about %s: %s (%s)", first.Name, late.Name, p.Message, p.Hint)
 				return nil
 			}
 		}
@@ -121,10 +120,10 @@ func refusedAlone(t *testing.T, c *harness.Cluster, ledger *harness.Ledger, firs
 	})
 	c.Eventually(60*time.Second, "both logs say why", func() error {
 		if !strings.Contains(first.Log(), "certificate of vtop://node/"+late.Name+": x509: certificate has expired") {
-			return fmt.Errorf("%s: nothing of an expired certificate of %s", first.Name, late.Name)
+			return fmt.Errorf("%s did not log the expired certificate of %s", first.Name, late.Name)
 		}
 		if !strings.Contains(late.Log(), "certificate has ended") {
-			return fmt.Errorf("%s: nothing of its own certificate's end", late.Name)
+			return fmt.Errorf("%s did not log that its own certificate expired", late.Name)
 		}
 		return nil
 	})
@@ -136,7 +135,7 @@ func refusedAlone(t *testing.T, c *harness.Cluster, ledger *harness.Ledger, firs
 	}
 }
 
-// sameEpochs holds that no lease has moved.
+// sameEpochs checks that no lease has moved.
 func sameEpochs(t *testing.T, c *harness.Cluster, before []harness.Lease) {
 	t.Helper()
 	after, err := c.Leases("ledger")
@@ -169,11 +168,10 @@ func authorityOf(t *testing.T, c *harness.Cluster) *tlsid.Authority {
 	return ca
 }
 
-// What the names of the files of a node's certificates end with: of the peer and admin ports, and of the port for
-// clients.
+// Suffixes of a node's certificate files: for the peer and admin ports, and for the Kafka port.
 const nodeFiles, kafkaFiles = "", "-kafka"
 
-// renew replaces certificate and key of a node, one file after the other, and says when the new one ends.
+// renew replaces a node's certificate and key, one file after the other, and returns the new expiry time.
 func renew(t *testing.T, c *harness.Cluster, ca *tlsid.Authority, n *harness.Node, valid time.Duration,
 	files ...string) time.Time {
 	t.Helper()
@@ -208,7 +206,7 @@ func clientTLS(t *testing.T, c *harness.Cluster) *tls.Config {
 	return &tls.Config{RootCAs: roots}
 }
 
-// shownEverywhere shakes hands with each port of a node and looks at the certificate that it shows.
+// shownEverywhere checks the certificate that each port of a node presents in a handshake.
 func shownEverywhere(t *testing.T, c *harness.Cluster, n *harness.Node, ends time.Time) {
 	t.Helper()
 	base := filepath.Join(c.CertDir(), "operator")
@@ -225,6 +223,6 @@ func shownEverywhere(t *testing.T, c *harness.Cluster, n *harness.Node, ends tim
 		if got := conn.ConnectionState().PeerCertificates[0].NotAfter; !got.Equal(ends) {
 			t.Errorf("%s at %s shows a certificate that ends at %s, want the renewed one of %s", n.Name, addr, got, ends.UTC())
 		}
-		_ = conn.Close() // looked at
+		_ = conn.Close() // only the handshake matters
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// One node takes its settings from a file, one from the environment, one from flags, with a gossip key; they find one
-// another, and one that comes back under other addresses is found again.
+// Three nodes with a gossip key take their settings from a file, the environment and flags. They find each other,
+// also after one restarts with new addresses.
 func TestSettings_FileEnvironmentAndNewAddresses(t *testing.T) {
 	c := harness.New(t, harness.Options{Nodes: 3, Flags: []string{"--gossip-key", "MDEyMzQ1Njc4OWFiY2RlZg=="}})
 	asFile(t, c.Nodes[0])
@@ -31,7 +31,7 @@ func TestSettings_FileEnvironmentAndNewAddresses(t *testing.T) {
 		if code := n.Stop(10 * time.Second); code != 0 {
 			t.Errorf("%s ended with code %d", n.Name, code)
 		}
-		// The addresses that the others were told are no longer true; --join still names the old ones.
+		// The addresses that the other nodes know are outdated, and --join still lists the old ones.
 		joined := n.Args()
 		n.Bare, n.Env = nil, nil
 		n.Move()
@@ -45,7 +45,7 @@ func TestSettings_FileEnvironmentAndNewAddresses(t *testing.T) {
 	c.VerifyLedger("ledger", ledger.Stop(60*time.Second))
 }
 
-// settings gives the flags of args as pairs of name and value.
+// settings returns the flags in args by name.
 func settings(args []string) map[string]string {
 	out := map[string]string{}
 	for i := 0; i+1 < len(args); i += 2 {
@@ -83,7 +83,7 @@ func asEnvironment(n *harness.Node) {
 	n.Bare = []string{}
 }
 
-// withJoin gives args with the --join of old.
+// withJoin returns args with the --join of old.
 func withJoin(args, old []string) []string {
 	join, ok := settings(old)["join"]
 	if !ok {
@@ -114,7 +114,7 @@ func listed(c *harness.Cluster, n *harness.Node) error {
 	return errors.Join(errs...)
 }
 
-// A second live node under a name that is taken is refused, and both are named; the first goes on undisturbed.
+// A second node with the name of a running node is refused, and the error identifies both. The first is unaffected.
 func TestSettings_SecondLiveNodeOfANameIsRefused(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
 	createTopic(t, c, "ledger", 1, 3)

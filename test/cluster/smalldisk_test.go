@@ -13,8 +13,8 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// F6: forty ranges that keep 1 MiB each, with segments of the default size, of which not one fills up, on a disk that
-// has not half the room for all that is written. It is never too full, and what was to be kept is there.
+// F6: forty ranges retain 1 MiB each, and none fills a segment of the default size. The disk has room for less than
+// half of all writes. It must never fill up, and all records within retention must remain.
 func TestDisk_ManySmallRangesStayWithinTheirRetention(t *testing.T) {
 	const ranges, kept, record, perRange = 40, 1 << 20, 60 << 10, 120
 	disk := harness.NewDisk(t, (256+24)<<20) // a node keeps 24 MiB for itself: raft.db's reserve and start-reserve
@@ -25,7 +25,7 @@ func TestDisk_ManySmallRangesStayWithinTheirRetention(t *testing.T) {
 	createTopic(t, c, "ledger", ranges, 1, "--config", fmt.Sprint("retention.bytes=", kept))
 	ledger := harness.StartLedger(t, c.Bootstrap(), "ledger",
 		harness.LedgerOptions{Ranges: ranges, Size: record, InFlight: 64, PerSecond: 600})
-	const parts = 4 // retention follows after each, however busy the machine is
+	const parts = 4 // wait for retention after each part, in case the machine is busy
 	for range parts {
 		ledger.WaitMore(ranges*perRange/parts, 60*time.Second)
 		if err := ledger.Pause(2 * time.Minute); err != nil {
@@ -36,10 +36,10 @@ func TestDisk_ManySmallRangesStayWithinTheirRetention(t *testing.T) {
 	}
 	acks := ledger.Stop(60 * time.Second)
 	if err := hasProblem(c, "disk_full", c.Nodes[0].Name); err == nil {
-		t.Error("the disk is full of what was not to be kept")
+		t.Error("the disk is full of records beyond retention")
 	}
 	if refused, err := c.Nodes[0].Metric("vtop_batches_refused_no_space_total"); err != nil || refused > 0 {
-		t.Errorf("%.0f batches were refused for want of room (%v)", refused, err)
+		t.Errorf("%.0f batches were refused because the disk was full (%v)", refused, err)
 	}
 	var st unix.Statfs_t
 	if err := unix.Statfs(disk.Dir, &st); err != nil {
@@ -49,18 +49,19 @@ func TestDisk_ManySmallRangesStayWithinTheirRetention(t *testing.T) {
 		(int64(st.Blocks)-int64(st.Bfree))*st.Bsize>>20)
 	ends := waitRetention(t, c, kept, record)
 	read := harness.ReadAll(t, c.Bootstrap(), "ledger", ends)
-	// Retention may have gone on while the topic was read.
+	// Retention may have moved the log starts during the read.
 	if err := harness.CheckLedger(acks, read, c.WaitCaughtUp("ledger", 60*time.Second)...); err != nil {
 		t.Error(err)
 	}
 	t.Logf("%d records acknowledged, %d read", len(acks), len(read))
 }
 
-// waitRetention waits until each range of ledger has what is to be kept, and not much more. It returns where they end.
+// waitRetention waits until each range of ledger has at least kept bytes, but not much more. It returns the end
+// offsets.
 func waitRetention(t *testing.T, c *harness.Cluster, kept, record int64) map[int32]int64 {
 	t.Helper()
 	ends := map[int32]int64{}
-	c.Eventually(2*time.Minute, "retention to have come to all ranges", func() error {
+	c.Eventually(2*time.Minute, "retention on all ranges", func() error {
 		for _, l := range c.WaitCaughtUp("ledger", 60*time.Second) {
 			ends[l.Range] = l.HighWatermark
 			left := (l.HighWatermark - l.LogStart) * record

@@ -14,7 +14,7 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// burnCPU takes all processors several times over until the returned function is called.
+// burnCPU overloads all CPUs until stop is called.
 func burnCPU(t *testing.T, processes int) (stop func()) {
 	t.Helper()
 	var burning []*exec.Cmd
@@ -37,7 +37,7 @@ func burnCPU(t *testing.T, processes int) (stop func()) {
 	return stop
 }
 
-// hogDisk writes and syncs 4 MiB over and over beside the data until the returned function is called.
+// hogDisk repeatedly writes and syncs 4 MiB on the data disk until stop is called.
 func hogDisk(t *testing.T, dir string) (stop func() int64) {
 	t.Helper()
 	end, done := make(chan struct{}), make(chan int64)
@@ -93,7 +93,7 @@ func TestStability_OverloadMovesNoLease(t *testing.T) {
 	}
 	acked = ledger.Count() - acked
 	stopCPU()
-	t.Logf("overloaded for %s by 8 burners and %d MB written and synced beside; %d records acknowledged meanwhile",
+	t.Logf("overloaded for %s by 8 busy loops and %d MB of synced writes; %d records acknowledged meanwhile",
 		overload, stopDisk()/1e6, acked)
 	var after []harness.Lease
 	c.Eventually(30*time.Second, "leases", func() error { after, err = c.Leases("ledger"); return err })

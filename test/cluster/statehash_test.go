@@ -12,8 +12,8 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// M4: all three nodes are killed at once, again and again, while topics come and go and a group commits; each time they
-// have the same metadata again, compared at one index under that load.
+// M4: all three nodes are repeatedly killed at the same time, while topics are created and deleted and a group
+// commits. After each restart, their metadata is identical at the same index, compared under load.
 func TestStateHash_SameAfterEveryKill(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
 	createTopic(t, c, "ledger", 3, 3)
@@ -24,7 +24,7 @@ func TestStateHash_SameAfterEveryKill(t *testing.T) {
 	for round := range 5 {
 		createTopic(t, c, fmt.Sprint("topic-", round), 4, 3)
 		ledger.WaitMore(500, 60*time.Second)
-		if round%2 == 1 { // a deletion is on its way when they die
+		if round%2 == 1 { // a deletion is in flight when they die
 			if _, errOut, code := c.Nodes[0].Ctl("topic", "delete", fmt.Sprint("topic-", round-1)); code != 0 {
 				t.Fatalf("topic delete: exit %d: %s", code, errOut)
 			}
@@ -44,13 +44,13 @@ func TestStateHash_SameAfterEveryKill(t *testing.T) {
 	members.Stop()
 	c.VerifyLedger("ledger", ledger.Stop(60*time.Second))
 	if answers == 0 {
-		t.Error("the group's offsets were never told: nothing was committed meanwhile")
+		t.Error("no query returned offsets, so the group committed nothing")
 	}
 	sameStates(t, c, c.Nodes[0], last)
 }
 
-// sameStates returns the index, above last, at which all nodes have one state. One that differs is told at once; one
-// that is late is waited for.
+// sameStates returns an index above last at which all nodes have the same state. It fails immediately if a state
+// differs, and waits for nodes that lag.
 func sameStates(t *testing.T, c *harness.Cluster, asked *harness.Node, last int64) (index int64) {
 	t.Helper()
 	c.Eventually(60*time.Second, "one index for all nodes", func() error {

@@ -20,7 +20,7 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// stranger speaks gossip without being a node: what it knows of the cluster it has read from the wire.
+// stranger takes part in gossip without being a node. It knows only what it has read from the network.
 type stranger struct {
 	meta []byte
 }
@@ -31,8 +31,7 @@ func (stranger) GetBroadcasts(int, int) [][]byte     { return nil }
 func (stranger) LocalState(bool) []byte              { return nil }
 func (stranger) MergeRemoteState(buf []byte, _ bool) {}
 
-// gossipAs joins the gossip of the cluster at addr, and says of itself what meta says. It leaves when the test ends, or
-// with its Shutdown.
+// gossipAs joins the gossip at addr and advertises meta. It leaves on Shutdown or when the test ends.
 func gossipAs(t *testing.T, label, addr, name string, meta []byte) *memberlist.Memberlist {
 	t.Helper()
 	list := speakGossip(t, label, name, meta, nil)
@@ -42,7 +41,7 @@ func gossipAs(t *testing.T, label, addr, name string, meta []byte) *memberlist.M
 	return list
 }
 
-// speakGossip makes a member that has joined nobody yet; with a key it encrypts.
+// speakGossip creates a gossip member that has not joined yet. It encrypts if key is set.
 func speakGossip(t *testing.T, label, name string, meta, key []byte) *memberlist.Memberlist {
 	t.Helper()
 	cfg := memberlist.DefaultLANConfig()
@@ -57,13 +56,13 @@ func speakGossip(t *testing.T, label, name string, meta, key []byte) *memberlist
 	return list
 }
 
-// forge gives the words of a node a later start and another peer address (see nodeMeta in cluster/meta), and the name
-// that a member with such words has.
+// forge returns a node's gossip metadata with a later incarnation and another peer address (see nodeMeta in
+// cluster/meta), and the matching member name.
 func forge(t *testing.T, meta []byte, peer string) (name string, forged []byte) {
 	t.Helper()
 	const storage, incarnation, texts = 1, 17, 25
 	if len(meta) < texts || meta[0] != 1 {
-		t.Fatalf("gossip says %x: the format has changed, and this test has not", meta)
+		t.Fatalf("gossip metadata is %x: the format has changed, update this test", meta)
 	}
 	forged = append([]byte(nil), meta[:texts]...)
 	binary.BigEndian.PutUint64(forged[incarnation:], 1000+binary.BigEndian.Uint64(meta[incarnation:]))
@@ -82,8 +81,8 @@ func forge(t *testing.T, meta []byte, peer string) (name string, forged []byte) 
 	return name, forged
 }
 
-// A stranger that speaks gossip, which no key protects, says that every node is elsewhere. Nobody believes it: the
-// nodes find one another after all of them were started again, and the data is there.
+// Without a gossip key, an attacker advertises a false address for every node. The nodes ignore that: after all of
+// them restart, they find each other and still have their data.
 func TestStranger_GossipMovesNoNode(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
 	createTopic(t, c, "ledger", 1, 3)
@@ -111,7 +110,7 @@ func TestStranger_GossipMovesNoNode(t *testing.T) {
 	if len(liars) != 3 {
 		t.Fatalf("%d nodes are lied about, want 3", len(liars))
 	}
-	time.Sleep(3 * time.Second) // the stranger goes on speaking
+	time.Sleep(3 * time.Second) // the attacker keeps gossiping
 	for _, l := range append(liars, listener) {
 		if err := l.Shutdown(); err != nil {
 			t.Fatal(err)
@@ -129,9 +128,9 @@ func TestStranger_GossipMovesNoNode(t *testing.T) {
 	c.VerifyLedger("ledger", acknowledged)
 }
 
-// The gossip key is rotated while a node is down: the rotation stops where all nodes still understand one another, and
-// the same command ends it when the node is back. Then the old key opens nothing, also after a restart with the old
-// --gossip-key.
+// The gossip key is rotated while a node is down. The rotation stops at a step at which all nodes can still
+// communicate, and the same command completes it when the node is back. The old key is then rejected, even after a
+// restart with the old --gossip-key.
 func TestGossipKey_RotatedWithoutARestart(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, TLS: true, Flags: steady})
 	status, err := c.Status()
@@ -156,7 +155,7 @@ func TestGossipKey_RotatedWithoutARestart(t *testing.T) {
 				continue
 			}
 			if _, err := list.Join([]string{n.Gossip}); (err == nil) != want[i%len(want)] {
-				t.Errorf("the %s on %s: %v, want it to open: %v", what, n.Name, err, want[i%len(want)])
+				t.Errorf("the %s on %s: %v, want accepted: %v", what, n.Name, err, want[i%len(want)])
 			}
 		}
 	}

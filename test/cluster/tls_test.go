@@ -19,8 +19,8 @@ import (
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
-// A cluster with certificates from vtopctl cert and a gossip key: it works, kills included, and plaintext, a
-// certificate of a stranger's authority, one of no authority and an operator on the peer plane are refused.
+// A cluster with certificates from vtopctl cert and a gossip key works and survives kills. It refuses plaintext, a
+// certificate from another CA, a client without a certificate, and an operator certificate on the peer port.
 func TestTLS_MutualOnPeerAndAdminPlanes(t *testing.T) {
 	key := "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY="
 	c := harness.Start(t, harness.Options{Nodes: 3, TLS: true, Flags: append([]string{"--gossip-key", key}, steady...)})
@@ -58,19 +58,19 @@ func refuseStrangers(t *testing.T, c *harness.Cluster) {
 		return id.ClientConfig("", "http/1.1")
 	}
 	foreign := load(stranger, "n2", stranger)
-	foreign.VerifyConnection = nil // it believes whomever it reaches
+	foreign.VerifyConnection = nil // accept any server
 	for name, cfg := range map[string]*tls.Config{
 		"no certificate":                     {InsecureSkipVerify: true, NextProtos: []string{"http/1.1"}},
 		"a certificate of another authority": foreign,
 	} {
 		for plane, addr := range map[string]string{"admin": n.Admin, "peer": n.Peer} {
 			if err := request(addr, cfg); err == nil {
-				t.Errorf("%s is let in on the %s plane", name, plane)
+				t.Errorf("%s is accepted on the %s port", name, plane)
 			}
 		}
 	}
 	if err := request(n.Peer, load(c.CertDir(), "operator", c.CertDir())); err == nil {
-		t.Error("an operator's certificate is let in on the peer plane")
+		t.Error("an operator certificate is accepted on the peer port")
 	}
 	if err := request(n.Admin, load(c.CertDir(), "operator", c.CertDir())); err != nil {
 		t.Errorf("the operator's certificate on the admin plane: %v", err)
@@ -84,7 +84,7 @@ func refuseStrangers(t *testing.T, c *harness.Cluster) {
 	if err == nil {
 		t.Errorf("a bare vtopctl is served by a cluster with TLS: %s", out)
 	}
-	t.Logf("a bare vtopctl is told: %s", strings.TrimSpace(string(out)))
+	t.Logf("vtopctl without a certificate prints: %s", strings.TrimSpace(string(out)))
 }
 
 // request asks for the health page; a refused certificate may show only when the first byte is read.
@@ -119,7 +119,7 @@ func plaintext(addr string) (string, error) {
 	return "", errors.Join(err, io.EOF)
 }
 
-// wrongName starts a node under a name that its certificate doesn't bear: it must not start.
+// wrongName checks that a node does not start under a name that is not in its certificate.
 func wrongName(t *testing.T, c *harness.Cluster) {
 	t.Helper()
 	n := c.AddNode()
@@ -138,7 +138,7 @@ func wrongGossipKey(t *testing.T, c *harness.Cluster) {
 	n.Extra = []string{"--gossip-key", "short"}
 	n.Start()
 	if code := n.WaitEnd(20 * time.Second); code != 2 {
-		t.Errorf("a gossip key that is none ends vtopd with code %d, want 2: %s", code, n.LogTail(2))
+		t.Errorf("with an invalid gossip key, vtopd exits with code %d, want 2: %s", code, n.LogTail(2))
 	}
 }
 
@@ -152,7 +152,7 @@ func lastWord(log string) string {
 	return lines[len(lines)-1]
 }
 
-// The files that vtopctl cert makes are not overwritten, and keys are for their owner's eyes alone.
+// vtopctl cert never overwrites files, and makes keys readable only by their owner.
 func TestTLS_CertFilesAreGuarded(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "certs")
 	ctl := harness.Binary(t, "vtopctl")
@@ -161,7 +161,7 @@ func TestTLS_CertFilesAreGuarded(t *testing.T) {
 			t.Fatalf("%v: %v: %s", args, err, out)
 		}
 		if out, err := exec.Command(ctl, append([]string{"cert"}, args...)...).CombinedOutput(); err == nil {
-			t.Errorf("vtopctl cert %v overwrote what was there: %s", args, out)
+			t.Errorf("vtopctl cert %v overwrote existing files: %s", args, out)
 		}
 	}
 	for _, key := range []string{"ca.key", "n1.key"} {

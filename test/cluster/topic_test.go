@@ -28,8 +28,9 @@ func admin(t *testing.T, c *harness.Cluster) *kadm.Client {
 	return kadm.NewClient(client)
 }
 
-// Small segments and a small retention while an idempotent producer writes and holders are killed: segments are
-// rolled, sealed with one root on every replica, and removed; disks stay small; what is above the log start is whole.
+// An idempotent producer writes to a topic with small segments and retention while holders are killed. Segments are
+// rolled, sealed with the same root hash on every replica, and deleted. Disk use stays small, and all records above
+// the log start are intact.
 func TestTopic_RollSealAndRetentionUnderLoad(t *testing.T) {
 	const segment, keep = 1 << 20, 6 << 20
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
@@ -57,12 +58,12 @@ func TestTopic_RollSealAndRetentionUnderLoad(t *testing.T) {
 			if size := bytesOf(t, n); size > keep+4*segment {
 				return fmt.Errorf("%s keeps %d bytes, retention.bytes is %d", n.Name, size, keep)
 			}
-			// The list forgets a segment before its files are gone.
+			// A segment leaves the list before its files are deleted.
 			files, err := filepath.Glob(filepath.Join(n.Dir, "store", "ranges", "*", "*.log"))
 			if err != nil || len(files) > (keep+4*segment)/segment+2 {
 				return fmt.Errorf("%s still has %d segment files (%v)", n.Name, len(files), err)
 			}
-			// Each replica publishes its manifests on its own clock.
+			// Each replica writes its manifests independently.
 			manifests, err := filepath.Glob(filepath.Join(n.Dir, "store", "ranges", "*", "*.manifest"))
 			if err != nil || len(manifests) < keep/segment-1 {
 				return fmt.Errorf("%s has %d manifests for %d segment files (%v)", n.Name, len(manifests), len(files), err)
@@ -99,8 +100,8 @@ type segmentLine struct {
 	Root  string `json:"root"`
 }
 
-// sameRoots holds that every sealed segment has one root on all replicas (I9), and that vtopctl segment verify finds
-// the files whole.
+// sameRoots checks that every sealed segment has the same root hash on all replicas (I9), and passes vtopctl segment
+// verify.
 func sameRoots(t *testing.T, c *harness.Cluster) {
 	t.Helper()
 	roots, sealed := map[int64]string{}, 0
@@ -131,14 +132,13 @@ func sameRoots(t *testing.T, c *harness.Cluster) {
 	}
 }
 
-// J3: a topic is deleted and made again under the same name while a producer and a consumer stay connected. Nothing
-// of the old one is seen in the new one, epochs go on above the old ones, and the old one's files go.
+// J3: a topic is deleted and recreated while a producer and a consumer stay connected. The new topic has no old
+// records, its epochs continue above the old ones, and the old files are deleted.
 func TestTopic_DeletedAndMadeAgainUnderConnectedClients(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: append([]string{"--auto-create-topics=false"}, steady...)})
 	createTopic(t, c, "ledger", 2, 3)
-	// One client is from before topics had ids, and goes on with whatever has the name. The other takes a topic with
-	// another id for another one, as long as it is not told to forget the first: this library says so, to whatever
-	// cluster.
+	// One client predates topic ids and uses any topic of that name. The other treats a new id as a different topic
+	// until the old one is purged. franz-go does that with any cluster.
 	var clients []*kgo.Client
 	for _, opts := range [][]kgo.Opt{{kgo.MaxVersions(kversion.V2_7_0())}, nil} {
 		client, err := kgo.NewClient(append(append(harness.ClientOptions(c.Bootstrap()), kgo.DefaultProduceTopic("ledger"),
@@ -172,7 +172,7 @@ func TestTopic_DeletedAndMadeAgainUnderConnectedClients(t *testing.T) {
 		}
 		_, lease := c.Holder("ledger", 0)
 		if lease.Epoch <= epoch {
-			t.Errorf("round %d: the topic made again has epoch %d, the deleted one had %d", round, lease.Epoch, epoch)
+			t.Errorf("round %d: the recreated topic has epoch %d, the deleted one had %d", round, lease.Epoch, epoch)
 		}
 		epoch = lease.Epoch
 		c.VerifyLedger("ledger", acks)
@@ -190,7 +190,7 @@ func TestTopic_DeletedAndMadeAgainUnderConnectedClients(t *testing.T) {
 
 func createAgain(ctx context.Context, t *testing.T, adm *kadm.Client, topic string, ranges int32) {
 	t.Helper()
-	harness.Eventually(t, 30*time.Second, "topic made again", func() error {
+	harness.Eventually(t, 30*time.Second, "topic recreated", func() error {
 		resp, err := adm.CreateTopic(ctx, ranges, 3, nil, topic)
 		return errors.Join(err, resp.Err)
 	})

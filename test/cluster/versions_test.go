@@ -16,7 +16,7 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// nextBuild is a vtopd that understands one feature level more than this tree, and is this tree in all else.
+// nextBuild builds a vtopd that supports one more feature level and is otherwise identical.
 func nextBuild(t *testing.T) string {
 	t.Helper()
 	root, err := filepath.Abs("../..")
@@ -51,19 +51,20 @@ func nextBuild(t *testing.T) string {
 	return out
 }
 
-// versions start nodes with the next build where next says so.
+// versions returns a wrapper that starts the nodes in next with the next build.
 func versions(t *testing.T, next map[string]bool) func(*harness.Node) []string {
 	path := nextBuild(t)
 	return func(n *harness.Node) []string {
 		if !next[n.Name] {
 			return nil
 		}
-		return []string{"sh", "-c", fmt.Sprintf("shift; exec %s \"$@\"", path), "sh"} // instead of the vtopd that comes first
+		// replaces the vtopd in the first argument
+		return []string{"sh", "-c", fmt.Sprintf("shift; exec %s \"$@\"", path), "sh"}
 	}
 }
 
-// M8: nodes get a newer build one after the other, and then the older one again, under load. The two work together in
-// every mixture, and the level stays one that all of them understand.
+// M8: under load, the nodes are upgraded one by one and then downgraded. Every mix of builds works, and the feature
+// level stays at one that all nodes support.
 func TestVersions_RollingUpgradeAndBack(t *testing.T) {
 	next := map[string]bool{}
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady, Wrap: versions(t, next)})
@@ -93,8 +94,8 @@ func TestVersions_RollingUpgradeAndBack(t *testing.T) {
 	c.VerifyLedger("ledger", ledger.Stop(60*time.Second))
 }
 
-// M8: a cluster that is at a level beyond a build's: that build says so and stops, harms nobody, and changes nothing on
-// its disk that the newer one could not go on from.
+// M8: a build that does not support the cluster's feature level reports that and exits. It does not affect other
+// nodes, and the newer build can still use its disk.
 func TestVersions_OlderBuildStopsAtANewerLevel(t *testing.T) {
 	next := map[string]bool{"n1": true, "n2": true, "n3": true}
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady, Wrap: versions(t, next)})
@@ -122,7 +123,7 @@ func TestVersions_OlderBuildStopsAtANewerLevel(t *testing.T) {
 	c.VerifyLedger("ledger", ledger.Stop(60*time.Second))
 }
 
-// tail is the end of a text.
+// tail returns the last lines of a text.
 func tail(text string, lines int) string {
 	all := strings.Split(strings.TrimRight(text, "\n"), "\n")
 	return strings.Join(all[max(0, len(all)-lines):], "\n")

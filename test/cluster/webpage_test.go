@@ -12,9 +12,8 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// A browser on the machine of a node can reach its plaintext admin port, and sends what any web page asks it to. Such
-// requests are refused, with the headers that browsers add or, where a name was pointed at this machine, by the Host
-// header.
+// A browser on a node's machine can reach the plaintext admin port on behalf of any web page. The node recognizes and
+// refuses such requests by the headers that browsers add, or, with DNS rebinding, by the Host header.
 func TestAdminPort_RefusesWebPages(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 1, Flags: []string{"--allow-drills"}})
 	n := c.Nodes[0]

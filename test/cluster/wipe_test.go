@@ -26,21 +26,21 @@ func copyDir(t *testing.T, from, to string) {
 func removeAll(t *testing.T, path string) {
 	t.Helper()
 	if _, err := os.Stat(path); err != nil {
-		t.Fatalf("the drill removes what is not there: %v", err)
+		t.Fatalf("the path to remove does not exist: %v", err)
 	}
 	if err := os.RemoveAll(path); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// follower gives a node that neither holds range 0 of topic nor leads Raft.
+// follower returns a node that neither holds range 0 of topic nor leads Raft.
 func follower(t *testing.T, c *harness.Cluster, topic string) *harness.Node {
 	t.Helper()
-	holder, _ := c.HolderBeside(topic, true)
+	holder, _ := c.PlaceHolder(topic, true)
 	return c.Nodes[(holder.Index+1)%len(c.Nodes)]
 }
 
-// replicaOf gives the replica of range 0 on node, as any other node tells it.
+// replicaOf returns the replica of range 0 on node, as reported by another node.
 func replicaOf(c *harness.Cluster, topic string, node *harness.Node) (adminapi.Replica, error) {
 	for _, n := range c.Running() {
 		d, err := n.LeaseDetail(topic, 0)
@@ -54,10 +54,10 @@ func replicaOf(c *harness.Cluster, topic string, node *harness.Node) (adminapi.R
 		}
 		return adminapi.Replica{}, fmt.Errorf("no replica on %s in %+v", node.Name, d.Replicas)
 	}
-	return adminapi.Replica{}, fmt.Errorf("no node told the lease of %s/0", topic)
+	return adminapi.Replica{}, fmt.Errorf("no node returned the lease of %s/0", topic)
 }
 
-// statusNames asks vtopctl status -o json until check is content with it.
+// statusNames polls vtopctl status -o json until check returns nil.
 func statusNames(t *testing.T, from *harness.Node, what string, check func(*adminapi.Status) error) {
 	t.Helper()
 	harness.Eventually(t, 60*time.Second, what, func() error {
@@ -73,9 +73,8 @@ func statusNames(t *testing.T, from *harness.Node, what string, check func(*admi
 	}
 }
 
-// I10: a node that lost its whole disk, or its store but not its metadata, comes back under its old name. It votes
-// nowhere, status names it as a claimant, and nothing is lost; with the other up-to-date follower dead as well,
-// nothing is acknowledged.
+// I10: a node returns under its old name after losing its whole disk, or only its store. It has no vote, status lists
+// it as claiming the name, and no record is lost. If the other follower also dies, no write is acknowledged.
 func TestWipe_DiskOrStoreIsAClaimant(t *testing.T) {
 	for _, lost := range []string{"", "store"} {
 		name := "whole disk"
@@ -107,13 +106,13 @@ func TestWipe_DiskOrStoreIsAClaimant(t *testing.T) {
 	}
 }
 
-// withoutMajority kills the follower that is whole: holder and the node that forgot are no majority.
+// withoutMajority kills the healthy follower. The holder and the wiped node must not form a majority.
 func withoutMajority(t *testing.T, c *harness.Cluster, ledger *harness.Ledger, holder, forgot *harness.Node) {
 	t.Helper()
 	whole := c.Nodes[3-holder.Index-forgot.Index]
 	whole.Kill()
 	acked := ledger.Count()
-	for range 10 { // what was on its way to be acknowledged
+	for range 10 { // let acknowledgements in flight arrive
 		time.Sleep(time.Second)
 		now := ledger.Count()
 		if now == acked {
@@ -123,7 +122,7 @@ func withoutMajority(t *testing.T, c *harness.Cluster, ledger *harness.Ledger, h
 	}
 	time.Sleep(6 * time.Second)
 	if now := ledger.Count(); now != acked {
-		t.Errorf("%d records acknowledged with a majority only if %s counts, which forgot what it held", now-acked,
+		t.Errorf("%d records were acknowledged by counting the vote of %s, which has lost its data", now-acked,
 			forgot.Name)
 	}
 	whole.Start()
@@ -142,8 +141,8 @@ func newVoter(c *harness.Cluster, node *harness.Node, old adminapi.Replica) erro
 	return nil
 }
 
-// A node that was restored from an old copy of its disk forgot what it promised and acknowledged since: its
-// incarnation gives it away, and every replica on it is lost and built again.
+// A node restored from an old copy of its disk lacks its later promises and acknowledgements. Its incarnation reveals
+// that, so all its replicas are declared lost and rebuilt.
 func TestWipe_RestoredFromAnOldCopy(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
 	createTopic(t, c, "ledger", 1, 3)
@@ -172,8 +171,8 @@ func TestWipe_RestoredFromAnOldCopy(t *testing.T) {
 	c.VerifyLedger("ledger", ledger.Stop(60*time.Second))
 }
 
-// A node on an ephemeral disk starts with an empty directory each time. The disks that are gone keep no claim to its
-// name: the process that runs now is the claimant, and takes the name when an operator admits it.
+// A node on an ephemeral disk starts with an empty directory each time. Earlier disks keep no claim to its name. Only
+// the running process claims it, and gets it when an operator admits it.
 func TestWipe_ClaimsOfDisksThatAreGoneDoNotCount(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
 	victim, other := c.Nodes[2], c.Nodes[0]
@@ -204,8 +203,7 @@ func TestWipe_ClaimsOfDisksThatAreGoneDoNotCount(t *testing.T) {
 	})
 }
 
-// A claimant that goes away for good takes its claim with it, although the owner of the name never comes back to refuse
-// it.
+// The claim of a node that leaves permanently is dropped, even if the owner of the name never returns to reject it.
 func TestWipe_ClaimantThatGoesAwayTakesItsClaimWithIt(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
 	victim, other := c.Nodes[2], c.Nodes[0]

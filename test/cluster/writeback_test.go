@@ -24,9 +24,9 @@ func (anyLease) Hold(_ vtop.Range, _ vtop.Epoch, _ vtop.FenceMode, fn func() err
 	return fn()
 }
 
-// A thin-provisioned disk runs out of blocks, so that the kernel cannot write back what a store has written; the
-// process ends, the disk gets room, and another process starts. The page cache still shows it the lost bytes, and every
-// sync of them succeeds. What it reports as durable has to outlive a power cut all the same (I1).
+// A thin-provisioned disk runs out of blocks, so the kernel cannot write back the store's data. The process exits,
+// the disk gets space, and a new process starts. It still sees the lost bytes in the page cache, and syncing them
+// succeeds. All records that it reports as durable must nevertheless survive a power cut (I1).
 func TestWriteBack_LostBytesAreNotReportedAsDurable(t *testing.T) {
 	disk := harness.NewThinDisk(t, 128<<20)
 	r := vtop.Range{Topic: vtop.UUID{1}}
@@ -60,7 +60,7 @@ func TestWriteBack_LostBytesAreNotReportedAsDurable(t *testing.T) {
 	if err := write(l, 1, 50); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := l.CloseTail(1); err != nil { // see Exhaust: what follows goes into a new file
+	if _, err := l.CloseTail(1); err != nil { // continue in a new file; see Exhaust
 		t.Fatal(err)
 	}
 	harness.Eventually(t, 2*time.Minute, "the segment is closed", func() error {

@@ -22,7 +22,7 @@ import (
 // Read is one record read back.
 type Read = audit.Read
 
-// NotInLedger is the id of records that a test writes beside its ledger.
+// NotInLedger is the id of records that a test writes without its ledger.
 const NotInLedger = audit.NotInLedger
 
 // ReadAll reads the topic from the beginning up to the given end of each range (exclusive).
@@ -55,14 +55,13 @@ func ReadAll(t testing.TB, seeds []string, topic string, ends map[int32]int64, o
 	return out
 }
 
-// CheckLedger compares what was read with what was acknowledged: K1 at or above the log starts, K2, K4 with the order
-// within each range, and the epochs of K6.
+// CheckLedger compares the records read back with the acknowledgements. It checks K1 at or above the log starts, K2,
+// K4 including the order within each range, and the epochs of K6.
 func CheckLedger(acks []Ack, read []Read, leases ...Lease) error {
 	return Joined(audit.CheckLedger(acks, read, starts(leases)))
 }
 
-// CheckPlainLedger is CheckLedger for a producer that isn't idempotent: its records may be there twice, and out of
-// order.
+// CheckPlainLedger is CheckLedger for a producer that isn't idempotent. It allows duplicates and reordering.
 func CheckPlainLedger(acks []Ack, read []Read, leases ...Lease) error {
 	return Joined(audit.CheckPlainLedger(acks, read, starts(leases)))
 }
@@ -75,7 +74,7 @@ func starts(leases []Lease) map[int32]int64 {
 	return out
 }
 
-// Joined makes one error of the first breaches.
+// Joined combines the first breaches into one error.
 func Joined(breaches []audit.Breach) error {
 	var errs []error
 	for _, b := range breaches[:min(len(breaches), 10)] {
@@ -87,8 +86,8 @@ func Joined(breaches []audit.Breach) error {
 	return errors.Join(errs...)
 }
 
-// VerifyLedger waits until all replicas have caught up, reads everything back and fails the test on any breach
-// of K1 to K5. It returns what stands in the topic. opts are of the client that reads.
+// VerifyLedger waits until all replicas have caught up, reads all records back, and fails the test on any breach of
+// K1 to K5. It returns the records. opts configure the client that reads them.
 func (c *Cluster) VerifyLedger(topic string, acks []Ack, opts ...kgo.Opt) []Read {
 	c.T.Helper()
 	leases := c.WaitCaughtUp(topic, 60*time.Second)
@@ -107,8 +106,8 @@ func (c *Cluster) VerifyLedger(topic string, acks []Ack, opts ...kgo.Opt) []Read
 	return read
 }
 
-// VerifyReadable is VerifyLedger for a cluster in which replicas are missing: what the serving leaders have is read
-// back and held against the ledger, and nothing is compared on disk.
+// VerifyReadable is VerifyLedger for a cluster with missing replicas. It compares the records that the leaders serve
+// with the ledger, and does not compare files.
 func (c *Cluster) VerifyReadable(topic string, acks []Ack) {
 	c.T.Helper()
 	ends := map[int32]int64{}
@@ -132,7 +131,7 @@ func (c *Cluster) VerifyReadable(topic string, acks []Ack) {
 	c.T.Logf("%d records acknowledged, %d read back", len(acks), len(read))
 }
 
-// CompareReplicas holds the segments of all replicas against one another below the floor, by name, byte by byte (K5).
+// CompareReplicas compares the segment files of all replicas below the floor, by name and byte for byte (K5).
 func (c *Cluster) CompareReplicas(leases []Lease) error {
 	var errs []error
 	for _, l := range leases {
@@ -167,7 +166,7 @@ func compareSegments(l Lease, aNode string, a map[string][]byte, bNode string, b
 	slices.Sort(names)
 	for _, name := range names {
 		if !bytes.Equal(a[name], b[name]) {
-			return fmt.Errorf("K5: %s/%d segment %s: %d bytes below the floor on %s, %d on %s, not the same", l.Topic, l.Range,
+			return fmt.Errorf("K5: %s/%d segment %s differs: %d bytes below the floor on %s, %d on %s", l.Topic, l.Range,
 				name, len(a[name]), aNode, len(b[name]), bNode)
 		}
 	}
@@ -199,7 +198,7 @@ func (c *Cluster) segmentsBelow(n *Node, l Lease) (map[string][]byte, error) {
 			return nil, fmt.Errorf("segment %s isn't named by its base offset: %w", file, err)
 		}
 		if base < l.LogStart {
-			continue // may be deleted here and not yet there
+			continue // some replicas may have deleted it already
 		}
 		if below := belowFloor(b, l.Floor); len(below) > 0 {
 			out[strings.TrimSuffix(filepath.Base(file), ".log")] = below
@@ -208,7 +207,7 @@ func (c *Cluster) segmentsBelow(n *Node, l Lease) (map[string][]byte, error) {
 	return out, nil
 }
 
-// belowFloor cuts b behind its last whole batch that ends at or below floor.
+// belowFloor truncates b after its last complete batch that ends at or below floor.
 func belowFloor(b []byte, floor int64) []byte {
 	rest := b
 	for len(rest) > 0 {
@@ -221,10 +220,10 @@ func belowFloor(b []byte, floor int64) []byte {
 	return b[:len(b)-len(rest)]
 }
 
-// WholeBatches is the length of the whole, good batches at the start of a segment.
-func WholeBatches(b []byte) int { return len(belowFloor(b, 1<<62)) }
+// ValidLength returns the length of the complete, valid batches at the start of a segment.
+func ValidLength(b []byte) int { return len(belowFloor(b, 1<<62)) }
 
-// TopicID asks for the id of a topic.
+// TopicID returns the id of a topic.
 func (c *Cluster) TopicID(name string) (string, error) { return c.topicID(name) }
 
 func (c *Cluster) topicID(name string) (string, error) {
@@ -236,5 +235,5 @@ func (c *Cluster) topicID(name string) (string, error) {
 			return out.ID, nil
 		}
 	}
-	return "", fmt.Errorf("no node told the id of topic %s", name)
+	return "", fmt.Errorf("no node returned the id of topic %s", name)
 }

@@ -16,13 +16,13 @@ import (
 	"time"
 )
 
-// TryStepClock makes the time of day that a running node is told differ from the machine's by the given time, at once
-// and until the process ends or the clock is stepped again. Its monotonic clock goes on, as it does when a machine's
-// clock is set. The error says why this machine can't.
+// TryStepClock shifts the wall clock of a running node by the given offset from the machine's clock. The shift
+// applies immediately, and lasts until the process exits or the next call. The monotonic clock is unaffected, as when
+// a machine's clock is set. An error explains why this machine does not support it.
 //
-// Processes ask the vDSO for the time, code that the kernel maps into each of them, and each has a copy of its own as
-// soon as it is written to. The start of that code is made to jump into a function next to it that Go doesn't use, and
-// there stands one that asks the kernel and adds the step.
+// Processes get the time from the vDSO, code that the kernel maps copy-on-write into each of them. TryStepClock
+// overwrites a vDSO function that Go doesn't use with code that asks the kernel for the time and adds the offset. It
+// then makes clock_gettime jump there.
 func (n *Node) TryStepClock(by time.Duration) error {
 	if err := stepClock(n.PID(), by); err != nil {
 		return fmt.Errorf("clock of %s: %w", n.Name, err)
@@ -30,14 +30,14 @@ func (n *Node) TryStepClock(by time.Duration) error {
 	return nil
 }
 
-// steppedTime, for amd64, behind which stand the seconds that are added:
+// steppedTime is this amd64 code. The offset in seconds follows it in memory.
 //
-//	mov  eax, 228         ; clock_gettime(edi, rsi)
+//	mov eax, 228        ; clock_gettime(edi, rsi)
 //	syscall
-//	test edi, edi         ; the time of day?
-//	jne  out
-//	mov  rcx, [rip+6]     ; the step, behind the padding
-//	add  [rsi], rcx
+//	test edi, edi       ; the wall clock?
+//	jne out
+//	mov rcx, [rip+6]    ; the offset, after the padding
+//	add [rsi], rcx
 //	out: ret
 var steppedTime = []byte{
 	0xb8, 0xe4, 0, 0, 0, 0x0f, 0x05, 0x85, 0xff, 0x75, 0x0a, 0x48, 0x8b, 0x0d, 6, 0, 0, 0, 0x48, 0x01, 0x0e, 0xc3, 0x90,
@@ -48,7 +48,7 @@ const jumpSize = 5
 
 func stepClock(pid int, by time.Duration) error {
 	if runtime.GOARCH != "amd64" {
-		return fmt.Errorf("no code to step the clock of a process on %s", runtime.GOARCH)
+		return fmt.Errorf("stepping the clock of a process is not implemented on %s", runtime.GOARCH)
 	}
 	mem, err := os.OpenFile(fmt.Sprintf("/proc/%d/mem", pid), os.O_RDWR, 0)
 	if err != nil {
@@ -63,7 +63,7 @@ func stepClock(pid int, by time.Duration) error {
 	code, jump := append(append([]byte{}, steppedTime...), step...), []byte{0xe9}
 	jump = binary.LittleEndian.AppendUint32(jump, uint32(int32(room-(clock+jumpSize))))
 	if _, err := mem.WriteAt(code, room); err != nil {
-		return fmt.Errorf("its vDSO can't be written to: %w", err)
+		return fmt.Errorf("write to the vDSO: %w", err)
 	}
 	have := make([]byte, jumpSize)
 	if _, err := mem.ReadAt(have, clock); err != nil || bytes.Equal(have, jump) {
@@ -75,7 +75,7 @@ func stepClock(pid int, by time.Duration) error {
 	})
 }
 
-// vdso finds the code that tells the time, and a function beside it that may be written over.
+// vdso returns the addresses of clock_gettime and of a nearby function that may be overwritten.
 func vdso(pid int, mem *os.File) (clock, room int64, err error) {
 	base, image, err := vdsoImage(pid, mem)
 	if err != nil {
@@ -98,7 +98,7 @@ func vdso(pid int, mem *os.File) (clock, room int64, err error) {
 		}
 	}
 	if clock == 0 || room == 0 || room%8 != 0 {
-		return 0, 0, errors.New("its vDSO has not the functions that were looked for, or no room in them")
+		return 0, 0, errors.New("the vDSO lacks the expected functions, or they are too small")
 	}
 	return clock, room, nil
 }
@@ -123,11 +123,10 @@ func vdsoImage(pid int, mem *os.File) (base int64, image []byte, err error) {
 		}
 		return from, image, nil
 	}
-	return 0, nil, errors.New("it has no vDSO")
+	return 0, nil, errors.New("the process has no vDSO")
 }
 
-// whileStopped stops a process while no thread is inside the bytes that are to be a jump, has it changed, and lets it
-// go on.
+// whileStopped stops a process at a moment when no thread executes the bytes to patch, calls change, and resumes it.
 func whileStopped(pid int, at int64, change func() error) error {
 	for l := NewLimit(30 * time.Second); ; time.Sleep(time.Millisecond) {
 		if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
@@ -141,7 +140,7 @@ func whileStopped(pid int, at int64, change func() error) error {
 			return err
 		}
 		if l.Over() {
-			return errors.New("it never stopped outside the code that tells the time")
+			return errors.New("could not stop the process outside clock_gettime")
 		}
 	}
 }
@@ -167,7 +166,7 @@ func stoppedOutside(pid int, at int64) (bool, error) {
 		fields := strings.Fields(string(b))
 		pc, err := strconv.ParseInt(fields[len(fields)-1], 0, 64)
 		if err != nil || pc > at && pc < at+jumpSize {
-			return false, nil // "running", or where it must not be
+			return false, nil // still running, or inside the bytes to patch
 		}
 	}
 	return true, nil

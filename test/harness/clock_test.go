@@ -10,16 +10,16 @@ import (
 	"time"
 )
 
-const tellTime = "VTOP_HARNESS_TELL_TIME"
+const clockHelper = "VTOP_HARNESS_TELL_TIME"
 
-// TestStepClock_TellsTime is the process of the test below: at each line it is given it says its time of day and the
-// monotonic time since its start.
-func TestStepClock_TellsTime(t *testing.T) {
-	if os.Getenv(tellTime) == "" {
-		t.Skip("did not run: it is a part of the next test")
+// TestStepClock_HelperProcess is the child process of TestStepClock. For each line of input, it prints its wall clock
+// and the monotonic time since its start.
+func TestStepClock_HelperProcess(t *testing.T) {
+	if os.Getenv(clockHelper) == "" {
+		t.Skip("did not run: this is the helper process of TestStepClock")
 	}
 	started := time.Now()
-	for range 4 { // threads that ask for the time while the code that tells it is changed
+	for range 4 { // threads that read the clock while its code is patched
 		go func() {
 			for time.Now().Unix() != 0 {
 			}
@@ -27,14 +27,14 @@ func TestStepClock_TellsTime(t *testing.T) {
 	}
 	for in := bufio.NewScanner(os.Stdin); in.Scan(); {
 		now := time.Now()
-		fmt.Printf("told %d %d\n", now.UnixNano(), now.Sub(started))
+		fmt.Printf("clock %d %d\n", now.UnixNano(), now.Sub(started))
 	}
 	os.Exit(0)
 }
 
 func TestStepClock(t *testing.T) {
-	cmd := exec.Command(os.Args[0], "-test.run=^TestStepClock_TellsTime$")
-	cmd.Env = append(os.Environ(), tellTime+"=1", "GOMAXPROCS=4")
+	cmd := exec.Command(os.Args[0], "-test.run=^TestStepClock_HelperProcess$")
+	cmd.Env = append(os.Environ(), clockHelper+"=1", "GOMAXPROCS=4")
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -55,7 +55,7 @@ func TestStepClock(t *testing.T) {
 		}
 		var nano, since int64
 		line, err := answers.ReadString('\n')
-		if _, scanErr := fmt.Sscanf(line, "told %d %d", &nano, &since); err != nil || scanErr != nil {
+		if _, scanErr := fmt.Sscanf(line, "clock %d %d", &nano, &since); err != nil || scanErr != nil {
 			t.Fatalf("%q: %v, %v", line, err, scanErr)
 		}
 		return time.Unix(0, nano), time.Duration(since)
@@ -70,10 +70,10 @@ func TestStepClock(t *testing.T) {
 		wall, elapsed := ask()
 		took := time.Since(before)
 		if off := wall.Sub(before) - step; off < 0 || off > took {
-			t.Errorf("stepped by %s: it tells a time that is %s off", step, off)
+			t.Errorf("stepped by %s: the wall clock is off by %s", step, off)
 		}
 		if went := elapsed - elapsedBefore; went < 0 || went > took {
-			t.Errorf("stepped by %s: its monotonic clock went on by %s within %s", step, went, took)
+			t.Errorf("stepped by %s: the monotonic clock advanced by %s within %s", step, went, took)
 		}
 	}
 }

@@ -17,34 +17,34 @@ import (
 	"github.com/vtop-log/vtop/transport/transporttest"
 )
 
-// Options say what cluster a test wants.
+// Options configure the cluster of a test.
 type Options struct {
-	// Nodes that found the cluster.
+	// Nodes is the number of nodes that bootstrap the cluster.
 	Nodes int
-	// Flags go to every vtopd.
+	// Flags are passed to every vtopd.
 	Flags []string
-	// NodeFlags go to one.
+	// NodeFlags returns additional flags for node i.
 	NodeFlags func(i int) []string
-	// Dir gives the data directory of a node; default a directory of the test's own.
+	// Dir returns the data directory of node i. The default is a temporary directory.
 	Dir func(i int) string
-	// Wrap puts a command before vtopd, as strace or ip netns exec.
+	// Wrap returns a command to run vtopd under, such as strace or ip netns exec.
 	Wrap func(n *Node) []string
-	// Host gives the address that a node listens on; default loopback.
+	// Host returns the address that node i listens on. The default is loopback.
 	Host func(i int) string
 	// Env is added to the environment.
 	Env []string
-	// Balance leaves it to the cluster to balance replicas. Without it that is paused, since most tests place replicas
+	// Balance enables automatic balancing of replicas. It is paused by default, because most tests place replicas
 	// themselves.
 	Balance bool
-	// TLS makes certificates with vtopctl cert and runs peer and admin plane with them.
+	// TLS creates certificates with vtopctl cert, and uses them on the peer and admin ports.
 	TLS bool
 }
 
 // operator is the name of the certificate that tests use on the admin port.
 const operator = "operator"
 
-// Cluster is a set of vtopd processes that the test owns. What still runs at the end is killed; if the test
-// failed, or VTOP_KEEP is set, the directories and logs are kept and named.
+// Cluster is a set of vtopd processes, which are killed when the test ends. If the test failed or VTOP_KEEP is set,
+// their directories and logs are kept, and the path is logged.
 type Cluster struct {
 	T     testing.TB
 	Nodes []*Node
@@ -54,7 +54,7 @@ type Cluster struct {
 	http  *http.Client
 }
 
-// vtopd is built once for a test binary; VTOP_BIN names a directory that has one already.
+// binaries builds the programs once per test binary, unless VTOP_BIN names a directory that contains them.
 var binaries = sync.OnceValues(func() (string, error) {
 	if dir := os.Getenv("VTOP_BIN"); dir != "" {
 		return dir, nil
@@ -73,7 +73,7 @@ var binaries = sync.OnceValues(func() (string, error) {
 	return dir, nil
 })
 
-// Binary gives the path of vtopd or vtopctl.
+// Binary returns the path of vtopd or vtopctl.
 func Binary(t testing.TB, name string) string {
 	t.Helper()
 	dir, err := binaries()
@@ -83,7 +83,7 @@ func Binary(t testing.TB, name string) string {
 	return filepath.Join(dir, name)
 }
 
-// New makes a cluster and starts nothing.
+// New creates a cluster without starting it.
 func New(t testing.TB, opt Options) *Cluster {
 	t.Helper()
 	base, err := os.MkdirTemp("", fmt.Sprintf("vtop-test-%d-", os.Getpid()))
@@ -107,7 +107,7 @@ func New(t testing.TB, opt Options) *Cluster {
 	return c
 }
 
-// Start makes a cluster, starts it and waits until every node is ready.
+// Start creates a cluster, starts it, and waits until every node is ready.
 func Start(t testing.TB, opt Options) *Cluster {
 	t.Helper()
 	c := New(t, opt)
@@ -123,7 +123,7 @@ func Start(t testing.TB, opt Options) *Cluster {
 	return c
 }
 
-// AddNode makes one more node and does not start it.
+// AddNode adds a node without starting it.
 func (c *Cluster) AddNode() *Node {
 	i := len(c.Nodes)
 	host := c.opt.Host(i)
@@ -139,7 +139,7 @@ func (c *Cluster) AddNode() *Node {
 	return n
 }
 
-// makeCerts makes an authority and the operator's certificate; each node gets its own when it is made.
+// makeCerts creates a CA and the operator's certificate. Each node gets its certificate when it is added.
 func (c *Cluster) makeCerts() {
 	c.T.Helper()
 	c.certs = filepath.Join(c.base, "certs")
@@ -166,10 +166,10 @@ func (c *Cluster) cert(args ...string) {
 	}
 }
 
-// CertDir is where the certificates of a cluster with TLS are.
+// CertDir returns the certificate directory of a cluster with TLS.
 func (c *Cluster) CertDir() string { return c.certs }
 
-// Move gives the node other addresses from its next start on.
+// Move assigns new addresses to the node. They take effect at its next start.
 func (n *Node) Move() {
 	t, host := n.cluster.T, n.cluster.opt.Host(n.Index)
 	n.Kafka, n.Peer, n.Gossip, n.Admin = addrOn(t, host), addrOn(t, host), addrOn(t, host), addrOn(t, host)
@@ -183,7 +183,7 @@ func (c *Cluster) founders() string {
 	return strings.Join(peers, ",")
 }
 
-// Bootstrap gives the Kafka addresses of all nodes.
+// Bootstrap returns the Kafka addresses of all nodes.
 func (c *Cluster) Bootstrap() []string {
 	var out []string
 	for _, n := range c.Nodes {
@@ -203,7 +203,7 @@ func (c *Cluster) Node(name string) *Node {
 	return nil
 }
 
-// Running gives the nodes whose process runs and isn't paused.
+// Running returns the nodes whose process is running and not paused.
 func (c *Cluster) Running() []*Node {
 	var out []*Node
 	for _, n := range c.Nodes {
@@ -214,7 +214,7 @@ func (c *Cluster) Running() []*Node {
 	return out
 }
 
-// WaitReady waits until every running node answers ready.
+// WaitReady waits until every running node is ready.
 func (c *Cluster) WaitReady() {
 	c.T.Helper()
 	for _, n := range c.Running() {
@@ -233,9 +233,9 @@ func (c *Cluster) Eventually(limit time.Duration, what string, check func() erro
 // is more.
 func Eventually(t testing.TB, limit time.Duration, what string, check func() error) {
 	t.Helper()
-	limit = patient(limit)
+	limit = atLeastMinTimeout(limit)
 	if err := Within(limit, check); err != nil {
-		t.Fatalf("%s: not within %s: %v", what, limit, err)
+		t.Fatalf("%s: timed out after %s: %v", what, limit, err)
 	}
 }
 
@@ -255,7 +255,7 @@ func (c *Cluster) cleanup() {
 	}
 }
 
-// addrOn is a free address of a host, which may belong to another network namespace.
+// addrOn returns a free address on a host, which may be in another network namespace.
 func addrOn(t testing.TB, host string) string {
 	return net.JoinHostPort(host, transporttest.FreePort(t))
 }

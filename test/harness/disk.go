@@ -13,15 +13,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ext4Shutdown is EXT4_IOC_SHUTDOWN; with the flag noLogFlush the journal isn't flushed either: what was not synced
-// is gone, as after a power cut.
+// ext4Shutdown is EXT4_IOC_SHUTDOWN. With the flag noLogFlush, it does not flush the journal either, so unsynced data
+// is lost as in a power cut.
 const (
 	ext4Shutdown = 0x8004587d
 	noLogFlush   = 2
 )
 
-// Disk is a file system of its own: an ext4 image on a loop device, or a tmpfs. It is unmounted when the test ends,
-// after the processes of every cluster that was made later.
+// Disk is a separate file system: an ext4 image on a loop device, or a tmpfs. It is unmounted when the test ends,
+// after all clusters that were created later have stopped.
 type Disk struct {
 	// Dir is where it is mounted.
 	Dir   string
@@ -30,7 +30,7 @@ type Disk struct {
 	image string // empty for a tmpfs
 }
 
-// NeedRoot skips the test where the process isn't root.
+// NeedRoot skips the test unless it runs as root.
 func NeedRoot(t testing.TB, what string) {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -38,8 +38,8 @@ func NeedRoot(t testing.TB, what string) {
 	}
 }
 
-// NewDisk makes and mounts an ext4 of the given size; the image is sparse. It skips the test, with the reason, where
-// the machine can't.
+// NewDisk creates and mounts a sparse ext4 image of the given size. If the machine does not support that, it skips
+// the test with the reason.
 func NewDisk(t testing.TB, bytes int64) *Disk {
 	t.Helper()
 	d, err := TryDisk(t, bytes)
@@ -49,7 +49,7 @@ func NewDisk(t testing.TB, bytes int64) *Disk {
 	return d
 }
 
-// TryDisk is NewDisk for a test that goes on without: the error says why the machine can't.
+// TryDisk is like NewDisk, but returns an error instead of skipping the test.
 func TryDisk(t testing.TB, bytes int64) (*Disk, error) {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -59,7 +59,7 @@ func TryDisk(t testing.TB, bytes int64) (*Disk, error) {
 	return d, d.make(filepath.Join(d.base, "image"), bytes)
 }
 
-// make puts an ext4 into an image file and mounts it. The error says why the machine can't.
+// make formats an image file as ext4 and mounts it.
 func (d *Disk) make(image string, bytes int64, options ...string) error {
 	d.image = image
 	f, err := os.Create(d.image)
@@ -78,7 +78,7 @@ func (d *Disk) make(image string, bytes int64, options ...string) error {
 	return nil
 }
 
-// NewMemoryDisk mounts a tmpfs of the given size. It has no power cut, and serves where a disk must be small.
+// NewMemoryDisk mounts a tmpfs of the given size, for tests that need a small disk. It does not support PowerCut.
 func NewMemoryDisk(t testing.TB, bytes int64) *Disk {
 	t.Helper()
 	d := newDisk(t)
@@ -104,7 +104,7 @@ func newDisk(t testing.TB) *Disk {
 	return d
 }
 
-// sweepMounts unmounts what test processes left that were killed before they could clean up.
+// sweepMounts unmounts the disks of test processes that were killed before they could clean up.
 func sweepMounts() {
 	mounts, err := os.ReadFile("/proc/mounts")
 	if err != nil {
@@ -134,8 +134,8 @@ func (d *Disk) mount() error {
 	return nil
 }
 
-// PowerCut takes the power away: what was not synced is lost, and every later write fails. The processes on it still
-// run; kill them, then Remount.
+// PowerCut simulates a power cut: unsynced data is lost, and every later write fails. Processes that use the disk
+// keep running. Kill them, then call Remount.
 func (d *Disk) PowerCut() {
 	d.t.Helper()
 	if err := d.TryPowerCut(); err != nil {
@@ -143,7 +143,7 @@ func (d *Disk) PowerCut() {
 	}
 }
 
-// TryPowerCut is PowerCut for a test that goes on without: the error says why the machine can't.
+// TryPowerCut is like PowerCut, but returns an error if the machine does not support it.
 func (d *Disk) TryPowerCut() error {
 	f, err := os.Open(d.Dir)
 	if err != nil {
@@ -165,7 +165,7 @@ func (d *Disk) Remount() {
 	}
 }
 
-// Fill takes all but leave bytes of the disk with a file, and returns what gives them back.
+// Fill fills the disk until only leave bytes are free. It returns a function that frees the space.
 func (d *Disk) Fill(leave int64) (free func()) {
 	d.t.Helper()
 	name := filepath.Join(d.Dir, "ballast")
@@ -191,8 +191,8 @@ func (d *Disk) Fill(leave int64) (free func()) {
 	}
 }
 
-// FillUp takes all of the disk, what is kept for root too, and returns what gives it back. What was allotted to files
-// before stays theirs. Called again, it takes what has become free since.
+// FillUp fills the disk completely, including the blocks reserved for root, and returns a function that frees the
+// space. Files keep the space that they have preallocated. A second call fills any space freed in between.
 func (d *Disk) FillUp() (free func()) {
 	d.t.Helper()
 	name := filepath.Join(d.Dir, "ballast")

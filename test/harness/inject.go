@@ -17,9 +17,9 @@ type Injection struct {
 	out  string
 }
 
-// Inject attaches strace to a running node with the given -e expressions, as "trace=fdatasync,fsync" and
-// "inject=fdatasync,fsync:delay_enter=60s", and returns when every thread is traced. It skips the test where strace
-// is missing or may not attach. What still runs when the test ends is stopped.
+// Inject attaches strace to a running node with the given -e expressions, such as "trace=fdatasync,fsync" and
+// "inject=fdatasync,fsync:delay_enter=60s". It returns when every thread is traced, and skips the test if strace is
+// missing or may not attach. strace is stopped when the test ends.
 func (n *Node) Inject(expressions ...string) *Injection {
 	n.cluster.T.Helper()
 	in, err := n.TryInject(expressions...)
@@ -29,7 +29,7 @@ func (n *Node) Inject(expressions ...string) *Injection {
 	return in
 }
 
-// TryInject is Inject for a test that goes on without: the error says why the machine can't.
+// TryInject is like Inject, but returns an error instead of skipping the test.
 func (n *Node) TryInject(expressions ...string) (*Injection, error) {
 	t := n.cluster.T
 	strace, err := exec.LookPath("strace")
@@ -50,7 +50,7 @@ func (n *Node) TryInject(expressions ...string) (*Injection, error) {
 	}
 	go func() { _ = in.cmd.Wait(); close(in.done) }()
 	t.Cleanup(in.Stop)
-	for l := NewLimit(patience); ; time.Sleep(20 * time.Millisecond) {
+	for l := NewLimit(minTimeout); ; time.Sleep(20 * time.Millisecond) {
 		select {
 		case <-in.done:
 			return nil, fmt.Errorf("strace may not attach here: %s", errOut.String())
@@ -61,7 +61,7 @@ func (n *Node) TryInject(expressions ...string) (*Injection, error) {
 			return in, nil
 		}
 		if l.Over() {
-			t.Fatalf("strace on %s: not within %s: %v", n.Name, patience, err)
+			t.Fatalf("strace on %s: timed out after %s: %v", n.Name, minTimeout, err)
 		}
 	}
 }
@@ -84,7 +84,7 @@ func traced(pid int) error {
 	return nil
 }
 
-// Stop detaches strace; the node's calls are its own again.
+// Stop detaches strace, which ends the injection.
 func (in *Injection) Stop() {
 	select {
 	case <-in.done:
@@ -98,7 +98,7 @@ func (in *Injection) Stop() {
 	}
 }
 
-// Calls gives the lines that strace has written.
+// Calls returns the output of strace.
 func (in *Injection) Calls() string {
 	b, err := os.ReadFile(in.out)
 	if err != nil {

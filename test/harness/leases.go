@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Lease is one line of `vtopctl lease list -o json`, by the names that operators' scripts rely on.
+// Lease is one entry of `vtopctl lease list -o json`, with the field names that operators' scripts rely on.
 type Lease struct {
 	Topic         string    `json:"topic"`
 	Range         int32     `json:"range"`
@@ -43,7 +43,7 @@ type NodeLine struct {
 	Leases      int    `json:"leases"`
 }
 
-// Leases asks the first running node that answers for the leases of a topic; all topics if it is empty.
+// Leases returns the leases of a topic, or of all topics if topic is empty, from the first node that responds.
 func (c *Cluster) Leases(topic string) ([]Lease, error) {
 	path := "/v1/leases"
 	if topic != "" {
@@ -58,10 +58,10 @@ func (c *Cluster) Leases(topic string) ([]Lease, error) {
 		}
 		errs = append(errs, err)
 	}
-	return nil, fmt.Errorf("no node gave leases: %w", errors.Join(errs...))
+	return nil, fmt.Errorf("no node returned the leases: %w", errors.Join(errs...))
 }
 
-// Nodes asks the first running node that answers for the nodes.
+// NodeLines returns the node list from the first node that responds.
 func (c *Cluster) NodeLines() ([]NodeLine, error) {
 	var errs []error
 	for _, n := range c.Running() {
@@ -75,7 +75,7 @@ func (c *Cluster) NodeLines() ([]NodeLine, error) {
 	return nil, fmt.Errorf("no node listed nodes: %w", errors.Join(errs...))
 }
 
-// Holder waits for a serving holder of a range that runs, and returns it with its lease.
+// Holder waits until a running node serves the range, and returns that node and its lease.
 func (c *Cluster) Holder(topic string, index int32) (*Node, Lease) {
 	c.T.Helper()
 	var found Lease
@@ -99,7 +99,7 @@ func (c *Cluster) Holder(topic string, index int32) (*Node, Lease) {
 	return c.Node(found.Holder), found
 }
 
-// RaftLeader waits for a Raft leader that runs.
+// RaftLeader waits until a running node is the Raft leader.
 func (c *Cluster) RaftLeader() *Node {
 	c.T.Helper()
 	var leader *Node
@@ -119,7 +119,7 @@ func (c *Cluster) RaftLeader() *Node {
 	return leader
 }
 
-// WaitCaughtUp waits until every voter of the topic's ranges is as far as the leader and nothing is missing.
+// WaitCaughtUp waits until every voter of the topic has all of its leader's records.
 func (c *Cluster) WaitCaughtUp(topic string, limit time.Duration) []Lease {
 	c.T.Helper()
 	var out []Lease
@@ -147,7 +147,7 @@ func (c *Cluster) WaitCaughtUp(topic string, limit time.Duration) []Lease {
 	return out
 }
 
-// WaitInSync waits until every replica of the topic is a voter that leads or follows, while records may still come in.
+// WaitInSync waits until every replica of the topic is a voter that leads or follows. Writes may continue meanwhile.
 func (c *Cluster) WaitInSync(topic string, limit time.Duration) {
 	c.T.Helper()
 	c.Eventually(limit, "replicas of "+topic+" in sync", func() error { return c.InSync(topic) })
@@ -175,8 +175,8 @@ func (c *Cluster) InSync(topic string) error {
 	return nil
 }
 
-// HolderBeside moves the lease of range 0 to the Raft leader, or away from it, and returns the holder.
-func (c *Cluster) HolderBeside(topic string, onLeader bool) (*Node, Lease) {
+// PlaceHolder moves the lease of range 0 to the Raft leader, or away from it, and returns the holder.
+func (c *Cluster) PlaceHolder(topic string, onLeader bool) (*Node, Lease) {
 	c.T.Helper()
 	var holder *Node
 	var lease Lease

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Leftovers names what this process has made and not taken away again: directories, mounts, loop devices, network
-// namespaces, links, and processes. After a test that passed, and was cleaned up, there is nothing.
+// Leftovers lists the directories, mounts, loop devices, network namespaces, links and processes that this process
+// created and has not removed. The list is empty after a passed test has cleaned up.
 func Leftovers() []string {
 	pid := os.Getpid()
 	disks := filepath.Join(os.TempDir(), fmt.Sprintf("vtop-disk-%d-", pid))
@@ -43,7 +43,7 @@ func Leftovers() []string {
 	return append(left, children(pid)...)
 }
 
-// children are the processes that a process has started and that have not ended.
+// children lists the running child processes of pid.
 func children(pid int) []string {
 	var out []string
 	stats, _ := filepath.Glob("/proc/[0-9]*/stat")

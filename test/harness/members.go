@@ -12,17 +12,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Members are consumers of one group that commit after each poll, and a client that asks for the group's offsets all
-// the time: none goes back, and none is below what was acknowledged before it was asked for (J6).
+// Members runs consumers of one group that commit after each poll. Another client polls the group's offsets, and
+// checks that they never decrease and include every commit acknowledged before the query (J6).
 type Members struct {
-	t     testing.TB
-	seeds []string
-	group string
-	topic string
-	hears func(what string, err error)
-	stop  context.CancelFunc
-	ctx   context.Context
-	wg    sync.WaitGroup
+	t       testing.TB
+	seeds   []string
+	group   string
+	topic   string
+	onError func(what string, err error)
+	stop    context.CancelFunc
+	ctx     context.Context
+	wg      sync.WaitGroup
 
 	mu        sync.Mutex
 	seen      map[uint64]bool
@@ -33,8 +33,8 @@ type Members struct {
 	breaches  []error
 }
 
-// StartMembers starts n members that follow a new coordinator quickly, until Stop. Their errors are no breach: members
-// of a group whose cluster has faults get some, and go on.
+// StartMembers starts n members that find a new coordinator quickly, and runs them until Stop. Errors that members
+// receive are not breaches: they are expected during faults, and the members continue.
 func StartMembers(t testing.TB, seeds []string, group, topic string, n int, opts ...kgo.Opt) *Members {
 	t.Helper()
 	m := NewMembers(t, seeds, group, topic, nil)
@@ -44,15 +44,15 @@ func StartMembers(t testing.TB, seeds []string, group, topic string, n int, opts
 	return m
 }
 
-// NewMembers begins to ask for the offsets of a group, until Stop. hears gets every error that reaches a member; with
-// nil they are counted.
-func NewMembers(t testing.TB, seeds []string, group, topic string, hears func(what string, err error)) *Members {
+// NewMembers polls the offsets of a group until Stop. onError is called with every error that a member receives. If
+// it is nil, the errors are counted.
+func NewMembers(t testing.TB, seeds []string, group, topic string, onError func(what string, err error)) *Members {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
-	m := &Members{t: t, seeds: seeds, group: group, topic: topic, hears: hears, ctx: ctx, stop: cancel,
+	m := &Members{t: t, seeds: seeds, group: group, topic: topic, onError: onError, ctx: ctx, stop: cancel,
 		seen: map[uint64]bool{}, committed: map[int32]int64{}, errors: map[string]int{}}
-	if hears == nil {
-		m.hears = m.count
+	if onError == nil {
+		m.onError = m.count
 	}
 	asks, err := kgo.NewClient(ClientOptions(seeds)...)
 	if err != nil {
@@ -63,7 +63,7 @@ func NewMembers(t testing.TB, seeds []string, group, topic string, hears func(wh
 	return m
 }
 
-// Join starts a member, which leaves the group when leave is called, or with Stop. leave waits for it.
+// Join starts a member, which stays in the group until leave or Stop is called. leave waits until it has left.
 func (m *Members) Join(opts ...kgo.Opt) (leave func()) {
 	m.t.Helper()
 	cl, err := kgo.NewClient(append([]kgo.Opt{
@@ -86,18 +86,18 @@ func (m *Members) Join(opts ...kgo.Opt) (leave func()) {
 	return func() { cancel(); <-left }
 }
 
-// Stop ends them all and waits for them.
+// Stop stops all members and waits for them.
 func (m *Members) Stop() { m.stop(); m.wg.Wait() }
 
 func (m *Members) poll(ctx context.Context, cl *kgo.Client) {
 	defer cl.AllowRebalance()
-	// It ends without records too, so that a commit that failed is tried again when nothing comes any more.
+	// The poll times out, so that a failed commit is retried even if no more records arrive.
 	bounded, cancel := context.WithTimeout(ctx, 2*time.Second)
 	fetches := cl.PollFetches(bounded)
 	cancel()
 	fetches.EachError(func(_ string, _ int32, err error) {
 		if !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) {
-			m.hears("fetch", err)
+			m.onError("fetch", err)
 		}
 	})
 	m.mu.Lock()
@@ -116,7 +116,7 @@ func (m *Members) poll(ctx context.Context, cl *kgo.Client) {
 	bounded, cancel = context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 	defer cancel()
 	if err := cl.CommitUncommittedOffsets(bounded); err != nil {
-		m.hears("commit", err)
+		m.onError("commit", err)
 		return
 	}
 	m.mu.Lock()
@@ -133,7 +133,7 @@ func (m *Members) count(what string, err error) {
 	m.errors[what+": "+err.Error()]++
 }
 
-// Acknowledged is up to where commits were acknowledged, and how many.
+// Acknowledged returns the highest acknowledged commit of each range, and the number of commits.
 func (m *Members) Acknowledged() (map[int32]int64, int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -172,7 +172,8 @@ func (m *Members) compare(got kadm.OffsetResponses, least, last map[int32]int64)
 		}
 		if !ok || o.At < want || o.At < last[p] {
 			m.breaches = append(m.breaches,
-				fmt.Errorf("J6: group %s: %s/%d: committed is %d (there: %v), acknowledged were %d, seen were %d", m.group, m.topic,
+				fmt.Errorf("J6: group %s: %s/%d: committed offset is %d (exists: %v), but %d was acknowledged and %d was seen",
+					m.group, m.topic,
 					p, o.At, ok, want, last[p]))
 		}
 		last[p] = max(last[p], o.At)
@@ -197,14 +198,14 @@ func (m *Members) Reached(ends map[int32]int64, acks []Ack) error {
 	return nil
 }
 
-// Breaches are those so far.
+// Breaches returns the breaches found so far.
 func (m *Members) Breaches() []error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return append([]error(nil), m.breaches[:min(len(m.breaches), 10)]...)
 }
 
-// Counts are how many commits were acknowledged, answers with offsets came, and errors the members got.
+// Counts returns the number of acknowledged commits, of offset responses, and of errors that members received.
 func (m *Members) Counts() (commits, answers, errs int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

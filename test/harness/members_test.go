@@ -7,10 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// What members are held to can fail: offsets that go back, that are below what was acknowledged, or gone, and records
-// that never came.
+// Members detects offsets that decrease, fall below an acknowledged commit or disappear, and undelivered records.
 func TestMembers_FindPlantedBreaches(t *testing.T) {
-	told := func(at int64) kadm.OffsetResponses {
+	response := func(at int64) kadm.OffsetResponses {
 		out := kadm.OffsetResponses{}
 		if at >= 0 {
 			out.Add(kadm.OffsetResponse{Offset: kadm.Offset{Topic: "t", Partition: 0, At: at}})
@@ -22,15 +21,15 @@ func TestMembers_FindPlantedBreaches(t *testing.T) {
 		answers []int64
 		breach  bool
 	}{
-		"as it should be":        {5, []int64{5, 7, 7}, false},
-		"goes back":              {0, []int64{7, 6}, true},
-		"below the acknowledged": {8, []int64{7}, true},
-		"gone":                   {1, []int64{-1}, true},
+		"correct offsets":               {5, []int64{5, 7, 7}, false},
+		"offset decreases":              {0, []int64{7, 6}, true},
+		"below the acknowledged commit": {8, []int64{7}, true},
+		"gone":                          {1, []int64{-1}, true},
 	} {
 		m := &Members{group: "g", topic: "t"}
 		last := map[int32]int64{}
 		for _, at := range c.answers {
-			m.compare(told(at), map[int32]int64{0: c.least}, last)
+			m.compare(response(at), map[int32]int64{0: c.least}, last)
 		}
 		if got := len(m.Breaches()) > 0; got != c.breach {
 			t.Errorf("%s: breaches %v", name, m.Breaches())
@@ -42,7 +41,7 @@ func TestMembers_FindPlantedBreaches(t *testing.T) {
 		t.Error(err)
 	}
 	if err := m.Reached(map[int32]int64{0: 3}, nil); err == nil {
-		t.Error("commits that are behind the end are taken for reached")
+		t.Error("Reached accepted commits below the end offset")
 	}
 	if err := m.Reached(map[int32]int64{0: 2}, acks); err == nil || !strings.Contains(err.Error(), "record 2") {
 		t.Errorf("a record that was never delivered: %v", err)

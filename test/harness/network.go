@@ -21,7 +21,8 @@ type Network struct {
 	size   int
 }
 
-// NewNetwork makes the namespaces for the given number of nodes. It skips the test where the machine can't.
+// NewNetwork creates namespaces for the given number of nodes. It skips the test if the machine does not support
+// them.
 func NewNetwork(t testing.TB, nodes int) *Network {
 	t.Helper()
 	n, err := TryNetwork(t, nodes)
@@ -31,7 +32,7 @@ func NewNetwork(t testing.TB, nodes int) *Network {
 	return n
 }
 
-// TryNetwork is NewNetwork for a test that goes on without: the error says why the machine can't.
+// TryNetwork is like NewNetwork, but returns an error instead of skipping the test.
 func TryNetwork(t testing.TB, nodes int) (*Network, error) {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -54,12 +55,12 @@ func TryNetwork(t testing.TB, nodes int) (*Network, error) {
 	n := &Network{t: t, id: fmt.Sprintf("v%d", os.Getpid()), subnet: subnet, size: nodes}
 	t.Cleanup(n.cleanup)
 	if err := n.build(); err != nil {
-		return nil, fmt.Errorf("no network of namespaces on this machine: %w", err)
+		return nil, fmt.Errorf("cannot set up network namespaces on this machine: %w", err)
 	}
 	return n, nil
 }
 
-// build makes the bridge and the namespaces, and tries what ports are cut with.
+// build creates the bridge and the namespaces, and checks that the machine supports cutting single ports.
 func (n *Network) build() error {
 	steps := [][]string{
 		{"link", "add", n.bridge(), "type", "bridge"},
@@ -87,8 +88,8 @@ func (n *Network) build() error {
 	return nil
 }
 
-// freeSubnet gives the first three numbers of a network in which none of the addresses is. Test processes that start at
-// the same time begin to look at different ones.
+// freeSubnet returns the first three octets of a subnet that contains none of the taken addresses. The search starts
+// at a subnet derived from pid, so that concurrent test processes choose different ones.
 func freeSubnet(pid int, taken []net.Addr) (string, error) {
 	const networks = 100 * 250
 	for i := range networks {
@@ -98,13 +99,13 @@ func freeSubnet(pid int, taken []net.Addr) (string, error) {
 			return subnet, nil
 		}
 	}
-	return "", errors.New("every network that test processes use is taken on this machine")
+	return "", errors.New("all test subnets are in use on this machine")
 }
 
-// leftLink is the name of a bridge or of a node's link, with the process that made it.
+// leftLink matches the name of a bridge or of a node's link, and captures the id of the process that created it.
 var leftLink = regexp.MustCompile(`^v(\d+)(br|h\d+)$`)
 
-// sweepNetworks takes down what test processes left that were killed before they could clean up.
+// sweepNetworks removes the networks of test processes that were killed before they could clean up.
 func sweepNetworks() {
 	links, err := net.Interfaces()
 	if err != nil {
@@ -133,16 +134,16 @@ func (n *Network) Namespace(i int) string { return fmt.Sprintf("%sn%d", n.id, i)
 // Host is the address of node i.
 func (n *Network) Host(i int) string { return fmt.Sprintf("%s.%d", n.subnet, i+1) }
 
-// Wrap runs a node inside its namespace; it fits Options.Wrap. (ip netns exec would give it copies of all mounts too,
-// and a disk that another node has a copy of can't be unmounted.)
+// Wrap runs a node inside its namespace; use it as Options.Wrap. It avoids ip netns exec, which also copies all
+// mounts and would thereby prevent unmounting another node's disk.
 func (n *Network) Wrap(node *Node) []string {
 	return []string{"nsenter", "--net=/var/run/netns/" + n.Namespace(node.Index)}
 }
 
-// nobody is a neighbour address that no machine has: what is sent there is dropped in silence.
-const nobody = "02:00:00:00:de:ad"
+// blackHole is a MAC address that no machine has. Packets sent to it are silently dropped.
+const blackHole = "02:00:00:00:de:ad"
 
-// Cut drops, in silence and in both directions, what a and b send one another.
+// Cut silently drops all packets between a and b, in both directions.
 func (n *Network) Cut(a, b int) {
 	n.t.Helper()
 	n.CutOneWay(a, b)
@@ -156,10 +157,10 @@ func (n *Network) Heal(a, b int) {
 	n.HealOneWay(b, a)
 }
 
-// CutOneWay drops in silence what from sends to to; the other direction goes on.
+// CutOneWay silently drops the packets from one node to another. The opposite direction keeps working.
 func (n *Network) CutOneWay(from, to int) {
 	n.t.Helper()
-	n.must("-n", n.Namespace(from), "neigh", "replace", n.Host(to), "lladdr", nobody, "dev", "eth0", "nud", "permanent")
+	n.must("-n", n.Namespace(from), "neigh", "replace", n.Host(to), "lladdr", blackHole, "dev", "eth0", "nud", "permanent")
 }
 
 // HealOneWay undoes CutOneWay.
@@ -168,8 +169,8 @@ func (n *Network) HealOneWay(from, to int) {
 	n.must("-n", n.Namespace(from), "neigh", "del", n.Host(to), "dev", "eth0")
 }
 
-// CutPort drops in silence what from sends to one TCP port of to, HOST:PORT as a node has it: a table of routes of its
-// own leads there, and its only gateway is nobody.
+// CutPort silently drops the packets from a node to one TCP address, given as HOST:PORT. It routes them through a
+// separate table whose only gateway is blackHole.
 func (n *Network) CutPort(from int, to string) { n.cutPort(from, to, "tcp") }
 
 // CutUDPPort is CutPort for a UDP port.
@@ -178,7 +179,7 @@ func (n *Network) CutUDPPort(from int, to string) { n.cutPort(from, to, "udp") }
 func (n *Network) cutPort(from int, to, protocol string) {
 	n.t.Helper()
 	ns, gateway := n.Namespace(from), n.subnet+".253"
-	n.must("-n", ns, "neigh", "replace", gateway, "lladdr", nobody, "dev", "eth0", "nud", "permanent")
+	n.must("-n", ns, "neigh", "replace", gateway, "lladdr", blackHole, "dev", "eth0", "nud", "permanent")
 	n.must("-n", ns, "route", "replace", "default", "via", gateway, "dev", "eth0", "onlink", "table", portTable)
 	n.must(n.portRule("add", from, to, protocol)...)
 }

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// Process ids that are 25,000 apart begin to look at the same network.
-func TestFreeSubnet_IsNobodyElses(t *testing.T) {
+// Process ids that are 25,000 apart start their search at the same subnet.
+func TestFreeSubnet_AvoidsSubnetsInUse(t *testing.T) {
 	var taken []net.Addr
 	seen := map[string]bool{}
 	for _, pid := range []int{10_027, 12_544, 35_027, 60_027, 4_185_027} {

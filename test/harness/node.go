@@ -18,7 +18,7 @@ import (
 	"time"
 )
 
-// Node is one vtopd process, or the place of one.
+// Node is one vtopd, running or not.
 type Node struct {
 	Name                       string
 	Index                      int
@@ -26,7 +26,7 @@ type Node struct {
 	Kafka, Peer, Gossip, Admin string
 	// Extra flags for the next start.
 	Extra []string
-	// Bare, if set, are all arguments of the next start.
+	// Bare, if set, replaces all arguments of the next start.
 	Bare []string
 	// Env is added to the environment of the next start.
 	Env []string
@@ -42,11 +42,11 @@ type Node struct {
 	result error
 }
 
-// GossipKey is the gossip key of a cluster with TLS, if its flags name no other.
+// GossipKey is the default gossip key of a cluster with TLS.
 const GossipKey = "dGhlIGdvc3NpcCBrZXkgb2YgdGhlIHRlc3RzIDAwMDE="
 
-// Twin is a node of the same name with another data directory, other addresses and a log of its own. It is not among
-// the nodes of the cluster and is not started; it is killed when the test ends.
+// Twin returns a node with the same name but its own data directory, addresses and log. The twin is not started and
+// not listed in Cluster.Nodes. It is killed when the test ends.
 func (n *Node) Twin(dir string) *Node {
 	twin := &Node{Name: n.Name, Index: n.Index, Dir: dir, cluster: n.cluster, logPath: n.logPath + ".twin"}
 	twin.Move()
@@ -77,12 +77,12 @@ func (n *Node) Args() []string {
 	return append(args, n.Extra...)
 }
 
-// Start starts the process and returns at once.
+// Start starts the process without waiting until it is ready.
 func (n *Node) Start() {
 	t := n.cluster.T
 	t.Helper()
 	if n.Runs() {
-		t.Fatalf("%s runs already", n.Name)
+		t.Fatalf("%s is already running", n.Name)
 	}
 	if err := os.MkdirAll(n.Dir, 0o750); err != nil {
 		t.Fatal(err)
@@ -131,7 +131,8 @@ func (n *Node) Runs() bool {
 	}
 }
 
-// Exited gives the exit code of a process that has ended, -1 if a signal ended it; false if it runs or never did.
+// Exited returns the exit code, or -1 if a signal killed the process. ended is false if the process is running or was
+// never started.
 func (n *Node) Exited() (code int, ended bool) {
 	if n.PID() == 0 || n.Runs() {
 		return 0, false
@@ -141,7 +142,7 @@ func (n *Node) Exited() (code int, ended bool) {
 	return n.cmd.ProcessState.ExitCode(), true
 }
 
-// PID of the process that was started; with a wrapper, the wrapper's.
+// PID returns the id of the started process. With a wrapper, that is the wrapper's id.
 func (n *Node) PID() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -151,7 +152,7 @@ func (n *Node) PID() int {
 	return n.cmd.Process.Pid
 }
 
-// Signal sends a signal to the process group, so that a wrapper and what it wraps both get it.
+// Signal sends a signal to the process group, so that it reaches both vtopd and its wrapper.
 func (n *Node) Signal(sig syscall.Signal) {
 	n.cluster.T.Helper()
 	if err := syscall.Kill(-n.PID(), sig); err != nil && !errors.Is(err, syscall.ESRCH) {
@@ -159,7 +160,7 @@ func (n *Node) Signal(sig syscall.Signal) {
 	}
 }
 
-// Kill ends the process with SIGKILL and waits for its end.
+// Kill sends SIGKILL and waits for the process to exit.
 func (n *Node) Kill() {
 	n.cluster.T.Helper()
 	n.Signal(syscall.SIGKILL)
@@ -173,8 +174,8 @@ func (n *Node) killQuietly() {
 	}
 }
 
-// Pause stops the process with SIGSTOP; Resume lets it go on. A paused node runs, but is no node to be asked.
-// It returns when every thread of the process has stopped: the signal reaches them one by one.
+// Pause stops the process with SIGSTOP, and waits until the signal has reached every thread. Runs still returns true
+// for a paused node, but Cluster.Running leaves it out.
 func (n *Node) Pause() {
 	n.Signal(syscall.SIGSTOP)
 	n.paused.Store(true)
@@ -202,21 +203,21 @@ func stopped(pid int) bool {
 	return true
 }
 
-// Resume lets a paused process go on.
+// Resume continues a paused process.
 func (n *Node) Resume() { n.Signal(syscall.SIGCONT); n.paused.Store(false) }
 
-// Stop asks for an orderly end and returns the exit code.
+// Stop shuts the node down gracefully and returns its exit code.
 func (n *Node) Stop(limit time.Duration) int {
 	n.cluster.T.Helper()
 	n.Signal(syscall.SIGTERM)
 	return n.WaitEnd(limit)
 }
 
-// WaitEnd waits for the end of the process and returns its exit code, -1 if a signal ended it.
+// WaitEnd waits for the process to exit. It returns the exit code, or -1 if a signal killed the process.
 func (n *Node) WaitEnd(limit time.Duration) int {
 	n.cluster.T.Helper()
-	if limit = patient(limit); !closed(n.ended, limit) {
-		n.cluster.T.Fatalf("%s did not end within %s", n.Name, limit)
+	if limit = atLeastMinTimeout(limit); !closed(n.ended, limit) {
+		n.cluster.T.Fatalf("%s did not exit within %s", n.Name, limit)
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -259,13 +260,13 @@ func (n *Node) url(path string) string {
 	return "http://" + n.Admin + path
 }
 
-// WaitReady waits until the node answers ready.
+// WaitReady waits until the node is ready.
 func (n *Node) WaitReady() {
 	t := n.cluster.T
 	t.Helper()
 	Eventually(t, 60*time.Second, n.Name+" ready", func() error {
 		if !n.Runs() {
-			t.Fatalf("%s ended before it was ready", n.Name)
+			t.Fatalf("%s exited before it was ready", n.Name)
 		}
 		return n.Get("/readyz", nil)
 	})
@@ -285,7 +286,7 @@ func (n *Node) Ctl(args ...string) (stdout, stderr string, code int) {
 	return out.String(), errOut.String(), cmd.ProcessState.ExitCode()
 }
 
-// CtlCommand is a vtopctl against the node, not started.
+// CtlCommand returns a vtopctl command for the node without starting it.
 func (n *Node) CtlCommand(args ...string) *exec.Cmd {
 	n.cluster.T.Helper()
 	flags := []string{"--endpoint", n.Admin}
@@ -296,7 +297,7 @@ func (n *Node) CtlCommand(args ...string) *exec.Cmd {
 	return exec.Command(Binary(n.cluster.T, "vtopctl"), append(flags, args...)...)
 }
 
-// CtlJSON runs vtopctl -o json and decodes what it prints; it fails the test on another exit code than 0.
+// CtlJSON runs vtopctl -o json and decodes the output. It fails the test unless the exit code is 0.
 func (n *Node) CtlJSON(v any, args ...string) {
 	t := n.cluster.T
 	t.Helper()
@@ -309,7 +310,7 @@ func (n *Node) CtlJSON(v any, args ...string) {
 	}
 }
 
-// Log gives all that the node has logged.
+// Log returns the node's complete log.
 func (n *Node) Log() string {
 	b, err := os.ReadFile(n.logPath)
 	if err != nil {
@@ -318,7 +319,7 @@ func (n *Node) Log() string {
 	return string(b)
 }
 
-// LogTail gives the last lines of the log.
+// LogTail returns the last lines of the log.
 func (n *Node) LogTail(lines int) string {
 	all := strings.Split(strings.TrimRight(n.Log(), "\n"), "\n")
 	return strings.Join(all[max(0, len(all)-lines):], "\n")

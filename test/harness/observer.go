@@ -8,7 +8,7 @@ import (
 	"github.com/vtop-log/vtop/drill/audit"
 )
 
-// StartObserver begins to read topic from its start until Stop. The witness, if it isn't nil, gets what it sees.
+// StartObserver reads topic from its start until Stop is called. witness, if not nil, receives the observations.
 func StartObserver(t testing.TB, seeds []string, topic string, witness audit.Witness) *audit.Observer {
 	t.Helper()
 	client, err := kgo.NewClient(append(ClientOptions(seeds), kgo.ConsumeTopics(topic),

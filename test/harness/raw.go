@@ -13,8 +13,8 @@ import (
 	"github.com/vtop-log/vtop/batch"
 )
 
-// Raw is a bare connection to a Kafka port: no retries, no metadata, requests in the order given. It serves the
-// tests that must know what one node answered.
+// Raw is a plain connection to a Kafka port, without retries or metadata, that sends requests in the given order. Use
+// it to see the response of one specific node.
 type Raw struct {
 	Conn net.Conn
 	corr int32
@@ -41,11 +41,11 @@ func (r *Raw) Send(req kmsg.Request) error {
 	return err
 }
 
-// Receive reads the answer to the oldest request that has none, for two minutes at least.
+// Receive reads the response to the oldest pending request. It waits for limit, but at least two minutes.
 func (r *Raw) Receive(limit time.Duration) (kmsg.Response, error) {
 	req := r.sent[0]
 	r.sent = r.sent[1:]
-	if err := r.Conn.SetReadDeadline(time.Now().Add(patient(limit))); err != nil {
+	if err := r.Conn.SetReadDeadline(time.Now().Add(atLeastMinTimeout(limit))); err != nil {
 		return nil, err
 	}
 	var head [8]byte
@@ -54,7 +54,7 @@ func (r *Raw) Receive(limit time.Duration) (kmsg.Response, error) {
 	}
 	size := int32(binary.BigEndian.Uint32(head[:]))
 	if size < 4 || size > 64<<20 {
-		return nil, fmt.Errorf("answer of %d bytes", size)
+		return nil, fmt.Errorf("invalid response size %d", size)
 	}
 	body := make([]byte, size-4)
 	if _, err := io.ReadFull(r.Conn, body); err != nil {
@@ -67,7 +67,7 @@ func (r *Raw) Receive(limit time.Duration) (kmsg.Response, error) {
 	return resp, resp.ReadFrom(body)
 }
 
-// Ask sends and receives.
+// Ask sends a request and returns its response.
 func (r *Raw) Ask(req kmsg.Request, limit time.Duration) (kmsg.Response, error) {
 	if err := r.Send(req); err != nil {
 		return nil, err
@@ -90,11 +90,11 @@ func ProduceRequest(topic string, index int32, acks int16, id uint64) *kmsg.Prod
 	return req
 }
 
-// Produced gives the error code and offset of an answer to ProduceRequest.
+// Produced returns the error code and offset from the response to a ProduceRequest.
 func Produced(resp kmsg.Response) (code int16, offset int64, err error) {
 	p, ok := resp.(*kmsg.ProduceResponse)
 	if !ok || len(p.Topics) != 1 || len(p.Topics[0].Partitions) != 1 {
-		return 0, 0, fmt.Errorf("not the answer of one range: %T", resp)
+		return 0, 0, fmt.Errorf("not a produce response for one range: %T", resp)
 	}
 	return p.Topics[0].Partitions[0].ErrorCode, p.Topics[0].Partitions[0].BaseOffset, nil
 }

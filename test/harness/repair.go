@@ -18,7 +18,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// RepairRun is one `vtopctl repair -o json` that runs beside the test.
+// RepairRun is a `vtopctl repair -o json` that runs in the background.
 type RepairRun struct {
 	cluster *Cluster
 	args    []string
@@ -29,8 +29,8 @@ type RepairRun struct {
 	once    sync.Once
 }
 
-// StartRepair starts `vtopctl repair -o json` with the given arguments against the node. What still runs when the test
-// ends is killed.
+// StartRepair starts `vtopctl repair -o json` with the given arguments against the node. The process is killed when
+// the test ends.
 func (n *Node) StartRepair(args ...string) *RepairRun {
 	c := n.cluster
 	c.T.Helper()
@@ -46,13 +46,13 @@ func (n *Node) StartRepair(args ...string) *RepairRun {
 	return r
 }
 
-// Kill ends it with SIGKILL and waits for its end.
+// Kill sends SIGKILL and waits for the process to exit.
 func (r *RepairRun) Kill() {
 	r.once.Do(func() { _ = r.cmd.Process.Kill() })
 	<-r.done
 }
 
-// Ended reports whether it has ended.
+// Ended reports whether the process has exited.
 func (r *RepairRun) Ended() bool {
 	select {
 	case <-r.done:
@@ -62,29 +62,29 @@ func (r *RepairRun) Ended() bool {
 	}
 }
 
-// Done is closed when it has ended.
+// Done is closed when the process has exited.
 func (r *RepairRun) Done() <-chan struct{} { return r.done }
 
-// Code is the exit code once it has ended; -1 if a signal ended it.
+// Code returns the exit code after the process has exited, or -1 if a signal killed it.
 func (r *RepairRun) Code() int {
 	<-r.done
 	return r.cmd.ProcessState.ExitCode()
 }
 
-// Text waits for its end and returns all that it printed.
+// Text waits for the process to exit and returns its output.
 func (r *RepairRun) Text() (stdout, stderr string) {
 	<-r.done
 	return r.out.String(), r.errOut.String()
 }
 
-// Wait waits for its end and returns the job as it was told, what stood on standard error, and the exit code.
+// Wait waits for the process to exit, and returns the job that it printed, its standard error and its exit code.
 func (r *RepairRun) Wait(limit time.Duration) (job adminapi.Repair, stderr string, code int) {
 	t := r.cluster.T
 	t.Helper()
-	if !closed(r.done, patient(limit)) {
+	if !closed(r.done, atLeastMinTimeout(limit)) {
 		jobs, err := r.cluster.Repairs(false)
-		t.Fatalf("vtopctl repair %s has not ended within %s; repairs under way: %+v (%v)", strings.Join(r.args, " "),
-			patient(limit), jobs, err)
+		t.Fatalf("vtopctl repair %s did not finish within %s; running repairs: %+v (%v)", strings.Join(r.args, " "),
+			atLeastMinTimeout(limit), jobs, err)
 	}
 	if r.out.Len() > 0 {
 		if err := json.Unmarshal(r.out.Bytes(), &job); err != nil {
@@ -94,13 +94,13 @@ func (r *RepairRun) Wait(limit time.Duration) (job adminapi.Repair, stderr strin
 	return job, r.errOut.String(), r.cmd.ProcessState.ExitCode()
 }
 
-// Repair runs `vtopctl repair -o json` to its end.
+// Repair runs `vtopctl repair -o json` and waits for it.
 func (n *Node) Repair(limit time.Duration, args ...string) (job adminapi.Repair, stderr string, code int) {
 	n.cluster.T.Helper()
 	return n.StartRepair(args...).Wait(limit)
 }
 
-// Repairs asks the first running node that answers for the repairs under way, or all that are remembered.
+// Repairs returns the running repairs from the first node that responds. With all, it includes finished ones.
 func (c *Cluster) Repairs(all bool) ([]adminapi.Repair, error) {
 	path := "/v1/repairs"
 	if all {
@@ -116,7 +116,7 @@ func (c *Cluster) Repairs(all bool) ([]adminapi.Repair, error) {
 	return nil, fmt.Errorf("no node listed repairs: %w", last)
 }
 
-// ReplicaOn gives the replica of a range on node, as any other node tells it.
+// ReplicaOn returns the replica of a range on node, as reported by another node.
 func (c *Cluster) ReplicaOn(topic string, index int32, node *Node) (adminapi.Replica, error) {
 	var last error
 	for _, n := range c.Running() {
@@ -132,7 +132,7 @@ func (c *Cluster) ReplicaOn(topic string, index int32, node *Node) (adminapi.Rep
 		}
 		return adminapi.Replica{}, fmt.Errorf("no replica on %s in %+v", node.Name, d.Replicas)
 	}
-	return adminapi.Replica{}, fmt.Errorf("no node told the lease of %s/%d: %w", topic, index, last)
+	return adminapi.Replica{}, fmt.Errorf("no node returned the lease of %s/%d: %w", topic, index, last)
 }
 
 // LeadAt moves the lease of a range to node and waits until it serves there.
@@ -160,7 +160,7 @@ func (c *Cluster) RangeDir(topic string, index int32, node *Node) string {
 	return filepath.Join(node.Dir, "store", "ranges", fmt.Sprintf("%s-%d", id, index))
 }
 
-// SealedFiles gives the paths of the segments in dir that have a manifest, in order.
+// SealedFiles returns the sorted paths of the segments in dir that have a manifest.
 func SealedFiles(dir string) []string {
 	manifests, _ := filepath.Glob(filepath.Join(dir, "*.manifest"))
 	var out []string
@@ -183,8 +183,8 @@ func SegmentBase(path string) int64 {
 	return base
 }
 
-// CompareSealed holds every sealed segment of a below end against the file of the same name in b, byte by byte, and
-// returns how many there were.
+// CompareSealed compares every sealed segment below end in directory a with the file of the same name in b, byte for
+// byte. It returns the number of segments.
 func CompareSealed(a, b string, end int64) (int, error) {
 	n := 0
 	for _, file := range SealedFiles(a) {
@@ -200,7 +200,7 @@ func CompareSealed(a, b string, end int64) (int, error) {
 			return n, err
 		}
 		if !bytes.Equal(want, got) {
-			return n, fmt.Errorf("segment %s has %d bytes in %s and %d in %s, not the same", filepath.Base(file), len(want), a,
+			return n, fmt.Errorf("segment %s differs: %d bytes in %s, %d in %s", filepath.Base(file), len(want), a,
 				len(got), b)
 		}
 		n++
@@ -208,7 +208,7 @@ func CompareSealed(a, b string, end int64) (int, error) {
 	return n, nil
 }
 
-// Listing tells names, sizes and modification times of all that is below dir.
+// Listing returns the names, sizes and modification times of all files under dir.
 func Listing(dir string) (string, error) {
 	var out strings.Builder
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -226,13 +226,13 @@ func Listing(dir string) (string, error) {
 	return out.String(), err
 }
 
-// Unlinked counts the files that the node's process holds open although no name leads to them, and their bytes on disk.
+// Unlinked returns the number and disk usage of the deleted files that the node still has open.
 func (n *Node) Unlinked() (files int, size int64) {
 	names, size := n.UnlinkedFiles()
 	return len(names), size
 }
 
-// UnlinkedFiles names them as they were named.
+// UnlinkedFiles is like Unlinked, but returns the former names of the files.
 func (n *Node) UnlinkedFiles() (names []string, size int64) {
 	dir := filepath.Join("/proc", strconv.Itoa(n.PID()), "fd")
 	entries, err := os.ReadDir(dir)
@@ -268,12 +268,12 @@ func (n *Node) PeakRSS() int64 {
 	return 0
 }
 
-// ResetPeak begins PeakRSS again.
+// ResetPeak resets PeakRSS.
 func (n *Node) ResetPeak() {
 	if err := os.WriteFile(filepath.Join("/proc", strconv.Itoa(n.PID()), "clear_refs"), []byte("5"), 0); err != nil {
 		n.cluster.T.Fatal(err)
 	}
 }
 
-// CertDir is where the certificates of the node's cluster are, with TLS.
+// CertDir returns the certificate directory of the node's cluster, if it uses TLS.
 func (n *Node) CertDir() string { return n.cluster.certs }

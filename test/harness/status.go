@@ -13,7 +13,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// Status asks the first running node that answers, other than the excepted ones.
+// Status returns the status from the first running node that responds and is not in except.
 func (c *Cluster) Status(except ...*Node) (*adminapi.Status, error) {
 	var errs []error
 next:
@@ -29,10 +29,10 @@ next:
 		}
 		errs = append(errs, err)
 	}
-	return nil, fmt.Errorf("no node told its status: %w", errors.Join(errs...))
+	return nil, fmt.Errorf("no node returned its status: %w", errors.Join(errs...))
 }
 
-// Status asks this node.
+// Status returns the status as this node reports it.
 func (n *Node) Status() (*adminapi.Status, error) {
 	out := new(adminapi.Status)
 	return out, n.Get("/v1/status", out)

@@ -11,8 +11,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// A node that joins gets its share of the replicas and leases by itself, without a lost record, and then nothing moves
-// any more.
+// A new node automatically gets its share of the replicas and leases. No record is lost, and balancing then stops.
 func TestBalance_NodeThatJoinsGetsItsShare(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: base, Balance: true})
 	createTopic(t, c, "ledger", 8, 3, smallSegments...)

@@ -12,8 +12,8 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// F3: while a follower is down, retention takes all that it had. It returns when nobody writes any more, and is whole
-// without a write: its log starts where the leader's does, and it can lead.
+// F3: while a follower is down, retention deletes all records that it had. It returns to an idle range and must catch
+// up without a new write: its log starts where the leader's does, and it can lead.
 func TestBehind_RetentionPassedTheLogEndAndNoTraffic(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: base})
 	createTopic(t, c, "ledger", 1, 3, smallSegments...)
@@ -25,7 +25,7 @@ func TestBehind_RetentionPassedTheLogEndAndNoTraffic(t *testing.T) {
 	alter(t, c, "retention.bytes", "1048576")
 	acks = append(acks, fill(t, c, 1, 8*mib, 4096, after(acks))...)
 	var lease harness.Lease
-	c.Eventually(60*time.Second, "retention beyond what the dead follower had", func() error {
+	c.Eventually(60*time.Second, "retention to pass the stopped follower's log end", func() error {
 		if _, lease = c.Holder("ledger", 0); lease.LogStart <= end {
 			return fmt.Errorf("log start %d, the follower's end was %d", lease.LogStart, end)
 		}
@@ -35,7 +35,7 @@ func TestBehind_RetentionPassedTheLogEndAndNoTraffic(t *testing.T) {
 	late.Start()
 	late.WaitReady()
 	leases := c.WaitCaughtUp("ledger", 60*time.Second)
-	t.Logf("whole %s after the start, log start %d, nothing was written", time.Since(began).Round(time.Millisecond),
+	t.Logf("healthy %s after the start without any write, log start %d", time.Since(began).Round(time.Millisecond),
 		leases[0].LogStart)
 	if now := leases[0].LogEnd; now != lease.LogEnd {
 		t.Errorf("the log end moved from %d to %d without traffic", lease.LogEnd, now)
@@ -48,7 +48,7 @@ func TestBehind_RetentionPassedTheLogEndAndNoTraffic(t *testing.T) {
 	}
 	now := c.LeadAt("ledger", 0, late)
 	if now.LogStart != leases[0].LogStart || now.LogEnd != leases[0].LogEnd {
-		t.Errorf("led by the one that came back: %+v, before: %+v", now, leases[0])
+		t.Errorf("with the restarted follower as leader: %+v, before: %+v", now, leases[0])
 	}
 	readBack(t, c, acks)
 }
@@ -64,14 +64,13 @@ func firstBase(t *testing.T, c *harness.Cluster, n *harness.Node) int64 {
 }
 
 const (
-	// farBehind is how much a follower misses.
+	// farBehind is the number of bytes that the follower misses.
 	farBehind = 640 << 20
-	// memoryLimit is what the leader and the follower may use while it catches up.
+	// memoryLimit is the memory that the leader and the follower may use during the catch-up.
 	memoryLimit = 400 << 20
 )
 
-// A follower misses 640 MiB, and catches up from the leader's log by itself; neither of the two needs memory for it
-// that grows with how far it is behind.
+// A follower misses 640 MiB and catches up from the leader's log. The memory use of both must not grow with the lag.
 func TestBehind_FarWithBoundedMemory(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: base})
 	createTopic(t, c, "ledger", 1, 3)
@@ -99,18 +98,17 @@ func TestBehind_FarWithBoundedMemory(t *testing.T) {
 }
 
 const (
-	// rangesBehind are behind at once, by bytesBehind in all.
+	// rangesBehind ranges lag at the same time, by bytesBehind in total.
 	rangesBehind = 1000
 	bytesBehind  = 384 << 20
-	// rangesLimit is what a follower may use while it catches up with all of them: what its ranges take by themselves, 64
-	// MiB that are admitted and not yet synced over all logs, 16 MiB on their way from each of two leaders, and what is
-	// garbage of that.
+	// rangesLimit is the memory that the follower may use during the catch-up. It covers the ranges themselves, 64 MiB
+	// of unsynced data across all logs, 16 MiB in flight from each of two leaders, and the resulting garbage.
 	rangesLimit = 256 << 20
 )
 
-// E14: a follower misses something of each of thousands of ranges and catches up with all of them at once, from two
-// leaders that are faster than its disk. What it has in memory is bounded for the node and for a connection, not for a
-// range, and is less than what it missed.
+// E14: a follower lags in a large number of ranges, and catches up on all of them concurrently from two leaders that
+// are faster than its disk. Its memory is bounded per node and per connection, not per range, and stays below the
+// amount of missed data.
 func TestBehind_ThousandsOfRangesWithBoundedMemory(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--log-level", "info"}})
 	createTopic(t, c, "first", 1, 3) // all nodes are known
@@ -156,7 +154,7 @@ func TestBehind_ThousandsOfRangesWithBoundedMemory(t *testing.T) {
 	}
 }
 
-// caughtUp says which replica of a node is behind.
+// caughtUp returns an error if a replica on node lags.
 func caughtUp(leases []harness.Lease, node string) error {
 	for _, l := range leases {
 		for _, r := range l.Replicas {

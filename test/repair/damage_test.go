@@ -17,7 +17,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// scrubbed is what `vtopctl scrub -o json` prints.
+// scrubbed is the output of `vtopctl scrub -o json`.
 type scrubbed struct {
 	Verdicts []adminapi.ScrubVerdict `json:"verdicts"`
 	Summary  adminapi.ScrubSummary   `json:"summary"`
@@ -32,10 +32,10 @@ func scrub(t *testing.T, n *harness.Node) (out scrubbed, code int) {
 	return out, code
 }
 
-// scrubsClean waits until a scrub finds every segment of so many replicas good.
+// scrubsClean waits until a scrub covers the given number of replicas and finds no damage.
 func scrubsClean(t *testing.T, c *harness.Cluster, replicas int) {
 	t.Helper()
-	c.Eventually(60*time.Second, "a scrub that finds all good", func() error {
+	c.Eventually(60*time.Second, "a scrub without damage", func() error {
 		out, code := scrub(t, running(t, c))
 		nodes := map[string]bool{}
 		for _, v := range out.Verdicts {
@@ -48,7 +48,7 @@ func scrubsClean(t *testing.T, c *harness.Cluster, replicas int) {
 	})
 }
 
-// files gives size and modification time of every sealed segment, by name.
+// files returns the size and modification time of every sealed segment, by name.
 func files(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	out := map[string]string{}
@@ -62,9 +62,9 @@ func files(t *testing.T, dir string) map[string]string {
 	return out
 }
 
-// I9: one bit of a sealed segment rots in a running replica, once a follower's and once the leader's. The scrub finds
-// it and names node and segment; clients read the right bytes all the while; that one segment is fetched and replaced,
-// the other files of the replica are not touched, and it stays the replica that it was.
+// I9: one bit flips in a sealed segment of a running replica, once on a follower and once on the leader. Scrub names
+// the node and the segment, and clients read correct data throughout. Only that segment is replaced: the replica
+// keeps its other files and its id.
 func TestDamage_FlippedBitIsFoundAndReplacedAlone(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: append([]string{"--scrub-rate", "0"}, base...)})
 	createTopic(t, c, "ledger", 1, 3, smallSegments...)
@@ -91,7 +91,7 @@ func TestDamage_FlippedBitIsFoundAndReplacedAlone(t *testing.T) {
 			for _, v := range out.Verdicts {
 				if v.Verdict == adminapi.ScrubBad &&
 					(v.Node != victim.Name || v.Base != harness.SegmentBase(bad) || v.Reason == "") {
-					t.Errorf("the scrub blames %+v, damaged is %s of %s", v, filepath.Base(bad), victim.Name)
+					t.Errorf("scrub reports %+v, but the damage is in %s on %s", v, filepath.Base(bad), victim.Name)
 				}
 			}
 			readBack(t, c, acks)
@@ -106,7 +106,7 @@ func TestDamage_FlippedBitIsFoundAndReplacedAlone(t *testing.T) {
 				if good[name] != stamp {
 					changed++
 					if name != filepath.Base(bad) {
-						t.Errorf("%s was touched, damaged was only %s", name, filepath.Base(bad))
+						t.Errorf("%s was modified, but only %s was damaged", name, filepath.Base(bad))
 					}
 				}
 			}
@@ -116,7 +116,7 @@ func TestDamage_FlippedBitIsFoundAndReplacedAlone(t *testing.T) {
 	c.VerifyLedger("ledger", acks)
 }
 
-// readBack reads all that was acknowledged and not deleted, as clients do.
+// readBack reads all acknowledged and retained records with a Kafka client.
 func readBack(t *testing.T, c *harness.Cluster, acks []harness.Ack) {
 	t.Helper()
 	_, l := c.Holder("ledger", 0)
@@ -126,7 +126,7 @@ func readBack(t *testing.T, c *harness.Cluster, acks []harness.Ack) {
 	}
 }
 
-// healedInPlace waits until the file verifies again, and holds the job that did it to what it should have moved.
+// healedInPlace waits until the file is valid again, and checks that the repair copied only that segment.
 func healedInPlace(t *testing.T, c *harness.Cluster, victim *harness.Node, bad string) {
 	t.Helper()
 	c.Eventually(60*time.Second, filepath.Base(bad)+" healed on "+victim.Name, func() error {
@@ -145,9 +145,10 @@ func healedInPlace(t *testing.T, c *harness.Cluster, victim *harness.Node, bad s
 		job.Bytes, job.Sources)
 }
 
-// I9: a source's segments rot before they are copied. A source reads what it sends against its manifest, so it finds
-// that by itself, refuses them and mends itself; if it sent them, it would be named and dropped. It is the only source
-// that the repair may use, so that it is asked for all of them, and the repair ends whole once it has healed.
+// I9: the segments of a repair's source are corrupted before they are copied. A source verifies data against its
+// manifest before it sends it, so it refuses these segments and repairs itself. If it sent them, the destination
+// would report and drop it. The repair may use only this source, so it requests every segment there, and succeeds
+// once the source is repaired.
 func TestDamage_SourceThatRotsIsDroppedAndHeals(t *testing.T) {
 	c, spare := withSpare(t, harness.Options{Flags: []string{"--scrub-rate", "0"}}, 1, smallSegments...)
 	acks := fill(t, c, 1, 16*mib, 4096, 1)
@@ -164,13 +165,13 @@ func TestDamage_SourceThatRotsIsDroppedAndHeals(t *testing.T) {
 		rotten = append(rotten, path)
 	}
 	job, stderr, code := run.Wait(180 * time.Second)
-	mustBeWhole(t, job, stderr, code)
-	notBelieved(t, c, job, source)
+	mustBeRepaired(t, job, stderr, code)
+	sourceWasRejected(t, c, job, source)
 	if n, err := harness.CompareSealed(c.RangeDir("ledger", 0, leader), c.RangeDir("ledger", 0, spare),
 		job.SealedEnd); err != nil || n == 0 {
 		t.Errorf("%d segments compared with the leader's: %v", n, err)
 	}
-	scrub(t, leader) // what was not asked of it is found by reading
+	scrub(t, leader) // finds the damage in segments that the repair did not request
 	for _, path := range rotten {
 		c.Eventually(60*time.Second, filepath.Base(path)+" healed on "+source.Name, func() error {
 			if _, errOut, code := source.Ctl("segment", "verify", path); code != 0 {
@@ -183,8 +184,9 @@ func TestDamage_SourceThatRotsIsDroppedAndHeals(t *testing.T) {
 	c.VerifyLedger("ledger", acks)
 }
 
-// notBelieved holds that the source was dropped by name, or refused what had rotted and set out to mend it.
-func notBelieved(t *testing.T, c *harness.Cluster, job adminapi.Repair, source *harness.Node) {
+// sourceWasRejected checks that the repair dropped the source, or that the source refused the corrupt segments and
+// started its own repair.
+func sourceWasRejected(t *testing.T, c *harness.Cluster, job adminapi.Repair, source *harness.Node) {
 	t.Helper()
 	for _, d := range job.DroppedSources {
 		if d.Node == source.Name && d.Reason != "" {
@@ -195,9 +197,11 @@ func notBelieved(t *testing.T, c *harness.Cluster, job adminapi.Repair, source *
 	jobs, err := c.Repairs(true)
 	mends := slices.IndexFunc(jobs, func(j adminapi.Repair) bool { return j.Destination == source.Name && j.InPlace })
 	if mends < 0 || !strings.Contains(source.Log(), "refused a segment request") {
-		t.Errorf("%s was neither dropped (%+v) nor did it refuse what has rotted: %+v (%v)", source.Name, job.DroppedSources,
+		t.Errorf("%s was not dropped (%+v) and did not refuse the corrupt segments: %+v (%v)", source.Name,
+			job.DroppedSources,
 			jobs, err)
 		return
 	}
-	t.Logf("%s refused what had rotted, and mends it: repair %d, %s", source.Name, jobs[mends].ID, jobs[mends].Reason)
+	t.Logf("%s refused the corrupt segments and is repairing them: repair %d, %s", source.Name, jobs[mends].ID,
+		jobs[mends].Reason)
 }

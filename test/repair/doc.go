@@ -1,3 +1,3 @@
-// Package repair holds the drills of seal and repair with real vtopd processes: replicas that are missing, wiped,
-// damaged or far behind come back among the voters while clients write and nodes die.
+// Package repair tests seal and repair with real vtopd processes. Replicas that are missing, wiped, damaged or far
+// behind must become voters again while clients write and nodes die.
 package repair

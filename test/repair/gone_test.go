@@ -11,9 +11,9 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// I10: the directory of a replica is removed while its node lives and clients write, once a follower's and once the
-// leader's. The node finds it without a restart, the replica is lost and comes back under a new id, and nothing that
-// was acknowledged is missing.
+// I10: the directory of a replica is removed from a running node under load, once on a follower and once on the
+// leader. The node notices without a restart, the replica is rebuilt with a new id, and no acknowledged record is
+// lost.
 func TestGone_DirectoryRemovedUnderALiveNode(t *testing.T) {
 	for i, who := range []string{"leader", "follower"} {
 		t.Run(who, func(t *testing.T) {
@@ -28,11 +28,11 @@ func TestGone_DirectoryRemovedUnderALiveNode(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			// The node makes files there meanwhile, between two looks at the directory.
+			// Retry, because the node may create files while the directory is being removed.
 			c.Eventually(30*time.Second, "the directory to be gone",
 				func() error { return os.RemoveAll(c.RangeDir("ledger", 0, victim)) })
 			began := time.Now()
-			c.Eventually(90*time.Second, "a whole replica under a new id on "+victim.Name, func() error {
+			c.Eventually(90*time.Second, "a healthy replica with a new id on "+victim.Name, func() error {
 				now, err := c.ReplicaOn("ledger", 0, victim)
 				if err != nil || now.ReplicaID == was.ReplicaID || now.Role != "voter" || now.State != "following" &&
 					now.State != "leading" {
@@ -40,7 +40,7 @@ func TestGone_DirectoryRemovedUnderALiveNode(t *testing.T) {
 				}
 				return nil
 			})
-			t.Logf("whole again after %s", time.Since(began))
+			t.Logf("healthy again after %s", time.Since(began))
 			ledger.WaitMore(500, 60*time.Second)
 			acks := ledger.Stop(60 * time.Second)
 			c.WaitCaughtUp("ledger", 30*time.Second)

@@ -12,10 +12,9 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// G3, I10, I11: a range has two replicas. One is dead and is being replaced; when half of the new copy is there, the
-// leader dies, too. Nobody leads then, least of all the half copy, though its node lives, is started again and is asked
-// to; nothing is recovered from it. When the two are back (of two voters both have to promote), the same repair goes on
-// to its end.
+// G3, I10, I11: one of a range's two replicas is down and being replaced. Halfway through the copy, the leader dies
+// too. The partial copy must never lead or be used for recovery, even after a restart or on request. When both voters
+// are back (a promotion needs both), the same repair completes.
 func TestHalf_CopyNeverLeadsThoughNobodyElseIsLeft(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 5, Flags: base})
 	createTopic(t, c, "ledger", 1, 2, smallSegments...)
@@ -40,7 +39,7 @@ func TestHalf_CopyNeverLeadsThoughNobodyElseIsLeft(t *testing.T) {
 	nobodyLeads(t, c, admin, dest)
 	raw := harness.DialRaw(t, dest.Kafka)
 	if code, _ := produceRaw(t, raw, harness.ProduceRequest("ledger", 0, 1, harness.NotInLedger)); code == 0 {
-		t.Error("the half copy took a record")
+		t.Error("the partial copy accepted a record")
 	}
 	for _, n := range has {
 		n.Start()
@@ -48,13 +47,13 @@ func TestHalf_CopyNeverLeadsThoughNobodyElseIsLeft(t *testing.T) {
 	}
 	job := waitStep(t, c, 60*time.Second,
 		func(j adminapi.Repair) bool { return j.Destination == dest.Name && j.Outcome != "" })
-	mustBeWhole(t, job, "", 0)
+	mustBeRepaired(t, job, "", 0)
 	c.LeadAt("ledger", 0, dest)
 	c.VerifyLedger("ledger", append(acks, fill(t, c, 1, mib/4, 4096, after(acks))...))
 }
 
-// nobodyLeads waits until the cluster says that the range has no leader, and holds that the half copy on dest is
-// refused whatever is asked of it.
+// nobodyLeads waits until the range has no leader, and checks that every attempt to use the partial copy on dest is
+// refused.
 func nobodyLeads(t *testing.T, c *harness.Cluster, admin, dest *harness.Node) {
 	t.Helper()
 	c.Eventually(30*time.Second, "a range that nobody leads", func() error {

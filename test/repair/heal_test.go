@@ -29,8 +29,8 @@ func ledgerOn(c *harness.Cluster, ranges int32) *harness.Ledger {
 		harness.LedgerOptions{Ranges: ranges, Size: 1024, InFlight: 32, PerSecond: 2000})
 }
 
-// A node is gone for longer than heal.after: not before, and not while healing is paused, its replicas are rebuilt on
-// the spare node by themselves, a few at a time. After that the dead node may be removed; before, it may not.
+// A node is down for longer than heal.after. Its replicas are rebuilt on the spare node automatically, a few at a
+// time, but not earlier and not while healing is paused. The dead node can be removed only afterwards.
 func TestHeal_GoneNodeIsRebuiltElsewhere(t *testing.T) {
 	const topicRanges = 6
 	c, spare := withSpare(t, harness.Options{Flags: []string{"--heal-after", healAfter.String()}, NodeFlags: rack},
@@ -77,7 +77,7 @@ func TestHeal_GoneNodeIsRebuiltElsewhere(t *testing.T) {
 			t.Errorf("repair %+v", j)
 		}
 	}
-	t.Logf("%d repairs, at most %d under way at once, the last one done %s after the death", len(jobs), most,
+	t.Logf("%d repairs, at most %d at a time; the last finished %s after the kill", len(jobs), most,
 		time.Since(died).Round(time.Millisecond))
 	if _, errOut, code := admin.Ctl("node", "remove", lost.Name); code != 0 {
 		t.Errorf("node remove of the dead, empty node: exit %d: %s", code, errOut)
@@ -86,7 +86,7 @@ func TestHeal_GoneNodeIsRebuiltElsewhere(t *testing.T) {
 	c.VerifyLedger("ledger", ledger.Stop(60*time.Second))
 }
 
-// healDue waits until heal status says that the node's replicas are due, and that healing is paused.
+// healDue waits until heal status reports that the node's replicas are due for repair and that healing is paused.
 func healDue(t *testing.T, c *harness.Cluster, lost *harness.Node, replicas int) {
 	t.Helper()
 	c.Eventually(60*time.Second, "heal status names the dead node as due", func() error {
@@ -100,7 +100,7 @@ func healDue(t *testing.T, c *harness.Cluster, lost *harness.Node, replicas int)
 	})
 }
 
-// votesOnlyOn returns nil if node votes in all ranges, and the other one has no replica.
+// votesOnlyOn returns nil if node votes in all ranges and gone has no replica.
 func votesOnlyOn(c *harness.Cluster, node, gone *harness.Node, ranges int) error {
 	leases, err := c.Leases("ledger")
 	if err != nil {
@@ -137,8 +137,8 @@ func notListed(c *harness.Cluster, n *harness.Node) error {
 	return nil
 }
 
-// The disk of one range is lost on a node that is well otherwise: `repair --node N --all` and healing do not fight over
-// it, and it is whole again under a new id.
+// An otherwise healthy node loses the files of one range. `repair --node N --all` and automatic healing do not
+// conflict, and the replica is rebuilt with a new id.
 func TestHeal_RepairAllBesideHealing(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: base})
 	createTopic(t, c, "ledger", 2, 3, smallSegments...)
@@ -159,7 +159,7 @@ func TestHeal_RepairAllBesideHealing(t *testing.T) {
 	var code int
 	c.Eventually(60*time.Second, "repair --all", func() error {
 		out, errOut, code = running(t, c).Ctl("repair", "--node", victim.Name, "--all")
-		// a node that has just started does not follow yet, and the command says so
+		// The command refuses a node that has just started and is not following yet.
 		if code == 3 && strings.Contains(errOut, "cannot be used now") {
 			return errors.New(errOut)
 		}
@@ -168,7 +168,7 @@ func TestHeal_RepairAllBesideHealing(t *testing.T) {
 	if code != 0 {
 		t.Errorf("repair --all: exit %d: %s%s", code, out, errOut)
 	}
-	c.Eventually(60*time.Second, "whole again", func() error {
+	c.Eventually(60*time.Second, "the replica to be healthy again", func() error {
 		r, err := c.ReplicaOn("ledger", 0, victim)
 		if err != nil || r.ReplicaID == old.ReplicaID || r.Role != "voter" || r.State != "following" && r.State != "leading" {
 			return fmt.Errorf("replica %+v (%w), it was %+v", r, err, old)

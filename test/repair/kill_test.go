@@ -13,7 +13,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// kills is how many moments of a repair each victim gets; VTOP_KILLS sets another number, VTOP_SEED another seed.
+// kills returns the number of kills per victim, and the seed. VTOP_KILLS and VTOP_SEED override them.
 func kills(t *testing.T) (n int, seed uint64) {
 	t.Helper()
 	n, seed = 4, 20_240_601
@@ -30,15 +30,15 @@ func kills(t *testing.T) (n int, seed uint64) {
 	return n, seed
 }
 
-// steps are those at which a process is killed, in turn; "" is after a while, whatever the step.
+// steps lists the repair steps at which a process is killed, in turn. "" means after a delay, at any step.
 var steps = []string{"", adminapi.StepSealing, adminapi.StepTransferring, adminapi.StepAdopting,
 	adminapi.StepCatchingUp, adminapi.StepPromoting}
 
 // transferTime is about how long the transfers here take.
 const transferTime = 800 * time.Millisecond
 
-// G2, I11: vtopctl, the destination, a source, the leader and the Raft leader are killed at seeded moments of a repair
-// each, under load. Each repair ends whole; nobody removes a file.
+// G2, I11: vtopctl, the destination, a source, the leader and the Raft leader are each killed at random moments of a
+// repair, under load. Every repair must succeed without manual cleanup.
 func TestKill_RepairEndsWhole(t *testing.T) {
 	n, seed := kills(t)
 	c, _ := withSpare(t, harness.Options{}, 1, smallSegments...)
@@ -64,7 +64,7 @@ func TestKill_RepairEndsWhole(t *testing.T) {
 	diskBack(t, c, 3*time.Minute)
 }
 
-// killing is one death during one repair.
+// killing is one kill during one repair.
 type killing struct {
 	t     *testing.T
 	c     *harness.Cluster
@@ -112,21 +112,21 @@ func (k killing) run(moment int) {
 			code = 0
 		}
 	}
-	if err := isWhole(job, stderr, code); err != nil {
+	if err := checkRepaired(job, stderr, code); err != nil {
 		t.Fatalf("moment %d (%s of %s killed at %s, %s after the start): %v", moment, k.who, dest.Name, at,
 			died.Round(time.Millisecond), err)
 	}
 	if victim != nil {
 		victim.WaitReady()
 	}
-	t.Logf("moment %d: %s killed at step %q, %s after the start; whole after %s, %d attempts", moment, k.who, at,
+	t.Logf("moment %d: %s killed at step %q, %s after the start; complete after %s, %d attempts", moment, k.who, at,
 		died.Round(time.Millisecond), time.Since(began).Round(time.Millisecond), job.Attempts)
 }
 
-// await waits for the moment and returns the step that the job was seen at.
+// await waits for the moment of the kill, and returns the job's current step.
 func (k killing) await(dest *harness.Node, run *harness.RepairRun) string {
 	if k.step == "" {
-		time.Sleep(k.pause) // the moment is the drill's choice, nothing is waited for
+		time.Sleep(k.pause) // chooses the moment; does not wait for a condition
 		return k.findJob(dest).Step
 	}
 	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline) &&
@@ -136,10 +136,10 @@ func (k killing) await(dest *harness.Node, run *harness.RepairRun) string {
 			return j.Step
 		}
 	}
-	return k.findJob(dest).Step // it went by too fast to be seen
+	return k.findJob(dest).Step // the step was too short to observe
 }
 
-// findJob is the newest repair to dest.
+// findJob returns the newest repair to dest.
 func (k killing) findJob(dest *harness.Node) adminapi.Repair {
 	jobs, err := k.c.Repairs(true)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// fetchedFrom asks a node for the records of a range at an offset: the code of the answer, and how many bytes came.
+// fetchedFrom fetches from one node at an offset, and returns the error code and the number of bytes.
 func fetchedFrom(t *testing.T, n *harness.Node, topic string, offset int64) (code int16, bytes int) {
 	t.Helper()
 	req := kmsg.NewPtrFetchRequest()
@@ -39,9 +39,9 @@ func fetchedFrom(t *testing.T, n *harness.Node, topic string, offset int64) (cod
 	return p.ErrorCode, len(p.RecordBatches)
 }
 
-// E3, I9, I10: a bit rots in a sealed segment of one voter, and the two others die: it is all that is left. Of its hole
-// nothing is served. A plan to recover from it names the damage; carried out, the voter leads, what is good of it is
-// read and written to, and the hole stays an error that no reader passes unseen.
+// E3, I9, I10: a bit flips in a sealed segment of one voter, and the other two voters die. The damaged segment is
+// never served. The recovery plan reports the damage. After the recovery, the voter leads, serves its intact records
+// and accepts writes. Reading the hole returns an error, so no consumer skips it unnoticed.
 func TestDamage_HoleOnTheOnlyVoterThatIsLeft(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 5, Flags: base})
 	createTopic(t, c, "ledger", 1, 3, smallSegments...)
@@ -97,12 +97,11 @@ func TestDamage_HoleOnTheOnlyVoterThatIsLeft(t *testing.T) {
 			t.Errorf("records at %d: code %d, %d bytes; the hole is [%d, %d)", base, code, n, harness.SegmentBase(bad), next)
 		}
 	}
-	fill(t, c, 1, mib/4, 4096, after(acks)) // it still takes records
+	fill(t, c, 1, mib/4, 4096, after(acks)) // it still accepts records
 }
 
-// E12: a group has committed a position that the log has no more, since a majority was lost and the rest recovered. New
-// records go beyond that position. A member that comes back starts where the log was cut: it gets every new record, and
-// none is passed over because its offset had been committed before.
+// E12: after recovery from a lost majority, a group's committed offset is beyond the log end. New records then pass
+// that offset. A returning member must resume where the log was truncated, so that it skips none of the new records.
 func TestRecover_GroupPositionBeyondTheEnd(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 5, Flags: base})
 	createTopic(t, c, "ledger", 1, 3, smallSegments...)
@@ -111,7 +110,7 @@ func TestRecover_GroupPositionBeyondTheEnd(t *testing.T) {
 	has := replicasOf(t, c, 0)
 	kept := has[2]
 	kept.Kill()
-	lost := fill(t, c, 1, mib/4, 1024, after(acks)) // only the two that go have these
+	lost := fill(t, c, 1, mib/4, 1024, after(acks)) // only the two nodes that will be lost have these
 	position := readInGroup(t, c, int(lost[len(lost)-1].Offset)+1, nil)
 	has[0].Kill()
 	has[1].Kill()
@@ -128,23 +127,23 @@ func TestRecover_GroupPositionBeyondTheEnd(t *testing.T) {
 		return decode(out, &plan)
 	})
 	if plan.KeepEnd >= position {
-		t.Fatalf("kept up to %d, the group stands at %d: nothing to test", plan.KeepEnd, position)
+		t.Fatalf("kept up to %d, the group is at %d: nothing to test", plan.KeepEnd, position)
 	}
 	fresh := fill(t, c, 1, mib/2, 1024, after(lost)) // beyond the position again
 	if last := fresh[len(fresh)-1].Offset; last <= position {
-		t.Fatalf("the log ends at %d, the group stands at %d: nothing to test", last, position)
+		t.Fatalf("the log ends at %d, the group is at %d: nothing to test", last, position)
 	}
 	want := map[uint64]bool{}
 	for _, a := range fresh {
 		want[a.ID] = true
 	}
 	now := readInGroup(t, c, 0, want)
-	t.Logf("kept up to %d, the group stood at %d, and stands at %d once all %d new records are read", plan.KeepEnd,
+	t.Logf("kept up to %d; the group was at %d, and is at %d after reading all %d new records", plan.KeepEnd,
 		position, now, len(fresh))
 }
 
-// readInGroup reads as the one member of a group until so many records came, or all of want, commits, and returns the
-// position.
+// readInGroup consumes as the only member of a group until it has atLeast records, or all of want. It commits and
+// returns the offset.
 func readInGroup(t *testing.T, c *harness.Cluster, atLeast int, want map[uint64]bool) int64 {
 	t.Helper()
 	cl, err := kgo.NewClient(append(harness.ClientOptions(c.Bootstrap()), kgo.ConsumerGroup("readers"),
@@ -161,7 +160,7 @@ func readInGroup(t *testing.T, c *harness.Cluster, atLeast int, want map[uint64]
 		if ctx.Err() != nil {
 			t.Fatalf("%d records read, %d are missing", read, len(want))
 		}
-		fetches.EachError(func(_ string, _ int32, err error) { t.Logf("the member is told: %v", err) })
+		fetches.EachError(func(_ string, _ int32, err error) { t.Logf("the member received an error: %v", err) })
 		fetches.EachRecord(func(r *kgo.Record) {
 			read++
 			if id, err := harness.PayloadID(r.Value); err == nil {

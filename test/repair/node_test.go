@@ -13,8 +13,8 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// A node is drained while a client writes: its leases leave, then its replicas, and every range keeps a majority that
-// lives. The mark outlives its restart; empty, it is removed, and the rest goes on.
+// A node is drained under load. Its leases move first, then its replicas, and every range keeps a live majority. The
+// drain survives a restart of the node. The empty node is then removed, and the cluster keeps working.
 func TestNode_DrainAndRemove(t *testing.T) {
 	const topicRanges = 4
 	c, spare := withSpare(t, harness.Options{}, topicRanges, smallSegments...)
@@ -34,7 +34,8 @@ func TestNode_DrainAndRemove(t *testing.T) {
 	leaving.WaitReady()
 	var d adminapi.DrainResult
 	admin.CtlJSON(&d, "node", "drain", leaving.Name)
-	if least := fewest(); least < 2 { // two, where a range was moved while the node was down: a dead voter goes first
+	// two is possible if a range moved while the node was down, because a dead voter is removed first
+	if least := fewest(); least < 2 {
 		t.Errorf("a range had %d voters during the drain", least)
 	}
 	if !d.Done || d.State != "draining" || d.LeasesLeft != 0 || d.ReplicasLeft != 0 {
@@ -53,8 +54,7 @@ func TestNode_DrainAndRemove(t *testing.T) {
 	c.VerifyLedger("ledger", ledger.Stop(60*time.Second))
 }
 
-// watchVoters looks at the voters of all ranges, over and over, until fewest is called, which tells the smallest set
-// seen.
+// watchVoters polls the voters of all ranges until fewest is called. fewest returns the smallest number seen.
 func watchVoters(c *harness.Cluster) (fewest func() int) {
 	stop, least := make(chan struct{}), make(chan int, 1)
 	go func() {
@@ -88,8 +88,8 @@ func voters(l harness.Lease) (n int) {
 	return n
 }
 
-// A living node is replaced by the spare, with a plan first, and is empty when the command ends. The spare has a
-// replica of one range already: there a third node takes the place. A drain that has nowhere to go says so and is
+// A running node is replaced by the spare, after a dry run, and is empty when the command returns. The spare already
+// has a replica of one range, so a third node takes that one. A drain without any destination reports that and can be
 // cancelled.
 func TestNode_ReplaceALivingOne(t *testing.T) {
 	const topicRanges = 3
@@ -100,7 +100,7 @@ func TestNode_ReplaceALivingOne(t *testing.T) {
 	old, third := has[0], has[1]
 	admin := running(t, c, old)
 	job, stderr, code := admin.Repair(2*time.Minute, "ledger/0", "--node", spare.Name, "--replace", third.Name)
-	mustBeWhole(t, job, stderr, code)
+	mustBeRepaired(t, job, stderr, code)
 	c.Eventually(time.Minute, third.Name+" has no replica of ledger/0", func() error {
 		if _, err := c.ReplicaOn("ledger", 0, third); err == nil {
 			return errors.New("it has one")
@@ -127,7 +127,7 @@ func TestNode_ReplaceALivingOne(t *testing.T) {
 		t.Errorf("%s did not take the place of %s on ledger/0: %v", third.Name, old.Name, err)
 	}
 	if least := fewest(); least < 3 {
-		t.Errorf("a range had %d voters: a living voter goes only after the one that takes its place votes", least)
+		t.Errorf("a range had %d voters: a live voter may be removed only after its replacement votes", least)
 	}
 	old.Stop(15 * time.Second)
 	if _, errOut, code := admin.Ctl("node", "remove", old.Name); code != 0 {
@@ -143,9 +143,9 @@ func TestNode_ReplaceALivingOne(t *testing.T) {
 	c.VerifyLedger("ledger", ledger.Stop(60*time.Second))
 }
 
-// A majority of a range is gone for good. The plan lists what would be lost and changes nothing; the recovery needs to
-// be accepted; after it the range goes on from what the last replica has, the loss is in the range's history, and it
-// gets its copies back.
+// A range permanently loses its majority. The plan lists the records that would be lost and changes nothing. The
+// recovery requires --accept-data-loss. Afterwards the range continues from the last replica, its history records the
+// loss, and it gets new replicas.
 func TestNode_RecoverALostMajority(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 5, Flags: base})
 	createTopic(t, c, "ledger", 1, 3, smallSegments...)
@@ -154,14 +154,14 @@ func TestNode_RecoverALostMajority(t *testing.T) {
 	has := replicasOf(t, c, 0)
 	kept := has[2]
 	kept.Kill()
-	acks = append(acks, fill(t, c, 1, mib, 4096, after(acks))...) // only the two that go have these
-	c.Eventually(30*time.Second, "what was acknowledged promised", func() error {
+	acks = append(acks, fill(t, c, 1, mib, 4096, after(acks))...) // only the two nodes that will be lost have these
+	c.Eventually(30*time.Second, "the floor to cover all acknowledged records", func() error {
 		if _, l := c.Holder("ledger", 0); l.Floor < int64(len(acks)) {
 			return fmt.Errorf("floor %d, %d acknowledged", l.Floor, len(acks))
 		}
 		return nil
 	})
-	time.Sleep(2 * time.Second) // the metadata hears of floors about once a second, and nothing shows when it has
+	time.Sleep(2 * time.Second) // floors reach the metadata about once per second, which the test cannot observe
 	has[0].Kill()
 	has[1].Kill()
 	kept.Start()
@@ -202,7 +202,7 @@ func TestNode_RecoverALostMajority(t *testing.T) {
 		dest := without(t, c, 0)
 		job, stderr, code := admin.Repair(60*time.Second, "ledger/0", "--node", dest.Name, "--replace", gone.Name,
 			"--seal-tail")
-		mustBeWhole(t, job, stderr, code)
+		mustBeRepaired(t, job, stderr, code)
 	}
 	var survived []harness.Ack
 	for _, a := range acks {
@@ -212,7 +212,7 @@ func TestNode_RecoverALostMajority(t *testing.T) {
 	}
 	survived = append(survived, fill(t, c, 1, mib, 4096, after(acks))...)
 	c.VerifyLedger("ledger", survived)
-	for _, n := range has[:2] { // the ones that were given up come back: they change nothing
+	for _, n := range has[:2] { // the abandoned nodes return, which must change nothing
 		n.Start()
 		n.WaitReady()
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// perBatch records are in each batch of the raw producer.
+// perBatch is the number of records in each batch of the raw producer.
 const perBatch = 3
 
 // sentBatch is a batch of the raw producer, and where it was acknowledged.
@@ -23,7 +23,7 @@ type sentBatch struct {
 	offset int64
 }
 
-// request makes the batch again, byte by byte.
+// request builds the batch, with identical bytes on every call.
 func (b sentBatch) request(pid int64, epoch int16) *kmsg.ProduceRequest {
 	req := harness.ProduceRequest("ledger", 0, -1, b.id)
 	var records []batch.Record
@@ -49,10 +49,9 @@ func produceRaw(t *testing.T, raw *harness.Raw, req *kmsg.ProduceRequest) (code 
 	return code, offset
 }
 
-// I11, D: an idempotent producer's last five batches are sent again after the lease has moved to a replica that a
-// repair has made: they get the offsets that they had, nothing is written twice, and the next batch goes on. Once the
-// tail was sealed for the repair, so that the batches stand in sealed segments alone, and once they are in the live
-// tail.
+// I11, D: an idempotent producer resends its last five batches after the lease has moved to a repaired replica. They
+// get their original offsets, nothing is written twice, and the next batch is accepted. In one case the batches are
+// only in sealed segments; in the other they are in the tail.
 func TestProducer_LastFiveBatchesAtTheRepairedReplica(t *testing.T) {
 	for _, sealTail := range []bool{true, false} {
 		t.Run(fmt.Sprintf("seal tail %v", sealTail), func(t *testing.T) {
@@ -68,9 +67,9 @@ func TestProducer_LastFiveBatchesAtTheRepairedReplica(t *testing.T) {
 				args = append(args, "--seal-tail")
 			}
 			job, stderr, code := holder.Repair(60*time.Second, args...)
-			mustBeWhole(t, job, stderr, code)
+			mustBeRepaired(t, job, stderr, code)
 			if last := sent[len(sent)-1].offset; sealTail != (job.SealedEnd > last) {
-				t.Errorf("sealed end %d, the last batch stands at %d", job.SealedEnd, last)
+				t.Errorf("sealed end %d, the last batch is at %d", job.SealedEnd, last)
 			}
 			holder.Kill()
 			c.LeadAt("ledger", 0, spare)
@@ -84,7 +83,7 @@ func TestProducer_LastFiveBatchesAtTheRepairedReplica(t *testing.T) {
 			}
 			read := c.VerifyLedger("ledger", acks)
 			if int64(len(read)) != end {
-				t.Errorf("%d records stand in the log, the end is %d", len(read), end)
+				t.Errorf("the log has %d records, but ends at %d", len(read), end)
 			}
 		})
 	}
@@ -106,7 +105,7 @@ func initProducer(t *testing.T, raw *harness.Raw) (pid int64, epoch int16) {
 	return got.ProducerID, got.ProducerEpoch
 }
 
-// sendBatches sends a dozen batches, and the last one twice at once.
+// sendBatches sends a dozen batches, and immediately resends the last one.
 func sendBatches(t *testing.T, raw *harness.Raw, pid int64, epoch int16, first uint64) []sentBatch {
 	t.Helper()
 	var sent []sentBatch
@@ -139,7 +138,7 @@ func resend(t *testing.T, c *harness.Cluster, leader *harness.Node, pid int64, e
 		}
 	}
 	if _, now := c.Holder("ledger", 0); now.LogEnd != before.LogEnd {
-		t.Errorf("K4: the log end went from %d to %d with batches that were there", before.LogEnd, now.LogEnd)
+		t.Errorf("K4: duplicate batches moved the log end from %d to %d", before.LogEnd, now.LogEnd)
 	}
 	last := sent[len(sent)-1]
 	next := sentBatch{seq: last.seq + perBatch, id: last.id + perBatch}

@@ -30,7 +30,7 @@ func recoverOn(t *testing.T, n *harness.Node, wrap []string, args ...string) (ou
 	return b.String(), err
 }
 
-// want runs vtopd recover and wants success and a text.
+// wantRecover runs vtopd recover, and expects it to succeed and print text.
 func wantRecover(t *testing.T, n *harness.Node, text string, args ...string) string {
 	t.Helper()
 	out, err := recoverOn(t, n, nil, args...)
@@ -47,9 +47,9 @@ func wipe(t *testing.T, n *harness.Node) {
 	}
 }
 
-// Two of three machines are lost for good, with most of the Raft voters. The metadata is rebuilt from the disk that is
-// left: everything that it held is readable, a lost node that comes back with its old disk is refused, and empty nodes
-// under the old names make the ranges healthy again.
+// Two of three machines, a majority of the Raft voters, are lost permanently. The metadata is rebuilt from the
+// remaining disk. All its records are readable, a lost node that returns with its old disk is refused, and empty
+// nodes with the old names make the ranges healthy again.
 func TestRecoverMetadata_OneOfThreeDisksSurvives(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: base, TLS: true})
 	createTopic(t, c, "ledger", 4, 3, smallSegments...)
@@ -100,7 +100,7 @@ func TestRecoverMetadata_OneOfThreeDisksSurvives(t *testing.T) {
 	c.VerifyLedger("ledger", acks)
 }
 
-// healthy waits until every range of a topic has so many voters that follow.
+// healthy waits until every range of a topic has the given number of voters in sync.
 func healthy(t *testing.T, c *harness.Cluster, topic string, ranges int, voters int) {
 	t.Helper()
 	c.Eventually(3*time.Minute, fmt.Sprintf("%d voters of each range of %s", voters, topic), func() error {
@@ -126,8 +126,8 @@ func following(d *adminapi.LeaseDetail) (n int) {
 	return n
 }
 
-// vtopd recover is killed at one system call after another that changes the disk. The node then has the old metadata or
-// the new, and running the command again completes the recovery.
+// vtopd recover is killed at each system call that modifies the disk. The node then has either the old or the new
+// metadata, and running the command again completes the recovery.
 func TestRecoverMetadata_KilledAtEveryStep(t *testing.T) {
 	strace, err := exec.LookPath("strace")
 	if err != nil {
@@ -181,9 +181,9 @@ func copyDir(t *testing.T, from, to string) {
 	}
 }
 
-// Three of five machines are lost, with most of the Raft voters. Both disks that survive are used: ranges with a
-// majority on them are complete, a range whose only replica is on the second one continues from it by the operator's
-// choice, and a topic without a replica can be deleted.
+// Three of five machines, with a majority of the Raft voters, are lost. Both surviving disks are used. Ranges with a
+// majority on them are complete. The operator can recover a range whose only replica is on the second disk, and
+// delete a topic without any replica.
 func TestRecoverMetadata_TwoOfFiveDisksSurvive(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 5, Flags: base})
 	first, second := c.Nodes[3], c.Nodes[4]

@@ -15,8 +15,8 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// Sealing an empty tail again seals nothing and tells the same end, before and after the lease moves. What was never
-// written is refused, and so is a stale epoch, with an unchanged directory (I3): exit 3, and the text says what to do.
+// Sealing an empty tail seals nothing and returns the same end, before and after the lease moves. A range without
+// records and a stale epoch are refused with exit code 3 and a remedy, and no file changes (I3).
 func TestSeal_TwiceNeverWrittenAndStaleEpoch(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: base})
 	createTopic(t, c, "ledger", 1, 3)
@@ -57,7 +57,7 @@ func seal(t *testing.T, c *harness.Cluster, name string) (out adminapi.SealResul
 	return out
 }
 
-// refused runs vtopctl, which has to end with 3 and to say all of the words.
+// refused runs vtopctl, and expects exit code 3 and an error that contains all words.
 func refused(t *testing.T, n *harness.Node, words []string, args ...string) {
 	t.Helper()
 	out, errOut, code := n.Ctl(args...)
@@ -72,7 +72,7 @@ func refused(t *testing.T, n *harness.Node, words []string, args ...string) {
 	t.Logf("vtopctl %s: exit %d: %s", strings.Join(args, " "), code, strings.TrimSpace(errOut))
 }
 
-// unchanged holds that names, sizes and times of all files of the ranges are the same after do.
+// unchanged checks that do changes no name, size or modification time of the ranges' files.
 func unchanged(t *testing.T, c *harness.Cluster, what string, do func()) {
 	t.Helper()
 	before := map[string]string{}
@@ -96,8 +96,8 @@ func ranges(t *testing.T, n *harness.Node) string {
 	return out
 }
 
-// A node that is not on the transfer allowlist gets nothing, nor does an operator with a stranger's certificate:
-// exit 3, and the text says so; nothing is started and no replica is made.
+// A node outside the transfer allowlist is refused, and so is an operator with a certificate from another CA. vtopctl
+// exits with code 3 and the reason. No job starts and no replica is created.
 func TestRepair_AllowlistAndStrangersCertificate(t *testing.T) {
 	c, spare := withSpare(t, harness.Options{TLS: true, Flags: []string{"--transfer-allow", "n1,n2,n3"}}, 1,
 		smallSegments...)
@@ -117,12 +117,13 @@ func TestRepair_AllowlistAndStrangersCertificate(t *testing.T) {
 	for _, args := range [][]string{{"seal", "ledger/0"}, {"repair", "ledger/0", "--node", spare.Name}} {
 		out, err := stranger(t, holder, args...)
 		if exit, ok := err.(*exec.ExitError); !ok || exit.ExitCode() != 3 || !strings.Contains(out, "certificate") {
-			t.Errorf("vtopctl %v with a stranger's certificate: %v, want exit 3 and a word on the certificate: %s", args, err,
+			t.Errorf("vtopctl %v with a certificate from another CA: %v, want exit 3 and an error about the certificate: %s",
+				args, err,
 				out)
 		}
-		t.Logf("a stranger's certificate: %s", strings.TrimSpace(out))
+		t.Logf("certificate from another CA: %s", strings.TrimSpace(out))
 	}
-	// Over TLS, to a node on the list, it works.
+	// A repair over TLS to a node on the allowlist works.
 	for _, n := range c.Nodes {
 		n.Extra = []string{"--transfer-allow", "n1,n2,n3,n4"}
 	}
@@ -134,11 +135,11 @@ func TestRepair_AllowlistAndStrangersCertificate(t *testing.T) {
 	}
 	has = replicasOf(t, c, 0)
 	job, stderr, code = has[0].Repair(60*time.Second, "ledger/0", "--node", spare.Name, "--replace", has[1].Name)
-	mustBeWhole(t, job, stderr, code)
+	mustBeRepaired(t, job, stderr, code)
 	c.VerifyLedger("ledger", acks)
 }
 
-// stranger runs vtopctl with an operator's certificate of another authority.
+// stranger runs vtopctl with an operator certificate from another CA.
 func stranger(t *testing.T, n *harness.Node, args ...string) (string, error) {
 	t.Helper()
 	dir := t.TempDir()
@@ -156,9 +157,9 @@ func stranger(t *testing.T, n *harness.Node, args ...string) (string, error) {
 	return string(out), err
 }
 
-// I9: a leader whose followers are cut off holds records that are not committed. A seal answers so (exit 1: ask
-// again), and no root of them is ever catalogued; with the followers back it goes through. The metadata has its
-// majority all the while, so that the lease doesn't move.
+// I9: a leader that is cut off from its followers has uncommitted records. A seal reports that (exit code 1: retry),
+// and no root hash of these records enters the catalogue. When the followers are back, the seal succeeds. Raft keeps
+// its majority throughout, so that the lease doesn't move.
 func TestSeal_FollowersCutOffIsNotCommitted(t *testing.T) {
 	net := harness.NewNetwork(t, 5)
 	c := harness.Start(t, harness.Options{Nodes: 5, Flags: append([]string{"--allow-plaintext"}, base...), Host: net.Host,
@@ -174,7 +175,7 @@ func TestSeal_FollowersCutOffIsNotCommitted(t *testing.T) {
 		net.Cut(holder.Index, f.Index)
 	}
 	raw := harness.DialRaw(t, holder.Kafka)
-	for range 50 { // acknowledged by nobody but the leader's memory
+	for range 50 { // only in the leader's memory
 		resp, err := raw.Ask(harness.ProduceRequest("ledger", 0, 1, harness.NotInLedger), 5*time.Second)
 		if err != nil {
 			t.Fatal(err)
@@ -185,7 +186,7 @@ func TestSeal_FollowersCutOffIsNotCommitted(t *testing.T) {
 	}
 	out, errOut, code := c.RaftLeader().Ctl("seal", "ledger/0")
 	if code != 1 || !strings.Contains(errOut, "commit") {
-		t.Errorf("seal without followers: exit %d, want 1 and a word on what is not committed: %s%s", code, out, errOut)
+		t.Errorf("seal without followers: exit %d, want 1 and an error about uncommitted records: %s%s", code, out, errOut)
 	}
 	t.Logf("followers cut off: %s", strings.TrimSpace(errOut))
 	// the others may be cut off from the holder
@@ -208,7 +209,7 @@ func TestSeal_FollowersCutOffIsNotCommitted(t *testing.T) {
 	c.VerifyLedger("ledger", acks)
 }
 
-// raftElsewhere restarts Raft leaders until one leads that is none of the given nodes.
+// raftElsewhere restarts the Raft leader until it is not one of the given nodes.
 func raftElsewhere(t *testing.T, c *harness.Cluster, nodes []*harness.Node) {
 	t.Helper()
 	for range 12 {
@@ -229,7 +230,7 @@ func raftElsewhere(t *testing.T, c *harness.Cluster, nodes []*harness.Node) {
 	t.Skip("did not run: the Raft leader was among the replicas a dozen times")
 }
 
-// catalogued is where the catalogued segments of the holder's replica end.
+// catalogued returns the end offset of the catalogued segments of the holder's replica.
 func catalogued(c *harness.Cluster, n *harness.Node) (int64, error) {
 	var segs []adminapi.Segment
 	if err := n.Get("/v1/segments/ledger/0?node="+n.Name, &segs); err != nil {

@@ -10,9 +10,9 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// H6, I1: of five nodes under load one is being drained and removed, and while its replicas move, the Raft leader is
-// cut off and two others are killed: nobody has a majority. The removal is refused or waits; with the nodes back it
-// goes through, and nothing that was acknowledged is missing.
+// H6, I1: one of five nodes is drained and removed under load. While its replicas move, the Raft leader is cut off
+// and two other nodes are killed, so no majority exists. The removal is refused or waits. It succeeds when the nodes
+// are back, and no acknowledged record is lost.
 func TestRemoval_WhileAMajorityIsGone(t *testing.T) {
 	const topicRanges = 3
 	net := harness.NewNetwork(t, 5)

@@ -12,13 +12,12 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// written is how much the long drill writes before the repair.
+// written is the number of bytes that the long test writes before the repair.
 const written = 120 * mib
 
-// I9, I10, I11, I12: a node dies for good, and one command brings its replica to a spare while records come in. What
-// was read back is so; the sealed segments are the leader's, byte by byte; and when one leader after the other dies,
-// the repaired replica leads and has all that was acknowledged. At last a second repair says that there is nothing to
-// do, and touches no file.
+// I9, I10, I11, I12: a node dies permanently, and one command rebuilds its replica on a spare under load. The
+// reported result is accurate, and the sealed segments are identical to the leader's. After further leaders die, the
+// repaired replica leads and has every acknowledged record. A second repair finds nothing to do and changes no file.
 func TestRepair_LostNodeIsReplacedByASpareAndLeads(t *testing.T) {
 	c, spare := withSpare(t, harness.Options{}, 1, smallSegments...)
 	began := time.Now()
@@ -33,7 +32,7 @@ func TestRepair_LostNodeIsReplacedByASpareAndLeads(t *testing.T) {
 	job, stderr, code := leader.Repair(120*time.Second, "ledger/0", "--node", spare.Name, "--replace", lost.Name,
 		"--seal-tail")
 	_, lease := c.Holder("ledger", 0) // the floor at the end of the command
-	mustBeWhole(t, job, stderr, code)
+	mustBeRepaired(t, job, stderr, code)
 	t.Logf("%.0f MB/s from submission to vote, records coming in", float64(job.Bytes)/1e6/job.UpdatedAt.Sub(job.CreatedAt).
 		Seconds())
 	if r, err := c.ReplicaOn("ledger", 0, spare); err != nil || r.Role != "voter" || r.LogEnd < lease.Floor {
@@ -50,14 +49,14 @@ func TestRepair_LostNodeIsReplacedByASpareAndLeads(t *testing.T) {
 		t.Errorf("%d of %d segments compared with the leader's: %v", n, job.Segments, err)
 	}
 	ledger.WaitMore(500, 30*time.Second)
-	c.Eventually(30*time.Second, "three Raft voters that live", func() error { return raftVoters(c, 3) })
+	c.Eventually(30*time.Second, "three live Raft voters", func() error { return raftVoters(c, 3) })
 	killLeadersUntilItLeads(t, c, ledger, spare, lost)
 	acks = append(acks, ledger.Stop(60*time.Second)...)
 	c.VerifyLedger("ledger", acks)
-	repairOfWholeDoesNothing(t, c, spare)
+	repairOfHealthyDoesNothing(t, c, spare)
 }
 
-// raftVoters returns nil if the metadata has so many voters, and all of them live.
+// raftVoters returns nil if Raft has the given number of voters and all are alive.
 func raftVoters(c *harness.Cluster, want int) error {
 	nodes, err := c.NodeLines()
 	if err != nil {
@@ -78,8 +77,8 @@ func raftVoters(c *harness.Cluster, want int) error {
 	return nil
 }
 
-// killLeadersUntilItLeads kills the leader, and the next one, each time with the one before back, until node leads: at
-// the latest the third time, with some help.
+// killLeadersUntilItLeads kills and restarts successive leaders until node leads. After two kills, it transfers
+// the lease to node.
 func killLeadersUntilItLeads(t *testing.T, c *harness.Cluster, ledger *harness.Ledger, node, gone *harness.Node) {
 	t.Helper()
 	for range 2 {
@@ -102,7 +101,7 @@ func killLeadersUntilItLeads(t *testing.T, c *harness.Cluster, ledger *harness.L
 	ledger.WaitMore(500, 60*time.Second)
 }
 
-func repairOfWholeDoesNothing(t *testing.T, c *harness.Cluster, node *harness.Node) {
+func repairOfHealthyDoesNothing(t *testing.T, c *harness.Cluster, node *harness.Node) {
 	t.Helper()
 	dir := c.RangeDir("ledger", 0, node)
 	before, err := harness.Listing(dir)
@@ -111,19 +110,20 @@ func repairOfWholeDoesNothing(t *testing.T, c *harness.Cluster, node *harness.No
 	}
 	job, stderr, code := running(t, c).Repair(30*time.Second, "ledger/0", "--node", node.Name)
 	if code != 0 || job.Outcome != adminapi.OutcomeNothingToRepair || job.ID != 0 || job.Cause == "" {
-		t.Errorf("repair of a whole replica: exit %d, %q, %+v", code, stderr, job)
+		t.Errorf("repair of a healthy replica: exit %d, %q, %+v", code, stderr, job)
 	}
 	if now, err := harness.Listing(dir); err != nil || now != before {
-		t.Errorf("repair of a whole replica changed its files (%v):\n%s\nbefore:\n%s", err, now, before)
+		t.Errorf("repair of a healthy replica changed its files (%v):\n%s\nbefore:\n%s", err, now, before)
 	}
 	out, _, code := running(t, c).Ctl("repair", "ledger/0", "--node", node.Name)
 	if code != 0 || !strings.Contains(out, "nothing to repair") {
-		t.Errorf("repair of a whole replica as text: exit %d: %q", code, out)
+		t.Errorf("repair of a healthy replica as text: exit %d: %q", code, out)
 	}
 }
 
-// Resubmitting joins the job that is under way; every node tells the same of it; --dry-run starts nothing; --no-wait
-// returns at once, watch waits; cancel ends it and leaves the voters as they were; another repair after that succeeds.
+// Resubmitting a repair joins the running job, and every node reports the same state for it. --dry-run starts
+// nothing, --no-wait returns immediately, and watch waits. cancel ends the job and leaves the voters unchanged. A new
+// repair then succeeds.
 func TestRepair_OneJobSeenFromEverywhere(t *testing.T) {
 	c, spare := withSpare(t, harness.Options{}, 1, smallSegments...)
 	acks := fill(t, c, 1, 24*mib, 4<<10, 1)
@@ -164,11 +164,11 @@ func TestRepair_OneJobSeenFromEverywhere(t *testing.T) {
 		t.Errorf("a cancelled repair left a replica on %s", spare.Name)
 	}
 	job, stderr, code := leader.Repair(60*time.Second, move...)
-	mustBeWhole(t, job, stderr, code)
+	mustBeRepaired(t, job, stderr, code)
 	c.VerifyLedger("ledger", acks)
 }
 
-// sameFromEverywhere asks all nodes for the job until they agree; what moves is looked at again.
+// sameFromEverywhere queries all nodes for the job. It retries until they agree, because the job is making progress.
 func sameFromEverywhere(t *testing.T, c *harness.Cluster, id uint64) {
 	t.Helper()
 	c.Eventually(20*time.Second, "the same answer from every node", func() error {
@@ -177,7 +177,7 @@ func sameFromEverywhere(t *testing.T, c *harness.Cluster, id uint64) {
 			var j adminapi.Repair
 			n.CtlJSON(&j, "repair", "status", "ledger/0")
 			if j.ID != id || j.Step != adminapi.StepTransferring || j.BytesTotal == 0 {
-				t.Fatalf("%s tells %+v", n.Name, j)
+				t.Fatalf("%s reports %+v", n.Name, j)
 			}
 			j.ETAMS = 0
 			answers = append(answers, j)

@@ -17,12 +17,12 @@ const (
 	// manyRepairs is how many replicas move under retention, over manyRanges ranges.
 	manyRepairs = 50
 	manyRanges  = 5
-	// manyRate is a rate of their own: by default they would yield to a producer that takes all there is.
+	// manyRate is an explicit rate. By default, repairs would yield to the producer, which uses all bandwidth.
 	manyRate = "200MB/s"
 )
 
-// F1, F2: retention keeps less than a tail was, a producer writes at full speed, and fifty repairs run: each seals, and
-// reaches what it sealed: retention waits for it.
+// F1, F2: fifty repairs run while a producer writes at full speed and retention keeps less than one tail. Each repair
+// seals the tail and must copy up to that point, because retention waits for it.
 func TestRetention_FiftyRepairsReachTheSealedEnd(t *testing.T) {
 	c, _ := withSpare(t, harness.Options{}, manyRanges,
 		append([]string{"--config", "retention.bytes=1048576"}, smallSegments...)...)
@@ -40,7 +40,7 @@ func TestRetention_FiftyRepairsReachTheSealedEnd(t *testing.T) {
 		}
 		for i, run := range runs {
 			job, stderr, code := run.Wait(90 * time.Second)
-			if err := isWhole(job, stderr, code); err != nil {
+			if err := checkRepaired(job, stderr, code); err != nil {
 				t.Fatalf("round %d, range %d: %v", round, i, err)
 			}
 			if job.SealedEnd <= 0 {
@@ -52,12 +52,12 @@ func TestRetention_FiftyRepairsReachTheSealedEnd(t *testing.T) {
 	t.Logf("%d repairs in %s, %d MiB copied, %d records written meanwhile", manyRepairs, time.Since(began).
 		Round(time.Second), copied/mib, ledger.Count())
 	acks := ledger.Stop(60 * time.Second)
-	leases := retentionRests(t, c)
+	leases := waitRetentionIdle(t, c)
 	starts, ends := map[int32]int64{}, map[int32]int64{}
 	for _, l := range leases {
 		starts[l.Range], ends[l.Range] = l.LogStart, l.HighWatermark
 		if l.LogStart == 0 {
-			t.Errorf("retention has removed nothing of range %d: the drill shows nothing", l.Range)
+			t.Errorf("retention removed nothing from range %d, so the test proves nothing", l.Range)
 		}
 	}
 	var kept []harness.Ack
@@ -75,14 +75,14 @@ func TestRetention_FiftyRepairsReachTheSealedEnd(t *testing.T) {
 	diskBack(t, c, 30*time.Second)
 }
 
-// retentionRests waits until all replicas have all there is, and the log starts stay where they are, so that what is
-// read next is what was looked at.
-func retentionRests(t *testing.T, c *harness.Cluster) (leases []harness.Lease) {
+// waitRetentionIdle waits until all replicas have caught up and the log starts no longer move, so that the returned
+// leases stay valid for the next read.
+func waitRetentionIdle(t *testing.T, c *harness.Cluster) (leases []harness.Lease) {
 	t.Helper()
-	const looks = 4 // longer than a round of the duties
+	const looks = 4 // longer than one round of the leader's periodic work
 	var before []int64
 	still := 0
-	c.Eventually(60*time.Second, "retention to rest", func() error {
+	c.Eventually(60*time.Second, "retention to become idle", func() error {
 		leases = c.WaitCaughtUp("ledger", 60*time.Second)
 		var starts []int64
 		for _, l := range leases {
@@ -103,7 +103,7 @@ func retentionRests(t *testing.T, c *harness.Cluster) (leases []harness.Lease) {
 // diskBack waits until no node holds a removed file open.
 func diskBack(t *testing.T, c *harness.Cluster, limit time.Duration) {
 	t.Helper()
-	c.Eventually(limit, "disk use back", func() error {
+	c.Eventually(limit, "disk space to be released", func() error {
 		for _, n := range c.Running() {
 			if files, size := n.Unlinked(); files > 0 {
 				return fmt.Errorf("%s holds %d removed files open, %d bytes", n.Name, files, size)
@@ -113,7 +113,7 @@ func diskBack(t *testing.T, c *harness.Cluster, limit time.Duration) {
 	})
 }
 
-// underRetention starts a slow repair to the spare, then tells the topic to keep less than a twentieth of its records.
+// underRetention starts a slow repair to the spare, then lowers retention to less than a twentieth of the records.
 func underRetention(t *testing.T, c *harness.Cluster, spare *harness.Node) (run *harness.RepairRun, first uint64) {
 	t.Helper()
 	acks := fill(t, c, 1, 24*mib, 4096, 1)
@@ -140,12 +140,12 @@ func reclaimed(t *testing.T, c *harness.Cluster, first uint64) (acks []harness.A
 	return acks, start
 }
 
-// F1: retention would remove what a running repair still has to copy: it waits, and goes on when the repair has ended.
+// F1: retention keeps the segments that a running repair still has to copy, and continues after the repair.
 func TestRetention_WaitsForARepair(t *testing.T) {
 	c, spare := withSpare(t, harness.Options{}, 1, smallSegments...)
 	run, first := underRetention(t, c, spare)
 	job, stderr, code := run.Wait(90 * time.Second)
-	mustBeWhole(t, job, stderr, code)
+	mustBeRepaired(t, job, stderr, code)
 	if job.Bytes < 20*mib {
 		t.Errorf("%d MiB were copied: retention did not wait for the rest", job.Bytes/mib)
 	}
@@ -154,8 +154,8 @@ func TestRetention_WaitsForARepair(t *testing.T) {
 	diskBack(t, c, 30*time.Second)
 }
 
-// F1, I12: the destination is paused for longer than retention waits. The repair ends with 1, and names what was
-// reclaimed; the replica is among the voters from the new log start on.
+// F1, I12: the destination is paused for longer than retention waits. The repair exits with code 1 and reports the
+// deleted offsets. The replica becomes a voter from the new log start.
 func TestRetention_OvertakesAStalledRepairAndNamesTheGap(t *testing.T) {
 	c, spare := withSpare(t, harness.Options{Flags: []string{"--repair-hold", "5s"}}, 1, smallSegments...)
 	run, first := underRetention(t, c, spare)
@@ -195,8 +195,8 @@ func TestRetention_OvertakesAStalledRepairAndNamesTheGap(t *testing.T) {
 	}
 }
 
-// The node that a repair runs on dies and stays dead: retention goes on after a while; cancelled, the job is gone too,
-// and the range is as it was.
+// The destination of a repair dies permanently. Retention continues after a while. Cancelling removes the job and
+// leaves the range unchanged.
 func TestRetention_DoesNotWaitForADeadRepairer(t *testing.T) {
 	c, spare := withSpare(t, harness.Options{Flags: []string{"--repair-hold", "5s"}}, 1, smallSegments...)
 	run, first := underRetention(t, c, spare)

@@ -37,8 +37,8 @@ func votersAre(t *testing.T, c *harness.Cluster, topic string, want ...*harness.
 	})
 }
 
-// Two operators replace different replicas of the same range at the same time: both are done. The copies are small, so
-// that they are often ready together.
+// Two operators replace different replicas of one range at the same time, and both succeed. The copies are small, so
+// that they often finish together.
 func TestTarget_TwoReplacementsAtTheSameTime(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 5, Flags: base})
 	createTopic(t, c, "ledger", 1, 3, smallSegments...)
@@ -51,15 +51,15 @@ func TestTarget_TwoReplacementsAtTheSameTime(t *testing.T) {
 		b := has[0].StartRepair("ledger/0", "--node", second.Name, "--replace", has[2].Name)
 		for _, run := range []*harness.RepairRun{a, b} {
 			job, stderr, code := run.Wait(2 * time.Minute)
-			mustBeWhole(t, job, stderr, code)
+			mustBeRepaired(t, job, stderr, code)
 		}
 		votersAre(t, c, "ledger", has[0], first, second)
 	}
 	c.VerifyLedger("ledger", acks)
 }
 
-// A repair to a node that is to have no replica is refused. With --add there is one replica more. A lower replication
-// factor removes it again, from a node that is being drained if there is one.
+// A repair to a node outside the range's target is refused. With --add, it adds a replica. Lowering the replication
+// factor removes one again, preferably from a draining node.
 func TestTarget_WrongNodeAndOneReplicaMore(t *testing.T) {
 	c, spare := withSpare(t, harness.Options{}, 1, smallSegments...)
 	acks := fill(t, c, 1, 4*mib, 4096, 1)
@@ -67,7 +67,7 @@ func TestTarget_WrongNodeAndOneReplicaMore(t *testing.T) {
 	refused(t, has[0], []string{"ledger/0", "--replace", "--add"}, "repair", "ledger/0", "--node", spare.Name)
 	votersAre(t, c, "ledger", has...)
 	job, stderr, code := has[0].Repair(time.Minute, "ledger/0", "--node", spare.Name, "--add")
-	mustBeWhole(t, job, stderr, code)
+	mustBeRepaired(t, job, stderr, code)
 	votersAre(t, c, "ledger", append(slices.Clone(has), spare)...)
 	if out, errOut, code := has[0].Ctl("node", "drain", has[1].Name); code != 1 {
 		t.Errorf("drain of one of four nodes with four replicas: exit %d, want 1: %s%s", code, out, errOut)

@@ -23,10 +23,10 @@ import (
 
 const mib = 1 << 20
 
-// base are flags of every node here.
+// base lists the flags of every node in this package.
 var base = []string{"--log-level", "debug"}
 
-// smallSegments is the topic config under which much is sealed soon.
+// smallSegments is a topic config that seals segments frequently.
 var smallSegments = []string{"--config", "segment.bytes=1048576"}
 
 func createTopic(t testing.TB, c *harness.Cluster, name string, ranges, replicas int, config ...string) {
@@ -35,7 +35,7 @@ func createTopic(t testing.TB, c *harness.Cluster, name string, ranges, replicas
 		config...)
 	c.Eventually(20*time.Second, "topic "+name, func() error {
 		if _, errOut, code := c.Running()[0].Ctl(args...); code != 0 {
-			return fmt.Errorf("exit %d: %s", code, errOut) // the first second of a cluster: not all nodes are known alive
+			return fmt.Errorf("exit %d: %s", code, errOut) // a new cluster may not see all nodes as alive yet
 		}
 		return nil
 	})
@@ -59,7 +59,7 @@ func withSpare(t testing.TB, opt harness.Options, ranges int,
 	return c, spare
 }
 
-// waitAlive waits until so many nodes are known to be alive.
+// waitAlive waits until the given number of nodes are alive.
 func waitAlive(t testing.TB, c *harness.Cluster, want int) {
 	t.Helper()
 	c.Eventually(30*time.Second, fmt.Sprintf("%d nodes alive", want), func() error {
@@ -80,7 +80,7 @@ func waitAlive(t testing.TB, c *harness.Cluster, want int) {
 	})
 }
 
-// fill writes so many bytes in records of the given size as fast as it goes, and returns what was acknowledged.
+// fill writes the given number of bytes as fast as possible, and returns the acknowledgements.
 func fill(t testing.TB, c *harness.Cluster, ranges int32, bytes, size int, first uint64) []harness.Ack {
 	t.Helper()
 	ledger := harness.StartLedger(t, c.Bootstrap(), "ledger",
@@ -89,7 +89,7 @@ func fill(t testing.TB, c *harness.Cluster, ranges int32, bytes, size int, first
 	return ledger.Stop(60 * time.Second)
 }
 
-// after is an id above all of acks.
+// after returns an id above all ids in acks.
 func after(acks []harness.Ack) uint64 {
 	var last uint64
 	for _, a := range acks {
@@ -98,7 +98,7 @@ func after(acks []harness.Ack) uint64 {
 	return last + 1
 }
 
-// replicasOf are the nodes with a replica of a range of the ledger, the holder first.
+// replicasOf returns the nodes with a replica of a range of topic ledger, the holder first.
 func replicasOf(t testing.TB, c *harness.Cluster, index int32) []*harness.Node {
 	t.Helper()
 	return replicaNodes(t, c, "ledger", index)
@@ -116,7 +116,7 @@ func replicaNodes(t testing.TB, c *harness.Cluster, topic string, index int32) [
 	return out
 }
 
-// without is a node that runs and has no replica of a range of the ledger.
+// without returns a running node without a replica of a range of topic ledger.
 func without(t testing.TB, c *harness.Cluster, index int32) *harness.Node {
 	t.Helper()
 	return withoutReplica(t, c, "ledger", index)
@@ -137,7 +137,7 @@ func names(nodes []*harness.Node) string {
 
 func rangeName(index int32) string { return "ledger/" + strconv.Itoa(int(index)) }
 
-// running is a node that runs and is none of the excepted ones.
+// running returns a running node that is not in except.
 func running(t testing.TB, c *harness.Cluster, except ...*harness.Node) *harness.Node {
 	t.Helper()
 next:
@@ -149,12 +149,13 @@ next:
 		}
 		return n
 	}
-	t.Fatalf("no node runs beside %s", names(except))
+	t.Fatalf("no node is running except %s", names(except))
 	return nil
 }
 
-// isWhole returns nil if a repair ended as it should: exit 0, voting, at the floor, what was sealed included (I12).
-func isWhole(job adminapi.Repair, stderr string, code int) error {
+// checkRepaired returns nil if a repair succeeded: the exit code is 0, the replica votes, and it has reached the
+// floor and the sealed end (I12).
+func checkRepaired(job adminapi.Repair, stderr string, code int) error {
 	switch {
 	case code != 0:
 		return fmt.Errorf("exit %d: %s; %+v", code, stderr, job)
@@ -166,10 +167,10 @@ func isWhole(job adminapi.Repair, stderr string, code int) error {
 	return nil
 }
 
-// mustBeWhole fails the test unless the repair ended as it should.
-func mustBeWhole(t testing.TB, job adminapi.Repair, stderr string, code int) {
+// mustBeRepaired fails the test unless the repair succeeded.
+func mustBeRepaired(t testing.TB, job adminapi.Repair, stderr string, code int) {
 	t.Helper()
-	if err := isWhole(job, stderr, code); err != nil {
+	if err := checkRepaired(job, stderr, code); err != nil {
 		t.Fatal(err)
 	}
 	t.Logf("repair %d of %s on %s from %v: sealed end %d (%d records sealed for it), %d segments, %d bytes, log end "+
@@ -179,11 +180,11 @@ func mustBeWhole(t testing.TB, job adminapi.Repair, stderr string, code int) {
 		job.UpdatedAt.Sub(job.CreatedAt).Round(time.Millisecond))
 }
 
-// waitStep waits until a repair is at one of the steps, and returns it. It fails if the repair ends before.
+// waitStep waits until a running repair satisfies what, and returns it. The test fails if the repair ends first.
 func waitStep(t testing.TB, c *harness.Cluster, limit time.Duration, what func(adminapi.Repair) bool) adminapi.Repair {
 	t.Helper()
 	var found adminapi.Repair
-	c.Eventually(limit, "a repair in the state that the drill waits for", func() error {
+	c.Eventually(limit, "a repair in the expected state", func() error {
 		jobs, err := c.Repairs(true)
 		if err != nil {
 			return err
@@ -207,7 +208,7 @@ func transferring(node *harness.Node) func(adminapi.Repair) bool {
 	}
 }
 
-// sealed waits until the node's replica has so many sealed segments, and returns their paths.
+// sealed waits until the node's replica has the given number of sealed segments, and returns their paths.
 func sealed(t testing.TB, c *harness.Cluster, index int32, n *harness.Node, want int) []string {
 	t.Helper()
 	dir := c.RangeDir("ledger", index, n)
@@ -263,7 +264,7 @@ func alter(t testing.TB, c *harness.Cluster, name, value string) {
 	}
 }
 
-// allEqual returns nil if every node told the same.
+// allEqual returns nil if all responses are equal.
 func allEqual(answers []adminapi.Repair) error {
 	first, err := json.Marshal(answers[0])
 	if err != nil {
@@ -275,7 +276,7 @@ func allEqual(answers []adminapi.Repair) error {
 			return err
 		}
 		if !bytes.Equal(first, other) {
-			return fmt.Errorf("one node tells %s, another %s", first, other)
+			return fmt.Errorf("one node reports %s, another %s", first, other)
 		}
 	}
 	return nil

@@ -12,8 +12,8 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// Five nodes are started in an odd order with three expected; some are wiped and started again before, while and after
-// the cluster is born. There is never more than one cluster.
+// Five nodes start in a shuffled order, with three expected for bootstrap. Some are wiped and restarted before,
+// during and after bootstrap. There must never be more than one cluster.
 func TestBirth_FiveNodesInAnyOrderMakeOneCluster(t *testing.T) {
 	for _, order := range [][]int{{4, 1, 3, 0, 2}, {0, 3, 1, 2, 4}, {2, 1, 0, 4, 3}} {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
@@ -22,21 +22,22 @@ func TestBirth_FiveNodesInAnyOrderMakeOneCluster(t *testing.T) {
 			c.AddNode()
 			for k, i := range order {
 				c.Nodes[i].Start()
-				if k == 1 { // wiped before the cluster can be born
+				if k == 1 { // before bootstrap is possible
 					wipeAndStart(t, c.Nodes[i])
 				}
 			}
-			wipeAndStart(t, c.Nodes[order[3]]) // while it is being born, or just after
+			wipeAndStart(t, c.Nodes[order[3]]) // during bootstrap, or just after
 			c.WaitReady()
 			oneCluster(t, c)
-			wipeAndStart(t, c.Nodes[0]) // a founder, after
+			wipeAndStart(t, c.Nodes[0]) // an initial voter, after bootstrap
 			c.WaitReady()
 			oneCluster(t, c)
 		})
 	}
 }
 
-// All founders lose their disks at once, while two other nodes of their cluster live: they bootstrap no second cluster.
+// All initial voters lose their disks at the same time, while two other nodes keep running. They must not bootstrap a
+// second cluster.
 func TestBirth_EmptiedFoundersBootstrapNoSecondCluster(t *testing.T) {
 	c := harness.New(t, harness.Options{Nodes: 3, Flags: append([]string{"--bootstrap-wait", "3s"}, steady...)})
 	c.AddNode()
@@ -56,7 +57,7 @@ func TestBirth_EmptiedFoundersBootstrapNoSecondCluster(t *testing.T) {
 		n.Start()
 	}
 	for _, n := range c.Nodes[:3] {
-		c.Eventually(time.Minute, n.Name+" to hear of its cluster", func() error {
+		c.Eventually(time.Minute, n.Name+" to discover its cluster", func() error {
 			s, err := n.Status()
 			if err != nil {
 				return err
@@ -81,7 +82,7 @@ func wipeAndStart(t *testing.T, n *harness.Node) {
 	n.Start()
 }
 
-// oneCluster waits until all nodes tell the same five names, and fails if they ever tell two cluster ids.
+// oneCluster waits until all nodes report the same five nodes. It fails if they ever report different cluster ids.
 func oneCluster(t *testing.T, c *harness.Cluster) {
 	t.Helper()
 	ids := map[string]string{}
