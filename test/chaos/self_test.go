@@ -10,7 +10,7 @@ import (
 )
 
 // These tests show that the checks of this package can fail.
-func TestWhole_SaysWhatIsMissing(t *testing.T) {
+func TestHealthyLeases_RejectsUnhealthyRanges(t *testing.T) {
 	good := func() harness.Lease {
 		l := harness.Lease{Topic: "t", State: "serving", Floor: 9, HighWatermark: 9, LogEnd: 9}
 		for _, state := range []string{"leading", "following", "following"} {
@@ -36,7 +36,7 @@ func TestWhole_SaysWhatIsMissing(t *testing.T) {
 	}
 }
 
-func TestDeposed_IsWhoWasAskedBehindTheNextGrant(t *testing.T) {
+func TestDeposed_AfterTheNextGrant(t *testing.T) {
 	at := func(ms int64) time.Time { return time.UnixMilli(ms) }
 	grants := []grant{{3, at(30)}, {2, at(20)}, {1, at(10)}}
 	for i, c := range []struct {
@@ -50,7 +50,7 @@ func TestDeposed_IsWhoWasAskedBehindTheNextGrant(t *testing.T) {
 	}
 }
 
-func TestJustGranted_IsALeaseTimeBehindAGrant(t *testing.T) {
+func TestJustGranted_LastsOneLeaseTime(t *testing.T) {
 	granted := time.UnixMilli(1000)
 	last := leaseTime + grantSlack
 	for _, c := range []struct {
@@ -64,7 +64,7 @@ func TestJustGranted_IsALeaseTimeBehindAGrant(t *testing.T) {
 	}
 }
 
-func TestUnstepped_IsTheTimeOfAClockThatWasNotStepped(t *testing.T) {
+func TestUnstepped_CorrectsASteppedClock(t *testing.T) {
 	for _, by := range []time.Duration{6 * time.Hour, -12 * time.Hour} {
 		w := &world{began: time.Now().Add(-time.Hour)}
 		w.noteStep(100 * 24 * time.Hour)

@@ -14,7 +14,7 @@ import (
 
 // Five nodes start in a shuffled order, with three expected for bootstrap. Some are wiped and restarted before,
 // during and after bootstrap. There must never be more than one cluster.
-func TestBirth_FiveNodesInAnyOrderMakeOneCluster(t *testing.T) {
+func TestBootstrap_FiveNodesInAnyOrderFormOneCluster(t *testing.T) {
 	for _, order := range [][]int{{4, 1, 3, 0, 2}, {0, 3, 1, 2, 4}, {2, 1, 0, 4, 3}} {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
 			c := harness.New(t, harness.Options{Nodes: 3, Flags: append([]string{"--heal-after", "3s"}, steady...)})
@@ -38,7 +38,7 @@ func TestBirth_FiveNodesInAnyOrderMakeOneCluster(t *testing.T) {
 
 // All initial voters lose their disks at the same time, while two other nodes keep running. They must not bootstrap a
 // second cluster.
-func TestBirth_EmptiedFoundersBootstrapNoSecondCluster(t *testing.T) {
+func TestBootstrap_EmptiedVotersFormNoSecondCluster(t *testing.T) {
 	c := harness.New(t, harness.Options{Nodes: 3, Flags: append([]string{"--bootstrap-wait", "3s"}, steady...)})
 	c.AddNode()
 	c.AddNode()

@@ -18,7 +18,7 @@ import (
 // J3: a node hangs and then dies while a topic is deleted and recreated. Both topics have a replica on it. When the
 // node is back, it serves no record of the old topic, even as leader of the new one, and the tombstone removes the
 // old directory. A second topic, which is only deleted, leaves no files either.
-func TestTopic_MadeAgainWhileANodeIsDown(t *testing.T) {
+func TestTopic_RecreatedWhileANodeIsDown(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3,
 		Flags: append([]string{"--auto-create-topics=false", "--node-timeout", "20s"}, steady...)})
 	createTopic(t, c, "ledger", 1, 3)

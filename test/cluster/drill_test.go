@@ -107,7 +107,7 @@ func logReport(t *testing.T, r *drill.Report) {
 
 // Every drill passes on a correct cluster, even when a fault hits vtopctl's only endpoint. The reports are complete,
 // and no topic is left behind.
-func TestDrill_EachKindHolds(t *testing.T) {
+func TestDrill_EachKindPasses(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 4, Flags: []string{"--allow-drills", "--supervised"}})
 	for _, kind := range drill.Kinds() {
 		t.Run(kind, func(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 // A6: the holder goes silent, and the Raft leader is killed every two seconds, which is less than the node timeout.
 // Each voter measures the silence itself, so an election does not extend the lease. The lease moves while the Raft
 // leaders are still being killed.
-func TestPause_SilentHolderBesideOneElectionAfterAnother(t *testing.T) {
+func TestPause_SilentHolderDuringRepeatedElections(t *testing.T) {
 	const every, leaders = 2 * time.Second, 15
 	c := harness.Start(t, harness.Options{Nodes: 5, Flags: append([]string{"--node-timeout", "6s"}, steady...)})
 	createTopic(t, c, "ledger", 1, 5)

@@ -312,8 +312,8 @@ func TestGroup_Churn(t *testing.T) {
 		wg.Go(func() {
 			rng := rand.New(rand.NewPCG(1, uint64(i)))
 			for ctx.Err() == nil {
-				session, end := context.WithTimeout(ctx, time.Duration(2000+rng.IntN(18000))*time.Millisecond)
-				groups[i%len(groups)].runMember(session)
+				stay, end := context.WithTimeout(ctx, time.Duration(2000+rng.IntN(18000))*time.Millisecond)
+				groups[i%len(groups)].runMember(stay)
 				end()
 			}
 		})

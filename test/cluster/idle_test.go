@@ -11,7 +11,7 @@ import (
 )
 
 // When a node with hundreds of leases dies, they move in batches. Idle ranges use almost no resources.
-func TestIdle_HundredsOfRangesMoveAtOnce(t *testing.T) {
+func TestIdle_HundredsOfRangesMoveInBatches(t *testing.T) {
 	const ranges = 300
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	created := time.Now()

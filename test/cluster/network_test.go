@@ -120,7 +120,7 @@ func receiveEnd(t *testing.T, raw *harness.Raw) (end int64, code int16) {
 // I7: a holder is cut off from the other nodes but not from its clients, and its successor has acknowledged more
 // records. Until its lease expires, the holder serves the records that it knows to be committed. It must not claim
 // that the log ends there, or that a producer's sequence has a gap.
-func TestNetwork_HolderCutOffSaysNothingOfTheEnd(t *testing.T) {
+func TestNetwork_HolderCutOffReportsNoEndOffset(t *testing.T) {
 	net := harness.NewNetwork(t, 3)
 	c := harness.Start(t, harness.Options{
 		Nodes: 3, Flags: append([]string{"--allow-plaintext", "--lease-time", "40s"}, steady...), Host: net.Host,

@@ -22,7 +22,7 @@ import (
 // S3: the certificates of a running cluster expire on all ports. Two nodes get new files in time, and the only
 // visible effect is the new certificate in each handshake. The third renews only its Kafka port. It warns before the
 // expiry, new connections to it fail with that reason, and it recovers without a restart when its files are replaced.
-func TestTLS_CertificatesEndWhileTheClusterRuns(t *testing.T) {
+func TestTLS_CertificatesExpireWhileTheClusterRuns(t *testing.T) {
 	c := harness.New(t, harness.Options{Nodes: 3, TLS: true, Flags: steady})
 	ca := authorityOf(t, c)
 	ends := map[*harness.Node]time.Time{}

@@ -134,7 +134,7 @@ func sameRoots(t *testing.T, c *harness.Cluster) {
 
 // J3: a topic is deleted and recreated while a producer and a consumer stay connected. The new topic has no old
 // records, its epochs continue above the old ones, and the old files are deleted.
-func TestTopic_DeletedAndMadeAgainUnderConnectedClients(t *testing.T) {
+func TestTopic_RecreatedUnderConnectedClients(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: append([]string{"--auto-create-topics=false"}, steady...)})
 	createTopic(t, c, "ledger", 2, 3)
 	// One client predates topic ids and uses any topic of that name. The other treats a new id as a different topic

@@ -149,7 +149,7 @@ func healedInPlace(t *testing.T, c *harness.Cluster, victim *harness.Node, bad s
 // manifest before it sends it, so it refuses these segments and repairs itself. If it sent them, the destination
 // would report and drop it. The repair may use only this source, so it requests every segment there, and succeeds
 // once the source is repaired.
-func TestDamage_SourceThatRotsIsDroppedAndHeals(t *testing.T) {
+func TestDamage_CorruptSourceIsDroppedAndHeals(t *testing.T) {
 	c, spare := withSpare(t, harness.Options{Flags: []string{"--scrub-rate", "0"}}, 1, smallSegments...)
 	acks := fill(t, c, 1, 16*mib, 4096, 1)
 	c.WaitCaughtUp("ledger", 30*time.Second)

@@ -15,7 +15,7 @@ import (
 // G3, I10, I11: one of a range's two replicas is down and being replaced. Halfway through the copy, the leader dies
 // too. The partial copy must never lead or be used for recovery, even after a restart or on request. When both voters
 // are back (a promotion needs both), the same repair completes.
-func TestHalf_CopyNeverLeadsThoughNobodyElseIsLeft(t *testing.T) {
+func TestRepair_PartialCopyNeverLeads(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 5, Flags: base})
 	createTopic(t, c, "ledger", 1, 2, smallSegments...)
 	acks := fill(t, c, 1, 6*mib, 4096, 1)

@@ -139,7 +139,7 @@ func notListed(c *harness.Cluster, n *harness.Node) error {
 
 // An otherwise healthy node loses the files of one range. `repair --node N --all` and automatic healing do not
 // conflict, and the replica is rebuilt with a new id.
-func TestHeal_RepairAllBesideHealing(t *testing.T) {
+func TestHeal_RepairAllDuringHealing(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: base})
 	createTopic(t, c, "ledger", 2, 3, smallSegments...)
 	ledger := ledgerOn(c, 2)

@@ -39,7 +39,7 @@ const transferTime = 800 * time.Millisecond
 
 // G2, I11: vtopctl, the destination, a source, the leader and the Raft leader are each killed at random moments of a
 // repair, under load. Every repair must succeed without manual cleanup.
-func TestKill_RepairEndsWhole(t *testing.T) {
+func TestKill_RepairSucceeds(t *testing.T) {
 	n, seed := kills(t)
 	c, _ := withSpare(t, harness.Options{}, 1, smallSegments...)
 	acks := fill(t, c, 1, 12*mib, 4096, 1)

@@ -91,7 +91,7 @@ func voters(l harness.Lease) (n int) {
 // A running node is replaced by the spare, after a dry run, and is empty when the command returns. The spare already
 // has a replica of one range, so a third node takes that one. A drain without any destination reports that and can be
 // cancelled.
-func TestNode_ReplaceALivingOne(t *testing.T) {
+func TestNode_ReplaceARunningNode(t *testing.T) {
 	const topicRanges = 3
 	c, spare := withSpare(t, harness.Options{}, topicRanges, smallSegments...)
 	ledger := ledgerOn(c, topicRanges)

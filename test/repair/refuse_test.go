@@ -98,7 +98,7 @@ func ranges(t *testing.T, n *harness.Node) string {
 
 // A node outside the transfer allowlist is refused, and so is an operator with a certificate from another CA. vtopctl
 // exits with code 3 and the reason. No job starts and no replica is created.
-func TestRepair_AllowlistAndStrangersCertificate(t *testing.T) {
+func TestRepair_AllowlistAndForeignCertificate(t *testing.T) {
 	c, spare := withSpare(t, harness.Options{TLS: true, Flags: []string{"--transfer-allow", "n1,n2,n3"}}, 1,
 		smallSegments...)
 	acks := fill(t, c, 1, 4*mib, 4096, 1)

@@ -28,8 +28,8 @@ type client struct {
 	known map[vtop.Range]vtop.Lease
 }
 
-func newClient(l *world, name string) *client {
-	return &client{world: l, name: name, rng: simnet.Rand(l.seed, "client "+name), known: map[vtop.Range]vtop.Lease{}}
+func newClient(w *world, name string) *client {
+	return &client{world: w, name: name, rng: simnet.Rand(w.seed, "client "+name), known: map[vtop.Range]vtop.Lease{}}
 }
 
 // refresh asks some node for the leader of a range.

@@ -29,8 +29,8 @@ type host struct {
 	snapshot uint64
 }
 
-func newHost(l *world, name vtop.NodeName) *host {
-	return &host{world: l, name: name, rng: simnet.Rand(l.seed, "host "+string(name)), fs: vfs.NewCrashFS(l.seed),
+func newHost(w *world, name vtop.NodeName) *host {
+	return &host{world: w, name: name, rng: simnet.Rand(w.seed, "host "+string(name)), fs: vfs.NewCrashFS(w.seed),
 		disks: 1}
 }
 

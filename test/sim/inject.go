@@ -20,78 +20,78 @@ import (
 )
 
 // inject executes one event.
-func (l *world) inject(ctx context.Context, e event) {
-	h, other := l.hosts[e.host], l.hosts[e.other]
-	l.trace.note("EVENT %s %s %s n=%d for %s", e.kind, h.name, other.name, e.n, e.dur)
+func (w *world) inject(ctx context.Context, e event) {
+	h, other := w.hosts[e.host], w.hosts[e.other]
+	w.trace.note("EVENT %s %s %s n=%d for %s", e.kind, h.name, other.name, e.n, e.dur)
 	a, b := string(h.name), string(other.name)
 	switch e.kind {
 	case killAtOp, powerAtOp:
-		l.dieAt(ctx, h, e, e.kind == powerAtOp)
+		w.dieAt(ctx, h, e, e.kind == powerAtOp)
 	case killNow, powerNow:
-		l.die(ctx, h, e.dur, e.kind == powerNow)
+		w.die(ctx, h, e.dur, e.kind == powerNow)
 	case powerAll:
-		for _, each := range l.hosts {
-			l.die(ctx, each, e.dur/4, true)
+		for _, each := range w.hosts {
+			w.die(ctx, each, e.dur/4, true)
 		}
 	case pause:
 		h.freeze()
-		l.later(ctx, e.dur, h.unfreeze)
+		w.later(ctx, e.dur, h.unfreeze)
 	case cutOneWay:
-		l.cut(ctx, e.dur, simnet.Way{From: a, To: b})
+		w.cut(ctx, e.dur, simnet.Way{From: a, To: b})
 	case cutPair:
-		l.cut(ctx, e.dur, simnet.Way{From: a, To: b}, simnet.Way{From: b, To: a})
+		w.cut(ctx, e.dur, simnet.Way{From: a, To: b}, simnet.Way{From: b, To: a})
 	case isolate:
 		var ways []simnet.Way
-		for _, o := range l.hosts {
+		for _, o := range w.hosts {
 			ways = append(ways, simnet.Way{From: a, To: string(o.name)}, simnet.Way{From: string(o.name), To: a})
 		}
-		l.cut(ctx, e.dur, ways...)
+		w.cut(ctx, e.dur, ways...)
 	case slowDisk, syncError:
-		l.disturb(ctx, h, e)
+		w.disturb(ctx, h, e)
 	case lagMetadata:
 		h.setLag(time.Duration(e.n) * 20 * time.Millisecond)
-		l.later(ctx, e.dur, func() { h.setLag(0) })
+		w.later(ctx, e.dur, func() { h.setLag(0) })
 	case moveMetadata:
-		l.ledger.depose(h)
+		w.ledger.depose(h)
 	case moveLease:
-		l.moveLease(ctx, e)
+		w.moveLease(ctx, e)
 	case sealRange:
-		l.seal(ctx, e)
+		w.seal(ctx, e)
 	case stopHost:
-		l.faults.Go(func() {
+		w.faults.Go(func() {
 			h.stop()
-			l.revive(ctx, h, e.dur)
+			w.revive(ctx, h, e.dur)
 		})
 	case wipeHost:
-		l.wipe(ctx, h, e)
+		w.wipe(ctx, h, e)
 	case repairRange:
-		l.retarget(ctx, e)
+		w.retarget(ctx, e)
 	}
 }
 
 // later calls fn after d, to undo a fault.
-func (l *world) later(ctx context.Context, d time.Duration, fn func()) {
-	l.faults.Go(func() {
+func (w *world) later(ctx context.Context, d time.Duration, fn func()) {
+	w.faults.Go(func() {
 		_ = simnet.Sleep(ctx, d) // call fn even if ctx has ended
 		fn()
 	})
 }
 
-func (l *world) cut(ctx context.Context, d time.Duration, ways ...simnet.Way) {
-	l.oracle.add(func(c *counts) { c.cuts++ })
+func (w *world) cut(ctx context.Context, d time.Duration, ways ...simnet.Way) {
+	w.oracle.add(func(c *counts) { c.cuts++ })
 	set := func(on bool) {
-		for _, w := range ways {
-			if w.From != w.To {
-				l.net.SetCut(w, on)
+		for _, way := range ways {
+			if way.From != way.To {
+				w.net.SetCut(way, on)
 			}
 		}
 	}
 	set(true)
-	l.later(ctx, d, func() { set(false) })
+	w.later(ctx, d, func() { set(false) })
 }
 
 // dieAt kills the process in one of its next modifying disk calls.
-func (l *world) dieAt(ctx context.Context, h *host, e event, power bool) {
+func (w *world) dieAt(ctx context.Context, h *host, e event, power bool) {
 	p := h.running()
 	if p == nil {
 		return
@@ -102,15 +102,15 @@ func (l *world) dieAt(ctx context.Context, h *host, e event, power bool) {
 			p.disk.dieIn, p.disk.died = e.n, func() { close(died) }
 		}
 	})
-	l.faults.Go(func() {
+	w.faults.Go(func() {
 		wait, cancel := context.WithTimeout(ctx, 3*time.Second)
 		defer cancel()
 		select {
 		case <-died:
-			l.trace.note("%s: died in a disk call, power %v", h.name, power)
-			l.oracle.add(func(c *counts) { c.kills++ })
+			w.trace.note("%s: died in a disk call, power %v", h.name, power)
+			w.oracle.add(func(c *counts) { c.kills++ })
 			h.killIfCurrent(p, power)
-			l.revive(ctx, h, e.dur)
+			w.revive(ctx, h, e.dur)
 		case <-wait.Done():
 			p.disk.with(func() { p.disk.dieIn = 0 })
 		}
@@ -127,22 +127,22 @@ func (h *host) killIfCurrent(p *process, power bool) {
 	}
 }
 
-func (l *world) die(ctx context.Context, h *host, d time.Duration, power bool) {
+func (w *world) die(ctx context.Context, h *host, d time.Duration, power bool) {
 	if h.running() == nil {
 		return
 	}
-	l.oracle.add(func(c *counts) { c.kills++ })
+	w.oracle.add(func(c *counts) { c.kills++ })
 	h.kill(power)
-	l.faults.Go(func() { l.revive(ctx, h, d) })
+	w.faults.Go(func() { w.revive(ctx, h, d) })
 }
 
 // revive restarts a host, unless it is already running again.
-func (l *world) revive(ctx context.Context, h *host, d time.Duration) {
+func (w *world) revive(ctx context.Context, h *host, d time.Duration) {
 	_ = simnet.Sleep(ctx, d) // restart even if ctx has ended
 	h.start()
 }
 
-func (l *world) disturb(ctx context.Context, h *host, e event) {
+func (w *world) disturb(ctx context.Context, h *host, e event) {
 	p := h.running()
 	if p == nil {
 		return
@@ -152,48 +152,48 @@ func (l *world) disturb(ctx context.Context, h *host, e event) {
 		return
 	}
 	p.disk.with(func() { p.disk.slow = time.Duration(e.n) * 8 * time.Millisecond })
-	l.later(ctx, e.dur, func() { p.disk.with(func() { p.disk.slow = 0 }) })
+	w.later(ctx, e.dur, func() { p.disk.with(func() { p.disk.slow = 0 }) })
 }
 
 // leader runs fn on the process that leads the metadata, as an operator's tool would find it.
-func (l *world) leader(fn func(*process)) {
-	for _, h := range l.hosts {
-		if p := h.running(); p != nil && l.ledger.leads(p) {
+func (w *world) leader(fn func(*process)) {
+	for _, h := range w.hosts {
+		if p := h.running(); p != nil && w.ledger.leads(p) {
 			fn(p)
 			return
 		}
 	}
 }
 
-func (l *world) moveLease(ctx context.Context, e event) {
-	l.leader(func(p *process) {
-		l.faults.Go(func() {
+func (w *world) moveLease(ctx context.Context, e event) {
+	w.leader(func(p *process) {
+		w.faults.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 			defer cancel()
-			epoch, err := p.control.Transfer(ctx, l.r(e.n%l.plan.ranges), l.hosts[e.host].name, 0)
-			l.trace.note("transfer: epoch %d, %v", epoch, err)
+			epoch, err := p.control.Transfer(ctx, w.r(e.n%w.plan.ranges), w.hosts[e.host].name, 0)
+			w.trace.note("transfer: epoch %d, %v", epoch, err)
 		})
 	})
 }
 
 // seal asks the leader of a range to close its tail, from another node.
-func (l *world) seal(ctx context.Context, e event) {
-	p := l.hosts[e.other].running()
-	rg, ok := l.ledger.now().Range(l.r(e.n % l.plan.ranges))
+func (w *world) seal(ctx context.Context, e event) {
+	p := w.hosts[e.other].running()
+	rg, ok := w.ledger.now().Range(w.r(e.n % w.plan.ranges))
 	if p == nil || !ok || rg.Lease.Holder == "" {
 		return
 	}
-	l.faults.Go(func() {
+	w.faults.Go(func() {
 		resp, err := peers{p}.SealTail(ctx, rg.Lease.Holder,
 			&peerpb.SealTailRequest{Range: transport.RangeTo(rg.ID), Epoch: int32(rg.Lease.Epoch)})
-		l.trace.note("seal: %d records up to %d, %v", resp.GetRecordsSealed(), resp.GetSealedEnd(), err)
+		w.trace.note("seal: %d records up to %d, %v", resp.GetRecordsSealed(), resp.GetSealedEnd(), err)
 	})
 }
 
 // wipe replaces the disk of a host, but only if all replicas are healthy, because a second loss could destroy data.
-func (l *world) wipe(ctx context.Context, h *host, e event) {
-	if why := l.whyNoWipe(); why != "" {
-		l.trace.note("no wipe: %s", why)
+func (w *world) wipe(ctx context.Context, h *host, e event) {
+	if why := w.whyNoWipe(); why != "" {
+		w.trace.note("no wipe: %s", why)
 		return
 	}
 	if h.running() == nil {
@@ -201,16 +201,16 @@ func (l *world) wipe(ctx context.Context, h *host, e event) {
 	}
 	h.kill(true)
 	h.wipe()
-	l.faults.Go(func() { l.revive(ctx, h, e.dur) })
+	w.faults.Go(func() { w.revive(ctx, h, e.dur) })
 }
 
 // whyNoWipe returns why a further loss is not safe now: a replica is unhealthy, or not known to be healthy.
-func (l *world) whyNoWipe() string {
-	st := l.ledger.now()
-	for i := range l.plan.ranges {
-		rg, _ := st.Range(l.r(i))
+func (w *world) whyNoWipe() string {
+	st := w.ledger.now()
+	for i := range w.plan.ranges {
+		rg, _ := st.Range(w.r(i))
 		for _, rep := range rg.Replicas {
-			p := l.process(rep.Node)
+			p := w.process(rep.Node)
 			if rep.Lost != "" || rep.Role != fsm.Voter || p == nil || p.store.Get(rg.ID) == nil || p.store.Get(rg.ID).
 				Err() != nil ||
 				p.store.Get(rg.ID).ReplicaID() != rep.ID || p.store.Get(rg.ID).Durable() < rg.Floor {
@@ -222,7 +222,7 @@ func (l *world) whyNoWipe() string {
 		}
 	}
 	for n := range st.Nodes() {
-		if p := l.process(n.Name); p == nil || p.id.Storage != n.Storage {
+		if p := w.process(n.Name); p == nil || p.id.Storage != n.Storage {
 			return fmt.Sprintf("%s is not running on its registered disk", n.Name)
 		}
 	}
@@ -230,30 +230,30 @@ func (l *world) whyNoWipe() string {
 }
 
 // admit acts as the operator who lets a new disk replace an old one.
-func (l *world) admit(ctx context.Context) {
-	for n := range l.ledger.now().Nodes() {
+func (w *world) admit(ctx context.Context) {
+	for n := range w.ledger.now().Nodes() {
 		if n.Pending == nil {
 			continue
 		}
-		l.leader(func(p *process) {
+		w.leader(func(p *process) {
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
 			out, err := p.propose(ctx, &fsm.AdmitPending{Name: n.Name, Storage: n.Pending.Storage,
 				Reason: "its disk was replaced", AcceptLoss: true})
-			l.trace.note("admit %s: %v %v", n.Name, out.Refusal, err)
+			w.trace.note("admit %s: %v %v", n.Name, out.Refusal, err)
 		})
 	}
 }
 
 // retarget adds a host to the target of a range, or replaces another host with it. The cluster must reach every
 // target that it accepts.
-func (l *world) retarget(ctx context.Context, e event) {
-	p := l.hosts[e.other].running()
-	rg, ok := l.ledger.now().Range(l.r(e.n % l.plan.ranges))
+func (w *world) retarget(ctx context.Context, e event) {
+	p := w.hosts[e.other].running()
+	rg, ok := w.ledger.now().Range(w.r(e.n % w.plan.ranges))
 	if p == nil || !ok {
 		return
 	}
-	target, host := slices.Clone(rg.Target), l.hosts[e.host].name
+	target, host := slices.Clone(rg.Target), w.hosts[e.host].name
 	if i := e.n % (len(target) + 1); slices.Contains(target, host) {
 		target = append(target[1:], target[0]) // the same nodes, another leader
 	} else if i < len(target) {
@@ -265,48 +265,48 @@ func (l *world) retarget(ctx context.Context, e event) {
 		Transfer: fsm.Transfer{
 			Origin: fsm.OriginOperator + fsm.RepairOrigin(e.n/2%4), Reason: "by the plan", SealTail: e.n%2 == 0,
 		}}
-	l.faults.Go(func() {
+	w.faults.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 		defer cancel()
 		out, err := p.propose(ctx, &fsm.SetTargets{Items: []fsm.RangeTarget{item}})
-		l.trace.note("target of range %d %v, was %v: %+v %v", rg.ID.Index, target, rg.Target, out.Items, err)
+		w.trace.note("target of range %d %v, was %v: %+v %v", rg.ID.Index, target, rg.Target, out.Items, err)
 	})
 }
 
 // compare runs the final checks. It compares the leaders' records with the acknowledgements, and every replica with
 // its leader (K1, K2, K4, K5).
-func (l *world) compare(ctx context.Context) {
-	for i := range l.plan.ranges {
+func (w *world) compare(ctx context.Context) {
+	for i := range w.plan.ranges {
 		var rg *fsm.Range
 		var all map[vtop.Offset]string
-		if !l.await(ctx, fmt.Sprintf("range %d to be read completely", i), time.Minute, func() (ok bool) {
-			rg, _ = l.ledger.now().Range(l.r(i))
-			all, ok = l.readAll(rg)
+		if !w.await(ctx, fmt.Sprintf("range %d to be read completely", i), time.Minute, func() (ok bool) {
+			rg, _ = w.ledger.now().Range(w.r(i))
+			all, ok = w.readAll(rg)
 			return ok
 		}) {
 			return
 		}
-		l.oracle.settled(rg.ID, rg.LogStart, all)
-		want := l.process(rg.Lease.Holder).store.Get(rg.ID)
+		w.oracle.settled(rg.ID, rg.LogStart, all)
+		want := w.process(rg.Lease.Holder).store.Get(rg.ID)
 		for _, rep := range rg.Replicas {
 			if rep.Node != rg.Lease.Holder {
-				l.same(rg, want, l.process(rep.Node), rep)
+				w.same(rg, want, w.process(rep.Node), rep)
 			}
 		}
 	}
-	for job := range l.ledger.now().Repairs() {
+	for job := range w.ledger.now().Repairs() {
 		if job.Step == fsm.RepairDone {
-			l.oracle.add(func(c *counts) { c.repairs++ })
+			w.oracle.add(func(c *counts) { c.repairs++ })
 		}
 	}
 }
 
 // readAll reads a range as a client does. It returns false if the lease moves meanwhile, for example back to the
 // preferred leader.
-func (l *world) readAll(rg *fsm.Range) (out map[vtop.Offset]string, ok bool) {
+func (w *world) readAll(rg *fsm.Range) (out map[vtop.Offset]string, ok bool) {
 	out = map[vtop.Offset]string{}
-	leader := l.process(rg.Lease.Holder)
-	c := &reader{client: newClient(l, "last"), r: rg.ID, at: rg.LogStart, last: -1}
+	leader := w.process(rg.Lease.Holder)
+	c := &reader{client: newClient(w, "last"), r: rg.ID, at: rg.LogStart, last: -1}
 	for c.at < rg.Floor {
 		res, err := leader.engine.Load().Fetch(rg.ID, vtop.FetchSpec{Offset: c.at, MaxBytes: 1 << 16, AtLeastOne: true,
 			ClientEpoch: -1, LastFetchedEpoch: -1}, nil)
@@ -318,7 +318,7 @@ func (l *world) readAll(rg *fsm.Range) (out map[vtop.Offset]string, ok bool) {
 			c.take(res.Dst)
 		}
 		if err != nil || c.at == at {
-			l.oracle.fail("K1: range %d, floor %d: no record at %d: %v", rg.ID.Index, rg.Floor, c.at, err)
+			w.oracle.fail("K1: range %d, floor %d: no record at %d: %v", rg.ID.Index, rg.Floor, c.at, err)
 			break
 		}
 		for b, err := range batch.All(res.Dst) {
@@ -333,14 +333,14 @@ func (l *world) readAll(rg *fsm.Range) (out map[vtop.Offset]string, ok bool) {
 }
 
 // same compares one replica with the leader's, byte by byte and segment by segment (K5, I9).
-func (l *world) same(rg *fsm.Range, want *storage.Log, p *process, rep fsm.Replica) {
+func (w *world) same(rg *fsm.Range, want *storage.Log, p *process, rep fsm.Replica) {
 	got := p.store.Get(rg.ID)
 	for from := rg.LogStart; from < rg.Floor; {
 		a, next, _, err1 := want.Read(from, 1<<16, rg.Floor, nil)
 		b, _, _, err2 := got.Read(from, 1<<16, rg.Floor, nil)
 		n := min(len(a), len(b))
 		if err1 != nil || err2 != nil || n == 0 || !bytes.Equal(a[:n], b[:n]) {
-			l.oracle.fail("K5: range %d at %d: replica %d on %s differs from the leader: %d and %d bytes, %v, %v", rg.ID.Index,
+			w.oracle.fail("K5: range %d at %d: replica %d on %s differs from the leader: %d and %d bytes, %v, %v", rg.ID.Index,
 				from, rep.ID, rep.Node, len(b), len(a), err2, err1)
 			return
 		}
@@ -354,17 +354,17 @@ func (l *world) same(rg *fsm.Range, want *storage.Log, p *process, rep fsm.Repli
 		from = next
 	}
 	if a, b := known(want), known(got); !slices.Equal(a, b) {
-		l.oracle.fail("I11: range %d: replica %d on %s knows the producers %+v, the leader %+v", rg.ID.Index, rep.ID,
+		w.oracle.fail("I11: range %d: replica %d on %s knows the producers %+v, the leader %+v", rg.ID.Index, rep.ID,
 			rep.Node, b, a)
 	}
 	for _, info := range got.Segments() {
-		now := l.ledger.now()
+		now := w.ledger.now()
 		if latest, ok := now.Range(rg.ID); !ok || info.End <= latest.LogStart {
 			continue // retention has deleted it, and the replica will apply that soon
 		}
 		seg, ok := now.Segment(rg.ID, info.Base)
 		if info.State == storage.SegmentSealed && (!ok || seg.End != info.End || seg.Root != info.Root) {
-			l.oracle.fail("I9: range %d: the sealed segment %d on %s does not match the catalogue", rg.ID.Index, info.Base,
+			w.oracle.fail("I9: range %d: the sealed segment %d on %s does not match the catalogue", rg.ID.Index, info.Base,
 				rep.Node)
 		}
 	}

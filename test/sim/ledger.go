@@ -60,9 +60,9 @@ type entry struct {
 	err  error
 }
 
-func newLedger(l *world) *ledger {
+func newLedger(w *world) *ledger {
 	return &ledger{
-		world: l, rng: simnet.Rand(l.seed, "ledger"), state: fsm.NewState(), grown: make(chan struct{}),
+		world: w, rng: simnet.Rand(w.seed, "ledger"), state: fsm.NewState(), grown: make(chan struct{}),
 		views: map[*process]*view{},
 	}
 }
@@ -131,13 +131,13 @@ func (g *ledger) listenLocked(p *process, v *view, now time.Time) {
 	}
 	for _, h := range g.world.hosts {
 		q := h.running()
-		w := g.views[q]
-		if q == nil || q == p || w == nil || w.leader != h.name || w.term < v.term ||
+		other := g.views[q]
+		if q == nil || q == p || other == nil || other.leader != h.name || other.term < v.term ||
 			!g.world.net.Connected(string(p.host.name), string(h.name)) {
 			continue
 		}
-		if w.term > v.term || v.leader != h.name {
-			v.term, v.leader, v.ready = w.term, h.name, 0
+		if other.term > v.term || v.leader != h.name {
+			v.term, v.leader, v.ready = other.term, h.name, 0
 		}
 		v.heard = now
 	}

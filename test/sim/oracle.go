@@ -50,9 +50,9 @@ type counts struct {
 	acked, read, grants, repairs, seals, cuts, kills, lost int
 }
 
-func newOracle(l *world) *oracle {
+func newOracle(w *world) *oracle {
 	return &oracle{
-		world: l, values: map[place]string{}, acked: map[place]string{}, promises: map[replicaKey]vtop.Epoch{},
+		world: w, values: map[place]string{}, acked: map[place]string{}, promises: map[replicaKey]vtop.Epoch{},
 		durable: map[replicaKey]vtop.Offset{},
 		holders: map[vtop.Range]map[vtop.Epoch]fsm.LeaseChange{},
 	}

@@ -101,55 +101,55 @@ func (h *host) start() {
 	if p == nil {
 		return
 	}
-	l := h.world
-	l.ledger.join(p)
-	l.trace.note("%s: started, incarnation %d", h.name, p.id.Incarnation)
-	p.spawn(func(context.Context) { l.ledger.feed(p) })
+	w := h.world
+	w.ledger.join(p)
+	w.trace.note("%s: started, incarnation %d", h.name, p.id.Incarnation)
+	p.spawn(func(context.Context) { w.ledger.feed(p) })
 	p.spawn(p.join)
 	p.spawn(p.catchUp)
 }
 
 // open initializes a process up to the point where it listens. It returns nil on failure.
 func (h *host) open() *process {
-	l := h.world
-	l.net.SetOff(string(h.name), false)
-	p := &process{host: h, closed: make(chan struct{}), boot: l.uuid(), serverID: fmt.Sprintf("%s-%d", h.name, h.disks),
-		log: l.log.Named(string(h.name))}
+	w := h.world
+	w.net.SetOff(string(h.name), false)
+	p := &process{host: h, closed: make(chan struct{}), boot: w.uuid(), serverID: fmt.Sprintf("%s-%d", h.name, h.disks),
+		log: w.log.Named(string(h.name))}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.goal.Store(-1)
-	p.disk = &disk{p: p, rng: simnet.Rand(l.seed, fmt.Sprintf("disk %s %d", h.name, l.starts.Add(1)))}
+	p.disk = &disk{p: p, rng: simnet.Rand(w.seed, fmt.Sprintf("disk %s %d", h.name, w.starts.Add(1)))}
 	h.fs.SetHook(p.disk.hook)
-	p.machine = fsm.New(fsm.Options{Clock: l.clock})
+	p.machine = fsm.New(fsm.Options{Clock: w.clock})
 	var err error
 	if p.store, err = storage.Open(h.fs, "/store", storage.Options{
-		Fence: p.machine.Leases(), Log: p.log, Reserve: 1, ZeroStepBytes: l.plan.zeros, OpenFiles: 64, IndexBytes: 512,
-		GatherSyncs: l.plan.gather, OnDamage: p.damaged,
+		Fence: p.machine.Leases(), Log: p.log, Reserve: 1, ZeroStepBytes: w.plan.zeros, OpenFiles: 64, IndexBytes: 512,
+		GatherSyncs: w.plan.gather, OnDamage: p.damaged,
 	}); err != nil {
-		l.oracle.fail("open the store of %s: %v", h.name, err)
+		w.oracle.fail("open the store of %s: %v", h.name, err)
 		return nil
 	}
 	p.id = p.store.Identity()
 	if p.id.Cluster.IsZero() {
-		if err := p.store.SetCluster(l.cluster); err != nil {
-			l.oracle.fail("set the cluster id in the store of %s: %v", h.name, err)
+		if err := p.store.SetCluster(w.cluster); err != nil {
+			w.oracle.fail("set the cluster id in the store of %s: %v", h.name, err)
 			return nil
 		}
 	}
-	l.oracle.opened(p)
+	w.oracle.opened(p)
 	if index := h.snapshot; index > 0 {
-		p.machine.Replace(reload(l.ledger.at(index)))
+		p.machine.Replace(reload(w.ledger.at(index)))
 	}
 	opt := transport.Options{Self: p.self, Log: p.log, Dialer: p}
-	p.mux, err = transport.Serve(l.net.Listen(p), opt)
+	p.mux, err = transport.Serve(w.net.Listen(p), opt)
 	if err == nil {
 		p.dialer, err = transport.NewDialer(opt)
 	}
 	if err != nil {
-		l.oracle.fail("start %s: %v", h.name, err)
+		w.oracle.fail("start %s: %v", h.name, err)
 		return nil
 	}
 	p.tracker = liveness.NewTracker(liveness.Limits{Silence: nodeTimeout, DiskStall: time.Second, Behind: leaseTime},
-		l.clock)
+		w.clock)
 	p.startControl()
 	p.disk.with(func() { p.disk.live = true })
 	return p
@@ -163,7 +163,7 @@ func (p *process) damaged(d storage.Damage) {
 }
 
 func (p *process) startControl() {
-	l := p.host.world
+	w := p.host.world
 	p.receive = liveness.NewReceiver(liveness.ReceiverConfig{
 		Tracker: p.tracker, Address: func(n vtop.NodeName) (string, bool) { return string(n), true },
 		Evidence: func(vtop.NodeName) { p.control.Wake() }, Log: p.log, Dialer: p,
@@ -173,7 +173,7 @@ func (p *process) startControl() {
 		SelfHealth: p.health,
 		LogEnds:    p.logEnds, Extend: p.extend, Interval: beatInterval, LogEndTimeout: 200 * time.Millisecond,
 		PromotionDeadline: promotionDeadline, BalanceEvery: 5 * time.Second, HomeAfter: 6 * time.Second, HealAfter: healAfter,
-		Clock: l.clock, Log: p.log.Named("controller"),
+		Clock: w.clock, Log: p.log.Named("controller"),
 	})
 	p.mux.HandleStream(transport.Heartbeat, p.receive.Serve)
 }

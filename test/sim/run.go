@@ -59,54 +59,54 @@ type Result struct {
 
 // Run simulates one seed and returns the result. It must be called in a testing/synctest bubble.
 func Run(seed uint64) Result {
-	l := newWorld(seed, newPlan(seed))
-	return l.execute(l.runPlan)
+	w := newWorld(seed, newPlan(seed))
+	return w.execute(w.runPlan)
 }
 
 func newWorld(seed uint64, p *plan) *world {
-	l := &world{seed: seed, plan: p, began: time.Now(), net: simnet.New(seed), ids: simnet.Rand(seed, "ids"),
+	w := &world{seed: seed, plan: p, began: time.Now(), net: simnet.New(seed), ids: simnet.Rand(seed, "ids"),
 		log: hclog.NewNullLogger()}
 	if level := os.Getenv("VTOP_TEST_LOG"); level != "" {
-		l.log = hclog.New(&hclog.LoggerOptions{Level: hclog.LevelFromString(level), Output: os.Stderr})
+		w.log = hclog.New(&hclog.LoggerOptions{Level: hclog.LevelFromString(level), Output: os.Stderr})
 	}
-	l.trace, l.oracle, l.ledger = newTrace(l.began), newOracle(l), newLedger(l)
-	l.cluster, l.topic = l.uuid(), l.uuid()
-	for i := range l.plan.hosts {
-		l.hosts = append(l.hosts, newHost(l, vtop.NodeName(fmt.Sprintf("h%d", i))))
+	w.trace, w.oracle, w.ledger = newTrace(w.began), newOracle(w), newLedger(w)
+	w.cluster, w.topic = w.uuid(), w.uuid()
+	for i := range w.plan.hosts {
+		w.hosts = append(w.hosts, newHost(w, vtop.NodeName(fmt.Sprintf("h%d", i))))
 	}
-	return l
+	return w
 }
 
 // execute runs a scenario and returns the result.
-func (l *world) execute(scenario func(context.Context)) Result {
-	l.run(scenario)
+func (w *world) execute(scenario func(context.Context)) Result {
+	w.run(scenario)
 	return Result{
-		Seed: l.seed, Failures: l.oracle.failed(), Hash: l.trace.hash(), Events: l.trace.count, Took: time.Since(l.began),
-		Tail: l.trace.tail(traceLines), counts: l.oracle.counts,
+		Seed: w.seed, Failures: w.oracle.failed(), Hash: w.trace.hash(), Events: w.trace.count, Took: time.Since(w.began),
+		Tail: w.trace.tail(traceLines), counts: w.oracle.counts,
 	}
 }
 
-func (l *world) clock() time.Duration { return time.Since(l.began) + time.Hour }
+func (w *world) clock() time.Duration { return time.Since(w.began) + time.Hour }
 
-func (l *world) uuid() (u vtop.UUID) {
-	l.idMu.Lock()
-	defer l.idMu.Unlock()
+func (w *world) uuid() (u vtop.UUID) {
+	w.idMu.Lock()
+	defer w.idMu.Unlock()
 	for i := range u {
-		u[i] = byte(1 + l.ids.IntN(255))
+		u[i] = byte(1 + w.ids.IntN(255))
 	}
 	return u
 }
 
 // process returns the process that runs on a host, or nil.
-func (l *world) process(name vtop.NodeName) *process {
-	if h := l.host(name); h != nil {
+func (w *world) process(name vtop.NodeName) *process {
+	if h := w.host(name); h != nil {
 		return h.running()
 	}
 	return nil
 }
 
-func (l *world) host(name vtop.NodeName) *host {
-	for _, h := range l.hosts {
+func (w *world) host(name vtop.NodeName) *host {
+	for _, h := range w.hosts {
 		if h.name == name {
 			return h
 		}
@@ -114,53 +114,53 @@ func (l *world) host(name vtop.NodeName) *host {
 	return nil
 }
 
-func (l *world) r(i int) vtop.Range { return vtop.Range{Topic: l.topic, Index: int32(i)} }
+func (w *world) r(i int) vtop.Range { return vtop.Range{Topic: w.topic, Index: int32(i)} }
 
-func (l *world) run(scenario func(context.Context)) {
+func (w *world) run(scenario func(context.Context)) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var background sync.WaitGroup
-	background.Go(func() { every(ctx, electionLook, l.ledger.elect) })
-	background.Go(func() { every(ctx, time.Second, func() { l.admit(ctx) }) })
-	l.bootstrap(ctx)
-	if len(l.oracle.failed()) == 0 {
+	background.Go(func() { every(ctx, electionLook, w.ledger.elect) })
+	background.Go(func() { every(ctx, time.Second, func() { w.admit(ctx) }) })
+	w.bootstrap(ctx)
+	if len(w.oracle.failed()) == 0 {
 		scenario(ctx)
 	}
-	for _, h := range l.hosts {
+	for _, h := range w.hosts {
 		h.kill(false)
 	}
 	cancel()
 	background.Wait()
-	l.reaping.Wait()
+	w.reaping.Wait()
 }
 
 // bootstrap starts the hosts and creates the topic.
-func (l *world) bootstrap(ctx context.Context) {
-	for _, h := range l.hosts {
+func (w *world) bootstrap(ctx context.Context) {
+	for _, h := range w.hosts {
 		h.start()
 	}
-	topic := &fsm.CreateTopic{ID: l.topic, Name: "events", Config: l.plan.config}
-	for i := range l.plan.ranges {
+	topic := &fsm.CreateTopic{ID: w.topic, Name: "events", Config: w.plan.config}
+	for i := range w.plan.ranges {
 		var on []vtop.NodeName
-		for k := range l.plan.replicas {
-			on = append(on, l.hosts[(i+k)%len(l.hosts)].name)
+		for k := range w.plan.replicas {
+			on = append(on, w.hosts[(i+k)%len(w.hosts)].name)
 		}
 		topic.Ranges = append(topic.Ranges, on)
 	}
-	for _, cmd := range []fsm.Command{&fsm.BootstrapCluster{ID: l.cluster, Level: fsm.LevelMax}, topic} {
-		l.await(ctx, "the cluster to bootstrap", time.Minute, func() bool {
-			out, err := l.ledger.propose(ctx, l.hosts[0].running(), cmd)
+	for _, cmd := range []fsm.Command{&fsm.BootstrapCluster{ID: w.cluster, Level: fsm.LevelMax}, topic} {
+		w.await(ctx, "the cluster to bootstrap", time.Minute, func() bool {
+			out, err := w.ledger.propose(ctx, w.hosts[0].running(), cmd)
 			return err == nil && out.Err() == nil
 		})
 	}
-	l.await(ctx, "the first leaders, and a directory of each replica", time.Minute,
-		func() bool { return l.missing() == "" })
+	w.await(ctx, "the first leaders, and a directory of each replica", time.Minute,
+		func() bool { return w.missing() == "" })
 }
 
 // await polls until ok returns true. The run fails if that takes longer than limit.
-func (l *world) await(ctx context.Context, what string, limit time.Duration, ok func() bool) bool {
+func (w *world) await(ctx context.Context, what string, limit time.Duration, ok func() bool) bool {
 	for end := time.Now().Add(limit); !ok(); {
 		if time.Now().After(end) || simnet.Sleep(ctx, 100*time.Millisecond) != nil {
-			l.oracle.fail("waited %s for: %s", limit, what)
+			w.oracle.fail("waited %s for: %s", limit, what)
 			return false
 		}
 	}
@@ -168,14 +168,14 @@ func (l *world) await(ctx context.Context, what string, limit time.Duration, ok 
 }
 
 // runPlan is the standard scenario: it starts clients, injects faults, waits for recovery, and runs the final checks.
-func (l *world) runPlan(ctx context.Context) {
+func (w *world) runPlan(ctx context.Context) {
 	work, stop := context.WithCancel(ctx)
 	defer stop()
 	var clients sync.WaitGroup
 	var producers []*producer
-	for i := range l.plan.ranges {
+	for i := range w.plan.ranges {
 		for k := range 3 {
-			p := &producer{client: newClient(l, fmt.Sprintf("p%d%d", i, k)), r: l.r(i), id: int64(10*i + k + 1),
+			p := &producer{client: newClient(w, fmt.Sprintf("p%d%d", i, k)), r: w.r(i), id: int64(10*i + k + 1),
 				idempotent: k != 1}
 			if k == 2 {
 				p.retires = 1 + p.rng.Int32N(6)
@@ -183,31 +183,31 @@ func (l *world) runPlan(ctx context.Context) {
 			producers = append(producers, p)
 			clients.Go(func() { p.run(work) })
 		}
-		for k := range l.plan.readers {
-			c := &reader{client: newClient(l, fmt.Sprintf("r%d%d", i, k)), r: l.r(i)}
+		for k := range w.plan.readers {
+			c := &reader{client: newClient(w, fmt.Sprintf("r%d%d", i, k)), r: w.r(i)}
 			clients.Go(func() { c.run(work) })
 		}
 	}
-	for _, e := range l.plan.events {
+	for _, e := range w.plan.events {
 		_ = simnet.Sleep(ctx, e.after) // ctx outlives it
-		l.inject(ctx, e)
-		if len(l.oracle.failed()) > 0 {
+		w.inject(ctx, e)
+		if len(w.oracle.failed()) > 0 {
 			break
 		}
 	}
 	_ = simnet.Sleep(ctx, time.Second) // let the last fault take effect
-	l.restore()
-	l.faults.Wait()
-	l.restore()
+	w.restore()
+	w.faults.Wait()
+	w.restore()
 	_ = simnet.Sleep(ctx, 2*time.Second) // some traffic after the healing
 	stop()
 	clients.Wait()
-	if len(l.oracle.failed()) > 0 {
+	if len(w.oracle.failed()) > 0 {
 		return
 	}
 	last := ""
-	if !l.await(ctx, "all replicas to be healthy", settleLimit, func() bool { last = l.missing(); return last == "" }) {
-		l.oracle.fail("missing at the end: %s", last)
+	if !w.await(ctx, "all replicas to be healthy", settleLimit, func() bool { last = w.missing(); return last == "" }) {
+		w.oracle.fail("missing at the end: %s", last)
 		return
 	}
 	for _, p := range producers {
@@ -215,8 +215,8 @@ func (l *world) runPlan(ctx context.Context) {
 		p.last(end)
 		cancel()
 	}
-	l.await(ctx, "the last records to be everywhere", time.Minute, func() bool { last = l.missing(); return last == "" })
-	l.compare(ctx)
+	w.await(ctx, "the last records to be everywhere", time.Minute, func() bool { last = w.missing(); return last == "" })
+	w.compare(ctx)
 }
 
 // last resends an idempotent producer's newest batch. The response must be the same as before, regardless of leader
@@ -250,9 +250,9 @@ func (p *producer) insist(ctx context.Context, b batch.Batch) (vtop.Offset, bool
 }
 
 // restore ends all active faults and starts all stopped hosts.
-func (l *world) restore() {
-	l.net.Heal()
-	for _, h := range l.hosts {
+func (w *world) restore() {
+	w.net.Heal()
+	for _, h := range w.hosts {
 		h.unfreeze()
 		h.setLag(0)
 		if p := h.running(); p != nil {
@@ -266,10 +266,10 @@ func (l *world) restore() {
 
 // missing returns why the cluster is not healthy, or "" if it is. Reasons are a range without a leader, a replica
 // that is lost, learning or behind, and an unfinished repair.
-func (l *world) missing() string {
-	st := l.ledger.now()
-	for i := range l.plan.ranges {
-		rg, ok := st.Range(l.r(i))
+func (w *world) missing() string {
+	st := w.ledger.now()
+	for i := range w.plan.ranges {
+		rg, ok := st.Range(w.r(i))
 		if !ok || !rg.Started {
 			return fmt.Sprintf("range %d has no leader", i)
 		}
@@ -280,13 +280,13 @@ func (l *world) missing() string {
 			return fmt.Sprintf("repair %d of range %d to %s for %q has not ended: it is %s, %s", job.ID, i, job.Destination,
 				job.Replace, job.Step, job.Waiting)
 		}
-		leader := l.process(rg.Lease.Holder)
+		leader := w.process(rg.Lease.Holder)
 		if leader == nil || leader.id.Incarnation != rg.Lease.Incarnation || leader.store.Get(rg.ID) == nil {
 			return fmt.Sprintf("the leader of range %d does not run", i)
 		}
 		end := leader.store.Get(rg.ID).End()
 		for _, rep := range rg.Replicas {
-			if why := l.replicaLacks(rg, rep, end); why != "" {
+			if why := w.replicaLacks(rg, rep, end); why != "" {
 				return fmt.Sprintf("range %d, replica %d on %s: %s", i, rep.ID, rep.Node, why)
 			}
 		}
@@ -310,8 +310,8 @@ func offTarget(rg *fsm.Range) string {
 	return ""
 }
 
-func (l *world) replicaLacks(rg *fsm.Range, rep fsm.Replica, end vtop.Offset) string {
-	p := l.process(rep.Node)
+func (w *world) replicaLacks(rg *fsm.Range, rep fsm.Replica, end vtop.Offset) string {
+	p := w.process(rep.Node)
 	if p == nil {
 		return "the node is not running"
 	}

@@ -43,18 +43,18 @@ var (
 	troubles = []struct {
 		name   string
 		before bool // inject it before the target changes
-		inject func(ctx context.Context, l *world, c roles)
+		inject func(ctx context.Context, w *world, c roles)
 	}{
 		{"nothing else happens", false, func(context.Context, *world, roles) {}},
-		{"a voter is lost", true, func(ctx context.Context, l *world, c roles) { l.lose(ctx, c.voters[2]) }},
-		{"the new node dies permanently", false, func(_ context.Context, l *world,
+		{"a voter is lost", true, func(ctx context.Context, w *world, c roles) { w.lose(ctx, c.voters[2]) }},
+		{"the new node dies permanently", false, func(_ context.Context, w *world,
 			c roles) {
-			l.host(c.spare[0]).kill(false)
+			w.host(c.spare[0]).kill(false)
 		}},
-		{"a voter dies permanently", true, func(_ context.Context, l *world, c roles) { l.host(c.voters[2]).kill(false) }},
-		{"the target changes back", false, func(ctx context.Context, l *world, c roles) { l.target(ctx, c.voters) }},
-		{"healing is paused", true, func(ctx context.Context, l *world, _ roles) {
-			l.commit(ctx, &fsm.SetHeal{Paused: true, Why: "test scenario"})
+		{"a voter dies permanently", true, func(_ context.Context, w *world, c roles) { w.host(c.voters[2]).kill(false) }},
+		{"the target changes back", false, func(ctx context.Context, w *world, c roles) { w.target(ctx, c.voters) }},
+		{"healing is paused", true, func(ctx context.Context, w *world, _ roles) {
+			w.commit(ctx, &fsm.SetHeal{Paused: true, Why: "test scenario"})
 		}},
 	}
 )
@@ -74,14 +74,14 @@ func TestTargets_AreReached(t *testing.T) {
 				cryptotest.SetGlobalRandom(t, seed)
 				var res Result
 				synctest.Test(t, func(*testing.T) {
-					res = runTargets(seed, func(ctx context.Context, l *world, c roles) {
+					res = runTargets(seed, func(ctx context.Context, w *world, c roles) {
 						if trouble.before {
-							trouble.inject(ctx, l, c)
+							trouble.inject(ctx, w, c)
 						}
-						l.target(ctx, move.to(c))
+						w.target(ctx, move.to(c))
 						if !trouble.before {
 							_ = simnet.Sleep(ctx, 200*time.Millisecond)
-							trouble.inject(ctx, l, c)
+							trouble.inject(ctx, w, c)
 						}
 					})
 				})
@@ -96,68 +96,68 @@ func TestTargets_AreReached(t *testing.T) {
 
 // runTargets runs a scenario on eight hosts, with a producer and one range of three voters. With every second seed,
 // the range has sealed segments.
-func runTargets(seed uint64, scenario func(ctx context.Context, l *world, c roles)) Result {
+func runTargets(seed uint64, scenario func(ctx context.Context, w *world, c roles)) Result {
 	p := &plan{hosts: 8, replicas: 3, ranges: 1, zeros: -1, readers: 1, config: map[string]string{}}
 	if seed%2 == 0 {
 		p.config["segment.bytes"] = "1500"
 	}
-	l := newWorld(seed, p)
-	return l.execute(func(ctx context.Context) {
+	w := newWorld(seed, p)
+	return w.execute(func(ctx context.Context) {
 		work, stop := context.WithCancel(ctx)
 		var clients sync.WaitGroup
-		one := &producer{client: newClient(l, "p00"), r: l.r(0), id: 1, idempotent: true}
+		one := &producer{client: newClient(w, "p00"), r: w.r(0), id: 1, idempotent: true}
 		clients.Go(func() { one.run(work) })
 		_ = simnet.Sleep(ctx, 3*time.Second)
-		rg, _ := l.ledger.now().Range(l.r(0))
+		rg, _ := w.ledger.now().Range(w.r(0))
 		c := roles{voters: []vtop.NodeName{rg.Lease.Holder}}
-		for _, h := range l.hosts {
+		for _, h := range w.hosts {
 			if _, votes := rg.VoterOn(h.name); !votes {
 				c.spare = append(c.spare, h.name)
 			} else if h.name != rg.Lease.Holder {
 				c.voters = append(c.voters, h.name)
 			}
 		}
-		scenario(ctx, l, c)
+		scenario(ctx, w, c)
 		_ = simnet.Sleep(ctx, 3*time.Second)
 		stop()
 		clients.Wait()
 		last := ""
-		if !l.await(ctx, "the range to be healthy", settleLimit, func() bool { last = l.missing(); return last == "" }) {
-			l.oracle.fail("missing at the end: %s", last)
+		if !w.await(ctx, "the range to be healthy", settleLimit, func() bool { last = w.missing(); return last == "" }) {
+			w.oracle.fail("missing at the end: %s", last)
 			return
 		}
-		l.compare(ctx)
+		w.compare(ctx)
 	})
 }
 
 // target sets the target of the range.
-func (l *world) target(ctx context.Context, nodes []vtop.NodeName) {
-	out := l.commit(ctx, &fsm.SetTargets{Items: []fsm.RangeTarget{{
-		Range: l.r(0), Nodes: nodes, Factor: int32(len(nodes)),
+func (w *world) target(ctx context.Context, nodes []vtop.NodeName) {
+	out := w.commit(ctx, &fsm.SetTargets{Items: []fsm.RangeTarget{{
+		Range: w.r(0), Nodes: nodes, Factor: int32(len(nodes)),
 		Transfer: fsm.Transfer{Origin: fsm.OriginOperator, Reason: "test scenario"},
 	}}})
 	if err := out.Items[0].Err(); err != nil {
-		l.oracle.fail("target %v: %v", nodes, err)
+		w.oracle.fail("target %v: %v", nodes, err)
 	}
 }
 
 // commit proposes a command until it is committed.
-func (l *world) commit(ctx context.Context, cmd fsm.Command) (out fsm.Outcome) {
-	l.await(ctx, fmt.Sprintf("%s to be decided", cmd.Op()), time.Minute, func() bool {
+func (w *world) commit(ctx context.Context, cmd fsm.Command) (out fsm.Outcome) {
+	w.await(ctx, fmt.Sprintf("%s to be decided", cmd.Op()), time.Minute, func() bool {
 		var err error
-		i := slices.IndexFunc(l.hosts, func(h *host) bool { return h.running() != nil })
-		out, err = l.ledger.propose(ctx, l.hosts[i].running(), cmd)
+		i := slices.IndexFunc(w.hosts, func(h *host) bool { return h.running() != nil })
+		out, err = w.ledger.propose(ctx, w.hosts[i].running(), cmd)
 		return err == nil && out.Refusal == nil
 	})
 	return out
 }
 
 // lose reports the replica of a host as lost, as the host itself would.
-func (l *world) lose(ctx context.Context, name vtop.NodeName) {
-	rg, _ := l.ledger.now().Range(l.r(0))
+func (w *world) lose(ctx context.Context, name vtop.NodeName) {
+	rg, _ := w.ledger.now().Range(w.r(0))
 	rep, _ := rg.VoterOn(name)
-	id := l.process(name).id
-	l.commit(ctx, &fsm.MarkReplicasLost{
+	id := w.process(name).id
+	w.commit(ctx, &fsm.MarkReplicasLost{
 		Node: name, Storage: id.Storage, Incarnation: id.Incarnation, Reason: "test scenario",
 		Items: []fsm.LostReplica{{Range: rg.ID, ReplicaID: rep.ID}},
 	})
