@@ -17,43 +17,41 @@ import (
 
 // Produce: v3-13 (advertised from 0; see api.advertisedMin)
 //
-//   - Exactly one record batch of format 2 for each range, as Kafka has it since v3; it is checked whole (CRC32C
-//     included) and stored as it came. Offsets and epoch are filled in by the node.
-//   - The reader admits the batches in the order of the requests and goes on to the next request; the writer
-//     waits for the acknowledgements. The request's memory is free again after the admission.
-//   - acks=-1 always waits for a majority (I1), 1 for the fsync here. 0 has no answer; if something fails, the
-//     connection ends, as with Kafka: that is how such a client learns of a new leader.
-//   - Before a range is refused because this node does not lead it or does not know the topic, the node applies
-//     what the metadata had committed when the request came (Node.CatchUp). If the Raft leader does not answer, an
-//     unknown topic is refused with NOT_LEADER_OR_FOLLOWER. A range without a living leader is waited for, up to
-//     Config.LeaderWait.
-//   - While this node is being promoted, admission waits for it, up to Config.LeaderWait; while the range's buffers are
-//     full, up to the request's own timeout. Then the range alone is refused with a retriable code.
-//   - A timeout leaves the outcome unknown: REQUEST_TIMED_OUT. A retry of an idempotent producer is recognised.
-//   - v10 names the leader to a client that is at the wrong node (KIP-951); v13 names topics by id.
-//   - message.timestamp.type=LogAppendTime: the batch gets the time of Node.Now, and a CRC to match, before it is
-//     admitted. (The answer to one that is recognised as sent before tells the present time; the records have that of
-//     the first.)
-//   - A node that has not caught up with the metadata leads nothing, and knows of no topic that it is not there: it
-//     says that it does not lead.
-//   - A batch is refused because of its sequence number or producer epoch only if this node still led the range after
-//     the request came (Node.Confirm). Otherwise NOT_LEADER_OR_FOLLOWER.
-//   - A transactional id is refused.
+//   - Each range must have exactly one record batch of format 2, as in Kafka since v3. The batch is fully validated,
+//     including its CRC32C, and stored as received. The node fills in the offsets and the epoch.
+//   - The reader goroutine admits batches (passes them to Node.Append) in request order, frees the request's memory
+//     and reads the next request. The writer goroutine waits for the acknowledgements.
+//   - acks=-1 always waits for a majority (I1). acks=1 waits for the local fsync. acks=0 has no response: as in
+//     Kafka, an error closes the connection, which makes the client look up the new leader.
+//   - Before the node rejects a range that it does not lead or know, it applies all metadata that was committed when
+//     the request arrived (Node.CatchUp). If the Raft leader does not respond, an unknown topic gets
+//     NOT_LEADER_OR_FOLLOWER. If the range has no live leader, the request waits up to Config.LeaderWait.
+//   - Admission waits up to Config.LeaderWait while this node is being promoted to leader, and up to the request's
+//     timeout while the range's buffers are full. After that, only that range fails, with a retriable code.
+//   - After REQUEST_TIMED_OUT the outcome is unknown. A retry by an idempotent producer is deduplicated.
+//   - From v10, a client that asks the wrong node receives the current leader (KIP-951). v13 uses topic ids.
+//   - With message.timestamp.type=LogAppendTime, the batch gets the time from Node.Now and a new CRC before
+//     admission. The response to a duplicate has the current time, while the stored records keep their original time.
+//   - A node that has not caught up with the metadata leads no range and cannot know whether a topic exists. It
+//     returns NOT_LEADER_OR_FOLLOWER.
+//   - A sequence number or producer epoch error is returned only if this node still led the range after the request
+//     arrived (Node.Confirm). Otherwise the client gets NOT_LEADER_OR_FOLLOWER.
+//   - A request with a transactional id is rejected.
 
-// produceCall is one Produce between admission and answer.
+// produceCall is the state of one Produce request, from admission to response.
 type produceCall struct {
 	conn     *conn
 	acks     int16
 	deadline time.Time
 	throttle time.Duration // see quota.go
-	// pending counts the parts without a result, and the admission itself. Whoever brings it to 0 touches the call no
-	// more: it is the writer's, and may be used again.
+	// pending counts the parts without a result, plus one for the admission itself. The goroutine that decrements it
+	// to 0 must not touch the call again: the writer then owns it and may reuse it.
 	pending atomic.Int32
 	parts   []*producePart
-	used    int // of parts; the rest are spare
+	used    int // number of parts in use; the rest are spare
 }
 
-// producePart is one range of a Produce. Its done function is made once and lives with it.
+// producePart is one range of a Produce request. Its done function is allocated once and reused with the part.
 type producePart struct {
 	call  *produceCall
 	topic topicRef
@@ -63,10 +61,10 @@ type producePart struct {
 	first int32 // sequence of the first record
 	// records and bytes are the size of the batch, for the metrics. They are set once the batch is validated.
 	records, bytes int
-	// appended is the time that the records got; -1 if they kept the producer's.
+	// appended is the LogAppendTime of the records, or -1 if they keep the producer's timestamps.
 	appended int64
 	result   vtop.AppendResult
-	// state: see the constants. result is written before it leaves partWaiting.
+	// state is one of the constants below. result is written before state changes from partWaiting.
 	state atomic.Uint32
 	done  func(vtop.AppendResult)
 }
@@ -74,10 +72,10 @@ type producePart struct {
 const (
 	partWaiting uint32 = iota
 	partDone
-	partAbandoned // the answer left before the result: whatever comes is ignored
+	partAbandoned // the response was sent before the result arrived, so the result is ignored
 )
 
-// take returns a clean call for a request.
+// take returns an empty call from the pool.
 func (c *conn) take() *produceCall {
 	p, ok := c.server.calls.Get().(*produceCall)
 	if !ok {
@@ -88,7 +86,7 @@ func (c *conn) take() *produceCall {
 	return p
 }
 
-// recycle keeps a call for later, unless a result may still come for it.
+// recycle returns a call to the pool, unless a result may still arrive for it.
 func (s *Server) recycle(p *produceCall) {
 	if p.pending.Load() == 0 && len(p.parts) <= 64 {
 		p.conn = nil
@@ -112,7 +110,7 @@ func (p *produceCall) add(topic topicRef, index int32) *producePart {
 	return part
 }
 
-// finish takes the result of a part; the node calls it once for each Append.
+// finish stores the result of a part. The node calls it once for each Append.
 func (part *producePart) finish(result vtop.AppendResult) {
 	part.result = result
 	if part.state.CompareAndSwap(partWaiting, partDone) {
@@ -125,14 +123,14 @@ func (part *producePart) fail(err error) {
 }
 
 func (p *produceCall) drop() {
-	c := p.conn // before: see pending
+	c := p.conn // read before the decrement; see pending
 	if p.pending.Add(-1) == 0 {
 		c.signal()
 	}
 }
 
-// admitProduce decodes a Produce and admits its batches; then the request's memory is given back. The admission's own
-// count in pending is dropped by enqueue.
+// admitProduce decodes a Produce request, admits its batches and frees the request's memory. enqueue later decrements
+// pending for the admission itself.
 func (c *conn) admitProduce(f *frame) error {
 	if _, err := f.api.check(f.version, f.flexible, f.body); err != nil {
 		return err
@@ -151,7 +149,7 @@ func (c *conn) admitProduce(f *frame) error {
 		roomBy: p.deadline, acks: req.Acks, byID: f.version >= 13}
 	switch {
 	case req.Acks < -1 || req.Acks > 1:
-		a.refuse = fmt.Errorf("%w: acks=%d: want 0, 1 or -1", errAcks, req.Acks)
+		a.refuse = fmt.Errorf("%w: acks=%d: must be 0, 1 or -1", errAcks, req.Acks)
 	case req.TransactionID != nil:
 		a.refuse = errTransactional
 	case unready != nil:
@@ -161,7 +159,7 @@ func (c *conn) admitProduce(f *frame) error {
 		a.topic(p, &req.Topics[i])
 	}
 	f.release()
-	req.Topics = nil // they alias what was given back
+	req.Topics = nil // they point into the buffer that was just released
 	return nil
 }
 
@@ -170,22 +168,22 @@ var (
 	errTransactional = errors.New("transactions are not supported: leave transactional.id unset")
 )
 
-// admission carries what the parts of one Produce share.
+// admission is the state shared by all parts of one Produce request.
 type admission struct {
 	conn           *conn
 	state          *fsm.State
-	at             time.Time // when the request came
+	at             time.Time // when the request arrived
 	leadBy, roomBy time.Time
 	acks           int16
 	byID           bool  // topics are named by id
-	refuse         error // for the whole request
+	refuse         error // if set, every part fails with this error
 	caughtUp       bool  // catchUp was called
-	behind         error // the Raft leader did not answer
+	catchUpErr     error // the Raft leader did not answer
 }
 
 // catchUp brings the applied state up to date. It is called at most once for a request.
 func (a *admission) catchUp() {
-	a.caughtUp, a.behind = true, a.conn.catchUp()
+	a.caughtUp, a.catchUpErr = true, a.conn.catchUp()
 	a.state = a.conn.server.node.State()
 }
 
@@ -205,25 +203,25 @@ func (a *admission) topic(p *produceCall, t *kmsg.ProduceRequestTopic) {
 			topic, known = ref.in(a.state)
 		}
 		if !has(rp.Partition) {
-			part.fail(unlessUnready(a.behind, ref.noRange(known, rp.Partition)))
+			part.fail(unlessUnready(a.catchUpErr, ref.noRange(known, rp.Partition)))
 			continue
 		}
 		a.part(part, vtop.Range{Topic: topic.ID, Index: rp.Partition}, rp.Records, topic.Config)
 	}
 }
 
-// part checks one batch and admits it, waiting where that is worth it.
+// part validates one batch and admits it. After a temporary error it waits and retries.
 func (a *admission) part(part *producePart, r vtop.Range, records []byte, config map[string]string) {
 	part.r = r
 	b, rest, err := batch.Parse(records, topicconfig.BatchLimit(config))
 	if err == nil && len(rest) > 0 {
-		err = fmt.Errorf("%w: %d bytes behind the first batch: want exactly one batch", vtop.ErrUnsupportedBatch, len(rest))
+		err = fmt.Errorf("%w: expected exactly one batch, but %d more bytes follow it", vtop.ErrUnsupportedBatch, len(rest))
 	}
 	if err == nil {
 		err = b.Check()
 	}
 	if err == nil && b.HasAppendTime() {
-		err = fmt.Errorf("%w: the time of the append is the leader's to tell", vtop.ErrUnsupportedBatch)
+		err = fmt.Errorf("%w: producers may not set the LogAppendTime attribute", vtop.ErrUnsupportedBatch)
 	}
 	if err != nil {
 		part.fail(err)
@@ -243,8 +241,8 @@ func (a *admission) part(part *producePart, r vtop.Range, records []byte, config
 		if part.state.Load() != partDone || part.result.Err == nil || part.result.Base >= 0 {
 			return
 		}
-		// Nothing was admitted (an error with a base is of a batch that was), and the part's result is this
-		// goroutine's alone until the request is queued.
+		// The batch was not admitted; otherwise the result would have a base offset. Only this goroutine uses the
+		// result until the request is queued.
 		if !a.waitFor(r, part.result.Err) {
 			part.result.Err = a.confirmed(r, part.result.Err)
 			return
@@ -268,14 +266,15 @@ func (a *admission) confirmed(r vtop.Range, err error) error {
 	return err
 }
 
-// waitFor waits until it is worth trying again after err, refused at admission; false if it is not, or not in time.
+// waitFor waits until an admission that failed with err can be retried. It returns false if a retry cannot help or
+// the time is up.
 func (a *admission) waitFor(r vtop.Range, err error) bool {
 	switch {
 	case errors.Is(err, vtop.ErrOverloaded):
 		return a.conn.waitRoom(r, a.roomBy)
 	case errors.Is(err, vtop.ErrNotLeader):
 		if !a.caughtUp {
-			a.catchUp() // if the Raft leader does not answer, what is applied here counts
+			a.catchUp() // if the Raft leader does not respond, use the local metadata
 			return true
 		}
 		return a.conn.server.leaderComing(r) && a.conn.waitRoom(r, a.leadBy)
@@ -287,8 +286,8 @@ func (a *admission) waitFor(r vtop.Range, err error) bool {
 	return false
 }
 
-// waitRoom waits for the range's buffers to move. The socket is not read meanwhile: that is the answer to overload
-// (I13).
+// waitRoom waits for room in the range's buffers. The socket is not read meanwhile, which applies backpressure to the
+// client (I13).
 func (c *conn) waitRoom(r vtop.Range, until time.Time) bool {
 	left := time.Until(until)
 	if left <= 0 || c.server.isDraining() {
@@ -308,10 +307,11 @@ func (c *conn) waitRoom(r vtop.Range, until time.Time) bool {
 	return true
 }
 
-// roomPause is the longest wait between two attempts to admit: room can come without the visible end moving.
+// roomPause is the longest wait between two admission attempts. Polling is needed because buffers can drain without
+// the high watermark moving.
 const roomPause = 10 * time.Millisecond
 
-// answerProduce appends the answer to out; results that are not there yet have timed out.
+// answerProduce appends the response to out. Parts that have no result yet are reported as timed out.
 func (c *conn) answerProduce(f *frame, out *buffer) error {
 	p := f.produce
 	resp := &c.produceResp
@@ -335,15 +335,15 @@ func (c *conn) answerProduce(f *frame, out *buffer) error {
 	return c.append(out, f, resp, f.flexible)
 }
 
-// partAnswer turns a part's result, or its absence, into the answer.
+// partAnswer builds the response for one part.
 func (c *conn) partAnswer(part *producePart) kmsg.ProduceResponseTopicPartition {
 	rp := kmsg.NewProduceResponseTopicPartition()
 	rp.Partition, rp.BaseOffset, rp.LogStartOffset = part.index, -1, -1
 	var err error
 	if part.state.CompareAndSwap(partWaiting, partAbandoned) {
-		err = fmt.Errorf("%w: no acknowledgement in time", vtop.ErrTimeout)
+		err = fmt.Errorf("%w: the batch was not acknowledged within the request timeout", vtop.ErrTimeout)
 	} else {
-		err = part.topic.during(c.server.node.State(), part.result.Err)
+		err = part.topic.checkDeleted(c.server.node.State(), part.result.Err)
 	}
 	c.server.topics.produced(part, err)
 	if err == nil {
@@ -358,8 +358,8 @@ func (c *conn) partAnswer(part *producePart) kmsg.ProduceResponseTopicPartition 
 	return rp
 }
 
-// appendPart adds a part's answer; parts of one topic stand together in the request. Topics of earlier answers are
-// reused.
+// appendPart adds the response for one part. It relies on the parts of a topic being adjacent, and reuses the memory
+// of earlier responses.
 func appendPart(resp *kmsg.ProduceResponse, topic topicRef, rp kmsg.ProduceResponseTopicPartition) {
 	n := len(resp.Topics)
 	if n == 0 || resp.Topics[n-1].Topic != topic.name || resp.Topics[n-1].TopicID != topic.id {

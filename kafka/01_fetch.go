@@ -14,53 +14,53 @@ import (
 
 // Fetch: v4-18
 //
-//   - Whole batches below the high watermark, verbatim, in the order of the request. The limits of the request
-//     and Config.FetchBytes hold, save that the first batch is always returned, however large.
-//   - Fewer than MinBytes: the request waits for its ranges to move (Node.Watch), up to MaxWait. An error or a
-//     divergence answers at once.
-//   - v9 checks the client's leader epoch; v12 the epoch of what it fetched last, answered as diverging epoch
-//     (KIP-320).
-//   - v13 names topics by id; v16 names the leader to a client that is at the wrong node, or under an old epoch
-//     (KIP-951). What v15 and v18 added is for replicas, and is not looked at.
-//   - Sessions (KIP-227) are not kept: the answer names session 0, so that clients send all their ranges each time. A
-//     request that goes on with a session gets FETCH_SESSION_ID_NOT_FOUND; one that begins or ends one is a fetch like
-//     any other. What costs in a fetch of many quiet ranges is the look at each of them, which a session does not save:
-//     for 1000 of them it would save a third of 0.4 ms and 70 KB, for 10 three microseconds
-//     (BenchmarkFetch_QuietRanges), and would have this node keep for each client what the client knows anyway.
-//   - Before a range is refused because this node does not lead it or does not know the topic, the node catches up with
-//     the metadata, as for Produce.
-//   - While this node is being promoted for a range and nothing else is to be told, the answer waits up to
+//   - Returns complete, unmodified batches below the high watermark, in request order. The request's limits and
+//     Config.FetchBytes apply, except that the first batch is always returned, however large.
+//   - With fewer than MinBytes available, the request waits up to MaxWait for new records (Node.Watch). An error or a
+//     diverging epoch is returned immediately.
+//   - From v9 the client's leader epoch is checked. From v12 its last fetched epoch is checked too, and a mismatch is
+//     returned as the diverging epoch (KIP-320).
+//   - v13 uses topic ids. From v16, a client that asks the wrong node or uses an old epoch receives the current
+//     leader (KIP-951). The fields added in v15 and v18 are for replicas and are ignored.
+//   - Fetch sessions (KIP-227) are not supported. The response has session id 0, so clients send all their ranges
+//     every time. A request that continues a session gets FETCH_SESSION_ID_NOT_FOUND; a request that opens or closes
+//     one is an ordinary fetch. Sessions would need state for each client and save little, because most of the time
+//     goes into checking each range. With 1000 idle ranges they would save 70 KB and a third of 0.4 ms; with 10,
+//     three microseconds (BenchmarkFetch_QuietRanges).
+//   - As for Produce, the node catches up with the metadata before it rejects a range that it does not lead or know.
+//   - If this node is being promoted for a range and has nothing else to return, the request waits up to
 //     Config.LeaderWait.
-//   - An offset above the end is refused with OFFSET_OUT_OF_RANGE only if this node still led the range after the
-//     request came (Node.Confirm): its successor may have acknowledged that offset. Otherwise the client gets
-//     NOT_LEADER_OR_FOLLOWER and looks again.
-//   - There are no transactions: the last stable offset is the high watermark, aborted ones there are none.
+//   - An offset above the log end gets OFFSET_OUT_OF_RANGE only if this node still led the range after the request
+//     arrived (Node.Confirm), because a newer leader may have acknowledged that offset. Otherwise the client gets
+//     NOT_LEADER_OR_FOLLOWER and refreshes its metadata.
+//   - vtop has no transactions. The last stable offset is the high watermark, and no aborted transactions are listed.
 
-// fetch is one Fetch while it is being answered.
+// fetch is the state of one Fetch request in progress.
 type fetch struct {
 	conn   *conn
 	frame  *frame
 	req    *kmsg.FetchRequest
-	quota  int          // most bytes of records that the client's quota allows
-	ranges []vtop.Range // of the known ranges, for Watch
-	// What the last pass saw.
-	bytes     int
-	reads     []rangeRead  // the ranges that had records or an error
-	final     bool         // there is something to tell beyond records
-	promoting bool         // a range is worth waiting for: its leader is coming, here or elsewhere
-	leadBy    bool         // one of them no longer than Config.LeaderWait: it is refused then
-	outdated  bool         // a refusal may be wrong because this node has not caught up with the metadata
-	leaders   []broker     // that the answer names
-	doubtful  []vtop.Range // the client's offset is above the end here, and the lease is not confirmed yet
-	caughtUp  bool         // conn.catchUp was called
-	behind    error        // the Raft leader did not answer
-	// confirmed holds what Node.Confirm said of doubtful ranges.
+	quota  int          // maximum record bytes under the client's quota
+	ranges []vtop.Range // the requested ranges that exist, for Watch
+	// Results of the last pass over the ranges.
+	bytes      int
+	reads      []rangeRead  // the ranges that had records or an error
+	final      bool         // an error or a diverging epoch must be returned now
+	promoting  bool         // a range will soon have a leader, on this node or another
+	leadBy     bool         // wait no longer than Config.LeaderWait, then return the error
+	outdated   bool         // a refusal may be wrong because this node has not caught up with the metadata
+	leaders    []broker     // the brokers named in leader hints
+	doubtful   []vtop.Range // the client's offset is above the end here, and the lease is not confirmed yet
+	caughtUp   bool         // conn.catchUp was called
+	catchUpErr error        // the Raft leader did not answer
+	// confirmed holds the results of Node.Confirm for the doubtful ranges.
 	confirmed map[vtop.Range]error
 }
 
-// answerFetch runs a Fetch and writes its answer.
+// answerFetch runs a Fetch request and writes its response.
 func (c *conn) answerFetch(f *frame) error {
-	// It may park for long, and reserves nothing for its elements: they take hardly more in memory than in the request.
+	// A Fetch may wait for a long time, so it reserves nothing in the work budget. That is safe because its decoded
+	// elements are hardly larger than the request.
 	if _, err := f.api.check(f.version, f.flexible, f.body); err != nil {
 		return err
 	}
@@ -89,7 +89,7 @@ func (c *conn) answerFetch(f *frame) error {
 	return err
 }
 
-// keepRanges leaves the list of ranges to the connection's next fetch, unless it is a long one.
+// keepRanges saves the slices for reuse by the connection's next fetch, unless they are large.
 func (w *fetch) keepRanges() {
 	if max(cap(w.ranges), cap(w.reads)) <= maxKeptRanges {
 		w.conn.fetchRanges, w.conn.fetchReads = w.ranges, w.reads
@@ -98,8 +98,8 @@ func (w *fetch) keepRanges() {
 
 const maxKeptRanges = 4096
 
-// paceFetch makes the answers to a client smaller that takes more than a second for one: what is held for slow readers
-// is held back from all others.
+// paceFetch shrinks the responses of a client that needs more than a second to read one. Memory held for a slow
+// reader is not available to other clients.
 func (c *conn) paceFetch(took time.Duration) {
 	switch {
 	case took > time.Second:
@@ -109,8 +109,8 @@ func (c *conn) paceFetch(took time.Duration) {
 	}
 }
 
-// wait makes passes over the ranges until there is enough to answer, and returns the encoded answer and what it holds
-// of the budget. Between passes it holds neither.
+// wait reads the ranges repeatedly until it has enough for a response. It returns the encoded response and the bytes
+// reserved in the response budget. It releases both between passes.
 func (w *fetch) wait() (out *buffer, held int64, err error) {
 	c, s := w.conn, w.conn.server
 	deadline := w.frame.at.Add(min(time.Duration(w.req.MaxWaitMillis)*time.Millisecond, s.cfg.MaxTimeout))
@@ -135,11 +135,11 @@ func (w *fetch) wait() (out *buffer, held int64, err error) {
 		s.pool.put(out)
 		s.responses.release(held)
 		if unsure {
-			w.makeSure()
+			w.verify()
 			continue
 		}
 		if !watch.begin(s.node, w.ranges) {
-			continue // something may have happened before the watch: look again
+			continue // a range may have changed before the watch started
 		}
 		if err := watch.wait(c, until, w.bytes > 0); err != nil {
 			return nil, 0, err
@@ -147,16 +147,16 @@ func (w *fetch) wait() (out *buffer, held int64, err error) {
 	}
 }
 
-// enough reports whether the last pass can be the answer before its time is up.
+// enough reports whether the result of the last pass can be returned before the deadline.
 func (w *fetch) enough() bool {
 	want := min(int(w.req.MinBytes), w.limit())
 	return w.final || w.bytes >= want && (w.bytes > 0 || !w.promoting) || len(w.ranges) == 0
 }
 
-// limit is the most bytes of records in this answer.
+// limit returns the maximum record bytes of this response.
 func (w *fetch) limit() int { return max(min(int(w.req.MaxBytes), w.conn.fetchCap, w.quota), 0) }
 
-// attempt encodes the answer as things are now.
+// attempt reserves memory and encodes a response from the current state.
 func (w *fetch) attempt() (*buffer, int64, error) {
 	s := w.conn.server
 	held, err := s.responses.acquire(w.conn.ctx, int64(w.limit()))
@@ -165,14 +165,14 @@ func (w *fetch) attempt() (*buffer, int64, error) {
 	}
 	out := s.pool.get(max(w.conn.fetchSize, 1<<minClass))
 	w.pass(out)
-	if used := int64(cap(out.b)); used < held { // give back what was not needed
+	if used := int64(cap(out.b)); used < held { // release the unused part
 		s.responses.release(held - used)
 		held = used
 	}
 	return out, held, nil
 }
 
-// pass encodes one look at every range into out.
+// pass reads every range once and encodes the results into out.
 func (w *fetch) pass(out *buffer) {
 	state, unready := w.conn.server.metadata()
 	v := &view{state, w.conn.server.node}
@@ -200,22 +200,22 @@ func (w *fetch) pass(out *buffer) {
 	out.b = e.b
 }
 
-// absent answers for a range that is not there.
+// absent encodes the error for a range that is not in the metadata.
 func (w *fetch) absent(e *fetchEncoder, v *view, unready error, ref topicRef, index int32) {
 	_, known := ref.in(v.state)
 	err := unlessUnready(unready, ref.noRange(known, index))
 	if unready == nil && !v.state.Deleted(ref.id) {
 		if !w.caughtUp {
 			w.outdated = true
-			e.close(w.conn.server.code(faceRead, err), -1, -1, fetchTail{})
+			e.close(w.conn.server.code(classRead, err), -1, -1, fetchTail{})
 			return
 		}
-		err = unlessUnready(w.behind, err)
+		err = unlessUnready(w.catchUpErr, err)
 	}
 	w.fail(e, v, vtop.Range{}, err, vtop.FetchResult{})
 }
 
-// part reads one range into its place.
+// part reads one range directly into the response.
 func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *kmsg.FetchRequestTopicPartition) {
 	w.ranges = append(w.ranges, r)
 	spec := vtop.FetchSpec{
@@ -236,7 +236,7 @@ func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *km
 		err = w.aboveTheEnd(r, err)
 	}
 	if err != nil {
-		w.fail(e, v, r, ref.during(w.conn.server.node.State(), err), result)
+		w.fail(e, v, r, ref.checkDeleted(w.conn.server.node.State(), err), result)
 		return
 	}
 	n := len(result.Dst) - len(e.b)
@@ -248,7 +248,7 @@ func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *km
 	w.final = w.final || result.Diverging != nil
 	w.frame.note(false)
 	if spec.Offset > result.HighWatermark && result.Diverging == nil {
-		result.HighWatermark = -1 // a new leader's; the client may have seen a higher one (I7)
+		result.HighWatermark = -1 // this leader is new, and the client may have seen a higher value (I7)
 	}
 	e.close(0, result.HighWatermark, result.LogStart, fetchTail{diverging: result.Diverging})
 }
@@ -265,11 +265,11 @@ func (w *fetch) aboveTheEnd(r vtop.Range, err error) error {
 	return err
 }
 
-// makeSure asks other nodes about what the last pass could not answer for certain: what the metadata has committed, and
-// whether this node still leads the doubtful ranges. The next pass answers by that.
-func (w *fetch) makeSure() {
+// verify resolves what the last pass left uncertain. It catches up with the metadata, and confirms that this node
+// still leads the doubtful ranges. The next pass uses the results.
+func (w *fetch) verify() {
 	if w.outdated {
-		w.caughtUp, w.behind = true, w.conn.catchUp()
+		w.caughtUp, w.catchUpErr = true, w.conn.catchUp()
 	}
 	if len(w.doubtful) == 0 {
 		return
@@ -282,7 +282,7 @@ func (w *fetch) makeSure() {
 	}
 }
 
-// fail closes a partition with an error; records that were appended are taken back.
+// fail ends a partition with an error and discards any records already encoded for it.
 func (w *fetch) fail(e *fetchEncoder, v *view, r vtop.Range, err error, result vtop.FetchResult) {
 	e.b = e.b[:e.records]
 	w.reads = append(w.reads, rangeRead{topic: r.Topic, failed: true})
@@ -290,8 +290,8 @@ func (w *fetch) fail(e *fetchEncoder, v *view, r vtop.Range, err error, result v
 	if errors.Is(err, vtop.ErrOffsetOutOfRange) {
 		high, start = result.HighWatermark, result.LogStart
 	}
-	code := w.conn.server.code(faceRead, err)
-	notLeader := errors.Is(err, vtop.ErrNotLeader) && w.confirmed[r] == nil // or Node.Confirm has asked the metadata
+	code := w.conn.server.code(classRead, err)
+	notLeader := errors.Is(err, vtop.ErrNotLeader) && w.confirmed[r] == nil // else Confirm checked the metadata
 	switch {
 	case notLeader && !w.caughtUp:
 		w.outdated = true
@@ -307,9 +307,9 @@ func (w *fetch) fail(e *fetchEncoder, v *view, r vtop.Range, err error, result v
 	e.close(code, high, start, fetchTail{leader: w.hint(v, r, code)})
 }
 
-// hint finds the leader to tell along with a code, and has its address told at the answer's end. (KIP-951)
+// hint returns the leader to send with an error code, and adds its address to the response (KIP-951).
 func (w *fetch) hint(v *view, r vtop.Range, code int16) *leaderHint {
-	if w.frame.version < 16 || !hinted(code) {
+	if w.frame.version < 16 || !carriesLeaderHint(code) {
 		return nil
 	}
 	hint, ok := v.hint(r, code)
@@ -326,8 +326,8 @@ func (w *fetch) hint(v *view, r vtop.Range, code int16) *leaderHint {
 
 func (w *fetch) sessionRefused() *buffer { return w.empty(kerr.FetchSessionIDNotFound.Code) }
 
-// throttled answers a client that owes: without any range, which clients take for what it is since there is a throttle
-// time.
+// throttled responds to a client that is over its quota. The response has no ranges, which clients accept because it
+// has a throttle time.
 func (w *fetch) throttled(owed time.Duration) error {
 	out := w.empty(0)
 	defer w.conn.server.pool.put(out)
@@ -335,7 +335,7 @@ func (w *fetch) throttled(owed time.Duration) error {
 	return w.conn.flush(out)
 }
 
-// empty is an answer without any range.
+// empty encodes a response without ranges.
 func (w *fetch) empty(code int16) *buffer {
 	out := w.conn.server.pool.get(1 << minClass)
 	e := fetchEncoder{b: out.b, version: w.frame.version}
@@ -345,13 +345,13 @@ func (w *fetch) empty(code int16) *buffer {
 	return out
 }
 
-// watcher waits for ranges to move.
+// watcher waits for changes to a set of ranges.
 type watcher struct {
 	wake chan struct{}
 	end  func()
 }
 
-// begin starts the watch; false if it was started just now.
+// begin starts the watch if necessary, and reports whether it was already running.
 func (w *watcher) begin(node Node, ranges []vtop.Range) bool {
 	if w.end != nil {
 		return true
@@ -367,10 +367,10 @@ func (w *watcher) stop() {
 	}
 }
 
-// gatherPause lets records gather that are fewer than was asked for, so that each does not cost a pass of its own.
+// gatherPause lets records accumulate while there are fewer than MinBytes, so that each does not cost another pass.
 const gatherPause = 2 * time.Millisecond
 
-// wait returns at the next wake, at the deadline, when the server drains, or with the end of the connection.
+// wait returns when a range changes, the deadline passes, the server shuts down or the connection closes.
 func (w *watcher) wait(c *conn, until time.Time, gather bool) error {
 	c.timer.Reset(time.Until(until))
 	defer c.timer.Stop()

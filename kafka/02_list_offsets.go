@@ -12,17 +12,19 @@ import (
 
 // ListOffsets: v1-10
 //
-//   - Timestamp -2: the log start; -1: the high watermark (for read_committed too: there are no transactions); -3 (v7):
-//     the record with the greatest timestamp; -4 (v8): where what is kept on this node begins, which is the log start;
-//     -5 (v9): the last offset that is kept elsewhere, -1, since none is; else the first record that is not older. Any
-//     other special timestamp, and one before its version, is refused with UNSUPPORTED_VERSION.
-//   - A range that the request names twice is refused with INVALID_REQUEST, both times.
-//   - A new leader that does not know its high watermark yet answers OFFSET_NOT_AVAILABLE: an end offset that a client
-//     saw never goes back (I7). Versions below 5 do not know that code and get LEADER_NOT_AVAILABLE.
-//   - An offset is answered only if this node still led the range after the request came (Node.Confirm): a leader that
-//     does not know yet that it was replaced would tell an end below one that the client has seen (I7). Otherwise
-//     NOT_LEADER_OR_FOLLOWER.
-//   - v4 checks the client's leader epoch.
+//   - An ordinary timestamp returns the first record that is not older than it.
+//   - -1 returns the high watermark, also for read_committed, because vtop has no transactions. -2 returns the log
+//     start. -3 (v7) returns the record with the greatest timestamp.
+//   - vtop has no tiered storage, so -4 (v8, earliest local) returns the log start and -5 (v9, latest tiered) returns
+//     -1.
+//   - Any other special timestamp, or one that is too new for the request's version, gets UNSUPPORTED_VERSION.
+//   - If the request lists a range twice, both entries get INVALID_REQUEST.
+//   - A new leader returns OFFSET_NOT_AVAILABLE until it knows its high watermark, so that a client never sees the
+//     end offset decrease (I7). Versions below 5 lack that code and get LEADER_NOT_AVAILABLE.
+//   - An offset is returned only if this node still led the range after the request arrived (Node.Confirm). Otherwise
+//     the client gets NOT_LEADER_OR_FOLLOWER. Without this check, a replaced leader could return an outdated end
+//     offset (I7).
+//   - From v4 the client's leader epoch is checked.
 
 func runListOffsets(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.ListOffsetsRequest)
@@ -55,7 +57,7 @@ func runListOffsets(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	return resp, nil
 }
 
-// confirm asks for all ranges of a request at once whether this node still leads them.
+// confirm checks, in one call, whether this node still leads each range of the request.
 func (c *call) confirm(state *fsm.State, req *kmsg.ListOffsetsRequest) map[vtop.Range]error {
 	var ranges []vtop.Range
 	for i := range req.Topics {
@@ -97,7 +99,7 @@ func namedTwice(req *kmsg.ListOffsetsRequest) map[namedRange]bool {
 	return twice
 }
 
-// The timestamps of ListOffsets that are none. (vtop.MaxTimestamp is another.)
+// Special timestamps of ListOffsets. vtop.MaxTimestamp is another one.
 const (
 	latestTimestamp        = -1
 	earliestTimestamp      = -2
@@ -120,7 +122,7 @@ func (c *call) listOffset(rp *kmsg.ListOffsetsResponseTopicPartition, r vtop.Ran
 	case p.Timestamp == earliestTimestamp, p.Timestamp == earliestLocalTimestamp && version >= 8:
 		at, err = c.node.StartOffset(r, epoch)
 	case p.Timestamp == latestTieredTimestamp && version >= 9:
-		_, err = c.node.StartOffset(r, epoch) // only for its checks
+		_, err = c.node.StartOffset(r, epoch) // called only for its leader checks
 		at = vtop.EpochOffset{Epoch: -1, Offset: -1}
 	case p.Timestamp == vtop.MaxTimestamp && version >= 7, p.Timestamp >= 0:
 		var found vtop.TimeOffset
@@ -130,7 +132,7 @@ func (c *call) listOffset(rp *kmsg.ListOffsetsResponseTopicPartition, r vtop.Ran
 		} else {
 			at = vtop.EpochOffset{Epoch: -1, Offset: -1}
 		}
-	default: // a special timestamp that is not served, or not in this version
+	default: // a special timestamp that is unknown, or too new for this version
 		rp.ErrorCode = kerr.UnsupportedVersion.Code
 		return
 	}

@@ -17,22 +17,21 @@ import (
 
 // Metadata: v0-13
 //
-//   - Brokers are the nodes that are alive; the leader of a range is the living holder of its lease, even while it is
-//     promoted; in-sync replicas are the living voters. Anything finer only the leader knows.
-//   - A range without a living leader has LEADER_NOT_AVAILABLE and the last epoch, which never goes back.
-//   - A topic that is asked for by name and not there is created, if client (v4) and Config allow it.
-//   - For named topics the answer waits up to Config.LeaderWait for the leaders of a new topic, and of ranges that lost
-//     theirs within the last seconds: one good answer instead of several bad ones with the client's back-off between.
-//   - Topics are named by name or, from v12 on, by id: what is asked by id is never created. Before v12 an id, or a
-//     topic without a name, makes the whole request INVALID_REQUEST. v13's code for the whole answer is always 0.
-//   - Without security, all that can be done to the cluster or a topic is allowed, where a client asks what is.
-//   - A node that has not caught up with the metadata knows neither what is there nor what is not: it answers named
-//     topics with LEADER_NOT_AVAILABLE. A client that asks for all, or for none, waits up to readyWait for it to catch
-//     up, and then its connection ends; some take a connection that ends so early for settings of theirs that are
-//     wrong.
+//   - The brokers are the live nodes. The leader of a range is its lease holder if that is alive, even during
+//     promotion. The in-sync replicas are the live voters, because only the leader has more exact information.
+//   - A range without a live leader gets LEADER_NOT_AVAILABLE and its last epoch, which never decreases.
+//   - A topic that is requested by name and does not exist is created, if both the client (v4) and Config allow it.
+//   - A request for specific topics waits up to Config.LeaderWait if a topic is new or a range lost its leader in the
+//     last few seconds. This saves the client several retries with backoff.
+//   - From v12 topics can be requested by id; such a topic is never created. Before v12, an id or a null name fails
+//     the entire request with INVALID_REQUEST. The top-level error code of v13 is always 0.
+//   - vtop has no ACLs, so the authorized operations include everything.
+//   - A node that has not caught up with the metadata cannot know which topics exist. It returns LEADER_NOT_AVAILABLE
+//     for specific topics. A request for all topics or for none waits up to readyWait, and then the connection is
+//     closed. The node waits first because some clients treat an early disconnect as a configuration error.
 
-// errNotCaughtUp ends a connection: the client turns to another node.
-var errNotCaughtUp = errors.New("metadata asked of a node that has not caught up")
+// errNotCaughtUp closes the connection, so that the client tries another node.
+var errNotCaughtUp = errors.New("cannot serve metadata: this node is still catching up")
 
 func runMetadata(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.MetadataRequest)
@@ -48,7 +47,7 @@ func runMetadata(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		c.metadataRefused(req, resp, kerr.LeaderNotAvailable)
 		return resp, nil
 	}
-	if req.Version < 12 && namedOddly(req) {
+	if req.Version < 12 && usesIDOrNullName(req) {
 		c.metadataRefused(req, resp, kerr.InvalidRequest)
 		return resp, nil
 	}
@@ -73,8 +72,8 @@ func runMetadata(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		return resp, nil
 	}
 	seen := make(map[topicRef]bool, len(req.Topics))
-	for i := range req.Topics { // each once: a small request must not have a huge answer
-		ref := topicAsked(&req.Topics[i])
+	for i := range req.Topics { // skip duplicates: a small request must not cause a huge response
+		ref := requestedTopic(&req.Topics[i])
 		t, known := ref.in(v.state)
 		if known {
 			ref = topicRef{id: t.ID, byID: true}
@@ -91,24 +90,24 @@ func runMetadata(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	return resp, nil
 }
 
-// What a client may do, as bits numbered by Kafka's operations: there are no access rules.
+// Authorized operations, as bit sets of Kafka's ACL operations. vtop has no ACLs, so everything is allowed.
 const (
-	// read, write, create, delete, alter, describe, and the two for settings
+	// Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs
 	topicOperations = 1<<3 | 1<<4 | 1<<5 | 1<<6 | 1<<7 | 1<<8 | 1<<10 | 1<<11
-	// create, alter, describe, act as a broker, settings, write idempotently
+	// Create, Alter, Describe, ClusterAction, DescribeConfigs, AlterConfigs, IdempotentWrite
 	clusterOperations = 1<<5 | 1<<7 | 1<<8 | 1<<9 | 1<<10 | 1<<11 | 1<<12
 )
 
-// topicAsked is a topic as a Metadata request names it: by id if it gives one.
-func topicAsked(t *kmsg.MetadataRequestTopic) topicRef {
+// requestedTopic refers to the topic by id if the request has one, and otherwise by name.
+func requestedTopic(t *kmsg.MetadataRequestTopic) topicRef {
 	if id := vtop.TopicID(t.TopicID); id != (vtop.TopicID{}) {
 		return topicRef{id: id, byID: true}
 	}
 	return topicRef{name: topicName(t)}
 }
 
-// namedOddly says whether a topic has no name, or an id.
-func namedOddly(req *kmsg.MetadataRequest) bool {
+// usesIDOrNullName reports whether any topic of the request has an id or a null name.
+func usesIDOrNullName(req *kmsg.MetadataRequest) bool {
 	return slices.ContainsFunc(req.Topics,
 		func(t kmsg.MetadataRequestTopic) bool { return t.Topic == nil || t.TopicID != [16]byte{} })
 }
@@ -130,7 +129,7 @@ func (c *call) metadataCluster(v *view, resp *kmsg.MetadataResponse) {
 	resp.ClusterID, resp.ControllerID = &id, v.controller()
 }
 
-// metadataRefused answers every topic of the request with the same code.
+// metadataRefused returns the same error code for every topic of the request.
 func (c *call) metadataRefused(req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse, code *kerr.Error) {
 	c.metadataCluster(&view{c.node.State(), c.node}, resp)
 	for i := range req.Topics {
@@ -140,7 +139,7 @@ func (c *call) metadataRefused(req *kmsg.MetadataRequest, resp *kmsg.MetadataRes
 	}
 }
 
-// metadataUnknown answers for a topic that is not there.
+// metadataUnknown builds the response for a topic that does not exist.
 func (c *call) metadataUnknown(ref topicRef) kmsg.MetadataResponseTopic {
 	rt := kmsg.NewMetadataResponseTopic()
 	if ref.byID {
@@ -153,7 +152,7 @@ func (c *call) metadataUnknown(ref topicRef) kmsg.MetadataResponseTopic {
 	} else if err := c.frame.createErr[ref.name]; err != nil {
 		rt.ErrorCode = c.server.adminCode(err)
 		if errors.Is(err, vtop.ErrTimeout) || errors.Is(err, vtop.ErrNotReady) || errors.Is(err, context.DeadlineExceeded) {
-			rt.ErrorCode = kerr.LeaderNotAvailable.Code // it may be there soon
+			rt.ErrorCode = kerr.LeaderNotAvailable.Code // the creation may still succeed
 		}
 	}
 	return rt
@@ -176,8 +175,8 @@ func (c *call) metadataTopic(v *view, t *fsm.Topic) kmsg.MetadataResponseTopic {
 	return rt
 }
 
-// prepareTopics creates the missing topics of a request, if that is allowed, waits shortly for leaders, and returns the
-// view to answer from.
+// prepareTopics creates the missing topics of a request if that is allowed, and waits briefly for leaders. It returns
+// the view to build the response from.
 func (c *call) prepareTopics(v *view, req *kmsg.MetadataRequest) *view {
 	if c.server.cfg.AutoCreate && (req.Version < 4 || req.AllowAutoTopicCreation) {
 		c.createMissing(v, req)
@@ -187,14 +186,14 @@ func (c *call) prepareTopics(v *view, req *kmsg.MetadataRequest) *view {
 	defer watch.stop()
 	for {
 		v = &view{c.node.State(), c.node}
-		wanted := c.leaderless(v, req)
-		if len(wanted) == 0 || !time.Now().Before(deadline) || c.server.isDraining() {
+		waiting := c.leaderless(v, req)
+		if len(waiting) == 0 || !time.Now().Before(deadline) || c.server.isDraining() {
 			return v
 		}
-		if !watch.begin(c.node, wanted) {
+		if !watch.begin(c.node, waiting) {
 			continue
 		}
-		// Who is alive moves without a wake.
+		// Poll as well, because a change in liveness does not wake the watch.
 		until := time.Now().Add(alivePause)
 		if until.After(deadline) {
 			until = deadline
@@ -207,11 +206,11 @@ func (c *call) prepareTopics(v *view, req *kmsg.MetadataRequest) *view {
 
 const alivePause = 25 * time.Millisecond
 
-// readyWait is longer than a node that comes back needs to hear from the Raft leader again, and shorter than clients
-// wait for an answer.
+// readyWait is longer than a restarted node needs to reach the Raft leader, and shorter than clients' request
+// timeouts.
 const readyWait = 12 * time.Second
 
-// awaitReady waits for this node to catch up with the metadata, up to readyWait; errNotCaughtUp if it does not.
+// awaitReady waits up to readyWait for this node to catch up with the metadata, then returns errNotCaughtUp.
 func (c *call) awaitReady() error {
 	deadline := c.frame.at.Add(min(readyWait, c.server.cfg.MaxTimeout))
 	for {
@@ -225,13 +224,13 @@ func (c *call) awaitReady() error {
 	}
 }
 
-// leaderless lists the ranges of the request that lack a leader since a short time only.
+// leaderless lists the requested ranges that have been without a leader for only a short time.
 func (c *call) leaderless(v *view, req *kmsg.MetadataRequest) []vtop.Range {
 	var out []vtop.Range
 	now := time.Now()
 	seen := make(map[vtop.TopicID]bool, len(req.Topics))
 	for i := range req.Topics {
-		t, ok := topicAsked(&req.Topics[i]).in(v.state)
+		t, ok := requestedTopic(&req.Topics[i]).in(v.state)
 		if !ok || seen[t.ID] {
 			continue
 		}
@@ -248,13 +247,13 @@ func (c *call) leaderless(v *view, req *kmsg.MetadataRequest) []vtop.Range {
 // maxAutoCreate bounds the topics that one Metadata request creates.
 const maxAutoCreate = 64
 
-// createMissing creates the topics that the request names and the state lacks. What went wrong is kept for the answer.
+// createMissing creates the requested topics that do not exist. It stores any errors in the frame, for the response.
 func (c *call) createMissing(v *view, req *kmsg.MetadataRequest) {
 	ctx, cancel := c.within(0)
 	defer cancel()
 	created := 0
 	for i := range req.Topics {
-		ref := topicAsked(&req.Topics[i])
+		ref := requestedTopic(&req.Topics[i])
 		name := ref.name
 		if _, ok := ref.in(v.state); ok || ref.byID || checkTopicName(name) != nil || created == maxAutoCreate {
 			continue

@@ -11,12 +11,13 @@ import (
 
 // OffsetCommit: v2-9
 //
-//   - Answered when the state machine has the offsets: no coordinator answers older ones afterwards.
-//   - Refused unless the member is one of the present generation (UNKNOWN_MEMBER_ID, ILLEGAL_GENERATION,
-//     FENCED_INSTANCE_ID, STALE_MEMBER_EPOCH); while assignments are on their way, with REBALANCE_IN_PROGRESS. A
-//     consumer that assigns by itself names no generation, and may commit while the group has no members.
-//   - The retention time of v2-4 is not looked at: how long offsets are kept is the cluster's to say, and only groups
-//     without members lose any.
+//   - The response is sent after the state machine has applied the offsets. From then on, no coordinator returns
+//     older ones.
+//   - The member must belong to the current generation (UNKNOWN_MEMBER_ID, ILLEGAL_GENERATION, FENCED_INSTANCE_ID,
+//     STALE_MEMBER_EPOCH). While the group waits for its assignments, the error is REBALANCE_IN_PROGRESS. A consumer
+//     with manual assignment sends no generation, and may commit while the group has no members.
+//   - The retention time of v2-4 is ignored. The cluster's setting applies, and offsets expire only in groups without
+//     members.
 
 func runOffsetCommit(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.OffsetCommitRequest)
@@ -24,16 +25,16 @@ func runOffsetCommit(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	commit := group.Commit{Group: req.Group,
 		Claim: group.Claim{MemberID: req.MemberID, InstanceID: req.InstanceID, Generation: req.Generation}}
 	state, unready := c.server.metadata()
-	// of says which offset of the commit each partition is; -1 for one that is not there.
-	var of []int
+	// indexes maps each partition of the request to its position in commit.Offsets, or to -1 if it does not exist.
+	var indexes []int
 	for i := range req.Topics {
 		t, known := state.TopicByName(req.Topics[i].Topic)
 		for _, p := range req.Topics[i].Partitions {
 			if !known || p.Partition < 0 || p.Partition >= t.Ranges {
-				of = append(of, -1)
+				indexes = append(indexes, -1)
 				continue
 			}
-			of = append(of, len(commit.Offsets))
+			indexes = append(indexes, len(commit.Offsets))
 			o := group.CommitOffset{Range: vtop.Range{Topic: t.ID, Index: p.Partition}, Offset: vtop.Offset(p.Offset),
 				LeaderEpoch: vtop.Epoch(p.LeaderEpoch)}
 			if p.Metadata != nil {
@@ -50,14 +51,14 @@ func runOffsetCommit(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 			rp := kmsg.NewOffsetCommitResponseTopicPartition()
 			rp.Partition = p.Partition
 			own := err
-			switch at := of[0]; {
+			switch at := indexes[0]; {
 			case own != nil:
 			case at < 0:
-				own = unlessUnready(unready, fmt.Errorf("%w: %q/%d", vtop.ErrUnknownRange, rt.Topic, p.Partition))
+				own = unlessUnready(unready, fmt.Errorf("%w: %s/%d", vtop.ErrUnknownRange, rt.Topic, p.Partition))
 			default:
 				own = errs[at]
 			}
-			of = of[1:]
+			indexes = indexes[1:]
 			rp.ErrorCode = c.groupCode(own)
 			rt.Partitions = append(rt.Partitions, rp)
 		}

@@ -13,13 +13,14 @@ import (
 
 // OffsetFetch: v1-9
 //
-//   - Up to v7 one group, from v8 on many. Without topics (null, from v2 on) all that the group has committed.
-//   - A range without a committed offset, or that is not there, has offset -1 and no error.
-//   - Every offset that was acknowledged before is there, whichever node did: the coordinator asks the metadata quorum,
-//     once for a request. Without a quorum the answer waits for it, up to 5 s.
-//   - There are no transactions, so every offset is stable.
-//   - Where Kafka says COORDINATOR_NOT_AVAILABLE this says NOT_COORDINATOR, on which every client looks for the
-//     coordinator again; for the Java client the other one is fatal here.
+//   - A request has one group up to v7, and several from v8. A null topic list (from v2) returns all committed
+//     offsets.
+//   - A range that has no committed offset, or does not exist, gets offset -1 and no error.
+//   - The response includes every commit that any node acknowledged earlier. To ensure that, the coordinator checks
+//     with the metadata quorum once per request. It waits up to 5 s for a quorum.
+//   - vtop has no transactions, so every offset is stable.
+//   - vtop returns NOT_COORDINATOR where Kafka returns COORDINATOR_NOT_AVAILABLE. Every client then looks up the
+//     coordinator again, whereas the Java client treats the other code as fatal here.
 
 func runOffsetFetch(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.OffsetFetchRequest)
@@ -55,7 +56,7 @@ func runOffsetFetch(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	return resp, nil
 }
 
-// fetchOffsets answers for one group: for all of its ranges, or for those asked for.
+// fetchOffsets returns the offsets of one group: either all of them or the requested ones.
 func (c *call) fetchOffsets(read offsetReader, g *kmsg.OffsetFetchRequestGroup,
 	all bool) kmsg.OffsetFetchResponseGroup {
 	rg := kmsg.NewOffsetFetchResponseGroup()
@@ -78,7 +79,7 @@ func (c *call) fetchOffsets(read offsetReader, g *kmsg.OffsetFetchRequestGroup,
 		rt.Topic = t.Topic
 		for _, index := range t.Partitions {
 			rp := offsetAt(state, g.Group, t.Topic, index)
-			rp.ErrorCode = rg.ErrorCode // v1 has no other place for it
+			rp.ErrorCode = rg.ErrorCode // v1 has no top-level error code
 			rt.Partitions = append(rt.Partitions, rp)
 		}
 		rg.Topics = append(rg.Topics, rt)
@@ -86,10 +87,10 @@ func (c *call) fetchOffsets(read offsetReader, g *kmsg.OffsetFetchRequestGroup,
 	return rg
 }
 
-// offsetReader gives a state that has the offsets of a group.
+// offsetReader returns a state with the up-to-date offsets of a group.
 type offsetReader func(*kmsg.OffsetFetchRequestGroup) (*fsm.State, error)
 
-// readOffsets begins the reading of one request.
+// readOffsets returns the offsetReader for one request.
 func (c *call) readOffsets() offsetReader {
 	groups, err := c.node.Groups()
 	if err != nil {
@@ -128,7 +129,7 @@ func offsetAt(state *fsm.State, id, topic string, index int32) kmsg.OffsetFetchR
 	return rp
 }
 
-// allOffsets lists all that a group has committed, by topic.
+// allOffsets lists all committed offsets of a group, by topic.
 func allOffsets(state *fsm.State, id string) (out []kmsg.OffsetFetchResponseGroupTopic) {
 	var last vtop.TopicID
 	for o := range state.Offsets(id) {

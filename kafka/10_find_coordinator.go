@@ -10,12 +10,12 @@ import (
 
 // FindCoordinator: v0-6
 //
-//   - Any node answers, from its applied state: the holder of the coordinator lease of the group's slot. If that has
-//     just died, the answer waits a moment for the next one, so that clients lose no back-off; then
-//     COORDINATOR_NOT_AVAILABLE.
-//   - Up to v3 one key, from v4 on many.
-//   - Transactions are refused with TRANSACTIONAL_ID_AUTHORIZATION_FAILED, which is final in every client, as
-//     InitProducerId refuses them; share groups (v6) with INVALID_REQUEST.
+//   - Any node responds, from its applied state. The coordinator is the node that holds the lease of the group's
+//     slot. If that node has just died, the request waits briefly for a successor, which saves the client a backoff.
+//     After that it gets COORDINATOR_NOT_AVAILABLE.
+//   - A request has one key up to v3, and several from v4.
+//   - Transactions get TRANSACTIONAL_ID_AUTHORIZATION_FAILED, as in InitProducerId; no client retries that code.
+//     Share groups (v6) get INVALID_REQUEST.
 
 const (
 	coordinatorOfGroup = 0
@@ -58,11 +58,11 @@ func (c *call) coordinator(ctx context.Context, kind int8, key string) (broker, 
 	switch kind {
 	case coordinatorOfGroup:
 	case coordinatorOfTxn:
-		c.server.log.Info("refusing a transactional producer", "transactional-id", key, "reason", errTransactional)
+		c.server.log.Info("refusing a transactional producer", "transactional_id", key, "reason", errTransactional)
 		return broker{}, refuse(kerr.TransactionalIDAuthorizationFailed, errTransactional.Error())
 	default:
 		return broker{}, refuse(kerr.InvalidRequest,
-			fmt.Sprintf("coordinator type %d: only consumer groups (0) have coordinators here", kind))
+			fmt.Sprintf("coordinator type %d is not supported: only consumer groups (0) are", kind))
 	}
 	groups, err := c.node.Groups()
 	if err != nil {

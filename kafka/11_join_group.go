@@ -12,12 +12,12 @@ import (
 
 // JoinGroup: v0-9
 //
-//   - Waits until the next generation of the group is made: until all members joined, or their time is over. The first
-//     members of an empty group wait a moment for others. If the connection ends, the member does not hold the others
-//     up any longer.
-//   - From v4 on a new member is first told its id (MEMBER_ID_REQUIRED), unless it is static (v5).
-//   - The generation is durable before it is given out, so that no coordinator gives it out again.
-//   - v0 names no rebalance timeout: it is the session timeout.
+//   - The request waits for the group's next generation, which starts when all members have joined or timed out. The
+//     first members of an empty group wait briefly for others. A member whose connection closes is no longer waited
+//     for.
+//   - From v4, a new member first receives its id with MEMBER_ID_REQUIRED, unless it is a static member (v5).
+//   - A generation is made durable before it is returned, so no coordinator can reuse its number.
+//   - v0 has no rebalance timeout, so the session timeout is used.
 
 func runJoinGroup(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.JoinGroupRequest)
@@ -56,7 +56,7 @@ func (c *call) joinGroup(req *kmsg.JoinGroupRequest) group.Joined {
 		NeedsID: req.Version >= 4, SkipsAssignment: req.Version >= 9,
 	}
 	for _, p := range req.Protocols {
-		// the frame's bytes are used again
+		// Copy the metadata, because the frame's buffer is reused.
 		j.Protocols = append(j.Protocols, group.Protocol{Name: p.Name, Metadata: bytes.Clone(p.Metadata)})
 	}
 	return groups.Join(c, j)

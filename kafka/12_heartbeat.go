@@ -10,9 +10,9 @@ import (
 
 // Heartbeat: v0-4
 //
-//   - Keeps a member's session alive. REBALANCE_IN_PROGRESS asks it to join.
-//   - While the coordinator is loading the answer is success, as Kafka's: clients take COORDINATOR_LOAD_IN_PROGRESS for
-//     an error here, and the session begins again with the load.
+//   - Keeps a member's session alive. REBALANCE_IN_PROGRESS asks the member to rejoin.
+//   - As in Kafka, a heartbeat succeeds while the coordinator is loading. Clients would treat
+//     COORDINATOR_LOAD_IN_PROGRESS as a failure here, and loading restarts the session timer anyway.
 
 func runHeartbeat(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.HeartbeatRequest)

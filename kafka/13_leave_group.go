@@ -10,9 +10,9 @@ import (
 
 // LeaveGroup: v0-5
 //
-//   - Takes members out of a group at once: up to v2 one, from v3 on many, each named by its id, or, as operators do
-//     with static members, by its instance id. It works on groups of both protocols.
-//   - The answer comes when what follows from it for the group is durable.
+//   - Removes members immediately: one up to v2, several from v3. A member is identified by its member id, or by its
+//     instance id when an operator removes a static member. Both group protocols are supported.
+//   - The response is sent when the resulting change to the group is durable.
 
 func runLeaveGroup(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.LeaveGroupRequest)
@@ -41,7 +41,7 @@ func runLeaveGroup(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	return resp, nil
 }
 
-// leaveGroup: a group that is not there has none of the members.
+// leaveGroup removes members. If the group does not exist, it reports each of them as unknown.
 func (c *call) leaveGroup(id string, leavers []group.Leaver) ([]group.Left, error) {
 	groups, err := c.node.Groups()
 	if err != nil {

@@ -11,9 +11,10 @@ import (
 
 // SyncGroup: v0-5
 //
-//   - The leader brings the assignments, the others wait for theirs. They are durable before anybody gets one.
-//   - A coordinator that is loading, or was changed meanwhile, says REBALANCE_IN_PROGRESS or NOT_COORDINATOR: members
-//     join again.
+//   - The group leader sends the assignments, and the other members wait for theirs. The assignments are made durable
+//     before any member receives one.
+//   - A coordinator that is loading returns REBALANCE_IN_PROGRESS, and a replaced one NOT_COORDINATOR. Members then
+//     rejoin.
 
 func runSyncGroup(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.SyncGroupRequest)

@@ -11,10 +11,10 @@ import (
 
 // DescribeGroups: v0-6
 //
-//   - Only the coordinator of a group describes it; others say NOT_COORDINATOR.
-//   - A group that is not there is "Dead", up to v5 without an error, as Kafka has it; one of the consumer protocol is
-//     not there for this request (ConsumerGroupDescribe has it).
-//   - Metadata and assignments are shown while the group is stable.
+//   - Only the group's coordinator describes it. Other nodes return NOT_COORDINATOR.
+//   - As in Kafka, an unknown group has the state "Dead", and up to v5 no error. A group that uses the consumer
+//     protocol counts as unknown; see ConsumerGroupDescribe.
+//   - Member metadata and assignments are included only while the group is stable.
 
 func runDescribeGroups(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.DescribeGroupsRequest)

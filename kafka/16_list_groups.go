@@ -14,7 +14,8 @@ import (
 
 // ListGroups: v0-5
 //
-//   - The groups that this node coordinates: clients ask all nodes. Filters by state (v4) and type (v5) know no case.
+//   - Lists the groups that this node coordinates, so clients ask every node.
+//   - The state (v4) and type (v5) filters are case-insensitive.
 
 func runListGroups(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.ListGroupsRequest)
@@ -25,11 +26,11 @@ func runListGroups(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		listed, err = groups.List()
 	}
 	if errors.Is(err, vtop.ErrNotReady) {
-		err = fmt.Errorf("%w: %w", group.ErrLoading, err) // this node is asked, and no other
+		err = fmt.Errorf("%w: %w", group.ErrLoading, err) // the client must retry on this node
 	}
 	resp.ErrorCode = c.groupCode(err)
 	for _, g := range listed {
-		if !filtered(req.StatesFilter, g.State) || !filtered(req.TypesFilter, g.Kind.String()) {
+		if !matchesFilter(req.StatesFilter, g.State) || !matchesFilter(req.TypesFilter, g.Kind.String()) {
 			continue
 		}
 		rg := kmsg.NewListGroupsResponseGroup()
@@ -39,7 +40,7 @@ func runListGroups(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	return resp, nil
 }
 
-// filtered reports whether a filter, if there is one, names the value.
-func filtered(filter []string, value string) bool {
+// matchesFilter reports whether the filter is empty or contains the value.
+func matchesFilter(filter []string, value string) bool {
 	return len(filter) == 0 || slices.ContainsFunc(filter, func(f string) bool { return strings.EqualFold(f, value) })
 }

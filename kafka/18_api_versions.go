@@ -9,14 +9,14 @@ import (
 
 // ApiVersions: v0-4
 //
-//   - Any version above is answered in v0 with UNSUPPORTED_VERSION and the whole list: clients begin with their newest
-//     version and come back with one of ours. The list must hold key 18 itself.
-//   - The answer's header never has tags, not even in v3.
-//   - v3's software name is not checked: a client with an odd one is still served.
-//   - v3 and later tell the features (KIP-584). Kafka's metadata.version says which release the versions served are
-//     those of, group.version that the new group protocol is there; transaction.version, share.version and the like are
-//     not, since what they stand for is not. vtop.level is the cluster's own. None of them begins at 0, which clients
-//     below v4 cannot read.
+//   - A higher version gets a v0 response with UNSUPPORTED_VERSION and the full list. Clients start with their newest
+//     version and retry with one from the list, so the list must include key 18 itself.
+//   - The response header never has tags, not even in v3.
+//   - The client software name of v3 is not validated.
+//   - From v3 the response lists features (KIP-584). metadata.version names the Kafka release whose API versions are
+//     served. group.version announces the new group protocol. vtop.level is the cluster's own feature level.
+//     Unsupported features, such as transaction.version and share.version, are omitted. No minimum is 0, because
+//     clients below v4 cannot read that.
 
 func runApiVersions(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	resp := kreq.ResponseKind().(*kmsg.ApiVersionsResponse)
@@ -27,13 +27,13 @@ func runApiVersions(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	return resp, nil
 }
 
-// feature is one feature of the cluster: the levels that its nodes could run, and the one that they do.
+// feature is a cluster feature, with the levels that the nodes support and the active level.
 type feature struct {
 	name            string
 	min, max, level int16
 }
 
-// kafkaLevel is Kafka's name for its release 4.1 as a metadata.version (4.1-IV1).
+// kafkaLevel is the metadata.version of Kafka 4.1 (4.1-IV1).
 const kafkaLevel = 27
 
 // supportedFeatures lists the features of a cluster in the given state.
@@ -58,7 +58,7 @@ func (c *call) fillFeatures(resp *kmsg.ApiVersionsResponse) {
 	}
 }
 
-// unsupportedApiVersions is the answer to a version that is not served.
+// unsupportedApiVersions builds the response to an ApiVersions request of an unsupported version.
 func unsupportedApiVersions(apis []api) kmsg.Response {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.Version = 0

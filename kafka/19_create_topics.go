@@ -13,13 +13,15 @@ import (
 
 // CreateTopics: v2-7
 //
-//   - Any node takes it. Each topic is one step: all its ranges or nothing. The answer comes when it is applied here.
-//   - -1 for partitions or replication factor takes Config's default.
-//   - Replicas are placed by the cluster: a manual assignment is refused with INVALID_REPLICA_ASSIGNMENT.
-//   - Configuration is held to topicconfig; INVALID_CONFIG says what is allowed.
-//   - validate_only checks all that this node can check and changes nothing.
-//   - v7 tells the new topic's id; none where nothing was created.
-//   - A repeat is refused with TOPIC_ALREADY_EXISTS, also after a REQUEST_TIMED_OUT whose creation did happen.
+//   - Any node accepts the request. Each topic is created atomically with all its ranges. The response is sent after
+//     this node has applied the change.
+//   - A partition count or replication factor of -1 selects the default from Config.
+//   - The cluster places the replicas. A manual assignment gets INVALID_REPLICA_ASSIGNMENT.
+//   - Package topicconfig validates the settings. The message of INVALID_CONFIG lists the allowed values.
+//   - validate_only runs all local checks and changes nothing.
+//   - v7 returns the id of the new topic, or zero if no topic was created.
+//   - A retry gets TOPIC_ALREADY_EXISTS if the first attempt created the topic, even if that attempt returned
+//     REQUEST_TIMED_OUT.
 
 func runCreateTopics(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.CreateTopicsRequest)
@@ -33,7 +35,7 @@ func runCreateTopics(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		if named[t.Topic] == 0 {
-			continue // answered once already
+			continue // a duplicate that already has a response
 		}
 		rt := kmsg.NewCreateTopicsResponseTopic()
 		rt.Topic = t.Topic
@@ -57,7 +59,7 @@ func runCreateTopics(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	return resp, nil
 }
 
-// topicSpec checks what a client wants.
+// topicSpec validates one topic of the request and fills in the defaults.
 func (c *call) topicSpec(t *kmsg.CreateTopicsRequestTopic) (TopicSpec, error) {
 	spec := TopicSpec{Name: t.Topic, Ranges: t.NumPartitions, Replicas: t.ReplicationFactor, Config: map[string]string{}}
 	if err := c.node.Ready(); err != nil {
@@ -78,7 +80,7 @@ func (c *call) topicSpec(t *kmsg.CreateTopicsRequestTopic) (TopicSpec, error) {
 	}
 	if spec.Ranges < 1 || spec.Ranges > fsm.MaxRangesPerTopic {
 		return spec, refuse(kerr.InvalidPartitions,
-			fmt.Sprintf("%d partitions: want 1 to %d, or -1 for the default", spec.Ranges, fsm.MaxRangesPerTopic))
+			fmt.Sprintf("%d partitions: must be 1 to %d, or -1 for the default", spec.Ranges, fsm.MaxRangesPerTopic))
 	}
 	if spec.Replicas == -1 {
 		spec.Replicas = c.server.defaultReplicas(v)
@@ -88,7 +90,7 @@ func (c *call) topicSpec(t *kmsg.CreateTopicsRequestTopic) (TopicSpec, error) {
 	}
 	for _, kv := range t.Configs {
 		if kv.Value == nil {
-			return spec, refuse(kerr.InvalidConfig, fmt.Sprintf("%s: null is no value", kv.Name))
+			return spec, refuse(kerr.InvalidConfig, fmt.Sprintf("%s: the value must not be null", kv.Name))
 		}
 		spec.Config[kv.Name] = *kv.Value
 	}
@@ -98,18 +100,18 @@ func (c *call) topicSpec(t *kmsg.CreateTopicsRequestTopic) (TopicSpec, error) {
 var errAssignment = refuse(kerr.InvalidReplicaAssignment,
 	"vtop places replicas itself: leave the assignment out and give a replication factor")
 
-// defaultReplicas is the configured number, or as many as the cluster has nodes: a cluster of one takes topics too.
-// Nodes that are down count, so that an outage never makes a topic with fewer copies than usual.
+// defaultReplicas returns the configured default, limited to the number of nodes so that a single node can create
+// topics. Nodes that are down count too, so an outage never reduces the replication factor of a new topic.
 func (s *Server) defaultReplicas(v *view) int16 {
 	return int16(max(1, min(int(s.cfg.DefaultReplicas), v.active())))
 }
 
-// checkReplicas refuses a replication factor that the cluster has not the nodes for.
+// checkReplicas rejects a replication factor for which the cluster has too few nodes.
 func checkReplicas(v *view, replicas int16) error {
-	most := min(v.active(), fsm.MaxReplicas)
-	if replicas < 1 || int(replicas) > most {
+	limit := min(v.active(), fsm.MaxReplicas)
+	if replicas < 1 || int(replicas) > limit {
 		return refuse(kerr.InvalidReplicationFactor,
-			fmt.Sprintf("replication factor %d: want 1 to %d, the active nodes", replicas, most))
+			fmt.Sprintf("replication factor %d: must be 1 to %d with the current active nodes", replicas, limit))
 	}
 	return nil
 }
@@ -117,7 +119,7 @@ func checkReplicas(v *view, replicas int16) error {
 // maxTopicName is Kafka's limit, which its clients check too.
 const maxTopicName = 249
 
-// checkTopicName holds a name to Kafka's rules.
+// checkTopicName applies Kafka's rules for topic names.
 func checkTopicName(name string) error {
 	ok := len(name) > 0 && len(name) <= maxTopicName && name != "." && name != ".."
 	for i := 0; ok && i < len(name); i++ {
@@ -128,7 +130,7 @@ func checkTopicName(name string) error {
 		return nil
 	}
 	return refuse(kerr.InvalidTopicException,
-		fmt.Sprintf("topic name %.260q: want 1 to %d of a-z A-Z 0-9 . _ -, not . or ..", name, maxTopicName))
+		fmt.Sprintf("topic name %.260q: use 1 to %d characters from a-z A-Z 0-9 . _ - (but not . or ..)", name, maxTopicName))
 }
 
 func createdConfigs(set map[string]string) []kmsg.CreateTopicsResponseTopicConfig {
@@ -142,16 +144,16 @@ func createdConfigs(set map[string]string) []kmsg.CreateTopicsResponseTopicConfi
 	return out
 }
 
-// adminAnswer is the code and the text of a refused change, noted in the metrics.
+// adminAnswer returns the error code and message for a failed admin request, and counts the error.
 func (c *call) adminAnswer(err error) (int16, *string) {
 	code := c.server.adminCode(err)
 	c.server.metrics.failed(c.frame.api.key, code)
 	return code, text(err)
 }
 
-// readCode is the code of a failed read, noted in the metrics.
+// readCode returns the error code for a failed read, and counts the error.
 func (c *call) readCode(err error) int16 {
-	code := c.server.code(faceRead, err)
+	code := c.server.code(classRead, err)
 	c.frame.note(true)
 	c.server.metrics.failed(c.frame.api.key, code)
 	return code

@@ -11,10 +11,12 @@ import (
 
 // DeleteTopics: v1-6
 //
-//   - By name: the present life of the name is deleted; by id (v6): that life and no other, UNKNOWN_TOPIC_ID if it is
-//     gone. The answer comes when it is applied here; the bytes go later, on each node by itself.
-//   - A topic that is named both ways, neither way, or more than once is refused with INVALID_REQUEST and stays.
-//   - A new topic of the same name begins above every epoch that this one used.
+//   - A name deletes the topic that currently has that name. An id (v6) deletes exactly that topic, or gets
+//     UNKNOWN_TOPIC_ID. The response is sent after this node has applied the change. Each node removes its files
+//     later.
+//   - An entry with both a name and an id, or with neither, gets INVALID_REQUEST. So does a topic that is listed
+//     twice. These topics are not deleted.
+//   - A new topic with the same name starts with an epoch above all epochs of the deleted one.
 
 func runDeleteTopics(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.DeleteTopicsRequest)
@@ -37,22 +39,22 @@ func runDeleteTopics(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	return resp, nil
 }
 
-// refToDelete is how a topic is named; refused unless it is in one way.
+// refToDelete returns the topic of an entry, which must have either a name or an id.
 func refToDelete(t *kmsg.DeleteTopicsRequestTopic) (topicRef, error) {
 	id := vtop.TopicID(t.TopicID)
 	byID := id != (vtop.TopicID{})
 	switch {
 	case t.Topic != nil && byID:
-		return topicRef{}, refuse(kerr.InvalidRequest, "a topic is named by its name and by its id: want one of them")
+		return topicRef{}, refuse(kerr.InvalidRequest, "specify either the topic name or the topic id, not both")
 	case t.Topic == nil && !byID:
-		return topicRef{}, refuse(kerr.InvalidRequest, "a topic has neither a name nor an id")
+		return topicRef{}, refuse(kerr.InvalidRequest, "specify a topic name or a topic id")
 	case byID:
 		return topicRef{id: id, byID: true}, nil
 	}
 	return topicRef{name: *t.Topic}, nil
 }
 
-// namedForDeletion counts how often each topic is named, by whatever it is named.
+// namedForDeletion counts how often the request lists each topic, by name or by id.
 func (c *call) namedForDeletion(req *kmsg.DeleteTopicsRequest) map[vtop.TopicID]int {
 	named := make(map[vtop.TopicID]int, len(req.Topics))
 	for i := range req.Topics {

@@ -11,9 +11,9 @@ import (
 
 // DeleteRecords: v0-2
 //
-//   - Moves the log start of ranges that this node leads up to the offset given, or, with -1, to the high watermark. It
-//     never goes back: a lower offset changes nothing. The answer is the log start when the move was applied.
-//   - Above the high watermark: OFFSET_OUT_OF_RANGE.
+//   - Advances the log start of ranges that this node leads to the given offset; -1 means the high watermark. An
+//     offset below the log start changes nothing. The response has the log start after the change was applied.
+//   - An offset above the high watermark gets OFFSET_OUT_OF_RANGE.
 
 func runDeleteRecords(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.DeleteRecordsRequest)

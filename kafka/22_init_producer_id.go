@@ -7,18 +7,18 @@ import (
 
 // InitProducerId: v0-5
 //
-//   - Idempotent producers only: each request gets an id that no producer of this cluster ever had, and epoch 0. That
-//     holds also for a producer that names the id and epoch it had (v3): as in Kafka a new id is its new epoch, and
-//     two processes that share an old id can never be given the same new one.
-//   - A transactional id is refused with TRANSACTIONAL_ID_AUTHORIZATION_FAILED, which is final in every client.
-//   - An id that the cluster cannot give out now is asked for again: COORDINATOR_NOT_AVAILABLE.
+//   - Only idempotent producers are supported. Each request gets epoch 0 and an id that this cluster has never used.
+//     As in Kafka, this includes a producer that sends its previous id and epoch (v3). So two processes that share an
+//     old id never get the same new one.
+//   - A transactional id gets TRANSACTIONAL_ID_AUTHORIZATION_FAILED, which no client retries.
+//   - If the cluster cannot allocate an id now, the client gets COORDINATOR_NOT_AVAILABLE and retries.
 
 func runInitProducerID(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.InitProducerIDRequest)
 	resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
 	resp.ProducerID, resp.ProducerEpoch = -1, -1
 	if req.TransactionalID != nil {
-		c.server.log.Info("refusing a transactional producer", "transactional-id", *req.TransactionalID, "reason",
+		c.server.log.Info("refusing a transactional producer", "transactional_id", *req.TransactionalID, "reason",
 			errTransactional)
 		resp.ErrorCode = kerr.TransactionalIDAuthorizationFailed.Code
 		return resp, nil
@@ -27,7 +27,7 @@ func runInitProducerID(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	defer cancel()
 	id, err := c.node.ProducerID(ctx)
 	if err != nil {
-		c.server.log.Warn("cannot give out a producer id", "error", err)
+		c.server.log.Warn("cannot allocate a producer id", "error", err)
 		resp.ErrorCode = kerr.CoordinatorNotAvailable.Code
 		c.server.metrics.failed(keyInitProducerID, resp.ErrorCode)
 		return resp, nil

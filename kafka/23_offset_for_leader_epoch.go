@@ -10,11 +10,11 @@ import (
 
 // OffsetForLeaderEpoch: v2-4
 //
-//   - Clients ask where an epoch ended, to learn whether what they have read was cut since. The answer is the largest
-//     epoch at or below the one asked for that has records or serves, and its end; -1, -1 where there is none.
-//   - The client's leader epoch is checked first: FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH.
-//   - An epoch above the leader's own is UNKNOWN_LEADER_EPOCH too: the client has read from a later leader, and asks
-//     elsewhere.
+//   - Clients ask where an epoch ended, to detect log truncation. The response has the largest epoch, up to the
+//     requested one, that has records or is serving, and its end offset. Both are -1 if no such epoch exists.
+//   - The client's current leader epoch is checked first (FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH).
+//   - A requested epoch above the leader's own also gets UNKNOWN_LEADER_EPOCH. The client has read from a newer
+//     leader and must ask that one.
 
 func runOffsetForLeaderEpoch(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.OffsetForLeaderEpochRequest)

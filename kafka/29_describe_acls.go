@@ -7,11 +7,12 @@ import (
 
 // DescribeAcls: v1-3
 //
-//   - vtop authorises nobody: SECURITY_DISABLED, as a Kafka without an authorizer says. Tools print it and go on.
+//   - vtop has no ACLs and returns SECURITY_DISABLED, like Kafka without an authorizer. Tools print the error and
+//     continue.
 
-// errNoACLs refuses whatever has to do with ACLs.
+// errNoACLs is the error for every ACL request.
 var errNoACLs = refuse(kerr.SecurityDisabled,
-	"there are no ACLs: every client that reaches the port may use it; see --kafka-client-auth for who may")
+	"ACLs are not supported: any client that can connect has full access; restrict clients with --kafka-client-auth")
 
 func runDescribeACLs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	resp := kreq.ResponseKind().(*kmsg.DescribeACLsResponse)

@@ -4,7 +4,7 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 
 // CreateAcls: v1-3
 //
-//   - Each is refused with SECURITY_DISABLED: see DescribeAcls.
+//   - Each ACL is rejected with SECURITY_DISABLED; see DescribeAcls.
 
 func runCreateACLs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.CreateACLsRequest)

@@ -16,10 +16,10 @@ import (
 
 // DescribeConfigs: v1-4
 //
-//   - Topics: every key of topicconfig with its value, and whether it was set on the topic or is the default.
-//   - Brokers: settings that tools ask for, read-only. Any node answers for any broker, from its own settings: they are
-//     meant to be the same everywhere. The defaults of topics are among them, under Kafka's names.
-//   - No names, or null, means all. A name that is not known is left out, as Kafka does.
+//   - For a topic, returns every key of topicconfig with its value and source (set on the topic, or default).
+//   - For a broker, returns the read-only settings that tools ask for, including the topic defaults under Kafka's
+//     names. A node returns its own settings for every broker, because they should be the same on all nodes.
+//   - An empty or null list of keys means all keys. As in Kafka, unknown keys are omitted.
 
 func runDescribeConfigs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.DescribeConfigsRequest)
@@ -32,7 +32,7 @@ func runDescribeConfigs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	for i := range req.Resources {
 		q := &req.Resources[i]
 		if id := (resource{q.ResourceType, q.ResourceName}); seen[id] {
-			continue // each once: a small request must not have a huge answer
+			continue // a small request must not cause a huge response
 		} else {
 			seen[id] = true
 		}
@@ -43,7 +43,7 @@ func runDescribeConfigs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 			rr.ErrorCode, rr.ErrorMessage = c.adminAnswer(err)
 		}
 		for _, entry := range configs {
-			if !wanted(q.ConfigNames, entry.Name) {
+			if !isRequested(q.ConfigNames, entry.Name) {
 				continue
 			}
 			if !req.IncludeSynonyms {
@@ -59,7 +59,7 @@ func runDescribeConfigs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	return resp, nil
 }
 
-func wanted(names []string, name string) bool {
+func isRequested(names []string, name string) bool {
 	for _, n := range names {
 		if n == name {
 			return true
@@ -81,24 +81,24 @@ func (c *call) describeResource(q *kmsg.DescribeConfigsRequestResource) ([]kmsg.
 		}
 		return topicConfigs(t.Config), nil
 	case kmsg.ConfigResourceTypeBroker:
-		if err := c.knowsBroker(q.ResourceName); err != nil || q.ResourceName == "" {
-			return nil, err // (the defaults of all brokers are set nowhere)
+		if err := c.checkBroker(q.ResourceName); err != nil || q.ResourceName == "" {
+			return nil, err // vtop has no cluster-wide broker defaults
 		}
 		return c.brokerConfigs(q.ResourceName), nil
 	}
 	return nil, refuse(kerr.InvalidRequest,
-		fmt.Sprintf("resource type %d: topics (2) and brokers (4) have configurations here", q.ResourceType))
+		fmt.Sprintf("resource type %d is not supported: only topics (2) and brokers (4) are", q.ResourceType))
 }
 
-// knowsBroker refuses the name of a broker that is none. The empty name is that of all.
-func (c *call) knowsBroker(name string) error {
+// checkBroker returns an error if the broker does not exist. The empty name means all brokers.
+func (c *call) checkBroker(name string) error {
 	if err := c.node.Ready(); err != nil || name == "" {
 		return err
 	}
 	if _, ok := c.brokerNamed(name); ok {
 		return nil
 	}
-	return refuse(kerr.InvalidRequest, fmt.Sprintf("broker %.40q: no such broker id", name))
+	return refuse(kerr.InvalidRequest, fmt.Sprintf("broker %.40q not found", name))
 }
 
 func (c *call) brokerNamed(name string) (*fsm.Node, bool) {
@@ -109,10 +109,10 @@ func (c *call) brokerNamed(name string) (*fsm.Node, bool) {
 	return c.node.State().NodeByBroker(vtop.BrokerID(id))
 }
 
-// brokerName is how configurations name a broker.
+// brokerName returns the config resource name of a broker.
 func brokerName(id int32) string { return strconv.FormatInt(int64(id), 10) }
 
-// configValue is the value of a key of a topic and where it comes from.
+// configValue returns the value and the source of a topic setting.
 func configValue(key topicconfig.Key, set map[string]string) (string, kmsg.ConfigSource) {
 	if value, ok := set[key.Name]; ok {
 		return value, kmsg.ConfigSourceDynamicTopicConfig
@@ -150,7 +150,7 @@ func synonym(name, value string, source kmsg.ConfigSource) kmsg.DescribeConfigsR
 	return s
 }
 
-// topicDefaults are the settings that Kafka has for topics as defaults of its brokers, and the topic's own names.
+// topicDefaults maps Kafka's broker settings to the topic settings whose defaults they are.
 var topicDefaults = [...][2]string{
 	{"compression.type", topicconfig.CompressionType}, {"log.cleanup.policy", topicconfig.CleanupPolicy},
 	{"log.message.timestamp.type", topicconfig.MessageTimestampType}, {"log.retention.bytes", topicconfig.RetentionBytes},
@@ -159,7 +159,7 @@ var topicDefaults = [...][2]string{
 	{"message.max.bytes", topicconfig.MaxMessageBytes}, {"min.insync.replicas", topicconfig.MinInsyncReplicas},
 }
 
-// brokerConfigs are what tools ask brokers for, by name; none can be changed over the protocol.
+// brokerConfigs returns the broker settings that tools ask for, sorted by name. All are read-only.
 func (c *call) brokerConfigs(name string) []kmsg.DescribeConfigsResponseResourceConfig {
 	cfg := c.server.cfg
 	var out []kmsg.DescribeConfigsResponseResourceConfig

@@ -10,9 +10,9 @@ import (
 
 // AlterConfigs: v0-2
 //
-//   - Old tools use it: what is named is set, and every other key of the topic goes back to its default.
-//   - Otherwise as IncrementalAlterConfigs: each topic in one step, held to topicconfig; nodes' own settings are
-//     refused.
+//   - Used by old tools. Sets the listed keys, and resets all other keys of the topic to their defaults.
+//   - Otherwise it works like IncrementalAlterConfigs: each topic is validated by topicconfig and changed atomically,
+//     and broker settings are rejected.
 
 func runAlterConfigs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.AlterConfigsRequest)
@@ -39,10 +39,10 @@ func (c *call) replaceConfigs(ctx context.Context, q *kmsg.AlterConfigsRequestRe
 	set := map[string]string{}
 	for _, kv := range q.Configs {
 		if _, twice := set[kv.Name]; twice {
-			return refuse(kerr.InvalidRequest, fmt.Sprintf("%s: named more than once", kv.Name))
+			return refuse(kerr.InvalidRequest, fmt.Sprintf("%s is listed more than once", kv.Name))
 		}
 		if kv.Value == nil {
-			return refuse(kerr.InvalidRequest, fmt.Sprintf("%s: null is no value", kv.Name))
+			return refuse(kerr.InvalidRequest, fmt.Sprintf("%s: the value must not be null", kv.Name))
 		}
 		set[kv.Name] = *kv.Value
 	}

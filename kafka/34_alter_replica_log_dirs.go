@@ -9,9 +9,10 @@ import (
 
 // AlterReplicaLogDirs: v1-2
 //
-//   - A node has one data directory. To move a replica there changes nothing and succeeds if it is there, so that a
-//     saved assignment that names the directory can be restored; while it is still on its way it is
-//     REPLICA_NOT_AVAILABLE, on which Kafka's tool comes back later. Any other directory is LOG_DIR_NOT_FOUND.
+//   - A node has one data directory. Moving a replica to it succeeds and does nothing, so that a saved assignment
+//     that names the directory can be restored.
+//   - A replica that is not on this node yet gets REPLICA_NOT_AVAILABLE, which Kafka's tool retries.
+//   - Any other directory gets LOG_DIR_NOT_FOUND.
 
 func runAlterReplicaLogDirs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.AlterReplicaLogDirsRequest)
@@ -31,7 +32,7 @@ func runAlterReplicaLogDirs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 				rp.Partition = index
 				err := ready
 				if err == nil {
-					err = c.keepReplica(rt.Topic, index, dir.Dir, path)
+					err = c.checkReplicaDir(rt.Topic, index, dir.Dir, path)
 				}
 				if err != nil {
 					rp.ErrorCode, _ = c.adminAnswer(err)
@@ -44,17 +45,17 @@ func runAlterReplicaLogDirs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	return resp, nil
 }
 
-// keepReplica refuses all but a replica that is where it is wanted.
-func (c *call) keepReplica(topic string, index int32, dir, path string) error {
+// checkReplicaDir returns an error unless the replica is already in the requested directory.
+func (c *call) checkReplicaDir(topic string, index int32, dir, path string) error {
 	rg, err := rangeNamed(c.node.State(), topic, index)
 	switch {
 	case dir != path:
-		return refuse(kerr.LogDirNotFound, fmt.Sprintf("directory %.260q: this node has one, %s", dir, path))
+		return refuse(kerr.LogDirNotFound, fmt.Sprintf("directory %.260q not found: this node only has %s", dir, path))
 	case err != nil:
 		return err
 	}
 	if _, here := rg.On(c.node.Self()); !here {
-		return refuse(kerr.ReplicaNotAvailable, fmt.Sprintf("no replica of %s/%d here yet", topic, index))
+		return refuse(kerr.ReplicaNotAvailable, fmt.Sprintf("this node has no replica of %s/%d yet", topic, index))
 	}
 	return nil
 }

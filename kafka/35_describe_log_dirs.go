@@ -12,13 +12,13 @@ import (
 
 // DescribeLogDirs: v1-4
 //
-//   - The one data directory of the node that is asked, with the size of each replica there that counts, of the topics
-//     that are asked for, or of all if null.
-//   - The size is that of the records; what is zeroed ahead of a tail is not in it. The lag is what a replica lacks of
-//     what this node knows to be committed.
-//   - A learner, which a repair or a reassignment brings up, is told of as any other.
-//   - A disk that hangs or fails is KAFKA_STORAGE_ERROR of its directory.
-//   - v4 tells the size of the file system and what is free.
+//   - Returns this node's only data directory, with the size of each current replica of the requested topics. Null
+//     means all topics.
+//   - The size counts records only, not preallocated space. The lag is the number of committed records that the
+//     replica lacks, as far as this node knows.
+//   - A learner, which a repair or reassignment is still filling, is listed like any other replica.
+//   - If the disk hangs or fails, the directory gets KAFKA_STORAGE_ERROR.
+//   - v4 returns the total and free bytes of the file system.
 
 func runDescribeLogDirs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.DescribeLogDirsRequest)
@@ -27,7 +27,7 @@ func runDescribeLogDirs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		resp.ErrorCode, _ = c.adminAnswer(err)
 		return resp, nil
 	}
-	wanted := askedRanges(c.node.State(), req.Topics)
+	requested := askedRanges(c.node.State(), req.Topics)
 	found := c.node.LogDir()
 	dir := kmsg.NewDescribeLogDirsResponseDir()
 	dir.Dir, dir.TotalBytes, dir.UsableBytes = found.Path, found.Total, found.Free
@@ -38,7 +38,7 @@ func runDescribeLogDirs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	var last vtop.TopicID
 	for _, rep := range found.Replicas {
 		t, ok := c.node.State().Topic(rep.Range.Topic)
-		if !ok || wanted != nil && !wanted[rep.Range] {
+		if !ok || requested != nil && !requested[rep.Range] {
 			continue
 		}
 		if len(dir.Topics) == 0 || last != t.ID {
@@ -58,7 +58,7 @@ func runDescribeLogDirs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	return resp, nil
 }
 
-// askedRanges are the ranges that a request names; nil if it names none, which stands for all.
+// askedRanges returns the requested ranges, or nil if the request is for all ranges.
 func askedRanges(state *fsm.State, topics []kmsg.DescribeLogDirsRequestTopic) map[vtop.Range]bool {
 	if topics == nil {
 		return nil

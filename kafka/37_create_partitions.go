@@ -13,8 +13,9 @@ import (
 
 // CreatePartitions: v0-3
 //
-//   - The count is the new total, and can only rise: else INVALID_PARTITIONS. Records stay where they are.
-//   - A manual assignment is refused, as in CreateTopics.
+//   - The count is the new total. It must be higher than the current one, or the error is INVALID_PARTITIONS.
+//     Existing records do not move.
+//   - A manual assignment is rejected, as in CreateTopics.
 
 func runCreatePartitions(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.CreatePartitionsRequest)
@@ -45,8 +46,8 @@ func (c *call) createPartitions(ctx context.Context, t *kmsg.CreatePartitionsReq
 		return errAssignment
 	case t.Count <= topic.Ranges || t.Count > fsm.MaxRangesPerTopic:
 		return refuse(kerr.InvalidPartitions,
-			fmt.Sprintf("%d partitions: topic %q has %d: want more, up to %d", t.Count, t.Topic, topic.Ranges,
-				fsm.MaxRangesPerTopic))
+			fmt.Sprintf("%d partitions: topic %q has %d; the new count must be higher, and at most %d",
+				t.Count, t.Topic, topic.Ranges, fsm.MaxRangesPerTopic))
 	case validateOnly:
 		return nil
 	}

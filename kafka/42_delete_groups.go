@@ -4,8 +4,9 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 
 // DeleteGroups: v0-2
 //
-//   - Groups of both protocols, each by itself, with their offsets. NON_EMPTY_GROUP while there are members,
-//     GROUP_ID_NOT_FOUND for one that is not there. The answer comes when it is applied.
+//   - Deletes groups of either protocol with their offsets, each independently. The response is sent after the change
+//     is applied.
+//   - A group with members gets NON_EMPTY_GROUP, and an unknown group GROUP_ID_NOT_FOUND.
 
 func runDeleteGroups(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.DeleteGroupsRequest)

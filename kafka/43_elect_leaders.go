@@ -14,13 +14,14 @@ import (
 
 // ElectLeaders: v0-2
 //
-//   - A preferred election (type 0) moves the lease to the first node in the order of preference, which is the first
-//     replica that Metadata lists; ELECTION_NOT_NEEDED if it is there, PREFERRED_LEADER_NOT_AVAILABLE with the reason
-//     if that node can't lead now.
-//   - There are no unclean elections (type 1): who may lack acknowledged records never leads. ELECTION_NOT_NEEDED where
-//     there is a leader, ELIGIBLE_LEADERS_NOT_AVAILABLE where there is none: vtopctl range recover is the way out.
-//   - Null means all topics; what needs no election is left out of that answer.
-//   - The answer comes when the lease is granted; the new holder begins to serve a moment later.
+//   - A preferred election (type 0) moves the lease to the preferred leader, which is the first replica in Metadata.
+//     It returns ELECTION_NOT_NEEDED if that node already leads, and PREFERRED_LEADER_NOT_AVAILABLE with the reason
+//     if it can't lead now.
+//   - Unclean elections (type 1) are not supported: a replica that may lack acknowledged records never leads. A range
+//     with a leader gets ELECTION_NOT_NEEDED. A range without one gets ELIGIBLE_LEADERS_NOT_AVAILABLE; use vtopctl
+//     range recover instead.
+//   - Null means all topics. That response omits the ranges that need no election.
+//   - The response is sent when the lease is granted. The new leader starts serving shortly afterwards.
 
 func runElectLeaders(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.ElectLeadersRequest)
@@ -30,7 +31,7 @@ func runElectLeaders(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		return resp, nil
 	}
 	if req.ElectionType != 0 && req.ElectionType != 1 {
-		resp.ErrorCode, _ = c.adminAnswer(refuse(kerr.InvalidRequest, "no such election type"))
+		resp.ErrorCode, _ = c.adminAnswer(refuse(kerr.InvalidRequest, "unknown election type"))
 		return resp, nil
 	}
 	ctx, cancel := c.within(req.TimeoutMillis)
@@ -49,7 +50,7 @@ func runElectLeaders(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		rt.Topic = topics[i].Topic
 		for _, index := range topics[i].Partitions {
 			err := c.elect(ctx, state, rt.Topic, index, req.ElectionType)
-			if all && errors.Is(err, errLeads) {
+			if all && errors.Is(err, errElectionNotNeeded) {
 				continue
 			}
 			rp := kmsg.NewElectLeadersResponseTopicPartition()
@@ -66,9 +67,9 @@ func runElectLeaders(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	return resp, nil
 }
 
-var errLeads = refuse(kerr.ElectionNotNeeded, "the leader needs no election")
+var errElectionNotNeeded = refuse(kerr.ElectionNotNeeded, "the partition needs no leader election")
 
-// elect brings the lease of one range home.
+// elect moves the lease of one range to its preferred leader.
 func (c *call) elect(ctx context.Context, state *fsm.State, topic string, index int32, kind int8) error {
 	rg, err := rangeNamed(state, topic, index)
 	if err != nil {
@@ -78,13 +79,13 @@ func (c *call) elect(ctx context.Context, state *fsm.State, topic string, index 
 	_, led := v.leader(rg)
 	switch {
 	case kind == 1 && led:
-		return errLeads
+		return errElectionNotNeeded
 	case kind == 1:
 		return refuse(kerr.EligibleLeadersNotAvailable,
-			"no replica that is sure to have all acknowledged records is alive, and no other may lead: bring one back, or "+
+			"no live replica is known to have all acknowledged records: start a node that has them, or "+
 				"see 'vtopctl range recover'")
 	case led && rg.Lease.Holder == rg.Target[0]:
-		return errLeads
+		return errElectionNotNeeded
 	}
 	return electionError(c.transfer(ctx, rg, rg.Target[0]))
 }
@@ -94,7 +95,7 @@ func (c *call) transfer(ctx context.Context, rg *fsm.Range, to vtop.NodeName) er
 	return err
 }
 
-// electionError gives what a transfer failed for the code of an election. What another node says comes as text only.
+// electionError maps a failed lease transfer to an election error. Errors from other nodes arrive as text only.
 func electionError(err error) error {
 	switch {
 	case err == nil:
@@ -113,7 +114,7 @@ func rangeNamed(state *fsm.State, topic string, index int32) (*fsm.Range, error)
 			return rg, nil
 		}
 	}
-	return nil, fmt.Errorf("%w: %q/%d", vtop.ErrUnknownRange, topic, index)
+	return nil, fmt.Errorf("%w: %s/%d", vtop.ErrUnknownRange, topic, index)
 }
 
 func everyIndex(t *fsm.Topic) []int32 {

@@ -16,11 +16,12 @@ import (
 
 // IncrementalAlterConfigs: v0-1
 //
-//   - Topics only: set and delete, each resource in one step, or validated only. What comes out is held to topicconfig.
-//   - Append and subtract are refused: the only list, cleanup.policy, has one allowed value.
-//   - Broker settings come from flags, environment and file of each node, and are refused here with that hint.
-//   - The throttles that Kafka's reassignment tool sets are refused with what to use instead, and deleted with success,
-//     since they are never there: the tool deletes them at the end of every reassignment.
+//   - Sets and deletes topic settings, atomically for each topic. topicconfig validates the result. validate_only is
+//     supported.
+//   - Append and subtract are rejected, because the only list setting, cleanup.policy, has one allowed value.
+//   - Broker settings are rejected, with a hint to change the flags, environment or config file of each node.
+//   - Setting a throttle of Kafka's reassignment tool is rejected, with a hint at the alternative. Deleting one
+//     succeeds and does nothing, because the tool deletes them after every reassignment.
 
 func runIncrementalAlterConfigs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.IncrementalAlterConfigsRequest)
@@ -39,14 +40,14 @@ func runIncrementalAlterConfigs(c *call, kreq kmsg.Request) (kmsg.Response, erro
 	return resp, nil
 }
 
-// throttles are settings of Kafka that bound the bytes a second of a reassignment.
+// throttles are the Kafka settings that limit the bandwidth of a reassignment.
 var throttles = []string{
 	"follower.replication.throttled.rate", "follower.replication.throttled.replicas",
 	"leader.replication.throttled.rate", "leader.replication.throttled.replicas",
 	"replica.alter.log.dirs.io.max.bytes.per.second",
 }
 
-// withoutThrottles takes the deletion of throttles off a change, and refuses their setting.
+// withoutThrottles removes the operations that delete a throttle, and rejects those that set one.
 func withoutThrottles(ops []kmsg.IncrementalAlterConfigsRequestResourceConfig) (
 	[]kmsg.IncrementalAlterConfigsRequestResourceConfig, error) {
 	var out []kmsg.IncrementalAlterConfigsRequestResourceConfig
@@ -56,8 +57,8 @@ func withoutThrottles(ops []kmsg.IncrementalAlterConfigsRequestResourceConfig) (
 			out = append(out, op)
 		case op.Op != kmsg.IncrementalAlterConfigOpDelete && op.Op != kmsg.IncrementalAlterConfigOpSubtract:
 			return nil, refuse(kerr.InvalidConfig,
-				fmt.Sprintf("%s: a reassignment yields to clients by itself; 'vtopctl repair --max-rate' bounds a single one: "+
-					"leave the throttle out", op.Name))
+				fmt.Sprintf("%s is not supported: reassignments slow down for client traffic automatically; "+
+					"omit the throttle, or limit a single move with 'vtopctl repair --max-rate'", op.Name))
 		}
 	}
 	return out, nil
@@ -67,7 +68,7 @@ func (c *call) alterResource(ctx context.Context, q *kmsg.IncrementalAlterConfig
 	validateOnly bool) error {
 	ops, err := withoutThrottles(q.Configs)
 	if err == nil && len(ops) == 0 && q.ResourceType == kmsg.ConfigResourceTypeBroker {
-		return c.knowsBroker(q.ResourceName)
+		return c.checkBroker(q.ResourceName)
 	}
 	if err != nil {
 		return err
@@ -83,7 +84,7 @@ func (c *call) alterResource(ctx context.Context, q *kmsg.IncrementalAlterConfig
 	return c.alterTopic(ctx, t, set, unset, validateOnly)
 }
 
-// alterable finds the topic that a change of configuration is about, the one kind of resource that has one.
+// alterable returns the topic whose settings are to change. It rejects all other resource types.
 func (c *call) alterable(kind kmsg.ConfigResourceType, name string) (*fsm.Topic, error) {
 	if err := c.node.Ready(); err != nil {
 		return nil, err
@@ -95,7 +96,7 @@ func (c *call) alterable(kind kmsg.ConfigResourceType, name string) (*fsm.Topic,
 			"broker settings come from the flags, environment and file of each vtopd: change them there and restart it")
 	default:
 		return nil, refuse(kerr.InvalidRequest,
-			fmt.Sprintf("resource type %d: only topics (2) have configurations to change", kind))
+			fmt.Sprintf("resource type %d cannot be altered: only topics (2) can", kind))
 	}
 	t, ok := c.node.State().TopicByName(name)
 	if !ok {
@@ -104,7 +105,7 @@ func (c *call) alterable(kind kmsg.ConfigResourceType, name string) (*fsm.Topic,
 	return t, nil
 }
 
-// alterTopic holds what would come out to the rules, and changes it.
+// alterTopic validates the resulting settings, then applies the change.
 func (c *call) alterTopic(ctx context.Context, t *fsm.Topic, set map[string]string, unset []string,
 	validateOnly bool) error {
 	v := &view{c.node.State(), c.node}
@@ -122,7 +123,7 @@ func (c *call) alterTopic(ctx context.Context, t *fsm.Topic, set map[string]stri
 	return c.node.AlterTopicConfig(ctx, t.ID, set, unset)
 }
 
-// configChange reads the operations of one resource; a key may stand in one only.
+// configChange parses the operations for one resource. Each key may appear only once.
 func configChange(ops []kmsg.IncrementalAlterConfigsRequestResourceConfig) (set map[string]string, unset []string,
 	err error) {
 	set = map[string]string{}
@@ -130,7 +131,7 @@ func configChange(ops []kmsg.IncrementalAlterConfigsRequestResourceConfig) (set 
 	for i := range ops {
 		op := &ops[i]
 		if seen[op.Name] {
-			return nil, nil, refuse(kerr.InvalidRequest, fmt.Sprintf("%s: named more than once", op.Name))
+			return nil, nil, refuse(kerr.InvalidRequest, fmt.Sprintf("%s is listed more than once", op.Name))
 		}
 		seen[op.Name] = true
 		if _, known := topicconfig.Lookup(op.Name); !known {
@@ -139,7 +140,7 @@ func configChange(ops []kmsg.IncrementalAlterConfigsRequestResourceConfig) (set 
 		switch op.Op {
 		case kmsg.IncrementalAlterConfigOpSet:
 			if op.Value == nil {
-				return nil, nil, refuse(kerr.InvalidRequest, fmt.Sprintf("%s: null is no value", op.Name))
+				return nil, nil, refuse(kerr.InvalidRequest, fmt.Sprintf("%s: the value must not be null", op.Name))
 			}
 			set[op.Name] = *op.Value
 		case kmsg.IncrementalAlterConfigOpDelete:

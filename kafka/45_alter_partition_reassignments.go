@@ -14,13 +14,13 @@ import (
 
 // AlterPartitionReassignments: v0-1
 //
-//   - The brokers become the target of the partition: the nodes that are to hold it, the first of which leads. More or
-//     fewer than there are is allowed, unless v1 says not to: INVALID_REPLICATION_FACTOR.
-//   - A new target replaces an older one. What is on its way to a node that is still in it goes on.
-//   - Null cancels what is on its way; NO_REASSIGNMENT_IN_PROGRESS if nothing is. Replicas that have arrived stay.
-//   - The answer comes when the target is in the metadata. Metadata and ListPartitionReassignments tell how far the
-//     replicas are, and so does vtopctl repair list.
-//   - What the metadata does not take is INVALID_REPLICA_ASSIGNMENT with the reason, and changes nothing.
+//   - The brokers become the partition's target: the nodes that should hold it, with the preferred leader first. The
+//     number of replicas may change, unless a v1 request forbids that (INVALID_REPLICATION_FACTOR).
+//   - A new target replaces the previous one. A copy to a node that is in both targets continues.
+//   - Null cancels the reassignment, or gets NO_REASSIGNMENT_IN_PROGRESS. Replicas that are already complete stay.
+//   - The response is sent when the target is in the metadata. Metadata, ListPartitionReassignments and vtopctl
+//     repair list show the progress.
+//   - A target that the state machine rejects gets INVALID_REPLICA_ASSIGNMENT with the reason, and changes nothing.
 
 func runAlterPartitionReassignments(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.AlterPartitionAssignmentsRequest)
@@ -40,7 +40,7 @@ func runAlterPartitionReassignments(c *call, kreq kmsg.Request) (kmsg.Response, 
 			b.add(t.Topic, &t.Partitions[j], fixed)
 		}
 	}
-	b.carryOut(ctx)
+	b.propose(ctx)
 	at := 0
 	for i := range req.Topics {
 		rt := kmsg.NewAlterPartitionAssignmentsResponseTopic()
@@ -59,15 +59,15 @@ func runAlterPartitionReassignments(c *call, kreq kmsg.Request) (kmsg.Response, 
 	return resp, nil
 }
 
-// reassignBatch sets the targets that one request asks for together.
+// reassignBatch collects the targets of one request, to propose them together.
 type reassignBatch struct {
 	call  *call
 	state *fsm.State
 	seen  map[vtop.Range]bool
 	errs  []error // one for each partition of the request
-	// targets are those to set, of the partitions whose places in the request are in of.
+	// targets are the targets to set. indexes has the position of each in the request.
 	targets []fsm.RangeTarget
-	of      []int
+	indexes []int
 }
 
 func (b *reassignBatch) add(topic string, p *kmsg.AlterPartitionAssignmentsRequestTopicPartition, fixed bool) {
@@ -77,7 +77,7 @@ func (b *reassignBatch) add(topic string, p *kmsg.AlterPartitionAssignmentsReque
 	}
 	if err == nil {
 		b.seen[target.Range] = true
-		b.targets, b.of = append(b.targets, target), append(b.of, len(b.errs))
+		b.targets, b.indexes = append(b.targets, target), append(b.indexes, len(b.errs))
 	}
 	b.errs = append(b.errs, err)
 }
@@ -93,7 +93,7 @@ func (b *reassignBatch) plan(topic string, p *kmsg.AlterPartitionAssignmentsRequ
 			Reason: fmt.Sprintf("reassigned by a client of %s", b.call.node.Self())}}
 	if p.Replicas == nil {
 		if adding, removing := movesOf(rg); len(adding)+len(removing) == 0 {
-			return t, refuse(kerr.NoReassignmentInProgress, "nothing is being moved")
+			return t, refuse(kerr.NoReassignmentInProgress, "the partition is not being reassigned")
 		}
 		t.Nodes = stayingNodes(b.state, rg)
 	} else if t.Nodes, err = targetNodes(b.state, p.Replicas); err != nil {
@@ -101,19 +101,19 @@ func (b *reassignBatch) plan(topic string, p *kmsg.AlterPartitionAssignmentsRequ
 	}
 	if want := len(rg.Target); fixed && p.Replicas != nil && len(t.Nodes) != want {
 		return t, refuse(kerr.InvalidReplicationFactor,
-			fmt.Sprintf("%d replicas where there are %d: allow changes of the replication factor", len(t.Nodes), want))
+			fmt.Sprintf("got %d replicas, expected %d: allow the replication factor to change", len(t.Nodes), want))
 	}
 	t.Factor = int32(len(t.Nodes))
 	return t, nil
 }
 
-// carryOut proposes what was planned.
-func (b *reassignBatch) carryOut(ctx context.Context) {
+// propose sets the collected targets and records the result of each.
+func (b *reassignBatch) propose(ctx context.Context) {
 	if len(b.targets) == 0 {
 		return
 	}
 	items, err := b.call.node.SetTargets(ctx, b.targets)
-	for k, i := range b.of {
+	for k, i := range b.indexes {
 		if k >= len(items) {
 			b.errs[i] = err
 		} else if refused := items[k].Err(); refused != nil {
@@ -122,7 +122,7 @@ func (b *reassignBatch) carryOut(ctx context.Context) {
 	}
 }
 
-// reassignError gives what the metadata does not take the code of an assignment.
+// reassignError maps a refusal by the state machine to INVALID_REPLICA_ASSIGNMENT, unless it has a better code.
 func reassignError(err error) error {
 	var r *fsm.Refusal
 	if !errors.As(err, &r) {

@@ -9,9 +9,9 @@ import (
 
 // ListPartitionReassignments: v0
 //
-//   - The ranges with replicas on their way, whoever wanted that: a client, an operator, a drain, the cluster's own
-//     healing. A replica that is rebuilt where it was is not among them.
-//   - Null means all topics. A range that is asked for and has nothing on its way is left out, as Kafka does.
+//   - Lists the ranges whose replicas are moving, whether a client, an operator, a drain or automatic healing started
+//     the move. A replica that is rebuilt on the same node is not a move.
+//   - Null means all topics. As in Kafka, a requested range that is not moving is omitted.
 
 func runListPartitionReassignments(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.ListPartitionReassignmentsRequest)
@@ -21,11 +21,11 @@ func runListPartitionReassignments(c *call, kreq kmsg.Request) (kmsg.Response, e
 		return resp, nil
 	}
 	v := &view{c.node.State(), c.node}
-	wanted := map[vtop.Range]bool{}
+	requested := map[vtop.Range]bool{}
 	for i := range req.Topics {
 		if t, ok := v.state.TopicByName(req.Topics[i].Topic); ok {
 			for _, index := range req.Topics[i].Partitions {
-				wanted[vtop.Range{Topic: t.ID, Index: index}] = true
+				requested[vtop.Range{Topic: t.ID, Index: index}] = true
 			}
 		}
 	}
@@ -33,7 +33,7 @@ func runListPartitionReassignments(c *call, kreq kmsg.Request) (kmsg.Response, e
 		rt := kmsg.NewListPartitionReassignmentsResponseTopic()
 		rt.Topic = t.Name
 		for rg := range v.state.RangesOfTopic(t.ID) {
-			if req.Topics != nil && !wanted[rg.ID] {
+			if req.Topics != nil && !requested[rg.ID] {
 				continue
 			}
 			if rp, ok := v.reassigning(rg); ok {
@@ -47,7 +47,7 @@ func runListPartitionReassignments(c *call, kreq kmsg.Request) (kmsg.Response, e
 	return resp, nil
 }
 
-// reassigning is a range as the answer has it; false if nothing is on its way.
+// reassigning builds the response for one range. It returns false if no replica is moving.
 func (v *view) reassigning(rg *fsm.Range) (kmsg.ListPartitionReassignmentsResponseTopicPartition, bool) {
 	rp := kmsg.NewListPartitionReassignmentsResponseTopicPartition()
 	adding, removing := movesOf(rg)

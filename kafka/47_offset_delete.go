@@ -10,9 +10,9 @@ import (
 
 // OffsetDelete: v0
 //
-//   - Forgets the committed offsets of ranges that no member of the group reads: GROUP_SUBSCRIBED_TO_TOPIC for others.
-//     A group with members that are no consumers: NON_EMPTY_GROUP.
-//   - An offset that is not there is deleted with success.
+//   - Deletes committed offsets. A topic that a member subscribes to gets GROUP_SUBSCRIBED_TO_TOPIC. A group whose
+//     members are not consumers gets NON_EMPTY_GROUP.
+//   - Deleting an offset that does not exist succeeds.
 
 func runOffsetDelete(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.OffsetDeleteRequest)
@@ -20,15 +20,15 @@ func runOffsetDelete(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	state, unready := c.server.metadata()
 	var ranges []vtop.Range
 	names := map[vtop.TopicID]string{}
-	var of []int
+	var indexes []int
 	for i := range req.Topics {
 		t, known := state.TopicByName(req.Topics[i].Topic)
 		for _, p := range req.Topics[i].Partitions {
 			if !known || p.Partition < 0 || p.Partition >= t.Ranges {
-				of = append(of, -1)
+				indexes = append(indexes, -1)
 				continue
 			}
-			of = append(of, len(ranges))
+			indexes = append(indexes, len(ranges))
 			ranges = append(ranges, vtop.Range{Topic: t.ID, Index: p.Partition})
 			names[t.ID] = t.Name
 		}
@@ -43,11 +43,11 @@ func runOffsetDelete(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		for _, p := range req.Topics[i].Partitions {
 			rp := kmsg.NewOffsetDeleteResponseTopicPartition()
 			rp.Partition = p.Partition
-			own := unlessUnready(unready, fmt.Errorf("%w: %q/%d", vtop.ErrUnknownRange, rt.Topic, p.Partition))
-			if at := of[0]; at >= 0 {
+			own := unlessUnready(unready, fmt.Errorf("%w: %s/%d", vtop.ErrUnknownRange, rt.Topic, p.Partition))
+			if at := indexes[0]; at >= 0 {
 				own = errs[at]
 			}
-			of = of[1:]
+			indexes = indexes[1:]
 			rp.ErrorCode = c.groupCode(own)
 			rt.Partitions = append(rt.Partitions, rp)
 		}

@@ -11,11 +11,11 @@ import (
 
 // DescribeClientQuotas: v0-1
 //
-//   - Quotas that AlterClientQuotas has set, which are of client ids and of the default for all others. What a node's
-//     own settings say (--produce-quota, --fetch-quota) is not among them.
-//   - Users and addresses have no quotas here: what asks for one of them finds nothing.
+//   - Returns the quotas set with AlterClientQuotas: those of client ids, and the default. A node's own settings
+//     (--produce-quota, --fetch-quota) are not included.
+//   - vtop has no quotas for users or IP addresses, so a filter on them matches nothing.
 
-// The names of entities and of what can be set for them.
+// Entity types and quota keys.
 const (
 	entityUser, entityClient, entityIP = "user", "client-id", "ip"
 	quotaProducer, quotaConsumer       = "producer_byte_rate", "consumer_byte_rate"
@@ -61,7 +61,7 @@ func quotaEntry(q *fsm.ClientQuota) kmsg.DescribeClientQuotasResponseEntry {
 	return entry
 }
 
-// quotaFilter turns the components of a request into one question. An entry has a client id and nothing else.
+// quotaFilter turns the components of a request into a predicate. The only entity of a quota is its client id.
 func quotaFilter(req *kmsg.DescribeClientQuotasRequest) (func(*fsm.ClientQuota) bool, error) {
 	seen := map[string]bool{}
 	match := func(*fsm.ClientQuota) bool { return !req.Strict }
@@ -69,7 +69,7 @@ func quotaFilter(req *kmsg.DescribeClientQuotasRequest) (func(*fsm.ClientQuota) 
 	for i := range req.Components {
 		q := &req.Components[i]
 		if seen[q.EntityType] {
-			return nil, refuse(kerr.InvalidRequest, fmt.Sprintf("entity type %.40q: named more than once", q.EntityType))
+			return nil, refuse(kerr.InvalidRequest, fmt.Sprintf("entity type %.40q is listed more than once", q.EntityType))
 		}
 		seen[q.EntityType] = true
 		switch q.EntityType {
@@ -91,7 +91,7 @@ func quotaFilter(req *kmsg.DescribeClientQuotasRequest) (func(*fsm.ClientQuota) 
 			match = func(*fsm.ClientQuota) bool { return true }
 		default:
 			return nil, refuse(kerr.InvalidRequest,
-				fmt.Sprintf("match type %d: want 0 with a name, or 1 or 2 without", q.MatchType))
+				fmt.Sprintf("match type %d: must be 0 with a name, or 1 or 2 without a name", q.MatchType))
 		}
 	}
 	if none {

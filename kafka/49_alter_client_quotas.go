@@ -13,10 +13,10 @@ import (
 
 // AlterClientQuotas: v0-1
 //
-//   - producer_byte_rate and consumer_byte_rate of a client id, or with a null name of all that have none of their own:
-//     whole bytes a second, above 0. Each node holds to them by itself, from when it has applied the change.
-//   - Users and addresses are not known, and other rates are not measured: INVALID_REQUEST.
-//   - Each entry is one step: all its operations or none.
+//   - Sets producer_byte_rate and consumer_byte_rate for a client id. A null name sets the default. Rates are
+//     positive integers, in bytes per second. Each node enforces them independently once it has applied the change.
+//   - Users, IP addresses and other quota keys get INVALID_REQUEST.
+//   - Each entry is applied atomically.
 
 func runAlterClientQuotas(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.AlterClientQuotasRequest)
@@ -54,11 +54,11 @@ func (c *call) alterQuota(ctx context.Context, q *kmsg.AlterClientQuotasRequestE
 	return items[0].Err()
 }
 
-// quotaChange reads one entry.
+// quotaChange parses one entry of the request.
 func quotaChange(q *kmsg.AlterClientQuotasRequestEntry) (out fsm.QuotaChange, err error) {
 	if len(q.Entity) != 1 || q.Entity[0].Type != entityClient {
 		return out, refuse(kerr.InvalidRequest,
-			"quotas are of one "+entityClient+" here: there are no users, and addresses have none")
+			"the entity must be exactly one "+entityClient+": quotas for users and IP addresses are not supported")
 	}
 	if name := q.Entity[0].Name; name != nil {
 		out.Client = *name
@@ -67,7 +67,7 @@ func quotaChange(q *kmsg.AlterClientQuotasRequestEntry) (out fsm.QuotaChange, er
 	}
 	if len(out.Client) > maxClientID {
 		return out, refuse(kerr.InvalidRequest,
-			fmt.Sprintf("client id of %d bytes: at most %d are told apart", len(out.Client), maxClientID))
+			fmt.Sprintf("the client id has %d bytes; the limit is %d", len(out.Client), maxClientID))
 	}
 	for i := range q.Ops {
 		op := &q.Ops[i]
@@ -78,10 +78,10 @@ func quotaChange(q *kmsg.AlterClientQuotasRequestEntry) (out fsm.QuotaChange, er
 			field, set = &out.Fetch, &out.SetFetch
 		default:
 			return out, refuse(kerr.InvalidRequest,
-				fmt.Sprintf("quota %.60q: known are %s and %s", op.Key, quotaProducer, quotaConsumer))
+				fmt.Sprintf("quota %.60q is not supported: use %s or %s", op.Key, quotaProducer, quotaConsumer))
 		}
 		if *set {
-			return out, refuse(kerr.InvalidRequest, fmt.Sprintf("%s: named more than once", op.Key))
+			return out, refuse(kerr.InvalidRequest, fmt.Sprintf("%s is listed more than once", op.Key))
 		}
 		*set = true
 		if op.Remove {
@@ -90,7 +90,7 @@ func quotaChange(q *kmsg.AlterClientQuotasRequestEntry) (out fsm.QuotaChange, er
 
 		if !(op.Value >= 1 && op.Value <= fsm.MaxQuota) || op.Value != math.Trunc(op.Value) {
 			return out, refuse(kerr.InvalidRequest,
-				fmt.Sprintf("%s=%g: want whole bytes a second, 1 to %d", op.Key, op.Value, int64(fsm.MaxQuota)))
+				fmt.Sprintf("%s=%g: must be an integer from 1 to %d (bytes per second)", op.Key, op.Value, int64(fsm.MaxQuota)))
 		}
 		*field = int64(op.Value)
 	}

@@ -9,7 +9,7 @@ import (
 
 // DescribeUserScramCredentials: v0
 //
-//   - There are no users: the list of all is empty, and one that is asked for by name is RESOURCE_NOT_FOUND.
+//   - vtop has no users. The list of all users is empty, and a specific user gets RESOURCE_NOT_FOUND.
 
 func runDescribeUserScramCredentials(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.DescribeUserSCRAMCredentialsRequest)
@@ -19,7 +19,7 @@ func runDescribeUserScramCredentials(c *call, kreq kmsg.Request) (kmsg.Response,
 		r := kmsg.NewDescribeUserSCRAMCredentialsResponseResult()
 		r.User = u.Name
 		r.ErrorCode, r.ErrorMessage = c.adminAnswer(refuse(kerr.ResourceNotFound,
-			fmt.Sprintf("no user %.60q: vtop has none", u.Name)))
+			fmt.Sprintf("user %.60q not found: vtop has no users", u.Name)))
 		resp.Results = append(resp.Results, r)
 	}
 	return resp, nil

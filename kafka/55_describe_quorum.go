@@ -15,16 +15,16 @@ import (
 
 // DescribeQuorum: v0-2
 //
-//   - The Raft group of the metadata, under the name that Kafka has for it: topic __cluster_metadata, partition 0. The
-//     leader epoch is Raft's term, offsets are Raft indexes, the high watermark is the last that the asked node has
-//     applied.
-//   - Any node answers as it sees things. How far the others are, and when they were heard of, is known to voters, from
-//     heartbeats about a second old: 'log end' is what a node said it had applied. -1 where it is not known.
-//   - Nodes that are no voters are the observers.
-//   - v2 has the nodes' addresses; they are those of the peer port, where Raft is spoken. The directory ids are the
-//     nodes' storage ids.
+//   - Describes the Raft group of the metadata under Kafka's name for it: topic __cluster_metadata, partition 0. The
+//     leader epoch is the Raft term, and offsets are Raft indexes. The high watermark is the last index that this
+//     node has applied.
+//   - Each node responds with its own view. Voters know the progress and last contact of other nodes from heartbeats,
+//     which are about a second old. The log end offset of a node is the applied index that it reported. Unknown
+//     values are -1.
+//   - Non-voters are listed as observers.
+//   - v2 adds each node's peer address, which Raft uses. The directory id is the node's storage id.
 
-// metadataTopic is what Kafka calls the log of its metadata.
+// metadataTopic is Kafka's name for its metadata log.
 const metadataTopic = "__cluster_metadata"
 
 func runDescribeQuorum(c *call, kreq kmsg.Request) (kmsg.Response, error) {
@@ -35,7 +35,7 @@ func runDescribeQuorum(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		return resp, nil
 	}
 	v := &view{c.node.State(), c.node}
-	told := false // once: a small request must not have a huge answer
+	described := false // only once: a small request must not cause a huge response
 	for i := range req.Topics {
 		rt := kmsg.NewDescribeQuorumResponseTopic()
 		rt.Topic = req.Topics[i].Topic
@@ -44,13 +44,13 @@ func runDescribeQuorum(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 			rp.Partition, rp.LeaderID, rp.LeaderEpoch, rp.HighWatermark = p.Partition, -1, -1, -1
 			switch {
 			case rt.Topic != metadataTopic || p.Partition != 0:
-				err := fmt.Errorf("%w: %.260q/%d: only %s/0 has a quorum of this kind", vtop.ErrUnknownRange, rt.Topic, p.Partition,
+				err := fmt.Errorf("%w: %.260s/%d: only %s/0 can be described", vtop.ErrUnknownRange, rt.Topic, p.Partition,
 					metadataTopic)
 				rp.ErrorCode, rp.ErrorMessage = c.adminAnswer(err)
-			case told:
-				rp.ErrorCode, rp.ErrorMessage = c.adminAnswer(refuse(kerr.InvalidRequest, "named more than once"))
+			case described:
+				rp.ErrorCode, rp.ErrorMessage = c.adminAnswer(refuse(kerr.InvalidRequest, "the partition is listed more than once"))
 			default:
-				told = true
+				described = true
 				resp.Nodes = v.quorum(&rp, c.node.Quorum(), time.Now())
 			}
 			rt.Partitions = append(rt.Partitions, rp)
@@ -77,10 +77,10 @@ func (v *view) quorum(rp *kmsg.DescribeQuorumResponseTopicPartition, q Quorum,
 		st.ReplicaID, st.ReplicaDirectoryID = id, n.Storage
 		st.LogEndOffset, st.LastFetchTimestamp, st.LastCaughtUpTimestamp = -1, -1, -1
 		if m.Known {
-			heard := now.Add(-m.Silent).UnixMilli()
-			st.LogEndOffset, st.LastFetchTimestamp = int64(m.Applied), heard
+			lastContact := now.Add(-m.Silent).UnixMilli()
+			st.LogEndOffset, st.LastFetchTimestamp = int64(m.Applied), lastContact
 			if m.Applied >= q.Commit || m.Name == q.Leader {
-				st.LastCaughtUpTimestamp = heard
+				st.LastCaughtUpTimestamp = lastContact
 			}
 		}
 		if m.Voter {

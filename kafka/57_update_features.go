@@ -9,9 +9,9 @@ import (
 
 // UpdateFeatures: v0-2
 //
-//   - The features of ApiVersions have the level that the cluster runs, and no other can be asked for here: what is at
-//     that level already is confirmed, anything else is INVALID_UPDATE_VERSION.
-//   - v0 and v1 answer for each feature, v2 with the first refusal for all.
+//   - Feature levels cannot be changed. A request for the current level, as listed by ApiVersions, succeeds. Any
+//     other gets INVALID_UPDATE_VERSION.
+//   - v0 and v1 return a result for each feature. v2 returns only the first error.
 
 func runUpdateFeatures(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.UpdateFeaturesRequest)
@@ -44,9 +44,9 @@ func (c *call) updateFeature(u *kmsg.UpdateFeaturesRequestFeatureUpdate) error {
 			return nil
 		default:
 			return refuse(kerr.InvalidUpdateVersion,
-				fmt.Sprintf("%s is at %d and goes with the version of vtop: it can't be set to %d here", f.name, f.level,
+				fmt.Sprintf("%s is at level %d, which depends on the vtop version; it cannot be set to %d", f.name, f.level,
 					u.MaxVersionLevel))
 		}
 	}
-	return refuse(kerr.InvalidUpdateVersion, fmt.Sprintf("feature %.60q is not one of this cluster", u.Feature))
+	return refuse(kerr.InvalidUpdateVersion, fmt.Sprintf("feature %.60q is not supported", u.Feature))
 }

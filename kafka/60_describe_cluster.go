@@ -11,9 +11,9 @@ import (
 
 // DescribeCluster: v0-2
 //
-//   - The cluster id, the living nodes, and the controller as in Metadata; v2 also those that are down, as fenced, if
-//     asked.
-//   - v1 can ask for controllers instead of brokers: MISMATCHED_ENDPOINT_TYPE, since this port is one for brokers.
+//   - Returns the cluster id, the live nodes and the controller, as Metadata does. On request, v2 also lists the
+//     nodes that are down, as fenced.
+//   - A request for controller endpoints (v1) gets MISMATCHED_ENDPOINT_TYPE, because this port is a broker endpoint.
 
 // The kinds of endpoints that a client can ask for.
 const (
@@ -46,15 +46,15 @@ func runDescribeCluster(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	return resp, nil
 }
 
-// describable refuses what this port cannot tell.
+// describable returns an error if the request is not for broker endpoints, or if the node is not ready.
 func (c *call) describable(req *kmsg.DescribeClusterRequest) error {
 	if req.Version >= 1 && req.EndpointType == endpointControllers {
 		return refuse(kerr.MismatchedEndpointType,
-			"this port is one for brokers: ask it for those; every node of vtop takes what Kafka's controllers do")
+			"vtop has no controller endpoints: connect to it as a broker; every node accepts admin requests")
 	}
 	if req.Version >= 1 && req.EndpointType != endpointBrokers {
 		return refuse(kerr.UnsupportedEndpointType,
-			fmt.Sprintf("endpoint type %d: want %d, brokers", req.EndpointType, endpointBrokers))
+			fmt.Sprintf("endpoint type %d is not supported: use %d (brokers)", req.EndpointType, endpointBrokers))
 	}
 	return c.node.Ready()
 }

@@ -8,13 +8,13 @@ import (
 
 // DescribeProducers: v0
 //
-//   - The idempotent producers that the leader of each range knows, those that wrote last first, and no more in one
-//     answer than a bound. They are forgotten by age, so that one that is gone stays for a while.
-//   - There are no transactions: no coordinator epoch and no start of one, which are -1.
-//   - The time is the latest that the range had seen when the producer's last batch came.
-//   - Leader checks as in Fetch: NOT_LEADER_OR_FOLLOWER elsewhere.
+//   - Returns the idempotent producers that the leader of each range knows, most recent first, up to maxProducers per
+//     response. Producers expire by age, so a stopped one stays listed for a while.
+//   - vtop has no transactions, so the coordinator epoch and the transaction start offset are -1.
+//   - The timestamp is the greatest that the range had seen when the producer's last batch arrived.
+//   - As in Fetch, a node that is not the leader returns NOT_LEADER_OR_FOLLOWER.
 
-// maxProducers bounds the producers in one answer.
+// maxProducers limits the producers in one response.
 const maxProducers = 10_000
 
 func runDescribeProducers(c *call, kreq kmsg.Request) (kmsg.Response, error) {

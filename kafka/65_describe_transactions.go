@@ -7,7 +7,7 @@ import (
 
 // DescribeTransactions: v0
 //
-//   - There are no transactions: every id is TRANSACTIONAL_ID_NOT_FOUND.
+//   - vtop has no transactions, so every id gets TRANSACTIONAL_ID_NOT_FOUND.
 
 func runDescribeTransactions(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.DescribeTransactionsRequest)
@@ -15,7 +15,7 @@ func runDescribeTransactions(c *call, kreq kmsg.Request) (kmsg.Response, error) 
 	for _, id := range req.TransactionalIDs {
 		st := kmsg.NewDescribeTransactionsResponseTransactionState()
 		st.TransactionalID, st.ProducerID, st.ProducerEpoch, st.StartTimestamp = id, -1, -1, -1
-		st.ErrorCode, _ = c.adminAnswer(refuse(kerr.TransactionalIDNotFound, "there are no transactions"))
+		st.ErrorCode, _ = c.adminAnswer(refuse(kerr.TransactionalIDNotFound, "transactions are not supported"))
 		resp.TransactionStates = append(resp.TransactionStates, st)
 	}
 	return resp, nil

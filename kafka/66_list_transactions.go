@@ -8,9 +8,9 @@ import (
 
 // ListTransactions: v0-2
 //
-//   - There are no transactions: the list is empty. States that Kafka does not know are named back, as Kafka does.
+//   - vtop has no transactions, so the list is empty. As in Kafka, the response lists any unknown state filters.
 
-// transactionStates are those that Kafka knows.
+// transactionStates are the valid values of a state filter.
 var transactionStates = []string{"Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort",
 	"Dead", "PrepareEpochFence"}
 

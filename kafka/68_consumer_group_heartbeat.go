@@ -12,10 +12,11 @@ import (
 
 // ConsumerGroupHeartbeat: v0-1
 //
-//   - What a member is told is durable before it is told (KIP-848). From v1 on members make their own ids.
-//   - A member of a group that is gone hears UNKNOWN_MEMBER_ID, and joins again, where Kafka says GROUP_ID_NOT_FOUND,
-//     of which the Java client dies. GROUP_ID_NOT_FOUND is for a group with members of the classic protocol.
-//   - The interval that is answered is shorter while the member waits for something.
+//   - A member's epoch and assignment are made durable before they are returned (KIP-848). From v1, members generate
+//     their own ids.
+//   - A member of a deleted group gets UNKNOWN_MEMBER_ID and rejoins. Kafka returns GROUP_ID_NOT_FOUND, which is
+//     fatal for the Java client. vtop uses that code for a group that has members of the classic protocol.
+//   - The returned heartbeat interval is shorter while the member is waiting for a change.
 
 func runConsumerGroupHeartbeat(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.ConsumerGroupHeartbeatRequest)
@@ -43,7 +44,7 @@ func (c *call) consumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) (group
 	}
 	if req.Version >= 1 && req.MemberID == "" {
 		return group.ConsumerAnswer{},
-			fmt.Errorf("%w: member id is empty: from version 1 on the client makes it", group.ErrInvalidRequest)
+			fmt.Errorf("%w: member id is empty: from version 1, the client must generate it", group.ErrInvalidRequest)
 	}
 	h := group.ConsumerHeartbeat{
 		Group: req.Group, MemberID: req.MemberID, Epoch: req.MemberEpoch, InstanceID: req.InstanceID, Rack: req.RackID,
@@ -62,7 +63,7 @@ func (c *call) consumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) (group
 	return groups.ConsumerHeartbeat(c, h)
 }
 
-// eachTopic calls fn for each topic of ranges that are in order, with their indexes.
+// eachTopic calls fn once for each topic, with the indexes of its ranges. The ranges must be sorted.
 func eachTopic(ranges []vtop.Range, fn func(vtop.TopicID, []int32)) {
 	for len(ranges) > 0 {
 		n := 0

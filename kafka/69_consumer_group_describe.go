@@ -12,9 +12,9 @@ import (
 
 // ConsumerGroupDescribe: v0-1
 //
-//   - Only the coordinator of a group describes it. A group that is not there, or is one of the classic protocol, is
-//     GROUP_ID_NOT_FOUND: tools then ask DescribeGroups.
-//   - A topic that was deleted while members still have it is shown by its id alone.
+//   - Only the group's coordinator describes it. An unknown or classic group gets GROUP_ID_NOT_FOUND, and tools then
+//     fall back to DescribeGroups.
+//   - A deleted topic that is still assigned to members is listed with its id but no name.
 
 func runConsumerGroupDescribe(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.ConsumerGroupDescribeRequest)
@@ -50,9 +50,9 @@ func (c *call) describeConsumers(id string) (group.ConsumerDescription, error) {
 }
 
 const (
-	// consumerMemberType says that a member speaks the new protocol itself.
+	// consumerMemberType marks a member that uses the consumer protocol.
 	consumerMemberType = 1
-	// groupOperations: read, delete, describe.
+	// groupOperations are the authorized operations on a group: Read, Delete and Describe.
 	groupOperations = 1<<3 | 1<<6 | 1<<8
 )
 

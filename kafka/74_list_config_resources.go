@@ -9,8 +9,8 @@ import (
 
 // ListConfigResources: v0-1
 //
-//   - Topics and nodes, by name, of the types that are asked for, or of all. Client metrics (the one type of v0) and
-//     groups have no configurations here, and are empty.
+//   - Lists the names of topics and brokers, optionally filtered by resource type. Client metrics (the only type in
+//     v0) and groups have no settings in vtop, so none are listed.
 
 func runListConfigResources(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.ListConfigResourcesRequest)
@@ -26,7 +26,7 @@ func runListConfigResources(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	)
 	for _, kind := range req.ResourceTypes {
 		if !slices.Contains([]int8{topic, broker, logger, metrics, group}, kind) {
-			resp.ErrorCode, _ = c.adminAnswer(refuse(kerr.UnsupportedVersion, "no such type of resource"))
+			resp.ErrorCode, _ = c.adminAnswer(refuse(kerr.UnsupportedVersion, "unknown resource type"))
 			return resp, nil
 		}
 	}

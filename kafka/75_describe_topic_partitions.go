@@ -12,16 +12,16 @@ import (
 
 // DescribeTopicPartitions: v0
 //
-//   - What Metadata tells of topics, in pages: topics by name, at most ResponsePartitionLimit partitions, and a cursor
-//     where the next page begins. A cursor holds a place by name: what is created or deleted between two pages is in or
-//     not.
-//   - No topics named: all of them. Nothing is created, and nothing waited for.
-//   - A cursor that is before the first partition, or at a topic that the request does not name, is refused:
-//     INVALID_REQUEST for each topic that is named; where none is, the connection ends, as there is nothing to put the
-//     code on.
-//   - There are no eligible leader replicas beyond those in sync (KIP-966): the lists are empty.
+//   - Returns the same topic data as Metadata, in pages sorted by name. A page has at most ResponsePartitionLimit
+//     partitions and a cursor for the next page. The cursor is a position by name, so a topic created or deleted
+//     between two pages may or may not be listed.
+//   - An empty topic list means all topics. The request creates no topics and does not wait for leaders.
+//   - A cursor with a negative partition, or with a topic that was not requested, is invalid. Each requested topic
+//     then gets INVALID_REQUEST. If the list is empty, the response has no field for the error, so the connection is
+//     closed.
+//   - The lists of eligible leader replicas (KIP-966) are always empty.
 
-// maxPage is the most partitions of one answer, as in Kafka.
+// maxPage limits the partitions in one response, as in Kafka.
 const maxPage = 2000
 
 func runDescribeTopicPartitions(c *call, kreq kmsg.Request) (kmsg.Response, error) {
@@ -52,7 +52,7 @@ func runDescribeTopicPartitions(c *call, kreq kmsg.Request) (kmsg.Response, erro
 		page.from, page.index = req.Cursor.Topic, req.Cursor.Partition
 	}
 	if len(req.Topics) == 0 {
-		for t := range page.view.state.Topics() { // by name
+		for t := range page.view.state.Topics() { // sorted by name
 			if !page.add(t.Name, t) {
 				break
 			}
@@ -77,23 +77,23 @@ func namesInOrder(req *kmsg.DescribeTopicPartitionsRequest) []string {
 	return slices.Compact(names)
 }
 
-// checkCursor refuses a cursor that no answer of this request can have given.
+// checkCursor rejects a cursor that cannot have come from an earlier page of this request.
 func checkCursor(req *kmsg.DescribeTopicPartitionsRequest) error {
 	at := req.Cursor
 	if at == nil {
 		return nil
 	}
 	if at.Partition < 0 {
-		return fmt.Errorf("%w: cursor at partition %d of topic %q: want 0 or more", errMalformed, at.Partition, at.Topic)
+		return fmt.Errorf("%w: the cursor has the negative partition %d of topic %q", errMalformed, at.Partition, at.Topic)
 	}
 	named := func(t kmsg.DescribeTopicPartitionsRequestTopic) bool { return t.Topic == at.Topic }
 	if len(req.Topics) > 0 && !slices.ContainsFunc(req.Topics, named) {
-		return fmt.Errorf("%w: cursor at topic %q, which is not asked for", errMalformed, at.Topic)
+		return fmt.Errorf("%w: the cursor points to topic %q, which is not in the request", errMalformed, at.Topic)
 	}
 	return nil
 }
 
-// topicPage fills one answer.
+// topicPage builds one response.
 type topicPage struct {
 	call  *call
 	view  *view
@@ -103,7 +103,7 @@ type topicPage struct {
 	index int32
 }
 
-// add puts a topic onto the page, t being nil if there is none of the name; false if the page is full.
+// add appends a topic to the page; t is nil if the topic does not exist. It returns false if the page is full.
 func (p *topicPage) add(name string, t *fsm.Topic) bool {
 	if name < p.from {
 		return true
@@ -128,7 +128,7 @@ func (p *topicPage) add(name string, t *fsm.Topic) bool {
 	rt.TopicID = t.ID
 	first = min(first, t.Ranges)
 	last := first + min(p.left, t.Ranges-first)
-	for r := range p.view.state.RangesOfTopic(t.ID) { // by index
+	for r := range p.view.state.RangesOfTopic(t.ID) { // sorted by index
 		if r.ID.Index >= last {
 			break
 		}

@@ -22,7 +22,7 @@ func admin(t *testing.T, c *fakeCluster) (*kadm.Client, context.Context) {
 	return kadm.NewClient(newClient(t, c.seeds())), testContext(t)
 }
 
-// is reports whether err is a Kafka error; nil wants none.
+// is reports whether err is the given Kafka error. A nil want matches only success.
 func is(err error, want *kerr.Error) bool {
 	if want == nil {
 		return err == nil
@@ -30,7 +30,7 @@ func is(err error, want *kerr.Error) bool {
 	return errors.Is(err, want)
 }
 
-// Case: what a cluster without security says of ACLs, users and transactions.
+// Requests about ACLs, users and transactions get the responses of a Kafka cluster without security.
 func TestAdmin_WhatIsNotThere(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	adm, ctx := admin(t, c)
@@ -89,7 +89,7 @@ func TestAlterConfigs_ReplacesAll(t *testing.T) {
 	}
 	if err := state(kadm.AlterConfig{Name: "segment.ms", Value: str("7")}); err != nil || len(config()) != 1 ||
 		config()["segment.ms"] != "7" {
-		t.Errorf("%v: what is not named goes: %v", err, config())
+		t.Errorf("%v: unlisted keys must be reset, got %v", err, config())
 	}
 	for name, bad := range map[string]struct {
 		configs []kadm.AlterConfig
@@ -115,7 +115,7 @@ func TestAlterConfigs_ReplacesAll(t *testing.T) {
 	}
 }
 
-// Kafka's tool deletes its throttles on every topic and node at the end of a reassignment, whether it set any or not.
+// After a reassignment, Kafka's tool deletes its throttles on every topic and broker, even if it set none.
 func TestIncrementalAlterConfigs_ThrottlesOfReassignments(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	c.topic("t", 1)
@@ -218,10 +218,10 @@ func TestAlterReplicaLogDirs(t *testing.T) {
 		index  int32
 		want   *kerr.Error
 	}{
-		"where it is":           {1, "/data/n1", 0, nil},
-		"a directory elsewhere": {1, "/data/n2", 0, kerr.LogDirNotFound},
-		"not there yet":         {2, "/data/n2", 0, kerr.ReplicaNotAvailable},
-		"an unknown partition":  {1, "/data/n1", 7, kerr.UnknownTopicOrPartition},
+		"the current directory":      {1, "/data/n1", 0, nil},
+		"a directory elsewhere":      {1, "/data/n2", 0, kerr.LogDirNotFound},
+		"no replica on the node yet": {2, "/data/n2", 0, kerr.ReplicaNotAvailable},
+		"an unknown partition":       {1, "/data/n1", 7, kerr.UnknownTopicOrPartition},
 	} {
 		var req kadm.AlterReplicaLogDirsReq
 		req.Add(tc.dir, kadm.TopicsSet{"t": {tc.index: {}}})
@@ -251,12 +251,12 @@ func TestElectLeaders(t *testing.T) {
 	holder := func(i int) vtop.NodeName { r, _ := c.nodes[0].State().Range(ranges[i]); return r.Lease.Holder }
 	one := func(i int32) kadm.TopicsSet { return kadm.TopicsSet{"t": {i: {}}} }
 	if got := elect(kadm.ElectPreferredReplica, one(0)); !is(got[0], kerr.ElectionNotNeeded) {
-		t.Errorf("at home: %v", got)
+		t.Errorf("the preferred leader leads: %v", got)
 	}
 	c.set(func(c *fakeCluster) { c.down["n3"] = true })
 	if got := elect(kadm.ElectPreferredReplica, one(2)); !is(got[2], kerr.PreferredLeaderNotAvailable) ||
 		holder(2) != "n1" {
-		t.Errorf("home is down: %v", got)
+		t.Errorf("the preferred leader is down: %v", got)
 	}
 	c.set(func(c *fakeCluster) { delete(c.down, "n3") })
 	if got := elect(kadm.ElectPreferredReplica, nil); len(got) != 2 || got[1] != nil || got[2] != nil ||
@@ -307,7 +307,7 @@ func TestDescribeQuorum(t *testing.T) {
 		t.Errorf("voter %+v", v)
 	}
 	if v := p.CurrentVoters[1]; v.ReplicaID != 2 || v.LogEndOffset != -1 || v.LastFetchTimestamp != -1 {
-		t.Errorf("a voter that was not heard of: %+v", v)
+		t.Errorf("a voter without a heartbeat: %+v", v)
 	}
 	if l := resp.Nodes[0].Listeners; len(l) != 1 || l[0].Host != "127.0.0.1" || l[0].Port != 1 {
 		t.Errorf("listeners %+v", l)
@@ -349,7 +349,7 @@ func TestDescribeProducers(t *testing.T) {
 	if a, b := resp.Topics[0].Partitions[0].ErrorCode,
 		resp.Topics[0].Partitions[1].ErrorCode; a != kerr.NotLeaderForPartition.Code ||
 		b != kerr.UnknownTopicOrPartition.Code {
-		t.Errorf("elsewhere %d, unknown %d", a, b)
+		t.Errorf("code %d from a follower, %d for an unknown range", a, b)
 	}
 }
 

@@ -8,21 +8,21 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// api is one request that is served.
+// api describes one supported Kafka API.
 type api struct {
 	key  int16
 	name string
-	// min and max are the versions served. As a set they are those of one real Kafka, 4.1: odd sets break clients. A test
-	// holds every row to that.
+	// min and max are the supported versions. They match Kafka 4.1, because clients break on combinations that no
+	// real Kafka has. A test checks every row.
 	min, max int16
-	// shape of the request, for the guard.
+	// shape is the wire layout of the request; see guard.go.
 	shape []field
-	// run answers the request; nil for Produce and Fetch, which have their own ways through conn.go.
+	// run handles the request. It is nil for Produce and Fetch, which conn.go handles separately.
 	run func(*call, kmsg.Request) (kmsg.Response, error)
 }
 
-// advertisedMin is min, save for Produce: librdkafka up to 2.0 sends batches uncompressed, without a word, to a server
-// whose Produce does not begin at 0. Versions 0 to 2 are refused all the same, as Kafka 4 does.
+// advertisedMin returns min, except for Produce. librdkafka up to 2.0 silently disables compression unless the server
+// advertises Produce v0. Versions 0 to 2 are still rejected, as in Kafka 4.
 func (a *api) advertisedMin() int16 {
 	if a.key == keyProduce {
 		return 0
@@ -30,30 +30,30 @@ func (a *api) advertisedMin() int16 {
 	return a.min
 }
 
-// parks says that a request waits for other clients. It gives back what is reserved for its elements once it is
-// decoded, since else a few that wait would hold up all others; so it may have few.
+// parks reports whether the request waits for other clients. Such a request releases its share of the work budget
+// after decoding, or a few of them could block all other requests. In return it has a low element limit.
 func (a *api) parks() bool { return a.key == keyJoinGroup || a.key == keySyncGroup }
 
-// most is how many elements a request may have.
-func (a *api) most() int {
+// elementLimit returns the maximum number of array elements in a request.
+func (a *api) elementLimit() int {
 	switch a.key {
 	case keyJoinGroup:
-		return 64 // ways of assignment that a member knows
+		return 64 // assignment protocols of one member
 	case keySyncGroup:
 		return fsm.MaxGroupMembers
 	}
 	return maxElements
 }
 
-// apiTable is what is served, in order of the keys: the rows of apis_*.go, which hold the keys and shapes as well. (A
-// function, since runApiVersions shows it.)
+// apiTable returns all supported APIs, sorted by key. The files apis_*.go define the rows, keys and shapes. It is a
+// function rather than a variable because runApiVersions, which is in the table, reports the table.
 func apiTable() []api {
 	all := slices.Concat(dataAPIs(), topicAPIs(), adminAPIs(), groupAPIs(), consumerAPIs())
 	slices.SortFunc(all, func(a, b api) int { return int(a.key) - int(b.key) })
 	return all
 }
 
-// api finds the API of a key; nil if it is not served.
+// api returns the API with the given key, or nil if it is not supported.
 func (s *Server) api(key int16) *api {
 	for i := range s.apis {
 		if s.apis[i].key == key {
@@ -63,7 +63,7 @@ func (s *Server) api(key int16) *api {
 	return nil
 }
 
-// newRequest makes an empty request of the version.
+// newRequest returns an empty request of the given version.
 func (a *api) newRequest(version int16) kmsg.Request {
 	req := kmsg.RequestForKey(a.key)
 	req.SetVersion(version)

@@ -1,6 +1,6 @@
 package kafka
 
-// The API keys of administrators beyond topics and their settings.
+// Keys of the admin APIs, except those for topics and their settings.
 const (
 	keyDescribeACLs                 = 29
 	keyCreateACLs                   = 30
@@ -22,7 +22,7 @@ const (
 	keyListConfigResources          = 74
 )
 
-// adminAPIs are the requests of administrators beyond topics and their settings.
+// adminAPIs returns the admin APIs, except those for topics and their settings.
 func adminAPIs() []api {
 	return []api{
 		{keyDescribeACLs, "DescribeAcls", 1, 3, shapeDescribeACLs, runDescribeACLs},
@@ -49,7 +49,7 @@ func adminAPIs() []api {
 	}
 }
 
-// The shapes of these requests.
+// Wire layouts of these requests.
 var (
 	shapeTopicPartitions = []field{
 		{kind: kArray, elem: []field{{kind: kString}, {kind: kInt32s}}}}
@@ -111,6 +111,6 @@ var (
 	shapeListTransactions = []field{{kind: kStrings}, {kind: kInt64s}, {kind: kInt64, since: 1},
 		{kind: kNullableString, since: 2}}
 
-	// An array of int8 lies as bytes do, where lengths are compact.
+	// With compact lengths, an array of int8 has the same encoding as bytes.
 	shapeListConfigResources = []field{{kind: kBytes, since: 1}}
 )

@@ -6,7 +6,7 @@ const (
 	keyConsumerGroupDescribe  = 69
 )
 
-// consumerAPIs are the requests of that protocol. Offsets go by the requests of the classic one.
+// consumerAPIs returns the APIs of that protocol. It shares the offset APIs with the classic protocol.
 func consumerAPIs() []api {
 	return []api{
 		{keyConsumerGroupHeartbeat, "ConsumerGroupHeartbeat", 0, 1, shapeConsumerGroupHeartbeat, runConsumerGroupHeartbeat},
@@ -14,7 +14,7 @@ func consumerAPIs() []api {
 	}
 }
 
-// Their shapes.
+// Wire layouts of these requests.
 var (
 	shapeConsumerGroupHeartbeat = []field{
 		{kind: kString}, {kind: kString}, {kind: kInt32}, {kind: kNullableString}, {kind: kNullableString}, {kind: kInt32},

@@ -22,7 +22,7 @@ func dataAPIs() []api {
 	}
 }
 
-// Their shapes.
+// Wire layouts of these requests.
 var (
 	shapeProduce = []field{{kind: kNullableString, since: 3}, {kind: kInt16}, {kind: kInt32},
 		{kind: kArray, elem: []field{{kind: kString, before: 13}, {kind: kUUID, since: 13}, // topic
@@ -34,7 +34,7 @@ var (
 		{kind: kArray, elem: []field{{kind: kString, before: 13}, {kind: kUUID, since: 13},
 			{kind: kArray, elem: []field{{kind: kInt32}, {kind: kInt32, since: 9}, {kind: kInt64}, {kind: kInt32, since: 12},
 				{kind: kInt64, since: 5}, {kind: kInt32}}}}},
-		// forgotten
+		// forgotten topics
 		{kind: kArray, since: 7, elem: []field{{kind: kString, before: 13}, {kind: kUUID, since: 13}, {kind: kInt32s}}},
 		{kind: kString, since: 11}}
 

@@ -15,7 +15,7 @@ const (
 	keyOffsetDelete    = 47
 )
 
-// groupAPIs are the requests of consumer groups, classic protocol, and of their offsets.
+// groupAPIs returns the APIs for classic consumer groups and for committed offsets.
 func groupAPIs() []api {
 	return []api{
 		{keyOffsetCommit, "OffsetCommit", 2, 9, shapeOffsetCommit, runOffsetCommit},
@@ -32,7 +32,7 @@ func groupAPIs() []api {
 	}
 }
 
-// Their shapes.
+// Wire layouts of these requests.
 var (
 	shapeOffsetCommit = []field{
 		{kind: kString}, {kind: kInt32}, {kind: kString}, {kind: kNullableString, since: 7},

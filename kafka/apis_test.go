@@ -13,7 +13,7 @@ import (
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
-// TestApis_EveryVersionIsAnswered: whatever is asked, within the versions of the table, gets an answer of its version.
+// Every supported version of every API gets a response of the same version.
 func TestApis_EveryVersionIsAnswered(t *testing.T) {
 	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.LeaderWait, cfg.MaxTimeout = 0, 10*time.Millisecond })
 	rng := rand.New(rand.NewPCG(5, 6))
@@ -35,7 +35,7 @@ func TestApis_TableIsSortedAndFlexibleWhereKmsgIs(t *testing.T) {
 	s := newFakeCluster(t, 1, nil).nodes[0].server
 	for i, a := range s.apis {
 		if i > 0 && a.key <= s.apis[i-1].key {
-			t.Errorf("%s stands out of order", a.name)
+			t.Errorf("%s is out of order", a.name)
 		}
 		if got := kmsg.NameForKey(a.key); !strings.EqualFold(got, a.name) && got != "AlterPartitionAssignments" {
 			t.Errorf("key %d is %s, the table says %s", a.key, got, a.name)
@@ -46,7 +46,7 @@ func TestApis_TableIsSortedAndFlexibleWhereKmsgIs(t *testing.T) {
 			}
 		}
 		if (a.run == nil) != (a.key == keyProduce || a.key == keyFetch) {
-			t.Errorf("%s has no function, or one too many", a.name)
+			t.Errorf("%s: every API except Produce and Fetch must have a run function", a.name)
 		}
 	}
 }
@@ -77,7 +77,7 @@ func TestIncrementalAlterConfigs_Refusals(t *testing.T) {
 		{"null", kmsg.ConfigResourceTypeTopic, "t", []op{{"segment.bytes", 0, nil}}, kerr.InvalidRequest},
 		{"a key twice", kmsg.ConfigResourceTypeTopic, "t", []op{{"segment.ms", 0, str("5")}, {"segment.ms", 1, nil}},
 			kerr.InvalidRequest},
-		{"one good, one bad: neither", kmsg.ConfigResourceTypeTopic, "t",
+		{"one invalid key rejects both", kmsg.ConfigResourceTypeTopic, "t",
 			[]op{{"segment.ms", 0, str("5")}, {"segment.bytes", 0, str("x")}}, kerr.InvalidConfig},
 		{"an unknown topic", kmsg.ConfigResourceTypeTopic, "none", []op{{"segment.ms", 0, str("5")}},
 			kerr.UnknownTopicOrPartition},
@@ -125,7 +125,7 @@ func TestCreatePartitions_Refusals(t *testing.T) {
 		{"fewer", "t", 1, false, false, kerr.InvalidPartitions},
 		{"the same", "t", 2, false, false, kerr.InvalidPartitions},
 		{"far too many", "t", 1 << 30, false, false, kerr.InvalidPartitions},
-		{"assigned by hand", "t", 3, true, false, kerr.InvalidReplicaAssignment},
+		{"manual assignment", "t", 3, true, false, kerr.InvalidReplicaAssignment},
 		{"unknown", "none", 3, false, false, kerr.UnknownTopicOrPartition},
 		{"more", "t", 3, false, false, nil},
 	}

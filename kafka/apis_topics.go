@@ -30,7 +30,7 @@ func topicAPIs() []api {
 	}
 }
 
-// Their shapes.
+// Wire layouts of these requests.
 var (
 	shapeMetadata = []field{
 		{kind: kNullableArray, elem: []field{{kind: kUUID, since: 10}, {kind: kString, before: 10},

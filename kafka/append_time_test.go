@@ -10,8 +10,7 @@ import (
 	"github.com/vtop-log/vtop/batch"
 )
 
-// A topic with LogAppendTime gives records the leader's time, whatever the producer said; clients are told, and read
-// it.
+// With LogAppendTime, the leader's time replaces the producer's timestamps. Both producers and consumers see it.
 func TestProduce_LogAppendTime(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	adm, ctx := admin(t, c)
@@ -51,7 +50,7 @@ func TestProduce_LogAppendTime(t *testing.T) {
 	} else if o, _ := found.Lookup("t", 0); o.Timestamp != -1 {
 		t.Errorf("after all: %+v", o)
 	}
-	// Case: a client that would tell the time of the append itself; and a topic whose records keep their own.
+	// Case: a producer sets the LogAppendTime attribute itself; and a topic that uses CreateTime.
 	b := oneBatch("x", nil)
 	b.SetAppendTime(5)
 	conn := dial(t, c.nodes[0])
@@ -62,12 +61,12 @@ func TestProduce_LogAppendTime(t *testing.T) {
 		p.LogAppendTime != -1 {
 		t.Errorf("%+v", p)
 	}
-	// Case: a retry is recognised though its bytes were changed.
+	// Case: a retry is deduplicated even though the server changed the batch's timestamp.
 	again := oneBatch("y", &batch.Producer{ID: 9, Epoch: 0, Sequence: 0})
 	first := produced(conn.ask(t, produceRequest(9, -1, "t", 0, again)))
 	second := produced(conn.ask(t, produceRequest(9, -1, "t", 0, again)))
 	if first.LogAppendTime < before.UnixMilli() || first.LogAppendTime > time.Now().UnixMilli() {
-		t.Errorf("told %d", first.LogAppendTime)
+		t.Errorf("got LogAppendTime %d", first.LogAppendTime)
 	}
 	if first.ErrorCode != 0 || second.ErrorCode != 0 || first.BaseOffset != second.BaseOffset {
 		t.Errorf("%+v, then %+v", first, second)

@@ -13,7 +13,7 @@ import (
 	"github.com/vtop-log/vtop/batch"
 )
 
-// sinkNode acknowledges at once and keeps nothing: what is left is the cost of the client face.
+// sinkNode acknowledges immediately and stores nothing, so benchmarks measure only this package.
 type sinkNode struct {
 	*fakeNode
 	data batch.Batch
@@ -68,7 +68,7 @@ func sinkTopic(s *Server) vtop.TopicID {
 	return t.ID
 }
 
-// manyRanges is a Produce to the first ranges of t, or, from v13 on, of the topic with the id.
+// manyRanges builds a Produce request to the first ranges of topic t. From v13 it uses the topic id.
 func manyRanges(version int16, id vtop.TopicID, ranges int, records []byte) *kmsg.ProduceRequest {
 	req := produceRequest(version, -1, "t", 0, records)
 	req.Topics[0].TopicID = id
@@ -119,8 +119,8 @@ func (n *quietNode) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.F
 	return n.sinkNode.Fetch(r, spec, dst)
 }
 
-// BenchmarkFetch_QuietRanges is a consumer of many ranges of which one has something to tell: what a fetch session
-// would save is in here.
+// BenchmarkFetch_QuietRanges fetches many ranges of which only one has records. It shows how much fetch sessions
+// could save.
 func BenchmarkFetch_QuietRanges(b *testing.B) {
 	for _, ranges := range []int{1, 10, 100, 1000} {
 		b.Run(fmt.Sprint(ranges), func(b *testing.B) {
@@ -143,8 +143,7 @@ func BenchmarkFetch_QuietRanges(b *testing.B) {
 	}
 }
 
-// TestProduce_AllocatesNothingForEachBatch: what a request costs does not depend on how many batches are in it, nor
-// on their size.
+// The allocations of a request must not depend on the number or size of its batches.
 func TestProduce_AllocatesNothingForEachBatch(t *testing.T) {
 	if raceEnabled {
 		t.Skip("counts allocations: not under the race detector")

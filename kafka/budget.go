@@ -17,8 +17,8 @@ type budget struct {
 
 func newBudget(size int64) *budget { return &budget{sem: semaphore.NewWeighted(size), size: size} }
 
-// acquire waits until n bytes are free; more than the whole budget counts as the whole. It returns what release
-// must be given, or ctx's error.
+// acquire waits until n bytes are free; n is capped at the size of the budget. It returns the amount to pass to
+// release, or the error of ctx.
 func (b *budget) acquire(ctx context.Context, n int64) (int64, error) {
 	n = min(n, b.size)
 	if n <= 0 {

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// buffer is a piece of pooled memory. Whoever gets one gives it back once, and touches it no more.
+// buffer is pooled memory. Its owner must return it to the pool exactly once, and not use it afterwards.
 type buffer struct{ b []byte }
 
 // Pooled sizes are the powers of two from 4 KiB to 32 MiB; larger ones are left to the garbage collector.
@@ -32,7 +32,7 @@ func (p *bufferPool) get(n int) *buffer {
 	return &buffer{make([]byte, 0, 1<<class)}
 }
 
-// put gives b back. A buffer that has grown by append goes to the class that its capacity fills.
+// put returns b to the pool. A buffer that append has grown goes to the largest size class that it can serve.
 func (p *bufferPool) put(b *buffer) {
 	if b == nil {
 		return
@@ -44,7 +44,7 @@ func (p *bufferPool) put(b *buffer) {
 	p.classes[class-minClass].Put(b)
 }
 
-// grow returns a buffer with room for n bytes that holds what b held; b itself if it has the room.
+// grow returns a buffer with the contents of b and a capacity of at least n. That is b itself if it is large enough.
 func (p *bufferPool) grow(b *buffer, n int) *buffer {
 	if cap(b.b) >= n {
 		return b

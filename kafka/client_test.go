@@ -25,7 +25,7 @@ import (
 func TestMain(m *testing.M) { transporttest.Main(m) }
 
 func testContext(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), hangs)
+	ctx, cancel := context.WithTimeout(context.Background(), hangTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -244,7 +244,7 @@ func TestClient_TransactionIsRefusedForGood(t *testing.T) {
 		t.Errorf("InitProducerId answered %d", code)
 	}
 	if kerr.IsRetriable(kerr.TransactionalIDAuthorizationFailed) {
-		t.Error("the code would be retried for ever")
+		t.Error("clients would retry this code endlessly")
 	}
 	if c.appends.Load() != 0 {
 		t.Error("something was appended")
@@ -294,7 +294,7 @@ func TestKcat_FileComesBack(t *testing.T) {
 	if !strings.Contains(list, "3 brokers") || !strings.Contains(list, c.nodes[2].addr+" (controller)") {
 		t.Errorf("kcat -L:\n%s", list)
 	}
-	// The producer may leave gzip aside without a word where Produce seems to begin at 3.
+	// librdkafka silently disables gzip if the lowest advertised Produce version is 3.
 	var stored int
 	for r, l := range c.logs {
 		if name := c.state.RangeName(r); strings.HasPrefix(name, "kcat.zgzip") || strings.HasPrefix(name, "kcat.z") &&
@@ -309,7 +309,7 @@ func TestKcat_FileComesBack(t *testing.T) {
 	}
 }
 
-// faulty makes the cluster refuse one append in five, for every reason that passes.
+// faulty makes one append in five fail with a random temporary error.
 func (c *fakeCluster) faulty(seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	reasons := []error{vtop.ErrNoSpace, vtop.ErrStorage, vtop.ErrNotLeader, vtop.ErrTimeout, vtop.ErrFenced}
@@ -323,8 +323,7 @@ func (c *fakeCluster) faulty(seed uint64) {
 	})
 }
 
-// TestClient_ExactlyOnceThroughFaults: with every transient refusal and moving leases, an idempotent producer ends up
-// with each record once and in order (D1, D2).
+// Despite temporary errors and leader changes, an idempotent producer writes each record once and in order (D1, D2).
 func TestClient_ExactlyOnceThroughFaults(t *testing.T) {
 	c := newFakeCluster(t, 3, nil)
 	r := c.topic("t", 1)[0]
@@ -355,7 +354,7 @@ func TestClient_ExactlyOnceThroughFaults(t *testing.T) {
 		}
 	}
 	if end := c.log(r).end; end != n {
-		t.Errorf("log end %d, want %d: something is there twice", end, n)
+		t.Errorf("log end %d, want %d: the log has duplicates", end, n)
 	}
 }
 

@@ -18,39 +18,39 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// conn is one client. The reader goroutine owns what it reads with, the writer what it answers with; they meet at
-// the queue.
+// conn is one client connection. It has a reader and a writer goroutine, each with its own fields. The reader passes
+// requests to the writer through the queue.
 type conn struct {
 	// Set once.
 	server *Server
 	nc     net.Conn
 	ip     string
-	ctx    context.Context // ends with the connection
+	ctx    context.Context // canceled when the connection closes
 	cancel context.CancelCauseFunc
 	slots  chan struct{} // one token for each request in flight: Config.MaxInFlight
 
 	queue    queue
-	wake     chan struct{} // has room for one: the writer has something to look at
+	wake     chan struct{} // capacity 1; wakes the writer
 	deadline *time.Timer   // wakes the writer for the deadline of the oldest Produce
 	held     atomic.Int64  // bytes of requests that wait to be run
-	freed    chan struct{} // has room for one: sent when held has fallen
+	freed    chan struct{} // capacity 1; signals that held has decreased
 
-	// Of the reader.
+	// Owned by the reader.
 	received   int64 // bytes of all complete frames so far
 	produceReq kmsg.ProduceRequest
-	quota      *clientQuota // of the client id last named
+	quota      *clientQuota // for the client id of the last request
 
-	mute muteUntil // while it lasts nothing is read
+	mute muteUntil // the reader pauses until this time
 
-	// Of the writer.
+	// Owned by the writer.
 	produceResp kmsg.ProduceResponse
 	refusals    refusals
 	timer       *time.Timer
-	fetchSize   int          // size of the last fetch answer: the next buffer begins there
+	fetchSize   int          // size of the last Fetch response, used to size the next buffer
 	fetchRanges []vtop.Range // memory for the ranges of the next fetch
 	fetchReads  []rangeRead
-	fetchCap    int // most bytes of records in one answer: falls for a client that reads slowly
-	failures    int // answers in a row that were errors throughout
+	fetchCap    int // maximum record bytes per response; shrinks for a slow reader
+	failures    int // consecutive responses that had only errors
 }
 
 const readBuffer = 16 << 10
@@ -72,7 +72,7 @@ func (c *conn) serve() {
 	go func() {
 		defer close(written)
 		if err := c.write(); err != nil {
-			c.cancel(gone(err))
+			c.cancel(asCanceled(err))
 			c.nc.Close() // wakes the reader
 		}
 	}()
@@ -82,13 +82,13 @@ func (c *conn) serve() {
 	}
 	c.server.quotas.release(c.quota)
 	if !errors.Is(err, errStopped) {
-		c.cancel(gone(err)) // a parked fetch of a client that is gone ends now
+		c.cancel(asCanceled(err)) // ends any fetch that still waits for this client
 	}
 	c.queue.close()
 	c.signal()
 	<-written
 	c.deadline.Stop()
-	for f := c.queue.pop(); f != nil; f = c.queue.pop() { // what the writer left behind
+	for f := c.queue.pop(); f != nil; f = c.queue.pop() { // requests that the writer did not process
 		c.finish(f)
 	}
 	c.nc.Close()
@@ -99,25 +99,26 @@ func (c *conn) serve() {
 	c.logEnd(err)
 }
 
-// gone is how a connection ended, as those learn of it who still work for it: their call is canceled.
-func gone(err error) error { return fmt.Errorf("%w: %w", context.Canceled, err) }
+// asCanceled wraps the reason why a connection closed, so that requests still in progress see a cancellation.
+func asCanceled(err error) error { return fmt.Errorf("%w: %w", context.Canceled, err) }
 
 func (c *conn) logEnd(err error) {
 	switch {
 	case err == nil, errors.Is(err, io.EOF), errors.Is(err, errStopped), errors.Is(err, net.ErrClosed):
 	case errors.Is(err, errHandshake):
 		c.server.metrics.badHandshakes.Inc()
-		c.server.strangers.Log(hclog.Info, c.nc.RemoteAddr().String(), "TLS handshake failed", "error", err)
+		c.server.remoteLog.Log(hclog.Info, c.nc.RemoteAddr().String(), "TLS handshake failed", "error", err)
 	case errors.Is(err, errFrame), errors.Is(err, errMalformed), errors.Is(err, errUnserved):
 		c.server.metrics.badFrames.Inc()
-		c.server.strangers.Log(hclog.Info, c.nc.RemoteAddr().String(), "closed a connection after an invalid request",
+		c.server.remoteLog.Log(hclog.Info, c.nc.RemoteAddr().String(), "closed a connection after an invalid request",
 			"error", err)
 	default:
 		c.server.log.Debug("connection ended", "remote", c.nc.RemoteAddr(), "error", err)
 	}
 }
 
-// read takes requests off the socket until it ends, admits produces, and queues all.
+// read reads requests until the connection closes. It admits Produce requests, and queues every request for the
+// writer.
 func (c *conn) read() error {
 	r := bufio.NewReaderSize(c.nc, readBuffer)
 	for {
@@ -151,7 +152,7 @@ func (c *conn) read() error {
 	}
 }
 
-// awaitFrame waits for the first bytes of the next request. A client that is owed an answer is not idle.
+// awaitFrame waits for the first bytes of the next request. A client with a pending request does not count as idle.
 func (c *conn) awaitFrame(r *bufio.Reader) error {
 	for {
 		if c.server.isDraining() {
@@ -174,7 +175,7 @@ func (c *conn) awaitFrame(r *bufio.Reader) error {
 	}
 }
 
-// awaitRoom waits while this connection's requests that wait to be run hold more bytes than one client may.
+// awaitRoom waits while the queued requests of this connection exceed the per-connection memory limit.
 func (c *conn) awaitRoom() error {
 	for c.held.Load() > 2*int64(c.server.cfg.MaxFrame) {
 		select {
@@ -186,7 +187,7 @@ func (c *conn) awaitRoom() error {
 	return nil
 }
 
-// ended is the cause of the connection's end.
+// ended returns the reason why the connection closed.
 func (c *conn) ended() error { return context.Cause(c.ctx) }
 
 func (c *conn) holdBytes(n int) {
@@ -199,10 +200,10 @@ func (c *conn) holdBytes(n int) {
 	}
 }
 
-// extendRead gives the rest of a frame that has begun a fresh deadline.
+// extendRead renews the read deadline for the rest of the current frame.
 func (c *conn) extendRead() { c.nc.SetReadDeadline(time.Now().Add(c.server.cfg.FrameTimeout)) }
 
-// write answers requests in their order until the queue is closed. Answers that are ready together leave together.
+// write responds to requests in order until the queue is closed. It combines ready responses into one write.
 func (c *conn) write() error {
 	out := c.server.pool.get(firstChunk >> 3)
 	defer func() { c.server.pool.put(out) }()
@@ -234,20 +235,20 @@ func (c *conn) write() error {
 	}
 }
 
-// A client that gets nothing but errors and asks again at once, as some do with a leader epoch that is too old, gets
-// its answers at a slower pace after the first few.
+// Some clients retry errors without backoff, for example when their leader epoch is too old. After a few consecutive
+// failures, the server delays each further response.
 const (
-	patience  = 8
-	errorPace = 50 * time.Millisecond
+	errorsBeforePacing = 8
+	errorPace          = 50 * time.Millisecond
 )
 
-// pace holds an answer back that is the last of a long row of errors.
+// pace delays a response that follows many consecutive failures.
 func (c *conn) pace(f *frame) error {
 	switch {
 	case f.succeeded || !f.failed:
 		c.failures = 0
 		return nil
-	case c.failures < patience:
+	case c.failures < errorsBeforePacing:
 		c.failures++
 		return nil
 	}
@@ -262,7 +263,7 @@ func (c *conn) pace(f *frame) error {
 	return nil
 }
 
-// park flushes what is ready and waits until there is something to look at: f, the oldest request, may be nil.
+// park flushes the ready responses and waits for more work. f is the oldest request, or nil.
 func (c *conn) park(f *frame, out *buffer) error {
 	if err := c.flush(out); err != nil {
 		return err
@@ -278,7 +279,7 @@ func (c *conn) park(f *frame, out *buffer) error {
 	}
 }
 
-// answer appends the answer of one request to out, or, where that may wait or is large, flushes out first.
+// answer appends the response to one request to out. If the response may be slow or large, it flushes out first.
 func (c *conn) answer(f *frame, out *buffer) (err error) {
 	switch {
 	case f.produce != nil:
@@ -296,8 +297,8 @@ func (c *conn) answer(f *frame, out *buffer) (err error) {
 	return err
 }
 
-// answerOther decodes, runs and encodes a request that the table has a function for. What its elements come to is
-// reserved meanwhile, for a large request until its answer has left.
+// answerOther handles every request except Produce and Fetch. For a request with many elements, it reserves memory in
+// the work budget until the response has been written.
 func (c *conn) answerOther(f *frame, out *buffer) error {
 	if f.unsupported {
 		return c.append(out, f, unsupportedApiVersions(c.server.apis), false)
@@ -329,7 +330,7 @@ func (c *conn) answerOther(f *frame, out *buffer) error {
 	return c.flush(out)
 }
 
-// decode reads a body that was checked.
+// decode decodes a request body that has passed the guard.
 func (f *frame) decode() (kmsg.Request, error) {
 	req := f.api.newRequest(f.version)
 	if err := req.ReadFrom(f.body); err != nil {
@@ -338,7 +339,7 @@ func (f *frame) decode() (kmsg.Request, error) {
 	return req, nil
 }
 
-// append encodes an answer: length, correlation id, an empty tag section in flexible headers, body.
+// append encodes a response: length, correlation id, an empty tag section if the header is flexible, and the body.
 func (c *conn) append(out *buffer, f *frame, resp kmsg.Response, tagged bool) error {
 	at := len(out.b)
 	out.b = binary.BigEndian.AppendUint32(out.b, 0)
@@ -351,12 +352,12 @@ func (c *conn) append(out *buffer, f *frame, resp kmsg.Response, tagged bool) er
 	return nil
 }
 
-// flush writes what out holds.
+// flush writes out to the socket and empties it.
 func (c *conn) flush(out *buffer) error {
 	if len(out.b) == 0 {
 		return nil
 	}
-	const slowest = 32 << 10 // bytes a second
+	const slowest = 32 << 10 // bytes per second
 	allowed := c.server.cfg.WriteTimeout + time.Duration(len(out.b)/slowest)*time.Second
 	c.nc.SetWriteDeadline(time.Now().Add(allowed))
 	n, err := c.nc.Write(out.b)
@@ -365,7 +366,7 @@ func (c *conn) flush(out *buffer) error {
 	return err
 }
 
-// finish gives back what a request still holds. It may be called once only, by whoever has the frame last.
+// finish releases the resources of a request. The last owner of the frame must call it exactly once.
 func (c *conn) finish(f *frame) {
 	f.release()
 	if f.produce != nil {
@@ -375,7 +376,7 @@ func (c *conn) finish(f *frame) {
 	<-c.slots
 }
 
-// call is what the function of one request works with. Its context ends with the connection.
+// call is the argument of a request handler. Its context is canceled when the connection closes.
 type call struct {
 	context.Context
 	server *Server
@@ -383,7 +384,7 @@ type call struct {
 	frame  *frame
 }
 
-// within returns the call's context bounded by the time that the client gave, capped; AdminTimeout if it gave none.
+// within returns a context with the client's timeout, capped at MaxTimeout. Without one it uses AdminTimeout.
 func (c *call) within(millis int32) (context.Context, context.CancelFunc) {
 	d := c.server.cfg.AdminTimeout
 	if millis > 0 {

@@ -34,7 +34,7 @@ func TestConn_ProducesArePipelinedAndAnsweredInOrder(t *testing.T) {
 	for i, req := range reqs {
 		corr, resp := conn.receive(t, req)
 		if corr != int32(i+1) {
-			t.Fatalf("answer %d is that of request %d", i+1, corr)
+			t.Fatalf("response %d belongs to request %d", i+1, corr)
 		}
 		if i < n {
 			if p := produced(resp); p.ErrorCode != 0 || p.BaseOffset != int64(i/4) {
@@ -63,7 +63,7 @@ func TestConn_InFlightIsBounded(t *testing.T) {
 	c.release(false)
 	for i, req := range reqs {
 		if corr, _ := conn.receive(t, req); corr != int32(i+1) {
-			t.Fatalf("answer %d is that of request %d", i+1, corr)
+			t.Fatalf("response %d belongs to request %d", i+1, corr)
 		}
 	}
 }
@@ -82,7 +82,7 @@ func TestConn_RequestBudgetStopsReaders(t *testing.T) {
 	small := dial(t, c.nodes[0])
 	small.ask(t, produceRequest(7, -1, "t", 0, oneBatch("small requests go on", nil)))
 	if c.appends.Load() != 1 {
-		t.Fatal("the large request was taken beyond the budget (I13)")
+		t.Fatal("the large request was read although it exceeds the budget (I13)")
 	}
 	s.requests.release(taken)
 	if _, resp := conn.receive(t, big); produced(resp).ErrorCode != 0 {
@@ -99,7 +99,7 @@ func TestConn_TooManyAreRefused(t *testing.T) {
 	b.ask(t, meta)
 	dial(t, c.nodes[0]).closed(t)
 	a.Close()
-	eventually(t, "a place is free again", func() bool {
+	eventually(t, "a new connection is accepted", func() bool {
 		s := c.nodes[0].server
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -120,7 +120,7 @@ func TestConn_IdleEndsButWaitingDoesNot(t *testing.T) {
 			if c.watched.Load() > 0 || try == 100 {
 				t.Fatalf("the connection of a parked fetch has ended: %v", err)
 			}
-			continue // a client that is held up is idle before it has asked
+			continue // on a slow machine, the idle timeout can expire before the request is sent
 		}
 		if _, resp := waiting.receive(t, poll); fetched(resp).ErrorCode != 0 {
 			t.Fatal("the parked fetch failed")
@@ -139,7 +139,7 @@ func TestConn_NoAckAndError_Closes(t *testing.T) {
 	ok := dial(t, c.nodes[0])
 	ok.send(t, produceRequest(7, 0, "t", 0, oneBatch("x", nil)))
 	if resp := ok.ask(t, fetchRequest(4, "t", 0, 0)); len(fetched(resp).RecordBatches) == 0 {
-		t.Error("the first answer on the wire is not that of the fetch, or the record is not there")
+		t.Error("the first response is not the Fetch response, or it lacks the record")
 	}
 }
 
@@ -166,7 +166,7 @@ func TestServer_CloseAnswersWhatWasRead(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
-	if err := c.nodes[0].server.Serve(nil2{}); !errors.Is(err, vtop.ErrClosed) {
+	if err := c.nodes[0].server.Serve(closedListener{}); !errors.Is(err, vtop.ErrClosed) {
 		t.Errorf("Serve after Close: %v", err)
 	}
 }
@@ -184,10 +184,10 @@ func TestConn_ErrorFloodsArePaced(t *testing.T) {
 		}
 		return time.Since(began)
 	}
-	ask(patience + 1)
-	// The pace is a lower bound: the answer after the last one was held back too.
+	ask(errorsBeforePacing + 1)
+	// This is only a lower bound, because the next response was delayed too.
 	if took := ask(6); took < 5*errorPace {
-		t.Errorf("6 more errors took %s only: a client without a pause floods the node (J4)", took)
+		t.Errorf("6 more errors took only %s: a client without backoff can flood the node (J4)", took)
 	}
 }
 
@@ -234,7 +234,7 @@ func TestAnswers_AreNotLargerForRepeatedNames(t *testing.T) {
 	}
 	conn := dial(t, c.nodes[0])
 	if resp := conn.ask(t, metadataRequest(9, false, names...)).(*kmsg.MetadataResponse); len(resp.Topics) != 1 {
-		t.Errorf("Metadata tells of one topic %d times", len(resp.Topics))
+		t.Errorf("Metadata lists one topic %d times", len(resp.Topics))
 	}
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Version = 4
@@ -243,9 +243,9 @@ func TestAnswers_AreNotLargerForRepeatedNames(t *testing.T) {
 			kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t"})
 	}
 	if resp := conn.ask(t, req).(*kmsg.DescribeConfigsResponse); len(resp.Resources) != 1 {
-		t.Errorf("DescribeConfigs tells of one topic %d times", len(resp.Resources))
+		t.Errorf("DescribeConfigs lists one topic %d times", len(resp.Resources))
 	}
 }
 
-// serverConn is a conn where conn names a client.
+// serverConn is an alias for tests in which a variable shadows the type conn.
 type serverConn = conn

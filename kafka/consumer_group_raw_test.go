@@ -13,7 +13,7 @@ import (
 // shortBackoff keeps the tests short.
 func shortBackoff(int) time.Duration { return 20 * time.Millisecond }
 
-// beat is a heartbeat that joins group g.
+// beat builds a heartbeat that joins group g.
 func beat(member string, topics ...string) *kmsg.ConsumerGroupHeartbeatRequest {
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	req.Version, req.Group, req.MemberID, req.RebalanceTimeoutMillis = 1, "g", member, 60_000
@@ -21,8 +21,8 @@ func beat(member string, topics ...string) *kmsg.ConsumerGroupHeartbeatRequest {
 	return req
 }
 
-// lives is one that says nothing but that.
-func lives(member string, epoch int32) *kmsg.ConsumerGroupHeartbeatRequest {
+// keepAlive builds a heartbeat that changes nothing.
+func keepAlive(member string, epoch int32) *kmsg.ConsumerGroupHeartbeatRequest {
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	req.Version, req.Group, req.MemberID, req.MemberEpoch = 1, "g", member, epoch
 	return req
@@ -38,10 +38,10 @@ func assigned(resp *kmsg.ConsumerGroupHeartbeatResponse) (n int) {
 	return n
 }
 
-// consumerScenarios are played against kfake, too. Epochs after the first are not told: Kafka leaves it open by how
-// much they rise.
+// consumerScenarios also run against kfake. Epochs after the first are not compared, because Kafka does not specify
+// by how much they increase.
 var consumerScenarios = []scenario{
-	{"a member by hand", func(s *side) {
+	{"one member with raw requests", func(s *side) {
 		cl := s.client()
 		if _, err := kadm.NewClient(cl).CreateTopic(s.ctx, 3, 1, nil, "t"); err != nil {
 			s.t.Fatal(err)
@@ -51,7 +51,7 @@ var consumerScenarios = []scenario{
 			if err != nil {
 				s.t.Fatal(err)
 			}
-			s.tell("%s: %s, %d assigned, joined %v", what, word(kerr.ErrorForCode(resp.ErrorCode)), assigned(resp),
+			s.record("%s: %s, %d assigned, joined %v", what, errorName(kerr.ErrorForCode(resp.ErrorCode)), assigned(resp),
 				resp.MemberEpoch > 0)
 			return resp
 		}
@@ -62,23 +62,23 @@ var consumerScenarios = []scenario{
 		bad.ServerAssignor = kmsg.StringPtr("fair")
 		ask("joining with an unknown assignor", bad)
 		first := ask("joining", beat("a", "t"))
-		ask("living", lives("a", first.MemberEpoch))
-		ask("in an epoch to come", lives("a", first.MemberEpoch+7))
-		ask("a stranger", lives("x", 1))
-		ask("a second", beat("b", "t"))
-		told := ask("told to revoke", lives("a", first.MemberEpoch))
-		still := lives("a", told.MemberEpoch)
+		ask("living", keepAlive("a", first.MemberEpoch))
+		ask("with a future epoch", keepAlive("a", first.MemberEpoch+7))
+		ask("an unknown member", keepAlive("x", 1))
+		ask("a second member", beat("b", "t"))
+		revoking := ask("asked to revoke", keepAlive("a", first.MemberEpoch))
+		still := keepAlive("a", revoking.MemberEpoch)
 		still.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{{TopicID: s.id("t"), Partitions: []int32{0, 1, 2}}}
 		ask("still has them", still)
-		done := lives("a", told.MemberEpoch)
-		for _, t := range told.Assignment.Topics {
+		done := keepAlive("a", revoking.MemberEpoch)
+		for _, t := range revoking.Assignment.Topics {
 			done.Topics = append(done.Topics,
 				kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: t.TopicID, Partitions: t.Partitions})
 		}
 		after := ask("has revoked", done)
-		ask("the second leaves", lives("b", -1))
-		ask("the second leaves again", lives("b", -1))
-		ask("it has all", lives("a", after.MemberEpoch))
+		ask("the second leaves", keepAlive("b", -1))
+		ask("the second leaves again", keepAlive("b", -1))
+		ask("it has all", keepAlive("a", after.MemberEpoch))
 		join := kmsg.NewPtrJoinGroupRequest()
 		join.Group, join.SessionTimeoutMillis, join.RebalanceTimeoutMillis, join.ProtocolType = "g", 6000, 6000, "consumer"
 		join.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: []byte{0, 0}}}
@@ -86,8 +86,8 @@ var consumerScenarios = []scenario{
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		s.tell("a classic member: %v", joined.ErrorCode != 0)
-		ask("leaves", lives("a", -1))
+		s.record("a classic member: %v", joined.ErrorCode != 0)
+		ask("leaves", keepAlive("a", -1))
 	}},
 	{"commits by epoch", func(s *side) {
 		cl := s.client()
@@ -107,25 +107,25 @@ var consumerScenarios = []scenario{
 			if err != nil {
 				s.t.Fatal(err)
 			}
-			s.tell("commit %s: %s", what, word(kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)))
+			s.record("commit %s: %s", what, errorName(kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)))
 		}
 		commit("in its epoch", "a", joined.MemberEpoch)
-		commit("in an epoch to come", "a", joined.MemberEpoch+1)
-		commit("of a stranger", "x", 1)
-		commit("of nobody", "", -1)
-		if _, err := lives("a", -1).RequestWith(s.ctx, cl); err != nil {
+		commit("with a future epoch", "a", joined.MemberEpoch+1)
+		commit("by an unknown member", "x", 1)
+		commit("without a member id", "", -1)
+		if _, err := keepAlive("a", -1).RequestWith(s.ctx, cl); err != nil {
 			s.t.Fatal(err)
 		}
-		commit("of nobody to an empty group", "", -1)
+		commit("without a member id to an empty group", "", -1)
 		fetched, err := kadm.NewClient(cl).FetchOffsets(s.ctx, "g")
 		o, _ := fetched.Lookup("t", 0)
-		s.tell("fetched %d %s", o.At, word(err))
+		s.record("fetched %d %s", o.At, errorName(err))
 	}},
 }
 
 func TestOracle_ConsumerGroups(t *testing.T) { runScenarios(t, newestOnly(consumerScenarios)) }
 
-// newestOnly leaves out what clients before Kafka 3.7 cannot ask.
+// newestOnly skips the scenarios for clients older than Kafka 3.7, which lack this protocol.
 func newestOnly(list []scenario) (out []scenario) {
 	for _, sc := range list {
 		out = append(out, scenario{sc.name, func(s *side) {
@@ -138,7 +138,7 @@ func newestOnly(list []scenario) (out []scenario) {
 	return out
 }
 
-// TestConsumerGroup_Converts: a group changes its kind when it has no members, goes on counting, and keeps its offsets.
+// An empty group can switch protocols. It keeps its offsets, and its epoch keeps increasing.
 func TestConsumerGroup_Converts(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	c.topic("t", 2)
@@ -161,7 +161,7 @@ func TestConsumerGroup_Converts(t *testing.T) {
 		t.Fatal(err)
 	}
 	raw := dial(t, c.nodes[0])
-	// Case: with members of the classic protocol it is no consumer group.
+	// Case: a group with classic members rejects the consumer protocol.
 	if resp := raw.ask(t,
 		beat("a", "t")).(*kmsg.ConsumerGroupHeartbeatResponse); resp.ErrorCode != kerr.GroupIDNotFound.Code {
 		t.Fatalf("a heartbeat to a classic group: %v", kerr.ErrorForCode(resp.ErrorCode))
@@ -187,8 +187,8 @@ func TestConsumerGroup_Converts(t *testing.T) {
 			t.Errorf("group %q is described with %v, want %v", described.Groups[i+1].Group, kerr.ErrorForCode(got), want)
 		}
 	}
-	// Case: and back, with the offsets that were committed before.
-	if resp := raw.ask(t, lives("a", -1)).(*kmsg.ConsumerGroupHeartbeatResponse); resp.ErrorCode != 0 {
+	// Case: the group switches back and still has its committed offsets.
+	if resp := raw.ask(t, keepAlive("a", -1)).(*kmsg.ConsumerGroupHeartbeatResponse); resp.ErrorCode != 0 {
 		t.Fatalf("leaving: %v", kerr.ErrorForCode(resp.ErrorCode))
 	}
 	cl = classic()
@@ -205,8 +205,7 @@ func TestConsumerGroup_Converts(t *testing.T) {
 	}
 }
 
-// TestConsumerGroup_Version0: the coordinator makes the id of a member that has none; from version 1 on it must have
-// one.
+// In version 0 the coordinator generates a missing member id. From version 1 the client must send one.
 func TestConsumerGroup_Version0(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	c.topic("t", 1)
@@ -221,9 +220,9 @@ func TestConsumerGroup_Version0(t *testing.T) {
 	if resp.ErrorCode != 0 || resp.MemberID == nil || *resp.MemberID == "" || assigned(resp) != 1 {
 		t.Fatalf("version 0: %+v", resp)
 	}
-	req = lives(*resp.MemberID, resp.MemberEpoch)
+	req = keepAlive(*resp.MemberID, resp.MemberEpoch)
 	req.Version = 0
 	if resp := raw.ask(t, req).(*kmsg.ConsumerGroupHeartbeatResponse); resp.ErrorCode != 0 {
-		t.Fatalf("version 0 lives: %v", kerr.ErrorForCode(resp.ErrorCode))
+		t.Fatalf("second heartbeat in version 0: %v", kerr.ErrorForCode(resp.ErrorCode))
 	}
 }

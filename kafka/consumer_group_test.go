@@ -17,12 +17,12 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// groupWatch sees what all members of a group are given and what they read.
+// groupWatch records the assignments of all members of a group, and the records that they read.
 type groupWatch struct {
 	t testing.TB
 
 	mu     sync.Mutex
-	holder map[string]string // who was given a partition, and has not given it up
+	holder map[string]string // the member that currently owns each partition
 	read   map[string]map[string]int
 	moved  chan struct{} // closed and replaced whenever something happens
 }
@@ -31,7 +31,7 @@ func watchGroup(t testing.TB) *groupWatch {
 	return &groupWatch{t: t, holder: map[string]string{}, read: map[string]map[string]int{}, moved: make(chan struct{})}
 }
 
-// change notes something under the lock.
+// change runs fn under the lock and wakes the waiters.
 func (w *groupWatch) change(fn func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -66,7 +66,7 @@ func (w *groupWatch) given(member string, tps map[string][]int32) {
 			for _, p := range ps {
 				key := fmt.Sprintf("%s/%d", topic, p)
 				if other := w.holder[key]; other != "" && other != member {
-					w.t.Errorf("%s is given to %s while %s has it", key, member, other)
+					w.t.Errorf("%s was assigned to %s while %s still owns it", key, member, other)
 				}
 				w.holder[key] = member
 			}
@@ -86,7 +86,7 @@ func (w *groupWatch) taken(member string, tps map[string][]int32) {
 	})
 }
 
-// held counts the partitions of a member.
+// heldLocked counts the partitions of a member.
 func (w *groupWatch) heldLocked(member string) (n int) {
 	for _, m := range w.holder {
 		if m == member {
@@ -96,10 +96,10 @@ func (w *groupWatch) heldLocked(member string) (n int) {
 	return n
 }
 
-// readLocked counts the different records that were read by anybody.
+// readLocked counts the distinct records that any member has read.
 func (w *groupWatch) readLocked() int { return len(w.read) }
 
-// member starts a member of the group; stop has it leave, and waits until it did.
+// member starts a group member. stop makes it leave and waits for that.
 func (w *groupWatch) member(name string, seeds []string, opts ...kgo.Opt) (stop func()) {
 	w.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -147,8 +147,8 @@ func (w *groupWatch) member(name string, seeds []string, opts ...kgo.Opt) (stop 
 	})
 }
 
-// committed looks at what a commit came to. One that is tried again while its member leaves is broken off, and tells
-// what it was tried again for; the member's last commit is another.
+// committed checks the result of a commit. If a member leaves while a commit is being retried, that commit is aborted
+// with the error that caused the retry. That is harmless, because the member makes a separate final commit.
 func (w *groupWatch) committed(name string, resp *kmsg.OffsetCommitResponse, err error, leaves bool) {
 	if err != nil {
 		if ctxErr := context.Canceled; err != ctxErr {
@@ -165,7 +165,7 @@ func (w *groupWatch) committed(name string, resp *kmsg.OffsetCommitResponse, err
 	}
 }
 
-// stable waits until the group has come to rest, as its coordinator sees it, and describes it.
+// stable waits until the coordinator reports the group as stable, and returns its description.
 func (c *fakeCluster) stable(ctx context.Context, id string) (d group.ConsumerDescription) {
 	c.t.Helper()
 	eventually(c.t, "the group is stable", func() (ok bool) {
@@ -176,7 +176,7 @@ func (c *fakeCluster) stable(ctx context.Context, id string) (d group.ConsumerDe
 	return d
 }
 
-// put produces n records with values of their own.
+// put produces n records with distinct values.
 func put(t testing.TB, cl *kgo.Client, from, n int) {
 	t.Helper()
 	ctx := testContext(t)
@@ -189,7 +189,7 @@ func put(t testing.TB, cl *kgo.Client, from, n int) {
 	}
 }
 
-// TestConsumerGroup_MembersShare: franz-go, unmodified: members come, share, leave, and nothing is lost or read by two.
+// Unmodified franz-go members join, share the partitions and leave. No record is lost or read by two members.
 func TestConsumerGroup_MembersShare(t *testing.T) {
 	c := newFakeCluster(t, 3, nil)
 	c.topic("t", 6)
@@ -211,7 +211,7 @@ func TestConsumerGroup_MembersShare(t *testing.T) {
 	put(t, producer, 200, 100)
 	w.until(ctx, "b reads the rest", func() bool { return w.readLocked() == 300 })
 	stopB()
-	// Case: what was committed is not read again.
+	// Case: committed records are not read again.
 	stopC := w.member("c", c.seeds(), kgo.ConsumeTopics("t"))
 	put(t, producer, 300, 6)
 	w.until(ctx, "c reads what is new", func() bool { return w.readLocked() == 306 })
@@ -225,7 +225,7 @@ func TestConsumerGroup_MembersShare(t *testing.T) {
 	}
 }
 
-// TestConsumerGroup_CoordinatorMoves: members and their ranges stay as they are, and the application hears of nothing.
+// When the coordinator moves, members keep their ranges and the application sees no error.
 func TestConsumerGroup_CoordinatorMoves(t *testing.T) {
 	c := newFakeCluster(t, 3, nil)
 	c.topic("t", 6)
@@ -248,13 +248,13 @@ func TestConsumerGroup_CoordinatorMoves(t *testing.T) {
 				slices.Equal(now.Members[0].Assigned, before.Members[0].Assigned)
 		})
 	}
-	// Case: the next coordinator leads the members through a change, too.
+	// Case: the new coordinator can also run a rebalance.
 	c.moveSlot(fsm.GroupSlot("g"), c.other(c.coordinator("g")).name)
 	stopA()
 	w.until(ctx, "b has all", func() bool { return w.heldLocked("b") == 6 })
 }
 
-// TestConsumerGroup_RegexAndNewTopics: topics that come later are given out without a word of the client.
+// New topics that match the regex are assigned without any action by the client.
 func TestConsumerGroup_RegexAndNewTopics(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	c.topic("orders-1", 2)
@@ -271,7 +271,7 @@ func TestConsumerGroup_RegexAndNewTopics(t *testing.T) {
 	}
 }
 
-// TestConsumerGroup_StaticMemberRestarts: its ranges wait for it.
+// A static member gets its ranges back after a restart.
 func TestConsumerGroup_StaticMemberRestarts(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	c.topic("t", 4)

@@ -1,17 +1,17 @@
-// Package kafka implements the face that Kafka clients see: the wire protocol over a Node.
+// Package kafka serves the Kafka wire protocol on top of a Node. A Kafka partition is called a range in vtop.
 //
-// Server owns listeners and connections. Each connection (conn.go) has two goroutines. The reader takes frames
-// off the socket, admits Produce requests to the node in their order, and puts every request into a bounded
-// queue (queue.go); the writer takes requests off that queue in order, a Produce when it is acknowledged, runs
-// any other request, and writes the answer. So answers leave in the order of the requests, produces are
-// pipelined, and what a client has not read yet costs at most one answer in memory.
+// Server owns the listeners and connections. Each connection (conn.go) has two goroutines. The reader reads requests,
+// passes the batches of Produce requests to the node in order, and puts every request into a bounded queue
+// (queue.go). The writer takes requests from the queue in order. It waits for the acknowledgement of a Produce, or
+// runs any other request, and writes the response. As a result, responses are in request order, Produce requests are
+// pipelined, and a slow client holds at most one response in memory.
 //
-// Each request has a file named by its API key and name, with its contract on top. apis.go is the table of them
-// with the versions served. errors.go is the one table that turns vtop's errors into Kafka's codes. guard.go
-// walks a request before it is decoded, so that a lying count allocates nothing. Everything is decoded and
-// encoded by kmsg, save the Fetch answer, which is laid out by hand around raw batches (fetch_encode.go). The versions
-// served are those of one Kafka release as a set; topics are found by name or by id (topics.go).
+// Each API has a file named after its key and name, with its contract at the top. apis.go lists the APIs and their
+// versions, which match one Kafka release. errors.go maps vtop's errors to Kafka's error codes. guard.go validates a
+// request before it is decoded, so that a false array length allocates nothing. topics.go looks up topics by name or
+// id. kmsg does all decoding and encoding, except for the Fetch response, which fetch_encode.go builds around the raw
+// batches.
 //
-// The package keeps no state that outlives a connection, save what client ids owe of their quotas, and decides nothing
-// about leases, replicas or groups: it asks its Node. It knows no transactions, and keeps no fetch sessions.
+// The only client state that outlives a connection is quota usage. The Node makes all decisions about leases,
+// replicas and groups. Transactions and fetch sessions are not supported.
 package kafka

@@ -12,28 +12,28 @@ import (
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
-// face says which kind of request an error is answered to: clients understand other codes in each.
-type face uint8
+// apiClass groups the APIs by the error codes that clients expect from them.
+type apiClass uint8
 
 const (
-	faceProduce face = iota
-	faceRead         // Fetch, ListOffsets, OffsetForLeaderEpoch, DeleteRecords
-	faceAdmin
+	classProduce apiClass = iota
+	classRead             // Fetch, ListOffsets, OffsetForLeaderEpoch, DeleteRecords
+	classAdmin
 )
 
-// codeRow is one row of the table: what err is called in each face.
+// codeRow maps one error to its Kafka code in each API class.
 type codeRow struct {
 	err                  error
 	produce, read, admin *kerr.Error
 }
 
-// codeTable is the one place where vtop's errors become Kafka's codes. The first row that matches counts.
+// codeTable is the only place that maps vtop's errors to Kafka's codes. The first matching row wins.
 //
-// What a retry can heal gets only codes that every client retries without harm to its idempotence:
-// NOT_LEADER_OR_FOLLOWER and KAFKA_STORAGE_ERROR (look at the metadata first), REQUEST_TIMED_OUT (outcome
-// unknown), NOT_ENOUGH_REPLICAS (nothing was written). UNKNOWN_SERVER_ERROR, on which clients raise their producer
-// epoch and write twice, is never among them. Consumers of the Java client die of a REQUEST_TIMED_OUT in a Fetch, so
-// reads say NOT_LEADER_OR_FOLLOWER instead.
+// A temporary error must map to a code that every client retries without losing idempotence: NOT_LEADER_OR_FOLLOWER
+// or KAFKA_STORAGE_ERROR (refresh the metadata first), REQUEST_TIMED_OUT (outcome unknown), or NOT_ENOUGH_REPLICAS
+// (nothing was written). It must never map to UNKNOWN_SERVER_ERROR, which makes clients bump their producer epoch and
+// write duplicates. REQUEST_TIMED_OUT in a Fetch is fatal for the Java consumer, so reads return
+// NOT_LEADER_OR_FOLLOWER instead.
 var codeTable = [...]codeRow{
 	{topicconfig.ErrInvalid, kerr.InvalidConfig, kerr.InvalidConfig, kerr.InvalidConfig},
 	{refusal(fsm.CodeTopicExists), kerr.TopicAlreadyExists, kerr.TopicAlreadyExists, kerr.TopicAlreadyExists},
@@ -76,36 +76,36 @@ var codeTable = [...]codeRow{
 	{context.Canceled, kerr.RequestTimedOut, kerr.NotLeaderForPartition, kerr.RequestTimedOut},
 }
 
-// refusal is a Refusal that matches every one of its code.
+// refusal returns an error that matches every fsm.Refusal with the given code.
 func refusal(code fsm.Code) error { return &fsm.Refusal{Code: code} }
 
-// code finds the Kafka code of err in a face; 0 for nil. An error that is in no row is a bug of ours: it is logged, and
-// answered so that the client asks again.
-func (s *Server) code(f face, err error) int16 {
+// code returns the Kafka code of err for an API class, or 0 for nil. An error that is missing from the table is a bug
+// in vtop. It is logged, and producers and consumers get a retriable code.
+func (s *Server) code(class apiClass, err error) int16 {
 	if err == nil {
 		return 0
 	}
 	for i := range codeTable {
 		if row := &codeTable[i]; errors.Is(err, row.err) {
-			return row.in(f).Code
+			return row.in(class).Code
 		}
 	}
 	s.log.Error("error without a Kafka code", "error", err)
 	unknown := codeRow{nil, kerr.RequestTimedOut, kerr.NotLeaderForPartition, kerr.UnknownServerError}
-	return unknown.in(f).Code
+	return unknown.in(class).Code
 }
 
-func (r *codeRow) in(f face) *kerr.Error {
-	switch f {
-	case faceProduce:
+func (r *codeRow) in(class apiClass) *kerr.Error {
+	switch class {
+	case classProduce:
 		return r.produce
-	case faceRead:
+	case classRead:
 		return r.read
 	}
 	return r.admin
 }
 
-// text is the message that goes with a code; nil for none.
+// text returns the error message for a response, or nil if err is nil.
 func text(err error) *string {
 	if err == nil {
 		return nil
@@ -119,7 +119,7 @@ func text(err error) *string {
 
 const maxErrorText = 1024
 
-// answerError is an error with a Kafka code of its own, for what only the protocol knows.
+// answerError carries its own Kafka code. It is for errors that exist only in the Kafka protocol.
 type answerError struct {
 	code *kerr.Error
 	text string
@@ -129,11 +129,11 @@ func (e *answerError) Error() string { return e.text }
 
 func refuse(code *kerr.Error, text string) error { return &answerError{code, text} }
 
-// adminCode is code for admin requests, whose own refusals come as answerError.
+// adminCode is like code for admin requests, and also handles answerError.
 func (s *Server) adminCode(err error) int16 {
 	var own *answerError
 	if errors.As(err, &own) {
 		return own.code.Code
 	}
-	return s.code(faceAdmin, err)
+	return s.code(classAdmin, err)
 }

@@ -10,11 +10,10 @@ import (
 	"github.com/vtop-log/vtop/cluster/group"
 )
 
-// groupTable is the one place where the refusals of consumer groups become Kafka's codes. The first row that matches
-// counts.
+// groupTable is the only place that maps consumer group errors to Kafka's codes. The first matching row wins.
 //
-// What a move of the coordinator leads to gets only codes on which every client looks for the coordinator again, or
-// asks again, by itself: NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE, COORDINATOR_LOAD_IN_PROGRESS.
+// An error caused by a coordinator change must map to a code that every client retries automatically:
+// NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE or COORDINATOR_LOAD_IN_PROGRESS.
 var groupTable = [...]struct {
 	err  error
 	code *kerr.Error
@@ -45,7 +44,7 @@ var groupTable = [...]struct {
 	{group.ErrInvalidRegex, kerr.InvalidRegularExpression},
 
 	{vtop.ErrUnknownRange, kerr.UnknownTopicOrPartition},
-	{vtop.ErrNotReady, kerr.NotCoordinator}, // a process that has just begun holds no slot: look elsewhere
+	{vtop.ErrNotReady, kerr.NotCoordinator}, // a process that has just started coordinates no groups
 	{vtop.ErrOverloaded, kerr.CoordinatorNotAvailable},
 	{vtop.ErrTimeout, kerr.CoordinatorNotAvailable},
 	{vtop.ErrClosed, kerr.NotCoordinator},
@@ -53,7 +52,7 @@ var groupTable = [...]struct {
 	{context.Canceled, kerr.NotCoordinator},
 }
 
-// groupError finds the Kafka error of a refusal; nil for nil.
+// groupError returns the Kafka error for err, or nil if err is nil.
 func (s *Server) groupError(err error) *kerr.Error {
 	if err == nil {
 		return nil
@@ -71,7 +70,7 @@ func (s *Server) groupError(err error) *kerr.Error {
 	return kerr.CoordinatorNotAvailable
 }
 
-// groupCode is the code of one part of an answer, which it notes; 0 for nil.
+// groupCode returns the code for one part of a response, or 0 for nil. It records the outcome for pacing and metrics.
 func (c *call) groupCode(err error) int16 {
 	e := c.server.groupError(err)
 	c.frame.note(e != nil)

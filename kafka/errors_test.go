@@ -34,8 +34,7 @@ var sentinels = map[string]error{
 	"ErrTimeout": vtop.ErrTimeout, "ErrClosed": vtop.ErrClosed,
 }
 
-// transient are the faults that pass: a client that is told of one must try again, and must not take its producer
-// state for lost (D2).
+// transient lists the temporary errors. A client that receives one must retry and keep its producer state (D2).
 var transient = []string{"ErrFenced", "ErrNotLeader", "ErrNotReady", "ErrReplicaLost", "ErrNoSpace", "ErrStorage",
 	"ErrOverloaded", "ErrTimeout", "ErrClosed", "ErrOffsetNotAvailable"}
 
@@ -77,24 +76,26 @@ func TestErrors_TransientFaultsAreRetriable(t *testing.T) {
 	s := c.nodes[0].server
 	for _, name := range transient {
 		err := fmt.Errorf("wrapped: %w", sentinels[name])
-		for f, where := range map[face]string{faceProduce: "Produce", faceRead: "Fetch", faceAdmin: "an admin request"} {
+		for f, where := range map[apiClass]string{classProduce: "Produce", classRead: "Fetch",
+			classAdmin: "an admin request"} {
 			code := s.code(f, err)
 			if !kerr.IsRetriable(kerr.ErrorForCode(code)) || code == kerr.UnknownServerError.Code {
 				t.Errorf("%s in %s: %v is not retried", name, where, kerr.ErrorForCode(code))
 			}
-			if f == faceRead && code == kerr.RequestTimedOut.Code {
-				t.Errorf("%s in Fetch: the Java consumer dies of REQUEST_TIMED_OUT", name)
+			if f == classRead && code == kerr.RequestTimedOut.Code {
+				t.Errorf("%s in Fetch: REQUEST_TIMED_OUT is fatal for the Java consumer", name)
 			}
 		}
 	}
-	// Case: an error that nobody thought of.
+	// Case: an error that is missing from the table.
 	s.log = hclog.NewNullLogger()
-	for f, want := range map[face]*kerr.Error{faceProduce: kerr.RequestTimedOut, faceRead: kerr.NotLeaderForPartition} {
+	for f, want := range map[apiClass]*kerr.Error{classProduce: kerr.RequestTimedOut,
+		classRead: kerr.NotLeaderForPartition} {
 		if code := s.code(f, context.Cause(context.Background())); code != 0 {
-			t.Errorf("no error has code %d", code)
+			t.Errorf("a nil error has code %d", code)
 		}
 		if code := s.code(f, fmt.Errorf("surprise")); code != want.Code {
-			t.Errorf("a surprise has code %d", code)
+			t.Errorf("an unexpected error has code %d", code)
 		}
 	}
 	// Case: refusals of the state machine.
@@ -102,19 +103,19 @@ func TestErrors_TransientFaultsAreRetriable(t *testing.T) {
 		fsm.CodeUnknownRange:    kerr.UnknownTopicOrPartition,
 		fsm.CodeNotBootstrapped: kerr.NotController, fsm.CodeStaleEpoch: kerr.NotController,
 		fsm.CodeLimit: kerr.PolicyViolation} {
-		if got := s.code(faceAdmin, fmt.Errorf("x: %w", &fsm.Refusal{Code: code, Message: "m"})); got != want.Code {
+		if got := s.code(classAdmin, fmt.Errorf("x: %w", &fsm.Refusal{Code: code, Message: "m"})); got != want.Code {
 			t.Errorf("refusal %s has code %d, want %s", code, got, want.Message)
 		}
 	}
 }
 
-// clientCommands are the commands of the state machine that requests of clients lead to, by the files that state what
-// they are refused for.
+// clientCommands are the state machine commands that client requests cause. Each is named by its source file, which
+// lists its refusals.
 var clientCommands = []string{"allocate_producer_ids", "alter_client_quotas", "alter_topic_config", "create_ranges",
 	"create_topic", "delete_topic", "move_log_start", "set_targets"}
 
-// What the node and its state machine refuse an administrator for has a code that says so. UNKNOWN_SERVER_ERROR says
-// only that nobody thought of it, and some clients try again forever.
+// Every refusal of an admin request needs a specific code. UNKNOWN_SERVER_ERROR explains nothing, and some clients
+// retry it endlessly.
 func TestErrors_RefusalsOfAdministratorsHaveCodes(t *testing.T) {
 	s := newFakeCluster(t, 1, nil).nodes[0].server
 	numbers := refusalCodes(t)
@@ -131,7 +132,7 @@ func TestErrors_RefusalsOfAdministratorsHaveCodes(t *testing.T) {
 			for _, name := range named.FindAllString(line, -1) {
 				if got := s.adminCode(fmt.Errorf("x: %w",
 					&fsm.Refusal{Code: numbers[name], Message: "m"})); got == kerr.UnknownServerError.Code {
-					t.Errorf("refusal %s of %s has no code of Kafka's", name, command)
+					t.Errorf("refusal %s of %s has no Kafka code", name, command)
 				}
 			}
 		}

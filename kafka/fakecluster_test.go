@@ -28,29 +28,29 @@ type fakeCluster struct {
 	nodes []*fakeNode
 
 	mu      sync.Mutex
-	state   *fsm.State   // machine's
+	state   *fsm.State   // the current state of machine
 	machine *fsm.Machine // shared by all nodes
 	index   uint64
 	logs    map[vtop.Range]*fakeLog
 	watches map[*fakeWatch]struct{}
 	pid     int64
-	// proposals, if set, sees what coordinators propose, and refuses it with an error.
+	// proposals, if set, is called for each proposal of a coordinator and can reject it.
 	proposals func(fsm.Command) error
 	holding   bool
 	held      []func()
 	refuse    func(vtop.Range, batch.Batch) error
-	unknown   error // what admitted batches are answered with
+	unknown   error // the error returned for admitted batches
 	noLeases  bool  // new topics get no leases
 	onlyHeld  bool  // leases of new topics are granted, not started
 	down      map[vtop.NodeName]bool
 	notReady  bool
-	unready   int // times that a node is asked before it is ready
-	// unconfirmed, if set, is why no node can confirm its leases.
+	unready   int // number of Ready calls that still fail
+	// unconfirmed, if set, is the error that Confirm returns on every node.
 	unconfirmed error
 
-	// committed, if set, is what the nodes have not applied yet: it comes with the next CatchUp.
+	// committed, if set, is a metadata change that the next CatchUp applies.
 	committed func()
-	// noQuorum: the Raft leader does not answer.
+	// noQuorum simulates a Raft leader that does not respond.
 	noQuorum bool
 
 	appends, fetches, watched, catchUps atomic.Int64
@@ -134,7 +134,7 @@ func newFakeCluster(t testing.TB, n int, edit func(*Config)) *fakeCluster {
 type testWriter struct{ t testing.TB }
 
 func (w testWriter) Write(b []byte) (int, error) {
-	if bytes.Contains(b, []byte("error without a Kafka code")) { // a bug of ours, whatever the test is about
+	if bytes.Contains(b, []byte("error without a Kafka code")) { // always a bug, so it fails any test
 		w.t.Errorf("server: %s", b)
 		return len(b), nil
 	}
@@ -179,7 +179,7 @@ func (c *fakeCluster) wakeLocked(r vtop.Range) {
 	}
 }
 
-// grant gives the lease of r to a node; it serves at once if started.
+// grant gives the lease of r to a node. If started is true, the node serves immediately.
 func (c *fakeCluster) grant(r vtop.Range, to vtop.NodeName, started bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -213,7 +213,7 @@ func (c *fakeCluster) startLocked(r vtop.Range) {
 	}
 }
 
-// cut drops what was not acknowledged: what a new leader would not have.
+// cut truncates the unacknowledged records, which a new leader would not have.
 func (c *fakeCluster) cut(r vtop.Range) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -231,14 +231,14 @@ func (c *fakeCluster) log(r vtop.Range) *fakeLog {
 	return l
 }
 
-// hold keeps acknowledgements back until release.
+// hold delays all acknowledgements until release.
 func (c *fakeCluster) hold() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.holding = true
 }
 
-// release lets all that was held go, in the order given, and holds no more.
+// release sends the delayed acknowledgements, optionally in reverse order, and stops delaying new ones.
 func (c *fakeCluster) release(reversed bool) {
 	c.mu.Lock()
 	held := c.held

@@ -14,7 +14,7 @@ import (
 
 // The consumer groups of a fakeCluster are real: each node has a coordinator over the shared metadata.
 
-// startGroups makes the coordinator of a node, with short times.
+// startGroups starts the node's coordinator, with short timeouts.
 func (n *fakeNode) startGroups(log hclog.Logger) {
 	limits := group.DefaultLimits()
 	limits.MinSession, limits.InitialDelay = 100*time.Millisecond, 100*time.Millisecond
@@ -52,7 +52,7 @@ func (n *fakeNode) Groups() (*group.Coordinator, error) {
 	return n.groups, nil
 }
 
-// spreadSlots gives the coordinator slots to the nodes in turn.
+// spreadSlots assigns the coordinator slots to the nodes round-robin.
 func (c *fakeCluster) spreadSlots() {
 	for slot := range fsm.Slot(fsm.GroupSlots) {
 		c.moveSlot(slot, c.nodes[int(slot)%len(c.nodes)].name)
@@ -79,7 +79,7 @@ func (c *fakeCluster) coordinator(id string) *fakeNode {
 			return n
 		}
 	}
-	c.t.Fatalf("group %q: nobody holds its slot", id)
+	c.t.Fatalf("group %q has no coordinator", id)
 	return nil
 }
 

@@ -55,7 +55,7 @@ func (n *fakeNode) Alive(name vtop.NodeName) bool {
 
 func (n *fakeNode) Controller() (vtop.NodeName, bool) { return n.c.nodes[len(n.c.nodes)-1].name, true }
 
-// leadLocked checks what every request to a leader checks.
+// leadLocked makes the leader checks that all requests share.
 func (n *fakeNode) leadLocked(r vtop.Range, clientEpoch vtop.Epoch) (*fsm.Range, error) {
 	fr, ok := n.c.state.Range(r)
 	switch {

@@ -24,7 +24,7 @@ func (n *fakeNode) TransferLease(_ context.Context, r vtop.Range, to vtop.NodeNa
 	return fr.Lease.Epoch, nil
 }
 
-// outcomes applies a command and returns what became of its items.
+// outcomes applies a command and returns the result of each item.
 func (n *fakeNode) outcomes(cmd fsm.Command) ([]fsm.Item, error) {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()

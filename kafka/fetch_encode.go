@@ -7,9 +7,9 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// fetchEncoder lays a Fetch answer, versions 4 to 18, out in one buffer, so that record batches are read from the log
-// straight into their place and the whole leaves in one write. The fixed fields that are known only after the read
-// are patched. Its bytes equal those of kmsg.FetchResponse; a test holds it to that.
+// fetchEncoder builds a Fetch response (v4 to v18) in one buffer. Record batches are read from the log directly into
+// it, and it is sent in one write. Fields that are known only after the read are patched afterwards. A test checks
+// that the output equals that of kmsg.FetchResponse.
 //
 //	length int32, correlation id int32, [tags]
 //	throttle int32, [v7: error int16, session int32], topics
@@ -19,19 +19,19 @@ import (
 //	               [tags: diverging epoch, leader]
 //	[tags: addresses of the leaders named]
 //
-// Tags, and compact lengths, are there from version 12 on.
+// Tags and compact lengths exist from version 12.
 type fetchEncoder struct {
 	b        []byte
 	version  int16
 	flexible bool
-	// committed: the client asked for read_committed and expects the list of aborted transactions, which is empty.
+	// committed is set for read_committed. The client then expects an empty list of aborted transactions, not null.
 	committed bool
 
 	head    int // where the open partition begins
 	records int // where its records begin
 }
 
-// lengthGuess is the width kept free for a compact record length: it fits records from 16 KiB to 2 MiB.
+// lengthGuess is the number of bytes reserved for a compact records length. It is exact for 16 KiB to 2 MiB.
 const lengthGuess = 3
 
 func (e *fetchEncoder) begin(corr int32, code int16, topics int) {
@@ -56,7 +56,7 @@ func (e *fetchEncoder) topic(t topicRef, partitions int) {
 	e.arrayLen(partitions)
 }
 
-// open writes a partition up to its records; then the records are appended to e.b, and close is called.
+// open encodes a partition up to its records. The caller then appends the records to e.b and calls close.
 func (e *fetchEncoder) open(index int32) {
 	e.head = len(e.b)
 	e.int32(index)
@@ -85,13 +85,13 @@ func (e *fetchEncoder) open(index int32) {
 	e.records = len(e.b)
 }
 
-// fetchTail is what the tags of a partition may tell.
+// fetchTail holds the optional tagged fields of a partition.
 type fetchTail struct {
 	diverging *vtop.EpochOffset
 	leader    *leaderHint
 }
 
-// close fills in what open left out. Whatever was appended to e.b since are the records.
+// close fills in the fields that open left blank. All bytes appended to e.b since open are the records.
 func (e *fetchEncoder) close(code int16, high, start vtop.Offset, tail fetchTail) {
 	h := e.b[e.head:]
 	binary.BigEndian.PutUint16(h[4:], uint16(code))
@@ -107,10 +107,10 @@ func (e *fetchEncoder) close(code int16, high, start vtop.Offset, tail fetchTail
 	}
 	e.compactLength(n)
 	tags := len(e.b)
-	e.b = append(e.b, 0) // how many
+	e.b = append(e.b, 0) // number of tags
 	if d := tail.diverging; d != nil {
 		e.b[tags]++
-		e.b = append(e.b, 0, 13) // number and size
+		e.b = append(e.b, 0, 13) // tag id and size
 		e.int32(int32(d.Epoch))
 		e.int64(int64(d.Offset))
 		e.noTags()
@@ -124,7 +124,7 @@ func (e *fetchEncoder) close(code int16, high, start vtop.Offset, tail fetchTail
 	}
 }
 
-// compactLength writes the length of n record bytes before them, moving them where the guess was wrong.
+// compactLength writes the length n in front of the records. It moves them if lengthGuess was wrong.
 func (e *fetchEncoder) compactLength(n int) {
 	var width [binary.MaxVarintLen32]byte
 	w := binary.PutUvarint(width[:], uint64(n)+1)
@@ -142,7 +142,7 @@ func (e *fetchEncoder) compactLength(n int) {
 
 func (e *fetchEncoder) endTopic() { e.noTags() }
 
-// end closes the answer with the addresses of the brokers that were named as leaders.
+// end finishes the response with the addresses of the brokers in leader hints.
 func (e *fetchEncoder) end(leaders []broker) {
 	if len(leaders) == 0 {
 		e.noTags()

@@ -16,11 +16,11 @@ import (
 	"github.com/vtop-log/vtop/batch"
 )
 
-type nil2 struct{}
+type closedListener struct{}
 
-func (nil2) Accept() (net.Conn, error) { return nil, net.ErrClosed }
-func (nil2) Close() error              { return nil }
-func (nil2) Addr() net.Addr            { return &net.TCPAddr{} }
+func (closedListener) Accept() (net.Conn, error) { return nil, net.ErrClosed }
+func (closedListener) Close() error              { return nil }
+func (closedListener) Addr() net.Addr            { return &net.TCPAddr{} }
 
 // fill appends n batches whose values have size bytes.
 func (c *fakeCluster) fill(t testing.TB, topic string, index int32, n, size int) {
@@ -102,13 +102,13 @@ func TestFetch_ParksWithoutPolling(t *testing.T) {
 	req.MaxWaitMillis = 60_000
 	conn.send(t, req)
 	eventually(t, "parked", func() bool { return c.watched.Load() == 1 && c.fetches.Load() == 2 })
-	c.fill(t, "t", 1, 3, 10) // another range wakes nobody
+	c.fill(t, "t", 1, 3, 10) // records in another range must not wake the fetch
 	c.fill(t, "t", 0, 1, 10)
 	if _, resp := conn.receive(t, req); len(fetched(resp).RecordBatches) == 0 {
 		t.Fatal("woke up with nothing")
 	}
 	if n := c.fetches.Load(); n > 4 {
-		t.Errorf("looked %d times at the range: it polls", n)
+		t.Errorf("the fetch polls: it read the range %d times", n)
 	}
 	eventually(t, "the watch is gone", func() bool {
 		c.mu.Lock()
@@ -128,7 +128,7 @@ func TestFetch_MinBytesGather(t *testing.T) {
 	if _, resp := conn.receive(t, req); len(fetched(resp).RecordBatches) < 5000 {
 		t.Fatalf("%d bytes, asked for 5000", len(fetched(resp).RecordBatches))
 	}
-	// Case: time runs out first, and what is there is given.
+	// Case: MaxWait expires first, and the available records are returned.
 	req.MaxWaitMillis, req.MinBytes = 50, 1<<20
 	if p := fetched(conn.ask(t, req)); len(p.RecordBatches) < 6000 {
 		t.Fatalf("%d bytes after the wait", len(p.RecordBatches))
@@ -157,7 +157,7 @@ func TestFetch_WaitsForPromotion(t *testing.T) {
 	c.fill(t, "t", 0, 1, 10)
 	c.grant(r, "n2", false)
 	conn := dial(t, c.nodes[1])
-	req := fetchRequest(12, "t", 0, 0) // MaxWait 0: the wait is ours
+	req := fetchRequest(12, "t", 0, 0) // MaxWait is 0, so any wait is for the promotion
 	conn.send(t, req)
 	eventually(t, "parked", func() bool { return c.watched.Load() >= 1 })
 	c.start(r)
@@ -174,7 +174,7 @@ func TestFetch_Refusals(t *testing.T) {
 	epoch := int32(fr.Lease.Epoch)
 	edit := func(fn func(*kmsg.FetchRequest, *kmsg.FetchRequestTopicPartition)) *kmsg.FetchRequest {
 		req := fetchRequest(12, "t", 0, 0)
-		req.MaxWaitMillis = 200_000 // what is refused is refused at once
+		req.MaxWaitMillis = 200_000 // errors must be returned without waiting
 		fn(req, &req.Topics[0].Partitions[0])
 		return req
 	}
@@ -212,7 +212,7 @@ func TestFetch_Refusals(t *testing.T) {
 			}
 		})
 	}
-	// Case: a session that is not there: one that goes on; and those that begin, end, or are not wanted.
+	// Case: requests that continue, open or close a fetch session, or use none.
 	req := fetchRequest(12, "t", 0, 0)
 	for _, session := range [][2]int32{{5, 1}, {0, 7}, {0, 0}, {5, -1}, {5, 0}, {0, -1}} {
 		req.SessionID, req.SessionEpoch = session[0], session[1]
@@ -222,7 +222,7 @@ func TestFetch_Refusals(t *testing.T) {
 			t.Errorf("session %v: code %d, session %d, %d topics", session, resp.ErrorCode, resp.SessionID, len(resp.Topics))
 		}
 	}
-	// Case: what the client fetched last diverges (J5): told before any offset out of range.
+	// Case: the client's last fetched epoch diverges (J5). That takes precedence over OFFSET_OUT_OF_RANGE.
 	c.grant(r, "n1", true)
 	req = fetchRequest(12, "t", 0, 9)
 	req.MaxWaitMillis = 200_000
@@ -246,7 +246,7 @@ func TestOffsetForLeaderEpoch(t *testing.T) {
 	fr, _ := c.state.Range(r)
 	first := int32(fr.Lease.Epoch)
 	c.grant(r, "n1", true)
-	c.grant(r, "n1", true) // an empty epoch before it vanishes
+	c.grant(r, "n1", true) // the previous epoch is empty and is dropped from the table
 	c.fill(t, "t", 0, 2, 10)
 	conn := dial(t, c.nodes[0])
 	ask := func(version int16, current, epoch int32) kmsg.OffsetForLeaderEpochResponseTopicPartition {
@@ -285,7 +285,7 @@ func TestListOffsets_NewLeaderDoesNotGoBack(t *testing.T) {
 	pending := produceRequest(9, -1, "t", 0, oneBatch("x", nil))
 	conn.send(t, pending)
 	eventually(t, "admitted", func() bool { return c.appends.Load() == 1 })
-	c.grant(r, "n1", true) // the epoch starts above the high watermark that it knows
+	c.grant(r, "n1", true) // the new epoch starts above the known high watermark
 	beyond := fetched(dial(t, c.nodes[0]).ask(t, fetchRequest(12, "t", 0, 1)))
 	if beyond.ErrorCode != 0 || beyond.HighWatermark != -1 || len(beyond.RecordBatches) != 0 {
 		t.Errorf("fetch of a client that has read further: code %d high watermark %d (I7)", beyond.ErrorCode,
@@ -308,7 +308,7 @@ func TestListOffsets_NewLeaderDoesNotGoBack(t *testing.T) {
 	c.release(false)
 }
 
-// TestFetchEncoder_EqualsKmsg holds the bytes laid out by hand to kmsg's encoder.
+// fetchEncoder must produce the same bytes as kmsg.
 func TestFetchEncoder_EqualsKmsg(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	sizes := []int{0, 1, 126, 127, 128, 16382, 16383, 16384, 2<<20 - 2, 2<<20 - 1, 2 << 20, 2<<20 + 1}
@@ -345,7 +345,7 @@ func TestFetchEncoder_EqualsKmsg(t *testing.T) {
 				got = e.b[9:]
 			}
 			if !bytes.Equal(got, want) {
-				t.Fatalf("v%d: %d bytes by hand, %d by kmsg, they differ at %d", version, len(got), len(want), differ(got, want))
+				t.Fatalf("v%d: encoded %d bytes, kmsg %d; they differ at %d", version, len(got), len(want), differ(got, want))
 			}
 		}
 	}
@@ -379,7 +379,7 @@ func randomPartition(rng *rand.Rand, e *fetchEncoder, sizes []int, version int16
 	return rp
 }
 
-// randomBrokers are some addresses, which resp is given as well.
+// randomBrokers returns random brokers and also adds them to resp.
 func randomBrokers(rng *rand.Rand, resp *kmsg.FetchResponse) (out []broker) {
 	for range rng.IntN(4) {
 		b := broker{id: rng.Int32(), host: strings.Repeat("h", rng.IntN(200)), port: rng.Int32()}

@@ -11,19 +11,19 @@ import (
 )
 
 var (
-	// errFrame: a length or header that no client of ours sends; the connection ends.
+	// errFrame means an invalid length or header. The connection is closed.
 	errFrame = errors.New("bad frame")
-	// errUnserved: an API key or version that is not served; the protocol has no answer for it.
-	errUnserved = errors.New("request not served")
+	// errUnserved means an unsupported API key or version. The protocol has no response for that.
+	errUnserved = errors.New("unsupported request")
 )
 
-// firstChunk is how much of a frame is taken without asking the budget: a connection's fixed allowance.
+// firstChunk is how many bytes of a frame a connection may read without reserving them in the request budget.
 const firstChunk = 64 << 10
 
 // minFrame is the shortest request: key, version, correlation id.
 const minFrame = 8
 
-// frame is one request as it came. release gives its memory back.
+// frame is one request as received. release frees its memory.
 type frame struct {
 	conn     *conn
 	buf      *buffer
@@ -32,22 +32,22 @@ type frame struct {
 	api     *api
 	version int16
 	corr    int32
-	// client is the client id, cut to maxClientID; empty if there is none. quota is what it may move.
+	// client is the client id, truncated to maxClientID; it may be empty. quota is the quota state of that id.
 	client string
 	quota  *clientQuota
 	// body is what follows the request header.
 	body     []byte
 	flexible bool
-	// size of the whole frame, and when it had arrived.
+	// size is the length of the frame, and at is the time when its last byte arrived.
 	size int
 	at   time.Time
 	// produce is set on a Produce that was admitted.
 	produce *produceCall
-	// failed and succeeded say whether any part of the answer is an error, and whether any is not: see conn.pace.
+	// failed is set if any part of the response has an error, and succeeded if any part has none. See conn.pace.
 	failed, succeeded bool
-	// createErr is why topics that a Metadata asked for could not be created.
+	// createErr holds the errors of automatic topic creation by a Metadata request, by topic name.
 	createErr map[string]error
-	// unsupported: ApiVersions of a version that is not served, which alone has an answer.
+	// unsupported marks an ApiVersions request of an unsupported version. Only that API responds in this case.
 	unsupported bool
 }
 
@@ -62,15 +62,16 @@ func (f *frame) release() {
 	f.conn.holdBytes(-f.size)
 }
 
-// note records how one part of the answer went.
+// note records the outcome of one part of the response.
 func (f *frame) note(failed bool) {
 	f.failed = f.failed || failed
 	f.succeeded = f.succeeded || !failed
 }
 
-// readFrame takes the next request off the socket. Nothing is allocated that has not been received: the length is
-// checked first, the buffer doubles as bytes arrive (unless this connection has sent as much before), and beyond
-// the first chunk the bytes are reserved in the server's budget, where the reader waits under overload.
+// readFrame reads the next request. It does not trust the declared length for allocation: it validates the length,
+// then doubles the buffer as bytes arrive. Only a connection that has already sent that many bytes gets the full
+// buffer up front. A frame larger than firstChunk is reserved in the request budget, so the reader waits under
+// overload.
 func (c *conn) readFrame(ctx context.Context, r *bufio.Reader) (*frame, error) {
 	head, err := r.Peek(4)
 	if err != nil {
@@ -78,8 +79,8 @@ func (c *conn) readFrame(ctx context.Context, r *bufio.Reader) (*frame, error) {
 	}
 	n := int(int32(binary.BigEndian.Uint32(head)))
 	if n < minFrame || n > c.server.cfg.MaxProduceFrame {
-		return nil, fmt.Errorf("%w: length %d: want %d to %d%s", errFrame, n, minFrame, c.server.cfg.MaxProduceFrame,
-			guess(head))
+		return nil, fmt.Errorf("%w: length %d: must be %d to %d%s", errFrame, n, minFrame, c.server.cfg.MaxProduceFrame,
+			guessProtocol(head))
 	}
 	c.extendRead()
 	if head, err = r.Peek(8); err != nil {
@@ -91,7 +92,7 @@ func (c *conn) readFrame(ctx context.Context, r *bufio.Reader) (*frame, error) {
 		return nil, err
 	}
 	if key != keyProduce && n > c.server.cfg.MaxFrame {
-		return nil, fmt.Errorf("%w: %s of %d bytes: want at most %d", errFrame, f.api.name, n, c.server.cfg.MaxFrame)
+		return nil, fmt.Errorf("%w: %s has %d bytes; the limit is %d", errFrame, f.api.name, n, c.server.cfg.MaxFrame)
 	}
 	if _, err := r.Discard(4); err != nil {
 		return nil, err
@@ -110,7 +111,7 @@ func (c *conn) readFrame(ctx context.Context, r *bufio.Reader) (*frame, error) {
 	return f, nil
 }
 
-// identify finds the API before the body is read, so that its limits hold.
+// identify looks up the API before the body is read, so that its size limit can be enforced.
 func (c *conn) identify(key, version int16) (*frame, error) {
 	a := c.server.api(key)
 	if a == nil {
@@ -119,7 +120,7 @@ func (c *conn) identify(key, version int16) (*frame, error) {
 	f := &frame{conn: c, api: a, version: version}
 	if version < a.min || version > a.max {
 		if key != keyApiVersions {
-			return nil, fmt.Errorf("%w: %s version %d: want %d to %d", errUnserved, a.name, version, a.min, a.max)
+			return nil, fmt.Errorf("%w: %s version %d: must be %d to %d", errUnserved, a.name, version, a.min, a.max)
 		}
 		f.unsupported = true
 	}
@@ -140,7 +141,7 @@ func (c *conn) readBody(ctx context.Context, r *bufio.Reader, f *frame, n int) e
 			f.buf = c.server.pool.grow(f.buf, n)
 		}
 	}
-	const step = 1 << 20 // each within FrameTimeout
+	const step = 1 << 20 // each step must arrive within FrameTimeout
 	for len(f.buf.b) < n {
 		want := min(n, len(f.buf.b)+step)
 		if want > cap(f.buf.b) {
@@ -156,7 +157,7 @@ func (c *conn) readBody(ctx context.Context, r *bufio.Reader, f *frame, n int) e
 	return nil
 }
 
-// fill reads until the buffer holds n bytes, which it has room for.
+// fill reads until the buffer holds n bytes. The buffer must have the capacity.
 func (c *conn) fill(r *bufio.Reader, f *frame, n int) error {
 	have := len(f.buf.b)
 	f.buf.b = f.buf.b[:n]
@@ -166,7 +167,7 @@ func (c *conn) fill(r *bufio.Reader, f *frame, n int) error {
 	return nil
 }
 
-// header takes the request header off the frame: key, version, correlation id, client id, and tags where flexible.
+// header parses the request header: key, version, correlation id, client id, and tags in flexible versions.
 func (f *frame) header() error {
 	b := f.buf.b
 	f.corr = int32(binary.BigEndian.Uint32(b[4:]))
@@ -190,11 +191,11 @@ func (f *frame) header() error {
 	return nil
 }
 
-// clientID is the client id at the front of b, of which rest bytes are behind it; empty if it is null.
+// clientID returns the client id at the start of b, given the number of bytes that follow it. Null becomes empty.
 func clientID(b []byte, rest int) []byte { return b[2 : len(b)-rest] }
 
-// guess names other protocols by their first bytes, for the operator who looks for a wrong port.
-func guess(head []byte) string {
+// guessProtocol recognizes other protocols by their first bytes, to help an operator find a client on the wrong port.
+func guessProtocol(head []byte) string {
 	switch {
 	case head[0] == 0x16 && head[1] == 3:
 		return " (looks like a TLS client on a plaintext port)"

@@ -15,7 +15,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// groupLedger is what the members of a group did together.
+// groupLedger records the deliveries and commits of all members of a group.
 type groupLedger struct {
 	t  testing.TB
 	mu sync.Mutex
@@ -39,7 +39,7 @@ func (l *groupLedger) distinct() int {
 // await waits until n records have been seen.
 func (l *groupLedger) await(n int) {
 	l.t.Helper()
-	deadline := time.After(hangs)
+	deadline := time.After(hangTimeout)
 	for l.distinct() < n {
 		select {
 		case <-l.wake:
@@ -49,8 +49,7 @@ func (l *groupLedger) await(n int) {
 	}
 }
 
-// member runs a consumer that commits what it got after each poll, until stop, which waits for it. No error may reach
-// it.
+// member starts a consumer that commits after each poll. Any error fails the test. stop ends it and waits for it.
 func (l *groupLedger) member(seeds []string, group, topic string, opts ...kgo.Opt) (stop func()) {
 	cl, err := kgo.NewClient(append([]kgo.Opt{
 		kgo.SeedBrokers(seeds...), kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit(),
@@ -107,7 +106,7 @@ func (l *groupLedger) poll(ctx context.Context, cl *kgo.Client) {
 	}
 }
 
-// check wants the group's offsets at or above everything that was acknowledged.
+// check verifies that the group's offsets are not below any acknowledged commit.
 func (l *groupLedger) check(adm *kadm.Client, group, topic string) {
 	l.t.Helper()
 	got, err := adm.FetchOffsets(testContext(l.t), group)
@@ -135,8 +134,7 @@ func produceNumbered(t testing.TB, seeds []string, topic string, from, to int) {
 	}
 }
 
-// TestGroups_MembersShareCommitDieAndResume: two members, one dies, the coordinator moves while they work, a third goes
-// on from what was committed.
+// Two members consume while the coordinator moves. One dies, and a third resumes from the committed offsets.
 func TestGroups_MembersShareCommitDieAndResume(t *testing.T) {
 	cases := []struct {
 		name string
@@ -163,7 +161,7 @@ func TestGroups_MembersShareCommitDieAndResume(t *testing.T) {
 			defer second()
 			produceNumbered(t, seeds, "t", 0, 200)
 			l.await(200)
-			for range 3 { // the coordinator moves under them
+			for range 3 { // move the coordinator while they consume
 				old := c.coordinator("g")
 				c.moveSlot(fsm.GroupSlot("g"), c.other(old).name)
 				at := l.distinct()
@@ -188,7 +186,7 @@ func TestGroups_AdminSeesAndChanges(t *testing.T) {
 	c.topic("t", 2)
 	ctx, seeds := testContext(t), c.seeds()
 	adm := kadm.NewClient(newClient(t, seeds))
-	// A consumer that assigns by itself commits without being a member.
+	// A consumer with manual assignment commits without being a member.
 	var simple kadm.Offsets
 	simple.Add(kadm.Offset{Topic: "t", Partition: 0, At: 5, LeaderEpoch: 1, Metadata: "why"})
 	simple.Add(kadm.Offset{Topic: "t", Partition: 7, At: 5, LeaderEpoch: -1})
@@ -237,10 +235,10 @@ func TestGroups_AdminSeesAndChanges(t *testing.T) {
 		t.Errorf("assigned %+v", a)
 	}
 	if d := described["none"]; !errors.Is(d.Err, kerr.GroupIDNotFound) && d.State != "Dead" {
-		t.Errorf("a group that is not there: %+v", d)
+		t.Errorf("an unknown group: %+v", d)
 	}
 
-	// What is in use is not taken away.
+	// Groups and offsets that are in use cannot be deleted.
 	if r, err := adm.DeleteGroup(ctx, "real"); !errors.Is(r.Err, kerr.NonEmptyGroup) &&
 		!errors.Is(err, kerr.NonEmptyGroup) {
 		t.Errorf("deletion of a group with members: %+v, %v", r, err)
@@ -269,7 +267,7 @@ func TestGroups_AdminSeesAndChanges(t *testing.T) {
 	}
 }
 
-// TestGroups_TopicDeletedTakesItsOffsets: a topic made again under the name of a deleted one begins without offsets.
+// A topic that is deleted and recreated has no committed offsets.
 func TestGroups_TopicDeletedTakesItsOffsets(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	id := c.topic("t", 1)[0].Topic

@@ -49,7 +49,7 @@ func (c *rawConn) join(t testing.TB, req *kmsg.JoinGroupRequest) *kmsg.JoinGroup
 	return c.ask(t, req).(*kmsg.JoinGroupResponse)
 }
 
-// beat asks as a member, in version 0.
+// beat sends a version 0 heartbeat and returns its error code.
 func (c *rawConn) beat(t testing.TB, group, member string, generation int32) int16 {
 	t.Helper()
 	req := kmsg.NewPtrHeartbeatRequest()
@@ -94,21 +94,21 @@ func TestGroups_MemberByHand(t *testing.T) {
 	}
 	wantCode(t, "heartbeat", conn.beat(t, "g", j.MemberID, 1), nil)
 	wantCode(t, "heartbeat of another generation", conn.beat(t, "g", j.MemberID, 2), kerr.IllegalGeneration)
-	wantCode(t, "heartbeat of nobody", conn.beat(t, "g", "nobody", 1), kerr.UnknownMemberID)
+	wantCode(t, "heartbeat of an unknown member", conn.beat(t, "g", "nobody", 1), kerr.UnknownMemberID)
 	wantCode(t, "heartbeat in no group", conn.beat(t, "", "nobody", 1), kerr.InvalidGroupID)
 	wantCode(t, "commit", conn.commit(t, commitRequest("g", j.MemberID, 1, "t", 7)), nil)
 	wantCode(t, "commit of another generation", conn.commit(t, commitRequest("g", j.MemberID, 0, "t", 1)),
 		kerr.IllegalGeneration)
-	wantCode(t, "commit of nobody", conn.commit(t, commitRequest("g", "", -1, "t", 1)), kerr.UnknownMemberID)
+	wantCode(t, "commit without a member id", conn.commit(t, commitRequest("g", "", -1, "t", 1)), kerr.UnknownMemberID)
 	fenced := commitRequest("g", j.MemberID, 1, "t", 1)
 	fenced.Version, fenced.InstanceID = 7, kmsg.StringPtr("nobody's")
-	wantCode(t, "commit of an instance that is not there", conn.commit(t, fenced), kerr.UnknownMemberID)
+	wantCode(t, "commit of an unknown instance", conn.commit(t, fenced), kerr.UnknownMemberID)
 	late := joinRequest(2, "g", "", func(r *kmsg.JoinGroupRequest) { r.Protocols[0].Name = "other" })
 	wantCode(t, "join with another protocol", conn.join(t, late).ErrorCode, kerr.InconsistentGroupProtocol)
 	short := joinRequest(2, "g", "", func(r *kmsg.JoinGroupRequest) { r.SessionTimeoutMillis = 1 })
 	wantCode(t, "join with too short a session", conn.join(t, short).ErrorCode, kerr.InvalidSessionTimeout)
 
-	// Case: another node, and the same after the slot moved there: same member, same generation.
+	// Case: another node rejects the member. After the slot moves there, it accepts the same member and generation.
 	other := c.other(c.coordinator("g"))
 	there := dial(t, other)
 	wantCode(t, "heartbeat elsewhere", there.beat(t, "g", j.MemberID, 1), kerr.NotCoordinator)
@@ -126,19 +126,18 @@ func TestGroups_MemberByHand(t *testing.T) {
 	wantCode(t, "a simple commit to the empty group", there.commit(t, commitRequest("g", "", -1, "t", 3)), nil)
 }
 
-// TestGroups_ConnectionThatEndsHoldsNobodyUp: a member that waits in JoinGroup and whose connection ends is not waited
-// for.
+// The group stops waiting for a member whose connection closes during JoinGroup.
 func TestGroups_ConnectionThatEndsHoldsNobodyUp(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	conn, gone := dial(t, c.nodes[0]), dial(t, c.nodes[0])
 	j := conn.join(t, joinRequest(3, "g", "", nil))
-	// The second member waits for the first to join again; then it is cut off.
+	// The second member waits for the first to rejoin, and then disconnects.
 	gone.send(t, joinRequest(3, "g", "", nil))
 	for conn.beat(t, "g", j.MemberID, 1) != kerr.RebalanceInProgress.Code {
 	}
 	gone.Close()
 	server := c.nodes[0].server
-	for open := 2; open > 1; { // until the server has seen it go
+	for open := 2; open > 1; { // until the server notices the disconnect
 		server.mu.Lock()
 		open = len(server.conns)
 		server.mu.Unlock()
@@ -149,12 +148,11 @@ func TestGroups_ConnectionThatEndsHoldsNobodyUp(t *testing.T) {
 	}
 }
 
-// TestGroups_WhoWaitsHoldsNobodyUp: a member that waits in SyncGroup keeps nothing of the budget that others need to be
-// served (I13).
+// A member that waits in SyncGroup must not hold any of the work budget that other requests need (I13).
 func TestGroups_WhoWaitsHoldsNobodyUp(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	server := c.nodes[0].server
-	server.work = newBudget(elementCost) // for one at a time
+	server.work = newBudget(elementCost) // enough for one request at a time
 	leader, waits := dial(t, c.nodes[0]), dial(t, c.nodes[0])
 	first := joinRequest(3, "g", leader.join(t, joinRequest(3, "g", "", nil)).MemberID, nil)
 	second := joinRequest(3, "g", "", nil)
@@ -169,7 +167,7 @@ func TestGroups_WhoWaitsHoldsNobodyUp(t *testing.T) {
 	}
 	sync := syncRequest("g", joined.(*kmsg.JoinGroupResponse).MemberID, generation, give)
 	waits.send(t, sync)
-	wantCode(t, "beat", leader.beat(t, "g", first.MemberID, generation), nil) // by now it waits, as good as surely
+	wantCode(t, "beat", leader.beat(t, "g", first.MemberID, generation), nil) // the sync is very likely waiting now
 	describe := kmsg.NewPtrDescribeGroupsRequest()
 	for i := range 100 {
 		describe.Groups = append(describe.Groups, strconv.Itoa(i))
@@ -205,7 +203,7 @@ func TestGroups_StaticMemberIsFenced(t *testing.T) {
 		kmsg.StringPtr("i1")
 	wantCode(t, "heartbeat of the first process", conn.ask(t, req).(*kmsg.HeartbeatResponse).ErrorCode,
 		kerr.FencedInstanceID)
-	// An operator takes it out by its instance id.
+	// An operator removes the member by its instance id.
 	leave := kmsg.NewPtrLeaveGroupRequest()
 	leave.Version, leave.Group = 5, "g"
 	for _, id := range []string{"i1", "i2"} {
@@ -253,7 +251,7 @@ func TestFindCoordinator(t *testing.T) {
 	wantCode(t, "share groups", conn.ask(t, req).(*kmsg.FindCoordinatorResponse).Coordinators[0].ErrorCode,
 		kerr.InvalidRequest)
 
-	// Case: the coordinator is gone. Nobody else is named; with the next grant the answer comes at once.
+	// Case: the coordinator is down. No node is returned until the next grant, and then the response is immediate.
 	dead := c.coordinator("g")
 	c.set(func(c *fakeCluster) { c.down[dead.name] = true })
 	for _, n := range c.nodes {
@@ -312,19 +310,18 @@ func TestOffsetFetch_Versions(t *testing.T) {
 			t.Errorf("v%d: %+v", v, r)
 		}
 	}
-	// Offsets below 0 and metadata without end are refused, each by itself.
+	// A negative offset or oversized metadata fails only its own partition.
 	wantCode(t, "a negative offset", conn.commit(t, commitRequest("g", "", -1, "t", -5)), kerr.InvalidRequest)
 	long := commitRequest("g", "", -1, "t", 8)
 	long.Topics[0].Partitions[0].Metadata = kmsg.StringPtr(string(make([]byte, 4097)))
 	wantCode(t, "long metadata", conn.commit(t, long), kerr.OffsetMetadataTooLarge)
-	// The retention that old clients name is the cluster's to decide (J6).
+	// The retention time that old clients send is ignored (J6).
 	old := commitRequest("g", "", -1, "t", 9)
 	old.Version, old.RetentionTimeMillis = 4, -1
 	wantCode(t, "a commit with a retention", conn.commit(t, old), nil)
 }
 
-// TestGroups_NoClientSeesAnErrorThatIsNotRetried: what is answered while the coordinator moves, or has no quorum, is
-// what clients ask again on.
+// While the coordinator moves or has no quorum, clients get only retriable errors.
 func TestGroups_NoClientSeesAnErrorThatIsNotRetried(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	c.topic("t", 1)

@@ -6,24 +6,24 @@ import (
 	"fmt"
 )
 
-// errMalformed: a request does not have the shape of its API and version. The connection ends: Kafka has no
-// answer for bytes that cannot be read.
+// errMalformed means that a request does not match the layout of its API and version. The protocol has no response
+// for that, so the connection is closed.
 var errMalformed = errors.New("malformed request")
 
-// Limits of one request (I13). kmsg makes slices for the counts that a request states, at up to 32 bytes for each
-// byte of the request; so the guard first finds every element there, and no more of them than this.
+// Limits for one request (I13). kmsg allocates slices for the lengths that a request declares, up to 32 bytes for
+// each byte of the request. So the guard first checks that every declared element is present, and that these limits
+// hold.
 const (
 	maxElements = 100_000
 	maxTags     = 128
 	maxTagBytes = 64 << 10
-	// elementCost is what an element comes to at most when it is decoded, run and answered, in bytes; freeElements of them
-	// are a connection's fixed allowance. More are reserved in the server's budget for work, so that many connections with
-	// many elements each take their turns.
+	// elementCost is the maximum memory, in bytes, needed to decode, process and respond to one array element.
+	// Elements beyond the first freeElements are reserved in the work budget, so that large requests take turns.
 	elementCost  = 1 << 10
 	freeElements = 64
 )
 
-// kind is how one field of a request lies in its bytes.
+// kind is the wire encoding of a request field.
 type kind uint8
 
 const (
@@ -45,8 +45,8 @@ const (
 	kNullableStruct // int8: -1 for null, else the fields of elem follow
 )
 
-// field is one field of a request in versions from since on, and below before unless that is 0. A known tag is not in
-// the shape: the guard skips what is tagged, within its limits.
+// field describes a request field. It exists from version since, and is removed in version before unless that is 0.
+// Shapes omit tagged fields, because the guard skips all tags, up to its limits.
 type field struct {
 	kind   kind
 	since  int16
@@ -54,21 +54,21 @@ type field struct {
 	elem   []field
 }
 
-// guard walks a request of the given shape and refuses it unless every element that it counts is really there.
+// guard walks through a request of a given shape, and rejects it unless every declared element is present.
 type guard struct {
 	src      []byte
 	flexible bool
 	version  int16
-	most     int // elements
+	limit    int // maximum for elements
 	elements int
 	tags     int
 	tagBytes int
 }
 
-// check refuses a body that hasn't the shape of its API, with errMalformed and what is wrong, and counts its elements.
-// Bytes behind the last field are ignored, as Kafka does. It allocates nothing but the error.
+// check validates a body against the API's shape and counts its array elements. Errors wrap errMalformed. As in
+// Kafka, bytes after the last field are ignored. It allocates only on error.
 func (a *api) check(version int16, flexible bool, body []byte) (elements int, err error) {
-	g := guard{src: body, flexible: flexible, version: version, most: a.most()}
+	g := guard{src: body, flexible: flexible, version: version, limit: a.elementLimit()}
 	if err := g.fields(a.shape); err != nil {
 		return 0, fmt.Errorf("%w: %s: %w at byte %d of %d", errMalformed, a.name, err, len(body)-len(g.src), len(body))
 	}
@@ -76,10 +76,10 @@ func (a *api) check(version int16, flexible bool, body []byte) (elements int, er
 }
 
 var (
-	errShort    = errors.New("bytes end early")
-	errNull     = errors.New("null where a value is needed")
+	errShort    = errors.New("unexpected end of the request")
+	errNull     = errors.New("null in a non-nullable field")
 	errTooMany  = errors.New("too many elements")
-	errTags     = fmt.Errorf("more than %d tags or %d bytes of them", maxTags, maxTagBytes)
+	errTags     = fmt.Errorf("more than %d tags or %d bytes of tags", maxTags, maxTagBytes)
 	errUvarint  = errors.New("length does not fit 32 bits")
 	errNegative = errors.New("negative length")
 )
@@ -132,12 +132,12 @@ func (g *guard) field(f *field) error {
 	}
 }
 
-// nullableStruct walks a struct behind the byte that says whether it is there.
+// nullableStruct walks a null marker byte and, unless it is null, the struct after it.
 func (g *guard) nullableStruct(elem []field) error {
 	if len(g.src) == 0 {
 		return errShort
 	}
-	null := int8(g.src[0]) == -1 // nothing else, for kmsg
+	null := int8(g.src[0]) == -1 // kmsg treats only -1 as null
 	g.src = g.src[1:]
 	if null {
 		return nil
@@ -178,8 +178,8 @@ func (g *guard) array(nullable bool, elem func() error) error {
 		return errShort
 	}
 	for ; n > 0; n-- {
-		if g.elements++; g.elements > g.most {
-			return fmt.Errorf("%w: want at most %d", errTooMany, g.most)
+		if g.elements++; g.elements > g.limit {
+			return fmt.Errorf("%w: the limit is %d", errTooMany, g.limit)
 		}
 		if err := elem(); err != nil {
 			return err
@@ -188,7 +188,7 @@ func (g *guard) array(nullable bool, elem func() error) error {
 	return nil
 }
 
-// length reads a length; -1 is null. Whether that many bytes follow is for the caller to see.
+// length reads a length; -1 means null. The caller must check that enough bytes follow.
 func (g *guard) length(width int) (int, error) {
 	if g.flexible {
 		n, err := g.uvarint()
@@ -210,7 +210,7 @@ func (g *guard) length(width int) (int, error) {
 	return n, nil
 }
 
-// uvarint reads at most five bytes, and nothing above 2^31-1: kmsg would take that for a negative number.
+// uvarint reads at most five bytes. It rejects values above 2^31-1, which kmsg would treat as negative.
 func (g *guard) uvarint() (uint32, error) {
 	n, size := binary.Uvarint(g.src)
 	if size == 0 {

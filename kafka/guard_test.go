@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// sampleRequests are one filled request of each API and version served.
+// sampleRequests returns one populated request for each supported API and version.
 func sampleRequests() (out []kmsg.Request) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	for _, a := range apiTable() {
@@ -70,14 +70,14 @@ func TestGuard_TakesWhatKmsgEncodes(t *testing.T) {
 			for range 50 {
 				req := randomRequest(rng, &a, version)
 				body := req.AppendTo(nil)
-				g := guard{src: body, flexible: req.IsFlexible(), version: version, most: a.most()}
+				g := guard{src: body, flexible: req.IsFlexible(), version: version, limit: a.elementLimit()}
 				if err := g.fields(a.shape); err != nil {
 					t.Fatalf("%s v%d: %v of %d bytes", a.name, version, err, len(body))
 				}
 				if len(g.src) != 0 {
 					t.Fatalf("%s v%d: %d of %d bytes are left: the shape lacks a field", a.name, version, len(g.src), len(body))
 				}
-				for cut := range body { // nothing that is cut short passes
+				for cut := range body { // every truncated body must be rejected
 					if _, err := a.check(version, req.IsFlexible(), body[:cut]); err == nil {
 						t.Fatalf("%s v%d: %d of %d bytes pass", a.name, version, cut, len(body))
 					}
@@ -101,7 +101,7 @@ func TestGuard_RefusesMoreElementsThanItsLimit(t *testing.T) {
 	}
 }
 
-// rowOf is the row of a key.
+// rowOf returns the API with the given key.
 func rowOf(key int16) *api {
 	for _, a := range apiTable() {
 		if a.key == key {
@@ -111,16 +111,15 @@ func rowOf(key int16) *api {
 	return nil
 }
 
-// FuzzGuard: what the guard takes, kmsg takes, and finds no more elements than there are bytes. Only where there are
-// tags kmsg may still refuse the content of one that it knows, which the guard skips; that closes the connection as
-// well.
+// If the guard accepts a request, kmsg must decode it, into no more elements than it has bytes. The exception is the
+// content of a known tag, which the guard skips and kmsg may reject. That also closes the connection.
 func FuzzGuard(f *testing.F) {
 	for _, req := range sampleRequests() {
 		f.Add(req.Key(), req.GetVersion(), req.AppendTo(nil))
 	}
 	// A Fetch whose one tag, the cluster id, is empty.
 	f.Add(int16(1), int16(12), []byte("0000000000000000000000000\x01\x01\x01\x01\x00\x00"))
-	// A cursor that is neither null nor marked as Kafka does: kmsg reads one.
+	// A cursor with a nonstandard null marker, which kmsg treats as present.
 	f.Add(int16(keyDescribeTopicPartitions), int16(0), []byte{1, 0, 0, 0, 1, 0xfe, 2, 't', 0, 0, 0, 1, 0, 0})
 	table := apiTable()
 	f.Fuzz(func(t *testing.T, key, version int16, body []byte) {
@@ -130,10 +129,10 @@ func FuzzGuard(f *testing.F) {
 				continue
 			}
 			req := a.newRequest(version)
-			g := guard{src: body, flexible: req.IsFlexible(), version: version, most: a.most()}
+			g := guard{src: body, flexible: req.IsFlexible(), version: version, limit: a.elementLimit()}
 			if g.fields(a.shape) == nil {
 				if err := req.ReadFrom(body); err != nil && g.tags == 0 {
-					t.Fatalf("%s v%d: the guard takes what kmsg refuses: %v", a.name, version, err)
+					t.Fatalf("%s v%d: the guard accepts a request that kmsg rejects: %v", a.name, version, err)
 				}
 			}
 		}

@@ -16,17 +16,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// shaper writes the bytes of a request from its shape: every array has one element, every string one letter. The length
-// or count whose turn is lieAt is written as lie instead, and nothing after it.
+// shaper encodes a request from its shape, with one element in every array and one letter in every string. It
+// replaces length field number lieAt with the false length from lie, and stops there.
 type shaper struct {
 	flexible bool
 	version  int16
 	b        []byte
-	lengths  int // so far
+	lengths  int // length fields written so far
 	lieAt    int
 	lie      func(s *shaper, width int)
-	told     bool
-	// Instead of a lie: the array whose turn is manyAt really has so many elements. Names are unique.
+	lied     bool
+	// Alternatively, array number manyAt really gets many elements, with unique names.
 	manyAt, many int
 	inMany       bool
 	reached      bool
@@ -36,7 +36,7 @@ type shaper struct {
 func (s *shaper) length(width, n int) {
 	if s.lengths == s.lieAt {
 		s.lie(s, width)
-		s.told = true
+		s.lied = true
 		return
 	}
 	s.lengths++
@@ -56,11 +56,11 @@ func (s *shaper) honest(width, n int) {
 
 func (s *shaper) fields(shape []field) {
 	for i := range shape {
-		if f := &shape[i]; !s.told && s.version >= f.since && (f.before == 0 || s.version < f.before) {
+		if f := &shape[i]; !s.lied && s.version >= f.since && (f.before == 0 || s.version < f.before) {
 			s.field(f)
 		}
 	}
-	if s.flexible && !s.told { // the count of the tags is a length, too
+	if s.flexible && !s.lied { // the count of the tags is a length, too
 		s.length(4, -1)
 	}
 }
@@ -70,12 +70,12 @@ func (s *shaper) field(f *field) {
 		n, outer := 1, s.inMany
 		if s.arrays++; s.many > 0 && s.arrays == s.manyAt+1 {
 			n, s.inMany, s.reached = s.many, true, true
-		} else if s.inMany { // arrays in elements that are many have none, so that these are as many as can be
+		} else if s.inMany { // leave nested arrays empty, so that the large array can use the full element limit
 			n = 0
 		}
 		s.length(4, n)
 		arrays := s.arrays
-		for i := 0; i < n && !s.told; i++ {
+		for i := 0; i < n && !s.lied; i++ {
 			s.arrays = arrays // an array in each element counts once
 			elem()
 		}
@@ -87,7 +87,7 @@ func (s *shaper) field(f *field) {
 			s.name++
 			name = strconv.FormatInt(int64(s.name), 36)
 		}
-		if s.length(width, len(name)); !s.told {
+		if s.length(width, len(name)); !s.lied {
 			s.b = append(s.b, name...)
 		}
 	}
@@ -112,7 +112,7 @@ func (s *shaper) field(f *field) {
 	}
 }
 
-// lies are what a length or count is written as.
+// lies returns the false lengths to try.
 func lies() map[string]func(*shaper, int) {
 	raw := func(compact ...byte) func(uint64, uint32) func(*shaper, int) {
 		return func(short uint64, long uint32) func(*shaper, int) {
@@ -129,16 +129,16 @@ func lies() map[string]func(*shaper, int) {
 		}
 	}
 	return map[string]func(*shaper, int){
-		"as much as can be": raw(0xff, 0xff, 0xff, 0xff, 0x07)(math.MaxInt16, math.MaxInt32),
+		"the maximum":       raw(0xff, 0xff, 0xff, 0xff, 0x07)(math.MaxInt16, math.MaxInt32),
 		"a negative number": raw(0xff, 0xff, 0xff, 0xff, 0x0f)(1<<15, 1<<31),
 		"minus two": raw(0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01)(math.MaxUint16-1,
 			math.MaxUint32-1),
-		"no end": raw(bytes.Repeat([]byte{0xff}, 64)...)(math.MaxInt16, 1<<24),
+		"an endless varint": raw(bytes.Repeat([]byte{0xff}, 64)...)(math.MaxInt16, 1<<24),
 	}
 }
 
-// whole puts a header before a body; the header is honest.
-func whole(a *api, version int16, body []byte) []byte {
+// withHeader puts a valid request header in front of a body.
+func withHeader(a *api, version int16, body []byte) []byte {
 	req := a.newRequest(version)
 	b := binary.BigEndian.AppendUint16(make([]byte, 4), uint16(a.key))
 	b = binary.BigEndian.AppendUint16(b, uint16(version))
@@ -152,7 +152,7 @@ func whole(a *api, version int16, body []byte) []byte {
 	return b
 }
 
-// advertised are the APIs that ApiVersions names, with the versions that are served. Produce says that it begins at 0.
+// advertised returns the APIs that ApiVersions lists, and checks their versions. Produce is advertised from v0.
 func advertised(t *testing.T, s *Server) (out []*api) {
 	t.Helper()
 	for _, k := range apiVersionsOf(s).ApiKeys {
@@ -177,7 +177,7 @@ func apiVersionsOf(s *Server) *kmsg.ApiVersionsResponse {
 	return resp.(*kmsg.ApiVersionsResponse)
 }
 
-// hostileServer has nothing to wait for.
+// hostileServer returns a server that never makes a request wait.
 func hostileServer(t testing.TB) *Server {
 	c := newFakeCluster(t, 1, func(cfg *Config) {
 		cfg.LeaderWait, cfg.MaxTimeout, cfg.AdminTimeout = time.Millisecond, time.Millisecond, time.Millisecond
@@ -187,11 +187,11 @@ func hostileServer(t testing.TB) *Server {
 	return c.nodes[0].server
 }
 
-// allocates serves a connection that sends just that, and gives the bytes that were allocated meanwhile.
+// allocates serves a connection that sends the given bytes, and returns the bytes allocated meanwhile.
 func allocates(s *Server, sent []byte) uint64 {
 	var before, after runtime.MemStats
 	var nc net.Conn = newPatientConn(sent)
-	if sent[5] == keyProduce { // with acks=0 no answer comes
+	if sent[5] == keyProduce { // acks=0 has no response
 		nc = nullConn{bytes.NewReader(sent)}
 	}
 	runtime.ReadMemStats(&before)
@@ -200,9 +200,9 @@ func allocates(s *Server, sent []byte) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
-// TestHostile_EveryLengthOfEveryAPILies: in every version of every API that is advertised, each length and each count
-// lies in turn. None passes the guard, and none makes the server allocate for what isn't there (I13). A new row of the
-// table is under it by its shape; a row without any length at all fails.
+// This test falsifies each length field of every advertised API version in turn. The guard must reject each request,
+// and the server must not allocate for the missing data (I13). New APIs are covered automatically through their
+// shape. An API without any length field fails the test.
 func TestHostile_EveryLengthOfEveryAPILies(t *testing.T) {
 	s := hostileServer(t)
 	const most = 1 << 20
@@ -213,18 +213,18 @@ func TestHostile_EveryLengthOfEveryAPILies(t *testing.T) {
 			for name, lie := range lies() {
 				for at := 0; ; at++ {
 					w := shaper{flexible: a.newRequest(version).IsFlexible(), version: version, lieAt: at, lie: lie}
-					if w.fields(a.shape); !w.told {
+					if w.fields(a.shape); !w.lied {
 						break
 					}
 					lengths++
 					for _, behind := range []int{0, 4 << 10} {
 						body := append(bytes.Clone(w.b), make([]byte, behind)...)
-						what := fmt.Sprintf("%s v%d: length %d is %s, %d bytes behind it", a.name, version, at, name, behind)
+						what := fmt.Sprintf("%s v%d: length %d is %s, %d bytes after it", a.name, version, at, name, behind)
 						if _, err := a.check(version, w.flexible, body); !errors.Is(err, errMalformed) {
 							t.Errorf("%s: the guard says %v", what, err)
 						}
 						frames++
-						if got := allocates(s, whole(a, version, body)); got > most {
+						if got := allocates(s, withHeader(a, version, body)); got > most {
 							t.Errorf("%s: %d bytes allocated", what, got)
 						}
 					}
@@ -232,14 +232,13 @@ func TestHostile_EveryLengthOfEveryAPILies(t *testing.T) {
 			}
 		}
 		if lengths == 0 {
-			t.Errorf("%s: no hostile bytes: its shape has no length that could lie", a.name)
+			t.Errorf("%s was not tested: its shape has no length field", a.name)
 		}
 	}
 	t.Logf("%d frames", frames)
 }
 
-// TestHostile_WhatTheGuardRefusesReachesNoAPI: whichever way an API goes through a connection, its guard stands before
-// its decoder. One tag too many is something that the decoders take.
+// The guard must run before the decoder for every API. The test sends one tag too many, which only the guard rejects.
 func TestHostile_WhatTheGuardRefusesReachesNoAPI(t *testing.T) {
 	s := hostileServer(t)
 	for _, a := range advertised(t, s) {
@@ -255,9 +254,9 @@ func TestHostile_WhatTheGuardRefusesReachesNoAPI(t *testing.T) {
 		if req := a.newRequest(a.max); req.ReadFrom(body) != nil {
 			t.Fatalf("%s: its decoder refuses that, too", a.name)
 		}
-		nc := newPatientConn(whole(a, a.max, body))
+		nc := newPatientConn(withHeader(a, a.max, body))
 		c := newConn(s, nc, "hostile")
-		time.AfterFunc(10*time.Second, func() { nc.Close() }) // where no answer comes
+		time.AfterFunc(10*time.Second, func() { nc.Close() }) // in case no response arrives
 		c.serve()
 		if err := context.Cause(c.ctx); !errors.Is(err, errMalformed) || !errors.Is(err, errTags) || nc.got.Load() != 0 {
 			t.Errorf("%s: the connection ended with %v, and %d bytes of an answer", a.name, err, nc.got.Load())

@@ -13,13 +13,13 @@ import (
 	"time"
 )
 
-// patientConn sends one request and stays until it is answered, or the server closes.
+// patientConn sends one request and stays open until the response arrives or the server closes it.
 type patientConn struct {
 	nullConn
 	once *sync.Once
 	done chan struct{}
-	got  *atomic.Int64 // bytes of the answer so far
-	want *atomic.Int64 // of them, once its length is known
+	got  *atomic.Int64 // response bytes received so far
+	want *atomic.Int64 // total response bytes, once known
 }
 
 func newPatientConn(sent []byte) patientConn {
@@ -47,8 +47,8 @@ func (c patientConn) Write(b []byte) (int, error) {
 
 func (c patientConn) Close() error { c.once.Do(func() { close(c.done) }); return nil }
 
-// manyElements makes a request of the newest version of an API with n elements, each with another name, in array at;
-// nil if it has no such array.
+// manyElements builds a request of the API's newest version, with n uniquely named elements in array number at. It
+// returns nil if that array does not exist.
 func manyElements(a *api, at, n int) []byte {
 	w := &shaper{flexible: a.newRequest(a.max).IsFlexible(), version: a.max, lieAt: -1, manyAt: at, many: n}
 	w.fields(a.shape)
@@ -58,15 +58,15 @@ func manyElements(a *api, at, n int) []byte {
 	return w.b
 }
 
-// TestHostile_ManyElementsOfEveryAPI: twenty thousand elements, if it may have as many, are really there, each with
-// another name, in each array of every API in its newest version. What the server allocates to read, run and answer
-// that stays in proportion (I13), to the elements as they are reserved for; too many are refused.
+// This test fills each array of every API's newest version with 20,000 uniquely named elements, or as many as the API
+// allows. The server must not allocate more than it reserves for them (I13), and must reject requests above the
+// limit.
 func TestHostile_ManyElementsOfEveryAPI(t *testing.T) {
 	s := hostileServer(t)
 	for _, a := range advertised(t, s) {
 		flexible := a.newRequest(a.max).IsFlexible()
 		for at := 0; ; at++ {
-			n := min(a.most()-16, 20_000) // some are for the other arrays
+			n := min(a.elementLimit()-16, 20_000) // some are for the other arrays
 			body := manyElements(a, at, n)
 			if body == nil {
 				break
@@ -78,14 +78,15 @@ func TestHostile_ManyElementsOfEveryAPI(t *testing.T) {
 			if _, err := a.check(a.max, flexible, body); err != nil {
 				t.Errorf("%s: %d elements in array %d: %v", a.name, n, at, err)
 			}
-			if _, err := a.check(a.max, flexible, manyElements(a, at, a.most()+1)); !errors.Is(err, errTooMany) {
-				t.Errorf("%s: %d elements in array %d: the guard says %v", a.name, a.most()+1, at, err)
+			if _, err := a.check(a.max, flexible, manyElements(a, at, a.elementLimit()+1)); !errors.Is(err, errTooMany) {
+				t.Errorf("%s: %d elements in array %d: the guard says %v", a.name, a.elementLimit()+1, at, err)
 			}
-			sent := whole(a, a.max, body)
+			sent := withHeader(a, a.max, body)
 			got := allocates(s, sent)
 			most := uint64(1<<20 + 16*len(sent) + 2*elementCost*n)
 			if a.key == keyFetch {
-				// it reserves nothing for its elements; it looks twice here, and its answers are in the other budget
+				// Fetch does not use the work budget. It makes two passes here, and its responses have their own
+				// budget.
 				most = uint64(1<<20 + 64*len(sent))
 			}
 			if got > most {
@@ -95,12 +96,11 @@ func TestHostile_ManyElementsOfEveryAPI(t *testing.T) {
 		}
 	}
 	if used := s.work.used.Load(); used != 0 {
-		t.Errorf("%d bytes of the budget for work are gone", used)
+		t.Errorf("%d bytes of the work budget leaked", used)
 	}
 }
 
-// TestHostile_ManyElementsTakeTheirTurns: many connections that each ask for as much as a request can do not get it at
-// once. Their answers come all the same.
+// Maximum-size requests on many connections must not all run at the same time, but each must get its response.
 func TestHostile_ManyElementsTakeTheirTurns(t *testing.T) {
 	s := hostileServer(t)
 	a := s.api(keyDescribeGroups)
@@ -109,7 +109,7 @@ func TestHostile_ManyElementsTakeTheirTurns(t *testing.T) {
 		n /= 10
 		s.work = newBudget(int64(n) * elementCost)
 	}
-	sent := whole(a, a.max, manyElements(a, 0, n))
+	sent := withHeader(a, a.max, manyElements(a, 0, n))
 	var answered atomic.Int64
 	var all sync.WaitGroup
 	for range 16 {
@@ -142,29 +142,28 @@ func TestHostile_ManyElementsTakeTheirTurns(t *testing.T) {
 	}
 }
 
-// TestHostile_ManyElementsAreReservedUntilTheAnswerHasLeft: a client that asks for much and is slow to read what it
-// gets keeps its part of the budget for as long (I13).
+// A client that reads a large response slowly holds its share of the work budget until it is done (I13).
 func TestHostile_ManyElementsAreReservedUntilTheAnswerHasLeft(t *testing.T) {
 	s := hostileServer(t)
 	a := s.api(keyDescribeGroups)
 	client, server := net.Pipe()
 	served := make(chan struct{})
 	go func() { defer close(served); newConn(s, server, "hostile").serve() }()
-	if _, err := client.Write(whole(a, a.max, manyElements(a, 0, 1000))); err != nil {
+	if _, err := client.Write(withHeader(a, a.max, manyElements(a, 0, 1000))); err != nil {
 		t.Fatal(err)
 	}
 	answer := make([]byte, 4)
-	if _, err := io.ReadFull(client, answer); err != nil { // the rest is being written: a pipe holds nothing
+	if _, err := io.ReadFull(client, answer); err != nil { // the pipe is unbuffered, so the server is still writing
 		t.Fatal(err)
 	}
 	if s.work.used.Load() == 0 {
-		t.Error("nothing is reserved for an answer that has not left")
+		t.Error("no memory is reserved for a response that is still being written")
 	}
 	if _, err := io.CopyN(io.Discard, client, int64(binary.BigEndian.Uint32(answer))); err != nil {
 		t.Fatal(err)
 	}
 	client.Close()
 	if <-served; s.work.used.Load() != 0 {
-		t.Errorf("%d bytes of the budget for work are gone", s.work.used.Load())
+		t.Errorf("%d bytes of the work budget leaked", s.work.used.Load())
 	}
 }

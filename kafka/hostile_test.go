@@ -70,10 +70,10 @@ func rss(t testing.TB) int64 {
 	return pages * int64(os.Getpagesize())
 }
 
-// hostileFrames are what nobody should allocate for (S1).
+// hostileFrames returns malicious frames that must not cause large allocations (S1).
 func hostileFrames() map[string][]byte {
 	length := func(n uint32, rest ...byte) []byte { return append(binary.BigEndian.AppendUint32(nil, n), rest...) }
-	whole := func(key, version int16, body []byte) []byte {
+	withHeader := func(key, version int16, body []byte) []byte {
 		b := binary.BigEndian.AppendUint32(nil, uint32(10+len(body)))
 		b = binary.BigEndian.AppendUint16(b, uint16(key))
 		b = binary.BigEndian.AppendUint16(b, uint16(version))
@@ -83,7 +83,7 @@ func hostileFrames() map[string][]byte {
 	zeros := make([]byte, 6<<20)
 	// Produce v3: kmsg would make 3M topics for 6 MiB
 	lying := append([]byte{0xff, 0xff, 0, 1, 0, 0, 0, 1, 0, 0x2f, 0, 0}, zeros...)
-	// 1M empty topics that are really there
+	// 1M empty topics, all present in the frame
 	empty := append([]byte{0xff, 0xff, 0, 1, 0, 0, 0, 1, 0, 0x0f, 0xff, 0}, zeros...)
 	// Metadata v0 with 2M empty names
 	metadata := append([]byte{0, 0x1f, 0, 0}, zeros[:4<<20-20]...)
@@ -108,20 +108,20 @@ func hostileFrames() map[string][]byte {
 		"metadata of 5 MiB":        length(5<<20, 0, 3, 0, 9, 0, 0, 0, 1),
 		"TLS hello":                {0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3},
 		"HTTP":                     []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n"),
-		"unknown key":              whole(999, 0, nil),
-		"produce v2":               whole(keyProduce, 2, lying[2:]),
-		"metadata v14":             whole(keyMetadata, 14, nil),
+		"unknown key":              withHeader(999, 0, nil),
+		"produce v2":               withHeader(keyProduce, 2, lying[2:]),
+		"metadata v14":             withHeader(keyMetadata, 14, nil),
 		"client id beyond the end": append(length(10, 0, 3, 0, 1, 0, 0, 0, 1), 0x7f, 0xff),
-		"3M topics claimed":        whole(keyProduce, 3, lying),
-		"1M empty topics":          whole(keyProduce, 3, empty),
-		"2M empty names":           whole(keyMetadata, 0, metadata),
-		"2^31 tags":                whole(keyMetadata, 9, tags),
-		"130k tags":                whole(keyMetadata, 9, manyTags),
-		"2^28 topic ids":           whole(keyProduce, 13, byID),
-		"256k topic ids":           whole(keyMetadata, 12, ids),
-		"2^28 names of a page":     whole(keyDescribeTopicPartitions, 0, partitions),
-		"fetch cut short":          whole(keyFetch, 7, forgotten),
-		"records beyond the end": whole(keyProduce, 3,
+		"3M topics claimed":        withHeader(keyProduce, 3, lying),
+		"1M empty topics":          withHeader(keyProduce, 3, empty),
+		"2M empty names":           withHeader(keyMetadata, 0, metadata),
+		"2^31 tags":                withHeader(keyMetadata, 9, tags),
+		"130k tags":                withHeader(keyMetadata, 9, manyTags),
+		"2^28 topic ids":           withHeader(keyProduce, 13, byID),
+		"256k topic ids":           withHeader(keyMetadata, 12, ids),
+		"2^28 names of a page":     withHeader(keyDescribeTopicPartitions, 0, partitions),
+		"fetch cut short":          withHeader(keyFetch, 7, forgotten),
+		"records beyond the end": withHeader(keyProduce, 3,
 			[]byte{0xff, 0xff, 0, 1, 0, 0, 0, 1, 0, 0, 0, 1, 0, 1, 't', 0, 0, 0, 1, 0, 0, 0, 0, 0x7f, 0xff, 0xff, 0xff}),
 	}
 }
@@ -137,12 +137,12 @@ func TestHostile_FewBytesTakeNoMemoryAndHarmNobody(t *testing.T) {
 	runtime.GC()
 	before, most, limit := rss(t), int64(0), int64(64<<20)
 	if raceEnabled {
-		limit *= 4 // its shadow memory
+		limit *= 4 // for the race detector's shadow memory
 	}
 	defer func() { t.Logf("at most %d KiB more resident memory", most>>10) }()
 	for name, frame := range frames {
 		var conns []*rawConn
-		for range max(1, min(8, 16<<20/len(frame))) { // at once, all of them held, but for what is really sent
+		for range max(1, min(8, 16<<20/len(frame))) { // several connections in parallel, fewer for large frames
 			conn := dial(t, c.nodes[0])
 			go conn.Write(frame)
 			conns = append(conns, conn)
@@ -151,7 +151,7 @@ func TestHostile_FewBytesTakeNoMemoryAndHarmNobody(t *testing.T) {
 			if strings.HasSuffix(name, "cut") || name == "length 7" {
 				conn.Conn.(*net.TCPConn).CloseWrite()
 			}
-			conn.SetDeadline(time.Now().Add(hangs))
+			conn.SetDeadline(time.Now().Add(hangTimeout))
 			if n, err := io.Copy(io.Discard, conn.r); isTimeout(err) || n > 0 {
 				t.Errorf("%s: %d bytes of answer, then %v: want a closed connection", name, n, err)
 			}
@@ -168,7 +168,7 @@ func TestHostile_FewBytesTakeNoMemoryAndHarmNobody(t *testing.T) {
 		}
 	}
 	if used := c.nodes[0].server.requests.used.Load(); used != 0 {
-		t.Errorf("%d bytes of the budget are gone", used)
+		t.Errorf("%d bytes of the request budget leaked", used)
 	}
 }
 
@@ -182,7 +182,7 @@ func TestHostile_HalfOpenFramesEnd(t *testing.T) {
 	}
 }
 
-// nullConn is a connection for the fuzzer: it reads from memory and forgets what is written.
+// nullConn is a connection for the fuzzer. It reads from memory and discards writes.
 type nullConn struct{ r io.Reader }
 
 func (c nullConn) Read(b []byte) (int, error)       { return c.r.Read(b) }
@@ -222,13 +222,13 @@ func FuzzConnection(f *testing.F) {
 }
 
 func TestHostile_ImpossibleLengthsAreClosedAtOnce(t *testing.T) {
-	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.FrameTimeout = 2 * hangs }) // longer than this client waits
+	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.FrameTimeout = 2 * hangTimeout }) // longer than this client waits
 	frames := hostileFrames()
 	for _, name := range []string{"length -1", "length 2^31-1", "length -2^31", "TLS hello", "HTTP", "metadata of 5 MiB",
 		"unknown key", "metadata v14"} {
 		conn := dial(t, c.nodes[0])
 		conn.Write(frames[name])
-		conn.SetDeadline(time.Now().Add(hangs))
+		conn.SetDeadline(time.Now().Add(hangTimeout))
 		if _, err := io.Copy(io.Discard, conn.r); isTimeout(err) {
 			t.Errorf("%s: the connection is still open", name)
 		}

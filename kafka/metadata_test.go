@@ -68,7 +68,7 @@ func TestMetadata_UnknownAndInvalidNames(t *testing.T) {
 		}
 	}
 	if c.state.TopicCount() != 0 {
-		t.Error("a topic was created against the client's word")
+		t.Error("a topic was created although the client disabled auto-creation")
 	}
 }
 
@@ -116,7 +116,7 @@ func TestMetadata_AutoCreateRefused(t *testing.T) {
 	}
 }
 
-// A fresh loss is waited for, and the new leader is the first answer.
+// Shortly after a leader dies, Metadata waits and returns the new leader in its first response.
 func TestMetadata_DeadLeaderThatIsReplaced(t *testing.T) {
 	c := newFakeCluster(t, 3, patientServer)
 	r := c.topic("t", 1)[0]
@@ -140,7 +140,7 @@ func TestMetadata_DeadLeaderThatIsReplaced(t *testing.T) {
 	}
 }
 
-// Nobody takes over: LEADER_NOT_AVAILABLE, and the epoch does not go back.
+// Without a new leader, Metadata returns LEADER_NOT_AVAILABLE and the epoch does not decrease.
 func TestMetadata_DeadLeaderThatIsNotReplaced(t *testing.T) {
 	c := newFakeCluster(t, 3, nil)
 	r := c.topic("t", 1)[0]
@@ -157,7 +157,7 @@ func TestMetadata_DeadLeaderThatIsNotReplaced(t *testing.T) {
 		t.Errorf("waited %s only", waited)
 	}
 
-	// Case: a loss that lasts is no longer waited for. The table is told that it is old.
+	// Case: Metadata does not wait for a leader that was lost long ago. Backdate the entry to simulate that.
 	c.nodes[1].server.leaders.mu.Lock()
 	c.nodes[1].server.leaders.since[r] = time.Now().Add(-freshLoss)
 	c.nodes[1].server.leaders.mu.Unlock()
@@ -196,7 +196,7 @@ func TestMetadata_NodeThatHasNotCaughtUp(t *testing.T) {
 	for _, topics := range []kmsg.Request{metadataRequest(9, false), noTopics(9)} {
 		conn := dial(t, c.nodes[0])
 		conn.send(t, topics)
-		conn.closed(t) // to tell that there are no brokers and that the cluster has no id would be a lie
+		conn.closed(t) // a response without brokers or a cluster id would be wrong
 	}
 	// Case: it catches up while the client waits.
 	late := kmsg.NewPtrDescribeTopicPartitionsRequest()
@@ -288,7 +288,7 @@ func TestMetrics_RegisterOnceAndCount(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := NewMetrics(reg); err == nil {
-		t.Error("a second set in one registry was taken")
+		t.Error("the metrics were registered twice in one registry")
 	}
 	m.watch(&Server{requests: newBudget(1), responses: newBudget(1), work: newBudget(1), topics: new(topicMetrics)})
 	m.failed(keyProduce, 6)

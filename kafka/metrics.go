@@ -7,7 +7,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Metrics are the client face's collectors. Their labels are bounded: the APIs served and Kafka's error codes.
+// Metrics holds the server's Prometheus collectors. Their labels are bounded: supported APIs and Kafka error codes.
+// The per-topic metrics are in metrics_topics.go.
 type Metrics struct {
 	requests      *prometheus.CounterVec   // by api
 	latency       *prometheus.HistogramVec // by api
@@ -18,12 +19,12 @@ type Metrics struct {
 	refusedConns  prometheus.Counter
 	badFrames     prometheus.Counter
 	badHandshakes prometheus.Counter
-	// throttled counts answers with a throttle time, throttleSeconds adds the times up.
+	// throttled counts the responses with a throttle time, and throttleSeconds sums those times.
 	throttledVec, throttleVec  *prometheus.CounterVec // by request
 	throttled, throttleSeconds [quotaKinds]prometheus.Counter
 
 	names map[int16]string
-	// byAPI are the children of requests and latency, so that a request looks up no label.
+	// byAPI caches the series of requests and latency, to avoid a label lookup for each request.
 	byAPI map[int16]apiMetrics
 	reg   prometheus.Registerer
 }
@@ -33,7 +34,7 @@ type apiMetrics struct {
 	latency  prometheus.Observer
 }
 
-// NewMetrics makes the collectors and registers them with reg, which serves one Server.
+// NewMetrics creates the collectors and registers them with reg. One registry can serve only one Server.
 func NewMetrics(reg prometheus.Registerer) (*Metrics, error) {
 	m := newMetrics()
 	m.reg = reg
@@ -50,27 +51,27 @@ func newMetrics() *Metrics {
 	name := func(s string) string { return "vtop_kafka_" + s }
 	m := &Metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{Name: name("requests_total"),
-			Help: "Requests answered, by api."}, []string{"api"}),
+			Help: "Requests completed, by API."}, []string{"api"}),
 		latency: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name("request_seconds"),
-			Help:    "From the last byte of a request to its answer (the time that a Fetch waits for records is in it), by api.",
+			Help:    "Time from the last byte of a request to its response, by API. Fetch includes the wait for records.",
 			Buckets: prometheus.ExponentialBuckets(0.0001, 2.5, 13)}, []string{"api"}),
 		errors: prometheus.NewCounterVec(prometheus.CounterOpts{Name: name("errors_total"),
-			Help: "Error codes answered, by api and Kafka's code."}, []string{"api", "code"}),
+			Help: "Errors returned to clients, by API and Kafka error code."}, []string{"api", "code"}),
 		bytesIn: prometheus.NewCounter(prometheus.CounterOpts{Name: name("received_bytes_total"),
-			Help: "Bytes of requests."}),
+			Help: "Bytes received in requests."}),
 		bytesOut: prometheus.NewCounter(prometheus.CounterOpts{Name: name("sent_bytes_total"),
-			Help: "Bytes of answers."}),
+			Help: "Bytes sent in responses."}),
 		conns: prometheus.NewGauge(prometheus.GaugeOpts{Name: name("connections"), Help: "Open client connections."}),
 		refusedConns: prometheus.NewCounter(prometheus.CounterOpts{Name: name("refused_connections_total"),
-			Help: "Connections closed at once because a cap was reached."}),
+			Help: "Connections rejected because a connection limit was reached."}),
 		badFrames: prometheus.NewCounter(prometheus.CounterOpts{Name: name("bad_requests_total"),
-			Help: "Connections closed because of bytes that are no request served here."}),
+			Help: "Connections closed because of a malformed or unsupported request."}),
 		badHandshakes: prometheus.NewCounter(prometheus.CounterOpts{Name: name("tls_handshake_failures_total"),
-			Help: "Connections that ended before their TLS handshake did."}),
+			Help: "Connections that did not complete the TLS handshake."}),
 		throttledVec: prometheus.NewCounterVec(prometheus.CounterOpts{Name: name("throttled_total"),
-			Help: "Requests beyond the quota of their client id, by kind of request."}, []string{"request"}),
+			Help: "Requests that exceeded the quota of their client id, by request type."}, []string{"request"}),
 		throttleVec: prometheus.NewCounterVec(prometheus.CounterOpts{Name: name("throttle_seconds_total"),
-			Help: "Time for which clients beyond their quota were not read, by kind of request."}, []string{"request"}),
+			Help: "Total throttle time imposed on clients, by request type."}, []string{"request"}),
 		names: map[int16]string{}, byAPI: map[int16]apiMetrics{},
 	}
 	for k, kind := range quotaNames {
@@ -83,7 +84,7 @@ func newMetrics() *Metrics {
 	return m
 }
 
-// watch registers the gauges that look at the server itself.
+// watch registers the metrics that read the server's state.
 func (m *Metrics) watch(s *Server) {
 	if m.reg == nil {
 		return
@@ -102,15 +103,15 @@ func (m *Metrics) watch(s *Server) {
 		name, what string
 		b          *budget
 	}{{"request", "requests", s.requests}, {"response", "fetched records", s.responses},
-		{"work", "what requests with many elements come to", s.work}} {
-		gauge(of.name+"_inflight_bytes", "Bytes reserved now in the budget for "+of.what+".",
+		{"work", "processing requests with many elements", s.work}} {
+		gauge(of.name+"_inflight_bytes", "Bytes currently reserved for "+of.what+".",
 			func() float64 { return float64(of.b.used.Load()) })
-		limit(of.name+"_inflight_limit_bytes", "Size of the budget for "+of.what+"; beyond it clients wait.", of.b.size)
+		limit(of.name+"_inflight_limit_bytes", "Memory limit for "+of.what+". At the limit, clients wait.", of.b.size)
 	}
 	if t := s.cfg.TLS; t != nil {
-		gauge("tls_certificate_expiry_seconds", "When the certificate of the client port ends, in Unix seconds.",
+		gauge("tls_certificate_expiry_seconds", "Expiry time of the Kafka port's certificate, in Unix seconds.",
 			func() float64 { return float64(t.NotAfter().Unix()) })
-		gauge("tls_reload_failing", "1 while the certificate files on disk can't be used and those before are.",
+		gauge("tls_reload_failing", "1 if the certificate files cannot be loaded and the previous ones are still in use.",
 			func() float64 {
 				if t.ReloadErr() != nil {
 					return 1
@@ -118,13 +119,13 @@ func (m *Metrics) watch(s *Server) {
 				return 0
 			})
 	}
-	limit("connections_limit", "Connections beyond this are closed at once.", int64(s.cfg.MaxConnections))
-	limit("connections_per_address_limit", "The same for each address; 0 is no limit.", int64(s.cfg.MaxConnectionsPerIP))
-	limit("produce_request_limit_bytes", "A Produce that is larger ends its connection.", int64(s.cfg.MaxProduceFrame))
-	limit("request_limit_bytes", "Any other request that is larger ends its connection.", int64(s.cfg.MaxFrame))
-	limit("produce_quota_bytes", "Bytes a second that a client id may produce here where the cluster has no quota for "+
-		"it; 0 is no limit.", s.cfg.ProduceQuota)
-	limit("fetch_quota_bytes", "Bytes a second that a client id may fetch here where the cluster has no quota for it; "+
+	limit("connections_limit", "Maximum number of client connections.", int64(s.cfg.MaxConnections))
+	limit("connections_per_address_limit", "Maximum per IP address; 0 is no limit.", int64(s.cfg.MaxConnectionsPerIP))
+	limit("produce_request_limit_bytes", "Maximum size of a Produce request.", int64(s.cfg.MaxProduceFrame))
+	limit("request_limit_bytes", "Maximum size of a request other than Produce.", int64(s.cfg.MaxFrame))
+	limit("produce_quota_bytes", "Default produce quota of a client id on this node, in bytes per second; "+
+		"0 is no limit.", s.cfg.ProduceQuota)
+	limit("fetch_quota_bytes", "Default fetch quota of a client id on this node, in bytes per second; "+
 		"0 is no limit.", s.cfg.FetchQuota)
 }
 

@@ -10,11 +10,10 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// catchUp has this node apply what the metadata had committed when it is called. A node may lack the newest
-// metadata for a moment, and a client that another node told of a new leader or topic may come here sooner. So
-// Produce and Fetch call this once before they answer that this node does not lead a range or does not know it:
-// that answer is then true, and no client loses a back-off to a node that is behind. The error says that the Raft
-// leader did not answer within Config.LeaderWait.
+// catchUp applies all metadata that was committed before the call. A client may learn about a new leader or topic
+// from another node before this node does. So Produce and Fetch call catchUp once before they report that this node
+// does not lead or know a range; a wrong error would cost the client a backoff. It fails if the Raft leader does not
+// respond within Config.LeaderWait.
 func (c *conn) catchUp() error {
 	if c.server.cfg.LeaderWait == 0 {
 		return nil
@@ -24,8 +23,8 @@ func (c *conn) catchUp() error {
 	return c.server.node.CatchUp(ctx)
 }
 
-// leaderComing reports whether a range that this node does not lead may have a leader soon: its lease has just come
-// here, or it has lost its leader within the last seconds.
+// leaderComing reports whether a range that this node does not lead may have a leader soon. That is the case if this
+// node was just granted the lease, or if the range lost its leader in the last few seconds.
 func (s *Server) leaderComing(r vtop.Range) bool {
 	v := &view{s.node.State(), s.node}
 	rg, ok := v.state.Range(r)
@@ -38,9 +37,9 @@ func (s *Server) leaderComing(r vtop.Range) bool {
 	return s.leaders.fresh(r, time.Now())
 }
 
-// hintLeader tells a refused client who leads (KIP-951), so that it needs no Metadata.
+// hintLeader adds the current leader to an error response (KIP-951), which saves the client a Metadata request.
 func (c *conn) hintLeader(resp *kmsg.ProduceResponse, rp *kmsg.ProduceResponseTopicPartition, r vtop.Range) {
-	if !hinted(rp.ErrorCode) {
+	if !carriesLeaderHint(rp.ErrorCode) {
 		return
 	}
 	v := &view{c.server.node.State(), c.server.node}
@@ -61,16 +60,16 @@ func (c *conn) hintLeader(resp *kmsg.ProduceResponse, rp *kmsg.ProduceResponseTo
 	}
 }
 
-// leaderHint is who leads a range, and under which epoch.
+// leaderHint is the broker id and epoch of a range's leader.
 type leaderHint struct{ leader, epoch int32 }
 
-// hinted says whether the present leader is told along with a code.
-func hinted(code int16) bool {
+// carriesLeaderHint reports whether a response with this error code includes the current leader.
+func carriesLeaderHint(code int16) bool {
 	return code == kerr.NotLeaderForPartition.Code || code == kerr.FencedLeaderEpoch.Code
 }
 
-// hint finds the leader to tell along with a code. Nothing is said of a range whose leader this node does not know,
-// nor, to a client that is told to look elsewhere, of one that this node believes to lead itself.
+// hint returns the leader to send with an error code. It returns false if the leader is unknown, or if
+// NOT_LEADER_OR_FOLLOWER would point the client back to this node.
 func (v *view) hint(r vtop.Range, code int16) (leaderHint, bool) {
 	rg, ok := v.state.Range(r)
 	if !ok || rg.Lease.Holder == v.node.Self() && code == kerr.NotLeaderForPartition.Code {

@@ -16,7 +16,7 @@ func TestNotLeader_NodeCatchesUpBeforeItRefuses(t *testing.T) {
 	for _, tc := range []struct {
 		name      string
 		topic     string
-		committed func(c *fakeCluster, r vtop.Range) // what the node lacks
+		committed func(c *fakeCluster, r vtop.Range) // the change that the node has not applied yet
 		noQuorum  bool
 		code      int16
 	}{
@@ -25,7 +25,7 @@ func TestNotLeader_NodeCatchesUpBeforeItRefuses(t *testing.T) {
 		{"another node leads, and the Raft leader does not answer", "t", nil, true, kerr.NotLeaderForPartition.Code},
 		{"the topic is new", "new", func(c *fakeCluster, _ vtop.Range) { c.grant(c.topic("new", 1)[0], "n2", true) },
 			false, 0},
-		{"there is no such topic", "new", nil, false, kerr.UnknownTopicOrPartition.Code},
+		{"the topic does not exist", "new", nil, false, kerr.UnknownTopicOrPartition.Code},
 		{"no such topic is known, and the Raft leader does not answer", "new", nil, true,
 			kerr.NotLeaderForPartition.Code},
 	} {
@@ -45,15 +45,15 @@ func TestNotLeader_NodeCatchesUpBeforeItRefuses(t *testing.T) {
 					code = fetched(conn.ask(t, fetchRequest(11, tc.topic, 0, 0))).ErrorCode
 				}
 				if code != tc.code || c.catchUps.Load() != 1 {
-					t.Errorf("code %d after %d questions, want %d after one", code, c.catchUps.Load(), tc.code)
+					t.Errorf("code %d after %d catch-ups, want %d after one", code, c.catchUps.Load(), tc.code)
 				}
 			})
 		}
 	}
 }
 
-// A producer that goes on writing to a deleted topic costs one question for each of its requests, which it shares with
-// all others (cluster/meta: TestSharedReads), and the other topics on its connection cost none.
+// Each request to a deleted topic costs one catch-up, which concurrent requests share (cluster/meta:
+// TestSharedReads). Requests to other topics on the same connection cost none.
 func TestNotLeader_DeletedTopicHoldsUpNoOther(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	c.topic("t", 1)
@@ -70,11 +70,11 @@ func TestNotLeader_DeletedTopicHoldsUpNoOther(t *testing.T) {
 		}
 	}
 	if n := c.catchUps.Load(); n != requests {
-		t.Errorf("%d questions for %d requests to a topic that does not exist", n, requests)
+		t.Errorf("%d catch-ups for %d requests to a topic that does not exist", n, requests)
 	}
 }
 
-// A topic id that is known to be deleted never comes back, so there is nothing to ask.
+// The id of a deleted topic is never reused, so the node need not catch up before it rejects the id.
 func TestNotLeader_DeletedIDNeedsNoQuestion(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	id := c.topic("t", 1)[0].Topic
@@ -82,6 +82,6 @@ func TestNotLeader_DeletedIDNeedsNoQuestion(t *testing.T) {
 	req := produceRequest(13, -1, "t", 0, oneBatch("x", nil))
 	req.Topics[0].TopicID = id
 	if p := produced(dial(t, c.nodes[0]).ask(t, req)); p.ErrorCode != kerr.UnknownTopicID.Code || c.catchUps.Load() != 0 {
-		t.Errorf("code %d after %d questions", p.ErrorCode, c.catchUps.Load())
+		t.Errorf("code %d after %d catch-ups", p.ErrorCode, c.catchUps.Load())
 	}
 }

@@ -23,7 +23,7 @@ func TestListOffsets_SpecialTimes(t *testing.T) {
 		conn.ask(t, produceRequest(9, -1, "t", 0, b))
 	}
 	c.set(func(c *fakeCluster) { c.log(r).start = 1 })
-	unsupported := int64(-1000) // stands for the code
+	unsupported := int64(-1000) // means UNSUPPORTED_VERSION
 	for _, tc := range []struct {
 		what  string
 		at    int64
@@ -72,7 +72,7 @@ func listOffsets(version int16, index int32, at int64) *kmsg.ListOffsetsRequest 
 	return req
 }
 
-// KIP-320: a consumer whose last records were cut from the log learns of it, and goes on where the logs part.
+// KIP-320: a consumer detects that its last records were truncated, and resumes where the logs diverge.
 func TestClient_LearnsOfATruncation(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	r := c.topic("t", 1)[0]
@@ -107,16 +107,16 @@ func TestClient_LearnsOfATruncation(t *testing.T) {
 		}
 	}
 	if loss == nil || loss.ResetTo != 3 {
-		t.Errorf("the client was told of %v, want the loss of 3 and above", loss)
+		t.Errorf("the client reported %v, want data loss from offset 3", loss)
 	}
 	if records[0].Offset != 3 || len(records[0].Value) != 20 {
-		t.Errorf("it goes on at offset %d with %d bytes", records[0].Offset, len(records[0].Value))
+		t.Errorf("the client resumed at offset %d with %d bytes", records[0].Offset, len(records[0].Value))
 	}
 }
 
-// A leader that cannot confirm its lease may have been replaced. It answers with a code on which clients look for the
-// leader again, and neither tells an end that may be old nor that an offset above it is out of range: consumers would
-// reset their position.
+// A leader that cannot confirm its lease may have been replaced, so it must make clients look up the leader again. It
+// must not return its end offset, which may be outdated, or OFFSET_OUT_OF_RANGE, which makes consumers reset their
+// position.
 func TestUnconfirmedLeader_SaysNothingOfTheEnd(t *testing.T) {
 	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.LeaderWait = 20 * time.Millisecond })
 	c.topic("t", 1)

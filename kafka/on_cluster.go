@@ -7,10 +7,10 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 )
 
-// OnCluster makes the Node of the client face out of a node of a cluster.
+// OnCluster adapts a cluster node to the Node interface.
 func OnCluster(n *cluster.Node) Node { return onCluster{n, n.Engine()} }
 
-// onCluster is a node of a cluster, whose engine answers for records. It gives what is left the client face's types.
+// onCluster implements Data with the node's replica engine, and converts the other calls to this package's types.
 type onCluster struct {
 	*cluster.Node
 	Data

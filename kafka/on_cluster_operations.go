@@ -28,7 +28,7 @@ func (o onCluster) LogDir() LogDir {
 		}
 		rep, ok := rg.On(self)
 		if !ok || rep.ID != info.ReplicaID {
-			continue // its successor counts, or nothing does
+			continue // this replica was replaced or removed
 		}
 		out.Replicas = append(out.Replicas, LogDirReplica{
 			Range: info.Range, Bytes: info.Bytes, Lag: int64(max(rg.Floor-info.End, 0)), Learner: rep.Role == fsm.Learner,
@@ -40,7 +40,7 @@ func (o onCluster) LogDir() LogDir {
 // Producers implements Operations.
 func (o onCluster) Producers(r vtop.Range, limit int) ([]Producer, error) {
 	if _, err := o.EndOffset(r, -1); err != nil {
-		return nil, err // for the leader checks
+		return nil, err // EndOffset is called only for its leader checks
 	}
 	infos, err := o.Node.Producers(r, limit)
 	if err != nil {
@@ -58,7 +58,7 @@ func (o onCluster) ClientQuota(client string) (produce, fetch int64) {
 	return quotaIn(o.Node.State(), client)
 }
 
-// quotaIn is what the metadata says of a client id: its own rates, and where it has none those of the default.
+// quotaIn returns the quotas of a client id in the metadata. A rate that is not set falls back to the default quota.
 func quotaIn(state *fsm.State, client string) (produce, fetch int64) {
 	if q, ok := state.ClientQuota(client); ok {
 		produce, fetch = q.Produce, q.Fetch

@@ -8,28 +8,29 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// Operations are what tools ask of a node beyond topics and records: who leads, where replicas are and go, who may move
-// how much. Each change returns after it was applied on this node, or with an fsm refusal, or with ErrTimeout (unknown
-// outcome), ErrNotReady, ErrOverloaded.
+// Operations has the methods that admin tools need for leaders, replica placement and quotas. Each change returns
+// after this node has applied it, or fails with an fsm refusal, ErrTimeout (outcome unknown), ErrNotReady or
+// ErrOverloaded.
 type Operations interface {
-	// TransferLease moves the lease of a range to a voter and returns the new epoch; the new holder starts by itself. A
-	// *controller.TransferError, or its text from another node, says why it can't.
+	// TransferLease moves the lease of a range to a voter and returns the new epoch. It does not wait for the new
+	// leader to start. The reason for a failure is a *controller.TransferError, or only its text if it came from
+	// another node.
 	TransferLease(ctx context.Context, r vtop.Range, to vtop.NodeName) (vtop.Epoch, error)
-	// SetTargets says which nodes are to hold ranges; each item says whether that was taken.
+	// SetTargets sets the nodes that should hold each range. It returns one result for each target.
 	SetTargets(ctx context.Context, targets []fsm.RangeTarget) ([]fsm.Item, error)
 
 	// Quorum describes the Raft group as this node sees it.
 	Quorum() Quorum
 	// LogDir describes this node's data directory and the replicas in it.
 	LogDir() LogDir
-	// Producers lists the idempotent producers of a range that this node leads, at most limit of them, the last to write
-	// first. Leader checks as in Fetch.
+	// Producers lists up to limit idempotent producers of a range, most recent first. It makes the same leader checks
+	// as Fetch.
 	Producers(r vtop.Range, limit int) ([]Producer, error)
 
-	// ClientQuota is what the metadata says of a client id, in bytes a second; 0 where it says nothing. It is asked for
-	// every Produce and Fetch and must not block.
+	// ClientQuota returns the quotas of a client id in the metadata, in bytes per second; 0 means not set. It is
+	// called for every Produce and Fetch and must not block.
 	ClientQuota(client string) (produce, fetch int64)
-	// AlterClientQuotas changes quotas; one item for each change.
+	// AlterClientQuotas changes quotas. It returns one result for each change.
 	AlterClientQuotas(ctx context.Context, changes []fsm.QuotaChange) ([]fsm.Item, error)
 }
 
@@ -40,39 +41,39 @@ type Quorum struct {
 	Term   uint64
 	// Commit is the last index that this node has applied.
 	Commit uint64
-	// Members are all nodes of the cluster, voters first, each by name.
+	// Members lists all nodes: voters first, then the others, each sorted by name.
 	Members []QuorumMember
 }
 
-// QuorumMember is one node's place in the metadata.
+// QuorumMember is the state of one node in the Raft group.
 type QuorumMember struct {
 	Name  vtop.NodeName
 	Voter bool
-	// Applied is the index that it said it had applied; Known is false if this node has not heard of it.
+	// Applied is the applied index that the member last reported. Known is false if this node has no report from it.
 	Applied uint64
 	Known   bool
-	// Silent is the time since it was last heard of; 0 for this node itself.
+	// Silent is the time since that report, or 0 for this node itself.
 	Silent time.Duration
 }
 
 // LogDir is a node's data directory.
 type LogDir struct {
 	Path string
-	// Total and Free are the bytes of its file system; -1 where that can't be learned.
+	// Total and Free are the size and free space of the file system in bytes, or -1 if unknown.
 	Total, Free int64
-	// Err says that the disk does not answer or fails; nil if it is well.
+	// Err is set if the disk hangs or fails.
 	Err      error
 	Replicas []LogDirReplica
 }
 
-// LogDirReplica is one replica on a node's disk that the metadata counts on.
+// LogDirReplica is a replica on this node's disk that is also listed in the metadata.
 type LogDirReplica struct {
 	Range vtop.Range
-	// Bytes of its records in all segments.
+	// Bytes is the size of its records in all segments.
 	Bytes int64
-	// Lag is how many records of what is committed it lacks, as far as this node knows.
+	// Lag is the number of committed records that it lacks, as far as this node knows.
 	Lag int64
-	// Learner: it is being brought up and does not count yet.
+	// Learner is set while the replica is catching up and does not count towards the majority.
 	Learner bool
 }
 

@@ -11,19 +11,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// groupHand is a client that speaks the classic protocol request by request; member ids are told by the names of their
-// owners.
-type groupHand struct {
+// rawGroup drives the classic protocol one request at a time. Its transcript has member names instead of member ids.
+type rawGroup struct {
 	s   *side
 	cl  *kgo.Client
 	ids map[string]string // from name to member id
 }
 
-// begin sends a Join; end tells of its answer, once joined again if that is asked for.
-func (h *groupHand) begin(name string, edit func(*kmsg.JoinGroupRequest)) <-chan *kmsg.JoinGroupResponse {
+// begin sends a JoinGroup request, and repeats it if the coordinator requires that. end records the response.
+func (h *rawGroup) begin(name string, edit func(*kmsg.JoinGroupRequest)) <-chan *kmsg.JoinGroupResponse {
 	req := joinRequest(0, "g", h.ids[name], edit)
 	out := make(chan *kmsg.JoinGroupResponse, 1)
-	cl := h.s.client() // of its own: a Join that waits holds up what comes behind it
+	cl := h.s.client() // a separate client, because a waiting JoinGroup blocks later requests
 	go func() {
 		resp, err := req.RequestWith(h.s.ctx, cl)
 		if err == nil && resp.ErrorCode == kerr.MemberIDRequired.Code {
@@ -39,7 +38,7 @@ func (h *groupHand) begin(name string, edit func(*kmsg.JoinGroupRequest)) <-chan
 	return out
 }
 
-func (h *groupHand) end(name string, answer <-chan *kmsg.JoinGroupResponse) *kmsg.JoinGroupResponse {
+func (h *rawGroup) end(name string, answer <-chan *kmsg.JoinGroupResponse) *kmsg.JoinGroupResponse {
 	j := <-answer
 	if j.ErrorCode == 0 {
 		h.ids[name] = j.MemberID
@@ -49,17 +48,17 @@ func (h *groupHand) end(name string, answer <-chan *kmsg.JoinGroupResponse) *kms
 		protocol = *j.Protocol
 	}
 	leads := j.LeaderID == j.MemberID && j.ErrorCode == 0
-	h.s.tell("%s joins: %s, generation %d, protocol %q, leads %v, %d members, skips %v", name,
-		word(kerr.ErrorForCode(j.ErrorCode)), j.Generation, protocol,
+	h.s.record("%s joins: %s, generation %d, protocol %q, leads %v, %d members, skips %v", name,
+		errorName(kerr.ErrorForCode(j.ErrorCode)), j.Generation, protocol,
 		leads, len(j.Members), j.SkipAssignment)
 	return j
 }
 
-func (h *groupHand) join(name string, edit func(*kmsg.JoinGroupRequest)) *kmsg.JoinGroupResponse {
+func (h *rawGroup) join(name string, edit func(*kmsg.JoinGroupRequest)) *kmsg.JoinGroupResponse {
 	return h.end(name, h.begin(name, edit))
 }
 
-func (h *groupHand) sync(name string, generation int32, give ...string) {
+func (h *rawGroup) sync(name string, generation int32, give ...string) {
 	req := syncRequest("g", h.ids[name], generation, nil)
 	for _, to := range give {
 		a := kmsg.NewSyncGroupRequestGroupAssignment()
@@ -68,41 +67,42 @@ func (h *groupHand) sync(name string, generation int32, give ...string) {
 	}
 	resp, err := req.RequestWith(h.s.ctx, h.cl)
 	if err != nil {
-		h.s.t.Fatal(name, " syncs: ", err, h.s.told)
+		h.s.t.Fatal(name, " syncs: ", err, h.s.transcript)
 	}
-	h.s.tell("%s syncs: %s %q", name, word(kerr.ErrorForCode(resp.ErrorCode)), resp.MemberAssignment)
+	h.s.record("%s syncs: %s %q", name, errorName(kerr.ErrorForCode(resp.ErrorCode)), resp.MemberAssignment)
 }
 
-func (h *groupHand) beat(name string, generation int32) int16 {
+func (h *rawGroup) beat(name string, generation int32) int16 {
 	req := kmsg.NewPtrHeartbeatRequest()
 	req.Group, req.MemberID, req.Generation = "g", h.ids[name], generation
 	resp, err := req.RequestWith(h.s.ctx, h.cl)
 	if err != nil {
-		h.s.t.Fatal(err, h.s.told)
+		h.s.t.Fatal(err, h.s.transcript)
 	}
 	return resp.ErrorCode
 }
 
-func (h *groupHand) tellBeat(name string, generation int32) {
-	h.s.tell("%s in %d beats: %s", name, generation, word(kerr.ErrorForCode(h.beat(name, generation))))
+func (h *rawGroup) recordBeat(name string, generation int32) {
+	h.s.record("%s in %d beats: %s", name, generation, errorName(kerr.ErrorForCode(h.beat(name, generation))))
 }
 
 // untilAsked waits until a member is asked to join again.
-func (h *groupHand) untilAsked(name string, generation int32) {
+func (h *rawGroup) untilAsked(name string, generation int32) {
 	for h.beat(name, generation) != kerr.RebalanceInProgress.Code {
 	}
 }
 
-func (h *groupHand) commit(name string, generation int32, offset int64) {
+func (h *rawGroup) commit(name string, generation int32, offset int64) {
 	req := commitRequest("g", h.ids[name], generation, "t", offset)
 	resp, err := req.RequestWith(h.s.ctx, h.cl)
 	if err != nil {
-		h.s.t.Fatal(err, h.s.told)
+		h.s.t.Fatal(err, h.s.transcript)
 	}
-	h.s.tell("%s in %d commits: %s", name, generation, word(kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)))
+	h.s.record("%s in %d commits: %s", name, generation,
+		errorName(kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)))
 }
 
-func (h *groupHand) leave(name string) {
+func (h *rawGroup) leave(name string) {
 	req := kmsg.NewPtrLeaveGroupRequest()
 	req.Group, req.MemberID = "g", h.ids[name]
 	m := kmsg.NewLeaveGroupRequestMember()
@@ -110,41 +110,41 @@ func (h *groupHand) leave(name string) {
 	req.Members = append(req.Members, m)
 	resp, err := req.RequestWith(h.s.ctx, h.cl)
 	if err != nil {
-		h.s.t.Fatal(err, h.s.told)
+		h.s.t.Fatal(err, h.s.transcript)
 	}
 	code := resp.ErrorCode
 	if len(resp.Members) > 0 {
 		code = resp.Members[0].ErrorCode
 	}
-	h.s.tell("%s leaves: %s", name, word(kerr.ErrorForCode(code)))
+	h.s.record("%s leaves: %s", name, errorName(kerr.ErrorForCode(code)))
 }
 
-func (s *side) groupHand() *groupHand {
+func (s *side) rawGroup() *rawGroup {
 	cl := s.client()
 	if _, err := kadm.NewClient(cl).CreateTopic(s.ctx, 2, 1, nil, "t"); err != nil {
 		s.t.Fatal(err)
 	}
-	return &groupHand{s, cl, map[string]string{"nobody": "nobody"}}
+	return &rawGroup{s, cl, map[string]string{"nobody": "nobody"}}
 }
 
-// groupScenarios are of the classic protocol.
+// groupScenarios cover the classic protocol.
 var groupScenarios = []scenario{
-	{"two members by hand", func(s *side) {
-		h := s.groupHand()
+	{"two members with raw requests", func(s *side) {
+		h := s.rawGroup()
 		h.join("a", func(r *kmsg.JoinGroupRequest) { r.Group = "" })
 		h.join("a", func(r *kmsg.JoinGroupRequest) { r.SessionTimeoutMillis = 1 })
 		h.join("a", func(r *kmsg.JoinGroupRequest) { r.ProtocolType = "" })
 		h.join("nobody", nil)
 		g := h.join("a", nil).Generation
 		h.commit("a", g, 1)
-		h.tellBeat("a", g)
+		h.recordBeat("a", g)
 		h.sync("nobody", g)
 		h.sync("a", g+1)
 		h.sync("a", g, "a", "nobody")
 		h.sync("a", g)
-		h.tellBeat("a", g)
-		h.tellBeat("a", g+1)
-		h.tellBeat("nobody", g)
+		h.recordBeat("a", g)
+		h.recordBeat("a", g+1)
+		h.recordBeat("nobody", g)
 		h.commit("a", g, 5)
 		h.commit("a", g-1, 5)
 		h.commit("nobody", g, 5)
@@ -161,7 +161,7 @@ var groupScenarios = []scenario{
 		g = first.Generation
 		h.sync("a", g, "a", "b")
 		h.sync("b", g)
-		h.join("b", nil) // asks again for no reason: told the same
+		h.join("b", nil) // an unnecessary rejoin gets the same response
 		h.leave("nobody")
 		h.leave("b")
 		h.untilAsked("a", g)
@@ -169,29 +169,29 @@ var groupScenarios = []scenario{
 		h.sync("a", g, "a")
 		h.leave("a")
 		h.leave("a")
-		h.tellBeat("a", g)
+		h.recordBeat("a", g)
 		h.commit("empty", -1, 7)
 	}},
-	{"a static member by hand", func(s *side) {
-		h := s.groupHand()
+	{"a static member with raw requests", func(s *side) {
+		h := s.rawGroup()
 		static := func(r *kmsg.JoinGroupRequest) { r.InstanceID = kmsg.StringPtr("i") }
 		if v, _ := s.newest.LookupMaxKeyVersion(keyJoinGroup); v < 9 {
-			s.t.Skip("kfake has such a client assign again, Kafka and vtop name it another leader (KIP-814)")
+			s.t.Skip("kfake makes this old client reassign; Kafka and vtop return a different leader id instead (KIP-814)")
 		}
 		g := h.join("a", static).Generation
 		h.sync("a", g, "a")
 		h.ids["b"] = ""
 		g = h.join("b", static).Generation
 		h.sync("b", g)
-		h.tellBeat("a", g)
+		h.recordBeat("a", g)
 		req := kmsg.NewPtrHeartbeatRequest()
 		req.Group, req.MemberID, req.Generation, req.InstanceID = "g", h.ids["a"], g, kmsg.StringPtr("i")
 		resp, err := req.RequestWith(s.ctx, h.cl)
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		s.tell("the old one as instance: %s", word(kerr.ErrorForCode(resp.ErrorCode)))
-		h.tellBeat("b", g)
+		s.record("the old one as instance: %s", errorName(kerr.ErrorForCode(resp.ErrorCode)))
+		h.recordBeat("b", g)
 	}},
 	{"offsets and operators", func(s *side) {
 		cl := s.client()
@@ -204,19 +204,20 @@ var groupScenarios = []scenario{
 		offsets.Add(kadm.Offset{Topic: "none", Partition: 0, At: 4, LeaderEpoch: -1})
 		committed, err := adm.CommitOffsets(s.ctx, "simple", offsets)
 		for _, r := range committed.Sorted() {
-			s.tell("commit %s/%d: %s %s", r.Topic, r.Partition, word(r.Err), word(err))
+			s.record("commit %s/%d: %s %s", r.Topic, r.Partition, errorName(r.Err), errorName(err))
 		}
 		show := func(id string, topics ...string) {
 			got, err := adm.FetchOffsetsForTopics(s.ctx, id, topics...)
 			for _, o := range got.Sorted() {
-				s.tell("%s has %s/%d at %d %q epoch %d %s", id, o.Topic, o.Partition, o.At, o.Metadata, o.LeaderEpoch, word(o.Err))
+				s.record("%s has %s/%d at %d %q epoch %d %s", id, o.Topic, o.Partition, o.At, o.Metadata, o.LeaderEpoch,
+					errorName(o.Err))
 			}
-			s.tell("%s: %s", id, word(err))
+			s.record("%s: %s", id, errorName(err))
 		}
 		show("simple", "t")
-		// A group that is not there has no offsets, and no error, as in Kafka; kfake says GROUP_ID_NOT_FOUND.
+		// As in Kafka, an unknown group has no offsets and no error. kfake returns GROUP_ID_NOT_FOUND.
 		all, err := adm.FetchOffsets(s.ctx, "simple")
-		s.tell("all of simple: %d topics %s", len(all), word(err))
+		s.record("all of simple: %d topics %s", len(all), errorName(err))
 
 		l := newGroupLedger(s.t)
 		produceNumbered(s.t, s.seeds, "t", 0, 10)
@@ -225,16 +226,16 @@ var groupScenarios = []scenario{
 		l.await(10)
 		listed, err := adm.ListGroups(s.ctx)
 		for _, g := range listed.Sorted() {
-			s.tell("listed %s %s %s", g.Group, g.ProtocolType, word(err))
+			s.record("listed %s %s %s", g.Group, g.ProtocolType, errorName(err))
 		}
 		described, _ := adm.DescribeGroups(s.ctx, "real", "simple", "none")
 		for _, g := range described.Sorted() {
-			s.tell("%s is %s, type %q, protocol %q, %d members, %s", g.Group, g.State, g.ProtocolType, g.Protocol,
-				len(g.Members), word(g.Err))
+			s.record("%s is %s, type %q, protocol %q, %d members, %s", g.Group, g.State, g.ProtocolType, g.Protocol,
+				len(g.Members), errorName(g.Err))
 		}
 		if r := described["real"]; len(r.Members) == 1 {
 			a, ok := r.Members[0].Assigned.AsConsumer()
-			s.tell("its member has %v %v", ok, a.Topics)
+			s.record("its member has %v %v", ok, a.Topics)
 		}
 		set := kadm.TopicsSet{}
 		set.Add("t", 0)
@@ -243,17 +244,17 @@ var groupScenarios = []scenario{
 				break
 			}
 			r, err := adm.DeleteOffsets(s.ctx, id, set)
-			s.tell("delete offsets of %s: %s %s", id, word(r["t"][0]), word(err))
+			s.record("delete offsets of %s: %s %s", id, errorName(r["t"][0]), errorName(err))
 		}
 		for _, id := range []string{"real", "simple", "none"} {
 			r, err := adm.DeleteGroup(s.ctx, id)
-			s.tell("delete %s: %s", id, word(errors.Join(err, r.Err)))
+			s.record("delete %s: %s", id, errorName(errors.Join(err, r.Err)))
 		}
 		stop()
-		deadline := time.Now().Add(hangs)
+		deadline := time.Now().Add(hangTimeout)
 		for time.Now().Before(deadline) {
 			if _, err := adm.DeleteGroup(s.ctx, "real"); !errors.Is(err, kerr.NonEmptyGroup) {
-				s.tell("delete real at the end: %s", word(err))
+				s.record("delete real at the end: %s", errorName(err))
 				return
 			}
 		}

@@ -12,7 +12,7 @@ import (
 )
 
 var scenarios = []scenario{
-	{"topics come and go", func(s *side) {
+	{"topics are created and deleted", func(s *side) {
 		adm := kadm.NewClient(s.client())
 		for _, try := range []struct {
 			name   string
@@ -20,21 +20,21 @@ var scenarios = []scenario{
 			rf     int16
 		}{{"a", 3, 1}, {"a", 3, 1}, {"b", 1, 2}, {"c", 0, 1}} {
 			_, err := adm.CreateTopic(s.ctx, try.ranges, try.rf, nil, try.name)
-			s.tell("create %.20s %d %d: %s", try.name, try.ranges, try.rf, word(err))
+			s.record("create %.20s %d %d: %s", try.name, try.ranges, try.rf, errorName(err))
 		}
 		listed, err := adm.ListTopics(s.ctx)
 		for _, d := range listed.Sorted() {
-			s.tell("topic %s has %d partitions", d.Topic, len(d.Partitions))
+			s.record("topic %s has %d partitions", d.Topic, len(d.Partitions))
 		}
 		more, _ := adm.UpdatePartitions(s.ctx, 5, "a", "none")
 		for _, r := range more.Sorted() {
-			s.tell("update %s: %s", r.Topic, word(r.Err))
+			s.record("update %s: %s", r.Topic, errorName(r.Err))
 		}
 		less, _ := adm.UpdatePartitions(s.ctx, 2, "a")
-		s.tell("fewer: %s %v", word(less.Sorted()[0].Err), err)
+		s.record("fewer: %s %v", errorName(less.Sorted()[0].Err), err)
 		gone, _ := adm.DeleteTopics(s.ctx, "a", "none")
 		for _, name := range []string{"a", "none"} {
-			s.tell("delete %s: %s", name, word(gone[name].Err))
+			s.record("delete %s: %s", name, errorName(gone[name].Err))
 		}
 	}},
 	{"records keep their order, keys, headers and timestamps", func(s *side) {
@@ -47,10 +47,10 @@ var scenarios = []scenario{
 				rec.Key = []byte("k")
 			}
 			out, err := cl.ProduceSync(s.ctx, rec).First()
-			s.tell("offset %d %s", out.Offset, word(err))
+			s.record("offset %d %s", out.Offset, errorName(err))
 		}
 		for _, r := range consume(s.t, s.seeds, "r", 20) {
-			s.tell("%d %s key %v headers %v at %d", r.Offset, r.Value, r.Key, r.Headers, r.Timestamp.UnixMilli())
+			s.record("%d %s key %v headers %v at %d", r.Offset, r.Value, r.Key, r.Headers, r.Timestamp.UnixMilli())
 		}
 	}},
 	{"offsets by name and time", func(s *side) {
@@ -61,7 +61,7 @@ var scenarios = []scenario{
 		adm := kadm.NewClient(cl)
 		show := func(what string, l kadm.ListedOffsets, err error) {
 			o, _ := l.Lookup("o", 0)
-			s.tell("%s: %d at %d %s %s", what, o.Offset, o.Timestamp, word(o.Err), word(err))
+			s.record("%s: %d at %d %s %s", what, o.Offset, o.Timestamp, errorName(o.Err), errorName(err))
 		}
 		del := func(at int64) {
 			r, err := adm.DeleteRecords(s.ctx, kadm.Offsets{"o": {0: {Topic: "o", At: at}}})
@@ -69,7 +69,7 @@ var scenarios = []scenario{
 			if d.Err != nil {
 				d.LowWatermark = -1 // kfake leaves 0 there, Kafka -1
 			}
-			s.tell("delete before %d: %d %s %s", at, d.LowWatermark, word(d.Err), word(err))
+			s.record("delete before %d: %d %s %s", at, d.LowWatermark, errorName(d.Err), errorName(err))
 		}
 		ask := func() {
 			l, err := adm.ListStartOffsets(s.ctx, "o")
@@ -88,14 +88,14 @@ var scenarios = []scenario{
 		del(-1)
 		ask()
 	}},
-	{"a raw producer repeats itself", func(s *side) {
+	{"a raw producer sends duplicates", func(s *side) {
 		cl := s.client()
 		created, err := kadm.NewClient(cl).CreateTopic(s.ctx, 1, 1, nil, "p")
 		if err != nil {
 			s.t.Fatal(err)
 		}
 		pid, epoch, err := idempotentID(s.ctx, cl)
-		s.tell("id epoch %d %s", epoch, word(err))
+		s.record("id epoch %d %s", epoch, errorName(err))
 		for _, seq := range []int32{0, 1, 1, 0, 2, 4, 3} {
 			req := producerRequest(pid, 0, seq)
 			req.Topics[0].TopicID = s.id(created.Topic)
@@ -107,7 +107,7 @@ var scenarios = []scenario{
 			if p.ErrorCode != 0 {
 				p.BaseOffset = -1 // kfake leaves 0 there, Kafka -1
 			}
-			s.tell("sequence %d: offset %d %s", seq, p.BaseOffset, word(kerr.ErrorForCode(p.ErrorCode)))
+			s.record("sequence %d: offset %d %s", seq, p.BaseOffset, errorName(kerr.ErrorForCode(p.ErrorCode)))
 		}
 	}},
 	{"consuming beyond the ends", func(s *side) {
@@ -123,7 +123,7 @@ var scenarios = []scenario{
 				s.t.Fatal(err)
 			}
 			p := resp.Topics[0].Partitions[0]
-			s.tell("fetch %d: %v bytes, %s", offset, len(p.RecordBatches) > 0, word(kerr.ErrorForCode(p.ErrorCode)))
+			s.record("fetch %d: %v bytes, %s", offset, len(p.RecordBatches) > 0, errorName(kerr.ErrorForCode(p.ErrorCode)))
 		}
 		req := fetchRequest(11, "none", 0, 0)
 		req.Topics[0].TopicID = randomUUID()
@@ -131,7 +131,7 @@ var scenarios = []scenario{
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		s.tell("fetch of an unknown topic: %s", word(kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)))
+		s.record("fetch of an unknown topic: %s", errorName(kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)))
 	}},
 	{"settings of a topic", func(s *side) {
 		adm := kadm.NewClient(s.client())
@@ -139,13 +139,13 @@ var scenarios = []scenario{
 		adm.CreateTopic(s.ctx, 1, 1, map[string]*string{"retention.ms": &minute}, "s")
 		show := func() {
 			rs, err := adm.DescribeTopicConfigs(s.ctx, "s", "none")
-			s.tell("describe %s", word(err))
+			s.record("describe %s", errorName(err))
 			sort.Slice(rs, func(i, j int) bool { return rs[i].Name < rs[j].Name })
 			for _, r := range rs {
-				s.tell("%s: %s", r.Name, word(r.Err))
+				s.record("%s: %s", r.Name, errorName(r.Err))
 				for _, kv := range r.Configs {
 					if kv.Source == kmsg.ConfigSourceDynamicTopicConfig {
-						s.tell("%s=%s", kv.Key, kv.MaybeValue())
+						s.record("%s=%s", kv.Key, kv.MaybeValue())
 					}
 				}
 			}
@@ -156,7 +156,7 @@ var scenarios = []scenario{
 				{Op: kadm.DeleteConfig, Name: "retention.ms"}}, "s", "none")
 		sort.Slice(rs, func(i, j int) bool { return rs[i].Name < rs[j].Name })
 		for _, r := range rs {
-			s.tell("alter %s: %s %s", r.Name, word(r.Err), word(err))
+			s.record("alter %s: %s %s", r.Name, errorName(r.Err), errorName(err))
 		}
 		show()
 	}},

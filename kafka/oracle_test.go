@@ -14,31 +14,31 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 )
 
-// scenario is what one client does, told as lines; against kfake, the oracle, it must tell the same.
+// scenario is a client session that records a transcript. The transcripts from vtop and from kfake must be equal.
 type scenario struct {
 	name string
 	run  func(*side)
 }
 
-// side is a scenario on one of the two.
+// side is one run of a scenario, against either vtop or kfake.
 type side struct {
 	t     *testing.T
 	ctx   context.Context
 	seeds []string
-	// newest is what the client knows: a release before topic ids, or after.
-	newest *kversion.Versions
-	told   []string
+	// newest has the client's maximum API versions: those of a release with or without topic ids.
+	newest     *kversion.Versions
+	transcript []string
 }
 
-func (s *side) tell(format string, args ...any) {
-	s.told = append(s.told, fmt.Sprintf(format, args...))
+func (s *side) record(format string, args ...any) {
+	s.transcript = append(s.transcript, fmt.Sprintf(format, args...))
 }
 
 func (s *side) client(opts ...kgo.Opt) *kgo.Client {
 	return newClient(s.t, s.seeds, append(opts, kgo.MaxVersions(s.newest))...)
 }
 
-// id finds the present id of a topic; none for a client from before there were any.
+// id returns the current id of a topic, or zero if the client is too old for topic ids.
 func (s *side) id(topic string) [16]byte {
 	s.t.Helper()
 	found, err := kadm.NewClient(s.client()).ListTopics(s.ctx, topic)
@@ -48,8 +48,8 @@ func (s *side) id(topic string) [16]byte {
 	return found[topic].ID
 }
 
-// word is an error as a client names it.
-func word(err error) string {
+// errorName returns the Kafka name of an error.
+func errorName(err error) string {
 	var ke *kerr.Error
 	switch {
 	case err == nil:
@@ -72,8 +72,8 @@ func idempotentID(ctx context.Context, cl *kgo.Client) (int64, int16, error) {
 
 func TestOracle_SameAsKfake(t *testing.T) { runScenarios(t, scenarios) }
 
-// runScenarios compares the two sides, which both serve Kafka 4.1; the client knows it, or nothing newer than 2.4,
-// which is from before there were topic ids.
+// runScenarios compares vtop with kfake; both serve Kafka 4.1. It uses a current client, and one limited to Kafka
+// 2.4, which has no topic ids.
 func runScenarios(t *testing.T, list []scenario) {
 	for client, newest := range map[string]*kversion.Versions{"2.4": kversion.V2_4_0(), "4.1": kversion.V4_1_0()} {
 		for _, sc := range list {
@@ -88,7 +88,7 @@ func runScenarios(t *testing.T, list []scenario) {
 				run := func(seeds []string) []string {
 					s := &side{t: t, ctx: testContext(t), seeds: seeds, newest: newest}
 					sc.run(s)
-					return s.told
+					return s.transcript
 				}
 				compare(t, run(oracle.ListenAddrs()), run(ours.seeds()))
 			})

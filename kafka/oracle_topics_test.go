@@ -15,7 +15,7 @@ import (
 func TestOracle_TopicsByID(t *testing.T) { runScenarios(t, topicScenarios) }
 
 var topicScenarios = []scenario{
-	{"a topic is deleted and made again", func(s *side) {
+	{"a topic is deleted and recreated", func(s *side) {
 		cl := s.client()
 		adm := kadm.NewClient(cl)
 		make := func() [16]byte {
@@ -31,7 +31,7 @@ var topicScenarios = []scenario{
 			if err != nil {
 				s.t.Fatal(err)
 			}
-			s.tell("produce by %s: %s", what, word(kerr.ErrorForCode(produced(resp).ErrorCode)))
+			s.record("produce by %s: %s", what, errorName(kerr.ErrorForCode(produced(resp).ErrorCode)))
 		}
 		get := func(what string, id [16]byte) {
 			req := fetchRequest(12, "t", 0, 0)
@@ -40,18 +40,18 @@ var topicScenarios = []scenario{
 			if err != nil {
 				s.t.Fatal(err)
 			}
-			s.tell("fetch by %s: %d bytes, %s", what, len(fetched(resp).RecordBatches),
-				word(kerr.ErrorForCode(fetched(resp).ErrorCode)))
+			s.record("fetch by %s: %d bytes, %s", what, len(fetched(resp).RecordBatches),
+				errorName(kerr.ErrorForCode(fetched(resp).ErrorCode)))
 		}
 		first := make()
 		put("the id", first)
 		get("the id", first)
 		gone, err := adm.DeleteTopics(s.ctx, "t")
-		s.tell("delete: %s %s", word(err), word(gone["t"].Err))
+		s.record("delete: %s %s", errorName(err), errorName(gone["t"].Err))
 		put("the id of a deleted topic", first)
 		get("the id of a deleted topic", first)
 		second := make()
-		s.tell("another id: %v", first == [16]byte{} || first != second)
+		s.record("another id: %v", first == [16]byte{} || first != second)
 		put("the old id", first)
 		get("the old id", first)
 		put("the new id", second)
@@ -77,8 +77,8 @@ var topicScenarios = []scenario{
 			if err != nil {
 				s.t.Fatal(err)
 			}
-			for _, t := range resp.Topics { // (of an unknown id, kfake says that its name is empty; Kafka, that there is none)
-				s.tell("delete: %s", word(kerr.ErrorForCode(t.ErrorCode)))
+			for _, t := range resp.Topics { // the name of an unknown id is empty in kfake, but null in Kafka
+				s.record("delete: %s", errorName(kerr.ErrorForCode(t.ErrorCode)))
 			}
 		}
 		if s.id("a") != [16]byte{} {
@@ -88,7 +88,7 @@ var topicScenarios = []scenario{
 		remove(kmsg.DeleteTopicsRequestTopic{Topic: kmsg.StringPtr("b")},
 			kmsg.DeleteTopicsRequestTopic{Topic: kmsg.StringPtr("none")})
 		left, err := adm.ListTopics(s.ctx)
-		s.tell("left: %v %s", left.Names(), word(err))
+		s.record("left: %v %s", left.Names(), errorName(err))
 	}},
 	{"offsets at special times", func(s *side) {
 		cl := s.client(kgo.DefaultProduceTopic("t"), kgo.AllowAutoTopicCreation())
@@ -106,11 +106,11 @@ var topicScenarios = []scenario{
 			}
 			for _, shard := range cl.RequestSharded(s.ctx, req) {
 				if shard.Err != nil {
-					s.tell("%v: %v", times, shard.Err)
+					s.record("%v: %v", times, shard.Err)
 					continue
 				}
 				for _, p := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions {
-					s.tell("%v: offset %d at %d %s", times, p.Offset, p.Timestamp, word(kerr.ErrorForCode(p.ErrorCode)))
+					s.record("%v: offset %d at %d %s", times, p.Offset, p.Timestamp, errorName(kerr.ErrorForCode(p.ErrorCode)))
 				}
 			}
 		}
@@ -135,30 +135,31 @@ var topicScenarios = []scenario{
 			}
 		}
 	}},
-	{"a consumer and a topic that is made again", func(s *side) {
+	{"a consumer reads a recreated topic", func(s *side) {
 		adm, put := kadm.NewClient(s.client()), s.producer("t")
 		adm.CreateTopic(s.ctx, 1, 1, nil, "t")
 		if s.id("t") == [16]byte{} {
-			// where names are all there is, kfake's new topic takes the old one's offsets: see TestClient_RecreatedTopicByName
+			// Without topic ids, kfake applies the old topic's offsets to the new one. See
+			// TestClient_RecreatedTopicByName.
 			return
 		}
 		put("old")
 		cl := s.consumer("t")
-		s.tell("read %s", s.next(cl))
+		s.record("read %s", s.next(cl))
 		adm.DeleteTopics(s.ctx, "t")
 		adm.CreateTopic(s.ctx, 1, 1, nil, "t")
 		put = s.producer("t")
 		put("new")
 		put("newer")
-		for told := ""; told != "UNKNOWN_TOPIC_ID"; told = s.next(cl) { // this client asks to be told anew what to read
+		for value := ""; value != "UNKNOWN_TOPIC_ID"; value = s.next(cl) { // this client must then resubscribe
 		}
 		cl.PurgeTopicsFromClient("t")
 		cl.AddConsumeTopics("t")
-		s.tell("read %s %s", s.next(cl), s.next(cl))
+		s.record("read %s %s", s.next(cl), s.next(cl))
 	}},
 }
 
-// producer returns a function that has a client of its own produce one record.
+// producer returns a function that produces one record with a separate client.
 func (s *side) producer(topic string) func(value string) {
 	cl := s.client(kgo.DefaultProduceTopic(topic))
 	return func(value string) {
@@ -175,8 +176,8 @@ func (s *side) consumer(topic string) *kgo.Client {
 		kgo.MetadataMaxAge(100*time.Millisecond), kgo.KeepRetryableFetchErrors())
 }
 
-// A client that knows topics by name only goes on with the new life of a topic: its epochs begin above those of the
-// old, so that the client sees that the log it knew has gone (J3).
+// A client without topic ids continues with a recreated topic. The new topic's epochs start above the old ones, so
+// the client detects that the old log is gone (J3).
 func TestClient_RecreatedTopicByName(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	c.topic("t", 1)
@@ -186,16 +187,16 @@ func TestClient_RecreatedTopicByName(t *testing.T) {
 	if got := s.next(cl); got != "old" {
 		t.Fatalf("read %s", got)
 	}
-	c.again("t")
+	c.recreate("t")
 	put := s.producer("t")
 	put("new")
 	put("newer")
 	if got := s.next(cl); got != "new" {
-		t.Errorf("read %s: the client took the new topic for the old one", got)
+		t.Errorf("read %s: the client mistook the new topic for the old one", got)
 	}
 }
 
-// pages tells page after page of the topics named, all if none are.
+// pages records every page for the given topics, or for all topics if names is empty.
 func (s *side) pages(cl *kgo.Client, limit int32, names []string) {
 	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
 	req.ResponsePartitionLimit = limit
@@ -205,15 +206,15 @@ func (s *side) pages(cl *kgo.Client, limit int32, names []string) {
 	for page := 0; ; page++ {
 		resp, err := req.RequestWith(s.ctx, cl)
 		if err != nil { // a client that does not know the request
-			s.tell("%v", err)
+			s.record("%v", err)
 			return
 		}
 		for _, t := range resp.Topics {
-			s.tell("limit %d page %d: %s id %v operations %d internal %v %s", limit, page, *t.Topic, t.TopicID != [16]byte{},
-				t.AuthorizedOperations, t.IsInternal, word(kerr.ErrorForCode(t.ErrorCode)))
+			s.record("limit %d page %d: %s id %v operations %d internal %v %s", limit, page, *t.Topic, t.TopicID != [16]byte{},
+				t.AuthorizedOperations, t.IsInternal, errorName(kerr.ErrorForCode(t.ErrorCode)))
 			for _, p := range t.Partitions {
-				s.tell("  %d replicas %d in sync %d led %v %s", p.Partition, len(p.Replicas), len(p.ISR), p.LeaderID >= 0,
-					word(kerr.ErrorForCode(p.ErrorCode)))
+				s.record("  %d replicas %d in sync %d led %v %s", p.Partition, len(p.Replicas), len(p.ISR), p.LeaderID >= 0,
+					errorName(kerr.ErrorForCode(p.ErrorCode)))
 			}
 		}
 		if resp.NextCursor == nil {
@@ -224,11 +225,10 @@ func (s *side) pages(cl *kgo.Client, limit int32, names []string) {
 	}
 }
 
-// next is the value of the next record that a consumer reads, or UNKNOWN_TOPIC_ID. What else passes on the way is no
-// matter.
-func (s *side) next(cl *kgo.Client) (told string) {
+// next returns the value of the next record, or UNKNOWN_TOPIC_ID. It ignores temporary errors.
+func (s *side) next(cl *kgo.Client) (value string) {
 	s.t.Helper()
-	for told == "" {
+	for value == "" {
 		fetches := cl.PollRecords(s.ctx, 1)
 		if err := s.ctx.Err(); err != nil {
 			s.t.Fatalf("no record: %v", err)
@@ -237,14 +237,14 @@ func (s *side) next(cl *kgo.Client) (told string) {
 			var lost *kgo.ErrDataLoss
 			switch {
 			case errors.Is(err, kerr.UnknownTopicID):
-				told = "UNKNOWN_TOPIC_ID"
+				value = "UNKNOWN_TOPIC_ID"
 			case !errors.As(err, &lost) && !kerr.IsRetriable(err):
 				s.t.Errorf("fetch: %v", err)
 			}
 		})
 		if records := fetches.Records(); len(records) > 0 {
-			told = string(records[0].Value)
+			value = string(records[0].Value)
 		}
 	}
-	return told
+	return value
 }

@@ -31,7 +31,7 @@ func TestProduce_Refusals(t *testing.T) {
 		{"unknown range", 0, produceRequest(9, -1, "t", 1, good), kerr.UnknownTopicOrPartition},
 		{"negative range", 0, produceRequest(9, -1, "t", -1, good), kerr.UnknownTopicOrPartition},
 		{"not the leader", 1, produceRequest(9, -1, "t", 0, good), kerr.NotLeaderForPartition},
-		{"odd acks", 0, produceRequest(9, 2, "t", 0, good), kerr.InvalidRequiredAcks},
+		{"invalid acks", 0, produceRequest(9, 2, "t", 0, good), kerr.InvalidRequiredAcks},
 		{"a bit flipped", 0, produceRequest(9, -1, "t", 0, torn), kerr.CorruptMessage},
 		{"message format 1", 0, produceRequest(9, -1, "t", 0, old), kerr.InvalidRecord},
 		{"two batches", 0, produceRequest(9, -1, "t", 0, append(append(batch.Batch(nil), good...), good...)),
@@ -92,7 +92,7 @@ func TestProduce_TimeoutIsUnknownAndALateAckHarmless(t *testing.T) {
 		t.Fatalf("code %d, want REQUEST_TIMED_OUT", p.ErrorCode)
 	}
 	c.release(false)
-	for range 20 { // the calls that are used again must not see the late one's result
+	for range 20 { // reused calls must not see the late result
 		if p := produced(conn.ask(t, produceRequest(9, -1, "t", 0, oneBatch("x", nil)))); p.ErrorCode != 0 ||
 			p.BaseOffset == 0 {
 			t.Fatalf("code %d base %d", p.ErrorCode, p.BaseOffset)
@@ -112,12 +112,12 @@ func TestProduce_AckUnderAnOldEpochIsNoSuccess(t *testing.T) {
 	c.grant(r, "n2", true)
 	c.release(false)
 	if _, resp := conn.receive(t, req); produced(resp).ErrorCode != kerr.NotLeaderForPartition.Code {
-		t.Fatalf("code %d for a record that was cut (I1)", produced(resp).ErrorCode)
+		t.Fatalf("code %d for a record that was truncated (I1)", produced(resp).ErrorCode)
 	}
 }
 
-// patientServer waits for a leader for as long as a busy machine may need to bring one about.
-func patientServer(cfg *Config) { cfg.LeaderWait = hangs }
+// patientServer makes the server wait for a leader long enough even on a busy machine.
+func patientServer(cfg *Config) { cfg.LeaderWait = hangTimeout }
 
 func TestProduce_WaitsForPromotion(t *testing.T) {
 	c := newFakeCluster(t, 2, patientServer)
@@ -164,7 +164,7 @@ func TestProduce_FullBuffersHoldTheReaderBack(t *testing.T) {
 }
 
 func TestProduce_BatchesBehindARefusedOneGetItsCode(t *testing.T) {
-	// Case: the first of three in flight is refused for want of space, the others find a gap.
+	// Case: the first of three in-flight batches fails because the disk is full, which leaves a sequence gap.
 	c := newFakeCluster(t, 1, nil)
 	c.topic("t", 1)
 	c.set(func(c *fakeCluster) {
@@ -187,7 +187,7 @@ func TestProduce_BatchesBehindARefusedOneGetItsCode(t *testing.T) {
 			t.Errorf("batch %d: code %d, want %d", i, produced(resp).ErrorCode, want[i])
 		}
 	}
-	// Case: the client sends them again, and then goes wrong by itself: that is told.
+	// Case: the client resends them, then skips a sequence number. That real gap is reported.
 	for seq := int32(1); seq < 4; seq++ {
 		if p := produced(conn.ask(t, reqs[seq])); p.ErrorCode != 0 || p.BaseOffset != int64(seq) {
 			t.Errorf("batch %d again: code %d base %d", seq, p.ErrorCode, p.BaseOffset)
@@ -210,7 +210,7 @@ func TestRefusals_AgeAndWrap(t *testing.T) {
 	gap, busy := kerr.OutOfOrderSequenceNumber.Code, kerr.KafkaStorageError.Code
 	r.code(key, 1<<31-1, busy, now)
 	if got := r.code(key, 3, gap, now); got != busy {
-		t.Errorf("behind a refusal, past the wrap of sequence numbers: %d", got)
+		t.Errorf("after a refused batch, across the sequence wraparound: %d", got)
 	}
 	if got := r.code(key, 1<<31-5, gap, now); got != gap {
 		t.Errorf("before the refused batch: %d", got)
@@ -229,7 +229,7 @@ func TestRefusals_AgeAndWrap(t *testing.T) {
 	}
 }
 
-// KIP-951: who asked the wrong node is told the right one.
+// KIP-951: a client that asks the wrong node receives the current leader.
 func TestProduce_RefusalNamesTheLeader(t *testing.T) {
 	c := newFakeCluster(t, 2, nil)
 	r := c.topic("t", 1)[0]
@@ -259,9 +259,8 @@ func TestProduce_AdmittedBatchIsNotAdmittedAgain(t *testing.T) {
 	}
 }
 
-// A leader that does not know yet that it was replaced lacks batches that the next leader has acknowledged, and finds a
-// gap in front of the producer's next one. A client that is told of a gap begins a new sequence and writes its records
-// twice.
+// A leader that does not know yet that it was replaced lacks batches that its successor has acknowledged, so it sees
+// a sequence gap. Reporting that gap would make the client start a new sequence and write duplicates.
 func TestProduce_UnconfirmedLeaderReportsNoGap(t *testing.T) {
 	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.LeaderWait = 20 * time.Millisecond })
 	c.topic("t", 1)
@@ -279,10 +278,10 @@ func TestProduce_UnconfirmedLeaderReportsNoGap(t *testing.T) {
 		if confirmed {
 			gap, stale = kerr.OutOfOrderSequenceNumber.Code, kerr.InvalidProducerEpoch.Code
 			c.set(func(c *fakeCluster) { c.unconfirmed = nil })
-			conn = dial(t, c.nodes[0]) // a connection repeats the reason of a refusal for the batches behind it
+			conn = dial(t, c.nodes[0]) // a new connection, because the old one would repeat its last error
 		}
 		if code := send(1, 5); code != gap {
-			t.Errorf("confirmed %v: a batch behind a gap is refused with code %d, want %d", confirmed, code, gap)
+			t.Errorf("confirmed %v: a batch after a gap is refused with code %d, want %d", confirmed, code, gap)
 		}
 		if code := send(0, 0); code != stale {
 			t.Errorf("confirmed %v: an old producer epoch is refused with code %d, want %d", confirmed, code, stale)

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// queue holds the requests of one connection that wait for their answer, in their order. The reader pushes, the writer
-// looks and pops. It does not bound itself: the connection's slots do.
+// queue holds the pending requests of one connection in order. The reader pushes, and the writer peeks and pops.
+// conn.slots limits its length.
 type queue struct {
 	mu     sync.Mutex
 	items  []*frame
@@ -21,7 +21,7 @@ func (q *queue) push(f *frame) (alone bool) {
 	return len(q.items) == 1
 }
 
-// head returns the oldest request, nil if there is none; closed says that none will come any more.
+// head returns the oldest request, or nil if the queue is empty. closed means that no more requests will be pushed.
 func (q *queue) head() (f *frame, closed bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -31,7 +31,7 @@ func (q *queue) head() (f *frame, closed bool) {
 	return q.items[0], q.closed
 }
 
-// pop takes the oldest request off; nil if there is none.
+// pop removes and returns the oldest request, or nil if the queue is empty.
 func (q *queue) pop() *frame {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -51,8 +51,8 @@ func (q *queue) close() {
 	q.closed = true
 }
 
-// enqueue hands a request to the writer. A Produce that still waits for acknowledgements does not wake it: the last
-// acknowledgement will, or the deadline. That saves one of two wake-ups for each request of a synchronous producer.
+// enqueue passes a request to the writer. For a Produce that still needs acknowledgements, it leaves the wake-up to
+// the last acknowledgement or the deadline. That halves the wake-ups for a synchronous producer.
 func (c *conn) enqueue(f *frame) {
 	p := f.produce
 	alone := c.queue.push(f)
@@ -63,7 +63,7 @@ func (c *conn) enqueue(f *frame) {
 		if alone {
 			c.deadline.Reset(time.Until(p.deadline))
 		}
-		p.drop() // the admission's own: from here on the call is the writer's
+		p.drop() // admission is complete; the writer now owns the call
 	}
 }
 
@@ -75,7 +75,7 @@ func (c *conn) signal() {
 	}
 }
 
-// ready says whether the writer has something to do about a request.
+// ready reports whether the writer can process the request now.
 func (f *frame) ready() bool {
 	return f.produce == nil || f.produce.pending.Load() == 0 || !time.Now().Before(f.produce.deadline)
 }

@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// Quotas bound what one client id moves through this node, in bytes a second, as Kafka has them: each node by itself,
-// produce and fetch apart. A request beyond the limit is carried out all the same; its answer leaves at once and names
-// the time after which the client is within its limit again, and for as long its connection is not read (KIP-219). A
-// Fetch of a client that owes already gets no records.
+// Quotas limit the bytes per second of each client id. As in Kafka, each node enforces them independently, and
+// separately for produce and fetch. A request over the quota still runs. Its response is sent immediately with a
+// throttle time, and the connection is not read for that time (KIP-219). A Fetch from a client that is already over
+// its quota gets no records.
 
-// quotaKind says which of the two rates is meant.
+// quotaKind selects the produce quota or the fetch quota.
 type quotaKind uint8
 
 const (
@@ -24,15 +24,15 @@ const (
 var quotaNames = [quotaKinds]string{"produce", "fetch"}
 
 const (
-	// maxThrottle bounds one throttle time, so that no client gives up on a request that it has sent meanwhile. What is
-	// still owed then is asked of the next request.
+	// maxThrottle caps one throttle time, so that requests that the client has already sent do not time out. Any
+	// remaining debt throttles the next request.
 	maxThrottle = 10 * time.Second
-	// maxClientID bounds the client ids that are kept; longer ones are cut.
+	// maxClientID is the maximum length of a stored client id. Longer ids are truncated.
 	maxClientID = 255
 )
 
-// bucket is what one client id may still move: one second's worth at most, below zero what it owes. It is safe for
-// concurrent use. The zero value is full.
+// bucket is a token bucket that holds at most one second of a client's quota. A negative level is debt. It is safe
+// for concurrent use. The zero value is full.
 type bucket struct {
 	mu    sync.Mutex
 	begun bool
@@ -40,8 +40,8 @@ type bucket struct {
 	at    time.Time
 }
 
-// take charges n bytes under a rate in bytes a second, above 0, and returns how long the client now owes. 0 bytes ask
-// only.
+// take charges n bytes and returns the throttle time. rate is in bytes per second and must be positive. Pass n = 0 to
+// query the throttle time.
 func (b *bucket) take(n int, rate int64, now time.Time) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -63,19 +63,19 @@ func (b *bucket) take(n int, rate int64, now time.Time) time.Duration {
 // clientQuota is the state of one client id on this node.
 type clientQuota struct {
 	name    string
-	conns   int // under clientQuotas.mu
+	conns   int // guarded by clientQuotas.mu
 	buckets [quotaKinds]bucket
 }
 
-// clientQuotas are the client ids that are connected, and those that went away in debt.
+// clientQuotas tracks the client ids that are connected, and those that disconnected while over their quota.
 type clientQuotas struct {
-	limit int // of entries kept without a connection
+	limit int // maximum number of entries without a connection
 	mu    sync.Mutex
 	byID  map[string]*clientQuota
 	idle  int
 }
 
-// acquire returns the entry of a client id for a connection, to be given back with release.
+// acquire returns the entry of a client id. The connection must call release when it is done.
 func (q *clientQuotas) acquire(name string) *clientQuota {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -91,8 +91,8 @@ func (q *clientQuotas) acquire(name string) *clientQuota {
 	return e
 }
 
-// release gives an entry back. What a client owes outlives its connections; of such entries limit are kept, then all
-// are forgotten.
+// release drops a connection's reference. An entry with debt is kept, so that reconnecting does not clear the debt.
+// When more than limit such entries exist, all of them are removed.
 func (q *clientQuotas) release(e *clientQuota) {
 	if e == nil {
 		return
@@ -117,7 +117,7 @@ func (q *clientQuotas) release(e *clientQuota) {
 	q.idle = 0
 }
 
-// owing reports whether the client owed something when it was last charged, and that was not long ago.
+// owing reports whether the client was in debt after its last charge, and that charge was within the last minute.
 func (e *clientQuota) owing() bool {
 	for k := range e.buckets {
 		b := &e.buckets[k]
@@ -131,8 +131,8 @@ func (e *clientQuota) owing() bool {
 	return false
 }
 
-// rate is the limit of a client id in bytes a second, 0 for none: its own in the metadata, else that of all others
-// there, else this node's setting.
+// rate returns the quota of a client id in bytes per second, or 0 for no limit. The order of precedence is the
+// client's quota in the metadata, the default in the metadata, and this node's setting.
 func (s *Server) rate(client string, kind quotaKind) int64 {
 	produce, fetch := s.node.ClientQuota(client)
 	if kind == quotaProduce {
@@ -147,8 +147,8 @@ func (s *Server) rate(client string, kind quotaKind) int64 {
 	return s.cfg.FetchQuota
 }
 
-// charge takes n bytes off what the frame's client may move, mutes the connection for as long as it owes, and returns
-// that.
+// charge counts n bytes against the client's quota. It returns the throttle time, and mutes the connection for that
+// long.
 func (c *conn) charge(f *frame, kind quotaKind, n int) time.Duration {
 	rate := c.server.rate(f.client, kind)
 	if rate <= 0 || f.quota == nil {
@@ -166,11 +166,11 @@ func (c *conn) charge(f *frame, kind quotaKind, n int) time.Duration {
 // chargeProduce charges a Produce that was read; the reader calls it.
 func (c *conn) chargeProduce(f *frame) time.Duration { return c.charge(f, quotaProduce, f.size+4) }
 
-// fetchDebt is how long the client of a Fetch owes before anything is read for it.
+// fetchDebt returns the throttle time that the client already has before this Fetch.
 func (c *conn) fetchDebt(f *frame) time.Duration { return c.charge(f, quotaFetch, 0) }
 
-// fetchLimit is the most bytes of records that one Fetch of the client gets: a second's worth. The first batch goes
-// whatever its size.
+// fetchLimit returns the maximum record bytes for one Fetch: one second of the client's quota. The first batch is
+// returned even if it is larger.
 func (c *conn) fetchLimit(f *frame) int {
 	limit := c.server.cfg.FetchBytes
 	if rate := c.server.rate(f.client, quotaFetch); rate > 0 && rate < int64(limit) {
@@ -179,15 +179,15 @@ func (c *conn) fetchLimit(f *frame) int {
 	return limit
 }
 
-// chargeFetch charges an encoded Fetch answer and writes the throttle time into its place.
+// chargeFetch charges an encoded Fetch response and sets its throttle time.
 func (c *conn) chargeFetch(f *frame, out *buffer) {
 	if owed := c.charge(f, quotaFetch, len(out.b)); owed > 0 {
 		patchThrottle(f, out.b, owed)
 	}
 }
 
-// patchThrottle writes the throttle time of an encoded Fetch answer: behind length and correlation id, and behind the
-// empty tag section of a flexible header.
+// patchThrottle sets the throttle time in an encoded Fetch response. The field follows the length, the correlation id
+// and, in a flexible header, the empty tag section.
 func patchThrottle(f *frame, answer []byte, d time.Duration) {
 	at := 8
 	if f.flexible {
@@ -196,15 +196,16 @@ func patchThrottle(f *frame, answer []byte, d time.Duration) {
 	binary.BigEndian.PutUint32(answer[at:], uint32(millisOf(d)))
 }
 
-// millisOf is a throttle time as the protocol has it: rounded up, so that a client that comes back then owes nothing.
+// millisOf converts a throttle time to milliseconds. It rounds up, so that a client that waits that long has no debt.
 func millisOf(d time.Duration) int32 {
 	return int32((d + time.Millisecond - 1) / time.Millisecond)
 }
 
-// muteUntil is when a connection is read again. Its writer and its reader set it, the reader waits for it.
+// muteUntil is the time at which a throttled connection is read again. Both goroutines set it; the reader waits for
+// it.
 type muteUntil struct{ at atomic.Int64 } // nanoseconds since processStart
 
-// until moves the time on; it never goes back.
+// until extends the mute to t. It never shortens it.
 func (m *muteUntil) until(t time.Time) {
 	now := int64(t.Sub(processStart))
 	for {
@@ -227,7 +228,7 @@ func (m *muteUntil) left() time.Duration {
 // processStart is the origin of muteUntil: times are compared by the monotonic clock.
 var processStart = time.Now()
 
-// awaitUnmuted waits until the connection may be read again; errStopped when the server drains.
+// awaitUnmuted waits until the connection may be read again. It returns errStopped if the server shuts down.
 func (c *conn) awaitUnmuted() error {
 	for left := c.mute.left(); left > 0; left = c.mute.left() {
 		timer := time.NewTimer(left)
@@ -244,8 +245,8 @@ func (c *conn) awaitUnmuted() error {
 	return nil
 }
 
-// identifyClient keeps the client id of a request: one string for all requests of a connection that say the same. The
-// reader calls it.
+// identifyClient stores the client id in the frame. It reuses the string while the connection's client id stays the
+// same. Only the reader calls it.
 func (c *conn) identifyClient(f *frame, id []byte) {
 	id = id[:min(len(id), maxClientID)]
 	if c.quota == nil || c.quota.name != string(id) {

@@ -25,12 +25,12 @@ func TestBucket(t *testing.T) {
 		want  time.Duration
 	}{
 		{"a full second is free", 0, 1000, 1000, 0},
-		{"the next byte is owed, for a millisecond at least", 0, 1, 1000, time.Millisecond},
-		{"asking adds nothing", 0, 0, 1000, time.Millisecond},
+		{"one more byte is throttled for at least a millisecond", 0, 1, 1000, time.Millisecond},
+		{"a query charges nothing", 0, 0, 1000, time.Millisecond},
 		{"two seconds' worth", 0, 1999, 1000, 2 * time.Second},
 		{"half of it has passed", time.Second, 0, 1000, time.Second},
 		{"paid", time.Second, 0, 1000, 0},
-		{"rest fills it, but not above one second's worth", time.Hour, 1500, 1000, 500 * time.Millisecond},
+		{"idle time refills at most one second of quota", time.Hour, 1500, 1000, 500 * time.Millisecond},
 		{"a higher rate is paid back sooner", 0, 0, 5000, 100 * time.Millisecond},
 		{"never longer than the bound", 0, 1 << 30, 1000, maxThrottle},
 	}
@@ -97,14 +97,14 @@ func TestQuota_ProduceIsAnsweredAtOnceAndTheClientMuted(t *testing.T) {
 	if resp.ThrottleMillis <= 0 || resp.ThrottleMillis > 200 {
 		t.Errorf("throttled for %d ms", resp.ThrottleMillis)
 	}
-	if p := produced(conn.ask(t, small)); p.ErrorCode != 0 || p.BaseOffset != 2 { // read again when the time is over
+	if p := produced(conn.ask(t, small)); p.ErrorCode != 0 || p.BaseOffset != 2 { // read after the throttle time
 		t.Errorf("after the mute: %+v", p)
 	}
 	if _, err := c.nodes[0].AlterClientQuotas(t.Context(),
 		[]fsm.QuotaChange{{Client: "raw", SetProduce: true, Produce: 1}}); err != nil {
 		t.Fatal(err)
 	}
-	other := dial(t, c.nodes[0]) // the quota is the client id's, not the connection's, and this debt is not paid in a day
+	other := dial(t, c.nodes[0]) // connections of a client id share the quota, and this debt lasts over a day
 	conn.ask(t, produceRequest(9, -1, "t", 0, oneBatch(strings.Repeat("x", 550<<10), nil)))
 	if resp := other.ask(t, small).(*kmsg.ProduceResponse); resp.ThrottleMillis == 0 {
 		t.Error("another connection of the client is not throttled")
@@ -136,18 +136,18 @@ func TestQuota_FetchOfAClientThatOwesGetsNoRecords(t *testing.T) {
 		}
 		owes := time.Duration(resp.ThrottleMillis-1) * time.Millisecond // it was rounded
 		second := dial(t, n).ask(t, req).(*kmsg.FetchResponse)
-		if time.Since(began) < owes { // else the machine was held up until all was paid
+		if time.Since(began) < owes { // otherwise the machine was so slow that the throttle time has passed
 			if len(second.Topics) != 0 || second.ThrottleMillis == 0 || second.ErrorCode != 0 {
-				t.Errorf("v%d: a client that owes: %d topics, %d ms, code %d", version, len(second.Topics), second.ThrottleMillis,
+				t.Errorf("v%d: a throttled client: %d topics, %d ms, code %d", version, len(second.Topics), second.ThrottleMillis,
 					second.ErrorCode)
 			}
 			versions = versions[1:]
 		}
-		conn.ask(t, kmsg.NewPtrApiVersionsRequest()) // read again
+		conn.ask(t, kmsg.NewPtrApiVersionsRequest()) // the connection is read again
 	}
 }
 
-// Case: a quota changes while the client is connected, and goes.
+// A quota is changed and then removed while the client is connected.
 func TestQuota_OfTheMetadataCountsBeforeTheNodesOwn(t *testing.T) {
 	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.ProduceQuota, cfg.FetchQuota = 7, 8 })
 	s := c.nodes[0].server
@@ -173,7 +173,7 @@ func TestQuota_OfTheMetadataCountsBeforeTheNodesOwn(t *testing.T) {
 	want("b", 7, 8)
 }
 
-// A client library lives with being throttled: all records arrive, in order.
+// A real client handles throttling: all records arrive, in order.
 func TestQuota_ClientGetsThrough(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.ProduceQuota, cfg.FetchQuota = 400<<10, 400<<10 })
@@ -183,7 +183,7 @@ func TestQuota_ClientGetsThrough(t *testing.T) {
 	cl := newClient(t, c.seeds(), kgo.ConsumeTopics("t"), kgo.ClientID("slow"),
 		kgo.ProducerBatchCompression(kgo.NoCompression()))
 	ctx := testContext(t)
-	// more than a second's worth: each is throttled, however slow the machine
+	// Each record exceeds one second of quota, so it is throttled even on a slow machine.
 	value := []byte(strings.Repeat("x", 500<<10))
 	const n = 3
 	for range n {
@@ -222,7 +222,7 @@ func TestQuota_ClientGetsThrough(t *testing.T) {
 	}
 }
 
-// The client id is one string for all requests of a connection, cut where it is too long.
+// The requests of a connection share one client id string. A long id is truncated.
 func TestClientID(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	s := c.nodes[0].server

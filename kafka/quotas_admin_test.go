@@ -49,14 +49,14 @@ func TestAlterClientQuotas(t *testing.T) {
 		e  kadm.ClientQuotaEntity
 		op kadm.AlterClientQuotaOp
 	}{
-		"a user":                 {user, op("producer_byte_rate", 1)},
-		"a user's client":        {append(user, clientEntity(&a)...), op("producer_byte_rate", 1)},
-		"an address":             {kadm.ClientQuotaEntity{{Type: "ip", Name: &a}}, op("connection_creation_rate", 1)},
-		"nothing":                {nil, op("producer_byte_rate", 1)},
-		"a rate not measured":    {clientEntity(&a), op("request_percentage", 1)},
-		"half a byte":            {clientEntity(&a), op("producer_byte_rate", 1.5)},
-		"no byte":                {clientEntity(&a), op("producer_byte_rate", 0)},
-		"more than there can be": {clientEntity(&a), op("producer_byte_rate", 1e30)},
+		"a user":                   {user, op("producer_byte_rate", 1)},
+		"a user's client":          {append(user, clientEntity(&a)...), op("producer_byte_rate", 1)},
+		"an address":               {kadm.ClientQuotaEntity{{Type: "ip", Name: &a}}, op("connection_creation_rate", 1)},
+		"nothing":                  {nil, op("producer_byte_rate", 1)},
+		"an unsupported quota":     {clientEntity(&a), op("request_percentage", 1)},
+		"half a byte":              {clientEntity(&a), op("producer_byte_rate", 1.5)},
+		"a rate of zero":           {clientEntity(&a), op("producer_byte_rate", 0)},
+		"a rate above the maximum": {clientEntity(&a), op("producer_byte_rate", 1e30)},
 	} {
 		if err := alter(bad.e, bad.op); !is(err, kerr.InvalidRequest) {
 			t.Errorf("%s: %v", name, err)
@@ -107,7 +107,7 @@ func TestDescribeClientQuotas(t *testing.T) {
 		"nothing, strictly": {true, nil, ""},
 		"one": {true, []kadm.DescribeClientQuotaComponent{exact("client-id", "b")},
 			"b[consumer_byte_rate=4]"},
-		"one that is not there": {false, []kadm.DescribeClientQuotaComponent{exact("client-id", "c")}, ""},
+		"an unknown client id": {false, []kadm.DescribeClientQuotaComponent{exact("client-id", "c")}, ""},
 		"the default": {true,
 			[]kadm.DescribeClientQuotaComponent{kind("client-id", kmsg.QuotasMatchTypeDefault)},
 			"default[consumer_byte_rate=1]"},
@@ -138,9 +138,9 @@ func TestDescribeClientQuotas(t *testing.T) {
 		}
 	}
 	for what, ask := range map[string][]kadm.DescribeClientQuotaComponent{
-		"a type twice":    {exact("client-id", "a"), exact("client-id", "b")},
-		"exactly nothing": {kind("client-id", kmsg.QuotasMatchTypeExact)},
-		"an odd match":    {kind("client-id", 9)},
+		"a type twice":                  {exact("client-id", "a"), exact("client-id", "b")},
+		"an exact match without a name": {kind("client-id", kmsg.QuotasMatchTypeExact)},
+		"an unknown match type":         {kind("client-id", 9)},
 	} {
 		if _, err := adm.DescribeClientQuotas(ctx, true, ask); !is(err, kerr.InvalidRequest) {
 			t.Errorf("%s: %v", what, err)
@@ -148,6 +148,6 @@ func TestDescribeClientQuotas(t *testing.T) {
 	}
 	if _, err := adm.DescribeClientQuotas(ctx, true, []kadm.DescribeClientQuotaComponent{exact("planet", "a")}); !is(err,
 		kerr.UnsupportedVersion) {
-		t.Errorf("an odd type: %v", err)
+		t.Errorf("an unknown entity type: %v", err)
 	}
 }

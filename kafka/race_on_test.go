@@ -2,5 +2,5 @@
 
 package kafka
 
-// raceEnabled: the race detector makes sync.Pool forget at random, and takes memory of its own.
+// raceEnabled matters to memory tests: the race detector makes sync.Pool drop items, and uses extra memory.
 const raceEnabled = true

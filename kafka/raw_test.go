@@ -13,10 +13,10 @@ import (
 	"github.com/vtop-log/vtop/batch"
 )
 
-// hangs is when a test is ended that hangs. A machine that is busy may need many times what it needs alone.
-const hangs = 2 * time.Minute
+// hangTimeout ends a test that hangs. It is generous because a busy machine can be many times slower.
+const hangTimeout = 2 * time.Minute
 
-// rawConn is a client that does what no client library would.
+// rawConn sends raw requests, including those that no client library would send.
 type rawConn struct {
 	net.Conn
 	r    *bufio.Reader
@@ -30,7 +30,7 @@ func dial(t testing.TB, n *fakeNode) *rawConn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { nc.Close() })
-	nc.SetDeadline(time.Now().Add(hangs))
+	nc.SetDeadline(time.Now().Add(hangTimeout))
 	return &rawConn{Conn: nc, r: bufio.NewReader(nc)}
 }
 
@@ -50,7 +50,7 @@ func (c *rawConn) send(t testing.TB, reqs ...kmsg.Request) {
 	}
 }
 
-// frame reads one answer and returns its correlation id and the rest.
+// frame reads one response and returns its correlation id and the remaining bytes.
 func (c *rawConn) frame(t testing.TB) (int32, []byte) {
 	t.Helper()
 	var head [8]byte
@@ -64,7 +64,7 @@ func (c *rawConn) frame(t testing.TB) (int32, []byte) {
 	return int32(binary.BigEndian.Uint32(head[4:])), body
 }
 
-// receive reads the answer to a request.
+// receive reads and decodes the response to a request.
 func (c *rawConn) receive(t testing.TB, req kmsg.Request) (int32, kmsg.Response) {
 	t.Helper()
 	corr, body := c.frame(t)
@@ -151,12 +151,12 @@ func fetched(resp kmsg.Response) kmsg.FetchResponseTopicPartition {
 	return resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
 }
 
-// eventually waits for a condition that another goroutine brings about.
+// eventually waits until ok returns true.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(hangs); !ok(); {
+	for deadline := time.Now().Add(hangTimeout); !ok(); {
 		if time.Now().After(deadline) {
-			t.Fatalf("never: %s", what)
+			t.Fatalf("timed out waiting until: %s", what)
 		}
 		time.Sleep(time.Millisecond)
 	}

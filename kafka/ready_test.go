@@ -10,11 +10,11 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// A client that goes while its request waits is no error of ours, which is what the log would say.
+// A client that disconnects while its request waits must not be logged as an error without a Kafka code.
 func TestClientThatLeaves_IsNoErrorWithoutACode(t *testing.T) {
-	c := newFakeCluster(t, 2, func(cfg *Config) { cfg.LeaderWait = hangs })
+	c := newFakeCluster(t, 2, func(cfg *Config) { cfg.LeaderWait = hangTimeout })
 	c.set(func(c *fakeCluster) { c.down[c.nodes[1].name] = true })
-	for i := range 8 { // some of their coordinators are on the node that is down: the answer waits until that moves
+	for i := range 8 { // some of these coordinators are on the node that is down, so the request waits
 		conn := dial(t, c.nodes[0])
 		req := kmsg.NewPtrFindCoordinatorRequest()
 		req.CoordinatorKey = fmt.Sprintf("g%d", i)
@@ -23,8 +23,8 @@ func TestClientThatLeaves_IsNoErrorWithoutACode(t *testing.T) {
 	}
 }
 
-// A node that has just started knows of no topic yet. Clients give up what waits for a topic that is said to be unknown
-// a few times, and ask again where a node does not lead.
+// A node that has just started knows no topics yet. It must return NOT_LEADER_OR_FOLLOWER, which clients retry. After
+// a few unknown-topic errors, they would fail their pending requests.
 func TestNodeThatHasNotCaughtUp_CallsNothingUnknown(t *testing.T) {
 	id := vtop.TopicID{1, 2, 3}
 	produce := func(version int16) kmsg.Request {

@@ -10,8 +10,9 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// movesOf gives the nodes that get a replica of a range, and those that lose theirs: the target and the voters tell,
-// whether a client, an operator or the cluster set the target. A replica that is rebuilt where it was does not move.
+// movesOf returns the nodes that gain and lose a replica of a range. It compares the target with the voters, so it
+// covers moves started by clients, operators and the cluster. A replica that is rebuilt on the same node is not a
+// move.
 func movesOf(rg *fsm.Range) (adding, removing []vtop.NodeName) {
 	voters := voterNodes(rg)
 	for _, n := range rg.Target {
@@ -27,8 +28,8 @@ func movesOf(rg *fsm.Range) (adding, removing []vtop.NodeName) {
 	return adding, removing
 }
 
-// stayingNodes are the nodes that have a voter now, in the order of the target; a node that was to be replaced has the
-// place of the one that was to come.
+// stayingNodes returns the target that cancels a reassignment: the current voters, in target order. A node that was
+// being replaced takes the position of its replacement.
 func stayingNodes(state *fsm.State, rg *fsm.Range) (stay []vtop.NodeName) {
 	voters := voterNodes(rg)
 	for _, n := range rg.Target {
@@ -57,22 +58,22 @@ func voterNodes(rg *fsm.Range) []vtop.NodeName {
 	return out
 }
 
-// targetNodes checks the brokers that a client wants a range on.
+// targetNodes validates the broker ids of a reassignment and returns their node names.
 func targetNodes(state *fsm.State, brokers []int32) ([]vtop.NodeName, error) {
 	bad := func(format string, args ...any) ([]vtop.NodeName, error) {
 		return nil, refuse(kerr.InvalidReplicaAssignment, fmt.Sprintf(format, args...))
 	}
 	if len(brokers) == 0 || len(brokers) > fsm.MaxReplicas {
-		return bad("%d replicas: want 1 to %d", len(brokers), fsm.MaxReplicas)
+		return bad("%d replicas: must be 1 to %d", len(brokers), fsm.MaxReplicas)
 	}
 	var out []vtop.NodeName
 	for _, id := range brokers {
 		n, ok := state.NodeByBroker(vtop.BrokerID(id))
 		switch {
 		case id < 0 || !ok || n.State == fsm.NodeGone:
-			return bad("there is no broker %d", id)
+			return bad("broker %d not found", id)
 		case slices.Contains(out, n.Name):
-			return bad("broker %d is named more than once", id)
+			return bad("broker %d is listed more than once", id)
 		}
 		out = append(out, n.Name)
 	}

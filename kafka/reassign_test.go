@@ -13,7 +13,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// jobsOf tells the active jobs of a range as "destination<-replaced".
+// jobsOf returns the active jobs of a range as "destination<-replaced".
 func (c *fakeCluster) jobsOf(r vtop.Range) (out []string) {
 	for j := range c.nodes[0].State().ActiveRepairs(r) {
 		out = append(out, fmt.Sprintf("%s<-%s", j.Destination, j.Replace))
@@ -27,8 +27,8 @@ func (c *fakeCluster) target(r vtop.Range) string {
 	return fmt.Sprint(rg.Target)
 }
 
-// bring carries a job out: a learner, then a voter, then the one that is replaced goes.
-func (c *fakeCluster) bring(t *testing.T, r vtop.Range, to vtop.NodeName) {
+// completeJob simulates a repair job: it adds a learner, makes it a voter and removes the replaced replica.
+func (c *fakeCluster) completeJob(t *testing.T, r vtop.Range, to vtop.NodeName) {
 	t.Helper()
 	state := func() *fsm.Range { rg, _ := c.nodes[0].State().Range(r); return rg }
 	change := func(kind fsm.ReplicaChange, node vtop.NodeName, id vtop.ReplicaID) {
@@ -53,7 +53,7 @@ func (c *fakeCluster) bring(t *testing.T, r vtop.Range, to vtop.NodeName) {
 	if old, ok := state().VoterOn(job.Replace); ok {
 		change(fsm.RemoveVoter, "", old.ID)
 	}
-	if err := c.apply(&fsm.CancelRepairs{IDs: []fsm.RepairID{job.ID}, Reason: "stands for done"}); err != nil {
+	if err := c.apply(&fsm.CancelRepairs{IDs: []fsm.RepairID{job.ID}, Reason: "simulates completion"}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -98,7 +98,7 @@ func TestReassign_MoveGrowShrinkReorderAndCancel(t *testing.T) {
 			t.Errorf("%s: %s", what, got)
 		}
 	}
-	listed("nothing on its way", "", "", "")
+	listed("no reassignment", "", "", "")
 	if err := assign(2, 3, 1); err != nil {
 		t.Error(err)
 	}
@@ -111,9 +111,9 @@ func TestReassign_MoveGrowShrinkReorderAndCancel(t *testing.T) {
 	if err := assign(4, 1, 2); err != nil {
 		t.Error(err)
 	}
-	want("another target: what fits no more is cancelled", "n4 n1 n2", "n4<-n3")
+	want("a new target cancels obsolete jobs", "n4 n1 n2", "n4<-n3")
 	listed("another target", "1 2 3 4", "4", "3")
-	c.bring(t, r, "n4")
+	c.completeJob(t, r, "n4")
 	want("arrived", "n4 n1 n2")
 	listed("arrived", "", "", "")
 	if err := assign(1, 2, 3, 4, 5); err != nil {
@@ -123,7 +123,7 @@ func TestReassign_MoveGrowShrinkReorderAndCancel(t *testing.T) {
 	if err := assign(); err != nil {
 		t.Error(err)
 	}
-	want("cancelled: those that are there, in their order", "n1 n2 n4")
+	want("cancelling keeps the current voters in order", "n1 n2 n4")
 	if err := assign(); !is(err, kerr.NoReassignmentInProgress) {
 		t.Errorf("nothing to cancel: %v", err)
 	}
@@ -174,11 +174,11 @@ func TestReassign_Refusals(t *testing.T) {
 		"a negative broker":              {ask(0, false, "t", 0, 1, 2, -1), kerr.InvalidReplicaAssignment},
 		"a broker twice":                 {ask(0, false, "t", 0, 1, 2, 2), kerr.InvalidReplicaAssignment},
 		"no broker":                      {ask(0, false, "t", 0, []int32{}...), kerr.InvalidReplicaAssignment},
-		"null, and nothing on its way":   {ask(0, false, "t", 0), kerr.NoReassignmentInProgress},
-		"a node that is being emptied":   {ask(0, false, "t", 0, 1, 5, 4), kerr.InvalidReplicaAssignment},
-		"a number that may not change":   {ask(1, false, "t", 0, 1, 2), kerr.InvalidReplicationFactor},
-		"the same number, which may not": {ask(1, false, "t", 0, 3, 2, 1), nil},
-		"a number that may change":       {ask(1, true, "t", 0, 3, 2, 1), nil},
+		"cancel without a reassignment":  {ask(0, false, "t", 0), kerr.NoReassignmentInProgress},
+		"a draining node":                {ask(0, false, "t", 0, 1, 5, 4), kerr.InvalidReplicaAssignment},
+		"a forbidden factor change":      {ask(1, false, "t", 0, 1, 2), kerr.InvalidReplicationFactor},
+		"same factor, changes forbidden": {ask(1, false, "t", 0, 3, 2, 1), nil},
+		"same factor, changes allowed":   {ask(1, true, "t", 0, 3, 2, 1), nil},
 	} {
 		got := tc.resp.Topics[0].Partitions[0]
 		if err := kerr.ErrorForCode(got.ErrorCode); !is(err, tc.want) || tc.want != nil && got.ErrorMessage == nil {
@@ -190,7 +190,7 @@ func TestReassign_Refusals(t *testing.T) {
 	}
 }
 
-// What heals or drains is told of as well; a replica that is rebuilt where it was does not move.
+// Moves caused by healing or draining are listed too. A replica that is rebuilt on the same node is not.
 func TestListPartitionReassignments_WhoeverWantsIt(t *testing.T) {
 	c := newFakeCluster(t, 4, nil)
 	// on n1 n2 n3 and n2 n3 n4

@@ -16,10 +16,10 @@ type producerKey struct {
 	epoch int16
 }
 
-// refusals remembers, for one connection, which batches of idempotent producers were refused for a passing reason. The
-// batches that the client had sent behind such a batch find a gap in the sequence numbers; they get its code
-// again instead of OUT_OF_ORDER_SEQUENCE_NUMBER, on which some clients give up their sequence and write twice.
-// The zero value is ready. Only the writer uses it.
+// refusals remembers, for one connection, which batches of idempotent producers failed with a temporary error. Such a
+// batch leaves a sequence gap for the batches pipelined after it. They get the same error code instead of
+// OUT_OF_ORDER_SEQUENCE_NUMBER, which makes some clients reset their sequence and write duplicates. The zero value is
+// ready to use. Only the writer uses it.
 type refusals struct {
 	seen map[producerKey]refused
 }
@@ -31,20 +31,20 @@ type refused struct {
 }
 
 const (
-	// maxRefusals bounds the table; when it is full it is forgotten, and the client sees the sequence error.
+	// maxRefusals limits the table. A full table is cleared, and clients then see the sequence error.
 	maxRefusals = 1024
-	// refusalAge is how long a gap is put down to a refusal: clients resend what was in flight within seconds.
+	// refusalAge is how long a failed batch can explain a gap. Clients resend their in-flight batches within seconds.
 	refusalAge = 30 * time.Second
 )
 
-// code returns the code to answer for a batch that was refused with code.
+// code returns the error code to send for a batch that failed with the given code.
 func (r *refusals) code(key producerKey, first int32, code int16, now time.Time) int16 {
 	if key == (producerKey{}) {
 		return code
 	}
 	if code == kerr.OutOfOrderSequenceNumber.Code {
 		before, ok := r.seen[key]
-		if ok && behind(first, before.first) && now.Sub(before.at) < refusalAge {
+		if ok && sequenceAfter(first, before.first) && now.Sub(before.at) < refusalAge {
 			return before.code
 		}
 		return code
@@ -52,7 +52,7 @@ func (r *refusals) code(key producerKey, first int32, code int16, now time.Time)
 	if !kerr.IsRetriable(kerr.ErrorForCode(code)) {
 		return code
 	}
-	if before, ok := r.seen[key]; ok && behind(first, before.first) && now.Sub(before.at) < refusalAge {
+	if before, ok := r.seen[key]; ok && sequenceAfter(first, before.first) && now.Sub(before.at) < refusalAge {
 		return code // the first refused batch is the one that leaves the gap
 	}
 	if r.seen == nil || len(r.seen) >= maxRefusals {
@@ -62,20 +62,20 @@ func (r *refusals) code(key producerKey, first int32, code int16, now time.Time)
 	return code
 }
 
-// behind says whether sequence number a comes after b; they go on at 0 after 2^31-1.
-func behind(a, b int32) bool {
+// sequenceAfter reports whether sequence number a comes after b. Sequence numbers wrap to 0 after 2^31-1.
+func sequenceAfter(a, b int32) bool {
 	d := (a - b) & (1<<31 - 1)
 	return d != 0 && d < 1<<30
 }
 
-// clear forgets a producer one of whose batches was taken.
+// clear removes a producer's entry after one of its batches was accepted.
 func (r *refusals) clear(key producerKey) {
 	if len(r.seen) > 0 {
 		delete(r.seen, key)
 	}
 }
 
-// produceCode is code for Produce, whose own refusals have no sentinel in vtop.
+// produceCode is like code for Produce, and also handles the errors that this package defines for it.
 func (s *Server) produceCode(err error) int16 {
 	switch {
 	case errors.Is(err, errAcks):
@@ -83,5 +83,5 @@ func (s *Server) produceCode(err error) int16 {
 	case errors.Is(err, errTransactional):
 		return kerr.TransactionalIDAuthorizationFailed.Code
 	}
-	return s.code(faceProduce, err)
+	return s.code(classProduce, err)
 }

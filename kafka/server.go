@@ -15,11 +15,11 @@ import (
 	"github.com/vtop-log/vtop/loglimit"
 )
 
-// errStopped is the cause of a connection's end when the server closes.
+// errStopped is the reason for closing a connection when the server shuts down.
 var errStopped = fmt.Errorf("kafka server: %w", vtop.ErrClosed)
 
-// Server answers Kafka clients from a Node. Serve may be called for several listeners; Close ends them all and
-// waits for every goroutine.
+// Server serves Kafka clients from a Node. Serve may be called for several listeners. Close stops them all and waits
+// for every goroutine.
 type Server struct {
 	// Set once.
 	cfg     Config
@@ -34,14 +34,14 @@ type Server struct {
 	calls     sync.Pool // of *produceCall
 	requests  *budget
 	responses *budget
-	work      *budget // for the elements of requests that have many
+	work      *budget // memory for processing requests with many array elements
 	leaders   leaderTable
 	quotas    clientQuotas
-	strangers *loglimit.ByAddress // for log lines that remote hosts cause
+	remoteLog *loglimit.ByAddress // rate-limits the log lines that remote hosts cause
 
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
-	draining chan struct{} // closed when no new requests are read
+	draining chan struct{} // closed at shutdown, when the server stops reading requests
 	wg       sync.WaitGroup
 
 	mu        sync.Mutex
@@ -61,7 +61,7 @@ func New(cfg Config, node Node, metrics *Metrics, log hclog.Logger) (*Server, er
 	}
 	s := &Server{
 		cfg: cfg, node: node, log: log.Named("kafka"), metrics: metrics, apis: apiTable(), flexMin: map[int16]int16{},
-		strangers: loglimit.New(log.Named("kafka")),
+		remoteLog: loglimit.New(log.Named("kafka")),
 		quotas:    clientQuotas{limit: cfg.MaxConnections, byID: map[string]*clientQuota{}},
 		requests:  newBudget(cfg.RequestBytes), responses: newBudget(cfg.ResponseBytes), work: newBudget(cfg.RequestBytes),
 		draining: make(chan struct{}), listeners: map[net.Listener]struct{}{}, conns: map[*conn]struct{}{},
@@ -96,8 +96,8 @@ func (s *Server) Serve(l net.Listener) error {
 		if s.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 			return errStopped
 		}
-		// Too many open files, say: it passes, and the listener must live to see it.
-		s.log.Warn("accept failed, trying again", "error", err, "pause", acceptPause)
+		// Errors such as "too many open files" are temporary, so keep listening.
+		s.log.Warn("cannot accept a connection; retrying", "error", err, "pause", acceptPause)
 		select {
 		case <-time.After(acceptPause):
 		case <-s.draining:
@@ -108,7 +108,7 @@ func (s *Server) Serve(l net.Listener) error {
 
 const acceptPause = 100 * time.Millisecond
 
-// admit starts a connection, or closes it at once where a cap is reached (I13).
+// admit starts serving a connection, or closes it immediately if a connection limit is reached (I13).
 func (s *Server) admit(nc net.Conn) {
 	ip, _, err := net.SplitHostPort(nc.RemoteAddr().String())
 	if err != nil {
@@ -122,7 +122,7 @@ func (s *Server) admit(nc net.Conn) {
 		s.mu.Unlock()
 		s.metrics.refusedConns.Inc()
 		if full {
-			s.strangers.Log(hclog.Warn, nc.RemoteAddr().String(), "too many connections, refused a new one",
+			s.remoteLog.Log(hclog.Warn, nc.RemoteAddr().String(), "too many connections, refused a new one",
 				"open", open, "limit", s.cfg.MaxConnections, "limit_per_address", s.cfg.MaxConnectionsPerIP)
 		}
 		nc.Close()
@@ -154,9 +154,9 @@ func (s *Server) forget(c *conn) {
 	}
 }
 
-// Close stops accepting and reading, answers what was read until ctx ends, then closes every connection and waits
-// for all goroutines. After it returns no method of the Node is called any more, save through done callbacks that
-// the Node still holds. It may be called more than once.
+// Close stops accepting connections and reading requests. It responds to the pending requests until ctx ends, then
+// closes every connection and waits for all goroutines. Afterwards the server no longer calls the Node, except from
+// done callbacks that the Node still holds. Close may be called more than once.
 func (s *Server) Close(ctx context.Context) error {
 	s.mu.Lock()
 	first := !s.closed
@@ -185,7 +185,7 @@ func (s *Server) Close(ctx context.Context) error {
 		<-quiet
 	}
 	s.cancel(errStopped)
-	s.strangers.Close()
+	s.remoteLog.Close()
 	return nil
 }
 

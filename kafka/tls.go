@@ -12,30 +12,29 @@ import (
 	"time"
 )
 
-// ClientAuth says what a TLS port wants of its clients.
+// ClientAuth is the policy for client certificates on a TLS port.
 type ClientAuth string
 
-// What clients are asked for: nothing; a certificate, which is verified if there is one; or a certificate, without
-// which there is no connection.
+// With ClientAuthNone, clients are not asked for a certificate. With ClientAuthRequest, a certificate is optional but
+// verified if present. With ClientAuthRequire, a client needs a valid certificate to connect.
 const (
 	ClientAuthNone    ClientAuth = "none"
 	ClientAuthRequest ClientAuth = "request"
 	ClientAuthRequire ClientAuth = "require"
 )
 
-// TLSFiles names the PEM files of the client port: its certificate with the intermediate ones behind it, its key, and,
-// unless clients are asked for nothing, the authorities whose client certificates are taken.
+// TLSFiles names the PEM files of the Kafka port. Cert has the certificate, followed by any intermediates. CA has the
+// authorities trusted for client certificates, and must be empty with ClientAuthNone.
 type TLSFiles struct {
 	Cert, Key, CA string
 }
 
-// TLS is the certificate of the client port. The files are looked at with each handshake and read again when they have
-// changed, so that a renewed certificate needs no restart; connections that stand keep theirs. It is safe for
-// concurrent use.
+// TLS holds the certificate of the Kafka port. Each handshake checks the files and reloads them if they changed, so
+// renewing a certificate needs no restart. Open connections are not affected. It is safe for concurrent use.
 type TLS struct {
 	files TLSFiles
 	auth  ClientAuth
-	// listener is the configuration of listeners; each handshake takes the newest.
+	// listener is the configuration for listeners. It selects the newest certificate for each handshake.
 	listener *tls.Config
 	cur      atomic.Pointer[loadedTLS]
 
@@ -62,25 +61,25 @@ type tlsStamps [3]tlsStamp
 const (
 	// maxTLSFile bounds a PEM file.
 	maxTLSFile = 1 << 20
-	// tlsRetry is how long files that can't be used are left alone while their times do not change.
+	// tlsRetry is how long to wait before loading invalid files again, unless they change.
 	tlsRetry = time.Second
 	// handshakeTimeout bounds a handshake from the first byte to the last.
 	handshakeTimeout = 10 * time.Second
 )
 
-// LoadTLS reads the files. It refuses a certificate that is not valid now, a key that is another one's, and a request
-// for client certificates without authorities, or the other way round.
+// LoadTLS reads the files. It fails if the certificate is not valid now, if the key does not match it, or if only one
+// of client authentication and the CA file is set.
 func LoadTLS(files TLSFiles, auth ClientAuth) (*TLS, error) {
 	switch {
 	case auth != ClientAuthNone && auth != ClientAuthRequest && auth != ClientAuthRequire:
-		return nil, fmt.Errorf("client authentication %q: want %s, %s or %s", auth, ClientAuthNone, ClientAuthRequest,
+		return nil, fmt.Errorf("client authentication %q: must be %s, %s or %s", auth, ClientAuthNone, ClientAuthRequest,
 			ClientAuthRequire)
 	case auth == ClientAuthNone && files.CA != "":
-		return nil, fmt.Errorf("authorities of client certificates are given (%s) and no client is asked for one: ask, "+
-			"or leave them out", files.CA)
+		return nil, fmt.Errorf("a client CA file is set (%s) but client authentication is off: "+
+			"turn it on, or remove the CA setting", files.CA)
 	case auth != ClientAuthNone && files.CA == "":
-		return nil, errors.New("clients are asked for certificates and there is no file with the authorities that may " +
-			"have issued them")
+		return nil, errors.New("client authentication needs a CA file " +
+			"to verify client certificates")
 	}
 	t := &TLS{files: files, auth: auth}
 	stamps, err := t.stat()
@@ -99,13 +98,13 @@ func LoadTLS(files TLSFiles, auth ClientAuth) (*TLS, error) {
 	return t, nil
 }
 
-// NotAfter is when the newest usable certificate ends.
+// NotAfter returns the expiry time of the certificate in use.
 func (t *TLS) NotAfter() time.Time { return t.current().leaf.NotAfter }
 
-// NotBefore is when the newest usable certificate begins.
+// NotBefore returns the time from which the certificate in use is valid.
 func (t *TLS) NotBefore() time.Time { return t.current().leaf.NotBefore }
 
-// ReloadErr says why the files on disk are not in use; nil if they are. It looks at the files.
+// ReloadErr checks the files on disk, and returns the error if they cannot be loaded.
 func (t *TLS) ReloadErr() error {
 	t.current()
 	t.mu.Lock()
@@ -113,8 +112,8 @@ func (t *TLS) ReloadErr() error {
 	return t.err
 }
 
-// current returns the newest usable set. Files that can't be used, say because they are just being replaced, leave the
-// set in use as it was.
+// current returns the newest valid set of files. If the files on disk are invalid, for example while they are being
+// replaced, the previous set stays in use.
 func (t *TLS) current() *loadedTLS {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -153,7 +152,7 @@ func (t *TLS) stat() (s tlsStamps, err error) {
 			return s, fmt.Errorf("TLS file: %w", err)
 		}
 		if info.Size() > maxTLSFile {
-			return s, fmt.Errorf("TLS file %s has %d bytes, at most %d are read", name, info.Size(), maxTLSFile)
+			return s, fmt.Errorf("TLS file %s has %d bytes; it may have at most %d", name, info.Size(), maxTLSFile)
 		}
 		s[i] = tlsStamp{info.ModTime(), info.Size()}
 	}
@@ -180,7 +179,7 @@ func (t *TLS) load(s tlsStamps) (*loadedTLS, error) {
 	cfg := &tls.Config{
 		MinVersion:   tls.VersionTLS12,
 		Certificates: []tls.Certificate{pair},
-		// A resumed session would not be held to the authorities of now.
+		// A resumed session would skip verification against the current CAs.
 		SessionTicketsDisabled: t.auth != ClientAuthNone,
 	}
 	if t.auth != ClientAuthNone {
@@ -189,16 +188,16 @@ func (t *TLS) load(s tlsStamps) (*loadedTLS, error) {
 			cfg.ClientAuth = tls.RequireAndVerifyClientCert
 		}
 		if !cfg.ClientCAs.AppendCertsFromPEM(bytes.TrimSpace(pems[2])) {
-			return nil, fmt.Errorf("%s: no certificate of an authority in it", t.files.CA)
+			return nil, fmt.Errorf("%s contains no CA certificate", t.files.CA)
 		}
 	}
 	return &loadedTLS{config: cfg, leaf: pair.Leaf, stamps: s}, nil
 }
 
-// errHandshake: a client of a TLS port that did not get as far as a request.
+// errHandshake means that a client did not complete the TLS handshake.
 var errHandshake = errors.New("TLS handshake")
 
-// handshake finishes the handshake of a TLS connection, within its time; it does nothing on a plaintext one.
+// handshake performs the TLS handshake within handshakeTimeout. It does nothing on a plaintext connection.
 func (c *conn) handshake() error {
 	secure, ok := c.nc.(*tls.Conn)
 	if !ok {

@@ -98,7 +98,7 @@ func write(t testing.TB, name string, data []byte) {
 	}
 }
 
-// client is what a client trusts, with a certificate of its own if from is not nil.
+// client returns a client configuration that trusts ca. If from is not nil, it issues the client's certificate.
 func (ca *testCA) client(from *testCA) *tls.Config {
 	cfg := &tls.Config{RootCAs: x509.NewCertPool()}
 	cfg.RootCAs.AddCert(ca.cert)
@@ -122,19 +122,19 @@ func tlsCluster(t *testing.T, files TLSFiles, auth ClientAuth) (*fakeCluster, *T
 	return newFakeCluster(t, 1, func(cfg *Config) { cfg.TLS = set }), set
 }
 
-// pings reports whether a client gets an answer.
+// pings reports whether a client gets a response.
 func pings(t *testing.T, c *fakeCluster, cfg *tls.Config) bool {
 	t.Helper()
-	nc, err := tls.DialWithDialer(&net.Dialer{Timeout: hangs}, "tcp", c.nodes[0].addr, cfg)
+	nc, err := tls.DialWithDialer(&net.Dialer{Timeout: hangTimeout}, "tcp", c.nodes[0].addr, cfg)
 	if err != nil {
 		return false
 	}
 	defer nc.Close()
-	nc.SetDeadline(time.Now().Add(hangs))
+	nc.SetDeadline(time.Now().Add(hangTimeout))
 	if _, err := nc.Write(encodeRequest(kmsg.NewPtrApiVersionsRequest(), 1)); err != nil {
 		return false
 	}
-	n, err := nc.Read(make([]byte, 4)) // under TLS 1.3 a refused client hears of it only here
+	n, err := nc.Read(make([]byte, 4)) // with TLS 1.3, a client sees the rejection only on its first read
 	return err == nil && n > 0
 }
 
@@ -203,17 +203,17 @@ func TestTLS_FilesAreReadAgain(t *testing.T) {
 	if !pings(t, c, old.client(old)) {
 		t.Fatal("the first certificate")
 	}
-	// Case: half a change. What was in use stays, and the reason is told.
+	// Case: only some files are replaced. The old certificate stays in use, and ReloadErr has the reason.
 	cert, key := renewed.issue("n1", 2*time.Hour)
 	write(t, files.Cert, cert)
 	if !pings(t, c, old.client(old)) || set.ReloadErr() == nil ||
 		!strings.Contains(set.ReloadErr().Error(), "private key") {
 		t.Fatalf("half a change: %v", set.ReloadErr())
 	}
-	// Case: the rest of it.
+	// Case: the remaining files are replaced.
 	write(t, files.Key, key)
 	write(t, files.CA, renewed.pem())
-	later := time.Now().Add(time.Minute) // a coarse file clock must not hide it
+	later := time.Now().Add(time.Minute) // in case the file system has coarse timestamps
 	for _, name := range []string{files.Cert, files.Key, files.CA} {
 		if err := os.Chtimes(name, later, later); err != nil {
 			t.Fatal(err)
@@ -223,10 +223,10 @@ func TestTLS_FilesAreReadAgain(t *testing.T) {
 		t.Fatalf("the whole change: %v", set.ReloadErr())
 	}
 	if pings(t, c, renewed.client(old)) {
-		t.Error("a client of the old authority is still taken")
+		t.Error("a client of the old CA is still accepted")
 	}
 	if left := time.Until(set.NotAfter()); left < 90*time.Minute {
-		t.Errorf("ends in %s", left)
+		t.Errorf("expires in %s", left)
 	}
 }
 
@@ -246,15 +246,15 @@ func TestLoadTLS_Refusals(t *testing.T) {
 		auth  ClientAuth
 		want  string
 	}{
-		{"no such way to ask", good, "maybe", "want none, request or require"},
-		{"authorities that nobody is held to", good, ClientAuthNone, "no client is asked"},
-		{"nobody to hold clients to", TLSFiles{Cert: good.Cert, Key: good.Key}, ClientAuthRequire,
-			"no file with the authorities"},
+		{"an unknown mode", good, "maybe", "must be none, request or require"},
+		{"a CA without client authentication", good, ClientAuthNone, "client authentication is off"},
+		{"client authentication without a CA", TLSFiles{Cert: good.Cert, Key: good.Key}, ClientAuthRequire,
+			"needs a CA file"},
 		{"a missing file", TLSFiles{Cert: good.Cert, Key: filepath.Join(dir, "none")}, ClientAuthNone, "no such file"},
 		{"another key", TLSFiles{Cert: good.Cert, Key: at("k", expiredKey)}, ClientAuthNone, "private key"},
 		{"expired", TLSFiles{Cert: at("c", expired), Key: at("k2", expiredKey)}, ClientAuthNone, "renew it"},
 		{"no authority in the file", TLSFiles{Cert: good.Cert, Key: good.Key, CA: at("ca", []byte("x"))}, ClientAuthRequest,
-			"no certificate of an authority"},
+			"contains no CA certificate"},
 		{"too large", TLSFiles{Cert: at("big", make([]byte, maxTLSFile+1)), Key: good.Key}, ClientAuthNone, "at most"},
 	}
 	for _, tc := range cases {

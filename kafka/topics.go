@@ -8,17 +8,17 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// errUnknownTopicID: a request names a topic by an id that is no topic's, or is one's no more.
+// errUnknownTopicID means that a topic id never existed or was deleted.
 var errUnknownTopicID = errors.New("unknown topic id")
 
-// metadata is the newest applied metadata, and why it says nothing of what is not in it: a node that has not caught up
-// must not tell a client that a topic is unknown, on which clients give up all that waits for it.
+// metadata returns the newest applied metadata. unready is set if the node has not caught up. Callers must then not
+// report a topic as unknown, because clients would fail all their pending requests for it.
 func (s *Server) metadata() (state *fsm.State, unready error) {
-	unready = s.node.Ready() // before the state: all that there was when the node was ready is in that
+	unready = s.node.Ready() // check first, so that the state is at least as new as the check
 	return s.node.State(), unready
 }
 
-// unlessUnready is err, which says that something is not there, or why this node can't know.
+// unlessUnready returns the not-found error err, or unready if this node's metadata is too old to be sure.
 func unlessUnready(unready, err error) error {
 	if unready != nil {
 		return unready
@@ -26,12 +26,11 @@ func unlessUnready(unready, err error) error {
 	return err
 }
 
-// topicRef is a topic as a request names it: by name, or, from the version on that has them, by id (KIP-516).
+// topicRef is how a request refers to a topic: by name or, in newer versions, by id (KIP-516).
 //
-// A name stands for its present life, whatever the client had in mind; an id for one life, forever. So the topic that
-// was deleted and made again is unknown under its old id: clients look at the metadata and find the new one, and
-// nothing that was meant for the old life reaches the new. INCONSISTENT_TOPIC_ID, which Kafka has for a name and an id
-// that do not belong together, is never answered: nothing here looks a topic up by both.
+// A name refers to the topic that currently has it. An id is never reused. So after a topic is deleted and recreated,
+// the old id is unknown: clients refresh their metadata, and no request for the old id reaches the new topic. vtop
+// never returns INCONSISTENT_TOPIC_ID, because it never looks up a topic by both name and id.
 type topicRef struct {
 	name string
 	id   vtop.TopicID
@@ -46,15 +45,15 @@ func (t topicRef) in(state *fsm.State) (*fsm.Topic, bool) {
 	return state.TopicByName(t.name)
 }
 
-// String is the topic as the client named it.
+// String returns the name or id that the client sent.
 func (t topicRef) String() string {
 	if t.byID {
 		return t.id.String()
 	}
-	return fmt.Sprintf("%q", t.name)
+	return t.name
 }
 
-// unknown is the refusal of a topic that is not there.
+// unknown returns the error for a topic that does not exist.
 func (t topicRef) unknown() error {
 	if t.byID {
 		return fmt.Errorf("%w: %s", errUnknownTopicID, t.id)
@@ -62,7 +61,7 @@ func (t topicRef) unknown() error {
 	return fmt.Errorf("%w: topic %q", vtop.ErrUnknownRange, t.name)
 }
 
-// noRange is the refusal of a range that the topic, if it is there, does not have.
+// noRange returns the error for a range that does not exist. known says whether its topic does.
 func (t topicRef) noRange(known bool, index int32) error {
 	if !known {
 		return t.unknown()
@@ -70,8 +69,9 @@ func (t topicRef) noRange(known bool, index int32) error {
 	return fmt.Errorf("%w: %s/%d", vtop.ErrUnknownRange, t, index)
 }
 
-// during is err, or what it comes to where the topic went while the request was in work.
-func (t topicRef) during(state *fsm.State, err error) error {
+// checkDeleted turns an unknown-range error into errUnknownTopicID if the topic was deleted during the request. It
+// returns other errors unchanged.
+func (t topicRef) checkDeleted(state *fsm.State, err error) error {
 	if !t.byID || !errors.Is(err, vtop.ErrUnknownRange) {
 		return err
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// again deletes a topic and makes it again, and returns the range that it has now.
-func (c *fakeCluster) again(name string) vtop.Range {
+// recreate deletes a topic, creates it again and returns its new range.
+func (c *fakeCluster) recreate(name string) vtop.Range {
 	c.t.Helper()
 	old, _ := c.nodes[0].State().TopicByName(name)
 	if err := c.nodes[0].DeleteTopic(context.Background(), old.ID); err != nil {
@@ -35,7 +35,7 @@ func fetchByID(version int16, id vtop.TopicID, index int32, offset int64) *kmsg.
 	return req
 }
 
-// Each life of a topic has an id of its own: what was meant for the first reaches the second by name only (J3).
+// A recreated topic has a new id. A request for the old topic can reach the new one only by name (J3).
 func TestTopicIDs_ARecreatedTopicIsAnother(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	first := c.topic("t", 2)[0]
@@ -58,18 +58,18 @@ func TestTopicIDs_ARecreatedTopicIsAnother(t *testing.T) {
 		t.Fatalf("produce by id: code %d, offset %d", p.ErrorCode, p.BaseOffset)
 	}
 	if p := put(first.Topic, 2); p.ErrorCode != kerr.UnknownTopicOrPartition.Code {
-		t.Errorf("produce to a range that is not there: code %d", p.ErrorCode)
+		t.Errorf("produce to an unknown range: code %d", p.ErrorCode)
 	}
 	if p := get(13, first.Topic, 2); p.ErrorCode != kerr.UnknownTopicOrPartition.Code {
-		t.Errorf("fetch of a range that is not there: code %d", p.ErrorCode)
+		t.Errorf("fetch from an unknown range: code %d", p.ErrorCode)
 	}
-	second := c.again("t")
+	second := c.recreate("t")
 	for version := int16(13); version <= 18; version++ {
 		if p := get(version, first.Topic, 0); p.ErrorCode != kerr.UnknownTopicID.Code || len(p.RecordBatches) > 0 {
 			t.Errorf("fetch v%d by the old id: code %d, %d bytes", version, p.ErrorCode, len(p.RecordBatches))
 		}
 		if p := get(version, second.Topic, 0); p.ErrorCode != 0 || len(p.RecordBatches) > 0 {
-			t.Errorf("fetch v%d by the new id: code %d, %d bytes of the old life", version, p.ErrorCode, len(p.RecordBatches))
+			t.Errorf("fetch v%d by the new id: code %d, %d bytes of the old topic", version, p.ErrorCode, len(p.RecordBatches))
 		}
 	}
 	if p := put(first.Topic, 0); p.ErrorCode != kerr.UnknownTopicID.Code || p.ErrorMessage == nil {
@@ -83,7 +83,7 @@ func TestTopicIDs_ARecreatedTopicIsAnother(t *testing.T) {
 	}
 }
 
-// A topic may go while a fetch waits for its records, and between two looks of one request.
+// A topic can be deleted while a fetch waits, or between two passes of one fetch.
 func TestTopicIDs_DeletedWhileAFetchWaits(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	r := c.topic("t", 1)[0]
@@ -92,7 +92,7 @@ func TestTopicIDs_DeletedWhileAFetchWaits(t *testing.T) {
 	req.MaxWaitMillis = 60_000
 	conn.send(t, req)
 	eventually(t, "parked", func() bool { return c.watched.Load() == 1 && c.fetches.Load() == 2 })
-	c.again("t")
+	c.recreate("t")
 	c.set(func(c *fakeCluster) { c.wakeLocked(r) })
 	if _, resp := conn.receive(t, req); fetched(resp).ErrorCode != kerr.UnknownTopicID.Code {
 		t.Fatalf("code %d", fetched(resp).ErrorCode)
@@ -108,23 +108,23 @@ func (c *fakeCluster) createLocked(id vtop.TopicID, name string) {
 	c.leaseLocked(id, placed, 0)
 }
 
-// lookNode is told of every look at the metadata.
-type lookNode struct {
+// spyNode calls a hook on every read of the metadata.
+type spyNode struct {
 	*fakeNode
 	look func()
 }
 
-func (n *lookNode) State() *fsm.State {
+func (n *spyNode) State() *fsm.State {
 	n.look()
 	return n.fakeNode.State()
 }
 
-// The leader may hear of a new topic a moment after the node that told the client of it.
+// The client may learn about a new topic from another node before the leader does.
 func TestFetch_WaitsAMomentForANewTopic(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	var looks atomic.Int32
 	var atSecond atomic.Pointer[func()]
-	c.nodes[0].server.node = &lookNode{c.nodes[0], func() {
+	c.nodes[0].server.node = &spyNode{c.nodes[0], func() {
 		if then := atSecond.Load(); looks.Add(1) == 2 && then != nil {
 			(*then)()
 		}
@@ -132,7 +132,7 @@ func TestFetch_WaitsAMomentForANewTopic(t *testing.T) {
 	conn := dial(t, c.nodes[0])
 	for _, version := range []int16{12, 17} {
 		waited := false
-		for try := 0; !waited; try++ { // the moment is short: a machine that is held up may miss it
+		for try := 0; !waited; try++ { // the window is short, so a slow machine may miss it
 			id, name := vtop.TopicID(randomUUID()), fmt.Sprintf("late-%d-%d", version, try)
 			create := func() { c.set(func(c *fakeCluster) { c.createLocked(id, name) }) }
 			looks.Store(0)
@@ -146,7 +146,7 @@ func TestFetch_WaitsAMomentForANewTopic(t *testing.T) {
 			}
 		}
 	}
-	// Case: it never comes.
+	// Case: the topic is never created.
 	atSecond.Store(nil)
 	if p := fetched(conn.ask(t, fetchByID(17, randomUUID(), 0, 0))); p.ErrorCode != kerr.UnknownTopicID.Code {
 		t.Errorf("code %d", p.ErrorCode)
@@ -179,10 +179,10 @@ func TestMetadata_ByID(t *testing.T) {
 			}
 		}
 		if got := ask(version, byName); got[0].TopicID != first.Topic {
-			t.Errorf("v%d tells no id", version)
+			t.Errorf("v%d returns no id", version)
 		}
 	}
-	second := c.again("t")
+	second := c.recreate("t")
 	if got := ask(12, byID(first.Topic)); got[0].ErrorCode != kerr.UnknownTopicID.Code || got[0].Topic != nil ||
 		got[0].TopicID != first.Topic {
 		t.Errorf("the old id: %+v", got)
@@ -204,7 +204,7 @@ func TestMetadata_AuthorizedOperationsOnlyIfAsked(t *testing.T) {
 		resp := dial(t, c.nodes[0]).ask(t, req).(*kmsg.MetadataResponse)
 		cluster, topic := int32(-1<<31), int32(-1<<31)
 		if asked {
-			cluster, topic = 8096, 3576 // what Kafka answers without access rules
+			cluster, topic = 8096, 3576 // the values that Kafka returns without ACLs
 		}
 		if resp.AuthorizedOperations != cluster || resp.Topics[0].AuthorizedOperations != topic {
 			t.Errorf("asked %v: %d and %d, want %d and %d", asked, resp.AuthorizedOperations,
@@ -257,11 +257,11 @@ func TestDeleteTopics_ByNameAndByID(t *testing.T) {
 	}
 	for _, name := range []string{"name", "id", "both", "twice", "mixed", "kept"} {
 		if _, there := c.state.TopicByName(name); there == (name == "name" || name == "id") {
-			t.Errorf("topic %s is there: %v", name, there)
+			t.Errorf("topic %s exists: %v", name, there)
 		}
 	}
 	// Case: an old id never deletes the topic that has the name now.
-	second := c.again("kept")
+	second := c.recreate("kept")
 	req.Topics = []kmsg.DeleteTopicsRequestTopic{{TopicID: ids["kept"]}}
 	if got := dial(t, c.nodes[0]).ask(t, req).(*kmsg.DeleteTopicsResponse).
 		Topics[0]; got.ErrorCode != kerr.UnknownTopicID.Code {
@@ -272,7 +272,7 @@ func TestDeleteTopics_ByNameAndByID(t *testing.T) {
 	}
 }
 
-// KIP-951: who asks the wrong node, or under an old epoch, is told where and under which epoch to go on.
+// KIP-951: a client that asks the wrong node or uses an old epoch receives the current leader and epoch.
 func TestFetch_RefusalNamesTheLeader(t *testing.T) {
 	c := newFakeCluster(t, 3, func(cfg *Config) { cfg.LeaderWait = 0 })
 	r := c.topic("t", 1)[0]
@@ -301,7 +301,7 @@ func TestFetch_RefusalNamesTheLeader(t *testing.T) {
 		}{
 			{"the wrong node", 1, -1, kerr.NotLeaderForPartition, 1},
 			{"an old epoch", 0, int32(now.Lease.Epoch) - 1, kerr.FencedLeaderEpoch, 1},
-			{"an epoch to come", 0, int32(now.Lease.Epoch) + 1, kerr.UnknownLeaderEpoch, 0},
+			{"a future epoch", 0, int32(now.Lease.Epoch) + 1, kerr.UnknownLeaderEpoch, 0},
 		} {
 			resp := ask(version, tc.node, tc.epoch)
 			want, brokers := none, 0
@@ -320,7 +320,7 @@ func TestFetch_RefusalNamesTheLeader(t *testing.T) {
 			}
 		}
 	}
-	// Case: nobody leads: nobody is named.
+	// Case: without a leader, the response has no hint.
 	c.set(func(c *fakeCluster) { c.down["n1"] = true })
 	if resp := ask(17, 1, -1); fetched(resp).CurrentLeader.LeaderID != -1 || len(resp.Brokers) != 0 {
 		t.Errorf("a dead leader is named: %+v", resp)

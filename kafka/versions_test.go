@@ -16,15 +16,16 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// kafkaFloors are the first versions that Kafka 4.1 takes, where that is not 0 (KIP-896, KIP-724).
+// kafkaFloors are the minimum versions of Kafka 4.1 that are not 0 (KIP-896, KIP-724).
 var kafkaFloors = map[int16]int16{keyProduce: 3, keyFetch: 4, keyListOffsets: 1, 8: 2, 9: 1, keyCreateTopics: 2,
 	keyDeleteTopics:         1,
 	keyOffsetForLeaderEpoch: 2, 29: 1, 30: 1, 31: 1, keyDescribeConfigs: 1, 34: 1, 35: 1}
 
-// deviations are the keys that are not served as Kafka 4.1 does, with the reason.
+// deviations lists the APIs whose versions differ from Kafka 4.1, with the reason.
 var deviations = map[int16]string{}
 
-// A set of versions that no Kafka ever had breaks clients (J2): they look at one request to know what another can do.
+// Clients infer the features of one API from the versions of another, so a combination that no Kafka release had
+// breaks them (J2).
 func TestApis_AreOneRealKafka(t *testing.T) {
 	real := kversion.V4_1_0()
 	for _, a := range apiTable() {
@@ -45,9 +46,9 @@ func TestApis_AreOneRealKafka(t *testing.T) {
 	}
 }
 
-var update = flag.Bool("update", false, "write the table of docs/kafka.md anew")
+var update = flag.Bool("update", false, "regenerate the table in docs/kafka.md")
 
-// The page must say what is served.
+// docs/kafka.md must list the supported versions.
 func TestDocs_Versions(t *testing.T) {
 	const page, begin, end = "../docs/kafka.md", "-update -->\n", "<!-- end -->"
 	raw, err := os.ReadFile(page)
@@ -68,7 +69,7 @@ func TestDocs_Versions(t *testing.T) {
 		return
 	}
 	if !*update {
-		t.Fatalf("%s does not say what is served: run this test with -update", page)
+		t.Fatalf("the table in %s is out of date: run this test with -update", page)
 	}
 	if err := os.WriteFile(page, []byte(before+begin+want.String()+end+after), 0o600); err != nil {
 		t.Fatal(err)
@@ -151,7 +152,7 @@ func TestDescribeCluster_EveryVersion(t *testing.T) {
 	}
 }
 
-// pages asks for page after page and tells what each held.
+// pages requests all pages and returns a summary of each.
 func pages(t *testing.T, conn *rawConn, limit int32, topics ...string) (out []string) {
 	t.Helper()
 	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
@@ -163,20 +164,20 @@ func pages(t *testing.T, conn *rawConn, limit int32, topics ...string) (out []st
 		resp := conn.ask(t, req).(*kmsg.DescribeTopicPartitionsResponse)
 		var page []string
 		for _, rt := range resp.Topics {
-			told := *rt.Topic
+			summary := *rt.Topic
 			for _, p := range rt.Partitions {
-				told += fmt.Sprintf(" %d", p.Partition)
+				summary += fmt.Sprintf(" %d", p.Partition)
 				if p.ErrorCode != 0 || p.LeaderID != 1 || p.LeaderEpoch < 1 || len(p.Replicas) != 2 || len(p.ISR) != 2 ||
 					p.EligibleLeaderReplicas == nil || p.LastKnownELR == nil {
 					t.Errorf("%s/%d: %+v", *rt.Topic, p.Partition, p)
 				}
 			}
 			if rt.ErrorCode != 0 {
-				told += " " + kerr.ErrorForCode(rt.ErrorCode).(*kerr.Error).Message
+				summary += " " + kerr.ErrorForCode(rt.ErrorCode).(*kerr.Error).Message
 			} else if rt.TopicID == [16]byte{} || rt.AuthorizedOperations != topicOperations {
 				t.Errorf("%s: id %v, operations %b", *rt.Topic, rt.TopicID, rt.AuthorizedOperations)
 			}
-			page = append(page, told)
+			page = append(page, summary)
 		}
 		out = append(out, strings.Join(page, ", "))
 		if resp.NextCursor == nil {
@@ -185,7 +186,7 @@ func pages(t *testing.T, conn *rawConn, limit int32, topics ...string) (out []st
 		req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: resp.NextCursor.Topic,
 			Partition: resp.NextCursor.Partition}
 	}
-	t.Fatal("the pages have no end")
+	t.Fatal("pagination does not terminate")
 	return nil
 }
 
@@ -238,17 +239,17 @@ func TestDescribeTopicPartitions_OddCursors(t *testing.T) {
 			t.Errorf("cursor %+v: code %d", req.Cursor, got.Topics[0].ErrorCode)
 		}
 	}
-	// Case: a cursor at what is gone, or beyond its end, goes on with what follows.
+	// Case: a cursor at a deleted topic, or past the last partition, continues with the next topic.
 	for _, at := range []kmsg.DescribeTopicPartitionsRequestCursor{cursor("b", 7), cursor("a", 2), cursor("a", 1<<31-1)} {
 		got := conn.ask(t, ask(at)).(*kmsg.DescribeTopicPartitionsResponse)
 		if last := got.Topics[len(got.Topics)-1]; *last.Topic != "c" || len(last.Partitions) != 1 || got.NextCursor != nil {
 			t.Errorf("cursor %+v: %+v", at, got)
 		}
 	}
-	// Case: there is nothing to put a code on.
+	// Case: the request has no topic that could carry the error code.
 	conn.send(t, ask(cursor("a", -1)))
 	conn.closed(t)
-	// Case: a node that has not caught up says so, and does not say that there are no topics.
+	// Case: a node that has not caught up returns an error, not an empty list.
 	c.set(func(c *fakeCluster) { c.notReady = true })
 	unready := dial(t, c.nodes[0])
 	got := unready.ask(t, ask(cursor("a", 0), "a")).(*kmsg.DescribeTopicPartitionsResponse)

@@ -13,7 +13,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// view is the metadata as clients are shown it: one applied state, and who is alive.
+// view is the cluster as clients see it: one applied state, plus the liveness of the nodes.
 type view struct {
 	state *fsm.State
 	node  Node
@@ -32,7 +32,7 @@ func (v *view) alive(n *fsm.Node) bool {
 	return n.State != fsm.NodeGone && (n.Name == v.node.Self() || v.node.Alive(n.Name))
 }
 
-// brokers lists the nodes that clients may be sent to, by name.
+// brokers lists the live nodes, sorted by name.
 func (v *view) brokers() []broker {
 	var out []broker
 	for n := range v.state.Nodes() {
@@ -43,7 +43,7 @@ func (v *view) brokers() []broker {
 	return out
 }
 
-// broker finds one of them.
+// broker returns the live node with the given broker id.
 func (v *view) broker(id int32) (broker, bool) {
 	n, ok := v.state.NodeByBroker(vtop.BrokerID(id))
 	if !ok || !v.alive(n) {
@@ -52,7 +52,7 @@ func (v *view) broker(id int32) (broker, bool) {
 	return asBroker(n)
 }
 
-// asBroker is a node as clients see it; false if it has no address for them.
+// asBroker converts a node to a broker. It returns false if the node has no valid Kafka address.
 func asBroker(n *fsm.Node) (broker, bool) {
 	host, port, err := net.SplitHostPort(n.Addresses.Kafka)
 	if err != nil {
@@ -70,8 +70,8 @@ func asBroker(n *fsm.Node) (broker, bool) {
 	return b, true
 }
 
-// controller is the broker that clients send changes of metadata to: the Raft leader where one is known, else this
-// node, which forwards them. -1 where even that is not registered.
+// controller returns the broker to which clients send metadata changes. That is the Raft leader if it is known, or
+// else this node, which forwards them. It returns -1 if this node is not registered yet.
 func (v *view) controller() int32 {
 	if name, ok := v.node.Controller(); ok {
 		if n, ok := v.state.Node(name); ok && v.alive(n) {
@@ -84,21 +84,21 @@ func (v *view) controller() int32 {
 	return -1
 }
 
-// leader is the broker that holds the range's lease, if it is alive and still the process that was granted it (I5).
-// A holder in promotion counts: requests wait there until it serves.
+// leader returns the broker that holds the range's lease, if it is alive and has not restarted since the grant (I5).
+// A holder that is still being promoted counts, because requests wait there until it serves.
 func (v *view) leader(r *fsm.Range) (id int32, ok bool) {
 	if r.Lease.Holder == "" {
 		return -1, false
 	}
 	n, known := v.state.Node(r.Lease.Holder)
 	if !known || n.Incarnation != r.Lease.Incarnation || !v.alive(n) || !v.node.Alive(n.Name) {
-		return -1, false // (this node is always there for clients, but may know that it leads nothing now)
+		return -1, false // v.alive is always true for this node, but Node.Alive is false while it cannot lead
 	}
 	return int32(n.Broker), true
 }
 
-// replicas lists the voters of a range as clients see them: all in the order of the target, those that are alive and
-// may vote, and those that are not.
+// replicas returns the voters of a range in target order. inSync has those that are alive and may vote, and offline
+// those that are down.
 func (v *view) replicas(r *fsm.Range) (all, inSync, offline []int32) {
 	all, inSync = make([]int32, 0, len(r.Replicas)), make([]int32, 0, len(r.Replicas))
 	add := func(rep fsm.Replica) {
@@ -131,7 +131,7 @@ func (v *view) replicas(r *fsm.Range) (all, inSync, offline []int32) {
 	return all, inSync, offline
 }
 
-// active counts the nodes that take replicas.
+// active counts the nodes that can receive new replicas.
 func (v *view) active() int {
 	count := 0
 	for n := range v.state.Nodes() {
@@ -151,7 +151,7 @@ func (v *view) replicaCount(t *fsm.Topic) int {
 	return len(r.Voters())
 }
 
-// partition is one range in a Metadata answer.
+// partition builds the Metadata response for one range, and reports whether the range has a leader.
 func (v *view) partition(r *fsm.Range) (kmsg.MetadataResponseTopicPartition, bool) {
 	p := kmsg.NewMetadataResponseTopicPartition()
 	p.Partition = r.ID.Index
@@ -162,8 +162,9 @@ func (v *view) partition(r *fsm.Range) (kmsg.MetadataResponseTopicPartition, boo
 	return p, ok
 }
 
-// leaderTable remembers since when ranges have been seen without a leader, so that only a fresh loss is waited for: a
-// range that has lost its majority must not slow every Metadata request for hours. The zero value is ready.
+// leaderTable records when each range was first seen without a leader, so that requests wait only after a recent
+// loss. A range that has lost its majority must not slow down every Metadata request for hours. The zero value is
+// ready to use.
 type leaderTable struct {
 	count atomic.Int32
 	mu    sync.Mutex
@@ -171,13 +172,13 @@ type leaderTable struct {
 }
 
 const (
-	// freshLoss is how long after it was first seen a loss is waited for.
+	// freshLoss is how long the loss of a leader counts as recent.
 	freshLoss = 5 * time.Second
-	// maxLeaderTable bounds the table; beyond it nothing new is waited for.
+	// maxLeaderTable limits the table. When it is full, requests do not wait for further ranges.
 	maxLeaderTable = 10_000
 )
 
-// fresh notes that r has no leader, and says whether that is worth waiting for.
+// fresh records that r has no leader, and reports whether the loss is recent.
 func (t *leaderTable) fresh(r vtop.Range, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -188,7 +189,7 @@ func (t *leaderTable) fresh(r vtop.Range, now time.Time) bool {
 		t.since = map[vtop.Range]time.Time{}
 	}
 	if len(t.since) >= maxLeaderTable {
-		for old, since := range t.since { // deleted topics are never seen again
+		for old, since := range t.since { // remove old entries, such as those of deleted topics
 			if now.Sub(since) > time.Hour {
 				delete(t.since, old)
 			}
