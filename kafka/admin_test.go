@@ -31,7 +31,7 @@ func is(err error, want *kerr.Error) bool {
 }
 
 // Requests about ACLs, users and transactions get the responses of a Kafka cluster without security.
-func TestAdmin_WhatIsNotThere(t *testing.T) {
+func TestAdmin_UnsupportedFeatures(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	adm, ctx := admin(t, c)
 	acl := kadm.NewACLs().Topics("t").Allow("User:a").AllowHosts("*").Operations(kadm.OpRead).

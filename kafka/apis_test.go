@@ -160,7 +160,7 @@ func TestDescribeCluster(t *testing.T) {
 	}
 }
 
-func TestDescribeConfigs_WhatIsAskedFor(t *testing.T) {
+func TestDescribeConfigs_ReturnsRequestedKeys(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	c.topic("t", 1)
 	conn := dial(t, c.nodes[0])

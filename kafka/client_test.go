@@ -107,7 +107,7 @@ func TestClient_ProduceAndConsume(t *testing.T) {
 	}
 }
 
-func TestClient_GoesOnAfterLeaseMoves(t *testing.T) {
+func TestClient_ContinuesAfterLeaseMoves(t *testing.T) {
 	c := newFakeCluster(t, 3, nil)
 	r := c.topic("moves", 1)[0]
 	cl := newClient(t, c.seeds(), kgo.DefaultProduceTopic("moves"))
@@ -235,7 +235,7 @@ func TestClient_OffsetsAndDeleteRecords(t *testing.T) {
 	}
 }
 
-func TestClient_TransactionIsRefusedForGood(t *testing.T) {
+func TestClient_TransactionErrorIsNotRetriable(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	c.topic("t", 1)
 	c.hold() // nothing may be admitted
@@ -269,7 +269,7 @@ func kcat(t *testing.T, stdin []byte, args ...string) []byte {
 	return out
 }
 
-func TestKcat_FileComesBack(t *testing.T) {
+func TestKcat_FileRoundTrip(t *testing.T) {
 	c := newFakeCluster(t, 3, nil)
 	var lines bytes.Buffer
 	for i := range 5000 {

@@ -108,7 +108,7 @@ func TestConn_TooManyAreRefused(t *testing.T) {
 	dial(t, c.nodes[0]).ask(t, meta)
 }
 
-func TestConn_IdleEndsButWaitingDoesNot(t *testing.T) {
+func TestConn_IdleTimeoutSparesPendingRequests(t *testing.T) {
 	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.IdleTimeout = 50 * time.Millisecond })
 	c.topic("t", 1)
 	poll := fetchRequest(11, "t", 0, 0)
@@ -143,7 +143,7 @@ func TestConn_NoAckAndError_Closes(t *testing.T) {
 	}
 }
 
-func TestServer_CloseAnswersWhatWasRead(t *testing.T) {
+func TestServer_CloseCompletesPendingRequests(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	c.topic("t", 1)
 	c.hold()

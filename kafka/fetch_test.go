@@ -135,7 +135,7 @@ func TestFetch_MinBytesGather(t *testing.T) {
 	}
 }
 
-func TestFetch_ParkedClientThatLeavesIsForgotten(t *testing.T) {
+func TestFetch_DisconnectEndsTheWait(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	c.topic("t", 1)
 	conn := dial(t, c.nodes[0])

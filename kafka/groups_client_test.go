@@ -268,7 +268,7 @@ func TestGroups_AdminSeesAndChanges(t *testing.T) {
 }
 
 // A topic that is deleted and recreated has no committed offsets.
-func TestGroups_TopicDeletedTakesItsOffsets(t *testing.T) {
+func TestGroups_DeletingATopicDeletesItsOffsets(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	id := c.topic("t", 1)[0].Topic
 	ctx := testContext(t)

@@ -74,7 +74,7 @@ func (c *rawConn) commit(t testing.TB, req *kmsg.OffsetCommitRequest) int16 {
 	return c.ask(t, req).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode
 }
 
-func TestGroups_MemberByHand(t *testing.T) {
+func TestGroups_MemberWithRawRequests(t *testing.T) {
 	c := newFakeCluster(t, 3, nil)
 	c.topic("t", 1)
 	conn := dial(t, c.coordinator("g"))
@@ -127,7 +127,7 @@ func TestGroups_MemberByHand(t *testing.T) {
 }
 
 // The group stops waiting for a member whose connection closes during JoinGroup.
-func TestGroups_ConnectionThatEndsHoldsNobodyUp(t *testing.T) {
+func TestGroups_DisconnectDoesNotBlockRebalance(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	conn, gone := dial(t, c.nodes[0]), dial(t, c.nodes[0])
 	j := conn.join(t, joinRequest(3, "g", "", nil))
@@ -149,7 +149,7 @@ func TestGroups_ConnectionThatEndsHoldsNobodyUp(t *testing.T) {
 }
 
 // A member that waits in SyncGroup must not hold any of the work budget that other requests need (I13).
-func TestGroups_WhoWaitsHoldsNobodyUp(t *testing.T) {
+func TestGroups_WaitingMemberReleasesWorkBudget(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	server := c.nodes[0].server
 	server.work = newBudget(elementCost) // enough for one request at a time
@@ -322,7 +322,7 @@ func TestOffsetFetch_Versions(t *testing.T) {
 }
 
 // While the coordinator moves or has no quorum, clients get only retriable errors.
-func TestGroups_NoClientSeesAnErrorThatIsNotRetried(t *testing.T) {
+func TestGroups_FailoverErrorsAreRetriable(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	c.topic("t", 1)
 	conn := dial(t, c.nodes[0])

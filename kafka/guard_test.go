@@ -63,7 +63,7 @@ func randomize(rng *rand.Rand, v reflect.Value, depth int) {
 	}
 }
 
-func TestGuard_TakesWhatKmsgEncodes(t *testing.T) {
+func TestGuard_AcceptsValidRequests(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for _, a := range apiTable() {
 		for version := a.min; version <= a.max; version++ {

@@ -203,7 +203,7 @@ func allocates(s *Server, sent []byte) uint64 {
 // This test falsifies each length field of every advertised API version in turn. The guard must reject each request,
 // and the server must not allocate for the missing data (I13). New APIs are covered automatically through their
 // shape. An API without any length field fails the test.
-func TestHostile_EveryLengthOfEveryAPILies(t *testing.T) {
+func TestHostile_FalseLengthsInEveryAPI(t *testing.T) {
 	s := hostileServer(t)
 	const most = 1 << 20
 	frames := 0
@@ -239,7 +239,7 @@ func TestHostile_EveryLengthOfEveryAPILies(t *testing.T) {
 }
 
 // The guard must run before the decoder for every API. The test sends one tag too many, which only the guard rejects.
-func TestHostile_WhatTheGuardRefusesReachesNoAPI(t *testing.T) {
+func TestHostile_GuardRunsBeforeEveryDecoder(t *testing.T) {
 	s := hostileServer(t)
 	for _, a := range advertised(t, s) {
 		if !a.newRequest(a.max).IsFlexible() {

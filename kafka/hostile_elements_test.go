@@ -101,7 +101,7 @@ func TestHostile_ManyElementsOfEveryAPI(t *testing.T) {
 }
 
 // Maximum-size requests on many connections must not all run at the same time, but each must get its response.
-func TestHostile_ManyElementsTakeTheirTurns(t *testing.T) {
+func TestHostile_LargeRequestsTakeTurns(t *testing.T) {
 	s := hostileServer(t)
 	a := s.api(keyDescribeGroups)
 	n := maxElements
@@ -143,7 +143,7 @@ func TestHostile_ManyElementsTakeTheirTurns(t *testing.T) {
 }
 
 // A client that reads a large response slowly holds its share of the work budget until it is done (I13).
-func TestHostile_ManyElementsAreReservedUntilTheAnswerHasLeft(t *testing.T) {
+func TestHostile_BudgetIsHeldUntilResponseIsWritten(t *testing.T) {
 	s := hostileServer(t)
 	a := s.api(keyDescribeGroups)
 	client, server := net.Pipe()

@@ -126,7 +126,7 @@ func hostileFrames() map[string][]byte {
 	}
 }
 
-func TestHostile_FewBytesTakeNoMemoryAndHarmNobody(t *testing.T) {
+func TestHostile_BadFramesUseLittleMemory(t *testing.T) {
 	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.FrameTimeout = 500 * time.Millisecond })
 	c.topic("t", 1)
 	frames := hostileFrames()
@@ -172,7 +172,7 @@ func TestHostile_FewBytesTakeNoMemoryAndHarmNobody(t *testing.T) {
 	}
 }
 
-func TestHostile_HalfOpenFramesEnd(t *testing.T) {
+func TestHostile_IncompleteFramesTimeOut(t *testing.T) {
 	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.FrameTimeout = 30 * time.Millisecond })
 	for _, part := range [][]byte{{0, 0, 0, 50}, {0, 0, 0, 50, 0, 3, 0, 1, 0, 0},
 		{0, 0x10, 0, 0, 0, 0, 0, 3, 0, 0, 0, 1, 0, 0}} {
@@ -221,7 +221,7 @@ func FuzzConnection(f *testing.F) {
 	})
 }
 
-func TestHostile_ImpossibleLengthsAreClosedAtOnce(t *testing.T) {
+func TestHostile_InvalidLengthsCloseImmediately(t *testing.T) {
 	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.FrameTimeout = 2 * hangTimeout }) // longer than this client waits
 	frames := hostileFrames()
 	for _, name := range []string{"length -1", "length 2^31-1", "length -2^31", "TLS hello", "HTTP", "metadata of 5 MiB",

@@ -26,7 +26,7 @@ func metadataRequest(version int16, create bool, topics ...string) *kmsg.Metadat
 	return req
 }
 
-func TestMetadata_EveryVersionTellsTheSame(t *testing.T) {
+func TestMetadata_AllVersionsAgree(t *testing.T) {
 	c := newFakeCluster(t, 3, nil)
 	c.topic("a", 2)
 	c.topic("b", 1)
@@ -72,7 +72,7 @@ func TestMetadata_UnknownAndInvalidNames(t *testing.T) {
 	}
 }
 
-func TestMetadata_CreatesOnFirstUseWithAGoodFirstAnswer(t *testing.T) {
+func TestMetadata_AutoCreateWaitsForLeaders(t *testing.T) {
 	c := newFakeCluster(t, 3, func(cfg *Config) { cfg.DefaultRanges = 2; patientServer(cfg) })
 	c.set(func(c *fakeCluster) { c.noLeases = true })
 	conn := dial(t, c.nodes[0])

@@ -54,7 +54,7 @@ func TestNotLeader_NodeCatchesUpBeforeItRefuses(t *testing.T) {
 
 // Each request to a deleted topic costs one catch-up, which concurrent requests share (cluster/meta:
 // TestSharedReads). Requests to other topics on the same connection cost none.
-func TestNotLeader_DeletedTopicHoldsUpNoOther(t *testing.T) {
+func TestNotLeader_DeletedTopicDoesNotDelayOthers(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	c.topic("t", 1)
 	conn := dial(t, c.nodes[0])
@@ -75,7 +75,7 @@ func TestNotLeader_DeletedTopicHoldsUpNoOther(t *testing.T) {
 }
 
 // The id of a deleted topic is never reused, so the node need not catch up before it rejects the id.
-func TestNotLeader_DeletedIDNeedsNoQuestion(t *testing.T) {
+func TestNotLeader_DeletedIDNeedsNoCatchUp(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	id := c.topic("t", 1)[0].Topic
 	c.apply(&fsm.DeleteTopic{ID: id})

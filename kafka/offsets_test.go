@@ -117,7 +117,7 @@ func TestClient_LearnsOfATruncation(t *testing.T) {
 // A leader that cannot confirm its lease may have been replaced, so it must make clients look up the leader again. It
 // must not return its end offset, which may be outdated, or OFFSET_OUT_OF_RANGE, which makes consumers reset their
 // position.
-func TestUnconfirmedLeader_SaysNothingOfTheEnd(t *testing.T) {
+func TestUnconfirmedLeader_DoesNotReportEndOffset(t *testing.T) {
 	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.LeaderWait = 20 * time.Millisecond })
 	c.topic("t", 1)
 	c.fill(t, "t", 0, 3, 10)

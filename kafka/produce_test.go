@@ -163,7 +163,7 @@ func TestProduce_FullBuffersHoldTheReaderBack(t *testing.T) {
 	}
 }
 
-func TestProduce_BatchesBehindARefusedOneGetItsCode(t *testing.T) {
+func TestProduce_BatchesAfterARefusedOneGetItsCode(t *testing.T) {
 	// Case: the first of three in-flight batches fails because the disk is full, which leaves a sequence gap.
 	c := newFakeCluster(t, 1, nil)
 	c.topic("t", 1)

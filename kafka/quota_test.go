@@ -80,7 +80,7 @@ func (n *fakeNode) muted() bool {
 	return false
 }
 
-func TestQuota_ProduceIsAnsweredAtOnceAndTheClientMuted(t *testing.T) {
+func TestQuota_ProduceRespondsThenMutesTheClient(t *testing.T) {
 	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.ProduceQuota = 500 << 10 })
 	c.topic("t", 1)
 	conn := dial(t, c.nodes[0])
@@ -111,7 +111,7 @@ func TestQuota_ProduceIsAnsweredAtOnceAndTheClientMuted(t *testing.T) {
 	}
 }
 
-func TestQuota_FetchOfAClientThatOwesGetsNoRecords(t *testing.T) {
+func TestQuota_ThrottledFetchGetsNoRecords(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	c.topic("t", 1)
 	n := c.nodes[0]
@@ -148,7 +148,7 @@ func TestQuota_FetchOfAClientThatOwesGetsNoRecords(t *testing.T) {
 }
 
 // A quota is changed and then removed while the client is connected.
-func TestQuota_OfTheMetadataCountsBeforeTheNodesOwn(t *testing.T) {
+func TestQuota_MetadataOverridesNodeSetting(t *testing.T) {
 	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.ProduceQuota, cfg.FetchQuota = 7, 8 })
 	s := c.nodes[0].server
 	set := func(items ...fsm.QuotaChange) {

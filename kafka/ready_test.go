@@ -11,7 +11,7 @@ import (
 )
 
 // A client that disconnects while its request waits must not be logged as an error without a Kafka code.
-func TestClientThatLeaves_IsNoErrorWithoutACode(t *testing.T) {
+func TestClientThatLeaves_IsNotLoggedAsAnError(t *testing.T) {
 	c := newFakeCluster(t, 2, func(cfg *Config) { cfg.LeaderWait = hangTimeout })
 	c.set(func(c *fakeCluster) { c.down[c.nodes[1].name] = true })
 	for i := range 8 { // some of these coordinators are on the node that is down, so the request waits
@@ -25,7 +25,7 @@ func TestClientThatLeaves_IsNoErrorWithoutACode(t *testing.T) {
 
 // A node that has just started knows no topics yet. It must return NOT_LEADER_OR_FOLLOWER, which clients retry. After
 // a few unknown-topic errors, they would fail their pending requests.
-func TestNodeThatHasNotCaughtUp_CallsNothingUnknown(t *testing.T) {
+func TestNodeThatHasNotCaughtUp_ReportsNoTopicAsUnknown(t *testing.T) {
 	id := vtop.TopicID{1, 2, 3}
 	produce := func(version int16) kmsg.Request {
 		req := produceRequest(version, -1, "t", 0, oneBatch("x", nil))

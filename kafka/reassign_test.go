@@ -191,7 +191,7 @@ func TestReassign_Refusals(t *testing.T) {
 }
 
 // Moves caused by healing or draining are listed too. A replica that is rebuilt on the same node is not.
-func TestListPartitionReassignments_WhoeverWantsIt(t *testing.T) {
+func TestListPartitionReassignments_IncludesAutomaticMoves(t *testing.T) {
 	c := newFakeCluster(t, 4, nil)
 	// on n1 n2 n3 and n2 n3 n4
 	id, err := c.nodes[0].CreateTopic(t.Context(), TopicSpec{Name: "t", Ranges: 2, Replicas: 3})

@@ -138,7 +138,7 @@ func pings(t *testing.T, c *fakeCluster, cfg *tls.Config) bool {
 	return err == nil && n > 0
 }
 
-func TestTLS_WhoMayConnect(t *testing.T) {
+func TestTLS_ClientAuthModes(t *testing.T) {
 	ca, foreign := newTestCA(t), newTestCA(t)
 	cases := []struct {
 		auth                  ClientAuth

@@ -36,7 +36,7 @@ func fetchByID(version int16, id vtop.TopicID, index int32, offset int64) *kmsg.
 }
 
 // A recreated topic has a new id. A request for the old topic can reach the new one only by name (J3).
-func TestTopicIDs_ARecreatedTopicIsAnother(t *testing.T) {
+func TestTopicIDs_RecreatedTopicHasNewID(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	first := c.topic("t", 2)[0]
 	conn := dial(t, c.nodes[0])

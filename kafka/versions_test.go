@@ -26,7 +26,7 @@ var deviations = map[int16]string{}
 
 // Clients infer the features of one API from the versions of another, so a combination that no Kafka release had
 // breaks them (J2).
-func TestApis_AreOneRealKafka(t *testing.T) {
+func TestApis_VersionsMatchOneKafkaRelease(t *testing.T) {
 	real := kversion.V4_1_0()
 	for _, a := range apiTable() {
 		newest, ok := real.LookupMaxKeyVersion(a.key)
