@@ -14,17 +14,19 @@ import (
 	"github.com/vtop-log/vtop/storage/staging"
 )
 
-// Adoption says what a new replica is to begin with.
+// Adoption describes the initial contents of a replica that is built from staged segments.
 type Adoption struct {
-	// Base is where the log begins: the base of the first segment; where none is sealed yet, the base of the leader's
-	// first one. Producers is the encoded producer state there (Log.Sealed returns both).
+	// Base is the base offset of the first segment. If nothing is sealed yet, it is the base of the leader's first
+	// segment. Producers is the encoded producer state at Base. Log.Sealed returns both.
 	Base      vtop.Offset
 	Producers []byte
-	// LogStart is the leader's: from Base to the end of the last segment, or Base if there is none.
+	// LogStart is the leader's log start. It lies between Base and the end of the last segment, and equals Base if
+	// Segments is empty.
 	LogStart vtop.Offset
-	// Segments are in order and continuous from Base, each whole in the staging. Other staged segments are dropped.
+	// Segments must be in order, contiguous from Base, and complete in the staging area. Any other staged segments
+	// are dropped.
 	Segments []staging.Ref
-	// Replaces, if not 0, is a replica of the range here that may be set aside though it is not lost.
+	// Replaces, if not 0, names the local replica of the range that may be set aside even though it is not lost.
 	Replaces vtop.ReplicaID
 }
 
@@ -45,30 +47,34 @@ func (a *Adoption) check(opt *Options) error {
 		at = seg.End
 	}
 	if a.Base < 0 || a.LogStart < a.Base || a.LogStart > at {
-		return fmt.Errorf("log start %d is not from %d to %d", a.LogStart, a.Base, at)
+		return fmt.Errorf("log start %d is not between %d and %d", a.LogStart, a.Base, at)
 	}
 	if a.Base == 0 && len(a.Producers) > 0 {
-		return errors.New("there is a producer state at offset 0")
+		return errors.New("the producer state at offset 0 must be empty")
 	}
 	_, err := producers.Decode(opt.producers(), a.Producers)
 	return err
 }
 
-// Adopt makes the staging of a range the replica id of it, in one step (I11): segments, epochs, producer state, log
-// start. Before its commit point a crash leaves the staging and whatever replica was there; after it, the new replica.
-// A replica that was there is set aside in the same step; its promise is taken over (I6), and the durable mark of the
-// new one is the adopted end. The log is returned open, with its end at the end of the last segment. Where the disk
-// fails on the way, the same call goes on later; so does the next start.
+// Adopt atomically turns the staging area of range r into replica id (I11), including segments, epochs, producer
+// state and log start. A crash before the commit point leaves the staging area and any existing replica in place. A
+// crash after it leaves the new replica. After a disk error, repeating the call or restarting resumes the adoption.
 //
-// It is refused, with nothing changed, if a replica is there that is neither lost nor named by Replaces, or whose id is
-// not below; if the segments are not continuous or not whole (vtop.ErrNotReady); if Producers does not lead to the
-// first segment's manifest (vtop.ErrDamaged). Adopting the replica that is there already returns it.
+// An existing replica is set aside in the same step, and the new replica inherits its promise (I6). The returned log
+// is open. Its log end and its durable mark are at the end of the last segment. If the replica was already adopted,
+// Adopt returns it.
+//
+// Adopt fails without changing anything if:
+//   - the existing replica is neither lost nor named by Replaces, or does not have a lower id;
+//   - the segments are not contiguous, or not completely staged (vtop.ErrNotReady);
+//   - replaying the first segment on top of Producers does not give the state in its manifest (vtop.ErrDamaged).
 func (s *Store) Adopt(r vtop.Range, id vtop.ReplicaID, a Adoption) (*Log, error) {
 	l, err := s.adopt(r, id, &a)
 	if err != nil {
 		return l, fmt.Errorf("adopt replica %d of range %s: %w", id, r, err)
 	}
-	s.log.Info("adopted", "range", r.String(), "replica", uint64(id), "base", a.Base, "end", a.end(), "segments",
+	s.log.Info("adopted a repaired replica", "range", r.String(), "replica", uint64(id), "base", a.Base, "end", a.end(),
+		"segments",
 		len(a.Segments))
 	return l, nil
 }
@@ -78,7 +84,7 @@ func (s *Store) adopt(r vtop.Range, id vtop.ReplicaID, a *Adoption) (*Log, error
 		return nil, err
 	}
 	if id == 0 || r.Index < 0 {
-		return nil, errors.New("not a replica")
+		return nil, errors.New("invalid replica id or range index")
 	}
 	s.createMu.Lock()
 	defer s.createMu.Unlock()
@@ -110,29 +116,30 @@ func (s *Store) adopt(r vtop.Range, id vtop.ReplicaID, a *Adoption) (*Log, error
 	s.logs[r] = l
 	s.mu.Unlock()
 	if committed.replicaID != id {
-		return nil, fmt.Errorf("%w: replica %d was committed before and is there now: stage again", vtop.ErrNotReady,
+		return nil, fmt.Errorf("%w: finished an earlier adoption of replica %d instead; stage the segments again",
+			vtop.ErrNotReady,
 			committed.replicaID)
 	}
 	l.startAt(a.LogStart)
 	return l, l.Err()
 }
 
-// startAt takes the log start over that came with an adoption.
+// startAt sets the log start of an adopted replica.
 func (l *Log) startAt(start vtop.Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.start = min(max(start, l.start), l.end)
 }
 
-// adoptable decides whether a new replica may take the place of what is there. It returns the replica itself if it was
-// adopted before.
+// adoptable returns an error if the new replica may not replace the existing one. If the new replica was already
+// adopted, it returns its log.
 func (s *Store) adoptable(r vtop.Range, id vtop.ReplicaID, a *Adoption) (*Log, error) {
 	old := s.Get(r)
 	if old == nil {
 		return nil, nil
 	}
 	info := old.Info()
-	if info.ReplicaID == id && info.State == StateFailed { // adopted, and then the disk did not give it
+	if info.ReplicaID == id && info.State == StateFailed { // adopted earlier, but opening it hit a disk error
 		if err := old.Reopen(); err != nil {
 			return nil, err
 		}
@@ -143,19 +150,22 @@ func (s *Store) adoptable(r vtop.Range, id vtop.ReplicaID, a *Adoption) (*Log, e
 	case info.ReplicaID == id && old.Err() == nil && info.End >= a.end():
 		return old, nil
 	case info.ReplicaID == id:
-		return nil, fmt.Errorf("it is there already, %s, from %d to %d, and not what is to be adopted", info.State,
+		return nil, fmt.Errorf("the replica already exists (%s, offsets %d to %d) and does not match the adoption",
+			info.State,
 			info.Start, info.End)
 	case info.ReplicaID > id:
-		return nil, fmt.Errorf("%w: the later replica %d is there", vtop.ErrFenced, info.ReplicaID)
+		return nil, fmt.Errorf("%w: the newer replica %d exists", vtop.ErrFenced, info.ReplicaID)
 	case info.State != StateLost && (a.Replaces == 0 || a.Replaces != info.ReplicaID):
-		return nil, fmt.Errorf("replica %d is there and %s: it must be lost, or named as the one to replace", info.ReplicaID,
+		return nil, fmt.Errorf("replica %d exists (state %s): it must be lost, or be named as the replica to replace",
+			info.ReplicaID,
 			info.State)
 	}
 	return nil, nil
 }
 
-// commitAdoption makes a staging into all that the replica's directory has to hold, and then commits it by the file
-// `replica`, which nothing else puts there. Until that file is durable nothing but the staging has changed.
+// commitAdoption adds the remaining files of a replica to the staging area. It writes the file `replica` last, which
+// is the commit point: no other code creates that file in a staging area. Until that file is durable, only the
+// staging area has changed.
 func (s *Store) commitAdoption(r vtop.Range, id vtop.ReplicaID, a *Adoption) error {
 	g, err := s.Stage(r)
 	if err != nil {
@@ -184,8 +194,8 @@ func (s *Store) stageDir(r vtop.Range) *replicaDir {
 	return &replicaDir{s.fs, r, layout.StagingPath(s.dir, r)}
 }
 
-// committedAdoption reads the file `replica` of a staging. Zero if there is none; one that cannot be read never became
-// durable, since it is put there by a rename.
+// committedAdoption reads the file `replica` of a staging area, and returns the zero value if it does not exist. The
+// file is created by a rename, so a crash cannot leave it partly written.
 func (s *Store) committedAdoption(r vtop.Range) (replicaMeta, error) {
 	meta, err := s.stageDir(r).readMeta()
 	if errors.Is(err, fs.ErrNotExist) {
@@ -195,36 +205,37 @@ func (s *Store) committedAdoption(r vtop.Range) (replicaMeta, error) {
 		return replicaMeta{}, fmt.Errorf("%w: %w", vtop.ErrStorage, err)
 	}
 	if err == nil && (meta.rng != r || meta.replicaID == 0) {
-		err = fmt.Errorf("%w: it is of replica %d of range %s", vtop.ErrDamaged, meta.replicaID, meta.rng)
+		err = fmt.Errorf("%w: the file belongs to replica %d of range %s", vtop.ErrDamaged, meta.replicaID, meta.rng)
 	}
 	return meta, err
 }
 
-// finishAdoptions does what was committed before a crash.
+// finishAdoptions completes the adoptions that were committed before a crash.
 func (s *Store) finishAdoptions() {
 	names, err := s.fs.ReadDir(filepath.Join(s.dir, layout.StagingDir))
 	if err != nil {
-		s.log.Error("the stagings cannot be listed", "error", err)
+		s.log.Error("failed to list the staging areas", "error", err)
 		return
 	}
 	for _, name := range names {
 		r, ok := layout.ParseDirName(name)
 		if !ok {
-			s.log.Warn("unknown name among the stagings is left alone", "name", name)
+			s.log.Warn("ignoring an unknown entry in the staging directory", "name", name)
 			continue
 		}
 		meta, err := s.committedAdoption(r)
 		if err == nil && meta.replicaID != 0 {
-			s.log.Info("an adoption that was cut short is finished", "range", r.String(), "replica", uint64(meta.replicaID))
+			s.log.Info("resuming an interrupted adoption of a repaired replica", "range", r.String(), "replica",
+				uint64(meta.replicaID))
 			err = s.finishAdoption(r, meta.replicaID)
 		}
 		if err != nil {
-			s.log.Error("an adoption is not finished", "range", r.String(), "error", err)
+			s.log.Error("failed to finish adopting a repaired replica", "range", r.String(), "error", err)
 		}
 	}
 }
 
-// movedAdoption reports whether an earlier attempt put the replica in its place and failed after it.
+// movedAdoption reports whether an earlier attempt moved the replica into place and then failed.
 func (s *Store) movedAdoption(r vtop.Range, id vtop.ReplicaID) bool {
 	if old := s.Get(r); old != nil && old.replicaID == id {
 		return false
@@ -233,11 +244,11 @@ func (s *Store) movedAdoption(r vtop.Range, id vtop.ReplicaID) bool {
 	return err == nil && meta.rng == r && meta.replicaID == id
 }
 
-// finishAdoption does what a committed adoption still lacks. Each step may have been done before.
+// finishAdoption runs the steps that follow the commit point. Every step is idempotent.
 func (s *Store) finishAdoption(r vtop.Range, id vtop.ReplicaID) error {
 	_, older := s.promisesOf(r, id)
 	committed, err := s.committedAdoption(r)
-	if err == nil && committed.replicaID == id { // else it was moved
+	if err == nil && committed.replicaID == id { // otherwise the directory was already moved
 		err = s.moveAdoption(r, id)
 	}
 	if err != nil {
@@ -261,11 +272,11 @@ func (s *Store) finishAdoption(r vtop.Range, id vtop.ReplicaID) error {
 	return s.journal.Write(older...)
 }
 
-// moveAdoption puts a committed staging in the place of the replica: promise and mark of the new replica go to the
-// journal, the old replica ends and is set aside, and the staging gets its name.
+// moveAdoption moves a committed staging area into place. It writes the new replica's promise and marks to the
+// journal, shuts down the old replica and sets it aside, and renames the staging directory.
 func (s *Store) moveAdoption(r vtop.Range, id vtop.ReplicaID) error {
 	from, to := layout.StagingPath(s.dir, r), filepath.Join(s.dir, layout.RangesDir, layout.DirName(r))
-	if err := s.fs.SyncDir(from); err != nil { // the commit itself may have failed in that
+	if err := s.fs.SyncDir(from); err != nil { // this sync may be the step at which the commit failed
 		return err
 	}
 	if old := s.Get(r); old != nil {
@@ -296,7 +307,7 @@ func (s *Store) moveAdoption(r vtop.Range, id vtop.ReplicaID) error {
 	return s.fs.Rename(from, to)
 }
 
-// adoptedEnd reads where the log of a committed staging ends.
+// adoptedEnd reads the log end of a committed staging area.
 func (s *Store) adoptedEnd(r vtop.Range) (vtop.Offset, error) {
 	meta, err := s.committedAdoption(r)
 	if err != nil {
@@ -323,8 +334,8 @@ func (s *Store) adoptedEnd(r vtop.Range) (vtop.Offset, error) {
 	return m.End, nil
 }
 
-// promisesOf returns the highest promise that any replica of a range has made here, and what makes the journal forget
-// the older ones.
+// promisesOf returns the highest promise that any local replica of the range has made. It also returns the journal
+// entries that remove the replicas older than id.
 func (s *Store) promisesOf(r vtop.Range, id vtop.ReplicaID) (promised vtop.Epoch, forget []journal.Entry) {
 	for _, key := range s.journal.Keys() {
 		if key.Range != r {

@@ -10,14 +10,17 @@ import (
 	"github.com/vtop-log/vtop/storage/producers"
 )
 
-// AppendLead appends one batch of a client as the leader under epoch e. Memory only: it returns before anything is
-// written; OnDurable tells when the batch is synced. The caller has checked b (batch.Check); b is stamped in
-// place with base offset and epoch, then copied. A batch that an idempotent producer sent before is not appended:
-// dup names where it stands. Errors: vtop.ErrFenced, ErrNoSpace, ErrOverloaded, ErrNotReady (an operation has the
-// log), ErrStorage, ErrReplicaLost, ErrOutOfOrderSequence, ErrStaleProducerEpoch, ErrBatchTooLarge.
+// AppendLead appends a client's batch as the leader of epoch e. It only touches memory and returns before anything is
+// written; the OnDurable callback reports when the batch is synced.
+//
+// The caller must have validated b with batch.Check. AppendLead stamps the base offset and epoch into b, then copies
+// it. If an idempotent producer sent the batch before, nothing is appended and dup holds the original offsets.
+//
+// Errors: vtop.ErrFenced, ErrNoSpace, ErrOverloaded, ErrNotReady (an exclusive operation is running), ErrStorage,
+// ErrReplicaLost, ErrOutOfOrderSequence, ErrStaleProducerEpoch, ErrBatchTooLarge.
 func (l *Log) AppendLead(e vtop.Epoch, b batch.Batch) (base vtop.Offset, dup *producers.Duplicate, err error) {
 	if len(b) > l.store.opt.MaxBatchBytes {
-		return 0, nil, fmt.Errorf("range %s: %w: %d bytes, at most %d are stored", l.rng, vtop.ErrBatchTooLarge, len(b),
+		return 0, nil, fmt.Errorf("range %s: %w: %d bytes, the limit is %d", l.rng, vtop.ErrBatchTooLarge, len(b),
 			l.store.opt.MaxBatchBytes)
 	}
 	call := l.store.leadCalls.Get().(*leadCall)
@@ -29,7 +32,7 @@ func (l *Log) AppendLead(e vtop.Epoch, b batch.Batch) (base vtop.Offset, dup *pr
 	return base, dup, err
 }
 
-// leadCall carries an append through Fence.Hold without a new closure for each batch.
+// leadCall passes an append through Fence.Hold without allocating a closure per batch.
 type leadCall struct {
 	log   *Log
 	epoch vtop.Epoch
@@ -45,7 +48,8 @@ func newLeadCall() any {
 	return c
 }
 
-// run is the critical section of an append (I3): the lease is pinned, and under mu everything is decided and done.
+// run is the critical section of an append (I3). The lease cannot change while it runs, and both the checks and the
+// append happen under mu.
 func (c *leadCall) run() error {
 	l := c.log
 	l.mu.Lock()
@@ -54,7 +58,7 @@ func (c *leadCall) run() error {
 		return err
 	}
 	if c.epoch <= l.bannedEpoch {
-		return fmt.Errorf("range %s: %w: epoch %d ended here by a failure", l.rng, vtop.ErrStorage, c.epoch)
+		return fmt.Errorf("range %s: %w: a disk error ended epoch %d on this node", l.rng, vtop.ErrStorage, c.epoch)
 	}
 	if c.batch.ProducerID() != batch.NoProducer {
 		dup, err := l.producers.Check(c.batch)
@@ -77,7 +81,7 @@ func (c *leadCall) run() error {
 	return nil
 }
 
-// writableLocked decides whether anything may be appended under epoch e now.
+// writableLocked returns an error if the log cannot accept appends in epoch e now.
 func (l *Log) writableLocked(e vtop.Epoch) error {
 	if err := l.usableLocked(); err != nil {
 		return err
@@ -89,12 +93,13 @@ func (l *Log) writableLocked(e vtop.Epoch) error {
 		return &PromiseError{Range: l.rng, Asked: e, Promised: l.promised}
 	}
 	if last := l.runs.last(); e < last {
-		return fmt.Errorf("range %s: %w: epoch %d asked, the log has records of epoch %d", l.rng, vtop.ErrFenced, e, last)
+		return fmt.Errorf("range %s: %w: the request has epoch %d, but the log has records of epoch %d", l.rng,
+			vtop.ErrFenced, e, last)
 	}
 	return nil
 }
 
-// admitLocked takes n bytes of the disk and of the buffers (I13).
+// admitLocked checks the free disk space and reserves n bytes in the write buffer (I13).
 func (l *Log) admitLocked(n int) error {
 	if err := l.store.Admits(); err != nil {
 		return err
@@ -105,7 +110,7 @@ func (l *Log) admitLocked(n int) error {
 	return nil
 }
 
-// putLocked copies a stamped batch to the log end and moves the end. The bytes were admitted.
+// putLocked copies a stamped batch into the write buffer and advances the log end. Call admitLocked first.
 func (l *Log) putLocked(b batch.Batch) {
 	tail := l.tailLocked()
 	l.buffer.put(b, tail)
@@ -118,7 +123,8 @@ func (l *Log) putLocked(b batch.Batch) {
 	tail.end, l.end = next, next
 }
 
-// rollLocked closes the tail in memory; the flusher does it on disk before it writes beyond. The caller wakes it.
+// rollLocked closes the tail in memory. The flusher closes it on disk before it writes the next segment. The caller
+// must wake the flusher.
 func (l *Log) rollLocked() {
 	tail := l.tailLocked()
 	tail.state = SegmentClosed
@@ -128,12 +134,15 @@ func (l *Log) rollLocked() {
 	l.tailSince = time.Time{}
 }
 
-// AppendFollow appends whole batches as they came from the leader of epoch e (mode FenceFollow), or from the voter
-// with the longest log (FencePromote). All of them belong to the segment that begins at segmentBase: if that is the
-// log end, the tail is closed there first. They are verified before they are believed: CRC32C, continuity of
-// offset and epoch. Batches below the log end are skipped if their epochs agree. It returns the log end. Memory
-// only but for the checksums. Errors as AppendLead, and *GapError, *BoundaryError, *DivergedError,
-// vtop.ErrCorruptBatch. After an error the batches before the one that was refused may have been appended.
+// AppendFollow appends complete batches received from the leader of epoch e (FenceFollow), or from the voter with the
+// longest log (FencePromote), and returns the log end. It does no I/O.
+//
+// All batches belong to the segment that begins at segmentBase. If that is the log end, the tail is closed first.
+// AppendFollow verifies each CRC32C and the continuity of offsets and epochs. It skips batches below the log end if
+// their epochs match the log.
+//
+// Errors: those of AppendLead, *GapError, *BoundaryError, *DivergedError, vtop.ErrCorruptBatch. The batches before a
+// rejected one may have been appended.
 func (l *Log) AppendFollow(e vtop.Epoch, mode vtop.FenceMode, segmentBase vtop.Offset,
 	batches []byte) (end vtop.Offset, err error) {
 	if mode != vtop.FenceFollow && mode != vtop.FencePromote {
@@ -151,7 +160,7 @@ func (l *Log) AppendFollow(e vtop.Epoch, mode vtop.FenceMode, segmentBase vtop.O
 	return end, err
 }
 
-// verifyBatches checks all that can be checked without the log: each batch by itself, and each against the next.
+// verifyBatches runs the checks that don't need the log: each batch on its own, and against the previous one.
 func (l *Log) verifyBatches(e vtop.Epoch, batches []byte) error {
 	next, epoch := vtop.Offset(-1), vtop.NoEpoch
 	for rest := batches; len(rest) > 0; {
@@ -167,7 +176,7 @@ func (l *Log) verifyBatches(e vtop.Epoch, batches []byte) error {
 				b.BaseOffset(), next-1)
 		}
 		if b.Epoch() < epoch || b.Epoch() > e || b.Epoch() <= vtop.NoEpoch {
-			return fmt.Errorf("range %s: %w: batch %d from a peer has epoch %d after epoch %d, under epoch %d",
+			return fmt.Errorf("range %s: %w: batch %d from a peer has epoch %d (previous batch: %d, current epoch: %d)",
 				l.rng, vtop.ErrCorruptBatch, b.BaseOffset(), b.Epoch(), epoch, e)
 		}
 		next, epoch, rest = b.LastOffset()+1, b.Epoch(), after
@@ -203,8 +212,8 @@ func (l *Log) followLocked(e vtop.Epoch, segmentBase vtop.Offset, batches []byte
 	return nil
 }
 
-// skipLocked decides whether the log already has a batch. It is compared by epoch: under a reconciled log the same
-// epoch at the same offset is the same record (I2).
+// skipLocked reports whether the log already has a batch. Comparing epochs is enough: in a reconciled log, the same
+// epoch at the same offset means the same record (I2).
 func (l *Log) skipLocked(b batch.Batch) (bool, error) {
 	base, last := b.BaseOffset(), b.LastOffset()
 	switch {
@@ -215,17 +224,17 @@ func (l *Log) skipLocked(b batch.Batch) (bool, error) {
 		return false, nil
 	case last >= l.end:
 		return false, &GapError{Range: l.rng, End: l.end, Base: base, Last: last}
-	case base < l.segs[0].base: // reclaimed here; nothing to compare with
+	case base < l.segs[0].base: // deleted by retention, so there is nothing to compare with
 		return true, nil
 	}
-	// in a hole there is nothing to compare with
+	// Epochs inside a hole may be unknown and cannot be compared.
 	if have := l.runs.at(base); have != b.Epoch() && have != vtop.NoEpoch {
 		return false, &DivergedError{Range: l.rng, Base: base, Have: have, Sent: b.Epoch()}
 	}
 	return true, nil
 }
 
-// boundaryLocked puts the log end where a batch of segment named can be appended.
+// boundaryLocked closes or reopens a segment so that the tail is the segment with base offset named.
 func (l *Log) boundaryLocked(named vtop.Offset) error {
 	tail := l.tailLocked()
 	switch {
@@ -240,9 +249,10 @@ func (l *Log) boundaryLocked(named vtop.Offset) error {
 	return &BoundaryError{Range: l.rng, Tail: tail.base, End: l.end, Named: named}
 }
 
-// unrollLocked opens the last closed segment again and gives the empty tail up: the leader that closed it here died
-// before a record of the next segment was safe anywhere, and the present one never closed it. The flusher removes
-// the empty file before it writes to the segment: recovery must not find a second file at an offset inside it.
+// unrollLocked drops the empty tail and reopens the last closed segment. This is needed when the leader that closed
+// the segment died before any record of the next segment was durable, and the current leader never closed it. The
+// flusher removes the empty file before it writes to the reopened segment, because recovery must not find a file
+// whose base offset lies inside another segment.
 func (l *Log) unrollLocked() error {
 	n := len(l.segs)
 	last, tail := l.segs[n-2], l.segs[n-1]

@@ -10,12 +10,12 @@ import (
 	"github.com/vtop-log/vtop/batch"
 )
 
-// chunk is a piece of the write buffer: whole batches that go to one place of one segment. The appender adds at
-// the end under the log's mu; once the flusher has taken it, it does not change. Readers hold it by a count, so
-// that it is not reused under them.
+// chunk is a piece of the write buffer. It holds complete, consecutive batches of one segment. Appends extend it
+// under the log's mu until the flusher takes it; after that it is immutable. It is reference counted, so it is not
+// reused while a reader has it.
 type chunk struct {
 	seg *segment
-	// pos is the position of data in the segment's file; base the offset of its first batch.
+	// pos is the position of data in the segment's file. base is the offset of the first batch.
 	pos  int64
 	base vtop.Offset
 	// end is the offset after the last batch.
@@ -27,19 +27,19 @@ type chunk struct {
 	class int
 }
 
-// Chunks come in powers of two from 4 KiB to 1 MiB; a batch that is larger has one of its own size.
+// Chunk sizes are powers of two from 4 KiB to 1 MiB. A larger batch gets an unpooled chunk of its exact size.
 const (
 	minChunkShift = 12
 	maxChunkShift = 20
 	unpooled      = -1
 )
 
-// chunkPool lends chunks. Its bounds are those of the write buffers.
+// chunkPool reuses chunks. The limits of the write buffers bound its size.
 type chunkPool struct {
 	classes [maxChunkShift - minChunkShift + 1]sync.Pool
 }
 
-// get returns an empty chunk with room for n bytes at least, with one user.
+// get returns an empty chunk with room for at least n bytes and a reference count of one.
 func (p *chunkPool) get(n int) *chunk {
 	class := max(bits.Len(uint(n-1)), minChunkShift) - minChunkShift
 	var c *chunk
@@ -52,7 +52,7 @@ func (p *chunkPool) get(n int) *chunk {
 	return c
 }
 
-// release gives up one use; the last one returns the chunk.
+// release drops one reference. Dropping the last one returns the chunk to the pool.
 func (p *chunkPool) release(c *chunk) {
 	if c.users.Add(-1) > 0 || c.class == unpooled {
 		return
@@ -62,47 +62,49 @@ func (p *chunkPool) release(c *chunk) {
 	p.classes[class].Put(c)
 }
 
-// writeBuffer holds what a log has admitted and not synced, in order. The log's mu guards it.
+// writeBuffer holds the batches that a log has accepted but not synced yet, in order. The log's mu guards it.
 type writeBuffer struct {
 	pool *chunkPool
-	// all is what the buffers of all logs hold.
+	// all counts the buffered bytes of all logs in the store.
 	all *atomic.Int64
 
 	chunks []*chunk
-	// bytes is the size of the chunks, and of what was admitted and is not in them yet.
+	// bytes counts the data in the chunks, plus bytes that are reserved but not copied yet.
 	bytes int64
 }
 
-// admit takes n bytes of the bounds (I13). What is admitted is put, or given back.
+// admit reserves n bytes within the buffer limits (I13). The caller must follow up with put or giveBack.
 func (w *writeBuffer) admit(n int, opt *Options) error {
 	size := int64(n)
 	if w.bytes > 0 && w.bytes+size > opt.LogBufferBytes {
-		return fmt.Errorf("%w: %d bytes wait for the disk, at most %d may", vtop.ErrOverloaded, w.bytes, opt.LogBufferBytes)
+		return fmt.Errorf("%w: %d bytes are waiting to be written to disk, the limit is %d", vtop.ErrOverloaded, w.bytes,
+			opt.LogBufferBytes)
 	}
 	if total := w.all.Add(size); total > opt.StoreBufferBytes && total > size {
 		w.all.Add(-size)
-		return fmt.Errorf("%w: %d bytes of all ranges wait for the disk, at most %d may", vtop.ErrOverloaded, total-size,
+		return fmt.Errorf("%w: %d bytes across all ranges are waiting to be written to disk, the limit is %d",
+			vtop.ErrOverloaded, total-size,
 			opt.StoreBufferBytes)
 	}
 	w.bytes += size
 	return nil
 }
 
-// giveBack ends the admission of n bytes.
+// giveBack releases a reservation of n bytes.
 func (w *writeBuffer) giveBack(n int64) {
 	w.bytes -= n
 	w.all.Add(-n)
 }
 
-// put copies a batch that was admitted behind the tail, whose size and end are still those before it.
+// put copies an admitted batch into the buffer. The tail's size and end must not include the batch yet.
 func (w *writeBuffer) put(b batch.Batch, tail *segment) {
 	c := w.room(len(b), tail)
 	c.data = append(c.data, b...)
 	c.end = b.LastOffset() + 1
 }
 
-// room returns a chunk of the tail with room for n bytes. A new one is larger than the last, so that few serve a busy
-// log and an idle one holds little.
+// room returns a chunk of the tail with room for n bytes. Each new chunk is larger than the previous one, so a busy
+// log needs few chunks and an idle log holds little memory.
 func (w *writeBuffer) room(n int, tail *segment) *chunk {
 	size := n
 	if len(w.chunks) > 0 {
@@ -118,7 +120,7 @@ func (w *writeBuffer) room(n int, tail *segment) *chunk {
 	return c
 }
 
-// find returns the chunk that holds an offset, with one more user; nil if none does.
+// find returns the chunk that contains an offset and adds a reference to it. It returns nil if no chunk does.
 func (w *writeBuffer) find(o vtop.Offset) *chunk {
 	for _, c := range w.chunks {
 		if c.base <= o && o < c.end {
@@ -129,7 +131,7 @@ func (w *writeBuffer) find(o vtop.Offset) *chunk {
 	return nil
 }
 
-// drop takes the first n chunks, which are durable or given up, out of the buffer.
+// drop removes the first n chunks, once they are durable or abandoned.
 func (w *writeBuffer) drop(n int) {
 	var bytes int64
 	for i, c := range w.chunks[:n] {

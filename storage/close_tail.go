@@ -7,25 +7,26 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// ErrNeverWritten says that a range has no record and never had one, so that there is nothing to seal or to repair
-// from.
+// ErrNeverWritten means that a range has never had a record, so there is nothing to seal or to repair from.
 var ErrNeverWritten = errors.New("range was never written: produce to the range before repairing from it")
 
-// ClosedTail tells what CloseTail did.
+// ClosedTail is the result of CloseTail.
 type ClosedTail struct {
-	// Base and End bound the segment that this call closed. They are equal, and the log end, if the tail was empty.
+	// Base and End are the bounds of the closed segment. If the tail was empty, both equal the log end.
 	Base, End vtop.Offset
-	// Records are those of that segment: 0 if the tail was empty.
+	// Records is the number of records in that segment, or 0 if the tail was empty.
 	Records int64
 }
 
-// CloseTail closes the tail at its end as the leader of epoch e (FenceLead): whatever is appended next opens a
-// successor there. Lease and log are checked and changed in one critical section (I3), in memory only (I4): the flusher
-// finishes the file, Closed has the segment then, Root and Seal follow once the catalogue has it. An empty tail is left
-// as it is, which is a success. What was closed may still be cut by a later epoch.
+// CloseTail closes the tail as the leader of epoch e (FenceLead), so that the next append starts a new segment. If
+// the tail is empty, it succeeds and does nothing.
 //
-// Errors: vtop.ErrFenced, and then nothing has changed, in memory or on disk; ErrNeverWritten; vtop.ErrNotReady (an
-// operation has the log), ErrStorage, ErrReplicaLost, ErrDamaged, ErrClosed.
+// It checks the lease and changes the log in one critical section (I3), in memory only (I4). Once the flusher has
+// finished the file, Closed lists the segment. The caller then calls Root, and Seal once the segment is in the
+// catalogue. Until then, a later epoch may still truncate the segment.
+//
+// Errors: vtop.ErrFenced (nothing changed in memory or on disk), ErrNeverWritten, vtop.ErrNotReady (an exclusive
+// operation is running), ErrStorage, ErrReplicaLost, ErrDamaged, ErrClosed.
 func (l *Log) CloseTail(e vtop.Epoch) (ClosedTail, error) {
 	var out ClosedTail
 	err := l.store.opt.Fence.Hold(l.rng, e, vtop.FenceLead, func() error {
@@ -35,7 +36,7 @@ func (l *Log) CloseTail(e vtop.Epoch) (ClosedTail, error) {
 			return err
 		}
 		if e <= l.bannedEpoch {
-			return fmt.Errorf("range %s: %w: epoch %d ended here by a failure", l.rng, vtop.ErrStorage, e)
+			return fmt.Errorf("range %s: %w: a disk error ended epoch %d on this node", l.rng, vtop.ErrStorage, e)
 		}
 		if l.end == 0 {
 			return fmt.Errorf("range %s: %w", l.rng, ErrNeverWritten)

@@ -5,32 +5,32 @@ import (
 	"fmt"
 )
 
-// condition is what a replica may still do, and why. The log's mu guards it.
+// condition is a replica's state and the reason for it. The log's mu guards it.
 type condition struct {
 	state  State
 	reason string
 	// shut is true once the store was closed or the replica deleted.
 	shut bool
-	// failure is the error of the disk under StateFailed; syncFailed says that the tail's file may not be synced again;
-	// failures counts how often it was entered.
+	// failure is the disk error that caused StateFailed. syncFailed means that the tail's file must not be synced
+	// again. failures counts how often the log has failed.
 	failure    error
 	syncFailed bool
 	failures   uint64
 }
 
 func holeReason(s *segment) string {
-	return fmt.Sprintf("segment %d to %d: %s; it is fetched again from a whole replica by its root", s.base, s.end-1,
+	return fmt.Sprintf("segment %d to %d: %s; it will be copied again from a healthy replica", s.base, s.end-1,
 		s.hole)
 }
 
 func lostReason(cause string) string {
-	return cause + "; the replica may have forgotten what it acknowledged and has to be repaired under a new replica id"
+	return cause + "; the replica may have lost acknowledged data and must be repaired under a new replica id"
 }
 
-// lose is for good (I10).
+// lose marks the replica as permanently lost (I10).
 func (c *condition) lose(cause string) { c.state, c.reason = StateLost, lostReason(cause) }
 
-// failed counts an error of the disk. A replica that is lost or quarantined stays that.
+// failed records a disk error. A lost or quarantined replica keeps its state.
 func (c *condition) failed(err error) {
 	var sync *syncError
 	if c.failure = err; c.state != StateLost && c.state != StateQuarantined {
@@ -40,15 +40,15 @@ func (c *condition) failed(err error) {
 	c.failures++
 }
 
-// foundHole is for one more damaged segment.
+// foundHole records another damaged segment.
 func (c *condition) foundHole(s *segment) {
 	if c.state == StateHealthy || c.state == StateHoles {
 		c.state, c.reason = StateHoles, holeReason(s)
 	}
 }
 
-// seeHoles sets the state of a replica that may vote by the holes it has.
-func (c *condition) seeHoles(segs []*segment) {
+// updateHoles chooses between StateHealthy and StateHoles. It leaves other states unchanged.
+func (c *condition) updateHoles(segs []*segment) {
 	if c.state == StateHoles {
 		c.state, c.reason = StateHealthy, ""
 	}
@@ -59,15 +59,15 @@ func (c *condition) seeHoles(segs []*segment) {
 	}
 }
 
-// recovered is for a log that was read again. lost says why it must not vote any more; empty if it may. What was lost
-// while its files were changed stays lost.
+// recovered sets the state after recovery. lost is the reason why the replica must no longer vote, or empty. A
+// replica that was marked lost while its files were being changed stays lost.
 func (c *condition) recovered(segs []*segment, lost string) {
 	c.failure, c.syncFailed = nil, false
 	if c.state == StateLost {
 		return
 	}
 	c.state, c.reason = StateHealthy, ""
-	if c.seeHoles(segs); lost != "" {
+	if c.updateHoles(segs); lost != "" {
 		c.lose(lost)
 	}
 }

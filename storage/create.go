@@ -11,11 +11,12 @@ import (
 	"github.com/vtop-log/vtop/storage/layout"
 )
 
-// Create makes the directory of a new replica, empty, with its log beginning at start. All is durable when it
-// returns nil. If the replica is there under the same id it is returned as it is; under another id it is refused:
-// see SetAside. Only for a range that never started an epoch, or for a new replica id, and only by a node that is
-// caught up (I10): the caller sees to that. A replica that the journal knows and whose directory is gone is refused
-// with vtop.ErrReplicaLost.
+// Create durably creates an empty replica whose log begins at start. If the replica already exists with the same id,
+// Create returns it. If one exists with another id, Create fails; see SetAside. If the journal knows the replica but
+// its directory is missing, the error is vtop.ErrReplicaLost.
+//
+// The caller must ensure that the node's metadata is up to date, and that either the range has never started an epoch
+// or the replica id is new (I10).
 func (s *Store) Create(r vtop.Range, id vtop.ReplicaID, start vtop.Offset) (*Log, error) {
 	logs, err := s.createAll([]replicaMeta{{rng: r, replicaID: id, base: start}})
 	if err != nil {
@@ -30,8 +31,8 @@ type NewReplica struct {
 	ReplicaID vtop.ReplicaID
 }
 
-// CreateAll is Create for many replicas at once, all beginning at offset 0: their files are synced some at once,
-// and the directory that holds them once. Those that could be made are made, even if an error is returned.
+// CreateAll creates many replicas, each beginning at offset 0. It syncs their files in parallel and their parent
+// directory once. If it returns an error, the replicas that did not fail have still been created.
 func (s *Store) CreateAll(replicas []NewReplica) error {
 	metas := make([]replicaMeta, len(replicas))
 	for i, n := range replicas {
@@ -77,8 +78,8 @@ func (s *Store) createAll(metas []replicaMeta) ([]*Log, error) {
 	return logs, errors.Join(errs...)
 }
 
-// markNew tells the journal of new replicas, with one sync: from now on a directory that is gone is missed, and a
-// durable mark stands, be it at the log start.
+// markNew records new replicas in the journal with one sync. From then on a missing directory is detected, and each
+// replica has a durable mark, initially at its log start.
 func (s *Store) markNew(metas []replicaMeta, made []bool) error {
 	var entries []journal.Entry
 	for i, meta := range metas {
@@ -89,10 +90,11 @@ func (s *Store) markNew(metas []replicaMeta, made []bool) error {
 	return s.journal.Write(entries...)
 }
 
-// existing returns the replica if it is there already.
+// existing returns the replica if it already exists.
 func (s *Store) existing(meta replicaMeta) (*Log, error) {
 	if meta.replicaID == 0 || meta.rng.Index < 0 || meta.base < 0 {
-		return nil, fmt.Errorf("create replica %d of range %s at %d: not a replica", meta.replicaID, meta.rng, meta.base)
+		return nil, fmt.Errorf("create replica %d of range %s at %d: invalid replica id, range index or offset",
+			meta.replicaID, meta.rng, meta.base)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -107,14 +109,14 @@ func (s *Store) existing(meta replicaMeta) (*Log, error) {
 	case l == nil:
 		return nil, nil
 	case l.replicaID != meta.replicaID:
-		return nil, fmt.Errorf("create replica %d of range %s: replica %d is there: set it aside first", meta.replicaID,
+		return nil, fmt.Errorf("create replica %d of range %s: replica %d already exists; set it aside first", meta.replicaID,
 			meta.rng, l.replicaID)
 	}
 	return l, nil
 }
 
-// createDir makes a whole directory under another name, and gives it its own: a directory of that name without
-// the file `replica` is always damage.
+// createDir builds the directory under a temporary name and then renames it. As a result, a replica directory without
+// the file `replica` always indicates damage.
 func (s *Store) createDir(meta replicaMeta) error {
 	root := filepath.Join(s.dir, layout.RangesDir)
 	tmp := filepath.Join(root, newPrefix+layout.DirName(meta.rng))
@@ -130,7 +132,7 @@ func (s *Store) createDir(meta replicaMeta) error {
 		err = dir.writeMeta(meta)
 	}
 	if _, missing := s.fs.Stat(filepath.Join(root, layout.DirName(meta.rng))); err == nil && missing == nil {
-		err = s.moveAside(layout.DirName(meta.rng), "left by a creation that failed")
+		err = s.moveAside(layout.DirName(meta.rng), "left over from a failed attempt to create the replica")
 	}
 	if err == nil {
 		err = s.fs.Rename(tmp, filepath.Join(root, layout.DirName(meta.rng)))

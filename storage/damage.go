@@ -14,14 +14,14 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// foundDamage is called by a reader that met bytes which are not what was written. If the log was cut or reclaimed
-// meanwhile it asks for another try; else it marks the segment or the replica, durably, tells the listener, and
-// returns a vtop.ErrDamaged.
+// foundDamage handles corrupt data that a reader found. If the log was truncated or the segment deleted during the
+// read, it returns vtop.ErrNotReady so that the caller retries. Otherwise it durably marks the segment as a hole or
+// the replica as lost, calls OnDamage, and returns vtop.ErrDamaged.
 func (l *Log) foundDamage(plan *readPlan, at vtop.Offset, reason string) error {
 	l.mu.Lock()
 	if plan.seg.gone || plan.generation != l.generation {
 		l.mu.Unlock()
-		return fmt.Errorf("range %s: %w: the log was cut or reclaimed while it was read", l.rng, vtop.ErrNotReady)
+		return fmt.Errorf("range %s: %w: the segment was truncated or deleted during the read", l.rng, vtop.ErrNotReady)
 	}
 	reason = fmt.Sprintf("at offset %d: %s", at, reason)
 	hole := plan.seg.state == SegmentSealed
@@ -34,7 +34,7 @@ func (l *Log) foundDamage(plan *readPlan, at vtop.Offset, reason string) error {
 	}
 	l.mu.Unlock()
 	if !known {
-		l.keepDamage(plan.seg.base, hole, reason)
+		l.recordDamage(plan.seg.base, hole, reason)
 	}
 	return fmt.Errorf("range %s segment %d: %w: %s", l.rng, plan.seg.base, vtop.ErrDamaged, reason)
 }
@@ -44,7 +44,7 @@ func (l *Log) loseLocked(reason string) {
 	l.broadcastLocked()
 }
 
-// Lose marks the replica lost (I10), durably.
+// Lose durably marks the replica as lost (I10).
 func (l *Log) Lose(reason string) error {
 	l.mu.Lock()
 	l.loseLocked(reason)
@@ -55,8 +55,8 @@ func (l *Log) Lose(reason string) error {
 
 func (l *Log) key() journal.Key { return journal.Key{Range: l.rng, ReplicaID: l.replicaID} }
 
-// keepDamage makes known damage outlive a restart, as far as the disk lets it, and tells the listener.
-func (l *Log) keepDamage(base vtop.Offset, hole bool, reason string) {
+// recordDamage tries to persist the finding so that it survives a restart, and calls OnDamage.
+func (l *Log) recordDamage(base vtop.Offset, hole bool, reason string) {
 	l.log.Error("damaged data", "segment", base, "hole", hole, "reason", reason)
 	var err error
 	if hole {
@@ -65,14 +65,15 @@ func (l *Log) keepDamage(base vtop.Offset, hole bool, reason string) {
 		err = l.store.journal.Write(l.key().Lost())
 	}
 	if err != nil {
-		l.log.Error("the damage could not be noted and will have to be found again after a restart", "error", err)
+		l.log.Error("failed to record the damage on disk; it must be detected again after a restart", "error", err)
 	}
-	if tell := l.store.opt.OnDamage; tell != nil {
-		tell(Damage{Range: l.rng, ReplicaID: l.replicaID, Base: base, Hole: hole, Reason: reason})
+	if notify := l.store.opt.OnDamage; notify != nil {
+		notify(Damage{Range: l.rng, ReplicaID: l.replicaID, Base: base, Hole: hole, Reason: reason})
 	}
 }
 
-// sealedIndex returns the index of a sealed segment: from its open file, from disk, or rebuilt from the segment.
+// sealedIndex returns the index of a sealed segment. It tries the cached copy, then the index file, and finally
+// rebuilds the index from the segment.
 func (l *Log) sealedIndex(plan *readPlan, h *handle) (*index, error) {
 	if x := l.store.files.indexOf(h); x != nil {
 		return x, nil

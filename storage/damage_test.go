@@ -96,7 +96,8 @@ func TestDamage_SealedSegmentIsAHole(t *testing.T) {
 		wantErr(t, err, vtop.ErrDamaged)
 		for range 2 {
 			info := l.Info()
-			if info.State != StateHoles || info.End != 95 || info.Promised != 7 || !strings.Contains(info.Reason, "root") ||
+			if info.State != StateHoles || info.End != 95 || info.Promised != 7 ||
+				!strings.Contains(info.Reason, "copied again") ||
 				l.Err() != nil {
 				t.Fatalf("byte %d: %+v", at, info)
 			}

@@ -18,8 +18,8 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// replicaDir reads and writes the files of one replica's directory. It keeps no state and takes no lock: Log.opMu and
-// the flusher see to it that nobody writes a name at the same time.
+// replicaDir reads and writes the files in one replica's directory. It has no mutable state and takes no lock.
+// Log.opMu and the single flusher ensure that a file has one writer at a time.
 type replicaDir struct {
 	fs  vfs.FS
 	rng vtop.Range
@@ -44,7 +44,7 @@ func (d *replicaDir) writeMeta(meta replicaMeta) error {
 	return vfs.WriteFileAtomic(d.fs, filepath.Join(d.dir, layout.ReplicaFile), meta.encode())
 }
 
-// writeBase commits that nothing below base belongs to the log any more.
+// writeBase durably records that segments below base no longer belong to the log.
 func (d *replicaDir) writeBase(base vtop.Offset) error {
 	meta, err := d.readMeta()
 	if err != nil {
@@ -54,7 +54,7 @@ func (d *replicaDir) writeBase(base vtop.Offset) error {
 	return d.writeMeta(meta)
 }
 
-// readSnapshot returns the encoded producer state at an offset. vtop.ErrDamaged if there is no good one.
+// readSnapshot returns the encoded producer state at an offset, or vtop.ErrDamaged if it is missing or corrupt.
 func (d *replicaDir) readSnapshot(at vtop.Offset) ([]byte, error) {
 	data, err := vfs.ReadFile(d.fs, d.path(at, layout.Producers), codec.MaxFile)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -71,14 +71,14 @@ func (d *replicaDir) writeSnapshot(at vtop.Offset, state []byte) error {
 	return vfs.WriteFileAtomic(d.fs, d.path(at, layout.Producers), producers.EncodeSnapshot(d.rng, at, state))
 }
 
-// readHole returns why a segment is a hole, as it was noted.
+// readHole returns the recorded reason why a segment is a hole.
 func (d *replicaDir) readHole(base vtop.Offset) string {
 	data, err := vfs.ReadFile(d.fs, d.path(base, layout.Hole), codec.MaxFile)
 	if err == nil {
 		data, err = codec.Decode(magicHole, data)
 	}
 	if err != nil {
-		return fmt.Sprintf("it was found damaged; the note of how cannot be read: %v", err)
+		return fmt.Sprintf("it was marked as damaged, and the recorded reason cannot be read: %v", err)
 	}
 	return string(data)
 }
@@ -92,7 +92,7 @@ func (d *replicaDir) readIndex(base vtop.Offset, size, every int64) (*index, err
 	return decodeIndex(data, every, base, size)
 }
 
-// writeIndex stores an index, without a sync: it can be rebuilt.
+// writeIndex writes an index. It does not sync, because an index can be rebuilt.
 func (d *replicaDir) writeIndex(base vtop.Offset, encoded []byte, log hclog.Logger) {
 	name := d.path(base, layout.Index)
 	f, err := d.fs.Create(name)
@@ -102,11 +102,11 @@ func (d *replicaDir) writeIndex(base vtop.Offset, encoded []byte, log hclog.Logg
 	}
 	if err != nil {
 		err = errors.Join(err, d.remove(name))
-		log.Warn("index is not written and will be rebuilt when it is needed", "file", name, "error", err)
+		log.Warn("failed to write an index; it will be rebuilt when needed", "file", name, "error", err)
 	}
 }
 
-// remove removes a file if it is there.
+// remove removes a file if it exists.
 func (d *replicaDir) remove(path string) error {
 	if err := d.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -114,8 +114,8 @@ func (d *replicaDir) remove(path string) error {
 	return nil
 }
 
-// removeAbove removes the segments above keep, the highest first and each for good before the next: a crash must
-// not leave a gap. What was derived from records at or above at goes with them.
+// removeAbove removes the segments above keep, highest first. It syncs after each one so that a crash cannot leave a
+// gap. It also removes the indexes and snapshots that were derived from records at or above the offset at.
 func (d *replicaDir) removeAbove(keep, at vtop.Offset) error {
 	names, err := d.fs.ReadDir(d.dir)
 	if err != nil {
@@ -145,8 +145,8 @@ func (d *replicaDir) removeAbove(keep, at vtop.Offset) error {
 	return d.fs.SyncDir(d.dir)
 }
 
-// shorten makes the file of a segment end at an offset, durably. rewrite puts a new file in its place, for one that may
-// not be synced again.
+// shorten durably truncates a segment's file at an offset. With rewrite, it replaces the file with a shortened copy;
+// use that for a file that must not be synced again.
 func (d *replicaDir) shorten(base, at vtop.Offset, rewrite bool) error {
 	pos, err := d.positionOf(base, at)
 	if errors.Is(err, fs.ErrNotExist) && at == base {
@@ -173,14 +173,14 @@ func (d *replicaDir) shorten(base, at vtop.Offset, rewrite bool) error {
 	return f.Sync()
 }
 
-// errInsideBatch says that an offset is not the base of a batch.
+// errInsideBatch means that an offset is not the base offset of a batch.
 var errInsideBatch = errors.New("the offset is inside a batch")
 
 // errFound ends a walk.
 var errFound = errors.New("found")
 
-// positionOf reads a segment up to the batch that begins at an offset, or to the end of its records if that is
-// the offset, and returns where it is. The batches before it are verified.
+// positionOf returns the file position of an offset, which must be the base of a batch or the end of the segment's
+// records. It verifies all batches before that position.
 func (d *replicaDir) positionOf(base, at vtop.Offset) (int64, error) {
 	f, err := d.fs.Open(d.path(base, layout.Log))
 	if err != nil {
@@ -200,7 +200,7 @@ func (d *replicaDir) positionOf(base, at vtop.Offset) (int64, error) {
 		}
 		return nil
 	})
-	if walked.End == at { // what follows may be anything
+	if walked.End == at { // errors beyond this offset don't matter
 		return walked.Size, nil
 	}
 	if walked.End > at {

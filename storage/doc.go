@@ -1,28 +1,44 @@
-// Package storage implements one node's segment store: the logs of all replicas that the node holds, its
-// identity, and its promises.
+// Package storage implements one node's segment store: the logs of all its replicas, its identity and its promises.
 //
-// A Store owns one data directory. It opens under an exclusive lock, counts its incarnation up, reads the journal
-// of promises and durable marks, and recovers every replica. A Log is one replica of one range: AppendLead and
-// AppendFollow put batches into a bounded buffer in memory, a flusher that runs only while there is work writes
-// and syncs them, Read serves them. Every change of a log is checked against the lease inside the critical section
-// in which it takes effect, through the Fence that the caller brings (I3), and nothing that is done inside touches
-// a disk (I4).
+// A Store owns one data directory. Open locks the directory, increments the incarnation, reads the journal and
+// recovers every replica. A Log is one replica of one range (a Kafka partition). AppendLead and AppendFollow put
+// batches into a bounded memory buffer, a flusher goroutine writes and syncs them, and Read serves them. The flusher
+// runs only while it has work. Every change to a log is checked against the lease, through the caller's Fence, in the
+// same critical section that applies the change (I3). That critical section does no I/O (I4).
 //
-// For repair a store lends and takes sealed segments. Log.Sealed lists those of a log and OpenSealed reads them for a
-// peer; Stage is where those of another node arrive, Adopt makes them a replica in one step, ReplaceSegment fills a
-// hole of one; Scrub looks for holes.
+// # Terms
 //
-// A Log ties parts together that can be read alone. Under its append lock: condition (what the replica may still do),
-// writeBuffer (what is not synced yet), epochRuns, zeroState, and the producer table of package producers. Without it:
-// replicaDir (the files of a replica and their formats), flushJob (one round of writes and syncs), recovery (what the
-// log is, by its files).
+//   - The tail is the segment that takes appends; Kafka calls it the active segment.
+//   - A closed segment takes no appends, but may still be cut (truncated).
+//   - A sealed segment is immutable. Its manifest lists hashes of its contents, and their root hash identifies it.
+//   - The catalogue is the list of sealed segments and their roots in the cluster metadata.
+//   - A hole is a sealed segment that is damaged or missing on this node.
+//   - The durable mark is an offset in the journal below which the log is known to have been synced.
+//   - A promise is a replica's durable commitment to reject all epochs below a given one.
+//   - A lost replica may be missing data that it acknowledged, so it must never vote again.
 //
-// Locks, in the order in which they are taken: Log.opMu (structural changes; held across I/O), the lease cell
-// (Fence.Hold), Log.mu (the append lock; memory only), then the small locks of the store. Before Log.opMu come
-// Store.createMu and Store.stageMu; after it a staged segment's io, and then its staging's mu. The journal's lock is
-// held across its sync and comes before Log.mu. The flusher holds none of them while it writes or syncs.
+// Labels such as I3 refer to the invariants in docs/protocol.md; those with other letters, such as E7, to
+// docs/faults.md.
 //
-// The package does not know the state machine, the network, or what a majority is. It starts no repair: it says
-// which bytes are damaged, and why. The bytes on disk are drawn in docs/format.md; what is believed of disks is in
-// docs/assumptions.md.
+// # Repair
+//
+// On the source, Log.Sealed lists the sealed segments and OpenSealed reads them. On the destination, Stage opens the
+// area that receives them. Adopt then turns them into a replica atomically, or ReplaceSegment fills a hole with one.
+// Scrub searches for holes.
+//
+// # Parts of a Log
+//
+// The append lock guards condition (the replica's state), writeBuffer (unsynced batches), epochRuns, zeroState and
+// the producer table. These parts work without it: replicaDir (files and their formats), flushJob (one round of
+// writes and syncs) and recovery (rebuilds the state from the files).
+//
+// # Lock order
+//
+// Store.createMu, Store.stageMu, Log.opMu (structural changes; held across I/O), the lease lock (Fence.Hold), Log.mu
+// (the append lock; never held across I/O), then the store's remaining locks. The locks of package staging come after
+// Log.opMu. The journal's lock is held across its sync and comes before Log.mu. The flusher holds none of these while
+// it writes or syncs.
+//
+// The package knows nothing about the state machine, the network or majorities. It reports damage but never starts a
+// repair. See docs/format.md for the file formats and docs/assumptions.md for what vtop assumes about disks.
 package storage

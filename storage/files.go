@@ -8,24 +8,24 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// handle is an open segment file, shared by its flusher and readers. It is closed when nobody uses it and it was
-// dropped, or when too many are idle.
+// handle is an open segment file, shared by the flusher and readers. An unused handle is closed when it has been
+// dropped or when too many files are open.
 type handle struct {
 	file vfs.File
-	// index and manifest (but for the producer state) of a sealed segment; set by the first who needs them, under
-	// fileCache.mu.
+	// index and manifest (without the producer state) are cached for a sealed segment on first use. fileCache.mu
+	// guards them.
 	index    *index
 	manifest *manifest.Manifest
 	users    int
-	// covered says whether a vfs.Syncer is for the file. Of the flusher alone.
+	// covered records whether the store's vfs.Syncer covers this file. Only the flusher uses it.
 	covered coverage
-	// dropped is true once the segment has no longer this handle.
+	// dropped is true once the handle is detached from its segment.
 	dropped bool
 	owner   *segment
 	idle    *list.Element
 }
 
-// coverage is what is known of vfs.Syncer.Covers.
+// coverage caches the result of vfs.Syncer.Covers.
 type coverage uint8
 
 const (
@@ -34,8 +34,7 @@ const (
 	isCovered
 )
 
-// fileCache bounds the open segment files of a store. Files in use are never closed, so the bound is soft: it holds
-// for idle ones.
+// fileCache limits the number of open segment files. The limit is soft, because files in use are never closed.
 type fileCache struct {
 	fs    vfs.FS
 	limit int
@@ -43,12 +42,12 @@ type fileCache struct {
 	// mu is never held across I/O.
 	mu   sync.Mutex
 	open int
-	// idle holds handles without users, the longest idle in front.
+	// idle lists the unused handles, least recently used first.
 	idle list.List
 }
 
-// acquire returns the open file of a segment, for reading and, unless it is sealed, for writing. create is for the
-// flusher: the file is new, and one of that name is an error. Each acquire needs one release.
+// acquire returns the open file of a segment. Sealed segments are opened read-only. The flusher passes create for a
+// new file, which must not exist yet. Call release once for each acquire.
 func (c *fileCache) acquire(s *segment, create, readOnly bool) (*handle, error) {
 	c.mu.Lock()
 	if h := s.handle; h != nil {
@@ -71,7 +70,7 @@ func (c *fileCache) acquire(s *segment, create, readOnly bool) (*handle, error) 
 		return nil, err
 	}
 	c.mu.Lock()
-	if h := s.handle; h != nil { // another opened it meanwhile
+	if h := s.handle; h != nil { // another goroutine opened it first
 		c.useLocked(h)
 		c.mu.Unlock()
 		_ = file.Close()
@@ -98,7 +97,7 @@ func (c *fileCache) useLocked(h *handle) {
 	}
 }
 
-// release ends one use.
+// release drops one reference to a handle.
 func (c *fileCache) release(h *handle) {
 	c.mu.Lock()
 	var victims []vfs.File
@@ -114,8 +113,8 @@ func (c *fileCache) release(h *handle) {
 	closeAll(victims)
 }
 
-// drop takes the handle from a segment: its file was replaced, removed or must not be used any more. Readers that
-// have it finish.
+// drop detaches the handle from a segment whose file was replaced or removed, or must no longer be used. Readers that
+// already have the handle can finish.
 func (c *fileCache) drop(s *segment) {
 	c.mu.Lock()
 	var victims []vfs.File
@@ -128,8 +127,8 @@ func (c *fileCache) drop(s *segment) {
 	closeAll(victims)
 }
 
-// retire drops the handles of segments that left the log. A reader that still has the segment may open it once more:
-// then the file is closed when that reader is done, and kept for nobody.
+// retire drops the handles of segments that are no longer part of the log. A read in progress may still open such a
+// segment. That file is not cached, and is closed when the read ends.
 func (c *fileCache) retire(segs ...*segment) {
 	c.mu.Lock()
 	for _, s := range segs {
@@ -161,14 +160,14 @@ func (c *fileCache) victimsLocked() (files []vfs.File) {
 	return files
 }
 
-// indexOf returns the index that a handle carries, nil if none was loaded.
+// indexOf returns a handle's cached index, or nil.
 func (c *fileCache) indexOf(h *handle) *index {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return h.index
 }
 
-// setIndex gives a handle its index.
+// setIndex caches an index in a handle.
 func (c *fileCache) setIndex(h *handle, x *index) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -188,7 +187,7 @@ func (c *fileCache) setManifest(h *handle, m *manifest.Manifest) {
 	h.manifest = m
 }
 
-// closeAll closes files whose content is synced or of no more use; there is nobody to tell of an error.
+// closeAll closes files and ignores errors, because their contents are synced or no longer needed.
 func closeAll(files []vfs.File) {
 	for _, f := range files {
 		_ = f.Close()

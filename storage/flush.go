@@ -7,9 +7,9 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// Flush returns nil when everything below the log end of now is durable. If the log fails meanwhile it is
-// vtop.ErrStorage, even if it was reopened since; if it is cut or reset meanwhile, vtop.ErrNotReady: what was waited
-// for may be gone. Otherwise the cause of ctx.
+// Flush waits until everything below the current log end is durable. It returns vtop.ErrStorage if the log fails
+// during the wait, even if it has been reopened since. It returns vtop.ErrNotReady if the log is truncated or reset,
+// because the records may be gone. If ctx ends first, it returns the cause.
 func (l *Log) Flush(ctx context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -22,7 +22,7 @@ func (l *Log) Flush(ctx context.Context) error {
 			return fmt.Errorf("range %s: %w: the log has failed and was reopened", l.rng, vtop.ErrStorage)
 		}
 		if l.generation != generation {
-			return fmt.Errorf("range %s: %w: the log was cut meanwhile", l.rng, vtop.ErrNotReady)
+			return fmt.Errorf("range %s: %w: the log was truncated during the flush", l.rng, vtop.ErrNotReady)
 		}
 		if l.durable >= target {
 			return nil
@@ -34,8 +34,8 @@ func (l *Log) Flush(ctx context.Context) error {
 	}
 }
 
-// wakeFlusherLocked starts the flusher unless it runs. It runs only while there is work, so that an idle range has
-// no goroutine.
+// wakeFlusherLocked starts the flusher if it is not running. The flusher exits when it has no work, so an idle range
+// has no goroutine.
 func (l *Log) wakeFlusherLocked() {
 	if l.flusherOn || l.state == StateFailed || len(l.buffer.chunks) == 0 && len(l.closing) == 0 {
 		return
@@ -45,7 +45,7 @@ func (l *Log) wakeFlusherLocked() {
 	go l.runFlusher()
 }
 
-// runFlusher writes and syncs until nothing is left. It holds no lock while it does.
+// runFlusher writes and syncs until no work is left. It holds no lock during I/O.
 func (l *Log) runFlusher() {
 	defer l.store.flushers.Done()
 	job := flushJob{dir: &l.replicaDir, files: l.store.files, gather: &l.store.gather, log: l.log}
@@ -57,7 +57,7 @@ func (l *Log) runFlusher() {
 	}
 }
 
-// takeJob takes all that waits; false ends the flusher.
+// takeJob moves all pending work into job. It returns false when the flusher should exit.
 func (l *Log) takeJob(job *flushJob) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -79,13 +79,13 @@ func (l *Log) takeJob(job *flushJob) bool {
 	}
 	job.zeroSeg, job.zeros, job.zeroed = l.tailLocked(), 0, 0
 	l.zero.follow(job.zeroSeg, 0)
-	if job.bytes > 0 && l.zero.ahead == job.zeroSeg.size { // never an idle moment, and no zeros left
+	if job.bytes > 0 && l.zero.ahead == job.zeroSeg.size { // the zeroed space ran out before the log was idle
 		job.zeros = l.nextZeroStepLocked(min(l.store.opt.ZeroStepBytes, maxZeroInLine))
 	}
 	return true
 }
 
-// finishJob publishes what a round has done, or fails the log, and tells whoever waits.
+// finishJob publishes the result of a round, or fails the log, and wakes all waiters.
 func (l *Log) finishJob(job *flushJob, err error) {
 	l.mu.Lock()
 	if err != nil {
@@ -105,38 +105,39 @@ func (l *Log) finishJob(job *flushJob, err error) {
 		l.buffer.drop(len(job.chunks))
 		l.durable = job.end
 	}
-	end, tell := l.durable, l.onDurable
+	end, notify := l.durable, l.onDurable
 	l.broadcastLocked()
 	l.mu.Unlock()
 	clear(job.chunks)
 	if err != nil {
 		l.logFailure(end, err)
 	}
-	if tell != nil && (err != nil || len(job.chunks) > 0) {
-		tell(end, err)
+	if notify != nil && (err != nil || len(job.chunks) > 0) {
+		notify(end, err)
 	}
 }
 
-// fail is failLocked, and tells whoever listens.
+// fail fails the log, logs the error and calls the OnDurable callback.
 func (l *Log) fail(err error) {
 	l.mu.Lock()
 	l.failLocked(err)
 	err = l.usableLocked()
-	end, tell := l.durable, l.onDurable
+	end, notify := l.durable, l.onDurable
 	l.mu.Unlock()
 	l.logFailure(end, err)
-	if tell != nil {
-		tell(end, err)
+	if notify != nil {
+		notify(end, err)
 	}
 }
 
-// logFailure is for after mu was given up: a log line may block, and appenders wait for mu under the lease cell (I4).
+// logFailure must be called without mu. Logging may block, and appends wait for mu while they hold the lease lock
+// (I4).
 func (l *Log) logFailure(durable vtop.Offset, err error) {
-	l.log.Error("the log has failed, its epoch ends here", "durable", durable, "error", err)
+	l.log.Error("the log has failed with a disk error; its epoch ends on this node", "durable", durable, "error", err)
 }
 
-// failLocked ends the epoch of the log after an error of the disk: nothing more is written, what was not durable
-// is given up, whoever waits is told. Reopen is the way back.
+// failLocked ends the log's epoch after a disk error. It stops all writes, discards the unsynced batches and wakes
+// all waiters. Use Reopen to recover.
 func (l *Log) failLocked(err error) {
 	l.failed(err)
 	l.bannedEpoch = max(l.bannedEpoch, l.ledEpoch)

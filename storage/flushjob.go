@@ -9,9 +9,9 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// flushJob is what one round of a log's flusher writes: everything that had arrived (group commit). It knows the files
-// of the log and not the log itself, and holds no lock. The slices alias nothing that changes meanwhile; of a segment
-// it reads only what nobody changes until the round has ended.
+// flushJob is one round of a log's flusher. It writes everything that has arrived since the last round (group
+// commit). It has no access to the Log and holds no lock. This is safe because its slices are copies, and it reads
+// only segment fields that don't change during the round.
 type flushJob struct {
 	// Set once for each flusher.
 	dir    *replicaDir
@@ -24,19 +24,20 @@ type flushJob struct {
 	undone  []*segment
 	end     vtop.Offset
 	bytes   int64
-	// zeroSeg gets zeros bytes of zeros behind its data; zeroed is where they end, 0 if none were written.
+	// zeros is the number of zero bytes to write after the data of zeroSeg. zeroed is the file position at which they
+	// end, or 0 if none were written.
 	zeroSeg       *segment
 	zeros, zeroed int64
 }
 
-// syncError marks an error after which the file may never be synced again.
+// syncError marks an error after which the file must never be synced again.
 type syncError struct{ err error }
 
 func (e *syncError) Error() string { return e.err.Error() }
 func (e *syncError) Unwrap() error { return e.err }
 
-// run writes the chunks of each segment in order, finishes the closed ones, and syncs. A segment's file is created only
-// after all before it are durable and without slack: recovery relies on that.
+// run writes and syncs each segment's chunks in order, and finishes the closed segments. It creates a segment's file
+// only after all earlier segments are durable and trimmed to their size. Recovery relies on this order.
 func (job *flushJob) run() error {
 	if err := job.removeUndone(); err != nil {
 		return err
@@ -67,7 +68,7 @@ func (job *flushJob) run() error {
 	return nil
 }
 
-// removeUndone removes the files of empty tails that were given up, durably.
+// removeUndone durably removes the files of the empty tails that unrollLocked dropped.
 func (job *flushJob) removeUndone() error {
 	if len(job.undone) == 0 {
 		return nil
@@ -112,8 +113,8 @@ func (job *flushJob) writeSegment(seg *segment, chunks []*chunk) error {
 	return nil
 }
 
-// writeChunks writes chunks to a segment's file, and zeros behind them if the job says so. An error of the zeros is no
-// failure of the log: the records are in front of them.
+// writeChunks writes chunks to a segment's file, followed by zeros if the job asks for them. Failing to write the
+// zeros does not fail the log, because it does not affect the records.
 func (job *flushJob) writeChunks(f vfs.File, seg *segment, chunks []*chunk) error {
 	var end int64
 	for _, c := range chunks {
@@ -128,8 +129,8 @@ func (job *flushJob) writeChunks(f vfs.File, seg *segment, chunks []*chunk) erro
 	return nil
 }
 
-// finishSegment cuts the slack off a closed segment and writes what recovery would otherwise have to compute: the
-// producer state at its end, and its index. Its records are durable.
+// finishSegment trims the unused zeroed space from a closed segment whose records are durable. It also writes the
+// producer snapshot and the index, which recovery would otherwise have to compute.
 func (job *flushJob) finishSegment(seg *segment) error {
 	h, err := job.files.acquire(seg, false, false)
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 	"github.com/vtop-log/vtop/storage/codec"
 )
 
-// Every small file is framed by package codec, under a magic of its own. Payloads, all integers big endian:
+// Package codec frames every small file, and each kind has its own magic. The payloads follow, with field sizes in
+// bytes. All integers are big endian.
 //
 //	identity    16 storage id, 16 cluster id (zeros: none), 8 incarnation
 //	replica     16 cluster id, 16 topic id, 4 range index, 8 replica id, 8 base: no segment below it exists
@@ -23,12 +24,13 @@ const (
 	magicHole     = "vtophole"
 )
 
-// replicaMeta is what the file `replica` tells.
+// replicaMeta is the content of the file `replica`.
 type replicaMeta struct {
 	cluster   vtop.ClusterID
 	rng       vtop.Range
 	replicaID vtop.ReplicaID
-	// base: segments below it are leftovers of a retention or a reset that was cut short, and go.
+	// base is the base offset of the first segment. Segments below it were left by an interrupted retention or reset,
+	// and recovery removes them.
 	base vtop.Offset
 }
 

@@ -13,66 +13,67 @@ import (
 )
 
 const (
-	// gatherWarm is how long after a crowd flushes are still gathered, so that a crowd whose clients all wait for an
-	// answer is one again when they are back.
+	// gatherWarm is how long flushes are still gathered after a burst. The clients of a burst all wait for their
+	// responses, so their next requests are likely to form another burst.
 	gatherWarm = 20 * time.Millisecond
-	// A round that takes longer than gatherSlow had much to write that others left in the page cache. Then each syncs for
-	// itself for a while: gatherMinPause, doubling up to gatherMaxPause while the next round is slow again.
+	// A round that takes longer than gatherSlow probably had to write unrelated dirty pages. Gathering then pauses
+	// for gatherMinPause. The pause doubles with each consecutive slow round, up to gatherMaxPause.
 	gatherSlow     = 250 * time.Millisecond
 	gatherMinPause = time.Second
 	gatherMaxPause = time.Minute
 )
 
-// gather makes the files of many logs durable with one sync of their file system, where so many flushers want to sync
-// at the same time that a sync of each would be dearer. Below the threshold each syncs for itself.
+// gather makes the files of many logs durable with one file system sync. It does so when so many flushers are syncing
+// at the same time that separate syncs would cost more. Below the threshold, each flusher syncs its own file.
 //
-// A flusher calls enter, writes, and calls sync (or leave, if it gives up). While a round forms or runs nobody enters:
+// A flusher calls enter, writes, and then calls sync, or leave if the write failed. Between those calls it is
+// "inside". A shared sync is called a round:
 //
-//   - The first that is to be gathered opens a round, and the door closes. Those inside finish: they join, sync for
-//     themselves, or give up. The last of them runs the round's sync. Whoever came to the door meanwhile is let in when
-//     it has ended, all at once.
-//   - So a round is for those whose bytes were written out before its sync began, and for nobody else; and no log has
-//     written bytes without a place on the disk while it runs, which it might lose without a word (see vfs.Syncer).
-//   - An error of the round's sync is the error of every log of the round, as if its own sync had failed. It is the
-//     last round of this store: who was at the door syncs for itself, and so does everybody from then on.
+//   - The first flusher to be gathered opens a round. From then on, enter blocks. Each flusher that is already inside
+//     joins the round, syncs on its own, or leaves. The last one runs the round's sync. When that ends, all blocked
+//     flushers enter together.
+//   - A round therefore covers exactly the flushers whose data was written out before its sync began. While it runs,
+//     no log has written data that still lacks disk blocks, which could be lost silently (see vfs.Syncer).
+//   - If the round's sync fails, every log in the round fails as if its own sync had failed. The store then stops
+//     gathering permanently, also for the flushers that were blocked.
 //
-// Nobody inside waits for anything but the disk, so a round always comes to its sync; and each flusher has one of
-// Store.ioSlots all the time, which bounds a round.
+// Flushers that are inside wait only for the disk, so every round reaches its sync. Each flusher holds one of
+// Store.ioSlots throughout, which limits the size of a round.
 type gather struct {
 	// Set once.
 	threshold int
 	clock     func() time.Duration
 	log       hclog.Logger
 	onSync    func(time.Duration) // Options.OnSync
-	// open makes rounds possible, in the background; nil for never.
+	// open starts setting up fs in the background. It is nil if gathering is disabled.
 	open func()
 
 	// mu is never held across I/O or a wait.
 	mu sync.Mutex
-	// fs is nil while rounds are not possible: not yet, or no more. wanted is true from the first crowd on: a store that
-	// sees none opens nothing.
-	fs     vfs.Syncer
-	wanted bool
-	// opened is what close closes.
+	// fs is nil until it is set up, and again after a failed round. requested is set by the first burst, so a store
+	// that never sees one opens no Syncer.
+	fs        vfs.Syncer
+	requested bool
+	// opened keeps the Syncer for close, even after fs was cleared.
 	opened vfs.Syncer
-	// inside counts the flushers that have entered and not yet joined, synced or left; demand those too that wait at the
-	// door or for a round.
+	// inside counts the flushers that have entered and not yet joined, synced or left. demand also counts those that
+	// are blocked in enter or waiting for a round.
 	inside, demand int
-	// round forms or runs; nil if none does.
+	// round is the round that is forming or running, or nil.
 	round *gatherRound
-	// warm and paused are until when flushes are gathered though few, and not gathered though many; pause is how long the
-	// last pause was, 0 if a round since was not slow.
+	// Until the time warm, flushes are gathered even below the threshold. Until the time paused, they are not
+	// gathered even above it. pause is the length of the last pause, or 0 if a round has been fast since.
 	warm, paused, pause time.Duration
 }
 
 type gatherRound struct {
-	members, atDoor int
-	// done is closed when the sync has ended; err is set before.
+	members, blocked int
+	// done is closed when the sync has ended and err is set.
 	done chan struct{}
 	err  error
 }
 
-// enter comes before the writes of a flush. It waits while a round forms or runs.
+// enter must be called before a flush writes. It blocks while a round is forming or running.
 func (g *gather) enter() {
 	g.mu.Lock()
 	g.demand++
@@ -82,7 +83,7 @@ func (g *gather) enter() {
 		g.mu.Unlock()
 		return
 	}
-	r.atDoor++ // run lets it in
+	r.blocked++ // run will count this flusher as inside
 	g.mu.Unlock()
 	<-r.done
 }
@@ -91,23 +92,23 @@ func (g *gather) enter() {
 func (g *gather) leave() {
 	g.mu.Lock()
 	g.demand--
-	r := g.goLocked()
+	r := g.exitLocked()
 	g.mu.Unlock()
 	if r != nil {
 		g.run(r)
 	}
 }
 
-// goLocked counts one less inside, and returns the round that waited for it.
-func (g *gather) goLocked() *gatherRound {
+// exitLocked decrements inside. If the caller was the last flusher inside, it returns the pending round, if any.
+func (g *gather) exitLocked() *gatherRound {
 	if g.inside--; g.inside == 0 {
 		return g.round
 	}
 	return nil
 }
 
-// sync ends a flush: it returns when what was written to the file since enter is durable. After an error the file
-// may not be synced again.
+// sync ends a flush. It returns once the data written since enter is durable. After an error, the file must not be
+// synced again.
 func (g *gather) sync(h *handle) error {
 	if g.onSync != nil {
 		began := g.clock()
@@ -128,7 +129,7 @@ func (g *gather) sync(h *handle) error {
 	}
 	r := g.round
 	r.members++
-	last := g.goLocked() != nil
+	last := g.exitLocked() != nil
 	g.mu.Unlock()
 	if last {
 		g.run(r)
@@ -138,7 +139,7 @@ func (g *gather) sync(h *handle) error {
 	return r.err
 }
 
-// gathers reports whether a flusher that is inside is to join a round.
+// gathers reports whether the calling flusher should join a round.
 func (g *gather) gathers(h *handle) bool {
 	g.mu.Lock()
 	fs, many := g.fs, g.demand >= g.threshold
@@ -152,8 +153,8 @@ func (g *gather) gathers(h *handle) bool {
 			g.paused = 0
 		}
 	}
-	open := many && !g.wanted && g.open != nil
-	g.wanted = g.wanted || many
+	open := many && !g.requested && g.open != nil
+	g.requested = g.requested || many
 	g.mu.Unlock()
 	if open {
 		g.open()
@@ -170,7 +171,7 @@ func (g *gather) gathers(h *handle) bool {
 	return h.covered == isCovered
 }
 
-// run makes a round durable. Nobody is inside.
+// run performs a round's sync. No flusher is inside at this point.
 func (g *gather) run(r *gatherRound) {
 	g.mu.Lock()
 	fs := g.fs
@@ -195,33 +196,33 @@ func (g *gather) run(r *gatherRound) {
 	}
 	g.round = nil
 	g.demand -= r.members
-	g.inside = r.atDoor
+	g.inside = r.blocked
 	g.mu.Unlock()
 	close(r.done)
 	switch {
 	case r.err != nil:
-		g.log.Error("a sync for many logs has failed; from now on each log syncs for itself", "logs", r.members, "error",
+		g.log.Error("a shared file system sync failed; syncing each log separately from now on", "logs", r.members, "error",
 			r.err)
 	case slow:
-		g.log.Debug("a sync for many logs was slow", "logs", r.members, "took", took)
+		g.log.Debug("a shared file system sync was slow", "logs", r.members, "took", took)
 	}
 }
 
-// openGather makes rounds possible, if the file system has such a sync. It is called by a flusher, and does not wait.
+// openGather enables rounds if the file system supports them. A flusher calls it, so it does not block.
 func (s *Store) openGather() {
 	s.flushers.Add(1)
 	go s.findSyncer()
 }
 
-// findSyncer may take as long as a sync.
+// findSyncer opens the Syncer, which can take as long as a sync.
 func (s *Store) findSyncer() {
 	defer s.flushers.Done()
 	all, err := s.fs.SyncFS(filepath.Join(s.dir, layout.RangesDir))
 	switch {
 	case errors.Is(err, errors.ErrUnsupported):
-		s.log.Debug("syncs of many logs are not gathered", "reason", err)
+		s.log.Debug("shared file system syncs are not available; syncing each log separately", "reason", err)
 	case err != nil:
-		s.log.Warn("syncs of many logs are not gathered", "error", err)
+		s.log.Warn("shared file system syncs are not available; syncing each log separately", "error", err)
 	default:
 		s.gather.mu.Lock()
 		s.gather.fs, s.gather.opened = all, all
@@ -229,7 +230,7 @@ func (s *Store) findSyncer() {
 	}
 }
 
-// close is for the end of the store, when no flusher runs.
+// close releases the Syncer when the store closes. No flusher may be running.
 func (g *gather) close() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -23,7 +23,7 @@ func gathering(n int) func(*Options) {
 
 // openGatherNow makes rounds possible before the first crowd.
 func (s *Store) openGatherNow() {
-	s.gather.wanted = true
+	s.gather.requested = true
 	s.openGather()
 	s.flushers.Wait()
 }
@@ -104,7 +104,7 @@ func TestGather_Threshold(t *testing.T) {
 			waitFor(t, func() bool { return s.gather.state().members == 1 })
 		}
 	}
-	waitFor(t, func() bool { return s.gather.state().atDoor == 4 })
+	waitFor(t, func() bool { return s.gather.state().blocked == 4 })
 	calls.want(t, vfs.OpSyncFS, 0) // not while anybody is inside
 	calls.want(t, vfs.OpWrite, 4)
 	own.Open()
@@ -126,7 +126,7 @@ func (g *gather) state() (r gatherRound) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.round != nil {
-		r.members, r.atDoor = g.round.members, g.round.atDoor
+		r.members, r.blocked = g.round.members, g.round.blocked
 	}
 	return r
 }
@@ -161,7 +161,7 @@ func TestGather_LateIsNotCovered(t *testing.T) {
 	<-first.Arrived()
 	calls.want(t, vfs.OpWrite, 1)
 	mustLead(t, logs[1], 1, plainBatch(1, 50, 1))
-	waitFor(t, func() bool { r := s.gather.state(); return r.atDoor == 1 || r.members == 2 })
+	waitFor(t, func() bool { r := s.gather.state(); return r.blocked == 1 || r.members == 2 })
 	calls.want(t, vfs.OpWrite, 0)
 	fsys.SetHook(second.Hook)
 	first.Open()
@@ -190,7 +190,7 @@ func TestGather_OpensAtTheFirstCrowd(t *testing.T) {
 	fsys.SetHook(vfs.Chain(calls.Hook, own.Hook))
 	mustLead(t, logs[0], 1, plainBatch(1, 50, 1))
 	<-own.Arrived()
-	if s.gather.wanted {
+	if s.gather.requested {
 		t.Error("one flusher is a crowd")
 	}
 	mustLead(t, logs[1], 1, plainBatch(1, 50, 1))
@@ -231,7 +231,7 @@ func TestGather_FailedSync(t *testing.T) {
 		out.Open()
 		<-all.Arrived()
 		mustLead(t, logs[2], 1, plainBatch(1, 50, 2))
-		waitFor(t, func() bool { return s.gather.state().atDoor == 1 })
+		waitFor(t, func() bool { return s.gather.state().blocked == 1 })
 		all.Open()
 		mustFlush(t, logs[2])
 		for _, l := range logs[:2] {
@@ -338,7 +338,8 @@ func TestGather_Hang(t *testing.T) {
 
 // Where the file system has no such sync, or it is not for a file, each log syncs for itself; the first is logged once.
 func TestGather_NotPossible(t *testing.T) {
-	told := &countingSink{level: hclog.Debug, text: "syncs of many logs are not gathered"}
+	told := &countingSink{level: hclog.Debug,
+		text: "shared file system syncs are not available; syncing each log separately"}
 	log := hclog.NewInterceptLogger(&hclog.LoggerOptions{Level: hclog.Off})
 	log.RegisterSink(told)
 	for _, covers := range []bool{false, true} {

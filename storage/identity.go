@@ -15,13 +15,14 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// Identity is who the data directory is.
+// Identity identifies a data directory.
 type Identity struct {
-	// Storage was made once, with the directory.
+	// Storage is generated once, when the directory is created.
 	Storage vtop.StorageID
 	// Cluster is zero until SetCluster.
 	Cluster vtop.ClusterID
-	// Incarnation was counted up, durably, when the store was opened (I5). On disk it is 0 until the journal was made.
+	// Incarnation is durably incremented each time the store is opened (I5). On disk it is 0 until the journal
+	// exists.
 	Incarnation vtop.Incarnation
 }
 
@@ -48,13 +49,12 @@ func decodeIdentity(data []byte) (Identity, error) {
 	return id, nil
 }
 
-// ErrBadDirectory says that a file without which the data directory must not be used is damaged or missing. Nothing was
-// changed. A restart does not help.
+// ErrBadDirectory means that an essential file of the data directory is damaged or missing. Nothing was changed, and
+// a restart will not help.
 var ErrBadDirectory = errors.New("the data directory cannot be used")
 
-// readIdentity returns the identity of the directory. It is zero for a new directory: one that has no identity and
-// nothing else either. One that was used and has no good identity is refused: taken for a new one, it would forget what
-// it has promised.
+// readIdentity returns the directory's identity, or the zero value for a new, empty directory. It rejects a used
+// directory without a valid identity, because treating it as new would discard its promises.
 func readIdentity(fsys vfs.FS, dir string) (Identity, error) {
 	name := filepath.Join(dir, layout.IdentityFile)
 	data, err := vfs.ReadFile(fsys, name, codec.MaxFile)
@@ -71,15 +71,14 @@ func readIdentity(fsys vfs.FS, dir string) (Identity, error) {
 		if used, err = usedBy(fsys, dir); err != nil || used == "" {
 			return Identity{}, err
 		}
-		err = fmt.Errorf("%w: the file is missing, and the directory is in use: it has %s", vtop.ErrDamaged, used)
+		err = fmt.Errorf("%w: the file is missing, but the directory has been used: it contains %s", vtop.ErrDamaged, used)
 	}
 	return Identity{}, fmt.Errorf("%w: %s: %w; nothing was changed. Restore this file from a backup. Or, if other "+
-		"nodes have copies of all ranges, "+
-		"move the whole data directory of this node away and start it again: it joins as a new disk, and its replicas "+
-		"are rebuilt", ErrBadDirectory, name, err)
+		"nodes have copies of all ranges, move this node's data directory away and start it again: "+
+		"the node joins with an empty disk and its replicas are rebuilt", ErrBadDirectory, name, err)
 }
 
-// usedBy names something that only a directory with an identity has; "" if there is nothing.
+// usedBy names a file that proves the directory has been used, or returns "".
 func usedBy(fsys vfs.FS, dir string) (string, error) {
 	if _, err := fsys.Stat(filepath.Join(dir, journal.FileName)); err == nil {
 		return "a " + journal.FileName, nil
@@ -101,20 +100,20 @@ func usedBy(fsys vfs.FS, dir string) (string, error) {
 func newStorageID() (vtop.StorageID, error) {
 	var id vtop.StorageID
 	if _, err := rand.Read(id[:]); err != nil {
-		return id, fmt.Errorf("make a storage id: %w", err)
+		return id, fmt.Errorf("generate a storage id: %w", err)
 	}
 	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80
 	return id, nil
 }
 
-// Identity returns who this data directory is. Durable.
+// Identity returns the durable identity of this data directory.
 func (s *Store) Identity() Identity {
 	s.identityMu.Lock()
 	defer s.identityMu.Unlock()
 	return s.identity
 }
 
-// SetCluster writes the cluster id, once: another one than before is refused. Durable when it returns nil.
+// SetCluster durably records the cluster id. It fails if a different id is already recorded.
 func (s *Store) SetCluster(id vtop.ClusterID) error {
 	return s.updateIdentity(func(now *Identity) error {
 		if id.IsZero() || !now.Cluster.IsZero() && now.Cluster != id {
@@ -126,19 +125,19 @@ func (s *Store) SetCluster(id vtop.ClusterID) error {
 	})
 }
 
-// SetIncarnation raises the incarnation, when the metadata knows a higher one than the disk: the disk is an old
-// copy. Durable when it returns nil; refuses to go down.
+// SetIncarnation durably raises the incarnation, and refuses to lower it. It is needed when the metadata has a higher
+// incarnation than the disk, which means that the disk is an old copy.
 func (s *Store) SetIncarnation(n vtop.Incarnation) error {
 	return s.updateIdentity(func(now *Identity) error {
 		if n < now.Incarnation {
-			return fmt.Errorf("incarnation %d asked, the data directory is at %d", n, now.Incarnation)
+			return fmt.Errorf("cannot lower the incarnation to %d: the data directory is at %d", n, now.Incarnation)
 		}
 		now.Incarnation = n
 		return nil
 	})
 }
 
-// updateIdentity writes a changed identity before anyone sees it.
+// updateIdentity changes the identity. The change is durable before it becomes visible.
 func (s *Store) updateIdentity(change func(*Identity) error) error {
 	s.identityMu.Lock()
 	defer s.identityMu.Unlock()
@@ -149,7 +148,7 @@ func (s *Store) updateIdentity(change func(*Identity) error) error {
 	return s.writeIdentity(next)
 }
 
-// writeIdentity makes an identity durable, and then that of the store. Nobody else writes it meanwhile.
+// writeIdentity makes an identity durable and then stores it in memory. The caller must exclude other writers.
 func (s *Store) writeIdentity(id Identity) error {
 	if err := vfs.WriteFileAtomic(s.fs, filepath.Join(s.dir, layout.IdentityFile), id.encode()); err != nil {
 		return fmt.Errorf("%w: %w", vtop.ErrStorage, err)

@@ -9,9 +9,9 @@ import (
 	"github.com/vtop-log/vtop/storage/codec"
 )
 
-// index is the sparse index of one segment by offset and by time. It is rebuilt from the segment whenever its file
-// is missing or does not fit, so nothing depends on it but speed (E8). For a segment that is not sealed it is
-// guarded by the log's mu; once sealed it never changes.
+// index is the sparse offset and time index of one segment. It is rebuilt from the segment if its file is missing or
+// does not match, so it only affects speed (E8). The log's mu guards it until the segment is sealed; after that it is
+// immutable.
 //
 // On disk an entry has 24 bytes: 8 offset, 8 position, 8 latest batch time up to the end of the block.
 type index struct {
@@ -31,7 +31,7 @@ const indexEntrySize = 24
 
 func newIndex(every int64) *index { return &index{every: every} }
 
-// add takes over a batch in order.
+// add indexes the next batch.
 func (x *index) add(base vtop.Offset, pos, maxTime int64) {
 	n := len(x.entries)
 	if n > 0 && pos-x.entries[n-1].pos < x.every {
@@ -77,7 +77,7 @@ func (x *index) encode(base vtop.Offset, size int64) []byte {
 	return codec.Encode(magicIndex, b)
 }
 
-// decodeIndex reads the index of a segment and refuses one of another segment or size.
+// decodeIndex decodes a segment's index. It rejects an index with a different base offset or segment size.
 func decodeIndex(data []byte, every int64, base vtop.Offset, size int64) (*index, error) {
 	payload, err := codec.Decode(magicIndex, data)
 	if err != nil {

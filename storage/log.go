@@ -15,10 +15,10 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// Log is one replica of one range. All methods may be called by many goroutines at once.
+// Log is one replica of one range. It is safe for concurrent use.
 //
-// Always: base ≤ start ≤ end and durable ≤ end, where base is the base of the first segment (checked by
-// checkLocked in tests). Every record in [durable, end) is in buffer; every record below durable is in a file.
+// Invariants: base ≤ start ≤ end and durable ≤ end, where base is the base of the first segment (tests check this
+// with checkLocked). Every record in [durable, end) is in buffer, and every record below durable is in a file.
 type Log struct {
 	// Set once.
 	store *Store
@@ -26,27 +26,27 @@ type Log struct {
 	replicaID vtop.ReplicaID
 	log       hclog.Logger
 
-	// opMu orders the operations that change files other than by appending: cut, reset, reopen, retention, seal.
-	// It is held across I/O, and taken before the lease cell and mu.
+	// opMu serializes all file changes other than appends: truncation, reset, reopen, retention and sealing. It is
+	// held across I/O, and is taken before the lease lock and mu.
 	opMu iolock.Mutex
 
-	// identity is the file of the replica's identity as it was read last. Under opMu.
+	// identity is the stat result of the file `replica` when it was last read. opMu guards it.
 	identity vfs.Info
 
-	// mu is the append lock. Memory only: nobody holds it across I/O or a wait.
+	// mu is the append lock. It is never held across I/O or a wait.
 	mu sync.Mutex
-	// The rest is under mu.
+	// mu guards all remaining fields.
 
 	condition
-	// neverOpened is true while recovery has not succeeded once, for errors of the disk.
+	// neverOpened is true if disk errors have made every recovery attempt fail so far.
 	neverOpened bool
-	// gate, if set, is the error with which appends are refused while an operation has the log for itself.
+	// gate, if set, is the error that appends get while an exclusive operation is running.
 	gate error
-	// ledEpoch is the last epoch under which offsets were handed out here; bannedEpoch the last one that ended by
-	// a failure: an offset is never handed out again in its epoch.
+	// ledEpoch is the last epoch in which this log assigned offsets. bannedEpoch is the last such epoch that ended
+	// with a disk error. It is banned so that no offset is assigned twice in one epoch.
 	ledEpoch, bannedEpoch vtop.Epoch
 	promised              vtop.Epoch
-	// generation counts cuts, resets and reopenings: what was read from the log before is void after.
+	// generation counts truncations, resets and reopens. Each of them invalidates the reads in progress.
 	generation uint64
 
 	start, end, durable vtop.Offset
@@ -59,24 +59,24 @@ type Log struct {
 	segLimit  int64
 	// tailSince is the leader's clock when Roll first saw the tail with records.
 	tailSince time.Time
-	// computed is the manifest that was computed last, until its segment is sealed.
+	// computed caches the most recently computed manifest until its segment is sealed.
 	computed *manifest.Manifest
 	// pendingReset is a reset that is not yet known to be on disk.
 	pendingReset *resetPlan
 
-	// buffer is what is not yet durable.
+	// buffer holds the batches that are not durable yet.
 	buffer writeBuffer
 	// closing are the closed segments whose files the flusher has not finished yet.
 	closing []*segment
-	// undone are empty tails that were given up, and whose files the flusher has not removed yet.
+	// undone are the empty tails that unrollLocked dropped and whose files the flusher has not removed yet.
 	undone    []*segment
 	flusherOn bool
-	// changed is closed at the next advance, failure or end of the flusher; nil while nobody waits.
+	// changed is closed when the flusher next makes progress, fails or exits. It is nil if there are no waiters.
 	changed   chan struct{}
 	onDurable func(end vtop.Offset, err error)
-	// marked is the durable mark that the journal has.
+	// marked is the durable mark last written to the journal.
 	marked vtop.Offset
-	// sealedEnd is the end of the last sealed segment, 0 if there is none; markedSealed is what the journal has of it.
+	// sealedEnd is the end of the last sealed segment, or 0. markedSealed is its value in the journal.
 	sealedEnd, markedSealed vtop.Offset
 	// suspect is where recovery found bytes that were neither records nor zeros; -1 if the log ended cleanly.
 	suspect vtop.Offset
@@ -89,10 +89,10 @@ type Log struct {
 // Range returns the range.
 func (l *Log) Range() vtop.Range { return l.rng }
 
-// ReplicaID returns the replica id that the directory bears.
+// ReplicaID returns the replica id stored in the directory.
 func (l *Log) ReplicaID() vtop.ReplicaID { return l.replicaID }
 
-// Start returns the log start: no client is served anything below.
+// Start returns the log start offset. Clients cannot read below it.
 func (l *Log) Start() vtop.Offset { l.mu.Lock(); defer l.mu.Unlock(); return l.start }
 
 // End returns the log end: the offset that the next record will have, synced or not.
@@ -101,11 +101,11 @@ func (l *Log) End() vtop.Offset { l.mu.Lock(); defer l.mu.Unlock(); return l.end
 // Durable returns the offset below which everything was synced by this replica.
 func (l *Log) Durable() vtop.Offset { l.mu.Lock(); defer l.mu.Unlock(); return l.durable }
 
-// Promised returns the highest epoch that the replica has promised or is just promising; NoEpoch if none.
+// Promised returns the highest promised epoch, even if the promise is not durable yet, or NoEpoch.
 func (l *Log) Promised() vtop.Epoch { l.mu.Lock(); defer l.mu.Unlock(); return l.promised }
 
-// Runs returns the epochs of the local log in order, from the first segment's base; a copy. Together with End it
-// is what EpochTable.Cut wants. Whoever tells it to others flushes first (I4).
+// Runs returns a copy of the log's epoch runs, in order from the first segment's base. Runs and End are the inputs of
+// EpochTable.Cut. Flush before reporting them to another node (I4).
 func (l *Log) Runs() []vtop.EpochRun {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -119,22 +119,21 @@ func (l *Log) LastEpoch() vtop.Epoch {
 	return l.runs.last()
 }
 
-// Producers lists the idempotent producers that the log knows, at most limit of them, the last to write first. Records
-// that are not committed yet count.
+// Producers lists up to limit idempotent producers, most recent writer first. It includes uncommitted records.
 func (l *Log) Producers(limit int) []producers.Info {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.producers.List(limit)
 }
 
-// Position returns the log end, the durable end and the epoch runs as of one moment.
+// Position returns a consistent snapshot of the log end, the durable end and the epoch runs.
 func (l *Log) Position() (end, durable vtop.Offset, runs []vtop.EpochRun) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.end, l.durable, append([]vtop.EpochRun(nil), l.runs...)
 }
 
-// Info describes the replica as of one moment.
+// Info returns a consistent snapshot of the replica's state.
 func (l *Log) Info() ReplicaInfo {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -144,8 +143,8 @@ func (l *Log) Info() ReplicaInfo {
 	}
 }
 
-// Err returns nil if the replica may vote, lead and follow (StateHealthy, StateHoles), else an error that is
-// vtop.ErrReplicaLost, vtop.ErrStorage (failed: see Reopen) or vtop.ErrDamaged (quarantined), with the reason.
+// Err returns nil if the replica may vote, lead and follow (StateHealthy, StateHoles). Otherwise it returns the
+// reason, wrapping vtop.ErrReplicaLost, vtop.ErrStorage (failed; see Reopen) or vtop.ErrDamaged (quarantined).
 func (l *Log) Err() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -167,9 +166,9 @@ func (l *Log) usableLocked() error {
 	return fmt.Errorf("range %s replica %d: %w: %s", l.rng, l.replicaID, vtop.ErrReplicaLost, l.reason)
 }
 
-// OnDurable sets the one function that is told when the durable end has moved, or the log has failed (err is
-// vtop.ErrStorage then, and end the durable end). It is called by the flusher, never twice at once for one log,
-// outside all locks; a slow one delays this log's next sync only. It is not called for a cut or reset.
+// OnDurable sets the log's only callback. It receives the durable end when that advances, and also vtop.ErrStorage
+// when the log fails. It is not called for a truncation or reset. The flusher calls it without holding locks and
+// never concurrently for one log. A slow callback delays only this log's next sync.
 func (l *Log) OnDurable(fn func(end vtop.Offset, err error)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -189,7 +188,7 @@ func (l *Log) SetSegmentBytes(n int64) {
 
 func (l *Log) tailLocked() *segment { return l.segs[len(l.segs)-1] }
 
-// broadcastLocked wakes whoever waits for this log.
+// broadcastLocked wakes all goroutines in waitLocked.
 func (l *Log) broadcastLocked() {
 	if l.changed != nil {
 		close(l.changed)
@@ -197,7 +196,7 @@ func (l *Log) broadcastLocked() {
 	}
 }
 
-// waitLocked waits for the next broadcast or the end of ctx. It gives mu up meanwhile.
+// waitLocked waits for the next broadcast or for ctx to end. It releases mu while it waits.
 func (l *Log) waitLocked(ctx context.Context) error {
 	if l.changed == nil {
 		l.changed = make(chan struct{})

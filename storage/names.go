@@ -11,20 +11,22 @@ import (
 	"github.com/vtop-log/vtop/storage/layout"
 )
 
-// CheckNames looks whether the directory still holds what the log has open: somebody may have removed it, or put
-// something else in its place, and an open file goes on taking writes then that no restart will find. It is cheap,
-// reads no records, and may be called every few seconds. If the directory, the file that bears the replica's identity,
-// or a segment that is not sealed is gone, the replica is lost (I10): that is noted, the listener told, and the error
-// is vtop.ErrReplicaLost. What cannot be looked at now says nothing, and so does a log that cannot be used anyway.
+// CheckNames checks that the log's open files are still in its directory. A file that was removed or replaced keeps
+// accepting writes through its descriptor, but those writes are gone after a restart. The check reads no records and
+// is cheap enough to run every few seconds.
+//
+// If the directory, the file `replica` or an unsealed segment is missing, CheckNames durably marks the replica as
+// lost (I10), calls OnDamage and returns vtop.ErrReplicaLost. An I/O error during the check does not count as a loss.
+// Logs that are already unusable are skipped.
 func (l *Log) CheckNames() error {
 	if !l.opMu.TryLock() {
-		return nil // names are being changed: next time
+		return nil // an operation is changing the files; check next time
 	}
 	defer l.opMu.Unlock()
 	return l.checkNames()
 }
 
-// checkNames is CheckNames, under opMu.
+// checkNames implements CheckNames. The caller holds opMu.
 func (l *Log) checkNames() error {
 	if l.Err() != nil {
 		return nil
@@ -36,27 +38,27 @@ func (l *Log) checkNames() error {
 	if missing == "" {
 		return nil
 	}
-	return l.forgotten(missing)
+	return l.markLost(missing)
 }
 
-// forgotten marks the replica lost, durably, tells the listener, and returns the error as callers see it.
-func (l *Log) forgotten(why string) error {
+// markLost durably marks the replica as lost, calls OnDamage, and returns the error for the caller.
+func (l *Log) markLost(why string) error {
 	l.mu.Lock()
 	l.loseLocked(why)
 	base, err := l.tailLocked().base, l.usableLocked()
 	l.mu.Unlock()
-	l.keepDamage(base, false, why)
+	l.recordDamage(base, false, why)
 	return err
 }
 
-// missingName says what is gone of the files that the log cannot do without; empty if nothing is. opMu is held.
+// missingName describes an essential file that is missing, or returns "". The caller holds opMu.
 func (l *Log) missingName() (why string, err error) {
 	if why, err = l.missingIdentity(); why != "" || err != nil {
 		return why, err
 	}
 	l.mu.Lock()
 	segs := slices.DeleteFunc(slices.Clone(l.segs), func(s *segment) bool {
-		return s.state == SegmentSealed || s.durable == 0 // a file that was never made
+		return s.state == SegmentSealed || s.durable == 0 // its file may not exist yet
 	})
 	l.mu.Unlock()
 	for _, s := range segs {
@@ -65,7 +67,7 @@ func (l *Log) missingName() (why string, err error) {
 			return "", err
 		}
 		l.mu.Lock()
-		still := slices.Contains(l.segs, s) // an empty tail may have been given up meanwhile
+		still := slices.Contains(l.segs, s) // an empty tail may have been dropped in the meantime
 		l.mu.Unlock()
 		if why != "" && still {
 			return fmt.Sprintf("segment %d: %s", s.base, why), nil
@@ -74,7 +76,7 @@ func (l *Log) missingName() (why string, err error) {
 	return "", nil
 }
 
-// missingIdentity looks at the file `replica`, and reads it where it is not the one that was read last.
+// missingIdentity checks the file `replica`. It reads the file only if it has changed since the last check.
 func (l *Log) missingIdentity() (why string, err error) {
 	name := filepath.Join(l.dir, layout.ReplicaFile)
 	info, err := l.fs.Stat(name)
@@ -96,13 +98,13 @@ func (l *Log) missingIdentity() (why string, err error) {
 	case err != nil:
 		return "", err
 	case meta.rng != l.rng || meta.replicaID != l.replicaID:
-		return fmt.Sprintf("its directory is now that of replica %d of range %s", meta.replicaID, meta.rng), nil
+		return fmt.Sprintf("its directory now belongs to replica %d of range %s", meta.replicaID, meta.rng), nil
 	}
 	l.identity = info
 	return "", nil
 }
 
-// missingFile says what is wrong with the name of a segment; empty if it is the file that is open, or would be opened.
+// missingFile describes a segment file that was removed or replaced. It returns "" if the file is in place.
 func (l *Log) missingFile(s *segment) (why string, err error) {
 	same := true
 	if h := l.store.files.borrow(s); h != nil {
@@ -117,12 +119,13 @@ func (l *Log) missingFile(s *segment) (why string, err error) {
 	case err != nil:
 		return "", err
 	case !same:
-		return "its name is that of another file than the one that was written", nil
+		return "its file was replaced by another file", nil
 	}
 	return "", nil
 }
 
-// sameName is for a sealed segment whose file is open: vtop.ErrDamaged, and a hole, if its name is gone or another's.
+// sameName checks that the open file is still in place. If not, it marks the segment as a hole and returns
+// vtop.ErrDamaged.
 func (r *SealedReader) sameName() error {
 	l, s := r.log, r.plan.seg
 	why, err := l.missingFile(s)
@@ -135,7 +138,7 @@ func (r *SealedReader) sameName() error {
 	return r.damaged(why)
 }
 
-// borrow returns the open file of a segment, or nil if it is not open. It needs one release.
+// borrow returns a segment's file if it is already open, or nil. The caller must release it.
 func (c *fileCache) borrow(s *segment) *handle {
 	c.mu.Lock()
 	defer c.mu.Unlock()

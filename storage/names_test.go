@@ -27,7 +27,7 @@ func TestNames_RemovedUnderALiveLog(t *testing.T) {
 		"closed": {func(t *testing.T, fsys vfs.FS, l *Log) { ok(t, fsys.Remove(l.path(l.Closed()[0].Base, layout.Log))) },
 			"its file is missing"},
 		"other tail":  {replaceFile(tail), "another file"},
-		"other owner": {otherOwner, "now that of replica 99"},
+		"other owner": {otherOwner, "now belongs to replica 99"},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {

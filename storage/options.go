@@ -11,64 +11,65 @@ import (
 	"github.com/vtop-log/vtop/storage/producers"
 )
 
-// Fence is the lease view of the applied state machine, which storage asks before every effect on a log (I3).
+// Fence exposes the leases of the applied state machine. Storage checks it before every change to a log (I3).
 type Fence interface {
-	// Hold runs fn while the applied lease of r cannot change, if epoch e may act in this mode now; otherwise it
-	// runs nothing and returns an error that is vtop.ErrFenced. It returns what fn returns. fn touches memory only
-	// and never calls Hold (I4). It may be called by many goroutines at once.
+	// Hold runs fn if epoch e may currently act in this mode, and returns its result. The applied lease of r cannot
+	// change while fn runs. Otherwise Hold returns vtop.ErrFenced without running fn. fn must not do I/O or call Hold
+	// (I4). Hold is safe for concurrent use.
 	Hold(r vtop.Range, e vtop.Epoch, mode vtop.FenceMode, fn func() error) error
 }
 
-// Options configure a Store. The zero value of a field means the default told beside it; Fence is required.
+// Options configure a Store. Fence is required. For other fields, the zero value selects the documented default.
 type Options struct {
-	// Fence is asked before every effect on a log.
+	// Fence is checked before every change to a log.
 	Fence Fence
-	// Log takes what operators should see. Default: nothing is logged.
+	// Log receives messages for operators. Default: nothing is logged.
 	Log hclog.Logger
-	// OnDamage is called for every damage found, by the goroutine that found it and outside all locks of the
-	// store. It must not block. Optional.
+	// OnDamage, if set, is called whenever damage is found. It runs on the goroutine that found the damage, outside
+	// all locks of the store, and must not block.
 	OnDamage func(Damage)
 	// OnSync receives the time that each flush waited for its records to become durable. It must not block. Optional.
 	OnSync func(time.Duration)
 
-	// SegmentBytes is the size at which a leader closes the tail. Default 256 MiB; at most 1 GiB. A log can be
-	// given its own: see Log.SetSegmentBytes.
+	// SegmentBytes is the size at which a leader closes the tail. Default 256 MiB; at most 1 GiB. Log.SetSegmentBytes
+	// overrides it for one log.
 	SegmentBytes int64
-	// MaxBatchBytes caps one record batch, on its way in and when read from disk. Default 16 MiB.
+	// MaxBatchBytes limits the size of a record batch, both on append and on read. Default 16 MiB.
 	MaxBatchBytes int
-	// LogBufferBytes caps what one log has admitted and not yet synced. Default 16 MiB.
+	// LogBufferBytes limits the bytes that one log has accepted but not synced yet. Default 16 MiB.
 	LogBufferBytes int64
-	// StoreBufferBytes caps the same over all logs. Default 64 MiB.
+	// StoreBufferBytes is the same limit for all logs together. Default 64 MiB.
 	StoreBufferBytes int64
-	// OpenFiles caps the segment files kept open while nobody uses them. Default 1024.
+	// OpenFiles limits how many idle segment files stay open. Default 1024.
 	OpenFiles int
-	// FlushParallel caps the flushes that are inside the kernel at once. Default 128.
+	// FlushParallel limits how many flushes do I/O at the same time. Default 128.
 	FlushParallel int
-	// GatherSyncs is how many flushes that want to sync at the same time are gathered into one sync of the file system,
-	// where that is known to be safe (see vfs.FS.SyncFS). Default 32, at most FlushParallel; negative: never.
+	// GatherSyncs is the number of concurrent flushes at which they start sharing one file system sync, if that is
+	// known to be safe (see vfs.FS.SyncFS). Default 32, at most FlushParallel. A negative value disables it.
 	GatherSyncs int
-	// Reserve is the free space in bytes under which nothing is admitted. Default: 5 % of the disk, at most
-	// 1 GiB and at least 64 MiB.
+	// Reserve is the free space, in bytes, below which writes are rejected. Default: 5 % of the disk, but between 64
+	// MiB and 1 GiB.
 	Reserve uint64
-	// ZeroStepBytes is the largest step in which a tail is zeroed ahead. Default 8 MiB; negative: never.
+	// ZeroStepBytes is the most space that is zeroed ahead of a tail in one step. Default 8 MiB. A negative value
+	// disables zeroing.
 	ZeroStepBytes int64
-	// ZeroStoreBytes caps what is zeroed ahead and not yet used, over all tails. Default 256 MiB.
+	// ZeroStoreBytes limits the zeroed but unused space of all tails together. Default 256 MiB.
 	ZeroStoreBytes int64
 	// IndexBytes is the distance in bytes between two entries of an index. Default 32 KiB.
 	IndexBytes int64
-	// MaxProducers caps the idempotent producers that a log remembers. All replicas of a cluster must have the
-	// same, since the producer state is part of a segment's root. Default 10 000.
+	// MaxProducers limits how many idempotent producers a log remembers. It must be the same on all nodes, because a
+	// segment's root covers the producer state. Default 10 000.
 	MaxProducers int
-	// ProducerExpiry is how far, in batch time, a producer may lie behind before it is forgotten. As MaxProducers,
-	// the same everywhere. Default 7 days.
+	// ProducerExpiry is how long an inactive producer is remembered, measured in batch timestamps. It must also be
+	// the same on all nodes. Default 7 days.
 	ProducerExpiry time.Duration
-	// TickInterval is how often durable marks are written and free space is looked at. Default 1 s. Negative: only
-	// when Tick is called, for tests.
+	// TickInterval is how often the store writes durable marks and measures free space. Default 1 s. Tests set a
+	// negative value and call Tick themselves.
 	TickInterval time.Duration
 
-	// StageFiles caps the segments of one staging that are half received at once. Default 16.
+	// StageFiles limits the partly received segments in one staging area. Default 16.
 	StageFiles int
-	// Clock is the monotonic time since some moment, for the length of gathered syncs. Default: the process's own.
+	// Clock returns monotonic time, used to time shared syncs. Default: the system's monotonic clock.
 	Clock func() time.Duration
 }
 
@@ -90,11 +91,11 @@ const (
 	defaultStageFiles       = 16
 	maxReserve              = 1 << 30
 	minReserve              = 64 << 20
-	// openParallel is how many replicas are recovered at once: their reads and syncs overlap.
+	// openParallel is how many replicas are recovered in parallel, so that their reads and syncs overlap.
 	openParallel = 8
 )
 
-// withDefaults returns the options with every zero field filled in, or says which field is out of bounds.
+// withDefaults fills in the defaults and validates the options.
 func (o Options) withDefaults() (Options, error) {
 	if o.Fence == nil {
 		return o, errors.New("storage options: Fence is missing")
@@ -109,7 +110,7 @@ func (o Options) withDefaults() (Options, error) {
 	orDefault(&o.OpenFiles, defaultOpenFiles)
 	orDefault(&o.FlushParallel, defaultFlushParallel)
 	orDefault(&o.GatherSyncs, defaultGatherSyncs)
-	o.GatherSyncs = min(o.GatherSyncs, o.FlushParallel) // no more than that can want to
+	o.GatherSyncs = min(o.GatherSyncs, o.FlushParallel) // a higher threshold could never be reached
 	orDefault(&o.ZeroStepBytes, defaultZeroStepBytes)
 	orDefault(&o.ZeroStoreBytes, defaultZeroStoreBytes)
 	orDefault(&o.IndexBytes, defaultIndexBytes)
@@ -128,7 +129,7 @@ func (o Options) withDefaults() (Options, error) {
 		return o, fmt.Errorf("storage options: MaxBatchBytes is %d, want 1 to %d", o.MaxBatchBytes, maxSegmentBytes)
 	case o.LogBufferBytes < 0 || o.StoreBufferBytes < 0 || o.OpenFiles < 0 || o.FlushParallel < 0 ||
 		o.IndexBytes < 0 || o.ZeroStoreBytes < 0 || o.MaxProducers < 0 || o.ProducerExpiry < 0 || o.StageFiles < 0:
-		return o, errors.New("storage options: a bound is negative")
+		return o, errors.New("storage options: limits must not be negative")
 	}
 	return o, nil
 }

@@ -7,11 +7,14 @@ import (
 	"github.com/vtop-log/vtop/storage/journal"
 )
 
-// Promise makes promises durable with one sync for all (I6). It returns one error for each promise, nil if it is
-// durable: a *PromiseError if a higher one was made before, vtop.ErrUnknownRange, vtop.ErrReplicaLost (also for
-// another replica id), vtop.ErrStorage if the journal could not be written. The same promise again is fine and
-// costs nothing once it is durable. From the moment of the call no append of a lower epoch is admitted, whatever is
-// returned; so fence by Promise, then Flush, then Position.
+// Promise makes all given promises durable with one sync (I6). Repeating a durable promise succeeds without I/O.
+//
+// It returns one result per promise: nil if it is durable, a *PromiseError if a higher epoch was promised,
+// vtop.ErrUnknownRange, vtop.ErrReplicaLost (also if the replica id differs), or vtop.ErrStorage if the journal write
+// failed.
+//
+// Appends from lower epochs are rejected as soon as Promise is called, whatever it returns. To fence a replica, call
+// Promise, then Flush, then Position.
 func (s *Store) Promise(promises []Promise) []error {
 	errs := make([]error, len(promises))
 	var entries []journal.Entry
@@ -30,16 +33,18 @@ func (s *Store) Promise(promises []Promise) []error {
 	return errs
 }
 
-// raisePromise makes a promise in memory, before it is durable: refusing too much is safe.
+// raisePromise applies a promise in memory before it is durable. Rejecting appends too early is safe.
 func (s *Store) raisePromise(p Promise) error {
 	l := s.Get(p.Range)
 	if l == nil {
-		return fmt.Errorf("promise of epoch %d: %w: no replica of range %s here", p.Epoch, vtop.ErrUnknownRange, p.Range)
+		return fmt.Errorf("promise of epoch %d: %w: this node has no replica of range %s", p.Epoch, vtop.ErrUnknownRange,
+			p.Range)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.replicaID != p.ReplicaID {
-		return fmt.Errorf("promise of epoch %d: %w: replica %d of range %s is asked, this is replica %d", p.Epoch,
+		return fmt.Errorf("promise of epoch %d: %w: the request is for replica %d of range %s, but this node has replica %d",
+			p.Epoch,
 			vtop.ErrReplicaLost, p.ReplicaID, p.Range, l.replicaID)
 	}
 	if l.state == StateLost || l.state == StateQuarantined || l.shut {

@@ -11,19 +11,21 @@ import (
 	"github.com/vtop-log/vtop/batch"
 )
 
-// Read returns whole batches from the one that holds offset from, all of one segment, that end at or below limit
-// and the log end: as many as fit into maxBytes, but at least one. The bytes are in buf if its capacity is large
-// enough, else in a new buffer; next is the offset to read from next, and segBase the base of their segment. No
-// bytes and no error means that nothing is below limit yet. from below the log start or above the log end is
-// vtop.ErrOffsetOutOfRange; a batch that is not what was written is vtop.ErrDamaged and never returned (I9);
-// vtop.ErrNotReady asks for another try, since the log was cut meanwhile.
+// Read returns complete batches of one segment, starting with the batch that contains the offset from. It returns as
+// many as fit into maxBytes, but at least one, and none that extends beyond limit or the log end. It uses buf if that
+// is large enough. next is the offset to continue from, and segBase is the segment's base offset. An empty result
+// without an error means that there is nothing below limit yet.
+//
+// Errors: vtop.ErrOffsetOutOfRange if from is below the log start or above the log end; ErrDamaged for a corrupt
+// batch, which is never returned (I9); ErrNotReady if the log was truncated during the read, so the caller should
+// retry.
 func (l *Log) Read(from vtop.Offset, maxBytes int, limit vtop.Offset,
 	buf []byte) (batches []byte, next, segBase vtop.Offset, err error) {
 	return l.read(readSpec{from: from, maxBytes: maxBytes, limit: limit}, buf)
 }
 
-// ReadPeer is Read for a peer: it also serves what is below the log start as long as the segment is there, since
-// a transfer begins at a batch and a segment, not at the log start (F4).
+// ReadPeer is Read for replication. It also serves offsets below the log start while their segment exists, because a
+// transfer begins at a batch and segment boundary, not at the log start (F4).
 func (l *Log) ReadPeer(from vtop.Offset, maxBytes int, limit vtop.Offset,
 	buf []byte) (batches []byte, next, segBase vtop.Offset, err error) {
 	return l.read(readSpec{from: from, maxBytes: maxBytes, limit: limit, peer: true}, buf)
@@ -35,16 +37,17 @@ type readSpec struct {
 	peer        bool
 }
 
-// readPlan is what a read needs of the log, taken at one moment.
+// readPlan is a snapshot of the log state that one read needs.
 type readPlan struct {
 	readSpec
 	seg    *segment
 	sealed bool
-	// chunk is set if the bytes are in memory; the reader is one of its users. data is what it held.
+	// chunk is set if the batches are in memory; the reader holds a reference to it. data is a snapshot of its
+	// contents.
 	chunk *chunk
 	data  []byte
-	// pos is where in the file to begin, at the offset of the batch there; exact if that is the batch wanted;
-	// pos is -1 if the index has to be asked first. fileEnd is where the durable bytes of the file end.
+	// pos is the file position to start from, or -1 if the index must be consulted first. at is the offset of the
+	// batch at pos, and exact is true if that is the requested batch. fileEnd is the end of the file's durable bytes.
 	pos, fileEnd int64
 	at           vtop.Offset
 	exact        bool
@@ -81,7 +84,7 @@ func (p *readPlan) base() vtop.Offset {
 	return p.seg.base
 }
 
-// planRead decides under mu where the bytes are. A plan without a segment means that there is nothing to read yet.
+// planRead locates the data under mu. A plan without a segment means that there is nothing to read yet.
 func (l *Log) planRead(spec readSpec) (plan readPlan, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -96,7 +99,8 @@ func (l *Log) planRead(spec readSpec) (plan readPlan, err error) {
 		lowest = l.segs[0].base
 	}
 	if spec.from < lowest || spec.from > l.end {
-		return plan, fmt.Errorf("range %s: %w: %d asked, the log is %d to %d", l.rng, vtop.ErrOffsetOutOfRange, spec.from,
+		return plan, fmt.Errorf("range %s: %w: requested offset %d, but the log spans %d to %d", l.rng,
+			vtop.ErrOffsetOutOfRange, spec.from,
 			lowest, l.end)
 	}
 	if spec.from >= spec.limit {
@@ -127,7 +131,7 @@ func (l *Log) planRead(spec readSpec) (plan readPlan, err error) {
 	return plan, nil
 }
 
-// readChunk copies batches out of the write buffer. They were checked when they came.
+// readChunk copies batches out of the write buffer. They were already verified on append.
 func (p *readPlan) readChunk(buf []byte) (batches []byte, next vtop.Offset) {
 	begin, end := -1, 0
 	next = p.from
@@ -150,7 +154,7 @@ func (p *readPlan) readChunk(buf []byte) (batches []byte, next vtop.Offset) {
 	return append(buf[:0], p.data[begin:end]...), next
 }
 
-// readFile reads and verifies batches of a segment's file. pos is the position behind them.
+// readFile reads and verifies batches from a segment's file. pos is the file position after them.
 func (l *Log) readFile(plan *readPlan, buf []byte) (batches []byte, next vtop.Offset, pos int64, err error) {
 	h, err := l.store.files.acquire(plan.seg, false, plan.sealed)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -186,23 +190,24 @@ func (l *Log) readFile(plan *readPlan, buf []byte) (batches []byte, next vtop.Of
 		if w.need == 0 {
 			return buf[w.begin:w.end], w.next, plan.pos + int64(w.end), nil
 		}
-		// The batch is longer than what was read: read again, from it on.
+		// The batch extends beyond the buffer. Read again, starting at that batch.
 		plan.pos, plan.at, plan.exact, want = plan.pos+int64(w.end), w.at, true, int64(w.need)
 		if plan.pos+want > plan.fileEnd {
-			return nil, 0, 0, l.foundDamage(plan, w.at, fmt.Sprintf("a batch of %d bytes goes beyond its end", w.need))
+			return nil, 0, 0, l.foundDamage(plan, w.at,
+				fmt.Sprintf("a batch of %d bytes extends beyond the end of the file", w.need))
 		}
 	}
 }
 
-// batchWalk goes over the bytes of a file from a batch on, verifies them, and finds those to return.
+// batchWalk iterates over the batches read from a file, verifies them, and selects the ones to return.
 type batchWalk struct {
 	plan     *readPlan
 	data     []byte
 	maxBatch int
 	// at is the offset expected next.
 	at vtop.Offset
-	// begin and end bound what is returned; next is the offset after it. need, if not 0, is the size of a batch at
-	// end that must be read whole.
+	// data[begin:end] is the result, and next is the offset after it. If need is not 0, the caller must read that
+	// many bytes starting at end to get a complete batch.
 	begin, end, need int
 	next             vtop.Offset
 }
@@ -242,13 +247,13 @@ func (w *batchWalk) run() error {
 			w.end, w.next = pos, w.at
 		}
 	}
-	if !found { // nothing but batches to skip: read on behind them
+	if !found { // all batches were skipped; continue after them
 		w.end, w.need = len(w.data), batch.HeaderSize
 	}
 	return nil
 }
 
-// neededSize is how many bytes of a batch that was cut short have to be read.
+// neededSize returns how many bytes to read for a batch of which b is only the beginning.
 func neededSize(b []byte) int {
 	if size, err := batch.PeekSize(b); err == nil {
 		return size
@@ -256,7 +261,8 @@ func neededSize(b []byte) int {
 	return batch.HeaderSize
 }
 
-// verifyStored checks a batch from disk: its bytes, and the two fields that its CRC does not cover.
+// verifyStored checks the CRC of a batch from disk, and the epoch at its base offset. The CRC covers neither of these
+// two fields.
 func verifyStored(b batch.Batch, runs epochRuns) error {
 	if err := b.Check(); err != nil {
 		return err
@@ -267,8 +273,8 @@ func verifyStored(b batch.Batch, runs epochRuns) error {
 	return nil
 }
 
-// readHints remember where recent reads ended, so that the next one of the same reader begins there and not at an
-// index entry. Guarded by the log's mu.
+// readHints remember where recent reads ended, so that a sequential reader can continue there without an index
+// lookup. The log's mu guards them.
 type readHints struct {
 	ring [8]readHint
 	turn int

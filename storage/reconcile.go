@@ -9,17 +9,19 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// errBusy is the gate while an operation has the log for itself.
-var errBusy = fmt.Errorf("%w: the log is being cut or reset", vtop.ErrNotReady)
+// errBusy is returned to appends while an exclusive operation is running.
+var errBusy = fmt.Errorf("%w: the log is being truncated or reset", vtop.ErrNotReady)
 
-// Reconcile cuts the log where the epoch table proves divergence (I8), under the lease of epoch e (FenceCut). It
-// waits for the flusher to drain first (I4); the file is truncated, durably, and all derived state rebuilt when it
-// returns. A cut below floor or inside a sealed segment, and a record of an epoch above e, is a *QuarantineError
-// and changes nothing on disk. Without divergence it returns at once and nothing waits.
+// Reconcile truncates the log where the epoch table proves that it diverged (I8), under the lease of epoch e
+// (FenceCut). It first waits for the flusher to drain (I4). When it returns, the truncation is durable and all
+// derived state is rebuilt. If the log has not diverged, it returns immediately and blocks no appends.
+//
+// It returns a *QuarantineError and changes nothing on disk if it would have to truncate below floor or inside a
+// sealed segment, or if the log has a record of an epoch above e.
 func (l *Log) Reconcile(ctx context.Context, e vtop.Epoch, table vtop.EpochTable, floor vtop.Offset) (Cut, error) {
 	cut, err := l.reconcile(ctx, e, table, floor)
 	var quarantine *QuarantineError
-	if errors.As(err, &quarantine) { // told here, outside all locks
+	if errors.As(err, &quarantine) { // logged here, where no lock is held
 		l.log.Error("the replica is quarantined; nothing was changed on disk", "reason", quarantine.Reason)
 	}
 	return cut, err
@@ -29,32 +31,32 @@ func (l *Log) reconcile(ctx context.Context, e vtop.Epoch, table vtop.EpochTable
 	l.opMu.Lock()
 	defer l.opMu.Unlock()
 	plan := cutPlan{log: l, epoch: e, table: table, floor: floor}
-	if err := plan.look(); err != nil || !plan.needed {
+	if err := plan.decide(); err != nil || !plan.needed {
 		return Cut{}, err
 	}
-	if err := l.takeAlone(ctx); err != nil {
+	if err := l.beginExclusive(ctx); err != nil {
 		return Cut{}, err
 	}
-	defer l.leaveAlone()
-	if err := plan.look(); err != nil || !plan.needed {
+	defer l.endExclusive()
+	if err := plan.decide(); err != nil || !plan.needed {
 		return Cut{}, err
 	}
-	if err := plan.place(); err != nil {
+	if err := plan.locate(); err != nil {
 		return Cut{}, err
 	}
-	if err := plan.take(); err != nil {
+	if err := plan.commit(); err != nil {
 		return Cut{}, err
 	}
-	l.log.Warn("cut a divergent suffix, as the epoch table proves", "epoch", e, "from", plan.at, "to", plan.end,
+	l.log.Warn("truncating a divergent suffix according to the epoch table", "epoch", e, "from", plan.at, "to", plan.end,
 		"bytes", plan.bytes, "runs", plan.runs, "table", table, "floor", floor)
 	if err := l.cutTo(plan.at, false); err != nil {
-		return Cut{}, l.failOp(fmt.Errorf("cut at %d: %w", plan.at, err))
+		return Cut{}, l.failOp(fmt.Errorf("truncate at %d: %w", plan.at, err))
 	}
 	return Cut{Done: true, From: plan.at, To: plan.end, Bytes: plan.bytes}, nil
 }
 
-// takeAlone closes the gate for appends and waits until the flusher has ended.
-func (l *Log) takeAlone(ctx context.Context) error {
+// beginExclusive starts rejecting appends and waits for the flusher to exit.
+func (l *Log) beginExclusive(ctx context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.gate = errBusy
@@ -67,16 +69,16 @@ func (l *Log) takeAlone(ctx context.Context) error {
 	return nil
 }
 
-// leaveAlone opens the gate again.
-func (l *Log) leaveAlone() {
+// endExclusive allows appends again.
+func (l *Log) endExclusive() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.gate = nil
 	l.broadcastLocked()
 }
 
-// failOp fails the log after an operation that was cut short on disk; Reopen finishes it. It returns the error as
-// callers see it.
+// failOp fails the log after a disk error interrupted an operation. Reopen completes the operation. failOp returns
+// the error for the caller.
 func (l *Log) failOp(err error) error {
 	l.mu.Lock()
 	l.failLocked(err)
@@ -88,8 +90,8 @@ func (l *Log) failOp(err error) error {
 	return err
 }
 
-// cutPlan decides on a cut. look and take run under the lease cell; place reads the file between them, while the
-// log stands still.
+// cutPlan plans a truncation. decide and commit run under the lease lock. Between them, locate reads the file while
+// appends are blocked.
 type cutPlan struct {
 	log   *Log
 	epoch vtop.Epoch
@@ -103,8 +105,9 @@ type cutPlan struct {
 	runs    []vtop.EpochRun
 }
 
-// look asks the table. Under the lease: the table that the caller has is that of epoch e.
-func (p *cutPlan) look() error {
+// decide compares the log with the epoch table. Holding the lease ensures that the caller's table is the one for
+// p.epoch.
+func (p *cutPlan) decide() error {
 	l := p.log
 	return l.store.opt.Fence.Hold(l.rng, p.epoch, vtop.FenceCut, func() error {
 		l.mu.Lock()
@@ -122,8 +125,8 @@ func (p *cutPlan) decideLocked() error {
 		return &PromiseError{Range: l.rng, Asked: p.epoch, Promised: l.promised}
 	}
 	if last := l.runs.last(); last > p.epoch {
-		return l.quarantineLocked(fmt.Sprintf("the log has records of epoch %d, the applied lease is of epoch %d: the "+
-			"metadata went back", last, p.epoch))
+		return l.quarantineLocked(fmt.Sprintf("the log has records of epoch %d, but the lease has epoch %d: the "+
+			"metadata is older than the log", last, p.epoch))
 	}
 	p.at, p.needed = p.table.Cut(l.runs, l.end)
 	if !p.needed {
@@ -133,13 +136,14 @@ func (p *cutPlan) decideLocked() error {
 	p.seg = l.segs[l.segmentAtLocked(p.at)]
 	switch {
 	case p.at < p.floor:
-		return l.quarantineLocked(fmt.Sprintf("the epoch table wants a cut at %d, below the committed floor %d", p.at,
+		return l.quarantineLocked(fmt.Sprintf("the epoch table requires truncating at %d, below the committed floor %d", p.at,
 			p.floor))
 	case p.at < l.segs[0].base:
-		return l.quarantineLocked(fmt.Sprintf("the epoch table wants a cut at %d, below the first segment %d", p.at,
+		return l.quarantineLocked(fmt.Sprintf("the epoch table requires truncating at %d, below the first segment %d", p.at,
 			l.segs[0].base))
 	case p.seg.state == SegmentSealed:
-		return l.quarantineLocked(fmt.Sprintf("the epoch table wants a cut at %d, inside the sealed segment %d to %d", p.at,
+		return l.quarantineLocked(fmt.Sprintf("the epoch table requires truncating at %d, inside the sealed segment %d to %d",
+			p.at,
 			p.seg.base, p.seg.end-1))
 	}
 	return nil
@@ -151,14 +155,15 @@ func (l *Log) quarantineLocked(reason string) error {
 	return &QuarantineError{Range: l.rng, Reason: reason}
 }
 
-// place makes sure that the cut falls between two batches, and measures it. The log is alone.
-func (p *cutPlan) place() error {
+// locate checks that the truncation point is a batch boundary and counts the bytes to remove. It requires exclusive
+// access to the log.
+func (p *cutPlan) locate() error {
 	l := p.log
 	pos, err := l.positionOf(p.seg.base, p.at)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if errors.Is(err, errInsideBatch) {
-		return l.quarantineLocked(fmt.Sprintf("the epoch table wants a cut at %d, inside a batch", p.at))
+		return l.quarantineLocked(fmt.Sprintf("the epoch table requires truncating at %d, inside a batch", p.at))
 	}
 	if err != nil {
 		return err
@@ -170,9 +175,9 @@ func (p *cutPlan) place() error {
 	return nil
 }
 
-// take is where the cut happens (I3): under the lease, in memory. What is on disk follows; until it has, the gate
-// is closed, and a crash leaves a log that the next reconciliation cuts again.
-func (p *cutPlan) take() error {
+// commit truncates the log in memory, under the lease (I3). Appends stay blocked until the files are truncated too.
+// After a crash in between, the next reconciliation truncates the log again.
+func (p *cutPlan) commit() error {
 	l := p.log
 	at := p.at
 	return l.store.opt.Fence.Hold(l.rng, p.epoch, vtop.FenceCut, func() error {
@@ -182,7 +187,7 @@ func (p *cutPlan) take() error {
 			return err
 		}
 		if !p.needed || p.at != at {
-			return fmt.Errorf("range %s: %w: the cut moved from %d to %d", l.rng, vtop.ErrNotReady, at, p.at)
+			return fmt.Errorf("range %s: %w: the truncation point moved from %d to %d", l.rng, vtop.ErrNotReady, at, p.at)
 		}
 		l.generation++
 		l.end, l.durable = at, min(l.durable, at)
@@ -192,10 +197,12 @@ func (p *cutPlan) take() error {
 	})
 }
 
-// Verify holds the log against the committed floor, once the metadata has caught up and before the replica
-// answers its first fence. The durable mark has already decided at open; the floor decides where there was no mark:
-// bytes that were no records, at an offset below the floor, are then damage and not a torn end, and the replica is
-// lost (I10). A log that ends cleanly below the floor is merely behind.
+// Verify checks the log against the committed floor. Call it after the metadata has caught up and before the replica
+// answers its first fence request.
+//
+// Normally recovery uses the durable mark to distinguish damage from a torn write. Verify covers a replica that had
+// no mark: invalid bytes below the floor count as damage, and the replica is lost (I10). A log that ends cleanly
+// below the floor is only lagging.
 func (l *Log) Verify(floor vtop.Offset) error {
 	l.mu.Lock()
 	if err := l.usableLocked(); err != nil {
@@ -209,7 +216,7 @@ func (l *Log) Verify(floor vtop.Offset) error {
 	if !damaged {
 		return nil
 	}
-	reason := fmt.Sprintf("at open the log ended at %d in bytes that are no records, below the committed floor %d, "+
-		"and no durable mark says that they never were synced", at, floor)
+	reason := fmt.Sprintf("recovery found invalid data at offset %d, below the committed floor %d, "+
+		"and there is no durable mark to show that it was never synced", at, floor)
 	return errors.Join(fmt.Errorf("range %s: %w: %s", l.rng, vtop.ErrReplicaLost, reason), l.Lose(reason))
 }

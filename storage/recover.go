@@ -19,22 +19,24 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// recovery reads a replica's directory and says what the log is. It runs at open, after a cut, a reset and a
-// reopening: there is one way to come by the state of a log. Nobody else touches the directory meanwhile.
+// recovery rebuilds a log's state from its directory. It is the only code that does so, and runs on open and after a
+// truncation, reset or reopen. It requires exclusive access to the directory.
 //
-// What it relies on: a segment's file is created only after the one before is durable, whole and without slack; a
-// file is sealed only after all before it; files below meta.base count for nothing.
+// It relies on three rules:
+//   - A segment's file is created only after the previous one is durable, complete and trimmed to its size.
+//   - Segments are sealed in order.
+//   - Files below meta.base are not part of the log.
 type recovery struct {
 	log  *Log
 	meta replicaMeta
-	// mark is the durable mark: below it bad bytes are damage, above it they are a torn end.
+	// mark is the durable mark. Invalid bytes below it are damage; above it they are a torn write.
 	mark vtop.Offset
 
 	logs, manifests, snapshots, holes map[vtop.Offset]bool
-	// bases of all segments that have a log or a manifest.
+	// bases lists all segments that have a data file or a manifest.
 	bases []vtop.Offset
-	// sealedEnd is the end of the last segment that was sealed, by its manifest or by the journal: all below it are in the
-	// catalogue, so that a missing one is a hole, which is fetched again.
+	// sealedEnd is the end of the last sealed segment, according to the manifests or the journal. All segments below
+	// it are in the catalogue, so a missing one is a hole and can be fetched again.
 	sealedEnd vtop.Offset
 	sealed    map[vtop.Offset]*manifest.Manifest
 
@@ -42,20 +44,21 @@ type recovery struct {
 	runs      epochRuns
 	producers *producers.Table
 	end       vtop.Offset
-	// ahead is the size of the tail's file, all written.
+	// ahead is the size of the tail's file, including zeroed space.
 	ahead   int64
 	suspect vtop.Offset
-	// lost says why the replica must not vote any more; empty if it may.
+	// lost is the reason why the replica must no longer vote, or empty.
 	lost string
 }
 
-// recover reads the directory. An error is one of I/O, and says nothing about the data.
+// recover reads the directory. It returns only I/O errors, which don't imply that the data is damaged.
 func (l *Log) recover(meta replicaMeta, mark vtop.Offset) (*recovery, error) {
 	r := &recovery{
 		log: l, meta: meta, mark: mark, suspect: -1, end: meta.base, sealed: map[vtop.Offset]*manifest.Manifest{},
 		sealedEnd: l.store.journal.Get(l.key()).Sealed,
 	}
-	// Names that an earlier process gave or took and did not sync are seen here, and a power cut could still undo them.
+	// A previous process may have created or removed files without syncing the directory. Sync it now, so that a
+	// power failure cannot undo changes that recovery has seen.
 	if err := l.fs.SyncDir(l.dir); err != nil {
 		return nil, &syncError{err}
 	}
@@ -64,7 +67,7 @@ func (l *Log) recover(meta replicaMeta, mark vtop.Offset) (*recovery, error) {
 	}
 	r.readManifests()
 	for i, base := range r.bases {
-		last := i == len(r.bases)-1 && base >= r.sealedEnd // what was sealed is no tail, though nothing follows
+		last := i == len(r.bases)-1 && base >= r.sealedEnd // a sealed segment is never the tail
 		if err := r.segment(base, last); err != nil || r.lost != "" {
 			return r, err
 		}
@@ -87,14 +90,14 @@ func (l *Log) recover(meta replicaMeta, mark vtop.Offset) (*recovery, error) {
 	return r, nil
 }
 
-// adoptLocked makes what recovery found the state of the log. Everything that is derived from the log is set here,
-// so that nothing of the old state outlives a cut (B7).
-func (l *Log) adoptLocked(r *recovery) {
+// applyRecoveryLocked installs the result of a recovery. It resets all state derived from the log, so that no stale
+// state survives a truncation (B7).
+func (l *Log) applyRecoveryLocked(r *recovery) {
 	for _, s := range l.segs {
 		s.gone = true
 	}
 	if l.generation++; len(r.segs) == 0 || r.segs[len(r.segs)-1].state != SegmentTail {
-		r.segs = append(r.segs, l.newSegment(r.end)) // a lost replica: never written to
+		r.segs = append(r.segs, l.newSegment(r.end)) // placeholder for a lost replica; never written
 	}
 	if r.producers == nil {
 		r.producers = producers.New(l.store.opt.producers())
@@ -116,7 +119,7 @@ func (l *Log) adoptLocked(r *recovery) {
 	l.broadcastLocked()
 }
 
-// list sorts the names in the directory, and removes what a crash has left behind.
+// list groups the directory's files by kind and removes files left over from a crash.
 func (r *recovery) list() error {
 	l := r.log
 	names, err := l.fs.ReadDir(l.dir)
@@ -138,7 +141,7 @@ func (r *recovery) list() error {
 		case ok && kind != nil:
 			kind[base] = true
 		case name != layout.ReplicaFile:
-			l.log.Warn("unknown file in the replica's directory is left alone", "file", name)
+			l.log.Warn("ignoring an unknown file in the replica's directory", "file", name)
 		}
 	}
 	r.logs, r.manifests, r.snapshots, r.holes = kinds[layout.Log], kinds[layout.Manifest], kinds[layout.Producers],
@@ -155,13 +158,14 @@ func (r *recovery) list() error {
 	return nil
 }
 
-// readManifests takes every good manifest. A damaged one is as good as none: the segment is read and sealed again.
+// readManifests loads all valid manifests. A damaged one is treated as missing, so its segment is scanned and sealed
+// again.
 func (r *recovery) readManifests() {
 	for base := range r.manifests {
 		name := r.log.path(base, layout.Manifest)
 		m, err := layout.ReadManifest(r.log.store.fs, name, base)
 		if err != nil {
-			r.log.log.Warn("manifest is damaged; the segment is read again", "file", name, "error", err)
+			r.log.log.Warn("manifest is damaged; scanning the segment instead", "file", name, "error", err)
 			continue
 		}
 		r.sealed[base] = m
@@ -169,10 +173,10 @@ func (r *recovery) readManifests() {
 	}
 }
 
-// segment takes the segment at base, which follows r.end.
+// segment recovers the segment at base, which is expected to begin at r.end.
 func (r *recovery) segment(base vtop.Offset, last bool) error {
 	if base < r.end {
-		r.lost = fmt.Sprintf("segment %d begins below the end %d of the one before", base, r.end)
+		r.lost = fmt.Sprintf("segment %d overlaps the previous segment, which ends at %d", base, r.end)
 		return nil
 	}
 	if base > r.end && !r.gap(base) {
@@ -184,7 +188,7 @@ func (r *recovery) segment(base vtop.Offset, last bool) error {
 	if m := r.sealed[base]; m != nil {
 		return r.sealedSegment(m)
 	}
-	if !r.logs[base] { // a damaged manifest alone
+	if !r.logs[base] { // only a damaged manifest is left
 		if last && base >= r.mark {
 			return nil
 		}
@@ -197,8 +201,8 @@ func (r *recovery) segment(base vtop.Offset, last bool) error {
 	return r.openSegment(base, last)
 }
 
-// gap handles a missing file between r.end and base: below a sealed segment it is a hole, else the replica has
-// forgotten something.
+// gap handles missing files between r.end and base. In the sealed part of the log they become a hole. Otherwise the
+// replica is lost and gap returns false.
 func (r *recovery) gap(base vtop.Offset) bool {
 	if base > r.sealedEnd {
 		r.lost = fmt.Sprintf("the segments that held records %d to %d are missing", r.end, base-1)
@@ -208,7 +212,7 @@ func (r *recovery) gap(base vtop.Offset) bool {
 	return true
 }
 
-// badSegment is for a segment that cannot be read and has no manifest to tell its end.
+// badSegment handles an unreadable segment whose end is unknown because it has no manifest.
 func (r *recovery) badSegment(base vtop.Offset, reason string) error {
 	if next := r.next(base); next <= r.sealedEnd {
 		r.unknownHole(base, next, reason)
@@ -218,7 +222,7 @@ func (r *recovery) badSegment(base vtop.Offset, reason string) error {
 	return nil
 }
 
-// next returns the base that follows; behind the last file, where a segment begins if the last one was sealed.
+// next returns the base of the following segment. For the last file, it assumes that the segment was sealed.
 func (r *recovery) next(base vtop.Offset) vtop.Offset {
 	i, _ := slices.BinarySearch(r.bases, base)
 	if i+1 < len(r.bases) {
@@ -227,13 +231,13 @@ func (r *recovery) next(base vtop.Offset) vtop.Offset {
 	return max(r.sealedEnd, base+1)
 }
 
-// unknownHole is a hole of which not even the epochs are known. They are when it is filled: see fillHoleLocked.
+// unknownHole adds a hole whose epochs are unknown until it is filled; see fillHoleLocked.
 func (r *recovery) unknownHole(base, end vtop.Offset, reason string) {
 	r.runs.add(vtop.NoEpoch, base)
 	r.hole(base, end, reason)
 }
 
-// hole adds a sealed segment of which nothing is served.
+// hole adds a sealed segment that cannot be served.
 func (r *recovery) hole(base, end vtop.Offset, reason string) {
 	s := r.log.newSegment(base)
 	s.end, s.state, s.hole, s.finished = end, SegmentSealed, reason, true
@@ -241,8 +245,8 @@ func (r *recovery) hole(base, end vtop.Offset, reason string) {
 	r.producers, r.end = nil, end
 }
 
-// sealedSegment takes a segment by its manifest. Its size is compared at once, its bytes when they are read, so
-// that start-up time does not depend on them.
+// sealedSegment recovers a segment from its manifest. It checks only the file size. The contents are verified when
+// they are read, so startup time does not depend on the amount of sealed data.
 func (r *recovery) sealedSegment(m *manifest.Manifest) error {
 	l := r.log
 	s := l.newSegment(m.Base)
@@ -282,7 +286,7 @@ func (r *recovery) openSegment(base vtop.Offset, last bool) error {
 	if err != nil {
 		return err
 	}
-	known := vtop.Offset(math.MaxInt64) // what is synced for certain: all of it if another segment follows
+	known := vtop.Offset(math.MaxInt64) // a segment that has a successor was completely synced
 	if last {
 		known = r.mark
 	}
@@ -291,8 +295,8 @@ func (r *recovery) openSegment(base vtop.Offset, last bool) error {
 		return err
 	}
 	if last && s.end >= r.mark {
-		// What lies above the durable mark counts only if it is on the disk. The sync in it is also for a cut that was under
-		// way.
+		// Records above the durable mark count only if they really are on disk. The sync in ReadBack also makes an
+		// interrupted truncation durable.
 		if f, err = vfs.ReadBack(l.fs, f, s.size); err != nil {
 			return &syncError{err}
 		}
@@ -305,7 +309,7 @@ func (r *recovery) openSegment(base vtop.Offset, last bool) error {
 	}
 	r.segs = append(r.segs, s)
 	r.end = s.end
-	if r.holes[base] { // closed, and the catalogue has another root for it: see Log.Seal
+	if r.holes[base] { // a closed segment whose root differs from the catalogue's; see Log.Seal
 		r.segs = r.segs[:len(r.segs)-1]
 		r.hole(base, s.end, l.readHole(base))
 		return nil
@@ -316,8 +320,8 @@ func (r *recovery) openSegment(base vtop.Offset, last bool) error {
 	return r.closeTail(s, f, fileSize, bad)
 }
 
-// walk reads the batches of a file that follow s.end, below offset limit, into the segment and the recovered state. It
-// returns the first bad batch, if it met one.
+// walk scans the batches from s.end up to the offset limit, and adds them to the segment and the recovered state. It
+// returns the first invalid batch, if any.
 func (r *recovery) walk(s *segment, f vfs.File, fileSize int64, limit vtop.Offset) (bad *manifest.BadBatch, err error) {
 	from := s.size
 	rest := io.NewSectionReader(f, from, fileSize-from)
@@ -347,7 +351,7 @@ func (r *recovery) walk(s *segment, f vfs.File, fileSize int64, limit vtop.Offse
 	return nil, err
 }
 
-// closeSegment judges a segment that another one follows: it was whole and synced before that one was created.
+// closeSegment checks a segment that has a successor. It was complete and synced before the successor was created.
 func (r *recovery) closeSegment(s *segment, f vfs.File, fileSize int64, bad *manifest.BadBatch) error {
 	s.state, s.finished = SegmentClosed, true
 	switch next := r.next(s.base); {
@@ -357,7 +361,7 @@ func (r *recovery) closeSegment(s *segment, f vfs.File, fileSize int64, bad *man
 		return errors.Join(f.Truncate(s.size), f.Sync())
 	case next <= r.sealedEnd:
 		r.segs = r.segs[:len(r.segs)-1]
-		r.runs.add(vtop.NoEpoch, s.end) // what is behind the bad batch is not known
+		r.runs.add(vtop.NoEpoch, s.end) // the epochs after the invalid batch are unknown
 		r.hole(s.base, next, fmt.Sprintf("its records end at %d: %v", s.end, bad))
 	default:
 		r.lost = fmt.Sprintf("segment %d ends at %d, the next begins at %d: %v", s.base, s.end, next, bad)
@@ -365,13 +369,13 @@ func (r *recovery) closeSegment(s *segment, f vfs.File, fileSize int64, bad *man
 	return nil
 }
 
-// closeTail judges the last segment: above the durable mark the first bad byte ends the log, whatever valid bytes
-// follow, since pages that were not synced reach the disk in any order. Below it, bad is damage, and the file is
-// left as it is.
+// closeTail checks the last segment. Above the durable mark, the log ends at the first invalid byte even if valid
+// batches follow, because unsynced pages reach the disk in any order. Below the mark, invalid bytes are damage, and
+// the file is left unchanged.
 func (r *recovery) closeTail(s *segment, f vfs.File, fileSize int64, bad *manifest.BadBatch) error {
 	l := r.log
 	if s.end < r.mark {
-		r.lost = fmt.Sprintf("records from %d on were synced up to %d and cannot be read: %v", s.end, r.mark, bad)
+		r.lost = fmt.Sprintf("the records from offset %d up to %d were synced but cannot be read: %v", s.end, r.mark, bad)
 		return nil
 	}
 	r.ahead = fileSize
@@ -381,13 +385,13 @@ func (r *recovery) closeTail(s *segment, f vfs.File, fileSize int64, bad *manife
 			return err
 		}
 		if !clean {
-			l.log.Warn("cut a torn end that was never synced", "offset", s.end, "bytes", fileSize-s.size,
-				"valid_batches_behind", validBehind(f, s.size, fileSize), "cause", bad.Err)
+			l.log.Warn("truncating a torn write that was never synced", "offset", s.end, "bytes", fileSize-s.size,
+				"valid_batches_after", countValidAfter(f, s.size, fileSize), "error", bad.Err)
 			r.suspect, r.ahead = s.end, s.size
 			if err := f.Truncate(s.size); err != nil {
 				return err
 			}
-			if err := f.Sync(); err != nil { // or a valid batch behind the bad one could follow what is written next
+			if err := f.Sync(); err != nil { // otherwise an old valid batch could reappear after the next write
 				return &syncError{err}
 			}
 		}
@@ -413,8 +417,8 @@ func zerosFrom(f io.ReaderAt, pos, end int64) (bool, error) {
 	return true, nil
 }
 
-// validBehind counts the whole batches behind a bad one, for the operator; it looks at 1 MiB at most.
-func validBehind(f io.ReaderAt, pos, end int64) (count int) {
+// countValidAfter counts the valid batches after an invalid one, for the log message. It scans at most 1 MiB.
+func countValidAfter(f io.ReaderAt, pos, end int64) (count int) {
 	buf := make([]byte, min(end-pos, 1<<20))
 	if _, err := f.ReadAt(buf, pos); err != nil {
 		return 0

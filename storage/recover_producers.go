@@ -11,9 +11,9 @@ import (
 	"github.com/vtop-log/vtop/storage/producers"
 )
 
-// needProducers makes sure that r.producers is the state at r.end, where the next segment begins. It takes the
-// nearest snapshot at or below that is good, and replays from there (D5): a snapshot is trusted only for its own
-// range and offset.
+// needProducers sets r.producers to the state at r.end, where the next segment begins. It loads the nearest valid
+// snapshot at or below that offset and replays the log from there (D5). A snapshot is valid only for the range and
+// offset recorded in it.
 func (r *recovery) needProducers() error {
 	if r.producers != nil {
 		return nil
@@ -46,8 +46,8 @@ func (r *recovery) needProducers() error {
 	return nil
 }
 
-// keepClosed makes sure that the last segment so far can be sealed if it is not: a lost manifest takes the producer
-// state with it, and there may be no snapshot beside it.
+// keepClosed ensures that the last recovered segment, if unsealed, can be sealed later. That requires the producer
+// state at its end, and a lost manifest may have held the only copy.
 func (r *recovery) keepClosed() error {
 	if n := len(r.segs); n == 0 || r.segs[n-1].state != SegmentClosed {
 		return nil
@@ -59,8 +59,8 @@ func (r *recovery) keepClosed() error {
 	return nil
 }
 
-// keepSnapshot makes sure that the snapshot at r.end is the state there: sealing the segment that ends there needs
-// it. Where the disk does not take it, the next start tries again.
+// keepSnapshot rewrites the snapshot at r.end if it is missing or wrong. It is needed to seal the segment that ends
+// there. If the write fails, the next start tries again.
 func (r *recovery) keepSnapshot() {
 	l := r.log
 	if r.end == 0 {
@@ -71,14 +71,14 @@ func (r *recovery) keepSnapshot() {
 		(bytes.Equal(have, state) || len(have) == 0 && r.producers.Len() == 0) {
 		return
 	}
-	l.log.Warn("producer snapshot is missing or not what the log gives; written again", "offset", r.end)
+	l.log.Warn("producer snapshot is missing or does not match the log; rewriting it", "offset", r.end)
 	if err := l.writeSnapshot(r.end, state); err != nil {
-		l.log.Warn("producer snapshot is not written", "offset", r.end, "error", err)
+		l.log.Warn("failed to write a producer snapshot", "offset", r.end, "error", err)
 	}
 }
 
-// savedProducers returns the state at an offset from its snapshot or from the manifest of the segment that ends
-// there; nil if neither is good.
+// savedProducers returns the producer state at an offset, from the manifest of the segment that ends there or from a
+// snapshot. It returns nil if neither is valid.
 func (r *recovery) savedProducers(at vtop.Offset) (*producers.Table, error) {
 	l := r.log
 	if at == 0 {
@@ -96,7 +96,7 @@ func (r *recovery) savedProducers(at vtop.Offset) (*producers.Table, error) {
 	}
 	state, err := l.readSnapshot(at)
 	if errors.Is(err, vtop.ErrDamaged) {
-		l.log.Warn("producer snapshot is damaged; the state is rebuilt from the log", "offset", at, "error", err)
+		l.log.Warn("producer snapshot is damaged; rebuilding the state from the log", "offset", at, "error", err)
 		return nil, nil
 	}
 	if err != nil {
@@ -104,7 +104,7 @@ func (r *recovery) savedProducers(at vtop.Offset) (*producers.Table, error) {
 	}
 	t, err := producers.Decode(l.store.opt.producers(), state)
 	if err != nil {
-		l.log.Warn("producer snapshot is damaged; the state is rebuilt from the log", "offset", at, "error", err)
+		l.log.Warn("producer snapshot is damaged; rebuilding the state from the log", "offset", at, "error", err)
 		return nil, nil
 	}
 	return t, nil

@@ -10,12 +10,14 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// Reopen is the way back from StateFailed: it drops the file handles, drops all that was not durable, and recovers the
-// log from disk. Epochs under which this process handed out offsets before the failure stay refused. When it returns an
-// error the log is still failed, and it may be called again later: a full disk heals so (E9); unless the directory or a
-// file that it needs is gone: then the replica is lost (I10), and the error is vtop.ErrReplicaLost.
+// Reopen recovers a log from StateFailed. It closes the files, discards everything that was not durable, and recovers
+// the log from disk. Epochs in which this process assigned offsets before the failure stay banned.
 //
-// A file whose sync has failed is never synced again: what is durable of it is copied into a new one.
+// After an error the log is still failed and Reopen can be retried, which is how a log recovers from a full disk
+// (E9). But if the directory or a required file is missing, the replica is lost (I10) and the error is
+// vtop.ErrReplicaLost.
+//
+// A file is never synced again after a failed sync. Its durable part is copied to a new file instead.
 func (l *Log) Reopen() error {
 	l.opMu.Lock()
 	defer l.opMu.Unlock()
@@ -26,10 +28,10 @@ func (l *Log) Reopen() error {
 	if state != StateFailed {
 		return l.Err()
 	}
-	if err := l.takeAlone(context.Background()); err != nil {
+	if err := l.beginExclusive(context.Background()); err != nil {
 		return err
 	}
-	defer l.leaveAlone()
+	defer l.endExclusive()
 	var err error
 	switch {
 	case fresh:
@@ -40,16 +42,16 @@ func (l *Log) Reopen() error {
 		err = l.cutTo(durable, rewrite)
 	}
 	switch {
-	case errors.Is(err, fs.ErrNotExist): // a disk that fails says otherwise: somebody took it away
-		return l.forgotten(fmt.Sprintf("reopen at %d: %v", durable, err))
+	case errors.Is(err, fs.ErrNotExist): // the file was removed; a failing disk returns other errors
+		return l.markLost(fmt.Sprintf("reopen at %d: %v", durable, err))
 	case err != nil:
 		return l.failOp(fmt.Errorf("reopen at %d: %w", durable, err))
 	}
-	l.log.Info("reopened after a failure", "end", durable)
+	l.log.Info("reopened the log after a disk error", "end", durable)
 	return nil
 }
 
-// recoverAgain does what open could not do.
+// recoverAgain retries the recovery that failed in open.
 func (l *Log) recoverAgain() error {
 	meta, err := l.readMeta()
 	if err != nil {
@@ -64,10 +66,10 @@ func (l *Log) recoverAgain() error {
 	return nil
 }
 
-// cutTo makes the log on disk end at offset at, and recovers it from there. The log is alone. rewrite is true if
-// the file that at is in may not be synced again.
+// cutTo truncates the files at the given offset and recovers the log. It requires exclusive access. Set rewrite if
+// the file that contains the offset must not be synced again.
 func (l *Log) cutTo(at vtop.Offset, rewrite bool) error {
-	// The mark goes down first: a crash after it must not find records missing below the mark.
+	// Lower the mark first. Otherwise recovery after a crash would find records missing below the mark.
 	if st := l.store.journal.Get(l.key()); st.Marked && st.Mark > at {
 		if err := l.store.journal.Write(l.key().Mark(at)); err != nil {
 			return err
@@ -105,12 +107,12 @@ func (l *Log) reload(mark vtop.Offset) error {
 	}
 	l.mu.Lock()
 	old := l.segs
-	l.adoptLocked(r)
+	l.applyRecoveryLocked(r)
 	lost := l.state == StateLost
 	l.mu.Unlock()
-	l.store.files.retire(old...) // all of them are new, also those that nothing was cut from
+	l.store.files.retire(old...) // recovery replaced every segment object, truncated or not
 	if lost {
-		l.keepDamage(r.end, false, r.lost)
+		l.recordDamage(r.end, false, r.lost)
 	}
 	return nil
 }

@@ -70,8 +70,8 @@ func (ld *leader) seal(t testing.TB) {
 func settle(t testing.TB, l *Log) {
 	t.Helper()
 	mustFlush(t, l)
-	ok(t, l.takeAlone(t.Context()))
-	l.leaveAlone()
+	ok(t, l.beginExclusive(t.Context()))
+	l.endExclusive()
 }
 
 func (ld *leader) want(base vtop.Offset) (root [32]byte, known bool) {

@@ -13,21 +13,22 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// ReplaceSegment puts a staged, finished segment in the place of one that is damaged or missing: a hole of the range's
-// replica. root is the catalogue's. The staged bytes are verified once more, and the file takes the place of the bad
-// one atomically: a crash leaves the hole or the whole segment. When no hole is left the replica is StateHealthy. The
-// log goes on meanwhile. Where the segment is sealed here with that root and no hole, nothing is done.
+// ReplaceSegment fills a hole in the range's replica with a completely staged segment. root is the segment's root in
+// the catalogue. The staged data is verified again and then moved into place atomically, so a crash leaves either the
+// hole or the complete segment. Reads and appends continue meanwhile. Filling the last hole returns the replica to
+// StateHealthy. If the segment is already healthy and has that root, nothing happens.
 //
-// Errors: vtop.ErrUnknownRange, ErrReplicaLost, ErrOffsetOutOfRange (retention took the segment: nothing is to be
-// replaced), ErrNotReady (not staged whole, or not sealed here), ErrDamaged (the staged bytes are not those of root), a
-// *BoundaryError (the hole does not hold the segment), ErrStorage.
+// Errors: vtop.ErrUnknownRange, ErrReplicaLost, ErrOffsetOutOfRange (retention deleted the segment), ErrNotReady (not
+// completely staged, or not sealed on this node), ErrDamaged (the staged data does not match root), *BoundaryError
+// (the segment extends beyond the hole), ErrStorage.
 func (s *Store) ReplaceSegment(r vtop.Range, base vtop.Offset, root [32]byte, from *staging.Area) error {
 	l := s.Get(r)
 	if l == nil {
-		return fmt.Errorf("replace segment %d: %w: no replica of range %s here", base, vtop.ErrUnknownRange, r)
+		return fmt.Errorf("replace segment %d: %w: this node has no replica of range %s", base, vtop.ErrUnknownRange, r)
 	}
 	if from == nil || from.Range() != r {
-		return fmt.Errorf("replace segment %d of range %s: %w: the staging is of another range", base, r, vtop.ErrNotReady)
+		return fmt.Errorf("replace segment %d of range %s: %w: the staging area belongs to another range", base, r,
+			vtop.ErrNotReady)
 	}
 	l.opMu.Lock()
 	defer l.opMu.Unlock()
@@ -54,14 +55,14 @@ func (s *Store) ReplaceSegment(r vtop.Range, base vtop.Offset, root [32]byte, fr
 	state := l.state
 	l.mu.Unlock()
 	s.files.retire(old)
-	l.log.Info("a damaged segment is replaced", "segment", base, "end", m.End, "state", state)
+	l.log.Info("replaced a damaged segment", "segment", base, "end", m.End, "state", state)
 	if err := seg.Remove(); err != nil {
-		l.log.Warn("what was staged of the replaced segment is not removed", "error", err)
+		l.log.Warn("failed to remove the staged files of a replaced segment", "error", err)
 	}
 	return nil
 }
 
-// holeFor reports whether the log lacks the segment [base, end): false and nil if it has it.
+// holeFor reports whether the segment [base, end) lies in a hole. It returns false and nil if the segment is healthy.
 func (l *Log) holeFor(base vtop.Offset, root [32]byte, end vtop.Offset) (bool, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -69,7 +70,8 @@ func (l *Log) holeFor(base vtop.Offset, root [32]byte, end vtop.Offset) (bool, e
 		return false, err
 	}
 	if base < l.segs[0].base {
-		return false, fmt.Errorf("range %s: %w: segment %d was reclaimed, the first is %d", l.rng, vtop.ErrOffsetOutOfRange,
+		return false, fmt.Errorf("range %s: %w: retention deleted segment %d; the first segment is %d", l.rng,
+			vtop.ErrOffsetOutOfRange,
 			base, l.segs[0].base)
 	}
 	s := l.segs[l.segmentAtLocked(base)]
@@ -77,18 +79,19 @@ func (l *Log) holeFor(base vtop.Offset, root [32]byte, end vtop.Offset) (bool, e
 	case s.state == SegmentSealed && s.hole == "" && s.base == base && s.root == root:
 		return false, nil
 	case s.state == SegmentSealed && s.hole == "":
-		return false, fmt.Errorf("range %s: segment %d: %w: here it is %d to %d with root %x", l.rng, base, ErrWrongRoot,
+		return false, fmt.Errorf("range %s: segment %d: %w: the local segment spans %d to %d and has root %x", l.rng, base,
+			ErrWrongRoot,
 			s.base, s.end-1, s.root)
 	case s.state != SegmentSealed:
-		return false, fmt.Errorf("range %s: %w: segment %d is not sealed here", l.rng, vtop.ErrNotReady, base)
+		return false, fmt.Errorf("range %s: %w: segment %d is not sealed on this node", l.rng, vtop.ErrNotReady, base)
 	case end > s.end:
 		return false, &BoundaryError{Range: l.rng, Tail: s.base, End: s.end, Named: end}
 	}
 	return true, nil
 }
 
-// replaceFiles puts the files of a staged segment in place. The manifest goes first: with it and without the bytes the
-// segment is a hole to recovery; bytes without it could be taken for a segment that was never sealed.
+// replaceFiles moves a staged segment into place, manifest first. Recovery treats a manifest without data as a hole,
+// but could mistake data without a manifest for a segment that was never sealed.
 func (l *Log) replaceFiles(staged string, m *manifest.Manifest) error {
 	fsys := l.fs
 	if err := vfs.WriteFileAtomic(fsys, l.path(m.Base, layout.Manifest), m.Encode()); err != nil {
@@ -108,8 +111,8 @@ func (l *Log) replaceFiles(staged string, m *manifest.Manifest) error {
 	return fsys.SyncDir(l.dir)
 }
 
-// fillHoleLocked makes a segment that is on disk now a part of the log. What it leaves of the hole, before and behind,
-// stays one. It returns the hole, which is of the log no more.
+// fillHoleLocked adds a segment to the log once its files are in place. Any part of the hole before or after the
+// segment remains a hole. It returns the segment object that it replaced.
 func (l *Log) fillHoleLocked(m *manifest.Manifest) *segment {
 	i := l.segmentAtLocked(m.Base)
 	old := l.segs[i]
@@ -131,19 +134,19 @@ func (l *Log) fillHoleLocked(m *manifest.Manifest) *segment {
 	if l.computed != nil && l.computed.Base == m.Base {
 		l.computed = nil
 	}
-	l.seeHoles(l.segs)
+	l.updateHoles(l.segs)
 	return old
 }
 
-// restOfHole is a part of a hole of which nothing is known but that it was sealed.
+// restOfHole returns a placeholder for the part of a hole that is still unfilled.
 func (l *Log) restOfHole(old *segment, base, end vtop.Offset) *segment {
 	s := l.newSegment(base)
 	s.end, s.state, s.hole, s.finished = end, SegmentSealed, old.hole, true
 	return s
 }
 
-// Holes lists the segments that are not served, in order. A hole of which no file is left may stand for several
-// segments of the catalogue.
+// Holes lists the damaged or missing segments, in order. A hole without any files may span several segments of the
+// catalogue.
 func (l *Log) Holes() []SegmentInfo {
 	var out []SegmentInfo
 	for _, s := range l.Segments() {

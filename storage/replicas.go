@@ -16,10 +16,10 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// newPrefix begins the name of a replica's directory until it is whole.
+// newPrefix marks a replica directory that is still being created.
 const newPrefix = ".new-"
 
-// openReplicas recovers all replicas, some at once. lost, if not empty, says why none may vote.
+// openReplicas recovers all replicas, several in parallel. If lost is not empty, all are marked lost for that reason.
 func (s *Store) openReplicas(lost string) error {
 	root := filepath.Join(s.dir, layout.RangesDir)
 	names, err := s.fs.ReadDir(root)
@@ -31,13 +31,13 @@ func (s *Store) openReplicas(lost string) error {
 	for _, name := range names {
 		r, ok := layout.ParseDirName(name)
 		switch {
-		case strings.HasPrefix(name, newPrefix): // never whole, never used
+		case strings.HasPrefix(name, newPrefix): // an interrupted creation; the replica was never used
 			if err := s.fs.RemoveAll(filepath.Join(root, name)); err != nil {
 				return err
 			}
 			continue
 		case !ok:
-			if err := s.moveAside(name, "the name is not that of a range"); err != nil {
+			if err := s.moveAside(name, "not a valid name for a range directory"); err != nil {
 				return err
 			}
 			continue
@@ -63,11 +63,11 @@ func (s *Store) newLog(r vtop.Range, id vtop.ReplicaID) *Log {
 	}
 }
 
-// open recovers one replica. It never fails: what is wrong is told by its state.
+// open recovers one replica. It reports problems through the replica's state instead of returning an error.
 func (l *Log) open(lost string) {
 	meta, err := l.readMeta()
 	if err == nil && meta.rng != l.rng {
-		err = fmt.Errorf("%w: it is of range %s", vtop.ErrDamaged, meta.rng)
+		err = fmt.Errorf("%w: it belongs to range %s", vtop.ErrDamaged, meta.rng)
 	}
 	if err != nil {
 		l.openLost(0, fmt.Sprintf("the file %s: %v", filepath.Join(l.dir, layout.ReplicaFile), err))
@@ -78,7 +78,7 @@ func (l *Log) open(lost string) {
 	l.promised, l.marked, l.unmarked = known.Promise, known.Mark, !known.Marked
 	l.sealedEnd, l.markedSealed = known.Sealed, known.Sealed
 	if lost == "" && known.Lost {
-		lost = "it was found lost before"
+		lost = "it was marked as lost before the restart"
 	}
 	if lost != "" {
 		l.openLost(meta.base, lost)
@@ -91,23 +91,23 @@ func (l *Log) open(lost string) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.adoptLocked(r); l.state != StateHealthy {
-		l.log.Error("the replica is not whole", "state", l.state, "reason", l.reason)
+	if l.applyRecoveryLocked(r); l.state != StateHealthy {
+		l.log.Error("the replica is not healthy", "state", l.state, "reason", l.reason)
 	}
 }
 
-// openLost opens a replica of which nothing is read.
+// openLost opens a replica as lost, without reading its segments.
 func (l *Log) openLost(base vtop.Offset, reason string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.adoptLocked(&recovery{log: l, end: base, lost: reason, suspect: -1})
+	l.applyRecoveryLocked(&recovery{log: l, end: base, lost: reason, suspect: -1})
 	l.log.Error("the replica is lost", "reason", reason)
 }
 
-// openFailed opens a replica whose directory the disk does not give: Reopen tries again.
+// openFailed opens a replica as failed after a disk error during recovery. Reopen tries again.
 func (l *Log) openFailed(base vtop.Offset, err error) {
 	l.mu.Lock()
-	l.adoptLocked(&recovery{log: l, end: max(base, l.marked), suspect: -1})
+	l.applyRecoveryLocked(&recovery{log: l, end: max(base, l.marked), suspect: -1})
 	l.failLocked(fmt.Errorf("recovery: %w", err))
 	l.neverOpened = true
 	durable := l.durable
@@ -115,8 +115,8 @@ func (l *Log) openFailed(base vtop.Offset, err error) {
 	l.logFailure(durable, err)
 }
 
-// noteLost makes what recovery has found lost stay lost, with one sync, and finds the replicas whose directory is
-// gone altogether.
+// noteLost records the replicas that recovery found lost in the journal, with one sync. It also detects replicas
+// whose directory is missing.
 func (s *Store) noteLost() error {
 	var entries []journal.Entry
 	known := map[journal.Key]bool{}
@@ -131,7 +131,7 @@ func (s *Store) noteLost() error {
 		switch {
 		case known[key], l != nil && l.replicaID == 0:
 			continue
-		case l != nil && l.replicaID > key.ReplicaID: // set aside for this one
+		case l != nil && l.replicaID > key.ReplicaID: // replaced by a newer replica
 			entries = append(entries, key.Forget())
 			continue
 		}
@@ -142,11 +142,11 @@ func (s *Store) noteLost() error {
 	return s.journal.Write(entries...)
 }
 
-// Delete removes the replica of a range forever; nothing to do is no error. Only for a tombstone that was
-// committed (E4): the caller sees to that. The directory leaves its place at once and durably; its files are
-// removed then, and by the next start if that fails.
+// Delete permanently removes the replica of a range, if it exists. The caller must ensure that the range's tombstone
+// is committed (E4). The directory is first moved to trash/, atomically and durably, and then removed. If the removal
+// fails, the next start retries it.
 func (s *Store) Delete(r vtop.Range) error {
-	return s.takeOut(r, func(from string) error {
+	return s.removeReplica(r, func(from string) error {
 		to, err := vfs.FreeName(s.fs, filepath.Join(s.dir, layout.TrashDir), layout.DirName(r))
 		if err != nil {
 			return err
@@ -155,20 +155,21 @@ func (s *Store) Delete(r vtop.Range) error {
 			return err
 		}
 		if err := s.fs.RemoveAll(to); err != nil {
-			s.log.Warn("a deleted replica is removed at the next start", "directory", to, "error", err)
+			s.log.Warn("failed to remove the files of a deleted replica; will retry at the next start", "directory", to, "error",
+				err)
 		}
 		return nil
 	})
 }
 
-// SetAside moves the directory of a replica to aside/, where nothing touches it any more, and forgets it: its
-// promise and mark too, so that the range can have a replica under a new id.
+// SetAside moves a replica's directory to aside/, where it is never modified. It also removes the replica's promise
+// and mark from the journal, so that the range can get a replica with a new id.
 func (s *Store) SetAside(r vtop.Range, why string) error {
-	return s.takeOut(r, func(string) error { return s.moveAside(layout.DirName(r), why) })
+	return s.removeReplica(r, func(string) error { return s.moveAside(layout.DirName(r), why) })
 }
 
-// takeOut ends a replica: no operation on it is running when its directory moves, and none begins after.
-func (s *Store) takeOut(r vtop.Range, move func(from string) error) error {
+// removeReplica shuts a replica down and calls move. No operation runs on the replica during or after the move.
+func (s *Store) removeReplica(r vtop.Range, move func(from string) error) error {
 	s.createMu.Lock()
 	defer s.createMu.Unlock()
 	var forget []journal.Entry
@@ -177,13 +178,13 @@ func (s *Store) takeOut(r vtop.Range, move func(from string) error) error {
 			return err
 		}
 		_, err := s.fs.Stat(l.dir)
-		if errors.Is(err, fs.ErrNotExist) { // moved by an attempt that failed after it
+		if errors.Is(err, fs.ErrNotExist) { // an earlier attempt moved it and then failed
 			err = s.fs.SyncDir(filepath.Dir(l.dir))
 		} else if err == nil {
 			err = move(l.dir)
 		}
 		if err != nil {
-			return fmt.Errorf("%w: take out range %s: %w", vtop.ErrStorage, r, err)
+			return fmt.Errorf("%w: remove the replica of range %s: %w", vtop.ErrStorage, r, err)
 		}
 		s.mu.Lock()
 		delete(s.logs, r)
@@ -201,7 +202,7 @@ func (s *Store) takeOut(r vtop.Range, move func(from string) error) error {
 	return s.journal.Write(forget...)
 }
 
-// shutDown ends a log for good: appends are refused, the flusher has ended, the files are closed.
+// shutDown stops a log permanently. It rejects further appends, waits for the flusher and closes the files.
 func (l *Log) shutDown() error {
 	l.opMu.Lock()
 	l.mu.Lock()
@@ -219,21 +220,21 @@ func (l *Log) shutDown() error {
 	return nil
 }
 
-// moveAside moves a directory out of ranges/, with a note beside it that says why.
+// moveAside moves a directory from ranges/ to aside/ and writes the reason to a file next to it.
 func (s *Store) moveAside(name, why string) error {
 	to, err := vfs.FreeName(s.fs, filepath.Join(s.dir, layout.AsideDir), name)
 	if err != nil {
 		return err
 	}
-	s.log.Warn("set aside", "directory", name, "to", to, "reason", why)
+	s.log.Warn("setting a replica directory aside", "directory", name, "to", to, "reason", why)
 	if err := vfs.WriteFileAtomic(s.fs, to+layout.Why, []byte(why+"\n")); err != nil {
-		s.log.Warn("the reason is not noted", "error", err)
+		s.log.Warn("failed to record why the directory was set aside", "error", err)
 	}
 	return s.move(filepath.Join(s.dir, layout.RangesDir, name), to)
 }
 
-// move renames a directory from one parent to another, durably. The new parent is synced first: a crash leaves it
-// in one of the two.
+// move durably moves a directory to another parent. It syncs the new parent first, so that a crash cannot lose the
+// directory.
 func (s *Store) move(from, to string) error {
 	if err := s.fs.Rename(from, to); err != nil {
 		return err
@@ -241,7 +242,7 @@ func (s *Store) move(from, to string) error {
 	return errors.Join(s.fs.SyncDir(filepath.Dir(to)), s.fs.SyncDir(filepath.Dir(from)))
 }
 
-// sweepTrash removes what deletions have left.
+// sweepTrash removes the remains of deleted replicas.
 func (s *Store) sweepTrash() {
 	dir := filepath.Join(s.dir, layout.TrashDir)
 	names, err := s.fs.ReadDir(dir)
@@ -249,6 +250,6 @@ func (s *Store) sweepTrash() {
 		err = errors.Join(err, s.fs.RemoveAll(filepath.Join(dir, name)))
 	}
 	if err != nil {
-		s.log.Warn("trash is not swept", "error", err)
+		s.log.Warn("failed to empty the trash directory", "error", err)
 	}
 }

@@ -14,20 +14,22 @@ type resetPlan struct {
 	producers []byte
 }
 
-// ResetTo empties the log and begins it again at base, the base of a segment of the leader, with the encoded producer
-// state there (see ResetPoint); under the lease of epoch e (FenceCut). Refused unless the log end is below base: that
-// is the proof that the log is too old (B8). One crash-safe step: before it is the old log, after it the new one.
-// Replica id and promise stay. If the disk fails on the way the log is failed, and Reopen finishes the reset.
+// ResetTo empties the log and restarts it at base, under the lease of epoch e (FenceCut). base and the encoded
+// producer state come from the leader's ResetPoint. The log end must be below base, which proves that the log is too
+// far behind to catch up (B8). The replica keeps its id and its promise.
+//
+// The reset is atomic: a crash leaves either the old log or the new one. A disk error fails the log, and Reopen
+// completes the reset.
 func (l *Log) ResetTo(ctx context.Context, e vtop.Epoch, base vtop.Offset, state []byte) error {
 	if _, err := producers.Decode(l.store.opt.producers(), state); err != nil {
 		return fmt.Errorf("range %s: reset to %d: %w", l.rng, base, err)
 	}
 	l.opMu.Lock()
 	defer l.opMu.Unlock()
-	if err := l.takeAlone(ctx); err != nil {
+	if err := l.beginExclusive(ctx); err != nil {
 		return err
 	}
-	defer l.leaveAlone()
+	defer l.endExclusive()
 	var from, to vtop.Offset
 	var old []*segment
 	err := l.store.opt.Fence.Hold(l.rng, e, vtop.FenceCut, func() error {
@@ -40,7 +42,7 @@ func (l *Log) ResetTo(ctx context.Context, e vtop.Epoch, base vtop.Offset, state
 			return &PromiseError{Range: l.rng, Asked: e, Promised: l.promised}
 		}
 		if l.end >= base {
-			return fmt.Errorf("range %s: reset to %d refused: the log reaches to %d", l.rng, base, l.end)
+			return fmt.Errorf("range %s: cannot reset to %d: the log already extends to %d", l.rng, base, l.end)
 		}
 		from, to, old = l.segs[0].base, l.end, l.segs
 		l.generation++
@@ -56,7 +58,8 @@ func (l *Log) ResetTo(ctx context.Context, e vtop.Epoch, base vtop.Offset, state
 		return err
 	}
 	l.store.files.retire(old...)
-	l.log.Warn("reset: the leader no longer has what follows the log end", "epoch", e, "dropped_from", from, "dropped_to",
+	l.log.Warn("resetting the log: the leader has already deleted the records that this replica needs next", "epoch", e,
+		"dropped_from", from, "dropped_to",
 		to, "begins_at", base)
 	if err := l.finishReset(); err != nil {
 		return l.failOp(fmt.Errorf("reset to %d: %w", base, err))
@@ -64,8 +67,8 @@ func (l *Log) ResetTo(ctx context.Context, e vtop.Epoch, base vtop.Offset, state
 	return nil
 }
 
-// finishReset puts a reset on disk. The file `replica` commits it: segments below its base count for nothing, and
-// are removed by recovery. It may be called again after an error.
+// finishReset applies a reset on disk, and can be retried after an error. Writing the file `replica` is the commit
+// point, because recovery removes all segments below the base recorded there.
 func (l *Log) finishReset() error {
 	l.mu.Lock()
 	plan := *l.pendingReset
@@ -85,15 +88,15 @@ func (l *Log) finishReset() error {
 	return nil
 }
 
-// ResetPoint returns where a follower that is too old begins: the base of the first segment, and the encoded
-// producer state there.
+// ResetPoint returns the starting point for a follower that is too far behind: the base of the first segment and the
+// encoded producer state at that offset.
 func (l *Log) ResetPoint() (base vtop.Offset, producers []byte, err error) {
-	l.opMu.Lock() // against retention
+	l.opMu.Lock() // excludes retention
 	defer l.opMu.Unlock()
 	return l.resetPoint()
 }
 
-// resetPoint is ResetPoint, under opMu.
+// resetPoint implements ResetPoint. The caller holds opMu.
 func (l *Log) resetPoint() (base vtop.Offset, producers []byte, err error) {
 	l.mu.Lock()
 	err = l.usableLocked()

@@ -12,9 +12,9 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// RaiseLogStart takes over the log start of the applied metadata, in memory alone: from then on no record below it is
-// read. It never goes down. A start above the log end is refused with vtop.ErrOffsetOutOfRange: the log must be reset.
-// SetLogStart removes the files.
+// RaiseLogStart applies the log start from the metadata, in memory only, so that records below it can no longer be
+// read. The log start never decreases. If start is above the log end, the error is vtop.ErrOffsetOutOfRange and the
+// log must be reset. Use SetLogStart to remove the files too.
 func (l *Log) RaiseLogStart(start vtop.Offset) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -29,8 +29,8 @@ func (l *Log) RaiseLogStart(start vtop.Offset) error {
 	return nil
 }
 
-// SetLogStart raises the log start (RaiseLogStart), then unlinks the segments that are closed and wholly below it,
-// while readers that have them open finish (F7). It does I/O; it works on a failed log and a full disk too.
+// SetLogStart calls RaiseLogStart and then deletes the closed segments that lie entirely below the log start. Reads
+// that have them open can finish (F7). It does I/O, and also works on a failed log or a full disk.
 func (l *Log) SetLogStart(start vtop.Offset) error {
 	if err := l.RaiseLogStart(start); err != nil {
 		return err
@@ -40,14 +40,14 @@ func (l *Log) SetLogStart(start vtop.Offset) error {
 	return l.reclaim()
 }
 
-// reclaim unlinks the closed and sealed segments wholly below the log start. Under opMu. The file `replica` is written
-// first: from then on recovery removes what is below its base.
+// reclaim deletes the closed and sealed segments that lie entirely below the log start. It updates the file `replica`
+// first, so that recovery finishes the job after a crash. The caller holds opMu.
 func (l *Log) reclaim() error {
 	l.mu.Lock()
 	var victims []*segment
 	for _, s := range l.segs {
-		// A closed one goes too: the catalogue drops its entry with the log start, so that a replica which was away can
-		// never seal it.
+		// Unsealed closed segments are deleted too. The catalogue drops entries below the log start, so a replica
+		// that was offline could never seal them.
 		if s.state == SegmentTail || s.end > l.start || s.end > l.durable || slices.Contains(l.closing, s) {
 			break
 		}
@@ -55,7 +55,7 @@ func (l *Log) reclaim() error {
 	}
 	busy := l.pendingReset != nil
 	l.mu.Unlock()
-	for i, s := range victims { // outside the lock: it asks the disk
+	for i, s := range victims { // this does I/O, so mu must not be held
 		if s.state == SegmentClosed && !l.keptProducers(s.end) {
 			victims = victims[:i]
 			break
@@ -66,7 +66,7 @@ func (l *Log) reclaim() error {
 	}
 	last := victims[len(victims)-1]
 	if err := l.keepProducers(last); err != nil {
-		return fmt.Errorf("range %s: %w: keep the producer state at %d: %w", l.rng, vtop.ErrStorage, last.end, err)
+		return fmt.Errorf("range %s: %w: save the producer state at %d: %w", l.rng, vtop.ErrStorage, last.end, err)
 	}
 	if err := l.writeBase(last.end); err != nil {
 		return fmt.Errorf("range %s: %w: move the base to %d: %w", l.rng, vtop.ErrStorage, last.end, err)
@@ -88,7 +88,7 @@ func (l *Log) keptProducers(end vtop.Offset) bool {
 	return err == nil
 }
 
-// keepProducers makes sure that the producer state at the end of a segment outlives its manifest.
+// keepProducers saves the producer state at a segment's end as a snapshot, before its manifest is deleted.
 func (l *Log) keepProducers(s *segment) error {
 	if _, err := l.readSnapshot(s.end); !errors.Is(err, vtop.ErrDamaged) {
 		return err
@@ -101,7 +101,7 @@ func (l *Log) keepProducers(s *segment) error {
 		producers.EncodeSnapshot(l.rng, s.end, m.Producers))
 }
 
-// runsFrom returns the runs of what is left of a log that now begins at base.
+// runsFrom returns the runs that remain when the log begins at base.
 func runsFrom(runs []vtop.EpochRun, base, end vtop.Offset) []vtop.EpochRun {
 	if base >= end {
 		return nil
@@ -117,7 +117,7 @@ func runsFrom(runs []vtop.EpochRun, base, end vtop.Offset) []vtop.EpochRun {
 	return out
 }
 
-// unlink removes the files of segments that no longer belong to the log. Open handles go on reading.
+// unlink removes the files of segments that no longer belong to the log. Open handles stay readable.
 func (l *Log) unlink(victims []*segment) error {
 	var errs []error
 	l.store.files.retire(victims...)
@@ -129,9 +129,9 @@ func (l *Log) unlink(victims []*segment) error {
 		}
 	}
 	errs = append(errs, l.store.fs.SyncDir(l.dir))
-	l.log.Debug("reclaimed segments below the log start", "segments", len(victims), "base", victims[len(victims)-1].end)
+	l.log.Debug("deleted segments below the log start", "segments", len(victims), "base", victims[len(victims)-1].end)
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("range %s: %w: unlink what is below the log start: %w", l.rng, vtop.ErrStorage, err)
+		return fmt.Errorf("range %s: %w: delete segments below the log start: %w", l.rng, vtop.ErrStorage, err)
 	}
 	return nil
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/vtop-log/vtop/storage/manifest"
 )
 
-// epochRuns are the epochs of a log in order: no two runs that follow each other have the same. vtop.NoEpoch stands for
-// a hole of which the epochs are not known. Readers keep copies of the slice, so what is in it never changes.
+// epochRuns lists the epochs of a log in order. Adjacent runs have different epochs. vtop.NoEpoch marks a hole whose
+// epochs are unknown. Readers share the backing array, so existing elements must not be modified.
 type epochRuns []vtop.EpochRun
 
 // add begins a run, unless the last one has that epoch.
@@ -38,7 +38,7 @@ func (r epochRuns) at(o vtop.Offset) vtop.Epoch {
 	return vtop.NoEpoch
 }
 
-// before returns the runs of a log that was cut at an offset.
+// before returns the runs that remain after truncating the log at an offset.
 func (r epochRuns) before(at vtop.Offset) epochRuns {
 	for len(r) > 0 && r[len(r)-1].Start >= at {
 		r = r[:len(r)-1]
@@ -46,7 +46,7 @@ func (r epochRuns) before(at vtop.Offset) epochRuns {
 	return r
 }
 
-// with returns the runs after the epochs of one segment became known.
+// with returns a copy that includes the epochs from a segment's manifest.
 func (r epochRuns) with(m *manifest.Manifest) (out epochRuns) {
 	for _, run := range r {
 		if run.Start < m.Base {
@@ -56,7 +56,7 @@ func (r epochRuns) with(m *manifest.Manifest) (out epochRuns) {
 	for _, run := range m.Runs {
 		out.add(run.Epoch, run.Start)
 	}
-	out.add(r.at(m.End), m.End) // there is always a segment behind a hole
+	out.add(r.at(m.End), m.End) // a hole is always followed by a segment
 	for _, run := range r {
 		if run.Start > m.End {
 			out.add(run.Epoch, run.Start)

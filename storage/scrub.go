@@ -12,15 +12,15 @@ import (
 	"github.com/vtop-log/vtop/storage/pace"
 )
 
-// Health is what a scrub found out about one segment.
+// Health is the outcome of scrubbing one segment.
 type Health uint8
 
 const (
-	// HealthUnknown: something could not be compared (I12).
+	// HealthUnknown means that the check could not be completed (I12).
 	HealthUnknown Health = iota
-	// HealthOK: the bytes agree with the manifest, and the manifest with the catalogue.
+	// HealthOK means that the data matches the manifest, and the manifest matches the catalogue.
 	HealthOK
-	// HealthBad: they do not. The segment is a hole.
+	// HealthBad means that there is a mismatch. The segment is now a hole.
 	HealthBad
 )
 
@@ -35,23 +35,26 @@ func (h Health) String() string {
 	return "unknown"
 }
 
-// Verdict is what a scrub found out about one segment.
+// Verdict is the detailed result of scrubbing one segment.
 type Verdict struct {
 	Segment SegmentInfo
 	Health  Health
 	// Reason says why a segment is not ok; empty if it is.
 	Reason string
-	// Root is the manifest's as it was read from disk, Want the catalogue's; zero if there is none.
+	// Root is the root in the manifest on disk, and Want is the root in the catalogue. Each is zero if unavailable.
 	Root, Want [32]byte
 	// Read is how many bytes of the segment were read.
 	Read int64
 }
 
-// Scrub reads every sealed segment of a range's replica from disk and compares its bytes with its manifest, and the
-// root of that with the catalogue's, which want tells. What is bad becomes a hole, and OnDamage is told. Segments that
-// are closed and not sealed here are unknown, and so is what could not be read for reasons that say nothing about the
-// bytes, and what want does not know; the tail is left out. It reads at most bytesPerSecond (0: unbounded). When ctx
-// ends, what is left is unknown and the cause is returned with the verdicts. The page cache may answer for the disk.
+// Scrub reads every sealed segment of a range's replica. It compares the data with the manifest, and the manifest's
+// root with the catalogue's root, which want returns. A bad segment becomes a hole and is reported to OnDamage.
+//
+// The verdict is unknown if a segment is closed but not sealed yet, if want does not know it, or if a read fails for
+// a reason other than damage. The tail is skipped. If ctx ends, the remaining segments are unknown and Scrub returns
+// the cause along with the verdicts.
+//
+// Scrub reads at most bytesPerSecond (0 means no limit). Reads may be served from the page cache.
 func (s *Store) Scrub(ctx context.Context, r vtop.Range, bytesPerSecond int64,
 	want func(base vtop.Offset) (root [32]byte, known bool)) ([]Verdict, error) {
 	var out []Verdict
@@ -59,13 +62,13 @@ func (s *Store) Scrub(ctx context.Context, r vtop.Range, bytesPerSecond int64,
 	return out, err
 }
 
-// ScrubEach is Scrub that hands out each verdict when it is there. Errors: vtop.ErrUnknownRange, ErrReplicaLost, the
-// cause of ctx.
+// ScrubEach is like Scrub, but reports each verdict as soon as it is ready. Errors: vtop.ErrUnknownRange,
+// ErrReplicaLost, the cause of ctx.
 func (s *Store) ScrubEach(ctx context.Context, r vtop.Range, bytesPerSecond int64,
-	want func(base vtop.Offset) (root [32]byte, known bool), tell func(Verdict)) error {
+	want func(base vtop.Offset) (root [32]byte, known bool), notify func(Verdict)) error {
 	l := s.Get(r)
 	if l == nil {
-		return fmt.Errorf("scrub: %w: no replica of range %s here", vtop.ErrUnknownRange, r)
+		return fmt.Errorf("scrub: %w: this node has no replica of range %s", vtop.ErrUnknownRange, r)
 	}
 	if err := errors.Join(l.CheckNames(), l.Err()); err != nil && !errors.Is(err, vtop.ErrStorage) {
 		return fmt.Errorf("scrub: %w", err)
@@ -78,8 +81,8 @@ func (s *Store) ScrubEach(ctx context.Context, r vtop.Range, bytesPerSecond int6
 		v := Verdict{Segment: seg}
 		var known bool
 		v.Want, known = want(seg.Base)
-		c.judge(&v, known)
-		tell(v)
+		c.check(&v, known)
+		notify(v)
 	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -87,30 +90,30 @@ func (s *Store) ScrubEach(ctx context.Context, r vtop.Range, bytesPerSecond int6
 	return nil
 }
 
-// scrubber reads the sealed segments of one log at a pace.
+// scrubber reads the sealed segments of one log at a limited rate.
 type scrubber struct {
 	ctx   context.Context
 	log   *Log
 	pacer *pace.Pacer
 }
 
-// judge fills in the verdict on one segment. known says that the catalogue has it, with root v.Want.
-func (c *scrubber) judge(v *Verdict, known bool) {
+// check fills in the verdict for one segment. known means that the catalogue lists it, with root v.Want.
+func (c *scrubber) check(v *Verdict, known bool) {
 	switch {
-	case v.Segment.Hole != "" && known && c.readsWell(v):
+	case v.Segment.Hole != "" && known && c.recheck(v):
 		v.Health = HealthOK
 		return
 	case v.Segment.Hole != "":
 		v.Health, v.Reason = HealthBad, v.Segment.Hole
 		return
 	case v.Segment.State == SegmentClosed && known:
-		v.Reason = "the catalogue has it, and it is not sealed here yet"
+		v.Reason = "the segment is in the catalogue, but not sealed on this node yet"
 		return
 	case v.Segment.State == SegmentClosed:
-		v.Reason = "it is closed and not sealed yet: there is nothing to compare with"
+		v.Reason = "the segment is closed but not sealed yet, so there is nothing to compare with"
 		return
 	case c.ctx.Err() != nil:
-		v.Reason = fmt.Sprintf("not looked at: %v", context.Cause(c.ctx))
+		v.Reason = fmt.Sprintf("not checked: %v", context.Cause(c.ctx))
 		return
 	}
 	err := c.compare(v, known)
@@ -120,15 +123,15 @@ func (c *scrubber) judge(v *Verdict, known bool) {
 	case err != nil:
 		v.Reason = err.Error()
 	case !known:
-		v.Reason = "its bytes agree with its manifest; the catalogue does not tell its root"
+		v.Reason = "the data matches the manifest, but the catalogue has no root for this segment"
 	default:
 		v.Health = HealthOK
 	}
 }
 
-// readsWell reads a damaged segment once more. If its file has the bytes that the catalogue names, then the damage was
-// not on the disk, or the file was put back: the segment is served again.
-func (c *scrubber) readsWell(v *Verdict) bool {
+// recheck reads a damaged segment again, and returns it to service if it now matches the catalogue. That happens
+// after a transient read error, or when an operator has restored the file.
+func (c *scrubber) recheck(v *Verdict) bool {
 	l, base := c.log, v.Segment.Base
 	m, err := layout.ReadManifest(l.fs, l.path(base, layout.Manifest), base)
 	if err != nil || m.Root != v.Want {
@@ -156,7 +159,7 @@ func (c *scrubber) readsWell(v *Verdict) bool {
 	return l.closeHole(m)
 }
 
-// closeHole takes back that a segment is damaged.
+// closeHole clears a segment's damage marker.
 func (l *Log) closeHole(m *manifest.Manifest) bool {
 	l.opMu.Lock()
 	defer l.opMu.Unlock()
@@ -168,29 +171,29 @@ func (l *Log) closeHole(m *manifest.Manifest) bool {
 		err = l.fs.SyncDir(l.dir)
 	}
 	if err != nil {
-		l.log.Warn("a segment reads well again, and the note of its damage is not removed", "segment", m.Base, "error", err)
+		l.log.Warn("a damaged segment is valid again, but removing its damage marker failed", "segment", m.Base, "error", err)
 		return false
 	}
 	l.mu.Lock()
 	old := l.fillHoleLocked(m)
 	l.mu.Unlock()
 	l.store.files.retire(old)
-	l.log.Info("a segment that had read as damaged reads well again", "segment", m.Base, "end", m.End)
+	l.log.Info("a segment that was marked as damaged is valid again", "segment", m.Base, "end", m.End)
 	return true
 }
 
-// compare reads a sealed segment. vtop.ErrDamaged if it is not what it should be, and then it is a hole; other errors
-// say why it could not be compared.
+// compare verifies a sealed segment. On a mismatch it marks the segment as a hole and returns vtop.ErrDamaged. Any
+// other error means that the check could not be completed.
 func (c *scrubber) compare(v *Verdict, known bool) error {
 	r := SealedReader{store: c.log.store, log: c.log, at: -1}
 	if err := r.open(v.Segment.Base, v.Segment.Root); err != nil {
 		return err
 	}
 	defer r.Close()
-	if err := r.sameName(); err != nil { // the open file may be read long after its name is gone
+	if err := r.sameName(); err != nil { // an open file stays readable after it is deleted
 		return err
 	}
-	m, err := r.readChunks() // anew: the one at hand was read long ago, maybe
+	m, err := r.readChunks() // read it from disk; the cached manifest may be old
 	if err != nil {
 		return err
 	}
@@ -204,14 +207,14 @@ func (c *scrubber) compare(v *Verdict, known bool) error {
 	return c.readChunks(m, v, r.readChunk)
 }
 
-// readChunks has each chunk of a segment read, at the pace, and counts the bytes.
+// readChunks calls read for each chunk of a segment, within the rate limit, and counts the bytes.
 func (c *scrubber) readChunks(m *manifest.Manifest, v *Verdict, read func(i int, into []byte) error) error {
 	buf := c.log.store.pieces.Get().(*[manifest.ChunkSize]byte)
 	defer c.log.store.pieces.Put(buf)
 	for i := range m.Chunks {
 		_, length := m.ChunkRange(i)
 		if err := c.pacer.Take(c.ctx, length); err != nil {
-			return fmt.Errorf("read up to byte %d of %d: %w", v.Read, m.Size, err)
+			return fmt.Errorf("stopped after %d of %d bytes: %w", v.Read, m.Size, err)
 		}
 		if err := read(i, buf[:length]); err != nil {
 			return err

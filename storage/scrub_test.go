@@ -38,7 +38,7 @@ func TestScrub_Verdicts(t *testing.T) {
 	}{
 		{HealthOK, "", true}, {HealthBad, "chunk 0", false}, {HealthBad, "manifest", false},
 		{HealthBad, "catalogue has", false},
-		{HealthUnknown, "does not tell", true}, {HealthOK, "", true}, {HealthOK, "", true},
+		{HealthUnknown, "has no root", true}, {HealthOK, "", true}, {HealthOK, "", true},
 		{HealthUnknown, "not sealed yet", false},
 	}
 	if len(verdicts) != len(expect) {

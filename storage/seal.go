@@ -13,9 +13,9 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// Roll closes the tail under the lease of epoch e (FenceLead) if it has records and is older than maxAge by the
-// leader's clock now (0: whatever its age). The age counts from the first Roll that saw the records. Memory only:
-// Closed has the segment once the flusher has finished its file.
+// Roll closes the tail, under the lease of epoch e (FenceLead), if it has records and is at least maxAge old. A
+// maxAge of 0 closes it at any age. The age is measured on the leader's clock, from the first Roll call that saw
+// records. Roll does no I/O; Closed lists the segment once the flusher has finished its file.
 func (l *Log) Roll(e vtop.Epoch, now time.Time, maxAge time.Duration) (rolled bool, err error) {
 	err = l.store.opt.Fence.Hold(l.rng, e, vtop.FenceLead, func() error {
 		l.mu.Lock()
@@ -40,9 +40,9 @@ func (l *Log) Roll(e vtop.Epoch, now time.Time, maxAge time.Duration) (rolled bo
 	return rolled, err
 }
 
-// CloseAt closes the tail at end if that is the log end: the catalogue has a segment that ends there, so that no
-// lease is asked. It does nothing if a segment already begins at end. If the log has not reached end it is
-// vtop.ErrNotReady; if end is inside a segment, a *BoundaryError.
+// CloseAt closes the tail if the log ends at end. It needs no lease, because the caller takes end from a segment in
+// the catalogue. It does nothing if a segment already begins at end. It returns vtop.ErrNotReady if the log has not
+// reached end, and a *BoundaryError if end is inside a segment.
 func (l *Log) CloseAt(end vtop.Offset) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -57,7 +57,8 @@ func (l *Log) CloseAt(end vtop.Offset) error {
 	case end <= l.segs[0].base:
 		return nil
 	case end > l.end:
-		return fmt.Errorf("range %s: %w: close at %d, the log ends at %d", l.rng, vtop.ErrNotReady, end, l.end)
+		return fmt.Errorf("range %s: %w: cannot close the tail at %d: the log ends at %d", l.rng, vtop.ErrNotReady, end,
+			l.end)
 	case l.segs[l.segmentAtLocked(end)].base == end:
 		return nil
 	case end == l.end:
@@ -68,7 +69,7 @@ func (l *Log) CloseAt(end vtop.Offset) error {
 	return &BoundaryError{Range: l.rng, Tail: tail.base, End: l.end, Named: end}
 }
 
-// Closed lists the segments that are closed, wholly durable and not sealed, in order.
+// Closed lists the segments that are closed and durable but not sealed, in order.
 func (l *Log) Closed() []SegmentInfo {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -81,8 +82,9 @@ func (l *Log) Closed() []SegmentInfo {
 	return out
 }
 
-// Root reads a closed segment and returns the root and size that its manifest will have. Slow; takes no lock
-// while it reads. vtop.ErrNotReady if the segment is not closed and durable yet, or was cut meanwhile.
+// Root reads a closed segment and returns the root and size that its manifest will have. It is slow, but holds no
+// lock while it reads. It returns vtop.ErrNotReady if the segment is not closed and durable yet, or is truncated
+// meanwhile.
 func (l *Log) Root(base vtop.Offset) (root [32]byte, bytes int64, err error) {
 	m, err := l.compute(base)
 	if err != nil {
@@ -91,7 +93,7 @@ func (l *Log) Root(base vtop.Offset) (root [32]byte, bytes int64, err error) {
 	return m.Root, m.Size, nil
 }
 
-// compute returns the manifest of a closed segment: the one computed last, if it is that, or a new one.
+// compute returns the manifest of a closed segment, reusing l.computed if possible.
 func (l *Log) compute(base vtop.Offset) (*manifest.Manifest, error) {
 	l.mu.Lock()
 	plan, err := l.planSegmentLocked(base)
@@ -125,24 +127,25 @@ func (l *Log) compute(base vtop.Offset) (*manifest.Manifest, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if plan.generation != l.generation {
-		return nil, fmt.Errorf("range %s: %w: the log was cut meanwhile", l.rng, vtop.ErrNotReady)
+		return nil, fmt.Errorf("range %s: %w: the log was truncated while the segment was being hashed", l.rng,
+			vtop.ErrNotReady)
 	}
 	l.computed = m
 	return m, nil
 }
 
-// planSegmentLocked finds a segment that is closed on disk. limit is its end.
+// planSegmentLocked plans a read of a segment that is closed on disk. The plan's limit is the segment's end.
 func (l *Log) planSegmentLocked(base vtop.Offset) (readPlan, error) {
 	if err := l.usableLocked(); err != nil && l.state != StateFailed {
 		return readPlan{}, err
 	}
 	if base < l.segs[0].base {
-		return readPlan{}, fmt.Errorf("range %s: %w: segment %d was reclaimed, the first is %d", l.rng,
+		return readPlan{}, fmt.Errorf("range %s: %w: retention deleted segment %d; the first segment is %d", l.rng,
 			vtop.ErrOffsetOutOfRange, base, l.segs[0].base)
 	}
 	s := l.segs[l.segmentAtLocked(base)]
 	if s.base != base || s.state == SegmentTail || !s.finished {
-		return readPlan{}, fmt.Errorf("range %s: %w: segment %d is not closed here", l.rng, vtop.ErrNotReady, base)
+		return readPlan{}, fmt.Errorf("range %s: %w: segment %d is not closed on this node", l.rng, vtop.ErrNotReady, base)
 	}
 	if s.hole != "" {
 		return readPlan{}, fmt.Errorf("range %s segment %d: %w: %s", l.rng, base, vtop.ErrDamaged, s.hole)
@@ -151,9 +154,9 @@ func (l *Log) planSegmentLocked(base vtop.Offset) (readPlan, error) {
 		fileEnd: s.size, generation: l.generation}, nil
 }
 
-// Seal publishes the manifest of a closed segment that the catalogue has with root want. Another root is damage
-// (I9): vtop.ErrDamaged, and the segment becomes a hole. Sealing again is fine. vtop.ErrNotReady if the segment is
-// not closed and durable yet.
+// Seal writes the manifest of a closed segment that the catalogue lists with root want. It is idempotent. If the
+// local root differs, the segment becomes a hole and the error is vtop.ErrDamaged (I9). Seal returns vtop.ErrNotReady
+// if the segment is not closed and durable yet.
 func (l *Log) Seal(base vtop.Offset, want [32]byte) error {
 	l.opMu.Lock()
 	defer l.opMu.Unlock()
@@ -177,7 +180,7 @@ func (l *Log) Seal(base vtop.Offset, want [32]byte) error {
 	}()
 	if m.Root != want {
 		l.mu.Lock()
-		plan.seg.state = SegmentSealed // in the catalogue, if not here: it is never cut
+		plan.seg.state = SegmentSealed // it is in the catalogue, so it must never be truncated
 		l.mu.Unlock()
 		return l.foundDamage(&plan, base, fmt.Sprintf("its root is %x, the catalogue has %x", m.Root, want))
 	}
@@ -189,7 +192,7 @@ func (l *Log) Seal(base vtop.Offset, want [32]byte) error {
 	}
 	l.mu.Lock()
 	plan.seg.state, plan.seg.root, l.computed = SegmentSealed, m.Root, nil
-	plan.seg.index = nil // from now on it lives with the open file
+	plan.seg.index = nil // the file handle caches it from now on
 	l.sealedEnd = max(l.sealedEnd, plan.seg.end)
 	l.mu.Unlock()
 	return l.reclaim()
@@ -209,8 +212,8 @@ func (l *Log) Manifest(base vtop.Offset) (*manifest.Manifest, error) {
 	return layout.ReadManifest(l.store.fs, l.path(base, layout.Manifest), base)
 }
 
-// VerifySegment reads a sealed segment whole and checks it against its manifest; damage makes it a hole and is
-// vtop.ErrDamaged.
+// VerifySegment checks an entire sealed segment against its manifest. A damaged segment becomes a hole, and the error
+// is vtop.ErrDamaged.
 func (l *Log) VerifySegment(ctx context.Context, base vtop.Offset) error {
 	m, err := l.Manifest(base)
 	if err != nil {

@@ -14,13 +14,13 @@ import (
 )
 
 var (
-	// ErrNoSegment says that there is no sealed segment at a base here: it was never sealed here, or retention took it.
+	// ErrNoSegment means that the requested segment was never sealed on this node, or was deleted by retention.
 	ErrNoSegment = errors.New("no such sealed segment")
-	// ErrWrongRoot says that the sealed segment at a base has another root than was asked for.
-	ErrWrongRoot = errors.New("segment has another root")
+	// ErrWrongRoot means that the sealed segment exists, but its root differs from the requested one.
+	ErrWrongRoot = errors.New("segment has a different root")
 )
 
-// SealedReader reads one sealed segment. The file stays readable until Close whatever retention unlinks.
+// SealedReader reads one sealed segment. The file stays readable until Close, even if retention deletes it.
 type SealedReader struct {
 	store *Store
 	log   *Log
@@ -30,19 +30,19 @@ type SealedReader struct {
 	chunks *manifest.Manifest
 	plan   readPlan
 	handle *handle
-	// piece is a buffer for chunks that are read in part, and at the one that is in it; -1 for none.
+	// piece caches a chunk for partial reads. at is the index of that chunk, or -1.
 	piece  *[manifest.ChunkSize]byte
 	at     int
 	closed bool
 }
 
-// OpenSealed opens the sealed segment of a range whose base and root are given, for a peer. The caller closes it.
+// OpenSealed opens the sealed segment with the given base and root, to send it to a peer. The caller must close it.
 //
 // Errors: ErrNoSegment, ErrWrongRoot, vtop.ErrDamaged for a hole, ErrUnknownRange, ErrReplicaLost, ErrStorage.
 func (s *Store) OpenSealed(r vtop.Range, base vtop.Offset, root [32]byte) (*SealedReader, error) {
 	l := s.Get(r)
 	if l == nil {
-		return nil, fmt.Errorf("%w: no replica of range %s here", vtop.ErrUnknownRange, r)
+		return nil, fmt.Errorf("%w: this node has no replica of range %s", vtop.ErrUnknownRange, r)
 	}
 	out := &SealedReader{store: s, log: l, at: -1}
 	if err := out.open(base, root); err != nil {
@@ -63,7 +63,7 @@ func (r *SealedReader) open(base vtop.Offset, root [32]byte) error {
 		return err
 	}
 	if r.info.Root != root {
-		return fmt.Errorf("range %s segment %d: %w: it is %x, %x is asked", l.rng, base, ErrWrongRoot, r.info.Root, root)
+		return fmt.Errorf("range %s segment %d: %w: found %x, requested %x", l.rng, base, ErrWrongRoot, r.info.Root, root)
 	}
 	r.plan = plan
 	h, err := l.store.files.acquire(plan.seg, false, true)
@@ -90,7 +90,7 @@ func (l *Log) planSealedLocked(base vtop.Offset) (readPlan, error) {
 		return readPlan{}, err
 	}
 	if base < l.segs[0].base {
-		return readPlan{}, fmt.Errorf("range %s segment %d: %w: retention took it, the first is %d", l.rng, base,
+		return readPlan{}, fmt.Errorf("range %s segment %d: %w: deleted by retention; the first segment is %d", l.rng, base,
 			ErrNoSegment, l.segs[0].base)
 	}
 	s := l.segs[l.segmentAtLocked(base)]
@@ -98,13 +98,13 @@ func (l *Log) planSealedLocked(base vtop.Offset) (readPlan, error) {
 		return readPlan{}, fmt.Errorf("range %s segment %d: %w: %s", l.rng, base, vtop.ErrDamaged, s.hole)
 	}
 	if s.base != base || s.state != SegmentSealed {
-		return readPlan{}, fmt.Errorf("range %s segment %d: %w: it is not sealed here", l.rng, base, ErrNoSegment)
+		return readPlan{}, fmt.Errorf("range %s segment %d: %w: it is not sealed on this node", l.rng, base, ErrNoSegment)
 	}
 	return readPlan{readSpec: readSpec{from: base, limit: s.end}, seg: s, sealed: true, fileEnd: s.size,
 		generation: l.generation}, nil
 }
 
-// missing answers for a file that does not open: reclaimed meanwhile, or damage, or trouble of the disk.
+// missing classifies a failure to open a file as deletion by retention, damage, or a disk error.
 func (r *SealedReader) missing(what string, err error) error {
 	base := r.plan.seg.base
 	if !errors.Is(err, fs.ErrNotExist) {
@@ -113,21 +113,21 @@ func (r *SealedReader) missing(what string, err error) error {
 	return r.damaged(what + " is missing")
 }
 
-// damaged marks the segment of the log a hole, unless it is not of the log any more.
+// damaged marks the segment as a hole, unless it is no longer part of the log.
 func (r *SealedReader) damaged(reason string) error {
 	l := r.log
 	l.mu.Lock()
 	gone := r.plan.seg.gone
-	r.plan.generation = l.generation // a cut above does not concern what is sealed
+	r.plan.generation = l.generation // truncation never affects sealed segments
 	l.mu.Unlock()
 	err := l.foundDamage(&r.plan, r.plan.seg.base, reason)
 	if gone {
-		return fmt.Errorf("range %s segment %d: %w: retention took it", l.rng, r.plan.seg.base, ErrNoSegment)
+		return fmt.Errorf("range %s segment %d: %w: deleted by retention", l.rng, r.plan.seg.base, ErrNoSegment)
 	}
 	return err
 }
 
-// readChunks reads the manifest of the log's segment, all but the producer state.
+// readChunks reads the segment's manifest and drops the producer state from it.
 func (r *SealedReader) readChunks() (*manifest.Manifest, error) {
 	m, err := layout.ReadManifest(r.store.fs, r.log.path(r.info.Base, layout.Manifest), r.info.Base)
 	switch {
@@ -136,13 +136,14 @@ func (r *SealedReader) readChunks() (*manifest.Manifest, error) {
 	case err != nil:
 		return nil, r.missing("the manifest", err)
 	case m.Root != r.info.Root:
-		return nil, r.damaged(fmt.Sprintf("its manifest has the root %x, it was sealed with %x", m.Root, r.info.Root))
+		return nil, r.damaged(fmt.Sprintf("its manifest has root %x, but it was sealed with root %x", m.Root, r.info.Root))
 	}
 	m.Producers = nil
 	return m, nil
 }
 
-// ReadManifest returns the encoded manifest of the segment that OpenSealed would open, verified. Errors as there.
+// ReadManifest returns the verified, encoded manifest of a sealed segment. Arguments and errors are as for
+// OpenSealed.
 func (s *Store) ReadManifest(r vtop.Range, base vtop.Offset, root [32]byte) ([]byte, error) {
 	reader, err := s.OpenSealed(r, base, root)
 	if err != nil {
@@ -151,7 +152,7 @@ func (s *Store) ReadManifest(r vtop.Range, base vtop.Offset, root [32]byte) ([]b
 	defer reader.Close()
 	m, err := layout.ReadManifest(s.fs, reader.log.path(base, layout.Manifest), base)
 	if errors.Is(err, vtop.ErrDamaged) || err == nil && m.Root != root {
-		return nil, reader.damaged(fmt.Sprintf("its manifest is not what it was: %v", err))
+		return nil, reader.damaged(fmt.Sprintf("its manifest has changed since it was sealed: %v", err))
 	} else if err != nil {
 		return nil, reader.missing("the manifest", err)
 	}
@@ -164,13 +165,12 @@ func (r *SealedReader) Size() int64 { return r.info.Bytes }
 // Info describes the segment.
 func (r *SealedReader) Info() SegmentInfo { return r.info }
 
-// ReplicaID is the replica that the bytes are of.
+// ReplicaID returns the replica that is being read.
 func (r *SealedReader) ReplicaID() vtop.ReplicaID { return r.log.replicaID }
 
-// ReadAt reads as io.ReaderAt tells. What it returns was verified against the manifest (I9): reads of whole chunks
-// (manifest.ChunkSize, at multiples of it) cost one pass over the bytes; for others the chunks around are read too. A
-// chunk that does not verify, or that the disk does not give, is vtop.ErrDamaged: the segment is a hole from then on
-// and OnDamage was told. One goroutine at a time.
+// ReadAt implements io.ReaderAt, but is not safe for concurrent use. It verifies all data against the manifest (I9).
+// Reads aligned to manifest.ChunkSize are cheapest, because other reads must load the surrounding chunks too. If a
+// chunk is corrupt or unreadable, ReadAt marks the segment as a hole, calls OnDamage and returns vtop.ErrDamaged.
 func (r *SealedReader) ReadAt(p []byte, off int64) (n int, err error) {
 	switch {
 	case r.closed:
@@ -186,7 +186,7 @@ func (r *SealedReader) ReadAt(p []byte, off int64) (n int, err error) {
 			n, off = n+length, off+int64(length)
 		} else {
 			var chunk []byte
-			if chunk, err = r.partly(i); err == nil {
+			if chunk, err = r.cachedChunk(i); err == nil {
 				done := copy(p[n:], chunk[off-pos:])
 				n, off = n+done, off+int64(done)
 			}
@@ -201,8 +201,8 @@ func (r *SealedReader) ReadAt(p []byte, off int64) (n int, err error) {
 	return n, nil
 }
 
-// partly returns a chunk of which only a part is wanted; the last one is kept.
-func (r *SealedReader) partly(i int) ([]byte, error) {
+// cachedChunk returns chunk i for a partial read, and keeps it for the next one.
+func (r *SealedReader) cachedChunk(i int) ([]byte, error) {
 	if r.piece == nil {
 		r.piece = r.store.pieces.Get().(*[manifest.ChunkSize]byte)
 	}
@@ -219,7 +219,7 @@ func (r *SealedReader) partly(i int) ([]byte, error) {
 	return chunk, nil
 }
 
-// readChunk reads a whole chunk and verifies it.
+// readChunk reads and verifies one chunk.
 func (r *SealedReader) readChunk(i int, into []byte) error {
 	pos, _ := r.chunks.ChunkRange(i)
 	n, err := r.file.ReadAt(into, pos)
@@ -229,11 +229,11 @@ func (r *SealedReader) readChunk(i int, into []byte) error {
 	if err == nil {
 		return nil
 	}
-	clear(into) // nobody gets to see them
+	clear(into) // never expose unverified bytes
 	return r.damaged(fmt.Sprintf("chunk %d: %v", i, err))
 }
 
-// Close ends the reading. It may be called more than once.
+// Close releases the file. It may be called more than once.
 func (r *SealedReader) Close() error {
 	if r.closed {
 		return nil
@@ -247,8 +247,8 @@ func (r *SealedReader) Close() error {
 	return nil
 }
 
-// Sealed returns the sealed segments at the beginning of the log, continuous and with their holes, and what ResetPoint
-// returns. No retention comes between the two.
+// Sealed returns the contiguous sealed segments at the beginning of the log, including holes, together with the
+// result of ResetPoint. Retention cannot run between the two.
 func (l *Log) Sealed() (segs []SegmentInfo, base vtop.Offset, producers []byte, err error) {
 	l.opMu.Lock()
 	defer l.opMu.Unlock()

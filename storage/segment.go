@@ -5,7 +5,7 @@ import (
 	"github.com/vtop-log/vtop/storage/layout"
 )
 
-// segment is one file of batches. Except where told, its fields are under the log's mu.
+// segment is one file of batches. Unless noted otherwise, the log's mu guards its fields.
 type segment struct {
 	// base and path are set once.
 	base vtop.Offset
@@ -13,27 +13,27 @@ type segment struct {
 
 	end  vtop.Offset
 	size int64
-	// durable is how much of size is synced in the file; the rest is in chunks.
+	// durable is the number of synced bytes in the file. The rest of size is in the write buffer.
 	durable int64
 	state   SegmentState
 	// root is set when the segment is sealed.
 	root [32]byte
 	// hole says why a sealed segment is not served.
 	hole string
-	// finished is true once the flusher has closed the file: synced whole, without slack.
+	// finished is true once the flusher has synced the closed segment and trimmed its file.
 	finished bool
-	// exists is true if the file does. Used by the flusher alone while it runs.
+	// exists is true once the file has been created. While the flusher runs, only the flusher uses it.
 	exists bool
-	// sealing is true while its manifest is being published: it stays closed.
+	// sealing is true while the manifest is being written. The segment must not be reopened then.
 	sealing bool
-	// gone is true once the segment left the log: a reader that still has it must not report damage.
+	// gone is true once the segment is no longer part of the log. A reader that still has it must not report damage.
 	gone bool
-	// snapshot is the producer state at end, encoded when the segment was closed, until the flusher has written it.
+	// snapshot is the encoded producer state at end. It is kept from closing until the flusher has written it.
 	snapshot []byte
-	// index is always there for a tail and a closed segment; for a sealed one it lives with the open file.
+	// index is set for the tail and for closed segments. A sealed segment's index is cached in its handle.
 	index *index
 
-	// handle is guarded by fileCache.mu, as is retired: the segment has none and gets none any more.
+	// fileCache.mu guards handle and retired. A retired segment never gets a cached handle again.
 	handle  *handle
 	retired bool
 }
@@ -42,8 +42,8 @@ func (l *Log) newSegment(base vtop.Offset) *segment {
 	return &segment{base: base, end: base, path: l.path(base, layout.Log), index: newIndex(l.store.opt.IndexBytes)}
 }
 
-// segmentAtLocked returns the position in segs of the segment that holds offset o; o at the log end gives the
-// tail. o is at or above the first base.
+// segmentAtLocked returns the index in segs of the segment that contains offset o. The log end maps to the tail. o
+// must not be below the first base.
 func (l *Log) segmentAtLocked(o vtop.Offset) int {
 	lo, hi := 0, len(l.segs)-1
 	for lo < hi {

@@ -10,8 +10,8 @@ import (
 	"github.com/vtop-log/vtop/storage/layout"
 )
 
-// Admits returns nil, or vtop.ErrNoSpace while free space, less what is buffered, is under the reserve that is
-// kept for promises, manifests, log-start moves and the metadata. Cheap: memory only.
+// Admits returns vtop.ErrNoSpace if the free space minus the buffered bytes is below the reserve. The reserve is kept
+// for promises, manifests, log start updates and the metadata. Admits does no I/O.
 func (s *Store) Admits() error { return s.checkSpace(0) }
 
 // checkSpace returns vtop.ErrNoSpace if writing this many more bytes would use the reserve.
@@ -23,11 +23,11 @@ func (s *Store) checkSpace(bytes int64) error {
 	return fmt.Errorf("%w: %d bytes are free in %s, %d are kept in reserve", vtop.ErrNoSpace, free, s.dir, reserve)
 }
 
-// Space is the free space seen last, and how much of it is kept in reserve.
+// Space returns the last measured free space and the size of the reserve.
 func (s *Store) Space() (free, reserve uint64) { return s.free.Load(), s.reserve.Load() }
 
-// look measures the free space.
-func (s *Store) look() error {
+// measureSpace updates the free space and the reserve.
+func (s *Store) measureSpace() error {
 	free, total, err := s.fs.Free(s.dir)
 	if err != nil {
 		return fmt.Errorf("%w: free space of %s: %w", vtop.ErrStorage, s.dir, err)
@@ -42,16 +42,16 @@ func (s *Store) look() error {
 	}
 	switch {
 	case free < reserve && before >= reserve:
-		s.log.Error("the disk is nearly full: nothing is admitted until space is freed", "free", free, "reserve", reserve)
+		s.log.Error("the disk is nearly full: rejecting writes until space is freed", "free", free, "reserve", reserve)
 	case free >= reserve && before < reserve:
-		s.log.Info("the disk has room again", "free", free, "reserve", reserve)
+		s.log.Info("the disk has enough free space again", "free", free, "reserve", reserve)
 	}
 	return nil
 }
 
-// Probe proves the disk by a small write and sync of a file of its own, and looks at the free space. It returns
-// when the disk has answered, or the cause of ctx; a probe that hangs goes on, and the next Probe waits for the
-// same one, so that a hung disk costs one goroutine. A full disk is no error of Probe: see Admits.
+// Probe tests the disk by writing and syncing a small file, and measures the free space. If ctx ends first, Probe
+// returns its cause and the test keeps running. The next Probe waits for that same test, so a hung disk ties up only
+// one goroutine. Probe does not report low free space; see Admits.
 func (s *Store) Probe(ctx context.Context) error {
 	s.probeMu.Lock()
 	if s.probing == nil {
@@ -67,20 +67,20 @@ func (s *Store) Probe(ctx context.Context) error {
 		defer s.probeMu.Unlock()
 		return s.probed
 	case <-ctx.Done():
-		return fmt.Errorf("%w: the disk of %s does not answer: %w", vtop.ErrStorage, s.dir, context.Cause(ctx))
+		return fmt.Errorf("%w: the disk of %s is not responding: %w", vtop.ErrStorage, s.dir, context.Cause(ctx))
 	}
 }
 
 func (s *Store) runProbe(done chan struct{}) {
 	defer s.background.Done()
-	err := errors.Join(s.probeOnce(), s.look())
+	err := errors.Join(s.probeOnce(), s.measureSpace())
 	s.probeMu.Lock()
 	s.probed, s.probing = err, nil
 	s.probeMu.Unlock()
 	close(done)
 }
 
-// probeOnce writes a new file each time: a failed sync is never asked again of the same one.
+// probeOnce rewrites the file from scratch each time, so that it never merely repeats a failed sync.
 func (s *Store) probeOnce() error {
 	f, err := s.fs.Create(filepath.Join(s.dir, layout.ProbeFile))
 	if err == nil {

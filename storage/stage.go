@@ -11,19 +11,21 @@ import (
 	"github.com/vtop-log/vtop/storage/staging"
 )
 
-// StagingInfo describes a staging as operators see it: a replica that is being received.
+// StagingInfo describes a staging area on disk.
 type StagingInfo struct {
 	Range vtop.Range
-	// Segments and Bytes are what is on disk, whole or not.
+	// Segments and Bytes count both complete and partial segments.
 	Segments int
 	Bytes    int64
-	// Open is true while somebody works on it; Committed once it is to become a replica whatever happens.
+	// Open is true while the area is in use. Committed is true once its adoption has passed the commit point.
 	Open, Committed bool
 }
 
-// Stage opens the staging of a range, or makes it. Opening one that is open returns the same. What an earlier life has
-// left is kept: a finished segment is believed as a sealed one is, a half one is hashed again chunk by chunk when Begin
-// names it. Errors: vtop.ErrStorage, ErrNotReady (its adoption was committed: call Adopt again), ErrClosed.
+// Stage opens or creates the staging area of a range. If it is already open, Stage returns the same Area. Data from
+// before a restart is kept: complete segments are trusted like sealed ones, and Area.Begin verifies partial ones
+// again.
+//
+// Errors: vtop.ErrStorage, ErrNotReady (its adoption is committed; call Adopt again), ErrClosed.
 func (s *Store) Stage(r vtop.Range) (*staging.Area, error) {
 	s.stageMu.Lock()
 	defer s.stageMu.Unlock()
@@ -34,7 +36,7 @@ func (s *Store) Stage(r vtop.Range) (*staging.Area, error) {
 		return g, nil
 	}
 	if _, err := s.fs.Stat(filepath.Join(layout.StagingPath(s.dir, r), layout.ReplicaFile)); err == nil {
-		return nil, fmt.Errorf("staging of range %s: %w: its adoption was committed and is to be finished first", r,
+		return nil, fmt.Errorf("staging area of range %s: %w: its committed adoption must be finished first", r,
 			vtop.ErrNotReady)
 	}
 	g, err := staging.Open(staging.Config{
@@ -42,13 +44,13 @@ func (s *Store) Stage(r vtop.Range) (*staging.Area, error) {
 		CheckSpace: s.checkSpace, Log: s.log.With("range", r.String()),
 	})
 	if err != nil {
-		return nil, fmt.Errorf("staging of range %s: %w: %w", r, vtop.ErrStorage, err)
+		return nil, fmt.Errorf("staging area of range %s: %w: %w", r, vtop.ErrStorage, err)
 	}
 	s.stagings[r] = g
 	return g, nil
 }
 
-// Stagings describes all stagings on disk, ordered by range.
+// Stagings describes all staging areas on disk, ordered by range.
 func (s *Store) Stagings() []StagingInfo {
 	names, err := s.fs.ReadDir(filepath.Join(s.dir, layout.StagingDir))
 	if err != nil {
@@ -84,12 +86,12 @@ func (s *Store) stagingInfo(r vtop.Range) StagingInfo {
 	return out
 }
 
-// SweepStaging removes the stagings for which keep is false, because no job wants them any more; one that is open is
-// closed first. Those whose adoption was committed stay. It returns what it removed.
+// SweepStaging closes and removes the staging areas that no repair needs, as decided by keep, and returns their
+// ranges. It never removes an area whose adoption is committed.
 func (s *Store) SweepStaging(keep func(vtop.Range) bool) (removed []vtop.Range, err error) {
 	names, err := s.fs.ReadDir(filepath.Join(s.dir, layout.StagingDir))
 	if err != nil {
-		return nil, fmt.Errorf("sweep stagings: %w: %w", vtop.ErrStorage, err)
+		return nil, fmt.Errorf("list the staging areas: %w: %w", vtop.ErrStorage, err)
 	}
 	var errs []error
 	for _, name := range names {
@@ -106,9 +108,10 @@ func (s *Store) SweepStaging(keep func(vtop.Range) bool) (removed []vtop.Range, 
 	return removed, errors.Join(errs...)
 }
 
-// discard closes and removes the staging of a range; false if its adoption was committed.
+// discard closes and removes the staging area of a range. If its adoption is committed, it does nothing and returns
+// false.
 func (s *Store) discard(r vtop.Range) (bool, error) {
-	s.createMu.Lock() // against its adoption
+	s.createMu.Lock() // excludes a concurrent adoption
 	defer s.createMu.Unlock()
 	s.stageMu.Lock()
 	defer s.stageMu.Unlock()
@@ -124,7 +127,7 @@ func (s *Store) discard(r vtop.Range) (bool, error) {
 		err = s.fs.SyncDir(filepath.Join(s.dir, layout.StagingDir))
 	}
 	if err != nil {
-		return false, fmt.Errorf("remove the staging of range %s: %w: %w", r, vtop.ErrStorage, err)
+		return false, fmt.Errorf("remove the staging area of range %s: %w: %w", r, vtop.ErrStorage, err)
 	}
 	return true, nil
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// Store is one data directory. All methods may be called by many goroutines at once.
+// Store manages one data directory. It is safe for concurrent use.
 type Store struct {
 	// Set once.
 	fs      vfs.FS
@@ -37,31 +37,31 @@ type Store struct {
 	pieces sync.Pool
 	// leadCalls pools leadCall.
 	leadCalls sync.Pool
-	// ioSlots bounds the flushes inside the kernel.
+	// ioSlots limits how many flushes do I/O at the same time.
 	ioSlots chan struct{}
 	gather  gather
-	// flushers counts the flushers that run; background the store's own goroutines.
+	// flushers tracks the running flushers, and background the store's other goroutines.
 	flushers, background sync.WaitGroup
 	stop                 context.CancelFunc
 	stopped              context.Context
 
-	// Atomic. buffered is what all logs have admitted and not synced; zeroAhead what they have zeroed and not used.
+	// Totals over all logs: buffered counts unsynced bytes, and zeroAhead counts zeroed but unused bytes.
 	buffered, zeroAhead atomic.Int64
-	// free is the free space seen last, reserve what must stay.
+	// free is the last measured free space. reserve is the amount that must stay free.
 	free, reserve atomic.Uint64
 
 	identityMu sync.Mutex
 	identity   Identity
 
-	// probeMu is held while the disk is being probed.
+	// probeMu guards the running probe and the result of the last one.
 	probeMu sync.Mutex
 	probing chan struct{}
 	probed  error
 
-	// createMu is held while replicas are created, adopted or taken out.
+	// createMu is held while replicas are created, adopted or removed.
 	createMu iolock.Mutex
 
-	// stageMu is held while stagings are opened or removed. It comes after createMu.
+	// stageMu is held while staging areas are opened or removed. It is taken after createMu.
 	stageMu  iolock.Mutex
 	stagings map[vtop.Range]*staging.Area
 
@@ -69,14 +69,14 @@ type Store struct {
 	mu     sync.Mutex
 	logs   map[vtop.Range]*Log
 	closed bool
-	// missing are replicas that the journal knows and that have no directory.
+	// missing lists the replicas that are in the journal but have no directory.
 	missing map[journal.Key]string
 }
 
-// Open locks the data directory, makes it if it is missing, counts the incarnation up, reads the journal and recovers
-// every replica. It fails only for what concerns the whole directory: the lock, an identity or journal that cannot be
-// written, or an identity that is damaged (ErrBadDirectory). A damaged replica is opened as StateLost and the others
-// start (E7).
+// Open creates the data directory if necessary, locks it, increments the incarnation, reads the journal and recovers
+// every replica. It fails only for problems that affect the entire directory: it is locked, the identity or journal
+// cannot be written, or the identity is damaged (ErrBadDirectory). A damaged replica is opened as StateLost and does
+// not affect the others (E7).
 func Open(fsys vfs.FS, dir string, opt Options) (*Store, error) {
 	opt, err := opt.withDefaults()
 	if err != nil {
@@ -127,8 +127,8 @@ func (s *Store) open() error {
 		if err := s.fs.MkdirAll(sub); err != nil {
 			return err
 		}
-		// The last process may have been killed between a rename and its sync. What is found here decides what is used and
-		// what is removed, so it must not change with a power cut.
+		// The previous process may have been killed between a rename and its sync. These entries decide which data is
+		// used and which is removed, so a later power failure must not change them.
 		if err := s.fs.SyncDir(sub); err != nil {
 			return err
 		}
@@ -136,7 +136,7 @@ func (s *Store) open() error {
 	if err := s.fs.SyncDir(s.dir); err != nil {
 		return err
 	}
-	if err := s.look(); err != nil {
+	if err := s.measureSpace(); err != nil {
 		return err
 	}
 	lost, err := s.openIdentity(id)
@@ -148,11 +148,11 @@ func (s *Store) open() error {
 	return s.openReplicas(lost)
 }
 
-// openIdentity reads the journal, or makes it, and counts the incarnation up, durably, before anything else is used.
-// lost says why every replica has to count as lost; empty if none has.
+// openIdentity opens or creates the journal and durably increments the incarnation, before anything else is used. If
+// lost is not empty, every replica must be treated as lost for that reason.
 //
-// A new directory gets its identity first, with incarnation 0, then its journal: whatever has a higher one has a
-// journal, or has lost it.
+// A new directory gets its identity first, with incarnation 0, and then its journal. So if the incarnation is higher
+// and the journal is missing, the journal was lost.
 func (s *Store) openIdentity(id Identity) (lost string, err error) {
 	if id.Storage.IsZero() {
 		if id.Storage, err = newStorageID(); err != nil {
@@ -173,13 +173,13 @@ func (s *Store) openIdentity(id Identity) (lost string, err error) {
 		return "", err
 	}
 	if damage != nil {
-		return damage.Error() + ": promises may be forgotten", nil
+		return damage.Error() + ": promises may have been lost", nil
 	}
 	return "", nil
 }
 
-// Close refuses new appends, flushes every log, writes the durable marks and gives the lock up. It waits for the
-// disk. A log that has failed is closed as it is. After it, every method returns vtop.ErrClosed or nothing.
+// Close rejects new appends, flushes every log that has not failed, writes the durable marks and releases the lock.
+// It waits for the disk. Afterwards every method returns vtop.ErrClosed or an empty result.
 func (s *Store) Close() error {
 	s.mu.Lock()
 	if s.closed {
@@ -206,7 +206,7 @@ func (s *Store) Close() error {
 	return errors.Join(err, s.lock.Close())
 }
 
-// close lets go of the files. Nothing is left to flush.
+// close releases the log's files. The flusher must have exited.
 func (l *Log) close() {
 	l.opMu.Lock()
 	defer l.opMu.Unlock()
@@ -220,7 +220,7 @@ func (l *Log) close() {
 	l.store.files.retire(segs...)
 }
 
-// sortedLocked returns the logs by range.
+// sortedLocked returns the logs ordered by range.
 func (s *Store) sortedLocked() []*Log {
 	out := make([]*Log, 0, len(s.logs))
 	for _, l := range s.logs {
@@ -236,14 +236,14 @@ func (s *Store) allLogs() []*Log {
 	return s.sortedLocked()
 }
 
-// Get returns the replica of a range, also a lost one (see Log.Err), or nil if there is none.
+// Get returns the replica of a range, even if it is lost (see Log.Err). It returns nil if no replica exists.
 func (s *Store) Get(r vtop.Range) *Log {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.logs[r]
 }
 
-// List describes all replicas, also those of which only the journal knows (StateLost), ordered by range.
+// List describes all replicas, ordered by range. Replicas that exist only in the journal are listed as StateLost.
 func (s *Store) List() []ReplicaInfo {
 	var out []ReplicaInfo
 	for _, l := range s.allLogs() {
@@ -270,19 +270,19 @@ func (s *Store) tickLoop() {
 			return
 		case <-ticker.C:
 			if err := s.Tick(); err != nil {
-				s.log.Error("tick", "error", err)
+				s.log.Error("failed to write durable marks or measure free space", "error", err)
 			}
 		}
 	}
 }
 
-// Tick writes the durable marks of all logs that moved, with one sync, and looks at the free space. The store calls it
-// every TickInterval.
-func (s *Store) Tick() error { return errors.Join(s.look(), s.writeMarks()) }
+// Tick writes all changed durable marks with one sync, and measures the free space. The store calls it every
+// TickInterval.
+func (s *Store) Tick() error { return errors.Join(s.measureSpace(), s.writeMarks()) }
 
-// writeMarks writes the durable end, and the end of what is sealed, of every log where it moved since. The journal
-// collects under its own lock: a cut lowers its mark in the journal after it lowered the durable end, so no higher one
-// can follow.
+// writeMarks writes each log's durable end and sealed end to the journal, if they have changed. The values are
+// collected under the journal's lock. A truncation lowers the durable end first and the journal's mark second, so a
+// stale, higher mark can never overwrite the lowered one.
 func (s *Store) writeMarks() error {
 	logs := s.allLogs()
 	return s.journal.WriteCollected(func() (entries []journal.Entry) {

@@ -15,8 +15,7 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// Survey is what a data directory holds, read without opening it for use: no incarnation is counted, and nothing is
-// repaired.
+// Survey is a read-only view of a data directory. Taking it does not increment the incarnation or repair anything.
 type Survey struct {
 	Identity Identity
 	Replicas []SurveyedReplica
@@ -29,8 +28,8 @@ type SurveyedReplica struct {
 	Runs []vtop.EpochRun
 }
 
-// TakeSurvey reads the data directory of a stopped node. It holds the directory's lock until Close; vfs.ErrLocked says
-// that the node is running. Apart from the lock file nothing is written.
+// TakeSurvey reads the data directory of a stopped node, and holds its lock until Close. vfs.ErrLocked means that the
+// node is running. Only the lock file is written.
 func TakeSurvey(fsys vfs.FS, dir string, log hclog.Logger) (_ *Survey, err error) {
 	lock, err := fsys.Lock(filepath.Join(dir, layout.LockFile))
 	if err != nil {
@@ -58,7 +57,7 @@ func TakeSurvey(fsys vfs.FS, dir string, log hclog.Logger) (_ *Survey, err error
 		return nil, err
 	}
 	out.Identity = id
-	// A damaged journal is an error: the next start would declare every replica lost.
+	// A damaged journal is an error, because the next start would declare every replica lost.
 	if s.journal, err = journal.Read(s.fs, dir, id.Storage, s.log); err != nil {
 		return nil, err
 	}
@@ -66,7 +65,7 @@ func TakeSurvey(fsys vfs.FS, dir string, log hclog.Logger) (_ *Survey, err error
 	return out, err
 }
 
-// Close gives up the lock.
+// Close releases the lock.
 func (s *Survey) Close() error { return s.lock.Close() }
 
 func (s *Store) surveyReplicas() ([]SurveyedReplica, error) {
@@ -77,8 +76,8 @@ func (s *Store) surveyReplicas() ([]SurveyedReplica, error) {
 	for _, name := range staged {
 		if r, ok := layout.ParseDirName(name); ok {
 			if meta, err := s.committedAdoption(r); err != nil || meta.replicaID != 0 {
-				return nil, errors.Join(fmt.Errorf("replica %d of range %s was being put in place when the node ended: start "+
-					"vtopd once, which finishes that, stop it, and try again",
+				return nil, errors.Join(fmt.Errorf("the node stopped while adopting replica %d of range %s: "+
+					"start vtopd once to finish that, stop it, and try again",
 					meta.replicaID, r), err)
 			}
 		}
@@ -111,7 +110,7 @@ func (s *Store) surveyReplicas() ([]SurveyedReplica, error) {
 	return out, nil
 }
 
-// noFence refuses every effect on a log.
+// noFence rejects every change to a log.
 type noFence struct{}
 
 // Hold implements Fence.
@@ -119,7 +118,8 @@ func (noFence) Hold(r vtop.Range, e vtop.Epoch, _ vtop.FenceMode, _ func() error
 	return &vtop.FencedError{Range: r, Claimed: e, Reason: "the directory is open for reading only"}
 }
 
-// readOnly is a file system on which writes succeed and change nothing. Recovery reads nothing back that it writes.
+// readOnly is a file system that silently discards writes. This works because recovery never reads back its own
+// writes.
 type readOnly struct{ vfs.FS }
 
 // Create implements vfs.FS.
@@ -155,7 +155,7 @@ func (readOnly) MkdirAll(string) error { return nil }
 // SyncDir implements vfs.FS.
 func (readOnly) SyncDir(string) error { return nil }
 
-// unwritten is a file whose writes are dropped. File is nil if it was created.
+// unwritten is a file that discards writes. File is nil for a newly created file.
 type unwritten struct {
 	vfs.File
 	name string

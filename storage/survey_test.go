@@ -30,7 +30,7 @@ func TestTakeSurvey_SaysWhatOpenFinds(t *testing.T) {
 		survey, err := TakeSurvey(disk, testDir, nil)
 		disk.SetHook(nil)
 		if err != nil {
-			if strings.Contains(err.Error(), "was being put in place") {
+			if strings.Contains(err.Error(), "stopped while adopting") {
 				continue
 			}
 			t.Fatalf("seed %d: %v", seed, err)

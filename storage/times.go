@@ -8,16 +8,16 @@ import (
 	"github.com/vtop-log/vtop/batch"
 )
 
-// timeReadBytes is how much of a segment one step of a search by time reads; timeRecordBytes bounds what a batch
-// may decompress to in it.
+// In a search by timestamp, timeReadBytes is the size of each read and timeRecordBytes limits the decompressed size
+// of a batch.
 const (
 	timeReadBytes   = 256 << 10
 	timeRecordBytes = 128 << 20
 )
 
-// OffsetForTime returns the first record below limit, at or above the log start, whose timestamp is ts (ms) or
-// later; found is false if there is none. It reads from the place that the time index names, and decompresses one
-// batch. vtop.ErrDamaged if the answer may lie in a hole.
+// OffsetForTime returns the first record between the log start and limit whose timestamp is at least ts (in ms).
+// found is false if no record matches. It starts at the position given by the time index and decompresses one batch.
+// It returns vtop.ErrDamaged if the record could be in a hole.
 func (l *Log) OffsetForTime(ts int64, limit vtop.Offset) (offset vtop.Offset, timestamp int64, found bool, err error) {
 	l.mu.Lock()
 	err = l.usableLocked()
@@ -52,7 +52,7 @@ func (l *Log) OffsetForTime(ts int64, limit vtop.Offset) (offset vtop.Offset, ti
 	return 0, 0, false, nil
 }
 
-// timeRange returns where in a segment to look for a time; ok is false if all of it is older.
+// timeRange returns the offsets of a segment to search for a timestamp. ok is false if all its records are older.
 func (l *Log) timeRange(s *segment, ts int64) (from, end vtop.Offset, ok bool, err error) {
 	l.mu.Lock()
 	plan := readPlan{readSpec: readSpec{from: s.base}, seg: s, sealed: s.state == SegmentSealed, fileEnd: s.size,

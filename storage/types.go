@@ -6,22 +6,22 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// State says what a replica may still do.
+// State is the health of a replica, which determines what it may do.
 type State uint8
 
-// The states of a replica, from whole to useless.
+// The states of a replica, from best to worst.
 const (
-	// StateHealthy: whole as far as was looked at.
+	// StateHealthy means that no damage has been found.
 	StateHealthy State = iota
-	// StateHoles: a sealed segment is damaged or missing. The replica knows its position and keeps its vote and
-	// its id; it serves nothing of the hole, is no source for it, and should hand over its lease.
+	// StateHoles means that a sealed segment is damaged or missing. The replica still knows its position, so it keeps
+	// its vote and its id. It cannot serve that segment to clients or repairs, and should transfer its lease.
 	StateHoles
-	// StateFailed: a write or sync failed, the epoch of the log has ended. Log.Reopen is the way back.
+	// StateFailed means that a write or sync failed, which ends the log's epoch. Log.Reopen recovers from it.
 	StateFailed
-	// StateQuarantined: the log contradicts the metadata in a way that no rule allows to cut (I8). Nothing is
-	// changed and nothing is served until an operator has looked.
+	// StateQuarantined means that the log contradicts the metadata and cannot be truncated safely (I8). It is neither
+	// changed nor served until an operator intervenes.
 	StateQuarantined
-	// StateLost: the replica may have forgotten what it held (I10). It does not vote, lead or serve.
+	// StateLost means that the replica may have lost data (I10). It does not vote, lead or serve.
 	StateLost
 )
 
@@ -45,20 +45,20 @@ func (s State) String() string {
 // ReplicaInfo describes one replica of the store.
 type ReplicaInfo struct {
 	Range vtop.Range
-	// ReplicaID is 0 if the directory no longer tells it.
+	// ReplicaID is 0 if it cannot be read from the directory.
 	ReplicaID vtop.ReplicaID
 	State     State
-	// Reason says why the replica is not healthy, and what to do. Empty if it is.
+	// Reason explains why the replica is not healthy and what to do. It is empty for a healthy replica.
 	Reason string
-	// Start, End and Durable are the log start, the log end and the end of what is synced.
+	// Start, End and Durable are the log start, the log end and the end of the synced records.
 	Start, End, Durable vtop.Offset
 	// Promised is the highest epoch promised.
 	Promised vtop.Epoch
-	// Bytes is the size of all segments, without what is zeroed ahead.
+	// Bytes is the size of all segments, excluding zeroed space.
 	Bytes int64
 }
 
-// Damage tells of bytes at rest that are not what was written.
+// Damage describes corrupt or missing data on disk.
 type Damage struct {
 	Range     vtop.Range
 	ReplicaID vtop.ReplicaID
@@ -69,14 +69,14 @@ type Damage struct {
 	Reason string
 }
 
-// SegmentState says how far a segment is on its way.
+// SegmentState is a stage in a segment's life cycle.
 type SegmentState uint8
 
 // The states of a segment.
 const (
 	// SegmentTail is open for appends.
 	SegmentTail SegmentState = iota
-	// SegmentClosed takes no more, but may still be cut.
+	// SegmentClosed accepts no appends, but may still be truncated.
 	SegmentClosed
 	// SegmentSealed is in the catalogue and never changes (I9).
 	SegmentSealed
@@ -99,33 +99,33 @@ func (s SegmentState) String() string {
 type SegmentInfo struct {
 	// Base is the offset of the first record; End the one after the last.
 	Base, End vtop.Offset
-	// Bytes is the size of the batches, without what is zeroed ahead.
+	// Bytes is the size of the batches, excluding zeroed space.
 	Bytes int64
 	State SegmentState
 	// Root identifies the content of a sealed segment.
 	Root [32]byte
-	// Hole says why a sealed segment is not served; empty if it is whole as far as was looked at.
+	// Hole is the reason why a sealed segment cannot be served. It is empty if no damage has been found.
 	Hole string
 }
 
-// Promise is the promise of one replica never again to accept anything of an epoch below Epoch (I6).
+// Promise is a replica's commitment to reject everything from epochs below Epoch (I6).
 type Promise struct {
 	Range     vtop.Range
 	ReplicaID vtop.ReplicaID
 	Epoch     vtop.Epoch
 }
 
-// Cut tells what Reconcile did.
+// Cut describes the truncation that Reconcile performed.
 type Cut struct {
-	// Done is false if the table proved no divergence; then the other fields are zero.
+	// Done is false if the log had not diverged. The other fields are then zero.
 	Done bool
-	// From is the first offset that was cut; To the log end before.
+	// From is the first removed offset, and To is the previous log end.
 	From, To vtop.Offset
-	// Bytes is how much was cut.
+	// Bytes is the number of bytes removed.
 	Bytes int64
 }
 
-// PromiseError says that a replica has promised a higher epoch. It is a vtop.ErrFenced.
+// PromiseError means that the replica has promised a higher epoch. It matches vtop.ErrFenced.
 type PromiseError struct {
 	Range           vtop.Range
 	Asked, Promised vtop.Epoch
@@ -133,14 +133,15 @@ type PromiseError struct {
 
 // Error implements error.
 func (e *PromiseError) Error() string {
-	return fmt.Sprintf("range %s: epoch %d asked, epoch %d is promised", e.Range, e.Asked, e.Promised)
+	return fmt.Sprintf("range %s: the request has epoch %d, but the replica has promised epoch %d", e.Range, e.Asked,
+		e.Promised)
 }
 
 // Is makes errors.Is(err, vtop.ErrFenced) true.
 func (e *PromiseError) Is(target error) bool { return target == vtop.ErrFenced }
 
-// GapError says that batches sent to a follower do not begin at its log end: there is a gap, or a batch that
-// begins below the end and ends above it. The sender goes on from End.
+// GapError means that a batch sent to a follower does not begin at its log end. Either there is a gap, or the batch
+// straddles the log end. The sender should resume from End.
 type GapError struct {
 	Range vtop.Range
 	// End is the log end of the follower; Base and Last are the offsets of the batch that did not fit.
@@ -152,8 +153,8 @@ func (e *GapError) Error() string {
 	return fmt.Sprintf("range %s: batch %d to %d does not follow the log end %d", e.Range, e.Base, e.Last, e.End)
 }
 
-// BoundaryError says that a batch names a segment that the follower's log cannot put it into: the base is neither
-// that of the tail nor the log end.
+// BoundaryError means that the leader and the follower disagree on segment boundaries. The segment base sent with a
+// batch is neither the base of the follower's tail nor its log end.
 type BoundaryError struct {
 	Range vtop.Range
 	// Tail is the base of the follower's tail, End its log end, Named the base that came with the batch.
@@ -162,12 +163,13 @@ type BoundaryError struct {
 
 // Error implements error.
 func (e *BoundaryError) Error() string {
-	return fmt.Sprintf("range %s: batch belongs to segment %d, the tail is %d and ends at %d", e.Range, e.Named, e.Tail,
+	return fmt.Sprintf("range %s: the batch belongs to segment %d, but the tail begins at %d and ends at %d", e.Range,
+		e.Named, e.Tail,
 		e.End)
 }
 
-// DivergedError says that a batch at an offset that the log already holds has another epoch there: the follower
-// must reconcile before anything it says may count.
+// DivergedError means that the log has a different epoch at a batch's offset. The follower must reconcile its log
+// before its acknowledgements count.
 type DivergedError struct {
 	Range      vtop.Range
 	Base       vtop.Offset
@@ -176,12 +178,13 @@ type DivergedError struct {
 
 // Error implements error.
 func (e *DivergedError) Error() string {
-	return fmt.Sprintf("range %s: offset %d has epoch %d here, epoch %d was sent: reconcile first", e.Range, e.Base,
+	return fmt.Sprintf("range %s: offset %d has epoch %d locally, but the batch has epoch %d: reconcile first", e.Range,
+		e.Base,
 		e.Have, e.Sent)
 }
 
-// QuarantineError says that what the metadata demands would delete what must not be deleted (I8). Nothing was
-// changed; the replica is in StateQuarantined.
+// QuarantineError means that following the metadata would delete records that must be kept (I8). The log is unchanged
+// and the replica is in StateQuarantined.
 type QuarantineError struct {
 	Range  vtop.Range
 	Reason string

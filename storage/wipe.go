@@ -9,19 +9,18 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// Wipe takes the directory of a replica away behind everybody's back, the open log included, as an accident would: for
-// drills. The journal goes on knowing the replica, so that the next Open misses it and tells it lost (I10); its files
-// are removed then. The caller ends the process at once, for what is appended meanwhile goes to where nothing finds it.
-// vtop.ErrUnknownRange if there is no replica.
+// Wipe simulates the accidental loss of a replica's directory, for drills. It moves the directory to trash/ without
+// updating the open log or the journal. The next Open therefore reports the replica as lost (I10), and removes its
+// files. The caller must end the process immediately, because further appends go to the discarded files. Wipe returns
+// vtop.ErrUnknownRange if the replica does not exist.
 func (s *Store) Wipe(r vtop.Range) error {
 	l := s.Get(r)
 	if l == nil {
-		return fmt.Errorf("wipe range %s: no replica here: %w", r, vtop.ErrUnknownRange)
+		return fmt.Errorf("wipe range %s: this node has no replica of it: %w", r, vtop.ErrUnknownRange)
 	}
 	to, err := vfs.FreeName(s.fs, filepath.Join(s.dir, layout.TrashDir), layout.DirName(r))
 	if err == nil {
-		s.log.Warn("a drill takes the directory of a replica away", "range", r.String(), "replica", l.ReplicaID(),
-			"to", to)
+		s.log.Warn("removing a replica's directory for a drill", "range", r.String(), "replica", l.ReplicaID(), "to", to)
 		err = s.fs.Rename(l.dir, to)
 	}
 	if err != nil {

@@ -7,25 +7,26 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// A sync of bytes that overwrite written ones needs no change to the file's own metadata, which takes a third to a
-// half off its time. So a tail is zeroed ahead, in steps that follow the write rate: nothing until a tail has been
-// written some times, then from 64 KiB, doubling up to Options.ZeroStepBytes as steps are used up. Zeros are
-// written twice, so a log that is written in large pieces, where bandwidth and not the latency of a sync counts,
-// is not zeroed. Recovery tells zeros from records: no record batch begins with 12 zero bytes.
+// Overwriting existing bytes does not change a file's metadata, which makes the sync a third to a half faster. The
+// flusher therefore writes zeros ahead of the tail. It starts after a few flushes with a step of 64 KiB, and doubles
+// the step each time it is used up, to at most Options.ZeroStepBytes.
+//
+// Zeroing writes every byte twice, so it is skipped for logs with large flushes, where bandwidth matters more than
+// sync latency. Recovery can distinguish zeros from records because no record batch begins with 12 zero bytes.
 const (
 	firstZeroStep = 64 << 10
-	// zeroAfterFlushes is how many flushes a tail sees before the first step: an idle range gets none.
+	// zeroAfterFlushes is the number of flushes before the first step, so that idle ranges are not zeroed.
 	zeroAfterFlushes = 4
-	// zeroMaxFlush is the average flush in bytes above which zeroing costs more than it gives.
+	// zeroMaxFlush is the average flush size, in bytes, above which zeroing costs more than it saves.
 	zeroMaxFlush = 128 << 10
-	// zeroPiece is how much is zeroed before the flusher looks again whether somebody waits.
+	// zeroPiece is how much the flusher zeroes between checks for new work.
 	zeroPiece = 512 << 10
 )
 
-// zeroState is where a tail's zeros end and how fast they are used. The flusher alone uses it while it runs, under
-// mu or not; others, under mu, only while it does not run.
+// zeroState tracks where a tail's zeros end and how fast they are used. While the flusher runs, only the flusher
+// accesses it, with or without mu. At other times mu guards it.
 type zeroState struct {
-	// used is what all logs of the store have zeroed and not used; charged is this log's part of it.
+	// used counts the zeroed but unused bytes of all logs. charged is this log's share.
 	used    *atomic.Int64
 	charged int64
 
@@ -33,15 +34,15 @@ type zeroState struct {
 	// ahead is the position up to which the file is written.
 	ahead int64
 	step  int64
-	// flushes of this tail, and the moving average of their bytes.
+	// flushes counts this tail's flushes, and average is the moving average of their sizes.
 	flushes int
 	average int64
 }
 
-// maxZeroInLine bounds a step that is written while somebody waits.
+// maxZeroInLine limits a step that is written while appends are waiting for the sync.
 const maxZeroInLine = 1 << 20
 
-// follow goes along with the tail, gives back what was used of the store's bound, and counts a flush.
+// follow tracks the current tail, returns used space to the store's budget, and counts a flush.
 func (z *zeroState) follow(tail *segment, flushed int64) {
 	if z.seg != tail {
 		z.seg, z.ahead = tail, 0
@@ -57,13 +58,13 @@ func (z *zeroState) follow(tail *segment, flushed int64) {
 	}
 }
 
-// forget is for a tail that was replaced.
+// forget resets the state after the tail was replaced.
 func (z *zeroState) forget() {
 	z.used.Add(-z.charged)
 	*z = zeroState{used: z.used}
 }
 
-// next returns how much to zero behind the tail now, at most limit; 0 for nothing.
+// next returns how many bytes to zero now, from 0 to limit.
 func (z *zeroState) next(limit int64) int64 {
 	if z.flushes < zeroAfterFlushes || z.average > zeroMaxFlush || z.ahead-z.seg.size > z.step/4 {
 		return 0
@@ -71,8 +72,7 @@ func (z *zeroState) next(limit int64) int64 {
 	return max(min(max(2*z.step, firstZeroStep), limit), 0)
 }
 
-// nextZeroStepLocked returns how much to zero behind the tail now, at most limit; 0 for nothing. The bytes are
-// charged to the store's bound.
+// nextZeroStepLocked returns how many bytes to zero now, from 0 to limit, and charges them to the store's budget.
 func (l *Log) nextZeroStepLocked(limit int64) int64 {
 	z := &l.zero
 	step := z.next(min(limit, l.segLimit-z.ahead))
@@ -84,8 +84,8 @@ func (l *Log) nextZeroStepLocked(limit int64) int64 {
 	return step
 }
 
-// zeroWhileIdleLocked zeroes a step ahead of the tail while nobody waits. It gives mu up while it writes and
-// returns whether it did: then the caller looks for work again.
+// zeroWhileIdleLocked zeroes one step while the log is idle. It releases mu while it writes. If it did so, it returns
+// true and the caller must check for new work.
 func (l *Log) zeroWhileIdleLocked() bool {
 	l.zero.follow(l.tailLocked(), 0)
 	tail, from := l.zero.seg, l.zero.ahead
@@ -100,12 +100,12 @@ func (l *Log) zeroWhileIdleLocked() bool {
 	done := l.zeroTail(tail, from, step)
 	l.mu.Lock()
 	if l.zero.ahead = from + done; done < step {
-		l.zero.flushes = 0 // interrupted or refused: not again at once
+		l.zero.flushes = 0 // interrupted or failed: wait a few flushes before retrying
 	}
 	return true
 }
 
-// zeroTail zeroes step bytes of a tail from a position on and syncs them; it stops early when a batch waits.
+// zeroTail writes and syncs step bytes of zeros, starting at from. It stops early if new work arrives.
 func (l *Log) zeroTail(tail *segment, from, step int64) (done int64) {
 	h, err := l.store.files.acquire(tail, false, false)
 	if err != nil {

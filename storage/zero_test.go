@@ -13,11 +13,11 @@ func flushUntilZeroed(t testing.TB, l *Log) {
 	for i := range 100 {
 		mustLead(t, l, 1, plainBatch(1, 50, uint64(i)))
 		mustFlush(t, l)
-		ok(t, l.takeAlone(t.Context())) // the flusher has ended
+		ok(t, l.beginExclusive(t.Context())) // the flusher has ended
 		l.mu.Lock()
 		ahead := l.zero.ahead - l.tailLocked().size
 		l.mu.Unlock()
-		l.leaveAlone()
+		l.endExclusive()
 		if ahead > 0 {
 			return
 		}

@@ -1,4 +1,4 @@
-// Package codec frames the small files of a data directory, and reads their fields.
+// Package codec adds a header and checksum to the small files of a data directory, and decodes their fields.
 package codec
 
 import (
@@ -18,13 +18,13 @@ import (
 //	    16    n payload
 //	  16+n    4 CRC32C          of all bytes before
 //
-// A file that is empty, cut short, longer, zeroed or altered fails to decode, and is then rebuilt from the log or
-// counts as lost; it is never taken for an empty one (E7).
+// A file that is empty, truncated, extended, zeroed or altered fails to decode. It is then rebuilt from the log or
+// treated as lost, and never mistaken for an empty payload (E7).
 const (
 	headerSize = 16
-	// Version is the format version of every file of this package.
+	// Version is the format version of all framed files.
 	Version = 1
-	// MaxFile bounds a small file: what to give to vfs.ReadFile.
+	// MaxFile is the size limit of a small file. Pass it to vfs.ReadFile.
 	MaxFile = 16 << 20
 )
 
@@ -52,7 +52,7 @@ func Decode(magic string, data []byte) ([]byte, error) {
 		return nil, fmt.Errorf("%w: magic %q, want %q", vtop.ErrDamaged, got, magic)
 	}
 	if v := binary.BigEndian.Uint32(data[8:]); v != Version {
-		return nil, fmt.Errorf("%w: version %d, this program knows %d", vtop.ErrDamaged, v, Version)
+		return nil, fmt.Errorf("%w: unsupported format version %d, want %d", vtop.ErrDamaged, v, Version)
 	}
 	if n := binary.BigEndian.Uint32(data[12:]); int64(n) != int64(len(data)-headerSize-4) {
 		return nil, fmt.Errorf("%w: length field %d in a file of %d bytes", vtop.ErrDamaged, n, len(data))
@@ -64,9 +64,10 @@ func Decode(magic string, data []byte) ([]byte, error) {
 	return body[headerSize:], nil
 }
 
-// Reader takes fields off a payload. The first field that is missing makes all later ones zero and Bad true.
+// Reader decodes the fields of a payload in order. If the payload is too short, Bad is set and all further fields are
+// zero.
 type Reader struct {
-	// Rest is what was not read yet.
+	// Rest holds the unread bytes.
 	Rest []byte
 	Bad  bool
 }
@@ -122,7 +123,7 @@ func (r *Reader) UUID() (u vtop.UUID) {
 // Range reads what AppendRange wrote.
 func (r *Reader) Range() vtop.Range { return vtop.Range{Topic: r.UUID(), Index: int32(r.U32())} }
 
-// Done returns an error unless all bytes were taken and none was missing.
+// Done returns an error if the payload was too short or has unread bytes.
 func (r *Reader) Done() error {
 	if r.Bad || len(r.Rest) > 0 {
 		return fmt.Errorf("%w: payload has the wrong length", vtop.ErrDamaged)

@@ -1,6 +1,6 @@
-// Package iolock implements a Mutex that is held across I/O. Who waits for it waits at a channel, so that in a bubble
-// of virtual time (testing/synctest) a goroutine that waits for one that waits for a disk counts as waiting, and time
-// goes on. For what is held across memory only, sync.Mutex is the quicker one.
+// Package iolock provides a mutex for locks that are held across I/O. Its waiters block on a channel, which
+// testing/synctest treats as durably blocked. Virtual time can therefore advance while the holder waits for a
+// simulated disk. For locks that protect only memory, sync.Mutex is faster.
 package iolock
 
 import "sync"
@@ -8,7 +8,7 @@ import "sync"
 // Mutex is a mutual exclusion lock. The zero Mutex is unlocked. It must not be copied after its first use.
 type Mutex struct {
 	once sync.Once
-	held chan struct{} // full: held
+	held chan struct{} // contains one element while locked
 }
 
 func (m *Mutex) channel() chan struct{} {
@@ -16,10 +16,10 @@ func (m *Mutex) channel() chan struct{} {
 	return m.held
 }
 
-// Lock waits until nobody else holds m, and takes it.
+// Lock blocks until it has locked m.
 func (m *Mutex) Lock() { m.channel() <- struct{}{} }
 
-// TryLock takes m if nobody holds it, and reports whether it did.
+// TryLock locks m if it is free, and reports whether it did.
 func (m *Mutex) TryLock() bool {
 	select {
 	case m.channel() <- struct{}{}:
@@ -29,7 +29,7 @@ func (m *Mutex) TryLock() bool {
 	}
 }
 
-// Unlock gives m up. It panics if nobody holds it.
+// Unlock unlocks m. It panics if m is not locked.
 func (m *Mutex) Unlock() {
 	select {
 	case <-m.channel():

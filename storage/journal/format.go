@@ -9,14 +9,14 @@ import (
 	"github.com/vtop-log/vtop/storage/codec"
 )
 
-// The journal is one file per node. It begins with a header, whose base section is written and renamed into place
-// at once, and goes on with frames that are appended.
+// Each node has one journal file. It begins with a base section (the header and the initial frames), which is written
+// atomically by a rename. Further frames are appended.
 //
 //	offset size field
 //	     0    8 magic "vtopjrnl"
 //	     8    4 version         1
 //	    12   16 storage id
-//	    28    8 base length     bytes of the file that were renamed into place: damage below is damage, never a torn end
+//	    28    8 base length     size of the base section; invalid bytes in it are damage, never a torn write
 //	    36    4 CRC32C          of the bytes before
 //	    40    - frames
 //
@@ -27,34 +27,34 @@ import (
 //	 8    4 CRC32C          of the body
 //	12    - body: 8 synced (all bytes of the file below were synced when this was written), then entries
 //
-// An entry has 37 bytes: 1 kind, 16 topic id, 4 range index, 8 replica id, 8 value.
-// The last entry of a kind for a replica counts; a lost replica stays lost, a forgotten one is gone with all it had.
+// An entry has 37 bytes: 1 kind, 16 topic id, 4 range index, 8 replica id, 8 value. For each replica and kind, the
+// last entry wins. A lost replica stays lost, and kindForget removes all entries of a replica.
 const (
 	magic       = "vtopjrnl"
 	frameMagic  = "vjf1"
 	headerSize  = 40
 	frameHeader = 12
 	entrySize   = 37
-	// maxFrame bounds one frame; longer batches become several frames under one sync.
+	// maxFrame limits the size of a frame. Larger writes use several frames and one sync.
 	maxFrame = 1 << 20
-	// maxSize bounds what is read at start: far above what compaction leaves.
+	// maxSize limits how much is read at startup. It is far above the size of a compacted journal.
 	maxSize = 1 << 30
 )
 
-// kind is what an Entry says.
+// kind is the type of an Entry.
 type kind uint8
 
 const (
 	// kindPromise: value is the epoch promised.
 	kindPromise kind = 1
-	// kindMark: value is the offset below which all was synced. Goes down at a cut.
+	// kindMark: value is the offset below which everything was synced. A truncation lowers it.
 	kindMark kind = 2
-	// kindLost: the replica may have forgotten (I10); value is 0.
+	// kindLost: the replica may have lost data (I10); value is 0.
 	kindLost kind = 3
 	// kindForget: the replica was deleted or set aside; value is 0.
 	kindForget kind = 4
-	// kindSealed: value is the end of the last sealed segment: what is missing below it is a hole, and the catalogue has
-	// it.
+	// kindSealed: value is the end of the last sealed segment. Segments below it are in the catalogue, so a missing
+	// one is a hole.
 	kindSealed kind = 5
 )
 
@@ -64,7 +64,7 @@ type Key struct {
 	ReplicaID vtop.ReplicaID
 }
 
-// Entry is one fact about one replica. The methods of Key make them.
+// Entry records one fact about one replica. Create entries with the methods of Key.
 type Entry struct {
 	kind kind
 	Key  Key
@@ -72,19 +72,19 @@ type Entry struct {
 	value uint64
 }
 
-// Promise says that nothing below an epoch is accepted any more (I6).
+// Promise records that the replica rejects all epochs below e (I6).
 func (k Key) Promise(e vtop.Epoch) Entry { return Entry{kindPromise, k, uint64(e)} }
 
-// Mark says that everything below an offset was synced.
+// Mark records that everything below an offset was synced.
 func (k Key) Mark(o vtop.Offset) Entry { return Entry{kindMark, k, uint64(o)} }
 
-// Sealed says where the last sealed segment ends.
+// Sealed records where the last sealed segment ends.
 func (k Key) Sealed(end vtop.Offset) Entry { return Entry{kindSealed, k, uint64(end)} }
 
-// Lost says that the replica may have forgotten something (I10).
+// Lost records that the replica may have lost data (I10).
 func (k Key) Lost() Entry { return Entry{kindLost, k, 0} }
 
-// Forget says that the replica was deleted or set aside.
+// Forget records that the replica was deleted or set aside.
 func (k Key) Forget() Entry { return Entry{kindForget, k, 0} }
 
 func encodeHeader(id vtop.StorageID, baseLength uint64) []byte {
@@ -95,7 +95,7 @@ func encodeHeader(id vtop.StorageID, baseLength uint64) []byte {
 	return binary.BigEndian.AppendUint32(b, codec.Checksum(b))
 }
 
-// appendFrames frames entries, in as many frames as maxFrame asks for. synced goes into each.
+// appendFrames encodes entries into frames of at most maxFrame bytes. Each frame includes synced.
 func appendFrames(b []byte, synced uint64, entries []Entry) []byte {
 	const perFrame = (maxFrame - 8) / entrySize
 	for first := true; first || len(entries) > 0; first = false {
@@ -118,7 +118,7 @@ func appendFrames(b []byte, synced uint64, entries []Entry) []byte {
 	return b
 }
 
-// parseFrame reads the frame at the head of b; size is 0 if there is none.
+// parseFrame decodes the frame at the start of b. size is 0 if b does not start with a valid frame.
 func parseFrame(b []byte) (size int, synced uint64, entries []Entry) {
 	if len(b) < frameHeader+8 || string(b[:4]) != frameMagic {
 		return 0, 0, nil
@@ -141,7 +141,7 @@ func parseFrame(b []byte) (size int, synced uint64, entries []Entry) {
 	return frameHeader + int(length), synced, entries
 }
 
-// damageError says that a part of the journal that was once durable cannot be read any more.
+// damageError means that a durable part of the journal can no longer be read.
 type damageError struct {
 	at     int
 	reason string
@@ -154,21 +154,20 @@ func (d *damageError) Error() string {
 // Is makes errors.Is(err, vtop.ErrDamaged) true.
 func (d *damageError) Is(target error) bool { return target == vtop.ErrDamaged }
 
-// parse reads a whole journal. It returns the entries up to the first bad frame and, if what follows was durable
-// once, a *damageError: then the entries are not all that was promised, and nothing may be concluded from a promise
-// that is missing (I10). A torn end, above what was last known to be synced, is no damage. Zeros behind it are space
-// that was taken ahead.
+// parse decodes a journal and returns the entries up to the first invalid frame. If that frame had been synced, parse
+// also returns a *damageError. The entries are then incomplete, so the absence of a promise proves nothing (I10). A
+// torn write above the last known synced position is not damage. Trailing zeros are preallocated space.
 func parse(data []byte, id vtop.StorageID) (entries []Entry, torn int, err error) {
 	if len(data) < headerSize || string(data[:8]) != magic ||
 		codec.Checksum(data[:headerSize-4]) != binary.BigEndian.Uint32(data[headerSize-4:]) {
-		return nil, 0, &damageError{0, "its header is not one"}
+		return nil, 0, &damageError{0, "invalid header"}
 	}
 	r := codec.Reader{Rest: data[8:headerSize]}
 	if version := r.U32(); version != codec.Version {
-		return nil, 0, &damageError{8, fmt.Sprintf("version %d, this program knows %d", version, codec.Version)}
+		return nil, 0, &damageError{8, fmt.Sprintf("unsupported format version %d, want %d", version, codec.Version)}
 	}
 	if owner := r.UUID(); owner != id {
-		return nil, 0, &damageError{12, fmt.Sprintf("it belongs to storage %s, this is %s", owner, id)}
+		return nil, 0, &damageError{12, fmt.Sprintf("it belongs to storage id %s, but this directory has %s", owner, id)}
 	}
 	synced := r.U64()
 	pos := headerSize
@@ -187,12 +186,13 @@ func parse(data []byte, id vtop.StorageID) (entries []Entry, torn int, err error
 		pos += size
 	}
 	if uint64(pos) < max(synced, syncedLater(data[pos:])) {
-		return entries, 0, &damageError{pos, "a frame that was synced does not pass its check"}
+		return entries, 0, &damageError{pos, "a frame that was synced is corrupt"}
 	}
 	return entries, len(bytes.TrimRight(data[pos:], "\x00")), nil
 }
 
-// syncedLater looks for whole frames behind a bad one and returns the highest position that they know as synced.
+// syncedLater searches for valid frames after an invalid one, and returns the highest synced position that they
+// record.
 func syncedLater(b []byte) (synced uint64) {
 	for {
 		at := bytes.Index(b, []byte(frameMagic))

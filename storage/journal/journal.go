@@ -17,57 +17,57 @@ import (
 // FileName is the name of the journal in the data directory.
 const FileName = "journal"
 
-// slack is how much is appended to the journal, beyond twice its live content, before it is rewritten.
+// slack is how far the journal may grow beyond twice its compacted size before it is rewritten.
 const slack = 4 << 20
 
-// ahead is how much space behind its end the journal owns, written as zeros: promises are kept, and so leases
-// move, on a disk that other files have filled.
+// ahead is how much space the journal preallocates by writing zeros. It allows promises to be recorded, and therefore
+// leases to move, when the disk is full.
 const ahead = 64 << 10
 
-// Journal keeps what a replica may never forget, promises, and what it may forget a little of, durable marks. One
-// file serves all replicas of the node, so that a batch of promises costs one sync (I6). All methods may be called by
-// many goroutines at once.
+// Journal stores promises, which must never be lost, and durable marks, which may lag a little. All replicas of a
+// node share one file, so that a batch of promises costs one sync (I6). It is safe for concurrent use.
 type Journal struct {
 	fs   vfs.FS
 	path string
 	id   vtop.StorageID
 	log  hclog.Logger
 
-	// mu is held across the sync: promises and marks wait for one another, appends of records do not.
+	// mu is held across the sync. Promises and marks wait for each other, but record appends never wait for it.
 	mu   iolock.Mutex
 	file vfs.File
-	// size is where the next frame goes; synced is what is known durable of it; live the size after the last rewrite.
+	// size is the position of the next frame, synced the end of the durable part, and live the size after the last
+	// rewrite.
 	size, synced, live int64
-	// ahead is where the zeros behind the last frame end.
+	// ahead is the end of the preallocated zeros.
 	ahead int64
-	// failed, if set, says why the file may not be used any more: the next write goes into a new one.
+	// failed, if set, is the error that made the file unusable. The next write creates a new file.
 	failed error
 	shut   bool
 	state  map[Key]*State
 }
 
-// State is what the journal says of one replica.
+// State is the journal's record of one replica.
 type State struct {
 	// Promise is the highest epoch promised.
 	Promise vtop.Epoch
 	// Mark is the durable mark; Marked is false if none was ever written.
 	Mark   vtop.Offset
 	Marked bool
-	// Lost is true once the replica may have forgotten something.
+	// Lost is true if the replica may have lost data.
 	Lost bool
 	// Sealed is the end of the last segment that was sealed; 0 if none was.
 	Sealed vtop.Offset
 }
 
-// Open reads the journal in dir and rewrites it, so that all that was found is in its base section. The damage it
-// returns is nil or says what can no longer be known; the journal is usable either way, and the damaged file is kept
-// in the directory aside. mayBeMissing is true for a directory that never had a journal.
+// Open reads the journal in dir and rewrites it, so that all entries are in its base section. damage is not nil if
+// entries may have been lost. The journal is still usable then, and the damaged file is moved to the directory aside.
+// Set mayBeMissing for a directory that has never had a journal.
 func Open(fsys vfs.FS, dir, aside string, id vtop.StorageID, mayBeMissing bool,
 	log hclog.Logger) (j *Journal, damage, err error) {
 	j, torn, err := read(fsys, dir, id, log)
 	switch {
 	case err == nil && torn > 0:
-		log.Warn("journal: cut a torn end that was never synced", "bytes", torn)
+		log.Warn("journal: discarding a torn write that was never synced", "bytes", torn)
 	case errors.Is(err, fs.ErrNotExist):
 		if !mayBeMissing {
 			damage = &damageError{0, "the file is missing"}
@@ -90,7 +90,7 @@ func Open(fsys vfs.FS, dir, aside string, id vtop.StorageID, mayBeMissing bool,
 	return j, damage, nil
 }
 
-// Read reads the journal in dir for Get and Keys, and changes nothing.
+// Read opens the journal in dir read-only, for Get and Keys.
 func Read(fsys vfs.FS, dir string, id vtop.StorageID, log hclog.Logger) (*Journal, error) {
 	j, _, err := read(fsys, dir, id, log)
 	if err != nil {
@@ -134,7 +134,7 @@ func (j *Journal) apply(e Entry) {
 	}
 }
 
-// Get returns what the journal says of a replica; zero if it has no entry.
+// Get returns a replica's state, or the zero value if it has no entry.
 func (j *Journal) Get(key Key) State {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -155,13 +155,13 @@ func (j *Journal) Keys() []Key {
 	return out
 }
 
-// Write appends entries and syncs them: one sync for all. When it fails, the entries may or may not be durable;
-// the file is given up, and the next write makes a new one from all that was ever handed to this journal.
+// Write appends entries with one sync. After an error, the entries may or may not be durable. The file is then
+// abandoned, and the next write creates a new one from the state in memory, which includes these entries.
 func (j *Journal) Write(entries ...Entry) error {
 	return j.WriteCollected(func() []Entry { return entries })
 }
 
-// Promise is Write, but leaves out what is durable already.
+// Promise is like Write, but skips promises that are already durable.
 func (j *Journal) Promise(entries []Entry) error {
 	return j.WriteCollected(func() (fresh []Entry) {
 		for _, e := range entries {
@@ -173,7 +173,7 @@ func (j *Journal) Promise(entries []Entry) error {
 	})
 }
 
-// WriteCollected is Write for entries that are collected under the journal's lock.
+// WriteCollected is like Write, but calls collect under the journal's lock to get the entries.
 func (j *Journal) WriteCollected(collect func() []Entry) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -211,7 +211,8 @@ func (j *Journal) appendSynced(entries []Entry) error {
 		return err
 	}
 	j.synced = j.size
-	// Says that the frame above is durable, so that rot in it is told from a torn end. Needs no sync of its own.
+	// This empty frame records that the previous frame was synced, so that later corruption of it is not mistaken for
+	// a torn write. It needs no sync of its own.
 	note := appendFrames(nil, uint64(j.synced), nil)
 	if _, err := j.file.WriteAt(note, j.size); err != nil {
 		j.giveUp(err)
@@ -221,8 +222,8 @@ func (j *Journal) appendSynced(entries []Entry) error {
 	return nil
 }
 
-// zeroAhead takes more space when half of it will be used. Without room it does nothing: the frames still fit for a
-// while.
+// zeroAhead preallocates more space when half of it is about to be used. It ignores errors such as a full disk,
+// because frames still fit for a while.
 func (j *Journal) zeroAhead(next int64) {
 	if j.size+next <= j.ahead-ahead/2 {
 		return
@@ -233,9 +234,9 @@ func (j *Journal) zeroAhead(next int64) {
 	}
 }
 
-// giveUp closes the file for good; nothing is ever synced again that failed once.
+// giveUp abandons the file, because a file must not be synced again after a failure.
 func (j *Journal) giveUp(err error) {
-	j.log.Error("journal: the file is given up, the next write makes a new one", "error", err)
+	j.log.Error("journal write failed; the next write will create a new file", "error", err)
 	j.failed = err
 	if j.file != nil {
 		_ = j.file.Close()
@@ -243,7 +244,7 @@ func (j *Journal) giveUp(err error) {
 	}
 }
 
-// rewrite puts the whole state into a new file and the new file in place.
+// rewrite atomically replaces the journal with a new file that holds the current state.
 func (j *Journal) rewrite() error {
 	entries := make([]Entry, 0, 3*len(j.state))
 	for key, st := range j.state {
@@ -267,7 +268,7 @@ func (j *Journal) rewrite() error {
 		_ = j.file.Close()
 		j.file = nil
 	}
-	j.failed = errors.New("rewrite of the journal was cut short")
+	j.failed = errors.New("a rewrite of the journal was interrupted")
 	if err := vfs.WriteFileAtomic(j.fs, j.path, append(data, make([]byte, ahead)...)); err != nil {
 		j.failed = err
 		return err

@@ -47,7 +47,7 @@ const Why = ".why"
 // FileName returns the name of a segment's file. The offset has 20 digits, so that names sort by offset.
 func FileName(base vtop.Offset, suffix string) string { return fmt.Sprintf("%020d%s", base, suffix) }
 
-// ParseFileName returns the base offset of a name that FileName gave.
+// ParseFileName is the inverse of FileName.
 func ParseFileName(name, suffix string) (vtop.Offset, bool) {
 	digits, ok := strings.CutSuffix(name, suffix)
 	if !ok || len(digits) != 20 {
@@ -82,7 +82,7 @@ func ReadManifest(fsys vfs.FS, name string, base vtop.Offset) (*manifest.Manifes
 	}
 	m, err := manifest.Decode(data)
 	if err == nil && m.Base != base {
-		err = fmt.Errorf("%w: manifest of segment %d", vtop.ErrDamaged, m.Base)
+		err = fmt.Errorf("%w: the manifest belongs to segment %d", vtop.ErrDamaged, m.Base)
 	}
 	return m, err
 }

@@ -29,8 +29,8 @@ import (
 //	        32 root              hash of all bytes before
 //	         4 CRC32C            Castagnoli, of all bytes before
 //
-// Hashes are BLAKE3 with 256 bits in its key derivation mode, one context for chunks and one for the root, so that
-// no segment's bytes can pose as a manifest. The place of a chunk is bound by the root, and not by the chunk's hash.
+// Hashes are 256-bit BLAKE3 in key derivation mode. Chunks and the root use different contexts, so that segment data
+// cannot pass as a manifest. A chunk's position is covered by the root, not by the chunk's hash.
 const (
 	magic        = "vtopmani"
 	version      = 1
@@ -49,7 +49,7 @@ const (
 	MaxSegmentSize = 1 << 40
 	// MaxProducersSize is the largest producer state in bytes that a manifest holds.
 	MaxProducersSize = 64 << 20
-	// MaxEncodedSize is the largest manifest file in bytes: what to give to vfs.ReadFile.
+	// MaxEncodedSize is the size limit of a manifest file. Pass it to vfs.ReadFile.
 	MaxEncodedSize = 256 << 20
 )
 
@@ -58,23 +58,23 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // Hash is the hash of a chunk or of a manifest.
 type Hash = [hashSize]byte
 
-// Manifest describes one sealed segment. It is a value: nobody changes it once it is made.
+// Manifest describes one sealed segment. Treat it as immutable.
 type Manifest struct {
 	// Base is the offset of the first record, End the one after the last.
 	Base, End vtop.Offset
 	// Runs are the epochs of the records. The first begins at Base.
 	Runs []vtop.EpochRun
-	// Size of the segment in bytes. A sealed segment has no slack.
+	// Size is the size of the segment in bytes. A sealed segment has no zero padding.
 	Size int64
 	// Chunks are the hashes of the chunks in order.
 	Chunks []Hash
 	// Producers is the producer state at End, as storage encodes it.
 	Producers []byte
-	// Root is the hash over all of the above. It names the segment in the catalogue.
+	// Root is the hash over all of the above. It identifies the segment in the catalogue.
 	Root Hash
 }
 
-// appendBody writes all that the root covers.
+// appendBody encodes the fields that the root covers.
 func (m *Manifest) appendBody(b []byte) []byte {
 	b = append(b, magic...)
 	b = binary.BigEndian.AppendUint32(b, version)
@@ -111,8 +111,8 @@ func (m *Manifest) Encode() []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// Decode reads a manifest file and checks its CRC, its root and that its fields fit each other, so that what it
-// returns is what some replica computed. It copies what it keeps. Errors wrap vtop.ErrDamaged.
+// Decode parses a manifest file and checks its CRC, its root and the consistency of its fields. The result does not
+// alias data. Errors wrap vtop.ErrDamaged.
 func Decode(data []byte) (*Manifest, error) {
 	counts, err := checkFrame(data)
 	if err != nil {
@@ -141,15 +141,14 @@ func Decode(data []byte) (*Manifest, error) {
 		return nil, fmt.Errorf("%w: manifest: %w", vtop.ErrDamaged, err)
 	}
 	if root := rootOf(data[:len(data)-trailerSize]); root != m.Root {
-		return nil, fmt.Errorf("%w: manifest: root of its fields is %x, it tells %x", vtop.ErrDamaged, root, m.Root)
+		return nil, fmt.Errorf("%w: manifest: computed root %x does not match stored root %x", vtop.ErrDamaged, root, m.Root)
 	}
 	return m, nil
 }
 
 type frameCounts struct{ runs, chunks, producers int64 }
 
-// checkFrame looks at all that must hold before the fields can be taken, so that no count is believed that the bytes
-// do not bear out.
+// checkFrame validates the header and the checksum, and checks the counts against the file size before they are used.
 func checkFrame(data []byte) (c frameCounts, err error) {
 	if len(data) < headerSize+trailerSize || len(data) > MaxEncodedSize {
 		return c, fmt.Errorf("%d bytes, want %d to %d", len(data), headerSize+trailerSize, MaxEncodedSize)
@@ -158,11 +157,11 @@ func checkFrame(data []byte) (c frameCounts, err error) {
 		return c, fmt.Errorf("magic %q, want %q", data[:8], magic)
 	}
 	if v := binary.BigEndian.Uint32(data[8:]); v != version {
-		return c, fmt.Errorf("version %d, this program knows %d", v, version)
+		return c, fmt.Errorf("unsupported format version %d, want %d", v, version)
 	}
 	body := data[:len(data)-4]
-	if sum, told := crc32.Checksum(body, castagnoli), binary.BigEndian.Uint32(data[len(body):]); sum != told {
-		return c, fmt.Errorf("CRC32C of the bytes is %08x, file tells %08x", sum, told)
+	if sum, stored := crc32.Checksum(body, castagnoli), binary.BigEndian.Uint32(data[len(body):]); sum != stored {
+		return c, fmt.Errorf("computed CRC32C %08x does not match stored CRC32C %08x", sum, stored)
 	}
 	if size := binary.BigEndian.Uint32(data[36:]); size != ChunkSize {
 		return c, fmt.Errorf("chunk size %d, want %d", size, ChunkSize)
@@ -172,20 +171,20 @@ func checkFrame(data []byte) (c frameCounts, err error) {
 	c.producers = int64(binary.BigEndian.Uint32(data[48:]))
 	want := headerSize + runSize*c.runs + hashSize*c.chunks + c.producers + trailerSize
 	if int64(len(data)) != want {
-		return c, fmt.Errorf("%d bytes, its counts want %d", len(data), want)
+		return c, fmt.Errorf("the file has %d bytes, but its header implies %d", len(data), want)
 	}
 	return c, nil
 }
 
-// check holds the fields to each other.
+// check verifies that the fields are consistent with each other.
 func (m *Manifest) check() error {
 	switch {
 	case m.Base < 0 || m.End <= m.Base:
-		return fmt.Errorf("offsets [%d, %d)", m.Base, m.End)
+		return fmt.Errorf("invalid offsets [%d, %d)", m.Base, m.End)
 	case m.Size < batch.HeaderSize || m.Size > MaxSegmentSize:
 		return fmt.Errorf("segment of %d bytes, want %d to %d", m.Size, batch.HeaderSize, MaxSegmentSize)
 	case int64(len(m.Chunks)) != (m.Size+ChunkSize-1)/ChunkSize:
-		return fmt.Errorf("%d chunks of a segment of %d bytes", len(m.Chunks), m.Size)
+		return fmt.Errorf("wrong chunk count %d for a segment of %d bytes", len(m.Chunks), m.Size)
 	case len(m.Producers) > MaxProducersSize:
 		return fmt.Errorf("producer state of %d bytes, want at most %d", len(m.Producers), MaxProducersSize)
 	case len(m.Runs) == 0 || m.Runs[0].Start != m.Base:
@@ -194,7 +193,8 @@ func (m *Manifest) check() error {
 	for i, run := range m.Runs {
 		if run.Epoch <= vtop.NoEpoch || run.Start >= m.End ||
 			i > 0 && (run.Epoch <= m.Runs[i-1].Epoch || run.Start <= m.Runs[i-1].Start) {
-			return fmt.Errorf("epoch run %d: epoch %d at %d does not follow, or is not below %d", i, run.Epoch, run.Start, m.End)
+			return fmt.Errorf("epoch run %d: epoch %d at offset %d is out of order or not below the end %d", i, run.Epoch,
+				run.Start, m.End)
 		}
 	}
 	return nil

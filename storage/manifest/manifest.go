@@ -9,7 +9,7 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// hasher gives the hashes of chunks, one after the other.
+// hasher hashes chunks, reusing one hash state.
 type hasher struct{ h *blake3.Hasher }
 
 func newHasher() hasher { return hasher{blake3.NewDeriveKey(chunkContext)} }
@@ -21,12 +21,12 @@ func (h hasher) sum(chunk []byte) (sum Hash) {
 	return sum
 }
 
-// Compute reads a segment of size bytes whose first record has offset base, checks every batch as Walk does, and
-// returns its manifest. producers is the producer state at the end of the segment; it is kept, not copied. The
-// segment must not be empty, and must have no slack: every byte belongs to a batch.
+// Compute reads a segment of size bytes that begins at offset base, checks every batch as Walk does, and returns its
+// manifest. producers is the producer state at the end of the segment; the manifest aliases it. The segment must not
+// be empty, and every byte must belong to a batch.
 //
-// Damage is a *BadBatch or wraps vtop.ErrDamaged; errors of reading are returned as they are. Memory is bounded by
-// a chunk and the largest batch.
+// Damage is reported as a *BadBatch or another vtop.ErrDamaged. Read errors are passed through. Memory use is limited
+// to one chunk plus the largest batch.
 func Compute(r io.ReaderAt, size int64, base vtop.Offset, producers []byte) (*Manifest, error) {
 	if size > MaxSegmentSize {
 		return nil, fmt.Errorf("segment at %d has %d bytes, want at most %d", base, size, int64(MaxSegmentSize))
@@ -46,7 +46,7 @@ func Compute(r io.ReaderAt, size int64, base vtop.Offset, producers []byte) (*Ma
 	return m, nil
 }
 
-// ChunkRange returns the place of chunk i in the segment, in bytes. i is from 0 to len(Chunks)-1.
+// ChunkRange returns the byte position and length of chunk i, which must be a valid index of Chunks.
 func (m *Manifest) ChunkRange(i int) (pos int64, length int) {
 	pos = int64(i) * ChunkSize
 	return pos, int(min(ChunkSize, m.Size-pos))
@@ -57,25 +57,24 @@ func (m *Manifest) VerifyChunk(i int, data []byte) error { return m.verifyChunk(
 
 func (m *Manifest) verifyChunk(h hasher, i int, data []byte) error {
 	if i < 0 || i >= len(m.Chunks) {
-		return fmt.Errorf("%w: chunk %d of %d", vtop.ErrDamaged, i, len(m.Chunks))
+		return fmt.Errorf("%w: chunk %d is out of range: the segment has %d chunks", vtop.ErrDamaged, i, len(m.Chunks))
 	}
 	pos, length := m.ChunkRange(i)
 	if len(data) != length {
 		return fmt.Errorf("%w: chunk %d has %d bytes, want %d", vtop.ErrDamaged, i, len(data), length)
 	}
 	if sum := h.sum(data); sum != m.Chunks[i] {
-		return fmt.Errorf("%w: chunk %d (bytes %d to %d) hashes to %x, manifest tells %x",
+		return fmt.Errorf("%w: chunk %d (bytes %d to %d) hashes to %x, but the manifest has %x",
 			vtop.ErrDamaged, i, pos, pos+int64(length), sum, m.Chunks[i])
 	}
 	return nil
 }
 
-// Verify compares a whole segment of size bytes with the manifest and returns one error for each bad chunk, each
-// wrapping vtop.ErrDamaged, and one for a size that differs; none if it is whole. A chunk that the disk does not
-// give is bad like any other. It holds one chunk in memory.
+// Verify compares a segment of size bytes with the manifest. It returns one vtop.ErrDamaged for each corrupt or
+// unreadable chunk, and one if the size differs. It holds one chunk in memory at a time.
 func (m *Manifest) Verify(r io.ReaderAt, size int64) (bad []error) {
 	if size != m.Size {
-		bad = append(bad, fmt.Errorf("%w: segment has %d bytes, manifest tells %d", vtop.ErrDamaged, size, m.Size))
+		bad = append(bad, fmt.Errorf("%w: segment has %d bytes, but the manifest has %d", vtop.ErrDamaged, size, m.Size))
 	}
 	h := newHasher()
 	buf := make([]byte, min(ChunkSize, m.Size))

@@ -25,28 +25,29 @@ const (
 type Status string
 
 const (
-	// StatusWhole: every byte agrees with the manifest, and the manifest with its root.
+	// StatusWhole means that all data matches the manifest, and the manifest matches its root.
 	StatusWhole Status = "whole"
-	// StatusChecked: there is no manifest to compare with. Each batch agrees with its own CRC32C and follows the one
-	// before it, and nothing but zeros comes after the last.
+	// StatusChecked means that the segment has no manifest, but its batches have valid checksums, are contiguous, and
+	// are followed only by zeros.
 	StatusChecked Status = "checked"
-	// StatusDamaged: see the problems.
+	// StatusDamaged means that Report.Problems is not empty.
 	StatusDamaged Status = "damaged"
 )
 
-// Report is what was found out about one segment.
+// Report is the result of verifying one segment.
 type Report struct {
-	// Path of the segment file, which may be the one thing that is missing.
+	// Path is the segment file. The file may be missing.
 	Path   string
 	Status Status
-	// Base is told by the name. End is the offset after the last good record, Batches how many batches lead there.
+	// Base comes from the file name. End is the offset after the last valid record, and Batches counts the valid
+	// batches.
 	Base, End vtop.Offset
 	Batches   int64
-	// Bytes is the size of the file, Slack how many zeros end it: space that a tail has ahead of its records.
+	// Bytes is the file size. Slack counts the trailing zeros, which a tail writes ahead of its records.
 	Bytes, Slack int64
 	// Runs are the epochs of the good batches.
 	Runs []vtop.EpochRun
-	// Root is the manifest's, or zero if there is none to read.
+	// Root is the manifest's root, or zero if no manifest could be read.
 	Root Hash
 	// Problems says what is damaged and where, one line each.
 	Problems []string
@@ -57,13 +58,13 @@ func (r *Report) problem(format string, args ...any) {
 	r.Problems = append(r.Problems, fmt.Sprintf(format, args...))
 }
 
-// VerifyPath verifies what is under path and hands fn one Report for each segment: a segment file with the manifest
-// beside it, a manifest with its segment, or a directory with all segments below it, in order, where it also finds
-// missing segments between two others. It is for a node that does not run: of a running one the last segments
-// change under it. It changes nothing.
+// VerifyPath verifies the segments at path and calls fn with a Report for each, in order, on the caller's goroutine.
+// path may be a segment file, a manifest, or a directory to search recursively. In a directory, gaps between segments
+// are reported too. VerifyPath changes nothing. Use it on a stopped node, because a running node keeps changing its
+// last segments.
 //
-// The error says what could not be looked at at all (a path that is neither, a directory that cannot be read, the
-// context's end); damage is in the reports only. fn is called on the caller's goroutine.
+// Damage appears only in the reports. An error means that verification could not run: the path is of another kind, a
+// directory is unreadable, or ctx ended.
 func VerifyPath(ctx context.Context, fsys vfs.FS, path string, fn func(Report)) error {
 	info, err := fsys.Stat(path)
 	if err != nil {
@@ -87,14 +88,14 @@ func VerifyPath(ctx context.Context, fsys vfs.FS, path string, fn func(Report)) 
 	return err
 }
 
-// baseOf reads the base offset off the last element of a path.
+// baseOf parses the base offset from the last element of a path.
 func baseOf(stem string) (vtop.Offset, bool) {
 	name := filepath.Base(stem)
 	n, err := strconv.ParseInt(name, 10, 64)
 	return vtop.Offset(n), err == nil && n >= 0 && len(name) == 20 && name[0] != '+'
 }
 
-// verifyDir verifies the segments of a directory, then its directories.
+// verifyDir verifies the segments in a directory, then its subdirectories.
 func verifyDir(ctx context.Context, fsys vfs.FS, dir string, fn func(Report)) error {
 	names, err := fsys.ReadDir(dir)
 	if err != nil {
@@ -108,7 +109,7 @@ func verifyDir(ctx context.Context, fsys vfs.FS, dir string, fn func(Report)) er
 			return err
 		}
 		if last != nil && last.Status != StatusDamaged && last.End != base {
-			report.problem("the segment before it ends at offset %d: offsets %d to %d are missing or told twice", last.End,
+			report.problem("the previous segment ends at offset %d: offsets %d to %d are missing or duplicated", last.End,
 				last.End, base)
 		}
 		fn(report)
@@ -129,8 +130,7 @@ func verifyDir(ctx context.Context, fsys vfs.FS, dir string, fn func(Report)) er
 	return nil
 }
 
-// segmentStems picks the names of segments and manifests, without what follows the digits, each once. The names are
-// sorted, so a stem's files stand together.
+// segmentStems returns the distinct names of segments and manifests, without suffixes. names must be sorted.
 func segmentStems(names []string) []string {
 	var stems []string
 	for _, name := range names {
@@ -145,13 +145,13 @@ func segmentStems(names []string) []string {
 	return stems
 }
 
-// verifySegment gives an error only for the context's end; whatever the files do is in the report.
+// verifySegment returns an error only if ctx ends. All file problems go into the report.
 func verifySegment(ctx context.Context, fsys vfs.FS, stem string, base vtop.Offset) (Report, error) {
 	report := Report{Path: stem + LogSuffix, Status: StatusChecked, Base: base, End: base}
 	m, err := readManifest(fsys, stem+ManifestSuffix)
 	switch {
 	case err == nil && m.Base != base:
-		report.problem("the manifest is of the segment at %d", m.Base)
+		report.problem("the manifest belongs to the segment at %d", m.Base)
 		m = nil
 	case err == nil:
 		report.Root, report.Status = m.Root, StatusWhole
@@ -188,8 +188,7 @@ func readManifest(fsys vfs.FS, name string) (*Manifest, error) {
 	return Decode(data)
 }
 
-// batches walks the file, whether there is a manifest or not: it is what says which offsets are good. A manifest
-// allows no slack.
+// batches scans the file to find out which offsets are valid. Trailing zeros are allowed only without a manifest.
 func (r *Report) batches(file io.ReaderAt, size int64, m *Manifest) {
 	found, err := Walk(file, size, r.Base, func(int64, batch.Batch) error { return nil })
 	r.End, r.Batches, r.Runs = found.End, found.Batches, found.Runs
@@ -201,8 +200,8 @@ func (r *Report) batches(file io.ReaderAt, size int64, m *Manifest) {
 		case zeros && m == nil:
 			r.Slack = size - found.Size
 		case m == nil:
-			r.problem("%v (%d bytes from there to the end: a write that a power cut tore, if this is the last segment, else "+
-				"damage)",
+			r.problem("%v (%d bytes remain; in the last segment this can be a write torn by a power failure, "+
+				"in any other it is damage)",
 				err, size-found.Size)
 		default:
 			r.problem("%v", err)
@@ -210,11 +209,11 @@ func (r *Report) batches(file io.ReaderAt, size int64, m *Manifest) {
 		return
 	}
 	if m != nil && found.End != m.End {
-		r.problem("batches end at offset %d, manifest tells %d", found.End, m.End)
+		r.problem("batches end at offset %d, but the manifest ends at %d", found.End, m.End)
 	}
 }
 
-// onlyZeros looks at the bytes [from, size).
+// onlyZeros reports whether all bytes in [from, size) are zero.
 func onlyZeros(r io.ReaderAt, from, size int64) (bool, error) {
 	buf := make([]byte, min(ChunkSize, size-from))
 	for from < size {
@@ -232,7 +231,7 @@ func onlyZeros(r io.ReaderAt, from, size int64) (bool, error) {
 	return true, nil
 }
 
-// cancelReader ends reading with the context.
+// cancelReader fails all reads once its context ends.
 type cancelReader struct {
 	ctx context.Context
 	io.ReaderAt

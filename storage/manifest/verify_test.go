@@ -99,30 +99,30 @@ func TestVerifyPath_Damage(t *testing.T) {
 		want   []string // of the report on the damaged segment
 	}{
 		{"a bit of a sealed segment", edit(name("3", ".log"), flip(1_200_000)), []string{
-			"00000000000000000003.log damaged [3, 3)", "chunk 1 (bytes 1048576 to 1500152)", "byte 0, where offset 3 is due",
+			"00000000000000000003.log damaged [3, 3)", "chunk 1 (bytes 1048576 to 1500152)", "byte 0 (expected offset 3)",
 			"CRC32C"}},
 		{"an epoch of a sealed segment, which no CRC covers", edit(name("0", ".log"), flip(15)), []string{
 			"00000000000000000000.log damaged", "chunk 0 (bytes 0 to 264)"}},
 		{"a bit of a tail", edit(name("5", ".log"), flip(100)), []string{
-			"00000000000000000005.log damaged [5, 6)", "byte 78, where offset 6 is due"}},
+			"00000000000000000005.log damaged [5, 6)", "byte 78 (expected offset 6)"}},
 		{"a bit in the slack", edit(name("5", ".log"), flip(3000)), []string{
-			"00000000000000000005.log damaged [5, 7)", "5000 bytes from there to the end"}},
+			"00000000000000000005.log damaged [5, 7)", "5000 bytes remain"}},
 		{"a manifest", edit(name("0", ".manifest"), flip(20)), []string{
-			"00000000000000000000.log damaged [0, 3)", "manifest: CRC32C"}},
+			"00000000000000000000.log damaged [0, 3)", "manifest: computed CRC32C"}},
 		{"an empty manifest", edit(name("0", ".manifest"), func([]byte) []byte { return nil }), []string{
 			"00000000000000000000.log damaged [0, 3)", "manifest: 0 bytes"}},
 		{"a sealed segment with slack",
 			edit(name("0", ".log"), func(b []byte) []byte { return append(b, make([]byte, 10)...) }), []string{
-				"00000000000000000000.log damaged", "274 bytes, manifest tells 264"}},
+				"00000000000000000000.log damaged", "274 bytes, but the manifest has 264"}},
 		{"a sealed segment cut short", edit(name("0", ".log"), func(b []byte) []byte { return b[:200] }), []string{
-			"00000000000000000000.log damaged [0, 2)", "200 bytes, manifest tells 264"}},
+			"00000000000000000000.log damaged [0, 2)", "200 bytes, but the manifest has 264"}},
 		{"a missing sealed segment", remove(name("3", ".log")), []string{
 			"00000000000000000003.log damaged [3, 3)", "no such file"}},
 		{"a missing segment and its manifest", remove(name("3", ".log"), name("3", ".manifest")), []string{
 			"00000000000000000005.log damaged [5, 7)", "ends at offset 3"}},
 		{"the manifest of another segment", func(t *testing.T, fsys vfs.FS) {
 			put(t, fsys, name("0", ".manifest"), compute(t, makeSegment(1, 10, 20, 30), 1).Encode())
-		}, []string{"00000000000000000000.log damaged [0, 3)", "of the segment at 1"}},
+		}, []string{"00000000000000000000.log damaged [0, 3)", "belongs to the segment at 1"}},
 	} {
 		fsys, _ := newReplica(t)
 		c.damage(t, fsys)

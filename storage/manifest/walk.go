@@ -9,24 +9,24 @@ import (
 	"github.com/vtop-log/vtop/batch"
 )
 
-// maxBatch is the largest batch in bytes that a segment may hold: the upper end of max.message.bytes.
+// maxBatch is the largest batch that a segment may hold, in bytes. It is the upper limit of max.message.bytes.
 const maxBatch = 64 << 20
 
-// Walked is what Walk found.
+// Walked describes the valid batches that Walk found.
 type Walked struct {
-	// End is the offset after the last good record; the base if there is none.
+	// End is the offset after the last valid record, or the base if no record is valid.
 	End vtop.Offset
-	// Size is the number of bytes of good batches from the beginning of the file.
+	// Size is the total size of the valid batches in bytes.
 	Size int64
-	// Batches is how many there are.
+	// Batches is their number.
 	Batches int64
 	// Runs are their epochs.
 	Runs []vtop.EpochRun
 }
 
-// BadBatch says where the good batches of a file end while there are more bytes, and why. It is a vtop.ErrDamaged.
+// BadBatch describes the first invalid batch in a file. It matches vtop.ErrDamaged.
 type BadBatch struct {
-	// Pos is the place in the file in bytes, and Offset the record offset that was due there.
+	// Pos is the byte position in the file, and Offset is the record offset expected there.
 	Pos    int64
 	Offset vtop.Offset
 	Err    error
@@ -34,7 +34,7 @@ type BadBatch struct {
 
 // Error implements error.
 func (b *BadBatch) Error() string {
-	return fmt.Sprintf("damaged data: byte %d, where offset %d is due: %v", b.Pos, b.Offset, b.Err)
+	return fmt.Sprintf("damaged data at byte %d (expected offset %d): %v", b.Pos, b.Offset, b.Err)
 }
 
 // Is makes errors.Is(err, vtop.ErrDamaged) true.
@@ -43,12 +43,12 @@ func (b *BadBatch) Is(target error) bool { return target == vtop.ErrDamaged }
 // Unwrap returns the cause.
 func (b *BadBatch) Unwrap() error { return b.Err }
 
-// Walk reads a segment of size bytes from its beginning and checks each batch: CRC32C and all of batch.Check, that
-// the first has offset base and each other follows the last, and that epochs do not fall. It hands good batches to fn
-// (which may be nil) and ends with fn's error. At the first bad one it ends with a *BadBatch; Walked tells the good
-// part. Errors of reading are returned as they are. A batch is valid until fn returns.
+// Walk scans a segment of size bytes. It runs batch.Check, including the CRC32C, on each batch, and checks that
+// offsets are contiguous from base and that epochs never decrease. It passes each valid batch to fn, which may be nil
+// and must not retain the batch.
 //
-// Memory is bounded by a chunk and the largest batch, and every byte is read once.
+// Walk stops at an error from fn, at a read error, or at the first invalid batch (*BadBatch). Walked always describes
+// the valid part. Every byte is read once, and memory use is limited to one chunk plus the largest batch.
 func Walk(r io.ReaderAt, size int64, base vtop.Offset, fn func(pos int64, b batch.Batch) error) (Walked, error) {
 	return walk(&window{r: r, size: size}, base, fn)
 }
@@ -77,14 +77,14 @@ func walk(w *window, base vtop.Offset, fn func(pos int64, b batch.Batch) error) 
 	return found, nil
 }
 
-// nextBatch looks at the batch at the front of the window and checks it alone.
+// nextBatch parses and checks the batch at the front of the window.
 func nextBatch(w *window) (batch.Batch, error) {
 	size, err := batch.PeekSize(w.peek(batch.LengthEnd))
 	if err != nil {
 		return nil, err
 	}
 	if size > maxBatch {
-		return nil, fmt.Errorf("%w: %d bytes, at most %d are stored", vtop.ErrBatchTooLarge, size, maxBatch)
+		return nil, fmt.Errorf("%w: %d bytes, the limit is %d", vtop.ErrBatchTooLarge, size, maxBatch)
 	}
 	if left := w.left(); int64(size) > left {
 		return nil, fmt.Errorf("%w: %d bytes of %d", batch.ErrTruncated, left, size)
@@ -96,7 +96,7 @@ func nextBatch(w *window) (batch.Batch, error) {
 	return b, b.Check()
 }
 
-// follows holds a batch to the one before it (I9: continuity of offset and epoch).
+// follows checks that a batch continues the offsets and epochs of the previous one (I9).
 func (f *Walked) follows(b batch.Batch) error {
 	if b.BaseOffset() != f.End {
 		return fmt.Errorf("%w: batch has offset %d", vtop.ErrCorruptBatch, b.BaseOffset())
@@ -109,7 +109,7 @@ func (f *Walked) follows(b batch.Batch) error {
 		return fmt.Errorf("%w: batch has epoch %d after epoch %d", vtop.ErrCorruptBatch, b.Epoch(), last)
 	}
 	if b.LastOffset()+1 <= b.BaseOffset() {
-		return fmt.Errorf("%w: offsets from %d wrap", vtop.ErrCorruptBatch, b.BaseOffset())
+		return fmt.Errorf("%w: offsets from %d overflow", vtop.ErrCorruptBatch, b.BaseOffset())
 	}
 	return nil
 }
@@ -123,7 +123,7 @@ func (f *Walked) take(b batch.Batch) {
 	f.Batches++
 }
 
-// window reads a file once, forward, in whole chunks, and shows a part of it.
+// window is a sliding view of a file that is read once, sequentially, a chunk at a time.
 type window struct {
 	r    io.ReaderAt
 	size int64
@@ -133,13 +133,13 @@ type window struct {
 	read   int64 // bytes read from the file
 	store  []byte
 	shown  []byte // the tail of store that was not dropped
-	failed error  // the first error of reading
+	failed error  // the first read error
 }
 
 // left is the number of bytes from the front of the window to the end of the file.
 func (w *window) left() int64 { return w.size - w.read + int64(len(w.shown)) }
 
-// peek shows the next n bytes, or as many as there are.
+// peek returns the next n bytes, or fewer at the end of the file.
 func (w *window) peek(n int) []byte {
 	for len(w.shown) < n && w.read < w.size && w.failed == nil {
 		w.fill()
@@ -147,19 +147,19 @@ func (w *window) peek(n int) []byte {
 	return w.shown[:min(n, len(w.shown))]
 }
 
-// drop takes n bytes that were shown off the front.
+// drop consumes n bytes that peek has returned.
 func (w *window) drop(n int) { w.shown = w.shown[n:] }
 
-// fill reads one chunk more.
+// fill reads the next chunk.
 func (w *window) fill() {
 	n := int(min(ChunkSize, w.size-w.read))
 	have := len(w.shown)
 	if cap(w.store) < have+n {
-		room := min(2*have+ChunkSize+ChunkSize/4, int(w.left())) // no more than what is left of a small file
+		room := min(2*have+ChunkSize+ChunkSize/4, int(w.left())) // don't overallocate for a small file
 		w.store = make([]byte, have+n, room)
 	}
 	w.store = w.store[:have+n]
-	copy(w.store, w.shown) // to the front; copy minds the overlap
+	copy(w.store, w.shown) // move to the front; copy handles the overlap
 	if err := readFull(w.r, w.store[have:], w.read); err != nil {
 		w.shown = w.store[:have]
 		w.failed = fmt.Errorf("read %d bytes at %d: %w", n, w.read, err)
@@ -172,7 +172,7 @@ func (w *window) fill() {
 	w.shown = w.store
 }
 
-// readFull fills p. A file that ends before is an error.
+// readFull fills p, and returns an error if the file ends first.
 func readFull(r io.ReaderAt, p []byte, off int64) error {
 	n, err := r.ReadAt(p, off)
 	if n == len(p) {

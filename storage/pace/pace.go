@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Pacer holds background reading to a number of bytes in a second.
+// Pacer limits reads to a number of bytes per second.
 type Pacer struct {
 	rate  int64
 	began time.Time
@@ -16,11 +16,10 @@ type Pacer struct {
 	taken int64
 }
 
-// New returns a Pacer; 0 or less is unbounded.
+// New returns a Pacer. A rate of 0 or less means no limit.
 func New(bytesPerSecond int64) *Pacer { return &Pacer{rate: bytesPerSecond, began: time.Now()} }
 
-// Take waits until n bytes more may be read, or for the end of ctx. What was not used in time is not made up for beyond
-// a second.
+// Take waits until n more bytes may be read, or until ctx ends. At most one second of unused allowance carries over.
 func (p *Pacer) Take(ctx context.Context, n int) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -42,7 +41,7 @@ func (p *Pacer) Take(ctx context.Context, n int) error {
 	}
 }
 
-// due counts n bytes and says how long to wait for them at a moment.
+// due accounts for n bytes and returns how long the caller must wait.
 func (p *Pacer) due(n int, now time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()

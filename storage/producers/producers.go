@@ -1,4 +1,4 @@
-// Package producers keeps what a range knows of its idempotent producers.
+// Package producers tracks the idempotent producers of a range.
 package producers
 
 import (
@@ -11,34 +11,34 @@ import (
 	"github.com/vtop-log/vtop/storage/codec"
 )
 
-// lastBatches is how many batches of a producer are remembered: as many as an idempotent client has in flight.
+// lastBatches is how many batches are remembered per producer. It equals the in-flight limit of an idempotent client.
 const lastBatches = 5
 
-// expiryMinBatches is how many idempotent batches a range must have seen since a producer's last one before its
-// age counts. It protects retries in flight from one client with a clock years ahead (F5).
+// expiryMinBatches is how many idempotent batches must follow a producer's last batch before it can expire. Without
+// it, one client whose clock is years ahead would expire producers that still have retries in flight (F5).
 const expiryMinBatches = 1024
 
-// Limits bound a table. All replicas of a cluster must have the same.
+// Limits bound the size of a table. They must be the same on all nodes.
 type Limits struct {
 	// Max is how many producers are remembered.
 	Max int
-	// Expiry is how far, in batch time, a producer may lie behind before it is forgotten.
+	// Expiry is how long an inactive producer is remembered, measured in batch timestamps.
 	Expiry time.Duration
 }
 
-// Duplicate names the offsets at which a batch that was sent again already stands.
+// Duplicate holds the offsets at which a retried batch was originally appended.
 type Duplicate struct {
 	Base, Last vtop.Offset
 }
 
-// Table knows the last batches of every idempotent producer of a range. It is a pure function of the log:
-// what it forgets, it forgets by log order and batch time, never by a clock or by memory pressure, since it is
-// part of a segment's root. Not safe for concurrent use: the log that has the table guards it.
+// Table holds the last batches of every idempotent producer of a range. A segment's root covers it, so it must be a
+// pure function of the log: eviction depends only on log order and batch timestamps, never on a clock or on memory
+// pressure. It is not safe for concurrent use; the owning log guards it.
 type Table struct {
 	limits Limits
 
 	byID map[int64]*producer
-	// newest and oldest end the list in the order of their last batches.
+	// newest and oldest are the ends of a list ordered by each producer's last batch.
 	newest, oldest *producer
 	// clock is the latest batch time seen, in ms; ticks counts idempotent batches.
 	clock int64
@@ -49,10 +49,10 @@ type Table struct {
 type producer struct {
 	id    int64
 	epoch int16
-	// count of batches valid in last, the newest at last[count-1].
+	// count is the number of valid entries in last. The newest is last[count-1].
 	count int
 	last  [lastBatches]producedBatch
-	// clock and ticks are the table's at the last batch.
+	// clock and ticks are the table's values at this producer's last batch.
 	clock        int64
 	ticks        uint64
 	newer, older *producer
@@ -69,8 +69,8 @@ func New(limits Limits) *Table { return &Table{limits: limits, byID: map[int64]*
 // Len is the number of producers known.
 func (t *Table) Len() int { return len(t.byID) }
 
-// Check decides on a batch that an idempotent producer sent to the leader: nil and nil to append it. A producer
-// that is not known may begin with any sequence number (D4).
+// Check validates a batch from an idempotent producer on the leader. It returns nil, nil if the batch should be
+// appended. An unknown producer may begin with any sequence number (D4).
 func (t *Table) Check(b batch.Batch) (*Duplicate, error) {
 	p := t.byID[b.ProducerID()]
 	if p == nil {
@@ -78,7 +78,7 @@ func (t *Table) Check(b batch.Batch) (*Duplicate, error) {
 	}
 	epoch, first, last := b.ProducerEpoch(), b.BaseSequence(), b.LastSequence()
 	if epoch < p.epoch {
-		return nil, fmt.Errorf("producer %d epoch %d, epoch %d has written: %w", p.id, epoch, p.epoch,
+		return nil, fmt.Errorf("producer %d sent epoch %d, but has already written with epoch %d: %w", p.id, epoch, p.epoch,
 			vtop.ErrStaleProducerEpoch)
 	}
 	if epoch > p.epoch {
@@ -100,7 +100,7 @@ func (t *Table) Check(b batch.Batch) (*Duplicate, error) {
 	return nil, nil
 }
 
-// Add takes over an appended batch, stamped. It never refuses: what is in the log is in the log.
+// Add records a stamped batch. It validates nothing, because the batch is already in the log.
 func (t *Table) Add(b batch.Batch) {
 	id := b.ProducerID()
 	if id == batch.NoProducer {
@@ -165,7 +165,7 @@ func (t *Table) pushNewest(p *producer) {
 	t.newest = p
 }
 
-// The state, as it stands in snapshots and manifests, oldest producer first:
+// The encoding used in snapshots and manifests, oldest producer first, with field sizes in bytes:
 //
 //	8 clock, 8 ticks, 4 count, then for each producer:
 //	8 id, 2 epoch, 8 clock, 8 ticks, 1 batches, then for each batch: 4 first sequence, 4 last sequence, 8 base, 8 last
@@ -196,8 +196,8 @@ func (t *Table) Encode() []byte {
 	return b
 }
 
-// Decode reads what encode wrote. Empty bytes are the empty state. It refuses anything that encode does
-// not write, so that a state has one form only.
+// Decode parses the output of Encode. Empty input is the empty state. It rejects input that Encode could not have
+// written, so that each state has one encoding.
 func Decode(limits Limits, data []byte) (*Table, error) {
 	t := New(limits)
 	if len(data) == 0 {
@@ -229,17 +229,17 @@ func Decode(limits Limits, data []byte) (*Table, error) {
 	return t, nil
 }
 
-// Info is what a replica knows of one idempotent producer.
+// Info describes one idempotent producer.
 type Info struct {
 	ID    int64
 	Epoch int16
-	// LastSequence is that of its last record.
+	// LastSequence is the sequence number of its last record.
 	LastSequence int32
-	// Clock is the latest batch time, in milliseconds since 1970, that the range had seen with this producer's last batch.
+	// Clock is the highest batch timestamp in the range as of this producer's last batch, in Unix milliseconds.
 	Clock int64
 }
 
-// List returns the producers, at most limit of them, the last to write first.
+// List returns up to limit producers, most recent writer first.
 func (t *Table) List(limit int) []Info {
 	out := make([]Info, 0, max(min(limit, len(t.byID)), 0))
 	for p := t.newest; p != nil && len(out) < limit; p = p.older {

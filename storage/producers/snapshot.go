@@ -11,16 +11,16 @@ import (
 
 const magic = "vtopprod"
 
-// EncodeSnapshot frames the encoded state at an offset for a file: 16 topic id, 4 range index, 8 offset, then the
-// state.
+// EncodeSnapshot returns a snapshot file. Its payload is 16 bytes topic id, 4 bytes range index, 8 bytes offset, and
+// the encoded state.
 func EncodeSnapshot(r vtop.Range, at vtop.Offset, state []byte) []byte {
 	b := codec.AppendRange(nil, r)
 	b = binary.BigEndian.AppendUint64(b, uint64(at))
 	return codec.Encode(magic, append(b, state...))
 }
 
-// DecodeSnapshot returns the encoded state of a file, if it is that of the range and offset. Its errors wrap
-// vtop.ErrDamaged.
+// DecodeSnapshot returns the encoded state from a snapshot file, which must be for the given range and offset. Errors
+// wrap vtop.ErrDamaged.
 func DecodeSnapshot(data []byte, rng vtop.Range, at vtop.Offset) (state []byte, err error) {
 	payload, err := codec.Decode(magic, data)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 // The payload of the file `stage` is: 16 bytes cluster id, 16 bytes topic id, 4 bytes range index.
 const magicStage = "vtopstge"
 
-// stageMeta is what the file `stage` of a staging tells.
+// stageMeta is the content of the file `stage`, which identifies a staging area.
 type stageMeta struct {
 	cluster vtop.ClusterID
 	rng     vtop.Range

@@ -18,17 +18,18 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// Ref names a segment of the catalogue.
+// Ref identifies a sealed segment as the catalogue lists it.
 type Ref struct {
 	Base, End vtop.Offset
 	Bytes     int64
 	Root      [32]byte
 }
 
-// TakeLocal looks for the wanted segments in directories of the same range on this disk: the replica's that is lost,
-// and those set aside. What verifies, byte by byte, against the wanted root becomes part of the staging and need not be
-// fetched. It reads at most bytesPerSecond (0: unbounded). It returns the bases that it took; those that were staged
-// whole before are among them. Files that cannot be read or do not verify are passed over. Errors: the cause of ctx,
+// TakeLocal stages segments from local copies, so that they need not be fetched. It searches the directory of the
+// range's lost replica and those that were set aside. It verifies each file completely against the expected root, and
+// skips files that are missing or damaged. It reads at most bytesPerSecond (0 means no limit).
+//
+// It returns the base offsets of the segments that it staged or found already complete. Errors: the cause of ctx,
 // vtop.ErrNoSpace, ErrStorage, ErrClosed.
 func (a *Area) TakeLocal(ctx context.Context, bytesPerSecond int64, wants []Ref) (taken []vtop.Offset, err error) {
 	dirs, err := a.oldDirs()
@@ -52,7 +53,7 @@ func (a *Area) TakeLocal(ctx context.Context, bytesPerSecond int64, wants []Ref)
 	return taken, nil
 }
 
-// oldDirs are the directories where segments of the range may be.
+// oldDirs returns the directories that may contain segments of the range.
 func (a *Area) oldDirs() ([]string, error) {
 	aside := filepath.Join(a.cfg.DataDir, layout.AsideDir)
 	names, err := a.cfg.FS.ReadDir(aside)
@@ -78,20 +79,20 @@ func (a *Area) takeLocal(ctx context.Context, pacer *pace.Pacer, dirs []string, 
 		return true, nil
 	}
 	if seg.info.Root == want.Root && seg.info.Have > 0 {
-		return false, nil // partial received from others: that goes on
+		return false, nil // partly received from peers; let that transfer continue
 	}
 	for _, dir := range dirs {
 		err := a.takeFrom(ctx, pacer, seg, dir, want)
 		switch {
 		case err == nil:
-			a.cfg.Log.Info("a segment that is whole on this disk is taken", "segment", want.Base, "from", dir)
+			a.cfg.Log.Info("reusing a verified local copy of a segment", "segment", want.Base, "from", dir)
 			return true, nil
 		case ctx.Err() != nil:
 			err = context.Cause(ctx)
 		case errors.Is(err, fs.ErrNotExist), errors.Is(err, vtop.ErrDamaged):
 			continue
 		default:
-			err = a.wrap(fmt.Errorf("take segment %d from %s: %w", want.Base, dir, diskError(err)))
+			err = a.wrap(fmt.Errorf("reuse segment %d from %s: %w", want.Base, dir, diskError(err)))
 		}
 		a.forget(seg)
 		return false, errors.Join(err, a.removeStaged(want.Base))
@@ -100,8 +101,8 @@ func (a *Area) takeLocal(ctx context.Context, pacer *pace.Pacer, dirs []string, 
 	return false, nil
 }
 
-// takeFrom takes a segment from one directory. A sealed file never changes, so it gets a second name; another one is
-// copied. vtop.ErrDamaged if it is not what is wanted.
+// takeFrom stages a segment from one directory. A sealed file is immutable, so it is hard-linked; any other file is
+// copied. It returns vtop.ErrDamaged if the file does not match want.
 func (a *Area) takeFrom(ctx context.Context, pacer *pace.Pacer, seg *stagedSegment, dir string, want Ref) error {
 	fsys := a.cfg.FS
 	old := filepath.Join(dir, layout.FileName(want.Base, layout.Log))
@@ -131,7 +132,7 @@ func (a *Area) takeFrom(ctx context.Context, pacer *pace.Pacer, seg *stagedSegme
 	return nil
 }
 
-// copyIn copies the bytes of a file that may not be linked.
+// copyIn copies a file that cannot be hard-linked.
 func (a *Area) copyIn(old, part string, size int64) error {
 	if err := a.cfg.CheckSpace(0); err != nil {
 		return err
@@ -163,8 +164,8 @@ func copyBytes(to, from vfs.File, size int64) error {
 	return nil
 }
 
-// computeOld makes the manifest of a segment that was closed and not sealed, or lost its manifest, from its bytes and
-// the producer state that was kept at its end.
+// computeOld computes the manifest of a segment that was never sealed or has lost its manifest. It uses the data and
+// the producer snapshot at the segment's end.
 func (a *Area) computeOld(ctx context.Context, pacer *pace.Pacer, dir string, want Ref) (*manifest.Manifest, error) {
 	fsys := a.cfg.FS
 	data, err := vfs.ReadFile(fsys, filepath.Join(dir, layout.FileName(want.End, layout.Producers)), codec.MaxFile)
@@ -182,14 +183,14 @@ func (a *Area) computeOld(ctx context.Context, pacer *pace.Pacer, dir string, wa
 	defer f.Close()
 	m, err := manifest.Compute(pacer.Reader(ctx, f), want.Bytes, want.Base, state)
 	if errors.Is(err, io.ErrUnexpectedEOF) || err == nil && m.Root != want.Root {
-		err = fmt.Errorf("%w: segment %d in %s has another root", vtop.ErrDamaged, want.Base, dir)
+		err = fmt.Errorf("%w: segment %d in %s has a different root", vtop.ErrDamaged, want.Base, dir)
 	}
 	return m, err
 }
 
-// takePart verifies a whole file that was put in the place of a partial received one, and finishes it.
+// takePart verifies and finishes a segment whose part file was linked or copied into place.
 func (a *Area) takePart(ctx context.Context, pacer *pace.Pacer, seg *stagedSegment, m *manifest.Manifest) error {
-	f, err := a.cfg.FS.OpenRW(a.path(m.Base, layout.Part)) // to sync it
+	f, err := a.cfg.FS.OpenRW(a.path(m.Base, layout.Part)) // writable, so that it can be synced
 	if err != nil {
 		return err
 	}

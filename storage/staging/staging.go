@@ -34,42 +34,42 @@ type Config struct {
 	Log        hclog.Logger
 }
 
-// Area is what a node has received of a replica, or of single segments, that is not one yet. It has a directory of
-// its own, survives a restart, is never opened as a replica, never served and never listed as one (I11). Every byte in
-// it was verified against a manifest whose root the caller gave. All methods may be called by many goroutines at once.
+// Area holds the segments received for one range. It has its own directory and survives a restart, but is never
+// opened, served or listed as a replica (I11). Every byte is verified against a manifest whose root the caller
+// supplied. It is safe for concurrent use.
 type Area struct {
 	// Set once.
 	cfg Config
 	dir string
-	// stopped ends with the staging, and with it whoever reads for long.
+	// stopped is cancelled by Close, which interrupts long reads.
 	stopped context.Context
 	stop    context.CancelFunc
 
-	// mu is never held across I/O. It comes after stagedSegment.io.
+	// mu is never held across I/O. It is taken after stagedSegment.io.
 	mu     sync.Mutex
 	closed bool
 	segs   map[vtop.Offset]*stagedSegment
 }
 
-// stagedSegment is one segment of a staging. Its fields are under the staging's mu; file and want are changed only
-// while io is held for writing, too.
+// stagedSegment is one segment in an Area. Area.mu guards its fields. Changing file or want also requires the write
+// lock on io.
 type stagedSegment struct {
-	// io is held across I/O: for reading by those who write chunks, for writing by whoever begins, finishes or drops.
+	// io is held across I/O. WriteChunk takes the read lock, and all other operations take the write lock.
 	io sync.RWMutex
 
 	info Segment
-	// file and want are there while the segment is partial received; have tells its chunks.
+	// file and want are set while the segment is being received. have marks the chunks received so far.
 	file vfs.File
 	want *manifest.Manifest
 	have []bool
 }
 
-// Segment describes one segment of a staging.
+// Segment describes one staged segment.
 type Segment struct {
 	Base, End vtop.Offset
 	Bytes     int64
 	Root      [32]byte
-	// Complete is true once all of it is durable. Have counts the bytes that are verified, durable or not.
+	// Complete is true once the entire segment is durable. Have counts the verified bytes, durable or not.
 	Complete bool
 	Have     int64
 }
@@ -96,8 +96,8 @@ func (a *Area) Closed() bool {
 	return a.closed
 }
 
-// open reads the directory, or makes it. One that does not say that it is of this range and cluster is removed: all of
-// it can be had again.
+// open loads or creates the directory. It discards a directory that is not marked as belonging to this range and
+// cluster, because staged data can always be fetched again.
 func (a *Area) open() error {
 	fsys := a.cfg.FS
 	meta := stageMeta{cluster: a.cfg.Cluster, rng: a.cfg.Range}
@@ -109,7 +109,7 @@ func (a *Area) open() error {
 		}
 	}
 	if _, missing := fsys.Stat(a.dir); missing == nil {
-		a.cfg.Log.Warn("a staging that cannot be used is removed", "directory", a.dir, "error", err)
+		a.cfg.Log.Warn("removing an unusable staging area", "directory", a.dir, "error", err)
 	}
 	if err := fsys.RemoveAll(a.dir); err != nil {
 		return err
@@ -120,7 +120,7 @@ func (a *Area) open() error {
 	return vfs.WriteFileAtomic(fsys, filepath.Join(a.dir, layout.StageFile), meta.encode())
 }
 
-// load takes what is there.
+// load registers the segments in the directory and removes temporary files.
 func (a *Area) load() error {
 	fsys := a.cfg.FS
 	names, err := fsys.ReadDir(a.dir)
@@ -145,8 +145,8 @@ func (a *Area) load() error {
 	return nil
 }
 
-// loadSegment tells a whole segment from a partial one. The two renames that make a segment whole may have come to the
-// disk in any order: one of the two names alone is undone.
+// loadSegment determines whether a segment is complete or partial. The two renames in finish can reach the disk in
+// any order. If only one survived a crash, loadSegment undoes it.
 func (a *Area) loadSegment(base vtop.Offset, names []string) (*stagedSegment, error) {
 	fsys := a.cfg.FS
 	has := func(suffix string) bool {
@@ -185,9 +185,8 @@ func (a *Area) path(base vtop.Offset, suffix string) string {
 // Range returns the range.
 func (a *Area) Range() vtop.Range { return a.cfg.Range }
 
-// Segments lists what is staged, in order: also partial segments of an earlier life that Begin has not named yet, of
-// which
-// Have is 0 then.
+// Segments lists the staged segments in order. For a partial segment from before a restart, Have is 0 until Begin is
+// called for it.
 func (a *Area) Segments() []Segment {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -199,7 +198,8 @@ func (a *Area) Segments() []Segment {
 	return out
 }
 
-// Close waits for whoever writes. Nothing of the staging changes after it.
+// Close waits for writes in progress and closes the files. The staged data stays on disk, and later writes fail.
+// Close may be called more than once.
 func (a *Area) Close() {
 	a.mu.Lock()
 	a.closed = true
@@ -212,7 +212,7 @@ func (a *Area) Close() {
 	for _, seg := range segs {
 		seg.io.Lock()
 		if seg.file != nil {
-			_ = seg.file.Close() // what was not finished is hashed anew
+			_ = seg.file.Close() // Begin verifies unfinished data again
 			seg.file = nil
 		}
 		seg.io.Unlock()

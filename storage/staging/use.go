@@ -22,7 +22,8 @@ func (a *Area) PrepareAdoption(segments []Ref, state []byte, limits producers.Li
 	for _, want := range segments {
 		got := staged[want.Base]
 		if !got.Complete || got.End != want.End || got.Bytes != want.Bytes || got.Root != want.Root {
-			return fmt.Errorf("%w: segment %d to %d with root %x is not staged whole", vtop.ErrNotReady, want.Base, want.End,
+			return fmt.Errorf("%w: segment %d to %d with root %x is not completely staged", vtop.ErrNotReady, want.Base,
+				want.End,
 				want.Root)
 		}
 		delete(staged, want.Base)
@@ -41,8 +42,8 @@ func (a *Area) PrepareAdoption(segments []Ref, state []byte, limits producers.Li
 	return nil
 }
 
-// checkProducers replays the first segment from the producer state that came with it: it must lead to the state that
-// the manifest has at its end. What cannot be checked so is trusted as a reset trusts the leader.
+// checkProducers replays the first segment on top of the given producer state. The result must equal the state in the
+// segment's manifest. Anything that this cannot verify is trusted, just as a reset trusts the leader.
 func (a *Area) checkProducers(first Ref, encoded []byte, limits producers.Limits) error {
 	m, err := a.manifestOf(first.Base)
 	if err != nil {
@@ -64,7 +65,7 @@ func (a *Area) checkProducers(first Ref, encoded []byte, limits producers.Limits
 		return fmt.Errorf("segment %d: %w", first.Base, err)
 	}
 	if !bytes.Equal(state.Encode(), m.Producers) && (state.Len() > 0 || len(m.Producers) > 0) {
-		return fmt.Errorf("%w: the producer state at %d does not lead to that of segment %d", vtop.ErrDamaged,
+		return fmt.Errorf("%w: the producer state at %d is inconsistent with the manifest of segment %d", vtop.ErrDamaged,
 			first.Base, first.Base)
 	}
 	return nil
@@ -97,11 +98,11 @@ func (h Held) Remove() error {
 	return errors.Join(h.area.removeStaged(h.seg.info.Base), h.area.cfg.FS.SyncDir(h.area.dir))
 }
 
-// Verify reads a staged segment that is whole against the root that is wanted. Its io is held for writing.
+// Verify checks that the segment is complete and that its data matches root. It returns the manifest.
 func (h Held) Verify(root [32]byte) (*manifest.Manifest, error) {
 	a, seg, base := h.area, h.seg, h.seg.info.Base
 	if !seg.info.Complete || seg.info.Root != root {
-		return nil, fmt.Errorf("%w: it is not staged whole with root %x", vtop.ErrNotReady, root)
+		return nil, fmt.Errorf("%w: no complete segment with root %x is staged", vtop.ErrNotReady, root)
 	}
 	m, err := a.manifestOf(base)
 	if err == nil && m.Root != root {
@@ -121,7 +122,7 @@ func (h Held) Verify(root [32]byte) (*manifest.Manifest, error) {
 	return m, nil
 }
 
-// manifestOf returns the manifest of a segment that is whole.
+// manifestOf reads the manifest of a complete segment.
 func (a *Area) manifestOf(base vtop.Offset) (*manifest.Manifest, error) {
 	return layout.ReadManifest(a.cfg.FS, a.path(base, layout.Manifest), base)
 }

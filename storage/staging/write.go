@@ -12,7 +12,8 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// take finds a segment, or makes room for it in the table, and holds its io for writing: the caller gives it back.
+// lockSegment finds a segment, adding it if create is set, and takes the write lock on its io. The caller must unlock
+// it.
 func (a *Area) lockSegment(base vtop.Offset, create bool) (*stagedSegment, error) {
 	for {
 		a.mu.Lock()
@@ -36,14 +37,14 @@ func (a *Area) lockSegment(base vtop.Offset, create bool) (*stagedSegment, error
 		if same && !closed {
 			return seg, nil
 		}
-		seg.io.Unlock() // dropped meanwhile
+		seg.io.Unlock() // dropped or closed while we waited
 	}
 }
 
-// forget takes a segment out of the table. Its io is held for writing.
+// forget removes a segment from the map. The caller holds the write lock on its io.
 func (a *Area) forget(seg *stagedSegment) {
 	if seg.file != nil {
-		_ = seg.file.Close() // nobody wants what was written
+		_ = seg.file.Close() // the data is being discarded
 		seg.file = nil
 	}
 	a.mu.Lock()
@@ -53,17 +54,16 @@ func (a *Area) forget(seg *stagedSegment) {
 	}
 }
 
-// Begin makes a segment ready to receive: encoded is its manifest, which must have this base and root. What was
-// received of it before is hashed again and kept. It returns the manifest, whose chunks are what to fetch; see Missing.
-// A staged segment of the same base with another root is dropped. Beginning a segment that is whole is fine: nothing is
-// missing.
+// Begin prepares to receive a segment and returns its decoded manifest, which must match base and root. Chunks
+// received earlier are verified again and kept; Missing lists the rest. A staged segment with the same base but a
+// different root is dropped. For a complete segment, Begin changes nothing.
 //
-// Errors: vtop.ErrDamaged (the manifest is not that of base and root), ErrNoSpace, ErrOverloaded (Options.StageFiles
-// segments are partial received), ErrStorage, ErrClosed.
+// Errors: vtop.ErrDamaged (the manifest does not match base and root), ErrNoSpace, ErrOverloaded (Config.MaxPartial
+// is reached), ErrStorage, ErrClosed.
 func (a *Area) Begin(base vtop.Offset, root [32]byte, encoded []byte) (*manifest.Manifest, error) {
 	m, err := manifest.Decode(encoded)
 	if err == nil && (m.Base != base || m.Root != root) {
-		err = fmt.Errorf("%w: it is of segment %d with root %x", vtop.ErrDamaged, m.Base, m.Root)
+		err = fmt.Errorf("%w: it describes segment %d with root %x", vtop.ErrDamaged, m.Base, m.Root)
 	}
 	if err != nil {
 		return nil, a.wrap(fmt.Errorf("manifest of segment %d with root %x: %w", base, root, err))
@@ -89,7 +89,7 @@ func (a *Area) Begin(base vtop.Offset, root [32]byte, encoded []byte) (*manifest
 	return m, nil
 }
 
-// diskError tells a full disk from a failing one.
+// diskError classifies an I/O error as a full disk or a failing disk.
 func diskError(err error) error {
 	if errors.Is(err, syscall.ENOSPC) {
 		return fmt.Errorf("%w: %w", vtop.ErrNoSpace, err)
@@ -97,7 +97,7 @@ func diskError(err error) error {
 	return fmt.Errorf("%w: %w", vtop.ErrStorage, err)
 }
 
-// admitPartial refuses a segment that the disk has no room for, or one too many (I13).
+// admitPartial rejects a segment if too many are being received or the disk has no room for it (I13).
 func (a *Area) admitPartial(size int64) error {
 	a.mu.Lock()
 	partial := 0
@@ -108,7 +108,7 @@ func (a *Area) admitPartial(size int64) error {
 	}
 	a.mu.Unlock()
 	if limit := a.cfg.MaxPartial; partial >= limit {
-		return a.wrap(fmt.Errorf("%w: %d segments are partial received, at most %d may be",
+		return a.wrap(fmt.Errorf("%w: %d segments are partly received, the limit is %d",
 			vtop.ErrOverloaded, partial, limit))
 	}
 	if err := a.cfg.CheckSpace(size); err != nil {
@@ -117,7 +117,7 @@ func (a *Area) admitPartial(size int64) error {
 	return nil
 }
 
-// begin opens the file of a segment, hashes what is in it, and puts the manifest beside it.
+// begin opens a segment's part file, verifies the chunks already in it, and writes the manifest.
 func (a *Area) begin(seg *stagedSegment, m *manifest.Manifest, encoded []byte) error {
 	if seg.info.Root != m.Root {
 		if err := a.empty(seg); err != nil {
@@ -128,7 +128,7 @@ func (a *Area) begin(seg *stagedSegment, m *manifest.Manifest, encoded []byte) e
 	f, err := a.cfg.FS.OpenRW(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		f, err = a.cfg.FS.CreateNew(name)
-	} else if err == nil { // received by an earlier process: what the disk has refused is received again
+	} else if err == nil { // left by an earlier process: keep only the data that reached the disk
 		f, err = vfs.ReadBack(a.cfg.FS, f, 0)
 	}
 	if err != nil {
@@ -151,10 +151,10 @@ func (a *Area) begin(seg *stagedSegment, m *manifest.Manifest, encoded []byte) e
 	return nil
 }
 
-// empty removes what is staged of a segment. Its io is held for writing.
+// empty discards a segment's data. The caller holds the write lock on its io.
 func (a *Area) empty(seg *stagedSegment) error {
 	if seg.file != nil {
-		_ = seg.file.Close() // nobody wants what was written
+		_ = seg.file.Close() // the data is being discarded
 	}
 	a.mu.Lock()
 	seg.file, seg.want, seg.have = nil, nil, nil
@@ -163,7 +163,7 @@ func (a *Area) empty(seg *stagedSegment) error {
 	return a.removeStaged(seg.info.Base)
 }
 
-// haveChunks hashes what is in a partial received file.
+// haveChunks finds the valid chunks in a part file.
 func haveChunks(f vfs.File, m *manifest.Manifest) (have []bool, bytes int64, err error) {
 	have = make([]bool, len(m.Chunks))
 	size, err := f.Size()
@@ -192,7 +192,7 @@ func haveChunks(f vfs.File, m *manifest.Manifest) (have []bool, bytes int64, err
 	return have, bytes, nil
 }
 
-// Missing returns the chunks that a begun segment lacks, in order; none if it is whole.
+// Missing lists the chunks that a segment still needs, in order. Call Begin first.
 func (a *Area) Missing(base vtop.Offset) ([]int, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -214,9 +214,11 @@ func (a *Area) Missing(base vtop.Offset) ([]int, error) {
 	return out, nil
 }
 
-// WriteChunk verifies chunk i of a begun segment against its manifest and writes it. Not durable before Finish. A chunk
-// that is there is not written again. Errors: vtop.ErrDamaged (the bytes are not those of the chunk: nothing was
-// written, blame the source), ErrNoSpace, ErrStorage, ErrNotReady (not begun), ErrClosed.
+// WriteChunk verifies chunk i against the manifest and writes it, unless it was already received. The data is not
+// durable until Finish.
+//
+// Errors: vtop.ErrDamaged (the source sent wrong data; nothing was written), ErrNoSpace, ErrStorage, ErrNotReady
+// (call Begin first), ErrClosed.
 func (a *Area) WriteChunk(base vtop.Offset, i int, data []byte) error {
 	a.mu.Lock()
 	seg, closed := a.segs[base], a.closed
@@ -236,7 +238,7 @@ func (a *Area) WriteChunk(base vtop.Offset, i int, data []byte) error {
 	if done {
 		return nil
 	}
-	if f == nil { // finished, dropped or closed meanwhile, or of an earlier life
+	if f == nil { // finished, dropped or closed meanwhile, or not begun since the restart
 		return a.notBegun(base)
 	}
 	if err := m.VerifyChunk(i, data); err != nil {
@@ -258,11 +260,11 @@ func (a *Area) WriteChunk(base vtop.Offset, i int, data []byte) error {
 	return nil
 }
 
-// evenPiece is how much of a chunk is handed to the disk at a time.
+// evenPiece is the size of each write within a chunk.
 const evenPiece = 256 << 10
 
-// writeEvenly writes in pieces that the disk begins to take at once. What clients sync meanwhile waits for a piece at
-// most, and not, at Finish, for a whole segment.
+// writeEvenly writes in small pieces and calls vfs.StartWriteBack for each. The aim is that a concurrent sync for
+// clients waits for at most one piece, instead of for an entire segment during Finish.
 func writeEvenly(f vfs.File, data []byte, pos int64) error {
 	for len(data) > 0 {
 		n := min(len(data), evenPiece)
@@ -275,8 +277,9 @@ func writeEvenly(f vfs.File, data []byte, pos int64) error {
 	return nil
 }
 
-// Finish makes a segment that lacks nothing durable. vtop.ErrNotReady if chunks are missing; after vtop.ErrStorage the
-// segment was dropped and has to be received again, since a failed sync is never repeated. Finishing again is fine.
+// Finish makes a fully received segment durable. It is idempotent, and returns vtop.ErrNotReady if chunks are
+// missing. After vtop.ErrStorage the segment is dropped and must be received again, because a failed sync cannot be
+// retried.
 func (a *Area) Finish(base vtop.Offset) error {
 	seg, err := a.lockSegment(base, false)
 	if err != nil {
@@ -298,8 +301,8 @@ func (a *Area) Finish(base vtop.Offset) error {
 	return nil
 }
 
-// finish syncs a segment's bytes, which are all there, and gives both its files the names of a whole one. Its io is
-// held for writing.
+// finish syncs a fully received segment and gives both of its files their final names. The caller holds the write
+// lock on its io.
 func (a *Area) finish(seg *stagedSegment) error {
 	base, fsys := seg.info.Base, a.cfg.FS
 	err := seg.file.Sync()
@@ -324,7 +327,7 @@ func (a *Area) finish(seg *stagedSegment) error {
 	return nil
 }
 
-// Drop removes one segment from the staging, whole or not.
+// Drop removes a segment, whether complete or partial.
 func (a *Area) Drop(base vtop.Offset) error {
 	seg, err := a.lockSegment(base, true)
 	if err != nil {

@@ -9,18 +9,18 @@ import (
 	"time"
 )
 
-// CrashFS is a file system in memory that knows what is durable. For each file it keeps the bytes as of the last
-// sync and the ordered changes since; for each directory the names as of the last SyncDir and the ordered changes
-// since. CrashClone makes of these a file system as it may be found after a power cut.
+// CrashFS is an in-memory file system that tracks durability. For each file it keeps the synced contents and the
+// changes since. For each directory it keeps the entries as of the last SyncDir and the changes since. CrashClone
+// uses these to build a state that a power failure could leave.
 //
-// What a sync covers is what was written before it was called, not what came while it ran. When a Hook fails a
-// sync, each unsynced write of the file has reached the disk in whole, in part or not at all, and what has not is
-// lost: later syncs answer success and do not bring it back, though reads may still show it (see SetSyncFailure).
+// A sync covers only the writes made before it was called. When a Hook fails a sync, each unsynced write reaches the
+// disk completely, partly or not at all. The rest is lost: later syncs succeed without restoring it, although reads
+// may still return it (see SetSyncFailure).
 //
-// When a Hook answers ErrPowerCut, its call joins the unsynced changes (a sync syncs nothing), and that call and
+// When a Hook returns ErrPowerCut, the call is applied as an unsynced change (a sync has no effect). That call and
 // all later ones fail with ErrPowerCut.
 //
-// Paths are cleaned; relative ones count from the root, which is always there. Safe for many goroutines.
+// Paths are cleaned, and relative paths start at the root, which always exists. CrashFS is safe for concurrent use.
 type CrashFS struct {
 	hooks
 	mu          sync.Mutex
@@ -37,21 +37,22 @@ type CrashFS struct {
 	files uint64
 }
 
-// SyncFailure says what reads show after a failed sync.
+// SyncFailure selects what reads return after a failed sync.
 type SyncFailure uint8
 
 const (
-	// KeepCache: reads go on showing the bytes that were lost, as ext4 does until the page leaves the cache.
+	// KeepCache keeps returning the lost bytes, as ext4 does until the page is evicted.
 	KeepCache SyncFailure = iota
-	// DropCache: reads show what is on the disk, as when the page left the cache at once.
+	// DropCache returns the contents of the disk, as if the page were evicted immediately.
 	DropCache
-	// StuckCache is KeepCache, and what is written later to lost pages beyond the synced length does not reach the disk
-	// either, although syncs succeed, until the page leaves the cache. So does ext4 with new blocks: a failed write-back
-	// leaves them marked as never written on the disk, while the page in the cache counts as mapped (seen on Linux 6.18).
+	// StuckCache is like KeepCache. In addition, later writes to lost pages beyond the synced length don't reach the
+	// disk until the page is evicted, even though syncs succeed. ext4 behaves this way with new blocks: a failed
+	// write-back leaves them marked as unwritten on disk, while the cached page counts as mapped (seen on Linux
+	// 6.18).
 	StuckCache
 )
 
-// defaultCapacity is what a CrashFS can hold, in bytes, until SetCapacity.
+// defaultCapacity is the initial capacity of a CrashFS in bytes.
 const defaultCapacity = 1 << 40
 
 // NewCrashFS returns an empty file system. The seed decides what a failed sync loses.
@@ -72,22 +73,22 @@ func (c *CrashFS) SetSyncFailure(mode SyncFailure) {
 	c.syncFailure = mode
 }
 
-// KeepPages has File.DropCached refuse, as on a file system whose cache cannot be emptied.
+// KeepPages makes File.DropCached fail, like a file system whose cache cannot be dropped.
 func (c *CrashFS) KeepPages() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.keepPages = true
 }
 
-// SetCapacity limits the sum of the lengths of all files, in bytes; what exceeds it gets ENOSPC after a short
-// write. A removed file counts until its last handle is closed.
+// SetCapacity limits the total size of all files, in bytes. A write beyond it is short and returns ENOSPC. A removed
+// file counts until its last handle is closed.
 func (c *CrashFS) SetCapacity(bytes int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.capacity = bytes
 }
 
-// do asks the hook and runs fn under the lock.
+// do calls the hook and then runs fn under the lock.
 func (c *CrashFS) do(op Op, fn func() error) error {
 	err := c.ask(op)
 	cut := errors.Is(err, ErrPowerCut)
@@ -190,8 +191,8 @@ func (c *CrashFS) Rename(oldname, newname string) error {
 	})
 }
 
-// Link implements FS. A CrashClone has a file of its own for each name: that one of them was written and the other
-// followed cannot be seen in it.
+// Link implements FS. CrashClone turns hard links into independent copies, so in a clone a write through one name is
+// not visible through the other.
 func (c *CrashFS) Link(oldname, newname string) error {
 	return c.do(Op{Kind: OpLink, Name: oldname, To: newname}, func() error {
 		ino, err := c.find(oldname)
@@ -233,7 +234,7 @@ func (c *CrashFS) Remove(name string) error {
 	})
 }
 
-// RemoveAll implements FS, one OpRemove for each name below.
+// RemoveAll implements FS. The hook sees one OpRemove per entry.
 func (c *CrashFS) RemoveAll(name string) error { return removeTree(c, name) }
 
 // SyncDir implements FS.
@@ -261,7 +262,7 @@ func (c *CrashFS) Free(name string) (free, total uint64, err error) {
 	return uint64(max(c.capacity-c.used, 0)), uint64(c.capacity), nil
 }
 
-// Lock implements FS. A power cut ends all locks.
+// Lock implements FS. A power cut releases all locks.
 func (c *CrashFS) Lock(name string) (io.Closer, error) {
 	f, err := c.OpenRW(name)
 	if errors.Is(err, syscall.ENOENT) {
@@ -284,7 +285,7 @@ func (c *CrashFS) Lock(name string) (io.Closer, error) {
 
 type crashLock struct{ *crashFile }
 
-// Close gives the lock back.
+// Close releases the lock.
 func (l *crashLock) Close() error {
 	l.fs.mu.Lock()
 	delete(l.fs.locked, l.ino)

@@ -2,30 +2,30 @@ package vfs
 
 import "math/rand/v2"
 
-// Policy says how much of what was not synced a power cut leaves.
+// Policy selects which unsynced changes survive a power cut.
 type Policy struct {
-	// Writes is the chance, from 0 to 1, of each piece of each unsynced write. Between 0 and 1 the length of the
-	// file is also any of those that it had since the last sync, whatever became of the bytes.
+	// Writes is the probability, from 0 to 1, that a piece of an unsynced write survives. Strictly between 0 and 1,
+	// the file also gets any length that it has had since the last sync, regardless of which bytes survive.
 	Writes float64
-	// Names is the chance, from 0 to 1, of each unsynced change of names. What a surviving change needs survives
-	// with it: the earlier changes of the same file and of the same name.
+	// Names is the probability, from 0 to 1, that an unsynced directory change survives. Earlier changes to the same
+	// file or name survive with it.
 	Names float64
-	// NamesInOrder keeps the changes of names up to some moment and none after, as a journal does.
+	// NamesInOrder keeps only a prefix of the directory changes, like a journaling file system.
 	NamesInOrder bool
-	// Granule is the unit in bytes in which writes are torn: 4096 for pages, 512 for sectors. 0 stands for 1.
+	// Granule is the unit in bytes in which writes are torn: 4096 for pages, 512 for sectors. 0 means 1.
 	Granule int
 }
 
-// KeepNone leaves what was synced and nothing else.
+// KeepNone keeps only synced data.
 func KeepNone() Policy { return Policy{} }
 
-// KeepAll leaves everything, as the end of a process does.
+// KeepAll keeps everything, like a process crash.
 func KeepAll() Policy { return Policy{Writes: 1, Names: 1} }
 
-// Torn leaves any subset, torn at any byte.
+// Torn keeps a random subset, torn at any byte.
 func Torn() Policy { return Policy{Writes: 0.5, Names: 0.5} }
 
-// AnyPolicy picks one of those that differ in kind, or something between.
+// AnyPolicy randomly returns KeepNone, KeepAll or a policy in between.
 func AnyPolicy(rng *rand.Rand) Policy {
 	switch rng.IntN(8) {
 	case 0:
@@ -41,9 +41,9 @@ func AnyPolicy(rng *rand.Rand) Policy {
 	}
 }
 
-// CrashClone returns a new file system as c may be found after a power cut at this moment. All that is in it is
-// durable; it has no hook, no locks and the capacity of c, which stays as it is. The same state, generator and
-// policy give the same clone.
+// CrashClone returns a copy of c as a power cut at this moment could leave it, and does not change c. Everything in
+// the copy is durable. It has the capacity of c, but no hook and no locks. The result is deterministic for a given
+// state, generator and policy.
 func (c *CrashFS) CrashClone(rng *rand.Rand, policy Policy) *CrashFS {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -54,7 +54,7 @@ func (c *CrashFS) CrashClone(rng *rand.Rand, policy Policy) *CrashFS {
 	return clone
 }
 
-// namesAfterCut gives the names in each directory that has unsynced changes.
+// namesAfterCut returns the surviving entries of each directory that has unsynced changes.
 func (c *CrashFS) namesAfterCut(rng *rand.Rand, policy Policy) map[*inode]map[string]*inode {
 	kept := make([]bool, len(c.journal))
 	for i := range kept {
@@ -84,7 +84,7 @@ func (c *CrashFS) namesAfterCut(rng *rand.Rand, policy Policy) map[*inode]map[st
 	return after
 }
 
-// copyTree copies what can be reached. Names are taken in order, so that one seed gives one outcome.
+// copyTree copies all reachable files. It visits names in sorted order to stay deterministic.
 func (c *CrashFS) copyTree(from *inode, names map[*inode]map[string]*inode, rng *rand.Rand, policy Policy) *inode {
 	if !from.isDir() {
 		data := from.afterCut(rng, policy)
@@ -103,8 +103,7 @@ func (c *CrashFS) copyTree(from *inode, names map[*inode]map[string]*inode, rng 
 	return dir
 }
 
-// afterCut gives the bytes of a file after a power cut: the synced ones, overwritten by whatever pieces of the
-// changes since have reached the disk.
+// afterCut returns a file's contents after a power cut: the synced bytes, plus the surviving pieces of later changes.
 func (i *inode) afterCut(rng *rand.Rand, policy Policy) []byte {
 	size := int64(len(i.synced))
 	largest := size
@@ -135,7 +134,7 @@ func (i *inode) afterCut(rng *rand.Rand, policy Policy) []byte {
 	return image[:size:size]
 }
 
-// survive writes the pieces of a change that reach the disk: up to eight of them, cut at whole granules.
+// survive splits a change into random pieces at granule boundaries, and applies those that reach the disk.
 func survive(image []byte, change dataChange, rng *rand.Rand, policy Policy) {
 	granule := int64(max(policy.Granule, 1))
 	end := change.off + int64(len(change.bytes))

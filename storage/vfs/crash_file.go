@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// dataChange is one change of a file's bytes that is not durable yet: a write, or a truncation (bytes nil).
+// dataChange is an unsynced write, or an unsynced truncation if bytes is nil.
 type dataChange struct {
 	seq   uint64
 	off   int64
@@ -17,7 +17,7 @@ type dataChange struct {
 	size int64
 }
 
-// write makes a change that is not durable yet and returns by how much the file grew.
+// write applies an unsynced write and returns how much the file grew.
 func (i *inode) write(p []byte, off int64) (grown int64) {
 	before := int64(len(i.data))
 	i.data = resize(i.data, max(before, off+int64(len(p))))
@@ -31,7 +31,7 @@ func (i *inode) write(p []byte, off int64) (grown int64) {
 	return int64(len(i.data)) - before
 }
 
-// record notes a change that leads from synced to data. Without bytes it is one of the length alone.
+// record appends to the list of unsynced changes. With a nil p, only the length changes.
 func (i *inode) record(p []byte, off int64) {
 	i.seq++
 	change := dataChange{seq: i.seq, off: off, size: int64(len(i.data))}
@@ -44,7 +44,7 @@ func (i *inode) record(p []byte, off int64) {
 // pageSize is the unit in which a failed write-back loses bytes.
 const pageSize = 4096
 
-// writeAround notes a write but for what it writes to stuck pages; the length changes all the same.
+// writeAround records a write except for the parts on stuck pages. The length still changes.
 func (i *inode) writeAround(p []byte, off int64) {
 	i.record(nil, int64(len(i.data)))
 	for len(p) > 0 {
@@ -56,7 +56,7 @@ func (i *inode) writeAround(p []byte, off int64) {
 	}
 }
 
-// dropPages forgets the pages of the cache that begin at or above off.
+// dropPages evicts the cached pages that begin at or above off.
 func (i *inode) dropPages(off int64) {
 	for page := range i.stuck {
 		if page*pageSize >= off {
@@ -65,7 +65,7 @@ func (i *inode) dropPages(off int64) {
 	}
 }
 
-// truncate makes a change that is not durable yet and returns by how much the file shrank.
+// truncate applies an unsynced truncation and returns how much the file shrank.
 func (i *inode) truncate(size int64) (shrunk int64) {
 	before := int64(len(i.data))
 	if size == before {
@@ -78,7 +78,7 @@ func (i *inode) truncate(size int64) (shrunk int64) {
 	return before - size
 }
 
-// resize sets a length; what is gained is zero.
+// resize sets the length of b, padding with zeros.
 func resize(b []byte, size int64) []byte {
 	if size <= int64(len(b)) {
 		return b[:size]
@@ -93,7 +93,7 @@ func resize(b []byte, size int64) []byte {
 	return grown
 }
 
-// settle makes durable the changes up to seq and the length that the file had then.
+// settle makes the changes up to seq durable, along with the file's length at that point.
 func (i *inode) settle(seq uint64, size int64) {
 	n := 0
 	for ; n < len(i.changes) && i.changes[n].seq <= seq; n++ {
@@ -104,7 +104,7 @@ func (i *inode) settle(seq uint64, size int64) {
 		}
 		copy(i.synced[change.off:], change.bytes)
 	}
-	if n == 0 { // another sync has done as much or more
+	if n == 0 { // another sync already covered these changes
 		return
 	}
 	i.synced = resize(i.synced, size)
@@ -117,14 +117,14 @@ type crashFile struct {
 	name   string
 	write  bool
 	closed bool // guarded by fs.mu
-	// told is the inode's failed as of the last call that told it.
-	told int
+	// reported is the value of inode.failed when this handle last reported an error.
+	reported int
 }
 
-// handle opens an inode, under the lock.
+// handle opens an inode. The caller holds the lock.
 func (c *CrashFS) handle(ino *inode, name string, write bool) *crashFile {
 	ino.handles++
-	return &crashFile{fs: c, ino: ino, name: name, write: write, told: ino.failed}
+	return &crashFile{fs: c, ino: ino, name: name, write: write, reported: ino.failed}
 }
 
 // do is CrashFS.do for an open file.
@@ -213,7 +213,7 @@ func (f *crashFile) Sync() error { return f.sync(Op{Kind: OpSync}) }
 
 func (f *crashFile) SyncData() error { return f.sync(Op{Kind: OpSyncData}) }
 
-// sync covers what was written before the hook was asked.
+// sync covers the writes made before the hook was called.
 func (f *crashFile) sync(op Op) error {
 	f.fs.mu.Lock()
 	seq, size := f.ino.seq, int64(len(f.ino.data))

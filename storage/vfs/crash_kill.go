@@ -2,9 +2,9 @@ package vfs
 
 import "math/rand/v2"
 
-// KillClone returns a new file system as the next process finds c after this one was killed at this moment: the page
-// cache is intact, so reads show all that was written, synced or not, and also what a failed write-back has lost. A
-// power cut can still take what was not synced: see CrashClone. Open files and locks are gone. c stays as it is.
+// KillClone returns a copy of c as the next process would find it if this one were killed now, and does not change c.
+// Open files and locks are gone. The page cache is intact, so reads return everything that was written, even data
+// lost by a failed write-back. A later power cut can still lose unsynced data; see CrashClone.
 func (c *CrashFS) KillClone() *CrashFS {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -34,7 +34,8 @@ func (c *CrashFS) KillClone() *CrashFS {
 	return clone
 }
 
-// copyInode copies a file, or a directory with all that it holds or held. copies has what was copied before.
+// copyInode copies a file, or a directory with its current and durable entries. copies maps the inodes that are
+// already copied.
 func copyInode(from *inode, copies map[*inode]*inode) *inode {
 	if to, done := copies[from]; done {
 		return to
@@ -61,9 +62,9 @@ func copyInode(from *inode, copies map[*inode]*inode) *inode {
 	return to
 }
 
-// FailWriteBack has the disk refuse what the operating system writes back by itself: each file with unsynced bytes
-// loses some of them, with the given chance, as after a failed sync. Nobody gets the error: the process that would have
-// received it was killed.
+// FailWriteBack simulates a failed background write-back. With the given probability, each file loses some of its
+// unsynced bytes, as after a failed sync. No error is reported, because the process that would have received it was
+// killed.
 func (c *CrashFS) FailWriteBack(rng *rand.Rand, chance float64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// touch keeps a file that has changes for SyncFS.
+// touch updates the set of dirty files that SyncFS uses.
 func (c *CrashFS) touch(i *inode) {
 	if i.num == 0 {
 		c.files++
@@ -21,7 +21,7 @@ func (c *CrashFS) touch(i *inode) {
 	}
 }
 
-// dirtyFiles are the files with changes, always in the same order, so that one seed gives one outcome.
+// dirtyFiles returns the files with unsynced changes, in a deterministic order.
 func (c *CrashFS) dirtyFiles() []*inode {
 	out := make([]*inode, 0, len(c.dirty))
 	for i := range c.dirty {
@@ -31,7 +31,7 @@ func (c *CrashFS) dirtyFiles() []*inode {
 	return out
 }
 
-// WriteOut has no effect but that Syncer.Sync covers what was written before.
+// WriteOut only marks the writes so far as covered by the next Syncer.Sync.
 func (f *crashFile) WriteOut() error {
 	f.fs.mu.Lock()
 	seq, size := f.ino.seq, int64(len(f.ino.data))
@@ -43,8 +43,8 @@ func (f *crashFile) WriteOut() error {
 	})
 }
 
-// SyncFS implements FS. It keeps to the letter of the Syncer: names, and bytes without a WriteOut, stay as they are.
-// The hook sees each Sync, and not this call.
+// SyncFS implements FS with the weakest behaviour that Syncer allows: it syncs neither directory entries nor bytes
+// without a WriteOut. The hook sees each Sync, but not this call.
 func (c *CrashFS) SyncFS(name string) (Syncer, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -60,9 +60,8 @@ type crashSyncer struct {
 	closed bool // guarded by fs.mu
 }
 
-// Sync covers what was written out before the hook was asked. If the hook fails it, what is not synced of any file has
-// reached the disk in whole, in part or not at all; the next sync of such a file, by each handle that was open,
-// tells it.
+// Sync covers the data written out before the hook was called. If the hook fails it, every file loses a random part
+// of its unsynced data. Each open handle of such a file reports an error on its next sync.
 func (s *crashSyncer) Sync() error {
 	c, op := s.fs, Op{Kind: OpSyncFS, Name: s.name}
 	type mark struct {
@@ -116,15 +115,15 @@ func (s *crashSyncer) Close() error {
 	return nil
 }
 
-// syncing makes a call that fails as a sync does: what has not reached the disk by then is lost. It tells, once to each
-// handle, that a SyncFS lost bytes of the file.
+// syncing runs a call that, like a sync, loses unsynced data if it fails. It also reports a failed SyncFS once per
+// handle.
 func (f *crashFile) syncing(op Op, fn func()) error {
 	done := false
 	err := f.do(op, func() error {
 		fn()
 		done = true
-		if failed := f.ino.failed; failed != f.told {
-			f.told = failed
+		if failed := f.ino.failed; failed != f.reported {
+			f.reported = failed
 			return syscall.EIO
 		}
 		return nil
@@ -139,7 +138,7 @@ func (f *crashFile) syncing(op Op, fn func()) error {
 	return err
 }
 
-// lose is a failed write-back: what has not reached the disk by now is forgotten.
+// lose simulates a failed write-back, which drops a random part of the unsynced changes.
 func (c *CrashFS) lose(i *inode) {
 	if c.syncFailure == StuckCache {
 		i.stick()

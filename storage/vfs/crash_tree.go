@@ -12,11 +12,11 @@ import (
 
 // inode is a file or directory, guarded by CrashFS.mu.
 type inode struct {
-	// live and disk are the names of a directory: as calls see them, and as of the last SyncDir. nil for a file.
+	// live holds a directory's current entries, and disk its entries as of the last SyncDir. Both are nil for a file.
 	live, disk map[string]*inode
 
-	// data is a file as calls see it; synced is what is certainly on the disk; changes lead from synced to data,
-	// but for what failed syncs have lost.
+	// data is a file's current content, and synced its durable content. Applying changes to synced gives data, except
+	// for writes that failed syncs have lost.
 	data, synced []byte
 	changes      []dataChange
 	// seq numbers the changes, so that a sync knows which came before it.
@@ -26,7 +26,7 @@ type inode struct {
 	outSize int64
 	// stuck are the pages, by number, whose later writes do not reach the disk: see StuckCache.
 	stuck map[int64]bool
-	// failed counts the failed SyncFS that concerned the file; num orders the files that were changed.
+	// failed counts the SyncFS failures that affected the file. num gives changed files a stable order.
 	failed int
 	num    uint64
 
@@ -56,8 +56,8 @@ func (i *inode) holds(dir *inode) bool {
 	return false
 }
 
-// nameChange is one change of names: a creation or a link (ino), a removal (gone), or a rename (both places, and gone
-// if it replaced something).
+// nameChange is one directory change: a create or link (ino is set), a removal (gone is set), or a rename (fromDir is
+// set, and gone if it replaced a file).
 type nameChange struct {
 	dir      *inode
 	name     string
@@ -67,7 +67,7 @@ type nameChange struct {
 	fromName string
 }
 
-// apply makes the change in the names that side picks: the live or the durable ones.
+// apply applies the change to the live or the durable entries, as selected by side.
 func (n nameChange) apply(side func(*inode) map[string]*inode) {
 	if n.fromDir != nil && side(n.fromDir)[n.fromName] == n.ino {
 		delete(side(n.fromDir), n.fromName)
@@ -81,7 +81,7 @@ func (n nameChange) apply(side func(*inode) map[string]*inode) {
 	}
 }
 
-// needs reports whether n cannot be on a disk that has not seen earlier: they speak of one inode or of one name.
+// needs reports whether n depends on earlier, because both affect the same inode or name.
 func (n nameChange) needs(earlier nameChange) bool {
 	for _, a := range [...]*inode{n.ino, n.gone} {
 		if a != nil && (a == earlier.ino || a == earlier.gone) {
@@ -95,7 +95,7 @@ func (n nameChange) touches(dir *inode, name string) bool {
 	return n.dir == dir && n.name == name || n.fromDir == dir && n.fromName == name
 }
 
-// closeOver adds to the kept changes all that they need.
+// closeOver marks all dependencies of the kept changes as kept.
 func closeOver(journal []nameChange, kept []bool) {
 	for i := len(journal) - 1; i >= 0; i-- {
 		if !kept[i] {
@@ -110,7 +110,7 @@ func closeOver(journal []nameChange, kept []bool) {
 func liveNames(i *inode) map[string]*inode { return i.live }
 func diskNames(i *inode) map[string]*inode { return i.disk }
 
-// change makes a change of names that is not durable yet.
+// change applies an unsynced directory change.
 func (c *CrashFS) change(n nameChange) {
 	n.apply(liveNames)
 	c.journal = append(c.journal, n)
@@ -122,7 +122,7 @@ func (c *CrashFS) change(n nameChange) {
 	}
 }
 
-// release gives back the room of a file that has neither name nor handle.
+// release frees the space of a file that has no names and no open handles.
 func (c *CrashFS) release(i *inode) {
 	if !i.isDir() && i.unlinked && i.handles == 0 {
 		c.used -= int64(len(i.data))
@@ -131,7 +131,7 @@ func (c *CrashFS) release(i *inode) {
 	}
 }
 
-// settleNames makes durable the changes of dir, and those elsewhere that they need.
+// settleNames makes the changes to dir durable, along with their dependencies in other directories.
 func (c *CrashFS) settleNames(dir *inode) {
 	kept := make([]bool, len(c.journal))
 	for i, n := range c.journal {
@@ -149,7 +149,7 @@ func (c *CrashFS) settleNames(dir *inode) {
 	c.journal = rest
 }
 
-// split gives the elements of a path below the root.
+// split returns the elements of a path.
 func split(name string) []string {
 	name = strings.Trim(filepath.Clean("/"+name), "/")
 	if name == "" {
@@ -158,7 +158,7 @@ func split(name string) []string {
 	return strings.Split(name, "/")
 }
 
-// find walks the live names.
+// find resolves a path using the live entries.
 func (c *CrashFS) find(name string) (*inode, error) {
 	at := c.root
 	for _, element := range split(name) {
@@ -172,7 +172,7 @@ func (c *CrashFS) find(name string) (*inode, error) {
 	return at, nil
 }
 
-// parent finds the directory that holds name, or would.
+// parent returns the parent directory of name. name itself need not exist.
 func (c *CrashFS) parent(name string) (dir *inode, base string, err error) {
 	elements := split(name)
 	if len(elements) == 0 {
@@ -186,7 +186,7 @@ func (c *CrashFS) parent(name string) (dir *inode, base string, err error) {
 	return dir, elements[last], err
 }
 
-// MkdirAll implements FS, one OpMkdir for each directory that is missing.
+// MkdirAll implements FS. The hook sees one OpMkdir per missing directory.
 func (c *CrashFS) MkdirAll(name string) error {
 	elements := split(name)
 	for i := range elements {
@@ -272,7 +272,7 @@ func (c *CrashFS) findAlive(name string) (*inode, error) {
 	return c.find(name)
 }
 
-// removeTree removes name and all below it through the verbs of an FS, so that each removal is a call of its own.
+// removeTree removes name recursively with one FS call per entry, so that a hook sees each removal.
 func removeTree(fsys FS, name string) error {
 	info, err := fsys.Stat(name)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -1,14 +1,13 @@
-// Package vfs implements the one seam between vtop and its file systems: a few verbs, and four things behind them.
+// Package vfs is the interface through which vtop accesses file systems. It has three implementations, which all pass
+// the contract suite in vfstest:
 //
 //   - OS is the real disk.
-//   - CrashFS lives in memory, knows what was synced and what was not, and can be cloned into any state that a
-//     power cut may leave behind.
-//   - FaultFS wraps another FS and lets a Hook fail, delay or cut short each call.
-//   - The contract suite in vfstest holds for all of them.
+//   - CrashFS is in memory, tracks what was synced, and can produce any state that a power failure could leave.
+//   - FaultFS wraps another FS and lets a Hook fail, delay or shorten each call.
 //
-// WriteFileAtomic, MkdirAllSync and ReadFile are built on the verbs, so that create, write, sync, rename and
-// sync-dir are spelled in that order in one place.
+// WriteFileAtomic, MkdirAllSync and ReadFile are built on the interface, so that the sequence of create, write, sync,
+// rename and directory sync is implemented only once.
 //
-// The package knows nothing of logs, ranges or batches. It never retries: a write or sync that failed is
-// reported once, and what must follow is the caller's to decide (see File.Sync).
+// The package knows nothing about logs, ranges or batches. It does not retry. A failed write or sync is reported
+// once, and the caller decides what to do (see File.Sync).
 package vfs

@@ -9,11 +9,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// largestFolio is the largest piece in which ext4 and xfs cache a file. A piece is dropped whole or not at all.
+// largestFolio is the largest unit in which ext4 and xfs cache a file. The kernel only drops entire folios.
 const largestFolio = 2 << 20
 
-// dropCached drops the pages from off on and then proves that they are gone: the advice is only one, and the kernel
-// keeps a page that is locked, mapped, dirty or belongs to a file system that has no other place for it.
+// dropCached evicts the pages from off onwards and verifies that they are gone. fadvise is only a hint: the kernel
+// keeps pages that are locked, mapped or dirty, or that have no backing store.
 func dropCached(f *os.File, off int64) error {
 	off = off / largestFolio * largestFolio
 	return control(f, func(fd int) error {
@@ -30,7 +30,7 @@ func dropCached(f *os.File, off int64) error {
 			return fmt.Errorf("%w: %w", errors.ErrUnsupported, err)
 		}
 		if left > 0 {
-			return fmt.Errorf("%w: %d pages stay in memory", errors.ErrUnsupported, left)
+			return fmt.Errorf("%w: %d pages are still cached", errors.ErrUnsupported, left)
 		}
 		return nil
 	})

@@ -9,18 +9,16 @@ import (
 	"strconv"
 )
 
-// TempSuffix ends the names that WriteFileAtomic writes to before it renames. What bears it after a crash is
-// nothing that anyone relied on and may be removed.
+// TempSuffix marks the temporary files of WriteFileAtomic. After a crash, such files can safely be removed.
 const TempSuffix = ".tmp"
 
-// WriteFileAtomic replaces the file name by data: after a power cut at any point, name holds what it held
-// before or data, whole. When it returns nil, it is data, durably. After an error it is either, and durably so
-// only if a later call succeeds. Callers must not write the same name at once.
+// WriteFileAtomic replaces the content of a file. After a power failure, the file has either its complete old content
+// or its complete new content. On success the new content is durable. After an error the file may have either, and is
+// not known to be durable until a later call succeeds. Callers must not write the same file concurrently.
 //
-// Each step has its reason. The bytes are synced before the rename, or the new name could outlive a crash and
-// its bytes not. The directory is synced after it, or the old name could come back after the caller has acted
-// on the new one. A sync that fails ends the attempt: see File.Sync on why asking again proves nothing. Another
-// attempt writes all bytes again into a new file.
+// The data is synced before the rename, or a crash could keep the name but lose the data. The directory is synced
+// after the rename, or the old file could reappear after the caller has acted on the new one. A failed sync ends the
+// attempt (see File.Sync), and the next attempt writes a new file.
 func WriteFileAtomic(fsys FS, name string, data []byte) error {
 	return replaceFile(fsys, name, func(f File) error {
 		_, err := f.WriteAt(data, 0)
@@ -31,7 +29,7 @@ func WriteFileAtomic(fsys FS, name string, data []byte) error {
 func replaceFile(fsys FS, name string, write func(File) error) error {
 	tmp := name + TempSuffix
 	if err := writeSynced(fsys, tmp, write); err != nil {
-		// Nothing refers to it; if it cannot be removed either, the next attempt truncates it.
+		// Best effort: nothing refers to the file, and the next attempt replaces it.
 		_ = fsys.Remove(tmp)
 		return fmt.Errorf("write %s: %w", name, err)
 	}
@@ -45,7 +43,8 @@ func replaceFile(fsys FS, name string, write func(File) error) error {
 	return nil
 }
 
-// CopyAtomic is WriteFileAtomic with the first size bytes of an open file, which may be the one that has the name.
+// CopyAtomic is like WriteFileAtomic, but writes the first size bytes of an open file. That may be the file being
+// replaced.
 func CopyAtomic(fsys FS, name string, from File, size int64) error {
 	return replaceFile(fsys, name, func(to File) error {
 		_, err := io.CopyBuffer(io.NewOffsetWriter(to, 0), io.NewSectionReader(from, 0, size),
@@ -54,15 +53,15 @@ func CopyAtomic(fsys FS, name string, from File, size int64) error {
 	})
 }
 
-// ReadBack makes reads of a file, from off on, show what is on the disk. It is for a file that an earlier process has
-// written and this one has opened for writing, by its name. The page cache may show bytes that the disk has refused:
-// the kernel reports a failed write-back once and then holds the pages as clean, so that a sync succeeds without
-// writing them. Where the cache cannot be emptied, all bytes are copied into a new file that takes the name.
+// ReadBack ensures that reads from off onwards return what is really on disk. Use it for a file written by an earlier
+// process; f must be open for writing under its current name. The page cache can hold bytes that never reached the
+// disk: the kernel reports a failed write-back once and then marks the pages clean, so later syncs skip them. If the
+// cache cannot be dropped, ReadBack replaces the file with a copy.
 //
-// It returns the file to go on with, also after an error: f, or one that takes its place, and then f is closed.
+// It always returns the file to use from now on, even with an error. If that is a new file, f has been closed.
 func ReadBack(fsys FS, f File, off int64) (File, error) {
-	// The first sync may report what an earlier process has lost. Only here it is right to repeat one: nothing is believed
-	// but what is read afterwards.
+	// The first sync may report an error left by an earlier process. Retrying is safe only here, because the caller
+	// trusts nothing but the data that it reads afterwards.
 	if f.Sync() != nil {
 		if err := f.Sync(); err != nil {
 			return f, err
@@ -85,8 +84,8 @@ func ReadBack(fsys FS, f File, off int64) (File, error) {
 	return copied, f.Close()
 }
 
-// writeSynced writes to a new inode. An old file of the name, left by a failed attempt, is removed and not
-// truncated: its pages may be of those that a failed sync left clean.
+// writeSynced writes to a new inode. It removes a file left by a failed attempt instead of truncating it, because a
+// failed sync may have wrongly marked that file's pages clean.
 func writeSynced(fsys FS, name string, write func(File) error) error {
 	if err := fsys.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -104,9 +103,8 @@ func writeSynced(fsys FS, name string, write func(File) error) error {
 	return f.Close()
 }
 
-// MkdirAllSync makes a directory and its missing parents, each of them durable: the parent of every directory
-// that was missing is synced. It also syncs the parent of name when name was there, since an earlier attempt may
-// have ended between the two steps.
+// MkdirAllSync durably creates a directory and its missing parents by syncing the parent of each. It syncs the parent
+// of name even if name exists, because an earlier attempt may have stopped before that sync.
 func MkdirAllSync(fsys FS, name string) error {
 	name = filepath.Clean(name)
 	parent := filepath.Dir(name)
@@ -127,7 +125,7 @@ func MkdirAllSync(fsys FS, name string) error {
 	return fsys.SyncDir(parent)
 }
 
-// ReadFile returns the whole content of a file. It refuses one longer than limit bytes before it allocates.
+// ReadFile returns the content of a file. It rejects a file larger than limit before allocating memory.
 func ReadFile(fsys FS, name string, limit int64) ([]byte, error) {
 	f, err := fsys.Open(name)
 	if err != nil {
@@ -148,7 +146,7 @@ func ReadFile(fsys FS, name string, limit int64) ([]byte, error) {
 	return data, nil
 }
 
-// FreeName returns a path in dir, made of name and a number, that is not taken.
+// FreeName returns an unused path of the form dir/name.N.
 func FreeName(fsys FS, dir, name string) (string, error) {
 	for i := 1; i < 1<<20; i++ {
 		path := filepath.Join(dir, name+"."+strconv.Itoa(i))

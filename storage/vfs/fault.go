@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 )
 
-// FaultFS wraps another FS and asks a Hook before each call. It is for tests on real disks. After ErrPowerCut every
-// call fails, but what the wrapped FS has stays: unlike CrashFS it loses nothing. A sync that the hook fails is not
-// made, so a later sync does reach the disk: CrashFS has the worse case.
+// FaultFS wraps another FS and calls a Hook before each operation, for tests on real disks. After ErrPowerCut every
+// call fails, but unlike CrashFS it loses no data. A sync that the hook fails is only skipped, so a later sync still
+// saves the data. Use CrashFS to test the worse case.
 type FaultFS struct {
 	hooks
 	base FS
@@ -18,10 +18,10 @@ type FaultFS struct {
 // NewFaultFS returns an FS that passes all calls to base until SetHook.
 func NewFaultFS(base FS) *FaultFS { return &FaultFS{base: base} }
 
-// SetFree makes Free answer these numbers of bytes instead of asking.
+// SetFree makes Free return the given values.
 func (f *FaultFS) SetFree(free, total uint64) { f.free.Store(&[2]uint64{free, total}) }
 
-// pass makes the call unless the hook objects.
+// pass runs the call unless the hook returns an error.
 func (f *FaultFS) pass(op Op, call func() error) error {
 	err := f.ask(op)
 	if errors.Is(err, ErrPowerCut) {
@@ -83,7 +83,7 @@ func (f *FaultFS) Remove(name string) error {
 	return f.pass(Op{Kind: OpRemove, Name: name}, func() error { return f.base.Remove(name) })
 }
 
-// RemoveAll implements FS, one OpRemove for each name below.
+// RemoveAll implements FS. The hook sees one OpRemove per entry.
 func (f *FaultFS) RemoveAll(name string) error { return removeTree(f, name) }
 
 // MkdirAll implements FS.

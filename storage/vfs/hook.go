@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 )
 
-// OpKind is the verb of an Op.
+// OpKind is the type of an Op.
 type OpKind uint8
 
-// The verbs that a Hook sees. OpRead and OpOpen change nothing and bear no number.
+// The operations that a Hook sees. OpRead and OpOpen change nothing and are not numbered.
 const (
 	OpRead OpKind = iota + 1
 	OpOpen
@@ -34,7 +34,7 @@ var opNames = [...]string{
 	OpLink: "link", OpWriteOut: "writeout", OpSyncFS: "syncfs",
 }
 
-// String is the verb in lower case.
+// String returns the operation's name in lower case.
 func (k OpKind) String() string {
 	if int(k) < len(opNames) && opNames[k] != "" {
 		return opNames[k]
@@ -42,25 +42,24 @@ func (k OpKind) String() string {
 	return "unknown"
 }
 
-// Changes reports whether the verb changes the disk, and so bears a number.
+// Changes reports whether the operation modifies the disk and is therefore numbered.
 func (k OpKind) Changes() bool { return k > OpOpen }
 
-// IsSync reports whether the verb makes something durable.
+// IsSync reports whether the operation makes something durable.
 func (k OpKind) IsSync() bool {
 	return k == OpSync || k == OpSyncData || k == OpSyncDir || k == OpSyncFS
 }
 
 // Op is one call that is about to be made.
 type Op struct {
-	// N counts the changing calls on one FS from 1; 0 for OpRead and OpOpen.
+	// N numbers the modifying calls on one FS, starting at 1. It is 0 for OpRead and OpOpen.
 	N    uint64
 	Kind OpKind
-	// Name is the path of the file or directory; of a file, the one by which it was opened; of OpSyncFS, the one by which
-	// the Syncer was.
+	// Name is the path of the file or directory. For an open file or Syncer, it is the path used to open it.
 	Name string
 	// To is the new path of OpRename and OpLink.
 	To string
-	// Off is the place of a read or write, or the new length of OpTruncate, in bytes.
+	// Off is the byte position of a read or write, or the new length for OpTruncate.
 	Off int64
 	// Len is the number of bytes of a read or write.
 	Len int
@@ -79,21 +78,20 @@ func (o Op) String() string {
 	return fmt.Sprintf("%s %s", o.Kind, o.Name)
 }
 
-// Hook is asked before each call, from the goroutine that makes it and outside all locks of the FS, so it may
-// block for as long as a disk may hang. It must be safe for many goroutines. Its answer decides:
+// Hook runs before each call, on the calling goroutine and outside all locks of the FS, so it may block to simulate a
+// hung disk. It must be safe for concurrent use. Its result decides what happens:
 //
-//   - nil: the call is made.
+//   - nil: the call proceeds.
 //   - ErrPowerCut: the power fails during the call. See CrashFS.
-//   - a *ShortWrite, for OpWrite: its first N bytes are written, then Err is returned.
-//   - any other error: the call is not made and returns that error with the path. A sync that fails so leaves the
-//     unsynced bytes in doubt: see CrashFS.
+//   - *ShortWrite, for OpWrite: the first N bytes are written, then Err is returned.
+//   - any other error: the call is skipped and returns that error with the path. A sync that fails this way may lose
+//     unsynced data; see CrashFS.
 type Hook func(Op) error
 
-// ErrPowerCut is the answer of a Hook that ends the power, and of all calls after it.
+// ErrPowerCut is returned by a Hook to simulate a power failure. All later calls return it too.
 var ErrPowerCut = errors.New("the power was cut")
 
-// ShortWrite is the answer of a Hook that lets the first N bytes of a write reach the file before Err, as a disk
-// does that fills up.
+// ShortWrite is returned by a Hook to write only the first N bytes and then fail with Err, like a disk that fills up.
 type ShortWrite struct {
 	N   int
 	Err error
@@ -105,14 +103,14 @@ func (s *ShortWrite) Error() string { return fmt.Sprintf("short write of %d byte
 // Unwrap returns Err.
 func (s *ShortWrite) Unwrap() error { return s.Err }
 
-// hooks numbers the calls of one FS and asks its hook.
+// hooks numbers the calls of one FS and runs its hook.
 type hooks struct {
 	hook atomic.Pointer[Hook]
 	n    atomic.Uint64
 	dead atomic.Bool
 }
 
-// SetHook sets what is asked before each call; nil for nothing. Calls that are already in an earlier hook end there.
+// SetHook replaces the hook; nil removes it. Calls that have already entered the old hook are not affected.
 func (h *hooks) SetHook(hook Hook) {
 	if hook == nil {
 		h.hook.Store(nil)
@@ -121,13 +119,13 @@ func (h *hooks) SetHook(hook Hook) {
 	h.hook.Store(&hook)
 }
 
-// Ops returns how many changing calls were made or tried: the range for a sweep over crash points.
+// Ops returns the number of modifying calls attempted so far. Tests use it to try every crash point.
 func (h *hooks) Ops() uint64 { return h.n.Load() }
 
 // PowerCut makes all calls fail with ErrPowerCut from now on. Files stay as they are: see CrashFS.CrashClone.
 func (h *hooks) PowerCut() { h.dead.Store(true) }
 
-// ask numbers op and asks the hook about it. The answer is as the hook gave it.
+// ask numbers op, runs the hook and returns its result.
 func (h *hooks) ask(op Op) error {
 	if op.Kind.Changes() {
 		op.N = h.n.Add(1)
@@ -141,7 +139,7 @@ func (h *hooks) ask(op Op) error {
 	return nil
 }
 
-// pathError gives err the verb and the path, as package os does.
+// pathError adds the operation and the path to err, as package os does.
 func pathError(op Op, err error) error {
 	if err == nil {
 		return nil

@@ -7,11 +7,11 @@ import (
 	"syscall"
 )
 
-// Match chooses calls.
+// Match selects calls.
 type Match func(Op) bool
 
-// On chooses the calls of one kind whose base name fits a pattern of path/filepath.Match. It panics on a pattern
-// that is not one.
+// On selects the calls of one kind whose base name matches a filepath.Match pattern. It panics if the pattern is
+// invalid.
 func On(kind OpKind, pattern string) Match {
 	if _, err := filepath.Match(pattern, ""); err != nil {
 		panic("vfs: pattern " + pattern + ": " + err.Error())
@@ -22,10 +22,10 @@ func On(kind OpKind, pattern string) Match {
 	}
 }
 
-// At chooses the changing call number n.
+// At selects the nth modifying call.
 func At(n uint64) Match { return func(op Op) bool { return op.N == n && n > 0 } }
 
-// Fail answers err to every call that m chooses.
+// Fail fails every call that m selects.
 func Fail(m Match, err error) Hook {
 	return func(op Op) error {
 		if m(op) {
@@ -35,7 +35,7 @@ func Fail(m Match, err error) Hook {
 	}
 }
 
-// FailOnce answers err to the first call that m chooses and to no other.
+// FailOnce fails only the first call that m selects.
 func FailOnce(m Match, err error) Hook {
 	var done atomic.Bool
 	return func(op Op) error {
@@ -46,7 +46,7 @@ func FailOnce(m Match, err error) Hook {
 	}
 }
 
-// Chain asks each hook in turn until one answers an error.
+// Chain runs the hooks in order until one returns an error.
 func Chain(all ...Hook) Hook {
 	return func(op Op) error {
 		for _, h := range all {
@@ -58,7 +58,7 @@ func Chain(all ...Hook) Hook {
 	}
 }
 
-// Gate holds calls back, as a disk that hangs. The zero Gate is not usable: see NewGate.
+// Gate blocks calls to simulate a hung disk. Create one with NewGate.
 type Gate struct {
 	match   Match
 	arrived chan Op
@@ -66,37 +66,37 @@ type Gate struct {
 	once    sync.Once
 }
 
-// NewGate returns a closed gate for the calls that m chooses.
+// NewGate returns a closed gate for the calls that m selects.
 func NewGate(m Match) *Gate {
 	return &Gate{match: m, arrived: make(chan Op, 64), open: make(chan struct{})}
 }
 
-// Hook waits for Open in every call that the gate is for.
+// Hook blocks matching calls until Open is called.
 func (g *Gate) Hook(op Op) error {
 	if !g.match(op) {
 		return nil
 	}
 	select {
 	case g.arrived <- op:
-	default: // nobody counts more than the channel holds
+	default: // no test waits for more calls than the channel holds
 	}
 	<-g.open
 	return nil
 }
 
-// Arrived tells the calls that reached the gate, in order.
+// Arrived delivers the calls that reach the gate, in order.
 func (g *Gate) Arrived() <-chan Op { return g.arrived }
 
-// Open lets through all calls that wait, and all later ones. It may be called more than once.
+// Open unblocks all waiting and future calls. It may be called more than once.
 func (g *Gate) Open() { g.once.Do(func() { close(g.open) }) }
 
-// Recorder keeps the changing calls in the order in which they were asked about.
+// Recorder records the modifying calls in order.
 type Recorder struct {
 	mu  sync.Mutex
 	ops []Op
 }
 
-// Hook records and lets pass.
+// Hook records a call and lets it proceed.
 func (r *Recorder) Hook(op Op) error {
 	if op.Kind.Changes() {
 		r.mu.Lock()
@@ -115,18 +115,18 @@ func (r *Recorder) Take() []Op {
 	return ops
 }
 
-// Budget answers ENOSPC to writes once a number of bytes was written, the last of them cut short. It counts what is
-// written, whether it lengthens a file or not, and knows nothing of removals: Add gives room again. For a disk
-// that counts what it holds, see CrashFS.SetCapacity.
+// Budget fails writes with ENOSPC after a number of bytes; the write that crosses the limit is short. It counts
+// overwrites too and ignores removals, so use Add to make room. To limit the stored size instead, see
+// CrashFS.SetCapacity.
 type Budget struct {
 	mu   sync.Mutex
 	left int64
 }
 
-// NewBudget returns a budget of so many bytes.
+// NewBudget returns a budget with the given number of bytes.
 func NewBudget(bytes int64) *Budget { return &Budget{left: bytes} }
 
-// Add gives so many bytes more, or less.
+// Add changes the budget by bytes, which may be negative.
 func (b *Budget) Add(bytes int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Modes of what vtopd creates: its own user reads and writes, its group reads.
+// Permissions of new files and directories: the owner may read and write, and the group may read.
 const (
 	fileMode = 0o640
 	dirMode  = 0o750
@@ -87,7 +87,7 @@ func (osFS) SyncDir(name string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// Free counts the blocks open to an unprivileged process, not those that the file system keeps for root.
+// Free counts the blocks available to an unprivileged process, excluding those reserved for root.
 func (osFS) Free(name string) (free, total uint64, err error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(name, &st); err != nil {
@@ -121,7 +121,7 @@ func osOpen(name string, flag int) (File, error) {
 	return osFile{f}, nil
 }
 
-// osFile adds to os.File the calls that it has not.
+// osFile adds the methods of File that os.File lacks.
 type osFile struct{ *os.File }
 
 func (f osFile) Size() (int64, error) {

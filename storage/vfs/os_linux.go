@@ -8,16 +8,16 @@ import (
 
 func fdatasync(f *os.File) error { return control(f, unix.Fdatasync) }
 
-// writeOut waits for the write-back that runs and begins another for what is dirty. Only the file system's search for
-// places is waited for, not the disk.
+// writeOut waits for any write-back in progress and starts another for the dirty pages. For the new one it waits only
+// for block allocation, not for the disk.
 func writeOut(f *os.File) error {
 	return control(f, func(fd int) error {
 		return unix.SyncFileRange(fd, 0, 0, unix.SYNC_FILE_RANGE_WAIT_BEFORE|unix.SYNC_FILE_RANGE_WRITE)
 	})
 }
 
-// control goes through the raw connection, which keeps the descriptor alive for the call. EINTR says that the call did
-// not run to its end, not that it failed, and is the one answer on which it is made again.
+// control runs a system call through the raw connection, which keeps the descriptor open meanwhile. It retries only
+// on EINTR, which means that the call was interrupted rather than failed.
 func control(f *os.File, call func(fd int) error) error {
 	conn, err := f.SyscallConn()
 	if err != nil {

@@ -11,22 +11,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// osSyncer is syncfs(2) on one descriptor, which is kept: the kernel tells a failed write-back once to each descriptor
-// that was open when it happened, and a later one may never hear of it.
+// osSyncer calls syncfs(2) on a descriptor that it keeps open. The kernel reports a failed write-back once to each
+// descriptor that was open at the time, so a descriptor opened later could miss the error.
 type osSyncer struct {
 	dir *os.File
 	dev uint64
 }
 
-// SyncFS is for ext4 under Linux 6.13 and later.
+// SyncFS supports only ext4 on Linux 6.13 or later.
 //
-//   - syncfs tells failed write-backs since 5.8, and errors of the journal and of the device's flush since 5.17. Since
-//     6.13 ext4 answers an error once it was shut down or made read-only by one; before, it answered success and synced
-//     nothing.
-//   - ext4 ends a syncfs with a flush of the device's cache. Others may not (ext2 has the same magic number, so the
-//     name of the type decides).
-//   - ext4 finds places for bytes late, and where syncfs finds none it drops them and answers success. File.WriteOut,
-//     which the Syncer asks for, finds the places first.
+//   - syncfs reports failed write-backs since 5.8, and journal and device flush errors since 5.17. Since 6.13, ext4
+//     also returns an error after it was shut down or remounted read-only by an error. Earlier versions returned
+//     success without syncing.
+//   - ext4 ends a syncfs by flushing the device's cache, which other file systems may not do. The check uses the
+//     type's name, because ext2 has the same magic number.
+//   - ext4 delays block allocation. If allocation fails during syncfs, it drops the data and returns success. Syncer
+//     therefore requires File.WriteOut, which allocates the blocks first.
 func (osFS) SyncFS(name string) (_ Syncer, err error) {
 	dir, err := os.Open(name)
 	if err != nil {
@@ -45,7 +45,7 @@ func (osFS) SyncFS(name string) (_ Syncer, err error) {
 	if err := s.supported(); err != nil {
 		return nil, fmt.Errorf("sync the file system of %s: %w", name, err)
 	}
-	if s.Sync() == nil { // may tell what failed before anybody asked, which is none of ours
+	if s.Sync() == nil { // the first sync may report an old, unrelated error
 		return s, nil
 	}
 	if err := s.Sync(); err != nil {
@@ -60,7 +60,7 @@ func (s *osSyncer) supported() error {
 		return err
 	}
 	release := unix.ByteSliceToString(uts.Release[:])
-	if !syncfsTellsErrors(release) {
+	if !syncfsReportsErrors(release) {
 		return fmt.Errorf("%w under Linux %s, want 6.13 or later", errors.ErrUnsupported, release)
 	}
 	mounts, err := os.Open("/proc/self/mountinfo")
@@ -75,8 +75,8 @@ func (s *osSyncer) supported() error {
 	return err
 }
 
-// syncfsTellsErrors judges a kernel by its release, such as "6.13.0-amd64".
-func syncfsTellsErrors(release string) bool {
+// syncfsReportsErrors reports whether a kernel release, such as "6.13.0-amd64", is recent enough.
+func syncfsReportsErrors(release string) bool {
 	var major, minor int
 	if n, _ := fmt.Sscanf(release, "%d.%d", &major, &minor); n != 2 {
 		return false
@@ -84,8 +84,8 @@ func syncfsTellsErrors(release string) bool {
 	return major > 6 || major == 6 && minor >= 13
 }
 
-// mountType finds the type of the file system of a device in a mountinfo of /proc; "" if it is not there. A line is
-// "id parent major:minor root point options tags… - type source options".
+// mountType returns a device's file system type from /proc mountinfo, or "" if it is not listed. Each line has the
+// form "id parent major:minor root point options tags… - type source options".
 func mountType(mountinfo io.Reader, major, minor uint32) (string, error) {
 	dev := fmt.Sprintf("%d:%d", major, minor)
 	lines := bufio.NewScanner(mountinfo)
@@ -106,7 +106,7 @@ func (s *osSyncer) Sync() error {
 	return nil
 }
 
-// Covers compares devices: another file system may be mounted, or linked to, below the directory.
+// Covers compares devices, because another file system may be mounted or symlinked below the directory.
 func (s *osSyncer) Covers(f File) bool {
 	file, ok := f.(osFile)
 	var st unix.Stat_t

@@ -10,7 +10,7 @@ func TestSyncFS_KernelsThatTellErrors(t *testing.T) {
 		"5.8.0": false, "5.17.3-arch1": false, "6.12.48+deb13-amd64": false, "6.13.0-rc1": true, "6.18.44": true,
 		"7.0": true, "10.1": true, "": false, "unknown": false,
 	} {
-		if got := syncfsTellsErrors(release); got != want {
+		if got := syncfsReportsErrors(release); got != want {
 			t.Errorf("%q: %v, want %v", release, got, want)
 		}
 	}

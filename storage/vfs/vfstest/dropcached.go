@@ -6,11 +6,11 @@ import (
 	"testing"
 )
 
-// dropCached: synced bytes are read back from the disk, and the file can be written as before.
+// dropCached checks that synced data is still readable, and the file still writable, after DropCached.
 func (s suite) dropCached(t *testing.T) {
 	f, err := s.fs.Create(s.path("a"))
 	must(t, err)
-	want := bytes.Repeat([]byte("0123456789"), 500_000) // more than the largest piece that is cached at once
+	want := bytes.Repeat([]byte("0123456789"), 500_000) // larger than the largest folio
 	_, err = f.WriteAt(want, 0)
 	must(t, err)
 	must(t, f.Sync())
@@ -22,7 +22,7 @@ func (s suite) dropCached(t *testing.T) {
 		_, err = f.ReadAt(got, 0)
 		must(t, err)
 		if !bytes.Equal(got, want) {
-			t.Errorf("other bytes after the cache was dropped from %d on", off)
+			t.Errorf("the content changed after dropping the cache from position %d", off)
 		}
 	}
 	_, err = f.WriteAt([]byte("x"), 4_999_999)

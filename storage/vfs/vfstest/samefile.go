@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// sameFile holds SameFile to what names and open files are.
+// sameFile checks SameFile across renames, replacement and removal.
 func (s suite) sameFile(t *testing.T) {
 	s.put(t, "a", "one")
 	f, err := s.fs.Open(s.path("a"))

@@ -10,7 +10,7 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// syncFS: many files, also one without a name, under one sync, beside others that are written meanwhile.
+// syncFS checks that one sync covers many files, including a deleted one, while others are being written.
 func (s suite) syncFS(t *testing.T) {
 	_, err := s.fs.SyncFS(s.path("missing"))
 	wantErr(t, err, fs.ErrNotExist)
@@ -60,7 +60,7 @@ func (s suite) syncFS(t *testing.T) {
 		t.Error("wrote out a closed file")
 	}
 
-	// Case: no sync after the end.
+	// Case: Sync fails after Close.
 	must(t, all.Close())
 	wantErr(t, all.Close(), fs.ErrClosed)
 	if err := all.Sync(); err == nil {

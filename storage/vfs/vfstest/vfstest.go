@@ -1,5 +1,4 @@
-// Package vfstest implements the contract suite of vfs.FS: what must hold for the real disk and for everything
-// that stands in for it.
+// Package vfstest is the contract test suite that every implementation of vfs.FS must pass.
 package vfstest
 
 import (
@@ -16,7 +15,7 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// Run holds an FS to the contract. Each case gets an FS and an empty directory on it from open.
+// Run runs the suite. Each case calls open to get an FS and an empty directory on it.
 func Run(t *testing.T, open func(t *testing.T) (fsys vfs.FS, dir string)) {
 	cases := []struct {
 		name string
@@ -131,7 +130,7 @@ func (s suite) fileBytes(t *testing.T) {
 
 func (s suite) fileModes(t *testing.T) {
 	s.put(t, "a", "one")
-	// Case: a file open for reading takes no writes.
+	// Case: a read-only handle rejects writes.
 	f, err := s.fs.Open(s.path("a"))
 	must(t, err)
 	if _, err := f.WriteAt([]byte("x"), 0); err == nil {
@@ -141,7 +140,7 @@ func (s suite) fileModes(t *testing.T) {
 		t.Error("truncated through a handle for reading")
 	}
 	must(t, f.Close())
-	// Case: OpenRW keeps what is there.
+	// Case: OpenRW keeps the content.
 	f, err = s.fs.OpenRW(s.path("a"))
 	must(t, err)
 	_, err = f.WriteAt([]byte("O"), 0)
@@ -221,7 +220,7 @@ func (s suite) rename(t *testing.T) {
 	must(t, s.fs.Rename(s.path("b"), s.path("b")))
 	s.holds(t, "b", "new")
 
-	// Case: directories move with what they hold, and are not replaced.
+	// Case: directories move with their contents, and cannot be replaced.
 	must(t, s.fs.MkdirAll(s.path("d", "e")))
 	must(t, s.fs.MkdirAll(s.path("x")))
 	must(t, s.fs.Rename(s.path("b"), s.path("d", "e", "f")))
@@ -334,7 +333,7 @@ func (s suite) free(t *testing.T) {
 		t.Errorf("free %d of %d, %v", free, total, err)
 	}
 	if _, _, err := s.fs.Free(s.path("missing")); err == nil {
-		t.Error("free space of what is not there")
+		t.Error("Free succeeded for a missing path")
 	}
 }
 
@@ -361,7 +360,7 @@ func (s suite) readFile(t *testing.T) {
 	wantErr(t, err, fs.ErrNotExist)
 }
 
-// concurrent: writers of different places of one file, with syncs, reads and changes of names beside them.
+// concurrent writes to different parts of one file while syncs and renames run in parallel.
 func (s suite) concurrent(t *testing.T) {
 	f, err := s.fs.Create(s.path("a"))
 	must(t, err)
