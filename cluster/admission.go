@@ -16,15 +16,16 @@ func (n *Node) admit(from transport.Caller, access transport.Access) error {
 	if err == nil || errors.Is(err, transport.ErrRemoved) || access != transport.AccessRaft {
 		return err
 	}
-	// A Raft leader that registered while this node was away is unknown here, and only that leader can say who it is. So a
-	// node that follows no leader listens to every server that was not removed; Raft itself compares terms and logs.
+	// This node does not know a Raft leader that registered while it was down, and can only learn about it from that
+	// leader. So a node without a leader accepts Raft traffic from every server that was not removed. Raft's own
+	// checks of terms and logs keep this safe.
 	if leader, ok := n.raftLeader(); ok && leader != from.Name {
 		return err
 	}
 	return nil
 }
 
-// heard receives the callers that belong to a cluster while this node belongs to none.
+// heard is called when a member of a cluster connects to this node before it has joined one.
 func (n *Node) heard(from transport.Caller) {
 	select {
 	case <-n.opened:
@@ -33,7 +34,7 @@ func (n *Node) heard(from transport.Caller) {
 	}
 }
 
-// raftLeader names the Raft leader that this node follows, also while the node is being opened.
+// raftLeader returns the Raft leader that this node follows. It is safe to call during startup.
 func (n *Node) raftLeader() (vtop.NodeName, bool) {
 	select {
 	case <-n.opened:
@@ -43,15 +44,16 @@ func (n *Node) raftLeader() (vtop.NodeName, bool) {
 	}
 }
 
-// member returns nil for a registered node that has the registered data directory. Only a removal is final: all else
-// may have changed in metadata that this node has not applied yet.
+// member returns nil if the caller is a registered node and uses its registered data directory. Only a removal is a
+// permanent error, because the other cases may be resolved by metadata that this node has not applied yet.
 func member(st *fsm.State, from transport.Self) error {
 	node, known := st.Node(from.Name)
 	switch {
 	case !known:
 		return fmt.Errorf("%w: node %q is not registered in this cluster", vtop.ErrNotReady, from.Name)
 	case node.Storage != from.Storage:
-		return fmt.Errorf("%w: node %q has data directory %s, registered is %s: 'vtopctl node replace %s %s' admits it",
+		return fmt.Errorf("%w: node %q has data directory %s, but %s is registered: "+
+			"run 'vtopctl node replace %s %s' to admit it",
 			vtop.ErrNotReady, from.Name, from.Storage, node.Storage, from.Name, from.Name)
 	case node.State == fsm.NodeGone:
 		return fmt.Errorf("%w: start node %q with an empty data directory to have it join again", transport.ErrRemoved,
@@ -80,8 +82,8 @@ func (n *Node) observeNodes(c fsm.Change) {
 	}
 }
 
-// AdmitToAdmin decides whether another node may use this node's admin port with its certificate. Its data directory is
-// not known there, so the name has to do.
+// AdmitToAdmin decides whether another node may use this node's admin port with its certificate. It checks only the
+// name, because the admin protocol does not identify the caller's data directory.
 func (n *Node) AdmitToAdmin(name vtop.NodeName) error {
 	node, known := n.State().Node(name)
 	switch {
@@ -95,18 +97,18 @@ func (n *Node) AdmitToAdmin(name vtop.NodeName) error {
 	return nil
 }
 
-// allowTransfer is the transfer allowlist. It is asked about registered nodes only.
+// allowTransfer enforces the allowlist for segment transfers. It is called only for registered nodes.
 func (n *Node) allowTransfer(from transport.Caller) error {
 	if !n.joined.Load() || !n.meta.CaughtUp() {
-		return fmt.Errorf("%w: node %q does not know yet who is registered", vtop.ErrNotReady, n.cfg.Name)
+		return fmt.Errorf("%w: node %q has not loaded the list of registered nodes yet", vtop.ErrNotReady, n.cfg.Name)
 	}
 	if only := n.cfg.TransferAllow; len(only) > 0 && !slices.Contains(only, from.Name) {
-		return fmt.Errorf("--transfer-allow names %v: add it there", only)
+		return fmt.Errorf("--transfer-allow lists only %v: add the node to it", only)
 	}
 	return nil
 }
 
-// noteRemoval remembers and logs a refusal that says that this node was removed.
+// noteRemoval records and logs the first error that reports that this node was removed.
 func (n *Node) noteRemoval(err error) {
 	if errors.Is(err, transport.ErrRemoved) && n.removal.CompareAndSwap(nil, &err) {
 		n.log.Error("this node was removed from the cluster", "error", err)

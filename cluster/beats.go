@@ -66,8 +66,8 @@ func (n *Node) peerAddress(node vtop.NodeName) (string, bool) {
 	return a.Peer, ok && a.Peer != ""
 }
 
-// extend moves the deadline until which this process may lead: the lease time from when the beat was sent that the
-// verified Raft leader answered (I7).
+// extend renews the deadline until which this process may lead. The new deadline is LeaseTime after sending the
+// heartbeat that the verified Raft leader acknowledged (I7).
 func (n *Node) extend(sent time.Duration) {
 	if n.disk.Stalled() > diskStallSuspect {
 		return // see stepAside
@@ -75,7 +75,7 @@ func (n *Node) extend(sent time.Duration) {
 	n.machine.Leases().SetDeadline(sent + n.cfg.LeaseTime)
 }
 
-// health is what this node says of itself.
+// health returns the status that this node reports in its heartbeats.
 func (n *Node) health() liveness.Health {
 	return liveness.Health{
 		Incarnation: n.who.Self().Incarnation,
@@ -88,7 +88,7 @@ func (n *Node) health() liveness.Health {
 	}
 }
 
-// freeBytes of the data disk; 0 if it can't be learned.
+// freeBytes returns the free space on the data disk, or 0 if it is unknown.
 func (n *Node) freeBytes() uint64 {
 	free, _, err := n.cfg.FS.Free(n.cfg.DataDir)
 	if err != nil {
@@ -109,11 +109,12 @@ func (n *Node) beat() *peerpb.Beat {
 	}
 }
 
-// Alive says whether this node believes that another runs: by its own verdict if it is sent beats, being a Raft
-// voter, else by whether it is registered at all.
+// Alive reports whether this node considers another node to be running. A Raft voter decides from the heartbeats that
+// it receives. A non-voter receives none and assumes that the others are alive.
 //
-// A node whose own deadline has passed is cut off, or has just started: its silence about others proves nothing, and it
-// leads nothing itself. Clients that reach only it must still learn of the others.
+// If this node's own lease deadline has passed, it is partitioned or has just started, so missing heartbeats prove
+// nothing. It then reports every node but itself as alive: it leads nothing, and its clients must still be able to
+// discover the others.
 func (n *Node) Alive(name vtop.NodeName) bool {
 	if n.TimeLeft() <= 0 {
 		return name != n.cfg.Name
@@ -121,8 +122,8 @@ func (n *Node) Alive(name vtop.NodeName) bool {
 	return believedAlive(n.tracker.Verdict(name), name == n.cfg.Name, n.votes)
 }
 
-// believedAlive: who isn't a voter, be it no more, is sent no beats, and the silence since the last ones proves
-// nothing.
+// believedAlive ignores missing heartbeats unless this node is currently a Raft voter, because only voters receive
+// them.
 func believedAlive(v liveness.Verdict, self bool, votes func() bool) bool {
 	return v.Alive || !self && !votes()
 }
@@ -146,7 +147,7 @@ func (n *Node) logEnds(ctx context.Context, node vtop.NodeName, asks []controlle
 		return nil, err
 	}
 	if len(resp.GetResults()) != len(asks) {
-		return nil, errors.New("log ends: answers do not match the questions")
+		return nil, errors.New("log ends: the number of results does not match the number of requested ranges")
 	}
 	var out []controller.LogEnd
 	for i, r := range resp.GetResults() {

@@ -7,9 +7,8 @@ import (
 	"github.com/vtop-log/vtop/cluster/liveness"
 )
 
-// A node that was a Raft voter, heard beats as such, and is none any more hears no more beats of nodes that live: it
-// must not take them for dead, or a repair that it runs finds no source, and its clients no other node, until it is
-// started again.
+// A former Raft voter stops receiving heartbeats. It must not conclude that the other nodes are dead, or its repairs
+// would find no source and its clients no other broker until it restarts.
 func TestBelievedAlive_WhoVotesNoMoreCondemnsNobody(t *testing.T) {
 	now := time.Duration(0)
 	tracker := liveness.NewTracker(liveness.Limits{Silence: 3 * time.Second, DiskStall: 2 * time.Second},
@@ -20,20 +19,20 @@ func TestBelievedAlive_WhoVotesNoMoreCondemnsNobody(t *testing.T) {
 	}
 	tracker.Beat("other", 1, liveness.Health{Incarnation: 7})
 	if !believed(false) {
-		t.Fatal("a node that has just been heard of is taken for dead")
+		t.Fatal("a node that just sent a heartbeat is considered dead")
 	}
 	for range 60 {
 		now += time.Second
 		tracker.Now() // this process runs meanwhile
 	}
 	if believed(false) {
-		t.Fatal("a voter takes a node that is silent for alive")
+		t.Fatal("a voter considers a silent node alive")
 	}
 	votes = false
 	if !believed(false) {
-		t.Error("who votes no more takes a node for dead that has no reason to send it beats")
+		t.Error("a former voter considers a node dead, although non-voters get no heartbeats")
 	}
 	if believed(true) {
-		t.Error("a node takes itself for alive without a word of its own")
+		t.Error("a node considers itself alive without a heartbeat of its own")
 	}
 }

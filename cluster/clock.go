@@ -8,7 +8,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/wallclock"
 )
 
-// clockInterval is how often the wall clock is looked at, though nothing may be due to expire.
+// clockInterval is how often the wall clock is checked, even if nothing is about to expire.
 const clockInterval = 5 * time.Second
 
 func (n *Node) voterNames() []vtop.NodeName {
@@ -21,11 +21,12 @@ func (n *Node) voterNames() []vtop.NodeName {
 	return out
 }
 
-// Now is the time that records get in topics with message.timestamp.type=LogAppendTime: that of most Raft voters.
+// Now returns the time according to a majority of the Raft voters. Topics with message.timestamp.type=LogAppendTime
+// use it for their records.
 func (n *Node) Now() time.Time { return n.clock.Now() }
 
-// ClockDoubt says why nothing expires by time on this node; nil if the Raft voters confirm its wall clock, or did not
-// answer yet.
+// ClockDoubt returns the reason why time-based expiry is suspended on this node. It returns nil if the Raft voters
+// agree with this node's wall clock or have not responded yet.
 func (n *Node) ClockDoubt() *wallclock.DiffersError {
 	var differs *wallclock.DiffersError
 	_, err := n.clock.Expiry()
@@ -33,7 +34,7 @@ func (n *Node) ClockDoubt() *wallclock.DiffersError {
 	return differs
 }
 
-// watchClock logs when the wall clock begins to differ from the Raft voters' and when it is right again.
+// watchClock logs when the wall clock starts to differ from the Raft voters' clocks, and when it agrees again.
 func (n *Node) watchClock() {
 	defer n.wg.Done()
 	ticker := time.NewTicker(clockInterval)

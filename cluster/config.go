@@ -12,14 +12,14 @@ import (
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
-// Config is all that a node needs. Zero times take the defaults beside them.
+// Config configures a node. A zero duration selects the default given in parentheses.
 type Config struct {
 	Name    vtop.NodeName
 	DataDir string
 	Rack    string
 	Version string
 
-	// PeerBind and GossipBind are where the node listens; Advertise is what others are told.
+	// PeerBind and GossipBind are the listen addresses. Advertise holds the addresses that others connect to.
 	PeerBind, GossipBind string
 	Advertise            fsm.Addresses
 
@@ -27,29 +27,31 @@ type Config struct {
 	BootstrapExpect int
 	BootstrapWait   time.Duration
 
-	// TLS is the node's identity on the peer plane; nil means plaintext.
+	// TLS is the node's identity on the peer port; nil means plaintext.
 	TLS       *tlsid.Identity
 	GossipKey string
 
-	// LeaseTime (10 s): a holder that no verified Raft leader has answered for this long stops serving. At least
-	// three times the worst Raft election, at most the session of consumer groups (group.Limits.CheckLease).
+	// LeaseTime (10 s) is how long a leader keeps serving without a response from a verified Raft leader. It should
+	// be at least three times the longest Raft election, and must not exceed the session timeout of consumer groups
+	// (group.Limits.CheckLease).
 	LeaseTime time.Duration
-	// NodeTimeout (3 s): a node silent for this long loses its leases.
+	// NodeTimeout (3 s) is how long a node may miss heartbeats before it loses its leases.
 	NodeTimeout time.Duration
 	// RaftHeartbeat (1 s) is Raft's heartbeat and election timeout.
 	RaftHeartbeat time.Duration
-	// HealAfter (10 min): a node gone for this long is given up.
+	// HealAfter (10 min) is how long a node may be down before its replicas are rebuilt elsewhere.
 	HealAfter time.Duration
-	// DiskStallLimit (10 s): a disk that hangs for this long ends the process through OnDiskStall.
+	// DiskStallLimit (10 s) is how long the disk may hang before OnDiskStall is called.
 	DiskStallLimit time.Duration
-	// DiskReserve in bytes; 0 leaves the choice to the store.
+	// DiskReserve is the disk space to keep free, in bytes. 0 selects the store's default.
 	DiskReserve uint64
-	// TransferAllow names the nodes that may seal and read sealed segments here; empty means all nodes of the cluster.
+	// TransferAllow lists the nodes that may ask this node to seal and send segments. Empty means all nodes of the
+	// cluster.
 	TransferAllow []vtop.NodeName
-	// RepairRate in bytes a second limits each repair that the cluster starts by itself; 0 leaves it to a budget that
-	// yields to clients.
+	// RepairRate limits each automatic repair, in bytes per second. With 0, the rate adapts to the client load.
 	RepairRate int64
-	// ScrubRate in bytes a second is how fast sealed segments are read again in the background; 0: never.
+	// ScrubRate is how fast sealed segments are verified in the background, in bytes per second. 0 disables
+	// scrubbing.
 	ScrubRate int64
 	// RepairHold (2 min) is how long retention waits for a repair that makes no progress.
 	RepairHold time.Duration
@@ -57,21 +59,21 @@ type Config struct {
 	OnDiskStall func(stalled time.Duration)
 	// OnSync receives the duration of each fsync of records; see storage.Options. Optional.
 	OnSync func(time.Duration)
-	// OnFault ends the process at a committed command that this build cannot read or understand; the node panics without
-	// it.
+	// OnFault ends the process when this build cannot apply a committed command. If it is nil, the node panics
+	// instead.
 	OnFault func(*fsm.Fault)
 
-	// DefaultReplicas of a topic that asks for none; fewer where there are fewer nodes.
+	// DefaultReplicas is the default replication factor. In a smaller cluster, a topic starts with fewer replicas.
 	DefaultReplicas int16
 	DefaultRanges   int32
 
-	// Groups are the limits of consumer groups; zero takes group.DefaultLimits.
+	// Groups limits consumer groups. The zero value selects group.DefaultLimits.
 	Groups group.Limits
-	// OffsetRetention (7 days) is how long the committed offsets of a group without members are kept; less than 0: for
-	// ever.
+	// OffsetRetention (7 days) is how long the committed offsets of an empty group are kept. If it is negative, they
+	// never expire.
 	OffsetRetention time.Duration
 
-	// FS is the file system of the data; nil takes the real one.
+	// FS holds the data directory. nil selects the real file system.
 	FS  vfs.FS
 	Log hclog.Logger
 }

@@ -8,18 +8,18 @@ import (
 	"github.com/vtop-log/vtop/storage/producers"
 )
 
-// MetadataMember is one node's place in the metadata, as this node sees it.
+// MetadataMember describes one node's role and progress in the Raft group, as seen from this node.
 type MetadataMember struct {
 	Name  vtop.NodeName
 	Voter bool
-	// Applied is the index that the node had applied when it was last heard of, Silent the time since. Both are 0 for a
-	// node that this one has not heard of (Known is false): only Raft voters are told.
+	// Applied is the applied index in the node's last heartbeat, and Silent is the age of that heartbeat. If none was
+	// received, both are 0 and Known is false. Only Raft voters receive heartbeats.
 	Applied uint64
 	Silent  time.Duration
 	Known   bool
 }
 
-// MetadataMembers lists all nodes that are not gone: Raft voters first, each by name.
+// MetadataMembers lists the cluster's nodes: first the Raft voters, then the others, each ordered by name.
 func (n *Node) MetadataMembers() []MetadataMember {
 	votes := map[vtop.NodeName]bool{}
 	for _, s := range n.meta.RaftServers() {
@@ -45,17 +45,17 @@ func (n *Node) MetadataMembers() []MetadataMember {
 // AppliedIndex is the last index of the metadata that this node has applied.
 func (n *Node) AppliedIndex() uint64 { return n.machine.Applied() }
 
-// DataDir is this node's data directory, with the bytes of its file system; -1 where that can't be learned. The error
-// says that the disk hangs or fails.
+// DataDir returns this node's data directory and the total and free bytes of its file system, or -1 if unknown. An
+// error means that the disk is hung or failing.
 func (n *Node) DataDir() (path string, total, free int64, err error) {
 	path, total, free = n.cfg.DataDir, -1, -1
 	stalled, failing := n.Disk()
 	switch {
 	case stalled > diskStallSuspect:
-		return path, total, free, fmt.Errorf("the disk has not answered for %s: %w", stalled.Round(time.Millisecond),
+		return path, total, free, fmt.Errorf("the disk has not responded for %s: %w", stalled.Round(time.Millisecond),
 			vtop.ErrStorage)
 	case failing:
-		err = fmt.Errorf("the disk fails its probes: %w", vtop.ErrStorage)
+		err = fmt.Errorf("test writes to the disk are failing: %w", vtop.ErrStorage)
 	}
 	if f, t, e := n.cfg.FS.Free(n.cfg.DataDir); e == nil {
 		total, free = int64(min(t, 1<<62)), int64(min(f, 1<<62))
@@ -63,12 +63,12 @@ func (n *Node) DataDir() (path string, total, free int64, err error) {
 	return path, total, free, err
 }
 
-// Producers lists the idempotent producers that this node's replica of a range knows, at most limit of them, the last
-// to write first. vtop.ErrUnknownRange if there is no replica here.
+// Producers lists up to limit idempotent producers of the local replica, most recent writer first. It returns
+// vtop.ErrUnknownRange if this node has no replica of the range.
 func (n *Node) Producers(r vtop.Range, limit int) ([]producers.Info, error) {
 	log := n.store.Get(r)
 	if log == nil {
-		return nil, fmt.Errorf("no replica of range %s here: %w", r, vtop.ErrUnknownRange)
+		return nil, fmt.Errorf("this node has no replica of range %s: %w", r, vtop.ErrUnknownRange)
 	}
 	return log.Producers(limit), nil
 }

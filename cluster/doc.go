@@ -1,16 +1,15 @@
-// Package cluster puts one node together: the state machine, the segment store, the peer plane, the place in the
-// Raft group, the replicas, the verdicts on other nodes and, on the Raft leader, the controller.
+// Package cluster assembles one node from its parts.
 //
-// Node is that whole. It starts the parts in the order in which they need each other and closes them in reverse:
+// Node starts the parts in dependency order and closes them in reverse:
 //
-//	machine   the applied state and the lease view; asked by the store under its append lock
-//	store     one node's segments
-//	mux       the peer port
-//	meta      Raft, gossip, bootstrap and joining        (cluster/meta)
-//	engine    promotion, leading, following              (cluster/replica)
-//	runner    the repair jobs to this node               (cluster/repair)
-//	liveness  beats, verdicts, the disk's watchdog       (cluster/liveness)
-//	controller grants, transfers, balance, healing       (cluster/controller)
+//	machine     the applied metadata and the leases, which the store checks on every append
+//	store       the node's segments
+//	mux         the peer port
+//	meta        Raft, gossip, bootstrap and joining (cluster/meta)
+//	engine      promotion, leading, following (cluster/replica)
+//	runner      repairs that copy data to this node (cluster/repair)
+//	liveness    heartbeats, failure detection, the disk watchdog (cluster/liveness)
+//	controller  on the Raft leader: lease grants and transfers, balancing, healing (cluster/controller)
 //
-// The client face (kafka) and the admin port stand on a Node; package cluster knows neither protocol.
+// The Kafka API and the admin API are built on a Node. This package knows neither protocol.
 package cluster

@@ -9,8 +9,8 @@ import (
 // HasReplica reports whether this node's disk has a replica of r.
 func (n *Node) HasReplica(r vtop.Range) bool { return n.store.Get(r) != nil }
 
-// WipeReplica takes the files of this node's replica of r away behind the store's back, as an accident would. The
-// caller ends the process at once: after its next start the replica is missed, votes no more (I10) and is rebuilt.
+// WipeReplica simulates the accidental loss of this node's replica of r. The caller must end the process immediately.
+// After the restart the replica is reported as lost, stops voting (I10) and is rebuilt.
 func (n *Node) WipeReplica(r vtop.Range) error {
 	if err := n.store.Wipe(r); err != nil {
 		return fmt.Errorf("wipe replica of %s: %w", n.State().RangeName(r), err)

@@ -7,7 +7,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/group"
 )
 
-// Groups coordinates consumer groups; vtop.ErrNotReady until the node has joined.
+// Groups returns the consumer group coordinator, or vtop.ErrNotReady until the node has joined.
 func (n *Node) Groups() (*group.Coordinator, error) {
 	if g := n.groups.Load(); g != nil {
 		return g, nil
@@ -15,7 +15,7 @@ func (n *Node) Groups() (*group.Coordinator, error) {
 	return nil, n.Ready()
 }
 
-// startGroups begins to coordinate the groups of the slots that this process will be granted.
+// startGroups starts the coordinator, which serves the groups of all slots granted to this process.
 func (n *Node) startGroups(name vtop.NodeName, incarnation vtop.Incarnation) error {
 	c, err := group.New(group.Config{
 		Self: name, Incarnation: incarnation, Machine: n.machine, Clock: monotonic, LeaseTime: n.cfg.LeaseTime,

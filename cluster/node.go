@@ -28,7 +28,7 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// Node is one vtopd: all parts of it but the client face and the admin port. All methods are safe for concurrent use.
+// Node contains all parts of one vtopd except the Kafka API and the admin API. It is safe for concurrent use.
 type Node struct {
 	cfg     Config
 	log     hclog.Logger
@@ -47,7 +47,8 @@ type Node struct {
 	control *controller.Controller
 	engine  *replica.Engine
 
-	// joined: the node belongs to its cluster and knows its incarnation for certain. The others are set just before.
+	// joined is set once the node is a member of its cluster and its incarnation is final. The same step sets the
+	// next three fields.
 	joined atomic.Bool
 	sender atomic.Pointer[liveness.Sender]
 	runner atomic.Pointer[repair.Runner]
@@ -56,7 +57,7 @@ type Node struct {
 	// opened is closed when meta and engine are set; the peer port accepts connections before that.
 	opened       chan struct{}
 	nodesChanged wait.Signal
-	// removal is set once another node has said that this one was removed from the cluster.
+	// removal is set once a peer reports that this node was removed from the cluster.
 	removal atomic.Pointer[error]
 
 	leaving atomic.Bool
@@ -68,18 +69,18 @@ type Node struct {
 	fatal  chan error
 }
 
-// monotonic is the clock of deadlines and verdicts. It counts the time that the machine sleeps, so that a holder
-// that slept through its lease finds the deadline passed.
+// monotonic is the clock for lease deadlines and failure detection. It includes time spent suspended, so that a
+// leader that was suspended beyond its deadline sees that its lease has expired.
 func monotonic() time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
-		panic(fmt.Sprintf("clock_gettime: %v", err)) // the clock is always there on the systems we build for
+		panic(fmt.Sprintf("clock_gettime: %v", err)) // all supported systems have this clock
 	}
 	return time.Duration(ts.Nano())
 }
 
-// Start opens the data directory and the peer port, and starts to found, find or rejoin the cluster. It returns
-// before that is done: see Ready. The error says what is wrong with the directory, the ports or the settings.
+// Start opens the data directory and the peer port, and begins to bootstrap, join or rejoin the cluster in the
+// background; see Ready. An error indicates a problem with the directory, the ports or the settings.
 func Start(cfg Config) (_ *Node, err error) {
 	cfg.withDefaults()
 	if err := cfg.Groups.CheckLease(cfg.LeaseTime); err != nil {
@@ -131,7 +132,7 @@ func (n *Node) openStore() (err error) {
 	}
 	id := n.store.Identity()
 	if _, err := n.cfg.FS.Stat(filepath.Join(n.cfg.DataDir, "raft", "raft.db")); err == nil && id.Incarnation == 1 {
-		n.log.Warn("the data directory has metadata and no records: store/ is gone, and the node joins as a new disk", "dir",
+		n.log.Warn("the data directory has metadata but no records: store/ is gone, so the node joins as a new disk", "dir",
 			n.cfg.DataDir)
 	}
 	n.who = meta.NewWho(n.cfg.Name, id.Storage, id.Incarnation)
@@ -196,20 +197,20 @@ func (n *Node) openMeta() (err error) {
 
 func stateDir(dataDir string) string { return filepath.Join(dataDir, "meta") }
 
-// MarkRestored says that the data directory of a stopped node was restored from an old copy: at its next start the node
+// MarkRestored records that a stopped node's data directory was restored from a backup. At its next start, the node
 // trusts neither its Raft state nor its replicas.
 func MarkRestored(dataDir, reason string) error {
 	return meta.MarkRestored(vfs.OS(), stateDir(dataDir), reason)
 }
 
-// KeepsGossipKey reports whether a node that starts without a gossip key has one of an earlier rotation in its data
-// directory.
+// KeepsGossipKey reports whether the data directory holds a gossip key from an earlier rotation, which the node can
+// use if none is configured.
 func KeepsGossipKey(dataDir string) bool { return meta.KeepsGossipKey(vfs.OS(), stateDir(dataDir)) }
 
-// Copies lists the nodes that run now on a copy of another node's data directory.
+// Copies lists the nodes that are currently running on a copy of another node's data directory.
 func (n *Node) Copies() []meta.Copy { return n.meta.Copies() }
 
-// join waits until the node belongs to a cluster and is registered, then starts what needs to know its incarnation.
+// join waits until the node is registered in a cluster, and then starts the parts that need its incarnation.
 func (n *Node) join() {
 	defer n.wg.Done()
 	if err := n.meta.WaitJoined(n.ctx); err != nil {
@@ -228,8 +229,8 @@ func (n *Node) join() {
 	n.log.Info("joined", "cluster", self.Cluster, "node", self.Name, "incarnation", self.Incarnation)
 }
 
-// watchMeta passes on the error with which the metadata cannot go on: another cluster's, an old copy of a disk, a
-// hand-over that never ended.
+// watchMeta forwards fatal metadata errors, such as a different cluster, an outdated copy of a disk, or a transfer
+// that never finished.
 func (n *Node) watchMeta() {
 	defer n.wg.Done()
 	select {
@@ -246,10 +247,11 @@ func (n *Node) fail(err error) {
 	}
 }
 
-// Fatal gives the error with which the node cannot go on; the process should log it and end.
+// Fatal delivers an unrecoverable error. The process should log it and exit.
 func (n *Node) Fatal() <-chan error { return n.fatal }
 
-// Ready is nil once the node has joined and caught up with the metadata: it serves. Else it says what it waits for.
+// Ready returns nil once the node has joined, caught up with the metadata and can serve. Otherwise the error says
+// what it is waiting for.
 func (n *Node) Ready() error {
 	if err := n.removal.Load(); err != nil {
 		return fmt.Errorf("%w: %w", vtop.ErrNotReady, *err)
@@ -271,22 +273,23 @@ func (n *Node) StateAt(ctx context.Context, index uint64) (*fsm.State, error) {
 	return n.machine.StateAt(ctx, index)
 }
 
-// Identity says which disk this process runs on, and which generation of the cluster it belongs to.
+// Identity identifies this process's data directory and the cluster generation that it belongs to.
 func (n *Node) Identity() transport.Self { return n.who.Self() }
 
 // Self is this node's name.
 func (n *Node) Self() vtop.NodeName { return n.cfg.Name }
 
-// Close stops the node in an orderly way: its leases and coordinator slots go to others while it still serves, floors
-// are reported, the log is flushed, Raft leadership is handed over. ctx bounds the whole; what is not done then is what
-// a crash would leave undone, and loses nothing.
+// Close shuts the node down gracefully. It transfers its leases and coordinator slots while it still serves, reports
+// floors, flushes the logs and transfers Raft leadership. If ctx ends first, the remaining steps are skipped as in a
+// crash, which loses no data.
 func (n *Node) Close(ctx context.Context) error {
 	n.HandOver(ctx)
 	return n.closeParts(ctx)
 }
 
-// HandOver says in the beats that the node is leaving, and waits until other nodes have taken its leases and
-// coordinator slots, up to four seconds or ctx. The node serves meanwhile. A second call returns at once.
+// HandOver announces in the heartbeats that the node is leaving, and waits until other nodes have taken its leases
+// and coordinator slots. It waits at most four seconds or until ctx ends, and the node keeps serving meanwhile. If
+// nothing is left to transfer, it returns immediately.
 func (n *Node) HandOver(ctx context.Context) {
 	n.leaving.Store(true)
 	if s := n.sender.Load(); s != nil {
@@ -300,7 +303,7 @@ func (n *Node) HandOver(ctx context.Context) {
 	for n.leasesToHandOver()+n.slotsToHandOver() > 0 {
 		select {
 		case <-ctx.Done():
-			n.log.Warn("stopping with leases that nobody took", "leases", n.leasesToHandOver(), "coordinators",
+			n.log.Warn("stopping before all leases were transferred", "leases", n.leasesToHandOver(), "coordinators",
 				n.slotsToHandOver())
 			return
 		case <-ticker.C:
@@ -325,8 +328,9 @@ func (n *Node) leasesToHandOver() int {
 	return count
 }
 
-// endHung cuts every connection to other nodes, waits for nothing, and has the process end itself. A thread that hangs
-// in the disk keeps the process, and so its sockets, alive in the kernel; cut, they are evidence to the others at once.
+// endHung closes all peer connections without waiting, and then ends the process. A thread stuck in disk I/O can keep
+// the process and its sockets alive in the kernel. Closing the sockets first lets other nodes detect the failure
+// immediately.
 func (n *Node) endHung(stalled time.Duration) {
 	n.gate.Set(true)
 	go func() { _ = n.mux.Close() }()
@@ -340,7 +344,7 @@ func (n *Node) endHung(stalled time.Duration) {
 	}
 }
 
-// closeParts closes in reverse of the start. Each part waits for what it owns.
+// closeParts closes the parts in reverse start order. Each part waits for its own goroutines.
 func (n *Node) closeParts(ctx context.Context) error {
 	var errs []error
 	n.cancel()
@@ -357,7 +361,7 @@ func (n *Node) closeParts(ctx context.Context) error {
 	if n.control != nil {
 		n.control.Close()
 	}
-	n.releaseSlots(ctx) // only now: this node's own controller would grant them again
+	n.releaseSlots(ctx) // after the controller has stopped, or it would grant them again
 	if s := n.sender.Load(); s != nil {
 		s.Close()
 	}
@@ -382,7 +386,7 @@ func (n *Node) closeParts(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// Engine holds the replicas. Until the node has caught up it answers vtop.ErrNotReady.
+// Engine returns the replica engine. Its methods return vtop.ErrNotReady until the node has caught up.
 func (n *Node) Engine() *replica.Engine { return n.engine }
 
 // RaftLeader names the Raft leader; ok is false if none is known.

@@ -13,8 +13,8 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// TransferLease moves a lease to a voter, from any node: the Raft leader carries it out. It returns the new epoch
-// once the grant is applied here; the new holder starts on its own.
+// TransferLease asks the Raft leader to move a lease to a voter. It works on any node. It returns the new epoch once
+// the grant is applied, without waiting for the new holder to start serving.
 func (n *Node) TransferLease(ctx context.Context, r vtop.Range, to vtop.NodeName) (vtop.Epoch, error) {
 	if n.meta.IsLeader() {
 		return n.control.Transfer(ctx, r, to, 0)
@@ -35,7 +35,7 @@ func (n *Node) TransferLease(ctx context.Context, r vtop.Range, to vtop.NodeName
 	return vtop.Epoch(resp.GetEpoch()), nil
 }
 
-// ClusterID is the cluster that this node belongs to; ok is false before one was bootstrapped or found.
+// ClusterID returns the id of this node's cluster. ok is false until the node has bootstrapped or found one.
 func (n *Node) ClusterID() (id vtop.ClusterID, ok bool) { return n.meta.ClusterID() }
 
 // Version is the build's version.
@@ -50,7 +50,7 @@ func (n *Node) RaftTerm() uint64 { return n.meta.Term() }
 // RaftServers are the members of the Raft group.
 func (n *Node) RaftServers() []meta.RaftServer { return n.meta.RaftServers() }
 
-// ChangeGossipKey takes one step of a change of the gossip key on this node.
+// ChangeGossipKey performs one step of a gossip key rotation on this node.
 func (n *Node) ChangeGossipKey(step meta.KeyStep, key string) error {
 	return n.meta.ChangeGossipKey(step, key)
 }
@@ -58,10 +58,10 @@ func (n *Node) ChangeGossipKey(step meta.KeyStep, key string) error {
 // GossipFaults are the gossip ports that this node can't reach, although their nodes answer on the peer port.
 func (n *Node) GossipFaults() []meta.GossipFault { return n.meta.GossipFaults() }
 
-// Verdict is what this node believes of another, from the beats that it is sent as a Raft voter.
+// Verdict returns this node's view of another node, based on the heartbeats that it receives as a Raft voter.
 func (n *Node) Verdict(name vtop.NodeName) liveness.Verdict { return n.tracker.Verdict(name) }
 
-// Stuck says why ranges have no holder, as the Raft leader knows.
+// Stuck returns the reason why each leaderless range has no leader. Only the Raft leader knows this.
 func (n *Node) Stuck() map[vtop.Range]string { return n.control.Stuck() }
 
 // Replicas describes the replicas on this node's disk.
@@ -71,15 +71,15 @@ func (n *Node) Replicas() []storage.ReplicaInfo { return n.store.List() }
 func (n *Node) Segments(r vtop.Range) ([]storage.SegmentInfo, error) {
 	log := n.store.Get(r)
 	if log == nil {
-		return nil, fmt.Errorf("no replica of range %s here: %w", r, vtop.ErrUnknownRange)
+		return nil, fmt.Errorf("this node has no replica of range %s: %w", r, vtop.ErrUnknownRange)
 	}
 	return log.Segments(), nil
 }
 
-// TimeLeft is how long this process may lead without another answer of the metadata quorum, by its own clock.
+// TimeLeft returns how much longer this process may lead without another response from the metadata quorum.
 func (n *Node) TimeLeft() time.Duration { return n.machine.Leases().Deadline() - monotonic() }
 
-// Disk tells the watchdog's view of this node's disk.
+// Disk returns the disk watchdog's current findings.
 func (n *Node) Disk() (stalled time.Duration, failing bool) {
 	return n.disk.Stalled(), n.disk.Failing()
 }
@@ -87,12 +87,12 @@ func (n *Node) Disk() (stalled time.Duration, failing bool) {
 // DiskSpace returns the free bytes of the data disk, and the reserve below which the node rejects records.
 func (n *Node) DiskSpace() (free, reserve uint64) { return n.store.Space() }
 
-// FullDisk describes the data disk of this node while it accepts no records because there is no space.
+// FullDisk describes a data disk that is too full to accept records.
 type FullDisk struct {
 	Path string
-	// Free is what is left on the disk, Reserve what has to be free before records are accepted.
+	// Free is the free space. Reserve is the amount that must be free for records to be accepted.
 	Free, Reserve uint64
-	// RaftReserve is how much Raft's log can still take: deletions and lease changes need it.
+	// RaftReserve is the space left for the Raft log, which deletions and lease changes need.
 	RaftReserve int64
 }
 
@@ -106,5 +106,5 @@ func (n *Node) FullDisk() (FullDisk, bool) {
 	return FullDisk{Path: n.cfg.DataDir, Free: free, Reserve: reserve, RaftReserve: left}, true
 }
 
-// RaftStats are Raft's own figures, by its names.
+// RaftStats returns the Raft library's statistics, under its own names.
 func (n *Node) RaftStats() map[string]string { return n.meta.Stats() }

@@ -11,11 +11,11 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// target finds where a node is to be reached.
+// target looks up a node's peer address.
 func (n *Node) target(node vtop.NodeName) (transport.Target, error) {
 	addr, ok := n.peerAddress(node)
 	if !ok {
-		return transport.Target{}, fmt.Errorf("%w: no address of node %q is known", vtop.ErrNotReady, node)
+		return transport.Target{}, fmt.Errorf("%w: the address of node %q is unknown", vtop.ErrNotReady, node)
 	}
 	return transport.Target{Name: node, Addr: addr}, nil
 }
@@ -25,7 +25,7 @@ func (n *Node) peers() transport.Nodes {
 	return transport.Nodes{Client: n.client, Dialer: n.dialer, Target: n.target}
 }
 
-// controlSide answers what operators asked another node; only the Raft leader can.
+// controlSide handles operator requests that other nodes forward to the Raft leader.
 type controlSide struct {
 	transport.Refuser
 	n *Node

@@ -12,14 +12,14 @@ import (
 	"github.com/vtop-log/vtop/transport"
 )
 
-// raftStall is how long a disk may hang before this node takes itself out of Raft's conversation. Raft's heartbeats
-// do not wait for its disk, so a leader whose disk hangs would stay leader forever: it commits nothing, and its
-// followers are content. Without its heartbeats they elect another.
+// raftStall is how long the disk may hang before this node disconnects from Raft. Raft heartbeats don't touch the
+// disk, so a leader with a hung disk would keep its role indefinitely without committing anything. Once its
+// heartbeats stop, the followers elect another leader.
 const raftStall = 3 * time.Second
 
-var errRaftGate = errors.New("this node keeps out of Raft while its disk hangs")
+var errRaftGate = errors.New("this node is disconnected from Raft because its disk is hung")
 
-// raftGate holds the outgoing Raft connections, and cuts them while it is shut.
+// raftGate tracks outgoing Raft connections. Shutting it closes them and prevents new ones.
 type raftGate struct {
 	dial func(context.Context, transport.Target) (net.Conn, error)
 
@@ -62,7 +62,7 @@ func (g *raftGate) isShut() bool {
 	return g.shut
 }
 
-// Set opens or shuts the gate and reports whether that changed it. Shutting cuts every connection.
+// Set opens or shuts the gate and reports whether its state changed. Shutting it closes every connection.
 func (g *raftGate) Set(shut bool) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -85,11 +85,11 @@ func (c *gatedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// stepAside stops serving as leader while the disk hangs, without waiting for the leases to move: nothing can be
-// acknowledged, and clients should look for the next leader now.
+// stepAside stops leading while the disk is hung, without waiting for the leases to move. This node cannot
+// acknowledge anything, so clients should start looking for the next leader.
 func (n *Node) stepAside() {
 	n.machine.Leases().Expire()
-	n.engine.RefuseWaiting("the disk of its leader hangs")
+	n.engine.RefuseWaiting("the leader's disk is hung")
 }
 
 // watchRaftGate steps aside and shuts the gate while the disk hangs.
@@ -109,9 +109,9 @@ func (n *Node) watchRaftGate() {
 		}
 		if n.gate.Set(stalled > raftStall) {
 			if stalled > raftStall {
-				n.log.Warn("disk hangs: keeping out of Raft, so that others elect a leader whose disk works", "stalled", stalled)
+				n.log.Warn("disk is hung: disconnecting from Raft so that another node can lead", "stalled", stalled)
 			} else {
-				n.log.Info("disk answers again: back in Raft")
+				n.log.Info("disk is responding again: reconnecting to Raft")
 			}
 		}
 	}

@@ -28,11 +28,11 @@ func TestRaftGate_ShutCutsEveryConnectionAndRefusesNewOnes(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !g.Set(true) || g.Set(true) {
-		t.Fatal("Set does not tell a change from a repeat")
+		t.Fatal("Set must report a change only the first time")
 	}
 	for _, other := range others {
 		if _, err := other.Read(make([]byte, 1)); err == nil {
-			t.Fatal("a connection outlived the gate")
+			t.Fatal("a connection stayed open after the gate was shut")
 		}
 	}
 	if _, err := g.Dial(t.Context(), transport.Target{}); !errors.Is(err, vtop.ErrNotReady) {
@@ -47,8 +47,8 @@ func TestRaftGate_ShutCutsEveryConnectionAndRefusesNewOnes(t *testing.T) {
 	}
 }
 
-// A node whose disk hangs leads nothing from that moment on, whatever its deadline was: nothing is admitted (I7), and
-// an answer that comes late from the metadata quorum may renew the lease only until the next look.
+// A node with a hung disk stops leading immediately, regardless of its deadline (I7). A late response from the
+// metadata quorum can renew the lease only until the next disk check.
 func TestNode_StepAsideEndsTheDeadline(t *testing.T) {
 	now := time.Duration(time.Hour)
 	n := &Node{engine: new(replica.Engine), machine: fsm.New(fsm.Options{Clock: func() time.Duration { return now }})}
@@ -56,6 +56,6 @@ func TestNode_StepAsideEndsTheDeadline(t *testing.T) {
 	n.machine.Leases().SetDeadline(now + time.Minute)
 	n.stepAside()
 	if left := n.machine.Leases().Deadline(); left >= now {
-		t.Fatalf("the deadline is %s, want it to be over at %s", left, now)
+		t.Fatalf("the deadline is %s, want it to be before %s", left, now)
 	}
 }

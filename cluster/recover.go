@@ -22,19 +22,19 @@ import (
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
-// identifyTimeout bounds the question to one node whether it is running.
+// identifyTimeout limits the check of whether one node is running.
 const identifyTimeout = 2 * time.Second
 
-// Recovery is what is left of a cluster on the disk of one stopped node, after most Raft voters were lost, and what a
-// recovery from it would give. It holds the locks of the data directory until Close.
+// Recovery is a plan to rebuild a cluster from one stopped node's disk, after a majority of the Raft voters was lost.
+// It holds the data directory's locks until Close.
 type Recovery struct {
-	// Metadata is what was found.
+	// Metadata is the metadata found on the disk.
 	Metadata *meta.Remains
-	// Generation is the one that Apply begins.
+	// Generation is the cluster generation that Apply starts.
 	Generation vtop.Generation
-	// Lost are the nodes that Apply gives up.
+	// Lost lists the nodes that Apply declares lost.
 	Lost []vtop.NodeName
-	// Ranges say what becomes of each range.
+	// Ranges describes the outcome for each range.
 	Ranges []fsm.RangeRecovery
 
 	survey *storage.Survey
@@ -46,8 +46,8 @@ func ReadMetadata(dataDir string, log hclog.Logger) (*meta.Remains, error) {
 	return meta.ReadRemains(filepath.Join(dataDir, "raft"), filepath.Join(dataDir, "meta"), log)
 }
 
-// PlanRecovery reads the data directory of a stopped node and computes what a recovery from it would give; others are
-// the nodes whose disks survive too. It changes nothing.
+// PlanRecovery reads a stopped node's data directory and plans a recovery from it, without changing anything. others
+// lists the other nodes whose disks have survived.
 func PlanRecovery(dataDir string, others []vtop.NodeName, log hclog.Logger) (_ *Recovery, err error) {
 	r := &Recovery{}
 	if r.survey, err = lockStore(dataDir, log); err != nil {
@@ -79,8 +79,8 @@ func PlanRecovery(dataDir string, others []vtop.NodeName, log hclog.Logger) (_ *
 	return r, nil
 }
 
-// JoinGeneration has a stopped node join the generation that another survivor's disk was recovered as, with its
-// records.
+// JoinGeneration makes a stopped node join the generation that was recovered from another node's disk. The node keeps
+// its records.
 func JoinGeneration(dataDir string, generation vtop.Generation, log hclog.Logger) (done bool, err error) {
 	lock, err := lockStore(dataDir, log)
 	if err != nil {
@@ -90,7 +90,7 @@ func JoinGeneration(dataDir string, generation vtop.Generation, log hclog.Logger
 	return meta.JoinGeneration(filepath.Join(dataDir, "raft"), filepath.Join(dataDir, "meta"), generation)
 }
 
-// lockStore makes sure that nobody runs on the data directory, and reads its records.
+// lockStore locks the data directory, which ensures that no node is using it, and surveys its replicas.
 func lockStore(dataDir string, log hclog.Logger) (*storage.Survey, error) {
 	store := filepath.Join(dataDir, "store")
 	if _, err := vfs.OS().Stat(filepath.Join(store, "identity")); err != nil {
@@ -115,7 +115,8 @@ func surviving(replicas []storage.SurveyedReplica) map[vtop.Range]fsm.SurvivingR
 	return out
 }
 
-// Apply replaces the node's metadata. Whatever ends it early, the node has the old metadata or the new.
+// Apply atomically replaces the node's metadata. If it is interrupted, the node has either the old or the new
+// metadata.
 func (r *Recovery) Apply() error {
 	return r.Metadata.Replace(r.Generation, func(serverID string) (*fsm.State, error) {
 		from := r.from
@@ -125,11 +126,11 @@ func (r *Recovery) Apply() error {
 	})
 }
 
-// Close gives up the locks.
+// Close releases the locks.
 func (r *Recovery) Close() error { return r.survey.Close() }
 
-// Running asks the other Raft voters whether they are running, and says of each that is why that speaks against a
-// recovery. A new node that has taken the address of a lost one does not count.
+// Running checks whether the other Raft voters are still running. For each one that is, it returns a reason not to
+// recover. It ignores a new node that reuses the address of a lost one.
 func (r *Recovery) Running(ctx context.Context, tls *tlsid.Identity, log hclog.Logger) ([]string, error) {
 	self := transport.Self{
 		Name: r.Metadata.Node, Cluster: r.Metadata.Cluster, Generation: uint64(r.Metadata.Generation),
@@ -170,13 +171,13 @@ func (r *Recovery) running(ctx context.Context, client *transport.Client, v meta
 	case theirs.Number() > r.Metadata.Generation.Number():
 		return fmt.Sprintf("the cluster was recovered already: the node at %s has generation %s", addr, theirs)
 	case errors.Is(err, context.DeadlineExceeded) && accepts(addr):
-		return fmt.Sprintf("%s accepts connections at %s and does not answer: it may only hang, and go on later. End its "+
-			"process first", v.Name, addr)
+		return fmt.Sprintf("%s accepts connections at %s but does not answer: it may be hung and resume later. "+
+			"Stop its process first", v.Name, addr)
 	}
 	return ""
 }
 
-// accepts reports whether somebody listens at an address.
+// accepts reports whether an address accepts TCP connections.
 func accepts(addr string) bool {
 	conn, err := net.DialTimeout("tcp", addr, identifyTimeout)
 	if err != nil {

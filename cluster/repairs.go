@@ -14,15 +14,16 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// What operators ask for when a replica, a node or a range is to be brought back. Each of these is a proposal, or a
-// question to the node that knows; what follows from a proposal is done by the Raft leader, the ranges' leaders and the
-// destinations.
+// This file holds the operator requests for restoring a replica, a node or a range. Each one either proposes a
+// command or queries another node. The Raft leader, the ranges' leaders and the destination nodes do the resulting
+// work.
 
-// targetChunk is the most ranges that one command carries: bounded entries, and other proposals get their turn.
+// targetChunk limits the ranges per command, so that Raft entries stay small and other proposals are not held up.
 const targetChunk = 1000
 
-// SetTargets says which nodes are to hold ranges, and returns one item for each once that is applied here. One that is
-// refused says why in its item. If the error is not nil, the items that came before it are returned.
+// SetTargets sets the nodes that should hold each range, and waits until the change is applied locally. It returns
+// one item per range, with the reason if that range was rejected. After an error, it returns the items completed so
+// far.
 func (n *Node) SetTargets(ctx context.Context, targets []fsm.RangeTarget) ([]fsm.Item, error) {
 	var out []fsm.Item
 	for len(targets) > 0 {
@@ -37,14 +38,15 @@ func (n *Node) SetTargets(ctx context.Context, targets []fsm.RangeTarget) ([]fsm
 	return out, nil
 }
 
-// AlterClientQuotas changes what client ids may move; each item says whether that was taken.
+// AlterClientQuotas changes the quotas of client ids. Each returned item reports whether its change was accepted.
 func (n *Node) AlterClientQuotas(ctx context.Context, changes []fsm.QuotaChange) ([]fsm.Item, error) {
 	res, err := n.Propose(ctx, &fsm.AlterClientQuotas{Items: changes})
 	return res.Items, err
 }
 
-// SealTail has the holder of a range's lease close its tail, and returns once that is committed and catalogued. epoch
-// 0 means the present one. Errors are those of transport.SegmentHandler, and vtop.ErrNotLeader if there is no holder.
+// SealTail asks a range's leader to close its tail, and waits until the segment is committed and in the catalogue.
+// Epoch 0 means the current epoch. It returns the errors of transport.SegmentHandler, and vtop.ErrNotLeader if the
+// range has no leader.
 func (n *Node) SealTail(ctx context.Context, r vtop.Range,
 	epoch vtop.Epoch) (leader vtop.NodeName, at vtop.Epoch, _ *peerpb.SealTailResponse, _ error) {
 	rg, ok := n.State().Range(r)
@@ -52,7 +54,7 @@ func (n *Node) SealTail(ctx context.Context, r vtop.Range,
 		return "", 0, nil, fmt.Errorf("range %s: %w", r, vtop.ErrUnknownRange)
 	}
 	if rg.Lease.Holder == "" {
-		return "", 0, nil, fmt.Errorf("%w: nobody holds the lease of the range now", vtop.ErrNotLeader)
+		return "", 0, nil, fmt.Errorf("%w: the range currently has no leader", vtop.ErrNotLeader)
 	}
 	if epoch == 0 {
 		epoch = rg.Lease.Epoch
@@ -65,9 +67,9 @@ func (n *Node) SealTail(ctx context.Context, r vtop.Range,
 	return rg.Lease.Holder, epoch, resp, err
 }
 
-// Scrub reads the sealed segments of this node's replica of a range and compares them with the catalogue.
-// errors.ErrUnsupported if this build can't, vtop.ErrUnknownRange if there is no replica.
-func (n *Node) Scrub(ctx context.Context, r vtop.Range, bytesPerSecond int64, tell func(storage.Verdict)) error {
+// Scrub verifies the sealed segments of this node's replica against the catalogue. It returns vtop.ErrUnknownRange if
+// this node has no replica of the range.
+func (n *Node) Scrub(ctx context.Context, r vtop.Range, bytesPerSecond int64, report func(storage.Verdict)) error {
 	want := func(base vtop.Offset) (root [32]byte, known bool) {
 		seg, ok := n.State().Segment(r, base)
 		if !ok {
@@ -75,7 +77,7 @@ func (n *Node) Scrub(ctx context.Context, r vtop.Range, bytesPerSecond int64, te
 		}
 		return seg.Root, true
 	}
-	return n.store.ScrubEach(ctx, r, bytesPerSecond, want, tell)
+	return n.store.ScrubEach(ctx, r, bytesPerSecond, want, report)
 }
 
 // LogEnd asks a node for the durable end of its replica, and the last epoch in it. It changes nothing.
@@ -86,13 +88,13 @@ func (n *Node) LogEnd(ctx context.Context, node vtop.NodeName, r vtop.Range,
 		return 0, 0, err
 	}
 	if len(ends) != 1 {
-		return 0, 0, errors.New("the replica does not tell its position")
+		return 0, 0, errors.New("the replica did not report its position")
 	}
 	return ends[0].End, ends[0].LastEpoch, nil
 }
 
-// HealAfter is how long a node may be gone before its replicas are rebuilt elsewhere.
+// HealAfter returns how long a node may be down before its replicas are rebuilt elsewhere.
 func (n *Node) HealAfter() time.Duration { return n.cfg.HealAfter }
 
-// LeaseTime is how long a holder may go on serving without the metadata quorum.
+// LeaseTime returns how long a leader may keep serving without the metadata quorum.
 func (n *Node) LeaseTime() time.Duration { return n.cfg.LeaseTime }

@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	// scrubEvery is how often the background scrub begins with the sealed segments of this node, if it is not busy with
-	// them still.
+	// scrubEvery is how often a background scrub starts, unless the previous one is still running.
 	scrubEvery = time.Hour
-	// scrubCalm is the pressure under which a scrub begins with the next range; scrubPause how long it waits for it.
+	// The scrub moves on to the next range only while the engine's pressure is at most scrubCalm. Otherwise it checks
+	// again after scrubPause.
 	scrubCalm  = 40
 	scrubPause = time.Second
 )
 
-// startRepairs starts the runner of the jobs to this node, and lets others read its sealed segments.
+// startRepairs starts the runner for repairs whose destination is this node.
 func (n *Node) startRepairs() error {
 	self := n.who.Self()
 	runner, err := repair.New(repair.Config{
@@ -37,7 +37,7 @@ func (n *Node) startRepairs() error {
 	return nil
 }
 
-// follows is what the engine knows of the replica of a range on this node.
+// follows returns the replication progress of this node's replica of a range.
 func follows(e *replica.Engine, r vtop.Range) repair.Following {
 	d, err := e.Describe(r)
 	if err != nil {
@@ -46,7 +46,7 @@ func follows(e *replica.Engine, r vtop.Range) repair.Following {
 	return repair.Following{HighWatermark: d.HighWatermark, Why: d.Why}
 }
 
-// onDamage hands on what the store found damaged. What it finds before there is an engine, that finds by itself.
+// onDamage forwards damage reports to the engine. The engine discovers earlier damage itself when it starts.
 func (n *Node) onDamage(d storage.Damage) {
 	select {
 	case <-n.opened:
@@ -55,15 +55,15 @@ func (n *Node) onDamage(d storage.Damage) {
 	}
 }
 
-// scrub reads the sealed segments of this node again and again, gently (L3): what has rotted becomes a hole, and is
-// fetched again.
+// scrub periodically verifies this node's sealed segments at a limited rate (L3). A corrupt segment becomes a hole
+// and is fetched again.
 func (n *Node) scrub() {
 	defer n.wg.Done()
 	if n.cfg.ScrubRate <= 0 || n.meta.WaitCaughtUp(n.ctx) != nil {
 		return
 	}
 	for {
-		if wait.Sleep(n.ctx, scrubPause) != nil { // not with the first moments of a start
+		if wait.Sleep(n.ctx, scrubPause) != nil { // don't compete with startup
 			return
 		}
 		began := monotonic()
@@ -80,15 +80,15 @@ func (n *Node) scrub() {
 				}
 			})
 			if err != nil && n.ctx.Err() == nil {
-				n.log.Debug("replica not scrubbed", "range", n.State().RangeName(info.Range), "error", err)
+				n.log.Debug("failed to scrub a replica", "range", n.State().RangeName(info.Range), "error", err)
 			}
 		}
-		n.log.Debug("scrubbed", "took", monotonic()-began, "bad", bad)
+		n.log.Debug("background scrub finished", "took", monotonic()-began, "bad", bad)
 		if wait.Sleep(n.ctx, max(scrubEvery-(monotonic()-began), scrubPause)) != nil {
 			return
 		}
 	}
 }
 
-// Healing is what this node, being Raft leader, does about replicas that are missing.
+// Healing reports what the controller is doing about missing replicas. It is only meaningful on the Raft leader.
 func (n *Node) Healing() controller.Healing { return n.control.Healing() }

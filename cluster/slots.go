@@ -7,7 +7,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// releaseTimeout bounds the last word of a node that stops: without a metadata quorum nobody hears it.
+// releaseTimeout limits a stopping node's final proposal, which cannot succeed without a metadata quorum.
 const releaseTimeout = time.Second
 
 // slotsHeld counts the coordinator slots of this process.
@@ -35,8 +35,8 @@ func (n *Node) slotsToHandOver() int {
 	return 0
 }
 
-// releaseSlots gives back the coordinator slots that nobody took, so that the next Raft leader need not wait for this
-// node's silence.
+// releaseSlots releases the coordinator slots that were not transferred, so that the next Raft leader can reassign
+// them without waiting for this node to time out.
 func (n *Node) releaseSlots(ctx context.Context) {
 	if !n.joined.Load() {
 		return // never joined
@@ -49,6 +49,7 @@ func (n *Node) releaseSlots(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
 	if err := n.propose(ctx, &fsm.ReleaseCoordinators{Node: self.Name, Incarnation: self.Incarnation}); err != nil {
-		n.log.Warn("coordinator slots not given back; others take them when this node is silent", "slots", held, "error", err)
+		n.log.Warn("failed to release coordinator slots; they will move when this node times out", "slots", held, "error",
+			err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/vtop-log/vtop/transport/transporttest"
 )
 
-// startNodes starts n nodes of one cluster in this process; the first of dirs that are given are used again.
+// startNodes starts a cluster of n nodes in this process. The first nodes reuse the given data directories.
 func startNodes(t *testing.T, n int, dirs ...string) []*Node {
 	t.Helper()
 	var peers []string
@@ -39,14 +39,14 @@ func startNodes(t *testing.T, n int, dirs ...string) []*Node {
 		t.Cleanup(func() {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 			defer cancel()
-			_ = node.Close(ctx) // a second time, where the test closed it
+			_ = node.Close(ctx) // the test may have closed it already
 		})
 		nodes = append(nodes, node)
 	}
 	return nodes
 }
 
-// await waits until the state of a node is as ok wants it: whatever changes is looked at.
+// await checks a node's state after every change until ok returns true.
 func await(t *testing.T, n *Node, what string, ok func(*fsm.State) bool) {
 	t.Helper()
 	moved := make(chan struct{}, 1)
@@ -76,7 +76,7 @@ func slotsOf(s *fsm.State) map[vtop.NodeName]int {
 	return out
 }
 
-// A node that stops alone gives its slots back; its next life is granted them again, under higher epochs (I5).
+// A single node releases its slots when it stops, and gets them back with higher epochs after a restart (I5).
 func TestNode_CloseGivesCoordinatorSlotsBack(t *testing.T) {
 	dir := t.TempDir()
 	first := startNodes(t, 1, dir)[0]
@@ -88,7 +88,7 @@ func TestNode_CloseGivesCoordinatorSlotsBack(t *testing.T) {
 		t.Fatalf("after an orderly stop slots are held: %v", held)
 	}
 	second := startNodes(t, 1, dir)[0]
-	await(t, second, "its next life coordinates", func(s *fsm.State) bool {
+	await(t, second, "the restarted node coordinates", func(s *fsm.State) bool {
 		n, ok := s.Node("n1")
 		return ok && n.Incarnation > 1 && s.Coordinator(5).HeldBy("n1", n.Incarnation)
 	})
@@ -97,7 +97,7 @@ func TestNode_CloseGivesCoordinatorSlotsBack(t *testing.T) {
 	}
 }
 
-// A node that stops among others has handed all slots over before it goes.
+// A stopping node transfers all its slots to the other nodes first.
 func TestNode_HandOverMovesCoordinatorSlots(t *testing.T) {
 	nodes := startNodes(t, 3)
 	even := func(s *fsm.State) bool {
@@ -110,14 +110,14 @@ func TestNode_HandOverMovesCoordinatorSlots(t *testing.T) {
 	var stops *Node
 	for _, n := range nodes {
 		if n.IsRaftLeader() {
-			stops = n // the hardest case: it has to move its own
+			stops = n // the hardest case: it must reassign its own slots
 		}
 	}
 	if stops == nil {
-		t.Skip("the Raft leader changes just now")
+		t.Skip("a Raft election is in progress")
 	}
 	stops.HandOver(t.Context())
 	if held := slotsOf(stops.State()); held[stops.Self()] != 0 || held[""] != 0 {
-		t.Fatalf("%s has handed over, slots are held: %v", stops.Self(), held)
+		t.Fatalf("after HandOver on %s, the slot holders are %v", stops.Self(), held)
 	}
 }

@@ -14,10 +14,12 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// CreateTopic places the replicas on live nodes and creates the topic with all its ranges in one entry. 0 ranges or
-// replicas take the defaults. With fewer nodes than the default replication factor it begins with as many replicas as
-// there are nodes, and gets the others when nodes join; a factor that was asked for must be met at once. Errors:
-// *placement.TooFewNodesError, an *fsm.Refusal, or one whose outcome is unknown.
+// CreateTopic places the replicas on live nodes and creates the topic and all its ranges in one Raft entry. 0 for
+// ranges or replicas selects the default. If the cluster has fewer nodes than the default replication factor, the
+// topic starts with one replica per node and gains more as nodes join. An explicit factor must be satisfiable
+// immediately.
+//
+// Errors: *placement.TooFewNodesError or *fsm.Refusal. After any other error, the outcome is unknown.
 func (n *Node) CreateTopic(ctx context.Context, name string, ranges int32, replicas int16,
 	config map[string]string) (vtop.TopicID, error) {
 	if ranges == 0 {
@@ -43,7 +45,7 @@ func (n *Node) CreateTopic(ctx context.Context, name string, ranges int32, repli
 	return id, out.Err()
 }
 
-// ReplicasFor is the number of replicas that a topic gets which asks for this many; 0 asks for the default.
+// ReplicasFor returns how many replicas a new topic starts with, given the requested number. 0 requests the default.
 func (n *Node) ReplicasFor(asked int) int {
 	if asked > 0 {
 		return asked
@@ -51,13 +53,13 @@ func (n *Node) ReplicasFor(asked int) int {
 	return max(1, min(int(n.cfg.DefaultReplicas), activeNodes(n.State()), fsm.MaxReplicas))
 }
 
-// DeleteTopic deletes one life of a topic.
+// DeleteTopic deletes the topic with the given id.
 func (n *Node) DeleteTopic(ctx context.Context, id vtop.TopicID) error {
 	return n.propose(ctx, &fsm.DeleteTopic{ID: id, At: time.Now().UnixMilli()})
 }
 
-// CreateRanges raises the number of ranges of a topic from `from` to `to`; it is refused if the topic has not `from`.
-// The new ranges have the replication factor of range 0.
+// CreateRanges increases a topic's number of ranges to `to`. It fails unless the topic currently has `from` ranges.
+// The new ranges get the replication factor of range 0.
 func (n *Node) CreateRanges(ctx context.Context, id vtop.TopicID, from, to int32) error {
 	first, ok := n.State().Range(vtop.Range{Topic: id})
 	if !ok {
@@ -78,8 +80,8 @@ func (n *Node) AlterTopicConfig(ctx context.Context, id vtop.TopicID, set map[st
 	return n.propose(ctx, &fsm.AlterTopicConfig{Topic: id, Set: set, Delete: unset})
 }
 
-// Propose has the cluster carry out a command, and returns its outcome once it is applied here. A refusal is an error;
-// items of the outcome may have refusals of their own.
+// Propose submits a command to Raft and returns its outcome once it is applied locally. A rejected command is an
+// error. Individual items of the outcome may also be rejected.
 func (n *Node) Propose(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
 	out, err := n.meta.Propose(ctx, cmd)
 	if err == nil {
@@ -93,11 +95,10 @@ func (n *Node) propose(ctx context.Context, cmd fsm.Command) error {
 	return err
 }
 
-// assignWait is how long a placement waits for nodes that are just registering: in the first second of a cluster not
-// every node has heard of every other.
+// assignWait is how long placement waits for more nodes. Just after bootstrap, some nodes may still be registering.
 const assignWait = 3 * time.Second
 
-// assign places ranges on live nodes. 0 replicas take the default, or as many as the cluster has nodes.
+// assign places ranges on live nodes. replicas is interpreted as in ReplicasFor.
 func (n *Node) assign(ctx context.Context, ranges, replicas int) ([][]vtop.NodeName, error) {
 	ctx, cancel := context.WithTimeout(ctx, assignWait)
 	defer cancel()
@@ -114,8 +115,8 @@ func (n *Node) assign(ctx context.Context, ranges, replicas int) ([][]vtop.NodeN
 	}
 }
 
-// assignToAbsent places replicas on nodes that are down, too, if a majority of each range is on nodes that are alive:
-// the others catch up when they are back. tooFew is returned where that can't be.
+// assignToAbsent also places replicas on nodes that are down; they catch up when they return. It returns tooFew
+// unless every range has a majority of its replicas on live nodes.
 func (n *Node) assignToAbsent(ranges, replicas int, tooFew error) ([][]vtop.NodeName, error) {
 	placed, err := placement.Assign(n.sites(n.State(), true), ranges, replicas)
 	if err != nil {
@@ -135,8 +136,8 @@ func (n *Node) assignToAbsent(ranges, replicas int, tooFew error) ([][]vtop.Node
 	return placed, nil
 }
 
-// activeNodes counts the nodes that take replicas, those that are down included: an outage never makes a topic with
-// fewer copies than usual.
+// activeNodes counts the nodes that accept replicas. It includes nodes that are down, so that an outage never reduces
+// a new topic's number of replicas.
 func activeNodes(state *fsm.State) int {
 	count := 0
 	for node := range state.Nodes() {
@@ -147,7 +148,8 @@ func activeNodes(state *fsm.State) int {
 	return count
 }
 
-// sites are the nodes that may take replicas: active and, unless absent is set, alive as far as this node knows.
+// sites returns the active nodes as placement candidates. Unless absent is set, it omits nodes that appear to be
+// down.
 func (n *Node) sites(state *fsm.State, absent bool) []placement.Site {
 	first := map[vtop.NodeName]int{}
 	for r := range state.Ranges() {
@@ -173,17 +175,17 @@ func newUUID() (id vtop.UUID, err error) {
 	return id, err
 }
 
-// producerBlock is how many producer ids a node takes at once.
+// producerBlock is how many producer ids a node allocates at a time.
 const producerBlock = 1000
 
-// producerIDs is what is left of this process's block of producer ids. What a restart leaves unused is never used.
+// producerIDs is the unused part of this process's block of producer ids. A restart discards it.
 type producerIDs struct {
 	mu   sync.Mutex
 	next int64
 	end  int64
 }
 
-// ProducerID gives out an id that no producer of this cluster ever had.
+// ProducerID returns a producer id that has never been used in this cluster.
 func (n *Node) ProducerID(ctx context.Context) (int64, error) {
 	p := &n.ids
 	p.mu.Lock()

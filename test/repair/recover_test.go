@@ -68,7 +68,7 @@ func TestRecoverMetadata_OneOfThreeDisksSurvives(t *testing.T) {
 	old.Pause()
 	burnt.Kill()
 	if out, err := recoverOn(t, survivor, nil, "--accept-data-loss"); err == nil ||
-		!strings.Contains(out, "it may only hang") {
+		!strings.Contains(out, "it may be hung") {
 		t.Errorf("recover while another voter hangs: %v\n%s", err, out)
 	}
 	old.Kill()
