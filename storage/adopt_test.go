@@ -28,8 +28,8 @@ func (ld *leader) catchUp(l *Log) error {
 	return l.Flush(bg)
 }
 
-// A staging becomes a whole replica: position, epochs, producer state, log start, promise. It follows the live stream
-// at once, promises, leads, and recognises what producers send again, without having seen a write (G4, I6, D5).
+// An adopted replica has the right position, epochs, producer state, log start and promise. It can immediately
+// follow, promise and lead, and detects producer retries of batches that it never saw appended (G4, I6, D5).
 func TestAdopt_WholePosition(t *testing.T) {
 	for _, first := range []vtop.Offset{0, 60} {
 		for _, old := range []string{"none", "lost", "set aside before"} {
@@ -60,7 +60,8 @@ func TestAdopt_WholePosition(t *testing.T) {
 				t.Fatalf("not durable under its name: %v", err)
 			}
 			names, err := fsys.ReadDir(testDir + "/" + layout.AsideDir)
-			if err != nil || len(names) != map[string]int{"none": 0, "lost": 2, "set aside before": 2}[old] { // and why
+			if err != nil || len(names) != map[string]int{"none": 0, "lost": 2, "set aside before": 2}[old] {
+				// the directory and its note
 				t.Fatalf("%s: aside: %v, %v", old, names, err)
 			}
 			if again, err := s.Adopt(testRange(0), 5, a); again != l || err != nil {
@@ -93,7 +94,7 @@ func TestAdopt_WholePosition(t *testing.T) {
 	}
 }
 
-// A log start inside the first segment is taken over; retention goes on from there as anywhere.
+// Adopt keeps a log start that lies inside the first segment, and retention continues from there.
 func TestAdopt_LogStartInsideASegment(t *testing.T) {
 	ld := newLeader(t, 250)
 	ok(t, ld.l.SetLogStart(ld.all[1].Base+5))
@@ -113,10 +114,10 @@ func TestAdopt_LogStartInsideASegment(t *testing.T) {
 	}
 }
 
-// Nothing sealed yet: the replica begins where the leader does, with its producer state.
+// If nothing is sealed yet, the replica starts at the leader's base with the leader's producer state.
 func TestAdopt_Empty(t *testing.T) {
 	ld := newLeader(t, 250)
-	ok(t, ld.l.SetLogStart(ld.all[len(ld.all)-1].End)) // the tail alone is left
+	ok(t, ld.l.SetLogStart(ld.all[len(ld.all)-1].End)) // only the tail is left
 	base, producers, err := ld.l.ResetPoint()
 	ok(t, err)
 	fsys := vfs.NewCrashFS(2)
@@ -135,7 +136,7 @@ func TestAdopt_Empty(t *testing.T) {
 	ok(t, err)
 }
 
-// What is refused changes nothing: the replica that is there goes on, and the staging too.
+// A rejected adoption leaves both the existing replica and the staging area usable and unchanged.
 func TestAdopt_Refusals(t *testing.T) {
 	ld := newLeader(t, 250)
 	good := ld.adoption(t)
@@ -160,16 +161,16 @@ func TestAdopt_Refusals(t *testing.T) {
 		"not staged": {5,
 			change(func(a *Adoption) { a.Segments = append(a.Segments, staging.Ref{Base: a.end(), End: a.end() + 1}) }),
 			vtop.ErrNotReady},
-		"half staged":              {5, good, vtop.ErrNotReady},
-		"log start below":          {5, change(func(a *Adoption) { a.LogStart = -1 }), nil},
-		"log start above":          {5, change(func(a *Adoption) { a.LogStart = a.end() + 1 }), nil},
-		"producers at 0":           {5, change(func(a *Adoption) { a.Producers = foreign.Encode() }), nil},
-		"producers are no state":   {5, change(func(a *Adoption) { a.Producers = []byte{1} }), nil},
-		"no id":                    {0, good, nil},
-		"an older id":              {2, good, vtop.ErrFenced},
-		"the id of what is there":  {3, good, nil},
-		"a healthy one is there":   {5, good, nil},
-		"another one is to be out": {5, change(func(a *Adoption) { a.Replaces = 4 }), nil},
+		"half staged":                         {5, good, vtop.ErrNotReady},
+		"log start below":                     {5, change(func(a *Adoption) { a.LogStart = -1 }), nil},
+		"log start above":                     {5, change(func(a *Adoption) { a.LogStart = a.end() + 1 }), nil},
+		"producers at 0":                      {5, change(func(a *Adoption) { a.Producers = foreign.Encode() }), nil},
+		"invalid producer state":              {5, change(func(a *Adoption) { a.Producers = []byte{1} }), nil},
+		"no id":                               {0, good, nil},
+		"an older id":                         {2, good, vtop.ErrFenced},
+		"the existing replica's id":           {3, good, nil},
+		"a healthy replica exists":            {5, good, nil},
+		"another one is named to be replaced": {5, change(func(a *Adoption) { a.Replaces = 4 }), nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fsys := vfs.NewCrashFS(2)
@@ -196,10 +197,10 @@ func TestAdopt_Refusals(t *testing.T) {
 				t.Fatalf("a refused adoption changed the disk:\n%s\n%s", before, now)
 			}
 			if s.Get(testRange(0)) != l || errors.Is(l.Err(), vtop.ErrClosed) {
-				t.Fatalf("a refused adoption ended the old replica: %v", l.Err())
+				t.Fatalf("a rejected adoption closed the old replica: %v", l.Err())
 			}
 			if mustStage(t, s) != g || len(g.Segments()) != len(ld.all) {
-				t.Fatal("a refused adoption ended the staging")
+				t.Fatal("a rejected adoption closed the staging area")
 			}
 			if healthy {
 				_, err = s.Adopt(testRange(0), 5, change(func(a *Adoption) { a.Replaces = 3 }))
@@ -211,7 +212,7 @@ func TestAdopt_Refusals(t *testing.T) {
 	}
 }
 
-// A producer state that does not lead to the first segment's is not believed, although nobody has a checksum of it.
+// Adopt rejects a producer state that is inconsistent with the first segment, although no checksum covers that state.
 func TestAdopt_ProducersAreChecked(t *testing.T) {
 	ld := newLeader(t, 250)
 	ok(t, ld.l.SetLogStart(60))
@@ -235,8 +236,8 @@ func TestAdopt_ProducersAreChecked(t *testing.T) {
 	ok(t, err)
 }
 
-// Where the disk refuses a step, the same call goes on later, whichever step it was, and the replica is whole then; its
-// promise is never below the old one's (I6, I11).
+// After a disk error at any step, repeating the call yields a healthy replica whose promise is at least the old
+// replica's (I6, I11).
 func TestAdopt_FailsAndGoesOn(t *testing.T) {
 	for step := uint64(1); ; step++ {
 		ld := newLeader(t, 130)
@@ -262,7 +263,7 @@ func TestAdopt_FailsAndGoesOn(t *testing.T) {
 		}
 		if err != nil {
 			wantErr(t, err, vtop.ErrStorage)
-			if infos := s.Stagings(); len(infos) == 1 && infos[0].Committed { // nobody takes it away now
+			if infos := s.Stagings(); len(infos) == 1 && infos[0].Committed { // it must not be removed now
 				removed, err := s.SweepStaging(func(vtop.Range) bool { return false })
 				if _, staged := s.Stage(testRange(0)); err != nil || len(removed) != 0 || !errors.Is(staged, vtop.ErrNotReady) {
 					t.Fatalf("step %d: removed %v, %v, staged %v", step, removed, err, staged)
@@ -293,8 +294,7 @@ func TestAdopt_FailsAndGoesOn(t *testing.T) {
 	}
 }
 
-// Names that only a staging has are no part of a replica, and a replica's file in ranges/ that came with one is
-// removed.
+// Files that belong only to a staging area don't remain in the adopted replica.
 func TestAdopt_LeavesNoStageFile(t *testing.T) {
 	ld := newLeader(t, 130)
 	fsys := vfs.NewCrashFS(2)
@@ -310,7 +310,7 @@ func TestAdopt_LeavesNoStageFile(t *testing.T) {
 	}
 }
 
-// What is staged beyond the adoption, whole or half, is no part of it.
+// Staged segments that the adoption does not list are dropped, whether complete or partial.
 func TestAdopt_OnlyWhatIsNamed(t *testing.T) {
 	ld := newLeader(t, 250)
 	fsys := vfs.NewCrashFS(2)
@@ -343,8 +343,8 @@ func TestAdopt_OnlyWhatIsNamed(t *testing.T) {
 	ok(t, ld.holds(l))
 }
 
-// The durable mark is the adopted end from the first moment: an adopted segment that vanishes with its manifest is
-// missed (I10).
+// The durable mark is at the adopted end from the start, so losing an adopted segment and its manifest is detected
+// (I10).
 func TestAdopt_MarkIsTheEnd(t *testing.T) {
 	ld := newLeader(t, 130)
 	fsys := vfs.NewCrashFS(2)

@@ -43,7 +43,7 @@ func BenchmarkAppend_Synchronous(b *testing.B) {
 	}
 }
 
-// Many batches in flight: one sync serves all that arrived.
+// Many batches are in flight and share each sync.
 func BenchmarkAppend_GroupCommit(b *testing.B) {
 	for _, size := range []int{1 << 10, 64 << 10, 1 << 20} {
 		for _, ranges := range []int{1, 3} {
@@ -103,7 +103,7 @@ func BenchmarkRead(b *testing.B) {
 	}
 }
 
-// What an append costs without the disk.
+// The cost of an append without disk I/O.
 func BenchmarkAppend_MemoryOnly(b *testing.B) {
 	_, l := newLogOn(b, vfs.NewCrashFS(1), func(o *Options) {
 		o.SegmentBytes, o.LogBufferBytes, o.StoreBufferBytes, o.ZeroStepBytes = 1<<30, 1<<40, 1<<40, -1
@@ -127,7 +127,7 @@ func sizeName(n int) string {
 
 func sized(n int) batch.Batch { return plainBatch(1, n-80, 1) }
 
-// An append allocates nothing of its own: chunks come from a pool, and index and flusher cost a share of a batch.
+// An append does not allocate. Chunks are pooled, and the allocations of the index and the flusher are amortized.
 func TestAppendLead_AllocatesNothing(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	_, l := newLogOn(t, fsys, func(o *Options) { o.SegmentBytes, o.IndexBytes = 1<<30, 1<<20 })
@@ -136,7 +136,7 @@ func TestAppendLead_AllocatesNothing(t *testing.T) {
 	defer gate.Open()
 	small := producerBatch(1, 0, 0, 3)
 	mustLead(t, l, 1, small)
-	<-gate.Arrived() // the flusher stands still: only the append is measured
+	<-gate.Arrived() // the flusher is blocked, so only the append is measured
 	plain := plainBatch(3, 20, 1)
 	if n := testing.AllocsPerRun(1000, func() { _, _, _ = l.AppendLead(1, plain) }); n >= 1 {
 		t.Fatalf("%v allocations for each batch", n)

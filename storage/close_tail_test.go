@@ -10,8 +10,8 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// The tail is closed at its end; the answer counts its records; what comes next begins a segment there. Again, and over
-// a sealed prefix, it is a success without records (G6).
+// CloseTail reports the closed segment's records, and the next append starts a new segment. On an empty tail it
+// succeeds and reports no records, also after sealed segments (G6).
 func TestCloseTail_ClosesAndRepeats(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	_, l := newLogOn(t, fsys)
@@ -50,7 +50,7 @@ func TestCloseTail_ClosesAndRepeats(t *testing.T) {
 	ok(t, openStore(t, clone).Get(testRange(0)).Err())
 }
 
-// Who may not lead closes nothing: not a name, a size or a time on disk changes, nor anything in memory (I3).
+// A fenced CloseTail changes nothing in memory, and no file name, size or timestamp on disk (I3).
 func TestCloseTail_RefusedChangesNothing(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	fence := &testFence{}
@@ -71,7 +71,7 @@ func TestCloseTail_RefusedChangesNothing(t *testing.T) {
 	}
 	fence.set(testRange(0), 4) // another lease is applied
 	refuse(3)
-	fence.set(testRange(0), 2) // one below the records that are here
+	fence.set(testRange(0), 2) // older than the log's records
 	refuse(2)
 	fence.set(testRange(0), 5)
 	ok(t, s.Promise([]Promise{{testRange(0), 1, 6}})[0])
@@ -82,8 +82,8 @@ func TestCloseTail_RefusedChangesNothing(t *testing.T) {
 	ok(t, err)
 }
 
-// A range without a record, ever, has nothing to seal, and is told what to do; one whose records were all reclaimed, or
-// that began again above 0, was written.
+// On a range that never had a record, CloseTail fails and says what to do. A range counts as written if retention
+// deleted all its records, or if it begins above offset 0.
 func TestCloseTail_NeverWritten(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s, l := newLogOn(t, fsys)
@@ -111,7 +111,7 @@ func TestCloseTail_NeverWritten(t *testing.T) {
 	ok(t, err)
 }
 
-// What a leader closed and nobody catalogued is cut by what the next epoch's history says (I8).
+// A closed segment that is not in the catalogue can still be truncated by the next epoch (I8).
 func TestCloseTail_ClosedMayBeCut(t *testing.T) {
 	_, l := newLogOn(t, vfs.NewCrashFS(1))
 	mustLead(t, l, 1, plainBatch(2, 50, 1))
@@ -129,7 +129,7 @@ func TestCloseTail_ClosedMayBeCut(t *testing.T) {
 	checkLog(t, l)
 }
 
-// An epoch that ended by a failure closes nothing either.
+// CloseTail is rejected in an epoch that ended with a disk error.
 func TestCloseTail_NotUnderAFailedEpoch(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	_, l := newLogOn(t, fsys)

@@ -12,7 +12,7 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// checkAll opens a store on what a power cut left, holds it to the twins, and shows that it can go on.
+// checkAll opens the store after a power cut, compares it with the twins, and checks that it accepts new writes.
 func checkAll(fsys *vfs.CrashFS, twins map[vtop.Range]*twin, incarnation vtop.Incarnation, storage vtop.StorageID,
 	opts []func(*Options)) error {
 	for again := range 2 {
@@ -27,7 +27,7 @@ func checkAll(fsys *vfs.CrashFS, twins map[vtop.Range]*twin, incarnation vtop.In
 		}
 		incarnation, storage = id.Incarnation, id.Storage
 		for r, tw := range twins {
-			if err := errors.Join(tw.check(s, r), goOn(s, r, tw)); err != nil {
+			if err := errors.Join(tw.check(s, r), resume(s, r, tw)); err != nil {
 				return fmt.Errorf("after %d restarts: %w", again+1, err)
 			}
 		}
@@ -38,8 +38,8 @@ func checkAll(fsys *vfs.CrashFS, twins map[vtop.Range]*twin, incarnation vtop.In
 	return nil
 }
 
-// goOn appends to a recovered replica under a new epoch.
-func goOn(s *Store, r vtop.Range, tw *twin) error {
+// resume appends to a recovered replica under a new epoch.
+func resume(s *Store, r vtop.Range, tw *twin) error {
 	l := s.Get(r)
 	if l == nil || l.Err() != nil {
 		return nil
@@ -66,10 +66,10 @@ func goOn(s *Store, r vtop.Range, tw *twin) error {
 // ResetBase is the base of the first segment.
 func (l *Log) ResetBase() vtop.Offset { return l.Segments()[0].Base }
 
-var sweepSeeds = flag.Uint64("seeds", 4, "how many random histories the crash sweep cuts at every call")
+var sweepSeeds = flag.Uint64("seeds", 4, "number of random histories in each crash sweep")
 
-// sweeps is how many histories a sweep has. With -short, as under the race detector, one is enough: a sweep looks for
-// orders of writes and not for races, and the tests without -short have them all.
+// sweeps returns the number of histories per sweep. One is enough with -short, which the race detector run uses:
+// sweeps look for write ordering bugs rather than races, and the full run covers all histories.
 func sweeps() uint64 {
 	if testing.Short() {
 		return min(*sweepSeeds, 1)
@@ -77,7 +77,7 @@ func sweeps() uint64 {
 	return *sweepSeeds
 }
 
-// cutsAtEachCall is how often the power is cut before a call, each time with other remains.
+// cutsAtEachCall returns how many different power cut outcomes are tried before each call.
 func cutsAtEachCall() int {
 	if testing.Short() {
 		return 1
@@ -85,10 +85,14 @@ func cutsAtEachCall() int {
 	return 2
 }
 
-// The centrepiece: a power cut at every call that changes the disk, in every kind of operation, torn at any byte,
-// with names lost in any order; and another one during the recovery from it. What was reported durable is there
-// byte for byte (I1, I2), promises hold (I6), nothing that was not cut by a table is missing and nothing that was
-// comes back (I8), what is read is what was written (I9), and no replica is lost without damage (I10).
+// This is the main durability test. It cuts the power before every modifying call of every kind of operation, and
+// sometimes again during recovery. Writes tear at any byte, and directory changes are lost in any order. It checks
+// that:
+//   - data reported as durable survives unchanged (I1, I2);
+//   - promises hold (I6);
+//   - only truncated records disappear, and they don't come back (I8);
+//   - reads return what was written (I9);
+//   - no undamaged replica is lost (I10).
 func TestCrashSweep(t *testing.T) {
 	for seed := range sweeps() {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
@@ -98,7 +102,7 @@ func TestCrashSweep(t *testing.T) {
 	}
 }
 
-// The same where every sync of a tail is one of the whole file system.
+// Like TestCrashSweep, but every tail is synced through a shared file system sync.
 func TestCrashSweep_Gathered(t *testing.T) {
 	for seed := range (sweeps() + 1) / 2 {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
@@ -108,8 +112,8 @@ func TestCrashSweep_Gathered(t *testing.T) {
 	}
 }
 
-// The same where the process is killed first, at every call, and the next one finds its bytes in the page cache, though
-// the disk may have refused them: what that one reports durable has to outlive the power cut that follows.
+// Like TestCrashSweep, but the process is killed first. The next process sees data in the page cache that may never
+// have reached the disk. Everything that it reports as durable must survive the power cut that follows.
 func TestCrashSweep_KilledFirst(t *testing.T) {
 	for seed := range sweeps() {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
@@ -119,8 +123,8 @@ func TestCrashSweep_KilledFirst(t *testing.T) {
 	}
 }
 
-// checkKilled opens a store as the next process does, lets it go on, cuts the power, and holds what is left to what
-// that process has reported.
+// checkKilled reopens the store after a kill, writes to it, cuts the power, and checks that everything reported as
+// durable survived.
 func checkKilled(w *world, twins map[vtop.Range]*twin, cuts *rand.Rand) error {
 	fsys := w.fs.KillClone()
 	failWriteBack(fsys, cuts)
@@ -135,7 +139,7 @@ func checkKilled(w *world, twins map[vtop.Range]*twin, cuts *rand.Rand) error {
 		}
 		tw.reported(s.Get(r))
 		if cuts.IntN(2) == 0 {
-			if err := goOn(s, r, tw); err != nil {
+			if err := resume(s, r, tw); err != nil {
 				return fmt.Errorf("after the kill: %w", err)
 			}
 		}
@@ -148,7 +152,7 @@ func checkKilled(w *world, twins map[vtop.Range]*twin, cuts *rand.Rand) error {
 	return nil
 }
 
-// failWriteBack has the disk refuse some of what is in the page cache, or nothing.
+// failWriteBack makes a random part of the page cache, possibly none, fail to reach the disk.
 func failWriteBack(fsys *vfs.CrashFS, rng *rand.Rand) {
 	fsys.SetSyncFailure([]vfs.SyncFailure{vfs.KeepCache, vfs.DropCache, vfs.StuckCache}[rng.IntN(3)])
 	if rng.IntN(8) == 0 {
@@ -210,7 +214,7 @@ func sweepWith(t *testing.T, seed uint64, check func(*world, map[vtop.Range]*twi
 	t.Logf("%d power cuts", count)
 }
 
-// cutRecovery opens the store and cuts the power again on the way.
+// cutRecovery cuts the power again while the store is opening.
 func cutRecovery(fsys *vfs.CrashFS, rng *rand.Rand, opts ...func(*Options)) *vfs.CrashFS {
 	at := fsys.Ops() + 1 + rng.Uint64N(12)
 	fsys.SetHook(vfs.Fail(vfs.At(at), vfs.ErrPowerCut))

@@ -7,8 +7,8 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// A segment between sealed ones loses its manifest, and there is no snapshot of the producers at its end, as there is
-// none where a repair brought it: it is sealed again, with the same root (E7, I9; seen in chaos).
+// A sealed segment loses its manifest and has no producer snapshot at its end, which is normal for repaired segments.
+// It must be sealed again with the same root (E7, I9; found by the chaos tests).
 func TestDamage_ManifestGoneWithoutASnapshot(t *testing.T) {
 	_, l := damaged(t, func(fsys *vfs.CrashFS, _ *Log) {
 		s := openStore(t, fsys)

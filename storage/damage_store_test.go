@@ -12,7 +12,7 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// A lost replica stays lost whatever else happens to it: a failing disk, a reopening (I10).
+// A lost replica stays lost through disk errors and Reopen (I10).
 func TestDamage_LostStaysLost(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	_, l := newLogOn(t, fsys)
@@ -32,7 +32,7 @@ func TestDamage_LostStaysLost(t *testing.T) {
 	wantErr(t, l.Err(), vtop.ErrReplicaLost)
 }
 
-// A creation or removal that the disk refused can be tried again.
+// Creating or removing a replica can be retried after a disk error.
 func TestStore_CreateAndRemoveAgain(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s := openStore(t, fsys)
@@ -63,7 +63,7 @@ func TestStore_CreateAndRemoveAgain(t *testing.T) {
 	}
 }
 
-// What nobody knows is set aside and never deleted (E4); deletion is for what is named.
+// Unknown directories are set aside, never deleted (E4). Only an explicit Delete removes data.
 func TestStore_SetsAsideAndDeletes(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s, l := newLogOn(t, fsys)
@@ -80,7 +80,7 @@ func TestStore_SetsAsideAndDeletes(t *testing.T) {
 		t.Fatalf("aside: %s", got)
 	}
 	if _, err := s.Create(testRange(0), 2, 0); err == nil {
-		t.Fatal("a replica is made over another")
+		t.Fatal("Create replaced an existing replica")
 	}
 	ok(t, s.SetAside(testRange(0), "replaced"))
 	if got := aside(); !strings.Contains(got, layout.DirName(testRange(0))+".1") {
@@ -100,7 +100,8 @@ func TestStore_SetsAsideAndDeletes(t *testing.T) {
 	}
 }
 
-// The identity is made once; the cluster is set once; the incarnation only rises (I5); one process at a time.
+// The storage id and cluster id are set once, the incarnation only increases (I5), and only one process can open the
+// store.
 func TestStore_Identity(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s := openStore(t, fsys)
@@ -113,7 +114,7 @@ func TestStore_Identity(t *testing.T) {
 	ok(t, s.SetCluster(vtop.UUID{9}))
 	ok(t, s.SetCluster(vtop.UUID{9}))
 	if err := s.SetCluster(vtop.UUID{8}); err == nil {
-		t.Fatal("another cluster was taken")
+		t.Fatal("a different cluster id was accepted")
 	}
 	ok(t, s.SetIncarnation(10))
 	if err := s.SetIncarnation(9); err == nil {

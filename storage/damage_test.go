@@ -13,7 +13,7 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// edit changes the bytes of a file at rest.
+// edit durably rewrites the content of a file.
 func edit(t testing.TB, fsys vfs.FS, name string, change func([]byte) []byte) {
 	t.Helper()
 	data, err := vfs.ReadFile(fsys, name, 1<<30)
@@ -31,12 +31,12 @@ func flip(at int) func([]byte) []byte {
 	return func(b []byte) []byte { b[(at+len(b))%len(b)] ^= 0x10; return b }
 }
 
-// damaged makes two replicas, the first with a sealed, a closed and a tail segment; closes the store, hands its
-// file system to change, and opens it again.
+// damaged creates two replicas, the first with a sealed segment, a closed segment and a tail. It closes the store,
+// calls change, and opens the store again.
 func damaged(t testing.TB, change func(fsys *vfs.CrashFS, l *Log)) (*Store, *Log) {
 	t.Helper()
 	fsys := vfs.NewCrashFS(1)
-	s, l := newLogOn(t, fsys, func(o *Options) { o.ZeroStepBytes = -1 }) // the end of the file is that of the batches
+	s, l := newLogOn(t, fsys, func(o *Options) { o.ZeroStepBytes = -1 }) // no zeros after the batches
 	other, err := s.Create(testRange(1), 2, 0)
 	ok(t, err)
 	mustLead(t, other, 1, plainBatch(1, 100, 1))
@@ -58,7 +58,7 @@ func damaged(t testing.TB, change func(fsys *vfs.CrashFS, l *Log)) (*Store, *Log
 	return s, s.Get(testRange(0))
 }
 
-// otherStarts fails unless the second replica serves: damage to one range is nobody else's (E7).
+// otherStarts checks that the second replica still serves, because damage must not affect other ranges (E7).
 func otherStarts(t testing.TB, s *Store) {
 	t.Helper()
 	if other := s.Get(testRange(1)); other == nil || len(mustReadAny(other)) == 0 {
@@ -71,13 +71,13 @@ func mustReadAny(l *Log) []byte {
 	return out
 }
 
-// One flipped bit in a sealed segment is a hole: never served, and the rest, the position, the promise and the vote
-// stay (E3, I9). It is found by a read or by a scrub, and stays known over a restart.
+// A flipped bit makes a sealed segment a hole, which is never served. The replica keeps its other segments, position,
+// promise and vote (E3, I9). A read or a scrub finds the damage, and the finding survives a restart.
 func TestDamage_SealedSegmentIsAHole(t *testing.T) {
 	for _, at := range []int{0, 7, 15, 30, 70, 1000, -1} {
-		var told []Damage
+		var reported []Damage
 		fsys := vfs.NewCrashFS(1)
-		s, l := newLogOn(t, fsys, func(o *Options) { o.OnDamage = func(d Damage) { told = append(told, d) } })
+		s, l := newLogOn(t, fsys, func(o *Options) { o.OnDamage = func(d Damage) { reported = append(reported, d) } })
 		for i := range 95 {
 			mustLead(t, l, 1, producerBatch(1, 0, int32(i), 1))
 		}
@@ -109,13 +109,14 @@ func TestDamage_SealedSegmentIsAHole(t *testing.T) {
 			s = openStore(t, fsys)
 			l = s.Get(testRange(0))
 		}
-		if len(told) != 1 || !told[0].Hole || told[0].Base != 0 {
-			t.Fatalf("byte %d: told %+v, want one hole", at, told)
+		if len(reported) != 1 || !reported[0].Hole || reported[0].Base != 0 {
+			t.Fatalf("byte %d: reported %+v, want one hole", at, reported)
 		}
 	}
 }
 
-// Damage outside sealed segments below the durable mark is I10: no vote, no service, no cut (I8), and it stays so.
+// Damage to unsealed data below the durable mark makes the replica permanently lost (I10). It does not vote or serve,
+// and is not truncated (I8).
 func TestDamage_BelowTheMarkIsLost(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -203,7 +204,7 @@ func checkLost(t *testing.T, s *Store, l *Log) {
 		t.Fatal("I10: a lost replica promises")
 	}
 	if _, err := s.Create(testRange(0), 1, 0); err == nil && l == nil {
-		t.Fatal("E11: a lost replica is made again, empty, under its id")
+		t.Fatal("E11: a lost replica was recreated empty with the same id")
 	}
 	if l == nil {
 		return
@@ -223,7 +224,7 @@ func checkLost(t *testing.T, s *Store, l *Log) {
 	wantErr(t, l.Verify(0), vtop.ErrReplicaLost)
 }
 
-// What can be rebuilt from the log is rebuilt, and nobody notices (E7, E8, D5).
+// Damaged files that can be derived from the log are rebuilt transparently (E7, E8, D5).
 func TestDamage_RebuiltFromTheLog(t *testing.T) {
 	halve := func(b []byte) []byte { return b[:len(b)/2] }
 	zero := func(b []byte) []byte { clear(b); return b }
@@ -267,7 +268,8 @@ func TestDamage_RebuiltFromTheLog(t *testing.T) {
 	}
 }
 
-// Above the durable mark the first bad byte ends the log, whatever follows it; a zeroed end is clean (E8).
+// Above the durable mark, the log ends at the first invalid byte even if valid data follows. Trailing zeros are
+// normal (E8).
 func TestDamage_TornTail(t *testing.T) {
 	last := func(b []byte) []byte { return bytes.Clone(b[lastBatchAt(b):]) }
 	for _, c := range []struct {
@@ -288,7 +290,7 @@ func TestDamage_TornTail(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			fsys := vfs.NewCrashFS(1)
-			_, l := newLogOn(t, fsys, func(o *Options) { o.ZeroStepBytes = -1 }) // the end of the file is that of the batches
+			_, l := newLogOn(t, fsys, func(o *Options) { o.ZeroStepBytes = -1 }) // no zeros after the batches
 			for i := range 10 {
 				mustLead(t, l, 1, producerBatch(1, 0, int32(i), 1))
 			}
@@ -308,13 +310,13 @@ func TestDamage_TornTail(t *testing.T) {
 			l = openStore(t, after.CrashClone(newRand(2), vfs.KeepNone())).Get(testRange(0))
 			ok(t, l.Err())
 			if got := mustRead(t, l, 0, l.End()); !bytes.Equal(got, append(bytes.Clone(want), b...)) {
-				t.Fatal("another log after the next power cut")
+				t.Fatal("the log differs after the next power cut")
 			}
 		})
 	}
 }
 
-// lastBatchAt is where the last of a file of batches begins.
+// lastBatchAt returns the position of the last batch in a file.
 func lastBatchAt(b []byte) (at int) {
 	for pos := 0; pos+61 <= len(b); {
 		at = pos
@@ -323,7 +325,7 @@ func lastBatchAt(b []byte) (at int) {
 	return at
 }
 
-// Without any durable mark the committed floor decides: bytes that are no records below it are damage (I10).
+// Without a durable mark, invalid bytes below the committed floor count as damage (I10).
 func TestDamage_FloorDecidesWithoutAMark(t *testing.T) {
 	for _, marked := range []bool{false, true} {
 		fsys := vfs.NewCrashFS(1)
@@ -350,7 +352,8 @@ func TestDamage_FloorDecidesWithoutAMark(t *testing.T) {
 	}
 }
 
-// A missing sealed segment is a hole (E12); removing it and its manifest too, since a later one is sealed.
+// A missing sealed segment is a hole (E12). That also holds if its manifest is missing, because a later segment is
+// sealed.
 func TestDamage_MissingSealedSegment(t *testing.T) {
 	for _, alsoManifest := range []bool{false, true} {
 		s, l := damaged(t, func(fsys *vfs.CrashFS, _ *Log) {

@@ -14,9 +14,8 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// A sync that fails ends the epoch: whoever waits is told, nothing of it is acknowledged, the file is never synced
-// again, and after Reopen the log is what was durable, on a new file (E10). Offsets are not given out again under
-// the same epoch.
+// A failed sync ends the epoch. Waiters get the error, the unsynced data is not acknowledged, and the file is never
+// synced again. Reopen copies the durable part to a new file (E10). No offset is assigned twice in one epoch.
 func TestLog_FailedSync(t *testing.T) {
 	for _, mode := range []vfs.SyncFailure{vfs.KeepCache, vfs.DropCache} {
 		fsys := vfs.NewCrashFS(1)
@@ -25,22 +24,22 @@ func TestLog_FailedSync(t *testing.T) {
 		mustLead(t, l, 1, plainBatch(2, 100, 1))
 		mustFlush(t, l)
 		durable := mustRead(t, l, 0, 2)
-		told := make(chan error, 4)
+		reported := make(chan error, 4)
 		l.OnDurable(func(end vtop.Offset, err error) {
 			if end != 2 {
-				t.Errorf("told end %d, want 2", end)
+				t.Errorf("reported end %d, want 2", end)
 			}
-			told <- err
+			reported <- err
 		})
 		eio := errors.New("input/output error")
 		fsys.SetHook(vfs.FailOnce(vfs.On(vfs.OpSyncData, "*.log"), eio))
 		mustLead(t, l, 1, plainBatch(2, 100, 2))
-		wantErr(t, <-told, vtop.ErrStorage)
+		wantErr(t, <-reported, vtop.ErrStorage)
 		wantErr(t, l.Flush(context.Background()), vtop.ErrStorage)
 		_, _, err := l.AppendLead(1, plainBatch(1, 10, 3))
 		wantErr(t, err, vtop.ErrStorage)
 		if got := mustRead(t, l, 0, 2); !bytes.Equal(got, durable) {
-			t.Fatal("what was durable is not served by the failed log")
+			t.Fatal("the failed log does not serve its durable records")
 		}
 		if got, _, _, err := l.Read(2, 100, 10, nil); err != nil || len(got) != 0 {
 			t.Fatalf("%d bytes that are not durable are served: %v", len(got), err)
@@ -50,7 +49,7 @@ func TestLog_FailedSync(t *testing.T) {
 		ok(t, l.Reopen())
 		for _, op := range rec.Take() {
 			if op.Kind == vfs.OpRename && op.To == l.path(0, layout.Log) {
-				break // the name is another file's from here on
+				break // from here on, the name refers to the new file
 			}
 			if op.Kind.IsSync() && op.Kind != vfs.OpSyncDir && op.Name == l.path(0, layout.Log) && op.N > 0 {
 				t.Fatalf("the file whose sync failed is synced again: %s", op)
@@ -63,27 +62,20 @@ func TestLog_FailedSync(t *testing.T) {
 		_, _, err = l.AppendLead(1, plainBatch(1, 10, 3))
 		wantErr(t, err, vtop.ErrStorage)
 		b := plainBatch(1, 10, 4)
-		l.OnDurable(nil) // its flush may be done before it is waited for
+		l.OnDurable(nil) // the next flush may finish before the test waits for it
 		mustLead(t, l, 2, b)
-		wantErr(t, <-told2(l), nil)
+		mustFlush(t, l)
 		clone := fsys.CrashClone(newRand(1), vfs.KeepNone())
 		l = openStore(t, clone).Get(testRange(0))
 		ok(t, l.Err())
 		if got := mustRead(t, l, 0, 3); !bytes.Equal(got, append(bytes.Clone(durable), b...)) {
-			t.Fatal("another log after a power cut")
+			t.Fatal("the log differs after a power cut")
 		}
 	}
 }
 
-// told2 flushes and tells how it went.
-func told2(l *Log) <-chan error {
-	c := make(chan error, 1)
-	l.OnDurable(nil)
-	c <- l.Flush(context.Background())
-	return c
-}
-
-// A full disk fails the epoch with a retryable answer, keeps reads and retention, and heals without a restart (E9).
+// A full disk ends the epoch with a retriable error. Reads and retention keep working, and the log recovers without a
+// restart (E9).
 func TestLog_DiskFull(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s, l := newLogOn(t, fsys)
@@ -115,7 +107,7 @@ func TestLog_DiskFull(t *testing.T) {
 	mustLead(t, l, 2, producerBatch(1, 0, 50, 1))
 	mustFlush(t, l)
 	checkLog(t, l)
-	// Case: under the reserve nothing is admitted, promises go on.
+	// Case: below the reserve, appends are rejected but promises still work.
 	fsys.SetCapacity(1 << 20)
 	ok(t, s.Tick())
 	_, _, err = l.AppendLead(2, plainBatch(1, 10, 2))
@@ -135,8 +127,8 @@ func (l *Log) tailBase() vtop.Offset {
 	return segs[len(segs)-1].Base
 }
 
-// A file that hangs holds up nobody else, and nobody at all who only wants the lease of its own range (I4): appends
-// to it go on until its buffer is full, and are then refused at once (I13).
+// A hung file blocks neither other ranges nor lease changes of its own range (I4). Appends to it succeed until its
+// buffer is full, and are then rejected immediately (I13).
 func TestLog_HangingFileHoldsUpNobody(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	fence := &testFence{}
@@ -165,7 +157,7 @@ func TestLog_HangingFileHoldsUpNobody(t *testing.T) {
 	if refused == 0 || refused == 100 {
 		t.Fatalf("%d of 100 appends refused with a buffer of 10 000 bytes", refused)
 	}
-	for e := vtop.Epoch(1); e < 20; e++ { // the leases of both move on
+	for e := vtop.Epoch(1); e < 20; e++ { // both leases keep changing
 		fence.set(a.Range(), e)
 		fence.set(b.Range(), e)
 		mustLead(t, b, e, plainBatch(1, 200, 1))
@@ -173,7 +165,7 @@ func TestLog_HangingFileHoldsUpNobody(t *testing.T) {
 		ok(t, s.Promise([]Promise{{b.Range(), 2, e}, {a.Range(), 1, e}})[0])
 		ok(t, s.Tick())
 	}
-	// Case: whoever reads the state of the hanging log waits, and can give up.
+	// Case: operations that wait for the hung log can be cancelled.
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	wantErr(t, a.Flush(ctx), context.Canceled)
@@ -185,7 +177,7 @@ func TestLog_HangingFileHoldsUpNobody(t *testing.T) {
 	checkLog(t, a)
 }
 
-// noLock is a file system whose last owner was killed: what it wrote is there, synced or not, and its lock is gone.
+// noLock simulates a killed process: all its writes are visible, synced or not, and its lock is released.
 type noLock struct{ vfs.FS }
 
 type nopCloser struct{}
@@ -194,8 +186,8 @@ func (nopCloser) Close() error { return nil }
 
 func (noLock) Lock(string) (io.Closer, error) { return nopCloser{}, nil }
 
-// After the end of a process what it had written is in the page cache: it is called durable only once recovery has
-// synced it (I1).
+// After a process dies, its writes may exist only in the page cache. Recovery must sync them before reporting them as
+// durable (I1).
 func TestLog_RecoverySyncsWhatItReads(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s := openStore(t, noLock{fsys})
@@ -218,7 +210,7 @@ func TestLog_RecoverySyncsWhatItReads(t *testing.T) {
 	}
 }
 
-// A journal whose sync failed is replaced by a new file with all that was ever promised (I6, E10).
+// After a failed sync, the journal is replaced by a new file that contains all promises (I6, E10).
 func TestStore_FailedJournal(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s, _ := newLogOn(t, fsys)
@@ -231,7 +223,7 @@ func TestStore_FailedJournal(t *testing.T) {
 	if got := openStore(t, clone).Get(testRange(0)).Promised(); got != 4 {
 		t.Fatalf("promise is %d after a power cut, want 4", got)
 	}
-	// Case: the disk gives no new file either: refused, and healed by the next.
+	// Case: if the new file fails too, promises are rejected until the disk works again.
 	fsys.SetHook(vfs.Fail(func(op vfs.Op) bool { return op.Kind.IsSync() }, errors.New("input/output error")))
 	wantErr(t, promise(5), vtop.ErrStorage)
 	wantErr(t, promise(6), vtop.ErrStorage)
@@ -240,7 +232,7 @@ func TestStore_FailedJournal(t *testing.T) {
 	ok(t, promise(6))
 }
 
-// A disk that answers only errors at start fails the replica without guessing, and Reopen recovers it.
+// Disk errors at startup put the replica in StateFailed, and Reopen recovers it.
 func TestLog_UnreadableAtOpen(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s, l := newLogOn(t, fsys)
@@ -264,7 +256,8 @@ func TestLog_UnreadableAtOpen(t *testing.T) {
 	}
 }
 
-// A probe that hangs answers with its context, costs one goroutine, and tells of the disk again when it is back.
+// On a hung disk, Probe returns when its context ends and uses only one goroutine. It works again once the disk
+// responds.
 func TestStore_Probe(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s := openStore(t, fsys)

@@ -8,8 +8,8 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// checkHandles fails if the store holds a file open for a segment that is in no log any more: its bytes would stay on
-// the disk after retention took it, until so many other files were opened that it is the longest idle one.
+// checkHandles fails if the store keeps a file open for a segment that is no longer in any log. Such a file would use
+// disk space until the cache evicts it.
 func checkHandles(t testing.TB, s *Store, logs ...*Log) {
 	t.Helper()
 	present := map[*segment]bool{}
@@ -28,11 +28,11 @@ func checkHandles(t testing.TB, s *Store, logs ...*Log) {
 		}
 	}
 	if s.files.open != s.files.idle.Len() {
-		t.Errorf("%d files are open, %d of them idle, and nobody reads or writes", s.files.open, s.files.idle.Len())
+		t.Errorf("%d files are open but only %d are idle, although no I/O is running", s.files.open, s.files.idle.Len())
 	}
 }
 
-// longLog has some closed segments and has been read whole, so that their files are open.
+// longLog returns a log with several closed segments. It reads them all, so that their files are open.
 func longLog(t *testing.T) (*Store, *Log) {
 	t.Helper()
 	s, l := newLogOn(t, vfs.NewCrashFS(4), func(o *Options) { o.SegmentBytes = 1 << 10 })
@@ -48,7 +48,7 @@ func longLog(t *testing.T) (*Store, *Log) {
 	return s, l
 }
 
-// A cut and a reset make every segment of the log again, also those that they don't touch.
+// Truncation and reset recreate all segment objects, even unaffected ones, and must not leak their files.
 func TestFiles_NoneIsHeldForWhatLeftTheLog(t *testing.T) {
 	for name, change := range map[string]func(l *Log) error{
 		"cut": func(l *Log) error {
@@ -68,7 +68,7 @@ func TestFiles_NoneIsHeldForWhatLeftTheLog(t *testing.T) {
 	}
 }
 
-// A reader that planned before a segment went may open it after its handle was dropped, and before its file is removed.
+// A read in progress may open a segment after its handle was dropped but before its file is removed.
 func TestFiles_OpenedWhileTheSegmentGoes(t *testing.T) {
 	s, l := longLog(t)
 	l.mu.Lock()

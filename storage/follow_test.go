@@ -10,8 +10,8 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// A follower takes batches over as they are, closes its tail where the leader did, skips what it has, and refuses
-// gaps, overlaps, other epochs and damage (I2, I9).
+// A follower stores batches unchanged, closes its tail where the leader did, and skips batches that it already has.
+// It rejects gaps, overlaps, mismatched epochs and corrupt batches (I2, I9).
 func TestLog_Follow(t *testing.T) {
 	_, leader := newLogOn(t, vfs.NewCrashFS(1))
 	_, l := newLogOn(t, vfs.NewCrashFS(2))
@@ -77,15 +77,15 @@ func TestLog_Follow(t *testing.T) {
 	}
 }
 
-// A boundary that only a dead leader has made is undone: the closed segment goes on, and a power cut at any call
-// leaves one of the two.
+// A segment boundary that only a former leader created is undone by reopening the closed segment. A power cut at any
+// call leaves either the old or the new layout.
 func TestLog_FollowUndoesARoll(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	_, l := newLogOn(t, fsys)
 	first := stamped(plainBatch(5, 50, 1), 0, 1)
 	_, err := l.AppendFollow(1, vtop.FenceFollow, 0, first)
 	ok(t, err)
-	// The old leader's boundary at 5, and a record beyond it that is cut.
+	// The old leader closed a segment at 5 and appended a record, which is then truncated.
 	_, err = l.AppendFollow(1, vtop.FenceFollow, 5, stamped(plainBatch(1, 50, 2), 5, 1))
 	ok(t, err)
 	mustFlush(t, l)
@@ -118,11 +118,12 @@ func TestLog_FollowUndoesARoll(t *testing.T) {
 	l = openStore(t, fsys.CrashClone(newRand(1), vfs.KeepNone())).Get(testRange(0))
 	ok(t, l.Err())
 	if got := mustRead(t, l, 0, 7); !bytes.Equal(got, append(first, next...)) {
-		t.Fatal("another log after a power cut")
+		t.Fatal("the log differs after a power cut")
 	}
 }
 
-// A follower that is too old begins again at the leader's first segment (F3), and only with proof (B8).
+// A follower that is too far behind restarts at the leader's first segment (F3), but only if its log ends below that
+// (B8).
 func TestLog_ResetTo(t *testing.T) {
 	_, leader := newLogOn(t, vfs.NewCrashFS(1))
 	fsys := vfs.NewCrashFS(2)
@@ -143,7 +144,7 @@ func TestLog_ResetTo(t *testing.T) {
 	ok(t, leader.SetLogStart(70))
 	base, producers, err := leader.ResetPoint()
 	ok(t, err)
-	// Case: the producer state there outlives the segments below, even if its snapshot was lost before.
+	// Case: the producer state at the reset point survives retention, even if its snapshot was lost earlier.
 	twice := openStore(t, vfs.NewCrashFS(3))
 	other, err := twice.Create(testRange(0), 1, 0)
 	ok(t, err)
@@ -166,7 +167,7 @@ func TestLog_ResetTo(t *testing.T) {
 	}
 	ctx := context.Background()
 	if err := l.ResetTo(ctx, 1, 10, producers); err == nil {
-		t.Fatal("reset to the log end was taken")
+		t.Fatal("a reset to the log end was accepted")
 	}
 	ok(t, l.ResetTo(ctx, 1, base, producers))
 	checkLog(t, l)
@@ -181,7 +182,7 @@ func TestLog_ResetTo(t *testing.T) {
 	ok(t, s.Close())
 	l = openStore(t, fsys).Get(testRange(0))
 	if !bytes.Equal(mustRead(t, l, base, 100), mustRead(t, leader, base, 100)) {
-		t.Fatal("another log than the leader's")
+		t.Fatal("the log differs from the leader's")
 	}
 	_, dup, err := l.AppendLead(2, producerBatch(1, 0, 99, 1))
 	ok(t, err)

@@ -10,8 +10,8 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// Whatever is in the file of a tail, recovery neither panics nor believes more than what checks out, and the log
-// goes on behind it.
+// For any content of the tail's file, recovery must not panic, must keep only valid batches, and must leave a
+// writable log.
 func FuzzRecoverTail(f *testing.F) {
 	var good []byte
 	for i := range 3 {
@@ -45,12 +45,12 @@ func FuzzRecoverTail(f *testing.F) {
 		l = openStore(t, fsys).Get(testRange(0))
 		ok(t, l.Err())
 		if again := mustRead(t, l, 0, l.End()); !bytes.Equal(again, append(got, b...)) {
-			t.Fatal("another log after a restart")
+			t.Fatal("the log differs after a restart")
 		}
 	})
 }
 
-// A small file that decodes encodes to the same bytes: nothing is read that is not there, and nothing ignored.
+// A small file that decodes must encode to the same bytes, so decoding neither invents nor ignores anything.
 func FuzzSmallFiles(f *testing.F) {
 	f.Add(replicaMeta{vtop.UUID{1}, testRange(3), 7, 100}.encode())
 	f.Add(Identity{vtop.UUID{1}, vtop.UUID{2}, 3}.encode())

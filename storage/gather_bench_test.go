@@ -13,15 +13,15 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// BenchmarkGather has a number of busy logs, each with a producer that waits for each sync of its 1 KiB, with gathering
-// and without. The two take turns within one run, since a shared disk changes its speed from second to second. Told are
-// the median and the 99th percentile of a producer's wait, and flushes a second over all logs.
+// BenchmarkGather compares busy logs with and without shared syncs. Each log has one producer that writes 1 KiB and
+// waits for the sync. The two modes alternate within a run, because the speed of a shared disk varies. It reports the
+// median and 99th percentile latency, and the total flushes per second.
 func BenchmarkGather(b *testing.B) {
 	for _, busy := range []int{1, 16, 32, 64, 128, 256} {
 		b.Run(fmt.Sprintf("logs=%d", busy), func(b *testing.B) {
 			sides := []*gatherSide{newGatherSide(b, "on", busy, 0), newGatherSide(b, "off", busy, -1)}
 			for _, side := range sides {
-				side.run(b, 100) // files are there, and zeroed ahead
+				side.run(b, 100) // warm up: create the files and zero ahead
 				side.waits, side.took = nil, 0
 			}
 			for b.Loop() {
@@ -63,7 +63,7 @@ func newGatherSide(b *testing.B, name string, logs, gather int) *gatherSide {
 	return side
 }
 
-// run has every log flush n times.
+// run flushes every log n times.
 func (g *gatherSide) run(b *testing.B, n int) {
 	var mu sync.Mutex
 	var wg sync.WaitGroup

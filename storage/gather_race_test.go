@@ -15,8 +15,8 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// roundWatch checks from below that nobody writes to a tail while a round runs, and that all that was written to
-// tails was written out before.
+// roundWatch checks at the file system level that no tail is written during a round, and that all earlier writes had
+// a WriteOut.
 type roundWatch struct {
 	t       *testing.T
 	mu      sync.Mutex
@@ -39,11 +39,11 @@ func (w *roundWatch) Hook(op vfs.Op) error {
 	case op.Kind == vfs.OpSyncData:
 		delete(w.pending, op.Name)
 		w.mu.Unlock()
-		time.Sleep(200 * time.Microsecond) // a disk takes its time, or no crowd forms on a quick machine
+		time.Sleep(200 * time.Microsecond) // without disk latency, syncs would not overlap on a fast machine
 		w.mu.Lock()
 	case op.Kind == vfs.OpSyncFS:
 		if len(w.pending) > 0 || w.running {
-			w.t.Errorf("a round begins beside another (%v) or before %v", w.running, w.pending)
+			w.t.Errorf("a round began during another (%v) or before WriteOut of %v", w.running, w.pending)
 		}
 		w.rounds++
 		w.running = true
@@ -55,8 +55,8 @@ func (w *roundWatch) Hook(op vfs.Op) error {
 	return nil
 }
 
-// Many logs at once, more than may flush at once: appends, syncs, rolls, cuts, failures and reopenings. Every record
-// that was acknowledged is on disk when it is.
+// More logs than there are flush slots concurrently append, sync, roll, fail and reopen. Every acknowledged record
+// must be on disk.
 func TestRace_GatheredLogs(t *testing.T) {
 	const logs = 16
 	for _, parallel := range []int{2, 6, 128} {
@@ -87,7 +87,7 @@ func TestRace_GatheredLogs(t *testing.T) {
 	}
 }
 
-// gatheredLog is one of many: its own leader.
+// gatheredLog runs random leader operations on one log.
 func gatheredLog(t *testing.T, l *Log, seed int) {
 	rng := newRand(uint64(seed))
 	epoch := vtop.Epoch(1)
@@ -101,7 +101,7 @@ func gatheredLog(t *testing.T, l *Log, seed int) {
 			if _, err := l.Roll(epoch, testTime(), 0); err != nil {
 				t.Errorf("roll: %v", err)
 			}
-		case 1: // a failure on the way, and back
+		case 1: // fail and reopen
 			mustFlush(t, l)
 			l.fail(errors.New("test"))
 			if err := l.Reopen(); err != nil {
@@ -118,7 +118,7 @@ func gatheredLog(t *testing.T, l *Log, seed int) {
 	mustFlush(t, l)
 }
 
-// The same on a real disk, where it has such a sync; and all is there after the store was closed.
+// Like TestRace_GatheredLogs, on a real disk with shared syncs if supported. All records must survive a restart.
 func TestStore_GatheredOnARealDisk(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	fsys := vfs.NewFaultFS(vfs.OS())

@@ -16,12 +16,12 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// gathering has n syncs gathered, by a clock that stands still.
+// gathering sets the threshold to n and freezes the clock.
 func gathering(n int) func(*Options) {
 	return func(o *Options) { o.GatherSyncs, o.Clock = n, func() time.Duration { return 0 } }
 }
 
-// openGatherNow makes rounds possible before the first crowd.
+// openGatherNow enables rounds without waiting for the first burst.
 func (s *Store) openGatherNow() {
 	s.gather.requested = true
 	s.openGather()
@@ -56,7 +56,7 @@ func (c *counter) want(t *testing.T, kind vfs.OpKind, n int64) {
 	}
 }
 
-// onKind matches one verb, and of files the tails.
+// onKind matches one kind of operation. File operations match only on segment files.
 func onKind(kind vfs.OpKind) vfs.Match {
 	if kind == vfs.OpSyncFS {
 		return vfs.On(kind, layout.RangesDir)
@@ -64,7 +64,7 @@ func onKind(kind vfs.OpKind) vfs.Match {
 	return vfs.On(kind, "*.log")
 }
 
-// durableRecords is the end of each log that is on the disk, whatever the store believes.
+// durableRecords returns the end of each log as a power cut would leave it.
 func durableRecords(t *testing.T, fsys *vfs.CrashFS, logs int) []vtop.Offset {
 	t.Helper()
 	s := openStore(t, fsys.CrashClone(newRand(1), vfs.KeepNone()))
@@ -77,7 +77,7 @@ func durableRecords(t *testing.T, fsys *vfs.CrashFS, logs int) []vtop.Offset {
 	return ends
 }
 
-// Logs that do not want to sync at the same time are not gathered; from the threshold on one sync serves all.
+// Below the threshold each log syncs separately. From the threshold on, the logs share one sync.
 func TestGather_Threshold(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s, logs := newLogs(t, fsys, 8, gathering(4), func(o *Options) { o.ZeroStepBytes = -1 })
@@ -92,7 +92,7 @@ func TestGather_Threshold(t *testing.T) {
 	calls.want(t, vfs.OpSyncData, 8)
 	calls.want(t, vfs.OpWrite, 8)
 
-	// Case: three sync for themselves, so the fourth is gathered, and the others come to a closed door.
+	// Case: three logs sync separately, the fourth opens a round, and the rest block in enter.
 	own := vfs.NewGate(onKind(vfs.OpSyncData))
 	fsys.SetHook(vfs.Chain(calls.Hook, own.Hook))
 	for i, l := range logs {
@@ -105,7 +105,7 @@ func TestGather_Threshold(t *testing.T) {
 		}
 	}
 	waitFor(t, func() bool { return s.gather.state().blocked == 4 })
-	calls.want(t, vfs.OpSyncFS, 0) // not while anybody is inside
+	calls.want(t, vfs.OpSyncFS, 0) // not while a flusher is inside
 	calls.want(t, vfs.OpWrite, 4)
 	own.Open()
 	for _, l := range logs {
@@ -121,7 +121,7 @@ func TestGather_Threshold(t *testing.T) {
 	}
 }
 
-// state is the round that forms or runs.
+// state returns the counters of the current round.
 func (g *gather) state() (r gatherRound) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -135,20 +135,20 @@ func waitFor(t *testing.T, cond func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(2 * time.Minute); !cond(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("it does not come")
+			t.Fatal("timed out waiting for the condition")
 		}
 	}
 }
 
-// A round is for those who were there when its sync began: who comes later is not acknowledged by it (I1), and
-// does not even write while it runs.
+// A round covers only the flushers that joined before its sync began. A later flusher is not acknowledged by it (I1),
+// and does not write while it runs.
 func TestGather_LateIsNotCovered(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s, logs := newLogs(t, fsys, 2, gathering(1))
 	for i, l := range logs {
 		l.OnDurable(func(end vtop.Offset, err error) {
 			if got := durableRecords(t, fsys, 2)[i]; err != nil || got < end {
-				t.Errorf("log %d is told to be durable up to %d, %v; on disk are %d", i, end, err, got)
+				t.Errorf("log %d was reported durable up to %d (%v), but the disk has %d", i, end, err, got)
 			}
 		})
 	}
@@ -168,7 +168,7 @@ func TestGather_LateIsNotCovered(t *testing.T) {
 	mustFlush(t, logs[0])
 	waitFor(t, func() bool { return len(second.Arrived()) == 1 || logs[1].Durable() > 0 })
 	if end := logs[1].Durable(); end != 0 {
-		t.Fatalf("the late log is durable up to %d by a round that had begun", end)
+		t.Fatalf("a round that had already begun made the late log durable up to %d", end)
 	}
 	if ends := durableRecords(t, fsys, 2); ends[0] != 1 || ends[1] != 0 {
 		t.Fatalf("on disk %v, want 1 and 0", ends)
@@ -180,7 +180,7 @@ func TestGather_LateIsNotCovered(t *testing.T) {
 	}
 }
 
-// A store asks its file system for such a sync at its first crowd, once, and beside the flushes.
+// The store opens its Syncer once, in the background, at the first burst.
 func TestGather_OpensAtTheFirstCrowd(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s, logs := newLogs(t, fsys, 3)
@@ -191,7 +191,7 @@ func TestGather_OpensAtTheFirstCrowd(t *testing.T) {
 	mustLead(t, logs[0], 1, plainBatch(1, 50, 1))
 	<-own.Arrived()
 	if s.gather.requested {
-		t.Error("one flusher is a crowd")
+		t.Error("a single flusher counted as a burst")
 	}
 	mustLead(t, logs[1], 1, plainBatch(1, 50, 1))
 	<-own.Arrived()
@@ -210,8 +210,8 @@ func TestGather_OpensAtTheFirstCrowd(t *testing.T) {
 	calls.want(t, vfs.OpSyncFS, 1)
 }
 
-// A round whose sync fails fails each of its logs as its own failed sync would: no acknowledgement, no other sync of
-// that file. Who was at the door syncs for itself, and nothing is gathered any more.
+// A failed shared sync fails every log in the round: nothing is acknowledged, and their files are not synced again.
+// Blocked flushers sync separately, and gathering stops.
 func TestGather_FailedSync(t *testing.T) {
 	for _, mode := range []vfs.SyncFailure{vfs.KeepCache, vfs.DropCache} {
 		fsys := vfs.NewCrashFS(1)
@@ -257,7 +257,7 @@ func TestGather_FailedSync(t *testing.T) {
 	}
 }
 
-// reopenUnsynced reopens a failed log, which may not sync the file whose sync failed.
+// reopenUnsynced reopens a failed log and checks that the failed file is not synced again.
 func reopenUnsynced(t *testing.T, fsys *vfs.CrashFS, l *Log) {
 	t.Helper()
 	var rec vfs.Recorder
@@ -265,7 +265,7 @@ func reopenUnsynced(t *testing.T, fsys *vfs.CrashFS, l *Log) {
 	ok(t, l.Reopen())
 	for _, op := range rec.Take() {
 		if op.Kind == vfs.OpRename && op.To == l.path(0, layout.Log) {
-			break // the name is another file's from here on
+			break // from here on, the name refers to the new file
 		}
 		if op.Kind.IsSync() && op.Name == l.path(0, layout.Log) {
 			t.Fatalf("the file whose sync failed is synced again: %s", op)
@@ -274,7 +274,7 @@ func reopenUnsynced(t *testing.T, fsys *vfs.CrashFS, l *Log) {
 	checkLog(t, l)
 }
 
-// What is wrong with one file alone is told to its log alone.
+// An error in one file fails only that file's log.
 func TestGather_FailedWriteOut(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	_, logs := newLogs(t, fsys, 2, gathering(1))
@@ -298,8 +298,8 @@ func TestGather_FailedWriteOut(t *testing.T) {
 	}
 }
 
-// While a round hangs appends are admitted (I4) up to the bound (I13), a wait ends with its context, and Close waits
-// for the disk; all goroutines end.
+// While a round hangs, appends are accepted (I4) up to the buffer limit (I13), Flush can be cancelled, and Close
+// waits for the disk. No goroutine leaks.
 func TestGather_Hang(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	before := goroutines(t)
@@ -336,12 +336,13 @@ func TestGather_Hang(t *testing.T) {
 	waitFor(t, func() bool { return goroutines(t) <= before+1 }) // the clone's store ends with the test
 }
 
-// Where the file system has no such sync, or it is not for a file, each log syncs for itself; the first is logged once.
+// Logs sync separately if the file system has no Syncer, which is logged once, or if the Syncer does not cover their
+// files.
 func TestGather_NotPossible(t *testing.T) {
-	told := &countingSink{level: hclog.Debug,
+	reported := &countingSink{level: hclog.Debug,
 		text: "shared file system syncs are not available; syncing each log separately"}
 	log := hclog.NewInterceptLogger(&hclog.LoggerOptions{Level: hclog.Off})
-	log.RegisterSink(told)
+	log.RegisterSink(reported)
 	for _, covers := range []bool{false, true} {
 		fsys := vfs.NewCrashFS(1)
 		_, logs := newLogs(t, plainFS{fsys, covers}, 2, gathering(1), func(o *Options) { o.Log = log })
@@ -354,8 +355,8 @@ func TestGather_NotPossible(t *testing.T) {
 		calls.want(t, vfs.OpSyncFS, 0)
 		calls.want(t, vfs.OpSyncData, 4)
 	}
-	if n := told.n.Load(); n != 1 {
-		t.Errorf("told %d times", n)
+	if n := reported.n.Load(); n != 1 {
+		t.Errorf("logged %d times, want 1", n)
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// newGather is a gather of two files, without a store.
+// newGather returns a gather and two files, without a store.
 func newGather(t *testing.T, threshold int, clock *testClock) (*gather, *vfs.CrashFS, [2]*handle) {
 	t.Helper()
 	fsys := vfs.NewCrashFS(1)
@@ -30,8 +30,7 @@ func newGather(t *testing.T, threshold int, clock *testClock) (*gather, *vfs.Cra
 	return g, fsys, handles
 }
 
-// A round that is slow, since others have left much to write, ends gathering for a while, and for longer while it is
-// slow again.
+// A slow round pauses gathering, and each further slow round lengthens the pause.
 func TestGather_PausesWhenSlow(t *testing.T) {
 	clock := &testClock{}
 	g, fsys, h := newGather(t, 1, clock)
@@ -67,7 +66,7 @@ func TestGather_PausesWhenSlow(t *testing.T) {
 	flush(1)
 }
 
-// After a crowd a few are gathered too, for a moment.
+// Shortly after a burst, flushes are gathered even below the threshold.
 func TestGather_StaysWarmAfterACrowd(t *testing.T) {
 	clock := &testClock{now: time.Hour}
 	g, fsys, h := newGather(t, 2, clock)

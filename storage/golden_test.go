@@ -14,7 +14,7 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
 // The bytes on disk are pinned: a change needs a new version number and code that reads the old one.
 func TestFormat_Golden(t *testing.T) {

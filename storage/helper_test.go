@@ -15,7 +15,7 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// testFence is a lease view that a test moves by hand. A range without an entry has a lease of any epoch.
+// testFence is a Fence whose leases the test sets. A range without an entry accepts any epoch.
 type testFence struct {
 	mu     sync.RWMutex
 	leases map[vtop.Range]vtop.Epoch
@@ -43,7 +43,7 @@ const testDir = "/data"
 
 func testRange(i int) vtop.Range { return vtop.Range{Topic: vtop.UUID{1, 2, 3}, Index: int32(i)} }
 
-// testOptions are small bounds, so that a test reaches them.
+// testOptions uses small limits, so that tests reach them.
 func testOptions() Options {
 	return Options{
 		Fence: &testFence{}, SegmentBytes: 4 << 10, MaxBatchBytes: 1 << 20, IndexBytes: 512, Reserve: 1 << 20,
@@ -51,7 +51,7 @@ func testOptions() Options {
 	}
 }
 
-// openStore opens a store on fsys and closes it with the test.
+// openStore opens a store on fsys and closes it when the test ends.
 func openStore(t testing.TB, fsys vfs.FS, change ...func(*Options)) *Store {
 	t.Helper()
 	s, err := tryOpen(fsys, change...)
@@ -165,7 +165,7 @@ func mustRead(t testing.TB, l *Log, from, limit vtop.Offset) []byte {
 	return out
 }
 
-// checkLog holds a log to its own invariants.
+// checkLog checks a log's invariants.
 func checkLog(t testing.TB, l *Log) {
 	t.Helper()
 	l.mu.Lock()
@@ -175,7 +175,7 @@ func checkLog(t testing.TB, l *Log) {
 	}
 }
 
-// checkLocked returns what is wrong with the state of a log.
+// checkLocked returns the first violated invariant.
 func (l *Log) checkLocked() error {
 	if l.state == StateLost || l.shut {
 		return nil

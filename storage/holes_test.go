@@ -22,9 +22,9 @@ func epochsOf(t *testing.T, l *Log) (table vtop.EpochTable) {
 	return table
 }
 
-// Whatever files of a sealed segment are lost, wherever it is and however many epochs begin in it: the replica keeps
-// its vote, the epoch table finds nothing to cut in it and no contradiction, and with the segment fetched again the log
-// is complete (E12).
+// Any combination of a sealed segment's files may be lost, at any position and with any number of epochs. The replica
+// keeps its vote, reconciliation neither truncates nor quarantines it, and fetching the segment again completes the
+// log (E12).
 func TestHoles_AnyFilesOfASealedSegmentAreLost(t *testing.T) {
 	ld := newLeader(t, 0)
 	epoch, starts := vtop.NoEpoch, map[int]vtop.Epoch{0: 1, 97: 3, 100: 4, 103: 5, 194: 7, 200: 8}
@@ -49,14 +49,14 @@ func TestHoles_AnyFilesOfASealedSegmentAreLost(t *testing.T) {
 				ok(t, s.Close())
 				for _, suffix := range lost {
 					base := w.Base
-					if suffix == layout.Producers { // it bears the end
+					if suffix == layout.Producers { // named after the segment's end
 						base = w.End
 					}
 					_ = fsys.Remove(l.path(base, suffix))
 				}
 				if at == len(ld.all)-1 && len(lost) >= 3 && !slices.Contains(lost, layout.Index) || at == len(ld.all)-1 &&
 					len(lost) == 4 {
-					// Nothing here knows the producers at its end, where the tail begins: the replica is rebuilt.
+					// The producer state at the tail's base is gone, so the replica must be rebuilt.
 					wantErr(t, openStore(t, fsys).Get(testRange(0)).Err(), vtop.ErrReplicaLost)
 					return
 				}

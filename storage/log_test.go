@@ -11,7 +11,7 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// Appended batches read back the same, from memory, from the file, over segments, and after a restart (I1, I2).
+// Batches read back unchanged from memory, from files, across segments and after a restart (I1, I2).
 func TestLog_AppendReadReopen(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s, l := newLogOn(t, fsys)
@@ -45,13 +45,13 @@ func TestLog_AppendReadReopen(t *testing.T) {
 		t.Fatalf("end %d durable %d runs %v, want %d and %v", l.End(), l.Durable(), l.Runs(), end, runs)
 	}
 	if got := mustRead(t, l, 0, end); !bytes.Equal(got, want) {
-		t.Fatal("another log after a restart")
+		t.Fatal("the log differs after a restart")
 	}
 	mustLead(t, l, 2, plainBatch(1, 10, 7))
 	mustFlush(t, l)
 }
 
-// A read begins at the batch that holds the offset, stays below the limit, and gives one batch at least.
+// A read begins at the batch that contains the offset, stays below the limit, and returns at least one batch.
 func TestLog_ReadBounds(t *testing.T) {
 	_, l := newLogOn(t, vfs.NewCrashFS(1))
 	for i := range 20 {
@@ -85,8 +85,8 @@ func TestLog_ReadBounds(t *testing.T) {
 	}
 }
 
-// The last five batches of a producer are recognised, over a restart too (D1, D3); an unknown producer may begin
-// anywhere (D4); a gap and an old epoch are refused.
+// Retries of a producer's last five batches are detected, also after a restart (D1, D3). An unknown producer may
+// begin at any sequence (D4). Sequence gaps and old epochs are rejected.
 func TestLog_IdempotentProducer(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s, l := newLogOn(t, fsys)
@@ -122,11 +122,10 @@ func TestLog_IdempotentProducer(t *testing.T) {
 	wantErr(t, err, vtop.ErrOutOfOrderSequence)
 }
 
-// Promises refuse lower epochs from then on, and after a restart (I6).
+// After a promise, lower epochs are rejected, also after a restart (I6).
 func TestStore_PromiseOutlivesRestart(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s, l := newLogOn(t, fsys)
-	before := fsys.Ops()
 	var syncs int
 	fsys.SetHook(func(op vfs.Op) error {
 		if op.Kind.IsSync() {
@@ -142,7 +141,6 @@ func TestStore_PromiseOutlivesRestart(t *testing.T) {
 	}
 	wantErr(t, errs[2], vtop.ErrReplicaLost)
 	wantErr(t, errs[3], vtop.ErrUnknownRange)
-	_ = before
 	_, _, err := l.AppendLead(4, plainBatch(1, 10, 1))
 	wantErr(t, err, vtop.ErrFenced)
 	_, err = l.AppendFollow(4, vtop.FenceFollow, 0, stamped(plainBatch(1, 10, 1), 0, 4))
@@ -161,7 +159,7 @@ func TestStore_PromiseOutlivesRestart(t *testing.T) {
 	wantErr(t, err, vtop.ErrFenced)
 }
 
-// The table cuts a divergent suffix, durably, with all derived state, and never below the floor (I8, B7).
+// Reconcile durably truncates a divergent suffix and its derived state, but never below the floor (I8, B7).
 func TestLog_Reconcile(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s, l := newLogOn(t, fsys)
@@ -189,11 +187,11 @@ func TestLog_Reconcile(t *testing.T) {
 		t.Fatalf("cut %+v, end %d, durable %d, last epoch %d", cut, l.End(), l.Durable(), l.LastEpoch())
 	}
 	checkLog(t, l)
-	// Case: the producer state is that of the log: producer 2 is not known, producer 1 goes on at 35.
+	// Case: the producer state matches the truncated log. Producer 2 is unknown, and producer 1 continues at 35.
 	mustLead(t, l, 4, producerBatch(2, 0, 500, 1))
 	mustLead(t, l, 4, producerBatch(1, 0, 35, 1))
 	mustFlush(t, l)
-	// Case: after a power cut the log is what it was, above the old durable mark's reach.
+	// Case: the truncated log survives a power cut, although it ends below the old durable mark.
 	l = openStore(t, fsys.CrashClone(newRand(1), vfs.KeepNone())).Get(testRange(0))
 	ok(t, l.Err())
 	if l.End() != 37 {
@@ -206,8 +204,8 @@ func TestLog_Reconcile(t *testing.T) {
 	}
 }
 
-// Seal publishes the same manifest on every replica; another root is a hole (I9). Retention takes whole sealed
-// segments below the log start, and readers keep what they have open (F4, F7).
+// Seal writes the same manifest on every replica, and a different root makes the segment a hole (I9). Retention
+// deletes only entire segments below the log start, and open readers can finish (F4, F7).
 func TestLog_SealAndRetention(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s, l := newLogOn(t, fsys)
@@ -227,14 +225,14 @@ func TestLog_SealAndRetention(t *testing.T) {
 	ok(t, l.Seal(closed[0].Base, root))
 	ok(t, l.Seal(closed[0].Base, root))
 	ok(t, l.VerifySegment(context.Background(), closed[0].Base))
-	// Case: a log start inside a batch's segment moves at once and unlinks nothing.
+	// Case: a log start inside a segment takes effect immediately and deletes nothing.
 	ok(t, l.SetLogStart(3))
 	_, _, _, err = l.Read(2, 1, 100, nil)
 	wantErr(t, err, vtop.ErrOffsetOutOfRange)
 	if got := mustRead(t, l, 0, 100); len(got) == 0 {
 		t.Fatal("a peer is not served below the log start")
 	}
-	// Case: wholly below: unlinked; not sealed: kept.
+	// Case: the segment entirely below the log start is deleted, and the next one is kept.
 	ok(t, l.SetLogStart(90))
 	if segs := l.Segments(); segs[0].Base != closed[1].Base {
 		t.Fatalf("first segment is %d, want %d", segs[0].Base, closed[1].Base)
@@ -257,11 +255,11 @@ func TestLog_SealAndRetention(t *testing.T) {
 	_, _, _, err = l.Read(closed[1].Base, 1, 100, nil)
 	wantErr(t, err, vtop.ErrDamaged)
 	if err := l.SetLogStart(101); err == nil {
-		t.Fatal("a log start above the log end was taken")
+		t.Fatal("a log start above the log end was accepted")
 	}
 }
 
-// Rolling by age counts on the leader's clock.
+// A tail's age is measured on the leader's clock.
 func TestLog_RollByAge(t *testing.T) {
 	_, l := newLogOn(t, vfs.NewCrashFS(1))
 	now := time.UnixMilli(1e12)
@@ -286,7 +284,7 @@ func TestLog_RollByAge(t *testing.T) {
 	}
 }
 
-// Offsets by time come from the index and are exact.
+// Lookups by timestamp use the index and are exact.
 func TestLog_OffsetForTime(t *testing.T) {
 	_, l := newLogOn(t, vfs.NewCrashFS(1))
 	for i := range 100 { // times 1000 i to 1000 i + 2
@@ -319,7 +317,7 @@ func TestLog_OffsetForTime(t *testing.T) {
 	}
 }
 
-// Open files are bounded: those of idle segments are closed, and opened again when they are read (I13).
+// The number of open files is limited. Idle files are closed, and reopened on the next read (I13).
 func TestLog_OpenFilesAreBounded(t *testing.T) {
 	s, l := newLogOn(t, vfs.NewCrashFS(1))
 	for i := range 300 {
@@ -340,7 +338,7 @@ func TestLog_OpenFilesAreBounded(t *testing.T) {
 	}
 }
 
-// The budget of all logs together refuses, and gives back what was synced (I13).
+// The store-wide buffer limit rejects appends, and synced bytes no longer count towards it (I13).
 func TestLog_StoreBudget(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s, a := newLogOn(t, fsys, func(o *Options) { o.StoreBufferBytes = 3000 })
@@ -359,6 +357,6 @@ func TestLog_StoreBudget(t *testing.T) {
 	if n := s.buffered.Load(); n != 0 {
 		t.Fatalf("%d bytes are still counted", n)
 	}
-	mustLead(t, b, 1, plainBatch(1, 5000, 1)) // larger than the budget, but alone
+	mustLead(t, b, 1, plainBatch(1, 5000, 1)) // an oversized batch is accepted if nothing else is buffered
 	mustFlush(t, b)
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// I10: whoever removes files of a live replica, or puts others in their place, makes it one that may have forgotten:
-// the next look finds it, tells it once, and a restart knows it.
+// I10: removing or replacing files of an open replica makes it lost. The next check reports that once, and the state
+// survives a restart.
 func TestNames_RemovedUnderALiveLog(t *testing.T) {
 	tail := func(l *Log) string { return l.path(l.tailBase(), layout.Log) }
 	cases := map[string]struct {
@@ -32,8 +32,8 @@ func TestNames_RemovedUnderALiveLog(t *testing.T) {
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			fsys := vfs.NewCrashFS(1)
-			var told []Damage
-			s, l := newLogOn(t, fsys, func(o *Options) { o.OnDamage = func(d Damage) { told = append(told, d) } })
+			var reported []Damage
+			s, l := newLogOn(t, fsys, func(o *Options) { o.OnDamage = func(d Damage) { reported = append(reported, d) } })
 			for i := range 50 {
 				mustLead(t, l, 1, producerBatch(1, 0, int32(i), 1))
 			}
@@ -41,13 +41,13 @@ func TestNames_RemovedUnderALiveLog(t *testing.T) {
 			ok(t, l.CheckNames())
 			c.remove(t, fsys, l)
 			wantErr(t, l.CheckNames(), vtop.ErrReplicaLost)
-			ok(t, l.CheckNames()) // said once
+			ok(t, l.CheckNames()) // reported only once
 			wantErr(t, l.Err(), vtop.ErrReplicaLost)
 			if _, _, err := l.AppendLead(1, plainBatch(1, 10, 1)); err == nil {
-				t.Fatal("a lost replica takes a batch")
+				t.Fatal("a lost replica accepted a batch")
 			}
-			if len(told) != 1 || told[0].Hole || !strings.Contains(l.Info().Reason, c.reason) {
-				t.Fatalf("told %+v, %s", told, l.Info().Reason)
+			if len(reported) != 1 || reported[0].Hole || !strings.Contains(l.Info().Reason, c.reason) {
+				t.Fatalf("reported %+v, %s", reported, l.Info().Reason)
 			}
 			again := openStore(t, fsys.CrashClone(newRand(1), vfs.KeepAll()))
 			if infos := again.List(); len(infos) != 1 || infos[0].State != StateLost && infos[0].ReplicaID == l.ReplicaID() {
@@ -76,8 +76,7 @@ func otherOwner(t *testing.T, fsys vfs.FS, l *Log) {
 	ok(t, vfs.WriteFileAtomic(fsys, filepath.Join(l.dir, layout.ReplicaFile), meta.encode()))
 }
 
-// What is whole is not lost, whatever the log is doing: closing, giving an empty tail up, sealing, retention, a failed
-// disk.
+// CheckNames must not mark a healthy log as lost because of a closed tail, sealing, retention or a disk error.
 func TestNames_WholeLogs(t *testing.T) {
 	ld := newLeader(t, 100)
 	ok(t, ld.l.CheckNames())
@@ -98,8 +97,7 @@ func TestNames_WholeLogs(t *testing.T) {
 	ok(t, l.Reopen())
 }
 
-// A log that fails since its directory is gone has nothing to be read again from: it is lost at once. A disk that fails
-// is tried again.
+// Reopen marks a replica as lost immediately if its directory is missing. After other disk errors it can be retried.
 func TestReopen_DirectoryGoneIsLost(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	_, l := newLogOn(t, fsys)
@@ -119,10 +117,10 @@ func TestReopen_DirectoryGoneIsLost(t *testing.T) {
 	wantErr(t, l.Err(), vtop.ErrReplicaLost)
 }
 
-// I12: a scrub reads a file that is open; it is bad all the same when its name is gone or another file's.
+// I12: a scrub reports a removed or replaced file as bad, even though its open handle is still readable.
 func TestScrub_NameOfTheFile(t *testing.T) {
 	ld := newLeader(t, 330)
-	_, err := ld.s.Scrub(bg, testRange(0), 0, ld.want) // they are open now
+	_, err := ld.s.Scrub(bg, testRange(0), 0, ld.want) // opens the files
 	ok(t, err)
 	ok(t, ld.fs.Remove(ld.l.path(ld.all[1].Base, layout.Log)))
 	replaceFile(func(l *Log) string { return l.path(ld.all[2].Base, layout.Log) })(t, ld.fs, ld.l)

@@ -9,8 +9,8 @@ import (
 	"github.com/vtop-log/vtop/storage/manifest"
 )
 
-// What is admitted counts until it is dropped, for the log and for the store, and is refused above either bound (I13).
-// A chunk that a reader holds is not lent again.
+// Admitted bytes count against both the log's and the store's limit until they are dropped (I13). A chunk is not
+// reused while a reader holds it.
 func TestWriteBuffer_BoundsAndReaders(t *testing.T) {
 	var pool chunkPool
 	var all atomic.Int64

@@ -8,8 +8,8 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// Where no rule allows a cut nothing is cut: the replica is quarantined, says why, serves nothing and stays as it is
-// on disk (I8).
+// If a truncation is not allowed, the replica is quarantined with a reason. It serves nothing and its files are
+// unchanged (I8).
 func TestReconcile_Quarantine(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -54,8 +54,8 @@ func TestReconcile_Quarantine(t *testing.T) {
 	}
 }
 
-// Without divergence nothing is cut and nobody waits, also where epochs without records make the table longer (B3),
-// and below known history nothing is concluded (B5).
+// A log that has not diverged is neither truncated nor blocked. That includes tables with empty epochs (B3) and
+// records older than the table's history (B5).
 func TestReconcile_NothingToCut(t *testing.T) {
 	_, l := newLogOn(t, vfs.NewCrashFS(1))
 	for i := range 10 {
@@ -76,7 +76,7 @@ func TestReconcile_NothingToCut(t *testing.T) {
 	}
 }
 
-// A reconciliation asks the lease: under another epoch it changes nothing (I3).
+// Reconcile checks the lease, and changes nothing in the wrong epoch (I3).
 func TestReconcile_Fenced(t *testing.T) {
 	fence := &testFence{}
 	_, l := newLogOn(t, vfs.NewCrashFS(1), func(o *Options) { o.Fence = fence })

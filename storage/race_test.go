@@ -15,9 +15,9 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// Appends, reads, syncs, seals, retention, marks and cuts at once. No append takes effect under a lease that has
-// moved on (I3), every offset has one batch (I2), what a reader gets is what was appended (I9), and what is not cut
-// stays.
+// Appends, reads, syncs, seals, retention, marks and truncations run concurrently. No append succeeds under an old
+// lease (I3), each offset has one batch (I2), reads return what was appended (I9), and only truncated records
+// disappear.
 func TestRace_EverythingAtOnce(t *testing.T) {
 	rounds := 30
 	if testing.Short() {
@@ -97,7 +97,7 @@ func expected(err error) bool {
 	return false
 }
 
-// moveLease grants the next epoch, and cuts the log somewhere above what is sealed, as another leader would have.
+// moveLease grants the next epoch and truncates the log above the sealed segments, as a new leader might.
 func moveLease(ctx context.Context, l *Log, fence *testFence, epoch *atomic.Int32, fail func(string, ...any)) {
 	e := vtop.Epoch(epoch.Load() + 1)
 	fence.set(l.Range(), e)
@@ -120,7 +120,7 @@ func moveLease(ctx context.Context, l *Log, fence *testFence, epoch *atomic.Int3
 	table = append(table, vtop.EpochStart{Epoch: e, Start: at})
 	cut, err := l.Reconcile(context.Background(), e, table, floor)
 	var quarantine *QuarantineError
-	if errors.As(err, &quarantine) { // sealed meanwhile: not what a real cluster does
+	if errors.As(err, &quarantine) { // sealed in the meantime, which a real cluster would not do
 		fail("cut at %d, floor %d: %v", at, floor, err)
 	} else if err != nil && !expected(err) {
 		fail("cut: %v", err)
@@ -157,7 +157,7 @@ func readSome(l *Log, fail func(string, ...any)) {
 	}
 }
 
-// sealAll seals what is closed and below the first half, and reclaims some of it.
+// sealAll seals the oldest closed segment once several exist, and sometimes advances the log start.
 func sealAll(l *Log, fail func(string, ...any)) {
 	closed := l.Closed()
 	if len(closed) < 6 {
@@ -179,7 +179,7 @@ func sealAll(l *Log, fail func(string, ...any)) {
 	}
 }
 
-// The same on a real disk.
+// Append, restart, truncation and deletion work on a real disk.
 func TestStore_OnARealDisk(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	opt := testOptions()
@@ -203,7 +203,7 @@ func TestStore_OnARealDisk(t *testing.T) {
 	l = s.Get(testRange(0))
 	ok(t, l.Err())
 	if string(mustRead(t, l, 0, 600)) != string(want) {
-		t.Fatal("another log after a restart")
+		t.Fatal("the log differs after a restart")
 	}
 	cut, err := l.Reconcile(context.Background(), 5, vtop.EpochTable{{Epoch: 1, Start: 0}, {Epoch: 5, Start: 500}}, 0)
 	ok(t, err)

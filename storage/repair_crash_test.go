@@ -14,7 +14,7 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// repairWorld repairs one replica from a leader and knows, at each moment, what a power cut may leave.
+// repairWorld repairs one replica from a leader and tracks which states a power cut may leave.
 type repairWorld struct {
 	t  testing.TB
 	ld *leader
@@ -22,13 +22,13 @@ type repairWorld struct {
 	fs *vfs.CrashFS
 	s  *Store
 
-	// mu guards what follows: the hook reads it from the goroutines of the flushers.
+	// mu guards the remaining fields, because the hook reads them from flusher goroutines.
 	mu sync.Mutex
-	// step names what runs. old is the replica that is there before the adoption, with its promise.
+	// step names the running operation. old and promised describe the replica that exists before the adoption.
 	step     string
 	old      vtop.ReplicaID
 	promised vtop.Epoch
-	// mayBeNew and mustBeNew say whether the adopted replica may, or must, be there; durable is what it must have.
+	// mayBeNew and mustBeNew say whether the adopted replica may or must exist. durable is its minimum log end.
 	mayBeNew, mustBeNew bool
 	durable             vtop.Offset
 	// hole is true while a segment of the new replica may be a hole.
@@ -43,14 +43,14 @@ func (w *repairWorld) update(fn func()) {
 	fn()
 }
 
-// check opens what a power cut left, holds it to what is allowed, and repairs it to the end.
+// check opens the store after a power cut, checks that its state is allowed, and completes the repair.
 func (w *repairWorld) check(fsys *vfs.CrashFS) error {
 	for again := range 2 {
 		s, err := tryOpen(fsys)
 		if err != nil {
 			return fmt.Errorf("open: %w", err)
 		}
-		if err := errors.Join(w.checkStore(s), w.goOn(s)); err != nil {
+		if err := errors.Join(w.checkStore(s), w.resume(s)); err != nil {
 			return fmt.Errorf("after %d restarts: %w", again+1, err)
 		}
 		if err := s.Close(); err != nil {
@@ -60,15 +60,15 @@ func (w *repairWorld) check(fsys *vfs.CrashFS) error {
 	return nil
 }
 
-// checkKilled lets the next process go on with what is in the page cache, though the disk may have refused it, and then
-// cuts the power.
+// checkKilled continues the repair in a new process, whose page cache may hold data that never reached the disk, and
+// then cuts the power.
 func (w *repairWorld) checkKilled(fsys *vfs.CrashFS, cuts *rand.Rand) error {
 	failWriteBack(fsys, cuts)
 	s, err := tryOpen(fsys)
 	if err != nil {
 		return fmt.Errorf("open after the kill: %w", err)
 	}
-	if err := errors.Join(w.checkStore(s), w.goOn(s)); err != nil {
+	if err := errors.Join(w.checkStore(s), w.resume(s)); err != nil {
 		return fmt.Errorf("after the kill: %w", err)
 	}
 	clone := fsys.CrashClone(cuts, vfs.AnyPolicy(cuts))
@@ -86,7 +86,7 @@ func (w *repairWorld) checkStore(s *Store) error {
 	}
 	if len(list) == 0 {
 		if w.old != 0 || w.mustBeNew {
-			return errors.New("I11: neither the old replica nor the new one is there")
+			return errors.New("I11: neither the old nor the new replica exists")
 		}
 		return nil
 	}
@@ -96,10 +96,10 @@ func (w *repairWorld) checkStore(s *Store) error {
 		return fmt.Errorf("I6: replica %d has promised %d, the range %d", info.ReplicaID, info.Promised, w.promised)
 	case info.ReplicaID == adopted && w.mayBeNew:
 		return w.checkNew(s, info)
-	case info.ReplicaID == w.old && !w.mustBeNew && info.State == StateLost: // I10: as it was
+	case info.ReplicaID == w.old && !w.mustBeNew && info.State == StateLost: // I10: still lost
 		return nil
 	}
-	return fmt.Errorf("I11: replica %d is there, %s: %s", info.ReplicaID, info.State, info.Reason)
+	return fmt.Errorf("I11: unexpected replica %d, %s: %s", info.ReplicaID, info.State, info.Reason)
 }
 
 func (w *repairWorld) checkNew(s *Store, info ReplicaInfo) error {
@@ -110,13 +110,13 @@ func (w *repairWorld) checkNew(s *Store, info ReplicaInfo) error {
 	if info.End < max(w.a.end(), w.durable) {
 		return fmt.Errorf("I1: the new replica ends at %d, want %d", info.End, max(w.a.end(), w.durable))
 	}
-	if w.hole { // what was not noted in time is found again
+	if w.hole { // find damage again that was not recorded before the crash
 		if _, err := s.Scrub(bg, testRange(0), 0, w.ld.want); err != nil {
 			return err
 		}
 		info = l.Info()
 	}
-	for _, hole := range l.Holes() { // served as damage, and known by its place
+	for _, hole := range l.Holes() { // reading a hole must fail
 		if _, err := readAll(l, hole.Base, hole.End); !errors.Is(err, vtop.ErrDamaged) {
 			return fmt.Errorf("I9: a hole is served: %w", err)
 		}
@@ -127,11 +127,11 @@ func (w *repairWorld) checkNew(s *Store, info ReplicaInfo) error {
 	return w.ld.holds(l)
 }
 
-// goOn finishes the repair from there, as a runner does that finds its job after a restart.
-func (w *repairWorld) goOn(s *Store) error {
+// resume completes the repair, as a runner would after a restart.
+func (w *repairWorld) resume(s *Store) error {
 	l, err := w.ld.repair(s, adopted, w.a)
 	if err != nil {
-		return fmt.Errorf("go on: %w", err)
+		return fmt.Errorf("resume: %w", err)
 	}
 	for _, hole := range l.Holes() {
 		for _, want := range w.a.Segments {
@@ -139,7 +139,7 @@ func (w *repairWorld) goOn(s *Store) error {
 				continue
 			}
 			if err := w.replace(s, want); err != nil {
-				return fmt.Errorf("go on: %w", err)
+				return fmt.Errorf("resume: %w", err)
 			}
 		}
 	}
@@ -171,7 +171,7 @@ func (w *repairWorld) replace(s *Store, want staging.Ref) error {
 	return s.ReplaceSegment(testRange(0), want.Base, want.Root, g)
 }
 
-// clone is what a check works on, while the world goes on.
+// clone returns a snapshot for a check, so that the repair can continue meanwhile.
 func (w *repairWorld) clone() *repairWorld {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -181,7 +181,7 @@ func (w *repairWorld) clone() *repairWorld {
 	}
 }
 
-// run is the whole road of a replica: lost, staged, adopted, following, damaged, replaced; with restarts on the way.
+// run takes a replica through every stage, with random restarts: lost, staged, adopted, following, damaged, replaced.
 func (w *repairWorld) run(seed uint64) {
 	t, rng := w.t, newRand(seed)
 	restart := func() {
@@ -237,10 +237,10 @@ func (w *repairWorld) run(seed uint64) {
 	ok(t, w.s.Close())
 }
 
-// A power cut before every call that changes the disk, on the whole road of a repair, torn at any byte and with names
-// in any order, and another one during the recovery from it: there is the old replica as it was, or the new one whole,
-// never a half one and never both (I10, I11); no promise is lowered (I6); what is read is what the leader wrote (I9);
-// and the repair goes on from there to its end without anybody removing a file.
+// The power is cut before every modifying call of a repair, and sometimes again during recovery, with torn writes and
+// reordered directory changes. Afterwards either the unchanged old replica or the complete new one exists, never a
+// partial one or both (I10, I11). No promise is lowered (I6), reads return what the leader wrote (I9), and the repair
+// completes without manual cleanup.
 func TestCrashSweep_Repair(t *testing.T) {
 	for seed := range 2 * sweeps() {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
@@ -286,7 +286,7 @@ func sweepRepair(t *testing.T, seed uint64) {
 			count++
 			c := w.clone()
 			if w.step == "damage" {
-				continue // the test's own writing
+				continue // this write is the test's own
 			}
 			var err error
 			if cuts.IntN(3) == 0 {

@@ -16,12 +16,12 @@ import (
 
 var bg = context.Background()
 
-// leader is a store whose one log others are repaired from.
+// leader is a store with one log, used as the source of repairs.
 type leader struct {
 	fs *vfs.CrashFS
 	s  *Store
 	l  *Log
-	// all are the segments that were ever sealed: the catalogue.
+	// all lists every segment ever sealed, and serves as the catalogue.
 	all []staging.Ref
 }
 
@@ -38,7 +38,7 @@ func newLeader(t testing.TB, n int, change ...func(*Options)) *leader {
 	return ld
 }
 
-// bigLeader makes segments of some chunks each.
+// bigLeader creates segments that have several chunks each.
 func bigLeader(t testing.TB, n int) *leader {
 	t.Helper()
 	fsys := vfs.NewCrashFS(9)
@@ -54,7 +54,7 @@ func bigLeader(t testing.TB, n int) *leader {
 	return ld
 }
 
-// seal flushes, and seals what is closed.
+// seal flushes the log and seals all closed segments.
 func (ld *leader) seal(t testing.TB) {
 	t.Helper()
 	settle(t, ld.l)
@@ -83,7 +83,7 @@ func (ld *leader) want(base vtop.Offset) (root [32]byte, known bool) {
 	return root, false
 }
 
-// adoption is all that is sealed.
+// adoption returns an Adoption of all sealed segments.
 func (ld *leader) adoption(t testing.TB) Adoption {
 	t.Helper()
 	base, producers, err := ld.l.ResetPoint()
@@ -97,8 +97,7 @@ func (ld *leader) adoption(t testing.TB) Adoption {
 	return a
 }
 
-// follower makes replica id of the range on a store, with the batches of the leader's first segments, sealed as they
-// are, and the tail after them.
+// follower creates a replica with sealed copies of the leader's first segments and an empty tail.
 func (ld *leader) follower(t testing.TB, s *Store, id vtop.ReplicaID, segments int) *Log {
 	t.Helper()
 	l, err := s.Create(testRange(0), id, 0)
@@ -115,7 +114,7 @@ func (ld *leader) follower(t testing.TB, s *Store, id vtop.ReplicaID, segments i
 	return l
 }
 
-// transfer brings one segment into a staging, whatever is there of it.
+// transfer copies the missing chunks of one segment into a staging area.
 func (ld *leader) transfer(g *staging.Area, w staging.Ref) error {
 	encoded, err := ld.s.ReadManifest(testRange(0), w.Base, w.Root)
 	if err != nil {
@@ -147,7 +146,7 @@ func (ld *leader) transfer(g *staging.Area, w staging.Ref) error {
 	return g.Finish(w.Base)
 }
 
-// repair does what a runner does, from whatever state a store is in, and adopts as replica id.
+// repair acts like a repair runner: it resumes from any state of the store and adopts replica id.
 func (ld *leader) repair(s *Store, id vtop.ReplicaID, a Adoption) (*Log, error) {
 	g, err := s.Stage(testRange(0))
 	if errors.Is(err, vtop.ErrNotReady) {
@@ -188,7 +187,7 @@ func (ld *leader) holds(l *Log) error {
 		return err
 	}
 	if !bytes.Equal(got, want) {
-		return fmt.Errorf("I9: other bytes from %d to %d", base, end)
+		return fmt.Errorf("I9: the data from %d to %d differs", base, end)
 	}
 	ld.l.mu.Lock()
 	kept := runsFrom(ld.l.runs, base, end)
@@ -205,14 +204,14 @@ func (ld *leader) holds(l *Log) error {
 		table.Add(stamped(producerBatch(1, 0, int32(i), 1), i, 1))
 	}
 	if !bytes.Equal(state, table.Encode()) {
-		return fmt.Errorf("D5: another producer state at %d", end)
+		return fmt.Errorf("D5: the producer state at %d differs", end)
 	}
 	return nil
 }
 
 func bytesOf(runs []vtop.EpochRun) []byte { return []byte(fmt.Sprint(runs)) }
 
-// listing tells names, sizes and times of all files below a directory.
+// listing returns the names, sizes and timestamps of all files below a directory.
 func listing(t testing.TB, fsys vfs.FS, dir string) string {
 	t.Helper()
 	names, err := fsys.ReadDir(dir)
@@ -230,7 +229,7 @@ func listing(t testing.TB, fsys vfs.FS, dir string) string {
 	return out
 }
 
-// testClock is moved by hand.
+// testClock is a clock that the test advances.
 type testClock struct{ now time.Duration }
 
 func (c *testClock) use(o *Options) { o.Clock = func() time.Duration { return c.now } }

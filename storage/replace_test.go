@@ -21,8 +21,8 @@ func sealedFollower(t *testing.T, fsys *vfs.CrashFS, ld *leader) (*Store, *Log) 
 	return s, l
 }
 
-// One damaged segment is replaced by itself while the log goes on: the vote, the id, the promise and the position stay,
-// and what is read is what was written, at once and after a power cut.
+// A damaged segment is replaced while the log is in use. The replica keeps its vote, id, promise and position. Reads
+// return the original data, both immediately and after a power cut.
 func TestReplaceSegment_Damaged(t *testing.T) {
 	for _, at := range []int{0, 2} {
 		ld := newLeader(t, 250)
@@ -40,7 +40,7 @@ func TestReplaceSegment_Damaged(t *testing.T) {
 		wantErr(t, s.ReplaceSegment(testRange(0), w.Base, [32]byte{1}, g), vtop.ErrNotReady)
 		mustLead(t, l, 120, plainBatch(1, 10, 1))
 		ok(t, s.ReplaceSegment(testRange(0), w.Base, w.Root, g))
-		ok(t, s.ReplaceSegment(testRange(0), w.Base, w.Root, g2(t, ld, g, w))) // whole already: nothing is done
+		ok(t, s.ReplaceSegment(testRange(0), w.Base, w.Root, restage(t, ld, g, w))) // already healthy: does nothing
 		if info := l.Info(); info.State != StateHealthy || info.Reason != "" || info.Promised != 120 || len(l.Holes()) != 0 {
 			t.Fatalf("%+v", info)
 		}
@@ -49,7 +49,7 @@ func TestReplaceSegment_Damaged(t *testing.T) {
 		want := append(mustRead(t, ld.l, 0, 250), mustRead(t, l, 250, 251)...)
 		for range 2 {
 			if string(mustRead(t, l, 0, l.End())) != string(want) {
-				t.Fatal("I9: other bytes")
+				t.Fatal("I9: the data differs")
 			}
 			ok(t, l.VerifySegment(bg, w.Base))
 			l = openStore(t, fsys.CrashClone(newRand(1), vfs.KeepNone())).Get(testRange(0))
@@ -61,15 +61,15 @@ func TestReplaceSegment_Damaged(t *testing.T) {
 	}
 }
 
-// g2 stages the segment again.
-func g2(t *testing.T, ld *leader, g *staging.Area, w staging.Ref) *staging.Area {
+// restage stages the segment again.
+func restage(t *testing.T, ld *leader, g *staging.Area, w staging.Ref) *staging.Area {
 	t.Helper()
 	ok(t, ld.transfer(g, w))
 	return g
 }
 
-// Missing segments come back one by one, in any order, manifests or not, although one hole stood for all of them; those
-// that are still missing stay a hole.
+// Missing segments can be restored one by one in any order, with or without their manifests, even if one hole spans
+// them all. The rest remains a hole.
 func TestReplaceSegment_Missing(t *testing.T) {
 	for _, order := range [][]int{{1, 2, 3}, {3, 2, 1}, {2, 1, 3}} {
 		for _, manifests := range []bool{true, false} {
@@ -97,7 +97,7 @@ func TestReplaceSegment_Missing(t *testing.T) {
 				ok(t, s.ReplaceSegment(testRange(0), w.Base, w.Root, g))
 				checkLog(t, l)
 				if string(mustRead(t, l, w.Base, w.End)) != string(mustRead(t, ld.l, w.Base, w.End)) {
-					t.Fatal("I9: other bytes")
+					t.Fatal("I9: the data differs")
 				}
 				wantState := StateHoles
 				if n == len(order)-1 {
@@ -120,7 +120,7 @@ func TestReplaceSegment_Missing(t *testing.T) {
 	}
 }
 
-// A segment that was sealed with another root than the catalogue's becomes the catalogue's.
+// A segment whose root differs from the catalogue's is replaced by the correct one.
 func TestReplaceSegment_WrongRoot(t *testing.T) {
 	ld := newLeader(t, 250)
 	fsys := vfs.NewCrashFS(2)
@@ -146,7 +146,7 @@ func TestReplaceSegment_WrongRoot(t *testing.T) {
 	}
 }
 
-// What is no hole, or cannot hold the segment, is left alone.
+// ReplaceSegment changes nothing unless the segment fits into a hole.
 func TestReplaceSegment_Refusals(t *testing.T) {
 	ld := newLeader(t, 250)
 	fsys := vfs.NewCrashFS(2)
@@ -159,7 +159,7 @@ func TestReplaceSegment_Refusals(t *testing.T) {
 	wantErr(t, s.ReplaceSegment(testRange(0), l.tailBase(), ld.all[0].Root, g), vtop.ErrNotReady)
 	ok(t, l.SetLogStart(ld.all[0].End))
 	wantErr(t, s.ReplaceSegment(testRange(0), 0, ld.all[0].Root, g), vtop.ErrOffsetOutOfRange)
-	// Rot in the staging is found before the segment is replaced.
+	// Corruption in the staging area is detected before the segment is replaced.
 	flipInPlace(t, fsys, l.path(ld.all[1].Base, layout.Log), 70)
 	wantErr(t, l.VerifySegment(bg, ld.all[1].Base), vtop.ErrDamaged)
 	flipInPlace(t, fsys, filepath.Join(stagingPath, layout.FileName(ld.all[1].Base, layout.Log)), 90)
@@ -168,9 +168,8 @@ func TestReplaceSegment_Refusals(t *testing.T) {
 	wantErr(t, s.ReplaceSegment(testRange(0), ld.all[1].Base, ld.all[1].Root, g), vtop.ErrReplicaLost)
 }
 
-// Adjacent segments are missing with their manifests, so that nothing is known of the producer state between them: a
-// power cut at any call of the replacement leaves holes, never a lost replica (I10), and the rest can be replaced from
-// there.
+// Adjacent segments and their manifests are missing, so the producer state between them is unknown. A power cut at
+// any point of the replacement leaves holes that can still be filled, never a lost replica (I10).
 func TestCrashSweep_ReplaceMissing(t *testing.T) {
 	ld := newLeader(t, 250)
 	missing := ld.all[1:4]
@@ -210,7 +209,7 @@ func TestCrashSweep_ReplaceMissing(t *testing.T) {
 	}
 }
 
-// fillAll opens what a power cut left and replaces what is missing.
+// fillAll opens the store after a power cut and replaces the missing segments.
 func fillAll(ld *leader, fsys vfs.FS, missing []staging.Ref) error {
 	s, err := tryOpen(fsys)
 	if err != nil {

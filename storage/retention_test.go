@@ -6,8 +6,8 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// A follower that was away while the catalogue dropped what lies below the log start can seal those segments no more:
-// they go as they are, once they are closed and whole.
+// A follower cannot seal segments that the catalogue dropped while it was offline. Retention deletes them unsealed,
+// once they are closed and durable.
 func TestSetLogStart_TakesClosedSegmentsThatWereNeverSealed(t *testing.T) {
 	_, l := newLogOn(t, vfs.NewCrashFS(3), func(o *Options) { o.SegmentBytes = 1 << 10 })
 	for i := range 200 {

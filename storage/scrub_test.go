@@ -11,7 +11,7 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// Every segment gets its own verdict, and what could not be compared is unknown (I12).
+// Every segment gets a verdict. A segment that could not be checked is unknown (I12).
 func TestScrub_Verdicts(t *testing.T) {
 	ld := newLeader(t, 330)
 	mustLead(t, ld.l, 30, producerBatch(1, 0, 330, 1))
@@ -20,8 +20,8 @@ func TestScrub_Verdicts(t *testing.T) {
 	settle(t, ld.l)
 	flipInPlace(t, ld.fs, ld.l.path(ld.all[1].Base, layout.Log), -1)
 	edit(t, ld.fs, ld.l.path(ld.all[2].Base, layout.Manifest), flip(40))
-	var told []Damage
-	ld.s.opt.OnDamage = func(d Damage) { told = append(told, d) }
+	var reported []Damage
+	ld.s.opt.OnDamage = func(d Damage) { reported = append(reported, d) }
 	want := func(base vtop.Offset) ([32]byte, bool) {
 		root, known := ld.want(base)
 		if base == ld.all[3].Base {
@@ -51,8 +51,8 @@ func TestScrub_Verdicts(t *testing.T) {
 			t.Errorf("segment %d: %s, %q, read %d", v.Segment.Base, v.Health, v.Reason, v.Read)
 		}
 	}
-	if len(told) != 3 || len(ld.l.Holes()) != 3 {
-		t.Fatalf("told of %+v, holes %+v", told, ld.l.Holes())
+	if len(reported) != 3 || len(ld.l.Holes()) != 3 {
+		t.Fatalf("reported %+v, holes %+v", reported, ld.l.Holes())
 	}
 	again, err := ld.s.Scrub(bg, testRange(0), 0, want)
 	ok(t, err)
@@ -67,8 +67,8 @@ func TestScrub_Verdicts(t *testing.T) {
 	}
 }
 
-// A segment that read as damaged once is served again when its bytes are right: a bad cable, or a file that was put
-// back.
+// A damaged segment is served again once it verifies, for example after a transient read error or a restore of the
+// file.
 func TestScrub_SegmentThatReadsWellAgain(t *testing.T) {
 	ld := newLeader(t, 330)
 	settle(t, ld.l)
@@ -96,7 +96,8 @@ func TestScrub_SegmentThatReadsWellAgain(t *testing.T) {
 	}
 }
 
-// A scrub that is ended says what it did not look at; one that cannot open a file says so and blames nobody.
+// A cancelled scrub reports the remaining segments as unknown. A file that cannot be opened is unknown too, not
+// damaged.
 func TestScrub_CouldNotLook(t *testing.T) {
 	ld := newLeader(t, 250)
 	ctx, cancel := context.WithCancelCause(bg)

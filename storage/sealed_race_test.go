@@ -11,8 +11,7 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// sealAndReclaim seals what is closed and lets retention take all that is sealed, as a leader does whose topic keeps
-// less than a tail.
+// sealAndReclaim seals and then deletes all closed segments, like a leader with a very short retention.
 func sealAndReclaim(l *Log) error {
 	for _, seg := range l.Closed() {
 		root, _, err := l.Root(seg.Base)
@@ -29,8 +28,8 @@ func sealAndReclaim(l *Log) error {
 	return nil
 }
 
-// Segments are sealed and removed while others ask for the list: it is always continuous, and begins where its producer
-// state belongs.
+// While segments are being sealed and deleted, Sealed always returns a contiguous list that begins at the offset of
+// its producer state.
 func TestSealed_AgainstRetention(t *testing.T) {
 	_, l := newLogOn(t, vfs.NewCrashFS(1))
 	mustLead(t, l, 1, plainBatch(1, 100, 1))

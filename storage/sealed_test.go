@@ -12,7 +12,7 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// readSealed reads a segment whole.
+// readSealed reads an entire segment.
 func readSealed(s *Store, w staging.Ref) ([]byte, error) {
 	r, err := s.OpenSealed(testRange(0), w.Base, w.Root)
 	if err != nil {
@@ -22,7 +22,7 @@ func readSealed(s *Store, w staging.Ref) ([]byte, error) {
 	return io.ReadAll(io.NewSectionReader(r, 0, r.Size()))
 }
 
-// F7: who reads a segment reads it to the end, though retention has removed it; then the disk has its room back.
+// F7: a reader can finish a segment that retention has deleted. The space is freed when the reader closes.
 func TestSealedReader_FinishesUnderRetention(t *testing.T) {
 	ld := newLeader(t, 200)
 	w := ld.all[0]
@@ -44,7 +44,7 @@ func TestSealedReader_FinishesUnderRetention(t *testing.T) {
 	}
 }
 
-// Any read gives the bytes that are there, whatever its place and length.
+// Reads at any position and of any length return the file's content.
 func TestSealedReader_AnyRead(t *testing.T) {
 	ld := bigLeader(t, 9)
 	w := ld.all[0]
@@ -68,7 +68,7 @@ func TestSealedReader_AnyRead(t *testing.T) {
 			t.Fatalf("read of %d at %d: %d, %v", len(p), off, n, err)
 		}
 		if off < len(want) && !bytes.Equal(p[:n], want[off:off+n]) {
-			t.Fatalf("other bytes at %d", off)
+			t.Fatalf("wrong data at %d", off)
 		}
 	}
 	if r.Info().Base != w.Base || r.Size() != w.Bytes || r.ReplicaID() != 1 {
@@ -79,13 +79,12 @@ func TestSealedReader_AnyRead(t *testing.T) {
 	wantErr(t, err, vtop.ErrClosed)
 }
 
-// A flipped bit is never handed out: not by a read of the chunk, nor by one beside it; the segment is a hole from then
-// on, and what the reader filled in before shows nothing of it (I9).
+// A read that touches a corrupt chunk returns no data, and the segment becomes a hole (I9).
 func TestSealedReader_NeverServesDamage(t *testing.T) {
 	for _, at := range []int64{0, manifest.ChunkSize + 5, -1} {
-		var told []Damage
+		var reported []Damage
 		ld := bigLeader(t, 9)
-		ld.s.opt.OnDamage = func(d Damage) { told = append(told, d) }
+		ld.s.opt.OnDamage = func(d Damage) { reported = append(reported, d) }
 		w := ld.all[0]
 		flipInPlace(t, ld.fs, ld.l.path(w.Base, layout.Log), at)
 		r, err := ld.s.OpenSealed(testRange(0), w.Base, w.Root)
@@ -98,8 +97,8 @@ func TestSealedReader_NeverServesDamage(t *testing.T) {
 			t.Fatalf("%d bytes of a bad chunk", n)
 		}
 		ok(t, r.Close())
-		if len(told) != 1 || !told[0].Hole || told[0].Base != w.Base || ld.l.Info().State != StateHoles {
-			t.Fatalf("told %+v, %+v", told, ld.l.Info())
+		if len(reported) != 1 || !reported[0].Hole || reported[0].Base != w.Base || ld.l.Info().State != StateHoles {
+			t.Fatalf("reported %+v, %+v", reported, ld.l.Info())
 		}
 		_, err = readSealed(ld.s, w)
 		wantErr(t, err, vtop.ErrDamaged)
@@ -126,7 +125,7 @@ func flipInPlace(t testing.TB, fsys vfs.FS, name string, at int64) {
 	ok(t, f.Sync())
 }
 
-// What is not sealed here, or not what was asked for, is refused with the reason.
+// OpenSealed rejects segments that are not sealed or don't match the request, each with its own error.
 func TestOpenSealed_Refusals(t *testing.T) {
 	ld := newLeader(t, 100)
 	root := ld.all[0].Root
@@ -148,7 +147,7 @@ func TestOpenSealed_Refusals(t *testing.T) {
 	}
 }
 
-// A manifest or a file that vanished or rotted is damage of the segment too.
+// A missing or corrupt manifest, or a missing data file, makes the segment a hole.
 func TestOpenSealed_FilesGone(t *testing.T) {
 	for _, suffix := range []string{layout.Log, layout.Manifest} {
 		for _, how := range []string{"removed", "flipped"} {

@@ -15,7 +15,7 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// tree returns the names and bytes of all files below a directory, but for the lock.
+// tree returns the names and contents of all files below a directory, except the lock file.
 func tree(t testing.TB, fsys vfs.FS, dir string) string {
 	t.Helper()
 	names, err := fsys.ReadDir(dir)
@@ -36,11 +36,11 @@ func tree(t testing.TB, fsys vfs.FS, dir string) string {
 	return out.String()
 }
 
-// written is the length of a file without the zeros at its end, which take space ahead.
+// written returns a file's length without the preallocated zeros.
 func written(b []byte) int { return len(bytes.TrimRight(b, "\x00")) }
 
-// Every small file that a store reads at its start, damaged in every way or missing. Damage is never taken for "new"
-// (E7, I10).
+// Each small file that is read at startup is damaged in several ways or removed. The store must never mistake that
+// for a new directory (E7, I10).
 func TestStart_SmallFiles(t *testing.T) {
 	ld := newLeader(t, 250)
 	first, second := ld.all[0], ld.all[1]
@@ -48,11 +48,11 @@ func TestStart_SmallFiles(t *testing.T) {
 	stage := filepath.Join(layout.StagingDir, layout.DirName(testRange(0)))
 	for _, file := range []struct {
 		name string
-		// refused: the store does not open, and nothing is changed. Otherwise state is that of the replica, and missing the
-		// one where the file is not there at all.
+		// refused means that Open fails and changes nothing. Otherwise the replica ends up in state if the file is
+		// damaged, and in missing if it is removed.
 		refused        bool
 		state, missing State
-		// reason is in the error, or in the reason of the replica.
+		// reason must appear in the error or in the replica's reason.
 		reason string
 	}{
 		{layout.IdentityFile, true, 0, 0, filepath.Join(testDir, layout.IdentityFile)},
@@ -110,14 +110,15 @@ func TestStart_SmallFiles(t *testing.T) {
 					t.Fatalf("%s: %s, want %s with %q", info.State, info.Reason, want, file.reason)
 				}
 				if want != StateLost {
-					ok(t, ld.transfer(mustStage(t, s), second)) // the repair goes on, or begins again
+					ok(t, ld.transfer(mustStage(t, s), second)) // the repair resumes or restarts
 				}
 			})
 		}
 	}
 }
 
-// A power cut during the first start leaves a new directory, and one that was used and then emptied in part is none.
+// After a power cut during the first start, the directory still counts as new. A used directory that was partly
+// emptied does not.
 func TestStart_NewDirectory(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	rng := newRand(1)

@@ -23,7 +23,7 @@ func mustStage(t testing.TB, s *Store) *staging.Area {
 	return g
 }
 
-// begin puts a segment's manifest into a staging and returns the bytes of the segment.
+// begin calls Begin for a segment and returns its data and manifest.
 func (ld *leader) begin(t testing.TB, g *staging.Area, w staging.Ref) ([]byte, *manifest.Manifest) {
 	t.Helper()
 	encoded, err := ld.s.ReadManifest(testRange(0), w.Base, w.Root)
@@ -40,8 +40,8 @@ func chunkOf(m *manifest.Manifest, data []byte, i int) []byte {
 	return data[pos : pos+int64(length)]
 }
 
-// A half received segment goes on where it was, after an orderly close and after a power cut: what is on disk is hashed
-// again, and only what does not verify is asked for again. What is staged is no replica to anyone (G2, I11).
+// A partial segment resumes after a clean close or a power cut. The data on disk is verified again, and only invalid
+// chunks are requested. A staging area never appears as a replica (G2, I11).
 func TestStaging_Resumes(t *testing.T) {
 	ld := bigLeader(t, 9)
 	w := ld.all[0]
@@ -58,7 +58,7 @@ func TestStaging_Resumes(t *testing.T) {
 	ok(t, g.WriteChunk(w.Base, 1, chunkOf(m, data, 1)))
 	wantErr(t, g.Finish(w.Base), vtop.ErrNotReady)
 	if again := mustStage(t, s); again != g {
-		t.Fatal("another staging of the same range")
+		t.Fatal("Stage returned a second area for the same range")
 	}
 	kept := fsys.CrashClone(newRand(1), vfs.KeepAll())
 	none := fsys.CrashClone(newRand(1), vfs.KeepNone())
@@ -72,7 +72,7 @@ func TestStaging_Resumes(t *testing.T) {
 		}
 		s := openStore(t, fsys)
 		if len(s.List()) != 0 || s.Get(testRange(0)) != nil {
-			t.Fatalf("I11: a staging is a replica: %+v", s.List())
+			t.Fatalf("I11: a staging area is listed as a replica: %+v", s.List())
 		}
 		wantErr(t, s.Promise([]Promise{{testRange(0), 5, 1}})[0], vtop.ErrUnknownRange)
 		if infos := s.Stagings(); len(infos) != 1 || infos[0].Open || infos[0].Committed || infos[0].Segments != 1 {
@@ -99,12 +99,12 @@ func TestStaging_Resumes(t *testing.T) {
 		}
 		got, err := vfs.ReadFile(after, filepath.Join(stagingPath, layout.FileName(w.Base, layout.Log)), 1<<30)
 		if err != nil || !bytes.Equal(got, data) {
-			t.Fatalf("%s: other bytes are staged: %v", name, err)
+			t.Fatalf("%s: the staged data differs: %v", name, err)
 		}
 	}
 }
 
-// Nothing is written that was not verified: a bad chunk is refused and blamed on whoever sent it, and so is a manifest.
+// A corrupt chunk or manifest is rejected with vtop.ErrDamaged before anything is written.
 func TestStaging_RefusesWhatDoesNotVerify(t *testing.T) {
 	ld := bigLeader(t, 9)
 	w := ld.all[0]
@@ -144,7 +144,7 @@ func TestStaging_RefusesWhatDoesNotVerify(t *testing.T) {
 	}
 }
 
-// The same segment under another root takes the place of what was staged, whole or half.
+// Staging a segment with a different root replaces the previous one, whether complete or partial.
 func TestStaging_AnotherRootReplaces(t *testing.T) {
 	ld := newLeader(t, 100)
 	for _, half := range []bool{true, false} {
@@ -156,7 +156,7 @@ func TestStaging_AnotherRootReplaces(t *testing.T) {
 		} else {
 			ok(t, ld.transfer(g, w))
 		}
-		// another log: its first segment has other batches
+		// a second log whose first segment has different batches
 		fresh := vfs.NewCrashFS(4)
 		fs, fl := newLogOn(t, fresh)
 		for i := range 100 {
@@ -176,7 +176,8 @@ func TestStaging_AnotherRootReplaces(t *testing.T) {
 	}
 }
 
-// A failed sync is never repeated: the segment is gone and begins again. A full disk is told as such and goes on later.
+// After a failed sync, the segment is dropped and starts over. A full disk is reported as such, and the transfer can
+// resume later.
 func TestStaging_FailingDisk(t *testing.T) {
 	ld := bigLeader(t, 9)
 	w := ld.all[0]
@@ -209,7 +210,7 @@ func TestStaging_FailingDisk(t *testing.T) {
 	ok(t, ld.transfer(g, next))
 }
 
-// The half received segments of one staging are bounded (I13).
+// The number of partly received segments is limited (I13).
 func TestStaging_Bounded(t *testing.T) {
 	ld := newLeader(t, 200)
 	s := openStore(t, vfs.NewCrashFS(2), func(o *Options) { o.StageFiles = 2 })
@@ -225,7 +226,8 @@ func TestStaging_Bounded(t *testing.T) {
 	ok(t, ld.transfer(g, ld.all[2]))
 }
 
-// What no job wants is swept; what a job wants stays; what cannot be a staging of this cluster and range begins again.
+// SweepStaging removes only the areas that no repair needs. An area without a valid marker for this cluster and range
+// is discarded.
 func TestStaging_Sweep(t *testing.T) {
 	ld := newLeader(t, 100)
 	fsys := vfs.NewCrashFS(2)
@@ -242,11 +244,11 @@ func TestStaging_Sweep(t *testing.T) {
 	discardStagings(t, s)
 	_, err = g.Begin(0, ld.all[0].Root, nil)
 	if err == nil {
-		t.Fatal("a swept staging goes on")
+		t.Fatal("a removed staging area is still usable")
 	}
 	after := fsys.CrashClone(newRand(1), vfs.KeepNone())
 	if infos := openStore(t, after).Stagings(); len(infos) != 0 {
-		t.Fatalf("swept and there again: %+v", infos)
+		t.Fatalf("a removed staging area reappeared: %+v", infos)
 	}
 	g = mustStage(t, s)
 	ok(t, ld.transfer(g, ld.all[0]))
@@ -254,13 +256,13 @@ func TestStaging_Sweep(t *testing.T) {
 	edit(t, fsys, filepath.Join(stagingPath, layout.StageFile), flip(20))
 	s = openStore(t, fsys)
 	if segs := mustStage(t, s).Segments(); len(segs) != 0 {
-		t.Fatalf("a staging that does not say whose it is is believed: %+v", segs)
+		t.Fatalf("a staging area with a corrupt marker was kept: %+v", segs)
 	}
 	ok(t, ld.transfer(mustStage(t, s), ld.all[0]))
 	ok(t, s.SetCluster(vtop.UUID{7}))
 	mustStage(t, s).Close()
 	if segs := mustStage(t, s).Segments(); len(segs) != 0 {
-		t.Fatalf("a staging of another cluster is believed: %+v", segs)
+		t.Fatalf("a staging area of another cluster was kept: %+v", segs)
 	}
 	discardStagings(t, s)
 	if infos := s.Stagings(); len(infos) != 0 {
@@ -268,8 +270,8 @@ func TestStaging_Sweep(t *testing.T) {
 	}
 }
 
-// Whole segments of the lost replica, and of those set aside, are taken after they were verified; a rotten one, one of
-// another size, and one that is not wanted are not. The old directories stay as they are.
+// TakeLocal reuses verified segments from a lost or set-aside replica. It skips segments that are corrupt or have the
+// wrong size or root, and leaves the old directories unchanged.
 func TestStaging_TakeLocal(t *testing.T) {
 	for _, where := range []string{"lost", "aside", "aside without manifests"} {
 		t.Run(where, func(t *testing.T) {
@@ -302,7 +304,7 @@ func TestStaging_TakeLocal(t *testing.T) {
 			if err != nil || len(again) != 1 {
 				t.Fatalf("again: %v, %v", again, err)
 			}
-			if again, err = g.TakeLocal(bg, 0, ld.all[:1]); err != nil || len(again) != 1 { // it is staged
+			if again, err = g.TakeLocal(bg, 0, ld.all[:1]); err != nil || len(again) != 1 { // already staged
 				t.Fatalf("again: %v, %v", again, err)
 			}
 			if now := listing(t, fsys, testDir+"/aside") + listing(t, fsys, testDir+"/ranges"); now != old {
@@ -323,7 +325,7 @@ func TestStaging_TakeLocal(t *testing.T) {
 	}
 }
 
-// The end of the context ends the search, and nothing half stays; where linking is not possible the bytes are copied.
+// Cancelling TakeLocal leaves no partial files. If hard links are not possible, it copies the data.
 func TestStaging_TakeLocalStopsAndCopies(t *testing.T) {
 	ld := newLeader(t, 250)
 	fsys := vfs.NewCrashFS(2)
@@ -338,7 +340,7 @@ func TestStaging_TakeLocalStopsAndCopies(t *testing.T) {
 	if names, _ := fsys.ReadDir(stagingPath); strings.Join(names, " ") != layout.StageFile {
 		t.Fatalf("left: %v", names)
 	}
-	// Closing ends a search that reads slowly; it does not wait for it.
+	// Close interrupts a slow TakeLocal instead of waiting for it to finish.
 	linked := vfs.NewGate(vfs.On(vfs.OpLink, "*"))
 	fsys.SetHook(linked.Hook)
 	ended := make(chan error)
@@ -358,7 +360,7 @@ func TestStaging_TakeLocalStopsAndCopies(t *testing.T) {
 	}
 }
 
-// Chunks come from several sources at once while another segment is finished and the staging is listed.
+// Writing chunks from several sources, finishing segments and listing the area can run concurrently.
 func TestStaging_ManyAtOnce(t *testing.T) {
 	ld := bigLeader(t, 14)
 	s := openStore(t, vfs.NewCrashFS(2))
@@ -376,7 +378,7 @@ func TestStaging_ManyAtOnce(t *testing.T) {
 				}
 				err := g.Finish(w.Base)
 				if errors.Is(err, vtop.ErrNotReady) {
-					err = nil // the other one lags
+					err = nil // the other writer is not done yet
 				}
 				done <- errors.Join(errs, err)
 			}()

@@ -9,7 +9,7 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// After any crash the survey says of each replica what the next start finds, and changes nothing.
+// After any crash, the survey matches what the next Open finds, and changes nothing.
 func TestTakeSurvey_SaysWhatOpenFinds(t *testing.T) {
 	found := 0
 	for seed := range uint64(40) {
@@ -47,7 +47,7 @@ func TestTakeSurvey_SaysWhatOpenFinds(t *testing.T) {
 		for _, r := range survey.Replicas {
 			l := s.Get(r.Range)
 			if l == nil {
-				t.Fatalf("seed %d: %s is surveyed and not there", seed, r.Range)
+				t.Fatalf("seed %d: %s is in the survey but not in the store", seed, r.Range)
 			}
 			if _, _, runs := l.Position(); l.Info() != r.ReplicaInfo || !slices.Equal(runs, r.Runs) {
 				t.Errorf("seed %d:\nsurveyed %+v %v\nopened   %+v %v", seed, r.ReplicaInfo, r.Runs, l.Info(), runs)

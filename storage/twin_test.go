@@ -11,27 +11,27 @@ import (
 	"github.com/vtop-log/vtop/storage/producers"
 )
 
-// twin is the simple and obvious model of one replica: what was asked of it, and what it has answered for. Bounds
-// are set before an operation begins and tightened after it has returned, so that a power cut at any moment in
-// between has to leave something within them.
+// twin is a simple reference model of one replica. It tracks the operations requested and those acknowledged. Its
+// bounds are widened before an operation and tightened after it, so a power cut at any moment must leave a state
+// within them.
 type twin struct {
 	id vtop.ReplicaID
 	// created: Create has returned. gone: it may be missing. removed: it must be missing.
 	created, gone, removed bool
 	// log is the whole log since offset 0 or the last reset.
 	log []batch.Batch
-	// from is where log begins; state the producer state there.
+	// from is the offset at which log begins, and state is the producer state there.
 	from  vtop.Offset
 	state []byte
-	// base: segments below may have been reclaimed, up to here.
+	// base is the offset up to which retention may have deleted segments.
 	base vtop.Offset
-	// durable is what was reported.
+	// durable is the end that was reported as durable.
 	durable vtop.Offset
-	// resetting, if not 0, is where a reset that has not returned begins again.
-	resetting               vtop.Offset
-	promised, promiseToCome vtop.Epoch
-	epoch                   vtop.Epoch
-	sealed                  map[vtop.Offset][32]byte
+	// resetting is the target offset of a reset in progress, or 0.
+	resetting           vtop.Offset
+	promised, promising vtop.Epoch
+	epoch               vtop.Epoch
+	sealed              map[vtop.Offset][32]byte
 }
 
 func (w *twin) clone() *twin {
@@ -48,7 +48,7 @@ func (w *twin) end() vtop.Offset {
 	return w.from
 }
 
-// bytesBetween returns the batches from a base to an end, both between batches.
+// bytesBetween returns the batches between two batch boundaries.
 func (w *twin) bytesBetween(from, to vtop.Offset) ([]byte, error) {
 	var out []byte
 	at := from
@@ -68,7 +68,7 @@ func (w *twin) bytesBetween(from, to vtop.Offset) ([]byte, error) {
 	return out, nil
 }
 
-// producersAt replays the log from its begin.
+// producersAt replays the log to get the producer state at end.
 func (w *twin) producersAt(opt *Options, end vtop.Offset) []byte {
 	t, err := producers.Decode(opt.producers(), w.state)
 	if err != nil {
@@ -95,7 +95,7 @@ func (w *twin) runsBetween(from, to vtop.Offset) (runs []vtop.EpochRun) {
 	return runs
 }
 
-// check holds a recovered replica to what its twin allows.
+// check verifies that a recovered replica is within the twin's bounds.
 func (w *twin) check(s *Store, r vtop.Range) error {
 	l := s.Get(r)
 	if l == nil {
@@ -105,7 +105,7 @@ func (w *twin) check(s *Store, r vtop.Range) error {
 		return nil
 	}
 	if w.removed {
-		return fmt.Errorf("%s: the replica is there after its removal", r)
+		return fmt.Errorf("%s: the replica exists after its removal", r)
 	}
 	info := l.Info()
 	if info.State != StateHealthy {
@@ -114,8 +114,8 @@ func (w *twin) check(s *Store, r vtop.Range) error {
 	if info.ReplicaID != w.id {
 		return fmt.Errorf("%s: replica id %d, want %d", r, info.ReplicaID, w.id)
 	}
-	if info.Promised < w.promised || info.Promised > w.promiseToCome {
-		return fmt.Errorf("I6: %s: promise is %d, want %d to %d", r, info.Promised, w.promised, w.promiseToCome)
+	if info.Promised < w.promised || info.Promised > w.promising {
+		return fmt.Errorf("I6: %s: promise is %d, want %d to %d", r, info.Promised, w.promised, w.promising)
 	}
 	l.mu.Lock()
 	err := l.checkLocked()
@@ -132,8 +132,8 @@ func (w *twin) check(s *Store, r vtop.Range) error {
 	return w.checkLog(s, l, base, runs, producers)
 }
 
-// reported takes over what a replica says of itself after a restart: it has to stay true. Records that a cut had
-// removed may be there again after a power cut, if nobody synced since: the epoch table cuts them again (I8).
+// reported records the state that a replica reports after a restart, which must hold from then on. Truncated records
+// may reappear after a power cut if nothing was synced since; reconciliation truncates them again (I8).
 func (w *twin) reported(l *Log) {
 	if l == nil {
 		return
@@ -164,13 +164,13 @@ func (w *twin) checkLog(s *Store, l *Log, base vtop.Offset, runs []vtop.EpochRun
 		return fmt.Errorf("I9: %s: %w", l.rng, err)
 	}
 	if !bytes.Equal(got, want) {
-		return fmt.Errorf("I2: %s from %d to %d has other bytes than were appended", l.rng, base, end)
+		return fmt.Errorf("I2: %s from %d to %d differs from what was appended", l.rng, base, end)
 	}
 	if want := w.runsBetween(base, end); !slices.Equal(runs, want) {
 		return fmt.Errorf("%s: epoch runs %v, want %v", l.rng, runs, want)
 	}
 	if want := w.producersAt(&s.opt, end); !bytes.Equal(producers, want) {
-		return fmt.Errorf("D5: %s: producer state at %d is not what the log gives", l.rng, end)
+		return fmt.Errorf("D5: %s: the producer state at %d does not match the log", l.rng, end)
 	}
 	for _, seg := range l.Segments() {
 		if root, ok := w.sealed[seg.Base]; ok && (seg.State != SegmentSealed || seg.Root != root) {

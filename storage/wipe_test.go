@@ -7,8 +7,7 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// What a drill wiped is missed after the next start, and told lost: it is never made again under its id as if it were
-// new.
+// A wiped replica is reported as lost after the next start, and cannot be recreated with the same id.
 func TestWipe_ReplicaIsMissedAfterTheNextStart(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s, l := newLogOn(t, fsys)
@@ -16,11 +15,11 @@ func TestWipe_ReplicaIsMissedAfterTheNextStart(t *testing.T) {
 	mustFlush(t, l)
 	r := l.Range()
 	ok(t, s.Wipe(r))
-	_ = s.Close() // what it could not write is gone, as it would be with the process
+	_ = s.Close() // errors don't matter: a real drill ends the process
 
 	s = openStore(t, fsys)
 	if got := s.Get(r); got != nil && got.Err() == nil {
-		t.Fatalf("the wiped replica is there: %+v", got.Info())
+		t.Fatalf("the wiped replica is still usable: %+v", got.Info())
 	}
 	_, err := s.Create(r, l.ReplicaID(), 0)
 	wantErr(t, err, vtop.ErrReplicaLost)

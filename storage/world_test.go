@@ -21,7 +21,7 @@ type world struct {
 	s    *Store
 	opts []func(*Options)
 
-	// mu guards the twins: a hook copies them from the goroutines of the flushers.
+	// mu guards the twins, because a hook copies them from flusher goroutines.
 	mu          sync.Mutex
 	twins       map[vtop.Range]*twin
 	incarnation vtop.Incarnation
@@ -70,7 +70,7 @@ func (w *world) create(r vtop.Range) {
 	w.update(func() { tw.created, tw.gone = true, false })
 }
 
-// randomBatch is small mostly; some are larger than a chunk or a segment.
+// randomBatch usually returns a small batch, and sometimes one larger than a chunk or a segment.
 func (w *world) randomBatch() batch.Batch {
 	size := []int{5, 30, 200, 900, 6000}[w.rng.IntN(5)]
 	spec := records(1+w.rng.IntN(3), size, w.rng.Uint64N(1000))
@@ -168,7 +168,7 @@ func (w *world) flush(tw *twin, l *Log) {
 	w.update(func() { tw.durable = tw.end() })
 }
 
-// burst is enough small flushes that the tail is zeroed ahead, and then one that ends it.
+// burst flushes often enough for the tail to be zeroed ahead, and then closes the tail.
 func (w *world) burst(tw *twin, l *Log) {
 	for range 2 * zeroAfterFlushes {
 		w.appendLead(tw, l)
@@ -193,14 +193,14 @@ func (w *world) seal(tw *twin, l *Log) {
 
 func (w *world) promise(r vtop.Range, tw *twin) {
 	w.step = "promise"
-	w.update(func() { tw.epoch++; tw.promiseToCome = tw.epoch })
+	w.update(func() { tw.epoch++; tw.promising = tw.epoch })
 	for _, err := range w.s.Promise([]Promise{{r, tw.id, tw.epoch}}) {
 		ok(w.t, err)
 	}
 	w.update(func() { tw.promised = tw.epoch })
 }
 
-// cut begins a new epoch somewhere above what is sealed.
+// cut truncates the log by starting a new epoch at a random offset above the sealed segments.
 func (w *world) cut(tw *twin, l *Log) {
 	w.step = "cut"
 	lowest := tw.from

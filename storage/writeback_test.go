@@ -10,8 +10,8 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// The sync of a tail fails, the process ends, and the next one finds the lost bytes in the page cache. Whatever it
-// reports as durable, and whatever it appends behind that, is there after a power cut (E10).
+// A sync fails, the process exits, and the next process finds the lost data in the page cache. Everything that it
+// reports as durable, including its own appends, must survive a power cut (E10).
 func TestRecover_FailedWriteBack(t *testing.T) {
 	for name, mode := range map[string]vfs.SyncFailure{"cached": vfs.KeepCache, "dropped": vfs.DropCache,
 		"new blocks": vfs.StuckCache} {

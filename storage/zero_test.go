@@ -25,8 +25,8 @@ func flushUntilZeroed(t testing.TB, l *Log) {
 	t.Fatal("100 flushes and nothing was zeroed ahead")
 }
 
-// A tail that is flushed often is zeroed ahead, within the store's bound; an idle one is not. What was not used is
-// given back.
+// A frequently flushed tail is zeroed ahead within the store's budget, and an idle one is not. Unused space returns
+// to the budget.
 func TestZero_FollowsTheWriteRate(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s, l := newLogOn(t, fsys, func(o *Options) { o.SegmentBytes = 1 << 20 })
@@ -47,7 +47,8 @@ func TestZero_FollowsTheWriteRate(t *testing.T) {
 	}
 }
 
-// A closed segment has no slack, durably, before it can be sealed: else a power cut would make it a hole (I9).
+// A closed segment's trailing zeros must be durably removed before it is sealed, or a power cut would turn it into a
+// hole (I9).
 func TestZero_SealedSegmentHasNoSlack(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	_, l := newLogOn(t, fsys, func(o *Options) { o.SegmentBytes = 1 << 20 })

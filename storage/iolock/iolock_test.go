@@ -26,7 +26,7 @@ func TestMutex_OneAtATime(t *testing.T) {
 	}
 }
 
-// TestMutex_TimeGoesOnForThoseWhoWait is why the package exists: with a sync.Mutex this test hangs.
+// This is the reason for the package: with a sync.Mutex, this test hangs.
 func TestMutex_TimeGoesOnForThoseWhoWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var m Mutex

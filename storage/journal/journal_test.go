@@ -26,8 +26,8 @@ func ok(t testing.TB, err error) {
 	}
 }
 
-// Rot in a frame that was synced is told from a torn end, even in the last one (I6): the note behind it says that it
-// was durable. A bad note is nothing.
+// Corruption of a synced frame is distinguished from a torn write, even in the last frame (I6), because the empty
+// frame after it records the sync. Corruption of that empty frame is harmless.
 func TestDamage_LastPromiseRots(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	ok(t, fsys.MkdirAll("/data/aside"))
@@ -68,23 +68,23 @@ func TestFormat_Golden(t *testing.T) {
 	}
 }
 
-// A journal that is not what was written is damage, or ends early where it was never synced; it is never a panic
-// and never more entries than bytes.
+// An altered journal is reported as damaged, or ends early in its unsynced part. Parsing never panics or invents
+// entries.
 func FuzzParse(f *testing.F) {
 	base := appendFrames(nil, 0, []Entry{testKey.Promise(3)})
-	whole := append(encodeHeader(testID, uint64(headerSize+len(base))), base...)
-	whole = appendFrames(whole, uint64(len(whole)), []Entry{testKey.Mark(9), testKey.Lost()})
-	f.Add(whole)
-	f.Add(whole[:len(whole)-3])
-	f.Add(whole[:headerSize])
-	f.Add(whole[:10])
+	valid := append(encodeHeader(testID, uint64(headerSize+len(base))), base...)
+	valid = appendFrames(valid, uint64(len(valid)), []Entry{testKey.Mark(9), testKey.Lost()})
+	f.Add(valid)
+	f.Add(valid[:len(valid)-3])
+	f.Add(valid[:headerSize])
+	f.Add(valid[:10])
 	f.Fuzz(func(t *testing.T, data []byte) {
 		entries, torn, err := parse(data, testID)
 		if len(entries)*entrySize > len(data) || torn > len(data) {
 			t.Fatalf("%d entries and %d torn bytes of %d", len(entries), torn, len(data))
 		}
-		if err == nil && bytes.HasPrefix(whole, data) && len(data) < headerSize+len(base) {
-			t.Fatal("a journal that was cut in its base section is taken for whole")
+		if err == nil && bytes.HasPrefix(valid, data) && len(data) < headerSize+len(base) {
+			t.Fatal("a journal truncated in its base section was accepted")
 		}
 	})
 }

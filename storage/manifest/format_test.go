@@ -25,13 +25,13 @@ func TestDecode_RoundTrip(t *testing.T) {
 	if fmt.Sprintf("%#v", got) != fmt.Sprintf("%#v", m) {
 		t.Errorf("got %+v, want %+v", got, m)
 	}
-	clear(data) // what was decoded does not alias
+	clear(data) // the result must not alias the input
 	if !bytes.Equal(got.Encode(), m.Encode()) {
-		t.Error("encoded anew, it differs")
+		t.Error("the decoded manifest encodes to different bytes")
 	}
 }
 
-// I9, E7: no flipped bit, no cut and no zeroed manifest is taken, even with a mended CRC.
+// I9, E7: Decode rejects any flipped bit, truncation or zeroing, even if the CRC is recomputed.
 func TestDecode_Refusals(t *testing.T) {
 	data := compute(t, makeSegment(0, 10, 20, 30), 0).Encode()
 	mend := func(b []byte) []byte {
@@ -50,7 +50,7 @@ func TestDecode_Refusals(t *testing.T) {
 			b[i] ^= 1 << bit
 			refused(fmt.Sprintf("bit %d of byte %d", bit, i), b)
 			if i < len(data)-4 {
-				refused(fmt.Sprintf("bit %d of byte %d, CRC mended", bit, i), mend(b))
+				refused(fmt.Sprintf("bit %d of byte %d, CRC recomputed", bit, i), mend(b))
 			}
 		}
 		refused("cut", data[:i])
@@ -64,11 +64,11 @@ func TestDecode_Refusals(t *testing.T) {
 	}
 }
 
-// TestDecode_ChecksFields: what fits CRC and root but not itself is refused too.
+// Decode rejects inconsistent fields even if the CRC and root are valid.
 func TestDecode_ChecksFields(t *testing.T) {
 	for name, edit := range map[string]func(*Manifest){
 		"negative base":         func(m *Manifest) { m.Base, m.Runs[0].Start = -1, -1 },
-		"nothing in it":         func(m *Manifest) { m.End = m.Base },
+		"no records":            func(m *Manifest) { m.End = m.Base },
 		"size below a batch":    func(m *Manifest) { m.Size = 60 },
 		"negative size":         func(m *Manifest) { m.Size = -1 },
 		"a chunk too many":      func(m *Manifest) { m.Chunks = append(m.Chunks, Hash{}) },
@@ -76,9 +76,9 @@ func TestDecode_ChecksFields(t *testing.T) {
 		"no run":                func(m *Manifest) { m.Runs = nil },
 		"first run after base":  func(m *Manifest) { m.Runs[0].Start++ },
 		"run beyond the end":    func(m *Manifest) { m.Runs[1].Start = m.End },
-		"epochs that fall":      func(m *Manifest) { m.Runs[1].Epoch = 2 },
+		"decreasing epochs":     func(m *Manifest) { m.Runs[1].Epoch = 2 },
 		"epoch 0":               func(m *Manifest) { m.Runs[0].Epoch = 0 },
-		"starts that stay":      func(m *Manifest) { m.Runs[1].Start = 0 },
+		"equal run starts":      func(m *Manifest) { m.Runs[1].Start = 0 },
 		"size of a petabyte":    func(m *Manifest) { m.Size = 1 << 50 },
 		"size beyond the chunk": func(m *Manifest) { m.Size = ChunkSize + 1 },
 	} {

@@ -24,7 +24,7 @@ func FuzzDecode(f *testing.F) {
 			if err != nil && !errors.Is(err, vtop.ErrDamaged) {
 				t.Fatal(err)
 			}
-			// Again with CRC and root mended, to get at what is behind them.
+			// Repeat with a valid CRC and root, to reach the checks after them.
 			if data = bytes.Clone(data); len(data) < headerSize+trailerSize {
 				return
 			}
@@ -36,7 +36,7 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// FuzzWalk: any bytes are walked or refused, and what was taken is a log.
+// For any input, Walk either reports damage or accepts a valid sequence of batches.
 func FuzzWalk(f *testing.F) {
 	f.Add(makeSegment(0, 10, 20), int64(0))
 	f.Add(makeSegment(8, 10, 300), int64(8))

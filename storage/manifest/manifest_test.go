@@ -24,8 +24,7 @@ func ok(t testing.TB, err error) {
 	}
 }
 
-// makeSegment returns the bytes of a segment: one batch for each size, one record of that many bytes each, two
-// batches to an epoch.
+// makeSegment returns a segment with one single-record batch per size. The epoch increases every two batches.
 func makeSegment(base vtop.Offset, sizes ...int) []byte {
 	var seg []byte
 	rng := rand.NewChaCha8([32]byte{1})
@@ -73,11 +72,11 @@ func TestCompute_DescribesTheSegment(t *testing.T) {
 		ok(t, m.VerifyChunk(i, chunk))
 	}
 	if bad := m.Verify(bytes.NewReader(seg), m.Size); len(bad) != 0 {
-		t.Errorf("whole segment: %v", bad)
+		t.Errorf("undamaged segment: %v", bad)
 	}
 }
 
-// I9: the root depends on the log alone, and on all of it.
+// I9: the root depends on every part of the log and on nothing else.
 func TestRoot_DependsOnAllOfTheLog(t *testing.T) {
 	seg := makeSegment(0, 10, 20, 30)
 	root := compute(t, seg, 0).Root
@@ -126,12 +125,12 @@ func TestCompute_RefusesWhatIsNotALog(t *testing.T) {
 		pos  int64
 	}{
 		{"a flipped bit in the second batch", flip(size + 80), int64(size)},
-		{"another base than the name's", stamp(0, 49, 3), 0},
+		{"a wrong base offset", stamp(0, 49, 3), 0},
 		{"a gap", stamp(1, 52, 3), int64(size)},
-		{"an offset told twice", stamp(1, 50, 3), int64(size)},
-		{"an epoch that falls", stamp(1, 51, 2), int64(size)},
-		{"an epoch that nobody granted", stamp(0, 50, 0), 0},
-		{"slack of zeros", append(bytes.Clone(seg), make([]byte, 4096)...), int64(3 * size)},
+		{"a duplicate offset", stamp(1, 50, 3), int64(size)},
+		{"a decreasing epoch", stamp(1, 51, 2), int64(size)},
+		{"epoch 0", stamp(0, 50, 0), 0},
+		{"trailing zeros", append(bytes.Clone(seg), make([]byte, 4096)...), int64(3 * size)},
 		{"a cut batch", seg[:len(seg)-1], int64(2 * size)},
 		{"a cut length field", seg[:2*size+5], int64(2 * size)},
 	} {
@@ -153,12 +152,12 @@ func TestWalk_TellsReadErrorsFromDamage(t *testing.T) {
 	if !errors.Is(err, syscall.EIO) || errors.As(err, &bad) || errors.Is(err, vtop.ErrDamaged) {
 		t.Errorf("got %v, want EIO and no verdict", err)
 	}
-	// Case: the file is shorter than was said.
+	// Case: the file is shorter than the given size.
 	_, err = Walk(bytes.NewReader(seg[:2<<20]), int64(len(seg)), 100, nil)
 	if !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("got %v", err)
 	}
-	// Case: the caller ends the walk, and is told where it stood.
+	// Case: the callback stops the walk, and Walk returns the position reached.
 	stop := errors.New("stop")
 	found, err := Walk(bytes.NewReader(seg), int64(len(seg)), 100, func(pos int64, b batch.Batch) error {
 		if b.BaseOffset() == 102 {
@@ -171,7 +170,7 @@ func TestWalk_TellsReadErrorsFromDamage(t *testing.T) {
 	}
 }
 
-// failingReader gives EIO for reads that touch bytes from a place on.
+// failingReader returns EIO for reads that extend beyond a position.
 type failingReader struct {
 	r    io.ReaderAt
 	from int64
@@ -184,7 +183,7 @@ func (f failingReader) ReadAt(p []byte, off int64) (int, error) {
 	return f.r.ReadAt(p, off)
 }
 
-// Segments of any batches: computing in chunks finds what was put in, and hands out every batch at its place.
+// For any batch sizes, reading in chunks finds every batch at its correct position.
 func TestCompute_AnyBatches(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		sizes := rapid.SliceOfN(rapid.OneOf(rapid.IntRange(0, 50), rapid.IntRange(ChunkSize-200, ChunkSize+200)), 1, 4).
@@ -244,7 +243,7 @@ func TestVerify_NamesEachBadChunk(t *testing.T) {
 		!errors.Is(bad[0], syscall.EIO) {
 		t.Errorf("unreadable: %v", bad)
 	}
-	// Case: a chunk in another's place, a chunk that is not there.
+	// Case: a chunk under the wrong index, and an index out of range.
 	if err := m.VerifyChunk(1, seg[:ChunkSize]); !errors.Is(err, vtop.ErrDamaged) {
 		t.Errorf("chunk 0 passes for chunk 1: %v", err)
 	}

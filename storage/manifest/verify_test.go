@@ -73,7 +73,7 @@ func TestVerifyPath_Whole(t *testing.T) {
 	}
 }
 
-// I12: each kind of damage is told, with its place, and no file but the damaged one is blamed.
+// I12: each kind of damage is reported with its location, and only for the damaged file.
 func TestVerifyPath_Damage(t *testing.T) {
 	name := func(base, suffix string) string { return replica + "/" + strings.Repeat("0", 19) + base + suffix }
 	edit := func(file string, fn func([]byte) []byte) func(*testing.T, vfs.FS) {
@@ -96,7 +96,7 @@ func TestVerifyPath_Damage(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		damage func(*testing.T, vfs.FS)
-		want   []string // of the report on the damaged segment
+		want   []string // expected in the damaged segment's report
 	}{
 		{"a bit of a sealed segment", edit(name("3", ".log"), flip(1_200_000)), []string{
 			"00000000000000000003.log damaged [3, 3)", "chunk 1 (bytes 1048576 to 1500152)", "byte 0 (expected offset 3)",
@@ -155,14 +155,14 @@ func TestVerifyPath_CannotLook(t *testing.T) {
 	if err := VerifyPath(gone, fsys, "/data", none); !errors.Is(err, context.Canceled) {
 		t.Errorf("cancelled: %v", err)
 	}
-	// Case: a disk that does not give the bytes is damage, not silence.
+	// Case: a read error is reported as damage.
 	fsys.SetHook(vfs.Fail(vfs.On(vfs.OpRead, "00000000000000000005.log"), syscall.EIO))
 	if got := verify(t, fsys, "/data"); strings.Count(got, ".log damaged [") != 1 ||
 		!strings.Contains(got, "input/output error") {
 		t.Errorf("unreadable:\n%s", got)
 	}
 	fsys.SetHook(nil)
-	// Case: looking changes nothing.
+	// Case: verification changes nothing.
 	data, err := vfs.ReadFile(fsys, replica+"/00000000000000000000.log", 1<<20)
 	if err != nil || !bytes.Equal(data, first) {
 		t.Errorf("the segment changed: %v", err)

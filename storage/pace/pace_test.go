@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// The pacer asks for the time that the bytes are worth, and forgives no more than a second of idleness.
+// The wait is proportional to the bytes, and at most one second of idle time is credited.
 func TestPacer_Due(t *testing.T) {
 	p := New(1000)
 	at := p.began

@@ -15,7 +15,7 @@ import (
 	"github.com/vtop-log/vtop/batch"
 )
 
-// slowProducers remembers every batch and looks through all of them for each question.
+// slowProducers is a reference model that replays all batches for each query.
 type slowProducers struct {
 	limits Limits
 	log    []batch.Batch
@@ -45,7 +45,7 @@ func (s *slowProducers) known(id int64) (out []batch.Batch) {
 	return batches[id]
 }
 
-// The table answers as its slow twin does, and is the same after it was encoded and decoded (D1, D4).
+// The table agrees with the reference model, also after encoding and decoding (D1, D4).
 func TestProducers_AgainstSlowTwin(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		limits := Limits{Max: 3, Expiry: time.Second}
@@ -84,7 +84,8 @@ func checkAnswer(rt *rapid.T, known []batch.Batch, b batch.Batch, dup *Duplicate
 	case b.ProducerEpoch() < known[0].ProducerEpoch(),
 		b.ProducerEpoch() > known[0].ProducerEpoch() && b.BaseSequence() != 0:
 		if err == nil {
-			rt.Fatalf("epoch %d after %d at sequence %d is taken", b.ProducerEpoch(), known[0].ProducerEpoch(), b.BaseSequence())
+			rt.Fatalf("epoch %d after %d at sequence %d was accepted", b.ProducerEpoch(), known[0].ProducerEpoch(),
+				b.BaseSequence())
 		}
 		return
 	case b.ProducerEpoch() > known[0].ProducerEpoch():
@@ -110,8 +111,8 @@ func checkAnswer(rt *rapid.T, known []batch.Batch, b batch.Batch, dup *Duplicate
 	}
 }
 
-// A clock that is years ahead does not make the range forget producers whose retries are in flight (F5); a producer
-// that was idle for long, by log and by batch time, is forgotten, and nobody else.
+// A timestamp years ahead does not expire producers with retries in flight (F5). A producer expires only after being
+// idle both in batch count and in batch time.
 func TestProducers_Expiry(t *testing.T) {
 	table := New(Limits{Max: 100, Expiry: time.Hour})
 	add := func(id int64, seq int32, at int64) {
@@ -122,7 +123,7 @@ func TestProducers_Expiry(t *testing.T) {
 	add(1, 0, 1000)
 	add(2, 0, 1<<50)
 	if table.byID[1] == nil {
-		t.Fatal("forgotten at once after a jump of the clock")
+		t.Fatal("the producer expired immediately after a clock jump")
 	}
 	for i := range int32(expiryMinBatches) {
 		add(2, 1+i, 2000)
@@ -165,7 +166,7 @@ func TestFormat_Golden(t *testing.T) {
 	}
 }
 
-// A snapshot that decodes encodes to the same bytes: nothing is read that is not there, and nothing ignored.
+// A snapshot that decodes must encode to the same bytes, so decoding neither invents nor ignores anything.
 func FuzzDecodeSnapshot(f *testing.F) {
 	f.Add(EncodeSnapshot(testRange, 9, New(Limits{Max: 10}).Encode()))
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -176,7 +177,7 @@ func FuzzDecodeSnapshot(f *testing.F) {
 	})
 }
 
-// A producer state that decodes encodes to the same bytes: it has one form, since it is part of a root (I9).
+// A producer state must have exactly one encoding, because a segment's root covers it (I9).
 func FuzzDecodeProducers(f *testing.F) {
 	limits := Limits{Max: 10}
 	table := New(limits)

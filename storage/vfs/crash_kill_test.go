@@ -20,25 +20,25 @@ func TestCrashFS_KillKeepsTheCache(t *testing.T) {
 	if got := content(t, next, "/d/a") + content(t, next, "/d/new"); got != "<missing>" {
 		t.Errorf("the next process finds %q", got)
 	}
-	// Case: a power cut takes from the next process what the first had not synced.
+	// Case: a later power cut still loses the first process's unsynced changes.
 	cut := next.CrashClone(newRand(1), KeepNone())
 	if a, b := content(t, cut, "/d/a"), content(t, cut, "/d/new"); a != "synced" || b != "<missing>" {
 		t.Errorf("after the power cut: %q and %q", a, b)
 	}
-	// Case: unless it syncs.
+	// Case: the changes survive if the next process syncs them.
 	ok(t, next.SyncDir("/d"))
 	cut = next.CrashClone(newRand(1), KeepNone())
 	if a, b := content(t, cut, "/d/a"), content(t, cut, "/d/new"); a != "<missing>" || b != "" {
 		t.Errorf("after a sync and the power cut: %q and %q", a, b)
 	}
-	// Case: the first file system is as it was.
+	// Case: the original file system is unaffected.
 	write(t, f, 0, "x")
 	if got := content(t, c.CrashClone(newRand(1), KeepNone()), "/d/a"); got != "synced" {
 		t.Errorf("the first file system has %q", got)
 	}
 }
 
-// What a failed write-back has lost looks durable to the next process, unless it empties the cache.
+// Data lost by a failed write-back looks durable to the next process, unless it drops the cache.
 func TestCrashFS_LostBytesOutliveTheProcess(t *testing.T) {
 	lines := func(s string) string { return strings.Repeat(s, 2*pageSize) }
 	for name, test := range map[string]struct {

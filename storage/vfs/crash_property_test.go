@@ -7,7 +7,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// Every byte of a clone is one that the file had at that place since the last sync, or zero if it was beyond the end.
+// Every byte of a clone has a value that the file had at that position since the last sync, or zero if it was beyond
+// the end.
 func TestCrashFS_BytesAreOldOrWritten(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		c := NewCrashFS(rapid.Uint64().Draw(rt, "seed"))

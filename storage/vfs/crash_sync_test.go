@@ -14,13 +14,13 @@ func syncerOf(t testing.TB, c FS, name string) Syncer {
 	return s
 }
 
-// onDisk is what a file holds after a power cut that keeps what was synced and nothing else.
+// onDisk returns a file's content after a power cut that keeps only synced data.
 func onDisk(t testing.TB, c *CrashFS, name string) string {
 	t.Helper()
 	return content(t, c.CrashClone(newRand(1), KeepNone()), name)
 }
 
-// One SyncFS makes durable what was written out before it, of all files, and no name.
+// SyncFS syncs the data of all files up to their last WriteOut, but no directory entries.
 func TestCrashFS_SyncFSKeepsToTheLetter(t *testing.T) {
 	c := newData(t)
 	all := syncerOf(t, c, "/d")
@@ -68,7 +68,7 @@ func TestCrashFS_SyncFSKeepsToTheLetter(t *testing.T) {
 	}
 }
 
-// A power cut inside a SyncFS leaves any part of any file.
+// After a power cut during SyncFS, any part of any file may survive.
 func TestCrashFS_PowerCutInsideSyncFS(t *testing.T) {
 	c := newData(t)
 	all := syncerOf(t, c, "/d")
@@ -94,7 +94,8 @@ func TestCrashFS_PowerCutInsideSyncFS(t *testing.T) {
 	}
 }
 
-// A SyncFS that fails may have lost bytes of every file. It tells it once, and so does each file that was open.
+// A failed SyncFS may lose data in every file. The Syncer reports the error once, and so does each affected open
+// file.
 func TestCrashFS_FailedSyncFS(t *testing.T) {
 	lost := 0
 	for seed := range uint64(30) {
@@ -125,7 +126,7 @@ func TestCrashFS_FailedSyncFS(t *testing.T) {
 			}
 		}
 		ok(t, files[2].SyncData()) // was not written
-		ok(t, later.SyncData())    // had not been open
+		ok(t, later.SyncData())    // opened after the failure
 	}
 	if lost == 0 || lost == 60 {
 		t.Errorf("lost %d of 60, want some and not all", lost)

@@ -45,7 +45,7 @@ func ok(t testing.TB, err error) {
 	}
 }
 
-// content gives what a file holds, or "<missing>".
+// content returns a file's content, or "<missing>".
 func content(t testing.TB, c FS, name string) string {
 	t.Helper()
 	data, err := ReadFile(c, name, 1<<20)
@@ -56,7 +56,7 @@ func content(t testing.TB, c FS, name string) string {
 	return string(data)
 }
 
-// outcomes gives all contents of a file that many power cuts leave.
+// outcomes counts the different contents of a file over many power cuts.
 func outcomes(t testing.TB, c *CrashFS, name string, policy func(*rand.Rand) Policy) map[string]int {
 	t.Helper()
 	rng, seen := newRand(3), map[string]int{}
@@ -77,7 +77,7 @@ func TestCrashFS_SyncedBytesNeedASyncedName(t *testing.T) {
 		t.Errorf("file whose directory was not synced holds %q", got)
 	}
 	if got := outcomes(t, c, "/d/a", torn); got["x"] == 0 || got["<missing>"] == 0 || len(got) != 2 {
-		t.Errorf("outcomes %v, want whole or missing", got)
+		t.Errorf("outcomes %v, want complete or missing", got)
 	}
 	ok(t, c.SyncDir("/d"))
 	if got := content(t, c.CrashClone(newRand(1), KeepNone()), "/d/a"); got != "x" {
@@ -144,7 +144,7 @@ func TestCrashFS_LengthAndTruncationMayBeLost(t *testing.T) {
 	ok(t, f.Truncate(2))
 	write(t, f, 2, "XY")
 	got := outcomes(t, c, "/d/a", torn)
-	// The bytes cut off may come back, the length too, and the new bytes may be zeros.
+	// The truncated bytes and the old length may come back, and the new bytes may be zeros.
 	for _, want := range []string{"abcdef", "ab", "abXY", "ab\x00\x00", "abcd", "abXYef"} {
 		if got[want] == 0 {
 			t.Errorf("never saw %q", want)
@@ -200,7 +200,7 @@ func TestCrashFS_RemovedFileMayComeBack(t *testing.T) {
 	}
 }
 
-// A name that moved away and is then given to another file: syncing the second must not lose the first.
+// A file is moved away and its name is reused. Syncing the new file's directory must not lose the moved file.
 func TestCrashFS_SyncDirCarriesWhatItNeeds(t *testing.T) {
 	c := newData(t)
 	ok(t, MkdirAllSync(c, "/e"))
@@ -216,7 +216,7 @@ func TestCrashFS_SyncDirCarriesWhatItNeeds(t *testing.T) {
 	}
 }
 
-// The state in which a failed fsync leaves a file: the next sync succeeds and the bytes are not there.
+// After a failed fsync, the next sync succeeds although the data is lost.
 func TestCrashFS_FailedSyncLosesAndLaterSyncLies(t *testing.T) {
 	for _, mode := range []SyncFailure{KeepCache, DropCache} {
 		lost := 0
@@ -245,7 +245,7 @@ func TestCrashFS_FailedSyncLosesAndLaterSyncLies(t *testing.T) {
 			write(t, f, 0, "data")
 			ok(t, f.Sync())
 			if got := content(t, c.CrashClone(newRand(seed), KeepNone()), "/a"); got != "data" {
-				t.Errorf("written anew: %q", got)
+				t.Errorf("after writing again: %q", got)
 			}
 		}
 		if lost == 0 || lost == 50 {
@@ -264,7 +264,7 @@ func TestCrashFS_SyncCoversWhatCameBeforeIt(t *testing.T) {
 	done := make(chan error)
 	go func() { done <- f.Sync() }()
 	<-gate.Arrived()
-	// Case: a sync that hangs stops nobody else, and what is written meanwhile is not covered.
+	// Case: a hung sync does not block other calls, and does not cover writes made meanwhile.
 	write(t, f, 6, " after")
 	ok(t, WriteFileAtomic(c, "/d/b", []byte("b")))
 	gate.Open()
@@ -315,7 +315,7 @@ func TestCrashFS_CapacityHealsWhenRemoved(t *testing.T) {
 	if free, total, _ := c.Free("/d"); free != 0 || total != 10 {
 		t.Errorf("free %d of %d", free, total)
 	}
-	write(t, f, 0, "overwrites") // take no room
+	write(t, f, 0, "overwrites") // needs no extra space
 	t.Run("removed", func(t *testing.T) {
 		ok(t, c.Remove("/d/a"))
 		g := create(t, c, "/d/b")

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// The power fails at each call of WriteFileAtomic: the file is the old one or the new one, whole.
+// After a power cut at any call of WriteFileAtomic, the file has its complete old or complete new content.
 func TestWriteFileAtomic_PowerCutAtEachCall(t *testing.T) {
 	old, young := strings.Repeat("o", 3000), strings.Repeat("n", 5000)
 	for k := uint64(1); ; k++ {
@@ -35,7 +35,7 @@ func TestWriteFileAtomic_PowerCutAtEachCall(t *testing.T) {
 	}
 }
 
-// Any error at any call leaves the old or the new file, no rubbish, and the next attempt succeeds.
+// An error at any call leaves the old or the new file. The next attempt succeeds and leaves no temporary file.
 func TestWriteFileAtomic_ErrorAtEachCall(t *testing.T) {
 	for k := uint64(1); k <= 6; k++ {
 		for _, fault := range []error{syscall.EIO, &ShortWrite{N: 2, Err: syscall.ENOSPC}} {
@@ -60,7 +60,7 @@ func TestWriteFileAtomic_ErrorAtEachCall(t *testing.T) {
 	}
 }
 
-// The order of the calls is pinned: a golden file.
+// A golden file pins the order of the calls.
 func TestDurable_OrderOfCalls(t *testing.T) {
 	c := NewCrashFS(1)
 	var rec Recorder

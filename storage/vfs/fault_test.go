@@ -21,7 +21,7 @@ func TestFaultFS_Faults(t *testing.T) {
 	}
 	ok(t, file.SyncData())
 
-	// Case: a budget cuts a write short, as a full disk does, and Add heals it.
+	// Case: a budget causes a short write, like a full disk, and Add makes room again.
 	budget := NewBudget(5)
 	f.SetHook(budget.Hook)
 	n, err := file.WriteAt([]byte("12345678"), 0)
@@ -34,7 +34,7 @@ func TestFaultFS_Faults(t *testing.T) {
 	budget.Add(3)
 	write(t, file, 5, "678")
 
-	// Case: reads can fail; numbers count changing calls only.
+	// Case: reads can fail, and only modifying calls are numbered.
 	before := f.Ops()
 	f.SetHook(Chain(nilHook, Fail(On(OpRead, "*"), syscall.EIO)))
 	if _, err := file.ReadAt(make([]byte, 1), 0); !errors.Is(err, syscall.EIO) {
@@ -44,7 +44,7 @@ func TestFaultFS_Faults(t *testing.T) {
 		t.Errorf("a read was numbered")
 	}
 
-	// Case: the space told can be chosen.
+	// Case: the reported free space can be overridden.
 	f.SetFree(1, 2)
 	if free, total, err := f.Free(dir); free != 1 || total != 2 || err != nil {
 		t.Errorf("free %d of %d, %v", free, total, err)

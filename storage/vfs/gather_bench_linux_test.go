@@ -9,11 +9,10 @@ import (
 	"time"
 )
 
-// BenchmarkGather compares the ways to make many busy tails durable at once: a SyncData of each, at the same time; a
-// WriteOut of each and one SyncFS for all; and that SyncFS alone, which tells less. Each round writes 4 KiB into every
-// file; the files were written before. The ways take turns within one run, since a shared disk changes its speed from
-// second to second, and the medians of their rounds are told. "dirty" has another file of the same file system take 4
-// MiB a round that nobody waits for, as a transfer does: SyncFS writes that too.
+// BenchmarkGather compares three ways to sync many busy tails: concurrent SyncData calls, a WriteOut per file plus
+// one SyncFS, and SyncFS alone, which misses some errors. Each round overwrites 4 KiB in every file. The methods
+// alternate within a run, because the speed of a shared disk varies, and the median of each is reported. With
+// "dirty", each round also writes 4 MiB to an unrelated file, as a repair would; SyncFS has to write that too.
 func BenchmarkGather(b *testing.B) {
 	for _, files := range []int{1, 4, 16, 32, 64, 128, 256} {
 		for _, dirty := range []bool{false, true} {
@@ -70,7 +69,7 @@ func gather(b *testing.B, count int, dirty bool) {
 				}
 			}
 			took[i] = append(took[i], time.Since(began))
-			if err := all.Sync(); err != nil { // nothing is left for the next way to pay
+			if err := all.Sync(); err != nil { // leave no dirty pages for the next method
 				b.Fatal(err)
 			}
 		}
