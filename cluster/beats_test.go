@@ -9,7 +9,7 @@ import (
 
 // A former Raft voter stops receiving heartbeats. It must not conclude that the other nodes are dead, or its repairs
 // would find no source and its clients no other broker until it restarts.
-func TestBelievedAlive_WhoVotesNoMoreCondemnsNobody(t *testing.T) {
+func TestBelievedAlive_FormerVoterAssumesOthersAreAlive(t *testing.T) {
 	now := time.Duration(0)
 	tracker := liveness.NewTracker(liveness.Limits{Silence: 3 * time.Second, DiskStall: 2 * time.Second},
 		func() time.Duration { return now })

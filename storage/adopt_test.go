@@ -30,7 +30,7 @@ func (ld *leader) catchUp(l *Log) error {
 
 // An adopted replica has the right position, epochs, producer state, log start and promise. It can immediately
 // follow, promise and lead, and detects producer retries of batches that it never saw appended (G4, I6, D5).
-func TestAdopt_WholePosition(t *testing.T) {
+func TestAdopt_RestoresAllState(t *testing.T) {
 	for _, first := range []vtop.Offset{0, 60} {
 		for _, old := range []string{"none", "lost", "set aside before"} {
 			ld := newLeader(t, 250)
@@ -238,7 +238,7 @@ func TestAdopt_ProducersAreChecked(t *testing.T) {
 
 // After a disk error at any step, repeating the call yields a healthy replica whose promise is at least the old
 // replica's (I6, I11).
-func TestAdopt_FailsAndGoesOn(t *testing.T) {
+func TestAdopt_ResumesAfterDiskError(t *testing.T) {
 	for step := uint64(1); ; step++ {
 		ld := newLeader(t, 130)
 		fsys := vfs.NewCrashFS(2)
@@ -311,7 +311,7 @@ func TestAdopt_LeavesNoStageFile(t *testing.T) {
 }
 
 // Staged segments that the adoption does not list are dropped, whether complete or partial.
-func TestAdopt_OnlyWhatIsNamed(t *testing.T) {
+func TestAdopt_DropsUnlistedSegments(t *testing.T) {
 	ld := newLeader(t, 250)
 	fsys := vfs.NewCrashFS(2)
 	s := openStore(t, fsys)

@@ -129,7 +129,7 @@ func (l *Log) tailBase() vtop.Offset {
 
 // A hung file blocks neither other ranges nor lease changes of its own range (I4). Appends to it succeed until its
 // buffer is full, and are then rejected immediately (I13).
-func TestLog_HangingFileHoldsUpNobody(t *testing.T) {
+func TestLog_HungFileBlocksNothingElse(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	fence := &testFence{}
 	s := openStore(t, fsys, func(o *Options) { o.Fence, o.LogBufferBytes = fence, 10_000 })

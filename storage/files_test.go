@@ -49,7 +49,7 @@ func longLog(t *testing.T) (*Store, *Log) {
 }
 
 // Truncation and reset recreate all segment objects, even unaffected ones, and must not leak their files.
-func TestFiles_NoneIsHeldForWhatLeftTheLog(t *testing.T) {
+func TestFiles_RemovedSegmentsAreClosed(t *testing.T) {
 	for name, change := range map[string]func(l *Log) error{
 		"cut": func(l *Log) error {
 			_, err := l.Reconcile(context.Background(), 2, vtop.EpochTable{{Epoch: 1, Start: 0}, {Epoch: 2, Start: l.End() - 2}},
@@ -69,7 +69,7 @@ func TestFiles_NoneIsHeldForWhatLeftTheLog(t *testing.T) {
 }
 
 // A read in progress may open a segment after its handle was dropped but before its file is removed.
-func TestFiles_OpenedWhileTheSegmentGoes(t *testing.T) {
+func TestFiles_OpenedDuringRemoval(t *testing.T) {
 	s, l := longLog(t)
 	l.mu.Lock()
 	seg := l.segs[0]

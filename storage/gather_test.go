@@ -181,7 +181,7 @@ func TestGather_LateIsNotCovered(t *testing.T) {
 }
 
 // The store opens its Syncer once, in the background, at the first burst.
-func TestGather_OpensAtTheFirstCrowd(t *testing.T) {
+func TestGather_OpensAtTheFirstBurst(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s, logs := newLogs(t, fsys, 3)
 	s.gather.threshold = 2

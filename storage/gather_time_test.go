@@ -67,7 +67,7 @@ func TestGather_PausesWhenSlow(t *testing.T) {
 }
 
 // Shortly after a burst, flushes are gathered even below the threshold.
-func TestGather_StaysWarmAfterACrowd(t *testing.T) {
+func TestGather_StaysWarmAfterABurst(t *testing.T) {
 	clock := &testClock{now: time.Hour}
 	g, fsys, h := newGather(t, 2, clock)
 	var calls counter

@@ -77,7 +77,7 @@ func otherOwner(t *testing.T, fsys vfs.FS, l *Log) {
 }
 
 // CheckNames must not mark a healthy log as lost because of a closed tail, sealing, retention or a disk error.
-func TestNames_WholeLogs(t *testing.T) {
+func TestNames_HealthyLogs(t *testing.T) {
 	ld := newLeader(t, 100)
 	ok(t, ld.l.CheckNames())
 	_, err := ld.l.CloseTail(ld.l.LastEpoch())
@@ -118,7 +118,7 @@ func TestReopen_DirectoryGoneIsLost(t *testing.T) {
 }
 
 // I12: a scrub reports a removed or replaced file as bad, even though its open handle is still readable.
-func TestScrub_NameOfTheFile(t *testing.T) {
+func TestScrub_RemovedOrReplacedFile(t *testing.T) {
 	ld := newLeader(t, 330)
 	_, err := ld.s.Scrub(bg, testRange(0), 0, ld.want) // opens the files
 	ok(t, err)

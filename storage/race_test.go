@@ -18,7 +18,7 @@ import (
 // Appends, reads, syncs, seals, retention, marks and truncations run concurrently. No append succeeds under an old
 // lease (I3), each offset has one batch (I2), reads return what was appended (I9), and only truncated records
 // disappear.
-func TestRace_EverythingAtOnce(t *testing.T) {
+func TestRace_AllOperations(t *testing.T) {
 	rounds := 30
 	if testing.Short() {
 		rounds = 8

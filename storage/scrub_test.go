@@ -69,7 +69,7 @@ func TestScrub_Verdicts(t *testing.T) {
 
 // A damaged segment is served again once it verifies, for example after a transient read error or a restore of the
 // file.
-func TestScrub_SegmentThatReadsWellAgain(t *testing.T) {
+func TestScrub_SegmentIsValidAgain(t *testing.T) {
 	ld := newLeader(t, 330)
 	settle(t, ld.l)
 	path := ld.l.path(ld.all[1].Base, layout.Log)
@@ -98,7 +98,7 @@ func TestScrub_SegmentThatReadsWellAgain(t *testing.T) {
 
 // A cancelled scrub reports the remaining segments as unknown. A file that cannot be opened is unknown too, not
 // damaged.
-func TestScrub_CouldNotLook(t *testing.T) {
+func TestScrub_UncheckedIsUnknown(t *testing.T) {
 	ld := newLeader(t, 250)
 	ctx, cancel := context.WithCancelCause(bg)
 	cause := errors.New("the node stops")

@@ -361,7 +361,7 @@ func TestStaging_TakeLocalStopsAndCopies(t *testing.T) {
 }
 
 // Writing chunks from several sources, finishing segments and listing the area can run concurrently.
-func TestStaging_ManyAtOnce(t *testing.T) {
+func TestStaging_ConcurrentWriters(t *testing.T) {
 	ld := bigLeader(t, 14)
 	s := openStore(t, vfs.NewCrashFS(2))
 	g := mustStage(t, s)

@@ -10,7 +10,7 @@ import (
 )
 
 // After any crash, the survey matches what the next Open finds, and changes nothing.
-func TestTakeSurvey_SaysWhatOpenFinds(t *testing.T) {
+func TestTakeSurvey_MatchesOpen(t *testing.T) {
 	found := 0
 	for seed := range uint64(40) {
 		w := newWorld(t, vfs.NewCrashFS(seed), seed)

@@ -8,7 +8,7 @@ import (
 )
 
 // A wiped replica is reported as lost after the next start, and cannot be recreated with the same id.
-func TestWipe_ReplicaIsMissedAfterTheNextStart(t *testing.T) {
+func TestWipe_ReplicaIsLostAfterRestart(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s, l := newLogOn(t, fsys)
 	mustLead(t, l, 1, plainBatch(1, 50, 1))

@@ -27,7 +27,7 @@ func TestMutex_OneAtATime(t *testing.T) {
 }
 
 // This is the reason for the package: with a sync.Mutex, this test hangs.
-func TestMutex_TimeGoesOnForThoseWhoWait(t *testing.T) {
+func TestMutex_VirtualTimeAdvancesWhileWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var m Mutex
 		m.Lock()

@@ -28,7 +28,7 @@ func ok(t testing.TB, err error) {
 
 // Corruption of a synced frame is distinguished from a torn write, even in the last frame (I6), because the empty
 // frame after it records the sync. Corruption of that empty frame is harmless.
-func TestDamage_LastPromiseRots(t *testing.T) {
+func TestDamage_LastPromiseIsCorrupt(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	ok(t, fsys.MkdirAll("/data/aside"))
 	open := func(mayBeMissing bool) (*Journal, error) {

@@ -145,7 +145,7 @@ func TestCompute_RefusesWhatIsNotALog(t *testing.T) {
 	}
 }
 
-func TestWalk_TellsReadErrorsFromDamage(t *testing.T) {
+func TestWalk_ReadErrorIsNotDamage(t *testing.T) {
 	seg := large()
 	_, err := Walk(failingReader{bytes.NewReader(seg), 2 << 20}, int64(len(seg)), 100, nil)
 	var bad *BadBatch

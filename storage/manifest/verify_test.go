@@ -58,7 +58,7 @@ const wholeReplica = `/data/r/0/00000000000000000000.log whole [0, 3) 264 bytes
 /data/r/0/00000000000000000005.log checked [5, 7) 5156 bytes slack 5000
 `
 
-func TestVerifyPath_Whole(t *testing.T) {
+func TestVerifyPath_Healthy(t *testing.T) {
 	fsys, _ := newReplica(t)
 	for _, path := range []string{"/data", replica} {
 		if got := verify(t, fsys, path); got != wholeReplica {
@@ -138,7 +138,7 @@ func TestVerifyPath_Damage(t *testing.T) {
 	}
 }
 
-func TestVerifyPath_CannotLook(t *testing.T) {
+func TestVerifyPath_Errors(t *testing.T) {
 	fsys, first := newReplica(t)
 	none := func(r Report) { t.Errorf("reported %+v", r) }
 	ctx := context.Background()

@@ -21,7 +21,7 @@ func onDisk(t testing.TB, c *CrashFS, name string) string {
 }
 
 // SyncFS syncs the data of all files up to their last WriteOut, but no directory entries.
-func TestCrashFS_SyncFSKeepsToTheLetter(t *testing.T) {
+func TestCrashFS_SyncFSCoversOnlyWrittenOutData(t *testing.T) {
 	c := newData(t)
 	all := syncerOf(t, c, "/d")
 	a, b := create(t, c, "/d/a"), create(t, c, "/d/b")

@@ -201,7 +201,7 @@ func TestCrashFS_RemovedFileMayComeBack(t *testing.T) {
 }
 
 // A file is moved away and its name is reused. Syncing the new file's directory must not lose the moved file.
-func TestCrashFS_SyncDirCarriesWhatItNeeds(t *testing.T) {
+func TestCrashFS_SyncDirIncludesDependencies(t *testing.T) {
 	c := newData(t)
 	ok(t, MkdirAllSync(c, "/e"))
 	ok(t, WriteFileAtomic(c, "/d/x", []byte("one")))

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestSyncFS_KernelsThatTellErrors(t *testing.T) {
+func TestSyncFS_KernelsThatReportErrors(t *testing.T) {
 	for release, want := range map[string]bool{
 		"5.8.0": false, "5.17.3-arch1": false, "6.12.48+deb13-amd64": false, "6.13.0-rc1": true, "6.18.44": true,
 		"7.0": true, "10.1": true, "": false, "unknown": false,
