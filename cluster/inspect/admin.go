@@ -19,7 +19,7 @@ import (
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
-// Admin answers the calls of the admin port.
+// Admin serves the admin API.
 type Admin struct {
 	tls    *tlsid.Identity
 	log    hclog.Logger
@@ -27,9 +27,9 @@ type Admin struct {
 	node   atomic.Pointer[cluster.Node]
 	status atomic.Pointer[string]
 	drills atomic.Pointer[Drills]
-	// hashing is held by whoever hashes the metadata.
+	// hashing is held while the metadata is hashed.
 	hashing sync.Mutex
-	// hashTook is how long the last hash took; differing is what WatchStates found.
+	// hashTook is the duration of the last hash. differing holds the problems that WatchStates found.
 	hashTook  atomic.Int64
 	differing atomic.Pointer[[]adminapi.Problem]
 	certs     []portCertificate // not changed once the port is open
@@ -38,20 +38,20 @@ type Admin struct {
 	clients map[string]*adminapi.Client
 }
 
-// New makes an Admin without a node: it says that it is starting.
+// New creates an Admin without a node. It reports "starting" until Attach is called.
 func New(id *tlsid.Identity, log hclog.Logger) *Admin {
 	a := &Admin{tls: id, log: log.Named("admin"), began: time.Now(), clients: map[string]*adminapi.Client{}}
 	a.SetStatus("starting")
 	return a
 }
 
-// SetStatus says why there is no node yet.
+// SetStatus sets the reason why no node is attached yet.
 func (a *Admin) SetStatus(why string) { a.status.Store(&why) }
 
 // Attach sets the node.
 func (a *Admin) Attach(n *cluster.Node) { a.node.Store(n) }
 
-// attached returns the node, or a refusal that says what it waits for.
+// attached returns the node, or an error that says what the startup is waiting for.
 func (a *Admin) attached() (*cluster.Node, error) {
 	if n := a.node.Load(); n != nil {
 		return n, nil
@@ -66,7 +66,7 @@ func (a *Admin) ready() (*cluster.Node, error) {
 		return nil, err
 	}
 	if err := n.Ready(); err != nil {
-		return nil, adminapi.Errorf(adminapi.CodeNotReady, "%v", err).WithHint("ask again soon, or ask another node")
+		return nil, adminapi.Errorf(adminapi.CodeNotReady, "%v", err).WithHint("retry shortly, or use another node")
 	}
 	return n, nil
 }
@@ -80,13 +80,13 @@ func (a *Admin) AdmitNode(name vtop.NodeName) error {
 	return n.AdmitToAdmin(name)
 }
 
-// serveHealthz answers 200 while the process works.
+// serveHealthz returns 200 as long as the process is running.
 func (a *Admin) serveHealthz(w http.ResponseWriter, _ *http.Request) {
 	_, _ = fmt.Fprintln(w, "ok")
 }
 
-// serveReadyz answers 200 once the node has joined, has caught up and knows a Raft leader; else 503 and what it waits
-// for.
+// serveReadyz returns 200 once the node has joined, has caught up and knows a Raft leader. Otherwise it returns
+// 503 with the reason.
 func (a *Admin) serveReadyz(w http.ResponseWriter, _ *http.Request) {
 	n, err := a.ready()
 	if err != nil {
@@ -117,7 +117,7 @@ func (a *Admin) clientOf(state *fsm.State, name vtop.NodeName) (*adminapi.Client
 	return c, nil
 }
 
-// callNode makes a call on one node: with here if that is this node, else through its admin port.
+// callNode calls a route on one node through its admin port. For this node it calls the function here directly.
 func callNode[Req, Resp any](ctx context.Context, a *Admin, name vtop.NodeName, route adminapi.Route[Req, Resp],
 	here func(context.Context, Req) (Resp, error), req Req) (out Resp, err error) {
 	n, err := a.attached()
@@ -143,7 +143,7 @@ func callNode[Req, Resp any](ctx context.Context, a *Admin, name vtop.NodeName, 
 		answered = vtop.NodeName(v.Node)
 	}
 	if answered != name {
-		err = fmt.Errorf("the admin address of %s is answered by node %q", name, answered)
+		err = fmt.Errorf("the admin address of %s is in use by node %q", name, answered)
 	}
 	return out, err
 }
@@ -170,7 +170,7 @@ func askAll[T any](names []vtop.NodeName,
 	return answers, errs
 }
 
-// members are the nodes that were not removed.
+// members returns the nodes that have not been removed.
 func members(state *fsm.State) (names []vtop.NodeName) {
 	for node := range state.Nodes() {
 		if node.State != fsm.NodeGone {
@@ -180,7 +180,7 @@ func members(state *fsm.State) (names []vtop.NodeName) {
 	return names
 }
 
-// refusal turns the errors of the layers below into what operators read.
+// refusal converts an error of a lower layer into an API error with a code and a hint.
 func refusal(err error) error {
 	var r *fsm.Refusal
 	switch {
@@ -196,16 +196,16 @@ func refusal(err error) error {
 			return adminapi.Errorf(adminapi.CodeInvalid, "%s", r.Message)
 		case fsm.CodeStaleConfig, fsm.CodeStaleEpoch, fsm.CodeStaleIncarnation, fsm.CodeStaleStep:
 			return adminapi.Errorf(adminapi.CodeConflict, "%s", r.Message).
-				WithHint("the state has moved meanwhile: look again, then decide")
+				WithHint("the state changed in the meantime: check it before you retry")
 		}
-		return adminapi.Errorf(adminapi.CodeConflict, "%s", r.Message) // the message says what is in the way
+		return adminapi.Errorf(adminapi.CodeConflict, "%s", r.Message) // the message already explains the conflict
 	case errors.Is(err, transport.ErrRemoved):
-		return adminapi.Errorf(adminapi.CodeNotAllowed, "%v", err).WithHint("ask a node of the cluster")
+		return adminapi.Errorf(adminapi.CodeNotAllowed, "%v", err).WithHint("use a node that is still in the cluster")
 	case errors.Is(err, vtop.ErrUnknownRange):
 		return adminapi.Errorf(adminapi.CodeNotFound, "%v", err)
 	case errors.Is(err, vtop.ErrTimeout):
 		return adminapi.Errorf(adminapi.CodeTimeout, "%v", err).
-			WithHint("the outcome is unknown: look at the state, then try again")
+			WithHint("the outcome is unknown: check the state before you retry")
 	case errors.Is(err, vtop.ErrNotReady), errors.Is(err, vtop.ErrOverloaded):
 		return adminapi.Errorf(adminapi.CodeUnavailable, "%v", err).WithHint("is there a Raft leader? see vtopctl status")
 	}

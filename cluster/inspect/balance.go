@@ -11,7 +11,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// maxMoves is the most moves of replicas that are listed.
+// maxMoves limits the number of replica moves that are listed.
 const maxMoves = 1000
 
 func (p *picture) getBalance(context.Context, adminapi.None) (*adminapi.BalanceStatus, error) {

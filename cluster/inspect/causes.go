@@ -180,7 +180,7 @@ func (p *picture) reachedFromHere() string {
 }
 
 // filesGone matches the reasons for a lost replica that mean that none of its files is left. It only affects wording.
-var filesGone = regexp.MustCompile(`directory.* (is missing|is gone|not found|no longer exists)`)
+var filesGone = regexp.MustCompile(`directory.* (is missing|is gone)`)
 
 // explainLost describes the lost replicas of one node, and how far their rebuild is.
 func (p *picture) explainLost(c *cause, group []adminapi.Problem) {
@@ -248,10 +248,10 @@ func (p *picture) summary(s *adminapi.Status, outages []*outage, found causes) s
 		impact = outages[0].ranges[0] + " takes no writes"
 	}
 	switch {
-	case s.RaftLeader == "" && p.judge != nil && p.cutBetween(p.node.Self(), vtop.NodeName(p.judge.Node)):
+	case s.RaftLeader == "" && p.raftLeader != nil && p.cutBetween(p.node.Self(), vtop.NodeName(p.raftLeader.Node)):
 		// The metadata of this node is stale: the leases that it knows may have moved.
 		return fmt.Sprintf("Availability is unknown: %s is cut off from the Raft leader. Ask %s with --endpoint",
-			p.node.Self(), p.judge.Node)
+			p.node.Self(), p.raftLeader.Node)
 	case s.RaftLeader == "" && raftShortfall(p.node, func(n vtop.NodeName) bool { return p.unreachable[n] }).count <= 0:
 		// The unreachable voters may be running, and have a majority on their side of the network.
 		reason, action := p.whyNoRaftLeader()

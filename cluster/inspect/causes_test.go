@@ -207,9 +207,9 @@ var situations = map[string]struct {
 		func(w *world) *picture {
 			w.noRaft = true
 			p := w.without()
-			p.judge = p.locals["n2"]
-			p.judge.Verdicts = []adminapi.LocalVerdict{{Node: "n1", SilentMS: 9000}}
-			p.locals["n3"].Verdicts = p.judge.Verdicts
+			p.raftLeader = p.locals["n2"]
+			p.raftLeader.Verdicts = []adminapi.LocalVerdict{{Node: "n1", SilentMS: 9000}}
+			p.locals["n3"].Verdicts = p.raftLeader.Verdicts
 			return p
 		},
 		"Availability is unknown: n1 is cut off from the Raft leader. Ask n2 with --endpoint",

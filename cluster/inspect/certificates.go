@@ -19,15 +19,15 @@ const (
 	kindCertRefused = "certificate_refused"
 )
 
-// A certificate is told of when a fifth of its time is left, and fourteen days at most: time enough to renew it by
-// hand, and none that is renewed by itself is told of before that is late.
+// A certificate is reported when a fifth of its lifetime is left, but no earlier than fourteen days before it
+// expires. That leaves time for a manual renewal, and an automatic renewal causes no warning unless it is late.
 const (
 	certShare  = 5
 	certNotice = 14 * 24 * time.Hour
 )
 
-// Certificate is what a port shows: a tlsid.Identity or a kafka.TLS. Its methods look at the files, as a handshake
-// does.
+// Certificate is the certificate that a port presents: a tlsid.Identity or a kafka.TLS. Its methods check the
+// files for changes, as a handshake does.
 type Certificate interface {
 	NotBefore() time.Time
 	NotAfter() time.Time
@@ -35,19 +35,20 @@ type Certificate interface {
 	ReloadErr() error
 }
 
-// portCertificate is a certificate and where it is shown.
+// portCertificate is a certificate and the ports that present it.
 type portCertificate struct {
 	ports string
 	cert  Certificate
 }
 
-// Shows tells of a certificate and of where it is shown ("peer and admin ports"). It is called before the port is open.
-func (a *Admin) Shows(ports string, cert Certificate) {
+// AddCertificate registers a certificate to monitor, and names its ports ("peer and admin ports"). Call it
+// before the admin port opens.
+func (a *Admin) AddCertificate(ports string, cert Certificate) {
 	a.certs = append(a.certs, portCertificate{ports, cert})
 }
 
-// CertificateProblems are those of now: files that are not taken, and certificates that have ended or will soon. The
-// subjects are the ports.
+// CertificateProblems reports certificates that have expired or will expire soon, and files that cannot be
+// loaded. The subject of each problem is the port.
 func (a *Admin) CertificateProblems(now time.Time) []adminapi.Problem {
 	var out []adminapi.Problem
 	for _, pc := range a.certs {
@@ -60,7 +61,7 @@ func (a *Admin) CertificateProblems(now time.Time) []adminapi.Problem {
 }
 
 func certificateProblem(cert Certificate, now time.Time) (adminapi.Problem, bool) {
-	const renew = "give it new files, as from vtopctl cert issue: they are taken up without a restart"
+	const renew = "install new files, for example from vtopctl cert issue; they are loaded without a restart"
 	end := cert.NotAfter()
 	left, when := end.Sub(now), end.UTC().Format(time.RFC3339)
 	notice := min(certNotice, end.Sub(cert.NotBefore())/certShare)
@@ -68,24 +69,25 @@ func certificateProblem(cert Certificate, now time.Time) (adminapi.Problem, bool
 	switch {
 	case left <= 0:
 		p := adminapi.Problem{Kind: kindCertExpired, Hint: renew,
-			Message: fmt.Sprintf("the certificate has ended at %s: whoever connects anew is refused or refuses it, "+
-				"connections that stand go on", when)}
+			Message: fmt.Sprintf("the certificate expired at %s: new connections fail, existing ones continue", when)}
 		if err != nil {
-			p.Message += fmt.Sprintf("; the files on disk are not in use: %v", err)
+			p.Message += fmt.Sprintf("; the files on disk cannot be loaded: %v", err)
 		}
 		return p, true
 	case err != nil:
 		return adminapi.Problem{Kind: kindCertNotUsed,
-			Message: fmt.Sprintf("the files on disk are not in use, those before are, until %s: %v", when, err),
-			Hint:    "put certificate and key of one pair there: they are looked at with each connection"}, true
+			Message: fmt.Sprintf(
+				"the files on disk cannot be loaded; the previous certificate stays in use until %s: %v", when, err),
+			Hint: "install a matching certificate and key; the files are checked on each new connection"}, true
 	case left <= notice:
 		return adminapi.Problem{Kind: kindCertEnding,
-			Message: fmt.Sprintf("the certificate ends at %s, in %s", when, roughly(left)), Hint: renew}, true
+			Message: fmt.Sprintf("the certificate expires at %s, in %s", when, roughly(left)), Hint: renew}, true
 	}
 	return adminapi.Problem{}, false
 }
 
-// refusedProblem is what a node shows that was asked and has another certificate than this one takes, or takes another.
+// refusedProblem returns a problem if a call to a node failed because one side rejected the other's
+// certificate.
 func refusedProblem(node vtop.NodeName, err error) (adminapi.Problem, bool) {
 	var e *adminapi.Error
 	if !errors.As(err, &e) || e.Code != adminapi.CodeCertificate {
@@ -95,7 +97,7 @@ func refusedProblem(node vtop.NodeName, err error) (adminapi.Problem, bool) {
 		Message: e.Message, Hint: e.Hint}, true
 }
 
-// roughly is a duration as a person would say it.
+// roughly formats a duration in days, or rounded to seconds.
 func roughly(d time.Duration) string {
 	if days := d / (24 * time.Hour); days >= 2 {
 		return fmt.Sprintf("%d days", days)
@@ -103,15 +105,15 @@ func roughly(d time.Duration) string {
 	return d.Round(time.Second).String()
 }
 
-// CertificateMetrics are of the certificate of the peer and admin ports.
+// CertificateMetrics returns the metrics for the certificate of the peer and admin ports.
 func CertificateMetrics(cert Certificate) []prometheus.Collector {
 	gauge := func(name, help string, f func() float64) prometheus.Collector {
 		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "vtop_" + name, Help: help}, f)
 	}
 	return []prometheus.Collector{
-		gauge("tls_certificate_expiry_seconds", "When the certificate of the peer and admin ports ends, in Unix seconds.",
+		gauge("tls_certificate_expiry_seconds", "Unix time at which the peer and admin certificate expires.",
 			func() float64 { return float64(cert.NotAfter().Unix()) }),
-		gauge("tls_reload_failing", "1 while the certificate files on disk can't be used and those before are.",
+		gauge("tls_reload_failing", "1 while the certificate files cannot be loaded and the previous ones are in use.",
 			func() float64 { return truth(cert.ReloadErr() != nil) }),
 	}
 }

@@ -9,13 +9,13 @@ import (
 
 const kindClock = "clock_differs"
 
-// clockProblem is what a node reports whose wall clock the Raft voters do not confirm.
+// clockProblem describes a wall clock that differs from the clocks of the Raft voters.
 func clockProblem(doubt *wallclock.DiffersError) adminapi.Problem {
 	p := adminapi.Problem{
 		Kind: kindClock, Subject: "clock",
-		Message: doubt.Error() + ": this node expires no records and no committed offsets by time",
-		Hint: "check the time synchronisation of the node (timedatectl, chronyc tracking); expiry goes on once the " +
-			"clocks agree",
+		Message: doubt.Error() + ": time-based retention of records and committed offsets is suspended on this node",
+		Hint: "check the time synchronisation of the node (timedatectl, chronyc tracking); retention resumes once " +
+			"the clocks agree",
 	}
 	if doubt.Set != 0 {
 		p.Hint += fmt.Sprintf("; if the new time is right, restart vtopd, or wait %s", roughly(doubt.Left))

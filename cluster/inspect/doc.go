@@ -1,7 +1,11 @@
-// Package inspect answers operators: it puts together what the applied state says, what this node knows, and what it
-// learns from the others, and shows each with its source in mind. What could not be learned is unknown, never zero
-// and never "ok" (I12).
+// Package inspect implements the admin API. It combines the applied metadata, the local state of this node, and
+// the responses of the other nodes. A value that could not be obtained is reported as unknown, never as zero or
+// "ok" (I12).
 //
-// Admin answers the admin port. It exists before the node does, since a node whose disk can't be written
-// must be able to say so.
+// Admin serves the admin port. It is created before the node, so that a node that cannot write to its disk can
+// still report that.
+//
+// The status is built in steps: survey.go queries all nodes, status.go lists every problem, outage.go decides
+// what each range needs to take writes, and causes.go condenses the result into root causes and a one-line
+// summary.
 package inspect

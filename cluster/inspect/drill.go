@@ -11,10 +11,11 @@ import (
 // Drills injects a fault into its own process when a drill asks. The daemon has one if it was started with
 // --allow-drills.
 type Drills interface {
-	// ReturnsBy says who starts the process again when it has ended.
+	// ReturnsBy names the mechanism that restarts the process after it exits.
 	ReturnsBy() string
-	// Inject prepares the fault and returns; it follows once the answer has had time to leave. wipe takes away the
-	// replica that a wipe is of, and is called just before the process ends. A refusal is an *adminapi.Error.
+	// Inject schedules the fault and returns. The fault happens after the response has had time to be sent. wipe
+	// deletes the replica that a wipe drill names, and is called just before the process exits. A rejected request
+	// returns an *adminapi.Error.
 	Inject(req adminapi.DrillRequest, wipe func() error) (*adminapi.DrillResult, error)
 }
 
@@ -28,14 +29,14 @@ func (a *Admin) runDrill(_ context.Context, req adminapi.DrillRequest) (*adminap
 	}
 	if req.Node != string(n.Self()) {
 		return nil, adminapi.Errorf(adminapi.CodeInvalid,
-			"this is node %s, and %s is meant: its admin address is answered by another node", n.Self(), req.Node)
+			"node %s received a request for %s: the admin address is in use by the wrong node", n.Self(), req.Node)
 	}
 	d := a.drills.Load()
 	if d == nil {
 		return nil, adminapi.Errorf(adminapi.CodeNotAllowed,
 			"node %s was started without --allow-drills: it does not %s itself", n.Self(), req.Fault).
-			WithHint("start it with --allow-drills (vtopd dev does so), or run a drill that needs no help: leader-transfer " +
-				"or repair")
+			WithHint("start it with --allow-drills (as vtopd dev does), or run a drill that works without it: " +
+				"leader-transfer or repair")
 	}
 	wipe := func() error { return nil }
 	if req.Fault == adminapi.DrillWipe {
@@ -48,7 +49,7 @@ func (a *Admin) runDrill(_ context.Context, req adminapi.DrillRequest) (*adminap
 		}
 		wipe = func() error { return n.WipeReplica(r.ID) }
 	}
-	a.log.Warn("a drill injects a fault into this process", "fault", req.Fault, "returns-by", (*d).ReturnsBy())
+	a.log.Warn("a drill injects a fault into this process", "fault", req.Fault, "returns_by", (*d).ReturnsBy())
 	out, err := (*d).Inject(req, wipe)
 	if err != nil {
 		return nil, err

@@ -28,7 +28,8 @@ func (p *picture) setFactor(ctx context.Context, name string, factor int) error 
 		return err
 	}
 	if factor < 1 || factor > fsm.MaxReplicas {
-		return adminapi.Errorf(adminapi.CodeInvalid, "%d replicas: want 1 to %d", factor, fsm.MaxReplicas)
+		return adminapi.Errorf(adminapi.CodeInvalid,
+			"invalid replication factor %d: expected 1 to %d", factor, fsm.MaxReplicas)
 	}
 	if nodes := p.activeNodes(); factor > nodes {
 		return adminapi.Errorf(adminapi.CodeConflict,
@@ -73,7 +74,7 @@ func (p *picture) activeNodes() (count int) {
 	return count
 }
 
-// changing lists the ranges of a topic that have other replicas than they are to have.
+// changing lists the ranges of a topic whose replicas differ from their target.
 func (p *picture) changing(t *fsm.Topic) []adminapi.ChangingRange {
 	out := []adminapi.ChangingRange{}
 	stuck := p.heal().Stuck
@@ -110,7 +111,7 @@ func (p *picture) whyChanging(r *fsm.Range, stuck []adminapi.Reason) string {
 	if h := p.state.Heal(); h.Paused && len(r.Target) < int(r.Factor) {
 		return fmt.Sprintf("healing is paused: %s", h.Why)
 	}
-	return "waits for its turn"
+	return "waiting for other repairs to finish"
 }
 
 func sameNodes(a, b []vtop.NodeName) bool {

@@ -27,7 +27,7 @@ type gossipPath struct {
 	fault    adminapi.LocalGossipFault
 }
 
-// checkGossip reports the gossip ports that living nodes can't reach.
+// checkGossip reports the gossip ports of live nodes that other nodes cannot reach.
 func (p *picture) checkGossip(s *adminapi.Status) {
 	var paths []gossipPath
 	for name, local := range p.locals {
@@ -51,9 +51,9 @@ func (p *picture) checkGossip(s *adminapi.Status) {
 	}
 }
 
-// blockedNode finds the node that explains most of the failures. A blocked UDP port makes pings fail both ways, since
-// the answers come to the same port: so the node counts that has trouble with most others, and among equals the one
-// that others can't reach.
+// blockedNode finds the node that explains most of the failures. A blocked UDP port makes pings fail in both
+// directions, because the replies arrive at the same port. So it picks the node that has failures with the most
+// other nodes. In a tie it picks the node that the others cannot reach.
 func blockedNode(paths []gossipPath) string {
 	others, unreached := map[string]map[string]bool{}, map[string]int{}
 	note := func(node, other string) {
@@ -82,13 +82,13 @@ func blockedNode(paths []gossipPath) string {
 	return best
 }
 
-// gossipProblem describes the failures that node takes part in: those of others to reach it, or if there are none, its
-// own.
+// gossipProblem describes the failures of other nodes to reach node. If there are no such failures, it
+// describes those of node to reach others.
 func gossipProblem(node string, paths []gossipPath) adminapi.Problem {
 	problem := adminapi.Problem{
 		Kind: kindGossipBlocked, Subject: node, Node: node,
-		Hint: "let UDP and TCP through to this port from every node, in both directions; is --gossip-advertise right, " +
-			"and --gossip-key the one of the others?",
+		Hint: "allow UDP and TCP between this port and every node, in both directions; check --gossip-advertise, " +
+			"and that all nodes have the same --gossip-key",
 	}
 	slices.SortFunc(paths, func(a, b gossipPath) int { return strings.Compare(a.from+" "+a.to, b.from+" "+b.to) })
 	var from, to []string
@@ -103,7 +103,7 @@ func gossipProblem(node string, paths []gossipPath) adminapi.Problem {
 		seen.UDP, seen.TCP = seen.UDP || g.fault.UDP, seen.TCP || g.fault.TCP
 	}
 	if len(from) > 0 {
-		problem.Message = fmt.Sprintf("its gossip port %s does not answer %s over %s: %s", seen.Address,
+		problem.Message = fmt.Sprintf("its gossip port %s is unreachable from %s over %s: %s", seen.Address,
 			strings.Join(from, ", "), protocols(seen), seen.Reason)
 	} else {
 		problem.Message = "it can't reach the gossip ports of " + strings.Join(to, ", ")

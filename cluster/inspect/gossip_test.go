@@ -8,7 +8,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// Each node reports whom it can't reach; status names the node that is to blame, and its port.
+// Each node reports the nodes that it cannot reach. The status names the node that causes this, and its port.
 func TestStatus_BlockedGossipPort(t *testing.T) {
 	const udp, tcp, both = 1, 2, 3
 	type faults map[string]int // "from to": protocols

@@ -12,10 +12,10 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// keyStepTimeout bounds one step of a change of the gossip key on one node.
+// keyStepTimeout limits one step of a gossip key rotation on one node.
 const keyStepTimeout = 10 * time.Second
 
-// stepGossipKey takes one step of a change of the gossip key on this node.
+// stepGossipKey performs one step of a gossip key rotation on this node.
 func (a *Admin) stepGossipKey(_ context.Context, req adminapi.GossipKey) (*adminapi.GossipKeyState, error) {
 	n, err := a.attached()
 	if err != nil {
@@ -24,7 +24,7 @@ func (a *Admin) stepGossipKey(_ context.Context, req adminapi.GossipKey) (*admin
 	err = n.ChangeGossipKey(meta.KeyStep(req.Step), req.Key)
 	if errors.Is(err, meta.ErrGossipKey) {
 		return nil, adminapi.Errorf(adminapi.CodeInvalid, "node %s: %v", n.Self(), err).
-			WithHint("openssl rand -base64 32 makes a key")
+			WithHint("generate a key with openssl rand -base64 32")
 	}
 	if err != nil {
 		return nil, refusal(err)
@@ -38,7 +38,7 @@ func (a *Admin) rotateGossipKey(ctx context.Context, req adminapi.GossipKey) (*a
 		return nil, err
 	}
 	if _, err := a.stepGossipKey(ctx, adminapi.GossipKey{Key: req.Key, Step: string(meta.KeyAdd)}); err != nil {
-		return nil, err // the key is not one, or gossip is not encrypted: the other nodes would say the same
+		return nil, err // the key is invalid, or gossip is not encrypted: the other nodes would fail too
 	}
 	return rotateKey(ctx, members(n.State()), func(ctx context.Context, name vtop.NodeName, step string) error {
 		_, err := callNode(ctx, a, name, adminapi.StepGossipKey, a.stepGossipKey,
@@ -47,8 +47,8 @@ func (a *Admin) rotateGossipKey(ctx context.Context, req adminapi.GossipKey) (*a
 	}), nil
 }
 
-// rotateKey has all nodes take one step after the other, and stops after a step that one of them did not take: whatever
-// step that is, all nodes still understand one another.
+// rotateKey performs each step on all nodes before it starts the next. It stops after a step that failed on any
+// node. Wherever it stops, all nodes can still decrypt each other's gossip.
 func rotateKey(ctx context.Context, names []vtop.NodeName,
 	take func(ctx context.Context, name vtop.NodeName, step string) error) *adminapi.GossipRotation {
 	slices.Sort(names)

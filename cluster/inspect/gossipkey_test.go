@@ -9,7 +9,7 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// No node takes a step before all nodes have taken the one before it, whichever step a node does not take.
+// No node starts a step before all nodes have finished the previous one, no matter which step fails.
 func TestRotateKey_StopsWhereANodeIsMissing(t *testing.T) {
 	steps := []string{"", "add", "use", "retire"}
 	for at, missing := range steps {

@@ -14,10 +14,10 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// stateUnknown is shown of a group whose coordinator does not answer.
+// stateUnknown is the state of a group whose coordinator does not respond.
 const stateUnknown = "unknown"
 
-// listGroups takes all but the states of the groups from the metadata.
+// listGroups gets the state of each group from its coordinator, and everything else from the metadata.
 func (a *Admin) listGroups(ctx context.Context, _ adminapi.None) ([]adminapi.Group, error) {
 	n, err := a.ready()
 	if err != nil {
@@ -36,7 +36,8 @@ func (a *Admin) listGroups(ctx context.Context, _ adminapi.None) ([]adminapi.Gro
 	return out, nil
 }
 
-// groupStates asks coordinators for the states of their groups. One that does not answer has no entry.
+// groupStates asks coordinators for the states of their groups. A coordinator that does not respond has no
+// entry.
 func (a *Admin) groupStates(ctx context.Context, coordinators []vtop.NodeName) map[vtop.NodeName]map[string]string {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -48,7 +49,7 @@ func (a *Admin) groupStates(ctx context.Context, coordinators []vtop.NodeName) m
 		}
 		return states, err
 	})
-	a.logSilent(errs)
+	a.logFailedCalls(errs)
 	return out
 }
 
@@ -90,7 +91,7 @@ func describeGroup(state *fsm.State, g *fsm.Group, states map[vtop.NodeName]map[
 func groupNamed(state *fsm.State, id string) (*fsm.Group, error) {
 	g, ok := state.Group(id)
 	if !ok {
-		return nil, adminapi.Errorf(adminapi.CodeNotFound, "there is no group %q", id).
+		return nil, adminapi.Errorf(adminapi.CodeNotFound, "group %q not found", id).
 			WithHint("vtopctl group list shows the groups")
 	}
 	return g, nil
@@ -158,7 +159,7 @@ func (p *picture) groupOffset(o *fsm.GroupOffset, member string) adminapi.GroupO
 	return out
 }
 
-// groupRefusal turns what a coordinator refuses into what operators read.
+// groupRefusal converts an error of a coordinator into an API error.
 func groupRefusal(err error) error {
 	switch {
 	case err == nil:
@@ -170,7 +171,7 @@ func groupRefusal(err error) error {
 		return adminapi.Errorf(adminapi.CodeConflict, "%v", err).
 			WithHint("stop its members first; vtopctl group describe shows them")
 	case errors.Is(err, group.ErrNotCoordinator):
-		return adminapi.Errorf(adminapi.CodeConflict, "%v", err).WithHint("the coordinator has moved meanwhile: try again")
+		return adminapi.Errorf(adminapi.CodeConflict, "%v", err).WithHint("the coordinator has moved: try again")
 	case errors.Is(err, group.ErrLoading), errors.Is(err, group.ErrNotAvailable):
 		return adminapi.Errorf(adminapi.CodeUnavailable, "%v", err).
 			WithHint("try again soon; is there a Raft leader? see vtopctl status")
@@ -180,8 +181,8 @@ func groupRefusal(err error) error {
 	return refusal(err)
 }
 
-// coordinatorOf finds who coordinates a group: this node's coordinator, or a client to the admin port of the node that
-// does.
+// coordinatorOf returns the local coordinator if this node coordinates the group. Otherwise it returns a client
+// for the node that does.
 func (a *Admin) coordinatorOf(n *cluster.Node, id, at string) (*group.Coordinator, *adminapi.Client, string, error) {
 	c := n.State().CoordinatorOf(id)
 	switch {
@@ -190,10 +191,10 @@ func (a *Admin) coordinatorOf(n *cluster.Node, id, at string) (*group.Coordinato
 		return here, nil, "", groupRefusal(err)
 	case at != "":
 		return nil, nil, "", adminapi.Errorf(adminapi.CodeConflict,
-			"%s does not coordinate group %q: by its metadata %q does", n.Self(), id, c.Holder).
+			"%s does not coordinate group %q: according to its metadata, %q does", n.Self(), id, c.Holder).
 			WithHint("the coordinator is moving: try again")
 	case c.Holder == "":
-		return nil, nil, "", adminapi.Errorf(adminapi.CodeUnavailable, "nobody coordinates group %q now", id).
+		return nil, nil, "", adminapi.Errorf(adminapi.CodeUnavailable, "group %q currently has no coordinator", id).
 			WithHint("try again soon; is there a Raft leader? see vtopctl status")
 	}
 	there, err := a.clientOf(n.State(), c.Holder)
@@ -203,7 +204,7 @@ func (a *Admin) coordinatorOf(n *cluster.Node, id, at string) (*group.Coordinato
 	return nil, there, string(c.Holder), err
 }
 
-// deleteGroup returns once the metadata does not have the group any more.
+// deleteGroup returns once the group has been removed from the metadata.
 func (a *Admin) deleteGroup(ctx context.Context, req adminapi.GroupRequest) (none adminapi.None, _ error) {
 	n, err := a.ready()
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// withGroup gives the world a classic group of members, coordinated by n2, that has read lines/0 up to offset.
+// withGroup adds a classic group that n2 coordinates, and that has read lines/0 up to offset.
 func (w *world) withGroup(id string, members int, offset vtop.Offset) {
 	w.t.Helper()
 	slot := fsm.GroupSlot(id)
@@ -71,7 +71,7 @@ func TestGroup_Described(t *testing.T) {
 	}
 }
 
-// TestGroup_UnknownIsNotZero: what nobody answers for is shown as unknown (I12).
+// Values from nodes that do not respond are shown as unknown (I12).
 func TestGroup_UnknownIsNotZero(t *testing.T) {
 	w := newWorld(t)
 	w.withGroup("g", 0, 90)
@@ -146,14 +146,14 @@ func TestResets(t *testing.T) {
 			t.Errorf("%s: %+v %+v %v, want %d", row.name, resets, offsets, err, row.after)
 		}
 	}
-	// Case: a time that the leader has not answered for is not made up.
+	// Case: the reset fails if the leader returns no offset for the time.
 	answer = nil
 	var refused *adminapi.Error
 	byTime := adminapi.ResetRequest{Group: "g", Topic: "lines", To: adminapi.ToTime, Time: time.UnixMilli(5000)}
 	if _, _, err := p.resets(byTime, times); !errors.As(err, &refused) || refused.Code != adminapi.CodeUnavailable {
 		t.Errorf("without the leader's answer: %v", err)
 	}
-	// Case: an end that nobody knows is not made up.
+	// Case: the reset fails if the end offset is unknown.
 	w.down["n1"], w.noRaft = true, true
 	before := asked
 	for _, req := range []adminapi.ResetRequest{{Group: "g", Topic: "lines", To: adminapi.ToEarliest}, byTime} {
@@ -180,10 +180,10 @@ func TestGroupRefusal(t *testing.T) {
 	} {
 		var refused *adminapi.Error
 		if err := groupRefusal(fmt.Errorf("wrapped: %w", row.err)); !errors.As(err, &refused) || refused.Code != row.code {
-			t.Errorf("%v is told as %v, want %s", row.err, err, row.code)
+			t.Errorf("%v is returned as %v, want %s", row.err, err, row.code)
 		}
 	}
 	if err := groupRefusal(nil); err != nil {
-		t.Errorf("no refusal is told as %v", err)
+		t.Errorf("no refusal is returned as %v", err)
 	}
 }

@@ -26,7 +26,7 @@ func (p *picture) resumeHeal(ctx context.Context, _ adminapi.None) (*adminapi.He
 	return p.heal(), refusal(err)
 }
 
-// localHealing is what the Raft leader found in its last look.
+// localHealing converts the result of the Raft leader's last healing pass.
 func localHealing(h controller.Healing) *adminapi.LocalHealing {
 	out := &adminapi.LocalHealing{Limit: h.Limit, Stuck: []adminapi.LocalStuck{}}
 	for r, why := range h.Stuck {
@@ -35,14 +35,14 @@ func localHealing(h controller.Healing) *adminapi.LocalHealing {
 	return out
 }
 
-// healingOf adds what the Raft leader alone knows; where it speaks of a range its word replaces what was found without
-// it.
+// healingOf adds what only the Raft leader knows. Its reason for a stuck range replaces the locally computed
+// one.
 func (p *picture) healingOf(out *adminapi.HealStatus) {
-	if p.judge == nil || p.judge.Healing == nil {
+	if p.raftLeader == nil || p.raftLeader.Healing == nil {
 		return
 	}
-	out.Limit = p.judge.Healing.Limit
-	for _, s := range p.judge.Healing.Stuck {
+	out.Limit = p.raftLeader.Healing.Limit
+	for _, s := range p.raftLeader.Healing.Stuck {
 		id, err := vtop.ParseUUID(s.TopicID)
 		if err != nil {
 			continue
@@ -87,7 +87,7 @@ func (p *picture) heal() *adminapi.HealStatus {
 		}
 		out.Gone = append(out.Gone, gone)
 		if gone.LeftMS == 0 {
-			out.Stuck = append(out.Stuck, p.homeless(n.Name)...)
+			out.Stuck = append(out.Stuck, p.whyUnmovable(n.Name)...)
 		}
 	}
 	p.healingOf(out)

@@ -12,18 +12,19 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// picture is the whole of what was learned for one answer.
+// picture holds everything that was collected for one request: the metadata and the responses of all nodes.
 type picture struct {
 	*survey
-	node   operable
-	state  *fsm.State
-	ranges map[vtop.NodeName]map[vtop.Range]*adminapi.LocalRange
-	stuck  map[vtop.Range]string
-	judge  *adminapi.Local // the Raft leader's view; nil if it did not answer
-	dryRun bool
+	node       operable
+	state      *fsm.State
+	ranges     map[vtop.NodeName]map[vtop.Range]*adminapi.LocalRange
+	stuck      map[vtop.Range]string
+	raftLeader *adminapi.Local // the Raft leader's view; nil if it did not answer
+	dryRun     bool
 }
 
-// look asks all nodes what they alone know, of the ranges of one topic if topic is not empty.
+// look queries all nodes for their local state. If topic is not empty, they report only the ranges of that
+// topic.
 func (a *Admin) look(ctx context.Context, topic string) (*picture, error) {
 	n, err := a.ready()
 	if err != nil {
@@ -42,11 +43,11 @@ func (a *Admin) look(ctx context.Context, topic string) (*picture, error) {
 			}
 		}
 		if local.RaftLeader {
-			p.judge = local
+			p.raftLeader = local
 		}
 	}
-	if p.judge != nil {
-		for _, s := range p.judge.Stuck {
+	if p.raftLeader != nil {
+		for _, s := range p.raftLeader.Stuck {
 			if id, err := vtop.ParseUUID(s.TopicID); err == nil {
 				p.stuck[vtop.Range{Topic: id, Index: s.Range}] = s.Reason
 			}
@@ -55,7 +56,7 @@ func (a *Admin) look(ctx context.Context, topic string) (*picture, error) {
 	return p, nil
 }
 
-func (a *Admin) logSilent(errs map[vtop.NodeName]error) {
+func (a *Admin) logFailedCalls(errs map[vtop.NodeName]error) {
 	for name, err := range errs {
 		a.log.Debug("node did not answer", "node", name, "error", err)
 	}
@@ -78,7 +79,7 @@ func (p *picture) listLeases(_ context.Context, req adminapi.OfTopic) (out []adm
 func topicNamed(state *fsm.State, name string) (*fsm.Topic, error) {
 	t, ok := state.TopicByName(name)
 	if !ok {
-		return nil, adminapi.Errorf(adminapi.CodeNotFound, "there is no topic %q", name).
+		return nil, adminapi.Errorf(adminapi.CodeNotFound, "topic %q not found", name).
 			WithHint("vtopctl topic list shows the topics")
 	}
 	return t, nil
@@ -92,7 +93,7 @@ func (p *picture) leasesOf(t *fsm.Topic) []adminapi.Lease {
 	return out
 }
 
-// lease joins what the metadata says of a range with what its leader knows.
+// lease combines the metadata of a range with the report of its leader.
 func (p *picture) lease(t *fsm.Topic, r *fsm.Range) adminapi.Lease {
 	out := adminapi.Lease{
 		Topic: t.Name, Range: r.ID.Index, Holder: string(r.Lease.Holder), Epoch: int32(r.LastEpoch),
@@ -114,16 +115,16 @@ func (p *picture) lease(t *fsm.Topic, r *fsm.Range) adminapi.Lease {
 	return out
 }
 
-// leader is the holder's own word about the range under the present epoch; nil if it did not answer for it.
+// leader returns the holder's report on the range for the current epoch, or nil if it has sent no such report.
 func (p *picture) leader(r *fsm.Range) *adminapi.LocalRange {
 	l := p.ranges[r.Lease.Holder][r.ID]
 	if l == nil || vtop.Epoch(l.Epoch) != r.Lease.Epoch || l.Role == "leading" && l.TimeLeftMS <= 0 {
-		return nil // it did not answer, or slept past its deadline and does not know yet
+		return nil // the holder did not respond, or its lease expired and it has not noticed yet
 	}
 	return l
 }
 
-// stateOf gives the word for what a range is doing, and the reason if it isn't serving.
+// stateOf returns the state of a range, and the reason if it is not serving.
 func (p *picture) stateOf(r *fsm.Range, leader *adminapi.LocalRange) (state, reason string) {
 	holder := r.Lease.Holder
 	switch {
@@ -138,7 +139,7 @@ func (p *picture) stateOf(r *fsm.Range, leader *adminapi.LocalRange) (state, rea
 	case p.stuck[r.ID] != "":
 		return "unavailable", p.stuck[r.ID]
 	case p.locals[holder] == nil:
-		return "unavailable", fmt.Sprintf("its holder %s does not answer", holder)
+		return "unavailable", fmt.Sprintf("its lease holder %s does not respond", holder)
 	}
 	return "promoting", ""
 }
@@ -174,7 +175,7 @@ func (p *picture) replicas(r *fsm.Range, leader *adminapi.LocalRange, logEnd int
 	return out
 }
 
-// stateReceiving is a replica that a repair brings segments to: it has no position yet.
+// stateReceiving is the state of a replica while a repair copies segments to it. It has no offsets yet.
 const stateReceiving = "receiving"
 
 func repairReason(j *fsm.RepairJob) string { return fmt.Sprintf("repair %d is %s", j.ID, j.Step) }
@@ -188,7 +189,7 @@ func (p *picture) replica(r *fsm.Range, rep fsm.Replica, leader *adminapi.LocalR
 	if own != nil && own.ReplicaID == uint64(rep.ID) {
 		out.State, out.LogEnd, out.DurableEnd, out.Reason = own.Role, own.LogEnd, own.DurableEnd, own.Reason
 	} else if p.locals[rep.Node] == nil {
-		out.State, out.Reason = "offline", "its node does not answer"
+		out.State, out.Reason = "offline", "its node does not respond"
 	}
 	if rep.Lost != "" {
 		out.State, out.Reason, out.LogEnd, out.DurableEnd = "lost", rep.Lost, adminapi.Unknown, adminapi.Unknown
@@ -263,7 +264,8 @@ func (p *picture) leaseDetail(t *fsm.Topic, r *fsm.Range) *adminapi.LeaseDetail 
 	return out
 }
 
-// changesOf lists the last changes of a lease, newest first, each with where its epoch starts if that is known.
+// changesOf lists the recent changes of a lease, newest first, with the start offset of each epoch if it is
+// known.
 func changesOf(r *fsm.Range) []adminapi.LeaseChange {
 	starts := map[vtop.Epoch]vtop.Offset{}
 	for _, c := range r.Changes {
@@ -305,7 +307,7 @@ func rangeNamed(state *fsm.State, req adminapi.RangeRequest) (*fsm.Topic, *fsm.R
 	return t, r, nil
 }
 
-// transferLease returns once the new holder serves, or says why it does not.
+// transferLease returns once the new holder is serving, or with an error if it does not start in time.
 func (a *Admin) transferLease(ctx context.Context, req adminapi.TransferRequest) (*adminapi.LeaseDetail, error) {
 	n, err := a.ready()
 	if err != nil {
@@ -336,13 +338,13 @@ func (a *Admin) transferLease(ctx context.Context, req adminapi.TransferRequest)
 		case <-ctx.Done():
 			return nil, adminapi.Errorf(adminapi.CodeTimeout, "%s holds the lease under epoch %d but does not serve yet",
 				req.To, epoch).
-				WithHint("vtopctl lease show %s/%d tells why", req.Topic, req.Range)
+				WithHint("vtopctl lease show %s/%d shows the reason", req.Topic, req.Range)
 		case <-ticker.C:
 		}
 	}
 }
 
-// propose has the cluster carry out a command. The picture's state is that after it.
+// propose commits a command and updates the picture to the resulting metadata.
 func (p *picture) propose(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
 	out, err := p.node.Propose(ctx, cmd)
 	p.state = p.node.State()

@@ -12,7 +12,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// An epoch of which no record is left is not in the table any more, but where it started is known.
+// An epoch without records is dropped from the epoch table, but its start offset is still known.
 func TestChanges_ShowEveryStartThatIsKnown(t *testing.T) {
 	w := newWorld(t)
 	for i, holder := range []vtop.NodeName{"n2", "n3"} {
@@ -32,7 +32,7 @@ func TestChanges_ShowEveryStartThatIsKnown(t *testing.T) {
 	}
 }
 
-// The same words whether the asked node is the Raft leader or had to ask it.
+// The text is the same on the Raft leader and on a node that forwarded the request.
 func TestTransferRefusal_SaysWhyAndNothingElse(t *testing.T) {
 	refused := &controller.TransferError{Range: "lines/0", To: "n4", Reason: "it votes nowhere"}
 	remote := transport.ErrorOf(transport.CodeOf(transport.ErrInvalid),

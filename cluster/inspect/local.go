@@ -16,11 +16,11 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// kindDamaged is the problem of a replica that has a hole in its sealed segments. Its subject is the range, until
-// status adds the node.
+// kindDamaged is the problem of a replica with a damaged sealed segment. A node reports the range as the
+// subject, and the status appends the node.
 const kindDamaged = "segment_damaged"
 
-// local is what this node alone knows.
+// local returns the state that only this node knows.
 func (a *Admin) local(_ context.Context, req adminapi.OfTopic) (*adminapi.Local, error) {
 	uptime := time.Since(a.began).Milliseconds()
 	n, err := a.attached()
@@ -79,23 +79,22 @@ func (a *Admin) local(_ context.Context, req adminapi.OfTopic) (*adminapi.Local,
 	return out, nil
 }
 
-// problemOf is what a node says of a replica that is not served, or not all of it.
+// problemOf returns the problem of a replica that cannot serve some or all of its records.
 func problemOf(name string, info storage.ReplicaInfo) (adminapi.Problem, bool) {
 	problem := adminapi.Problem{Subject: name, Message: info.Reason}
 	switch info.State {
 	case storage.StateQuarantined:
 		problem.Kind = kindQuarantined
-		problem.Hint = "nothing was changed and nothing is served from this replica: keep its directory, and compare it " +
-			"with the others"
+		problem.Hint = "the replica was not modified and serves nothing: keep its directory, and compare it with " +
+			"the other replicas"
 	case storage.StateHoles:
 		problem.Kind = kindDamaged
-		problem.Hint = "the replica keeps its vote and serves nothing of that segment until a repair has copied it from " +
-			"another " +
-			"replica. If it is damaged on all of them: put a good copy of its file back, and run vtopctl scrub"
+		problem.Hint = "the replica keeps its vote, but does not serve that segment until a repair has copied it " +
+			"from another replica. If all replicas are damaged, restore the file from a backup and run vtopctl scrub"
 	case storage.StateFailed:
 		problem.Kind = kindFailed
-		problem.Hint = "it is read anew by itself, with growing pauses, and catches up; look at the disk and the kernel " +
-			"log of its node"
+		problem.Hint = "the replica is reopened automatically with backoff, and then catches up; check the disk " +
+			"and the kernel log of its node"
 	default:
 		return adminapi.Problem{}, false
 	}
@@ -111,8 +110,8 @@ func verdictOf(n *cluster.Node, name vtop.NodeName) adminapi.LocalVerdict {
 	}
 }
 
-// freeBytes turns what a node could not learn, or never told, into unknown: a disk with nothing free at all is full
-// long before.
+// freeBytes converts 0 to unknown, because 0 means that the node did not measure or report its free space. A
+// disk counts as full long before it has 0 bytes free.
 func freeBytes(n uint64) int64 {
 	if n == 0 {
 		return adminapi.Unknown
@@ -120,7 +119,7 @@ func freeBytes(n uint64) int64 {
 	return int64(n)
 }
 
-// localRange is this node's replica that the metadata counts on, and the other replicas if it leads.
+// localRange describes this node's current replica of a range. A leader also describes its followers.
 func localRange(n *cluster.Node, engine *replica.Engine, r *fsm.Range) (adminapi.LocalRange, bool) {
 	own, ok := r.On(n.Self())
 	if !ok {
@@ -166,8 +165,8 @@ func (a *Admin) listSegments(ctx context.Context, req adminapi.SegmentsRequest) 
 	}
 	node := cmp.Or(vtop.NodeName(req.Node), r.Lease.Holder)
 	if node == "" {
-		return nil, adminapi.Errorf(adminapi.CodeUnavailable, "%s/%d has no holder now", req.Topic, req.Range).
-			WithHint("say --node NODE")
+		return nil, adminapi.Errorf(adminapi.CodeUnavailable, "%s/%d currently has no leader", req.Topic, req.Range).
+			WithHint("choose a replica with --node NODE")
 	}
 	if _, ok := n.State().Node(node); !ok {
 		return nil, noNode(node)

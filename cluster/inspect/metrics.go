@@ -9,10 +9,11 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// Collector reads a node's figures when Prometheus asks. Its labels are bounded: none names a topic or a client.
+// Collector reads the metrics of a node on each scrape. The number of series is bounded: no label names a topic
+// or a client.
 type Collector struct{ node *cluster.Node }
 
-// NewCollector makes the collector of a node.
+// NewCollector creates the collector of a node.
 func NewCollector(n *cluster.Node) *Collector { return &Collector{n} }
 
 func desc(name, help string, labels ...string) *prometheus.Desc {
@@ -21,29 +22,29 @@ func desc(name, help string, labels ...string) *prometheus.Desc {
 
 var (
 	descReady  = desc("ready", "1 if the node has joined and caught up with the metadata.")
-	descRanges = desc("ranges", "Replicas of this node by what they do.", "role")
+	descRanges = desc("ranges", "Replicas on this node, by role.", "role")
 	descUnder  = desc("ranges_under_replicated",
-		"Ranges led here of which a voter is lost, away or behind the high watermark.")
-	descWaiting       = desc("batches_waiting", "Batches that wait for their acknowledgement.")
-	descAppends       = desc("batches_appended_total", "Batches admitted as leader.")
+		"Ranges led by this node with a voter that is lost, offline or behind the high watermark.")
+	descWaiting       = desc("batches_waiting", "Batches waiting to be acknowledged.")
+	descAppends       = desc("batches_appended_total", "Batches appended as leader.")
 	descSent          = desc("replication_sent_bytes_total", "Bytes sent to followers.")
-	descCuts          = desc("log_cuts_total", "Divergent suffixes cut.")
-	descResets        = desc("log_resets_total", "Logs begun anew at the leader's log start.")
+	descCuts          = desc("log_cuts_total", "Truncations of logs that diverged from the leader.")
+	descResets        = desc("log_resets_total", "Logs restarted empty at the leader's log start.")
 	descStorageFailed = desc("storage_failures_total", "Writes and syncs that failed.")
 	descNoSpace       = desc("batches_refused_no_space_total", "Batches refused because the disk is under its reserve.")
 	descRebuilds      = desc("replication_rebuilds_total",
 		"Replication connections torn down because a replica made no progress.")
-	descStalled = desc("disk_stalled_seconds", "How long the oldest write in flight has taken.")
-	descFailing = desc("disk_failing", "1 if the last probe of the disk came back with an error.")
+	descStalled = desc("disk_stalled_seconds", "Age of the oldest unfinished disk write.")
+	descFailing = desc("disk_failing", "1 if the last test write to the disk failed.")
 	descClock   = desc("clock_differs",
-		"1 while nothing expires by time here because the Raft voters do not confirm the wall clock.")
+		"1 while time-based retention is suspended because the Raft voters do not confirm the wall clock.")
 	descTimeLeft = desc("lease_time_left_seconds",
-		"How long this node may lead without another answer of the metadata quorum.")
+		"Time until the leases of this node expire unless the Raft leader renews them.")
 	descRaftLeader = desc("raft_leader", "1 if this node is the Raft leader.")
-	descRaft       = desc("raft", "Raft's own figures, by its names.", "name")
-	descLeases     = desc("leases", "Leases held by this node, by the applied state.")
-	descLost       = desc("replicas_lost", "Replicas of the cluster that may have forgotten what they held.")
-	descPending    = desc("nodes_pending", "Data directories that claim the name of another.")
+	descRaft       = desc("raft", "Statistics of the Raft library, by name.", "name")
+	descLeases     = desc("leases", "Leases held by this node, according to the applied metadata.")
+	descLost       = desc("replicas_lost", "Replicas in the cluster that may have lost data.")
+	descPending    = desc("nodes_pending", "Unregistered data directories that claim the name of a registered node.")
 	descApplied    = desc("metadata_applied_index", "Raft index of the applied state.")
 
 	descLeaderless  = desc("ranges_without_leader", "Ranges of the cluster that have no serving leader in the metadata.")

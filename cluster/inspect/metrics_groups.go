@@ -10,18 +10,18 @@ var (
 	descGroupMemberBytes = desc("group_member_bytes",
 		"Bytes of subscriptions and assignments of the members of classic groups in memory.")
 	descGroupWaiting = desc("group_changes_waiting",
-		"Changes of consumer groups (commits, members) that wait to be committed to the metadata log.")
+		"Consumer group changes (commits, members) waiting to be committed to the metadata log.")
 	descGroupEntries = desc("group_entries_total",
 		"Entries of the metadata log proposed for consumer groups by this node.")
-	descGroupChanges = desc("group_changes_total", "Changes of consumer groups in those entries that were applied.")
+	descGroupChanges = desc("group_changes_total", "Consumer group changes proposed by this node and applied.")
 	descGroupCommits = desc("group_commits_total", "Offset commits acknowledged.")
 	descGroupExpired = desc("group_offsets_expired_total",
-		"Committed offsets of groups without members that were let go of.")
+		"Committed offsets of empty groups that expired.")
 	descGroupGenerations = desc("group_generations_total",
-		"Generations of classic groups with members that were made: rebalances.")
+		"Completed rebalances of classic groups with members.")
 )
 
-// collectGroups reads what the coordinator of this node says.
+// collectGroups collects the metrics of this node's group coordinator.
 func (c *Collector) collectGroups(gauge func(*prometheus.Desc, float64, ...string),
 	count func(*prometheus.Desc, uint64)) {
 	groups, err := c.node.Groups()

@@ -14,10 +14,11 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// alive is the Raft leader's verdict, by which leases are given; without one, whether the node answered just now.
+// alive returns the Raft leader's verdict, which also decides about leases. Without a verdict it reports
+// whether the node responded to the survey.
 func (p *picture) alive(name vtop.NodeName) bool {
-	if p.judge != nil {
-		for _, v := range p.judge.Verdicts {
+	if p.raftLeader != nil {
+		for _, v := range p.raftLeader.Verdicts {
 			if v.Node == string(name) {
 				return v.Alive
 			}
@@ -26,7 +27,7 @@ func (p *picture) alive(name vtop.NodeName) bool {
 	return p.locals[name] != nil
 }
 
-// answers is what a replica says of itself; nil if its node does not answer or has another replica.
+// answers returns a replica's report on itself, or nil if its node did not respond or has a different replica.
 func (p *picture) answers(r *fsm.Range, rep fsm.Replica) *adminapi.LocalRange {
 	if own := p.ranges[rep.Node][r.ID]; own != nil && own.ReplicaID == uint64(rep.ID) {
 		return own
@@ -34,7 +35,7 @@ func (p *picture) answers(r *fsm.Range, rep fsm.Replica) *adminapi.LocalRange {
 	return nil
 }
 
-// sites are the nodes that may take replicas, and the racks of all.
+// sites returns the nodes that may receive replicas, and the racks of all nodes.
 func (p *picture) sites() ([]placement.Site, map[vtop.NodeName]string) {
 	var out []placement.Site
 	racks := map[vtop.NodeName]string{}
@@ -52,19 +53,18 @@ func (p *picture) sites() ([]placement.Site, map[vtop.NodeName]string) {
 	return out, racks
 }
 
-// homeless says of each replica that a node is to hold why no other node could have it; those that have another node
-// are left out.
-func (p *picture) homeless(node vtop.NodeName) []adminapi.Reason {
+// whyUnmovable returns a reason for each replica of a node that no other node can take.
+func (p *picture) whyUnmovable(node vtop.NodeName) []adminapi.Reason {
 	out := []adminapi.Reason{}
 	sites, racks := p.sites()
 	for r := range p.state.RangesOf(node) {
 		if !slices.Contains(r.Target, node) || len(r.Target) > int(r.Factor) {
-			continue // it leaves without a new home
+			continue // the replica is removed without a replacement
 		}
 		if _, why := placement.Home(sites, racks, r.Target, node); why != "" {
 			out = append(out, adminapi.Reason{
 				Subject: p.state.RangeName(r.ID), Message: why,
-				Hint: "add a node, or bring one back that is down; a replica that is not needed goes with its topic",
+				Hint: "add a node, start a node that is down, or delete the topic if it is not needed",
 			})
 		}
 	}
@@ -102,7 +102,7 @@ func (p *picture) drainNode(ctx context.Context, req adminapi.DrainRequest) (*ad
 	return p.getDrain(ctx, req.NodeRequest)
 }
 
-// stopDrain ends the jobs that empty a node, and those alone.
+// stopDrain cancels the repairs that the drain of a node started. Other repairs continue.
 func (p *picture) stopDrain(ctx context.Context, node vtop.NodeName) error {
 	var ids []fsm.RepairID
 	for j := range p.state.Repairs() {
@@ -124,7 +124,7 @@ func (p *picture) getDrain(_ context.Context, req adminapi.NodeRequest) (*admina
 	if !ok {
 		return nil, noNode(name)
 	}
-	out := &adminapi.DrainResult{Node: req.Node, State: n.State.String(), Repairs: []uint64{}, Stuck: p.homeless(name)}
+	out := &adminapi.DrainResult{Node: req.Node, State: n.State.String(), Repairs: []uint64{}, Stuck: p.whyUnmovable(name)}
 	for range p.state.LeasesOf(name) {
 		out.LeasesLeft++
 	}
@@ -140,8 +140,8 @@ func (p *picture) getDrain(_ context.Context, req adminapi.NodeRequest) (*admina
 	return out, nil
 }
 
-// removeNode does not remove a node that has anything left, whatever it is (L4 of the faults): so no removal takes the
-// last copy of a range.
+// removeNode refuses to remove a node that still has a lease or a voter, so a removal never destroys the last
+// copy of a range (L4 in docs/faults.md).
 func (p *picture) removeNode(ctx context.Context, req adminapi.NodeRequest) (*adminapi.RemoveResult, error) {
 	name := vtop.NodeName(req.Node)
 	n, ok := p.state.Node(name)
@@ -152,7 +152,7 @@ func (p *picture) removeNode(ctx context.Context, req adminapi.NodeRequest) (*ad
 	_, err := p.trial(true).propose(ctx, removal)
 	if err == nil && n.State == fsm.NodeActive && p.alive(name) {
 		return nil, adminapi.Errorf(adminapi.CodeConflict,
-			"node %s is alive and active: it would be given replicas while it is removed", name).
+			"node %s is alive and active: it could receive replicas during the removal", name).
 			WithHint("vtopctl node drain %s first, then stop it, then remove it", name)
 	}
 	if err == nil {
@@ -167,7 +167,8 @@ func (p *picture) removeNode(ctx context.Context, req adminapi.NodeRequest) (*ad
 	return &adminapi.RemoveResult{Node: req.Node, Removed: true, Left: []adminapi.Reason{}}, nil
 }
 
-// leftOn lists what only the ranges' leaders can take from a node. Learners count for nothing and go with it.
+// leftOn lists the leases and voters on a node. Learners do not prevent a removal: they are removed with the
+// node.
 func leftOn(state *fsm.State, node vtop.NodeName) []adminapi.Reason {
 	out := []adminapi.Reason{}
 	for r := range state.LeasesOf(node) {
@@ -203,7 +204,7 @@ func (p *picture) replaceNode(ctx context.Context, req adminapi.ReplaceRequest) 
 	out := &adminapi.ReplaceResult{Node: string(node), With: string(with), Repairs: []adminapi.Repair{}}
 	if node == with {
 		out.Admitted = true
-		if old.Pending == nil { // the command came before, and is repeated
+		if old.Pending == nil { // the command is a retry
 			for j := range p.state.RepairsTo(node) {
 				if j.Origin == fsm.OriginReplace {
 					out.Repairs = append(out.Repairs, describeRepair(j, p.alive))
@@ -227,32 +228,32 @@ func (p *picture) replaceNode(ctx context.Context, req adminapi.ReplaceRequest) 
 		return nil, err
 	}
 	if old.State == fsm.NodeActive {
-		// The jobs come first: what drains finds them, and gives no second home to what has one.
+		// Start the repairs first, so that the drain sees them and does not move the same replicas again.
 		_, err = p.propose(ctx, &fsm.UpdateNode{Name: node, State: fsm.NodeDraining})
 	}
 	return out, refusal(err)
 }
 
-// admit gives the name to the data directory that claims it.
+// admit registers the data directory that claims the name of a node.
 func (p *picture) admit(ctx context.Context, old *fsm.Node, req adminapi.ReplaceRequest) error {
 	if old.Pending == nil {
 		return adminapi.Errorf(adminapi.CodeConflict, "no other data directory claims the name %s", old.Name).
 			WithHint("start vtopd on the new machine under that name, and look for it in vtopctl status; or name another "+
 				"node: vtopctl node replace %s NEW", old.Name)
 	}
-	if p.alive(old.Name) { // by the Raft leader's word: at its address the claimant answers
-		return adminapi.Errorf(adminapi.CodeConflict, "the node that has the name %s is alive, with storage %s", old.Name,
+	if p.alive(old.Name) { // the Raft leader decides, because the new process responds at the node's address
+		return adminapi.Errorf(adminapi.CodeConflict, "node %s is still alive, with storage %s", old.Name,
 			old.Storage).
-			WithHint("stop it first, if it is the one that is to go")
+			WithHint("stop it first if you want to replace it")
 	}
 	_, err := p.propose(ctx, &fsm.AdmitPending{
 		Name: old.Name, Storage: old.Pending.Storage, AcceptLoss: req.AcceptDataLoss,
-		Reason: fmt.Sprintf("an operator at %s asked for it", p.node.Self()), At: time.Now().UnixMilli(),
+		Reason: fmt.Sprintf("requested by an operator at %s", p.node.Self()), At: time.Now().UnixMilli(),
 	})
 	var refused *fsm.Refusal
 	if errors.As(err, &refused) && refused.Code == fsm.CodeLastCopy {
 		return adminapi.Errorf(adminapi.CodeConflict, "%s", refused.Message).
-			WithHint("start %s with its old disk if there is any hope for it; else add --accept-data-loss", old.Name)
+			WithHint("start %s with its old disk if that is still possible; otherwise add --accept-data-loss", old.Name)
 	}
 	return refusal(err)
 }
@@ -277,10 +278,10 @@ func describeCopies(copies []adminapi.LastCopy) string {
 	return strings.Join(names, ", ")
 }
 
-// rebuild has all replicas rebuilt that the node lost with the disk that it was admitted without: an operator has asked
-// for it, so that a pause of healing does not matter.
+// rebuild starts repairs for all replicas that the node lost with its old disk. They run even if healing is
+// paused, because an operator requested them.
 func (p *picture) rebuild(ctx context.Context, node vtop.NodeName, out *adminapi.ReplaceResult) (err error) {
-	given := map[string]bool{} // there is no majority left to copy from
+	given := map[string]bool{} // these ranges have no majority left to copy from
 	for _, c := range out.LastCopies {
 		given[c.Range] = true
 	}
@@ -298,26 +299,26 @@ func (p *picture) rebuild(ctx context.Context, node vtop.NodeName, out *adminapi
 	return refusal(err)
 }
 
-// takeovers has another node take the place of one in every range. Where it has a replica already, a third node takes
-// the place.
+// takeovers returns the requests that move every replica from one node to another. If the other node already
+// has a replica of a range, a third node is chosen.
 func (p *picture) takeovers(node, with vtop.NodeName) (out []request) {
 	sites, racks := p.sites()
 	for r := range p.state.RangesOf(node) {
 		has := slices.Contains(r.Target, with)
 		if !slices.Contains(r.Target, node) || has && len(r.Target) > int(r.Factor) {
-			continue // its replica leaves without a successor while the node is drained
+			continue // the drain removes this replica without a replacement
 		}
 		w := request{r: r, node: with, place: place{replaces: node}, by: fsm.Transfer{
-			Origin: fsm.OriginReplace, Reason: fmt.Sprintf("%s takes the place of %s", with, node),
+			Origin: fsm.OriginReplace, Reason: fmt.Sprintf("%s replaces %s", with, node),
 		}}
 		if has {
 			home, why := placement.Home(sites, racks, r.Target, node)
 			if why != "" {
-				w.err = adminapi.Errorf(adminapi.CodeConflict, "%s has a replica already, and no other node can take that of "+
-					"%s: %s", with, node, why).WithHint("add a node, or lower the replication factor: vtopctl topic alter --help")
+				w.err = adminapi.Errorf(adminapi.CodeConflict, "%s already has a replica, and no other node can replace %s: %s",
+					with, node, why).WithHint("add a node, or lower the replication factor: vtopctl topic alter --help")
 			} else {
 				w.node = home
-				w.by.Reason = fmt.Sprintf("%s takes the place of %s: %s has a replica already", home, node, with)
+				w.by.Reason = fmt.Sprintf("%s replaces %s, because %s already has a replica", home, node, with)
 				sites[slices.IndexFunc(sites, func(s placement.Site) bool { return s.Name == home })].Replicas++
 			}
 		}

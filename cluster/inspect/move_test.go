@@ -64,7 +64,7 @@ func TestDrain(t *testing.T) {
 	if got.State != "draining" || got.Done {
 		t.Fatalf("got %+v", got)
 	}
-	// Case: the job that moves its replica is named, and its end is when nothing is left.
+	// Case: the result names the job that moves the replica. The drain is done when nothing is left.
 	w.apply(&fsm.SetTargets{Items: []fsm.RangeTarget{{
 		Range: lines, Nodes: []vtop.NodeName{"n4", "n2", "n3"},
 		Transfer: fsm.Transfer{Origin: fsm.OriginDrain, Reason: "drain"},
@@ -79,7 +79,7 @@ func TestDrain(t *testing.T) {
 	if got.State != "active" || w.state.ActiveRepairCount() != 0 || w.target() != "[n1 n2 n3]" {
 		t.Fatalf("cancelled: %+v, %d repairs, target %s", got, w.state.ActiveRepairCount(), w.target())
 	}
-	// Case: three nodes and three replicas: where to is said at once (L1 of the faults).
+	// Case: with three nodes and three replicas, the missing destination is reported immediately (L1).
 	w.down["n4"] = true
 	got, err = w.look().drainNode(ctx, adminapi.DrainRequest{NodeRequest: onNode("n2")})
 	must(t, err)
@@ -94,7 +94,7 @@ func TestDrain(t *testing.T) {
 	}
 }
 
-// TestRemove_NeverTakesACopy (L4 of the faults).
+// A removal never destroys a replica (L4 in docs/faults.md).
 func TestRemove_NeverTakesACopy(t *testing.T) {
 	w, ctx := newWorld(t), context.Background()
 	w.apply(&fsm.CreateTopic{ID: uuid(2), Name: "single", Ranges: [][]vtop.NodeName{{"n3"}}})
@@ -148,7 +148,7 @@ func TestReplace_ByAnotherNode(t *testing.T) {
 	got, err = w.look().replaceNode(ctx, adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n3", DryRun: true})
 	must(t, err)
 	if len(got.Repairs) != 1 || got.Repairs[0].Outcome != adminapi.OutcomeRefused ||
-		!strings.Contains(got.Repairs[0].Cause, "n3 has a replica already, and no other node can take that of n2") {
+		!strings.Contains(got.Repairs[0].Cause, "n3 already has a replica, and no other node can replace n2") {
 		t.Fatalf("got %+v", got)
 	}
 	// Case: the range has one replica more than it needs. It leaves without a successor.
@@ -182,8 +182,8 @@ func TestReplace_ByAPendingClaim(t *testing.T) {
 	if len(plan.Repairs) != 1 || plan.Repairs[0].Outcome != adminapi.OutcomePlanned || w.state.ActiveRepairCount() != 0 {
 		t.Fatalf("dry run: %+v", plan)
 	}
-	// What it has lost is rebuilt at once, by the operator's word, though healing is paused: the command ends when it is
-	// whole.
+	// The lost replicas are rebuilt immediately although healing is paused, because the operator waits for the
+	// node to be healthy.
 	w.apply(&fsm.SetHeal{Paused: true, Why: "test"})
 	got, err := p.replaceNode(ctx, adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n2"})
 	must(t, err)
@@ -214,11 +214,11 @@ func TestHeal(t *testing.T) {
 		t.Fatalf("got %+v", h)
 	}
 	if h.Limit != adminapi.Unknown {
-		t.Fatalf("I12: nobody told the limit, it is shown as %d", h.Limit)
+		t.Fatalf("I12: the limit is unknown, but is shown as %d", h.Limit)
 	}
-	// Case: the Raft leader tells. Where it speaks of a range, its word counts, and what to do is kept.
+	// Case: the Raft leader's reason for a range replaces the local one, and the hint is kept.
 	p := w.look()
-	p.judge.Healing = localHealing(controller.Healing{Limit: 8,
+	p.raftLeader.Healing = localHealing(controller.Healing{Limit: 8,
 		Stuck: map[vtop.Range]string{lines: "n3 was removed; no node can take it"}})
 	if h = p.heal(); h.Limit != 8 || len(h.Stuck) != 1 || h.Stuck[0].Message != "n3 was removed; no node can take it" ||
 		h.Stuck[0].Hint == "" {
@@ -257,9 +257,10 @@ func TestRecover(t *testing.T) {
 	wantRefusal(t, err, adminapi.CodeConflict) // another plan was agreed to
 	do.ConfigVersion = plan.ConfigVersion
 	_, err = w.look().recoverRange(ctx, do)
-	wantRefusal(t, err, adminapi.CodeConflict) // nobody knows when the holder was last heard
+	wantRefusal(t, err, adminapi.CodeConflict) // the time of the holder's last heartbeat is unknown
 	p := w.look()
-	p.judge = &adminapi.Local{Verdicts: []adminapi.LocalVerdict{{Node: "n1", SilentMS: 60_000}, {Node: "n3", Alive: true}}}
+	p.raftLeader = &adminapi.Local{Verdicts: []adminapi.LocalVerdict{
+		{Node: "n1", SilentMS: 60_000}, {Node: "n3", Alive: true}}}
 	plan, err = p.recoverRange(ctx, do)
 	must(t, err)
 	r := w.rng()
@@ -267,14 +268,14 @@ func TestRecover(t *testing.T) {
 		len(r.LostOffsets) != 1 {
 		t.Fatalf("plan %+v, range %+v", plan, r)
 	}
-	// Case: lost offsets are told with the range from now on.
+	// Case: from now on, the range lists its lost offsets.
 	if l := r.LostOffsets[0]; l.From != 90 || l.To != 100 || l.Floor != 100 {
 		t.Fatalf("noted %+v", l)
 	}
 }
 
-// E3: what a voter cannot read in the midst of its log is told before anybody chooses what to keep.
-func TestRecover_DamagedSegmentsAreTold(t *testing.T) {
+// E3: the plan reports damage in the middle of a voter's log before the operator chooses a replica.
+func TestRecover_ReportsDamagedSegments(t *testing.T) {
 	w, ctx := newWorld(t), context.Background()
 	w.down["n1"] = true
 	w.noRaft = false
@@ -284,16 +285,16 @@ func TestRecover_DamagedSegmentsAreTold(t *testing.T) {
 	w.problems["n3"] = []adminapi.Problem{{Kind: kindDamaged, Subject: "lines/0", Message: "segment 0: chunk 0"}}
 	plan, err := w.look().recoverRange(ctx, adminapi.RecoverRequest{RangeRequest: linesRange, From: "n3", DryRun: true})
 	must(t, err)
-	told := slices.ContainsFunc(plan.Warnings, func(r adminapi.Reason) bool {
+	warned := slices.ContainsFunc(plan.Warnings, func(r adminapi.Reason) bool {
 		return r.Subject == "n3" && strings.Contains(r.Message, "chunk 0") && r.Hint != ""
 	})
 	kept := slices.IndexFunc(plan.Voters, func(v adminapi.RecoverVoter) bool { return v.Node == "n3" })
-	if !told || kept < 0 || plan.Voters[kept].State != "damaged" || plan.Voters[kept].LogEnd != 100 {
+	if !warned || kept < 0 || plan.Voters[kept].State != "damaged" || plan.Voters[kept].LogEnd != 100 {
 		t.Fatalf("the plan keeps a replica with a damaged segment and says %+v", plan)
 	}
 }
 
-// TestProvenEnd (I8): what stands where a later epoch began was never committed, and is not what is kept.
+// I8: records beyond the start of a later epoch were never committed, and are not kept.
 func TestProvenEnd(t *testing.T) {
 	table := vtop.EpochTable{{Epoch: 1, Start: 0}, {Epoch: 3, Start: 50}, {Epoch: 5, Start: 80}}
 	for _, row := range []struct {

@@ -12,7 +12,7 @@ func (p *picture) listNodes(context.Context, adminapi.None) ([]adminapi.Node, er
 	return p.nodes(), nil
 }
 
-// noTopic asks the nodes for no range: a name that no topic can have.
+// noTopic is an invalid topic name. A survey for it returns no ranges.
 const noTopic = "\x00"
 
 func (p *picture) nodes() []adminapi.Node {
@@ -43,7 +43,7 @@ func (p *picture) nodes() []adminapi.Node {
 		if v, ok := verdicts[n.Name]; ok {
 			node.Alive, node.LastSeenMS, node.DiskState, node.FreeBytes = v.Alive, v.SilentMS, diskState(v), v.FreeBytes
 		} else {
-			node.Alive = p.locals[n.Name] != nil // nobody judges just now, but it answered
+			node.Alive = p.locals[n.Name] != nil // without a Raft leader, a node is alive if it responded
 		}
 		node.Condition = p.condition(n.Name)
 		if up, ok := p.uptimes[n.Name]; ok {
@@ -57,11 +57,12 @@ func (p *picture) nodes() []adminapi.Node {
 	return out
 }
 
-// verdicts are those of the Raft leader, by whom leases are given; empty if it did not answer.
+// verdicts returns the Raft leader's verdicts, which decide about leases. It is empty if the leader did not
+// respond.
 func (p *picture) verdicts() map[vtop.NodeName]adminapi.LocalVerdict {
 	out := map[vtop.NodeName]adminapi.LocalVerdict{}
-	if p.judge != nil {
-		for _, v := range p.judge.Verdicts {
+	if p.raftLeader != nil {
+		for _, v := range p.raftLeader.Verdicts {
 			out[vtop.NodeName(v.Node)] = v
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// I12: a node that nobody hears is down only if it does not answer either: whoever is told to start what runs loses
-// time.
+// I12: a node without heartbeats is down only if its admin port does not respond either. Advice to start a
+// running node wastes the operator's time.
 func TestStatus_NodeThatAnswersIsNotDown(t *testing.T) {
 	for _, answers := range []bool{false, true} {
 		w := newWorld(t)
@@ -24,17 +24,17 @@ func TestStatus_NodeThatAnswersIsNotDown(t *testing.T) {
 			want, words = "node_unfit", "n3:9640"
 		}
 		if len(s.Problems) != 1 || s.Problems[0].Kind != want || !strings.Contains(s.Problems[0].Hint, words) ||
-			s.Problems[0].Message != "was not heard" {
+			s.Problems[0].Message != "silent for 1h" {
 			t.Errorf("answers %t: %+v, want %s that says %q", answers, s.Problems, want, words)
 		}
 	}
 }
 
-// A full disk comes before what follows from it, with its path, also where no Raft leader judges it.
+// A full disk is listed with its path and before its symptoms, even without a Raft leader.
 func TestStatus_FullDisksComeFirst(t *testing.T) {
 	w := newWorld(t)
 	p := w.look()
-	p.judge = nil
+	p.raftLeader = nil
 	p.locals["n3"] = &adminapi.Local{Node: "n3",
 		FullDisk: &adminapi.LocalFullDisk{Path: "/data/n3", NeededBytes: 64 << 20, RaftBytes: 16 << 20}}
 	s := &adminapi.Status{

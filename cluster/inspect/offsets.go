@@ -14,7 +14,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// resetOffsets returns once the metadata has the offsets, and changes all of them or none.
+// resetOffsets changes all offsets or none, and returns once they are committed to the metadata.
 func (a *Admin) resetOffsets(ctx context.Context, req adminapi.ResetRequest) ([]adminapi.OffsetReset, error) {
 	p, err := a.look(ctx, req.Topic)
 	if err != nil {
@@ -45,8 +45,8 @@ func (a *Admin) resetOffsets(ctx context.Context, req adminapi.ResetRequest) ([]
 	return resets, nil
 }
 
-// resets works out what a request comes to. times asks the leaders where the ranges stood at its time: they read their
-// disks for it, so that they are asked last, once nothing else is in the way.
+// resets computes the new offsets. times asks the leaders for the offsets at the requested time. That makes
+// them read from disk, so it is called only after all other checks have passed.
 func (p *picture) resets(req adminapi.ResetRequest,
 	times func(*fsm.Topic) map[vtop.Range]int64) ([]adminapi.OffsetReset, []group.CommitOffset, error) {
 	g, t, err := p.resettable(req)
@@ -61,7 +61,7 @@ func (p *picture) resets(req adminapi.ResetRequest,
 		if l := p.lease(t, r); l.HighWatermark == adminapi.Unknown {
 			return nil, nil, adminapi.Errorf(adminapi.CodeUnavailable, "the end of %s/%d is not known: it is %s: %s", t.Name,
 				r.ID.Index, l.State, l.Reason).
-				WithHint("vtopctl lease show %s/%d tells more; nothing was changed", t.Name, r.ID.Index)
+				WithHint("nothing was changed; see vtopctl lease show %s/%d", t.Name, r.ID.Index)
 		}
 		ranges = append(ranges, r)
 	}
@@ -86,7 +86,7 @@ func (p *picture) resets(req adminapi.ResetRequest,
 	return resets, offsets, nil
 }
 
-// resettable refuses what the metadata alone shows to be refused.
+// resettable performs the checks that need only the metadata.
 func (p *picture) resettable(req adminapi.ResetRequest) (*fsm.Group, *fsm.Topic, error) {
 	g, err := groupNamed(p.state, req.Group)
 	if err != nil {
@@ -98,18 +98,18 @@ func (p *picture) resettable(req adminapi.ResetRequest) (*fsm.Group, *fsm.Topic,
 	}
 	if g.Members > 0 {
 		return nil, nil, adminapi.Errorf(adminapi.CodeConflict,
-			"group %q has %d members, which would go on from where they are", g.ID, g.Members).
+			"group %q has %d members, which would overwrite the new offsets", g.ID, g.Members).
 			WithHint("stop its members first; vtopctl group describe shows them")
 	}
 	switch req.To {
 	case adminapi.ToEarliest, adminapi.ToLatest, adminapi.ToOffset:
 	case adminapi.ToTime:
 		if req.Time.UnixMilli() < 0 {
-			return nil, nil, adminapi.Errorf(adminapi.CodeInvalid, "time %s: want one from 1970 on",
+			return nil, nil, adminapi.Errorf(adminapi.CodeInvalid, "invalid time %s: expected 1970 or later",
 				req.Time.Format(time.RFC3339Nano))
 		}
 	default:
-		return nil, nil, adminapi.Errorf(adminapi.CodeInvalid, "offsets to %q: want %s, %s, %s or %s", req.To,
+		return nil, nil, adminapi.Errorf(adminapi.CodeInvalid, "invalid target %q: expected %s, %s, %s or %s", req.To,
 			adminapi.ToEarliest, adminapi.ToLatest, adminapi.ToOffset, adminapi.ToTime)
 	}
 	if req.Range != adminapi.AllRanges {
@@ -120,8 +120,8 @@ func (p *picture) resettable(req adminapi.ResetRequest) (*fsm.Group, *fsm.Topic,
 	return g, t, nil
 }
 
-// resetTo is the offset of one range: within the log, as its leader knows it; at is what the leaders said of the
-// request's time.
+// resetTo returns the new offset for one range, limited to the bounds of the leader's log. at holds the offsets
+// that the leaders found for the requested time.
 func (p *picture) resetTo(t *fsm.Topic, r *fsm.Range, req adminapi.ResetRequest,
 	at map[vtop.Range]int64) (int64, error) {
 	l := p.lease(t, r)
@@ -135,15 +135,15 @@ func (p *picture) resetTo(t *fsm.Topic, r *fsm.Range, req adminapi.ResetRequest,
 	}
 	to, ok := at[r.ID]
 	if !ok {
-		return 0, adminapi.Errorf(adminapi.CodeUnavailable, "where %s/%d stood at %s is not known: its leader did not answer",
+		return 0, adminapi.Errorf(adminapi.CodeUnavailable, "no offset for %s/%d at %s: its leader did not respond",
 			t.Name, r.ID.Index, req.Time.Format(time.RFC3339Nano)).
-			WithHint("try again; vtopctl lease show %s/%d tells of the leader; nothing was changed", t.Name, r.ID.Index)
+			WithHint("nothing was changed; retry, or see vtopctl lease show %s/%d", t.Name, r.ID.Index)
 	}
 	return to, nil
 }
 
-// timesOf asks the leaders of the ranges in question for the offsets at the time of a request. A range whose leader
-// does not answer for it has no entry.
+// timesOf asks the leaders of the requested ranges for the offsets at the requested time. A range has no entry
+// if its leader returns no offset for it.
 func (a *Admin) timesOf(ctx context.Context, p *picture, t *fsm.Topic, req adminapi.ResetRequest) map[vtop.Range]int64 {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
@@ -157,7 +157,7 @@ func (a *Admin) timesOf(ctx context.Context, p *picture, t *fsm.Topic, req admin
 		return callNode(ctx, a, name, adminapi.ListLocalOffsets, a.localOffsets,
 			adminapi.LocalOffsetsRequest{TopicID: t.ID.String(), At: req.Time.UnixMilli()})
 	})
-	a.logSilent(errs)
+	a.logFailedCalls(errs)
 	out := map[vtop.Range]int64{}
 	for _, offsets := range found {
 		for _, o := range offsets {
@@ -188,14 +188,14 @@ func (a *Admin) localOffsets(ctx context.Context, req adminapi.LocalOffsetsReque
 		if o, err := offsetAt(engine, r.ID, req.At); err == nil {
 			out = append(out, adminapi.LocalOffset{Range: r.ID.Index, Offset: int64(o)})
 		} else {
-			a.log.Debug("no offset for a time", "range", r.ID.String(), "error", err)
+			a.log.Debug("failed to look up an offset by time", "range", r.ID.String(), "error", err)
 		}
 	}
 	return out, nil
 }
 
-// offsetAt is the first record at or after a time, or the end. The end is taken first: what is written between the two
-// looks may be newer than the time, and must not be passed over.
+// offsetAt returns the offset of the first record at or after a time, or the end offset. It reads the end
+// first: a record that is written between the two lookups may be newer than the time, and must not be skipped.
 func offsetAt(engine *replica.Engine, r vtop.Range, at int64) (vtop.Offset, error) {
 	end, err := engine.EndOffset(r, vtop.AnyEpoch)
 	if err != nil {

@@ -44,21 +44,21 @@ func (p *picture) carryOutPlan(ctx context.Context, req adminapi.RecoverRequest,
 		return nil, refusal(err)
 	}
 	if !req.DryRun {
-		plan.Applied, plan.Epoch = true, int32(cmd.Epoch)+1 // the next grant's
+		plan.Applied, plan.Epoch = true, int32(cmd.Epoch)+1 // the epoch of the next grant
 	}
 	return plan, nil
 }
 
-// startEmpty has a range of which no replica is left continue with an empty one.
+// startEmpty restarts a range with an empty replica after all of its replicas were lost.
 func (p *picture) startEmpty(ctx context.Context, r *fsm.Range,
 	req adminapi.RecoverRequest) (*adminapi.RecoverPlan, error) {
 	name := p.state.RangeName(r.ID)
 	for _, rep := range r.Replicas {
 		if rep.Lost == "" {
 			return nil, adminapi.Errorf(adminapi.CodeConflict,
-				"replica %d of %s on %s is not known to be lost: its records need not be given up", rep.ID, name, rep.Node).
-				WithHint("start %s, then vtopctl range recover %s --from %s; if its disk is gone for good, start it with an "+
-					"empty one", rep.Node, name, rep.Node)
+				"replica %d of %s on %s is not known to be lost: its records may be recoverable", rep.ID, name, rep.Node).
+				WithHint("start %s, then run vtopctl range recover %s --from %s; if its disk is permanently lost, start "+
+					"it with an empty one", rep.Node, name, rep.Node)
 		}
 	}
 	to := max(r.Floor, r.LogEnd)
@@ -79,18 +79,19 @@ func (p *picture) startEmpty(ctx context.Context, r *fsm.Range,
 	})
 }
 
-// kept is the replica that is to stay; it refuses one that cannot, and a range that has its majority.
+// kept returns the replica to recover from. It fails if that replica is unsuitable, or if the range still has a
+// majority.
 func (p *picture) kept(r *fsm.Range, from vtop.NodeName) (fsm.Replica, error) {
 	name := p.state.RangeName(r.ID)
-	rep, ok := replicaOn(r, from) // a lost one, too: its files may be there, and are measured
+	rep, ok := replicaOn(r, from) // a lost replica qualifies too: its files may still exist
 	if !ok {
 		return rep, adminapi.Errorf(adminapi.CodeNotFound, "node %s has no replica of %s", from, name).
 			WithHint("vtopctl lease show %s lists them", name)
 	}
 	if rep.Role != fsm.Voter {
 		return rep, adminapi.Errorf(adminapi.CodeConflict,
-			"replica %d of %s on %s is a learner: whether it is whole is not known", rep.ID, name, from).
-			WithHint("name the node of a voter")
+			"replica %d of %s on %s is a learner, so its log may be incomplete", rep.ID, name, from).
+			WithHint("choose a node that has a voter")
 	}
 	voters, fit := r.Voters(), 0
 	for _, v := range voters {
@@ -100,14 +101,15 @@ func (p *picture) kept(r *fsm.Range, from vtop.NodeName) (fsm.Replica, error) {
 	}
 	if fit >= len(voters)/2+1 {
 		return rep, adminapi.Errorf(adminapi.CodeConflict,
-			"%d of the %d voters of %s are alive and whole: it has its majority", fit, len(voters), name).
-			WithHint("there is nothing to recover; vtopctl lease show %s tells why it does not serve, vtopctl repair brings "+
-				"replicas back", name)
+			"%d of the %d voters of %s are alive and healthy: the range still has a majority", fit, len(voters), name).
+			WithHint("there is nothing to recover; vtopctl lease show %s shows why it is not serving, and vtopctl "+
+				"repair restores replicas", name)
 	}
 	return rep, nil
 }
 
-// mayRecover wants the last holder to have stopped serving: one that is cut off does so at the end of its lease time.
+// mayRecover checks that the last holder has stopped serving. A holder that is cut off stops when its lease
+// expires.
 func (p *picture) mayRecover(r *fsm.Range, rep fsm.Replica) error {
 	holder := r.Lease.Holder
 	if holder == "" || holder == rep.Node {
@@ -116,14 +118,15 @@ func (p *picture) mayRecover(r *fsm.Range, rep fsm.Replica) error {
 	v, judged := p.verdicts()[holder]
 	if limit := p.node.LeaseTime(); !judged || time.Duration(v.SilentMS)*time.Millisecond < limit {
 		return adminapi.Errorf(adminapi.CodeConflict,
-			"%s holds the lease of %s and was heard less than the lease time (%s) ago, or nobody knows when", holder,
+			"%s holds the lease of %s, and is not known to have been silent for the lease time (%s)", holder,
 			p.state.RangeName(r.ID), limit).
-			WithHint("wait for %s, then try again: until then it may answer readers", limit)
+			WithHint("wait for %s, then try again: until then it may still serve reads", limit)
 	}
 	return nil
 }
 
-// recoverPlan measures what is kept and what is lost. to is above everything that anybody is known to have had.
+// recoverPlan determines which offsets are kept and which are lost. to is above every offset that any replica
+// is known to have had.
 func (p *picture) recoverPlan(ctx context.Context, r *fsm.Range,
 	rep fsm.Replica) (plan *adminapi.RecoverPlan, to vtop.Offset, err error) {
 	name := p.state.RangeName(r.ID)
@@ -134,9 +137,9 @@ func (p *picture) recoverPlan(ctx context.Context, r *fsm.Range,
 	}
 	end, last, err := p.node.LogEnd(ctx, rep.Node, r.ID, rep.ID)
 	if err != nil {
-		return nil, 0, adminapi.Errorf(adminapi.CodeUnavailable, "replica %d of %s on %s does not tell how far it goes: %v",
+		return nil, 0, adminapi.Errorf(adminapi.CodeUnavailable, "cannot get the log end of replica %d of %s on %s: %v",
 			rep.ID, name, rep.Node, err).
-			WithHint("start vtopd on %s: what is lost has to be measured", rep.Node)
+			WithHint("start vtopd on %s: its log end determines which records are lost", rep.Node)
 	}
 	end = r.ProvenEnd(end, last)
 	plan.KeepEnd = int64(end)
@@ -159,7 +162,7 @@ func (p *picture) recoverPlan(ctx context.Context, r *fsm.Range,
 	return plan, to, nil
 }
 
-// recoverVoter adds what one voter says of itself, and returns its end; what it does not say is a warning.
+// recoverVoter adds one voter to the plan and returns its log end. Missing information becomes a warning.
 func (p *picture) recoverVoter(ctx context.Context, r *fsm.Range, v fsm.Replica, plan *adminapi.RecoverPlan,
 	kept vtop.Offset) vtop.Offset {
 	out := adminapi.RecoverVoter{Node: string(v.Node), ReplicaID: uint64(v.ID), Alive: p.answers(r, v) != nil,
@@ -172,22 +175,22 @@ func (p *picture) recoverVoter(ctx context.Context, r *fsm.Range, v fsm.Replica,
 	case v.Lost != "":
 		out.State = "lost"
 	case !out.Alive:
-		out.Reason = "it does not answer"
-		warn("it does not answer, and may have records that nobody else has",
-			"if there is any hope for its disk, bring it back instead")
+		out.Reason = "it does not respond"
+		warn("it does not respond, and may have records that no other replica has",
+			"if its disk may still be usable, start that node instead")
 	default:
 		out.State = p.answers(r, v).Role
 		if end, last, err = p.node.LogEnd(ctx, v.Node, r.ID, v.ID); err != nil {
 			out.Reason = err.Error()
-			warn("it does not tell how far it goes: "+err.Error(), "ask again")
+			warn("its log end is unknown: "+err.Error(), "ask again")
 			break
 		}
 		end = r.ProvenEnd(end, last)
 		out.LogEnd = int64(end)
-		if hole := p.damage(v.Node, r); hole != "" { // below its end, so that no count of offsets shows it
+		if hole := p.damage(v.Node, r); hole != "" { // the damage is below the log end, so the offsets do not show it
 			out.State, out.Reason = "damaged", hole
 			warn("a sealed segment is damaged and cannot be read: "+hole,
-				"only a voter that is whole gives those records back, and after the recovery it is none")
+				"only a healthy voter can restore those records, and the recovery removes the other voters")
 		}
 		if end > kept {
 			warn(fmt.Sprintf("it has %d more offsets than %s", end-kept, plan.From), fmt.Sprintf("--from %s loses less", v.Node))

@@ -17,8 +17,8 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// operable is what is asked of a node when something is to be brought back, emptied or recovered; *cluster.Node is one.
-// What it proposes is applied here when it returns.
+// operable is the part of *cluster.Node that repairs, drains and recoveries use. When a proposal returns, it
+// has been applied on this node.
 type operable interface {
 	Self() vtop.NodeName
 	State() *fsm.State
@@ -37,10 +37,11 @@ type operable interface {
 
 var _ operable = (*cluster.Node)(nil)
 
-// changeTimeout bounds what changes the metadata.
+// changeTimeout limits a request that changes the metadata.
 const changeTimeout = 20 * time.Second
 
-// listRepairs lists the newest first. Every node answers the same, from the applied state.
+// listRepairs lists the repairs, newest first. They come from the metadata, so every node returns the same
+// list.
 func (a *Admin) listRepairs(_ context.Context, req adminapi.RepairsRequest) ([]adminapi.Repair, error) {
 	n, err := a.ready()
 	if err != nil {
@@ -64,14 +65,14 @@ func (a *Admin) getRepair(_ context.Context, req adminapi.RepairID) (*adminapi.R
 	j, ok := n.State().Repair(fsm.RepairID(req.ID))
 	if !ok {
 		return nil, adminapi.Errorf(adminapi.CodeNotFound,
-			"there is no repair %d; of those that have ended the last %d are remembered", req.ID, fsm.MaxEndedRepairs).
+			"repair %d not found; only the last %d finished repairs are kept", req.ID, fsm.MaxEndedRepairs).
 			WithHint("vtopctl repair list --all shows them")
 	}
 	out := describeRepair(j, n.Alive)
 	return &out, nil
 }
 
-// describeRepair turns a job into what operators read. alive tells why a job that nobody works on does not move.
+// describeRepair converts a job for the API. alive is used to explain a job whose destination is down.
 func describeRepair(j *fsm.RepairJob, alive func(vtop.NodeName) bool) adminapi.Repair {
 	out := adminapi.Repair{
 		ID: uint64(j.ID), Range: j.Name, TopicID: j.Range.Topic.String(), Destination: string(j.Destination),
@@ -102,10 +103,11 @@ func describeRepair(j *fsm.RepairJob, alive func(vtop.NodeName) bool) adminapi.R
 		out.ETAMS = 1000 * (j.BytesTotal - j.BytesDone) / j.BytesPerSecond
 	}
 	if j.Outcome == fsm.OutcomeWhole || j.Active() && j.Waiting == "" {
-		out.LastError = "" // it was got over
+		out.LastError = "" // the job has recovered from the error
 	}
 	if j.Active() && !alive(j.Destination) {
-		out.Waiting = fmt.Sprintf("its destination %s is not alive: it goes on when %s is back", j.Destination, j.Destination)
+		out.Waiting = fmt.Sprintf(
+			"its destination %s is not alive: it resumes when %s is back", j.Destination, j.Destination)
 	}
 	return out
 }
@@ -164,28 +166,28 @@ func neverWritten(name string) error {
 		WithHint("produce to the range before repairing from it")
 }
 
-// sealRefusal says what a leader's answer means, and what to do about it.
+// sealRefusal converts the leader's error into an API error with a hint.
 func sealRefusal(err error, name string) error {
 	var behind *transport.NotCommittedError
 	switch {
 	case errors.As(err, &behind):
 		return adminapi.Errorf(adminapi.CodeNotCommitted, "%v", err).
-			WithHint("nothing is lost: seal again; vtopctl lease show %s tells which voter is behind", name)
+			WithHint("nothing is lost: seal again; vtopctl lease show %s shows which voter is behind", name)
 	case errors.Is(err, transport.ErrNotCommitted):
 		return adminapi.Errorf(adminapi.CodeNotCommitted, "%v", err).WithHint("nothing is lost: seal again")
 	case errors.Is(err, transport.ErrNeverWritten):
 		return neverWritten(name)
 	case errors.Is(err, vtop.ErrFenced):
 		return adminapi.Errorf(adminapi.CodeFenced, "%v", err).
-			WithHint("nothing was changed: vtopctl lease show %s tells who may write now; seal again then, without "+
-				"--epoch or with the present one", name)
+			WithHint("nothing was changed: vtopctl lease show %s shows the current epoch; seal again with that "+
+				"epoch, or without --epoch", name)
 	case errors.Is(err, transport.ErrNotAllowed):
 		return notAllowed(err)
 	case errors.Is(err, vtop.ErrNotLeader):
 		return adminapi.Errorf(adminapi.CodeUnavailable, "%v", err).
-			WithHint("vtopctl lease show %s tells who leads; seal again", name)
+			WithHint("vtopctl lease show %s shows the leader; seal again", name)
 	case errors.Is(err, transport.ErrUnimplemented):
-		return unserved("seal")
+		return unsupported("seal")
 	}
 	return refusal(err)
 }
@@ -196,8 +198,8 @@ func notAllowed(err error) error {
 			"removed")
 }
 
-// unserved is for what another version of vtopd does.
-func unserved(call string) error {
-	return adminapi.Errorf(adminapi.CodeUnavailable, "%s is not served by this build of vtopd", call).
-		WithHint("upgrade the node that answers, or ask another one")
+// unsupported is the error for a call that this version of vtopd does not implement.
+func unsupported(call string) error {
+	return adminapi.Errorf(adminapi.CodeUnavailable, "this vtopd does not support %s", call).
+		WithHint("upgrade the node, or use another one")
 }

@@ -17,7 +17,7 @@ func repairOf(dest string) adminapi.RepairRequest {
 	return adminapi.RepairRequest{Topic: "lines", Destination: dest}
 }
 
-// moveTo asks for a replica on one node in the place of another.
+// moveTo requests a replica on one node that replaces the replica on another.
 func moveTo(dest, replaces string) adminapi.RepairRequest {
 	return adminapi.RepairRequest{Topic: "lines", Destination: dest, Replaces: replaces}
 }
@@ -54,13 +54,13 @@ func TestSubmitRepairs_NewReplica(t *testing.T) {
 	if w.target() != "[n1 n2 n4]" || w.rng().Factor != 3 {
 		t.Fatalf("target %s, factor %d", w.target(), w.rng().Factor)
 	}
-	// Case: the same again is the same job.
+	// Case: a repeated request returns the same job.
 	again, err := w.look().submitRepairs(ctx, repairOf("n4"))
 	must(t, err)
 	if again[0].ID != first[0].ID || w.state.ActiveRepairCount() != 1 {
 		t.Fatalf("submitted twice: %d and %d", first[0].ID, again[0].ID)
 	}
-	// Case: nobody works on it while its destination is down, so that is why it does not move.
+	// Case: the job reports that it waits because its destination is down.
 	w.down["n4"] = true
 	r := describeRepair(j, w.look().alive)
 	if !strings.Contains(r.Waiting, "n4 is not alive") {
@@ -76,19 +76,19 @@ func TestSubmitRepairs_NothingToRepair(t *testing.T) {
 		r.Floor != 100 || r.Gap != 0 {
 		t.Fatalf("got %+v", r)
 	}
-	// Case: it votes, and is behind: that is said, not "whole".
+	// Case: a voter that is behind is reported with its lag.
 	w.ends["n2"] = 40
 	got, err = w.look().submitRepairs(ctx, repairOf("n2"))
 	must(t, err)
 	if r := got[0]; r.Gap != 60 || !strings.Contains(r.Cause, "60 behind the floor") {
 		t.Fatalf("got %+v", r)
 	}
-	// Case: a vote that is to go stays: that is no "nothing to repair".
+	// Case: a request to replace another voter is not "nothing to repair".
 	req := repairOf("n2")
 	req.Replaces = "n3"
 	_, err = w.look().submitRepairs(ctx, req)
 	wantRefusal(t, err, adminapi.CodeConflict)
-	// Case: whether it is whole can't be known (I12).
+	// Case: the health of the replica is unknown (I12).
 	w.down["n2"] = true
 	_, err = w.look().submitRepairs(ctx, repairOf("n2"))
 	wantRefusal(t, err, adminapi.CodeUnavailable)
@@ -97,8 +97,8 @@ func TestSubmitRepairs_NothingToRepair(t *testing.T) {
 	}
 }
 
-// A job that is under way is joined by the same request, and by no other.
-func TestSubmitRepairs_JoinsOnlyWhatIsMeant(t *testing.T) {
+// Only a matching request joins a running job.
+func TestSubmitRepairs_JoinsOnlyAMatchingJob(t *testing.T) {
 	w, ctx := newWorld(t), context.Background()
 	req := repairOf("n4")
 	req.Replaces, req.MaxRate = "n2", 1<<20
@@ -167,7 +167,7 @@ func TestSubmitRepairs_Refusals(t *testing.T) {
 	}
 	w.apply(&fsm.UpdateNode{Name: "n4", State: fsm.NodeActive})
 	w.lose("n3")
-	wantRefusal(t, ask(moveTo("n3", "n2")), adminapi.CodeConflict) // n3 is to hold it already
+	wantRefusal(t, ask(moveTo("n3", "n2")), adminapi.CodeConflict) // n3 is already in the target
 	for _, n := range []vtop.NodeName{"n1", "n2"} {
 		w.lose(n)
 	}
@@ -195,7 +195,7 @@ func TestSubmitRepairs_OneReplicaMore(t *testing.T) {
 }
 
 // Two operators ask for different replicas of one range at the same time: both are in the target.
-func TestSubmitRepairs_TwoAtOnceAreBothDone(t *testing.T) {
+func TestSubmitRepairs_ConcurrentRequestsBothApply(t *testing.T) {
 	w, ctx := newWorld(t), context.Background()
 	w.apply(&fsm.RegisterNode{Name: "n5", Identity: fsm.Identity{
 		Storage: uuid(105), RaftID: "raft-n5", Incarnation: 1, BootNonce: uuid(205),
@@ -217,7 +217,7 @@ func TestSubmitRepairs_LostDamagedAndAll(t *testing.T) {
 	all := adminapi.RepairRequest{Destination: "n3", All: true}
 	got, err := w.look().submitRepairs(ctx, all)
 	if err != nil || len(got) != 0 {
-		t.Fatalf("all of a whole node: %+v, %v", got, err)
+		t.Fatalf("all of a healthy node: %+v, %v", got, err)
 	}
 	// Case: one damaged segment is replaced by itself.
 	w.problems["n3"] = []adminapi.Problem{{Kind: kindDamaged, Subject: "lines/0", Message: "segment 0: chunk 0"}}
@@ -228,7 +228,7 @@ func TestSubmitRepairs_LostDamagedAndAll(t *testing.T) {
 	}
 	_, err = w.propose(&fsm.CancelRepairs{IDs: []fsm.RepairID{fsm.RepairID(got[0].ID)}, Reason: "test"})
 	must(t, err)
-	// Case: a lost replica is rebuilt whole.
+	// Case: a lost replica is rebuilt from scratch.
 	w.problems["n3"] = nil
 	w.lose("n3")
 	got, err = w.look().submitRepairs(ctx, all)
@@ -250,7 +250,7 @@ func TestDescribeRepair_EndsWithWhatWasReadBack(t *testing.T) {
 		r.Floor != -1 || r.Gap != -1 {
 		t.Errorf("under way: %+v", r)
 	}
-	// What failed and was got over is not told beside what is so now.
+	// An error that the job has recovered from is no longer reported.
 	j.LastError, j.Waiting = "chunk 3 of segment 0", "pausing"
 	if r := describeRepair(j, up); r.LastError == "" {
 		t.Errorf("while it waits: %+v", r)
@@ -264,7 +264,7 @@ func TestDescribeRepair_EndsWithWhatWasReadBack(t *testing.T) {
 		r.ETAMS != -1 {
 		t.Errorf("ended: %+v", r)
 	}
-	// The words of the state machine are those of the admin port.
+	// The state machine and the admin API use the same names.
 	for _, o := range []struct {
 		is   fsm.RepairOutcome
 		want string

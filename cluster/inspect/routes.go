@@ -7,7 +7,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// Handler returns the handler of the admin port: the API, and what is served next to it.
+// Handler returns the handler of the admin port: the API, the health checks, the metrics and the web page.
 func (a *Admin) Handler(metrics, page http.Handler) http.Handler {
 	mux := adminapi.NewServer(adminapi.Hooks{
 		Healthz: http.HandlerFunc(a.serveHealthz), Readyz: http.HandlerFunc(a.serveReadyz), Metrics: metrics, Page: page,
@@ -74,8 +74,8 @@ func (a *Admin) handleRepairs(mux *http.ServeMux) {
 	adminapi.ScrubLocal.Handle(mux, a.scrubLocal)
 }
 
-// surveying answers a call after all nodes were asked what they alone know: of the ranges of the topic that topicOf
-// returns, or of all if it is empty.
+// surveying wraps a handler that needs the local state of all nodes. The nodes report the ranges of the topic
+// that topicOf returns, or all ranges if that is empty.
 func surveying[Req, Resp any](a *Admin, topicOf func(Req) string,
 	answer func(*picture, context.Context, Req) (Resp, error)) func(context.Context, Req) (Resp, error) {
 	return func(ctx context.Context, req Req) (out Resp, err error) {

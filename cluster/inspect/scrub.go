@@ -14,7 +14,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// scrubbed are the ranges that a request means.
+// scrubbed returns the ranges that a request selects.
 func scrubbed(state *fsm.State, req adminapi.ScrubRequest) ([]*fsm.Range, error) {
 	var out []*fsm.Range
 	if req.Topic == "" {
@@ -37,7 +37,7 @@ func scrubbed(state *fsm.State, req adminapi.ScrubRequest) ([]*fsm.Range, error)
 	return out, nil
 }
 
-// scrub has all nodes read at the same time, each at its own pace.
+// scrub runs on all nodes concurrently, each at its own pace.
 func (a *Admin) scrub(ctx context.Context, req adminapi.ScrubRequest, found func(adminapi.ScrubVerdict) error) error {
 	n, err := a.ready()
 	if err != nil {
@@ -50,7 +50,7 @@ func (a *Admin) scrub(ctx context.Context, req adminapi.ScrubRequest, found func
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var mu sync.Mutex
-	tell := func(v adminapi.ScrubVerdict) error {
+	report := func(v adminapi.ScrubVerdict) error {
 		mu.Lock()
 		defer mu.Unlock()
 		if err := found(v); err != nil {
@@ -63,8 +63,8 @@ func (a *Admin) scrub(ctx context.Context, req adminapi.ScrubRequest, found func
 	for node := range n.State().Nodes() {
 		if node.State != fsm.NodeGone {
 			wg.Go(func() {
-				// what fails is told, or is the end of ctx
-				_ = scrubNode(ctx, n.State(), node, ranges, a.scrubber(n, node, req), tell)
+				// A failure is either reported as a verdict or cancels ctx.
+				_ = scrubNode(ctx, n.State(), node, ranges, a.scrubber(n, node, req), report)
 			})
 		}
 	}
@@ -72,7 +72,7 @@ func (a *Admin) scrub(ctx context.Context, req adminapi.ScrubRequest, found func
 	return context.Cause(ctx)
 }
 
-// scrubber asks one node.
+// scrubber returns a function that scrubs one node.
 func (a *Admin) scrubber(n *cluster.Node, node *fsm.Node,
 	req adminapi.ScrubRequest) func(context.Context, func(adminapi.ScrubVerdict) error) error {
 	return func(ctx context.Context, found func(adminapi.ScrubVerdict) error) error {
@@ -88,15 +88,15 @@ func (a *Admin) scrubber(n *cluster.Node, node *fsm.Node,
 	}
 }
 
-// scrubNode passes a node's verdicts on, and tells unknown of every catalogued segment that it should have and gave
-// none of (I12).
+// scrubNode forwards the verdicts of a node. It reports "unknown" for each catalogued segment that the node
+// should have but sent no verdict for (I12).
 func scrubNode(ctx context.Context, state *fsm.State, node *fsm.Node, ranges []*fsm.Range,
-	run func(context.Context, func(adminapi.ScrubVerdict) error) error, tell func(adminapi.ScrubVerdict) error) error {
+	run func(context.Context, func(adminapi.ScrubVerdict) error) error, report func(adminapi.ScrubVerdict) error) error {
 	reached := map[string]int64{} // verdicts of one range come in the order of offsets
 	err := run(ctx, func(v adminapi.ScrubVerdict) error {
 		v.Node = string(node.Name)
 		reached[v.Range] = max(reached[v.Range], v.End)
-		return tell(v)
+		return report(v)
 	})
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -112,7 +112,7 @@ func scrubNode(ctx context.Context, state *fsm.State, node *fsm.Node, ranges []*
 		}
 		reason := why
 		if rep.Lost != "" {
-			reason = "the replica may have forgotten: " + rep.Lost
+			reason = "the replica may have lost data: " + rep.Lost
 		}
 		for seg := range state.CatalogueFrom(r.ID, 0) {
 			if int64(seg.End) <= reached[state.RangeName(r.ID)] || seg.End <= r.LogStart {
@@ -123,7 +123,7 @@ func scrubNode(ctx context.Context, state *fsm.State, node *fsm.Node, ranges []*
 				End:     int64(seg.End),
 				Verdict: adminapi.ScrubUnknown, Reason: reason, Want: hex.EncodeToString(seg.Root[:]),
 			}
-			if err := tell(v); err != nil {
+			if err := report(v); err != nil {
 				return err
 			}
 		}
@@ -131,7 +131,7 @@ func scrubNode(ctx context.Context, state *fsm.State, node *fsm.Node, ranges []*
 	return nil
 }
 
-// replicaOn is the node's replica of a range; one that is not lost, if there is such a one.
+// replicaOn returns the node's replica of a range. It prefers a replica that is not lost.
 func replicaOn(r *fsm.Range, node vtop.NodeName) (rep fsm.Replica, ok bool) {
 	for _, x := range r.Replicas {
 		if x.Node == node && (!ok || rep.Lost != "") {
@@ -141,7 +141,7 @@ func replicaOn(r *fsm.Range, node vtop.NodeName) (rep fsm.Replica, ok bool) {
 	return rep, ok
 }
 
-// scrubLocal reads the replicas of this node, one range after the other. What is found bad becomes a hole.
+// scrubLocal verifies the replicas of this node, one range at a time. A corrupt segment is marked as damaged.
 func (a *Admin) scrubLocal(ctx context.Context, req adminapi.ScrubRequest,
 	found func(adminapi.ScrubVerdict) error) error {
 	n, err := a.ready()
@@ -169,9 +169,9 @@ func (a *Admin) scrubLocal(ctx context.Context, req adminapi.ScrubRequest,
 		case cause != nil:
 			return cause
 		case errors.Is(err, errors.ErrUnsupported):
-			return unserved("scrub")
+			return unsupported("scrub")
 		case errors.Is(err, vtop.ErrUnknownRange):
-			continue // it left meanwhile
+			continue // the replica was removed in the meantime
 		case err != nil:
 			return fmt.Errorf("scrub of %s: %w", n.State().RangeName(r.ID), err)
 		}

@@ -9,8 +9,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// TestStatus_CoordinatorSlots: nodes are shown with the slots that they hold; those that no living node holds are a
-// problem.
+// Each node is listed with its coordinator slots. Slots without a live node are a problem.
 func TestStatus_CoordinatorSlots(t *testing.T) {
 	w := newWorld(t)
 	group := &fsm.UpdateGroups{Node: "n2", Incarnation: 1, Sequence: 1, At: 1, Items: []fsm.GroupItem{{
@@ -55,7 +54,7 @@ func TestStatus_CoordinatorSlots(t *testing.T) {
 	// Case: a holder is down.
 	holder := w.state.CoordinatorOf("g").Holder
 	w.down[holder] = true
-	if got := problem(); !strings.Contains(got, "32 of 64") || !strings.Contains(got, "groups that wait: 1") {
+	if got := problem(); !strings.Contains(got, "32 of 64") || !strings.Contains(got, "groups affected: 1") {
 		t.Errorf("%s is down: %q", holder, got)
 	}
 }

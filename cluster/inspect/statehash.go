@@ -12,21 +12,21 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// Nodes are asked for their present states first, which are equal where nothing is written; then for their state at an
-// index that is to come, further ahead each time, because it must not have passed when the last of them is asked.
+// The nodes first hash their current state, which is enough in an idle cluster. After that they are asked for a
+// future index. It is further ahead in each round, because no node may have passed it when the request arrives.
 const (
 	stateRounds = 5
 	stateAhead  = 16
 	stateGrowth = 4
-	// stateWait is how long a node waits for that index; stateAsk how long it may take to answer then.
+	// stateWait is how long a node waits for that index. stateAsk is how long it may then take to respond.
 	stateWait = 2 * time.Second
 	stateAsk  = 10 * time.Second
-	// stateLimit bounds all of it.
+	// stateLimit limits the entire comparison.
 	stateLimit = 40 * time.Second
 )
 
-// hashState costs the time to write the whole state once, and no memory. One hash is made at a time, while commands are
-// applied.
+// hashState takes as long as encoding the state once, and needs no extra memory. Only one hash runs at a time.
+// It does not block commands from being applied.
 func (a *Admin) hashState(ctx context.Context, req adminapi.StateHashRequest) (*adminapi.StateHash, error) {
 	n, err := a.attached()
 	if err != nil {
@@ -63,7 +63,8 @@ func (a *Admin) compareStates(ctx context.Context, _ adminapi.None) (*adminapi.S
 
 type stateAsker func(ctx context.Context, name vtop.NodeName, index uint64) (*adminapi.StateHash, error)
 
-// compareStates asks until all that answer are at one index, or it has asked often enough.
+// compareStates repeats the query until all responding nodes are at the same index, for at most stateRounds
+// rounds.
 func compareStates(ctx context.Context, names []vtop.NodeName, ask stateAsker) *adminapi.StateHashes {
 	ctx, cancel := context.WithTimeout(ctx, stateLimit)
 	defer cancel()
@@ -84,8 +85,8 @@ func compareStates(ctx context.Context, names []vtop.NodeName, ask stateAsker) *
 	return judgeStates(answers)
 }
 
-// askStates asks all nodes at the same time, other than those that did not answer before. Who does not answer has index
-// unknown, and why.
+// askStates queries the nodes concurrently, except those that failed in an earlier round. A node that does not
+// respond gets an unknown index and a reason.
 func askStates(ctx context.Context, answers []adminapi.StateHash, index uint64, ask stateAsker) {
 	ctx, cancel := context.WithTimeout(ctx, stateWait+stateAsk)
 	defer cancel()
@@ -121,8 +122,8 @@ func atOneIndex(answers []adminapi.StateHash) bool {
 	return true
 }
 
-// judgeStates compares those at the index that most are at with the state that most of them have. Nodes of two versions
-// may write one state in two ways, so that between them a difference says nothing.
+// judgeStates takes the most common index, and compares the nodes at that index with the most common hash.
+// Different versions may encode the same state differently, so a difference between them proves nothing.
 func judgeStates(answers []adminapi.StateHash) *adminapi.StateHashes {
 	out := &adminapi.StateHashes{Index: adminapi.Unknown, Verdict: adminapi.StateSame, Nodes: answers}
 	if at := most(answers, func(a adminapi.StateHash) any { return a.Index }); at != nil {
@@ -135,16 +136,17 @@ func judgeStates(answers []adminapi.StateHash) *adminapi.StateHashes {
 		a := &answers[i]
 		a.Verdict = adminapi.StateUnknown
 		switch {
-		case a.Index == adminapi.Unknown: // it says why itself
+		case a.Index == adminapi.Unknown: // Reason is already set
 		case a.Index != out.Index:
 			a.Reason = fmt.Sprintf("it is at index %d, not at %d: is it catching up?", a.Index, out.Index)
 		case a.Hash == common.Hash:
 			a.Verdict = adminapi.StateSame
 		case a.Version != common.Version:
-			a.Reason = fmt.Sprintf("it runs version %s and %s runs %s: they may write one state in two ways", a.Version,
+			a.Reason = fmt.Sprintf("it runs version %s and %s runs %s: their hashes may not be comparable", a.Version,
 				common.Node, common.Version)
 		default:
-			a.Verdict, a.Reason = adminapi.StateDiffers, fmt.Sprintf("it has another state than %s at this index", common.Node)
+			a.Verdict, a.Reason = adminapi.StateDiffers, fmt.Sprintf(
+				"its metadata differs from that of %s at this index", common.Node)
 		}
 		if a.Verdict == adminapi.StateDiffers || a.Verdict == adminapi.StateUnknown && out.Verdict == adminapi.StateSame {
 			out.Verdict = a.Verdict
@@ -153,7 +155,7 @@ func judgeStates(answers []adminapi.StateHash) *adminapi.StateHashes {
 	return out
 }
 
-// most is the first of those answers that are alike and more than others; nil if nobody answered.
+// most returns the first answer with the most common value, or nil if no node responded.
 func most(answers []adminapi.StateHash, of func(adminapi.StateHash) any) (first *adminapi.StateHash) {
 	count, firsts, best := map[any]int{}, map[any]*adminapi.StateHash{}, 0
 	for i := range answers {

@@ -12,13 +12,13 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// copies is a cluster in which each question finds every node further than the one before it did.
+// copies is a cluster whose nodes advance between any two queries.
 type copies struct {
 	mu sync.Mutex
-	// at is how far the log is, step how many commands are written between two questions.
+	// at is the current index. step is the number of commands between two queries.
 	at, step int64
-	// still are nodes that stay where they are, wrong those with another state, silent those that do not answer, and other
-	// those of another version.
+	// Nodes in still do not advance, nodes in wrong have a different state, nodes in silent do not respond, and
+	// nodes in other run another version.
 	still                map[vtop.NodeName]int64
 	wrong, silent, other string
 	asked                map[vtop.NodeName]int
@@ -37,7 +37,7 @@ func (c *copies) ask(_ context.Context, name vtop.NodeName, index uint64) (*admi
 	case ok:
 		h.Index = still
 	case int64(index) > c.at && c.step > 0:
-		h.Index = int64(index) // it waits for it, beside the others
+		h.Index = int64(index) // the node waits for the index, concurrently with the others
 	}
 	h.Hash = fmt.Sprint("state ", h.Index)
 	if strings.Contains(c.wrong, string(name)) {
@@ -49,7 +49,7 @@ func (c *copies) ask(_ context.Context, name vtop.NodeName, index uint64) (*admi
 	return h, nil
 }
 
-// M4, I12: nodes are brought to one index and compared there; who can't be is unknown.
+// M4, I12: the nodes are compared at the same index. A node that does not reach it is unknown.
 func TestStateHashes(t *testing.T) {
 	names := []vtop.NodeName{"n3", "n1", "n2"}
 	for name, x := range map[string]struct {

@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// stateEvery lies between two comparisons of the nodes' metadata.
+	// stateEvery is the minimum interval between two comparisons of the nodes' metadata.
 	stateEvery = time.Minute
-	// stateShare bounds what the comparison costs: one part in so many of a processor.
+	// stateShare limits the cost of the comparisons to 1/stateShare of one CPU.
 	stateShare = 500
 )
 
@@ -40,7 +40,8 @@ func (a *Admin) WatchStates(ctx context.Context) {
 	}
 }
 
-// differences names the nodes whose metadata differs from that of a majority, or all of them if there is none.
+// differences reports the nodes whose metadata differs from the majority's. Without a majority it reports all
+// nodes.
 func differences(h *adminapi.StateHashes) []adminapi.Problem {
 	if h.Verdict != adminapi.StateDiffers {
 		return nil
@@ -56,7 +57,7 @@ func differences(h *adminapi.StateHashes) []adminapi.Problem {
 	}
 	p := adminapi.Problem{
 		Kind: kindMetadataDiffers, Subject: strings.Join(differ, ", "),
-		Message: fmt.Sprintf("has other metadata than %s at index %d", strings.Join(same, ", "), h.Index),
+		Message: fmt.Sprintf("its metadata differs from that of %s at index %d", strings.Join(same, ", "), h.Index),
 		Hint: "stop vtopd there, move raft/ in its data directory away, and start it again: it gets the metadata from " +
 			"the other nodes, and its records stay",
 	}
@@ -64,7 +65,7 @@ func differences(h *adminapi.StateHashes) []adminapi.Problem {
 		p.Subject = "metadata"
 		p.Message = fmt.Sprintf("no majority of the nodes has the same metadata at index %d: %s and %s differ", h.Index,
 			strings.Join(same, ", "), strings.Join(differ, ", "))
-		p.Hint = "keep the data directories of all nodes, and compare what they answer to vtopctl --endpoint NODE topic list"
+		p.Hint = "keep the data directories of all nodes, and compare the output of vtopctl --endpoint NODE topic list"
 	}
 	return []adminapi.Problem{p}
 }

@@ -33,7 +33,8 @@ const (
 	kindRepairStuck     = "repair_stuck"
 )
 
-// getStatus answers before the node is ready, unlike the other calls, as far as it can.
+// getStatus also works before the node is ready, unlike the other calls. It then returns only local
+// information.
 func (a *Admin) getStatus(ctx context.Context, _ adminapi.None) (*adminapi.Status, error) {
 	n, err := a.attached()
 	if err != nil {
@@ -102,8 +103,8 @@ func (p *picture) addReported(s *adminapi.Status) {
 		}
 	}
 	s.Problems = append(s.Problems, p.refusals...)
-	if p.judge != nil {
-		s.Problems = append(s.Problems, p.judge.ClusterProblems...)
+	if p.raftLeader != nil {
+		s.Problems = append(s.Problems, p.raftLeader.ClusterProblems...)
 	}
 }
 
@@ -133,7 +134,7 @@ func recoveries(st *fsm.State) []adminapi.Recovery {
 	return out
 }
 
-// copyProblem describes a node that runs on a copy of another one's disk.
+// copyProblem describes a process that runs on a copy of a node's disk.
 func (p *picture) copyProblem(c meta.Copy) adminapi.Problem {
 	out := adminapi.Problem{
 		Kind: "copied_disk", Subject: string(c.Name), Node: string(c.Name),
@@ -142,10 +143,10 @@ func (p *picture) copyProblem(c meta.Copy) adminapi.Problem {
 		Hint: "stop the copy; to add a node, start it with an empty data directory and another --node-id",
 	}
 	if !p.present(c.Name) {
-		out.Message = fmt.Sprintf("a copy of its data directory runs at %s and is refused; the node itself ran at %s and "+
-			"does not answer now", c.Copy, c.Original)
-		out.Hint = "start the node itself. If its disk is gone for good, the log of the copy says how it takes the " +
-			"node's place"
+		out.Message = fmt.Sprintf("a copy of its data directory runs at %s and is refused; the node itself ran at "+
+			"%s and no longer responds", c.Copy, c.Original)
+		out.Hint = "start the original node. If its disk is permanently lost, the log of the copy explains how " +
+			"the copy can replace it"
 	}
 	return out
 }
@@ -178,7 +179,7 @@ func (p *picture) checkNodes(s *adminapi.Status) {
 			if problem.Message == "" {
 				problem.Message = fmt.Sprintf("storage stalled for %dms", v.DiskStalledMS)
 			}
-			problem.Hint = "it holds no lease until its disk answers again; look at the disk and the kernel log"
+			problem.Hint = "check the disk and the kernel log; the node gets no leases until its disk responds"
 			s.StalledDisks = append(s.StalledDisks,
 				adminapi.StalledDisk{Node: n.Name, StalledMS: v.DiskStalledMS, Reason: problem.Message})
 		case local != nil && local.FullDisk != nil:
@@ -189,7 +190,7 @@ func (p *picture) checkNodes(s *adminapi.Status) {
 			problem.Kind, problem.Hint = kindFullDisk, fullDiskHint
 		case !n.Alive && other != "":
 			problem.Kind, problem.Message = kindNodeUnfit, other
-			problem.Hint = "look at the log of the vtopd that runs there"
+			problem.Hint = "check the vtopd log on that machine"
 		case !n.Alive && (local != nil || n.Condition == adminapi.NodeCutOff):
 			problem.Kind = kindNodeUnfit
 			problem.Message = cmp.Or(problem.Message, "not responding")
@@ -220,8 +221,8 @@ func (p *picture) checkClaims(s *adminapi.Status) {
 		}
 		since := time.UnixMilli(claim.ClaimedAt).UTC().Format(time.RFC3339)
 		if p.present(n.Name) {
-			pending.Reason = fmt.Sprintf("runs; vtopd at %s claims its name with another data directory since %s, and is "+
-				"refused", pending.PeerAddr, since)
+			pending.Reason = fmt.Sprintf("the node is running; another vtopd at %s has claimed its name with a "+
+				"different data directory since %s, and is refused", pending.PeerAddr, since)
 			pending.Hint = "stop the other vtopd, or give it a --node-id of its own"
 		} else {
 			p.explainClaim(n.Name, since, &pending)
@@ -233,16 +234,16 @@ func (p *picture) checkClaims(s *adminapi.Status) {
 	}
 }
 
-// explainClaim says of a node that is down what the other data directory under its name waits for.
+// explainClaim describes a claim on the name of a node that is down.
 func (p *picture) explainClaim(node vtop.NodeName, since string, out *adminapi.PendingNode) {
-	out.Reason = fmt.Sprintf("its registered disk does not answer; vtopd at %s waits since %s to take its place with "+
-		"another one, and has no replicas until then", out.PeerAddr, since)
-	out.Hint = fmt.Sprintf("if the registered disk is gone for good: vtopctl node replace %s %s, or wait for "+
-		"--heal-after; else start the node with it", node, node)
+	out.Reason = fmt.Sprintf("its registered disk is offline; vtopd at %s has a different disk, has been "+
+		"waiting since %s to replace it, and gets no replicas until then", out.PeerAddr, since)
+	out.Hint = fmt.Sprintf("if the registered disk is permanently lost, run vtopctl node replace %s %s or wait "+
+		"for --heal-after; otherwise start the node with that disk", node, node)
 	if copies := p.lastCopies(node); len(copies) > 0 {
 		out.Reason += "; the registered disk may have the last copy of " + describeCopies(copies)
-		out.Hint = fmt.Sprintf("start %s with its registered disk if there is any hope for it; else see vtopctl node "+
-			"replace %s %s --dry-run", node, node, node)
+		out.Hint = fmt.Sprintf("start %s with its registered disk if that is still possible; otherwise see "+
+			"vtopctl node replace %s %s --dry-run", node, node, node)
 	}
 }
 
@@ -317,8 +318,7 @@ func (p *picture) checkLost(s *adminapi.Status, t *fsm.Topic, r *fsm.Range) {
 	}
 }
 
-// checkCopies names the ranges that have fewer copies than they should. Those on a node that is just starting are
-// there.
+// checkCopies reports under-replicated ranges. A replica on a node that is just starting counts as present.
 func (p *picture) checkCopies(s *adminapi.Status) {
 	short, fewest, has, want := 0, "", 0, 0
 	for r := range p.state.Ranges() {
@@ -338,15 +338,15 @@ func (p *picture) checkCopies(s *adminapi.Status) {
 	if short > 0 {
 		s.Problems = append(s.Problems, adminapi.Problem{
 			Kind: kindUnderReplicated, Subject: "replicas",
-			Message: fmt.Sprintf("%d of %d ranges have fewer live replicas than they should; the fewest: %s has %d of %d", short,
+			Message: fmt.Sprintf("%d of %d ranges are under-replicated; at worst, %s has %d of %d replicas", short,
 				s.Counts.Ranges, fewest, has, want),
-			Hint: "start the nodes that are down, or add nodes: missing replicas are then rebuilt without a command (vtopctl " +
-				"heal status)",
+			Hint: "start the nodes that are down, or add nodes; missing replicas are then rebuilt automatically (see " +
+				"vtopctl heal status)",
 		})
 	}
 }
 
-// checkSlots names the coordinator slots that no living process holds, and how many groups wait for a coordinator.
+// checkSlots reports the coordinator slots that no live node holds, and how many groups are affected.
 func (p *picture) checkSlots(s *adminapi.Status) {
 	slots, groups := 0, 0
 	for c := range p.state.Coordinators() {
@@ -362,15 +362,15 @@ func (p *picture) checkSlots(s *adminapi.Status) {
 	if slots > 0 {
 		s.Problems = append(s.Problems, adminapi.Problem{
 			Kind: kindNoCoordinator, Subject: "consumer groups",
-			Message: fmt.Sprintf("%d of %d coordinator slots are held by no living node; groups that wait: %d", slots,
+			Message: fmt.Sprintf("%d of %d group coordinator slots have no live node; consumer groups affected: %d", slots,
 				fsm.GroupSlots, groups),
-			Hint: "the Raft leader gives them within seconds to nodes that are active, answer and have free space: is there " +
-				"a leader, and such a node?",
+			Hint: "check that there is a Raft leader and a live, active node with free space; the slots are then " +
+				"assigned within seconds",
 		})
 	}
 }
 
-// checkRepairs names the repairs that do not move, and a pause that somebody may have forgotten.
+// checkRepairs reports repairs that make no progress. It also reports paused healing, which is easy to forget.
 func (p *picture) checkRepairs(s *adminapi.Status) {
 	for j := range p.state.Repairs() {
 		if !j.Active() {
@@ -380,7 +380,7 @@ func (p *picture) checkRepairs(s *adminapi.Status) {
 			s.Problems = append(s.Problems, adminapi.Problem{
 				Kind: kindRepairStuck, Subject: fmt.Sprintf("repair %d of %s on %s", r.ID, r.Range, r.Destination),
 				Node: r.Destination, Message: r.Waiting,
-				Hint: fmt.Sprintf("vtopctl repair status %d tells more; vtopctl repair cancel %d ends it", r.ID, r.ID),
+				Hint: fmt.Sprintf("see vtopctl repair status %d, or stop it with vtopctl repair cancel %d", r.ID, r.ID),
 			})
 		}
 	}

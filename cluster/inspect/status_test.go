@@ -42,28 +42,28 @@ func about(s *adminapi.Status, node string) (kinds []string, text string) {
 	return kinds, text
 }
 
-// answer is the answer of the registered disk of a node, started up ago.
+// answer returns the response of a node with its registered disk and the given uptime.
 func (w *world) answer(name vtop.NodeName, up time.Duration) *adminapi.Local {
 	n, _ := w.state.Node(name)
 	return &adminapi.Local{Node: string(name), StorageID: n.Storage.String(), Generation: w.state.Cluster().Generation,
 		UptimeMS: up.Milliseconds()}
 }
 
-// I12: only the registered disk, in the present generation of the cluster, speaks for a node.
-func TestSurvey_OnlyTheRegisteredDiskSpeaksForANode(t *testing.T) {
+// I12: only a process with the registered disk and the current generation counts as the node.
+func TestSurvey_OnlyTheRegisteredDiskCountsAsTheNode(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*adminapi.Local)
 		other  string
 	}{
 		"the node":                            {func(*adminapi.Local) {}, ""},
 		"it does not know its generation yet": {func(l *adminapi.Local) { l.Generation = 0 }, ""},
-		"another node has taken the address":  {func(l *adminapi.Local) { l.Node = "n9" }, "is answered by node n9"},
+		"another node has taken the address":  {func(l *adminapi.Local) { l.Node = "n9" }, "is in use by node n9"},
 		"its disk was emptied": {func(l *adminapi.Local) { l.StorageID = uuid(9).String() },
-			"another data directory"},
+			"unregistered data directory"},
 		"it missed a recovery of the metadata": {func(l *adminapi.Local) { l.Generation = 2<<32 | 5 },
 			"generation 2-00000005"},
 		"it has not opened its disk yet": {func(l *adminapi.Local) { l.Node = "" },
-			"started 1m0s ago and does not serve yet"},
+			"started 1m0s ago and is not serving yet"},
 	} {
 		w, s := newWorld(t), newSurvey()
 		l := w.answer("n2", time.Minute)
@@ -98,7 +98,7 @@ func TestStatus_EmptiedDiskIsOneProblem(t *testing.T) {
 		look := func() *picture {
 			p := w.look()
 			if !judged { // no Raft leader
-				p.judge = nil
+				p.raftLeader = nil
 			}
 			return p
 		}
@@ -108,10 +108,10 @@ func TestStatus_EmptiedDiskIsOneProblem(t *testing.T) {
 		}
 		w.down["n2"] = true
 		p := look()
-		p.others["n2"] = "vtopd runs there with another data directory than the registered one"
+		p.others["n2"] = "vtopd is running there with an unregistered data directory"
 		s := w.status(p)
 		if kinds, text := about(s, "n2"); !slices.Equal(kinds, []string{"node_pending"}) ||
-			!strings.Contains(text, "its registered disk does not answer") || !strings.Contains(text, "n2:9999") ||
+			!strings.Contains(text, "its registered disk is offline") || !strings.Contains(text, "n2:9999") ||
 			!strings.Contains(text, "vtopctl node replace n2 n2") {
 			t.Errorf("the registered disk is gone, judged %t: %v: %s", judged, kinds, text)
 		}
@@ -128,7 +128,7 @@ func TestStatus_StartingNodeIsNoProblem(t *testing.T) {
 	for _, up := range []time.Duration{3 * time.Second, time.Minute} {
 		p := w.look()
 		p.uptimes["n3"] = up
-		p.others["n3"] = "started some time ago and does not serve yet"
+		p.others["n3"] = "started some time ago and is not serving yet"
 		s := w.status(p)
 		young := up < startTime
 		if n := s.Nodes[2]; n.Starting != young || n.UptimeMS != up.Milliseconds() || (s.Health == "ok") != young {
@@ -137,7 +137,7 @@ func TestStatus_StartingNodeIsNoProblem(t *testing.T) {
 	}
 }
 
-// A copy of a disk that outlives the original is reported as such: nobody is told that the original runs.
+// If a copy of a disk outlives the original, the status must not claim that the original is running.
 func TestStatus_CopiedDiskOutlivesTheOriginal(t *testing.T) {
 	w := newWorld(t)
 	c := meta.Copy{Name: "n2", Original: "n2:9640", Copy: "n2:7777"}
@@ -147,7 +147,7 @@ func TestStatus_CopiedDiskOutlivesTheOriginal(t *testing.T) {
 		_, text := about(s, "n2")
 		want := "the node itself runs at n2:9640"
 		if down {
-			want = "the node itself ran at n2:9640 and does not answer now"
+			want = "the node itself ran at n2:9640 and no longer responds"
 		}
 		if !strings.Contains(text, want) || !strings.Contains(text, "n2:7777") {
 			t.Errorf("the original is down: %t: %s", down, text)
@@ -155,7 +155,7 @@ func TestStatus_CopiedDiskOutlivesTheOriginal(t *testing.T) {
 	}
 }
 
-// A range with one copy left is no healthy one, as after a recovery of the metadata.
+// A range with only one replica left, as after a recovery of the metadata, is not healthy.
 func TestStatus_MissingReplicasAreReported(t *testing.T) {
 	w := newWorld(t)
 	if s := w.status(w.look()); s.Health != "ok" {

@@ -23,7 +23,7 @@ func (p *picture) getSafeToStop(_ context.Context, req adminapi.NodeRequest) (*a
 	out := &adminapi.SafeToStop{
 		Node: req.Node, Safe: len(reasons)+len(unknown) == 0,
 		Reasons: obstacles(reasons, "bring the other voters back, or wait until they have caught up"),
-		Unknown: obstacles(unknown, "ask again; vtopctl status tells who does not answer"),
+		Unknown: obstacles(unknown, "retry; vtopctl status shows which nodes do not respond"),
 	}
 	if _, ok := p.node.RaftLeader(); !ok {
 		out.Safe = false
@@ -42,7 +42,8 @@ func obstacles(in []placement.Obstacle, hint string) []adminapi.Reason {
 	return out
 }
 
-// metadataQuorum are the Raft voters. One is fit if the Raft leader hears it and it answered just now, caught up.
+// metadataQuorum returns the Raft voters. A voter is fit if the Raft leader considers it alive and it responded
+// to the survey.
 func (p *picture) metadataQuorum() placement.Quorum {
 	q := placement.Quorum{Subject: "metadata"}
 	for _, s := range p.node.RaftServers() {
@@ -54,7 +55,7 @@ func (p *picture) metadataQuorum() placement.Quorum {
 		case judged && !v.Alive:
 			m.Why = v.Reason
 		case p.locals[s.Name] == nil:
-			m.Unknown, m.Why = true, "does not answer"
+			m.Unknown, m.Why = true, "does not respond"
 		default:
 			m.Fit = true
 		}
@@ -63,7 +64,7 @@ func (p *picture) metadataQuorum() placement.Quorum {
 	return q
 }
 
-// quorumOf are the voters of a range, as its leader sees them.
+// quorumOf returns the voters of a range, as its leader sees them.
 func (p *picture) quorumOf(r *fsm.Range) placement.Quorum {
 	q := placement.Quorum{Subject: p.state.RangeName(r.ID)}
 	leader := p.leader(r)
@@ -73,13 +74,13 @@ func (p *picture) quorumOf(r *fsm.Range) placement.Quorum {
 	return q
 }
 
-// voter is fit if it can vote, lives, is whole as far as its node knows, and follows with everything durable that was
-// committed when the floor was last reported: about a second ago, so that a follower of a busy leader counts, and one
-// that has just come back does not.
+// voter decides whether a voter is fit. It must be able to vote, be alive, have no known damage, and follow the
+// leader with all records up to the floor on disk. The floor is about a second old, so a follower of a busy
+// leader is fit, but a follower that has just come back is not.
 func (p *picture) voter(r *fsm.Range, rep fsm.Replica, leader *adminapi.LocalRange) placement.Member {
 	m := placement.Member{Node: rep.Node}
 	verdict, judged := p.verdicts()[rep.Node]
-	damage, ailing := p.damage(rep.Node, r), p.ailing(rep.Node, r)
+	damage, unusable := p.damage(rep.Node, r), p.whyUnusable(rep.Node, r)
 	switch {
 	case rep.Lost != "":
 		m.Why = "lost: " + rep.Lost
@@ -90,20 +91,20 @@ func (p *picture) voter(r *fsm.Range, rep fsm.Replica, leader *adminapi.LocalRan
 	case damage != "":
 		m.Why = "is damaged: " + damage
 		return m
-	case ailing != "":
-		m.Why = ailing
+	case unusable != "":
+		m.Why = unusable
 		return m
 	case leader == nil:
-		m.Unknown, m.Why = true, "the range's leader does not answer"
+		m.Unknown, m.Why = true, "the range's leader does not respond"
 		return m
 	case leader.Role != "leading":
-		m.Why = "the range has no leader that serves: " + leader.Role
+		m.Why = "the range's leader is not serving: " + leader.Role
 		return m
 	case uint64(rep.ID) == leader.ReplicaID:
 		m.Fit = true
 		return m
 	}
-	m.Unknown, m.Why = true, "its leader does not tell of it"
+	m.Unknown, m.Why = true, "its leader does not report it"
 	for _, fl := range leader.Followers {
 		if fl.ReplicaID != uint64(rep.ID) {
 			continue
@@ -115,7 +116,7 @@ func (p *picture) voter(r *fsm.Range, rep fsm.Replica, leader *adminapi.LocalRan
 		case fl.DurableEnd == adminapi.Unknown:
 			m.Unknown, m.Why = true, "its position is not known"
 		case behind > 0:
-			m.Why = fmt.Sprintf("is %d behind the floor", behind)
+			m.Why = fmt.Sprintf("is %d records behind the floor", behind)
 		default:
 			m.Fit, m.Why = true, ""
 		}

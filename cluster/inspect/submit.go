@@ -13,13 +13,13 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// request is one repair that is asked for, and what is known of it before the metadata is asked.
+// request is one requested repair, with the result of the checks that precede the proposal.
 type request struct {
 	r    *fsm.Range
 	node vtop.NodeName
 	by   fsm.Transfer
-	// holes: only damaged segments of the voter there are replaced. Otherwise the node gets its place in the range's
-	// target.
+	// holes means that only the damaged segments of the node's voter are replaced. Otherwise the node is added to
+	// the range's target.
 	holes bool
 	place place
 	// nothing says why there is nothing to repair, err why the request is refused.
@@ -27,14 +27,14 @@ type request struct {
 	err     error
 }
 
-// place says how a node comes into a range's target.
+// place says how a node is added to a range's target.
 type place struct {
-	// replaces is the node that leaves for it; add raises the replication factor instead.
+	// replaces is the node that it replaces. add raises the replication factor instead.
 	replaces vtop.NodeName
 	add      bool
 }
 
-// target is the target of a range with the node in it, and the replication factor, 0 if it stays.
+// target returns the range's target with the node added, and the new replication factor (0 if unchanged).
 func (w request) target(r *fsm.Range, name string) (nodes []vtop.NodeName, factor int32, err error) {
 	nodes = slices.Clone(r.Target)
 	at := slices.Index(nodes, w.place.replaces)
@@ -42,14 +42,14 @@ func (w request) target(r *fsm.Range, name string) (nodes []vtop.NodeName, facto
 	case slices.Contains(nodes, w.node):
 		if at >= 0 && w.place.replaces != w.node {
 			return nil, 0, adminapi.Errorf(adminapi.CodeConflict,
-				"%s and %s are both to hold %s: one can't take the place of the other", w.node, w.place.replaces, name).
-				WithHint("choose a node that is to hold no replica of it; vtopctl lease show %s lists the replicas", name)
+				"%s and %s are both assigned to %s: one cannot replace the other", w.node, w.place.replaces, name).
+				WithHint("choose a node without a replica; vtopctl lease show %s lists the replicas", name)
 		}
 	case at >= 0:
 		nodes[at] = w.node
 	case w.place.replaces != "":
 		return nil, 0, adminapi.Errorf(adminapi.CodeConflict,
-			"%s is not to hold %s: it has no replica that could be replaced", w.place.replaces, name).
+			"%s is not assigned to %s: it has no replica that could be replaced", w.place.replaces, name).
 			WithHint("vtopctl lease show %s lists its replicas", name)
 	case w.place.add:
 		nodes, factor = append(nodes, w.node), max(r.Factor, int32(len(nodes))+1)
@@ -57,13 +57,13 @@ func (w request) target(r *fsm.Range, name string) (nodes []vtop.NodeName, facto
 		nodes = append(nodes, w.node)
 	default:
 		return nil, 0, adminapi.Errorf(adminapi.CodeConflict,
-			"%s is to have its %d replicas on %s, not on %s", name, len(nodes), joinNames(nodes), w.node).
-			WithHint("say which one it replaces: --replace NODE; or that it is one more: --add")
+			"%s has its %d replicas assigned to %s, not to %s", name, len(nodes), joinNames(nodes), w.node).
+			WithHint("use --replace NODE to move a replica, or --add to add one")
 	}
 	return nodes, factor, nil
 }
 
-// change makes the target that the metadata is asked for.
+// change returns the function that computes the target to propose.
 func (w request) change(p *picture) func(*fsm.Range) (fsm.RangeTarget, error) {
 	return func(r *fsm.Range) (fsm.RangeTarget, error) {
 		nodes, factor, err := w.target(r, p.state.RangeName(r.ID))
@@ -73,8 +73,8 @@ func (w request) change(p *picture) func(*fsm.Range) (fsm.RangeTarget, error) {
 
 func joinNames(nodes []vtop.NodeName) string { return strings.Join(nodeNames(nodes), ", ") }
 
-// submitRepairs repairs one range, and returns an error if that is refused; or all of a node, where each repair has its
-// own result.
+// submitRepairs repairs one range, or all ranges of a node. For one range, a refusal is returned as an error.
+// For a node, each repair has its own result.
 func (p *picture) submitRepairs(ctx context.Context, req adminapi.RepairRequest) ([]adminapi.Repair, error) {
 	dest, ok := p.state.Node(vtop.NodeName(req.Destination))
 	if !ok || dest.State == fsm.NodeGone {
@@ -84,7 +84,7 @@ func (p *picture) submitRepairs(ctx context.Context, req adminapi.RepairRequest)
 	if req.All {
 		if p.locals[dest.Name] == nil {
 			return nil, adminapi.Errorf(adminapi.CodeUnavailable,
-				"node %s does not answer: it is not known which of its replicas need a repair", dest.Name).
+				"node %s does not respond: it is not known which of its replicas need a repair", dest.Name).
 				WithHint("start vtopd there; or move its replicas: vtopctl repair TOPIC/N --node OTHER --replace %s", dest.Name)
 		}
 		requests = p.requestsOf(dest.Name, req)
@@ -107,7 +107,7 @@ func (p *picture) submitRepairs(ctx context.Context, req adminapi.RepairRequest)
 }
 
 func noNode(name vtop.NodeName) error {
-	return adminapi.Errorf(adminapi.CodeNotFound, "there is no node %q", name).
+	return adminapi.Errorf(adminapi.CodeNotFound, "node %q not found", name).
 		WithHint("vtopctl node list shows the nodes")
 }
 
@@ -115,7 +115,7 @@ func noNode(name vtop.NodeName) error {
 func (p *picture) requestsOf(dest vtop.NodeName, req adminapi.RepairRequest) []request {
 	var out []request
 	for r := range p.state.RangesOf(dest) {
-		if _, votes := r.VoterOn(dest); votes && p.damage(dest, r) == "" && p.ailing(dest, r) == "" {
+		if _, votes := r.VoterOn(dest); votes && p.damage(dest, r) == "" && p.whyUnusable(dest, r) == "" {
 			continue
 		}
 		out = append(out, p.request(r, req))
@@ -130,7 +130,7 @@ func (p *picture) request(r *fsm.Range, req adminapi.RepairRequest) request {
 		r: r, node: vtop.NodeName(req.Destination), place: place{vtop.NodeName(req.Replaces), req.Add},
 		by: fsm.Transfer{
 			SealTail: req.SealTail, MaxRate: req.MaxRate, Origin: fsm.OriginOperator,
-			Reason: fmt.Sprintf("asked for at %s", p.node.Self()),
+			Reason: fmt.Sprintf("requested at %s", p.node.Self()),
 		},
 	}
 	for _, s := range req.Sources {
@@ -144,11 +144,11 @@ func (p *picture) request(r *fsm.Range, req adminapi.RepairRequest) request {
 		return w
 	}
 	rep, votes := r.VoterOn(w.node)
-	damage, ailing := p.damage(w.node, r), p.ailing(w.node, r)
+	damage, unusable := p.damage(w.node, r), p.whyUnusable(w.node, r)
 	switch {
 	case votes && p.answers(r, rep) == nil:
 		w.err = adminapi.Errorf(adminapi.CodeUnavailable,
-			"replica %d of %s on %s votes, and does not answer: it is not known whether it needs a repair", rep.ID, name,
+			"replica %d of %s on %s is a voter but does not respond: it is not known whether it needs a repair", rep.ID, name,
 			rep.Node).
 			WithHint("start vtopd there, and it catches up; or move it: vtopctl repair %s --node OTHER --replace %s", name,
 				rep.Node)
@@ -156,19 +156,19 @@ func (p *picture) request(r *fsm.Range, req adminapi.RepairRequest) request {
 		w.holes, w.by.Reason = true, w.by.Reason+": "+damage
 	case votes && w.place.replaces != "" && w.place.replaces != rep.Node:
 		_, _, w.err = w.target(r, name)
-	case votes && ailing != "":
+	case votes && unusable != "":
 		w.err = adminapi.Errorf(adminapi.CodeConflict,
-			"replica %d of %s on %s votes, and cannot be used now: %s", rep.ID, name, rep.Node, ailing).
-			WithHint("vtopctl status says more; or move it: vtopctl repair %s --node OTHER --replace %s", name, rep.Node)
+			"replica %d of %s on %s is a voter but is currently unusable: %s", rep.ID, name, rep.Node, unusable).
+			WithHint("see vtopctl status, or move it: vtopctl repair %s --node OTHER --replace %s", name, rep.Node)
 	case votes:
-		w.nothing = fmt.Sprintf("replica %d of %s on %s votes and is whole: nothing to repair", rep.ID, name, rep.Node)
+		w.nothing = fmt.Sprintf("replica %d of %s on %s is a healthy voter: nothing to repair", rep.ID, name, rep.Node)
 	case p.empty(r):
 		w.err = neverWritten(name)
 	}
 	return w
 }
 
-// joins returns nil if a repair that is under way does what is asked for. Options that were not given don't matter.
+// joins returns nil if a running repair matches the request. Options that the request does not set are ignored.
 func joins(job *fsm.RepairJob, w request, name string) error {
 	var other []string
 	q := w.by
@@ -188,9 +188,9 @@ func joins(job *fsm.RepairJob, w request, name string) error {
 		return nil
 	}
 	return adminapi.Errorf(adminapi.CodeConflict,
-		"repair %d brings %s to %s already (%s), without %s", job.ID, name, job.Destination, job.Step,
+		"repair %d is already copying %s to %s (%s), without %s", job.ID, name, job.Destination, job.Step,
 		strings.Join(other, ", ")).
-		WithHint("leave that out to join it; or vtopctl repair cancel %d, and ask again", job.ID)
+		WithHint("omit those options to join it, or run vtopctl repair cancel %d and retry", job.ID)
 }
 
 // sourcesVote refuses sources without a voter: the repair would wait for them permanently.
@@ -214,7 +214,8 @@ func (p *picture) empty(r *fsm.Range) bool {
 	return r.Floor == 0 && r.CatalogueEnd == 0 && r.LogEnd <= 0 && leader != nil && leader.LogEnd == 0
 }
 
-// carryOut proposes what is left to be done, and returns for each request the repair, and why it was refused.
+// carryOut proposes the requests that need a change. For each request it returns the repair, and an error if it
+// was refused.
 func (p *picture) carryOut(ctx context.Context, requests []request) ([]adminapi.Repair, []error, error) {
 	repairs, errs := make([]adminapi.Repair, len(requests)), make([]error, len(requests))
 	before := p.state
@@ -225,7 +226,7 @@ func (p *picture) carryOut(ctx context.Context, requests []request) ([]adminapi.
 		case w.err != nil:
 			end(w.err)
 		case w.nothing != "":
-			repairs[i] = p.wholeAlready(w)
+			repairs[i] = p.alreadyHealthy(w)
 		case w.holes:
 			out, err := p.propose(ctx, &fsm.FillHoles{Items: []fsm.NodeRange{{Range: w.r.ID, Node: w.node}}, Transfer: w.by,
 				At: time.Now().UnixMilli()})
@@ -240,19 +241,19 @@ func (p *picture) carryOut(ctx context.Context, requests []request) ([]adminapi.
 	return repairs, errs, p.setTargets(ctx, moves)
 }
 
-// maxStale bounds how often a target is computed again because it was changed by somebody else meanwhile.
+// maxStale limits how often a target is recomputed after a concurrent change.
 const maxStale = 10
 
 // change is a new target for a range.
 type change struct {
 	r vtop.Range
-	// make computes it from the present one, again if that was changed by somebody else meanwhile.
+	// make computes the new target from the current one. It is called again after a concurrent change.
 	make func(*fsm.Range) (fsm.RangeTarget, error)
 	// end receives the result.
 	end func(error)
 }
 
-// setTargets changes targets.
+// setTargets proposes the changes, and retries those that conflict with a concurrent change.
 func (p *picture) setTargets(ctx context.Context, changes []change) error {
 	for try := 0; len(changes) > 0; try++ {
 		var ask []fsm.RangeTarget
@@ -290,7 +291,7 @@ func (p *picture) setTargets(ctx context.Context, changes []change) error {
 	return nil
 }
 
-// submitted describes what became of a request that was proposed. before is the state until then.
+// submitted returns the result of a proposed request. before is the metadata before the proposal.
 func (p *picture) submitted(before *fsm.State, w request, err error) (adminapi.Repair, error) {
 	var r *fsm.Refusal
 	if errors.As(err, &r) {
@@ -307,7 +308,7 @@ func (p *picture) submitted(before *fsm.State, w request, err error) (adminapi.R
 	case p.dryRun && joins:
 		out := describeRepair(j, p.alive)
 		out.Outcome = adminapi.OutcomePlanned
-		out.Reason = fmt.Sprintf("repair %d is under way already: the same would be joined; %s", j.ID, out.Reason)
+		out.Reason = fmt.Sprintf("repair %d is already under way, and this request would join it; %s", j.ID, out.Reason)
 		return out, nil
 	case p.dryRun:
 		return p.plan(w), nil
@@ -317,12 +318,13 @@ func (p *picture) submitted(before *fsm.State, w request, err error) (adminapi.R
 	return describeRepair(j, p.alive), nil
 }
 
-// lastRepair is the newest repair of a range to a node. There is none if the node had a replica that was to leave.
+// lastRepair returns the newest repair of a range on a node. No repair exists if the node just keeps a replica
+// that was about to be removed.
 func (p *picture) lastRepair(w request) adminapi.Repair {
 	out := p.blank(w)
 	if _, votes := w.r.VoterOn(w.node); votes {
 		w.nothing = "the node keeps its replica"
-		out = p.wholeAlready(w)
+		out = p.alreadyHealthy(w)
 	}
 	for j := range p.state.Repairs() {
 		if j.Range == w.r.ID && j.Destination == w.node {
@@ -332,17 +334,17 @@ func (p *picture) lastRepair(w request) adminapi.Repair {
 	return out
 }
 
-// repairRefusal adds what to do.
+// repairRefusal converts a refusal of the state machine into an API error with a hint.
 func repairRefusal(r *fsm.Refusal) error {
 	switch r.Code {
 	case fsm.CodeNoSource:
 		return adminapi.Errorf(adminapi.CodeNoSource, "%s", r.Message).
-			WithHint("bring back a node with a good replica; if there is none left: vtopctl range recover --dry-run")
+			WithHint("start a node with a healthy replica; if none is left, see vtopctl range recover --dry-run")
 	case fsm.CodeUnknownNode, fsm.CodeNodeGone:
 		return adminapi.Errorf(adminapi.CodeNotFound, "%s", r.Message).WithHint("vtopctl node list shows the nodes")
 	case fsm.CodeStaleTarget, fsm.CodeUnknownReplica:
 		return adminapi.Errorf(adminapi.CodeConflict, "%s", r.Message).
-			WithHint("vtopctl lease show lists the replicas of the range; ask again")
+			WithHint("vtopctl lease show lists the replicas of the range; check them and retry")
 	case fsm.CodeConflict:
 		return adminapi.Errorf(adminapi.CodeConflict, "%s", r.Message).
 			WithHint("choose another destination; or vtopctl node drain NODE --cancel, repair cancel, heal resume")
@@ -361,8 +363,8 @@ func (p *picture) blank(w request) adminapi.Repair {
 	return out
 }
 
-// wholeAlready describes a request for which nothing had to be done, with the position that the replica reports.
-func (p *picture) wholeAlready(w request) adminapi.Repair {
+// alreadyHealthy describes a request for which nothing had to be done, with the position that the replica reports.
+func (p *picture) alreadyHealthy(w request) adminapi.Repair {
 	out := p.blank(w)
 	out.Step, out.Outcome, out.Cause = adminapi.StepDone, adminapi.OutcomeNothingToRepair, w.nothing
 	out.SealedEnd, out.Floor = int64(w.r.CatalogueEnd), int64(w.r.Floor)
@@ -373,7 +375,7 @@ func (p *picture) wholeAlready(w request) adminapi.Repair {
 		}
 	}
 	if out.Gap > 0 {
-		out.Cause = fmt.Sprintf("%s; it is %d behind the floor, and catches up by itself", out.Cause, out.Gap)
+		out.Cause = fmt.Sprintf("%s; it is %d behind the floor, and catches up automatically", out.Cause, out.Gap)
 	}
 	return out
 }
@@ -396,12 +398,12 @@ func (p *picture) plan(w request) adminapi.Repair {
 			out.Sources = append(out.Sources, string(rep.Node))
 		}
 	}
-	out.Reason = "segments that are still good on the destination are not copied"
+	out.Reason = "segments that are intact on the destination are not copied"
 	if w.holes {
 		out.Reason = w.by.Reason + "; only that segment is replaced"
 	}
 	if len(out.Sources) == 0 {
-		out.Waiting = "no node with a good replica answers now"
+		out.Waiting = "no node with a healthy replica responds"
 	}
 	return out
 }

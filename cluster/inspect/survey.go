@@ -13,24 +13,24 @@ import (
 )
 
 const (
-	// askTimeout bounds the questions to other nodes. A node that does not answer by then is shown as unknown.
+	// askTimeout limits queries to other nodes. A node that does not respond in time is shown as unknown.
 	askTimeout = time.Second
-	// startTime is how long a process may take to start before it is a problem that its node does not serve. Most need
-	// three to six seconds.
+	// startTime is how long a node may take to start before that is reported as a problem. Most nodes need a few
+	// seconds.
 	startTime = 30 * time.Second
 )
 
-// survey is what the admin addresses of all nodes answered. At the address of a node there may be another process: one
-// with an emptied disk, or one from before a recovery of the metadata. Only the registered disk speaks for the node
-// (I12).
+// survey holds the responses from the admin addresses of all nodes. A different process may be listening at a
+// node's address, for example with an emptied disk or with metadata from before a recovery. Only a process with
+// the registered disk counts as the node (I12).
 type survey struct {
-	// locals are the answers of nodes.
+	// locals are the responses of the registered nodes.
 	locals map[vtop.NodeName]*adminapi.Local
 	// others describe the processes that answered instead of a node.
 	others map[vtop.NodeName]string
 	// uptimes are those of nodes that answered, and of processes that have not opened their disk yet.
 	uptimes map[vtop.NodeName]time.Duration
-	// refusals are of nodes that could not be asked because one end did not take the other's certificate.
+	// refusals are the failed queries in which one side rejected the other's certificate.
 	refusals []adminapi.Problem
 	// unreachable are the nodes that neither responded nor refused the connection, so they may still be running.
 	unreachable map[vtop.NodeName]bool
@@ -44,14 +44,14 @@ func newSurvey() *survey {
 		reaches: map[vtop.NodeName]reach{}}
 }
 
-// survey asks every node that was not removed what it alone knows.
+// survey queries every node that has not been removed for its local state.
 func (a *Admin) survey(ctx context.Context, state *fsm.State, topic string) *survey {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	locals, errs := askAll(members(state), func(name vtop.NodeName) (*adminapi.Local, error) {
 		return callNode(ctx, a, name, adminapi.GetLocal, a.local, adminapi.OfTopic{Topic: topic})
 	})
-	a.logSilent(errs)
+	a.logFailedCalls(errs)
 	out := newSurvey()
 	for name, err := range errs {
 		// An adminapi.Error keeps only the text of the network error.
@@ -67,17 +67,17 @@ func (a *Admin) survey(ctx context.Context, state *fsm.State, topic string) *sur
 	return out
 }
 
-// add takes the answer from the address of a node.
+// add records the response from the address of a node.
 func (s *survey) add(node *fsm.Node, generation vtop.Generation, l *adminapi.Local) {
 	uptime, theirs := time.Duration(l.UptimeMS)*time.Millisecond, vtop.Generation(l.Generation)
 	switch {
 	case l.Node == "":
 		s.uptimes[node.Name] = uptime
-		s.others[node.Name] = fmt.Sprintf("started %s ago and does not serve yet: %s", roughly(uptime), l.Reason)
+		s.others[node.Name] = fmt.Sprintf("started %s ago and is not serving yet: %s", roughly(uptime), l.Reason)
 	case l.Node != string(node.Name):
-		s.others[node.Name] = fmt.Sprintf("its admin address %s is answered by node %s", node.Addresses.Admin, l.Node)
+		s.others[node.Name] = fmt.Sprintf("its admin address %s is in use by node %s", node.Addresses.Admin, l.Node)
 	case l.StorageID != node.Storage.String():
-		s.others[node.Name] = "vtopd runs there with another data directory than the registered one"
+		s.others[node.Name] = "vtopd is running there with an unregistered data directory"
 	case theirs != generation && theirs != 0: // a node that has just started does not know its generation yet
 		s.others[node.Name] = fmt.Sprintf("vtopd runs there with metadata of generation %s, the cluster has generation %s",
 			theirs, generation)

@@ -51,7 +51,7 @@ func (a *Admin) createTopic(ctx context.Context, req adminapi.CreateTopicRequest
 		return nil, err
 	}
 	if req.Ranges < 0 || req.Ranges > fsm.MaxRangesPerTopic || req.Replicas < 0 || req.Replicas > fsm.MaxReplicas {
-		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%d ranges with %d replicas: want at most %d and %d", req.Ranges,
+		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%d ranges with %d replicas: the limits are %d and %d", req.Ranges,
 			req.Replicas, fsm.MaxRangesPerTopic, fsm.MaxReplicas)
 	}
 	if err := topicconfig.Validate(req.Config, n.ReplicasFor(req.Replicas)); err != nil {
@@ -88,7 +88,8 @@ func (a *Admin) deleteTopic(ctx context.Context, req adminapi.TopicRequest) (non
 	return none, refusal(n.DeleteTopic(ctx, t.ID))
 }
 
-// transferRefusal says why a lease did not move, in the same words whether this node is the Raft leader or asked it.
+// transferRefusal explains why a lease did not move. The text is the same on the Raft leader and on a node that
+// forwarded the request.
 func transferRefusal(err error, name string) error {
 	var refused *controller.TransferError
 	var peer *transport.PeerError
@@ -102,5 +103,5 @@ func transferRefusal(err error, name string) error {
 		return refusal(err)
 	}
 	return adminapi.Errorf(adminapi.CodeConflict, "%s", text).
-		WithHint("vtopctl lease show %s tells which nodes have a voter that is alive and whole", name)
+		WithHint("vtopctl lease show %s shows which nodes have a healthy voter", name)
 }

@@ -6,14 +6,14 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// trial is the node of a dry run. What is proposed is applied to a copy of the state, so that the state machine itself
-// says what it would refuse, and what would follow. Nobody else learns of it.
+// trial replaces the node in a dry run. It applies proposals to a private copy of the metadata, so the real
+// state machine decides what would be refused and what would result.
 type trial struct {
 	operable
 	state *fsm.State
 }
 
-// trial returns the picture for a request: in a dry run one whose changes are only tried.
+// trial returns a copy of the picture. If dryRun is set, its proposals do not reach the cluster.
 func (p *picture) trial(dryRun bool) *picture {
 	out := *p
 	if dryRun {

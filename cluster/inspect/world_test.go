@@ -21,17 +21,18 @@ func uuid(n uint64) (u vtop.UUID) {
 	return u
 }
 
-// world is a cluster of n1 to n4, topic "lines" of one range on n1, n2 and n3 that n1 leads under epoch 1 with 100
-// records, 80 of them sealed; and the node that is asked. What is proposed is applied at once.
+// world is a cluster of n1 to n4, seen from n1. The topic "lines" has one range on n1, n2 and n3. n1 leads it
+// in epoch 1 with 100 records, 80 of them sealed. Proposals are applied immediately.
 type world struct {
 	t     *testing.T
 	state *fsm.State
-	// down are nodes that do not answer; the Raft leader, n1, has not heard them for silent.
+	// down are the nodes that do not respond. silent is the time since the Raft leader, n1, got their last
+	// heartbeat.
 	down   map[vtop.NodeName]bool
 	silent time.Duration
-	// ends are the log ends of the replicas of lines/0; behind the floor a follower has less.
+	// ends are the log ends of the replicas of lines/0. A value below 100 is behind the floor.
 	ends map[vtop.NodeName]int64
-	// problems and flow states that nodes tell.
+	// problems and flows are the problems and replication states that the nodes report.
 	problems map[vtop.NodeName][]adminapi.Problem
 	flows    map[vtop.NodeName]string
 	noRaft   bool
@@ -124,7 +125,7 @@ func (w *world) lose(node vtop.NodeName) {
 	})
 }
 
-// look is what an Admin at n1 sees.
+// look returns the picture that an Admin on n1 would collect.
 func (w *world) look() *picture {
 	p := &picture{
 		survey: newSurvey(), node: w, state: w.state,
@@ -159,19 +160,19 @@ func (w *world) look() *picture {
 		}
 	}
 	if !w.noRaft && p.locals["n1"] != nil {
-		p.judge = p.locals["n1"]
+		p.raftLeader = p.locals["n1"]
 		for n := range w.state.Nodes() {
 			v := adminapi.LocalVerdict{Node: string(n.Name), Alive: !w.down[n.Name]}
 			if !v.Alive {
-				v.Reason, v.SilentMS = "was not heard", w.silent.Milliseconds()
+				v.Reason, v.SilentMS = "silent for 1h", w.silent.Milliseconds()
 			}
-			p.judge.Verdicts = append(p.judge.Verdicts, v)
+			p.raftLeader.Verdicts = append(p.raftLeader.Verdicts, v)
 		}
 	}
 	return p
 }
 
-// The rest is operable.
+// The following methods implement operable.
 
 func (w *world) Self() vtop.NodeName { return "n1" }
 func (w *world) State() *fsm.State   { return w.state }
@@ -226,7 +227,7 @@ func codeOf(err error) adminapi.Code {
 	return e.Code
 }
 
-// wantRefusal wants a refusal that says what to do.
+// wantRefusal expects an API error with one of the codes, a message and a hint.
 func wantRefusal(t *testing.T, err error, codes ...adminapi.Code) {
 	t.Helper()
 	var e *adminapi.Error

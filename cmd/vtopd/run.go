@@ -87,11 +87,11 @@ func (d *daemon) openAdmin() error {
 	}
 	d.operators = inspect.New(d.tls, d.log)
 	if d.tls != nil {
-		d.operators.Shows("peer and admin ports", d.tls)
+		d.operators.AddCertificate("peer and admin ports", d.tls)
 		d.registry.MustRegister(inspect.CertificateMetrics(d.tls)...)
 	}
 	if d.kafkaTLS != nil {
-		d.operators.Shows("Kafka port", d.kafkaTLS)
+		d.operators.AddCertificate("Kafka port", d.kafkaTLS)
 	}
 	if d.cfg.AllowDrills {
 		drills := newDrills(d.cfg.Supervised, d.log)

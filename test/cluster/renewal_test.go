@@ -122,7 +122,7 @@ func refusedAlone(t *testing.T, c *harness.Cluster, ledger *harness.Ledger, firs
 		if !strings.Contains(first.Log(), "certificate of vtop://node/"+late.Name+": x509: certificate has expired") {
 			return fmt.Errorf("%s did not log the expired certificate of %s", first.Name, late.Name)
 		}
-		if !strings.Contains(late.Log(), "certificate has ended") {
+		if !strings.Contains(late.Log(), "certificate expired at") {
 			return fmt.Errorf("%s did not log that its own certificate expired", late.Name)
 		}
 		return nil

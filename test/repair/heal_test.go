@@ -160,7 +160,7 @@ func TestHeal_RepairAllDuringHealing(t *testing.T) {
 	c.Eventually(60*time.Second, "repair --all", func() error {
 		out, errOut, code = running(t, c).Ctl("repair", "--node", victim.Name, "--all")
 		// The command refuses a node that has just started and is not following yet.
-		if code == 3 && strings.Contains(errOut, "cannot be used now") {
+		if code == 3 && strings.Contains(errOut, "currently unusable") {
 			return errors.New(errOut)
 		}
 		return nil

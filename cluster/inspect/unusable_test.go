@@ -16,8 +16,8 @@ func problem(node vtop.NodeName, kind string) func(*world) {
 	}
 }
 
-// I12: a replica that votes, and that its own node says cannot be used, is not whole.
-func TestSubmitRepairs_SaysWhatAilsAVoter(t *testing.T) {
+// I12: a voter is not healthy if its own node reports it as unusable.
+func TestSubmitRepairs_ReportsAnUnusableVoter(t *testing.T) {
 	for _, kind := range []string{kindFailed, kindQuarantined} {
 		w := newWorld(t)
 		problem("n2", kind)(w)
@@ -36,8 +36,8 @@ func TestSubmitRepairs_SaysWhatAilsAVoter(t *testing.T) {
 	}
 }
 
-// A repair of all that a node lacks names a replica that cannot be used, rather than to pass it over as whole (I12).
-func TestSubmitRepairs_AllNamesWhatAils(t *testing.T) {
+// A repair of all replicas of a node reports an unusable replica instead of skipping it as healthy (I12).
+func TestSubmitRepairs_AllReportsUnusableReplicas(t *testing.T) {
 	w := newWorld(t)
 	problem("n3", kindFailed)(w)
 	got, err := w.look().submitRepairs(context.Background(), adminapi.RepairRequest{Destination: "n3", All: true})
@@ -47,7 +47,7 @@ func TestSubmitRepairs_AllNamesWhatAils(t *testing.T) {
 	}
 }
 
-// Each state in which a replica is not served, or not all of it, is a problem that its node tells of.
+// A node reports a problem for each state in which a replica cannot serve all of its records.
 func TestProblemOf_EveryStateThatIsNotServed(t *testing.T) {
 	for state, kind := range map[storage.State]string{
 		storage.StateHealthy: "", storage.StateQuarantined: kindQuarantined, storage.StateHoles: kindDamaged,

@@ -9,15 +9,16 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// Problems of a replica whose log cannot be used now; their subject is the range, until status adds the node.
+// Kinds of problems that make a replica unusable. A node reports the range as the subject, and the status
+// appends the node.
 const (
 	kindQuarantined = "quarantined"
 	kindFailed      = "replica_failed"
 )
 
-// ailing says what a replica's own node says is wrong with it, beside holes: it is failed, lost, quarantined, or idle
-// while its range is served. Empty if nothing is known to be.
-func (p *picture) ailing(node vtop.NodeName, r *fsm.Range) string {
+// whyUnusable returns a reason if the node reports its replica as failed, lost, quarantined, or idle while the
+// range has a leader. Otherwise it returns "". For damaged segments, see damage.
+func (p *picture) whyUnusable(node vtop.NodeName, r *fsm.Range) string {
 	if problem, ok := p.problem(node, r, kindQuarantined, kindFailed); ok {
 		return fmt.Sprintf("%s: %s", problem.Kind, problem.Message)
 	}
@@ -36,13 +37,13 @@ func (p *picture) ailing(node vtop.NodeName, r *fsm.Range) string {
 	return fmt.Sprintf("it is %s: %s", own.Role, why)
 }
 
-// damage says what is damaged in the node's replica of a range; empty if nothing is known to be.
+// damage describes the damaged segments of the node's replica, or returns "" if no damage is known.
 func (p *picture) damage(node vtop.NodeName, r *fsm.Range) string {
 	problem, _ := p.problem(node, r, kindDamaged)
 	return problem.Message
 }
 
-// problem is the first of some kinds that a node tells of its replica of a range.
+// problem returns the first problem of the given kinds that a node reports for its replica of a range.
 func (p *picture) problem(node vtop.NodeName, r *fsm.Range, kinds ...string) (adminapi.Problem, bool) {
 	local := p.locals[node]
 	if local == nil {
