@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
 )
@@ -51,7 +50,8 @@ func TestRaftGate_ShutCutsEveryConnectionAndRefusesNewOnes(t *testing.T) {
 // metadata quorum can renew the lease only until the next disk check.
 func TestNode_StepAsideEndsTheDeadline(t *testing.T) {
 	now := time.Duration(time.Hour)
-	n := &Node{engine: new(replica.Engine), machine: fsm.New(fsm.Options{Clock: func() time.Duration { return now }})}
+	n := &Node{engine: startNodes(t, 1)[0].engine,
+		machine: fsm.New(fsm.Options{Clock: func() time.Duration { return now }})}
 	n.machine.Leases().SetIdentity("a", 1)
 	n.machine.Leases().SetDeadline(now + time.Minute)
 	n.stepAside()
