@@ -77,7 +77,7 @@ func (n *Node) Scrub(ctx context.Context, r vtop.Range, bytesPerSecond int64, re
 		}
 		return seg.Root, true
 	}
-	return n.store.ScrubEach(ctx, r, bytesPerSecond, want, report)
+	return n.store.Scrub(ctx, r, bytesPerSecond, want, report)
 }
 
 // LogEnd asks a node for the durable end of its replica, and the last epoch in it. It changes nothing.

@@ -120,11 +120,11 @@ func TestReopen_DirectoryGoneIsLost(t *testing.T) {
 // I12: a scrub reports a removed or replaced file as bad, even though its open handle is still readable.
 func TestScrub_RemovedOrReplacedFile(t *testing.T) {
 	ld := newLeader(t, 330)
-	_, err := ld.s.Scrub(bg, testRange(0), 0, ld.want) // opens the files
+	_, err := ld.s.scrubAll(bg, testRange(0), 0, ld.want) // opens the files
 	ok(t, err)
 	ok(t, ld.fs.Remove(ld.l.path(ld.all[1].Base, layout.Log)))
 	replaceFile(func(l *Log) string { return l.path(ld.all[2].Base, layout.Log) })(t, ld.fs, ld.l)
-	verdicts, err := ld.s.Scrub(bg, testRange(0), 0, ld.want)
+	verdicts, err := ld.s.scrubAll(bg, testRange(0), 0, ld.want)
 	ok(t, err)
 	for i, v := range verdicts {
 		bad := i == 1 || i == 2
@@ -136,6 +136,6 @@ func TestScrub_RemovedOrReplacedFile(t *testing.T) {
 		t.Errorf("holes %+v", holes)
 	}
 	ok(t, ld.fs.RemoveAll(ld.l.dir))
-	_, err = ld.s.Scrub(bg, testRange(0), 0, ld.want)
+	_, err = ld.s.scrubAll(bg, testRange(0), 0, ld.want)
 	wantErr(t, err, vtop.ErrReplicaLost)
 }

@@ -111,7 +111,7 @@ func (w *repairWorld) checkNew(s *Store, info ReplicaInfo) error {
 		return fmt.Errorf("I1: the new replica ends at %d, want %d", info.End, max(w.a.end(), w.durable))
 	}
 	if w.hole { // find damage again that was not recorded before the crash
-		if _, err := s.Scrub(bg, testRange(0), 0, w.ld.want); err != nil {
+		if _, err := s.scrubAll(bg, testRange(0), 0, w.ld.want); err != nil {
 			return err
 		}
 		info = l.Info()
@@ -224,7 +224,7 @@ func (w *repairWorld) run(seed uint64) {
 	}
 	w.s.files.drop(l.segs[l.segmentAtLocked(want.Base)])
 	w.update(func() { w.step = "scrub" })
-	_, err = w.s.Scrub(bg, testRange(0), 0, w.ld.want)
+	_, err = w.s.scrubAll(bg, testRange(0), 0, w.ld.want)
 	ok(t, err)
 	if len(l.Holes()) != 1 {
 		t.Fatalf("holes %+v", l.Holes())

@@ -231,5 +231,3 @@ func listing(t testing.TB, fsys vfs.FS, dir string) string {
 
 // testClock is a clock that the test advances.
 type testClock struct{ now time.Duration }
-
-func (c *testClock) use(o *Options) { o.Clock = func() time.Duration { return c.now } }

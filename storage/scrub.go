@@ -52,19 +52,11 @@ type Verdict struct {
 //
 // The verdict is unknown if a segment is closed but not sealed yet, if want does not know it, or if a read fails for
 // a reason other than damage. The tail is skipped. If ctx ends, the remaining segments are unknown and Scrub returns
-// the cause along with the verdicts.
+// the cause. notify receives each verdict as soon as it is ready.
 //
 // Scrub reads at most bytesPerSecond (0 means no limit). Reads may be served from the page cache.
+// Errors: vtop.ErrUnknownRange, ErrReplicaLost, the cause of ctx.
 func (s *Store) Scrub(ctx context.Context, r vtop.Range, bytesPerSecond int64,
-	want func(base vtop.Offset) (root [32]byte, known bool)) ([]Verdict, error) {
-	var out []Verdict
-	err := s.ScrubEach(ctx, r, bytesPerSecond, want, func(v Verdict) { out = append(out, v) })
-	return out, err
-}
-
-// ScrubEach is like Scrub, but reports each verdict as soon as it is ready. Errors: vtop.ErrUnknownRange,
-// ErrReplicaLost, the cause of ctx.
-func (s *Store) ScrubEach(ctx context.Context, r vtop.Range, bytesPerSecond int64,
 	want func(base vtop.Offset) (root [32]byte, known bool), notify func(Verdict)) error {
 	l := s.Get(r)
 	if l == nil {

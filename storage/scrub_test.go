@@ -29,7 +29,7 @@ func TestScrub_Verdicts(t *testing.T) {
 		}
 		return root, known && base != ld.all[4].Base
 	}
-	verdicts, err := ld.s.Scrub(bg, testRange(0), 0, want)
+	verdicts, err := ld.s.scrubAll(bg, testRange(0), 0, want)
 	ok(t, err)
 	expect := []struct {
 		health Health
@@ -54,7 +54,7 @@ func TestScrub_Verdicts(t *testing.T) {
 	if len(reported) != 3 || len(ld.l.Holes()) != 3 {
 		t.Fatalf("reported %+v, holes %+v", reported, ld.l.Holes())
 	}
-	again, err := ld.s.Scrub(bg, testRange(0), 0, want)
+	again, err := ld.s.scrubAll(bg, testRange(0), 0, want)
 	ok(t, err)
 	for i, v := range again {
 		if v.Health != expect[i].health {
@@ -75,7 +75,7 @@ func TestScrub_SegmentIsValidAgain(t *testing.T) {
 	path := ld.l.path(ld.all[1].Base, layout.Log)
 	for _, restart := range []bool{false, true} {
 		flipInPlace(t, ld.fs, path, -1)
-		verdicts, err := ld.s.Scrub(bg, testRange(0), 0, ld.want)
+		verdicts, err := ld.s.scrubAll(bg, testRange(0), 0, ld.want)
 		ok(t, err)
 		if verdicts[1].Health != HealthBad || len(ld.l.Holes()) != 1 {
 			t.Fatalf("damaged: %+v, holes %+v", verdicts[1], ld.l.Holes())
@@ -86,7 +86,7 @@ func TestScrub_SegmentIsValidAgain(t *testing.T) {
 			ld.s = openStore(t, ld.fs)
 			ld.l = ld.s.Get(testRange(0))
 		}
-		verdicts, err = ld.s.Scrub(bg, testRange(0), 0, ld.want)
+		verdicts, err = ld.s.scrubAll(bg, testRange(0), 0, ld.want)
 		ok(t, err)
 		if v := verdicts[1]; v.Health != HealthOK || v.Read != v.Segment.Bytes || len(ld.l.Holes()) != 0 ||
 			ld.l.Info().State != StateHealthy {
@@ -103,7 +103,7 @@ func TestScrub_UncheckedIsUnknown(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(bg)
 	cause := errors.New("the node stops")
 	n := 0
-	err := ld.s.ScrubEach(ctx, testRange(0), 0, ld.want, func(v Verdict) {
+	err := ld.s.Scrub(ctx, testRange(0), 0, ld.want, func(v Verdict) {
 		want := HealthUnknown
 		if n++; n == 1 {
 			want = HealthOK
@@ -117,14 +117,22 @@ func TestScrub_UncheckedIsUnknown(t *testing.T) {
 	ld.s.files.drop(ld.l.segs[1])
 	ld.fs.SetHook(vfs.Fail(vfs.On(vfs.OpOpen, layout.FileName(ld.all[1].Base, layout.Log)),
 		errors.New("too many open files")))
-	verdicts, err := ld.s.Scrub(bg, testRange(0), 0, ld.want)
+	verdicts, err := ld.s.scrubAll(bg, testRange(0), 0, ld.want)
 	ok(t, err)
 	if verdicts[1].Health != HealthUnknown || len(ld.l.Holes()) != 0 {
 		t.Fatalf("%+v", verdicts[1])
 	}
-	_, err = ld.s.Scrub(bg, testRange(4), 0, ld.want)
+	_, err = ld.s.scrubAll(bg, testRange(4), 0, ld.want)
 	wantErr(t, err, vtop.ErrUnknownRange)
 	ok(t, ld.l.Lose("test"))
-	_, err = ld.s.Scrub(bg, testRange(0), 0, ld.want)
+	_, err = ld.s.scrubAll(bg, testRange(0), 0, ld.want)
 	wantErr(t, err, vtop.ErrReplicaLost)
+}
+
+// scrubAll collects the verdicts of Scrub.
+func (s *Store) scrubAll(ctx context.Context, r vtop.Range, bytesPerSecond int64,
+	want func(base vtop.Offset) (root [32]byte, known bool)) ([]Verdict, error) {
+	var out []Verdict
+	err := s.Scrub(ctx, r, bytesPerSecond, want, func(v Verdict) { out = append(out, v) })
+	return out, err
 }
