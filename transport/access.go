@@ -36,7 +36,6 @@ var access = map[string]Access{
 	peerpbconnect.PeerServiceFenceProcedure:         AccessMember,
 	peerpbconnect.PeerServiceLogEndsProcedure:       AccessMember,
 	peerpbconnect.PeerServiceReadLogProcedure:       AccessMember,
-	peerpbconnect.PeerServiceDrainProcedure:         AccessMember,
 	peerpbconnect.PeerServiceTransferLeaseProcedure: AccessMember,
 
 	peerpbconnect.RepairServiceSealTailProcedure:     AccessTransfer,

@@ -39,7 +39,6 @@ type ReplicaHandler interface {
 
 // ControlHandler answers requests of operators that another node forwards.
 type ControlHandler interface {
-	Drain(ctx context.Context, from Caller, req *peerpb.DrainRequest) (*peerpb.DrainResponse, error)
 	TransferLease(ctx context.Context, from Caller, req *peerpb.TransferLeaseRequest) (*peerpb.TransferLeaseResponse,
 		error)
 }
@@ -125,11 +124,6 @@ func (r Refuser) LogEnds(context.Context, Caller, *peerpb.LogEndsRequest) (*peer
 // ReadLog refuses.
 func (r Refuser) ReadLog(context.Context, Caller, *peerpb.ReadLogRequest) (*peerpb.ReadLogResponse, error) {
 	return nil, r.refuse("ReadLog")
-}
-
-// Drain refuses.
-func (r Refuser) Drain(context.Context, Caller, *peerpb.DrainRequest) (*peerpb.DrainResponse, error) {
-	return nil, r.refuse("Drain")
 }
 
 // TransferLease refuses.

@@ -328,11 +328,6 @@ func (c *Client) ReadLog(ctx context.Context, to Target, req *peerpb.ReadLogRequ
 	return call(ctx, to, "read log", req, c.bulk.peer.ReadLog)
 }
 
-// Drain asks a node to start or stop moving leases away from a node.
-func (c *Client) Drain(ctx context.Context, to Target, req *peerpb.DrainRequest) (*peerpb.DrainResponse, error) {
-	return call(ctx, to, "drain", req, c.control.peer.Drain)
-}
-
 // TransferLease asks for one lease to move.
 func (c *Client) TransferLease(ctx context.Context, to Target,
 	req *peerpb.TransferLeaseRequest) (*peerpb.TransferLeaseResponse, error) {

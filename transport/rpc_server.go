@@ -246,11 +246,6 @@ func (s service) ReadLog(ctx context.Context,
 	return answer(ctx, s.m, req, s.h().ReadLog)
 }
 
-func (s service) Drain(ctx context.Context,
-	req *connect.Request[peerpb.DrainRequest]) (*connect.Response[peerpb.DrainResponse], error) {
-	return answer(ctx, s.m, req, s.h().Drain)
-}
-
 func (s service) TransferLease(ctx context.Context,
 	req *connect.Request[peerpb.TransferLeaseRequest]) (*connect.Response[peerpb.TransferLeaseResponse], error) {
 	return answer(ctx, s.m, req, s.h().TransferLease)

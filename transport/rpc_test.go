@@ -137,7 +137,8 @@ func TestCall_RefusedUntilAHandlerIsSet(t *testing.T) {
 		t.Fatalf("before SetHandler: %v", err)
 	}
 	b.SetHandler(Join(nil, nil, nil))
-	if _, err = a.client.Drain(limit(t), b.target(), &peerpb.DrainRequest{}); !errors.Is(err, ErrUnimplemented) {
+	_, err = a.client.TransferLease(limit(t), b.target(), &peerpb.TransferLeaseRequest{})
+	if !errors.Is(err, ErrUnimplemented) {
 		t.Fatalf("missing side: %v", err)
 	}
 }

@@ -2331,119 +2331,6 @@ func (x *ReadLogResponse) GetBatches() []byte {
 	return nil
 }
 
-type DrainRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// cancel ends a drain.
-	Cancel        bool `protobuf:"varint,2,opt,name=cancel,proto3" json:"cancel,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *DrainRequest) Reset() {
-	*x = DrainRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *DrainRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*DrainRequest) ProtoMessage() {}
-
-func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
-func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{30}
-}
-
-func (x *DrainRequest) GetNode() string {
-	if x != nil {
-		return x.Node
-	}
-	return ""
-}
-
-func (x *DrainRequest) GetCancel() bool {
-	if x != nil {
-		return x.Cancel
-	}
-	return false
-}
-
-type DrainResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
-	LeasesLeft    uint32                 `protobuf:"varint,2,opt,name=leases_left,json=leasesLeft,proto3" json:"leases_left,omitempty"`
-	Message       string                 `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *DrainResponse) Reset() {
-	*x = DrainResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *DrainResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*DrainResponse) ProtoMessage() {}
-
-func (x *DrainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use DrainResponse.ProtoReflect.Descriptor instead.
-func (*DrainResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{31}
-}
-
-func (x *DrainResponse) GetState() string {
-	if x != nil {
-		return x.State
-	}
-	return ""
-}
-
-func (x *DrainResponse) GetLeasesLeft() uint32 {
-	if x != nil {
-		return x.LeasesLeft
-	}
-	return 0
-}
-
-func (x *DrainResponse) GetMessage() string {
-	if x != nil {
-		return x.Message
-	}
-	return ""
-}
-
 type TransferLeaseRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Range *Range                 `protobuf:"bytes,1,opt,name=range,proto3" json:"range,omitempty"`
@@ -2456,7 +2343,7 @@ type TransferLeaseRequest struct {
 
 func (x *TransferLeaseRequest) Reset() {
 	*x = TransferLeaseRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[32]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2468,7 +2355,7 @@ func (x *TransferLeaseRequest) String() string {
 func (*TransferLeaseRequest) ProtoMessage() {}
 
 func (x *TransferLeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[32]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2481,7 +2368,7 @@ func (x *TransferLeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaseRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaseRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{32}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *TransferLeaseRequest) GetRange() *Range {
@@ -2515,7 +2402,7 @@ type TransferLeaseResponse struct {
 
 func (x *TransferLeaseResponse) Reset() {
 	*x = TransferLeaseResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[33]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2527,7 +2414,7 @@ func (x *TransferLeaseResponse) String() string {
 func (*TransferLeaseResponse) ProtoMessage() {}
 
 func (x *TransferLeaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[33]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2540,7 +2427,7 @@ func (x *TransferLeaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaseResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaseResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{33}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *TransferLeaseResponse) GetHolder() string {
@@ -2742,15 +2629,7 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\fsegment_base\x18\x01 \x01(\x03R\vsegmentBase\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\x03R\x04next\x12\x17\n" +
 	"\alog_end\x18\x03 \x01(\x03R\x06logEnd\x12\x18\n" +
-	"\abatches\x18\x04 \x01(\fR\abatches\":\n" +
-	"\fDrainRequest\x12\x12\n" +
-	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
-	"\x06cancel\x18\x02 \x01(\bR\x06cancel\"`\n" +
-	"\rDrainResponse\x12\x14\n" +
-	"\x05state\x18\x01 \x01(\tR\x05state\x12\x1f\n" +
-	"\vleases_left\x18\x02 \x01(\rR\n" +
-	"leasesLeft\x12\x18\n" +
-	"\amessage\x18\x03 \x01(\tR\amessage\"x\n" +
+	"\abatches\x18\x04 \x01(\fR\abatches\"x\n" +
 	"\x14TransferLeaseRequest\x12)\n" +
 	"\x05range\x18\x01 \x01(\v2\x13.vtop.peer.v1.RangeR\x05range\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12%\n" +
@@ -2800,7 +2679,7 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x15JOIN_OUTCOME_ACCEPTED\x10\x01\x12\x1b\n" +
 	"\x17JOIN_OUTCOME_NAME_TAKEN\x10\x02\x12\x18\n" +
 	"\x14JOIN_OUTCOME_PENDING\x10\x03\x12\x1e\n" +
-	"\x1aJOIN_OUTCOME_RESTORED_COPY\x10\x042\xe0\x05\n" +
+	"\x1aJOIN_OUTCOME_RESTORED_COPY\x10\x042\x9e\x05\n" +
 	"\vPeerService\x12I\n" +
 	"\bIdentify\x12\x1d.vtop.peer.v1.IdentifyRequest\x1a\x1e.vtop.peer.v1.IdentifyResponse\x12C\n" +
 	"\x06Pledge\x12\x1b.vtop.peer.v1.PledgeRequest\x1a\x1c.vtop.peer.v1.PledgeResponse\x12=\n" +
@@ -2809,8 +2688,7 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\tReadIndex\x12\x1e.vtop.peer.v1.ReadIndexRequest\x1a\x1f.vtop.peer.v1.ReadIndexResponse\x12@\n" +
 	"\x05Fence\x12\x1a.vtop.peer.v1.FenceRequest\x1a\x1b.vtop.peer.v1.FenceResponse\x12F\n" +
 	"\aLogEnds\x12\x1c.vtop.peer.v1.LogEndsRequest\x1a\x1d.vtop.peer.v1.LogEndsResponse\x12F\n" +
-	"\aReadLog\x12\x1c.vtop.peer.v1.ReadLogRequest\x1a\x1d.vtop.peer.v1.ReadLogResponse\x12@\n" +
-	"\x05Drain\x12\x1a.vtop.peer.v1.DrainRequest\x1a\x1b.vtop.peer.v1.DrainResponse\x12X\n" +
+	"\aReadLog\x12\x1c.vtop.peer.v1.ReadLogRequest\x1a\x1d.vtop.peer.v1.ReadLogResponse\x12X\n" +
 	"\rTransferLease\x12\".vtop.peer.v1.TransferLeaseRequest\x1a#.vtop.peer.v1.TransferLeaseResponseB+Z)github.com/vtop-log/vtop/transport/peerpbb\x06proto3"
 
 var (
@@ -2826,7 +2704,7 @@ func file_transport_peerpb_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_transport_peerpb_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_transport_peerpb_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_transport_peerpb_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_transport_peerpb_peer_proto_goTypes = []any{
 	(Code)(0),                     // 0: vtop.peer.v1.Code
 	(JoinOutcome)(0),              // 1: vtop.peer.v1.JoinOutcome
@@ -2860,10 +2738,8 @@ var file_transport_peerpb_peer_proto_goTypes = []any{
 	(*LogEndsResult)(nil),         // 29: vtop.peer.v1.LogEndsResult
 	(*ReadLogRequest)(nil),        // 30: vtop.peer.v1.ReadLogRequest
 	(*ReadLogResponse)(nil),       // 31: vtop.peer.v1.ReadLogResponse
-	(*DrainRequest)(nil),          // 32: vtop.peer.v1.DrainRequest
-	(*DrainResponse)(nil),         // 33: vtop.peer.v1.DrainResponse
-	(*TransferLeaseRequest)(nil),  // 34: vtop.peer.v1.TransferLeaseRequest
-	(*TransferLeaseResponse)(nil), // 35: vtop.peer.v1.TransferLeaseResponse
+	(*TransferLeaseRequest)(nil),  // 32: vtop.peer.v1.TransferLeaseRequest
+	(*TransferLeaseResponse)(nil), // 33: vtop.peer.v1.TransferLeaseResponse
 }
 var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	0,  // 0: vtop.peer.v1.ErrorDetail.code:type_name -> vtop.peer.v1.Code
@@ -2904,20 +2780,18 @@ var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	22, // 35: vtop.peer.v1.PeerService.Fence:input_type -> vtop.peer.v1.FenceRequest
 	26, // 36: vtop.peer.v1.PeerService.LogEnds:input_type -> vtop.peer.v1.LogEndsRequest
 	30, // 37: vtop.peer.v1.PeerService.ReadLog:input_type -> vtop.peer.v1.ReadLogRequest
-	32, // 38: vtop.peer.v1.PeerService.Drain:input_type -> vtop.peer.v1.DrainRequest
-	34, // 39: vtop.peer.v1.PeerService.TransferLease:input_type -> vtop.peer.v1.TransferLeaseRequest
-	12, // 40: vtop.peer.v1.PeerService.Identify:output_type -> vtop.peer.v1.IdentifyResponse
-	15, // 41: vtop.peer.v1.PeerService.Pledge:output_type -> vtop.peer.v1.PledgeResponse
-	17, // 42: vtop.peer.v1.PeerService.Join:output_type -> vtop.peer.v1.JoinResponse
-	19, // 43: vtop.peer.v1.PeerService.Propose:output_type -> vtop.peer.v1.ProposeResponse
-	21, // 44: vtop.peer.v1.PeerService.ReadIndex:output_type -> vtop.peer.v1.ReadIndexResponse
-	24, // 45: vtop.peer.v1.PeerService.Fence:output_type -> vtop.peer.v1.FenceResponse
-	28, // 46: vtop.peer.v1.PeerService.LogEnds:output_type -> vtop.peer.v1.LogEndsResponse
-	31, // 47: vtop.peer.v1.PeerService.ReadLog:output_type -> vtop.peer.v1.ReadLogResponse
-	33, // 48: vtop.peer.v1.PeerService.Drain:output_type -> vtop.peer.v1.DrainResponse
-	35, // 49: vtop.peer.v1.PeerService.TransferLease:output_type -> vtop.peer.v1.TransferLeaseResponse
-	40, // [40:50] is the sub-list for method output_type
-	30, // [30:40] is the sub-list for method input_type
+	32, // 38: vtop.peer.v1.PeerService.TransferLease:input_type -> vtop.peer.v1.TransferLeaseRequest
+	12, // 39: vtop.peer.v1.PeerService.Identify:output_type -> vtop.peer.v1.IdentifyResponse
+	15, // 40: vtop.peer.v1.PeerService.Pledge:output_type -> vtop.peer.v1.PledgeResponse
+	17, // 41: vtop.peer.v1.PeerService.Join:output_type -> vtop.peer.v1.JoinResponse
+	19, // 42: vtop.peer.v1.PeerService.Propose:output_type -> vtop.peer.v1.ProposeResponse
+	21, // 43: vtop.peer.v1.PeerService.ReadIndex:output_type -> vtop.peer.v1.ReadIndexResponse
+	24, // 44: vtop.peer.v1.PeerService.Fence:output_type -> vtop.peer.v1.FenceResponse
+	28, // 45: vtop.peer.v1.PeerService.LogEnds:output_type -> vtop.peer.v1.LogEndsResponse
+	31, // 46: vtop.peer.v1.PeerService.ReadLog:output_type -> vtop.peer.v1.ReadLogResponse
+	33, // 47: vtop.peer.v1.PeerService.TransferLease:output_type -> vtop.peer.v1.TransferLeaseResponse
+	39, // [39:48] is the sub-list for method output_type
+	30, // [30:39] is the sub-list for method input_type
 	30, // [30:30] is the sub-list for extension type_name
 	30, // [30:30] is the sub-list for extension extendee
 	0,  // [0:30] is the sub-list for field type_name
@@ -2934,7 +2808,7 @@ func file_transport_peerpb_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_transport_peerpb_peer_proto_rawDesc), len(file_transport_peerpb_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   34,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

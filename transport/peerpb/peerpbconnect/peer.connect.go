@@ -54,8 +54,6 @@ const (
 	PeerServiceLogEndsProcedure = "/vtop.peer.v1.PeerService/LogEnds"
 	// PeerServiceReadLogProcedure is the fully-qualified name of the PeerService's ReadLog RPC.
 	PeerServiceReadLogProcedure = "/vtop.peer.v1.PeerService/ReadLog"
-	// PeerServiceDrainProcedure is the fully-qualified name of the PeerService's Drain RPC.
-	PeerServiceDrainProcedure = "/vtop.peer.v1.PeerService/Drain"
 	// PeerServiceTransferLeaseProcedure is the fully-qualified name of the PeerService's TransferLease
 	// RPC.
 	PeerServiceTransferLeaseProcedure = "/vtop.peer.v1.PeerService/TransferLease"
@@ -80,8 +78,6 @@ type PeerServiceClient interface {
 	LogEnds(context.Context, *connect.Request[peerpb.LogEndsRequest]) (*connect.Response[peerpb.LogEndsResponse], error)
 	// ReadLog reads durable batches of a replica that promised the caller's epoch.
 	ReadLog(context.Context, *connect.Request[peerpb.ReadLogRequest]) (*connect.Response[peerpb.ReadLogResponse], error)
-	// Drain starts or ends moving a node's leases away.
-	Drain(context.Context, *connect.Request[peerpb.DrainRequest]) (*connect.Response[peerpb.DrainResponse], error)
 	// TransferLease moves one lease to a named voter.
 	TransferLease(context.Context, *connect.Request[peerpb.TransferLeaseRequest]) (*connect.Response[peerpb.TransferLeaseResponse], error)
 }
@@ -145,12 +141,6 @@ func NewPeerServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 			connect.WithSchema(peerServiceMethods.ByName("ReadLog")),
 			connect.WithClientOptions(opts...),
 		),
-		drain: connect.NewClient[peerpb.DrainRequest, peerpb.DrainResponse](
-			httpClient,
-			baseURL+PeerServiceDrainProcedure,
-			connect.WithSchema(peerServiceMethods.ByName("Drain")),
-			connect.WithClientOptions(opts...),
-		),
 		transferLease: connect.NewClient[peerpb.TransferLeaseRequest, peerpb.TransferLeaseResponse](
 			httpClient,
 			baseURL+PeerServiceTransferLeaseProcedure,
@@ -170,7 +160,6 @@ type peerServiceClient struct {
 	fence         *connect.Client[peerpb.FenceRequest, peerpb.FenceResponse]
 	logEnds       *connect.Client[peerpb.LogEndsRequest, peerpb.LogEndsResponse]
 	readLog       *connect.Client[peerpb.ReadLogRequest, peerpb.ReadLogResponse]
-	drain         *connect.Client[peerpb.DrainRequest, peerpb.DrainResponse]
 	transferLease *connect.Client[peerpb.TransferLeaseRequest, peerpb.TransferLeaseResponse]
 }
 
@@ -214,11 +203,6 @@ func (c *peerServiceClient) ReadLog(ctx context.Context, req *connect.Request[pe
 	return c.readLog.CallUnary(ctx, req)
 }
 
-// Drain calls vtop.peer.v1.PeerService.Drain.
-func (c *peerServiceClient) Drain(ctx context.Context, req *connect.Request[peerpb.DrainRequest]) (*connect.Response[peerpb.DrainResponse], error) {
-	return c.drain.CallUnary(ctx, req)
-}
-
 // TransferLease calls vtop.peer.v1.PeerService.TransferLease.
 func (c *peerServiceClient) TransferLease(ctx context.Context, req *connect.Request[peerpb.TransferLeaseRequest]) (*connect.Response[peerpb.TransferLeaseResponse], error) {
 	return c.transferLease.CallUnary(ctx, req)
@@ -243,8 +227,6 @@ type PeerServiceHandler interface {
 	LogEnds(context.Context, *connect.Request[peerpb.LogEndsRequest]) (*connect.Response[peerpb.LogEndsResponse], error)
 	// ReadLog reads durable batches of a replica that promised the caller's epoch.
 	ReadLog(context.Context, *connect.Request[peerpb.ReadLogRequest]) (*connect.Response[peerpb.ReadLogResponse], error)
-	// Drain starts or ends moving a node's leases away.
-	Drain(context.Context, *connect.Request[peerpb.DrainRequest]) (*connect.Response[peerpb.DrainResponse], error)
 	// TransferLease moves one lease to a named voter.
 	TransferLease(context.Context, *connect.Request[peerpb.TransferLeaseRequest]) (*connect.Response[peerpb.TransferLeaseResponse], error)
 }
@@ -304,12 +286,6 @@ func NewPeerServiceHandler(svc PeerServiceHandler, opts ...connect.HandlerOption
 		connect.WithSchema(peerServiceMethods.ByName("ReadLog")),
 		connect.WithHandlerOptions(opts...),
 	)
-	peerServiceDrainHandler := connect.NewUnaryHandler(
-		PeerServiceDrainProcedure,
-		svc.Drain,
-		connect.WithSchema(peerServiceMethods.ByName("Drain")),
-		connect.WithHandlerOptions(opts...),
-	)
 	peerServiceTransferLeaseHandler := connect.NewUnaryHandler(
 		PeerServiceTransferLeaseProcedure,
 		svc.TransferLease,
@@ -334,8 +310,6 @@ func NewPeerServiceHandler(svc PeerServiceHandler, opts ...connect.HandlerOption
 			peerServiceLogEndsHandler.ServeHTTP(w, r)
 		case PeerServiceReadLogProcedure:
 			peerServiceReadLogHandler.ServeHTTP(w, r)
-		case PeerServiceDrainProcedure:
-			peerServiceDrainHandler.ServeHTTP(w, r)
 		case PeerServiceTransferLeaseProcedure:
 			peerServiceTransferLeaseHandler.ServeHTTP(w, r)
 		default:
@@ -377,10 +351,6 @@ func (UnimplementedPeerServiceHandler) LogEnds(context.Context, *connect.Request
 
 func (UnimplementedPeerServiceHandler) ReadLog(context.Context, *connect.Request[peerpb.ReadLogRequest]) (*connect.Response[peerpb.ReadLogResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("vtop.peer.v1.PeerService.ReadLog is not implemented"))
-}
-
-func (UnimplementedPeerServiceHandler) Drain(context.Context, *connect.Request[peerpb.DrainRequest]) (*connect.Response[peerpb.DrainResponse], error) {
-	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("vtop.peer.v1.PeerService.Drain is not implemented"))
 }
 
 func (UnimplementedPeerServiceHandler) TransferLease(context.Context, *connect.Request[peerpb.TransferLeaseRequest]) (*connect.Response[peerpb.TransferLeaseResponse], error) {
