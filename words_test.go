@@ -5,7 +5,6 @@ import (
 	"go/parser"
 	"go/token"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -38,49 +37,37 @@ var plainWords = []struct {
 
 func words(pattern string) *regexp.Regexp { return regexp.MustCompile(`(?i)\b(?:` + pattern + `)\b`) }
 
-// plainPackages and plainPages are those whose texts were reworded already. Add others when they are.
-var (
-	plainPackages = []string{".", "batch", "cluster/controller", "cluster/group", "cluster/liveness", "cluster/meta",
-		"cluster/placement", "cluster/protocol", "cluster/wallclock", "fsm", "loglimit", "topicconfig", "transport",
-		"transport/tlsid"}
-	plainPages = []string{"README.md"}
-)
-
-// Errors, log messages, flags and help are read by people who have never seen this code. A string literal with a space
-// in it counts as such a text.
+// Errors, log messages, flags, help and comments are read by people who have never seen this code. A string literal
+// counts as such a text if it has a space in it and is not part of a test.
 func TestWords_TextsInCodeArePlain(t *testing.T) {
-	for _, pkg := range plainPackages {
-		files, err := filepath.Glob(filepath.Join(pkg, "*.go"))
-		if err != nil || len(files) == 0 {
-			t.Fatalf("no Go files in %s: %v", pkg, err)
+	for _, path := range grep(t, "-l", "^package ", "--", "*.go") {
+		set := token.NewFileSet()
+		file, err := parser.ParseFile(set, path, nil, parser.ParseComments)
+		if err != nil {
+			t.Fatal(err)
 		}
-		for _, path := range files {
-			if strings.HasSuffix(path, "_test.go") {
-				continue
-			}
-			set := token.NewFileSet()
-			file, err := parser.ParseFile(set, path, nil, parser.ParseComments)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if ast.IsGenerated(file) {
-				continue
-			}
-			ast.Inspect(file, func(n ast.Node) bool {
-				if lit, ok := n.(*ast.BasicLit); ok && lit.Kind == token.STRING {
-					if text, err := strconv.Unquote(lit.Value); err == nil && strings.Contains(text, " ") {
-						checkWords(t, path, set.Position(lit.Pos()).Line, text)
-					}
+		if ast.IsGenerated(file) {
+			continue
+		}
+		for _, comment := range file.Comments {
+			checkWords(t, path, set.Position(comment.Pos()).Line, strings.Join(strings.Fields(comment.Text()), " "))
+		}
+		if strings.HasSuffix(path, "_test.go") {
+			continue
+		}
+		for n := range ast.Preorder(file) {
+			if lit, ok := n.(*ast.BasicLit); ok && lit.Kind == token.STRING {
+				if text, err := strconv.Unquote(lit.Value); err == nil && strings.Contains(text, " ") {
+					checkWords(t, path, set.Position(lit.Pos()).Line, text)
 				}
-				return true
-			})
+			}
 		}
 	}
 }
 
 func TestWords_PagesArePlain(t *testing.T) {
 	code := regexp.MustCompile("`[^`]*`")
-	for _, path := range plainPages {
+	for _, path := range grep(t, "-l", ".", "--", "*.md") {
 		page, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
