@@ -24,8 +24,8 @@ func answerOf(id vtop.ReplicaID, epoch vtop.Epoch, a promised) protocol.Answer {
 	return out
 }
 
-// refusalOf converts an error, which may come from another node, to a protocol.Refusal. The candidate gives up only if
-// the refusal names an epoch at or above the requested one.
+// refusalOf converts an error, which may come from another node, to a protocol.Refusal. The new lease holder gives up
+// its epoch only if the voter reports that it already knows this epoch or a higher one.
 func refusalOf(epoch vtop.Epoch, a promised) *protocol.Refusal {
 	var own *protocol.Refusal
 	if errors.As(a.err, &own) {

@@ -22,8 +22,8 @@ func (s *slot) publish(st *fsm.State, log *storage.Log) {
 	}
 }
 
-// catalogue publishes catalogued segments and registers committed ones now, without waiting for the next round of
-// duties.
+// catalogue seals the segments that are already in the catalogue, and adds newly committed segments to it. It does not
+// wait for the next round of duties.
 func (l *leadership) catalogue(ctx context.Context) {
 	st := l.slot.engine.machine.State()
 	rg, ok := st.Range(l.r)

@@ -21,9 +21,9 @@ type voterChange struct {
 // ChangeReplicas changes one replica of a range that this node leads. fsm.AddLearner uses node and returns the id of
 // the new learner; the other changes use id.
 //
-// Until the applied state shows that the proposal was accepted or refused, a record is committed only when majorities
-// of both the old and the new voters have acknowledged it, and no floor is reported. This phase has no time limit: ctx
-// only limits how long the caller waits.
+// A change of the voters starts a joint phase, which lasts until this node knows whether the proposal was accepted. In
+// this phase, committing a record needs a majority of the old voters and a majority of the new voters, and the leader
+// reports no floor. This phase has no time limit: ctx only limits how long the caller waits.
 //
 // Errors: vtop.ErrNotLeader; protocol.ErrChangeInFlight, ErrNotSettled and ErrChange; an *fsm.Refusal; or
 // vtop.ErrTimeout if the outcome is not known yet.
@@ -51,8 +51,9 @@ func (e *Engine) ChangeReplicas(ctx context.Context, r vtop.Range, change fsm.Re
 	return c.out.ReplicaID, c.out.Err()
 }
 
-// beginChange prepares the command, and starts the joint phase if the voters change. The settle mark is the log end.
-// The old voters alone cannot have committed anything above it, because the joint phase starts under the same lock.
+// beginChange prepares the command, and starts the joint phase if the voters change. The command's settle mark is the
+// current log end: a majority of the new voters must reach it before the voters may change again. The log end is read
+// under the lock that starts the joint phase, so no record above the mark was committed by the old voters alone.
 func (l *leadership) beginChange(change fsm.ReplicaChange, node vtop.NodeName,
 	id vtop.ReplicaID) (*voterChange, error) {
 	rg, ok := l.slot.engine.machine.State().Range(l.r)
@@ -133,7 +134,8 @@ func (l *leadership) endChange(c *voterChange) {
 	l.answer(ready, moved)
 }
 
-// changeRefusal returns nil if an earlier copy of the refused command was accepted, and refused otherwise.
+// changeRefusal handles a retry that may have been refused only because an earlier attempt succeeded. It returns nil if
+// rg already shows the change. Otherwise it returns the refusal unchanged.
 func changeRefusal(rg *fsm.Range, cmd *fsm.ChangeReplicas, refused *fsm.Refusal) *fsm.Refusal {
 	rep, there := rg.Replica(cmd.ReplicaID)
 	switch cmd.Change {
@@ -149,9 +151,9 @@ func changeRefusal(rg *fsm.Range, cmd *fsm.ChangeReplicas, refused *fsm.Refusal)
 	return refused
 }
 
-// DeleteRecords moves the log start to before, or to the high watermark if before is -1. It returns the new log start
-// once that is applied and visible to readers on this node. It reports the floor first, because the metadata refuses a
-// log start above the floor.
+// DeleteRecords moves the log start to the given offset; -1 means the high watermark. It returns the new log start once
+// that is applied and visible to readers on this node. It reports the floor first, because the metadata refuses a log
+// start above the floor.
 func (e *Engine) DeleteRecords(ctx context.Context, r vtop.Range, before vtop.Offset) (vtop.Offset, error) {
 	ld, err := e.serving(r, vtop.AnyEpoch)
 	if err != nil {

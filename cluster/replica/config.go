@@ -39,7 +39,7 @@ type Config struct {
 	// CaughtUp reports whether this process has applied everything that was committed when it started. Once true, it
 	// stays true. Call Engine.Wake when it becomes true.
 	CaughtUp func() bool
-	// CatchUp returns nil once this node has applied everything that the metadata had committed when it was called.
+	// CatchUp waits until this node has applied all metadata changes that were committed before the call.
 	CatchUp func(ctx context.Context) error
 	// DiskFull reports whether the data disk of another node is nearly full. Default: always false.
 	DiskFull func(vtop.NodeName) bool

@@ -16,16 +16,17 @@ import (
 // confirmTime limits each of Confirm's two attempts: asking the voters, then asking the metadata.
 const confirmTime = time.Second
 
-// Confirm reports for each range whether this node still led it at some moment after the call began. The error is nil
-// if it did, and vtop.ErrNotLeader or vtop.ErrNotReady if it did not or if that is unknown.
+// Confirm reports for each range whether this node still led it at some moment after the call began. A nil error
+// confirms that. vtop.ErrNotLeader or vtop.ErrNotReady means that the node does not lead the range, or could not find
+// out.
 //
 // A node may not know that its lease has ended, because it is cut off from the metadata or cannot write to its Raft
 // log. The next leader may then have acknowledged records beyond this node's log end. So the lease must be confirmed
 // before a client receives the answer that no records exist above an offset (I7).
 //
-// A later epoch starts only after a majority of the voters has promised it. If a majority has not promised a later
-// epoch, no other node has led. If too few voters answer, Confirm catches up with the metadata and checks the lease
-// there.
+// A later epoch starts only after a majority of the voters has promised it. So if a majority answers that it has
+// promised no later epoch, no other node can have become the leader. If too few voters answer, Confirm catches up with
+// the metadata and checks the lease there.
 func (e *Engine) Confirm(ctx context.Context, ranges []vtop.Range) []error {
 	c := &confirmation{errs: make([]error, len(ranges)), asked: make([]askedLease, len(ranges))}
 	byNode := make(map[vtop.NodeName][]int)

@@ -28,7 +28,7 @@ func (e *Engine) createMissing(st *fsm.State, ranges []vtop.Range) {
 	now := e.machine.State()
 	for _, m := range missing {
 		if _, mine, ok := e.mine(now, m.Range); !ok || mine.ID != m.ReplicaID {
-			e.dirty.add(m.Range) // its removal was handled before the directory existed
+			e.dirty.add(m.Range) // the replica was removed meanwhile: clean up the new directory
 		}
 	}
 }

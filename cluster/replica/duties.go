@@ -147,8 +147,8 @@ func (e *Engine) housekeep(ctx context.Context) {
 		if !ok || log == nil || log.Err() != nil {
 			continue
 		}
-		// The slow step does this too, but a segment's last record may arrive after its catalogue entry, with no later
-		// record to close the segment.
+		// The slow step closes a segment when its catalogue entry is applied, but a follower may receive the segment's
+		// last record only after that. If no further record arrives, only this call closes the segment.
 		e.closeCatalogued(st, s.r, log)
 		s.publish(st, log)
 		if ld := s.leading.Load(); ld != nil {
@@ -157,8 +157,8 @@ func (e *Engine) housekeep(ctx context.Context) {
 	}
 }
 
-// leaderDuties runs the duties of one leadership. Every effect requires the lease: the metadata checks the epoch, and
-// the log checks the fence.
+// leaderDuties runs the duties of one leadership. It is safe if the lease ends meanwhile: the metadata and the log both
+// refuse changes from an old epoch.
 func (e *Engine) leaderDuties(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *leadership) {
 	topic, ok := st.Topic(rg.ID.Topic)
 	if !ok {

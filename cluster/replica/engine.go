@@ -98,7 +98,7 @@ func (e *Engine) Wake() {
 	}
 }
 
-// WakeRange makes the engine check one range again, after its replica was adopted or its repair has ended. It does not
+// WakeRange makes the engine check one range again, after a repair has installed its replica or has ended. It does not
 // block.
 func (e *Engine) WakeRange(r vtop.Range) { e.dirty.add(r) }
 
@@ -238,8 +238,9 @@ func (e *Engine) mayLead(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.Replica
 	}
 	start, _ := rg.Epochs.Last()
 	if end, durable, _ := log.Position(); end != start.Start || durable != end {
-		// An earlier proposal that seemed lost was accepted after this log had fetched more records from another voter.
-		// These records lie beyond the epoch's start. Appending after them would assign their offsets twice (I2).
+		// A StartEpochs proposal seemed to have failed, so this node tried again and fetched more records from another
+		// voter. Then the first proposal was accepted after all. The fetched records lie beyond the epoch's start.
+		// Appending after them would assign their offsets twice (I2).
 		return fmt.Errorf("epoch %d started at %d, but this log ends at %d (durable %d)", rg.Lease.Epoch, start.Start, end,
 			durable)
 	}
@@ -251,8 +252,8 @@ func (e *Engine) mayLead(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.Replica
 	return protocol.Serve(rg.Lease, mine.ID, e.viewOf(st, rg), s.local(mine))
 }
 
-// failed handles a disk failure of a log. It ends the replica's part in the epoch; the log must be reopened before it
-// is used again.
+// failed handles a disk failure of a log. The replica stops leading or following; the log must be reopened before it is
+// used again.
 func (e *Engine) failed(s *slot, err error) {
 	e.metrics.storageFailures.Add(1)
 	e.log.Error("storage failed for a range", "range", e.name(s.r), "error", err)

@@ -85,8 +85,8 @@ func (e *env) viewOf(st *fsm.State, rg *fsm.Range) protocol.View {
 	}
 }
 
-// receiving reports whether an active repair job is copying the replica to this node and has not adopted it yet. Until
-// then, the engine does not create, change or serve the replica's directory (I11).
+// receiving reports whether an active repair job is copying the replica to this node and has not yet installed
+// ("adopted") the copy. Until then, the engine does not create, change or serve the replica's directory (I11).
 func (e *env) receiving(st *fsm.State, rg *fsm.Range, mine fsm.Replica) bool {
 	if mine.Role != fsm.Learner {
 		return false

@@ -20,7 +20,7 @@ const (
 	maxFenceItems = 4096
 	// fenceParallel is how many ranges of one call are reconciled and flushed in parallel.
 	fenceParallel = 16
-	// fenceWait is how long a voter waits until it has applied the grant.
+	// fenceWait is how long a voter waits for the new lease to appear in its own copy of the metadata.
 	fenceWait = 2 * time.Second
 )
 
@@ -33,7 +33,8 @@ type promised struct {
 	err                error
 }
 
-// Fence is the voter's side of a promotion. Every promise in the response is durable (I6).
+// Fence handles a new lease holder's request that this node's voters promise to accept nothing from lower epochs. Every
+// promise in the response is durable (I6).
 func (e *Engine) Fence(ctx context.Context, from transport.Caller,
 	req *peerpb.FenceRequest) (*peerpb.FenceResponse, error) {
 	if len(req.Items) > maxFenceItems {

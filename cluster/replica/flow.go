@@ -69,7 +69,7 @@ type flow struct {
 // behind reports whether the leader's log holds something that the follower has not acknowledged.
 func (f *flow) behind() bool { return f.durable < f.ld.log.End() }
 
-// waitsLocked reports whether the flow accepts a FollowOK in its current state.
+// waitsLocked reports whether the flow is in a state in which the leader accepts a FollowOK frame for it.
 func (f *flow) waitsLocked() bool { return f.state == flowAsked || f.state == flowLive }
 
 // startOverLocked resets the flow, so that Follow is sent again. It returns the bytes that are no longer in flight.

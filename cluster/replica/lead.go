@@ -29,7 +29,7 @@ type leadership struct {
 	start vtop.Offset // first offset of the epoch
 	self  vtop.ReplicaID
 	log   *storage.Log
-	index uint64 // Raft index at the start; a follower that has applied it knows the epoch
+	index uint64 // a follower that has applied this Raft index knows that the epoch has started
 	ctx   context.Context
 	end   context.CancelCauseFunc
 
@@ -295,7 +295,7 @@ func (l *leadership) checkFollower(id vtop.ReplicaID, m *peerpb.FollowOK) error 
 	return l.quorum.Resume(id, vtop.Offset(m.End), l.log.Start())
 }
 
-// epochAt returns the epoch of the record at o in a log of these runs.
+// epochAt returns the epoch of the record at offset o. runs lists where each epoch begins in the log.
 func epochAt(runs []vtop.EpochRun, o vtop.Offset) vtop.Epoch {
 	epoch := vtop.NoEpoch
 	for _, run := range runs {

@@ -29,7 +29,8 @@ type link struct {
 	reset  *peerpb.Reset
 }
 
-// park stores a Follow request for the slow worker, which decides on it once this node has applied its Raft index.
+// park stores a Follow request until this node has applied the Raft index that the request names. The slow step then
+// accepts or refuses it.
 //
 // A new request replaces the stored one, unless its epoch is lower. A deposed leader whose disk hangs keeps asking, and
 // must not displace the current leader, which asks once and then waits. The request that loses is refused immediately.

@@ -22,11 +22,11 @@ type Metrics struct {
 	// UnderReplicated counts the ranges led by this node in which a voter is lost, does not follow, or has not
 	// acknowledged the high watermark.
 	UnderReplicated int
-	// Metrics returns a snapshot. Its cost grows with the number of ranges.
+	// FollowerMissing counts the ranges led by this node in which a voter is lost or does not follow.
 	FollowerMissing int
 }
 
-// Metrics returns a snapshot. It walks the ranges.
+// Metrics returns a snapshot. Its cost grows with the number of ranges.
 func (e *Engine) Metrics() Metrics {
 	m := Metrics{
 		Waiting: e.waiting(), Appends: e.metrics.appends.Load(), SentBytes: e.sender.sentBytes.Load(),

@@ -53,7 +53,8 @@ func (p *peer) addFlow(ld *leadership, id vtop.ReplicaID) *flow {
 	return f
 }
 
-// drop ends a flow. The follower notices from the lease, and from an Unfollow frame if it is connected.
+// drop ends a flow. If the follower is connected, it receives an Unfollow frame. Otherwise it learns of the change from
+// the metadata.
 func (p *peer) drop(f *flow) {
 	p.mu.Lock()
 	known := f.state != flowFresh && f.state != flowGone

@@ -24,8 +24,8 @@ type Pressure struct {
 	mu   sync.Mutex
 	at   time.Time
 	last int
-	// behind holds the logs that had unsynced data at the last measurement: the durable end, and since when it has not
-	// changed.
+	// behind has an entry for each log that had unsynced data at the last measurement. The entry holds the log's
+	// durable end and the time when that value was first seen.
 	behind map[vtop.Range]backlog
 	// written is the sum of the durable ends of all logs at the last measurement. moved is when it last changed.
 	written vtop.Offset
@@ -37,9 +37,9 @@ type backlog struct {
 	since   time.Time
 }
 
-// Level returns the client load from 0 to 100; transfers slow down when it is high. It is the longest current wait, of
-// a batch for its acknowledgement or of a log for the disk, as a percentage of 50 ms. It is at least 25 while clients
-// write, and 100 if the store refuses writes.
+// Level returns the client load from 0 to 100; transfers slow down when it is high. Level looks at how long batches
+// have been waiting for their acknowledgement, and logs for an fsync. The result is the longest of these waits, as a
+// percentage of 50 ms. It is at least 25 while clients write, and 100 if the store refuses writes.
 func (p *Pressure) Level() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()

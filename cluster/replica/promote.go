@@ -196,7 +196,7 @@ func (p *promoter) chunk(chunk []*promotion) {
 		switch pr.state {
 		case promoteOver:
 			continue
-		case promoteDone: // due drops it once the start is applied; otherwise it is retried
+		case promoteDone: // schedule a retry; promoter.due cancels it once StartEpochs is applied
 			pr.state, pr.due = promoteAsk, now.Add(retry.Max)
 			continue
 		}

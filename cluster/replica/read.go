@@ -145,7 +145,7 @@ func (e *Engine) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.Fetc
 	hw, start := ld.highWatermark(), ld.log.Start()
 	res.LogStart = start
 	if hw >= ld.start {
-		res.HighWatermark = hw // until then, an earlier leader may have returned a higher one (I7)
+		res.HighWatermark = hw // below the epoch's start, hw may be lower than an earlier leader reported (I7)
 	}
 	outside := func(end vtop.Offset) error {
 		return fmt.Errorf("%w: offset %d is outside %d to %d of range %s", vtop.ErrOffsetOutOfRange, spec.Offset, start,
@@ -198,9 +198,10 @@ func (e *Engine) diverging(ld *leadership, spec vtop.FetchSpec) *vtop.EpochOffse
 	return nil
 }
 
-// EndOffset returns the high watermark with this leader's epoch, not the epoch of the last record. A client can then
-// distinguish a deposed leader whose deadline has not passed from the next leader, even before that one has written
-// (C1). The error is vtop.ErrOffsetNotAvailable until the high watermark reaches the epoch's start (I7).
+// EndOffset returns the high watermark with this leader's epoch, not the epoch of the last record. A deposed leader may
+// keep answering until its lease deadline. The epoch lets a client distinguish such an answer from the new leader's,
+// even before the new leader has written a record (C1). The error is vtop.ErrOffsetNotAvailable until the high
+// watermark reaches the epoch's start (I7).
 func (e *Engine) EndOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error) {
 	ld, err := e.serving(r, clientEpoch)
 	if err != nil {

@@ -126,9 +126,9 @@ func (rc *Receiver) follow(ctx context.Context, s *slot, st *fsm.State, rg *fsm.
 	return nil
 }
 
-// reset empties the log and restarts it where the leader's log begins. One fenced message proves that the log is too
-// old: it ends below the leader's log start (B8). The log start and the producer state are set in the same step. The
-// promise and the replica id are kept.
+// reset empties the log and restarts it where the leader's log begins. It does so only if the current leader asks for
+// it and the applied metadata confirms that the log ends below the log start (B8). The log start and the producer state
+// are set in the same step. The promise and the replica id are kept.
 func (rc *Receiver) reset(ctx context.Context, s *slot, rg *fsm.Range, log *storage.Log, m *peerpb.Reset) error {
 	if vtop.Offset(m.Start) > rg.LogStart || log.End() >= rg.LogStart {
 		return fmt.Errorf("%w: reset to %d, but the applied log start is %d and this log ends at %d",

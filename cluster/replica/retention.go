@@ -14,10 +14,10 @@ import (
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
-// retain moves the log start past catalogued segments that exceed the retention time, counted from their sealing, or
-// the retention size. Retention by size keeps at least the configured bytes. Nothing expires by time while the clock is
-// not trusted. Segments that a running repair has yet to copy are kept; the metadata checks that again, because a
-// repair may begin at any moment.
+// retain applies retention by time and by size: it moves the log start past the oldest catalogued segments. A segment's
+// age counts from when it was sealed. Retention by size keeps at least the configured bytes. Nothing expires by time
+// while the clock is not trusted. Segments that a running repair has yet to copy are kept; the metadata checks that
+// again, because a repair may begin at any moment.
 func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *leadership, cfg topicconfig.Config) {
 	clock, doubt := e.cfg.Expiry()
 	hold := ld.repairs.check(st, ld.r, time.Now(), e.cfg.RepairHold, e.fullDisk(rg))
@@ -60,9 +60,10 @@ func (e *Engine) fullDisk(rg *fsm.Range) string {
 
 // hold describes which records retention keeps for the repairs of a range.
 type hold struct {
-	// until is the lowest offset still to be copied by a repair that retention waits for.
+	// until is the offset at which retention must stop, because a repair has yet to copy the records from there on.
 	until vtop.Offset
-	// overtakes is the same offset for the repairs that retention no longer waits for, and why is the reason.
+	// overtakes is the lowest offset still needed by a repair that retention no longer waits for. Retention may delete
+	// past it. why explains that: the repair has stalled, or a disk is full.
 	overtakes vtop.Offset
 	why       string
 }
@@ -81,8 +82,8 @@ type repairProgress struct {
 	since       time.Time
 }
 
-// check compares the progress of a range's repairs with the previous call. Retention waits for each repair until it has
-// made no progress for limit, or until a disk is full.
+// check compares the progress of a range's repairs with the previous call. Retention stops waiting for a repair when a
+// disk is full, or when the repair's last progress is at least limit ago.
 func (w *repairWatch) check(st *fsm.State, r vtop.Range, now time.Time, limit time.Duration, full string) hold {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -34,8 +34,8 @@ const sealPoll = 20 * time.Millisecond
 // catalogued and sealed on this node, and returns the list of sealed segments. It implements transport.SegmentHandler.
 //
 // The log checks the request's epoch in the critical section in which it closes the tail (I3). A stale epoch fails with
-// vtop.ErrFenced and changes nothing. Only the close happens under the fence. The catalogue entry is proposed with the
-// epoch, and refused if the epoch has ended.
+// vtop.ErrFenced and changes nothing. The lease may end during the later steps. The catalogue entry is proposed with
+// the epoch, and refused if the epoch has ended.
 //
 // Sealing an empty tail succeeds, once all closed segments are catalogued. SealTail does not run retention, and
 // retention keeps the listed segments for a running repair (fsm.MoveLogStart).
@@ -187,7 +187,7 @@ func (src *Source) snapshotOf(ld *leadership, end vtop.Offset) (*peerpb.Snapshot
 	if len(s.Segments) > 0 { // if the log start has moved further, the destination applies that later
 		s.LogStart = min(max(ld.log.Start(), s.LogStart), s.Segments[0].End-1)
 	}
-	// The high watermark is read first: it never passes the log end.
+	// Read the high watermark before the log end, so that the response never has it above the log end.
 	s.HighWatermark = max(ld.highWatermark(), 0)
 	s.LogEnd = ld.log.End()
 	return transport.SnapshotTo(s), nil

@@ -53,7 +53,7 @@ func (e *Engine) settle(r vtop.Range) {
 }
 
 // clear removes a replica that the metadata no longer lists on this node. It deletes the files only if the topic has a
-// tombstone (E4). Otherwise it sets them aside.
+// tombstone (E4). Otherwise it moves them out of the way and keeps them (storage.Store.SetAside).
 func (e *Engine) clear(s *slot, st *fsm.State) {
 	if f := s.takeParked(); f != nil {
 		if st.Index() < f.index {
@@ -123,8 +123,8 @@ func (e *Engine) openSlow(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.Replic
 			return nil, e.markLost(s, mine, why)
 		}
 		start := vtop.Offset(0)
-		// A single replica starts above 0 if an operator accepted the loss of all records (fsm.RecoverRange). Other
-		// replicas get their start from the leader.
+		// The only replica of a range starts at the log start, which is above 0 if an operator accepted the loss of all
+		// records (fsm.RecoverRange). If the range has several replicas, the leader sends the start offset.
 		if len(rg.Replicas) == 1 {
 			start = rg.LogStart
 		}
@@ -292,7 +292,7 @@ func (e *Engine) markLost(s *slot, mine fsm.Replica, why string) error {
 // followLogStart applies the log start from the metadata. A log that ends below it waits until the leader resets it.
 func (e *Engine) followLogStart(s *slot, rg *fsm.Range, log *storage.Log) {
 	if rg.LogStart < log.Start() || log.End() < rg.LogStart {
-		return // an equal log start is applied again, to delete segments that were closed since
+		return // no return if the log start is unchanged: segments closed since the last call may need deleting
 	}
 	moved := rg.LogStart > log.Start()
 	if err := log.SetLogStart(rg.LogStart); err != nil {

@@ -33,13 +33,14 @@ type slot struct {
 	// promise records which lease holder received this process's promise. Only the epoch is stored on disk.
 	promise protocol.Promise
 	// reconciled is the state of the lease when the log was last compared with the epoch table. It includes whether the
-	// epoch had started. A follower must compare after the start, because its log may extend beyond the start offset.
+	// epoch had started. A follower must compare again once the epoch has started, because it may have old records
+	// beyond the epoch's first offset.
 	reconciled protocol.Compared
 	// contradiction describes how a quarantined log contradicts the metadata (I8). It is empty otherwise.
 	contradiction string
-	// committed is the offset below which this replica knows that its records are committed, or -1. It is either its
-	// own high watermark as a leader, or one that it received after reconciling in the leader's epoch, capped at its
-	// log end at that time.
+	// committed is the offset below which this replica knows that its records are committed, or -1. On a leader, it
+	// comes from its own high watermark. On a follower, it is the leader's high watermark, capped at the follower's log
+	// end when it arrived. A follower accepts it only after reconciling in that leader's epoch.
 	committed vtop.Offset
 	// acceptedLoss is the last data loss that an operator accepted and that this slot has applied. High watermarks from
 	// epochs up to acceptedLoss.Epoch are valid only up to acceptedLoss.From.
@@ -206,8 +207,9 @@ func (s *slot) requireReconcile() {
 	s.mu.Unlock()
 }
 
-// onDurable is called by the log's flusher after an fsync. It reads the durable end itself, after the epoch, because
-// the log may have been truncated in between.
+// onDurable is called by the log's flusher after an fsync. The log may have been truncated for a new epoch since that
+// fsync. So onDurable ignores the flusher's offset: the durable end is read again after the current leadership or link
+// has been looked up.
 func (s *slot) onDurable(log *storage.Log, err error) {
 	if err != nil {
 		s.engine.failed(s, err)

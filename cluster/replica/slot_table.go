@@ -14,7 +14,7 @@ type slotTable struct {
 	slots map[vtop.Range]*slot
 }
 
-// get returns the slot of r. If the slot does not exist, get creates it or returns nil.
+// get returns the slot of r. A missing slot is created if create is set; otherwise get returns nil.
 func (t *slotTable) get(r vtop.Range, create bool) *slot {
 	t.mu.RLock()
 	s := t.slots[r]

@@ -119,5 +119,5 @@ func (e *Engine) changeReplica(ctx context.Context, rg *fsm.Range, change fsm.Re
 	}
 	e.log.Info("replica changed", "range", e.name(rg.ID), "change", change, "node", node, "replica", max(id, added),
 		"target", rg.Target)
-	_ = e.ReportFloors(ctx) // the next change waits for the quorum position of this one
+	_ = e.ReportFloors(ctx) // the next change needs a report that the new voters have caught up
 }
