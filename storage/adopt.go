@@ -26,7 +26,8 @@ type Adoption struct {
 	// Segments must be in order, contiguous from Base, and complete in the staging area. Any other staged segments
 	// are dropped.
 	Segments []staging.Ref
-	// Replaces, if not 0, names the local replica of the range that may be set aside even though it is not lost.
+	// Replaces is the id of the range's existing replica on this node, or 0. Adopt replaces an existing replica only if
+	// it is lost or named here.
 	Replaces vtop.ReplicaID
 }
 
@@ -276,7 +277,7 @@ func (s *Store) finishAdoption(r vtop.Range, id vtop.ReplicaID) error {
 // journal, shuts down the old replica and sets it aside, and renames the staging directory.
 func (s *Store) moveAdoption(r vtop.Range, id vtop.ReplicaID) error {
 	from, to := layout.StagingPath(s.dir, r), filepath.Join(s.dir, layout.RangesDir, layout.DirName(r))
-	if err := s.fs.SyncDir(from); err != nil { // this sync may be the step at which the commit failed
+	if err := s.fs.SyncDir(from); err != nil { // commitAdoption may have failed before it synced the directory
 		return err
 	}
 	if old := s.Get(r); old != nil {

@@ -234,7 +234,9 @@ func (l *Log) skipLocked(b batch.Batch) (bool, error) {
 	return true, nil
 }
 
-// boundaryLocked closes or reopens a segment so that the tail is the segment with base offset named.
+// boundaryLocked keeps the follower's segment boundaries the same as the leader's. named is the base offset of the
+// segment that the next batch belongs to. If the tail has another base, boundaryLocked starts a new segment or reopens
+// the previous one.
 func (l *Log) boundaryLocked(named vtop.Offset) error {
 	tail := l.tailLocked()
 	switch {
@@ -249,10 +251,11 @@ func (l *Log) boundaryLocked(named vtop.Offset) error {
 	return &BoundaryError{Range: l.rng, Tail: tail.base, End: l.end, Named: named}
 }
 
-// unrollLocked drops the empty tail and reopens the last closed segment. This is needed when the leader that closed
-// the segment died before any record of the next segment was durable, and the current leader never closed it. The
-// flusher removes the empty file before it writes to the reopened segment, because recovery must not find a file
-// whose base offset lies inside another segment.
+// unrollLocked drops the empty tail and reopens the last closed segment. This can be needed after a failover: the old
+// leader closed the segment, but died before any record of the next segment was durable. The new leader never saw that
+// boundary, so it keeps appending to the segment that this replica has closed. The flusher removes the empty file
+// before it writes to the reopened segment, because recovery must not find a file whose base offset lies inside another
+// segment.
 func (l *Log) unrollLocked() error {
 	n := len(l.segs)
 	last, tail := l.segs[n-2], l.segs[n-1]

@@ -114,8 +114,9 @@ func (d *replicaDir) remove(path string) error {
 	return nil
 }
 
-// removeAbove removes the segments above keep, highest first. It syncs after each one so that a crash cannot leave a
-// gap. It also removes the indexes and snapshots that were derived from records at or above the offset at.
+// removeAbove removes the segments whose base offset is greater than keep, newest first. It syncs after each one so
+// that a crash cannot leave a gap. It also removes the indexes and snapshots that were derived from records at or above
+// the offset at.
 func (d *replicaDir) removeAbove(keep, at vtop.Offset) error {
 	names, err := d.fs.ReadDir(d.dir)
 	if err != nil {
@@ -146,7 +147,7 @@ func (d *replicaDir) removeAbove(keep, at vtop.Offset) error {
 }
 
 // shorten durably truncates a segment's file at an offset. With rewrite, it replaces the file with a shortened copy;
-// use that for a file that must not be synced again.
+// use that after a failed sync, because a second sync of the same file can report success although data was lost.
 func (d *replicaDir) shorten(base, at vtop.Offset, rewrite bool) error {
 	pos, err := d.positionOf(base, at)
 	if errors.Is(err, fs.ErrNotExist) && at == base {

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// gatherWarm is how long flushes are still gathered after a burst. The clients of a burst all wait for their
-	// responses, so their next requests are likely to form another burst.
+	// gatherWarm is how long flushes keep sharing syncs after a burst of concurrent flushes. The clients of a burst all
+	// wait for their responses, so their next requests are likely to form another burst.
 	gatherWarm = 20 * time.Millisecond
 	// A round that takes longer than gatherSlow probably had to write unrelated dirty pages. Gathering then pauses
 	// for gatherMinPause. The pause doubles with each consecutive slow round, up to gatherMaxPause.
@@ -29,7 +29,7 @@ const (
 // A flusher calls enter, writes, and then calls sync, or leave if the write failed. Between those calls it is
 // "inside". A shared sync is called a round:
 //
-//   - The first flusher to be gathered opens a round. From then on, enter blocks. Each flusher that is already inside
+//   - The first flusher to share a sync opens a round. From then on, enter blocks. Each flusher that is already inside
 //     joins the round, syncs on its own, or leaves. The last one runs the round's sync. When that ends, all blocked
 //     flushers enter together.
 //   - A round therefore covers exactly the flushers whose data was written out before its sync began. While it runs,
@@ -61,8 +61,9 @@ type gather struct {
 	inside, demand int
 	// round is the round that is forming or running, or nil.
 	round *gatherRound
-	// Until the time warm, flushes are gathered even below the threshold. Until the time paused, they are not
-	// gathered even above it. pause is the length of the last pause, or 0 if a round has been fast since.
+	// warm and paused are deadlines on clock. Before warm, flushes share syncs even if demand is below the threshold.
+	// Before paused, they sync separately even if demand is above it. pause is the length of the last pause; a fast
+	// round resets it to 0.
 	warm, paused, pause time.Duration
 }
 

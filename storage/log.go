@@ -43,7 +43,8 @@ type Log struct {
 	// gate, if set, is the error that appends get while an exclusive operation is running.
 	gate error
 	// ledEpoch is the last epoch in which this log assigned offsets. bannedEpoch is the last such epoch that ended
-	// with a disk error. It is banned so that no offset is assigned twice in one epoch.
+	// with a disk error. The log refuses to lead that epoch again: the error discarded unsynced batches, so their
+	// offsets would be assigned twice in one epoch.
 	ledEpoch, bannedEpoch vtop.Epoch
 	promised              vtop.Epoch
 	// generation counts truncations, resets and reopens. Each of them invalidates the reads in progress.
@@ -57,7 +58,7 @@ type Log struct {
 	runs      epochRuns
 	producers *producers.Table
 	segLimit  int64
-	// tailSince is the leader's clock when Roll first saw the tail with records.
+	// tailSince is the time at which Roll first found the tail non-empty. The tail's age counts from then.
 	tailSince time.Time
 	// computed caches the most recently computed manifest until its segment is sealed.
 	computed *manifest.Manifest

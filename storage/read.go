@@ -261,8 +261,8 @@ func neededSize(b []byte) int {
 	return batch.HeaderSize
 }
 
-// verifyStored checks the CRC of a batch from disk, and the epoch at its base offset. The CRC covers neither of these
-// two fields.
+// verifyStored checks the CRC of a batch from disk. The CRC covers neither the batch's epoch nor its base offset, so
+// verifyStored also checks that the log has that epoch at that offset.
 func verifyStored(b batch.Batch, runs epochRuns) error {
 	if err := b.Check(); err != nil {
 		return err

@@ -222,7 +222,8 @@ func (r *recovery) badSegment(base vtop.Offset, reason string) error {
 	return nil
 }
 
-// next returns the base of the following segment. For the last file, it assumes that the segment was sealed.
+// next returns the base of the following segment. If no segment follows, it returns the end of the sealed part of the
+// log, but at least base+1.
 func (r *recovery) next(base vtop.Offset) vtop.Offset {
 	i, _ := slices.BinarySearch(r.bases, base)
 	if i+1 < len(r.bases) {
@@ -369,9 +370,9 @@ func (r *recovery) closeSegment(s *segment, f vfs.File, fileSize int64, bad *man
 	return nil
 }
 
-// closeTail checks the last segment. Above the durable mark, the log ends at the first invalid byte even if valid
-// batches follow, because unsynced pages reach the disk in any order. Below the mark, invalid bytes are damage, and
-// the file is left unchanged.
+// closeTail checks the last segment. Invalid bytes above the durable mark are a torn write, and the log is truncated
+// there. Valid batches after them are dropped too, because unsynced pages reach the disk in any order. Below the mark,
+// invalid bytes are damage, and the file is left unchanged.
 func (r *recovery) closeTail(s *segment, f vfs.File, fileSize int64, bad *manifest.BadBatch) error {
 	l := r.log
 	if s.end < r.mark {

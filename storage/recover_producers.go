@@ -46,8 +46,9 @@ func (r *recovery) needProducers() error {
 	return nil
 }
 
-// keepClosed ensures that the last recovered segment, if unsealed, can be sealed later. That requires the producer
-// state at its end, and a lost manifest may have held the only copy.
+// keepClosed ensures that the last recovered segment, if unsealed, can be sealed later. Sealing needs the producer
+// state at the segment's end. If the segment has lost its manifest, that state may be gone too, so keepClosed rebuilds
+// and saves it.
 func (r *recovery) keepClosed() error {
 	if n := len(r.segs); n == 0 || r.segs[n-1].state != SegmentClosed {
 		return nil

@@ -11,7 +11,8 @@ import (
 )
 
 // Reopen recovers a log from StateFailed. It closes the files, discards everything that was not durable, and recovers
-// the log from disk. Epochs in which this process assigned offsets before the failure stay banned.
+// the log from disk. The log still refuses to lead any epoch in which it assigned offsets before the failure (see
+// bannedEpoch).
 //
 // After an error the log is still failed and Reopen can be retried, which is how a log recovers from a full disk
 // (E9). But if the directory or a required file is missing, the replica is lost (I10) and the error is

@@ -28,7 +28,8 @@ func (r epochRuns) last() vtop.Epoch {
 	return vtop.NoEpoch
 }
 
-// at returns the epoch of the record at offset o, NoEpoch below the first and in a hole.
+// at returns the epoch of the record at offset o. It returns NoEpoch if o is before the first run, or in a hole whose
+// epochs are unknown.
 func (r epochRuns) at(o vtop.Offset) vtop.Epoch {
 	for _, run := range slices.Backward(r) {
 		if run.Start <= o {

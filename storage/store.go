@@ -151,8 +151,8 @@ func (s *Store) open() error {
 // openIdentity opens or creates the journal and durably increments the incarnation, before anything else is used. If
 // lost is not empty, every replica must be treated as lost for that reason.
 //
-// A new directory gets its identity first, with incarnation 0, and then its journal. So if the incarnation is higher
-// and the journal is missing, the journal was lost.
+// A new directory gets its identity first, with incarnation 0, and then its journal. A missing journal is therefore
+// harmless at incarnation 0. At any later incarnation, it means that the journal was lost.
 func (s *Store) openIdentity(id Identity) (lost string, err error) {
 	if id.Storage.IsZero() {
 		if id.Storage, err = newStorageID(); err != nil {

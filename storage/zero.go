@@ -8,8 +8,9 @@ import (
 )
 
 // Overwriting existing bytes does not change a file's metadata, which makes the sync a third to a half faster. The
-// flusher therefore writes zeros ahead of the tail. It starts after a few flushes with a step of 64 KiB, and doubles
-// the step each time it is used up, to at most Options.ZeroStepBytes.
+// flusher therefore writes zeros ahead of the tail. After a few flushes, it writes a first "step" of 64 KiB of zeros.
+// Whenever records have nearly filled the zeroed space, it writes another step of twice the size, up to
+// Options.ZeroStepBytes.
 //
 // Zeroing writes every byte twice, so it is skipped for logs with large flushes, where bandwidth matters more than
 // sync latency. Recovery can distinguish zeros from records because no record batch begins with 12 zero bytes.
@@ -42,7 +43,8 @@ type zeroState struct {
 // maxZeroInLine limits a step that is written while appends are waiting for the sync.
 const maxZeroInLine = 1 << 20
 
-// follow tracks the current tail, returns used space to the store's budget, and counts a flush.
+// follow updates the state after the tail has grown or was replaced. Zeroed space that now holds records no longer
+// counts against Options.ZeroStoreBytes. flushed is the size of the flush that just ended, or 0.
 func (z *zeroState) follow(tail *segment, flushed int64) {
 	if z.seg != tail {
 		z.seg, z.ahead = tail, 0
@@ -84,8 +86,8 @@ func (l *Log) nextZeroStepLocked(limit int64) int64 {
 	return step
 }
 
-// zeroWhileIdleLocked zeroes one step while the log is idle. It releases mu while it writes. If it did so, it returns
-// true and the caller must check for new work.
+// zeroWhileIdleLocked zeroes one step while the log is idle. It returns true if it released mu to write; the caller
+// must then check for new work.
 func (l *Log) zeroWhileIdleLocked() bool {
 	l.zero.follow(l.tailLocked(), 0)
 	tail, from := l.zero.seg, l.zero.ahead
