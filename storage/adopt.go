@@ -308,7 +308,7 @@ func (s *Store) moveAdoption(r vtop.Range, id vtop.ReplicaID) error {
 	return s.fs.Rename(from, to)
 }
 
-// adoptedEnd reads the log end of a committed staging area.
+// adoptedEnd returns the log end that the adopted replica will have. It reads it from the last staged manifest.
 func (s *Store) adoptedEnd(r vtop.Range) (vtop.Offset, error) {
 	meta, err := s.committedAdoption(r)
 	if err != nil {

@@ -134,8 +134,9 @@ func (l *Log) rollLocked() {
 	l.tailSince = time.Time{}
 }
 
-// AppendFollow appends complete batches received from the leader of epoch e (FenceFollow), or from the voter with the
-// longest log (FencePromote), and returns the log end. It does no I/O.
+// AppendFollow appends complete batches from another node and returns the log end. With FenceFollow, they come from
+// the leader of epoch e. With FencePromote, this node is about to lead epoch e and copies them from the voter with
+// the longest log. It does no I/O.
 //
 // All batches belong to the segment that begins at segmentBase. If that is the log end, the tail is closed first.
 // AppendFollow verifies each CRC32C and the continuity of offsets and epochs. It skips batches below the log end if

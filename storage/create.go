@@ -15,8 +15,8 @@ import (
 // Create returns it. If one exists with another id, Create fails; see SetAside. If the journal knows the replica but
 // its directory is missing, the error is vtop.ErrReplicaLost.
 //
-// The caller must ensure that the node's metadata is up to date, and that either the range has never started an epoch
-// or the replica id is new (I10).
+// An empty replica must never take the place of one that has acknowledged records (I10). The caller must therefore
+// check, with up-to-date metadata, that the replica id is new or that the range has never started an epoch.
 func (s *Store) Create(r vtop.Range, id vtop.ReplicaID, start vtop.Offset) (*Log, error) {
 	logs, err := s.createAll([]replicaMeta{{rng: r, replicaID: id, base: start}})
 	if err != nil {

@@ -115,8 +115,8 @@ func (d *replicaDir) remove(path string) error {
 }
 
 // removeAbove removes the segments whose base offset is greater than keep, newest first. It syncs after each one so
-// that a crash cannot leave a gap. It also removes the indexes and snapshots that were derived from records at or above
-// the offset at.
+// that a crash cannot leave a gap. It also removes the indexes and producer snapshots that become invalid when the
+// log is truncated to `at`.
 func (d *replicaDir) removeAbove(keep, at vtop.Offset) error {
 	names, err := d.fs.ReadDir(d.dir)
 	if err != nil {

@@ -13,9 +13,13 @@
 //   - A sealed segment is immutable. Its manifest lists hashes of its contents, and their root hash identifies it.
 //   - The catalogue is the list of sealed segments and their roots in the cluster metadata.
 //   - A hole is a sealed segment that is damaged or missing on this node.
+//   - The journal is one file per store that records the promises and durable marks of all its replicas.
 //   - The durable mark is an offset in the journal below which the log is known to have been synced.
 //   - A promise is a replica's durable commitment to reject all epochs below a given one.
 //   - A lost replica may be missing data that it acknowledged, so it must never vote again.
+//   - An epoch run is a sequence of records with the same leader epoch, like an entry in Kafka's leader epoch cache.
+//   - The incarnation counts how often the data directory has been opened.
+//   - To set a replica aside is to move its directory to aside/, where it is kept but no longer used.
 //
 // Labels such as I3 refer to the invariants in docs/protocol.md; those with other letters, such as E7, to
 // docs/faults.md.

@@ -17,7 +17,8 @@ type handle struct {
 	index    *index
 	manifest *manifest.Manifest
 	users    int
-	// covered records whether the store's vfs.Syncer covers this file. Only the flusher uses it.
+	// covered records whether a shared file system sync (see gather) makes this file durable. Only the flusher uses
+	// it.
 	covered coverage
 	// dropped is true once the handle is detached from its segment.
 	dropped bool

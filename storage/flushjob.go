@@ -30,7 +30,8 @@ type flushJob struct {
 	zeros, zeroed int64
 }
 
-// syncError marks an error after which the file must never be synced again.
+// syncError marks a failed sync. The file must never be synced again: the kernel may have dropped the unwritten
+// pages, so a second sync could succeed although the data is not on disk.
 type syncError struct{ err error }
 
 func (e *syncError) Error() string { return e.err.Error() }

@@ -8,8 +8,9 @@ import (
 	"github.com/vtop-log/vtop/storage/codec"
 )
 
-// Package codec frames every small file, and each kind has its own magic. The payloads follow, with field sizes in
-// bytes. All integers are big endian.
+// Every small file is a payload inside a frame of package codec, with a magic string that identifies the kind of
+// file. The table lists each payload's fields; the number before a field is its size in bytes. All integers are big
+// endian.
 //
 //	identity    16 storage id, 16 cluster id (zeros: none), 8 incarnation
 //	replica     16 cluster id, 16 topic id, 4 range index, 8 replica id, 8 base: no segment below it exists

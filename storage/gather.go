@@ -13,8 +13,7 @@ import (
 )
 
 const (
-	// gatherWarm is how long flushes keep sharing syncs after a burst of concurrent flushes. The clients of a burst all
-	// wait for their responses, so their next requests are likely to form another burst.
+	// gatherWarm is how long flushers keep sharing syncs after a burst of concurrent flushes.
 	gatherWarm = 20 * time.Millisecond
 	// A round that takes longer than gatherSlow probably had to write unrelated dirty pages. Gathering then pauses
 	// for gatherMinPause. The pause doubles with each consecutive slow round, up to gatherMaxPause.
@@ -23,8 +22,9 @@ const (
 	gatherMaxPause = time.Minute
 )
 
-// gather makes the files of many logs durable with one file system sync. It does so when so many flushers are syncing
-// at the same time that separate syncs would cost more. Below the threshold, each flusher syncs its own file.
+// gather makes the files of many logs durable with one file system sync. This is cheaper than one sync per file only
+// if many flushers are syncing at the same time. With fewer than Options.GatherSyncs of them, each flusher syncs its
+// own file.
 //
 // A flusher calls enter, writes, and then calls sync, or leave if the write failed. Between those calls it is
 // "inside". A shared sync is called a round:
@@ -50,8 +50,8 @@ type gather struct {
 
 	// mu is never held across I/O or a wait.
 	mu sync.Mutex
-	// fs is nil until it is set up, and again after a failed round. requested is set by the first burst, so a store
-	// that never sees one opens no Syncer.
+	// fs is nil until it is set up, and again after a failed round. requested becomes true when the threshold is
+	// first reached. Only then is the Syncer opened.
 	fs        vfs.Syncer
 	requested bool
 	// opened keeps the Syncer for close, even after fs was cleared.
@@ -209,7 +209,8 @@ func (g *gather) run(r *gatherRound) {
 	}
 }
 
-// openGather enables rounds if the file system supports them. A flusher calls it, so it does not block.
+// openGather enables rounds if the file system supports them. It works in the background, because its caller is a
+// flusher and must not be delayed.
 func (s *Store) openGather() {
 	s.flushers.Add(1)
 	go s.findSyncer()

@@ -13,7 +13,7 @@ import (
 // does not match, so it only affects speed (E8). The log's mu guards it until the segment is sealed; after that it is
 // immutable.
 //
-// On disk an entry has 24 bytes: 8 offset, 8 position, 8 latest batch time up to the end of the block.
+// On disk an entry has three fields of 8 bytes each: offset, pos and maxTime (see indexEntry).
 type index struct {
 	every   int64
 	entries []indexEntry

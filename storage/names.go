@@ -124,8 +124,8 @@ func (l *Log) missingFile(s *segment) (why string, err error) {
 	return "", nil
 }
 
-// sameName checks that the open file is still in place. If not, it marks the segment as a hole and returns
-// vtop.ErrDamaged.
+// sameName checks that the segment's path still refers to the open file. If not, it marks the segment as a hole and
+// returns vtop.ErrDamaged.
 func (r *SealedReader) sameName() error {
 	l, s := r.log, r.plan.seg
 	why, err := l.missingFile(s)

@@ -50,8 +50,8 @@ type Options struct {
 	// Reserve is the free space, in bytes, below which writes are rejected. Default: 5 % of the disk, but between 64
 	// MiB and 1 GiB.
 	Reserve uint64
-	// ZeroStepBytes is the most space that is zeroed ahead of a tail in one step. Default 8 MiB. A negative value
-	// disables zeroing.
+	// ZeroStepBytes limits how many zero bytes are written after a tail's records in one step, to preallocate the
+	// file (see zero.go). Default 8 MiB. A negative value disables zeroing.
 	ZeroStepBytes int64
 	// ZeroStoreBytes limits the zeroed but unused space of all tails together. Default 256 MiB.
 	ZeroStoreBytes int64

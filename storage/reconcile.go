@@ -200,9 +200,9 @@ func (p *cutPlan) commit() error {
 // Verify checks the log against the committed floor. Call it after the metadata has caught up and before the replica
 // answers its first fence request.
 //
-// Normally recovery uses the durable mark to distinguish damage from a torn write. Verify covers a replica that had
-// no mark: invalid bytes below the floor count as damage, and the replica is lost (I10). A log that ends cleanly
-// below the floor is only lagging.
+// Normally recovery uses the durable mark to distinguish damage from a torn write. If the replica had no mark, Verify
+// uses the floor instead: invalid bytes that recovery found below the floor count as damage, and the replica is lost
+// (I10). A log that ends cleanly below the floor is only lagging.
 func (l *Log) Verify(floor vtop.Offset) error {
 	l.mu.Lock()
 	if err := l.usableLocked(); err != nil {

@@ -51,7 +51,8 @@ type recovery struct {
 	lost string
 }
 
-// recover reads the directory. It returns only I/O errors, which don't imply that the data is damaged.
+// recover reads the directory. An error means that I/O failed, not that the data is damaged. Damage is reported in
+// the result, as a hole or in the field lost.
 func (l *Log) recover(meta replicaMeta, mark vtop.Offset) (*recovery, error) {
 	r := &recovery{
 		log: l, meta: meta, mark: mark, suspect: -1, end: meta.base, sealed: map[vtop.Offset]*manifest.Manifest{},
@@ -296,8 +297,8 @@ func (r *recovery) openSegment(base vtop.Offset, last bool) error {
 		return err
 	}
 	if last && s.end >= r.mark {
-		// Records above the durable mark count only if they really are on disk. The sync in ReadBack also makes an
-		// interrupted truncation durable.
+		// Records above the durable mark may exist only in the page cache, so read them back from the disk. The sync
+		// in ReadBack also makes an interrupted truncation durable.
 		if f, err = vfs.ReadBack(l.fs, f, s.size); err != nil {
 			return &syncError{err}
 		}

@@ -14,9 +14,9 @@ import (
 // the log from disk. The log still refuses to lead any epoch in which it assigned offsets before the failure (see
 // bannedEpoch).
 //
-// After an error the log is still failed and Reopen can be retried, which is how a log recovers from a full disk
-// (E9). But if the directory or a required file is missing, the replica is lost (I10) and the error is
-// vtop.ErrReplicaLost.
+// If Reopen fails, the log stays in StateFailed and the caller can retry. This is how a log recovers once a full disk
+// has space again (E9). But if the directory or a required file is missing, the replica is lost (I10) and the error
+// is vtop.ErrReplicaLost.
 //
 // A file is never synced again after a failed sync. Its durable part is copied to a new file instead.
 func (l *Log) Reopen() error {

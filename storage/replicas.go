@@ -115,8 +115,8 @@ func (l *Log) openFailed(base vtop.Offset, err error) {
 	l.logFailure(durable, err)
 }
 
-// noteLost records the replicas that recovery found lost in the journal, with one sync. It also detects replicas
-// whose directory is missing.
+// noteLost writes a journal entry for each replica that recovery has declared lost, with one sync. It also detects
+// replicas whose directory is missing.
 func (s *Store) noteLost() error {
 	var entries []journal.Entry
 	known := map[journal.Key]bool{}

@@ -51,9 +51,10 @@ type Verdict struct {
 // root with the catalogue's root. The callback want looks up a segment's root in the catalogue. A bad segment becomes a
 // hole and is reported to OnDamage.
 //
-// The verdict is unknown if a segment is closed but not sealed yet, if the catalogue does not list it, or if a read
-// fails for a reason other than damage. The tail is skipped. If ctx ends, the remaining segments are unknown and Scrub
-// returns the cause. notify receives each verdict as soon as it is ready.
+// The verdict is unknown if a segment is closed but not sealed yet, if the catalogue does not list it, or if an I/O
+// error prevents opening it or reading its manifest. A segment whose records cannot be read is bad. The tail is
+// skipped. If ctx ends, the remaining segments are unknown and Scrub returns the cause. notify receives each verdict
+// as soon as it is ready.
 //
 // Scrub reads at most bytesPerSecond (0 means no limit). Reads may be served from the page cache.
 // Errors: vtop.ErrUnknownRange, ErrReplicaLost, the cause of ctx.

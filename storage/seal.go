@@ -40,9 +40,10 @@ func (l *Log) Roll(e vtop.Epoch, now time.Time, maxAge time.Duration) (rolled bo
 	return rolled, err
 }
 
-// CloseAt closes the tail if the given offset is the log end. It needs no lease, because the caller takes end from a
-// segment in the catalogue. It does nothing if a segment already begins at end. It returns vtop.ErrNotReady if the log
-// has not reached end, and a *BoundaryError if end is inside a segment.
+// CloseAt makes a segment end at the given offset, by closing the tail if the log ends exactly there. It needs no
+// lease, because the offset is a segment boundary that is already in the catalogue. It does nothing if a segment
+// already begins at end. It returns vtop.ErrNotReady if the log has not reached end, and a *BoundaryError if end is
+// inside a segment.
 func (l *Log) CloseAt(end vtop.Offset) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

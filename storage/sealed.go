@@ -248,7 +248,8 @@ func (r *SealedReader) Close() error {
 }
 
 // Sealed returns the contiguous sealed segments at the beginning of the log, including holes, together with the
-// result of ResetPoint. Retention cannot run between the two.
+// result of ResetPoint. Both results describe the same state of the log, because retention is blocked during the
+// call.
 func (l *Log) Sealed() (segs []SegmentInfo, base vtop.Offset, producers []byte, err error) {
 	l.opMu.Lock()
 	defer l.opMu.Unlock()

@@ -80,7 +80,8 @@ func (s *Store) runProbe(done chan struct{}) {
 	close(done)
 }
 
-// probeOnce rewrites the file from scratch each time, so that it never merely repeats a failed sync.
+// probeOnce rewrites the file from scratch each time, because repeating a failed sync can succeed without writing
+// anything.
 func (s *Store) probeOnce() error {
 	f, err := s.fs.Create(filepath.Join(s.dir, layout.ProbeFile))
 	if err == nil {

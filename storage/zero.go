@@ -12,8 +12,9 @@ import (
 // Whenever records have nearly filled the zeroed space, it writes another step of twice the size, up to
 // Options.ZeroStepBytes.
 //
-// Zeroing writes every byte twice, so it is skipped for logs with large flushes, where bandwidth matters more than
-// sync latency. Recovery can distinguish zeros from records because no record batch begins with 12 zero bytes.
+// With zeroing, every byte of the file is written twice, so it is skipped for logs with large flushes, where
+// bandwidth matters more than sync latency. Recovery can distinguish zeros from records because no record batch
+// begins with 12 zero bytes.
 const (
 	firstZeroStep = 64 << 10
 	// zeroAfterFlushes is the number of flushes before the first step, so that idle ranges are not zeroed.
@@ -40,7 +41,7 @@ type zeroState struct {
 	average int64
 }
 
-// maxZeroInLine limits a step that is written while appends are waiting for the sync.
+// maxZeroInLine limits the zeros that are written as part of a flush, because they delay the records of that flush.
 const maxZeroInLine = 1 << 20
 
 // follow updates the state after the tail has grown or was replaced. Zeroed space that now holds records no longer
