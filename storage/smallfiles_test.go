@@ -159,3 +159,30 @@ func TestStart_NewDirectory(t *testing.T) {
 		ok(t, s.Close())
 	}
 }
+
+// The start that finds the journal damaged may crash at any point. The next start must still know that promises may
+// have been lost (I6, I10).
+func TestStart_CrashAfterFindingTheJournalDamaged(t *testing.T) {
+	fsys, rng := vfs.NewCrashFS(1), newRand(1)
+	s, _ := newLogOn(t, fsys)
+	ok(t, s.Promise([]Promise{{testRange(0), 1, 3}})[0])
+	ok(t, s.Close())
+	ok(t, vfs.WriteFileAtomic(fsys, filepath.Join(testDir, journal.FileName), nil))
+
+	crashed := map[string]*vfs.CrashFS{}
+	fsys.SetHook(func(op vfs.Op) error {
+		if op.Kind.Changes() {
+			crashed["kill before "+op.String()] = fsys.KillClone()
+			crashed["power cut before "+op.String()] = fsys.CrashClone(rng, vfs.AnyPolicy(rng))
+		}
+		return nil
+	})
+	openStore(t, fsys)
+	fsys.SetHook(nil)
+	crashed["power cut after the start"] = fsys.CrashClone(rng, vfs.KeepNone())
+	for when, disk := range crashed {
+		if l := openStore(t, disk).Get(testRange(0)); !errors.Is(l.Err(), vtop.ErrReplicaLost) {
+			t.Errorf("%s: the replica is not lost (%v), and its promise is %d instead of 3", when, l.Err(), l.Promised())
+		}
+	}
+}

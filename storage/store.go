@@ -145,7 +145,10 @@ func (s *Store) open() error {
 	}
 	s.sweepTrash()
 	s.finishAdoptions()
-	return s.openReplicas(lost)
+	if err := s.openReplicas(lost); err != nil || lost == "" {
+		return err
+	}
+	return s.journal.Recreate()
 }
 
 // openIdentity opens or creates the journal and durably increments the incarnation, before anything else is used. If

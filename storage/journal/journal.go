@@ -44,6 +44,8 @@ type Journal struct {
 	failed error
 	shut   bool
 	state  map[Key]*State
+	// inMemory is true between an Open that found damage and Recreate. There is no file meanwhile.
+	inMemory bool
 }
 
 // State is the journal's record of one replica.
@@ -60,7 +62,8 @@ type State struct {
 }
 
 // Open reads the journal in dir and rewrites it, so that all entries are in its base section. damage is not nil if
-// entries may have been lost. The journal is still usable then, and the damaged file is moved to the directory aside.
+// entries may have been lost. The damaged file is then moved to the directory aside, and writes change only the state
+// in memory until Recreate is called. After a crash before that, the missing file still shows the damage (I10).
 // Set mayBeMissing for a directory that has never had a journal.
 func Open(fsys vfs.FS, dir, aside string, id vtop.StorageID, mayBeMissing bool,
 	log hclog.Logger) (j *Journal, damage, err error) {
@@ -84,10 +87,22 @@ func Open(fsys vfs.FS, dir, aside string, id vtop.StorageID, mayBeMissing bool,
 	case err != nil:
 		return nil, nil, fmt.Errorf("read the journal: %w: %w", vtop.ErrStorage, err)
 	}
-	if err := j.rewrite(); err != nil {
-		return nil, nil, fmt.Errorf("%w: %w", vtop.ErrStorage, err)
+	if damage != nil {
+		j.inMemory = true
+		return j, damage, nil
 	}
-	return j, damage, nil
+	return j, nil, j.Recreate()
+}
+
+// Recreate writes the state to a new file. After damage, call it once every replica has been marked as lost.
+func (j *Journal) Recreate() error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.inMemory = false
+	if err := j.rewrite(); err != nil {
+		return fmt.Errorf("journal: %w: %w", vtop.ErrStorage, err)
+	}
+	return nil
 }
 
 // Read opens the journal in dir read-only, for Get and Keys.
@@ -186,6 +201,9 @@ func (j *Journal) WriteCollected(collect func() []Entry) error {
 	}
 	for _, e := range entries {
 		j.apply(e)
+	}
+	if j.inMemory {
+		return nil
 	}
 	if j.failed != nil || j.size > 2*j.live+slack {
 		if err := j.rewrite(); err != nil {
