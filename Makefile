@@ -1,36 +1,47 @@
-# The one entry to everything: people and CI call these targets.
-#   make build         bin/vtopd and bin/vtopctl
-#   make test          unit, property and protocol tests of every package (no root, no network but loopback)
-#   make race          the same under the race detector, short
-#   make check         format, vet, lint, generated files fresh, go.mod tidy
-#   make cluster-test  real processes, real clients, real disks; steps the machine can't run say so
-#   make repair-test   the same for seal, repair, drain and healing
-#   make chaos         single faults with real processes: all of them on one cluster under load, overlapping, then by themselves on another (SEED=…, RUNS=…, FAULTS=a,b); see docs/chaos.md
-#   make chaos-long    one cluster after the other, SEED=… MINUTES=… (default 60)
-#   make clients       real Kafka clients in six languages; writes docs/clients.md (PARTS="vtop tools franz kfake", the default; apache is one more)
-#   make sim           the whole cluster on virtual time, RUNS (1000) runs from SEED (1) on; make sim SEED=… RUNS=1 repeats one (docs/testing.md)
-#   make metasim       the metadata group with the real Raft and disks that forget, RUNS (250) runs from SEED (1) on (docs/testing.md)
-#   make sim-mutants   plants mistakes and wants the simulation to find each
-#   make fuzz          every decoder, FUZZTIME each (default 60s)
-#   make bench         the figures of docs/performance.md, on this machine
+# Contributors and CI use the same targets. "make help" lists them.
 SHELL       := /bin/bash
 GO          ?= go
+PREFIX      ?= /usr/local
 FUZZTIME    ?= 60s
 STATICCHECK := $(GO) tool -modfile=tools/go.mod staticcheck
 
+.PHONY: help install static package package-test quick
 .PHONY: build test race check fmt vet lint generated tidy sim metasim sim-mutants fuzz cluster-test repair-test chaos chaos-long clients bench clean
 
-build:
+build: ## build bin/vtopd and bin/vtopctl
 	$(GO) build -o bin/vtopd ./cmd/vtopd
 	$(GO) build -o bin/vtopctl ./cmd/vtopctl
 
-test:
-	$(GO) test -timeout 20m ./...
+help: ## list the targets
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-race:
+# install builds only if the binaries are missing, so that "make && sudo make install" does not need Go as root.
+install: ## copy the binaries from "make build" to PREFIX/bin (default /usr/local/bin)
+	@[ -x bin/vtopd ] && [ -x bin/vtopctl ] || $(MAKE) build
+	mkdir -p "$(DESTDIR)$(PREFIX)/bin"
+	install -m 0755 bin/vtopd bin/vtopctl "$(DESTDIR)$(PREFIX)/bin"
+
+# The empty directory becomes the data directory of the container image, which has no mkdir.
+static: ## build static binaries in bin/static, for packages and the Containerfile
+	mkdir -p bin/static/data
+	CGO_ENABLED=0 $(GO) build -ldflags '-s -w' -o bin/static/ ./cmd/vtopd ./cmd/vtopctl
+
+package: static ## build a deb and an rpm in bin/package
+	./packaging/build.sh
+
+package-test: package ## lint, install, run and remove the packages in a sandbox (Debian, root)
+	./packaging/test.sh
+
+quick: fmt vet tidy ## run before every commit: format, vet and the short tests (needs only Go, no root)
+	@./tools/test.sh -short -timeout 20m
+
+test: ## run the unit, property and protocol tests of all packages (no root, loopback only)
+	@./tools/test.sh -timeout 20m
+
+race: ## run the short tests with the race detector
 	$(GO) test -race -short -timeout 30m ./...
 
-check: fmt vet lint generated tidy
+check: fmt vet lint generated tidy ## check format, vet, lint, generated files and go.mod (needs protoc)
 
 fmt:
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "gofmt needed:"; echo "$$out"; exit 1; fi
@@ -49,43 +60,43 @@ generated:
 tidy:
 	$(GO) mod tidy -diff
 
-# The overlay takes the chance out of the Go runtime, so that a seed repeats a run exactly; where it does not fit this Go, the
-# plain runtime has to do.
-sim:
+# The overlay makes the Go runtime deterministic, so that a seed repeats a run exactly. If the overlay does not match the
+# installed Go version, the simulation uses the normal runtime.
+sim: ## simulate clusters in virtual time: RUNS=1000, starting at SEED=1 (docs/testing.md)
 	@overlay=$$($(GO) run ./test/sim/overlay bin/sim) && overlay="-overlay $$overlay" || overlay=; \
 	$(GO) test $$overlay -c -o bin/sim/sim.test ./test/sim && cd test/sim && \
 	VTOP_SIM_SEED=$(or $(SEED),1) VTOP_SIM_RUNS=$(or $(RUNS),1000) VTOP_SIM_FRESH=1 GOMAXPROCS=1 GOGC=off GOMEMLIMIT=3GiB \
 	../../bin/sim/sim.test -test.run '^TestRuns$$' -test.timeout 60m -test.v | grep -v '^=== '; exit $${PIPESTATUS[0]}
 
-metasim:
+metasim: ## simulate the Raft group on disks that lose data: RUNS=250, starting at SEED=1
 	VTOP_METASIM_SEED=$(or $(SEED),1) VTOP_METASIM_RUNS=$(or $(RUNS),250) GOMAXPROCS=1 \
 	$(GO) test -count=1 -timeout 60m -v -run '^TestRuns$$' ./test/metasim
 
-sim-mutants:
+sim-mutants: ## insert known bugs and check that the simulation finds each one
 	VTOP_SIM_MUTANTS=all $(GO) test -count=1 -timeout 60m -run AreFound -v ./test/sim/mutants
 
-fuzz:
+fuzz: ## fuzz every decoder for FUZZTIME=60s
 	./tools/fuzz.sh $(FUZZTIME)
 
-cluster-test: build
+cluster-test: build ## test real processes, clients and disks; skipped tests print the reason
 	./tools/cluster-test.sh ./test/bench ./test/cluster
 
-repair-test: build
+repair-test: build ## test seal, repair, drain and healing with real processes
 	./tools/cluster-test.sh ./test/repair
 
 CHAOS = VTOP_BIN=$(CURDIR)/bin VTOP_CHAOS_SEED=$(SEED) VTOP_CHAOS_FAULTS=$(FAULTS)
 
-chaos: build
+chaos: build ## inject every fault into clusters under load: SEED, RUNS=2, FAULTS=a,b (docs/chaos.md)
 	$(CHAOS) VTOP_CHAOS_RUNS=$(or $(RUNS),2) $(GO) test -tags cluster -count=1 -timeout 90m -v ./test/chaos
 
-chaos-long: build
+chaos-long: build ## repeat chaos on new clusters for MINUTES=60, starting at SEED
 	$(CHAOS) VTOP_CHAOS_MINUTES=$(or $(MINUTES),60) $(GO) test -tags cluster -count=1 -timeout 0 -v -run '^TestChaos$$' ./test/chaos
 
-clients: build
+clients: build ## test Kafka clients and write docs/clients.md: PARTS="vtop tools franz kfake", also apache
 	./tools/clients.sh $(PARTS)
 
-bench: build
+bench: build ## measure the figures of docs/performance.md on this machine
 	$(GO) test -tags cluster -count=1 -timeout 30m -run '^$$' -bench . -benchtime 1x ./test/bench/...
 
-clean:
+clean: ## delete bin
 	rm -rf bin

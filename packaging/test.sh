@@ -1,0 +1,116 @@
+#!/usr/bin/env bash
+# Tests the packages in bin/package: lint, install, run, upgrade, remove. Run it as root with "make package-test".
+#
+# The packages are installed into an in-memory overlay of the root file system, in private mount, PID and network
+# namespaces. The kernel removes all of it when the script exits. systemd does not run there: the test verifies the
+# unit, and runs the unit's command as the unit's user.
+set -euo pipefail
+
+unit=/usr/lib/systemd/system/vtopd.service
+step() { echo "package-test: $*"; }
+fail() { echo "package-test: FAIL: $*" >&2; exit 1; }
+setting() { sed -n "s/^$1=//p" "$unit"; }
+
+start_node() {
+  # shellcheck disable=SC2046 # ExecStart is a command with arguments
+  setpriv --reuid "$(setting User)" --regid "$(setting Group)" --clear-groups --no-new-privs --bounding-set -all \
+    $(setting ExecStart) >>/tmp/vtopd.log 2>&1 &
+  node=$!
+  timeout 120 sh -c 'until vtopctl status >/dev/null 2>&1; do sleep 0.2; done' || fail "vtopd did not become ready"
+}
+
+stop_node() {
+  kill "$node"
+  wait "$node" || fail "vtopd exited with code $? on SIGTERM"
+}
+
+check_record() {
+  [ "$(timeout 120 kcat -C -b 127.0.0.1:9092 -t orders -o beginning -c 1 -q)" = first ] || fail "the record is missing"
+}
+
+data_checksums() { find /var/lib/vtop -type f -exec cksum {} + | sort; }
+
+# check_removal runs a command that must remove the programs and leave the data unchanged.
+check_removal() {
+  local before
+  before=$(data_checksums)
+  "$@"
+  [[ ! -e /usr/bin/vtopd && ! -e $unit ]] || fail "$* left files of the package"
+  [[ -n $before && $(data_checksums) = "$before" ]] || fail "$* changed the data"
+}
+
+in_overlay() {
+  trap '[ $? = 0 ] || tail -n 30 /tmp/vtopd.log' EXIT
+  step "install the deb"
+  dpkg --no-triggers -i /tmp/vtop.deb
+  [ "$(stat -c %U:%G:%a /etc/vtop /var/lib/vtop | xargs)" = "root:vtop:750 vtop:vtop:750" ] || fail "wrong permissions"
+
+  step "verify the unit"
+  problems=$(systemd-analyze verify "$unit" 2>&1) || fail "$problems"
+  [[ $problems != *vtopd* ]] || fail "$problems" # an unknown directive is only a warning
+  systemd-analyze security --offline=true --threshold=20 "$unit" | tail -n 1
+
+  step "start vtopd, write a record and read it"
+  echo 'node-id = "packaged"' >>/etc/vtop/vtopd.toml
+  vtopd --config /etc/vtop/vtopd.toml --check-config
+  start_node
+  vtopctl topic create orders
+  echo first | timeout 120 kcat -P -b 127.0.0.1:9092 -t orders
+  check_record
+  stop_node
+
+  step "reinstall: the settings stay; purge: the data stays"
+  dpkg --no-triggers -i /tmp/vtop.deb
+  grep -q packaged /etc/vtop/vtopd.toml || fail "the settings were overwritten"
+  check_removal dpkg --no-triggers --purge vtop
+
+  step "install the rpm, read the same record, remove the rpm"
+  rpm --install --nodeps --force-debian /tmp/vtop.rpm
+  echo 'node-id = "packaged"' >>/etc/vtop/vtopd.toml
+  start_node
+  check_record
+  stop_node
+  check_removal rpm --erase --force-debian vtop
+}
+
+in_namespaces() {
+  local dir=$1 root=$1/root
+  mount -t tmpfs tmpfs "$dir"
+  mkdir "$dir/upper" "$dir/work" "$root"
+  mount -t overlay overlay -o "lowerdir=/,upperdir=$dir/upper,workdir=$dir/work" "$root"
+  mount -t proc proc "$root/proc"
+  mount -t tmpfs tmpfs "$root/run"
+  mount -t tmpfs tmpfs "$root/tmp"
+  mount --rbind /dev "$root/dev"
+  ip link set lo up
+  cp bin/package/*.deb "$root/tmp/vtop.deb"
+  cp bin/package/*.rpm "$root/tmp/vtop.rpm"
+  exec env -i HOME=/tmp PATH=/usr/sbin:/usr/bin:/sbin:/bin \
+    chroot "$root" bash -euo pipefail -c "$(declare -p unit; declare -f); in_overlay"
+}
+
+cd "$(dirname "$0")/.."
+for program in lintian rpm systemd-analyze kcat ip; do
+  command -v "$program" >/dev/null || fail "$program not found: apt-get install lintian rpm systemd kcat iproute2"
+done
+for path in /usr/bin/vtopd /etc/vtop /var/lib/vtop; do
+  [ ! -e "$path" ] || fail "$path exists: run this test on a machine where vtop is not installed"
+done
+
+step "lintian"
+lintian --allow-root --fail-on error,warning bin/package/*.deb
+
+if ! reason=$(unshare --mount --pid --net --fork true 2>&1); then
+  step "SKIPPED the installation, which needs root and namespaces: $reason"
+  exit 0
+fi
+
+step "the binaries run in an empty root, as in the container image"
+chroot bin/static /vtopd --version
+chroot bin/static /vtopctl version
+
+scratch=$(mktemp -d)
+trap 'rmdir "$scratch"' EXIT
+unshare --mount --pid --net --fork --kill-child \
+  bash -euo pipefail -c "$(declare -p unit; declare -f); in_namespaces \"\$0\"" "$scratch"
+step "ok"
