@@ -7,8 +7,8 @@ import (
 	"github.com/vtop-log/vtop/storage"
 )
 
-// publish seals the closed segments of this replica that are in the catalogue. A segment whose root hash differs from
-// the catalogue's is damaged (I9).
+// publish seals each closed segment of this replica that the catalogue already lists, by writing its manifest. A
+// segment whose root hash differs from the catalogue's is damaged (I9).
 func (s *slot) publish(st *fsm.State, log *storage.Log) {
 	for _, seg := range log.Closed() {
 		entry, ok := st.Segment(s.r, seg.Base)

@@ -120,12 +120,14 @@ func (e *Engine) driveChange(ld *leadership, c *voterChange) {
 	ld.endChange(c)
 }
 
-// endChange ends the change. If it was refused, the batches that waited only for the proposed voters are acknowledged.
+// endChange ends the change. If it was refused, a majority of the old voters is enough again, which may commit
+// waiting batches.
 func (l *leadership) endChange(c *voterChange) {
 	var ready []waiter
 	l.mu.Lock()
 	l.change = nil
-	// Refused does nothing if the change was accepted, because the version is higher then.
+	// It is safe to call quorum.Refused for an accepted change too: the configuration version has increased, so the
+	// call does nothing.
 	moved := c.err == nil && l.quorum.Refused(c.cmd.Config) && l.ended == nil
 	if moved {
 		ready = l.raiseLocked(nil)

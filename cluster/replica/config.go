@@ -70,8 +70,9 @@ type Config struct {
 	// TargetInterval is how often a leader compares the replicas of its ranges with their targets. It also does so
 	// after every change. Default 5 s. If it is negative, this happens only when a test calls Engine.FollowTargets.
 	TargetInterval time.Duration
-	// Now returns the time to store and display. Expiry returns the time that retention uses, or the reason why no
-	// record may expire now. wallclock.Clock provides both. Default: the system clock, always trusted.
+	// Now returns the wall-clock time for timestamps in the metadata. Expiry returns the time that retention uses, or
+	// the reason why no record may expire now. wallclock.Clock provides both. Default: the system clock, always
+	// trusted.
 	Now    func() time.Time
 	Expiry func() (wallclock.Reading, error)
 }

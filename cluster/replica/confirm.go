@@ -21,8 +21,8 @@ const confirmTime = time.Second
 // out.
 //
 // A node may not know that its lease has ended, because it is cut off from the metadata or cannot write to its Raft
-// log. The next leader may then have acknowledged records beyond this node's log end. So the lease must be confirmed
-// before a client receives the answer that no records exist above an offset (I7).
+// log. The next leader may then have acknowledged records beyond this node's log end. So a node must confirm its
+// lease before it reports to a client that an offset is the end of the log (I7).
 //
 // A later epoch starts only after a majority of the voters has promised it. So if a majority answers that it has
 // promised no later epoch, no other node can have become the leader. If too few voters answer, Confirm catches up with

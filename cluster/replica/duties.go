@@ -114,7 +114,8 @@ func (e *Engine) reportFloors(ctx context.Context, items []fsm.FloorReport, of [
 	return nil
 }
 
-// floorReport returns the current report. ok is true only if it differs from the last one sent.
+// floorReport returns the current report. ok is false if the leader may not report now, or if the metadata has
+// already accepted an identical report.
 func (l *leadership) floorReport() (item fsm.FloorReport, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -147,8 +148,9 @@ func (e *Engine) housekeep(ctx context.Context) {
 		if !ok || log == nil || log.Err() != nil {
 			continue
 		}
-		// The slow step closes a segment when its catalogue entry is applied, but a follower may receive the segment's
-		// last record only after that. If no further record arrives, only this call closes the segment.
+		// Normally the slow step closes a segment when it appears in the catalogue. A lagging follower cannot do
+		// that, because it does not have the segment's last record yet. If no later record arrives to start the next
+		// segment, this call is the only one that closes it.
 		e.closeCatalogued(st, s.r, log)
 		s.publish(st, log)
 		if ld := s.leading.Load(); ld != nil {

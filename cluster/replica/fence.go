@@ -33,8 +33,8 @@ type promised struct {
 	err                error
 }
 
-// Fence handles a new lease holder's request that this node's voters promise to accept nothing from lower epochs. Every
-// promise in the response is durable (I6).
+// Fence is called by a node that has just been granted leases. For each range, it asks this node's voter to promise
+// that it will accept nothing from lower epochs. Every promise in the response is durable (I6).
 func (e *Engine) Fence(ctx context.Context, from transport.Caller,
 	req *peerpb.FenceRequest) (*peerpb.FenceResponse, error) {
 	if len(req.Items) > maxFenceItems {
@@ -119,8 +119,8 @@ func (e *Engine) promise(ctx context.Context, grant uint64, asks []protocol.Ask)
 	return answers, nil
 }
 
-// prepare opens and reconciles one replica and decides whether it may promise. Once the grant is applied, the fence
-// keeps writes of lower epochs out of the log.
+// prepare opens and reconciles one replica and decides whether it may promise. No write of a lower epoch can arrive
+// in between: this node has applied the new lease, and storage checks every write against it.
 func (e *Engine) prepare(ctx context.Context, ask protocol.Ask) (*storage.Log, promised) {
 	st := e.machine.State()
 	rg, mine, ok := e.mine(st, ask.Lease.Range)

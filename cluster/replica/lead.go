@@ -88,8 +88,8 @@ func membersOf(rg *fsm.Range) protocol.Members {
 // highWatermark is the offset below which everything is durable on a majority.
 func (l *leadership) highWatermark() vtop.Offset { return vtop.Offset(l.visible.Load()) }
 
-// settled reports whether the high watermark has reached the epoch's start. From then on, it cannot be below an end
-// offset that an earlier leader returned (I7).
+// settled reports whether the high watermark has reached the epoch's first offset. Before that, it may be lower than
+// an end offset that an earlier leader returned, so clients must not see it (I7).
 func (l *leadership) settled() bool { return l.highWatermark() >= l.start }
 
 // admit calls done when the batch [base, last], which is already in the log, is as durable as acks requires. A

@@ -32,8 +32,9 @@ type link struct {
 // park stores a Follow request until this node has applied the Raft index that the request names. The slow step then
 // accepts or refuses it.
 //
-// A new request replaces the stored one, unless its epoch is lower. A deposed leader whose disk hangs keeps asking, and
-// must not displace the current leader, which asks once and then waits. The request that loses is refused immediately.
+// A new request replaces the stored one, unless its epoch is lower. Otherwise a deposed leader that keeps retrying
+// could displace the request of the current leader, which sends it only once. Of the two requests, the one that is
+// not stored is refused immediately.
 func (s *slot) park(f *link) {
 	s.mu.Lock()
 	out := s.parked

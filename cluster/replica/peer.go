@@ -253,8 +253,8 @@ func (p *peer) answered(frame transport.Frame) error {
 	return nil
 }
 
-// acknowledged handles one acknowledgement. It counts only for the flow's epoch and replica id. An acknowledgement from
-// an earlier replica, epoch or connection matches no flow (A7).
+// acknowledged handles one acknowledgement. It is ignored unless its handle and epoch match a live flow. An
+// acknowledgement from an earlier replica, epoch or connection matches no flow (A7).
 func (p *peer) acknowledged(a transport.Ack) {
 	p.mu.Lock()
 	f := p.flows[a.Handle]

@@ -37,9 +37,9 @@ type backlog struct {
 	since   time.Time
 }
 
-// Level returns the client load from 0 to 100; transfers slow down when it is high. Level looks at how long batches
-// have been waiting for their acknowledgement, and logs for an fsync. The result is the longest of these waits, as a
-// percentage of 50 ms. It is at least 25 while clients write, and 100 if the store refuses writes.
+// Level returns the client load from 0 to 100; transfers slow down when it is high. Level measures two waits: how
+// long batches have waited for their acknowledgement, and how long logs have waited for an fsync. The result is the
+// longest wait, as a percentage of 50 ms. It is at least 25 while clients write, and 100 if the store refuses writes.
 func (p *Pressure) Level() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -137,8 +137,8 @@ func (p *promoter) run() {
 	}
 }
 
-// due returns up to one chunk of promotions that are due, and the time until the next one is. It drops the promotions
-// that the applied state has made obsolete.
+// due returns up to promoteChunk promotions that should be attempted now, and how long to wait for the next one. It
+// drops the promotions that the applied state has made obsolete.
 func (p *promoter) due(now time.Time) (chunk []*promotion, next time.Duration) {
 	st := p.engine.machine.State()
 	next = time.Hour

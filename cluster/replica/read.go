@@ -198,10 +198,10 @@ func (e *Engine) diverging(ld *leadership, spec vtop.FetchSpec) *vtop.EpochOffse
 	return nil
 }
 
-// EndOffset returns the high watermark with this leader's epoch, not the epoch of the last record. A deposed leader may
-// keep answering until its lease deadline. The epoch lets a client distinguish such an answer from the new leader's,
-// even before the new leader has written a record (C1). The error is vtop.ErrOffsetNotAvailable until the high
-// watermark reaches the epoch's start (I7).
+// EndOffset returns the high watermark and this leader's epoch, which may be higher than the epoch of the last
+// record. A deposed leader may keep answering until its lease deadline. The epoch lets a client distinguish such an
+// answer from the new leader's, even before the new leader has written a record (C1). The error is
+// vtop.ErrOffsetNotAvailable until the high watermark reaches the epoch's start (I7).
 func (e *Engine) EndOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error) {
 	ld, err := e.serving(r, clientEpoch)
 	if err != nil {

@@ -62,14 +62,15 @@ func (e *Engine) fullDisk(rg *fsm.Range) string {
 type hold struct {
 	// until is the offset at which retention must stop, because a repair has yet to copy the records from there on.
 	until vtop.Offset
-	// overtakes is the lowest offset still needed by a repair that retention no longer waits for. Retention may delete
-	// past it. why explains that: the repair has stalled, or a disk is full.
+	// Retention does not wait for a repair that has stalled, or while a disk is full; the field why gives the reason.
+	// overtakes is the lowest offset that such a repair has yet to copy. Retention may delete past it.
 	overtakes vtop.Offset
 	why       string
 }
 
-// repairWatch detects repairs that make no progress. The progress is in the metadata, so a new leader keeps the same
-// segments as the previous one. Only the timer restarts.
+// repairWatch detects repairs that make no progress. A repair's progress is stored in the metadata, so after a
+// failover the new leader keeps the same segments for it. The time without progress is kept only in memory, and
+// starts again at zero.
 type repairWatch struct {
 	mu   sync.Mutex
 	seen map[fsm.RepairID]repairProgress

@@ -23,7 +23,7 @@ const (
 	SealClosed SealStep = "closed" // the tail is closed; its end may not be committed
 	// the closed tail is committed and its root hash is computed, but it is not catalogued
 	SealCommitted  SealStep = "committed"
-	SealCatalogued SealStep = "catalogued" // the catalogue has the segment; its manifest is not published here
+	SealCatalogued SealStep = "catalogued" // the catalogue has the segment; this node has not written its manifest
 	SealPublished  SealStep = "published"  // the manifest is durable; the response is not sent yet
 )
 

@@ -292,8 +292,9 @@ func (e *Engine) markLost(s *slot, mine fsm.Replica, why string) error {
 // followLogStart applies the log start from the metadata. A log that ends below it waits until the leader resets it.
 func (e *Engine) followLogStart(s *slot, rg *fsm.Range, log *storage.Log) {
 	if rg.LogStart < log.Start() || log.End() < rg.LogStart {
-		return // no return if the log start is unchanged: segments closed since the last call may need deleting
+		return
 	}
+	// Call SetLogStart even if the log start is unchanged: segments closed since the last call may need deleting.
 	moved := rg.LogStart > log.Start()
 	if err := log.SetLogStart(rg.LogStart); err != nil {
 		e.log.Warn("cannot move the log start", "range", e.name(s.r), "to", rg.LogStart, "error", err)

@@ -30,7 +30,8 @@ type slot struct {
 	role Role
 	why  string
 	log  *storage.Log
-	// promise records which lease holder received this process's promise. Only the epoch is stored on disk.
+	// promise is the replica's last promise, including the lease holder that asked for it. The holder is kept only in
+	// memory; the disk has only the epoch.
 	promise protocol.Promise
 	// reconciled is the state of the lease when the log was last compared with the epoch table. It includes whether the
 	// epoch had started. A follower must compare again once the epoch has started, because it may have old records
@@ -42,8 +43,8 @@ type slot struct {
 	// comes from its own high watermark. On a follower, it is the leader's high watermark, capped at the follower's log
 	// end when it arrived. A follower accepts it only after reconciling in that leader's epoch.
 	committed vtop.Offset
-	// acceptedLoss is the last data loss that an operator accepted and that this slot has applied. High watermarks from
-	// epochs up to acceptedLoss.Epoch are valid only up to acceptedLoss.From.
+	// acceptedLoss is the last data loss that an operator accepted and that this slot has applied. The records from
+	// acceptedLoss.From on are gone, so a high watermark from acceptedLoss.Epoch or earlier is capped at that offset.
 	acceptedLoss fsm.LostOffsets
 	// parked is a Follow request that waits for the slow step.
 	parked *link

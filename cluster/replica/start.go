@@ -30,8 +30,9 @@ func promisedFrom(m *peerpb.FenceResult) (promised, error) {
 	return a, nil
 }
 
-// start proposes, in one command, to start the epochs of ranges for which a majority has promised and no voter of that
-// majority has a longer log than this node. The node begins to lead when the command is applied: see ensureLeading.
+// start proposes one command that starts the epochs of all given ranges. For each of them, a majority of the voters
+// has promised, and none of these voters has a longer log than this node. The node begins to lead when the command is
+// applied: see ensureLeading.
 func (p *promoter) start(ready []*promotion) {
 	e, st := p.engine, p.engine.machine.State()
 	items := make([]fsm.EpochStart, len(ready))
@@ -144,9 +145,9 @@ func (p *promoter) fetchFrom(ctx context.Context, pr *promotion, source vtop.Rep
 	return nil
 }
 
-// renew requests the same lease with an epoch above a voter's promise. This is needed after the metadata was rolled
-// back. If the voter's promise belongs to a newer lease instead, the metadata refuses the request, and this node learns
-// of that lease when it applies it.
+// renew asks the metadata to grant the lease again with a higher epoch, because a voter's earlier promise rules out
+// the current one. This happens after the metadata was rolled back. If the voter's promise belongs to a newer lease
+// instead, the metadata refuses the request, and this node learns of that lease when it applies it.
 func (p *promoter) renew(pr *promotion) {
 	e := p.engine
 	minimum := pr.choice.Minimum

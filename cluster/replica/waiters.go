@@ -6,7 +6,8 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// waiter is an admitted batch that is answered when all records up to and including its last one are safe.
+// waiter is a batch that is in the leader's log and whose producer waits for the response. It is answered when the
+// log is as durable as its acks setting requires, up to and including the batch's last record.
 type waiter struct {
 	base, last vtop.Offset
 	since      time.Time
