@@ -38,6 +38,9 @@ func (s sources) explain(err error) error {
 	return fmt.Errorf("%w (%s)", err, strings.Join(notes, "; "))
 }
 
+// goFieldInText matches the part of a TOML error that names a Go field, which means nothing to an operator.
+var goFieldInText = regexp.MustCompile(`struct field \S+`)
+
 // isSetting is false for flags that can't be set in the configuration file.
 func isSetting(flag string) bool {
 	return !slices.Contains([]string{"config", "check-config", "help", "version"}, flag)
@@ -62,7 +65,8 @@ func (c *config) readFile(path string, flags *pflag.FlagSet) error {
 	}
 	if invalid, ok := errors.AsType[*toml.DecodeError](err); ok {
 		line, _ := invalid.Position()
-		return fmt.Errorf("%s: %s", at(line), strings.TrimPrefix(err.Error(), "toml: "))
+		reason := strings.TrimPrefix(err.Error(), "toml: ")
+		return fmt.Errorf("%s: %s", at(line), goFieldInText.ReplaceAllString(reason, "a setting"))
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
