@@ -54,6 +54,8 @@ in_overlay() {
   echo 'node-id = "packaged"' >>/etc/vtop/vtopd.toml
   vtopd --config /etc/vtop/vtopd.toml --check-config
   start_node
+  version=$(vtopd --version)
+  [[ $(vtopctl status) = *"${version#vtopd }"* ]] || fail "vtopctl status does not show $version"
   vtopctl topic create orders
   echo first | timeout 120 kcat -P -b 127.0.0.1:9092 -t orders
   check_record

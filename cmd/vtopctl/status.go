@@ -194,6 +194,7 @@ func totalsText(s *adminapi.Status, all bool) string {
 		s.Node)
 	text += fmt.Sprintf("cluster %s, generation %s, feature level %d\n", s.ClusterID, vtop.Generation(s.Generation),
 		s.FeatureLevel)
+	text += fmt.Sprintf("version %s on %s\n", orDash(s.Version), s.Node)
 	for i, r := range s.Recoveries {
 		if all || i == len(s.Recoveries)-1 {
 			text += wrapped("        ", fmt.Sprintf("recovered from %s at %s as generation %s, without %s: %d ranges may "+
