@@ -255,12 +255,17 @@ func (h *targeter) drain(r *fsm.Range) (aim, bool) {
 }
 
 // drop removes a node from a target that is larger than the replication factor. It prefers a node that is gone,
-// draining or without a voter. Otherwise it removes the last one.
+// draining or without a voter. Its second choice is a node that is down, and its third the last one.
 func (h *targeter) drop(r *fsm.Range) (aim, bool) {
 	if len(r.Target) <= int(r.Factor) {
 		return aim{}, false
 	}
 	node := r.Target[len(r.Target)-1]
+	for _, n := range r.Target {
+		if !h.fit(n) {
+			node = n
+		}
+	}
 	for _, n := range r.Target {
 		if _, votes := r.VoterOn(n); h.gone(n) != "" || h.draining(n) || !votes {
 			node = n
@@ -351,16 +356,17 @@ func (h *targeter) transferLeases(ctx context.Context) {
 	}
 }
 
-// mayTransfer reports whether every node of the target has a voter, and a voter on another node than the holder can
-// lead.
+// mayTransfer reports whether every node of the target has a voter, and one of them can take the lease and keep it.
+// Otherwise the lease would move back and forth: between nodes outside the target, or to a full disk and away again.
 func (h *targeter) mayTransfer(r *fsm.Range, holder vtop.NodeName) bool {
 	for _, node := range r.Target {
 		if _, votes := r.VoterOn(node); !votes {
 			return false
 		}
 	}
-	return slices.ContainsFunc(r.Voters(),
-		func(rep fsm.Replica) bool { return rep.CanVote() && rep.Node != holder && h.fit(rep.Node) })
+	return slices.ContainsFunc(r.Target, func(node vtop.NodeName) bool {
+		return h.fit(node) && (h.verdicts[node].HasRoom || !h.verdicts[holder].HasRoom)
+	})
 }
 
 // propose sets the new targets, and records when the next attempt is due.

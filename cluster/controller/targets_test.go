@@ -67,6 +67,14 @@ func (w *world) target(nodes ...vtop.NodeName) {
 	}}})
 }
 
+// factor sets the replication factor and the target of the range.
+func (w *world) factor(n int32, nodes ...vtop.NodeName) {
+	w.t.Helper()
+	w.must(&fsm.SetTargets{At: 1, Items: []fsm.RangeTarget{{
+		Range: w.rangeOf().ID, Nodes: nodes, Factor: n, Transfer: fsm.Transfer{Origin: fsm.OriginOperator},
+	}}})
+}
+
 func (w *world) wantTarget(nodes ...vtop.NodeName) {
 	w.t.Helper()
 	if r := w.rangeOf(); !slices.Equal(r.Target, nodes) {
@@ -310,11 +318,7 @@ func TestTargets_AFewAtATime(t *testing.T) {
 // its replication factor.
 func TestTargets_FollowTheReplicationFactor(t *testing.T) {
 	runHealing(t, healAfter, func(w *world) {
-		factor := func(n int32) {
-			r := w.rangeOf()
-			w.must(&fsm.SetTargets{At: 1, Items: []fsm.RangeTarget{{Range: r.ID, Nodes: r.Target, Factor: n,
-				Transfer: fsm.Transfer{Origin: fsm.OriginOperator}}}})
-		}
+		factor := func(n int32) { w.factor(n, w.rangeOf().Target...) }
 		w.pass(time.Second)
 		w.startAll()
 		factor(4)
@@ -427,5 +431,37 @@ func TestController_PrefersAHealthyVoterToADamagedOne(t *testing.T) {
 		w.hush("n2")
 		w.pass(4 * time.Second)
 		w.wantHolder("n3", 2)
+	})
+}
+
+// While no node of the target can lead, a transfer could only go to another node that has to give the lease up again.
+func TestTargets_LeaseStaysUntilANodeOfTheTargetCanLead(t *testing.T) {
+	runHealing(t, healAfter, func(w *world) {
+		w.pass(time.Second)
+		w.started(10)
+		w.hush("n3")
+		w.pass(5 * time.Second)
+		w.factor(1, "n3")
+		w.pass(5 * time.Second)
+		w.wantHolder("n2", 1)
+		w.set(func() {
+			w.ends["n3"] = []LogEnd{{Range: w.rangeOf().ID, End: 10, LastEpoch: 1}}
+			w.silent["n3"] = false
+		})
+		w.pass(3 * time.Second)
+		w.wantHolder("n3", 2)
+	})
+}
+
+func TestTargets_LowerFactorDropsTheNodeThatIsDown(t *testing.T) {
+	runHealing(t, healAfter, func(w *world) {
+		w.pass(time.Second)
+		w.started(10)
+		w.target("n3", "n2", "n1")
+		w.hush("n3")
+		w.pass(5 * time.Second)
+		w.factor(2, "n3", "n2", "n1")
+		w.pass(3 * time.Second)
+		w.wantTarget("n2", "n1")
 	})
 }

@@ -111,6 +111,11 @@ func (p *picture) whyChanging(r *fsm.Range, stuck []adminapi.Reason) string {
 	if h := p.state.Heal(); h.Paused && len(r.Target) < int(r.Factor) {
 		return fmt.Sprintf("healing is paused: %s", h.Why)
 	}
+	for _, node := range r.Target {
+		if len(r.Target) == int(r.Factor) && !p.alive(node) {
+			return fmt.Sprintf("%s is in the target but is not alive", node)
+		}
+	}
 	return "waiting for other repairs to finish"
 }
 

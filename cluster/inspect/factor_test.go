@@ -62,3 +62,15 @@ func TestSetFactor_Refusals(t *testing.T) {
 		t.Fatalf("factor %d", w.rng().Factor)
 	}
 }
+
+func TestChanging_NamesTheNodeOfTheTargetThatIsDown(t *testing.T) {
+	w := newWorld(t)
+	w.apply(&fsm.SetTargets{Items: []fsm.RangeTarget{{
+		Range: lines, Nodes: []vtop.NodeName{"n1", "n2"}, Factor: 2, Transfer: fsm.Transfer{Origin: fsm.OriginOperator},
+	}}})
+	w.down["n2"] = true
+	got := w.look().changing(must2(w.state.TopicByName("lines")))
+	if len(got) != 1 || got[0].Reason != "n2 is in the target but is not alive" {
+		t.Fatalf("changing %+v", got)
+	}
+}
