@@ -110,16 +110,41 @@ func (o *options) client(ctx context.Context) (*adminapi.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(f.endpoints) > 1 {
-		_, _ = ask(ctx, o, dialTime, adminapi.ListTopics, adminapi.None{}) // it remembers the node that answered
+	f.probe(ctx)
+	endpoints, at := f.order()
+	return f.client(endpoints[at]), nil
+}
+
+// probe selects the first endpoint whose node is ready, or else one that responds at all. Its timeout is short, so
+// that a node that hangs does not use up the long timeout of the call that follows.
+func (f *fleet) probe(ctx context.Context) {
+	endpoints, first := f.order()
+	if len(endpoints) == 1 {
+		return
 	}
-	return f.client(f.endpoints[f.at]), nil
+	responded := false
+	for i := range endpoints {
+		at := (first + i) % len(endpoints)
+		one, cancel := context.WithTimeout(ctx, dialTime)
+		_, err := adminapi.ListTopics.Call(one, f.client(endpoints[at]), adminapi.None{})
+		cancel()
+		if !retryElsewhere(err) {
+			f.answered(at)
+			return
+		}
+		if !responded && hasCode(err, adminapi.CodeNotReady, adminapi.CodeUnavailable, adminapi.CodeTimeout) {
+			responded = true
+			f.answered(at)
+		}
+	}
 }
 
 // fleet holds the endpoints on which idempotent calls are retried. Any node can serve a call, and a node may fail
 // during a long job. It is safe for concurrent use.
 type fleet struct {
 	id *tlsid.Identity
+	// firstProbe runs before the first call that may be retried.
+	firstProbe sync.Once
 
 	mu        sync.Mutex
 	endpoints []string
@@ -198,6 +223,7 @@ func try[T any](ctx context.Context, o *options, limit time.Duration,
 	if err != nil {
 		return none, err
 	}
+	f.firstProbe.Do(func() { f.probe(ctx) })
 	endpoints, first := f.order()
 	for i := range endpoints {
 		at := (first + i) % len(endpoints)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -54,5 +55,42 @@ func TestEndpoints_PortIsTheDefaultIfThereIsNone(t *testing.T) {
 	}
 	if _, err := (&options{endpoint: " ,"}).endpoints(); exitCode(err) != exitUsage {
 		t.Errorf("no endpoint: %v", err)
+	}
+}
+
+// endpointOf starts a server and returns its address.
+func endpointOf(t *testing.T, handler http.HandlerFunc) string {
+	srv := httptest.NewServer(handler)
+	t.Cleanup(srv.Close)
+	return srv.Listener.Addr().String()
+}
+
+func TestClient_PrefersANodeThatIsNotReadyToOneThatIsDown(t *testing.T) {
+	down := endpointOf(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	late := endpointOf(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		_ = json.NewEncoder(w).Encode(adminapi.Errorf(adminapi.CodeNotReady, "catching up"))
+	})
+	c, err := (&options{endpoint: down + "," + late}).client(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err = adminapi.ListNodes.Call(t.Context(), c, adminapi.None{}); !hasCode(err, adminapi.CodeNotReady) {
+		t.Errorf("got %v, want the response of the node that is not ready", err)
+	}
+}
+
+func TestAsk_SendsNoLongCallToANodeThatHangs(t *testing.T) {
+	hung := endpointOf(t, func(_ http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, "/nodes") {
+			t.Error("the call went to the node that hangs")
+			return
+		}
+		<-r.Context().Done()
+	})
+	ready := endpointOf(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "[]") })
+	o := &options{endpoint: hung + "," + ready}
+	if _, err := ask(t.Context(), o, askLong, adminapi.ListNodes, adminapi.None{}); err != nil {
+		t.Error(err)
 	}
 }
