@@ -144,6 +144,9 @@ func (c *RegisterNode) claim(t *tx, old *Node) *Refusal {
 	}
 	n := *old
 	n.Pending = &Claim{Identity: c.Identity, ClaimedAt: c.At}
+	if p := old.Pending; p != nil && p.Storage == c.Storage {
+		n.Pending.ClaimedAt = p.ClaimedAt // a claimant repeats its request while it waits
+	}
 	t.putNode(&n)
 	return c.pending(old)
 }

@@ -310,3 +310,13 @@ func TestRangesOf_IsAnIndex(t *testing.T) {
 		t.Errorf("leases of n1: %v", leases)
 	}
 }
+
+func TestRegisterNode_RepeatedClaimKeepsItsTime(t *testing.T) {
+	w := newWorld(t)
+	for _, at := range []int64{1000, 2000} {
+		w.refused(&RegisterNode{Name: "n1", Identity: identityOf("n1", 1, 1), At: at}, CodePending)
+	}
+	if got := w.node("n1").Pending.ClaimedAt; got != 1000 {
+		t.Errorf("claimed at %d, want 1000", got)
+	}
+}
