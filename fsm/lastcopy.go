@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/vtop-log/vtop"
 )
@@ -18,9 +19,12 @@ type LastCopy struct {
 
 // LastCopies lists the ranges that can lose acknowledged records if a node loses all its data. Everything that gives
 // up a copy uses this rule: healing, admitting another data directory under the node's name, and their dry runs.
-func (s *State) LastCopies(node vtop.NodeName) (out []LastCopy) {
+//
+// Voters on the offline nodes do not count as copies, because their disks may be lost too. The state machine cannot
+// know which nodes are offline, so the proposer of AdmitPending checks that.
+func (s *State) LastCopies(node vtop.NodeName, offline ...vtop.NodeName) (out []LastCopy) {
 	for r := range s.RangesOf(node) {
-		if others, last := r.lastCopyOn(node); last {
+		if others, last := r.lastCopyOn(node, offline...); last {
 			out = append(out, LastCopy{Range: r.ID, From: r.LogStart, To: max(r.Floor, r.LogEnd, r.LogStart), Others: others})
 		}
 	}
@@ -29,13 +33,13 @@ func (s *State) LastCopies(node vtop.NodeName) (out []LastCopy) {
 
 // lastCopyOn reports whether a majority of the voters exists that includes none of the other voters that can vote.
 // Records that such a majority acknowledged are, apart from lost voters, only on this node (I1, I10).
-func (r *Range) lastCopyOn(node vtop.NodeName) (others int, last bool) {
+func (r *Range) lastCopyOn(node vtop.NodeName, offline ...vtop.NodeName) (others int, last bool) {
 	if _, votes := r.VoterOn(node); !votes || !r.EverStarted() {
 		return 0, false
 	}
 	voters := r.Voters()
 	for _, rep := range voters {
-		if rep.Node != node && rep.CanVote() {
+		if rep.Node != node && rep.CanVote() && !slices.Contains(offline, rep.Node) {
 			others++
 		}
 	}

@@ -3,6 +3,8 @@ package meta
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -15,7 +17,8 @@ const claimAway = 10 * time.Second
 
 // judgeClaims decides about data directories that want to take over the name of another one. Only the Raft leader
 // does this. A claimant that does not answer loses its claim after claimAway. A claimant that answers gets the
-// name when the owner has been away for HealAfter, by this leader's clock.
+// name when the owner has been away for HealAfter, by this leader's clock, unless the owner may have records that no
+// running node has.
 func (m *Meta) judgeClaims(w *watcher) {
 	silent := map[vtop.StorageID]time.Time{}
 	for n := range m.machine.State().Nodes() {
@@ -38,7 +41,8 @@ func (m *Meta) judgeClaims(w *watcher) {
 		if owner.IsZero() || time.Since(owner) < m.cfg.HealAfter {
 			continue
 		}
-		if copies := m.machine.State().LastCopies(n.Name); len(copies) > 0 {
+		offline := slices.Collect(maps.Keys(w.since))
+		if copies := m.machine.State().LastCopies(n.Name, offline...); len(copies) > 0 {
 			w.lastCopies.warn("not replacing the owner of a node name: its disk may have the last copy of some records", "node",
 				string(n.Name),
 				"range", m.machine.State().RangeName(copies[0].Range), "ranges", len(copies), "next_step",

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/transporttest"
 )
 
@@ -50,6 +52,44 @@ func TestMeta_WipedDiskIsPending(t *testing.T) {
 	}
 	w.wantVoters("a b c")
 	w.wantOneCluster()
+}
+
+// A voter that is offline may have lost its disk too. So the disk of another voter is not given up until it returns.
+func TestMeta_WipedDiskWaitsForOfflineVoters(t *testing.T) {
+	w := newWorld(t, 3, "a", "b", "c")
+	w.heal = 1500 * time.Millisecond
+	w.startVoters("a", "b", "c")
+	c, d := w.box("c"), w.addBox("d")
+	d.start()
+	w.joined("d")
+	r := vtop.Range{Topic: randomUUID()}
+	w.until("the range has started", func() bool {
+		leader := w.leader()
+		for _, cmd := range []fsm.Command{
+			&fsm.CreateTopic{ID: r.Topic, Name: "orders", Ranges: [][]vtop.NodeName{{"c", "d", "a"}}},
+			&fsm.GrantLeases{Items: []fsm.Grant{{Range: r, Holder: "c", Incarnation: c.who.Self().Incarnation}}},
+			&fsm.StartEpochs{Items: []fsm.EpochStart{{Range: r, Epoch: 1}}},
+		} {
+			_, _ = leader.meta.Propose(t.Context(), cmd) // repeated until the state shows the effect
+		}
+		got, ok := leader.fsm.State().Range(r)
+		return ok && got.Started
+	})
+	w.wantVoters("a b c")
+	d.kill()
+	c.kill()
+	c.wipe()
+	c.start()
+	w.until("c has claimed its name", func() bool {
+		n, _ := w.leader().fsm.State().Node("c")
+		return n.Pending != nil || n.Storage == c.disk.storage
+	})
+	time.Sleep(2 * w.heal)
+	if n, _ := w.leader().fsm.State().Node("c"); n.Storage == c.disk.storage {
+		t.Fatal("the empty disk of c was admitted while d was offline")
+	}
+	d.start()
+	w.joined("c")
 }
 
 // A second live node with the same name is refused, and the message has both nodes.
