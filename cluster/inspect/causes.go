@@ -190,7 +190,8 @@ func (p *picture) explainLost(c *cause, group []adminapi.Problem) {
 		what = "files are gone"
 	}
 	b := p.rebuildOn(node)
-	progress := fmt.Sprintf("rebuilding, %d done", b.done)
+	rebuilding := fmt.Sprintf("rebuilding, %d done", b.done)
+	progress := rebuilding
 	c.Hint, c.action = "nothing; vtopctl repair list shows the progress", "no action is needed"
 	switch {
 	case b.blocked > 0:
@@ -202,6 +203,10 @@ func (p *picture) explainLost(c *cause, group []adminapi.Problem) {
 	case p.state.Heal().Paused && b.running == 0:
 		progress, c.action = "healing is paused", "run vtopctl heal resume"
 		c.Hint = c.action
+	}
+	if progress != rebuilding && b.done > 0 {
+		b.total -= b.done
+		progress += fmt.Sprintf(" (%d more already rebuilt)", b.done)
 	}
 	c.Message = fmt.Sprintf("%s on %s: %s; %s", counted(b.total, "range"), node, what, progress)
 	c.nodes, c.brief = []vtop.NodeName{node}, c.Message

@@ -159,6 +159,22 @@ var situations = map[string]struct {
 		"lines/0 takes no writes: it needs recovery, because too many replicas are lost. See vtopctl range recover --help",
 		"replica_lost replica_lost", []string{"cannot be rebuilt without a majority"},
 	},
+	"one of two replicas is lost, and the other is only stopped": {
+		func(w *world) *picture {
+			w.loseAndRebuild(w.addTopic("orders", 1, "n4", "n3"), 0)
+			return w.without("n4")
+		},
+		"orders/0 takes no writes: it needs n4. Start n4", "node_down replica_lost", nil,
+	},
+	"one of two replicas is lost, and the other is running": {
+		func(w *world) *picture {
+			w.loseAndRebuild(w.addTopic("orders", 5, "n1", "n2", "n3"), 5)
+			w.loseAndRebuild(w.addTopic("audit", 1, "n4", "n3"), 0)
+			return w.without()
+		},
+		"audit/0 takes no writes: it needs the remaining replica to take over. If this persists, see vtopctl heal status",
+		"replica_lost", []string{"1 range on n3", "5 more already rebuilt"},
+	},
 	"a leader has no followers although all nodes are alive": {
 		func(w *world) *picture {
 			w.flows["n2"], w.flows["n3"] = "connecting", "refused"

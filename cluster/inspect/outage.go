@@ -83,10 +83,20 @@ func (p *picture) outageOf(r *fsm.Range) *outage {
 	name, holder := p.state.RangeName(r.ID), r.Lease.Holder
 	state, _ := p.stateOf(r, p.leader(r))
 	short := p.rangeShortfall(r)
+	survivor, oneOfTwo := survivorOfTwo(r)
 	o := &outage{ranges: []string{name}, nodes: []vtop.NodeName{holder}}
 	switch {
+	case oneOfTwo && !p.alive(survivor):
+		short = shortfall{1, []vtop.NodeName{survivor}}
+		o.needs, o.action, o.nodes, o.noMajority = short.String(), p.remedy(short), short.from, true
 	case short.count > len(short.from):
 		o.needs, o.action = "recovery, because too many replicas are lost", "see vtopctl range recover --help"
+		if oneOfTwo {
+			o.needs, o.action = "the remaining replica to take over", "if this persists, see vtopctl heal status"
+			if p.state.Heal().Paused {
+				o.action = "run vtopctl heal resume"
+			}
+		}
 		o.noMajority, o.nodes = true, nil
 		for _, v := range r.Voters() {
 			if !v.CanVote() {
@@ -105,6 +115,16 @@ func (p *picture) outageOf(r *fsm.Range) *outage {
 		o.needs, o.action, o.transient = "a new leader to take over", "check again in a few seconds", true
 	}
 	return o
+}
+
+// survivorOfTwo returns the node of the remaining voter if one of two is lost. That voter has every acknowledged
+// record, so healing continues the range from it without an operator.
+func survivorOfTwo(r *fsm.Range) (vtop.NodeName, bool) {
+	voters := r.Voters()
+	if len(voters) != 2 || r.AbleVoters() != 1 {
+		return "", false
+	}
+	return voters[slices.IndexFunc(voters, fsm.Replica.CanVote)].Node, true
 }
 
 // rangeShortfall returns what a range lacks for a majority. A lost voter counts for the size of the majority, but
