@@ -246,6 +246,12 @@ func (p *picture) admit(ctx context.Context, old *fsm.Node, req adminapi.Replace
 			old.Storage).
 			WithHint("stop it first if you want to replace it")
 	}
+	if copies, offline := p.lastCopiesWhileOffline(old.Name); len(offline) > 0 && !req.AcceptDataLoss {
+		return adminapi.Errorf(adminapi.CodeConflict, "without %s, the registered disk of %s may have the last copy of "+
+			"some records in %s", allOf(offline), old.Name, describeCopies(copies)).
+			WithHint("bring %s back first, or start %s with its old disk; otherwise add --accept-data-loss",
+				allOf(offline), old.Name)
+	}
 	_, err := p.propose(ctx, &fsm.AdmitPending{
 		Name: old.Name, Storage: old.Pending.Storage, AcceptLoss: req.AcceptDataLoss,
 		Reason: fmt.Sprintf("requested by an operator at %s", p.node.Self()), At: time.Now().UnixMilli(),
@@ -258,8 +264,26 @@ func (p *picture) admit(ctx context.Context, old *fsm.Node, req adminapi.Replace
 	return refusal(err)
 }
 
-func (p *picture) lastCopies(node vtop.NodeName) (out []adminapi.LastCopy) {
-	for _, c := range p.state.LastCopies(node) {
+// lastCopiesWhileOffline returns the last copies on a node if the offline nodes never return, and the offline nodes
+// that have voters of those ranges.
+func (p *picture) lastCopiesWhileOffline(node vtop.NodeName) (copies []adminapi.LastCopy, needed []string) {
+	offline := slices.DeleteFunc(members(p.state), func(n vtop.NodeName) bool {
+		return n == node || p.alive(n) || p.present(n) && !p.claimed(n)
+	})
+	for _, c := range p.state.LastCopies(node, offline...) {
+		r, _ := p.state.Range(c.Range)
+		for _, v := range r.Voters() {
+			if v.CanVote() && slices.Contains(offline, v.Node) {
+				needed = append(needed, string(v.Node))
+			}
+		}
+	}
+	slices.Sort(needed)
+	return p.lastCopies(node, offline...), slices.Compact(needed)
+}
+
+func (p *picture) lastCopies(node vtop.NodeName, offline ...vtop.NodeName) (out []adminapi.LastCopy) {
+	for _, c := range p.state.LastCopies(node, offline...) {
 		out = append(out, adminapi.LastCopy{Range: p.state.RangeName(c.Range), From: int64(c.From), To: int64(c.To)})
 	}
 	return out

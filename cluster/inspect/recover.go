@@ -115,6 +115,9 @@ func (p *picture) mayRecover(r *fsm.Range, rep fsm.Replica) error {
 	if holder == "" || holder == rep.Node {
 		return nil
 	}
+	if !r.Started && p.alive(holder) {
+		return nil // it has not served in its epoch, and cannot start without a majority
+	}
 	v, judged := p.verdicts()[holder]
 	if limit := p.node.LeaseTime(); !judged || time.Duration(v.SilentMS)*time.Millisecond < limit {
 		return adminapi.Errorf(adminapi.CodeConflict,
@@ -147,11 +150,18 @@ func (p *picture) recoverPlan(ctx context.Context, r *fsm.Range,
 	if rep.Lost != "" {
 		plan.Warnings = append(plan.Warnings, adminapi.Reason{
 			Subject: plan.From, Message: "its replica counts as lost and may lack records that it once had: " + rep.Lost,
-			Hint: "prefer a replica that is not lost, if there is one",
+			Hint: "compare the log ends, and choose the replica with the most records",
 		})
 	}
 	for _, v := range r.Voters() {
 		to = max(to, p.recoverVoter(ctx, r, v, plan, end))
+	}
+	if voters := len(r.Voters()); voters-r.AbleVoters() > voters/2 {
+		plan.Warnings = append(plan.Warnings, adminapi.Reason{
+			Subject: name,
+			Message: fmt.Sprintf("the lost voters were a majority, and may have acknowledged records from offset %d on", to),
+			Hint:    "the metadata lags behind the last writes, so it cannot list them; check with the producers",
+		})
 	}
 	if end < r.Floor {
 		plan.Lost = append(plan.Lost, adminapi.LostOffsets{From: int64(end), To: int64(r.Floor), Promised: true})
@@ -174,6 +184,13 @@ func (p *picture) recoverVoter(ctx context.Context, r *fsm.Range, v fsm.Replica,
 	switch {
 	case v.Lost != "":
 		out.State = "lost"
+		if p.locals[v.Node] == nil {
+			break
+		}
+		if end, last, err = p.node.LogEnd(ctx, v.Node, r.ID, v.ID); err == nil { // its files still exist
+			end = r.ProvenEnd(end, last)
+			out.Alive, out.LogEnd = true, int64(end)
+		}
 	case !out.Alive:
 		out.Reason = "it does not respond"
 		warn("it does not respond, and may have records that no other replica has",
@@ -192,9 +209,9 @@ func (p *picture) recoverVoter(ctx context.Context, r *fsm.Range, v fsm.Replica,
 			warn("a sealed segment is damaged and cannot be read: "+hole,
 				"only a healthy voter can restore those records, and the recovery removes the other voters")
 		}
-		if end > kept {
-			warn(fmt.Sprintf("it has %d more offsets than %s", end-kept, plan.From), fmt.Sprintf("--from %s loses less", v.Node))
-		}
+	}
+	if end > kept {
+		warn(fmt.Sprintf("it has %d more offsets than %s", end-kept, plan.From), fmt.Sprintf("--from %s loses less", v.Node))
 	}
 	plan.Voters = append(plan.Voters, out)
 	return end

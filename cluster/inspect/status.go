@@ -240,10 +240,13 @@ func (p *picture) explainClaim(node vtop.NodeName, since string, out *adminapi.P
 		"waiting since %s to replace it, and gets no replicas until then", out.PeerAddr, since)
 	out.Hint = fmt.Sprintf("if the registered disk is permanently lost, run vtopctl node replace %s %s or wait "+
 		"for --heal-after; otherwise start the node with that disk", node, node)
-	if copies := p.lastCopies(node); len(copies) > 0 {
-		out.Reason += "; the registered disk may have the last copy of " + describeCopies(copies)
+	if copies, offline := p.lastCopiesWhileOffline(node); len(copies) > 0 {
+		out.Reason += "; the registered disk may have the last copy of some records in " + describeCopies(copies)
 		out.Hint = fmt.Sprintf("start %s with its registered disk if that is still possible; otherwise see "+
 			"vtopctl node replace %s %s --dry-run", node, node, node)
+		if len(offline) > 0 {
+			out.Hint = fmt.Sprintf("bring %s back, or %s", allOf(offline), out.Hint)
+		}
 	}
 }
 

@@ -32,6 +32,8 @@ type world struct {
 	silent time.Duration
 	// ends are the log ends of the replicas of lines/0. A value below 100 is behind the floor.
 	ends map[vtop.NodeName]int64
+	// lostFiles is a node that still has the files of its lost replica.
+	lostFiles vtop.NodeName
 	// problems and flows are the problems and replication states that the nodes report.
 	problems map[vtop.NodeName][]adminapi.Problem
 	flows    map[vtop.NodeName]string
@@ -204,7 +206,7 @@ func (w *world) SetTargets(_ context.Context, targets []fsm.RangeTarget) ([]fsm.
 
 func (w *world) LogEnd(_ context.Context, node vtop.NodeName, _ vtop.Range,
 	id vtop.ReplicaID) (vtop.Offset, vtop.Epoch, error) {
-	if w.down[node] || w.replica(node) != id {
+	if w.down[node] || w.replica(node) != id && node != w.lostFiles {
 		return 0, 0, errors.New("no answer")
 	}
 	return vtop.Offset(w.ends[node]), 1, nil
