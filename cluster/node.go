@@ -250,6 +250,10 @@ func (n *Node) fail(err error) {
 // Fatal delivers an unrecoverable error. The process should log it and exit.
 func (n *Node) Fatal() <-chan error { return n.fatal }
 
+// Admission returns two channels. refused is closed if this node's name belongs to another data directory, and
+// admitted when the node is registered. A node that was refused may be admitted later.
+func (n *Node) Admission() (refused, admitted <-chan struct{}) { return n.meta.Admission() }
+
 // Ready returns nil once the node has joined, caught up with the metadata and can serve. Otherwise the error says
 // what it is waiting for.
 func (n *Node) Ready() error {

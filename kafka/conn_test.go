@@ -249,3 +249,12 @@ func TestAnswers_AreNotLargerForRepeatedNames(t *testing.T) {
 
 // serverConn is an alias for tests in which a variable shadows the type conn.
 type serverConn = conn
+
+func TestServer_DisconnectLeavesTheServerUsable(t *testing.T) {
+	n := newFakeCluster(t, 1, nil).nodes[0]
+	conn := dial(t, n)
+	conn.ask(t, noTopics(9))
+	n.server.Disconnect()
+	conn.closed(t)
+	dial(t, n).ask(t, noTopics(9))
+}

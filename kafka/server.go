@@ -189,6 +189,15 @@ func (s *Server) Close(ctx context.Context) error {
 	return nil
 }
 
+// Disconnect closes all client connections without waiting for their responses. The server remains usable.
+func (s *Server) Disconnect() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.conns {
+		c.nc.Close()
+	}
+}
+
 // isDraining reports whether Close has begun.
 func (s *Server) isDraining() bool {
 	select {

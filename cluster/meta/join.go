@@ -52,9 +52,11 @@ func (m *Meta) joinAnswer(resp *peerpb.JoinResponse, log *repeatLog) (done bool,
 	case peerpb.JoinOutcome_JOIN_OUTCOME_RESTORED_COPY:
 		return m.foundRestored(vtop.Incarnation(resp.GetIncarnation()))
 	case peerpb.JoinOutcome_JOIN_OUTCOME_PENDING:
+		m.refused.set()
 		m.waitFor(log, "waiting to replace another data directory that is registered under this node's name",
 			"reason", resp.GetMessage())
 	case peerpb.JoinOutcome_JOIN_OUTCOME_NAME_TAKEN:
+		m.refused.set()
 		m.waitFor(log, "refused: this node's name belongs to another node that is alive", "reason", resp.GetMessage())
 		if at := originalOf(m.seek(m.ctx)); at != "" { // the original did not answer when this node started Raft
 			return true, errors.Join(writeMark(m.cfg.FS, m.cfg.StateDir, copiedFile, at),

@@ -50,7 +50,7 @@ type Meta struct {
 	reads    *sharedReads
 
 	// Each latch is set once.
-	clusterKnown, joined, caughtUp *latch
+	clusterKnown, refused, joined, caughtUp *latch
 
 	// hadState: this start runs Raft with state that was already on the disk. restored: the disk is an old copy.
 	// Only the run loop uses these fields.
@@ -103,7 +103,7 @@ func Open(ctx context.Context, cfg Config) (*Meta, error) {
 		slots: make(chan struct{}, maxProposals), nudge: wait.NewSignal(), fatal: make(chan error, 1),
 		leading: make(chan Leadership, 1), hints: make(chan vtop.NodeName, 8), barriers: make(chan chan error, maxBarriers),
 		candidates: newCandidates(), clusterKnown: newLatch(), joined: newLatch(), caughtUp: newLatch(),
-		replicasLost: cfg.ReplicasLost,
+		refused: newLatch(), replicasLost: cfg.ReplicasLost,
 	}
 	m.setStatus("starting")
 	if err := m.openState(); err != nil {
@@ -249,6 +249,10 @@ func (m *Meta) ClusterID() (vtop.ClusterID, bool) {
 
 // WaitJoined returns nil when this start of the node is registered with its cluster, or the cause of ctx.
 func (m *Meta) WaitJoined(ctx context.Context) error { return m.joined.wait(ctx, m.ctx) }
+
+// Admission returns two channels. refused is closed when the cluster answers that this node's name belongs to another
+// data directory. The node keeps asking, and admitted is closed when it is registered.
+func (m *Meta) Admission() (refused, admitted <-chan struct{}) { return m.refused.ch, m.joined.ch }
 
 // Joined reports whether this start of the node is registered.
 func (m *Meta) Joined() bool { return m.joined.isSet() }

@@ -139,18 +139,43 @@ func (d *daemon) serve(ctx context.Context) error {
 	watch.Go(func() { d.keepStartReserve(ctx) })
 	defer watch.Wait()
 	defer stop()
-	if err := d.openKafka(); err != nil {
+	return d.serveKafka(ctx)
+}
+
+// serveKafka runs the Kafka server until ctx ends or a fatal error occurs. The port is closed while the cluster refuses
+// this node, which can last indefinitely. Such a node has no metadata, and clients that can connect to it keep asking
+// it instead of trying another node.
+func (d *daemon) serveKafka(ctx context.Context) error {
+	server, err := d.newKafka()
+	if err != nil {
 		return err
 	}
-	select {
-	case <-ctx.Done():
-		d.log.Info("stopping: transferring leases to other nodes first")
-		return nil
-	case err := <-d.node.Fatal():
-		return err
-	case err := <-d.serving:
-		return fmt.Errorf("kafka port: %w", err)
+	d.kafka.Store(server)
+	refused, admitted := d.node.Admission()
+	var reopen <-chan struct{}
+	d.serving = make(chan error, 1)
+	port, err := d.listenKafka(server)
+	for err == nil {
+		select {
+		case <-refused:
+			d.log.Warn("closing the Kafka port until the cluster admits this node")
+			refused, reopen = nil, admitted
+			err = port.Close()
+			<-d.serving
+			server.Disconnect()
+		case <-reopen:
+			reopen = nil
+			port, err = d.listenKafka(server)
+		case <-ctx.Done():
+			d.log.Info("stopping: transferring leases to other nodes first")
+			return nil
+		case err := <-d.node.Fatal():
+			return err
+		case err := <-d.serving:
+			return fmt.Errorf("kafka port: %w", err)
+		}
 	}
+	return err
 }
 
 // awaitDisk writes and fsyncs a test file before the data directory is used. It retries until that succeeds;
@@ -239,33 +264,32 @@ func exitOnFault(fault *fsm.Fault) {
 	os.Exit(exitUsage)
 }
 
-func (d *daemon) openKafka() error {
+func (d *daemon) newKafka() (*kafka.Server, error) {
 	metrics, err := kafka.NewMetrics(d.registry)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := d.registry.Register(inspect.NewCollector(d.node)); err != nil {
-		return err
+		return nil, err
 	}
 	if err := d.registry.Register(inspect.NewConsumerCollector(d.node, d.cfg.MetricsMaxGroupSeries)); err != nil {
-		return err
+		return nil, err
 	}
 	cfg := d.cfg.kafkaConfig()
 	cfg.TLS = d.kafkaTLS
-	server, err := kafka.New(cfg, kafka.OnCluster(d.node), metrics, d.log)
-	if err != nil {
-		return err
-	}
+	return kafka.New(cfg, kafka.OnCluster(d.node), metrics, d.log)
+}
+
+// listenKafka opens the Kafka port. d.serving receives an error when the port closes.
+func (d *daemon) listenKafka(server *kafka.Server) (net.Listener, error) {
 	l, err := net.Listen("tcp", d.cfg.KafkaAddr)
 	if err != nil {
-		return fmt.Errorf("kafka port: %w", err)
+		return nil, fmt.Errorf("kafka port: %w", err)
 	}
-	d.serving = make(chan error, 1)
-	d.kafka.Store(server)
 	go func() { d.serving <- server.Serve(l) }()
 	d.log.Info("listening for Kafka clients", "addr", l.Addr(), "tls", d.kafkaTLS != nil, "client_auth",
 		d.cfg.KafkaClientAuth)
-	return nil
+	return l, nil
 }
 
 // close shuts down in reverse order. The node transfers its leases while the Kafka server still runs, so that clients

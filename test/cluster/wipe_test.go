@@ -5,6 +5,7 @@ package cluster
 import (
 	"encoding/json"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -99,11 +100,27 @@ func TestWipe_DiskOrStoreIsAClaimant(t *testing.T) {
 				}
 				return fmt.Errorf("pending_nodes is %+v", s.PendingNodes)
 			})
+			awaitKafkaPort(t, victim, false) // clients that connect to it would not try another node
 			ledger.WaitMore(200, 30*time.Second)
 			withoutMajority(t, c, ledger, holder, victim)
 			c.VerifyReadable("ledger", ledger.Stop(60*time.Second))
 		})
 	}
+}
+
+// awaitKafkaPort waits until the Kafka port of a node is open or closed.
+func awaitKafkaPort(t *testing.T, n *harness.Node, open bool) {
+	t.Helper()
+	harness.Eventually(t, 60*time.Second, "Kafka port of "+n.Name, func() error {
+		conn, err := net.DialTimeout("tcp", n.Kafka, 5*time.Second)
+		if err == nil {
+			_ = conn.Close()
+		}
+		if (err == nil) != open {
+			return fmt.Errorf("open: %t, want %t", err == nil, open)
+		}
+		return nil
+	})
 }
 
 // withoutMajority kills the healthy follower. The holder and the wiped node must not form a majority.
@@ -195,6 +212,7 @@ func TestWipe_ClaimsOfDisksThatAreGoneDoNotCount(t *testing.T) {
 		t.Fatalf("node replace: exit %d: %s%s", code, out, errOut)
 	}
 	victim.WaitReady()
+	awaitKafkaPort(t, victim, true)
 	statusNames(t, other, "no claim after the disk was admitted", func(s *adminapi.Status) error {
 		if len(s.PendingNodes) != 0 {
 			return fmt.Errorf("pending_nodes is %+v", s.PendingNodes)
