@@ -248,7 +248,7 @@ func (a *Area) WriteChunk(base vtop.Offset, i int, data []byte) error {
 		return a.wrap(err)
 	}
 	pos, _ := m.ChunkRange(i)
-	if err := writeEvenly(f, data, pos); err != nil {
+	if _, err := f.WriteAt(data, pos); err != nil {
 		return a.wrap(fmt.Errorf("write chunk %d of segment %d: %w", i, base, diskError(err)))
 	}
 	a.mu.Lock()
@@ -256,23 +256,6 @@ func (a *Area) WriteChunk(base vtop.Offset, i int, data []byte) error {
 	if !seg.have[i] {
 		seg.have[i] = true
 		seg.info.Have += int64(len(data))
-	}
-	return nil
-}
-
-// evenPiece is the size of each write within a chunk.
-const evenPiece = 256 << 10
-
-// writeEvenly writes in small pieces and calls vfs.StartWriteBack for each. The aim is that a concurrent sync for
-// clients waits for at most one piece, instead of for an entire segment during Finish.
-func writeEvenly(f vfs.File, data []byte, pos int64) error {
-	for len(data) > 0 {
-		n := min(len(data), evenPiece)
-		if _, err := f.WriteAt(data[:n], pos); err != nil {
-			return err
-		}
-		vfs.StartWriteBack(f, pos, int64(n))
-		data, pos = data[n:], pos+int64(n)
 	}
 	return nil
 }
