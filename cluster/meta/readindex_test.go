@@ -3,6 +3,7 @@ package meta
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,36 +12,35 @@ import (
 // Concurrent callers share requests. Each gets the result of a request that was sent after its call began.
 func TestSharedReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		committed, questions := uint64(0), 0
+		var committed, requests atomic.Uint64
 		reads := newSharedReads(func(context.Context) (uint64, error) {
-			questions++
-			index := committed
+			requests.Add(1)
+			index := committed.Load()
 			time.Sleep(3 * time.Millisecond)
 			return index, nil
 		})
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		wg.Go(func() { reads.run(ctx) })
-		began, longest := time.Now(), time.Duration(0)
+		began := time.Now()
 		var callers sync.WaitGroup
 		for i := range 1000 {
 			time.Sleep(time.Millisecond)
-			committed = uint64(i)
+			committed.Store(uint64(i))
 			callers.Go(func() {
 				came := time.Now()
 				if index, err := reads.get(ctx, ctx); err != nil || index < uint64(i) {
 					t.Errorf("index %d, error %v, for what was committed at %d", index, err, i)
 				}
-				longest = max(longest, time.Since(came))
+				if waited := time.Since(came); waited > readPause+6*time.Millisecond {
+					t.Errorf("a caller waited %s", waited)
+				}
 			})
 			synctest.Wait()
 		}
 		callers.Wait()
-		if most := int(time.Since(began)/readPause) + 1; questions < 10 || questions > most {
-			t.Errorf("%d questions in %s, want at most %d", questions, time.Since(began), most)
-		}
-		if longest > readPause+6*time.Millisecond {
-			t.Errorf("a caller waited %s", longest)
+		if got, most := requests.Load(), uint64(time.Since(began)/readPause)+1; got < 10 || got > most {
+			t.Errorf("%d requests in %s, want at most %d", got, time.Since(began), most)
 		}
 		cancel()
 		wg.Wait()
