@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -18,6 +19,9 @@ const (
 	// raftReserveLow: if less than this is left, only commands are accepted that free space or keep ranges
 	// available.
 	raftReserveLow = raftReserve / 2
+	// fullTransferGap is the minimum time between two attempts of a node with a low reserve to transfer the Raft
+	// leadership. It limits the elections when all disks are full.
+	fullTransferGap = 30 * time.Second
 )
 
 // reserve is the disk space that raft.db owns but does not use yet: bbolt's free pages, and blocks that were
@@ -28,6 +32,9 @@ type reserve struct {
 	left atomic.Int64
 	full atomic.Bool
 }
+
+// low reports whether the disk is full and most of the reserve is used.
+func (r *reserve) low() bool { return r.full.Load() && r.left.Load() < raftReserveLow }
 
 // refill allocates blocks after the last page of raft.db, as far as the disk has space. freeBytes is the size of
 // bbolt's free pages.
@@ -71,7 +78,7 @@ var errRaftReserve = errors.New("the disk of the Raft leader is full")
 // move leases may use the complete reserve.
 func (m *Meta) hasRoomFor(cmd fsm.Command) error {
 	room := &m.db().room
-	if !room.full.Load() || room.left.Load() >= raftReserveLow {
+	if !room.low() {
 		return nil
 	}
 	switch cmd.(type) {

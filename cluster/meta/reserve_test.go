@@ -62,3 +62,19 @@ func TestStores_OwnAReserve(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+// One full disk must not stop topic creation and offset commits in the entire cluster.
+func TestMeta_LeaderWithALowReserveTransfersLeadership(t *testing.T) {
+	w := newCluster(t, "n1", "n2", "n3")
+	full := w.leader()
+	room := &full.meta.db().room
+	// refill no longer finds the file, and so keeps the values below. Raft still has the file open.
+	if err := os.Rename(room.path, room.path+".moved"); err != nil {
+		t.Fatal(err)
+	}
+	w.until("another leader", func() bool {
+		room.full.Store(true)
+		room.left.Store(0)
+		return w.leader() != full
+	})
+}

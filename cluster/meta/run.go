@@ -170,6 +170,7 @@ const (
 // nodes while there is no leader, because all addresses may have changed.
 func (m *Meta) housekeeping(s *server) {
 	var marked uint64
+	var transferred time.Time
 	led := time.Now()
 	for wait.Sleep(m.ctx, houseEvery) == nil {
 		m.rememberNodes()
@@ -178,6 +179,13 @@ func (m *Meta) housekeeping(s *server) {
 		}
 		m.boundTrailing()
 		m.db().refill(m.log)
+		// A leader with a low reserve refuses most commands (hasRoomFor), which another voter may be able to accept.
+		if m.db().room.low() && m.IsLeader() && time.Since(transferred) >= fullTransferGap {
+			transferred = time.Now()
+			if err := m.TransferLeadership(m.ctx); err != nil {
+				m.log.Warn("the disk is full, but transferring the Raft leadership failed", "error", err)
+			}
+		}
 		if stored := m.db().log.bytes.Load(); stored-marked >= m.cfg.SnapshotBytes {
 			if m.snapshot(s) {
 				marked = stored
