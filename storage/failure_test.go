@@ -275,3 +275,19 @@ func TestStore_Probe(t *testing.T) {
 	fsys.SetHook(vfs.Fail(vfs.On(vfs.OpSync, layout.ProbeFile), syscall.EIO))
 	wantErr(t, s.Probe(context.Background()), vtop.ErrStorage)
 }
+
+// A temporary error while the replica id is read must not cost the replica.
+func TestLog_ReplicaFileUnreadableAtOpen(t *testing.T) {
+	fsys := vfs.NewCrashFS(1)
+	s, l := newLogOn(t, fsys)
+	mustLead(t, l, 1, plainBatch(3, 100, 0))
+	ok(t, s.Close())
+	fsys.SetHook(vfs.Fail(vfs.On(vfs.OpOpen, "replica"), syscall.EMFILE))
+	l = openStore(t, fsys).Get(testRange(0))
+	wantErr(t, l.Err(), vtop.ErrStorage)
+	fsys.SetHook(nil)
+	ok(t, l.Reopen())
+	if l.ReplicaID() != 1 || l.End() != 3 {
+		t.Fatalf("replica %d ends at %d, want replica 1 and offset 3", l.ReplicaID(), l.End())
+	}
+}

@@ -58,6 +58,10 @@ func (l *Log) recoverAgain() error {
 	if err != nil {
 		return err
 	}
+	if meta.rng != l.rng || meta.replicaID != l.replicaID { // open took the id from the journal
+		return fmt.Errorf("the directory belongs to replica %d of range %s, expected replica %d: %w", meta.replicaID,
+			meta.rng, l.replicaID, fs.ErrNotExist)
+	}
 	if err := l.reload(max(l.store.journal.Get(l.key()).Mark, meta.base)); err != nil {
 		return err
 	}

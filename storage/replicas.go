@@ -70,8 +70,11 @@ func (l *Log) open(lost string) {
 		err = fmt.Errorf("%w: it belongs to range %s", vtop.ErrDamaged, meta.rng)
 	}
 	if err != nil {
-		l.openLost(0, fmt.Sprintf("the file %s: %v", filepath.Join(l.dir, layout.ReplicaFile), err))
-		return
+		// The directory keeps its id, so that it is not mistaken for an earlier replica and replaced by an empty one (I10).
+		meta = replicaMeta{replicaID: l.store.newestReplicaID(l.rng)}
+		if meta.replicaID == 0 || !isIOError(err) {
+			lost = fmt.Sprintf("the file %s: %v", filepath.Join(l.dir, layout.ReplicaFile), err)
+		}
 	}
 	l.replicaID = meta.replicaID
 	known := l.store.journal.Get(l.key())
@@ -84,7 +87,10 @@ func (l *Log) open(lost string) {
 		l.openLost(meta.base, lost)
 		return
 	}
-	r, err := l.recover(meta, max(known.Mark, meta.base))
+	var r *recovery
+	if err == nil {
+		r, err = l.recover(meta, max(known.Mark, meta.base))
+	}
 	if err != nil {
 		l.openFailed(meta.base, err)
 		return
@@ -94,6 +100,22 @@ func (l *Log) open(lost string) {
 	if l.applyRecoveryLocked(r); l.state != StateHealthy {
 		l.log.Error("the replica is not healthy", "state", l.state, "reason", l.reason)
 	}
+}
+
+// newestReplicaID returns the highest replica id that the journal has for the range, or 0.
+func (s *Store) newestReplicaID(r vtop.Range) (id vtop.ReplicaID) {
+	for _, key := range s.journal.Keys() {
+		if key.Range == r {
+			id = max(id, key.ReplicaID)
+		}
+	}
+	return id
+}
+
+// isIOError reports whether a file could not be read, as opposed to being missing or corrupt. A retry may succeed.
+func isIOError(err error) bool {
+	_, fromDisk := errors.AsType[*fs.PathError](err)
+	return fromDisk && !errors.Is(err, fs.ErrNotExist)
 }
 
 // openLost opens a replica as lost, without reading its segments.
@@ -129,7 +151,7 @@ func (s *Store) noteLost() error {
 	for _, key := range s.journal.Keys() {
 		l := s.logs[key.Range]
 		switch {
-		case known[key], l != nil && l.replicaID == 0:
+		case known[key]:
 			continue
 		case l != nil && l.replicaID > key.ReplicaID: // replaced by a newer replica
 			entries = append(entries, key.Forget())

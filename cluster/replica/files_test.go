@@ -3,12 +3,17 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/storage/journal"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -85,4 +90,38 @@ func TestFiles_ReopeningBacksOff(t *testing.T) {
 	}
 	fs.SetHook(nil)
 	c.awaitSame("a", r)
+}
+
+// I10: a voter whose replica id is unreadable must not start again empty under that id, even if the metadata does not
+// know yet that it has acknowledged records.
+func TestFiles_UnreadableReplicaIDIsALoss(t *testing.T) {
+	for name, also := range map[string][]string{"the journal has the id": nil, "damaged journal": {journal.FileName}} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, 3, 1, withCrashFS())
+			r := c.r(0)
+			c.refuse(func(cmd fsm.Command) error {
+				if _, is := cmd.(*fsm.ReportFloors); is {
+					return vtop.ErrNotReady
+				}
+				return nil
+			})
+			c.lead("a", r)
+			c.nodes["a"].mustProduce(r, "1")
+			c.awaitSame("a", r)
+			c.kill("a") // only the leader knows what c has acknowledged
+			c.kill("c")
+			for _, file := range append(also, filepath.Join(layout.RangesDir, layout.DirName(r), layout.ReplicaFile)) {
+				if err := vfs.WriteFileAtomic(c.fs["c"], filepath.Join(c.dirs["c"], file), []byte("junk")); err != nil {
+					t.Fatal(err)
+				}
+			}
+			n := c.start("c")
+			c.await("the loss to be known", func() bool {
+				if log := n.store.Get(r); log != nil && log.Err() == nil {
+					t.Fatalf("replica %d is healthy, and its log ends at %d", log.ReplicaID(), log.End())
+				}
+				return slices.ContainsFunc(c.rangeOf(r).Replicas, func(rep fsm.Replica) bool { return rep.Lost != "" })
+			})
+		})
+	}
 }

@@ -112,6 +112,12 @@ func (e *Engine) openSlow(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.Replic
 		return nil, s.receive(mine)
 	}
 	found := e.store.Get(s.r)
+	// A directory without a readable id may be this voter's own (I10). The only exception is a voter that an operator
+	// created by accepting the loss of a range, which is then its only replica.
+	recovered := len(rg.Replicas) == 1 && len(rg.LostOffsets) > 0
+	if found != nil && found.ReplicaID() == 0 && mine.Role == fsm.Voter && !recovered {
+		return nil, e.markLost(s, mine, found.Err().Error())
+	}
 	if found != nil && found.ReplicaID() != mine.ID {
 		if err := e.setAsideOld(s, mine, found); err != nil {
 			return nil, err
