@@ -83,7 +83,9 @@ type Ledger struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	turn sync.Mutex // held while a record is given to the client, and from Pause to Resume
+	// turn is full while a record is given to the client, and from Pause to Resume. A channel serves its waiters in
+	// order, so a busy writer cannot starve Pause.
+	turn chan struct{}
 
 	mu      sync.Mutex
 	sent    int64
@@ -96,7 +98,7 @@ type Ledger struct {
 func StartLedger(client *kgo.Client, cfg LedgerConfig) *Ledger {
 	ctx, cancel := context.WithCancel(context.Background())
 	cfg.First = max(cfg.First, 1)
-	l := &Ledger{client: client, cfg: cfg, cancel: cancel}
+	l := &Ledger{client: client, cfg: cfg, cancel: cancel, turn: make(chan struct{}, 1)}
 	l.wg.Go(func() { l.write(ctx) })
 	return l
 }
@@ -105,7 +107,6 @@ func StartLedger(client *kgo.Client, cfg LedgerConfig) *Ledger {
 func (l *Ledger) write(ctx context.Context) {
 	started := time.Now()
 	for id := l.cfg.First; ctx.Err() == nil; id++ {
-		started = started.Add(l.waitTurn()) // don't catch up on the time between Pause and Resume
 		if l.cfg.PerSecond > 0 {
 			due := time.Duration(float64(id-l.cfg.First) / float64(l.cfg.PerSecond) * float64(time.Second))
 			if ahead := due - time.Since(started); ahead > 10*time.Millisecond {
@@ -116,21 +117,26 @@ func (l *Ledger) write(ctx context.Context) {
 				}
 			}
 		}
+		asked := time.Now()
+		if l.takeTurn(ctx) != nil {
+			return
+		}
+		started = started.Add(time.Since(asked)) // don't catch up on the time between Pause and Resume
 		l.produce(id)
+		<-l.turn
 	}
 }
 
-// waitTurn blocks while the ledger is paused, and returns how long it waited.
-func (l *Ledger) waitTurn() time.Duration {
-	since := time.Now()
-	l.turn.Lock()
-	defer l.turn.Unlock()
-	return time.Since(since)
+func (l *Ledger) takeTurn(ctx context.Context) error {
+	select {
+	case l.turn <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 func (l *Ledger) produce(id uint64) {
-	l.turn.Lock()
-	defer l.turn.Unlock()
 	rec := &kgo.Record{Value: Payload(id, l.cfg.Size), Partition: l.cfg.Base + int32(id%uint64(max(l.cfg.Ranges, 1)))}
 	if l.cfg.Run != "" {
 		rec.Headers = []kgo.RecordHeader{{Key: RunHeader, Value: []byte(l.cfg.Run)}}
@@ -197,11 +203,8 @@ func (l *Ledger) GivenUp() []Attempt {
 // Pause stops sending and waits for the responses to all records in flight. The caller must call Resume afterwards.
 // If ctx ends first, Pause returns an error and the ledger keeps writing.
 func (l *Ledger) Pause(ctx context.Context) error {
-	for !l.turn.TryLock() {
-		if ctx.Err() != nil {
-			return fmt.Errorf("a record is still waiting for space in the client's buffer: %w", ctx.Err())
-		}
-		time.Sleep(time.Millisecond)
+	if err := l.takeTurn(ctx); err != nil {
+		return fmt.Errorf("a record is still waiting for space in the client's buffer: %w", err)
 	}
 	if err := l.client.Flush(ctx); err != nil {
 		l.Resume()
@@ -211,7 +214,7 @@ func (l *Ledger) Pause(ctx context.Context) error {
 }
 
 // Resume continues writing after Pause.
-func (l *Ledger) Resume() { l.turn.Unlock() }
+func (l *Ledger) Resume() { <-l.turn }
 
 // Stop stops writing and waits until all records in flight have a response, or ctx ends. Then it closes the client.
 func (l *Ledger) Stop(ctx context.Context) error {
