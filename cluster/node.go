@@ -287,14 +287,14 @@ func (n *Node) Self() vtop.NodeName { return n.cfg.Name }
 // floors, flushes the logs and transfers Raft leadership. If ctx ends first, the remaining steps are skipped as in a
 // crash, which loses no data.
 func (n *Node) Close(ctx context.Context) error {
-	n.HandOver(ctx)
+	n.TransferAll(ctx)
 	return n.closeParts(ctx)
 }
 
-// HandOver announces in the heartbeats that the node is leaving, and waits until other nodes have taken its leases
+// TransferAll announces in the heartbeats that the node is leaving, and waits until other nodes have taken its leases
 // and coordinator slots. It waits at most four seconds or until ctx ends, and the node keeps serving meanwhile. If
 // nothing is left to transfer, it returns immediately.
-func (n *Node) HandOver(ctx context.Context) {
+func (n *Node) TransferAll(ctx context.Context) {
 	n.leaving.Store(true)
 	if s := n.sender.Load(); s != nil {
 		s.Now()
@@ -304,19 +304,19 @@ func (n *Node) HandOver(ctx context.Context) {
 	defer cancel()
 	ticker := time.NewTicker(10 * time.Millisecond)
 	defer ticker.Stop()
-	for n.leasesToHandOver()+n.slotsToHandOver() > 0 {
+	for n.leasesToTransfer()+n.slotsToTransfer() > 0 {
 		select {
 		case <-ctx.Done():
-			n.log.Warn("stopping before all leases were transferred", "leases", n.leasesToHandOver(), "coordinators",
-				n.slotsToHandOver())
+			n.log.Warn("stopping before all leases were transferred", "leases", n.leasesToTransfer(), "coordinators",
+				n.slotsToTransfer())
 			return
 		case <-ticker.C:
 		}
 	}
 }
 
-// leasesToHandOver counts the leases of this process that another voter could take.
-func (n *Node) leasesToHandOver() int {
+// leasesToTransfer counts the leases of this process that another voter could take.
+func (n *Node) leasesToTransfer() int {
 	self, count := n.who.Self(), 0
 	for r := range n.State().LeasesOf(self.Name) {
 		if !r.Lease.HeldBy(self.Name, self.Incarnation) {

@@ -21,8 +21,8 @@ func (n *Node) slotsHeld() (held int) {
 	return held
 }
 
-// slotsToHandOver counts the coordinator slots of this process that another node could take.
-func (n *Node) slotsToHandOver() int {
+// slotsToTransfer counts the coordinator slots of this process that another node could take.
+func (n *Node) slotsToTransfer() int {
 	held := n.slotsHeld()
 	if held == 0 {
 		return 0

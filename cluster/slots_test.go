@@ -98,7 +98,7 @@ func TestNode_CloseGivesCoordinatorSlotsBack(t *testing.T) {
 }
 
 // A stopping node transfers all its slots to the other nodes first.
-func TestNode_HandOverMovesCoordinatorSlots(t *testing.T) {
+func TestNode_TransferAllMovesCoordinatorSlots(t *testing.T) {
 	nodes := startNodes(t, 3)
 	even := func(s *fsm.State) bool {
 		held := slotsOf(s)
@@ -116,8 +116,8 @@ func TestNode_HandOverMovesCoordinatorSlots(t *testing.T) {
 	if stops == nil {
 		t.Skip("a Raft election is in progress")
 	}
-	stops.HandOver(t.Context())
+	stops.TransferAll(t.Context())
 	if held := slotsOf(stops.State()); held[stops.Self()] != 0 || held[""] != 0 {
-		t.Fatalf("after HandOver on %s, the slot holders are %v", stops.Self(), held)
+		t.Fatalf("after TransferAll on %s, the slot holders are %v", stops.Self(), held)
 	}
 }

@@ -69,8 +69,8 @@ type Config struct {
 	Pause time.Duration
 	// Patience (2 min) is how long the cluster may take to become healthy, or safe for the next fault.
 	Patience time.Duration
-	// AtOnce (1) is the number of simultaneous faults.
-	AtOnce int
+	// Parallel (1) is the number of simultaneous faults.
+	Parallel int
 	// Ranges (3) and Replicas (3, or fewer on a small cluster) apply to a topic that the drill creates.
 	Ranges, Replicas int
 	// The drill writes PerSecond (500) records per second, of Size (256) bytes each.
@@ -91,7 +91,7 @@ func (c *Config) Check() error {
 	def(&c.Interval, 10*time.Second)
 	def(&c.Pause, 5*time.Second)
 	def(&c.Patience, 2*time.Minute)
-	def(&c.AtOnce, 1)
+	def(&c.Parallel, 1)
 	def(&c.Ranges, 3)
 	def(&c.PerSecond, 500)
 	def(&c.Size, 256)
@@ -102,8 +102,8 @@ func (c *Config) Check() error {
 		return fmt.Errorf("duration %s, interval %s, patience %s: all must be positive", c.Duration, c.Interval, c.Patience)
 	case c.Pause < time.Millisecond || c.Pause > adminapi.MaxDrillPause:
 		return fmt.Errorf("pause of %s: want up to %s", c.Pause, adminapi.MaxDrillPause)
-	case c.AtOnce < 1:
-		return fmt.Errorf("%d simultaneous faults: want 1 or more", c.AtOnce)
+	case c.Parallel < 1:
+		return fmt.Errorf("%d simultaneous faults: want 1 or more", c.Parallel)
 	case c.Ranges < 1 || c.Ranges > 100 || c.Replicas < 0:
 		return fmt.Errorf("%d ranges with %d replicas: want 1 to 100 ranges, and at least 1 replica", c.Ranges, c.Replicas)
 	case c.Size < audit.MinPayload || c.Size > 1<<20:

@@ -334,7 +334,7 @@ func repaired(ctx context.Context, r *runner, t *target) error {
 		return fmt.Errorf("repair %d is %s", j.ID, strings.TrimSpace(j.Step+" "+j.Waiting))
 	case j.Outcome == adminapi.OutcomeCancelled:
 		return nil
-	case j.Outcome != adminapi.OutcomeWhole || !j.Voter || j.Gap != 0:
+	case j.Outcome != adminapi.OutcomeHealthy || !j.Voter || j.Gap != 0:
 		return &permanentError{fmt.Errorf("repair %d ended with outcome %s: %s", j.ID, dash(j.Outcome), dash(j.Cause))}
 	}
 	return nil

@@ -77,7 +77,7 @@ func (r *runner) choose(ctx context.Context, n int) ([]target, error) {
 			return err
 		}
 		targets = targets[:0]
-		for i := range r.cfg.AtOnce {
+		for i := range r.cfg.Parallel {
 			t, err := r.kind.choose(w, n+i, targets)
 			if err != nil && len(targets) == 0 {
 				return err

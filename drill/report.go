@@ -72,7 +72,7 @@ type Fault struct {
 	DownFromMS int64 `json:"down_from_ms"`
 	DownRange  int32 `json:"down_range"`
 	// HealthyMS is the time until every replica voted and followed again, or -1 if the drill did not see that.
-	HealthyMS int64 `json:"whole_ms"`
+	HealthyMS int64 `json:"healthy_ms"`
 	// Failed is the error if the fault or the recovery from it failed.
 	Failed string `json:"failed,omitempty"`
 	// Unconfirmed is set if the request to inject the fault returned an error. The fault may not have happened.

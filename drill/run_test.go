@@ -124,7 +124,7 @@ func TestRun_InjectsNothingWhereItIsNotSafe(t *testing.T) {
 }
 
 func TestRun_InjectsSimultaneousFaultsOnRequest(t *testing.T) {
-	f, r := drillUntil(t, "leader-kill", func(_ *fakeAdmin, cfg *Config) { cfg.AtOnce = 2 }, faults(2))
+	f, r := drillUntil(t, "leader-kill", func(_ *fakeAdmin, cfg *Config) { cfg.Parallel = 2 }, faults(2))
 	if f.most != 2 || !r.Held() {
 		t.Errorf("%d simultaneous faults, want 2: %s", f.most, r.Verdict())
 	}
@@ -230,7 +230,7 @@ func TestConfig_RejectsInvalidValues(t *testing.T) {
 	for want, cfg := range map[string]Config{
 		"unknown drill":          {Kind: "nonsense"},
 		"up to 1m0s":             {Kind: "repair", Pause: time.Hour},
-		"simultaneous faults":    {Kind: "repair", AtOnce: -1},
+		"simultaneous faults":    {Kind: "repair", Parallel: -1},
 		"ranges":                 {Kind: "repair", Ranges: 1000},
 		"records of":             {Kind: "repair", Size: 3},
 		"per second: want":       {Kind: "repair", PerSecond: -1},
@@ -243,7 +243,7 @@ func TestConfig_RejectsInvalidValues(t *testing.T) {
 	}
 	cfg := Config{Kind: "repair"}
 	if err := cfg.Check(); err != nil || cfg.Duration != 2*time.Minute || cfg.Interval != 10*time.Second ||
-		cfg.AtOnce != 1 {
+		cfg.Parallel != 1 {
 		t.Errorf("defaults: %+v, %v", cfg, err)
 	}
 }

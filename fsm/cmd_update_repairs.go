@@ -15,7 +15,7 @@ import (
 //	precondition  Incarnation is the node's registered one; per item: the job is active and its destination is this
 //	              node; StepVersion is the job's. Step is not lower than the job's, with one exception: a job may return
 //	              to RepairSealing if LastError says why. From RepairCatchingUp on, the leader has added the replica.
-//	              OutcomeWhole is set only for a replica that is a voter in this state (I12)
+//	              OutcomeHealthy is set only for a replica that is a voter in this state (I12)
 //	effect        per item: Progress replaces the job's. The step version rises if the step changes, and the number of
 //	              attempts rises if the job returns to an earlier step. When a job ends, its rate and Waiting are
 //	              cleared. When it fails, its learner is removed, the configuration version rises, and the node that it
@@ -155,7 +155,7 @@ func (u RepairUpdate) fits(t *tx, job *RepairJob) *Refusal {
 	case !there && (u.Step == RepairCatchingUp || u.Step == RepairPromoting || u.Step == RepairDone):
 		return refusef(CodeUnknownReplica, "repair %d cannot be %s: %s has no replica on node %q yet", job.ID, u.Step,
 			job.Name, job.Destination)
-	case u.Progress.Outcome == OutcomeWhole && !rep.CanVote():
+	case u.Progress.Outcome == OutcomeHealthy && !rep.CanVote():
 		return refusef(CodeNotVoter, "repair %d: replica %d of %s on node %q is not a voter yet", job.ID, rep.ID, job.Name,
 			job.Destination)
 	}

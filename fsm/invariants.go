@@ -258,8 +258,8 @@ func (s *State) checkRepairs() error {
 		}
 		ended++
 		if j.Ended == 0 || j.Outcome == OutcomeNone ||
-			(j.Step == RepairDone) != (j.Outcome == OutcomeWhole || j.Outcome == OutcomeGap) ||
-			(j.Outcome == OutcomeWhole) != (j.Step == RepairDone && j.Voter && j.Gap == 0) {
+			(j.Step == RepairDone) != (j.Outcome == OutcomeHealthy || j.Outcome == OutcomeGap) ||
+			(j.Outcome == OutcomeHealthy) != (j.Step == RepairDone && j.Voter && j.Gap == 0) {
 			return fmt.Errorf("I12: repair %d is %s since index %d, which contradicts outcome %d, gap %d, voter %t", j.ID,
 				j.Step, j.Ended, j.Outcome, j.Gap, j.Voter)
 		}

@@ -135,7 +135,7 @@ func TestState_CheckSeesEveryBreachOfRepairs(t *testing.T) {
 	w.bring("n5", "")
 	w.step(2, RepairFailed, failed)
 	w.ok(&FillHoles{Items: []NodeRange{{r0, "n3"}}, Transfer: Transfer{Origin: OriginOperator}})
-	w.step(3, RepairDone, whole)
+	w.step(3, RepairDone, healthy)
 	good := w.s
 	edit := func(id RepairID, change func(j *RepairJob)) func(*State) {
 		return func(s *State) {
@@ -160,14 +160,14 @@ func TestState_CheckSeesEveryBreachOfRepairs(t *testing.T) {
 		"an active job of no range":     {edit(1, func(j *RepairJob) { j.Range = rangeID(8, 0) }), "range exists: false"},
 		"an active job to no node":      {edit(1, func(j *RepairJob) { j.Destination = "n9" }), "node exists: false"},
 		"an active job that ended":      {edit(1, func(j *RepairJob) { j.Ended = 3 }), "ended at index 3"},
-		"an active job with an outcome": {edit(1, func(j *RepairJob) { j.Outcome = OutcomeWhole }), "outcome 1"},
+		"an active job with an outcome": {edit(1, func(j *RepairJob) { j.Outcome = OutcomeHealthy }), "outcome 1"},
 		"another's replica":             {edit(1, func(j *RepairJob) { j.Replica = 1 }), "I10: repairs replica 1"},
 		"a replica that is not there":   {edit(1, func(j *RepairJob) { j.Replica = 99 }), "I10: repairs replica 99"},
 		"two active jobs of one kind": {func(s *State) { s.lastRepair = 4; j := job(1).clone(); j.ID = 4; s.setRepair(j) },
 			"not the only active one"},
 		"ended without an end time":      {edit(2, func(j *RepairJob) { j.Ended = 0 }), "I12: repair 2"},
 		"ended without an outcome":       {edit(2, func(j *RepairJob) { j.Outcome = OutcomeNone }), "I12: repair 2"},
-		"failed and healthy":             {edit(2, func(j *RepairJob) { j.Outcome = OutcomeWhole }), "I12: repair 2"},
+		"failed and healthy":             {edit(2, func(j *RepairJob) { j.Outcome = OutcomeHealthy }), "I12: repair 2"},
 		"healthy without a vote":         {edit(3, func(j *RepairJob) { j.Voter = false }), "I12: repair 3"},
 		"healthy with a gap":             {edit(3, func(j *RepairJob) { j.Gap = 4 }), "I12: repair 3"},
 		"an ended job out of the order":  {func(s *State) { s.ended.PopMin() }, "not in the index of ended repairs"},

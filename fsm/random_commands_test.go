@@ -243,7 +243,7 @@ func randomUpdate(s *State, j *RepairJob, choose chooser) Command {
 		u.Step, p.Outcome, p.Cause, p.Gap = RepairDone, OutcomeGap, "test", 3
 	}
 	if u.Step == RepairDone && p.Outcome == OutcomeNone {
-		p.Outcome, p.Voter, p.Floor, p.LogEnd = OutcomeWhole, true, 5, 6
+		p.Outcome, p.Voter, p.Floor, p.LogEnd = OutcomeHealthy, true, 5, 6
 	}
 	return &UpdateRepairs{Node: n.Name, Incarnation: n.Incarnation, Items: []RepairUpdate{u}}
 }

@@ -31,7 +31,7 @@ func stepRepairs(from, to *State) error {
 				j.Step)
 		case (j.Step < old.Step) && j.Attempts != old.Attempts+1:
 			return fmt.Errorf("repair %d went from %s to %s in attempt %d", j.ID, old.Step, j.Step, j.Attempts)
-		case j.Outcome == OutcomeWhole:
+		case j.Outcome == OutcomeHealthy:
 			r, _ := to.Range(j.Range)
 			if rep, ok := r.VoterOn(j.Destination); !ok || rep.ID != j.Replica {
 				return fmt.Errorf("I12: repair %d calls replica %d healthy, the voter is %d", j.ID, j.Replica, rep.ID)

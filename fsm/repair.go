@@ -89,8 +89,8 @@ type RepairOutcome uint8
 const (
 	// OutcomeNone: the job has not ended.
 	OutcomeNone RepairOutcome = iota
-	// OutcomeWhole: the replica is healthy. It has all records up to the floor, and it votes.
-	OutcomeWhole
+	// OutcomeHealthy: the replica is healthy. It has all records up to the floor, and it votes.
+	OutcomeHealthy
 	// OutcomeGap: the replica lacks offsets. The job has their measured number and the cause.
 	OutcomeGap
 	// OutcomeFailed: the repair was not possible.
@@ -106,8 +106,8 @@ func (o RepairOutcome) String() string {
 	switch o {
 	case OutcomeNone:
 		return ""
-	case OutcomeWhole:
-		return "whole"
+	case OutcomeHealthy:
+		return "healthy"
 	case OutcomeGap:
 		return "gap"
 	case OutcomeFailed:
@@ -164,7 +164,7 @@ type RepairProgress struct {
 	// Waiting says why the job makes no progress; empty if it does or has ended.
 	Waiting string
 	Outcome RepairOutcome
-	// Cause says why the outcome is not OutcomeWhole.
+	// Cause says why the outcome is not OutcomeHealthy.
 	Cause string
 	// LogEnd, Floor, Gap and Voter were measured on the destination (I12). LogEnd and Floor are NoOffset until then. Gap
 	// is the number of missing offsets.

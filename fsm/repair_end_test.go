@@ -192,7 +192,7 @@ func repairState(t *testing.T) *State {
 	w.ok(other(4, "n1", "n2", "n3", "n5"))
 	w.step(2, RepairFailed, failed)
 	w.ok(&FillHoles{Items: []NodeRange{{r0, "n3"}}, Transfer: Transfer{Origin: OriginOperator}})
-	w.step(3, RepairDone, whole)
+	w.step(3, RepairDone, healthy)
 	w.ok(other(0, "n1", "n2", "n3", "n4"))
 	w.ok(&SetHeal{Paused: true, Why: "why", At: 8})
 	w.ok(&SetBalance{Paused: true, Why: "because", At: 9})

@@ -49,10 +49,10 @@ func (s *shape) repairEnds(step RepairStep, p RepairProgress) {
 	switch p.Outcome {
 	case OutcomeNone:
 		s.must(step.Active(), "a job that is %s needs an outcome", step)
-	case OutcomeWhole:
-		s.must(step == RepairDone, "a job that is %s cannot have the outcome whole", step)
+	case OutcomeHealthy:
+		s.must(step == RepairDone, "a job that is %s cannot have the outcome healthy", step)
 		s.must(p.Voter && p.Gap == 0 && p.Floor >= 0 && p.LogEnd >= p.Floor,
-			"outcome whole contradicts voter %t, gap %d, log end %d, floor %d", p.Voter, p.Gap, p.LogEnd, p.Floor)
+			"outcome healthy contradicts voter %t, gap %d, log end %d, floor %d", p.Voter, p.Gap, p.LogEnd, p.Floor)
 	case OutcomeGap:
 		s.must(step == RepairDone, "a job that is %s cannot have the outcome gap", step)
 		s.must(p.Gap > 0 && p.Cause != "", "outcome gap needs a number of offsets and a cause, got %d and %q", p.Gap, p.Cause)

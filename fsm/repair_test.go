@@ -47,8 +47,8 @@ func (w *world) adopt(id RepairID) vtop.ReplicaID {
 	return learner
 }
 
-func whole(p *RepairProgress) {
-	p.Outcome, p.Voter, p.LogEnd, p.Floor, p.Waiting = OutcomeWhole, true, 120, 100, "nothing"
+func healthy(p *RepairProgress) {
+	p.Outcome, p.Voter, p.LogEnd, p.Floor, p.Waiting = OutcomeHealthy, true, 120, 100, "nothing"
 	p.BytesPerSecond, p.ActiveSources = 5, []vtop.NodeName{"n1"}
 }
 
@@ -77,10 +77,10 @@ func TestRepair_FromQueuedToDone(t *testing.T) {
 	w.report(100, 100)
 	w.ok(w.changeOf(RemoveVoter, "", lost))
 	w.step(id, RepairPromoting, nil)
-	w.refused(w.stepOf(id, RepairDone, whole), CodeNotVoter) // I12: reported, but not true
+	w.refused(w.stepOf(id, RepairDone, healthy), CodeNotVoter) // I12: reported, but not true
 	w.report(100, 100)
 	w.ok(w.changeOf(PromoteLearner, "", learner))
-	w.step(id, RepairDone, whole)
+	w.step(id, RepairDone, healthy)
 	j := w.job(id)
 	if j.Active() || j.Ended != w.s.Index() || j.Waiting != "" || j.BytesPerSecond != 0 ||
 		!slices.Equal(j.ActiveSources, []vtop.NodeName{"n1"}) || j.Replica != learner {
@@ -136,7 +136,7 @@ func TestUpdateRepairs_ReplicaFits(t *testing.T) {
 	w.lead("n1", 0)
 	id := w.bring("n4", "")
 	w.refused(w.stepOf(id, RepairCatchingUp, nil), CodeUnknownReplica)
-	w.refused(w.stepOf(id, RepairDone, whole), CodeUnknownReplica)
+	w.refused(w.stepOf(id, RepairDone, healthy), CodeUnknownReplica)
 	learner := w.adopt(id)
 	late := w.stepOf(id, RepairPromoting, nil)
 	w.ok(w.lostOf("n4", learner))
@@ -152,10 +152,10 @@ func TestUpdateRepairs_Shape(t *testing.T) {
 		say  func(*RepairProgress)
 	}{
 		"done without an outcome": {RepairDone, nil},
-		"healthy and not done":    {RepairPromoting, whole},
-		"healthy without a vote":  {RepairDone, func(p *RepairProgress) { whole(p); p.Voter = false }},
-		"healthy below the floor": {RepairDone, func(p *RepairProgress) { whole(p); p.LogEnd = 99 }},
-		"healthy with a gap":      {RepairDone, func(p *RepairProgress) { whole(p); p.Gap = 1 }},
+		"healthy and not done":    {RepairPromoting, healthy},
+		"healthy without a vote":  {RepairDone, func(p *RepairProgress) { healthy(p); p.Voter = false }},
+		"healthy below the floor": {RepairDone, func(p *RepairProgress) { healthy(p); p.LogEnd = 99 }},
+		"healthy with a gap":      {RepairDone, func(p *RepairProgress) { healthy(p); p.Gap = 1 }},
 		"a gap of nothing":        {RepairDone, func(p *RepairProgress) { p.Outcome, p.Cause = OutcomeGap, "why" }},
 		"a gap without a cause":   {RepairDone, func(p *RepairProgress) { p.Outcome, p.Gap = OutcomeGap, 4 }},
 		"failed without a cause":  {RepairFailed, func(p *RepairProgress) { p.Outcome = OutcomeRefused }},

@@ -284,7 +284,7 @@ func TestFillHoles(t *testing.T) {
 		t.Fatalf("job %+v", w.job(id))
 	}
 	w.ok(target("n1", "n3")) // its replica serves until it is removed
-	w.step(id, RepairDone, whole)
+	w.step(id, RepairDone, healthy)
 	id = w.ok(of("n2")).Items[0].Repair
 	w.ok(&CancelRepairs{IDs: []RepairID{id}, Reason: "x"})
 	if _, ok := w.rng(r0).VoterOn("n2"); !ok {

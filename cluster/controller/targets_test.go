@@ -110,7 +110,7 @@ func (w *world) step(j *fsm.RepairJob, step fsm.RepairStep) {
 	now, _ := w.machine.State().Repair(j.ID)
 	p := now.RepairProgress
 	if step == fsm.RepairDone {
-		p.Outcome, p.Voter, p.LogEnd, p.Floor = fsm.OutcomeWhole, true, 10, 10
+		p.Outcome, p.Voter, p.LogEnd, p.Floor = fsm.OutcomeHealthy, true, 10, 10
 	}
 	w.must(&fsm.UpdateRepairs{Node: j.Destination, Incarnation: w.alive[j.Destination], At: 1,
 		Items: []fsm.RepairUpdate{{ID: j.ID, StepVersion: now.StepVersion, Step: step, Progress: p}}})

@@ -65,7 +65,7 @@ func (w *world) loseAndRebuild(ids []vtop.Range, rebuilt int) {
 		change(fsm.ChangeReplicas{Change: fsm.PromoteLearner, ReplicaID: r.Learners()[0].ID})
 		job, _ := w.state.ActiveRepair(r.ID, "n3")
 		done := job.RepairProgress
-		done.Outcome, done.Voter, done.Floor, done.LogEnd, done.Gap = fsm.OutcomeWhole, true, 0, 0, 0
+		done.Outcome, done.Voter, done.Floor, done.LogEnd, done.Gap = fsm.OutcomeHealthy, true, 0, 0, 0
 		w.apply(&fsm.UpdateRepairs{Node: "n3", Incarnation: 1, At: 2, Items: []fsm.RepairUpdate{
 			{ID: job.ID, StepVersion: job.StepVersion, Step: fsm.RepairDone, Progress: done}}})
 	}

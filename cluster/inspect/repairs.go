@@ -93,7 +93,7 @@ func describeRepair(j *fsm.RepairJob, alive func(vtop.NodeName) bool) adminapi.R
 	for _, d := range j.DroppedSources {
 		out.DroppedSources = append(out.DroppedSources, adminapi.DroppedSource{Node: string(d.Node), Reason: d.Reason})
 	}
-	if j.Outcome == fsm.OutcomeWhole || j.Outcome == fsm.OutcomeGap {
+	if j.Outcome == fsm.OutcomeHealthy || j.Outcome == fsm.OutcomeGap {
 		out.Gap = j.Gap
 	}
 	switch {
@@ -102,7 +102,7 @@ func describeRepair(j *fsm.RepairJob, alive func(vtop.NodeName) bool) adminapi.R
 	case j.BytesPerSecond > 0 && j.BytesTotal >= j.BytesDone:
 		out.ETAMS = 1000 * (j.BytesTotal - j.BytesDone) / j.BytesPerSecond
 	}
-	if j.Outcome == fsm.OutcomeWhole || j.Active() && j.Waiting == "" {
+	if j.Outcome == fsm.OutcomeHealthy || j.Active() && j.Waiting == "" {
 		out.LastError = "" // the job has recovered from the error
 	}
 	if j.Active() && !alive(j.Destination) {

@@ -269,7 +269,7 @@ func TestDescribeRepair_EndsWithWhatWasReadBack(t *testing.T) {
 		is   fsm.RepairOutcome
 		want string
 	}{
-		{fsm.OutcomeWhole, adminapi.OutcomeWhole}, {fsm.OutcomeGap, adminapi.OutcomeGap},
+		{fsm.OutcomeHealthy, adminapi.OutcomeHealthy}, {fsm.OutcomeGap, adminapi.OutcomeGap},
 		{fsm.OutcomeFailed, adminapi.OutcomeFailed},
 		{fsm.OutcomeRefused, adminapi.OutcomeRefused}, {fsm.OutcomeCancelled, adminapi.OutcomeCancelled},
 		{fsm.OutcomeNone, ""},

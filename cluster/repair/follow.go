@@ -161,7 +161,7 @@ func (t *task) readBack(s jobState, log *storage.Log) decision {
 		return decision{step: fsm.RepairDone, outcome: fsm.OutcomeGap, cause: orElse(cause, "offsets are missing")}
 	}
 	t.p.Cause = ""
-	return decision{step: fsm.RepairDone, outcome: fsm.OutcomeWhole}
+	return decision{step: fsm.RepairDone, outcome: fsm.OutcomeHealthy}
 }
 
 func joined(parts ...string) string {

@@ -76,7 +76,7 @@ func TestRunner_HealthyMeanwhile(t *testing.T) {
 		w.change(fsm.PromoteLearner, out.ReplicaID)
 		w.start()
 		job := w.finish(id)
-		if job.Outcome != fsm.OutcomeWhole || job.Replica != out.ReplicaID || len(w.peers.chunks) != 0 {
+		if job.Outcome != fsm.OutcomeHealthy || job.Replica != out.ReplicaID || len(w.peers.chunks) != 0 {
 			t.Errorf("ended as %+v, fetched %v", job, w.peers.chunks)
 		}
 	})

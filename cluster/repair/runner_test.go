@@ -123,7 +123,7 @@ func TestRunner_Hole(t *testing.T) {
 		}
 		// Case: nothing is left to do.
 		again := w.finish(w.submit(func(q *order) { q.Holes = true }))
-		if again.Outcome != fsm.OutcomeWhole || again.BytesTotal != 0 {
+		if again.Outcome != fsm.OutcomeHealthy || again.BytesTotal != 0 {
 			t.Errorf("a second repair: %+v", again)
 		}
 	})

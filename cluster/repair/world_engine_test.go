@@ -130,7 +130,7 @@ func (w *world) lose(node vtop.NodeName) {
 // wantRepaired fails the test unless the destination's log has the same bytes and segments as the leader's.
 func (w *world) wantRepaired(job *fsm.RepairJob) {
 	w.t.Helper()
-	if job.Step != fsm.RepairDone || job.Outcome != fsm.OutcomeWhole || !job.Voter || job.Gap != 0 ||
+	if job.Step != fsm.RepairDone || job.Outcome != fsm.OutcomeHealthy || !job.Voter || job.Gap != 0 ||
 		job.LogEnd < job.Floor {
 		w.t.Fatalf("the repair ended as %+v", job)
 	}

@@ -76,7 +76,7 @@ func (c *cluster) awaitRepaired(id fsm.RepairID) {
 		job, _ = c.state().Repair(id)
 		return !job.Active()
 	})
-	if job.Outcome != fsm.OutcomeWhole {
+	if job.Outcome != fsm.OutcomeHealthy {
 		c.t.Fatalf("repair ended %s %s: %s; %+v", job.Step, job.Outcome, job.Cause, job.RepairProgress)
 	}
 }

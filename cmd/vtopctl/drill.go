@@ -34,7 +34,7 @@ and produces and consumes continuously. At the end it reads all records again an
   K6  each epoch has one leader, and epochs increase
 
 The drill injects a fault only when all replicas of the topic vote and follow their leader. It takes a node down only if
-node safe-to-stop agrees. It injects one fault at a time, unless you set --at-once. After Ctrl-C it injects no more
+node safe-to-stop agrees. It injects one fault at a time, unless you set --parallel. After Ctrl-C it injects no more
 faults, waits for the cluster to recover, and prints the report.
 
 leader-kill, leader-pause, node-restart and wipe-replica require vtopd --allow-drills, which vtopd dev sets.
@@ -68,7 +68,7 @@ func drillCommand(o *options) *cobra.Command {
 	flags.DurationVar(&f.cfg.Pause, "pause", 0, "how long leader-pause stops a node (default 5s)")
 	flags.DurationVar(&f.cfg.Patience, "patience", 0,
 		"how long to wait for the cluster to become healthy, or safe for the next fault (default 2m)")
-	flags.IntVar(&f.cfg.AtOnce, "at-once", 0,
+	flags.IntVar(&f.cfg.Parallel, "parallel", 0,
 		"number of simultaneous faults; only the first is checked for safety (default 1)")
 	flags.IntVar(&f.cfg.Ranges, "ranges", 0, "number of ranges of the temporary topic (default 3)")
 	flags.IntVar(&f.cfg.Replicas, "replicas", 0,

@@ -135,11 +135,11 @@ func (f *fakeCluster) SubmitRepairs(_ context.Context, req adminapi.RepairReques
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if req.All {
-		if req.Destination == "whole" {
+		if req.Destination == "healthy" {
 			return nil, nil
 		}
 		var out []adminapi.Repair
-		for _, topic := range []string{"whole", "gap"} {
+		for _, topic := range []string{"healthy", "gap"} {
 			out = append(out, f.submit(topic, 0, req))
 		}
 		return out, nil
@@ -155,7 +155,7 @@ func (f *fakeCluster) SubmitRepairs(_ context.Context, req adminapi.RepairReques
 		return nil, adminapi.Errorf(adminapi.CodeNeverWritten, "unwritten/0 was never written").
 			WithHint("produce to the range before repairing from it")
 	case "nosource":
-		return nil, adminapi.Errorf(adminapi.CodeNoSource, "no whole replica is left")
+		return nil, adminapi.Errorf(adminapi.CodeNoSource, "no healthy replica is left")
 	case "headless":
 		return nil, adminapi.Errorf(adminapi.CodeUnavailable, "no Raft leader")
 	case "healthy":
@@ -254,7 +254,7 @@ func (n *fakeNode) moveOn(j *adminapi.Repair) {
 
 func endJob(j *adminapi.Repair, topic string) {
 	j.Step, j.BytesDone, j.Bytes, j.Sources = adminapi.StepDone, j.BytesTotal, j.BytesTotal, []string{}
-	j.Floor, j.LogEnd, j.Gap, j.Voter, j.Outcome = 110, 120, 0, true, adminapi.OutcomeWhole
+	j.Floor, j.LogEnd, j.Gap, j.Voter, j.Outcome = 110, 120, 0, true, adminapi.OutcomeHealthy
 	switch topic {
 	case "gap":
 		j.Gap, j.LogEnd, j.Voter, j.Outcome, j.Cause = 7, 103, false, adminapi.OutcomeGap,
@@ -373,7 +373,7 @@ func (f *fakeCluster) ReplaceNode(_ context.Context, req adminapi.ReplaceRequest
 	out := &adminapi.ReplaceResult{Node: node, With: req.With, Admitted: node == req.With, Repairs: []adminapi.Repair{}}
 	if !out.Admitted {
 		q := adminapi.RepairRequest{Destination: req.With, Replaces: node, DryRun: req.DryRun}
-		out.Repairs = append(out.Repairs, f.submit("whole", 0, q), f.submit("whole", 1, q))
+		out.Repairs = append(out.Repairs, f.submit("healthy", 0, q), f.submit("healthy", 1, q))
 	}
 	return out, nil
 }

@@ -40,7 +40,7 @@ for it, and switches to another node if its endpoint fails. Ctrl-C stops the wai
 If you repeat the command, it waits for the running job. On a healthy replica it does nothing.
 
 The result shows the offsets that were read back from the destination. Exit codes:
-  0    the replica has all records up to the floor and votes (outcome "whole"), or needed no repair
+  0    the replica has all records up to the floor and votes (outcome "healthy"), or needed no repair
   1    records are still missing, or the repair failed or was cancelled; the cause is printed
   2    usage error or no response
   3    refused: fenced, not allowed, the range was never written, or no source is available
@@ -193,7 +193,7 @@ func verdictOfJob(j *adminapi.Repair, started bool) *exitError {
 			return fail(exitFailed, "found nothing to repair, but it is %s behind the floor", number(j.Gap))
 		}
 		return nil
-	case adminapi.OutcomeWhole:
+	case adminapi.OutcomeHealthy:
 		if j.Voter && j.Gap == 0 && j.Floor != adminapi.Unknown && j.LogEnd >= j.Floor {
 			return nil
 		}

@@ -297,7 +297,7 @@ func (d *daemon) listenKafka(server *kafka.Server) (net.Listener, error) {
 func (d *daemon) close(ctx context.Context) error {
 	var errs []error
 	if d.node != nil {
-		d.node.HandOver(ctx)
+		d.node.TransferAll(ctx)
 	}
 	if s := d.kafka.Load(); s != nil {
 		errs = append(errs, s.Close(ctx))

@@ -25,8 +25,8 @@ const (
 type Status string
 
 const (
-	// StatusWhole means that all data matches the manifest, and the manifest matches its root.
-	StatusWhole Status = "whole"
+	// StatusHealthy means that all data matches the manifest, and the manifest matches its root.
+	StatusHealthy Status = "healthy"
 	// StatusChecked means that the segment has no manifest, but its batches have valid checksums, are contiguous, and
 	// are followed only by zeros.
 	StatusChecked Status = "checked"
@@ -154,7 +154,7 @@ func verifySegment(ctx context.Context, fsys vfs.FS, stem string, base vtop.Offs
 		report.problem("the manifest belongs to the segment at %d", m.Base)
 		m = nil
 	case err == nil:
-		report.Root, report.Status = m.Root, StatusWhole
+		report.Root, report.Status = m.Root, StatusHealthy
 	case !errors.Is(err, fs.ErrNotExist):
 		report.problem("%v", err)
 	}

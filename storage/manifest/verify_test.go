@@ -53,19 +53,19 @@ func newReplica(t *testing.T) (fsys *vfs.CrashFS, first []byte) {
 	return fsys, first
 }
 
-const wholeReplica = `/data/r/0/00000000000000000000.log whole [0, 3) 264 bytes
-/data/r/0/00000000000000000003.log whole [3, 5) 1500152 bytes
+const healthyReplica = `/data/r/0/00000000000000000000.log healthy [0, 3) 264 bytes
+/data/r/0/00000000000000000003.log healthy [3, 5) 1500152 bytes
 /data/r/0/00000000000000000005.log checked [5, 7) 5156 bytes slack 5000
 `
 
 func TestVerifyPath_Healthy(t *testing.T) {
 	fsys, _ := newReplica(t)
 	for _, path := range []string{"/data", replica} {
-		if got := verify(t, fsys, path); got != wholeReplica {
+		if got := verify(t, fsys, path); got != healthyReplica {
 			t.Errorf("%s:\n%s", path, got)
 		}
 	}
-	lines := strings.SplitAfter(wholeReplica, "\n")
+	lines := strings.SplitAfter(healthyReplica, "\n")
 	for _, suffix := range []string{LogSuffix, ManifestSuffix} {
 		if got := verify(t, fsys, replica+"/00000000000000000003"+suffix); got != lines[1] {
 			t.Errorf("%s: %s", suffix, got)

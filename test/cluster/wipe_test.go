@@ -74,11 +74,11 @@ func statusNames(t *testing.T, from *harness.Node, what string, check func(*admi
 	}
 }
 
-// I10: a node returns under its old name after losing its whole disk, or only its store. It has no vote, status lists
+// I10: a node returns under its old name after losing its healthy disk, or only its store. It has no vote, status lists
 // it as claiming the name, and no record is lost. If the other follower also dies, no write is acknowledged.
 func TestWipe_DiskOrStoreIsAClaimant(t *testing.T) {
 	for _, lost := range []string{"", "store"} {
-		name := "whole disk"
+		name := "entire disk"
 		if lost != "" {
 			name = "only " + lost
 		}
@@ -126,8 +126,8 @@ func awaitKafkaPort(t *testing.T, n *harness.Node, open bool) {
 // withoutMajority kills the healthy follower. The holder and the wiped node must not form a majority.
 func withoutMajority(t *testing.T, c *harness.Cluster, ledger *harness.Ledger, holder, forgot *harness.Node) {
 	t.Helper()
-	whole := c.Nodes[3-holder.Index-forgot.Index]
-	whole.Kill()
+	healthy := c.Nodes[3-holder.Index-forgot.Index]
+	healthy.Kill()
 	acked := ledger.Count()
 	for range 10 { // let acknowledgements in flight arrive
 		time.Sleep(time.Second)
@@ -142,7 +142,7 @@ func withoutMajority(t *testing.T, c *harness.Cluster, ledger *harness.Ledger, h
 		t.Errorf("%d records were acknowledged by counting the vote of %s, which has lost its data", now-acked,
 			forgot.Name)
 	}
-	whole.Start()
+	healthy.Start()
 	ledger.WaitMore(200, 60*time.Second)
 }
 

@@ -138,7 +138,7 @@ func healedInPlace(t *testing.T, c *harness.Cluster, victim *harness.Node, bad s
 	job := waitStep(t, c, 30*time.Second, func(j adminapi.Repair) bool {
 		return j.Destination == victim.Name && j.InPlace && j.Step == adminapi.StepDone
 	})
-	if job.Segments != 1 || job.Outcome != adminapi.OutcomeWhole || job.Origin == "operator" {
+	if job.Segments != 1 || job.Outcome != adminapi.OutcomeHealthy || job.Origin == "operator" {
 		t.Errorf("healed by %+v", job)
 	}
 	t.Logf("healed by repair %d (%s, %s): %d segment, %d bytes from %v", job.ID, job.Origin, job.Reason, job.Segments,

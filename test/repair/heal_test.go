@@ -73,7 +73,7 @@ func TestHeal_GoneNodeIsRebuiltElsewhere(t *testing.T) {
 		t.Errorf("repairs: %+v (%v)", jobs, err)
 	}
 	for _, j := range jobs {
-		if j.Origin != "heal" || j.Outcome != adminapi.OutcomeWhole || j.Reason == "" {
+		if j.Origin != "heal" || j.Outcome != adminapi.OutcomeHealthy || j.Reason == "" {
 			t.Errorf("repair %+v", j)
 		}
 	}

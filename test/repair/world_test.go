@@ -159,7 +159,7 @@ func checkRepaired(job adminapi.Repair, stderr string, code int) error {
 	switch {
 	case code != 0:
 		return fmt.Errorf("exit %d: %s; %+v", code, stderr, job)
-	case job.Outcome != adminapi.OutcomeWhole || job.Step != adminapi.StepDone || !job.Voter || job.Gap != 0:
+	case job.Outcome != adminapi.OutcomeHealthy || job.Step != adminapi.StepDone || !job.Voter || job.Gap != 0:
 		return fmt.Errorf("it ended as %+v", job)
 	case job.Floor < 0 || job.LogEnd < job.Floor || job.LogEnd < job.SealedEnd:
 		return fmt.Errorf("read back: log end %d, floor %d, sealed end %d", job.LogEnd, job.Floor, job.SealedEnd)

@@ -20,8 +20,8 @@ const (
 
 // Outcomes of a repair.
 const (
-	// OutcomeWhole: the destination confirmed that it has all records up to the floor, and votes.
-	OutcomeWhole = "whole"
+	// OutcomeHealthy: the destination confirmed that it has all records up to the floor, and votes.
+	OutcomeHealthy = "healthy"
 	// OutcomeGap: it ended, and offsets are missing at the destination; Gap counts them, Cause says why.
 	OutcomeGap = "gap"
 	// OutcomeNothingToRepair: the replica was already healthy.
@@ -85,7 +85,7 @@ type Repair struct {
 	// Gap is the number of offsets below the floor that the destination lacks; -1 if it was not measured.
 	Gap   int64 `json:"gap"`
 	Voter bool  `json:"voter"`
-	// Outcome is empty before the end; Cause says why it is not OutcomeWhole.
+	// Outcome is empty before the end; Cause says why it is not OutcomeHealthy.
 	Outcome string `json:"outcome"`
 	Cause   string `json:"cause"`
 
