@@ -74,7 +74,7 @@ func statusNames(t *testing.T, from *harness.Node, what string, check func(*admi
 	}
 }
 
-// I10: a node returns under its old name after losing its healthy disk, or only its store. It has no vote, status lists
+// I10: a node returns under its old name after losing its entire disk, or only its store. It has no vote, status lists
 // it as claiming the name, and no record is lost. If the other follower also dies, no write is acknowledged.
 func TestWipe_DiskOrStoreIsAClaimant(t *testing.T) {
 	for _, lost := range []string{"", "store"} {

@@ -56,7 +56,7 @@ func TestMutants_StillApply(t *testing.T) {
 	}
 }
 
-var seedOf = regexp.MustCompile(`again: make sim SEED=(\d+)`)
+var seedOf = regexp.MustCompile(`make sim SEED=(\d+)`)
 
 // TestMutants_AreFound builds the simulation, or the named test, with each mutant, and expects it to fail within the
 // listed number of runs. It takes minutes, so it runs only if VTOP_SIM_MUTANTS is "all" (make sim-mutants) or part of
