@@ -7,6 +7,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
@@ -40,6 +41,20 @@ func TestWriteBack_LostBytesAreNotReportedAsDurable(t *testing.T) {
 			t.Fatal(err)
 		}
 		return store.Get(r)
+	}
+	// powerCut checks that all records reported as durable survive. A healthy log must end exactly there.
+	powerCut := func(l *storage.Log) *storage.Log {
+		t.Helper()
+		reported, healthy := l.Durable(), l.Err() == nil
+		disk.PowerCut()
+		_ = store.Close()
+		disk.Remount()
+		l = open()
+		if info := l.Info(); info.State != storage.StateHealthy || info.End < reported || healthy && info.End > reported {
+			t.Fatalf("after the power cut the replica is %s and ends at %d, it had reported %d as durable: %s", info.State,
+				info.End, reported, info.Reason)
+		}
+		return l
 	}
 	write := func(l *storage.Log, epoch vtop.Epoch, batches int) error {
 		t.Helper()
@@ -81,11 +96,17 @@ func TestWriteBack_LostBytesAreNotReportedAsDurable(t *testing.T) {
 	}
 
 	l = open()
-	if l.Err() != nil { // the kernel may report the failed write-back once more
-		t.Logf("reopened after %v", l.Err())
-		if err := l.Reopen(); err != nil {
+	if err := l.Reopen(); err != nil { // the kernel may have reported the failed write-back once more
+		// Some kernels fail reads of the lost blocks until the next mount. The log must then stay out of service: an
+		// unreadable block could also hold acknowledged records, so it must not be truncated (I8).
+		if _, readErr := os.ReadFile(tail); !errors.Is(readErr, syscall.EIO) {
 			t.Fatal(err)
 		}
+		t.Logf("mounting the disk again after: %v", err)
+		if err := write(l, 2, 1); !errors.Is(err, vtop.ErrStorage) {
+			t.Fatalf("a write to the unreadable log returned %v, want a disk error", err)
+		}
+		l = powerCut(l)
 	}
 	t.Logf("the next process reports %d of 100 records as durable", l.Durable())
 	if l.Durable() < 50 {
@@ -94,15 +115,6 @@ func TestWriteBack_LostBytesAreNotReportedAsDurable(t *testing.T) {
 	if err := write(l, 2, 10); err != nil {
 		t.Fatal(err)
 	}
-	reported := l.Durable()
-	disk.PowerCut()
+	powerCut(l)
 	_ = store.Close()
-	disk.Remount()
-
-	l = open()
-	defer store.Close()
-	if info := l.Info(); info.State != storage.StateHealthy || info.End != reported {
-		t.Errorf("after the power cut the replica is %s and ends at %d, it had reported %d as durable: %s", info.State,
-			info.End, reported, info.Reason)
-	}
 }
