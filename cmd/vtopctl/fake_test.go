@@ -135,11 +135,11 @@ func (f *fakeCluster) SubmitRepairs(_ context.Context, req adminapi.RepairReques
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if req.All {
-		if req.Destination == "healthy" {
+		if req.Destination == "good" {
 			return nil, nil
 		}
 		var out []adminapi.Repair
-		for _, topic := range []string{"healthy", "gap"} {
+		for _, topic := range []string{"good", "gap"} {
 			out = append(out, f.submit(topic, 0, req))
 		}
 		return out, nil
@@ -373,7 +373,7 @@ func (f *fakeCluster) ReplaceNode(_ context.Context, req adminapi.ReplaceRequest
 	out := &adminapi.ReplaceResult{Node: node, With: req.With, Admitted: node == req.With, Repairs: []adminapi.Repair{}}
 	if !out.Admitted {
 		q := adminapi.RepairRequest{Destination: req.With, Replaces: node, DryRun: req.DryRun}
-		out.Repairs = append(out.Repairs, f.submit("healthy", 0, q), f.submit("healthy", 1, q))
+		out.Repairs = append(out.Repairs, f.submit("good", 0, q), f.submit("good", 1, q))
 	}
 	return out, nil
 }
