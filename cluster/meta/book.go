@@ -98,7 +98,7 @@ func (b *book) learn(p peer) bool {
 	if old, known := b.peers[p.ServerID]; known {
 		// Keep the old addresses where the new ones are empty.
 		p.Addresses = mergeAddresses(p.Addresses, old.Addresses)
-		if p.Registered <= old.Registered {
+		if p.Storage == old.Storage && p.Registered <= old.Registered { // starts are counted per data directory
 			p.Registered, p.Boot = old.Registered, old.Boot
 		}
 		p.RaftIndex, p.RaftTerm = max(p.RaftIndex, old.RaftIndex), max(p.RaftTerm, old.RaftTerm)

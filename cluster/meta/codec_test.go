@@ -199,3 +199,17 @@ func TestConfig_Complete(t *testing.T) {
 		}
 	}
 }
+
+// A node that lost store/ but kept raft/ counts its starts from 1 again. Its next restart must not look like a
+// rollback.
+func TestBook_NewDataDirectoryDoesNotInheritStarts(t *testing.T) {
+	b := &book{peers: map[string]peer{}}
+	p := peer{Name: "n1", ServerID: "n1/a", Storage: "old", Registered: 5, RaftIndex: 9}
+	p.Addresses.Peer = "n1:9640"
+	b.registered(p)
+	p.Storage, p.Registered, p.RaftIndex = "new", 1, 0
+	b.registered(p)
+	if got, _ := b.byServer("n1/a"); got.Registered != 1 || got.RaftIndex != 9 {
+		t.Errorf("start %d and Raft index %d, want 1 and 9", got.Registered, got.RaftIndex)
+	}
+}
