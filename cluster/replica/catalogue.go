@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
 )
@@ -12,7 +13,7 @@ import (
 func (s *slot) publish(st *fsm.State, log *storage.Log) {
 	for _, seg := range log.Closed() {
 		entry, ok := st.Segment(s.r, seg.Base)
-		if !ok || entry.End != seg.End {
+		if !ok || entry.End != seg.End || divergesBelow(st, log, seg.End) {
 			continue
 		}
 		if err := log.Seal(seg.Base, entry.Root); err != nil {
@@ -20,6 +21,18 @@ func (s *slot) publish(st *fsm.State, log *storage.Log) {
 				"error", err)
 		}
 	}
+}
+
+// divergesBelow reports whether the log has records below the offset that a later epoch has replaced. Reconciling will
+// truncate them (I8), which is no longer possible once their segment is sealed.
+func divergesBelow(st *fsm.State, log *storage.Log, offset vtop.Offset) bool {
+	rg, ok := st.Range(log.Range())
+	if !ok {
+		return false
+	}
+	end, _, runs := log.Position()
+	cut, diverges := rg.Epochs.Cut(runs, end)
+	return diverges && cut < offset
 }
 
 // catalogue seals the segments that are already in the catalogue, and adds newly committed segments to it. It does not

@@ -125,3 +125,40 @@ func TestFiles_UnreadableReplicaIDIsALoss(t *testing.T) {
 		})
 	}
 }
+
+// A former leader has a segment with the same offsets as a catalogued one, but with records that a later epoch has
+// replaced. They must be truncated (I8), not reported as damage.
+func TestFiles_DivergentSegmentIsNotSealed(t *testing.T) {
+	c := newCluster(t, 3, 1)
+	r, a, b := c.r(0), c.nodes["a"], c.nodes["b"]
+	closeTail := func(n *node) {
+		if err := n.store.Get(r).CloseAt(2); err != nil {
+			t.Fatal(err)
+		}
+		c.await("a closed segment", func() bool { return len(n.store.Get(r).Closed()) == 1 })
+	}
+	c.lead("a", r)
+	a.mustProduce(r, "committed")
+	c.awaitSame("a", r)
+	a.isolate()
+	b.cutOff("a")
+	a.send(r, 1, plain("only here"))
+	c.await("the record to be durable", func() bool { return a.store.Get(r).Durable() == 2 })
+	closeTail(a)
+	c.lead("b", r)
+	b.mustProduce(r, "next")
+	if err := b.store.Get(r).CloseAt(2); err != nil {
+		t.Fatal(err)
+	}
+	c.catalogued("b", r, 1)
+
+	log := a.store.Get(r)
+	a.engine.slots.get(r, false).publish(c.state(), log)
+	if info := log.Info(); info.Reason != "" {
+		t.Fatalf("the replica is %s: %s", info.State, info.Reason)
+	}
+	a.rejoin()
+	b.rejoin()
+	b.mustProduce(r, "last")
+	c.awaitSame("b", r)
+}
