@@ -6,7 +6,7 @@
 #   franz    franz-go's own tests
 #   kfake    all clients against franz-go's fake broker
 #   apache   all clients against Apache Kafka; needs more memory and time
-# Dependencies are downloaded once into VTOP_CLIENTS_CACHE, by default under the user's cache directory. A missing
+# Dependencies are downloaded once into VTOP_TEST_CACHE, by default under the user's cache directory. A missing
 # runtime is noted in the table. With VTOP_CLIENTS_STRICT=1, it fails the run.
 set -uo pipefail
 cd "$(dirname "$0")/.."

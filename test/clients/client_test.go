@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"sync"
+
+	"github.com/vtop-log/vtop/test/external"
 )
 
 // client is one row of the table.
@@ -93,7 +95,7 @@ func kafkajs(c *client) error {
 var jvm = []string{"java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"}
 
 func java(c *client) error {
-	jars, err := kafkaJars()
+	jars, err := external.KafkaJars()
 	if err != nil {
 		return err
 	}
@@ -103,7 +105,7 @@ func java(c *client) error {
 }
 
 func console(c *client) error {
-	jars, err := kafkaJars()
+	jars, err := external.KafkaJars()
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/vtop-log/vtop/test/external"
 )
 
 // servers lists the other servers, by the names under which their results are saved.
@@ -194,13 +196,7 @@ func mark(r result, notes *[]string) string {
 
 // oneLine shortens s to one line, and replaces addresses and topic names, which differ between runs.
 func oneLine(s string) string {
-	s = strings.Join(strings.Fields(s), " ")
-	s = regexp.MustCompile(`127\.0\.0\.1:\d+`).ReplaceAllString(s, "ADDRESS")
-	s = regexp.MustCompile(`(vtop|kfake|apache)-\d{3}`).ReplaceAllString(s, "TOPIC")
-	if len(s) > 300 {
-		s = s[:300] + "…"
-	}
-	return strings.ReplaceAll(s, "|", `\|`)
+	return external.TableCell(regexp.MustCompile(`(vtop|kfake|apache)-\d{3}`).ReplaceAllString(s, "TOPIC"))
 }
 
 func writeFeatures(b *strings.Builder) {

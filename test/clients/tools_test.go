@@ -18,6 +18,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/vtop-log/vtop/test/external"
 	"github.com/vtop-log/vtop/test/harness"
 )
 
@@ -113,7 +114,7 @@ type toolCheck struct {
 
 // Kafka's own command-line tools, against three vtopd processes. Each check makes its own topic.
 func TestTools_Vtop(t *testing.T) {
-	jars, err := kafkaJars()
+	jars, err := external.KafkaJars()
 	if err != nil {
 		t.Skipf("did not run: %v", err)
 	}

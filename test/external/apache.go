@@ -1,0 +1,152 @@
+package external
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/transport/transporttest"
+)
+
+// Apache is a cluster of Apache Kafka. Every node is a broker and a controller. Node 1 is in rack r1, and so on.
+type Apache struct {
+	t     testing.TB
+	jars  string
+	nodes []*apacheNode
+}
+
+type apacheNode struct {
+	id                  int
+	dir, kafka, control string
+	process             *Process
+}
+
+// StartApache starts a cluster and waits until it is ready. It has Kafka's default settings, except for those that its
+// size requires and the given lines of server.properties. The test is skipped if Java or Maven is not installed.
+func StartApache(t testing.TB, nodes int, settings ...string) *Apache {
+	t.Helper()
+	jars, err := KafkaJars()
+	if errors.Is(err, ErrNotInstalled) {
+		t.Skipf("did not run: %v", err)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	a := &Apache{t: t, jars: jars}
+	for i := range nodes {
+		a.nodes = append(a.nodes, &apacheNode{id: i + 1, dir: t.TempDir(), kafka: transporttest.FreeAddr(t),
+			control: transporttest.FreeAddr(t)})
+	}
+	for _, n := range a.nodes {
+		if err := errors.Join(a.format(n, settings), a.start(n)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := a.waitReady(); err != nil {
+		t.Fatal(err)
+	}
+	return a
+}
+
+// Seeds returns the Kafka addresses of all nodes.
+func (a *Apache) Seeds() []string {
+	var out []string
+	for _, n := range a.nodes {
+		out = append(out, n.kafka)
+	}
+	return out
+}
+
+// Kill kills a node. restart starts it again and waits until its replicas are in sync.
+func (a *Apache) Kill(id int32) (restart func() error, err error) {
+	n := a.nodes[id-1]
+	return func() error { return errors.Join(a.start(n), a.waitReady()) }, n.process.Stop(syscall.SIGKILL)
+}
+
+// WithAdmin calls fn with an admin client and a timeout.
+func (a *Apache) WithAdmin(limit time.Duration, fn func(ctx context.Context, adm *kadm.Client) error) error {
+	cl, err := kgo.NewClient(harness.ClientOptions(a.Seeds())...)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	return fn(ctx, kadm.NewClient(cl))
+}
+
+func (a *Apache) java(args ...string) *exec.Cmd {
+	return Java(filepath.Join(a.jars, "*"), append([]string{"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"}, args...)...)
+}
+
+func (n *apacheNode) config() string { return filepath.Join(n.dir, "server.properties") }
+
+func (a *Apache) format(n *apacheNode, settings []string) error {
+	var voters []string
+	for _, m := range a.nodes {
+		voters = append(voters, fmt.Sprintf("%d@%s", m.id, m.control))
+	}
+	lines := []string{
+		"process.roles=broker,controller", fmt.Sprintf("node.id=%d", n.id), fmt.Sprintf("broker.rack=r%d", n.id),
+		"listeners=PLAINTEXT://" + n.kafka + ",CONTROLLER://" + n.control,
+		"advertised.listeners=PLAINTEXT://" + n.kafka + ",CONTROLLER://" + n.control,
+		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT", "controller.listener.names=CONTROLLER",
+		"controller.quorum.voters=" + strings.Join(voters, ","), "log.dirs=" + filepath.Join(n.dir, "data"),
+		fmt.Sprintf("min.insync.replicas=%d", len(a.nodes)/2+1),
+	}
+	for _, kind := range []string{"default", "offsets.topic", "transaction.state.log", "share.coordinator.state.topic"} {
+		lines = append(lines, fmt.Sprintf("%s.replication.factor=%d", kind, len(a.nodes)))
+	}
+	if err := os.WriteFile(n.config(), []byte(strings.Join(append(lines, settings...), "\n")+"\n"), 0o600); err != nil {
+		return err
+	}
+	out, err := a.java("kafka.tools.StorageTool", "format", "--cluster-id", "dnRvcC1jbGllbnRzLXRlc3Q", "--config",
+		n.config()).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("format node %d: %w: %s", n.id, err, out)
+	}
+	return nil
+}
+
+func (a *Apache) start(n *apacheNode) (err error) {
+	n.process, err = Start(a.t, a.java("kafka.Kafka", n.config()), filepath.Join(n.dir, "kafka.log"))
+	return err
+}
+
+// waitReady waits until all brokers are up and all replicas are in sync.
+func (a *Apache) waitReady() error {
+	err := harness.Within(5*time.Minute, func() error { return a.WithAdmin(10*time.Second, a.inSync) })
+	if err != nil {
+		return fmt.Errorf("wait for Apache Kafka: %w", err)
+	}
+	return nil
+}
+
+func (a *Apache) inSync(ctx context.Context, adm *kadm.Client) error {
+	meta, err := adm.Metadata(ctx)
+	if err != nil {
+		return err
+	}
+	if len(meta.Brokers) != len(a.nodes) {
+		return fmt.Errorf("%d of %d brokers are up", len(meta.Brokers), len(a.nodes))
+	}
+	for _, topic := range meta.Topics {
+		for _, p := range topic.Partitions {
+			if p.Leader < 0 || len(p.ISR) != len(p.Replicas) {
+				return fmt.Errorf("%s/%d: leader %d, in sync %v of %v", topic.Topic, p.Partition, p.Leader, p.ISR, p.Replicas)
+			}
+		}
+	}
+	return nil
+}
