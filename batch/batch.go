@@ -81,12 +81,12 @@ func All(b []byte) iter.Seq2[Batch, error] {
 	}
 }
 
-// BaseOffset is the offset of the first record.
+// BaseOffset is the first offset that the batch covers. After compaction, it may have no record.
 func (b Batch) BaseOffset() vtop.Offset {
 	return vtop.Offset(binary.BigEndian.Uint64(b[offBase:]))
 }
 
-// LastOffset is the offset of the last record. The next batch of the log begins one above it.
+// LastOffset is the last offset that the batch covers. The next batch of the log begins one above it.
 func (b Batch) LastOffset() vtop.Offset {
 	return b.BaseOffset() + vtop.Offset(b.LastOffsetDelta())
 }
@@ -119,7 +119,7 @@ func (b Batch) IsTransactional() bool { return b.Attributes()&maskTransactional 
 // IsControl reports whether the batch has transaction markers instead of records of a client.
 func (b Batch) IsControl() bool { return b.Attributes()&maskControl != 0 }
 
-// LastOffsetDelta is the difference between the offsets of the last and the first record.
+// LastOffsetDelta is the difference between LastOffset and BaseOffset.
 func (b Batch) LastOffsetDelta() int32 { return int32(binary.BigEndian.Uint32(b[offLastDelta:])) }
 
 // HasAppendTime reports whether all records have the time at which the leader appended them, which is MaxTimestamp.

@@ -316,7 +316,7 @@ func TestRecords_XerialSnappy(t *testing.T) {
 	plain := []byte(idempotent(60, CodecNone)[HeaderSize:])
 	framed := []byte(xerialMagic + "\x00\x00\x00\x01\x00\x00\x00\x01")
 	for at := 0; at < len(plain); at += 1000 {
-		block := compress(CodecSnappy, plain[at:min(at+1000, len(plain))])
+		block := new(compressor).compress(CodecSnappy, DefaultLevel, plain[at:min(at+1000, len(plain))])
 		framed = append(binary.BigEndian.AppendUint32(framed, uint32(len(block))), block...)
 	}
 	count := 0

@@ -27,11 +27,10 @@ type Producer struct {
 	Sequence int32
 }
 
-// Build creates a batch that passes Check if it has at least one record. It is for tests and tools. It panics if the
-// codec does not exist.
+// Build creates a batch that passes Check if it has at least one record. It panics if the codec does not exist.
 func Build(spec Spec) Batch {
 	b := make(Batch, HeaderSize)
-	var baseTime, maxTime int64
+	var baseTime, maxTime int64 = noTimestamp, noTimestamp
 	var body []byte
 	for i, r := range spec.Records {
 		if i == 0 {
@@ -54,12 +53,12 @@ func Build(spec Spec) Batch {
 	binary.BigEndian.PutUint16(b[offProducerEpoch:], uint16(producer.Epoch))
 	binary.BigEndian.PutUint32(b[offBaseSequence:], uint32(producer.Sequence))
 	binary.BigEndian.PutUint32(b[offCount:], uint32(len(spec.Records)))
-	b = append(b, compress(spec.Codec, body)...)
+	b = append(b, new(compressor).compress(spec.Codec, DefaultLevel, body)...)
 	b.Reseal()
 	return b
 }
 
-// Reseal computes the length and the CRC32C again. It is for tests and tools that edit a batch.
+// Reseal computes the length and the CRC32C again, after the batch was edited.
 func (b Batch) Reseal() {
 	binary.BigEndian.PutUint32(b[offLength:], uint32(len(b)-LengthEnd))
 	binary.BigEndian.PutUint32(b[offCRC:], crc32.Checksum(b[offAttributes:], castagnoli))

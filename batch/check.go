@@ -8,10 +8,21 @@ import (
 )
 
 // Check validates everything about a complete batch that is possible without decompressing it: its length, format,
-// CRC32C, record count, attributes and producer fields. All batches from clients and peers, and all data read from
-// disk, must pass it. The error wraps vtop.ErrCorruptBatch or vtop.ErrUnsupportedBatch and has the actual and the
-// expected values. It allocates only for errors.
+// CRC32C, record count, attributes and producer fields. Every batch that is appended to a log must pass it. The error
+// wraps vtop.ErrCorruptBatch or vtop.ErrUnsupportedBatch and has the actual and the expected values. It allocates only
+// for errors.
 func (b Batch) Check() error {
+	if err := b.CheckStored(); err != nil {
+		return err
+	}
+	if b.Count()-1 != b.LastOffsetDelta() {
+		return b.wrongCount()
+	}
+	return nil
+}
+
+// CheckStored is Check for a batch that may have been compacted. Such a batch has fewer records than offsets, or none.
+func (b Batch) CheckStored() error {
 	if len(b) < HeaderSize {
 		return fmt.Errorf("%w: it has %d bytes, but the header alone needs %d", ErrTruncated, len(b), HeaderSize)
 	}
@@ -36,14 +47,19 @@ func (b Batch) Check() error {
 // checkCount compares the record count with the offsets and with the size of the batch, because consumers rely on it.
 func (b Batch) checkCount() error {
 	count, delta := int64(b.Count()), int64(b.LastOffsetDelta())
-	if count <= 0 || count != delta+1 {
-		return fmt.Errorf("%w: record count %d does not match last offset delta %d", vtop.ErrCorruptBatch, count, delta)
+	if count < 0 || delta < 0 || count > delta+1 {
+		return b.wrongCount()
 	}
 	body := int64(len(b) - HeaderSize)
-	if b.Codec() == CodecNone && count*minRecordSize > body || body == 0 {
+	if b.Codec() == CodecNone && count*minRecordSize > body || (body == 0) != (count == 0) {
 		return fmt.Errorf("%w: %d records cannot be in %d bytes", vtop.ErrCorruptBatch, count, body)
 	}
 	return nil
+}
+
+func (b Batch) wrongCount() error {
+	return fmt.Errorf("%w: record count %d does not match last offset delta %d", vtop.ErrCorruptBatch, b.Count(),
+		b.LastOffsetDelta())
 }
 
 func (b Batch) checkAttributes() error {

@@ -3,8 +3,10 @@
 //
 // Parse returns one Batch of a buffer and checks only its bounds. Check validates everything that is possible without
 // decompressing, including the CRC32C. Stamp sets the offset and the leader epoch, which the CRC does not cover. A
-// Batch aliases the buffer that it was parsed from. No method allocates, except Records and Build, which decompress
-// and compress: they are for tools, tests and the search for a timestamp. Producing a record never calls them.
+// Batch aliases the buffer that it was parsed from. None of these allocates.
+//
+// Records, Inspect, Recompress and Editor decompress the records. Compaction removes records with an Editor. The
+// batches of a compacted log still cover every offset, but an offset may have no record: see CheckStored.
 //
 // The format is documented in format.go. Batches of format 0 and 1, control batches and transactional batches are
 // refused with vtop.ErrUnsupportedBatch.

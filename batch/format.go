@@ -11,7 +11,7 @@ import "math"
 //	    16    1 magic                  2
 //	    17    4 CRC32C                 Castagnoli, of all bytes from 21 to the end
 //	    21    2 attributes             see the masks below
-//	    23    4 last offset delta      record count - 1
+//	    23    4 last offset delta      record count - 1, or more after compaction
 //	    27    8 base timestamp         milliseconds
 //	    35    8 max timestamp          milliseconds
 //	    43    8 producer id            -1 if the producer is not idempotent

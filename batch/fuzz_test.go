@@ -64,7 +64,7 @@ func FuzzRecords(f *testing.F) {
 			return
 		}
 		b.Reseal()
-		if err := b.Check(); err != nil {
+		if err := b.CheckStored(); err != nil {
 			return
 		}
 		const limit = 1 << 16

@@ -26,47 +26,107 @@ type Header struct {
 // Records calls fn for each record of the batch, in order. It stops at the first error of fn and returns it. If the
 // records are compressed and have more than limit bytes when decompressed, it returns vtop.ErrBatchTooLarge;
 // uncompressed batches have no limit. If a record does not match the header or its own length, it returns
-// vtop.ErrCorruptBatch, after fn was called for the records before it. The batch must have passed Check.
+// vtop.ErrCorruptBatch, after fn was called for the records before it. The batch must have passed CheckStored.
 //
 // The data that fn gets aliases the batch or a buffer, and is valid only until fn returns. Do not call Records while
 // producing: it allocates as much memory as the decompressed records need.
 func (b Batch) Records(limit int, fn func(Record) error) error {
-	body := []byte(b[HeaderSize:])
-	if codec := b.Codec(); codec != CodecNone {
-		var err error
-		if body, err = decompress(codec, body, limit); err != nil {
-			return err
-		}
+	plain, err := new(decompressor).records(b, limit)
+	if err != nil {
+		return err
 	}
-	base, baseTime, appended := b.BaseOffset(), b.BaseTimestamp(), b.HasAppendTime()
 	var headers []Header
-	for i := range b.Count() {
-		r := reader{rest: body}
-		length := r.varint()
-		record := reader{rest: r.bytes(length)}
-		body = r.rest
-		if r.bad || length < 0 {
-			return fmt.Errorf("%w: record %d of %d: length is %d, but %d bytes are left",
-				vtop.ErrCorruptBatch, i, b.Count(), length, len(r.rest))
+	c := newCursor(b, plain)
+	for c.next() {
+		headers = headers[:0]
+		for r := (reader{rest: c.headers}); len(r.rest) > 0; {
+			headers = append(headers, Header{Key: string(r.bytes(r.varint())), Value: r.bytes(r.varint())})
 		}
-		rec, delta := record.record(headers[:0])
-		if record.bad || len(record.rest) != 0 || delta != int64(i) {
-			return fmt.Errorf("%w: record %d of %d: offset delta is %d, and %d of its %d bytes were not used",
-				vtop.ErrCorruptBatch, i, b.Count(), delta, len(record.rest), length)
-		}
-		headers = rec.Headers
-		rec.Offset = base + vtop.Offset(delta)
-		if rec.Timestamp += baseTime; appended {
-			rec.Timestamp = b.MaxTimestamp()
-		}
-		if err := fn(rec); err != nil {
+		record := Record{Offset: c.offset(), Timestamp: c.timestamp(), Key: c.key, Value: c.value, Headers: headers}
+		if err := fn(record); err != nil {
 			return err
 		}
 	}
-	if len(body) != 0 {
-		return fmt.Errorf("%w: %d bytes after the last of %d records", vtop.ErrCorruptBatch, len(body), b.Count())
+	return c.err
+}
+
+// cursor decodes the records of a batch one by one, without allocating. A record has these fields:
+//
+//	length | attributes int8 (unused) | timestamp delta | offset delta | key length, key | value length, value |
+//	header count, and for each: key length, key, value length, value
+//
+// All but the attributes are zigzag varints or bytes.
+type cursor struct {
+	batch Batch
+	rest  []byte
+	done  int32
+	err   error
+
+	// The current record. before and after are the encoded fields on both sides of the offset delta.
+	timeDelta, offsetDelta int64
+	key, value, headers    []byte
+	before, after          []byte
+}
+
+func newCursor(b Batch, plain []byte) cursor { return cursor{batch: b, rest: plain, offsetDelta: -1} }
+
+// next moves to the next record. It returns false at the end, and at an invalid record, for which it sets err.
+func (c *cursor) next() bool {
+	count := c.batch.Count()
+	if c.done >= count {
+		if len(c.rest) != 0 {
+			c.err = fmt.Errorf("%w: %d bytes after the last of %d records", vtop.ErrCorruptBatch, len(c.rest), count)
+		}
+		return false
 	}
-	return nil
+	r := reader{rest: c.rest}
+	length := r.varint()
+	fields := r.bytes(length)
+	previous, last := c.offsetDelta, int64(c.batch.LastOffsetDelta())-int64(count-1-c.done)
+	switch {
+	case r.bad || length < 0:
+		c.err = fmt.Errorf("length is %d, but %d bytes are left", length, len(c.rest))
+	case !c.decode(fields):
+		c.err = fmt.Errorf("its fields do not match its length of %d bytes", length)
+	case c.offsetDelta <= previous || c.offsetDelta > last:
+		c.err = fmt.Errorf("offset delta is %d, must be %d to %d", c.offsetDelta, previous+1, last)
+	default:
+		c.rest = r.rest
+		c.done++
+		return true
+	}
+	c.err = fmt.Errorf("%w: record %d of %d: %w", vtop.ErrCorruptBatch, c.done, count, c.err)
+	return false
+}
+
+// decode reads the fields after the length, and reports whether they are valid.
+func (c *cursor) decode(fields []byte) bool {
+	r := reader{rest: fields}
+	r.bytes(1)
+	c.timeDelta = r.varint()
+	c.before = fields[:len(fields)-len(r.rest)]
+	c.offsetDelta = r.varint()
+	c.after = r.rest
+	c.key = r.bytes(r.varint())
+	c.value = r.bytes(r.varint())
+	count := r.varint()
+	c.headers = r.rest
+	for range count {
+		if name := r.bytes(r.varint()); name == nil {
+			return false
+		}
+		r.bytes(r.varint())
+	}
+	return !r.bad && count >= 0 && len(r.rest) == 0
+}
+
+func (c *cursor) offset() vtop.Offset { return c.batch.BaseOffset() + vtop.Offset(c.offsetDelta) }
+
+func (c *cursor) timestamp() int64 {
+	if c.batch.HasAppendTime() {
+		return c.batch.MaxTimestamp()
+	}
+	return c.batch.BaseTimestamp() + c.timeDelta
 }
 
 // reader reads values from the start of rest. bad is set if a value was missing or invalid.
@@ -98,35 +158,4 @@ func (r *reader) bytes(n int64) []byte {
 	taken := r.rest[:n:n]
 	r.rest = r.rest[n:]
 	return taken
-}
-
-// record reads the fields after the length. It appends the headers to the given slice.
-//
-//	attributes int8 (unused) | timestamp delta | offset delta | key length, key | value length, value |
-//	header count, and for each: key length, key, value length, value
-//
-// All but the first are zigzag varints or bytes.
-func (r *reader) record(headers []Header) (rec Record, offsetDelta int64) {
-	r.bytes(1)
-	rec.Timestamp = r.varint()
-	offsetDelta = r.varint()
-	rec.Key = r.bytes(r.varint())
-	rec.Value = r.bytes(r.varint())
-	count := r.varint()
-	if count < 0 || count > int64(len(r.rest))/2 { // a header has at least two lengths
-		r.bad = true
-		return rec, offsetDelta
-	}
-	for range count {
-		n := r.varint()
-		if n < 0 {
-			r.bad = true
-		}
-		headers = append(headers, Header{Key: string(r.bytes(n)), Value: r.bytes(r.varint())})
-		if r.bad {
-			break
-		}
-	}
-	rec.Headers = headers
-	return rec, offsetDelta
 }

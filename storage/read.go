@@ -264,7 +264,7 @@ func neededSize(b []byte) int {
 // verifyStored checks the CRC of a batch from disk. The CRC covers neither the batch's epoch nor its base offset, so
 // verifyStored also checks that the log has that epoch at that offset.
 func verifyStored(b batch.Batch, runs epochRuns) error {
-	if err := b.Check(); err != nil {
+	if err := b.CheckStored(); err != nil {
 		return err
 	}
 	if want := runs.at(b.BaseOffset()); b.Epoch() != want {

@@ -43,7 +43,7 @@ func (b *BadBatch) Is(target error) bool { return target == vtop.ErrDamaged }
 // Unwrap returns the cause.
 func (b *BadBatch) Unwrap() error { return b.Err }
 
-// Walk scans a segment of size bytes. It runs batch.Check, including the CRC32C, on each batch, and checks that
+// Walk scans a segment of size bytes. It runs batch.CheckStored, including the CRC32C, on each batch, and checks that
 // offsets are contiguous from base and that epochs never decrease. It passes each valid batch to fn, which may be nil
 // and must not retain the batch.
 //
@@ -93,7 +93,7 @@ func nextBatch(w *window) (batch.Batch, error) {
 	if err != nil {
 		return nil, err
 	}
-	return b, b.Check()
+	return b, b.CheckStored()
 }
 
 // follows checks that a batch continues the offsets and epochs of the previous one (I9).

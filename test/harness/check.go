@@ -212,7 +212,7 @@ func belowFloor(b []byte, floor int64) []byte {
 	rest := b
 	for len(rest) > 0 {
 		one, next, err := batch.Parse(rest, 1<<30)
-		if err != nil || int64(one.LastOffset()) >= floor || one.Check() != nil {
+		if err != nil || int64(one.LastOffset()) >= floor || one.CheckStored() != nil {
 			break
 		}
 		rest = next

@@ -302,7 +302,7 @@ func (c *reader) took(epoch vtop.Epoch, res vtop.FetchResult) {
 func (c *reader) take(raw []byte) {
 	for b, err := range batch.All(raw) {
 		if err == nil {
-			err = b.Check()
+			err = b.CheckStored()
 		}
 		if err != nil {
 			c.world.oracle.fail("I9: %s got an invalid batch from range %d at %d: %v", c.name, c.r.Index, c.at, err)
