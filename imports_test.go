@@ -30,6 +30,7 @@ var layers = []struct {
 	{"storage/journal", []string{"", "storage/codec", "storage/iolock", "storage/vfs"},
 		"promises and marks are kept without knowing a log"},
 	{"storage/producers", []string{"", "batch", "storage/codec"}, "the producer state is a pure function of the batches"},
+	{"storage/compact", []string{"", "batch", "storage/manifest"}, "compaction is a pure function of the batches"},
 	{"storage/staging", []string{"", "batch", "storage/codec", "storage/layout", "storage/manifest", "storage/pace",
 		"storage/producers", "storage/vfs"}, "staged segments are not part of any log"},
 	{"storage/...", []string{"", "batch", "storage/..."}, "one node's disk knows nothing of nodes or metadata"},

@@ -1,0 +1,50 @@
+package compact
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/storage/manifest"
+)
+
+// Input is a sealed segment with the offsets from Base to End, exclusive.
+type Input struct {
+	Base, End vtop.Offset
+	Size      int64
+	Data      io.ReaderAt
+}
+
+// Yield is called between batches, with the number of bytes that were read since the previous call. It may sleep to
+// leave the disk and the processor to clients. An error stops the work and is returned. It may be nil.
+type Yield func(bytes int) error
+
+// Yield is called after this many bytes or records. Few compressed bytes can hold many records.
+const (
+	yieldBytes   = 256 << 10
+	yieldRecords = 4096
+)
+
+// walk calls fn for each batch. It verifies checksums and offsets first, so that compaction never gives damaged data a
+// new checksum (I9). Damage is reported as vtop.ErrDamaged.
+func (in Input) walk(yield Yield, fn func(batch.Batch) error) error {
+	var bytes, records int
+	found, err := manifest.Walk(in.Data, in.Size, in.Base, func(pos int64, b batch.Batch) error {
+		bytes, records = bytes+len(b), records+int(b.Count())
+		if yield != nil && (bytes >= yieldBytes || records >= yieldRecords || pos+int64(len(b)) == in.Size) {
+			if err := yield(bytes); err != nil {
+				return err
+			}
+			bytes, records = 0, 0
+		}
+		return fn(b)
+	})
+	if err != nil {
+		return fmt.Errorf("segment %d: %w", in.Base, err)
+	}
+	if found.End != in.End {
+		return fmt.Errorf("segment %d: %w: it ends at offset %d, want %d", in.Base, vtop.ErrDamaged, found.End, in.End)
+	}
+	return nil
+}
