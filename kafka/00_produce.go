@@ -183,7 +183,7 @@ type admission struct {
 
 // catchUp brings the applied state up to date. It is called at most once for a request.
 func (a *admission) catchUp() {
-	a.caughtUp, a.catchUpErr = true, a.conn.catchUp()
+	a.caughtUp, a.catchUpErr = true, a.conn.server.catchUp(a.conn.ctx)
 	a.state = a.conn.server.node.State()
 }
 

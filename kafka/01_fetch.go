@@ -51,7 +51,7 @@ type fetch struct {
 	outdated   bool         // a refusal may be wrong because this node has not caught up with the metadata
 	leaders    []broker     // the brokers named in leader hints
 	doubtful   []vtop.Range // the client's offset is above the end here, and the lease is not confirmed yet
-	caughtUp   bool         // conn.catchUp was called
+	caughtUp   bool         // Server.catchUp was called
 	catchUpErr error        // the Raft leader did not answer
 	// confirmed holds the results of Node.Confirm for the doubtful ranges.
 	confirmed map[vtop.Range]error
@@ -269,7 +269,7 @@ func (w *fetch) aboveTheEnd(r vtop.Range, err error) error {
 // still leads the doubtful ranges. The next pass uses the results.
 func (w *fetch) verify() {
 	if w.outdated {
-		w.caughtUp, w.catchUpErr = true, w.conn.catchUp()
+		w.caughtUp, w.catchUpErr = true, w.conn.server.catchUp(w.conn.ctx)
 	}
 	if len(w.doubtful) == 0 {
 		return

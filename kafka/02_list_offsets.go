@@ -1,13 +1,17 @@
 package kafka
 
 import (
+	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/wait"
 )
 
 // ListOffsets: v1-10
@@ -24,12 +28,14 @@ import (
 //   - An offset is returned only if this node still led the range after the request arrived (Node.Confirm). Otherwise
 //     the client gets NOT_LEADER_OR_FOLLOWER. Without this check, a replaced leader could return an outdated end
 //     offset (I7).
+//   - As for Produce, the node catches up with the metadata before it rejects a range that it does not lead or know,
+//     and waits up to Config.LeaderWait for a range that is about to get a leader.
 //   - From v4 the client's leader epoch is checked.
 
 func runListOffsets(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.ListOffsetsRequest)
 	resp := req.ResponseKind().(*kmsg.ListOffsetsResponse)
-	state, unready := c.server.metadata()
+	state, unready := c.awaitLeading(req)
 	twice, confirmed := namedTwice(req), c.confirm(state, req)
 	for i := range req.Topics {
 		t := &req.Topics[i]
@@ -57,9 +63,34 @@ func runListOffsets(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	return resp, nil
 }
 
-// confirm checks, in one call, whether this node still leads each range of the request.
-func (c *call) confirm(state *fsm.State, req *kmsg.ListOffsetsRequest) map[vtop.Range]error {
-	var ranges []vtop.Range
+// awaitLeading waits for the ranges of the request that this node may lead in a moment. Its results are those of
+// Server.metadata.
+func (c *call) awaitLeading(req *kmsg.ListOffsetsRequest) (state *fsm.State, unready error) {
+	state, unready = c.server.metadata()
+	refuses := func(r vtop.Range) bool {
+		_, err := c.node.StartOffset(r, vtop.AnyEpoch)
+		return err != nil
+	}
+	if ranges, all := listedRanges(state, req); unready != nil || all && !slices.ContainsFunc(ranges, refuses) {
+		return state, unready
+	}
+	unready = c.server.catchUp(c)
+	ranges, _ := listedRanges(c.node.State(), req)
+	for len(ranges) > 0 && time.Since(c.frame.at) < c.server.cfg.LeaderWait && !c.server.isDraining() {
+		_, err := c.node.StartOffset(ranges[0], vtop.AnyEpoch)
+		coming := errors.Is(err, vtop.ErrNotReady) || errors.Is(err, vtop.ErrNotLeader) && c.server.leaderComing(ranges[0])
+		if !coming {
+			ranges = ranges[1:]
+		} else if wait.Sleep(c, roomPause) != nil {
+			break
+		}
+	}
+	return c.node.State(), unready
+}
+
+// listedRanges returns the ranges of the request that exist, and whether all of them do.
+func listedRanges(state *fsm.State, req *kmsg.ListOffsetsRequest) (ranges []vtop.Range, all bool) {
+	listed := 0
 	for i := range req.Topics {
 		topic, known := state.TopicByName(req.Topics[i].Topic)
 		for j := range req.Topics[i].Partitions {
@@ -67,7 +98,14 @@ func (c *call) confirm(state *fsm.State, req *kmsg.ListOffsetsRequest) map[vtop.
 				ranges = append(ranges, vtop.Range{Topic: topic.ID, Index: index})
 			}
 		}
+		listed += len(req.Topics[i].Partitions)
 	}
+	return ranges, len(ranges) == listed
+}
+
+// confirm checks, in one call, whether this node still leads each range of the request.
+func (c *call) confirm(state *fsm.State, req *kmsg.ListOffsetsRequest) map[vtop.Range]error {
+	ranges, _ := listedRanges(state, req)
 	confirmed := make(map[vtop.Range]error, len(ranges))
 	for i, err := range c.node.Confirm(c, ranges) {
 		confirmed[ranges[i]] = err

@@ -11,16 +11,16 @@ import (
 )
 
 // catchUp applies all metadata that was committed before the call. A client may learn about a new leader or topic
-// from another node before this node does. So Produce and Fetch call catchUp once before they report that this node
+// from another node before this node does. So the handlers call catchUp once before they report that this node
 // does not lead or know a range; a wrong error would cost the client a backoff. It fails if the Raft leader does not
 // respond within Config.LeaderWait.
-func (c *conn) catchUp() error {
-	if c.server.cfg.LeaderWait == 0 {
+func (s *Server) catchUp(ctx context.Context) error {
+	if s.cfg.LeaderWait == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, c.server.cfg.LeaderWait)
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.LeaderWait)
 	defer cancel()
-	return c.server.node.CatchUp(ctx)
+	return s.node.CatchUp(ctx)
 }
 
 // leaderComing reports whether a range that this node does not lead may have a leader soon. That is the case if this
