@@ -29,6 +29,12 @@ func (n *Node) CreateTopic(ctx context.Context, name string, ranges int32, repli
 	if err != nil {
 		return vtop.TopicID{}, err
 	}
+	return n.CreatePlacedTopic(ctx, name, placed, replicas, config)
+}
+
+// CreatePlacedTopic is like CreateTopic, but placed lists the nodes of each range, the preferred leader first.
+func (n *Node) CreatePlacedTopic(ctx context.Context, name string, placed [][]vtop.NodeName, replicas int16,
+	config map[string]string) (vtop.TopicID, error) {
 	id, err := newUUID()
 	if err != nil {
 		return vtop.TopicID{}, err
@@ -59,8 +65,8 @@ func (n *Node) DeleteTopic(ctx context.Context, id vtop.TopicID) error {
 }
 
 // CreateRanges increases a topic's number of ranges to `to`. It fails unless the topic currently has `from` ranges.
-// The new ranges get the replication factor of range 0.
-func (n *Node) CreateRanges(ctx context.Context, id vtop.TopicID, from, to int32) error {
+// The new ranges get the replication factor of range 0. placed lists their nodes; if it is nil, they are chosen here.
+func (n *Node) CreateRanges(ctx context.Context, id vtop.TopicID, from, to int32, placed [][]vtop.NodeName) error {
 	first, ok := n.State().Range(vtop.Range{Topic: id})
 	if !ok {
 		return fmt.Errorf("topic %s: %w", id, vtop.ErrUnknownRange)
@@ -68,9 +74,12 @@ func (n *Node) CreateRanges(ctx context.Context, id vtop.TopicID, from, to int32
 	if to <= from {
 		return fmt.Errorf("topic %s has %d ranges: want more than that, got %d", id, from, to)
 	}
-	placed, err := n.assign(ctx, int(to-from), max(1, min(int(first.Factor), activeNodes(n.State()))))
-	if err != nil {
-		return err
+	if placed == nil {
+		var err error
+		placed, err = n.assign(ctx, int(to-from), max(1, min(int(first.Factor), activeNodes(n.State()))))
+		if err != nil {
+			return err
+		}
 	}
 	return n.propose(ctx, &fsm.CreateRanges{Topic: id, Expected: from, Ranges: placed})
 }

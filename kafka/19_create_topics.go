@@ -16,7 +16,7 @@ import (
 //   - Any node accepts the request. Each topic is created atomically with all its ranges. The response is sent after
 //     this node has applied the change.
 //   - A partition count or replication factor of -1 selects the default from Config.
-//   - The cluster places the replicas. A manual assignment gets INVALID_REPLICA_ASSIGNMENT.
+//   - The cluster places the replicas, unless the request assigns them (assignment.go).
 //   - Package topicconfig validates the settings. The message of INVALID_CONFIG lists the allowed values.
 //   - validate_only runs all local checks and changes nothing.
 //   - v7 returns the id of the new topic, or zero if no topic was created.
@@ -73,7 +73,9 @@ func (c *call) topicSpec(t *kmsg.CreateTopicsRequestTopic) (TopicSpec, error) {
 		return spec, refuse(kerr.TopicAlreadyExists, fmt.Sprintf("topic %q already exists", t.Topic))
 	}
 	if len(t.ReplicaAssignment) > 0 {
-		return spec, errAssignment
+		if err := spec.assign(v, t.ReplicaAssignment); err != nil {
+			return spec, err
+		}
 	}
 	if spec.Ranges == -1 {
 		spec.Ranges = c.server.cfg.DefaultRanges
@@ -96,9 +98,6 @@ func (c *call) topicSpec(t *kmsg.CreateTopicsRequestTopic) (TopicSpec, error) {
 	}
 	return spec, topicconfig.Validate(spec.Config, int(spec.Replicas))
 }
-
-var errAssignment = refuse(kerr.InvalidReplicaAssignment,
-	"vtop places replicas itself: leave the assignment out and give a replication factor")
 
 // defaultReplicas returns the configured default, limited to the number of nodes so that a single node can create
 // topics. Nodes that are down count too, so an outage never reduces the replication factor of a new topic.

@@ -15,7 +15,7 @@ import (
 //
 //   - The count is the new total. It must be higher than the current one, or the error is INVALID_PARTITIONS.
 //     Existing records do not move.
-//   - A manual assignment is rejected, as in CreateTopics.
+//   - An assignment lists the brokers of each new range. Their number must be the topic's replication factor.
 
 func runCreatePartitions(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.CreatePartitionsRequest)
@@ -38,18 +38,19 @@ func (c *call) createPartitions(ctx context.Context, t *kmsg.CreatePartitionsReq
 	if err := c.node.Ready(); err != nil {
 		return err
 	}
-	topic, ok := c.node.State().TopicByName(t.Topic)
+	v := &view{c.node.State(), c.node}
+	topic, ok := v.state.TopicByName(t.Topic)
 	switch {
 	case !ok:
 		return fmt.Errorf("%w: %q", vtop.ErrUnknownRange, t.Topic)
-	case len(t.Assignment) > 0:
-		return errAssignment
 	case t.Count <= topic.Ranges || t.Count > fsm.MaxRangesPerTopic:
 		return refuse(kerr.InvalidPartitions,
 			fmt.Sprintf("%d partitions: topic %q has %d; the new count must be higher, and at most %d",
 				t.Count, t.Topic, topic.Ranges, fsm.MaxRangesPerTopic))
-	case validateOnly:
-		return nil
 	}
-	return c.node.CreateRanges(ctx, topic.ID, topic.Ranges, t.Count)
+	placed, err := v.addedPlacement(topic, t)
+	if err != nil || validateOnly {
+		return err
+	}
+	return c.node.CreateRanges(ctx, topic.ID, topic.Ranges, t.Count, placed)
 }

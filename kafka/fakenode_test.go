@@ -301,7 +301,10 @@ func (n *fakeNode) CreateTopic(_ context.Context, spec TopicSpec) (vtop.TopicID,
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
 	id := randomUUID()
-	placed := n.place(spec.Ranges, spec.Replicas)
+	placed := spec.Placed
+	if placed == nil {
+		placed = n.place(spec.Ranges, spec.Replicas)
+	}
 	if err := n.c.applyLocked(&fsm.CreateTopic{ID: id, Name: spec.Name, Config: spec.Config, Ranges: placed}); err != nil {
 		return id, err
 	}
@@ -321,11 +324,13 @@ func (n *fakeNode) DeleteTopic(_ context.Context, id vtop.TopicID) error {
 	return n.c.apply(&fsm.DeleteTopic{ID: id})
 }
 
-func (n *fakeNode) CreateRanges(_ context.Context, id vtop.TopicID, from, to int32) error {
+func (n *fakeNode) CreateRanges(_ context.Context, id vtop.TopicID, from, to int32, placed [][]vtop.NodeName) error {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
 	fr, _ := n.c.state.Range(vtop.Range{Topic: id})
-	placed := n.place(to-from, int16(len(fr.Replicas)))
+	if placed == nil {
+		placed = n.place(to-from, int16(len(fr.Replicas)))
+	}
 	if err := n.c.applyLocked(&fsm.CreateRanges{Topic: id, Expected: from, Ranges: placed}); err != nil {
 		return err
 	}

@@ -240,7 +240,7 @@ func TestCreateTopics_Refusals(t *testing.T) {
 		req.Version, req.TimeoutMillis = version, 5000
 		name := fmt.Sprintf("v%d", version)
 		assignment := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
-		assignment.Replicas = []int32{1, 2}
+		assignment.Replicas = []int32{1, 1}
 		req.Topics = append(req.Topics, one(name, nil), one("twice", nil), one("twice", nil),
 			one("assigned", func(ct *kmsg.CreateTopicsRequestTopic) {
 				ct.ReplicaAssignment = append(ct.ReplicaAssignment, assignment)

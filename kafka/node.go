@@ -99,8 +99,9 @@ type Admin interface {
 	CreateTopic(ctx context.Context, spec TopicSpec) (vtop.TopicID, error)
 	// DeleteTopic deletes the topic with the given id.
 	DeleteTopic(ctx context.Context, id vtop.TopicID) error
-	// CreateRanges increases a topic's range count to `to`. It fails unless the current count is `from`.
-	CreateRanges(ctx context.Context, id vtop.TopicID, from, to int32) error
+	// CreateRanges increases a topic's range count to `to`. It fails unless the current count is `from`. placed is
+	// like TopicSpec.Placed, for the new ranges.
+	CreateRanges(ctx context.Context, id vtop.TopicID, from, to int32, placed [][]vtop.NodeName) error
 	// AlterTopicConfig sets and unsets keys in one step; values were validated by topicconfig.
 	AlterTopicConfig(ctx context.Context, id vtop.TopicID, set map[string]string, unset []string) error
 	// DeleteRecords moves the log start to before (the high watermark if -1) and returns it, once applied.
@@ -115,6 +116,8 @@ type TopicSpec struct {
 	Name     string
 	Ranges   int32
 	Replicas int16
+	// Placed lists the nodes of each range, the preferred leader first. If it is nil, the cluster chooses them.
+	Placed [][]vtop.NodeName
 	// Config holds only the settings that the client specified.
 	Config map[string]string
 }

@@ -23,6 +23,9 @@ func (o onCluster) Controller() (vtop.NodeName, bool) { return o.RaftLeader() }
 
 // CreateTopic implements Admin.
 func (o onCluster) CreateTopic(ctx context.Context, spec TopicSpec) (vtop.TopicID, error) {
+	if spec.Placed != nil {
+		return o.CreatePlacedTopic(ctx, spec.Name, spec.Placed, spec.Replicas, spec.Config)
+	}
 	return o.Node.CreateTopic(ctx, spec.Name, spec.Ranges, spec.Replicas, spec.Config)
 }
 

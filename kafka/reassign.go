@@ -1,10 +1,7 @@
 package kafka
 
 import (
-	"fmt"
 	"slices"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
@@ -58,22 +55,19 @@ func voterNodes(rg *fsm.Range) []vtop.NodeName {
 	return out
 }
 
-// targetNodes validates the broker ids of a reassignment and returns their node names.
+// targetNodes validates the broker ids of an assignment and returns their node names.
 func targetNodes(state *fsm.State, brokers []int32) ([]vtop.NodeName, error) {
-	bad := func(format string, args ...any) ([]vtop.NodeName, error) {
-		return nil, refuse(kerr.InvalidReplicaAssignment, fmt.Sprintf(format, args...))
-	}
 	if len(brokers) == 0 || len(brokers) > fsm.MaxReplicas {
-		return bad("%d replicas: must be 1 to %d", len(brokers), fsm.MaxReplicas)
+		return nil, badAssignment("%d replicas: must be 1 to %d", len(brokers), fsm.MaxReplicas)
 	}
 	var out []vtop.NodeName
 	for _, id := range brokers {
 		n, ok := state.NodeByBroker(vtop.BrokerID(id))
 		switch {
 		case id < 0 || !ok || n.State == fsm.NodeGone:
-			return bad("broker %d not found", id)
+			return nil, badAssignment("broker %d not found", id)
 		case slices.Contains(out, n.Name):
-			return bad("broker %d is listed more than once", id)
+			return nil, badAssignment("broker %d is listed more than once", id)
 		}
 		out = append(out, n.Name)
 	}

@@ -1,0 +1,75 @@
+package kafka
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+)
+
+func badAssignment(format string, args ...any) error {
+	return refuse(kerr.InvalidReplicaAssignment, fmt.Sprintf(format, args...))
+}
+
+// assign validates the replica assignment of a new topic, and derives the numbers of ranges and replicas from it.
+func (spec *TopicSpec) assign(v *view, ranges []kmsg.CreateTopicsRequestTopicReplicaAssignment) (err error) {
+	if spec.Ranges != -1 || spec.Replicas != -1 {
+		return refuse(kerr.InvalidRequest, fmt.Sprintf(
+			"%d partitions and replication factor %d: both must be -1 with a replica assignment", spec.Ranges, spec.Replicas))
+	}
+	placed := make([][]vtop.NodeName, len(ranges))
+	for _, r := range ranges {
+		if r.Partition < 0 || int(r.Partition) >= len(placed) || placed[r.Partition] != nil {
+			return badAssignment("partition %d: the assignment must list 0 to %d, each once", r.Partition, len(placed)-1)
+		}
+		if placed[r.Partition], err = v.assignedNodes(r.Replicas, len(ranges[0].Replicas)); err != nil {
+			return err
+		}
+	}
+	spec.Placed, spec.Ranges, spec.Replicas = placed, int32(len(placed)), int16(len(placed[0]))
+	return nil
+}
+
+// addedPlacement validates the replica assignment of the ranges that t adds. It returns nil if t has no assignment.
+func (v *view) addedPlacement(topic *fsm.Topic, t *kmsg.CreatePartitionsRequestTopic) ([][]vtop.NodeName, error) {
+	if added := int(t.Count - topic.Ranges); len(t.Assignment) > 0 && len(t.Assignment) != added {
+		return nil, badAssignment("got %d assignments for %d new partitions", len(t.Assignment), added)
+	}
+	var placed [][]vtop.NodeName
+	for _, r := range t.Assignment {
+		nodes, err := v.assignedNodes(r.Replicas, v.replicaCount(topic))
+		if err != nil {
+			return nil, err
+		}
+		placed = append(placed, nodes)
+	}
+	return placed, nil
+}
+
+// assignedNodes validates the brokers of one new range. A majority must be up, or the range could not get a leader.
+func (v *view) assignedNodes(brokers []int32, replicas int) ([]vtop.NodeName, error) {
+	nodes, err := targetNodes(v.state, brokers)
+	if err != nil {
+		return nil, err
+	}
+	if len(nodes) != replicas {
+		return nil, badAssignment("brokers %v: every partition of this topic must have %d replicas", brokers, replicas)
+	}
+	up := 0
+	for _, name := range nodes {
+		n, _ := v.state.Node(name)
+		if n.State != fsm.NodeActive {
+			return nil, badAssignment("broker %d is %s and takes no new replicas", n.Broker, n.State)
+		}
+		if v.alive(n) {
+			up++
+		}
+	}
+	if up <= replicas/2 {
+		return nil, badAssignment("brokers %v: %d are up, but a partition needs a majority", brokers, up)
+	}
+	return nodes, nil
+}
