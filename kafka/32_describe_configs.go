@@ -115,7 +115,7 @@ func brokerName(id int32) string { return strconv.FormatInt(int64(id), 10) }
 // configValue returns the value and the source of a topic setting.
 func configValue(key topicconfig.Key, set map[string]string) (string, kmsg.ConfigSource) {
 	if value, ok := set[key.Name]; ok {
-		return value, kmsg.ConfigSourceDynamicTopicConfig
+		return key.Normalize(value), kmsg.ConfigSourceDynamicTopicConfig
 	}
 	return key.Default, kmsg.ConfigSourceDefaultConfig
 }
@@ -155,7 +155,13 @@ var topicDefaults = [...][2]string{
 	{"compression.type", topicconfig.CompressionType}, {"log.cleanup.policy", topicconfig.CleanupPolicy},
 	{"log.message.timestamp.type", topicconfig.MessageTimestampType}, {"log.retention.bytes", topicconfig.RetentionBytes},
 	{"log.retention.ms", topicconfig.RetentionMs}, {"log.roll.ms", topicconfig.SegmentMs},
-	{"log.segment.bytes", topicconfig.SegmentBytes},
+	{"log.segment.bytes", topicconfig.SegmentBytes}, {"log.roll.jitter.ms", topicconfig.SegmentJitterMs},
+	{"log.cleaner.delete.retention.ms", topicconfig.DeleteRetentionMs},
+	{"log.cleaner.max.compaction.lag.ms", topicconfig.MaxCompactionLagMs},
+	{"log.cleaner.min.cleanable.ratio", topicconfig.MinCleanableDirtyRatio},
+	{"log.cleaner.min.compaction.lag.ms", topicconfig.MinCompactionLagMs},
+	{"log.message.timestamp.after.max.ms", topicconfig.TimestampAfterMaxMs},
+	{"log.message.timestamp.before.max.ms", topicconfig.TimestampBeforeMaxMs},
 	{"message.max.bytes", topicconfig.MaxMessageBytes}, {"min.insync.replicas", topicconfig.MinInsyncReplicas},
 }
 

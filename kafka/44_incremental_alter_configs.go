@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -18,9 +19,10 @@ import (
 //
 //   - Sets and deletes topic settings, atomically for each topic. topicconfig validates the result. validate_only is
 //     supported.
-//   - Append and subtract are rejected, because the only list setting, cleanup.policy, has one allowed value.
+//   - Deleting a key that is not set succeeds, even if the key is unknown.
+//   - Append and subtract change a list. They start from the default if the list is not set.
 //   - Broker settings are rejected, with a hint to change the flags, environment or config file of each node.
-//   - Setting a throttle of Kafka's reassignment tool is rejected, with a hint at the alternative. Deleting one
+//   - Setting a rate of Kafka's reassignment tool is rejected, with a hint at the alternative. Deleting one
 //     succeeds and does nothing, because the tool deletes them after every reassignment.
 
 func runIncrementalAlterConfigs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
@@ -40,10 +42,10 @@ func runIncrementalAlterConfigs(c *call, kreq kmsg.Request) (kmsg.Response, erro
 	return resp, nil
 }
 
-// throttles are the Kafka settings that limit the bandwidth of a reassignment.
+// throttles are Kafka's broker settings that limit the bandwidth of a reassignment.
 var throttles = []string{
-	"follower.replication.throttled.rate", "follower.replication.throttled.replicas",
-	"leader.replication.throttled.rate", "leader.replication.throttled.replicas",
+	"follower.replication.throttled.rate",
+	"leader.replication.throttled.rate",
 	"replica.alter.log.dirs.io.max.bytes.per.second",
 }
 
@@ -77,7 +79,7 @@ func (c *call) alterResource(ctx context.Context, q *kmsg.IncrementalAlterConfig
 	if err != nil {
 		return err
 	}
-	set, unset, err := configChange(ops)
+	set, unset, err := configChange(t.Config, ops)
 	if err != nil {
 		return err
 	}
@@ -124,8 +126,8 @@ func (c *call) alterTopic(ctx context.Context, t *fsm.Topic, set map[string]stri
 }
 
 // configChange parses the operations for one resource. Each key may appear only once.
-func configChange(ops []kmsg.IncrementalAlterConfigsRequestResourceConfig) (set map[string]string, unset []string,
-	err error) {
+func configChange(current map[string]string, ops []kmsg.IncrementalAlterConfigsRequestResourceConfig) (
+	set map[string]string, unset []string, err error) {
 	set = map[string]string{}
 	seen := map[string]bool{}
 	for i := range ops {
@@ -134,21 +136,42 @@ func configChange(ops []kmsg.IncrementalAlterConfigsRequestResourceConfig) (set 
 			return nil, nil, refuse(kerr.InvalidRequest, fmt.Sprintf("%s is listed more than once", op.Name))
 		}
 		seen[op.Name] = true
-		if _, known := topicconfig.Lookup(op.Name); !known {
-			return nil, nil, topicconfig.Validate(map[string]string{op.Name: ""}, 0)
-		}
-		switch op.Op {
-		case kmsg.IncrementalAlterConfigOpSet:
-			if op.Value == nil {
-				return nil, nil, refuse(kerr.InvalidRequest, fmt.Sprintf("%s: the value must not be null", op.Name))
-			}
-			set[op.Name] = *op.Value
-		case kmsg.IncrementalAlterConfigOpDelete:
+		switch {
+		case op.Op == kmsg.IncrementalAlterConfigOpDelete:
 			unset = append(unset, op.Name)
+		case op.Value == nil:
+			err = refuse(kerr.InvalidRequest, fmt.Sprintf("%s: the value must not be null", op.Name))
+		case op.Op == kmsg.IncrementalAlterConfigOpSet:
+			set[op.Name] = *op.Value
+		case op.Op == kmsg.IncrementalAlterConfigOpAppend, op.Op == kmsg.IncrementalAlterConfigOpSubtract:
+			set[op.Name], err = changedList(current, op)
 		default:
-			return nil, nil, refuse(kerr.InvalidConfig,
-				fmt.Sprintf("%s: operation %d: only set (0) and delete (1) are supported", op.Name, op.Op))
+			err = refuse(kerr.InvalidRequest, fmt.Sprintf("%s: operation %d: must be 0 to 3", op.Name, op.Op))
+		}
+		if err != nil {
+			return nil, nil, err
 		}
 	}
 	return set, unset, nil
+}
+
+// changedList returns the value of a list after an append or a subtract.
+func changedList(current map[string]string, op *kmsg.IncrementalAlterConfigsRequestResourceConfig) (string, error) {
+	key, known := topicconfig.Lookup(op.Name)
+	if !known || key.Type != topicconfig.TypeList {
+		return "", refuse(kerr.InvalidConfig, fmt.Sprintf("%s is not a list: use set or delete", op.Name))
+	}
+	if err := key.CheckLength(*op.Value); err != nil {
+		return "", err
+	}
+	list, _ := configValue(key, current)
+	if op.Op == kmsg.IncrementalAlterConfigOpAppend {
+		return key.Normalize(list + "," + *op.Value), nil
+	}
+	removed := topicconfig.Items(*op.Value)
+	slices.Sort(removed)
+	return strings.Join(slices.DeleteFunc(topicconfig.Items(list), func(item string) bool {
+		_, found := slices.BinarySearch(removed, item)
+		return found
+	}), ","), nil
 }

@@ -95,8 +95,8 @@ func TestAlterConfigs_ReplacesAll(t *testing.T) {
 		configs []kadm.AlterConfig
 		want    *kerr.Error
 	}{
-		"an unknown key":      {[]kadm.AlterConfig{{Name: "flush.ms", Value: str("5")}}, kerr.InvalidConfig},
-		"a value not allowed": {[]kadm.AlterConfig{{Name: "cleanup.policy", Value: str("compact")}}, kerr.InvalidConfig},
+		"an unknown key":      {[]kadm.AlterConfig{{Name: "flush", Value: str("5")}}, kerr.InvalidConfig},
+		"a value not allowed": {[]kadm.AlterConfig{{Name: "cleanup.policy", Value: str("shred")}}, kerr.InvalidConfig},
 		"null":                {[]kadm.AlterConfig{{Name: "segment.ms"}}, kerr.InvalidRequest},
 		"a key twice": {[]kadm.AlterConfig{{Name: "segment.ms", Value: str("5")},
 			{Name: "segment.ms", Value: str("6")}}, kerr.InvalidRequest},
@@ -125,10 +125,10 @@ func TestIncrementalAlterConfigs_ThrottlesOfReassignments(t *testing.T) {
 		del = append(del, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: name})
 		set = append(set, kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: kadm.StringPtr("*")})
 	}
+	if rs, err := adm.AlterTopicConfigs(ctx, del, "t"); err != nil || rs[0].Err != nil {
+		t.Errorf("topic: deleting: %+v %v", rs, err)
+	}
 	for what, alter := range map[string]func([]kadm.AlterConfig) (kadm.AlterConfigsResponses, error){
-		"topic": func(cs []kadm.AlterConfig) (kadm.AlterConfigsResponses, error) {
-			return adm.AlterTopicConfigs(ctx, cs, "t")
-		},
 		"broker": func(cs []kadm.AlterConfig) (kadm.AlterConfigsResponses, error) {
 			return adm.AlterBrokerConfigs(ctx, cs, 1)
 		},

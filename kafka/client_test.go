@@ -135,7 +135,7 @@ func TestClient_Admin(t *testing.T) {
 		r.NumPartitions != 2 || r.ReplicationFactor != 3 {
 		t.Fatalf("create: %+v %v", r, err)
 	}
-	bad := "compact"
+	bad := "shred"
 	for name, try := range map[string]func() error{
 		kerr.TopicAlreadyExists.Message: func() error { _, err := adm.CreateTopic(ctx, 1, 1, nil, "a.b_c-1"); return err },
 		kerr.InvalidPartitions.Message:  func() error { _, err := adm.CreateTopic(ctx, 0, 1, nil, "x"); return err },

@@ -1,39 +1,34 @@
 package topicconfig
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
 	"sort"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/vtop-log/vtop"
 )
 
 // ErrInvalid: a key is unknown or a value is not allowed. Final; the text lists what is allowed.
 var ErrInvalid = errors.New("invalid topic configuration")
-
-// Keys, as Kafka names them.
-const (
-	RetentionMs          = "retention.ms"
-	RetentionBytes       = "retention.bytes"
-	SegmentBytes         = "segment.bytes"
-	SegmentMs            = "segment.ms"
-	MaxMessageBytes      = "max.message.bytes"
-	MinInsyncReplicas    = "min.insync.replicas"
-	CleanupPolicy        = "cleanup.policy"
-	CompressionType      = "compression.type"
-	MessageTimestampType = "message.timestamp.type"
-)
 
 // Type is the type of a value. The numbers are those of Kafka's DescribeConfigs.
 type Type int8
 
 // Types of the supported keys.
 const (
-	TypeString Type = 2
-	TypeInt    Type = 3
-	TypeLong   Type = 5
-	TypeList   Type = 7
+	TypeBoolean Type = 1
+	TypeString  Type = 2
+	TypeInt     Type = 3
+	TypeLong    Type = 5
+	TypeDouble  Type = 6
+	TypeList    Type = 7
 )
 
 // Key describes one configuration key.
@@ -44,38 +39,8 @@ type Key struct {
 	Doc     string
 
 	min, max int64    // for numbers, both inclusive
-	infinite bool     // -1 is allowed and means no limit
-	only     []string // for strings: the allowed values
-}
-
-// MaxBatchBytes is the largest max.message.bytes. Storage, transport and the Kafka server derive their own limits from
-// it.
-const MaxBatchBytes = 64 << 20
-
-const maxLong = int64(^uint64(0) >> 1)
-
-// keys is sorted by name.
-var keys = []Key{
-	{Name: CleanupPolicy, Type: TypeList, Default: "delete", only: []string{"delete"},
-		Doc: "What happens to old segments. Only delete is supported: compaction is not."},
-	{Name: CompressionType, Type: TypeString, Default: "producer", only: []string{"producer"},
-		Doc: "Batches are kept as the producer compressed them; the server never recompresses."},
-	{Name: MaxMessageBytes, Type: TypeInt, Default: "1048588", min: 1, max: MaxBatchBytes,
-		Doc: "Largest record batch, in bytes, as sent (after compression)."},
-	{Name: MessageTimestampType, Type: TypeString, Default: "CreateTime", only: []string{"CreateTime", "LogAppendTime"},
-		Doc: "CreateTime keeps the producer's timestamps; LogAppendTime sets the time at which the leader appends a batch."},
-	{Name: MinInsyncReplicas, Type: TypeInt, Default: "1", min: 1, max: 1 << 15,
-		Doc: "At most the majority of the replicas. acks=all always waits for that majority, whatever the value."},
-	{Name: RetentionBytes, Type: TypeLong, Default: "-1", min: 0, max: maxLong, infinite: true,
-		Doc: "Bytes kept per range; -1 for no limit."},
-	{Name: RetentionMs, Type: TypeLong, Default: "604800000", min: 0, max: maxLong, infinite: true,
-		Doc: "Milliseconds for which a segment is kept after it was sealed. Timestamps of records do not matter. -1 for no " +
-			"limit."},
-	{Name: SegmentBytes, Type: TypeInt, Default: "1073741824", min: 1 << 20, max: 1<<31 - 1,
-		Doc: "Size, in bytes, at which a segment is closed. A smaller retention.bytes is used instead, but at least 1 MiB."},
-	{Name: SegmentMs, Type: TypeLong, Default: "604800000", min: 1, max: maxLong,
-		Doc: "Milliseconds after its first append at which a segment is closed. A smaller retention.ms is used instead, " +
-			"but at least ten seconds."},
+	minusOne string   // for integers: if set, -1 is allowed too and has this meaning
+	only     []string // for strings and the items of lists: the allowed values; nil allows all
 }
 
 // Keys returns all known keys, sorted by name. The caller must not change them.
@@ -93,30 +58,77 @@ func Lookup(name string) (Key, bool) {
 // Allowed describes the values that the key accepts.
 func (k Key) Allowed() string {
 	switch {
-	case k.only != nil:
+	case k.Type == TypeBoolean:
+		return "true or false"
+	case k.Type == TypeString:
 		return "only " + strings.Join(k.only, ", ")
-	case k.infinite:
-		return fmt.Sprintf("-1 for no limit, or %d to %d", k.min, k.max)
-	default:
-		return fmt.Sprintf("%d to %d", k.min, k.max)
+	case k.Type == TypeList && k.only == nil:
+		return "any list"
+	case k.Type == TypeList:
+		return "a list of " + strings.Join(k.only, ", ")
+	case k.minusOne != "":
+		return fmt.Sprintf("-1 for %s, or %d to %d", k.minusOne, k.min, k.max)
 	}
+	return fmt.Sprintf("%d to %d", k.min, k.max)
 }
 
 // Check refuses a value that the key does not accept, with ErrInvalid and the allowed values.
 func (k Key) Check(value string) error {
-	if k.only != nil {
-		for _, v := range k.only {
-			if value == v {
-				return nil
-			}
-		}
-		return fmt.Errorf("%w: %s=%q: allowed: %s", ErrInvalid, k.Name, value, k.Allowed())
+	if err := k.CheckLength(value); err != nil {
+		return err
 	}
-	n, err := strconv.ParseInt(value, 10, 64)
-	if err != nil || (n < k.min || n > k.max) && !(k.infinite && n == -1) {
+	if !k.accepts(k.Normalize(value)) {
 		return fmt.Errorf("%w: %s=%q: allowed: %s", ErrInvalid, k.Name, value, k.Allowed())
 	}
 	return nil
+}
+
+// CheckLength refuses a value that is longer than Kafka allows. Call it before splitting a client's list.
+func (k Key) CheckLength(value string) error {
+	if len(value) > math.MaxInt16 {
+		return fmt.Errorf("%w: %s has %d bytes: at most %d are allowed", ErrInvalid, k.Name, len(value), math.MaxInt16)
+	}
+	return nil
+}
+
+// Normalize removes the differences that Kafka ignores: spaces, the case of a boolean, and repeated items of a list.
+func (k Key) Normalize(value string) string {
+	switch value = strings.TrimSpace(value); k.Type {
+	case TypeBoolean:
+		return strings.ToLower(value)
+	case TypeList:
+		return strings.Join(Items(value), ",")
+	}
+	return value
+}
+
+func (k Key) accepts(value string) bool {
+	refused := func(item string) bool { return k.only != nil && !slices.Contains(k.only, item) }
+	switch k.Type {
+	case TypeBoolean:
+		return value == "true" || value == "false"
+	case TypeString:
+		return !refused(value)
+	case TypeList:
+		return !slices.ContainsFunc(Items(value), refused)
+	case TypeDouble:
+		f, err := strconv.ParseFloat(value, 64)
+		return err == nil && f >= float64(k.min) && f <= float64(k.max)
+	}
+	n, err := strconv.ParseInt(value, 10, 64)
+	return err == nil && (n >= k.min && n <= k.max || n == -1 && k.minusOne != "")
+}
+
+// Items returns the distinct items of a comma-separated list, in order.
+func Items(list string) []string {
+	var items []string
+	seen := map[string]bool{"": true}
+	for item := range strings.SplitSeq(list, ",") {
+		if item = strings.TrimSpace(item); !seen[item] {
+			items, seen[item] = append(items, item), true
+		}
+	}
+	return items
 }
 
 // Validate checks the configuration of a topic whose ranges have the given number of replicas. If that number is not
@@ -131,12 +143,21 @@ func Validate(config map[string]string, replicas int) error {
 			return err
 		}
 	}
-	if replicas > 0 {
-		majority := int64(replicas/2 + 1)
-		if n := number(config, MinInsyncReplicas); n > majority {
-			return fmt.Errorf("%w: %s=%d: must not exceed the majority of %d replicas, which is %d",
-				ErrInvalid, MinInsyncReplicas, n, replicas, majority)
-		}
+	if least, most := number(config, MinCompactionLagMs), number(config, MaxCompactionLagMs); least > most {
+		return fmt.Errorf("%w: %s=%d: must not exceed %s=%d", ErrInvalid, MinCompactionLagMs, least, MaxCompactionLagMs, most)
+	}
+	return checkDurability(config, replicas)
+}
+
+// checkDurability refuses the values that Kafka accepts, but that conflict with how vtop acknowledges records (I1).
+func checkDurability(config map[string]string, replicas int) error {
+	if text(config, UncleanLeaderElection) == "true" {
+		return fmt.Errorf("%w: %s=true: a leader that is not up to date would lose acknowledged records; "+
+			"to accept such a loss for one range, use 'vtopctl range recover'", ErrInvalid, UncleanLeaderElection)
+	}
+	if n, majority := number(config, MinInsyncReplicas), int64(replicas/2+1); replicas > 0 && n > majority {
+		return fmt.Errorf("%w: %s=%d: must not exceed the majority of %d replicas, which is %d, "+
+			"because acks=all waits only for that majority", ErrInvalid, MinInsyncReplicas, n, replicas, majority)
 	}
 	return nil
 }
@@ -152,27 +173,46 @@ func Names() []string {
 
 // Config is the parsed configuration of a topic. A limit of -1 means none.
 type Config struct {
-	// RetentionTime is negative for no limit.
+	// Compact and Delete are the items of cleanup.policy.
+	Compact, Delete bool
+	// RetentionTime and RetentionBytes are -1 unless Delete is set.
 	RetentionTime     time.Duration
 	RetentionBytes    int64
 	SegmentBytes      int64
 	SegmentAge        time.Duration
+	SegmentJitter     time.Duration
 	MaxMessageBytes   int
 	MinInsyncReplicas int
+
+	// The settings of compaction. A duration can be as long as 292 years, so adding to it may overflow.
+	DeleteRetention, MinCompactionLag, MaxCompactionLag time.Duration
+	MinDirtyRatio                                       float64
 }
 
 // Parse converts a configuration and fills in the defaults. It ignores keys that this version does not know and values
 // that it does not accept, which another version may have set: a node must not stop because of a configuration that
 // was already stored.
 func Parse(config map[string]string) Config {
-	return Config{
-		RetentionTime:     millis(number(config, RetentionMs)),
-		RetentionBytes:    number(config, RetentionBytes),
+	policy := Items(text(config, CleanupPolicy))
+	c := Config{
+		Compact:           slices.Contains(policy, "compact"),
+		Delete:            slices.Contains(policy, "delete"),
+		RetentionTime:     -1,
+		RetentionBytes:    -1,
 		SegmentBytes:      number(config, SegmentBytes),
 		SegmentAge:        millis(number(config, SegmentMs)),
-		MaxMessageBytes:   int(number(config, MaxMessageBytes)),
+		SegmentJitter:     millis(number(config, SegmentJitterMs)),
+		MaxMessageBytes:   BatchLimit(config),
 		MinInsyncReplicas: int(number(config, MinInsyncReplicas)),
+		DeleteRetention:   millis(number(config, DeleteRetentionMs)),
+		MinCompactionLag:  millis(number(config, MinCompactionLagMs)),
+		MaxCompactionLag:  millis(number(config, MaxCompactionLagMs)),
 	}
+	c.MinDirtyRatio, _ = strconv.ParseFloat(text(config, MinCleanableDirtyRatio), 64) // text returns a valid value
+	if c.Delete {
+		c.RetentionTime, c.RetentionBytes = millis(number(config, RetentionMs)), max(number(config, RetentionBytes), -1)
+	}
+	return c
 }
 
 // A small retention setting closes segments earlier, but not below these limits. segment.bytes and segment.ms
@@ -194,11 +234,28 @@ func (c Config) RollBytes() int64 {
 
 // RollAge is the time after its first append at which a segment is closed: segment.ms, or retention.ms if that is
 // less. So a record is deleted after twice retention.ms at most, even if the range gets few records.
+//
+// Only closed segments are compacted, so a compacted topic closes them after half of max.compaction.lag.ms at most.
 func (c Config) RollAge() time.Duration {
-	if c.RetentionTime < 0 {
-		return c.SegmentAge
+	age := c.SegmentAge
+	if c.RetentionTime >= 0 {
+		age = min(age, max(c.RetentionTime, leastRollAge))
 	}
-	return min(c.SegmentAge, max(c.RetentionTime, leastRollAge))
+	if c.Compact {
+		age = min(age, c.MaxCompactionLag/2)
+	}
+	return age
+}
+
+// RollJitter returns how much earlier than RollAge the segment of r that starts at base is closed. The value looks
+// random, but is the same in every call.
+func (c Config) RollJitter(r vtop.Range, base vtop.Offset) time.Duration {
+	most := min(c.SegmentJitter, c.RollAge())
+	if most <= 0 {
+		return 0
+	}
+	source := rand.NewPCG(binary.BigEndian.Uint64(r.Topic[:])+uint64(r.Index), uint64(base))
+	return time.Duration(source.Uint64() % uint64(most))
 }
 
 // BatchLimit returns the same as Parse(config).MaxMessageBytes, but faster: it is called for every batch.
@@ -206,7 +263,7 @@ func BatchLimit(config map[string]string) int {
 	if _, ok := config[MaxMessageBytes]; !ok {
 		return defaultBatchLimit
 	}
-	return int(number(config, MaxMessageBytes))
+	return int(min(number(config, MaxMessageBytes), MaxBatchBytes))
 }
 
 const defaultBatchLimit = 1048588
@@ -217,20 +274,18 @@ func AppendTime(config map[string]string) bool {
 	return config[MessageTimestampType] == "LogAppendTime"
 }
 
-// number returns the value of a numeric key, or its default.
+// text returns the normalized value of a known key, or its default if the value is not set or not valid.
+func text(config map[string]string, name string) string {
+	key, _ := Lookup(name)
+	if value, set := config[name]; set && key.Check(value) == nil {
+		return key.Normalize(value)
+	}
+	return key.Default
+}
+
+// number is like text for a key whose values are integers.
 func number(config map[string]string, name string) int64 {
-	key, ok := Lookup(name)
-	if !ok {
-		return 0
-	}
-	value, set := config[name]
-	if !set || key.Check(value) != nil {
-		value = key.Default
-	}
-	n, err := strconv.ParseInt(value, 10, 64)
-	if err != nil {
-		return 0
-	}
+	n, _ := strconv.ParseInt(text(config, name), 10, 64) // text returns a valid value
 	return n
 }
 

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/vtop-log/vtop"
 )
 
 func TestKeys_SortedAndDefaultsValid(t *testing.T) {
@@ -38,16 +40,19 @@ func TestValidate(t *testing.T) {
 		{"not a number", map[string]string{SegmentBytes: "1g"}, 3, "allowed: 1048576 to 2147483647"},
 		{"empty", map[string]string{SegmentBytes: ""}, 3, "allowed"},
 		{"segment too small", map[string]string{SegmentBytes: "14"}, 3, "1048576"},
-		{"compaction", map[string]string{CleanupPolicy: "compact"}, 3, "only delete"},
-		{"compaction and deletion", map[string]string{CleanupPolicy: "compact,delete"}, 3, "only delete"},
-		{"recompression", map[string]string{CompressionType: "zstd"}, 3, "only producer"},
+		{"compaction", map[string]string{CleanupPolicy: "compact"}, 3, ""},
+		{"compaction and deletion", map[string]string{CleanupPolicy: " compact, delete"}, 3, ""},
+		{"an unknown policy", map[string]string{CleanupPolicy: "compact,shred"}, 3, "a list of compact, delete"},
+		{"a ratio that is no number", map[string]string{MinCleanableDirtyRatio: "NaN"}, 3, "0 to 1"},
+		{"crossed lags", map[string]string{MinCompactionLagMs: "2", MaxCompactionLagMs: "1"}, 3, "must not exceed max."},
+		{"unclean elections", map[string]string{UncleanLeaderElection: " TRUE"}, 3, "would lose acknowledged records"},
+		{"recompression", map[string]string{CompressionType: "zstd"}, 3, ""},
 		{"append time", map[string]string{MessageTimestampType: "LogAppendTime"}, 3, ""},
 		{"some other time", map[string]string{MessageTimestampType: "logappendtime"}, 3, "only CreateTime, LogAppendTime"},
-		{"unknown key", map[string]string{"flush.ms": "1"}, 3, "unknown key \"flush.ms\": supported keys are cleanup.policy"},
+		{"unknown key", map[string]string{"flush": "1"}, 3, "unknown key \"flush\": supported keys are cleanup.policy"},
 		{"insync up to the majority", map[string]string{MinInsyncReplicas: "2"}, 3, ""},
 		{"insync above the majority", map[string]string{MinInsyncReplicas: "3"}, 3, "majority of 3 replicas, which is 2"},
 		{"insync with unknown replicas", map[string]string{MinInsyncReplicas: "3"}, 0, ""},
-		{"batch too large for anyone", map[string]string{MaxMessageBytes: "67108865"}, 3, "67108864"},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
@@ -67,7 +72,8 @@ func TestParse_TakesWhatWasSet(t *testing.T) {
 		SegmentBytes: "2097152", MaxMessageBytes: "100", MinInsyncReplicas: "2"})
 	want := Config{RetentionTime: 1500 * time.Millisecond, RetentionBytes: 7, SegmentBytes: 2 << 20,
 		SegmentAge: time.Duration(maxLong/int64(time.Millisecond)) * time.Millisecond, MaxMessageBytes: 100,
-		MinInsyncReplicas: 2}
+		MinInsyncReplicas: 2, Delete: true, DeleteRetention: 24 * time.Hour, MaxCompactionLag: millis(maxLong),
+		MinDirtyRatio: 0.5}
 	if got != want {
 		t.Fatalf("got %+v\nwant %+v", got, want)
 	}
@@ -82,6 +88,7 @@ func TestParse_IgnoresWhatAnotherVersionSet(t *testing.T) {
 func FuzzValidate(f *testing.F) {
 	f.Add(RetentionMs, "-1")
 	f.Add(MaxMessageBytes, "1")
+	f.Add(MaxMessageBytes, "67108865")
 	f.Add("x", "")
 	f.Fuzz(func(t *testing.T, name, value string) {
 		config := map[string]string{name: value}
@@ -89,8 +96,8 @@ func FuzzValidate(f *testing.F) {
 			return
 		}
 		c := Parse(config)
-		if c.MaxMessageBytes < 1 || c.SegmentBytes < 1<<20 || c.RetentionBytes < -1 || c.MinInsyncReplicas > 2 ||
-			c.MinInsyncReplicas < 1 {
+		if c.MaxMessageBytes > MaxBatchBytes || c.SegmentBytes < 1<<20 || c.RetentionBytes < -1 || c.MinInsyncReplicas > 2 ||
+			c.MinInsyncReplicas < 1 || c.MaxMessageBytes < 0 {
 			t.Fatalf("%q=%q parsed to %+v", name, value, c)
 		}
 	})
@@ -105,6 +112,9 @@ func TestRoll_FollowsRetention(t *testing.T) {
 		age    time.Duration
 	}{
 		{nil, 1024 * mib, 7 * day},
+		{map[string]string{CleanupPolicy: "compact", RetentionBytes: "0", RetentionMs: "0"}, 1024 * mib, 7 * day},
+		{map[string]string{CleanupPolicy: "compact", MaxCompactionLagMs: "2000"}, 1024 * mib, time.Second},
+		{map[string]string{MaxCompactionLagMs: "2000"}, 1024 * mib, 7 * day},
 		{map[string]string{RetentionBytes: "-1", RetentionMs: "-1"}, 1024 * mib, 7 * day},
 		{map[string]string{RetentionBytes: "10485760", RetentionMs: "3600000"}, 10 * mib, time.Hour},
 		{map[string]string{RetentionBytes: "10485760", SegmentBytes: "2097152", RetentionMs: "3600000", SegmentMs: "60000"},
@@ -116,5 +126,21 @@ func TestRoll_FollowsRetention(t *testing.T) {
 		if got.RollBytes() != c.bytes || got.RollAge() != c.age {
 			t.Errorf("%v: closed at %d bytes and %s, want %d and %s", c.config, got.RollBytes(), got.RollAge(), c.bytes, c.age)
 		}
+	}
+}
+
+func TestRollJitter_SpreadsRanges(t *testing.T) {
+	c := Parse(map[string]string{SegmentMs: "10000", SegmentJitterMs: "60000"})
+	seconds := map[time.Duration]bool{}
+	for i := range int32(200) {
+		r := vtop.Range{Index: i}
+		jitter := c.RollJitter(r, 7)
+		if jitter < 0 || jitter >= c.RollAge() || jitter != c.RollJitter(r, 7) || Parse(nil).RollJitter(r, 7) != 0 {
+			t.Fatalf("range %d: jitter %s", i, jitter)
+		}
+		seconds[jitter.Truncate(time.Second)] = true
+	}
+	if len(seconds) != 10 {
+		t.Errorf("segments close in %d of 10 seconds", len(seconds))
 	}
 }

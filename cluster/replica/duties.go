@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -168,8 +169,9 @@ func (e *Engine) leaderDuties(ctx context.Context, st *fsm.State, rg *fsm.Range,
 	}
 	cfg := topicconfig.Parse(topic.Config)
 	ld.log.SetSegmentBytes(cfg.RollBytes())
-	age := cfg.RollAge()
-	if tailBytes(ld.log) >= cfg.RollBytes() {
+	base, size := tailOf(ld.log)
+	age := cfg.RollAge() - cfg.RollJitter(ld.r, base)
+	if size >= cfg.RollBytes() {
 		age = 0 // the size limit was lowered, and no append has rolled the tail since
 	}
 	if rolled, err := ld.log.Roll(ld.epoch, time.Now(), age); err != nil {
@@ -184,12 +186,12 @@ func (e *Engine) leaderDuties(ctx context.Context, st *fsm.State, rg *fsm.Range,
 	}
 }
 
-// tailBytes returns the size of the open segment.
-func tailBytes(log *storage.Log) (size int64) {
+// tailOf returns the first offset and the size of the open segment.
+func tailOf(log *storage.Log) (base vtop.Offset, size int64) {
 	for _, s := range log.Segments() {
 		if s.State == storage.SegmentTail {
-			size = s.Bytes
+			base, size = s.Base, s.Bytes
 		}
 	}
-	return size
+	return base, size
 }

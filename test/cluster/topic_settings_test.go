@@ -20,7 +20,7 @@ func TestTopicAlter_Settings(t *testing.T) {
 		{"create orders --config segment.ms=60000", 0, "created"},
 		{"alter orders --config retention.ms=1000", 0, "topic orders: retention.ms=1000,segment.ms=60000\n"},
 		{"alter orders --delete-config segment.ms", 0, "topic orders: retention.ms=1000\n"},
-		{"alter orders --config retention.ms=5 --config cleanup.policy=compact", 2, "allowed: only delete"},
+		{"alter orders --config retention.ms=5 --config cleanup.policy=shred", 2, "allowed: a list of compact, delete"},
 		{"alter orders --config min.insync.replicas=2", 2, "must not exceed the majority"},
 		{"alter orders --delete-config retention", 2, `unknown key "retention": supported keys are`},
 		{"alter orders --delete-config retention.ms --config retention.ms=5", 2, "can't both set and delete"},
