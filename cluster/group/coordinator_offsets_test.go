@@ -14,8 +14,8 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// TestCoordinator_BatchesCommits: a thousand consumers that commit every five seconds cause only a few entries. A
-// single consumer that commits after each record does not have to wait.
+// TestCoordinator_BatchesCommits: a thousand consumers that commit every five seconds cause only a few entries, even
+// when their commits create the groups. A single consumer that commits after each record does not have to wait.
 func TestCoordinator_BatchesCommits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
@@ -24,9 +24,6 @@ func TestCoordinator_BatchesCommits(t *testing.T) {
 		for i := range groups {
 			if id := fmt.Sprint("g", i); !w.machine.State().CoordinatorOf(id).HeldBy("n1", 1) {
 				w.grant(id, "n1")
-			}
-			if err := w.commit(c, w.commitOf(fmt.Sprint("g", i), 0)); err != nil {
-				t.Fatal(err)
 			}
 		}
 		time.Sleep(time.Minute)

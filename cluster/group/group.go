@@ -212,7 +212,8 @@ func (g *group) asClassic(v view) (*classicGroup, error) {
 // queueLocked passes an item with a header or members to the proposer. If that fails, the group is dropped.
 func (g *group) queueLocked(item *fsm.GroupItem) {
 	item.Group, item.Epoch = g.id, g.epoch
-	if err := g.c.proposer.add(&change{group: g, item: *item, membership: true, done: g.itemDone}); err != nil {
+	ch := &change{group: g, item: *item, membership: true, urgent: true, done: g.itemDone}
+	if err := g.c.proposer.add(ch); err != nil {
 		g.dropLocked(translate(err))
 		return
 	}

@@ -40,6 +40,8 @@ type change struct {
 	item  fsm.GroupItem
 	// membership: the item changes the header or the members. Later changes of this kind depend on it.
 	membership bool
+	// urgent: a rebalance waits for the item, so it is proposed without waiting for others.
+	urgent bool
 	// done is called exactly once, from one goroutine and in the order of the group's changes. It must not block.
 	done func(error)
 	size int
@@ -75,7 +77,7 @@ func (p *proposer) add(ch *change) error {
 	}
 	p.queue = append(p.queue, ch)
 	p.bytes += ch.size
-	p.urgent = p.urgent || ch.membership
+	p.urgent = p.urgent || ch.urgent
 	p.wake.Send()
 	return nil
 }
@@ -191,7 +193,7 @@ func (p *proposer) take() []*change {
 	p.bytes -= size
 	p.urgent = false
 	for _, ch := range rest {
-		p.urgent = p.urgent || ch.membership
+		p.urgent = p.urgent || ch.urgent
 	}
 	return batch
 }
