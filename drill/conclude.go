@@ -36,7 +36,7 @@ func (r *runner) conclude(ctx context.Context) {
 			unknown[k] = "could not read all records back: " + err.Error()
 		}
 	} else {
-		breaches = append(breaches, audit.CheckLedger(acks, read, starts)...)
+		breaches = append(breaches, audit.CheckLedger(r.topic, acks, read, starts)...)
 		breaches = append(breaches, r.observer.Check(read)...)
 	}
 	r.history(ctx, unknown)
@@ -84,11 +84,11 @@ func (r *runner) caughtUp(ctx context.Context) error {
 	}
 	for _, l := range leases {
 		if l.HighWatermark != l.LogEnd || l.LogEnd == adminapi.Unknown {
-			return fmt.Errorf("range %d has log end %d, but high watermark %d", l.Range, l.LogEnd, l.HighWatermark)
+			return fmt.Errorf("%s/%d has log end %d, but high watermark %d", l.Topic, l.Range, l.LogEnd, l.HighWatermark)
 		}
 		for _, rep := range l.Replicas {
 			if rep.LogEnd != l.LogEnd && r.report.OwnTopic { // other clients may still write to an existing topic
-				return fmt.Errorf("range %d has log end %d, but its replica on %s is at %d", l.Range, l.LogEnd, rep.Node,
+				return fmt.Errorf("%s/%d has log end %d, but its replica on %s is at %d", l.Topic, l.Range, l.LogEnd, rep.Node,
 					rep.LogEnd)
 			}
 		}
@@ -164,7 +164,7 @@ func (r *runner) history(ctx context.Context, unknown map[string]string) {
 			return err
 		})
 		if err != nil {
-			unknown[audit.K6] = fmt.Sprintf("could not get the lease history of range %d: %v", n, err)
+			unknown[audit.K6] = fmt.Sprintf("could not get the lease history of %s/%d: %v", r.topic, n, err)
 		}
 	}
 }
@@ -183,7 +183,7 @@ func (r *runner) scrub(ctx context.Context, unknown map[string]string) (ok int64
 			return err
 		})
 		if err != nil {
-			unknown[audit.K5] = fmt.Sprintf("range %d could not be sealed: %v", n, err)
+			unknown[audit.K5] = fmt.Sprintf("%s/%d could not be sealed: %v", r.topic, n, err)
 			return 0, nil
 		}
 	}

@@ -60,11 +60,11 @@ var kinds = []kind{
 		choose: chooseTransfer, inject: transfer, over: transferred},
 	{name: "leader-kill", noun: "leader", verb: "killed",
 		about:     "kill the node that leads a range (SIGKILL)",
-		takesNode: true, choose: chooseLeader("kill -9 of %s, which leads range %d"), inject: onNode(adminapi.DrillKill),
+		takesNode: true, choose: chooseLeader("kill -9 of %s, which leads %s/%d"), inject: onNode(adminapi.DrillKill),
 		over: returned},
 	{name: "leader-pause", noun: "leader", verb: "paused",
 		about:     "pause the node that leads a range (SIGSTOP)",
-		takesNode: true, choose: chooseLeader("pause of %s, which leads range %d"), inject: onNode(adminapi.DrillPause),
+		takesNode: true, choose: chooseLeader("pause of %s, which leads %s/%d"), inject: onNode(adminapi.DrillPause),
 		over: awake},
 	{name: "node-restart", noun: "node", verb: "restarted",
 		about:     "restart one node after the other (SIGTERM)",
@@ -129,7 +129,7 @@ func chooseTransfer(w *clusterView, n int, chosen []target) (target, error) {
 			r := l.Replicas[(at+step)%len(l.Replicas)]
 			if r.Role == "voter" && r.State == "following" && r.Node != l.Holder {
 				return target{node: w.node(l.Holder), rng: l.Range, to: r.Node,
-					what: fmt.Sprintf("transfer of the lease of range %d from %s to %s", l.Range, l.Holder, r.Node)}, nil
+					what: fmt.Sprintf("transfer of the lease of %s/%d from %s to %s", l.Topic, l.Range, l.Holder, r.Node)}, nil
 			}
 		}
 	}
@@ -142,7 +142,7 @@ func chooseLeader(what string) func(*clusterView, int, []target) (target, error)
 		for i := range w.leases {
 			l := w.lease(n + i)
 			if node := w.node(l.Holder); node.AllowsDrills && !isChosen(chosen, node.Name) {
-				return target{node: node, rng: l.Range, what: fmt.Sprintf(what, node.Name, l.Range)}, nil
+				return target{node: node, rng: l.Range, what: fmt.Sprintf(what, node.Name, l.Topic, l.Range)}, nil
 			}
 		}
 		return target{}, fmt.Errorf("%w: no range is led by a node that allows drills", errNoTarget)
@@ -184,7 +184,7 @@ func chooseFollower(w *clusterView, n int, chosen []target) (target, error) {
 			func(r adminapi.Replica) bool { return w.node(r.Node).AllowsDrills && !isChosen(chosen, r.Node) })
 		if ok {
 			return target{node: w.node(r.Node), rng: l.Range, replica: r.ReplicaID,
-				what: fmt.Sprintf("wipe of the replica of range %d on %s", l.Range, r.Node)}, nil
+				what: fmt.Sprintf("wipe of the replica of %s/%d on %s", l.Topic, l.Range, r.Node)}, nil
 		}
 	}
 	return target{}, fmt.Errorf("%w: no range of three replicas has a follower on a node that allows drills", errNoTarget)
@@ -210,7 +210,7 @@ func chooseRepair(w *clusterView, n int, chosen []target) (target, error) {
 		}
 		to := spare[n%len(spare)]
 		return target{node: w.node(r.Node), rng: l.Range, to: to, replica: r.ReplicaID,
-			what: fmt.Sprintf("move of the replica of range %d from %s to %s", l.Range, r.Node, to)}, nil
+			what: fmt.Sprintf("move of the replica of %s/%d from %s to %s", l.Topic, l.Range, r.Node, to)}, nil
 	}
 	return target{}, fmt.Errorf("%w: every node has a replica of every range, and a repair drill needs a node without one",
 		errNoTarget)
@@ -225,7 +225,7 @@ func transfer(ctx context.Context, r *runner, t *target) error {
 func transferred(ctx context.Context, r *runner, t *target) error {
 	l, err := r.lease(ctx, t.rng)
 	if err == nil && l.State != "serving" {
-		err = fmt.Errorf("range %d is %s: %s", t.rng, l.State, l.Reason)
+		err = fmt.Errorf("%s/%d is %s: %s", r.topic, t.rng, l.State, l.Reason)
 	}
 	return err
 }
@@ -302,12 +302,11 @@ func rebuilt(ctx context.Context, r *runner, t *target) error {
 			adminapi.RepairRequest{Topic: r.topic, Range: t.rng, Destination: t.node.Name})
 		if err == nil && len(jobs) == 1 && jobs[0].ID != 0 {
 			t.job = jobs[0].ID
-			r.note("the replica of range %d on %s was not rebuilt automatically within %s, so the drill requested a repair",
-				t.rng,
-				t.node.Name, rebuildAfter)
+			r.note("the replica of %s/%d on %s was not rebuilt automatically within %s, so the drill requested a repair",
+				r.topic, t.rng, t.node.Name, rebuildAfter)
 		}
 	}
-	return fmt.Errorf("%s has no new voting replica of range %d", t.node.Name, t.rng)
+	return fmt.Errorf("%s has no new voting replica of %s/%d", t.node.Name, r.topic, t.rng)
 }
 
 func submit(ctx context.Context, r *runner, t *target) error {

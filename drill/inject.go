@@ -180,14 +180,15 @@ func (r *runner) healthy(ctx context.Context) error {
 	}
 	for _, l := range leases {
 		if l.State != "serving" {
-			return fmt.Errorf("range %d is %s: %s", l.Range, l.State, dash(l.Reason))
+			return fmt.Errorf("%s/%d is %s: %s", l.Topic, l.Range, l.State, dash(l.Reason))
 		}
 		if len(l.Replicas) < r.report.Replicas {
-			return fmt.Errorf("range %d has %d of %d replicas", l.Range, len(l.Replicas), r.report.Replicas)
+			return fmt.Errorf("%s/%d has %d of %d replicas", l.Topic, l.Range, len(l.Replicas), r.report.Replicas)
 		}
 		for _, rep := range l.Replicas {
 			if rep.Role != "voter" || rep.State != "leading" && rep.State != "following" {
-				return fmt.Errorf("range %d: the replica on %s has role %s and state %s", l.Range, rep.Node, rep.Role, rep.State)
+				return fmt.Errorf("%s/%d: the replica on %s has role %s and state %s", l.Topic, l.Range, rep.Node, rep.Role,
+					rep.State)
 			}
 		}
 	}

@@ -130,7 +130,7 @@ func (p *page) drawLeaders() {
 		}
 		p.Rows[s.Range] = append(p.Rows[s.Range], pageBar{
 			X: p.x(s.FromMS), W: p.x(s.ToMS - s.FromMS), Node: p.Nodes[slices.Index(names, s.Node)],
-			Tip: fmt.Sprintf("%s led range %d in epoch %d, from %s to %s", s.Node, s.Range, s.Epoch, span(s.FromMS),
+			Tip: fmt.Sprintf("%s led %s/%d in epoch %d, from %s to %s", s.Node, p.Topic, s.Range, s.Epoch, span(s.FromMS),
 				span(s.ToMS)),
 		})
 	}

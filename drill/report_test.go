@@ -26,7 +26,7 @@ func sample() *Report {
 		Drill: "leader-kill", Topic: "vtop-drill", Cluster: "7f0c", OwnTopic: true, Started: start, TookMS: 8000, Ranges: 2,
 		Replicas: 3,
 		Load:     Load{PerSecond: 100, RecordSize: 256, Sent: 700, Acked: 700, Read: 700},
-		Faults: []Fault{{N: 1, What: "kill -9 of n1, which leads range 0", Node: "n1", AtMS: 2000, HealthyMS: 1500},
+		Faults: []Fault{{N: 1, What: "kill -9 of n1, which leads vtop-drill/0", Node: "n1", AtMS: 2000, HealthyMS: 1500},
 			{N: 2, What: "kill -9 of n2 <&>", Node: "n2", Range: 1, AtMS: 5000, HealthyMS: 900}},
 		Leases: []audit.Span{
 			{Range: 0, Node: "n1", Epoch: 1, FromMS: 0, ToMS: 2000},

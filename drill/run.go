@@ -208,7 +208,7 @@ func (r *runner) lease(ctx context.Context, n int32) (adminapi.Lease, error) {
 			return l, nil
 		}
 	}
-	return adminapi.Lease{}, fmt.Errorf("range %d of %s not found", n, r.topic)
+	return adminapi.Lease{}, fmt.Errorf("%s/%d not found", r.topic, n)
 }
 
 func (r *runner) node(ctx context.Context, name string) (adminapi.Node, error) {

@@ -44,25 +44,26 @@ func TestCheckLedger_FindsPlantedBreaches(t *testing.T) {
 		"below the log start": {read: good[1:], starts: map[int32]int64{0: 1}},
 		"others' records":     {read: append(append([]Read(nil), good...), Read{Offset: 3, Epoch: 1, Sum: 7})},
 		"lost": {read: []Read{rec(1, 0), rec(3, 2)}, check: K1,
-			part: "record 2 was acknowledged at 0/1, but that offset has no record"},
+			part: "record 2 was acknowledged at offset 1 of t/0, but that offset has no record"},
 		"moved": {read: []Read{rec(1, 0), rec(2, 1), rec(3, 3)}, check: K1, part: "record 3"},
 		"rewritten by others": {read: []Read{rec(1, 0), {Offset: 1, Epoch: 1, Sum: 9}, rec(3, 2)}, check: K1,
 			part: "but that offset has record 0"},
-		"two values at one offset": {read: append(append([]Read(nil), good...), rec(9, 2)), check: K2, part: "0/2"},
+		"two values at one offset": {read: append(append([]Read(nil), good...), rec(9, 2)), check: K2,
+			part: "offset 2 of t/0"},
 		"same id, other value": {read: append(append([]Read(nil), good...), Read{ID: 3, Offset: 2, Epoch: 1, Sum: 4}),
-			check: K2, part: "0/2"},
+			check: K2, part: "offset 2 of t/0"},
 		"duplicated": {read: append(append([]Read(nil), good...), rec(3, 3)), check: K4,
-			part: "record 3 appears twice, at 0/2 and at 0/3"},
+			part: "record 3 appears twice, at offset 2 of t/0 and at offset 3 of t/0"},
 		"reordered": {read: []Read{rec(2, 0), rec(1, 1), rec(3, 2)}, check: K4, part: "order"},
 		"an older epoch after a newer one": {read: []Read{rec(1, 0), rec(2, 1), late}, check: K6,
 			part: "epoch 0, after records of epoch 1"},
 	} {
-		wantBreach(t, name, CheckLedger(acks, c.read, c.starts), c.check, c.part)
+		wantBreach(t, name, CheckLedger("t", acks, c.read, c.starts), c.check, c.part)
 		if c.check == K4 && name == "duplicated" { // allowed for a producer that is not idempotent
-			wantBreach(t, name, CheckPlainLedger(acks, c.read, c.starts), "", "")
+			wantBreach(t, name, CheckPlainLedger("t", acks, c.read, c.starts), "", "")
 		}
 		if c.check == K1 {
-			wantBreach(t, name+", of a plain producer", CheckPlainLedger(acks, c.read, c.starts), K1, "")
+			wantBreach(t, name+", of a plain producer", CheckPlainLedger("t", acks, c.read, c.starts), K1, "")
 		}
 	}
 }
@@ -70,14 +71,15 @@ func TestCheckLedger_FindsPlantedBreaches(t *testing.T) {
 func TestCompareRead_FindsMissingAndChangedRecords(t *testing.T) {
 	read := map[place]uint64{{0, 0}: 5, {0, 1}: 6}
 	stored := []Read{{Offset: 0, Sum: 5}, {Offset: 1, Sum: 6}}
-	wantBreach(t, "the same", compareRead(read, stored, nil), "", "")
-	wantBreach(t, "below the start", compareRead(read, stored[1:], map[int32]int64{0: 1}), "", "")
-	wantBreach(t, "gone", compareRead(read, stored[:1], nil), K2, "0/1 is missing")
-	wantBreach(t, "other", compareRead(read, []Read{stored[0], {Offset: 1, Sum: 7}}, nil), K2, "0/1 has changed")
+	wantBreach(t, "the same", compareRead("t", read, stored, nil), "", "")
+	wantBreach(t, "below the start", compareRead("t", read, stored[1:], map[int32]int64{0: 1}), "", "")
+	wantBreach(t, "gone", compareRead("t", read, stored[:1], nil), K2, "offset 1 of t/0 is missing")
+	wantBreach(t, "other", compareRead("t", read, []Read{stored[0], {Offset: 1, Sum: 7}}, nil), K2,
+		"offset 1 of t/0 has changed")
 }
 
 func TestObserver_FindsDecreasingOffsets(t *testing.T) {
-	o := newObserver(ObserverConfig{})
+	o := newObserver(ObserverConfig{Topic: "t"})
 	now := time.Now()
 	end := func(epoch int32, offset int64) {
 		o.sawEnd(kadm.ListedOffset{Offset: offset, LeaderEpoch: epoch}, now, now)
@@ -90,7 +92,7 @@ func TestObserver_FindsDecreasingOffsets(t *testing.T) {
 	wantBreach(t, "end", o.breaches, K3, "went back from 12 (epoch 2) to 11")
 	o.sawStart(kadm.ListedOffset{Offset: 4}, now)
 	o.sawStart(kadm.ListedOffset{Offset: 3}, now)
-	wantBreach(t, "start", o.Check(nil), K3, "start of range 0 went back from 4 to 3")
+	wantBreach(t, "start", o.Check(nil), K3, "start of t/0 went back from 4 to 3")
 	if n := o.ForgiveStarts(func(_ int32, asked time.Time) bool { return asked.Equal(now) }); n != 1 {
 		t.Errorf("ignored %d lower start offsets from a deposed leader, want 1", n)
 	}

@@ -35,22 +35,24 @@ type place struct {
 	offset int64
 }
 
-// String is RANGE/OFFSET.
-func (p place) String() string { return fmt.Sprintf("%d/%d", p.r, p.offset) }
+// in describes the place for people.
+func (p place) in(topic string) string {
+	return fmt.Sprintf("offset %d of %s/%d", p.offset, topic, p.r)
+}
 
 // CheckLedger compares the records that were read back with the acknowledgements. read must contain each range from
 // start to end, in offset order. It checks K1 at or above starts, K2, K4 including the order within each range, and
 // the epochs of K6. A range that isn't in starts begins at 0.
-func CheckLedger(acks []Ack, read []Read, starts map[int32]int64) []Breach {
-	return checkLedger(acks, read, starts, true)
+func CheckLedger(topic string, acks []Ack, read []Read, starts map[int32]int64) []Breach {
+	return checkLedger(topic, acks, read, starts, true)
 }
 
 // CheckPlainLedger is CheckLedger for a producer that is not idempotent. It allows duplicates and reordering.
-func CheckPlainLedger(acks []Ack, read []Read, starts map[int32]int64) []Breach {
-	return checkLedger(acks, read, starts, false)
+func CheckPlainLedger(topic string, acks []Ack, read []Read, starts map[int32]int64) []Breach {
+	return checkLedger(topic, acks, read, starts, false)
 }
 
-func checkLedger(acks []Ack, read []Read, starts map[int32]int64, idempotent bool) []Breach {
+func checkLedger(topic string, acks []Ack, read []Read, starts map[int32]int64, idempotent bool) []Breach {
 	var out []Breach
 	at := make(map[place]Read, len(read))
 	byID := make(map[uint64]place, len(read))
@@ -59,11 +61,11 @@ func checkLedger(acks []Ack, read []Read, starts map[int32]int64, idempotent boo
 	for _, r := range read {
 		p := place{r.Range, r.Offset}
 		if other, ok := at[p]; ok && (other.ID != r.ID || other.Sum != r.Sum) {
-			out = append(out, Breachf(K2, "offset %s has record %d and record %d", p, other.ID, r.ID))
+			out = append(out, Breachf(K2, "%s has record %d and record %d", p.in(topic), other.ID, r.ID))
 		}
 		at[p] = r
 		if r.Epoch < epochs[r.Range] {
-			out = append(out, Breachf(K6, "offset %s was written in epoch %d, after records of epoch %d", p, r.Epoch,
+			out = append(out, Breachf(K6, "%s was written in epoch %d, after records of epoch %d", p.in(topic), r.Epoch,
 				epochs[r.Range]))
 		}
 		epochs[r.Range] = r.Epoch
@@ -71,10 +73,11 @@ func checkLedger(acks []Ack, read []Read, starts map[int32]int64, idempotent boo
 			continue
 		}
 		if other, ok := byID[r.ID]; ok && other != p {
-			out = append(out, Breachf(K4, "record %d appears twice, at %s and at %s", r.ID, other, p))
+			out = append(out, Breachf(K4, "record %d appears twice, at %s and at %s", r.ID, other.in(topic), p.in(topic)))
 		}
 		if r.ID <= last[r.Range] {
-			out = append(out, Breachf(K4, "wrong order: range %d has record %d after record %d", r.Range, r.ID, last[r.Range]))
+			out = append(out, Breachf(K4, "wrong order: %s/%d has record %d after record %d", topic, r.Range, r.ID,
+				last[r.Range]))
 		}
 		byID[r.ID], last[r.Range] = p, r.ID
 	}
@@ -84,9 +87,10 @@ func checkLedger(acks []Ack, read []Read, starts map[int32]int64, idempotent boo
 			continue
 		}
 		if got, ok := at[p]; !ok {
-			out = append(out, Breachf(K1, "record %d was acknowledged at %s, but that offset has no record", a.ID, p))
+			out = append(out, Breachf(K1, "record %d was acknowledged at %s, but that offset has no record", a.ID, p.in(topic)))
 		} else if got.ID != a.ID {
-			out = append(out, Breachf(K1, "record %d was acknowledged at %s, but that offset has record %d", a.ID, p, got.ID))
+			out = append(out, Breachf(K1, "record %d was acknowledged at %s, but that offset has record %d", a.ID, p.in(topic),
+				got.ID))
 		}
 	}
 	return out

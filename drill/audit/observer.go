@@ -88,7 +88,7 @@ func (o *Observer) consume(ctx context.Context) {
 		fetches.EachError(func(_ string, r int32, err error) {
 			var loss *kgo.ErrDataLoss
 			if errors.As(err, &loss) {
-				o.breach(K3, "the consumer of range %d detected data loss: %v", r, err)
+				o.breach(K3, "the consumer of %s/%d detected data loss: %v", o.cfg.Topic, r, err)
 			}
 		})
 		fetches.EachRecord(o.sawRecord)
@@ -101,10 +101,11 @@ func (o *Observer) consume(ctx context.Context) {
 
 func (o *Observer) sawRecord(r *kgo.Record) {
 	if _, err := PayloadID(r.Value); err != nil && o.cfg.OnlyPayloads {
-		o.breach(K2, "the record read at offset %d/%d was never written: %v", r.Partition, r.Offset, err)
+		o.breach(K2, "the record read at %s was never written: %v", place{r.Partition, r.Offset}.in(o.cfg.Topic), err)
 	}
 	if r.Offset < o.next[r.Partition] {
-		o.breach(K3, "the consumer of range %d went back from offset %d to %d", r.Partition, o.next[r.Partition], r.Offset)
+		o.breach(K3, "the consumer of %s/%d went back from offset %d to %d", o.cfg.Topic, r.Partition, o.next[r.Partition],
+			r.Offset)
 	}
 	o.next[r.Partition] = r.Offset + 1
 	o.read[place{r.Partition, r.Offset}] = sumOf(r.Value)
@@ -169,7 +170,8 @@ func (o *Observer) sawEnd(l kadm.ListedOffset, asked, answered time.Time) {
 		return
 	}
 	if l.Offset < before.offset {
-		o.breach(K3, "the end of range %d went back from %d (epoch %d) to %d (epoch %d)", l.Partition, before.offset,
+		o.breach(K3, "the end of %s/%d went back from %d (epoch %d) to %d (epoch %d)", o.cfg.Topic, l.Partition,
+			before.offset,
 			before.epoch, l.Offset, l.LeaderEpoch)
 	}
 	o.latest[l.Partition] = seenEnd{l.LeaderEpoch, l.Offset}
@@ -182,7 +184,7 @@ func (o *Observer) sawStart(l kadm.ListedOffset, asked time.Time) {
 	before := o.first[l.Partition]
 	if l.Offset < before {
 		o.startsBack = append(o.startsBack, startBack{l.Partition, asked,
-			Breachf(K3, "the start of range %d went back from %d to %d", l.Partition, before, l.Offset)})
+			Breachf(K3, "the start of %s/%d went back from %d to %d", o.cfg.Topic, l.Partition, before, l.Offset)})
 	}
 	o.first[l.Partition] = max(before, l.Offset)
 }
@@ -204,7 +206,7 @@ func (o *Observer) Reached(acks []Ack) error {
 	defer o.mu.Unlock()
 	for _, a := range acks {
 		if o.next[a.Range] <= a.Offset {
-			return fmt.Errorf("the consumer of range %d is at offset %d, but offset %d is acknowledged", a.Range,
+			return fmt.Errorf("the consumer of %s/%d is at offset %d, but offset %d is acknowledged", o.cfg.Topic, a.Range,
 				o.next[a.Range], a.Offset)
 		}
 	}
@@ -233,20 +235,20 @@ func (o *Observer) Check(final []Read) []Breach {
 	for _, s := range o.startsBack {
 		out = append(out, s.breach)
 	}
-	return append(out, compareRead(o.read, final, o.first)...)
+	return append(out, compareRead(o.cfg.Topic, o.read, final, o.first)...)
 }
 
 // compareRead compares the records consumed during the run with the final log, at or above starts.
-func compareRead(read map[place]uint64, final []Read, starts map[int32]int64) (out []Breach) {
+func compareRead(topic string, read map[place]uint64, final []Read, starts map[int32]int64) (out []Breach) {
 	now := make(map[place]uint64, len(final))
 	for _, r := range final {
 		now[place{r.Range, r.Offset}] = r.Sum
 	}
 	for p, sum := range read {
 		if got, ok := now[p]; ok && got != sum {
-			out = append(out, Breachf(K2, "the value at offset %s has changed since it was first read", p))
+			out = append(out, Breachf(K2, "the value at %s has changed since it was first read", p.in(topic)))
 		} else if !ok && p.offset >= starts[p.r] {
-			out = append(out, Breachf(K2, "the record read earlier at offset %s is missing", p))
+			out = append(out, Breachf(K2, "the record read earlier at %s is missing", p.in(topic)))
 		}
 	}
 	return out
