@@ -32,6 +32,8 @@ func TestErrors_Text(t *testing.T) {
 			want: `vtopd.toml:2: unknown setting "data_dir"; did you mean data-dir?`},
 		"a malformed value in the file": {file: "\n\nlease-time = 'soon'",
 			want: `vtopd.toml:3: duration "soon": want a form like 500ms, 10s or 2m`},
+		"a size that is not a string": {file: "join = [\n'a:1']\nscrub-rate = true\nrack = 'a'",
+			want: `vtopd.toml:3: size "true": want a form like 512MiB or 2GB`},
 		"a string instead of a list": {file: "join = 'a:1'",
 			want: "vtopd.toml:1: cannot decode TOML string into a setting of type []string"},
 		"an invalid value in the file": {file: "# log-format = 'text'\nlog-format = 'xml'",

@@ -69,7 +69,7 @@ func (c *config) readFile(path string, flags *pflag.FlagSet) error {
 		return fmt.Errorf("%s: %s", at(line), goFieldInText.ReplaceAllString(reason, "a setting"))
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w", path, err)
+		return fmt.Errorf("%s: %w", at(lineOf(err, text)), err)
 	}
 	var p unstable.Parser
 	for p.Reset(text); p.NextExpression(); {
@@ -78,4 +78,17 @@ func (c *config) readFile(path string, flags *pflag.FlagSet) error {
 		}
 	}
 	return p.Error()
+}
+
+// lineOf finds the line that causes a decoding error without a position. The TOML library returns such an error when
+// a size or duration is not written as a string.
+func lineOf(cause error, text []byte) (line int) {
+	end := 0
+	for content := range bytes.Lines(text) {
+		line, end = line+1, end+len(content)
+		if err := toml.Unmarshal(text[:end], new(config)); err != nil && err.Error() == cause.Error() {
+			break
+		}
+	}
+	return line
 }
