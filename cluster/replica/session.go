@@ -45,7 +45,7 @@ func (s *session) end(err error) {
 		s.forget(f, fmt.Errorf("connection to the leader ended: %w", err))
 	}
 	if s.receiver.ctx.Err() == nil && len(s.links) > 0 {
-		s.receiver.log.Info("replication session ended", "from", s.from.Name, "ranges", len(s.links), "cause", err)
+		s.receiver.log.Info("replication session ended", "from", s.from.Name, "ranges", len(s.links), "reason", err)
 	}
 }
 

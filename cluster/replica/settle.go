@@ -271,7 +271,7 @@ func (e *Engine) retryLater(s *slot, cause error) {
 			e.slow.add(s.r)
 		}
 	})
-	e.log.Debug("cannot reopen a log: retrying later", "range", e.name(s.r), "pause", pause, "cause", cause)
+	e.log.Debug("cannot reopen a log: retrying later", "range", e.name(s.r), "pause", pause, "reason", cause)
 }
 
 // markLost records, locally and in the metadata, that the replica may have lost data (I10). The replica stops leading

@@ -235,7 +235,7 @@ func (s *slot) stopLeading(cause error) {
 	s.noteCommitted(ld.epoch, ld.highWatermark())
 	s.become(RoleIdle, cause.Error())
 	ld.stop(cause)
-	s.engine.log.Info("no longer leading", "range", s.engine.name(s.r), "epoch", ld.epoch, "cause", cause)
+	s.engine.log.Info("no longer leading", "range", s.engine.name(s.r), "epoch", ld.epoch, "reason", cause)
 }
 
 // stopFollowing ends the link to the leader if there is one.

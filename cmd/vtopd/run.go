@@ -128,13 +128,15 @@ func (d *daemon) serve(ctx context.Context) error {
 	var err error
 	cfg := d.nodeConfig()
 	cfg.OnSync = registerFsyncLatency(d.registry)
+	names := loadRangeNames(cfg.DataDir)
+	vtop.NameRanges(names.name)
 	if d.node, err = cluster.Start(cfg); err != nil {
 		return err
 	}
-	vtop.NameRanges(func(r vtop.Range) string { return d.node.State().RangeName(r) })
 	d.operators.Attach(d.node)
 	ctx, stop := context.WithCancel(ctx)
 	var watch sync.WaitGroup
+	watch.Go(func() { names.follow(ctx, d.node.State, cfg.Log) })
 	watch.Go(func() { d.operators.WatchStates(ctx) })
 	watch.Go(func() { d.keepStartReserve(ctx) })
 	defer watch.Wait()
