@@ -70,8 +70,8 @@ func (n *Node) SealTail(ctx context.Context, r vtop.Range,
 // Scrub verifies the sealed segments of this node's replica against the catalogue. It returns vtop.ErrUnknownRange if
 // this node has no replica of the range.
 func (n *Node) Scrub(ctx context.Context, r vtop.Range, bytesPerSecond int64, report func(storage.Verdict)) error {
-	want := func(base vtop.Offset) (root [32]byte, known bool) {
-		seg, ok := n.State().Segment(r, base)
+	want := func(local storage.SegmentInfo) (root [32]byte, known bool) {
+		seg, ok := n.State().Segment(r, local.Base)
 		if !ok {
 			return root, false
 		}

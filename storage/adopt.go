@@ -10,6 +10,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
+	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/producers"
 	"github.com/vtop-log/vtop/storage/staging"
 )
@@ -324,11 +325,11 @@ func (s *Store) adoptedEnd(r vtop.Range) (vtop.Offset, error) {
 			last = name
 		}
 	}
-	base, ok := layout.ParseFileName(last, layout.Manifest)
+	name, ok := manifest.ParseName(last, layout.Manifest)
 	if !ok {
 		return meta.base, nil
 	}
-	m, err := layout.ReadManifest(s.fs, filepath.Join(layout.StagingPath(s.dir, r), last), base)
+	m, err := layout.ReadManifest(s.fs, filepath.Join(layout.StagingPath(s.dir, r), last), name.Base)
 	if err != nil {
 		return 0, err
 	}

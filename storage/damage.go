@@ -34,7 +34,7 @@ func (l *Log) foundDamage(plan *readPlan, at vtop.Offset, reason string) error {
 	}
 	l.mu.Unlock()
 	if !known {
-		l.recordDamage(plan.seg.base, hole, reason)
+		l.recordDamage(plan.seg.name(), hole, reason)
 	}
 	return fmt.Errorf("range %s segment %d: %w: %s", l.rng, plan.seg.base, vtop.ErrDamaged, reason)
 }
@@ -56,11 +56,11 @@ func (l *Log) Lose(reason string) error {
 func (l *Log) key() journal.Key { return journal.Key{Range: l.rng, ReplicaID: l.replicaID} }
 
 // recordDamage tries to persist the finding so that it survives a restart, and calls OnDamage.
-func (l *Log) recordDamage(base vtop.Offset, hole bool, reason string) {
-	l.log.Error("damaged data", "segment", base, "hole", hole, "reason", reason)
+func (l *Log) recordDamage(seg manifest.Name, hole bool, reason string) {
+	l.log.Error("damaged data", "segment", seg.Base, "hole", hole, "reason", reason)
 	var err error
 	if hole {
-		err = vfs.WriteFileAtomic(l.fs, l.path(base, layout.Hole), codec.Encode(magicHole, []byte(reason)))
+		err = vfs.WriteFileAtomic(l.fs, l.file(seg, layout.Hole), codec.Encode(magicHole, []byte(reason)))
 	} else {
 		err = l.store.journal.Write(l.key().Lost())
 	}
@@ -68,7 +68,7 @@ func (l *Log) recordDamage(base vtop.Offset, hole bool, reason string) {
 		l.log.Error("failed to record the damage on disk; it must be detected again after a restart", "error", err)
 	}
 	if notify := l.store.opt.OnDamage; notify != nil {
-		notify(Damage{Range: l.rng, ReplicaID: l.replicaID, Base: base, Hole: hole, Reason: reason})
+		notify(Damage{Range: l.rng, ReplicaID: l.replicaID, Base: seg.Base, Hole: hole, Reason: reason})
 	}
 }
 
@@ -79,7 +79,7 @@ func (l *Log) sealedIndex(plan *readPlan, h *handle) (*index, error) {
 		return x, nil
 	}
 	s := plan.seg
-	x, err := l.readIndex(s.base, plan.fileEnd, l.store.opt.IndexBytes)
+	x, err := l.readIndex(s.name(), plan.fileEnd, l.store.opt.IndexBytes)
 	if err != nil {
 		x = newIndex(l.store.opt.IndexBytes)
 		_, err := manifest.Walk(h.file, plan.fileEnd, s.base, func(pos int64, b batch.Batch) error {
@@ -92,7 +92,7 @@ func (l *Log) sealedIndex(plan *readPlan, h *handle) (*index, error) {
 		if err != nil {
 			return nil, fmt.Errorf("range %s: %w: read %s: %w", l.rng, vtop.ErrStorage, s.path, err)
 		}
-		l.writeIndex(s.base, x.encode(s.base, plan.fileEnd), l.log)
+		l.writeIndex(s.name(), x.encode(s.base, plan.fileEnd), l.log)
 	}
 	l.store.files.setIndex(h, x)
 	return x, nil

@@ -26,8 +26,23 @@ type replicaDir struct {
 	dir string
 }
 
+// path returns a file that has no generation.
 func (d *replicaDir) path(base vtop.Offset, suffix string) string {
 	return filepath.Join(d.dir, layout.FileName(base, suffix))
+}
+
+// file returns a file of a segment of any generation.
+func (d *replicaDir) file(name manifest.Name, suffix string) string {
+	return filepath.Join(d.dir, name.File(suffix))
+}
+
+// readManifest reads the manifest of a sealed segment.
+func (d *replicaDir) readManifest(name manifest.Name) (*manifest.Manifest, error) {
+	m, err := layout.ReadManifest(d.fs, d.file(name, layout.Manifest), name.Base)
+	if err == nil && m.Name() != name {
+		return nil, fmt.Errorf("%w: the manifest belongs to generation %d", vtop.ErrDamaged, m.Generation)
+	}
+	return m, err
 }
 
 // readMeta reads the file `replica`.
@@ -72,8 +87,8 @@ func (d *replicaDir) writeSnapshot(at vtop.Offset, state []byte) error {
 }
 
 // readHole returns the recorded reason why a segment is a hole.
-func (d *replicaDir) readHole(base vtop.Offset) string {
-	data, err := vfs.ReadFile(d.fs, d.path(base, layout.Hole), codec.MaxFile)
+func (d *replicaDir) readHole(seg manifest.Name) string {
+	data, err := vfs.ReadFile(d.fs, d.file(seg, layout.Hole), codec.MaxFile)
 	if err == nil {
 		data, err = codec.Decode(magicHole, data)
 	}
@@ -84,17 +99,17 @@ func (d *replicaDir) readHole(base vtop.Offset) string {
 }
 
 // readIndex returns the index of a segment of size bytes.
-func (d *replicaDir) readIndex(base vtop.Offset, size, every int64) (*index, error) {
-	data, err := vfs.ReadFile(d.fs, d.path(base, layout.Index), codec.MaxFile)
+func (d *replicaDir) readIndex(seg manifest.Name, size, every int64) (*index, error) {
+	data, err := vfs.ReadFile(d.fs, d.file(seg, layout.Index), codec.MaxFile)
 	if err != nil {
 		return nil, err
 	}
-	return decodeIndex(data, every, base, size)
+	return decodeIndex(data, every, seg.Base, size)
 }
 
 // writeIndex writes an index. It does not sync, because an index can be rebuilt.
-func (d *replicaDir) writeIndex(base vtop.Offset, encoded []byte, log hclog.Logger) {
-	name := d.path(base, layout.Index)
+func (d *replicaDir) writeIndex(seg manifest.Name, encoded []byte, log hclog.Logger) {
+	name := d.file(seg, layout.Index)
 	f, err := d.fs.Create(name)
 	if err == nil {
 		_, err = f.WriteAt(encoded, 0)

@@ -30,6 +30,11 @@
 // area that receives them. Adopt then turns them into a replica atomically, or ReplaceSegment fills a hole with one.
 // Scrub searches for holes.
 //
+// # Compaction
+//
+// A Compactor turns sealed segments into a prepared segment of the next generation, which is durable but not part of
+// the log. Once the catalogue lists it, Switch installs it atomically. Package compact decides which records remain.
+//
 // # Parts of a Log
 //
 // The append lock, Log.mu, guards the producer table and four types: condition (the replica's state), writeBuffer

@@ -151,6 +151,6 @@ func (job *flushJob) finishSegment(seg *segment) error {
 	if err := job.dir.writeSnapshot(seg.end, seg.snapshot); err != nil {
 		return err
 	}
-	job.dir.writeIndex(seg.base, seg.index.encode(seg.base, seg.size), job.log)
+	job.dir.writeIndex(seg.name(), seg.index.encode(seg.base, seg.size), job.log)
 	return nil
 }

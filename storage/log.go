@@ -38,8 +38,9 @@ type Log struct {
 	// mu guards all remaining fields.
 
 	condition
-	// neverOpened is true if disk errors have made every recovery attempt fail so far.
-	neverOpened bool
+	// unrecovered is true if the fields below may not describe the files, because a disk error interrupted the first
+	// recovery or an installation.
+	unrecovered bool
 	// gate, if set, is the error that appends get while an exclusive operation is running.
 	gate error
 	// ledEpoch is the last epoch in which this log assigned offsets. bannedEpoch is the last such epoch that ended

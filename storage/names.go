@@ -45,9 +45,9 @@ func (l *Log) checkNames() error {
 func (l *Log) markLost(why string) error {
 	l.mu.Lock()
 	l.loseLocked(why)
-	base, err := l.tailLocked().base, l.usableLocked()
+	tail, err := l.tailLocked().name(), l.usableLocked()
 	l.mu.Unlock()
-	l.recordDamage(base, false, why)
+	l.recordDamage(tail, false, why)
 	return err
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/storage/manifest"
 )
 
 // Read returns complete batches of one segment, starting with the batch that contains the offset from. It returns as
@@ -25,16 +26,18 @@ func (l *Log) Read(from vtop.Offset, maxBytes int, limit vtop.Offset,
 }
 
 // ReadPeer is Read for replication. It also serves offsets below the log start while their segment exists, because a
-// transfer begins at a batch and segment boundary, not at the log start (F4).
+// transfer begins at a batch and segment boundary, not at the log start (F4). It returns ErrCompacted for an offset
+// in a compacted segment.
 func (l *Log) ReadPeer(from vtop.Offset, maxBytes int, limit vtop.Offset,
 	buf []byte) (batches []byte, next, segBase vtop.Offset, err error) {
-	return l.read(readSpec{from: from, maxBytes: maxBytes, limit: limit, peer: true}, buf)
+	return l.read(readSpec{from: from, maxBytes: maxBytes, limit: limit, belowStart: true, peer: true}, buf)
 }
 
 type readSpec struct {
 	from, limit vtop.Offset
 	maxBytes    int
-	peer        bool
+	// belowStart allows offsets below the log start. peer refuses compacted segments.
+	belowStart, peer bool
 }
 
 // readPlan is a snapshot of the log state that one read needs.
@@ -66,6 +69,9 @@ func (l *Log) read(spec readSpec, buf []byte) (batches []byte, next, segBase vto
 		return batches, next, plan.seg.base, nil
 	}
 	batches, next, pos, err := l.readFile(&plan, buf)
+	if err != nil && l.replaced(plan.seg) {
+		return l.read(spec, buf)
+	}
 	if err != nil {
 		return nil, spec.from, plan.seg.base, err
 	}
@@ -75,6 +81,14 @@ func (l *Log) read(spec readSpec, buf []byte) (batches []byte, next, segBase vto
 		l.mu.Unlock()
 	}
 	return batches, next, plan.seg.base, nil
+}
+
+// replaced reports whether a newer generation has replaced a segment. A read that was planned before that may have
+// failed to open the old file.
+func (l *Log) replaced(s *segment) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return s.gone && s.base >= l.segs[0].base && l.segs[l.segmentAtLocked(s.base)].generation > s.generation
 }
 
 func (p *readPlan) base() vtop.Offset {
@@ -95,7 +109,7 @@ func (l *Log) planRead(spec readSpec) (plan readPlan, err error) {
 		spec.limit = min(spec.limit, l.durable)
 	}
 	lowest := l.start
-	if spec.peer {
+	if spec.belowStart {
 		lowest = l.segs[0].base
 	}
 	if spec.from < lowest || spec.from > l.end {
@@ -108,6 +122,9 @@ func (l *Log) planRead(spec readSpec) (plan readPlan, err error) {
 	}
 	plan = readPlan{readSpec: spec, pos: -1, runs: l.runs, generation: l.generation}
 	plan.seg = l.segs[l.segmentAtLocked(spec.from)]
+	if spec.peer && plan.seg.generation > 0 {
+		return plan, fmt.Errorf("range %s segment %d: %w", l.rng, plan.seg.base, ErrCompacted)
+	}
 	if plan.seg.hole != "" {
 		return plan, fmt.Errorf("range %s segment %d: %w: %s", l.rng, plan.seg.base, vtop.ErrDamaged, plan.seg.hole)
 	}
@@ -184,6 +201,9 @@ func (l *Log) readFile(plan *readPlan, buf []byte) (batches []byte, next vtop.Of
 			return nil, 0, 0, fmt.Errorf("range %s: %w: read %s: %w", l.rng, vtop.ErrStorage, plan.seg.path, err)
 		}
 		w := batchWalk{plan: plan, data: buf, at: plan.at, maxBatch: l.store.opt.MaxBatchBytes}
+		if plan.seg.generation > 0 {
+			w.maxBatch = manifest.MaxBatch // compressing a batch again can enlarge it
+		}
 		if err := w.run(); err != nil {
 			return nil, 0, 0, l.foundDamage(plan, w.at, err.Error())
 		}

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"math"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -22,17 +22,20 @@ import (
 // recovery rebuilds a log's state from its directory. It is the only code that does so, and runs on open and after a
 // truncation, reset or reopen. It requires exclusive access to the directory.
 //
-// It relies on three rules:
+// It relies on four rules:
 //   - A segment's file is created only after the previous one is durable, complete and trimmed to its size.
 //   - Segments are sealed in order.
-//   - Files below meta.base are not part of the log.
+//   - Files below meta.base are not part of the log, except for a compacted segment that ends above it.
+//   - A compacted segment replaces all older generations between its bounds.
 type recovery struct {
 	log  *Log
 	meta replicaMeta
 	// mark is the durable mark. Invalid bytes below it are damage; above it they are a torn write.
 	mark vtop.Offset
 
-	logs, manifests, snapshots, holes map[vtop.Offset]bool
+	// logs and manifests list only generation 0.
+	logs, manifests, snapshots map[vtop.Offset]bool
+	holes                      map[manifest.Name]bool
 	// bases lists all segments that have a data file or a manifest.
 	bases []vtop.Offset
 	// sealedEnd is the end of the last sealed segment, according to the manifests or the journal. All segments below
@@ -127,35 +130,39 @@ func (r *recovery) list() error {
 	if err != nil {
 		return err
 	}
-	kinds := map[string]map[vtop.Offset]bool{layout.Log: {}, layout.Manifest: {}, layout.Producers: {}, layout.Hole: {},
-		layout.Index: {}}
+	current, err := r.findGenerations(names)
+	if err != nil {
+		return err
+	}
+	r.logs, r.manifests, r.snapshots = map[vtop.Offset]bool{}, map[vtop.Offset]bool{}, map[vtop.Offset]bool{}
+	r.holes = map[manifest.Name]bool{}
+	kinds := map[string]map[vtop.Offset]bool{layout.Log: r.logs, layout.Manifest: r.manifests,
+		layout.Producers: r.snapshots, layout.Hole: nil, layout.Index: nil, layout.Want: nil}
 	for _, name := range names {
-		base, ok := layout.ParseFileName(name, filepath.Ext(name))
-		kind := kinds[filepath.Ext(name)]
-		leftover := strings.HasSuffix(name, vfs.TempSuffix) || name == layout.StageFile || ok && kind != nil &&
-			base < r.meta.base
+		suffix := filepath.Ext(name)
+		kind, known := kinds[suffix]
+		seg, named := manifest.ParseName(name, suffix)
+		known = known && named
+		root, prepared := layout.ParsePreparedName(name, suffix)
 		switch {
-		case leftover:
-			if err := l.fs.Remove(filepath.Join(l.dir, name)); err != nil {
+		case suffix == vfs.TempSuffix, name == layout.StageFile, prepared && !preparedComplete(names, root),
+			known && (suffix == layout.Want || seg.Base < r.end || current.obsolete(seg, suffix)):
+			if err := l.remove(filepath.Join(l.dir, name)); err != nil {
 				return err
 			}
-		case ok && kind != nil:
-			kind[base] = true
-		case name != layout.ReplicaFile:
+		case known && suffix == layout.Hole:
+			r.holes[seg] = true
+		case known && kind != nil && seg.Generation == 0:
+			kind[seg.Base] = true
+		case !known && !prepared && name != layout.ReplicaFile:
 			l.log.Warn("ignoring an unknown file in the replica's directory", "file", name)
 		}
 	}
-	r.logs, r.manifests, r.snapshots, r.holes = kinds[layout.Log], kinds[layout.Manifest], kinds[layout.Producers],
-		kinds[layout.Hole]
-	for base := range r.logs {
-		r.bases = append(r.bases, base)
-	}
-	for base := range r.manifests {
-		if !r.logs[base] {
-			r.bases = append(r.bases, base)
-		}
-	}
+	r.bases = slices.Collect(maps.Keys(r.sealed))
+	r.bases = slices.AppendSeq(r.bases, maps.Keys(r.logs))
+	r.bases = slices.AppendSeq(r.bases, maps.Keys(r.manifests))
 	slices.Sort(r.bases)
+	r.bases = slices.Compact(r.bases)
 	return nil
 }
 
@@ -164,7 +171,7 @@ func (r *recovery) list() error {
 func (r *recovery) readManifests() {
 	for base := range r.manifests {
 		name := r.log.path(base, layout.Manifest)
-		m, err := layout.ReadManifest(r.log.store.fs, name, base)
+		m, err := r.log.readManifest(manifest.Name{Base: base})
 		if err != nil {
 			r.log.log.Warn("manifest is damaged; scanning the segment instead", "file", name, "error", err)
 			continue
@@ -233,7 +240,7 @@ func (r *recovery) next(base vtop.Offset) vtop.Offset {
 	return max(r.sealedEnd, base+1)
 }
 
-// unknownHole adds a hole whose epochs are unknown until it is filled; see fillHoleLocked.
+// unknownHole adds a hole whose epochs are unknown until it is filled; see installation.
 func (r *recovery) unknownHole(base, end vtop.Offset, reason string) {
 	r.runs.add(vtop.NoEpoch, base)
 	r.hole(base, end, reason)
@@ -241,9 +248,7 @@ func (r *recovery) unknownHole(base, end vtop.Offset, reason string) {
 
 // hole adds a sealed segment that cannot be served.
 func (r *recovery) hole(base, end vtop.Offset, reason string) {
-	s := r.log.newSegment(base)
-	s.end, s.state, s.hole, s.finished = end, SegmentSealed, reason, true
-	r.segs = append(r.segs, s)
+	r.segs = append(r.segs, r.log.newHole(base, end, reason))
 	r.producers, r.end = nil, end
 }
 
@@ -251,9 +256,7 @@ func (r *recovery) hole(base, end vtop.Offset, reason string) {
 // they are read, so startup time does not depend on the amount of sealed data.
 func (r *recovery) sealedSegment(m *manifest.Manifest) error {
 	l := r.log
-	s := l.newSegment(m.Base)
-	s.end, s.size, s.durable, s.root = m.End, m.Size, m.Size, m.Root
-	s.state, s.finished, s.index = SegmentSealed, true, nil
+	s := l.newSealed(m)
 	info, err := l.fs.Stat(s.path)
 	switch s.exists = err == nil; {
 	case errors.Is(err, fs.ErrNotExist):
@@ -262,8 +265,8 @@ func (r *recovery) sealedSegment(m *manifest.Manifest) error {
 		return err
 	case info.Size != m.Size:
 		s.hole = fmt.Sprintf("its file has %d bytes, want %d", info.Size, m.Size)
-	case r.holes[m.Base]:
-		s.hole = l.readHole(m.Base)
+	case r.holes[s.name()]:
+		s.hole = l.readHole(s.name())
 	}
 	r.segs = append(r.segs, s)
 	for _, run := range m.Runs {
@@ -311,9 +314,9 @@ func (r *recovery) openSegment(base vtop.Offset, last bool) error {
 	}
 	r.segs = append(r.segs, s)
 	r.end = s.end
-	if r.holes[base] { // a closed segment whose root differs from the catalogue's; see Log.Seal
+	if r.holes[s.name()] { // a closed segment whose root differs from the catalogue's; see Log.Seal
 		r.segs = r.segs[:len(r.segs)-1]
-		r.hole(base, s.end, l.readHole(base))
+		r.hole(base, s.end, l.readHole(s.name()))
 		return nil
 	}
 	if !last {

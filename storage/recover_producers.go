@@ -32,7 +32,7 @@ func (r *recovery) needProducers() error {
 		if state != nil {
 			break
 		}
-		if from == 0 || r.segs[from-1].hole != "" {
+		if from == 0 || r.segs[from-1].hole != "" || r.segs[from-1].generation > 0 {
 			r.lost = fmt.Sprintf("the producer state at offset %d is missing and cannot be rebuilt from the log", at)
 			return nil
 		}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/manifest"
 )
 
 // Reopen recovers a log from StateFailed. It closes the files, discards everything that was not durable, and recovers
@@ -24,7 +25,7 @@ func (l *Log) Reopen() error {
 	defer l.opMu.Unlock()
 	l.mu.Lock()
 	state, durable, rewrite := l.state, l.durable, l.syncFailed
-	reset, fresh := l.pendingReset != nil, l.neverOpened
+	reset, fresh := l.pendingReset != nil, l.unrecovered
 	l.mu.Unlock()
 	if state != StateFailed {
 		return l.Err()
@@ -52,7 +53,7 @@ func (l *Log) Reopen() error {
 	return nil
 }
 
-// recoverAgain retries the recovery that failed in open.
+// recoverAgain recovers the log from its files as they are, like open.
 func (l *Log) recoverAgain() error {
 	meta, err := l.readMeta()
 	if err != nil {
@@ -66,7 +67,7 @@ func (l *Log) recoverAgain() error {
 		return err
 	}
 	l.mu.Lock()
-	l.neverOpened = false
+	l.unrecovered = false
 	l.mu.Unlock()
 	return nil
 }
@@ -113,11 +114,11 @@ func (l *Log) reload(mark vtop.Offset) error {
 	l.mu.Lock()
 	old := l.segs
 	l.applyRecoveryLocked(r)
-	lost := l.state == StateLost
+	lost, tail := l.state == StateLost, manifest.Name{Base: r.end}
 	l.mu.Unlock()
 	l.store.files.retire(old...) // recovery replaced every segment object, truncated or not
 	if lost {
-		l.recordDamage(r.end, false, r.lost)
+		l.recordDamage(tail, false, r.lost)
 	}
 	return nil
 }

@@ -131,7 +131,7 @@ func (l *Log) openFailed(base vtop.Offset, err error) {
 	l.mu.Lock()
 	l.applyRecoveryLocked(&recovery{log: l, end: max(base, l.marked), suspect: -1})
 	l.failLocked(fmt.Errorf("recovery: %w", err))
-	l.neverOpened = true
+	l.unrecovered = true
 	durable := l.durable
 	l.mu.Unlock()
 	l.logFailure(durable, err)

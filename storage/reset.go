@@ -2,6 +2,7 @@ package storage
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/vtop-log/vtop"
@@ -100,14 +101,18 @@ func (l *Log) ResetPoint() (base vtop.Offset, producers []byte, err error) {
 func (l *Log) resetPoint() (base vtop.Offset, producers []byte, err error) {
 	l.mu.Lock()
 	err = l.usableLocked()
+	compacted := false
 	if err == nil {
-		base = l.segs[0].base
+		base, compacted = l.segs[0].base, l.segs[0].generation > 0
 	}
 	l.mu.Unlock()
 	if err != nil || base == 0 {
 		return 0, nil, err
 	}
 	producers, err = l.readSnapshot(base)
+	if compacted && errors.Is(err, vtop.ErrDamaged) { // not needed: a compacted segment is copied, never replayed
+		return base, nil, nil
+	}
 	if err != nil {
 		return 0, nil, fmt.Errorf("range %s: producer state at %d: %w", l.rng, base, err)
 	}

@@ -3,7 +3,6 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 
 	"github.com/vtop-log/vtop"
@@ -93,7 +92,7 @@ func (l *Log) keepProducers(s *segment) error {
 	if _, err := l.readSnapshot(s.end); !errors.Is(err, vtop.ErrDamaged) {
 		return err
 	}
-	m, err := layout.ReadManifest(l.store.fs, l.path(s.base, layout.Manifest), s.base)
+	m, err := l.readManifest(s.name())
 	if err != nil {
 		return err
 	}
@@ -122,11 +121,10 @@ func (l *Log) unlink(victims []*segment) error {
 	var errs []error
 	l.store.files.retire(victims...)
 	for _, s := range victims {
-		for _, suffix := range []string{layout.Log, layout.Index, layout.Manifest, layout.Producers, layout.Hole} {
-			if err := l.store.fs.Remove(l.path(s.base, suffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				errs = append(errs, err)
-			}
+		for _, suffix := range []string{layout.Log, layout.Index, layout.Manifest, layout.Hole} {
+			errs = append(errs, l.remove(l.file(s.name(), suffix)))
 		}
+		errs = append(errs, l.remove(l.path(s.base, layout.Producers)))
 	}
 	errs = append(errs, l.store.fs.SyncDir(l.dir))
 	l.log.Debug("deleted segments below the log start", "segments", len(victims), "base", victims[len(victims)-1].end)

@@ -48,8 +48,8 @@ type Verdict struct {
 }
 
 // Scrub reads every sealed segment of a range's replica. It compares the data with the manifest, and the manifest's
-// root with the catalogue's root. The callback want looks up a segment's root in the catalogue. A bad segment becomes a
-// hole and is reported to OnDamage.
+// root with the catalogue's root. The callback want looks up a segment's root in the catalogue, which must be that
+// of the same generation. A bad segment becomes a hole and is reported to OnDamage.
 //
 // The verdict is unknown if a segment is closed but not sealed yet, if the catalogue does not list it, or if an I/O
 // error prevents opening it or reading its manifest. A segment whose records cannot be read is bad. The tail is
@@ -59,7 +59,7 @@ type Verdict struct {
 // Scrub reads at most bytesPerSecond (0 means no limit). Reads may be served from the page cache.
 // Errors: vtop.ErrUnknownRange, ErrReplicaLost, the cause of ctx.
 func (s *Store) Scrub(ctx context.Context, r vtop.Range, bytesPerSecond int64,
-	want func(base vtop.Offset) (root [32]byte, known bool), notify func(Verdict)) error {
+	want func(SegmentInfo) (root [32]byte, known bool), notify func(Verdict)) error {
 	l := s.Get(r)
 	if l == nil {
 		return fmt.Errorf("scrub: %w: this node has no replica of range %s", vtop.ErrUnknownRange, r)
@@ -74,7 +74,7 @@ func (s *Store) Scrub(ctx context.Context, r vtop.Range, bytesPerSecond int64,
 		}
 		v := Verdict{Segment: seg}
 		var known bool
-		v.Want, known = want(seg.Base)
+		v.Want, known = want(seg)
 		c.check(&v, known)
 		notify(v)
 	}
@@ -126,12 +126,12 @@ func (c *scrubber) check(v *Verdict, known bool) {
 // recheck reads a damaged segment again, and returns it to service if it now matches the catalogue. That happens
 // after a transient read error, or when an operator has restored the file.
 func (c *scrubber) recheck(v *Verdict) bool {
-	l, base := c.log, v.Segment.Base
-	m, err := layout.ReadManifest(l.fs, l.path(base, layout.Manifest), base)
+	l, name := c.log, v.Segment.name()
+	m, err := l.readManifest(name)
 	if err != nil || m.Root != v.Want {
 		return false
 	}
-	f, err := l.fs.Open(l.path(base, layout.Log))
+	f, err := l.fs.Open(l.file(name, layout.Log))
 	if err != nil {
 		return false
 	}
@@ -157,10 +157,12 @@ func (c *scrubber) recheck(v *Verdict) bool {
 func (l *Log) closeHole(m *manifest.Manifest) bool {
 	l.opMu.Lock()
 	defer l.opMu.Unlock()
-	if needed, err := l.holeFor(m.Base, m.Root, m.End); !needed {
-		return err == nil
+	fill := installation{log: l, m: m}
+	if fill.plan() != nil || !fill.refill {
+		has, _ := l.has(m.Base, m.Root) // a repair may have filled it meanwhile
+		return has
 	}
-	err := l.fs.Remove(l.path(m.Base, layout.Hole))
+	err := l.fs.Remove(l.file(m.Name(), layout.Hole))
 	if err == nil || errors.Is(err, fs.ErrNotExist) {
 		err = l.fs.SyncDir(l.dir)
 	}
@@ -168,10 +170,7 @@ func (l *Log) closeHole(m *manifest.Manifest) bool {
 		l.log.Warn("a damaged segment is valid again, but removing its damage marker failed", "segment", m.Base, "error", err)
 		return false
 	}
-	l.mu.Lock()
-	old := l.fillHoleLocked(m)
-	l.mu.Unlock()
-	l.store.files.retire(old)
+	fill.splice()
 	l.log.Info("a segment that was marked as damaged is valid again", "segment", m.Base, "end", m.End)
 	return true
 }
@@ -179,7 +178,7 @@ func (l *Log) closeHole(m *manifest.Manifest) bool {
 // compare verifies a sealed segment. On a mismatch it marks the segment as a hole and returns vtop.ErrDamaged. Any
 // other error means that the check could not be completed.
 func (c *scrubber) compare(v *Verdict, known bool) error {
-	r := SealedReader{store: c.log.store, log: c.log, at: -1}
+	r := c.log.newSealedReader()
 	if err := r.open(v.Segment.Base, v.Segment.Root); err != nil {
 		return err
 	}

@@ -103,7 +103,7 @@ func TestScrub_UncheckedIsUnknown(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(bg)
 	cause := errors.New("the node stops")
 	n := 0
-	err := ld.s.Scrub(ctx, testRange(0), 0, ld.want, func(v Verdict) {
+	err := ld.s.Scrub(ctx, testRange(0), 0, byBase(ld.want), func(v Verdict) {
 		want := HealthUnknown
 		if n++; n == 1 {
 			want = HealthOK
@@ -129,10 +129,14 @@ func TestScrub_UncheckedIsUnknown(t *testing.T) {
 	wantErr(t, err, vtop.ErrReplicaLost)
 }
 
+func byBase(want func(vtop.Offset) ([32]byte, bool)) func(SegmentInfo) ([32]byte, bool) {
+	return func(s SegmentInfo) ([32]byte, bool) { return want(s.Base) }
+}
+
 // scrubAll collects the verdicts of Scrub.
 func (s *Store) scrubAll(ctx context.Context, r vtop.Range, bytesPerSecond int64,
 	want func(base vtop.Offset) (root [32]byte, known bool)) ([]Verdict, error) {
 	var out []Verdict
-	err := s.Scrub(ctx, r, bytesPerSecond, want, func(v Verdict) { out = append(out, v) })
+	err := s.Scrub(ctx, r, bytesPerSecond, byBase(want), func(v Verdict) { out = append(out, v) })
 	return out, err
 }

@@ -103,11 +103,11 @@ func (l *Log) compute(base vtop.Offset) (*manifest.Manifest, error) {
 	if err != nil {
 		return nil, err
 	}
+	if plan.sealed {
+		return l.readManifest(plan.seg.name())
+	}
 	if computed != nil && computed.Base == base && computed.Size == plan.fileEnd {
 		return computed, nil
-	}
-	if plan.sealed {
-		return layout.ReadManifest(l.store.fs, l.path(base, layout.Manifest), base)
 	}
 	state, err := l.readSnapshot(plan.limit)
 	if err != nil {
@@ -162,7 +162,7 @@ func (l *Log) Seal(base vtop.Offset, want [32]byte) error {
 	l.opMu.Lock()
 	defer l.opMu.Unlock()
 	m, err := l.compute(base)
-	if err != nil {
+	if err != nil || m.Generation > 0 { // a compacted segment has replaced it since the caller read the catalogue
 		return err
 	}
 	l.mu.Lock()
@@ -210,7 +210,7 @@ func (l *Log) Manifest(base vtop.Offset) (*manifest.Manifest, error) {
 	if err != nil {
 		return nil, err
 	}
-	return layout.ReadManifest(l.store.fs, l.path(base, layout.Manifest), base)
+	return l.readManifest(plan.seg.name())
 }
 
 // VerifySegment checks an entire sealed segment against its manifest. A damaged segment becomes a hole, and the error
@@ -225,6 +225,9 @@ func (l *Log) VerifySegment(ctx context.Context, base vtop.Offset) error {
 	l.mu.Unlock()
 	if err != nil {
 		return err
+	}
+	if plan.seg.name() != m.Name() {
+		return fmt.Errorf("range %s: %w: segment %d was compacted during the check", l.rng, vtop.ErrNotReady, base)
 	}
 	h, err := l.store.files.acquire(plan.seg, false, true)
 	if err != nil {

@@ -8,19 +8,20 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 var (
-	// ErrNoSegment means that the requested segment was never sealed on this node, or was deleted by retention.
+	// ErrNoSegment means that the requested segment was never sealed on this node, or was deleted by retention or
+	// compaction.
 	ErrNoSegment = errors.New("no such sealed segment")
 	// ErrWrongRoot means that the sealed segment exists, but its root differs from the requested one.
 	ErrWrongRoot = errors.New("segment has a different root")
 )
 
-// SealedReader reads one sealed segment. The file stays readable until Close, even if retention deletes it.
+// SealedReader reads one sealed segment. The file stays readable until Close, even if retention or compaction
+// deletes it.
 type SealedReader struct {
 	store *Store
 	log   *Log
@@ -34,9 +35,14 @@ type SealedReader struct {
 	piece  *[manifest.ChunkSize]byte
 	at     int
 	closed bool
+	// prepared is true if the segment is not part of the log yet. plan is then unset, and chunks is complete.
+	prepared bool
 }
 
-// OpenSealed opens the sealed segment with the given base and root, to send it to a peer. The caller must close it.
+func (l *Log) newSealedReader() *SealedReader { return &SealedReader{store: l.store, log: l, at: -1} }
+
+// OpenSealed opens the sealed or prepared segment with the given base and root, to send it to a peer. The caller must
+// close it.
 //
 // Errors: ErrNoSegment, ErrWrongRoot, vtop.ErrDamaged for a hole, ErrUnknownRange, ErrReplicaLost, ErrStorage.
 func (s *Store) OpenSealed(r vtop.Range, base vtop.Offset, root [32]byte) (*SealedReader, error) {
@@ -44,8 +50,14 @@ func (s *Store) OpenSealed(r vtop.Range, base vtop.Offset, root [32]byte) (*Seal
 	if l == nil {
 		return nil, fmt.Errorf("%w: this node has no replica of range %s", vtop.ErrUnknownRange, r)
 	}
-	out := &SealedReader{store: s, log: l, at: -1}
-	if err := out.open(base, root); err != nil {
+	out := l.newSealedReader()
+	err := out.open(base, root)
+	if err != nil && l.Err() == nil {
+		if prepared := l.Compactor().open(base, root); prepared != nil {
+			return prepared, nil
+		}
+	}
+	if err != nil {
 		return nil, err
 	}
 	return out, nil
@@ -116,20 +128,32 @@ func (r *SealedReader) missing(what string, err error) error {
 // damaged marks the segment as a hole, unless it is no longer part of the log.
 func (r *SealedReader) damaged(reason string) error {
 	l := r.log
+	if r.prepared {
+		return l.Compactor().unreadable(r.info.Root, fmt.Errorf("%w: %s", vtop.ErrDamaged, reason))
+	}
 	l.mu.Lock()
 	gone := r.plan.seg.gone
 	r.plan.generation = l.generation // truncation never affects sealed segments
 	l.mu.Unlock()
 	err := l.foundDamage(&r.plan, r.plan.seg.base, reason)
 	if gone {
-		return fmt.Errorf("range %s segment %d: %w: deleted by retention", l.rng, r.plan.seg.base, ErrNoSegment)
+		return fmt.Errorf("range %s segment %d: %w: deleted by retention or compaction", l.rng, r.plan.seg.base, ErrNoSegment)
 	}
 	return err
 }
 
 // readChunks reads the segment's manifest and drops the producer state from it.
 func (r *SealedReader) readChunks() (*manifest.Manifest, error) {
-	m, err := layout.ReadManifest(r.store.fs, r.log.path(r.info.Base, layout.Manifest), r.info.Base)
+	m, err := r.readManifest()
+	if err == nil {
+		m.Producers = nil
+	}
+	return m, err
+}
+
+// readManifest reads the segment's manifest from disk and checks its root.
+func (r *SealedReader) readManifest() (*manifest.Manifest, error) {
+	m, err := r.log.readManifest(r.info.name())
 	switch {
 	case errors.Is(err, vtop.ErrDamaged):
 		return nil, r.damaged(fmt.Sprintf("its manifest cannot be read: %v", err))
@@ -138,7 +162,6 @@ func (r *SealedReader) readChunks() (*manifest.Manifest, error) {
 	case m.Root != r.info.Root:
 		return nil, r.damaged(fmt.Sprintf("its manifest has root %x, but it was sealed with root %x", m.Root, r.info.Root))
 	}
-	m.Producers = nil
 	return m, nil
 }
 
@@ -150,11 +173,12 @@ func (s *Store) ReadManifest(r vtop.Range, base vtop.Offset, root [32]byte) ([]b
 		return nil, err
 	}
 	defer reader.Close()
-	m, err := layout.ReadManifest(s.fs, reader.log.path(base, layout.Manifest), base)
-	if errors.Is(err, vtop.ErrDamaged) || err == nil && m.Root != root {
-		return nil, reader.damaged(fmt.Sprintf("its manifest has changed since it was sealed: %v", err))
-	} else if err != nil {
-		return nil, reader.missing("the manifest", err)
+	if reader.prepared {
+		return reader.chunks.Encode(), nil
+	}
+	m, err := reader.readManifest()
+	if err != nil {
+		return nil, err
 	}
 	return m.Encode(), nil
 }

@@ -3,13 +3,15 @@ package storage
 import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/layout"
+	"github.com/vtop-log/vtop/storage/manifest"
 )
 
 // segment is one file of batches. Unless noted otherwise, the log's mu guards its fields.
 type segment struct {
-	// base and path are set once.
-	base vtop.Offset
-	path string
+	// base, generation and path are set once.
+	generation uint32
+	base       vtop.Offset
+	path       string
 
 	end  vtop.Offset
 	size int64
@@ -42,6 +44,23 @@ func (l *Log) newSegment(base vtop.Offset) *segment {
 	return &segment{base: base, end: base, path: l.path(base, layout.Log), index: newIndex(l.store.opt.IndexBytes)}
 }
 
+// newSealed returns the segment that a manifest describes.
+func (l *Log) newSealed(m *manifest.Manifest) *segment {
+	return &segment{
+		base: m.Base, generation: m.Generation, path: l.file(m.Name(), layout.Log), end: m.End, size: m.Size,
+		durable: m.Size, root: m.Root, state: SegmentSealed, finished: true, exists: true,
+	}
+}
+
+// newHole returns a placeholder for sealed records that cannot be served.
+func (l *Log) newHole(base, end vtop.Offset, reason string) *segment {
+	s := l.newSegment(base)
+	s.end, s.state, s.hole, s.finished = end, SegmentSealed, reason, true
+	return s
+}
+
+func (s *segment) name() manifest.Name { return manifest.Name{Base: s.base, Generation: s.generation} }
+
 // segmentAtLocked returns the index in segs of the segment that contains offset o. The log end maps to the tail. o
 // must not be below the first base.
 func (l *Log) segmentAtLocked(o vtop.Offset) int {
@@ -69,5 +88,6 @@ func (l *Log) Segments() []SegmentInfo {
 }
 
 func (s *segment) info() SegmentInfo {
-	return SegmentInfo{Base: s.base, End: s.end, Bytes: s.size, State: s.state, Root: s.root, Hole: s.hole}
+	return SegmentInfo{Base: s.base, End: s.end, Bytes: s.size, State: s.state, Root: s.root, Hole: s.hole,
+		Generation: s.generation}
 }

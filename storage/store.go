@@ -24,6 +24,9 @@ import (
 
 // Store manages one data directory. It is safe for concurrent use.
 type Store struct {
+	// outputs numbers the temporary files of compaction.
+	outputs atomic.Uint64
+
 	// Set once.
 	fs      vfs.FS
 	dir     string

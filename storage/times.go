@@ -21,21 +21,21 @@ const (
 func (l *Log) OffsetForTime(ts int64, limit vtop.Offset) (offset vtop.Offset, timestamp int64, found bool, err error) {
 	l.mu.Lock()
 	err = l.usableLocked()
-	segs, start := append([]*segment(nil), l.segs...), l.start
+	start, limit := l.start, min(limit, l.end)
 	l.mu.Unlock()
 	if err != nil {
 		return 0, 0, false, err
 	}
 	var buf []byte
-	for _, s := range segs {
-		from, end, ok, err := l.timeRange(s, ts)
-		if err != nil {
+	for at := start; at < limit; { // by offset, because compaction may replace segments meanwhile
+		from, end, ok, err := l.timeRange(at, ts)
+		if err != nil || end <= at {
 			return 0, 0, false, err
 		}
-		for from = max(from, start); ok && from < min(end, limit); {
+		for from, at = max(from, at), end; ok && from < min(end, limit); {
 			var batches []byte
 			var next vtop.Offset
-			batches, next, _, err = l.ReadPeer(from, timeReadBytes, limit, buf)
+			batches, next, _, err = l.read(readSpec{from: from, maxBytes: timeReadBytes, limit: limit, belowStart: true}, buf)
 			if err != nil {
 				return 0, 0, false, err
 			}
@@ -52,16 +52,14 @@ func (l *Log) OffsetForTime(ts int64, limit vtop.Offset) (offset vtop.Offset, ti
 	return 0, 0, false, nil
 }
 
-// timeRange returns the offsets of a segment to search for a timestamp. ok is false if all its records are older.
-func (l *Log) timeRange(s *segment, ts int64) (from, end vtop.Offset, ok bool, err error) {
+// timeRange returns the offsets to search for a timestamp in the segment that contains at. ok is false if all its
+// records are older.
+func (l *Log) timeRange(at vtop.Offset, ts int64) (from, end vtop.Offset, ok bool, err error) {
 	l.mu.Lock()
+	s := l.segs[l.segmentAtLocked(max(at, l.start))]
 	plan := readPlan{readSpec: readSpec{from: s.base}, seg: s, sealed: s.state == SegmentSealed, fileEnd: s.size,
 		generation: l.generation}
 	end = s.end
-	if s.gone || s.end <= l.start {
-		l.mu.Unlock()
-		return 0, 0, false, nil
-	}
 	if s.hole != "" {
 		l.mu.Unlock()
 		return 0, 0, false, fmt.Errorf("range %s segment %d: %w: %s", l.rng, s.base, vtop.ErrDamaged, s.hole)
@@ -73,6 +71,9 @@ func (l *Log) timeRange(s *segment, ts int64) (from, end vtop.Offset, ok bool, e
 	}
 	l.mu.Unlock()
 	h, err := l.store.files.acquire(s, false, true)
+	if err != nil && l.replaced(s) {
+		return l.timeRange(at, ts)
+	}
 	if err != nil {
 		return 0, 0, false, fmt.Errorf("range %s: %w: open %s: %w", l.rng, vtop.ErrStorage, s.path, err)
 	}

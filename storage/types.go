@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/manifest"
 )
 
 // State is the health of a replica, which determines what it may do.
@@ -106,6 +107,15 @@ type SegmentInfo struct {
 	Root [32]byte
 	// Hole is the reason why a sealed segment cannot be served. It is empty if no damage has been found.
 	Hole string
+	// Generation is 0 for a segment that was never compacted.
+	Generation uint32
+}
+
+// FileName returns the name of the segment's data file.
+func (s SegmentInfo) FileName() string { return s.name().File(manifest.LogSuffix) }
+
+func (s SegmentInfo) name() manifest.Name {
+	return manifest.Name{Base: s.Base, Generation: s.Generation}
 }
 
 // Promise is a replica's commitment to reject everything from epochs below Epoch (I6).

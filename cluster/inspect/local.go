@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -197,7 +196,7 @@ func (a *Admin) localSegments(_ context.Context, req adminapi.RangeRequest) ([]a
 	for _, s := range segments {
 		seg := adminapi.Segment{
 			Node: string(n.Self()), Base: int64(s.Base), End: int64(s.End), SizeBytes: s.Bytes, State: s.State.String(),
-			File: fmt.Sprintf("%020d.log", s.Base), Reason: s.Hole,
+			File: s.FileName(), Reason: s.Hole,
 		}
 		if s.Hole != "" {
 			seg.State = "damaged"

@@ -2,6 +2,7 @@
 package layout
 
 import (
+	"encoding/hex"
 	"fmt"
 	"path/filepath"
 	"strconv"
@@ -44,17 +45,25 @@ const (
 // Why is the suffix of the note that explains why a directory was moved to AsideDir.
 const Why = ".why"
 
-// FileName returns the name of a segment's file. The offset has 20 digits, so that names sort by offset.
-func FileName(base vtop.Offset, suffix string) string { return fmt.Sprintf("%020d%s", base, suffix) }
+// FileName returns the name of a file that has no generation. See manifest.Name for those of compacted segments.
+func FileName(base vtop.Offset, suffix string) string { return manifest.Name{Base: base}.File(suffix) }
 
 // ParseFileName is the inverse of FileName.
 func ParseFileName(name, suffix string) (vtop.Offset, bool) {
-	digits, ok := strings.CutSuffix(name, suffix)
-	if !ok || len(digits) != 20 {
-		return 0, false
-	}
-	n, err := strconv.ParseInt(digits, 10, 64)
-	return vtop.Offset(n), err == nil && n >= 0
+	n, ok := manifest.ParseName(name, suffix)
+	return n.Base, ok && n.Generation == 0
+}
+
+// PreparedName returns the name of the Part or Want file of a prepared segment.
+func PreparedName(root manifest.Hash, suffix string) string {
+	return hex.EncodeToString(root[:]) + suffix
+}
+
+// ParsePreparedName is the inverse of PreparedName.
+func ParsePreparedName(name, suffix string) (root manifest.Hash, ok bool) {
+	decoded, err := hex.DecodeString(strings.TrimSuffix(name, suffix))
+	copy(root[:], decoded)
+	return root, err == nil && PreparedName(root, suffix) == name
 }
 
 // DirName returns the name of a range's directory: topic id and index.

@@ -15,7 +15,7 @@ import (
 //
 //	offset size field
 //	     0    8 magic            "vtopmani"
-//	     8    4 version          1
+//	     8    4 version          1, or 2 for a compacted segment
 //	    12    8 base             offset of the first record
 //	    20    8 end              offset after the last record
 //	    28    8 size             bytes of the segment
@@ -26,20 +26,22 @@ import (
 //	    52  12r runs             each: epoch 4, start 8; epochs and starts rise, the first start is base
 //	       32c chunks            each: hash of the chunk
 //	         p producers
+//	         4 generation        only in version 2; 1 or more
 //	        32 root              hash of all bytes before
 //	         4 CRC32C            Castagnoli, of all bytes before
 //
 // Hashes are 256-bit BLAKE3 in key derivation mode. Chunks and the root use different contexts, so that segment data
 // cannot pass as a manifest. A chunk's position is covered by the root, not by the chunk's hash.
 const (
-	magic        = "vtopmani"
-	version      = 1
-	headerSize   = 52
-	runSize      = 12
-	hashSize     = 32
-	trailerSize  = hashSize + 4
-	chunkContext = "vtop 2026-11-30 segment chunk v1"
-	rootContext  = "vtop 2026-11-30 segment manifest root v1"
+	magic            = "vtopmani"
+	version          = 1
+	versionCompacted = 2
+	headerSize       = 52
+	runSize          = 12
+	hashSize         = 32
+	trailerSize      = hashSize + 4
+	chunkContext     = "vtop 2026-11-30 segment chunk v1"
+	rootContext      = "vtop 2026-11-30 segment manifest root v1"
 )
 
 const (
@@ -70,6 +72,8 @@ type Manifest struct {
 	Chunks []Hash
 	// Producers is the producer state at End, as storage encodes it.
 	Producers []byte
+	// Generation is 0 for a segment that was never compacted, and otherwise higher than that of all its inputs.
+	Generation uint32
 	// Root is the hash over all of the above. It identifies the segment in the catalogue.
 	Root Hash
 }
@@ -77,7 +81,7 @@ type Manifest struct {
 // appendBody encodes the fields that the root covers.
 func (m *Manifest) appendBody(b []byte) []byte {
 	b = append(b, magic...)
-	b = binary.BigEndian.AppendUint32(b, version)
+	b = binary.BigEndian.AppendUint32(b, m.version())
 	b = binary.BigEndian.AppendUint64(b, uint64(m.Base))
 	b = binary.BigEndian.AppendUint64(b, uint64(m.End))
 	b = binary.BigEndian.AppendUint64(b, uint64(m.Size))
@@ -92,7 +96,18 @@ func (m *Manifest) appendBody(b []byte) []byte {
 	for i := range m.Chunks {
 		b = append(b, m.Chunks[i][:]...)
 	}
-	return append(b, m.Producers...)
+	b = append(b, m.Producers...)
+	if m.Generation > 0 {
+		b = binary.BigEndian.AppendUint32(b, m.Generation)
+	}
+	return b
+}
+
+func (m *Manifest) version() uint32 {
+	if m.Generation > 0 {
+		return versionCompacted
+	}
+	return version
 }
 
 // rootOf hashes what appendBody wrote.
@@ -105,7 +120,7 @@ func rootOf(body []byte) (root Hash) {
 
 // Encode returns the manifest file. The same manifest gives the same bytes.
 func (m *Manifest) Encode() []byte {
-	size := headerSize + runSize*len(m.Runs) + hashSize*len(m.Chunks) + len(m.Producers) + trailerSize
+	size := headerSize + runSize*len(m.Runs) + hashSize*len(m.Chunks) + len(m.Producers) + 4 + trailerSize
 	b := m.appendBody(make([]byte, 0, size))
 	b = append(b, m.Root[:]...)
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
@@ -136,6 +151,11 @@ func Decode(data []byte) (*Manifest, error) {
 		rest = rest[copy(m.Chunks[i][:], rest):]
 	}
 	rest = rest[copy(m.Producers, rest):]
+	if len(rest) > trailerSize {
+		if m.Generation, rest = binary.BigEndian.Uint32(rest), rest[4:]; m.Generation == 0 {
+			return nil, fmt.Errorf("%w: manifest: a compacted segment has generation 0", vtop.ErrDamaged)
+		}
+	}
 	copy(m.Root[:], rest)
 	if err := m.check(); err != nil {
 		return nil, fmt.Errorf("%w: manifest: %w", vtop.ErrDamaged, err)
@@ -156,8 +176,9 @@ func checkFrame(data []byte) (c frameCounts, err error) {
 	if string(data[:8]) != magic {
 		return c, fmt.Errorf("magic %q, want %q", data[:8], magic)
 	}
-	if v := binary.BigEndian.Uint32(data[8:]); v != version {
-		return c, fmt.Errorf("unsupported format version %d, want %d", v, version)
+	v := binary.BigEndian.Uint32(data[8:])
+	if v != version && v != versionCompacted {
+		return c, fmt.Errorf("unsupported format version %d, want %d or %d", v, version, versionCompacted)
 	}
 	body := data[:len(data)-4]
 	if sum, stored := crc32.Checksum(body, castagnoli), binary.BigEndian.Uint32(data[len(body):]); sum != stored {
@@ -170,6 +191,9 @@ func checkFrame(data []byte) (c frameCounts, err error) {
 	c.chunks = int64(binary.BigEndian.Uint32(data[44:]))
 	c.producers = int64(binary.BigEndian.Uint32(data[48:]))
 	want := headerSize + runSize*c.runs + hashSize*c.chunks + c.producers + trailerSize
+	if v == versionCompacted {
+		want += 4
+	}
 	if int64(len(data)) != want {
 		return c, fmt.Errorf("the file has %d bytes, but its header implies %d", len(data), want)
 	}

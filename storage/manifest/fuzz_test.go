@@ -15,6 +15,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add([]byte{})
 	f.Add(compute(f, makeSegment(0, 10), 0).Encode())
 	f.Add(compute(f, makeSegment(9, 10, 20, 30, 40), 9).Encode())
+	f.Add(compute(f, makeSegment(9, 10), 9).Compacted(3, []byte("state")).Encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		for range 2 {
 			m, err := Decode(data)
@@ -53,6 +54,19 @@ func FuzzWalk(f *testing.F) {
 		if err != nil && !errors.Is(err, vtop.ErrDamaged) || found.End != end || err == nil &&
 			found.Size != int64(len(data)) {
 			t.Fatalf("%+v: %v", found, err)
+		}
+	})
+}
+
+func FuzzParseName(f *testing.F) {
+	for _, rest := range []string{"", "-g1", "-g0", "-g01", "-g", "-g4294967296", "0"} {
+		f.Add("00000000000000000012" + rest + LogSuffix)
+	}
+	f.Fuzz(func(t *testing.T, file string) {
+		name, ok := ParseName(file, LogSuffix)
+		again, valid := ParseName(name.File(LogSuffix), LogSuffix)
+		if ok && (name.Base < 0 || !valid || again != name) {
+			t.Fatalf("%q is parsed as %+v", file, name)
 		}
 	})
 }

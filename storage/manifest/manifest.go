@@ -46,6 +46,14 @@ func Compute(r io.ReaderAt, size int64, base vtop.Offset, producers []byte) (*Ma
 	return m, nil
 }
 
+// Compacted returns the manifest of the same bytes as a compacted segment, with the producer state at its end.
+func (m *Manifest) Compacted(generation uint32, producers []byte) *Manifest {
+	out := *m
+	out.Generation, out.Producers = generation, producers
+	out.Root = rootOf(out.appendBody(nil))
+	return &out
+}
+
 // ChunkRange returns the byte position and length of chunk i, which must be a valid index of Chunks.
 func (m *Manifest) ChunkRange(i int) (pos int64, length int) {
 	pos = int64(i) * ChunkSize

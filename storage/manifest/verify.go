@@ -7,15 +7,14 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
-	"strconv"
-	"strings"
+	"slices"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// Names of the files of a segment: 20 digits of the base offset, then one of these.
+// Suffixes of a segment's files; see Name.
 const (
 	LogSuffix      = ".log"
 	ManifestSuffix = ".manifest"
@@ -73,26 +72,15 @@ func VerifyPath(ctx context.Context, fsys vfs.FS, path string, fn func(Report)) 
 	if info.IsDir {
 		return verifyDir(ctx, fsys, path, fn)
 	}
-	stem, ok := strings.CutSuffix(path, LogSuffix)
-	if !ok {
-		stem, ok = strings.CutSuffix(path, ManifestSuffix)
-	}
-	base, named := baseOf(stem)
-	if !ok || !named {
+	found := segmentNames([]string{filepath.Base(path)})
+	if len(found) == 0 {
 		return fmt.Errorf("%s: not a segment: want a directory, or 20 digits and %s or %s", path, LogSuffix, ManifestSuffix)
 	}
-	report, err := verifySegment(ctx, fsys, stem, base)
+	report, err := verifySegment(ctx, fsys, filepath.Dir(path), found[0])
 	if err == nil {
 		fn(report)
 	}
 	return err
-}
-
-// baseOf parses the base offset from the last element of a path.
-func baseOf(stem string) (vtop.Offset, bool) {
-	name := filepath.Base(stem)
-	n, err := strconv.ParseInt(name, 10, 64)
-	return vtop.Offset(n), err == nil && n >= 0 && len(name) == 20 && name[0] != '+'
 }
 
 // verifyDir verifies the segments in a directory, then its subdirectories.
@@ -102,9 +90,13 @@ func verifyDir(ctx context.Context, fsys vfs.FS, dir string, fn func(Report)) er
 		return err
 	}
 	var last *Report
-	for _, stem := range segmentStems(names) {
-		base, _ := baseOf(stem)
-		report, err := verifySegment(ctx, fsys, filepath.Join(dir, stem), base)
+	var generation uint32 // of last
+	for _, name := range segmentNames(names) {
+		base := name.Base
+		if last != nil && base < last.End && name.Generation < generation {
+			continue // compaction has replaced it, and the node stopped before deleting it
+		}
+		report, err := verifySegment(ctx, fsys, dir, name)
 		if err != nil {
 			return err
 		}
@@ -113,7 +105,7 @@ func verifyDir(ctx context.Context, fsys vfs.FS, dir string, fn func(Report)) er
 				last.End, base)
 		}
 		fn(report)
-		last = &report
+		last, generation = &report, name.Generation
 	}
 	for _, name := range names {
 		sub := filepath.Join(dir, name)
@@ -130,23 +122,21 @@ func verifyDir(ctx context.Context, fsys vfs.FS, dir string, fn func(Report)) er
 	return nil
 }
 
-// segmentStems returns the distinct names of segments and manifests, without suffixes. names must be sorted.
-func segmentStems(names []string) []string {
-	var stems []string
-	for _, name := range names {
-		stem, ok := strings.CutSuffix(name, LogSuffix)
-		if !ok {
-			stem, ok = strings.CutSuffix(name, ManifestSuffix)
-		}
-		if _, named := baseOf(stem); ok && named && (len(stems) == 0 || stems[len(stems)-1] != stem) {
-			stems = append(stems, stem)
+// segmentNames returns the distinct names of the segments and manifests among files, in order.
+func segmentNames(files []string) (names []Name) {
+	for _, file := range files {
+		suffix := filepath.Ext(file)
+		if name, ok := ParseName(file, suffix); ok && (suffix == LogSuffix || suffix == ManifestSuffix) {
+			names = append(names, name)
 		}
 	}
-	return stems
+	slices.SortFunc(names, Name.Compare)
+	return slices.Compact(names)
 }
 
 // verifySegment returns an error only if ctx ends. All file problems go into the report.
-func verifySegment(ctx context.Context, fsys vfs.FS, stem string, base vtop.Offset) (Report, error) {
+func verifySegment(ctx context.Context, fsys vfs.FS, dir string, name Name) (Report, error) {
+	stem, base := filepath.Join(dir, name.File("")), name.Base
 	report := Report{Path: stem + LogSuffix, Status: StatusChecked, Base: base, End: base}
 	m, err := readManifest(fsys, stem+ManifestSuffix)
 	switch {

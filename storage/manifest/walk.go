@@ -9,8 +9,8 @@ import (
 	"github.com/vtop-log/vtop/batch"
 )
 
-// maxBatch is the largest batch that a segment may hold, in bytes. It is the upper limit of max.message.bytes.
-const maxBatch = 64 << 20
+// MaxBatch is the largest batch that a segment may hold, in bytes. It is the upper limit of max.message.bytes.
+const MaxBatch = 64 << 20
 
 // Walked describes the valid batches that Walk found.
 type Walked struct {
@@ -83,8 +83,8 @@ func nextBatch(w *window) (batch.Batch, error) {
 	if err != nil {
 		return nil, err
 	}
-	if size > maxBatch {
-		return nil, fmt.Errorf("%w: %d bytes, the limit is %d", vtop.ErrBatchTooLarge, size, maxBatch)
+	if size > MaxBatch {
+		return nil, fmt.Errorf("%w: %d bytes, the limit is %d", vtop.ErrBatchTooLarge, size, MaxBatch)
 	}
 	if left := w.left(); int64(size) > left {
 		return nil, fmt.Errorf("%w: %d bytes of %d", batch.ErrTruncated, left, size)

@@ -40,9 +40,10 @@ func (a *Area) TakeLocal(ctx context.Context, bytesPerSecond int64, wants []Ref)
 	defer cancel(nil)
 	stop := context.AfterFunc(a.stopped, func() { cancel(a.wrap(vtop.ErrClosed)) })
 	defer stop()
+	copies := a.localCopies(dirs)
 	pacer := pace.New(bytesPerSecond)
 	for _, want := range wants {
-		done, err := a.takeLocal(ctx, pacer, dirs, want)
+		done, err := a.takeLocal(ctx, pacer, copies[want.Base], want)
 		if err != nil {
 			return taken, err
 		}
@@ -69,7 +70,29 @@ func (a *Area) oldDirs() ([]string, error) {
 	return dirs, nil
 }
 
-func (a *Area) takeLocal(ctx context.Context, pacer *pace.Pacer, dirs []string, want Ref) (bool, error) {
+// localCopy is a segment of any generation in an old directory.
+type localCopy struct {
+	dir  string
+	name manifest.Name
+}
+
+func (c localCopy) path(suffix string) string { return filepath.Join(c.dir, c.name.File(suffix)) }
+
+// localCopies lists the segments in the directories by base offset.
+func (a *Area) localCopies(dirs []string) map[vtop.Offset][]localCopy {
+	copies := map[vtop.Offset][]localCopy{}
+	for _, dir := range dirs {
+		files, _ := a.cfg.FS.ReadDir(dir) // the segments of an unreadable directory are fetched from peers
+		for _, file := range files {
+			if name, ok := manifest.ParseName(file, layout.Log); ok {
+				copies[name.Base] = append(copies[name.Base], localCopy{dir, name})
+			}
+		}
+	}
+	return copies
+}
+
+func (a *Area) takeLocal(ctx context.Context, pacer *pace.Pacer, copies []localCopy, want Ref) (bool, error) {
 	seg, err := a.lockSegment(want.Base, true)
 	if err != nil {
 		return false, err
@@ -81,18 +104,18 @@ func (a *Area) takeLocal(ctx context.Context, pacer *pace.Pacer, dirs []string, 
 	if seg.info.Root == want.Root && seg.info.Have > 0 {
 		return false, nil // partly received from peers; let that transfer continue
 	}
-	for _, dir := range dirs {
-		err := a.takeFrom(ctx, pacer, seg, dir, want)
+	for _, from := range copies {
+		err := a.takeFrom(ctx, pacer, seg, from, want)
 		switch {
 		case err == nil:
-			a.cfg.Log.Info("reusing a verified local copy of a segment", "segment", want.Base, "from", dir)
+			a.cfg.Log.Info("reusing a verified local copy of a segment", "segment", want.Base, "from", from.dir)
 			return true, nil
 		case ctx.Err() != nil:
 			err = context.Cause(ctx)
 		case errors.Is(err, fs.ErrNotExist), errors.Is(err, vtop.ErrDamaged):
 			continue
 		default:
-			err = a.wrap(fmt.Errorf("reuse segment %d from %s: %w", want.Base, dir, diskError(err)))
+			err = a.wrap(fmt.Errorf("reuse segment %d from %s: %w", want.Base, from.dir, diskError(err)))
 		}
 		a.forget(seg)
 		return false, errors.Join(err, a.removeStaged(want.Base))
@@ -103,9 +126,9 @@ func (a *Area) takeLocal(ctx context.Context, pacer *pace.Pacer, dirs []string, 
 
 // takeFrom stages a segment from one directory. A sealed file is immutable, so it is hard-linked; any other file is
 // copied. It returns vtop.ErrDamaged if the file does not match want.
-func (a *Area) takeFrom(ctx context.Context, pacer *pace.Pacer, seg *stagedSegment, dir string, want Ref) error {
+func (a *Area) takeFrom(ctx context.Context, pacer *pace.Pacer, seg *stagedSegment, from localCopy, want Ref) error {
 	fsys := a.cfg.FS
-	old := filepath.Join(dir, layout.FileName(want.Base, layout.Log))
+	old := from.path(layout.Log)
 	if info, err := fsys.Stat(old); err != nil {
 		return err
 	} else if info.Size != want.Bytes {
@@ -114,13 +137,13 @@ func (a *Area) takeFrom(ctx context.Context, pacer *pace.Pacer, seg *stagedSegme
 	if err := a.empty(seg); err != nil {
 		return err
 	}
-	m, err := layout.ReadManifest(fsys, filepath.Join(dir, layout.FileName(want.Base, layout.Manifest)), want.Base)
+	m, err := layout.ReadManifest(fsys, from.path(layout.Manifest), want.Base)
 	part := a.path(want.Base, layout.Part)
 	if sealed := err == nil && m.Root == want.Root; sealed {
 		if err = fsys.Link(old, part); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			err = a.copyIn(old, part, want.Bytes)
 		}
-	} else if m, err = a.computeOld(ctx, pacer, dir, want); err == nil {
+	} else if m, err = a.computeOld(ctx, pacer, from, want); err == nil {
 		err = a.copyIn(old, part, want.Bytes)
 	}
 	if err == nil {
@@ -166,9 +189,10 @@ func copyBytes(to, from vfs.File, size int64) error {
 
 // computeOld computes the manifest of a segment that was never sealed or has lost its manifest. It uses the data and
 // the producer snapshot at the segment's end.
-func (a *Area) computeOld(ctx context.Context, pacer *pace.Pacer, dir string, want Ref) (*manifest.Manifest, error) {
+func (a *Area) computeOld(ctx context.Context, pacer *pace.Pacer, from localCopy,
+	want Ref) (*manifest.Manifest, error) {
 	fsys := a.cfg.FS
-	data, err := vfs.ReadFile(fsys, filepath.Join(dir, layout.FileName(want.End, layout.Producers)), codec.MaxFile)
+	data, err := vfs.ReadFile(fsys, filepath.Join(from.dir, layout.FileName(want.End, layout.Producers)), codec.MaxFile)
 	if err != nil {
 		return nil, err
 	}
@@ -176,14 +200,17 @@ func (a *Area) computeOld(ctx context.Context, pacer *pace.Pacer, dir string, wa
 	if err != nil {
 		return nil, err
 	}
-	f, err := fsys.Open(filepath.Join(dir, layout.FileName(want.Base, layout.Log)))
+	f, err := fsys.Open(from.path(layout.Log))
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
 	m, err := manifest.Compute(pacer.Reader(ctx, f), want.Bytes, want.Base, state)
+	if err == nil && from.name.Generation > 0 {
+		m = m.Compacted(from.name.Generation, state)
+	}
 	if errors.Is(err, io.ErrUnexpectedEOF) || err == nil && m.Root != want.Root {
-		err = fmt.Errorf("%w: segment %d in %s has a different root", vtop.ErrDamaged, want.Base, dir)
+		err = fmt.Errorf("%w: segment %d in %s has a different root", vtop.ErrDamaged, want.Base, from.dir)
 	}
 	return m, err
 }

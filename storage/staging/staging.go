@@ -123,7 +123,7 @@ func (a *Area) open() error {
 // load registers the segments in the directory and removes temporary files.
 func (a *Area) load() error {
 	fsys := a.cfg.FS
-	names, err := fsys.ReadDir(a.dir)
+	names, err := a.dropGenerations()
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"path/filepath"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
@@ -13,7 +14,8 @@ import (
 )
 
 // PrepareAdoption checks that all given segments are complete and that state is the producer state at the base of the
-// first one. It then closes the area and removes every other segment. If a check fails, nothing changes.
+// first one. It then closes the area, removes every other segment, and adds the generation to the names of compacted
+// segments. If a check fails, nothing changes.
 func (a *Area) PrepareAdoption(segments []Ref, state []byte, limits producers.Limits) error {
 	staged := map[vtop.Offset]Segment{}
 	for _, seg := range a.Segments() {
@@ -39,14 +41,52 @@ func (a *Area) PrepareAdoption(segments []Ref, state []byte, limits producers.Li
 			return fmt.Errorf("%w: %w", vtop.ErrStorage, err)
 		}
 	}
+	for _, seg := range segments {
+		if err := a.addGeneration(seg.Base); err != nil {
+			return fmt.Errorf("%w: %w", vtop.ErrStorage, err)
+		}
+	}
 	return nil
+}
+
+// addGeneration gives a segment's files the names that they have in a replica. An area holds one segment per base, so
+// its own names have no generation.
+func (a *Area) addGeneration(base vtop.Offset) error {
+	m, err := a.manifestOf(base)
+	if err != nil || m.Generation == 0 {
+		return err
+	}
+	for _, suffix := range []string{layout.Log, layout.Manifest} {
+		if err := a.cfg.FS.Rename(a.path(base, suffix), filepath.Join(a.dir, m.Name().File(suffix))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// dropGenerations undoes addGeneration after an adoption that was not committed. It returns the sorted file names.
+func (a *Area) dropGenerations() ([]string, error) {
+	files, err := a.cfg.FS.ReadDir(a.dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, file := range files {
+		suffix := filepath.Ext(file)
+		if name, ok := manifest.ParseName(file, suffix); ok && name.Generation > 0 {
+			err := a.cfg.FS.Rename(filepath.Join(a.dir, file), a.path(name.Base, suffix))
+			if err := errors.Join(err, a.cfg.FS.SyncDir(a.dir)); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return a.cfg.FS.ReadDir(a.dir)
 }
 
 // checkProducers replays the first segment on top of the given producer state. The result must equal the state in the
 // segment's manifest. Anything that this cannot verify is trusted, just as a reset trusts the leader.
 func (a *Area) checkProducers(first Ref, encoded []byte, limits producers.Limits) error {
 	m, err := a.manifestOf(first.Base)
-	if err != nil {
+	if err != nil || m.Generation > 0 { // compacted batches no longer imply the state
 		return err
 	}
 	state, err := producers.Decode(limits, encoded)

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -193,9 +192,9 @@ func (c *Cluster) segmentsBelow(n *Node, l Lease) (map[string][]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		base, err := strconv.ParseInt(strings.TrimSuffix(filepath.Base(file), ".log"), 10, 64)
-		if err != nil {
-			return nil, fmt.Errorf("segment %s isn't named by its base offset: %w", file, err)
+		base := SegmentBase(file)
+		if base < 0 {
+			return nil, fmt.Errorf("segment %s isn't named by its base offset", file)
 		}
 		if base < l.LogStart {
 			continue // some replicas may have deleted it already

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -176,11 +177,11 @@ func SealedFiles(dir string) []string {
 
 // SegmentBase is the base offset in a segment's name.
 func SegmentBase(path string) int64 {
-	base, err := strconv.ParseInt(strings.TrimSuffix(filepath.Base(path), ".log"), 10, 64)
-	if err != nil {
+	name, ok := manifest.ParseName(filepath.Base(path), manifest.LogSuffix)
+	if !ok {
 		return -1
 	}
-	return base
+	return int64(name.Base)
 }
 
 // CompareSealed compares every sealed segment below end in directory a with the file of the same name in b, byte for
