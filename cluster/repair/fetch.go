@@ -65,13 +65,13 @@ func (x *transfer) ready(ctx context.Context, src *source) bool {
 // this node.
 func (x *transfer) take(ctx context.Context, src *source) error {
 	if x.t.limit != nil {
-		return x.t.limit.take(ctx, chunkSize)
+		return x.t.limit.Take(ctx, chunkSize)
 	}
-	if err := src.budget.take(ctx, chunkSize); err != nil {
+	if err := src.budget.Take(ctx, chunkSize); err != nil {
 		return err
 	}
-	if err := x.r.own.take(ctx, chunkSize); err != nil {
-		src.budget.giveBack(chunkSize)
+	if err := x.r.own.Take(ctx, chunkSize); err != nil {
+		src.budget.GiveBack(chunkSize)
 		return err
 	}
 	return nil
@@ -79,11 +79,11 @@ func (x *transfer) take(ctx context.Context, src *source) error {
 
 func (x *transfer) giveBack(src *source, n int) {
 	if x.t.limit != nil {
-		x.t.limit.giveBack(n)
+		x.t.limit.GiveBack(n)
 		return
 	}
-	src.budget.giveBack(n)
-	x.r.own.giveBack(n)
+	src.budget.GiveBack(n)
+	x.r.own.GiveBack(n)
 }
 
 // next takes the next item for a source.
@@ -302,7 +302,7 @@ func (x *transfer) read(ctx context.Context, src *source, in *incoming, pos int6
 			err = fmt.Errorf("%w: %d bytes, want %d", transport.ErrInvalid, out.Bytes, len(buf)-got)
 		}
 		if err == nil {
-			src.budget.observe(out.Pressure)
+			src.budget.Observe(out.Pressure)
 			return nil
 		}
 		if !errors.Is(err, transport.ErrCut) || out.Bytes <= 0 || ctx.Err() != nil {

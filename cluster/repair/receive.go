@@ -87,9 +87,9 @@ func (t *task) takeLocal(ctx context.Context, s jobState, area *staging.Area) er
 				len(t.list.Segments))
 			t.r.report.record(s.job, t.p)
 		}
-		rate := t.r.own.current()
+		rate := t.r.own.Rate()
 		if t.limit != nil {
-			rate = t.limit.rate
+			rate = t.limit.Rate()
 		}
 		got, err := area.TakeLocal(ctx, int64(rate),
 			[]staging.Ref{{Base: seg.Base, End: seg.End, Bytes: seg.Bytes, Root: seg.Root}})
@@ -100,7 +100,7 @@ func (t *task) takeLocal(ctx context.Context, s jobState, area *staging.Area) er
 			taken++
 			t.p.BytesTotal = max(t.p.BytesTotal-seg.Bytes, 0) // no need to copy it
 		}
-		t.r.own.observe(t.r.cfg.Pressure())
+		t.r.own.Observe(t.r.cfg.Pressure())
 	}
 	t.tookLocal, t.p.Waiting = true, ""
 	if taken > 0 {

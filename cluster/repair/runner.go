@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/budget"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/wait"
@@ -26,7 +27,7 @@ type Runner struct {
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 	report  *reporter
-	own     *budget
+	own     *budget.Budget
 	buffers *buffers
 	// wake triggers a check of the jobs. sweep triggers the removal of staging directories that no job needs.
 	wake, sweep wait.Signal
@@ -56,7 +57,7 @@ func New(cfg Config) (*Runner, error) {
 		return nil, err
 	}
 	r := &Runner{
-		cfg: cfg, log: cfg.Log.Named("repair"), own: newBudget(), buffers: newBuffers(cfg.Chunks),
+		cfg: cfg, log: cfg.Log.Named("repair"), own: budget.New(), buffers: newBuffers(cfg.Chunks),
 		wake: wait.NewSignal(), sweep: wait.NewSignal(),
 		tasks: map[fsm.RepairID]*task{}, ranges: map[vtop.Range]bool{}, sources: map[vtop.NodeName]*sharedBudget{},
 	}

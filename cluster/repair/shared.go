@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/budget"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -39,7 +40,7 @@ type SourceStatus struct {
 func (r *Runner) Status() Status {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	out := Status{Budget: int64(r.own.current()), Pressure: r.own.pressure(), Counts: r.counts}
+	out := Status{Budget: int64(r.own.Rate()), Pressure: r.own.Pressure(), Counts: r.counts}
 	for job := range r.cfg.Machine.State().RepairsTo(r.cfg.Self) {
 		if t := r.tasks[job.ID]; t != nil && t.running {
 			out.Running = append(out.Running, job.ID)
@@ -48,7 +49,7 @@ func (r *Runner) Status() Status {
 		}
 	}
 	for name, s := range r.sources {
-		out.Sources = append(out.Sources, SourceStatus{name, int64(s.current()), s.pressure()})
+		out.Sources = append(out.Sources, SourceStatus{name, int64(s.Rate()), s.Pressure()})
 	}
 	return out
 }
@@ -61,21 +62,21 @@ func (r *Runner) count(fn func(*Counts)) {
 
 // sharedBudget is the budget of one source for as long as a transfer uses it.
 type sharedBudget struct {
-	*budget
+	*budget.Budget
 	users int
 }
 
 // budgetOf returns the budget of a source. Release it with releaseBudget.
-func (r *Runner) budgetOf(node vtop.NodeName) *budget {
+func (r *Runner) budgetOf(node vtop.NodeName) *budget.Budget {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.sources[node]
 	if s == nil {
-		s = &sharedBudget{budget: newBudget()}
+		s = &sharedBudget{Budget: budget.New()}
 		r.sources[node] = s
 	}
 	s.users++
-	return s.budget
+	return s.Budget
 }
 
 func (r *Runner) releaseBudget(node vtop.NodeName) {
@@ -94,7 +95,7 @@ func (r *Runner) useBudget() (end func()) {
 	r.budgetMu.Lock()
 	defer r.budgetMu.Unlock()
 	if r.budgetUsers++; r.budgetUsers == 1 {
-		r.own.observe(r.cfg.Pressure())
+		r.own.Observe(r.cfg.Pressure())
 		stop := make(chan struct{})
 		r.budgetStop = stop
 		r.goroutine(func() { r.followPressure(stop) })
@@ -104,19 +105,19 @@ func (r *Runner) useBudget() (end func()) {
 		defer r.budgetMu.Unlock()
 		if r.budgetUsers--; r.budgetUsers == 0 {
 			close(r.budgetStop)
-			r.own.reset()
+			r.own.Reset()
 			r.buffers.drop()
 		}
 	}
 }
 
 func (r *Runner) followPressure(stop <-chan struct{}) {
-	tick := time.NewTicker(stepTime)
+	tick := time.NewTicker(budget.StepTime)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-			r.own.observe(r.cfg.Pressure())
+			r.own.Observe(r.cfg.Pressure())
 		case <-stop:
 			return
 		case <-r.ctx.Done():

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/budget"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
@@ -19,7 +20,7 @@ import (
 type source struct {
 	node    vtop.NodeName
 	replica vtop.ReplicaID
-	budget  *budget
+	budget  *budget.Budget
 	cancel  context.CancelCauseFunc
 
 	// failures counts consecutive failures, and until is the end of the backoff.

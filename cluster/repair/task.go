@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/budget"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/wait"
@@ -24,7 +25,7 @@ type task struct {
 	rng vtop.Range
 	log hclog.Logger
 	// limit enforces the job's fixed rate. It is nil if the job has none.
-	limit *throttle
+	limit *budget.Throttle
 
 	// Guarded by Runner.mu. receives is true if the task counts towards Config.Receiving.
 	running, receives bool
@@ -69,7 +70,7 @@ func newTask(r *Runner, job *fsm.RepairJob) *task {
 	t := &task{r: r, id: job.ID, rng: job.Range, moved: time.Now(), used: map[vtop.NodeName]bool{},
 		log: r.log.With("repair", uint64(job.ID), "range", job.Name)}
 	if job.MaxRate > 0 {
-		t.limit = newThrottle(float64(job.MaxRate))
+		t.limit = budget.NewThrottle(float64(job.MaxRate))
 	}
 	return t
 }

@@ -102,7 +102,7 @@ func (x *transfer) idleTimeout() time.Duration {
 		return idleLimit
 	}
 	asked := float64(chunkSize * (1 + len(x.sources)*x.r.cfg.PerSource))
-	return idleLimit + time.Duration(asked/x.t.limit.rate*float64(time.Second))
+	return idleLimit + time.Duration(asked/x.t.limit.Rate()*float64(time.Second))
 }
 
 // transfer fetches the segments that are not completely staged.

@@ -1,18 +1,21 @@
-package repair
+package budget
 
 import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
 // drain takes bytes as fast as the throttle allows for the duration d, and returns bytes per second.
-func drain(t *testing.T, b *throttle, d time.Duration, each func()) float64 {
+func drain(t *testing.T, b *Throttle, d time.Duration, each func()) float64 {
 	t.Helper()
 	began, total := time.Now(), 0
 	for time.Since(began) < d {
-		ok(t, b.take(context.Background(), chunkSize))
+		if err := b.Take(context.Background(), chunkSize); err != nil {
+			t.Fatal(err)
+		}
 		total += chunkSize
 		if each != nil {
 			each()
@@ -22,8 +25,8 @@ func drain(t *testing.T, b *throttle, d time.Duration, each func()) float64 {
 }
 
 func TestThrottle_HoldsItsRate(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		b := newThrottle(3 << 20)
+	synctest.Test(t, func(t *testing.T) {
+		b := NewThrottle(3 << 20)
 		if rate := drain(t, b, 20*time.Second, nil); rate < 2.9*(1<<20) || rate > 3.2*(1<<20) {
 			t.Errorf("rate %.0f", rate)
 		}
@@ -37,7 +40,7 @@ func TestThrottle_HoldsItsRate(t *testing.T) {
 		why := errors.New("over")
 		cancel(why)
 		before := b.taken
-		if err := b.take(ctx, chunkSize); !errors.Is(err, why) {
+		if err := b.Take(ctx, chunkSize); !errors.Is(err, why) {
 			t.Errorf("take: %v", err)
 		}
 		if b.taken != before {
@@ -49,43 +52,43 @@ func TestThrottle_HoldsItsRate(t *testing.T) {
 // L3: the rate reaches its maximum within seconds on an idle node, falls to the minimum on a busy one, and recovers
 // slowly afterwards.
 func TestBudget_YieldsToClients(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		b := newBudget()
+	synctest.Test(t, func(t *testing.T) {
+		b := New()
 		pressure := 0
-		look := func() { b.observe(pressure) }
-		drain(t, b.throttle, 3*time.Second, look)
-		if rate := b.current(); rate < 1<<30 {
+		look := func() { b.Observe(pressure) }
+		drain(t, b.Throttle, 3*time.Second, look)
+		if rate := b.Rate(); rate < 1<<30 {
 			t.Errorf("after 3 s of idleness the rate is %.0f", rate)
 		}
 		pressure = 90
-		drain(t, b.throttle, 10*time.Second, look)
-		if rate := b.current(); rate != rateFloor {
+		drain(t, b.Throttle, 10*time.Second, look)
+		if rate := b.Rate(); rate != rateFloor {
 			t.Errorf("after 10 s of pressure the rate is %.0f", rate)
 		}
 		pressure = 50
-		drain(t, b.throttle, 5*time.Second, look)
-		if rate := b.current(); rate != rateShared {
+		drain(t, b.Throttle, 5*time.Second, look)
+		if rate := b.Rate(); rate != rateShared {
 			t.Errorf("with moderate client load the rate went to %.0f", rate)
 		}
 		pressure = 90
-		drain(t, b.throttle, 10*time.Second, look)
+		drain(t, b.Throttle, 10*time.Second, look)
 		pressure = 10
-		drain(t, b.throttle, time.Second, look)
-		if rate := b.current(); rate < rateFloor+2*rateStep || rate > rateFloor+11*rateStep {
+		drain(t, b.Throttle, time.Second, look)
+		if rate := b.Rate(); rate < rateFloor+2*rateStep || rate > rateFloor+11*rateStep {
 			t.Errorf("a second after the pressure the rate is %.0f", rate)
 		}
 		// Case: clients arrive at an idle node.
-		drain(t, b.throttle, 20*time.Second, look)
+		drain(t, b.Throttle, 20*time.Second, look)
 		pressure = 25
 		look()
-		if rate := b.current(); rate != rateShared {
+		if rate := b.Rate(); rate != rateShared {
 			t.Errorf("the rate is %.0f after the first client arrived", rate)
 		}
 		// Case: the pressure is unknown.
-		before := b.current()
+		before := b.Rate()
 		pressure = -1
-		drain(t, b.throttle, 5*time.Second, look)
-		if b.current() != before {
+		drain(t, b.Throttle, 5*time.Second, look)
+		if b.Rate() != before {
 			t.Error("an unknown pressure changed the rate")
 		}
 	})
@@ -94,39 +97,21 @@ func TestBudget_YieldsToClients(t *testing.T) {
 // A rate that is not fully used does not grow. Otherwise pressure would first have to lower it from a value that was
 // never reached.
 func TestBudget_GrowsOnlyWhileItIsTheBottleneck(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		b := newBudget()
+	synctest.Test(t, func(t *testing.T) {
+		b := New()
 		for range 1000 {
 			time.Sleep(100 * time.Millisecond) // another bottleneck allows only 10 MiB/s
-			ok(t, b.take(context.Background(), chunkSize))
-			b.observe(0)
+			if err := b.Take(context.Background(), chunkSize); err != nil {
+				t.Fatal(err)
+			}
+			b.Observe(0)
 		}
-		if rate := b.current(); rate != rateIdle {
+		if rate := b.Rate(); rate != rateIdle {
 			t.Errorf("the rate went to %.0f", rate)
 		}
-		b.observe(100)
-		if rate := b.current(); rate > 0.7*10*(1<<20) {
+		b.Observe(100)
+		if rate := b.Rate(); rate > 0.7*10*(1<<20) {
 			t.Errorf("the rate is %.0f under pressure, with a throughput of 10 MiB/s", rate)
 		}
 	})
-}
-
-func TestMeter_FollowsTheRate(t *testing.T) {
-	var m meter
-	now, total := time.Unix(1, 0), int64(0)
-	for range 30 {
-		total += 1 << 20
-		m.update(total, now)
-		now = now.Add(time.Second)
-	}
-	if rate := m.update(total, now); rate < 700<<10 || rate > 1<<20 {
-		t.Errorf("rate %d, want 1 MiB/s", rate)
-	}
-	for range 200 {
-		now = now.Add(time.Second)
-		m.update(total, now)
-	}
-	if rate := m.update(total, now); rate != 0 {
-		t.Errorf("rate %d without traffic", rate)
-	}
 }

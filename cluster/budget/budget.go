@@ -1,4 +1,5 @@
-package repair
+// Package budget limits the rate of background work, such as repair and compaction, so that clients keep their latency.
+package budget
 
 import (
 	"sync"
@@ -10,7 +11,7 @@ import (
 // sends its pressure with each response.
 //
 //	initially           rateFirst, then rateIdle as soon as the node reports that it has no clients
-//	below pressureLow   no clients: the rate doubles every stepTime, or rises by rateStep if there was
+//	below pressureLow   no clients: the rate doubles every StepTime, or rises by rateStep if there was
 //	                    pressure before; it rises only while it is the transfer's bottleneck
 //	in between          clients are active and not delayed: the rate rises by rateStep, up to rateShared
 //	from pressureHigh   the rate falls to rateCut times the measured throughput, at most once per cutTime
@@ -30,13 +31,14 @@ const (
 	rateStep   = 4 << 20
 	rateCut    = 0.6
 
-	stepTime = 100 * time.Millisecond
+	// StepTime is the interval at which a budget should observe the pressure.
+	StepTime = 100 * time.Millisecond
 	cutTime  = 200 * time.Millisecond
 )
 
-// budget is a throttle whose rate follows pressure.
-type budget struct {
-	*throttle
+// Budget is a Throttle whose rate follows pressure.
+type Budget struct {
+	*Throttle
 
 	mu sync.Mutex
 	// sawPressure is set once there was pressure. From then on the rate rises slowly.
@@ -47,14 +49,15 @@ type budget struct {
 	observed int
 }
 
-func newBudget() *budget {
+// New returns a budget at its initial rate.
+func New() *Budget {
 	now := time.Now()
-	return &budget{throttle: newThrottle(rateFirst), stepped: now, cut: now.Add(-cutTime), seen: now, flow: rateFirst,
+	return &Budget{Throttle: NewThrottle(rateFirst), stepped: now, cut: now.Add(-cutTime), seen: now, flow: rateFirst,
 		observed: -1}
 }
 
-// reset returns the budget to its initial state.
-func (b *budget) reset() {
+// Reset returns the budget to its initial state.
+func (b *Budget) Reset() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()
@@ -62,8 +65,8 @@ func (b *budget) reset() {
 	b.setRate(rateFirst)
 }
 
-// observe adapts the rate to the node's pressure. A negative pressure means unknown.
-func (b *budget) observe(pressure int) {
+// Observe adapts the rate to the node's pressure. A negative pressure means unknown.
+func (b *Budget) Observe(pressure int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()
@@ -72,23 +75,23 @@ func (b *budget) observe(pressure int) {
 	case pressure >= pressureHigh && now.Sub(b.cut) >= cutTime:
 		b.measureLocked(now)
 		b.sawPressure, b.cut, b.stepped = true, now, now
-		b.setRate(max(min(b.current(), b.flow)*rateCut, rateFloor))
+		b.setRate(max(min(b.Rate(), b.flow)*rateCut, rateFloor))
 	case pressure >= pressureLow && pressure < pressureHigh:
 		b.sawPressure = true
-		if b.current() > rateShared {
+		if b.Rate() > rateShared {
 			b.setRate(rateShared)
 		}
 		b.stepLocked(now, rateShared)
-	case pressure >= 0 && pressure < pressureLow && !b.sawPressure && b.current() < rateIdle:
+	case pressure >= 0 && pressure < pressureLow && !b.sawPressure && b.Rate() < rateIdle:
 		b.setRate(rateIdle)
 	case pressure >= 0 && pressure < pressureLow:
 		b.stepLocked(now, rateTop)
 	}
 }
 
-// stepLocked raises the rate towards top, at most once per stepTime, and only if the rate is the bottleneck.
-func (b *budget) stepLocked(now time.Time, top float64) {
-	if now.Sub(b.stepped) < stepTime {
+// stepLocked raises the rate towards top, at most once per StepTime, and only if the rate is the bottleneck.
+func (b *Budget) stepLocked(now time.Time, top float64) {
+	if now.Sub(b.stepped) < StepTime {
 		return
 	}
 	held := b.measureLocked(now)
@@ -96,23 +99,23 @@ func (b *budget) stepLocked(now time.Time, top float64) {
 	if !held {
 		return
 	}
-	rate := b.current()
+	rate := b.Rate()
 	if b.sawPressure {
 		rate += rateStep
 	} else {
 		rate *= 2
 	}
-	b.setRate(min(rate, max(top, b.current())))
+	b.setRate(min(rate, max(top, b.Rate())))
 }
 
 // measureLocked measures the throughput since the last call, and reports whether the rate limited it.
-func (b *budget) measureLocked(now time.Time) (held bool) {
+func (b *Budget) measureLocked(now time.Time) (held bool) {
 	span := now.Sub(b.seen).Seconds()
-	b.throttle.mu.Lock()
-	taken := b.throttle.taken
-	held = b.throttle.waited
-	b.throttle.taken, b.throttle.waited = 0, false
-	b.throttle.mu.Unlock()
+	b.Throttle.mu.Lock()
+	taken := b.Throttle.taken
+	held = b.Throttle.waited
+	b.Throttle.taken, b.Throttle.waited = 0, false
+	b.Throttle.mu.Unlock()
 	if span > 0 {
 		b.flow = float64(taken) / span
 	}
@@ -120,46 +123,9 @@ func (b *budget) measureLocked(now time.Time) (held bool) {
 	return held
 }
 
-// current returns the rate in bytes per second.
-func (b *budget) current() float64 {
-	b.throttle.mu.Lock()
-	defer b.throttle.mu.Unlock()
-	return b.throttle.rate
-}
-
-// pressure returns the last observed pressure.
-func (b *budget) pressure() int {
+// Pressure returns the last observed pressure.
+func (b *Budget) Pressure() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.observed
-}
-
-// meter computes the rate over the last few seconds, for display. It is not safe for concurrent use.
-type meter struct {
-	at    time.Time
-	bytes int64
-	rate  float64
-}
-
-// update takes the total number of bytes so far and returns bytes per second.
-func (m *meter) update(total int64, now time.Time) int64 {
-	span := now.Sub(m.at).Seconds()
-	if m.at.IsZero() || total < m.bytes {
-		m.at, m.bytes = now, total
-		return int64(m.rate)
-	}
-	if span < 0.5 {
-		return int64(m.rate)
-	}
-	fresh := float64(total-m.bytes) / span
-	if m.rate == 0 {
-		m.rate = fresh
-	} else {
-		m.rate += (fresh - m.rate) * min(span/5, 1)
-	}
-	m.at, m.bytes = now, total
-	if m.rate < 1 {
-		m.rate = 0
-	}
-	return int64(m.rate)
 }

@@ -1,10 +1,11 @@
-package repair
+package budget
 
 import (
 	"context"
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -32,9 +33,9 @@ func (d *slowDisk) write(n int) time.Duration {
 // L3: a repair shares a disk with clients, and could saturate it alone. With the default budget, the clients keep their
 // throughput and a low latency. When they stop, the repair automatically takes most of the disk.
 func TestBudget_DoesNotStarveClientsOfASlowDisk(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const clientBytes, every, writers = 64 << 10, 20 * time.Millisecond, 9 // 3 MiB/s of 24
-		d, b := &slowDisk{rate: 24 << 20}, newBudget()
+		d, b := &slowDisk{rate: 24 << 20}, New()
 		ctx, cancel := context.WithCancel(context.Background())
 		var wg sync.WaitGroup
 		var mu sync.Mutex
@@ -42,7 +43,7 @@ func TestBudget_DoesNotStarveClientsOfASlowDisk(t *testing.T) {
 		var oldest time.Duration // how long the client's last batch waited
 		for range writers {
 			wg.Go(func() {
-				for b.take(ctx, chunkSize) == nil {
+				for b.Take(ctx, chunkSize) == nil {
 					for range 4 {
 						d.write(chunkSize / 4)
 					}
@@ -61,7 +62,7 @@ func TestBudget_DoesNotStarveClientsOfASlowDisk(t *testing.T) {
 					pressure = max(25, min(100, int(oldest*100/(50*time.Millisecond))))
 				}
 				mu.Unlock()
-				b.observe(pressure)
+				b.Observe(pressure)
 			}
 		})
 		var waits []time.Duration
