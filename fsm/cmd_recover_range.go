@@ -39,6 +39,9 @@ import (
 // has. So those replicas are never fenced and never counted. They serve as a source only for segments whose root hash
 // is still in the catalogue.
 //
+// If the range has compacted segments, the kept replica may have an older generation of them, and the catalogued one
+// may be lost. So the catalogue is emptied, no learner stays, and the next leader registers the segments that it has.
+//
 // With Empty instead of Keep, no replica is left to continue from, so all records are lost. The range continues with a
 // new, empty replica on that node. Its first offset is To, so that no offset is used twice.
 type RecoverRange struct {
@@ -120,6 +123,10 @@ func (c *RecoverRange) apply(t *tx) Outcome {
 	r.SettleMark = c.From // replaced by the start of the next epoch, before voters can change
 	r.ConfigVersion++
 	r.CatalogueEnd = min(old.CatalogueEnd, t.cutCatalogue(r.ID, c.From))
+	if old.Compacted() {
+		r.CatalogueEnd = min(r.CatalogueEnd, t.cutCatalogue(r.ID, 0))
+	}
+	r.Compaction = Compaction{Rounds: old.Compaction.Rounds, SavedBytes: old.Compaction.SavedBytes}
 	t.putRange(r)
 	return Outcome{ConfigVersion: r.ConfigVersion}
 }
@@ -188,7 +195,7 @@ func (c *RecoverRange) keepOne(t *tx, r *Range) {
 	for _, rep := range r.Replicas {
 		switch {
 		case rep.ID == c.Keep:
-		case rep.Role == Learner && rep.Lost == "" && c.From == c.To && rep.Node != kept.Node:
+		case rep.Role == Learner && rep.Lost == "" && c.From == c.To && rep.Node != kept.Node && !r.Compacted():
 			learners = append(learners, rep)
 		case rep.Lost == "":
 			reason := fmt.Sprintf("recovered from replica %d on %q: %s", kept.ID, kept.Node, c.Reason)

@@ -28,6 +28,8 @@ type RegisterSegment struct {
 	Root      [32]byte
 	// SealedAt is the time from which retention counts, in Unix milliseconds.
 	SealedAt int64
+	// Generation is 0, except for a compacted segment that is registered again after RecoverRange.
+	Generation uint32
 }
 
 // Op implements Command.
@@ -50,6 +52,7 @@ func (c *RegisterSegment) encode() proto.Message {
 	return &fsmpb.RegisterSegment{
 		Range: putRangeID(c.Range), Epoch: int32(c.Epoch), Config: c.Config,
 		Base: int64(c.Base), End: int64(c.End), Bytes: c.Bytes, Root: c.Root[:], SealedAt: c.SealedAt,
+		Generation: c.Generation,
 	}
 }
 
@@ -57,7 +60,7 @@ func decodeRegisterSegment(r *reader, p *fsmpb.RegisterSegment) *RegisterSegment
 	return &RegisterSegment{
 		Range: r.rangeID(p.GetRange()), Epoch: vtop.Epoch(p.GetEpoch()), Config: p.GetConfig(),
 		Base: vtop.Offset(p.GetBase()), End: vtop.Offset(p.GetEnd()), Bytes: p.GetBytes(), Root: r.root(p.GetRoot()),
-		SealedAt: p.GetSealedAt(),
+		SealedAt: p.GetSealedAt(), Generation: p.GetGeneration(),
 	}
 }
 
@@ -79,10 +82,13 @@ func (c *RegisterSegment) apply(t *tx) Outcome {
 	r.CatalogueEnd = c.End
 	r.Floor = max(r.Floor, c.End)
 	r.LogEnd = max(r.LogEnd, c.End)
+	if c.Generation > 0 {
+		r.Compaction.End = c.End
+	}
 	t.putRange(r)
 	if c.End > r.LogStart {
 		seg := &Segment{Range: c.Range, Base: c.Base, End: c.End, Bytes: c.Bytes, Root: c.Root, Epoch: c.Epoch,
-			SealedAt: c.SealedAt}
+			SealedAt: c.SealedAt, Generation: c.Generation}
 		if last != nil {
 			seg.SealedAt = max(seg.SealedAt, last.SealedAt)
 		}

@@ -46,6 +46,7 @@ const (
 	OpDropClaim           Op = 30
 	OpLimitSealTimes      Op = 31
 	OpSetBalance          Op = 32
+	OpCompactSegments     Op = 33
 )
 
 // commandType is one row of the table of commands.
@@ -92,6 +93,7 @@ var commands = [...]commandType{
 	{OpDropClaim, "DropClaim", 1, empty[fsmpb.DropClaim], with(decodeDropClaim)},
 	{OpLimitSealTimes, "LimitSealTimes", 1, empty[fsmpb.LimitSealTimes], with(decodeLimitSealTimes)},
 	{OpSetBalance, "SetBalance", 1, empty[fsmpb.SetBalance], with(decodeSetBalance)},
+	{OpCompactSegments, "CompactSegments", 1, empty[fsmpb.CompactSegments], with(decodeCompactSegments)},
 }
 
 func lookup(op Op) (commandType, bool) {

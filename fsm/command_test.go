@@ -42,7 +42,8 @@ func samples() []Command {
 		&ReleaseLeases{Items: []Release{{rangeID(3, 1), 4, "why"}}, At: 5},
 		&ReportFloors{Items: []FloorReport{{rangeID(3, 1), 4, 5, 90, -1, 100, []ReplicaEnd{{7, 95}, {9, 100}}}}},
 		&MoveLogStart{Range: rangeID(3, 1), Epoch: 4, Start: 50, Retention: true, Overtakes: "disk full"},
-		&RegisterSegment{Range: rangeID(3, 1), Epoch: 4, Config: 5, Base: 10, End: 20, Bytes: 300, Root: root, SealedAt: 7},
+		&RegisterSegment{Generation: 2,
+			Range: rangeID(3, 1), Epoch: 4, Config: 5, Base: 10, End: 20, Bytes: 300, Root: root, SealedAt: 7},
 		&ChangeReplicas{Range: rangeID(3, 1), Epoch: 4, Config: 5, Change: RemoveVoter, ReplicaID: 6, SettleMark: 70},
 		&MarkReplicasLost{Node: "n1", Storage: uuid(2), Incarnation: 3, Items: []LostReplica{{rangeID(3, 1), 6}},
 			Reason: "why", At: 7},
@@ -67,6 +68,10 @@ func samples() []Command {
 		&DropClaim{Name: "n1", Storage: uuid(2)},
 		&LimitSealTimes{Range: rangeID(3, 1), Epoch: 4, Latest: 5},
 		&SetBalance{Paused: true, Why: "why", At: 7},
+		&CompactSegments{Range: rangeID(3, 1), Epoch: 4, Config: 5, Number: 6,
+			Round: CompactionRound{From: 8, To: 9, Horizon: 7,
+				Steps: []CompactionStep{{Base: 1, End: 9, Inputs: [][32]byte{{1}, {2}}, Root: [32]byte{3}, Bytes: 70}}},
+			Progress: CompactionProgress{Clean: 9, Unreadable: 2, Marks: []CompactionMark{{End: 9, At: 10}}}},
 	}
 }
 

@@ -218,6 +218,10 @@ func (s *State) checkCatalogue() error {
 			return fmt.Errorf("I9: range %s: invalid segment [%d, %d) of %d bytes: log start %d, catalogue end %d",
 				s.RangeName(seg.Range), seg.Base, seg.End, seg.Bytes, r.LogStart, r.CatalogueEnd)
 		}
+		if seg.Generation > 0 && seg.End > r.Compaction.End {
+			return fmt.Errorf("I9: range %s: segment %d is compacted, but compaction ends at %d", s.RangeName(seg.Range),
+				seg.Base, r.Compaction.End)
+		}
 		if prev != nil && prev.Range == seg.Range && prev.End != seg.Base {
 			return fmt.Errorf("I9: range %s: segment %d follows one that ends at %d", s.RangeName(seg.Range), seg.Base, prev.End)
 		}

@@ -271,6 +271,7 @@ type Range struct {
 	// CatalogueEnd is the end of the last segment that was added to the catalogue; 0 if there was none. Only RecoverRange
 	// can lower it.
 	CatalogueEnd vtop.Offset
+	Compaction   Compaction
 	// Acked lists how far voters have acknowledged the log, by replica id: see AckedBy.
 	Acked []ReplicaEnd
 
@@ -391,6 +392,9 @@ func (r *Range) Settled() bool {
 	return r.QuorumPosition != NoOffset && r.QuorumPosition >= r.SettleMark
 }
 
+// Compacted reports whether the catalogue has a segment that compaction wrote.
+func (r *Range) Compacted() bool { return r.Compaction.End > r.LogStart }
+
 // EverStarted reports whether the range has ever had a leader that served.
 func (r *Range) EverStarted() bool { return len(r.Epochs) > 0 }
 
@@ -400,7 +404,7 @@ func (r *Range) clone() *Range {
 }
 
 // Segment is one entry of the catalogue of sealed segments. It never changes, and its bytes are the same on every
-// replica (I9).
+// replica (I9). Compaction replaces it by a segment of a higher generation.
 type Segment struct {
 	Range vtop.Range
 	// Base is the offset of its first record, End the one after its last.
@@ -409,6 +413,8 @@ type Segment struct {
 	Bytes int64
 	// Root is the BLAKE3 root of its manifest.
 	Root [32]byte
+	// Generation is 0 unless compaction wrote the segment.
+	Generation uint32
 	// Epoch is the epoch in which it was registered.
 	Epoch vtop.Epoch
 	// SealedAt is the time from which retention counts, in Unix milliseconds.

@@ -124,6 +124,9 @@ func randomRangeCommand(s *State, r *Range, choose chooser) Command {
 	config := max(1, r.ConfigVersion-uint64(choose(10)/9))
 	switch choose(10) {
 	case 9:
+		if in := slices.Collect(s.Catalogue(r.ID)); len(in) > 0 && choose(4) != 0 {
+			return compactionOf(r, in[choose(len(in)):]...)
+		}
 		return &LimitSealTimes{Range: r.ID, Epoch: e, Latest: 1 + int64(choose(1000))}
 	case 0:
 		return &ReleaseLeases{Items: []Release{{Range: r.ID, Epoch: e}}}

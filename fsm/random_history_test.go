@@ -137,6 +137,10 @@ func stepRange(from, to *State, old, r *Range) error {
 		}
 	}
 	for seg := range from.Catalogue(r.ID) {
+		out, ok := to.SegmentAt(r.ID, seg.Base)
+		if ok && out.Generation > seg.Generation && out.End >= seg.End || recovered && old.Compacted() {
+			continue // compacted, or about to be registered again
+		}
 		was := *seg
 		now, ok := to.Segment(r.ID, seg.Base)
 		if ok {

@@ -121,6 +121,7 @@ func putRange(g *Range) *fsmpb.RangeRecord {
 		}),
 		LostOffsets: mapSlice(g.LostOffsets, putLostOffsets),
 		Acked:       mapSlice(g.Acked, putReplicaEnd),
+		Compaction:  putCompaction(g.Compaction),
 	}
 }
 
@@ -143,6 +144,7 @@ func (r *reader) rangeRecord(s *State, p *fsmpb.RangeRecord) {
 		Losses:       mapSlice(p.GetLosses(), r.loss),
 		LostOffsets:  mapSlice(p.GetLostOffsets(), r.lostOffsets),
 		Acked:        mapSlice(p.GetAcked(), replicaEnd),
+		Compaction:   r.compaction(p.GetCompaction()),
 	}
 	if p.GetHolder() != "" {
 		g.Lease = vtop.Lease{
@@ -205,7 +207,7 @@ func (r *reader) lostOffsets(p *fsmpb.RangeRecord_LostOffsets) LostOffsets {
 func putSegment(s *Segment) *fsmpb.SegmentRecord {
 	return &fsmpb.SegmentRecord{
 		Range: putRangeID(s.Range), Base: int64(s.Base), End: int64(s.End), Bytes: s.Bytes,
-		Root: s.Root[:], Epoch: int32(s.Epoch), SealedAt: s.SealedAt,
+		Root: s.Root[:], Epoch: int32(s.Epoch), SealedAt: s.SealedAt, Generation: s.Generation,
 	}
 }
 
@@ -213,6 +215,7 @@ func (r *reader) segment(s *State, p *fsmpb.SegmentRecord) {
 	_, twice := s.segments.Set(&Segment{
 		Range: r.rangeID(p.GetRange()), Base: vtop.Offset(p.GetBase()), End: vtop.Offset(p.GetEnd()), Bytes: p.GetBytes(),
 		Root: r.root(p.GetRoot()), Epoch: vtop.Epoch(p.GetEpoch()), SealedAt: p.GetSealedAt(),
+		Generation: p.GetGeneration(),
 	})
 	if twice {
 		r.fail("duplicate segment %d", p.GetBase())

@@ -288,6 +288,17 @@ func (s *State) Segment(id vtop.Range, base vtop.Offset) (*Segment, bool) {
 	return s.segments.Get(&Segment{Range: id, Base: base})
 }
 
+// SegmentAt finds the catalogue entry of a range that contains an offset.
+func (s *State) SegmentAt(id vtop.Range, offset vtop.Offset) (found *Segment, ok bool) {
+	s.segments.Descend(&Segment{Range: id, Base: offset}, func(seg *Segment) bool {
+		if seg.Range == id && offset < seg.End {
+			found, ok = seg, true
+		}
+		return false
+	})
+	return found, ok
+}
+
 // LastSegment finds the newest catalogue entry of a range.
 func (s *State) LastSegment(id vtop.Range) (last *Segment, ok bool) {
 	s.segments.Descend(&Segment{Range: id, Base: 1<<63 - 1}, func(seg *Segment) bool {

@@ -1836,6 +1836,7 @@ type RegisterSegment struct {
 	Bytes         int64                  `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	Root          []byte                 `protobuf:"bytes,7,opt,name=root,proto3" json:"root,omitempty"`
 	SealedAt      int64                  `protobuf:"varint,8,opt,name=sealed_at,json=sealedAt,proto3" json:"sealed_at,omitempty"`
+	Generation    uint32                 `protobuf:"varint,9,opt,name=generation,proto3" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1926,6 +1927,226 @@ func (x *RegisterSegment) GetSealedAt() int64 {
 	return 0
 }
 
+func (x *RegisterSegment) GetGeneration() uint32 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+// op 33
+type CompactSegments struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Range         *RangeID               `protobuf:"bytes,1,opt,name=range,proto3" json:"range,omitempty"`
+	Epoch         int32                  `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Config        uint64                 `protobuf:"varint,3,opt,name=config,proto3" json:"config,omitempty"`
+	Number        uint64                 `protobuf:"varint,4,opt,name=number,proto3" json:"number,omitempty"`
+	Round         *CompactionRound       `protobuf:"bytes,5,opt,name=round,proto3" json:"round,omitempty"`
+	Progress      *CompactionProgress    `protobuf:"bytes,6,opt,name=progress,proto3" json:"progress,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CompactSegments) Reset() {
+	*x = CompactSegments{}
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CompactSegments) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CompactSegments) ProtoMessage() {}
+
+func (x *CompactSegments) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CompactSegments.ProtoReflect.Descriptor instead.
+func (*CompactSegments) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *CompactSegments) GetRange() *RangeID {
+	if x != nil {
+		return x.Range
+	}
+	return nil
+}
+
+func (x *CompactSegments) GetEpoch() int32 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *CompactSegments) GetConfig() uint64 {
+	if x != nil {
+		return x.Config
+	}
+	return 0
+}
+
+func (x *CompactSegments) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *CompactSegments) GetRound() *CompactionRound {
+	if x != nil {
+		return x.Round
+	}
+	return nil
+}
+
+func (x *CompactSegments) GetProgress() *CompactionProgress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
+type CompactionRound struct {
+	state         protoimpl.MessageState  `protogen:"open.v1"`
+	From          int64                   `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"`
+	To            int64                   `protobuf:"varint,2,opt,name=to,proto3" json:"to,omitempty"`
+	Horizon       int64                   `protobuf:"varint,3,opt,name=horizon,proto3" json:"horizon,omitempty"`
+	Steps         []*CompactionRound_Step `protobuf:"bytes,4,rep,name=steps,proto3" json:"steps,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CompactionRound) Reset() {
+	*x = CompactionRound{}
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CompactionRound) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CompactionRound) ProtoMessage() {}
+
+func (x *CompactionRound) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CompactionRound.ProtoReflect.Descriptor instead.
+func (*CompactionRound) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *CompactionRound) GetFrom() int64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *CompactionRound) GetTo() int64 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
+func (x *CompactionRound) GetHorizon() int64 {
+	if x != nil {
+		return x.Horizon
+	}
+	return 0
+}
+
+func (x *CompactionRound) GetSteps() []*CompactionRound_Step {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+type CompactionProgress struct {
+	state         protoimpl.MessageState     `protogen:"open.v1"`
+	Clean         int64                      `protobuf:"varint,1,opt,name=clean,proto3" json:"clean,omitempty"`
+	Unreadable    int64                      `protobuf:"varint,2,opt,name=unreadable,proto3" json:"unreadable,omitempty"`
+	Marks         []*CompactionProgress_Mark `protobuf:"bytes,3,rep,name=marks,proto3" json:"marks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CompactionProgress) Reset() {
+	*x = CompactionProgress{}
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CompactionProgress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CompactionProgress) ProtoMessage() {}
+
+func (x *CompactionProgress) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CompactionProgress.ProtoReflect.Descriptor instead.
+func (*CompactionProgress) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *CompactionProgress) GetClean() int64 {
+	if x != nil {
+		return x.Clean
+	}
+	return 0
+}
+
+func (x *CompactionProgress) GetUnreadable() int64 {
+	if x != nil {
+		return x.Unreadable
+	}
+	return 0
+}
+
+func (x *CompactionProgress) GetMarks() []*CompactionProgress_Mark {
+	if x != nil {
+		return x.Marks
+	}
+	return nil
+}
+
 // op 15
 type ChangeReplicas struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1942,7 +2163,7 @@ type ChangeReplicas struct {
 
 func (x *ChangeReplicas) Reset() {
 	*x = ChangeReplicas{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[25]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1954,7 +2175,7 @@ func (x *ChangeReplicas) String() string {
 func (*ChangeReplicas) ProtoMessage() {}
 
 func (x *ChangeReplicas) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[25]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1967,7 +2188,7 @@ func (x *ChangeReplicas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeReplicas.ProtoReflect.Descriptor instead.
 func (*ChangeReplicas) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{25}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ChangeReplicas) GetRange() *RangeID {
@@ -2034,7 +2255,7 @@ type MarkReplicasLost struct {
 
 func (x *MarkReplicasLost) Reset() {
 	*x = MarkReplicasLost{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[26]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2046,7 +2267,7 @@ func (x *MarkReplicasLost) String() string {
 func (*MarkReplicasLost) ProtoMessage() {}
 
 func (x *MarkReplicasLost) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[26]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2059,7 +2280,7 @@ func (x *MarkReplicasLost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkReplicasLost.ProtoReflect.Descriptor instead.
 func (*MarkReplicasLost) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{26}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *MarkReplicasLost) GetNode() string {
@@ -2116,7 +2337,7 @@ type AllocateProducerIDs struct {
 
 func (x *AllocateProducerIDs) Reset() {
 	*x = AllocateProducerIDs{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2128,7 +2349,7 @@ func (x *AllocateProducerIDs) String() string {
 func (*AllocateProducerIDs) ProtoMessage() {}
 
 func (x *AllocateProducerIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[27]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2141,7 +2362,7 @@ func (x *AllocateProducerIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocateProducerIDs.ProtoReflect.Descriptor instead.
 func (*AllocateProducerIDs) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{27}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AllocateProducerIDs) GetNode() string {
@@ -2175,7 +2396,7 @@ type SetFeatureLevel struct {
 
 func (x *SetFeatureLevel) Reset() {
 	*x = SetFeatureLevel{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2187,7 +2408,7 @@ func (x *SetFeatureLevel) String() string {
 func (*SetFeatureLevel) ProtoMessage() {}
 
 func (x *SetFeatureLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2200,7 +2421,7 @@ func (x *SetFeatureLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFeatureLevel.ProtoReflect.Descriptor instead.
 func (*SetFeatureLevel) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{28}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetFeatureLevel) GetLevel() uint32 {
@@ -2222,7 +2443,7 @@ type FillHoles struct {
 
 func (x *FillHoles) Reset() {
 	*x = FillHoles{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2234,7 +2455,7 @@ func (x *FillHoles) String() string {
 func (*FillHoles) ProtoMessage() {}
 
 func (x *FillHoles) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2247,7 +2468,7 @@ func (x *FillHoles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FillHoles.ProtoReflect.Descriptor instead.
 func (*FillHoles) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{29}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *FillHoles) GetItems() []*FillHoles_Item {
@@ -2284,7 +2505,7 @@ type UpdateRepairs struct {
 
 func (x *UpdateRepairs) Reset() {
 	*x = UpdateRepairs{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2296,7 +2517,7 @@ func (x *UpdateRepairs) String() string {
 func (*UpdateRepairs) ProtoMessage() {}
 
 func (x *UpdateRepairs) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2309,7 +2530,7 @@ func (x *UpdateRepairs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateRepairs.ProtoReflect.Descriptor instead.
 func (*UpdateRepairs) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{30}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *UpdateRepairs) GetNode() string {
@@ -2352,7 +2573,7 @@ type CancelRepairs struct {
 
 func (x *CancelRepairs) Reset() {
 	*x = CancelRepairs{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2364,7 +2585,7 @@ func (x *CancelRepairs) String() string {
 func (*CancelRepairs) ProtoMessage() {}
 
 func (x *CancelRepairs) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2377,7 +2598,7 @@ func (x *CancelRepairs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRepairs.ProtoReflect.Descriptor instead.
 func (*CancelRepairs) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{31}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CancelRepairs) GetIds() []uint64 {
@@ -2415,7 +2636,7 @@ type Pause struct {
 
 func (x *Pause) Reset() {
 	*x = Pause{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2427,7 +2648,7 @@ func (x *Pause) String() string {
 func (*Pause) ProtoMessage() {}
 
 func (x *Pause) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2440,7 +2661,7 @@ func (x *Pause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pause.ProtoReflect.Descriptor instead.
 func (*Pause) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{32}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Pause) GetPaused() bool {
@@ -2481,7 +2702,7 @@ type SetHeal struct {
 
 func (x *SetHeal) Reset() {
 	*x = SetHeal{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2493,7 +2714,7 @@ func (x *SetHeal) String() string {
 func (*SetHeal) ProtoMessage() {}
 
 func (x *SetHeal) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2506,7 +2727,7 @@ func (x *SetHeal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetHeal.ProtoReflect.Descriptor instead.
 func (*SetHeal) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{33}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SetHeal) GetPause() *Pause {
@@ -2527,7 +2748,7 @@ type RemoveNode struct {
 
 func (x *RemoveNode) Reset() {
 	*x = RemoveNode{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2539,7 +2760,7 @@ func (x *RemoveNode) String() string {
 func (*RemoveNode) ProtoMessage() {}
 
 func (x *RemoveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2552,7 +2773,7 @@ func (x *RemoveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNode.ProtoReflect.Descriptor instead.
 func (*RemoveNode) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{34}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RemoveNode) GetName() string {
@@ -2587,7 +2808,7 @@ type RecoverRange struct {
 
 func (x *RecoverRange) Reset() {
 	*x = RecoverRange{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2599,7 +2820,7 @@ func (x *RecoverRange) String() string {
 func (*RecoverRange) ProtoMessage() {}
 
 func (x *RecoverRange) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2612,7 +2833,7 @@ func (x *RecoverRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRange.ProtoReflect.Descriptor instead.
 func (*RecoverRange) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{35}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RecoverRange) GetRange() *RangeID {
@@ -2689,7 +2910,7 @@ type GrantCoordinators struct {
 
 func (x *GrantCoordinators) Reset() {
 	*x = GrantCoordinators{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2701,7 +2922,7 @@ func (x *GrantCoordinators) String() string {
 func (*GrantCoordinators) ProtoMessage() {}
 
 func (x *GrantCoordinators) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2714,7 +2935,7 @@ func (x *GrantCoordinators) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantCoordinators.ProtoReflect.Descriptor instead.
 func (*GrantCoordinators) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{36}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *GrantCoordinators) GetItems() []*GrantCoordinators_Item {
@@ -2742,7 +2963,7 @@ type ReleaseCoordinators struct {
 
 func (x *ReleaseCoordinators) Reset() {
 	*x = ReleaseCoordinators{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2754,7 +2975,7 @@ func (x *ReleaseCoordinators) String() string {
 func (*ReleaseCoordinators) ProtoMessage() {}
 
 func (x *ReleaseCoordinators) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2767,7 +2988,7 @@ func (x *ReleaseCoordinators) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseCoordinators.ProtoReflect.Descriptor instead.
 func (*ReleaseCoordinators) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{37}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ReleaseCoordinators) GetNode() string {
@@ -2798,7 +3019,7 @@ type UpdateGroups struct {
 
 func (x *UpdateGroups) Reset() {
 	*x = UpdateGroups{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2810,7 +3031,7 @@ func (x *UpdateGroups) String() string {
 func (*UpdateGroups) ProtoMessage() {}
 
 func (x *UpdateGroups) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2823,7 +3044,7 @@ func (x *UpdateGroups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateGroups.ProtoReflect.Descriptor instead.
 func (*UpdateGroups) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{38}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *UpdateGroups) GetNode() string {
@@ -2872,7 +3093,7 @@ type SetTargets struct {
 
 func (x *SetTargets) Reset() {
 	*x = SetTargets{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2884,7 +3105,7 @@ func (x *SetTargets) String() string {
 func (*SetTargets) ProtoMessage() {}
 
 func (x *SetTargets) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2897,7 +3118,7 @@ func (x *SetTargets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTargets.ProtoReflect.Descriptor instead.
 func (*SetTargets) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{39}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SetTargets) GetItems() []*SetTargets_Item {
@@ -2924,7 +3145,7 @@ type AlterClientQuotas struct {
 
 func (x *AlterClientQuotas) Reset() {
 	*x = AlterClientQuotas{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2936,7 +3157,7 @@ func (x *AlterClientQuotas) String() string {
 func (*AlterClientQuotas) ProtoMessage() {}
 
 func (x *AlterClientQuotas) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2949,7 +3170,7 @@ func (x *AlterClientQuotas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlterClientQuotas.ProtoReflect.Descriptor instead.
 func (*AlterClientQuotas) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{40}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *AlterClientQuotas) GetItems() []*AlterClientQuotas_Item {
@@ -2970,7 +3191,7 @@ type DropClaim struct {
 
 func (x *DropClaim) Reset() {
 	*x = DropClaim{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2982,7 +3203,7 @@ func (x *DropClaim) String() string {
 func (*DropClaim) ProtoMessage() {}
 
 func (x *DropClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2995,7 +3216,7 @@ func (x *DropClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropClaim.ProtoReflect.Descriptor instead.
 func (*DropClaim) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{41}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DropClaim) GetName() string {
@@ -3024,7 +3245,7 @@ type LimitSealTimes struct {
 
 func (x *LimitSealTimes) Reset() {
 	*x = LimitSealTimes{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3036,7 +3257,7 @@ func (x *LimitSealTimes) String() string {
 func (*LimitSealTimes) ProtoMessage() {}
 
 func (x *LimitSealTimes) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3049,7 +3270,7 @@ func (x *LimitSealTimes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitSealTimes.ProtoReflect.Descriptor instead.
 func (*LimitSealTimes) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{42}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *LimitSealTimes) GetRange() *RangeID {
@@ -3083,7 +3304,7 @@ type SetBalance struct {
 
 func (x *SetBalance) Reset() {
 	*x = SetBalance{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3095,7 +3316,7 @@ func (x *SetBalance) String() string {
 func (*SetBalance) ProtoMessage() {}
 
 func (x *SetBalance) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3108,7 +3329,7 @@ func (x *SetBalance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBalance.ProtoReflect.Descriptor instead.
 func (*SetBalance) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{43}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SetBalance) GetPause() *Pause {
@@ -3141,7 +3362,7 @@ type ClusterRecord struct {
 
 func (x *ClusterRecord) Reset() {
 	*x = ClusterRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3153,7 +3374,7 @@ func (x *ClusterRecord) String() string {
 func (*ClusterRecord) ProtoMessage() {}
 
 func (x *ClusterRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3166,7 +3387,7 @@ func (x *ClusterRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterRecord.ProtoReflect.Descriptor instead.
 func (*ClusterRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{44}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ClusterRecord) GetId() []byte {
@@ -3274,7 +3495,7 @@ type NodeRecord struct {
 
 func (x *NodeRecord) Reset() {
 	*x = NodeRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3286,7 +3507,7 @@ func (x *NodeRecord) String() string {
 func (*NodeRecord) ProtoMessage() {}
 
 func (x *NodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3299,7 +3520,7 @@ func (x *NodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord.ProtoReflect.Descriptor instead.
 func (*NodeRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{45}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *NodeRecord) GetName() string {
@@ -3358,7 +3579,7 @@ type TopicRecord struct {
 
 func (x *TopicRecord) Reset() {
 	*x = TopicRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[46]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3370,7 +3591,7 @@ func (x *TopicRecord) String() string {
 func (*TopicRecord) ProtoMessage() {}
 
 func (x *TopicRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[46]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3383,7 +3604,7 @@ func (x *TopicRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicRecord.ProtoReflect.Descriptor instead.
 func (*TopicRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{46}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *TopicRecord) GetId() []byte {
@@ -3455,13 +3676,14 @@ type RangeRecord struct {
 	Acked          []*ReplicaEnd              `protobuf:"bytes,23,rep,name=acked,proto3" json:"acked,omitempty"`
 	Factor         int32                      `protobuf:"varint,24,opt,name=factor,proto3" json:"factor,omitempty"`
 	TargetReason   string                     `protobuf:"bytes,25,opt,name=target_reason,json=targetReason,proto3" json:"target_reason,omitempty"`
+	Compaction     *Compaction                `protobuf:"bytes,26,opt,name=compaction,proto3" json:"compaction,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RangeRecord) Reset() {
 	*x = RangeRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[47]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3473,7 +3695,7 @@ func (x *RangeRecord) String() string {
 func (*RangeRecord) ProtoMessage() {}
 
 func (x *RangeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[47]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3486,7 +3708,7 @@ func (x *RangeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeRecord.ProtoReflect.Descriptor instead.
 func (*RangeRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{47}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RangeRecord) GetId() *RangeID {
@@ -3664,6 +3886,13 @@ func (x *RangeRecord) GetTargetReason() string {
 	return ""
 }
 
+func (x *RangeRecord) GetCompaction() *Compaction {
+	if x != nil {
+		return x.Compaction
+	}
+	return nil
+}
+
 type SegmentRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Range         *RangeID               `protobuf:"bytes,1,opt,name=range,proto3" json:"range,omitempty"`
@@ -3673,13 +3902,14 @@ type SegmentRecord struct {
 	Root          []byte                 `protobuf:"bytes,5,opt,name=root,proto3" json:"root,omitempty"`
 	Epoch         int32                  `protobuf:"varint,6,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	SealedAt      int64                  `protobuf:"varint,7,opt,name=sealed_at,json=sealedAt,proto3" json:"sealed_at,omitempty"`
+	Generation    uint32                 `protobuf:"varint,8,opt,name=generation,proto3" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SegmentRecord) Reset() {
 	*x = SegmentRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[48]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3691,7 +3921,7 @@ func (x *SegmentRecord) String() string {
 func (*SegmentRecord) ProtoMessage() {}
 
 func (x *SegmentRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[48]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3704,7 +3934,7 @@ func (x *SegmentRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentRecord.ProtoReflect.Descriptor instead.
 func (*SegmentRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{48}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SegmentRecord) GetRange() *RangeID {
@@ -3756,6 +3986,89 @@ func (x *SegmentRecord) GetSealedAt() int64 {
 	return 0
 }
 
+func (x *SegmentRecord) GetGeneration() uint32 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+type Compaction struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Rounds        uint64                 `protobuf:"varint,1,opt,name=rounds,proto3" json:"rounds,omitempty"`
+	End           int64                  `protobuf:"varint,2,opt,name=end,proto3" json:"end,omitempty"`
+	SavedBytes    int64                  `protobuf:"varint,3,opt,name=saved_bytes,json=savedBytes,proto3" json:"saved_bytes,omitempty"`
+	Progress      *CompactionProgress    `protobuf:"bytes,4,opt,name=progress,proto3" json:"progress,omitempty"`
+	Last          *CompactionRound       `protobuf:"bytes,5,opt,name=last,proto3" json:"last,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Compaction) Reset() {
+	*x = Compaction{}
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Compaction) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Compaction) ProtoMessage() {}
+
+func (x *Compaction) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Compaction.ProtoReflect.Descriptor instead.
+func (*Compaction) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *Compaction) GetRounds() uint64 {
+	if x != nil {
+		return x.Rounds
+	}
+	return 0
+}
+
+func (x *Compaction) GetEnd() int64 {
+	if x != nil {
+		return x.End
+	}
+	return 0
+}
+
+func (x *Compaction) GetSavedBytes() int64 {
+	if x != nil {
+		return x.SavedBytes
+	}
+	return 0
+}
+
+func (x *Compaction) GetProgress() *CompactionProgress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
+func (x *Compaction) GetLast() *CompactionRound {
+	if x != nil {
+		return x.Last
+	}
+	return nil
+}
+
 type TombstoneRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Topic         []byte                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
@@ -3768,7 +4081,7 @@ type TombstoneRecord struct {
 
 func (x *TombstoneRecord) Reset() {
 	*x = TombstoneRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[49]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3780,7 +4093,7 @@ func (x *TombstoneRecord) String() string {
 func (*TombstoneRecord) ProtoMessage() {}
 
 func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[49]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3793,7 +4106,7 @@ func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneRecord.ProtoReflect.Descriptor instead.
 func (*TombstoneRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{49}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *TombstoneRecord) GetTopic() []byte {
@@ -3850,7 +4163,7 @@ type RepairRecord struct {
 
 func (x *RepairRecord) Reset() {
 	*x = RepairRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3862,7 +4175,7 @@ func (x *RepairRecord) String() string {
 func (*RepairRecord) ProtoMessage() {}
 
 func (x *RepairRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3875,7 +4188,7 @@ func (x *RepairRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairRecord.ProtoReflect.Descriptor instead.
 func (*RepairRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RepairRecord) GetId() uint64 {
@@ -4020,7 +4333,7 @@ type CoordinatorRecord struct {
 
 func (x *CoordinatorRecord) Reset() {
 	*x = CoordinatorRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[51]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4032,7 +4345,7 @@ func (x *CoordinatorRecord) String() string {
 func (*CoordinatorRecord) ProtoMessage() {}
 
 func (x *CoordinatorRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[51]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4045,7 +4358,7 @@ func (x *CoordinatorRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoordinatorRecord.ProtoReflect.Descriptor instead.
 func (*CoordinatorRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{51}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *CoordinatorRecord) GetSlot() int32 {
@@ -4117,7 +4430,7 @@ type GroupRecord struct {
 
 func (x *GroupRecord) Reset() {
 	*x = GroupRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[52]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4129,7 +4442,7 @@ func (x *GroupRecord) String() string {
 func (*GroupRecord) ProtoMessage() {}
 
 func (x *GroupRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[52]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4142,7 +4455,7 @@ func (x *GroupRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupRecord.ProtoReflect.Descriptor instead.
 func (*GroupRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{52}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *GroupRecord) GetId() []byte {
@@ -4190,7 +4503,7 @@ type MemberRecord struct {
 
 func (x *MemberRecord) Reset() {
 	*x = MemberRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[53]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4202,7 +4515,7 @@ func (x *MemberRecord) String() string {
 func (*MemberRecord) ProtoMessage() {}
 
 func (x *MemberRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[53]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4215,7 +4528,7 @@ func (x *MemberRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberRecord.ProtoReflect.Descriptor instead.
 func (*MemberRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{53}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *MemberRecord) GetGroup() []byte {
@@ -4242,7 +4555,7 @@ type OffsetRecord struct {
 
 func (x *OffsetRecord) Reset() {
 	*x = OffsetRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[54]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4254,7 +4567,7 @@ func (x *OffsetRecord) String() string {
 func (*OffsetRecord) ProtoMessage() {}
 
 func (x *OffsetRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[54]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4267,7 +4580,7 @@ func (x *OffsetRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsetRecord.ProtoReflect.Descriptor instead.
 func (*OffsetRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{54}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *OffsetRecord) GetGroup() []byte {
@@ -4296,7 +4609,7 @@ type QuotaRecord struct {
 
 func (x *QuotaRecord) Reset() {
 	*x = QuotaRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4308,7 +4621,7 @@ func (x *QuotaRecord) String() string {
 func (*QuotaRecord) ProtoMessage() {}
 
 func (x *QuotaRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4321,7 +4634,7 @@ func (x *QuotaRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaRecord.ProtoReflect.Descriptor instead.
 func (*QuotaRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{55}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *QuotaRecord) GetDefault() bool {
@@ -4362,7 +4675,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[56]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4374,7 +4687,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[56]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4387,7 +4700,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{56}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Refusal) GetCode() uint32 {
@@ -4422,7 +4735,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[57]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4434,7 +4747,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[57]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4447,7 +4760,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{57}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Outcome) GetIndex() uint64 {
@@ -4530,7 +4843,7 @@ type RepairProgress_DroppedSource struct {
 
 func (x *RepairProgress_DroppedSource) Reset() {
 	*x = RepairProgress_DroppedSource{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[58]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4542,7 +4855,7 @@ func (x *RepairProgress_DroppedSource) String() string {
 func (*RepairProgress_DroppedSource) ProtoMessage() {}
 
 func (x *RepairProgress_DroppedSource) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[58]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4586,7 +4899,7 @@ type GrantLeases_Item struct {
 
 func (x *GrantLeases_Item) Reset() {
 	*x = GrantLeases_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[59]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4598,7 +4911,7 @@ func (x *GrantLeases_Item) String() string {
 func (*GrantLeases_Item) ProtoMessage() {}
 
 func (x *GrantLeases_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[59]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4667,7 +4980,7 @@ type StartEpochs_Item struct {
 
 func (x *StartEpochs_Item) Reset() {
 	*x = StartEpochs_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[60]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4679,7 +4992,7 @@ func (x *StartEpochs_Item) String() string {
 func (*StartEpochs_Item) ProtoMessage() {}
 
 func (x *StartEpochs_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[60]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4727,7 +5040,7 @@ type ReleaseLeases_Item struct {
 
 func (x *ReleaseLeases_Item) Reset() {
 	*x = ReleaseLeases_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[61]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4739,7 +5052,7 @@ func (x *ReleaseLeases_Item) String() string {
 func (*ReleaseLeases_Item) ProtoMessage() {}
 
 func (x *ReleaseLeases_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[61]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4791,7 +5104,7 @@ type ReportFloors_Item struct {
 
 func (x *ReportFloors_Item) Reset() {
 	*x = ReportFloors_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[62]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4803,7 +5116,7 @@ func (x *ReportFloors_Item) String() string {
 func (*ReportFloors_Item) ProtoMessage() {}
 
 func (x *ReportFloors_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[62]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4868,6 +5181,134 @@ func (x *ReportFloors_Item) GetAcked() []*ReplicaEnd {
 	return nil
 }
 
+type CompactionRound_Step struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Base          int64                  `protobuf:"varint,1,opt,name=base,proto3" json:"base,omitempty"`
+	End           int64                  `protobuf:"varint,2,opt,name=end,proto3" json:"end,omitempty"`
+	Inputs        [][]byte               `protobuf:"bytes,3,rep,name=inputs,proto3" json:"inputs,omitempty"`
+	Root          []byte                 `protobuf:"bytes,4,opt,name=root,proto3" json:"root,omitempty"`
+	Bytes         int64                  `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CompactionRound_Step) Reset() {
+	*x = CompactionRound_Step{}
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[67]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CompactionRound_Step) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CompactionRound_Step) ProtoMessage() {}
+
+func (x *CompactionRound_Step) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[67]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CompactionRound_Step.ProtoReflect.Descriptor instead.
+func (*CompactionRound_Step) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{26, 0}
+}
+
+func (x *CompactionRound_Step) GetBase() int64 {
+	if x != nil {
+		return x.Base
+	}
+	return 0
+}
+
+func (x *CompactionRound_Step) GetEnd() int64 {
+	if x != nil {
+		return x.End
+	}
+	return 0
+}
+
+func (x *CompactionRound_Step) GetInputs() [][]byte {
+	if x != nil {
+		return x.Inputs
+	}
+	return nil
+}
+
+func (x *CompactionRound_Step) GetRoot() []byte {
+	if x != nil {
+		return x.Root
+	}
+	return nil
+}
+
+func (x *CompactionRound_Step) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+type CompactionProgress_Mark struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	End           int64                  `protobuf:"varint,1,opt,name=end,proto3" json:"end,omitempty"`
+	At            int64                  `protobuf:"varint,2,opt,name=at,proto3" json:"at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CompactionProgress_Mark) Reset() {
+	*x = CompactionProgress_Mark{}
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[68]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CompactionProgress_Mark) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CompactionProgress_Mark) ProtoMessage() {}
+
+func (x *CompactionProgress_Mark) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[68]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CompactionProgress_Mark.ProtoReflect.Descriptor instead.
+func (*CompactionProgress_Mark) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{27, 0}
+}
+
+func (x *CompactionProgress_Mark) GetEnd() int64 {
+	if x != nil {
+		return x.End
+	}
+	return 0
+}
+
+func (x *CompactionProgress_Mark) GetAt() int64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
+}
+
 type MarkReplicasLost_Item struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Range         *RangeID               `protobuf:"bytes,1,opt,name=range,proto3" json:"range,omitempty"`
@@ -4878,7 +5319,7 @@ type MarkReplicasLost_Item struct {
 
 func (x *MarkReplicasLost_Item) Reset() {
 	*x = MarkReplicasLost_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[63]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4890,7 +5331,7 @@ func (x *MarkReplicasLost_Item) String() string {
 func (*MarkReplicasLost_Item) ProtoMessage() {}
 
 func (x *MarkReplicasLost_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[63]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4903,7 +5344,7 @@ func (x *MarkReplicasLost_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkReplicasLost_Item.ProtoReflect.Descriptor instead.
 func (*MarkReplicasLost_Item) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{26, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{29, 0}
 }
 
 func (x *MarkReplicasLost_Item) GetRange() *RangeID {
@@ -4930,7 +5371,7 @@ type FillHoles_Item struct {
 
 func (x *FillHoles_Item) Reset() {
 	*x = FillHoles_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[64]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4942,7 +5383,7 @@ func (x *FillHoles_Item) String() string {
 func (*FillHoles_Item) ProtoMessage() {}
 
 func (x *FillHoles_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[64]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4955,7 +5396,7 @@ func (x *FillHoles_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FillHoles_Item.ProtoReflect.Descriptor instead.
 func (*FillHoles_Item) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{29, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{32, 0}
 }
 
 func (x *FillHoles_Item) GetRange() *RangeID {
@@ -4984,7 +5425,7 @@ type UpdateRepairs_Item struct {
 
 func (x *UpdateRepairs_Item) Reset() {
 	*x = UpdateRepairs_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[65]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4996,7 +5437,7 @@ func (x *UpdateRepairs_Item) String() string {
 func (*UpdateRepairs_Item) ProtoMessage() {}
 
 func (x *UpdateRepairs_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[65]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5009,7 +5450,7 @@ func (x *UpdateRepairs_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateRepairs_Item.ProtoReflect.Descriptor instead.
 func (*UpdateRepairs_Item) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{30, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{33, 0}
 }
 
 func (x *UpdateRepairs_Item) GetId() uint64 {
@@ -5053,7 +5494,7 @@ type GrantCoordinators_Item struct {
 
 func (x *GrantCoordinators_Item) Reset() {
 	*x = GrantCoordinators_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[66]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5065,7 +5506,7 @@ func (x *GrantCoordinators_Item) String() string {
 func (*GrantCoordinators_Item) ProtoMessage() {}
 
 func (x *GrantCoordinators_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[66]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5078,7 +5519,7 @@ func (x *GrantCoordinators_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantCoordinators_Item.ProtoReflect.Descriptor instead.
 func (*GrantCoordinators_Item) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{36, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{39, 0}
 }
 
 func (x *GrantCoordinators_Item) GetSlot() int32 {
@@ -5132,7 +5573,7 @@ type UpdateGroups_Item struct {
 
 func (x *UpdateGroups_Item) Reset() {
 	*x = UpdateGroups_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[67]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5144,7 +5585,7 @@ func (x *UpdateGroups_Item) String() string {
 func (*UpdateGroups_Item) ProtoMessage() {}
 
 func (x *UpdateGroups_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[67]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5157,7 +5598,7 @@ func (x *UpdateGroups_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateGroups_Item.ProtoReflect.Descriptor instead.
 func (*UpdateGroups_Item) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{38, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{41, 0}
 }
 
 func (x *UpdateGroups_Item) GetGroup() []byte {
@@ -5229,7 +5670,7 @@ type SetTargets_Item struct {
 
 func (x *SetTargets_Item) Reset() {
 	*x = SetTargets_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[68]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5241,7 +5682,7 @@ func (x *SetTargets_Item) String() string {
 func (*SetTargets_Item) ProtoMessage() {}
 
 func (x *SetTargets_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[68]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5254,7 +5695,7 @@ func (x *SetTargets_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTargets_Item.ProtoReflect.Descriptor instead.
 func (*SetTargets_Item) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{39, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{42, 0}
 }
 
 func (x *SetTargets_Item) GetRange() *RangeID {
@@ -5306,7 +5747,7 @@ type AlterClientQuotas_Item struct {
 
 func (x *AlterClientQuotas_Item) Reset() {
 	*x = AlterClientQuotas_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[69]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5318,7 +5759,7 @@ func (x *AlterClientQuotas_Item) String() string {
 func (*AlterClientQuotas_Item) ProtoMessage() {}
 
 func (x *AlterClientQuotas_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[69]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5331,7 +5772,7 @@ func (x *AlterClientQuotas_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlterClientQuotas_Item.ProtoReflect.Descriptor instead.
 func (*AlterClientQuotas_Item) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{40, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{43, 0}
 }
 
 func (x *AlterClientQuotas_Item) GetDefault() bool {
@@ -5392,7 +5833,7 @@ type ClusterRecord_Recovery struct {
 
 func (x *ClusterRecord_Recovery) Reset() {
 	*x = ClusterRecord_Recovery{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[70]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5404,7 +5845,7 @@ func (x *ClusterRecord_Recovery) String() string {
 func (*ClusterRecord_Recovery) ProtoMessage() {}
 
 func (x *ClusterRecord_Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[70]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5417,7 +5858,7 @@ func (x *ClusterRecord_Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterRecord_Recovery.ProtoReflect.Descriptor instead.
 func (*ClusterRecord_Recovery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{44, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{47, 0}
 }
 
 func (x *ClusterRecord_Recovery) GetGeneration() uint64 {
@@ -5479,7 +5920,7 @@ type NodeRecord_Claim struct {
 
 func (x *NodeRecord_Claim) Reset() {
 	*x = NodeRecord_Claim{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[71]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5491,7 +5932,7 @@ func (x *NodeRecord_Claim) String() string {
 func (*NodeRecord_Claim) ProtoMessage() {}
 
 func (x *NodeRecord_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[71]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5504,7 +5945,7 @@ func (x *NodeRecord_Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord_Claim.ProtoReflect.Descriptor instead.
 func (*NodeRecord_Claim) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{45, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{48, 0}
 }
 
 func (x *NodeRecord_Claim) GetIdentity() *Identity {
@@ -5533,7 +5974,7 @@ type RangeRecord_Replica struct {
 
 func (x *RangeRecord_Replica) Reset() {
 	*x = RangeRecord_Replica{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[72]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5545,7 +5986,7 @@ func (x *RangeRecord_Replica) String() string {
 func (*RangeRecord_Replica) ProtoMessage() {}
 
 func (x *RangeRecord_Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[72]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5558,7 +5999,7 @@ func (x *RangeRecord_Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeRecord_Replica.ProtoReflect.Descriptor instead.
 func (*RangeRecord_Replica) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{47, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50, 0}
 }
 
 func (x *RangeRecord_Replica) GetNode() string {
@@ -5599,7 +6040,7 @@ type RangeRecord_EpochStart struct {
 
 func (x *RangeRecord_EpochStart) Reset() {
 	*x = RangeRecord_EpochStart{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[73]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5611,7 +6052,7 @@ func (x *RangeRecord_EpochStart) String() string {
 func (*RangeRecord_EpochStart) ProtoMessage() {}
 
 func (x *RangeRecord_EpochStart) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[73]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5624,7 +6065,7 @@ func (x *RangeRecord_EpochStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeRecord_EpochStart.ProtoReflect.Descriptor instead.
 func (*RangeRecord_EpochStart) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{47, 1}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50, 1}
 }
 
 func (x *RangeRecord_EpochStart) GetEpoch() int32 {
@@ -5656,7 +6097,7 @@ type RangeRecord_LeaseChange struct {
 
 func (x *RangeRecord_LeaseChange) Reset() {
 	*x = RangeRecord_LeaseChange{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[74]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5668,7 +6109,7 @@ func (x *RangeRecord_LeaseChange) String() string {
 func (*RangeRecord_LeaseChange) ProtoMessage() {}
 
 func (x *RangeRecord_LeaseChange) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[74]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5681,7 +6122,7 @@ func (x *RangeRecord_LeaseChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeRecord_LeaseChange.ProtoReflect.Descriptor instead.
 func (*RangeRecord_LeaseChange) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{47, 2}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50, 2}
 }
 
 func (x *RangeRecord_LeaseChange) GetEvent() uint32 {
@@ -5746,7 +6187,7 @@ type RangeRecord_Loss struct {
 
 func (x *RangeRecord_Loss) Reset() {
 	*x = RangeRecord_Loss{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[75]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5758,7 +6199,7 @@ func (x *RangeRecord_Loss) String() string {
 func (*RangeRecord_Loss) ProtoMessage() {}
 
 func (x *RangeRecord_Loss) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[75]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5771,7 +6212,7 @@ func (x *RangeRecord_Loss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeRecord_Loss.ProtoReflect.Descriptor instead.
 func (*RangeRecord_Loss) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{47, 3}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50, 3}
 }
 
 func (x *RangeRecord_Loss) GetNode() string {
@@ -5826,7 +6267,7 @@ type RangeRecord_LostOffsets struct {
 
 func (x *RangeRecord_LostOffsets) Reset() {
 	*x = RangeRecord_LostOffsets{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[76]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5838,7 +6279,7 @@ func (x *RangeRecord_LostOffsets) String() string {
 func (*RangeRecord_LostOffsets) ProtoMessage() {}
 
 func (x *RangeRecord_LostOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[76]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5851,7 +6292,7 @@ func (x *RangeRecord_LostOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeRecord_LostOffsets.ProtoReflect.Descriptor instead.
 func (*RangeRecord_LostOffsets) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{47, 4}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50, 4}
 }
 
 func (x *RangeRecord_LostOffsets) GetFrom() int64 {
@@ -5932,7 +6373,7 @@ type Outcome_Item struct {
 
 func (x *Outcome_Item) Reset() {
 	*x = Outcome_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[77]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5944,7 +6385,7 @@ func (x *Outcome_Item) String() string {
 func (*Outcome_Item) ProtoMessage() {}
 
 func (x *Outcome_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[77]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5957,7 +6398,7 @@ func (x *Outcome_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome_Item.ProtoReflect.Descriptor instead.
 func (*Outcome_Item) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{57, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{61, 0}
 }
 
 func (x *Outcome_Item) GetRange() *RangeID {
@@ -6195,7 +6636,7 @@ const file_fsm_fsmpb_fsm_proto_rawDesc = "" +
 	"\x05epoch\x18\x02 \x01(\x05R\x05epoch\x12\x14\n" +
 	"\x05start\x18\x03 \x01(\x03R\x05start\x12\x1c\n" +
 	"\tretention\x18\x04 \x01(\bR\tretention\x12\x1c\n" +
-	"\tovertakes\x18\x05 \x01(\tR\tovertakes\"\xd5\x01\n" +
+	"\tovertakes\x18\x05 \x01(\tR\tovertakes\"\xf5\x01\n" +
 	"\x0fRegisterSegment\x12'\n" +
 	"\x05range\x18\x01 \x01(\v2\x11.vtop.fsm.RangeIDR\x05range\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x05R\x05epoch\x12\x16\n" +
@@ -6204,7 +6645,37 @@ const file_fsm_fsmpb_fsm_proto_rawDesc = "" +
 	"\x03end\x18\x05 \x01(\x03R\x03end\x12\x14\n" +
 	"\x05bytes\x18\x06 \x01(\x03R\x05bytes\x12\x12\n" +
 	"\x04root\x18\a \x01(\fR\x04root\x12\x1b\n" +
-	"\tsealed_at\x18\b \x01(\x03R\bsealedAt\"\xd3\x01\n" +
+	"\tsealed_at\x18\b \x01(\x03R\bsealedAt\x12\x1e\n" +
+	"\n" +
+	"generation\x18\t \x01(\rR\n" +
+	"generation\"\xeb\x01\n" +
+	"\x0fCompactSegments\x12'\n" +
+	"\x05range\x18\x01 \x01(\v2\x11.vtop.fsm.RangeIDR\x05range\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x05R\x05epoch\x12\x16\n" +
+	"\x06config\x18\x03 \x01(\x04R\x06config\x12\x16\n" +
+	"\x06number\x18\x04 \x01(\x04R\x06number\x12/\n" +
+	"\x05round\x18\x05 \x01(\v2\x19.vtop.fsm.CompactionRoundR\x05round\x128\n" +
+	"\bprogress\x18\x06 \x01(\v2\x1c.vtop.fsm.CompactionProgressR\bprogress\"\xf5\x01\n" +
+	"\x0fCompactionRound\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\x03R\x04from\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\x03R\x02to\x12\x18\n" +
+	"\ahorizon\x18\x03 \x01(\x03R\ahorizon\x124\n" +
+	"\x05steps\x18\x04 \x03(\v2\x1e.vtop.fsm.CompactionRound.StepR\x05steps\x1an\n" +
+	"\x04Step\x12\x12\n" +
+	"\x04base\x18\x01 \x01(\x03R\x04base\x12\x10\n" +
+	"\x03end\x18\x02 \x01(\x03R\x03end\x12\x16\n" +
+	"\x06inputs\x18\x03 \x03(\fR\x06inputs\x12\x12\n" +
+	"\x04root\x18\x04 \x01(\fR\x04root\x12\x14\n" +
+	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\"\xad\x01\n" +
+	"\x12CompactionProgress\x12\x14\n" +
+	"\x05clean\x18\x01 \x01(\x03R\x05clean\x12\x1e\n" +
+	"\n" +
+	"unreadable\x18\x02 \x01(\x03R\n" +
+	"unreadable\x127\n" +
+	"\x05marks\x18\x03 \x03(\v2!.vtop.fsm.CompactionProgress.MarkR\x05marks\x1a(\n" +
+	"\x04Mark\x12\x10\n" +
+	"\x03end\x18\x01 \x01(\x03R\x03end\x12\x0e\n" +
+	"\x02at\x18\x02 \x01(\x03R\x02at\"\xd3\x01\n" +
 	"\x0eChangeReplicas\x12'\n" +
 	"\x05range\x18\x01 \x01(\v2\x11.vtop.fsm.RangeIDR\x05range\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x05R\x05epoch\x12\x16\n" +
@@ -6385,7 +6856,7 @@ const file_fsm_fsmpb_fsm_proto_rawDesc = "" +
 	"\x0econfig_version\x18\x04 \x01(\x04R\rconfigVersion\x12\x16\n" +
 	"\x06ranges\x18\x05 \x01(\x05R\x06ranges\x12\x1d\n" +
 	"\n" +
-	"created_at\x18\x06 \x01(\x03R\tcreatedAt\"\xba\f\n" +
+	"created_at\x18\x06 \x01(\x03R\tcreatedAt\"\xf0\f\n" +
 	"\vRangeRecord\x12!\n" +
 	"\x02id\x18\x01 \x01(\v2\x11.vtop.fsm.RangeIDR\x02id\x129\n" +
 	"\breplicas\x18\x02 \x03(\v2\x1d.vtop.fsm.RangeRecord.ReplicaR\breplicas\x12\x16\n" +
@@ -6416,7 +6887,10 @@ const file_fsm_fsmpb_fsm_proto_rawDesc = "" +
 	"\flost_offsets\x18\x16 \x03(\v2!.vtop.fsm.RangeRecord.LostOffsetsR\vlostOffsets\x12*\n" +
 	"\x05acked\x18\x17 \x03(\v2\x14.vtop.fsm.ReplicaEndR\x05acked\x12\x16\n" +
 	"\x06factor\x18\x18 \x01(\x05R\x06factor\x12#\n" +
-	"\rtarget_reason\x18\x19 \x01(\tR\ftargetReason\x1aU\n" +
+	"\rtarget_reason\x18\x19 \x01(\tR\ftargetReason\x124\n" +
+	"\n" +
+	"compaction\x18\x1a \x01(\v2\x14.vtop.fsm.CompactionR\n" +
+	"compaction\x1aU\n" +
 	"\aReplica\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x12\n" +
@@ -6451,7 +6925,7 @@ const file_fsm_fsmpb_fsm_proto_rawDesc = "" +
 	"\x05floor\x18\x06 \x01(\x03R\x05floor\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12\x14\n" +
 	"\x05index\x18\b \x01(\x04R\x05index\x12\x0e\n" +
-	"\x02at\x18\t \x01(\x03R\x02at\"\xbb\x01\n" +
+	"\x02at\x18\t \x01(\x03R\x02at\"\xdb\x01\n" +
 	"\rSegmentRecord\x12'\n" +
 	"\x05range\x18\x01 \x01(\v2\x11.vtop.fsm.RangeIDR\x05range\x12\x12\n" +
 	"\x04base\x18\x02 \x01(\x03R\x04base\x12\x10\n" +
@@ -6459,7 +6933,18 @@ const file_fsm_fsmpb_fsm_proto_rawDesc = "" +
 	"\x05bytes\x18\x04 \x01(\x03R\x05bytes\x12\x12\n" +
 	"\x04root\x18\x05 \x01(\fR\x04root\x12\x14\n" +
 	"\x05epoch\x18\x06 \x01(\x05R\x05epoch\x12\x1b\n" +
-	"\tsealed_at\x18\a \x01(\x03R\bsealedAt\"p\n" +
+	"\tsealed_at\x18\a \x01(\x03R\bsealedAt\x12\x1e\n" +
+	"\n" +
+	"generation\x18\b \x01(\rR\n" +
+	"generation\"\xc0\x01\n" +
+	"\n" +
+	"Compaction\x12\x16\n" +
+	"\x06rounds\x18\x01 \x01(\x04R\x06rounds\x12\x10\n" +
+	"\x03end\x18\x02 \x01(\x03R\x03end\x12\x1f\n" +
+	"\vsaved_bytes\x18\x03 \x01(\x03R\n" +
+	"savedBytes\x128\n" +
+	"\bprogress\x18\x04 \x01(\v2\x1c.vtop.fsm.CompactionProgressR\bprogress\x12-\n" +
+	"\x04last\x18\x05 \x01(\v2\x19.vtop.fsm.CompactionRoundR\x04last\"p\n" +
 	"\x0fTombstoneRecord\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\fR\x05topic\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -6556,7 +7041,7 @@ func file_fsm_fsmpb_fsm_proto_rawDescGZIP() []byte {
 	return file_fsm_fsmpb_fsm_proto_rawDescData
 }
 
-var file_fsm_fsmpb_fsm_proto_msgTypes = make([]protoimpl.MessageInfo, 78)
+var file_fsm_fsmpb_fsm_proto_msgTypes = make([]protoimpl.MessageInfo, 84)
 var file_fsm_fsmpb_fsm_proto_goTypes = []any{
 	(*RangeID)(nil),                      // 0: vtop.fsm.RangeID
 	(*KeyValue)(nil),                     // 1: vtop.fsm.KeyValue
@@ -6583,63 +7068,69 @@ var file_fsm_fsmpb_fsm_proto_goTypes = []any{
 	(*ReplicaEnd)(nil),                   // 22: vtop.fsm.ReplicaEnd
 	(*MoveLogStart)(nil),                 // 23: vtop.fsm.MoveLogStart
 	(*RegisterSegment)(nil),              // 24: vtop.fsm.RegisterSegment
-	(*ChangeReplicas)(nil),               // 25: vtop.fsm.ChangeReplicas
-	(*MarkReplicasLost)(nil),             // 26: vtop.fsm.MarkReplicasLost
-	(*AllocateProducerIDs)(nil),          // 27: vtop.fsm.AllocateProducerIDs
-	(*SetFeatureLevel)(nil),              // 28: vtop.fsm.SetFeatureLevel
-	(*FillHoles)(nil),                    // 29: vtop.fsm.FillHoles
-	(*UpdateRepairs)(nil),                // 30: vtop.fsm.UpdateRepairs
-	(*CancelRepairs)(nil),                // 31: vtop.fsm.CancelRepairs
-	(*Pause)(nil),                        // 32: vtop.fsm.Pause
-	(*SetHeal)(nil),                      // 33: vtop.fsm.SetHeal
-	(*RemoveNode)(nil),                   // 34: vtop.fsm.RemoveNode
-	(*RecoverRange)(nil),                 // 35: vtop.fsm.RecoverRange
-	(*GrantCoordinators)(nil),            // 36: vtop.fsm.GrantCoordinators
-	(*ReleaseCoordinators)(nil),          // 37: vtop.fsm.ReleaseCoordinators
-	(*UpdateGroups)(nil),                 // 38: vtop.fsm.UpdateGroups
-	(*SetTargets)(nil),                   // 39: vtop.fsm.SetTargets
-	(*AlterClientQuotas)(nil),            // 40: vtop.fsm.AlterClientQuotas
-	(*DropClaim)(nil),                    // 41: vtop.fsm.DropClaim
-	(*LimitSealTimes)(nil),               // 42: vtop.fsm.LimitSealTimes
-	(*SetBalance)(nil),                   // 43: vtop.fsm.SetBalance
-	(*ClusterRecord)(nil),                // 44: vtop.fsm.ClusterRecord
-	(*NodeRecord)(nil),                   // 45: vtop.fsm.NodeRecord
-	(*TopicRecord)(nil),                  // 46: vtop.fsm.TopicRecord
-	(*RangeRecord)(nil),                  // 47: vtop.fsm.RangeRecord
-	(*SegmentRecord)(nil),                // 48: vtop.fsm.SegmentRecord
-	(*TombstoneRecord)(nil),              // 49: vtop.fsm.TombstoneRecord
-	(*RepairRecord)(nil),                 // 50: vtop.fsm.RepairRecord
-	(*CoordinatorRecord)(nil),            // 51: vtop.fsm.CoordinatorRecord
-	(*GroupRecord)(nil),                  // 52: vtop.fsm.GroupRecord
-	(*MemberRecord)(nil),                 // 53: vtop.fsm.MemberRecord
-	(*OffsetRecord)(nil),                 // 54: vtop.fsm.OffsetRecord
-	(*QuotaRecord)(nil),                  // 55: vtop.fsm.QuotaRecord
-	(*Refusal)(nil),                      // 56: vtop.fsm.Refusal
-	(*Outcome)(nil),                      // 57: vtop.fsm.Outcome
-	(*RepairProgress_DroppedSource)(nil), // 58: vtop.fsm.RepairProgress.DroppedSource
-	(*GrantLeases_Item)(nil),             // 59: vtop.fsm.GrantLeases.Item
-	(*StartEpochs_Item)(nil),             // 60: vtop.fsm.StartEpochs.Item
-	(*ReleaseLeases_Item)(nil),           // 61: vtop.fsm.ReleaseLeases.Item
-	(*ReportFloors_Item)(nil),            // 62: vtop.fsm.ReportFloors.Item
-	(*MarkReplicasLost_Item)(nil),        // 63: vtop.fsm.MarkReplicasLost.Item
-	(*FillHoles_Item)(nil),               // 64: vtop.fsm.FillHoles.Item
-	(*UpdateRepairs_Item)(nil),           // 65: vtop.fsm.UpdateRepairs.Item
-	(*GrantCoordinators_Item)(nil),       // 66: vtop.fsm.GrantCoordinators.Item
-	(*UpdateGroups_Item)(nil),            // 67: vtop.fsm.UpdateGroups.Item
-	(*SetTargets_Item)(nil),              // 68: vtop.fsm.SetTargets.Item
-	(*AlterClientQuotas_Item)(nil),       // 69: vtop.fsm.AlterClientQuotas.Item
-	(*ClusterRecord_Recovery)(nil),       // 70: vtop.fsm.ClusterRecord.Recovery
-	(*NodeRecord_Claim)(nil),             // 71: vtop.fsm.NodeRecord.Claim
-	(*RangeRecord_Replica)(nil),          // 72: vtop.fsm.RangeRecord.Replica
-	(*RangeRecord_EpochStart)(nil),       // 73: vtop.fsm.RangeRecord.EpochStart
-	(*RangeRecord_LeaseChange)(nil),      // 74: vtop.fsm.RangeRecord.LeaseChange
-	(*RangeRecord_Loss)(nil),             // 75: vtop.fsm.RangeRecord.Loss
-	(*RangeRecord_LostOffsets)(nil),      // 76: vtop.fsm.RangeRecord.LostOffsets
-	(*Outcome_Item)(nil),                 // 77: vtop.fsm.Outcome.Item
+	(*CompactSegments)(nil),              // 25: vtop.fsm.CompactSegments
+	(*CompactionRound)(nil),              // 26: vtop.fsm.CompactionRound
+	(*CompactionProgress)(nil),           // 27: vtop.fsm.CompactionProgress
+	(*ChangeReplicas)(nil),               // 28: vtop.fsm.ChangeReplicas
+	(*MarkReplicasLost)(nil),             // 29: vtop.fsm.MarkReplicasLost
+	(*AllocateProducerIDs)(nil),          // 30: vtop.fsm.AllocateProducerIDs
+	(*SetFeatureLevel)(nil),              // 31: vtop.fsm.SetFeatureLevel
+	(*FillHoles)(nil),                    // 32: vtop.fsm.FillHoles
+	(*UpdateRepairs)(nil),                // 33: vtop.fsm.UpdateRepairs
+	(*CancelRepairs)(nil),                // 34: vtop.fsm.CancelRepairs
+	(*Pause)(nil),                        // 35: vtop.fsm.Pause
+	(*SetHeal)(nil),                      // 36: vtop.fsm.SetHeal
+	(*RemoveNode)(nil),                   // 37: vtop.fsm.RemoveNode
+	(*RecoverRange)(nil),                 // 38: vtop.fsm.RecoverRange
+	(*GrantCoordinators)(nil),            // 39: vtop.fsm.GrantCoordinators
+	(*ReleaseCoordinators)(nil),          // 40: vtop.fsm.ReleaseCoordinators
+	(*UpdateGroups)(nil),                 // 41: vtop.fsm.UpdateGroups
+	(*SetTargets)(nil),                   // 42: vtop.fsm.SetTargets
+	(*AlterClientQuotas)(nil),            // 43: vtop.fsm.AlterClientQuotas
+	(*DropClaim)(nil),                    // 44: vtop.fsm.DropClaim
+	(*LimitSealTimes)(nil),               // 45: vtop.fsm.LimitSealTimes
+	(*SetBalance)(nil),                   // 46: vtop.fsm.SetBalance
+	(*ClusterRecord)(nil),                // 47: vtop.fsm.ClusterRecord
+	(*NodeRecord)(nil),                   // 48: vtop.fsm.NodeRecord
+	(*TopicRecord)(nil),                  // 49: vtop.fsm.TopicRecord
+	(*RangeRecord)(nil),                  // 50: vtop.fsm.RangeRecord
+	(*SegmentRecord)(nil),                // 51: vtop.fsm.SegmentRecord
+	(*Compaction)(nil),                   // 52: vtop.fsm.Compaction
+	(*TombstoneRecord)(nil),              // 53: vtop.fsm.TombstoneRecord
+	(*RepairRecord)(nil),                 // 54: vtop.fsm.RepairRecord
+	(*CoordinatorRecord)(nil),            // 55: vtop.fsm.CoordinatorRecord
+	(*GroupRecord)(nil),                  // 56: vtop.fsm.GroupRecord
+	(*MemberRecord)(nil),                 // 57: vtop.fsm.MemberRecord
+	(*OffsetRecord)(nil),                 // 58: vtop.fsm.OffsetRecord
+	(*QuotaRecord)(nil),                  // 59: vtop.fsm.QuotaRecord
+	(*Refusal)(nil),                      // 60: vtop.fsm.Refusal
+	(*Outcome)(nil),                      // 61: vtop.fsm.Outcome
+	(*RepairProgress_DroppedSource)(nil), // 62: vtop.fsm.RepairProgress.DroppedSource
+	(*GrantLeases_Item)(nil),             // 63: vtop.fsm.GrantLeases.Item
+	(*StartEpochs_Item)(nil),             // 64: vtop.fsm.StartEpochs.Item
+	(*ReleaseLeases_Item)(nil),           // 65: vtop.fsm.ReleaseLeases.Item
+	(*ReportFloors_Item)(nil),            // 66: vtop.fsm.ReportFloors.Item
+	(*CompactionRound_Step)(nil),         // 67: vtop.fsm.CompactionRound.Step
+	(*CompactionProgress_Mark)(nil),      // 68: vtop.fsm.CompactionProgress.Mark
+	(*MarkReplicasLost_Item)(nil),        // 69: vtop.fsm.MarkReplicasLost.Item
+	(*FillHoles_Item)(nil),               // 70: vtop.fsm.FillHoles.Item
+	(*UpdateRepairs_Item)(nil),           // 71: vtop.fsm.UpdateRepairs.Item
+	(*GrantCoordinators_Item)(nil),       // 72: vtop.fsm.GrantCoordinators.Item
+	(*UpdateGroups_Item)(nil),            // 73: vtop.fsm.UpdateGroups.Item
+	(*SetTargets_Item)(nil),              // 74: vtop.fsm.SetTargets.Item
+	(*AlterClientQuotas_Item)(nil),       // 75: vtop.fsm.AlterClientQuotas.Item
+	(*ClusterRecord_Recovery)(nil),       // 76: vtop.fsm.ClusterRecord.Recovery
+	(*NodeRecord_Claim)(nil),             // 77: vtop.fsm.NodeRecord.Claim
+	(*RangeRecord_Replica)(nil),          // 78: vtop.fsm.RangeRecord.Replica
+	(*RangeRecord_EpochStart)(nil),       // 79: vtop.fsm.RangeRecord.EpochStart
+	(*RangeRecord_LeaseChange)(nil),      // 80: vtop.fsm.RangeRecord.LeaseChange
+	(*RangeRecord_Loss)(nil),             // 81: vtop.fsm.RangeRecord.Loss
+	(*RangeRecord_LostOffsets)(nil),      // 82: vtop.fsm.RangeRecord.LostOffsets
+	(*Outcome_Item)(nil),                 // 83: vtop.fsm.Outcome.Item
 }
 var file_fsm_fsmpb_fsm_proto_depIdxs = []int32{
 	2,  // 0: vtop.fsm.Identity.addresses:type_name -> vtop.fsm.Addresses
-	58, // 1: vtop.fsm.RepairProgress.dropped_sources:type_name -> vtop.fsm.RepairProgress.DroppedSource
+	62, // 1: vtop.fsm.RepairProgress.dropped_sources:type_name -> vtop.fsm.RepairProgress.DroppedSource
 	0,  // 2: vtop.fsm.GroupOffset.range:type_name -> vtop.fsm.RangeID
 	3,  // 3: vtop.fsm.RegisterNode.identity:type_name -> vtop.fsm.Identity
 	2,  // 4: vtop.fsm.UpdateNode.addresses:type_name -> vtop.fsm.Addresses
@@ -6647,69 +7138,77 @@ var file_fsm_fsmpb_fsm_proto_depIdxs = []int32{
 	4,  // 6: vtop.fsm.CreateTopic.ranges:type_name -> vtop.fsm.Placement
 	4,  // 7: vtop.fsm.CreateRanges.ranges:type_name -> vtop.fsm.Placement
 	1,  // 8: vtop.fsm.AlterTopicConfig.set:type_name -> vtop.fsm.KeyValue
-	59, // 9: vtop.fsm.GrantLeases.items:type_name -> vtop.fsm.GrantLeases.Item
-	60, // 10: vtop.fsm.StartEpochs.items:type_name -> vtop.fsm.StartEpochs.Item
-	61, // 11: vtop.fsm.ReleaseLeases.items:type_name -> vtop.fsm.ReleaseLeases.Item
-	62, // 12: vtop.fsm.ReportFloors.items:type_name -> vtop.fsm.ReportFloors.Item
+	63, // 9: vtop.fsm.GrantLeases.items:type_name -> vtop.fsm.GrantLeases.Item
+	64, // 10: vtop.fsm.StartEpochs.items:type_name -> vtop.fsm.StartEpochs.Item
+	65, // 11: vtop.fsm.ReleaseLeases.items:type_name -> vtop.fsm.ReleaseLeases.Item
+	66, // 12: vtop.fsm.ReportFloors.items:type_name -> vtop.fsm.ReportFloors.Item
 	0,  // 13: vtop.fsm.MoveLogStart.range:type_name -> vtop.fsm.RangeID
 	0,  // 14: vtop.fsm.RegisterSegment.range:type_name -> vtop.fsm.RangeID
-	0,  // 15: vtop.fsm.ChangeReplicas.range:type_name -> vtop.fsm.RangeID
-	63, // 16: vtop.fsm.MarkReplicasLost.items:type_name -> vtop.fsm.MarkReplicasLost.Item
-	64, // 17: vtop.fsm.FillHoles.items:type_name -> vtop.fsm.FillHoles.Item
-	5,  // 18: vtop.fsm.FillHoles.transfer:type_name -> vtop.fsm.Transfer
-	65, // 19: vtop.fsm.UpdateRepairs.items:type_name -> vtop.fsm.UpdateRepairs.Item
-	32, // 20: vtop.fsm.SetHeal.pause:type_name -> vtop.fsm.Pause
-	0,  // 21: vtop.fsm.RecoverRange.range:type_name -> vtop.fsm.RangeID
-	66, // 22: vtop.fsm.GrantCoordinators.items:type_name -> vtop.fsm.GrantCoordinators.Item
-	67, // 23: vtop.fsm.UpdateGroups.items:type_name -> vtop.fsm.UpdateGroups.Item
-	68, // 24: vtop.fsm.SetTargets.items:type_name -> vtop.fsm.SetTargets.Item
-	69, // 25: vtop.fsm.AlterClientQuotas.items:type_name -> vtop.fsm.AlterClientQuotas.Item
-	0,  // 26: vtop.fsm.LimitSealTimes.range:type_name -> vtop.fsm.RangeID
-	32, // 27: vtop.fsm.SetBalance.pause:type_name -> vtop.fsm.Pause
-	32, // 28: vtop.fsm.ClusterRecord.heal:type_name -> vtop.fsm.Pause
-	32, // 29: vtop.fsm.ClusterRecord.balance:type_name -> vtop.fsm.Pause
-	70, // 30: vtop.fsm.ClusterRecord.recoveries:type_name -> vtop.fsm.ClusterRecord.Recovery
-	3,  // 31: vtop.fsm.NodeRecord.identity:type_name -> vtop.fsm.Identity
-	71, // 32: vtop.fsm.NodeRecord.pending:type_name -> vtop.fsm.NodeRecord.Claim
-	1,  // 33: vtop.fsm.TopicRecord.config:type_name -> vtop.fsm.KeyValue
-	0,  // 34: vtop.fsm.RangeRecord.id:type_name -> vtop.fsm.RangeID
-	72, // 35: vtop.fsm.RangeRecord.replicas:type_name -> vtop.fsm.RangeRecord.Replica
-	73, // 36: vtop.fsm.RangeRecord.epochs:type_name -> vtop.fsm.RangeRecord.EpochStart
-	74, // 37: vtop.fsm.RangeRecord.changes:type_name -> vtop.fsm.RangeRecord.LeaseChange
-	75, // 38: vtop.fsm.RangeRecord.losses:type_name -> vtop.fsm.RangeRecord.Loss
-	76, // 39: vtop.fsm.RangeRecord.lost_offsets:type_name -> vtop.fsm.RangeRecord.LostOffsets
-	22, // 40: vtop.fsm.RangeRecord.acked:type_name -> vtop.fsm.ReplicaEnd
-	0,  // 41: vtop.fsm.SegmentRecord.range:type_name -> vtop.fsm.RangeID
-	5,  // 42: vtop.fsm.RepairRecord.transfer:type_name -> vtop.fsm.Transfer
-	6,  // 43: vtop.fsm.RepairRecord.progress:type_name -> vtop.fsm.RepairProgress
-	0,  // 44: vtop.fsm.RepairRecord.range:type_name -> vtop.fsm.RangeID
-	7,  // 45: vtop.fsm.GroupRecord.header:type_name -> vtop.fsm.GroupHeader
-	8,  // 46: vtop.fsm.MemberRecord.member:type_name -> vtop.fsm.GroupMember
-	9,  // 47: vtop.fsm.OffsetRecord.offset:type_name -> vtop.fsm.GroupOffset
-	56, // 48: vtop.fsm.Outcome.refusal:type_name -> vtop.fsm.Refusal
-	77, // 49: vtop.fsm.Outcome.items:type_name -> vtop.fsm.Outcome.Item
-	0,  // 50: vtop.fsm.GrantLeases.Item.range:type_name -> vtop.fsm.RangeID
-	0,  // 51: vtop.fsm.StartEpochs.Item.range:type_name -> vtop.fsm.RangeID
-	0,  // 52: vtop.fsm.ReleaseLeases.Item.range:type_name -> vtop.fsm.RangeID
-	0,  // 53: vtop.fsm.ReportFloors.Item.range:type_name -> vtop.fsm.RangeID
-	22, // 54: vtop.fsm.ReportFloors.Item.acked:type_name -> vtop.fsm.ReplicaEnd
-	0,  // 55: vtop.fsm.MarkReplicasLost.Item.range:type_name -> vtop.fsm.RangeID
-	0,  // 56: vtop.fsm.FillHoles.Item.range:type_name -> vtop.fsm.RangeID
-	6,  // 57: vtop.fsm.UpdateRepairs.Item.progress:type_name -> vtop.fsm.RepairProgress
-	7,  // 58: vtop.fsm.UpdateGroups.Item.header:type_name -> vtop.fsm.GroupHeader
-	8,  // 59: vtop.fsm.UpdateGroups.Item.put_members:type_name -> vtop.fsm.GroupMember
-	0,  // 60: vtop.fsm.UpdateGroups.Item.drop_offsets:type_name -> vtop.fsm.RangeID
-	9,  // 61: vtop.fsm.UpdateGroups.Item.put_offsets:type_name -> vtop.fsm.GroupOffset
-	0,  // 62: vtop.fsm.SetTargets.Item.range:type_name -> vtop.fsm.RangeID
-	5,  // 63: vtop.fsm.SetTargets.Item.transfer:type_name -> vtop.fsm.Transfer
-	3,  // 64: vtop.fsm.NodeRecord.Claim.identity:type_name -> vtop.fsm.Identity
-	0,  // 65: vtop.fsm.Outcome.Item.range:type_name -> vtop.fsm.RangeID
-	56, // 66: vtop.fsm.Outcome.Item.refusal:type_name -> vtop.fsm.Refusal
-	67, // [67:67] is the sub-list for method output_type
-	67, // [67:67] is the sub-list for method input_type
-	67, // [67:67] is the sub-list for extension type_name
-	67, // [67:67] is the sub-list for extension extendee
-	0,  // [0:67] is the sub-list for field type_name
+	0,  // 15: vtop.fsm.CompactSegments.range:type_name -> vtop.fsm.RangeID
+	26, // 16: vtop.fsm.CompactSegments.round:type_name -> vtop.fsm.CompactionRound
+	27, // 17: vtop.fsm.CompactSegments.progress:type_name -> vtop.fsm.CompactionProgress
+	67, // 18: vtop.fsm.CompactionRound.steps:type_name -> vtop.fsm.CompactionRound.Step
+	68, // 19: vtop.fsm.CompactionProgress.marks:type_name -> vtop.fsm.CompactionProgress.Mark
+	0,  // 20: vtop.fsm.ChangeReplicas.range:type_name -> vtop.fsm.RangeID
+	69, // 21: vtop.fsm.MarkReplicasLost.items:type_name -> vtop.fsm.MarkReplicasLost.Item
+	70, // 22: vtop.fsm.FillHoles.items:type_name -> vtop.fsm.FillHoles.Item
+	5,  // 23: vtop.fsm.FillHoles.transfer:type_name -> vtop.fsm.Transfer
+	71, // 24: vtop.fsm.UpdateRepairs.items:type_name -> vtop.fsm.UpdateRepairs.Item
+	35, // 25: vtop.fsm.SetHeal.pause:type_name -> vtop.fsm.Pause
+	0,  // 26: vtop.fsm.RecoverRange.range:type_name -> vtop.fsm.RangeID
+	72, // 27: vtop.fsm.GrantCoordinators.items:type_name -> vtop.fsm.GrantCoordinators.Item
+	73, // 28: vtop.fsm.UpdateGroups.items:type_name -> vtop.fsm.UpdateGroups.Item
+	74, // 29: vtop.fsm.SetTargets.items:type_name -> vtop.fsm.SetTargets.Item
+	75, // 30: vtop.fsm.AlterClientQuotas.items:type_name -> vtop.fsm.AlterClientQuotas.Item
+	0,  // 31: vtop.fsm.LimitSealTimes.range:type_name -> vtop.fsm.RangeID
+	35, // 32: vtop.fsm.SetBalance.pause:type_name -> vtop.fsm.Pause
+	35, // 33: vtop.fsm.ClusterRecord.heal:type_name -> vtop.fsm.Pause
+	35, // 34: vtop.fsm.ClusterRecord.balance:type_name -> vtop.fsm.Pause
+	76, // 35: vtop.fsm.ClusterRecord.recoveries:type_name -> vtop.fsm.ClusterRecord.Recovery
+	3,  // 36: vtop.fsm.NodeRecord.identity:type_name -> vtop.fsm.Identity
+	77, // 37: vtop.fsm.NodeRecord.pending:type_name -> vtop.fsm.NodeRecord.Claim
+	1,  // 38: vtop.fsm.TopicRecord.config:type_name -> vtop.fsm.KeyValue
+	0,  // 39: vtop.fsm.RangeRecord.id:type_name -> vtop.fsm.RangeID
+	78, // 40: vtop.fsm.RangeRecord.replicas:type_name -> vtop.fsm.RangeRecord.Replica
+	79, // 41: vtop.fsm.RangeRecord.epochs:type_name -> vtop.fsm.RangeRecord.EpochStart
+	80, // 42: vtop.fsm.RangeRecord.changes:type_name -> vtop.fsm.RangeRecord.LeaseChange
+	81, // 43: vtop.fsm.RangeRecord.losses:type_name -> vtop.fsm.RangeRecord.Loss
+	82, // 44: vtop.fsm.RangeRecord.lost_offsets:type_name -> vtop.fsm.RangeRecord.LostOffsets
+	22, // 45: vtop.fsm.RangeRecord.acked:type_name -> vtop.fsm.ReplicaEnd
+	52, // 46: vtop.fsm.RangeRecord.compaction:type_name -> vtop.fsm.Compaction
+	0,  // 47: vtop.fsm.SegmentRecord.range:type_name -> vtop.fsm.RangeID
+	27, // 48: vtop.fsm.Compaction.progress:type_name -> vtop.fsm.CompactionProgress
+	26, // 49: vtop.fsm.Compaction.last:type_name -> vtop.fsm.CompactionRound
+	5,  // 50: vtop.fsm.RepairRecord.transfer:type_name -> vtop.fsm.Transfer
+	6,  // 51: vtop.fsm.RepairRecord.progress:type_name -> vtop.fsm.RepairProgress
+	0,  // 52: vtop.fsm.RepairRecord.range:type_name -> vtop.fsm.RangeID
+	7,  // 53: vtop.fsm.GroupRecord.header:type_name -> vtop.fsm.GroupHeader
+	8,  // 54: vtop.fsm.MemberRecord.member:type_name -> vtop.fsm.GroupMember
+	9,  // 55: vtop.fsm.OffsetRecord.offset:type_name -> vtop.fsm.GroupOffset
+	60, // 56: vtop.fsm.Outcome.refusal:type_name -> vtop.fsm.Refusal
+	83, // 57: vtop.fsm.Outcome.items:type_name -> vtop.fsm.Outcome.Item
+	0,  // 58: vtop.fsm.GrantLeases.Item.range:type_name -> vtop.fsm.RangeID
+	0,  // 59: vtop.fsm.StartEpochs.Item.range:type_name -> vtop.fsm.RangeID
+	0,  // 60: vtop.fsm.ReleaseLeases.Item.range:type_name -> vtop.fsm.RangeID
+	0,  // 61: vtop.fsm.ReportFloors.Item.range:type_name -> vtop.fsm.RangeID
+	22, // 62: vtop.fsm.ReportFloors.Item.acked:type_name -> vtop.fsm.ReplicaEnd
+	0,  // 63: vtop.fsm.MarkReplicasLost.Item.range:type_name -> vtop.fsm.RangeID
+	0,  // 64: vtop.fsm.FillHoles.Item.range:type_name -> vtop.fsm.RangeID
+	6,  // 65: vtop.fsm.UpdateRepairs.Item.progress:type_name -> vtop.fsm.RepairProgress
+	7,  // 66: vtop.fsm.UpdateGroups.Item.header:type_name -> vtop.fsm.GroupHeader
+	8,  // 67: vtop.fsm.UpdateGroups.Item.put_members:type_name -> vtop.fsm.GroupMember
+	0,  // 68: vtop.fsm.UpdateGroups.Item.drop_offsets:type_name -> vtop.fsm.RangeID
+	9,  // 69: vtop.fsm.UpdateGroups.Item.put_offsets:type_name -> vtop.fsm.GroupOffset
+	0,  // 70: vtop.fsm.SetTargets.Item.range:type_name -> vtop.fsm.RangeID
+	5,  // 71: vtop.fsm.SetTargets.Item.transfer:type_name -> vtop.fsm.Transfer
+	3,  // 72: vtop.fsm.NodeRecord.Claim.identity:type_name -> vtop.fsm.Identity
+	0,  // 73: vtop.fsm.Outcome.Item.range:type_name -> vtop.fsm.RangeID
+	60, // 74: vtop.fsm.Outcome.Item.refusal:type_name -> vtop.fsm.Refusal
+	75, // [75:75] is the sub-list for method output_type
+	75, // [75:75] is the sub-list for method input_type
+	75, // [75:75] is the sub-list for extension type_name
+	75, // [75:75] is the sub-list for extension extendee
+	0,  // [0:75] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_fsm_proto_init() }
@@ -6724,7 +7223,7 @@ func file_fsm_fsmpb_fsm_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_fsm_proto_rawDesc), len(file_fsm_fsmpb_fsm_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   78,
+			NumMessages:   84,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

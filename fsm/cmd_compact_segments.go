@@ -1,0 +1,123 @@
+package fsm
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm/fsmpb"
+)
+
+// CompactSegments ends one round of compaction: it replaces segments in the catalogue by their compacted form.
+//
+//	op            33, since level 1
+//	proposed by   the lease holder, once a majority of the voters has every output on disk (I1). Without steps, it
+//	              also ends a round that the holder has given up, so that no delayed proposal of that round is accepted
+//	precondition  Epoch is the lease's and has started; Config is the range's configuration version; Number follows the
+//	              range's last round; the inputs of each step are exactly the catalogue's segments within its bounds;
+//	              keys were counted only in catalogued segments
+//	effect        each output replaces its inputs. Its generation is one above their highest, and it has the epoch and
+//	              the seal time of the last input. The range stores the round and Progress
+//	refused       CodeUnknownRange; CodeStaleEpoch; CodeNotStarted; CodeStaleConfig; CodeConflict
+//	a repeat      is refused with CodeConflict
+type CompactSegments struct {
+	Range    vtop.Range
+	Epoch    vtop.Epoch
+	Config   uint64
+	Number   uint64
+	Round    CompactionRound
+	Progress CompactionProgress
+}
+
+// Op implements Command.
+func (c *CompactSegments) Op() Op { return OpCompactSegments }
+
+// Check implements Command.
+func (c *CompactSegments) Check() error {
+	var s shape
+	s.rangeID(c.Range)
+	s.epoch(c.Epoch)
+	s.must(c.Config > 0, "configuration version is 0")
+	s.must(c.Number > 0, "round number is 0")
+	s.offset("first counted offset", c.Round.From)
+	s.must(c.Round.To >= c.Round.From, "the counted offsets [%d, %d) end before they begin", c.Round.From, c.Round.To)
+	s.offset("tombstone horizon", c.Round.Horizon)
+	s.offset("clean offset", c.Progress.Clean)
+	s.atMost("marks", len(c.Progress.Marks), MaxCompactionMarks)
+	end, inputs := vtop.Offset(0), 0
+	for _, step := range c.Round.Steps {
+		s.must(step.Base >= end && step.End > step.Base, "step [%d, %d) is empty or out of order", step.Base, step.End)
+		s.must(len(step.Inputs) > 0, "step %d has no inputs", step.Base)
+		s.must(step.Bytes > 0 && step.Root != [32]byte{}, "step %d has no output", step.Base)
+		end, inputs = step.End, inputs+len(step.Inputs)
+	}
+	s.atMost("inputs", inputs, MaxCompactionInputs)
+	return s.err()
+}
+
+func (c *CompactSegments) encode() proto.Message {
+	return &fsmpb.CompactSegments{Range: putRangeID(c.Range), Epoch: int32(c.Epoch), Config: c.Config, Number: c.Number,
+		Round: putCompactionRound(c.Round), Progress: putCompactionProgress(c.Progress)}
+}
+
+func decodeCompactSegments(r *reader, p *fsmpb.CompactSegments) *CompactSegments {
+	return &CompactSegments{Range: r.rangeID(p.GetRange()), Epoch: vtop.Epoch(p.GetEpoch()), Config: p.GetConfig(),
+		Number: p.GetNumber(), Round: r.compactionRound(p.GetRound()), Progress: compactionProgress(p.GetProgress())}
+}
+
+func (c *CompactSegments) apply(t *tx) Outcome {
+	old, refusal := t.leading(c.Range, c.Epoch, c.Config)
+	if refusal == nil {
+		refusal = c.fits(t.s, old)
+	}
+	if refusal != nil {
+		return Outcome{Refusal: refusal}
+	}
+	r := old.clone()
+	r.Compaction.Rounds, r.Compaction.Progress = c.Number, c.Progress
+	for _, step := range c.Round.Steps {
+		out := &Segment{Range: c.Range, Base: step.Base, End: step.End, Bytes: step.Bytes, Root: step.Root}
+		for _, in := range t.s.segmentsIn(c.Range, step) {
+			out.Generation, out.Epoch, out.SealedAt = max(out.Generation, in.Generation+1), in.Epoch, in.SealedAt
+			r.Compaction.SavedBytes += in.Bytes
+			t.s.segments.Delete(in)
+		}
+		t.s.segments.Set(out)
+		r.Compaction.SavedBytes -= out.Bytes
+		r.Compaction.End, r.Compaction.Last = max(r.Compaction.End, out.End), c.Round
+	}
+	t.putRange(r)
+	return Outcome{}
+}
+
+func (c *CompactSegments) fits(s *State, r *Range) *Refusal {
+	name := s.RangeName(c.Range)
+	if c.Number != r.Compaction.Rounds+1 {
+		return refusef(CodeConflict, "the next compaction round of %s is %d, not %d", name, r.Compaction.Rounds+1, c.Number)
+	}
+	// A record may be removed only in favour of a committed one (I1).
+	if to := max(c.Round.To, c.Progress.Clean); to > max(r.CatalogueEnd, r.LogStart) {
+		return refusef(CodeConflict, "cannot compact %s up to offset %d: the catalogue ends at %d", name, to, r.CatalogueEnd)
+	}
+	for _, step := range c.Round.Steps {
+		in := s.segmentsIn(c.Range, step)
+		same := slices.EqualFunc(in, step.Inputs, func(seg *Segment, root [32]byte) bool { return seg.Root == root })
+		if !same || in[0].Base != step.Base || in[len(in)-1].End != step.End {
+			return refusef(CodeConflict, "cannot compact [%d, %d) of %s: the catalogue has other segments there", step.Base,
+				step.End, name)
+		}
+	}
+	return nil
+}
+
+// segmentsIn returns the catalogue entries that begin within the bounds of a step.
+func (s *State) segmentsIn(id vtop.Range, step CompactionStep) (in []*Segment) {
+	for seg := range s.CatalogueFrom(id, step.Base) {
+		if seg.Base >= step.End {
+			break
+		}
+		in = append(in, seg)
+	}
+	return in
+}
