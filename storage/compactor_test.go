@@ -172,6 +172,23 @@ func TestCompactor_SparesTheDisk(t *testing.T) {
 	ok(t, errors.Join(ld.s.Admits(), checkNoLeftovers(ld.l)))
 }
 
+func TestCompactor_FreesAFullDisk(t *testing.T) {
+	ld := keyedLeader(t)
+	free, total, err := ld.fs.Free(testDir)
+	ok(t, err)
+	leave := func(bytes uint64) {
+		ld.fs.SetCapacity(int64(total - free + bytes))
+		ok(t, ld.s.measureSpace())
+		wantErr(t, ld.s.Admits(), vtop.ErrNoSpace)
+	}
+	leave(ld.s.opt.Reserve / 2)
+	_, err = prepare(ld.l, ld.all...)
+	wantErr(t, err, vtop.ErrNoSpace)
+	leave(ld.s.opt.Reserve - 1)
+	mustCompact(t, ld.l, ld.all...)
+	ok(t, errors.Join(ld.s.measureSpace(), ld.s.Admits()))
+}
+
 // Offline tools ignore the old generation that a crash has left, and a repair reuses the new one.
 func TestCompactor_OldGenerationIsIgnored(t *testing.T) {
 	ld := keyedLeader(t)

@@ -19,18 +19,20 @@ const (
 )
 
 // output writes a new segment file in the background. It sends each piece to the disk immediately, so that dirty pages
-// never pile up, and it never uses the disk's reserve (I13).
+// never pile up.
 type output struct {
 	store        *Store
 	file         vfs.File
 	size, synced int64
+	// reserve is the free space that the output must leave (I13).
+	reserve uint64
 }
 
 // Write implements io.Writer.
 func (o *output) Write(p []byte) (n int, err error) {
 	for n < len(p) {
 		piece := p[n:min(n+outputPiece, len(p))]
-		if err := o.store.checkSpace(o.size - o.synced + int64(len(piece))); err != nil {
+		if err := o.store.checkSpaceAbove(o.reserve, o.size-o.synced+int64(len(piece))); err != nil {
 			return n, err
 		}
 		if err := o.writeOut(piece); err != nil {

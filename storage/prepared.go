@@ -27,7 +27,7 @@ func (c Compactor) create(write func(io.Writer) error,
 	describe func(file io.ReaderAt, size int64) (*manifest.Manifest, error)) (info SegmentInfo, err error) {
 	l := c.log
 	temp := filepath.Join(l.dir, fmt.Sprintf("output-%d%s", l.store.outputs.Add(1), vfs.TempSuffix))
-	out := &output{store: l.store}
+	out := &output{store: l.store, reserve: l.store.compactionReserve()}
 	err = l.changeFiles(func() (err error) {
 		out.file, err = l.fs.CreateNew(temp)
 		return diskError(err)

@@ -16,7 +16,20 @@ func (s *Store) Admits() error { return s.checkSpace(0) }
 
 // checkSpace returns vtop.ErrNoSpace if writing this many more bytes would use the reserve.
 func (s *Store) checkSpace(bytes int64) error {
-	free, reserve, buffered := s.free.Load(), s.reserve.Load(), uint64(max(s.buffered.Load(), 0))
+	return s.checkSpaceAbove(s.reserve.Load(), bytes)
+}
+
+// compactionReserve returns the free space that a new output of compaction must leave. While the disk is so full that
+// clients are refused anyway, compaction may use half of the reserve: it can free space only by writing first.
+func (s *Store) compactionReserve() uint64 {
+	if s.Admits() != nil {
+		return s.reserve.Load() / 2
+	}
+	return s.reserve.Load()
+}
+
+func (s *Store) checkSpaceAbove(reserve uint64, bytes int64) error {
+	free, buffered := s.free.Load(), uint64(max(s.buffered.Load(), 0))
 	if free >= reserve+buffered+uint64(bytes) {
 		return nil
 	}
