@@ -95,7 +95,7 @@ func (c Compactor) Prepare(inputs []staging.Ref, keys *compact.Keys,
 }
 
 // Receive makes a prepared segment from a copy of any generation. encoded is its manifest, and fetch must write its
-// bytes in order.
+// bytes in order. Writes are not buffered.
 //
 // Errors: those of fetch, vtop.ErrDamaged (the copy does not match root), ErrNoSpace, ErrStorage.
 func (c Compactor) Receive(root [32]byte, encoded []byte, fetch func(w io.Writer) error) (SegmentInfo, error) {

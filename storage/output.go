@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// outputPiece is the size of each write to an output.
+	// outputPiece limits the size of one write to an output.
 	outputPiece = 256 << 10
 	// outputSyncBytes is the most data that an output has waiting for the disk. A client's sync may have to wait for it.
 	outputSyncBytes = 1 << 20

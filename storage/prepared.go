@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"bufio"
 	"cmp"
 	"errors"
 	"fmt"
@@ -42,11 +41,10 @@ func (c Compactor) create(write func(io.Writer) error,
 			_ = l.store.measureSpace() // clients may need the space; the next tick tries again
 		}
 	}()
-	buffered := bufio.NewWriterSize(out, outputPiece)
-	if err := write(buffered); err != nil {
+	if err := write(out); err != nil {
 		return info, err
 	}
-	if err := errors.Join(buffered.Flush(), out.sync()); err != nil {
+	if err := out.sync(); err != nil {
 		return info, err
 	}
 	m, err := describe(out.file, out.size)
