@@ -72,7 +72,7 @@ func (n *Node) SealTail(ctx context.Context, r vtop.Range,
 func (n *Node) Scrub(ctx context.Context, r vtop.Range, bytesPerSecond int64, report func(storage.Verdict)) error {
 	want := func(local storage.SegmentInfo) (root [32]byte, known bool) {
 		seg, ok := n.State().Segment(r, local.Base)
-		if !ok {
+		if !ok || seg.Generation != local.Generation { // compaction is about to replace it
 			return root, false
 		}
 		return seg.Root, true

@@ -29,14 +29,15 @@ var access = map[string]Access{
 
 	peerpb.Purpose_PURPOSE_RAFT.String(): AccessRaft,
 
-	peerpb.Purpose_PURPOSE_HEARTBEAT.String():       AccessMember,
-	peerpb.Purpose_PURPOSE_REPLICATION.String():     AccessMember,
-	peerpbconnect.PeerServiceProposeProcedure:       AccessMember,
-	peerpbconnect.PeerServiceReadIndexProcedure:     AccessMember,
-	peerpbconnect.PeerServiceFenceProcedure:         AccessMember,
-	peerpbconnect.PeerServiceLogEndsProcedure:       AccessMember,
-	peerpbconnect.PeerServiceReadLogProcedure:       AccessMember,
-	peerpbconnect.PeerServiceTransferLeaseProcedure: AccessMember,
+	peerpb.Purpose_PURPOSE_HEARTBEAT.String():           AccessMember,
+	peerpb.Purpose_PURPOSE_REPLICATION.String():         AccessMember,
+	peerpbconnect.PeerServiceProposeProcedure:           AccessMember,
+	peerpbconnect.PeerServiceReadIndexProcedure:         AccessMember,
+	peerpbconnect.PeerServiceFenceProcedure:             AccessMember,
+	peerpbconnect.PeerServiceLogEndsProcedure:           AccessMember,
+	peerpbconnect.PeerServiceReadLogProcedure:           AccessMember,
+	peerpbconnect.PeerServicePrepareCompactionProcedure: AccessMember,
+	peerpbconnect.PeerServiceTransferLeaseProcedure:     AccessMember,
 
 	peerpbconnect.RepairServiceSealTailProcedure:     AccessTransfer,
 	peerpbconnect.RepairServiceListSealedProcedure:   AccessTransfer,

@@ -35,6 +35,9 @@ type ReplicaHandler interface {
 	Fence(ctx context.Context, from Caller, req *peerpb.FenceRequest) (*peerpb.FenceResponse, error)
 	LogEnds(ctx context.Context, from Caller, req *peerpb.LogEndsRequest) (*peerpb.LogEndsResponse, error)
 	ReadLog(ctx context.Context, from Caller, req *peerpb.ReadLogRequest) (*peerpb.ReadLogResponse, error)
+	// PrepareCompaction answers "ready" only after every output of the round is durable (I1).
+	PrepareCompaction(ctx context.Context, from Caller,
+		req *peerpb.PrepareCompactionRequest) (*peerpb.PrepareCompactionResponse, error)
 }
 
 // ControlHandler answers requests of operators that another node forwards.
@@ -124,6 +127,12 @@ func (r Refuser) LogEnds(context.Context, Caller, *peerpb.LogEndsRequest) (*peer
 // ReadLog refuses.
 func (r Refuser) ReadLog(context.Context, Caller, *peerpb.ReadLogRequest) (*peerpb.ReadLogResponse, error) {
 	return nil, r.refuse("ReadLog")
+}
+
+// PrepareCompaction refuses.
+func (r Refuser) PrepareCompaction(context.Context, Caller,
+	*peerpb.PrepareCompactionRequest) (*peerpb.PrepareCompactionResponse, error) {
+	return nil, r.refuse("PrepareCompaction")
 }
 
 // TransferLease refuses.

@@ -42,6 +42,12 @@ func (n Nodes) ReadLog(ctx context.Context, to vtop.NodeName,
 	return byName(ctx, n, to, req, n.Client.ReadLog)
 }
 
+// PrepareCompaction is Client.PrepareCompaction by node name.
+func (n Nodes) PrepareCompaction(ctx context.Context, to vtop.NodeName,
+	req *peerpb.PrepareCompactionRequest) (*peerpb.PrepareCompactionResponse, error) {
+	return byName(ctx, n, to, req, n.Client.PrepareCompaction)
+}
+
 // LogEnds is Client.LogEnds by node name.
 func (n Nodes) LogEnds(ctx context.Context, to vtop.NodeName,
 	req *peerpb.LogEndsRequest) (*peerpb.LogEndsResponse, error) {

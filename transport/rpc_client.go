@@ -328,6 +328,12 @@ func (c *Client) ReadLog(ctx context.Context, to Target, req *peerpb.ReadLogRequ
 	return call(ctx, to, "read log", req, c.bulk.peer.ReadLog)
 }
 
+// PrepareCompaction asks a follower to store the outputs of a compaction round.
+func (c *Client) PrepareCompaction(ctx context.Context, to Target,
+	req *peerpb.PrepareCompactionRequest) (*peerpb.PrepareCompactionResponse, error) {
+	return call(ctx, to, "prepare compaction", req, c.bulk.peer.PrepareCompaction)
+}
+
 // TransferLease asks for one lease to move.
 func (c *Client) TransferLease(ctx context.Context, to Target,
 	req *peerpb.TransferLeaseRequest) (*peerpb.TransferLeaseResponse, error) {

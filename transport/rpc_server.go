@@ -246,6 +246,11 @@ func (s service) ReadLog(ctx context.Context,
 	return answer(ctx, s.m, req, s.h().ReadLog)
 }
 
+func (s service) PrepareCompaction(ctx context.Context,
+	req *connect.Request[peerpb.PrepareCompactionRequest]) (*connect.Response[peerpb.PrepareCompactionResponse], error) {
+	return answer(ctx, s.m, req, s.h().PrepareCompaction)
+}
+
 func (s service) TransferLease(ctx context.Context,
 	req *connect.Request[peerpb.TransferLeaseRequest]) (*connect.Response[peerpb.TransferLeaseResponse], error) {
 	return answer(ctx, s.m, req, s.h().TransferLease)

@@ -70,6 +70,7 @@ func (a *Admin) local(_ context.Context, req adminapi.OfTopic) (*adminapi.Local,
 			out.Ranges = append(out.Ranges, local)
 		}
 	}
+	out.Problems = append(out.Problems, compactionProblems(state, engine.Compactor.Stuck())...)
 	for _, info := range n.Replicas() {
 		if problem, ok := problemOf(state.RangeName(info.Range), info); ok {
 			out.Problems = append(out.Problems, problem)
@@ -204,7 +205,7 @@ func (a *Admin) localSegments(_ context.Context, req adminapi.RangeRequest) ([]a
 		if s.State == storage.SegmentSealed {
 			seg.Root = hex.EncodeToString(s.Root[:])
 		}
-		if c, ok := n.State().Segment(r.ID, s.Base); ok {
+		if c, ok := n.State().Segment(r.ID, s.Base); ok && c.Generation == s.Generation {
 			seg.Catalogued, seg.SealEpoch = true, int32(c.Epoch)
 			seg.SealedAt = time.UnixMilli(c.SealedAt).UTC()
 		}

@@ -81,6 +81,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 		count(descStorageFailed, m.StorageFailures)
 		count(descNoSpace, m.NoSpace)
 		count(descRebuilds, m.Rebuilds)
+		c.collectCompaction(gauge, count)
 	}
 	c.collectGroups(gauge, count)
 	stalled, failing := c.node.Disk()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
@@ -60,14 +61,12 @@ func (t *task) replaceAll(needed []transport.SealedSegment, area *staging.Area) 
 	return decision{pause: shortPause}
 }
 
-// catalogued returns the catalogue's segments that fill the holes. A hole may span several segments.
+// catalogued returns the catalogue's segments that fill the holes. A hole may span several segments, and a
+// compacted segment may span several holes.
 func catalogued(st *fsm.State, r vtop.Range, holes []storage.SegmentInfo) []transport.SealedSegment {
 	var out []transport.SealedSegment
-	for _, hole := range holes {
-		for seg := range st.CatalogueFrom(r, hole.Base) {
-			if seg.Base >= hole.End {
-				break
-			}
+	for seg := range st.Catalogue(r) {
+		if slices.ContainsFunc(holes, func(h storage.SegmentInfo) bool { return h.Base < seg.End && seg.Base < h.End }) {
 			out = append(out, transport.SealedSegment{Base: seg.Base, End: seg.End, Bytes: seg.Bytes, Root: seg.Root,
 				SealEpoch: seg.Epoch})
 		}

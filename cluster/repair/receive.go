@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/staging"
+	"github.com/vtop-log/vtop/transport"
 )
 
 // transferring copies all listed segments to the staging directory.
@@ -27,9 +29,9 @@ func (t *task) transferring(ctx context.Context, s jobState) decision {
 }
 
 // receive copies the listed segments that are missing. ok is true once all are staged. It requests the list again if
-// the leader has changed or the log start has passed a missing segment.
+// the leader has changed, the log start has passed a missing segment, or compaction has replaced a listed one.
 func (t *task) receive(ctx context.Context, s jobState) (next decision, ok bool) {
-	if t.list == nil || t.list.Epoch != s.rg.Lease.Epoch || t.copiedTo() < s.rg.LogStart {
+	if t.list == nil || t.list.Epoch != s.rg.Lease.Epoch || t.copiedTo() < s.rg.LogStart || t.listReplaced(s.st) {
 		if next, ok := t.askList(ctx, s, false); !ok {
 			return next, false
 		}
@@ -55,6 +57,16 @@ func (t *task) receive(ctx context.Context, s jobState) (next decision, ok bool)
 		return fail(fsm.OutcomeFailed, "%s", h.why), false
 	}
 	return decision{why: h.why, pause: h.pause}, false
+}
+
+// listReplaced reports whether compaction has replaced a listed segment that is not staged yet.
+func (t *task) listReplaced(st *fsm.State) bool {
+	return slices.ContainsFunc(t.list.Segments, func(seg transport.SealedSegment) bool {
+		now, ok := st.SegmentAt(t.rng, seg.Base)
+		return ok && now.Root != seg.Root && !slices.ContainsFunc(t.staged(), func(have staging.Segment) bool {
+			return have.Complete && have.Root == seg.Root
+		})
+	})
 }
 
 // shortPause is the pause before a step continues that has nothing to wait for.

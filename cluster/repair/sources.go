@@ -160,7 +160,9 @@ func (x *transfer) drop(src *source, seg transport.SealedSegment, chunk int, cau
 func (x *transfer) failed(ctx context.Context, src *source, in *incoming, chunk int, err error) {
 	switch {
 	case ctx.Err() != nil: // the transfer is over, or the source was dropped
-	case errors.Is(err, transport.ErrWrongRoot), errors.Is(err, transport.ErrInvalid):
+	case errors.Is(err, transport.ErrWrongRoot): // the source has an older or newer generation, which is not damage
+		x.refused(src, in, err)
+	case errors.Is(err, transport.ErrInvalid):
 		x.drop(src, in.SealedSegment, chunk, err)
 	case errors.Is(err, transport.ErrNoSegment), errors.Is(err, vtop.ErrDamaged), errors.Is(err, vtop.ErrOffsetOutOfRange),
 		errors.Is(err, transport.ErrNotAllowed), errors.Is(err, vtop.ErrReplicaLost), errors.Is(err, vtop.ErrUnknownRange):

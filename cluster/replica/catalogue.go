@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/vtop-log/vtop"
@@ -12,8 +13,11 @@ import (
 // segment whose root hash differs from the catalogue's is damaged (I9).
 func (s *slot) publish(st *fsm.State, log *storage.Log) {
 	for _, seg := range log.Closed() {
-		entry, ok := st.Segment(s.r, seg.Base)
-		if !ok || entry.End != seg.End || divergesBelow(st, log, seg.End) {
+		entry, ok := st.SegmentAt(s.r, seg.Base)
+		if ok && entry.Generation > 0 {
+			return // compaction replaces this segment first
+		}
+		if !ok || entry.Base != seg.Base || entry.End != seg.End || divergesBelow(st, log, seg.End) {
 			continue
 		}
 		if err := log.Seal(seg.Base, entry.Root); err != nil {
@@ -59,6 +63,9 @@ func (l *leadership) register(ctx context.Context, st *fsm.State, rg *fsm.Range)
 	if now, ok := e.machine.State().Range(l.r); ok {
 		st, rg = e.machine.State(), now // another goroutine may have registered segments meanwhile
 	}
+	if len(rg.LostOffsets) > 0 && !l.registerSealed(ctx, rg) {
+		return
+	}
 	for _, seg := range l.log.Closed() {
 		if _, known := st.Segment(l.r, seg.Base); known || seg.End > l.highWatermark() || seg.Base < rg.CatalogueEnd {
 			continue
@@ -83,6 +90,28 @@ func (l *leadership) register(ctx context.Context, st *fsm.State, rg *fsm.Range)
 			return
 		}
 	}
+}
+
+// unknownRoot is registered for a damaged segment whose root is lost. No data matches it, so it remains a hole.
+var unknownRoot = [32]byte{1}
+
+// registerSealed adds the sealed segments that the catalogue lacks, and reports whether it succeeded. Such segments
+// exist after a compacted range was recovered from this replica (fsm.RecoverRange).
+func (l *leadership) registerSealed(ctx context.Context, rg *fsm.Range) bool {
+	l.slot.switching.Lock() // a switch may have begun before the recovery
+	segments := l.log.Segments()
+	l.slot.switching.Unlock()
+	for _, seg := range segments {
+		if seg.State != storage.SegmentSealed || seg.Base < rg.CatalogueEnd {
+			continue
+		}
+		if !l.propose(ctx, &fsm.RegisterSegment{Range: l.r, Epoch: l.epoch, Config: rg.ConfigVersion, Base: seg.Base,
+			End: seg.End, Bytes: max(seg.Bytes, 1), Root: cmp.Or(seg.Root, unknownRoot), Generation: seg.Generation,
+			SealedAt: l.slot.engine.cfg.Now().UnixMilli()}) {
+			return false
+		}
+	}
+	return true
 }
 
 // propose proposes a command and reports whether it was accepted. It gives up when the leadership ends.

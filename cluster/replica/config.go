@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/compaction"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
@@ -18,6 +19,7 @@ import (
 // Network is how the engine calls other nodes; transport.Nodes implements it. The methods look up the node's address,
 // are called concurrently, and return when ctx ends. Their errors match the sentinels that the other node returned.
 type Network interface {
+	compaction.Peers
 	// Dial opens a replication stream to a node.
 	Dial(ctx context.Context, to vtop.NodeName) (*transport.Stream, error)
 	Fence(ctx context.Context, to vtop.NodeName, req *peerpb.FenceRequest) (*peerpb.FenceResponse, error)
@@ -65,7 +67,8 @@ type Config struct {
 	// SealTimeout is how long a seal waits for the closed tail to be committed and catalogued before it fails with
 	// *transport.NotCommittedError. Default 20 s.
 	SealTimeout time.Duration
-	// RepairHold is how long retention waits for a repair that makes no progress. Default 2 min.
+	// RepairHold is how long retention and compaction wait for a repair that makes no progress. It is also
+	// compaction.Config.Patience. Default 2 min.
 	RepairHold time.Duration
 	// TargetInterval is how often a leader compares the replicas of its ranges with their targets. It also does so
 	// after every change. Default 5 s. If it is negative, this happens only when a test calls Engine.FollowTargets.

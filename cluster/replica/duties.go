@@ -154,6 +154,7 @@ func (e *Engine) housekeep(ctx context.Context) {
 		// segment, this call is the only one that closes it.
 		e.closeCatalogued(st, s.r, log)
 		s.publish(st, log)
+		e.Compactor.Follow(st, rg)
 		if ld := s.leading.Load(); ld != nil {
 			e.leaderDuties(ctx, st, rg, ld)
 		}
@@ -181,8 +182,15 @@ func (e *Engine) leaderDuties(ctx context.Context, st *fsm.State, rg *fsm.Range,
 	}
 	ld.register(ctx, st, rg)
 	st = e.machine.State() // retention also applies to the segments that were just catalogued
-	if rg, ok = st.Range(ld.r); ok {
-		e.retain(ctx, st, rg, ld, cfg)
+	if rg, ok = st.Range(ld.r); !ok {
+		return
+	}
+	// Retention and compaction take turns, because deleting an input wastes a round. A full disk cannot wait.
+	full := e.fullDisk(rg)
+	hold := ld.repairs.check(st, ld.r, time.Now(), e.cfg.RepairHold, full)
+	if full != "" || !e.Compactor.Running(ld.r) {
+		e.retain(ctx, st, rg, ld, cfg, hold)
+		e.Compactor.Lead(ld.ctx, ld.log, ld.epoch, hold.until)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/compaction"
 	"github.com/vtop-log/vtop/cluster/protocol"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
@@ -28,6 +29,8 @@ type Engine struct {
 	Source *Source
 	// Pressure measures how busy this node is with its clients.
 	Pressure *Pressure
+	// Compactor compacts the ranges that this node leads, and keeps its replicas at the catalogue's generation.
+	Compactor *compaction.Compactor
 
 	sender   *sender
 	promoter *promoter
@@ -59,6 +62,7 @@ func New(cfg Config) (*Engine, error) {
 	e.Receiver = &Receiver{env: e.env}
 	e.Pressure = &Pressure{env: e.env}
 	e.Source = newSource(e.env, e.Pressure)
+	e.Compactor = newCompactor(e)
 	e.holes = &holeFiller{env: e.env, found: wait.NewSignal()}
 	e.admitting.Store(true)
 	e.machine.Observe(e.observe)

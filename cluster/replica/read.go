@@ -165,7 +165,7 @@ func (e *Engine) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.Fetc
 	if spec.Offset > end {
 		return res, outside(end)
 	}
-	if spec.Offset >= hw || spec.MaxBytes <= 0 && !spec.AtLeastOne {
+	if spec.Offset >= hw || spec.MaxBytes <= 0 && !spec.AtLeastOne || !e.Compactor.Readable(ld.log, spec.Offset) {
 		return res, nil
 	}
 	room := dst[len(dst):cap(dst)]

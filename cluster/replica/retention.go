@@ -18,9 +18,9 @@ import (
 // age counts from when it was sealed. Retention by size keeps at least the configured bytes. Nothing expires by time
 // while the clock is not trusted. Segments that a running repair has yet to copy are kept; the metadata checks that
 // again, because a repair may begin at any moment.
-func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *leadership, cfg topicconfig.Config) {
+func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *leadership, cfg topicconfig.Config,
+	hold hold) {
 	clock, doubt := e.cfg.Expiry()
-	hold := ld.repairs.check(st, ld.r, time.Now(), e.cfg.RepairHold, e.fullDisk(rg))
 	start, left := rg.LogStart, bytesAbove(ld.log, rg.LogStart)
 	for seg := range st.Catalogue(ld.r) {
 		if seg.Base < rg.LogStart && seg.End <= rg.LogStart {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
@@ -128,7 +129,11 @@ func (p *peer) unreadable(stream *transport.Stream, f *flow, err error) (int, er
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if f.state == flowLive {
+	switch {
+	case f.state != flowLive:
+	case errors.Is(err, storage.ErrCompacted):
+		p.pauseLocked(f, errCopiesCompacted)
+	default:
 		p.log.Warn("cannot read the log for a lagging follower", "range", p.sender.name(f.ld.r), "at", f.next, "error", err)
 		p.pauseLocked(f, err)
 	}

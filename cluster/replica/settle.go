@@ -50,6 +50,7 @@ func (e *Engine) settle(r vtop.Range) {
 	e.followLogStart(s, rg, log)
 	e.closeCatalogued(st, r, log)
 	e.Receiver.settleFollow(ctx, s, st, rg, mine, log, nil)
+	e.Compactor.Follow(st, rg)
 }
 
 // clear removes a replica that the metadata no longer lists on this node. It deletes the files only if the topic has a
@@ -83,6 +84,7 @@ func (e *Engine) clear(s *slot, st *fsm.State) {
 		e.log.Info("replica removed", "range", e.name(s.r), "deleted", st.Deleted(s.r.Topic))
 	}
 	e.slots.remove(s.r)
+	e.Compactor.Forget(s.r)
 	if _, _, back := e.mine(e.machine.State(), s.r); back {
 		e.dirty.add(s.r)
 	}

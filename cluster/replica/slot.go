@@ -22,6 +22,8 @@ type slot struct {
 	// slow serializes the steps that wait for a disk: opening, reconciling, promising, resetting and reopening. It is
 	// taken before all other locks, and never on the write path.
 	slow iolock.Mutex
+	// switching is held while a compacted segment becomes part of the log.
+	switching iolock.Mutex
 
 	leading   atomic.Pointer[leadership]
 	following atomic.Pointer[link]

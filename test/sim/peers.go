@@ -74,6 +74,12 @@ func (w peers) ReadLog(ctx context.Context, to vtop.NodeName,
 	return call(ctx, w.p, to, req, on((*replica.Engine).ReadLog))
 }
 
+// PrepareCompaction implements replica.Network.
+func (w peers) PrepareCompaction(ctx context.Context, to vtop.NodeName,
+	req *peerpb.PrepareCompactionRequest) (*peerpb.PrepareCompactionResponse, error) {
+	return call(ctx, w.p, to, req, on((*replica.Engine).PrepareCompaction))
+}
+
 // LogEnds implements replica.Network.
 func (w peers) LogEnds(ctx context.Context, to vtop.NodeName,
 	req *peerpb.LogEndsRequest) (*peerpb.LogEndsResponse, error) {

@@ -2175,6 +2175,113 @@ func (x *LogEndsResult) GetState() string {
 	return ""
 }
 
+type PrepareCompactionRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// command is the encoded CompactSegments that the leader will propose.
+	Command   []byte `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"`
+	ReplicaId uint64 `protobuf:"varint,2,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
+	// index is the Raft index that the follower must apply first.
+	Index         uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PrepareCompactionRequest) Reset() {
+	*x = PrepareCompactionRequest{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PrepareCompactionRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PrepareCompactionRequest) ProtoMessage() {}
+
+func (x *PrepareCompactionRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PrepareCompactionRequest.ProtoReflect.Descriptor instead.
+func (*PrepareCompactionRequest) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *PrepareCompactionRequest) GetCommand() []byte {
+	if x != nil {
+		return x.Command
+	}
+	return nil
+}
+
+func (x *PrepareCompactionRequest) GetReplicaId() uint64 {
+	if x != nil {
+		return x.ReplicaId
+	}
+	return 0
+}
+
+func (x *PrepareCompactionRequest) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+type PrepareCompactionResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// ready is true once every output is durable, and false while the follower works on them.
+	Ready         bool `protobuf:"varint,1,opt,name=ready,proto3" json:"ready,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PrepareCompactionResponse) Reset() {
+	*x = PrepareCompactionResponse{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PrepareCompactionResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PrepareCompactionResponse) ProtoMessage() {}
+
+func (x *PrepareCompactionResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PrepareCompactionResponse.ProtoReflect.Descriptor instead.
+func (*PrepareCompactionResponse) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *PrepareCompactionResponse) GetReady() bool {
+	if x != nil {
+		return x.Ready
+	}
+	return false
+}
+
 type ReadLogRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Range     *Range                 `protobuf:"bytes,1,opt,name=range,proto3" json:"range,omitempty"`
@@ -2191,7 +2298,7 @@ type ReadLogRequest struct {
 
 func (x *ReadLogRequest) Reset() {
 	*x = ReadLogRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[28]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2203,7 +2310,7 @@ func (x *ReadLogRequest) String() string {
 func (*ReadLogRequest) ProtoMessage() {}
 
 func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[28]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2216,7 +2323,7 @@ func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{28}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ReadLogRequest) GetRange() *Range {
@@ -2275,7 +2382,7 @@ type ReadLogResponse struct {
 
 func (x *ReadLogResponse) Reset() {
 	*x = ReadLogResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[29]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2287,7 +2394,7 @@ func (x *ReadLogResponse) String() string {
 func (*ReadLogResponse) ProtoMessage() {}
 
 func (x *ReadLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[29]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2300,7 +2407,7 @@ func (x *ReadLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{29}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReadLogResponse) GetSegmentBase() int64 {
@@ -2343,7 +2450,7 @@ type TransferLeaseRequest struct {
 
 func (x *TransferLeaseRequest) Reset() {
 	*x = TransferLeaseRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2355,7 +2462,7 @@ func (x *TransferLeaseRequest) String() string {
 func (*TransferLeaseRequest) ProtoMessage() {}
 
 func (x *TransferLeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2368,7 +2475,7 @@ func (x *TransferLeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaseRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaseRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{30}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *TransferLeaseRequest) GetRange() *Range {
@@ -2402,7 +2509,7 @@ type TransferLeaseResponse struct {
 
 func (x *TransferLeaseResponse) Reset() {
 	*x = TransferLeaseResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2414,7 +2521,7 @@ func (x *TransferLeaseResponse) String() string {
 func (*TransferLeaseResponse) ProtoMessage() {}
 
 func (x *TransferLeaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2427,7 +2534,7 @@ func (x *TransferLeaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaseResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaseResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{31}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *TransferLeaseResponse) GetHolder() string {
@@ -2616,7 +2723,14 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x0ehigh_watermark\x18\b \x01(\x03R\rhighWatermark\x12\x1a\n" +
 	"\bpromised\x18\t \x01(\x05R\bpromised\x12\x14\n" +
 	"\x05state\x18\n" +
-	" \x01(\tR\x05state\"\xb7\x01\n" +
+	" \x01(\tR\x05state\"i\n" +
+	"\x18PrepareCompactionRequest\x12\x18\n" +
+	"\acommand\x18\x01 \x01(\fR\acommand\x12\x1d\n" +
+	"\n" +
+	"replica_id\x18\x02 \x01(\x04R\treplicaId\x12\x14\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\"1\n" +
+	"\x19PrepareCompactionResponse\x12\x14\n" +
+	"\x05ready\x18\x01 \x01(\bR\x05ready\"\xb7\x01\n" +
 	"\x0eReadLogRequest\x12)\n" +
 	"\x05range\x18\x01 \x01(\v2\x13.vtop.peer.v1.RangeR\x05range\x12\x1d\n" +
 	"\n" +
@@ -2679,7 +2793,7 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x15JOIN_OUTCOME_ACCEPTED\x10\x01\x12\x1b\n" +
 	"\x17JOIN_OUTCOME_NAME_TAKEN\x10\x02\x12\x18\n" +
 	"\x14JOIN_OUTCOME_PENDING\x10\x03\x12\x1e\n" +
-	"\x1aJOIN_OUTCOME_RESTORED_COPY\x10\x042\x9e\x05\n" +
+	"\x1aJOIN_OUTCOME_RESTORED_COPY\x10\x042\x84\x06\n" +
 	"\vPeerService\x12I\n" +
 	"\bIdentify\x12\x1d.vtop.peer.v1.IdentifyRequest\x1a\x1e.vtop.peer.v1.IdentifyResponse\x12C\n" +
 	"\x06Pledge\x12\x1b.vtop.peer.v1.PledgeRequest\x1a\x1c.vtop.peer.v1.PledgeResponse\x12=\n" +
@@ -2688,7 +2802,8 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\tReadIndex\x12\x1e.vtop.peer.v1.ReadIndexRequest\x1a\x1f.vtop.peer.v1.ReadIndexResponse\x12@\n" +
 	"\x05Fence\x12\x1a.vtop.peer.v1.FenceRequest\x1a\x1b.vtop.peer.v1.FenceResponse\x12F\n" +
 	"\aLogEnds\x12\x1c.vtop.peer.v1.LogEndsRequest\x1a\x1d.vtop.peer.v1.LogEndsResponse\x12F\n" +
-	"\aReadLog\x12\x1c.vtop.peer.v1.ReadLogRequest\x1a\x1d.vtop.peer.v1.ReadLogResponse\x12X\n" +
+	"\aReadLog\x12\x1c.vtop.peer.v1.ReadLogRequest\x1a\x1d.vtop.peer.v1.ReadLogResponse\x12d\n" +
+	"\x11PrepareCompaction\x12&.vtop.peer.v1.PrepareCompactionRequest\x1a'.vtop.peer.v1.PrepareCompactionResponse\x12X\n" +
 	"\rTransferLease\x12\".vtop.peer.v1.TransferLeaseRequest\x1a#.vtop.peer.v1.TransferLeaseResponseB+Z)github.com/vtop-log/vtop/transport/peerpbb\x06proto3"
 
 var (
@@ -2704,42 +2819,44 @@ func file_transport_peerpb_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_transport_peerpb_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_transport_peerpb_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_transport_peerpb_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_transport_peerpb_peer_proto_goTypes = []any{
-	(Code)(0),                     // 0: vtop.peer.v1.Code
-	(JoinOutcome)(0),              // 1: vtop.peer.v1.JoinOutcome
-	(*ErrorDetail)(nil),           // 2: vtop.peer.v1.ErrorDetail
-	(*NotCommitted)(nil),          // 3: vtop.peer.v1.NotCommitted
-	(*LeaderHint)(nil),            // 4: vtop.peer.v1.LeaderHint
-	(*Range)(nil),                 // 5: vtop.peer.v1.Range
-	(*EpochRun)(nil),              // 6: vtop.peer.v1.EpochRun
-	(*Addresses)(nil),             // 7: vtop.peer.v1.Addresses
-	(*NodeInfo)(nil),              // 8: vtop.peer.v1.NodeInfo
-	(*PledgeState)(nil),           // 9: vtop.peer.v1.PledgeState
-	(*PledgeMember)(nil),          // 10: vtop.peer.v1.PledgeMember
-	(*IdentifyRequest)(nil),       // 11: vtop.peer.v1.IdentifyRequest
-	(*IdentifyResponse)(nil),      // 12: vtop.peer.v1.IdentifyResponse
-	(*KnownNode)(nil),             // 13: vtop.peer.v1.KnownNode
-	(*PledgeRequest)(nil),         // 14: vtop.peer.v1.PledgeRequest
-	(*PledgeResponse)(nil),        // 15: vtop.peer.v1.PledgeResponse
-	(*JoinRequest)(nil),           // 16: vtop.peer.v1.JoinRequest
-	(*JoinResponse)(nil),          // 17: vtop.peer.v1.JoinResponse
-	(*ProposeRequest)(nil),        // 18: vtop.peer.v1.ProposeRequest
-	(*ProposeResponse)(nil),       // 19: vtop.peer.v1.ProposeResponse
-	(*ReadIndexRequest)(nil),      // 20: vtop.peer.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),     // 21: vtop.peer.v1.ReadIndexResponse
-	(*FenceRequest)(nil),          // 22: vtop.peer.v1.FenceRequest
-	(*FenceItem)(nil),             // 23: vtop.peer.v1.FenceItem
-	(*FenceResponse)(nil),         // 24: vtop.peer.v1.FenceResponse
-	(*FenceResult)(nil),           // 25: vtop.peer.v1.FenceResult
-	(*LogEndsRequest)(nil),        // 26: vtop.peer.v1.LogEndsRequest
-	(*LogEndsItem)(nil),           // 27: vtop.peer.v1.LogEndsItem
-	(*LogEndsResponse)(nil),       // 28: vtop.peer.v1.LogEndsResponse
-	(*LogEndsResult)(nil),         // 29: vtop.peer.v1.LogEndsResult
-	(*ReadLogRequest)(nil),        // 30: vtop.peer.v1.ReadLogRequest
-	(*ReadLogResponse)(nil),       // 31: vtop.peer.v1.ReadLogResponse
-	(*TransferLeaseRequest)(nil),  // 32: vtop.peer.v1.TransferLeaseRequest
-	(*TransferLeaseResponse)(nil), // 33: vtop.peer.v1.TransferLeaseResponse
+	(Code)(0),                         // 0: vtop.peer.v1.Code
+	(JoinOutcome)(0),                  // 1: vtop.peer.v1.JoinOutcome
+	(*ErrorDetail)(nil),               // 2: vtop.peer.v1.ErrorDetail
+	(*NotCommitted)(nil),              // 3: vtop.peer.v1.NotCommitted
+	(*LeaderHint)(nil),                // 4: vtop.peer.v1.LeaderHint
+	(*Range)(nil),                     // 5: vtop.peer.v1.Range
+	(*EpochRun)(nil),                  // 6: vtop.peer.v1.EpochRun
+	(*Addresses)(nil),                 // 7: vtop.peer.v1.Addresses
+	(*NodeInfo)(nil),                  // 8: vtop.peer.v1.NodeInfo
+	(*PledgeState)(nil),               // 9: vtop.peer.v1.PledgeState
+	(*PledgeMember)(nil),              // 10: vtop.peer.v1.PledgeMember
+	(*IdentifyRequest)(nil),           // 11: vtop.peer.v1.IdentifyRequest
+	(*IdentifyResponse)(nil),          // 12: vtop.peer.v1.IdentifyResponse
+	(*KnownNode)(nil),                 // 13: vtop.peer.v1.KnownNode
+	(*PledgeRequest)(nil),             // 14: vtop.peer.v1.PledgeRequest
+	(*PledgeResponse)(nil),            // 15: vtop.peer.v1.PledgeResponse
+	(*JoinRequest)(nil),               // 16: vtop.peer.v1.JoinRequest
+	(*JoinResponse)(nil),              // 17: vtop.peer.v1.JoinResponse
+	(*ProposeRequest)(nil),            // 18: vtop.peer.v1.ProposeRequest
+	(*ProposeResponse)(nil),           // 19: vtop.peer.v1.ProposeResponse
+	(*ReadIndexRequest)(nil),          // 20: vtop.peer.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),         // 21: vtop.peer.v1.ReadIndexResponse
+	(*FenceRequest)(nil),              // 22: vtop.peer.v1.FenceRequest
+	(*FenceItem)(nil),                 // 23: vtop.peer.v1.FenceItem
+	(*FenceResponse)(nil),             // 24: vtop.peer.v1.FenceResponse
+	(*FenceResult)(nil),               // 25: vtop.peer.v1.FenceResult
+	(*LogEndsRequest)(nil),            // 26: vtop.peer.v1.LogEndsRequest
+	(*LogEndsItem)(nil),               // 27: vtop.peer.v1.LogEndsItem
+	(*LogEndsResponse)(nil),           // 28: vtop.peer.v1.LogEndsResponse
+	(*LogEndsResult)(nil),             // 29: vtop.peer.v1.LogEndsResult
+	(*PrepareCompactionRequest)(nil),  // 30: vtop.peer.v1.PrepareCompactionRequest
+	(*PrepareCompactionResponse)(nil), // 31: vtop.peer.v1.PrepareCompactionResponse
+	(*ReadLogRequest)(nil),            // 32: vtop.peer.v1.ReadLogRequest
+	(*ReadLogResponse)(nil),           // 33: vtop.peer.v1.ReadLogResponse
+	(*TransferLeaseRequest)(nil),      // 34: vtop.peer.v1.TransferLeaseRequest
+	(*TransferLeaseResponse)(nil),     // 35: vtop.peer.v1.TransferLeaseResponse
 }
 var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	0,  // 0: vtop.peer.v1.ErrorDetail.code:type_name -> vtop.peer.v1.Code
@@ -2779,19 +2896,21 @@ var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	20, // 34: vtop.peer.v1.PeerService.ReadIndex:input_type -> vtop.peer.v1.ReadIndexRequest
 	22, // 35: vtop.peer.v1.PeerService.Fence:input_type -> vtop.peer.v1.FenceRequest
 	26, // 36: vtop.peer.v1.PeerService.LogEnds:input_type -> vtop.peer.v1.LogEndsRequest
-	30, // 37: vtop.peer.v1.PeerService.ReadLog:input_type -> vtop.peer.v1.ReadLogRequest
-	32, // 38: vtop.peer.v1.PeerService.TransferLease:input_type -> vtop.peer.v1.TransferLeaseRequest
-	12, // 39: vtop.peer.v1.PeerService.Identify:output_type -> vtop.peer.v1.IdentifyResponse
-	15, // 40: vtop.peer.v1.PeerService.Pledge:output_type -> vtop.peer.v1.PledgeResponse
-	17, // 41: vtop.peer.v1.PeerService.Join:output_type -> vtop.peer.v1.JoinResponse
-	19, // 42: vtop.peer.v1.PeerService.Propose:output_type -> vtop.peer.v1.ProposeResponse
-	21, // 43: vtop.peer.v1.PeerService.ReadIndex:output_type -> vtop.peer.v1.ReadIndexResponse
-	24, // 44: vtop.peer.v1.PeerService.Fence:output_type -> vtop.peer.v1.FenceResponse
-	28, // 45: vtop.peer.v1.PeerService.LogEnds:output_type -> vtop.peer.v1.LogEndsResponse
-	31, // 46: vtop.peer.v1.PeerService.ReadLog:output_type -> vtop.peer.v1.ReadLogResponse
-	33, // 47: vtop.peer.v1.PeerService.TransferLease:output_type -> vtop.peer.v1.TransferLeaseResponse
-	39, // [39:48] is the sub-list for method output_type
-	30, // [30:39] is the sub-list for method input_type
+	32, // 37: vtop.peer.v1.PeerService.ReadLog:input_type -> vtop.peer.v1.ReadLogRequest
+	30, // 38: vtop.peer.v1.PeerService.PrepareCompaction:input_type -> vtop.peer.v1.PrepareCompactionRequest
+	34, // 39: vtop.peer.v1.PeerService.TransferLease:input_type -> vtop.peer.v1.TransferLeaseRequest
+	12, // 40: vtop.peer.v1.PeerService.Identify:output_type -> vtop.peer.v1.IdentifyResponse
+	15, // 41: vtop.peer.v1.PeerService.Pledge:output_type -> vtop.peer.v1.PledgeResponse
+	17, // 42: vtop.peer.v1.PeerService.Join:output_type -> vtop.peer.v1.JoinResponse
+	19, // 43: vtop.peer.v1.PeerService.Propose:output_type -> vtop.peer.v1.ProposeResponse
+	21, // 44: vtop.peer.v1.PeerService.ReadIndex:output_type -> vtop.peer.v1.ReadIndexResponse
+	24, // 45: vtop.peer.v1.PeerService.Fence:output_type -> vtop.peer.v1.FenceResponse
+	28, // 46: vtop.peer.v1.PeerService.LogEnds:output_type -> vtop.peer.v1.LogEndsResponse
+	33, // 47: vtop.peer.v1.PeerService.ReadLog:output_type -> vtop.peer.v1.ReadLogResponse
+	31, // 48: vtop.peer.v1.PeerService.PrepareCompaction:output_type -> vtop.peer.v1.PrepareCompactionResponse
+	35, // 49: vtop.peer.v1.PeerService.TransferLease:output_type -> vtop.peer.v1.TransferLeaseResponse
+	40, // [40:50] is the sub-list for method output_type
+	30, // [30:40] is the sub-list for method input_type
 	30, // [30:30] is the sub-list for extension type_name
 	30, // [30:30] is the sub-list for extension extendee
 	0,  // [0:30] is the sub-list for field type_name
@@ -2808,7 +2927,7 @@ func file_transport_peerpb_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_transport_peerpb_peer_proto_rawDesc), len(file_transport_peerpb_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   32,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -54,6 +54,9 @@ const (
 	PeerServiceLogEndsProcedure = "/vtop.peer.v1.PeerService/LogEnds"
 	// PeerServiceReadLogProcedure is the fully-qualified name of the PeerService's ReadLog RPC.
 	PeerServiceReadLogProcedure = "/vtop.peer.v1.PeerService/ReadLog"
+	// PeerServicePrepareCompactionProcedure is the fully-qualified name of the PeerService's
+	// PrepareCompaction RPC.
+	PeerServicePrepareCompactionProcedure = "/vtop.peer.v1.PeerService/PrepareCompaction"
 	// PeerServiceTransferLeaseProcedure is the fully-qualified name of the PeerService's TransferLease
 	// RPC.
 	PeerServiceTransferLeaseProcedure = "/vtop.peer.v1.PeerService/TransferLease"
@@ -78,6 +81,9 @@ type PeerServiceClient interface {
 	LogEnds(context.Context, *connect.Request[peerpb.LogEndsRequest]) (*connect.Response[peerpb.LogEndsResponse], error)
 	// ReadLog reads durable batches of a replica that promised the caller's epoch.
 	ReadLog(context.Context, *connect.Request[peerpb.ReadLogRequest]) (*connect.Response[peerpb.ReadLogResponse], error)
+	// PrepareCompaction asks a follower to store the outputs of a compaction round. The leader repeats it until the
+	// follower is ready.
+	PrepareCompaction(context.Context, *connect.Request[peerpb.PrepareCompactionRequest]) (*connect.Response[peerpb.PrepareCompactionResponse], error)
 	// TransferLease moves one lease to a named voter.
 	TransferLease(context.Context, *connect.Request[peerpb.TransferLeaseRequest]) (*connect.Response[peerpb.TransferLeaseResponse], error)
 }
@@ -141,6 +147,12 @@ func NewPeerServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 			connect.WithSchema(peerServiceMethods.ByName("ReadLog")),
 			connect.WithClientOptions(opts...),
 		),
+		prepareCompaction: connect.NewClient[peerpb.PrepareCompactionRequest, peerpb.PrepareCompactionResponse](
+			httpClient,
+			baseURL+PeerServicePrepareCompactionProcedure,
+			connect.WithSchema(peerServiceMethods.ByName("PrepareCompaction")),
+			connect.WithClientOptions(opts...),
+		),
 		transferLease: connect.NewClient[peerpb.TransferLeaseRequest, peerpb.TransferLeaseResponse](
 			httpClient,
 			baseURL+PeerServiceTransferLeaseProcedure,
@@ -152,15 +164,16 @@ func NewPeerServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 
 // peerServiceClient implements PeerServiceClient.
 type peerServiceClient struct {
-	identify      *connect.Client[peerpb.IdentifyRequest, peerpb.IdentifyResponse]
-	pledge        *connect.Client[peerpb.PledgeRequest, peerpb.PledgeResponse]
-	join          *connect.Client[peerpb.JoinRequest, peerpb.JoinResponse]
-	propose       *connect.Client[peerpb.ProposeRequest, peerpb.ProposeResponse]
-	readIndex     *connect.Client[peerpb.ReadIndexRequest, peerpb.ReadIndexResponse]
-	fence         *connect.Client[peerpb.FenceRequest, peerpb.FenceResponse]
-	logEnds       *connect.Client[peerpb.LogEndsRequest, peerpb.LogEndsResponse]
-	readLog       *connect.Client[peerpb.ReadLogRequest, peerpb.ReadLogResponse]
-	transferLease *connect.Client[peerpb.TransferLeaseRequest, peerpb.TransferLeaseResponse]
+	identify          *connect.Client[peerpb.IdentifyRequest, peerpb.IdentifyResponse]
+	pledge            *connect.Client[peerpb.PledgeRequest, peerpb.PledgeResponse]
+	join              *connect.Client[peerpb.JoinRequest, peerpb.JoinResponse]
+	propose           *connect.Client[peerpb.ProposeRequest, peerpb.ProposeResponse]
+	readIndex         *connect.Client[peerpb.ReadIndexRequest, peerpb.ReadIndexResponse]
+	fence             *connect.Client[peerpb.FenceRequest, peerpb.FenceResponse]
+	logEnds           *connect.Client[peerpb.LogEndsRequest, peerpb.LogEndsResponse]
+	readLog           *connect.Client[peerpb.ReadLogRequest, peerpb.ReadLogResponse]
+	prepareCompaction *connect.Client[peerpb.PrepareCompactionRequest, peerpb.PrepareCompactionResponse]
+	transferLease     *connect.Client[peerpb.TransferLeaseRequest, peerpb.TransferLeaseResponse]
 }
 
 // Identify calls vtop.peer.v1.PeerService.Identify.
@@ -203,6 +216,11 @@ func (c *peerServiceClient) ReadLog(ctx context.Context, req *connect.Request[pe
 	return c.readLog.CallUnary(ctx, req)
 }
 
+// PrepareCompaction calls vtop.peer.v1.PeerService.PrepareCompaction.
+func (c *peerServiceClient) PrepareCompaction(ctx context.Context, req *connect.Request[peerpb.PrepareCompactionRequest]) (*connect.Response[peerpb.PrepareCompactionResponse], error) {
+	return c.prepareCompaction.CallUnary(ctx, req)
+}
+
 // TransferLease calls vtop.peer.v1.PeerService.TransferLease.
 func (c *peerServiceClient) TransferLease(ctx context.Context, req *connect.Request[peerpb.TransferLeaseRequest]) (*connect.Response[peerpb.TransferLeaseResponse], error) {
 	return c.transferLease.CallUnary(ctx, req)
@@ -227,6 +245,9 @@ type PeerServiceHandler interface {
 	LogEnds(context.Context, *connect.Request[peerpb.LogEndsRequest]) (*connect.Response[peerpb.LogEndsResponse], error)
 	// ReadLog reads durable batches of a replica that promised the caller's epoch.
 	ReadLog(context.Context, *connect.Request[peerpb.ReadLogRequest]) (*connect.Response[peerpb.ReadLogResponse], error)
+	// PrepareCompaction asks a follower to store the outputs of a compaction round. The leader repeats it until the
+	// follower is ready.
+	PrepareCompaction(context.Context, *connect.Request[peerpb.PrepareCompactionRequest]) (*connect.Response[peerpb.PrepareCompactionResponse], error)
 	// TransferLease moves one lease to a named voter.
 	TransferLease(context.Context, *connect.Request[peerpb.TransferLeaseRequest]) (*connect.Response[peerpb.TransferLeaseResponse], error)
 }
@@ -286,6 +307,12 @@ func NewPeerServiceHandler(svc PeerServiceHandler, opts ...connect.HandlerOption
 		connect.WithSchema(peerServiceMethods.ByName("ReadLog")),
 		connect.WithHandlerOptions(opts...),
 	)
+	peerServicePrepareCompactionHandler := connect.NewUnaryHandler(
+		PeerServicePrepareCompactionProcedure,
+		svc.PrepareCompaction,
+		connect.WithSchema(peerServiceMethods.ByName("PrepareCompaction")),
+		connect.WithHandlerOptions(opts...),
+	)
 	peerServiceTransferLeaseHandler := connect.NewUnaryHandler(
 		PeerServiceTransferLeaseProcedure,
 		svc.TransferLease,
@@ -310,6 +337,8 @@ func NewPeerServiceHandler(svc PeerServiceHandler, opts ...connect.HandlerOption
 			peerServiceLogEndsHandler.ServeHTTP(w, r)
 		case PeerServiceReadLogProcedure:
 			peerServiceReadLogHandler.ServeHTTP(w, r)
+		case PeerServicePrepareCompactionProcedure:
+			peerServicePrepareCompactionHandler.ServeHTTP(w, r)
 		case PeerServiceTransferLeaseProcedure:
 			peerServiceTransferLeaseHandler.ServeHTTP(w, r)
 		default:
@@ -351,6 +380,10 @@ func (UnimplementedPeerServiceHandler) LogEnds(context.Context, *connect.Request
 
 func (UnimplementedPeerServiceHandler) ReadLog(context.Context, *connect.Request[peerpb.ReadLogRequest]) (*connect.Response[peerpb.ReadLogResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("vtop.peer.v1.PeerService.ReadLog is not implemented"))
+}
+
+func (UnimplementedPeerServiceHandler) PrepareCompaction(context.Context, *connect.Request[peerpb.PrepareCompactionRequest]) (*connect.Response[peerpb.PrepareCompactionResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("vtop.peer.v1.PeerService.PrepareCompaction is not implemented"))
 }
 
 func (UnimplementedPeerServiceHandler) TransferLease(context.Context, *connect.Request[peerpb.TransferLeaseRequest]) (*connect.Response[peerpb.TransferLeaseResponse], error) {

@@ -1,0 +1,209 @@
+package compaction
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/wallclock"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/storage"
+	"github.com/vtop-log/vtop/storage/compact"
+	"github.com/vtop-log/vtop/topicconfig"
+	"github.com/vtop-log/vtop/transport"
+	"github.com/vtop-log/vtop/transport/peerpb"
+)
+
+// The limits of one node (I13). Further work waits for its turn, with at most two goroutines per range.
+const (
+	// maxPasses limits the passes that this node leads at the same time.
+	maxPasses = 4
+	// maxKeyMaps limits the key maps in memory. No map is kept while its round waits for another node, so nodes cannot
+	// deadlock.
+	maxKeyMaps = 2
+	// maxCopies limits the segments that are copied at the same time. Each needs a buffer of one chunk.
+	maxCopies = 4
+)
+
+// Peers is how compaction calls other nodes; transport.Nodes implements it.
+type Peers interface {
+	PrepareCompaction(ctx context.Context, to vtop.NodeName,
+		req *peerpb.PrepareCompactionRequest) (*peerpb.PrepareCompactionResponse, error)
+	FetchRange(ctx context.Context, to vtop.NodeName, seg transport.SegmentRef, off int64, buf []byte) (transport.Fetched,
+		error)
+	FetchManifest(ctx context.Context, to vtop.NodeName, seg transport.SegmentRef, limit int) ([]byte, error)
+}
+
+// Replicas is the owner of this node's logs.
+type Replicas interface {
+	// Log returns the log of this node's replica, or nil if the replica is not open and usable.
+	Log(r vtop.Range) *storage.Log
+	// Seal seals the segments of a log that the catalogue lists.
+	Seal(log *storage.Log)
+	// Switch makes a prepared segment part of the log, if the catalogue still lists it.
+	Switch(log *storage.Log, seg *fsm.Segment) error
+}
+
+// Config configures a Compactor. All fields are required.
+type Config struct {
+	Self     vtop.NodeName
+	Machine  *fsm.Machine
+	Replicas Replicas
+	Peers    Peers
+	// Propose waits until this node has applied the command. An error means that the outcome is unknown.
+	Propose func(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error)
+	// Expiry returns the time, or the reason why the clock is not trusted. No pass starts or ends without it.
+	Expiry func() (wallclock.Reading, error)
+	// Pressure returns the client load of this node, from 0 to 100.
+	Pressure func() int
+	// Go runs fn in a goroutine that the owner waits for. It returns false if the owner is closing.
+	Go func(fn func()) bool
+	// Patience is how long a round waits for followers that its majority does not need, and how long a failure may last
+	// before Stuck reports it.
+	Patience time.Duration
+	Log      hclog.Logger
+}
+
+// Compactor runs the compaction of all ranges of one node. All methods are safe for concurrent use.
+type Compactor struct {
+	cfg  Config
+	ctx  context.Context
+	pace *pacer
+
+	passes, keyMaps, copies turns
+
+	savedBytes, completed, computed, copied atomic.Uint64
+
+	mu       sync.Mutex
+	replicas map[vtop.Range]*replica
+}
+
+// New returns a Compactor whose work ends with ctx.
+func New(ctx context.Context, cfg Config) *Compactor {
+	return &Compactor{cfg: cfg, ctx: ctx, pace: newPacer(cfg.Pressure), replicas: map[vtop.Range]*replica{},
+		passes: make(turns, maxPasses), keyMaps: make(turns, maxKeyMaps), copies: make(turns, maxCopies)}
+}
+
+// find returns the compaction state of a range, or nil if it has none.
+func (c *Compactor) find(id vtop.Range) *replica {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.replicas[id]
+}
+
+// replicaOf returns the compaction state of a range, and creates it on first use.
+func (c *Compactor) replicaOf(rg *fsm.Range) *replica {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	r := c.replicas[rg.ID]
+	if r == nil {
+		r = &replica{c: c, id: rg.ID, inherited: openRound(rg)}
+		c.replicas[rg.ID] = r
+	}
+	return r
+}
+
+// Forget drops the state of a range that has no replica on this node any more.
+func (c *Compactor) Forget(id vtop.Range) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.replicas, id)
+}
+
+// Follow starts to bring a replica in line with the catalogue, if that is needed. Call it after each change of the
+// range, and regularly. It does not block.
+func (c *Compactor) Follow(st *fsm.State, rg *fsm.Range) {
+	compacts := configOf(st, rg).Compact
+	if !compacts && rg.Compaction.Rounds == 0 && !rg.Compacted() {
+		return
+	}
+	r, log := c.replicaOf(rg), c.cfg.Replicas.Log(rg.ID)
+	if log == nil {
+		return
+	}
+	size := log.Info().Bytes
+	if before := r.size.Swap(size); compacts && before > 0 && size > before {
+		c.pace.wrote(size - before)
+	}
+	r.updateIfNeeded(rg, log)
+}
+
+// Readable reports whether consumers may read the replica at an offset. They may not while the segment there is more
+// than one round behind the catalogue. It could have a value whose tombstone is gone on other replicas, and a consumer
+// that continued on one of them would never learn of the deletion (I2).
+func (c *Compactor) Readable(log *storage.Log, offset vtop.Offset) bool {
+	r, st := c.find(log.Range()), c.cfg.Machine.State()
+	rg, ok := st.Range(log.Range())
+	if !ok || offset >= rg.Compaction.End || r != nil && r.matches(rg, log) {
+		return true
+	}
+	want, ok := st.SegmentAt(rg.ID, offset)
+	have := segmentAt(log.Segments(), offset)
+	if !ok || want.Generation == 0 || have.Root == want.Root || have.Hole != "" { // reading a hole reports the damage
+		return true
+	}
+	return slices.ContainsFunc(rg.Compaction.Last.Steps, func(step fsm.CompactionStep) bool {
+		return slices.Contains(step.Inputs, have.Root)
+	})
+}
+
+// Stuck returns the reason for each range whose compaction has been failing on this node for Config.Patience.
+func (c *Compactor) Stuck() map[vtop.Range]error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	st, out := c.cfg.Machine.State(), map[vtop.Range]error{}
+	for id, r := range c.replicas {
+		if err := r.whyStuck(st); err != nil {
+			out[id] = err
+		}
+	}
+	return out
+}
+
+// Metrics is a snapshot of the counters and gauges of one node.
+type Metrics struct {
+	// SavedBytes counts the bytes that compaction has freed on this node's disk.
+	SavedBytes uint64
+	// Passes counts the passes that this node has completed as leader.
+	Passes uint64
+	// Computed and Copied count the outputs that this node computed itself, and that it copied from another node.
+	Computed, Copied uint64
+	// Running is the number of passes that this node leads now. Stuck is the number of ranges that Stuck returns.
+	Running, Stuck int
+}
+
+// Metrics returns a snapshot.
+func (c *Compactor) Metrics() Metrics {
+	return Metrics{SavedBytes: c.savedBytes.Load(), Passes: c.completed.Load(), Computed: c.computed.Load(),
+		Copied: c.copied.Load(), Running: len(c.passes), Stuck: len(c.Stuck())}
+}
+
+// configOf returns the settings of a range's topic, or the zero value if the topic sets no cleanup policy.
+func configOf(st *fsm.State, rg *fsm.Range) (cfg topicconfig.Config) {
+	if topic, ok := st.Topic(rg.ID.Topic); ok && topic.Config[topicconfig.CleanupPolicy] != "" {
+		return topicconfig.Parse(topic.Config)
+	}
+	return cfg
+}
+
+// LogOf describes a range to the planner.
+func LogOf(st *fsm.State, rg *fsm.Range, cfg topicconfig.Config) compact.Log {
+	p := rg.Compaction.Progress
+	log := compact.Log{Start: rg.LogStart, Progress: compact.Progress{Clean: p.Clean, Unreadable: p.Unreadable},
+		Policy: compact.Policy{DeleteRetention: cfg.DeleteRetention, MinLag: cfg.MinCompactionLag,
+			MaxLag: cfg.MaxCompactionLag, Retention: cfg.RetentionTime, MinDirtyRatio: cfg.MinDirtyRatio,
+			SegmentBytes: cfg.RollBytes()}}
+	for _, m := range p.Marks {
+		log.Progress.Marks = append(log.Progress.Marks, compact.Mark(m))
+	}
+	for seg := range st.Catalogue(rg.ID) {
+		log.Segments = append(log.Segments,
+			compact.Segment{Base: seg.Base, End: seg.End, Bytes: seg.Bytes, SealedAt: seg.SealedAt})
+	}
+	return log
+}

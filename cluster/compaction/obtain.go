@@ -1,0 +1,160 @@
+package compaction
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/storage"
+	"github.com/vtop-log/vtop/storage/compact"
+	"github.com/vtop-log/vtop/storage/manifest"
+	"github.com/vtop-log/vtop/storage/staging"
+	"github.com/vtop-log/vtop/transport"
+)
+
+// fetchTime limits one request for a manifest or a chunk.
+const fetchTime = 15 * time.Second
+
+// compute stores those outputs of a round that this replica can compute from its own segments. The caller copies the
+// others, so an error is only logged.
+func (u *update) compute(number uint64, round fsm.CompactionRound) {
+	local := u.log.Segments()
+	round.Steps = slices.DeleteFunc(slices.Clone(round.Steps), func(step fsm.CompactionStep) bool {
+		return u.stored[step.Root] || !slices.Equal(rootsOf(refsIn(local, step.Base, step.End)), step.Inputs)
+	})
+	if len(round.Steps) == 0 || !sealedBelow(u.log, round.To) {
+		return
+	}
+	if err := u.computeSteps(number, round, local); isFailure(err) && u.c.ctx.Err() == nil {
+		u.c.cfg.Log.Info("cannot compute compacted segments: copying them instead", "range", u.id, "error", err)
+	}
+}
+
+func (u *update) computeSteps(number uint64, round fsm.CompactionRound, local []storage.SegmentInfo) error {
+	if err := u.c.keyMaps.take(u.c.ctx); err != nil {
+		return err
+	}
+	defer u.c.keyMaps.release()
+	yield := func(bytes int) error {
+		if u.useless(number) {
+			return errObsolete
+		}
+		return u.c.pace.take(u.c.ctx, bytes, 0)
+	}
+	files := u.log.Compactor()
+	keys := compact.NewKeys(compact.Pass{From: round.From, To: round.To, Horizon: round.Horizon}, compact.DefaultMaxKeys)
+	if err := files.Scan(refsIn(local, round.From, round.To), keys, yield); err != nil {
+		return err
+	}
+	for _, step := range round.Steps {
+		out, _, err := files.Prepare(refsIn(local, step.Base, step.End), keys, yield)
+		if err != nil {
+			return err
+		}
+		if out.Root != step.Root { // I9: for example, this node has another version of a compressor
+			_ = files.Discard(out.Root) // the next update tries again
+			return fmt.Errorf("segment %d has root %x here, but %x on the leader", step.Base, out.Root, step.Root)
+		}
+		u.stored[out.Root] = true
+		u.c.computed.Add(1)
+	}
+	return nil
+}
+
+// useless reports whether a later round has ended, or the lease has moved before this round did.
+func (u *update) useless(number uint64) bool {
+	rg, ok := u.c.cfg.Machine.State().Range(u.id)
+	return !ok || rg.Compaction.Rounds > number || rg.Compaction.Rounds < number && rg.Lease != u.rg.Lease
+}
+
+// refsIn returns the segments that have offsets in [from, to).
+func refsIn(segs []storage.SegmentInfo, from, to vtop.Offset) (refs []staging.Ref) {
+	for _, s := range segs {
+		if max(s.Base, from) < min(s.End, to) {
+			refs = append(refs, staging.Ref{Base: s.Base, End: s.End, Bytes: s.Bytes, Root: s.Root})
+		}
+	}
+	return refs
+}
+
+func rootsOf(refs []staging.Ref) (roots [][32]byte) {
+	for _, ref := range refs {
+		roots = append(roots, ref.Root)
+	}
+	return roots
+}
+
+// copyIfMissing stores a segment from the first replica that has it.
+func (u *update) copyIfMissing(base vtop.Offset, root [32]byte, size int64) error {
+	if u.stored[root] {
+		return nil
+	}
+	if err := u.c.copies.take(u.c.ctx); err != nil {
+		return err
+	}
+	defer u.c.copies.release()
+	var reasons []string
+	for _, node := range u.sources() {
+		err := u.copyFrom(node, transport.SegmentRef{Range: u.id, Base: base, Root: root, Size: size})
+		if err == nil {
+			u.source, u.stored[root] = node, true
+			u.c.copied.Add(1)
+			return nil
+		}
+		reasons = append(reasons, fmt.Sprintf("; node %q: %v", node, err))
+	}
+	return fmt.Errorf("cannot copy segment %d from any other replica%s", base, strings.Join(reasons, ""))
+}
+
+// sources returns the other nodes with a replica. Those that are most likely to answer come first.
+func (u *update) sources() (out []vtop.NodeName) {
+	nodes := []vtop.NodeName{u.source, u.rg.Lease.Holder}
+	for _, rep := range u.rg.Replicas {
+		nodes = append(nodes, rep.Node)
+	}
+	for _, node := range nodes {
+		if _, ok := u.rg.On(node); ok && node != u.c.cfg.Self && !slices.Contains(out, node) {
+			out = append(out, node)
+		}
+	}
+	return out
+}
+
+// copyFrom fetches a segment chunk by chunk. The store verifies it against the root (I9).
+func (u *update) copyFrom(node vtop.NodeName, seg transport.SegmentRef) error {
+	ctx, cancel := context.WithTimeout(u.c.ctx, fetchTime)
+	defer cancel()
+	encoded, err := u.c.cfg.Peers.FetchManifest(ctx, node, seg, manifest.MaxEncodedSize)
+	if err != nil {
+		return err
+	}
+	_, err = u.log.Compactor().Receive(seg.Root, encoded, func(w io.Writer) error {
+		buf := make([]byte, min(seg.Size, manifest.ChunkSize))
+		for at := int64(0); at < seg.Size; at += manifest.ChunkSize {
+			chunk := buf[:min(seg.Size-at, manifest.ChunkSize)]
+			if err := u.fetch(node, seg, at, chunk); err != nil {
+				return err
+			}
+			if _, err := w.Write(chunk); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return err
+}
+
+func (u *update) fetch(node vtop.NodeName, seg transport.SegmentRef, at int64, chunk []byte) error {
+	ctx, cancel := context.WithTimeout(u.c.ctx, fetchTime)
+	defer cancel()
+	got, err := u.c.cfg.Peers.FetchRange(ctx, node, seg, at, chunk)
+	if err != nil {
+		return err
+	}
+	return u.c.pace.take(u.c.ctx, len(chunk), got.Pressure)
+}
