@@ -124,7 +124,12 @@ func TestOpenSegment_ServesOnlyMatchingIntactSegments(t *testing.T) {
 func (c *cluster) flip(name vtop.NodeName, r vtop.Range, base vtop.Offset) {
 	c.t.Helper()
 	fsys := crashFS(c, name)
-	path := filepath.Join(c.dirs[name], "ranges", fmt.Sprintf("%s-%d", r.Topic, r.Index), fmt.Sprintf("%020d.log", base))
+	path := filepath.Join(c.dirs[name], "ranges", fmt.Sprintf("%s-%d", r.Topic, r.Index))
+	for _, seg := range c.nodes[name].store.Get(r).Segments() {
+		if seg.Base == base {
+			path = filepath.Join(path, seg.FileName())
+		}
+	}
 	f, err := fsys.OpenRW(path)
 	if err != nil {
 		c.t.Fatal(err)
