@@ -31,6 +31,8 @@ type slotHolder struct {
 	lease *fsm.Coordinator
 	// busy: the slot has groups, so their clients notice a move.
 	busy bool
+	// pinned: one of the groups has members. A move could cost them their sessions, so balance is no reason for one.
+	pinned bool
 	// lost is the reason why the slot needs another holder, or "".
 	lost string
 	// alive: the holder is running. It keeps the slot if no other node can take it.
@@ -45,7 +47,7 @@ type unplaced struct {
 
 // coordinate gives the slots of failed coordinators to the nodes with the fewest slots, and balances the others.
 // Slots without groups move immediately, because no client notices it. Slots with groups move a few at a time,
-// once per BalanceEvery.
+// once per BalanceEvery, and only while those groups have no members.
 func (c *Controller) coordinate(ctx context.Context, state *fsm.State, nodes []placement.Node) {
 	now := c.now()
 	sites := make([]*site, 0, len(nodes))
@@ -92,9 +94,10 @@ func (c *Controller) slots(state *fsm.State, sites []*site) []*slotHolder {
 	out := make([]*slotHolder, 0, fsm.GroupSlots)
 	for lease := range state.Coordinators() {
 		h := &slotHolder{lease: lease, lost: processLost(state, verdicts, lease.Holder, lease.Incarnation)}
-		for range state.GroupsOf(lease.Slot) {
-			h.busy = true
-			break
+		for g := range state.GroupsOf(lease.Slot) {
+			if h.busy, h.pinned = true, g.Members > 0; h.pinned {
+				break
+			}
 		}
 		v := verdicts[lease.Holder]
 		h.alive = v.Alive && v.Incarnation == lease.Incarnation
@@ -204,10 +207,10 @@ func (s *spread) evenBusy(limit int) {
 	}
 }
 
-// heaviest returns a slot of the given kind, and the node that holds it: the one with the highest weight.
+// heaviest returns a movable slot of the given kind, and the node that holds it: the one with the highest weight.
 func (s *spread) heaviest(busy bool, weight func(*site) int) (found *slotHolder, from *site) {
 	for _, h := range s.slots {
-		if h.busy != busy || h.lost != "" {
+		if h.busy != busy || h.pinned || h.lost != "" {
 			continue
 		}
 		at := slices.IndexFunc(s.sites, func(n *site) bool { return n.Name == h.lease.Holder })

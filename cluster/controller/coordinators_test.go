@@ -45,8 +45,8 @@ func (w *world) wantHeld(want string) {
 	}
 }
 
-// busy creates a group in every slot.
-func (w *world) busy() {
+// busy creates a group in every slot, with the given members.
+func (w *world) busy(members ...fsm.GroupMember) {
 	w.t.Helper()
 	seen := map[fsm.Slot]bool{}
 	for i := 0; len(seen) < fsm.GroupSlots; i++ {
@@ -59,7 +59,8 @@ func (w *world) busy() {
 		c := w.machine.State().Coordinator(slot)
 		w.must(&fsm.UpdateGroups{
 			Node: c.Holder, Incarnation: c.Incarnation, Sequence: 1,
-			Items: []fsm.GroupItem{{Group: id, Epoch: c.Epoch, Header: &fsm.GroupHeader{Kind: fsm.GroupClassic}}},
+			Items: []fsm.GroupItem{{Group: id, Epoch: c.Epoch, Header: &fsm.GroupHeader{Kind: fsm.GroupClassic},
+				PutMembers: members}},
 		})
 	}
 }
@@ -142,6 +143,28 @@ func TestCoordinators_ReturnGradually(t *testing.T) {
 		w.set(func() { w.silent["n2"] = false })
 		w.pass(time.Second)
 		w.wantHeld("n1:22 n2:21 n3:21")
+	})
+}
+
+func TestCoordinators_GroupsWithMembersAreNotMovedForBalance(t *testing.T) {
+	run(t, func(w *world) {
+		w.pass(2 * time.Second)
+		w.busy(fsm.GroupMember{ID: "m"})
+		w.set(func() { w.silent["n2"] = true })
+		w.pass(4 * time.Second)
+		w.wantHeld("n1:32 n3:32")
+		w.set(func() { w.silent["n2"] = false })
+		w.pass(3 * time.Minute)
+		w.wantHeld("n1:32 n3:32")
+
+		// Case: a slot moves after its last member has left.
+		c := w.machine.State().CoordinatorOf("g0")
+		w.must(&fsm.UpdateGroups{Node: c.Holder, Incarnation: c.Incarnation, Sequence: 2,
+			Items: []fsm.GroupItem{{Group: "g0", Epoch: c.Epoch, RemoveMembers: []string{"m"}}}})
+		w.pass(time.Minute)
+		if got := w.machine.State().CoordinatorOf("g0").Holder; got != "n2" {
+			t.Errorf("the slot without members is on %s, want n2", got)
+		}
 	})
 }
 
