@@ -39,6 +39,7 @@ func (c *CreateTopic) Check() error {
 	var s shape
 	s.uuid("topic id", c.ID)
 	s.topicName(c.Name)
+	s.must(c.Name != OffsetsTopic.Name && c.ID != OffsetsTopic.ID, "%s is an internal topic", OffsetsTopic.Name)
 	s.config(c.Config)
 	s.placement(c.Ranges)
 	s.must(c.Factor >= 0, "replication factor %d is negative", c.Factor)

@@ -56,7 +56,7 @@ func (c *DeleteTopic) apply(t *tx) Outcome {
 		t.s.firstEpoch = max(t.s.firstEpoch, r.LastEpoch)
 		t.deleteRange(r)
 	}
-	t.dropOffsetsOf(c.ID)
+	t.dropOffsetsOf(c.ID, c.At)
 	t.s.topics.Delete(topic)
 	t.s.names.Delete(topic.Name)
 	t.topics = true

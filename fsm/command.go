@@ -47,6 +47,7 @@ const (
 	OpLimitSealTimes      Op = 31
 	OpSetBalance          Op = 32
 	OpCompactSegments     Op = 33
+	OpAlterGroupConfig    Op = 34
 )
 
 // commandType is one row of the table of commands.
@@ -94,6 +95,7 @@ var commands = [...]commandType{
 	{OpLimitSealTimes, "LimitSealTimes", 1, empty[fsmpb.LimitSealTimes], with(decodeLimitSealTimes)},
 	{OpSetBalance, "SetBalance", 1, empty[fsmpb.SetBalance], with(decodeSetBalance)},
 	{OpCompactSegments, "CompactSegments", 1, empty[fsmpb.CompactSegments], with(decodeCompactSegments)},
+	{OpAlterGroupConfig, "AlterGroupConfig", 1, empty[fsmpb.AlterGroupConfig], with(decodeAlterGroupConfig)},
 }
 
 func lookup(op Op) (commandType, bool) {

@@ -72,6 +72,7 @@ func samples() []Command {
 			Round: CompactionRound{From: 8, To: 9, Horizon: 7,
 				Steps: []CompactionStep{{Base: 1, End: 9, Inputs: [][32]byte{{1}, {2}}, Root: [32]byte{3}, Bytes: 70}}},
 			Progress: CompactionProgress{Clean: 9, Unreadable: 2, Marks: []CompactionMark{{End: 9, At: 10}}}},
+		&AlterGroupConfig{Group: "g", Set: map[string]string{"a": "1"}, Delete: []string{"b"}},
 	}
 }
 

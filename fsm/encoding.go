@@ -21,8 +21,8 @@ import (
 //	2 bytes   format, big endian: 1
 //	then records, in this order: the cluster, nodes by name, topics by id, ranges by id, segments by range and base,
 //	tombstones by id, repair jobs by id, coordinator slots, groups by slot and id, members by group and id, offsets by
-//	group and range, quotas by client id:
-//	  1 byte    kind (1…12)
+//	group and range, quotas by client id, the group log by slot and position, group settings by group:
+//	  1 byte    kind (1…14)
 //	  4 bytes   length of the body, big endian, at most MaxRecord
 //	  n bytes   body: a protobuf message of package fsmpb, deterministically marshalled
 //	1 byte    0: end
@@ -54,6 +54,8 @@ const (
 	recordMember      = 10
 	recordOffset      = 11
 	recordQuota       = 12
+	recordGroupLog    = 13
+	recordGroupConfig = 14
 )
 
 func newCRC() hash.Hash32 { return crc32.New(crc32.MakeTable(crc32.Castagnoli)) }
@@ -92,6 +94,8 @@ func (s *State) save(w io.Writer) error {
 	}
 	s.saveGroups(out)
 	s.saveQuotas(out)
+	s.groups.log.save(out)
+	s.saveGroupConfigs(out)
 	out.bytes(binary.BigEndian.AppendUint64([]byte{recordEnd}, out.n))
 	if out.err != nil {
 		return out.err
@@ -265,7 +269,7 @@ func (l *loader) load(kind byte, body []byte) error {
 	r := new(reader)
 	m, fill := l.record(kind, r)
 	if m == nil {
-		return fmt.Errorf("unknown record kind %d: this build knows kinds up to %d", kind, recordQuota)
+		return fmt.Errorf("unknown record kind %d: this build knows kinds up to %d", kind, recordGroupConfig)
 	}
 	if err := unmarshal(body, m); err != nil {
 		return fmt.Errorf("kind %d: %w", kind, err)

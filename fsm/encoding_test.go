@@ -72,6 +72,12 @@ func contents(s *State) []any {
 	for c := range s.Coordinators() {
 		out = append(out, *c)
 	}
+	for e := range all(s.groups.log.byPosition) {
+		out = append(out, *e)
+	}
+	for id, config := range s.GroupConfigs() {
+		out = append(out, id, config)
+	}
 	for q := range s.ClientQuotas() {
 		out = append(out, *q)
 	}

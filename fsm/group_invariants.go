@@ -71,8 +71,7 @@ func (s *State) checkGroup(g *Group) (total int64, err error) {
 	}
 	offsets, total := 0, bytes
 	for o := range s.Offsets(g.ID) {
-		if _, ok := s.Range(o.Range); !ok || o.Offset < 0 || o.LeaderEpoch < vtop.NoEpoch ||
-			len(o.Metadata) > MaxOffsetMetadata {
+		if ok := s.readable(o.Range); !ok || o.LeaderEpoch < vtop.NoEpoch || len(o.Metadata) > MaxOffsetMetadata {
 			return 0, fmt.Errorf("invalid offset %+v; range exists: %t", *o, ok)
 		}
 		if twin, ok := s.groups.byRange.Get(&groupOffset{group: g.ID, GroupOffset: *o}); !ok || twin.GroupOffset != *o {

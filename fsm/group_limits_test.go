@@ -90,7 +90,6 @@ func TestGroupItem_RefusesBadShape(t *testing.T) {
 		"a range twice": {GroupItem{Group: "g", PutOffsets: []GroupOffset{{Range: r0}, {Range: r0}}}, CodeInvalid},
 		"put and dropped": {GroupItem{Group: "g", DropOffsets: []vtop.Range{r0},
 			PutOffsets: []GroupOffset{{Range: r0}}}, CodeInvalid},
-		"a negative offset": {GroupItem{Group: "g", PutOffsets: []GroupOffset{{Range: r0, Offset: -1}}}, CodeInvalid},
 		"long metadata": {GroupItem{Group: "g",
 			PutOffsets: []GroupOffset{{Range: r0, Metadata: strings.Repeat("x", MaxOffsetMetadata+1)}}}, CodeLimit},
 		"an offset of no topic": {GroupItem{Group: "g", PutOffsets: []GroupOffset{{}}}, CodeInvalid},

@@ -99,7 +99,7 @@ func (r *reader) groupItem(p *fsmpb.UpdateGroups_Item) GroupItem {
 	}
 }
 
-// saveGroups writes everything about consumer groups.
+// saveGroups writes the slots, groups, members and offsets.
 func (s *State) saveGroups(out *recordWriter) {
 	for c := range s.Coordinators() {
 		if c.Epoch != vtop.NoEpoch {
@@ -135,6 +135,12 @@ func (l *loader) groupRecord(kind byte, r *reader) (m proto.Message, fill func()
 	case recordOffset:
 		p := new(fsmpb.OffsetRecord)
 		return p, func() { r.offset(l.s, p) }
+	case recordGroupLog:
+		p := new(fsmpb.GroupLogRecord)
+		return p, func() { r.groupLogEntry(l.s, p) }
+	case recordGroupConfig:
+		p := new(fsmpb.GroupConfigRecord)
+		return p, func() { r.groupConfig(l.s, p) }
 	}
 	return nil, nil
 }

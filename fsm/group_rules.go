@@ -83,7 +83,6 @@ func (s *shape) groupMember(id string, m *GroupMember) {
 
 func (s *shape) groupOffset(o *GroupOffset) {
 	s.rangeID(o.Range)
-	s.offset("committed offset", o.Offset)
 	s.must(o.LeaderEpoch >= vtop.NoEpoch, "leader epoch %d is negative", o.LeaderEpoch)
 	s.atMost("length of offset metadata", len(o.Metadata), MaxOffsetMetadata)
 }
@@ -173,7 +172,7 @@ func (s *State) countOffsets(c *groupChange, i *GroupItem) {
 	}
 	for n := range i.PutOffsets {
 		o := &i.PutOffsets[n]
-		if _, exists := s.Range(o.Range); !exists {
+		if !s.readable(o.Range) {
 			continue
 		}
 		c.grown += o.bytes()
@@ -209,7 +208,7 @@ func (s *State) groupWithin(c *groupChange, i *GroupItem) *Refusal {
 // updateGroup applies an item to its group.
 func (t *tx) updateGroup(i *GroupItem, at int64) *Refusal {
 	if i.Delete {
-		t.deleteGroup(i.Group)
+		t.deleteGroup(i.Group, at)
 		return nil
 	}
 	c, refusal := t.s.groupWith(i)
@@ -219,6 +218,7 @@ func (t *tx) updateGroup(i *GroupItem, at int64) *Refusal {
 	old, ok := t.s.Group(i.Group)
 	if c.header {
 		c.group.UpdatedAt, c.group.Index = at, t.index
+		t.s.groups.log.append(GroupLogEntry{GroupLogKey: GroupLogKey{Group: c.group.ID}, At: at})
 		switch {
 		case c.group.Members > 0:
 			c.group.EmptySince = 0
@@ -242,14 +242,15 @@ func (t *tx) updateGroup(i *GroupItem, at int64) *Refusal {
 		t.s.groups.members.Set(groupMember{c.group.ID, &m})
 	}
 	for _, r := range i.DropOffsets {
-		t.dropOffset(&groupOffset{group: i.Group, GroupOffset: GroupOffset{Range: r}})
+		t.dropOffset(&groupOffset{group: i.Group, GroupOffset: GroupOffset{Range: r}}, at)
 	}
 	for _, o := range i.PutOffsets {
-		if _, exists := t.s.Range(o.Range); exists {
+		if t.s.readable(o.Range) {
 			o.CommittedAt = at
 			put := &groupOffset{group: c.group.ID, GroupOffset: o}
 			t.s.groups.offsets.Set(put)
 			t.s.groups.byRange.Set(put)
+			t.s.groups.log.append(GroupLogEntry{GroupLogKey: t.s.logKey(put), At: at})
 		}
 	}
 	t.touchGroup(c.group.ID)
@@ -257,7 +258,7 @@ func (t *tx) updateGroup(i *GroupItem, at int64) *Refusal {
 }
 
 // deleteGroup removes a group with its members and offsets, if it exists.
-func (t *tx) deleteGroup(id string) {
+func (t *tx) deleteGroup(id string, at int64) {
 	old, ok := t.s.Group(id)
 	if !ok {
 		return
@@ -269,25 +270,28 @@ func (t *tx) deleteGroup(id string) {
 	}
 	for _, o := range slices.Collect(t.s.Offsets(id)) {
 		t.s.groups.bytes -= o.bytes()
-		t.dropOffset(&groupOffset{group: id, GroupOffset: *o})
+		t.dropOffset(&groupOffset{group: id, GroupOffset: *o}, at)
 	}
+	t.s.groups.log.append(GroupLogEntry{GroupLogKey: GroupLogKey{Group: id}, At: at, Deleted: true})
 	t.touchGroup(id)
 }
 
-func (t *tx) dropOffset(o *groupOffset) {
-	t.s.groups.offsets.Delete(o)
-	t.s.groups.byRange.Delete(o)
+func (t *tx) dropOffset(o *groupOffset, at int64) {
+	if _, existed := t.s.groups.offsets.Delete(o); existed {
+		t.s.groups.byRange.Delete(o)
+		t.s.groups.log.append(GroupLogEntry{GroupLogKey: t.s.logKey(o), At: at, Deleted: true})
+	}
 }
 
 // dropOffsetsOf removes the committed offsets of a deleted topic.
-func (t *tx) dropOffsetsOf(topic vtop.TopicID) {
+func (t *tx) dropOffsetsOf(topic vtop.TopicID, at int64) {
 	var gone []*groupOffset
 	for group, o := range t.s.OffsetsOf(topic) {
 		gone = append(gone, &groupOffset{group: group, GroupOffset: *o})
 	}
 	counts := make(map[string]int)
 	for _, o := range gone {
-		t.dropOffset(o)
+		t.dropOffset(o, at)
 		t.s.groups.bytes -= o.bytes()
 		counts[o.group]++
 	}

@@ -25,6 +25,7 @@ func groupState(t *testing.T) *State {
 	w.ok(w.updateOf(item))
 	w.grantSlot("h", "n2")
 	w.ok(w.updateOf(GroupItem{Group: "h", Header: &GroupHeader{Kind: GroupConsumer}}))
+	w.ok(&AlterGroupConfig{Group: "g", Set: map[string]string{"a": "1"}})
 	w.grantSlot("given back", "n3")
 	w.ok(&ReleaseCoordinators{Node: "n3", Incarnation: 1})
 	return w.s
@@ -62,6 +63,7 @@ func TestLoad_RefusesGroupsThatDoNotFit(t *testing.T) {
 	group := rec(recordGroup, &fsmpb.GroupRecord{Id: []byte("g"), Header: putGroupHeader(&g.GroupHeader)})
 	member := rec(recordMember, &fsmpb.MemberRecord{Group: []byte("g"), Member: putGroupMember(m)})
 	offset := rec(recordOffset, &fsmpb.OffsetRecord{Group: []byte("g"), Offset: putGroupOffset(o)})
+	logged := rec(recordGroupLog, &fsmpb.GroupLogRecord{Group: []byte("g")})
 	for name, c := range map[string]struct {
 		b    []byte
 		want string
@@ -73,6 +75,9 @@ func TestLoad_RefusesGroupsThatDoNotFit(t *testing.T) {
 		"a group without header":    {rewrite(cluster, rec(recordGroup, &fsmpb.GroupRecord{Id: []byte("g")})), "kind 0"},
 		"a group twice":             {rewrite(cluster, group, group), "duplicate"},
 		"a member of no group":      {rewrite(cluster, member), "of unknown group"},
+		"a group not in the log":    {rewrite(cluster, group), "group log has 0 keys"},
+		"a log entry of no group":   {rewrite(cluster, logged), "key exists: false"},
+		"a log entry twice":         {rewrite(cluster, group, logged, logged), "duplicate"},
 		"a member twice":            {rewrite(cluster, group, member, member), "duplicate"},
 		"an offset of no group":     {rewrite(cluster, offset), "of unknown group"},
 		"an offset twice":           {rewrite(cluster, group, offset, offset), "duplicate"},
@@ -84,7 +89,7 @@ func TestLoad_RefusesGroupsThatDoNotFit(t *testing.T) {
 			t.Errorf("%s: error %v, want one that says %q", name, err, c.want)
 		}
 	}
-	if _, err := Load(bytes.NewReader(rewrite(cluster, group, member))); err != nil {
+	if _, err := Load(bytes.NewReader(rewrite(cluster, group, member, logged))); err != nil {
 		t.Errorf("a group and its member alone: %v", err)
 	}
 }
@@ -132,8 +137,8 @@ func TestState_CheckSeesEveryBreachOfGroups(t *testing.T) {
 		"an offset not by its range": {func(s *State) { s.groups.byRange.PopMin() }, "differs from the one in the index"},
 		"an index that lags":         {func(s *State) { s.groups.byRange.Set(stray) }, "by range"},
 		"the sum of all is wrong":    {func(s *State) { s.groups.bytes++ }, "I13:"},
-		"a negative offset": {func(s *State) {
-			s.groups.offsets.Set(&groupOffset{group: "g", GroupOffset: GroupOffset{Range: r0, Offset: -1}})
+		"a negative leader epoch": {func(s *State) {
+			s.groups.offsets.Set(&groupOffset{group: "g", GroupOffset: GroupOffset{Range: r0, LeaderEpoch: -1}})
 		}, "range exists: true"},
 	} {
 		bad := good.fork()

@@ -20,6 +20,9 @@ type groupTables struct {
 	byRange *btree.BTreeG[*groupOffset]
 	// bytes is the size of all groups with their members and offsets, at most MaxGroupState.
 	bytes int64
+
+	log     groupLog
+	configs *btree.Map[string, map[string]string]
 }
 
 type groupMember struct {
@@ -34,6 +37,7 @@ type groupOffset struct {
 
 func newGroupTables() groupTables {
 	g := groupTables{
+		log: newGroupLog(), configs: new(btree.Map[string, map[string]string]),
 		all: newTree(func(a, b *Group) bool { return cmp.Or(cmp.Compare(a.Slot, b.Slot), cmp.Compare(a.ID, b.ID)) < 0 }),
 		members: newTree(func(a, b groupMember) bool {
 			return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(a.ID, b.ID)) < 0
@@ -55,7 +59,7 @@ func (g *groupTables) fork() groupTables {
 	return groupTables{
 		coordinators: g.coordinators, all: g.all.Copy(), members: g.members.Copy(), offsets: g.offsets.Copy(),
 		byRange: g.byRange.Copy(),
-		bytes:   g.bytes,
+		bytes:   g.bytes, log: g.log.fork(), configs: g.configs.Copy(),
 	}
 }
 

@@ -41,7 +41,7 @@ const (
 	// MaxGroupBatch is the sum of GroupItem.Size up to which a proposer fills one command.
 	MaxGroupBatch = 4 << 20
 	// The fixed cost of an object in bytes, in addition to its variable parts, for the sums that these limits apply to.
-	groupCost, memberCost, offsetCost = 256, 256, 160
+	groupCost, memberCost, offsetCost = 256, 256, 256
 )
 
 // Coordinator is the right to coordinate the groups of one slot: a fenced lease, like that of a range. A new holder
@@ -146,7 +146,8 @@ type GroupMember struct {
 // GroupOffset is the committed offset of one range.
 type GroupOffset struct {
 	Range vtop.Range
-	// Offset is the offset of the next record that the group will read.
+	// Offset is the offset of the next record that the group will read. Some clients commit a negative one to
+	// reset their position.
 	Offset vtop.Offset
 	// LeaderEpoch is the epoch of the last record read; vtop.NoEpoch if the client sent none.
 	LeaderEpoch vtop.Epoch

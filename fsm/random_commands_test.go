@@ -30,6 +30,10 @@ func randomCommand(s *State, choose chooser) Command {
 	if choose(5) == 0 {
 		return randomGroupCommand(s, choose)
 	}
+	if choose(80) == 0 {
+		return &AlterGroupConfig{Group: fmt.Sprint(choose(3)), Set: map[string]string{fmt.Sprint(choose(2)): "1"},
+			Delete: []string{fmt.Sprint(choose(2))}}
+	}
 	if choose(40) == 0 {
 		return &AlterClientQuotas{Items: []QuotaChange{{Client: fmt.Sprint(choose(3)), SetFetch: true,
 			Fetch: int64(choose(3))}}}

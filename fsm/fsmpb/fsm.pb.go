@@ -3339,6 +3339,67 @@ func (x *SetBalance) GetPause() *Pause {
 	return nil
 }
 
+// op 34
+type AlterGroupConfig struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Set           []*KeyValue            `protobuf:"bytes,2,rep,name=set,proto3" json:"set,omitempty"` // sorted by key
+	Delete        []string               `protobuf:"bytes,3,rep,name=delete,proto3" json:"delete,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AlterGroupConfig) Reset() {
+	*x = AlterGroupConfig{}
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AlterGroupConfig) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AlterGroupConfig) ProtoMessage() {}
+
+func (x *AlterGroupConfig) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AlterGroupConfig.ProtoReflect.Descriptor instead.
+func (*AlterGroupConfig) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *AlterGroupConfig) GetGroup() []byte {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *AlterGroupConfig) GetSet() []*KeyValue {
+	if x != nil {
+		return x.Set
+	}
+	return nil
+}
+
+func (x *AlterGroupConfig) GetDelete() []string {
+	if x != nil {
+		return x.Delete
+	}
+	return nil
+}
+
 type ClusterRecord struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Id         []byte                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3362,7 +3423,7 @@ type ClusterRecord struct {
 
 func (x *ClusterRecord) Reset() {
 	*x = ClusterRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[47]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3374,7 +3435,7 @@ func (x *ClusterRecord) String() string {
 func (*ClusterRecord) ProtoMessage() {}
 
 func (x *ClusterRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[47]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3387,7 +3448,7 @@ func (x *ClusterRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterRecord.ProtoReflect.Descriptor instead.
 func (*ClusterRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{47}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ClusterRecord) GetId() []byte {
@@ -3495,7 +3556,7 @@ type NodeRecord struct {
 
 func (x *NodeRecord) Reset() {
 	*x = NodeRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[48]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3507,7 +3568,7 @@ func (x *NodeRecord) String() string {
 func (*NodeRecord) ProtoMessage() {}
 
 func (x *NodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[48]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3520,7 +3581,7 @@ func (x *NodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord.ProtoReflect.Descriptor instead.
 func (*NodeRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{48}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *NodeRecord) GetName() string {
@@ -3579,7 +3640,7 @@ type TopicRecord struct {
 
 func (x *TopicRecord) Reset() {
 	*x = TopicRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[49]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3591,7 +3652,7 @@ func (x *TopicRecord) String() string {
 func (*TopicRecord) ProtoMessage() {}
 
 func (x *TopicRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[49]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3604,7 +3665,7 @@ func (x *TopicRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicRecord.ProtoReflect.Descriptor instead.
 func (*TopicRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{49}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *TopicRecord) GetId() []byte {
@@ -3683,7 +3744,7 @@ type RangeRecord struct {
 
 func (x *RangeRecord) Reset() {
 	*x = RangeRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3695,7 +3756,7 @@ func (x *RangeRecord) String() string {
 func (*RangeRecord) ProtoMessage() {}
 
 func (x *RangeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3708,7 +3769,7 @@ func (x *RangeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeRecord.ProtoReflect.Descriptor instead.
 func (*RangeRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RangeRecord) GetId() *RangeID {
@@ -3909,7 +3970,7 @@ type SegmentRecord struct {
 
 func (x *SegmentRecord) Reset() {
 	*x = SegmentRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[51]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3921,7 +3982,7 @@ func (x *SegmentRecord) String() string {
 func (*SegmentRecord) ProtoMessage() {}
 
 func (x *SegmentRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[51]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3934,7 +3995,7 @@ func (x *SegmentRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentRecord.ProtoReflect.Descriptor instead.
 func (*SegmentRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{51}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SegmentRecord) GetRange() *RangeID {
@@ -4006,7 +4067,7 @@ type Compaction struct {
 
 func (x *Compaction) Reset() {
 	*x = Compaction{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[52]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4018,7 +4079,7 @@ func (x *Compaction) String() string {
 func (*Compaction) ProtoMessage() {}
 
 func (x *Compaction) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[52]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4031,7 +4092,7 @@ func (x *Compaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compaction.ProtoReflect.Descriptor instead.
 func (*Compaction) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{52}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Compaction) GetRounds() uint64 {
@@ -4081,7 +4142,7 @@ type TombstoneRecord struct {
 
 func (x *TombstoneRecord) Reset() {
 	*x = TombstoneRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[53]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4093,7 +4154,7 @@ func (x *TombstoneRecord) String() string {
 func (*TombstoneRecord) ProtoMessage() {}
 
 func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[53]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4106,7 +4167,7 @@ func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneRecord.ProtoReflect.Descriptor instead.
 func (*TombstoneRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{53}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *TombstoneRecord) GetTopic() []byte {
@@ -4163,7 +4224,7 @@ type RepairRecord struct {
 
 func (x *RepairRecord) Reset() {
 	*x = RepairRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[54]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4175,7 +4236,7 @@ func (x *RepairRecord) String() string {
 func (*RepairRecord) ProtoMessage() {}
 
 func (x *RepairRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[54]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4188,7 +4249,7 @@ func (x *RepairRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairRecord.ProtoReflect.Descriptor instead.
 func (*RepairRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{54}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *RepairRecord) GetId() uint64 {
@@ -4333,7 +4394,7 @@ type CoordinatorRecord struct {
 
 func (x *CoordinatorRecord) Reset() {
 	*x = CoordinatorRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4345,7 +4406,7 @@ func (x *CoordinatorRecord) String() string {
 func (*CoordinatorRecord) ProtoMessage() {}
 
 func (x *CoordinatorRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4358,7 +4419,7 @@ func (x *CoordinatorRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoordinatorRecord.ProtoReflect.Descriptor instead.
 func (*CoordinatorRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{55}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *CoordinatorRecord) GetSlot() int32 {
@@ -4430,7 +4491,7 @@ type GroupRecord struct {
 
 func (x *GroupRecord) Reset() {
 	*x = GroupRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[56]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4442,7 +4503,7 @@ func (x *GroupRecord) String() string {
 func (*GroupRecord) ProtoMessage() {}
 
 func (x *GroupRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[56]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4455,7 +4516,7 @@ func (x *GroupRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupRecord.ProtoReflect.Descriptor instead.
 func (*GroupRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{56}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *GroupRecord) GetId() []byte {
@@ -4503,7 +4564,7 @@ type MemberRecord struct {
 
 func (x *MemberRecord) Reset() {
 	*x = MemberRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[57]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4515,7 +4576,7 @@ func (x *MemberRecord) String() string {
 func (*MemberRecord) ProtoMessage() {}
 
 func (x *MemberRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[57]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4528,7 +4589,7 @@ func (x *MemberRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberRecord.ProtoReflect.Descriptor instead.
 func (*MemberRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{57}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *MemberRecord) GetGroup() []byte {
@@ -4555,7 +4616,7 @@ type OffsetRecord struct {
 
 func (x *OffsetRecord) Reset() {
 	*x = OffsetRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[58]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4567,7 +4628,7 @@ func (x *OffsetRecord) String() string {
 func (*OffsetRecord) ProtoMessage() {}
 
 func (x *OffsetRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[58]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4580,7 +4641,7 @@ func (x *OffsetRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsetRecord.ProtoReflect.Descriptor instead.
 func (*OffsetRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{58}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *OffsetRecord) GetGroup() []byte {
@@ -4609,7 +4670,7 @@ type QuotaRecord struct {
 
 func (x *QuotaRecord) Reset() {
 	*x = QuotaRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[59]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4621,7 +4682,7 @@ func (x *QuotaRecord) String() string {
 func (*QuotaRecord) ProtoMessage() {}
 
 func (x *QuotaRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[59]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4634,7 +4695,7 @@ func (x *QuotaRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaRecord.ProtoReflect.Descriptor instead.
 func (*QuotaRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{59}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *QuotaRecord) GetDefault() bool {
@@ -4675,7 +4736,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[60]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4687,7 +4748,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[60]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4700,7 +4761,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{60}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Refusal) GetCode() uint32 {
@@ -4735,7 +4796,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[61]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4747,7 +4808,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[61]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4760,7 +4821,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{61}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Outcome) GetIndex() uint64 {
@@ -4833,6 +4894,142 @@ func (x *Outcome) GetProducerCount() int32 {
 	return 0
 }
 
+type GroupLogRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Topic         string                 `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"` // empty for the group itself
+	Index         int32                  `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	Position      int64                  `protobuf:"varint,4,opt,name=position,proto3" json:"position,omitempty"`
+	At            int64                  `protobuf:"varint,5,opt,name=at,proto3" json:"at,omitempty"`
+	Deleted       bool                   `protobuf:"varint,6,opt,name=deleted,proto3" json:"deleted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupLogRecord) Reset() {
+	*x = GroupLogRecord{}
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[63]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupLogRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupLogRecord) ProtoMessage() {}
+
+func (x *GroupLogRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[63]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupLogRecord.ProtoReflect.Descriptor instead.
+func (*GroupLogRecord) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{63}
+}
+
+func (x *GroupLogRecord) GetGroup() []byte {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *GroupLogRecord) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *GroupLogRecord) GetIndex() int32 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *GroupLogRecord) GetPosition() int64 {
+	if x != nil {
+		return x.Position
+	}
+	return 0
+}
+
+func (x *GroupLogRecord) GetAt() int64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
+}
+
+func (x *GroupLogRecord) GetDeleted() bool {
+	if x != nil {
+		return x.Deleted
+	}
+	return false
+}
+
+type GroupConfigRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Config        []*KeyValue            `protobuf:"bytes,2,rep,name=config,proto3" json:"config,omitempty"` // sorted by key
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupConfigRecord) Reset() {
+	*x = GroupConfigRecord{}
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[64]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupConfigRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupConfigRecord) ProtoMessage() {}
+
+func (x *GroupConfigRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[64]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupConfigRecord.ProtoReflect.Descriptor instead.
+func (*GroupConfigRecord) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{64}
+}
+
+func (x *GroupConfigRecord) GetGroup() []byte {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *GroupConfigRecord) GetConfig() []*KeyValue {
+	if x != nil {
+		return x.Config
+	}
+	return nil
+}
+
 type RepairProgress_DroppedSource struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -4843,7 +5040,7 @@ type RepairProgress_DroppedSource struct {
 
 func (x *RepairProgress_DroppedSource) Reset() {
 	*x = RepairProgress_DroppedSource{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[62]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4855,7 +5052,7 @@ func (x *RepairProgress_DroppedSource) String() string {
 func (*RepairProgress_DroppedSource) ProtoMessage() {}
 
 func (x *RepairProgress_DroppedSource) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[62]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4899,7 +5096,7 @@ type GrantLeases_Item struct {
 
 func (x *GrantLeases_Item) Reset() {
 	*x = GrantLeases_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[63]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4911,7 +5108,7 @@ func (x *GrantLeases_Item) String() string {
 func (*GrantLeases_Item) ProtoMessage() {}
 
 func (x *GrantLeases_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[63]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4980,7 +5177,7 @@ type StartEpochs_Item struct {
 
 func (x *StartEpochs_Item) Reset() {
 	*x = StartEpochs_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[64]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4992,7 +5189,7 @@ func (x *StartEpochs_Item) String() string {
 func (*StartEpochs_Item) ProtoMessage() {}
 
 func (x *StartEpochs_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[64]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5040,7 +5237,7 @@ type ReleaseLeases_Item struct {
 
 func (x *ReleaseLeases_Item) Reset() {
 	*x = ReleaseLeases_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[65]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5052,7 +5249,7 @@ func (x *ReleaseLeases_Item) String() string {
 func (*ReleaseLeases_Item) ProtoMessage() {}
 
 func (x *ReleaseLeases_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[65]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5104,7 +5301,7 @@ type ReportFloors_Item struct {
 
 func (x *ReportFloors_Item) Reset() {
 	*x = ReportFloors_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[66]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5116,7 +5313,7 @@ func (x *ReportFloors_Item) String() string {
 func (*ReportFloors_Item) ProtoMessage() {}
 
 func (x *ReportFloors_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[66]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5194,7 +5391,7 @@ type CompactionRound_Step struct {
 
 func (x *CompactionRound_Step) Reset() {
 	*x = CompactionRound_Step{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[67]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5206,7 +5403,7 @@ func (x *CompactionRound_Step) String() string {
 func (*CompactionRound_Step) ProtoMessage() {}
 
 func (x *CompactionRound_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[67]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5267,7 +5464,7 @@ type CompactionProgress_Mark struct {
 
 func (x *CompactionProgress_Mark) Reset() {
 	*x = CompactionProgress_Mark{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[68]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5279,7 +5476,7 @@ func (x *CompactionProgress_Mark) String() string {
 func (*CompactionProgress_Mark) ProtoMessage() {}
 
 func (x *CompactionProgress_Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[68]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5319,7 +5516,7 @@ type MarkReplicasLost_Item struct {
 
 func (x *MarkReplicasLost_Item) Reset() {
 	*x = MarkReplicasLost_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[69]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5331,7 +5528,7 @@ func (x *MarkReplicasLost_Item) String() string {
 func (*MarkReplicasLost_Item) ProtoMessage() {}
 
 func (x *MarkReplicasLost_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[69]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5371,7 +5568,7 @@ type FillHoles_Item struct {
 
 func (x *FillHoles_Item) Reset() {
 	*x = FillHoles_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[70]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5383,7 +5580,7 @@ func (x *FillHoles_Item) String() string {
 func (*FillHoles_Item) ProtoMessage() {}
 
 func (x *FillHoles_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[70]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5425,7 +5622,7 @@ type UpdateRepairs_Item struct {
 
 func (x *UpdateRepairs_Item) Reset() {
 	*x = UpdateRepairs_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[71]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5437,7 +5634,7 @@ func (x *UpdateRepairs_Item) String() string {
 func (*UpdateRepairs_Item) ProtoMessage() {}
 
 func (x *UpdateRepairs_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[71]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5494,7 +5691,7 @@ type GrantCoordinators_Item struct {
 
 func (x *GrantCoordinators_Item) Reset() {
 	*x = GrantCoordinators_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[72]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5506,7 +5703,7 @@ func (x *GrantCoordinators_Item) String() string {
 func (*GrantCoordinators_Item) ProtoMessage() {}
 
 func (x *GrantCoordinators_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[72]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5573,7 +5770,7 @@ type UpdateGroups_Item struct {
 
 func (x *UpdateGroups_Item) Reset() {
 	*x = UpdateGroups_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[73]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5585,7 +5782,7 @@ func (x *UpdateGroups_Item) String() string {
 func (*UpdateGroups_Item) ProtoMessage() {}
 
 func (x *UpdateGroups_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[73]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5670,7 +5867,7 @@ type SetTargets_Item struct {
 
 func (x *SetTargets_Item) Reset() {
 	*x = SetTargets_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[74]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5682,7 +5879,7 @@ func (x *SetTargets_Item) String() string {
 func (*SetTargets_Item) ProtoMessage() {}
 
 func (x *SetTargets_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[74]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5747,7 +5944,7 @@ type AlterClientQuotas_Item struct {
 
 func (x *AlterClientQuotas_Item) Reset() {
 	*x = AlterClientQuotas_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[75]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5759,7 +5956,7 @@ func (x *AlterClientQuotas_Item) String() string {
 func (*AlterClientQuotas_Item) ProtoMessage() {}
 
 func (x *AlterClientQuotas_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[75]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5833,7 +6030,7 @@ type ClusterRecord_Recovery struct {
 
 func (x *ClusterRecord_Recovery) Reset() {
 	*x = ClusterRecord_Recovery{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[76]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5845,7 +6042,7 @@ func (x *ClusterRecord_Recovery) String() string {
 func (*ClusterRecord_Recovery) ProtoMessage() {}
 
 func (x *ClusterRecord_Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[76]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5858,7 +6055,7 @@ func (x *ClusterRecord_Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterRecord_Recovery.ProtoReflect.Descriptor instead.
 func (*ClusterRecord_Recovery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{47, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{48, 0}
 }
 
 func (x *ClusterRecord_Recovery) GetGeneration() uint64 {
@@ -5920,7 +6117,7 @@ type NodeRecord_Claim struct {
 
 func (x *NodeRecord_Claim) Reset() {
 	*x = NodeRecord_Claim{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[77]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5932,7 +6129,7 @@ func (x *NodeRecord_Claim) String() string {
 func (*NodeRecord_Claim) ProtoMessage() {}
 
 func (x *NodeRecord_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[77]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5945,7 +6142,7 @@ func (x *NodeRecord_Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord_Claim.ProtoReflect.Descriptor instead.
 func (*NodeRecord_Claim) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{48, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{49, 0}
 }
 
 func (x *NodeRecord_Claim) GetIdentity() *Identity {
@@ -5974,7 +6171,7 @@ type RangeRecord_Replica struct {
 
 func (x *RangeRecord_Replica) Reset() {
 	*x = RangeRecord_Replica{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[78]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5986,7 +6183,7 @@ func (x *RangeRecord_Replica) String() string {
 func (*RangeRecord_Replica) ProtoMessage() {}
 
 func (x *RangeRecord_Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[78]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5999,7 +6196,7 @@ func (x *RangeRecord_Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeRecord_Replica.ProtoReflect.Descriptor instead.
 func (*RangeRecord_Replica) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{51, 0}
 }
 
 func (x *RangeRecord_Replica) GetNode() string {
@@ -6040,7 +6237,7 @@ type RangeRecord_EpochStart struct {
 
 func (x *RangeRecord_EpochStart) Reset() {
 	*x = RangeRecord_EpochStart{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[79]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6052,7 +6249,7 @@ func (x *RangeRecord_EpochStart) String() string {
 func (*RangeRecord_EpochStart) ProtoMessage() {}
 
 func (x *RangeRecord_EpochStart) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[79]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6065,7 +6262,7 @@ func (x *RangeRecord_EpochStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeRecord_EpochStart.ProtoReflect.Descriptor instead.
 func (*RangeRecord_EpochStart) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50, 1}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{51, 1}
 }
 
 func (x *RangeRecord_EpochStart) GetEpoch() int32 {
@@ -6097,7 +6294,7 @@ type RangeRecord_LeaseChange struct {
 
 func (x *RangeRecord_LeaseChange) Reset() {
 	*x = RangeRecord_LeaseChange{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[80]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6109,7 +6306,7 @@ func (x *RangeRecord_LeaseChange) String() string {
 func (*RangeRecord_LeaseChange) ProtoMessage() {}
 
 func (x *RangeRecord_LeaseChange) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[80]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6122,7 +6319,7 @@ func (x *RangeRecord_LeaseChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeRecord_LeaseChange.ProtoReflect.Descriptor instead.
 func (*RangeRecord_LeaseChange) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50, 2}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{51, 2}
 }
 
 func (x *RangeRecord_LeaseChange) GetEvent() uint32 {
@@ -6187,7 +6384,7 @@ type RangeRecord_Loss struct {
 
 func (x *RangeRecord_Loss) Reset() {
 	*x = RangeRecord_Loss{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[81]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6199,7 +6396,7 @@ func (x *RangeRecord_Loss) String() string {
 func (*RangeRecord_Loss) ProtoMessage() {}
 
 func (x *RangeRecord_Loss) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[81]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6212,7 +6409,7 @@ func (x *RangeRecord_Loss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeRecord_Loss.ProtoReflect.Descriptor instead.
 func (*RangeRecord_Loss) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50, 3}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{51, 3}
 }
 
 func (x *RangeRecord_Loss) GetNode() string {
@@ -6267,7 +6464,7 @@ type RangeRecord_LostOffsets struct {
 
 func (x *RangeRecord_LostOffsets) Reset() {
 	*x = RangeRecord_LostOffsets{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[82]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6279,7 +6476,7 @@ func (x *RangeRecord_LostOffsets) String() string {
 func (*RangeRecord_LostOffsets) ProtoMessage() {}
 
 func (x *RangeRecord_LostOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[82]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6292,7 +6489,7 @@ func (x *RangeRecord_LostOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeRecord_LostOffsets.ProtoReflect.Descriptor instead.
 func (*RangeRecord_LostOffsets) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50, 4}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{51, 4}
 }
 
 func (x *RangeRecord_LostOffsets) GetFrom() int64 {
@@ -6373,7 +6570,7 @@ type Outcome_Item struct {
 
 func (x *Outcome_Item) Reset() {
 	*x = Outcome_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[83]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6385,7 +6582,7 @@ func (x *Outcome_Item) String() string {
 func (*Outcome_Item) ProtoMessage() {}
 
 func (x *Outcome_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[83]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6398,7 +6595,7 @@ func (x *Outcome_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome_Item.ProtoReflect.Descriptor instead.
 func (*Outcome_Item) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{61, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{62, 0}
 }
 
 func (x *Outcome_Item) GetRange() *RangeID {
@@ -6803,7 +7000,11 @@ const file_fsm_fsmpb_fsm_proto_rawDesc = "" +
 	"\x06latest\x18\x03 \x01(\x03R\x06latest\"3\n" +
 	"\n" +
 	"SetBalance\x12%\n" +
-	"\x05pause\x18\x01 \x01(\v2\x0f.vtop.fsm.PauseR\x05pause\"\x87\x05\n" +
+	"\x05pause\x18\x01 \x01(\v2\x0f.vtop.fsm.PauseR\x05pause\"f\n" +
+	"\x10AlterGroupConfig\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\fR\x05group\x12$\n" +
+	"\x03set\x18\x02 \x03(\v2\x12.vtop.fsm.KeyValueR\x03set\x12\x16\n" +
+	"\x06delete\x18\x03 \x03(\tR\x06delete\"\x87\x05\n" +
 	"\rClusterRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x14\n" +
 	"\x05level\x18\x02 \x01(\rR\x05level\x12\x1e\n" +
@@ -7027,7 +7228,17 @@ const file_fsm_fsmpb_fsm_proto_rawDesc = "" +
 	"\x06repair\x18\x04 \x01(\x04R\x06repair\x12\x1a\n" +
 	"\bexisting\x18\x05 \x01(\bR\bexisting\x12\x12\n" +
 	"\x04slot\x18\x06 \x01(\x05R\x04slot\x12\x14\n" +
-	"\x05group\x18\a \x01(\fR\x05groupB$Z\"github.com/vtop-log/vtop/fsm/fsmpbb\x06proto3"
+	"\x05group\x18\a \x01(\fR\x05group\"\x98\x01\n" +
+	"\x0eGroupLogRecord\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\fR\x05group\x12\x14\n" +
+	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x14\n" +
+	"\x05index\x18\x03 \x01(\x05R\x05index\x12\x1a\n" +
+	"\bposition\x18\x04 \x01(\x03R\bposition\x12\x0e\n" +
+	"\x02at\x18\x05 \x01(\x03R\x02at\x12\x18\n" +
+	"\adeleted\x18\x06 \x01(\bR\adeleted\"U\n" +
+	"\x11GroupConfigRecord\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\fR\x05group\x12*\n" +
+	"\x06config\x18\x02 \x03(\v2\x12.vtop.fsm.KeyValueR\x06configB$Z\"github.com/vtop-log/vtop/fsm/fsmpbb\x06proto3"
 
 var (
 	file_fsm_fsmpb_fsm_proto_rawDescOnce sync.Once
@@ -7041,7 +7252,7 @@ func file_fsm_fsmpb_fsm_proto_rawDescGZIP() []byte {
 	return file_fsm_fsmpb_fsm_proto_rawDescData
 }
 
-var file_fsm_fsmpb_fsm_proto_msgTypes = make([]protoimpl.MessageInfo, 84)
+var file_fsm_fsmpb_fsm_proto_msgTypes = make([]protoimpl.MessageInfo, 87)
 var file_fsm_fsmpb_fsm_proto_goTypes = []any{
 	(*RangeID)(nil),                      // 0: vtop.fsm.RangeID
 	(*KeyValue)(nil),                     // 1: vtop.fsm.KeyValue
@@ -7090,47 +7301,50 @@ var file_fsm_fsmpb_fsm_proto_goTypes = []any{
 	(*DropClaim)(nil),                    // 44: vtop.fsm.DropClaim
 	(*LimitSealTimes)(nil),               // 45: vtop.fsm.LimitSealTimes
 	(*SetBalance)(nil),                   // 46: vtop.fsm.SetBalance
-	(*ClusterRecord)(nil),                // 47: vtop.fsm.ClusterRecord
-	(*NodeRecord)(nil),                   // 48: vtop.fsm.NodeRecord
-	(*TopicRecord)(nil),                  // 49: vtop.fsm.TopicRecord
-	(*RangeRecord)(nil),                  // 50: vtop.fsm.RangeRecord
-	(*SegmentRecord)(nil),                // 51: vtop.fsm.SegmentRecord
-	(*Compaction)(nil),                   // 52: vtop.fsm.Compaction
-	(*TombstoneRecord)(nil),              // 53: vtop.fsm.TombstoneRecord
-	(*RepairRecord)(nil),                 // 54: vtop.fsm.RepairRecord
-	(*CoordinatorRecord)(nil),            // 55: vtop.fsm.CoordinatorRecord
-	(*GroupRecord)(nil),                  // 56: vtop.fsm.GroupRecord
-	(*MemberRecord)(nil),                 // 57: vtop.fsm.MemberRecord
-	(*OffsetRecord)(nil),                 // 58: vtop.fsm.OffsetRecord
-	(*QuotaRecord)(nil),                  // 59: vtop.fsm.QuotaRecord
-	(*Refusal)(nil),                      // 60: vtop.fsm.Refusal
-	(*Outcome)(nil),                      // 61: vtop.fsm.Outcome
-	(*RepairProgress_DroppedSource)(nil), // 62: vtop.fsm.RepairProgress.DroppedSource
-	(*GrantLeases_Item)(nil),             // 63: vtop.fsm.GrantLeases.Item
-	(*StartEpochs_Item)(nil),             // 64: vtop.fsm.StartEpochs.Item
-	(*ReleaseLeases_Item)(nil),           // 65: vtop.fsm.ReleaseLeases.Item
-	(*ReportFloors_Item)(nil),            // 66: vtop.fsm.ReportFloors.Item
-	(*CompactionRound_Step)(nil),         // 67: vtop.fsm.CompactionRound.Step
-	(*CompactionProgress_Mark)(nil),      // 68: vtop.fsm.CompactionProgress.Mark
-	(*MarkReplicasLost_Item)(nil),        // 69: vtop.fsm.MarkReplicasLost.Item
-	(*FillHoles_Item)(nil),               // 70: vtop.fsm.FillHoles.Item
-	(*UpdateRepairs_Item)(nil),           // 71: vtop.fsm.UpdateRepairs.Item
-	(*GrantCoordinators_Item)(nil),       // 72: vtop.fsm.GrantCoordinators.Item
-	(*UpdateGroups_Item)(nil),            // 73: vtop.fsm.UpdateGroups.Item
-	(*SetTargets_Item)(nil),              // 74: vtop.fsm.SetTargets.Item
-	(*AlterClientQuotas_Item)(nil),       // 75: vtop.fsm.AlterClientQuotas.Item
-	(*ClusterRecord_Recovery)(nil),       // 76: vtop.fsm.ClusterRecord.Recovery
-	(*NodeRecord_Claim)(nil),             // 77: vtop.fsm.NodeRecord.Claim
-	(*RangeRecord_Replica)(nil),          // 78: vtop.fsm.RangeRecord.Replica
-	(*RangeRecord_EpochStart)(nil),       // 79: vtop.fsm.RangeRecord.EpochStart
-	(*RangeRecord_LeaseChange)(nil),      // 80: vtop.fsm.RangeRecord.LeaseChange
-	(*RangeRecord_Loss)(nil),             // 81: vtop.fsm.RangeRecord.Loss
-	(*RangeRecord_LostOffsets)(nil),      // 82: vtop.fsm.RangeRecord.LostOffsets
-	(*Outcome_Item)(nil),                 // 83: vtop.fsm.Outcome.Item
+	(*AlterGroupConfig)(nil),             // 47: vtop.fsm.AlterGroupConfig
+	(*ClusterRecord)(nil),                // 48: vtop.fsm.ClusterRecord
+	(*NodeRecord)(nil),                   // 49: vtop.fsm.NodeRecord
+	(*TopicRecord)(nil),                  // 50: vtop.fsm.TopicRecord
+	(*RangeRecord)(nil),                  // 51: vtop.fsm.RangeRecord
+	(*SegmentRecord)(nil),                // 52: vtop.fsm.SegmentRecord
+	(*Compaction)(nil),                   // 53: vtop.fsm.Compaction
+	(*TombstoneRecord)(nil),              // 54: vtop.fsm.TombstoneRecord
+	(*RepairRecord)(nil),                 // 55: vtop.fsm.RepairRecord
+	(*CoordinatorRecord)(nil),            // 56: vtop.fsm.CoordinatorRecord
+	(*GroupRecord)(nil),                  // 57: vtop.fsm.GroupRecord
+	(*MemberRecord)(nil),                 // 58: vtop.fsm.MemberRecord
+	(*OffsetRecord)(nil),                 // 59: vtop.fsm.OffsetRecord
+	(*QuotaRecord)(nil),                  // 60: vtop.fsm.QuotaRecord
+	(*Refusal)(nil),                      // 61: vtop.fsm.Refusal
+	(*Outcome)(nil),                      // 62: vtop.fsm.Outcome
+	(*GroupLogRecord)(nil),               // 63: vtop.fsm.GroupLogRecord
+	(*GroupConfigRecord)(nil),            // 64: vtop.fsm.GroupConfigRecord
+	(*RepairProgress_DroppedSource)(nil), // 65: vtop.fsm.RepairProgress.DroppedSource
+	(*GrantLeases_Item)(nil),             // 66: vtop.fsm.GrantLeases.Item
+	(*StartEpochs_Item)(nil),             // 67: vtop.fsm.StartEpochs.Item
+	(*ReleaseLeases_Item)(nil),           // 68: vtop.fsm.ReleaseLeases.Item
+	(*ReportFloors_Item)(nil),            // 69: vtop.fsm.ReportFloors.Item
+	(*CompactionRound_Step)(nil),         // 70: vtop.fsm.CompactionRound.Step
+	(*CompactionProgress_Mark)(nil),      // 71: vtop.fsm.CompactionProgress.Mark
+	(*MarkReplicasLost_Item)(nil),        // 72: vtop.fsm.MarkReplicasLost.Item
+	(*FillHoles_Item)(nil),               // 73: vtop.fsm.FillHoles.Item
+	(*UpdateRepairs_Item)(nil),           // 74: vtop.fsm.UpdateRepairs.Item
+	(*GrantCoordinators_Item)(nil),       // 75: vtop.fsm.GrantCoordinators.Item
+	(*UpdateGroups_Item)(nil),            // 76: vtop.fsm.UpdateGroups.Item
+	(*SetTargets_Item)(nil),              // 77: vtop.fsm.SetTargets.Item
+	(*AlterClientQuotas_Item)(nil),       // 78: vtop.fsm.AlterClientQuotas.Item
+	(*ClusterRecord_Recovery)(nil),       // 79: vtop.fsm.ClusterRecord.Recovery
+	(*NodeRecord_Claim)(nil),             // 80: vtop.fsm.NodeRecord.Claim
+	(*RangeRecord_Replica)(nil),          // 81: vtop.fsm.RangeRecord.Replica
+	(*RangeRecord_EpochStart)(nil),       // 82: vtop.fsm.RangeRecord.EpochStart
+	(*RangeRecord_LeaseChange)(nil),      // 83: vtop.fsm.RangeRecord.LeaseChange
+	(*RangeRecord_Loss)(nil),             // 84: vtop.fsm.RangeRecord.Loss
+	(*RangeRecord_LostOffsets)(nil),      // 85: vtop.fsm.RangeRecord.LostOffsets
+	(*Outcome_Item)(nil),                 // 86: vtop.fsm.Outcome.Item
 }
 var file_fsm_fsmpb_fsm_proto_depIdxs = []int32{
 	2,  // 0: vtop.fsm.Identity.addresses:type_name -> vtop.fsm.Addresses
-	62, // 1: vtop.fsm.RepairProgress.dropped_sources:type_name -> vtop.fsm.RepairProgress.DroppedSource
+	65, // 1: vtop.fsm.RepairProgress.dropped_sources:type_name -> vtop.fsm.RepairProgress.DroppedSource
 	0,  // 2: vtop.fsm.GroupOffset.range:type_name -> vtop.fsm.RangeID
 	3,  // 3: vtop.fsm.RegisterNode.identity:type_name -> vtop.fsm.Identity
 	2,  // 4: vtop.fsm.UpdateNode.addresses:type_name -> vtop.fsm.Addresses
@@ -7138,77 +7352,79 @@ var file_fsm_fsmpb_fsm_proto_depIdxs = []int32{
 	4,  // 6: vtop.fsm.CreateTopic.ranges:type_name -> vtop.fsm.Placement
 	4,  // 7: vtop.fsm.CreateRanges.ranges:type_name -> vtop.fsm.Placement
 	1,  // 8: vtop.fsm.AlterTopicConfig.set:type_name -> vtop.fsm.KeyValue
-	63, // 9: vtop.fsm.GrantLeases.items:type_name -> vtop.fsm.GrantLeases.Item
-	64, // 10: vtop.fsm.StartEpochs.items:type_name -> vtop.fsm.StartEpochs.Item
-	65, // 11: vtop.fsm.ReleaseLeases.items:type_name -> vtop.fsm.ReleaseLeases.Item
-	66, // 12: vtop.fsm.ReportFloors.items:type_name -> vtop.fsm.ReportFloors.Item
+	66, // 9: vtop.fsm.GrantLeases.items:type_name -> vtop.fsm.GrantLeases.Item
+	67, // 10: vtop.fsm.StartEpochs.items:type_name -> vtop.fsm.StartEpochs.Item
+	68, // 11: vtop.fsm.ReleaseLeases.items:type_name -> vtop.fsm.ReleaseLeases.Item
+	69, // 12: vtop.fsm.ReportFloors.items:type_name -> vtop.fsm.ReportFloors.Item
 	0,  // 13: vtop.fsm.MoveLogStart.range:type_name -> vtop.fsm.RangeID
 	0,  // 14: vtop.fsm.RegisterSegment.range:type_name -> vtop.fsm.RangeID
 	0,  // 15: vtop.fsm.CompactSegments.range:type_name -> vtop.fsm.RangeID
 	26, // 16: vtop.fsm.CompactSegments.round:type_name -> vtop.fsm.CompactionRound
 	27, // 17: vtop.fsm.CompactSegments.progress:type_name -> vtop.fsm.CompactionProgress
-	67, // 18: vtop.fsm.CompactionRound.steps:type_name -> vtop.fsm.CompactionRound.Step
-	68, // 19: vtop.fsm.CompactionProgress.marks:type_name -> vtop.fsm.CompactionProgress.Mark
+	70, // 18: vtop.fsm.CompactionRound.steps:type_name -> vtop.fsm.CompactionRound.Step
+	71, // 19: vtop.fsm.CompactionProgress.marks:type_name -> vtop.fsm.CompactionProgress.Mark
 	0,  // 20: vtop.fsm.ChangeReplicas.range:type_name -> vtop.fsm.RangeID
-	69, // 21: vtop.fsm.MarkReplicasLost.items:type_name -> vtop.fsm.MarkReplicasLost.Item
-	70, // 22: vtop.fsm.FillHoles.items:type_name -> vtop.fsm.FillHoles.Item
+	72, // 21: vtop.fsm.MarkReplicasLost.items:type_name -> vtop.fsm.MarkReplicasLost.Item
+	73, // 22: vtop.fsm.FillHoles.items:type_name -> vtop.fsm.FillHoles.Item
 	5,  // 23: vtop.fsm.FillHoles.transfer:type_name -> vtop.fsm.Transfer
-	71, // 24: vtop.fsm.UpdateRepairs.items:type_name -> vtop.fsm.UpdateRepairs.Item
+	74, // 24: vtop.fsm.UpdateRepairs.items:type_name -> vtop.fsm.UpdateRepairs.Item
 	35, // 25: vtop.fsm.SetHeal.pause:type_name -> vtop.fsm.Pause
 	0,  // 26: vtop.fsm.RecoverRange.range:type_name -> vtop.fsm.RangeID
-	72, // 27: vtop.fsm.GrantCoordinators.items:type_name -> vtop.fsm.GrantCoordinators.Item
-	73, // 28: vtop.fsm.UpdateGroups.items:type_name -> vtop.fsm.UpdateGroups.Item
-	74, // 29: vtop.fsm.SetTargets.items:type_name -> vtop.fsm.SetTargets.Item
-	75, // 30: vtop.fsm.AlterClientQuotas.items:type_name -> vtop.fsm.AlterClientQuotas.Item
+	75, // 27: vtop.fsm.GrantCoordinators.items:type_name -> vtop.fsm.GrantCoordinators.Item
+	76, // 28: vtop.fsm.UpdateGroups.items:type_name -> vtop.fsm.UpdateGroups.Item
+	77, // 29: vtop.fsm.SetTargets.items:type_name -> vtop.fsm.SetTargets.Item
+	78, // 30: vtop.fsm.AlterClientQuotas.items:type_name -> vtop.fsm.AlterClientQuotas.Item
 	0,  // 31: vtop.fsm.LimitSealTimes.range:type_name -> vtop.fsm.RangeID
 	35, // 32: vtop.fsm.SetBalance.pause:type_name -> vtop.fsm.Pause
-	35, // 33: vtop.fsm.ClusterRecord.heal:type_name -> vtop.fsm.Pause
-	35, // 34: vtop.fsm.ClusterRecord.balance:type_name -> vtop.fsm.Pause
-	76, // 35: vtop.fsm.ClusterRecord.recoveries:type_name -> vtop.fsm.ClusterRecord.Recovery
-	3,  // 36: vtop.fsm.NodeRecord.identity:type_name -> vtop.fsm.Identity
-	77, // 37: vtop.fsm.NodeRecord.pending:type_name -> vtop.fsm.NodeRecord.Claim
-	1,  // 38: vtop.fsm.TopicRecord.config:type_name -> vtop.fsm.KeyValue
-	0,  // 39: vtop.fsm.RangeRecord.id:type_name -> vtop.fsm.RangeID
-	78, // 40: vtop.fsm.RangeRecord.replicas:type_name -> vtop.fsm.RangeRecord.Replica
-	79, // 41: vtop.fsm.RangeRecord.epochs:type_name -> vtop.fsm.RangeRecord.EpochStart
-	80, // 42: vtop.fsm.RangeRecord.changes:type_name -> vtop.fsm.RangeRecord.LeaseChange
-	81, // 43: vtop.fsm.RangeRecord.losses:type_name -> vtop.fsm.RangeRecord.Loss
-	82, // 44: vtop.fsm.RangeRecord.lost_offsets:type_name -> vtop.fsm.RangeRecord.LostOffsets
-	22, // 45: vtop.fsm.RangeRecord.acked:type_name -> vtop.fsm.ReplicaEnd
-	52, // 46: vtop.fsm.RangeRecord.compaction:type_name -> vtop.fsm.Compaction
-	0,  // 47: vtop.fsm.SegmentRecord.range:type_name -> vtop.fsm.RangeID
-	27, // 48: vtop.fsm.Compaction.progress:type_name -> vtop.fsm.CompactionProgress
-	26, // 49: vtop.fsm.Compaction.last:type_name -> vtop.fsm.CompactionRound
-	5,  // 50: vtop.fsm.RepairRecord.transfer:type_name -> vtop.fsm.Transfer
-	6,  // 51: vtop.fsm.RepairRecord.progress:type_name -> vtop.fsm.RepairProgress
-	0,  // 52: vtop.fsm.RepairRecord.range:type_name -> vtop.fsm.RangeID
-	7,  // 53: vtop.fsm.GroupRecord.header:type_name -> vtop.fsm.GroupHeader
-	8,  // 54: vtop.fsm.MemberRecord.member:type_name -> vtop.fsm.GroupMember
-	9,  // 55: vtop.fsm.OffsetRecord.offset:type_name -> vtop.fsm.GroupOffset
-	60, // 56: vtop.fsm.Outcome.refusal:type_name -> vtop.fsm.Refusal
-	83, // 57: vtop.fsm.Outcome.items:type_name -> vtop.fsm.Outcome.Item
-	0,  // 58: vtop.fsm.GrantLeases.Item.range:type_name -> vtop.fsm.RangeID
-	0,  // 59: vtop.fsm.StartEpochs.Item.range:type_name -> vtop.fsm.RangeID
-	0,  // 60: vtop.fsm.ReleaseLeases.Item.range:type_name -> vtop.fsm.RangeID
-	0,  // 61: vtop.fsm.ReportFloors.Item.range:type_name -> vtop.fsm.RangeID
-	22, // 62: vtop.fsm.ReportFloors.Item.acked:type_name -> vtop.fsm.ReplicaEnd
-	0,  // 63: vtop.fsm.MarkReplicasLost.Item.range:type_name -> vtop.fsm.RangeID
-	0,  // 64: vtop.fsm.FillHoles.Item.range:type_name -> vtop.fsm.RangeID
-	6,  // 65: vtop.fsm.UpdateRepairs.Item.progress:type_name -> vtop.fsm.RepairProgress
-	7,  // 66: vtop.fsm.UpdateGroups.Item.header:type_name -> vtop.fsm.GroupHeader
-	8,  // 67: vtop.fsm.UpdateGroups.Item.put_members:type_name -> vtop.fsm.GroupMember
-	0,  // 68: vtop.fsm.UpdateGroups.Item.drop_offsets:type_name -> vtop.fsm.RangeID
-	9,  // 69: vtop.fsm.UpdateGroups.Item.put_offsets:type_name -> vtop.fsm.GroupOffset
-	0,  // 70: vtop.fsm.SetTargets.Item.range:type_name -> vtop.fsm.RangeID
-	5,  // 71: vtop.fsm.SetTargets.Item.transfer:type_name -> vtop.fsm.Transfer
-	3,  // 72: vtop.fsm.NodeRecord.Claim.identity:type_name -> vtop.fsm.Identity
-	0,  // 73: vtop.fsm.Outcome.Item.range:type_name -> vtop.fsm.RangeID
-	60, // 74: vtop.fsm.Outcome.Item.refusal:type_name -> vtop.fsm.Refusal
-	75, // [75:75] is the sub-list for method output_type
-	75, // [75:75] is the sub-list for method input_type
-	75, // [75:75] is the sub-list for extension type_name
-	75, // [75:75] is the sub-list for extension extendee
-	0,  // [0:75] is the sub-list for field type_name
+	1,  // 33: vtop.fsm.AlterGroupConfig.set:type_name -> vtop.fsm.KeyValue
+	35, // 34: vtop.fsm.ClusterRecord.heal:type_name -> vtop.fsm.Pause
+	35, // 35: vtop.fsm.ClusterRecord.balance:type_name -> vtop.fsm.Pause
+	79, // 36: vtop.fsm.ClusterRecord.recoveries:type_name -> vtop.fsm.ClusterRecord.Recovery
+	3,  // 37: vtop.fsm.NodeRecord.identity:type_name -> vtop.fsm.Identity
+	80, // 38: vtop.fsm.NodeRecord.pending:type_name -> vtop.fsm.NodeRecord.Claim
+	1,  // 39: vtop.fsm.TopicRecord.config:type_name -> vtop.fsm.KeyValue
+	0,  // 40: vtop.fsm.RangeRecord.id:type_name -> vtop.fsm.RangeID
+	81, // 41: vtop.fsm.RangeRecord.replicas:type_name -> vtop.fsm.RangeRecord.Replica
+	82, // 42: vtop.fsm.RangeRecord.epochs:type_name -> vtop.fsm.RangeRecord.EpochStart
+	83, // 43: vtop.fsm.RangeRecord.changes:type_name -> vtop.fsm.RangeRecord.LeaseChange
+	84, // 44: vtop.fsm.RangeRecord.losses:type_name -> vtop.fsm.RangeRecord.Loss
+	85, // 45: vtop.fsm.RangeRecord.lost_offsets:type_name -> vtop.fsm.RangeRecord.LostOffsets
+	22, // 46: vtop.fsm.RangeRecord.acked:type_name -> vtop.fsm.ReplicaEnd
+	53, // 47: vtop.fsm.RangeRecord.compaction:type_name -> vtop.fsm.Compaction
+	0,  // 48: vtop.fsm.SegmentRecord.range:type_name -> vtop.fsm.RangeID
+	27, // 49: vtop.fsm.Compaction.progress:type_name -> vtop.fsm.CompactionProgress
+	26, // 50: vtop.fsm.Compaction.last:type_name -> vtop.fsm.CompactionRound
+	5,  // 51: vtop.fsm.RepairRecord.transfer:type_name -> vtop.fsm.Transfer
+	6,  // 52: vtop.fsm.RepairRecord.progress:type_name -> vtop.fsm.RepairProgress
+	0,  // 53: vtop.fsm.RepairRecord.range:type_name -> vtop.fsm.RangeID
+	7,  // 54: vtop.fsm.GroupRecord.header:type_name -> vtop.fsm.GroupHeader
+	8,  // 55: vtop.fsm.MemberRecord.member:type_name -> vtop.fsm.GroupMember
+	9,  // 56: vtop.fsm.OffsetRecord.offset:type_name -> vtop.fsm.GroupOffset
+	61, // 57: vtop.fsm.Outcome.refusal:type_name -> vtop.fsm.Refusal
+	86, // 58: vtop.fsm.Outcome.items:type_name -> vtop.fsm.Outcome.Item
+	1,  // 59: vtop.fsm.GroupConfigRecord.config:type_name -> vtop.fsm.KeyValue
+	0,  // 60: vtop.fsm.GrantLeases.Item.range:type_name -> vtop.fsm.RangeID
+	0,  // 61: vtop.fsm.StartEpochs.Item.range:type_name -> vtop.fsm.RangeID
+	0,  // 62: vtop.fsm.ReleaseLeases.Item.range:type_name -> vtop.fsm.RangeID
+	0,  // 63: vtop.fsm.ReportFloors.Item.range:type_name -> vtop.fsm.RangeID
+	22, // 64: vtop.fsm.ReportFloors.Item.acked:type_name -> vtop.fsm.ReplicaEnd
+	0,  // 65: vtop.fsm.MarkReplicasLost.Item.range:type_name -> vtop.fsm.RangeID
+	0,  // 66: vtop.fsm.FillHoles.Item.range:type_name -> vtop.fsm.RangeID
+	6,  // 67: vtop.fsm.UpdateRepairs.Item.progress:type_name -> vtop.fsm.RepairProgress
+	7,  // 68: vtop.fsm.UpdateGroups.Item.header:type_name -> vtop.fsm.GroupHeader
+	8,  // 69: vtop.fsm.UpdateGroups.Item.put_members:type_name -> vtop.fsm.GroupMember
+	0,  // 70: vtop.fsm.UpdateGroups.Item.drop_offsets:type_name -> vtop.fsm.RangeID
+	9,  // 71: vtop.fsm.UpdateGroups.Item.put_offsets:type_name -> vtop.fsm.GroupOffset
+	0,  // 72: vtop.fsm.SetTargets.Item.range:type_name -> vtop.fsm.RangeID
+	5,  // 73: vtop.fsm.SetTargets.Item.transfer:type_name -> vtop.fsm.Transfer
+	3,  // 74: vtop.fsm.NodeRecord.Claim.identity:type_name -> vtop.fsm.Identity
+	0,  // 75: vtop.fsm.Outcome.Item.range:type_name -> vtop.fsm.RangeID
+	61, // 76: vtop.fsm.Outcome.Item.refusal:type_name -> vtop.fsm.Refusal
+	77, // [77:77] is the sub-list for method output_type
+	77, // [77:77] is the sub-list for method input_type
+	77, // [77:77] is the sub-list for extension type_name
+	77, // [77:77] is the sub-list for extension extendee
+	0,  // [0:77] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_fsm_proto_init() }
@@ -7223,7 +7439,7 @@ func file_fsm_fsmpb_fsm_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_fsm_proto_rawDesc), len(file_fsm_fsmpb_fsm_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   84,
+			NumMessages:   87,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,74 @@
+package fsm
+
+import (
+	"maps"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/vtop-log/vtop/fsm/fsmpb"
+)
+
+// AlterGroupConfig sets and deletes settings of a group id. The proposer checks keys and values (package group); the
+// state machine only limits their number and length.
+//
+//	op            34, since level 1
+//	proposed by   any node for a client
+//	precondition  none; the group need not exist
+//	effect        deletes the keys in Delete, then sets those in Set
+//	refused       CodeLimit
+//	a repeat      changes nothing
+type AlterGroupConfig struct {
+	Group  string
+	Set    map[string]string
+	Delete []string
+}
+
+// Op implements Command.
+func (c *AlterGroupConfig) Op() Op { return OpAlterGroupConfig }
+
+// Check implements Command.
+func (c *AlterGroupConfig) Check() error {
+	var s shape
+	s.must(c.Group != "", "group id is empty")
+	s.atMost("length of group id", len(c.Group), MaxGroupName)
+	s.config(c.Set)
+	s.atMost("keys to delete", len(c.Delete), MaxConfigKeys)
+	for _, k := range c.Delete {
+		s.name("configuration key", k)
+	}
+	return s.err()
+}
+
+// Result returns the settings that the group would have if the command were applied to a state.
+func (c *AlterGroupConfig) Result(s *State) map[string]string {
+	config := map[string]string{}
+	maps.Copy(config, s.GroupConfig(c.Group))
+	for _, k := range c.Delete {
+		delete(config, k)
+	}
+	maps.Copy(config, c.Set)
+	return config
+}
+
+func (c *AlterGroupConfig) encode() proto.Message {
+	return &fsmpb.AlterGroupConfig{Group: []byte(c.Group), Set: putConfig(c.Set), Delete: c.Delete}
+}
+
+func decodeAlterGroupConfig(r *reader, p *fsmpb.AlterGroupConfig) *AlterGroupConfig {
+	return &AlterGroupConfig{Group: string(p.GetGroup()), Set: r.config(p.GetSet()), Delete: p.GetDelete()}
+}
+
+func (c *AlterGroupConfig) apply(t *tx) (out Outcome) {
+	switch config, configs := c.Result(t.s), t.s.groups.configs; {
+	case len(config) == 0:
+		configs.Delete(c.Group)
+	case len(config) > MaxConfigKeys:
+		out.Refusal = refusef(CodeLimit, "group %q would have %d settings, at most %d", c.Group, len(config), MaxConfigKeys)
+	case t.s.GroupConfig(c.Group) == nil && configs.Len() >= MaxGroupConfigs:
+		out.Refusal = refusef(CodeLimit, "%d groups have settings, at most %d: delete those of unused groups",
+			configs.Len(), MaxGroupConfigs)
+	default:
+		configs.Set(c.Group, config)
+	}
+	return out
+}

@@ -1,0 +1,214 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"math"
+	"slices"
+
+	"github.com/tidwall/btree"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm/fsmpb"
+)
+
+// OffsetsTopic is the internal topic under which clients read the group log, with one range per slot. It has no
+// replicas and is not one of State.Topics. It must not be modified.
+var OffsetsTopic = &Topic{
+	ID: vtop.TopicID([]byte("consumer_offsets")), Name: "__consumer_offsets", Ranges: GroupSlots,
+	Config: map[string]string{"cleanup.policy": "compact"},
+}
+
+// ReadableTopic is like Topic, but also finds OffsetsTopic.
+func (s *State) ReadableTopic(id vtop.TopicID) (*Topic, bool) {
+	if id == OffsetsTopic.ID {
+		return OffsetsTopic, true
+	}
+	return s.Topic(id)
+}
+
+// ReadableTopicByName is like TopicByName, but also finds OffsetsTopic.
+func (s *State) ReadableTopicByName(name string) (*Topic, bool) {
+	if name == OffsetsTopic.Name {
+		return OffsetsTopic, true
+	}
+	return s.TopicByName(name)
+}
+
+// readable reports whether consumers can read a range, and therefore commit offsets for it.
+func (s *State) readable(r vtop.Range) bool {
+	t, ok := s.ReadableTopic(r.Topic)
+	return ok && r.Index >= 0 && r.Index < t.Ranges
+}
+
+// MaxGroupLogDeletions is the number of deletions that the group log keeps for each slot (I13).
+const MaxGroupLogDeletions = 1024
+
+// GroupLogKey identifies a committed offset or, if Topic is empty, the header and the members of a group.
+type GroupLogKey struct {
+	Group, Topic string
+	Index        int32
+}
+
+// GroupLogEntry is the last change of one key. The value is not part of it: it is in the same State.
+type GroupLogEntry struct {
+	GroupLogKey
+	// Position counts the changes of the group's slot, from 0.
+	Position vtop.Offset
+	// At is the time of the change in Unix milliseconds.
+	At      int64
+	Deleted bool
+
+	slot Slot
+}
+
+// groupLog orders the groups and committed offsets of each slot by their last change, like a log that is always
+// completely compacted. The newest entry of a slot is only ever replaced by a newer one, so no position is used twice.
+type groupLog struct {
+	byKey, byPosition *btree.BTreeG[*GroupLogEntry]
+	// deletions has the entries of deleted keys by position, and deleted their number.
+	deletions *btree.BTreeG[*GroupLogEntry]
+	deleted   [GroupSlots]int32
+}
+
+func newGroupLog() groupLog {
+	byKey := func(a, b *GroupLogEntry) bool {
+		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index)) < 0
+	}
+	byPosition := func(a, b *GroupLogEntry) bool { return a.slot < b.slot || a.slot == b.slot && a.Position < b.Position }
+	return groupLog{byKey: newTree(byKey), byPosition: newTree(byPosition), deletions: newTree(byPosition)}
+}
+
+func (l *groupLog) fork() groupLog {
+	return groupLog{l.byKey.Copy(), l.byPosition.Copy(), l.deletions.Copy(), l.deleted}
+}
+
+// GroupLog iterates over the entries of a slot, starting at a position.
+func (s *State) GroupLog(slot Slot, from vtop.Offset) iter.Seq[*GroupLogEntry] {
+	return func(yield func(*GroupLogEntry) bool) {
+		s.groups.log.byPosition.Ascend(&GroupLogEntry{slot: slot, Position: from}, func(e *GroupLogEntry) bool {
+			return e.slot == slot && yield(e)
+		})
+	}
+}
+
+// GroupLogEnd returns the position of the next change in a slot.
+func (s *State) GroupLogEnd(slot Slot) vtop.Offset { return s.groups.log.end(slot) }
+
+// GroupLogEmpty reports whether no group has ever been stored.
+func (s *State) GroupLogEmpty() bool { return s.groups.log.byKey.Len() == 0 }
+
+// LoggedOffset finds the committed offset with a key.
+func (s *State) LoggedOffset(key GroupLogKey) (*GroupOffset, bool) {
+	t, ok := s.ReadableTopicByName(key.Topic)
+	if !ok {
+		return nil, false
+	}
+	return s.Offset(key.Group, vtop.Range{Topic: t.ID, Index: key.Index})
+}
+
+// logKey returns the key of an offset. Its topic must exist.
+func (s *State) logKey(o *groupOffset) GroupLogKey {
+	t, _ := s.ReadableTopic(o.Range.Topic)
+	return GroupLogKey{o.group, t.Name, o.Range.Index}
+}
+
+func (l *groupLog) end(slot Slot) (end vtop.Offset) {
+	l.byPosition.Descend(&GroupLogEntry{slot: slot, Position: math.MaxInt64}, func(e *GroupLogEntry) bool {
+		if e.slot == slot {
+			end = e.Position + 1
+		}
+		return false
+	})
+	return end
+}
+
+// append gives an entry the next position of its slot. Above the limit, it removes the slot's oldest deletion.
+func (l *groupLog) append(e GroupLogEntry) {
+	e.slot = GroupSlot(e.Group)
+	e.Position = l.end(e.slot)
+	l.put(&e)
+	if l.deleted[e.slot] > MaxGroupLogDeletions {
+		var oldest *GroupLogEntry
+		l.deletions.Ascend(&GroupLogEntry{slot: e.slot}, func(d *GroupLogEntry) bool { oldest = d; return false })
+		l.byKey.Delete(oldest)
+		l.vacate(oldest)
+	}
+}
+
+// put adds an entry, and reports whether it replaced one with the same key.
+func (l *groupLog) put(e *GroupLogEntry) bool {
+	old, replaced := l.byKey.Set(e)
+	if replaced {
+		l.vacate(old)
+	}
+	l.byPosition.Set(e)
+	if e.Deleted {
+		l.deletions.Set(e)
+		l.deleted[e.slot]++
+	}
+	return replaced
+}
+
+// vacate leaves a gap at the position of an entry.
+func (l *groupLog) vacate(e *GroupLogEntry) {
+	l.byPosition.Delete(e)
+	if e.Deleted {
+		l.deletions.Delete(e)
+		l.deleted[e.slot]--
+	}
+}
+
+// skippedPositions is more than the number of changes that a recovery of the metadata can lose in one slot.
+const skippedPositions = 1 << 40
+
+// skipAhead moves all entries above the positions of lost changes, so that readers receive the recovered values.
+func (l *groupLog) skipAhead() {
+	for _, e := range slices.Backward(l.byPosition.Items()) {
+		moved := *e
+		moved.Position += skippedPositions
+		l.put(&moved)
+	}
+}
+
+func (l *groupLog) save(out *recordWriter) {
+	for e := range all(l.byPosition) {
+		out.record(recordGroupLog, &fsmpb.GroupLogRecord{
+			Group: []byte(e.Group), Topic: e.Topic, Index: e.Index, Position: int64(e.Position), At: e.At, Deleted: e.Deleted,
+		})
+	}
+}
+
+func (r *reader) groupLogEntry(s *State, p *fsmpb.GroupLogRecord) {
+	key := GroupLogKey{string(p.GetGroup()), p.GetTopic(), p.GetIndex()}
+	// Share the names, as the state that was saved did.
+	if g, ok := s.Group(key.Group); ok {
+		key.Group = g.ID
+	}
+	if t, ok := s.TopicByName(key.Topic); ok {
+		key.Topic = t.Name
+	}
+	if s.groups.log.put(&GroupLogEntry{key, vtop.Offset(p.GetPosition()), p.GetAt(), p.GetDeleted(), GroupSlot(key.Group)}) {
+		r.fail("duplicate key %+v in the group log", key)
+	}
+}
+
+// checkGroupLog checks that every group and every offset has exactly one entry, and that all others are deletions.
+func (s *State) checkGroupLog() error {
+	l := &s.groups.log
+	for e := range all(l.byKey) {
+		_, exists := s.Group(e.Group)
+		if e.GroupLogKey != (GroupLogKey{Group: e.Group}) {
+			_, exists = s.LoggedOffset(e.GroupLogKey)
+		}
+		if exists == e.Deleted || e.Position < 0 || l.deleted[e.slot] > MaxGroupLogDeletions {
+			return fmt.Errorf("invalid group log entry %+v; key exists: %t, deletions in its slot: %d", *e, exists,
+				l.deleted[e.slot])
+		}
+	}
+	if want := s.GroupCount() + s.OffsetCount() + l.deletions.Len(); l.byKey.Len() != want || l.byPosition.Len() != want {
+		return fmt.Errorf("the group log has %d keys at %d positions, expected %d", l.byKey.Len(), l.byPosition.Len(), want)
+	}
+	return nil
+}
