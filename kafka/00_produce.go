@@ -198,6 +198,10 @@ func (a *admission) topic(p *produceCall, t *kmsg.ProduceRequestTopic) {
 			part.fail(a.refuse)
 			continue
 		}
+		if topic == fsm.OffsetsTopic {
+			part.fail(errInternalTopic)
+			continue
+		}
 		if !has(rp.Partition) && !a.caughtUp && !a.state.Deleted(ref.id) {
 			a.catchUp()
 			topic, known = ref.in(a.state)

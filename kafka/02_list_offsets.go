@@ -41,7 +41,7 @@ func runListOffsets(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		t := &req.Topics[i]
 		rt := kmsg.NewListOffsetsResponseTopic()
 		rt.Topic = t.Topic
-		topic, known := state.TopicByName(t.Topic)
+		topic, known := state.ReadableTopicByName(t.Topic)
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
 			rp := kmsg.NewListOffsetsResponseTopicPartition()
@@ -92,7 +92,7 @@ func (c *call) awaitLeading(req *kmsg.ListOffsetsRequest) (state *fsm.State, unr
 func listedRanges(state *fsm.State, req *kmsg.ListOffsetsRequest) (ranges []vtop.Range, all bool) {
 	listed := 0
 	for i := range req.Topics {
-		topic, known := state.TopicByName(req.Topics[i].Topic)
+		topic, known := state.ReadableTopicByName(req.Topics[i].Topic)
 		for j := range req.Topics[i].Partitions {
 			if index := req.Topics[i].Partitions[j].Partition; known && index >= 0 && index < topic.Ranges {
 				ranges = append(ranges, vtop.Range{Topic: topic.ID, Index: index})

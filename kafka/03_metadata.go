@@ -66,7 +66,7 @@ func runMetadata(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		resp.Topics = append(resp.Topics, rt)
 	}
 	if all {
-		for t := range v.state.Topics() {
+		for t := range v.topics() {
 			add(c.metadataTopic(v, t))
 		}
 		return resp, nil
@@ -161,9 +161,9 @@ func (c *call) metadataUnknown(ref topicRef) kmsg.MetadataResponseTopic {
 func (c *call) metadataTopic(v *view, t *fsm.Topic) kmsg.MetadataResponseTopic {
 	rt := kmsg.NewMetadataResponseTopic()
 	name := t.Name
-	rt.Topic, rt.TopicID = &name, t.ID
+	rt.Topic, rt.TopicID, rt.IsInternal = &name, t.ID, t == fsm.OffsetsTopic
 	rt.Partitions = make([]kmsg.MetadataResponseTopicPartition, 0, t.Ranges)
-	for r := range v.state.RangesOfTopic(t.ID) {
+	for r := range v.ranges(t) {
 		p, led := v.partition(r)
 		if led {
 			c.server.leaders.led(r.ID)
@@ -235,7 +235,7 @@ func (c *call) leaderless(v *view, req *kmsg.MetadataRequest) []vtop.Range {
 			continue
 		}
 		seen[t.ID] = true
-		for r := range v.state.RangesOfTopic(t.ID) {
+		for r := range v.ranges(t) {
 			if _, led := v.leader(r); !led && c.server.leaders.fresh(r.ID, now) {
 				out = append(out, r.ID)
 			}

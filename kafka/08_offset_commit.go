@@ -16,6 +16,7 @@ import (
 //   - The member must belong to the current generation (UNKNOWN_MEMBER_ID, ILLEGAL_GENERATION, FENCED_INSTANCE_ID,
 //     STALE_MEMBER_EPOCH). While the group waits for its assignments, the error is REBALANCE_IN_PROGRESS. A consumer
 //     with manual assignment sends no generation, and may commit while the group has no members.
+//   - Negative offsets are stored like others. kafkajs commits -1 or -2 to reset its position.
 //   - The retention time of v2-4 is ignored. The cluster's setting applies, and offsets expire only in groups without
 //     members.
 
@@ -28,7 +29,7 @@ func runOffsetCommit(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	// indexes maps each partition of the request to its position in commit.Offsets, or to -1 if it does not exist.
 	var indexes []int
 	for i := range req.Topics {
-		t, known := state.TopicByName(req.Topics[i].Topic)
+		t, known := state.ReadableTopicByName(req.Topics[i].Topic)
 		for _, p := range req.Topics[i].Partitions {
 			if !known || p.Partition < 0 || p.Partition >= t.Ranges {
 				indexes = append(indexes, -1)

@@ -121,7 +121,7 @@ func offsetAt(state *fsm.State, id, topic string, index int32) kmsg.OffsetFetchR
 	if state == nil {
 		return rp
 	}
-	if t, ok := state.TopicByName(topic); ok {
+	if t, ok := state.ReadableTopicByName(topic); ok {
 		if o, ok := state.Offset(id, vtop.Range{Topic: t.ID, Index: index}); ok {
 			fillOffset(&rp, o)
 		}
@@ -133,7 +133,7 @@ func offsetAt(state *fsm.State, id, topic string, index int32) kmsg.OffsetFetchR
 func allOffsets(state *fsm.State, id string) (out []kmsg.OffsetFetchResponseGroupTopic) {
 	var last vtop.TopicID
 	for o := range state.Offsets(id) {
-		t, ok := state.Topic(o.Range.Topic)
+		t, ok := state.ReadableTopic(o.Range.Topic)
 		if !ok {
 			continue
 		}

@@ -69,7 +69,7 @@ func (c *call) topicSpec(t *kmsg.CreateTopicsRequestTopic) (TopicSpec, error) {
 	if err := checkTopicName(t.Topic); err != nil {
 		return spec, err
 	}
-	if _, ok := v.state.TopicByName(t.Topic); ok {
+	if _, ok := v.state.ReadableTopicByName(t.Topic); ok {
 		return spec, refuse(kerr.TopicAlreadyExists, fmt.Sprintf("topic %q already exists", t.Topic))
 	}
 	if len(t.ReplicaAssignment) > 0 {

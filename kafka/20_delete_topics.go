@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
 )
 
 // DeleteTopics: v1-6
@@ -79,6 +80,9 @@ func (c *call) deleteTopic(ctx context.Context, t *kmsg.DeleteTopicsRequestTopic
 	topic, ok := ref.in(c.node.State())
 	if !ok {
 		return ref.unknown()
+	}
+	if topic == fsm.OffsetsTopic {
+		return errInternalTopic
 	}
 	if named[topic.ID] > 1 {
 		return refuse(kerr.InvalidRequest, "the request names this topic more than once")

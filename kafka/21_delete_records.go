@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
 )
 
 // DeleteRecords: v0-2
@@ -42,6 +43,9 @@ func runDeleteRecords(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 
 func (c *call) deleteRecords(ctx context.Context, name string, index int32, before vtop.Offset) (vtop.Offset, error) {
 	state, unready := c.server.metadata()
+	if name == fsm.OffsetsTopic.Name {
+		return -1, errInternalTopic
+	}
 	t, ok := state.TopicByName(name)
 	if !ok || index < 0 || index >= t.Ranges {
 		return -1, unlessUnready(unready, fmt.Errorf("%w: %s/%d", vtop.ErrUnknownRange, name, index))

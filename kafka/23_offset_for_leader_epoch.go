@@ -24,7 +24,7 @@ func runOffsetForLeaderEpoch(c *call, kreq kmsg.Request) (kmsg.Response, error) 
 		t := &req.Topics[i]
 		rt := kmsg.NewOffsetForLeaderEpochResponseTopic()
 		rt.Topic = t.Topic
-		topic, known := state.TopicByName(t.Topic)
+		topic, known := state.ReadableTopicByName(t.Topic)
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
 			rp := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()

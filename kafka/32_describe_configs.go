@@ -75,11 +75,13 @@ func (c *call) describeResource(q *kmsg.DescribeConfigsRequestResource) ([]kmsg.
 	}
 	switch q.ResourceType {
 	case kmsg.ConfigResourceTypeTopic:
-		t, ok := c.node.State().TopicByName(q.ResourceName)
+		t, ok := c.node.State().ReadableTopicByName(q.ResourceName)
 		if !ok {
 			return nil, fmt.Errorf("%w: %q", vtop.ErrUnknownRange, q.ResourceName)
 		}
 		return topicConfigs(t.Config), nil
+	case kmsg.ConfigResourceTypeGroupConfig:
+		return c.groupConfigs(q.ResourceName)
 	case kmsg.ConfigResourceTypeBroker:
 		if err := c.checkBroker(q.ResourceName); err != nil || q.ResourceName == "" {
 			return nil, err // vtop has no cluster-wide broker defaults
@@ -87,7 +89,7 @@ func (c *call) describeResource(q *kmsg.DescribeConfigsRequestResource) ([]kmsg.
 		return c.brokerConfigs(q.ResourceName), nil
 	}
 	return nil, refuse(kerr.InvalidRequest,
-		fmt.Sprintf("resource type %d is not supported: only topics (2) and brokers (4) are", q.ResourceType))
+		fmt.Sprintf("resource type %d is not supported: only topics (2), brokers (4) and groups (32) are", q.ResourceType))
 }
 
 // checkBroker returns an error if the broker does not exist. The empty name means all brokers.

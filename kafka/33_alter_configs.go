@@ -32,6 +32,9 @@ func runAlterConfigs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 }
 
 func (c *call) replaceConfigs(ctx context.Context, q *kmsg.AlterConfigsRequestResource, validateOnly bool) error {
+	if q.ResourceType == kmsg.ConfigResourceTypeGroupConfig {
+		return c.replaceGroupConfigs(ctx, q, validateOnly)
+	}
 	t, err := c.alterable(q.ResourceType, q.ResourceName)
 	if err != nil {
 		return err

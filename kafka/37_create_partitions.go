@@ -41,6 +41,8 @@ func (c *call) createPartitions(ctx context.Context, t *kmsg.CreatePartitionsReq
 	v := &view{c.node.State(), c.node}
 	topic, ok := v.state.TopicByName(t.Topic)
 	switch {
+	case t.Topic == fsm.OffsetsTopic.Name:
+		return errInternalTopic
 	case !ok:
 		return fmt.Errorf("%w: %q", vtop.ErrUnknownRange, t.Topic)
 	case t.Count <= topic.Ranges || t.Count > fsm.MaxRangesPerTopic:

@@ -68,6 +68,9 @@ func withoutThrottles(ops []kmsg.IncrementalAlterConfigsRequestResourceConfig) (
 
 func (c *call) alterResource(ctx context.Context, q *kmsg.IncrementalAlterConfigsRequestResource,
 	validateOnly bool) error {
+	if q.ResourceType == kmsg.ConfigResourceTypeGroupConfig {
+		return c.alterGroup(ctx, fsm.AlterGroupConfig{Group: q.ResourceName}, q.Configs, validateOnly)
+	}
 	ops, err := withoutThrottles(q.Configs)
 	if err == nil && len(ops) == 0 && q.ResourceType == kmsg.ConfigResourceTypeBroker {
 		return c.checkBroker(q.ResourceName)
@@ -98,7 +101,10 @@ func (c *call) alterable(kind kmsg.ConfigResourceType, name string) (*fsm.Topic,
 			"broker settings come from the flags, environment and file of each vtopd: change them there and restart it")
 	default:
 		return nil, refuse(kerr.InvalidRequest,
-			fmt.Sprintf("resource type %d cannot be altered: only topics (2) can", kind))
+			fmt.Sprintf("resource type %d cannot be altered: only topics (2) and groups (32) can", kind))
+	}
+	if name == fsm.OffsetsTopic.Name {
+		return nil, errInternalTopic
 	}
 	t, ok := c.node.State().TopicByName(name)
 	if !ok {

@@ -22,7 +22,7 @@ func runOffsetDelete(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	names := map[vtop.TopicID]string{}
 	var indexes []int
 	for i := range req.Topics {
-		t, known := state.TopicByName(req.Topics[i].Topic)
+		t, known := state.ReadableTopicByName(req.Topics[i].Topic)
 		for _, p := range req.Topics[i].Partitions {
 			if !known || p.Partition < 0 || p.Partition >= t.Ranges {
 				indexes = append(indexes, -1)

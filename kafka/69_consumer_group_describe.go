@@ -70,7 +70,7 @@ func assignmentOf(st *fsm.State, ranges []vtop.Range) (a kmsg.Assignment) {
 	eachTopic(ranges, func(id vtop.TopicID, indexes []int32) {
 		tp := kmsg.NewAssignmentTopicPartition()
 		tp.TopicID, tp.Partitions = id, indexes
-		if t, ok := st.Topic(id); ok {
+		if t, ok := st.ReadableTopic(id); ok {
 			tp.Topic = t.Name
 		}
 		a.TopicPartitions = append(a.TopicPartitions, tp)

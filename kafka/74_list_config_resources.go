@@ -9,8 +9,8 @@ import (
 
 // ListConfigResources: v0-1
 //
-//   - Lists the names of topics and brokers, optionally filtered by resource type. Client metrics (the only type in
-//     v0) and groups have no settings in vtop, so none are listed.
+//   - Lists the names of topics, brokers and groups with settings, optionally filtered by resource type. Client
+//     metrics (the only type in v0) have no settings in vtop, so none are listed.
 
 func runListConfigResources(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.ListConfigResourcesRequest)
@@ -42,6 +42,11 @@ func runListConfigResources(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	if asked(topic) {
 		for t := range v.state.Topics() {
 			add(topic, t.Name)
+		}
+	}
+	if asked(group) {
+		for id := range v.state.GroupConfigs() {
+			add(group, id)
 		}
 	}
 	if asked(broker) {

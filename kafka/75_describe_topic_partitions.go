@@ -52,7 +52,7 @@ func runDescribeTopicPartitions(c *call, kreq kmsg.Request) (kmsg.Response, erro
 		page.from, page.index = req.Cursor.Topic, req.Cursor.Partition
 	}
 	if len(req.Topics) == 0 {
-		for t := range page.view.state.Topics() { // sorted by name
+		for t := range page.view.topics() { // sorted by name
 			if !page.add(t.Name, t) {
 				break
 			}
@@ -60,7 +60,7 @@ func runDescribeTopicPartitions(c *call, kreq kmsg.Request) (kmsg.Response, erro
 		return resp, nil
 	}
 	for _, name := range namesInOrder(req) {
-		t, _ := page.view.state.TopicByName(name)
+		t, _ := page.view.state.ReadableTopicByName(name)
 		if !page.add(name, t) {
 			break
 		}
@@ -125,10 +125,10 @@ func (p *topicPage) add(name string, t *fsm.Topic) bool {
 		return true
 	}
 	rt := describedTopic(name, 0)
-	rt.TopicID = t.ID
+	rt.TopicID, rt.IsInternal = t.ID, t == fsm.OffsetsTopic
 	first = min(first, t.Ranges)
 	last := first + min(p.left, t.Ranges-first)
-	for r := range p.view.state.RangesOfTopic(t.ID) { // sorted by index
+	for r := range p.view.ranges(t) { // sorted by index
 		if r.ID.Index >= last {
 			break
 		}

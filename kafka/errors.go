@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -50,6 +51,8 @@ var codeTable = [...]codeRow{
 
 	{placement.ErrTooFewNodes, kerr.NotEnoughReplicas, kerr.NotLeaderForPartition, kerr.InvalidReplicationFactor},
 
+	{group.ErrInvalidSetting, kerr.InvalidConfig, kerr.InvalidConfig, kerr.InvalidConfig},
+	{errInternalTopic, kerr.InvalidTopicException, kerr.InvalidTopicException, kerr.InvalidTopicException},
 	{errUnknownTopicID, kerr.UnknownTopicID, kerr.UnknownTopicID, kerr.UnknownTopicID},
 	{vtop.ErrUnknownRange, kerr.UnknownTopicOrPartition, kerr.UnknownTopicOrPartition, kerr.UnknownTopicOrPartition},
 	{vtop.ErrEpochFenced, kerr.FencedLeaderEpoch, kerr.FencedLeaderEpoch, kerr.FencedLeaderEpoch},

@@ -120,7 +120,7 @@ func (m *topicMetrics) Collect(ch chan<- prometheus.Metric) {
 	m.mu.RUnlock()
 	state := m.state() // read after the copy, so that a topic missing from it was deleted, not just created
 	for id, c := range byID {
-		if topic, ok := state.Topic(id); ok {
+		if topic, ok := state.ReadableTopic(id); ok {
 			c.collect(ch, topic.Name)
 			continue
 		}

@@ -60,7 +60,8 @@ func New(cfg Config, node Node, metrics *Metrics, log hclog.Logger) (*Server, er
 		metrics = newMetrics()
 	}
 	s := &Server{
-		cfg: cfg, node: node, log: log.Named("kafka"), metrics: metrics, apis: apiTable(), flexMin: map[int16]int16{},
+		cfg: cfg, node: withOffsetsTopic{node}, log: log.Named("kafka"), metrics: metrics,
+		apis: apiTable(), flexMin: map[int16]int16{},
 		remoteLog: loglimit.New(log.Named("kafka")),
 		quotas:    clientQuotas{limit: cfg.MaxConnections, byID: map[string]*clientQuota{}},
 		requests:  newBudget(cfg.RequestBytes), responses: newBudget(cfg.ResponseBytes), work: newBudget(cfg.RequestBytes),

@@ -40,9 +40,9 @@ type topicRef struct {
 // in finds the topic.
 func (t topicRef) in(state *fsm.State) (*fsm.Topic, bool) {
 	if t.byID {
-		return state.Topic(t.id)
+		return state.ReadableTopic(t.id)
 	}
-	return state.TopicByName(t.name)
+	return state.ReadableTopicByName(t.name)
 }
 
 // String returns the name or id that the client sent.

@@ -60,7 +60,7 @@ type consumerMember struct {
 	id, instance         string
 	clientID, clientHost string
 	rack                 string
-	rebalance            time.Duration
+	session, rebalance   time.Duration
 	assignor             string // "" for no preference
 	subscription         *consumerSubscription
 	// topics are the existing topics of the subscription.
@@ -206,7 +206,7 @@ func (g *consumerGroup) item() *fsm.GroupItem {
 		RemoveMembers: slices.Sorted(maps.Keys(g.gone)),
 	}
 	for _, id := range slices.Sorted(maps.Keys(g.dirty)) {
-		out.PutMembers = append(out.PutMembers, g.members[id].store(g.limits))
+		out.PutMembers = append(out.PutMembers, g.members[id].store())
 	}
 	g.headerDirty = false
 	clear(g.dirty)

@@ -42,6 +42,10 @@ func (c *Coordinator) ConsumerHeartbeat(ctx context.Context, h ConsumerHeartbeat
 	if errors.Is(err, ErrGroupNotFound) {
 		err = fmt.Errorf("%w: group %q does not exist: join again", ErrUnknownMember, h.Group)
 	}
+	if err == nil && h.Epoch >= consumerJoins {
+		session, _ := c.cfg.Limits.consumerTimes(c.cfg.Machine.State().GroupConfig(h.Group))
+		err = c.mayConfirm(session)
+	}
 	if err != nil {
 		return ConsumerAnswer{}, err
 	}

@@ -98,7 +98,7 @@ func (g *consumerGroup) heartbeat(v view, h *ConsumerHeartbeat) (ConsumerAnswer,
 	m.previous = h.Epoch
 	g.touch(v, m)
 	g.reconcile(v, m, h.Owned)
-	a := ConsumerAnswer{MemberID: m.id, Epoch: m.epoch, Interval: g.interval(m)}
+	a := ConsumerAnswer{MemberID: m.id, Epoch: m.epoch, Interval: g.interval(v, m)}
 	if missed || h.full() || !m.assigned.equal(before) {
 		a.Assigned = append([]vtop.Range{}, m.assigned...)
 		m.resend = false
@@ -107,11 +107,15 @@ func (g *consumerGroup) heartbeat(v view, h *ConsumerHeartbeat) (ConsumerAnswer,
 }
 
 // interval returns a shorter interval if the member waits for ranges, because they may be free soon.
-func (g *consumerGroup) interval(m *consumerMember) time.Duration {
-	if g.settled(m) {
-		return g.limits.ConsumerHeartbeat
+func (g *consumerGroup) interval(v view, m *consumerMember) time.Duration {
+	session, heartbeat := g.limits.consumerTimes(v.state.GroupConfig(g.id))
+	if heartbeat >= session { // two concurrent changes of the settings were each valid alone
+		heartbeat = session / 2
 	}
-	return max(g.limits.ConsumerHeartbeat/5, time.Millisecond)
+	if g.settled(m) {
+		return heartbeat
+	}
+	return max(heartbeat/5, time.Millisecond)
 }
 
 // mergedHeartbeat is a heartbeat, completed with the earlier values of its member.

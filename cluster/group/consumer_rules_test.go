@@ -333,7 +333,6 @@ func FuzzConsumer_Stored(f *testing.F) {
 		f.Add(m.Subscription, m.Assignment, m.Target)
 	}
 	f.Add([]byte("\x12\x01("), []byte("\x0a\x02\x0a\x00"), []byte{0xff})
-	limits := DefaultLimits()
 	f.Fuzz(func(t *testing.T, subscription, assignment, target []byte) {
 		m, err := loadConsumerMember(&fsm.GroupMember{ID: "m", Subscription: subscription, Assignment: assignment,
 			Target: target})
@@ -343,7 +342,7 @@ func FuzzConsumer_Stored(f *testing.F) {
 			}
 			return
 		}
-		stored := m.store(&limits)
+		stored := m.store()
 		again, err := loadConsumerMember(&stored)
 		if err != nil {
 			t.Fatalf("written as what cannot be read: %v", err)

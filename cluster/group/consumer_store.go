@@ -90,14 +90,14 @@ func (g *consumerGroup) covers(targets map[vtop.Range]bool) bool {
 }
 
 // store returns the member as it is stored in the replicated state.
-func (m *consumerMember) store(limits *Limits) fsm.GroupMember {
+func (m *consumerMember) store() fsm.GroupMember {
 	names := make([][]byte, len(m.subscription.names))
 	for i, name := range m.subscription.names {
 		names[i] = []byte(name)
 	}
 	return fsm.GroupMember{
 		ID: m.id, InstanceID: m.instance, ClientID: m.clientID, ClientHost: m.clientHost, Rack: m.rack,
-		RebalanceTimeoutMS: int32(m.rebalance.Milliseconds()), SessionTimeoutMS: int32(limits.ConsumerSession.Milliseconds()),
+		RebalanceTimeoutMS: int32(m.rebalance.Milliseconds()), SessionTimeoutMS: int32(m.session.Milliseconds()),
 		Epoch: m.epoch, PreviousEpoch: m.previous,
 		Subscription: consumerEncode(&grouppb.Subscription{Names: names, Regex: []byte(m.subscription.pattern),
 			Assignor: []byte(m.assignor)}),

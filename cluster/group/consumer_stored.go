@@ -3,9 +3,6 @@ package group
 import (
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -29,28 +26,9 @@ func StoredMembers(st *fsm.State, id string) (out []ConsumerMemberDescription) {
 			}
 		} else {
 			d.Epoch = g.Epoch
-			d.Assigned = classicAssigned(st, m.Assignment)
+			d.Assigned, _ = decodeAssignment(st, m.Assignment)
 		}
 		out = append(out, d)
 	}
 	return out
-}
-
-// classicAssigned decodes an assignment in the format of consumers; nil if it has another format.
-func classicAssigned(st *fsm.State, data []byte) rangeSet {
-	var a kmsg.ConsumerMemberAssignment
-	if a.ReadFrom(data) != nil {
-		return nil
-	}
-	var out []vtop.Range
-	for _, t := range a.Topics {
-		topic, ok := st.TopicByName(t.Topic)
-		if !ok {
-			continue
-		}
-		for _, index := range t.Partitions {
-			out = append(out, vtop.Range{Topic: topic.ID, Index: index})
-		}
-	}
-	return newRangeSet(out)
 }

@@ -83,7 +83,7 @@ func (s *consumerSubscription) resolve(state *fsm.State) []assignTopic {
 		}
 	} else {
 		for _, name := range s.names {
-			if t, ok := state.TopicByName(name); ok {
+			if t, ok := state.ReadableTopicByName(name); ok {
 				out = append(out, assignTopic{t.ID, t.Ranges})
 			}
 		}

@@ -15,7 +15,8 @@ func (g *consumerGroup) wakeBy(at time.Time) {
 
 // touch restarts a member's session.
 func (g *consumerGroup) touch(v view, m *consumerMember) {
-	m.expires = v.now.Add(g.limits.ConsumerSession)
+	m.session, _ = g.limits.consumerTimes(v.state.GroupConfig(g.id))
+	m.expires = v.now.Add(m.session)
 	g.wakeBy(m.expires)
 }
 

@@ -32,6 +32,7 @@ type Coordinator struct {
 	topicsMoved atomic.Bool
 	bytes       atomic.Int64 // size of the members of all groups
 	counts      counters
+	watches     slotWatches
 
 	mu     sync.Mutex
 	groups map[string]*group
@@ -76,6 +77,7 @@ func (c *Coordinator) Close() {
 
 // observe is called on the apply goroutine, so it only records what has changed.
 func (c *Coordinator) observe(change fsm.Change) {
+	c.watches.notify(change)
 	if change.Topics || change.Restored {
 		c.topicsMoved.Store(true)
 	}

@@ -17,6 +17,8 @@ var (
 	ErrInvalidGroup = errors.New("invalid group id")
 	// ErrInvalidRequest: a field has a value that the protocol does not allow.
 	ErrInvalidRequest = errors.New("invalid group request")
+	// ErrInvalidSetting: a setting of a group is unknown, or its value is not allowed.
+	ErrInvalidSetting = errors.New("invalid group setting")
 	// ErrInvalidSession: the session timeout is outside the bounds of the configuration.
 	ErrInvalidSession = errors.New("session timeout out of bounds")
 	// ErrUnknownMember: the group has no such member. Join again without a member id.

@@ -27,7 +27,7 @@ type Limits struct {
 
 	// ConsumerSession and ConsumerHeartbeat are the session timeout and the heartbeat interval of the consumer
 	// protocol (group.consumer.session.timeout.ms, group.consumer.heartbeat.interval.ms). The session must not be
-	// shorter than the lease time.
+	// shorter than the lease time. The settings of a group override both.
 	ConsumerSession, ConsumerHeartbeat time.Duration
 }
 

@@ -113,8 +113,6 @@ func (g *group) checkOffset(r *Commit, o *CommitOffset) error {
 	switch {
 	case len(o.Metadata) > fsm.MaxOffsetMetadata:
 		return fmt.Errorf("%w: %d bytes, at most %d", ErrMetadataTooLarge, len(o.Metadata), fsm.MaxOffsetMetadata)
-	case o.Offset < 0:
-		return fmt.Errorf("%w: offset %d: want 0 or more", ErrInvalidRequest, o.Offset)
 	case g.consumer == nil || r.Generation < 0 && g.consumer.memberCount() == 0:
 		return nil
 	}

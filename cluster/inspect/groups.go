@@ -146,14 +146,17 @@ func (p *picture) groupOffset(o *fsm.GroupOffset, member string) adminapi.GroupO
 		CommittedAt: time.UnixMilli(o.CommittedAt).UTC(), LogStart: adminapi.Unknown, HighWatermark: adminapi.Unknown,
 		Lag: adminapi.Unknown,
 	}
-	t, known := p.state.Topic(o.Range.Topic)
+	t, known := p.state.ReadableTopic(o.Range.Topic)
+	if known {
+		out.Topic = t.Name
+	}
 	r, there := p.state.Range(o.Range)
-	if !known || !there {
+	if !there {
 		return out
 	}
 	l := p.lease(t, r)
-	out.Topic, out.LogStart, out.HighWatermark = t.Name, l.LogStart, l.HighWatermark
-	if l.HighWatermark != adminapi.Unknown {
+	out.LogStart, out.HighWatermark = l.LogStart, l.HighWatermark
+	if l.HighWatermark != adminapi.Unknown && o.Offset >= 0 {
 		out.Lag = max(0, l.HighWatermark-out.Offset)
 	}
 	return out
