@@ -15,7 +15,7 @@ import (
 //   - A member's epoch and assignment are made durable before they are returned (KIP-848). From v1, members generate
 //     their own ids.
 //   - A member of a deleted group gets UNKNOWN_MEMBER_ID and rejoins. Kafka returns GROUP_ID_NOT_FOUND, which is
-//     fatal for the Java client. vtop uses that code for a group that has members of the classic protocol.
+//     fatal for the Java client. vtop uses that code for a classic group that cannot be converted.
 //   - The returned heartbeat interval is shorter while the member is waiting for a change.
 
 func runConsumerGroupHeartbeat(c *call, kreq kmsg.Request) (kmsg.Response, error) {

@@ -50,7 +50,8 @@ func (c *call) describeConsumers(id string) (group.ConsumerDescription, error) {
 }
 
 const (
-	// consumerMemberType marks a member that uses the consumer protocol.
+	// The protocol that a member uses.
+	classicMemberType  = 0
 	consumerMemberType = 1
 	// groupOperations are the authorized operations on a group: Read, Delete and Describe.
 	groupOperations = 1<<3 | 1<<6 | 1<<8
@@ -61,6 +62,9 @@ func consumerMember(st *fsm.State, m *group.ConsumerMemberDescription) kmsg.Cons
 	rm.MemberID, rm.ClientID, rm.ClientHost, rm.MemberEpoch, rm.MemberType = m.ID, m.ClientID, m.ClientHost, m.Epoch,
 		consumerMemberType
 	rm.InstanceID, rm.RackID, rm.SubscribedTopicRegex = orNil(m.InstanceID), orNil(m.Rack), orNil(m.Regex)
+	if m.Classic {
+		rm.MemberType = classicMemberType
+	}
 	rm.SubscribedTopics = m.Topics
 	rm.Assignment, rm.TargetAssignment = assignmentOf(st, m.Assigned), assignmentOf(st, m.Target)
 	return rm

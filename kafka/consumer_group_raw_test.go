@@ -161,11 +161,6 @@ func TestConsumerGroup_Converts(t *testing.T) {
 		t.Fatal(err)
 	}
 	raw := dial(t, c.nodes[0])
-	// Case: a group with classic members rejects the consumer protocol.
-	if resp := raw.ask(t,
-		beat("a", "t")).(*kmsg.ConsumerGroupHeartbeatResponse); resp.ErrorCode != kerr.GroupIDNotFound.Code {
-		t.Fatalf("a heartbeat to a classic group: %v", kerr.ErrorForCode(resp.ErrorCode))
-	}
 	_, generation := cl.GroupMetadata()
 	cl.Close() // leaves
 	resp := raw.ask(t, beat("a", "t")).(*kmsg.ConsumerGroupHeartbeatResponse)

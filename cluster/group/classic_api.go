@@ -10,7 +10,7 @@ import (
 
 // Join adds the caller to the next generation of a classic group. It waits until the other members have joined
 // too, or their time to join has passed. If ctx ends, the others don't wait for the caller any longer. Joined.Err
-// is an error of this package or the cause of ctx.
+// is an error of this package or the cause of ctx. In a consumer group with members, classicBridge answers.
 func (c *Coordinator) Join(ctx context.Context, r Join) Joined {
 	refused := func(err error) Joined { return Joined{Err: err, Generation: -1, MemberID: r.MemberID} }
 	if n := c.bytes.Load(); n > maxMemory {
@@ -20,13 +20,16 @@ func (c *Coordinator) Join(ctx context.Context, r Join) Joined {
 	if err != nil {
 		return refused(err)
 	}
-	machine, err := g.asClassic(v)
-	if err != nil {
-		g.mu.Unlock()
-		return refused(err)
+	if g.consumer != nil && g.memberCount() == 0 {
+		g.emptyToClassic(v)
 	}
 	t, ch := g.parkLocked()
-	g.performLocked(machine.join(v.now, t, &r))
+	if g.consumer != nil {
+		j := classicBridge{g.consumer}.join(v, &r, newMemberID)
+		g.performLocked(effects{item: g.consumer.item(), answers: []answer{{to: t, joined: &j}}})
+	} else {
+		g.performLocked(g.classic.join(v.now, t, &r))
+	}
 	g.mu.Unlock()
 	a, err := g.await(ctx, t, ch)
 	if err != nil {
@@ -41,13 +44,18 @@ func (c *Coordinator) Join(ctx context.Context, r Join) Joined {
 // Sync returns the member's assignment in the present generation. It waits for the leader's Sync. The errors are
 // the same as for Join.
 func (c *Coordinator) Sync(ctx context.Context, r Sync) Synced {
-	g, v, err := c.enterClassic(ctx, r.Group)
+	g, v, err := c.enter(ctx, r.Group, false)
 	if err != nil {
-		return Synced{Err: err}
+		return Synced{Err: memberless(err)}
 	}
-	session := g.classic.sessionOf(r.Claim)
+	session := g.sessionOf(r.MemberID)
 	t, ch := g.parkLocked()
-	g.performLocked(g.classic.sync(v.now, t, &r))
+	if g.consumer != nil {
+		s := classicBridge{g.consumer}.sync(v, &r)
+		g.performLocked(effects{answers: []answer{{to: t, synced: &s}}})
+	} else {
+		g.performLocked(g.classic.sync(v.now, t, &r))
+	}
 	g.mu.Unlock()
 	a, err := g.await(ctx, t, ch)
 	if err == nil && a.synced.Err == nil {
@@ -59,17 +67,21 @@ func (c *Coordinator) Sync(ctx context.Context, r Sync) Synced {
 	return *a.synced
 }
 
-// Heartbeat keeps a member of a classic group alive. ErrRebalance means that the member must join again.
+// Heartbeat keeps a member of the classic protocol alive. ErrRebalance means that the member must join again.
 func (c *Coordinator) Heartbeat(ctx context.Context, id string, claim Claim) error {
-	g, v, err := c.enterClassic(ctx, id)
+	g, v, err := c.enter(ctx, id, false)
 	if err != nil {
-		return err
+		return memberless(err)
 	}
 	defer g.mu.Unlock()
-	err = g.classic.heartbeat(v.now, claim)
+	if g.consumer == nil {
+		err = g.classic.heartbeat(v.now, claim)
+	} else if err = (classicBridge{g.consumer}).heartbeat(v, claim); err == nil {
+		g.downgradeLocked(v)
+	}
 	g.scheduleLocked()
 	if err == nil {
-		err = c.mayConfirm(g.classic.sessionOf(claim))
+		err = c.mayConfirm(g.sessionOf(claim.MemberID))
 	}
 	return err
 }
@@ -119,17 +131,15 @@ func (g *group) leaveConsumerLocked(v view, leavers []Leaver) []Left {
 	return out
 }
 
-// enterClassic is enter for requests that only members of a classic group send.
-func (c *Coordinator) enterClassic(ctx context.Context, id string) (*group, view, error) {
-	g, v, err := c.enter(ctx, id, false)
-	if err != nil {
-		return nil, v, memberless(err)
+// sessionOf returns the session timeout of a member; 0 if the member is unknown.
+func (g *group) sessionOf(id string) time.Duration {
+	switch {
+	case g.consumer != nil && g.consumer.members[id] != nil:
+		return g.consumer.members[id].session
+	case g.classic != nil && g.classic.members[id] != nil:
+		return g.classic.members[id].session
 	}
-	if g.classic == nil {
-		g.mu.Unlock()
-		return nil, v, fmt.Errorf("%w: group %q uses the consumer protocol", ErrUnknownMember, id)
-	}
-	return g, v, nil
+	return 0
 }
 
 // memberless returns ErrUnknownMember if the group does not exist.

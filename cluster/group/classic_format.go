@@ -1,6 +1,8 @@
 package group
 
 import (
+	"fmt"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
@@ -8,6 +10,41 @@ import (
 )
 
 // The formats in which classic consumers exchange subscriptions and assignments. They name topics, not their ids.
+
+// classicSubscription is what a classic consumer reports when it joins.
+type classicSubscription struct {
+	// topics and owned are never nil. Only cooperative consumers own ranges while they join.
+	topics []string
+	owned  rangeSet
+	// generation is the one in which it got these ranges; -1 if it is not known.
+	generation int32
+}
+
+// decodeSubscription combines the metadata of all protocols of a member.
+func decodeSubscription(st *fsm.State, protocolType string, protocols []Protocol) (classicSubscription, error) {
+	out := classicSubscription{topics: []string{}, owned: rangeSet{}, generation: -1}
+	if size := protocolBytes(protocols); protocolType != consumerProtocol || size == 0 || size > fsm.MaxMemberBytes/2 {
+		return out, fmt.Errorf("protocols of type %q with %d bytes: want type %q and 1 to %d bytes", protocolType, size,
+			consumerProtocol, fsm.MaxMemberBytes/2)
+	}
+	for _, p := range protocols {
+		var meta kmsg.ConsumerMemberMetadata
+		err := meta.ReadFrom(p.Metadata)
+		if err != nil && len(p.Metadata) > 2 { // some clients send the fields of version 0 under a higher number
+			meta = kmsg.ConsumerMemberMetadata{}
+			err = meta.ReadFrom(append([]byte{0, 0}, p.Metadata[2:]...))
+		}
+		if err != nil {
+			return out, fmt.Errorf("the metadata of protocol %q is not a subscription: %w", p.Name, err)
+		}
+		out.topics, out.generation = append(out.topics, meta.Topics...), max(out.generation, meta.Generation)
+		for _, t := range meta.OwnedPartitions {
+			out.owned = appendExisting(out.owned, st, t.Topic, t.Partitions)
+		}
+	}
+	out.owned = newRangeSet(out.owned)
+	return out, nil
+}
 
 // encodeAssignment encodes ranges in version 0, which every client reads. It leaves out deleted topics.
 func encodeAssignment(st *fsm.State, ranges rangeSet) []byte {

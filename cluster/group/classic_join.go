@@ -15,7 +15,7 @@ const maxPrefix = 255
 // join handles a Join request. The answer for ticket t may be returned by a later event.
 func (g *classicGroup) join(now time.Time, t ticket, r *Join) effects {
 	id := r.MemberID
-	err := g.checkJoin(r)
+	err := r.check(g.limits)
 	switch {
 	case err != nil:
 	case r.MemberID == "":
@@ -29,9 +29,9 @@ func (g *classicGroup) join(now time.Time, t ticket, r *Join) effects {
 	return g.finish()
 }
 
-// checkJoin validates the fields.
-func (g *classicGroup) checkJoin(r *Join) error {
-	switch l := g.limits; {
+// check validates the fields.
+func (r *Join) check(l *Limits) error {
+	switch {
 	case r.Session < l.MinSession || r.Session > l.MaxSession:
 		return fmt.Errorf("%w: %s: want %s to %s", ErrInvalidSession, r.Session, l.MinSession, l.MaxSession)
 	case r.ProtocolType == "" || len(r.Protocols) == 0:

@@ -42,15 +42,6 @@ func (g *classicGroup) current(c Claim) (*classicMember, error) {
 	return nil, fmt.Errorf("%w: %d, group %q is at %d", ErrIllegalGeneration, c.Generation, g.id, g.generation)
 }
 
-// sessionOf returns the session timeout of the member that a claim identifies; 0 if the member is unknown.
-func (g *classicGroup) sessionOf(c Claim) time.Duration {
-	m, err := g.member(c)
-	if err != nil {
-		return 0
-	}
-	return m.session
-}
-
 // sync handles a Sync request. The answer for ticket t may be returned by a later event.
 func (g *classicGroup) sync(now time.Time, t ticket, r *Sync) effects {
 	if s, wait := g.syncNow(now, t, r); !wait {

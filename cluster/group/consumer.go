@@ -79,6 +79,8 @@ type consumerMember struct {
 	expires, revokeBy time.Time
 	// resend: the member's last received answer is unknown, so the next answer must be complete.
 	resend bool
+	// classic is set if the member uses the classic protocol.
+	classic *bridged
 }
 
 // newConsumerGroup creates a group without members. Its epochs continue from the given one.
@@ -216,6 +218,10 @@ func (g *consumerGroup) item() *fsm.GroupItem {
 
 // cost returns the size of the member in the replicated state, without its ranges.
 func (m *consumerMember) cost() int {
-	return 256 + len(m.id) + len(m.instance) +
+	protocols := 0
+	if m.classic != nil {
+		protocols = protocolBytes(m.classic.protocols)
+	}
+	return 256 + protocols + len(m.id) + len(m.instance) +
 		len(m.clientID) + len(m.clientHost) + len(m.rack) + len(m.assignor) + m.subscription.cost()
 }

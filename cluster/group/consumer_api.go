@@ -12,7 +12,7 @@ import (
 )
 
 // ConsumerHeartbeat handles a heartbeat of a member of a consumer group, and returns the ranges that the member
-// may read (KIP-848). The first member creates the group. A classic group without members is converted.
+// may read (KIP-848). The first member creates the group. A classic group is converted.
 //
 // A member that joins without an id gets a new one. If this answer is lost, the group has two such members until
 // the session of the first one expires; newer clients create their own ids. ConsumerHeartbeat returns after the
@@ -29,13 +29,12 @@ func (c *Coordinator) ConsumerHeartbeat(ctx context.Context, h ConsumerHeartbeat
 		return ConsumerAnswer{}, err
 	}
 	var out ConsumerAnswer
-	err := c.update(ctx, h.Group, h.Epoch == consumerJoins, func(g *group, v view) (*fsm.GroupItem, error) {
-		m, err := g.asConsumer(&c.cfg.Limits)
-		if err != nil {
-			return nil, err
+	err := c.update(ctx, h.Group, h.Epoch == consumerJoins, func(g *group, v view) (item *fsm.GroupItem, err error) {
+		if g.consumer == nil {
+			out, err = g.upgradeLocked(v, &h)
+		} else {
+			out, item, err = g.consumer.heartbeat(v, &h)
 		}
-		var item *fsm.GroupItem
-		out, item, err = m.heartbeat(v, &h)
 		return item, err
 	})
 	// The group was deleted after its last member left. Clients handle an unknown member better than an unknown group.
@@ -72,6 +71,8 @@ type ConsumerMemberDescription struct {
 	// that it will have. All are sorted.
 	Assigned, Revoking, Target []vtop.Range
 	Rebalance                  time.Duration
+	// Classic: the member uses the classic protocol in a consumer group.
+	Classic bool
 }
 
 // ConsumerDescribe describes a consumer group. Only the group's coordinator can answer. Errors: ErrInvalidGroup,
@@ -99,7 +100,7 @@ func (g *consumerGroup) describe() ConsumerDescription {
 			ID: m.id, InstanceID: m.instance, Rack: m.rack, ClientID: m.clientID, ClientHost: m.clientHost, Epoch: m.epoch,
 			Topics: slices.Clone(m.subscription.names), Regex: m.subscription.pattern,
 			Assigned: slices.Clone(m.assigned), Revoking: slices.Clone(m.revoking), Target: slices.Clone(m.target),
-			Rebalance: m.rebalance,
+			Rebalance: m.rebalance, Classic: m.classic != nil,
 		})
 	}
 	return out

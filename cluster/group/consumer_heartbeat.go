@@ -25,6 +25,9 @@ type ConsumerHeartbeat struct {
 	Assignor *string
 	// Owned are the ranges that the member has. nil means unchanged, an empty slice means none.
 	Owned []vtop.Range
+
+	// classic is set if classicBridge made the heartbeat from a Join.
+	classic *bridged
 }
 
 // ConsumerAnswer is the answer to a heartbeat.
@@ -177,7 +180,7 @@ func (g *consumerGroup) merge(old *consumerMember, h *ConsumerHeartbeat) (*merge
 // cost returns the size of the member after this heartbeat.
 func (s *mergedHeartbeat) cost() int {
 	m := consumerMember{id: s.MemberID, clientID: s.ClientID, clientHost: s.ClientHost, rack: s.rack, assignor: s.assignor,
-		subscription: s.subscription}
+		subscription: s.subscription, classic: s.classic}
 	if s.InstanceID != nil {
 		m.instance = *s.InstanceID
 	}
@@ -188,6 +191,9 @@ func (s *mergedHeartbeat) cost() int {
 func (g *consumerGroup) update(v view, m *consumerMember, s *mergedHeartbeat) bool {
 	g.bytes -= m.cost()
 	defer func() { g.bytes += m.cost() }()
+	if m.classic != s.classic {
+		m.classic, g.dirty[m.id] = s.classic, true
+	}
 	voted := m.assignor
 	if m.clientID != s.ClientID || m.clientHost != s.ClientHost || m.rack != s.rack || m.assignor != s.assignor ||
 		m.rebalance != s.rebalance {

@@ -13,7 +13,7 @@ func (g *consumerGroup) heartbeatSender(h *ConsumerHeartbeat) (*consumerMember, 
 	if h.Epoch == consumerJoins {
 		return g.joiner(h)
 	}
-	m, err := g.known(h.MemberID, h.InstanceID)
+	m, err := g.knownAs(false, h.MemberID, h.InstanceID)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +49,7 @@ func (g *consumerGroup) joiner(h *ConsumerHeartbeat) (*consumerMember, error) {
 	}
 	if id, used := g.static[instance]; used && id != h.MemberID {
 		m = g.members[id]
-		if m.epoch != consumerAway {
+		if m.epoch != consumerAway && m.classic == nil { // a static classic member stops without leaving
 			return nil, fmt.Errorf("%w: instance id %q is member %q, which has not left", ErrUnreleasedInstance, instance, id)
 		}
 	}
@@ -74,6 +74,15 @@ func (g *consumerGroup) known(id string, instance *string) (*consumerMember, err
 		return nil, fmt.Errorf("%w: group %q has no member %q", ErrUnknownMember, g.id, id)
 	}
 	return m, nil
+}
+
+// knownAs is known for a request that only members of one of the two protocols may send.
+func (g *consumerGroup) knownAs(classic bool, id string, instance *string) (*consumerMember, error) {
+	m, err := g.known(id, instance)
+	if err == nil && classic != (m.classic != nil) {
+		return nil, fmt.Errorf("%w: member %q of group %q uses the other protocol", ErrUnknownMember, id, g.id)
+	}
+	return m, err
 }
 
 // admit adds a member that joins: a new one, a member that joins again, or the successor of a static member. The
@@ -101,7 +110,7 @@ func (g *consumerGroup) admit(old *consumerMember, s *mergedHeartbeat) *consumer
 
 // departs handles a member that leaves, permanently or temporarily.
 func (g *consumerGroup) departs(v view, h *ConsumerHeartbeat) (ConsumerAnswer, *fsm.GroupItem, error) {
-	m, err := g.known(h.MemberID, h.InstanceID)
+	m, err := g.knownAs(false, h.MemberID, h.InstanceID)
 	if err != nil {
 		return ConsumerAnswer{}, nil, err
 	}
@@ -158,6 +167,9 @@ func (g *consumerGroup) checkCommitOf(member string, instance *string, epoch int
 	if since, holds := m.since[r]; holds && since <= epoch && epoch < m.epoch {
 		return nil
 	}
-	return fmt.Errorf("%w: member %q is in epoch %d, and has not held %s since epoch %d", ErrStaleMemberEpoch, m.id,
-		m.epoch, r, epoch)
+	stale := ErrStaleMemberEpoch
+	if m.classic != nil {
+		stale = ErrIllegalGeneration
+	}
+	return fmt.Errorf("%w: member %q is in epoch %d, and has not held %s since epoch %d", stale, m.id, m.epoch, r, epoch)
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // errConsumerStored: the stored state of a member can't be decoded.
-var errConsumerStored = errors.New("unreadable member of a consumer group")
+var errConsumerStored = errors.New("invalid member of a consumer group")
 
 // loadConsumerGroup loads a group from the applied state, with the same members, epochs and assignments. The timers
 // start at v.now. Every member gets its complete assignment again, because its last received answer is unknown.
@@ -95,12 +95,16 @@ func (m *consumerMember) store() fsm.GroupMember {
 	for i, name := range m.subscription.names {
 		names[i] = []byte(name)
 	}
+	var protocols []byte
+	if m.classic != nil {
+		protocols = encodeProtocols("", m.classic.protocols)
+	}
 	return fsm.GroupMember{
 		ID: m.id, InstanceID: m.instance, ClientID: m.clientID, ClientHost: m.clientHost, Rack: m.rack,
 		RebalanceTimeoutMS: int32(m.rebalance.Milliseconds()), SessionTimeoutMS: int32(m.session.Milliseconds()),
 		Epoch: m.epoch, PreviousEpoch: m.previous,
 		Subscription: consumerEncode(&grouppb.Subscription{Names: names, Regex: []byte(m.subscription.pattern),
-			Assignor: []byte(m.assignor)}),
+			Assignor: []byte(m.assignor), ClassicProtocols: protocols}),
 		Assignment: consumerEncode(&grouppb.Assignment{Assigned: putConsumerRanges(m.assigned, m.since),
 			Revoking: putConsumerRanges(m.revoking, m.since)}),
 		Target: consumerEncode(&grouppb.Target{Topics: putConsumerRanges(m.target, nil)}),
@@ -143,9 +147,16 @@ func loadConsumerMember(stored *fsm.GroupMember) (*consumerMember, error) {
 	}
 	m := &consumerMember{
 		id: stored.ID, instance: stored.InstanceID, clientID: stored.ClientID, clientHost: stored.ClientHost,
-		rack:      stored.Rack,
+		rack: stored.Rack, session: time.Duration(stored.SessionTimeoutMS) * time.Millisecond,
 		rebalance: time.Duration(stored.RebalanceTimeoutMS) * time.Millisecond, assignor: string(subscription.Assignor),
 		epoch: stored.Epoch, previous: stored.PreviousEpoch, since: map[vtop.Range]int32{}, resend: true,
+	}
+	if len(subscription.ClassicProtocols) > 0 {
+		protocols, err := decodeProtocols(subscription.ClassicProtocols)
+		if err != nil || len(protocols) == 0 {
+			return nil, fmt.Errorf("%w %q: its classic protocols are invalid", errConsumerStored, stored.ID)
+		}
+		m.classic = &bridged{protocols: protocols}
 	}
 	names := make([]string, len(subscription.Names))
 	for i, name := range subscription.Names {

@@ -226,7 +226,8 @@ func TestCoordinator_DisconnectedCallerDoesNotBlockOthers(t *testing.T) {
 	})
 }
 
-func TestCoordinator_KindsDoNotMix(t *testing.T) {
+// Members whose metadata is not in the format of consumers cannot share a group with the consumer protocol.
+func TestCoordinator_OnlyConsumersMigrate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
 		c := w.start("n1")

@@ -37,7 +37,7 @@ var (
 	ErrGroupFull = errors.New("group is full")
 	// ErrGroupNotFound: the group does not exist.
 	ErrGroupNotFound = errors.New("group not found")
-	// ErrNotConsumerGroup: the group uses the classic protocol and has members.
+	// ErrNotConsumerGroup: the group uses the classic protocol and has members that cannot be converted.
 	ErrNotConsumerGroup = errors.New("not a consumer group")
 	// ErrNotEmpty: the group has members.
 	ErrNotEmpty = errors.New("group has members")

@@ -179,34 +179,16 @@ func (g *group) loadLocked(v view) {
 	g.scheduleLocked()
 }
 
-// asConsumer returns the state machine of the consumer protocol. A classic group without members is converted.
-func (g *group) asConsumer(limits *Limits) (*consumerGroup, error) {
-	if g.consumer == nil {
-		if n := g.classic.memberCount(); n > 0 {
-			return nil, fmt.Errorf("%w: %q has %d members of the classic protocol", ErrNotConsumerGroup, g.id, n)
-		}
-		g.consumer, g.classic = newConsumerGroup(g.id, g.classic.generation, limits), nil
+// emptyToClassic converts a consumer group without members. Its generations continue from its epoch.
+func (g *group) emptyToClassic(v view) {
+	m := newClassicGroup(g.id, &g.c.cfg.Limits, newMemberID)
+	stored, ok := v.state.Group(g.id)
+	m.generation, m.stored = g.consumer.epoch, ok || g.queued > 0 // queued items count too
+	if ok {
+		m.generation = max(m.generation, stored.Epoch)
 	}
-	return g.consumer, nil
-}
-
-// asClassic returns the state machine of the classic protocol. A consumer group without members is converted, and
-// its generations continue from its epoch.
-func (g *group) asClassic(v view) (*classicGroup, error) {
-	if g.classic == nil {
-		if n := g.consumer.memberCount(); n > 0 {
-			return nil, fmt.Errorf("%w: group %q has %d members of the consumer protocol", ErrInconsistentProtocol, g.id, n)
-		}
-		m := newClassicGroup(g.id, &g.c.cfg.Limits, newMemberID)
-		stored, ok := v.state.Group(g.id)
-		m.generation, m.stored = g.consumer.epoch, ok || g.queued > 0 // queued items count too
-		if ok {
-			m.generation = max(m.generation, stored.Epoch)
-		}
-		m.assigned = m.generation
-		g.classic, g.consumer = m, nil
-	}
-	return g.classic, nil
+	m.assigned = m.generation
+	g.classic, g.consumer = m, nil
 }
 
 // queueLocked passes an item with a header or members to the proposer. If that fails, the group is dropped.
@@ -286,13 +268,14 @@ func (g *group) scheduleLocked() {
 		return
 	}
 	var at time.Time
+	bytes := 0
 	if g.consumer != nil {
 		at = g.consumer.deadline()
 	} else {
-		at = g.classic.deadline()
-		g.c.bytes.Add(int64(g.classic.bytes - g.counted))
-		g.counted = g.classic.bytes
+		at, bytes = g.classic.deadline(), g.classic.bytes
 	}
+	g.c.bytes.Add(int64(bytes - g.counted))
+	g.counted = bytes
 	if at.IsZero() || !g.timerAt.IsZero() && !at.Before(g.timerAt) {
 		return // the timer fires early enough and is set again then
 	}

@@ -26,12 +26,14 @@ const (
 
 // Subscription describes the topics that a member consumes.
 type Subscription struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Names         [][]byte               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
-	Regex         []byte                 `protobuf:"bytes,2,opt,name=regex,proto3" json:"regex,omitempty"`
-	Assignor      []byte                 `protobuf:"bytes,3,opt,name=assignor,proto3" json:"assignor,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Names    [][]byte               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	Regex    []byte                 `protobuf:"bytes,2,opt,name=regex,proto3" json:"regex,omitempty"`
+	Assignor []byte                 `protobuf:"bytes,3,opt,name=assignor,proto3" json:"assignor,omitempty"`
+	// classic_protocols is set for a member of the classic protocol, in the format in which classic groups store them.
+	ClassicProtocols []byte `protobuf:"bytes,4,opt,name=classic_protocols,json=classicProtocols,proto3" json:"classic_protocols,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Subscription) Reset() {
@@ -81,6 +83,13 @@ func (x *Subscription) GetRegex() []byte {
 func (x *Subscription) GetAssignor() []byte {
 	if x != nil {
 		return x.Assignor
+	}
+	return nil
+}
+
+func (x *Subscription) GetClassicProtocols() []byte {
+	if x != nil {
+		return x.ClassicProtocols
 	}
 	return nil
 }
@@ -251,11 +260,12 @@ var File_cluster_group_grouppb_group_proto protoreflect.FileDescriptor
 const file_cluster_group_grouppb_group_proto_rawDesc = "" +
 	"\n" +
 	"!cluster/group/grouppb/group.proto\x12\n" +
-	"vtop.group\"V\n" +
+	"vtop.group\"\x83\x01\n" +
 	"\fSubscription\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\fR\x05names\x12\x14\n" +
 	"\x05regex\x18\x02 \x01(\fR\x05regex\x12\x1a\n" +
-	"\bassignor\x18\x03 \x01(\fR\bassignor\"E\n" +
+	"\bassignor\x18\x03 \x01(\fR\bassignor\x12+\n" +
+	"\x11classic_protocols\x18\x04 \x01(\fR\x10classicProtocols\"E\n" +
 	"\x05Topic\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x16\n" +
 	"\x06ranges\x18\x02 \x03(\x05R\x06ranges\x12\x14\n" +
