@@ -189,7 +189,8 @@ func (r *reader) groupLogEntry(s *State, p *fsmpb.GroupLogRecord) {
 	if t, ok := s.TopicByName(key.Topic); ok {
 		key.Topic = t.Name
 	}
-	if s.groups.log.put(&GroupLogEntry{key, vtop.Offset(p.GetPosition()), p.GetAt(), p.GetDeleted(), GroupSlot(key.Group)}) {
+	e := &GroupLogEntry{key, vtop.Offset(p.GetPosition()), p.GetAt(), p.GetDeleted(), GroupSlot(key.Group)}
+	if s.groups.log.put(e) {
 		r.fail("duplicate key %+v in the group log", key)
 	}
 }

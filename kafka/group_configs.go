@@ -34,7 +34,8 @@ func (c *call) groupConfigs(id string) (out []kmsg.DescribeConfigsResponseResour
 			entry = configEntry(s.Name, value, kmsg.ConfigSourceGroupConfig, kmsg.ConfigTypeInt)
 			entry.ConfigSynonyms = append(entry.ConfigSynonyms, synonym(s.Name, value, entry.Source))
 		}
-		entry.ConfigSynonyms = append(entry.ConfigSynonyms, synonym("group."+s.Name, fallback, kmsg.ConfigSourceDefaultConfig))
+		entry.ConfigSynonyms = append(entry.ConfigSynonyms,
+			synonym("group."+s.Name, fallback, kmsg.ConfigSourceDefaultConfig))
 		entry.Documentation = &s.Doc
 		out = append(out, entry)
 	}

@@ -310,8 +310,8 @@ func TestOffsetFetch_Versions(t *testing.T) {
 			t.Errorf("v%d: %+v", v, r)
 		}
 	}
-	// A negative offset or oversized metadata fails only its own partition.
-	wantCode(t, "a negative offset", conn.commit(t, commitRequest("g", "", -1, "t", -5)), kerr.InvalidRequest)
+	// A negative offset is stored. Oversized metadata fails only its own partition.
+	wantCode(t, "a negative offset", conn.commit(t, commitRequest("g", "", -1, "t", -5)), nil)
 	long := commitRequest("g", "", -1, "t", 8)
 	long.Topics[0].Partitions[0].Metadata = kmsg.StringPtr(string(make([]byte, 4097)))
 	wantCode(t, "long metadata", conn.commit(t, long), kerr.OffsetMetadataTooLarge)

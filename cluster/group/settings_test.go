@@ -24,8 +24,7 @@ func TestSettings_TakeEffectOnEveryCoordinator(t *testing.T) {
 		}
 
 		// Case: the session is shorter than the lease time, and the quorum has not answered for that long.
-		w.machine.Leases().SetDeadline(10 * time.Second)
-		w.set(func() { w.clock = 7 * time.Second })
+		w.set(func() { w.clock = w.machine.Leases().Deadline() - one.cfg.LeaseTime + 7*time.Second })
 		if _, err := w.consumerBeat(one, alive("m", first.Epoch)); !errors.Is(err, ErrNotAvailable) {
 			t.Errorf("heartbeat to an isolated coordinator: %v", err)
 		}
