@@ -147,8 +147,8 @@ func (p *producer) build(seq int32, n int) (batch.Batch, []string) {
 		if p.rng.IntN(12) == 0 {
 			v += strings.Repeat(".", 200+p.rng.IntN(1200))
 		}
-		values = append(values, v)
-		spec.Records = append(spec.Records, batch.Record{Timestamp: time.Now().UnixMilli(), Value: []byte(v)})
+		rec := p.record(v)
+		values, spec.Records = append(values, textOf(rec)), append(spec.Records, rec)
 	}
 	return batch.Build(spec), values
 }
@@ -313,10 +313,12 @@ func (c *reader) take(raw []byte) {
 		}
 		_ = b.Records(1<<20, func(rec batch.Record) error { // Check has passed
 			if rec.Offset >= c.at {
-				c.world.oracle.saw(c.name, c.r, rec.Offset, string(rec.Value), false)
-				c.at, c.last = rec.Offset+1, b.Epoch()
+				c.world.oracle.saw(c.name, c.r, rec.Offset, textOf(rec), false)
 			}
 			return nil
 		})
+		if b.LastOffset() >= c.at {
+			c.at, c.last = b.LastOffset()+1, b.Epoch()
+		}
 	}
 }

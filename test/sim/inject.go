@@ -326,7 +326,7 @@ func (w *world) readAll(rg *fsm.Range) (out map[vtop.Offset]string, ok bool) {
 				break // take has reported the error
 			}
 			// take has reported any error.
-			_ = b.Records(1<<20, func(rec batch.Record) error { out[rec.Offset] = string(rec.Value); return nil })
+			_ = b.Records(1<<20, func(rec batch.Record) error { out[rec.Offset] = textOf(rec); return nil })
 		}
 	}
 	return out, true

@@ -36,6 +36,8 @@ type oracle struct {
 	values map[place]string
 	// acked are the records that were acknowledged with acks=all (K1).
 	acked map[place]string
+	// tombstones counts the tombstones that were sent for each key.
+	tombstones map[string]int
 	// promises are the epochs that replicas have promised in an answer (I6).
 	promises map[replicaKey]vtop.Epoch
 	// durable is the highest durable end seen for each replica. It may have been truncated or wiped since.
@@ -47,13 +49,13 @@ type oracle struct {
 
 // counts measure the activity of a run, to detect runs that test nothing.
 type counts struct {
-	acked, read, grants, repairs, seals, cuts, kills, lost int
+	acked, read, grants, repairs, seals, cuts, kills, lost, compactions int
 }
 
 func newOracle(w *world) *oracle {
 	return &oracle{
 		world: w, values: map[place]string{}, acked: map[place]string{}, promises: map[replicaKey]vtop.Epoch{},
-		durable: map[replicaKey]vtop.Offset{},
+		durable: map[replicaKey]vtop.Offset{}, tombstones: map[string]int{},
 		holders: map[vtop.Range]map[vtop.Epoch]fsm.LeaseChange{},
 	}
 }
@@ -112,6 +114,8 @@ func (o *oracle) decided(index uint64, cmd fsm.Command, out fsm.Outcome, before,
 		o.counts.grants += len(c.Items)
 	case *fsm.RegisterSegment:
 		o.counts.seals++
+	case *fsm.CompactSegments:
+		o.counts.compactions += len(c.Round.Steps)
 	case *fsm.MarkReplicasLost:
 		o.counts.lost += len(c.Items)
 	}
@@ -224,6 +228,9 @@ func brief(cmd fsm.Command, out fsm.Outcome) string {
 		}
 	case *fsm.RegisterSegment:
 		text = fmt.Sprintf("%d: %d to %d", c.Range.Index, c.Base, c.End)
+	case *fsm.CompactSegments:
+		text = fmt.Sprintf("%d: round %d, %d steps, keys %d to %d, horizon %d", c.Range.Index, c.Number, len(c.Round.Steps),
+			c.Round.From, c.Round.To, c.Round.Horizon)
 	case *fsm.ChangeReplicas:
 		text = fmt.Sprintf("%d: %v %d %s", c.Range.Index, c.Change, c.ReplicaID, c.Node)
 	case *fsm.MarkReplicasLost:
@@ -288,8 +295,9 @@ func (o *oracle) settled(r vtop.Range, start vtop.Offset, log map[vtop.Offset]st
 	for _, value := range log {
 		times[value]++
 	}
+	removable := o.removableLocked(r, start, log)
 	for at, value := range o.acked {
-		if at.r == r && at.offset >= start && log[at.offset] != value {
+		if at.r == r && at.offset >= start && log[at.offset] != value && !removable[at.offset] {
 			o.failLocked("K1: %.24q was acknowledged at %d of range %d, but the log has %.24q", value, at.offset, r.Index,
 				log[at.offset])
 		}
@@ -312,4 +320,5 @@ func (o *oracle) add(fn func(*counts)) {
 func (c *counts) plus(d counts) {
 	c.acked, c.read, c.grants, c.repairs = c.acked+d.acked, c.read+d.read, c.grants+d.grants, c.repairs+d.repairs
 	c.seals, c.cuts, c.kills, c.lost = c.seals+d.seals, c.cuts+d.cuts, c.kills+d.kills, c.lost+d.lost
+	c.compactions += d.compactions
 }

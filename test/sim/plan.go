@@ -16,6 +16,7 @@ type plan struct {
 	gather        int   // see storage.Options.GatherSyncs
 	config        map[string]string
 	readers       int
+	compacted     bool
 	events        []event
 }
 
@@ -99,6 +100,7 @@ func newPlan(seed uint64) *plan {
 		p.events = append(p.events, e)
 	}
 	p.gather = [...]int{0, 1}[rng.IntN(2)]
+	p.planCompaction(seed)
 	return p
 }
 

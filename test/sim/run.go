@@ -216,6 +216,9 @@ func (w *world) runPlan(ctx context.Context) {
 		cancel()
 	}
 	w.await(ctx, "the last records to be everywhere", time.Minute, func() bool { last = w.missing(); return last == "" })
+	if w.plan.compacted {
+		w.finishCompaction(ctx)
+	}
 	w.compare(ctx)
 }
 
