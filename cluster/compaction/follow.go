@@ -74,6 +74,9 @@ type update struct {
 // updateIfNeeded starts an update unless nothing has changed since the last one, or that one has just failed.
 func (r *replica) updateIfNeeded(rg *fsm.Range, log *storage.Log) {
 	r.mu.Lock()
+	if rg.Lease.Holder != r.c.cfg.Self {
+		r.leading = failure{}
+	}
 	needed := r.matched != position{log, openRound(rg)} && !time.Now().Before(r.following.due)
 	r.mu.Unlock()
 	if needed {
@@ -235,7 +238,12 @@ func bytesWithin(log *storage.Log, seg *fsm.Segment) (size int64) {
 // prepare stores all outputs of the open round.
 func (u *update) prepare(cmd *fsm.CompactSegments) error {
 	if !sealedBelow(u.log, cmd.Round.To) {
-		return errBehind
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		if time.Since(u.askedAt) < u.c.cfg.Patience { // I13: the leader waits as long as this replica reports no failure
+			return errBehind
+		}
+		return fmt.Errorf("%w: the records below offset %d are not sealed on this node", vtop.ErrNotReady, cmd.Round.To)
 	}
 	u.compute(cmd.Number, cmd.Round)
 	for _, step := range cmd.Round.Steps {

@@ -52,8 +52,9 @@ type replica struct {
 	source vtop.NodeName
 
 	mu sync.Mutex
-	// asked is the latest round that this replica leads or was asked to prepare.
-	asked *fsm.CompactSegments
+	// asked is the latest round that this replica leads or was asked to prepare, and askedAt the first request.
+	asked   *fsm.CompactSegments
+	askedAt time.Time
 	// update is the running update, or nil.
 	update *update
 	// matched is the state in which the log last had all segments of the catalogue.
@@ -74,12 +75,12 @@ func (r *replica) matches(rg *fsm.Range, log *storage.Log) bool {
 	return r.matched.log == log && r.matched.round.number == openRound(rg).number
 }
 
-// ask records a round, unless a later one is known.
+// ask records a round, unless it or a later one is known.
 func (r *replica) ask(cmd *fsm.CompactSegments) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.asked == nil || r.asked.Epoch <= cmd.Epoch && r.asked.Number <= cmd.Number {
-		r.asked = cmd
+	if r.asked == nil || r.asked.Epoch <= cmd.Epoch && r.asked.Number <= cmd.Number && idOf(r.asked) != idOf(cmd) {
+		r.asked, r.askedAt = cmd, time.Now()
 	}
 }
 
@@ -96,6 +97,9 @@ func (r *replica) whyStuck(st *fsm.State) error {
 	rg, ok := st.Range(r.id)
 	if !ok {
 		return nil
+	}
+	if _, ok := rg.On(r.c.cfg.Self); !ok {
+		return nil // the replica is lost, which is reported as such
 	}
 	if err := r.following.lasting(r.c.cfg.Patience); err != nil || rg.Lease.Holder != r.c.cfg.Self {
 		return err

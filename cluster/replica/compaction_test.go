@@ -125,6 +125,22 @@ func TestCompaction_InterruptedRoundLeavesNoFiles(t *testing.T) {
 	}
 }
 
+func TestCompaction_LongPassTakesSeveralRounds(t *testing.T) {
+	c := newTable(t)
+	c.kill("c")
+	c.segments("y=1")
+	for range fsm.MaxCompactionInputs {
+		c.put("x=1")
+		if _, err := c.leader().store.Get(c.id).CloseTail(c.rangeOf(c.id).LastEpoch); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.segments("x=2")
+	c.noCopies.Store(true)
+	c.compact()
+	c.want(fmt.Sprintf("0:y=1 %d:x=2", fsm.MaxCompactionInputs+1))
+}
+
 // missRounds stops a node, and compacts twice without it. The second round removes the tombstone of x.
 func (c *table) missRounds(name vtop.NodeName, segments ...string) {
 	c.t.Helper()
@@ -253,6 +269,19 @@ func TestCompaction_RepairListsTheSegmentsAgain(t *testing.T) {
 	c.awaitCatalogue()
 }
 
+func TestCompaction_WaitsForARepair(t *testing.T) {
+	c := newTable(t)
+	c.kill("d")
+	c.segments("x=1", "x=2")
+	report := c.repairing(c.id, "d")
+	if err := c.leader().catchUp(waiting(t)); err != nil {
+		t.Fatal(err)
+	}
+	c.wantNoPass("a repair has yet to copy the segments")
+	report(2)
+	c.compact()
+}
+
 func TestCompaction_HolesAreFilled(t *testing.T) {
 	for name, before := range map[string]func(*table){
 		"in an input":  func(c *table) { c.sealOn("c") },
@@ -279,25 +308,15 @@ func TestCompaction_HolesAreFilled(t *testing.T) {
 
 func TestCompaction_FollowsTheSettings(t *testing.T) {
 	c := newTable(t)
-	idle := func(why string) {
-		t.Helper()
-		for range 20 {
-			c.nudge()
-			time.Sleep(time.Millisecond)
-		}
-		if c.rangeOf(c.id).Compaction.Rounds > 0 {
-			t.Fatalf("compacted although %s", why)
-		}
-	}
 	c.set("cleanup.policy", "delete")
 	c.segments("x=1 x=2")
-	idle("the policy is delete")
+	c.wantNoPass("the policy is delete")
 	c.set("min.compaction.lag.ms", "3600000")
 	c.set("cleanup.policy", "compact")
-	idle("the records are too young")
+	c.wantNoPass("the records are too young")
 	c.doubt.Store(true)
 	c.skipDays(1)
-	idle("the clock is not trusted")
+	c.wantNoPass("the clock is not trusted")
 	c.doubt.Store(false)
 	c.compact()
 	c.want("1:x=2")

@@ -230,3 +230,15 @@ func (c *table) restart(name vtop.NodeName) {
 	c.t.Helper()
 	c.await("the engine to catch up", c.start(name).engine.caughtUp)
 }
+
+// wantNoPass gives the leader several chances to start a pass, and checks that it does not.
+func (c *table) wantNoPass(because string) {
+	c.t.Helper()
+	for range 20 {
+		c.nudge()
+		time.Sleep(time.Millisecond)
+	}
+	if c.leader().engine.Compactor.Running(c.id) || c.rangeOf(c.id).Compaction.Rounds > 0 {
+		c.t.Fatalf("a pass has started although %s", because)
+	}
+}
