@@ -125,6 +125,12 @@ var All = []Mutant{
 		"storage/adopt.go", "	l.open(\"\")\n	s.mu.Lock()\n",
 		"	l.open(\"\")\n	l.producers = producers.New(s.opt.producers())\n	s.mu.Lock()\n",
 	}}},
+	{"compaction keeps values that a tombstone deletes", 100, []Edit{{
+		"storage/compact/keys.go", "	k.latest[id] = e.Offset\n", "	if !e.Tombstone {\n		k.latest[id] = e.Offset\n	}\n",
+	}}},
+	{"compaction drops the producer state", 200, []Edit{{
+		"storage/install.go", "= m.End, m.End, n.state, time.Time{}", "= m.End, m.End, l.producers, time.Time{}",
+	}}},
 }
 
 // Metadata lists the mutants that the metadata simulation must find.
@@ -156,6 +162,12 @@ var Metadata = []Mutant{
 
 // InOrders lists the bugs that depend on the order of a few steps.
 var InOrders = []Elsewhere{
+	{"compaction needs no majority", "cluster/replica", "TestCompaction_WaitsForAMajorityAndReportsIt", []Edit{{
+		"cluster/compaction/confirm.go", "return count > len(rg.Voters())/2", "return count > 0",
+	}}},
+	{"compaction forgets a confirmation", "cluster/replica", "TestCompaction_ConfirmedOutputsSurviveTheLeader", []Edit{{
+		"cluster/compaction/follow.go", "keepAll := asked == nil &&", "keepAll := false &&",
+	}}},
 	{"drop the joint majority", "cluster/protocol", "TestExplore_SwarmKeepsInvariants", []Edit{{
 		"cluster/protocol/quorum.go", "	if v.Joint() {\n		end = min(", "	if v.Joint() && v.Next == nil {\n		end = min(",
 	}}},
