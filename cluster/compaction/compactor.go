@@ -147,9 +147,33 @@ func (c *Compactor) Readable(log *storage.Log, offset vtop.Offset) bool {
 	if !ok || want.Generation == 0 || have.Root == want.Root || have.Hole != "" { // reading a hole reports the damage
 		return true
 	}
+	if have.Generation > want.Generation { // the metadata was recovered from an older copy
+		return true
+	}
 	return slices.ContainsFunc(rg.Compaction.Last.Steps, func(step fsm.CompactionStep) bool {
 		return slices.Contains(step.Inputs, have.Root)
+	}) && !c.tombstonesExpireSoon(st, rg)
+}
+
+// tombstonesExpireSoon reports whether the tombstones of the last round have used half of their retention. A consumer
+// that read one of the round's inputs now would have too little time to reach them (I2).
+func (c *Compactor) tombstonesExpireSoon(st *fsm.State, rg *fsm.Range) bool {
+	clock, doubt := c.cfg.Expiry()
+	half := configOf(st, rg).DeleteRetention / 2
+	return slices.ContainsFunc(rg.Compaction.Progress.Marks, func(m fsm.CompactionMark) bool {
+		return m.End > rg.Compaction.Last.From && (doubt != nil || clock.Now.Sub(time.UnixMilli(m.At)) >= half)
 	})
+}
+
+// Outdated reports whether a log lacks a compacted segment of the catalogue.
+func Outdated(st *fsm.State, log *storage.Log) bool {
+	local := log.Segments()
+	for seg := range st.Catalogue(log.Range()) {
+		if have := segmentAt(local, seg.Base); have.Generation < seg.Generation && have.Hole == "" {
+			return true
+		}
+	}
+	return false
 }
 
 // Stuck returns the reason for each range whose compaction has been failing on this node for Config.Patience.

@@ -29,11 +29,14 @@ func (c *Compactor) Lead(ctx context.Context, log *storage.Log, epoch vtop.Epoch
 	if r == nil || !r.queued.CompareAndSwap(false, true) {
 		return
 	}
-	p := &pass{replica: r, ctx: ctx, log: log, epoch: epoch, keep: keep}
+	p := &pass{replica: r, ctx: ctx, log: log, epoch: epoch, keep: keep, limit: roundBytes}
 	due := p.plan()
 	r.mu.Lock()
 	if !due {
 		r.leading = failure{}
+	}
+	if r.leading.tries >= 2 {
+		p.limit = 1
 	}
 	due = due && !time.Now().Before(r.leading.due)
 	r.mu.Unlock()
@@ -56,6 +59,10 @@ type pass struct {
 	log   *storage.Log
 	epoch vtop.Epoch
 	keep  vtop.Offset
+
+	// limit is the size of outputs that ends the next round. After repeated failures, a pass begins with one step and
+	// then doubles its rounds: a nearly full disk may have room for more outputs only after the first have freed some.
+	limit int64
 
 	planned compact.Log
 	params  compact.Pass
@@ -208,7 +215,8 @@ func (p *pass) rewrite(st *fsm.State, keys *compact.Keys) (steps []fsm.Compactio
 		if len(inputs) == 0 {
 			continue // done in an earlier round, or deleted
 		}
-		if size >= roundBytes || count+len(inputs) > fsm.MaxCompactionInputs {
+		if size >= p.limit || count+len(inputs) > fsm.MaxCompactionInputs {
+			p.limit = min(2*max(size, p.limit), roundBytes)
 			return steps, nil
 		}
 		out, result, err := files.Prepare(inputs, keys, p.yield)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/compaction"
 	"github.com/vtop-log/vtop/cluster/protocol"
 	"github.com/vtop-log/vtop/fsm"
 )
@@ -56,9 +57,15 @@ func (e *Engine) ChangeReplicas(ctx context.Context, r vtop.Range, change fsm.Re
 // under the lock that starts the joint phase, so no record above the mark was committed by the old voters alone.
 func (l *leadership) beginChange(change fsm.ReplicaChange, node vtop.NodeName,
 	id vtop.ReplicaID) (*voterChange, error) {
-	rg, ok := l.slot.engine.machine.State().Range(l.r)
+	st := l.slot.engine.machine.State()
+	rg, ok := st.Range(l.r)
 	if !ok {
 		return nil, fmt.Errorf("%w: %s", vtop.ErrUnknownRange, l.r)
+	}
+	// I1: the voter may have the last copy of a compacted segment.
+	if rep, _ := rg.Replica(id); change == fsm.RemoveVoter && rep.CanVote() && compaction.Outdated(st, l.log) {
+		return nil, fmt.Errorf("range %s: the leader does not have all compacted segments yet: %w", l.r,
+			protocol.ErrNotSettled)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
