@@ -33,6 +33,7 @@ import (
 //   - An offset above the log end gets OFFSET_OUT_OF_RANGE only if this node still led the range after the request
 //     arrived (Node.Confirm), because a newer leader may have acknowledged that offset. Otherwise the client gets
 //     NOT_LEADER_OR_FOLLOWER and refreshes its metadata.
+//   - From v11, a client that names its rack reads from a replica in that rack (fetch_rack.go).
 //   - vtop has no transactions. The last stable offset is the high watermark, and no aborted transactions are listed.
 
 // fetch is the state of one Fetch request in progress.
@@ -42,10 +43,11 @@ type fetch struct {
 	req    *kmsg.FetchRequest
 	quota  int          // maximum record bytes under the client's quota
 	ranges []vtop.Range // the requested ranges that exist, for Watch
+	near   rackFetch
 	// Results of the last pass over the ranges.
 	bytes      int
 	reads      []rangeRead  // the ranges that had records or an error
-	final      bool         // an error or a diverging epoch must be returned now
+	final      bool         // an error, a diverging epoch or a referral must be returned now
 	promoting  bool         // a range will soon have a leader, on this node or another
 	leadBy     bool         // wait no longer than Config.LeaderWait, then return the error
 	outdated   bool         // a refusal may be wrong because this node has not caught up with the metadata
@@ -70,6 +72,7 @@ func (c *conn) answerFetch(f *frame) error {
 	}
 	w := &fetch{conn: c, frame: f, req: req.(*kmsg.FetchRequest), quota: c.fetchLimit(f), ranges: c.fetchRanges[:0],
 		reads: c.fetchReads[:0]}
+	w.near.rack = w.req.Rack
 	defer w.keepRanges()
 	if owed := c.fetchDebt(f); owed > 0 {
 		return w.throttled(owed)
@@ -128,7 +131,7 @@ func (w *fetch) wait() (out *buffer, held int64, err error) {
 		if w.leadBy || w.promoting && leadBy.After(until) {
 			until = leadBy
 		}
-		unsure := w.outdated || len(w.doubtful) > 0
+		unsure := w.outdated || len(w.doubtful) > 0 || w.near.needsPermits()
 		if !unsure && (w.enough() || !time.Now().Before(until)) || s.isDraining() {
 			return out, held, nil
 		}
@@ -141,7 +144,7 @@ func (w *fetch) wait() (out *buffer, held int64, err error) {
 		if !watch.begin(s.node, w.ranges) {
 			continue // a range may have changed before the watch started
 		}
-		if err := watch.wait(c, until, w.bytes > 0); err != nil {
+		if err := watch.wait(c, w.near.beforeWait(c, until), w.bytes > 0); err != nil {
 			return nil, 0, err
 		}
 	}
@@ -179,6 +182,7 @@ func (w *fetch) pass(out *buffer) {
 	e := fetchEncoder{b: out.b[:0], version: w.frame.version, committed: w.req.IsolationLevel == 1}
 	w.bytes, w.final, w.promoting, w.leadBy, w.outdated = 0, false, false, false, false
 	w.ranges, w.leaders, w.doubtful, w.reads = w.ranges[:0], w.leaders[:0], w.doubtful[:0], w.reads[:0]
+	w.near.followed = w.near.followed[:0]
 	e.begin(w.frame.corr, 0, len(w.req.Topics))
 	for i := range w.req.Topics {
 		t := &w.req.Topics[i]
@@ -231,7 +235,7 @@ func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *km
 	if w.frame.version >= 12 {
 		spec.LastFetchedEpoch = vtop.Epoch(p.LastFetchedEpoch)
 	}
-	result, err := w.conn.server.node.Fetch(r, spec, e.b)
+	result, referred, err := w.near.read(v, r, spec, e.b)
 	if errors.Is(err, vtop.ErrOffsetOutOfRange) && spec.Offset > result.LogStart {
 		err = w.aboveTheEnd(r, err)
 	}
@@ -245,7 +249,10 @@ func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *km
 	if n > 0 {
 		w.reads = append(w.reads, rangeRead{topic: r.Topic, bytes: n})
 	}
-	w.final = w.final || result.Diverging != nil
+	w.final = w.final || result.Diverging != nil || referred != nil
+	if referred != nil {
+		e.refer(int32(referred.Broker))
+	}
 	w.frame.note(false)
 	if spec.Offset > result.HighWatermark && result.Diverging == nil {
 		result.HighWatermark = -1 // this leader is new, and the client may have seen a higher value (I7)
@@ -265,9 +272,12 @@ func (w *fetch) aboveTheEnd(r vtop.Range, err error) error {
 	return err
 }
 
-// verify resolves what the last pass left uncertain. It catches up with the metadata, and confirms that this node
-// still leads the doubtful ranges. The next pass uses the results.
+// verify resolves what the last pass left uncertain. It gets permits for follower reads, catches up with the metadata,
+// and confirms that this node still leads the doubtful ranges. The next pass uses the results.
 func (w *fetch) verify() {
+	if w.near.needsPermits() {
+		w.near.renew(w.conn)
+	}
 	if w.outdated {
 		w.caughtUp, w.catchUpErr = true, w.conn.server.catchUp(w.conn.ctx)
 	}

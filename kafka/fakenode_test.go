@@ -9,6 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -178,6 +179,17 @@ func (n *fakeNode) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.Fe
 		out.Dst = append(out.Dst, b...)
 	}
 	return out, nil
+}
+
+func (n *fakeNode) Refer(_ vtop.Range, candidates []vtop.NodeName) (vtop.NodeName, bool) {
+	return candidates[0], true
+}
+
+func (n *fakeNode) Permits(context.Context, []vtop.Range) map[vtop.Range]replica.Permit { return nil }
+
+// FetchFollower always refuses, because the fake has no replication.
+func (n *fakeNode) FetchFollower(replica.Permit, vtop.FetchSpec, []byte) (vtop.FetchResult, error) {
+	return vtop.FetchResult{}, vtop.ErrNotLeader
 }
 
 // epochEnd is the largest epoch at or below e in the table, and its end.

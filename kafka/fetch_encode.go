@@ -85,6 +85,15 @@ func (e *fetchEncoder) open(index int32) {
 	e.records = len(e.b)
 }
 
+// refer sets the preferred read replica of the open partition. It requires v11.
+func (e *fetchEncoder) refer(broker int32) {
+	length := 4
+	if e.flexible {
+		length = lengthGuess
+	}
+	binary.BigEndian.PutUint32(e.b[e.records-length-4:], uint32(broker))
+}
+
 // fetchTail holds the optional tagged fields of a partition.
 type fetchTail struct {
 	diverging *vtop.EpochOffset

@@ -7,6 +7,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cluster/group"
+	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -35,6 +36,7 @@ type Node interface {
 	Groups() (*group.Coordinator, error)
 
 	Data
+	Followers
 	Admin
 	Operations
 }
@@ -90,6 +92,13 @@ type Data interface {
 	// epoch, and its end: the start of the next epoch, or the log end for the current one. Both are -1 if no such
 	// epoch exists.
 	EpochEnd(r vtop.Range, clientEpoch, epoch vtop.Epoch) (vtop.EpochOffset, error)
+}
+
+// Followers has the methods that let consumers read from followers. replica.FollowerReads documents them.
+type Followers interface {
+	Refer(r vtop.Range, candidates []vtop.NodeName) (vtop.NodeName, bool)
+	Permits(ctx context.Context, ranges []vtop.Range) map[vtop.Range]replica.Permit
+	FetchFollower(p replica.Permit, spec vtop.FetchSpec, dst []byte) (vtop.FetchResult, error)
 }
 
 // Admin has the methods that change metadata. Each returns after this node has applied the change, or fails with an

@@ -8,12 +8,13 @@ import (
 )
 
 // OnCluster adapts a cluster node to the Node interface.
-func OnCluster(n *cluster.Node) Node { return onCluster{n, n.Engine()} }
+func OnCluster(n *cluster.Node) Node { return onCluster{n, n.Engine(), n.Engine().FollowerReads} }
 
 // onCluster implements Data with the node's replica engine, and converts the other calls to this package's types.
 type onCluster struct {
 	*cluster.Node
 	Data
+	Followers
 }
 
 var _ Node = onCluster{}

@@ -38,6 +38,7 @@ var access = map[string]Access{
 	peerpbconnect.PeerServiceReadLogProcedure:           AccessMember,
 	peerpbconnect.PeerServicePrepareCompactionProcedure: AccessMember,
 	peerpbconnect.PeerServiceTransferLeaseProcedure:     AccessMember,
+	peerpbconnect.PeerServiceWatermarksProcedure:        AccessMember,
 
 	peerpbconnect.RepairServiceSealTailProcedure:     AccessTransfer,
 	peerpbconnect.RepairServiceListSealedProcedure:   AccessTransfer,

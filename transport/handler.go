@@ -34,6 +34,7 @@ type ReplicaHandler interface {
 	// say so. An error means that nothing was promised, or that this is unknown.
 	Fence(ctx context.Context, from Caller, req *peerpb.FenceRequest) (*peerpb.FenceResponse, error)
 	LogEnds(ctx context.Context, from Caller, req *peerpb.LogEndsRequest) (*peerpb.LogEndsResponse, error)
+	Watermarks(ctx context.Context, from Caller, req *peerpb.WatermarksRequest) (*peerpb.WatermarksResponse, error)
 	ReadLog(ctx context.Context, from Caller, req *peerpb.ReadLogRequest) (*peerpb.ReadLogResponse, error)
 	// PrepareCompaction answers "ready" only after every output of the round is durable (I1).
 	PrepareCompaction(ctx context.Context, from Caller,
@@ -122,6 +123,11 @@ func (r Refuser) Fence(context.Context, Caller, *peerpb.FenceRequest) (*peerpb.F
 // LogEnds refuses.
 func (r Refuser) LogEnds(context.Context, Caller, *peerpb.LogEndsRequest) (*peerpb.LogEndsResponse, error) {
 	return nil, r.refuse("LogEnds")
+}
+
+// Watermarks refuses.
+func (r Refuser) Watermarks(context.Context, Caller, *peerpb.WatermarksRequest) (*peerpb.WatermarksResponse, error) {
+	return nil, r.refuse("Watermarks")
 }
 
 // ReadLog refuses.

@@ -54,6 +54,12 @@ func (n Nodes) LogEnds(ctx context.Context, to vtop.NodeName,
 	return byName(ctx, n, to, req, n.Client.LogEnds)
 }
 
+// Watermarks is Client.Watermarks by node name.
+func (n Nodes) Watermarks(ctx context.Context, to vtop.NodeName,
+	req *peerpb.WatermarksRequest) (*peerpb.WatermarksResponse, error) {
+	return byName(ctx, n, to, req, n.Client.Watermarks)
+}
+
 // SealTail is Client.SealTail by node name.
 func (n Nodes) SealTail(ctx context.Context, to vtop.NodeName,
 	req *peerpb.SealTailRequest) (*peerpb.SealTailResponse, error) {

@@ -323,6 +323,12 @@ func (c *Client) LogEnds(ctx context.Context, to Target, req *peerpb.LogEndsRequ
 	return resp, err
 }
 
+// Watermarks asks a leader for the watermarks of ranges that this node follows.
+func (c *Client) Watermarks(ctx context.Context, to Target,
+	req *peerpb.WatermarksRequest) (*peerpb.WatermarksResponse, error) {
+	return call(ctx, to, "watermarks", req, c.control.peer.Watermarks)
+}
+
 // ReadLog reads batches. The caller must verify them (I9).
 func (c *Client) ReadLog(ctx context.Context, to Target, req *peerpb.ReadLogRequest) (*peerpb.ReadLogResponse, error) {
 	return call(ctx, to, "read log", req, c.bulk.peer.ReadLog)

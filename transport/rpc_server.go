@@ -241,6 +241,11 @@ func (s service) LogEnds(ctx context.Context,
 	return answer(ctx, s.m, req, s.h().LogEnds)
 }
 
+func (s service) Watermarks(ctx context.Context,
+	req *connect.Request[peerpb.WatermarksRequest]) (*connect.Response[peerpb.WatermarksResponse], error) {
+	return answer(ctx, s.m, req, s.h().Watermarks)
+}
+
 func (s service) ReadLog(ctx context.Context,
 	req *connect.Request[peerpb.ReadLogRequest]) (*connect.Response[peerpb.ReadLogResponse], error) {
 	return answer(ctx, s.m, req, s.h().ReadLog)

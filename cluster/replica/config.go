@@ -25,6 +25,7 @@ type Network interface {
 	Fence(ctx context.Context, to vtop.NodeName, req *peerpb.FenceRequest) (*peerpb.FenceResponse, error)
 	ReadLog(ctx context.Context, to vtop.NodeName, req *peerpb.ReadLogRequest) (*peerpb.ReadLogResponse, error)
 	LogEnds(ctx context.Context, to vtop.NodeName, req *peerpb.LogEndsRequest) (*peerpb.LogEndsResponse, error)
+	Watermarks(ctx context.Context, to vtop.NodeName, req *peerpb.WatermarksRequest) (*peerpb.WatermarksResponse, error)
 }
 
 // Config configures an Engine. All fields without a default are required.

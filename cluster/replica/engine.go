@@ -31,6 +31,8 @@ type Engine struct {
 	Pressure *Pressure
 	// Compactor compacts the ranges that this node leads, and keeps its replicas at the catalogue's generation.
 	Compactor *compaction.Compactor
+	// FollowerReads lets consumers read from followers.
+	FollowerReads *FollowerReads
 
 	sender   *sender
 	promoter *promoter
@@ -63,6 +65,7 @@ func New(cfg Config) (*Engine, error) {
 	e.Pressure = &Pressure{env: e.env}
 	e.Source = newSource(e.env, e.Pressure)
 	e.Compactor = newCompactor(e)
+	e.FollowerReads = &FollowerReads{env: e.env, compactor: e.Compactor}
 	e.holes = &holeFiller{env: e.env, found: wait.NewSignal()}
 	e.admitting.Store(true)
 	e.machine.Observe(e.observe)

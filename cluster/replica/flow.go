@@ -50,6 +50,7 @@ type flow struct {
 	peer    *peer
 	replica vtop.ReplicaID
 	handle  uint32
+	readers readers
 
 	// Guarded by peer.mu.
 	state     flowState
@@ -61,6 +62,7 @@ type flow struct {
 	goal      vtop.Offset // the leader's log end when the flow became live; the follower must catch up to it
 	inflight  sentQueue
 	moved     time.Time // when the follower last made progress, or fell behind
+	stalled   bool      // the watchdog has restarted the flow, and Follow has not been sent yet
 	retry     *time.Timer
 	refusals  int
 	why       error
@@ -79,7 +81,7 @@ func (f *flow) startOverLocked() int64 {
 		f.retry.Stop()
 		f.retry = nil
 	}
-	f.moved = time.Now()
+	f.moved, f.stalled = time.Now(), false
 	return f.inflight.clear()
 }
 

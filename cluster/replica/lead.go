@@ -166,6 +166,7 @@ func (l *leadership) answer(ready []waiter, moved bool) {
 	}
 	if moved {
 		l.slot.engine.watches.moved(l.r)
+		l.wakeReaders()
 	}
 }
 

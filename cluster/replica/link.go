@@ -3,6 +3,7 @@ package replica
 import (
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage"
@@ -22,6 +23,9 @@ type link struct {
 	// log is set before active becomes true.
 	log    *storage.Log
 	active atomic.Bool
+
+	hasReaders atomic.Bool               // a consumer has fetched from the replica during this link
+	readFailed atomic.Pointer[time.Time] // when a consumer's read last failed
 
 	// Guarded by session.mu.
 	acking bool
@@ -81,8 +85,16 @@ func (f *link) append(a transport.Append, batches []byte) error {
 	if err != nil {
 		return err
 	}
-	if s := f.session.receiver.slots.get(f.r, false); s != nil {
-		s.noteCommitted(f.epoch, min(a.HighWatermark, end))
-	}
+	f.committed(min(a.HighWatermark, end))
 	return nil
+}
+
+// committed records the leader's high watermark, which the caller has capped at the log end, and wakes waiting fetches.
+func (f *link) committed(hw vtop.Offset) {
+	if s := f.session.receiver.slots.get(f.r, false); s != nil {
+		s.noteCommitted(f.epoch, hw)
+	}
+	if f.hasReaders.Load() {
+		f.session.receiver.watches.moved(f.r)
+	}
 }

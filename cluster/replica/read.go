@@ -15,7 +15,7 @@ func nothing() error { return nil }
 
 // serving returns the leadership of r if it may serve clients now: the lease is held, its epoch has started, and its
 // deadline has not passed (I7). clientEpoch is the leader epoch that the client sent.
-func (e *Engine) serving(r vtop.Range, clientEpoch vtop.Epoch) (*leadership, error) {
+func (e *env) serving(r vtop.Range, clientEpoch vtop.Epoch) (*leadership, error) {
 	s := e.slots.get(r, false)
 	if s == nil {
 		return nil, e.notHere(r)
@@ -51,7 +51,7 @@ func checkRead(r vtop.Range, read, own vtop.Epoch) error {
 }
 
 // notLeading returns the error for a range that this node does not lead. The error names the node's role.
-func (e *Engine) notLeading(s *slot) error {
+func (e *env) notLeading(s *slot) error {
 	s.mu.Lock()
 	role, why := s.role, s.why
 	s.mu.Unlock()
@@ -157,39 +157,47 @@ func (e *Engine) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.Fetc
 	}
 	// Check for divergence before checking the log end: a client that learns where it diverged need not reset its
 	// offset.
-	if spec.LastFetchedEpoch >= 0 {
-		if res.Diverging = e.diverging(ld, spec); res.Diverging != nil {
-			return res, nil
-		}
+	if res.Diverging = e.diverging(r, spec, start, end); res.Diverging != nil {
+		return res, nil
 	}
 	if spec.Offset > end {
 		return res, outside(end)
 	}
-	if spec.Offset >= hw || spec.MaxBytes <= 0 && !spec.AtLeastOne || !e.Compactor.Readable(ld.log, spec.Offset) {
+	if spec.Offset < hw && !e.Compactor.Readable(ld.log, spec.Offset) {
 		return res, nil
 	}
-	room := dst[len(dst):cap(dst)]
-	got, _, _, err := ld.log.Read(spec.Offset, max(spec.MaxBytes, 1), hw, room)
-	switch {
-	case errors.Is(err, vtop.ErrOffsetOutOfRange) && spec.Offset >= ld.log.Start():
-		return res, nil // the log end moved since it was read; the client fetches again
-	case err != nil:
-		return res, err
-	case len(got) > spec.MaxBytes && !spec.AtLeastOne:
-		return res, nil
-	}
-	if len(got) > 0 && len(room) > 0 && cap(got) > 0 && &got[:1][0] == &room[:1][0] {
-		res.Dst = dst[:len(dst)+len(got)]
-	} else {
-		res.Dst = append(dst, got...)
-	}
-	return res, nil
+	res.Dst, err = readBelow(ld.log, spec, hw, dst)
+	return res, err
 }
 
-// diverging returns where the client's log diverges from this one, or nil.
-func (e *Engine) diverging(ld *leadership, spec vtop.FetchSpec) *vtop.EpochOffset {
-	at := e.epochEnd(ld, spec.LastFetchedEpoch)
-	if at.Epoch < 0 && spec.Offset == ld.log.Start() {
+// readBelow appends the batches of a fetch that are below hw to dst, on a leader or a follower.
+func readBelow(log *storage.Log, spec vtop.FetchSpec, hw vtop.Offset, dst []byte) ([]byte, error) {
+	if spec.Offset >= hw || spec.MaxBytes <= 0 && !spec.AtLeastOne {
+		return dst, nil
+	}
+	room := dst[len(dst):cap(dst)]
+	got, _, _, err := log.Read(spec.Offset, max(spec.MaxBytes, 1), hw, room)
+	switch {
+	case errors.Is(err, vtop.ErrOffsetOutOfRange) && spec.Offset >= log.Start():
+		return dst, nil // the log end moved since it was read; the client fetches again
+	case err != nil:
+		return dst, err
+	case len(got) > spec.MaxBytes && !spec.AtLeastOne:
+		return dst, nil
+	}
+	if len(got) > 0 && len(room) > 0 && cap(got) > 0 && &got[:1][0] == &room[:1][0] {
+		return dst[:len(dst)+len(got)], nil
+	}
+	return append(dst, got...), nil
+}
+
+// diverging returns where the client's log diverges from a log that spans start to end, or nil.
+func (e *env) diverging(r vtop.Range, spec vtop.FetchSpec, start, end vtop.Offset) *vtop.EpochOffset {
+	if spec.LastFetchedEpoch < 0 {
+		return nil
+	}
+	at := e.epochEnd(r, spec.LastFetchedEpoch, end)
+	if at.Epoch < 0 && spec.Offset == start {
 		return nil // the client's records are below the log start, so divergence cannot be proven
 	}
 	if at.Epoch < spec.LastFetchedEpoch || at.Offset < spec.Offset {
@@ -285,11 +293,11 @@ func (e *Engine) EpochEnd(r vtop.Range, clientEpoch, epoch vtop.Epoch) (vtop.Epo
 	if err := checkRead(r, epoch, ld.epoch); err != nil {
 		return vtop.EpochOffset{Epoch: -1, Offset: -1}, err
 	}
-	return e.epochEnd(ld, epoch), nil
+	return e.epochEnd(r, epoch, ld.log.End()), nil
 }
 
-func (e *Engine) epochEnd(ld *leadership, epoch vtop.Epoch) vtop.EpochOffset {
-	rg, ok := e.machine.State().Range(ld.r)
+func (e *env) epochEnd(r vtop.Range, epoch vtop.Epoch, logEnd vtop.Offset) vtop.EpochOffset {
+	rg, ok := e.machine.State().Range(r)
 	if !ok {
 		return vtop.EpochOffset{Epoch: -1, Offset: -1}
 	}
@@ -298,7 +306,7 @@ func (e *Engine) epochEnd(ld *leadership, epoch vtop.Epoch) vtop.EpochOffset {
 			continue
 		}
 		if i == len(rg.Epochs)-1 {
-			return vtop.EpochOffset{Epoch: rg.Epochs[i].Epoch, Offset: ld.log.End()}
+			return vtop.EpochOffset{Epoch: rg.Epochs[i].Epoch, Offset: logEnd}
 		}
 		return vtop.EpochOffset{Epoch: rg.Epochs[i].Epoch, Offset: rg.Epochs[i+1].Start}
 	}

@@ -62,7 +62,10 @@ func (p *peer) step(stream *transport.Stream, f *flow, buf *[]byte) (int, error)
 		return 64, stream.SendControl(&peerpb.Unfollow{Handle: f.handle, Epoch: int32(f.ld.epoch),
 			Reason: "the leadership or the replica ended"})
 	case flowFresh:
-		f.state, f.moved = flowAsked, time.Now()
+		if !f.stalled { // asking a stalled follower again is no progress
+			f.moved = time.Now()
+		}
+		f.state, f.stalled = flowAsked, false
 		p.mu.Unlock()
 		return 128, stream.SendControl(&peerpb.Follow{
 			Handle: f.handle, Range: transport.RangeTo(f.ld.r), ReplicaId: uint64(f.replica), Epoch: int32(f.ld.epoch),
@@ -90,7 +93,7 @@ func (p *peer) sendBatches(stream *transport.Stream, f *flow, from vtop.Offset, 
 		*buf = batches[:0]
 	}
 	if len(batches) == 0 {
-		return 0, nil
+		return p.sendMark(stream, f)
 	}
 	hw := f.ld.highWatermark()
 	p.mu.Lock()
@@ -166,11 +169,7 @@ func (p *peer) sendMarks(stream *transport.Stream) error {
 	var marks []transport.Mark
 	p.mu.Lock()
 	for _, f := range p.flows {
-		if hw := f.ld.highWatermark(); f.state == flowLive && f.committed < hw {
-			f.committed = hw
-			marks = append(marks, transport.Mark{Handle: f.handle, Epoch: f.ld.epoch, HighWatermark: hw,
-				LogStart: f.ld.log.Start()})
-		}
+		marks = f.appendMarkLocked(marks)
 	}
 	p.mu.Unlock()
 	for part := range slices.Chunk(marks, 4096) {
@@ -179,4 +178,29 @@ func (p *peer) sendMarks(stream *transport.Stream) error {
 		}
 	}
 	return nil
+}
+
+// sendMark sends a new high watermark to a follower that has readers, and returns the number of bytes written.
+func (p *peer) sendMark(stream *transport.Stream, f *flow) (int, error) {
+	if !f.readers.present.Load() {
+		return 0, nil
+	}
+	p.mu.Lock()
+	marks := f.appendMarkLocked(nil)
+	p.mu.Unlock()
+	if len(marks) == 0 {
+		return 0, nil
+	}
+	return transport.MarkSize, stream.SendMarks(marks)
+}
+
+// appendMarkLocked appends the high watermark to marks, unless it was sent to the follower already.
+func (f *flow) appendMarkLocked(marks []transport.Mark) []transport.Mark {
+	hw := f.ld.highWatermark()
+	if f.state != flowLive || f.committed >= hw {
+		return marks
+	}
+	f.committed = hw
+	return append(marks, transport.Mark{Handle: f.handle, Epoch: f.ld.epoch, HighWatermark: hw,
+		LogStart: f.ld.log.Start()})
 }

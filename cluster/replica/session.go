@@ -90,7 +90,7 @@ func (s *session) handle(frame transport.Frame) error {
 		}
 		for _, m := range marks {
 			if f := s.links[m.Handle]; f != nil && f.epoch == m.Epoch && f.active.Load() {
-				s.committed(f, m.HighWatermark)
+				f.committed(min(m.HighWatermark, f.log.End()))
 			}
 		}
 		return nil
@@ -113,12 +113,6 @@ func (s *session) handle(frame transport.Frame) error {
 		return fmt.Errorf("%w: unexpected %s frame from a leader", transport.ErrInvalid, frame.Type)
 	}
 	return nil
-}
-
-func (s *session) committed(f *link, hw vtop.Offset) {
-	if sl := s.receiver.slots.get(f.r, false); sl != nil {
-		sl.noteCommitted(f.epoch, min(hw, f.log.End()))
-	}
 }
 
 // follow queues a Follow request for the range's slow step, because it may have to wait for the metadata.

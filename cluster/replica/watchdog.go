@@ -9,11 +9,14 @@ import (
 )
 
 // watchdog looks for lagging followers that make no progress (G7). It first asks them to follow again. If that does not
-// help, it closes the connection, so that the peer reconnects.
+// help, it closes the connection, so that the peer reconnects. It also has the high watermark sent to idle followers.
 func (p *peer) watchdog(now time.Time, timeout time.Duration) {
 	p.mu.Lock()
 	var stalled *transport.Stream
 	for _, f := range p.flows {
+		hw := f.ld.highWatermark()
+		f.readers.tick(now, hw)
+		p.marks = p.marks || f.state == flowLive && f.committed < hw
 		idle := f.state == flowLive && !f.behind()
 		if idle || f.state == flowFresh || f.state == flowGone || f.state == flowPaused {
 			if idle {
@@ -28,11 +31,8 @@ func (p *peer) watchdog(now time.Time, timeout time.Duration) {
 		case stuck > timeout && f.state == flowLive:
 			moved := f.moved
 			p.inflight -= f.startOverLocked()
-			f.moved = moved
+			f.moved, f.stalled = moved, true
 			p.enqueueLocked(f)
-		}
-		if f.state == flowLive && f.committed < f.ld.highWatermark() {
-			p.marks = true
 		}
 	}
 	p.mu.Unlock()

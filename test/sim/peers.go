@@ -86,6 +86,12 @@ func (w peers) LogEnds(ctx context.Context, to vtop.NodeName,
 	return call(ctx, w.p, to, req, on((*replica.Engine).LogEnds))
 }
 
+// Watermarks implements replica.Network.
+func (w peers) Watermarks(ctx context.Context, to vtop.NodeName,
+	req *peerpb.WatermarksRequest) (*peerpb.WatermarksResponse, error) {
+	return call(ctx, w.p, to, req, on((*replica.Engine).Watermarks))
+}
+
 // SealTail implements repair.Peers.
 func (w peers) SealTail(ctx context.Context, to vtop.NodeName,
 	req *peerpb.SealTailRequest) (*peerpb.SealTailResponse, error) {

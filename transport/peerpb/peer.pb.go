@@ -2282,6 +2282,225 @@ func (x *PrepareCompactionResponse) GetReady() bool {
 	return false
 }
 
+type WatermarksRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Items         []*WatermarksItem      `protobuf:"bytes,1,rep,name=items,proto3" json:"items,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatermarksRequest) Reset() {
+	*x = WatermarksRequest{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatermarksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatermarksRequest) ProtoMessage() {}
+
+func (x *WatermarksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatermarksRequest.ProtoReflect.Descriptor instead.
+func (*WatermarksRequest) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *WatermarksRequest) GetItems() []*WatermarksItem {
+	if x != nil {
+		return x.Items
+	}
+	return nil
+}
+
+// WatermarksItem names the follower's replica and the epoch that it follows.
+type WatermarksItem struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Range     *Range                 `protobuf:"bytes,1,opt,name=range,proto3" json:"range,omitempty"`
+	ReplicaId uint64                 `protobuf:"varint,2,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
+	Epoch     int32                  `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// compaction_rounds is the number of rounds in the follower's metadata.
+	CompactionRounds uint64 `protobuf:"varint,4,opt,name=compaction_rounds,json=compactionRounds,proto3" json:"compaction_rounds,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *WatermarksItem) Reset() {
+	*x = WatermarksItem{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatermarksItem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatermarksItem) ProtoMessage() {}
+
+func (x *WatermarksItem) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatermarksItem.ProtoReflect.Descriptor instead.
+func (*WatermarksItem) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *WatermarksItem) GetRange() *Range {
+	if x != nil {
+		return x.Range
+	}
+	return nil
+}
+
+func (x *WatermarksItem) GetReplicaId() uint64 {
+	if x != nil {
+		return x.ReplicaId
+	}
+	return 0
+}
+
+func (x *WatermarksItem) GetEpoch() int32 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *WatermarksItem) GetCompactionRounds() uint64 {
+	if x != nil {
+		return x.CompactionRounds
+	}
+	return 0
+}
+
+type WatermarksResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Results       []*WatermarksResult    `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatermarksResponse) Reset() {
+	*x = WatermarksResponse{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatermarksResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatermarksResponse) ProtoMessage() {}
+
+func (x *WatermarksResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatermarksResponse.ProtoReflect.Descriptor instead.
+func (*WatermarksResponse) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *WatermarksResponse) GetResults() []*WatermarksResult {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+type WatermarksResult struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// permitted is false if the node does not lead that epoch, or if the follower lags.
+	Permitted     bool  `protobuf:"varint,1,opt,name=permitted,proto3" json:"permitted,omitempty"`
+	HighWatermark int64 `protobuf:"varint,2,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
+	LogStart      int64 `protobuf:"varint,3,opt,name=log_start,json=logStart,proto3" json:"log_start,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatermarksResult) Reset() {
+	*x = WatermarksResult{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatermarksResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatermarksResult) ProtoMessage() {}
+
+func (x *WatermarksResult) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatermarksResult.ProtoReflect.Descriptor instead.
+func (*WatermarksResult) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *WatermarksResult) GetPermitted() bool {
+	if x != nil {
+		return x.Permitted
+	}
+	return false
+}
+
+func (x *WatermarksResult) GetHighWatermark() int64 {
+	if x != nil {
+		return x.HighWatermark
+	}
+	return 0
+}
+
+func (x *WatermarksResult) GetLogStart() int64 {
+	if x != nil {
+		return x.LogStart
+	}
+	return 0
+}
+
 type ReadLogRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Range     *Range                 `protobuf:"bytes,1,opt,name=range,proto3" json:"range,omitempty"`
@@ -2298,7 +2517,7 @@ type ReadLogRequest struct {
 
 func (x *ReadLogRequest) Reset() {
 	*x = ReadLogRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2310,7 +2529,7 @@ func (x *ReadLogRequest) String() string {
 func (*ReadLogRequest) ProtoMessage() {}
 
 func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2323,7 +2542,7 @@ func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{30}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ReadLogRequest) GetRange() *Range {
@@ -2382,7 +2601,7 @@ type ReadLogResponse struct {
 
 func (x *ReadLogResponse) Reset() {
 	*x = ReadLogResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2394,7 +2613,7 @@ func (x *ReadLogResponse) String() string {
 func (*ReadLogResponse) ProtoMessage() {}
 
 func (x *ReadLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2407,7 +2626,7 @@ func (x *ReadLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{31}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ReadLogResponse) GetSegmentBase() int64 {
@@ -2450,7 +2669,7 @@ type TransferLeaseRequest struct {
 
 func (x *TransferLeaseRequest) Reset() {
 	*x = TransferLeaseRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[32]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2462,7 +2681,7 @@ func (x *TransferLeaseRequest) String() string {
 func (*TransferLeaseRequest) ProtoMessage() {}
 
 func (x *TransferLeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[32]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2475,7 +2694,7 @@ func (x *TransferLeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaseRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaseRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{32}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *TransferLeaseRequest) GetRange() *Range {
@@ -2509,7 +2728,7 @@ type TransferLeaseResponse struct {
 
 func (x *TransferLeaseResponse) Reset() {
 	*x = TransferLeaseResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[33]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2521,7 +2740,7 @@ func (x *TransferLeaseResponse) String() string {
 func (*TransferLeaseResponse) ProtoMessage() {}
 
 func (x *TransferLeaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[33]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2534,7 +2753,7 @@ func (x *TransferLeaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaseResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaseResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{33}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *TransferLeaseResponse) GetHolder() string {
@@ -2730,7 +2949,21 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"replica_id\x18\x02 \x01(\x04R\treplicaId\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\"1\n" +
 	"\x19PrepareCompactionResponse\x12\x14\n" +
-	"\x05ready\x18\x01 \x01(\bR\x05ready\"\xb7\x01\n" +
+	"\x05ready\x18\x01 \x01(\bR\x05ready\"G\n" +
+	"\x11WatermarksRequest\x122\n" +
+	"\x05items\x18\x01 \x03(\v2\x1c.vtop.peer.v1.WatermarksItemR\x05items\"\x9d\x01\n" +
+	"\x0eWatermarksItem\x12)\n" +
+	"\x05range\x18\x01 \x01(\v2\x13.vtop.peer.v1.RangeR\x05range\x12\x1d\n" +
+	"\n" +
+	"replica_id\x18\x02 \x01(\x04R\treplicaId\x12\x14\n" +
+	"\x05epoch\x18\x03 \x01(\x05R\x05epoch\x12+\n" +
+	"\x11compaction_rounds\x18\x04 \x01(\x04R\x10compactionRounds\"N\n" +
+	"\x12WatermarksResponse\x128\n" +
+	"\aresults\x18\x01 \x03(\v2\x1e.vtop.peer.v1.WatermarksResultR\aresults\"t\n" +
+	"\x10WatermarksResult\x12\x1c\n" +
+	"\tpermitted\x18\x01 \x01(\bR\tpermitted\x12%\n" +
+	"\x0ehigh_watermark\x18\x02 \x01(\x03R\rhighWatermark\x12\x1b\n" +
+	"\tlog_start\x18\x03 \x01(\x03R\blogStart\"\xb7\x01\n" +
 	"\x0eReadLogRequest\x12)\n" +
 	"\x05range\x18\x01 \x01(\v2\x13.vtop.peer.v1.RangeR\x05range\x12\x1d\n" +
 	"\n" +
@@ -2793,7 +3026,7 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x15JOIN_OUTCOME_ACCEPTED\x10\x01\x12\x1b\n" +
 	"\x17JOIN_OUTCOME_NAME_TAKEN\x10\x02\x12\x18\n" +
 	"\x14JOIN_OUTCOME_PENDING\x10\x03\x12\x1e\n" +
-	"\x1aJOIN_OUTCOME_RESTORED_COPY\x10\x042\x84\x06\n" +
+	"\x1aJOIN_OUTCOME_RESTORED_COPY\x10\x042\xd5\x06\n" +
 	"\vPeerService\x12I\n" +
 	"\bIdentify\x12\x1d.vtop.peer.v1.IdentifyRequest\x1a\x1e.vtop.peer.v1.IdentifyResponse\x12C\n" +
 	"\x06Pledge\x12\x1b.vtop.peer.v1.PledgeRequest\x1a\x1c.vtop.peer.v1.PledgeResponse\x12=\n" +
@@ -2801,7 +3034,9 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\aPropose\x12\x1c.vtop.peer.v1.ProposeRequest\x1a\x1d.vtop.peer.v1.ProposeResponse\x12L\n" +
 	"\tReadIndex\x12\x1e.vtop.peer.v1.ReadIndexRequest\x1a\x1f.vtop.peer.v1.ReadIndexResponse\x12@\n" +
 	"\x05Fence\x12\x1a.vtop.peer.v1.FenceRequest\x1a\x1b.vtop.peer.v1.FenceResponse\x12F\n" +
-	"\aLogEnds\x12\x1c.vtop.peer.v1.LogEndsRequest\x1a\x1d.vtop.peer.v1.LogEndsResponse\x12F\n" +
+	"\aLogEnds\x12\x1c.vtop.peer.v1.LogEndsRequest\x1a\x1d.vtop.peer.v1.LogEndsResponse\x12O\n" +
+	"\n" +
+	"Watermarks\x12\x1f.vtop.peer.v1.WatermarksRequest\x1a .vtop.peer.v1.WatermarksResponse\x12F\n" +
 	"\aReadLog\x12\x1c.vtop.peer.v1.ReadLogRequest\x1a\x1d.vtop.peer.v1.ReadLogResponse\x12d\n" +
 	"\x11PrepareCompaction\x12&.vtop.peer.v1.PrepareCompactionRequest\x1a'.vtop.peer.v1.PrepareCompactionResponse\x12X\n" +
 	"\rTransferLease\x12\".vtop.peer.v1.TransferLeaseRequest\x1a#.vtop.peer.v1.TransferLeaseResponseB+Z)github.com/vtop-log/vtop/transport/peerpbb\x06proto3"
@@ -2819,7 +3054,7 @@ func file_transport_peerpb_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_transport_peerpb_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_transport_peerpb_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_transport_peerpb_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_transport_peerpb_peer_proto_goTypes = []any{
 	(Code)(0),                         // 0: vtop.peer.v1.Code
 	(JoinOutcome)(0),                  // 1: vtop.peer.v1.JoinOutcome
@@ -2853,10 +3088,14 @@ var file_transport_peerpb_peer_proto_goTypes = []any{
 	(*LogEndsResult)(nil),             // 29: vtop.peer.v1.LogEndsResult
 	(*PrepareCompactionRequest)(nil),  // 30: vtop.peer.v1.PrepareCompactionRequest
 	(*PrepareCompactionResponse)(nil), // 31: vtop.peer.v1.PrepareCompactionResponse
-	(*ReadLogRequest)(nil),            // 32: vtop.peer.v1.ReadLogRequest
-	(*ReadLogResponse)(nil),           // 33: vtop.peer.v1.ReadLogResponse
-	(*TransferLeaseRequest)(nil),      // 34: vtop.peer.v1.TransferLeaseRequest
-	(*TransferLeaseResponse)(nil),     // 35: vtop.peer.v1.TransferLeaseResponse
+	(*WatermarksRequest)(nil),         // 32: vtop.peer.v1.WatermarksRequest
+	(*WatermarksItem)(nil),            // 33: vtop.peer.v1.WatermarksItem
+	(*WatermarksResponse)(nil),        // 34: vtop.peer.v1.WatermarksResponse
+	(*WatermarksResult)(nil),          // 35: vtop.peer.v1.WatermarksResult
+	(*ReadLogRequest)(nil),            // 36: vtop.peer.v1.ReadLogRequest
+	(*ReadLogResponse)(nil),           // 37: vtop.peer.v1.ReadLogResponse
+	(*TransferLeaseRequest)(nil),      // 38: vtop.peer.v1.TransferLeaseRequest
+	(*TransferLeaseResponse)(nil),     // 39: vtop.peer.v1.TransferLeaseResponse
 }
 var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	0,  // 0: vtop.peer.v1.ErrorDetail.code:type_name -> vtop.peer.v1.Code
@@ -2887,33 +3126,38 @@ var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	5,  // 25: vtop.peer.v1.LogEndsItem.range:type_name -> vtop.peer.v1.Range
 	29, // 26: vtop.peer.v1.LogEndsResponse.results:type_name -> vtop.peer.v1.LogEndsResult
 	0,  // 27: vtop.peer.v1.LogEndsResult.code:type_name -> vtop.peer.v1.Code
-	5,  // 28: vtop.peer.v1.ReadLogRequest.range:type_name -> vtop.peer.v1.Range
-	5,  // 29: vtop.peer.v1.TransferLeaseRequest.range:type_name -> vtop.peer.v1.Range
-	11, // 30: vtop.peer.v1.PeerService.Identify:input_type -> vtop.peer.v1.IdentifyRequest
-	14, // 31: vtop.peer.v1.PeerService.Pledge:input_type -> vtop.peer.v1.PledgeRequest
-	16, // 32: vtop.peer.v1.PeerService.Join:input_type -> vtop.peer.v1.JoinRequest
-	18, // 33: vtop.peer.v1.PeerService.Propose:input_type -> vtop.peer.v1.ProposeRequest
-	20, // 34: vtop.peer.v1.PeerService.ReadIndex:input_type -> vtop.peer.v1.ReadIndexRequest
-	22, // 35: vtop.peer.v1.PeerService.Fence:input_type -> vtop.peer.v1.FenceRequest
-	26, // 36: vtop.peer.v1.PeerService.LogEnds:input_type -> vtop.peer.v1.LogEndsRequest
-	32, // 37: vtop.peer.v1.PeerService.ReadLog:input_type -> vtop.peer.v1.ReadLogRequest
-	30, // 38: vtop.peer.v1.PeerService.PrepareCompaction:input_type -> vtop.peer.v1.PrepareCompactionRequest
-	34, // 39: vtop.peer.v1.PeerService.TransferLease:input_type -> vtop.peer.v1.TransferLeaseRequest
-	12, // 40: vtop.peer.v1.PeerService.Identify:output_type -> vtop.peer.v1.IdentifyResponse
-	15, // 41: vtop.peer.v1.PeerService.Pledge:output_type -> vtop.peer.v1.PledgeResponse
-	17, // 42: vtop.peer.v1.PeerService.Join:output_type -> vtop.peer.v1.JoinResponse
-	19, // 43: vtop.peer.v1.PeerService.Propose:output_type -> vtop.peer.v1.ProposeResponse
-	21, // 44: vtop.peer.v1.PeerService.ReadIndex:output_type -> vtop.peer.v1.ReadIndexResponse
-	24, // 45: vtop.peer.v1.PeerService.Fence:output_type -> vtop.peer.v1.FenceResponse
-	28, // 46: vtop.peer.v1.PeerService.LogEnds:output_type -> vtop.peer.v1.LogEndsResponse
-	33, // 47: vtop.peer.v1.PeerService.ReadLog:output_type -> vtop.peer.v1.ReadLogResponse
-	31, // 48: vtop.peer.v1.PeerService.PrepareCompaction:output_type -> vtop.peer.v1.PrepareCompactionResponse
-	35, // 49: vtop.peer.v1.PeerService.TransferLease:output_type -> vtop.peer.v1.TransferLeaseResponse
-	40, // [40:50] is the sub-list for method output_type
-	30, // [30:40] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	33, // 28: vtop.peer.v1.WatermarksRequest.items:type_name -> vtop.peer.v1.WatermarksItem
+	5,  // 29: vtop.peer.v1.WatermarksItem.range:type_name -> vtop.peer.v1.Range
+	35, // 30: vtop.peer.v1.WatermarksResponse.results:type_name -> vtop.peer.v1.WatermarksResult
+	5,  // 31: vtop.peer.v1.ReadLogRequest.range:type_name -> vtop.peer.v1.Range
+	5,  // 32: vtop.peer.v1.TransferLeaseRequest.range:type_name -> vtop.peer.v1.Range
+	11, // 33: vtop.peer.v1.PeerService.Identify:input_type -> vtop.peer.v1.IdentifyRequest
+	14, // 34: vtop.peer.v1.PeerService.Pledge:input_type -> vtop.peer.v1.PledgeRequest
+	16, // 35: vtop.peer.v1.PeerService.Join:input_type -> vtop.peer.v1.JoinRequest
+	18, // 36: vtop.peer.v1.PeerService.Propose:input_type -> vtop.peer.v1.ProposeRequest
+	20, // 37: vtop.peer.v1.PeerService.ReadIndex:input_type -> vtop.peer.v1.ReadIndexRequest
+	22, // 38: vtop.peer.v1.PeerService.Fence:input_type -> vtop.peer.v1.FenceRequest
+	26, // 39: vtop.peer.v1.PeerService.LogEnds:input_type -> vtop.peer.v1.LogEndsRequest
+	32, // 40: vtop.peer.v1.PeerService.Watermarks:input_type -> vtop.peer.v1.WatermarksRequest
+	36, // 41: vtop.peer.v1.PeerService.ReadLog:input_type -> vtop.peer.v1.ReadLogRequest
+	30, // 42: vtop.peer.v1.PeerService.PrepareCompaction:input_type -> vtop.peer.v1.PrepareCompactionRequest
+	38, // 43: vtop.peer.v1.PeerService.TransferLease:input_type -> vtop.peer.v1.TransferLeaseRequest
+	12, // 44: vtop.peer.v1.PeerService.Identify:output_type -> vtop.peer.v1.IdentifyResponse
+	15, // 45: vtop.peer.v1.PeerService.Pledge:output_type -> vtop.peer.v1.PledgeResponse
+	17, // 46: vtop.peer.v1.PeerService.Join:output_type -> vtop.peer.v1.JoinResponse
+	19, // 47: vtop.peer.v1.PeerService.Propose:output_type -> vtop.peer.v1.ProposeResponse
+	21, // 48: vtop.peer.v1.PeerService.ReadIndex:output_type -> vtop.peer.v1.ReadIndexResponse
+	24, // 49: vtop.peer.v1.PeerService.Fence:output_type -> vtop.peer.v1.FenceResponse
+	28, // 50: vtop.peer.v1.PeerService.LogEnds:output_type -> vtop.peer.v1.LogEndsResponse
+	34, // 51: vtop.peer.v1.PeerService.Watermarks:output_type -> vtop.peer.v1.WatermarksResponse
+	37, // 52: vtop.peer.v1.PeerService.ReadLog:output_type -> vtop.peer.v1.ReadLogResponse
+	31, // 53: vtop.peer.v1.PeerService.PrepareCompaction:output_type -> vtop.peer.v1.PrepareCompactionResponse
+	39, // 54: vtop.peer.v1.PeerService.TransferLease:output_type -> vtop.peer.v1.TransferLeaseResponse
+	44, // [44:55] is the sub-list for method output_type
+	33, // [33:44] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_transport_peerpb_peer_proto_init() }
@@ -2927,7 +3171,7 @@ func file_transport_peerpb_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_transport_peerpb_peer_proto_rawDesc), len(file_transport_peerpb_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   34,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

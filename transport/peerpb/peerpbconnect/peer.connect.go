@@ -52,6 +52,8 @@ const (
 	PeerServiceFenceProcedure = "/vtop.peer.v1.PeerService/Fence"
 	// PeerServiceLogEndsProcedure is the fully-qualified name of the PeerService's LogEnds RPC.
 	PeerServiceLogEndsProcedure = "/vtop.peer.v1.PeerService/LogEnds"
+	// PeerServiceWatermarksProcedure is the fully-qualified name of the PeerService's Watermarks RPC.
+	PeerServiceWatermarksProcedure = "/vtop.peer.v1.PeerService/Watermarks"
 	// PeerServiceReadLogProcedure is the fully-qualified name of the PeerService's ReadLog RPC.
 	PeerServiceReadLogProcedure = "/vtop.peer.v1.PeerService/ReadLog"
 	// PeerServicePrepareCompactionProcedure is the fully-qualified name of the PeerService's
@@ -79,6 +81,8 @@ type PeerServiceClient interface {
 	Fence(context.Context, *connect.Request[peerpb.FenceRequest]) (*connect.Response[peerpb.FenceResponse], error)
 	// LogEnds returns the log ends of replicas. It changes nothing.
 	LogEnds(context.Context, *connect.Request[peerpb.LogEndsRequest]) (*connect.Response[peerpb.LogEndsResponse], error)
+	// Watermarks asks a leader whether a follower may serve a consumer's fetch, and up to which offset.
+	Watermarks(context.Context, *connect.Request[peerpb.WatermarksRequest]) (*connect.Response[peerpb.WatermarksResponse], error)
 	// ReadLog reads durable batches of a replica that promised the caller's epoch.
 	ReadLog(context.Context, *connect.Request[peerpb.ReadLogRequest]) (*connect.Response[peerpb.ReadLogResponse], error)
 	// PrepareCompaction asks a follower to store the outputs of a compaction round. The leader repeats it until the
@@ -141,6 +145,12 @@ func NewPeerServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 			connect.WithSchema(peerServiceMethods.ByName("LogEnds")),
 			connect.WithClientOptions(opts...),
 		),
+		watermarks: connect.NewClient[peerpb.WatermarksRequest, peerpb.WatermarksResponse](
+			httpClient,
+			baseURL+PeerServiceWatermarksProcedure,
+			connect.WithSchema(peerServiceMethods.ByName("Watermarks")),
+			connect.WithClientOptions(opts...),
+		),
 		readLog: connect.NewClient[peerpb.ReadLogRequest, peerpb.ReadLogResponse](
 			httpClient,
 			baseURL+PeerServiceReadLogProcedure,
@@ -171,6 +181,7 @@ type peerServiceClient struct {
 	readIndex         *connect.Client[peerpb.ReadIndexRequest, peerpb.ReadIndexResponse]
 	fence             *connect.Client[peerpb.FenceRequest, peerpb.FenceResponse]
 	logEnds           *connect.Client[peerpb.LogEndsRequest, peerpb.LogEndsResponse]
+	watermarks        *connect.Client[peerpb.WatermarksRequest, peerpb.WatermarksResponse]
 	readLog           *connect.Client[peerpb.ReadLogRequest, peerpb.ReadLogResponse]
 	prepareCompaction *connect.Client[peerpb.PrepareCompactionRequest, peerpb.PrepareCompactionResponse]
 	transferLease     *connect.Client[peerpb.TransferLeaseRequest, peerpb.TransferLeaseResponse]
@@ -211,6 +222,11 @@ func (c *peerServiceClient) LogEnds(ctx context.Context, req *connect.Request[pe
 	return c.logEnds.CallUnary(ctx, req)
 }
 
+// Watermarks calls vtop.peer.v1.PeerService.Watermarks.
+func (c *peerServiceClient) Watermarks(ctx context.Context, req *connect.Request[peerpb.WatermarksRequest]) (*connect.Response[peerpb.WatermarksResponse], error) {
+	return c.watermarks.CallUnary(ctx, req)
+}
+
 // ReadLog calls vtop.peer.v1.PeerService.ReadLog.
 func (c *peerServiceClient) ReadLog(ctx context.Context, req *connect.Request[peerpb.ReadLogRequest]) (*connect.Response[peerpb.ReadLogResponse], error) {
 	return c.readLog.CallUnary(ctx, req)
@@ -243,6 +259,8 @@ type PeerServiceHandler interface {
 	Fence(context.Context, *connect.Request[peerpb.FenceRequest]) (*connect.Response[peerpb.FenceResponse], error)
 	// LogEnds returns the log ends of replicas. It changes nothing.
 	LogEnds(context.Context, *connect.Request[peerpb.LogEndsRequest]) (*connect.Response[peerpb.LogEndsResponse], error)
+	// Watermarks asks a leader whether a follower may serve a consumer's fetch, and up to which offset.
+	Watermarks(context.Context, *connect.Request[peerpb.WatermarksRequest]) (*connect.Response[peerpb.WatermarksResponse], error)
 	// ReadLog reads durable batches of a replica that promised the caller's epoch.
 	ReadLog(context.Context, *connect.Request[peerpb.ReadLogRequest]) (*connect.Response[peerpb.ReadLogResponse], error)
 	// PrepareCompaction asks a follower to store the outputs of a compaction round. The leader repeats it until the
@@ -301,6 +319,12 @@ func NewPeerServiceHandler(svc PeerServiceHandler, opts ...connect.HandlerOption
 		connect.WithSchema(peerServiceMethods.ByName("LogEnds")),
 		connect.WithHandlerOptions(opts...),
 	)
+	peerServiceWatermarksHandler := connect.NewUnaryHandler(
+		PeerServiceWatermarksProcedure,
+		svc.Watermarks,
+		connect.WithSchema(peerServiceMethods.ByName("Watermarks")),
+		connect.WithHandlerOptions(opts...),
+	)
 	peerServiceReadLogHandler := connect.NewUnaryHandler(
 		PeerServiceReadLogProcedure,
 		svc.ReadLog,
@@ -335,6 +359,8 @@ func NewPeerServiceHandler(svc PeerServiceHandler, opts ...connect.HandlerOption
 			peerServiceFenceHandler.ServeHTTP(w, r)
 		case PeerServiceLogEndsProcedure:
 			peerServiceLogEndsHandler.ServeHTTP(w, r)
+		case PeerServiceWatermarksProcedure:
+			peerServiceWatermarksHandler.ServeHTTP(w, r)
 		case PeerServiceReadLogProcedure:
 			peerServiceReadLogHandler.ServeHTTP(w, r)
 		case PeerServicePrepareCompactionProcedure:
@@ -376,6 +402,10 @@ func (UnimplementedPeerServiceHandler) Fence(context.Context, *connect.Request[p
 
 func (UnimplementedPeerServiceHandler) LogEnds(context.Context, *connect.Request[peerpb.LogEndsRequest]) (*connect.Response[peerpb.LogEndsResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("vtop.peer.v1.PeerService.LogEnds is not implemented"))
+}
+
+func (UnimplementedPeerServiceHandler) Watermarks(context.Context, *connect.Request[peerpb.WatermarksRequest]) (*connect.Response[peerpb.WatermarksResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("vtop.peer.v1.PeerService.Watermarks is not implemented"))
 }
 
 func (UnimplementedPeerServiceHandler) ReadLog(context.Context, *connect.Request[peerpb.ReadLogRequest]) (*connect.Response[peerpb.ReadLogResponse], error) {
