@@ -79,7 +79,7 @@ func TestRecompress_AcceptsEveryLevel(t *testing.T) {
 func TestInspect(t *testing.T) {
 	for _, codec := range codecs {
 		records := []Record{{Key: []byte("a"), Timestamp: 9}, {Key: []byte{}, Timestamp: -1}, {Timestamp: 4}}
-		for n, want := range map[int]Summary{2: {false, 9, 9}, 3: {true, 4, 9}} {
+		for n, want := range map[int]Summary{2: {false, 9, 9, 7}, 3: {true, 4, 9, 7}} {
 			if got, err := Build(Spec{Codec: codec, Records: records[:n]}).Inspect(); err != nil || got != want {
 				t.Errorf("%s, %d records: got %+v, %v", codec, n, got, err)
 			}

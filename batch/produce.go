@@ -32,6 +32,8 @@ type Summary struct {
 	// MinTimestamp and MaxTimestamp ignore records without a timestamp. If no record has one, the minimum is above the
 	// maximum.
 	MinTimestamp, MaxTimestamp int64
+	// LargestRecord is the size of the largest record in bytes, without its length field.
+	LargestRecord int
 }
 
 // Inspect validates and summarizes the records of a batch that has passed Check. The errors are those of Records, with
@@ -48,6 +50,8 @@ func (b Batch) Inspect() (s Summary, err error) {
 	s.MinTimestamp, s.MaxTimestamp = math.MaxInt64, math.MinInt64
 	c := newCursor(b, plain)
 	for c.next() {
+		var delta [binary.MaxVarintLen64]byte
+		s.LargestRecord = max(s.LargestRecord, len(c.before)+binary.PutVarint(delta[:], c.offsetDelta)+len(c.after))
 		s.Keyless = s.Keyless || c.key == nil
 		if at := c.timestamp(); at != noTimestamp {
 			s.MinTimestamp, s.MaxTimestamp = min(s.MinTimestamp, at), max(s.MaxTimestamp, at)

@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/topicconfig"
 )
@@ -18,7 +17,8 @@ import (
 // Produce: v3-13 (advertised from 0; see api.advertisedMin)
 //
 //   - Each range must have exactly one record batch of format 2, as in Kafka since v3. The batch is fully validated,
-//     including its CRC32C, and stored as received. The node fills in the offsets and the epoch.
+//     including its CRC32C, and checked against the topic's settings (produce_batch.go). It is stored as received,
+//     unless compression.type names another codec. The node fills in the offsets and the epoch.
 //   - The reader goroutine admits batches (passes them to Node.Append) in request order, frees the request's memory
 //     and reads the next request. The writer goroutine waits for the acknowledgements.
 //   - acks=-1 always waits for a majority (I1). acks=1 waits for the local fsync. acks=0 has no response: as in
@@ -217,16 +217,9 @@ func (a *admission) topic(p *produceCall, t *kmsg.ProduceRequestTopic) {
 // part validates one batch and admits it. After a temporary error it waits and retries.
 func (a *admission) part(part *producePart, r vtop.Range, records []byte, config map[string]string) {
 	part.r = r
-	b, rest, err := batch.Parse(records, topicconfig.BatchLimit(config))
-	if err == nil && len(rest) > 0 {
-		err = fmt.Errorf("%w: expected exactly one batch, but %d more bytes follow it", vtop.ErrUnsupportedBatch, len(rest))
-	}
-	if err == nil {
-		err = b.Check()
-	}
-	if err == nil && b.HasAppendTime() {
-		err = fmt.Errorf("%w: producers may not set the LogAppendTime attribute", vtop.ErrUnsupportedBatch)
-	}
+	node, rules := a.conn.server.node, topicconfig.ParseProduce(config)
+	now := node.Now().UnixMilli()
+	b, err := prepareBatch(records, rules, now)
 	if err != nil {
 		part.fail(err)
 		return
@@ -235,11 +228,9 @@ func (a *admission) part(part *producePart, r vtop.Range, records []byte, config
 	if id := b.ProducerID(); id >= 0 {
 		part.key, part.first = producerKey{r, id, b.ProducerEpoch()}, b.BaseSequence()
 	}
-	if topicconfig.AppendTime(config) {
-		part.appended = a.conn.server.node.Now().UnixMilli()
-		b.SetAppendTime(part.appended)
+	if rules.AppendTime {
+		part.appended = now
 	}
-	node := a.conn.server.node
 	for {
 		node.Append(a.conn.ctx, r, -1, b, a.acks, part.done)
 		if part.state.Load() != partDone || part.result.Err == nil || part.result.Base >= 0 {

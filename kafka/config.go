@@ -35,7 +35,7 @@ type Config struct {
 	FrameTimeout time.Duration
 	// WriteTimeout is the time allowed to write a response. One second is added for each 32 KiB.
 	WriteTimeout time.Duration
-	// LeaderWait is how long Produce and Fetch wait for this node's promotion to finish, and how long Metadata waits
+	// LeaderWait is how long Produce, Fetch and ListOffsets wait for this node's promotion, and how long Metadata waits
 	// for a range that just lost its leader. Waiting saves clients a backoff during a failover.
 	LeaderWait time.Duration
 	// AdminTimeout is the timeout for metadata changes whose request has none, and for automatic topic creation.

@@ -67,6 +67,7 @@ var codeTable = [...]codeRow{
 	{vtop.ErrBatchTooLarge, kerr.MessageTooLarge, kerr.MessageTooLarge, kerr.MessageTooLarge},
 	{vtop.ErrCorruptBatch, kerr.CorruptMessage, kerr.CorruptMessage, kerr.CorruptMessage},
 	{vtop.ErrUnsupportedBatch, kerr.InvalidRecord, kerr.InvalidRecord, kerr.InvalidRecord},
+	{errTimestamp, kerr.InvalidTimestamp, kerr.InvalidTimestamp, kerr.InvalidTimestamp},
 	{vtop.ErrOutOfOrderSequence, kerr.OutOfOrderSequenceNumber, kerr.OutOfOrderSequenceNumber,
 		kerr.OutOfOrderSequenceNumber},
 	{vtop.ErrStaleProducerEpoch, kerr.InvalidProducerEpoch, kerr.InvalidProducerEpoch, kerr.InvalidProducerEpoch},

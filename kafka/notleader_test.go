@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -29,7 +30,7 @@ func TestNotLeader_NodeCatchesUpBeforeItRefuses(t *testing.T) {
 		{"no such topic is known, and the Raft leader does not answer", "new", nil, true,
 			kerr.NotLeaderForPartition.Code},
 	} {
-		for _, api := range []string{"Produce", "Fetch"} {
+		for _, api := range []string{"Produce", "Fetch", "ListOffsets"} {
 			t.Run(api+"/"+tc.name, func(t *testing.T) {
 				c := newFakeCluster(t, 2, patientServer)
 				r := c.topic("t", 1)[0]
@@ -39,9 +40,12 @@ func TestNotLeader_NodeCatchesUpBeforeItRefuses(t *testing.T) {
 				c.noQuorum = tc.noQuorum
 				conn := dial(t, c.nodes[1])
 				var code int16
-				if api == "Produce" {
+				switch api {
+				case "Produce":
 					code = produced(conn.ask(t, produceRequest(10, -1, tc.topic, 0, oneBatch("x", nil)))).ErrorCode
-				} else {
+				case "ListOffsets":
+					code = endCode(t, c.nodes[1], tc.topic)
+				default:
 					code = fetched(conn.ask(t, fetchRequest(11, tc.topic, 0, 0))).ErrorCode
 				}
 				if code != tc.code || c.catchUps.Load() != 1 {
@@ -83,5 +87,22 @@ func TestNotLeader_DeletedIDNeedsNoCatchUp(t *testing.T) {
 	req.Topics[0].TopicID = id
 	if p := produced(dial(t, c.nodes[0]).ask(t, req)); p.ErrorCode != kerr.UnknownTopicID.Code || c.catchUps.Load() != 0 {
 		t.Errorf("code %d after %d catch-ups", p.ErrorCode, c.catchUps.Load())
+	}
+}
+
+// endCode asks a node for the end offset of range 0, and returns the error code.
+func endCode(t *testing.T, n *fakeNode, topic string) int16 {
+	req := &kmsg.ListOffsetsRequest{Version: 3, ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{
+		{Topic: topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: latestTimestamp}}}}}
+	return dial(t, n).ask(t, req).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].ErrorCode
+}
+
+func TestListOffsets_WaitsForThePromotion(t *testing.T) {
+	c := newFakeCluster(t, 1, patientServer)
+	r := c.topic("t", 1)[0]
+	c.grant(r, "n1", false)
+	c.committed = func() { time.AfterFunc(50*time.Millisecond, func() { c.grant(r, "n1", true) }) }
+	if code := endCode(t, c.nodes[0], "t"); code != 0 {
+		t.Errorf("code %d", code)
 	}
 }

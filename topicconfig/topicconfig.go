@@ -202,7 +202,7 @@ func Parse(config map[string]string) Config {
 		SegmentBytes:      number(config, SegmentBytes),
 		SegmentAge:        millis(number(config, SegmentMs)),
 		SegmentJitter:     millis(number(config, SegmentJitterMs)),
-		MaxMessageBytes:   BatchLimit(config),
+		MaxMessageBytes:   ParseProduce(config).MaxBatch,
 		MinInsyncReplicas: int(number(config, MinInsyncReplicas)),
 		DeleteRetention:   millis(number(config, DeleteRetentionMs)),
 		MinCompactionLag:  millis(number(config, MinCompactionLagMs)),
@@ -256,22 +256,6 @@ func (c Config) RollJitter(r vtop.Range, base vtop.Offset) time.Duration {
 	}
 	source := rand.NewPCG(binary.BigEndian.Uint64(r.Topic[:])+uint64(r.Index), uint64(base))
 	return time.Duration(source.Uint64() % uint64(most))
-}
-
-// BatchLimit returns the same as Parse(config).MaxMessageBytes, but faster: it is called for every batch.
-func BatchLimit(config map[string]string) int {
-	if _, ok := config[MaxMessageBytes]; !ok {
-		return defaultBatchLimit
-	}
-	return int(min(number(config, MaxMessageBytes), MaxBatchBytes))
-}
-
-const defaultBatchLimit = 1048588
-
-// AppendTime reports whether records get the leader's time: message.timestamp.type=LogAppendTime. It is called for
-// every batch.
-func AppendTime(config map[string]string) bool {
-	return config[MessageTimestampType] == "LogAppendTime"
 }
 
 // text returns the normalized value of a known key, or its default if the value is not set or not valid.

@@ -22,8 +22,19 @@ func TestKeys_SortedAndDefaultsValid(t *testing.T) {
 			t.Errorf("%s has no documentation", k.Name)
 		}
 	}
-	if BatchLimit(nil) != Parse(nil).MaxMessageBytes {
-		t.Errorf("BatchLimit %d, Parse %d", BatchLimit(nil), Parse(nil).MaxMessageBytes)
+}
+
+func TestParseProduce_DoesNotAllocate(t *testing.T) {
+	config := map[string]string{CleanupPolicy: "delete,compact", CompressionType: "zstd", ZstdLevel: "7", GzipLevel: "2",
+		MaxMessageBytes: "2147483647", MaxDecompressedBytes: "5", TimestampBeforeMaxMs: "6"}
+	want := Produce{MaxBatch: MaxBatchBytes, MaxRecord: 5, Keyed: true, BeforeMs: 6, AfterMs: 3600000, Compression: "zstd",
+		Level: 7}
+	var got Produce
+	if n := testing.AllocsPerRun(10, func() { got = ParseProduce(config) }); n != 0 || got != want {
+		t.Errorf("got %+v with %v allocations, want %+v", got, n, want)
+	}
+	if ParseProduce(nil).ChecksRecords() {
+		t.Error("batches are decompressed with the default settings")
 	}
 }
 
