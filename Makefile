@@ -80,6 +80,7 @@ fuzz: ## fuzz every decoder for FUZZTIME=60s
 
 cluster-test: build ## test real processes, clients and disks; skipped tests print the reason
 	./tools/cluster-test.sh ./test/bench ./test/cluster
+	GOFLAGS="$$GOFLAGS -run=^TestSame_" ./tools/cluster-test.sh ./test/clients
 
 repair-test: build ## test seal, repair, drain and healing with real processes
 	./tools/cluster-test.sh ./test/repair

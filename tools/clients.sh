@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
 # Runs real Kafka clients against vtop and against another Kafka server, and writes the results to docs/clients.md
-# (or to VTOP_CLIENTS_DOC). The arguments select parts; the default is all except apache:
+# (or to VTOP_CLIENTS_DOC). The arguments select parts; the default is all except apache and same:
 #   vtop     all clients against vtop
 #   tools    Kafka's command-line tools
 #   franz    franz-go's own tests
 #   kfake    all clients against franz-go's fake broker
 #   apache   all clients against Apache Kafka; needs more memory and time
+#   same     the TestSame_ tests against Apache Kafka; "make cluster-test" runs them against vtop
 # Dependencies are downloaded once into VTOP_TEST_CACHE, by default under the user's cache directory. A missing
 # runtime is noted in the table. With VTOP_CLIENTS_STRICT=1, it fails the run.
 set -uo pipefail
@@ -27,9 +28,10 @@ status=0
 for part in "$@"; do
   case $part in
     tools) test=TestTools_Vtop ;;
+    same) test=TestApache_Same ;;
     franz) test=TestFranzGo_OwnTests ;;
     vtop | kfake | apache) test=TestClients_${part^} ;;
-    *) echo "clients: unknown part $part: want vtop, tools, franz, kfake or apache" >&2; exit 2 ;;
+    *) echo "clients: unknown part $part: want vtop, tools, franz, kfake, apache or same" >&2; exit 2 ;;
   esac
   began=$SECONDS
   if ! run 60m "$test"; then
@@ -39,7 +41,7 @@ for part in "$@"; do
   echo "clients: $part took $((SECONDS - began)) s"
 done
 # Write the page unless VTOP_CLIENTS or VTOP_FEATURES selected a subset.
-if [ -z "${VTOP_CLIENTS:-}${VTOP_FEATURES:-}" ]; then
+if [ -z "${VTOP_CLIENTS:-}${VTOP_FEATURES:-}" ] && [ "$*" != same ]; then
   run 1m TestDocument || status=1
 fi
 exit $status
