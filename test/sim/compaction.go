@@ -27,6 +27,11 @@ func (p *plan) planCompaction(seed uint64) {
 	p.config[topicconfig.CleanupPolicy] = [...]string{"compact", "compact,delete"}[rng.IntN(2)]
 	p.config[topicconfig.MaxCompactionLagMs] = fmt.Sprint(500 + rng.IntN(4000))
 	p.config[topicconfig.DeleteRetentionMs] = fmt.Sprint(rng.IntN(5000))
+	// One host misses several rounds, and the next fault comes at about the time of its return.
+	away := time.Duration(3000+rng.IntN(6000)) * time.Millisecond
+	at := rng.IntN(2) * rng.IntN(len(p.events))
+	p.events[at].after += away - time.Second
+	p.events = slices.Insert(p.events, at, event{kind: isolate, host: rng.IntN(p.hosts), n: 1, dur: away})
 }
 
 // record makes a record with a value. In a compacted run it gets one of a few keys, which change every five seconds,
