@@ -27,6 +27,15 @@ func (k *rackClient) OnFetchBatchRead(b kgo.BrokerMetadata, _ string, _ int32, _
 	k.from.Store(*b.Rack)
 }
 
+func (k *rackClient) connect(c *harness.Cluster, rack string, opts ...kgo.Opt) {
+	opts = append(opts, kgo.Rack(rack), kgo.WithHooks(k), kgo.DefaultProduceTopic("near"), kgo.ConsumeTopics("near"),
+		kgo.ConsumeStartOffset(kgo.NewOffset().At(k.next)), kgo.ConsumeResetOffset(kgo.NoResetOffset()))
+	var err error
+	if k.Client, err = kgo.NewClient(append(harness.ClientOptions(c.Bootstrap()), opts...)...); err != nil {
+		k.t.Fatal(err)
+	}
+}
+
 // echo writes one record and reads it. It fails the test on a gap, a duplicate, an error, or an end that decreases.
 func (k *rackClient) echo() {
 	ctx, cancel := context.WithTimeout(k.t.Context(), 3*time.Minute)
@@ -77,17 +86,15 @@ func TestRack_ConsumerReadsFromItsRack(t *testing.T) {
 	leader, _ := c.PlaceHolder("near", true)
 	follower := c.Nodes[(leader.Index+1)%3]
 	k := &rackClient{t: t}
-	var err error
-	k.Client, err = kgo.NewClient(append(harness.ClientOptions(c.Bootstrap()), kgo.Rack(follower.Name), kgo.WithHooks(k),
-		kgo.DefaultProduceTopic("near"), kgo.ConsumeTopics("near"), kgo.ConsumeResetOffset(kgo.NoResetOffset().AtStart()))...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer k.Close()
+	k.connect(c, follower.Name)
+	defer func() { k.Close() }()
 	k.readsFrom(follower, true, "at first")
 	net.Isolate(follower.Index)
 	k.readsFrom(follower, false, "while the follower is cut off")
 	net.Rejoin(follower.Index)
+	// A dead follower cannot refer the client back, and by default franz-go asks the leader again only after 30 minutes.
+	k.Close()
+	k.connect(c, follower.Name, kgo.RecheckPreferredReplicaInterval(2*time.Second))
 	k.readsFrom(follower, true, "after the cut")
 	follower.Kill()
 	k.readsFrom(follower, false, "while the follower is down")
