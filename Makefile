@@ -80,7 +80,7 @@ fuzz: ## fuzz every decoder for FUZZTIME=60s
 
 cluster-test: build ## test real processes, clients and disks; skipped tests print the reason
 	./tools/cluster-test.sh ./test/bench ./test/cluster
-	GOFLAGS="$$GOFLAGS -run=^TestSame_" ./tools/cluster-test.sh ./test/clients
+	GOFLAGS="$$GOFLAGS -run=^TestSame_|^TestGroups_CoordinatorKilled" ./tools/cluster-test.sh ./test/clients
 
 repair-test: build ## test seal, repair, drain and healing with real processes
 	./tools/cluster-test.sh ./test/repair
@@ -93,7 +93,7 @@ chaos: build ## inject every fault into clusters under load: SEED, RUNS=2, FAULT
 chaos-long: build ## repeat chaos on new clusters for MINUTES=60, starting at SEED
 	$(CHAOS) VTOP_CHAOS_MINUTES=$(or $(MINUTES),60) $(GO) test -tags cluster -count=1 -timeout 0 -v -run '^TestChaos$$' ./test/chaos
 
-clients: build ## test Kafka clients and write docs/clients.md: PARTS="vtop tools franz kfake", also apache
+clients: build ## test Kafka clients and write docs/clients.md: PARTS="vtop migrate tools franz kfake", also apache
 	./tools/clients.sh $(PARTS)
 
 bench: build ## measure the figures of docs/performance.md on this machine

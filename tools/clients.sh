@@ -2,6 +2,7 @@
 # Runs real Kafka clients against vtop and against another Kafka server, and writes the results to docs/clients.md
 # (or to VTOP_CLIENTS_DOC). The arguments select parts; the default is all except apache and same:
 #   vtop     all clients against vtop
+#   migrate  all clients in a group that changes its protocol
 #   tools    Kafka's command-line tools
 #   franz    franz-go's own tests
 #   kfake    all clients against franz-go's fake broker
@@ -12,7 +13,7 @@
 set -uo pipefail
 cd "$(dirname "$0")/.."
 export VTOP_BIN=${VTOP_BIN:-$PWD/bin}
-[ $# -gt 0 ] || set -- vtop tools franz kfake
+[ $# -gt 0 ] || set -- vtop migrate tools franz kfake
 export VTOP_CLIENTS_OUT=${VTOP_CLIENTS_OUT:-$PWD/bin/clients}
 export VTOP_CLIENTS_DOC=${VTOP_CLIENTS_DOC:-$PWD/docs/clients.md}
 mkdir -p "$VTOP_CLIENTS_OUT"
@@ -27,11 +28,12 @@ run() { # TIMEOUT TEST
 status=0
 for part in "$@"; do
   case $part in
+    migrate) test=TestGroups_EveryClientMigrates ;;
     tools) test=TestTools_Vtop ;;
     same) test=TestApache_Same ;;
     franz) test=TestFranzGo_OwnTests ;;
     vtop | kfake | apache) test=TestClients_${part^} ;;
-    *) echo "clients: unknown part $part: want vtop, tools, franz, kfake, apache or same" >&2; exit 2 ;;
+    *) echo "clients: unknown part $part: want vtop, migrate, tools, franz, kfake, apache or same" >&2; exit 2 ;;
   esac
   began=$SECONDS
   if ! run 60m "$test"; then
@@ -41,7 +43,7 @@ for part in "$@"; do
   echo "clients: $part took $((SECONDS - began)) s"
 done
 # Write the page unless VTOP_CLIENTS or VTOP_FEATURES selected a subset.
-if [ -z "${VTOP_CLIENTS:-}${VTOP_FEATURES:-}" ] && [ "$*" != same ]; then
+if [ -z "${VTOP_CLIENTS:-}${VTOP_FEATURES:-}" ] && [ "$*" != same ] && [ "$*" != migrate ]; then
   run 1m TestDocument || status=1
 fi
 exit $status

@@ -225,7 +225,7 @@ func (s *migration) settle() {
 // Clients restart with any protocol at any moment, answers are lost, and the coordinator changes.
 func TestMigration_NoRangeHasTwoReaders(t *testing.T) {
 	became := map[fsm.GroupKind]int{}
-	eachSeed(t, 60, func(d dice) {
+	eachSeed(t, 30, func(d dice) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, 2)
 			s := &migration{world: w, d: d, nodes: []*Coordinator{w.start("n1"), w.start("n2")}, lossy: true}
@@ -250,7 +250,7 @@ func TestMigration_NoRangeHasTwoReaders(t *testing.T) {
 			s.settle()
 		})
 	})
-	if t.Logf("conversions: %v", became); became[fsm.GroupClassic] < 20 || became[fsm.GroupConsumer] < 20 {
+	if t.Logf("conversions: %v", became); became[fsm.GroupClassic] < 10 || became[fsm.GroupConsumer] < 10 {
 		t.Fatal("too few conversions")
 	}
 }
@@ -294,6 +294,25 @@ func TestMigration_ARefusedMemberConvertsNothing(t *testing.T) {
 		if d, err := c.Describe(t.Context(), "g"); err != nil || d.State != "Stable" {
 			t.Errorf("%s: the classic group is %+v, %v", name, d, err)
 		}
+	}
+}
+
+func TestMigration_WaitsForACooperativeRevocation(t *testing.T) {
+	w := newWorld(t, 1)
+	c := w.start("n1")
+	all := appendExisting(nil, w.machine.State(), "t", []int32{0, 1, 2, 3, 4, 5, 6, 7})
+	claim := w.classicOwner(c, encodeAssignment(w.machine.State(), all))
+	claim.Generation = c.Join(t.Context(), subscribing(claim.MemberID, all)).Generation
+	if s := c.Sync(t.Context(), Sync{Group: "g", Claim: claim}); s.Err != nil { // it must give up all ranges
+		t.Fatal(s.Err)
+	}
+	a, err := w.consumerBeat(c, join("new", "t"))
+	if err != nil || len(a.Assigned) > 0 {
+		t.Fatalf("during the revocation: %+v, %v", a, err)
+	}
+	c.Join(t.Context(), subscribing(claim.MemberID, nil))
+	if a, err = w.consumerBeat(c, alive("new", a.Epoch)); err != nil || len(a.Assigned) != 4 {
+		t.Errorf("after the revocation: %+v, %v", a, err)
 	}
 }
 

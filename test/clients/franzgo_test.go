@@ -19,8 +19,9 @@ var franzSkips = []struct{ tests, why string }{
 	{"TestTxnEtl", "needs transactions"},
 	{"TestShareGroup.*|TestConsumeRegexShareSkipsInternal", "need share groups (KIP-932)"},
 	{"TestScram.*|TestOAuth.*", "need SASL"},
-	{"TestConsumeRegex|Test848RegexBrokerResolves",
-		"look for a topic `__consumer_offsets`; vtop keeps offsets in its metadata, and has no such topic"},
+	{"TestConsumeRegex", "expects `__consumer_offsets` in the list of topics before any group exists"},
+	{"Test848RegexBrokerResolves",
+		"expects that the server matches regular expressions against `__consumer_offsets`"},
 }
 
 // Runs franz-go's unmodified producer, consumer and group tests against three vtopd processes.

@@ -69,7 +69,10 @@ func toolConfigs(k *kafkaTools) error {
 			append(of, "--alter", "--add-config", "max.message.bytes=200000,retention.bytes=1000000")...),
 		k.want([]string{"max.message.bytes=200000", "retention.bytes=1000000"}, configsTool, append(of, "--describe")...),
 		k.want(nil, configsTool, append(of, "--alter", "--delete-config", "retention.bytes")...),
-		k.want([]string{`retention.bytes=-1 .*DEFAULT_CONFIG`}, configsTool, append(of, "--describe", "--all")...))
+		k.want([]string{`retention.bytes=-1 .*DEFAULT_CONFIG`}, configsTool, append(of, "--describe", "--all")...),
+		k.want([]string{"Completed updating config"}, configsTool,
+			"--alter", "--group", k.topic, "--add-config", groupSession+"=50000"),
+		k.want([]string{groupSession + "=50000"}, configsTool, "--describe", "--group", k.topic))
 }
 
 func toolVerifiableProducer(k *kafkaTools) error {
