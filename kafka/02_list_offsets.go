@@ -14,7 +14,7 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// ListOffsets: v1-10
+// ListOffsets: v0-10
 //
 //   - An ordinary timestamp returns the first record that is not older than it.
 //   - -1 returns the high watermark, also for read_committed, because vtop has no transactions. -2 returns the log
@@ -22,6 +22,7 @@ import (
 //   - vtop has no tiered storage, so -4 (v8, earliest local) returns the log start and -5 (v9, latest tiered) returns
 //     -1.
 //   - Any other special timestamp, or one that is too new for the request's version, gets UNSUPPORTED_VERSION.
+//   - v0 is served only for -1 and -2, and returns at most one offset. Burrow 1.2 sends no other version.
 //   - If the request lists a range twice, both entries get INVALID_REQUEST.
 //   - A new leader returns OFFSET_NOT_AVAILABLE until it knows its high watermark, so that a client never sees the
 //     end offset decrease (I7). Versions below 5 lack that code and get LEADER_NOT_AVAILABLE.
@@ -162,7 +163,7 @@ func (c *call) listOffset(rp *kmsg.ListOffsetsResponseTopicPartition, r vtop.Ran
 	case p.Timestamp == latestTieredTimestamp && version >= 9:
 		_, err = c.node.StartOffset(r, epoch) // called only for its leader checks
 		at = vtop.EpochOffset{Epoch: -1, Offset: -1}
-	case p.Timestamp == vtop.MaxTimestamp && version >= 7, p.Timestamp >= 0:
+	case p.Timestamp == vtop.MaxTimestamp && version >= 7, p.Timestamp >= 0 && version >= 1:
 		var found vtop.TimeOffset
 		var ok bool
 		if found, ok, err = c.node.OffsetForTime(r, epoch, p.Timestamp); err == nil && ok {
@@ -186,4 +187,7 @@ func (c *call) listOffset(rp *kmsg.ListOffsetsResponseTopicPartition, r vtop.Ran
 	}
 	c.frame.note(false)
 	rp.Offset, rp.LeaderEpoch = int64(at.Offset), int32(at.Epoch)
+	if version == 0 && p.MaxNumOffsets > 0 {
+		rp.OldStyleOffsets = []int64{rp.Offset}
+	}
 }

@@ -15,7 +15,7 @@ func dataAPIs() []api {
 	return []api{
 		{keyProduce, "Produce", 3, 13, shapeProduce, nil},
 		{keyFetch, "Fetch", 4, 18, shapeFetch, nil},
-		{keyListOffsets, "ListOffsets", 1, 10, shapeListOffsets, runListOffsets},
+		{keyListOffsets, "ListOffsets", 0, 10, shapeListOffsets, runListOffsets},
 		{keyDeleteRecords, "DeleteRecords", 0, 2, shapeDeleteRecords, runDeleteRecords},
 		{keyInitProducerID, "InitProducerId", 0, 5, shapeInitProducerID, runInitProducerID},
 		{keyOffsetForLeaderEpoch, "OffsetForLeaderEpoch", 2, 4, shapeOffsetForLeaderEpoch, runOffsetForLeaderEpoch},
@@ -40,7 +40,7 @@ var (
 
 	shapeListOffsets = []field{{kind: kInt32}, {kind: kInt8, since: 2},
 		{kind: kArray, elem: []field{{kind: kString},
-			{kind: kArray, elem: []field{{kind: kInt32}, {kind: kInt32, since: 4}, {kind: kInt64}}}}},
+			{kind: kArray, elem: []field{{kind: kInt32}, {kind: kInt32, since: 4}, {kind: kInt64}, {kind: kInt32, before: 1}}}}},
 		{kind: kInt32, since: 10}}
 
 	shapeDeleteRecords = []field{

@@ -22,7 +22,7 @@ var kafkaFloors = map[int16]int16{keyProduce: 3, keyFetch: 4, keyListOffsets: 1,
 	keyOffsetForLeaderEpoch: 2, 29: 1, 30: 1, 31: 1, keyDescribeConfigs: 1, 34: 1, 35: 1}
 
 // deviations lists the APIs whose versions differ from Kafka 4.1, with the reason.
-var deviations = map[int16]string{}
+var deviations = map[int16]string{keyListOffsets: "Burrow 1.2, which Debian ships, sends only version 0"}
 
 // Clients infer the features of one API from the versions of another, so a combination that no Kafka release had
 // breaks them (J2).
