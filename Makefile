@@ -5,7 +5,7 @@ PREFIX      ?= /usr/local
 FUZZTIME    ?= 60s
 STATICCHECK := $(GO) tool -modfile=tools/go.mod staticcheck
 
-.PHONY: help install static package package-test quick
+.PHONY: help install static package package-test quick ecosystem ecosystem-short
 .PHONY: build test race check fmt vet lint generated tidy sim metasim sim-mutants fuzz cluster-test repair-test chaos chaos-long clients bench clean
 
 build: ## build bin/vtopd and bin/vtopctl
@@ -13,7 +13,7 @@ build: ## build bin/vtopd and bin/vtopctl
 	$(GO) build -o bin/vtopctl ./cmd/vtopctl
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 # install builds only if the binaries are missing, so that "make && sudo make install" does not need Go as root.
 install: ## copy the binaries from "make build" to PREFIX/bin (default /usr/local/bin)
@@ -95,6 +95,13 @@ chaos-long: build ## repeat chaos on new clusters for MINUTES=60, starting at SE
 
 clients: build ## test Kafka clients and write docs/clients.md: PARTS="vtop migrate tools franz kfake", also apache
 	./tools/clients.sh $(PARTS)
+
+ecosystem: build ## test Kafka Streams, Connect, Flink and other programs, and write docs/ecosystem.md
+	VTOP_BIN=$(CURDIR)/bin VTOP_ECOSYSTEM_DOC=$(CURDIR)/docs/ecosystem.md \
+	$(GO) test -tags cluster -count=1 -timeout 90m -v ./test/ecosystem
+
+ecosystem-short: build ## test only Kafka Streams and Connect (needs Java and Maven)
+	GOFLAGS="$$($(GO) env GOFLAGS) -short" ./tools/cluster-test.sh ./test/ecosystem
 
 bench: build ## measure the figures of docs/performance.md on this machine
 	$(GO) test -tags cluster -count=1 -timeout 30m -run '^$$' -bench . -benchtime 1x ./test/bench/...

@@ -11,7 +11,7 @@ import (
 //go:embed kafka.xml
 var kafkaPOM []byte
 
-// KafkaJars returns the directory with the jars of Apache Kafka: client, tools, broker, Streams and Connect.
+// KafkaJars returns the directory with the jars of Apache Kafka: client, tools, broker and Streams.
 var KafkaJars = sync.OnceValues(func() (string, error) { return Jars(kafkaPOM) })
 
 // Jars returns a directory with the dependencies of a Maven project.
