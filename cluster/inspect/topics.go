@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"strings"
+	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/controller"
@@ -42,7 +43,8 @@ func (p *picture) getTopic(_ context.Context, req adminapi.TopicRequest) (*admin
 	if err != nil {
 		return nil, err
 	}
-	return &adminapi.TopicDetail{Topic: describeTopic(p.state, t), Leases: p.leasesOf(t), Changing: p.changing(t)}, nil
+	return &adminapi.TopicDetail{Topic: describeTopic(p.state, t), Leases: p.leasesOf(t), Changing: p.changing(t),
+		Compaction: describeCompaction(p.state, t, time.Now())}, nil
 }
 
 func (a *Admin) createTopic(ctx context.Context, req adminapi.CreateTopicRequest) (*adminapi.TopicDetail, error) {

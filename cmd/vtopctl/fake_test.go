@@ -347,6 +347,14 @@ func (f *fakeCluster) Topic(_ context.Context, req adminapi.TopicRequest) (*admi
 	if name == "missing" {
 		return nil, adminapi.Errorf(adminapi.CodeNotFound, "there is no topic %q", name)
 	}
+	if name == "prices" {
+		t.Compaction = []adminapi.Compaction{
+			{Range: "prices/0", CompactedTo: 900, CompactedBytes: 1 << 20, DirtyBytes: 3 << 20, SavedBytes: 5 << 30, Due: true,
+				Reason: "min.cleanable.dirty.ratio"},
+			{Range: "prices/1", NextPass: new(time.Date(2031, 6, 15, 0, 0, 0, 0, time.UTC)), Reason: "delete.retention.ms"},
+			{Range: "prices/2"},
+		}
+	}
 	if f.drains++; f.drains < 4 {
 		t.Changing = append(t.Changing, adminapi.ChangingRange{
 			Range: name + "/1", ReplicationFactor: f.factor, Replicas: []string{"n1", "n2"}, Target: []string{"n1", "n2", "n3"},

@@ -82,6 +82,10 @@ func topicDescribeCommand(o *options) *cobra.Command {
 				fmt.Fprintf(w, "topic %s, id %s, %d ranges, replication factor %d\nconfig %s\n\n", t.Name, t.ID, t.Ranges,
 					t.ReplicationFactor, orDash(configText(t.Config)))
 				drawLeases(w, t.Leases)
+				if len(t.Compaction) > 0 {
+					fmt.Fprintln(w, "\ncompaction of sealed segments:")
+					drawCompaction(w, t.Compaction)
+				}
 				if len(t.Changing) > 0 {
 					fmt.Fprintln(w, "\nranges with pending replica changes:")
 					drawChanging(w, t.Changing)

@@ -163,6 +163,24 @@ type TopicDetail struct {
 	Leases []Lease `json:"leases"`
 	// Changing lists the ranges whose replicas differ from their target.
 	Changing []ChangingRange `json:"changing"`
+	// Compaction has one entry per range if the topic is compacted.
+	Compaction []Compaction `json:"compaction,omitempty"`
+}
+
+// Compaction describes the sealed segments of a compacted range. Sizes are those of one replica.
+type Compaction struct {
+	Range string `json:"range"`
+	// Below the offset CompactedTo, each key has at most one record.
+	CompactedTo    int64 `json:"compacted_to"`
+	CompactedBytes int64 `json:"compacted_bytes"`
+	DirtyBytes     int64 `json:"dirty_bytes"`
+	// SavedBytes is the total that all passes have removed.
+	SavedBytes int64 `json:"saved_bytes"`
+	// Due reports whether a pass is running or waiting for its turn.
+	Due bool `json:"due"`
+	// NextPass is when a pass is or was due, and Reason says why. It is nil if more data must be sealed first.
+	NextPass *time.Time `json:"next_pass"`
+	Reason   string     `json:"reason"`
 }
 
 // ChangingRange compares the replicas of a range with its target.
