@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/vtop-log/vtop/test/harness"
 )
 
@@ -86,6 +88,9 @@ func healthyLeases(leases []harness.Lease) error {
 
 // checkTopic reads a topic back and checks K1 to K5. For topic exact, it also checks linearizability.
 func (w *world) checkTopic(topic string, leases []harness.Lease, checks *[]string) error {
+	if topic == keyed {
+		return w.checkKeyed(leases, checks)
+	}
 	ends := map[int32]int64{}
 	for _, l := range leases {
 		ends[l.Range] = l.HighWatermark
@@ -122,7 +127,33 @@ func (w *world) checkTopic(topic string, leases []harness.Lease, checks *[]strin
 	return errors.Join(errs...)
 }
 
-// compareOnDisk checks K5. It retries, because retention may delete a segment during the comparison.
+// checkKeyed checks that the compacted topic has the latest value of every key, and that its replicas are equal (K5).
+// Compaction must have reached the end that the log had at the previous check, so no fault can stop it unnoticed.
+func (w *world) checkKeyed(leases []harness.Lease, checks *[]string) error {
+	acks := w.load.acks(keyed)
+	var read []*kgo.Record
+	var breach error
+	err := harness.Within(waitLimit, func() (err error) {
+		if _, err = w.c.CompactedTo(keyed, w.keyedEnd); err != nil {
+			return err
+		}
+		if read, err = w.c.ReadCompacted(keyed); err != nil {
+			return err
+		}
+		if breach = harness.CheckLatest(acks, read); errors.Is(breach, harness.ErrStaleValue) {
+			return breach // a tombstone may have expired during a slow read; a value that is really back stays
+		}
+		return nil
+	})
+	w.keyedEnd = leases[0].HighWatermark
+	*checks = append(*checks, fmt.Sprintf("%s %d acknowledged, %d kept", keyed, len(acks), len(read)))
+	if err := errors.Join(err, breach, w.compareOnDisk(leases)); err != nil {
+		return fmt.Errorf("%s: %w", keyed, err)
+	}
+	return nil
+}
+
+// compareOnDisk checks K5. It retries, because retention or compaction may remove a segment meanwhile.
 func (w *world) compareOnDisk(leases []harness.Lease) error {
 	return harness.Within(waitLimit, func() error { return w.c.CompareReplicas(leases) })
 }

@@ -21,11 +21,12 @@ const (
 	exact = "exact" // one idempotent producer per range; checked for linearizability
 	plain = "plain" // a producer that is not idempotent
 	trim  = "trim"  // small segments and retention, so that segments are constantly sealed and deleted
+	keyed = "keyed" // one compacted range with small segments, so that passes run constantly
 
 	exactRanges, plainRanges, trimRanges = 3, 2, 1
 )
 
-var topics = []string{exact, plain, trim}
+var topics = []string{exact, plain, trim, keyed}
 
 // load holds the clients of a run.
 type load struct {
@@ -54,6 +55,8 @@ func (w *world) createTopics() {
 	w.createTopic(exact, exactRanges, map[string]*string{"segment.bytes": &mib})
 	w.createTopic(plain, plainRanges, nil)
 	w.createTopic(trim, trimRanges, map[string]*string{"segment.bytes": &mib, "retention.bytes": &keep})
+	w.createTopic(keyed, 1, map[string]*string{"segment.bytes": &mib, "segment.ms": new("2000"),
+		"cleanup.policy": new("compact"), "min.cleanable.dirty.ratio": new("0"), "delete.retention.ms": new("5000")})
 }
 
 func (w *world) startLoad() {
@@ -72,6 +75,9 @@ func (w *world) startLoad() {
 	})}
 	l.ledgers[trim] = []*harness.Ledger{harness.StartLedger(t, seeds, trim, harness.LedgerOptions{
 		Ranges: trimRanges, Size: 4096, InFlight: 16, PerSecond: 150,
+	})}
+	l.ledgers[keyed] = []*harness.Ledger{harness.StartLedger(t, seeds, keyed, harness.LedgerOptions{
+		Ranges: 1, Size: 1024, InFlight: 16, PerSecond: 100, Client: []kgo.Opt{harness.Keyed()},
 	})}
 	l.observers[exact] = harness.StartObserver(t, seeds, exact, l)
 	l.observers[trim] = harness.StartObserver(t, seeds, trim, nil)

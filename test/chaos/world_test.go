@@ -48,6 +48,8 @@ type world struct {
 	load   *load
 	leases *audit.Leases
 	report *report
+	// keyedEnd is the end offset of topic keyed at the previous check.
+	keyedEnd int64
 
 	began time.Time
 	// stalledBefore is the total stall time of the machine before the round.
