@@ -9,7 +9,7 @@ import (
 	"github.com/vtop-log/vtop/batch"
 )
 
-// DefaultMaxKeys is the number of different keys in one pass. They take about 85 MB, however long they are (I13).
+// DefaultMaxKeys is the number of different keys in one pass. They take about 100 MB, however long they are (I13).
 const DefaultMaxKeys = 1_500_000
 
 // Pass has all parameters of the compaction function.
