@@ -112,7 +112,8 @@ func (l Log) planDirty(p *Plan, now int64) {
 			continue
 		}
 		p.DirtyBytes += s.Bytes
-		if sealed = max(sealed, s.SealedAt); now-sealed >= l.Policy.MinLag.Milliseconds() {
+		sealed = min(max(sealed, s.SealedAt), now) // a seal time in the future comes from a clock that was ahead
+		if now-sealed >= l.Policy.MinLag.Milliseconds() {
 			p.To = s.End
 		}
 		// A pass ends inside a segment if its key map is full. The next one continues regardless of the ratio.

@@ -30,6 +30,8 @@ func TestPlan_WhenAndWhy(t *testing.T) {
 		pass   Pass
 	}{
 		{"half of the bytes are dirty", 30, func(*Log) {}, 6000, ReasonDirty, Pass{30, 60, 0}},
+		{"a seal time is in the future", 30, func(l *Log) { l.Segments[4].SealedAt = 1 << 40 },
+			now, ReasonDirty, Pass{30, 60, 0}},
 		{"less than half are dirty", 40, func(*Log) {}, 0, "", Pass{40, 60, 0}},
 		{"the key map was full", 45, func(*Log) {}, 5000, ReasonDirty, Pass{45, 60, 0}},
 		{"nothing is dirty", 60, func(l *Log) { l.Policy.MinDirtyRatio = 0 }, 0, "", Pass{60, 60, 0}},
