@@ -58,6 +58,9 @@ func TestEditor_OutputDoesNotDependOnEarlierBatches(t *testing.T) {
 			if !bytes.Equal(got, fresh.Filter(7, even)) {
 				t.Errorf("%s, %d records: a new editor gives other bytes", codec, n)
 			}
+			if last := vtop.Offset(1000 + n - 2); !got.HasRecordFrom(last) || got.HasRecordFrom(last+1) {
+				t.Errorf("%s, %d records: the last record is not at offset %d", codec, n, last)
+			}
 			if got.BaseOffset() != 7 || got.LastSequence() != b.LastSequence() || got.MaxTimestamp() != int64(n-2) {
 				t.Errorf("%s, %d records: header %x", codec, n, got[:HeaderSize])
 			}

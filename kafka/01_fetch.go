@@ -10,12 +10,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
 )
 
 // Fetch: v4-18
 //
 //   - Returns complete, unmodified batches below the high watermark, in request order. The request's limits and
 //     Config.FetchBytes apply, except that the first batch is always returned, however large.
+//   - Batches in which compaction has left no record for the client are skipped (readPastGaps).
 //   - With fewer than MinBytes available, the request waits up to MaxWait for new records (Node.Watch). An error or a
 //     diverging epoch is returned immediately.
 //   - From v9 the client's leader epoch is checked. From v12 its last fetched epoch is checked too, and a mismatch is
@@ -235,7 +237,11 @@ func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *km
 	if w.frame.version >= 12 {
 		spec.LastFetchedEpoch = vtop.Epoch(p.LastFetchedEpoch)
 	}
-	result, referred, err := w.near.read(v, r, spec, e.b)
+	var referred *fsm.Node
+	result, err := readPastGaps(spec, e.b, func(spec vtop.FetchSpec, dst []byte) (result vtop.FetchResult, err error) {
+		result, referred, err = w.near.read(v, r, spec, dst)
+		return result, err
+	})
 	if errors.Is(err, vtop.ErrOffsetOutOfRange) && spec.Offset > result.LogStart {
 		err = w.aboveTheEnd(r, err)
 	}

@@ -6,9 +6,11 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+
+	"github.com/vtop-log/vtop"
 )
 
-// A small batch can have MaxPlainBytes of records. turns limits how many are in memory, however many producers are
+// A small batch can have MaxPlainBytes of records. turns limits how many are in memory, however many clients are
 // connected (I13). The others wait.
 var (
 	turns      = make(chan struct{}, min(runtime.GOMAXPROCS(0), 8))
@@ -58,6 +60,30 @@ func (b Batch) Inspect() (s Summary, err error) {
 		}
 	}
 	return s, c.err
+}
+
+// HasRecordFrom reports whether a batch that has passed CheckStored has a record at or above an offset. It decodes the
+// records only if the offset is inside a batch with gaps. If they cannot be decoded, it returns true.
+func (b Batch) HasRecordFrom(offset vtop.Offset) bool {
+	if b.Count() == 0 || offset > b.LastOffset() {
+		return false
+	}
+	if offset < b.BaseOffset()+vtop.Offset(b.Count()) {
+		return true
+	}
+	coders := takeCoders()
+	defer returnCoders(coders)
+	plain, err := coders.records(b, MaxPlainBytes)
+	if err != nil {
+		return true
+	}
+	c := newCursor(b, plain)
+	for c.next() {
+		if c.offset() >= offset {
+			return true
+		}
+	}
+	return c.err != nil
 }
 
 // Recompress returns a copy of a batch that has passed Check, with another codec. It returns b itself if b already has
