@@ -78,7 +78,7 @@ func (c *CompactSegments) apply(t *tx) Outcome {
 	r.Compaction.Rounds, r.Compaction.Progress = c.Number, c.Progress
 	for _, step := range c.Round.Steps {
 		out := &Segment{Range: c.Range, Base: step.Base, End: step.End, Bytes: step.Bytes, Root: step.Root}
-		for _, in := range t.s.segmentsIn(c.Range, step) {
+		for _, in := range t.s.SegmentsIn(c.Range, step.Base, step.End) {
 			out.Generation, out.Epoch, out.SealedAt = max(out.Generation, in.Generation+1), in.Epoch, in.SealedAt
 			r.Compaction.SavedBytes += in.Bytes
 			t.s.segments.Delete(in)
@@ -86,6 +86,7 @@ func (c *CompactSegments) apply(t *tx) Outcome {
 		t.s.segments.Set(out)
 		r.Compaction.SavedBytes -= out.Bytes
 		r.Compaction.End, r.Compaction.Last = max(r.Compaction.End, out.End), c.Round
+		r.Compaction.Recovered = false
 	}
 	t.putRange(r)
 	return Outcome{}
@@ -101,7 +102,7 @@ func (c *CompactSegments) fits(s *State, r *Range) *Refusal {
 		return refusef(CodeConflict, "cannot compact %s up to offset %d: the catalogue ends at %d", name, to, r.CatalogueEnd)
 	}
 	for _, step := range c.Round.Steps {
-		in := s.segmentsIn(c.Range, step)
+		in := s.SegmentsIn(c.Range, step.Base, step.End)
 		same := slices.EqualFunc(in, step.Inputs, func(seg *Segment, root [32]byte) bool { return seg.Root == root })
 		if !same || in[0].Base != step.Base || in[len(in)-1].End != step.End {
 			return refusef(CodeConflict, "cannot compact [%d, %d) of %s: the catalogue has other segments there", step.Base,
@@ -111,10 +112,16 @@ func (c *CompactSegments) fits(s *State, r *Range) *Refusal {
 	return nil
 }
 
-// segmentsIn returns the catalogue entries that begin within the bounds of a step.
-func (s *State) segmentsIn(id vtop.Range, step CompactionStep) (in []*Segment) {
-	for seg := range s.CatalogueFrom(id, step.Base) {
-		if seg.Base >= step.End {
+// SegmentsIn returns the catalogue entries that have offsets in [from, to).
+func (s *State) SegmentsIn(id vtop.Range, from, to vtop.Offset) (in []*Segment) {
+	if from >= to {
+		return nil
+	}
+	if first, ok := s.SegmentAt(id, from); ok {
+		from = first.Base
+	}
+	for seg := range s.CatalogueFrom(id, from) {
+		if seg.Base >= to {
 			break
 		}
 		in = append(in, seg)

@@ -126,7 +126,8 @@ func (c *RecoverRange) apply(t *tx) Outcome {
 	if old.Compacted() {
 		r.CatalogueEnd = min(r.CatalogueEnd, t.cutCatalogue(r.ID, 0))
 	}
-	r.Compaction = Compaction{Rounds: old.Compaction.Rounds, SavedBytes: old.Compaction.SavedBytes}
+	r.Compaction = Compaction{Rounds: old.Compaction.Rounds, SavedBytes: old.Compaction.SavedBytes,
+		Recovered: old.Compaction.Recovered}
 	t.putRange(r)
 	return Outcome{ConfigVersion: r.ConfigVersion}
 }

@@ -48,6 +48,7 @@ const (
 	OpSetBalance          Op = 32
 	OpCompactSegments     Op = 33
 	OpAlterGroupConfig    Op = 34
+	OpAdoptSegment        Op = 35
 )
 
 // commandType is one row of the table of commands.
@@ -96,6 +97,7 @@ var commands = [...]commandType{
 	{OpSetBalance, "SetBalance", 1, empty[fsmpb.SetBalance], with(decodeSetBalance)},
 	{OpCompactSegments, "CompactSegments", 1, empty[fsmpb.CompactSegments], with(decodeCompactSegments)},
 	{OpAlterGroupConfig, "AlterGroupConfig", 1, empty[fsmpb.AlterGroupConfig], with(decodeAlterGroupConfig)},
+	{OpAdoptSegment, "AdoptSegment", 1, empty[fsmpb.AdoptSegment], with(decodeAdoptSegment)},
 }
 
 func lookup(op Op) (commandType, bool) {

@@ -73,6 +73,8 @@ func samples() []Command {
 				Steps: []CompactionStep{{Base: 1, End: 9, Inputs: [][32]byte{{1}, {2}}, Root: [32]byte{3}, Bytes: 70}}},
 			Progress: CompactionProgress{Clean: 9, Unreadable: 2, Marks: []CompactionMark{{End: 9, At: 10}}}},
 		&AlterGroupConfig{Group: "g", Set: map[string]string{"a": "1"}, Delete: []string{"b"}},
+		&AdoptSegment{Range: rangeID(3, 1), Replica: 2, Base: 3, End: 4, Bytes: 5, Root: [32]byte{6}, Generation: 7,
+			SealedAt: 8},
 	}
 }
 

@@ -11,7 +11,7 @@ const (
 	MaxCompactionMarks  = 64
 )
 
-// Compaction is the compaction state of a range. It is zero if the range was never compacted.
+// Compaction is the compaction state of a range.
 type Compaction struct {
 	// Rounds is the number of the last round that has ended, with or without a result.
 	Rounds uint64
@@ -22,6 +22,9 @@ type Compaction struct {
 	Progress   CompactionProgress
 	// Last is the last round that replaced segments. A replica that missed only this round can still compute it.
 	Last CompactionRound
+	// Recovered is true from a recovery of the metadata until a round replaces segments. Until then, replicas may restore
+	// the results of lost rounds with AdoptSegment.
+	Recovered bool
 }
 
 // CompactionProgress is the result of all complete passes over a range. The next pass is planned from it.
@@ -58,16 +61,16 @@ type CompactionStep struct {
 }
 
 func putCompaction(c Compaction) *fsmpb.Compaction {
-	if c.Rounds == 0 && c.End == 0 {
+	if c.Rounds == 0 && c.End == 0 && !c.Recovered {
 		return nil
 	}
 	return &fsmpb.Compaction{Rounds: c.Rounds, End: int64(c.End), SavedBytes: c.SavedBytes,
-		Progress: putCompactionProgress(c.Progress), Last: putCompactionRound(c.Last)}
+		Progress: putCompactionProgress(c.Progress), Last: putCompactionRound(c.Last), Recovered: c.Recovered}
 }
 
 func (r *reader) compaction(p *fsmpb.Compaction) Compaction {
 	return Compaction{Rounds: p.GetRounds(), End: vtop.Offset(p.GetEnd()), SavedBytes: p.GetSavedBytes(),
-		Progress: compactionProgress(p.GetProgress()), Last: r.compactionRound(p.GetLast())}
+		Progress: compactionProgress(p.GetProgress()), Last: r.compactionRound(p.GetLast()), Recovered: p.GetRecovered()}
 }
 
 func putCompactionProgress(c CompactionProgress) *fsmpb.CompactionProgress {

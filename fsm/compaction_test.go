@@ -73,3 +73,38 @@ func TestCompactSegments_Refusals(t *testing.T) {
 		})
 	}
 }
+
+func TestAdoptSegment_RestoresOnlyWhatARecoveryCanHaveLost(t *testing.T) {
+	w, _ := worldWithSegments(t)
+	adopt := func(node vtop.NodeName, base, end vtop.Offset, generation uint32) *AdoptSegment {
+		replicas := w.rng(r0).Replicas
+		rep := replicas[slices.IndexFunc(replicas, func(rep Replica) bool { return rep.Node == node })]
+		return &AdoptSegment{Range: r0, Replica: rep.ID, Base: base, End: end, Bytes: 1, Root: [32]byte{9},
+			Generation: generation}
+	}
+	w.refused(adopt("n1", 0, 20, 1), CodeConflict)
+	w.recoverFrom("n1", 40, "n2")
+	w.refused(adopt("n3", 0, 20, 1), CodeUnknownReplica)
+	w.refused(adopt("n1", 0, 15, 1), CodeConflict)
+	w.refused(adopt("n1", 5, 20, 1), CodeConflict)
+	w.refused(adopt("n1", 35, 40, 1), CodeGap)
+	w.ok(adopt("n1", 0, 20, 1))
+	w.refused(adopt("n2", 0, 20, 1), CodeConflict)
+	w.ok(adopt("n2", 20, 40, 2))
+	if r := w.rng(r0); w.s.SegmentCount() != 2 || r.Floor != 40 || r.Compaction.End != 40 {
+		t.Errorf("%d segments in %+v", w.s.SegmentCount(), r)
+	}
+	w.lead("n1", 40)
+	w.ok(compactionOf(w.rng(r0), slices.Collect(w.s.Catalogue(r0))...))
+	w.refused(adopt("n2", 0, 40, 9), CodeConflict)
+}
+
+// allowingAdoption returns a state in which all ranges accept AdoptSegment, as they do after a recovery.
+func allowingAdoption(s *State) *State {
+	r := recovering{tx: begin(s)}
+	r.index = s.Index()
+	for rg := range s.Ranges() {
+		r.allowAdoption(rg.ID)
+	}
+	return r.s
+}

@@ -44,7 +44,12 @@ func randomCommand(s *State, choose chooser) Command {
 	if choose(4) == 0 {
 		return randomRepairCommand(s, pick(choose, ranges), choose)
 	}
-	return randomRangeCommand(s, pick(choose, ranges), choose)
+	r := pick(choose, ranges)
+	if last, ok := s.LastSegment(r.ID); ok && r.Compaction.Recovered && choose(10) == 0 {
+		return &AdoptSegment{Range: r.ID, Replica: pick(choose, r.Replicas).ID, Base: last.Base, End: last.End, Bytes: 1,
+			Root: [32]byte{9}, Generation: uint32(choose(4))}
+	}
+	return randomRangeCommand(s, r, choose)
 }
 
 func randomRegistration(s *State, choose chooser, names []vtop.NodeName) Command {
@@ -76,8 +81,11 @@ func randomRegistration(s *State, choose chooser, names []vtop.NodeName) Command
 }
 
 func randomNodeCommand(s *State, choose chooser, names []vtop.NodeName) Command {
-	n := pick(choose, slices.Collect(s.Nodes()))
-	switch choose(6) {
+	n, kind := pick(choose, slices.Collect(s.Nodes())), choose(6)
+	if n.Pending != nil && kind == 3 { // claims are rare, and a short walk must decide some
+		kind = 1
+	}
+	switch kind {
 	case 0:
 		return &UpdateNode{Name: n.Name, State: NodeState(1 + choose(3))}
 	case 1:

@@ -36,6 +36,9 @@ func TestState_InvariantsHoldOnLongWalks(t *testing.T) {
 				t.Helper()
 				t.Fatalf("seed %d, step %d: %s", seed, i, fmt.Sprintf(format, args...))
 			}
+			if i%100 == 99 {
+				s = allowingAdoption(s)
+			}
 			walk(fail, &s, h, randomCommand(s, rng.IntN), taken)
 		}
 	}

@@ -221,6 +221,7 @@ func (r recovering) rangeOf(id vtop.Range) RangeRecovery {
 		out.Fate = FateLost
 	}
 	r.endLeaseOf(id)
+	r.allowAdoption(id)
 	return out
 }
 
@@ -295,6 +296,14 @@ func (r recovering) endLeaseOf(id vtop.Range) {
 	}
 	rg := old.clone()
 	rg.endLease(r.tx, LeaseRevoked, "the metadata was recovered", r.from.At)
+	r.putRange(rg)
+}
+
+// allowAdoption lets the replicas of a range restore the results of compaction rounds that were lost.
+func (r recovering) allowAdoption(id vtop.Range) {
+	old, _ := r.s.Range(id)
+	rg := old.clone()
+	rg.Compaction.Recovered = true
 	r.putRange(rg)
 }
 

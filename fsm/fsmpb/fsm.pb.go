@@ -2147,6 +2147,107 @@ func (x *CompactionProgress) GetMarks() []*CompactionProgress_Mark {
 	return nil
 }
 
+// op 35
+type AdoptSegment struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Range         *RangeID               `protobuf:"bytes,1,opt,name=range,proto3" json:"range,omitempty"`
+	ReplicaId     uint64                 `protobuf:"varint,2,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
+	Base          int64                  `protobuf:"varint,3,opt,name=base,proto3" json:"base,omitempty"`
+	End           int64                  `protobuf:"varint,4,opt,name=end,proto3" json:"end,omitempty"`
+	Bytes         int64                  `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Root          []byte                 `protobuf:"bytes,6,opt,name=root,proto3" json:"root,omitempty"`
+	Generation    uint32                 `protobuf:"varint,7,opt,name=generation,proto3" json:"generation,omitempty"`
+	SealedAt      int64                  `protobuf:"varint,8,opt,name=sealed_at,json=sealedAt,proto3" json:"sealed_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AdoptSegment) Reset() {
+	*x = AdoptSegment{}
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AdoptSegment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AdoptSegment) ProtoMessage() {}
+
+func (x *AdoptSegment) ProtoReflect() protoreflect.Message {
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AdoptSegment.ProtoReflect.Descriptor instead.
+func (*AdoptSegment) Descriptor() ([]byte, []int) {
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *AdoptSegment) GetRange() *RangeID {
+	if x != nil {
+		return x.Range
+	}
+	return nil
+}
+
+func (x *AdoptSegment) GetReplicaId() uint64 {
+	if x != nil {
+		return x.ReplicaId
+	}
+	return 0
+}
+
+func (x *AdoptSegment) GetBase() int64 {
+	if x != nil {
+		return x.Base
+	}
+	return 0
+}
+
+func (x *AdoptSegment) GetEnd() int64 {
+	if x != nil {
+		return x.End
+	}
+	return 0
+}
+
+func (x *AdoptSegment) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *AdoptSegment) GetRoot() []byte {
+	if x != nil {
+		return x.Root
+	}
+	return nil
+}
+
+func (x *AdoptSegment) GetGeneration() uint32 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *AdoptSegment) GetSealedAt() int64 {
+	if x != nil {
+		return x.SealedAt
+	}
+	return 0
+}
+
 // op 15
 type ChangeReplicas struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2163,7 +2264,7 @@ type ChangeReplicas struct {
 
 func (x *ChangeReplicas) Reset() {
 	*x = ChangeReplicas{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2175,7 +2276,7 @@ func (x *ChangeReplicas) String() string {
 func (*ChangeReplicas) ProtoMessage() {}
 
 func (x *ChangeReplicas) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[28]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2188,7 +2289,7 @@ func (x *ChangeReplicas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeReplicas.ProtoReflect.Descriptor instead.
 func (*ChangeReplicas) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{28}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ChangeReplicas) GetRange() *RangeID {
@@ -2255,7 +2356,7 @@ type MarkReplicasLost struct {
 
 func (x *MarkReplicasLost) Reset() {
 	*x = MarkReplicasLost{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2267,7 +2368,7 @@ func (x *MarkReplicasLost) String() string {
 func (*MarkReplicasLost) ProtoMessage() {}
 
 func (x *MarkReplicasLost) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[29]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2280,7 +2381,7 @@ func (x *MarkReplicasLost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkReplicasLost.ProtoReflect.Descriptor instead.
 func (*MarkReplicasLost) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{29}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *MarkReplicasLost) GetNode() string {
@@ -2337,7 +2438,7 @@ type AllocateProducerIDs struct {
 
 func (x *AllocateProducerIDs) Reset() {
 	*x = AllocateProducerIDs{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2349,7 +2450,7 @@ func (x *AllocateProducerIDs) String() string {
 func (*AllocateProducerIDs) ProtoMessage() {}
 
 func (x *AllocateProducerIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[30]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2362,7 +2463,7 @@ func (x *AllocateProducerIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocateProducerIDs.ProtoReflect.Descriptor instead.
 func (*AllocateProducerIDs) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{30}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AllocateProducerIDs) GetNode() string {
@@ -2396,7 +2497,7 @@ type SetFeatureLevel struct {
 
 func (x *SetFeatureLevel) Reset() {
 	*x = SetFeatureLevel{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2408,7 +2509,7 @@ func (x *SetFeatureLevel) String() string {
 func (*SetFeatureLevel) ProtoMessage() {}
 
 func (x *SetFeatureLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[31]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2421,7 +2522,7 @@ func (x *SetFeatureLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFeatureLevel.ProtoReflect.Descriptor instead.
 func (*SetFeatureLevel) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{31}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SetFeatureLevel) GetLevel() uint32 {
@@ -2443,7 +2544,7 @@ type FillHoles struct {
 
 func (x *FillHoles) Reset() {
 	*x = FillHoles{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2455,7 +2556,7 @@ func (x *FillHoles) String() string {
 func (*FillHoles) ProtoMessage() {}
 
 func (x *FillHoles) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[32]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2468,7 +2569,7 @@ func (x *FillHoles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FillHoles.ProtoReflect.Descriptor instead.
 func (*FillHoles) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{32}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *FillHoles) GetItems() []*FillHoles_Item {
@@ -2505,7 +2606,7 @@ type UpdateRepairs struct {
 
 func (x *UpdateRepairs) Reset() {
 	*x = UpdateRepairs{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2517,7 +2618,7 @@ func (x *UpdateRepairs) String() string {
 func (*UpdateRepairs) ProtoMessage() {}
 
 func (x *UpdateRepairs) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[33]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2530,7 +2631,7 @@ func (x *UpdateRepairs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateRepairs.ProtoReflect.Descriptor instead.
 func (*UpdateRepairs) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{33}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *UpdateRepairs) GetNode() string {
@@ -2573,7 +2674,7 @@ type CancelRepairs struct {
 
 func (x *CancelRepairs) Reset() {
 	*x = CancelRepairs{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2585,7 +2686,7 @@ func (x *CancelRepairs) String() string {
 func (*CancelRepairs) ProtoMessage() {}
 
 func (x *CancelRepairs) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[34]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2598,7 +2699,7 @@ func (x *CancelRepairs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRepairs.ProtoReflect.Descriptor instead.
 func (*CancelRepairs) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{34}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CancelRepairs) GetIds() []uint64 {
@@ -2636,7 +2737,7 @@ type Pause struct {
 
 func (x *Pause) Reset() {
 	*x = Pause{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2648,7 +2749,7 @@ func (x *Pause) String() string {
 func (*Pause) ProtoMessage() {}
 
 func (x *Pause) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[35]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2661,7 +2762,7 @@ func (x *Pause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pause.ProtoReflect.Descriptor instead.
 func (*Pause) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{35}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Pause) GetPaused() bool {
@@ -2702,7 +2803,7 @@ type SetHeal struct {
 
 func (x *SetHeal) Reset() {
 	*x = SetHeal{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2714,7 +2815,7 @@ func (x *SetHeal) String() string {
 func (*SetHeal) ProtoMessage() {}
 
 func (x *SetHeal) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[36]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2727,7 +2828,7 @@ func (x *SetHeal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetHeal.ProtoReflect.Descriptor instead.
 func (*SetHeal) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{36}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SetHeal) GetPause() *Pause {
@@ -2748,7 +2849,7 @@ type RemoveNode struct {
 
 func (x *RemoveNode) Reset() {
 	*x = RemoveNode{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2760,7 +2861,7 @@ func (x *RemoveNode) String() string {
 func (*RemoveNode) ProtoMessage() {}
 
 func (x *RemoveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[37]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2773,7 +2874,7 @@ func (x *RemoveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNode.ProtoReflect.Descriptor instead.
 func (*RemoveNode) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{37}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RemoveNode) GetName() string {
@@ -2808,7 +2909,7 @@ type RecoverRange struct {
 
 func (x *RecoverRange) Reset() {
 	*x = RecoverRange{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2820,7 +2921,7 @@ func (x *RecoverRange) String() string {
 func (*RecoverRange) ProtoMessage() {}
 
 func (x *RecoverRange) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[38]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2833,7 +2934,7 @@ func (x *RecoverRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRange.ProtoReflect.Descriptor instead.
 func (*RecoverRange) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{38}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RecoverRange) GetRange() *RangeID {
@@ -2910,7 +3011,7 @@ type GrantCoordinators struct {
 
 func (x *GrantCoordinators) Reset() {
 	*x = GrantCoordinators{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2922,7 +3023,7 @@ func (x *GrantCoordinators) String() string {
 func (*GrantCoordinators) ProtoMessage() {}
 
 func (x *GrantCoordinators) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[39]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2935,7 +3036,7 @@ func (x *GrantCoordinators) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantCoordinators.ProtoReflect.Descriptor instead.
 func (*GrantCoordinators) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{39}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *GrantCoordinators) GetItems() []*GrantCoordinators_Item {
@@ -2963,7 +3064,7 @@ type ReleaseCoordinators struct {
 
 func (x *ReleaseCoordinators) Reset() {
 	*x = ReleaseCoordinators{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2975,7 +3076,7 @@ func (x *ReleaseCoordinators) String() string {
 func (*ReleaseCoordinators) ProtoMessage() {}
 
 func (x *ReleaseCoordinators) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[40]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2988,7 +3089,7 @@ func (x *ReleaseCoordinators) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseCoordinators.ProtoReflect.Descriptor instead.
 func (*ReleaseCoordinators) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{40}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ReleaseCoordinators) GetNode() string {
@@ -3019,7 +3120,7 @@ type UpdateGroups struct {
 
 func (x *UpdateGroups) Reset() {
 	*x = UpdateGroups{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3031,7 +3132,7 @@ func (x *UpdateGroups) String() string {
 func (*UpdateGroups) ProtoMessage() {}
 
 func (x *UpdateGroups) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[41]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3044,7 +3145,7 @@ func (x *UpdateGroups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateGroups.ProtoReflect.Descriptor instead.
 func (*UpdateGroups) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{41}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *UpdateGroups) GetNode() string {
@@ -3093,7 +3194,7 @@ type SetTargets struct {
 
 func (x *SetTargets) Reset() {
 	*x = SetTargets{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3105,7 +3206,7 @@ func (x *SetTargets) String() string {
 func (*SetTargets) ProtoMessage() {}
 
 func (x *SetTargets) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[42]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3118,7 +3219,7 @@ func (x *SetTargets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTargets.ProtoReflect.Descriptor instead.
 func (*SetTargets) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{42}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SetTargets) GetItems() []*SetTargets_Item {
@@ -3145,7 +3246,7 @@ type AlterClientQuotas struct {
 
 func (x *AlterClientQuotas) Reset() {
 	*x = AlterClientQuotas{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3157,7 +3258,7 @@ func (x *AlterClientQuotas) String() string {
 func (*AlterClientQuotas) ProtoMessage() {}
 
 func (x *AlterClientQuotas) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[43]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3170,7 +3271,7 @@ func (x *AlterClientQuotas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlterClientQuotas.ProtoReflect.Descriptor instead.
 func (*AlterClientQuotas) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{43}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *AlterClientQuotas) GetItems() []*AlterClientQuotas_Item {
@@ -3191,7 +3292,7 @@ type DropClaim struct {
 
 func (x *DropClaim) Reset() {
 	*x = DropClaim{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3203,7 +3304,7 @@ func (x *DropClaim) String() string {
 func (*DropClaim) ProtoMessage() {}
 
 func (x *DropClaim) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[44]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3216,7 +3317,7 @@ func (x *DropClaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropClaim.ProtoReflect.Descriptor instead.
 func (*DropClaim) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{44}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DropClaim) GetName() string {
@@ -3245,7 +3346,7 @@ type LimitSealTimes struct {
 
 func (x *LimitSealTimes) Reset() {
 	*x = LimitSealTimes{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3257,7 +3358,7 @@ func (x *LimitSealTimes) String() string {
 func (*LimitSealTimes) ProtoMessage() {}
 
 func (x *LimitSealTimes) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[45]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3270,7 +3371,7 @@ func (x *LimitSealTimes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitSealTimes.ProtoReflect.Descriptor instead.
 func (*LimitSealTimes) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{45}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *LimitSealTimes) GetRange() *RangeID {
@@ -3304,7 +3405,7 @@ type SetBalance struct {
 
 func (x *SetBalance) Reset() {
 	*x = SetBalance{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[46]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3316,7 +3417,7 @@ func (x *SetBalance) String() string {
 func (*SetBalance) ProtoMessage() {}
 
 func (x *SetBalance) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[46]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3329,7 +3430,7 @@ func (x *SetBalance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBalance.ProtoReflect.Descriptor instead.
 func (*SetBalance) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{46}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SetBalance) GetPause() *Pause {
@@ -3351,7 +3452,7 @@ type AlterGroupConfig struct {
 
 func (x *AlterGroupConfig) Reset() {
 	*x = AlterGroupConfig{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[47]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3363,7 +3464,7 @@ func (x *AlterGroupConfig) String() string {
 func (*AlterGroupConfig) ProtoMessage() {}
 
 func (x *AlterGroupConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[47]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3376,7 +3477,7 @@ func (x *AlterGroupConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlterGroupConfig.ProtoReflect.Descriptor instead.
 func (*AlterGroupConfig) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{47}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *AlterGroupConfig) GetGroup() []byte {
@@ -3423,7 +3524,7 @@ type ClusterRecord struct {
 
 func (x *ClusterRecord) Reset() {
 	*x = ClusterRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[48]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3435,7 +3536,7 @@ func (x *ClusterRecord) String() string {
 func (*ClusterRecord) ProtoMessage() {}
 
 func (x *ClusterRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[48]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3448,7 +3549,7 @@ func (x *ClusterRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterRecord.ProtoReflect.Descriptor instead.
 func (*ClusterRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{48}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ClusterRecord) GetId() []byte {
@@ -3556,7 +3657,7 @@ type NodeRecord struct {
 
 func (x *NodeRecord) Reset() {
 	*x = NodeRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[49]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3568,7 +3669,7 @@ func (x *NodeRecord) String() string {
 func (*NodeRecord) ProtoMessage() {}
 
 func (x *NodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[49]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3581,7 +3682,7 @@ func (x *NodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord.ProtoReflect.Descriptor instead.
 func (*NodeRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{49}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *NodeRecord) GetName() string {
@@ -3640,7 +3741,7 @@ type TopicRecord struct {
 
 func (x *TopicRecord) Reset() {
 	*x = TopicRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3652,7 +3753,7 @@ func (x *TopicRecord) String() string {
 func (*TopicRecord) ProtoMessage() {}
 
 func (x *TopicRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[50]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3665,7 +3766,7 @@ func (x *TopicRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicRecord.ProtoReflect.Descriptor instead.
 func (*TopicRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *TopicRecord) GetId() []byte {
@@ -3744,7 +3845,7 @@ type RangeRecord struct {
 
 func (x *RangeRecord) Reset() {
 	*x = RangeRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[51]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3756,7 +3857,7 @@ func (x *RangeRecord) String() string {
 func (*RangeRecord) ProtoMessage() {}
 
 func (x *RangeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[51]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3769,7 +3870,7 @@ func (x *RangeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeRecord.ProtoReflect.Descriptor instead.
 func (*RangeRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{51}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RangeRecord) GetId() *RangeID {
@@ -3970,7 +4071,7 @@ type SegmentRecord struct {
 
 func (x *SegmentRecord) Reset() {
 	*x = SegmentRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[52]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3982,7 +4083,7 @@ func (x *SegmentRecord) String() string {
 func (*SegmentRecord) ProtoMessage() {}
 
 func (x *SegmentRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[52]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3995,7 +4096,7 @@ func (x *SegmentRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentRecord.ProtoReflect.Descriptor instead.
 func (*SegmentRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{52}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SegmentRecord) GetRange() *RangeID {
@@ -4061,13 +4162,14 @@ type Compaction struct {
 	SavedBytes    int64                  `protobuf:"varint,3,opt,name=saved_bytes,json=savedBytes,proto3" json:"saved_bytes,omitempty"`
 	Progress      *CompactionProgress    `protobuf:"bytes,4,opt,name=progress,proto3" json:"progress,omitempty"`
 	Last          *CompactionRound       `protobuf:"bytes,5,opt,name=last,proto3" json:"last,omitempty"`
+	Recovered     bool                   `protobuf:"varint,6,opt,name=recovered,proto3" json:"recovered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Compaction) Reset() {
 	*x = Compaction{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[53]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4079,7 +4181,7 @@ func (x *Compaction) String() string {
 func (*Compaction) ProtoMessage() {}
 
 func (x *Compaction) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[53]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4092,7 +4194,7 @@ func (x *Compaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compaction.ProtoReflect.Descriptor instead.
 func (*Compaction) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{53}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Compaction) GetRounds() uint64 {
@@ -4130,6 +4232,13 @@ func (x *Compaction) GetLast() *CompactionRound {
 	return nil
 }
 
+func (x *Compaction) GetRecovered() bool {
+	if x != nil {
+		return x.Recovered
+	}
+	return false
+}
+
 type TombstoneRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Topic         []byte                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
@@ -4142,7 +4251,7 @@ type TombstoneRecord struct {
 
 func (x *TombstoneRecord) Reset() {
 	*x = TombstoneRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[54]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4154,7 +4263,7 @@ func (x *TombstoneRecord) String() string {
 func (*TombstoneRecord) ProtoMessage() {}
 
 func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[54]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4167,7 +4276,7 @@ func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneRecord.ProtoReflect.Descriptor instead.
 func (*TombstoneRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{54}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *TombstoneRecord) GetTopic() []byte {
@@ -4224,7 +4333,7 @@ type RepairRecord struct {
 
 func (x *RepairRecord) Reset() {
 	*x = RepairRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4236,7 +4345,7 @@ func (x *RepairRecord) String() string {
 func (*RepairRecord) ProtoMessage() {}
 
 func (x *RepairRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[55]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4249,7 +4358,7 @@ func (x *RepairRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairRecord.ProtoReflect.Descriptor instead.
 func (*RepairRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{55}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RepairRecord) GetId() uint64 {
@@ -4394,7 +4503,7 @@ type CoordinatorRecord struct {
 
 func (x *CoordinatorRecord) Reset() {
 	*x = CoordinatorRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[56]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4406,7 +4515,7 @@ func (x *CoordinatorRecord) String() string {
 func (*CoordinatorRecord) ProtoMessage() {}
 
 func (x *CoordinatorRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[56]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4419,7 +4528,7 @@ func (x *CoordinatorRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CoordinatorRecord.ProtoReflect.Descriptor instead.
 func (*CoordinatorRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{56}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *CoordinatorRecord) GetSlot() int32 {
@@ -4491,7 +4600,7 @@ type GroupRecord struct {
 
 func (x *GroupRecord) Reset() {
 	*x = GroupRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[57]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4503,7 +4612,7 @@ func (x *GroupRecord) String() string {
 func (*GroupRecord) ProtoMessage() {}
 
 func (x *GroupRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[57]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4516,7 +4625,7 @@ func (x *GroupRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupRecord.ProtoReflect.Descriptor instead.
 func (*GroupRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{57}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *GroupRecord) GetId() []byte {
@@ -4564,7 +4673,7 @@ type MemberRecord struct {
 
 func (x *MemberRecord) Reset() {
 	*x = MemberRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[58]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4576,7 +4685,7 @@ func (x *MemberRecord) String() string {
 func (*MemberRecord) ProtoMessage() {}
 
 func (x *MemberRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[58]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4589,7 +4698,7 @@ func (x *MemberRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberRecord.ProtoReflect.Descriptor instead.
 func (*MemberRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{58}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *MemberRecord) GetGroup() []byte {
@@ -4616,7 +4725,7 @@ type OffsetRecord struct {
 
 func (x *OffsetRecord) Reset() {
 	*x = OffsetRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[59]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4628,7 +4737,7 @@ func (x *OffsetRecord) String() string {
 func (*OffsetRecord) ProtoMessage() {}
 
 func (x *OffsetRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[59]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4641,7 +4750,7 @@ func (x *OffsetRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OffsetRecord.ProtoReflect.Descriptor instead.
 func (*OffsetRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{59}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *OffsetRecord) GetGroup() []byte {
@@ -4670,7 +4779,7 @@ type QuotaRecord struct {
 
 func (x *QuotaRecord) Reset() {
 	*x = QuotaRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[60]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4682,7 +4791,7 @@ func (x *QuotaRecord) String() string {
 func (*QuotaRecord) ProtoMessage() {}
 
 func (x *QuotaRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[60]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4695,7 +4804,7 @@ func (x *QuotaRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaRecord.ProtoReflect.Descriptor instead.
 func (*QuotaRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{60}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *QuotaRecord) GetDefault() bool {
@@ -4736,7 +4845,7 @@ type Refusal struct {
 
 func (x *Refusal) Reset() {
 	*x = Refusal{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[61]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4748,7 +4857,7 @@ func (x *Refusal) String() string {
 func (*Refusal) ProtoMessage() {}
 
 func (x *Refusal) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[61]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4761,7 +4870,7 @@ func (x *Refusal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refusal.ProtoReflect.Descriptor instead.
 func (*Refusal) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{61}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Refusal) GetCode() uint32 {
@@ -4796,7 +4905,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[62]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4808,7 +4917,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[62]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4821,7 +4930,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{62}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Outcome) GetIndex() uint64 {
@@ -4908,7 +5017,7 @@ type GroupLogRecord struct {
 
 func (x *GroupLogRecord) Reset() {
 	*x = GroupLogRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[63]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4920,7 +5029,7 @@ func (x *GroupLogRecord) String() string {
 func (*GroupLogRecord) ProtoMessage() {}
 
 func (x *GroupLogRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[63]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4933,7 +5042,7 @@ func (x *GroupLogRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupLogRecord.ProtoReflect.Descriptor instead.
 func (*GroupLogRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{63}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *GroupLogRecord) GetGroup() []byte {
@@ -4988,7 +5097,7 @@ type GroupConfigRecord struct {
 
 func (x *GroupConfigRecord) Reset() {
 	*x = GroupConfigRecord{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[64]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5000,7 +5109,7 @@ func (x *GroupConfigRecord) String() string {
 func (*GroupConfigRecord) ProtoMessage() {}
 
 func (x *GroupConfigRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[64]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5013,7 +5122,7 @@ func (x *GroupConfigRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupConfigRecord.ProtoReflect.Descriptor instead.
 func (*GroupConfigRecord) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{64}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *GroupConfigRecord) GetGroup() []byte {
@@ -5040,7 +5149,7 @@ type RepairProgress_DroppedSource struct {
 
 func (x *RepairProgress_DroppedSource) Reset() {
 	*x = RepairProgress_DroppedSource{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[65]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5052,7 +5161,7 @@ func (x *RepairProgress_DroppedSource) String() string {
 func (*RepairProgress_DroppedSource) ProtoMessage() {}
 
 func (x *RepairProgress_DroppedSource) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[65]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5096,7 +5205,7 @@ type GrantLeases_Item struct {
 
 func (x *GrantLeases_Item) Reset() {
 	*x = GrantLeases_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[66]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5108,7 +5217,7 @@ func (x *GrantLeases_Item) String() string {
 func (*GrantLeases_Item) ProtoMessage() {}
 
 func (x *GrantLeases_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[66]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5177,7 +5286,7 @@ type StartEpochs_Item struct {
 
 func (x *StartEpochs_Item) Reset() {
 	*x = StartEpochs_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[67]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5189,7 +5298,7 @@ func (x *StartEpochs_Item) String() string {
 func (*StartEpochs_Item) ProtoMessage() {}
 
 func (x *StartEpochs_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[67]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5237,7 +5346,7 @@ type ReleaseLeases_Item struct {
 
 func (x *ReleaseLeases_Item) Reset() {
 	*x = ReleaseLeases_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[68]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5249,7 +5358,7 @@ func (x *ReleaseLeases_Item) String() string {
 func (*ReleaseLeases_Item) ProtoMessage() {}
 
 func (x *ReleaseLeases_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[68]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5301,7 +5410,7 @@ type ReportFloors_Item struct {
 
 func (x *ReportFloors_Item) Reset() {
 	*x = ReportFloors_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[69]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5313,7 +5422,7 @@ func (x *ReportFloors_Item) String() string {
 func (*ReportFloors_Item) ProtoMessage() {}
 
 func (x *ReportFloors_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[69]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5391,7 +5500,7 @@ type CompactionRound_Step struct {
 
 func (x *CompactionRound_Step) Reset() {
 	*x = CompactionRound_Step{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[70]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5403,7 +5512,7 @@ func (x *CompactionRound_Step) String() string {
 func (*CompactionRound_Step) ProtoMessage() {}
 
 func (x *CompactionRound_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[70]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5464,7 +5573,7 @@ type CompactionProgress_Mark struct {
 
 func (x *CompactionProgress_Mark) Reset() {
 	*x = CompactionProgress_Mark{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[71]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5476,7 +5585,7 @@ func (x *CompactionProgress_Mark) String() string {
 func (*CompactionProgress_Mark) ProtoMessage() {}
 
 func (x *CompactionProgress_Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[71]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5516,7 +5625,7 @@ type MarkReplicasLost_Item struct {
 
 func (x *MarkReplicasLost_Item) Reset() {
 	*x = MarkReplicasLost_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[72]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5528,7 +5637,7 @@ func (x *MarkReplicasLost_Item) String() string {
 func (*MarkReplicasLost_Item) ProtoMessage() {}
 
 func (x *MarkReplicasLost_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[72]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5541,7 +5650,7 @@ func (x *MarkReplicasLost_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkReplicasLost_Item.ProtoReflect.Descriptor instead.
 func (*MarkReplicasLost_Item) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{29, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{30, 0}
 }
 
 func (x *MarkReplicasLost_Item) GetRange() *RangeID {
@@ -5568,7 +5677,7 @@ type FillHoles_Item struct {
 
 func (x *FillHoles_Item) Reset() {
 	*x = FillHoles_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[73]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5580,7 +5689,7 @@ func (x *FillHoles_Item) String() string {
 func (*FillHoles_Item) ProtoMessage() {}
 
 func (x *FillHoles_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[73]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5593,7 +5702,7 @@ func (x *FillHoles_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FillHoles_Item.ProtoReflect.Descriptor instead.
 func (*FillHoles_Item) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{32, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{33, 0}
 }
 
 func (x *FillHoles_Item) GetRange() *RangeID {
@@ -5622,7 +5731,7 @@ type UpdateRepairs_Item struct {
 
 func (x *UpdateRepairs_Item) Reset() {
 	*x = UpdateRepairs_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[74]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5634,7 +5743,7 @@ func (x *UpdateRepairs_Item) String() string {
 func (*UpdateRepairs_Item) ProtoMessage() {}
 
 func (x *UpdateRepairs_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[74]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5647,7 +5756,7 @@ func (x *UpdateRepairs_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateRepairs_Item.ProtoReflect.Descriptor instead.
 func (*UpdateRepairs_Item) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{33, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{34, 0}
 }
 
 func (x *UpdateRepairs_Item) GetId() uint64 {
@@ -5691,7 +5800,7 @@ type GrantCoordinators_Item struct {
 
 func (x *GrantCoordinators_Item) Reset() {
 	*x = GrantCoordinators_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[75]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5703,7 +5812,7 @@ func (x *GrantCoordinators_Item) String() string {
 func (*GrantCoordinators_Item) ProtoMessage() {}
 
 func (x *GrantCoordinators_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[75]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5716,7 +5825,7 @@ func (x *GrantCoordinators_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantCoordinators_Item.ProtoReflect.Descriptor instead.
 func (*GrantCoordinators_Item) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{39, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{40, 0}
 }
 
 func (x *GrantCoordinators_Item) GetSlot() int32 {
@@ -5770,7 +5879,7 @@ type UpdateGroups_Item struct {
 
 func (x *UpdateGroups_Item) Reset() {
 	*x = UpdateGroups_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[76]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5782,7 +5891,7 @@ func (x *UpdateGroups_Item) String() string {
 func (*UpdateGroups_Item) ProtoMessage() {}
 
 func (x *UpdateGroups_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[76]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5795,7 +5904,7 @@ func (x *UpdateGroups_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateGroups_Item.ProtoReflect.Descriptor instead.
 func (*UpdateGroups_Item) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{41, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{42, 0}
 }
 
 func (x *UpdateGroups_Item) GetGroup() []byte {
@@ -5867,7 +5976,7 @@ type SetTargets_Item struct {
 
 func (x *SetTargets_Item) Reset() {
 	*x = SetTargets_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[77]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5879,7 +5988,7 @@ func (x *SetTargets_Item) String() string {
 func (*SetTargets_Item) ProtoMessage() {}
 
 func (x *SetTargets_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[77]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5892,7 +6001,7 @@ func (x *SetTargets_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTargets_Item.ProtoReflect.Descriptor instead.
 func (*SetTargets_Item) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{42, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{43, 0}
 }
 
 func (x *SetTargets_Item) GetRange() *RangeID {
@@ -5944,7 +6053,7 @@ type AlterClientQuotas_Item struct {
 
 func (x *AlterClientQuotas_Item) Reset() {
 	*x = AlterClientQuotas_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[78]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5956,7 +6065,7 @@ func (x *AlterClientQuotas_Item) String() string {
 func (*AlterClientQuotas_Item) ProtoMessage() {}
 
 func (x *AlterClientQuotas_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[78]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5969,7 +6078,7 @@ func (x *AlterClientQuotas_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AlterClientQuotas_Item.ProtoReflect.Descriptor instead.
 func (*AlterClientQuotas_Item) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{43, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{44, 0}
 }
 
 func (x *AlterClientQuotas_Item) GetDefault() bool {
@@ -6030,7 +6139,7 @@ type ClusterRecord_Recovery struct {
 
 func (x *ClusterRecord_Recovery) Reset() {
 	*x = ClusterRecord_Recovery{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[79]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6042,7 +6151,7 @@ func (x *ClusterRecord_Recovery) String() string {
 func (*ClusterRecord_Recovery) ProtoMessage() {}
 
 func (x *ClusterRecord_Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[79]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6055,7 +6164,7 @@ func (x *ClusterRecord_Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterRecord_Recovery.ProtoReflect.Descriptor instead.
 func (*ClusterRecord_Recovery) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{48, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{49, 0}
 }
 
 func (x *ClusterRecord_Recovery) GetGeneration() uint64 {
@@ -6117,7 +6226,7 @@ type NodeRecord_Claim struct {
 
 func (x *NodeRecord_Claim) Reset() {
 	*x = NodeRecord_Claim{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[80]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6129,7 +6238,7 @@ func (x *NodeRecord_Claim) String() string {
 func (*NodeRecord_Claim) ProtoMessage() {}
 
 func (x *NodeRecord_Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[80]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6142,7 +6251,7 @@ func (x *NodeRecord_Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord_Claim.ProtoReflect.Descriptor instead.
 func (*NodeRecord_Claim) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{49, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{50, 0}
 }
 
 func (x *NodeRecord_Claim) GetIdentity() *Identity {
@@ -6171,7 +6280,7 @@ type RangeRecord_Replica struct {
 
 func (x *RangeRecord_Replica) Reset() {
 	*x = RangeRecord_Replica{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[81]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6183,7 +6292,7 @@ func (x *RangeRecord_Replica) String() string {
 func (*RangeRecord_Replica) ProtoMessage() {}
 
 func (x *RangeRecord_Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[81]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6196,7 +6305,7 @@ func (x *RangeRecord_Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeRecord_Replica.ProtoReflect.Descriptor instead.
 func (*RangeRecord_Replica) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{51, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{52, 0}
 }
 
 func (x *RangeRecord_Replica) GetNode() string {
@@ -6237,7 +6346,7 @@ type RangeRecord_EpochStart struct {
 
 func (x *RangeRecord_EpochStart) Reset() {
 	*x = RangeRecord_EpochStart{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[82]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6249,7 +6358,7 @@ func (x *RangeRecord_EpochStart) String() string {
 func (*RangeRecord_EpochStart) ProtoMessage() {}
 
 func (x *RangeRecord_EpochStart) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[82]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6262,7 +6371,7 @@ func (x *RangeRecord_EpochStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeRecord_EpochStart.ProtoReflect.Descriptor instead.
 func (*RangeRecord_EpochStart) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{51, 1}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{52, 1}
 }
 
 func (x *RangeRecord_EpochStart) GetEpoch() int32 {
@@ -6294,7 +6403,7 @@ type RangeRecord_LeaseChange struct {
 
 func (x *RangeRecord_LeaseChange) Reset() {
 	*x = RangeRecord_LeaseChange{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[83]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6306,7 +6415,7 @@ func (x *RangeRecord_LeaseChange) String() string {
 func (*RangeRecord_LeaseChange) ProtoMessage() {}
 
 func (x *RangeRecord_LeaseChange) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[83]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6319,7 +6428,7 @@ func (x *RangeRecord_LeaseChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeRecord_LeaseChange.ProtoReflect.Descriptor instead.
 func (*RangeRecord_LeaseChange) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{51, 2}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{52, 2}
 }
 
 func (x *RangeRecord_LeaseChange) GetEvent() uint32 {
@@ -6384,7 +6493,7 @@ type RangeRecord_Loss struct {
 
 func (x *RangeRecord_Loss) Reset() {
 	*x = RangeRecord_Loss{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[84]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6396,7 +6505,7 @@ func (x *RangeRecord_Loss) String() string {
 func (*RangeRecord_Loss) ProtoMessage() {}
 
 func (x *RangeRecord_Loss) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[84]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6409,7 +6518,7 @@ func (x *RangeRecord_Loss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeRecord_Loss.ProtoReflect.Descriptor instead.
 func (*RangeRecord_Loss) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{51, 3}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{52, 3}
 }
 
 func (x *RangeRecord_Loss) GetNode() string {
@@ -6464,7 +6573,7 @@ type RangeRecord_LostOffsets struct {
 
 func (x *RangeRecord_LostOffsets) Reset() {
 	*x = RangeRecord_LostOffsets{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[85]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6476,7 +6585,7 @@ func (x *RangeRecord_LostOffsets) String() string {
 func (*RangeRecord_LostOffsets) ProtoMessage() {}
 
 func (x *RangeRecord_LostOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[85]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6489,7 +6598,7 @@ func (x *RangeRecord_LostOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeRecord_LostOffsets.ProtoReflect.Descriptor instead.
 func (*RangeRecord_LostOffsets) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{51, 4}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{52, 4}
 }
 
 func (x *RangeRecord_LostOffsets) GetFrom() int64 {
@@ -6570,7 +6679,7 @@ type Outcome_Item struct {
 
 func (x *Outcome_Item) Reset() {
 	*x = Outcome_Item{}
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[86]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6582,7 +6691,7 @@ func (x *Outcome_Item) String() string {
 func (*Outcome_Item) ProtoMessage() {}
 
 func (x *Outcome_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[86]
+	mi := &file_fsm_fsmpb_fsm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6595,7 +6704,7 @@ func (x *Outcome_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome_Item.ProtoReflect.Descriptor instead.
 func (*Outcome_Item) Descriptor() ([]byte, []int) {
-	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{62, 0}
+	return file_fsm_fsmpb_fsm_proto_rawDescGZIP(), []int{63, 0}
 }
 
 func (x *Outcome_Item) GetRange() *RangeID {
@@ -6872,7 +6981,19 @@ const file_fsm_fsmpb_fsm_proto_rawDesc = "" +
 	"\x05marks\x18\x03 \x03(\v2!.vtop.fsm.CompactionProgress.MarkR\x05marks\x1a(\n" +
 	"\x04Mark\x12\x10\n" +
 	"\x03end\x18\x01 \x01(\x03R\x03end\x12\x0e\n" +
-	"\x02at\x18\x02 \x01(\x03R\x02at\"\xd3\x01\n" +
+	"\x02at\x18\x02 \x01(\x03R\x02at\"\xe3\x01\n" +
+	"\fAdoptSegment\x12'\n" +
+	"\x05range\x18\x01 \x01(\v2\x11.vtop.fsm.RangeIDR\x05range\x12\x1d\n" +
+	"\n" +
+	"replica_id\x18\x02 \x01(\x04R\treplicaId\x12\x12\n" +
+	"\x04base\x18\x03 \x01(\x03R\x04base\x12\x10\n" +
+	"\x03end\x18\x04 \x01(\x03R\x03end\x12\x14\n" +
+	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\x12\x12\n" +
+	"\x04root\x18\x06 \x01(\fR\x04root\x12\x1e\n" +
+	"\n" +
+	"generation\x18\a \x01(\rR\n" +
+	"generation\x12\x1b\n" +
+	"\tsealed_at\x18\b \x01(\x03R\bsealedAt\"\xd3\x01\n" +
 	"\x0eChangeReplicas\x12'\n" +
 	"\x05range\x18\x01 \x01(\v2\x11.vtop.fsm.RangeIDR\x05range\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x05R\x05epoch\x12\x16\n" +
@@ -7137,7 +7258,7 @@ const file_fsm_fsmpb_fsm_proto_rawDesc = "" +
 	"\tsealed_at\x18\a \x01(\x03R\bsealedAt\x12\x1e\n" +
 	"\n" +
 	"generation\x18\b \x01(\rR\n" +
-	"generation\"\xc0\x01\n" +
+	"generation\"\xde\x01\n" +
 	"\n" +
 	"Compaction\x12\x16\n" +
 	"\x06rounds\x18\x01 \x01(\x04R\x06rounds\x12\x10\n" +
@@ -7145,7 +7266,8 @@ const file_fsm_fsmpb_fsm_proto_rawDesc = "" +
 	"\vsaved_bytes\x18\x03 \x01(\x03R\n" +
 	"savedBytes\x128\n" +
 	"\bprogress\x18\x04 \x01(\v2\x1c.vtop.fsm.CompactionProgressR\bprogress\x12-\n" +
-	"\x04last\x18\x05 \x01(\v2\x19.vtop.fsm.CompactionRoundR\x04last\"p\n" +
+	"\x04last\x18\x05 \x01(\v2\x19.vtop.fsm.CompactionRoundR\x04last\x12\x1c\n" +
+	"\trecovered\x18\x06 \x01(\bR\trecovered\"p\n" +
 	"\x0fTombstoneRecord\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\fR\x05topic\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -7252,7 +7374,7 @@ func file_fsm_fsmpb_fsm_proto_rawDescGZIP() []byte {
 	return file_fsm_fsmpb_fsm_proto_rawDescData
 }
 
-var file_fsm_fsmpb_fsm_proto_msgTypes = make([]protoimpl.MessageInfo, 87)
+var file_fsm_fsmpb_fsm_proto_msgTypes = make([]protoimpl.MessageInfo, 88)
 var file_fsm_fsmpb_fsm_proto_goTypes = []any{
 	(*RangeID)(nil),                      // 0: vtop.fsm.RangeID
 	(*KeyValue)(nil),                     // 1: vtop.fsm.KeyValue
@@ -7282,69 +7404,70 @@ var file_fsm_fsmpb_fsm_proto_goTypes = []any{
 	(*CompactSegments)(nil),              // 25: vtop.fsm.CompactSegments
 	(*CompactionRound)(nil),              // 26: vtop.fsm.CompactionRound
 	(*CompactionProgress)(nil),           // 27: vtop.fsm.CompactionProgress
-	(*ChangeReplicas)(nil),               // 28: vtop.fsm.ChangeReplicas
-	(*MarkReplicasLost)(nil),             // 29: vtop.fsm.MarkReplicasLost
-	(*AllocateProducerIDs)(nil),          // 30: vtop.fsm.AllocateProducerIDs
-	(*SetFeatureLevel)(nil),              // 31: vtop.fsm.SetFeatureLevel
-	(*FillHoles)(nil),                    // 32: vtop.fsm.FillHoles
-	(*UpdateRepairs)(nil),                // 33: vtop.fsm.UpdateRepairs
-	(*CancelRepairs)(nil),                // 34: vtop.fsm.CancelRepairs
-	(*Pause)(nil),                        // 35: vtop.fsm.Pause
-	(*SetHeal)(nil),                      // 36: vtop.fsm.SetHeal
-	(*RemoveNode)(nil),                   // 37: vtop.fsm.RemoveNode
-	(*RecoverRange)(nil),                 // 38: vtop.fsm.RecoverRange
-	(*GrantCoordinators)(nil),            // 39: vtop.fsm.GrantCoordinators
-	(*ReleaseCoordinators)(nil),          // 40: vtop.fsm.ReleaseCoordinators
-	(*UpdateGroups)(nil),                 // 41: vtop.fsm.UpdateGroups
-	(*SetTargets)(nil),                   // 42: vtop.fsm.SetTargets
-	(*AlterClientQuotas)(nil),            // 43: vtop.fsm.AlterClientQuotas
-	(*DropClaim)(nil),                    // 44: vtop.fsm.DropClaim
-	(*LimitSealTimes)(nil),               // 45: vtop.fsm.LimitSealTimes
-	(*SetBalance)(nil),                   // 46: vtop.fsm.SetBalance
-	(*AlterGroupConfig)(nil),             // 47: vtop.fsm.AlterGroupConfig
-	(*ClusterRecord)(nil),                // 48: vtop.fsm.ClusterRecord
-	(*NodeRecord)(nil),                   // 49: vtop.fsm.NodeRecord
-	(*TopicRecord)(nil),                  // 50: vtop.fsm.TopicRecord
-	(*RangeRecord)(nil),                  // 51: vtop.fsm.RangeRecord
-	(*SegmentRecord)(nil),                // 52: vtop.fsm.SegmentRecord
-	(*Compaction)(nil),                   // 53: vtop.fsm.Compaction
-	(*TombstoneRecord)(nil),              // 54: vtop.fsm.TombstoneRecord
-	(*RepairRecord)(nil),                 // 55: vtop.fsm.RepairRecord
-	(*CoordinatorRecord)(nil),            // 56: vtop.fsm.CoordinatorRecord
-	(*GroupRecord)(nil),                  // 57: vtop.fsm.GroupRecord
-	(*MemberRecord)(nil),                 // 58: vtop.fsm.MemberRecord
-	(*OffsetRecord)(nil),                 // 59: vtop.fsm.OffsetRecord
-	(*QuotaRecord)(nil),                  // 60: vtop.fsm.QuotaRecord
-	(*Refusal)(nil),                      // 61: vtop.fsm.Refusal
-	(*Outcome)(nil),                      // 62: vtop.fsm.Outcome
-	(*GroupLogRecord)(nil),               // 63: vtop.fsm.GroupLogRecord
-	(*GroupConfigRecord)(nil),            // 64: vtop.fsm.GroupConfigRecord
-	(*RepairProgress_DroppedSource)(nil), // 65: vtop.fsm.RepairProgress.DroppedSource
-	(*GrantLeases_Item)(nil),             // 66: vtop.fsm.GrantLeases.Item
-	(*StartEpochs_Item)(nil),             // 67: vtop.fsm.StartEpochs.Item
-	(*ReleaseLeases_Item)(nil),           // 68: vtop.fsm.ReleaseLeases.Item
-	(*ReportFloors_Item)(nil),            // 69: vtop.fsm.ReportFloors.Item
-	(*CompactionRound_Step)(nil),         // 70: vtop.fsm.CompactionRound.Step
-	(*CompactionProgress_Mark)(nil),      // 71: vtop.fsm.CompactionProgress.Mark
-	(*MarkReplicasLost_Item)(nil),        // 72: vtop.fsm.MarkReplicasLost.Item
-	(*FillHoles_Item)(nil),               // 73: vtop.fsm.FillHoles.Item
-	(*UpdateRepairs_Item)(nil),           // 74: vtop.fsm.UpdateRepairs.Item
-	(*GrantCoordinators_Item)(nil),       // 75: vtop.fsm.GrantCoordinators.Item
-	(*UpdateGroups_Item)(nil),            // 76: vtop.fsm.UpdateGroups.Item
-	(*SetTargets_Item)(nil),              // 77: vtop.fsm.SetTargets.Item
-	(*AlterClientQuotas_Item)(nil),       // 78: vtop.fsm.AlterClientQuotas.Item
-	(*ClusterRecord_Recovery)(nil),       // 79: vtop.fsm.ClusterRecord.Recovery
-	(*NodeRecord_Claim)(nil),             // 80: vtop.fsm.NodeRecord.Claim
-	(*RangeRecord_Replica)(nil),          // 81: vtop.fsm.RangeRecord.Replica
-	(*RangeRecord_EpochStart)(nil),       // 82: vtop.fsm.RangeRecord.EpochStart
-	(*RangeRecord_LeaseChange)(nil),      // 83: vtop.fsm.RangeRecord.LeaseChange
-	(*RangeRecord_Loss)(nil),             // 84: vtop.fsm.RangeRecord.Loss
-	(*RangeRecord_LostOffsets)(nil),      // 85: vtop.fsm.RangeRecord.LostOffsets
-	(*Outcome_Item)(nil),                 // 86: vtop.fsm.Outcome.Item
+	(*AdoptSegment)(nil),                 // 28: vtop.fsm.AdoptSegment
+	(*ChangeReplicas)(nil),               // 29: vtop.fsm.ChangeReplicas
+	(*MarkReplicasLost)(nil),             // 30: vtop.fsm.MarkReplicasLost
+	(*AllocateProducerIDs)(nil),          // 31: vtop.fsm.AllocateProducerIDs
+	(*SetFeatureLevel)(nil),              // 32: vtop.fsm.SetFeatureLevel
+	(*FillHoles)(nil),                    // 33: vtop.fsm.FillHoles
+	(*UpdateRepairs)(nil),                // 34: vtop.fsm.UpdateRepairs
+	(*CancelRepairs)(nil),                // 35: vtop.fsm.CancelRepairs
+	(*Pause)(nil),                        // 36: vtop.fsm.Pause
+	(*SetHeal)(nil),                      // 37: vtop.fsm.SetHeal
+	(*RemoveNode)(nil),                   // 38: vtop.fsm.RemoveNode
+	(*RecoverRange)(nil),                 // 39: vtop.fsm.RecoverRange
+	(*GrantCoordinators)(nil),            // 40: vtop.fsm.GrantCoordinators
+	(*ReleaseCoordinators)(nil),          // 41: vtop.fsm.ReleaseCoordinators
+	(*UpdateGroups)(nil),                 // 42: vtop.fsm.UpdateGroups
+	(*SetTargets)(nil),                   // 43: vtop.fsm.SetTargets
+	(*AlterClientQuotas)(nil),            // 44: vtop.fsm.AlterClientQuotas
+	(*DropClaim)(nil),                    // 45: vtop.fsm.DropClaim
+	(*LimitSealTimes)(nil),               // 46: vtop.fsm.LimitSealTimes
+	(*SetBalance)(nil),                   // 47: vtop.fsm.SetBalance
+	(*AlterGroupConfig)(nil),             // 48: vtop.fsm.AlterGroupConfig
+	(*ClusterRecord)(nil),                // 49: vtop.fsm.ClusterRecord
+	(*NodeRecord)(nil),                   // 50: vtop.fsm.NodeRecord
+	(*TopicRecord)(nil),                  // 51: vtop.fsm.TopicRecord
+	(*RangeRecord)(nil),                  // 52: vtop.fsm.RangeRecord
+	(*SegmentRecord)(nil),                // 53: vtop.fsm.SegmentRecord
+	(*Compaction)(nil),                   // 54: vtop.fsm.Compaction
+	(*TombstoneRecord)(nil),              // 55: vtop.fsm.TombstoneRecord
+	(*RepairRecord)(nil),                 // 56: vtop.fsm.RepairRecord
+	(*CoordinatorRecord)(nil),            // 57: vtop.fsm.CoordinatorRecord
+	(*GroupRecord)(nil),                  // 58: vtop.fsm.GroupRecord
+	(*MemberRecord)(nil),                 // 59: vtop.fsm.MemberRecord
+	(*OffsetRecord)(nil),                 // 60: vtop.fsm.OffsetRecord
+	(*QuotaRecord)(nil),                  // 61: vtop.fsm.QuotaRecord
+	(*Refusal)(nil),                      // 62: vtop.fsm.Refusal
+	(*Outcome)(nil),                      // 63: vtop.fsm.Outcome
+	(*GroupLogRecord)(nil),               // 64: vtop.fsm.GroupLogRecord
+	(*GroupConfigRecord)(nil),            // 65: vtop.fsm.GroupConfigRecord
+	(*RepairProgress_DroppedSource)(nil), // 66: vtop.fsm.RepairProgress.DroppedSource
+	(*GrantLeases_Item)(nil),             // 67: vtop.fsm.GrantLeases.Item
+	(*StartEpochs_Item)(nil),             // 68: vtop.fsm.StartEpochs.Item
+	(*ReleaseLeases_Item)(nil),           // 69: vtop.fsm.ReleaseLeases.Item
+	(*ReportFloors_Item)(nil),            // 70: vtop.fsm.ReportFloors.Item
+	(*CompactionRound_Step)(nil),         // 71: vtop.fsm.CompactionRound.Step
+	(*CompactionProgress_Mark)(nil),      // 72: vtop.fsm.CompactionProgress.Mark
+	(*MarkReplicasLost_Item)(nil),        // 73: vtop.fsm.MarkReplicasLost.Item
+	(*FillHoles_Item)(nil),               // 74: vtop.fsm.FillHoles.Item
+	(*UpdateRepairs_Item)(nil),           // 75: vtop.fsm.UpdateRepairs.Item
+	(*GrantCoordinators_Item)(nil),       // 76: vtop.fsm.GrantCoordinators.Item
+	(*UpdateGroups_Item)(nil),            // 77: vtop.fsm.UpdateGroups.Item
+	(*SetTargets_Item)(nil),              // 78: vtop.fsm.SetTargets.Item
+	(*AlterClientQuotas_Item)(nil),       // 79: vtop.fsm.AlterClientQuotas.Item
+	(*ClusterRecord_Recovery)(nil),       // 80: vtop.fsm.ClusterRecord.Recovery
+	(*NodeRecord_Claim)(nil),             // 81: vtop.fsm.NodeRecord.Claim
+	(*RangeRecord_Replica)(nil),          // 82: vtop.fsm.RangeRecord.Replica
+	(*RangeRecord_EpochStart)(nil),       // 83: vtop.fsm.RangeRecord.EpochStart
+	(*RangeRecord_LeaseChange)(nil),      // 84: vtop.fsm.RangeRecord.LeaseChange
+	(*RangeRecord_Loss)(nil),             // 85: vtop.fsm.RangeRecord.Loss
+	(*RangeRecord_LostOffsets)(nil),      // 86: vtop.fsm.RangeRecord.LostOffsets
+	(*Outcome_Item)(nil),                 // 87: vtop.fsm.Outcome.Item
 }
 var file_fsm_fsmpb_fsm_proto_depIdxs = []int32{
 	2,  // 0: vtop.fsm.Identity.addresses:type_name -> vtop.fsm.Addresses
-	65, // 1: vtop.fsm.RepairProgress.dropped_sources:type_name -> vtop.fsm.RepairProgress.DroppedSource
+	66, // 1: vtop.fsm.RepairProgress.dropped_sources:type_name -> vtop.fsm.RepairProgress.DroppedSource
 	0,  // 2: vtop.fsm.GroupOffset.range:type_name -> vtop.fsm.RangeID
 	3,  // 3: vtop.fsm.RegisterNode.identity:type_name -> vtop.fsm.Identity
 	2,  // 4: vtop.fsm.UpdateNode.addresses:type_name -> vtop.fsm.Addresses
@@ -7352,79 +7475,80 @@ var file_fsm_fsmpb_fsm_proto_depIdxs = []int32{
 	4,  // 6: vtop.fsm.CreateTopic.ranges:type_name -> vtop.fsm.Placement
 	4,  // 7: vtop.fsm.CreateRanges.ranges:type_name -> vtop.fsm.Placement
 	1,  // 8: vtop.fsm.AlterTopicConfig.set:type_name -> vtop.fsm.KeyValue
-	66, // 9: vtop.fsm.GrantLeases.items:type_name -> vtop.fsm.GrantLeases.Item
-	67, // 10: vtop.fsm.StartEpochs.items:type_name -> vtop.fsm.StartEpochs.Item
-	68, // 11: vtop.fsm.ReleaseLeases.items:type_name -> vtop.fsm.ReleaseLeases.Item
-	69, // 12: vtop.fsm.ReportFloors.items:type_name -> vtop.fsm.ReportFloors.Item
+	67, // 9: vtop.fsm.GrantLeases.items:type_name -> vtop.fsm.GrantLeases.Item
+	68, // 10: vtop.fsm.StartEpochs.items:type_name -> vtop.fsm.StartEpochs.Item
+	69, // 11: vtop.fsm.ReleaseLeases.items:type_name -> vtop.fsm.ReleaseLeases.Item
+	70, // 12: vtop.fsm.ReportFloors.items:type_name -> vtop.fsm.ReportFloors.Item
 	0,  // 13: vtop.fsm.MoveLogStart.range:type_name -> vtop.fsm.RangeID
 	0,  // 14: vtop.fsm.RegisterSegment.range:type_name -> vtop.fsm.RangeID
 	0,  // 15: vtop.fsm.CompactSegments.range:type_name -> vtop.fsm.RangeID
 	26, // 16: vtop.fsm.CompactSegments.round:type_name -> vtop.fsm.CompactionRound
 	27, // 17: vtop.fsm.CompactSegments.progress:type_name -> vtop.fsm.CompactionProgress
-	70, // 18: vtop.fsm.CompactionRound.steps:type_name -> vtop.fsm.CompactionRound.Step
-	71, // 19: vtop.fsm.CompactionProgress.marks:type_name -> vtop.fsm.CompactionProgress.Mark
-	0,  // 20: vtop.fsm.ChangeReplicas.range:type_name -> vtop.fsm.RangeID
-	72, // 21: vtop.fsm.MarkReplicasLost.items:type_name -> vtop.fsm.MarkReplicasLost.Item
-	73, // 22: vtop.fsm.FillHoles.items:type_name -> vtop.fsm.FillHoles.Item
-	5,  // 23: vtop.fsm.FillHoles.transfer:type_name -> vtop.fsm.Transfer
-	74, // 24: vtop.fsm.UpdateRepairs.items:type_name -> vtop.fsm.UpdateRepairs.Item
-	35, // 25: vtop.fsm.SetHeal.pause:type_name -> vtop.fsm.Pause
-	0,  // 26: vtop.fsm.RecoverRange.range:type_name -> vtop.fsm.RangeID
-	75, // 27: vtop.fsm.GrantCoordinators.items:type_name -> vtop.fsm.GrantCoordinators.Item
-	76, // 28: vtop.fsm.UpdateGroups.items:type_name -> vtop.fsm.UpdateGroups.Item
-	77, // 29: vtop.fsm.SetTargets.items:type_name -> vtop.fsm.SetTargets.Item
-	78, // 30: vtop.fsm.AlterClientQuotas.items:type_name -> vtop.fsm.AlterClientQuotas.Item
-	0,  // 31: vtop.fsm.LimitSealTimes.range:type_name -> vtop.fsm.RangeID
-	35, // 32: vtop.fsm.SetBalance.pause:type_name -> vtop.fsm.Pause
-	1,  // 33: vtop.fsm.AlterGroupConfig.set:type_name -> vtop.fsm.KeyValue
-	35, // 34: vtop.fsm.ClusterRecord.heal:type_name -> vtop.fsm.Pause
-	35, // 35: vtop.fsm.ClusterRecord.balance:type_name -> vtop.fsm.Pause
-	79, // 36: vtop.fsm.ClusterRecord.recoveries:type_name -> vtop.fsm.ClusterRecord.Recovery
-	3,  // 37: vtop.fsm.NodeRecord.identity:type_name -> vtop.fsm.Identity
-	80, // 38: vtop.fsm.NodeRecord.pending:type_name -> vtop.fsm.NodeRecord.Claim
-	1,  // 39: vtop.fsm.TopicRecord.config:type_name -> vtop.fsm.KeyValue
-	0,  // 40: vtop.fsm.RangeRecord.id:type_name -> vtop.fsm.RangeID
-	81, // 41: vtop.fsm.RangeRecord.replicas:type_name -> vtop.fsm.RangeRecord.Replica
-	82, // 42: vtop.fsm.RangeRecord.epochs:type_name -> vtop.fsm.RangeRecord.EpochStart
-	83, // 43: vtop.fsm.RangeRecord.changes:type_name -> vtop.fsm.RangeRecord.LeaseChange
-	84, // 44: vtop.fsm.RangeRecord.losses:type_name -> vtop.fsm.RangeRecord.Loss
-	85, // 45: vtop.fsm.RangeRecord.lost_offsets:type_name -> vtop.fsm.RangeRecord.LostOffsets
-	22, // 46: vtop.fsm.RangeRecord.acked:type_name -> vtop.fsm.ReplicaEnd
-	53, // 47: vtop.fsm.RangeRecord.compaction:type_name -> vtop.fsm.Compaction
-	0,  // 48: vtop.fsm.SegmentRecord.range:type_name -> vtop.fsm.RangeID
-	27, // 49: vtop.fsm.Compaction.progress:type_name -> vtop.fsm.CompactionProgress
-	26, // 50: vtop.fsm.Compaction.last:type_name -> vtop.fsm.CompactionRound
-	5,  // 51: vtop.fsm.RepairRecord.transfer:type_name -> vtop.fsm.Transfer
-	6,  // 52: vtop.fsm.RepairRecord.progress:type_name -> vtop.fsm.RepairProgress
-	0,  // 53: vtop.fsm.RepairRecord.range:type_name -> vtop.fsm.RangeID
-	7,  // 54: vtop.fsm.GroupRecord.header:type_name -> vtop.fsm.GroupHeader
-	8,  // 55: vtop.fsm.MemberRecord.member:type_name -> vtop.fsm.GroupMember
-	9,  // 56: vtop.fsm.OffsetRecord.offset:type_name -> vtop.fsm.GroupOffset
-	61, // 57: vtop.fsm.Outcome.refusal:type_name -> vtop.fsm.Refusal
-	86, // 58: vtop.fsm.Outcome.items:type_name -> vtop.fsm.Outcome.Item
-	1,  // 59: vtop.fsm.GroupConfigRecord.config:type_name -> vtop.fsm.KeyValue
-	0,  // 60: vtop.fsm.GrantLeases.Item.range:type_name -> vtop.fsm.RangeID
-	0,  // 61: vtop.fsm.StartEpochs.Item.range:type_name -> vtop.fsm.RangeID
-	0,  // 62: vtop.fsm.ReleaseLeases.Item.range:type_name -> vtop.fsm.RangeID
-	0,  // 63: vtop.fsm.ReportFloors.Item.range:type_name -> vtop.fsm.RangeID
-	22, // 64: vtop.fsm.ReportFloors.Item.acked:type_name -> vtop.fsm.ReplicaEnd
-	0,  // 65: vtop.fsm.MarkReplicasLost.Item.range:type_name -> vtop.fsm.RangeID
-	0,  // 66: vtop.fsm.FillHoles.Item.range:type_name -> vtop.fsm.RangeID
-	6,  // 67: vtop.fsm.UpdateRepairs.Item.progress:type_name -> vtop.fsm.RepairProgress
-	7,  // 68: vtop.fsm.UpdateGroups.Item.header:type_name -> vtop.fsm.GroupHeader
-	8,  // 69: vtop.fsm.UpdateGroups.Item.put_members:type_name -> vtop.fsm.GroupMember
-	0,  // 70: vtop.fsm.UpdateGroups.Item.drop_offsets:type_name -> vtop.fsm.RangeID
-	9,  // 71: vtop.fsm.UpdateGroups.Item.put_offsets:type_name -> vtop.fsm.GroupOffset
-	0,  // 72: vtop.fsm.SetTargets.Item.range:type_name -> vtop.fsm.RangeID
-	5,  // 73: vtop.fsm.SetTargets.Item.transfer:type_name -> vtop.fsm.Transfer
-	3,  // 74: vtop.fsm.NodeRecord.Claim.identity:type_name -> vtop.fsm.Identity
-	0,  // 75: vtop.fsm.Outcome.Item.range:type_name -> vtop.fsm.RangeID
-	61, // 76: vtop.fsm.Outcome.Item.refusal:type_name -> vtop.fsm.Refusal
-	77, // [77:77] is the sub-list for method output_type
-	77, // [77:77] is the sub-list for method input_type
-	77, // [77:77] is the sub-list for extension type_name
-	77, // [77:77] is the sub-list for extension extendee
-	0,  // [0:77] is the sub-list for field type_name
+	71, // 18: vtop.fsm.CompactionRound.steps:type_name -> vtop.fsm.CompactionRound.Step
+	72, // 19: vtop.fsm.CompactionProgress.marks:type_name -> vtop.fsm.CompactionProgress.Mark
+	0,  // 20: vtop.fsm.AdoptSegment.range:type_name -> vtop.fsm.RangeID
+	0,  // 21: vtop.fsm.ChangeReplicas.range:type_name -> vtop.fsm.RangeID
+	73, // 22: vtop.fsm.MarkReplicasLost.items:type_name -> vtop.fsm.MarkReplicasLost.Item
+	74, // 23: vtop.fsm.FillHoles.items:type_name -> vtop.fsm.FillHoles.Item
+	5,  // 24: vtop.fsm.FillHoles.transfer:type_name -> vtop.fsm.Transfer
+	75, // 25: vtop.fsm.UpdateRepairs.items:type_name -> vtop.fsm.UpdateRepairs.Item
+	36, // 26: vtop.fsm.SetHeal.pause:type_name -> vtop.fsm.Pause
+	0,  // 27: vtop.fsm.RecoverRange.range:type_name -> vtop.fsm.RangeID
+	76, // 28: vtop.fsm.GrantCoordinators.items:type_name -> vtop.fsm.GrantCoordinators.Item
+	77, // 29: vtop.fsm.UpdateGroups.items:type_name -> vtop.fsm.UpdateGroups.Item
+	78, // 30: vtop.fsm.SetTargets.items:type_name -> vtop.fsm.SetTargets.Item
+	79, // 31: vtop.fsm.AlterClientQuotas.items:type_name -> vtop.fsm.AlterClientQuotas.Item
+	0,  // 32: vtop.fsm.LimitSealTimes.range:type_name -> vtop.fsm.RangeID
+	36, // 33: vtop.fsm.SetBalance.pause:type_name -> vtop.fsm.Pause
+	1,  // 34: vtop.fsm.AlterGroupConfig.set:type_name -> vtop.fsm.KeyValue
+	36, // 35: vtop.fsm.ClusterRecord.heal:type_name -> vtop.fsm.Pause
+	36, // 36: vtop.fsm.ClusterRecord.balance:type_name -> vtop.fsm.Pause
+	80, // 37: vtop.fsm.ClusterRecord.recoveries:type_name -> vtop.fsm.ClusterRecord.Recovery
+	3,  // 38: vtop.fsm.NodeRecord.identity:type_name -> vtop.fsm.Identity
+	81, // 39: vtop.fsm.NodeRecord.pending:type_name -> vtop.fsm.NodeRecord.Claim
+	1,  // 40: vtop.fsm.TopicRecord.config:type_name -> vtop.fsm.KeyValue
+	0,  // 41: vtop.fsm.RangeRecord.id:type_name -> vtop.fsm.RangeID
+	82, // 42: vtop.fsm.RangeRecord.replicas:type_name -> vtop.fsm.RangeRecord.Replica
+	83, // 43: vtop.fsm.RangeRecord.epochs:type_name -> vtop.fsm.RangeRecord.EpochStart
+	84, // 44: vtop.fsm.RangeRecord.changes:type_name -> vtop.fsm.RangeRecord.LeaseChange
+	85, // 45: vtop.fsm.RangeRecord.losses:type_name -> vtop.fsm.RangeRecord.Loss
+	86, // 46: vtop.fsm.RangeRecord.lost_offsets:type_name -> vtop.fsm.RangeRecord.LostOffsets
+	22, // 47: vtop.fsm.RangeRecord.acked:type_name -> vtop.fsm.ReplicaEnd
+	54, // 48: vtop.fsm.RangeRecord.compaction:type_name -> vtop.fsm.Compaction
+	0,  // 49: vtop.fsm.SegmentRecord.range:type_name -> vtop.fsm.RangeID
+	27, // 50: vtop.fsm.Compaction.progress:type_name -> vtop.fsm.CompactionProgress
+	26, // 51: vtop.fsm.Compaction.last:type_name -> vtop.fsm.CompactionRound
+	5,  // 52: vtop.fsm.RepairRecord.transfer:type_name -> vtop.fsm.Transfer
+	6,  // 53: vtop.fsm.RepairRecord.progress:type_name -> vtop.fsm.RepairProgress
+	0,  // 54: vtop.fsm.RepairRecord.range:type_name -> vtop.fsm.RangeID
+	7,  // 55: vtop.fsm.GroupRecord.header:type_name -> vtop.fsm.GroupHeader
+	8,  // 56: vtop.fsm.MemberRecord.member:type_name -> vtop.fsm.GroupMember
+	9,  // 57: vtop.fsm.OffsetRecord.offset:type_name -> vtop.fsm.GroupOffset
+	62, // 58: vtop.fsm.Outcome.refusal:type_name -> vtop.fsm.Refusal
+	87, // 59: vtop.fsm.Outcome.items:type_name -> vtop.fsm.Outcome.Item
+	1,  // 60: vtop.fsm.GroupConfigRecord.config:type_name -> vtop.fsm.KeyValue
+	0,  // 61: vtop.fsm.GrantLeases.Item.range:type_name -> vtop.fsm.RangeID
+	0,  // 62: vtop.fsm.StartEpochs.Item.range:type_name -> vtop.fsm.RangeID
+	0,  // 63: vtop.fsm.ReleaseLeases.Item.range:type_name -> vtop.fsm.RangeID
+	0,  // 64: vtop.fsm.ReportFloors.Item.range:type_name -> vtop.fsm.RangeID
+	22, // 65: vtop.fsm.ReportFloors.Item.acked:type_name -> vtop.fsm.ReplicaEnd
+	0,  // 66: vtop.fsm.MarkReplicasLost.Item.range:type_name -> vtop.fsm.RangeID
+	0,  // 67: vtop.fsm.FillHoles.Item.range:type_name -> vtop.fsm.RangeID
+	6,  // 68: vtop.fsm.UpdateRepairs.Item.progress:type_name -> vtop.fsm.RepairProgress
+	7,  // 69: vtop.fsm.UpdateGroups.Item.header:type_name -> vtop.fsm.GroupHeader
+	8,  // 70: vtop.fsm.UpdateGroups.Item.put_members:type_name -> vtop.fsm.GroupMember
+	0,  // 71: vtop.fsm.UpdateGroups.Item.drop_offsets:type_name -> vtop.fsm.RangeID
+	9,  // 72: vtop.fsm.UpdateGroups.Item.put_offsets:type_name -> vtop.fsm.GroupOffset
+	0,  // 73: vtop.fsm.SetTargets.Item.range:type_name -> vtop.fsm.RangeID
+	5,  // 74: vtop.fsm.SetTargets.Item.transfer:type_name -> vtop.fsm.Transfer
+	3,  // 75: vtop.fsm.NodeRecord.Claim.identity:type_name -> vtop.fsm.Identity
+	0,  // 76: vtop.fsm.Outcome.Item.range:type_name -> vtop.fsm.RangeID
+	62, // 77: vtop.fsm.Outcome.Item.refusal:type_name -> vtop.fsm.Refusal
+	78, // [78:78] is the sub-list for method output_type
+	78, // [78:78] is the sub-list for method input_type
+	78, // [78:78] is the sub-list for extension type_name
+	78, // [78:78] is the sub-list for extension extendee
+	0,  // [0:78] is the sub-list for field type_name
 }
 
 func init() { file_fsm_fsmpb_fsm_proto_init() }
@@ -7439,7 +7563,7 @@ func file_fsm_fsmpb_fsm_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsm_fsmpb_fsm_proto_rawDesc), len(file_fsm_fsmpb_fsm_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   87,
+			NumMessages:   88,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,113 @@
+package fsm
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm/fsmpb"
+)
+
+// AdoptSegment restores a catalogue entry that was lost in a recovery of the metadata. A replica seals a segment only
+// after the catalogue has listed it, so a sealed segment proves that the entry existed and its records are committed.
+//
+//	op            35, since level 1
+//	proposed by   the node of a replica that has compacted segments which the catalogue lacks, oldest first. It needs no
+//	              lease, because a candidate may have to copy these segments before it can lead
+//	precondition  the range is Compaction.Recovered; Replica is not lost; the segment leaves no gap in the catalogue;
+//	              every entry that it overlaps is within its bounds and has a lower generation
+//	effect        the segment replaces those entries. The floor and the catalogue's end rise to at least End. The open
+//	              compaction round ends
+//	refused       CodeUnknownRange; CodeUnknownReplica; CodeGap; CodeConflict
+//	a repeat      is refused with CodeConflict
+type AdoptSegment struct {
+	Range      vtop.Range
+	Replica    vtop.ReplicaID
+	Base, End  vtop.Offset
+	Bytes      int64
+	Root       [32]byte
+	Generation uint32
+	// SealedAt is in Unix milliseconds. It is used only if the segment extends the catalogue.
+	SealedAt int64
+}
+
+// Op implements Command.
+func (c *AdoptSegment) Op() Op { return OpAdoptSegment }
+
+// Check implements Command.
+func (c *AdoptSegment) Check() error {
+	var s shape
+	s.rangeID(c.Range)
+	s.must(c.Replica > 0, "replica id is 0")
+	s.offset("base", c.Base)
+	s.must(c.End > c.Base, "segment [%d, %d) is empty", c.Base, c.End)
+	s.must(c.Bytes > 0, "segment has %d bytes: must be more than 0", c.Bytes)
+	s.must(c.Root != [32]byte{}, "root hash is zero")
+	return s.err()
+}
+
+func (c *AdoptSegment) encode() proto.Message {
+	return &fsmpb.AdoptSegment{Range: putRangeID(c.Range), ReplicaId: uint64(c.Replica), Base: int64(c.Base),
+		End: int64(c.End), Bytes: c.Bytes, Root: c.Root[:], Generation: c.Generation, SealedAt: c.SealedAt}
+}
+
+func decodeAdoptSegment(r *reader, p *fsmpb.AdoptSegment) *AdoptSegment {
+	return &AdoptSegment{Range: r.rangeID(p.GetRange()), Replica: vtop.ReplicaID(p.GetReplicaId()),
+		Base: vtop.Offset(p.GetBase()), End: vtop.Offset(p.GetEnd()), Bytes: p.GetBytes(), Root: r.root(p.GetRoot()),
+		Generation: p.GetGeneration(), SealedAt: p.GetSealedAt()}
+}
+
+func (c *AdoptSegment) apply(t *tx) Outcome {
+	old, refusal := t.rangeOf(c.Range)
+	if refusal == nil {
+		refusal = c.fits(t.s, old)
+	}
+	if refusal != nil {
+		return Outcome{Refusal: refusal}
+	}
+	seg := &Segment{Range: c.Range, Base: c.Base, End: c.End, Bytes: c.Bytes, Root: c.Root, Generation: c.Generation,
+		Epoch: old.LastEpoch, SealedAt: c.sealTime(t.s)}
+	for _, replaced := range t.s.SegmentsIn(c.Range, c.Base, c.End) {
+		t.s.segments.Delete(replaced)
+	}
+	t.s.segments.Set(seg)
+	r := old.clone()
+	r.CatalogueEnd, r.Floor, r.LogEnd = max(r.CatalogueEnd, c.End), max(r.Floor, c.End), max(r.LogEnd, c.End)
+	r.Compaction.Rounds++
+	if c.Generation > 0 {
+		// I2: the inputs of the last known round may be several rounds behind now, and must not be served.
+		r.Compaction.End, r.Compaction.Last = max(r.Compaction.End, c.End), CompactionRound{}
+	}
+	t.putRange(r)
+	return Outcome{}
+}
+
+// sealTime returns a time that keeps the catalogue's seal times in order.
+func (c *AdoptSegment) sealTime(s *State) int64 {
+	if replaced, ok := s.SegmentAt(c.Range, c.End-1); ok {
+		return replaced.SealedAt
+	}
+	if last, ok := s.LastSegment(c.Range); ok {
+		return max(c.SealedAt, last.SealedAt)
+	}
+	return c.SealedAt
+}
+
+func (c *AdoptSegment) fits(s *State, r *Range) *Refusal {
+	name := s.RangeName(c.Range)
+	switch rep, ok := r.Replica(c.Replica); {
+	case !r.Compaction.Recovered:
+		return refusef(CodeConflict, "the metadata of %s was not recovered since its last compaction", name)
+	case !ok || rep.Lost != "":
+		return refusef(CodeUnknownReplica, "%s has no working replica %d", name, c.Replica)
+	case c.End <= r.LogStart || c.Base > max(r.CatalogueEnd, r.LogStart):
+		return refusef(CodeGap, "segment [%d, %d) of %s is outside the catalogue, which ends at %d (log start %d)",
+			c.Base, c.End, name, r.CatalogueEnd, r.LogStart)
+	}
+	for _, seg := range s.SegmentsIn(c.Range, c.Base, c.End) {
+		if seg.Base < c.Base || seg.End > c.End || seg.Generation >= c.Generation {
+			return refusef(CodeConflict, "in %s, segment [%d, %d) of generation %d cannot replace [%d, %d) of generation %d",
+				name, c.Base, c.End, c.Generation, seg.Base, seg.End, seg.Generation)
+		}
+	}
+	return nil
+}
