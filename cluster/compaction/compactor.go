@@ -119,7 +119,7 @@ func (c *Compactor) Forget(id vtop.Range) {
 // range, and regularly. It does not block.
 func (c *Compactor) Follow(st *fsm.State, rg *fsm.Range) {
 	compacts := configOf(st, rg).Compact
-	if !compacts && rg.Compaction.Rounds == 0 && !rg.Compacted() {
+	if !compacts && !c.mayHaveOutputs(rg) {
 		return
 	}
 	r, log := c.replicaOf(rg), c.cfg.Replicas.Log(rg.ID)
@@ -131,6 +131,18 @@ func (c *Compactor) Follow(st *fsm.State, rg *fsm.Range) {
 		c.pace.wrote(size - before)
 	}
 	r.updateIfNeeded(rg, log)
+}
+
+// mayHaveOutputs reports whether a range can have compacted or prepared segments from an earlier cleanup policy.
+func (c *Compactor) mayHaveOutputs(rg *fsm.Range) bool {
+	if rg.Compaction.Rounds > 0 || rg.Compacted() || c.find(rg.ID) != nil {
+		return true
+	}
+	if !rg.Compaction.Recovered {
+		return false
+	}
+	log := c.cfg.Replicas.Log(rg.ID) // the change of the policy may be lost too
+	return log != nil && slices.ContainsFunc(log.Segments(), func(s storage.SegmentInfo) bool { return s.Generation > 0 })
 }
 
 // Readable reports whether consumers may read the replica at an offset. They may not while the segment there is more
@@ -147,8 +159,8 @@ func (c *Compactor) Readable(log *storage.Log, offset vtop.Offset) bool {
 	if !ok || want.Generation == 0 || have.Root == want.Root || have.Hole != "" { // reading a hole reports the damage
 		return true
 	}
-	if have.Generation > want.Generation { // the metadata was recovered from an older copy
-		return true
+	if have.Generation > want.Generation {
+		return rg.Compaction.Recovered // the catalogue can still adopt the segment
 	}
 	return slices.ContainsFunc(rg.Compaction.Last.Steps, func(step fsm.CompactionStep) bool {
 		return slices.Contains(step.Inputs, have.Root)

@@ -9,5 +9,6 @@
 //  3. Once a majority of the voters has all outputs on disk, the leader proposes fsm.CompactSegments.
 //  4. Each replica switches to the segments in the catalogue, oldest first (follow.go).
 //
-// The last step needs only the catalogue, so it also serves a replica that has missed any number of rounds.
+// The last step needs only the catalogue, so it also serves a replica that has missed any number of rounds. A replica
+// that is ahead of recovered metadata is the subject of recovered.go.
 package compaction

@@ -77,7 +77,7 @@ func (r *replica) updateIfNeeded(rg *fsm.Range, log *storage.Log) {
 	if rg.Lease.Holder != r.c.cfg.Self {
 		r.leading = failure{}
 	}
-	needed := r.matched != position{log, openRound(rg)} && !time.Now().Before(r.following.due)
+	needed := r.matched != positionOf(log, rg) && !time.Now().Before(r.following.due)
 	r.mu.Unlock()
 	if needed {
 		r.startUpdate(log)
@@ -100,12 +100,16 @@ func (u *update) run() error {
 	u.disk.Lock()
 	defer u.disk.Unlock()
 	asked := u.lastAsked() // before the state, so that the state is not older than the round
+	local := u.log.Segments()
 	u.st = u.c.cfg.Machine.State()
 	var ok bool
 	if u.rg, ok = u.st.Range(u.id); !ok {
 		return errObsolete
 	}
 	u.c.cfg.Replicas.Seal(u.log)
+	if err := u.resolveLostRounds(local); err != nil {
+		return err
+	}
 	outdated := u.outdated()
 	if err := u.discardUnneeded(outdated, asked); err != nil {
 		return err
@@ -219,7 +223,7 @@ func (u *update) switchTo(outdated []*fsm.Segment) error {
 	}
 	if complete {
 		u.mu.Lock()
-		u.matched = position{u.log, openRound(u.rg)}
+		u.matched = positionOf(u.log, u.rg)
 		u.mu.Unlock()
 	}
 	return nil

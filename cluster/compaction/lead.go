@@ -239,14 +239,7 @@ func (p *pass) rewrite(st *fsm.State, keys *compact.Keys) (steps []fsm.Compactio
 
 // inputs returns the catalogue's segments that have offsets in [from, to). They are all committed (I1).
 func (p *pass) inputs(st *fsm.State, from, to vtop.Offset) (refs []staging.Ref) {
-	base := from
-	if first, ok := st.SegmentAt(p.id, from); ok {
-		base = first.Base
-	}
-	for seg := range st.CatalogueFrom(p.id, base) {
-		if max(seg.Base, from) >= to {
-			break
-		}
+	for _, seg := range st.SegmentsIn(p.id, from, to) {
 		refs = append(refs, staging.Ref{Base: seg.Base, End: seg.End, Bytes: seg.Bytes, Root: seg.Root})
 	}
 	return refs
@@ -288,14 +281,19 @@ func (p *pass) giveUpRound() error {
 }
 
 func (p *pass) propose(cmd *fsm.CompactSegments) error {
-	ctx, cancel := context.WithTimeout(p.ctx, proposeTime)
-	defer cancel()
-	out, err := p.c.cfg.Propose(ctx, cmd)
-	if err == nil {
-		err = out.Err()
-	}
-	if err != nil {
+	if err := p.c.propose(p.ctx, cmd); err != nil {
 		return fmt.Errorf("register round %d: %w", cmd.Number, err)
 	}
 	return nil
+}
+
+// propose returns nil if the metadata has accepted the command.
+func (c *Compactor) propose(ctx context.Context, cmd fsm.Command) error {
+	ctx, cancel := context.WithTimeout(ctx, proposeTime)
+	defer cancel()
+	out, err := c.cfg.Propose(ctx, cmd)
+	if err != nil {
+		return err
+	}
+	return out.Err()
 }

@@ -62,17 +62,23 @@ type replica struct {
 	following, leading failure
 }
 
-// position is a log at the time when a round was open.
+// position is a log and the version of the catalogue's compacted segments that it was compared with.
 type position struct {
 	log   *storage.Log
 	round roundID
+	// end also rises without a round, when a leader registers compacted segments after a recovery.
+	end vtop.Offset
+}
+
+func positionOf(log *storage.Log, rg *fsm.Range) position {
+	return position{log, openRound(rg), rg.Compaction.End}
 }
 
 // matches reports whether the log is known to have the result of the range's last round.
 func (r *replica) matches(rg *fsm.Range, log *storage.Log) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.matched.log == log && r.matched.round.number == openRound(rg).number
+	return r.matched.log == log && r.matched.round.number == openRound(rg).number && r.matched.end == rg.Compaction.End
 }
 
 // ask records a round, unless it or a later one is known.

@@ -63,7 +63,8 @@ func (l *leadership) register(ctx context.Context, st *fsm.State, rg *fsm.Range)
 	if now, ok := e.machine.State().Range(l.r); ok {
 		st, rg = e.machine.State(), now // another goroutine may have registered segments meanwhile
 	}
-	if len(rg.LostOffsets) > 0 && !l.registerSealed(ctx, rg) {
+	recovered := len(rg.LostOffsets) > 0 || len(st.Recoveries()) > 0
+	if recovered && !l.registerSealed(ctx, rg) {
 		return
 	}
 	for _, seg := range l.log.Closed() {
@@ -96,7 +97,8 @@ func (l *leadership) register(ctx context.Context, st *fsm.State, rg *fsm.Range)
 var unknownRoot = [32]byte{1}
 
 // registerSealed adds the sealed segments that the catalogue lacks, and reports whether it succeeded. Such segments
-// exist after a compacted range was recovered from this replica (fsm.RecoverRange).
+// exist after a compacted range was recovered from this replica (fsm.RecoverRange), and after a recovery of the
+// metadata that lost their entries.
 func (l *leadership) registerSealed(ctx context.Context, rg *fsm.Range) bool {
 	l.slot.switching.Lock() // a switch may have begun before the recovery
 	segments := l.log.Segments()

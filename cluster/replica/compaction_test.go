@@ -106,6 +106,10 @@ func TestCompaction_InterruptedRoundLeavesNoFiles(t *testing.T) {
 	}{
 		{"the lease moves", func(c *table) { c.lead("b", c.id) }, "1:y=1 3:x=3"},
 		{"the policy changes", func(c *table) { c.set("cleanup.policy", "delete") }, "0:x=1 1:y=1 2:x=2 3:x=3"},
+		{"the policy changes and the lease moves", func(c *table) {
+			c.set("cleanup.policy", "delete")
+			c.lead("b", c.id)
+		}, "0:x=1 1:y=1 2:x=2 3:x=3"},
 		{"a client deletes an input", func(c *table) {
 			c.mustPropose(&fsm.MoveLogStart{Range: c.id, Epoch: c.rangeOf(c.id).LastEpoch, Start: 2})
 		}, "3:x=3"},

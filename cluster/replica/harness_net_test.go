@@ -18,6 +18,8 @@ type ledger struct {
 	cmds    []fsm.Command
 	grown   chan struct{}
 	refuses func(fsm.Command) error // may fail a command before it is appended; nil accepts all
+
+	snapshot *fsm.State // the state that a node starts with; nil unless the metadata was recovered
 }
 
 func newLedger() *ledger { return &ledger{state: fsm.NewState(), grown: make(chan struct{})} }

@@ -165,6 +165,9 @@ func (c *cluster) start(name vtop.NodeName) *node {
 	n := &node{c: c, name: name, stop: make(chan struct{}), cut: map[vtop.NodeName]bool{},
 		streams: map[vtop.NodeName]*transport.Stream{}}
 	n.machine = fsm.New(fsm.Options{})
+	if c.ledger.snapshot != nil {
+		n.machine.Replace(c.ledger.snapshot)
+	}
 	opt := storage.Options{Fence: n.machine.Leases(), Log: c.log.Named(string(name)), Reserve: 1, TickInterval: -1,
 		ZeroStepBytes: 64 << 10, OpenFiles: 64}
 	var err error
@@ -241,7 +244,7 @@ func (n *node) run() {
 // apply replaces the node's Raft: it applies commands in order, except while gate is held.
 func (n *node) apply() {
 	defer n.wg.Done()
-	for index := uint64(1); ; {
+	for index := n.machine.Applied() + 1; ; {
 		cmd, grown := n.c.ledger.next(index)
 		if cmd == nil {
 			select {
