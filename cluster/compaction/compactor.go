@@ -156,15 +156,18 @@ func (c *Compactor) Readable(log *storage.Log, offset vtop.Offset) bool {
 	}
 	want, ok := st.SegmentAt(rg.ID, offset)
 	have := segmentAt(log.Segments(), offset)
-	if !ok || want.Generation == 0 || have.Root == want.Root || have.Hole != "" { // reading a hole reports the damage
+	switch {
+	case !ok, want.Generation == 0, have.Root == want.Root:
 		return true
-	}
-	if have.Generation > want.Generation {
+	case have.Hole != "":
+		return true // the read reports the damage
+	case have.Generation > want.Generation:
 		return rg.Compaction.Recovered // the catalogue can still adopt the segment
 	}
-	return slices.ContainsFunc(rg.Compaction.Last.Steps, func(step fsm.CompactionStep) bool {
+	oneRoundBehind := slices.ContainsFunc(rg.Compaction.Last.Steps, func(step fsm.CompactionStep) bool {
 		return slices.Contains(step.Inputs, have.Root)
-	}) && !c.tombstonesExpireSoon(st, rg)
+	})
+	return oneRoundBehind && !c.tombstonesExpireSoon(st, rg)
 }
 
 // tombstonesExpireSoon reports whether the tombstones of the last round have used half of their retention. A consumer

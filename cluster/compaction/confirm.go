@@ -29,8 +29,8 @@ type answer struct {
 }
 
 // confirm asks the followers to store the outputs of a round, and returns the replicas that have them. It fails unless
-// they are a majority of the voters. Then it waits up to Config.Patience for the followers that are still working, so
-// that a slow one is not left further behind by each round. It does not wait for a follower that has failed.
+// they are a majority of the voters. Once it has a majority, it waits up to Config.Patience for the followers that are
+// still working, so that a slow one does not fall further behind with each round.
 func (p *pass) confirm(index uint64, rg *fsm.Range, cmd *fsm.CompactSegments) ([]vtop.ReplicaID, error) {
 	encoded, err := fsm.Encode(cmd)
 	if err != nil || len(cmd.Round.Steps) == 0 {
@@ -88,11 +88,11 @@ func (t *tally) collect(ctx context.Context, answers <-chan answer, patience tim
 	var enough <-chan time.Time
 	for {
 		switch majority := isMajority(t.rg, t.ready); {
-		case majority && !slices.Contains(slices.Collect(maps.Values(t.failures)), 0):
+		case majority && !t.anyWorking():
 			return nil
 		case majority && enough == nil:
 			enough = time.After(patience)
-		case !isMajority(t.rg, slices.AppendSeq(slices.Clone(t.ready), maps.Keys(t.failures))):
+		case !t.majorityPossible():
 			return fmt.Errorf("no majority of the voters has stored the compacted segments%s",
 				strings.Join(slices.Sorted(maps.Values(t.reasons)), ""))
 		}
@@ -105,6 +105,14 @@ func (t *tally) collect(ctx context.Context, answers <-chan answer, patience tim
 			return errObsolete
 		}
 	}
+}
+
+// anyWorking reports whether a follower is not ready yet, and has not failed a request.
+func (t *tally) anyWorking() bool { return slices.Contains(slices.Collect(maps.Values(t.failures)), 0) }
+
+// majorityPossible reports whether the ready replicas and those that may still become ready are a majority.
+func (t *tally) majorityPossible() bool {
+	return isMajority(t.rg, slices.AppendSeq(slices.Clone(t.ready), maps.Keys(t.failures)))
 }
 
 func (t *tally) add(a answer) {

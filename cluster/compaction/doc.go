@@ -10,5 +10,5 @@
 //  4. Each replica switches to the segments in the catalogue, oldest first (follow.go).
 //
 // The last step needs only the catalogue, so it also serves a replica that has missed any number of rounds. A replica
-// that is ahead of recovered metadata is the subject of recovered.go.
+// that is ahead of recovered metadata is handled in recovered.go.
 package compaction

@@ -171,6 +171,7 @@ func (u *update) discardUnneeded(outdated []*fsm.Segment, asked *fsm.CompactSegm
 	if err != nil {
 		return err
 	}
+	// After a restart, any prepared segment may be one that the previous process confirmed for the open round.
 	keepAll := asked == nil && u.inherited == openRound(u.rg)
 	needed := map[[32]byte]bool{}
 	for _, seg := range outdated {
@@ -244,7 +245,8 @@ func (u *update) prepare(cmd *fsm.CompactSegments) error {
 	if !sealedBelow(u.log, cmd.Round.To) {
 		u.mu.Lock()
 		defer u.mu.Unlock()
-		if time.Since(u.askedAt) < u.c.cfg.Patience { // I13: the leader waits as long as this replica reports no failure
+		// The leader keeps waiting while the answer is errBehind, so that answer has a time limit (I13).
+		if time.Since(u.askedAt) < u.c.cfg.Patience {
 			return errBehind
 		}
 		return fmt.Errorf("%w: the records below offset %d are not sealed on this node", vtop.ErrNotReady, cmd.Round.To)

@@ -36,7 +36,7 @@ func (c *Compactor) Lead(ctx context.Context, log *storage.Log, epoch vtop.Epoch
 		r.leading = failure{}
 	}
 	if r.leading.tries >= 2 {
-		p.limit = 1
+		p.limit = 1 // the first round has a single step
 	}
 	due = due && !time.Now().Before(r.leading.due)
 	r.mu.Unlock()
@@ -105,7 +105,7 @@ func (p *pass) run() error {
 	defer p.c.passes.release()
 	p.running.Store(true)
 	defer p.running.Store(false)
-	if err := p.giveUpRound(); err != nil { // an earlier pass may have failed to do that
+	if err := p.giveUpRound(); err != nil { // a failed pass may have left its round open
 		return err
 	}
 	if !p.plan() {

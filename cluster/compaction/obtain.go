@@ -66,7 +66,8 @@ func (u *update) computeSteps(number uint64, round fsm.CompactionRound, local []
 	return nil
 }
 
-// useless reports whether a later round has ended, or the lease has moved before this round did.
+// useless reports whether to stop computing a round: either a later round has ended, or the lease has moved while this
+// round was open.
 func (u *update) useless(number uint64) bool {
 	rg, ok := u.c.cfg.Machine.State().Range(u.id)
 	return !ok || rg.Compaction.Rounds > number || rg.Compaction.Rounds < number && rg.Lease != u.rg.Lease

@@ -15,7 +15,7 @@ import (
 const (
 	// readerSilence is the time without a request for watermarks after which a follower counts as having no readers.
 	readerSilence = 3 * PermitTime
-	// referralPause is how long no client is sent to a follower at which the last ones did not start to read.
+	// referralPause is how long the leader avoids a follower after referred clients have failed to read from it.
 	referralPause = 30 * time.Second
 )
 
@@ -122,7 +122,7 @@ func (l *leadership) admitReaders(id vtop.ReplicaID) (ok bool) {
 	return ok
 }
 
-// wakeReaders has a new high watermark sent to the followers that have readers.
+// wakeReaders wakes the flows of the followers that have readers, so that they send the new high watermark.
 func (l *leadership) wakeReaders() {
 	for _, f := range *l.flows.Load() {
 		if f.readers.present.Load() {
