@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/transport"
+	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
 // readCluster has the leader a, and one committed record on all nodes. Its duties do not run.
@@ -135,4 +137,19 @@ func TestWatchdog_IdleFollowerGetsTheHighWatermark(t *testing.T) {
 		a.engine.checkTimeouts(time.Now())
 		return b.engine.slots.get(r, false).knownHighWatermark(0) == 1
 	})
+}
+
+// I2: a follower that missed rounds of compaction may have a value whose tombstone is gone on the leader.
+func TestFollowerReads_OutdatedCatalogueGetsNoPermit(t *testing.T) {
+	c := newTable(t)
+	c.segments("x=1 x=2")
+	follower := c.nodes["c"]
+	c.compact()
+	f := follower.awaitPermit(c.id).link
+	resp, err := c.leader().engine.Watermarks(t.Context(), transport.Caller{}, &peerpb.WatermarksRequest{
+		Items: []*peerpb.WatermarksItem{{Range: transport.RangeTo(f.r), ReplicaId: uint64(f.replica), Epoch: int32(f.epoch)}},
+	})
+	if err != nil || resp.Results[0].Permitted {
+		t.Errorf("got %v, %v", resp, err)
+	}
 }
