@@ -312,8 +312,9 @@ func (x *sameTopic) ask(broker int32, req kmsg.Request) (resp kmsg.Response) {
 	x.until(func() (err error) {
 		for _, b := range x.metadata().Brokers {
 			if b.NodeID == broker {
-				resp, err = harness.DialRaw(x.t, fmt.Sprintf("%s:%d", b.Host, b.Port)).Ask(req, stepTimeout)
-				x.must(err)
+				raw := harness.DialRaw(x.t, fmt.Sprintf("%s:%d", b.Host, b.Port))
+				resp, err = raw.Ask(req, stepTimeout)
+				x.must(errors.Join(err, raw.Conn.Close()))
 				return nil
 			}
 		}

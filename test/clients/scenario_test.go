@@ -61,6 +61,8 @@ func allFeatures() []feature {
 			true), false},
 		{"consume", "reads three ranges with batches of all codecs from the start, completely and in order",
 			consume, false},
+		{"compacted", "reads a compacted topic that has empty batches, and gaps in batches of all codecs",
+			readCompacted, false},
 		{"lease transfer", "produces (with idempotence if supported) and consumes while the leader changes " +
 			"twice, without errors, lost records or duplicates", fault(moveTwice), false},
 		{"holder killed", "the same while the leader is killed (kill -9)", fault(killHolder), false},
