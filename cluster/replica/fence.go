@@ -123,13 +123,18 @@ func (e *Engine) promise(ctx context.Context, grant uint64, asks []protocol.Ask)
 // in between: this node has applied the new lease, and storage checks every write against it.
 func (e *Engine) prepare(ctx context.Context, ask protocol.Ask) (*storage.Log, promised) {
 	st := e.machine.State()
-	rg, mine, ok := e.mine(st, ask.Lease.Range)
-	if !ok {
+	if rg, _, ok := e.mine(st, ask.Lease.Range); !ok {
 		return nil, promised{err: e.noReplica(st, rg, ask), committed: protocol.NoOffset}
 	}
 	s := e.slots.get(ask.Lease.Range, true)
 	s.slow.Lock()
 	defer s.slow.Unlock()
+	// The epoch may have started during the wait for the lock. Its records would contradict the older state (I8).
+	st = e.machine.State()
+	rg, mine, ok := e.mine(st, s.r)
+	if !ok {
+		return nil, promised{err: e.noReplica(st, rg, ask), committed: protocol.NoOffset}
+	}
 	s.applyAcceptedLoss(rg)
 	log, err := e.openSlow(s, st, rg, mine)
 	if err == nil && rg.Lease.Epoch == ask.Lease.Epoch {

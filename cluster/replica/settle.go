@@ -26,8 +26,7 @@ func (e *Engine) settle(r vtop.Range) {
 	if !e.caughtUp() || e.ctx.Err() != nil {
 		return
 	}
-	st := e.machine.State()
-	rg, mine, ok := e.mine(st, r)
+	_, _, ok := e.mine(e.machine.State(), r)
 	// A directory can exist before its slot, and its topic may have been deleted in between.
 	s := e.slots.get(r, ok || e.store.Get(r) != nil)
 	if s == nil {
@@ -35,6 +34,8 @@ func (e *Engine) settle(r vtop.Range) {
 	}
 	s.slow.Lock()
 	defer s.slow.Unlock()
+	st := e.machine.State() // read under the lock, so that it is not older than the log (I8)
+	rg, mine, ok := e.mine(st, r)
 	ctx, cancel := context.WithTimeout(e.ctx, slowStepTime)
 	defer cancel()
 	if !ok {
