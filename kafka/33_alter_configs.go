@@ -19,6 +19,7 @@ func runAlterConfigs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	resp := req.ResponseKind().(*kmsg.AlterConfigsResponse)
 	ctx, cancel := c.within(0)
 	defer cancel()
+	c.catchUpForChange()
 	for i := range req.Resources {
 		q := &req.Resources[i]
 		rr := kmsg.NewAlterConfigsResponseResource()

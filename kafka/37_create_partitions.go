@@ -22,6 +22,7 @@ func runCreatePartitions(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	resp := req.ResponseKind().(*kmsg.CreatePartitionsResponse)
 	ctx, cancel := c.within(req.TimeoutMillis)
 	defer cancel()
+	c.catchUpForChange()
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		rt := kmsg.NewCreatePartitionsResponseTopic()

@@ -30,6 +30,7 @@ func runIncrementalAlterConfigs(c *call, kreq kmsg.Request) (kmsg.Response, erro
 	resp := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
 	ctx, cancel := c.within(0)
 	defer cancel()
+	c.catchUpForChange()
 	for i := range req.Resources {
 		q := &req.Resources[i]
 		rr := kmsg.NewIncrementalAlterConfigsResponseResource()

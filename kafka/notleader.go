@@ -78,3 +78,7 @@ func (v *view) hint(r vtop.Range, code int16) (leaderHint, bool) {
 	id, ok := v.leader(rg)
 	return leaderHint{id, int32(rg.LastEpoch)}, ok
 }
+
+// catchUpForChange is for requests that derive a change from the current metadata: the client may have made its last
+// change through another node. If the Raft leader does not respond in time, they use the local metadata.
+func (c *call) catchUpForChange() { _ = c.server.catchUp(c) }
