@@ -52,7 +52,10 @@ func compaction(b *testing.B, updates int) {
 		}
 	}
 	t.update(updates - t.written)
-	before50, before99 := clientLatency(b, c, nil)
+	// After heavy writes, compaction yields less so that it keeps up with them. This measurement lasts until that has
+	// faded, because the figures without a pass don't include such writes either.
+	loaded := time.Now()
+	before50, before99 := clientLatency(b, c, func() bool { return time.Since(loaded) < time.Minute })
 	during50, during99 := clientLatency(b, c, t.startPass())
 	after50, after99 := clientLatency(b, c, nil)
 	ratio := 2 * during99.Seconds() / (before99 + after99).Seconds()
