@@ -10,11 +10,12 @@ import (
 
 // The versions of Kafka's record formats. The version of a key is also the type of the record. A value has the oldest
 // version that can hold it, because monitoring tools skip versions that they don't know.
+// Version 2 of a group only adds a timestamp, which the record also has, and Burrow 1.2 cannot read it.
 const (
 	offsetKeyVersion        = 1
 	offsetValueVersion      = 3
 	groupKeyVersion         = 2
-	groupValueVersion       = 2
+	groupValueVersion       = 1
 	staticGroupValueVersion = 3
 )
 

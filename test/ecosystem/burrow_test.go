@@ -137,6 +137,7 @@ func (s *slowConsumer) compareLag(url string) error {
 		Status struct {
 			Partitions []struct {
 				Partition int
+				Owner     string
 				End       struct{ Offset int64 }
 				Lag       int64 `json:"current_lag"`
 			}
@@ -150,6 +151,9 @@ func (s *slowConsumer) compareLag(url string) error {
 	}
 	var got []entry
 	for _, p := range report.Status.Partitions {
+		if p.Owner == "" {
+			return fmt.Errorf("range %d has no owner", p.Partition)
+		}
 		got = append(got, lag(p.Partition, p.End.Offset, p.Lag))
 	}
 	return exactly(got, generate(ranges, func(i int) entry { return lag(i, s.ends[i]/2, s.ends[i]-s.ends[i]/2) }))
