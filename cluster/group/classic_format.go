@@ -64,8 +64,8 @@ func encodeAssignment(st *fsm.State, ranges rangeSet) []byte {
 }
 
 // decodeAssignment returns the existing ranges of an assignment. plain is false if the assignment has another format,
-// or has additional data of its assignor.
-func decodeAssignment(st *fsm.State, data []byte) (ranges rangeSet, plain bool) {
+// or has additional data that its assignor may need.
+func decodeAssignment(st *fsm.State, assignor string, data []byte) (ranges rangeSet, plain bool) {
 	var a kmsg.ConsumerMemberAssignment
 	if a.ReadFrom(data) != nil {
 		return nil, len(data) == 0
@@ -74,7 +74,8 @@ func decodeAssignment(st *fsm.State, data []byte) (ranges rangeSet, plain bool) 
 	for _, t := range a.Topics {
 		out = appendExisting(out, st, t.Topic, t.Partitions)
 	}
-	return newRangeSet(out), len(a.UserData) == 0
+	// librdkafka's sticky assignor returns each member's previous assignment to it as user data, and never reads that.
+	return newRangeSet(out), len(a.UserData) == 0 || assignor == "cooperative-sticky"
 }
 
 // appendExisting appends those of the named ranges that exist.

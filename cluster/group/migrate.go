@@ -55,7 +55,7 @@ func upgradeMember(v view, old *classicGroup, c *classicMember) (*consumerMember
 	if err != nil {
 		return nil, report, err
 	}
-	assigned, plain := decodeAssignment(v.state, c.assignment)
+	assigned, plain := decodeAssignment(v.state, old.protocol, c.assignment)
 	if !plain {
 		return nil, report, fmt.Errorf("its assignment has data that only the assignor %q can produce", old.protocol)
 	}

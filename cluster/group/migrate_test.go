@@ -162,7 +162,7 @@ func (s *migration) sync(c *migrant, members []JoinedMember) {
 		a := to.Sync(ctx, r)
 		return func() {
 			if s.received(c, a.Err) {
-				c.assigned, _ = decodeAssignment(s.machine.State(), a.Assignment)
+				c.assigned, _ = decodeAssignment(s.machine.State(), "", a.Assignment)
 				if c.reads = c.reads.or(c.assigned); c.reads.equal(c.assigned) {
 					c.next = s.classicBeat
 				}
@@ -297,6 +297,26 @@ func TestMigration_ARefusedMemberConvertsNothing(t *testing.T) {
 	}
 }
 
+// librdkafka copies the user data of a subscription into the assignment.
+func TestMigration_IgnoresTheDataOfAStickyAssignor(t *testing.T) {
+	w := newWorld(t, 1)
+	c := w.start("n1")
+	w.grant("g", "n1")
+	request := subscribing("", nil)
+	request.Protocols[0].Name = "cooperative-sticky"
+	j := c.Join(t.Context(), request)
+	all := kmsg.ConsumerMemberAssignment{UserData: []byte("the previous assignment"),
+		Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: "t", Partitions: []int32{0, 1, 2, 3, 4, 5, 6, 7}}}}
+	s := c.Sync(t.Context(), Sync{Group: "g", Claim: Claim{MemberID: j.MemberID, Generation: j.Generation},
+		Assignments: []Assignment{{j.MemberID, all.AppendTo(nil)}}})
+	if s.Err != nil {
+		t.Fatal(j.Err, s.Err)
+	}
+	if a, err := w.consumerBeat(c, join("new", "t")); err != nil || len(a.Assigned) > 0 {
+		t.Errorf("got %+v, %v; want a member that waits for its ranges", a, err)
+	}
+}
+
 func TestMigration_WaitsForACooperativeRevocation(t *testing.T) {
 	w := newWorld(t, 1)
 	c := w.start("n1")
@@ -344,8 +364,8 @@ func FuzzClassicFormats(f *testing.F) {
 		if s, err := decodeSubscription(st, consumerProtocol, []Protocol{{"p", data}}); err == nil && s.owned == nil {
 			t.Error("the owned ranges are nil, which reconcile takes as unknown")
 		}
-		ranges, _ := decodeAssignment(st, data)
-		if again, plain := decodeAssignment(st, encodeAssignment(st, ranges)); !plain || !again.equal(ranges) {
+		ranges, _ := decodeAssignment(st, "", data)
+		if again, plain := decodeAssignment(st, "", encodeAssignment(st, ranges)); !plain || !again.equal(ranges) {
 			t.Errorf("encoded %v, decoded %v", ranges, again)
 		}
 	})
