@@ -19,7 +19,7 @@ type condition struct {
 }
 
 func holeReason(s *segment) string {
-	return fmt.Sprintf("segment %d to %d: %s; it will be copied again from a healthy replica", s.base, s.end-1,
+	return fmt.Sprintf("segment %d to %d: %s; it will be copied again if another replica has it", s.base, s.end-1,
 		s.hole)
 }
 

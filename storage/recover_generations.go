@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"io"
 	"path/filepath"
 	"slices"
 
@@ -88,7 +89,12 @@ func (d *replicaDir) rebuildManifest(name manifest.Name) (*manifest.Manifest, er
 	if err != nil {
 		return nil, err
 	}
-	m, err := manifest.Compute(f, size, name.Base, nil)
+	return d.manifestOf(name, f, size)
+}
+
+// manifestOf computes the manifest of a segment of any generation. It needs the producer snapshot at the segment's end.
+func (d *replicaDir) manifestOf(name manifest.Name, data io.ReaderAt, size int64) (*manifest.Manifest, error) {
+	m, err := manifest.Compute(data, size, name.Base, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/pace"
+	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 // Health is the outcome of scrubbing one segment.
@@ -124,19 +125,24 @@ func (c *scrubber) check(v *Verdict, known bool) {
 }
 
 // recheck reads a damaged segment again, and returns it to service if it now matches the catalogue. That happens
-// after a transient read error, or when an operator has restored the file.
+// after a transient read error, when an operator has restored the file, or if only the manifest was damaged.
 func (c *scrubber) recheck(v *Verdict) bool {
 	l, name := c.log, v.Segment.name()
-	m, err := l.readManifest(name)
-	if err != nil || m.Root != v.Want {
-		return false
-	}
 	f, err := l.fs.Open(l.file(name, layout.Log))
 	if err != nil {
 		return false
 	}
 	defer f.Close()
-	if size, err := f.Size(); err != nil || size != m.Size {
+	size, err := f.Size()
+	if err != nil {
+		return false
+	}
+	m, err := l.readManifest(name)
+	rebuilt := err != nil
+	if rebuilt {
+		m, err = l.manifestOf(name, c.pacer.Reader(c.ctx, f), size)
+	}
+	if err != nil || m.Root != v.Want || size != m.Size { // I9
 		return false
 	}
 	err = c.readChunks(m, v, func(i int, into []byte) error {
@@ -150,17 +156,23 @@ func (c *scrubber) recheck(v *Verdict) bool {
 		return false
 	}
 	v.Root = m.Root
-	return l.closeHole(m)
+	return l.closeHole(m, rebuilt)
 }
 
-// closeHole clears a segment's damage marker.
-func (l *Log) closeHole(m *manifest.Manifest) bool {
+// closeHole clears a segment's damage marker. It first stores the manifest if that was rebuilt.
+func (l *Log) closeHole(m *manifest.Manifest, rebuilt bool) bool {
 	l.opMu.Lock()
 	defer l.opMu.Unlock()
 	fill := installation{log: l, m: m}
 	if fill.plan() != nil || !fill.refill {
 		has, _ := l.has(m.Base, m.Root) // a repair may have filled it meanwhile
 		return has
+	}
+	if rebuilt {
+		if err := vfs.WriteFileAtomic(l.fs, fill.file(layout.Manifest), m.Encode()); err != nil {
+			l.log.Warn("cannot store a rebuilt manifest", "segment", m.Base, "error", err)
+			return false
+		}
 	}
 	err := l.fs.Remove(l.file(m.Name(), layout.Hole))
 	if err == nil || errors.Is(err, fs.ErrNotExist) {
@@ -194,8 +206,11 @@ func (c *scrubber) compare(v *Verdict, known bool) error {
 	if known && m.Root != v.Want {
 		return r.damaged(fmt.Sprintf("its root is %x, the catalogue has %x", m.Root, v.Want))
 	}
-	if size, err := r.file.Size(); err != nil || size != m.Size {
-		return r.damaged(fmt.Sprintf("its file has %d bytes, want %d (%v)", size, m.Size, err))
+	switch size, err := r.file.Size(); {
+	case err != nil:
+		return r.damaged("the size of its file cannot be read: " + err.Error())
+	case size != m.Size:
+		return r.damaged(fmt.Sprintf("its file has %d bytes, want %d", size, m.Size))
 	}
 	return c.readChunks(m, v, r.readChunk)
 }

@@ -54,6 +54,7 @@ func TestScrub_Verdicts(t *testing.T) {
 	if len(reported) != 3 || len(ld.l.Holes()) != 3 {
 		t.Fatalf("reported %+v, holes %+v", reported, ld.l.Holes())
 	}
+	expect[2].health = HealthOK // its data is intact, so the next scrub rebuilds its manifest
 	again, err := ld.s.scrubAll(bg, testRange(0), 0, want)
 	ok(t, err)
 	for i, v := range again {
@@ -62,8 +63,36 @@ func TestScrub_Verdicts(t *testing.T) {
 		}
 	}
 	s := openStore(t, ld.fs.CrashClone(newRand(1), vfs.KeepNone()))
-	if holes := s.Get(testRange(0)).Holes(); len(holes) != 3 {
+	if holes := s.Get(testRange(0)).Holes(); len(holes) != 2 {
 		t.Fatalf("after a restart: %+v", holes)
+	}
+}
+
+func TestScrub_RebuildsAManifestOnlyFromIntactData(t *testing.T) {
+	ld := newLeader(t, 330)
+	settle(t, ld.l)
+	seg := ld.all[1]
+	scrub := func(want Health) {
+		t.Helper()
+		verdicts, err := ld.s.scrubAll(bg, testRange(0), 0, ld.want)
+		if ok(t, err); verdicts[1].Health != want {
+			t.Fatalf("got %+v, want %v", verdicts[1], want)
+		}
+	}
+	for _, restart := range []bool{false, true} {
+		ok(t, ld.fs.Remove(ld.l.path(seg.Base, layout.Manifest)))
+		scrub(HealthBad)
+		if restart {
+			ok(t, ld.s.Close())
+			ld.s = openStore(t, ld.fs)
+			ld.l = ld.s.Get(testRange(0))
+		}
+		flipInPlace(t, ld.fs, ld.l.path(seg.Base, layout.Log), -1)
+		scrub(HealthBad)
+		flipInPlace(t, ld.fs, ld.l.path(seg.Base, layout.Log), -1)
+		scrub(HealthOK)
+		scrub(HealthOK) // this one reads the new manifest
+		mustRead(t, ld.l, seg.Base, seg.End)
 	}
 }
 
