@@ -13,8 +13,8 @@ import (
 // urgency orders the kinds of problems so that causes come before their symptoms. Other kinds follow them.
 var urgency = []string{
 	kindFullDisk, kindNoRaftLeader, kindCertRefused, kindNetworkCut, kindDiskStalled, kindNodeDown, kindNodePending,
-	kindNodeUnfit, kindReplicaLost, kindQuarantined, kindFailed, kindNoMajority, kindUnavailable, kindDamaged,
-	kindMetadataDiffers, kindCertExpired, kindNoCoordinator, kindUnderReplicated,
+	kindNodeUnfit, kindReplicaLost, kindQuarantined, kindFailed, kindNoMajority, kindUnavailable, kindUnreadable,
+	kindDamaged, kindMetadataDiffers, kindCertExpired, kindNoCoordinator, kindUnderReplicated,
 }
 
 func rank(kind string) int {
@@ -55,7 +55,7 @@ func (cs *causes) fold(symptom *cause, nodes []vtop.NodeName) {
 // rootCauses condenses the sorted problems and the outages into a short list.
 func (p *picture) rootCauses(problems []adminapi.Problem, outages []*outage) (out causes) {
 	var symptoms [][]adminapi.Problem
-	for _, group := range p.groupProblems(problems) {
+	for _, group := range p.groupProblems(withoutUnreadableSymptoms(problems)) {
 		switch first := group[0]; first.Kind {
 		case kindNoMajority, kindUnavailable: // the outages cover them
 		case kindUnderReplicated, kindNoCoordinator, kindRepairStuck:
@@ -272,6 +272,11 @@ func (p *picture) summary(s *adminapi.Status, outages []*outage, found causes) s
 	case len(outages) > 1:
 		o, n := outages[0], len(outages[0].ranges)
 		return withAction(fmt.Sprintf("%s: %d of them %s %s", impact, n, plural(n, "needs", "need"), o.needs), o.action)
+	}
+	for _, problem := range s.Problems {
+		if problem.Kind == kindUnreadable {
+			return fmt.Sprintf("Consumers of %s are stuck at a damaged segment: see below", problem.Subject)
+		}
 	}
 	const available = "All ranges take writes. "
 	switch {

@@ -206,7 +206,7 @@ func (p *picture) replica(r *fsm.Range, rep fsm.Replica, leader *adminapi.LocalR
 	}
 	if hole := p.damage(rep.Node, r); hole != "" {
 		out.Reason = hole
-		if out.State == "following" {
+		if out.State == "following" || out.State == "leading" {
 			out.State = "damaged"
 		}
 	}

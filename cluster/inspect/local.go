@@ -136,6 +136,14 @@ func localRange(n *cluster.Node, engine *replica.Engine, r *fsm.Range) (adminapi
 		LogStart:   int64(d.LogStart),
 		TimeLeftMS: adminapi.Unknown,
 	}
+	if d.Damaged != "" {
+		segments, _ := n.Segments(r.ID) // a replica that was just deleted has none
+		for _, s := range segments {
+			if s.Hole != "" {
+				out.Holes = append(out.Holes, adminapi.LocalHole{Base: int64(s.Base), End: int64(s.End)})
+			}
+		}
+	}
 	if d.Role == replica.RoleLeading {
 		out.TimeLeftMS = max(0, n.TimeLeft().Milliseconds())
 	}

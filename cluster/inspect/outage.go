@@ -107,6 +107,9 @@ func (p *picture) outageOf(r *fsm.Range) *outage {
 		o.needs, o.action = "disk space", fmt.Sprintf("delete topics or add space on %s", holder)
 	case short.count > 0:
 		o.needs, o.action, o.nodes, o.noMajority = short.String(), p.remedy(short), short.from, true
+		if i := slices.IndexFunc(short.from, p.alive); i >= 0 && p.damage(holder, r) != "" {
+			o.needs += fmt.Sprintf(" (%s is running, but the leader has a damaged segment)", short.from[i])
+		}
 	case state == "serving":
 		return nil
 	case state == "unavailable":

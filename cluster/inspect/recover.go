@@ -187,9 +187,10 @@ func (p *picture) recoverVoter(ctx context.Context, r *fsm.Range, v fsm.Replica,
 		if p.locals[v.Node] == nil {
 			break
 		}
+		out.Alive = true
 		if end, last, err = p.node.LogEnd(ctx, v.Node, r.ID, v.ID); err == nil { // its files still exist
 			end = r.ProvenEnd(end, last)
-			out.Alive, out.LogEnd = true, int64(end)
+			out.LogEnd = int64(end)
 		}
 	case !out.Alive:
 		out.Reason = "it does not respond"

@@ -269,6 +269,7 @@ func (p *picture) checkRanges(s *adminapi.Status) []*outage {
 		for r := range p.state.RangesOfTopic(t.ID) {
 			s.Counts.Ranges++
 			p.checkLost(s, t, r)
+			p.checkReadable(s, r)
 			o := p.outageOf(r)
 			switch {
 			case o == nil:

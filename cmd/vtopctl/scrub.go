@@ -53,7 +53,7 @@ Exit codes: 0 all are ok, 1 some are unknown and none is bad, 2 usage error or i
 				return err
 			case sum.Bad > 0:
 				return &exitError{exitRefused,
-					fmt.Errorf("%d segments are bad: they are not served, and will be repaired from healthy replicas (vtopctl "+
+					fmt.Errorf("%d segments are bad: they are not served, and are repaired if an intact copy exists (vtopctl "+
 						"heal status)",
 						sum.Bad)}
 			case sum.Unknown > 0:

@@ -97,6 +97,13 @@ type LocalRange struct {
 	// TimeLeftMS is the remaining lease time by this node's clock, or -1 if the node is not the leader.
 	TimeLeftMS int64          `json:"time_left_ms"`
 	Followers  []LocalReplica `json:"followers,omitempty"`
+	Holes      []LocalHole    `json:"holes,omitempty"`
+}
+
+// LocalHole is a damaged or missing sealed segment. End is the first offset after it.
+type LocalHole struct {
+	Base int64 `json:"base"`
+	End  int64 `json:"end"`
 }
 
 // LocalReplica is another replica as its leader sees it.
