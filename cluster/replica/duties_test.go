@@ -55,8 +55,16 @@ func TestDuties_FloorsAreReportedOnlyWhenTheyMoved(t *testing.T) {
 	if rg.Floor != 2 || rg.QuorumPosition != 2 || !rg.Settled() {
 		t.Fatalf("floor %d, quorum position %d, settle mark %d", rg.Floor, rg.QuorumPosition, rg.SettleMark)
 	}
-	c.awaitSame("a", r)
-	c.duties("a")
+	c.await("the acknowledgements of all voters in the metadata", func() bool {
+		c.duties("a")
+		rg := c.rangeOf(r)
+		for _, rep := range rg.Replicas {
+			if rg.AckedBy(rep.ID) != 2 {
+				return false
+			}
+		}
+		return true
+	})
 	before := c.state().Index()
 	c.duties("a")
 	if after := c.state().Index(); after != before {
