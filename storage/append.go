@@ -271,6 +271,5 @@ func (l *Log) unrollLocked() error {
 	l.segs = slices.Clone(l.segs[:n-1])
 	l.undone = append(l.undone, tail)
 	l.tailSince, l.computed = time.Time{}, nil
-	l.zero.forget()
 	return nil
 }

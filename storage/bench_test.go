@@ -106,7 +106,7 @@ func BenchmarkRead(b *testing.B) {
 // The cost of an append without disk I/O.
 func BenchmarkAppend_MemoryOnly(b *testing.B) {
 	_, l := newLogOn(b, vfs.NewCrashFS(1), func(o *Options) {
-		o.SegmentBytes, o.LogBufferBytes, o.StoreBufferBytes, o.ZeroStepBytes = 1<<30, 1<<40, 1<<40, -1
+		o.SegmentBytes, o.LogBufferBytes, o.StoreBufferBytes = 1<<30, 1<<40, 1<<40
 	})
 	data := sized(1 << 10)
 	b.ReportAllocs()

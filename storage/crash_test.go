@@ -102,16 +102,6 @@ func TestCrashSweep(t *testing.T) {
 	}
 }
 
-// Like TestCrashSweep, but every tail is synced through a shared file system sync.
-func TestCrashSweep_Gathered(t *testing.T) {
-	for seed := range (sweeps() + 1) / 2 {
-		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			t.Parallel()
-			sweep(t, seed, gathering(1))
-		})
-	}
-}
-
 // Like TestCrashSweep, but the process is killed first. The next process sees data in the page cache that may never
 // have reached the disk. Everything that it reports as durable must survive the power cut that follows.
 func TestCrashSweep_KilledFirst(t *testing.T) {

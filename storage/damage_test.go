@@ -36,7 +36,7 @@ func flip(at int) func([]byte) []byte {
 func damaged(t testing.TB, change func(fsys *vfs.CrashFS, l *Log)) (*Store, *Log) {
 	t.Helper()
 	fsys := vfs.NewCrashFS(1)
-	s, l := newLogOn(t, fsys, func(o *Options) { o.ZeroStepBytes = -1 }) // no zeros after the batches
+	s, l := newLogOn(t, fsys)
 	other, err := s.Create(testRange(1), 2, 0)
 	ok(t, err)
 	mustLead(t, other, 1, plainBatch(1, 100, 1))
@@ -290,7 +290,7 @@ func TestDamage_TornTail(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			fsys := vfs.NewCrashFS(1)
-			_, l := newLogOn(t, fsys, func(o *Options) { o.ZeroStepBytes = -1 }) // no zeros after the batches
+			_, l := newLogOn(t, fsys)
 			for i := range 10 {
 				mustLead(t, l, 1, producerBatch(1, 0, int32(i), 1))
 			}

@@ -37,10 +37,9 @@
 //
 // # Parts of a Log
 //
-// The append lock, Log.mu, guards the producer table and four types: condition (the replica's state), writeBuffer
-// (unsynced batches), epochRuns (where each epoch begins) and zeroState (space that is pre-filled with zeros). These
-// parts work without it: replicaDir (files and their formats), flushJob (one round of writes and syncs) and recovery
-// (rebuilds the state from the files).
+// The append lock, Log.mu, guards the producer table and three types: condition (the replica's state), writeBuffer
+// (unsynced batches) and epochRuns (where each epoch begins). These parts work without it: replicaDir (files and their
+// formats), flushJob (one round of writes and syncs) and recovery (rebuilds the state from the files).
 //
 // # Lock order
 //

@@ -17,23 +17,11 @@ type handle struct {
 	index    *index
 	manifest *manifest.Manifest
 	users    int
-	// covered records whether a shared file system sync (see gather) makes this file durable. Only the flusher uses
-	// it.
-	covered coverage
 	// dropped is true once the handle is detached from its segment.
 	dropped bool
 	owner   *segment
 	idle    *list.Element
 }
-
-// coverage caches the result of vfs.Syncer.Covers.
-type coverage uint8
-
-const (
-	notAsked coverage = iota
-	notCovered
-	isCovered
-)
 
 // fileCache limits the number of open segment files. The limit is soft, because files in use are never closed.
 type fileCache struct {

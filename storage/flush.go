@@ -48,7 +48,7 @@ func (l *Log) wakeFlusherLocked() {
 // runFlusher writes and syncs until no work is left. It holds no lock during I/O.
 func (l *Log) runFlusher() {
 	defer l.store.flushers.Done()
-	job := flushJob{dir: &l.replicaDir, files: l.store.files, gather: &l.store.gather, log: l.log}
+	job := flushJob{dir: &l.replicaDir, files: l.store.files, onSync: l.store.opt.OnSync, log: l.log}
 	for l.takeJob(&job) {
 		l.store.ioSlots <- struct{}{}
 		err := job.run()
@@ -61,12 +61,10 @@ func (l *Log) runFlusher() {
 func (l *Log) takeJob(job *flushJob) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for len(l.buffer.chunks) == 0 && len(l.closing) == 0 || l.state == StateFailed {
-		if l.state == StateFailed || !l.zeroWhileIdleLocked() {
-			l.flusherOn = false
-			l.broadcastLocked()
-			return false
-		}
+	if len(l.buffer.chunks) == 0 && len(l.closing) == 0 || l.state == StateFailed {
+		l.flusherOn = false
+		l.broadcastLocked()
+		return false
 	}
 	job.chunks = append(job.chunks[:0], l.buffer.chunks...)
 	job.closing = append(job.closing[:0], l.closing...)
@@ -76,11 +74,6 @@ func (l *Log) takeJob(job *flushJob) bool {
 		c.taken = true
 		job.end = c.end
 		job.bytes += int64(len(c.data))
-	}
-	job.zeroSeg, job.zeros, job.zeroed = l.tailLocked(), 0, 0
-	l.zero.follow(job.zeroSeg, 0)
-	if job.bytes > 0 && l.zero.ahead == job.zeroSeg.size { // the zeroed space ran out before the log was idle
-		job.zeros = l.nextZeroStepLocked(min(l.store.opt.ZeroStepBytes, maxZeroInLine))
 	}
 	return true
 }
@@ -94,14 +87,13 @@ func (l *Log) finishJob(job *flushJob, err error) {
 	} else {
 		for _, c := range job.chunks {
 			c.seg.durable = c.pos + int64(len(c.data))
+			c.seg.synced = c.seg.durable
 		}
 		for _, seg := range job.closing {
 			seg.finished, seg.snapshot = true, nil
 		}
 		l.closing = l.closing[:copy(l.closing, l.closing[len(job.closing):])]
 		l.undone = l.undone[:copy(l.undone, l.undone[len(job.undone):])]
-		l.zero.ahead = max(l.zero.ahead, job.zeroed)
-		l.zero.follow(l.tailLocked(), job.bytes)
 		l.buffer.drop(len(job.chunks))
 		l.durable = job.end
 	}
@@ -113,19 +105,6 @@ func (l *Log) finishJob(job *flushJob, err error) {
 		l.logFailure(end, err)
 	}
 	if notify != nil && (err != nil || len(job.chunks) > 0) {
-		notify(end, err)
-	}
-}
-
-// fail fails the log, logs the error and calls the OnDurable callback.
-func (l *Log) fail(err error) {
-	l.mu.Lock()
-	l.failLocked(err)
-	err = l.usableLocked()
-	end, notify := l.durable, l.onDurable
-	l.mu.Unlock()
-	l.logFailure(end, err)
-	if notify != nil {
 		notify(end, err)
 	}
 }

@@ -2,11 +2,11 @@ package storage
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 // flushJob is one round of a log's flusher. It writes everything that has arrived since the last round (group
@@ -16,7 +16,7 @@ type flushJob struct {
 	// Set once for each flusher.
 	dir    *replicaDir
 	files  *fileCache
-	gather *gather
+	onSync func(time.Duration)
 	log    hclog.Logger
 
 	chunks  []*chunk
@@ -24,10 +24,6 @@ type flushJob struct {
 	undone  []*segment
 	end     vtop.Offset
 	bytes   int64
-	// zeros is the number of zero bytes to write after the data of zeroSeg. zeroed is the file position at which they
-	// end, or 0 if none were written.
-	zeroSeg       *segment
-	zeros, zeroed int64
 }
 
 // syncError marks a failed sync. The file must never be synced again: the kernel may have dropped the unwritten
@@ -38,7 +34,7 @@ func (e *syncError) Error() string { return e.err.Error() }
 func (e *syncError) Unwrap() error { return e.err }
 
 // run writes and syncs each segment's chunks in order, and finishes the closed segments. It creates a segment's file
-// only after all earlier segments are durable and trimmed to their size. Recovery relies on this order.
+// only after all earlier segments are durable. Recovery relies on this order.
 func (job *flushJob) run() error {
 	if err := job.removeUndone(); err != nil {
 		return err
@@ -98,12 +94,15 @@ func (job *flushJob) writeSegment(seg *segment, chunks []*chunk) error {
 	defer job.files.release(h)
 	created := !seg.exists
 	seg.exists = true
-	job.gather.enter()
-	if err := job.writeChunks(h.file, seg, chunks); err != nil {
-		job.gather.leave()
-		return err
+	for _, c := range chunks {
+		if _, err := h.file.WriteAt(c.data, c.pos); err != nil {
+			return fmt.Errorf("write %s: %w", seg.path, err)
+		}
 	}
-	if err := job.gather.sync(h); err != nil {
+	if job.onSync != nil {
+		defer func(began time.Time) { job.onSync(time.Since(began)) }(time.Now())
+	}
+	if err := h.file.SyncData(); err != nil {
 		return &syncError{fmt.Errorf("sync %s: %w", seg.path, err)}
 	}
 	if created {
@@ -114,24 +113,8 @@ func (job *flushJob) writeSegment(seg *segment, chunks []*chunk) error {
 	return nil
 }
 
-// writeChunks writes chunks to a segment's file, followed by zeros if the job asks for them. Failing to write the
-// zeros does not fail the log, because it does not affect the records.
-func (job *flushJob) writeChunks(f vfs.File, seg *segment, chunks []*chunk) error {
-	var end int64
-	for _, c := range chunks {
-		if _, err := f.WriteAt(c.data, c.pos); err != nil {
-			return fmt.Errorf("write %s: %w", seg.path, err)
-		}
-		end = c.pos + int64(len(c.data))
-	}
-	if seg == job.zeroSeg && job.zeros > 0 && len(chunks) > 0 && writeZeros(f, end, job.zeros) == nil {
-		job.zeroed = end + job.zeros
-	}
-	return nil
-}
-
-// finishSegment trims the unused zeroed space from a closed segment whose records are durable. It also writes the
-// producer snapshot and the index, which recovery would otherwise have to compute.
+// finishSegment completes a closed segment whose records are synced. It trims any zeros that a power cut left after
+// them, and writes the producer snapshot and the index, which recovery would otherwise have to compute.
 func (job *flushJob) finishSegment(seg *segment) error {
 	h, err := job.files.acquire(seg, false, false)
 	if err != nil {

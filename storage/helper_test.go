@@ -47,7 +47,7 @@ func testRange(i int) vtop.Range { return vtop.Range{Topic: vtop.UUID{1, 2, 3}, 
 func testOptions() Options {
 	return Options{
 		Fence: &testFence{}, SegmentBytes: 4 << 10, MaxBatchBytes: 1 << 20, IndexBytes: 512, Reserve: 1 << 20,
-		TickInterval: -1, ZeroStepBytes: 64 << 10, LogBufferBytes: 1 << 20, StoreBufferBytes: 4 << 20, OpenFiles: 4,
+		TickInterval: -1, LogBufferBytes: 1 << 20, StoreBufferBytes: 4 << 20, OpenFiles: 4,
 	}
 }
 
@@ -65,11 +65,7 @@ func tryOpen(fsys vfs.FS, change ...func(*Options)) (*Store, error) {
 	for _, c := range change {
 		c(&opt)
 	}
-	s, err := Open(fsys, testDir, opt)
-	if err == nil && opt.GatherSyncs > 0 {
-		s.openGatherNow()
-	}
-	return s, err
+	return Open(fsys, testDir, opt)
 }
 
 // newLogOn opens a store with one empty replica.

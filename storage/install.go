@@ -227,7 +227,6 @@ func (n *installation) splice() {
 	if n.extends {
 		l.segs = append(l.segs, l.newSegment(m.End))
 		l.end, l.durable, l.producers, l.tailSince = m.End, m.End, n.state, time.Time{}
-		l.zero.forget()
 	}
 	for _, s := range n.old {
 		s.gone = true

@@ -85,7 +85,6 @@ type Log struct {
 	// unmarked is true if the journal had no durable mark for this replica when it was opened.
 	unmarked bool
 	hints    readHints
-	zero     zeroState
 }
 
 // Range returns the range.

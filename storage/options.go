@@ -44,17 +44,9 @@ type Options struct {
 	OpenFiles int
 	// FlushParallel limits how many flushes do I/O at the same time. Default 128.
 	FlushParallel int
-	// GatherSyncs is the number of concurrent flushes at which they start sharing one file system sync, if that is
-	// known to be safe (see vfs.FS.SyncFS). Default 32, at most FlushParallel. A negative value disables it.
-	GatherSyncs int
 	// Reserve is the free space, in bytes, below which writes are rejected. Default: 5 % of the disk, but between 64
 	// MiB and 1 GiB.
 	Reserve uint64
-	// ZeroStepBytes limits how many zero bytes are written after a tail's records in one step, to preallocate the
-	// file (see zero.go). Default 8 MiB. A negative value disables zeroing.
-	ZeroStepBytes int64
-	// ZeroStoreBytes limits the zeroed but unused space of all tails together. Default 256 MiB.
-	ZeroStoreBytes int64
 	// IndexBytes is the distance in bytes between two entries of an index. Default 32 KiB.
 	IndexBytes int64
 	// MaxProducers limits how many idempotent producers a log remembers. It must be the same on all nodes, because a
@@ -69,8 +61,6 @@ type Options struct {
 
 	// StageFiles limits the partly received segments in one staging area. Default 16.
 	StageFiles int
-	// Clock returns monotonic time, used to time shared syncs. Default: the system's monotonic clock.
-	Clock func() time.Duration
 }
 
 const (
@@ -81,9 +71,6 @@ const (
 	defaultStoreBufferBytes = 64 << 20
 	defaultOpenFiles        = 1024
 	defaultFlushParallel    = 128
-	defaultGatherSyncs      = 32
-	defaultZeroStepBytes    = 8 << 20
-	defaultZeroStoreBytes   = 256 << 20
 	defaultIndexBytes       = 32 << 10
 	defaultMaxProducers     = 10_000
 	defaultProducerExpiry   = 7 * 24 * time.Hour
@@ -109,26 +96,18 @@ func (o Options) withDefaults() (Options, error) {
 	orDefault(&o.StoreBufferBytes, defaultStoreBufferBytes)
 	orDefault(&o.OpenFiles, defaultOpenFiles)
 	orDefault(&o.FlushParallel, defaultFlushParallel)
-	orDefault(&o.GatherSyncs, defaultGatherSyncs)
-	o.GatherSyncs = min(o.GatherSyncs, o.FlushParallel) // a higher threshold could never be reached
-	orDefault(&o.ZeroStepBytes, defaultZeroStepBytes)
-	orDefault(&o.ZeroStoreBytes, defaultZeroStoreBytes)
 	orDefault(&o.IndexBytes, defaultIndexBytes)
 	orDefault(&o.MaxProducers, defaultMaxProducers)
 	orDefault(&o.ProducerExpiry, defaultProducerExpiry)
 	orDefault(&o.TickInterval, defaultTickInterval)
 	orDefault(&o.StageFiles, defaultStageFiles)
-	if o.Clock == nil {
-		began := time.Now()
-		o.Clock = func() time.Duration { return time.Since(began) }
-	}
 	switch {
 	case o.SegmentBytes < 0 || o.SegmentBytes > maxSegmentBytes:
 		return o, fmt.Errorf("storage options: SegmentBytes is %d, want 1 to %d", o.SegmentBytes, maxSegmentBytes)
 	case o.MaxBatchBytes < 0 || int64(o.MaxBatchBytes) > maxSegmentBytes:
 		return o, fmt.Errorf("storage options: MaxBatchBytes is %d, want 1 to %d", o.MaxBatchBytes, maxSegmentBytes)
 	case o.LogBufferBytes < 0 || o.StoreBufferBytes < 0 || o.OpenFiles < 0 || o.FlushParallel < 0 ||
-		o.IndexBytes < 0 || o.ZeroStoreBytes < 0 || o.MaxProducers < 0 || o.ProducerExpiry < 0 || o.StageFiles < 0:
+		o.IndexBytes < 0 || o.MaxProducers < 0 || o.ProducerExpiry < 0 || o.StageFiles < 0:
 		return o, errors.New("storage options: limits must not be negative")
 	}
 	return o, nil

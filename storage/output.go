@@ -48,10 +48,8 @@ func (o *output) Write(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// writeOut writes a piece while no shared sync runs, because that could lose it silently (see vfs.Syncer).
+// writeOut writes a piece and starts sending it to the disk.
 func (o *output) writeOut(piece []byte) error {
-	o.store.gather.enter()
-	defer o.store.gather.leave()
 	if _, err := o.file.WriteAt(piece, o.size); err != nil {
 		return err
 	}

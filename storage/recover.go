@@ -47,9 +47,7 @@ type recovery struct {
 	runs      epochRuns
 	producers *producers.Table
 	end       vtop.Offset
-	// ahead is the size of the tail's file, including zeroed space.
-	ahead   int64
-	suspect vtop.Offset
+	suspect   vtop.Offset
 	// lost is the reason why the replica must no longer vote, or empty.
 	lost string
 }
@@ -113,8 +111,6 @@ func (l *Log) applyRecoveryLocked(r *recovery) {
 	l.buffer.drop(len(l.buffer.chunks))
 	l.undone = nil
 	l.closing, l.tailSince, l.hints, l.computed = nil, time.Time{}, readHints{}, nil
-	l.zero.forget()
-	l.zero.seg, l.zero.ahead = l.tailLocked(), r.ahead
 	l.bytes = 0
 	for _, s := range l.segs {
 		l.bytes += s.size
@@ -345,7 +341,7 @@ func (r *recovery) walk(s *segment, f vfs.File, fileSize int64, limit vtop.Offse
 		return nil
 	})
 	s.end, s.size = walked.End, from+walked.Size
-	s.durable = s.size
+	s.durable, s.synced = s.size, s.size
 	if errors.As(err, &bad) {
 		bad.Pos = s.size
 		return bad, nil
@@ -383,7 +379,6 @@ func (r *recovery) closeTail(s *segment, f vfs.File, fileSize int64, bad *manife
 		r.lost = fmt.Sprintf("the records from offset %d up to %d were synced but cannot be read: %v", s.end, r.mark, bad)
 		return nil
 	}
-	r.ahead = fileSize
 	if bad != nil {
 		clean, err := zerosFrom(f, s.size, fileSize)
 		if err != nil {
@@ -392,7 +387,7 @@ func (r *recovery) closeTail(s *segment, f vfs.File, fileSize int64, bad *manife
 		if !clean {
 			l.log.Warn("truncating a torn write that was never synced", "offset", s.end, "bytes", fileSize-s.size,
 				"valid_batches_after", countValidAfter(f, s.size, fileSize), "error", bad.Err)
-			r.suspect, r.ahead = s.end, s.size
+			r.suspect = s.end
 			if err := f.Truncate(s.size); err != nil {
 				return err
 			}

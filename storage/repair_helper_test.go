@@ -228,6 +228,3 @@ func listing(t testing.TB, fsys vfs.FS, dir string) string {
 	}
 	return out
 }
-
-// testClock is a clock that the test advances.
-type testClock struct{ now time.Duration }

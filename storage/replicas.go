@@ -58,7 +58,7 @@ func (s *Store) newLog(r vtop.Range, id vtop.ReplicaID) *Log {
 	dir := filepath.Join(s.dir, layout.RangesDir, layout.DirName(r))
 	return &Log{
 		store: s, replicaDir: replicaDir{s.fs, r, dir}, replicaID: id, log: s.log.With("range", hclog.Fmt("%s", r)),
-		segLimit: s.opt.SegmentBytes, suspect: -1, zero: zeroState{used: &s.zeroAhead},
+		segLimit: s.opt.SegmentBytes, suspect: -1,
 		buffer: writeBuffer{pool: &s.chunks, all: &s.buffered},
 	}
 }

@@ -15,9 +15,10 @@ type segment struct {
 
 	end  vtop.Offset
 	size int64
-	// durable is the number of synced bytes in the file. The rest of size is in the write buffer.
-	durable int64
-	state   SegmentState
+	// durable is the number of bytes that survive a power cut. The rest of size is in the write buffer. For an unsealed
+	// segment, synced is the number of bytes that were synced in the file itself.
+	durable, synced int64
+	state           SegmentState
 	// root is set when the segment is sealed.
 	root [32]byte
 	// hole says why a sealed segment is not served.

@@ -42,14 +42,13 @@ type Store struct {
 	leadCalls sync.Pool
 	// ioSlots limits how many flushes do I/O at the same time.
 	ioSlots chan struct{}
-	gather  gather
 	// flushers tracks the running flushers, and background the store's other goroutines.
 	flushers, background sync.WaitGroup
 	stop                 context.CancelFunc
 	stopped              context.Context
 
-	// Totals over all logs: buffered counts unsynced bytes, and zeroAhead counts zeroed but unused bytes.
-	buffered, zeroAhead atomic.Int64
+	// buffered counts the bytes in the write buffers of all logs.
+	buffered atomic.Int64
 	// free is the last measured free space. reserve is the amount that must stay free.
 	free, reserve atomic.Uint64
 
@@ -89,11 +88,6 @@ func Open(fsys vfs.FS, dir string, opt Options) (*Store, error) {
 		fs: fsys, dir: dir, opt: opt, log: opt.Log.Named("storage"),
 		files: &fileCache{fs: fsys, limit: opt.OpenFiles}, ioSlots: make(chan struct{}, opt.FlushParallel),
 		logs: map[vtop.Range]*Log{}, missing: map[journal.Key]string{}, stagings: map[vtop.Range]*staging.Area{},
-	}
-	s.gather.threshold, s.gather.clock, s.gather.log = opt.GatherSyncs, opt.Clock, s.log
-	s.gather.onSync = opt.OnSync
-	if opt.GatherSyncs > 0 {
-		s.gather.open = s.openGather
 	}
 	s.pieces.New = func() any { return new([manifest.ChunkSize]byte) }
 	s.leadCalls.New = newLeadCall
@@ -208,7 +202,7 @@ func (s *Store) Close() error {
 	for _, l := range logs {
 		l.close()
 	}
-	err := errors.Join(s.writeMarks(), s.journal.Close(), s.gather.close())
+	err := errors.Join(s.writeMarks(), s.journal.Close())
 	return errors.Join(err, s.lock.Close())
 }
 
@@ -218,7 +212,6 @@ func (l *Log) close() {
 	defer l.opMu.Unlock()
 	l.mu.Lock()
 	segs := l.segs
-	l.zero.forget()
 	l.buffer.drop(len(l.buffer.chunks))
 	l.shut = true
 	l.broadcastLocked()

@@ -55,7 +55,7 @@ type ReplicaInfo struct {
 	Start, End, Durable vtop.Offset
 	// Promised is the highest epoch promised.
 	Promised vtop.Epoch
-	// Bytes is the size of all segments, excluding zeroed space.
+	// Bytes is the size of all segments.
 	Bytes int64
 }
 
@@ -100,7 +100,7 @@ func (s SegmentState) String() string {
 type SegmentInfo struct {
 	// Base is the offset of the first record; End the one after the last.
 	Base, End vtop.Offset
-	// Bytes is the size of the batches, excluding zeroed space.
+	// Bytes is the size of the batches.
 	Bytes int64
 	State SegmentState
 	// Root identifies the content of a sealed segment.

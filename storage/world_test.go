@@ -168,9 +168,9 @@ func (w *world) flush(tw *twin, l *Log) {
 	w.update(func() { tw.durable = tw.end() })
 }
 
-// burst flushes often enough for the tail to be zeroed ahead, and then closes the tail.
+// burst flushes several times, and then closes the tail.
 func (w *world) burst(tw *twin, l *Log) {
-	for range 2 * zeroAfterFlushes {
+	for range 8 {
 		w.appendLead(tw, l)
 		w.flush(tw, l)
 	}

@@ -217,7 +217,7 @@ func (w *world) release() {
 
 func (w *world) openStoreReserve(reserve uint64) *storage.Store {
 	s, err := storage.Open(w.fs, w.dirs[1],
-		storage.Options{Fence: anyFence{}, Reserve: reserve, TickInterval: -1, ZeroStepBytes: -1, Log: testLog()})
+		storage.Options{Fence: anyFence{}, Reserve: reserve, TickInterval: -1, Log: testLog()})
 	ok(w.t, err)
 	return s
 }

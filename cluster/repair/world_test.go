@@ -106,7 +106,7 @@ func newWorld(t testing.TB, self vtop.NodeName) *world {
 
 func (w *world) openStore(fsys vfs.FS, dir string) *storage.Store {
 	s, err := storage.Open(fsys, dir,
-		storage.Options{Fence: anyFence{}, Reserve: 1, TickInterval: -1, ZeroStepBytes: -1, Log: testLog()})
+		storage.Options{Fence: anyFence{}, Reserve: 1, TickInterval: -1, Log: testLog()})
 	ok(w.t, err)
 	return s
 }

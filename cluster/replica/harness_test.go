@@ -169,7 +169,7 @@ func (c *cluster) start(name vtop.NodeName) *node {
 		n.machine.Replace(c.ledger.snapshot)
 	}
 	opt := storage.Options{Fence: n.machine.Leases(), Log: c.log.Named(string(name)), Reserve: 1, TickInterval: -1,
-		ZeroStepBytes: 64 << 10, OpenFiles: 64}
+		OpenFiles: 64}
 	var err error
 	if n.store, err = storage.Open(c.fs[name], c.dirs[name], opt); err != nil {
 		c.t.Fatalf("open store of %s: %v", name, err)

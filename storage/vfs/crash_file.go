@@ -117,14 +117,12 @@ type crashFile struct {
 	name   string
 	write  bool
 	closed bool // guarded by fs.mu
-	// reported is the value of inode.failed when this handle last reported an error.
-	reported int
 }
 
 // handle opens an inode. The caller holds the lock.
 func (c *CrashFS) handle(ino *inode, name string, write bool) *crashFile {
 	ino.handles++
-	return &crashFile{fs: c, ino: ino, name: name, write: write, reported: ino.failed}
+	return &crashFile{fs: c, ino: ino, name: name, write: write}
 }
 
 // do is CrashFS.do for an open file.

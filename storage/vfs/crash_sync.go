@@ -5,10 +5,9 @@ import (
 	"errors"
 	"io/fs"
 	"slices"
-	"syscall"
 )
 
-// touch updates the set of dirty files that SyncFS uses.
+// touch updates the set of dirty files that FailWriteBack uses.
 func (c *CrashFS) touch(i *inode) {
 	if i.num == 0 {
 		c.files++
@@ -31,101 +30,15 @@ func (c *CrashFS) dirtyFiles() []*inode {
 	return out
 }
 
-// WriteOut only marks the writes so far as covered by the next Syncer.Sync.
-func (f *crashFile) WriteOut() error {
-	f.fs.mu.Lock()
-	seq, size := f.ino.seq, int64(len(f.ino.data))
-	f.fs.mu.Unlock()
-	return f.syncing(Op{Kind: OpWriteOut}, func() {
-		if seq >= f.ino.out {
-			f.ino.out, f.ino.outSize = seq, size
-		}
-	})
-}
+// WriteOut makes nothing durable, but can fail like a sync.
+func (f *crashFile) WriteOut() error { return f.syncing(Op{Kind: OpWriteOut}, func() {}) }
 
-// SyncFS implements FS with the weakest behaviour that Syncer allows: it syncs neither directory entries nor bytes
-// without a WriteOut. The hook sees each Sync, but not this call.
-func (c *CrashFS) SyncFS(name string) (Syncer, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if _, err := c.findAlive(name); err != nil {
-		return nil, pathError(Op{Kind: OpOpen, Name: name}, err)
-	}
-	return &crashSyncer{fs: c, name: name}, nil
-}
-
-type crashSyncer struct {
-	fs     *CrashFS
-	name   string
-	closed bool // guarded by fs.mu
-}
-
-// Sync covers the data written out before the hook was called. If the hook fails it, every file loses a random part
-// of its unsynced data. Each open handle of such a file reports an error on its next sync.
-func (s *crashSyncer) Sync() error {
-	c, op := s.fs, Op{Kind: OpSyncFS, Name: s.name}
-	type mark struct {
-		ino  *inode
-		seq  uint64
-		size int64
-	}
-	c.mu.Lock()
-	if s.closed {
-		c.mu.Unlock()
-		return pathError(op, fs.ErrClosed)
-	}
-	var marks []mark
-	for _, i := range c.dirtyFiles() {
-		marks = append(marks, mark{i, i.out, i.outSize})
-	}
-	c.mu.Unlock()
-	err := c.do(op, func() error {
-		for _, m := range marks {
-			m.ino.settle(m.seq, m.size)
-			c.touch(m.ino)
-		}
-		return nil
-	})
-	if err == nil {
-		return nil
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.dead.Load() {
-		for _, i := range c.dirtyFiles() {
-			c.lose(i)
-			i.failed++
-		}
-	}
-	return err
-}
-
-func (s *crashSyncer) Covers(f File) bool {
-	file, ok := f.(*crashFile)
-	return ok && file.fs == s.fs
-}
-
-func (s *crashSyncer) Close() error {
-	s.fs.mu.Lock()
-	defer s.fs.mu.Unlock()
-	if s.closed {
-		return &fs.PathError{Op: "close", Path: s.name, Err: fs.ErrClosed}
-	}
-	s.closed = true
-	return nil
-}
-
-// syncing runs a call that, like a sync, loses unsynced data if it fails. It also reports a failed SyncFS once per
-// handle.
+// syncing runs a call that, like a sync, loses unsynced data if it fails.
 func (f *crashFile) syncing(op Op, fn func()) error {
 	done := false
 	err := f.do(op, func() error {
 		fn()
 		done = true
-		if failed := f.ino.failed; failed != f.reported {
-			f.reported = failed
-			return syscall.EIO
-		}
 		return nil
 	})
 	if err != nil && !done && !errors.Is(err, fs.ErrClosed) {

@@ -21,14 +21,10 @@ type inode struct {
 	changes      []dataChange
 	// seq numbers the changes, so that a sync knows which came before it.
 	seq uint64
-	// out and outSize are seq and length as of the last WriteOut.
-	out     uint64
-	outSize int64
 	// stuck are the pages, by number, whose later writes do not reach the disk: see StuckCache.
 	stuck map[int64]bool
-	// failed counts the SyncFS failures that affected the file. num gives changed files a stable order.
-	failed int
-	num    uint64
+	// num gives changed files a stable order.
+	num uint64
 
 	// links counts the names beyond the first; unlinked is true once none is left.
 	links    int

@@ -123,31 +123,6 @@ func (f *FaultFS) SyncDir(name string) error {
 	return f.pass(Op{Kind: OpSyncDir, Name: name}, func() error { return f.base.SyncDir(name) })
 }
 
-// SyncFS implements FS. The hook sees each Sync, and not this call.
-func (f *FaultFS) SyncFS(name string) (Syncer, error) {
-	if f.dead.Load() {
-		return nil, pathError(Op{Kind: OpOpen, Name: name}, ErrPowerCut)
-	}
-	s, err := f.base.SyncFS(name)
-	if err != nil {
-		return nil, err
-	}
-	return &faultSyncer{Syncer: s, fs: f, name: name}, nil
-}
-
-type faultSyncer struct {
-	Syncer
-	fs   *FaultFS
-	name string
-}
-
-func (s *faultSyncer) Sync() error { return s.fs.pass(Op{Kind: OpSyncFS, Name: s.name}, s.Syncer.Sync) }
-
-func (s *faultSyncer) Covers(f File) bool {
-	file, ok := f.(*faultFile)
-	return ok && s.Syncer.Covers(file.File)
-}
-
 // Free implements FS.
 func (f *FaultFS) Free(name string) (free, total uint64, err error) {
 	if f.dead.Load() {

@@ -25,13 +25,12 @@ const (
 	OpSyncDir
 	OpLink
 	OpWriteOut
-	OpSyncFS
 )
 
 var opNames = [...]string{
 	OpRead: "read", OpOpen: "open", OpCreate: "create", OpWrite: "write", OpTruncate: "truncate", OpSync: "sync",
 	OpSyncData: "syncdata", OpRename: "rename", OpRemove: "remove", OpMkdir: "mkdir", OpSyncDir: "syncdir",
-	OpLink: "link", OpWriteOut: "writeout", OpSyncFS: "syncfs",
+	OpLink: "link", OpWriteOut: "writeout",
 }
 
 // String returns the operation's name in lower case.
@@ -47,7 +46,7 @@ func (k OpKind) Changes() bool { return k > OpOpen }
 
 // IsSync reports whether the operation makes something durable.
 func (k OpKind) IsSync() bool {
-	return k == OpSync || k == OpSyncData || k == OpSyncDir || k == OpSyncFS
+	return k == OpSync || k == OpSyncData || k == OpSyncDir
 }
 
 // Op is one call that is about to be made.

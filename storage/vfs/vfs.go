@@ -41,10 +41,6 @@ type FS interface {
 	SameFile(name string, f File) (bool, error)
 	// SyncDir makes all earlier creations, renames and removals in a directory durable.
 	SyncDir(name string) error
-	// SyncFS returns a Syncer for the file system that contains name. It may take as long as a sync. If a file system
-	// sync is not known to give the guarantees of File.Sync, the error wraps errors.ErrUnsupported with the reason,
-	// and the caller must sync each file separately.
-	SyncFS(name string) (Syncer, error)
 	// Free returns the space available to this process on the file system that contains name, and its total size.
 	Free(name string) (freeBytes, totalBytes uint64, err error)
 	// Lock locks the file exclusively, creating it if necessary. It fails with ErrLocked if the file is already
@@ -72,7 +68,7 @@ type File interface {
 	// data.
 	SyncData() error
 	// WriteOut allocates disk blocks for all bytes written before the call and starts writing them. They are durable
-	// only after File.Sync, File.SyncData or Syncer.Sync. Treat an error like a failed Sync.
+	// only after Sync or SyncData. Treat an error like a failed Sync.
 	WriteOut() error
 	// DropCached evicts the page cache from off onwards, so that reads return what is on disk. Call Sync first,
 	// because dirty pages cannot be evicted.
@@ -84,23 +80,6 @@ type File interface {
 	DropCached(off int64) error
 	// Name is the name by which the file was opened.
 	Name() string
-}
-
-// Syncer syncs many files of one file system with one call. All methods except Close are safe for concurrent use.
-type Syncer interface {
-	// Sync makes the data and length of every covered file durable, up to its last File.WriteOut that returned before
-	// the call. It does not sync directory entries; see FS.SyncDir.
-	//
-	// An error applies to all those files, just like a failed File.Sync: it is unknown which bytes are durable, and
-	// retrying proves nothing. The error is reported once. A file that was not waiting for this Sync may still be
-	// synced separately, and then reports its own error.
-	//
-	// No file may have writes without a WriteOut while Sync runs. Sync writes those too, but if block allocation
-	// fails they are lost, and neither this Sync nor a later File.Sync reports it.
-	Sync() error
-	// Covers reports whether Sync applies to the open file. The result never changes for a given file.
-	Covers(f File) bool
-	io.Closer
 }
 
 // Info describes a file or directory.

@@ -123,7 +123,7 @@ func TestBehind_ThousandsOfRangesWithBoundedMemory(t *testing.T) {
 	acks := fill(t, c, rangesBehind, bytesBehind, 32<<10, 1)
 	began := time.Now()
 	late.Start()
-	late.Inject("trace=fdatasync,syncfs", "inject=fdatasync,syncfs:delay_enter=500ms")
+	late.Inject("trace=fdatasync", "inject=fdatasync:delay_enter=500ms")
 	late.WaitReady()
 	ends := map[int32]int64{}
 	c.Eventually(240*time.Second, "all ranges caught up", func() error {

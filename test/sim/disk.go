@@ -42,7 +42,7 @@ func (d *disk) hook(op vfs.Op) error {
 			return vfs.ErrPowerCut
 		}
 	}
-	if d.fail && (op.Kind == vfs.OpSyncFS || op.Kind == vfs.OpSyncData && strings.HasSuffix(op.Name, ".log")) {
+	if d.fail && op.Kind == vfs.OpSyncData && strings.HasSuffix(op.Name, ".log") {
 		d.fail = false
 		d.mu.Unlock()
 		d.p.host.world.trace.note("%s: sync fails: %s", d.p.name(), op.Name)

@@ -11,9 +11,7 @@ import (
 // plan is the size of a run and its schedule of faults, derived from the seed.
 type plan struct {
 	hosts, ranges int
-	replicas      int   // of each range, in the beginning
-	zeros         int64 // step in which tails are zeroed ahead; negative: never
-	gather        int   // see storage.Options.GatherSyncs
+	replicas      int // of each range, in the beginning
 	config        map[string]string
 	readers       int
 	compacted     bool
@@ -69,7 +67,7 @@ func (k kind) String() string { return kindNames[k] }
 // newPlan derives a plan from a seed.
 func newPlan(seed uint64) *plan {
 	rng := simnet.Rand(seed, "plan")
-	p := &plan{hosts: 3, replicas: 3, ranges: 1 + rng.IntN(2), zeros: [...]int64{-1, 4096}[rng.IntN(2)], readers: 1,
+	p := &plan{hosts: 3, replicas: 3, ranges: 1 + rng.IntN(2), readers: 1,
 		config: map[string]string{}}
 	if rng.IntN(4) == 0 {
 		p.hosts = 4 + rng.IntN(2)
@@ -99,7 +97,6 @@ func newPlan(seed uint64) *plan {
 		}
 		p.events = append(p.events, e)
 	}
-	p.gather = [...]int{0, 1}[rng.IntN(2)]
 	p.planCompaction(seed)
 	return p
 }

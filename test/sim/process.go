@@ -122,8 +122,8 @@ func (h *host) open() *process {
 	p.machine = fsm.New(fsm.Options{Clock: w.clock})
 	var err error
 	if p.store, err = storage.Open(h.fs, "/store", storage.Options{
-		Fence: p.machine.Leases(), Log: p.log, Reserve: 1, ZeroStepBytes: w.plan.zeros, OpenFiles: 64, IndexBytes: 512,
-		GatherSyncs: w.plan.gather, OnDamage: p.damaged,
+		Fence: p.machine.Leases(), Log: p.log, Reserve: 1, OpenFiles: 64, IndexBytes: 512,
+		OnDamage: p.damaged,
 	}); err != nil {
 		w.oracle.fail("open the store of %s: %v", h.name, err)
 		return nil

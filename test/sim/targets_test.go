@@ -97,7 +97,7 @@ func TestTargets_AreReached(t *testing.T) {
 // runTargets runs a scenario on eight hosts, with a producer and one range of three voters. With every second seed,
 // the range has sealed segments.
 func runTargets(seed uint64, scenario func(ctx context.Context, w *world, c roles)) Result {
-	p := &plan{hosts: 8, replicas: 3, ranges: 1, zeros: -1, readers: 1, config: map[string]string{}}
+	p := &plan{hosts: 8, replicas: 3, ranges: 1, readers: 1, config: map[string]string{}}
 	if seed%2 == 0 {
 		p.config["segment.bytes"] = "1500"
 	}

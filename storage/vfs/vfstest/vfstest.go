@@ -32,7 +32,6 @@ func Run(t *testing.T, open func(t *testing.T) (fsys vfs.FS, dir string)) {
 		{"NameOfAnOpenFile", suite.sameFile},
 		{"Directories", suite.directories},
 		{"SyncEverything", suite.syncs},
-		{"SyncManyFiles", suite.syncFS},
 		{"DropCachedKeepsSyncedBytes", suite.dropCached},
 		{"LockIsExclusive", suite.lock},
 		{"FreeSpace", suite.free},

@@ -29,7 +29,7 @@ type Edit struct {
 // All lists the mutants of the cluster simulation. Each has occurred in a real system or violates an invariant.
 var All = []Mutant{
 	{"acknowledge before the sync", 60, []Edit{{
-		"storage/flushjob.go", "if err := job.gather.sync(h); err != nil {", "if job.gather.leave(); err != nil {",
+		"storage/flushjob.go", "if err := h.file.SyncData(); err != nil {", "if err := error(nil); err != nil {",
 	}}},
 	{"forget the promise", 60, []Edit{{
 		"storage/promises.go", "if err := s.journal.Promise(entries); err != nil {", "if err := error(nil); err != nil {",
