@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
+	"github.com/vtop-log/vtop/wait"
 )
 
 // A Raft server that lost an entry or a vote can elect a second leader, or a leader that lacks committed metadata
@@ -41,27 +43,33 @@ func (m *Meta) checkDisk() error {
 func (m *Meta) askAboutDisk() error {
 	disk := m.db().found
 	m.setStatus("asking the other Raft voters whether this node's disk is up to date")
-	since := time.Now() // when a quorum was first reached
-	return m.retry(func(log *repeatLog) (bool, error) {
+	pause, log := wait.Backoff{Min: 50 * time.Millisecond, Max: 500 * time.Millisecond}, &repeatLog{log: m.log}
+	var deadline time.Time // for the remaining voters; zero while there is no quorum
+	for {
+		asked := time.Now()
 		v := judgeDisk(m.cfg.Who.Self(), m.cfg.Boot, disk, m.seek(m.ctx, disk.voters...))
-		if !v.quorum() {
-			since = time.Now()
-		}
 		switch {
 		case m.ctx.Err() != nil: // the answers are not complete
-			return false, nil
+			return context.Cause(m.ctx)
 		case v.original != "":
-			return true, m.refuseCopy(v.original)
+			return m.refuseCopy(v.original)
 		case v.forgot != "":
-			return true, m.noteRestored(v.forgot)
-		case v.majority && (v.led || len(v.silent) == 0), time.Since(since) >= m.cfg.RestoredWait:
-			return true, nil
+			return m.noteRestored(v.forgot)
+		case v.majority && (v.led || len(v.silent) == 0):
+			return nil
 		case !v.quorum():
+			deadline = time.Time{}
 			m.waitFor(log, "waiting for a majority of the Raft voters: start more of them", "no_answer_from",
 				strings.Join(v.silent, ", "))
+		case deadline.IsZero():
+			deadline = time.Now().Add(m.cfg.RestoredWait)
+		case asked.After(deadline): // so a voter that started just before the deadline has been asked
+			return nil
 		}
-		return false, nil
-	})
+		if err := pause.Sleep(m.ctx); err != nil {
+			return err
+		}
+	}
 }
 
 // diskVerdict is the result of comparing this node's disk with the answers of other nodes.

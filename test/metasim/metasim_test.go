@@ -141,3 +141,22 @@ func TestRuns(t *testing.T) {
 		t.Fatalf("only %d topics and %d elections in %d runs: too few to test anything", total.Topics, total.Elections, runs)
 	}
 }
+
+// I10: a node whose disk was rolled back waits the full three seconds for the only node that can detect it, however
+// long it has already waited for a majority.
+func TestRolledBackDiskWaitsForALateWitness(t *testing.T) {
+	for alone := 4 * time.Second; alone < 8*time.Second; alone += time.Second {
+		p := &plan{nodes: 3, steps: []step{
+			{after: time.Second, kind: saveDisk, node: 2},
+			{after: time.Second, kind: killNode, node: 1},
+			{after: 6 * time.Second, kind: createTopic, node: 0},
+			{after: time.Second, kind: powerCut, node: 2, dur: alone},
+		}}
+		res := play(t, 1, p)
+		detected := slices.ContainsFunc(res.trace, func(line string) bool { return strings.Contains(line, "is an old copy") })
+		if !detected || len(res.failures) > 0 {
+			t.Fatalf("rollback detected: %v, failures: %q\nplan: %s\n%s", detected, res.failures, p,
+				strings.Join(res.trace, "\n"))
+		}
+	}
+}

@@ -21,8 +21,9 @@ const (
 	witnessTime = 8 * time.Second
 	// writtenTime is how long a node takes to persist its knowledge of other nodes' disks.
 	writtenTime = 12 * time.Second
-	// lateTime is how much later than the other nodes the witness may start after a power cut.
-	lateTime = 1500 * time.Millisecond
+	// lateTime is how much later than the other nodes the witness may start after a power cut. It is just under
+	// the three seconds that docs/assumptions.md promises.
+	lateTime = 2900 * time.Millisecond
 )
 
 // do executes one step, if the state of the run allows it.
