@@ -29,6 +29,8 @@ var layers = []struct {
 	{"storage/codec", []string{""}, "the frame of small files is below all that have one"},
 	{"storage/journal", []string{"", "storage/codec", "storage/iolock", "storage/vfs"},
 		"promises and marks are kept without knowing a log"},
+	{"storage/writejournal", []string{"", "storage/codec", "storage/iolock", "storage/layout", "storage/vfs"},
+		"the write journal holds bytes and knows nothing of logs"},
 	{"storage/producers", []string{"", "batch", "storage/codec"}, "the producer state is a pure function of the batches"},
 	{"storage/compact", []string{"", "batch", "storage/manifest"}, "compaction is a pure function of the batches"},
 	{"storage/staging", []string{"", "batch", "storage/codec", "storage/layout", "storage/manifest", "storage/pace",

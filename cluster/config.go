@@ -16,8 +16,10 @@ import (
 type Config struct {
 	Name    vtop.NodeName
 	DataDir string
-	Rack    string
-	Version string
+	// JournalDir holds the write journal; see storage.Options. Optional.
+	JournalDir string
+	Rack       string
+	Version    string
 
 	// PeerBind and GossipBind are the listen addresses. Advertise holds the addresses that others connect to.
 	PeerBind, GossipBind string

@@ -185,7 +185,7 @@ func (s *Store) commitAdoption(r vtop.Range, id vtop.ReplicaID, a *Adoption) err
 	if err := s.fs.SyncDir(dir.dir); err != nil {
 		return fmt.Errorf("%w: %w", vtop.ErrStorage, err)
 	}
-	meta := replicaMeta{cluster: s.Identity().Cluster, rng: r, replicaID: id, base: a.Base}
+	meta := replicaMeta{cluster: s.Identity().Cluster, rng: r, replicaID: id, base: a.Base, tag: newTag()}
 	if err := dir.writeMeta(meta); err != nil {
 		return fmt.Errorf("%w: %w", vtop.ErrStorage, err)
 	}

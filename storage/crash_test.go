@@ -113,6 +113,21 @@ func TestCrashSweep_KilledFirst(t *testing.T) {
 	}
 }
 
+// Like the two sweeps above, with a write journal that fills up and is recycled. Unsynced data of different files is
+// lost independently, as on two disks.
+func TestCrashSweep_WriteJournal(t *testing.T) {
+	for seed := range (sweeps() + 3) / 4 {
+		t.Run(fmt.Sprintf("power cut, seed=%d", seed), func(t *testing.T) {
+			t.Parallel()
+			sweep(t, seed, journaling, secondDisk)
+		})
+		t.Run(fmt.Sprintf("killed first, seed=%d", seed), func(t *testing.T) {
+			t.Parallel()
+			sweepWith(t, seed+100, checkKilled, journaling)
+		})
+	}
+}
+
 // checkKilled reopens the store after a kill, writes to it, cuts the power, and checks that everything reported as
 // durable survived.
 func checkKilled(w *world, twins map[vtop.Range]*twin, cuts *rand.Rand) error {
@@ -206,7 +221,7 @@ func sweepWith(t *testing.T, seed uint64, check func(*world, map[vtop.Range]*twi
 
 // cutRecovery cuts the power again while the store is opening.
 func cutRecovery(fsys *vfs.CrashFS, rng *rand.Rand, opts ...func(*Options)) *vfs.CrashFS {
-	at := fsys.Ops() + 1 + rng.Uint64N(12)
+	at := fsys.Ops() + 1 + rng.Uint64N(48)
 	fsys.SetHook(vfs.Fail(vfs.At(at), vfs.ErrPowerCut))
 	if s, err := tryOpen(fsys, opts...); err == nil {
 		_ = s.Close()

@@ -52,7 +52,7 @@ func (s *Store) createAll(metas []replicaMeta) ([]*Log, error) {
 	defer s.createMu.Unlock()
 	for i := range metas {
 		meta := &metas[i]
-		meta.cluster = cluster
+		meta.cluster, meta.tag = cluster, newTag()
 		if logs[i], errs[i] = s.existing(*meta); logs[i] != nil || errs[i] != nil {
 			continue
 		}

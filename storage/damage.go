@@ -23,6 +23,10 @@ func (l *Log) foundDamage(plan *readPlan, at vtop.Offset, reason string) error {
 		l.mu.Unlock()
 		return fmt.Errorf("range %s: %w: the segment was truncated or deleted during the read", l.rng, vtop.ErrNotReady)
 	}
+	if l.state == StateFailed && plan.seg.state != SegmentSealed && plan.seg.synced < plan.seg.durable {
+		defer l.mu.Unlock()
+		return l.usableLocked() // Reopen restores from the write journal what a failed sync has dropped
+	}
 	reason = fmt.Sprintf("at offset %d: %s", at, reason)
 	hole := plan.seg.state == SegmentSealed
 	known := plan.seg.hole != "" || l.state == StateLost

@@ -13,7 +13,8 @@
 //   - A sealed segment is immutable. Its manifest lists hashes of its contents, and their root hash identifies it.
 //   - The catalogue is the list of sealed segments and their roots in the cluster metadata.
 //   - A hole is a sealed segment that is damaged or missing on this node.
-//   - The journal is one file per store that records the promises and durable marks of all its replicas.
+//   - The promise journal, or just the journal, is one file with the promises and durable marks of all replicas.
+//   - The write journal makes small writes of all replicas durable with one sync; see unsynced.go and replay.go.
 //   - The durable mark is an offset in the journal below which the log is known to have been synced.
 //   - A promise is a replica's durable commitment to reject all epochs below a given one.
 //   - A lost replica may be missing data that it acknowledged, so it must never vote again.

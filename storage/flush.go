@@ -37,7 +37,7 @@ func (l *Log) Flush(ctx context.Context) error {
 // wakeFlusherLocked starts the flusher if it is not running. The flusher exits when it has no work, so an idle range
 // has no goroutine.
 func (l *Log) wakeFlusherLocked() {
-	if l.flusherOn || l.state == StateFailed || len(l.buffer.chunks) == 0 && len(l.closing) == 0 {
+	if l.flusherOn || !l.hasWorkLocked() {
 		return
 	}
 	l.flusherOn = true
@@ -45,10 +45,15 @@ func (l *Log) wakeFlusherLocked() {
 	go l.runFlusher()
 }
 
+func (l *Log) hasWorkLocked() bool {
+	return l.failure == nil && (len(l.buffer.chunks) > 0 || len(l.closing) > 0 || l.syncDueLocked())
+}
+
 // runFlusher writes and syncs until no work is left. It holds no lock during I/O.
 func (l *Log) runFlusher() {
 	defer l.store.flushers.Done()
-	job := flushJob{dir: &l.replicaDir, files: l.store.files, onSync: l.store.opt.OnSync, log: l.log}
+	job := flushJob{dir: &l.replicaDir, files: l.store.files, writes: l.store.writes, onSync: l.store.opt.OnSync,
+		log: l.log}
 	for l.takeJob(&job) {
 		l.store.ioSlots <- struct{}{}
 		err := job.run()
@@ -61,7 +66,7 @@ func (l *Log) runFlusher() {
 func (l *Log) takeJob(job *flushJob) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.buffer.chunks) == 0 && len(l.closing) == 0 || l.state == StateFailed {
+	if !l.hasWorkLocked() {
 		l.flusherOn = false
 		l.broadcastLocked()
 		return false
@@ -75,6 +80,10 @@ func (l *Log) takeJob(job *flushJob) bool {
 		job.end = c.end
 		job.bytes += int64(len(c.data))
 	}
+	if job.small = l.isSmallLocked(job); job.small && l.unsynced == nil {
+		l.unsynced = &unsynced{seg: l.tailLocked()} // before the commit, so that recycling cannot overlook this log
+	}
+	job.tag, job.unsynced, job.journaled = l.tag, l.unsynced, false
 	return true
 }
 
@@ -87,7 +96,12 @@ func (l *Log) finishJob(job *flushJob, err error) {
 	} else {
 		for _, c := range job.chunks {
 			c.seg.durable = c.pos + int64(len(c.data))
-			c.seg.synced = c.seg.durable
+			if !job.journaled {
+				c.seg.synced = c.seg.durable
+			}
+		}
+		if u := l.unsynced; u != nil && !job.journaled {
+			u.seg.synced, l.unsynced = u.seg.durable, nil
 		}
 		for _, seg := range job.closing {
 			seg.finished, seg.snapshot = true, nil

@@ -7,6 +7,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/codec"
+	"github.com/vtop-log/vtop/storage/writejournal"
 )
 
 // flushJob is one round of a log's flusher. It writes everything that has arrived since the last round (group
@@ -16,6 +18,7 @@ type flushJob struct {
 	// Set once for each flusher.
 	dir    *replicaDir
 	files  *fileCache
+	writes *writejournal.Journal
 	onSync func(time.Duration)
 	log    hclog.Logger
 
@@ -24,6 +27,11 @@ type flushJob struct {
 	undone  []*segment
 	end     vtop.Offset
 	bytes   int64
+
+	tag      uint64
+	unsynced *unsynced
+	// small is true if the round may use the write journal. journaled is true if it did.
+	small, journaled bool
 }
 
 // syncError marks a failed sync. The file must never be synced again: the kernel may have dropped the unwritten
@@ -40,6 +48,9 @@ func (job *flushJob) run() error {
 		return err
 	}
 	chunks, closing := job.chunks, job.closing
+	if len(chunks)+len(closing) == 0 {
+		return job.writeSegment(job.unsynced.seg, nil)
+	}
 	for len(chunks) > 0 || len(closing) > 0 {
 		seg := (*segment)(nil)
 		if len(closing) > 0 {
@@ -82,9 +93,10 @@ func (job *flushJob) removeUndone() error {
 	return nil
 }
 
-// writeSegment writes chunks to a segment's file and syncs it.
+// writeSegment writes chunks to a segment's file and makes them durable.
 func (job *flushJob) writeSegment(seg *segment, chunks []*chunk) error {
-	if len(chunks) == 0 && seg.exists {
+	hasUnsynced := job.unsynced != nil && job.unsynced.seg == seg
+	if len(chunks) == 0 && seg.exists && !hasUnsynced {
 		return nil
 	}
 	h, err := job.files.acquire(seg, !seg.exists, false)
@@ -99,11 +111,18 @@ func (job *flushJob) writeSegment(seg *segment, chunks []*chunk) error {
 			return fmt.Errorf("write %s: %w", seg.path, err)
 		}
 	}
-	if job.onSync != nil {
-		defer func(began time.Time) { job.onSync(time.Since(began)) }(time.Now())
+	if job.journaled = job.small && job.commit(h); job.journaled {
+		return nil
 	}
+	defer func(began time.Time) { job.onSync(time.Since(began)) }(time.Now())
 	if err := h.file.SyncData(); err != nil {
 		return &syncError{fmt.Errorf("sync %s: %w", seg.path, err)}
+	}
+	// The kernel can forget a failed write-back while a file is closed. It then forgets the cached bytes too.
+	if hasUnsynced && seg.synced < seg.durable && job.unsynced.writer != h {
+		if err := job.unsynced.verify(h.file); err != nil {
+			return &syncError{err}
+		}
 	}
 	if created {
 		if err := job.dir.fs.SyncDir(job.dir.dir); err != nil {
@@ -111,6 +130,24 @@ func (job *flushJob) writeSegment(seg *segment, chunks []*chunk) error {
 		}
 	}
 	return nil
+}
+
+// commit copies a small round to the write journal, and reports whether it is durable there.
+func (job *flushJob) commit(writer *handle) bool {
+	u := job.unsynced
+	blocks, sum := make([]writejournal.Block, 0, 4), u.sum
+	for _, c := range job.chunks {
+		blocks = append(blocks,
+			writejournal.Block{Range: job.dir.rng, Tag: job.tag, Segment: u.seg.base, Pos: c.pos, Data: c.data})
+		sum = codec.Extend(sum, c.data)
+	}
+	if !job.writes.Commit(blocks) {
+		return false
+	}
+	if u.sum = sum; u.writer == nil {
+		u.writer = writer
+	}
+	return true
 }
 
 // finishSegment completes a closed segment whose records are synced. It trims any zeros that a power cut left after

@@ -13,7 +13,7 @@ import (
 // endian.
 //
 //	identity    16 storage id, 16 cluster id (zeros: none), 8 incarnation
-//	replica     16 cluster id, 16 topic id, 4 range index, 8 replica id, 8 base: no segment below it exists
+//	replica     16 cluster id, 16 topic id, 4 range index, 8 replica id, 8 base, 8 tag
 //	producers   see package producers
 //	index       8 base, 8 size of the segment, 4 count, then entries (see index.go)
 //	hole        the reason, as text
@@ -33,6 +33,8 @@ type replicaMeta struct {
 	// base is the base offset of the first segment. Segments below it were left by an interrupted retention or reset,
 	// and recovery removes them.
 	base vtop.Offset
+	// tag identifies the replica's current blocks in the write journal; see replay.go.
+	tag uint64
 }
 
 func (m replicaMeta) encode() []byte {
@@ -40,6 +42,7 @@ func (m replicaMeta) encode() []byte {
 	b = codec.AppendRange(b, m.rng)
 	b = binary.BigEndian.AppendUint64(b, uint64(m.replicaID))
 	b = binary.BigEndian.AppendUint64(b, uint64(m.base))
+	b = binary.BigEndian.AppendUint64(b, m.tag)
 	return codec.Encode(magicReplica, b)
 }
 
@@ -49,7 +52,8 @@ func decodeReplicaMeta(data []byte) (replicaMeta, error) {
 		return replicaMeta{}, err
 	}
 	r := codec.Reader{Rest: payload}
-	m := replicaMeta{cluster: r.UUID(), rng: r.Range(), replicaID: vtop.ReplicaID(r.U64()), base: vtop.Offset(r.U64())}
+	m := replicaMeta{cluster: r.UUID(), rng: r.Range(), replicaID: vtop.ReplicaID(r.U64()), base: vtop.Offset(r.U64()),
+		tag: r.U64()}
 	if err := r.Done(); err != nil {
 		return replicaMeta{}, err
 	}

@@ -65,7 +65,13 @@ func tryOpen(fsys vfs.FS, change ...func(*Options)) (*Store, error) {
 	for _, c := range change {
 		c(&opt)
 	}
-	return Open(fsys, testDir, opt)
+	s, err := Open(fsys, testDir, opt)
+	if err == nil && opt.JournalBytes > 0 && opt.TickInterval < 0 {
+		if err := s.recycle(); err != nil {
+			return nil, errors.Join(err, s.Close())
+		}
+	}
+	return s, err
 }
 
 // newLogOn opens a store with one empty replica.

@@ -68,6 +68,9 @@ type Log struct {
 
 	// buffer holds the batches that are not durable yet.
 	buffer writeBuffer
+	// unsynced is nil if the log does not depend on the write journal. tag marks its blocks there.
+	unsynced *unsynced
+	tag      uint64
 	// closing are the closed segments whose files the flusher has not finished yet.
 	closing []*segment
 	// undone are the empty tails that unrollLocked dropped and whose files the flusher has not removed yet.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/producers"
+	"github.com/vtop-log/vtop/storage/writejournal"
 )
 
 // Fence exposes the leases of the applied state machine. Storage checks it before every change to a log (I3).
@@ -28,7 +29,7 @@ type Options struct {
 	// OnDamage, if set, is called whenever damage is found. It runs on the goroutine that found the damage, outside
 	// all locks of the store, and must not block.
 	OnDamage func(Damage)
-	// OnSync receives the time that each flush waited for its records to become durable. It must not block. Optional.
+	// OnSync receives the duration of each sync of a tail or the write journal. It must not block. Optional.
 	OnSync func(time.Duration)
 
 	// SegmentBytes is the size at which a leader closes the tail. Default 256 MiB; at most 1 GiB. Log.SetSegmentBytes
@@ -44,6 +45,10 @@ type Options struct {
 	OpenFiles int
 	// FlushParallel limits how many flushes do I/O at the same time. Default 128.
 	FlushParallel int
+	// JournalDir is the directory for the write journal, which may be on another disk. Default: the data directory.
+	JournalDir string
+	// JournalBytes is the size of each of the write journal's two files. Default 16 MiB.
+	JournalBytes int64
 	// Reserve is the free space, in bytes, below which writes are rejected. Default: 5 % of the disk, but between 64
 	// MiB and 1 GiB.
 	Reserve uint64
@@ -56,7 +61,7 @@ type Options struct {
 	// the same on all nodes. Default 7 days.
 	ProducerExpiry time.Duration
 	// TickInterval is how often the store writes durable marks and measures free space. Default 1 s. Tests set a
-	// negative value and call Tick themselves.
+	// negative value and call Tick themselves; the write journal then stays idle.
 	TickInterval time.Duration
 
 	// StageFiles limits the partly received segments in one staging area. Default 16.
@@ -71,6 +76,7 @@ const (
 	defaultStoreBufferBytes = 64 << 20
 	defaultOpenFiles        = 1024
 	defaultFlushParallel    = 128
+	defaultJournalBytes     = 16 << 20
 	defaultIndexBytes       = 32 << 10
 	defaultMaxProducers     = 10_000
 	defaultProducerExpiry   = 7 * 24 * time.Hour
@@ -90,12 +96,16 @@ func (o Options) withDefaults() (Options, error) {
 	if o.Log == nil {
 		o.Log = hclog.NewNullLogger()
 	}
+	if o.OnSync == nil {
+		o.OnSync = func(time.Duration) {}
+	}
 	orDefault(&o.SegmentBytes, defaultSegmentBytes)
 	orDefault(&o.MaxBatchBytes, defaultMaxBatchBytes)
 	orDefault(&o.LogBufferBytes, defaultLogBufferBytes)
 	orDefault(&o.StoreBufferBytes, defaultStoreBufferBytes)
 	orDefault(&o.OpenFiles, defaultOpenFiles)
 	orDefault(&o.FlushParallel, defaultFlushParallel)
+	orDefault(&o.JournalBytes, defaultJournalBytes)
 	orDefault(&o.IndexBytes, defaultIndexBytes)
 	orDefault(&o.MaxProducers, defaultMaxProducers)
 	orDefault(&o.ProducerExpiry, defaultProducerExpiry)
@@ -106,6 +116,9 @@ func (o Options) withDefaults() (Options, error) {
 		return o, fmt.Errorf("storage options: SegmentBytes is %d, want 1 to %d", o.SegmentBytes, maxSegmentBytes)
 	case o.MaxBatchBytes < 0 || int64(o.MaxBatchBytes) > maxSegmentBytes:
 		return o, fmt.Errorf("storage options: MaxBatchBytes is %d, want 1 to %d", o.MaxBatchBytes, maxSegmentBytes)
+	case o.JournalBytes < writejournal.MinFileBytes || o.JournalBytes > writejournal.MaxFileBytes:
+		return o, fmt.Errorf("storage options: JournalBytes is %d, want %d to %d", o.JournalBytes,
+			writejournal.MinFileBytes, writejournal.MaxFileBytes)
 	case o.LogBufferBytes < 0 || o.StoreBufferBytes < 0 || o.OpenFiles < 0 || o.FlushParallel < 0 ||
 		o.IndexBytes < 0 || o.MaxProducers < 0 || o.ProducerExpiry < 0 || o.StageFiles < 0:
 		return o, errors.New("storage options: limits must not be negative")

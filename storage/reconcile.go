@@ -55,11 +55,12 @@ func (l *Log) reconcile(ctx context.Context, e vtop.Epoch, table vtop.EpochTable
 	return Cut{Done: true, From: plan.at, To: plan.end, Bytes: plan.bytes}, nil
 }
 
-// beginExclusive starts rejecting appends and waits for the flusher to exit.
+// beginExclusive starts rejecting appends and waits for the flusher to sync the tail and exit.
 func (l *Log) beginExclusive(ctx context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.gate = errBusy
+	l.wakeFlusherLocked()
 	for l.flusherOn {
 		if err := l.waitLocked(ctx); err != nil {
 			l.gate = nil

@@ -55,6 +55,10 @@ type recovery struct {
 // recover reads the directory. An error means that I/O failed, not that the data is damaged. Damage is reported in
 // the result, as a hole or in the field lost.
 func (l *Log) recover(meta replicaMeta, mark vtop.Offset) (*recovery, error) {
+	meta, err := l.retryReplay(meta)
+	if err != nil {
+		return nil, err
+	}
 	r := &recovery{
 		log: l, meta: meta, mark: mark, suspect: -1, end: meta.base, sealed: map[vtop.Offset]*manifest.Manifest{},
 		sealedEnd: l.store.journal.Get(l.key()).Sealed,
@@ -109,7 +113,7 @@ func (l *Log) applyRecoveryLocked(r *recovery) {
 	l.sealedEnd = max(l.sealedEnd, r.sealedEnd)
 	l.start = max(min(l.start, l.end), l.segs[0].base)
 	l.buffer.drop(len(l.buffer.chunks))
-	l.undone = nil
+	l.undone, l.tag = nil, r.meta.tag
 	l.closing, l.tailSince, l.hints, l.computed = nil, time.Time{}, readHints{}, nil
 	l.bytes = 0
 	for _, s := range l.segs {

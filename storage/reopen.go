@@ -44,7 +44,7 @@ func (l *Log) Reopen() error {
 		err = l.cutTo(durable, rewrite)
 	}
 	switch {
-	case errors.Is(err, fs.ErrNotExist): // the file was removed; a failing disk returns other errors
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, vtop.ErrReplicaLost): // a failing disk returns other errors
 		return l.markLost(fmt.Sprintf("reopen at %d: %v", durable, err))
 	case err != nil:
 		return l.failOp(fmt.Errorf("reopen at %d: %w", durable, err))
@@ -86,13 +86,22 @@ func (l *Log) cutTo(at vtop.Offset, rewrite bool) error {
 	if i > 0 && l.segs[i].base == at && !l.segs[i-1].finished {
 		i--
 	}
-	keep := l.segs[i]
+	keep, unsynced := l.segs[i], l.unsynced
 	dropped := slices.Clone(l.segs[i:])
 	l.mu.Unlock()
 	for _, s := range dropped {
 		l.store.files.drop(s)
 	}
 	if err := l.removeAbove(keep.base, at); err != nil {
+		return err
+	}
+	if unsynced != nil {
+		if err := l.syncFailedTail(unsynced, rewrite); err != nil {
+			return err
+		}
+		rewrite = false
+	}
+	if _, err := l.retag(); err != nil { // replay must not bring back the truncated records (I2)
 		return err
 	}
 	if err := l.shorten(keep.base, at, rewrite); err != nil {

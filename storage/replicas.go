@@ -210,6 +210,7 @@ func (s *Store) removeReplica(r vtop.Range, move func(from string) error) error 
 		}
 		s.mu.Lock()
 		delete(s.logs, r)
+		delete(s.unreplayed, r)
 		s.mu.Unlock()
 		forget = append(forget, l.key().Forget())
 	}
@@ -229,6 +230,7 @@ func (l *Log) shutDown() error {
 	l.opMu.Lock()
 	l.mu.Lock()
 	l.shut = true
+	l.wakeFlusherLocked()
 	for l.flusherOn {
 		if err := l.waitLocked(l.store.stopped); err != nil {
 			l.mu.Unlock()

@@ -80,13 +80,22 @@ func (s *Store) Probe(ctx context.Context) error {
 		defer s.probeMu.Unlock()
 		return s.probed
 	case <-ctx.Done():
-		return fmt.Errorf("%w: the disk of %s is not responding: %w", vtop.ErrStorage, s.dir, context.Cause(ctx))
+		dirs := s.dir
+		if s.opt.JournalDir != "" {
+			dirs += " or " + s.opt.JournalDir
+		}
+		return fmt.Errorf("%w: the disk of %s is not responding: %w", vtop.ErrStorage, dirs, context.Cause(ctx))
 	}
 }
 
 func (s *Store) runProbe(done chan struct{}) {
 	defer s.background.Done()
-	err := errors.Join(s.probeOnce(), s.measureSpace())
+	if s.opt.JournalDir != "" {
+		// A hung journal disk blocks small writes, so the probe waits for it. Its errors are harmless, because the logs
+		// then sync their own files.
+		_ = s.probeOnce(s.writes.Dir())
+	}
+	err := errors.Join(s.probeOnce(s.dir), s.measureSpace())
 	s.probeMu.Lock()
 	s.probed, s.probing = err, nil
 	s.probeMu.Unlock()
@@ -95,8 +104,8 @@ func (s *Store) runProbe(done chan struct{}) {
 
 // probeOnce rewrites the file from scratch each time, because repeating a failed sync can succeed without writing
 // anything.
-func (s *Store) probeOnce() error {
-	f, err := s.fs.Create(filepath.Join(s.dir, layout.ProbeFile))
+func (s *Store) probeOnce(dir string) error {
+	f, err := s.fs.Create(filepath.Join(dir, layout.ProbeFile))
 	if err == nil {
 		_, err = f.WriteAt([]byte("vtop probes its disk\n"), 0)
 		if err == nil {
@@ -105,7 +114,7 @@ func (s *Store) probeOnce() error {
 		err = errors.Join(err, f.Close())
 	}
 	if err != nil {
-		return fmt.Errorf("%w: probe of %s: %w", vtop.ErrStorage, s.dir, err)
+		return fmt.Errorf("%w: probe of %s: %w", vtop.ErrStorage, dir, err)
 	}
 	return nil
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/staging"
 	"github.com/vtop-log/vtop/storage/vfs"
+	"github.com/vtop-log/vtop/storage/writejournal"
 )
 
 // Store manages one data directory. It is safe for concurrent use.
@@ -34,6 +35,7 @@ type Store struct {
 	log     hclog.Logger
 	lock    io.Closer
 	journal *journal.Journal
+	writes  *writejournal.Journal
 	files   *fileCache
 	chunks  chunkPool
 	// pieces pools buffers of one manifest chunk.
@@ -73,6 +75,8 @@ type Store struct {
 	closed bool
 	// missing lists the replicas that are in the journal but have no directory.
 	missing map[journal.Key]string
+	// unreplayed holds the blocks of the write journal that are not in their segment files yet.
+	unreplayed map[vtop.Range][]writejournal.Block
 }
 
 // Open creates the data directory if necessary, locks it, increments the incarnation, reads the journal and recovers
@@ -94,6 +98,9 @@ func Open(fsys vfs.FS, dir string, opt Options) (*Store, error) {
 	s.stopped, s.stop = context.WithCancel(context.Background())
 	if err := s.open(); err != nil {
 		s.stop()
+		if s.writes != nil {
+			err = errors.Join(err, s.writes.Close())
+		}
 		if s.lock != nil {
 			err = errors.Join(err, s.lock.Close())
 		}
@@ -102,6 +109,7 @@ func Open(fsys vfs.FS, dir string, opt Options) (*Store, error) {
 	if opt.TickInterval > 0 {
 		s.background.Add(1)
 		go s.tickLoop()
+		s.background.Go(s.recycleLoop)
 	}
 	return s, nil
 }
@@ -142,13 +150,19 @@ func (s *Store) open() error {
 	}
 	s.sweepTrash()
 	s.finishAdoptions()
-	if err := s.openReplicas(lost); err != nil || lost == "" {
+	s.replayAll()
+	if err := s.openReplicas(lost); err != nil {
 		return err
 	}
-	return s.journal.Recreate()
+	if lost != "" {
+		if err := s.journal.Recreate(); err != nil {
+			return err
+		}
+	}
+	return s.releaseReplayed(lost != "")
 }
 
-// openIdentity opens or creates the journal and durably increments the incarnation, before anything else is used. If
+// openIdentity opens or creates both journals and durably increments the incarnation, before anything else is used. If
 // lost is not empty, every replica must be treated as lost for that reason.
 //
 // A new directory gets its identity first, with incarnation 0, and then its journal. A missing journal is therefore
@@ -161,6 +175,9 @@ func (s *Store) openIdentity(id Identity) (lost string, err error) {
 		if err := s.writeIdentity(id); err != nil {
 			return "", err
 		}
+	}
+	if lost, err = s.openWrites(id); err != nil {
+		return "", err
 	}
 	opened, damage, err := journal.Open(s.fs, s.dir, filepath.Join(s.dir, layout.AsideDir), id.Storage,
 		id.Incarnation == 0, s.log)
@@ -175,7 +192,7 @@ func (s *Store) openIdentity(id Identity) (lost string, err error) {
 	if damage != nil {
 		return damage.Error() + ": promises may have been lost", nil
 	}
-	return "", nil
+	return lost, nil
 }
 
 // Close rejects new appends, flushes every log that has not failed, writes the durable marks and releases the lock.
@@ -195,6 +212,7 @@ func (s *Store) Close() error {
 	for _, l := range logs {
 		l.mu.Lock()
 		l.shut = true
+		l.wakeFlusherLocked()
 		l.broadcastLocked()
 		l.mu.Unlock()
 	}
@@ -202,7 +220,7 @@ func (s *Store) Close() error {
 	for _, l := range logs {
 		l.close()
 	}
-	err := errors.Join(s.writeMarks(), s.journal.Close())
+	err := errors.Join(s.closeWrites(), s.writeMarks(), s.journal.Close())
 	return errors.Join(err, s.lock.Close())
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"path/filepath"
 	"sync"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
+	"github.com/vtop-log/vtop/storage/writejournal"
 )
 
 // Survey is a read-only view of a data directory. Taking it does not increment the incarnation or repair anything.
@@ -45,9 +47,10 @@ func TakeSurvey(fsys vfs.FS, dir string, log hclog.Logger) (_ *Survey, err error
 	if err != nil {
 		return nil, err
 	}
+	view := readOnly{fsys, map[string][]patch{}}
 	s := &Store{
-		fs: readOnly{fsys}, dir: dir, opt: opt, log: opt.Log.Named("storage"),
-		files: &fileCache{fs: readOnly{fsys}, limit: opt.OpenFiles},
+		fs: view, dir: dir, opt: opt, log: opt.Log.Named("storage"),
+		files: &fileCache{fs: view, limit: opt.OpenFiles},
 	}
 	id, err := readIdentity(s.fs, dir)
 	if err == nil && id.Storage.IsZero() {
@@ -60,6 +63,17 @@ func TakeSurvey(fsys vfs.FS, dir string, log hclog.Logger) (_ *Survey, err error
 	// A damaged journal is an error, because the next start would declare every replica lost.
 	if s.journal, err = journal.Read(s.fs, dir, id.Storage, s.log); err != nil {
 		return nil, err
+	}
+	blocks, err := writejournal.Read(fsys, dir, id.Storage)
+	if err != nil {
+		return nil, fmt.Errorf("the write journal may hold acknowledged records: %w", err)
+	}
+	for r, blocks := range byRange(blocks) {
+		files, err := s.rangeDir(r).patchesByFile(blocks)
+		if err != nil {
+			return nil, err
+		}
+		maps.Copy(view.patches, files)
 	}
 	out.Replicas, err = s.surveyReplicas()
 	return out, err
@@ -119,8 +133,24 @@ func (noFence) Hold(r vtop.Range, e vtop.Epoch, _ vtop.FenceMode, _ func() error
 }
 
 // readOnly is a file system that silently discards writes. This works because recovery never reads back its own
-// writes.
-type readOnly struct{ vfs.FS }
+// writes. It shows segment files as they will be after the write journal is replayed.
+type readOnly struct {
+	vfs.FS
+	patches map[string][]patch
+}
+
+// Open implements vfs.FS.
+func (r readOnly) Open(name string) (vfs.File, error) {
+	f, err := r.FS.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	patched, err := withPatches(f, r.patches[name])
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return patched, nil
+}
 
 // Create implements vfs.FS.
 func (readOnly) Create(name string) (vfs.File, error) { return unwritten{name: name}, nil }
@@ -130,7 +160,7 @@ func (readOnly) CreateNew(name string) (vfs.File, error) { return unwritten{name
 
 // OpenRW implements vfs.FS.
 func (r readOnly) OpenRW(name string) (vfs.File, error) {
-	f, err := r.FS.Open(name)
+	f, err := r.Open(name)
 	if err != nil {
 		return nil, err
 	}

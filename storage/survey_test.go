@@ -14,6 +14,9 @@ func TestTakeSurvey_MatchesOpen(t *testing.T) {
 	found := 0
 	for seed := range uint64(40) {
 		w := newWorld(t, vfs.NewCrashFS(seed), seed)
+		if seed%2 == 1 {
+			w.opts = append(w.opts, journaling, secondDisk)
+		}
 		w.open()
 		for range 40 {
 			w.do()
@@ -35,11 +38,11 @@ func TestTakeSurvey_MatchesOpen(t *testing.T) {
 			}
 			t.Fatalf("seed %d: %v", seed, err)
 		}
-		if _, err := tryOpen(disk); err == nil {
+		if _, err := tryOpen(disk, w.opts...); err == nil {
 			t.Fatal("the directory opens while it is surveyed")
 		}
 		ok(t, survey.Close())
-		s, err := tryOpen(disk)
+		s, err := tryOpen(disk, w.opts...)
 		ok(t, err)
 		if id := s.Identity(); id.Storage != survey.Identity.Storage || id.Incarnation != survey.Identity.Incarnation+1 {
 			t.Errorf("seed %d: surveyed %+v, opened %+v", seed, survey.Identity, id)

@@ -83,6 +83,14 @@ func (w *world) randomBatch() batch.Batch {
 // do runs one random operation.
 func (w *world) do() {
 	r, tw, l := w.pick()
+	if w.s.opt.JournalBytes != defaultJournalBytes && w.rng.IntN(3) == 0 { // see journaling
+		w.appendLead(tw, l)
+		if w.flush(tw, l); w.rng.IntN(3) == 0 {
+			w.step = "recycle"
+			ok(w.t, w.s.recycle())
+		}
+		return
+	}
 	switch op := w.rng.IntN(26); {
 	case op < 8:
 		w.appendLead(tw, l)

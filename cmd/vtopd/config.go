@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
@@ -23,9 +24,10 @@ import (
 // config holds all settings. Flags override environment variables (VTOP_*), which override the file. The names in the
 // file are the names of the flags.
 type config struct {
-	NodeID  string `toml:"node-id"`
-	DataDir string `toml:"data-dir"`
-	Rack    string `toml:"rack"`
+	NodeID     string `toml:"node-id"`
+	DataDir    string `toml:"data-dir"`
+	JournalDir string `toml:"journal-dir"`
+	Rack       string `toml:"rack"`
 
 	KafkaAddr       string `toml:"kafka-addr"`
 	KafkaAdvertise  string `toml:"kafka-advertise"`
@@ -176,6 +178,9 @@ func (c *config) validate() error {
 	}
 	if c.DefaultRanges < 1 || c.DefaultReplicas < 1 {
 		refuse("--default-ranges %d, --default-replicas %d: want 1 or more", c.DefaultRanges, c.DefaultReplicas)
+	}
+	if c.JournalDir != "" && !filepath.IsAbs(c.JournalDir) { // vtopd recover must find it from any working directory
+		errs = append(errs, fmt.Errorf("--journal-dir %s: want an absolute path", c.JournalDir))
 	}
 	errs = append(errs, c.checkSecrets()...)
 	errs = append(errs, c.checkLeaseTimes()...)

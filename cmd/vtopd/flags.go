@@ -17,6 +17,8 @@ func bindFlags(f *pflag.FlagSet, c *config) {
 	f.String("config", "", "TOML configuration file; settings have the same names as these flags")
 	f.StringVar(&c.NodeID, "node-id", c.NodeID, "name of this node, unique in the cluster")
 	f.StringVar(&c.DataDir, "data-dir", c.DataDir, "directory for this node's data; nodes must not share a directory")
+	f.StringVar(&c.JournalDir, "journal-dir", c.JournalDir,
+		"absolute path of a directory for the write journal, such as on a faster disk (default: in data-dir)")
 	f.StringVar(&c.Rack, "rack", c.Rack, "failure domain of this node; replicas are spread over racks")
 	f.StringVar(&c.KafkaAddr, "kafka-addr", c.KafkaAddr, "listen address for Kafka clients")
 	f.StringVar(&c.KafkaAdvertise, "kafka-advertise", c.KafkaAdvertise,

@@ -10,7 +10,7 @@ import (
 func registerFsyncLatency(reg prometheus.Registerer) func(time.Duration) {
 	h := prometheus.NewHistogram(prometheus.HistogramOpts{
 		Name:    "vtop_fsync_seconds",
-		Help:    "Time to make written records durable, for each flush of a replica on this node.",
+		Help:    "Duration of each sync of records on this node, in a segment file or in the write journal.",
 		Buckets: []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10},
 	})
 	reg.MustRegister(h)

@@ -218,7 +218,7 @@ func (d *daemon) nodeConfig() cluster.Config {
 		return bind
 	}
 	return cluster.Config{
-		Name: vtop.NodeName(c.NodeID), DataDir: c.DataDir, Rack: c.Rack, Version: cli.Version(),
+		Name: vtop.NodeName(c.NodeID), DataDir: c.DataDir, JournalDir: c.JournalDir, Rack: c.Rack, Version: cli.Version(),
 		PeerBind: c.PeerAddr, GossipBind: c.GossipAddr,
 		Advertise: fsm.Addresses{
 			Kafka: advertise(c.KafkaAddr, c.KafkaAdvertise), Peer: advertise(c.PeerAddr, c.PeerAdvertise),

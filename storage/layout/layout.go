@@ -13,7 +13,7 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// Names at the top of the data directory. The journal package names its own file.
+// Names at the top of the data directory. The two journals name their own files.
 const (
 	IdentityFile = "identity"
 	LockFile     = "lock"
@@ -22,6 +22,8 @@ const (
 	StagingDir   = "staging"
 	AsideDir     = "aside"
 	TrashDir     = "trash"
+	// AcceptLossFile is created by an operator to start a node whose write journal is lost.
+	AcceptLossFile = "accept-journal-loss"
 )
 
 // Names in a replica's directory. See FileName for the suffixes.

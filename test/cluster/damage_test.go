@@ -142,7 +142,7 @@ func TestDamage_TailBelowTheDurableMarkLosesTheReplica(t *testing.T) {
 	}
 	tail := segmentFiles(t, rangeDir(t, c, victim))[0]
 	victim.Kill()
-	flip(t, tail, func(int64) int64 { return 2000 })
+	flip(t, tail, func(int64) int64 { return 100 }) // the first batch is never in the write journal
 	victim.Start()
 	victim.WaitReady()
 	c.Eventually(90*time.Second, "a new voter on "+victim.Name, func() error { return newVoter(c, victim, old) })

@@ -3,7 +3,11 @@
 package cluster
 
 import (
+	"bytes"
+	"errors"
+	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -22,6 +26,39 @@ func onDisks(t *testing.T, nodes int, flags ...string) (*harness.Cluster, []*har
 		Dir: func(i int) string { return filepath.Join(disks[i].Dir, "data") },
 	})
 	return c, disks
+}
+
+// The only node loses power while its write journal is on a second disk. It refuses to start without that disk, and
+// with it has every acknowledged record (I1, I10).
+func TestPowerCut_JournalOnASecondDisk(t *testing.T) {
+	journal := harness.NewDisk(t, 128<<20)
+	c, disks := onDisks(t, 1, "--journal-dir", journal.Dir)
+	createTopic(t, c, "ledger", 4, 1)
+	ledger := harness.StartLedger(t, c.Bootstrap(), "ledger", harness.LedgerOptions{Ranges: 4, Size: 100, InFlight: 8})
+	n := c.Nodes[0]
+	c.Eventually(time.Minute, "records in the write journal", func() error {
+		files, _ := filepath.Glob(filepath.Join(journal.Dir, "*", "*.writes"))
+		for _, file := range files {
+			if data, _ := os.ReadFile(file); len(bytes.TrimRight(data, "\x00")) > 64<<10 {
+				return nil
+			}
+		}
+		return errors.New("not yet")
+	})
+	n.Kill()
+	for _, d := range append(disks, journal) {
+		d.PowerCut()
+		d.Remount()
+	}
+	n.Extra = []string{"--journal-dir", t.TempDir()}
+	n.Start()
+	if code := n.WaitEnd(time.Minute); code == 0 || !strings.Contains(n.Log(), "accept-journal-loss") {
+		t.Fatalf("without its journal, the node exited with %d:\n%s", code, n.LogTail(10))
+	}
+	n.Extra = nil
+	n.Start()
+	n.WaitReady()
+	c.VerifyLedger("ledger", ledger.Stop(time.Minute))
 }
 
 // E2: two of five nodes are paused and fall behind, and one of the other three loses power. Then the two resume, and

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/storage/vfs"
+	"github.com/vtop-log/vtop/storage/writejournal"
 )
 
 // disk hooks into the file system calls of one process. It delays syncs, fails them, or kills the process in a call.
@@ -44,6 +45,12 @@ func (d *disk) hook(op vfs.Op) error {
 	}
 	if d.fail && op.Kind == vfs.OpSyncData && strings.HasSuffix(op.Name, ".log") {
 		d.fail = false
+		d.mu.Unlock()
+		d.p.host.world.trace.note("%s: sync fails: %s", d.p.name(), op.Name)
+		return syscall.EIO
+	}
+	if d.fail && op.Kind == vfs.OpSyncData && strings.HasSuffix(op.Name, writejournal.Suffix) {
+		d.fail = d.rng.IntN(4) > 0 // usually the sync of the log, which follows, fails too
 		d.mu.Unlock()
 		d.p.host.world.trace.note("%s: sync fails: %s", d.p.name(), op.Name)
 		return syscall.EIO

@@ -123,7 +123,7 @@ func (h *host) open() *process {
 	var err error
 	if p.store, err = storage.Open(h.fs, "/store", storage.Options{
 		Fence: p.machine.Leases(), Log: p.log, Reserve: 1, OpenFiles: 64, IndexBytes: 512,
-		OnDamage: p.damaged,
+		JournalBytes: [...]int64{16 << 10, 64 << 10, 256 << 10}[w.seed%3], OnDamage: p.damaged,
 	}); err != nil {
 		w.oracle.fail("open the store of %s: %v", h.name, err)
 		return nil

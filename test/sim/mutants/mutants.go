@@ -31,6 +31,15 @@ var All = []Mutant{
 	{"acknowledge before the sync", 60, []Edit{{
 		"storage/flushjob.go", "if err := h.file.SyncData(); err != nil {", "if err := error(nil); err != nil {",
 	}}},
+	{"acknowledge before the sync of the write journal", 60, []Edit{{
+		"storage/writejournal/journal.go", "err = f.SyncData()", "err = nil",
+	}}},
+	{"recycle the write journal before the segments are synced", 100, []Edit{{
+		"storage/writejournal/recycle.go", "err := syncSegments();", "err := error(nil);",
+	}}},
+	{"replay a stale block", 200, []Edit{{
+		"storage/replay.go", "if b.Tag != tag {", "if false {",
+	}}},
 	{"forget the promise", 60, []Edit{{
 		"storage/promises.go", "if err := s.journal.Promise(entries); err != nil {", "if err := error(nil); err != nil {",
 	}}},

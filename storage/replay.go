@@ -1,0 +1,274 @@
+package storage
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
+	"github.com/vtop-log/vtop/storage/vfs"
+	"github.com/vtop-log/vtop/storage/writejournal"
+)
+
+// Replay copies the blocks of the write journal into the segment files before any log is recovered. While a replica has
+// one tag, each position of a segment file is written only once. So replay can be repeated, in any order, and a block
+// with another tag is stale. A block that cannot be read leaves a gap in one file, which recovery treats like any
+// other: as damage below the durable mark (I10), and as a torn write above it.
+
+// newTag returns the tag for a replica that is new or whose files are about to be truncated.
+func newTag() uint64 { return rand.Uint64() }
+
+// retag durably makes all blocks of the replica stale. Their data must be synced in the segment files.
+func (d *replicaDir) retag() (replicaMeta, error) {
+	meta, err := d.readMeta()
+	if err != nil {
+		return meta, err
+	}
+	meta.tag = newTag()
+	return meta, d.writeMeta(meta)
+}
+
+// openWrites opens the write journal and loads its blocks. An incomplete journal is an error, because the usual cause
+// is a disk that is not mounted. If the operator has accepted the loss, all replicas are lost instead (I10).
+func (s *Store) openWrites(id Identity) (lost string, err error) {
+	s.writes, err = writejournal.Open(writejournal.Config{FS: s.fs, DataDir: s.dir, Storage: id.Storage,
+		Dir: s.opt.JournalDir, FileBytes: s.opt.JournalBytes, CheckSpace: s.checkSpace, OnSync: s.opt.OnSync, Log: s.log})
+	if err != nil {
+		return "", err
+	}
+	if id.Incarnation == 0 {
+		return "", s.writes.Clear()
+	}
+	blocks, err := s.writes.Load()
+	if s.unreplayed = byRange(blocks); err == nil {
+		return "", nil
+	}
+	accept := filepath.Join(s.dir, layout.AcceptLossFile)
+	if _, missing := s.fs.Stat(accept); missing == nil {
+		return "the write journal was lost: " + err.Error(), nil
+	}
+	kind := ErrBadDirectory
+	if isIOError(err) {
+		kind = vtop.ErrStorage
+	}
+	return "", fmt.Errorf("%w: the write journal may hold acknowledged records: %w. Check --journal-dir and that its "+
+		"disk is mounted. If the journal is permanently lost, create the file %s and start again: this node's "+
+		"replicas are then rebuilt from other nodes", kind, err, accept)
+}
+
+// replayAll replays the blocks of all replicas. Those that hit a disk error stay in s.unreplayed (E7).
+func (s *Store) replayAll() {
+	all := s.unreplayed
+	s.unreplayed = map[vtop.Range][]writejournal.Block{}
+	each := func(step func(*replicaDir) error) {
+		slots := make(chan struct{}, openParallel)
+		var wait sync.WaitGroup
+		for r, blocks := range all {
+			slots <- struct{}{}
+			wait.Go(func() {
+				if err := step(s.rangeDir(r)); err != nil {
+					s.log.Error("failed to replay the write journal", "range", r.String(), "error", err)
+					s.mu.Lock()
+					s.unreplayed[r] = blocks
+					s.mu.Unlock()
+				}
+				<-slots
+			})
+		}
+		wait.Wait()
+	}
+	each(func(d *replicaDir) error { return d.replay(all[d.rng]) })
+	if len(s.unreplayed) == 0 {
+		return
+	}
+	// The journal must be kept, so the next start may see it again. By then, recovery may have truncated the files of
+	// the other replicas.
+	maps.DeleteFunc(all, func(r vtop.Range, _ []writejournal.Block) bool { return s.unreplayed[r] != nil })
+	each(func(d *replicaDir) error {
+		if _, err := d.retag(); !isGone(err) {
+			return err
+		}
+		return nil
+	})
+}
+
+// releaseReplayed empties the write journal at the end of Open, after any loss was recorded.
+func (s *Store) releaseReplayed(lost bool) error {
+	s.mu.Lock()
+	if lost {
+		clear(s.unreplayed)
+	}
+	done := len(s.unreplayed) == 0
+	s.mu.Unlock()
+	if lost || done && s.writes.InUse() {
+		if err := s.writes.Clear(); err != nil {
+			return err
+		}
+	}
+	accept := filepath.Join(s.dir, layout.AcceptLossFile)
+	if _, err := s.fs.Stat(accept); err != nil {
+		return nil
+	}
+	return errors.Join(s.fs.Remove(accept), s.fs.SyncDir(s.dir))
+}
+
+// retryReplay repeats a replay that failed when the store was opened, and returns the current file `replica`.
+func (l *Log) retryReplay(meta replicaMeta) (replicaMeta, error) {
+	s := l.store
+	s.mu.Lock()
+	blocks := s.unreplayed[l.rng]
+	s.mu.Unlock()
+	if blocks == nil {
+		return meta, nil
+	}
+	if err := l.replay(blocks); err != nil {
+		return meta, fmt.Errorf("replay the write journal: %w", err)
+	}
+	meta, err := l.retag()
+	if err == nil {
+		s.mu.Lock()
+		delete(s.unreplayed, l.rng)
+		s.mu.Unlock()
+	}
+	return meta, err
+}
+
+func (s *Store) rangeDir(r vtop.Range) *replicaDir {
+	return &replicaDir{s.fs, r, filepath.Join(s.dir, layout.RangesDir, layout.DirName(r))}
+}
+
+// isGone reports whether an error means that a file was deleted or is damaged. Recovery decides what that costs.
+func isGone(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, vtop.ErrDamaged) }
+
+// replay durably applies the replica's blocks to its files.
+func (d *replicaDir) replay(blocks []writejournal.Block) error {
+	files, err := d.patchesByFile(blocks)
+	for name, patches := range files {
+		if err := replayFile(d.fs, name, patches); err != nil && !isGone(err) {
+			return err
+		}
+	}
+	return err
+}
+
+// patchesByFile omits stale blocks and those of sealed segments, which never change (I9).
+func (d *replicaDir) patchesByFile(blocks []writejournal.Block) (map[string][]patch, error) {
+	meta, err := d.readMeta()
+	if isGone(err) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	files := map[string][]patch{}
+	for base, patches := range patchesOf(blocks, meta.tag) {
+		if _, err := d.fs.Stat(d.path(base, layout.Manifest)); errors.Is(err, fs.ErrNotExist) {
+			files[d.path(base, layout.Log)] = patches
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return files, nil
+}
+
+func replayFile(fsys vfs.FS, name string, patches []patch) error {
+	f, err := fsys.OpenRW(name)
+	if err != nil {
+		return err
+	}
+	defer func() { f.Close() }()
+	// After a failed write-back, writes to the cached pages may never reach the disk (E10).
+	if f, err = vfs.ReadBack(fsys, f, patches[0].pos); err != nil {
+		return err
+	}
+	patched, err := withPatches(f, patches)
+	if err != nil {
+		return err
+	}
+	for _, p := range patched.patches {
+		if _, err := f.WriteAt(p.data, p.pos); err != nil {
+			return err
+		}
+	}
+	return f.SyncData()
+}
+
+func byRange(blocks []writejournal.Block) map[vtop.Range][]writejournal.Block {
+	out := map[vtop.Range][]writejournal.Block{}
+	for _, b := range blocks {
+		out[b.Range] = append(out[b.Range], b)
+	}
+	return out
+}
+
+// patch is the data of adjacent blocks.
+type patch struct {
+	pos  int64
+	data []byte
+}
+
+func (p patch) end() int64 { return p.pos + int64(len(p.data)) }
+
+// patchesOf returns the ordered patches for each segment of one replica.
+func patchesOf(blocks []writejournal.Block, tag uint64) map[vtop.Offset][]patch {
+	slices.SortFunc(blocks, func(a, b writejournal.Block) int { return cmp.Compare(a.Pos, b.Pos) })
+	out := map[vtop.Offset][]patch{}
+	for _, b := range blocks {
+		if b.Tag != tag {
+			continue
+		}
+		patches := out[b.Segment]
+		if n := len(patches); n > 0 && patches[n-1].end() == b.Pos {
+			patches[n-1].data = append(patches[n-1].data, b.Data...)
+		} else {
+			out[b.Segment] = append(patches, patch{b.Pos, b.Data})
+		}
+	}
+	return out
+}
+
+// patchedFile reads a file as it will be after replay.
+type patchedFile struct {
+	vfs.File
+	patches []patch
+	size    int64
+}
+
+// withPatches ignores the patches after a gap at the end of the file. They would hide that the file is too short.
+func withPatches(f vfs.File, patches []patch) (patchedFile, error) {
+	size, err := f.Size()
+	n := 0
+	for ; n < len(patches) && patches[n].pos <= size; n++ {
+		size = max(size, patches[n].end())
+	}
+	return patchedFile{f, patches[:n], size}, err
+}
+
+// Size implements vfs.File.
+func (f patchedFile) Size() (int64, error) { return f.size, nil }
+
+// ReadAt implements vfs.File. It reads only the bytes between the patches from the disk.
+func (f patchedFile) ReadAt(b []byte, off int64) (n int, err error) {
+	for _, p := range f.patches {
+		if gap := min(p.pos-off, int64(len(b))); gap > int64(n) {
+			read, err := f.File.ReadAt(b[n:gap], off+int64(n))
+			if n += read; err != nil {
+				return n, err
+			}
+		}
+		if at := off + int64(n); p.pos <= at && at < p.end() {
+			n += copy(b[n:], p.data[at-p.pos:])
+		}
+	}
+	if n == len(b) {
+		return n, nil
+	}
+	read, err := f.File.ReadAt(b[n:], off+int64(n))
+	return n + read, err
+}

@@ -1,0 +1,188 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/codec"
+	"github.com/vtop-log/vtop/storage/vfs"
+	"github.com/vtop-log/vtop/storage/writejournal"
+)
+
+const (
+	// maxSmallRound is the largest round that uses the write journal. Above it, writing the bytes twice costs more than
+	// the faster sync saves.
+	maxSmallRound = 64 << 10
+	// maxUnsynced limits a tail's unsynced bytes, because the log's next records wait while they are synced.
+	maxUnsynced = 1 << 20
+	// recycleTicks is the longest time, in ticks, for which a journal file stays active. It is below the 30 s after which
+	// Linux writes dirty pages by itself, so that a disk error is normally reported before any page is evicted.
+	recycleTicks = 20
+	// recycleRetryTicks is the pause after a failure to recycle.
+	recycleRetryTicks = 5
+	// recycleParallel is how many logs sync at the same time for recycling. Clients' syncs queue behind them.
+	recycleParallel = 4
+)
+
+// unsynced describes the bytes from seg.synced to seg.durable. They are written to the segment's file, but are durable
+// only in the write journal. Only the flusher syncs such a file, so that a disk error always fails the log.
+type unsynced struct {
+	seg *segment
+	// sum is the CRC32C of the bytes, and writer is the handle that wrote the first of them. The flusher sets both.
+	sum    uint32
+	writer *handle
+	// due asks the flusher to sync the file. The log's mu guards it.
+	due bool
+}
+
+// syncDueLocked reports whether the flusher must sync the tail's file even without new records. Exclusive operations
+// and closing therefore always find the files complete, unless the log has failed.
+func (l *Log) syncDueLocked() bool {
+	return l.unsynced != nil && (l.unsynced.due || l.gate != nil || l.shut)
+}
+
+// isSmallLocked reports whether a round may use the write journal. The first and the last round of a segment never do,
+// so replay never has to create a file, and a closed segment does not depend on the journal.
+func (l *Log) isSmallLocked(job *flushJob) bool {
+	tail := l.tailLocked()
+	return job.bytes <= maxSmallRound && tail.size-tail.synced <= maxUnsynced &&
+		tail.exists && len(job.closing)+len(job.undone) == 0 && !l.syncDueLocked()
+}
+
+// verify checks that a file has the unsynced bytes.
+func (u *unsynced) verify(f vfs.File) error {
+	data := make([]byte, u.seg.durable-u.seg.synced)
+	n, err := f.ReadAt(data, u.seg.synced)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	if sum := codec.Checksum(data[:n]); sum != u.sum {
+		return fmt.Errorf("bytes %d to %d of %s have CRC32C %08x, want %08x: %w", u.seg.synced, u.seg.durable, u.seg.path,
+			sum, u.sum, errWriteLost)
+	}
+	return nil
+}
+
+var errWriteLost = errors.New("the disk has lost a write")
+
+// syncFailedTail makes a failed log independent of the write journal. It requires exclusive access. With rewrite, the
+// file may have lost its unsynced bytes, so it is replaced by a copy that takes them from the journal (E10). If that
+// lacks them too, the error is vtop.ErrReplicaLost.
+func (l *Log) syncFailedTail(u *unsynced, rewrite bool) error {
+	f, err := l.fs.OpenRW(u.seg.path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if rewrite {
+		err = l.restore(u, f)
+	} else if err = f.SyncData(); err == nil {
+		err = u.verify(f)
+	}
+	if err == nil {
+		l.mu.Lock()
+		l.unsynced = nil
+		l.mu.Unlock()
+	}
+	return err
+}
+
+func (l *Log) restore(u *unsynced, f vfs.File) error {
+	var blocks []writejournal.Block
+	var unread error
+	if u.seg.synced < u.seg.durable {
+		blocks, unread = l.store.writes.Blocks() // an error may concern a file that this log does not need
+	}
+	patched, err := withPatches(f, patchesOf(byRange(blocks)[l.rng], l.tag)[u.seg.base])
+	if err != nil {
+		return err
+	}
+	if err := u.verify(patched); errors.Is(err, errWriteLost) && !isIOError(unread) {
+		return fmt.Errorf("%w: %w, and the write journal has no copy", vtop.ErrReplicaLost, err)
+	} else if err != nil {
+		return errors.Join(err, unread)
+	}
+	return vfs.CopyAtomic(l.fs, u.seg.path, patched, u.seg.durable)
+}
+
+// recycleLoop recycles the write journal when it asks for a new file and at regular times, until Close.
+func (s *Store) recycleLoop() {
+	for due, ticks := s.writes.Due(), recycleTicks; ; {
+		select {
+		case <-s.stopped.Done():
+			return
+		case <-due:
+		case <-time.After(time.Duration(ticks) * s.opt.TickInterval):
+		}
+		due, ticks = s.writes.Due(), recycleTicks
+		if err := s.writes.Recycle(s.syncTails); err != nil && s.stopped.Err() == nil {
+			s.log.Warn("failed to recycle the write journal; small writes may be slower until a retry succeeds", "error", err)
+			due, ticks = nil, recycleRetryTicks
+		}
+	}
+}
+
+// syncTails returns nil once the segment files have everything that was committed to the write journal before the
+// call (I1).
+func (s *Store) syncTails() (failed error) {
+	s.mu.Lock()
+	logs := slices.Collect(maps.Values(s.logs))
+	for r := range s.unreplayed {
+		failed = fmt.Errorf("range %s: %w: its part of the write journal is not replayed yet", r, vtop.ErrStorage)
+	}
+	s.mu.Unlock()
+	tails := map[*Log]*unsynced{}
+	for _, l := range logs {
+		l.mu.Lock()
+		if l.unsynced != nil {
+			tails[l] = l.unsynced
+		}
+		l.mu.Unlock()
+	}
+	for group := range slices.Chunk(slices.Collect(maps.Keys(tails)), recycleParallel) {
+		for _, l := range group {
+			l.mu.Lock()
+			tails[l].due = true
+			l.wakeFlusherLocked()
+			l.mu.Unlock()
+		}
+		for _, l := range group {
+			if err := l.waitSynced(tails[l]); err != nil {
+				failed = err
+			}
+		}
+	}
+	return failed
+}
+
+func (l *Log) waitSynced(u *unsynced) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for l.unsynced == u {
+		if l.failure != nil && l.state == StateLost { // it is never reopened
+			return nil
+		}
+		if l.failure != nil {
+			return fmt.Errorf("range %s still needs the write journal: %w: %w", l.rng, vtop.ErrStorage, l.failure)
+		}
+		if err := l.waitLocked(l.store.stopped); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// closeWrites leaves the write journal empty, unless a failed log needs it. All flushers must have exited.
+func (s *Store) closeWrites() (err error) {
+	if s.writes.InUse() {
+		if err = s.syncTails(); err == nil {
+			err = s.writes.Clear()
+		}
+	}
+	return errors.Join(err, s.writes.Close())
+}

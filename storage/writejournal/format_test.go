@@ -1,0 +1,69 @@
+package writejournal
+
+import (
+	"bytes"
+	"encoding/hex"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/vtop-log/vtop"
+)
+
+var testSalt = salt([]byte("testsalt"))
+
+func testBlock(i int) Block {
+	return Block{Range: vtop.Range{Topic: vtop.UUID{1}, Index: int32(i)}, Tag: 3, Segment: 4, Pos: 5, Data: []byte("data")}
+}
+
+func encodeBlocks(s salt, blocks ...Block) (b []byte) {
+	for _, block := range blocks {
+		b = appendBlock(b, block)
+	}
+	setSalt(b, s)
+	return b
+}
+
+func fileOf(blocks []byte) []byte { return append(bytes.Repeat(testSalt[:], headerSize/8), blocks...) }
+
+func TestFormat_Golden(t *testing.T) {
+	const want = "7465737473616c74" + "678794c7" + "00000004" + "0100000000000000000000000000000000000002" +
+		"0000000000000003" + "0000000000000004" + "0000000000000005" + "64617461"
+	if got := hex.EncodeToString(encodeBlocks(testSalt, testBlock(2))); got != want {
+		t.Errorf("the block is %s, want %s", got, want)
+	}
+}
+
+// A changed byte costs only its own block, and a block from an earlier use of the file is never returned.
+func TestParseFile_SkipsOnlyBadBlocks(t *testing.T) {
+	blocks := []Block{testBlock(0), testBlock(1), testBlock(2)}
+	file := fileOf(encodeBlocks(testSalt, blocks...))
+	for at := range file {
+		changed := slices.Concat(file, encodeBlocks(salt{1}, testBlock(3)))
+		changed[at] ^= 0x10
+		want := slices.Clone(blocks)
+		if i := (at - headerSize) / (blockHeader + 4); at >= headerSize {
+			want = slices.Delete(want, i, i+1)
+		}
+		if got, err := parseFile(changed, testSalt); err != nil || !reflect.DeepEqual(got, want) {
+			t.Fatalf("byte %d changed: got %v and error %v, want %v", at, got, err, want)
+		}
+	}
+}
+
+func FuzzDecode(f *testing.F) {
+	f.Add(encodeBlocks(testSalt, testBlock(0), testBlock(1)))
+	f.Add(state{[2]salt{testSalt}, "/journal"}.encode())
+	f.Fuzz(func(t *testing.T, data []byte) {
+		if st, err := decodeState(data); err == nil && !bytes.Equal(st.encode(), data) {
+			t.Errorf("state %v has another encoding", st)
+		}
+		_, _ = parseFile(data, testSalt)
+		blocks, _ := parseFile(fileOf(data), testSalt)
+		for _, b := range blocks {
+			if !bytes.Contains(data, encodeBlocks(testSalt, b)) {
+				t.Errorf("block %v is not in the file", b)
+			}
+		}
+	})
+}

@@ -1,0 +1,262 @@
+// Package writejournal makes small writes to many segment files durable with one sync.
+//
+// The journal consists of two preallocated files. One of them is active and receives a copy of each write. Recycle
+// activates the other file, has the caller sync the segment files, and only then releases the first. An acknowledged
+// record is therefore always in an unreleased file or in a synced segment (I1).
+//
+// Using the journal is optional for each write. If it is idle, full or broken, Commit returns false and the caller
+// syncs its own file.
+//
+// StateFile, on the disk of the segments, names the unreleased files. So a journal on a disk of its own cannot
+// disappear unnoticed (I10).
+package writejournal
+
+import (
+	"fmt"
+	"io"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/codec"
+	"github.com/vtop-log/vtop/storage/iolock"
+	"github.com/vtop-log/vtop/storage/layout"
+	"github.com/vtop-log/vtop/storage/vfs"
+)
+
+// StateFile is in the data directory. Suffix ends the names of the two journal files.
+const (
+	StateFile = "writes.state"
+	Suffix    = ".writes"
+)
+
+// Config describes a journal.
+type Config struct {
+	FS      vfs.FS
+	DataDir string
+	Storage vtop.StorageID
+	// Dir is empty if the files are in DataDir. Otherwise they are in a subdirectory of Dir that is named after Storage,
+	// so that a node never overwrites the journal of another node.
+	Dir string
+	// FileBytes is the size of each file.
+	FileBytes int64
+	// CheckSpace returns an error if DataDir has no room for a new file.
+	CheckSpace func(bytes int64) error
+	// OnSync receives the duration of each round's sync.
+	OnSync func(time.Duration)
+	Log    hclog.Logger
+}
+
+func (c *Config) filesDir() string {
+	if c.Dir == "" {
+		return c.DataDir
+	}
+	return filepath.Join(c.Dir, c.Storage.String())
+}
+
+func (c *Config) path(file int) string { return filepath.Join(c.filesDir(), strconv.Itoa(file)+Suffix) }
+
+// Journal is the write journal of one node. Commit and Blocks may run concurrently with each other and with Recycle.
+// All other calls must be sequential.
+type Journal struct {
+	cfg  Config
+	lock io.Closer
+	due  chan struct{}
+	// salts includes every salt that StateFile may contain, even after a failed write of it. Recycle changes it
+	// under mu.
+	salts [2]salt
+	// files are opened on first use. The active one belongs to the holder of writeMu.
+	files [2]vfs.File
+
+	// writeMu is held across a round's write and sync. Meanwhile, the next round forms.
+	writeMu iolock.Mutex
+	// active is the index of the file that receives blocks, or none. pos is the position of its next block.
+	active int
+	pos    int64
+	// used is true if Commit was called since the last Recycle.
+	used bool
+
+	// mu is never held across I/O. It is taken after writeMu.
+	mu      sync.Mutex
+	forming *round
+	spare   []byte
+}
+
+const none = -1
+
+// round is the blocks that share one write and one sync.
+type round struct {
+	blocks []byte
+	// done is closed once durable is set. It is nil while the round has one member.
+	done    chan struct{}
+	durable bool
+}
+
+// Open locks the journal's directory. Call Load next, or Clear for a new data directory.
+func Open(cfg Config) (*Journal, error) {
+	j := &Journal{cfg: cfg, active: none, due: make(chan struct{}, 1)}
+	if cfg.Dir == "" {
+		return j, nil
+	}
+	err := vfs.MkdirAllSync(cfg.FS, cfg.filesDir())
+	if err == nil {
+		j.lock, err = cfg.FS.Lock(filepath.Join(cfg.filesDir(), layout.LockFile))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("open journal directory %s: %w", cfg.Dir, err)
+	}
+	return j, nil
+}
+
+// Dir returns the directory that contains the two files.
+func (j *Journal) Dir() string { return j.cfg.filesDir() }
+
+// Load returns the blocks that the previous process left. They stay in the journal until Clear or Recycle. After an
+// error, acknowledged records may be missing from the result.
+func (j *Journal) Load() ([]Block, error) {
+	st, err := j.cfg.readState()
+	if err != nil {
+		return nil, err
+	}
+	j.salts = st.salts
+	blocks, err := j.Blocks()
+	if err != nil && st.dir != j.cfg.Dir {
+		err = fmt.Errorf("%w (the journal directory is set to %q, but was %q in the previous run)", err, j.cfg.Dir, st.dir)
+	}
+	return blocks, err
+}
+
+// Read returns the blocks of a stopped node, from the directory that it last used. It changes nothing.
+func Read(fsys vfs.FS, dataDir string, id vtop.StorageID) ([]Block, error) {
+	j := Journal{cfg: Config{FS: fsys, DataDir: dataDir, Storage: id}}
+	st, err := j.cfg.readState()
+	if err != nil {
+		return nil, err
+	}
+	j.cfg.Dir, j.salts = st.dir, st.salts
+	return j.Blocks()
+}
+
+func (c *Config) readState() (st state, err error) {
+	name := filepath.Join(c.DataDir, StateFile)
+	data, err := vfs.ReadFile(c.FS, name, codec.MaxFile)
+	if err == nil {
+		st, err = decodeState(data)
+	}
+	if err != nil {
+		return state{}, fmt.Errorf("read %s: %w", name, err)
+	}
+	return st, nil
+}
+
+// Blocks reads the unreleased files. The result is in no particular order.
+func (j *Journal) Blocks() (all []Block, failed error) {
+	j.mu.Lock()
+	salts := j.salts
+	j.mu.Unlock()
+	for i, s := range salts {
+		if !s.inUse() {
+			continue
+		}
+		var blocks []Block
+		data, err := vfs.ReadFile(j.cfg.FS, j.cfg.path(i), MaxFileBytes)
+		if err == nil {
+			blocks, err = parseFile(data, s)
+		}
+		if err != nil {
+			failed = fmt.Errorf("read %s: %w", j.cfg.path(i), err)
+		}
+		all = append(all, blocks...)
+	}
+	return all, failed
+}
+
+// Commit appends blocks and reports whether they are durable. If not, they may still be replayed.
+//
+// The first caller of a round writes it, as soon as the previous round has ended. A round never waits for more
+// members. The number of callers limits its size (I13).
+func (j *Journal) Commit(blocks []Block) (durable bool) {
+	j.mu.Lock()
+	r, first := j.forming, j.forming == nil
+	if first {
+		r = &round{blocks: j.spare}
+		j.forming, j.spare = r, nil
+	} else if r.done == nil {
+		r.done = make(chan struct{})
+	}
+	for _, b := range blocks {
+		r.blocks = appendBlock(r.blocks, b)
+	}
+	j.mu.Unlock()
+	if first {
+		j.run(r)
+	} else {
+		<-r.done
+	}
+	return r.durable
+}
+
+func (j *Journal) run(r *round) {
+	j.writeMu.Lock()
+	j.mu.Lock()
+	j.forming = nil
+	j.mu.Unlock()
+	r.durable, j.used = j.write(r.blocks), true
+	if !r.durable || j.pos > j.cfg.FileBytes/8*7 { // the remaining space bridges the time until Recycle has switched
+		select {
+		case j.due <- struct{}{}:
+		default:
+		}
+	}
+	j.writeMu.Unlock()
+	j.mu.Lock()
+	j.spare = r.blocks[:0]
+	j.mu.Unlock()
+	if r.done != nil {
+		close(r.done)
+	}
+}
+
+// write appends encoded blocks to the active file and syncs it. The caller holds writeMu.
+func (j *Journal) write(blocks []byte) (durable bool) {
+	if j.active == none || j.files[j.active] == nil || j.pos+int64(len(blocks)) > j.cfg.FileBytes {
+		return false
+	}
+	f := j.files[j.active]
+	setSalt(blocks, j.salts[j.active])
+	_, err := f.WriteAt(blocks, j.pos)
+	if err == nil {
+		began := time.Now()
+		err = f.SyncData()
+		j.cfg.OnSync(time.Since(began))
+	}
+	if err != nil {
+		j.cfg.Log.Error("the write journal failed; syncing each segment file until it works again", "error", err)
+		j.closeFile(j.active) // it must never be synced again (E10)
+		return false
+	}
+	j.pos += int64(len(blocks))
+	return true
+}
+
+// closeFile abandons a file. Its next use creates a new one.
+func (j *Journal) closeFile(i int) {
+	if j.files[i] != nil {
+		_ = j.files[i].Close() // all that counts in it is synced
+		j.files[i] = nil
+	}
+}
+
+// Close closes the files without releasing them. No Commit may be running.
+func (j *Journal) Close() error {
+	j.closeFile(0)
+	j.closeFile(1)
+	if j.lock == nil {
+		return nil
+	}
+	return j.lock.Close()
+}

@@ -1,0 +1,153 @@
+package writejournal
+
+import (
+	"crypto/rand"
+	"errors"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/vtop-log/vtop/storage/vfs"
+)
+
+// Due receives a value when writes need a new file. Call Recycle then.
+func (j *Journal) Due() <-chan struct{} { return j.due }
+
+// Recycle retires the active file, calls syncSegments, and releases the file. syncSegments must make the data of all
+// earlier commits durable in the segment files. After an error, the next call continues the work.
+//
+// The other file becomes active, unless there was no Commit since the last call. An idle node therefore does no I/O
+// and has nothing to replay.
+func (j *Journal) Recycle(syncSegments func() error) error {
+	var failed error
+	if !j.hasRetired() {
+		failed = j.rotate()
+	}
+	if !j.hasRetired() {
+		return failed
+	}
+	if err := syncSegments(); err != nil {
+		return errors.Join(failed, err)
+	}
+	return errors.Join(failed, j.release())
+}
+
+// Clear releases both files. The data of all blocks must be durable in the segment files.
+func (j *Journal) Clear() error {
+	j.activate(none)
+	return j.release()
+}
+
+// InUse reports whether the next start would have to replay a file.
+func (j *Journal) InUse() bool { return j.salts != [2]salt{} }
+
+// hasRetired reports whether a file is neither active nor released.
+func (j *Journal) hasRetired() bool {
+	return j.active != 0 && j.salts[0].inUse() || j.active != 1 && j.salts[1].inUse()
+}
+
+// rotate retires the active file, even if it fails to activate the other one.
+func (j *Journal) rotate() (err error) {
+	j.writeMu.Lock()
+	used := j.used
+	j.writeMu.Unlock()
+	next := (j.active + 1) % 2
+	if used {
+		err = j.prepare(next)
+	}
+	if !used || err != nil {
+		next = none
+	}
+	j.activate(next)
+	return err
+}
+
+func (j *Journal) activate(file int) {
+	j.writeMu.Lock()
+	defer j.writeMu.Unlock()
+	j.active, j.pos, j.used = file, headerSize, false
+	select {
+	case <-j.due:
+	default:
+	}
+}
+
+// prepare gives a released file a new salt. The salt is durable in the file before StateFile names it, and in
+// StateFile before any block has it.
+func (j *Journal) prepare(file int) error {
+	var s salt
+	_, _ = rand.Read(s[:]) // it never fails
+	s[0] |= 1
+	header := make([]byte, headerSize)
+	copy(header, s[:])
+	copy(header[pageSize:], s[:])
+	err := j.create(file)
+	if err == nil {
+		_, err = j.files[file].WriteAt(header, 0)
+	}
+	if err == nil {
+		err = j.files[file].SyncData()
+	}
+	if err != nil {
+		j.closeFile(file)
+		_ = j.cfg.FS.Remove(j.cfg.path(file)) // frees its space if possible
+		return err
+	}
+	j.mu.Lock()
+	j.salts[file] = s
+	j.mu.Unlock()
+	return j.writeState(j.salts)
+}
+
+// create creates a file unless this process has one that never failed. It fills the file with zeros, because a sync is
+// faster if the file system has no blocks to allocate.
+func (j *Journal) create(file int) error {
+	fsys, name := j.cfg.FS, j.cfg.path(file)
+	if f := j.files[file]; f != nil {
+		if same, _ := fsys.SameFile(name, f); same {
+			return nil
+		}
+		j.closeFile(file)
+	}
+	if err := fsys.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := j.cfg.CheckSpace(j.cfg.FileBytes); err != nil && j.cfg.Dir == "" {
+		return err
+	}
+	f, err := fsys.CreateNew(name)
+	if err != nil {
+		return err
+	}
+	j.files[file] = f
+	// Larger writes would make Linux cache the file in larger units, and each sync has to process an entire unit.
+	page := make([]byte, pageSize)
+	for pos := int64(0); pos < j.cfg.FileBytes; pos += pageSize {
+		if _, err := f.WriteAt(page, pos); err != nil {
+			return err
+		}
+	}
+	return fsys.SyncDir(j.Dir())
+}
+
+// release durably ends the use of all files except the active one.
+func (j *Journal) release() error {
+	var keep [2]salt
+	if j.active != none {
+		keep[j.active] = j.salts[j.active]
+	}
+	if err := j.writeState(keep); err != nil {
+		return err
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for i := range j.salts {
+		if i != j.active {
+			j.salts[i] = salt{}
+		}
+	}
+	return nil
+}
+
+func (j *Journal) writeState(salts [2]salt) error {
+	return vfs.WriteFileAtomic(j.cfg.FS, filepath.Join(j.cfg.DataDir, StateFile), state{salts, j.cfg.Dir}.encode())
+}
