@@ -70,7 +70,8 @@ func (m *Meta) startRaft(founders []member) (*server, error) {
 		ServerAddressProvider: m, Logger: m.log.Named("raft.net"), Stream: lay,
 		MaxPool: raftMaxPool, MaxRPCsInFlight: 1, Timeout: raftIOTimeout,
 	})
-	seen := newWitness(trans, m.book)
+	idle := newIdleLog(cache)
+	seen := newWitness(trans, m.book, idle)
 	s := &server{trans: trans, witness: seen, layer: lay, stores: m.db()}
 	conf := m.raftConfig()
 	stable := &stableStore{StableStore: m.db().votes, log: m.log, closed: m.ctx.Done(), fatal: func(err error) {
@@ -82,7 +83,7 @@ func (m *Meta) startRaft(founders []member) (*server, error) {
 				return fmt.Errorf("bootstrap raft: %w", err)
 			}
 		}
-		s.raft, err = raft.NewRaft(conf, m.machine, cache, stable, m.db().snapshots, seen)
+		s.raft, err = raft.NewRaft(conf, m.machine, idle, stable, m.db().snapshots, seen)
 		return err
 	})
 	if err != nil {

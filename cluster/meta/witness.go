@@ -15,14 +15,15 @@ var errEmptyServer = errors.New("this Raft server is empty and can't vote until 
 type witness struct {
 	*raft.NetworkTransport
 	book *book
+	idle *idleLog
 	in   chan raft.RPC
 	done chan struct{}
 
 	unreachable unreachable
 }
 
-func newWitness(trans *raft.NetworkTransport, b *book) *witness {
-	return &witness{NetworkTransport: trans, book: b, in: make(chan raft.RPC), done: make(chan struct{})}
+func newWitness(trans *raft.NetworkTransport, b *book, idle *idleLog) *witness {
+	return &witness{NetworkTransport: trans, book: b, idle: idle, in: make(chan raft.RPC), done: make(chan struct{})}
 }
 
 // Consumer implements raft.Transport.
@@ -31,6 +32,7 @@ func (w *witness) Consumer() <-chan raft.RPC { return w.in }
 // AppendEntries implements raft.Transport.
 func (w *witness) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) error {
+	w.idle.delay(req, w.done)
 	err := w.NetworkTransport.AppendEntries(id, target, req, resp)
 	if err != nil {
 		if !isHeartbeat(req) {
