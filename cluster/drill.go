@@ -7,7 +7,7 @@ import (
 )
 
 // HasReplica reports whether this node's disk has a replica of r.
-func (n *Node) HasReplica(r vtop.Range) bool { return n.store.Get(r) != nil }
+func (n *Node) HasReplica(r vtop.Range) bool { return n.store.Has(r) }
 
 // WipeReplica simulates the accidental loss of this node's replica of r. The caller must end the process immediately.
 // After the restart the replica is reported as lost, stops voting (I10) and is rebuilt.

@@ -113,10 +113,8 @@ func (s *Store) adopt(r vtop.Range, id vtop.ReplicaID, a *Adoption) (*Log, error
 		return nil, fmt.Errorf("%w: %w", vtop.ErrStorage, err)
 	}
 	l := s.newLog(r, committed.replicaID)
-	l.open("")
-	s.mu.Lock()
-	s.logs[r] = l
-	s.mu.Unlock()
+	l.open(trustNothing)
+	s.setLog(r, l)
 	if committed.replicaID != id {
 		return nil, fmt.Errorf("%w: finished an earlier adoption of replica %d instead; stage the segments again",
 			vtop.ErrNotReady,
@@ -264,8 +262,8 @@ func (s *Store) finishAdoption(r vtop.Range, id vtop.ReplicaID) error {
 	s.stageMu.Lock()
 	delete(s.stagings, r)
 	s.stageMu.Unlock()
+	s.setLog(r, nil)
 	s.mu.Lock()
-	delete(s.logs, r)
 	delete(s.missing, journal.Key{Range: r, ReplicaID: id})
 	for _, old := range older {
 		delete(s.missing, old.Key)

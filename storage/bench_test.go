@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"runtime"
 	"testing"
+	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
@@ -143,5 +145,39 @@ func TestAppendLead_AllocatesNothing(t *testing.T) {
 	}
 	if n := testing.AllocsPerRun(1000, func() { _, _, _ = l.AppendLead(1, small) }); n > 1 {
 		t.Fatalf("%v allocations for each duplicate", n)
+	}
+}
+
+// What each of 10,000 ranges costs: its creation, its memory, an idle tick, and a start with one record.
+func BenchmarkStore_CostPerRange(b *testing.B) {
+	const ranges = 10_000
+	measure := func(unit string, fn func()) {
+		began := time.Now()
+		fn()
+		b.ReportMetric(time.Since(began).Seconds()*1e6/ranges, unit)
+	}
+	for b.Loop() {
+		s, _ := openBench(b, 0)
+		measure("create-µs", func() { ok(b, s.CreateAll(newReplicas(ranges))) })
+		for _, l := range s.allLogs() {
+			mustLead(b, l, 1, producerBatch(1, 0, 0, 1))
+		}
+		ok(b, s.Close())
+		var before, after runtime.MemStats
+		runtime.GC()
+		runtime.GC() // the second cycle empties the pools
+		runtime.ReadMemStats(&before)
+		var again *Store
+		measure("open-µs", func() {
+			var err error
+			again, err = Open(vfs.OS(), s.dir, s.opt)
+			ok(b, err)
+		})
+		runtime.GC()
+		runtime.ReadMemStats(&after)
+		runtime.KeepAlive(s)
+		b.ReportMetric(float64(after.HeapAlloc-before.HeapAlloc)/ranges, "heap-B")
+		measure("tick-µs", func() { ok(b, again.Tick()) })
+		measure("close-µs", func() { ok(b, again.Close()) })
 	}
 }

@@ -4,12 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"sync"
+	"slices"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
 )
+
+// createParallel is how many replicas are created in parallel, so that the disk can combine their syncs.
+const createParallel = 32
 
 // Create durably creates an empty replica whose log begins at start. If the replica already exists with the same id,
 // Create returns it. If one exists with another id, Create fails; see SetAside. If the journal knows the replica but
@@ -46,24 +49,29 @@ func (s *Store) createAll(metas []replicaMeta) ([]*Log, error) {
 	cluster := s.Identity().Cluster
 	logs, errs := make([]*Log, len(metas)), make([]error, len(metas))
 	made := make([]bool, len(metas))
-	slots := make(chan struct{}, openParallel)
-	var wait sync.WaitGroup
 	s.createMu.Lock()
 	defer s.createMu.Unlock()
 	for i := range metas {
-		meta := &metas[i]
-		meta.cluster, meta.tag = cluster, newTag()
-		if logs[i], errs[i] = s.existing(*meta); logs[i] != nil || errs[i] != nil {
-			continue
-		}
-		slots <- struct{}{}
-		wait.Go(func() {
-			errs[i] = s.createDir(*meta)
-			made[i] = errs[i] == nil
-			<-slots
+		metas[i].cluster, metas[i].tag = cluster, newTag()
+		logs[i], errs[i] = s.existing(metas[i])
+		made[i] = logs[i] == nil && errs[i] == nil
+	}
+	if !slices.Contains(made, true) {
+		return logs, errors.Join(errs...)
+	}
+	// All replicas finish one step before the next begins. They share blocks of the file system, which the first sync
+	// then writes for all of them.
+	for _, step := range []func(replicaMeta) error{s.buildNewDir, s.syncNewDir, s.renameNewDir} {
+		inParallel(len(metas), createParallel, func(i int) {
+			if !made[i] {
+				return
+			}
+			if err := step(metas[i]); err != nil {
+				made[i], errs[i] = false, fmt.Errorf("%w: create replica %d of range %s: %w", vtop.ErrStorage,
+					metas[i].replicaID, metas[i].rng, err)
+			}
 		})
 	}
-	wait.Wait()
 	if err := s.fs.SyncDir(filepath.Join(s.dir, layout.RangesDir)); err != nil {
 		return nil, errors.Join(append(errs, fmt.Errorf("%w: create replicas: %w", vtop.ErrStorage, err))...)
 	}
@@ -96,12 +104,12 @@ func (s *Store) existing(meta replicaMeta) (*Log, error) {
 		return nil, fmt.Errorf("create replica %d of range %s at %d: invalid replica id, range index or offset",
 			meta.replicaID, meta.rng, meta.base)
 	}
+	l := s.Get(meta.rng)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return nil, vtop.ErrClosed
 	}
-	l := s.logs[meta.rng]
 	switch reason, gone := s.missing[journal.Key{Range: meta.rng, ReplicaID: meta.replicaID}]; {
 	case gone:
 		return nil, fmt.Errorf("create replica %d of range %s: %w: %s", meta.replicaID, meta.rng, vtop.ErrReplicaLost,
@@ -115,42 +123,54 @@ func (s *Store) existing(meta replicaMeta) (*Log, error) {
 	return l, nil
 }
 
-// createDir builds the directory under a temporary name and then renames it. As a result, a replica directory without
-// the file `replica` always indicates damage.
-func (s *Store) createDir(meta replicaMeta) error {
-	root := filepath.Join(s.dir, layout.RangesDir)
-	tmp := filepath.Join(root, newPrefix+layout.DirName(meta.rng))
-	err := s.fs.RemoveAll(tmp)
-	if err == nil {
-		err = s.fs.MkdirAll(tmp)
+// newDir is the directory of a new replica under its temporary name. It gets its final name once it is durable. As a
+// result, a replica directory without a valid file `replica` always indicates damage.
+func (s *Store) newDir(r vtop.Range) replicaDir {
+	return replicaDir{s.fs, r, filepath.Join(s.dir, layout.RangesDir, newPrefix+layout.DirName(r))}
+}
+
+func (s *Store) buildNewDir(meta replicaMeta) error {
+	d := s.newDir(meta.rng)
+	if err := s.fs.RemoveAll(d.dir); err != nil {
+		return err
 	}
-	dir := replicaDir{s.fs, meta.rng, tmp}
-	if err == nil && meta.base > 0 {
-		err = dir.writeSnapshot(meta.base, nil)
+	if err := s.fs.MkdirAll(d.dir); err != nil {
+		return err
 	}
-	if err == nil {
-		err = dir.writeMeta(meta)
+	if meta.base > 0 {
+		if err := d.writeSnapshot(meta.base, nil); err != nil {
+			return err
+		}
 	}
-	if _, missing := s.fs.Stat(filepath.Join(root, layout.DirName(meta.rng))); err == nil && missing == nil {
-		err = s.moveAside(layout.DirName(meta.rng), "left over from a failed attempt to create the replica")
-	}
-	if err == nil {
-		err = s.fs.Rename(tmp, filepath.Join(root, layout.DirName(meta.rng)))
-	}
+	return d.writeUnsynced(filepath.Join(d.dir, layout.ReplicaFile), meta.encode())
+}
+
+func (s *Store) syncNewDir(meta replicaMeta) error {
+	d := s.newDir(meta.rng)
+	f, err := s.fs.OpenRW(filepath.Join(d.dir, layout.ReplicaFile))
 	if err != nil {
-		return fmt.Errorf("%w: create replica %d of range %s: %w", vtop.ErrStorage, meta.replicaID, meta.rng, err)
+		return err
 	}
-	return nil
+	return errors.Join(f.Sync(), f.Close(), s.fs.SyncDir(d.dir))
+}
+
+func (s *Store) renameNewDir(meta replicaMeta) error {
+	name := layout.DirName(meta.rng)
+	final := filepath.Join(s.dir, layout.RangesDir, name)
+	if _, err := s.fs.Stat(final); err == nil {
+		if err := s.moveAside(name, "left over from a failed attempt to create the replica"); err != nil {
+			return err
+		}
+	}
+	return s.fs.Rename(s.newDir(meta.rng).dir, final)
 }
 
 // addCreated opens a replica whose directory is durable.
 func (s *Store) addCreated(meta replicaMeta) (*Log, error) {
 	l := s.newLog(meta.rng, meta.replicaID)
-	if l.open(""); l.Err() != nil {
+	if l.open(trustSyncs); l.Err() != nil {
 		return nil, l.Err()
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.logs[meta.rng] = l
+	s.setLog(meta.rng, l)
 	return l, nil
 }

@@ -110,15 +110,22 @@ func (d *replicaDir) readIndex(seg manifest.Name, size, every int64) (*index, er
 // writeIndex writes an index. It does not sync, because an index can be rebuilt.
 func (d *replicaDir) writeIndex(seg manifest.Name, encoded []byte, log hclog.Logger) {
 	name := d.file(seg, layout.Index)
+	if err := d.writeUnsynced(name, encoded); err != nil {
+		log.Warn("failed to write an index; it will be rebuilt when needed", "file", name, "error", err)
+	}
+}
+
+// writeUnsynced writes a file without making it durable. It removes the file if the write fails.
+func (d *replicaDir) writeUnsynced(name string, data []byte) error {
 	f, err := d.fs.Create(name)
 	if err == nil {
-		_, err = f.WriteAt(encoded, 0)
+		_, err = f.WriteAt(data, 0)
 		err = errors.Join(err, f.Close())
 	}
 	if err != nil {
-		err = errors.Join(err, d.remove(name))
-		log.Warn("failed to write an index; it will be rebuilt when needed", "file", name, "error", err)
+		return errors.Join(err, d.remove(name))
 	}
+	return nil
 }
 
 // remove removes a file if it exists.
@@ -130,8 +137,8 @@ func (d *replicaDir) remove(path string) error {
 }
 
 // removeAbove removes the segments whose base offset is greater than keep, newest first. It syncs after each one so
-// that a crash cannot leave a gap. It also removes the indexes and producer snapshots that become invalid when the
-// log is truncated to `at`.
+// that a crash cannot leave a gap. It also removes the checkpoint, indexes and producer snapshots that become invalid
+// when the log is truncated to `at`.
 func (d *replicaDir) removeAbove(keep, at vtop.Offset) error {
 	names, err := d.fs.ReadDir(d.dir)
 	if err != nil {
@@ -152,7 +159,7 @@ func (d *replicaDir) removeAbove(keep, at vtop.Offset) error {
 	for _, name := range names {
 		state, isState := layout.ParseFileName(name, layout.Producers)
 		base, isIndex := layout.ParseFileName(name, layout.Index)
-		if isState && state > at || isIndex && base >= keep {
+		if isState && state > at || isIndex && base >= keep || name == layout.CheckpointFile {
 			if err := d.remove(filepath.Join(d.dir, name)); err != nil {
 				return err
 			}

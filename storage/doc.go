@@ -16,6 +16,7 @@
 //   - The promise journal, or just the journal, is one file with the promises and durable marks of all replicas.
 //   - The write journal makes small writes of all replicas durable with one sync; see unsynced.go and replay.go.
 //   - The durable mark is an offset in the journal below which the log is known to have been synced.
+//   - A checkpoint describes the unsealed records up to one offset, so that recovery does not have to read them.
 //   - A promise is a replica's durable commitment to reject all epochs below a given one.
 //   - A lost replica may be missing data that it acknowledged, so it must never vote again.
 //   - An epoch run is a sequence of records with the same leader epoch, like an entry in Kafka's leader epoch cache.

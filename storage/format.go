@@ -16,13 +16,15 @@ import (
 //	replica     16 cluster id, 16 topic id, 4 range index, 8 replica id, 8 base, 8 tag
 //	producers   see package producers
 //	index       8 base, 8 size of the segment, 4 count, then entries (see index.go)
+//	checkpoint  see checkpoint_format.go
 //	hole        the reason, as text
 //	stage       see package staging
 const (
-	magicIdentity = "vtopidnt"
-	magicReplica  = "vtoprepl"
-	magicIndex    = "vtopindx"
-	magicHole     = "vtophole"
+	magicIdentity   = "vtopidnt"
+	magicReplica    = "vtoprepl"
+	magicIndex      = "vtopindx"
+	magicHole       = "vtophole"
+	magicCheckpoint = "vtopckpt"
 )
 
 // replicaMeta is the content of the file `replica`.

@@ -17,6 +17,8 @@ import (
 type index struct {
 	every   int64
 	entries []indexEntry
+	// last is the position of the last batch that was added. Only a checkpoint stores it.
+	last int64
 }
 
 // indexEntry begins a block of batches of about index.every bytes.
@@ -33,6 +35,7 @@ func newIndex(every int64) *index { return &index{every: every} }
 
 // add indexes the next batch.
 func (x *index) add(base vtop.Offset, pos, maxTime int64) {
+	x.last = pos
 	n := len(x.entries)
 	if n > 0 && pos-x.entries[n-1].pos < x.every {
 		x.entries[n-1].maxTime = max(x.entries[n-1].maxTime, maxTime)

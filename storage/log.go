@@ -65,6 +65,7 @@ type Log struct {
 	computed *manifest.Manifest
 	// pendingReset is a reset that is not yet known to be on disk.
 	pendingReset *resetPlan
+	checkpoint   checkpointState
 
 	// buffer holds the batches that are not durable yet.
 	buffer writeBuffer

@@ -31,6 +31,9 @@ type Options struct {
 	OnDamage func(Damage)
 	// OnSync receives the duration of each sync of a tail or the write journal. It must not block. Optional.
 	OnSync func(time.Duration)
+	// OpenLazily makes Open return before the replicas are recovered. They are recovered in the background, or when
+	// Get first asks for them.
+	OpenLazily bool
 
 	// SegmentBytes is the size at which a leader closes the tail. Default 256 MiB; at most 1 GiB. Log.SetSegmentBytes
 	// overrides it for one log.
@@ -54,6 +57,8 @@ type Options struct {
 	Reserve uint64
 	// IndexBytes is the distance in bytes between two entries of an index. Default 32 KiB.
 	IndexBytes int64
+	// CheckpointBytes is how much a log must grow before it gets another checkpoint. Default 64 KiB.
+	CheckpointBytes int64
 	// MaxProducers limits how many idempotent producers a log remembers. It must be the same on all nodes, because a
 	// segment's root covers the producer state. Default 10 000.
 	MaxProducers int
@@ -78,6 +83,7 @@ const (
 	defaultFlushParallel    = 128
 	defaultJournalBytes     = 16 << 20
 	defaultIndexBytes       = 32 << 10
+	defaultCheckpointBytes  = 64 << 10
 	defaultMaxProducers     = 10_000
 	defaultProducerExpiry   = 7 * 24 * time.Hour
 	defaultTickInterval     = time.Second
@@ -107,6 +113,7 @@ func (o Options) withDefaults() (Options, error) {
 	orDefault(&o.FlushParallel, defaultFlushParallel)
 	orDefault(&o.JournalBytes, defaultJournalBytes)
 	orDefault(&o.IndexBytes, defaultIndexBytes)
+	orDefault(&o.CheckpointBytes, defaultCheckpointBytes)
 	orDefault(&o.MaxProducers, defaultMaxProducers)
 	orDefault(&o.ProducerExpiry, defaultProducerExpiry)
 	orDefault(&o.TickInterval, defaultTickInterval)
@@ -114,6 +121,8 @@ func (o Options) withDefaults() (Options, error) {
 	switch {
 	case o.SegmentBytes < 0 || o.SegmentBytes > maxSegmentBytes:
 		return o, fmt.Errorf("storage options: SegmentBytes is %d, want 1 to %d", o.SegmentBytes, maxSegmentBytes)
+	case o.CheckpointBytes < 0:
+		return o, fmt.Errorf("storage options: CheckpointBytes is %d, want at least 1", o.CheckpointBytes)
 	case o.MaxBatchBytes < 0 || int64(o.MaxBatchBytes) > maxSegmentBytes:
 		return o, fmt.Errorf("storage options: MaxBatchBytes is %d, want 1 to %d", o.MaxBatchBytes, maxSegmentBytes)
 	case o.JournalBytes < writejournal.MinFileBytes || o.JournalBytes > writejournal.MaxFileBytes:

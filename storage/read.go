@@ -287,6 +287,10 @@ func verifyStored(b batch.Batch, runs epochRuns) error {
 	if err := b.CheckStored(); err != nil {
 		return err
 	}
+	return verifyEpoch(b, runs)
+}
+
+func verifyEpoch(b batch.Batch, runs epochRuns) error {
 	if want := runs.at(b.BaseOffset()); b.Epoch() != want {
 		return fmt.Errorf("%w: batch %d has epoch %d, want %d", vtop.ErrCorruptBatch, b.BaseOffset(), b.Epoch(), want)
 	}

@@ -31,7 +31,9 @@ type recovery struct {
 	log  *Log
 	meta replicaMeta
 	// mark is the durable mark. Invalid bytes below it are damage; above it they are a torn write.
-	mark vtop.Offset
+	mark       vtop.Offset
+	trust      trust
+	checkpoint checkpoint
 
 	// logs and manifests list only generation 0.
 	logs, manifests, snapshots map[vtop.Offset]bool
@@ -52,21 +54,35 @@ type recovery struct {
 	lost string
 }
 
+// trust says which work a recovery may skip.
+type trust uint8
+
+const (
+	// trustNothing reads all unsealed records.
+	trustNothing trust = iota
+	// trustCheckpoint skips the records that the checkpoint describes. Store.verifySkipped must read them later.
+	trustCheckpoint
+	// trustSyncs also skips the syncs, because the previous process stopped with everything synced.
+	trustSyncs
+)
+
 // recover reads the directory. An error means that I/O failed, not that the data is damaged. Damage is reported in
 // the result, as a hole or in the field lost.
-func (l *Log) recover(meta replicaMeta, mark vtop.Offset) (*recovery, error) {
+func (l *Log) recover(meta replicaMeta, mark vtop.Offset, trust trust) (*recovery, error) {
 	meta, err := l.retryReplay(meta)
 	if err != nil {
 		return nil, err
 	}
 	r := &recovery{
 		log: l, meta: meta, mark: mark, suspect: -1, end: meta.base, sealed: map[vtop.Offset]*manifest.Manifest{},
-		sealedEnd: l.store.journal.Get(l.key()).Sealed,
+		sealedEnd: l.store.journal.Get(l.key()).Sealed, trust: trust,
 	}
 	// A previous process may have created or removed files without syncing the directory. Sync it now, so that a
 	// power failure cannot undo changes that recovery has seen.
-	if err := l.fs.SyncDir(l.dir); err != nil {
-		return nil, &syncError{err}
+	if trust != trustSyncs {
+		if err := l.fs.SyncDir(l.dir); err != nil {
+			return nil, &syncError{err}
+		}
 	}
 	if err := r.list(); err != nil {
 		return nil, err
@@ -113,7 +129,7 @@ func (l *Log) applyRecoveryLocked(r *recovery) {
 	l.sealedEnd = max(l.sealedEnd, r.sealedEnd)
 	l.start = max(min(l.start, l.end), l.segs[0].base)
 	l.buffer.drop(len(l.buffer.chunks))
-	l.undone, l.tag = nil, r.meta.tag
+	l.undone, l.tag, l.checkpoint = nil, r.meta.tag, checkpointState{}
 	l.closing, l.tailSince, l.hints, l.computed = nil, time.Time{}, readHints{}, nil
 	l.bytes = 0
 	for _, s := range l.segs {
@@ -149,6 +165,10 @@ func (r *recovery) list() error {
 			known && (suffix == layout.Want || seg.Base < r.end || current.obsolete(seg, suffix)):
 			if err := l.remove(filepath.Join(l.dir, name)); err != nil {
 				return err
+			}
+		case name == layout.CheckpointFile:
+			if r.trust != trustNothing {
+				r.readCheckpoint()
 			}
 		case known && suffix == layout.Hole:
 			r.holes[seg] = true
@@ -295,11 +315,12 @@ func (r *recovery) openSegment(base vtop.Offset, last bool) error {
 	if last {
 		known = r.mark
 	}
+	r.skipPrefix(s, f, fileSize, known)
 	bad, err := r.walk(s, f, fileSize, known)
 	if err != nil {
 		return err
 	}
-	if last && s.end >= r.mark {
+	if last && s.end >= r.mark && (r.trust != trustSyncs || fileSize > s.size) {
 		// Records above the durable mark may exist only in the page cache, so read them back from the disk. The sync
 		// in ReadBack also makes an interrupted truncation durable.
 		if f, err = vfs.ReadBack(l.fs, f, s.size); err != nil {

@@ -116,7 +116,7 @@ func (l *Log) reload(mark vtop.Offset) error {
 	if err != nil {
 		return err
 	}
-	r, err := l.recover(meta, mark)
+	r, err := l.recover(meta, mark, trustNothing)
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
-	"sync"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/layout"
@@ -68,21 +67,16 @@ func (s *Store) replayAll() {
 	all := s.unreplayed
 	s.unreplayed = map[vtop.Range][]writejournal.Block{}
 	each := func(step func(*replicaDir) error) {
-		slots := make(chan struct{}, openParallel)
-		var wait sync.WaitGroup
-		for r, blocks := range all {
-			slots <- struct{}{}
-			wait.Go(func() {
-				if err := step(s.rangeDir(r)); err != nil {
-					s.log.Error("failed to replay the write journal", "range", r.String(), "error", err)
-					s.mu.Lock()
-					s.unreplayed[r] = blocks
-					s.mu.Unlock()
-				}
-				<-slots
-			})
-		}
-		wait.Wait()
+		ranges := slices.Collect(maps.Keys(all))
+		inParallel(len(ranges), openParallel, func(i int) {
+			r := ranges[i]
+			if err := step(s.rangeDir(r)); err != nil {
+				s.log.Error("failed to replay the write journal", "range", r.String(), "error", err)
+				s.mu.Lock()
+				s.unreplayed[r] = all[r]
+				s.mu.Unlock()
+			}
+		})
 	}
 	each(func(d *replicaDir) error { return d.replay(all[d.rng]) })
 	if len(s.unreplayed) == 0 {

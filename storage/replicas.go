@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"strings"
-	"sync"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -19,41 +17,6 @@ import (
 // newPrefix marks a replica directory that is still being created.
 const newPrefix = ".new-"
 
-// openReplicas recovers all replicas, several in parallel. If lost is not empty, all are marked lost for that reason.
-func (s *Store) openReplicas(lost string) error {
-	root := filepath.Join(s.dir, layout.RangesDir)
-	names, err := s.fs.ReadDir(root)
-	if err != nil {
-		return err
-	}
-	slots := make(chan struct{}, openParallel)
-	var wait sync.WaitGroup
-	for _, name := range names {
-		r, ok := layout.ParseDirName(name)
-		switch {
-		case strings.HasPrefix(name, newPrefix): // an interrupted creation; the replica was never used
-			if err := s.fs.RemoveAll(filepath.Join(root, name)); err != nil {
-				return err
-			}
-			continue
-		case !ok:
-			if err := s.moveAside(name, "not a valid name for a range directory"); err != nil {
-				return err
-			}
-			continue
-		}
-		l := s.newLog(r, 0)
-		s.logs[r] = l
-		slots <- struct{}{}
-		wait.Go(func() {
-			l.open(lost)
-			<-slots
-		})
-	}
-	wait.Wait()
-	return s.noteLost()
-}
-
 func (s *Store) newLog(r vtop.Range, id vtop.ReplicaID) *Log {
 	dir := filepath.Join(s.dir, layout.RangesDir, layout.DirName(r))
 	return &Log{
@@ -64,7 +27,8 @@ func (s *Store) newLog(r vtop.Range, id vtop.ReplicaID) *Log {
 }
 
 // open recovers one replica. It reports problems through the replica's state instead of returning an error.
-func (l *Log) open(lost string) {
+func (l *Log) open(trust trust) {
+	lost := l.store.allLost
 	meta, err := l.readMeta()
 	if err == nil && meta.rng != l.rng {
 		err = fmt.Errorf("%w: it belongs to range %s", vtop.ErrDamaged, meta.rng)
@@ -89,7 +53,7 @@ func (l *Log) open(lost string) {
 	}
 	var r *recovery
 	if err == nil {
-		r, err = l.recover(meta, max(known.Mark, meta.base))
+		r, err = l.recover(meta, max(known.Mark, meta.base), trust)
 	}
 	if err != nil {
 		l.openFailed(meta.base, err)
@@ -137,33 +101,6 @@ func (l *Log) openFailed(base vtop.Offset, err error) {
 	l.logFailure(durable, err)
 }
 
-// noteLost writes a journal entry for each replica that recovery has declared lost, with one sync. It also detects
-// replicas whose directory is missing.
-func (s *Store) noteLost() error {
-	var entries []journal.Entry
-	known := map[journal.Key]bool{}
-	for _, l := range s.allLogs() {
-		known[l.key()] = true
-		if l.state == StateLost && l.replicaID != 0 && !s.journal.Get(l.key()).Lost {
-			entries = append(entries, l.key().Lost())
-		}
-	}
-	for _, key := range s.journal.Keys() {
-		l := s.logs[key.Range]
-		switch {
-		case known[key]:
-			continue
-		case l != nil && l.replicaID > key.ReplicaID: // replaced by a newer replica
-			entries = append(entries, key.Forget())
-			continue
-		}
-		s.missing[key] = fmt.Sprintf("the directory %s of replica %d is missing",
-			filepath.Join(s.dir, layout.RangesDir, layout.DirName(key.Range)), key.ReplicaID)
-		s.log.Error("the replica is lost", "range", key.Range.String(), "reason", s.missing[key])
-	}
-	return s.journal.Write(entries...)
-}
-
 // Delete permanently removes the replica of a range, if it exists. The caller must ensure that the range's tombstone
 // is committed (E4). The directory is first moved to trash/, atomically and durably, and then removed. If the removal
 // fails, the next start retries it.
@@ -208,8 +145,8 @@ func (s *Store) removeReplica(r vtop.Range, move func(from string) error) error 
 		if err != nil {
 			return fmt.Errorf("%w: remove the replica of range %s: %w", vtop.ErrStorage, r, err)
 		}
+		s.setLog(r, nil)
 		s.mu.Lock()
-		delete(s.logs, r)
 		delete(s.unreplayed, r)
 		s.mu.Unlock()
 		forget = append(forget, l.key().Forget())
@@ -229,7 +166,7 @@ func (s *Store) removeReplica(r vtop.Range, move func(from string) error) error 
 func (l *Log) shutDown() error {
 	l.opMu.Lock()
 	l.mu.Lock()
-	l.shut = true
+	l.shut, l.checkpoint.pending = true, nil
 	l.wakeFlusherLocked()
 	for l.flusherOn {
 		if err := l.waitLocked(l.store.stopped); err != nil {

@@ -35,6 +35,9 @@ type segment struct {
 	snapshot []byte
 	// index is set for the tail and for closed segments. A sealed segment's index is cached in its handle.
 	index *index
+	// checkpointed is the number of bytes that the last checkpoint describes. skipped is the number of bytes that
+	// recovery did not read because of a checkpoint, until verifySkipped reads them.
+	checkpointed, skipped int64
 
 	// fileCache.mu guards handle and retired. A retired segment never gets a cached handle again.
 	handle  *handle

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -54,6 +55,13 @@ type Store struct {
 	// free is the last measured free space. reserve is the amount that must stay free.
 	free, reserve atomic.Uint64
 
+	// previous says how far the files of the previous process are trusted. Set once.
+	previous trust
+	// allLost, which is set only during Open, is the reason why every replica is lost.
+	allLost       string
+	dirSyncFailed atomic.Bool
+	ticks         atomic.Uint64
+
 	identityMu sync.Mutex
 	identity   Identity
 
@@ -69,10 +77,13 @@ type Store struct {
 	stageMu  iolock.Mutex
 	stagings map[vtop.Range]*staging.Area
 
-	// mu guards the map, not the logs in it.
-	mu     sync.Mutex
-	logs   map[vtop.Range]*Log
-	closed bool
+	// mu guards the maps, not the logs in them.
+	mu sync.Mutex
+	// A replica is either in logs or in unopened. sorted caches the logs in order, or is nil.
+	logs     map[vtop.Range]*Log
+	unopened map[vtop.Range]*unopened
+	sorted   []*Log
+	closed   bool
 	// missing lists the replicas that are in the journal but have no directory.
 	missing map[journal.Key]string
 	// unreplayed holds the blocks of the write journal that are not in their segment files yet.
@@ -82,19 +93,20 @@ type Store struct {
 // Open creates the data directory if necessary, locks it, increments the incarnation, reads the journal and recovers
 // every replica. It fails only for problems that affect the entire directory: it is locked, the identity or journal
 // cannot be written, or the identity is damaged (ErrBadDirectory). A damaged replica is opened as StateLost and does
-// not affect the others (E7).
+// not affect the others (E7). See Options.OpenLazily for a start that does not wait for the replicas.
 func Open(fsys vfs.FS, dir string, opt Options) (*Store, error) {
 	opt, err := opt.withDefaults()
 	if err != nil {
 		return nil, err
 	}
 	s := &Store{
-		fs: fsys, dir: dir, opt: opt, log: opt.Log.Named("storage"),
+		dir: dir, opt: opt, log: opt.Log.Named("storage"), unopened: map[vtop.Range]*unopened{},
 		files: &fileCache{fs: fsys, limit: opt.OpenFiles}, ioSlots: make(chan struct{}, opt.FlushParallel),
 		logs: map[vtop.Range]*Log{}, missing: map[journal.Key]string{}, stagings: map[vtop.Range]*staging.Area{},
 	}
 	s.pieces.New = func() any { return new([manifest.ChunkSize]byte) }
 	s.leadCalls.New = newLeadCall
+	s.fs = watchedFS{fsys, &s.dirSyncFailed}
 	s.stopped, s.stop = context.WithCancel(context.Background())
 	if err := s.open(); err != nil {
 		s.stop()
@@ -110,6 +122,10 @@ func Open(fsys vfs.FS, dir string, opt Options) (*Store, error) {
 		s.background.Add(1)
 		go s.tickLoop()
 		s.background.Go(s.recycleLoop)
+		s.background.Go(func() {
+			s.openAll()
+			s.verifySkipped()
+		})
 	}
 	return s, nil
 }
@@ -144,6 +160,7 @@ func (s *Store) open() error {
 	if err := s.measureSpace(); err != nil {
 		return err
 	}
+	s.previous = s.readStopMark(id)
 	lost, err := s.openIdentity(id)
 	if err != nil {
 		return err
@@ -151,8 +168,13 @@ func (s *Store) open() error {
 	s.sweepTrash()
 	s.finishAdoptions()
 	s.replayAll()
-	if err := s.openReplicas(lost); err != nil {
+	if err := s.findReplicas(); err != nil {
 		return err
+	}
+	if lost != "" || !s.opt.OpenLazily { // the journal must list every replica as lost before the evidence is gone (I10)
+		s.allLost = lost
+		s.openAll()
+		s.allLost = ""
 	}
 	if lost != "" {
 		if err := s.journal.Recreate(); err != nil {
@@ -204,10 +226,10 @@ func (s *Store) Close() error {
 		return nil
 	}
 	s.closed = true
-	logs := s.sortedLocked()
 	s.mu.Unlock()
 	s.stop()
 	s.background.Wait()
+	logs := s.allLogs()
 	s.closeStagings()
 	for _, l := range logs {
 		l.mu.Lock()
@@ -221,6 +243,9 @@ func (s *Store) Close() error {
 		l.close()
 	}
 	err := errors.Join(s.closeWrites(), s.writeMarks(), s.journal.Close())
+	if err == nil {
+		s.prepareNextStart(logs)
+	}
 	return errors.Join(err, s.lock.Close())
 }
 
@@ -237,14 +262,12 @@ func (l *Log) close() {
 	l.store.files.retire(segs...)
 }
 
-// sortedLocked returns the logs ordered by range.
+// sortedLocked returns the open logs ordered by range. The caller must not change the slice.
 func (s *Store) sortedLocked() []*Log {
-	out := make([]*Log, 0, len(s.logs))
-	for _, l := range s.logs {
-		out = append(out, l)
+	if s.sorted == nil {
+		s.sorted = slices.SortedFunc(maps.Values(s.logs), func(a, b *Log) int { return a.rng.Compare(b.rng) })
 	}
-	slices.SortFunc(out, func(a, b *Log) int { return a.rng.Compare(b.rng) })
-	return out
+	return s.sorted
 }
 
 func (s *Store) allLogs() []*Log {
@@ -253,25 +276,53 @@ func (s *Store) allLogs() []*Log {
 	return s.sortedLocked()
 }
 
-// Get returns the replica of a range, even if it is lost (see Log.Err). It returns nil if no replica exists.
-func (s *Store) Get(r vtop.Range) *Log {
+// setLog publishes the replica of a range, or removes it if l is nil.
+func (s *Store) setLog(r vtop.Range, l *Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.logs[r]
+	delete(s.unopened, r)
+	if s.logs[r], s.sorted = l, nil; l == nil {
+		delete(s.logs, r)
+	}
 }
 
-// List describes all replicas, ordered by range. Replicas that exist only in the journal are listed as StateLost.
-func (s *Store) List() []ReplicaInfo {
-	var out []ReplicaInfo
-	for _, l := range s.allLogs() {
-		out = append(out, l.Info())
-	}
+// Get returns the replica of a range, even if it is lost (see Log.Err). It returns nil if no replica exists. If the
+// replica is not open yet, Get recovers it first, and so waits for the disk.
+func (s *Store) Get(r vtop.Range) *Log {
 	s.mu.Lock()
+	l, u := s.logs[r], s.unopened[r]
+	s.mu.Unlock()
+	if u != nil {
+		return s.openReplica(r, u)
+	}
+	return l
+}
+
+// Has reports whether Get would return a replica. It never waits for the disk.
+func (s *Store) Has(r vtop.Range) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.logs[r] != nil || s.unopened[r] != nil
+}
+
+// List describes all replicas, ordered by range, without waiting for the disk. Replicas that exist only in the journal
+// are listed as StateLost.
+func (s *Store) List() []ReplicaInfo {
+	s.mu.Lock()
+	logs := s.sortedLocked()
+	out := make([]ReplicaInfo, len(logs), len(logs)+len(s.unopened)+len(s.missing))
+	for r := range s.unopened {
+		out = append(out, ReplicaInfo{Range: r, State: StateOpening, Reason: "the node has just started",
+			Start: -1, End: -1, Durable: -1})
+	}
 	for key, reason := range s.missing {
 		out = append(out, ReplicaInfo{Range: key.Range, ReplicaID: key.ReplicaID, State: StateLost,
 			Reason: lostReason(reason)})
 	}
 	s.mu.Unlock()
+	for i, l := range logs {
+		out[i] = l.Info()
+	}
 	slices.SortFunc(out, func(a, b ReplicaInfo) int { return a.Range.Compare(b.Range) })
 	return out
 }
@@ -293,9 +344,19 @@ func (s *Store) tickLoop() {
 	}
 }
 
-// Tick writes all changed durable marks with one sync, and measures the free space. The store calls it every
-// TickInterval.
-func (s *Store) Tick() error { return errors.Join(s.measureSpace(), s.writeMarks()) }
+// Tick writes all changed durable marks with one sync, writes the checkpoints that are due, and measures the free
+// space. The store calls it every TickInterval.
+func (s *Store) Tick() error {
+	err := errors.Join(s.measureSpace(), s.writeMarks())
+	tick := s.ticks.Add(1)
+	for i, l := range s.allLogs() {
+		if (tick+uint64(i))%checkpointTicks == 0 { // the logs take turns
+			l.takeCheckpoint(false)
+		}
+		l.saveCheckpoint()
+	}
+	return err
+}
 
 // writeMarks writes each log's durable end and sealed end to the journal, if they have changed. The values are
 // collected under the journal's lock. A truncation lowers the durable end first and the journal's mark second, so a

@@ -6,7 +6,6 @@ import (
 	"io"
 	"maps"
 	"path/filepath"
-	"sync"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -106,16 +105,7 @@ func (s *Store) surveyReplicas() ([]SurveyedReplica, error) {
 			logs = append(logs, s.newLog(r, 0))
 		}
 	}
-	slots := make(chan struct{}, openParallel)
-	var wait sync.WaitGroup
-	for _, l := range logs {
-		slots <- struct{}{}
-		wait.Go(func() {
-			l.open("")
-			<-slots
-		})
-	}
-	wait.Wait()
+	inParallel(len(logs), openParallel, func(i int) { logs[i].open(trustNothing) })
 	out := make([]SurveyedReplica, len(logs))
 	for i, l := range logs {
 		out[i].ReplicaInfo = l.Info()

@@ -10,7 +10,7 @@ import (
 // State is the health of a replica, which determines what it may do.
 type State uint8
 
-// The states of a replica, from best to worst.
+// The states of a replica. The known ones are ordered from best to worst.
 const (
 	// StateHealthy means that no damage has been found.
 	StateHealthy State = iota
@@ -24,6 +24,9 @@ const (
 	StateQuarantined
 	// StateLost means that the replica may have lost data (I10). It does not vote, lead or serve.
 	StateLost
+	// StateOpening means that the replica is not recovered yet, so its health and position are unknown (I12). Only
+	// Store.List reports it.
+	StateOpening
 )
 
 // String names the state as operators see it.
@@ -39,6 +42,8 @@ func (s State) String() string {
 		return "quarantined"
 	case StateLost:
 		return "lost"
+	case StateOpening:
+		return "opening"
 	}
 	return "unknown"
 }
@@ -51,7 +56,7 @@ type ReplicaInfo struct {
 	State     State
 	// Reason explains why the replica is not healthy and what to do. It is empty for a healthy replica.
 	Reason string
-	// Start, End and Durable are the log start, the log end and the end of the synced records.
+	// Start, End and Durable are the log start, the log end and the end of the synced records; -1 in StateOpening.
 	Start, End, Durable vtop.Offset
 	// Promised is the highest epoch promised.
 	Promised vtop.Epoch

@@ -28,10 +28,12 @@ type world struct {
 	storage     vtop.StorageID
 	nextID      vtop.ReplicaID
 	// step names the operation that runs.
-	step string
+	step  string
+	steps int
 }
 
 func newWorld(t testing.TB, fsys *vfs.CrashFS, seed uint64, opts ...func(*Options)) *world {
+	opts = append(opts, checkpointing)
 	w := &world{t: t, fs: fsys, rng: newRand(seed), opts: opts, twins: map[vtop.Range]*twin{}}
 	return w
 }
@@ -83,6 +85,12 @@ func (w *world) randomBatch() batch.Batch {
 // do runs one random operation.
 func (w *world) do() {
 	r, tw, l := w.pick()
+	if w.steps++; w.steps%6 == 0 { // a checkpoint is taken, and becomes due while later operations run
+		l.takeCheckpoint(true)
+	} else if w.steps%6 == 3 {
+		w.step = "checkpoint"
+		ok(w.t, w.s.Tick())
+	}
 	if w.s.opt.JournalBytes != defaultJournalBytes && w.rng.IntN(3) == 0 { // see journaling
 		w.appendLead(tw, l)
 		if w.flush(tw, l); w.rng.IntN(3) == 0 {

@@ -14,7 +14,7 @@ func (e *Engine) createMissing(st *fsm.State, ranges []vtop.Range) {
 	for _, r := range ranges {
 		rg, mine, ok := e.mine(st, r)
 		startsLater := ok && len(rg.Replicas) == 1 && rg.LogStart > 0 // the slow step creates it, at the log start
-		if !ok || startsLater || e.missingRecords(r, mine, nil) != "" || e.store.Get(r) != nil || e.receiving(st, rg, mine) {
+		if !ok || startsLater || e.missingRecords(r, mine, nil) != "" || e.store.Has(r) || e.receiving(st, rg, mine) {
 			continue
 		}
 		missing = append(missing, storage.NewReplica{Range: r, ReplicaID: mine.ID})

@@ -255,6 +255,9 @@ func (e *Engine) logEnd(r vtop.Range, id vtop.ReplicaID) *peerpb.LogEndsResult {
 	if log == nil && role == RoleLost {
 		log = e.store.Get(r) // it neither leads nor follows, but the range may be recovered from its files
 	}
+	if log == nil && role == RoleIdle && e.store.Has(r) {
+		return refuse(fmt.Errorf("%w: node %q is still opening its replica of %s", vtop.ErrNotReady, e.self, r))
+	}
 	if log == nil {
 		return refuse(fmt.Errorf("%w: node %q has no open replica of %s", vtop.ErrUnknownRange, e.self, r))
 	}

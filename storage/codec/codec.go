@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"math"
 
 	"github.com/vtop-log/vtop"
 )
@@ -117,6 +118,9 @@ func (r *Reader) U64() uint64 {
 	return 0
 }
 
+// Bytes reads what AppendBytes wrote. The result aliases the payload.
+func (r *Reader) Bytes() []byte { return r.take(int(min(r.U32(), math.MaxInt32))) }
+
 // UUID reads 16 bytes.
 func (r *Reader) UUID() (u vtop.UUID) {
 	copy(u[:], r.take(len(u)))
@@ -132,6 +136,11 @@ func (r *Reader) Done() error {
 		return fmt.Errorf("%w: payload has the wrong length", vtop.ErrDamaged)
 	}
 	return nil
+}
+
+// AppendBytes writes a length of 4 bytes, and then data.
+func AppendBytes(b, data []byte) []byte {
+	return append(binary.BigEndian.AppendUint32(b, uint32(len(data))), data...)
 }
 
 // AppendRange writes a topic id and a range index: 20 bytes.

@@ -18,6 +18,7 @@ const (
 	IdentityFile = "identity"
 	LockFile     = "lock"
 	ProbeFile    = "probe"
+	StoppedFile  = "stopped"
 	RangesDir    = "ranges"
 	StagingDir   = "staging"
 	AsideDir     = "aside"
@@ -28,12 +29,13 @@ const (
 
 // Names in a replica's directory. See FileName for the suffixes.
 const (
-	ReplicaFile = "replica"
-	Log         = ".log"
-	Index       = ".index"
-	Manifest    = ".manifest"
-	Producers   = ".producers"
-	Hole        = ".hole"
+	ReplicaFile    = "replica"
+	CheckpointFile = "checkpoint"
+	Log            = ".log"
+	Index          = ".index"
+	Manifest       = ".manifest"
+	Producers      = ".producers"
+	Hole           = ".hole"
 )
 
 // Additional names in a staging area. A partly received segment has a Part file for its data and a Want file for its

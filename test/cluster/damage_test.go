@@ -129,23 +129,32 @@ func TestDamage_FlippedBitInASealedSegmentIsNeverServed(t *testing.T) {
 }
 
 // I10: a byte below the durable mark is corrupted in a follower's tail, so its acknowledgements cannot be trusted.
-// The replica is reported as lost and rebuilt with a new id.
+// The replica is reported as lost and rebuilt with a new id. The second such byte is below a checkpoint.
 func TestDamage_TailBelowTheDurableMarkLosesTheReplica(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
 	createTopic(t, c, "ledger", 1, 3)
 	ledger := harness.StartLedger(t, c.Bootstrap(), "ledger", harness.LedgerOptions{Ranges: 1, Size: 512, InFlight: 16})
 	ledger.WaitMore(3000, 60*time.Second)
 	victim := follower(t, c, "ledger")
-	old, err := replicaOf(c, "ledger", victim)
-	if err != nil {
-		t.Fatal(err)
+	for _, orderly := range []bool{false, true} {
+		old, err := replicaOf(c, "ledger", victim)
+		if err != nil {
+			t.Fatal(err)
+		}
+		dir := rangeDir(t, c, victim)
+		if orderly {
+			ledger.WaitMore(3000, 60*time.Second)
+			c.WaitInSync("ledger", 60*time.Second)
+			victim.Stop(60 * time.Second)
+		} else {
+			victim.Kill()
+		}
+		files := segmentFiles(t, dir)
+		flip(t, files[len(files)-1], func(int64) int64 { return 100 }) // the first batch is never in the write journal
+		victim.Start()
+		victim.WaitReady()
+		c.Eventually(90*time.Second, "a new voter on "+victim.Name, func() error { return newVoter(c, victim, old) })
 	}
-	tail := segmentFiles(t, rangeDir(t, c, victim))[0]
-	victim.Kill()
-	flip(t, tail, func(int64) int64 { return 100 }) // the first batch is never in the write journal
-	victim.Start()
-	victim.WaitReady()
-	c.Eventually(90*time.Second, "a new voter on "+victim.Name, func() error { return newVoter(c, victim, old) })
 	c.VerifyLedger("ledger", ledger.Stop(60*time.Second))
 }
 

@@ -210,10 +210,11 @@ func CompareSealed(a, b string, end int64) (int, error) {
 }
 
 // Listing returns the names, sizes and modification times of all files under dir.
+// It leaves out checkpoints, which a node writes on its own schedule, and so also the times of directories.
 func Listing(dir string) (string, error) {
 	var out strings.Builder
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if err != nil {
+		if err != nil || strings.HasPrefix(d.Name(), "checkpoint") {
 			return err
 		}
 		info, err := d.Info()
@@ -221,6 +222,10 @@ func Listing(dir string) (string, error) {
 			return err
 		}
 		rel, err := filepath.Rel(dir, path)
+		if d.IsDir() {
+			fmt.Fprintf(&out, "%s/\n", rel)
+			return err
+		}
 		fmt.Fprintf(&out, "%s %d %s\n", rel, info.Size(), info.ModTime().Format(time.RFC3339Nano))
 		return err
 	})

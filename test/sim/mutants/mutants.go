@@ -131,8 +131,8 @@ var All = []Mutant{
 		"			if t, err := producers.New(l.store.opt.producers()), error(nil); err == nil {",
 	}}},
 	{"adopt without producer state", 200, []Edit{{
-		"storage/adopt.go", "	l.open(\"\")\n	s.mu.Lock()\n",
-		"	l.open(\"\")\n	l.producers = producers.New(s.opt.producers())\n	s.mu.Lock()\n",
+		"storage/adopt.go", "	l.open(trustNothing)\n",
+		"	l.open(trustNothing)\n	l.producers = producers.New(s.opt.producers())\n",
 	}}},
 	{"compaction keeps values that a tombstone deletes", 100, []Edit{{
 		"storage/compact/keys.go", "	k.latest[id] = e.Offset\n", "	if !e.Tombstone {\n		k.latest[id] = e.Offset\n	}\n",

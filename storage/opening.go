@@ -1,0 +1,150 @@
+package storage
+
+import (
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/iolock"
+	"github.com/vtop-log/vtop/storage/journal"
+	"github.com/vtop-log/vtop/storage/layout"
+)
+
+// unopened is a replica whose directory was found at the start, and is not recovered yet. It has no Log, so no caller
+// can see a partly recovered state. Store.Get recovers it on demand, so no caller can take it for missing (I10).
+type unopened struct {
+	// keys are the range's replicas in the journal. Set once.
+	keys []journal.Key
+
+	// mu is held during the recovery, and guards its result.
+	mu  iolock.Mutex
+	log *Log
+}
+
+// findReplicas lists the replicas' directories, without reading them. It detects replicas whose directory is missing.
+func (s *Store) findReplicas() error {
+	root := filepath.Join(s.dir, layout.RangesDir)
+	names, err := s.fs.ReadDir(root)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		switch r, ok := layout.ParseDirName(name); {
+		case strings.HasPrefix(name, newPrefix): // an interrupted creation; the replica was never used
+			err = s.fs.RemoveAll(filepath.Join(root, name))
+		case !ok:
+			err = s.moveAside(name, "not a valid name for a range directory")
+		default:
+			s.unopened[r] = &unopened{}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for _, key := range s.journal.Keys() {
+		if u := s.unopened[key.Range]; u != nil {
+			u.keys = append(u.keys, key)
+		} else {
+			s.noteMissing(key)
+		}
+	}
+	return nil
+}
+
+func (s *Store) noteMissing(key journal.Key) {
+	reason := fmt.Sprintf("the directory %s of replica %d is missing",
+		filepath.Join(s.dir, layout.RangesDir, layout.DirName(key.Range)), key.ReplicaID)
+	s.log.Error("the replica is lost", "range", key.Range.String(), "reason", reason)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.missing[key] = reason
+}
+
+func (s *Store) unopenedRanges() []vtop.Range {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.SortedFunc(maps.Keys(s.unopened), vtop.Range.Compare)
+}
+
+// openAll recovers the replicas that are not open yet, unless the store is closed first.
+func (s *Store) openAll() {
+	ranges, began := s.unopenedRanges(), time.Now()
+	inParallel(len(ranges), openParallel, func(i int) { s.Get(ranges[i]) })
+	if len(ranges) > 0 && !s.isClosed() {
+		s.log.Info("opened all replicas", "replicas", len(ranges), "took", time.Since(began),
+			"after_orderly_stop", s.previous == trustSyncs)
+	}
+}
+
+// openReplica recovers a replica, or waits for the goroutine that does. After Close, it returns a closed log.
+func (s *Store) openReplica(r vtop.Range, u *unopened) *Log {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.log != nil {
+		return u.log
+	}
+	l := s.newLog(r, 0)
+	u.log = l
+	for _, key := range u.keys {
+		l.replicaID = max(l.replicaID, key.ReplicaID)
+	}
+	if !s.beginBackground() {
+		l.applyRecoveryLocked(&recovery{log: l, suspect: -1})
+		l.shut = true
+		return l
+	}
+	defer s.background.Done()
+	l.open(s.previous)
+	s.compareWithJournal(l, u.keys)
+	s.setLog(r, l)
+	return l
+}
+
+// beginBackground makes Close wait for a call of s.background.Done. It returns false if the store is already closed.
+func (s *Store) beginBackground() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.closed {
+		s.background.Add(1)
+	}
+	return !s.closed
+}
+
+// compareWithJournal records that recovery has found a replica lost, and handles the other replicas of its range that
+// the journal lists.
+func (s *Store) compareWithJournal(l *Log, keys []journal.Key) {
+	var entries []journal.Entry
+	if l.state == StateLost && l.replicaID != 0 && !s.journal.Get(l.key()).Lost {
+		entries = append(entries, l.key().Lost())
+	}
+	for _, key := range keys {
+		if key.ReplicaID < l.replicaID { // replaced by this replica
+			entries = append(entries, key.Forget())
+		} else if key.ReplicaID > l.replicaID {
+			s.noteMissing(key)
+		}
+	}
+	if err := s.journal.Write(entries...); err != nil {
+		l.log.Error("failed to record the result of recovery; the next journal write includes it", "error", err)
+	}
+}
+
+// inParallel calls fn for 0 to n-1 on a limited number of goroutines, and waits for all calls.
+func inParallel(n, goroutines int, fn func(i int)) {
+	var next atomic.Int64
+	var wait sync.WaitGroup
+	for range min(n, goroutines) {
+		wait.Go(func() {
+			for i := int(next.Add(1)); i <= n; i = int(next.Add(1)) {
+				fn(i - 1)
+			}
+		})
+	}
+	wait.Wait()
+}

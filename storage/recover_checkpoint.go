@@ -1,0 +1,146 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"slices"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/storage/codec"
+	"github.com/vtop-log/vtop/storage/layout"
+	"github.com/vtop-log/vtop/storage/manifest"
+	"github.com/vtop-log/vtop/storage/pace"
+	"github.com/vtop-log/vtop/storage/producers"
+	"github.com/vtop-log/vtop/storage/vfs"
+)
+
+// verifyRate is how many bytes per second the store reads to verify the records that recovery skipped.
+const verifyRate = 128 << 20
+
+// readCheckpoint loads the replica's checkpoint, unless it is damaged or belongs to another replica.
+func (r *recovery) readCheckpoint() {
+	l := r.log
+	var c checkpoint
+	data, err := vfs.ReadFile(l.fs, filepath.Join(l.dir, layout.CheckpointFile), codec.MaxFile)
+	if err == nil {
+		c, err = decodeCheckpoint(data, l.store.opt.IndexBytes)
+	}
+	if err != nil { // expected after a power failure, because the file is not synced
+		l.log.Info("cannot read the checkpoint; scanning the unsealed segments instead", "error", err)
+	} else if c.key == l.key() {
+		r.checkpoint = c
+	}
+}
+
+// skipPrefix takes the state of a segment's first records from the checkpoint, so that the scan can begin after them.
+// It changes nothing if the checkpoint does not fit the file. The records below the offset synced cannot be torn.
+func (r *recovery) skipPrefix(s *segment, f vfs.File, fileSize int64, synced vtop.Offset) {
+	c := &r.checkpoint
+	i := slices.IndexFunc(c.prefixes, func(p prefix) bool { return p.base == s.base })
+	if i < 0 {
+		return
+	}
+	p := c.prefixes[i]
+	if p.end > synced || p.size > fileSize || p.runs[0].Epoch < r.runs.last() || !p.endsIn(f) {
+		return
+	}
+	var state *producers.Table
+	var err error
+	if i == len(c.prefixes)-1 {
+		state, err = producers.Decode(r.log.store.opt.producers(), c.producers)
+	} else { // the segment was closed there
+		state, err = r.savedProducers(p.end)
+	}
+	if state == nil || err != nil {
+		return
+	}
+	r.producers = state
+	for _, run := range p.runs {
+		r.runs.add(run.Epoch, run.Start)
+	}
+	s.end, s.size, s.index, s.checkpointed, s.skipped = p.end, p.size, p.index, p.size, p.size
+}
+
+// endsIn reports whether the file has the prefix's last batch in the expected place. An epoch and an offset identify a
+// record and all records before it (I2, I5), so this rejects a checkpoint of records that were truncated and replaced.
+func (p *prefix) endsIn(f io.ReaderAt) bool {
+	header := make(batch.Batch, batch.HeaderSize)
+	_, err := f.ReadAt(header, p.index.last)
+	return err == nil && header.LastOffset()+1 == p.end && header.Epoch() == p.runs.last() &&
+		p.index.last+int64(header.Size()) == p.size
+}
+
+// verifySkipped reads the records that recovery skipped, to find damage before the records are needed (I10). The logs
+// serve meanwhile, because every read verifies the batches that it returns (I9).
+func (s *Store) verifySkipped() {
+	pacer := pace.New(verifyRate)
+	for _, l := range s.allLogs() {
+		for s.stopped.Err() == nil && l.verifyNextSkipped(pacer) {
+		}
+	}
+}
+
+// verifyNextSkipped verifies the skipped part of one segment. It returns false if none is left.
+func (l *Log) verifyNextSkipped(pacer *pace.Pacer) bool {
+	plan, f, err := l.openSkipped()
+	if plan.seg == nil {
+		return false
+	}
+	walked := manifest.Walked{End: plan.seg.base}
+	if err == nil {
+		defer f.Close()
+		walked, err = manifest.Walk(pacer.Reader(l.store.stopped, f), plan.fileEnd, plan.seg.base,
+			func(_ int64, b batch.Batch) error { return verifyEpoch(b, plan.runs) })
+	}
+	switch {
+	case err == nil || l.store.stopped.Err() != nil || l.Err() != nil:
+	case errors.Is(err, vtop.ErrDamaged), errors.Is(err, vtop.ErrCorruptBatch), errors.Is(err, io.ErrUnexpectedEOF),
+		errors.Is(err, fs.ErrNotExist):
+		_ = l.foundDamage(&plan, walked.End, err.Error())
+	default:
+		l.failUnreadable(fmt.Errorf("verify %s: %w", plan.seg.path, err))
+	}
+	return true
+}
+
+// failUnreadable fails the log as a read error during recovery would have. Reopen then reads all unsealed records.
+func (l *Log) failUnreadable(err error) {
+	l.opMu.Lock()
+	if l.beginExclusive(l.store.stopped) != nil {
+		l.opMu.Unlock()
+		return
+	}
+	err = l.failOp(err)
+	l.endExclusive()
+	l.opMu.Unlock()
+	l.mu.Lock()
+	end, notify := l.durable, l.onDurable
+	l.mu.Unlock()
+	if notify != nil {
+		notify(end, err)
+	}
+}
+
+// openSkipped opens the next segment that has skipped records. Segments that were sealed or recovered again since the
+// start have been read completely.
+func (l *Log) openSkipped() (plan readPlan, f vfs.File, err error) {
+	l.opMu.Lock() // a truncation in progress would look like damage
+	defer l.opMu.Unlock()
+	l.mu.Lock()
+	for _, s := range l.segs {
+		if s.skipped > 0 && s.state != SegmentSealed && l.usableLocked() == nil {
+			plan = readPlan{seg: s, fileEnd: s.skipped, runs: l.runs, generation: l.generation}
+			s.skipped = 0
+			break
+		}
+	}
+	l.mu.Unlock()
+	if plan.seg != nil {
+		f, err = l.fs.Open(plan.seg.path)
+	}
+	return plan, f, err
+}

@@ -1,0 +1,57 @@
+package storage
+
+import (
+	"bytes"
+	"path/filepath"
+	"sync/atomic"
+
+	"github.com/vtop-log/vtop/storage/codec"
+	"github.com/vtop-log/vtop/storage/layout"
+	"github.com/vtop-log/vtop/storage/vfs"
+)
+
+// prepareNextStart is the last step of an orderly stop. It writes the checkpoints, and then the stop mark if all logs
+// are known to be synced. The mark saves the next start two syncs for each replica. It is a copy of the identity, so it
+// expires when that start increments the incarnation.
+func (s *Store) prepareNextStart(logs []*Log) {
+	inParallel(len(logs), openParallel, func(i int) {
+		logs[i].takeCheckpoint(true)
+		logs[i].saveCheckpoint()
+	})
+	synced := !s.dirSyncFailed.Load() && (s.previous == trustSyncs || len(s.unopenedRanges()) == 0)
+	for _, l := range logs {
+		l.mu.Lock()
+		synced = synced && l.failure == nil
+		l.mu.Unlock()
+	}
+	if !synced {
+		return
+	}
+	if err := vfs.WriteFileAtomic(s.fs, filepath.Join(s.dir, layout.StoppedFile), s.Identity().encode()); err != nil {
+		s.log.Warn("failed to record the orderly stop; the next start will sync every replica", "error", err)
+	}
+}
+
+// readStopMark returns how far recovery can trust the files that the process with this identity has left.
+func (s *Store) readStopMark(previous Identity) trust {
+	mark, err := vfs.ReadFile(s.fs, filepath.Join(s.dir, layout.StoppedFile), codec.MaxFile)
+	if err == nil && bytes.Equal(mark, previous.encode()) {
+		return trustSyncs
+	}
+	return trustCheckpoint
+}
+
+// watchedFS records that a directory sync has failed. Sealing and retention don't fail a log for that, but they leave
+// a rename that only the next start makes durable.
+type watchedFS struct {
+	vfs.FS
+	failed *atomic.Bool
+}
+
+func (w watchedFS) SyncDir(name string) error {
+	err := w.FS.SyncDir(name)
+	if err != nil {
+		w.failed.Store(true)
+	}
+	return err
+}
