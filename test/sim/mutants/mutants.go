@@ -156,7 +156,7 @@ var Metadata = []Mutant{
 		"		if at := a.resp.GetCopyOf(); at == \"none\" {\n",
 	}}},
 	{"Raft runs before a majority of the voters was asked about the disk", 100, []Edit{{
-		"cluster/meta/diskcheck.go", "		if !v.quorum() {\n", "		if m.ctx.Err() != nil {\n",
+		"cluster/meta/diskcheck.go", "		case !v.quorum():\n", "		case m.ctx.Err() != nil:\n",
 	}}},
 }
 
