@@ -35,6 +35,7 @@ func (n *Node) startSender() *liveness.Sender {
 	return liveness.StartSender(liveness.SenderConfig{
 		Interval:   beatInterval,
 		AckTimeout: 2 * n.cfg.NodeTimeout,
+		Leads:      n.meta.IsLeader,
 		Voters:     n.otherVoters,
 		Dial: func(ctx context.Context, to transport.Target) (*transport.Stream, error) {
 			ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
@@ -100,7 +101,7 @@ func (n *Node) freeBytes() uint64 {
 func (n *Node) beat() *peerpb.Beat {
 	h := n.health()
 	return &peerpb.Beat{
-		FreeBytes:     n.freeBytes(),
+		FreeBytes:     h.FreeBytes,
 		DiskOk:        !h.DiskFailing,
 		DiskStalledMs: uint32(min(h.DiskStalled, time.Hour) / time.Millisecond),
 		NoSpace:       h.NoSpace,

@@ -24,6 +24,8 @@ type SenderConfig struct {
 	// AckTimeout is how long to wait for an acknowledgement of any voter before all streams are opened again. 0
 	// waits until TCP gives up, which may take 15 minutes.
 	AckTimeout time.Duration
+	// Leads reports whether this node is the Raft leader, whose beats no voter acknowledges. Optional.
+	Leads func() bool
 	// Voters returns the present Raft voters without this node.
 	Voters func() []transport.Target
 	// Dial opens a heartbeat stream.
@@ -59,6 +61,8 @@ type link struct {
 	target transport.Target
 	cancel context.CancelFunc
 	poke   wait.Signal // send a beat immediately
+	// answered is when the voter last sent anything, by Clock.
+	answered atomic.Int64
 }
 
 // StartSender starts sending beats. Close stops it.
@@ -179,7 +183,7 @@ func (s *Sender) beat(ctx context.Context, l *link) error {
 	}
 	ring := &sentRing{}
 	received := make(chan error, 1)
-	go func() { received <- s.receive(stream, l.target.Name, ring) }()
+	go func() { received <- s.receive(stream, l, ring) }()
 	err = s.send(ctx, stream, l, ring, received)
 	_ = stream.Close() // ends receive too
 	<-received
@@ -192,8 +196,15 @@ var errSilent = errors.New("no voter acknowledges beats")
 // silent reports whether the streams should be opened again, because this one is old enough and no voter has
 // acknowledged a beat for AckTimeout. Only the leader acknowledges beats, so a single stream without
 // acknowledgements proves nothing. But if there are none on any stream, the stream to the leader must be broken.
-func (s *Sender) silent(opened time.Duration) bool {
-	return s.cfg.AckTimeout > 0 && s.cfg.Clock()-max(opened, time.Duration(s.acked.Load())) > s.cfg.AckTimeout
+//
+// The Raft leader itself gets no acknowledgements. It judges each stream by the answers with the time of day.
+func (s *Sender) silent(l *link, opened time.Duration) bool {
+	now, last, limit := s.cfg.Clock(), s.acked.Load(), s.cfg.AckTimeout
+	if s.cfg.Leads != nil && s.cfg.Leads() {
+		s.acked.Store(int64(now)) // the next leader gets the full timeout
+		last, limit = l.answered.Load(), limit+timeEvery*s.cfg.Interval
+	}
+	return s.cfg.AckTimeout > 0 && now-max(opened, time.Duration(last)) > limit
 }
 
 func (s *Sender) send(ctx context.Context, stream *transport.Stream, l *link, ring *sentRing,
@@ -202,7 +213,7 @@ func (s *Sender) send(ctx context.Context, stream *transport.Stream, l *link, ri
 	defer ticker.Stop()
 	opened := s.cfg.Clock()
 	for seq := uint64(1); ; seq++ {
-		if s.silent(opened) {
+		if s.silent(l, opened) {
 			return errSilent
 		}
 		beat := s.cfg.Beat()
@@ -224,7 +235,7 @@ func (s *Sender) send(ctx context.Context, stream *transport.Stream, l *link, ri
 	}
 }
 
-func (s *Sender) receive(stream *transport.Stream, from vtop.NodeName, ring *sentRing) error {
+func (s *Sender) receive(stream *transport.Stream, l *link, ring *sentRing) error {
 	for {
 		frame, err := stream.Recv()
 		if err != nil {
@@ -239,9 +250,10 @@ func (s *Sender) receive(stream *transport.Stream, from vtop.NodeName, ring *sen
 		if !ok {
 			continue
 		}
+		l.answered.Store(int64(s.cfg.Clock()))
 		at, sent := ring.get(ack.GetSeq())
 		if sent && ack.GetUnixMs() != 0 && s.cfg.Time != nil {
-			s.cfg.Time(from, at, reportOf(ack))
+			s.cfg.Time(l.target.Name, at, reportOf(ack))
 		}
 		if !ack.GetLeader() || !ack.GetQuorumVerified() {
 			continue

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
@@ -77,6 +78,8 @@ type answering struct {
 	mu      sync.Mutex
 	streams int
 	answers func(stream int) bool
+	// sendsTime makes it answer with the time of day, as every reachable voter does.
+	sendsTime bool
 }
 
 func (a *answering) opened() int {
@@ -101,6 +104,9 @@ func (a *answering) serve(_ context.Context, s *transport.Stream) {
 		if err != nil || !ok {
 			return
 		}
+		if a.sendsTime && beat.GetSeq()%timeEvery == 1 {
+			_ = (&inbound{stream: s}).sendTime(beat.GetSeq(), wallclock.Report{}) // after an error, Recv fails too
+		}
 		if answer && (s.SendControl(&peerpb.BeatAck{Seq: beat.GetSeq(), Leader: true, QuorumVerified: true,
 			Term: 1}) != nil || s.Flush() != nil) {
 			return
@@ -110,6 +116,10 @@ func (a *answering) serve(_ context.Context, s *transport.Stream) {
 
 // beating runs fn in virtual time, with a node that sends beats to voters.
 func beating(t *testing.T, voters map[vtop.NodeName]*answering, fn func(extended func() time.Duration)) {
+	beatingAs(t, false, voters, fn)
+}
+
+func beatingAs(t *testing.T, leader bool, voters map[vtop.NodeName]*answering, fn func(func() time.Duration)) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		clock := func() time.Duration { return time.Since(began) + time.Hour }
@@ -141,7 +151,7 @@ func beating(t *testing.T, voters map[vtop.NodeName]*answering, fn func(extended
 		var mu sync.Mutex
 		var last time.Duration
 		s := StartSender(SenderConfig{
-			Interval: 500 * time.Millisecond, AckTimeout: 6 * time.Second,
+			Interval: 500 * time.Millisecond, AckTimeout: 6 * time.Second, Leads: func() bool { return leader },
 			Voters: func() []transport.Target { return targets },
 			Dial: func(ctx context.Context, to transport.Target) (*transport.Stream, error) {
 				return dialer.DialStream(ctx, to, transport.Heartbeat)
@@ -197,4 +207,16 @@ func TestSender_KeepsStreamsToRaftFollowers(t *testing.T) {
 				t.Fatalf("%d streams to a voter that does not lead; extended from %s", n, extended())
 			}
 		})
+}
+
+func TestSender_RaftLeaderReplacesOnlyBrokenStreams(t *testing.T) {
+	never := func(int) bool { return false }
+	working, broken := &answering{answers: never, sendsTime: true}, &answering{answers: never}
+	beatingAs(t, true, map[vtop.NodeName]*answering{"v": working, "w": broken}, func(func() time.Duration) {
+		time.Sleep(time.Minute)
+		if working.opened() != 1 || broken.opened() < 2 {
+			t.Fatalf("%d streams to the voter that answers, want 1; %d to the silent one, want several", working.opened(),
+				broken.opened())
+		}
+	})
 }

@@ -219,7 +219,7 @@ func (p *process) join(ctx context.Context) {
 	p.mux.HandleStream(transport.Replication, engine.Receiver.ServeStream)
 	p.sender.Store(liveness.StartSender(liveness.SenderConfig{
 		Interval: beatInterval, AckTimeout: 2 * nodeTimeout, Voters: p.others, Beat: p.beat, Extend: p.extend,
-		Gone:  func(vtop.NodeName) {},
+		Gone: func(vtop.NodeName) {}, Leads: quorum{p}.IsLeader,
 		Clock: p.host.world.clock, Log: p.log,
 		Dial: func(ctx context.Context, to transport.Target) (*transport.Stream, error) {
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
