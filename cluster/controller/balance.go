@@ -3,11 +3,18 @@ package controller
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
 )
+
+// evenShares is the last input for which balancing found nothing to move.
+type evenShares struct {
+	index uint64
+	disks []placement.Disk
+}
 
 // balanceReplicas moves a few replicas to nodes that have less than their share. It is only called if no range
 // needs a repair.
@@ -24,8 +31,15 @@ func (h *targeter) balanceReplicas(ctx context.Context) {
 				h.now-c.fitSince[n.Name] < c.cfg.HomeAfter})
 		}
 	}
+	if c.even.index == h.state.Index() && slices.Equal(c.even.disks, disks) {
+		return
+	}
+	moves := Moves(h.state, disks, c.cfg.MaxHeals-h.running)
+	if len(moves) == 0 {
+		c.even = evenShares{h.state.Index(), disks}
+	}
 	var aims []aim
-	for _, m := range Moves(h.state, disks, c.cfg.MaxHeals-h.running) {
+	for _, m := range moves {
 		if h.now < c.again[subject{m.Range, m.To}].due {
 			continue // a recent attempt failed
 		}
@@ -42,9 +56,13 @@ func (h *targeter) balanceReplicas(ctx context.Context) {
 // steady reports whether all nodes that are in a target are active and alive. Balancing waits for a node that
 // restarts.
 func (h *targeter) steady() bool {
-	steady := map[vtop.NodeName]bool{}
+	steady, all := map[vtop.NodeName]bool{}, true
 	for n := range h.state.Nodes() {
 		steady[n.Name] = h.fit(n.Name)
+		all = all && steady[n.Name]
+	}
+	if all {
+		return true
 	}
 	for r := range h.state.Ranges() {
 		for _, node := range r.Target {

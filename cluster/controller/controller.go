@@ -59,7 +59,7 @@ type Config struct {
 	// Interval is the time between beats. LogEndTimeout limits the wait for log ends.
 	Interval, LogEndTimeout time.Duration
 	// PromotionDeadline is the time that a new holder has to start its epoch. It doubles for each holder that
-	// fails to.
+	// fails to, and is extended while the holder starts other epochs.
 	PromotionDeadline time.Duration
 	// BalanceEvery is the time between two rounds that balance leases or replicas. HomeAfter is how long a node
 	// must have been fit before balancing gives it leases or replicas.
@@ -84,8 +84,12 @@ type Controller struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
+	// The ranges that may need a new holder, a return to their preferred node, or a new target.
+	leases, away, targets worklist
+
 	// Used only by the goroutine of place.
 	attempts map[vtop.Range]attempt
+	progress map[vtop.NodeName]progress
 	fitSince map[vtop.NodeName]time.Duration
 	balanced time.Duration
 	// slotsBalanced is when slots with groups were last balanced, unplaced are the slots that no node can take.
@@ -94,18 +98,11 @@ type Controller struct {
 	// healed and spread are the times of the last repair round and the last balancing round.
 	healed, spread time.Duration
 	again          map[subject]again
+	even           evenShares
 
 	mu      sync.Mutex
 	stuck   map[vtop.Range]string
 	healing Healing
-}
-
-// attempt is a granted lease whose epoch has not started yet.
-type attempt struct {
-	epoch    vtop.Epoch
-	since    time.Duration
-	deadline time.Duration // time to start the epoch
-	failed   vtop.NodeName // the previous holder, if it did not start its epoch
 }
 
 // Start starts the controller. Close stops it.
@@ -120,14 +117,9 @@ func Start(cfg Config) *Controller {
 	c := &Controller{
 		cfg: cfg, wake: wait.NewSignal(), cancel: cancel,
 		attempts: map[vtop.Range]attempt{}, fitSince: map[vtop.NodeName]time.Duration{}, stuck: map[vtop.Range]string{},
-		again: map[subject]again{},
+		again: map[subject]again{}, progress: map[vtop.NodeName]progress{},
 	}
-	cfg.Machine.Observe(func(ch fsm.Change) {
-		if groupsAlone(ch) {
-			return // consumers commit often, and leases don't depend on it
-		}
-		c.Wake()
-	})
+	cfg.Machine.Observe(c.observe)
 	c.wg.Add(2)
 	go c.acknowledge(ctx)
 	go c.place(ctx)
@@ -152,6 +144,27 @@ func (c *Controller) Stuck() map[vtop.Range]string {
 		out[r] = why
 	}
 	return out
+}
+
+// observe runs on the state machine's apply goroutine.
+func (c *Controller) observe(ch fsm.Change) {
+	if groupsAlone(ch) {
+		return // consumers commit often, and leases don't depend on it
+	}
+	if ch.Nodes || ch.Restored {
+		c.checkAll()
+	}
+	c.leases.add(ch.Ranges...)
+	c.away.add(ch.Ranges...)
+	c.targets.add(ch.Ranges...)
+	c.Wake()
+}
+
+// checkAll makes the next checks look at every range.
+func (c *Controller) checkAll() {
+	c.leases.addAll()
+	c.away.addAll()
+	c.targets.addAll()
 }
 
 // groupsAlone reports whether only consumer groups changed.
@@ -233,6 +246,7 @@ func (c *Controller) now() time.Duration {
 
 // forget drops the state that only a leader needs.
 func (c *Controller) forget() {
+	c.checkAll()
 	clear(c.attempts)
 	clear(c.fitSince)
 	clear(c.again)

@@ -17,6 +17,9 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
+// maxAsks is the number of ranges that a node accepts in one request for log ends.
+const maxAsks = 4096
+
 // world is a controller with a real state machine, and a Raft group of one node that accepts every command.
 type world struct {
 	t       *testing.T
@@ -137,11 +140,14 @@ func runJudging(t *testing.T, silence, after time.Duration, fn func(w *world)) {
 		w.control = Start(Config{
 			Self: "n1", Machine: w.machine, Quorum: w, Tracker: w.tracker, Receiver: receiver,
 			SelfHealth: func() liveness.Health { return liveness.Health{Incarnation: 1} },
-			LogEnds: func(_ context.Context, node vtop.NodeName, _ []Ask) ([]LogEnd, error) {
+			LogEnds: func(_ context.Context, node vtop.NodeName, asks []Ask) ([]LogEnd, error) {
 				w.mu.Lock()
 				defer w.mu.Unlock()
 				if w.silent[node] {
 					return nil, errors.New("silent")
+				}
+				if len(asks) > maxAsks {
+					return nil, vtop.ErrOverloaded
 				}
 				return w.ends[node], nil
 			},

@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -17,7 +18,7 @@ import (
 const proposeTimeout = 5 * time.Second
 
 // grantChunk is the maximum number of leases in one command. It limits the size of Raft entries, and lets other
-// proposals through.
+// proposals through. It also keeps requests for log ends below the 4,096 ranges that a node accepts.
 const grantChunk = 1000
 
 // needy is a range that needs a new holder, and the reason.
@@ -27,72 +28,58 @@ type needy struct {
 	avoid  vtop.NodeName
 }
 
-// round checks all leases. Coordinators come first, because they take only one command and no requests to other
+// round checks the leases. Coordinators come first, because they take only one command and no requests to other
 // nodes.
 func (c *Controller) round(ctx context.Context) {
-	state := c.cfg.Machine.State()
-	nodes := c.nodes(state)
-	c.coordinate(ctx, state, nodes)
-	need := c.needy(state)
-	if len(need) > 0 {
-		c.grant(ctx, state, nodes, need)
-		return
-	}
-	if now := c.now(); now-c.balanced >= c.cfg.BalanceEvery {
+	v := c.take(&c.leases)
+	nodes := c.nodes(v)
+	c.coordinate(ctx, v.state, nodes)
+	need := c.needy(v)
+	c.noteStuck(v.state, c.grant(ctx, v.state, nodes, need))
+	if now := c.now(); len(need) == 0 && now-c.balanced >= c.cfg.BalanceEvery {
 		c.balanced = now
-		c.balance(ctx, state, nodes)
+		c.balance(ctx, nodes)
 	}
 }
 
-// nodes returns the present condition of all registered nodes.
-func (c *Controller) nodes(state *fsm.State) []placement.Node {
+// nodes returns the present condition of all registered nodes. It does not count their leases.
+func (c *Controller) nodes(in view) []placement.Node {
 	now := c.now()
-	leases := map[vtop.NodeName]int{}
-	for r := range state.Ranges() {
-		if r.Lease.Holder != "" {
-			leases[r.Lease.Holder]++
-		}
-	}
 	var out []placement.Node
-	for n := range state.Nodes() {
-		v := c.cfg.Tracker.Verdict(n.Name)
+	for n := range in.state.Nodes() {
+		v := in.verdicts[n.Name]
 		fit := v.Alive && n.State == fsm.NodeActive && v.Incarnation == n.Incarnation
 		if !fit {
 			delete(c.fitSince, n.Name)
 		} else if _, ok := c.fitSince[n.Name]; !ok {
 			c.fitSince[n.Name] = now
 		}
-		out = append(out, placement.Node{Name: n.Name, Incarnation: n.Incarnation, Fit: fit, HasRoom: fit && v.HasRoom,
-			Leases: leases[n.Name]})
+		out = append(out, placement.Node{Name: n.Name, Incarnation: n.Incarnation, Fit: fit, HasRoom: fit && v.HasRoom})
 	}
 	return out
 }
 
 // needy returns the ranges whose holder has failed, has a full disk, or did not start its epoch in time.
-func (c *Controller) needy(state *fsm.State) []needy {
-	verdicts := map[vtop.NodeName]liveness.Verdict{}
-	for n := range state.Nodes() {
-		verdicts[n.Name] = c.cfg.Tracker.Verdict(n.Name)
-	}
+func (c *Controller) needy(v view) []needy {
+	now := c.now()
+	c.noteStarts(v.state, now)
 	var out []needy
-	for r := range state.Ranges() {
-		reason := holderLost(state, verdicts, r)
+	for _, r := range v.ranges {
+		reason := holderLost(v.state, v.verdicts, r)
 		if reason == "" {
-			reason = holderFull(state, verdicts, r)
+			reason = holderFull(v.state, v.verdicts, r)
 		}
-		if reason != "" {
+		switch {
+		case reason != "":
 			delete(c.attempts, r.ID)
 			out = append(out, needy{r: r, reason: reason})
+		case r.Started:
 			continue
-		}
-		if r.Started {
-			delete(c.attempts, r.ID)
-			continue
-		}
-		if late, avoid := c.late(r); late {
+		case c.late(r, now):
 			out = append(out, needy{r: r, reason: fmt.Sprintf("%s did not start epoch %d in time", r.Lease.Holder,
-				r.Lease.Epoch), avoid: avoid})
+				r.Lease.Epoch), avoid: r.Lease.Holder})
 		}
+		c.leases.add(r.ID)
 	}
 	return out
 }
@@ -144,42 +131,44 @@ func holderFull(state *fsm.State, verdicts map[vtop.NodeName]liveness.Verdict, r
 	return ""
 }
 
-// late reports whether the holder has exceeded the time to start its epoch.
-func (c *Controller) late(r *fsm.Range) (bool, vtop.NodeName) {
-	now := c.now()
-	a, ok := c.attempts[r.ID]
-	if !ok || a.epoch != r.Lease.Epoch {
-		deadline := c.cfg.PromotionDeadline
-		if ok && a.failed != "" {
-			deadline = min(2*a.deadline, time.Minute)
+// grant chooses new holders and proposes the grants, grantChunk ranges at a time. It returns the ranges that no voter
+// can lead, and why they need a holder.
+func (c *Controller) grant(ctx context.Context, state *fsm.State, nodes []placement.Node,
+	need []needy) map[vtop.Range]string {
+	if len(need) == 0 {
+		return nil
+	}
+	leases, stuck := map[vtop.NodeName]int{}, map[vtop.Range]string{}
+	for r := range state.Ranges() {
+		leases[r.Lease.Holder]++
+	}
+	for chunk := range slices.Chunk(need, grantChunk) {
+		for i := range nodes {
+			nodes[i].Leases = leases[nodes[i].Name]
 		}
-		c.attempts[r.ID] = attempt{epoch: r.Lease.Epoch, since: now, deadline: deadline, failed: a.failed}
-		return false, ""
+		ends := c.positions(ctx, nodes, chunk)
+		ranges, reasons := describeAll(chunk, ends)
+		grants, left := placement.Plan(nodes, ranges)
+		for _, r := range left {
+			stuck[r] = reasons[r]
+		}
+		for _, g := range grants {
+			leases[g.Holder]++
+		}
+		if len(grants) > 0 && ctx.Err() == nil {
+			c.propose(ctx, grants, reasons, ends)
+		}
 	}
-	if now-a.since < a.deadline {
-		return false, ""
-	}
-	a.failed = r.Lease.Holder
-	c.attempts[r.ID] = a
-	return true, r.Lease.Holder
+	return stuck
 }
 
-// grant chooses new holders and proposes the grants, at most grantChunk per command.
-func (c *Controller) grant(ctx context.Context, state *fsm.State, nodes []placement.Node, need []needy) {
-	ends := c.positions(ctx, nodes, need)
-	var ranges []placement.Range
-	reasons := make(map[vtop.Range]string, len(need))
+func describeAll(need []needy, ends positions) (ranges []placement.Range, reasons map[vtop.Range]string) {
+	reasons = make(map[vtop.Range]string, len(need))
 	for _, n := range need {
 		ranges = append(ranges, describe(n.r, ends, n.avoid))
 		reasons[n.r.ID] = n.reason
 	}
-	grants, stuck := placement.Plan(nodes, ranges)
-	c.noteStuck(state, stuck, reasons)
-	for len(grants) > 0 && ctx.Err() == nil {
-		chunk := grants[:min(len(grants), grantChunk)]
-		grants = grants[len(chunk):]
-		c.propose(ctx, chunk, reasons, ends)
-	}
+	return ranges, reasons
 }
 
 func (c *Controller) propose(ctx context.Context, grants []placement.Grant, reasons map[vtop.Range]string,
@@ -296,15 +285,15 @@ func (c *Controller) positions(ctx context.Context, nodes []placement.Node, need
 	return out
 }
 
-func (c *Controller) noteStuck(state *fsm.State, stuck []vtop.Range, reasons map[vtop.Range]string) {
+func (c *Controller) noteStuck(state *fsm.State, stuck map[vtop.Range]string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	old := c.stuck
 	c.stuck = make(map[vtop.Range]string, len(stuck))
-	for _, r := range stuck {
-		c.stuck[r] = reasons[r] + "; no voter is alive and healthy"
+	for r, reason := range stuck {
+		c.stuck[r] = reason + "; no voter is alive and healthy"
 		if old[r] == "" {
-			c.cfg.Log.Warn("range has no voter that can lead", "range", state.RangeName(r), "reason", reasons[r])
+			c.cfg.Log.Warn("range has no voter that can lead", "range", state.RangeName(r), "reason", reason)
 		}
 	}
 }

@@ -13,8 +13,8 @@ import (
 )
 
 // balance returns a few leases to their preferred nodes, if these have been fit for a while.
-func (c *Controller) balance(ctx context.Context, state *fsm.State, nodes []placement.Node) {
-	now := c.now()
+func (c *Controller) balance(ctx context.Context, nodes []placement.Node) {
+	v, now := c.take(&c.away), c.now()
 	for i := range nodes {
 		if since, ok := c.fitSince[nodes[i].Name]; !ok || now-since < c.cfg.HomeAfter {
 			nodes[i].HasRoom = false // it keeps its leases, but gets none back yet
@@ -24,29 +24,22 @@ func (c *Controller) balance(ctx context.Context, state *fsm.State, nodes []plac
 	for _, n := range nodes {
 		home[n.Name] = n.HasRoom
 	}
-	limit := max(1, state.RangeCount()/20)
+	limit := min(max(1, v.state.RangeCount()/20), grantChunk)
 	var away []needy
-	for r := range state.Ranges() {
-		if r.GrantReason == transferReason {
-			continue // an operator moved it there
+	for _, r := range v.ranges {
+		if !r.Started || len(r.Target) == 0 || r.Target[0] == r.Lease.Holder || r.GrantReason == transferReason {
+			continue
 		}
-		if r.Started && len(r.Target) > 0 && r.Target[0] != r.Lease.Holder && home[r.Target[0]] {
+		c.away.add(r.ID)
+		if home[r.Target[0]] && len(away) < 4*limit {
 			away = append(away, needy{r: r, reason: "return to the preferred node"})
-		}
-		if len(away) == 4*limit {
-			break
 		}
 	}
 	if len(away) == 0 {
 		return
 	}
 	ends := c.positions(ctx, nodes, away)
-	var ranges []placement.Range
-	reasons := map[vtop.Range]string{}
-	for _, n := range away {
-		ranges = append(ranges, describe(n.r, ends, ""))
-		reasons[n.r.ID] = n.reason
-	}
+	ranges, reasons := describeAll(away, ends)
 	if moves := placement.Balance(nodes, ranges, limit); len(moves) > 0 {
 		c.propose(ctx, moves, reasons, ends)
 	}

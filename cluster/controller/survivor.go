@@ -16,11 +16,12 @@ func (h *targeter) keepSurvivors(ctx context.Context) {
 	if h.state.Heal().Paused {
 		return
 	}
-	for r := range h.state.Ranges() {
+	for _, r := range h.ranges {
 		kept, why := h.survivor(r)
 		if why == "" {
 			continue
 		}
+		h.c.targets.add(r.ID)
 		end, err := h.logEnd(ctx, r, kept)
 		if err == nil && end < max(r.Floor, r.SettleMark) {
 			err = fmt.Errorf("its log ends at offset %d, but records up to %d may have been acknowledged", end,

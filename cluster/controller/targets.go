@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster/liveness"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
 )
@@ -65,16 +65,15 @@ type again struct {
 	due   time.Duration
 }
 
-// targeter is one round that checks the targets of all ranges.
+// targeter is one round that checks the targets of ranges.
 type targeter struct {
-	c        *Controller
-	state    *fsm.State
-	now      time.Duration
-	verdicts map[vtop.NodeName]liveness.Verdict
-	sites    []placement.Site
-	racks    map[vtop.NodeName]string
-	running  int
-	stuck    map[vtop.Range]string
+	view
+	c       *Controller
+	now     time.Duration
+	sites   func() []placement.Site // computed on first use
+	racks   map[vtop.NodeName]string
+	running int
+	stuck   map[vtop.Range]string
 }
 
 // retarget changes the targets of ranges whose nodes are gone, draining, too few or too many. It changes only a
@@ -91,11 +90,12 @@ func (c *Controller) retarget(ctx context.Context) {
 	h.transferLeases(ctx)
 	var aims []aim
 	needed := map[subject]bool{}
-	for r := range h.state.Ranges() {
+	for _, r := range h.ranges {
 		a, ok := h.aimFor(r)
 		if !ok {
 			continue
 		}
+		c.targets.add(r.ID)
 		if a.stuck != "" {
 			h.stuck[r.ID] = a.reason + "; " + a.stuck
 			continue
@@ -123,15 +123,27 @@ func (c *Controller) retarget(ctx context.Context) {
 
 func (c *Controller) newTargeter(now time.Duration) *targeter {
 	h := &targeter{
-		c: c, state: c.cfg.Machine.State(), now: now, verdicts: map[vtop.NodeName]liveness.Verdict{},
+		c: c, view: c.take(&c.targets), now: now,
 		racks: map[vtop.NodeName]string{},
 		stuck: map[vtop.Range]string{},
 	}
 	for job := range h.state.Repairs() {
+		if job.Active() {
+			c.targets.add(job.Range) // a job can end without a change of its range
+		}
 		if job.Active() && !job.Holes && job.Origin != fsm.OriginOperator {
 			h.running++
 		}
 	}
+	for n := range h.state.Nodes() {
+		h.racks[n.Name] = n.Rack
+	}
+	h.sites = sync.OnceValue(h.findSites)
+	return h
+}
+
+// findSites returns the nodes that can take a replica. It reads all ranges.
+func (h *targeter) findSites() (sites []placement.Site) {
 	replicas := map[vtop.NodeName]int{}
 	for r := range h.state.Ranges() {
 		for _, n := range r.Target {
@@ -139,20 +151,19 @@ func (c *Controller) newTargeter(now time.Duration) *targeter {
 		}
 	}
 	for n := range h.state.Nodes() {
-		v := c.cfg.Tracker.Verdict(n.Name)
-		h.verdicts[n.Name], h.racks[n.Name] = v, n.Rack
-		if n.State == fsm.NodeActive && h.alive(n) && v.HasRoom {
-			h.sites = append(h.sites, placement.Site{Name: n.Name, Rack: n.Rack, Replicas: replicas[n.Name]})
+		if h.fit(n.Name) && h.verdicts[n.Name].HasRoom {
+			sites = append(sites, placement.Site{Name: n.Name, Rack: n.Rack, Replicas: replicas[n.Name]})
 		}
 	}
-	return h
+	return sites
 }
 
 // take adds the planned replicas to the counts of their nodes.
 func (h *targeter) take(a aim) {
-	for i := range h.sites {
-		if name := h.sites[i].Name; slices.Contains(a.target, name) && !slices.Contains(a.r.Target, name) {
-			h.sites[i].Replicas++
+	sites := h.sites()
+	for i := range sites {
+		if name := sites[i].Name; slices.Contains(a.target, name) && !slices.Contains(a.r.Target, name) {
+			sites[i].Replicas++
 		}
 	}
 }
@@ -180,14 +191,18 @@ func (h *targeter) gone(name vtop.NodeName) string {
 	if !ok || n.State == fsm.NodeGone {
 		return fmt.Sprintf("%s was removed", name)
 	}
-	after := h.c.cfg.HealAfter
-	if n.Pending != nil {
-		after += claimGrace
-	}
-	if silent := h.verdicts[name].SilentFor; silent >= after {
+	if silent := h.verdicts[name].SilentFor; silent >= h.c.goneAfter(n) {
 		return fmt.Sprintf("%s has been silent for %s", name, silent.Round(time.Second))
 	}
 	return ""
+}
+
+// goneAfter returns how long a node may be silent before its replicas are rebuilt.
+func (c *Controller) goneAfter(n *fsm.Node) time.Duration {
+	if n.Pending != nil {
+		return c.cfg.HealAfter + claimGrace
+	}
+	return c.cfg.HealAfter
 }
 
 // aimFor returns the most urgent change of a range's target, if it needs one.
@@ -332,7 +347,7 @@ func (h *targeter) replace(r *fsm.Range, node vtop.NodeName, a aim) aim {
 
 // home finds a node for a replica, or returns the reason why no node can take it.
 func (h *targeter) home(r *fsm.Range, leaving vtop.NodeName) (home vtop.NodeName, why string) {
-	sites := slices.Clone(h.sites)
+	sites := slices.Clone(h.sites())
 	for i := range sites {
 		_, sites[i].Votes = r.VoterOn(sites[i].Name)
 	}
@@ -343,16 +358,17 @@ func (h *targeter) home(r *fsm.Range, leaving vtop.NodeName) (home vtop.NodeName
 // voter. The holder can't do this itself, because a leader never removes its own replica.
 func (h *targeter) transferLeases(ctx context.Context) {
 	var need []needy
-	for r := range h.state.Ranges() {
+	for _, r := range h.ranges {
 		holder := r.Lease.Holder
 		if r.Started && holder != "" && !slices.Contains(r.Target, holder) && h.mayTransfer(r, holder) {
+			h.c.targets.add(r.ID)
 			need = append(need, needy{r: r,
 				reason: fmt.Sprintf("%s is no longer in the range's target: %s", holder, r.TargetReason),
 				avoid:  holder})
 		}
 	}
 	if len(need) > 0 {
-		h.c.grant(ctx, h.state, h.c.nodes(h.state), need)
+		h.c.grant(ctx, h.state, h.c.nodes(h.view), need)
 	}
 }
 

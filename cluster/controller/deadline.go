@@ -1,0 +1,67 @@
+package controller
+
+import (
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+)
+
+const (
+	// Each epoch that a holder starts gives it startCredit more time for its other leases, up to maxCredit.
+	startCredit, maxCredit = 50 * time.Millisecond, 5 * time.Minute
+	// maxDeadline limits the doubling of Config.PromotionDeadline.
+	maxDeadline = time.Minute
+)
+
+// attempt is a granted lease whose epoch has not started yet.
+type attempt struct {
+	lease    vtop.Lease
+	since    time.Duration
+	deadline time.Duration // time to start the epoch, without credit
+	before   int           // the holder's progress.starts when the attempt began
+	failed   bool          // this holder or an earlier one was late
+}
+
+// progress counts the epochs that a node has started. last is the time of the latest one.
+type progress struct {
+	starts int
+	last   time.Duration
+}
+
+// noteStarts ends the attempts whose epoch has started or whose range was deleted.
+func (c *Controller) noteStarts(state *fsm.State, now time.Duration) {
+	for id, a := range c.attempts {
+		r, ok := state.Range(id)
+		if ok && !r.Started {
+			continue
+		}
+		delete(c.attempts, id)
+		if ok && r.Lease == a.lease {
+			c.progress[a.lease.Holder] = progress{starts: c.progress[a.lease.Holder].starts + 1, last: now}
+		}
+	}
+}
+
+// late reports whether the holder has exceeded the time to start its epoch. A node that gets thousands of leases
+// cannot start them all within the deadline, and moving them would only add work. So a holder is late if it has
+// started no epoch at all for the length of the deadline, or if the lease has also used up its credit. The second rule
+// moves a single stuck range away from a holder that keeps starting others.
+func (c *Controller) late(r *fsm.Range, now time.Duration) bool {
+	a, p := c.attempts[r.ID], c.progress[r.Lease.Holder]
+	if a.lease != r.Lease {
+		deadline := c.cfg.PromotionDeadline
+		if a.failed {
+			deadline = min(2*a.deadline, maxDeadline)
+		}
+		c.attempts[r.ID] = attempt{lease: r.Lease, since: now, deadline: deadline, before: p.starts, failed: a.failed}
+		return false
+	}
+	credit := min(time.Duration(p.starts-a.before)*startCredit, maxCredit)
+	if now < min(max(a.since, p.last), a.since+credit)+a.deadline {
+		return false
+	}
+	a.failed = true
+	c.attempts[r.ID] = a
+	return true
+}

@@ -1,0 +1,70 @@
+package controller
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+)
+
+// manyLeases creates a topic whose leases all go to n2, and returns its ranges.
+func (w *world) manyLeases(n int) []*fsm.Range {
+	id := vtop.UUID{8}
+	w.must(&fsm.CreateTopic{ID: id, Name: "many", Ranges: slices.Repeat([][]vtop.NodeName{{"n2", "n1", "n3"}}, n), At: 1})
+	w.pass(100 * time.Millisecond)
+	return slices.Collect(w.machine.State().RangesOfTopic(id))
+}
+
+func TestDeadline_FollowsTheProgressOfTheHolder(t *testing.T) {
+	const leases = 1200
+	for _, tc := range []struct {
+		name                 string
+		perSecond, stopAfter int
+		seconds, wantMoved   int
+	}{
+		{"a holder that makes progress keeps all leases", 60, leases, 30, 0},
+		{"a holder that stops loses the rest after one deadline", 600, 600, 7, 600},
+		{"a single stuck range moves", 120, leases - 1, 16, 1},
+		{"occasional starts do not keep the other leases", 1, 5, 7, leases - 5},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			run(t, func(w *world) {
+				ranges := w.manyLeases(leases)
+				for second := range tc.seconds {
+					for _, r := range ranges[min(second*tc.perSecond, tc.stopAfter):min((second+1)*tc.perSecond, tc.stopAfter)] {
+						w.apply(&fsm.StartEpochs{At: 1, Items: []fsm.EpochStart{{Range: r.ID, Epoch: r.Lease.Epoch}}})
+					}
+					w.pass(time.Second)
+				}
+				moved := slices.DeleteFunc(ranges, func(r *fsm.Range) bool {
+					now, _ := w.machine.State().Range(r.ID)
+					return now.Lease == r.Lease
+				})
+				if len(moved) != tc.wantMoved {
+					w.t.Fatalf("%d leases were granted again, want %d", len(moved), tc.wantMoved)
+				}
+			})
+		})
+	}
+}
+
+// A node refuses a request for more than 4,096 log ends. The new holders would then be chosen without them.
+func TestController_LargeFailoverUsesTheLogEnds(t *testing.T) {
+	run(t, func(w *world) {
+		start := &fsm.StartEpochs{At: 1}
+		for _, r := range w.manyLeases(maxAsks + 1) {
+			start.Items = append(start.Items, fsm.EpochStart{Range: r.ID, Epoch: r.Lease.Epoch})
+			w.set(func() { w.ends["n3"] = append(w.ends["n3"], LogEnd{Range: r.ID, End: 1, LastEpoch: 1}) })
+		}
+		w.must(start)
+		w.hush("n2")
+		w.pass(4 * time.Second)
+		for _, item := range start.Items {
+			if r, _ := w.machine.State().Range(item.Range); r.Lease.Holder != "n3" {
+				w.t.Fatalf("lease is %+v, want n3, which has the longest log", r.Lease)
+			}
+		}
+	})
+}

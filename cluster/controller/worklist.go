@@ -1,0 +1,82 @@
+package controller
+
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/liveness"
+	"github.com/vtop-log/vtop/fsm"
+)
+
+// worklist holds the ranges that one of the controller's checks must look at. If the check finds nothing to do for a
+// range, that stays true until the range or the condition of a node changes. So the range leaves the list until then.
+// The list has at most one entry per range (I13). The zero value lists all ranges.
+type worklist struct {
+	// conditions are those of the previous check. Only the goroutine of place uses them.
+	conditions []condition
+
+	mu     sync.Mutex
+	ranges map[vtop.Range]struct{} // nil means all ranges
+}
+
+// condition is everything about a node that decides whether a range needs attention. A check that depends on another
+// property of a verdict must add it here.
+type condition struct {
+	node                 *fsm.Node
+	incarnation          vtop.Incarnation
+	alive, hasRoom, gone bool
+}
+
+// view is the input of one check.
+type view struct {
+	state    *fsm.State
+	verdicts map[vtop.NodeName]liveness.Verdict
+	// ranges may need attention. They are in the order of State.Ranges.
+	ranges []*fsm.Range
+}
+
+func (w *worklist) add(ranges ...vtop.Range) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.ranges == nil {
+		return
+	}
+	for _, r := range ranges {
+		w.ranges[r] = struct{}{}
+	}
+}
+
+func (w *worklist) addAll() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.ranges = nil
+}
+
+// take empties a worklist. The caller must add the ranges again that still need attention.
+func (c *Controller) take(w *worklist) view {
+	w.mu.Lock()
+	listed := w.ranges
+	w.ranges = map[vtop.Range]struct{}{}
+	w.mu.Unlock()
+	// Read the state after the list, so that it includes every change that was listed.
+	v := view{state: c.cfg.Machine.State(), verdicts: map[vtop.NodeName]liveness.Verdict{}}
+	var conditions []condition
+	for n := range v.state.Nodes() {
+		verdict := c.cfg.Tracker.Verdict(n.Name)
+		v.verdicts[n.Name] = verdict
+		conditions = append(conditions, condition{node: n, incarnation: verdict.Incarnation, alive: verdict.Alive,
+			hasRoom: verdict.HasRoom, gone: verdict.SilentFor >= c.goneAfter(n)})
+	}
+	if listed == nil || !slices.Equal(conditions, w.conditions) {
+		w.conditions, v.ranges = conditions, slices.Collect(v.state.Ranges())
+		return v
+	}
+	for _, id := range slices.SortedFunc(maps.Keys(listed), vtop.Range.Compare) {
+		if r, ok := v.state.Range(id); ok {
+			v.ranges = append(v.ranges, r)
+		}
+	}
+	return v
+}
