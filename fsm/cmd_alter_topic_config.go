@@ -77,5 +77,8 @@ func (c *AlterTopicConfig) apply(t *tx) Outcome {
 	topic.Config = config
 	topic.ConfigVersion++
 	t.putTopic(&topic)
+	for r := range t.s.RangesOfTopic(topic.ID) {
+		t.ranges[r.ID] = struct{}{}
+	}
 	return Outcome{ConfigVersion: topic.ConfigVersion}
 }

@@ -57,6 +57,7 @@ func (c *LimitSealTimes) apply(t *tx) Outcome {
 		limited := *seg
 		limited.SealedAt = c.Latest
 		t.s.segments.Set(&limited)
+		t.ranges[c.Range] = struct{}{}
 	}
 	return Outcome{}
 }

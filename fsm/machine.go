@@ -43,7 +43,7 @@ type Change struct {
 	// Index is the State's.
 	Index uint64
 	// Ranges lists the ranges that changed in any way, in order. This includes created and deleted ranges, and changes of
-	// the segment catalogue. The slice is shared: do not write to it.
+	// the segment catalogue or the topic's settings. The slice is shared: do not write to it.
 	Ranges []vtop.Range
 	// Topics says that topics changed. Nodes says that nodes or the cluster changed, including a pause of healing.
 	// Repairs says that repair jobs or targets changed.

@@ -40,6 +40,13 @@ func (l *Log) Roll(e vtop.Epoch, now time.Time, maxAge time.Duration) (rolled bo
 	return rolled, err
 }
 
+// TailSince returns the time from which Roll counts the age of the tail, or zero if it has not seen a record there.
+func (l *Log) TailSince() time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.tailSince
+}
+
 // CloseAt makes a segment end at the given offset, by closing the tail if the log ends exactly there. It needs no
 // lease, because the offset is a segment boundary that is already in the catalogue. It does nothing if a segment
 // already begins at end. It returns vtop.ErrNotReady if the log has not reached end, and a *BoundaryError if end is

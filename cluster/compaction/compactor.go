@@ -116,21 +116,21 @@ func (c *Compactor) Forget(id vtop.Range) {
 }
 
 // Follow starts to bring a replica in line with the catalogue, if that is needed. Call it after each change of the
-// range, and regularly. It does not block.
-func (c *Compactor) Follow(st *fsm.State, rg *fsm.Range) {
+// range, and regularly while the log grows or Follow returns true. It does not block.
+func (c *Compactor) Follow(st *fsm.State, rg *fsm.Range) (busy bool) {
 	compacts := configOf(st, rg).Compact
 	if !compacts && !c.mayHaveOutputs(rg) {
-		return
+		return false
 	}
 	r, log := c.replicaOf(rg), c.cfg.Replicas.Log(rg.ID)
 	if log == nil {
-		return
+		return false
 	}
 	size := log.Info().Bytes
 	if before := r.size.Swap(size); compacts && before > 0 && size > before {
 		c.pace.wrote(size - before)
 	}
-	r.updateIfNeeded(rg, log)
+	return r.updateIfNeeded(rg, log)
 }
 
 // mayHaveOutputs reports whether a range can have compacted or prepared segments from an earlier cleanup policy.

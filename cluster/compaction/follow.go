@@ -71,17 +71,20 @@ type update struct {
 	err      error
 }
 
-// updateIfNeeded starts an update unless nothing has changed since the last one, or that one has just failed.
-func (r *replica) updateIfNeeded(rg *fsm.Range, log *storage.Log) {
+// updateIfNeeded starts an update unless nothing has changed since the last one, or that one has just failed. It
+// reports whether the log may differ from the catalogue.
+func (r *replica) updateIfNeeded(rg *fsm.Range, log *storage.Log) bool {
 	r.mu.Lock()
 	if rg.Lease.Holder != r.c.cfg.Self {
 		r.leading = failure{}
 	}
-	needed := r.matched != positionOf(log, rg) && !time.Now().Before(r.following.due)
+	differs := r.matched != positionOf(log, rg)
+	needed := differs && !time.Now().Before(r.following.due)
 	r.mu.Unlock()
 	if needed {
 		r.startUpdate(log)
 	}
+	return differs
 }
 
 // startUpdate returns the running update, or starts one.

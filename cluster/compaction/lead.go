@@ -24,13 +24,18 @@ const (
 
 // Lead starts a pass over a range that this node leads, if one is due. ctx ends with the leadership. No pass starts if
 // it would replace records at or above keep, which a repair has yet to copy. Lead does not block.
-func (c *Compactor) Lead(ctx context.Context, log *storage.Log, epoch vtop.Epoch, keep vtop.Offset) {
+//
+// If the range does not change, call Lead again soon if busy is true, and otherwise once Config.Expiry reaches next.
+// next is zero if time alone makes no pass due.
+func (c *Compactor) Lead(ctx context.Context, log *storage.Log, epoch vtop.Epoch,
+	keep vtop.Offset) (busy bool, next time.Time) {
 	r := c.find(log.Range())
 	if r == nil || !r.queued.CompareAndSwap(false, true) {
-		return
+		return r != nil, next
 	}
 	p := &pass{replica: r, ctx: ctx, log: log, epoch: epoch, keep: keep, limit: roundBytes}
 	due := p.plan()
+	busy, next = due || p.doubt != nil, p.at
 	r.mu.Lock()
 	if !due {
 		r.leading = failure{}
@@ -43,6 +48,7 @@ func (c *Compactor) Lead(ctx context.Context, log *storage.Log, epoch vtop.Epoch
 	if !due || !c.cfg.Go(func() { p.finish(p.run()) }) {
 		r.queued.Store(false)
 	}
+	return busy, next
 }
 
 // Running reports whether this node is running a pass over the range. A move of the log start would waste its round.
@@ -63,6 +69,10 @@ type pass struct {
 	// limit is the size of outputs that ends the next round. After repeated failures, a pass begins with one step and
 	// then doubles its rounds: a nearly full disk may have room for more outputs only after the first have freed some.
 	limit int64
+
+	// at is when the pass is due, or zero. doubt is set if it could not be planned, because the clock is not trusted.
+	at    time.Time
+	doubt error
 
 	planned compact.Log
 	params  compact.Pass
@@ -85,7 +95,7 @@ func (p *pass) state() (*fsm.State, *fsm.Range, error) {
 func (p *pass) plan() bool {
 	st, rg, err := p.state()
 	clock, doubt := p.c.cfg.Expiry()
-	if err != nil || doubt != nil {
+	if p.doubt = doubt; err != nil || doubt != nil {
 		return false
 	}
 	cfg := configOf(st, rg)
@@ -95,6 +105,9 @@ func (p *pass) plan() bool {
 	p.planned = LogOf(st, rg, cfg)
 	plan := p.planned.Plan(clock.Now.UnixMilli())
 	p.params = plan.Pass
+	if plan.Reason != "" {
+		p.at = time.UnixMilli(plan.At)
+	}
 	return plan.Due && plan.To <= p.keep
 }
 

@@ -24,6 +24,7 @@ func (e *Engine) Close(ctx context.Context) error {
 	cause := fmt.Errorf("%w: node %q is stopping", vtop.ErrClosed, e.self)
 	e.cancel(cause)
 	e.dirty.close()
+	e.unopened.close()
 	e.slow.close()
 	e.wgMu.Lock()
 	e.closed = true
@@ -54,7 +55,7 @@ func (e *Engine) drain(ctx context.Context) {
 }
 
 func (e *Engine) waiting() (n int) {
-	for _, s := range e.slots.all() {
+	for _, s := range e.agenda.slots() {
 		if ld := s.leading.Load(); ld != nil {
 			ld.mu.Lock()
 			n += ld.all.len() + ld.one.len()

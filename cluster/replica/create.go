@@ -1,10 +1,33 @@
 package replica
 
 import (
+	"slices"
+
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
 )
+
+// createChunk is the number of directories that are created together. It is small, so that the first ranges of a large
+// topic can start while the others are still being created.
+const createChunk = 64
+
+// runCreation creates the directories of new replicas, and then queues their slow steps.
+func (e *Engine) runCreation() {
+	for {
+		ranges, ok := e.unopened.takeAll()
+		if !ok {
+			return
+		}
+		for chunk := range slices.Chunk(ranges, createChunk) {
+			if e.ctx.Err() != nil {
+				return
+			}
+			e.createMissing(e.machine.State(), chunk)
+			e.slow.add(chunk...)
+		}
+	}
+}
 
 // createMissing creates the missing directories of this node's replicas that are allowed to start empty (I10). It
 // creates them together, so that the ranges of a new topic share a few fsyncs. If that fails, the slow step of each

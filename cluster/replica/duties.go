@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -48,8 +49,11 @@ func (e *Engine) runHousekeeping(due <-chan struct{}) {
 	}
 }
 
-// Duties runs one round of all duties now. In vtopd a timer runs them.
+// Duties runs one round of all duties now, for every range. In vtopd a timer runs them, for the active ranges.
 func (e *Engine) Duties(ctx context.Context) error {
+	for _, s := range e.slots.all() {
+		s.touch()
+	}
 	e.checkTimeouts(time.Now())
 	err := e.ReportFloors(ctx)
 	e.checkFiles()
@@ -59,13 +63,17 @@ func (e *Engine) Duties(ctx context.Context) error {
 
 // checkTimeouts fails the batches that have waited too long, and looks for stalled followers.
 func (e *Engine) checkTimeouts(now time.Time) {
-	for _, s := range e.slots.all() {
+	flows := map[*peer][]*flow{}
+	for _, s := range e.agenda.slots() {
 		if ld := s.leading.Load(); ld != nil {
 			ld.expire(now)
+			for _, f := range *ld.flows.Load() {
+				flows[f.peer] = append(flows[f.peer], f)
+			}
 		}
 	}
-	for _, p := range e.sender.allPeers() {
-		p.watchdog(now, e.cfg.StallTimeout)
+	for p, of := range flows {
+		p.watchdog(of, now, e.cfg.StallTimeout)
 	}
 }
 
@@ -74,7 +82,7 @@ func (e *Engine) checkTimeouts(now time.Time) {
 func (e *Engine) ReportFloors(ctx context.Context) error {
 	var items []fsm.FloorReport
 	var of []*leadership
-	for _, s := range e.slots.all() {
+	for _, s := range e.agenda.slots() {
 		if ld := s.leading.Load(); ld != nil {
 			if item, ok := ld.floorReport(); ok {
 				items, of = append(items, item), append(of, ld)
@@ -133,40 +141,66 @@ func (l *leadership) floorReport() (item fsm.FloorReport, ok bool) {
 	return item, !item.Equal(l.reported)
 }
 
-// housekeep runs the slow duties once for every range.
+// busy reports whether checkTimeouts or ReportFloors has work left for the leadership.
+func (l *leadership) busy() bool {
+	l.mu.Lock()
+	waiting := l.all.len()+l.one.len() > 0
+	l.mu.Unlock()
+	_, unreported := l.floorReport()
+	return waiting || unreported || slices.ContainsFunc(*l.flows.Load(), (*flow).needsWatchdog)
+}
+
+// housekeep runs the slow duties once for every active range.
 func (e *Engine) housekeep(ctx context.Context) {
 	if !e.caughtUp() {
 		return
 	}
-	defer e.holes.fill(ctx)
-	st := e.machine.State()
-	for _, s := range e.slots.all() {
+	clock, _ := e.cfg.Expiry()
+	e.agenda.ring(time.Now(), clock.Now)
+	slots := e.agenda.slots()
+	for _, s := range slots {
 		if ctx.Err() != nil || e.ctx.Err() != nil {
 			return
 		}
-		log := s.opened()
-		rg, ok := st.Range(s.r)
-		if !ok || log == nil || log.Err() != nil {
-			continue
-		}
-		// Normally the slow step closes a segment when it appears in the catalogue. A lagging follower cannot do
-		// that, because it does not have the segment's last record yet. If no later record arrives to start the next
-		// segment, this call is the only one that closes it.
-		e.closeCatalogued(st, s.r, log)
-		s.publish(st, log)
-		e.Compactor.Follow(st, rg)
-		if ld := s.leading.Load(); ld != nil {
-			e.leaderDuties(ctx, st, rg, ld)
-		}
+		e.agenda.visit(s, func() alarm { return e.replicaDuties(ctx, s) })
 	}
+	e.holes.fill(ctx, slots)
+}
+
+// replicaDuties runs the slow duties of one replica, and returns when any duty has work for it again.
+func (e *Engine) replicaDuties(ctx context.Context, s *slot) alarm {
+	st, log, ld := e.machine.State(), s.opened(), s.leading.Load()
+	rg, ok := st.Range(s.r)
+	if !ok || log == nil || log.Err() != nil {
+		return alarm{busy: ld != nil} // the slow step touches the slot when it opens the log
+	}
+	// Normally the slow step closes a segment when it appears in the catalogue. A lagging follower cannot do
+	// that, because it does not have the segment's last record yet. If no later record arrives to start the next
+	// segment, this call is the only one that closes it.
+	e.closeCatalogued(st, s.r, log)
+	s.publish(st, log)
+	next := alarm{busy: e.Compactor.Follow(st, rg)}
+	if ld != nil {
+		next = next.or(e.leaderDuties(ctx, st, rg, ld))
+		next.busy = next.busy || ld.busy() || !onTarget(rg)
+	}
+	next.busy = next.busy || unfinished(log)
+	return next
+}
+
+// unfinished reports whether a log has records to sync, a closed segment to seal, or a hole to repair.
+func unfinished(log *storage.Log) bool {
+	return log.Durable() < log.End() || slices.ContainsFunc(log.Segments(), func(s storage.SegmentInfo) bool {
+		return s.State == storage.SegmentClosed || s.Hole != ""
+	})
 }
 
 // leaderDuties runs the duties of one leadership. It is safe if the lease ends meanwhile: the metadata and the log both
 // refuse changes from an old epoch.
-func (e *Engine) leaderDuties(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *leadership) {
+func (e *Engine) leaderDuties(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *leadership) (next alarm) {
 	topic, ok := st.Topic(rg.ID.Topic)
 	if !ok {
-		return
+		return next
 	}
 	cfg := topicconfig.Parse(topic.Config)
 	ld.log.SetSegmentBytes(cfg.RollBytes())
@@ -177,21 +211,27 @@ func (e *Engine) leaderDuties(ctx context.Context, st *fsm.State, rg *fsm.Range,
 	}
 	if rolled, err := ld.log.Roll(ld.epoch, time.Now(), age); err != nil {
 		e.log.Debug("roll", "range", e.name(ld.r), "error", err)
+		next.busy = size > 0
 	} else if rolled {
 		ld.wakeFlows()
+	} else if since := ld.log.TailSince(); !since.IsZero() {
+		next.roll = since.Add(age)
 	}
 	ld.register(ctx, st, rg)
 	st = e.machine.State() // retention also applies to the segments that were just catalogued
 	if rg, ok = st.Range(ld.r); !ok {
-		return
+		return next
 	}
+	next.busy = next.busy || max(rg.CatalogueEnd, rg.LogStart) < base // segments are left to register
 	// Retention and compaction take turns, because deleting an input wastes a round. A full disk cannot wait.
 	full := e.fullDisk(rg)
 	hold := ld.repairs.check(st, ld.r, time.Now(), e.cfg.RepairHold, full)
-	if full != "" || !e.Compactor.Running(ld.r) {
-		e.retain(ctx, st, rg, ld, cfg, hold)
-		e.Compactor.Lead(ld.ctx, ld.log, ld.epoch, hold.until)
+	if full == "" && e.Compactor.Running(ld.r) {
+		return alarm{busy: true}
 	}
+	next = next.or(e.retain(ctx, st, rg, ld, cfg, hold))
+	busy, at := e.Compactor.Lead(ld.ctx, ld.log, ld.epoch, hold.until)
+	return next.or(alarm{busy: busy, expiry: at})
 }
 
 // tailOf returns the first offset and the size of the open segment.

@@ -41,6 +41,7 @@ type Engine struct {
 
 	cancel     context.CancelCauseFunc
 	dirty      *work       // ranges that changed in the metadata, for loop
+	unopened   *work       // ranges that may need a directory, for runCreation
 	targetsNow wait.Signal // a target, a repair job or a set of replicas has changed
 	admitting  atomic.Bool
 	metrics    metrics
@@ -53,10 +54,11 @@ func New(cfg Config) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &Engine{dirty: newWork(), targetsNow: wait.NewSignal()}
+	e := &Engine{dirty: newWork(), unopened: newWork(), targetsNow: wait.NewSignal()}
 	e.env = &env{
 		cfg: cfg, self: cfg.Self, machine: cfg.Machine, store: cfg.Store, log: cfg.Log.Named("replica"),
 		slots: &slotTable{engine: e, slots: make(map[vtop.Range]*slot)}, watches: newWatches(), slow: newWork(),
+		agenda: newAgenda(),
 	}
 	e.ctx, e.cancel = context.WithCancelCause(context.Background())
 	e.promoter, e.reporter = newPromoter(e), newReporter(e.env)
@@ -70,6 +72,7 @@ func New(cfg Config) (*Engine, error) {
 	e.admitting.Store(true)
 	e.machine.Observe(e.observe)
 	e.goroutine(e.loop)
+	e.goroutine(e.runCreation)
 	e.goroutine(e.promoter.run)
 	e.goroutine(e.reporter.run)
 	e.goroutine(e.runDuties)
@@ -87,7 +90,7 @@ func New(cfg Config) (*Engine, error) {
 // observe runs on the state machine's apply goroutine, so it only enqueues work.
 func (e *Engine) observe(c fsm.Change) {
 	e.dirty.add(c.Ranges...)
-	if c.Restored || c.Topics || c.Nodes {
+	if c.Restored || c.Nodes {
 		e.Wake()
 	}
 	if c.Repairs || c.Restored {
@@ -147,21 +150,22 @@ func (e *Engine) loop() {
 			e.updateRole(st, r)
 		}
 		e.promoter.wake.Send()
-		e.settleLater(st, ranges)
+		e.settleLater(ranges)
 	}
 }
 
-// settleLater queues the ranges for their slow step. If there are several, it first creates their missing directories
+// settleLater queues the ranges for their slow step. If there are several, their missing directories are first created
 // together.
-func (e *Engine) settleLater(st *fsm.State, ranges []vtop.Range) {
-	if len(ranges) < 2 {
-		e.slow.add(ranges...)
-		return
+func (e *Engine) settleLater(ranges []vtop.Range) {
+	var unopened []vtop.Range
+	for _, r := range ranges {
+		if s := e.slots.get(r, false); s != nil && s.opened() == nil && len(ranges) > 1 {
+			unopened = append(unopened, r)
+		} else {
+			e.slow.add(r)
+		}
 	}
-	e.goroutine(func() {
-		e.createMissing(st, ranges)
-		e.slow.add(ranges...)
-	})
+	e.unopened.add(unopened...)
 }
 
 // updateRole makes the role changes that need no waiting. The slow workers and the promoter do the rest.
@@ -171,6 +175,7 @@ func (e *Engine) updateRole(st *fsm.State, r vtop.Range) {
 	if s == nil {
 		return
 	}
+	defer s.touch()
 	if !ok {
 		gone := fmt.Errorf("%w: the metadata lists no replica of range %s on this node", vtop.ErrUnknownRange, r)
 		s.stopLeading(gone)

@@ -23,6 +23,7 @@ type env struct {
 	log     hclog.Logger
 	ctx     context.Context // ends when the engine closes
 	slots   *slotTable
+	agenda  *agenda
 	watches *watches
 	slow    *work // ranges that need a slow step
 

@@ -271,7 +271,7 @@ func TestPeer_WatchdogRebuildsAStuckStream(t *testing.T) {
 	p.mu.Unlock()
 	a.mustProduce(r, "y")
 	c.await("the watchdog to restart the stream", func() bool {
-		p.watchdog(time.Now().Add(time.Minute), time.Second)
+		a.engine.checkTimeouts(time.Now().Add(time.Minute))
 		return c.nodes["c"].store.Get(r).Durable() == 2
 	})
 	c.awaitSame("a", r)

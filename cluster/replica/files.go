@@ -7,8 +7,13 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// fileCheckRounds is the interval of checkFiles, in rounds of the duties.
-const fileCheckRounds = 3
+const (
+	// fileCheckRounds is the interval of checkFiles, in rounds of the duties.
+	fileCheckRounds = 3
+	// patrolSlots is the number of slots that are activated in turn in each of these intervals. The patrol finds the
+	// changes that no event announces: files that were removed from an idle replica, and a wall clock that was set back.
+	patrolSlots = 128
+)
 
 // runFileChecks periodically checks that the open files of the replicas were not removed or replaced. It has its own
 // goroutine, because it may block on the disk and must still notice a loss within seconds.
@@ -18,9 +23,11 @@ func (e *Engine) runFileChecks() {
 	}
 	tick := time.NewTicker(fileCheckRounds * e.cfg.DutyInterval)
 	defer tick.Stop()
+	var patrol []*slot
 	for {
 		select {
 		case <-tick.C:
+			patrol = e.patrol(patrol)
 			e.checkFiles()
 		case <-e.ctx.Done():
 			return
@@ -28,10 +35,22 @@ func (e *Engine) runFileChecks() {
 	}
 }
 
-// checkFiles checks the files of each log once. A replica whose files are gone is lost (I10), and its slow step stops
-// it from leading or following.
+// patrol activates the first slots of a tour and returns the others. After the last one, it begins a new tour.
+func (e *Engine) patrol(tour []*slot) []*slot {
+	if len(tour) == 0 {
+		tour = e.slots.all()
+	}
+	n := min(len(tour), patrolSlots)
+	for _, s := range tour[:n] {
+		s.touch()
+	}
+	return tour[n:]
+}
+
+// checkFiles checks the files of each log that was active since the last check. A replica whose files are gone is lost
+// (I10), and its slow step stops it from leading or following.
 func (e *Engine) checkFiles() {
-	for _, s := range e.slots.all() {
+	for _, s := range e.agenda.takeUnchecked() {
 		log := s.opened()
 		if log == nil || e.ctx.Err() != nil {
 			continue

@@ -63,6 +63,7 @@ type flow struct {
 	inflight  sentQueue
 	moved     time.Time // when the follower last made progress, or fell behind
 	stalled   bool      // the watchdog has restarted the flow, and Follow has not been sent yet
+	idle      bool      // the follower had every record at the last visit of the watchdog
 	retry     *time.Timer
 	refusals  int
 	why       error

@@ -35,6 +35,9 @@ func (e *Engine) Damaged(d storage.Damage) {
 		e.slow.add(d.Range)
 		return
 	}
+	if s := e.slots.get(d.Range, false); s != nil {
+		s.touch()
+	}
 	e.holes.found.Send()
 }
 
@@ -43,22 +46,22 @@ func (h *holeFiller) run() {
 	for {
 		select {
 		case <-h.found:
-			h.fill(h.ctx)
+			h.fill(h.ctx, h.agenda.slots())
 		case <-h.ctx.Done():
 			return
 		}
 	}
 }
 
-// fill requests a repair job for each replica of this node that has holes (I9). The job fetches only the missing
+// fill requests a repair job for each of the replicas that has holes (I9). The job fetches only the missing
 // segments. If this node leads the range and another voter is healthy, fill also releases the lease.
-func (h *holeFiller) fill(ctx context.Context) {
+func (h *holeFiller) fill(ctx context.Context, slots []*slot) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !h.caughtUp() {
 		return
 	}
-	for _, s := range h.slots.all() {
+	for _, s := range slots {
 		log := s.opened()
 		if log == nil || ctx.Err() != nil {
 			continue

@@ -154,6 +154,7 @@ func (l *leadership) raiseLocked(ready []waiter) []waiter {
 // that was paused may find old acknowledgements in its sockets, and must not act on them after its lease deadline. The
 // records stay in the log, and the client retries with the next leader.
 func (l *leadership) answer(ready []waiter, moved bool) {
+	l.slot.touch() // the quorum has changed, so the floor may need a report
 	if len(ready) > 0 {
 		start := l.log.Start()
 		err := l.slot.engine.machine.Leases().Hold(l.r, l.epoch, vtop.FenceLead, nothing)

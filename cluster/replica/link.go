@@ -93,6 +93,7 @@ func (f *link) append(a transport.Append, batches []byte) error {
 func (f *link) committed(hw vtop.Offset) {
 	if s := f.session.receiver.slots.get(f.r, false); s != nil {
 		s.noteCommitted(f.epoch, hw)
+		s.touch()
 	}
 	if f.hasReaders.Load() {
 		f.session.receiver.watches.moved(f.r)

@@ -35,7 +35,7 @@ type peer struct {
 	queue    []*flow
 	head     int
 	inflight int64
-	marks    bool // high watermarks need to be sent
+	marks    []*flow // their high watermarks need to be sent
 	stream   *transport.Stream
 	downErr  error
 }
@@ -99,10 +99,10 @@ func (p *peer) enqueueLocked(f *flow) {
 }
 
 // pop removes the next flow from the queue. It returns nil if the queue is empty or the connection's window is full.
-func (p *peer) pop() (f *flow, marks bool) {
+func (p *peer) pop() (f *flow, marks []*flow) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	marks, p.marks = p.marks, false
+	marks, p.marks = p.marks, nil
 	if p.head == len(p.queue) || p.inflight >= peerWindow {
 		return nil, marks
 	}

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -20,6 +21,8 @@ const (
 // Pressure measures how busy this node is with its clients.
 type Pressure struct {
 	*env
+	// synced is true if a log has synced records since the last measurement.
+	synced atomic.Bool
 
 	mu   sync.Mutex
 	at   time.Time
@@ -27,9 +30,8 @@ type Pressure struct {
 	// behind has an entry for each log that had unsynced data at the last measurement. The entry holds the log's
 	// durable end and the time when that value was first seen.
 	behind map[vtop.Range]backlog
-	// written is the sum of the durable ends of all logs at the last measurement. moved is when it last changed.
-	written vtop.Offset
-	moved   time.Time
+	// moved is the last measurement that found synced set.
+	moved time.Time
 }
 
 type backlog struct {
@@ -48,9 +50,8 @@ func (p *Pressure) Level() int {
 		return p.last
 	}
 	var oldest time.Duration
-	var written vtop.Offset
 	behind := make(map[vtop.Range]backlog)
-	for _, s := range p.slots.all() {
+	for _, s := range p.agenda.slots() {
 		if ld := s.leading.Load(); ld != nil {
 			oldest = max(oldest, ld.oldest(now))
 		}
@@ -59,7 +60,6 @@ func (p *Pressure) Level() int {
 			continue
 		}
 		end, durable, _ := log.Position()
-		written += durable
 		if durable < end {
 			was, known := p.behind[s.r]
 			if !known || was.durable != durable {
@@ -69,10 +69,10 @@ func (p *Pressure) Level() int {
 			oldest = max(oldest, now.Sub(was.since))
 		}
 	}
-	if written != p.written && now.Sub(p.at) < activeTime { // after a longer gap, the time of the write is unknown
+	if p.synced.Swap(false) && now.Sub(p.at) < activeTime { // after a longer gap, the time of the write is unknown
 		p.moved = now
 	}
-	p.at, p.behind, p.written = now, behind, written
+	p.at, p.behind = now, behind
 	p.last = int(min(100*oldest/pressureFull, 100))
 	if !p.moved.IsZero() && now.Sub(p.moved) < activeTime {
 		p.last = max(p.last, pressureActive)

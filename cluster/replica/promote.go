@@ -122,7 +122,7 @@ func (p *promoter) run() {
 			case <-p.engine.ctx.Done():
 				return
 			}
-			if !p.engine.goroutine(func() { p.chunk(chunk); <-p.room; p.wake.Send() }) {
+			if !p.engine.goroutine(func() { p.chunk(chunk); p.wake.Send() }) {
 				return
 			}
 			continue
@@ -142,6 +142,7 @@ func (p *promoter) run() {
 func (p *promoter) due(now time.Time) (chunk []*promotion, next time.Duration) {
 	st := p.engine.machine.State()
 	next = time.Hour
+	unopened := 0
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for r, pr := range p.pending {
@@ -160,9 +161,13 @@ func (p *promoter) due(now time.Time) (chunk []*promotion, next time.Duration) {
 			next = min(next, wait)
 			continue
 		}
-		if len(chunk) < promoteChunk {
-			pr.busy = true
-			chunk = append(chunk, pr)
+		pr.busy = true
+		chunk = append(chunk, pr)
+		if !rg.EverStarted() || pr.slot.opened() == nil {
+			unopened++ // the voters may have to create or open its log within Config.FenceTimeout
+		}
+		if len(chunk) == promoteChunk || unopened == createChunk {
+			return chunk, 0
 		}
 	}
 	return chunk, next
@@ -184,8 +189,16 @@ func (p *promoter) chunk(chunk []*promotion) {
 	defer cancel()
 	results, n := p.ask(ctx, chunk)
 	var later sync.WaitGroup
+	leave := sync.OnceFunc(func() { <-p.room })
+	defer leave()
+	undecided := len(chunk)
 	for range n {
-		p.advance(p.take(<-results), &later)
+		decided := p.take(<-results)
+		p.advance(decided, &later)
+		if undecided -= len(decided); undecided <= 0 {
+			later.Wait()
+			leave() // the next chunk does not wait for a silent voter that no majority needs
+		}
 	}
 	later.Wait()
 	now := time.Now()

@@ -103,6 +103,7 @@ func (e *Engine) Append(_ context.Context, r vtop.Range, clientEpoch vtop.Epoch,
 		refuse(e.appendRefused(err))
 		return
 	}
+	defer s.touch()
 	last := base + vtop.Offset(b.LastOffsetDelta())
 	if dup != nil {
 		base, last = dup.Base, dup.Last

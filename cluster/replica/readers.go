@@ -31,7 +31,7 @@ type readers struct {
 	due      vtop.Offset // the high watermark at the tick before; a follower that is below it lags
 }
 
-// tick is called once per Config.DutyInterval.
+// tick is called once per Config.DutyInterval while the slot is active.
 func (r *readers) tick(now time.Time, hw vtop.Offset) {
 	r.due, r.recent = r.recent, hw
 	if now.Sub(r.asked) > readerSilence {
@@ -115,6 +115,7 @@ func (l *leadership) admitReaders(id vtop.ReplicaID) (ok bool) {
 		if f.replica == id {
 			f.peer.mu.Lock()
 			f.readers.arrived(time.Now())
+			l.slot.touch()
 			ok = f.upToDateLocked()
 			f.peer.mu.Unlock()
 		}

@@ -17,9 +17,9 @@ import (
 // retain applies retention by time and by size: it moves the log start past the oldest catalogued segments. A segment's
 // age counts from when it was sealed. Retention by size keeps at least the configured bytes. Nothing expires by time
 // while the clock is not trusted. Segments that a running repair has yet to copy are kept; the metadata checks that
-// again, because a repair may begin at any moment.
+// again, because a repair may begin at any moment. retain returns when it has work again.
 func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *leadership, cfg topicconfig.Config,
-	hold hold) {
+	hold hold) (next alarm) {
 	clock, doubt := e.cfg.Expiry()
 	start, left := rg.LogStart, bytesAbove(ld.log, rg.LogStart)
 	for seg := range st.Catalogue(ld.r) {
@@ -28,6 +28,10 @@ func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *l
 		}
 		old := doubt == nil && cfg.RetentionTime >= 0 && clock.Now.Sub(time.UnixMilli(seg.SealedAt)) > cfg.RetentionTime
 		many := cfg.RetentionBytes >= 0 && left-seg.Bytes >= cfg.RetentionBytes
+		next.busy = next.busy || old || many
+		if cfg.RetentionTime >= 0 {
+			next.expiry = time.UnixMilli(seg.SealedAt).Add(cfg.RetentionTime)
+		}
 		if !old && !many || seg.End > min(rg.Floor, hold.until) {
 			break
 		}
@@ -43,9 +47,14 @@ func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *l
 				"overtakes", move.Overtakes)
 		}
 	}
-	if doubt == nil && clock.Proven {
-		e.limitSealTimes(ctx, st, ld, clock.Now)
+	last, ok := st.LastSegment(ld.r) // seal times never decrease along a range
+	if ok && (doubt != nil || time.UnixMilli(last.SealedAt).Sub(clock.Now) > wallclock.Tolerance) {
+		next.busy = true
+		if doubt == nil && clock.Proven {
+			e.limitSealTimes(ctx, ld, last, clock.Now)
+		}
 	}
+	return next
 }
 
 // fullDisk returns a message that names a replica's node whose disk is nearly full, or "" if all have space.
@@ -116,13 +125,9 @@ func (w *repairWatch) check(st *fsm.State, r vtop.Range, now time.Time, limit ti
 
 // limitSealTimes corrects seal times in the future, which come from a clock that was ahead. Otherwise retention by time
 // would keep these segments, and all later ones, until that time.
-func (e *Engine) limitSealTimes(ctx context.Context, st *fsm.State, ld *leadership, now time.Time) {
-	last, ok := st.LastSegment(ld.r) // seal times never decrease along a range
-	if !ok || time.UnixMilli(last.SealedAt).Sub(now) <= wallclock.Tolerance {
-		return
-	}
+func (e *Engine) limitSealTimes(ctx context.Context, ld *leadership, last *fsm.Segment, now time.Time) {
 	if ld.propose(ctx, &fsm.LimitSealTimes{Range: ld.r, Epoch: ld.epoch, Latest: now.UnixMilli()}) {
-		e.log.Warn("segments had a seal time in the future: they count as sealed now", "range", st.RangeName(ld.r),
+		e.log.Warn("segments had a seal time in the future: they count as sealed now", "range", e.name(ld.r),
 			"sealed_at", time.UnixMilli(last.SealedAt).UTC(), "now", now.UTC())
 	}
 }

@@ -55,6 +55,7 @@ func (src *Source) SealTail(ctx context.Context, _ transport.Caller,
 		return nil, src.closeRefused(ld, err)
 	}
 	ld.wakeFlows()
+	ld.slot.touch()
 	src.sealStep(r, SealClosed)
 	if err := src.awaitSealed(ctx, ld, closed.End); err != nil {
 		return nil, err

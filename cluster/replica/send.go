@@ -20,8 +20,8 @@ func (p *peer) send(ctx context.Context, stream *transport.Stream) error {
 	gathered := 0
 	for {
 		f, marks := p.pop()
-		if marks {
-			if err := p.sendMarks(stream); err != nil {
+		if len(marks) > 0 {
+			if err := p.sendMarks(stream, marks); err != nil {
 				return err
 			}
 			gathered++
@@ -66,6 +66,7 @@ func (p *peer) step(stream *transport.Stream, f *flow, buf *[]byte) (int, error)
 			f.moved = time.Now()
 		}
 		f.state, f.stalled = flowAsked, false
+		f.ld.slot.touch() // the watchdog waits for the answer
 		p.mu.Unlock()
 		return 128, stream.SendControl(&peerpb.Follow{
 			Handle: f.handle, Range: transport.RangeTo(f.ld.r), ReplicaId: uint64(f.replica), Epoch: int32(f.ld.epoch),
@@ -165,10 +166,10 @@ func (p *peer) sendReset(stream *transport.Stream, f *flow) (int, error) {
 }
 
 // sendMarks sends the high watermark to idle followers, so that a follower that is promoted starts with a recent one.
-func (p *peer) sendMarks(stream *transport.Stream) error {
+func (p *peer) sendMarks(stream *transport.Stream, flows []*flow) error {
 	var marks []transport.Mark
 	p.mu.Lock()
-	for _, f := range p.flows {
+	for _, f := range flows {
 		marks = f.appendMarkLocked(marks)
 	}
 	p.mu.Unlock()

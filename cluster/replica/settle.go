@@ -32,6 +32,7 @@ func (e *Engine) settle(r vtop.Range) {
 	if s == nil {
 		return
 	}
+	defer s.touch()
 	s.slow.Lock()
 	defer s.slow.Unlock()
 	st := e.machine.State() // read under the lock, so that it is not older than the log (I8)

@@ -27,6 +27,8 @@ type slot struct {
 
 	leading   atomic.Pointer[leadership]
 	following atomic.Pointer[link]
+	// touched is true if the slot is active and must stay so after the current visit: see agenda.
+	touched atomic.Bool
 
 	mu   sync.Mutex
 	role Role
@@ -218,6 +220,8 @@ func (s *slot) onDurable(log *storage.Log, err error) {
 		s.engine.failed(s, err)
 		return
 	}
+	s.touch()
+	s.engine.Pressure.synced.Store(true)
 	if ld := s.leading.Load(); ld != nil && ld.log == log {
 		ld.acknowledge(ld.self, log.Durable())
 		return

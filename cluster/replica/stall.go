@@ -11,7 +11,7 @@ import (
 // timeouts. The batches stay in the log and their outcome is unknown; the retry of an idempotent producer is
 // deduplicated.
 func (e *Engine) RefuseWaiting(why string) {
-	for _, s := range e.slots.all() {
+	for _, s := range e.agenda.slots() {
 		ld := s.leading.Load()
 		if ld == nil {
 			continue

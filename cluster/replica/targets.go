@@ -46,7 +46,7 @@ func (e *Engine) FollowTargets(ctx context.Context) (busy bool) {
 		return false
 	}
 	st := e.machine.State()
-	for _, s := range e.slots.all() {
+	for _, s := range e.agenda.slots() {
 		ld := s.leading.Load()
 		rg, ok := st.Range(s.r)
 		if ld == nil || !ok || rg.Lease.Epoch != ld.epoch || ctx.Err() != nil || onTarget(rg) {

@@ -10,18 +10,21 @@ import (
 
 // watchdog looks for lagging followers that make no progress (G7). It first asks them to follow again. If that does not
 // help, it closes the connection, so that the peer reconnects. It also has the high watermark sent to idle followers.
-func (p *peer) watchdog(now time.Time, timeout time.Duration) {
+func (p *peer) watchdog(flows []*flow, now time.Time, timeout time.Duration) {
 	p.mu.Lock()
 	var stalled *transport.Stream
-	for _, f := range p.flows {
+	p.marks = nil
+	for _, f := range flows {
 		hw := f.ld.highWatermark()
 		f.readers.tick(now, hw)
-		p.marks = p.marks || f.state == flowLive && f.committed < hw
-		idle := f.state == flowLive && !f.behind()
-		if idle || f.state == flowFresh || f.state == flowGone || f.state == flowPaused {
-			if idle {
-				f.moved = now
-			}
+		if f.state == flowLive && f.committed < hw {
+			p.marks = append(p.marks, f)
+		}
+		if f.idle {
+			f.moved = time.Now() // the slot may have rested since the last visit, which is not a stall
+		}
+		f.idle = f.state == flowLive && !f.behind()
+		if f.idle || f.state == flowFresh || f.state == flowGone || f.state == flowPaused {
 			continue
 		}
 		switch stuck := now.Sub(f.moved); {
@@ -42,4 +45,14 @@ func (p *peer) watchdog(now time.Time, timeout time.Duration) {
 		stalled.Close()
 	}
 	p.wake.Send()
+}
+
+// needsWatchdog reports whether the watchdog has work left for a flow. A flow without a connection has none: sending
+// its next Follow request touches the slot.
+func (f *flow) needsWatchdog() bool {
+	f.peer.mu.Lock()
+	defer f.peer.mu.Unlock()
+	hw := f.ld.highWatermark()
+	return f.state == flowAsked || f.state == flowLive && (!f.idle || f.behind() || f.committed < hw) ||
+		f.readers.due != hw || f.readers.present.Load()
 }

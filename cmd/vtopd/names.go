@@ -50,16 +50,21 @@ func (n *rangeNames) name(r vtop.Range) string {
 // follow takes the names from the applied metadata, and saves them when they have changed, until ctx ends.
 func (n *rangeNames) follow(ctx context.Context, state func() *fsm.State, log hclog.Logger) {
 	n.state.Store(&state)
+	var compared uint64 // the index of the last state that had the written names
 	for written := n.saved; ctx.Err() == nil; {
 		select {
 		case <-ctx.Done():
 		case <-time.After(saveNamesEvery):
 		}
-		names := map[string]string{}
-		for t := range state().Topics() {
+		st, names := state(), map[string]string{}
+		if st.Index() == compared {
+			continue
+		}
+		for t := range st.Topics() {
 			names[t.ID.String()] = t.Name
 		}
 		if len(names) == 0 || maps.Equal(names, written) { // the state is empty until the Raft log is applied
+			compared = st.Index()
 			continue
 		}
 		if err := n.save(names); err != nil {
