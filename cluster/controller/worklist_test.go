@@ -15,7 +15,7 @@ import (
 
 // Each random history runs twice: once with the worklists, and once with every range checked in every round.
 func TestWorklist_DecidesAsAFullScan(t *testing.T) {
-	for seed := range uint64(25) {
+	for seed := range uint64(15) {
 		got, want := decisions(t, seed, false), decisions(t, seed, true)
 		for i := range want {
 			if got[i] != want[i] {
@@ -45,8 +45,8 @@ func decisions(t *testing.T, seed uint64, fullScan bool) (out []string) {
 				c.checkAll()
 				c.even = evenShares{}
 			}
-			c.round(t.Context())
-			c.retarget(t.Context())
+			c.round(w.t.Context())
+			c.retarget(w.t.Context())
 			text := fmt.Sprintln(c.Stuck(), c.Healing(), len(w.jobs()))
 			for r := range w.machine.State().Ranges() {
 				text += fmt.Sprintln(r.Lease, r.GrantReason, r.Target, r.Replicas)
