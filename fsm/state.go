@@ -214,7 +214,15 @@ func (s *State) Deleted(id vtop.TopicID) bool {
 func (s *State) Tombstones() iter.Seq[*Tombstone] { return all(s.tombstones) }
 
 // Range finds a range.
-func (s *State) Range(id vtop.Range) (*Range, bool) { return s.ranges.Get(&Range{ID: id}) }
+func (s *State) Range(id vtop.Range) (*Range, bool) {
+	key := rangeKeys.Get().(*Range)
+	defer rangeKeys.Put(key)
+	key.ID = id
+	return s.ranges.Get(key)
+}
+
+// rangeKeys holds search keys. The tree compares entire Ranges, which are too large to allocate for each lookup.
+var rangeKeys = sync.Pool{New: func() any { return new(Range) }}
 
 // Ranges iterates over all ranges by topic id and index.
 func (s *State) Ranges() iter.Seq[*Range] { return all(s.ranges) }

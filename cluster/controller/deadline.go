@@ -10,6 +10,9 @@ import (
 const (
 	// Each epoch that a holder starts gives it startCredit more time for its other leases, up to maxCredit.
 	startCredit, maxCredit = 50 * time.Millisecond, 5 * time.Minute
+	// Each lease that a holder has yet to start adds backlogTime to its deadlines, up to maxBacklogTime: it must apply
+	// all the grants before it can start the first epoch.
+	backlogTime, maxBacklogTime = 3 * time.Millisecond, 15 * time.Second
 	// maxDeadline limits the doubling of Config.PromotionDeadline.
 	maxDeadline = time.Minute
 )
@@ -29,11 +32,13 @@ type progress struct {
 	last   time.Duration
 }
 
-// noteStarts ends the attempts whose epoch has started or whose range was deleted.
-func (c *Controller) noteStarts(state *fsm.State, now time.Duration) {
+// noteStarts ends the attempts whose epoch has started or whose range was deleted. It counts the others by holder.
+func (c *Controller) noteStarts(state *fsm.State, now time.Duration) map[vtop.NodeName]int {
+	backlog := map[vtop.NodeName]int{}
 	for id, a := range c.attempts {
 		r, ok := state.Range(id)
 		if ok && !r.Started {
+			backlog[r.Lease.Holder]++
 			continue
 		}
 		delete(c.attempts, id)
@@ -41,13 +46,14 @@ func (c *Controller) noteStarts(state *fsm.State, now time.Duration) {
 			c.progress[a.lease.Holder] = progress{starts: c.progress[a.lease.Holder].starts + 1, last: now}
 		}
 	}
+	return backlog
 }
 
 // late reports whether the holder has exceeded the time to start its epoch. A node that gets thousands of leases
 // cannot start them all within the deadline, and moving them would only add work. So a holder is late if it has
 // started no epoch at all for the length of the deadline, or if the lease has also used up its credit. The second rule
 // moves a single stuck range away from a holder that keeps starting others.
-func (c *Controller) late(r *fsm.Range, now time.Duration) bool {
+func (c *Controller) late(r *fsm.Range, backlog int, now time.Duration) bool {
 	a, p := c.attempts[r.ID], c.progress[r.Lease.Holder]
 	if a.lease != r.Lease {
 		deadline := c.cfg.PromotionDeadline
@@ -58,7 +64,8 @@ func (c *Controller) late(r *fsm.Range, now time.Duration) bool {
 		return false
 	}
 	credit := min(time.Duration(p.starts-a.before)*startCredit, maxCredit)
-	if now < min(max(a.since, p.last), a.since+credit)+a.deadline {
+	deadline := a.deadline + min(time.Duration(backlog)*backlogTime, maxBacklogTime)
+	if now < min(max(a.since, p.last), a.since+credit)+deadline {
 		return false
 	}
 	a.failed = true

@@ -25,9 +25,11 @@ func TestDeadline_FollowsTheProgressOfTheHolder(t *testing.T) {
 		seconds, wantMoved   int
 	}{
 		{"a holder that makes progress keeps all leases", 60, leases, 30, 0},
-		{"a holder that stops loses the rest after one deadline", 600, 600, 7, 600},
+		{"a holder that stops loses the rest after one deadline", 600, 600, 8, 600},
 		{"a single stuck range moves", 120, leases - 1, 16, 1},
-		{"occasional starts do not keep the other leases", 1, 5, 7, leases - 5},
+		{"occasional starts do not keep the other leases", 1, 8, 10, leases - 8},
+		{"many leases take longer to the first start", 0, 0, 8, 0},
+		{"a holder that never starts loses all leases", 0, 0, 10, leases},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			run(t, func(w *world) {

@@ -62,7 +62,7 @@ func (c *Controller) nodes(in view) []placement.Node {
 // needy returns the ranges whose holder has failed, has a full disk, or did not start its epoch in time.
 func (c *Controller) needy(v view) []needy {
 	now := c.now()
-	c.noteStarts(v.state, now)
+	backlog := c.noteStarts(v.state, now)
 	var out []needy
 	for _, r := range v.ranges {
 		reason := holderLost(v.state, v.verdicts, r)
@@ -75,7 +75,7 @@ func (c *Controller) needy(v view) []needy {
 			out = append(out, needy{r: r, reason: reason})
 		case r.Started:
 			continue
-		case c.late(r, now):
+		case c.late(r, backlog[r.Lease.Holder], now):
 			out = append(out, needy{r: r, reason: fmt.Sprintf("%s did not start epoch %d in time", r.Lease.Holder,
 				r.Lease.Epoch), avoid: r.Lease.Holder})
 		}

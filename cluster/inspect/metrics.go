@@ -103,10 +103,10 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 
 func (c *Collector) collectState(state *fsm.State, gauge func(*prometheus.Desc, float64, ...string)) {
 	leases, lost, pending, leaderless := 0, 0, 0, 0
-	for range state.LeasesOf(c.node.Self()) {
-		leases++
-	}
 	for r := range state.Ranges() {
+		if r.Lease.Holder == c.node.Self() {
+			leases++
+		}
 		if !r.Started {
 			leaderless++
 		}
