@@ -80,7 +80,7 @@ func (s *Store) createAll(metas []replicaMeta) ([]*Log, error) {
 	}
 	for i, meta := range metas {
 		if made[i] {
-			logs[i], errs[i] = s.addCreated(meta)
+			logs[i] = s.addCreated(meta)
 		}
 	}
 	return logs, errors.Join(errs...)
@@ -165,12 +165,11 @@ func (s *Store) renameNewDir(meta replicaMeta) error {
 	return s.fs.Rename(s.newDir(meta.rng).dir, final)
 }
 
-// addCreated opens a replica whose directory is durable.
-func (s *Store) addCreated(meta replicaMeta) (*Log, error) {
+// addCreated publishes a new replica whose directory and mark are durable. It is empty, so nothing has to be read.
+func (s *Store) addCreated(meta replicaMeta) *Log {
 	l := s.newLog(meta.rng, meta.replicaID)
-	if l.open(trustSyncs); l.Err() != nil {
-		return nil, l.Err()
-	}
+	l.marked = meta.base
+	l.applyRecoveryLocked(&recovery{log: l, meta: meta, end: meta.base, suspect: -1})
 	s.setLog(meta.rng, l)
-	return l, nil
+	return l
 }

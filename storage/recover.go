@@ -119,7 +119,7 @@ func (l *Log) applyRecoveryLocked(r *recovery) {
 		s.gone = true
 	}
 	if l.generation++; len(r.segs) == 0 || r.segs[len(r.segs)-1].state != SegmentTail {
-		r.segs = append(r.segs, l.newSegment(r.end)) // placeholder for a lost replica; never written
+		r.segs = append(r.segs, l.newSegment(r.end)) // the replica is new or lost
 	}
 	if r.producers == nil {
 		r.producers = producers.New(l.store.opt.producers())

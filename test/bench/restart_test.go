@@ -33,7 +33,8 @@ func BenchmarkCostRestart(b *testing.B) {
 		{"5000 ranges", 5000, 5000, 100},
 	} {
 		b.Run(load.name, func(b *testing.B) {
-			c := harness.Start(b, harness.Options{Nodes: 1})
+			// The default election timeout would add a random second or two, and hide the recovery behind it.
+			c := harness.Start(b, harness.Options{Nodes: 1, Flags: []string{"--raft-heartbeat", "100ms"}})
 			node := c.Nodes[0]
 			c.MustCtl("topic", "create", "restart", "--ranges", strconv.Itoa(load.ranges), "--replicas", "1")
 			fillRanges(b, c, load.ranges, load.records, load.size)

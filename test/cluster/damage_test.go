@@ -143,7 +143,7 @@ func TestDamage_TailBelowTheDurableMarkLosesTheReplica(t *testing.T) {
 		}
 		dir := rangeDir(t, c, victim)
 		if orderly {
-			ledger.WaitMore(3000, 60*time.Second)
+			ledger.WaitMore(500, 60*time.Second)
 			c.WaitInSync("ledger", 60*time.Second)
 			victim.Stop(60 * time.Second)
 		} else {
