@@ -37,9 +37,6 @@ var All = []Mutant{
 	{"recycle the write journal before the segments are synced", 100, []Edit{{
 		"storage/writejournal/recycle.go", "err := syncSegments();", "err := error(nil);",
 	}}},
-	{"replay a stale block", 200, []Edit{{
-		"storage/replay.go", "if b.Tag != tag {", "if false {",
-	}}},
 	{"forget the promise", 60, []Edit{{
 		"storage/promises.go", "if err := s.journal.Promise(entries); err != nil {", "if err := error(nil); err != nil {",
 	}}},
@@ -171,6 +168,9 @@ var Metadata = []Mutant{
 
 // InOrders lists the bugs that depend on the order of a few steps.
 var InOrders = []Elsewhere{
+	{"replay a stale block", "storage", "TestWriteJournal_StaleBlocksAreIgnored", []Edit{{
+		"storage/replay.go", "if b.Tag != tag {", "if false {",
+	}}},
 	{"compaction needs no majority", "cluster/replica", "TestCompaction_WaitsForAMajorityAndReportsIt", []Edit{{
 		"cluster/compaction/confirm.go", "return count > len(rg.Voters())/2", "return count > 0",
 	}}},
