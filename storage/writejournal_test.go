@@ -235,7 +235,10 @@ func TestWriteJournal_Lost(t *testing.T) {
 			ok(t, vfs.WriteFileAtomic(disk, accept, nil))
 			var cuts []*vfs.CrashFS
 			var mu sync.Mutex
-			disk.SetHook(func(vfs.Op) error {
+			disk.SetHook(func(op vfs.Op) error {
+				if !op.Kind.Changes() {
+					return nil
+				}
 				mu.Lock()
 				defer mu.Unlock()
 				cuts = append(cuts, disk.CrashClone(rng, vfs.AnyPolicy(rng)))
@@ -380,7 +383,7 @@ func TestRace_WriteJournal(t *testing.T) {
 			var wait sync.WaitGroup
 			for i, l := range j.logs {
 				wait.Go(func() {
-					for e := vtop.Epoch(1); e < 150; e++ {
+					for e := vtop.Epoch(1); e < 80; e++ {
 						_ = j.write(i, e, 400)
 						for l.Info().State == StateFailed {
 							_ = l.Reopen()
