@@ -83,13 +83,17 @@ func (l *Log) takeJob(job *flushJob) bool {
 	if job.small = l.isSmallLocked(job); job.small && l.unsynced == nil {
 		l.unsynced = &unsynced{seg: l.tailLocked()} // before the commit, so that recycling cannot overlook this log
 	}
-	job.tag, job.unsynced, job.journaled = l.tag, l.unsynced, false
+	job.tag, job.unsynced = l.tag, l.unsynced
+	job.submitted, job.journaled = false, false
 	return true
 }
 
 // finishJob publishes the result of a round, or fails the log, and wakes all waiters.
 func (l *Log) finishJob(job *flushJob, err error) {
 	l.mu.Lock()
+	if job.submitted {
+		l.blocksEnd = job.end
+	}
 	if err != nil {
 		l.failLocked(err)
 		err = l.usableLocked()

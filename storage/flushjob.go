@@ -30,8 +30,9 @@ type flushJob struct {
 
 	tag      uint64
 	unsynced *unsynced
-	// small is true if the round may use the write journal. journaled is true if it did.
-	small, journaled bool
+	// small is true if the round may use the write journal. submitted is true once the journal may have the round's
+	// blocks, and journaled once they are durable there.
+	small, submitted, journaled bool
 }
 
 // syncError marks a failed sync. The file must never be synced again: the kernel may have dropped the unwritten
@@ -141,6 +142,7 @@ func (job *flushJob) commit(writer *handle) bool {
 			writejournal.Block{Range: job.dir.rng, Tag: job.tag, Segment: u.seg.base, Pos: c.pos, Data: c.data})
 		sum = codec.Extend(sum, c.data)
 	}
+	job.submitted = true
 	if !job.writes.Commit(blocks) {
 		return false
 	}

@@ -72,6 +72,8 @@ type Log struct {
 	// unsynced is nil if the log does not depend on the write journal. tag marks its blocks there.
 	unsynced *unsynced
 	tag      uint64
+	// blocksEnd is above every offset that the write journal may have with this tag.
+	blocksEnd vtop.Offset
 	// closing are the closed segments whose files the flusher has not finished yet.
 	closing []*segment
 	// undone are the empty tails that unrollLocked dropped and whose files the flusher has not removed yet.

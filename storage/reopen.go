@@ -101,7 +101,7 @@ func (l *Log) cutTo(at vtop.Offset, rewrite bool) error {
 		}
 		rewrite = false
 	}
-	if _, err := l.retag(); err != nil { // replay must not bring back the truncated records (I2)
+	if err := l.discardBlocks(at); err != nil {
 		return err
 	}
 	if err := l.shorten(keep.base, at, rewrite); err != nil {

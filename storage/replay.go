@@ -34,6 +34,24 @@ func (d *replicaDir) retag() (replicaMeta, error) {
 	return meta, d.writeMeta(meta)
 }
 
+// discardBlocks ensures that replay cannot bring back the records from an offset on (I2). It changes the tag only if
+// the journal may have such records, because writing the tag fails on a full disk (E9). It requires exclusive access.
+func (l *Log) discardBlocks(from vtop.Offset) error {
+	l.mu.Lock()
+	needed := from < l.blocksEnd
+	l.mu.Unlock()
+	if !needed {
+		return nil
+	}
+	if _, err := l.retag(); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	l.blocksEnd = 0
+	l.mu.Unlock()
+	return nil
+}
+
 // openWrites opens the write journal and loads its blocks. An incomplete journal is an error, because the usual cause
 // is a disk that is not mounted. If the operator has accepted the loss, all replicas are lost instead (I10).
 func (s *Store) openWrites(id Identity) (lost string, err error) {
@@ -144,12 +162,17 @@ func isGone(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is
 // replay durably applies the replica's blocks to its files.
 func (d *replicaDir) replay(blocks []writejournal.Block) error {
 	files, err := d.patchesByFile(blocks)
+	if err != nil || len(files) == 0 {
+		return err
+	}
 	for name, patches := range files {
 		if err := replayFile(d.fs, name, patches); err != nil && !isGone(err) {
 			return err
 		}
 	}
-	return err
+	// The previous process may have replaced a file without syncing the directory; see Log.restore. Recovery syncs it
+	// too, but possibly only after the journal was emptied (I1).
+	return d.fs.SyncDir(d.dir)
 }
 
 // patchesByFile omits stale blocks and those of sealed segments, which never change (I9).

@@ -407,3 +407,45 @@ func TestRace_WriteJournal(t *testing.T) {
 		})
 	}
 }
+
+// The process ends after Reopen has renamed a restored segment into place, but before the directory is synced. The next
+// start empties the journal without opening the replica. A power cut must not bring back the old file (I1).
+func TestWriteJournal_ReplaySyncsTheDirectory(t *testing.T) {
+	j := newJournaled(t, 1)
+	j.fs.SetHook(vfs.FailOnce(segmentSync, syscall.EIO))
+	wantErr(t, j.s.recycle(), vtop.ErrStorage)
+	renamed := false
+	j.fs.SetHook(vfs.Fail(func(op vfs.Op) bool {
+		renamed = renamed || op.Kind == vfs.OpRename
+		return renamed && op.Kind == vfs.OpSyncDir
+	}, syscall.EIO))
+	wantErr(t, j.logs[0].Reopen(), vtop.ErrStorage)
+	j.fs = j.fs.KillClone()
+	openStore(t, j.fs, lazily)
+	j.checkAfterPowerCut()
+}
+
+// A log that failed because the disk is full needs no space to reopen, so it can still vote and serve reads (E9).
+func TestWriteJournal_ReopenOnAFullDisk(t *testing.T) {
+	j := newJournaled(t, 1)
+	j.fs.SetHook(vfs.Fail(vfs.On(vfs.OpWrite, "*"), syscall.ENOSPC))
+	wantErr(t, j.write(0, 1, 100), vtop.ErrStorage)
+	ok(t, j.logs[0].Reopen())
+	j.check(j.s, 0)
+	j.fs.SetHook(nil)
+	ok(t, j.write(0, 2, 500))
+	j.checkAfterPowerCut()
+}
+
+// A block reaches the journal although both syncs of its round fail. Reopen discards its records, so replay must not
+// write them over their successors (I2).
+func TestWriteJournal_BlockOfAFailedRoundIsStale(t *testing.T) {
+	j := newJournaled(t, 1)
+	j.fs.SetSyncFailure(vfs.KeepCache)
+	j.fs.SetHook(vfs.Fail(vfs.On(vfs.OpSyncData, "*"), syscall.EIO))
+	wantErr(t, j.write(0, 1, 100), vtop.ErrStorage)
+	j.fs.SetHook(nil)
+	ok(t, j.logs[0].Reopen())
+	ok(t, j.write(0, 2, 500))
+	j.check(openStore(t, j.fs.KillClone()), 0)
+}
