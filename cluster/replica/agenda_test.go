@@ -3,11 +3,13 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 // rest runs the duties of the active slots, without the patrol, until done is true and all slots rest.
@@ -128,6 +130,20 @@ func TestPatrol_ReachesEverySlot(t *testing.T) {
 			t.Fatalf("range %d was checked %d times in two tours", s.r.Index, checks[s])
 		}
 	}
+}
+
+// E9: a deleted range never changes again, so only the patrol can free its space after a disk error.
+func TestPatrol_RetriesAFailedRemoval(t *testing.T) {
+	c := newCluster(t, 3, 1, withCrashFS())
+	r, a := c.r(0), c.nodes["a"]
+	c.lead("a", r)
+	c.rest("the slot to rest", func() bool { return true })
+	crashFS(c, "a").SetHook(vfs.FailOnce(vfs.On(vfs.OpRename, "*"), syscall.ENOSPC))
+	c.mustPropose(&fsm.DeleteTopic{ID: c.topic})
+	c.await("the directory to be removed", func() bool {
+		a.engine.patrol(nil)
+		return !a.store.Has(r)
+	})
 }
 
 // G7: a follower is not stalled because its last progress was before a long rest.

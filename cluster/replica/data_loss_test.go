@@ -1,12 +1,15 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 // A topic is created and written to while one of its nodes is down. That node's replica has never existed, so it cannot
@@ -66,6 +69,34 @@ func TestDataLoss_DiskRolledBack(t *testing.T) {
 				t.Fatalf("I1: %d of 10 records are left", len(got))
 			}
 		})
+	}
+}
+
+// A disk error at the start hides that a log is too short. The replica must not vote after it was reopened (I10).
+func TestDataLoss_FoundWhenTheLogIsReopened(t *testing.T) {
+	c := newCluster(t, 3, 1, withCrashFS())
+	r := c.r(0)
+	c.lead("a", r)
+	c.nodes["a"].mustProduce(r, "kept")
+	c.awaitSame("a", r)
+	earlier := crashFS(c, "c").KillClone()
+	c.nodes["a"].mustProduce(r, "forgotten")
+	mine, _ := c.rangeOf(r).On("c")
+	c.await("the acknowledgement to be reported", func() bool {
+		c.duties("a")
+		return c.rangeOf(r).AckedBy(mine.ID) == 2
+	})
+	c.kill("a")
+	c.kill("c")
+	earlier.SetHook(vfs.Fail(vfs.On(vfs.OpSync, "*.log"), syscall.EIO))
+	c.fs["c"] = earlier
+	c.tune = func(_ vtop.NodeName, cfg *Config) { cfg.CaughtUp = func() bool { return false } } // no other slow step runs
+	n := c.start("c")
+	c.await("the metadata", func() bool { return n.machine.Applied() >= n.goal })
+	earlier.SetHook(nil)
+	_, err := n.engine.openSlow(n.engine.slots.get(r, true), c.state(), c.rangeOf(r), mine)
+	if !errors.Is(err, vtop.ErrReplicaLost) {
+		t.Fatalf("got %v, want a lost replica", err)
 	}
 }
 

@@ -43,6 +43,9 @@ func (e *Engine) patrol(tour []*slot) []*slot {
 	n := min(len(tour), patrolSlots)
 	for _, s := range tour[:n] {
 		s.touch()
+		if s.removalFailed.Swap(false) {
+			e.slow.add(s.r)
+		}
 	}
 	return tour[n:]
 }

@@ -81,6 +81,7 @@ func (e *Engine) clear(s *slot, st *fsm.State) {
 		}
 		if err != nil {
 			e.log.Error("cannot remove a replica", "range", e.name(s.r), "error", err)
+			s.removalFailed.Store(true)
 			return
 		}
 		e.log.Info("replica removed", "range", e.name(s.r), "deleted", st.Deleted(s.r.Topic))
@@ -260,6 +261,9 @@ func (e *Engine) reopen(s *slot, rg *fsm.Range, mine fsm.Replica, log *storage.L
 		return fmt.Errorf("reopen range %s: %w", s.r, err)
 	}
 	s.reopens, s.reopenDue = 0, time.Time{}
+	if why := e.missingRecords(s.r, mine, log); why != "" { // the log may never have been readable since the start
+		return e.markLost(s, mine, why)
+	}
 	e.log.Info("log reopened after a storage failure", "range", e.name(s.r), "end", log.End(), "floor", rg.Floor)
 	s.become(RoleIdle, "reopened after a storage failure")
 	return nil
@@ -308,6 +312,7 @@ func (e *Engine) followLogStart(s *slot, rg *fsm.Range, log *storage.Log) {
 	moved := rg.LogStart > log.Start()
 	if err := log.SetLogStart(rg.LogStart); err != nil {
 		e.log.Warn("cannot move the log start", "range", e.name(s.r), "to", rg.LogStart, "error", err)
+		s.removalFailed.Store(true)
 		return
 	}
 	if moved {

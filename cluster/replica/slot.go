@@ -29,6 +29,8 @@ type slot struct {
 	following atomic.Pointer[link]
 	// touched is true if the slot is active and must stay so after the current visit: see agenda.
 	touched atomic.Bool
+	// removalFailed is true if the slow step failed to remove files. The patrol then queues it again.
+	removalFailed atomic.Bool
 
 	mu   sync.Mutex
 	role Role
