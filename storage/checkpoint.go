@@ -13,7 +13,7 @@ import (
 // A checkpoint saves the next start from reading a log's unsealed segments. It is made in two steps, because the
 // producer state in memory is that of the log end, which is usually not durable yet. takeCheckpoint encodes the state,
 // and saveCheckpoint writes it once all its records are synced. Neither step syncs anything or waits for the flusher.
-// recover_checkpoint.go has the other side.
+// recover_checkpoint.go reads the checkpoints.
 const (
 	// checkpointTicks is the number of ticks between two checkpoints of a busy log.
 	checkpointTicks = 5
@@ -57,7 +57,8 @@ func (l *Log) takeCheckpoint(final bool) {
 	}
 	c := checkpoint{key: l.key(), producers: l.producers.Encode()}
 	for _, s := range l.unsealedLocked() {
-		if s.checkpointed = s.size; s.size > 0 {
+		s.checkpointed = s.size
+		if s.size > 0 {
 			c.prefixes = append(c.prefixes, prefix{base: s.base, end: s.end, size: s.size, index: s.index,
 				runs: runsFrom(l.runs.before(s.end), s.base, s.end)})
 		}

@@ -49,7 +49,7 @@ func (job *flushJob) run() error {
 		return err
 	}
 	chunks, closing := job.chunks, job.closing
-	if len(chunks)+len(closing) == 0 {
+	if len(chunks)+len(closing) == 0 { // the round only syncs the tail; see syncDueLocked
 		return job.writeSegment(job.unsynced.seg, nil)
 	}
 	for len(chunks) > 0 || len(closing) > 0 {
@@ -119,7 +119,8 @@ func (job *flushJob) writeSegment(seg *segment, chunks []*chunk) error {
 	if err := h.file.SyncData(); err != nil {
 		return &syncError{fmt.Errorf("sync %s: %w", seg.path, err)}
 	}
-	// The kernel can forget a failed write-back while a file is closed. It then forgets the cached bytes too.
+	// If the file was closed since the first unsynced write, the sync may not report a failed write-back. The kernel
+	// discards that error only together with the cached pages, so reading the bytes again detects the loss.
 	if hasUnsynced && seg.synced < seg.durable && job.unsynced.writer != h {
 		if err := job.unsynced.verify(h.file); err != nil {
 			return &syncError{err}
@@ -146,7 +147,8 @@ func (job *flushJob) commit(writer *handle) bool {
 	if !job.writes.Commit(blocks) {
 		return false
 	}
-	if u.sum = sum; u.writer == nil {
+	u.sum = sum
+	if u.writer == nil {
 		u.writer = writer
 	}
 	return true

@@ -37,7 +37,8 @@ func (r *recovery) readCheckpoint() {
 }
 
 // skipPrefix takes the state of a segment's first records from the checkpoint, so that the scan can begin after them.
-// It changes nothing if the checkpoint does not fit the file. The records below the offset synced cannot be torn.
+// It changes nothing if the checkpoint does not match the file, or if it ends above the offset synced, where a
+// crash may have torn the records.
 func (r *recovery) skipPrefix(s *segment, f vfs.File, fileSize int64, synced vtop.Offset) {
 	c := &r.checkpoint
 	i := slices.IndexFunc(c.prefixes, func(p prefix) bool { return p.base == s.base })

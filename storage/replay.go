@@ -16,10 +16,12 @@ import (
 	"github.com/vtop-log/vtop/storage/writejournal"
 )
 
-// Replay copies the blocks of the write journal into the segment files before any log is recovered. While a replica has
-// one tag, each position of a segment file is written only once. So replay can be repeated, in any order, and a block
-// with another tag is stale. A block that cannot be read leaves a gap in one file, which recovery treats like any
-// other: as damage below the durable mark (I10), and as a torn write above it.
+// Replay copies the blocks of the write journal into the segment files before any log is recovered. A replica changes
+// its tag before it truncates bytes that a block covers, and replay ignores blocks with another tag. The remaining
+// blocks can therefore be replayed repeatedly and in any order.
+//
+// A block that cannot be read leaves a gap in one file. Recovery treats a gap below the durable mark as damage (I10),
+// and a gap above it as a torn write.
 
 // newTag returns the tag for a replica that is new or whose files are about to be truncated.
 func newTag() uint64 { return rand.Uint64() }
@@ -64,11 +66,12 @@ func (s *Store) openWrites(id Identity) (lost string, err error) {
 		return "", s.writes.Clear()
 	}
 	blocks, err := s.writes.Load()
-	if s.unreplayed = byRange(blocks); err == nil {
+	s.unreplayed = byRange(blocks)
+	if err == nil {
 		return "", nil
 	}
 	accept := filepath.Join(s.dir, layout.AcceptLossFile)
-	if _, missing := s.fs.Stat(accept); missing == nil {
+	if _, statErr := s.fs.Stat(accept); statErr == nil {
 		return "the write journal was lost: " + err.Error(), nil
 	}
 	kind := ErrBadDirectory
@@ -80,35 +83,32 @@ func (s *Store) openWrites(id Identity) (lost string, err error) {
 		"replicas are then rebuilt from other nodes", kind, err, accept)
 }
 
-// replayAll replays the blocks of all replicas. Those that hit a disk error stay in s.unreplayed (E7).
+// replayAll replays the blocks of all replicas. The blocks of a replica that hits a disk error stay in s.unreplayed
+// (E7).
 func (s *Store) replayAll() {
-	all := s.unreplayed
-	s.unreplayed = map[vtop.Range][]writejournal.Block{}
-	each := func(step func(*replicaDir) error) {
-		ranges := slices.Collect(maps.Keys(all))
+	blocks := s.unreplayed
+	ranges := slices.Collect(maps.Keys(blocks))
+	errs := make([]error, len(ranges))
+	inParallel(len(ranges), openParallel, func(i int) { errs[i] = s.rangeDir(ranges[i]).replay(blocks[ranges[i]]) })
+	if errors.Join(errs...) != nil {
+		// The journal must be kept, so the next start may replay it again. Make the replayed blocks stale, because their
+		// records may be truncated before then (I2).
 		inParallel(len(ranges), openParallel, func(i int) {
-			r := ranges[i]
-			if err := step(s.rangeDir(r)); err != nil {
-				s.log.Error("failed to replay the write journal", "range", r.String(), "error", err)
-				s.mu.Lock()
-				s.unreplayed[r] = all[r]
-				s.mu.Unlock()
+			if errs[i] != nil {
+				return
+			}
+			if _, err := s.rangeDir(ranges[i]).retag(); !isGone(err) {
+				errs[i] = err
 			}
 		})
 	}
-	each(func(d *replicaDir) error { return d.replay(all[d.rng]) })
-	if len(s.unreplayed) == 0 {
-		return
-	}
-	// The journal must be kept, so the next start may see it again. By then, recovery may have truncated the files of
-	// the other replicas.
-	maps.DeleteFunc(all, func(r vtop.Range, _ []writejournal.Block) bool { return s.unreplayed[r] != nil })
-	each(func(d *replicaDir) error {
-		if _, err := d.retag(); !isGone(err) {
-			return err
+	s.unreplayed = map[vtop.Range][]writejournal.Block{}
+	for i, r := range ranges {
+		if errs[i] != nil {
+			s.log.Error("failed to replay the write journal", "range", r.String(), "error", errs[i])
+			s.unreplayed[r] = blocks[r]
 		}
-		return nil
-	})
+	}
 }
 
 // releaseReplayed empties the write journal at the end of Open, after any loss was recorded.
@@ -156,7 +156,8 @@ func (s *Store) rangeDir(r vtop.Range) *replicaDir {
 	return &replicaDir{s.fs, r, filepath.Join(s.dir, layout.RangesDir, layout.DirName(r))}
 }
 
-// isGone reports whether an error means that a file was deleted or is damaged. Recovery decides what that costs.
+// isGone reports whether an error means that a file was deleted or is damaged. Replay skips such a file, and
+// recovery then decides whether the replica is lost.
 func isGone(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, vtop.ErrDamaged) }
 
 // replay durably applies the replica's blocks to its files.
@@ -175,7 +176,8 @@ func (d *replicaDir) replay(blocks []writejournal.Block) error {
 	return d.fs.SyncDir(d.dir)
 }
 
-// patchesByFile omits stale blocks and those of sealed segments, which never change (I9).
+// patchesByFile returns the patches for each segment file of the replica. It omits stale blocks, and the blocks of
+// sealed segments, which never change (I9).
 func (d *replicaDir) patchesByFile(blocks []writejournal.Block) (map[string][]patch, error) {
 	meta, err := d.readMeta()
 	if isGone(err) {
@@ -257,7 +259,8 @@ type patchedFile struct {
 	size    int64
 }
 
-// withPatches ignores the patches after a gap at the end of the file. They would hide that the file is too short.
+// withPatches returns a view of f with the patches applied. It stops at a patch that begins beyond the end of the data
+// so far, because applying that patch would hide that the file is too short.
 func withPatches(f vfs.File, patches []patch) (patchedFile, error) {
 	size, err := f.Size()
 	n := 0

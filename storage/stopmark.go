@@ -18,6 +18,7 @@ func (s *Store) prepareNextStart(logs []*Log) {
 		logs[i].takeCheckpoint(true)
 		logs[i].saveCheckpoint()
 	})
+	// An unopened replica is as the previous process left it, so it is synced only if that process wrote a stop mark.
 	synced := !s.dirSyncFailed.Load() && (s.previous == trustSyncs || len(s.unopenedRanges()) == 0)
 	for _, l := range logs {
 		l.mu.Lock()

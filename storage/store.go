@@ -171,7 +171,8 @@ func (s *Store) open() error {
 	if err := s.findReplicas(); err != nil {
 		return err
 	}
-	if lost != "" || !s.opt.OpenLazily { // the journal must list every replica as lost before the evidence is gone (I10)
+	// After the loss of a journal, every replica must be marked as lost before a new journal hides that loss (I10).
+	if lost != "" || !s.opt.OpenLazily {
 		s.allLost = lost
 		s.openAll()
 		s.allLost = ""
@@ -281,8 +282,11 @@ func (s *Store) setLog(r vtop.Range, l *Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.unopened, r)
-	if s.logs[r], s.sorted = l, nil; l == nil {
+	s.sorted = nil
+	if l == nil {
 		delete(s.logs, r)
+	} else {
+		s.logs[r] = l
 	}
 }
 

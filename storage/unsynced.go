@@ -92,6 +92,7 @@ func (l *Log) syncFailedTail(u *unsynced, rewrite bool) error {
 	return err
 }
 
+// restore replaces the segment's file f with a copy whose unsynced bytes come from the write journal.
 func (l *Log) restore(u *unsynced, f vfs.File) error {
 	var blocks []writejournal.Block
 	var unread error
@@ -160,6 +161,7 @@ func (s *Store) syncTails() (failed error) {
 	return failed
 }
 
+// waitSynced waits until the log no longer needs the write journal for the bytes of u.
 func (l *Log) waitSynced(u *unsynced) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -65,7 +65,9 @@ func (c *Controller) late(r *fsm.Range, backlog int, now time.Duration) bool {
 	}
 	credit := min(time.Duration(p.starts-a.before)*startCredit, maxCredit)
 	deadline := a.deadline + min(time.Duration(backlog)*backlogTime, maxBacklogTime)
-	if now < min(max(a.since, p.last), a.since+credit)+deadline {
+	progressing := now < max(a.since, p.last)+deadline
+	hasCredit := now < a.since+deadline+credit
+	if progressing && hasCredit {
 		return false
 	}
 	a.failed = true

@@ -28,7 +28,7 @@ func (c *Controller) balance(ctx context.Context, nodes []placement.Node) {
 	var away []needy
 	for _, r := range v.ranges {
 		if !r.Started || len(r.Target) == 0 || r.Target[0] == r.Lease.Holder || r.GrantReason == transferReason {
-			continue
+			continue // a lease that an operator transferred stays where it is
 		}
 		c.away.add(r.ID)
 		if home[r.Target[0]] && len(away) < 4*limit {

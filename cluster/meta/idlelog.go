@@ -40,7 +40,7 @@ func (l *idleLog) StoreLogs(entries []*raft.Log) error {
 	return l.LogStore.StoreLogs(entries)
 }
 
-// delay returns when the request should be sent, or when stop is closed.
+// delay blocks until the request should be sent, or until stop is closed.
 func (l *idleLog) delay(req *raft.AppendEntriesRequest, stop <-chan struct{}) {
 	if isHeartbeat(req) || len(req.Entries) > 0 || req.LeaderCommitIndex < req.PrevLogEntry {
 		return

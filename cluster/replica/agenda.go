@@ -82,7 +82,8 @@ func (a *agenda) visit(s *slot, duties func() alarm) {
 		a.activateLocked(s)
 		return
 	}
-	if delete(a.active, s); len(a.active) == 0 {
+	delete(a.active, s)
+	if len(a.active) == 0 {
 		a.active = map[*slot]struct{}{} // a map never shrinks, and iterating costs as much as at its largest
 	}
 	a.unchecked[s] = struct{}{}

@@ -167,7 +167,7 @@ func (e *Engine) housekeep(ctx context.Context) {
 	e.holes.fill(ctx, slots)
 }
 
-// replicaDuties runs the slow duties of one replica, and returns when any duty has work for it again.
+// replicaDuties runs the slow duties of one replica, and returns the alarm for its next visit.
 func (e *Engine) replicaDuties(ctx context.Context, s *slot) alarm {
 	st, log, ld := e.machine.State(), s.opened(), s.leading.Load()
 	rg, ok := st.Range(s.r)

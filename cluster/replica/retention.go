@@ -17,7 +17,7 @@ import (
 // retain applies retention by time and by size: it moves the log start past the oldest catalogued segments. A segment's
 // age counts from when it was sealed. Retention by size keeps at least the configured bytes. Nothing expires by time
 // while the clock is not trusted. Segments that a running repair has yet to copy are kept; the metadata checks that
-// again, because a repair may begin at any moment. retain returns when it has work again.
+// again, because a repair may begin at any moment. The result says when to call retain again.
 func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *leadership, cfg topicconfig.Config,
 	hold hold) (next alarm) {
 	clock, doubt := e.cfg.Expiry()

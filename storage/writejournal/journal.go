@@ -200,13 +200,15 @@ func (j *Journal) Commit(blocks []Block) (durable bool) {
 	return r.durable
 }
 
+// run waits for the previous round, closes r to new members, writes it, and wakes its members.
 func (j *Journal) run(r *round) {
 	j.writeMu.Lock()
 	j.mu.Lock()
 	j.forming = nil
 	j.mu.Unlock()
 	r.durable, j.used = j.write(r.blocks), true
-	if !r.durable || j.pos > j.cfg.FileBytes/8*7 { // the remaining space bridges the time until Recycle has switched
+	// Ask for the next file early, so that writes still fit in this one while Recycle prepares it.
+	if !r.durable || j.pos > j.cfg.FileBytes/8*7 {
 		select {
 		case j.due <- struct{}{}:
 		default:
@@ -246,7 +248,7 @@ func (j *Journal) write(blocks []byte) (durable bool) {
 // closeFile abandons a file. Its next use creates a new one.
 func (j *Journal) closeFile(i int) {
 	if j.files[i] != nil {
-		_ = j.files[i].Close() // all that counts in it is synced
+		_ = j.files[i].Close() // every acknowledged block is already synced
 		j.files[i] = nil
 	}
 }

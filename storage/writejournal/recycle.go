@@ -76,7 +76,7 @@ func (j *Journal) activate(file int) {
 func (j *Journal) prepare(file int) error {
 	var s salt
 	_, _ = rand.Read(s[:]) // it never fails
-	s[0] |= 1
+	s[0] |= 1              // a salt of zeros means that the file is released
 	header := make([]byte, headerSize)
 	copy(header, s[:])
 	copy(header[pageSize:], s[:])
@@ -98,8 +98,8 @@ func (j *Journal) prepare(file int) error {
 	return j.writeState(j.salts)
 }
 
-// create creates a file unless this process has one that never failed. It fills the file with zeros, because a sync is
-// faster if the file system has no blocks to allocate.
+// create creates a journal file, unless it is still open from its previous use. It fills the file with zeros, because a
+// sync is faster if the file system has no blocks to allocate.
 func (j *Journal) create(file int) error {
 	fsys, name := j.cfg.FS, j.cfg.path(file)
 	if f := j.files[file]; f != nil {
