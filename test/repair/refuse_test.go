@@ -38,6 +38,14 @@ func TestSeal_TwiceNeverWrittenAndStaleEpoch(t *testing.T) {
 		t.Errorf("seal of an empty tail by the next leader: %+v, the first was %+v", again, first)
 	}
 	c.WaitCaughtUp("ledger", 30*time.Second)
+	for _, n := range c.Nodes { // a follower writes its manifest in its next round of duties
+		c.Eventually(30*time.Second, "the manifest on "+n.Name, func() error {
+			if sealed := harness.SealedFiles(c.RangeDir("ledger", 0, n)); len(sealed) != 1 {
+				return fmt.Errorf("got the sealed segments %v, want one", sealed)
+			}
+			return nil
+		})
+	}
 	unchanged(t, c, "a seal under a stale epoch", func() {
 		refused(t, holder, []string{"fenced: range ledger/0 ", "epoch"}, "seal", "ledger/0", "--epoch",
 			strconv.Itoa(int(before.Epoch)))
