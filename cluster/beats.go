@@ -123,6 +123,12 @@ func (n *Node) Alive(name vtop.NodeName) bool {
 	return believedAlive(n.tracker.Verdict(name), name == n.cfg.Name, n.votes)
 }
 
+// Ping makes one empty call to a node, and returns nil if that node is serving.
+func (n *Node) Ping(ctx context.Context, name vtop.NodeName) error {
+	_, err := n.askLogEnds(ctx, name, &peerpb.LogEndsRequest{})
+	return err
+}
+
 // believedAlive ignores missing heartbeats unless this node is currently a Raft voter, because only voters receive
 // them.
 func believedAlive(v liveness.Verdict, self bool, votes func() bool) bool {

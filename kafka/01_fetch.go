@@ -180,8 +180,8 @@ func (w *fetch) attempt() (*buffer, int64, error) {
 // pass reads every range once and encodes the results into out.
 func (w *fetch) pass(out *buffer) {
 	state, unready := w.conn.server.metadata()
-	v := &view{state, w.conn.server.node}
-	e := fetchEncoder{b: out.b[:0], version: w.frame.version, committed: w.req.IsolationLevel == 1}
+	v := &view{state: state, node: w.conn.server.node}
+	e := fetchEncoder{encoder: encoder{b: out.b[:0], version: w.frame.version}, committed: w.req.IsolationLevel == 1}
 	w.bytes, w.final, w.promoting, w.leadBy, w.outdated = 0, false, false, false, false
 	w.ranges, w.leaders, w.doubtful, w.reads = w.ranges[:0], w.leaders[:0], w.doubtful[:0], w.reads[:0]
 	w.near.followed = w.near.followed[:0]
@@ -354,7 +354,7 @@ func (w *fetch) throttled(owed time.Duration) error {
 // empty encodes a response without ranges.
 func (w *fetch) empty(code int16) *buffer {
 	out := w.conn.server.pool.get(1 << minClass)
-	e := fetchEncoder{b: out.b, version: w.frame.version}
+	e := fetchEncoder{encoder: encoder{b: out.b, version: w.frame.version}}
 	e.begin(w.frame.corr, code, 0)
 	e.end(nil)
 	out.b = e.b

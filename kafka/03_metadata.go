@@ -21,8 +21,8 @@ import (
 //     promotion. The in-sync replicas are the live voters, because only the leader has more exact information.
 //   - A range without a live leader gets LEADER_NOT_AVAILABLE and its last epoch, which never decreases.
 //   - A topic that is requested by name and does not exist is created, if both the client (v4) and Config allow it.
-//   - A request for specific topics waits up to Config.LeaderWait if a topic is new or a range lost its leader in the
-//     last few seconds. This saves the client several retries with backoff.
+//   - A request waits up to Config.LeaderWait if a holder died in the last few seconds (see also pingTable). A request
+//     for specific topics also waits for ranges without a holder, such as new ones. This saves the client a backoff.
 //   - From v12 topics can be requested by id; such a topic is never created. Before v12, an id or a null name fails
 //     the entire request with INVALID_REQUEST. The top-level error code of v13 is always 0.
 //   - vtop has no ACLs, so the authorized operations include everything.
@@ -35,7 +35,6 @@ var errNotCaughtUp = errors.New("cannot serve metadata: this node is still catch
 
 func runMetadata(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.MetadataRequest)
-	resp := req.ResponseKind().(*kmsg.MetadataResponse)
 	all := req.Topics == nil || req.Version == 0 && len(req.Topics) == 0
 	switch err := c.node.Ready(); {
 	case err == nil:
@@ -44,32 +43,30 @@ func runMetadata(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 			return nil, err
 		}
 	default:
-		c.metadataRefused(req, resp, kerr.LeaderNotAvailable)
-		return resp, nil
+		return c.metadataRefused(req, kerr.LeaderNotAvailable), nil
 	}
 	if req.Version < 12 && usesIDOrNullName(req) {
-		c.metadataRefused(req, resp, kerr.InvalidRequest)
-		return resp, nil
+		return c.metadataRefused(req, kerr.InvalidRequest), nil
 	}
-	v := &view{c.node.State(), c.node}
-	if !all {
-		v = c.prepareTopics(v, req)
+	if c.server.cfg.AutoCreate && (req.Version < 4 || req.AllowAutoTopicCreation) {
+		c.createMissing(viewOf(c.node), req)
 	}
-	c.metadataCluster(v, resp)
-	if req.IncludeClusterAuthorizedOperations {
-		resp.AuthorizedOperations = clusterOperations
-	}
-	add := func(rt kmsg.MetadataResponseTopic) {
-		if req.IncludeTopicAuthorizedOperations && rt.ErrorCode == 0 {
-			rt.AuthorizedOperations = topicOperations
-		}
-		resp.Topics = append(resp.Topics, rt)
+	return c.metadataWithLeaders(req, all), nil
+}
+
+// metadata builds the response from the present state.
+func (c *call) metadata(req *kmsg.MetadataRequest, all bool) *metadataResponse {
+	v := viewOf(c.node)
+	resp, key := newMetadataResponse(req, v), v.key()
+	add := func(t *fsm.Topic) {
+		resp.topics = append(resp.topics,
+			topicMetadata{name: &t.Name, id: t.ID, ranges: c.server.encodedRanges(v, key, t, req.Version)})
 	}
 	if all {
 		for t := range v.topics() {
-			add(c.metadataTopic(v, t))
+			add(t)
 		}
-		return resp, nil
+		return resp
 	}
 	seen := make(map[topicRef]bool, len(req.Topics))
 	for i := range req.Topics { // skip duplicates: a small request must not cause a huge response
@@ -81,13 +78,13 @@ func runMetadata(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		switch {
 		case seen[ref]:
 		case known:
-			add(c.metadataTopic(v, t))
+			add(t)
 		default:
-			add(c.metadataUnknown(ref))
+			resp.topics = append(resp.topics, c.metadataUnknown(ref))
 		}
 		seen[ref] = true
 	}
-	return resp, nil
+	return resp
 }
 
 // Authorized operations, as bit sets of Kafka's ACL operations. vtop has no ACLs, so everything is allowed.
@@ -119,89 +116,68 @@ func topicName(t *kmsg.MetadataRequestTopic) string {
 	return *t.Topic
 }
 
-func (c *call) metadataCluster(v *view, resp *kmsg.MetadataResponse) {
-	for _, b := range v.brokers() {
-		rb := kmsg.NewMetadataResponseBroker()
-		rb.NodeID, rb.Host, rb.Port, rb.Rack = b.id, b.host, b.port, b.rack
-		resp.Brokers = append(resp.Brokers, rb)
-	}
-	id := v.state.Cluster().ID.String()
-	resp.ClusterID, resp.ControllerID = &id, v.controller()
-}
-
 // metadataRefused returns the same error code for every topic of the request.
-func (c *call) metadataRefused(req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse, code *kerr.Error) {
-	c.metadataCluster(&view{c.node.State(), c.node}, resp)
-	for i := range req.Topics {
-		rt := kmsg.NewMetadataResponseTopic()
-		rt.Topic, rt.TopicID, rt.ErrorCode = kmsg.StringPtr(topicName(&req.Topics[i])), req.Topics[i].TopicID, code.Code
-		resp.Topics = append(resp.Topics, rt)
+func (c *call) metadataRefused(req *kmsg.MetadataRequest, code *kerr.Error) *metadataResponse {
+	resp := newMetadataResponse(req, viewOf(c.node))
+	for _, t := range req.Topics {
+		resp.topics = append(resp.topics, topicMetadata{code: code.Code, name: new(topicName(&t)), id: t.TopicID})
 	}
+	return resp
 }
 
 // metadataUnknown builds the response for a topic that does not exist.
-func (c *call) metadataUnknown(ref topicRef) kmsg.MetadataResponseTopic {
-	rt := kmsg.NewMetadataResponseTopic()
+func (c *call) metadataUnknown(ref topicRef) topicMetadata {
 	if ref.byID {
-		rt.TopicID, rt.ErrorCode = ref.id, kerr.UnknownTopicID.Code
-		return rt
+		return topicMetadata{code: kerr.UnknownTopicID.Code, id: ref.id}
 	}
-	rt.Topic, rt.ErrorCode = &ref.name, kerr.UnknownTopicOrPartition.Code
+	rt := topicMetadata{code: kerr.UnknownTopicOrPartition.Code, name: &ref.name}
 	if checkTopicName(ref.name) != nil {
-		rt.ErrorCode = kerr.InvalidTopicException.Code
+		rt.code = kerr.InvalidTopicException.Code
 	} else if err := c.frame.createErr[ref.name]; err != nil {
-		rt.ErrorCode = c.server.adminCode(err)
+		rt.code = c.server.adminCode(err)
 		if errors.Is(err, vtop.ErrTimeout) || errors.Is(err, vtop.ErrNotReady) || errors.Is(err, context.DeadlineExceeded) {
-			rt.ErrorCode = kerr.LeaderNotAvailable.Code // the creation may still succeed
+			rt.code = kerr.LeaderNotAvailable.Code // the creation may still succeed
 		}
 	}
 	return rt
 }
 
-func (c *call) metadataTopic(v *view, t *fsm.Topic) kmsg.MetadataResponseTopic {
-	rt := kmsg.NewMetadataResponseTopic()
-	name := t.Name
-	rt.Topic, rt.TopicID, rt.IsInternal = &name, t.ID, t == fsm.OffsetsTopic
-	rt.Partitions = make([]kmsg.MetadataResponseTopicPartition, 0, t.Ranges)
-	for r := range v.ranges(t) {
-		p, led := v.partition(r)
-		if led {
-			c.server.leaders.led(r.ID)
-		} else {
-			p.ErrorCode = kerr.LeaderNotAvailable.Code
-		}
-		rt.Partitions = append(rt.Partitions, p)
-	}
-	return rt
-}
-
-// prepareTopics creates the missing topics of a request if that is allowed, and waits briefly for leaders. It returns
-// the view to build the response from.
-func (c *call) prepareTopics(v *view, req *kmsg.MetadataRequest) *view {
-	if c.server.cfg.AutoCreate && (req.Version < 4 || req.AllowAutoTopicCreation) {
-		c.createMissing(v, req)
-	}
+// metadataWithLeaders builds the response again until no new leader is expected, or Config.LeaderWait has passed.
+func (c *call) metadataWithLeaders(req *kmsg.MetadataRequest, all bool) *metadataResponse {
 	deadline := c.frame.at.Add(c.server.cfg.LeaderWait)
 	var watch watcher
 	defer watch.stop()
 	for {
-		v = &view{c.node.State(), c.node}
-		waiting := c.leaderless(v, req)
-		if len(waiting) == 0 || !time.Now().Before(deadline) || c.server.isDraining() {
-			return v
+		resp := c.metadata(req, all)
+		if !time.Now().Before(deadline) || c.server.isDraining() {
+			return resp
 		}
-		if !watch.begin(c.node, waiting) {
+		waiting := c.leaderless(resp, all)
+		if len(waiting) == 0 && !c.server.pings.anyFails(c.server.ctx, c.node, resp.leaders()) {
+			return resp
+		}
+		if len(waiting) > 0 && !watch.begin(c.node, waiting) {
 			continue
 		}
 		// Poll as well, because a change in liveness does not wake the watch.
-		until := time.Now().Add(alivePause)
-		if until.After(deadline) {
-			until = deadline
-		}
-		if watch.wait(c.frame.conn, until, false) != nil {
-			return v
+		if watch.wait(c.frame.conn, time.Now().Add(min(alivePause, time.Until(deadline))), false) != nil {
+			return resp
 		}
 	}
+}
+
+// leaderless lists the ranges of a response that have been without a leader for only a short time. For a request for
+// all topics, it lists only those with a dead holder: every new topic would otherwise delay unrelated clients.
+func (c *call) leaderless(resp *metadataResponse, all bool) (out []vtop.Range) {
+	now := time.Now()
+	for _, t := range resp.topics {
+		for _, r := range t.ranges.leaderless {
+			if (!all || r.Lease.Holder != "") && c.server.leaders.fresh(r, now) {
+				out = append(out, r.ID)
+			}
+		}
+	}
+	return out
 }
 
 const alivePause = 25 * time.Millisecond
@@ -222,26 +198,6 @@ func (c *call) awaitReady() error {
 			return fmt.Errorf("%w: %w", errNotCaughtUp, err)
 		}
 	}
-}
-
-// leaderless lists the requested ranges that have been without a leader for only a short time.
-func (c *call) leaderless(v *view, req *kmsg.MetadataRequest) []vtop.Range {
-	var out []vtop.Range
-	now := time.Now()
-	seen := make(map[vtop.TopicID]bool, len(req.Topics))
-	for i := range req.Topics {
-		t, ok := requestedTopic(&req.Topics[i]).in(v.state)
-		if !ok || seen[t.ID] {
-			continue
-		}
-		seen[t.ID] = true
-		for r := range v.ranges(t) {
-			if _, led := v.leader(r); !led && c.server.leaders.fresh(r.ID, now) {
-				out = append(out, r.ID)
-			}
-		}
-	}
-	return out
 }
 
 // maxAutoCreate bounds the topics that one Metadata request creates.

@@ -72,7 +72,7 @@ func (c *call) coordinator(ctx context.Context, kind int8, key string) (broker, 
 	if err != nil {
 		return broker{}, err
 	}
-	v := &view{state: c.node.State(), node: c.node}
+	v := viewOf(c.node)
 	n, _ := v.state.Node(name)
 	for _, b := range v.brokers() {
 		if n != nil && b.id == int32(n.Broker) {

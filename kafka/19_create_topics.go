@@ -65,7 +65,7 @@ func (c *call) topicSpec(t *kmsg.CreateTopicsRequestTopic) (TopicSpec, error) {
 	if err := c.node.Ready(); err != nil {
 		return spec, err
 	}
-	v := &view{c.node.State(), c.node}
+	v := viewOf(c.node)
 	if err := checkTopicName(t.Topic); err != nil {
 		return spec, err
 	}

@@ -39,7 +39,7 @@ func (c *call) createPartitions(ctx context.Context, t *kmsg.CreatePartitionsReq
 	if err := c.node.Ready(); err != nil {
 		return err
 	}
-	v := &view{c.node.State(), c.node}
+	v := viewOf(c.node)
 	topic, ok := v.state.TopicByName(t.Topic)
 	switch {
 	case t.Topic == fsm.OffsetsTopic.Name:

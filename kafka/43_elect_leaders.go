@@ -75,7 +75,7 @@ func (c *call) elect(ctx context.Context, state *fsm.State, topic string, index 
 	if err != nil {
 		return err
 	}
-	v := &view{state, c.node}
+	v := &view{state: state, node: c.node}
 	_, led := v.leader(rg)
 	switch {
 	case kind == 1 && led:

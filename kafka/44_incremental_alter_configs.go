@@ -117,7 +117,7 @@ func (c *call) alterable(kind kmsg.ConfigResourceType, name string) (*fsm.Topic,
 // alterTopic validates the resulting settings, then applies the change.
 func (c *call) alterTopic(ctx context.Context, t *fsm.Topic, set map[string]string, unset []string,
 	validateOnly bool) error {
-	v := &view{c.node.State(), c.node}
+	v := viewOf(c.node)
 	after := maps.Clone(t.Config)
 	if after == nil {
 		after = map[string]string{}

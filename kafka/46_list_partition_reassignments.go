@@ -20,7 +20,7 @@ func runListPartitionReassignments(c *call, kreq kmsg.Request) (kmsg.Response, e
 		resp.ErrorCode, resp.ErrorMessage = c.adminAnswer(err)
 		return resp, nil
 	}
-	v := &view{c.node.State(), c.node}
+	v := viewOf(c.node)
 	requested := map[vtop.Range]bool{}
 	for i := range req.Topics {
 		if t, ok := v.state.TopicByName(req.Topics[i].Topic); ok {

@@ -34,7 +34,7 @@ func runDescribeQuorum(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		resp.ErrorCode, resp.ErrorMessage = c.adminAnswer(err)
 		return resp, nil
 	}
-	v := &view{c.node.State(), c.node}
+	v := viewOf(c.node)
 	described := false // only once: a small request must not cause a huge response
 	for i := range req.Topics {
 		rt := kmsg.NewDescribeQuorumResponseTopic()

@@ -28,7 +28,7 @@ func runDescribeCluster(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		resp.ErrorCode, resp.ErrorMessage = c.adminAnswer(err)
 		return resp, nil
 	}
-	v := &view{c.node.State(), c.node}
+	v := viewOf(c.node)
 	resp.ClusterID, resp.ControllerID = v.state.Cluster().ID.String(), v.controller()
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = clusterOperations

@@ -38,7 +38,7 @@ func runListConfigResources(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		r.Type, r.Name = kind, name
 		resp.ConfigResources = append(resp.ConfigResources, r)
 	}
-	v := &view{c.node.State(), c.node}
+	v := viewOf(c.node)
 	if asked(topic) {
 		for t := range v.state.Topics() {
 			add(topic, t.Name)

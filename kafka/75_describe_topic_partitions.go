@@ -46,7 +46,7 @@ func runDescribeTopicPartitions(c *call, kreq kmsg.Request) (kmsg.Response, erro
 	if err := checkCursor(req); err != nil {
 		return refused(kerr.InvalidRequest, err)
 	}
-	page := topicPage{call: c, view: &view{c.node.State(), c.node}, resp: resp,
+	page := topicPage{call: c, view: viewOf(c.node), resp: resp,
 		left: min(max(req.ResponsePartitionLimit, 1), maxPage)}
 	if req.Cursor != nil {
 		page.from, page.index = req.Cursor.Topic, req.Cursor.Partition
@@ -152,10 +152,10 @@ func (p *topicPage) next(name string, index int32) {
 }
 
 func (p *topicPage) partition(r *fsm.Range) kmsg.DescribeTopicPartitionsResponseTopicPartition {
-	m, led := p.view.partition(r)
+	leader, led := p.view.leader(r)
 	rp := kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
-	rp.Partition, rp.LeaderID, rp.LeaderEpoch = m.Partition, m.Leader, m.LeaderEpoch
-	rp.Replicas, rp.ISR, rp.OfflineReplicas = m.Replicas, m.ISR, m.OfflineReplicas
+	rp.Partition, rp.LeaderID, rp.LeaderEpoch = r.ID.Index, leader, int32(r.LastEpoch)
+	rp.Replicas, rp.ISR, rp.OfflineReplicas = p.view.replicas(r)
 	rp.EligibleLeaderReplicas, rp.LastKnownELR = []int32{}, []int32{} // not null, which some clients cannot read
 	if !led {
 		rp.ErrorCode = kerr.LeaderNotAvailable.Code

@@ -53,7 +53,10 @@ type fakeCluster struct {
 	// noQuorum simulates a Raft leader that does not respond.
 	noQuorum bool
 
-	appends, fetches, watched, catchUps atomic.Int64
+	// pingErrs are the results of pings, by node.
+	pingErrs map[vtop.NodeName]error
+
+	appends, fetches, watched, catchUps, pings, judged atomic.Int64
 }
 
 type fakeWatch struct {

@@ -48,7 +48,15 @@ func (n *fakeNode) CatchUp(context.Context) error {
 	return nil
 }
 
+func (n *fakeNode) Ping(_ context.Context, name vtop.NodeName) error {
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	n.c.pings.Add(1)
+	return n.c.pingErrs[name]
+}
+
 func (n *fakeNode) Alive(name vtop.NodeName) bool {
+	n.c.judged.Add(1)
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
 	return !n.c.down[name]

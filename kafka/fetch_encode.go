@@ -21,9 +21,7 @@ import (
 //
 // Tags and compact lengths exist from version 12.
 type fetchEncoder struct {
-	b        []byte
-	version  int16
-	flexible bool
+	encoder
 	// committed is set for read_committed. The client then expects an empty list of aborted transactions, not null.
 	committed bool
 
@@ -164,45 +162,3 @@ func (e *fetchEncoder) end(leaders []broker) {
 	}
 	binary.BigEndian.PutUint32(e.b, uint32(len(e.b)-4))
 }
-
-func (e *fetchEncoder) addresses(brokers []broker) {
-	e.arrayLen(len(brokers))
-	for _, b := range brokers {
-		e.int32(b.id)
-		e.string(b.host)
-		e.int32(b.port)
-		if b.rack == nil {
-			e.b = append(e.b, 0)
-		} else {
-			e.string(*b.rack)
-		}
-		e.noTags()
-	}
-}
-
-func (e *fetchEncoder) string(s string) {
-	if e.flexible {
-		e.b = binary.AppendUvarint(e.b, uint64(len(s))+1)
-	} else {
-		e.int16(int16(len(s)))
-	}
-	e.b = append(e.b, s...)
-}
-
-func (e *fetchEncoder) arrayLen(n int) {
-	if e.flexible {
-		e.b = binary.AppendUvarint(e.b, uint64(n)+1)
-	} else {
-		e.int32(int32(n))
-	}
-}
-
-func (e *fetchEncoder) noTags() {
-	if e.flexible {
-		e.b = append(e.b, 0)
-	}
-}
-
-func (e *fetchEncoder) int16(v int16) { e.b = binary.BigEndian.AppendUint16(e.b, uint16(v)) }
-func (e *fetchEncoder) int32(v int32) { e.b = binary.BigEndian.AppendUint32(e.b, uint32(v)) }
-func (e *fetchEncoder) int64(v int64) { e.b = binary.BigEndian.AppendUint64(e.b, uint64(v)) }

@@ -317,7 +317,7 @@ func TestFetchEncoder_EqualsKmsg(t *testing.T) {
 			resp := kmsg.NewPtrFetchResponse()
 			resp.Version = version
 			committed := rng.IntN(2) == 0
-			e := fetchEncoder{version: version, committed: committed}
+			e := fetchEncoder{encoder: encoder{version: version}, committed: committed}
 			topics := rng.IntN(3)
 			if version >= 7 && topics == 0 {
 				resp.ErrorCode = 70

@@ -159,7 +159,7 @@ func TestMetadata_DeadLeaderThatIsNotReplaced(t *testing.T) {
 
 	// Case: Metadata does not wait for a leader that was lost long ago. Backdate the entry to simulate that.
 	c.nodes[1].server.leaders.mu.Lock()
-	c.nodes[1].server.leaders.since[r] = time.Now().Add(-freshLoss)
+	c.nodes[1].server.leaders.losses[r] = leaderLoss{vtop.Epoch(p.LeaderEpoch), time.Now().Add(-freshLoss)}
 	c.nodes[1].server.leaders.mu.Unlock()
 	watched := c.watched.Load()
 	conn.ask(t, req)

@@ -28,6 +28,8 @@ type Node interface {
 	// Alive reports whether this node believes that the named node is running. It only affects what clients are
 	// shown.
 	Alive(name vtop.NodeName) bool
+	// Ping makes one call to another node, and returns nil if that node is serving.
+	Ping(ctx context.Context, name vtop.NodeName) error
 	// Controller returns the Raft leader, or false if it is not known.
 	Controller() (vtop.NodeName, bool)
 	// Now returns the timestamp for records of topics that use LogAppendTime.

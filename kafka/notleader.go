@@ -26,7 +26,7 @@ func (s *Server) catchUp(ctx context.Context) error {
 // leaderComing reports whether a range that this node does not lead may have a leader soon. That is the case if this
 // node was just granted the lease, or if the range lost its leader in the last few seconds.
 func (s *Server) leaderComing(r vtop.Range) bool {
-	v := &view{s.node.State(), s.node}
+	v := viewOf(s.node)
 	rg, ok := v.state.Range(r)
 	if !ok {
 		return false
@@ -34,7 +34,7 @@ func (s *Server) leaderComing(r vtop.Range) bool {
 	if _, led := v.leader(rg); led {
 		return rg.Lease.Holder == s.node.Self()
 	}
-	return s.leaders.fresh(r, time.Now())
+	return s.leaders.fresh(rg, time.Now())
 }
 
 // hintLeader adds the current leader to an error response (KIP-951), which saves the client a Metadata request.
@@ -42,7 +42,7 @@ func (c *conn) hintLeader(resp *kmsg.ProduceResponse, rp *kmsg.ProduceResponseTo
 	if !carriesLeaderHint(rp.ErrorCode) {
 		return
 	}
-	v := &view{c.server.node.State(), c.server.node}
+	v := viewOf(c.server.node)
 	hint, ok := v.hint(r, rp.ErrorCode)
 	if !ok {
 		return

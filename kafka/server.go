@@ -36,6 +36,8 @@ type Server struct {
 	responses *budget
 	work      *budget // memory for processing requests with many array elements
 	leaders   leaderTable
+	encoded   rangeCache
+	pings     pingTable
 	quotas    clientQuotas
 	remoteLog *loglimit.ByAddress // rate-limits the log lines that remote hosts cause
 

@@ -2,21 +2,48 @@ package kafka
 
 import (
 	"net"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// view is the cluster as clients see it: one applied state, plus the liveness of the nodes.
+// view is the cluster as clients see it: one applied state, plus the liveness of the nodes. It judges each node only
+// once, so a response is consistent and does not read the clock for each range. It belongs to one goroutine.
 type view struct {
-	state *fsm.State
-	node  Node
+	state  *fsm.State
+	node   Node
+	judged map[vtop.NodeName]judgement
+}
+
+func viewOf(n Node) *view { return &view{state: n.State(), node: n} }
+
+// judgement is a node with its liveness. It is zero for an unknown node.
+type judgement struct {
+	*fsm.Node
+	// alive says whether clients may be sent to the node. mayLead differs only for this node, which always serves
+	// clients, but cannot lead after its lease time has passed.
+	alive, mayLead bool
+}
+
+func (v *view) judge(name vtop.NodeName) judgement {
+	j, ok := v.judged[name]
+	if ok {
+		return j
+	}
+	if j.Node, ok = v.state.Node(name); ok && j.State != fsm.NodeGone {
+		j.mayLead = v.node.Alive(name)
+		j.alive = j.mayLead || name == v.node.Self()
+	}
+	if v.judged == nil {
+		v.judged = map[vtop.NodeName]judgement{}
+	}
+	v.judged[name] = j
+	return j
 }
 
 // broker is one node as clients see it.
@@ -28,9 +55,7 @@ type broker struct {
 }
 
 // alive says whether clients may be sent to a node.
-func (v *view) alive(n *fsm.Node) bool {
-	return n.State != fsm.NodeGone && (n.Name == v.node.Self() || v.node.Alive(n.Name))
-}
+func (v *view) alive(n *fsm.Node) bool { return v.judge(n.Name).alive }
 
 // brokers lists the live nodes, sorted by name.
 func (v *view) brokers() []broker {
@@ -87,48 +112,53 @@ func (v *view) controller() int32 {
 // leader returns the broker that holds the range's lease, if it is alive and has not restarted since the grant (I5).
 // A holder that is still being promoted counts, because requests wait there until it serves.
 func (v *view) leader(r *fsm.Range) (id int32, ok bool) {
-	if r.Lease.Holder == "" {
-		return -1, false
+	if n := v.judge(r.Lease.Holder); n.mayLead && n.Incarnation == r.Lease.Incarnation {
+		return int32(n.Broker), true
 	}
-	n, known := v.state.Node(r.Lease.Holder)
-	if !known || n.Incarnation != r.Lease.Incarnation || !v.alive(n) || !v.node.Alive(n.Name) {
-		return -1, false // v.alive is always true for this node, but Node.Alive is false while it cannot lead
-	}
-	return int32(n.Broker), true
+	return -1, false
 }
 
-// replicas returns the voters of a range in target order. inSync has those that are alive and may vote, and offline
+// replicaLists has the voters of a range in target order. inSync has those that are alive and may vote, and offline
 // those that are down.
-func (v *view) replicas(r *fsm.Range) (all, inSync, offline []int32) {
-	all, inSync = make([]int32, 0, len(r.Replicas)), make([]int32, 0, len(r.Replicas))
-	add := func(rep fsm.Replica) {
-		n, ok := v.state.Node(rep.Node)
-		if !ok {
-			return
-		}
-		id := int32(n.Broker)
-		all = append(all, id)
-		switch up := v.alive(n); {
-		case up && rep.CanVote():
-			inSync = append(inSync, id)
-		case !up:
-			offline = append(offline, id)
-		}
-	}
-	voters := r.Voters()
+type replicaLists struct{ all, inSync, offline []int32 }
+
+// fill replaces the lists with those of r, and reuses their memory.
+func (l *replicaLists) fill(v *view, r *fsm.Range) {
+	l.all, l.inSync, l.offline = l.all[:0], l.inSync[:0], l.offline[:0]
 	for _, name := range r.Target {
-		for i, rep := range voters {
-			if rep.Node == name {
-				add(rep)
-				voters = append(voters[:i], voters[i+1:]...)
-				break
+		for i := range r.Replicas {
+			if r.Replicas[i].Node == name {
+				l.add(v, &r.Replicas[i])
 			}
 		}
 	}
-	for _, rep := range voters {
-		add(rep)
+	for i := 0; i < len(r.Replicas) && len(l.all) < len(r.Replicas); i++ {
+		if !slices.Contains(r.Target, r.Replicas[i].Node) {
+			l.add(v, &r.Replicas[i])
+		}
 	}
-	return all, inSync, offline
+}
+
+func (l *replicaLists) add(v *view, rep *fsm.Replica) {
+	n := v.judge(rep.Node)
+	if rep.Role != fsm.Voter || n.Node == nil {
+		return
+	}
+	id := int32(n.Broker)
+	l.all = append(l.all, id)
+	switch {
+	case !n.alive:
+		l.offline = append(l.offline, id)
+	case rep.CanVote():
+		l.inSync = append(l.inSync, id)
+	}
+}
+
+// replicas returns new replicaLists for a range.
+func (v *view) replicas(r *fsm.Range) (all, inSync, offline []int32) {
+	var l replicaLists
+	l.fill(v, r)
+	return l.all, l.inSync, l.offline
 }
 
 // active counts the nodes that can receive new replicas.
@@ -151,55 +181,36 @@ func (v *view) replicaCount(t *fsm.Topic) int {
 	return len(r.Voters())
 }
 
-// partition builds the Metadata response for one range, and reports whether the range has a leader.
-func (v *view) partition(r *fsm.Range) (kmsg.MetadataResponseTopicPartition, bool) {
-	p := kmsg.NewMetadataResponseTopicPartition()
-	p.Partition = r.ID.Index
-	p.LeaderEpoch = int32(r.LastEpoch)
-	p.Replicas, p.ISR, p.OfflineReplicas = v.replicas(r)
-	var ok bool
-	p.Leader, ok = v.leader(r)
-	return p, ok
-}
-
 // leaderTable records when each range was first seen without a leader, so that requests wait only after a recent
 // loss. A range that has lost its majority must not slow down every Metadata request for hours. The zero value is
 // ready to use.
 type leaderTable struct {
-	count atomic.Int32
-	mu    sync.Mutex
-	since map[vtop.Range]time.Time
+	count  atomic.Int32
+	mu     sync.Mutex
+	losses map[vtop.Range]leaderLoss
 }
 
-const (
-	// freshLoss is how long the loss of a leader counts as recent.
-	freshLoss = 5 * time.Second
-	// maxLeaderTable limits the table. When it is full, requests do not wait for further ranges.
-	maxLeaderTable = 10_000
-)
+// leaderLoss is when a range was first seen without a leader in an epoch.
+type leaderLoss struct {
+	epoch vtop.Epoch
+	since time.Time
+}
+
+// freshLoss is how long the loss of a leader counts as recent.
+const freshLoss = 5 * time.Second
 
 // fresh records that r has no leader, and reports whether the loss is recent.
-func (t *leaderTable) fresh(r vtop.Range, now time.Time) bool {
+func (t *leaderTable) fresh(r *fsm.Range, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if since, ok := t.since[r]; ok {
-		return now.Sub(since) < freshLoss
+	if loss, ok := t.losses[r.ID]; ok && loss.epoch >= r.LastEpoch {
+		return now.Sub(loss.since) < freshLoss
 	}
-	if t.since == nil {
-		t.since = map[vtop.Range]time.Time{}
+	if t.losses == nil || len(t.losses) > fsm.MaxRanges+fsm.GroupSlots { // only deleted ranges can fill it (I13)
+		t.losses = map[vtop.Range]leaderLoss{}
 	}
-	if len(t.since) >= maxLeaderTable {
-		for old, since := range t.since { // remove old entries, such as those of deleted topics
-			if now.Sub(since) > time.Hour {
-				delete(t.since, old)
-			}
-		}
-		if len(t.since) >= maxLeaderTable {
-			return false
-		}
-	}
-	t.since[r] = now
-	t.count.Store(int32(len(t.since)))
+	t.losses[r.ID] = leaderLoss{r.LastEpoch, now}
+	t.count.Store(int32(len(t.losses)))
 	return true
 }
 
@@ -210,6 +221,6 @@ func (t *leaderTable) led(r vtop.Range) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.since, r)
-	t.count.Store(int32(len(t.since)))
+	delete(t.losses, r)
+	t.count.Store(int32(len(t.losses)))
 }

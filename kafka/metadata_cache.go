@@ -1,0 +1,70 @@
+package kafka
+
+import (
+	"sync"
+
+	"github.com/vtop-log/vtop"
+)
+
+const (
+	// maxCacheBytes limits the rangeCache (I13). It fits fsm.MaxRanges in three versions. Topics that do not fit are
+	// encoded for each request.
+	maxCacheBytes = 32 << 20
+	// cacheEntryBytes is the memory of an entry without its encoded ranges.
+	cacheEntryBytes = 256
+)
+
+// viewKey is equal for two views that describe all ranges in the same way.
+type viewKey struct {
+	index uint64
+	// mayLead has one byte for each node.
+	mayLead string
+}
+
+func (v *view) key() viewKey {
+	var e encoder
+	for n := range v.state.Nodes() {
+		e.bool(v.judge(n.Name).mayLead)
+	}
+	return viewKey{v.state.Index(), string(e.b)}
+}
+
+type topicVersion struct {
+	topic   vtop.TopicID
+	version int16
+}
+
+// rangeCache keeps encoded ranges until the state or the liveness of a node changes. Its unit is the topic, so requests
+// for different sets of topics share it. The zero value is ready to use.
+type rangeCache struct {
+	mu     sync.Mutex
+	key    viewKey
+	topics map[topicVersion]encodedRanges
+	bytes  int
+}
+
+func (c *rangeCache) get(key viewKey, t topicVersion) (encodedRanges, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if key != c.key {
+		return encodedRanges{}, false
+	}
+	ranges, ok := c.topics[t]
+	return ranges, ok
+}
+
+func (c *rangeCache) put(key viewKey, t topicVersion, ranges encodedRanges) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if key.index < c.key.index {
+		return // a slow request must not evict a newer state
+	}
+	if key != c.key || c.topics == nil {
+		c.key, c.topics, c.bytes = key, map[topicVersion]encodedRanges{}, 0
+	}
+	size := cacheEntryBytes + cap(ranges.bytes) + 8*cap(ranges.leaderless)
+	if _, has := c.topics[t]; !has && c.bytes+size <= maxCacheBytes {
+		c.topics[t] = ranges
+		c.bytes += size
+	}
+}
