@@ -52,19 +52,16 @@ func (p *picture) balance() *adminapi.BalanceStatus {
 		held[r.Target[0]].First++
 	}
 	var disks []placement.Disk
-	verdicts := p.verdicts()
 	for n := range p.state.Nodes() {
 		if n.State == fsm.NodeActive && p.alive(n.Name) {
-			disks = append(disks, placement.Disk{Name: n.Name, Rack: n.Rack, Full: verdicts[n.Name].NoSpace})
+			verdict, _ := p.verdict(n.Name)
+			disks = append(disks, placement.Disk{Name: n.Name, Rack: n.Rack, Full: verdict.NoSpace})
 			out.Nodes = append(out.Nodes, *held[n.Name])
 		}
 	}
 	for _, m := range controller.Moves(p.state, disks, maxMoves) {
 		move := adminapi.BalanceMove{Range: p.state.RangeName(m.Range), From: string(m.From), To: string(m.To),
-			Bytes: m.Bytes}
-		for _, n := range m.Target {
-			move.Target = append(move.Target, string(n))
-		}
+			Bytes: m.Bytes, Target: nodeNames(m.Target)}
 		out.Moves = append(out.Moves, move)
 	}
 	return out

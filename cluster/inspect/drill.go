@@ -3,8 +3,7 @@ package inspect
 import (
 	"context"
 
-	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -22,11 +21,7 @@ type Drills interface {
 // AllowDrills lets drills inject faults into the process.
 func (a *Admin) AllowDrills(d Drills) { a.drills.Store(&d) }
 
-func (a *Admin) runDrill(_ context.Context, req adminapi.DrillRequest) (*adminapi.DrillResult, error) {
-	n, err := a.ready()
-	if err != nil {
-		return nil, err
-	}
+func (a *Admin) runDrill(_ context.Context, n *cluster.Node, req adminapi.DrillRequest) (*adminapi.DrillResult, error) {
 	if req.Node != string(n.Self()) {
 		return nil, adminapi.Errorf(adminapi.CodeInvalid,
 			"node %s received a request for %s: the admin address is in use by the wrong node", n.Self(), req.Node)
@@ -54,16 +49,7 @@ func (a *Admin) runDrill(_ context.Context, req adminapi.DrillRequest) (*adminap
 	if err != nil {
 		return nil, err
 	}
-	out.Node, out.Fault, out.Incarnation, out.ReturnsBy = req.Node, req.Fault, uint64(incarnationOf(n.State(), n.Self())),
+	out.Node, out.Fault, out.Incarnation, out.ReturnsBy = req.Node, req.Fault, uint64(n.Identity().Incarnation),
 		(*d).ReturnsBy()
 	return out, nil
-}
-
-// incarnationOf is 0 for a node that the metadata does not know.
-func incarnationOf(state *fsm.State, name vtop.NodeName) vtop.Incarnation {
-	n, ok := state.Node(name)
-	if !ok {
-		return 0
-	}
-	return n.Incarnation
 }

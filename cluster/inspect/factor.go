@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -52,11 +53,7 @@ func (p *picture) setFactor(ctx context.Context, name string, factor int) error 
 			make: func(r *fsm.Range) (fsm.RangeTarget, error) {
 				return fsm.RangeTarget{Nodes: r.Target, Factor: int32(factor), Transfer: by}, nil
 			},
-			end: func(err error) {
-				if refused == nil {
-					refused = refusal(err)
-				}
-			},
+			end: func(err error) { refused = cmp.Or(refused, refusal(err)) },
 		})
 	}
 	if err := p.setTargets(ctx, changes); err != nil {

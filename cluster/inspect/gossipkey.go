@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -32,11 +32,8 @@ func (a *Admin) stepGossipKey(_ context.Context, req adminapi.GossipKey) (*admin
 	return &adminapi.GossipKeyState{Node: string(n.Self()), Step: req.Step}, nil
 }
 
-func (a *Admin) rotateGossipKey(ctx context.Context, req adminapi.GossipKey) (*adminapi.GossipRotation, error) {
-	n, err := a.ready()
-	if err != nil {
-		return nil, err
-	}
+func (a *Admin) rotateGossipKey(ctx context.Context, n *cluster.Node,
+	req adminapi.GossipKey) (*adminapi.GossipRotation, error) {
 	if _, err := a.stepGossipKey(ctx, adminapi.GossipKey{Key: req.Key, Step: string(meta.KeyAdd)}); err != nil {
 		return nil, err // the key is invalid, or gossip is not encrypted: the other nodes would fail too
 	}
@@ -53,25 +50,20 @@ func rotateKey(ctx context.Context, names []vtop.NodeName,
 	take func(ctx context.Context, name vtop.NodeName, step string) error) *adminapi.GossipRotation {
 	slices.Sort(names)
 	out := &adminapi.GossipRotation{Done: true, Nodes: make([]adminapi.GossipKeyState, len(names))}
-	for i, name := range names {
-		out.Nodes[i].Node = string(name)
-	}
 	for _, step := range []meta.KeyStep{meta.KeyAdd, meta.KeyUse, meta.KeyRetire} {
-		var wg sync.WaitGroup
-		for i := range out.Nodes {
-			node := &out.Nodes[i]
-			wg.Go(func() {
-				ctx, cancel := context.WithTimeout(ctx, keyStepTimeout)
-				defer cancel()
-				if err := take(ctx, vtop.NodeName(node.Node), string(step)); err != nil {
-					node.Reason = err.Error()
-					return
-				}
-				node.Step = string(step)
-			})
+		_, errs := askAll(names, func(name vtop.NodeName) (adminapi.None, error) {
+			ctx, cancel := context.WithTimeout(ctx, keyStepTimeout)
+			defer cancel()
+			return adminapi.None{}, take(ctx, name, string(step))
+		})
+		for i, name := range names {
+			if out.Nodes[i].Node = string(name); errs[name] != nil {
+				out.Nodes[i].Reason = errs[name].Error()
+			} else {
+				out.Nodes[i].Step = string(step)
+			}
 		}
-		wg.Wait()
-		if slices.ContainsFunc(out.Nodes, func(s adminapi.GossipKeyState) bool { return s.Reason != "" }) {
+		if len(errs) > 0 {
 			out.Done = false
 			break
 		}

@@ -18,11 +18,7 @@ import (
 const stateUnknown = "unknown"
 
 // listGroups gets the state of each group from its coordinator, and everything else from the metadata.
-func (a *Admin) listGroups(ctx context.Context, _ adminapi.None) ([]adminapi.Group, error) {
-	n, err := a.ready()
-	if err != nil {
-		return nil, err
-	}
+func (a *Admin) listGroups(ctx context.Context, n *cluster.Node, _ adminapi.None) ([]adminapi.Group, error) {
 	state := n.State()
 	holders := map[vtop.NodeName]bool{}
 	for c := range state.Coordinators() {
@@ -42,7 +38,7 @@ func (a *Admin) groupStates(ctx context.Context, coordinators []vtop.NodeName) m
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	out, errs := askAll(coordinators, func(name vtop.NodeName) (map[string]string, error) {
-		groups, err := callNode(ctx, a, name, adminapi.ListLocalGroups, a.localGroups, adminapi.None{})
+		groups, err := callNode(ctx, a, name, adminapi.ListLocalGroups, whenReady(a, localGroups), adminapi.None{})
 		states := make(map[string]string, len(groups))
 		for _, g := range groups {
 			states[g.Group] = g.State
@@ -53,11 +49,7 @@ func (a *Admin) groupStates(ctx context.Context, coordinators []vtop.NodeName) m
 	return out
 }
 
-func (a *Admin) localGroups(context.Context, adminapi.None) ([]adminapi.LocalGroup, error) {
-	n, err := a.ready()
-	if err != nil {
-		return nil, err
-	}
+func localGroups(_ context.Context, n *cluster.Node, _ adminapi.None) ([]adminapi.LocalGroup, error) {
 	groups, err := n.Groups()
 	if err != nil {
 		return nil, groupRefusal(err)
@@ -97,11 +89,13 @@ func groupNamed(state *fsm.State, id string) (*fsm.Group, error) {
 	return g, nil
 }
 
-func (a *Admin) getGroup(ctx context.Context, req adminapi.GroupRequest) (*adminapi.GroupDetail, error) {
-	p, err := a.look(ctx, "")
-	if err != nil {
-		return nil, err
+func (a *Admin) getGroup(ctx context.Context, n *cluster.Node,
+	req adminapi.GroupRequest) (*adminapi.GroupDetail, error) {
+	topics := map[vtop.TopicID]bool{}
+	for o := range n.State().Offsets(req.ID) {
+		topics[o.Range.Topic] = true
 	}
+	p := a.look(ctx, n, adminapi.LocalRequest{Topics: topicList(n.State(), topics)})
 	g, err := groupNamed(p.state, req.ID)
 	if err != nil {
 		return nil, err
@@ -165,8 +159,6 @@ func (p *picture) groupOffset(o *fsm.GroupOffset, member string) adminapi.GroupO
 // groupRefusal converts an error of a coordinator into an API error.
 func groupRefusal(err error) error {
 	switch {
-	case err == nil:
-		return nil
 	case errors.Is(err, group.ErrGroupNotFound):
 		return adminapi.Errorf(adminapi.CodeNotFound, "%v", err).WithHint("vtopctl group list shows the groups")
 	case errors.Is(err, group.ErrNotEmpty), errors.Is(err, group.ErrUnknownMember),
@@ -208,11 +200,8 @@ func (a *Admin) coordinatorOf(n *cluster.Node, id, at string) (*group.Coordinato
 }
 
 // deleteGroup returns once the group has been removed from the metadata.
-func (a *Admin) deleteGroup(ctx context.Context, req adminapi.GroupRequest) (none adminapi.None, _ error) {
-	n, err := a.ready()
-	if err != nil {
-		return none, err
-	}
+func (a *Admin) deleteGroup(ctx context.Context, n *cluster.Node,
+	req adminapi.GroupRequest) (none adminapi.None, _ error) {
 	if _, err := groupNamed(n.State(), req.ID); err != nil {
 		return none, err
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/controller"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -28,11 +27,7 @@ func (p *picture) resumeHeal(ctx context.Context, _ adminapi.None) (*adminapi.He
 
 // localHealing converts the result of the Raft leader's last healing pass.
 func localHealing(h controller.Healing) *adminapi.LocalHealing {
-	out := &adminapi.LocalHealing{Limit: h.Limit, Stuck: []adminapi.LocalStuck{}}
-	for r, why := range h.Stuck {
-		out.Stuck = append(out.Stuck, adminapi.LocalStuck{TopicID: r.Topic.String(), Range: r.Index, Reason: why})
-	}
-	return out
+	return &adminapi.LocalHealing{Limit: h.Limit, Stuck: adminapi.GroupRanges(h.Stuck)}
 }
 
 // healingOf adds what only the Raft leader knows. Its reason for a stuck range replaces the locally computed
@@ -42,12 +37,8 @@ func (p *picture) healingOf(out *adminapi.HealStatus) {
 		return
 	}
 	out.Limit = p.raftLeader.Healing.Limit
-	for _, s := range p.raftLeader.Healing.Stuck {
-		id, err := vtop.ParseUUID(s.TopicID)
-		if err != nil {
-			continue
-		}
-		reason := adminapi.Reason{Subject: p.state.RangeName(vtop.Range{Topic: id, Index: s.Range}), Message: s.Reason}
+	for r, why := range p.raftLeader.Healing.Stuck.ByRange() {
+		reason := adminapi.Reason{Subject: p.state.RangeName(r), Message: why}
 		out.Stuck = slices.DeleteFunc(out.Stuck, func(r adminapi.Reason) bool {
 			if r.Subject == reason.Subject {
 				reason.Hint = r.Hint
@@ -79,12 +70,10 @@ func (p *picture) heal() *adminapi.HealStatus {
 			continue
 		}
 		gone := adminapi.GoneNode{Node: string(n.Name), GoneMS: adminapi.Unknown, LeftMS: after.Milliseconds()}
-		if v, ok := p.verdicts()[n.Name]; ok {
+		if v, ok := p.verdict(n.Name); ok {
 			gone.GoneMS, gone.LeftMS = v.SilentMS, max(0, after.Milliseconds()-v.SilentMS)
 		}
-		for range p.state.RangesOf(n.Name) {
-			gone.Replicas++
-		}
+		gone.Replicas = count(p.state.RangesOf(n.Name))
 		out.Gone = append(out.Gone, gone)
 		if gone.LeftMS == 0 {
 			out.Stuck = append(out.Stuck, p.whyUnmovable(n.Name)...)

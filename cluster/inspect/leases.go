@@ -8,53 +8,10 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
-
-// picture holds everything that was collected for one request: the metadata and the responses of all nodes.
-type picture struct {
-	*survey
-	node       operable
-	state      *fsm.State
-	ranges     map[vtop.NodeName]map[vtop.Range]*adminapi.LocalRange
-	stuck      map[vtop.Range]string
-	raftLeader *adminapi.Local // the Raft leader's view; nil if it did not answer
-	dryRun     bool
-}
-
-// look queries all nodes for their local state. If topic is not empty, they report only the ranges of that
-// topic.
-func (a *Admin) look(ctx context.Context, topic string) (*picture, error) {
-	n, err := a.ready()
-	if err != nil {
-		return nil, err
-	}
-	p := &picture{
-		survey: a.survey(ctx, n.State(), topic), node: n, state: n.State(),
-		ranges: map[vtop.NodeName]map[vtop.Range]*adminapi.LocalRange{}, stuck: map[vtop.Range]string{},
-	}
-	for name, local := range p.locals {
-		p.ranges[name] = map[vtop.Range]*adminapi.LocalRange{}
-		for i := range local.Ranges {
-			r := &local.Ranges[i]
-			if id, err := vtop.ParseUUID(r.TopicID); err == nil {
-				p.ranges[name][vtop.Range{Topic: id, Index: r.Range}] = r
-			}
-		}
-		if local.RaftLeader {
-			p.raftLeader = local
-		}
-	}
-	if p.raftLeader != nil {
-		for _, s := range p.raftLeader.Stuck {
-			if id, err := vtop.ParseUUID(s.TopicID); err == nil {
-				p.stuck[vtop.Range{Topic: id, Index: s.Range}] = s.Reason
-			}
-		}
-	}
-	return p, nil
-}
 
 func (a *Admin) logFailedCalls(errs map[vtop.NodeName]error) {
 	for name, err := range errs {
@@ -185,8 +142,7 @@ func (p *picture) replica(r *fsm.Range, rep fsm.Replica, leader *adminapi.LocalR
 		Node: string(rep.Node), Role: rep.Role.String(), ReplicaID: uint64(rep.ID),
 		State: "unknown", LogEnd: adminapi.Unknown, DurableEnd: adminapi.Unknown, Lag: adminapi.Unknown,
 	}
-	own := p.ranges[rep.Node][r.ID]
-	if own != nil && own.ReplicaID == uint64(rep.ID) {
+	if own := p.answers(r, rep); own != nil {
 		out.State, out.LogEnd, out.DurableEnd, out.Reason = own.Role, own.LogEnd, own.DurableEnd, own.Reason
 	} else if p.locals[rep.Node] == nil {
 		out.State, out.Reason = "offline", "its node does not respond"
@@ -308,11 +264,8 @@ func rangeNamed(state *fsm.State, req adminapi.RangeRequest) (*fsm.Topic, *fsm.R
 }
 
 // transferLease returns once the new holder is serving, or with an error if it does not start in time.
-func (a *Admin) transferLease(ctx context.Context, req adminapi.TransferRequest) (*adminapi.LeaseDetail, error) {
-	n, err := a.ready()
-	if err != nil {
-		return nil, err
-	}
+func (a *Admin) transferLease(ctx context.Context, n *cluster.Node,
+	req adminapi.TransferRequest) (*adminapi.LeaseDetail, error) {
 	_, r, err := rangeNamed(n.State(), req.RangeRequest)
 	if err != nil {
 		return nil, err
@@ -327,11 +280,9 @@ func (a *Admin) transferLease(ctx context.Context, req adminapi.TransferRequest)
 	defer ticker.Stop()
 	for {
 		if now, ok := n.State().Range(r.ID); ok && (now.LastEpoch > epoch || now.Lease.Epoch == epoch && now.Started) {
-			if p, err := a.look(ctx, req.Topic); err == nil {
-				detail, err := p.getLease(ctx, req.RangeRequest)
-				if err == nil && (detail.State == "serving" || now.LastEpoch > epoch) {
-					return detail, nil
-				}
+			detail, err := a.look(ctx, n, adminapi.LocalRequest{Topics: req.Topic}).getLease(ctx, req.RangeRequest)
+			if err == nil && (detail.State == "serving" || now.LastEpoch > epoch) {
+				return detail, nil
 			}
 		}
 		select {

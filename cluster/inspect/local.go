@@ -5,6 +5,8 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -20,7 +22,7 @@ import (
 const kindDamaged = "segment_damaged"
 
 // local returns the state that only this node knows.
-func (a *Admin) local(_ context.Context, req adminapi.OfTopic) (*adminapi.Local, error) {
+func (a *Admin) local(_ context.Context, req adminapi.LocalRequest) (*adminapi.Local, error) {
 	uptime := time.Since(a.began).Milliseconds()
 	n, err := a.attached()
 	if err != nil {
@@ -31,8 +33,7 @@ func (a *Admin) local(_ context.Context, req adminapi.OfTopic) (*adminapi.Local,
 		Node: string(self.Name), StorageID: self.Storage.String(), Generation: self.Generation, UptimeMS: uptime,
 		RaftLeader:   n.IsRaftLeader(),
 		GossipFaults: localGossip(n.GossipFaults()),
-		Verdicts:     []adminapi.LocalVerdict{}, Stuck: []adminapi.LocalStuck{}, Ranges: []adminapi.LocalRange{},
-		Problems: []adminapi.Problem{},
+		Stuck:        adminapi.GroupRanges(n.Stuck()),
 	}
 	if err := n.Ready(); err != nil {
 		out.Reason = err.Error()
@@ -52,27 +53,16 @@ func (a *Admin) local(_ context.Context, req adminapi.OfTopic) (*adminapi.Local,
 	for node := range state.Nodes() {
 		out.Verdicts = append(out.Verdicts, verdictOf(n, node.Name))
 	}
-	for r, why := range n.Stuck() {
-		out.Stuck = append(out.Stuck, adminapi.LocalStuck{TopicID: r.Topic.String(), Range: r.Index, Reason: why})
-	}
 	if out.RaftLeader {
 		out.Healing = localHealing(n.Healing())
 		if found := a.differing.Load(); found != nil {
 			out.ClusterProblems = *found
 		}
 	}
-	engine := n.Engine()
-	for r := range state.RangesOf(n.Self()) {
-		if t, ok := state.Topic(r.ID.Topic); !ok || req.Topic != "" && t.Name != req.Topic {
-			continue
-		}
-		if local, ok := localRange(n, engine, r); ok {
-			out.Ranges = append(out.Ranges, local)
-		}
-	}
-	out.Problems = append(out.Problems, compactionProblems(state, engine.Compactor.Stuck())...)
+	out.Ranges, out.Leases = localRanges(n, state, req)
+	out.Problems = append(out.Problems, compactionProblems(state, n.Engine().Compactor.Stuck())...)
 	for _, info := range n.Replicas() {
-		if problem, ok := problemOf(state.RangeName(info.Range), info); ok {
+		if problem, ok := problemOf(state, info); ok {
 			out.Problems = append(out.Problems, problem)
 		}
 	}
@@ -80,8 +70,8 @@ func (a *Admin) local(_ context.Context, req adminapi.OfTopic) (*adminapi.Local,
 }
 
 // problemOf returns the problem of a replica that cannot serve some or all of its records.
-func problemOf(name string, info storage.ReplicaInfo) (adminapi.Problem, bool) {
-	problem := adminapi.Problem{Subject: name, Message: info.Reason}
+func problemOf(state *fsm.State, info storage.ReplicaInfo) (adminapi.Problem, bool) {
+	problem := adminapi.Problem{Message: info.Reason}
 	switch info.State {
 	case storage.StateQuarantined:
 		problem.Kind = kindQuarantined
@@ -98,6 +88,7 @@ func problemOf(name string, info storage.ReplicaInfo) (adminapi.Problem, bool) {
 	default:
 		return adminapi.Problem{}, false
 	}
+	problem.Subject = state.RangeName(info.Range)
 	return problem, true
 }
 
@@ -119,13 +110,45 @@ func freeBytes(n uint64) int64 {
 	return int64(n)
 }
 
+// localRanges describes the replicas that a request selects.
+func localRanges(n *cluster.Node, state *fsm.State,
+	req adminapi.LocalRequest) (details []adminapi.LocalRange, _ adminapi.RangeGroups[adminapi.LocalLease]) {
+	leases := map[vtop.Range]adminapi.LocalLease{}
+	topics, timeLeft := strings.Split(req.Topics, ","), n.TimeLeft()
+	for t := range state.Topics() {
+		detailed := req.Topics == adminapi.AllTopics || slices.Contains(topics, t.Name)
+		for r := range state.RangesOfTopic(t.ID) {
+			if !detailed && (!req.Leases || r.Lease.Holder != n.Self()) {
+				continue
+			}
+			if local, ok := localRange(n, r, timeLeft); ok && detailed {
+				details = append(details, local)
+			} else if ok {
+				leases[r.ID] = summarize(r, &local)
+			}
+		}
+	}
+	return details, adminapi.GroupRanges(leases)
+}
+
+// summarize keeps what the status needs of a holder's replica. reportedRanges reverses it.
+func summarize(r *fsm.Range, l *adminapi.LocalRange) adminapi.LocalLease {
+	out := adminapi.LocalLease{Role: l.Role, Epoch: l.Epoch, TimeLeftMS: l.TimeLeftMS, Damaged: len(l.Holes) > 0}
+	for _, f := range l.Followers {
+		if rep, _ := r.Replica(vtop.ReplicaID(f.ReplicaID)); rep.CanVote() && f.State != "following" {
+			out.NotFollowing += string(rep.Node) + "\n"
+		}
+	}
+	return out
+}
+
 // localRange describes this node's current replica of a range. A leader also describes its followers.
-func localRange(n *cluster.Node, engine *replica.Engine, r *fsm.Range) (adminapi.LocalRange, bool) {
+func localRange(n *cluster.Node, r *fsm.Range, timeLeft time.Duration) (adminapi.LocalRange, bool) {
 	own, ok := r.On(n.Self())
 	if !ok {
 		return adminapi.LocalRange{}, false
 	}
-	d, err := engine.Describe(r.ID)
+	d, err := n.Engine().Describe(r.ID)
 	if err != nil {
 		return adminapi.LocalRange{}, false
 	}
@@ -145,7 +168,7 @@ func localRange(n *cluster.Node, engine *replica.Engine, r *fsm.Range) (adminapi
 		}
 	}
 	if d.Role == replica.RoleLeading {
-		out.TimeLeftMS = max(0, n.TimeLeft().Milliseconds())
+		out.TimeLeftMS = max(0, timeLeft.Milliseconds())
 	}
 	for _, rep := range d.Replicas {
 		if rep.ID == own.ID {
@@ -162,11 +185,8 @@ func localRange(n *cluster.Node, engine *replica.Engine, r *fsm.Range) (adminapi
 	return out, true
 }
 
-func (a *Admin) listSegments(ctx context.Context, req adminapi.SegmentsRequest) ([]adminapi.Segment, error) {
-	n, err := a.ready()
-	if err != nil {
-		return nil, err
-	}
+func (a *Admin) listSegments(ctx context.Context, n *cluster.Node,
+	req adminapi.SegmentsRequest) ([]adminapi.Segment, error) {
 	_, r, err := rangeNamed(n.State(), req.RangeRequest)
 	if err != nil {
 		return nil, err
@@ -181,14 +201,10 @@ func (a *Admin) listSegments(ctx context.Context, req adminapi.SegmentsRequest) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	return callNode(ctx, a, node, adminapi.ListLocalSegments, a.localSegments, req.RangeRequest)
+	return callNode(ctx, a, node, adminapi.ListLocalSegments, whenReady(a, localSegments), req.RangeRequest)
 }
 
-func (a *Admin) localSegments(_ context.Context, req adminapi.RangeRequest) ([]adminapi.Segment, error) {
-	n, err := a.ready()
-	if err != nil {
-		return nil, err
-	}
+func localSegments(_ context.Context, n *cluster.Node, req adminapi.RangeRequest) ([]adminapi.Segment, error) {
 	_, r, err := rangeNamed(n.State(), req)
 	if err != nil {
 		return nil, err

@@ -14,19 +14,6 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// alive returns the Raft leader's verdict, which also decides about leases. Without a verdict it reports
-// whether the node responded to the survey.
-func (p *picture) alive(name vtop.NodeName) bool {
-	if p.raftLeader != nil {
-		for _, v := range p.raftLeader.Verdicts {
-			if v.Node == string(name) {
-				return v.Alive
-			}
-		}
-	}
-	return p.locals[name] != nil
-}
-
 // answers returns a replica's report on itself, or nil if its node did not respond or has a different replica.
 func (p *picture) answers(r *fsm.Range, rep fsm.Replica) *adminapi.LocalRange {
 	if own := p.ranges[rep.Node][r.ID]; own != nil && own.ReplicaID == uint64(rep.ID) {
@@ -44,11 +31,7 @@ func (p *picture) sites() ([]placement.Site, map[vtop.NodeName]string) {
 		if n.State != fsm.NodeActive || !p.alive(n.Name) {
 			continue
 		}
-		site := placement.Site{Name: n.Name, Rack: n.Rack}
-		for range p.state.RangesOf(n.Name) {
-			site.Replicas++
-		}
-		out = append(out, site)
+		out = append(out, placement.Site{Name: n.Name, Rack: n.Rack, Replicas: count(p.state.RangesOf(n.Name))})
 	}
 	return out, racks
 }
@@ -125,9 +108,7 @@ func (p *picture) getDrain(_ context.Context, req adminapi.NodeRequest) (*admina
 		return nil, noNode(name)
 	}
 	out := &adminapi.DrainResult{Node: req.Node, State: n.State.String(), Repairs: []uint64{}, Stuck: p.whyUnmovable(name)}
-	for range p.state.LeasesOf(name) {
-		out.LeasesLeft++
-	}
+	out.LeasesLeft = count(p.state.LeasesOf(name))
 	for r := range p.state.RangesOf(name) {
 		out.ReplicasLeft++
 		for j := range p.state.ActiveRepairs(r.ID) {

@@ -2,6 +2,7 @@ package inspect
 
 import (
 	"context"
+	"iter"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/meta"
@@ -12,16 +13,21 @@ func (p *picture) listNodes(context.Context, adminapi.None) ([]adminapi.Node, er
 	return p.nodes(), nil
 }
 
-// noTopic is an invalid topic name. A survey for it returns no ranges.
-const noTopic = "\x00"
-
 func (p *picture) nodes() []adminapi.Node {
 	servers := map[vtop.NodeName]meta.RaftServer{}
 	for _, s := range p.node.RaftServers() {
 		servers[s.Name] = s
 	}
 	leader, _ := p.node.RaftLeader()
-	verdicts := p.verdicts()
+	leases, replicas := map[vtop.NodeName]int{}, map[vtop.NodeName]int{}
+	for r := range p.state.Ranges() {
+		leases[r.Lease.Holder]++
+		for _, rep := range r.Replicas {
+			if current, _ := replicaOn(r, rep.Node); current.ID == rep.ID { // a rebuild does not count twice
+				replicas[rep.Node]++
+			}
+		}
+	}
 	out := []adminapi.Node{}
 	for n := range p.state.Nodes() {
 		node := adminapi.Node{
@@ -31,21 +37,12 @@ func (p *picture) nodes() []adminapi.Node {
 			RaftRole:  raftRole(servers, n.Name, leader), Rack: n.Rack, StorageID: n.Storage.String(), Version: n.Version,
 			LastSeenMS: adminapi.Unknown, UptimeMS: adminapi.Unknown, DiskState: "unknown", FreeBytes: adminapi.Unknown,
 		}
-		for range p.state.LeasesOf(n.Name) {
-			node.Leases++
+		node.Leases, node.Replicas = leases[n.Name], replicas[n.Name]
+		node.CoordinatorSlots = count(p.state.CoordinatorsOf(n.Name))
+		if v, ok := p.verdict(n.Name); ok {
+			node.LastSeenMS, node.DiskState, node.FreeBytes = v.SilentMS, diskState(v), v.FreeBytes
 		}
-		for range p.state.RangesOf(n.Name) {
-			node.Replicas++
-		}
-		for range p.state.CoordinatorsOf(n.Name) {
-			node.CoordinatorSlots++
-		}
-		if v, ok := verdicts[n.Name]; ok {
-			node.Alive, node.LastSeenMS, node.DiskState, node.FreeBytes = v.Alive, v.SilentMS, diskState(v), v.FreeBytes
-		} else {
-			node.Alive = p.locals[n.Name] != nil // without a Raft leader, a node is alive if it responded
-		}
-		node.Condition = p.condition(n.Name)
+		node.Alive, node.Condition = p.alive(n.Name), p.condition(n.Name)
 		if up, ok := p.uptimes[n.Name]; ok {
 			node.UptimeMS, node.Starting = up.Milliseconds(), node.Condition == adminapi.NodeStarting
 		}
@@ -57,16 +54,29 @@ func (p *picture) nodes() []adminapi.Node {
 	return out
 }
 
-// verdicts returns the Raft leader's verdicts, which decide about leases. It is empty if the leader did not
-// respond.
-func (p *picture) verdicts() map[vtop.NodeName]adminapi.LocalVerdict {
-	out := map[vtop.NodeName]adminapi.LocalVerdict{}
+// verdict returns the Raft leader's verdict, which decides about leases, or false if the leader did not respond.
+func (p *picture) verdict(name vtop.NodeName) (adminapi.LocalVerdict, bool) {
 	if p.raftLeader != nil {
 		for _, v := range p.raftLeader.Verdicts {
-			out[vtop.NodeName(v.Node)] = v
+			if v.Node == string(name) {
+				return v, true
+			}
 		}
 	}
-	return out
+	return adminapi.LocalVerdict{}, false
+}
+
+// alive returns the verdict on a node. Without one, it reports whether the node responded to the survey.
+func (p *picture) alive(name vtop.NodeName) bool {
+	v, judged := p.verdict(name)
+	return v.Alive || !judged && p.locals[name] != nil
+}
+
+func count[T any](all iter.Seq[T]) (n int) {
+	for range all {
+		n++
+	}
+	return n
 }
 
 func raftRole(servers map[vtop.NodeName]meta.RaftServer, name, leader vtop.NodeName) string {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
@@ -15,18 +16,12 @@ import (
 )
 
 // resetOffsets changes all offsets or none, and returns once they are committed to the metadata.
-func (a *Admin) resetOffsets(ctx context.Context, req adminapi.ResetRequest) ([]adminapi.OffsetReset, error) {
-	p, err := a.look(ctx, req.Topic)
-	if err != nil {
-		return nil, err
-	}
+func (a *Admin) resetOffsets(ctx context.Context, n *cluster.Node,
+	req adminapi.ResetRequest) ([]adminapi.OffsetReset, error) {
+	p := a.look(ctx, n, adminapi.LocalRequest{Topics: req.Topic})
 	resets, offsets, err := p.resets(req, func(t *fsm.Topic) map[vtop.Range]int64 { return a.timesOf(ctx, p, t, req) })
 	if err != nil || req.DryRun {
 		return resets, err
-	}
-	n, err := a.ready()
-	if err != nil {
-		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
@@ -154,7 +149,7 @@ func (a *Admin) timesOf(ctx context.Context, p *picture, t *fsm.Topic, req admin
 		}
 	}
 	found, errs := askAll(slices.Collect(maps.Keys(holders)), func(name vtop.NodeName) ([]adminapi.LocalOffset, error) {
-		return callNode(ctx, a, name, adminapi.ListLocalOffsets, a.localOffsets,
+		return callNode(ctx, a, name, adminapi.ListLocalOffsets, whenReady(a, a.localOffsets),
 			adminapi.LocalOffsetsRequest{TopicID: t.ID.String(), At: req.Time.UnixMilli()})
 	})
 	a.logFailedCalls(errs)
@@ -167,11 +162,8 @@ func (a *Admin) timesOf(ctx context.Context, p *picture, t *fsm.Topic, req admin
 	return out
 }
 
-func (a *Admin) localOffsets(ctx context.Context, req adminapi.LocalOffsetsRequest) ([]adminapi.LocalOffset, error) {
-	n, err := a.ready()
-	if err != nil {
-		return nil, err
-	}
+func (a *Admin) localOffsets(ctx context.Context, n *cluster.Node,
+	req adminapi.LocalOffsetsRequest) ([]adminapi.LocalOffset, error) {
 	id, err := vtop.ParseUUID(req.TopicID)
 	if err != nil {
 		return nil, adminapi.Errorf(adminapi.CodeInvalid, "topic id %q: %v", req.TopicID, err)

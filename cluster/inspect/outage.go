@@ -80,11 +80,11 @@ type outage struct {
 
 // outageOf returns why a range takes no writes, or nil if it takes them.
 func (p *picture) outageOf(r *fsm.Range) *outage {
-	name, holder := p.state.RangeName(r.ID), r.Lease.Holder
+	holder := r.Lease.Holder
 	state, _ := p.stateOf(r, p.leader(r))
 	short := p.rangeShortfall(r)
 	survivor, oneOfTwo := survivorOfTwo(r)
-	o := &outage{ranges: []string{name}, nodes: []vtop.NodeName{holder}}
+	o := &outage{nodes: []vtop.NodeName{holder}}
 	switch {
 	case oneOfTwo && !p.alive(survivor):
 		short = shortfall{1, []vtop.NodeName{survivor}}
@@ -113,10 +113,11 @@ func (p *picture) outageOf(r *fsm.Range) *outage {
 	case state == "serving":
 		return nil
 	case state == "unavailable":
-		o.needs, o.action = "a leader", "see why with vtopctl lease show "+name
+		o.needs, o.action = "a leader", "see why with vtopctl lease show "+p.state.RangeName(r.ID)
 	default:
 		o.needs, o.action, o.transient = "a new leader to take over", "check again in a few seconds", true
 	}
+	o.ranges = []string{p.state.RangeName(r.ID)}
 	return o
 }
 

@@ -20,12 +20,7 @@ func someOf(names []string) string {
 	return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
 }
 
-func plural(n int, one, many string) string {
-	if n == 1 {
-		return one
-	}
-	return many
-}
+func plural(n int, one, many string) string { return english.PluralWord(n, one, many) }
 
 // counted returns "1 range" or "2 ranges".
 func counted(n int, noun string) string { return english.Plural(n, noun, "") }

@@ -118,7 +118,7 @@ func (p *picture) mayRecover(r *fsm.Range, rep fsm.Replica) error {
 	if !r.Started && p.alive(holder) {
 		return nil // it has not served in its epoch, and cannot start without a majority
 	}
-	v, judged := p.verdicts()[holder]
+	v, judged := p.verdict(holder)
 	if limit := p.node.LeaseTime(); !judged || time.Duration(v.SilentMS)*time.Millisecond < limit {
 		return adminapi.Errorf(adminapi.CodeConflict,
 			"%s holds the lease of %s, and is not known to have been silent for the lease time (%s)", holder,

@@ -42,11 +42,7 @@ const changeTimeout = 20 * time.Second
 
 // listRepairs lists the repairs, newest first. They come from the metadata, so every node returns the same
 // list.
-func (a *Admin) listRepairs(_ context.Context, req adminapi.RepairsRequest) ([]adminapi.Repair, error) {
-	n, err := a.ready()
-	if err != nil {
-		return nil, err
-	}
+func listRepairs(_ context.Context, n *cluster.Node, req adminapi.RepairsRequest) ([]adminapi.Repair, error) {
 	out := []adminapi.Repair{}
 	for j := range n.State().Repairs() {
 		if req.All || j.Active() {
@@ -57,11 +53,7 @@ func (a *Admin) listRepairs(_ context.Context, req adminapi.RepairsRequest) ([]a
 	return out, nil
 }
 
-func (a *Admin) getRepair(_ context.Context, req adminapi.RepairID) (*adminapi.Repair, error) {
-	n, err := a.ready()
-	if err != nil {
-		return nil, err
-	}
+func getRepair(_ context.Context, n *cluster.Node, req adminapi.RepairID) (*adminapi.Repair, error) {
 	j, ok := n.State().Repair(fsm.RepairID(req.ID))
 	if !ok {
 		return nil, adminapi.Errorf(adminapi.CodeNotFound,
@@ -79,16 +71,13 @@ func describeRepair(j *fsm.RepairJob, alive func(vtop.NodeName) bool) adminapi.R
 		Replaces: string(j.Replace),
 		Origin:   j.Origin.String(), Reason: j.Reason, SealTail: j.SealTail, InPlace: j.Holes, Attempts: int(j.Attempts) - 1,
 		MaxRate: j.MaxRate,
-		Step:    j.Step.String(), Waiting: j.Waiting, Sources: []string{}, DroppedSources: []adminapi.DroppedSource{},
-		LastError: j.LastError,
+		Step:    j.Step.String(), Waiting: j.Waiting, Sources: nodeNames(j.ActiveSources),
+		DroppedSources: []adminapi.DroppedSource{}, LastError: j.LastError,
 		SealedEnd: int64(j.SealedEnd), RecordsSealed: j.RecordsSealed, Segments: int(j.Segments), Bytes: j.BytesTotal,
 		BytesDone: j.BytesDone, BytesTotal: j.BytesTotal, BytesPerSecond: j.BytesPerSecond, ETAMS: adminapi.Unknown,
 		ReplicaID: uint64(j.Replica), Floor: int64(j.Floor), LogEnd: int64(j.LogEnd), Gap: adminapi.Unknown, Voter: j.Voter,
 		Outcome: j.Outcome.String(), Cause: j.Cause, CreatedAt: time.UnixMilli(j.CreatedAt).UTC(),
 		UpdatedAt: time.UnixMilli(j.UpdatedAt).UTC(),
-	}
-	for _, s := range j.ActiveSources {
-		out.Sources = append(out.Sources, string(s))
 	}
 	for _, d := range j.DroppedSources {
 		out.DroppedSources = append(out.DroppedSources, adminapi.DroppedSource{Node: string(d.Node), Reason: d.Reason})
@@ -112,11 +101,7 @@ func describeRepair(j *fsm.RepairJob, alive func(vtop.NodeName) bool) adminapi.R
 	return out
 }
 
-func (a *Admin) cancelRepair(ctx context.Context, req adminapi.RepairID) (*adminapi.Repair, error) {
-	n, err := a.ready()
-	if err != nil {
-		return nil, err
-	}
+func cancelRepair(ctx context.Context, n *cluster.Node, req adminapi.RepairID) (*adminapi.Repair, error) {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	out, err := n.Propose(ctx, &fsm.CancelRepairs{IDs: []fsm.RepairID{fsm.RepairID(req.ID)},
@@ -130,15 +115,7 @@ func (a *Admin) cancelRepair(ctx context.Context, req adminapi.RepairID) (*admin
 			return nil, refusal(err)
 		}
 	}
-	return a.getRepair(ctx, req)
-}
-
-func (a *Admin) sealRange(ctx context.Context, req adminapi.SealRequest) (*adminapi.SealResult, error) {
-	n, err := a.ready()
-	if err != nil {
-		return nil, err
-	}
-	return seal(ctx, n, req)
+	return getRepair(ctx, n, req)
 }
 
 func seal(ctx context.Context, n operable, req adminapi.SealRequest) (*adminapi.SealResult, error) {
@@ -187,7 +164,8 @@ func sealRefusal(err error, name string) error {
 		return adminapi.Errorf(adminapi.CodeUnavailable, "%v", err).
 			WithHint("vtopctl lease show %s shows the leader; seal again", name)
 	case errors.Is(err, transport.ErrUnimplemented):
-		return unsupported("seal")
+		return adminapi.Errorf(adminapi.CodeUnavailable, "this vtopd does not support seal").
+			WithHint("upgrade the node, or use another one")
 	}
 	return refusal(err)
 }
@@ -196,10 +174,4 @@ func notAllowed(err error) error {
 	return adminapi.Errorf(adminapi.CodeNotAllowed, "%v", err).
 		WithHint("only nodes on the transfer allowlist may seal and copy: by default those that are registered and not " +
 			"removed")
-}
-
-// unsupported is the error for a call that this version of vtopd does not implement.
-func unsupported(call string) error {
-	return adminapi.Errorf(adminapi.CodeUnavailable, "this vtopd does not support %s", call).
-		WithHint("upgrade the node, or use another one")
 }

@@ -1,9 +1,11 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 
+	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -17,35 +19,35 @@ func (a *Admin) Handler(metrics, page http.Handler) http.Handler {
 	a.handleNodes(mux)
 	a.handleRepairs(mux)
 
-	adminapi.ListGroups.Handle(mux, a.listGroups)
-	adminapi.GetGroup.Handle(mux, a.getGroup)
-	adminapi.DeleteGroup.Handle(mux, a.deleteGroup)
-	adminapi.ResetOffsets.Handle(mux, a.resetOffsets)
-	adminapi.ListLocalGroups.Handle(mux, a.localGroups)
-	adminapi.ListLocalOffsets.Handle(mux, a.localOffsets)
+	adminapi.ListGroups.Handle(mux, whenReady(a, a.listGroups))
+	adminapi.GetGroup.Handle(mux, whenReady(a, a.getGroup))
+	adminapi.DeleteGroup.Handle(mux, whenReady(a, a.deleteGroup))
+	adminapi.ResetOffsets.Handle(mux, whenReady(a, a.resetOffsets))
+	adminapi.ListLocalGroups.Handle(mux, whenReady(a, localGroups))
+	adminapi.ListLocalOffsets.Handle(mux, whenReady(a, a.localOffsets))
 
 	adminapi.GetLocal.Handle(mux, a.local)
-	adminapi.CompareStates.Handle(mux, a.compareStates)
+	adminapi.CompareStates.Handle(mux, whenReady(a, a.compareStates))
 	adminapi.HashState.Handle(mux, a.hashState)
-	adminapi.RotateGossipKey.Handle(mux, a.rotateGossipKey)
+	adminapi.RotateGossipKey.Handle(mux, whenReady(a, a.rotateGossipKey))
 	adminapi.StepGossipKey.Handle(mux, a.stepGossipKey)
-	adminapi.RunDrill.Handle(mux, a.runDrill)
+	adminapi.RunDrill.Handle(mux, whenReady(a, a.runDrill))
 	return mux
 }
 
 func (a *Admin) handleTopics(mux *http.ServeMux) {
-	adminapi.ListTopics.Handle(mux, a.listTopics)
+	adminapi.ListTopics.Handle(mux, whenReady(a, listTopics))
 	adminapi.GetTopic.Handle(mux, surveying(a, ofTopic, (*picture).getTopic))
-	adminapi.CreateTopic.Handle(mux, a.createTopic)
+	adminapi.CreateTopic.Handle(mux, whenReady(a, a.createTopic))
 	adminapi.AlterTopic.Handle(mux, surveying(a, ofTopic, (*picture).alterTopic))
-	adminapi.ConfigureTopic.Handle(mux, a.configureTopic)
-	adminapi.DeleteTopic.Handle(mux, a.deleteTopic)
+	adminapi.ConfigureTopic.Handle(mux, whenReady(a, configureTopic))
+	adminapi.DeleteTopic.Handle(mux, whenReady(a, deleteTopic))
 	adminapi.ListLeases.Handle(mux, surveying(a, ofTopic, (*picture).listLeases))
 	adminapi.GetLease.Handle(mux, surveying(a, ofTopic, (*picture).getLease))
 	adminapi.GetTopicLeases.Handle(mux, surveying(a, ofTopic, (*picture).getTopicLeases))
-	adminapi.TransferLease.Handle(mux, a.transferLease)
-	adminapi.ListSegments.Handle(mux, a.listSegments)
-	adminapi.ListLocalSegments.Handle(mux, a.localSegments)
+	adminapi.TransferLease.Handle(mux, whenReady(a, a.transferLease))
+	adminapi.ListSegments.Handle(mux, whenReady(a, a.listSegments))
+	adminapi.ListLocalSegments.Handle(mux, whenReady(a, localSegments))
 }
 
 func (a *Admin) handleNodes(mux *http.ServeMux) {
@@ -58,12 +60,15 @@ func (a *Admin) handleNodes(mux *http.ServeMux) {
 }
 
 func (a *Admin) handleRepairs(mux *http.ServeMux) {
-	adminapi.SealRange.Handle(mux, a.sealRange)
+	adminapi.SealRange.Handle(mux, whenReady(a,
+		func(ctx context.Context, n *cluster.Node, req adminapi.SealRequest) (*adminapi.SealResult, error) {
+			return seal(ctx, n, req)
+		}))
 	adminapi.RecoverRange.Handle(mux, surveying(a, ofTopic, (*picture).recoverRange))
 	adminapi.SubmitRepairs.Handle(mux, surveying(a, ofTopic, (*picture).submitRepairs))
-	adminapi.ListRepairs.Handle(mux, a.listRepairs)
-	adminapi.GetRepair.Handle(mux, a.getRepair)
-	adminapi.CancelRepair.Handle(mux, a.cancelRepair)
+	adminapi.ListRepairs.Handle(mux, whenReady(a, listRepairs))
+	adminapi.GetRepair.Handle(mux, whenReady(a, getRepair))
+	adminapi.CancelRepair.Handle(mux, whenReady(a, cancelRepair))
 	adminapi.GetHeal.Handle(mux, surveying(a, noRanges, (*picture).getHeal))
 	adminapi.PauseHeal.Handle(mux, surveying(a, noRanges, (*picture).pauseHeal))
 	adminapi.ResumeHeal.Handle(mux, surveying(a, noRanges, (*picture).resumeHeal))
@@ -74,24 +79,33 @@ func (a *Admin) handleRepairs(mux *http.ServeMux) {
 	adminapi.ScrubLocal.Handle(mux, a.scrubLocal)
 }
 
-// surveying wraps a handler that needs the local state of all nodes. The nodes report the ranges of the topic
-// that topicOf returns, or all ranges if that is empty.
-func surveying[Req, Resp any](a *Admin, topicOf func(Req) string,
-	answer func(*picture, context.Context, Req) (Resp, error)) func(context.Context, Req) (Resp, error) {
+// whenReady wraps a handler that needs a node that has caught up with the metadata.
+func whenReady[Req, Resp any](a *Admin,
+	answer func(context.Context, *cluster.Node, Req) (Resp, error)) func(context.Context, Req) (Resp, error) {
 	return func(ctx context.Context, req Req) (out Resp, err error) {
-		p, err := a.look(ctx, topicOf(req))
+		n, err := a.ready()
 		if err != nil {
 			return out, err
 		}
-		ctx, cancel := context.WithTimeout(ctx, changeTimeout)
-		defer cancel()
-		return answer(p, ctx, req)
+		return answer(ctx, n, req)
 	}
 }
 
-func ofTopic[Req interface{ InTopic() string }](req Req) string { return req.InTopic() }
+// surveying wraps a handler that needs the local state of all nodes. topicOf returns LocalRequest.Topics.
+func surveying[Req, Resp any](a *Admin, topicOf func(Req) string,
+	answer func(*picture, context.Context, Req) (Resp, error)) func(context.Context, Req) (Resp, error) {
+	return whenReady(a, func(ctx context.Context, n *cluster.Node, req Req) (Resp, error) {
+		p := a.look(ctx, n, adminapi.LocalRequest{Topics: topicOf(req)})
+		ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+		defer cancel()
+		return answer(p, ctx, req)
+	})
+}
 
-func allRanges[Req any](Req) string { return "" }
+func ofTopic[Req interface{ InTopic() string }](req Req) string {
+	return cmp.Or(req.InTopic(), adminapi.AllTopics)
+}
 
-// noRanges returns a name that no topic can have.
-func noRanges[Req any](Req) string { return noTopic }
+func allRanges[Req any](Req) string { return adminapi.AllTopics }
+
+func noRanges[Req any](Req) string { return "" }

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/vtop-log/vtop"
@@ -16,25 +17,18 @@ import (
 
 // scrubbed returns the ranges that a request selects.
 func scrubbed(state *fsm.State, req adminapi.ScrubRequest) ([]*fsm.Range, error) {
-	var out []*fsm.Range
 	if req.Topic == "" {
-		for r := range state.Ranges() {
-			out = append(out, r)
-		}
-		return out, nil
+		return slices.Collect(state.Ranges()), nil
 	}
 	if req.Range >= 0 {
 		_, r, err := rangeNamed(state, adminapi.RangeRequest{Topic: req.Topic, Range: req.Range})
-		return append(out, r), err
+		return []*fsm.Range{r}, err
 	}
 	t, err := topicNamed(state, req.Topic)
 	if err != nil {
 		return nil, err
 	}
-	for r := range state.RangesOfTopic(t.ID) {
-		out = append(out, r)
-	}
-	return out, nil
+	return slices.Collect(state.RangesOfTopic(t.ID)), nil
 }
 
 // scrub runs on all nodes concurrently, each at its own pace.
@@ -168,8 +162,6 @@ func (a *Admin) scrubLocal(ctx context.Context, req adminapi.ScrubRequest,
 		switch {
 		case cause != nil:
 			return cause
-		case errors.Is(err, errors.ErrUnsupported):
-			return unsupported("scrub")
 		case errors.Is(err, vtop.ErrUnknownRange):
 			continue // the replica was removed in the meantime
 		case err != nil:

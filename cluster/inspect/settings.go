@@ -5,24 +5,19 @@ import (
 	"maps"
 	"strings"
 
+	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 // configureTopic sets and resets settings of a topic in one step.
-func (a *Admin) configureTopic(ctx context.Context, req adminapi.ConfigureTopicRequest) (*adminapi.Topic, error) {
-	n, err := a.ready()
-	if err != nil {
-		return nil, err
-	}
+func configureTopic(ctx context.Context, n *cluster.Node, req adminapi.ConfigureTopicRequest) (*adminapi.Topic, error) {
 	state := n.State()
 	t, err := topicNamed(state, req.Topic)
 	if err != nil {
 		return nil, err
 	}
 	after := describeTopic(state, t)
-	after.Config = map[string]string{}
-	maps.Copy(after.Config, t.Config)
 	for _, name := range req.Delete {
 		if _, ok := topicconfig.Lookup(name); !ok {
 			return nil, adminapi.Errorf(adminapi.CodeInvalid, "unknown key %q: supported keys are %s", name,

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -49,11 +50,7 @@ func (a *Admin) hashState(ctx context.Context, req adminapi.StateHashRequest) (*
 	}, nil
 }
 
-func (a *Admin) compareStates(ctx context.Context, _ adminapi.None) (*adminapi.StateHashes, error) {
-	n, err := a.ready()
-	if err != nil {
-		return nil, err
-	}
+func (a *Admin) compareStates(ctx context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.StateHashes, error) {
 	return compareStates(ctx, members(n.State()),
 		func(ctx context.Context, name vtop.NodeName, index uint64) (*adminapi.StateHash, error) {
 			return callNode(ctx, a, name, adminapi.HashState, a.hashState,

@@ -29,7 +29,7 @@ func (a *Admin) WatchStates(ctx context.Context) {
 		}
 		if n, err := a.ready(); err != nil || !n.IsRaftLeader() {
 			a.differing.Store(nil)
-		} else if h, err := a.compareStates(ctx, adminapi.None{}); err == nil && h.Verdict != adminapi.StateUnknown {
+		} else if h, err := a.compareStates(ctx, n, adminapi.None{}); err == nil && h.Verdict != adminapi.StateUnknown {
 			found := differences(h)
 			for _, p := range found {
 				a.log.Error("the metadata of the nodes differs", "subject", p.Subject, "reason", p.Message)

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -44,21 +43,26 @@ func (a *Admin) getStatus(ctx context.Context, _ adminapi.None) (*adminapi.Statu
 	c := state.Cluster()
 	leader, _ := n.RaftLeader()
 	s := &adminapi.Status{
-		ClusterID: clusterID(n), Generation: c.Generation, FeatureLevel: uint32(c.Level), Version: n.Version(),
-		Node:  string(n.Self()),
+		Generation: c.Generation, FeatureLevel: uint32(c.Level), Version: n.Version(), Node: string(n.Self()),
 		Ready: true, RaftLeader: string(leader), RaftTerm: n.RaftTerm(), AppliedIndex: state.Index(), Health: "ok",
 		Problems: []adminapi.Problem{}, Nodes: []adminapi.Node{}, PendingNodes: []adminapi.PendingNode{},
 		LostReplicas: []adminapi.LostReplica{}, StalledDisks: []adminapi.StalledDisk{}, Recoveries: recoveries(state),
 		Causes: []adminapi.Cause{},
 	}
-	p, err := a.look(ctx, "")
-	if err != nil {
+	if id, ok := n.ClusterID(); ok {
+		s.ClusterID = id.String()
+	}
+	if err := n.Ready(); err != nil {
 		s.Ready, s.Reason, s.Health = false, strings.TrimPrefix(err.Error(), vtop.ErrNotReady.Error()+": "), "unavailable"
-		if local, err := a.local(ctx, adminapi.OfTopic{Topic: noTopic}); err == nil && local.FullDisk != nil {
+		if local, err := a.local(ctx, adminapi.LocalRequest{}); err == nil && local.FullDisk != nil {
 			s.Problems = append(s.Problems, fullDiskProblem(string(n.Self()), local.FullDisk))
 		}
 		s.Summary = notReadySummary(n, s)
 		return s, nil
+	}
+	p := a.look(ctx, n, adminapi.LocalRequest{Leases: true})
+	if topics := p.damagedTopics(); topics != "" {
+		p = a.look(ctx, n, adminapi.LocalRequest{Leases: true, Topics: topics})
 	}
 	p.describe(s, n.Copies())
 	return s, nil
@@ -122,12 +126,8 @@ func (p *picture) checkRaft(s *adminapi.Status) {
 func recoveries(st *fsm.State) []adminapi.Recovery {
 	out := []adminapi.Recovery{}
 	for _, r := range st.Recoveries() {
-		lost := make([]string, len(r.Lost))
-		for i, n := range r.Lost {
-			lost[i] = string(n)
-		}
 		out = append(out, adminapi.Recovery{
-			Generation: r.Generation.String(), Node: string(r.Node), Lost: lost, At: time.UnixMilli(r.At),
+			Generation: r.Generation.String(), Node: string(r.Node), Lost: nodeNames(r.Lost), At: time.UnixMilli(r.At),
 			Truncated: r.Truncated, Unavailable: r.Unavailable,
 		})
 	}
@@ -151,16 +151,7 @@ func (p *picture) copyProblem(c meta.Copy) adminapi.Problem {
 	return out
 }
 
-// clusterID is empty for a node that is in no cluster.
-func clusterID(n *cluster.Node) string {
-	if id, ok := n.ClusterID(); ok {
-		return id.String()
-	}
-	return ""
-}
-
 func (p *picture) checkNodes(s *adminapi.Status) {
-	verdicts := p.verdicts()
 	for _, n := range s.Nodes {
 		if n.State == fsm.NodeGone.String() {
 			continue
@@ -170,7 +161,7 @@ func (p *picture) checkNodes(s *adminapi.Status) {
 			s.Counts.NodesAlive++
 		}
 		name := vtop.NodeName(n.Name)
-		v, judged := verdicts[name]
+		v, judged := p.verdict(name)
 		local, other := p.locals[name], p.others[name]
 		problem := adminapi.Problem{Subject: n.Name, Node: n.Name, Message: v.Reason}
 		switch {
@@ -261,6 +252,9 @@ func (p *picture) claimed(name vtop.NodeName) bool {
 	return ok && n.Pending != nil
 }
 
+// maxListed limits the unavailable ranges that get their own problems. Counts and causes cover all ranges.
+const maxListed = 1000
+
 // checkRanges counts the ranges by state, reports their problems, and returns the outages.
 func (p *picture) checkRanges(s *adminapi.Status) []*outage {
 	var outages []*outage
@@ -278,11 +272,16 @@ func (p *picture) checkRanges(s *adminapi.Status) []*outage {
 			case o.transient:
 				s.Counts.RangesPromoting++
 			default:
-				s.Counts.RangesUnavailable++
-				s.Problems = append(s.Problems, p.rangeProblems(r, o)...)
+				if s.Counts.RangesUnavailable++; s.Counts.RangesUnavailable <= maxListed {
+					s.Problems = append(s.Problems, p.rangeProblems(r, o)...)
+				}
 			}
 			outages = append(outages, o)
 		}
+	}
+	if more := s.Counts.RangesUnavailable - maxListed; more > 0 {
+		s.Problems = append(s.Problems, adminapi.Problem{Kind: kindUnavailable, Subject: counted(more, "more range"),
+			Message: "not listed here", Hint: "see vtopctl lease list --unavailable"})
 	}
 	return groupOutages(outages)
 }
@@ -359,9 +358,7 @@ func (p *picture) checkSlots(s *adminapi.Status) {
 			continue
 		}
 		slots++
-		for range p.state.GroupsOf(c.Slot) {
-			groups++
-		}
+		groups += count(p.state.GroupsOf(c.Slot))
 	}
 	if slots > 0 {
 		s.Problems = append(s.Problems, adminapi.Problem{

@@ -27,8 +27,36 @@ func (w *world) status(p *picture, copies ...meta.Copy) *adminapi.Status {
 		w.apply(grants)
 		p.state = w.state
 	}
+	if w.summarize(p); p.damagedTopics() == "" {
+		for name, l := range p.locals {
+			p.ranges[name] = reportedRanges(p.state, l)
+		}
+	}
 	p.describe(s, copies)
 	return s
+}
+
+// summarize adds the summaries that the nodes would send for their replicas.
+func (w *world) summarize(p *picture) {
+	for name, l := range p.locals {
+		leases := map[vtop.Range]adminapi.LocalLease{}
+		for r := range p.state.LeasesOf(name) {
+			if own := p.ranges[name][r.ID]; own != nil {
+				leases[r.ID] = summarize(r, own)
+			}
+		}
+		l.Leases = adminapi.GroupRanges(leases)
+	}
+}
+
+func TestStatus_StaysSmallInALargeOutage(t *testing.T) {
+	w := newWorld(t)
+	w.addTopic("orders", 2*maxListed, "n1", "n2", "n4")
+	p := w.without("n2", "n4")
+	s := w.status(p)
+	if s.Counts.RangesUnavailable != 2*maxListed || len(s.Problems) > maxListed+10 || len(p.locals["n1"].Leases) != 1 {
+		t.Errorf("%+v with %d problems from %d groups", s.Counts, len(s.Problems), len(p.locals["n1"].Leases))
+	}
 }
 
 // about returns the kinds and texts of the problems whose subject is a node.
@@ -65,7 +93,8 @@ func TestSurvey_OnlyTheRegisteredDiskCountsAsTheNode(t *testing.T) {
 		"it has not opened its disk yet": {func(l *adminapi.Local) { l.Node = "" },
 			"started 1m0s ago and is not serving yet"},
 	} {
-		w, s := newWorld(t), newSurvey()
+		w := newWorld(t)
+		s := newPicture(w)
 		l := w.answer("n2", time.Minute)
 		c.change(l)
 		n, _ := w.state.Node("n2")

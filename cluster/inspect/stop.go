@@ -51,7 +51,7 @@ func (p *picture) metadataQuorum() placement.Quorum {
 			continue
 		}
 		m := placement.Member{Node: s.Name}
-		switch v, judged := p.verdicts()[s.Name]; {
+		switch v, judged := p.verdict(s.Name); {
 		case judged && !v.Alive:
 			m.Why = v.Reason
 		case p.locals[s.Name] == nil:
@@ -79,7 +79,7 @@ func (p *picture) quorumOf(r *fsm.Range) placement.Quorum {
 // leader is fit, but a follower that has just come back is not.
 func (p *picture) voter(r *fsm.Range, rep fsm.Replica, leader *adminapi.LocalRange) placement.Member {
 	m := placement.Member{Node: rep.Node}
-	verdict, judged := p.verdicts()[rep.Node]
+	verdict, judged := p.verdict(rep.Node)
 	damage, unusable := p.damage(rep.Node, r), p.whyUnusable(rep.Node, r)
 	switch {
 	case rep.Lost != "":

@@ -15,15 +15,25 @@ import (
 const (
 	// askTimeout limits queries to other nodes. A node that does not respond in time is shown as unknown.
 	askTimeout = time.Second
+	// A survey may take longer for each range of the cluster, so that a large response is not taken for a dead node
+	// (I12): detailTime with details of ranges, and summaryTime without.
+	detailTime  = 200 * time.Microsecond
+	summaryTime = 40 * time.Microsecond
 	// startTime is how long a node may take to start before that is reported as a problem. Most nodes need a few
 	// seconds.
 	startTime = 30 * time.Second
 )
 
-// survey holds the responses from the admin addresses of all nodes. A different process may be listening at a
-// node's address, for example with an emptied disk or with metadata from before a recovery. Only a process with
-// the registered disk counts as the node (I12).
-type survey struct {
+// picture holds everything that was collected for one request: the metadata, and the responses from the admin
+// addresses of all nodes. A different process may be listening at a node's address, for example with an emptied disk or
+// with metadata from before a recovery. Only a process with the registered disk counts as the node (I12).
+type picture struct {
+	node       operable
+	state      *fsm.State
+	dryRun     bool
+	ranges     map[vtop.NodeName]map[vtop.Range]*adminapi.LocalRange
+	stuck      map[vtop.Range]string
+	raftLeader *adminapi.Local // the Raft leader's view; nil if it did not answer
 	// locals are the responses of the registered nodes.
 	locals map[vtop.NodeName]*adminapi.Local
 	// others describe the processes that answered instead of a node.
@@ -38,21 +48,26 @@ type survey struct {
 	reaches map[vtop.NodeName]reach
 }
 
-func newSurvey() *survey {
-	return &survey{locals: map[vtop.NodeName]*adminapi.Local{}, others: map[vtop.NodeName]string{},
+func newPicture(n operable) *picture {
+	return &picture{node: n, state: n.State(), ranges: map[vtop.NodeName]map[vtop.Range]*adminapi.LocalRange{},
+		locals: map[vtop.NodeName]*adminapi.Local{}, others: map[vtop.NodeName]string{},
 		uptimes: map[vtop.NodeName]time.Duration{}, unreachable: map[vtop.NodeName]bool{},
 		reaches: map[vtop.NodeName]reach{}}
 }
 
-// survey queries every node that has not been removed for its local state.
-func (a *Admin) survey(ctx context.Context, state *fsm.State, topic string) *survey {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+// look queries every node that has not been removed for its local state.
+func (a *Admin) look(ctx context.Context, n operable, req adminapi.LocalRequest) *picture {
+	state, perRange := n.State(), summaryTime
+	if req.Topics != "" {
+		perRange = detailTime
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout+perRange*time.Duration(state.RangeCount()))
 	defer cancel()
 	locals, errs := askAll(members(state), func(name vtop.NodeName) (*adminapi.Local, error) {
-		return callNode(ctx, a, name, adminapi.GetLocal, a.local, adminapi.OfTopic{Topic: topic})
+		return callNode(ctx, a, name, adminapi.GetLocal, a.local, req)
 	})
 	a.logFailedCalls(errs)
-	out := newSurvey()
+	out := newPicture(n)
 	for name, err := range errs {
 		// An adminapi.Error keeps only the text of the network error.
 		out.unreachable[name] = !strings.Contains(err.Error(), syscall.ECONNREFUSED.Error())
@@ -68,26 +83,65 @@ func (a *Admin) survey(ctx context.Context, state *fsm.State, topic string) *sur
 }
 
 // add records the response from the address of a node.
-func (s *survey) add(node *fsm.Node, generation vtop.Generation, l *adminapi.Local) {
+func (p *picture) add(node *fsm.Node, generation vtop.Generation, l *adminapi.Local) {
 	uptime, theirs := time.Duration(l.UptimeMS)*time.Millisecond, vtop.Generation(l.Generation)
 	switch {
 	case l.Node == "":
-		s.uptimes[node.Name] = uptime
-		s.others[node.Name] = fmt.Sprintf("started %s ago and is not serving yet: %s", roughly(uptime), l.Reason)
+		p.uptimes[node.Name] = uptime
+		p.others[node.Name] = fmt.Sprintf("started %s ago and is not serving yet: %s", roughly(uptime), l.Reason)
 	case l.Node != string(node.Name):
-		s.others[node.Name] = fmt.Sprintf("its admin address %s is in use by node %s", node.Addresses.Admin, l.Node)
+		p.others[node.Name] = fmt.Sprintf("its admin address %s is in use by node %s", node.Addresses.Admin, l.Node)
 	case l.StorageID != node.Storage.String():
-		s.others[node.Name] = "vtopd is running there with an unregistered data directory"
+		p.others[node.Name] = "vtopd is running there with an unregistered data directory"
 	case theirs != generation && theirs != 0: // a node that has just started does not know its generation yet
-		s.others[node.Name] = fmt.Sprintf("vtopd runs there with metadata of generation %s, the cluster has generation %s",
+		p.others[node.Name] = fmt.Sprintf("vtopd runs there with metadata of generation %s, the cluster has generation %s",
 			theirs, generation)
 	default:
-		s.locals[node.Name], s.uptimes[node.Name] = l, uptime
+		p.locals[node.Name], p.uptimes[node.Name] = l, uptime
+		p.ranges[node.Name] = reportedRanges(p.state, l)
+		if l.RaftLeader {
+			p.raftLeader, p.stuck = l, l.Stuck.ByRange()
+		}
 	}
 }
 
 // starting reports whether the process of a node has just started.
-func (s *survey) starting(name vtop.NodeName) bool {
-	uptime, ok := s.uptimes[name]
+func (p *picture) starting(name vtop.NodeName) bool {
+	uptime, ok := p.uptimes[name]
 	return ok && uptime < startTime
+}
+
+// reportedRanges returns the replicas that a node has reported. Those that it has only summarized have no offsets and
+// no replica id, and list only the followers that do not follow.
+func reportedRanges(state *fsm.State, l *adminapi.Local) map[vtop.Range]*adminapi.LocalRange {
+	out := map[vtop.Range]*adminapi.LocalRange{}
+	for id, lease := range l.Leases.ByRange() {
+		out[id] = &adminapi.LocalRange{Role: lease.Role, Epoch: lease.Epoch, TimeLeftMS: lease.TimeLeftMS}
+		for node := range strings.Lines(lease.NotFollowing) {
+			if r, ok := state.Range(id); ok {
+				voter, _ := r.VoterOn(vtop.NodeName(strings.TrimSuffix(node, "\n")))
+				out[id].Followers = append(out[id].Followers, adminapi.LocalReplica{ReplicaID: uint64(voter.ID)})
+			}
+		}
+	}
+	for i, r := range l.Ranges {
+		if id, err := vtop.ParseUUID(r.TopicID); err == nil {
+			out[vtop.Range{Topic: id, Index: r.Range}] = &l.Ranges[i]
+		}
+	}
+	return out
+}
+
+// topicList returns LocalRequest.Topics for a set of topics.
+func topicList(state *fsm.State, ids map[vtop.TopicID]bool) string {
+	if len(ids) > 20 { // the names must fit in a URL
+		return adminapi.AllTopics
+	}
+	var names []string
+	for id := range ids {
+		if t, ok := state.Topic(id); ok {
+			names = append(names, t.Name)
+		}
+	}
+	return strings.Join(names, ",")
 }

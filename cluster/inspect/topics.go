@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/controller"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
@@ -16,11 +17,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-func (a *Admin) listTopics(context.Context, adminapi.None) ([]adminapi.Topic, error) {
-	n, err := a.ready()
-	if err != nil {
-		return nil, err
-	}
+func listTopics(_ context.Context, n *cluster.Node, _ adminapi.None) ([]adminapi.Topic, error) {
 	state := n.State()
 	out := []adminapi.Topic{}
 	for t := range state.Topics() {
@@ -47,11 +44,8 @@ func (p *picture) getTopic(_ context.Context, req adminapi.TopicRequest) (*admin
 		Compaction: describeCompaction(p.state, t, time.Now())}, nil
 }
 
-func (a *Admin) createTopic(ctx context.Context, req adminapi.CreateTopicRequest) (*adminapi.TopicDetail, error) {
-	n, err := a.ready()
-	if err != nil {
-		return nil, err
-	}
+func (a *Admin) createTopic(ctx context.Context, n *cluster.Node,
+	req adminapi.CreateTopicRequest) (*adminapi.TopicDetail, error) {
 	if req.Ranges < 0 || req.Ranges > fsm.MaxRangesPerTopic || req.Replicas < 0 || req.Replicas > fsm.MaxReplicas {
 		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%d ranges with %d replicas: the limits are %d and %d", req.Ranges,
 			req.Replicas, fsm.MaxRangesPerTopic, fsm.MaxReplicas)
@@ -61,7 +55,7 @@ func (a *Admin) createTopic(ctx context.Context, req adminapi.CreateTopicRequest
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	_, err = n.CreateTopic(ctx, req.Name, int32(req.Ranges), int16(req.Replicas), req.Config)
+	_, err := n.CreateTopic(ctx, req.Name, int32(req.Ranges), int16(req.Replicas), req.Config)
 	var few *placement.TooFewNodesError
 	if errors.As(err, &few) {
 		return nil, adminapi.Errorf(adminapi.CodeUnavailable, "%v", err)
@@ -69,18 +63,11 @@ func (a *Admin) createTopic(ctx context.Context, req adminapi.CreateTopicRequest
 	if err != nil {
 		return nil, refusal(err)
 	}
-	p, err := a.look(ctx, req.Name)
-	if err != nil {
-		return nil, err
-	}
+	p := a.look(ctx, n, adminapi.LocalRequest{Topics: req.Name})
 	return p.getTopic(ctx, adminapi.TopicRequest{Topic: req.Name})
 }
 
-func (a *Admin) deleteTopic(ctx context.Context, req adminapi.TopicRequest) (none adminapi.None, _ error) {
-	n, err := a.ready()
-	if err != nil {
-		return none, err
-	}
+func deleteTopic(ctx context.Context, n *cluster.Node, req adminapi.TopicRequest) (none adminapi.None, _ error) {
 	t, err := topicNamed(n.State(), req.Topic)
 	if err != nil {
 		return none, err

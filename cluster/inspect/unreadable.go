@@ -12,6 +12,19 @@ import (
 
 const kindUnreadable = "range_unreadable"
 
+// damagedTopics lists the topics with a damaged leader, for which checkReadable needs the details of all replicas.
+func (p *picture) damagedTopics() string {
+	topics := map[vtop.TopicID]bool{}
+	for _, l := range p.locals {
+		for r, lease := range l.Leases.ByRange() {
+			if lease.Damaged {
+				topics[r.Topic] = true
+			}
+		}
+	}
+	return topicList(p.state, topics)
+}
+
 // checkReadable reports the first damaged segment of a range's leader that no running node can replace.
 func (p *picture) checkReadable(s *adminapi.Status, r *fsm.Range) {
 	leader := p.leader(r)

@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -30,11 +31,7 @@ func (p *picture) whyUnusable(node vtop.NodeName, r *fsm.Range) string {
 	if !idle && own.Role != "failed" && own.Role != "lost" {
 		return ""
 	}
-	why := own.Reason
-	if why == "" {
-		why = "its node gives no reason"
-	}
-	return fmt.Sprintf("it is %s: %s", own.Role, why)
+	return fmt.Sprintf("it is %s: %s", own.Role, cmp.Or(own.Reason, "its node gives no reason"))
 }
 
 // damage describes the damaged segments of the node's replica, or returns "" if no damage is known.

@@ -53,7 +53,7 @@ func TestProblemOf_EveryStateThatIsNotServed(t *testing.T) {
 		storage.StateHealthy: "", storage.StateQuarantined: kindQuarantined, storage.StateHoles: kindDamaged,
 		storage.StateFailed: kindFailed,
 	} {
-		got, ok := problemOf("lines/0", storage.ReplicaInfo{State: state, Reason: "why"})
+		got, ok := problemOf(newWorld(t).state, storage.ReplicaInfo{Range: lines, State: state, Reason: "why"})
 		if ok != (kind != "") || got.Kind != kind || ok &&
 			(got.Subject != "lines/0" || got.Message != "why" || got.Hint == "") {
 			t.Errorf("%v: %+v, %t", state, got, ok)

@@ -129,11 +129,7 @@ func (w *world) lose(node vtop.NodeName) {
 
 // look returns the picture that an Admin on n1 would collect.
 func (w *world) look() *picture {
-	p := &picture{
-		survey: newSurvey(), node: w, state: w.state,
-		ranges: map[vtop.NodeName]map[vtop.Range]*adminapi.LocalRange{},
-		stuck:  map[vtop.Range]string{},
-	}
+	p := newPicture(w)
 	for n := range w.state.Nodes() {
 		if w.down[n.Name] || n.State == fsm.NodeGone {
 			continue

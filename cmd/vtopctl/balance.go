@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 
@@ -55,7 +56,7 @@ func pauseCommand[Resp any](o *options, short, whyHelp string, route adminapi.Ro
 func drawBalance(w io.Writer, s *adminapi.BalanceStatus) {
 	switch {
 	case s.Paused:
-		fmt.Fprintf(w, "balancing is paused since %s: %s\n", moment(s.Since), firstOf(s.Why, "no reason was given"))
+		fmt.Fprintf(w, "balancing is paused since %s: %s\n", moment(s.Since), cmp.Or(s.Why, "no reason was given"))
 	case len(s.Repairs)+len(s.Moves) == 0:
 		fmt.Fprintln(w, "balanced: no replica needs to move")
 	default:

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bufio"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -19,7 +18,7 @@ func confirmByName(cmd *cobra.Command, name string) error {
 	}()
 	select {
 	case <-cmd.Context().Done():
-		return &exitError{exitInterrupted, errors.New("interrupted: nothing was changed")}
+		return exitf(exitInterrupted, "interrupted: nothing was changed")
 	case got := <-answer:
 		if got != name {
 			return usagef("%q is not %s: nothing was changed", got, name)

@@ -104,7 +104,7 @@ func (o *options) drill(cmd *cobra.Command, f *drillFlags) error {
 	show.close()
 	if err != nil {
 		if cmd.Context().Err() != nil {
-			return &exitError{exitInterrupted, fmt.Errorf("interrupted before the first fault: %w", err)}
+			return exitf(exitInterrupted, "interrupted before the first fault: %w", err)
 		}
 		return notStarted(err)
 	}
@@ -113,7 +113,7 @@ func (o *options) drill(cmd *cobra.Command, f *drillFlags) error {
 	case !report.Held() && !(report.Interrupted && onlyFaultsMissing(report)):
 		return errors.Join(&exitError{exitFailed, errors.New(report.Verdict())}, err)
 	case report.Interrupted:
-		return errors.Join(&exitError{exitInterrupted, errors.New("interrupted; healed, and every check held")}, err)
+		return errors.Join(exitf(exitInterrupted, "interrupted; healed, and every check held"), err)
 	case err != nil:
 		return &exitError{exitFailed, err}
 	}

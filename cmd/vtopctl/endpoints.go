@@ -18,6 +18,7 @@ import (
 
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
+	"github.com/vtop-log/vtop/wait"
 )
 
 const (
@@ -39,9 +40,9 @@ func (o *options) identity() (*tlsid.Identity, error) {
 	id, err := tlsid.Load(o.tls)
 	var unknownCA x509.UnknownAuthorityError
 	if errors.As(err, &unknownCA) {
-		return nil, &exitError{exitRefused,
-			fmt.Errorf("%w: the nodes would reject this certificate; get one from the cluster's CA with vtopctl cert "+
-				"issue NAME --operator", err)}
+		return nil, exitf(exitRefused,
+			"%w: the nodes would reject this certificate; get one from the cluster's CA with vtopctl cert "+
+				"issue NAME --operator", err)
 	}
 	return id, err
 }
@@ -239,6 +240,31 @@ func try[T any](ctx context.Context, o *options, limit time.Duration,
 		}
 	}
 	return none, bestErr
+}
+
+// poll refreshes state and prints its progress until that is empty. If poll gives up, its error includes meanwhile.
+func poll[T any](o *options, cmd *cobra.Command, patience time.Duration, meanwhile string, state *T,
+	progress func(*T) string, refresh func() (*T, error)) (*T, error) {
+	o.learn(cmd.Context())
+	for shown, answered := "", time.Now(); progress(state) != ""; {
+		if line := progress(state); line != shown && o.output != "json" {
+			fmt.Fprintln(cmd.OutOrStdout(), line)
+			shown = line
+		}
+		if wait.Sleep(cmd.Context(), watchEvery) != nil {
+			return nil, exitf(exitInterrupted, "stopped waiting; %s", meanwhile)
+		}
+		switch now, err := refresh(); {
+		case err == nil:
+			state, answered = now, time.Now()
+		case cmd.Context().Err() != nil:
+		case !retryElsewhere(err):
+			return nil, err
+		case time.Since(answered) > patience:
+			return nil, exitf(exitUsage, "no node answered for %s; %s: %w", patience, meanwhile, err)
+		}
+	}
+	return state, nil
 }
 
 // retryElsewhere reports whether the call might succeed on another node.

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -49,8 +48,8 @@ Exit codes: 0 all nodes use only the new key, 1 the rotation is incomplete.`,
 				return err
 			}
 			if !r.Done {
-				return &exitError{exitFailed, errors.New("the gossip key is not replaced on all nodes yet: run the same " +
-					"command again when all of them answer")}
+				return exitf(exitFailed, "the gossip key is not replaced on all nodes yet: run the same "+
+					"command again when all of them answer")
 			}
 			return nil
 		},

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -33,11 +32,11 @@ Exit codes: 0 all are the same, 1 some are unknown and none differs, 2 usage err
 			case adminapi.StateSame:
 				return nil
 			case adminapi.StateDiffers:
-				return &exitError{exitRefused,
-					fmt.Errorf("the metadata of the nodes differs at index %d: keep the raft directories of all of them, and "+
-						"report it", h.Index)}
+				return exitf(exitRefused,
+					"the metadata of the nodes differs at index %d: keep the raft directories of all of them, and "+
+						"report it", h.Index)
 			}
-			return &exitError{exitFailed, fmt.Errorf("not all nodes could be compared")}
+			return exitf(exitFailed, "not all nodes could be compared")
 		},
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 
@@ -29,7 +30,7 @@ that an operator started continue.`,
 
 func drawHeal(w io.Writer, s *adminapi.HealStatus) {
 	if s.Paused {
-		fmt.Fprintf(w, "healing is paused since %s: %s\n", moment(s.Since), firstOf(s.Why, "no reason was given"))
+		fmt.Fprintf(w, "healing is paused since %s: %s\n", moment(s.Since), cmp.Or(s.Why, "no reason was given"))
 	} else {
 		most := ""
 		if s.Limit > 0 {

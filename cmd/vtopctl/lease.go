@@ -183,8 +183,6 @@ func leaseTransferCommand(o *options) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&to, "to", "", "node to move the lease to; it must have a voting replica of the range")
-	if err := cmd.MarkFlagRequired("to"); err != nil {
-		panic(err)
-	}
+	cobra.CheckErr(cmd.MarkFlagRequired("to"))
 	return cmd
 }

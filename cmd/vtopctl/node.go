@@ -68,34 +68,10 @@ response, 3 refused.`,
 // awaitDrain waits until the node is empty, or all its remaining replicas are stuck.
 func (o *options) awaitDrain(cmd *cobra.Command, d *adminapi.DrainResult,
 	patience time.Duration) (*adminapi.DrainResult, error) {
-	ctx := cmd.Context()
-	o.learn(ctx)
-	node, shown, answered := d.Node, "", time.Now()
-	for !d.Done && (len(d.Repairs) > 0 || max(d.LeasesLeft, d.ReplicasLeft) > len(d.Stuck)) {
-		if line := drainLine(d); line != shown && o.output != "json" {
-			fmt.Fprintln(cmd.OutOrStdout(), line)
-			shown = line
-		}
-		select {
-		case <-ctx.Done():
-			return nil, &exitError{exitInterrupted,
-				fmt.Errorf("stopped waiting; node %s stays draining: `vtopctl node drain %s` waits again, `--cancel` ends it", node,
-					node)}
-		case <-time.After(watchEvery):
-		}
-		now, err := ask(ctx, o, askTime, adminapi.GetDrain, adminapi.NodeRequest{Node: node})
-		switch {
-		case err == nil:
-			d, answered = now, time.Now()
-		case ctx.Err() != nil:
-		case !retryElsewhere(err):
-			return nil, err
-		case time.Since(answered) > patience:
-			return nil, &exitError{exitUsage,
-				fmt.Errorf("no node answered for %s; node %s stays draining: %w", patience, node, err)}
-		}
-	}
-	return d, nil
+	stays := fmt.Sprintf("node %s stays draining: `vtopctl node drain %[1]s` waits again, `--cancel` ends it", d.Node)
+	return poll(o, cmd, patience, stays, d, drainLine, func() (*adminapi.DrainResult, error) {
+		return ask(cmd.Context(), o, askTime, adminapi.GetDrain, adminapi.NodeRequest{Node: d.Node})
+	})
 }
 
 // drainVerdict returns an error if a replica can't be moved to any node.
@@ -103,7 +79,7 @@ func drainVerdict(d *adminapi.DrainResult) error {
 	if d.Done || len(d.Stuck) == 0 {
 		return nil
 	}
-	return &exitError{exitFailed, fmt.Errorf("%d replicas of %s have nowhere to go", len(d.Stuck), d.Node)}
+	return exitf(exitFailed, "%d replicas of %s have nowhere to go", len(d.Stuck), d.Node)
 }
 
 // awaitEmpty waits until a replaced node is empty.
@@ -119,6 +95,9 @@ func (o *options) awaitEmpty(cmd *cobra.Command, node string, patience time.Dura
 }
 
 func drainLine(d *adminapi.DrainResult) string {
+	if d.Done || len(d.Repairs) == 0 && max(d.LeasesLeft, d.ReplicasLeft) <= len(d.Stuck) {
+		return ""
+	}
 	line := fmt.Sprintf("%s: %d leases and %d replicas left, %d repairs under way", d.Node, d.LeasesLeft, d.ReplicasLeft,
 		len(d.Repairs))
 	if len(d.Stuck) > 0 {
@@ -164,9 +143,9 @@ Exit codes: 0 removed, 2 usage error or no response, 3 refused.`,
 				drawReasons(w, r.Node+" still has:", r.Left)
 			})
 			if !r.Removed {
-				err = errors.Join(err, &exitError{exitRefused,
-					fmt.Errorf("%s was not removed: it has %d leases and replicas; vtopctl node drain %s moves them", r.Node,
-						len(r.Left), r.Node)})
+				err = errors.Join(err, exitf(exitRefused,
+					"%s was not removed: it has %d leases and replicas; vtopctl node drain %s moves them", r.Node,
+					len(r.Left), r.Node))
 			}
 			return err
 		},
@@ -268,8 +247,8 @@ Exit codes: 0 safe, 1 not safe (all reasons are listed), 2 usage error or no res
 				drawReasons(w, "could not be checked:", s.Unknown)
 			})
 			if !s.Safe {
-				err = errors.Join(err, &exitError{exitFailed,
-					fmt.Errorf("not safe to stop %s: %d reasons, %d unknown", s.Node, len(s.Reasons), len(s.Unknown))})
+				err = errors.Join(err, exitf(exitFailed,
+					"not safe to stop %s: %d reasons, %d unknown", s.Node, len(s.Reasons), len(s.Unknown)))
 			}
 			return err
 		},

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -50,12 +51,7 @@ func number(n int64) string {
 	return strconv.FormatInt(n, 10)
 }
 
-func orDash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return s
-}
+func orDash(s string) string { return cmp.Or(s, "-") }
 
 func milliseconds(ms int64) string {
 	if ms == adminapi.Unknown {

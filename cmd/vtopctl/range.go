@@ -83,9 +83,7 @@ func rangeRecoverCommand(o *options) *cobra.Command {
 		"no replica is left: give up every record, and continue with an empty replica on --from")
 	f.BoolVar(&req.DryRun, "dry-run", false, "list what would be lost, and change nothing")
 	f.StringVar(&confirm, "confirm", "", "name of the range; skips the confirmation prompt")
-	if err := cmd.MarkFlagRequired("from"); err != nil {
-		panic(err)
-	}
+	cobra.CheckErr(cmd.MarkFlagRequired("from"))
 	return cmd
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -180,7 +181,7 @@ func repairVerdict(jobs []adminapi.Repair, started bool) error {
 func verdictOfJob(j *adminapi.Repair, started bool) *exitError {
 	fail := func(code int, format string, args ...any) *exitError {
 		text := fmt.Sprintf("repair of %s on %s ", j.Range, j.Destination) + fmt.Sprintf(format, args...)
-		if cause := firstOf(j.Cause, j.LastError); cause != "" {
+		if cause := cmp.Or(j.Cause, j.LastError); cause != "" {
 			text += ": " + cause
 		}
 		return &exitError{code, errors.New(text)}
@@ -212,15 +213,6 @@ func verdictOfJob(j *adminapi.Repair, started bool) *exitError {
 	return fail(exitFailed, "failed")
 }
 
-func firstOf(texts ...string) string {
-	for _, t := range texts {
-		if t != "" {
-			return t
-		}
-	}
-	return ""
-}
-
 // drawSubmitted prints the plan, or the IDs of the jobs.
 func drawSubmitted(w io.Writer, jobs []adminapi.Repair, req adminapi.RepairRequest) {
 	if len(jobs) == 0 {
@@ -231,7 +223,7 @@ func drawSubmitted(w io.Writer, jobs []adminapi.Repair, req adminapi.RepairReque
 		switch {
 		case j.Outcome == adminapi.OutcomeNothingToRepair:
 			fmt.Fprintf(w, "%s on %s: nothing to repair: %s\n", j.Range, j.Destination,
-				firstOf(j.Cause, "the replica is healthy"))
+				cmp.Or(j.Cause, "the replica is healthy"))
 		case j.Outcome == adminapi.OutcomeRefused:
 			fmt.Fprintf(w, "%s on %s: would be refused: %s\n", j.Range, j.Destination, j.Cause)
 		case j.Outcome == adminapi.OutcomePlanned:
@@ -265,13 +257,13 @@ func drawEnded(w io.Writer, jobs []adminapi.Repair) {
 	}
 	table(w, "RANGE DESTINATION OUTCOME SEALED-END LOG-END FLOOR GAP VOTER BYTES CAUSE", jobs,
 		func(j adminapi.Repair) row {
-			return row{j.Range, j.Destination, firstOf(j.Outcome, j.Step), j.SealedEnd, j.LogEnd, j.Floor, j.Gap, j.Voter,
+			return row{j.Range, j.Destination, cmp.Or(j.Outcome, j.Step), j.SealedEnd, j.LogEnd, j.Floor, j.Gap, j.Voter,
 				size(j.Bytes), j.Cause}
 		})
 }
 
 func drawOutcome(w io.Writer, j *adminapi.Repair) {
-	fmt.Fprintf(w, "%s on %s: %s\n", j.Range, j.Destination, firstOf(j.Outcome, j.Step))
+	fmt.Fprintf(w, "%s on %s: %s\n", j.Range, j.Destination, cmp.Or(j.Outcome, j.Step))
 	votes := "does not vote"
 	if j.Voter {
 		votes = "votes"

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -33,8 +34,8 @@ func drawJobs(w io.Writer, jobs []adminapi.Repair) {
 		if j.BytesTotal > 0 {
 			done = fmt.Sprintf("%d%%", 100*j.BytesDone/j.BytesTotal)
 		}
-		return row{j.ID, j.Range, j.Destination, firstOf(j.Outcome, j.Step), done, j.Sources, j.Origin, j.CreatedAt,
-			firstOf(j.Waiting, j.Cause, j.LastError)}
+		return row{j.ID, j.Range, j.Destination, cmp.Or(j.Outcome, j.Step), done, j.Sources, j.Origin, j.CreatedAt,
+			cmp.Or(j.Waiting, j.Cause, j.LastError)}
 	})
 }
 
@@ -69,17 +70,13 @@ func findRepair(ctx context.Context, o *options, arg string) (*adminapi.Repair, 
 		return nil, err
 	}
 	name := rangeName(r.Topic, r.Range)
-	var newest *adminapi.Repair
-	for i := range jobs {
-		if j := &jobs[i]; j.Range == name && (newest == nil || j.ID > newest.ID) {
-			newest = j
+	for _, j := range jobs { // the newest comes first
+		if j.Range == name {
+			return &j, nil
 		}
 	}
-	if newest == nil {
-		return nil, adminapi.Errorf(adminapi.CodeNotFound, "no repair of %s found", name).
-			WithHint("vtopctl repair list --all shows them")
-	}
-	return newest, nil
+	return nil, adminapi.Errorf(adminapi.CodeNotFound, "no repair of %s found", name).
+		WithHint("vtopctl repair list --all shows them")
 }
 
 func drawJob(w io.Writer, j *adminapi.Repair) {
@@ -139,13 +136,13 @@ Exit codes: 0 cancelled, 1 a repair had already finished.`,
 					return err
 				}
 				if jobs = append(jobs, *j); j.Step != adminapi.StepCancelled {
-					late = &exitError{exitFailed, fmt.Errorf("repair %d had ended: %s", j.ID, firstOf(j.Outcome, j.Step))}
+					late = exitf(exitFailed, "repair %d had ended: %s", j.ID, cmp.Or(j.Outcome, j.Step))
 				}
 			}
 			return o.printJobs(cmd, jobs, len(args) > 1, func(w io.Writer) {
 				for i := range jobs {
 					fmt.Fprintf(w, "repair %d of %s on %s: %s\n", jobs[i].ID, jobs[i].Range, jobs[i].Destination,
-						firstOf(jobs[i].Outcome, jobs[i].Step))
+						cmp.Or(jobs[i].Outcome, jobs[i].Step))
 				}
 			}, late)
 		},

@@ -35,7 +35,7 @@ func (w *watcher) wait(ctx context.Context, jobs []adminapi.Repair) ([]adminapi.
 	var silent time.Time
 	for {
 		w.show.update(jobs)
-		if allEnded(jobs) {
+		if !slices.ContainsFunc(jobs, func(j adminapi.Repair) bool { return !ended(&j) }) {
 			return jobs, nil
 		}
 		select {
@@ -118,15 +118,6 @@ func mergeSources(before, now adminapi.Repair) adminapi.Repair {
 // ended reports whether a job has finished. ID 0 means that no job was started.
 func ended(j *adminapi.Repair) bool { return j.ID == 0 || j.Ended() }
 
-func allEnded(jobs []adminapi.Repair) bool {
-	for i := range jobs {
-		if !ended(&jobs[i]) {
-			return false
-		}
-	}
-	return true
-}
-
 // stillRunning adds to err that the jobs continue, and how to watch or cancel them.
 func stillRunning(code int, jobs []adminapi.Repair, err error) error {
 	var ids []string
@@ -139,6 +130,6 @@ func stillRunning(code int, jobs []adminapi.Repair, err error) error {
 	if len(ids) > 1 {
 		what = fmt.Sprintf("%d repairs (%s) go on", len(ids), strings.Join(ids, ", "))
 	}
-	return &exitError{code, fmt.Errorf("%w; %s without vtopctl: `vtopctl repair watch %s` waits for it again, "+
-		"`vtopctl repair cancel %s` ends it", err, what, one, one)}
+	return exitf(code, "%w; %s without vtopctl: `vtopctl repair watch %s` waits for it again, "+
+		"`vtopctl repair cancel %s` ends it", err, what, one, one)
 }

@@ -43,7 +43,7 @@ Exit codes: 0 all are ok, 1 some are unknown and none is bad, 2 usage error or i
 			if err != nil {
 				return err
 			}
-			out := newScrubOut(cmd.OutOrStdout(), o.output == "json")
+			out := &scrubOut{w: cmd.OutOrStdout(), json: o.output == "json"}
 			sum, err := adminapi.ScrubRanges.Call(cmd.Context(), c, req, out.verdict)
 			if err := out.end(sum, err); err != nil {
 				return notStarted(err)
@@ -52,12 +52,12 @@ Exit codes: 0 all are ok, 1 some are unknown and none is bad, 2 usage error or i
 			case err != nil:
 				return err
 			case sum.Bad > 0:
-				return &exitError{exitRefused,
-					fmt.Errorf("%d segments are bad: they are not served, and are repaired if an intact copy exists (vtopctl "+
+				return exitf(exitRefused,
+					"%d segments are bad: they are not served, and are repaired if an intact copy exists (vtopctl "+
 						"heal status)",
-						sum.Bad)}
+					sum.Bad)
 			case sum.Unknown > 0:
-				return &exitError{exitFailed, fmt.Errorf("%d segments could not be compared", sum.Unknown)}
+				return exitf(exitFailed, "%d segments could not be compared", sum.Unknown)
 			}
 			return nil
 		},
@@ -72,8 +72,6 @@ type scrubOut struct {
 	json  bool
 	count int
 }
-
-func newScrubOut(w io.Writer, asJSON bool) *scrubOut { return &scrubOut{w: w, json: asJSON} }
 
 func (s *scrubOut) verdict(v adminapi.ScrubVerdict) error {
 	s.count++

@@ -67,7 +67,8 @@ func probeUnreachable(ctx context.Context, o *options, nodes []adminapi.Node) []
 		}
 		client := f.client(n.AdminAddr)
 		wg.Go(func() {
-			if l, err := adminapi.GetLocal.Call(ctx, client, adminapi.OfTopic{}); err == nil && l.StorageID == n.StorageID {
+			l, err := adminapi.GetLocal.Call(ctx, client, adminapi.LocalRequest{})
+			if err == nil && l.StorageID == n.StorageID {
 				running[i] = n.Name
 			}
 		})
@@ -80,12 +81,12 @@ func probeUnreachable(ctx context.Context, o *options, nodes []adminapi.Node) []
 func statusError(s *adminapi.Status) error {
 	switch {
 	case s.ClusterID == "":
-		return &exitError{exitFailed, fmt.Errorf("node %s is in no cluster yet", s.Node)}
+		return exitf(exitFailed, "node %s is in no cluster yet", s.Node)
 	case !s.Ready:
-		return &exitError{exitFailed, fmt.Errorf("node %s is not ready: it does not know the state of the cluster", s.Node)}
+		return exitf(exitFailed, "node %s is not ready: it does not know the state of the cluster", s.Node)
 	case s.Health == "unavailable":
-		return &exitError{exitFailed, fmt.Errorf("%d of %d ranges take no writes", s.Counts.Ranges-s.Counts.RangesServing,
-			s.Counts.Ranges)}
+		return exitf(exitFailed, "%d of %d ranges take no writes", s.Counts.Ranges-s.Counts.RangesServing,
+			s.Counts.Ranges)
 	}
 	return nil
 }

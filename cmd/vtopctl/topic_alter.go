@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"time"
@@ -74,7 +75,7 @@ func (o *options) configureTopic(cmd *cobra.Command, topic adminapi.TopicRequest
 	}
 	req := adminapi.ConfigureTopicRequest{TopicRequest: topic, Set: settings, Delete: unset}
 	return notStarted(show(o, cmd, adminapi.ConfigureTopic, req, func(w io.Writer, t *adminapi.Topic) {
-		fmt.Fprintf(w, "topic %s: %s\n", t.Name, firstOf(configText(t.Config), "all settings have their defaults"))
+		fmt.Fprintf(w, "topic %s: %s\n", t.Name, cmp.Or(configText(t.Config), "all settings have their defaults"))
 	}))
 }
 
@@ -82,41 +83,23 @@ func (o *options) configureTopic(cmd *cobra.Command, topic adminapi.TopicRequest
 func (o *options) awaitReplicas(
 	cmd *cobra.Command, t *adminapi.TopicDetail, replicas int, patience time.Duration,
 ) (*adminapi.TopicDetail, error) {
-	ctx := cmd.Context()
-	o.learn(ctx)
-	name, shown, answered := t.Name, "", time.Now()
-	for len(t.Changing) > 0 {
-		if line := changingLine(t); line != shown && o.output != "json" {
-			fmt.Fprintln(cmd.OutOrStdout(), line)
-			shown = line
-		}
-		select {
-		case <-ctx.Done():
-			err := fmt.Errorf("stopped waiting; the change continues: `vtopctl topic describe %s` shows the progress", name)
-			return nil, &exitError{exitInterrupted, err}
-		case <-time.After(watchEvery):
-		}
-		now, err := ask(ctx, o, askTime, adminapi.GetTopic, adminapi.TopicRequest{Topic: name})
+	continues := fmt.Sprintf("the change continues: `vtopctl topic describe %s` shows the progress", t.Name)
+	return poll(o, cmd, patience, continues, t, changingLine, func() (*adminapi.TopicDetail, error) {
+		now, err := ask(cmd.Context(), o, askTime, adminapi.GetTopic, adminapi.TopicRequest{Topic: t.Name})
 		switch {
 		case err == nil && now.ID != t.ID, hasCode(err, adminapi.CodeNotFound):
-			return nil, &exitError{exitFailed, fmt.Errorf("topic %s was deleted meanwhile", name)}
+			err = exitf(exitFailed, "topic %s was deleted meanwhile", t.Name)
 		case err == nil && now.ReplicationFactor != replicas:
-			err := fmt.Errorf("the replication factor of %s was set to %d meanwhile", name, now.ReplicationFactor)
-			return nil, &exitError{exitFailed, err}
-		case err == nil:
-			t, answered = now, time.Now()
-		case ctx.Err() != nil:
-		case !retryElsewhere(err):
-			return nil, err
-		case time.Since(answered) > patience:
-			err = fmt.Errorf("no node answered for %s; the change of %s continues: %w", patience, name, err)
-			return nil, &exitError{exitUsage, err}
+			err = exitf(exitFailed, "the replication factor of %s was set to %d meanwhile", t.Name, now.ReplicationFactor)
 		}
-	}
-	return t, nil
+		return now, err
+	})
 }
 
 func changingLine(t *adminapi.TopicDetail) string {
+	if len(t.Changing) == 0 {
+		return ""
+	}
 	c := t.Changing[0]
 	return fmt.Sprintf("%s: %s; %s: %s", t.Name, rangesDone(t), c.Range, c.Reason)
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"encoding/hex"
-	"fmt"
 	"io"
 	"strings"
 
@@ -55,9 +54,9 @@ Exit codes: 0 all are intact, 2 a path could not be read, 3 a segment is damaged
 				return usagef("no segments below %s", strings.Join(args, ", "))
 			}
 			if damaged > 0 {
-				return &exitError{exitRefused,
-					fmt.Errorf("%d of %d segments are damaged: don't copy them; let the cluster replace them from a healthy replica",
-						damaged, len(out))}
+				return exitf(exitRefused,
+					"%d of %d segments are damaged: don't copy them; let the cluster replace them from a healthy replica",
+					damaged, len(out))
 			}
 			return nil
 		},

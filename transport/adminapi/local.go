@@ -1,5 +1,18 @@
 package adminapi
 
+import "github.com/vtop-log/vtop"
+
+// LocalRequest selects the ranges that a node reports. The zero value selects none.
+type LocalRequest struct {
+	// Topics asks for Local.Ranges of some topics: their names with commas between them, or AllTopics.
+	Topics string `query:"topics"`
+	// Leases asks for Local.Leases.
+	Leases bool `query:"leases"`
+}
+
+// AllTopics is not a valid topic name.
+const AllTopics = "*"
+
 // Local is the state that only one node knows. Nodes request it from each other, so that any node can report on the
 // cluster. It is not a stable interface for scripts.
 type Local struct {
@@ -15,9 +28,11 @@ type Local struct {
 	RaftLeader bool           `json:"raft_leader"`
 	Verdicts   []LocalVerdict `json:"verdicts"`
 	// Stuck says why ranges have no holder.
-	Stuck []LocalStuck `json:"stuck"`
+	Stuck RangeGroups[string] `json:"stuck"`
 	// Ranges are the replicas of this node.
 	Ranges []LocalRange `json:"ranges"`
+	// Leases summarizes the ranges whose lease this node holds.
+	Leases RangeGroups[LocalLease] `json:"leases"`
 	// Problems are those that only this node sees.
 	Problems []Problem `json:"problems"`
 	// GossipFaults are the gossip ports that this node can't reach.
@@ -70,15 +85,58 @@ type LocalGossipFault struct {
 // LocalHealing contains the Raft leader's limit of concurrent repairs, and the ranges that can't get a missing
 // replica.
 type LocalHealing struct {
-	Limit int          `json:"limit"`
-	Stuck []LocalStuck `json:"stuck"`
+	Limit int                 `json:"limit"`
+	Stuck RangeGroups[string] `json:"stuck"`
 }
 
-// LocalStuck is a range that has no holder, or no place for a replica.
-type LocalStuck struct {
-	TopicID string `json:"topic_id"`
-	Range   int32  `json:"range"`
-	Reason  string `json:"reason"`
+// RangeGroups has a value for each of many ranges. It stores each distinct value once, so that a range takes only a
+// few bytes, even if all ranges have a problem.
+type RangeGroups[T comparable] []rangeGroup[T]
+
+type rangeGroup[T any] struct {
+	Value T `json:"value"`
+	// Ranges has the range numbers by topic id.
+	Ranges map[string][]int32 `json:"ranges"`
+}
+
+// GroupRanges groups ranges by their values.
+func GroupRanges[T comparable](values map[vtop.Range]T) (out RangeGroups[T]) {
+	groups := map[T]map[string][]int32{}
+	for r, value := range values {
+		if groups[value] == nil {
+			groups[value] = map[string][]int32{}
+			out = append(out, rangeGroup[T]{value, groups[value]})
+		}
+		topic := r.Topic.String()
+		groups[value][topic] = append(groups[value][topic], r.Index)
+	}
+	return out
+}
+
+// ByRange reverses GroupRanges. It skips invalid topic ids.
+func (groups RangeGroups[T]) ByRange() map[vtop.Range]T {
+	out := map[vtop.Range]T{}
+	for _, g := range groups {
+		for topic, indexes := range g.Ranges {
+			if id, err := vtop.ParseUUID(topic); err == nil {
+				for _, index := range indexes {
+					out[vtop.Range{Topic: id, Index: index}] = g.Value
+				}
+			}
+		}
+	}
+	return out
+}
+
+// LocalLease is the part of a holder's LocalRange that decides whether the range is available. It has no offsets, so
+// most ranges have the same value.
+type LocalLease struct {
+	Role       string `json:"role"`
+	Epoch      int32  `json:"epoch"`
+	TimeLeftMS int64  `json:"time_left_ms"`
+	Damaged    bool   `json:"damaged"`
+	// NotFollowing names the nodes whose voters do not follow the leader. Each name ends with a newline.
+	NotFollowing string `json:"not_following"`
 }
 
 // LocalRange describes one replica on the node. On the leader it also describes the followers.

@@ -67,7 +67,7 @@ var (
 	ScrubRanges = ScrubRoute{"/v1/scrub"}
 	ScrubLocal  = ScrubRoute{"/v1/local/scrub"}
 
-	GetLocal = Route[OfTopic, *Local]{"GET", "/v1/local"}
+	GetLocal = Route[LocalRequest, *Local]{"GET", "/v1/local"}
 
 	CompareStates = Route[None, *StateHashes]{"GET", "/v1/state-hash"}
 	HashState     = Route[StateHashRequest, *StateHash]{"GET", "/v1/local/state-hash"}
