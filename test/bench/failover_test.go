@@ -95,3 +95,40 @@ func firstUnder(b *testing.B, c *harness.Cluster, ledger *harness.Ledger, old, n
 	b.Fatalf("no record was acknowledged under an epoch after %d: %+v", old, detail.Epochs)
 	return time.Time{}
 }
+
+// BenchmarkCostFirstProduce measures the time from kill -9 of a holder to the next acknowledged record, for clients
+// with franz-go's defaults. The reference is a client that repeats Metadata requests without a pause. Every second
+// holder is also the Raft leader.
+func BenchmarkCostFirstProduce(b *testing.B) {
+	const kills, clients = 8, 4
+	c := harness.Start(b, harness.Options{Nodes: 3})
+	makeTopic(b, c.Bootstrap(), "ledger", 1)
+	times := map[bool][]time.Duration{}
+	for kill := range kills * b.N {
+		c.PlaceHolder("ledger", kill%2 == 1)
+		var ledgers []*harness.Ledger
+		for i := range clients {
+			ledgers = append(ledgers, harness.StartLedger(b, c.Bootstrap(), "ledger",
+				harness.LedgerOptions{Ranges: 1, Size: 100, InFlight: 8, Plain: i > 0}))
+			ledgers[i].WaitMore(1, time.Minute)
+		}
+		time.Sleep(5100 * time.Millisecond) // a default client sends no Metadata request within 5 s of its last one
+		victim, before := c.Holder("ledger", 0)
+		killed := time.Now()
+		victim.Kill()
+		for i, ledger := range ledgers {
+			ledger.WaitMore(20, time.Minute)
+			ledger.Stop(time.Minute)
+			_, after := c.Holder("ledger", 0)
+			took := firstUnder(b, c, ledger, before.Epoch, after.Epoch).Sub(killed)
+			times[i > 0] = append(times[i > 0], took.Round(time.Millisecond))
+		}
+		victim.Start()
+		victim.WaitReady()
+		c.WaitInSync("ledger", time.Minute)
+	}
+	for _, plain := range []bool{true, false} {
+		slices.Sort(times[plain])
+		fmt.Printf("first produce after kill -9, default client %t: %v\n", plain, times[plain])
+	}
+}
