@@ -104,7 +104,6 @@ func TestRuns(t *testing.T) {
 	budget := time.Duration(envInt("VTOP_SIM_BUDGET", 1<<20)) * time.Second
 	began, ran := time.Now(), 0
 	var total counts
-	var virtual time.Duration
 	for seed := first; seed < first+runs && time.Since(began) < budget; seed++ {
 		ran++
 		if os.Getenv("VTOP_SIM_FRESH") != "" && runs > 1 {
@@ -115,7 +114,6 @@ func TestRuns(t *testing.T) {
 			continue
 		}
 		res := runSeed(t, uint64(seed))
-		virtual += res.Took
 		total.plus(res.counts)
 		if os.Getenv("VTOP_SIM_TRACE") != "" {
 			t.Logf("seed %d: hash %016x, %d events, %s\n%s", seed, res.Hash, res.Events, res.Took, res.Tail)
@@ -124,8 +122,7 @@ func TestRuns(t *testing.T) {
 			break // later seeds would probably repeat the failure
 		}
 	}
-	t.Logf("%d runs, %s of virtual time in %s: %+v", ran, virtual.Round(time.Second), time.Since(began).
-		Round(time.Millisecond), total)
+	t.Logf("%d runs in %s: %+v", ran, time.Since(began).Round(time.Millisecond), total)
 	if runs == 1 {
 		fmt.Printf("%s %d %d %d %d %d %d %d %d %d\n", countsMark, total.acked, total.read, total.grants, total.repairs,
 			total.seals, total.cuts, total.kills, total.lost, total.compactions)
