@@ -30,13 +30,13 @@ type checkpointState struct {
 	size int64
 }
 
-// unsealedLocked returns the segments after the last sealed one.
-func (l *Log) unsealedLocked() []*segment {
-	i := len(l.segs)
-	for i > 0 && l.segs[i-1].state != SegmentSealed {
+// unsealed returns the segments after the last sealed one. They always include a log's tail.
+func unsealed(segs []*segment) []*segment {
+	i := len(segs)
+	for i > 0 && segs[i-1].state != SegmentSealed {
 		i--
 	}
-	return l.segs[i:]
+	return segs[i:]
 }
 
 // steadyLocked reports whether the state in memory describes the files and the write buffer.
@@ -48,7 +48,7 @@ func (l *Log) takeCheckpoint(final bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var grown int64
-	for _, s := range l.unsealedLocked() {
+	for _, s := range unsealed(l.segs) {
 		grown += s.size - s.checkpointed
 	}
 	periodic := !l.shut && l.checkpoint.pending == nil && grown >= checkpointGain*l.checkpoint.size
@@ -56,7 +56,7 @@ func (l *Log) takeCheckpoint(final bool) {
 		return
 	}
 	c := checkpoint{key: l.key(), producers: l.producers.Encode()}
-	for _, s := range l.unsealedLocked() {
+	for _, s := range unsealed(l.segs) {
 		s.checkpointed = s.size
 		if s.size > 0 {
 			c.prefixes = append(c.prefixes, prefix{base: s.base, end: s.end, size: s.size, index: s.index,
@@ -72,7 +72,7 @@ func (l *Log) checkpointDue() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.checkpoint.pending != nil && l.steadyLocked() && l.marked >= l.checkpoint.end &&
-		!slices.ContainsFunc(l.unsealedLocked(), func(s *segment) bool { return s.synced < s.checkpointed })
+		!slices.ContainsFunc(unsealed(l.segs), func(s *segment) bool { return s.synced < s.checkpointed })
 }
 
 // saveCheckpoint writes the pending checkpoint if it is due. A failure only makes the next start slower.

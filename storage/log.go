@@ -10,6 +10,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/iolock"
+	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/producers"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -82,8 +83,9 @@ type Log struct {
 	// changed is closed when the flusher next makes progress, fails or exits. It is nil if there are no waiters.
 	changed   chan struct{}
 	onDurable func(end vtop.Offset, err error)
-	// marked is the durable mark last written to the journal.
-	marked vtop.Offset
+	// marked is the durable mark last written to the journal, and markedEpochs is its checksum.
+	marked       vtop.Offset
+	markedEpochs journal.Epochs
 	// sealedEnd is the end of the last sealed segment, or 0. markedSealed is its value in the journal.
 	sealedEnd, markedSealed vtop.Offset
 	// suspect is where recovery found bytes that were neither records nor zeros; -1 if the log ended cleanly.

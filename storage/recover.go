@@ -73,9 +73,10 @@ func (l *Log) recover(meta replicaMeta, mark vtop.Offset, trust trust) (*recover
 	if err != nil {
 		return nil, err
 	}
+	known := l.store.journal.Get(l.key())
 	r := &recovery{
 		log: l, meta: meta, mark: mark, suspect: -1, end: meta.base, sealed: map[vtop.Offset]*manifest.Manifest{},
-		sealedEnd: l.store.journal.Get(l.key()).Sealed, trust: trust,
+		sealedEnd: known.Sealed, trust: trust,
 	}
 	// A previous process may have created or removed files without syncing the directory. Sync it now, so that a
 	// power failure cannot undo changes that recovery has seen.
@@ -108,6 +109,8 @@ func (l *Log) recover(meta replicaMeta, mark vtop.Offset, trust trust) (*recover
 	}
 	if r.end < r.mark {
 		r.lost = fmt.Sprintf("records %d to %d were synced and are missing", r.end, r.mark-1)
+	} else {
+		r.checkEpochs(known)
 	}
 	return r, nil
 }

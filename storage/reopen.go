@@ -77,7 +77,11 @@ func (l *Log) recoverAgain() error {
 func (l *Log) cutTo(at vtop.Offset, rewrite bool) error {
 	// Lower the mark first. Otherwise recovery after a crash would find records missing below the mark.
 	if st := l.store.journal.Get(l.key()); st.Marked && st.Mark > at {
-		if err := l.store.journal.Write(l.key().Mark(at)); err != nil {
+		l.mu.Lock()
+		epochs := l.epochsBelowLocked(at)
+		l.markedEpochs = epochs
+		l.mu.Unlock()
+		if err := l.store.journal.Write(l.key().Mark(at), l.key().Epochs(epochs)); err != nil {
 			return err
 		}
 	}

@@ -42,7 +42,7 @@ func (l *Log) open(trust trust) {
 	}
 	l.replicaID = meta.replicaID
 	known := l.store.journal.Get(l.key())
-	l.promised, l.marked, l.unmarked = known.Promise, known.Mark, !known.Marked
+	l.promised, l.marked, l.markedEpochs, l.unmarked = known.Promise, known.Mark, known.Epochs, !known.Marked
 	l.sealedEnd, l.markedSealed = known.Sealed, known.Sealed
 	if lost == "" && known.Lost {
 		lost = "it was marked as lost before the restart"

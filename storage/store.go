@@ -362,28 +362,6 @@ func (s *Store) Tick() error {
 	return err
 }
 
-// writeMarks writes each log's durable end and sealed end to the journal, if they have changed. The values are
-// collected under the journal's lock. A truncation lowers the durable end first and the journal's mark second, so a
-// stale, higher mark can never overwrite the lowered one.
-func (s *Store) writeMarks() error {
-	logs := s.allLogs()
-	return s.journal.WriteCollected(func() (entries []journal.Entry) {
-		for _, l := range logs {
-			l.mu.Lock()
-			if l.durable != l.marked && l.replicaID != 0 && l.state != StateLost {
-				l.marked = l.durable
-				entries = append(entries, l.key().Mark(l.durable))
-			}
-			if l.sealedEnd != l.markedSealed && l.replicaID != 0 && l.state != StateLost {
-				l.markedSealed = l.sealedEnd
-				entries = append(entries, l.key().Sealed(l.sealedEnd))
-			}
-			l.mu.Unlock()
-		}
-		return entries
-	})
-}
-
 func (s *Store) isClosed() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

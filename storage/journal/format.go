@@ -56,6 +56,8 @@ const (
 	// kindSealed: value is the end of the last sealed segment. Segments below it are in the catalogue, so a missing
 	// one is a hole.
 	kindSealed kind = 5
+	// kindEpochs: value is an Epochs. It belongs to the preceding mark, and the next mark cancels it.
+	kindEpochs kind = 6
 )
 
 // Key names one replica.
@@ -68,7 +70,7 @@ type Key struct {
 type Entry struct {
 	kind kind
 	Key  Key
-	// value is an epoch or an offset.
+	// value depends on the kind.
 	value uint64
 }
 
@@ -77,6 +79,17 @@ func (k Key) Promise(e vtop.Epoch) Entry { return Entry{kindPromise, k, uint64(e
 
 // Mark records that everything below an offset was synced.
 func (k Key) Mark(o vtop.Offset) Entry { return Entry{kindMark, k, uint64(o)} }
+
+// Epochs protects the epochs of the last records below a mark.
+type Epochs struct {
+	// Records is the number of these records, and Sum is the checksum of their epochs.
+	Records, Sum uint32
+}
+
+// Epochs adds a checksum to the replica's mark. It must be written after that mark.
+func (k Key) Epochs(e Epochs) Entry {
+	return Entry{kindEpochs, k, uint64(e.Records)<<32 | uint64(e.Sum)}
+}
 
 // Sealed records where the last sealed segment ends.
 func (k Key) Sealed(end vtop.Offset) Entry { return Entry{kindSealed, k, uint64(end)} }
@@ -177,7 +190,7 @@ func parse(data []byte, id vtop.StorageID) (entries []Entry, torn int, err error
 			break
 		}
 		for _, e := range es {
-			if e.kind < kindPromise || e.kind > kindSealed {
+			if e.kind < kindPromise || e.kind > kindEpochs {
 				return entries, 0, &damageError{pos, fmt.Sprintf("entry of unknown kind %d", e.kind)}
 			}
 		}

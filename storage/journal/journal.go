@@ -55,6 +55,8 @@ type State struct {
 	// Mark is the durable mark; Marked is false if none was ever written.
 	Mark   vtop.Offset
 	Marked bool
+	// Epochs belongs to Mark. It is zero if the mark has no checksum.
+	Epochs Epochs
 	// Lost is true if the replica may have lost data.
 	Lost bool
 	// Sealed is the end of the last segment that was sealed; 0 if none was.
@@ -141,7 +143,9 @@ func (j *Journal) apply(e Entry) {
 	case kindPromise:
 		st.Promise = max(st.Promise, vtop.Epoch(e.value))
 	case kindMark:
-		st.Mark, st.Marked = vtop.Offset(e.value), true
+		st.Mark, st.Marked, st.Epochs = vtop.Offset(e.value), true, Epochs{}
+	case kindEpochs:
+		st.Epochs = Epochs{Records: uint32(e.value >> 32), Sum: uint32(e.value)}
 	case kindLost:
 		st.Lost = true
 	case kindSealed:
@@ -271,6 +275,9 @@ func (j *Journal) rewrite() error {
 		}
 		if st.Marked {
 			entries = append(entries, key.Mark(st.Mark))
+		}
+		if st.Epochs.Records > 0 {
+			entries = append(entries, key.Epochs(st.Epochs))
 		}
 		if st.Lost {
 			entries = append(entries, key.Lost())
