@@ -67,6 +67,12 @@ func (l *Log) takeCheckpoint(final bool) {
 	l.checkpoint = checkpointState{pending: data, end: l.end, size: max(int64(len(data)), 4<<10)}
 }
 
+func (l *Log) checkpointPending() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.checkpoint.pending != nil
+}
+
 // checkpointDue reports whether a checkpoint is pending, and its records are synced and below the durable mark.
 func (l *Log) checkpointDue() bool {
 	l.mu.Lock()

@@ -114,6 +114,7 @@ func (l *Log) finishJob(job *flushJob, err error) {
 		l.undone = l.undone[:copy(l.undone, l.undone[len(job.undone):])]
 		l.buffer.drop(len(job.chunks))
 		l.durable = job.end
+		l.store.changes.note(l.rng)
 	}
 	end, notify := l.durable, l.onDurable
 	l.broadcastLocked()

@@ -13,8 +13,7 @@ import (
 // writeMarks writes each log's durable end and sealed end to the journal, if they have changed. The values are
 // collected under the journal's lock. A truncation lowers the durable end first and the journal's mark second, so a
 // stale, higher mark can never overwrite the lowered one.
-func (s *Store) writeMarks() error {
-	logs := s.allLogs()
+func (s *Store) writeMarks(logs []*Log) error {
 	return s.journal.WriteCollected(func() (entries []journal.Entry) {
 		for _, l := range logs {
 			l.mu.Lock()

@@ -2,9 +2,11 @@ package storage
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -51,5 +53,44 @@ func TestMarks_ChangedEpochIsDamage(t *testing.T) {
 				})
 			}
 		}
+	}
+}
+
+func TestMarks_ReasonForAFileThatEndsBetweenBatches(t *testing.T) {
+	for segment := range 3 {
+		fsys, l := stoppedLog(t)
+		s := l.segs[segment]
+		edit(t, fsys, s.path, func(b []byte) []byte { return b[:s.index.last] })
+		if got := openStore(t, fsys).Get(l.rng).Info().Reason; !strings.Contains(got, "the file ends there") {
+			t.Errorf("segment %d: the reason is %q, want the end of the file", segment, got)
+		}
+	}
+}
+
+// If Tick visits the idle log, it waits for the lock until the test times out.
+func TestTick_VisitsOnlyLogsThatChanged(t *testing.T) {
+	s, l := newLogOn(t, vfs.NewCrashFS(1))
+	idle := func() journal.State {
+		for range checkpointTicks {
+			ok(t, s.Tick())
+		}
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		ok(t, s.Tick())
+		return s.journal.Get(l.key())
+	}
+	idle()
+	for i := range 120 {
+		mustLead(t, l, 1, producerBatch(1, 0, int32(i), 1))
+	}
+	mustFlush(t, l)
+	if got := idle(); got.Mark != 120 {
+		t.Fatalf("after a flush: got %+v, want the mark 120", got)
+	}
+	m, err := l.compute(0)
+	ok(t, err)
+	ok(t, l.Seal(0, m.Root))
+	if got := idle(); got.Sealed != m.End || got.Epochs.Records != uint32(120-m.End) {
+		t.Fatalf("after a seal: got %+v, want the unsealed records to begin at %d", got, m.End)
 	}
 }

@@ -139,6 +139,7 @@ func (l *Log) applyRecoveryLocked(r *recovery) {
 		l.bytes += s.size
 	}
 	l.recovered(l.segs, r.lost)
+	l.store.changes.note(l.rng)
 	l.broadcastLocked()
 }
 
@@ -391,9 +392,9 @@ func (r *recovery) closeSegment(s *segment, f vfs.File, fileSize int64, bad *man
 	case next <= r.sealedEnd:
 		r.segs = r.segs[:len(r.segs)-1]
 		r.runs.add(vtop.NoEpoch, s.end) // the epochs after the invalid batch are unknown
-		r.hole(s.base, next, fmt.Sprintf("its records end at %d: %v", s.end, bad))
+		r.hole(s.base, next, fmt.Sprintf("its records end at %d: %v", s.end, whyEnded(bad)))
 	default:
-		r.lost = fmt.Sprintf("segment %d ends at %d, the next begins at %d: %v", s.base, s.end, next, bad)
+		r.lost = fmt.Sprintf("segment %d ends at %d, the next begins at %d: %v", s.base, s.end, next, whyEnded(bad))
 	}
 	return nil
 }
@@ -404,7 +405,8 @@ func (r *recovery) closeSegment(s *segment, f vfs.File, fileSize int64, bad *man
 func (r *recovery) closeTail(s *segment, f vfs.File, fileSize int64, bad *manifest.BadBatch) error {
 	l := r.log
 	if s.end < r.mark {
-		r.lost = fmt.Sprintf("the records from offset %d up to %d were synced but cannot be read: %v", s.end, r.mark, bad)
+		r.lost = fmt.Sprintf("the records from offset %d up to %d were synced but cannot be read: %v", s.end, r.mark,
+			whyEnded(bad))
 		return nil
 	}
 	if bad != nil {
@@ -425,6 +427,14 @@ func (r *recovery) closeTail(s *segment, f vfs.File, fileSize int64, bad *manife
 		}
 	}
 	return nil
+}
+
+// whyEnded explains why the scan of a segment stopped.
+func whyEnded(bad *manifest.BadBatch) string {
+	if bad == nil {
+		return "the file ends there"
+	}
+	return bad.Error()
 }
 
 // zerosFrom reports whether a file holds nothing but zeros from pos to end.

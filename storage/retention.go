@@ -77,6 +77,7 @@ func (l *Log) reclaim() error {
 	}
 	l.segs = slices.Clone(l.segs[len(victims):])
 	l.runs = runsFrom(l.runs, last.end, l.end)
+	l.store.changes.note(l.rng)
 	l.mu.Unlock()
 	return l.unlink(victims)
 }

@@ -61,6 +61,7 @@ type Store struct {
 	allLost       string
 	dirSyncFailed atomic.Bool
 	ticks         atomic.Uint64
+	changes       changes
 
 	identityMu sync.Mutex
 	identity   Identity
@@ -243,7 +244,7 @@ func (s *Store) Close() error {
 	for _, l := range logs {
 		l.close()
 	}
-	err := errors.Join(s.closeWrites(), s.writeMarks(), s.journal.Close())
+	err := errors.Join(s.closeWrites(), s.writeMarks(logs), s.journal.Close())
 	if err == nil {
 		s.prepareNextStart(logs)
 	}
@@ -287,6 +288,7 @@ func (s *Store) setLog(r vtop.Range, l *Log) {
 		delete(s.logs, r)
 	} else {
 		s.logs[r] = l
+		s.changes.note(r)
 	}
 }
 
@@ -351,13 +353,17 @@ func (s *Store) tickLoop() {
 // Tick writes all changed durable marks with one sync, writes the checkpoints that are due, and measures the free
 // space. The store calls it every TickInterval.
 func (s *Store) Tick() error {
-	err := errors.Join(s.measureSpace(), s.writeMarks())
+	logs := s.changedLogs()
+	err := errors.Join(s.measureSpace(), s.writeMarks(logs))
 	tick := s.ticks.Add(1)
-	for i, l := range s.allLogs() {
-		if (tick+uint64(i))%checkpointTicks == 0 { // the logs take turns
+	for _, l := range logs {
+		if (tick+uint64(l.rng.Index)+uint64(l.rng.Topic[0]))%checkpointTicks == 0 { // the logs take turns
 			l.takeCheckpoint(false)
 		}
-		l.saveCheckpoint()
+		if l.checkpointPending() {
+			l.saveCheckpoint()
+			s.changes.note(l.rng) // it may have to wait for a sync, and newer records may need another one
+		}
 	}
 	return err
 }
