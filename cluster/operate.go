@@ -65,7 +65,7 @@ func (n *Node) Verdict(name vtop.NodeName) liveness.Verdict { return n.tracker.V
 func (n *Node) Stuck() map[vtop.Range]string { return n.control.Stuck() }
 
 // Replicas describes the replicas on this node's disk.
-func (n *Node) Replicas() []storage.ReplicaInfo { return n.store.List() }
+func (n *Node) Replicas() []storage.ReplicaInfo { return n.Engine().Replicas() }
 
 // Segments lists the segments of this node's replica of a range; vtop.ErrUnknownRange if it has none.
 func (n *Node) Segments(r vtop.Range) ([]storage.SegmentInfo, error) {

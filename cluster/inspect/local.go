@@ -21,6 +21,12 @@ import (
 // subject, and the status appends the node.
 const kindDamaged = "segment_damaged"
 
+// kindOpening is the problem of a node that has not opened all its replicas within openingGrace after its start.
+const (
+	kindOpening  = "replicas_opening"
+	openingGrace = 5 * time.Second
+)
+
 // local returns the state that only this node knows.
 func (a *Admin) local(_ context.Context, req adminapi.LocalRequest) (*adminapi.Local, error) {
 	uptime := time.Since(a.began).Milliseconds()
@@ -61,12 +67,32 @@ func (a *Admin) local(_ context.Context, req adminapi.LocalRequest) (*adminapi.L
 	}
 	out.Ranges, out.Leases = localRanges(n, state, req)
 	out.Problems = append(out.Problems, compactionProblems(state, n.Engine().Compactor.Stuck())...)
-	for _, info := range n.Replicas() {
+	replicas := n.Replicas()
+	out.Problems = append(out.Problems, openingProblems(state, replicas, time.Since(a.began))...)
+	for _, info := range replicas {
 		if problem, ok := problemOf(state, info); ok {
 			out.Problems = append(out.Problems, problem)
 		}
 	}
 	return out, nil
+}
+
+// openingProblems returns one problem for all replicas that are still not open (I12).
+func openingProblems(state *fsm.State, replicas []storage.ReplicaInfo, uptime time.Duration) []adminapi.Problem {
+	var opening []vtop.Range
+	for _, info := range replicas {
+		if info.State == storage.StateOpening {
+			opening = append(opening, info.Range)
+		}
+	}
+	if len(opening) == 0 || uptime < openingGrace {
+		return nil
+	}
+	return []adminapi.Problem{{
+		Kind: kindOpening, Subject: counted(len(opening), "replica"),
+		Message: "still opening since the node started; the first is " + state.RangeName(opening[0]),
+		Hint:    "a replica cannot vote until it is open. If the number does not fall, check the disk and the kernel log",
+	}}
 }
 
 // problemOf returns the problem of a replica that cannot serve some or all of its records.

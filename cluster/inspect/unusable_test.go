@@ -60,3 +60,14 @@ func TestProblemOf_EveryStateThatIsNotServed(t *testing.T) {
 		}
 	}
 }
+
+func TestOpeningProblems_OneForAllReplicas(t *testing.T) {
+	state, opening := newWorld(t).state, storage.ReplicaInfo{Range: lines, State: storage.StateOpening}
+	replicas := []storage.ReplicaInfo{{State: storage.StateHealthy}, opening, opening}
+	if got := openingProblems(state, replicas, openingGrace); len(got) != 1 || got[0].Subject != "2 replicas" {
+		t.Errorf("got %+v, want one problem for 2 replicas", got)
+	}
+	if got := openingProblems(state, replicas, 0); got != nil {
+		t.Errorf("got %+v, want no problem right after the start", got)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop/cluster/protocol"
+	"github.com/vtop-log/vtop/storage"
 )
 
 // I8: the epoch starts without b, and b receives a record of it, while the request for b's promise waits for its turn.
@@ -48,5 +49,17 @@ func TestFence_LateRequestDoesNotQuarantineAFollower(t *testing.T) {
 	unlock()
 	if err := <-answered; s.local(mine).Lost != "" {
 		t.Fatalf("a healthy replica was quarantined: %v", err)
+	}
+}
+
+// I12: the status is built from this list, and the store takes such a replica for healthy.
+func TestReplicas_ShowsAQuarantine(t *testing.T) {
+	c := newCluster(t, 3, 1)
+	e := c.nodes["a"].engine
+	s := e.slots.get(c.r(0), true)
+	c.await("the log to be open", func() bool { return s.opened() != nil })
+	_ = s.quarantine("why")
+	if got := e.Replicas()[0]; got.State != storage.StateQuarantined || got.Reason != "why" {
+		t.Fatalf("got %+v, want a quarantined replica", got)
 	}
 }

@@ -198,6 +198,21 @@ func (s *slot) quarantine(why string) error {
 	return &storage.QuarantineError{Range: s.r, Reason: why}
 }
 
+// Replicas is like storage.Store.List, but also shows the quarantines that only the engine knows about (I12).
+func (e *Engine) Replicas() []storage.ReplicaInfo {
+	infos := e.store.List()
+	for i, info := range infos {
+		if s := e.slots.get(info.Range, false); s != nil && info.State != storage.StateLost {
+			s.mu.Lock()
+			if s.contradiction != "" {
+				infos[i].State, infos[i].Reason = storage.StateQuarantined, s.contradiction
+			}
+			s.mu.Unlock()
+		}
+	}
+	return infos
+}
+
 // forgetLog drops all state of the current replica id. The caller holds s.slow.
 func (s *slot) forgetLog() {
 	s.mu.Lock()
