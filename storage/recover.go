@@ -73,9 +73,10 @@ func (l *Log) recover(meta replicaMeta, mark vtop.Offset, trust trust) (*recover
 	if err != nil {
 		return nil, err
 	}
+	known := l.store.journal.Get(l.key())
 	r := &recovery{
 		log: l, meta: meta, mark: mark, suspect: -1, end: meta.base, sealed: map[vtop.Offset]*manifest.Manifest{},
-		sealedEnd: l.store.journal.Get(l.key()).Sealed, trust: trust,
+		sealedEnd: known.Sealed, trust: trust,
 	}
 	// A previous process may have created or removed files without syncing the directory. Sync it now, so that a
 	// power failure cannot undo changes that recovery has seen.
@@ -108,6 +109,8 @@ func (l *Log) recover(meta replicaMeta, mark vtop.Offset, trust trust) (*recover
 	}
 	if r.end < r.mark {
 		r.lost = fmt.Sprintf("records %d to %d were synced and are missing", r.end, r.mark-1)
+	} else {
+		r.checkEpochs(known)
 	}
 	return r, nil
 }
@@ -136,6 +139,7 @@ func (l *Log) applyRecoveryLocked(r *recovery) {
 		l.bytes += s.size
 	}
 	l.recovered(l.segs, r.lost)
+	l.store.changes.note(l.rng)
 	l.broadcastLocked()
 }
 
@@ -388,9 +392,9 @@ func (r *recovery) closeSegment(s *segment, f vfs.File, fileSize int64, bad *man
 	case next <= r.sealedEnd:
 		r.segs = r.segs[:len(r.segs)-1]
 		r.runs.add(vtop.NoEpoch, s.end) // the epochs after the invalid batch are unknown
-		r.hole(s.base, next, fmt.Sprintf("its records end at %d: %v", s.end, bad))
+		r.hole(s.base, next, fmt.Sprintf("its records end at %d: %v", s.end, whyEnded(bad)))
 	default:
-		r.lost = fmt.Sprintf("segment %d ends at %d, the next begins at %d: %v", s.base, s.end, next, bad)
+		r.lost = fmt.Sprintf("segment %d ends at %d, the next begins at %d: %v", s.base, s.end, next, whyEnded(bad))
 	}
 	return nil
 }
@@ -401,7 +405,8 @@ func (r *recovery) closeSegment(s *segment, f vfs.File, fileSize int64, bad *man
 func (r *recovery) closeTail(s *segment, f vfs.File, fileSize int64, bad *manifest.BadBatch) error {
 	l := r.log
 	if s.end < r.mark {
-		r.lost = fmt.Sprintf("the records from offset %d up to %d were synced but cannot be read: %v", s.end, r.mark, bad)
+		r.lost = fmt.Sprintf("the records from offset %d up to %d were synced but cannot be read: %v", s.end, r.mark,
+			whyEnded(bad))
 		return nil
 	}
 	if bad != nil {
@@ -422,6 +427,14 @@ func (r *recovery) closeTail(s *segment, f vfs.File, fileSize int64, bad *manife
 		}
 	}
 	return nil
+}
+
+// whyEnded explains why the scan of a segment stopped.
+func whyEnded(bad *manifest.BadBatch) string {
+	if bad == nil {
+		return "the file ends there"
+	}
+	return bad.Error()
 }
 
 // zerosFrom reports whether a file holds nothing but zeros from pos to end.

@@ -61,6 +61,7 @@ type Store struct {
 	allLost       string
 	dirSyncFailed atomic.Bool
 	ticks         atomic.Uint64
+	changes       changes
 
 	identityMu sync.Mutex
 	identity   Identity
@@ -243,7 +244,7 @@ func (s *Store) Close() error {
 	for _, l := range logs {
 		l.close()
 	}
-	err := errors.Join(s.closeWrites(), s.writeMarks(), s.journal.Close())
+	err := errors.Join(s.closeWrites(), s.writeMarks(logs), s.journal.Close())
 	if err == nil {
 		s.prepareNextStart(logs)
 	}
@@ -287,6 +288,7 @@ func (s *Store) setLog(r vtop.Range, l *Log) {
 		delete(s.logs, r)
 	} else {
 		s.logs[r] = l
+		s.changes.note(r)
 	}
 }
 
@@ -351,37 +353,19 @@ func (s *Store) tickLoop() {
 // Tick writes all changed durable marks with one sync, writes the checkpoints that are due, and measures the free
 // space. The store calls it every TickInterval.
 func (s *Store) Tick() error {
-	err := errors.Join(s.measureSpace(), s.writeMarks())
+	logs := s.changedLogs()
+	err := errors.Join(s.measureSpace(), s.writeMarks(logs))
 	tick := s.ticks.Add(1)
-	for i, l := range s.allLogs() {
-		if (tick+uint64(i))%checkpointTicks == 0 { // the logs take turns
+	for _, l := range logs {
+		if (tick+uint64(l.rng.Index)+uint64(l.rng.Topic[0]))%checkpointTicks == 0 { // the logs take turns
 			l.takeCheckpoint(false)
 		}
-		l.saveCheckpoint()
+		if l.checkpointPending() {
+			l.saveCheckpoint()
+			s.changes.note(l.rng) // it may have to wait for a sync, and newer records may need another one
+		}
 	}
 	return err
-}
-
-// writeMarks writes each log's durable end and sealed end to the journal, if they have changed. The values are
-// collected under the journal's lock. A truncation lowers the durable end first and the journal's mark second, so a
-// stale, higher mark can never overwrite the lowered one.
-func (s *Store) writeMarks() error {
-	logs := s.allLogs()
-	return s.journal.WriteCollected(func() (entries []journal.Entry) {
-		for _, l := range logs {
-			l.mu.Lock()
-			if l.durable != l.marked && l.replicaID != 0 && l.state != StateLost {
-				l.marked = l.durable
-				entries = append(entries, l.key().Mark(l.durable))
-			}
-			if l.sealedEnd != l.markedSealed && l.replicaID != 0 && l.state != StateLost {
-				l.markedSealed = l.sealedEnd
-				entries = append(entries, l.key().Sealed(l.sealedEnd))
-			}
-			l.mu.Unlock()
-		}
-		return entries
-	})
 }
 
 func (s *Store) isClosed() bool {
