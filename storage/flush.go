@@ -74,7 +74,7 @@ func (l *Log) takeJob(job *flushJob) bool {
 	job.chunks = append(job.chunks[:0], l.buffer.chunks...)
 	job.closing = append(job.closing[:0], l.closing...)
 	job.undone = append(job.undone[:0], l.undone...)
-	job.end, job.bytes = l.durable, 0
+	job.start, job.end, job.bytes = l.durable, l.durable, 0
 	for _, c := range job.chunks {
 		c.taken = true
 		job.end = c.end

@@ -25,8 +25,9 @@ type flushJob struct {
 	chunks  []*chunk
 	closing []*segment
 	undone  []*segment
-	end     vtop.Offset
 	bytes   int64
+	// start and end are the durable end before and after the round.
+	start, end vtop.Offset
 
 	tag      uint64
 	unsynced *unsynced
@@ -139,8 +140,8 @@ func (job *flushJob) commit(writer *handle) bool {
 	u := job.unsynced
 	blocks, sum := make([]writejournal.Block, 0, 4), u.sum
 	for _, c := range job.chunks {
-		blocks = append(blocks,
-			writejournal.Block{Range: job.dir.rng, Tag: job.tag, Segment: u.seg.base, Pos: c.pos, Data: c.data})
+		blocks = append(blocks, writejournal.Block{Range: job.dir.rng, Tag: job.tag, Segment: u.seg.base, Pos: c.pos,
+			Durable: job.start, Data: c.data})
 		sum = codec.Extend(sum, c.data)
 	}
 	job.submitted = true

@@ -74,6 +74,7 @@ func (l *Log) recover(meta replicaMeta, mark vtop.Offset, trust trust) (*recover
 		return nil, err
 	}
 	known := l.store.journal.Get(l.key())
+	mark = max(mark, known.Raised)
 	r := &recovery{
 		log: l, meta: meta, mark: mark, suspect: -1, end: meta.base, sealed: map[vtop.Offset]*manifest.Manifest{},
 		sealedEnd: known.Sealed, trust: trust,

@@ -76,7 +76,7 @@ func (l *Log) recoverAgain() error {
 // the file that contains the offset must not be synced again.
 func (l *Log) cutTo(at vtop.Offset, rewrite bool) error {
 	// Lower the mark first. Otherwise recovery after a crash would find records missing below the mark.
-	if st := l.store.journal.Get(l.key()); st.Marked && st.Mark > at {
+	if st := l.store.journal.Get(l.key()); max(st.Mark, st.Raised) > at {
 		l.mu.Lock()
 		epochs := l.epochsBelowLocked(at)
 		l.markedEpochs = epochs

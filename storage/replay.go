@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/storage/writejournal"
@@ -21,7 +22,7 @@ import (
 // blocks can therefore be replayed repeatedly and in any order.
 //
 // A block that cannot be read leaves a gap in one file. Recovery treats a gap below the durable mark as damage (I10),
-// and a gap above it as a torn write.
+// and a gap above it as a torn write. Replay first raises the mark as far as the intact blocks allow.
 
 // newTag returns the tag for a replica that is new or whose files are about to be truncated.
 func newTag() uint64 { return rand.Uint64() }
@@ -88,8 +89,17 @@ func (s *Store) openWrites(id Identity) (lost string, err error) {
 func (s *Store) replayAll() {
 	blocks := s.unreplayed
 	ranges := slices.Collect(maps.Keys(blocks))
-	errs := make([]error, len(ranges))
-	inParallel(len(ranges), openParallel, func(i int) { errs[i] = s.rangeDir(ranges[i]).replay(blocks[ranges[i]]) })
+	plans, errs := make([]replayPlan, len(ranges)), make([]error, len(ranges))
+	inParallel(len(ranges), openParallel, func(i int) {
+		plans[i], errs[i] = s.rangeDir(ranges[i]).replay(blocks[ranges[i]])
+	})
+	if err := s.raiseMarks(plans...); err != nil {
+		for i, plan := range plans {
+			if len(plan.files) > 0 {
+				errs[i] = err
+			}
+		}
+	}
 	if errors.Join(errs...) != nil {
 		// The journal must be kept, so the next start may replay it again. Make the replayed blocks stale, because their
 		// records may be truncated before then (I2).
@@ -109,6 +119,18 @@ func (s *Store) replayAll() {
 			s.unreplayed[r] = blocks[r]
 		}
 	}
+}
+
+// raiseMarks records how far the blocks show their replicas to be durable. It must succeed before the blocks are
+// released or made stale, because a replica may be recovered only after another crash (I10).
+func (s *Store) raiseMarks(plans ...replayPlan) error {
+	var entries []journal.Entry
+	for _, p := range plans {
+		if len(p.files) > 0 {
+			entries = append(entries, p.key.Raise(p.durable))
+		}
+	}
+	return s.journal.Write(entries...)
 }
 
 // releaseReplayed empties the write journal at the end of Open, after any loss was recorded.
@@ -140,10 +162,14 @@ func (l *Log) retryReplay(meta replicaMeta) (replicaMeta, error) {
 	if blocks == nil {
 		return meta, nil
 	}
-	if err := l.replay(blocks); err != nil {
+	plan, err := l.replay(blocks)
+	if err == nil {
+		err = s.raiseMarks(plan)
+	}
+	if err != nil {
 		return meta, fmt.Errorf("replay the write journal: %w", err)
 	}
-	meta, err := l.retag()
+	meta, err = l.retag()
 	if err == nil {
 		s.mu.Lock()
 		delete(s.unreplayed, l.rng)
@@ -161,39 +187,53 @@ func (s *Store) rangeDir(r vtop.Range) *replicaDir {
 func isGone(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, vtop.ErrDamaged) }
 
 // replay durably applies the replica's blocks to its files.
-func (d *replicaDir) replay(blocks []writejournal.Block) error {
-	files, err := d.patchesByFile(blocks)
-	if err != nil || len(files) == 0 {
-		return err
+func (d *replicaDir) replay(blocks []writejournal.Block) (replayPlan, error) {
+	plan, err := d.planReplay(blocks)
+	if err != nil || len(plan.files) == 0 {
+		return plan, err
 	}
-	for name, patches := range files {
+	for name, patches := range plan.files {
 		if err := replayFile(d.fs, name, patches); err != nil && !isGone(err) {
-			return err
+			return plan, err
 		}
 	}
 	// The previous process may have replaced a file without syncing the directory; see Log.restore. Recovery syncs it
 	// too, but possibly only after the journal was emptied (I1).
-	return d.fs.SyncDir(d.dir)
+	return plan, d.fs.SyncDir(d.dir)
 }
 
-// patchesByFile returns the patches for each segment file of the replica. It omits stale blocks, and the blocks of
-// sealed segments, which never change (I9).
-func (d *replicaDir) patchesByFile(blocks []writejournal.Block) (map[string][]patch, error) {
+// replayPlan is what the write journal has for one replica.
+type replayPlan struct {
+	key journal.Key
+	// files has the patches for each segment file.
+	files map[string][]patch
+	// durable is the highest durable end that the patches report.
+	durable vtop.Offset
+}
+
+// planReplay omits stale blocks, and the blocks of sealed segments, which never change (I9). It also omits the blocks
+// of missing segments, because a truncation removes segments before it changes the tag.
+func (d *replicaDir) planReplay(blocks []writejournal.Block) (replayPlan, error) {
 	meta, err := d.readMeta()
 	if isGone(err) {
-		return nil, nil
+		return replayPlan{}, nil
 	} else if err != nil {
-		return nil, err
+		return replayPlan{}, err
 	}
-	files := map[string][]patch{}
+	plan := replayPlan{key: journal.Key{Range: d.rng, ReplicaID: meta.replicaID}, files: map[string][]patch{}}
 	for base, patches := range patchesOf(blocks, meta.tag) {
-		if _, err := d.fs.Stat(d.path(base, layout.Manifest)); errors.Is(err, fs.ErrNotExist) {
-			files[d.path(base, layout.Log)] = patches
-		} else if err != nil {
-			return nil, err
+		_, err := d.fs.Stat(d.path(base, layout.Manifest))
+		if errors.Is(err, fs.ErrNotExist) {
+			name := d.path(base, layout.Log)
+			if _, err = d.fs.Stat(name); err == nil {
+				plan.files[name], plan.durable = patches, max(plan.durable, patches[len(patches)-1].durable)
+			}
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return replayPlan{}, err
 		}
 	}
-	return files, nil
+	return plan, nil
 }
 
 func replayFile(fsys vfs.FS, name string, patches []patch) error {
@@ -230,6 +270,8 @@ func byRange(blocks []writejournal.Block) map[vtop.Range][]writejournal.Block {
 type patch struct {
 	pos  int64
 	data []byte
+	// durable is Block.Durable of the last block.
+	durable vtop.Offset
 }
 
 func (p patch) end() int64 { return p.pos + int64(len(p.data)) }
@@ -244,9 +286,9 @@ func patchesOf(blocks []writejournal.Block, tag uint64) map[vtop.Offset][]patch 
 		}
 		patches := out[b.Segment]
 		if n := len(patches); n > 0 && patches[n-1].end() == b.Pos {
-			patches[n-1].data = append(patches[n-1].data, b.Data...)
+			patches[n-1].data, patches[n-1].durable = append(patches[n-1].data, b.Data...), b.Durable
 		} else {
-			out[b.Segment] = append(patches, patch{b.Pos, b.Data})
+			out[b.Segment] = append(patches, patch{b.Pos, b.Data, b.Durable})
 		}
 	}
 	return out

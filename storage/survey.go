@@ -68,11 +68,14 @@ func TakeSurvey(fsys vfs.FS, dir string, log hclog.Logger) (_ *Survey, err error
 		return nil, fmt.Errorf("the write journal may hold acknowledged records: %w", err)
 	}
 	for r, blocks := range byRange(blocks) {
-		files, err := s.rangeDir(r).patchesByFile(blocks)
+		plan, err := s.rangeDir(r).planReplay(blocks)
+		if err == nil {
+			err = s.raiseMarks(plan)
+		}
 		if err != nil {
 			return nil, err
 		}
-		maps.Copy(view.patches, files)
+		maps.Copy(view.patches, plan.files)
 	}
 	out.Replicas, err = s.surveyReplicas()
 	return out, err

@@ -199,12 +199,64 @@ func TestWriteJournal_BadBlockCostsOnlyItsRange(t *testing.T) {
 		disk := j.powerCut()
 		data, last := fileBytes(t, disk, j.file()), acked[len(acked)/2:]
 		at := bytes.Index(data, last)
-		clear(data[at-60 : at+len(last)]) // including the header that names the range
+		clear(data[at-68 : at+len(last)]) // including the header that names the range
 		ok(t, vfs.WriteFileAtomic(disk, j.file(), data))
 		s := openStore(t, disk)
 		wantErr(t, s.Get(testRange(bad)).Err(), vtop.ErrReplicaLost)
 		j.check(s, (bad+1)%3)
 		j.check(s, (bad+2)%3)
+	}
+}
+
+// No durable mark covers the bad block, but a block of a later round shows that it was synced (I10).
+func TestWriteJournal_LaterBlockRevealsDamage(t *testing.T) {
+	j := newJournaled(t, 2)
+	bad := j.acked[0][len(j.acked[0])/2:]
+	ok(t, j.write(0, 1, 100))
+	damaged := j.powerCut()
+	data := fileBytes(t, damaged, j.file())
+	data[bytes.Index(data, bad)] ^= 1
+	ok(t, vfs.WriteFileAtomic(damaged, j.file(), data))
+	survey, err := TakeSurvey(damaged, testDir, nil)
+	ok(t, err)
+	if ok(t, survey.Close()); survey.Replicas[0].State != StateLost {
+		t.Errorf("the survey has %+v, want a lost replica", survey.Replicas[0])
+	}
+	for name, fault := range map[string]vfs.Hook{
+		"no fault":      nil,
+		"failed replay": vfs.Fail(segmentSync, syscall.EIO),
+		"failed mark":   vfs.Fail(vfs.On(vfs.OpSyncData, "journal"), syscall.EIO),
+	} {
+		t.Run(name, func(t *testing.T) {
+			disk := damaged.KillClone()
+			disk.SetHook(fault)
+			first := openStore(t, disk, lazily)
+			disk.SetHook(nil)
+			for _, s := range []*Store{first, openStore(t, disk.CrashClone(newRand(1), vfs.KeepNone()))} {
+				wantErr(t, s.Get(testRange(0)).Err(), vtop.ErrReplicaLost)
+				j.check(s, 1)
+			}
+		})
+	}
+}
+
+// A truncation removes segments before it makes their blocks stale. A power cut in between is not damage.
+func TestWriteJournal_InterruptedTruncationIsNoDamage(t *testing.T) {
+	j := newJournaled(t, 1)
+	ok(t, j.logs[0].CloseAt(2))
+	for range 3 {
+		ok(t, j.write(0, 1, 100))
+	}
+	var cuts []*vfs.CrashFS
+	j.fs.SetHook(func(vfs.Op) error { cuts = append(cuts, j.powerCut()); return nil })
+	_, err := j.logs[0].Reconcile(bg, 2, vtop.EpochTable{{Epoch: 2}}, 0)
+	j.fs.SetHook(nil)
+	ok(t, err)
+	for _, cut := range cuts {
+		l := openStore(t, cut).Get(testRange(0))
+		_, err := l.Reconcile(bg, 2, vtop.EpochTable{{Epoch: 2}}, 0) // below the mark that replay has raised
+		ok(t, err)
+		ok(t, l.Err())
 	}
 }
 
@@ -219,6 +271,7 @@ func TestWriteJournal_Lost(t *testing.T) {
 	for name, lose := range map[string]func(vfs.FS) error{
 		"missing":       func(f vfs.FS) error { return f.RemoveAll("/fast") },
 		"emptied":       func(f vfs.FS) error { return vfs.WriteFileAtomic(f, j.file(), nil) },
+		"shortened":     func(f vfs.FS) error { return vfs.WriteFileAtomic(f, j.file(), fileBytes(t, f, j.file())[:8192]) },
 		"swapped":       func(f vfs.FS) error { return vfs.WriteFileAtomic(f, j.file(), foreign) },
 		"rolled back":   func(f vfs.FS) error { return vfs.WriteFileAtomic(f, j.file(), old) },
 		"no state file": func(f vfs.FS) error { return f.Remove(filepath.Join(testDir, writejournal.StateFile)) },

@@ -58,6 +58,8 @@ const (
 	kindSealed kind = 5
 	// kindEpochs: value is an Epochs. It belongs to the preceding mark, and the next mark cancels it.
 	kindEpochs kind = 6
+	// kindRaise: value is an offset below which everything was synced. The next mark cancels it.
+	kindRaise kind = 7
 )
 
 // Key names one replica.
@@ -79,6 +81,9 @@ func (k Key) Promise(e vtop.Epoch) Entry { return Entry{kindPromise, k, uint64(e
 
 // Mark records that everything below an offset was synced.
 func (k Key) Mark(o vtop.Offset) Entry { return Entry{kindMark, k, uint64(o)} }
+
+// Raise is like Mark, but keeps the current mark and its checksum in force.
+func (k Key) Raise(o vtop.Offset) Entry { return Entry{kindRaise, k, uint64(o)} }
 
 // Epochs protects the epochs of the last records below a mark.
 type Epochs struct {
@@ -190,7 +195,7 @@ func parse(data []byte, id vtop.StorageID) (entries []Entry, torn int, err error
 			break
 		}
 		for _, e := range es {
-			if e.kind < kindPromise || e.kind > kindEpochs {
+			if e.kind < kindPromise || e.kind > kindRaise {
 				return entries, 0, &damageError{pos, fmt.Sprintf("entry of unknown kind %d", e.kind)}
 			}
 		}

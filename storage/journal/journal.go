@@ -57,6 +57,8 @@ type State struct {
 	Marked bool
 	// Epochs belongs to Mark. It is zero if the mark has no checksum.
 	Epochs Epochs
+	// Raised is the highest offset of Key.Raise since Mark was written, or 0.
+	Raised vtop.Offset
 	// Lost is true if the replica may have lost data.
 	Lost bool
 	// Sealed is the end of the last segment that was sealed; 0 if none was.
@@ -107,12 +109,13 @@ func (j *Journal) Recreate() error {
 	return nil
 }
 
-// Read opens the journal in dir read-only, for Get and Keys.
+// Read opens the journal in dir read-only. Writes change only the state in memory.
 func Read(fsys vfs.FS, dir string, id vtop.StorageID, log hclog.Logger) (*Journal, error) {
 	j, _, err := read(fsys, dir, id, log)
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", j.path, err)
 	}
+	j.inMemory = true
 	return j, nil
 }
 
@@ -143,7 +146,9 @@ func (j *Journal) apply(e Entry) {
 	case kindPromise:
 		st.Promise = max(st.Promise, vtop.Epoch(e.value))
 	case kindMark:
-		st.Mark, st.Marked, st.Epochs = vtop.Offset(e.value), true, Epochs{}
+		st.Mark, st.Marked, st.Epochs, st.Raised = vtop.Offset(e.value), true, Epochs{}, 0
+	case kindRaise:
+		st.Raised = max(st.Raised, vtop.Offset(e.value))
 	case kindEpochs:
 		st.Epochs = Epochs{Records: uint32(e.value >> 32), Sum: uint32(e.value)}
 	case kindLost:
@@ -278,6 +283,9 @@ func (j *Journal) rewrite() error {
 		}
 		if st.Epochs.Records > 0 {
 			entries = append(entries, key.Epochs(st.Epochs))
+		}
+		if st.Raised > 0 {
+			entries = append(entries, key.Raise(st.Raised))
 		}
 		if st.Lost {
 			entries = append(entries, key.Lost())

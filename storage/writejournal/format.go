@@ -24,11 +24,12 @@ import (
 //	    36    8 tag
 //	    44    8 segment    its base offset
 //	    52    8 position   of the data in the segment's file
-//	    60    - data
+//	    60    8 durable    end of the replica before the write
+//	    68    - data
 const (
 	pageSize    = 4096
 	headerSize  = 2 * pageSize
-	blockHeader = 60
+	blockHeader = 68
 	magicState  = "vtopwjrn"
 
 	// MinFileBytes and MaxFileBytes limit Config.FileBytes.
@@ -48,6 +49,8 @@ type Block struct {
 	Tag     uint64
 	Segment vtop.Offset
 	Pos     int64
+	// Durable is the replica's durable end before the write. Records below it cannot be torn.
+	Durable vtop.Offset
 	Data    []byte
 }
 
@@ -60,6 +63,7 @@ func appendBlock(b []byte, block Block) []byte {
 	b = binary.BigEndian.AppendUint64(b, block.Tag)
 	b = binary.BigEndian.AppendUint64(b, uint64(block.Segment))
 	b = binary.BigEndian.AppendUint64(b, uint64(block.Pos))
+	b = binary.BigEndian.AppendUint64(b, uint64(block.Durable))
 	b = append(b, block.Data...)
 	binary.BigEndian.PutUint32(b[start+8:], codec.Checksum(b[start+12:]))
 	return b
@@ -84,7 +88,7 @@ func parseBlock(b []byte) (block Block, valid bool) {
 		return Block{}, false
 	}
 	block = Block{Range: r.Range(), Tag: r.U64(), Segment: vtop.Offset(r.U64()), Pos: int64(r.U64()),
-		Data: b[blockHeader:end:end]}
+		Durable: vtop.Offset(r.U64()), Data: b[blockHeader:end:end]}
 	return block, block.Segment >= 0 && block.Pos >= 0
 }
 
@@ -110,14 +114,17 @@ func parseFile(data []byte, s salt) (blocks []Block, err error) {
 	}
 }
 
-// state is the content of StateFile: the salts of the files that the next start must replay, and Config.Dir.
+// state is the content of StateFile: the salts of the files that the next start must replay, their size, and
+// Config.Dir.
 type state struct {
 	salts [2]salt
+	size  int64
 	dir   string
 }
 
 func (s state) encode() []byte {
-	return codec.Encode(magicState, bytes.Join([][]byte{s.salts[0][:], s.salts[1][:], []byte(s.dir)}, nil))
+	size := binary.BigEndian.AppendUint64(nil, uint64(s.size))
+	return codec.Encode(magicState, bytes.Join([][]byte{s.salts[0][:], s.salts[1][:], size, []byte(s.dir)}, nil))
 }
 
 func decodeState(data []byte) (state, error) {
@@ -125,8 +132,9 @@ func decodeState(data []byte) (state, error) {
 	if err != nil {
 		return state{}, err
 	}
-	if len(payload) < 16 {
-		return state{}, fmt.Errorf("%w: the payload has %d bytes, want at least 16", vtop.ErrDamaged, len(payload))
+	if len(payload) < 24 {
+		return state{}, fmt.Errorf("%w: the payload has %d bytes, want at least 24", vtop.ErrDamaged, len(payload))
 	}
-	return state{[2]salt{salt(payload), salt(payload[8:])}, string(payload[16:])}, nil
+	size := int64(binary.BigEndian.Uint64(payload[16:]))
+	return state{[2]salt{salt(payload), salt(payload[8:])}, size, string(payload[24:])}, nil
 }

@@ -13,7 +13,8 @@ import (
 var testSalt = salt([]byte("testsalt"))
 
 func testBlock(i int) Block {
-	return Block{Range: vtop.Range{Topic: vtop.UUID{1}, Index: int32(i)}, Tag: 3, Segment: 4, Pos: 5, Data: []byte("data")}
+	return Block{Range: vtop.Range{Topic: vtop.UUID{1}, Index: int32(i)}, Tag: 3, Segment: 4, Pos: 5, Durable: 6,
+		Data: []byte("data")}
 }
 
 func encodeBlocks(s salt, blocks ...Block) (b []byte) {
@@ -27,8 +28,8 @@ func encodeBlocks(s salt, blocks ...Block) (b []byte) {
 func fileOf(blocks []byte) []byte { return append(bytes.Repeat(testSalt[:], headerSize/8), blocks...) }
 
 func TestFormat_Golden(t *testing.T) {
-	const want = "7465737473616c74" + "678794c7" + "00000004" + "0100000000000000000000000000000000000002" +
-		"0000000000000003" + "0000000000000004" + "0000000000000005" + "64617461"
+	const want = "7465737473616c74" + "72c59c34" + "00000004" + "0100000000000000000000000000000000000002" +
+		"0000000000000003" + "0000000000000004" + "0000000000000005" + "0000000000000006" + "64617461"
 	if got := hex.EncodeToString(encodeBlocks(testSalt, testBlock(2))); got != want {
 		t.Errorf("the block is %s, want %s", got, want)
 	}
@@ -53,7 +54,7 @@ func TestParseFile_SkipsOnlyBadBlocks(t *testing.T) {
 
 func FuzzDecode(f *testing.F) {
 	f.Add(encodeBlocks(testSalt, testBlock(0), testBlock(1)))
-	f.Add(state{[2]salt{testSalt}, "/journal"}.encode())
+	f.Add(state{[2]salt{testSalt}, MinFileBytes, "/journal"}.encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if st, err := decodeState(data); err == nil && !bytes.Equal(st.encode(), data) {
 			t.Errorf("state %v has another encoding", st)

@@ -123,7 +123,7 @@ func (j *Journal) Load() ([]Block, error) {
 		return nil, err
 	}
 	j.salts = st.salts
-	blocks, err := j.Blocks()
+	blocks, err := j.cfg.readBlocks(st.salts, st.size)
 	if err != nil && st.dir != j.cfg.Dir {
 		err = fmt.Errorf("%w (the journal directory is set to %q, but was %q in the previous run)", err, j.cfg.Dir, st.dir)
 	}
@@ -132,13 +132,13 @@ func (j *Journal) Load() ([]Block, error) {
 
 // Read returns the blocks of a stopped node, from the directory that it last used. It changes nothing.
 func Read(fsys vfs.FS, dataDir string, id vtop.StorageID) ([]Block, error) {
-	j := Journal{cfg: Config{FS: fsys, DataDir: dataDir, Storage: id}}
-	st, err := j.cfg.readState()
+	cfg := Config{FS: fsys, DataDir: dataDir, Storage: id}
+	st, err := cfg.readState()
 	if err != nil {
 		return nil, err
 	}
-	j.cfg.Dir, j.salts = st.dir, st.salts
-	return j.Blocks()
+	cfg.Dir = st.dir
+	return cfg.readBlocks(st.salts, st.size)
 }
 
 func (c *Config) readState() (st state, err error) {
@@ -154,21 +154,28 @@ func (c *Config) readState() (st state, err error) {
 }
 
 // Blocks reads the unreleased files. The result is in no particular order.
-func (j *Journal) Blocks() (all []Block, failed error) {
+func (j *Journal) Blocks() ([]Block, error) {
 	j.mu.Lock()
 	salts := j.salts
 	j.mu.Unlock()
+	return j.cfg.readBlocks(salts, j.cfg.FileBytes)
+}
+
+func (c *Config) readBlocks(salts [2]salt, size int64) (all []Block, failed error) {
 	for i, s := range salts {
 		if !s.inUse() {
 			continue
 		}
 		var blocks []Block
-		data, err := vfs.ReadFile(j.cfg.FS, j.cfg.path(i), MaxFileBytes)
+		data, err := vfs.ReadFile(c.FS, c.path(i), MaxFileBytes)
 		if err == nil {
 			blocks, err = parseFile(data, s)
 		}
+		if err == nil && int64(len(data)) != size { // the size was durable before StateFile named the file
+			err = fmt.Errorf("%w: %d bytes, want %d", vtop.ErrDamaged, len(data), size)
+		}
 		if err != nil {
-			failed = fmt.Errorf("read %s: %w", j.cfg.path(i), err)
+			failed = fmt.Errorf("read %s: %w", c.path(i), err)
 		}
 		all = append(all, blocks...)
 	}

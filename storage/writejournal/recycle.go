@@ -122,7 +122,7 @@ func (j *Journal) create(file int) error {
 	// Larger writes would make Linux cache the file in larger units, and each sync has to process an entire unit.
 	page := make([]byte, pageSize)
 	for pos := int64(0); pos < j.cfg.FileBytes; pos += pageSize {
-		if _, err := f.WriteAt(page, pos); err != nil {
+		if _, err := f.WriteAt(page[:min(pageSize, j.cfg.FileBytes-pos)], pos); err != nil {
 			return err
 		}
 	}
@@ -149,5 +149,6 @@ func (j *Journal) release() error {
 }
 
 func (j *Journal) writeState(salts [2]salt) error {
-	return vfs.WriteFileAtomic(j.cfg.FS, filepath.Join(j.cfg.DataDir, StateFile), state{salts, j.cfg.Dir}.encode())
+	st := state{salts, j.cfg.FileBytes, j.cfg.Dir}
+	return vfs.WriteFileAtomic(j.cfg.FS, filepath.Join(j.cfg.DataDir, StateFile), st.encode())
 }
