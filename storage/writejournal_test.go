@@ -260,6 +260,36 @@ func TestWriteJournal_InterruptedTruncationIsNoDamage(t *testing.T) {
 	}
 }
 
+// An unreadable page costs only its blocks, like a damaged one (E7). If much is unreadable, the disk may work again
+// later, so the journal is kept (I1).
+func TestWriteJournal_UnreadablePages(t *testing.T) {
+	j := newJournaled(t, 2, func(o *Options) { o.JournalBytes = 128 << 10 })
+	for range 10 {
+		ok(t, j.write(0, 1, 1000))
+	}
+	open := func(first, last int64) (*Store, error) {
+		disk := j.powerCut()
+		disk.SetHook(vfs.Fail(func(op vfs.Op) bool {
+			return op.Kind == vfs.OpRead && op.Name == j.file() && op.Off < (last+1)*4096 && op.Off+int64(op.Len) > first*4096
+		}, syscall.EIO))
+		return tryOpen(disk)
+	}
+	for page, hasBlocks := range map[int64]bool{0: false, 1: false, 3: true, 31: false} {
+		s, err := open(page, page)
+		ok(t, err)
+		if j.check(s, 1); hasBlocks {
+			wantErr(t, s.Get(testRange(0)).Err(), vtop.ErrReplicaLost)
+		} else {
+			j.check(s, 0)
+		}
+		ok(t, s.Close())
+	}
+	for first, last := range map[int64]int64{0: 1, 2: 31} {
+		_, err := open(first, last)
+		wantErr(t, err, vtop.ErrStorage)
+	}
+}
+
 // Without its journal, a node does not start. If the operator accepts the loss, its replicas never vote again, even
 // though no durable mark shows that records are missing (I10).
 func TestWriteJournal_Lost(t *testing.T) {

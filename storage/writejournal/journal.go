@@ -12,6 +12,7 @@
 package writejournal
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -123,7 +124,10 @@ func (j *Journal) Load() ([]Block, error) {
 		return nil, err
 	}
 	j.salts = st.salts
-	blocks, err := j.cfg.readBlocks(st.salts, st.size)
+	blocks, skipped, err := j.cfg.readBlocks(st.salts, st.size)
+	if skipped != nil && err == nil {
+		j.cfg.Log.Error("treating unreadable pages of the write journal as damaged; check the disk", "error", skipped)
+	}
 	if err != nil && st.dir != j.cfg.Dir {
 		err = fmt.Errorf("%w (the journal directory is set to %q, but was %q in the previous run)", err, j.cfg.Dir, st.dir)
 	}
@@ -138,7 +142,8 @@ func Read(fsys vfs.FS, dataDir string, id vtop.StorageID) ([]Block, error) {
 		return nil, err
 	}
 	cfg.Dir = st.dir
-	return cfg.readBlocks(st.salts, st.size)
+	blocks, _, err := cfg.readBlocks(st.salts, st.size)
+	return blocks, err
 }
 
 func (c *Config) readState() (st state, err error) {
@@ -158,28 +163,8 @@ func (j *Journal) Blocks() ([]Block, error) {
 	j.mu.Lock()
 	salts := j.salts
 	j.mu.Unlock()
-	return j.cfg.readBlocks(salts, j.cfg.FileBytes)
-}
-
-func (c *Config) readBlocks(salts [2]salt, size int64) (all []Block, failed error) {
-	for i, s := range salts {
-		if !s.inUse() {
-			continue
-		}
-		var blocks []Block
-		data, err := vfs.ReadFile(c.FS, c.path(i), MaxFileBytes)
-		if err == nil {
-			blocks, err = parseFile(data, s)
-		}
-		if err == nil && int64(len(data)) != size { // the size was durable before StateFile named the file
-			err = fmt.Errorf("%w: %d bytes, want %d", vtop.ErrDamaged, len(data), size)
-		}
-		if err != nil {
-			failed = fmt.Errorf("read %s: %w", c.path(i), err)
-		}
-		all = append(all, blocks...)
-	}
-	return all, failed
+	blocks, skipped, err := j.cfg.readBlocks(salts, j.cfg.FileBytes)
+	return blocks, errors.Join(skipped, err)
 }
 
 // Commit appends blocks and reports whether they are durable. If not, they may still be replayed.
