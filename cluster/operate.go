@@ -87,6 +87,9 @@ func (n *Node) Disk() (stalled time.Duration, failing bool) {
 // DiskSpace returns the free bytes of the data disk, and the reserve below which the node rejects records.
 func (n *Node) DiskSpace() (free, reserve uint64) { return n.store.Space() }
 
+// JournalFailure returns the reason why Config.JournalDir is unusable, or nil.
+func (n *Node) JournalFailure() error { return n.store.JournalFailure() }
+
 // FullDisk describes a data disk that is too full to accept records.
 type FullDisk struct {
 	Path string

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -90,16 +91,27 @@ func (s *Store) Probe(ctx context.Context) error {
 
 func (s *Store) runProbe(done chan struct{}) {
 	defer s.background.Done()
+	var journalErr error
 	if s.opt.JournalDir != "" {
-		// A hung journal disk blocks small writes, so the probe waits for it. Its errors are harmless, because the logs
-		// then sync their own files.
-		_ = s.probeOnce(s.writes.Dir())
+		// A hung journal disk blocks small writes, so the probe waits for it. Its errors do not fail the probe, because
+		// the logs then sync their own files.
+		journalErr = s.probeOnce(s.writes.Dir())
 	}
 	err := errors.Join(s.probeOnce(s.dir), s.measureSpace())
 	s.probeMu.Lock()
-	s.probed, s.probing = err, nil
+	s.probed, s.journalProbed, s.probing = err, journalErr, nil
 	s.probeMu.Unlock()
 	close(done)
+}
+
+// JournalFailure returns the reason why Options.JournalDir is unusable, or nil. It does no I/O.
+func (s *Store) JournalFailure() error {
+	if s.opt.JournalDir == "" { // Probe and Admits report on the data disk
+		return nil
+	}
+	s.probeMu.Lock()
+	defer s.probeMu.Unlock()
+	return cmp.Or(s.journalProbed, s.writes.Failure())
 }
 
 // probeOnce rewrites the file from scratch each time, because repeating a failed sync can succeed without writing

@@ -67,9 +67,9 @@ type Store struct {
 	identity   Identity
 
 	// probeMu guards the running probe and the result of the last one.
-	probeMu sync.Mutex
-	probing chan struct{}
-	probed  error
+	probeMu               sync.Mutex
+	probing               chan struct{}
+	probed, journalProbed error
 
 	// createMu is held while replicas are created, adopted or removed.
 	createMu iolock.Mutex

@@ -367,8 +367,12 @@ func TestWriteJournal_FailureFallsBackToTheSegment(t *testing.T) {
 			if j.fs.SetHook(fault); j.s.recycle() == nil {
 				t.Error("recycling did not report the fault")
 			}
+			if j.s.JournalFailure() == nil {
+				t.Error("the store does not report the fault")
+			}
 			j.fs.SetHook(vfs.Fail(segmentSync, syscall.EIO))
 			ok(t, j.s.recycle())
+			ok(t, j.s.JournalFailure())
 			ok(t, j.write(0, 1, 100))
 			j.checkAfterPowerCut()
 		})

@@ -51,6 +51,9 @@ func (a *Admin) local(_ context.Context, req adminapi.LocalRequest) (*adminapi.L
 	if doubt := n.ClockDoubt(); doubt != nil {
 		out.Problems = append(out.Problems, clockProblem(doubt))
 	}
+	if err := n.JournalFailure(); err != nil {
+		out.Problems = append(out.Problems, journalProblem(err))
+	}
 	if d, full := n.FullDisk(); full {
 		out.FullDisk = &adminapi.LocalFullDisk{Path: d.Path, FreeBytes: d.Free, NeededBytes: d.Reserve,
 			RaftBytes: d.RaftReserve}
@@ -262,4 +265,11 @@ func localSegments(_ context.Context, n *cluster.Node, req adminapi.RangeRequest
 		out = append(out, seg)
 	}
 	return out, nil
+}
+
+func journalProblem(err error) adminapi.Problem {
+	return adminapi.Problem{
+		Kind: "journal_failing", Subject: "write journal", Message: err.Error() + "; small writes may be slower",
+		Hint: "check the disk of --journal-dir, or stop the node with SIGTERM and start it with a directory that works",
+	}
 }

@@ -61,8 +61,8 @@ func (c *Config) filesDir() string {
 
 func (c *Config) path(file int) string { return filepath.Join(c.filesDir(), strconv.Itoa(file)+Suffix) }
 
-// Journal is the write journal of one node. Commit and Blocks may run concurrently with each other and with Recycle.
-// All other calls must be sequential.
+// Journal is the write journal of one node. Commit, Blocks and Failure may run concurrently with each other and with
+// Recycle. All other calls must be sequential.
 type Journal struct {
 	cfg  Config
 	lock io.Closer
@@ -85,6 +85,7 @@ type Journal struct {
 	mu      sync.Mutex
 	forming *round
 	spare   []byte
+	failure error
 }
 
 const none = -1

@@ -58,7 +58,17 @@ func (j *Journal) rotate() (err error) {
 		next = none
 	}
 	j.activate(next)
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.failure = err
 	return err
+}
+
+// Failure returns the reason why the last Recycle could not provide a file that writes needed, or nil.
+func (j *Journal) Failure() error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.failure
 }
 
 func (j *Journal) activate(file int) {
