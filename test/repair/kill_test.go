@@ -83,12 +83,16 @@ func (k killing) run(moment int) {
 	if k.who == "source" {
 		args = append(args, "--source", source.Name)
 	}
+	earlier := k.findJob(dest).ID
 	run := replaced.StartRepair(args...)
 	began := time.Now()
 	at := k.await(dest, run)
 	var victim *harness.Node
 	switch k.who {
 	case "vtopctl":
+		for k.findJob(dest).ID <= earlier && !run.Ended() { // on a busy machine, it may not have asked for the repair yet
+			time.Sleep(10 * time.Millisecond)
+		}
 		run.Kill()
 	case "destination":
 		victim = dest
