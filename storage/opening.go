@@ -19,7 +19,7 @@ import (
 // unopened is a replica whose directory was found at the start, and is not recovered yet. It has no Log, so no caller
 // can see a partly recovered state. Store.Get recovers it on demand, so no caller can take it for missing (I10).
 type unopened struct {
-	// keys are the range's replicas in the journal. Set once.
+	// keys are the range's replicas in the promise journal. Set once.
 	keys []journal.Key
 
 	// mu is held during the recovery, and guards its result.
@@ -117,7 +117,7 @@ func (s *Store) beginBackground() bool {
 }
 
 // compareWithJournal records that recovery has found a replica lost, and handles the other replicas of its range that
-// the journal lists.
+// the promise journal lists.
 func (s *Store) compareWithJournal(l *Log, keys []journal.Key) {
 	var entries []journal.Entry
 	if l.state == StateLost && l.replicaID != 0 && !s.journal.Get(l.key()).Lost {

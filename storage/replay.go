@@ -38,7 +38,8 @@ func (d *replicaDir) retag() (replicaMeta, error) {
 }
 
 // discardBlocks ensures that replay cannot bring back the records from an offset on (I2). It changes the tag only if
-// the journal may have such records, because writing the tag fails on a full disk (E9). It requires exclusive access.
+// the write journal may have such records, because writing the tag fails on a full disk (E9). It requires exclusive
+// access.
 func (l *Log) discardBlocks(from vtop.Offset) error {
 	l.mu.Lock()
 	needed := from < l.blocksEnd
