@@ -36,7 +36,7 @@ func TestAdminPort_RefusesWebPages(t *testing.T) {
 		"browser without Sec-Fetch-Site": {"POST", "/v1/topics", create, n.Admin,
 			map[string]string{"Origin": "https://evil.example"}, 403},
 		"sandboxed page": {"POST", "/v1/topics", create, n.Admin, map[string]string{"Origin": "null"}, 403},
-		"kill by a page": {"POST", "/v1/local/drill", `{"action":"kill"}`, n.Admin,
+		"kill by a page": {"POST", "/v1/local/drill", `{"node":"n1","fault":"kill"}`, n.Admin,
 			map[string]string{"Origin": "https://evil.example"}, 403},
 		"image": {"GET", "/debug/pprof/trace?seconds=1", "", n.Admin,
 			map[string]string{"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "no-cors"}, 403},
