@@ -98,8 +98,11 @@ func TestDisk_FullHolderReportsNoOldEnd(t *testing.T) {
 	for range 3 {
 		disks = append(disks, harness.NewDisk(t, 256<<20))
 	}
+	// The write journals are on another disk. On the full one, a node would delete them, and raft.db would get the space.
+	journals := t.TempDir()
 	c := harness.Start(t, harness.Options{
-		Nodes: 3, Flags: append([]string{"--disk-reserve", "32MiB", "--lease-time", "40s"}, steady...),
+		Nodes: 3, Flags: append([]string{"--disk-reserve", "32MiB", "--lease-time", "40s", "--journal-dir", journals},
+			steady...),
 		Dir: func(i int) string { return filepath.Join(disks[i].Dir, "data") },
 	})
 	createTopic(t, c, "ledger", 1, 3)
@@ -132,14 +135,19 @@ func TestDisk_FullHolderReportsNoOldEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	victim.Resume()
-	for asked := 0; ; asked++ {
+	for asked, limit := 0, harness.NewLimit(2*time.Minute); ; asked++ {
 		end, code := receiveEnd(t, old)
 		if code == 0 && end < highest {
 			t.Fatalf("%s reported the end %d, and then %s, the old holder, reported %d", next.Name, highest, victim.Name, end)
 		}
-		if full := strings.Contains(victim.Log(), "raft.db: no space left on device"); full && fetchCode(t, old, 0) != 0 {
+		full := strings.Contains(victim.Log(), "raft.db: no space left on device")
+		if full && fetchCode(t, old, 0) != 0 {
 			t.Logf("the old holder was asked for the end %d times before it stopped answering as leader", asked)
 			break
+		}
+		if limit.Over() {
+			t.Fatalf("%s: raft.db is full: %t, Fetch returns code %d; want a full raft.db and a refusal", victim.Name, full,
+				fetchCode(t, old, 0))
 		}
 		if err := old.Send(endRequest()); err != nil {
 			t.Fatal(err)
