@@ -4,8 +4,8 @@ import "fmt"
 
 // EpochStart is one entry of an epoch table: the leader of Epoch appended its first record at offset Start.
 type EpochStart struct {
-	Epoch Epoch
-	Start Offset
+	Epoch Epoch  `cbor:"1,keyasint,omitempty"`
+	Start Offset `cbor:"2,keyasint,omitempty"`
 }
 
 // EpochTable is the history of a range in the state machine: every epoch that has served and still owns offsets.

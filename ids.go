@@ -45,6 +45,15 @@ type (
 // IsZero reports whether u is not set.
 func (u UUID) IsZero() bool { return u == UUID{} }
 
+// UnmarshalBinary implements encoding.BinaryUnmarshaler, so that decoders refuse a UUID of the wrong length.
+func (u *UUID) UnmarshalBinary(b []byte) error {
+	if len(b) != len(u) {
+		return fmt.Errorf("uuid has %d bytes: must be %d", len(b), len(u))
+	}
+	*u = UUID(b)
+	return nil
+}
+
 // String returns the usual 8-4-4-4-12 form.
 func (u UUID) String() string {
 	s := hex.EncodeToString(u[:])
@@ -66,8 +75,8 @@ func ParseUUID(s string) (UUID, error) {
 
 // Range identifies one range of a topic. It is comparable and can be a map key.
 type Range struct {
-	Topic TopicID
-	Index int32
+	Topic TopicID `cbor:"1,keyasint,omitempty"`
+	Index int32   `cbor:"2,keyasint,omitempty"`
 }
 
 // rangeNamer is the function that NameRanges installed.
@@ -108,10 +117,10 @@ func (r Range) Compare(o Range) int {
 
 // Lease is the right to lead a range, as granted by the state machine. The zero Lease means that no node holds it.
 type Lease struct {
-	Range       Range
-	Holder      NodeName
-	Incarnation Incarnation
-	Epoch       Epoch
+	Range       Range       `cbor:"1,keyasint,omitempty"`
+	Holder      NodeName    `cbor:"2,keyasint,omitempty"`
+	Incarnation Incarnation `cbor:"3,keyasint,omitempty"`
+	Epoch       Epoch       `cbor:"4,keyasint,omitempty"`
 }
 
 // HeldBy reports whether node n holds the lease in incarnation i. After a restart it no longer does (I5).
@@ -121,6 +130,6 @@ func (l Lease) HeldBy(n NodeName, i Incarnation) bool {
 
 // Replica is one node's copy of a range.
 type Replica struct {
-	Node NodeName
-	ID   ReplicaID
+	Node NodeName  `cbor:"1,keyasint,omitempty"`
+	ID   ReplicaID `cbor:"2,keyasint,omitempty"`
 }

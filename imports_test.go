@@ -24,7 +24,7 @@ var layers = []struct {
 	{"topicconfig", []string{""}, "a topic's configuration is values and their checks"},
 	{"loglimit", nil, "log lines that remote hosts cause: every port uses it"},
 	{"wait", nil, "pauses and signals between goroutines: the standard library alone"},
-	{"fsm/...", []string{"", "fsm/..."}, "the state machine is pure: no disk, network or sibling"},
+	{"fsm", []string{""}, "the state machine is pure: no disk, network or sibling"},
 	{"storage/vfs", nil, "a file system knows nothing of what is kept on it"},
 	{"storage/codec", []string{""}, "the frame of small files is below all that have one"},
 	{"storage/journal", []string{"", "storage/codec", "storage/iolock", "storage/vfs"},
@@ -38,7 +38,7 @@ var layers = []struct {
 	{"storage/...", []string{"", "batch", "storage/..."}, "one node's disk knows nothing of nodes or metadata"},
 	{"transport/...", []string{"", "loglimit", "wait", "transport/..."}, "bytes between nodes, whatever they mean"},
 	{"cluster/protocol/...", []string{"", "cluster/protocol/..."}, "the protocol core is pure"},
-	{"cluster/...", []string{"", "batch", "topicconfig", "fsm/...", "storage/...", "transport/...", "cluster/...",
+	{"cluster/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...",
 		"loglimit", "wait"}, "one node put together"},
 	{"kafka/...", []string{"", "batch", "topicconfig", "fsm", "cluster/...", "kafka/...", "loglimit", "wait"},
 		"the Kafka API is built on the node"},
@@ -49,7 +49,7 @@ var layers = []struct {
 		"cmd/internal/cli"}, "the operator's tool speaks to nodes; storage is for offline work only"},
 	{"cmd/vtopd/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...",
 		"kafka/...", "cmd/vtopd/...", "cmd/internal/cli", "wait"}, "the daemon wires all"},
-	{"test/...", []string{"", "batch", "topicconfig", "fsm/...", "storage/...", "transport/...", "cluster/...",
+	{"test/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...",
 		"kafka/...", "drill/...", "test/...", "wait"}, "tests may use everything, and nobody uses them"},
 }
 

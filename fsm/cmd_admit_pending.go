@@ -1,11 +1,6 @@
 package fsm
 
-import (
-	"google.golang.org/protobuf/proto"
-
-	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
-)
+import "github.com/vtop-log/vtop"
 
 // AdmitPending gives a node name to another data directory, which has claimed it.
 //
@@ -19,14 +14,14 @@ import (
 //	refused       CodeUnknownNode; CodeConflict if the claim does not exist; CodeLastCopy
 //	a repeat      changes nothing and succeeds while that data directory owns the name
 type AdmitPending struct {
-	Name vtop.NodeName
+	Name vtop.NodeName `cbor:"1,keyasint,omitempty"`
 	// Storage is the data directory that made the claim.
-	Storage vtop.StorageID
-	Reason  string
+	Storage vtop.StorageID `cbor:"2,keyasint,omitempty"`
+	Reason  string         `cbor:"3,keyasint,omitempty"`
 	// AcceptLoss says that an operator has accepted the loss of the last copies. Healing never sets it.
-	AcceptLoss bool
+	AcceptLoss bool `cbor:"4,keyasint,omitempty"`
 	// At is for display only: Unix milliseconds by the proposer's clock.
-	At int64
+	At int64 `cbor:"5,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -39,16 +34,6 @@ func (c *AdmitPending) Check() error {
 	s.uuid("storage id", c.Storage)
 	s.text("reason", c.Reason)
 	return s.err()
-}
-
-func (c *AdmitPending) encode() proto.Message {
-	return &fsmpb.AdmitPending{Name: string(c.Name), Storage: putUUID(c.Storage), Reason: c.Reason, At: c.At,
-		AcceptLoss: c.AcceptLoss}
-}
-
-func decodeAdmitPending(r *reader, p *fsmpb.AdmitPending) *AdmitPending {
-	return &AdmitPending{Name: vtop.NodeName(p.GetName()), Storage: r.uuid(p.GetStorage()), Reason: p.GetReason(),
-		At: p.GetAt(), AcceptLoss: p.GetAcceptLoss()}
 }
 
 func (c *AdmitPending) apply(t *tx) Outcome {

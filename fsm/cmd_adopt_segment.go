@@ -1,11 +1,6 @@
 package fsm
 
-import (
-	"google.golang.org/protobuf/proto"
-
-	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
-)
+import "github.com/vtop-log/vtop"
 
 // AdoptSegment restores a catalogue entry that was lost in a recovery of the metadata. A replica seals a segment only
 // after the catalogue has listed it, so a sealed segment proves that the entry existed and its records are committed.
@@ -20,14 +15,15 @@ import (
 //	refused       CodeUnknownRange; CodeUnknownReplica; CodeGap; CodeConflict
 //	a repeat      is refused with CodeConflict
 type AdoptSegment struct {
-	Range      vtop.Range
-	Replica    vtop.ReplicaID
-	Base, End  vtop.Offset
-	Bytes      int64
-	Root       [32]byte
-	Generation uint32
+	Range      vtop.Range     `cbor:"1,keyasint,omitempty"`
+	Replica    vtop.ReplicaID `cbor:"2,keyasint,omitempty"`
+	Base       vtop.Offset    `cbor:"3,keyasint,omitempty"`
+	End        vtop.Offset    `cbor:"4,keyasint,omitempty"`
+	Bytes      int64          `cbor:"5,keyasint,omitempty"`
+	Root       [32]byte       `cbor:"6,keyasint,omitempty"`
+	Generation uint32         `cbor:"7,keyasint,omitempty"`
 	// SealedAt is in Unix milliseconds. It is used only if the segment extends the catalogue.
-	SealedAt int64
+	SealedAt int64 `cbor:"8,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -43,17 +39,6 @@ func (c *AdoptSegment) Check() error {
 	s.must(c.Bytes > 0, "segment has %d bytes: must be more than 0", c.Bytes)
 	s.must(c.Root != [32]byte{}, "root hash is zero")
 	return s.err()
-}
-
-func (c *AdoptSegment) encode() proto.Message {
-	return &fsmpb.AdoptSegment{Range: putRangeID(c.Range), ReplicaId: uint64(c.Replica), Base: int64(c.Base),
-		End: int64(c.End), Bytes: c.Bytes, Root: c.Root[:], Generation: c.Generation, SealedAt: c.SealedAt}
-}
-
-func decodeAdoptSegment(r *reader, p *fsmpb.AdoptSegment) *AdoptSegment {
-	return &AdoptSegment{Range: r.rangeID(p.GetRange()), Replica: vtop.ReplicaID(p.GetReplicaId()),
-		Base: vtop.Offset(p.GetBase()), End: vtop.Offset(p.GetEnd()), Bytes: p.GetBytes(), Root: r.root(p.GetRoot()),
-		Generation: p.GetGeneration(), SealedAt: p.GetSealedAt()}
 }
 
 func (c *AdoptSegment) apply(t *tx) Outcome {

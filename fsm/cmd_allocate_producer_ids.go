@@ -3,10 +3,7 @@ package fsm
 import (
 	"math"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
 )
 
 // AllocateProducerIDs gives a node a block of producer ids.
@@ -18,10 +15,10 @@ import (
 //	refused       CodeUnknownNode; CodeStaleIncarnation; CodeLimit
 //	a repeat      allocates another block; the first one stays unused
 type AllocateProducerIDs struct {
-	Node        vtop.NodeName
-	Incarnation vtop.Incarnation
+	Node        vtop.NodeName    `cbor:"1,keyasint,omitempty"`
+	Incarnation vtop.Incarnation `cbor:"2,keyasint,omitempty"`
 	// Count is 1…MaxProducerBlock.
-	Count int32
+	Count int32 `cbor:"3,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -35,15 +32,6 @@ func (c *AllocateProducerIDs) Check() error {
 	s.must(c.Count > 0, "count %d", c.Count)
 	s.atMost("producer ids", int(c.Count), MaxProducerBlock)
 	return s.err()
-}
-
-func (c *AllocateProducerIDs) encode() proto.Message {
-	return &fsmpb.AllocateProducerIDs{Node: string(c.Node), Incarnation: uint64(c.Incarnation), Count: c.Count}
-}
-
-func decodeAllocateProducerIDs(_ *reader, p *fsmpb.AllocateProducerIDs) *AllocateProducerIDs {
-	return &AllocateProducerIDs{Node: vtop.NodeName(p.GetNode()), Incarnation: vtop.Incarnation(p.GetIncarnation()),
-		Count: p.GetCount()}
 }
 
 func (c *AllocateProducerIDs) apply(t *tx) Outcome {

@@ -1,11 +1,5 @@
 package fsm
 
-import (
-	"google.golang.org/protobuf/proto"
-
-	"github.com/vtop-log/vtop/fsm/fsmpb"
-)
-
 // AlterClientQuotas changes how many bytes per second a client id may produce and fetch on each node.
 //
 //	op            29, since level 1
@@ -15,18 +9,20 @@ import (
 //	refused       per item: CodeLimit (MaxClientQuotas)
 //	a repeat      changes nothing
 type AlterClientQuotas struct {
-	Items []QuotaChange
+	Items []QuotaChange `cbor:"1,keyasint,omitempty"`
 }
 
 // QuotaChange is one item of AlterClientQuotas.
 type QuotaChange struct {
 	// Default is the quota of all client ids that have no quota of their own; Client must be empty then. Without Default,
 	// an empty Client means the empty client id.
-	Default bool
-	Client  string
+	Default bool   `cbor:"1,keyasint,omitempty"`
+	Client  string `cbor:"2,keyasint,omitempty"`
 	// SetProduce and SetFetch say which of the two rates to replace. A rate is 0 to MaxQuota; 0 means no limit.
-	SetProduce, SetFetch bool
-	Produce, Fetch       int64
+	SetProduce bool  `cbor:"3,keyasint,omitempty"`
+	SetFetch   bool  `cbor:"4,keyasint,omitempty"`
+	Produce    int64 `cbor:"5,keyasint,omitempty"`
+	Fetch      int64 `cbor:"6,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -48,26 +44,8 @@ func (c *AlterClientQuotas) Check() error {
 	return s.err()
 }
 
-func (c *AlterClientQuotas) encode() proto.Message {
-	return &fsmpb.AlterClientQuotas{Items: mapSlice(c.Items, func(e QuotaChange) *fsmpb.AlterClientQuotas_Item {
-		return &fsmpb.AlterClientQuotas_Item{
-			Default: e.Default, Client: []byte(e.Client), SetProduce: e.SetProduce, SetFetch: e.SetFetch, Produce: e.Produce,
-			Fetch: e.Fetch,
-		}
-	})}
-}
-
-func decodeAlterClientQuotas(_ *reader, p *fsmpb.AlterClientQuotas) *AlterClientQuotas {
-	return &AlterClientQuotas{Items: mapSlice(p.GetItems(), func(e *fsmpb.AlterClientQuotas_Item) QuotaChange {
-		return QuotaChange{
-			Default: e.GetDefault(), Client: string(e.GetClient()), SetProduce: e.GetSetProduce(), SetFetch: e.GetSetFetch(),
-			Produce: e.GetProduce(), Fetch: e.GetFetch(),
-		}
-	})}
-}
-
 func (c *AlterClientQuotas) apply(t *tx) Outcome {
-	return Outcome{Items: mapSlice(c.Items, func(e QuotaChange) Item { return Item{Refusal: e.apply(t)} })}
+	return eachItem(c.Items, func(e QuotaChange) Item { return Item{Refusal: e.apply(t)} })
 }
 
 func (e QuotaChange) apply(t *tx) *Refusal {

@@ -1,12 +1,6 @@
 package fsm
 
-import (
-	"maps"
-
-	"google.golang.org/protobuf/proto"
-
-	"github.com/vtop-log/vtop/fsm/fsmpb"
-)
+import "maps"
 
 // AlterGroupConfig sets and deletes settings of a group id. The proposer checks keys and values (package group); the
 // state machine only limits their number and length.
@@ -18,9 +12,9 @@ import (
 //	refused       CodeLimit
 //	a repeat      changes nothing
 type AlterGroupConfig struct {
-	Group  string
-	Set    map[string]string
-	Delete []string
+	Group  string            `cbor:"1,keyasint,omitempty"`
+	Set    map[string]string `cbor:"2,keyasint,omitempty"`
+	Delete []string          `cbor:"3,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -48,14 +42,6 @@ func (c *AlterGroupConfig) Result(s *State) map[string]string {
 	}
 	maps.Copy(config, c.Set)
 	return config
-}
-
-func (c *AlterGroupConfig) encode() proto.Message {
-	return &fsmpb.AlterGroupConfig{Group: []byte(c.Group), Set: putConfig(c.Set), Delete: c.Delete}
-}
-
-func decodeAlterGroupConfig(r *reader, p *fsmpb.AlterGroupConfig) *AlterGroupConfig {
-	return &AlterGroupConfig{Group: string(p.GetGroup()), Set: r.config(p.GetSet()), Delete: p.GetDelete()}
 }
 
 func (c *AlterGroupConfig) apply(t *tx) (out Outcome) {

@@ -3,10 +3,7 @@ package fsm
 import (
 	"maps"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
 )
 
 // AlterTopicConfig sets and deletes keys of a topic's configuration. The proposer checks keys and values (package
@@ -19,12 +16,12 @@ import (
 //	refused       CodeUnknownRange; CodeStaleConfig; CodeLimit
 //	a repeat      changes nothing and succeeds if Expected is 0; otherwise it is refused with CodeStaleConfig
 type AlterTopicConfig struct {
-	Topic vtop.TopicID
+	Topic vtop.TopicID `cbor:"1,keyasint,omitempty"`
 	// Expected is the configuration version that the proposer has read, for a change that depends on the old value; 0
 	// accepts any version.
-	Expected uint64
-	Set      map[string]string
-	Delete   []string
+	Expected uint64            `cbor:"2,keyasint,omitempty"`
+	Set      map[string]string `cbor:"3,keyasint,omitempty"`
+	Delete   []string          `cbor:"4,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -40,15 +37,6 @@ func (c *AlterTopicConfig) Check() error {
 		s.name("configuration key", k)
 	}
 	return s.err()
-}
-
-func (c *AlterTopicConfig) encode() proto.Message {
-	return &fsmpb.AlterTopicConfig{Topic: putUUID(c.Topic), Expected: c.Expected, Set: putConfig(c.Set), Delete: c.Delete}
-}
-
-func decodeAlterTopicConfig(r *reader, p *fsmpb.AlterTopicConfig) *AlterTopicConfig {
-	return &AlterTopicConfig{Topic: r.uuid(p.GetTopic()), Expected: p.GetExpected(), Set: r.config(p.GetSet()),
-		Delete: p.GetDelete()}
 }
 
 func (c *AlterTopicConfig) apply(t *tx) Outcome {

@@ -1,11 +1,6 @@
 package fsm
 
-import (
-	"google.golang.org/protobuf/proto"
-
-	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
-)
+import "github.com/vtop-log/vtop"
 
 // BootstrapCluster stores the id of a new cluster.
 //
@@ -16,11 +11,11 @@ import (
 //	refused       CodeOtherCluster if another id is set
 //	a repeat      changes nothing and succeeds
 type BootstrapCluster struct {
-	ID vtop.ClusterID
+	ID vtop.ClusterID `cbor:"1,keyasint,omitempty"`
 	// Level is the feature level to start at: the lowest MaxLevel of the founders.
-	Level Level
+	Level Level `cbor:"2,keyasint,omitempty"`
 	// At is for display only: Unix milliseconds by the proposer's clock.
-	At int64
+	At int64 `cbor:"3,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -32,14 +27,6 @@ func (c *BootstrapCluster) Check() error {
 	s.uuid("cluster id", c.ID)
 	s.must(c.Level > 0, "feature level is 0")
 	return s.err()
-}
-
-func (c *BootstrapCluster) encode() proto.Message {
-	return &fsmpb.BootstrapCluster{Id: putUUID(c.ID), Level: uint32(c.Level), At: c.At}
-}
-
-func decodeBootstrapCluster(r *reader, p *fsmpb.BootstrapCluster) *BootstrapCluster {
-	return &BootstrapCluster{ID: r.uuid(p.GetId()), Level: Level(p.GetLevel()), At: p.GetAt()}
 }
 
 func (c *BootstrapCluster) apply(t *tx) Outcome {

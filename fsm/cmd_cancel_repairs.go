@@ -3,10 +3,6 @@ package fsm
 import (
 	"fmt"
 	"slices"
-
-	"google.golang.org/protobuf/proto"
-
-	"github.com/vtop-log/vtop/fsm/fsmpb"
 )
 
 // CancelRepairs cancels repair jobs, at any step.
@@ -21,11 +17,11 @@ import (
 //	refused       per item: CodeUnknownRepair; CodeRepairEnded if it has ended without being cancelled
 //	a repeat      changes nothing and succeeds
 type CancelRepairs struct {
-	IDs []RepairID
+	IDs []RepairID `cbor:"1,keyasint,omitempty"`
 	// Reason is required. It is displayed to operators.
-	Reason string
+	Reason string `cbor:"2,keyasint,omitempty"`
 	// At is for display only: Unix milliseconds by the proposer's clock.
-	At int64
+	At int64 `cbor:"3,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -43,20 +39,8 @@ func (c *CancelRepairs) Check() error {
 	return s.err()
 }
 
-func (c *CancelRepairs) encode() proto.Message {
-	return &fsmpb.CancelRepairs{
-		Ids: mapSlice(c.IDs, func(id RepairID) uint64 { return uint64(id) }), Reason: c.Reason, At: c.At,
-	}
-}
-
-func decodeCancelRepairs(_ *reader, p *fsmpb.CancelRepairs) *CancelRepairs {
-	return &CancelRepairs{
-		IDs: mapSlice(p.GetIds(), func(id uint64) RepairID { return RepairID(id) }), Reason: p.GetReason(), At: p.GetAt(),
-	}
-}
-
 func (c *CancelRepairs) apply(t *tx) Outcome {
-	return Outcome{Items: mapSlice(c.IDs, func(id RepairID) Item {
+	return eachItem(c.IDs, func(id RepairID) Item {
 		item := Item{Repair: id}
 		if job, ok := t.s.Repair(id); ok {
 			item.Range = job.Range
@@ -74,7 +58,7 @@ func (c *CancelRepairs) apply(t *tx) Outcome {
 		t.takeBack(job)
 		t.endRepair(job, RepairCancelled)
 		return item
-	})}
+	})
 }
 
 // takeBack undoes the job's change to the target of its range. It does nothing if the target has changed since, or if

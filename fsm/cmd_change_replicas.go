@@ -3,10 +3,7 @@ package fsm
 import (
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
 )
 
 // ReplicaChange says what ChangeReplicas does.
@@ -57,15 +54,15 @@ func (c ReplicaChange) String() string {
 //	              remove belongs to an active repair job and is not lost); CodeLimit
 //	a repeat      is refused with CodeStaleConfig
 type ChangeReplicas struct {
-	Range  vtop.Range
-	Epoch  vtop.Epoch
-	Config uint64
-	Change ReplicaChange
+	Range  vtop.Range    `cbor:"1,keyasint,omitempty"`
+	Epoch  vtop.Epoch    `cbor:"2,keyasint,omitempty"`
+	Config uint64        `cbor:"3,keyasint,omitempty"`
+	Change ReplicaChange `cbor:"4,keyasint,omitempty"`
 	// Node is set for AddLearner, ReplicaID for all other changes.
-	Node      vtop.NodeName
-	ReplicaID vtop.ReplicaID
+	Node      vtop.NodeName  `cbor:"5,keyasint,omitempty"`
+	ReplicaID vtop.ReplicaID `cbor:"6,keyasint,omitempty"`
 	// SettleMark is the leader's log end at the time of the proposal.
-	SettleMark vtop.Offset
+	SettleMark vtop.Offset `cbor:"7,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -87,21 +84,6 @@ func (c *ChangeReplicas) Check() error {
 	}
 	s.offset("settle mark", c.SettleMark)
 	return s.err()
-}
-
-func (c *ChangeReplicas) encode() proto.Message {
-	return &fsmpb.ChangeReplicas{
-		Range: putRangeID(c.Range), Epoch: int32(c.Epoch), Config: c.Config, Change: uint32(c.Change),
-		Node: string(c.Node), ReplicaId: uint64(c.ReplicaID), SettleMark: int64(c.SettleMark),
-	}
-}
-
-func decodeChangeReplicas(r *reader, p *fsmpb.ChangeReplicas) *ChangeReplicas {
-	return &ChangeReplicas{
-		Range: r.rangeID(p.GetRange()), Epoch: vtop.Epoch(p.GetEpoch()), Config: p.GetConfig(),
-		Change: ReplicaChange(r.small(p.GetChange())), Node: vtop.NodeName(p.GetNode()),
-		ReplicaID: vtop.ReplicaID(p.GetReplicaId()), SettleMark: vtop.Offset(p.GetSettleMark()),
-	}
 }
 
 func (c *ChangeReplicas) apply(t *tx) Outcome {

@@ -3,10 +3,7 @@ package fsm
 import (
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
 )
 
 // CompactSegments ends one round of compaction: it replaces segments in the catalogue by their compacted form.
@@ -22,12 +19,12 @@ import (
 //	refused       CodeUnknownRange; CodeStaleEpoch; CodeNotStarted; CodeStaleConfig; CodeConflict
 //	a repeat      is refused with CodeConflict
 type CompactSegments struct {
-	Range    vtop.Range
-	Epoch    vtop.Epoch
-	Config   uint64
-	Number   uint64
-	Round    CompactionRound
-	Progress CompactionProgress
+	Range    vtop.Range         `cbor:"1,keyasint,omitempty"`
+	Epoch    vtop.Epoch         `cbor:"2,keyasint,omitempty"`
+	Config   uint64             `cbor:"3,keyasint,omitempty"`
+	Number   uint64             `cbor:"4,keyasint,omitempty"`
+	Round    CompactionRound    `cbor:"5,keyasint,omitempty"`
+	Progress CompactionProgress `cbor:"6,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -54,16 +51,6 @@ func (c *CompactSegments) Check() error {
 	}
 	s.atMost("inputs", inputs, MaxCompactionInputs)
 	return s.err()
-}
-
-func (c *CompactSegments) encode() proto.Message {
-	return &fsmpb.CompactSegments{Range: putRangeID(c.Range), Epoch: int32(c.Epoch), Config: c.Config, Number: c.Number,
-		Round: putCompactionRound(c.Round), Progress: putCompactionProgress(c.Progress)}
-}
-
-func decodeCompactSegments(r *reader, p *fsmpb.CompactSegments) *CompactSegments {
-	return &CompactSegments{Range: r.rangeID(p.GetRange()), Epoch: vtop.Epoch(p.GetEpoch()), Config: p.GetConfig(),
-		Number: p.GetNumber(), Round: r.compactionRound(p.GetRound()), Progress: compactionProgress(p.GetProgress())}
 }
 
 func (c *CompactSegments) apply(t *tx) Outcome {

@@ -1,11 +1,6 @@
 package fsm
 
-import (
-	"google.golang.org/protobuf/proto"
-
-	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
-)
+import "github.com/vtop-log/vtop"
 
 // CreateRanges adds ranges to a topic.
 //
@@ -17,10 +12,10 @@ import (
 //	refused       CodeUnknownRange; CodeConflict if the topic has another number of ranges; the codes of CreateTopic
 //	a repeat      is refused with CodeConflict, which reports the present number of ranges
 type CreateRanges struct {
-	Topic    vtop.TopicID
-	Expected int32
+	Topic    vtop.TopicID `cbor:"1,keyasint,omitempty"`
+	Expected int32        `cbor:"2,keyasint,omitempty"`
 	// Ranges lists for each new range the nodes of its voters, the preferred leader first.
-	Ranges [][]vtop.NodeName
+	Ranges [][]vtop.NodeName `cbor:"3,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -33,14 +28,6 @@ func (c *CreateRanges) Check() error {
 	s.must(c.Expected > 0, "expected number of ranges %d", c.Expected)
 	s.placement(c.Ranges)
 	return s.err()
-}
-
-func (c *CreateRanges) encode() proto.Message {
-	return &fsmpb.CreateRanges{Topic: putUUID(c.Topic), Expected: c.Expected, Ranges: putPlacement(c.Ranges)}
-}
-
-func decodeCreateRanges(r *reader, p *fsmpb.CreateRanges) *CreateRanges {
-	return &CreateRanges{Topic: r.uuid(p.GetTopic()), Expected: p.GetExpected(), Ranges: r.placement(p.GetRanges())}
 }
 
 func (c *CreateRanges) apply(t *tx) Outcome {

@@ -3,10 +3,7 @@ package fsm
 import (
 	"maps"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
 )
 
 // CreateTopic creates a topic and all its ranges in one entry.
@@ -19,16 +16,16 @@ import (
 //	refused       CodeTopicExists; CodeUnknownNode; CodeNodeGone; CodeLimit; CodeConflict if the id was used before
 //	a repeat      with the same id and name changes nothing and succeeds
 type CreateTopic struct {
-	ID     vtop.TopicID
-	Name   string
-	Config map[string]string
+	ID     vtop.TopicID      `cbor:"1,keyasint,omitempty"`
+	Name   string            `cbor:"2,keyasint,omitempty"`
+	Config map[string]string `cbor:"3,keyasint,omitempty"`
 	// Ranges lists for each range the nodes of its voters, the preferred leader first.
-	Ranges [][]vtop.NodeName
+	Ranges [][]vtop.NodeName `cbor:"4,keyasint,omitempty"`
 	// Factor is the replication factor. Set it if there are fewer nodes than that now; 0 means the number of nodes
 	// listed.
-	Factor int32
+	Factor int32 `cbor:"5,keyasint,omitempty"`
 	// At is for display only: Unix milliseconds by the proposer's clock.
-	At int64
+	At int64 `cbor:"6,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -45,20 +42,6 @@ func (c *CreateTopic) Check() error {
 	s.must(c.Factor >= 0, "replication factor %d is negative", c.Factor)
 	s.atMost("replication factor", int(c.Factor), MaxReplicas)
 	return s.err()
-}
-
-func (c *CreateTopic) encode() proto.Message {
-	return &fsmpb.CreateTopic{
-		Id: putUUID(c.ID), Name: c.Name, Config: putConfig(c.Config), Ranges: putPlacement(c.Ranges), Factor: c.Factor,
-		At: c.At,
-	}
-}
-
-func decodeCreateTopic(r *reader, p *fsmpb.CreateTopic) *CreateTopic {
-	return &CreateTopic{
-		ID: r.uuid(p.GetId()), Name: p.GetName(), Config: r.config(p.GetConfig()), Ranges: r.placement(p.GetRanges()),
-		Factor: p.GetFactor(), At: p.GetAt(),
-	}
 }
 
 func (c *CreateTopic) apply(t *tx) Outcome {

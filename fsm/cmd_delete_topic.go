@@ -3,10 +3,7 @@ package fsm
 import (
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
 )
 
 // DeleteTopic deletes a topic. A new topic of the same name gets another id.
@@ -21,9 +18,9 @@ import (
 //	refused       CodeUnknownRange
 //	a repeat      changes nothing and succeeds while the tombstone exists
 type DeleteTopic struct {
-	ID vtop.TopicID
+	ID vtop.TopicID `cbor:"1,keyasint,omitempty"`
 	// At is for display only: Unix milliseconds by the proposer's clock.
-	At int64
+	At int64 `cbor:"2,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -34,14 +31,6 @@ func (c *DeleteTopic) Check() error {
 	var s shape
 	s.uuid("topic id", c.ID)
 	return s.err()
-}
-
-func (c *DeleteTopic) encode() proto.Message {
-	return &fsmpb.DeleteTopic{Id: putUUID(c.ID), At: c.At}
-}
-
-func decodeDeleteTopic(r *reader, p *fsmpb.DeleteTopic) *DeleteTopic {
-	return &DeleteTopic{ID: r.uuid(p.GetId()), At: p.GetAt()}
 }
 
 func (c *DeleteTopic) apply(t *tx) Outcome {

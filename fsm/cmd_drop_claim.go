@@ -1,11 +1,6 @@
 package fsm
 
-import (
-	"google.golang.org/protobuf/proto"
-
-	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
-)
+import "github.com/vtop-log/vtop"
 
 // DropClaim removes a pending claim to a node name.
 //
@@ -17,9 +12,9 @@ import (
 //	refused       CodeUnknownNode
 //	a repeat      changes nothing and succeeds
 type DropClaim struct {
-	Name vtop.NodeName
+	Name vtop.NodeName `cbor:"1,keyasint,omitempty"`
 	// Storage is the data directory that made the claim.
-	Storage vtop.StorageID
+	Storage vtop.StorageID `cbor:"2,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -31,14 +26,6 @@ func (c *DropClaim) Check() error {
 	s.node(c.Name)
 	s.uuid("storage id", c.Storage)
 	return s.err()
-}
-
-func (c *DropClaim) encode() proto.Message {
-	return &fsmpb.DropClaim{Name: string(c.Name), Storage: putUUID(c.Storage)}
-}
-
-func decodeDropClaim(r *reader, p *fsmpb.DropClaim) *DropClaim {
-	return &DropClaim{Name: vtop.NodeName(p.GetName()), Storage: r.uuid(p.GetStorage())}
 }
 
 func (c *DropClaim) apply(t *tx) Outcome {

@@ -1,11 +1,6 @@
 package fsm
 
-import (
-	"google.golang.org/protobuf/proto"
-
-	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
-)
+import "github.com/vtop-log/vtop"
 
 // FillHoles starts repair jobs that replace damaged sealed segments of voters. The replicas stay voters meanwhile.
 //
@@ -19,16 +14,16 @@ import (
 //	              (MaxActiveRepairs)
 //	a repeat      changes nothing and returns the same ids while the jobs are active
 type FillHoles struct {
-	Items []NodeRange
-	Transfer
+	Items    []NodeRange `cbor:"1,keyasint,omitempty"`
+	Transfer `cbor:"2,keyasint,omitempty"`
 	// At is for display only: Unix milliseconds by the proposer's clock.
-	At int64
+	At int64 `cbor:"3,keyasint,omitempty"`
 }
 
 // NodeRange identifies the replica of a range on a node.
 type NodeRange struct {
-	Range vtop.Range
-	Node  vtop.NodeName
+	Range vtop.Range    `cbor:"1,keyasint,omitempty"`
+	Node  vtop.NodeName `cbor:"2,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -46,22 +41,8 @@ func (c *FillHoles) Check() error {
 	return s.err()
 }
 
-func (c *FillHoles) encode() proto.Message {
-	return &fsmpb.FillHoles{At: c.At, Transfer: putTransfer(c.Transfer),
-		Items: mapSlice(c.Items, func(e NodeRange) *fsmpb.FillHoles_Item {
-			return &fsmpb.FillHoles_Item{Range: putRangeID(e.Range), Node: string(e.Node)}
-		})}
-}
-
-func decodeFillHoles(r *reader, p *fsmpb.FillHoles) *FillHoles {
-	return &FillHoles{At: p.GetAt(), Transfer: r.transfer(p.GetTransfer()),
-		Items: mapSlice(p.GetItems(), func(e *fsmpb.FillHoles_Item) NodeRange {
-			return NodeRange{Range: r.rangeID(e.GetRange()), Node: vtop.NodeName(e.GetNode())}
-		})}
-}
-
 func (c *FillHoles) apply(t *tx) Outcome {
-	return Outcome{Items: mapSlice(c.Items, func(e NodeRange) Item {
+	return eachItem(c.Items, func(e NodeRange) Item {
 		if job, ok := t.s.ActiveRepair(e.Range, e.Node); ok {
 			return Item{Range: e.Range, Repair: job.ID, Existing: true}
 		}
@@ -72,7 +53,7 @@ func (c *FillHoles) apply(t *tx) Outcome {
 		job := RepairJob{Range: e.Range, Destination: e.Node, Holes: true, Replica: replica, Transfer: c.Transfer,
 			CreatedAt: c.At}
 		return Item{Range: e.Range, Repair: t.beginRepair(job)}
-	})}
+	})
 }
 
 func (c *FillHoles) admit(t *tx, e NodeRange) (vtop.ReplicaID, *Refusal) {

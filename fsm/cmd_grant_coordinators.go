@@ -3,10 +3,7 @@ package fsm
 import (
 	"math"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
 )
 
 // GrantCoordinators gives coordinator slots to nodes.
@@ -21,20 +18,20 @@ import (
 //	              epoch exists)
 //	a repeat      is refused with CodeStaleEpoch
 type GrantCoordinators struct {
-	Items []CoordinatorGrant
+	Items []CoordinatorGrant `cbor:"1,keyasint,omitempty"`
 	// At is for display only: Unix milliseconds by the proposer's clock.
-	At int64
+	At int64 `cbor:"2,keyasint,omitempty"`
 }
 
 // CoordinatorGrant is one item of GrantCoordinators.
 type CoordinatorGrant struct {
-	Slot        Slot
-	Holder      vtop.NodeName
-	Incarnation vtop.Incarnation
+	Slot        Slot             `cbor:"1,keyasint,omitempty"`
+	Holder      vtop.NodeName    `cbor:"2,keyasint,omitempty"`
+	Incarnation vtop.Incarnation `cbor:"3,keyasint,omitempty"`
 	// Expected is the epoch of the slot that the proposer has read.
-	Expected vtop.Epoch
+	Expected vtop.Epoch `cbor:"4,keyasint,omitempty"`
 	// Reason is displayed to operators.
-	Reason string
+	Reason string `cbor:"5,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -54,31 +51,11 @@ func (c *GrantCoordinators) Check() error {
 	return s.err()
 }
 
-func (c *GrantCoordinators) encode() proto.Message {
-	return &fsmpb.GrantCoordinators{At: c.At,
-		Items: mapSlice(c.Items, func(g CoordinatorGrant) *fsmpb.GrantCoordinators_Item {
-			return &fsmpb.GrantCoordinators_Item{
-				Slot: int32(g.Slot), Holder: string(g.Holder), Incarnation: uint64(g.Incarnation), Expected: int32(g.Expected),
-				Reason: g.Reason,
-			}
-		})}
-}
-
-func decodeGrantCoordinators(_ *reader, p *fsmpb.GrantCoordinators) *GrantCoordinators {
-	return &GrantCoordinators{At: p.GetAt(),
-		Items: mapSlice(p.GetItems(), func(g *fsmpb.GrantCoordinators_Item) CoordinatorGrant {
-			return CoordinatorGrant{
-				Slot: Slot(g.GetSlot()), Holder: vtop.NodeName(g.GetHolder()), Incarnation: vtop.Incarnation(g.GetIncarnation()),
-				Expected: vtop.Epoch(g.GetExpected()), Reason: g.GetReason(),
-			}
-		})}
-}
-
 func (c *GrantCoordinators) apply(t *tx) Outcome {
-	return Outcome{Items: mapSlice(c.Items, func(g CoordinatorGrant) Item {
+	return eachItem(c.Items, func(g CoordinatorGrant) Item {
 		epoch, refusal := g.apply(t, c.At)
 		return Item{Slot: g.Slot, Epoch: epoch, Refusal: refusal}
-	})}
+	})
 }
 
 func (g CoordinatorGrant) apply(t *tx, at int64) (vtop.Epoch, *Refusal) {

@@ -3,10 +3,7 @@ package fsm
 import (
 	"math"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
 )
 
 // GrantLeases grants the leases of one or many ranges.
@@ -21,23 +18,23 @@ import (
 //	              CodeNotVoter; CodeReplicaLost; CodeLimit (no higher epoch exists)
 //	a repeat      is refused with CodeStaleEpoch
 type GrantLeases struct {
-	Items []Grant
+	Items []Grant `cbor:"1,keyasint,omitempty"`
 	// At is for display only: Unix milliseconds by the proposer's clock.
-	At int64
+	At int64 `cbor:"2,keyasint,omitempty"`
 }
 
 // Grant is one item of GrantLeases.
 type Grant struct {
-	Range       vtop.Range
-	Holder      vtop.NodeName
-	Incarnation vtop.Incarnation
+	Range       vtop.Range       `cbor:"1,keyasint,omitempty"`
+	Holder      vtop.NodeName    `cbor:"2,keyasint,omitempty"`
+	Incarnation vtop.Incarnation `cbor:"3,keyasint,omitempty"`
 	// Expected is the LastEpoch that the proposer has read.
-	Expected vtop.Epoch
+	Expected vtop.Epoch `cbor:"4,keyasint,omitempty"`
 	// Minimum is the lowest epoch that the proposer accepts; 0 accepts any. When voters have refused a fence because they
 	// promised epoch p, it is p+1.
-	Minimum vtop.Epoch
+	Minimum vtop.Epoch `cbor:"5,keyasint,omitempty"`
 	// Reason is displayed to operators.
-	Reason string
+	Reason string `cbor:"6,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -57,30 +54,11 @@ func (c *GrantLeases) Check() error {
 	return s.err()
 }
 
-func (c *GrantLeases) encode() proto.Message {
-	return &fsmpb.GrantLeases{At: c.At, Items: mapSlice(c.Items, func(g Grant) *fsmpb.GrantLeases_Item {
-		return &fsmpb.GrantLeases_Item{
-			Range: putRangeID(g.Range), Holder: string(g.Holder), Incarnation: uint64(g.Incarnation),
-			Expected: int32(g.Expected), Minimum: int32(g.Minimum), Reason: g.Reason,
-		}
-	})}
-}
-
-func decodeGrantLeases(r *reader, p *fsmpb.GrantLeases) *GrantLeases {
-	return &GrantLeases{At: p.GetAt(), Items: mapSlice(p.GetItems(), func(g *fsmpb.GrantLeases_Item) Grant {
-		return Grant{
-			Range: r.rangeID(g.GetRange()), Holder: vtop.NodeName(g.GetHolder()),
-			Incarnation: vtop.Incarnation(g.GetIncarnation()),
-			Expected:    vtop.Epoch(g.GetExpected()), Minimum: vtop.Epoch(g.GetMinimum()), Reason: g.GetReason(),
-		}
-	})}
-}
-
 func (c *GrantLeases) apply(t *tx) Outcome {
-	return Outcome{Items: mapSlice(c.Items, func(g Grant) Item {
+	return eachItem(c.Items, func(g Grant) Item {
 		epoch, refusal := g.apply(t, c.At)
 		return Item{Range: g.Range, Epoch: epoch, Refusal: refusal}
-	})}
+	})
 }
 
 func (g Grant) apply(t *tx, at int64) (vtop.Epoch, *Refusal) {

@@ -1,11 +1,6 @@
 package fsm
 
-import (
-	"google.golang.org/protobuf/proto"
-
-	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
-)
+import "github.com/vtop-log/vtop"
 
 // LimitSealTimes corrects the seal times of segments that were sealed while the leader's clock was ahead. Without the
 // correction, retention would keep them for too long.
@@ -17,10 +12,10 @@ import (
 //	refused       CodeUnknownRange; CodeStaleEpoch; CodeNotStarted
 //	a repeat      changes nothing and succeeds
 type LimitSealTimes struct {
-	Range vtop.Range
-	Epoch vtop.Epoch
+	Range vtop.Range `cbor:"1,keyasint,omitempty"`
+	Epoch vtop.Epoch `cbor:"2,keyasint,omitempty"`
 	// Latest is in Unix milliseconds.
-	Latest int64
+	Latest int64 `cbor:"3,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -33,14 +28,6 @@ func (c *LimitSealTimes) Check() error {
 	s.epoch(c.Epoch)
 	s.must(c.Latest > 0, "latest seal time is %d ms: must be more than 0", c.Latest)
 	return s.err()
-}
-
-func (c *LimitSealTimes) encode() proto.Message {
-	return &fsmpb.LimitSealTimes{Range: putRangeID(c.Range), Epoch: int32(c.Epoch), Latest: c.Latest}
-}
-
-func decodeLimitSealTimes(r *reader, p *fsmpb.LimitSealTimes) *LimitSealTimes {
-	return &LimitSealTimes{Range: r.rangeID(p.GetRange()), Epoch: vtop.Epoch(p.GetEpoch()), Latest: p.GetLatest()}
 }
 
 func (c *LimitSealTimes) apply(t *tx) Outcome {

@@ -1,11 +1,6 @@
 package fsm
 
-import (
-	"google.golang.org/protobuf/proto"
-
-	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
-)
+import "github.com/vtop-log/vtop"
 
 // MarkReplicasLost records that replicas of a node may have lost data that they had stored (I10).
 //
@@ -19,20 +14,20 @@ import (
 //	refused       CodeUnknownNode; CodeStaleIncarnation; per item: CodeUnknownRange; CodeUnknownReplica
 //	a repeat      changes nothing and succeeds
 type MarkReplicasLost struct {
-	Node        vtop.NodeName
-	Storage     vtop.StorageID
-	Incarnation vtop.Incarnation
-	Items       []LostReplica
+	Node        vtop.NodeName    `cbor:"1,keyasint,omitempty"`
+	Storage     vtop.StorageID   `cbor:"2,keyasint,omitempty"`
+	Incarnation vtop.Incarnation `cbor:"3,keyasint,omitempty"`
+	Items       []LostReplica    `cbor:"4,keyasint,omitempty"`
 	// Reason is required. It is displayed to operators.
-	Reason string
+	Reason string `cbor:"5,keyasint,omitempty"`
 	// At is for display only: Unix milliseconds by the proposer's clock.
-	At int64
+	At int64 `cbor:"6,keyasint,omitempty"`
 }
 
 // LostReplica is one item of MarkReplicasLost.
 type LostReplica struct {
-	Range     vtop.Range
-	ReplicaID vtop.ReplicaID
+	Range     vtop.Range     `cbor:"1,keyasint,omitempty"`
+	ReplicaID vtop.ReplicaID `cbor:"2,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -54,25 +49,6 @@ func (c *MarkReplicasLost) Check() error {
 	return s.err()
 }
 
-func (c *MarkReplicasLost) encode() proto.Message {
-	return &fsmpb.MarkReplicasLost{
-		Node: string(c.Node), Storage: putUUID(c.Storage), Incarnation: uint64(c.Incarnation), Reason: c.Reason, At: c.At,
-		Items: mapSlice(c.Items, func(l LostReplica) *fsmpb.MarkReplicasLost_Item {
-			return &fsmpb.MarkReplicasLost_Item{Range: putRangeID(l.Range), ReplicaId: uint64(l.ReplicaID)}
-		}),
-	}
-}
-
-func decodeMarkReplicasLost(r *reader, p *fsmpb.MarkReplicasLost) *MarkReplicasLost {
-	return &MarkReplicasLost{
-		Node: vtop.NodeName(p.GetNode()), Storage: r.uuid(p.GetStorage()), Incarnation: vtop.Incarnation(p.GetIncarnation()),
-		Reason: p.GetReason(), At: p.GetAt(),
-		Items: mapSlice(p.GetItems(), func(l *fsmpb.MarkReplicasLost_Item) LostReplica {
-			return LostReplica{Range: r.rangeID(l.GetRange()), ReplicaID: vtop.ReplicaID(l.GetReplicaId())}
-		}),
-	}
-}
-
 func (c *MarkReplicasLost) apply(t *tx) Outcome {
 	n, refusal := t.node(c.Node, c.Incarnation)
 	if refusal == nil && n.Storage != c.Storage {
@@ -82,9 +58,9 @@ func (c *MarkReplicasLost) apply(t *tx) Outcome {
 	if refusal != nil {
 		return Outcome{Refusal: refusal}
 	}
-	return Outcome{Items: mapSlice(c.Items, func(l LostReplica) Item {
+	return eachItem(c.Items, func(l LostReplica) Item {
 		return Item{Range: l.Range, Refusal: c.lose(t, l)}
-	})}
+	})
 }
 
 func (c *MarkReplicasLost) lose(t *tx, l LostReplica) *Refusal {

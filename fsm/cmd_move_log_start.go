@@ -3,10 +3,7 @@ package fsm
 import (
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
 )
 
 // MoveLogStart deletes the oldest records of a range.
@@ -20,13 +17,13 @@ import (
 //	refused       CodeUnknownRange; CodeStaleEpoch; CodeNotStarted; CodeAboveFloor (I1); CodeConflict (a repair)
 //	a repeat      changes nothing and succeeds
 type MoveLogStart struct {
-	Range vtop.Range
-	Epoch vtop.Epoch
-	Start vtop.Offset
+	Range vtop.Range  `cbor:"1,keyasint,omitempty"`
+	Epoch vtop.Epoch  `cbor:"2,keyasint,omitempty"`
+	Start vtop.Offset `cbor:"3,keyasint,omitempty"`
 	// Retention is false if a client deleted the records: then nothing is waited for.
-	Retention bool
+	Retention bool `cbor:"4,keyasint,omitempty"`
 	// Overtakes says why retention does not wait for the repairs that it passes; empty if it waits.
-	Overtakes string
+	Overtakes string `cbor:"5,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -41,16 +38,6 @@ func (c *MoveLogStart) Check() error {
 	s.text("overtakes", c.Overtakes)
 	s.must(c.Retention || c.Overtakes == "", "only retention waits for repairs")
 	return s.err()
-}
-
-func (c *MoveLogStart) encode() proto.Message {
-	return &fsmpb.MoveLogStart{Range: putRangeID(c.Range), Epoch: int32(c.Epoch), Start: int64(c.Start),
-		Retention: c.Retention, Overtakes: c.Overtakes}
-}
-
-func decodeMoveLogStart(r *reader, p *fsmpb.MoveLogStart) *MoveLogStart {
-	return &MoveLogStart{Range: r.rangeID(p.GetRange()), Epoch: vtop.Epoch(p.GetEpoch()), Start: vtop.Offset(p.GetStart()),
-		Retention: p.GetRetention(), Overtakes: p.GetOvertakes()}
 }
 
 func (c *MoveLogStart) apply(t *tx) Outcome {

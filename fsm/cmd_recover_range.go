@@ -4,10 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
 )
 
 // RecoverRange continues a range from one replica when the majority of its voters is permanently lost. Acknowledged
@@ -45,20 +42,21 @@ import (
 // With Empty instead of Keep, no replica is left to continue from, so all records are lost. The range continues with a
 // new, empty replica on that node. Its first offset is To, so that no offset is used twice.
 type RecoverRange struct {
-	Range vtop.Range
+	Range vtop.Range `cbor:"1,keyasint,omitempty"`
 	// Keep is the replica to continue from.
-	Keep vtop.ReplicaID
+	Keep vtop.ReplicaID `cbor:"2,keyasint,omitempty"`
 	// Empty is the node that gets a new, empty replica. It is set only if Keep is 0.
-	Empty  vtop.NodeName
-	Config uint64
-	Epoch  vtop.Epoch
+	Empty  vtop.NodeName `cbor:"3,keyasint,omitempty"`
+	Config uint64        `cbor:"4,keyasint,omitempty"`
+	Epoch  vtop.Epoch    `cbor:"5,keyasint,omitempty"`
 	// From is the log end of the kept replica, and [From, To) is the loss. To is the highest log end or floor that any
 	// node reports.
-	From, To vtop.Offset
+	From vtop.Offset `cbor:"6,keyasint,omitempty"`
+	To   vtop.Offset `cbor:"7,keyasint,omitempty"`
 	// Reason is required. It is displayed to operators.
-	Reason string
+	Reason string `cbor:"8,keyasint,omitempty"`
 	// At is for display only: Unix milliseconds by the proposer's clock.
-	At int64
+	At int64 `cbor:"9,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -70,7 +68,7 @@ func (c *RecoverRange) Check() error {
 	s.rangeID(c.Range)
 	s.must((c.Keep > 0) != (c.Empty != ""),
 		"replica id is %d and the node for an empty replica is %q: set exactly one of them", c.Keep, c.Empty)
-	s.atMost("length of node name", len(c.Empty), MaxName)
+	s.utf8("node name", string(c.Empty), MaxName)
 	s.must(c.Config > 0, "configuration version is 0")
 	s.must(c.Epoch >= vtop.NoEpoch, "epoch %d is negative", c.Epoch)
 	s.offset("end of the kept log", c.From)
@@ -78,22 +76,6 @@ func (c *RecoverRange) Check() error {
 	s.must(c.Reason != "", "reason is empty")
 	s.text("reason", c.Reason)
 	return s.err()
-}
-
-func (c *RecoverRange) encode() proto.Message {
-	return &fsmpb.RecoverRange{
-		Range: putRangeID(c.Range), Keep: uint64(c.Keep), Config: c.Config, Epoch: int32(c.Epoch),
-		From: int64(c.From), To: int64(c.To), Reason: c.Reason, At: c.At, Empty: string(c.Empty),
-	}
-}
-
-func decodeRecoverRange(r *reader, p *fsmpb.RecoverRange) *RecoverRange {
-	return &RecoverRange{
-		Range: r.rangeID(p.GetRange()), Keep: vtop.ReplicaID(p.GetKeep()), Config: p.GetConfig(),
-		Epoch: vtop.Epoch(p.GetEpoch()),
-		From:  vtop.Offset(p.GetFrom()), To: vtop.Offset(p.GetTo()), Reason: p.GetReason(), At: p.GetAt(),
-		Empty: vtop.NodeName(p.GetEmpty()),
-	}
 }
 
 func (c *RecoverRange) apply(t *tx) Outcome {

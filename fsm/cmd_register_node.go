@@ -3,10 +3,7 @@ package fsm
 import (
 	"fmt"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
 )
 
 // RegisterNode registers one start of a node: a node name, its data directory and its incarnation.
@@ -35,20 +32,20 @@ import (
 // now can have read the present registration. So the node itself sets Expected; a node that forwards the command
 // must not change it.
 type RegisterNode struct {
-	Name vtop.NodeName
-	Identity
+	Name     vtop.NodeName `cbor:"1,keyasint,omitempty"`
+	Identity `cbor:"2,keyasint,omitempty"`
 	// Expected is the incarnation that the node has read under its name; 0 if the name was not registered.
-	Expected vtop.Incarnation
+	Expected vtop.Incarnation `cbor:"3,keyasint,omitempty"`
 	// HolderAlive says that the proposer can reach another process with this node name. The state machine cannot know
 	// this.
-	HolderAlive bool
+	HolderAlive bool `cbor:"4,keyasint,omitempty"`
 	// ClaimantGone is the data directory that has a pending claim to the name, if the proposer could not reach its
 	// process; otherwise zero. This command replaces only the claim of that data directory.
-	ClaimantGone vtop.StorageID
+	ClaimantGone vtop.StorageID `cbor:"5,keyasint,omitempty"`
 	// ReplicasLost says why the node may have lost data; empty if it has lost none.
-	ReplicasLost string
+	ReplicasLost string `cbor:"6,keyasint,omitempty"`
 	// At is for display only: Unix milliseconds by the proposer's clock.
-	At int64
+	At int64 `cbor:"7,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -61,21 +58,6 @@ func (c *RegisterNode) Check() error {
 	s.identity(c.Identity)
 	s.text("reason", c.ReplicasLost)
 	return s.err()
-}
-
-func (c *RegisterNode) encode() proto.Message {
-	return &fsmpb.RegisterNode{
-		Name: string(c.Name), Identity: putIdentity(c.Identity), Expected: uint64(c.Expected),
-		HolderAlive: c.HolderAlive, ClaimantGone: putUUID(c.ClaimantGone), ReplicasLost: c.ReplicasLost, At: c.At,
-	}
-}
-
-func decodeRegisterNode(r *reader, p *fsmpb.RegisterNode) *RegisterNode {
-	return &RegisterNode{
-		Name: vtop.NodeName(p.GetName()), Identity: r.identity(p.GetIdentity()), Expected: vtop.Incarnation(p.GetExpected()),
-		HolderAlive: p.GetHolderAlive(), ClaimantGone: r.uuid(p.GetClaimantGone()), ReplicasLost: p.GetReplicasLost(),
-		At: p.GetAt(),
-	}
 }
 
 func (c *RegisterNode) apply(t *tx) Outcome {

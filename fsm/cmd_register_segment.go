@@ -1,11 +1,6 @@
 package fsm
 
-import (
-	"google.golang.org/protobuf/proto"
-
-	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
-)
+import "github.com/vtop-log/vtop"
 
 // RegisterSegment adds a sealed segment to the catalogue.
 //
@@ -20,16 +15,17 @@ import (
 //	refused       CodeUnknownRange; CodeStaleEpoch; CodeNotStarted; CodeStaleConfig; CodeGap
 //	a repeat      with the same base, end, size and root as the last entry changes nothing and succeeds
 type RegisterSegment struct {
-	Range     vtop.Range
-	Epoch     vtop.Epoch
-	Config    uint64
-	Base, End vtop.Offset
-	Bytes     int64
-	Root      [32]byte
+	Range  vtop.Range  `cbor:"1,keyasint,omitempty"`
+	Epoch  vtop.Epoch  `cbor:"2,keyasint,omitempty"`
+	Config uint64      `cbor:"3,keyasint,omitempty"`
+	Base   vtop.Offset `cbor:"4,keyasint,omitempty"`
+	End    vtop.Offset `cbor:"5,keyasint,omitempty"`
+	Bytes  int64       `cbor:"6,keyasint,omitempty"`
+	Root   [32]byte    `cbor:"7,keyasint,omitempty"`
 	// SealedAt is the time from which retention counts, in Unix milliseconds.
-	SealedAt int64
+	SealedAt int64 `cbor:"8,keyasint,omitempty"`
 	// Generation is 0, except for a compacted segment that is registered again after RecoverRange.
-	Generation uint32
+	Generation uint32 `cbor:"9,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -46,22 +42,6 @@ func (c *RegisterSegment) Check() error {
 	s.must(c.Bytes > 0, "segment has %d bytes: must be more than 0", c.Bytes)
 	s.must(c.Root != [32]byte{}, "root hash is zero")
 	return s.err()
-}
-
-func (c *RegisterSegment) encode() proto.Message {
-	return &fsmpb.RegisterSegment{
-		Range: putRangeID(c.Range), Epoch: int32(c.Epoch), Config: c.Config,
-		Base: int64(c.Base), End: int64(c.End), Bytes: c.Bytes, Root: c.Root[:], SealedAt: c.SealedAt,
-		Generation: c.Generation,
-	}
-}
-
-func decodeRegisterSegment(r *reader, p *fsmpb.RegisterSegment) *RegisterSegment {
-	return &RegisterSegment{
-		Range: r.rangeID(p.GetRange()), Epoch: vtop.Epoch(p.GetEpoch()), Config: p.GetConfig(),
-		Base: vtop.Offset(p.GetBase()), End: vtop.Offset(p.GetEnd()), Bytes: p.GetBytes(), Root: r.root(p.GetRoot()),
-		SealedAt: p.GetSealedAt(), Generation: p.GetGeneration(),
-	}
 }
 
 func (c *RegisterSegment) apply(t *tx) Outcome {

@@ -1,11 +1,6 @@
 package fsm
 
-import (
-	"google.golang.org/protobuf/proto"
-
-	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
-)
+import "github.com/vtop-log/vtop"
 
 // ReleaseCoordinators releases all coordinator slots that one process holds.
 //
@@ -16,8 +11,8 @@ import (
 //	refused       never
 //	a repeat      changes nothing and succeeds, with no items
 type ReleaseCoordinators struct {
-	Node        vtop.NodeName
-	Incarnation vtop.Incarnation
+	Node        vtop.NodeName    `cbor:"1,keyasint,omitempty"`
+	Incarnation vtop.Incarnation `cbor:"2,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -29,14 +24,6 @@ func (c *ReleaseCoordinators) Check() error {
 	s.node(c.Node)
 	s.must(c.Incarnation > 0, "incarnation is 0")
 	return s.err()
-}
-
-func (c *ReleaseCoordinators) encode() proto.Message {
-	return &fsmpb.ReleaseCoordinators{Node: string(c.Node), Incarnation: uint64(c.Incarnation)}
-}
-
-func decodeReleaseCoordinators(_ *reader, p *fsmpb.ReleaseCoordinators) *ReleaseCoordinators {
-	return &ReleaseCoordinators{Node: vtop.NodeName(p.GetNode()), Incarnation: vtop.Incarnation(p.GetIncarnation())}
 }
 
 func (c *ReleaseCoordinators) apply(t *tx) (out Outcome) {

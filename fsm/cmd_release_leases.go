@@ -1,11 +1,6 @@
 package fsm
 
-import (
-	"google.golang.org/protobuf/proto"
-
-	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
-)
+import "github.com/vtop-log/vtop"
 
 // ReleaseLeases releases leases.
 //
@@ -16,17 +11,17 @@ import (
 //	refused       per item: CodeUnknownRange; CodeStaleEpoch
 //	a repeat      changes nothing and succeeds until the next grant
 type ReleaseLeases struct {
-	Items []Release
+	Items []Release `cbor:"1,keyasint,omitempty"`
 	// At is for display only: Unix milliseconds by the proposer's clock.
-	At int64
+	At int64 `cbor:"2,keyasint,omitempty"`
 }
 
 // Release is one item of ReleaseLeases.
 type Release struct {
-	Range vtop.Range
-	Epoch vtop.Epoch
+	Range vtop.Range `cbor:"1,keyasint,omitempty"`
+	Epoch vtop.Epoch `cbor:"2,keyasint,omitempty"`
 	// Reason is displayed to operators.
-	Reason string
+	Reason string `cbor:"3,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -44,22 +39,10 @@ func (c *ReleaseLeases) Check() error {
 	return s.err()
 }
 
-func (c *ReleaseLeases) encode() proto.Message {
-	return &fsmpb.ReleaseLeases{At: c.At, Items: mapSlice(c.Items, func(e Release) *fsmpb.ReleaseLeases_Item {
-		return &fsmpb.ReleaseLeases_Item{Range: putRangeID(e.Range), Epoch: int32(e.Epoch), Reason: e.Reason}
-	})}
-}
-
-func decodeReleaseLeases(r *reader, p *fsmpb.ReleaseLeases) *ReleaseLeases {
-	return &ReleaseLeases{At: p.GetAt(), Items: mapSlice(p.GetItems(), func(e *fsmpb.ReleaseLeases_Item) Release {
-		return Release{Range: r.rangeID(e.GetRange()), Epoch: vtop.Epoch(e.GetEpoch()), Reason: e.GetReason()}
-	})}
-}
-
 func (c *ReleaseLeases) apply(t *tx) Outcome {
-	return Outcome{Items: mapSlice(c.Items, func(e Release) Item {
+	return eachItem(c.Items, func(e Release) Item {
 		return Item{Range: e.Range, Epoch: e.Epoch, Refusal: e.apply(t, c.At)}
-	})}
+	})
 }
 
 func (e Release) apply(t *tx, at int64) *Refusal {

@@ -5,10 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
 )
 
 // RemoveNode permanently removes a node from the cluster.
@@ -24,8 +21,8 @@ import (
 //	refused       CodeUnknownNode; CodeStaleIncarnation; CodeInUse, which names the ranges
 //	a repeat      changes nothing and succeeds
 type RemoveNode struct {
-	Name        vtop.NodeName
-	Incarnation vtop.Incarnation
+	Name        vtop.NodeName    `cbor:"1,keyasint,omitempty"`
+	Incarnation vtop.Incarnation `cbor:"2,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -36,14 +33,6 @@ func (c *RemoveNode) Check() error {
 	var s shape
 	s.node(c.Name)
 	return s.err()
-}
-
-func (c *RemoveNode) encode() proto.Message {
-	return &fsmpb.RemoveNode{Name: string(c.Name), Incarnation: uint64(c.Incarnation)}
-}
-
-func decodeRemoveNode(_ *reader, p *fsmpb.RemoveNode) *RemoveNode {
-	return &RemoveNode{Name: vtop.NodeName(p.GetName()), Incarnation: vtop.Incarnation(p.GetIncarnation())}
 }
 
 func (c *RemoveNode) apply(t *tx) Outcome {

@@ -3,10 +3,7 @@ package fsm
 import (
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
 )
 
 // ReportFloors reports how far the records of ranges are committed.
@@ -21,25 +18,25 @@ import (
 //	refused       per item: CodeUnknownRange; CodeStaleEpoch; CodeNotStarted; CodeStaleConfig
 //	a repeat      changes nothing and succeeds
 type ReportFloors struct {
-	Items []FloorReport
+	Items []FloorReport `cbor:"1,keyasint,omitempty"`
 }
 
 // FloorReport is one item of ReportFloors.
 type FloorReport struct {
-	Range  vtop.Range
-	Epoch  vtop.Epoch
-	Config uint64
+	Range  vtop.Range `cbor:"1,keyasint,omitempty"`
+	Epoch  vtop.Epoch `cbor:"2,keyasint,omitempty"`
+	Config uint64     `cbor:"3,keyasint,omitempty"`
 	// Floor is the leader's high watermark, at most LogEnd.
-	Floor vtop.Offset
+	Floor vtop.Offset `cbor:"4,keyasint,omitempty"`
 	// QuorumPosition is the offset below which a majority of the voters of Config has all records durable under Epoch.
 	// The leader computes it from their acknowledgements each time, so unlike the high watermark it can be lower than
 	// before. It is at most LogEnd, and NoOffset if unknown.
-	QuorumPosition vtop.Offset
+	QuorumPosition vtop.Offset `cbor:"5,keyasint,omitempty"`
 	// LogEnd is for display only.
-	LogEnd vtop.Offset
+	LogEnd vtop.Offset `cbor:"6,keyasint,omitempty"`
 	// Acked lists how far each voter has acknowledged the log under Epoch, by replica id. Voters that have acknowledged
 	// nothing may be omitted.
-	Acked []ReplicaEnd
+	Acked []ReplicaEnd `cbor:"7,keyasint,omitempty"`
 }
 
 // Equal reports whether two reports have the same values.
@@ -79,31 +76,10 @@ func (s *shape) acked(f FloorReport) {
 	}
 }
 
-func (c *ReportFloors) encode() proto.Message {
-	return &fsmpb.ReportFloors{Items: mapSlice(c.Items, func(f FloorReport) *fsmpb.ReportFloors_Item {
-		return &fsmpb.ReportFloors_Item{
-			Range: putRangeID(f.Range), Epoch: int32(f.Epoch), Config: f.Config,
-			Floor: int64(f.Floor), QuorumPosition: int64(f.QuorumPosition), LogEnd: int64(f.LogEnd),
-			Acked: mapSlice(f.Acked, putReplicaEnd),
-		}
-	})}
-}
-
-func decodeReportFloors(r *reader, p *fsmpb.ReportFloors) *ReportFloors {
-	return &ReportFloors{Items: mapSlice(p.GetItems(), func(f *fsmpb.ReportFloors_Item) FloorReport {
-		return FloorReport{
-			Range: r.rangeID(f.GetRange()), Epoch: vtop.Epoch(f.GetEpoch()), Config: f.GetConfig(),
-			Floor:          vtop.Offset(f.GetFloor()),
-			QuorumPosition: vtop.Offset(f.GetQuorumPosition()), LogEnd: vtop.Offset(f.GetLogEnd()),
-			Acked: mapSlice(f.GetAcked(), replicaEnd),
-		}
-	})}
-}
-
 func (c *ReportFloors) apply(t *tx) Outcome {
-	return Outcome{Items: mapSlice(c.Items, func(f FloorReport) Item {
+	return eachItem(c.Items, func(f FloorReport) Item {
 		return Item{Range: f.Range, Epoch: f.Epoch, Refusal: f.apply(t)}
-	})}
+	})
 }
 
 func (f FloorReport) apply(t *tx) *Refusal {

@@ -1,11 +1,5 @@
 package fsm
 
-import (
-	"google.golang.org/protobuf/proto"
-
-	"github.com/vtop-log/vtop/fsm/fsmpb"
-)
-
 // SetBalance pauses or resumes the balancing of replicas and leases.
 //
 //	op            32, since level 1
@@ -15,11 +9,11 @@ import (
 //	refused       never
 //	a repeat      changes nothing but Why and At
 type SetBalance struct {
-	Paused bool
+	Paused bool `cbor:"1,keyasint,omitempty"`
 	// Why is displayed to operators.
-	Why string
+	Why string `cbor:"2,keyasint,omitempty"`
 	// At is for display only: Unix milliseconds by the proposer's clock.
-	At int64
+	At int64 `cbor:"3,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -30,14 +24,6 @@ func (c *SetBalance) Check() error {
 	var s shape
 	s.text("why", c.Why)
 	return s.err()
-}
-
-func (c *SetBalance) encode() proto.Message {
-	return &fsmpb.SetBalance{Pause: &fsmpb.Pause{Paused: c.Paused, Why: c.Why, At: c.At}}
-}
-
-func decodeSetBalance(_ *reader, p *fsmpb.SetBalance) *SetBalance {
-	return &SetBalance{Paused: p.GetPause().GetPaused(), Why: p.GetPause().GetWhy(), At: p.GetPause().GetAt()}
 }
 
 func (c *SetBalance) apply(t *tx) Outcome {

@@ -1,11 +1,5 @@
 package fsm
 
-import (
-	"google.golang.org/protobuf/proto"
-
-	"github.com/vtop-log/vtop/fsm/fsmpb"
-)
-
 // SetFeatureLevel raises the feature level of the cluster.
 //
 //	op            18, since level 1
@@ -15,7 +9,7 @@ import (
 //	refused       CodeConflict if the level is lower than the present one, or if a node does not understand it
 //	a repeat      changes nothing and succeeds
 type SetFeatureLevel struct {
-	Level Level
+	Level Level `cbor:"1,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -26,14 +20,6 @@ func (c *SetFeatureLevel) Check() error {
 	var s shape
 	s.must(c.Level > 0, "feature level is 0")
 	return s.err()
-}
-
-func (c *SetFeatureLevel) encode() proto.Message {
-	return &fsmpb.SetFeatureLevel{Level: uint32(c.Level)}
-}
-
-func decodeSetFeatureLevel(_ *reader, p *fsmpb.SetFeatureLevel) *SetFeatureLevel {
-	return &SetFeatureLevel{Level: Level(p.GetLevel())}
 }
 
 func (c *SetFeatureLevel) apply(t *tx) Outcome {

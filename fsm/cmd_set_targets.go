@@ -3,10 +3,7 @@ package fsm
 import (
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
 )
 
 // SetTargets sets the target of ranges: the nodes that should have a replica. Healing, draining, balancing, operators
@@ -28,22 +25,22 @@ import (
 //	a repeat      changes nothing while the jobs are active; after that, it starts a new job for each replica that is
 //	              still missing
 type SetTargets struct {
-	Items []RangeTarget
+	Items []RangeTarget `cbor:"1,keyasint,omitempty"`
 	// At is for display only: Unix milliseconds by the proposer's clock.
-	At int64
+	At int64 `cbor:"2,keyasint,omitempty"`
 }
 
 // RangeTarget is one item of SetTargets.
 type RangeTarget struct {
-	Range vtop.Range
+	Range vtop.Range `cbor:"1,keyasint,omitempty"`
 	// Nodes are 1 to MaxReplicas nodes without duplicates. The first one is the preferred leader.
-	Nodes []vtop.NodeName
+	Nodes []vtop.NodeName `cbor:"2,keyasint,omitempty"`
 	// Expected is the target that the proposer has read; empty accepts any.
-	Expected []vtop.NodeName
+	Expected []vtop.NodeName `cbor:"3,keyasint,omitempty"`
 	// Factor is the replication factor; 0 does not change it.
-	Factor int32
+	Factor int32 `cbor:"4,keyasint,omitempty"`
 	// Transfer says how to copy missing replicas.
-	Transfer
+	Transfer `cbor:"5,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -73,29 +70,10 @@ func (s *shape) target(nodes []vtop.NodeName) {
 	}
 }
 
-func (c *SetTargets) encode() proto.Message {
-	return &fsmpb.SetTargets{At: c.At, Items: mapSlice(c.Items, func(e RangeTarget) *fsmpb.SetTargets_Item {
-		return &fsmpb.SetTargets_Item{
-			Range: putRangeID(e.Range), Nodes: putNodeNames(e.Nodes), Expected: putNodeNames(e.Expected), Factor: e.Factor,
-			Transfer: putTransfer(e.Transfer),
-		}
-	})}
-}
-
-func decodeSetTargets(r *reader, p *fsmpb.SetTargets) *SetTargets {
-	return &SetTargets{At: p.GetAt(), Items: mapSlice(p.GetItems(), func(e *fsmpb.SetTargets_Item) RangeTarget {
-		return RangeTarget{
-			Range: r.rangeID(e.GetRange()), Nodes: nodeNames(e.GetNodes()), Expected: nodeNames(e.GetExpected()),
-			Factor:   e.GetFactor(),
-			Transfer: r.transfer(e.GetTransfer()),
-		}
-	})}
-}
-
 func (c *SetTargets) apply(t *tx) Outcome {
-	return Outcome{Items: mapSlice(c.Items, func(e RangeTarget) Item {
+	return eachItem(c.Items, func(e RangeTarget) Item {
 		return Item{Range: e.Range, Refusal: e.apply(t, c.At)}
-	})}
+	})
 }
 
 func (e RangeTarget) apply(t *tx, at int64) *Refusal {

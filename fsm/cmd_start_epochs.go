@@ -3,10 +3,7 @@ package fsm
 import (
 	"fmt"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
 )
 
 // StartEpochs records that a new lease holder is ready to lead.
@@ -22,17 +19,17 @@ import (
 //	              the epoch has already started at another offset; CodeLimit
 //	a repeat      changes nothing and succeeds
 type StartEpochs struct {
-	Items []EpochStart
+	Items []EpochStart `cbor:"1,keyasint,omitempty"`
 	// At is for display only: Unix milliseconds by the proposer's clock.
-	At int64
+	At int64 `cbor:"2,keyasint,omitempty"`
 }
 
 // EpochStart is one item of StartEpochs.
 type EpochStart struct {
-	Range vtop.Range
-	Epoch vtop.Epoch
+	Range vtop.Range `cbor:"1,keyasint,omitempty"`
+	Epoch vtop.Epoch `cbor:"2,keyasint,omitempty"`
 	// Start is the holder's log end: the offset of the first record that it will append.
-	Start vtop.Offset
+	Start vtop.Offset `cbor:"3,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -50,22 +47,10 @@ func (c *StartEpochs) Check() error {
 	return s.err()
 }
 
-func (c *StartEpochs) encode() proto.Message {
-	return &fsmpb.StartEpochs{At: c.At, Items: mapSlice(c.Items, func(e EpochStart) *fsmpb.StartEpochs_Item {
-		return &fsmpb.StartEpochs_Item{Range: putRangeID(e.Range), Epoch: int32(e.Epoch), Start: int64(e.Start)}
-	})}
-}
-
-func decodeStartEpochs(r *reader, p *fsmpb.StartEpochs) *StartEpochs {
-	return &StartEpochs{At: p.GetAt(), Items: mapSlice(p.GetItems(), func(e *fsmpb.StartEpochs_Item) EpochStart {
-		return EpochStart{Range: r.rangeID(e.GetRange()), Epoch: vtop.Epoch(e.GetEpoch()), Start: vtop.Offset(e.GetStart())}
-	})}
-}
-
 func (c *StartEpochs) apply(t *tx) Outcome {
-	return Outcome{Items: mapSlice(c.Items, func(e EpochStart) Item {
+	return eachItem(c.Items, func(e EpochStart) Item {
 		return Item{Range: e.Range, Epoch: e.Epoch, Refusal: e.apply(t, c.At)}
-	})}
+	})
 }
 
 func (e EpochStart) apply(t *tx, at int64) *Refusal {

@@ -1,11 +1,6 @@
 package fsm
 
-import (
-	"google.golang.org/protobuf/proto"
-
-	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
-)
+import "github.com/vtop-log/vtop"
 
 // UpdateGroups stores what a coordinator has decided about consumer groups: their members and committed offsets.
 //
@@ -25,31 +20,31 @@ import (
 // The sequence makes it safe to repeat a proposal whose outcome is unknown. The first copy may still be on its way
 // through a former Raft leader, but it cannot take effect after a later command and restore an older offset.
 type UpdateGroups struct {
-	Node        vtop.NodeName
-	Incarnation vtop.Incarnation
+	Node        vtop.NodeName    `cbor:"1,keyasint,omitempty"`
+	Incarnation vtop.Incarnation `cbor:"2,keyasint,omitempty"`
 	// Sequence rises with each command of one process, from 1.
-	Sequence uint64
-	Items    []GroupItem
+	Sequence uint64      `cbor:"3,keyasint,omitempty"`
+	Items    []GroupItem `cbor:"4,keyasint,omitempty"`
 	// At is the time of all changes in Unix milliseconds. Offsets expire counting from it, so the proposer takes it from
 	// a clock that was compared with those of other nodes.
-	At int64
+	At int64 `cbor:"5,keyasint,omitempty"`
 }
 
 // GroupItem is one item of UpdateGroups. It may name each member and each range only once.
 type GroupItem struct {
-	Group string
+	Group string `cbor:"1,keyasint,omitempty"`
 	// Epoch is the epoch of the coordinator lease of the group's slot.
-	Epoch vtop.Epoch
+	Epoch vtop.Epoch `cbor:"2,keyasint,omitempty"`
 	// Delete removes the whole group, if it exists. No other change may be set with it.
-	Delete bool
+	Delete bool `cbor:"3,keyasint,omitempty"`
 	// Header creates the group or replaces its header; nil leaves the header as it is.
-	Header *GroupHeader
+	Header *GroupHeader `cbor:"4,keyasint,omitempty"`
 	// RemoveMembers are removed if they exist. PutMembers are added, or replace the members with the same ids.
-	RemoveMembers []string
-	PutMembers    []GroupMember
+	RemoveMembers []string      `cbor:"5,keyasint,omitempty"`
+	PutMembers    []GroupMember `cbor:"6,keyasint,omitempty"`
 	// DropOffsets are removed if they exist. PutOffsets are added or replaced.
-	DropOffsets []vtop.Range
-	PutOffsets  []GroupOffset
+	DropOffsets []vtop.Range  `cbor:"7,keyasint,omitempty"`
+	PutOffsets  []GroupOffset `cbor:"8,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -78,25 +73,9 @@ func (i *GroupItem) Check() error {
 }
 
 // Size is the length of the item in an encoded command, in bytes.
-func (i *GroupItem) Size() int { return proto.Size(putGroupItem(i)) + groupItemOverhead }
-
-// groupItemOverhead is the most that the tag and the length of an item take.
-const groupItemOverhead = 6
-
-func (c *UpdateGroups) encode() proto.Message {
-	p := &fsmpb.UpdateGroups{Node: string(c.Node), Incarnation: uint64(c.Incarnation), Sequence: c.Sequence, At: c.At}
-	for i := range c.Items {
-		p.Items = append(p.Items, putGroupItem(&c.Items[i]))
-	}
-	return p
-}
-
-func decodeUpdateGroups(r *reader, p *fsmpb.UpdateGroups) *UpdateGroups {
-	return &UpdateGroups{
-		Node: vtop.NodeName(p.GetNode()), Incarnation: vtop.Incarnation(p.GetIncarnation()), Sequence: p.GetSequence(),
-		At:    p.GetAt(),
-		Items: mapSlice(p.GetItems(), r.groupItem),
-	}
+func (i *GroupItem) Size() int {
+	b, _ := encoder.Marshal(i) // fails only for types that CBOR cannot represent
+	return len(b)
 }
 
 func (c *UpdateGroups) apply(t *tx) Outcome {

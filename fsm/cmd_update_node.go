@@ -1,11 +1,6 @@
 package fsm
 
-import (
-	"google.golang.org/protobuf/proto"
-
-	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
-)
+import "github.com/vtop-log/vtop"
 
 // UpdateNode changes a node's addresses, its rack, or the state that an operator has chosen for it.
 //
@@ -19,12 +14,12 @@ import (
 //	              name
 //	a repeat      changes nothing and succeeds
 type UpdateNode struct {
-	Name        vtop.NodeName
-	Incarnation vtop.Incarnation
-	Addresses   *Addresses
-	Rack        *string
+	Name        vtop.NodeName    `cbor:"1,keyasint,omitempty"`
+	Incarnation vtop.Incarnation `cbor:"2,keyasint,omitempty"`
+	Addresses   *Addresses       `cbor:"3,keyasint,omitempty"`
+	Rack        *string          `cbor:"4,keyasint,omitempty"`
 	// State 0 leaves the state as it is.
-	State NodeState
+	State NodeState `cbor:"5,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -38,30 +33,10 @@ func (c *UpdateNode) Check() error {
 		s.addresses(*c.Addresses)
 	}
 	if c.Rack != nil {
-		s.atMost("length of rack", len(*c.Rack), MaxName)
+		s.utf8("rack", *c.Rack, MaxName)
 	}
 	s.must(c.State <= NodeGone, "node state %d", c.State)
 	return s.err()
-}
-
-func (c *UpdateNode) encode() proto.Message {
-	p := &fsmpb.UpdateNode{Name: string(c.Name), Incarnation: uint64(c.Incarnation), Rack: c.Rack, State: uint32(c.State)}
-	if c.Addresses != nil {
-		p.Addresses = putAddresses(*c.Addresses)
-	}
-	return p
-}
-
-func decodeUpdateNode(r *reader, p *fsmpb.UpdateNode) *UpdateNode {
-	c := &UpdateNode{
-		Name: vtop.NodeName(p.GetName()), Incarnation: vtop.Incarnation(p.GetIncarnation()),
-		Rack: p.Rack, State: NodeState(r.small(p.GetState())),
-	}
-	if p.Addresses != nil {
-		a := r.addresses(p.Addresses)
-		c.Addresses = &a
-	}
-	return c
 }
 
 func (c *UpdateNode) apply(t *tx) Outcome {

@@ -1,11 +1,6 @@
 package fsm
 
-import (
-	"google.golang.org/protobuf/proto"
-
-	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
-)
+import "github.com/vtop-log/vtop"
 
 // UpdateRepairs reports the progress of the repair jobs of one destination.
 //
@@ -26,21 +21,21 @@ import (
 //	a repeat      changes nothing and succeeds, unless the first one changed the step: then it is refused with
 //	              CodeStaleStep or CodeRepairEnded
 type UpdateRepairs struct {
-	Node        vtop.NodeName
-	Incarnation vtop.Incarnation
-	Items       []RepairUpdate
+	Node        vtop.NodeName    `cbor:"1,keyasint,omitempty"`
+	Incarnation vtop.Incarnation `cbor:"2,keyasint,omitempty"`
+	Items       []RepairUpdate   `cbor:"3,keyasint,omitempty"`
 	// At is for display only: Unix milliseconds by the proposer's clock.
-	At int64
+	At int64 `cbor:"4,keyasint,omitempty"`
 }
 
 // RepairUpdate is one item of UpdateRepairs.
 type RepairUpdate struct {
-	ID RepairID
+	ID RepairID `cbor:"1,keyasint,omitempty"`
 	// StepVersion is the step version of the job that the destination has read.
-	StepVersion uint64
+	StepVersion uint64 `cbor:"2,keyasint,omitempty"`
 	// Step is the present step of the job: RepairQueued to RepairFailed.
-	Step     RepairStep
-	Progress RepairProgress
+	Step     RepairStep     `cbor:"3,keyasint,omitempty"`
+	Progress RepairProgress `cbor:"4,keyasint,omitempty"`
 }
 
 // Op implements Command.
@@ -63,34 +58,11 @@ func (c *UpdateRepairs) Check() error {
 	return s.err()
 }
 
-func (c *UpdateRepairs) encode() proto.Message {
-	return &fsmpb.UpdateRepairs{
-		Node: string(c.Node), Incarnation: uint64(c.Incarnation), At: c.At,
-		Items: mapSlice(c.Items, func(u RepairUpdate) *fsmpb.UpdateRepairs_Item {
-			return &fsmpb.UpdateRepairs_Item{
-				Id: uint64(u.ID), StepVersion: u.StepVersion, Step: uint32(u.Step), Progress: putRepairProgress(u.Progress),
-			}
-		}),
-	}
-}
-
-func decodeUpdateRepairs(r *reader, p *fsmpb.UpdateRepairs) *UpdateRepairs {
-	return &UpdateRepairs{
-		Node: vtop.NodeName(p.GetNode()), Incarnation: vtop.Incarnation(p.GetIncarnation()), At: p.GetAt(),
-		Items: mapSlice(p.GetItems(), func(u *fsmpb.UpdateRepairs_Item) RepairUpdate {
-			return RepairUpdate{
-				ID: RepairID(u.GetId()), StepVersion: u.GetStepVersion(), Step: RepairStep(r.small(u.GetStep())),
-				Progress: r.repairProgress(u.GetProgress()),
-			}
-		}),
-	}
-}
-
 func (c *UpdateRepairs) apply(t *tx) Outcome {
 	if _, refusal := t.node(c.Node, c.Incarnation); refusal != nil {
 		return Outcome{Refusal: refusal}
 	}
-	return Outcome{Items: mapSlice(c.Items, func(u RepairUpdate) Item {
+	return eachItem(c.Items, func(u RepairUpdate) Item {
 		job, refusal := t.activeRepair(u.ID)
 		if refusal == nil {
 			refusal = c.update(t, job, u)
@@ -100,7 +72,7 @@ func (c *UpdateRepairs) apply(t *tx) Outcome {
 			item.Range = job.Range
 		}
 		return item
-	})}
+	})
 }
 
 func (c *UpdateRepairs) update(t *tx, old *RepairJob, u RepairUpdate) *Refusal {

@@ -3,10 +3,6 @@ package fsm
 import (
 	"encoding/binary"
 	"fmt"
-
-	"google.golang.org/protobuf/proto"
-
-	"github.com/vtop-log/vtop/fsm/fsmpb"
 )
 
 // Op is the number of a command on the wire. Numbers are only ever appended, never reused.
@@ -56,48 +52,47 @@ type commandType struct {
 	op    Op
 	name  string
 	since Level
-	// empty returns a new message of the type that decode reads.
-	empty  func() proto.Message
-	decode func(proto.Message) (Command, error)
+	// empty returns a new command to decode into.
+	empty func() Command
 }
 
 // commands is the table of all commands. It is never written to.
 var commands = [...]commandType{
-	{OpBootstrapCluster, "BootstrapCluster", 1, empty[fsmpb.BootstrapCluster], with(decodeBootstrapCluster)},
-	{OpRegisterNode, "RegisterNode", 1, empty[fsmpb.RegisterNode], with(decodeRegisterNode)},
-	{OpAdmitPending, "AdmitPending", 1, empty[fsmpb.AdmitPending], with(decodeAdmitPending)},
-	{OpUpdateNode, "UpdateNode", 1, empty[fsmpb.UpdateNode], with(decodeUpdateNode)},
-	{OpCreateTopic, "CreateTopic", 1, empty[fsmpb.CreateTopic], with(decodeCreateTopic)},
-	{OpDeleteTopic, "DeleteTopic", 1, empty[fsmpb.DeleteTopic], with(decodeDeleteTopic)},
-	{OpCreateRanges, "CreateRanges", 1, empty[fsmpb.CreateRanges], with(decodeCreateRanges)},
-	{OpAlterTopicConfig, "AlterTopicConfig", 1, empty[fsmpb.AlterTopicConfig], with(decodeAlterTopicConfig)},
-	{OpGrantLeases, "GrantLeases", 1, empty[fsmpb.GrantLeases], with(decodeGrantLeases)},
-	{OpStartEpochs, "StartEpochs", 1, empty[fsmpb.StartEpochs], with(decodeStartEpochs)},
-	{OpReleaseLeases, "ReleaseLeases", 1, empty[fsmpb.ReleaseLeases], with(decodeReleaseLeases)},
-	{OpReportFloors, "ReportFloors", 1, empty[fsmpb.ReportFloors], with(decodeReportFloors)},
-	{OpMoveLogStart, "MoveLogStart", 1, empty[fsmpb.MoveLogStart], with(decodeMoveLogStart)},
-	{OpRegisterSegment, "RegisterSegment", 1, empty[fsmpb.RegisterSegment], with(decodeRegisterSegment)},
-	{OpChangeReplicas, "ChangeReplicas", 1, empty[fsmpb.ChangeReplicas], with(decodeChangeReplicas)},
-	{OpMarkReplicasLost, "MarkReplicasLost", 1, empty[fsmpb.MarkReplicasLost], with(decodeMarkReplicasLost)},
-	{OpAllocateProducerIDs, "AllocateProducerIDs", 1, empty[fsmpb.AllocateProducerIDs], with(decodeAllocateProducerIDs)},
-	{OpSetFeatureLevel, "SetFeatureLevel", 1, empty[fsmpb.SetFeatureLevel], with(decodeSetFeatureLevel)},
-	{OpFillHoles, "FillHoles", 1, empty[fsmpb.FillHoles], with(decodeFillHoles)},
-	{OpUpdateRepairs, "UpdateRepairs", 1, empty[fsmpb.UpdateRepairs], with(decodeUpdateRepairs)},
-	{OpCancelRepairs, "CancelRepairs", 1, empty[fsmpb.CancelRepairs], with(decodeCancelRepairs)},
-	{OpSetHeal, "SetHeal", 1, empty[fsmpb.SetHeal], with(decodeSetHeal)},
-	{OpRemoveNode, "RemoveNode", 1, empty[fsmpb.RemoveNode], with(decodeRemoveNode)},
-	{OpRecoverRange, "RecoverRange", 1, empty[fsmpb.RecoverRange], with(decodeRecoverRange)},
-	{OpGrantCoordinators, "GrantCoordinators", 1, empty[fsmpb.GrantCoordinators], with(decodeGrantCoordinators)},
-	{OpReleaseCoordinators, "ReleaseCoordinators", 1, empty[fsmpb.ReleaseCoordinators], with(decodeReleaseCoordinators)},
-	{OpUpdateGroups, "UpdateGroups", 1, empty[fsmpb.UpdateGroups], with(decodeUpdateGroups)},
-	{OpSetTargets, "SetTargets", 1, empty[fsmpb.SetTargets], with(decodeSetTargets)},
-	{OpAlterClientQuotas, "AlterClientQuotas", 1, empty[fsmpb.AlterClientQuotas], with(decodeAlterClientQuotas)},
-	{OpDropClaim, "DropClaim", 1, empty[fsmpb.DropClaim], with(decodeDropClaim)},
-	{OpLimitSealTimes, "LimitSealTimes", 1, empty[fsmpb.LimitSealTimes], with(decodeLimitSealTimes)},
-	{OpSetBalance, "SetBalance", 1, empty[fsmpb.SetBalance], with(decodeSetBalance)},
-	{OpCompactSegments, "CompactSegments", 1, empty[fsmpb.CompactSegments], with(decodeCompactSegments)},
-	{OpAlterGroupConfig, "AlterGroupConfig", 1, empty[fsmpb.AlterGroupConfig], with(decodeAlterGroupConfig)},
-	{OpAdoptSegment, "AdoptSegment", 1, empty[fsmpb.AdoptSegment], with(decodeAdoptSegment)},
+	{OpBootstrapCluster, "BootstrapCluster", 1, func() Command { return new(BootstrapCluster) }},
+	{OpRegisterNode, "RegisterNode", 1, func() Command { return new(RegisterNode) }},
+	{OpAdmitPending, "AdmitPending", 1, func() Command { return new(AdmitPending) }},
+	{OpUpdateNode, "UpdateNode", 1, func() Command { return new(UpdateNode) }},
+	{OpCreateTopic, "CreateTopic", 1, func() Command { return new(CreateTopic) }},
+	{OpDeleteTopic, "DeleteTopic", 1, func() Command { return new(DeleteTopic) }},
+	{OpCreateRanges, "CreateRanges", 1, func() Command { return new(CreateRanges) }},
+	{OpAlterTopicConfig, "AlterTopicConfig", 1, func() Command { return new(AlterTopicConfig) }},
+	{OpGrantLeases, "GrantLeases", 1, func() Command { return new(GrantLeases) }},
+	{OpStartEpochs, "StartEpochs", 1, func() Command { return new(StartEpochs) }},
+	{OpReleaseLeases, "ReleaseLeases", 1, func() Command { return new(ReleaseLeases) }},
+	{OpReportFloors, "ReportFloors", 1, func() Command { return new(ReportFloors) }},
+	{OpMoveLogStart, "MoveLogStart", 1, func() Command { return new(MoveLogStart) }},
+	{OpRegisterSegment, "RegisterSegment", 1, func() Command { return new(RegisterSegment) }},
+	{OpChangeReplicas, "ChangeReplicas", 1, func() Command { return new(ChangeReplicas) }},
+	{OpMarkReplicasLost, "MarkReplicasLost", 1, func() Command { return new(MarkReplicasLost) }},
+	{OpAllocateProducerIDs, "AllocateProducerIDs", 1, func() Command { return new(AllocateProducerIDs) }},
+	{OpSetFeatureLevel, "SetFeatureLevel", 1, func() Command { return new(SetFeatureLevel) }},
+	{OpFillHoles, "FillHoles", 1, func() Command { return new(FillHoles) }},
+	{OpUpdateRepairs, "UpdateRepairs", 1, func() Command { return new(UpdateRepairs) }},
+	{OpCancelRepairs, "CancelRepairs", 1, func() Command { return new(CancelRepairs) }},
+	{OpSetHeal, "SetHeal", 1, func() Command { return new(SetHeal) }},
+	{OpRemoveNode, "RemoveNode", 1, func() Command { return new(RemoveNode) }},
+	{OpRecoverRange, "RecoverRange", 1, func() Command { return new(RecoverRange) }},
+	{OpGrantCoordinators, "GrantCoordinators", 1, func() Command { return new(GrantCoordinators) }},
+	{OpReleaseCoordinators, "ReleaseCoordinators", 1, func() Command { return new(ReleaseCoordinators) }},
+	{OpUpdateGroups, "UpdateGroups", 1, func() Command { return new(UpdateGroups) }},
+	{OpSetTargets, "SetTargets", 1, func() Command { return new(SetTargets) }},
+	{OpAlterClientQuotas, "AlterClientQuotas", 1, func() Command { return new(AlterClientQuotas) }},
+	{OpDropClaim, "DropClaim", 1, func() Command { return new(DropClaim) }},
+	{OpLimitSealTimes, "LimitSealTimes", 1, func() Command { return new(LimitSealTimes) }},
+	{OpSetBalance, "SetBalance", 1, func() Command { return new(SetBalance) }},
+	{OpCompactSegments, "CompactSegments", 1, func() Command { return new(CompactSegments) }},
+	{OpAlterGroupConfig, "AlterGroupConfig", 1, func() Command { return new(AlterGroupConfig) }},
+	{OpAdoptSegment, "AdoptSegment", 1, func() Command { return new(AdoptSegment) }},
 }
 
 func lookup(op Op) (commandType, bool) {
@@ -130,7 +125,6 @@ type Command interface {
 	// CodeLimit.
 	Check() error
 
-	encode() proto.Message
 	// apply checks the command against the state and then changes the state. A refused command or item changes nothing.
 	// It is called only after Check has passed.
 	apply(tx *tx) Outcome
@@ -138,11 +132,11 @@ type Command interface {
 
 // The wire form of a command:
 //
-//	byte 0      format, 1
+//	byte 0      format, 2
 //	bytes 1-2   op, big endian
-//	bytes 3-    the protobuf message of that op (package fsmpb), deterministically marshalled
+//	bytes 3-    the struct of that op in CBOR (codec.go)
 const (
-	commandFormat = 1
+	commandFormat = 2
 	commandHeader = 3
 	// MaxCommand is the longest encoded command in bytes.
 	MaxCommand = 8 << 20
@@ -153,13 +147,11 @@ func Encode(cmd Command) ([]byte, error) {
 	if err := cmd.Check(); err != nil {
 		return nil, err
 	}
-	head := make([]byte, commandHeader, 256)
-	head[0] = commandFormat
-	binary.BigEndian.PutUint16(head[1:], uint16(cmd.Op()))
-	b, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(head, cmd.encode())
+	body, err := encoder.Marshal(cmd)
 	if err != nil {
 		return nil, refusef(CodeInvalid, "encode %s: %v", cmd.Op(), err)
 	}
+	b := append(binary.BigEndian.AppendUint16([]byte{commandFormat}, uint16(cmd.Op())), body...)
 	if len(b) > MaxCommand {
 		return nil, refusef(CodeLimit, "%s has %d bytes, at most %d: propose fewer items per command", cmd.Op(), len(b),
 			MaxCommand)
@@ -182,12 +174,8 @@ func Decode(b []byte) (Command, error) {
 	if !ok {
 		return nil, fmt.Errorf("unknown command, op %d: this build knows ops up to %d", op, len(commands))
 	}
-	m := t.empty()
-	if err := unmarshal(b[commandHeader:], m); err != nil {
-		return nil, fmt.Errorf("%s: %w", t.name, err)
-	}
-	cmd, err := t.decode(m)
-	if err != nil {
+	cmd := t.empty()
+	if err := unmarshal(b[commandHeader:], cmd); err != nil {
 		return nil, fmt.Errorf("%s: %w", t.name, err)
 	}
 	return cmd, nil

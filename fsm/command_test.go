@@ -11,8 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"google.golang.org/protobuf/encoding/protowire"
-	"google.golang.org/protobuf/proto"
+	"github.com/fxamacker/cbor/v2"
 
 	"github.com/vtop-log/vtop"
 )
@@ -232,25 +231,29 @@ func TestDecode_RefusesWhatItDoesNotKnow(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	unknown := protowire.AppendVarint(protowire.AppendTag(nil, 100, protowire.VarintType), 1)
-	item, err := Encode(&StartEpochs{Items: []EpochStart{{rangeID(3, 1), 4, 100}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	body := append(append([]byte(nil), item[3+2:]...), unknown...) // the one item, with a field of a newer build
-	nested := protowire.AppendBytes(protowire.AppendTag(append([]byte(nil), item[:3]...), 1, protowire.BytesType), body)
+	command := func(op byte, body any) []byte { return append([]byte{commandFormat, 0, op}, marshal(t, body)...) }
+	const deleteTopic, startEpochs, registerSegment, changeReplicas = 6, 10, 14, 15
 	for name, c := range map[string]struct {
 		b    []byte
 		want string
 	}{
 		"empty":                     {nil, "0 bytes"},
-		"another format":            {append([]byte{2}, good[1:]...), "format 2"},
-		"an unknown op":             {[]byte{1, 0, byte(len(commands) + 1)}, "unknown command"},
-		"op 0":                      {[]byte{1, 0, 0}, "unknown command"},
-		"a field of a newer build":  {append(append([]byte(nil), good...), unknown...), "does not know"},
-		"an unknown field in items": {nested, "does not know"},
+		"another format":            {append([]byte{9}, good[1:]...), "format 9"},
+		"an unknown op":             {command(200, fields{}), "unknown command"},
+		"op 0":                      {command(0, fields{}), "unknown command"},
+		"a field of a newer build":  {command(startEpochs, fields{100: 1}), "does not know"},
+		"an unknown field in items": {command(startEpochs, fields{1: []fields{{100: 1}}}), "does not know"},
 		"a torn message":            {good[:len(good)-1], "SetFeatureLevel"},
-		"a short uuid":              {[]byte{1, 0, 6, 0x0a, 1, 9}, "uuid has 1 bytes"},
+		"bytes after the end":       {append(bytes.Clone(good), 0), "extraneous"},
+		"a short uuid":              {command(deleteTopic, fields{1: []byte{9}}), "uuid has 1 bytes"},
+		"a long uuid":               {command(deleteTopic, fields{1: make([]byte, 17)}), "uuid has 17 bytes"},
+		"a uuid as a list":          {command(deleteTopic, fields{1: []int{9}}), "canonical"},
+		"a short root hash":         {command(registerSegment, fields{1: r0, 7: make([]byte, 31)}), "canonical"},
+		"a long root hash":          {command(registerSegment, fields{1: r0, 7: make([]byte, 33)}), "canonical"},
+		"an epoch out of range":     {command(changeReplicas, fields{1: r0, 2: 1 << 31}), "overflows"},
+		"a change out of range":     {command(changeReplicas, fields{1: r0, 4: 256}), "overflows"},
+		"a null":                    {command(startEpochs, fields{2: nil}), "canonical"},
+		"a field twice":             {command(startEpochs, cbor.RawMessage{0xa2, 2, 1, 2, 1}), "canonical"},
 		"too long":                  {make([]byte, MaxCommand+1), "bytes: must be"},
 	} {
 		if _, err := Decode(c.b); err == nil || !strings.Contains(err.Error(), c.want) {
@@ -335,7 +338,7 @@ func FuzzDecode(f *testing.F) {
 		}
 		f.Add(b)
 	}
-	f.Add([]byte{1, 0, 9, 0x0a, 0xff, 0xff, 0xff, 0xff, 0x0f})
+	f.Add([]byte{commandFormat, 0, 9, 0xa1, 1, 0x9a, 0xff, 0xff, 0xff, 0xff})
 	w := newWorld(&testing.T{})
 	w.lead("n1", 0)
 	w.grantSlot("readers", "n1")
@@ -371,7 +374,7 @@ func TestClip_TextFitsIntoACommand(t *testing.T) {
 		if err := cmd.Check(); err != nil {
 			t.Errorf("%.10q: %v", text, err)
 		}
-		if _, err := proto.Marshal(cmd.encode()); err != nil {
+		if _, err := Encode(cmd); err != nil {
 			t.Errorf("%.10q: %v", text, err)
 		}
 	}

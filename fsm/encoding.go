@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bufio"
+	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -9,22 +10,18 @@ import (
 	"hash"
 	"hash/crc32"
 	"io"
-
-	"google.golang.org/protobuf/proto"
-
-	"github.com/vtop-log/vtop/fsm/fsmpb"
 )
 
 // The format of a state on disk, and on its way to a node that is far behind:
 //
 //	8 bytes   "VTOPSTAT"
-//	2 bytes   format, big endian: 1
+//	2 bytes   format, big endian: 2
 //	then records, in this order: the cluster, nodes by name, topics by id, ranges by id, segments by range and base,
 //	tombstones by id, repair jobs by id, coordinator slots, groups by slot and id, members by group and id, offsets by
 //	group and range, quotas by client id, the group log by slot and position, group settings by group:
 //	  1 byte    kind (1…14)
 //	  4 bytes   length of the body, big endian, at most MaxRecord
-//	  n bytes   body: a protobuf message of package fsmpb, deterministically marshalled
+//	  n bytes   body: the object in CBOR (codec.go, records.go)
 //	1 byte    0: end
 //	8 bytes   number of records, big endian
 //	4 bytes   CRC32C of everything before
@@ -32,30 +29,11 @@ import (
 // Equal states give equal bytes if the same build writes them.
 const (
 	stateMagic  = "VTOPSTAT"
-	stateFormat = 1
+	stateFormat = 2
 	// MaxRecord is the longest record in bytes.
 	MaxRecord = 16 << 20
 	// recordStep is how many bytes are allocated at a time for a record, because its length field may be wrong.
 	recordStep = 64 << 10
-)
-
-const (
-	recordEnd       = 0
-	recordCluster   = 1
-	recordNode      = 2
-	recordTopic     = 3
-	recordRange     = 4
-	recordSegment   = 5
-	recordTombstone = 6
-	recordRepair    = 7
-	// Consumer groups: the coordinator slots that were ever granted, groups by slot and id, members and offsets by group.
-	recordCoordinator = 8
-	recordGroup       = 9
-	recordMember      = 10
-	recordOffset      = 11
-	recordQuota       = 12
-	recordGroupLog    = 13
-	recordGroupConfig = 14
 )
 
 func newCRC() hash.Hash32 { return crc32.New(crc32.MakeTable(crc32.Castagnoli)) }
@@ -73,29 +51,7 @@ func (s *State) save(w io.Writer) error {
 	buf := bufio.NewWriterSize(w, 64<<10)
 	out.w = io.MultiWriter(buf, out.crc)
 	out.bytes(append([]byte(stateMagic), 0, stateFormat))
-	out.record(recordCluster, s.putCluster())
-	for n := range s.Nodes() {
-		out.record(recordNode, putNode(n))
-	}
-	for t := range all(s.topics) {
-		out.record(recordTopic, putTopic(t))
-	}
-	for r := range s.Ranges() {
-		out.record(recordRange, putRange(r))
-	}
-	for seg := range all(s.segments) {
-		out.record(recordSegment, putSegment(seg))
-	}
-	for t := range s.Tombstones() {
-		out.record(recordTombstone, putTombstone(t))
-	}
-	for j := range s.Repairs() {
-		out.record(recordRepair, putRepair(j))
-	}
-	s.saveGroups(out)
-	s.saveQuotas(out)
-	s.groups.log.save(out)
-	s.saveGroupConfigs(out)
+	s.saveRecords(out)
 	out.bytes(binary.BigEndian.AppendUint64([]byte{recordEnd}, out.n))
 	if out.err != nil {
 		return out.err
@@ -122,7 +78,7 @@ type recordWriter struct {
 	w   io.Writer
 	crc hash.Hash32
 	n   uint64
-	buf []byte
+	buf bytes.Buffer
 	err error
 }
 
@@ -132,22 +88,20 @@ func (w *recordWriter) bytes(b []byte) {
 	}
 }
 
-func (w *recordWriter) record(kind byte, m proto.Message) {
+func (w *recordWriter) record(kind byte, object any) {
 	if w.err != nil {
 		return
 	}
-	w.buf = append(w.buf[:0], kind, 0, 0, 0, 0)
-	w.buf, w.err = proto.MarshalOptions{Deterministic: true}.MarshalAppend(w.buf, m)
-	size := len(w.buf) - 5
+	w.buf.Reset()
+	w.buf.Write([]byte{kind, 0, 0, 0, 0})
+	w.err = encoder.MarshalToBuffer(object, &w.buf)
+	size := w.buf.Len() - 5
 	if w.err == nil && size > MaxRecord {
 		w.err = fmt.Errorf("record of kind %d has %d bytes, at most %d", kind, size, MaxRecord)
 	}
-	if w.err != nil {
-		return
-	}
-	binary.BigEndian.PutUint32(w.buf[1:], uint32(size))
+	binary.BigEndian.PutUint32(w.buf.Bytes()[1:], uint32(size))
 	w.n++
-	w.bytes(w.buf)
+	w.bytes(w.buf.Bytes())
 }
 
 // Load reads what Save wrote. It trusts nothing: it checks lengths, counts, checksum, references and invariants. A
@@ -165,9 +119,9 @@ func Load(r io.Reader) (*State, error) {
 	if f := binary.BigEndian.Uint16(head[len(stateMagic):]); f != stateFormat {
 		return nil, fmt.Errorf("load state: format %d, this build reads format %d", f, stateFormat)
 	}
-	l := &loader{s: NewState()}
-	for in.next() {
-		if err := l.load(in.kind, in.body); err != nil {
+	s := NewState()
+	for previous := byte(0); in.next(); previous = in.kind {
+		if err := s.loadRecord(previous, in.kind, in.body); err != nil {
 			var newer *Fault
 			for errors.As(err, &newer) && in.next() {
 			} // read to the end: a damaged state must not be reported as one of a newer build
@@ -180,10 +134,10 @@ func Load(r io.Reader) (*State, error) {
 	if in.err != nil {
 		return nil, fmt.Errorf("load state: record %d: %w", in.n, in.err)
 	}
-	if err := l.s.Check(); err != nil {
+	if err := s.Check(); err != nil {
 		return nil, fmt.Errorf("load state: %w", err)
 	}
-	return l.s, nil
+	return s, nil
 }
 
 // recordReader reads records and keeps the first error.
@@ -251,62 +205,4 @@ func (r *recordReader) end() {
 			r.err = errors.New("unexpected bytes after the end")
 		}
 	}
-}
-
-// loader fills a new state from records.
-type loader struct {
-	s *State
-	// last is the kind of the previous record. Kinds never decrease, and the cluster is the first record and the only one
-	// of its kind.
-	last byte
-}
-
-func (l *loader) load(kind byte, body []byte) error {
-	if kind < l.last || (kind == recordCluster) != (l.last == 0) {
-		return fmt.Errorf("record of kind %d after kind %d: out of order", kind, l.last)
-	}
-	l.last = kind
-	r := new(reader)
-	m, fill := l.record(kind, r)
-	if m == nil {
-		return fmt.Errorf("unknown record kind %d: this build knows kinds up to %d", kind, recordGroupConfig)
-	}
-	if err := unmarshal(body, m); err != nil {
-		return fmt.Errorf("kind %d: %w", kind, err)
-	}
-	fill()
-	if r.err != nil {
-		return fmt.Errorf("kind %d: %w", kind, r.err)
-	}
-	return nil
-}
-
-func (l *loader) record(kind byte, r *reader) (m proto.Message, fill func()) {
-	switch kind {
-	case recordCluster:
-		p := new(fsmpb.ClusterRecord)
-		return p, func() { r.cluster(l.s, p) }
-	case recordNode:
-		p := new(fsmpb.NodeRecord)
-		return p, func() { r.node(l.s, p) }
-	case recordTopic:
-		p := new(fsmpb.TopicRecord)
-		return p, func() { r.topic(l.s, p) }
-	case recordRange:
-		p := new(fsmpb.RangeRecord)
-		return p, func() { r.rangeRecord(l.s, p) }
-	case recordSegment:
-		p := new(fsmpb.SegmentRecord)
-		return p, func() { r.segment(l.s, p) }
-	case recordTombstone:
-		p := new(fsmpb.TombstoneRecord)
-		return p, func() { r.tombstone(l.s, p) }
-	case recordRepair:
-		p := new(fsmpb.RepairRecord)
-		return p, func() { r.repair(l.s, p) }
-	}
-	if m, fill := l.quotaRecord(kind, r); m != nil {
-		return m, fill
-	}
-	return l.groupRecord(kind, r)
 }

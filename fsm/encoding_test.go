@@ -11,8 +11,6 @@ import (
 	"strings"
 	"testing"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/vtop-log/vtop"
 )
 
@@ -154,14 +152,14 @@ func sealed(b []byte) []byte {
 
 func TestLoad_RefusesWhatDoesNotFit(t *testing.T) {
 	s := richState(t)
-	rec := func(kind byte, m proto.Message) func(*recordWriter) {
+	rec := func(kind byte, m any) func(*recordWriter) {
 		return func(w *recordWriter) { w.record(kind, m) }
 	}
-	cluster := rec(recordCluster, s.putCluster())
+	cluster := rec(recordCluster, s.clusterRecord())
 	n1, _ := s.Node("n1")
 	topic, _ := s.TopicByName("lines")
-	newer := s.putCluster()
-	newer.Level = uint32(LevelMax) + 1
+	newer := s.clusterRecord()
+	newer.Cluster.Level = LevelMax + 1
 	for name, c := range map[string]struct {
 		b    []byte
 		want string
@@ -169,13 +167,13 @@ func TestLoad_RefusesWhatDoesNotFit(t *testing.T) {
 		"nothing":        {nil, "EOF"},
 		"another file":   {make([]byte, 100), "not a vtop snapshot"},
 		"a newer format": {sealed(append([]byte(stateMagic), 0, 9)), "format 9"},
-		"no cluster":     {rewrite(rec(recordNode, putNode(n1))), "kind 2 after kind 0"},
+		"no cluster":     {rewrite(rec(recordNode, n1)), "kind 2 after kind 0"},
 		"two clusters":   {rewrite(cluster, cluster), "kind 1 after kind 1"},
-		"kinds out of order": {rewrite(cluster, rec(recordTopic, putTopic(topic)), rec(recordNode, putNode(n1))),
+		"kinds out of order": {rewrite(cluster, rec(recordTopic, topic), rec(recordNode, n1)),
 			"kind 2 after kind 3"},
-		"an unknown kind":        {rewrite(cluster, rec(12, s.putCluster())), "kind 12"},
-		"a node twice":           {rewrite(cluster, rec(recordNode, putNode(n1)), rec(recordNode, putNode(n1))), "duplicate"},
-		"a topic without ranges": {rewrite(cluster, rec(recordTopic, putTopic(topic))), "0 ranges found"},
+		"an unknown kind":        {rewrite(cluster, rec(15, s.clusterRecord())), "unknown record kind 15"},
+		"a node twice":           {rewrite(cluster, rec(recordNode, n1), rec(recordNode, n1)), "duplicate"},
+		"a topic without ranges": {rewrite(cluster, rec(recordTopic, topic)), "0 ranges found"},
 		"a higher feature level": {rewrite(rec(recordCluster, newer)), "feature level 2"},
 		"garbage in a record":    {rewrite(func(w *recordWriter) { w.n++; w.bytes([]byte{1, 0, 0, 0, 1, 0xff}) }), "kind 1"},
 		"a record over the cap": {rewrite(func(w *recordWriter) { w.n++; w.bytes([]byte{1, 0x7f, 0xff, 0xff, 0xff}) }),
@@ -248,7 +246,8 @@ func TestResult_RoundTrip(t *testing.T) {
 			t.Errorf("wrote %+v, read %+v (%v)", o, back, err)
 		}
 	}
-	for _, bad := range [][]byte{{0xff}, make([]byte, MaxResult+1), {0x2a, 1, 9}} {
+	shortID := marshal(t, fields{4: fields{2: []byte{9}}})
+	for _, bad := range [][]byte{{0xff}, make([]byte, MaxResult+1), shortID} {
 		if _, err := DecodeResult(bad); err == nil {
 			t.Errorf("decoded %d bad bytes", len(bad))
 		}

@@ -3,8 +3,6 @@ package fsm
 import (
 	"fmt"
 	"iter"
-
-	"github.com/vtop-log/vtop/fsm/fsmpb"
 )
 
 // MaxGroupConfigs is the number of group ids that can have settings (I13).
@@ -19,18 +17,6 @@ func (s *State) GroupConfig(group string) map[string]string {
 
 // GroupConfigs iterates over the group ids that have settings, in order.
 func (s *State) GroupConfigs() iter.Seq2[string, map[string]string] { return s.groups.configs.Scan }
-
-func (s *State) saveGroupConfigs(out *recordWriter) {
-	for id, config := range s.GroupConfigs() {
-		out.record(recordGroupConfig, &fsmpb.GroupConfigRecord{Group: []byte(id), Config: putConfig(config)})
-	}
-}
-
-func (r *reader) groupConfig(s *State, p *fsmpb.GroupConfigRecord) {
-	if _, twice := s.groups.configs.Set(string(p.GetGroup()), r.config(p.GetConfig())); twice {
-		r.fail("duplicate settings of group %q", p.GetGroup())
-	}
-}
 
 func (s *State) checkGroupConfigs() error {
 	if n := s.groups.configs.Len(); n > MaxGroupConfigs {

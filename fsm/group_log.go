@@ -10,7 +10,6 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
 )
 
 // OffsetsTopic is the internal topic under which clients read the group log, with one range per slot. It has no
@@ -47,18 +46,19 @@ const MaxGroupLogDeletions = 1024
 
 // GroupLogKey identifies a committed offset or, if Topic is empty, the header and the members of a group.
 type GroupLogKey struct {
-	Group, Topic string
-	Index        int32
+	Group string `cbor:"1,keyasint,omitempty"`
+	Topic string `cbor:"2,keyasint,omitempty"`
+	Index int32  `cbor:"3,keyasint,omitempty"`
 }
 
 // GroupLogEntry is the last change of one key. The value is not part of it: it is in the same State.
 type GroupLogEntry struct {
-	GroupLogKey
+	GroupLogKey `cbor:"1,keyasint,omitempty"`
 	// Position counts the changes of the group's slot, from 0.
-	Position vtop.Offset
+	Position vtop.Offset `cbor:"2,keyasint,omitempty"`
 	// At is the time of the change in Unix milliseconds.
-	At      int64
-	Deleted bool
+	At      int64 `cbor:"3,keyasint,omitempty"`
+	Deleted bool  `cbor:"4,keyasint,omitempty"`
 
 	slot Slot
 }
@@ -111,7 +111,7 @@ func (s *State) LoggedOffset(key GroupLogKey) (*GroupOffset, bool) {
 // logKey returns the key of an offset. Its topic must exist.
 func (s *State) logKey(o *groupOffset) GroupLogKey {
 	t, _ := s.ReadableTopic(o.Range.Topic)
-	return GroupLogKey{o.group, t.Name, o.Range.Index}
+	return GroupLogKey{o.Group, t.Name, o.Range.Index}
 }
 
 func (l *groupLog) end(slot Slot) (end vtop.Offset) {
@@ -169,29 +169,6 @@ func (l *groupLog) skipAhead() {
 		moved := *e
 		moved.Position += skippedPositions
 		l.put(&moved)
-	}
-}
-
-func (l *groupLog) save(out *recordWriter) {
-	for e := range all(l.byPosition) {
-		out.record(recordGroupLog, &fsmpb.GroupLogRecord{
-			Group: []byte(e.Group), Topic: e.Topic, Index: e.Index, Position: int64(e.Position), At: e.At, Deleted: e.Deleted,
-		})
-	}
-}
-
-func (r *reader) groupLogEntry(s *State, p *fsmpb.GroupLogRecord) {
-	key := GroupLogKey{string(p.GetGroup()), p.GetTopic(), p.GetIndex()}
-	// Share the names, as the state that was saved did.
-	if g, ok := s.Group(key.Group); ok {
-		key.Group = g.ID
-	}
-	if t, ok := s.TopicByName(key.Topic); ok {
-		key.Topic = t.Name
-	}
-	e := &GroupLogEntry{key, vtop.Offset(p.GetPosition()), p.GetAt(), p.GetDeleted(), GroupSlot(key.Group)}
-	if s.groups.log.put(e) {
-		r.fail("duplicate key %+v in the group log", key)
 	}
 }
 

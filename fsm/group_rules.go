@@ -242,12 +242,12 @@ func (t *tx) updateGroup(i *GroupItem, at int64) *Refusal {
 		t.s.groups.members.Set(groupMember{c.group.ID, &m})
 	}
 	for _, r := range i.DropOffsets {
-		t.dropOffset(&groupOffset{group: i.Group, GroupOffset: GroupOffset{Range: r}}, at)
+		t.dropOffset(&groupOffset{Group: i.Group, GroupOffset: GroupOffset{Range: r}}, at)
 	}
 	for _, o := range i.PutOffsets {
 		if t.s.readable(o.Range) {
 			o.CommittedAt = at
-			put := &groupOffset{group: c.group.ID, GroupOffset: o}
+			put := &groupOffset{Group: c.group.ID, GroupOffset: o}
 			t.s.groups.offsets.Set(put)
 			t.s.groups.byRange.Set(put)
 			t.s.groups.log.append(GroupLogEntry{GroupLogKey: t.s.logKey(put), At: at})
@@ -270,7 +270,7 @@ func (t *tx) deleteGroup(id string, at int64) {
 	}
 	for _, o := range slices.Collect(t.s.Offsets(id)) {
 		t.s.groups.bytes -= o.bytes()
-		t.dropOffset(&groupOffset{group: id, GroupOffset: *o}, at)
+		t.dropOffset(&groupOffset{Group: id, GroupOffset: *o}, at)
 	}
 	t.s.groups.log.append(GroupLogEntry{GroupLogKey: GroupLogKey{Group: id}, At: at, Deleted: true})
 	t.touchGroup(id)
@@ -287,13 +287,13 @@ func (t *tx) dropOffset(o *groupOffset, at int64) {
 func (t *tx) dropOffsetsOf(topic vtop.TopicID, at int64) {
 	var gone []*groupOffset
 	for group, o := range t.s.OffsetsOf(topic) {
-		gone = append(gone, &groupOffset{group: group, GroupOffset: *o})
+		gone = append(gone, &groupOffset{Group: group, GroupOffset: *o})
 	}
 	counts := make(map[string]int)
 	for _, o := range gone {
 		t.dropOffset(o, at)
 		t.s.groups.bytes -= o.bytes()
-		counts[o.group]++
+		counts[o.Group]++
 	}
 	for id, n := range counts { // the map order does not matter: each group is changed independently
 		old, _ := t.s.Group(id)

@@ -8,10 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"google.golang.org/protobuf/proto"
-
-	"github.com/vtop-log/vtop/fsm/fsmpb"
 )
 
 // groupState holds objects of consumer groups of every kind, with every field set somewhere.
@@ -55,29 +51,30 @@ func TestLoad_RefusesGroupsThatDoNotFit(t *testing.T) {
 	g, _ := s.Group("g")
 	m, _ := s.Member("g", "m1")
 	o, _ := s.Offset("g", r0)
-	rec := func(kind byte, m proto.Message) func(*recordWriter) {
+	rec := func(kind byte, m any) func(*recordWriter) {
 		return func(w *recordWriter) { w.record(kind, m) }
 	}
-	cluster := rec(recordCluster, s.putCluster())
-	held := rec(recordCoordinator, putCoordinator(s.CoordinatorOf("g")))
-	group := rec(recordGroup, &fsmpb.GroupRecord{Id: []byte("g"), Header: putGroupHeader(&g.GroupHeader)})
-	member := rec(recordMember, &fsmpb.MemberRecord{Group: []byte("g"), Member: putGroupMember(m)})
-	offset := rec(recordOffset, &fsmpb.OffsetRecord{Group: []byte("g"), Offset: putGroupOffset(o)})
-	logged := rec(recordGroupLog, &fsmpb.GroupLogRecord{Group: []byte("g")})
+	cluster := rec(recordCluster, s.clusterRecord())
+	held := rec(recordCoordinator, s.CoordinatorOf("g"))
+	group := rec(recordGroup, g)
+	member := rec(recordMember, groupMember{"g", m})
+	offset := rec(recordOffset, groupOffset{"g", *o})
+	logged := rec(recordGroupLog, GroupLogEntry{GroupLogKey: GroupLogKey{Group: "g"}})
 	for name, c := range map[string]struct {
 		b    []byte
 		want string
 	}{
-		"a slot that is none": {rewrite(cluster, rec(recordCoordinator, &fsmpb.CoordinatorRecord{Slot: 64, Epoch: 1})),
+		"a slot that is none": {rewrite(cluster, rec(recordCoordinator, &Coordinator{Slot: 64, Epoch: 1})),
 			"slot 64"},
 		"a slot twice":              {rewrite(cluster, held, held), "duplicate"},
 		"an unknown holder":         {rewrite(cluster, held), "unknown, gone or in an earlier incarnation"},
-		"a group without header":    {rewrite(cluster, rec(recordGroup, &fsmpb.GroupRecord{Id: []byte("g")})), "kind 0"},
+		"a group without header":    {rewrite(cluster, rec(recordGroup, &Group{ID: "g"})), "kind 0"},
 		"a group twice":             {rewrite(cluster, group, group), "duplicate"},
 		"a member of no group":      {rewrite(cluster, member), "of unknown group"},
 		"a group not in the log":    {rewrite(cluster, group), "group log has 0 keys"},
 		"a log entry of no group":   {rewrite(cluster, logged), "key exists: false"},
 		"a log entry twice":         {rewrite(cluster, group, logged, logged), "duplicate"},
+		"an empty member":           {rewrite(cluster, group, rec(recordMember, groupMember{Group: "g"})), "empty member"},
 		"a member twice":            {rewrite(cluster, group, member, member), "duplicate"},
 		"an offset of no group":     {rewrite(cluster, offset), "of unknown group"},
 		"an offset twice":           {rewrite(cluster, group, offset, offset), "duplicate"},
@@ -111,7 +108,7 @@ func TestState_CheckSeesEveryBreachOfGroups(t *testing.T) {
 			s.groups.all.Set(&g)
 		}
 	}
-	stray := &groupOffset{group: "nobody", GroupOffset: GroupOffset{Range: r0}}
+	stray := &groupOffset{Group: "nobody", GroupOffset: GroupOffset{Range: r0}}
 	for name, c := range map[string]struct {
 		breach func(*State)
 		want   string
@@ -138,7 +135,7 @@ func TestState_CheckSeesEveryBreachOfGroups(t *testing.T) {
 		"an index that lags":         {func(s *State) { s.groups.byRange.Set(stray) }, "by range"},
 		"the sum of all is wrong":    {func(s *State) { s.groups.bytes++ }, "I13:"},
 		"a negative leader epoch": {func(s *State) {
-			s.groups.offsets.Set(&groupOffset{group: "g", GroupOffset: GroupOffset{Range: r0, LeaderEpoch: -1}})
+			s.groups.offsets.Set(&groupOffset{Group: "g", GroupOffset: GroupOffset{Range: r0, LeaderEpoch: -1}})
 		}, "range exists: true"},
 	} {
 		bad := good.fork()

@@ -26,13 +26,13 @@ type groupTables struct {
 }
 
 type groupMember struct {
-	group string
-	*GroupMember
+	Group        string `cbor:"1,keyasint,omitempty"`
+	*GroupMember `cbor:"2,keyasint,omitempty"`
 }
 
 type groupOffset struct {
-	group string
-	GroupOffset
+	Group       string `cbor:"1,keyasint,omitempty"`
+	GroupOffset `cbor:"2,keyasint,omitempty"`
 }
 
 func newGroupTables() groupTables {
@@ -40,13 +40,13 @@ func newGroupTables() groupTables {
 		log: newGroupLog(), configs: new(btree.Map[string, map[string]string]),
 		all: newTree(func(a, b *Group) bool { return cmp.Or(cmp.Compare(a.Slot, b.Slot), cmp.Compare(a.ID, b.ID)) < 0 }),
 		members: newTree(func(a, b groupMember) bool {
-			return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(a.ID, b.ID)) < 0
+			return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.ID, b.ID)) < 0
 		}),
 		offsets: newTree(func(a, b *groupOffset) bool {
-			return cmp.Or(cmp.Compare(a.group, b.group), a.Range.Compare(b.Range)) < 0
+			return cmp.Or(cmp.Compare(a.Group, b.Group), a.Range.Compare(b.Range)) < 0
 		}),
 		byRange: newTree(func(a, b *groupOffset) bool {
-			return cmp.Or(a.Range.Compare(b.Range), cmp.Compare(a.group, b.group)) < 0
+			return cmp.Or(a.Range.Compare(b.Range), cmp.Compare(a.Group, b.Group)) < 0
 		}),
 	}
 	for slot := range g.coordinators {
@@ -122,14 +122,14 @@ func (s *State) Member(group, id string) (*GroupMember, bool) {
 func (s *State) Members(group string) iter.Seq[*GroupMember] {
 	return func(yield func(*GroupMember) bool) {
 		s.groups.members.Ascend(groupMember{group, &GroupMember{}}, func(m groupMember) bool {
-			return m.group == group && yield(m.GroupMember)
+			return m.Group == group && yield(m.GroupMember)
 		})
 	}
 }
 
 // Offset finds the committed offset of a group for a range.
 func (s *State) Offset(group string, r vtop.Range) (*GroupOffset, bool) {
-	o, ok := s.groups.offsets.Get(&groupOffset{group: group, GroupOffset: GroupOffset{Range: r}})
+	o, ok := s.groups.offsets.Get(&groupOffset{Group: group, GroupOffset: GroupOffset{Range: r}})
 	if !ok {
 		return nil, false
 	}
@@ -139,8 +139,8 @@ func (s *State) Offset(group string, r vtop.Range) (*GroupOffset, bool) {
 // Offsets iterates over the committed offsets of a group by topic id and index.
 func (s *State) Offsets(group string) iter.Seq[*GroupOffset] {
 	return func(yield func(*GroupOffset) bool) {
-		s.groups.offsets.Ascend(&groupOffset{group: group}, func(o *groupOffset) bool {
-			return o.group == group && yield(&o.GroupOffset)
+		s.groups.offsets.Ascend(&groupOffset{Group: group}, func(o *groupOffset) bool {
+			return o.Group == group && yield(&o.GroupOffset)
 		})
 	}
 }
@@ -150,7 +150,7 @@ func (s *State) OffsetsOf(topic vtop.TopicID) iter.Seq2[string, *GroupOffset] {
 	return func(yield func(string, *GroupOffset) bool) {
 		first := &groupOffset{GroupOffset: GroupOffset{Range: vtop.Range{Topic: topic}}}
 		s.groups.byRange.Ascend(first, func(o *groupOffset) bool {
-			return o.Range.Topic == topic && yield(o.group, &o.GroupOffset)
+			return o.Range.Topic == topic && yield(o.Group, &o.GroupOffset)
 		})
 	}
 }

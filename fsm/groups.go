@@ -48,21 +48,21 @@ const (
 // needs no promotion, because every node has all groups in its state. It serves as soon as it has applied its grant,
 // until its lease deadline passes, and only in the incarnation that the lease was granted to (I5).
 type Coordinator struct {
-	Slot Slot
+	Slot Slot `cbor:"1,keyasint,omitempty"`
 	// Holder is empty if nobody holds the slot.
-	Holder      vtop.NodeName
-	Incarnation vtop.Incarnation
+	Holder      vtop.NodeName    `cbor:"2,keyasint,omitempty"`
+	Incarnation vtop.Incarnation `cbor:"3,keyasint,omitempty"`
 	// Epoch is the epoch of the present lease or, without a holder, of the last one. It is vtop.NoEpoch before the first
 	// grant.
-	Epoch vtop.Epoch
+	Epoch vtop.Epoch `cbor:"4,keyasint,omitempty"`
 	// Sequence is the sequence of the last UpdateGroups that changed a group of the slot under this epoch; 0 before the
 	// first.
-	Sequence uint64
+	Sequence uint64 `cbor:"5,keyasint,omitempty"`
 	// GrantIndex is the Raft index of the present grant, 0 without a holder. GrantedAt (Unix milliseconds) and
 	// GrantReason are for display only.
-	GrantIndex  uint64
-	GrantedAt   int64
-	GrantReason string
+	GrantIndex  uint64 `cbor:"6,keyasint,omitempty"`
+	GrantedAt   int64  `cbor:"7,keyasint,omitempty"`
+	GrantReason string `cbor:"8,keyasint,omitempty"`
 }
 
 // HeldBy reports whether the node holds the slot in that incarnation.
@@ -93,69 +93,78 @@ func (k GroupKind) String() string {
 
 // GroupHeader is what a coordinator stores about a group as a whole.
 type GroupHeader struct {
-	Kind GroupKind
+	Kind GroupKind `cbor:"1,keyasint,omitempty"`
 	// Epoch is the generation of a classic group, or the group epoch of a consumer group. It never falls while the group
 	// exists.
-	Epoch int32
+	Epoch int32 `cbor:"2,keyasint,omitempty"`
 	// AssignmentEpoch is the group epoch for which the members' targets were computed.
-	AssignmentEpoch int32
+	AssignmentEpoch int32 `cbor:"3,keyasint,omitempty"`
 	// ProtocolType and Protocol are what the members of a classic group agreed on; for a consumer group Protocol names the
 	// assignor.
-	ProtocolType, Protocol string
+	ProtocolType string `cbor:"4,keyasint,omitempty"`
+	Protocol     string `cbor:"5,keyasint,omitempty"`
 	// Leader is the member id of the leader of a classic group.
-	Leader string
+	Leader string `cbor:"6,keyasint,omitempty"`
 	// EmptySince is the time at which the group lost its last member, or was created without one; 0 while it has members.
 	// The expiry of offsets counts from it. The state machine sets it to UpdateGroups.At and ignores the value in a
 	// command.
-	EmptySince int64
+	EmptySince int64 `cbor:"7,keyasint,omitempty"`
 	// Data is any other data of the coordinator. The state machine does not read it.
-	Data []byte
+	Data []byte `cbor:"8,keyasint,omitempty"`
 }
 
 // Group is one consumer group. State.Members and State.Offsets return its members and offsets.
 type Group struct {
-	ID   string
-	Slot Slot
-	GroupHeader
+	ID          string `cbor:"1,keyasint,omitempty"`
+	Slot        Slot   `cbor:"-"`
+	GroupHeader `cbor:"2,keyasint,omitempty"`
 	// Members and Offsets are their numbers.
-	Members, Offsets int
+	Members int `cbor:"-"`
+	Offsets int `cbor:"-"`
 	// Bytes is the size of the header and the members, at most MaxGroupBytes.
-	Bytes int64
+	Bytes int64 `cbor:"-"`
 	// CreatedAt and UpdatedAt (of the header or the members) are for display only: Unix milliseconds. Index is the Raft
 	// index of the last update.
-	CreatedAt, UpdatedAt int64
-	Index                uint64
+	CreatedAt int64  `cbor:"3,keyasint,omitempty"`
+	UpdatedAt int64  `cbor:"4,keyasint,omitempty"`
+	Index     uint64 `cbor:"5,keyasint,omitempty"`
 }
 
 // GroupMember is one member of a group, as last stored.
 type GroupMember struct {
-	ID string
+	ID string `cbor:"1,keyasint,omitempty"`
 	// InstanceID is the instance id of a static member (KIP-345); empty for others.
-	InstanceID                 string
-	ClientID, ClientHost, Rack string
+	InstanceID string `cbor:"2,keyasint,omitempty"`
+	ClientID   string `cbor:"3,keyasint,omitempty"`
+	ClientHost string `cbor:"4,keyasint,omitempty"`
+	Rack       string `cbor:"5,keyasint,omitempty"`
 	// Timeouts in milliseconds.
-	RebalanceTimeoutMS, SessionTimeoutMS int32
+	RebalanceTimeoutMS int32 `cbor:"6,keyasint,omitempty"`
+	SessionTimeoutMS   int32 `cbor:"7,keyasint,omitempty"`
 	// Epoch and PreviousEpoch are the member epochs of a consumer group.
-	Epoch, PreviousEpoch int32
+	Epoch         int32 `cbor:"8,keyasint,omitempty"`
+	PreviousEpoch int32 `cbor:"9,keyasint,omitempty"`
 	// State, Subscription, Assignment (the present one) and Target (the next one) belong to the coordinator. The state
 	// machine does not read them.
-	State                            uint8
-	Subscription, Assignment, Target []byte
+	State        uint8  `cbor:"10,keyasint,omitempty"`
+	Subscription []byte `cbor:"11,keyasint,omitempty"`
+	Assignment   []byte `cbor:"12,keyasint,omitempty"`
+	Target       []byte `cbor:"13,keyasint,omitempty"`
 }
 
 // GroupOffset is the committed offset of one range.
 type GroupOffset struct {
-	Range vtop.Range
+	Range vtop.Range `cbor:"1,keyasint,omitempty"`
 	// Offset is the offset of the next record that the group will read. Some clients commit a negative one to
 	// reset their position.
-	Offset vtop.Offset
+	Offset vtop.Offset `cbor:"2,keyasint,omitempty"`
 	// LeaderEpoch is the epoch of the last record read; vtop.NoEpoch if the client sent none.
-	LeaderEpoch vtop.Epoch
+	LeaderEpoch vtop.Epoch `cbor:"3,keyasint,omitempty"`
 	// Metadata is a text that the client sent, at most MaxOffsetMetadata bytes.
-	Metadata string
+	Metadata string `cbor:"4,keyasint,omitempty"`
 	// CommittedAt is the time from which the expiry of offsets counts. The state machine sets it to UpdateGroups.At and
 	// ignores the value in a command.
-	CommittedAt int64
+	CommittedAt int64 `cbor:"5,keyasint,omitempty"`
 }
 
 func (h *GroupHeader) bytes(id string) int64 {

@@ -217,7 +217,7 @@ func TestMachine_Restore(t *testing.T) {
 	m := New(Options{})
 	applyRaw(m, 0, log[:100])
 	before := m.State()
-	if err := m.Restore(io.NopCloser(strings.NewReader("VTOPSTAT\x00\x01 torn"))); err == nil || m.State() != before {
+	if err := m.Restore(io.NopCloser(strings.NewReader("VTOPSTAT\x00\x02 torn"))); err == nil || m.State() != before {
 		t.Fatalf("restore of a torn snapshot: %v", err)
 	}
 	other := New(Options{})

@@ -19,25 +19,26 @@ const NoOffset vtop.Offset = -1
 
 // Cluster has the properties of the cluster. The zero value means that the cluster is not bootstrapped yet.
 type Cluster struct {
-	ID    vtop.ClusterID
-	Level Level
+	ID    vtop.ClusterID `cbor:"1,keyasint,omitempty"`
+	Level Level          `cbor:"2,keyasint,omitempty"`
 	// Generation counts recoveries from a lost quorum, from 1. Every handshake between nodes includes it.
-	Generation uint64
+	Generation uint64 `cbor:"3,keyasint,omitempty"`
 	// CreatedAt is for display only: Unix milliseconds by the proposer's clock.
-	CreatedAt int64
+	CreatedAt int64 `cbor:"4,keyasint,omitempty"`
 	// Heal says whether healing is paused, Balance whether the balancing of replicas and leases is.
-	Heal, Balance Pause
+	Heal    Pause `cbor:"5,keyasint,omitempty"`
+	Balance Pause `cbor:"6,keyasint,omitempty"`
 }
 
 // Pause says whether an operator has paused an automatic activity of the cluster. During a pause, existing repair jobs
 // continue, but no new ones with that origin start.
 type Pause struct {
-	Paused bool
+	Paused bool `cbor:"1,keyasint,omitempty"`
 	// Why is displayed to operators.
-	Why string
+	Why string `cbor:"2,keyasint,omitempty"`
 	// Index is the Raft index of the last change, 0 before the first. At is for display only: Unix milliseconds.
-	Index uint64
-	At    int64
+	Index uint64 `cbor:"3,keyasint,omitempty"`
+	At    int64  `cbor:"4,keyasint,omitempty"`
 }
 
 // NodeState is the state that an operator has chosen for a node. Whether the node is alive is not part of the
@@ -68,58 +69,61 @@ func (s NodeState) String() string {
 
 // Addresses are the host:port addresses at which others reach a node; empty means that the node has no such port.
 type Addresses struct {
-	Kafka, Peer, Gossip, Admin string
+	Kafka  string `cbor:"1,keyasint,omitempty"`
+	Peer   string `cbor:"2,keyasint,omitempty"`
+	Gossip string `cbor:"3,keyasint,omitempty"`
+	Admin  string `cbor:"4,keyasint,omitempty"`
 }
 
 // Identity describes one start of one data directory.
 type Identity struct {
 	// Storage is created once with the data directory, RaftID once with raft.db.
-	Storage vtop.StorageID
-	RaftID  string
+	Storage vtop.StorageID `cbor:"1,keyasint,omitempty"`
+	RaftID  string         `cbor:"2,keyasint,omitempty"`
 	// Incarnation counts the starts of the data directory; BootNonce is random for each start. Two starts of an original
 	// disk never have the same incarnation, so an equal incarnation with another nonce proves that one of them is a copy.
-	Incarnation vtop.Incarnation
-	BootNonce   vtop.UUID
-	Addresses   Addresses
-	Rack        string
+	Incarnation vtop.Incarnation `cbor:"3,keyasint,omitempty"`
+	BootNonce   vtop.UUID        `cbor:"4,keyasint,omitempty"`
+	Addresses   Addresses        `cbor:"5,keyasint,omitempty"`
+	Rack        string           `cbor:"6,keyasint,omitempty"`
 	// MaxLevel is the highest feature level that the build understands.
-	MaxLevel Level
+	MaxLevel Level `cbor:"7,keyasint,omitempty"`
 	// Version is the version of the build, for display only.
-	Version string
+	Version string `cbor:"8,keyasint,omitempty"`
 }
 
 // Node is one registered node.
 type Node struct {
-	Name   vtop.NodeName
-	Broker vtop.BrokerID
-	Identity
-	State NodeState
+	Name     vtop.NodeName `cbor:"1,keyasint,omitempty"`
+	Broker   vtop.BrokerID `cbor:"2,keyasint,omitempty"`
+	Identity `cbor:"3,keyasint,omitempty"`
+	State    NodeState `cbor:"4,keyasint,omitempty"`
 	// Pending is another data directory that claims the name while the process of its owner is not alive; otherwise
 	// nil. For how long a claim exists, see RegisterNode and DropClaim.
-	Pending *Claim
+	Pending *Claim `cbor:"5,keyasint,omitempty"`
 	// RegisteredAt is for display only: Unix milliseconds.
-	RegisteredAt int64
+	RegisteredAt int64 `cbor:"6,keyasint,omitempty"`
 }
 
 // Claim is a request of another data directory to take over a node name.
 type Claim struct {
-	Identity
+	Identity `cbor:"1,keyasint,omitempty"`
 	// ClaimedAt is for display only: Unix milliseconds.
-	ClaimedAt int64
+	ClaimedAt int64 `cbor:"2,keyasint,omitempty"`
 }
 
 // Topic is one topic. If it is deleted and created again, the new topic has another id.
 type Topic struct {
-	ID   vtop.TopicID
-	Name string
+	ID   vtop.TopicID `cbor:"1,keyasint,omitempty"`
+	Name string       `cbor:"2,keyasint,omitempty"`
 	// Config has the values that were set explicitly. Readers add the defaults.
-	Config map[string]string
+	Config map[string]string `cbor:"3,keyasint,omitempty"`
 	// ConfigVersion rises with each change of Config, from 1.
-	ConfigVersion uint64
+	ConfigVersion uint64 `cbor:"4,keyasint,omitempty"`
 	// Ranges is the number of ranges, 1 or more.
-	Ranges int32
+	Ranges int32 `cbor:"5,keyasint,omitempty"`
 	// CreatedAt is for display only: Unix milliseconds by the proposer's clock.
-	CreatedAt int64
+	CreatedAt int64 `cbor:"6,keyasint,omitempty"`
 }
 
 // Role says whether a replica counts in the quorum.
@@ -146,11 +150,11 @@ func (r Role) String() string {
 // Replica is one replica of a range. A node can have two of the same range: a lost voter, and the learner that will
 // replace it. So identify replicas by id, never by node.
 type Replica struct {
-	vtop.Replica
-	Role Role
+	vtop.Replica `cbor:"1,keyasint,omitempty"`
+	Role         Role `cbor:"2,keyasint,omitempty"`
 	// Lost says why this replica may have lost data (I10); empty if it has not. A lost voter still counts in the size of
 	// the quorum, but it cannot hold the lease, and its acknowledgements do not count.
-	Lost string
+	Lost string `cbor:"3,keyasint,omitempty"`
 }
 
 // CanVote reports whether the replica may answer fences, acknowledge records and lead.
@@ -187,22 +191,22 @@ func (e LeaseEvent) String() string {
 
 // LeaseChange is one entry in the lease history of a range. The last MaxLeaseChanges are kept, oldest first.
 type LeaseChange struct {
-	Event       LeaseEvent
-	Epoch       vtop.Epoch
-	Holder      vtop.NodeName
-	Incarnation vtop.Incarnation
-	Reason      string
+	Event       LeaseEvent       `cbor:"1,keyasint,omitempty"`
+	Epoch       vtop.Epoch       `cbor:"2,keyasint,omitempty"`
+	Holder      vtop.NodeName    `cbor:"3,keyasint,omitempty"`
+	Incarnation vtop.Incarnation `cbor:"4,keyasint,omitempty"`
+	Reason      string           `cbor:"5,keyasint,omitempty"`
 	// Index is the Raft index of the change. At is for display only: Unix milliseconds.
-	Index uint64
-	At    int64
+	Index uint64 `cbor:"6,keyasint,omitempty"`
+	At    int64  `cbor:"7,keyasint,omitempty"`
 }
 
 // Loss is one replica that was marked lost. The last MaxLosses are kept, oldest first.
 type Loss struct {
-	Replica vtop.Replica
-	Reason  string
-	Index   uint64
-	At      int64
+	Replica vtop.Replica `cbor:"1,keyasint,omitempty"`
+	Reason  string       `cbor:"2,keyasint,omitempty"`
+	Index   uint64       `cbor:"3,keyasint,omitempty"`
+	At      int64        `cbor:"4,keyasint,omitempty"`
 }
 
 // LostOffsets is one recovery from a lost majority (RecoverRange). [From, To) are offsets whose records existed, or
@@ -210,81 +214,82 @@ type Loss struct {
 type LostOffsets struct {
 	// From is the log end of the kept replica. To is not below From or the floor at that time. If they are equal, no
 	// record is known to be lost.
-	From, To vtop.Offset
+	From vtop.Offset `cbor:"1,keyasint,omitempty"`
+	To   vtop.Offset `cbor:"2,keyasint,omitempty"`
 	// Epoch is the last epoch in which a lost record can have been written.
-	Epoch vtop.Epoch
+	Epoch vtop.Epoch `cbor:"3,keyasint,omitempty"`
 	// Kept is the replica from which the range continued.
-	Kept vtop.Replica
+	Kept vtop.Replica `cbor:"4,keyasint,omitempty"`
 	// Floor is the floor before the recovery: records in [From, Floor) had been acknowledged.
-	Floor  vtop.Offset
-	Reason string
+	Floor  vtop.Offset `cbor:"5,keyasint,omitempty"`
+	Reason string      `cbor:"6,keyasint,omitempty"`
 	// Index is the Raft index of the recovery. At is for display only: Unix milliseconds.
-	Index uint64
-	At    int64
+	Index uint64 `cbor:"7,keyasint,omitempty"`
+	At    int64  `cbor:"8,keyasint,omitempty"`
 }
 
 // Range is the metadata of one range.
 type Range struct {
-	ID vtop.Range
+	ID vtop.Range `cbor:"1,keyasint,omitempty"`
 	// Replicas are in order of their ids.
-	Replicas []Replica
+	Replicas []Replica `cbor:"2,keyasint,omitempty"`
 	// Target lists the nodes that should have a replica; the first one is the preferred leader. Only SetTargets changes
 	// it. The leader of the range then changes Replicas, one at a time, until each node of the target has a voter and no
 	// other node has one.
-	Target []vtop.NodeName
+	Target []vtop.NodeName `cbor:"3,keyasint,omitempty"`
 	// TargetReason says why Target was last changed; empty if it was not changed since the range was created. It is for
 	// display only.
-	TargetReason string
+	TargetReason string `cbor:"4,keyasint,omitempty"`
 	// Factor is the replication factor. Target has fewer nodes while the cluster does not have enough.
-	Factor int32
+	Factor int32 `cbor:"5,keyasint,omitempty"`
 	// ConfigVersion rises with each change of the replicas or their roles, and when a replica is marked lost. It starts
 	// at 1.
-	ConfigVersion uint64
+	ConfigVersion uint64 `cbor:"6,keyasint,omitempty"`
 
 	// Lease is the present lease; zero if no node holds the range.
-	Lease vtop.Lease
+	Lease vtop.Lease `cbor:"7,keyasint,omitempty"`
 	// Started says that the epoch of the lease has started to serve: StartEpochs was applied.
-	Started bool
+	Started bool `cbor:"8,keyasint,omitempty"`
 	// GrantIndex is the Raft index at which the present lease was granted; fences include it. It is 0 without a lease.
-	GrantIndex uint64
+	GrantIndex uint64 `cbor:"9,keyasint,omitempty"`
 	// GrantedAt (Unix milliseconds) and GrantReason are for display only.
-	GrantedAt   int64
-	GrantReason string
+	GrantedAt   int64  `cbor:"10,keyasint,omitempty"`
+	GrantReason string `cbor:"11,keyasint,omitempty"`
 	// LastEpoch is the last epoch of this range. If no lease was ever granted, it is the number above which its epochs
 	// begin.
-	LastEpoch vtop.Epoch
+	LastEpoch vtop.Epoch `cbor:"12,keyasint,omitempty"`
 
 	// Epochs is the epoch table. Entries that the log start has made unnecessary are removed.
-	Epochs vtop.EpochTable
+	Epochs vtop.EpochTable `cbor:"13,keyasint,omitempty"`
 	// Floor is the offset below which all records are committed permanently (I1). Only RecoverRange can lower it.
-	Floor vtop.Offset
+	Floor vtop.Offset `cbor:"14,keyasint,omitempty"`
 	// LogStart is at or below Floor, and never falls.
-	LogStart vtop.Offset
+	LogStart vtop.Offset `cbor:"15,keyasint,omitempty"`
 	// SettleMark is the offset that QuorumPosition must reach before the voters may change again: the leader's log end
 	// when it proposed the last change, or the start of the present epoch.
-	SettleMark vtop.Offset
+	SettleMark vtop.Offset `cbor:"16,keyasint,omitempty"`
 	// QuorumPosition is the offset below which a majority of the present voters has all records durable, as reported
 	// under the present epoch and configuration; NoOffset before the first report.
-	QuorumPosition vtop.Offset
+	QuorumPosition vtop.Offset `cbor:"17,keyasint,omitempty"`
 	// LogEnd is the leader's log end as last reported; for display only.
-	LogEnd vtop.Offset
+	LogEnd vtop.Offset `cbor:"18,keyasint,omitempty"`
 	// CatalogueEnd is the end of the last segment that was added to the catalogue; 0 if there was none. Only RecoverRange
 	// can lower it.
-	CatalogueEnd vtop.Offset
-	Compaction   Compaction
+	CatalogueEnd vtop.Offset `cbor:"19,keyasint,omitempty"`
+	Compaction   Compaction  `cbor:"20,keyasint,omitempty"`
 	// Acked lists how far voters have acknowledged the log, by replica id: see AckedBy.
-	Acked []ReplicaEnd
+	Acked []ReplicaEnd `cbor:"21,keyasint,omitempty"`
 
-	Changes []LeaseChange
-	Losses  []Loss
+	Changes []LeaseChange `cbor:"22,keyasint,omitempty"`
+	Losses  []Loss        `cbor:"23,keyasint,omitempty"`
 	// LostOffsets are the recoveries from a lost majority.
-	LostOffsets []LostOffsets
+	LostOffsets []LostOffsets `cbor:"24,keyasint,omitempty"`
 }
 
 // ReplicaEnd is an offset of one replica's log.
 type ReplicaEnd struct {
-	ID  vtop.ReplicaID
-	End vtop.Offset
+	ID  vtop.ReplicaID `cbor:"1,keyasint,omitempty"`
+	End vtop.Offset    `cbor:"2,keyasint,omitempty"`
 }
 
 // AckedBy returns the offset below which the replica must have every record on its disk: it has acknowledged them as
@@ -406,28 +411,29 @@ func (r *Range) clone() *Range {
 // Segment is one entry of the catalogue of sealed segments. It never changes, and its bytes are the same on every
 // replica (I9). Compaction replaces it by a segment of a higher generation.
 type Segment struct {
-	Range vtop.Range
+	Range vtop.Range `cbor:"1,keyasint,omitempty"`
 	// Base is the offset of its first record, End the one after its last.
-	Base, End vtop.Offset
+	Base vtop.Offset `cbor:"2,keyasint,omitempty"`
+	End  vtop.Offset `cbor:"3,keyasint,omitempty"`
 	// Bytes is the length of its file.
-	Bytes int64
+	Bytes int64 `cbor:"4,keyasint,omitempty"`
 	// Root is the BLAKE3 root of its manifest.
-	Root [32]byte
+	Root [32]byte `cbor:"5,keyasint,omitempty"`
 	// Generation is 0 unless compaction wrote the segment.
-	Generation uint32
+	Generation uint32 `cbor:"6,keyasint,omitempty"`
 	// Epoch is the epoch in which it was registered.
-	Epoch vtop.Epoch
+	Epoch vtop.Epoch `cbor:"7,keyasint,omitempty"`
 	// SealedAt is the time from which retention counts, in Unix milliseconds.
-	SealedAt int64
+	SealedAt int64 `cbor:"8,keyasint,omitempty"`
 }
 
 // Tombstone remains of a deleted topic. It proves that the topic's directories may be deleted.
 type Tombstone struct {
-	Topic vtop.TopicID
-	Name  string
+	Topic vtop.TopicID `cbor:"1,keyasint,omitempty"`
+	Name  string       `cbor:"2,keyasint,omitempty"`
 	// Index is the Raft index of the deletion. DeletedAt is for display only: Unix milliseconds.
-	Index     uint64
-	DeletedAt int64
+	Index     uint64 `cbor:"3,keyasint,omitempty"`
+	DeletedAt int64  `cbor:"4,keyasint,omitempty"`
 }
 
 // Limits (I13). A command that would exceed one is refused with CodeLimit. Histories drop their oldest entry instead.

@@ -117,9 +117,9 @@ func (c Code) String() string {
 //	CodeReplicaLost, CodeRestoredCopy → vtop.ErrReplicaLost
 //	CodeNotBootstrapped, CodeNotStarted, CodeNotSettled → vtop.ErrNotReady
 type Refusal struct {
-	Code Code
+	Code Code `cbor:"1,keyasint,omitempty"`
 	// Message has the values found and expected.
-	Message string
+	Message string `cbor:"2,keyasint,omitempty"`
 }
 
 // Error implements error.
@@ -150,21 +150,30 @@ func refusef(code Code, format string, args ...any) *Refusal {
 // Outcome is the result of applying one command, the same on every node.
 type Outcome struct {
 	// Index is the Raft index of the command. A node that has waited for it (Machine.WaitApplied) sees the effect.
-	Index uint64
+	Index uint64 `cbor:"1,keyasint,omitempty"`
 	// Refusal says why the whole command had no effect; nil if it had one, or if an earlier copy of it had. Two codes do
 	// change the state: CodePending and CodeRestoredCopy, see RegisterNode.
-	Refusal *Refusal
+	Refusal *Refusal `cbor:"2,keyasint,omitempty"`
 	// Items are the results of the items of the command, in the same order. If one item is refused, the others still take
 	// effect.
-	Items []Item
+	Items []Item `cbor:"3,keyasint,omitempty"`
 	// Registration is the result of RegisterNode and AdmitPending, even if they are refused.
-	Registration Registration
+	Registration Registration `cbor:"4,keyasint,omitempty"`
 	// ReplicaID is the id that ChangeReplicas has assigned to a new learner. ConfigVersion is the new configuration
 	// version.
-	ReplicaID     vtop.ReplicaID
-	ConfigVersion uint64
+	ReplicaID     vtop.ReplicaID `cbor:"5,keyasint,omitempty"`
+	ConfigVersion uint64         `cbor:"6,keyasint,omitempty"`
 	// ProducerIDs is the result of AllocateProducerIDs.
-	ProducerIDs ProducerBlock
+	ProducerIDs ProducerBlock `cbor:"7,keyasint,omitempty"`
+}
+
+// eachItem applies the items of a command in order, and returns their results.
+func eachItem[T any](items []T, apply func(T) Item) Outcome {
+	results := make([]Item, len(items))
+	for i, item := range items {
+		results[i] = apply(item)
+	}
+	return Outcome{Items: results}
 }
 
 // Err returns the refusal as an error, or nil. It ignores the refusals in Items.
@@ -177,17 +186,17 @@ func (o Outcome) Err() error {
 
 // Item is the result of one item of a command.
 type Item struct {
-	Range vtop.Range
+	Range vtop.Range `cbor:"1,keyasint,omitempty"`
 	// Epoch is the epoch that a grant has assigned; for other commands, the one that the item named.
-	Epoch vtop.Epoch
+	Epoch vtop.Epoch `cbor:"2,keyasint,omitempty"`
 	// Repair is the job that an item of FillHoles has started, or that an item of another repair command named. Existing
 	// says that an active job already existed, and that Repair is its id.
-	Repair   RepairID
-	Existing bool
+	Repair   RepairID `cbor:"3,keyasint,omitempty"`
+	Existing bool     `cbor:"4,keyasint,omitempty"`
 	// Slot and Group are set for items about consumer groups.
-	Slot    Slot
-	Group   string
-	Refusal *Refusal
+	Slot    Slot     `cbor:"5,keyasint,omitempty"`
+	Group   string   `cbor:"6,keyasint,omitempty"`
+	Refusal *Refusal `cbor:"7,keyasint,omitempty"`
 }
 
 // Err returns the refusal as an error, or nil.
@@ -200,13 +209,13 @@ func (i Item) Err() error {
 
 // Registration is the registered owner of a node name after the command.
 type Registration struct {
-	Broker      vtop.BrokerID
-	Storage     vtop.StorageID
-	Incarnation vtop.Incarnation
+	Broker      vtop.BrokerID    `cbor:"1,keyasint,omitempty"`
+	Storage     vtop.StorageID   `cbor:"2,keyasint,omitempty"`
+	Incarnation vtop.Incarnation `cbor:"3,keyasint,omitempty"`
 }
 
 // ProducerBlock is a block of producer ids, [First, First+Count), that is allocated only once.
 type ProducerBlock struct {
-	First int64
-	Count int32
+	First int64 `cbor:"1,keyasint,omitempty"`
+	Count int32 `cbor:"2,keyasint,omitempty"`
 }

@@ -4,21 +4,18 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
-
-	"google.golang.org/protobuf/proto"
-
-	"github.com/vtop-log/vtop/fsm/fsmpb"
 )
 
 // ClientQuota limits how many bytes per second one client id may move on each node; 0 means no limit. It is immutable
 // once a State that contains it is published.
 type ClientQuota struct {
 	// Default is the quota of all client ids that have no quota of their own. Client is empty then.
-	Default bool
+	Default bool `cbor:"1,keyasint,omitempty"`
 	// Client is the client id. It need not be valid UTF-8.
-	Client string
+	Client string `cbor:"2,keyasint,omitempty"`
 	// Produce and Fetch are 0 to MaxQuota, and not both 0.
-	Produce, Fetch int64
+	Produce int64 `cbor:"3,keyasint,omitempty"`
+	Fetch   int64 `cbor:"4,keyasint,omitempty"`
 }
 
 // Limits of quotas (I13).
@@ -53,28 +50,6 @@ func (s *State) DefaultClientQuota() (*ClientQuota, bool) {
 		return nil, false
 	}
 	return s.quotas.Get(&ClientQuota{Default: true})
-}
-
-func (s *State) saveQuotas(out *recordWriter) {
-	for q := range s.ClientQuotas() {
-		out.record(recordQuota, &fsmpb.QuotaRecord{Default: q.Default, Client: []byte(q.Client), Produce: q.Produce,
-			Fetch: q.Fetch})
-	}
-}
-
-// quotaRecord is the part of record for quotas.
-func (l *loader) quotaRecord(kind byte, r *reader) (m proto.Message, fill func()) {
-	if kind != recordQuota {
-		return nil, nil
-	}
-	p := new(fsmpb.QuotaRecord)
-	return p, func() {
-		q := &ClientQuota{Default: p.GetDefault(), Client: string(p.GetClient()), Produce: p.GetProduce(),
-			Fetch: p.GetFetch()}
-		if _, twice := l.s.quotas.Set(q); twice {
-			r.fail("duplicate quota of client id %q", q.Client)
-		}
-	}
 }
 
 func (s *State) checkQuotas() error {

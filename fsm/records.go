@@ -2,242 +2,267 @@ package fsm
 
 import (
 	"fmt"
+	"iter"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/fsm/fsmpb"
 )
 
-// Conversion of the objects of a state to and from records.
+// The records of a snapshot: the objects of a state, without the indexes and counters that can be computed from them.
 
-func (s *State) putCluster() *fsmpb.ClusterRecord {
-	return &fsmpb.ClusterRecord{
-		Id: putUUID(s.cluster.ID), Level: uint32(s.cluster.Level), Generation: s.cluster.Generation,
-		CreatedAt: s.cluster.CreatedAt,
-		Index:     s.index, LastBroker: int32(s.lastBroker), LastReplica: uint64(s.lastReplica),
-		NextProducerId: s.nextProducerID, FirstEpoch: int32(s.firstEpoch), LastRepair: uint64(s.lastRepair),
-		Heal: putPause(s.cluster.Heal), Balance: putPause(s.cluster.Balance),
-		Recoveries: mapSlice(s.recoveries, putRecovery),
-	}
-}
+// The kinds of records, in the order in which they are saved.
+const (
+	recordEnd         = 0
+	recordCluster     = 1
+	recordNode        = 2
+	recordTopic       = 3
+	recordRange       = 4
+	recordSegment     = 5
+	recordTombstone   = 6
+	recordRepair      = 7
+	recordCoordinator = 8
+	recordGroup       = 9
+	recordMember      = 10
+	recordOffset      = 11
+	recordQuota       = 12
+	recordGroupLog    = 13
+	recordGroupConfig = 14
+)
 
-func (r *reader) cluster(s *State, p *fsmpb.ClusterRecord) {
-	s.cluster = Cluster{ID: r.uuid(p.GetId()), Level: Level(p.GetLevel()), Generation: p.GetGeneration(),
-		CreatedAt: p.GetCreatedAt()}
-	s.cluster.Heal, s.cluster.Balance = pause(p.GetHeal()), pause(p.GetBalance())
-	s.recoveries = mapSlice(p.GetRecoveries(), recoveryFrom)
-	s.lastRepair = RepairID(p.GetLastRepair())
-	s.index = p.GetIndex()
-	s.lastBroker, s.lastReplica = vtop.BrokerID(p.GetLastBroker()), vtop.ReplicaID(p.GetLastReplica())
-	s.nextProducerID, s.firstEpoch = p.GetNextProducerId(), vtop.Epoch(p.GetFirstEpoch())
-	if s.cluster.Level > LevelMax {
-		r.err = &Fault{Index: s.index,
-			Err: fmt.Errorf("the state has feature level %d, this build understands levels up to %d", s.cluster.Level, LevelMax)}
-	}
-}
-
-func putRecovery(r Recovery) *fsmpb.ClusterRecord_Recovery {
-	return &fsmpb.ClusterRecord_Recovery{
-		Generation: uint64(r.Generation), Node: string(r.Node),
-		Lost:      mapSlice(r.Lost, func(n vtop.NodeName) string { return string(n) }),
-		Truncated: int32(r.Truncated), Unavailable: int32(r.Unavailable), Index: r.Index, At: r.At,
-	}
-}
-
-func recoveryFrom(p *fsmpb.ClusterRecord_Recovery) Recovery {
-	return Recovery{
-		Generation: vtop.Generation(p.GetGeneration()), Node: vtop.NodeName(p.GetNode()),
-		Lost:      mapSlice(p.GetLost(), func(n string) vtop.NodeName { return vtop.NodeName(n) }),
-		Truncated: int(p.GetTruncated()), Unavailable: int(p.GetUnavailable()), Index: p.GetIndex(), At: p.GetAt(),
-	}
-}
-
-func putNode(n *Node) *fsmpb.NodeRecord {
-	p := &fsmpb.NodeRecord{
-		Name: string(n.Name), Broker: int32(n.Broker), Identity: putIdentity(n.Identity), State: uint32(n.State),
-		RegisteredAt: n.RegisteredAt,
-	}
-	if c := n.Pending; c != nil {
-		p.Pending = &fsmpb.NodeRecord_Claim{Identity: putIdentity(c.Identity), ClaimedAt: c.ClaimedAt}
-	}
-	return p
-}
-
-func (r *reader) node(s *State, p *fsmpb.NodeRecord) {
-	n := &Node{
-		Name: vtop.NodeName(p.GetName()), Broker: vtop.BrokerID(p.GetBroker()),
-		Identity: r.identity(p.GetIdentity()), State: NodeState(r.small(p.GetState())),
-		RegisteredAt: p.GetRegisteredAt(),
-	}
-	if c := p.GetPending(); c != nil {
-		n.Pending = &Claim{Identity: r.identity(c.GetIdentity()), ClaimedAt: c.GetClaimedAt()}
-	}
-	if _, twice := s.nodes.Set(n); twice {
-		r.fail("duplicate node %q", p.GetName())
-	}
-}
-
-func putTopic(t *Topic) *fsmpb.TopicRecord {
-	return &fsmpb.TopicRecord{
-		Id: putUUID(t.ID), Name: t.Name, Config: putConfig(t.Config), ConfigVersion: t.ConfigVersion,
-		Ranges: t.Ranges, CreatedAt: t.CreatedAt,
-	}
-}
-
-func (r *reader) topic(s *State, p *fsmpb.TopicRecord) {
-	t := &Topic{
-		ID: r.uuid(p.GetId()), Name: p.GetName(), Config: r.config(p.GetConfig()), ConfigVersion: p.GetConfigVersion(),
-		Ranges: p.GetRanges(), CreatedAt: p.GetCreatedAt(),
-	}
-	_, twice := s.topics.Set(t)
-	if _, named := s.names.Set(t.Name, t.ID); twice || named {
-		r.fail("duplicate topic %q (%s)", t.Name, t.ID)
-	}
-}
-
-func putRange(g *Range) *fsmpb.RangeRecord {
-	return &fsmpb.RangeRecord{
-		Id: putRangeID(g.ID), Target: putNodeNames(g.Target), Factor: g.Factor, TargetReason: g.TargetReason,
-		ConfigVersion: g.ConfigVersion,
-		Replicas: mapSlice(g.Replicas, func(rep Replica) *fsmpb.RangeRecord_Replica {
-			return &fsmpb.RangeRecord_Replica{Node: string(rep.Node), Id: uint64(rep.ID), Role: uint32(rep.Role), Lost: rep.Lost}
-		}),
-		Holder: string(g.Lease.Holder), Incarnation: uint64(g.Lease.Incarnation), Epoch: int32(g.Lease.Epoch),
-		Started:    g.Started,
-		GrantIndex: g.GrantIndex, GrantedAt: g.GrantedAt, GrantReason: g.GrantReason, LastEpoch: int32(g.LastEpoch),
-		Epochs: mapSlice(g.Epochs, func(e vtop.EpochStart) *fsmpb.RangeRecord_EpochStart {
-			return &fsmpb.RangeRecord_EpochStart{Epoch: int32(e.Epoch), Start: int64(e.Start)}
-		}),
-		Floor: int64(g.Floor), LogStart: int64(g.LogStart), SettleMark: int64(g.SettleMark),
-		QuorumPosition: int64(g.QuorumPosition), LogEnd: int64(g.LogEnd), CatalogueEnd: int64(g.CatalogueEnd),
-		Changes: mapSlice(g.Changes, func(c LeaseChange) *fsmpb.RangeRecord_LeaseChange {
-			return &fsmpb.RangeRecord_LeaseChange{
-				Event: uint32(c.Event), Epoch: int32(c.Epoch), Holder: string(c.Holder), Incarnation: uint64(c.Incarnation),
-				Reason: c.Reason, Index: c.Index, At: c.At,
-			}
-		}),
-		Losses: mapSlice(g.Losses, func(l Loss) *fsmpb.RangeRecord_Loss {
-			return &fsmpb.RangeRecord_Loss{Node: string(l.Replica.Node), ReplicaId: uint64(l.Replica.ID), Reason: l.Reason,
-				Index: l.Index, At: l.At}
-		}),
-		LostOffsets: mapSlice(g.LostOffsets, putLostOffsets),
-		Acked:       mapSlice(g.Acked, putReplicaEnd),
-		Compaction:  putCompaction(g.Compaction),
-	}
-}
-
-func (r *reader) rangeRecord(s *State, p *fsmpb.RangeRecord) {
-	id := r.rangeID(p.GetId())
-	g := &Range{
-		ID: id, Target: nodeNames(p.GetTarget()), Factor: p.GetFactor(), TargetReason: p.GetTargetReason(),
-		ConfigVersion: p.GetConfigVersion(),
-		Replicas:      mapSlice(p.GetReplicas(), r.replica),
-		Started:       p.GetStarted(), GrantIndex: p.GetGrantIndex(), GrantedAt: p.GetGrantedAt(),
-		GrantReason: p.GetGrantReason(),
-		LastEpoch:   vtop.Epoch(p.GetLastEpoch()),
-		Epochs: mapSlice(p.GetEpochs(), func(e *fsmpb.RangeRecord_EpochStart) vtop.EpochStart {
-			return vtop.EpochStart{Epoch: vtop.Epoch(e.GetEpoch()), Start: vtop.Offset(e.GetStart())}
-		}),
-		Floor: vtop.Offset(p.GetFloor()), LogStart: vtop.Offset(p.GetLogStart()), SettleMark: vtop.Offset(p.GetSettleMark()),
-		QuorumPosition: vtop.Offset(p.GetQuorumPosition()), LogEnd: vtop.Offset(p.GetLogEnd()),
-		CatalogueEnd: vtop.Offset(p.GetCatalogueEnd()),
-		Changes:      mapSlice(p.GetChanges(), r.leaseChange),
-		Losses:       mapSlice(p.GetLosses(), r.loss),
-		LostOffsets:  mapSlice(p.GetLostOffsets(), r.lostOffsets),
-		Acked:        mapSlice(p.GetAcked(), replicaEnd),
-		Compaction:   r.compaction(p.GetCompaction()),
-	}
-	if p.GetHolder() != "" {
-		g.Lease = vtop.Lease{
-			Range: id, Holder: vtop.NodeName(p.GetHolder()), Incarnation: vtop.Incarnation(p.GetIncarnation()),
-			Epoch: vtop.Epoch(p.GetEpoch()),
+func (s *State) saveRecords(out *recordWriter) {
+	out.record(recordCluster, s.clusterRecord())
+	saveAll(out, recordNode, s.Nodes())
+	saveAll(out, recordTopic, all(s.topics))
+	saveAll(out, recordRange, s.Ranges())
+	saveAll(out, recordSegment, all(s.segments))
+	saveAll(out, recordTombstone, s.Tombstones())
+	saveAll(out, recordRepair, s.Repairs())
+	for c := range s.Coordinators() {
+		if c.Epoch != vtop.NoEpoch { // the slot was granted at least once
+			out.record(recordCoordinator, c)
 		}
 	}
-	if _, twice := s.ranges.Set(g); twice {
-		r.fail("duplicate range %s", id)
-	}
-	for _, rep := range g.Replicas {
-		s.held.Set(nodeReplica{rep.Node, id, rep.ID})
-	}
-}
-
-func putReplicaEnd(e ReplicaEnd) *fsmpb.ReplicaEnd {
-	return &fsmpb.ReplicaEnd{ReplicaId: uint64(e.ID), End: int64(e.End)}
-}
-
-func replicaEnd(p *fsmpb.ReplicaEnd) ReplicaEnd {
-	return ReplicaEnd{ID: vtop.ReplicaID(p.GetReplicaId()), End: vtop.Offset(p.GetEnd())}
-}
-
-func (r *reader) replica(p *fsmpb.RangeRecord_Replica) Replica {
-	return Replica{
-		Replica: vtop.Replica{Node: vtop.NodeName(p.GetNode()), ID: vtop.ReplicaID(p.GetId())},
-		Role:    Role(r.small(p.GetRole())), Lost: p.GetLost(),
+	saveAll(out, recordGroup, s.Groups())
+	saveAll(out, recordMember, all(s.groups.members))
+	saveAll(out, recordOffset, all(s.groups.offsets))
+	saveAll(out, recordQuota, s.ClientQuotas())
+	saveAll(out, recordGroupLog, all(s.groups.log.byPosition))
+	for id, config := range s.GroupConfigs() {
+		out.record(recordGroupConfig, &groupConfigRecord{id, config})
 	}
 }
 
-func (r *reader) leaseChange(p *fsmpb.RangeRecord_LeaseChange) LeaseChange {
-	return LeaseChange{
-		Event: LeaseEvent(r.small(p.GetEvent())), Epoch: vtop.Epoch(p.GetEpoch()), Holder: vtop.NodeName(p.GetHolder()),
-		Incarnation: vtop.Incarnation(p.GetIncarnation()), Reason: p.GetReason(), Index: p.GetIndex(), At: p.GetAt(),
+func saveAll[T any](out *recordWriter, kind byte, objects iter.Seq[T]) {
+	for object := range objects {
+		out.record(kind, object)
 	}
 }
 
-func (r *reader) loss(p *fsmpb.RangeRecord_Loss) Loss {
-	return Loss{
-		Replica: vtop.Replica{Node: vtop.NodeName(p.GetNode()), ID: vtop.ReplicaID(p.GetReplicaId())},
-		Reason:  p.GetReason(), Index: p.GetIndex(), At: p.GetAt(),
+// loaders has, for each kind of record, the function that adds a record to a state that is not published yet.
+var loaders = [...]func(s *State, body []byte) error{
+	recordCluster:     decoding((*State).loadCluster),
+	recordNode:        decoding((*State).loadNode),
+	recordTopic:       decoding((*State).loadTopic),
+	recordRange:       decoding((*State).loadRange),
+	recordSegment:     decoding((*State).loadSegment),
+	recordTombstone:   decoding((*State).loadTombstone),
+	recordRepair:      decoding((*State).loadRepair),
+	recordCoordinator: decoding((*State).loadCoordinator),
+	recordGroup:       decoding((*State).loadGroup),
+	recordMember:      decoding((*State).loadMember),
+	recordOffset:      decoding((*State).loadOffset),
+	recordQuota:       decoding((*State).loadQuota),
+	recordGroupLog:    decoding((*State).loadGroupLogEntry),
+	recordGroupConfig: decoding((*State).loadGroupConfig),
+}
+
+// decoding returns a function that decodes the body of a record and calls load with it.
+func decoding[T any](load func(*State, *T) error) func(*State, []byte) error {
+	return func(s *State, body []byte) error {
+		record := new(T)
+		if err := unmarshal(body, record); err != nil {
+			return err
+		}
+		return load(s, record)
 	}
 }
 
-func putLostOffsets(l LostOffsets) *fsmpb.RangeRecord_LostOffsets {
-	return &fsmpb.RangeRecord_LostOffsets{
-		From: int64(l.From), To: int64(l.To), Epoch: int32(l.Epoch), Node: string(l.Kept.Node), ReplicaId: uint64(l.Kept.ID),
-		Floor: int64(l.Floor), Reason: l.Reason, Index: l.Index, At: l.At,
+// loadRecord adds one record. previous is the kind of the record before it, or 0. Kinds never decrease, and the cluster
+// is the first record and the only one of its kind.
+func (s *State) loadRecord(previous, kind byte, body []byte) error {
+	if kind < previous || (kind == recordCluster) != (previous == 0) {
+		return fmt.Errorf("record of kind %d after kind %d: out of order", kind, previous)
+	}
+	if int(kind) >= len(loaders) {
+		return fmt.Errorf("unknown record kind %d: this build knows kinds up to %d", kind, len(loaders)-1)
+	}
+	if err := loaders[kind](s, body); err != nil {
+		return fmt.Errorf("kind %d: %w", kind, err)
+	}
+	return nil
+}
+
+// clusterRecord has the fields of a State that are not in any table.
+type clusterRecord struct {
+	Index          uint64         `cbor:"1,keyasint,omitempty"`
+	Cluster        Cluster        `cbor:"2,keyasint,omitempty"`
+	Recoveries     []Recovery     `cbor:"3,keyasint,omitempty"`
+	LastBroker     vtop.BrokerID  `cbor:"4,keyasint,omitempty"`
+	LastReplica    vtop.ReplicaID `cbor:"5,keyasint,omitempty"`
+	LastRepair     RepairID       `cbor:"6,keyasint,omitempty"`
+	NextProducerID int64          `cbor:"7,keyasint,omitempty"`
+	FirstEpoch     vtop.Epoch     `cbor:"8,keyasint,omitempty"`
+}
+
+func (s *State) clusterRecord() *clusterRecord {
+	return &clusterRecord{
+		Index: s.index, Cluster: s.cluster, Recoveries: s.recoveries,
+		LastBroker: s.lastBroker, LastReplica: s.lastReplica, LastRepair: s.lastRepair,
+		NextProducerID: s.nextProducerID, FirstEpoch: s.firstEpoch,
 	}
 }
 
-func (r *reader) lostOffsets(p *fsmpb.RangeRecord_LostOffsets) LostOffsets {
-	return LostOffsets{
-		From: vtop.Offset(p.GetFrom()), To: vtop.Offset(p.GetTo()), Epoch: vtop.Epoch(p.GetEpoch()),
-		Kept:  vtop.Replica{Node: vtop.NodeName(p.GetNode()), ID: vtop.ReplicaID(p.GetReplicaId())},
-		Floor: vtop.Offset(p.GetFloor()), Reason: p.GetReason(), Index: p.GetIndex(), At: p.GetAt(),
+func (s *State) loadCluster(c *clusterRecord) error {
+	if c.Cluster.Level > LevelMax {
+		return &Fault{Index: c.Index, Err: fmt.Errorf("the state has feature level %d, this build understands levels up "+
+			"to %d", c.Cluster.Level, LevelMax)}
 	}
+	s.index, s.cluster, s.recoveries = c.Index, c.Cluster, c.Recoveries
+	s.lastBroker, s.lastReplica, s.lastRepair = c.LastBroker, c.LastReplica, c.LastRepair
+	s.nextProducerID, s.firstEpoch = c.NextProducerID, c.FirstEpoch
+	return nil
 }
 
-func putSegment(s *Segment) *fsmpb.SegmentRecord {
-	return &fsmpb.SegmentRecord{
-		Range: putRangeID(s.Range), Base: int64(s.Base), End: int64(s.End), Bytes: s.Bytes,
-		Root: s.Root[:], Epoch: int32(s.Epoch), SealedAt: s.SealedAt, Generation: s.Generation,
+func (s *State) loadNode(n *Node) error {
+	if _, twice := s.nodes.Set(n); twice {
+		return fmt.Errorf("duplicate node %q", n.Name)
 	}
+	return nil
 }
 
-func (r *reader) segment(s *State, p *fsmpb.SegmentRecord) {
-	_, twice := s.segments.Set(&Segment{
-		Range: r.rangeID(p.GetRange()), Base: vtop.Offset(p.GetBase()), End: vtop.Offset(p.GetEnd()), Bytes: p.GetBytes(),
-		Root: r.root(p.GetRoot()), Epoch: vtop.Epoch(p.GetEpoch()), SealedAt: p.GetSealedAt(),
-		Generation: p.GetGeneration(),
-	})
-	if twice {
-		r.fail("duplicate segment %d", p.GetBase())
+func (s *State) loadTopic(t *Topic) error {
+	_, twice := s.topics.Set(t)
+	if _, named := s.names.Set(t.Name, t.ID); twice || named {
+		return fmt.Errorf("duplicate topic %q (%s)", t.Name, t.ID)
 	}
+	return nil
 }
 
-func putTombstone(t *Tombstone) *fsmpb.TombstoneRecord {
-	return &fsmpb.TombstoneRecord{Topic: putUUID(t.Topic), Name: t.Name, Index: t.Index, DeletedAt: t.DeletedAt}
+func (s *State) loadRange(r *Range) error {
+	if _, twice := s.ranges.Set(r); twice {
+		return fmt.Errorf("duplicate range %s", r.ID)
+	}
+	for _, rep := range r.Replicas {
+		s.held.Set(nodeReplica{rep.Node, r.ID, rep.ID})
+	}
+	return nil
 }
 
-func (r *reader) tombstone(s *State, p *fsmpb.TombstoneRecord) {
-	t := &Tombstone{Topic: r.uuid(p.GetTopic()), Name: p.GetName(), Index: p.GetIndex(), DeletedAt: p.GetDeletedAt()}
+func (s *State) loadSegment(seg *Segment) error {
+	if _, twice := s.segments.Set(seg); twice {
+		return fmt.Errorf("duplicate segment %d", seg.Base)
+	}
+	return nil
+}
+
+func (s *State) loadTombstone(t *Tombstone) error {
 	_, twice := s.tombstones.Set(t)
 	if _, same := s.tombstonesByIndex.Set(t.Index, t.Topic); twice || same {
-		r.fail("duplicate tombstone %s (index %d)", t.Topic, t.Index)
+		return fmt.Errorf("duplicate tombstone %s (index %d)", t.Topic, t.Index)
 	}
+	return nil
 }
 
-func putPause(p Pause) *fsmpb.Pause {
-	return &fsmpb.Pause{Paused: p.Paused, Why: p.Why, Index: p.Index, At: p.At}
+func (s *State) loadRepair(j *RepairJob) error {
+	if _, twice := s.Repair(j.ID); twice {
+		return fmt.Errorf("duplicate repair job %d", j.ID)
+	}
+	s.setRepair(j)
+	return nil
 }
 
-func pause(p *fsmpb.Pause) Pause {
-	return Pause{Paused: p.GetPaused(), Why: p.GetWhy(), Index: p.GetIndex(), At: p.GetAt()}
+func (s *State) loadCoordinator(c *Coordinator) error {
+	if c.Slot < 0 || c.Slot >= GroupSlots {
+		return fmt.Errorf("coordinator slot %d: must be 0 to %d", c.Slot, GroupSlots-1)
+	}
+	if s.Coordinator(c.Slot).Epoch != vtop.NoEpoch {
+		return fmt.Errorf("duplicate coordinator slot %d", c.Slot)
+	}
+	s.groups.coordinators[c.Slot] = c
+	return nil
+}
+
+func (s *State) loadGroup(g *Group) error {
+	g.Slot, g.Bytes = GroupSlot(g.ID), g.GroupHeader.bytes(g.ID)
+	s.groups.bytes += g.Bytes
+	if _, twice := s.groups.all.Set(g); twice {
+		return fmt.Errorf("duplicate group %q", g.ID)
+	}
+	return nil
+}
+
+// loadMember adds a member to its group. The group is not published yet, so it may be changed.
+func (s *State) loadMember(m *groupMember) error {
+	g, ok := s.Group(m.Group)
+	if !ok {
+		return fmt.Errorf("member of unknown group %q", m.Group)
+	}
+	if m.GroupMember == nil {
+		return fmt.Errorf("empty member of group %q", g.ID)
+	}
+	g.Members++
+	g.Bytes += m.bytes()
+	s.groups.bytes += m.bytes()
+	if _, twice := s.groups.members.Set(groupMember{g.ID, m.GroupMember}); twice {
+		return fmt.Errorf("duplicate member %q of group %q", m.ID, g.ID)
+	}
+	return nil
+}
+
+func (s *State) loadOffset(o *groupOffset) error {
+	g, ok := s.Group(o.Group)
+	if !ok {
+		return fmt.Errorf("offset of unknown group %q", o.Group)
+	}
+	o.Group = g.ID // share the name, as the state that was saved did
+	g.Offsets++
+	s.groups.bytes += o.bytes()
+	if _, twice := s.groups.offsets.Set(o); twice {
+		return fmt.Errorf("duplicate offset of group %q for range %s", g.ID, o.Range)
+	}
+	s.groups.byRange.Set(o)
+	return nil
+}
+
+func (s *State) loadQuota(q *ClientQuota) error {
+	if _, twice := s.quotas.Set(q); twice {
+		return fmt.Errorf("duplicate quota of client id %q", q.Client)
+	}
+	return nil
+}
+
+func (s *State) loadGroupLogEntry(e *GroupLogEntry) error {
+	// Share the names, as the state that was saved did.
+	if g, ok := s.Group(e.Group); ok {
+		e.Group = g.ID
+	}
+	if t, ok := s.TopicByName(e.Topic); ok {
+		e.Topic = t.Name
+	}
+	e.slot = GroupSlot(e.Group)
+	if s.groups.log.put(e) {
+		return fmt.Errorf("duplicate key %+v in the group log", e.GroupLogKey)
+	}
+	return nil
+}
+
+type groupConfigRecord struct {
+	Group  string            `cbor:"1,keyasint,omitempty"`
+	Config map[string]string `cbor:"2,keyasint,omitempty"`
+}
+
+func (s *State) loadGroupConfig(c *groupConfigRecord) error {
+	if _, twice := s.groups.configs.Set(c.Group, c.Config); twice {
+		return fmt.Errorf("duplicate settings of group %q", c.Group)
+	}
+	return nil
 }

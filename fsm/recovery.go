@@ -23,18 +23,19 @@ const (
 // Recovery records that the metadata was rebuilt from one node's disk, after most Raft voters were permanently lost.
 type Recovery struct {
 	// Generation is the generation of the cluster after the recovery.
-	Generation vtop.Generation
+	Generation vtop.Generation `cbor:"1,keyasint,omitempty"`
 	// Node is the node whose disk the metadata came from.
-	Node vtop.NodeName
+	Node vtop.NodeName `cbor:"2,keyasint,omitempty"`
 	// Lost lists the nodes that were given up.
-	Lost []vtop.NodeName
+	Lost []vtop.NodeName `cbor:"3,keyasint,omitempty"`
 	// Truncated is the number of ranges that continue from one replica without a majority, and may lack acknowledged
 	// records. Unavailable is the number of ranges without a usable replica, or with several of which an operator has to
 	// choose one.
-	Truncated, Unavailable int
+	Truncated   int `cbor:"4,keyasint,omitempty"`
+	Unavailable int `cbor:"5,keyasint,omitempty"`
 	// Index is the Raft index of the recovery. At is for display only: Unix milliseconds.
-	Index uint64
-	At    int64
+	Index uint64 `cbor:"6,keyasint,omitempty"`
+	At    int64  `cbor:"7,keyasint,omitempty"`
 }
 
 // Survivor describes the data directory that the metadata is recovered from.

@@ -124,53 +124,54 @@ func (o RepairOutcome) String() string {
 type Transfer struct {
 	// SealTail makes the leader seal the end of its log first, so that sealed segments contain everything up to its log
 	// end.
-	SealTail bool
+	SealTail bool `cbor:"1,keyasint,omitempty"`
 	// Sources lists the nodes to copy from, at most MaxRepairSources. If it is empty, the destination chooses.
-	Sources []vtop.NodeName
+	Sources []vtop.NodeName `cbor:"2,keyasint,omitempty"`
 	// MaxRate is in bytes per second; 0 uses the normal budget, which gives priority to clients.
-	MaxRate int64
-	Origin  RepairOrigin
+	MaxRate int64        `cbor:"3,keyasint,omitempty"`
+	Origin  RepairOrigin `cbor:"4,keyasint,omitempty"`
 	// Reason is displayed to operators.
-	Reason string
+	Reason string `cbor:"5,keyasint,omitempty"`
 }
 
 // DroppedSource is a source that a repair has stopped using.
 type DroppedSource struct {
-	Node   vtop.NodeName
-	Reason string
+	Node   vtop.NodeName `cbor:"1,keyasint,omitempty"`
+	Reason string        `cbor:"2,keyasint,omitempty"`
 }
 
 // RepairProgress is the state of a job as reported by its destination. Each update replaces all of it.
 type RepairProgress struct {
 	// Epoch is the epoch of the leader that has provided the list of sealed segments; NoEpoch before that.
-	Epoch vtop.Epoch
+	Epoch vtop.Epoch `cbor:"1,keyasint,omitempty"`
 	// SealedEnd is the end of the sealed segments to copy; NoOffset until it is known.
-	SealedEnd vtop.Offset
+	SealedEnd vtop.Offset `cbor:"2,keyasint,omitempty"`
 	// RecordsSealed is the number of records that were sealed for this job.
-	RecordsSealed int64
+	RecordsSealed int64 `cbor:"3,keyasint,omitempty"`
 	// Segments is the number of segments that the replica needs, including those that need not be copied.
-	Segments   int32
-	BytesTotal int64
-	BytesDone  int64
+	Segments   int32 `cbor:"4,keyasint,omitempty"`
+	BytesTotal int64 `cbor:"5,keyasint,omitempty"`
+	BytesDone  int64 `cbor:"6,keyasint,omitempty"`
 	// CopiedTo is the offset up to which the destination has everything from the log start on. Retention keeps the
 	// rest; see RepairJob.Keeps.
-	CopiedTo vtop.Offset
+	CopiedTo vtop.Offset `cbor:"7,keyasint,omitempty"`
 	// BytesPerSecond is the rate at UpdatedAt; 0 after the job has ended.
-	BytesPerSecond int64
+	BytesPerSecond int64 `cbor:"8,keyasint,omitempty"`
 	// ActiveSources lists the sources in use; after the transfer, those from which data was copied.
-	ActiveSources  []vtop.NodeName
-	DroppedSources []DroppedSource
-	LastError      string
+	ActiveSources  []vtop.NodeName `cbor:"9,keyasint,omitempty"`
+	DroppedSources []DroppedSource `cbor:"10,keyasint,omitempty"`
+	LastError      string          `cbor:"11,keyasint,omitempty"`
 	// Waiting says why the job makes no progress; empty if it does or has ended.
-	Waiting string
-	Outcome RepairOutcome
+	Waiting string        `cbor:"12,keyasint,omitempty"`
+	Outcome RepairOutcome `cbor:"13,keyasint,omitempty"`
 	// Cause says why the outcome is not OutcomeHealthy.
-	Cause string
+	Cause string `cbor:"14,keyasint,omitempty"`
 	// LogEnd, Floor, Gap and Voter were measured on the destination (I12). LogEnd and Floor are NoOffset until then. Gap
 	// is the number of missing offsets.
-	LogEnd, Floor vtop.Offset
-	Gap           int64
-	Voter         bool
+	LogEnd vtop.Offset `cbor:"15,keyasint,omitempty"`
+	Floor  vtop.Offset `cbor:"16,keyasint,omitempty"`
+	Gap    int64       `cbor:"17,keyasint,omitempty"`
+	Voter  bool        `cbor:"18,keyasint,omitempty"`
 }
 
 // NewRepairProgress returns the progress of a job that has not started.
@@ -181,35 +182,37 @@ func NewRepairProgress() RepairProgress {
 // RepairJob creates one replica on a node of a range's target (SetTargets), or replaces the damaged segments of an
 // existing replica (FillHoles). The destination does the work and reports its progress.
 type RepairJob struct {
-	ID    RepairID
-	Range vtop.Range
+	ID    RepairID   `cbor:"1,keyasint,omitempty"`
+	Range vtop.Range `cbor:"2,keyasint,omitempty"`
 	// Destination is the node to repair the replica on.
-	Destination vtop.NodeName
+	Destination vtop.NodeName `cbor:"3,keyasint,omitempty"`
 	// Replace is the node whose voter the new replica replaces. It is Destination if that node's own voter is lost, and
 	// empty if no voter is replaced.
-	Replace vtop.NodeName
+	Replace vtop.NodeName `cbor:"4,keyasint,omitempty"`
 	// Holes says that the job only replaces damaged sealed segments, and that the replica stays.
-	Holes bool
+	Holes bool `cbor:"5,keyasint,omitempty"`
 	// RaisedFactor says that the replication factor was raised by one for this replica. If the job is cancelled, the
 	// factor is lowered again.
-	RaisedFactor bool
+	RaisedFactor bool `cbor:"6,keyasint,omitempty"`
 	// Replica is the id of the replica that is repaired; 0 until the leader has added it.
-	Replica vtop.ReplicaID
-	Transfer
+	Replica  vtop.ReplicaID `cbor:"7,keyasint,omitempty"`
+	Transfer `cbor:"8,keyasint,omitempty"`
 	// Name is the name of the range when the job was created. It remains when the topic is deleted.
-	Name string
-	Step RepairStep
+	Name string     `cbor:"9,keyasint,omitempty"`
+	Step RepairStep `cbor:"10,keyasint,omitempty"`
 	// StepVersion rises with each change of Step and when the job starts again. It starts at 1.
-	StepVersion uint64
+	StepVersion uint64 `cbor:"11,keyasint,omitempty"`
 	// Attempts is the number of times that the job has started, from 1.
-	Attempts uint32
-	RepairProgress
+	Attempts       uint32 `cbor:"12,keyasint,omitempty"`
+	RepairProgress `cbor:"13,keyasint,omitempty"`
 	// Overtaken is the reason why retention deleted records that the job still had to copy; empty if it did not.
-	Overtaken string
+	Overtaken string `cbor:"14,keyasint,omitempty"`
 	// Created and Ended are the Raft indexes at which the job was created and ended; Ended is 0 while it is active.
-	Created, Ended uint64
+	Created uint64 `cbor:"15,keyasint,omitempty"`
+	Ended   uint64 `cbor:"16,keyasint,omitempty"`
 	// CreatedAt and UpdatedAt are for display only: Unix milliseconds.
-	CreatedAt, UpdatedAt int64
+	CreatedAt int64 `cbor:"17,keyasint,omitempty"`
+	UpdatedAt int64 `cbor:"18,keyasint,omitempty"`
 }
 
 // Active reports whether the job has not ended.

@@ -217,9 +217,8 @@ func TestRepairs_SaveAndLoadEveryField(t *testing.T) {
 		t.Errorf("%d objects saved, %d loaded", len(a), len(b))
 	}
 	compareGolden(t, "testdata/snapshot_repair.golden", []byte(hex.EncodeToString(saved)+"\n"))
-	first, _ := s.Repair(1)
-	job := putRepair(first)
-	twice := rewrite(func(w *recordWriter) { w.record(recordCluster, s.putCluster()) },
+	job, _ := s.Repair(1)
+	twice := rewrite(func(w *recordWriter) { w.record(recordCluster, s.clusterRecord()) },
 		func(w *recordWriter) { w.record(recordRepair, job) }, func(w *recordWriter) { w.record(recordRepair, job) })
 	if _, err := Load(bytes.NewReader(twice)); err == nil || !strings.Contains(err.Error(), "duplicate repair job 1") {
 		t.Errorf("one job twice: %v", err)

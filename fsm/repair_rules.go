@@ -219,5 +219,5 @@ func (t *tx) endRepairsTo(node vtop.NodeName) {
 }
 
 // Clip shortens a text to MaxText bytes, the limit for commands. It also removes bytes that are not valid UTF-8,
-// because protobuf refuses them: a character that was cut, or text from a peer.
+// because commands refuse them: a character that was cut, or text from a peer.
 func Clip(s string) string { return strings.ToValidUTF8(s[:min(len(s), MaxText)], "") }

@@ -2,7 +2,9 @@ package fsm
 
 import (
 	"errors"
+	"maps"
 	"slices"
+	"unicode/utf8"
 
 	"github.com/vtop-log/vtop"
 )
@@ -41,13 +43,23 @@ func (s *shape) atMost(what string, n, limit int) {
 	}
 }
 
+// utf8 requires valid UTF-8 of at most limit bytes. Other nodes and the admin API receive these strings in protobuf
+// messages and JSON, which allow nothing else.
+func (s *shape) utf8(field, v string, limit int) {
+	if len(v) > limit {
+		s.atMost("length of "+field, len(v), limit)
+	} else if !utf8.ValidString(v) {
+		s.must(false, "%s %q is not valid UTF-8", field, v)
+	}
+}
+
 // name requires 1 to MaxName bytes.
 func (s *shape) name(field, v string) {
 	s.must(v != "", "%s is empty", field)
-	s.atMost("length of "+field, len(v), MaxName)
+	s.utf8(field, v, MaxName)
 }
 
-func (s *shape) text(field, v string) { s.atMost("length of "+field, len(v), MaxText) }
+func (s *shape) text(field, v string) { s.utf8(field, v, MaxText) }
 
 func (s *shape) node(v vtop.NodeName) { s.name("node name", string(v)) }
 
@@ -72,7 +84,7 @@ func (s *shape) items(n int) {
 
 func (s *shape) addresses(a Addresses) {
 	for _, v := range []string{a.Kafka, a.Peer, a.Gossip, a.Admin} {
-		s.atMost("length of an address", len(v), MaxName)
+		s.utf8("an address", v, MaxName)
 	}
 }
 
@@ -83,15 +95,15 @@ func (s *shape) identity(id Identity) {
 	s.uuid("boot nonce", id.BootNonce)
 	s.must(id.MaxLevel > 0, "max level is 0")
 	s.addresses(id.Addresses)
-	s.atMost("length of rack", len(id.Rack), MaxName)
+	s.utf8("rack", id.Rack, MaxName)
 	s.text("version", id.Version)
 }
 
 func (s *shape) config(config map[string]string) {
 	s.atMost("configuration keys", len(config), MaxConfigKeys)
-	for _, k := range sortedKeys(config) { // sorted, so that every node reports the same key
+	for _, k := range slices.Sorted(maps.Keys(config)) { // sorted, so that every node reports the same key
 		s.name("configuration key", k)
-		s.atMost("length of configuration value "+k, len(config[k]), MaxValue)
+		s.utf8("configuration value "+k, config[k], MaxValue)
 	}
 }
 
