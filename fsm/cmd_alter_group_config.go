@@ -1,7 +1,5 @@
 package fsm
 
-import "maps"
-
 // AlterGroupConfig sets and deletes settings of a group id. The proposer checks keys and values (package group); the
 // state machine only limits their number and length.
 //
@@ -25,23 +23,13 @@ func (c *AlterGroupConfig) Check() error {
 	var s shape
 	s.must(c.Group != "", "group id is empty")
 	s.atMost("length of group id", len(c.Group), MaxGroupName)
-	s.config(c.Set)
-	s.atMost("keys to delete", len(c.Delete), MaxConfigKeys)
-	for _, k := range c.Delete {
-		s.name("configuration key", k)
-	}
+	s.configChange(c.Set, c.Delete)
 	return s.err()
 }
 
 // Result returns the settings that the group would have if the command were applied to a state.
 func (c *AlterGroupConfig) Result(s *State) map[string]string {
-	config := map[string]string{}
-	maps.Copy(config, s.GroupConfig(c.Group))
-	for _, k := range c.Delete {
-		delete(config, k)
-	}
-	maps.Copy(config, c.Set)
-	return config
+	return changedConfig(s.GroupConfig(c.Group), c.Set, c.Delete)
 }
 
 func (c *AlterGroupConfig) apply(t *tx) (out Outcome) {

@@ -31,11 +31,7 @@ func (c *AlterTopicConfig) Op() Op { return OpAlterTopicConfig }
 func (c *AlterTopicConfig) Check() error {
 	var s shape
 	s.uuid("topic id", c.Topic)
-	s.config(c.Set)
-	s.atMost("keys to delete", len(c.Delete), MaxConfigKeys)
-	for _, k := range c.Delete {
-		s.name("configuration key", k)
-	}
+	s.configChange(c.Set, c.Delete)
 	return s.err()
 }
 
@@ -48,12 +44,7 @@ func (c *AlterTopicConfig) apply(t *tx) Outcome {
 		return Outcome{Refusal: refusef(CodeStaleConfig, "configuration of topic %q is at version %d, expected %d", old.Name,
 			old.ConfigVersion, c.Expected)}
 	}
-	config := make(map[string]string, len(old.Config)+len(c.Set))
-	maps.Copy(config, old.Config)
-	for _, k := range c.Delete {
-		delete(config, k)
-	}
-	maps.Copy(config, c.Set)
+	config := changedConfig(old.Config, c.Set, c.Delete)
 	if len(config) > MaxConfigKeys {
 		return Outcome{Refusal: refusef(CodeLimit, "topic %q would have %d configuration keys, at most %d", old.Name,
 			len(config), MaxConfigKeys)}

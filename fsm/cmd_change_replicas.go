@@ -20,20 +20,15 @@ const (
 	RemoveLearner
 )
 
-// String names the change.
-func (c ReplicaChange) String() string {
-	switch c {
-	case AddLearner:
-		return "add learner"
-	case PromoteLearner:
-		return "promote learner"
-	case RemoveVoter:
-		return "remove voter"
-	case RemoveLearner:
-		return "remove learner"
-	}
-	return "unknown"
+var replicaChangeNames = []string{
+	AddLearner:     "add learner",
+	PromoteLearner: "promote learner",
+	RemoveVoter:    "remove voter",
+	RemoveLearner:  "remove learner",
 }
+
+// String names the change.
+func (c ReplicaChange) String() string { return nameOf(c, replicaChangeNames) }
 
 // ChangeReplicas changes one replica of a range.
 //

@@ -1,6 +1,10 @@
 package fsm
 
-import "github.com/vtop-log/vtop"
+import (
+	"slices"
+
+	"github.com/vtop-log/vtop"
+)
 
 // LimitSealTimes corrects the seal times of segments that were sealed while the leader's clock was ahead. Without the
 // correction, retention would keep them for too long.
@@ -34,17 +38,13 @@ func (c *LimitSealTimes) apply(t *tx) Outcome {
 	if _, refusal := t.leading(c.Range, c.Epoch, 0); refusal != nil {
 		return Outcome{Refusal: refusal}
 	}
-	var late []*Segment
-	for seg := range t.s.Catalogue(c.Range) {
+	for _, seg := range slices.Collect(t.s.Catalogue(c.Range)) {
 		if seg.SealedAt > c.Latest {
-			late = append(late, seg)
+			limited := *seg
+			limited.SealedAt = c.Latest
+			t.s.segments.Set(&limited)
+			t.ranges[c.Range] = struct{}{}
 		}
-	}
-	for _, seg := range late {
-		limited := *seg
-		limited.SealedAt = c.Latest
-		t.s.segments.Set(&limited)
-		t.ranges[c.Range] = struct{}{}
 	}
 	return Outcome{}
 }

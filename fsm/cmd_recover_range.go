@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/vtop-log/vtop"
@@ -201,15 +202,9 @@ func (r *Range) targetWith(node vtop.NodeName) {
 // cutCatalogue removes the catalogue entries of a range that end above end. It returns the base of the first one
 // removed, or the highest possible offset if there was none.
 func (t *tx) cutCatalogue(id vtop.Range, end vtop.Offset) vtop.Offset {
-	first := vtop.Offset(1<<63 - 1)
-	var gone []*Segment
-	for seg := range t.s.Catalogue(id) {
-		if seg.End > end {
-			first = min(first, seg.Base)
-			gone = append(gone, seg)
-		}
-	}
-	for _, seg := range gone {
+	first := vtop.Offset(math.MaxInt64)
+	for _, seg := range t.s.SegmentsIn(id, end, math.MaxInt64) {
+		first = min(first, seg.Base)
 		t.s.segments.Delete(seg)
 	}
 	return first

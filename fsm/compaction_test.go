@@ -38,8 +38,8 @@ func TestCompactSegments_ReplacesItsInputs(t *testing.T) {
 	w.refused(first, CodeConflict)
 	w.ok(compactionOf(w.rng(r0), slices.Collect(w.s.Catalogue(r0))...))
 	out, _ := w.s.SegmentAt(r0, 15)
-	if w.s.SegmentCount() != 1 || out.End != 30 || out.Generation != 2 || out.SealedAt != in[2].SealedAt {
-		t.Errorf("%d segments, the first is %+v", w.s.SegmentCount(), out)
+	if w.s.segments.Len() != 1 || out.End != 30 || out.Generation != 2 || out.SealedAt != in[2].SealedAt {
+		t.Errorf("%d segments, the first is %+v", w.s.segments.Len(), out)
 	}
 	if c := w.rng(r0).Compaction; c.End != 30 || c.SavedBytes != in[0].Bytes+in[1].Bytes+in[2].Bytes-1 {
 		t.Errorf("compaction state %+v", c)
@@ -91,8 +91,8 @@ func TestAdoptSegment_RestoresOnlyWhatARecoveryCanHaveLost(t *testing.T) {
 	w.ok(adopt("n1", 0, 20, 1))
 	w.refused(adopt("n2", 0, 20, 1), CodeConflict)
 	w.ok(adopt("n2", 20, 40, 2))
-	if r := w.rng(r0); w.s.SegmentCount() != 2 || r.Floor != 40 || r.Compaction.End != 40 {
-		t.Errorf("%d segments in %+v", w.s.SegmentCount(), r)
+	if r := w.rng(r0); w.s.segments.Len() != 2 || r.Floor != 40 || r.Compaction.End != 40 {
+		t.Errorf("%d segments in %+v", w.s.segments.Len(), r)
 	}
 	w.lead("n1", 40)
 	w.ok(compactionOf(w.rng(r0), slices.Collect(w.s.Catalogue(r0))...))

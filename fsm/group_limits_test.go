@@ -41,8 +41,8 @@ func TestUpdateGroups_Limits(t *testing.T) {
 		"a deletion":          {GroupItem{Group: "g", Delete: true}, true},
 	} {
 		c.item.Epoch = 1
-		if err := full.CheckGroupItem(&c.item); (err == nil) != c.ok {
-			t.Errorf("%s in a full state: %v", name, err)
+		if refusal := begin(full).updateGroup(&c.item, 1); (refusal == nil) != c.ok {
+			t.Errorf("%s in a full state: %v", name, refusal)
 		}
 	}
 }
@@ -55,12 +55,12 @@ func TestUpdateGroups_NumberOfGroups(t *testing.T) {
 		s.groups.all.Set(&Group{ID: id, Slot: GroupSlot(id)})
 	}
 	one := GroupItem{Group: "one more", Epoch: 1, Header: &GroupHeader{Kind: GroupClassic}}
-	if err := s.CheckGroupItem(&one); err == nil || err.(*Refusal).Code != CodeLimit {
-		t.Errorf("one more group: %v", err)
+	if refusal := begin(s).updateGroup(&one, 1); refusal == nil || refusal.Code != CodeLimit {
+		t.Errorf("one more group: %v", refusal)
 	}
 	one.Group = "g7"
-	if err := s.CheckGroupItem(&one); err != nil {
-		t.Errorf("an existing group: %v", err)
+	if refusal := begin(s).updateGroup(&one, 1); refusal != nil {
+		t.Errorf("an existing group: %v", refusal)
 	}
 }
 

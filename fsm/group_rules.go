@@ -28,11 +28,11 @@ func (s *shape) groupItem(i *GroupItem) {
 	}
 	members := make(map[string]struct{}, len(i.RemoveMembers)+len(i.PutMembers))
 	for _, id := range i.RemoveMembers {
-		s.once(members, id, "member")
+		s.memberID(members, id)
 	}
 	for n := range i.PutMembers {
 		s.groupMember(i.Group, &i.PutMembers[n])
-		s.once(members, i.PutMembers[n].ID, "member")
+		s.memberID(members, i.PutMembers[n].ID)
 	}
 	ranges := make(map[vtop.Range]struct{}, len(i.DropOffsets)+len(i.PutOffsets))
 	for _, r := range i.DropOffsets {
@@ -46,10 +46,10 @@ func (s *shape) groupItem(i *GroupItem) {
 	}
 }
 
-func (s *shape) once(seen map[string]struct{}, id, what string) {
-	s.must(id != "", "%s id is empty", what)
-	s.atMost("length of "+what+" id", len(id), MaxGroupName)
-	s.must(addNew(seen, id), "an item names %s %q twice", what, id)
+func (s *shape) memberID(seen map[string]struct{}, id string) {
+	s.must(id != "", "member id is empty")
+	s.atMost("length of member id", len(id), MaxGroupName)
+	s.must(addNew(seen, id), "an item names member %q twice", id)
 }
 
 // addNew adds a key; it returns false if the key existed.
@@ -85,22 +85,6 @@ func (s *shape) groupOffset(o *GroupOffset) {
 	s.rangeID(o.Range)
 	s.must(o.LeaderEpoch >= vtop.NoEpoch, "leader epoch %d is negative", o.LeaderEpoch)
 	s.atMost("length of offset metadata", len(o.Metadata), MaxOffsetMetadata)
-}
-
-// CheckGroupItem checks whether the state would accept an item, apart from the fence: its form, whether the group
-// exists, that its epoch does not fall, and the limits. The error is a *Refusal. The state may have changed by the
-// time the item is applied.
-func (s *State) CheckGroupItem(i *GroupItem) error {
-	if err := i.Check(); err != nil {
-		return err
-	}
-	if i.Delete {
-		return nil
-	}
-	if _, refusal := s.groupWith(i); refusal != nil {
-		return refusal
-	}
-	return nil
 }
 
 // groupChange is the effect of an item on a group.

@@ -3,6 +3,7 @@ package fsm
 import (
 	"cmp"
 	"iter"
+	"slices"
 
 	"github.com/tidwall/btree"
 
@@ -71,13 +72,7 @@ func (s *State) CoordinatorOf(group string) *Coordinator { return s.Coordinator(
 
 // Coordinators iterates over the leases of all slots, held or not, by slot.
 func (s *State) Coordinators() iter.Seq[*Coordinator] {
-	return func(yield func(*Coordinator) bool) {
-		for _, c := range s.groups.coordinators {
-			if !yield(c) {
-				return
-			}
-		}
-	}
+	return slices.Values(s.groups.coordinators[:])
 }
 
 // CoordinatorsOf iterates over the slots that the node holds, in any incarnation, by slot.
@@ -108,9 +103,6 @@ func (s *State) GroupsOf(slot Slot) iter.Seq[*Group] {
 
 // GroupCount is the number of groups.
 func (s *State) GroupCount() int { return s.groups.all.Len() }
-
-// GroupBytes is the size of all groups with their members and offsets, which MaxGroupState limits.
-func (s *State) GroupBytes() int64 { return s.groups.bytes }
 
 // Member finds a member of a group.
 func (s *State) Member(group, id string) (*GroupMember, bool) {

@@ -266,17 +266,14 @@ func TestUpdateGroups_ChangesOnlyWhatItNames(t *testing.T) {
 	}
 	back := GroupItem{Group: "g", Header: &GroupHeader{Kind: GroupClassic, Epoch: 2}}
 	w.refused(w.updateOf(back), CodeConflict)
-	if err := w.s.CheckGroupItem(&back); err == nil {
-		t.Error("CheckGroupItem takes an epoch that goes back")
-	}
 }
 
 func TestUpdateGroups_DeletesTheWholeGroup(t *testing.T) {
 	w := groupWorld(t)
 	w.ok(w.updateOf(GroupItem{Group: "g", Delete: true}))
-	if _, ok := w.s.Group("g"); ok || w.s.GroupCount() != 0 || w.s.OffsetCount() != 0 || w.s.GroupBytes() != 0 ||
+	if _, ok := w.s.Group("g"); ok || w.s.GroupCount() != 0 || w.s.OffsetCount() != 0 || w.s.groups.bytes != 0 ||
 		w.membersOf("g") != nil {
-		t.Errorf("left: %d groups, %d offsets, %d bytes", w.s.GroupCount(), w.s.OffsetCount(), w.s.GroupBytes())
+		t.Errorf("left: %d groups, %d offsets, %d bytes", w.s.GroupCount(), w.s.OffsetCount(), w.s.groups.bytes)
 	}
 	w.ok(w.updateOf(GroupItem{Group: "g", Delete: true}))
 	w.refused(w.updateOf(GroupItem{Group: "g", PutOffsets: []GroupOffset{{Range: r0, Offset: 1}}}), CodeUnknownGroup)

@@ -80,16 +80,13 @@ const (
 	GroupConsumer
 )
 
-// String returns the name that operators see.
-func (k GroupKind) String() string {
-	switch k {
-	case GroupClassic:
-		return "classic"
-	case GroupConsumer:
-		return "consumer"
-	}
-	return "unknown"
+var groupKindNames = []string{
+	GroupClassic:  "classic",
+	GroupConsumer: "consumer",
 }
+
+// String returns the name that operators see.
+func (k GroupKind) String() string { return nameOf(k, groupKindNames) }
 
 // GroupHeader is what a coordinator stores about a group as a whole.
 type GroupHeader struct {

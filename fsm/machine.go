@@ -129,10 +129,7 @@ func (m *Machine) ApplyCommands(index uint64, cmds ...Command) []Outcome {
 // that the published state no longer has.
 func (m *Machine) publish(s *State, c Change) {
 	for _, id := range c.Ranges {
-		r, ok := s.Range(id)
-		if !ok {
-			r = nil
-		}
+		r, _ := s.Range(id) // nil if the range was deleted
 		m.leases.set(id, r)
 	}
 	m.state.Store(s)

@@ -54,17 +54,21 @@ const (
 	NodeGone
 )
 
+var nodeStateNames = []string{
+	NodeActive:   "active",
+	NodeDraining: "draining",
+	NodeGone:     "gone",
+}
+
 // String returns the name that operators see.
-func (s NodeState) String() string {
-	switch s {
-	case NodeActive:
-		return "active"
-	case NodeDraining:
-		return "draining"
-	case NodeGone:
-		return "gone"
+func (s NodeState) String() string { return nameOf(s, nodeStateNames) }
+
+// nameOf returns the name of a value of an enumeration that starts at 1.
+func nameOf[T ~uint8](v T, names []string) string {
+	if v == 0 || int(v) >= len(names) {
+		return "unknown"
 	}
-	return "unknown"
+	return names[v]
 }
 
 // Addresses are the host:port addresses at which others reach a node; empty means that the node has no such port.
@@ -136,16 +140,13 @@ const (
 	Learner
 )
 
-// String returns the name that operators see.
-func (r Role) String() string {
-	switch r {
-	case Voter:
-		return "voter"
-	case Learner:
-		return "learner"
-	}
-	return "unknown"
+var roleNames = []string{
+	Voter:   "voter",
+	Learner: "learner",
 }
+
+// String returns the name that operators see.
+func (r Role) String() string { return nameOf(r, roleNames) }
 
 // Replica is one replica of a range. A node can have two of the same range: a lost voter, and the learner that will
 // replace it. So identify replicas by id, never by node.
@@ -174,20 +175,15 @@ const (
 	LeaseRevoked
 )
 
-// String returns the name that operators see.
-func (e LeaseEvent) String() string {
-	switch e {
-	case LeaseGranted:
-		return "granted"
-	case LeaseStarted:
-		return "started"
-	case LeaseReleased:
-		return "released"
-	case LeaseRevoked:
-		return "revoked"
-	}
-	return "unknown"
+var leaseEventNames = []string{
+	LeaseGranted:  "granted",
+	LeaseStarted:  "started",
+	LeaseReleased: "released",
+	LeaseRevoked:  "revoked",
 }
+
+// String returns the name that operators see.
+func (e LeaseEvent) String() string { return nameOf(e, leaseEventNames) }
 
 // LeaseChange is one entry in the lease history of a range. The last MaxLeaseChanges are kept, oldest first.
 type LeaseChange struct {

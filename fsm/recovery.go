@@ -77,20 +77,15 @@ const (
 	FateLost
 )
 
-// String returns the name that operators see.
-func (f RangeFate) String() string {
-	switch f {
-	case FateComplete:
-		return "complete"
-	case FateTruncated:
-		return "continues here"
-	case FateUndecided:
-		return "undecided"
-	case FateLost:
-		return "lost"
-	}
-	return "unknown"
+var rangeFateNames = []string{
+	FateComplete:  "complete",
+	FateTruncated: "continues here",
+	FateUndecided: "undecided",
+	FateLost:      "lost",
 }
+
+// String returns the name that operators see.
+func (f RangeFate) String() string { return nameOf(f, rangeFateNames) }
 
 // RangeRecovery describes the effect on one range.
 type RangeRecovery struct {

@@ -33,19 +33,14 @@ const (
 	RepairCancelled
 )
 
-var repairSteps = [...]string{
+var repairStepNames = []string{
 	RepairQueued: "queued", RepairSealing: "sealing", RepairTransferring: "transferring", RepairAdopting: "adopting",
 	RepairCatchingUp: "catching-up", RepairPromoting: "promoting", RepairDone: "done", RepairFailed: "failed",
 	RepairCancelled: "cancelled",
 }
 
 // String returns the name that operators see.
-func (s RepairStep) String() string {
-	if s == 0 || int(s) >= len(repairSteps) {
-		return "unknown"
-	}
-	return repairSteps[s]
-}
+func (s RepairStep) String() string { return nameOf(s, repairStepNames) }
 
 // Active reports whether the job has not ended.
 func (s RepairStep) Active() bool { return s >= RepairQueued && s <= RepairPromoting }
@@ -66,22 +61,16 @@ const (
 	OriginBalance
 )
 
-// String returns the name that operators see.
-func (o RepairOrigin) String() string {
-	switch o {
-	case OriginOperator:
-		return "operator"
-	case OriginHeal:
-		return "heal"
-	case OriginDrain:
-		return "drain"
-	case OriginReplace:
-		return "replace"
-	case OriginBalance:
-		return "balance"
-	}
-	return "unknown"
+var repairOriginNames = []string{
+	OriginOperator: "operator",
+	OriginHeal:     "heal",
+	OriginDrain:    "drain",
+	OriginReplace:  "replace",
+	OriginBalance:  "balance",
 }
+
+// String returns the name that operators see.
+func (o RepairOrigin) String() string { return nameOf(o, repairOriginNames) }
 
 // RepairOutcome is the result of a repair job.
 type RepairOutcome uint8
@@ -101,23 +90,20 @@ const (
 	OutcomeCancelled
 )
 
+var repairOutcomeNames = []string{
+	OutcomeHealthy:   "healthy",
+	OutcomeGap:       "gap",
+	OutcomeFailed:    "failed",
+	OutcomeRefused:   "refused",
+	OutcomeCancelled: "cancelled",
+}
+
 // String returns the name that operators see; empty for OutcomeNone.
 func (o RepairOutcome) String() string {
-	switch o {
-	case OutcomeNone:
+	if o == OutcomeNone {
 		return ""
-	case OutcomeHealthy:
-		return "healthy"
-	case OutcomeGap:
-		return "gap"
-	case OutcomeFailed:
-		return "failed"
-	case OutcomeRefused:
-		return "refused"
-	case OutcomeCancelled:
-		return "cancelled"
 	}
-	return "unknown"
+	return nameOf(o, repairOutcomeNames)
 }
 
 // Transfer says how the data of a replica is copied, and who requested it.

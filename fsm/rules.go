@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/vtop-log/vtop"
@@ -125,6 +126,17 @@ func (t *tx) addRanges(topic vtop.TopicID, first, factor int32, ranges [][]vtop.
 		}
 		t.putRange(r)
 	}
+}
+
+// changedConfig returns a copy of old without the deleted keys, and then with those in set.
+func changedConfig(old, set map[string]string, deleted []string) map[string]string {
+	config := make(map[string]string, len(old)+len(set))
+	maps.Copy(config, old)
+	for _, k := range deleted {
+		delete(config, k)
+	}
+	maps.Copy(config, set)
+	return config
 }
 
 // identityTaken refuses a data directory or a Raft id that is registered under another name.

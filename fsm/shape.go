@@ -107,6 +107,14 @@ func (s *shape) config(config map[string]string) {
 	}
 }
 
+func (s *shape) configChange(set map[string]string, deleted []string) {
+	s.config(set)
+	s.atMost("keys to delete", len(deleted), MaxConfigKeys)
+	for _, k := range deleted {
+		s.name("configuration key", k)
+	}
+}
+
 func (s *shape) topicName(name string) {
 	s.must(name != "" && name != "." && name != "..", "invalid topic name %q", name)
 	s.atMost("length of topic name", len(name), 249)

@@ -155,17 +155,8 @@ func (s *State) Node(name vtop.NodeName) (*Node, bool) { return s.nodes.Get(&Nod
 
 // NodeByBroker finds a node by its broker id. It checks all nodes.
 func (s *State) NodeByBroker(id vtop.BrokerID) (*Node, bool) {
-	return s.findNode(func(n *Node) bool { return n.Broker == id })
-}
-
-// NodeByStorage finds the node whose registered data directory is id. It checks all nodes.
-func (s *State) NodeByStorage(id vtop.StorageID) (*Node, bool) {
-	return s.findNode(func(n *Node) bool { return n.Storage == id })
-}
-
-func (s *State) findNode(match func(*Node) bool) (found *Node, ok bool) {
 	for n := range s.Nodes() {
-		if match(n) {
+		if n.Broker == id {
 			return n, true
 		}
 	}
@@ -317,9 +308,6 @@ func (s *State) LastSegment(id vtop.Range) (last *Segment, ok bool) {
 	})
 	return last, ok
 }
-
-// SegmentCount is the number of catalogue entries of all ranges.
-func (s *State) SegmentCount() int { return s.segments.Len() }
 
 func all[T any](tree *btree.BTreeG[T]) iter.Seq[T] {
 	return func(yield func(T) bool) { tree.Scan(yield) }

@@ -46,8 +46,8 @@ func TestDeleteTopic_EpochsOfANewTopicBeginAbove(t *testing.T) {
 	w.ok(w.segmentOf(0, 10))
 	w.ok(&DeleteTopic{ID: uuid(1), At: 3})
 	w.ok(&DeleteTopic{ID: uuid(1)})
-	if !w.s.Deleted(uuid(1)) || w.s.RangeCount() != 0 || w.s.SegmentCount() != 0 || w.s.Deleted(uuid(2)) {
-		t.Errorf("state after deletion: %d ranges, %d segments", w.s.RangeCount(), w.s.SegmentCount())
+	if !w.s.Deleted(uuid(1)) || w.s.RangeCount() != 0 || w.s.segments.Len() != 0 || w.s.Deleted(uuid(2)) {
+		t.Errorf("state after deletion: %d ranges, %d segments", w.s.RangeCount(), w.s.segments.Len())
 	}
 	w.refused(&DeleteTopic{ID: uuid(2)}, CodeUnknownRange)
 	// an id is never reused

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/vtop-log/vtop"
@@ -100,20 +101,15 @@ func (t *tx) deleteRange(r *Range) {
 	for _, rep := range r.Replicas {
 		t.s.held.Delete(nodeReplica{rep.Node, r.ID, rep.ID})
 	}
-	t.dropSegments(r.ID, vtop.Offset(1<<63-1))
+	t.dropSegments(r.ID, math.MaxInt64)
 	t.repairsOfDeleted(r.ID)
 }
 
 // dropSegments removes the catalogue entries of a range that end at or below start.
 func (t *tx) dropSegments(id vtop.Range, start vtop.Offset) {
-	var gone []*Segment
-	for seg := range t.s.Catalogue(id) {
-		if seg.End > start {
-			break
+	for _, seg := range t.s.SegmentsIn(id, 0, start) {
+		if seg.End <= start {
+			t.s.segments.Delete(seg)
 		}
-		gone = append(gone, seg)
-	}
-	for _, seg := range gone {
-		t.s.segments.Delete(seg)
 	}
 }
