@@ -24,16 +24,10 @@ type AdmitPending struct {
 	At int64 `cbor:"5,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *AdmitPending) Op() Op { return OpAdmitPending }
-
-// Check implements Command.
-func (c *AdmitPending) Check() error {
-	var s shape
+func (c *AdmitPending) check(s *shape) {
 	s.node(c.Name)
 	s.uuid("storage id", c.Storage)
 	s.text("reason", c.Reason)
-	return s.err()
 }
 
 func (c *AdmitPending) apply(t *tx) Outcome {

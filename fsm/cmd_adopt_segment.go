@@ -26,19 +26,13 @@ type AdoptSegment struct {
 	SealedAt int64 `cbor:"8,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *AdoptSegment) Op() Op { return OpAdoptSegment }
-
-// Check implements Command.
-func (c *AdoptSegment) Check() error {
-	var s shape
+func (c *AdoptSegment) check(s *shape) {
 	s.rangeID(c.Range)
 	s.must(c.Replica > 0, "replica id is 0")
 	s.offset("base", c.Base)
 	s.must(c.End > c.Base, "segment [%d, %d) is empty", c.Base, c.End)
 	s.must(c.Bytes > 0, "segment has %d bytes: must be more than 0", c.Bytes)
 	s.must(c.Root != [32]byte{}, "root hash is zero")
-	return s.err()
 }
 
 func (c *AdoptSegment) apply(t *tx) Outcome {

@@ -21,17 +21,11 @@ type AllocateProducerIDs struct {
 	Count int32 `cbor:"3,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *AllocateProducerIDs) Op() Op { return OpAllocateProducerIDs }
-
-// Check implements Command.
-func (c *AllocateProducerIDs) Check() error {
-	var s shape
+func (c *AllocateProducerIDs) check(s *shape) {
 	s.node(c.Node)
 	s.must(c.Incarnation > 0, "incarnation is 0")
 	s.must(c.Count > 0, "count %d", c.Count)
 	s.atMost("producer ids", int(c.Count), MaxProducerBlock)
-	return s.err()
 }
 
 func (c *AllocateProducerIDs) apply(t *tx) Outcome {

@@ -25,12 +25,7 @@ type QuotaChange struct {
 	Fetch      int64 `cbor:"6,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *AlterClientQuotas) Op() Op { return OpAlterClientQuotas }
-
-// Check implements Command.
-func (c *AlterClientQuotas) Check() error {
-	var s shape
+func (c *AlterClientQuotas) check(s *shape) {
 	s.items(len(c.Items))
 	for _, e := range c.Items {
 		s.atMost("length of client id", len(e.Client), MaxName)
@@ -41,7 +36,6 @@ func (c *AlterClientQuotas) Check() error {
 			s.must(n >= 0 && n <= MaxQuota, "rate %d: want 0 to %d", n, int64(MaxQuota))
 		}
 	}
-	return s.err()
 }
 
 func (c *AlterClientQuotas) apply(t *tx) Outcome {

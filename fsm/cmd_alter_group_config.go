@@ -15,16 +15,10 @@ type AlterGroupConfig struct {
 	Delete []string          `cbor:"3,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *AlterGroupConfig) Op() Op { return OpAlterGroupConfig }
-
-// Check implements Command.
-func (c *AlterGroupConfig) Check() error {
-	var s shape
+func (c *AlterGroupConfig) check(s *shape) {
 	s.must(c.Group != "", "group id is empty")
 	s.atMost("length of group id", len(c.Group), MaxGroupName)
 	s.configChange(c.Set, c.Delete)
-	return s.err()
 }
 
 // Result returns the settings that the group would have if the command were applied to a state.

@@ -24,15 +24,9 @@ type AlterTopicConfig struct {
 	Delete   []string          `cbor:"4,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *AlterTopicConfig) Op() Op { return OpAlterTopicConfig }
-
-// Check implements Command.
-func (c *AlterTopicConfig) Check() error {
-	var s shape
+func (c *AlterTopicConfig) check(s *shape) {
 	s.uuid("topic id", c.Topic)
 	s.configChange(c.Set, c.Delete)
-	return s.err()
 }
 
 func (c *AlterTopicConfig) apply(t *tx) Outcome {

@@ -18,15 +18,9 @@ type BootstrapCluster struct {
 	At int64 `cbor:"3,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *BootstrapCluster) Op() Op { return OpBootstrapCluster }
-
-// Check implements Command.
-func (c *BootstrapCluster) Check() error {
-	var s shape
+func (c *BootstrapCluster) check(s *shape) {
 	s.uuid("cluster id", c.ID)
 	s.must(c.Level > 0, "feature level is 0")
-	return s.err()
 }
 
 func (c *BootstrapCluster) apply(t *tx) Outcome {

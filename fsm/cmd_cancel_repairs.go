@@ -24,19 +24,13 @@ type CancelRepairs struct {
 	At int64 `cbor:"3,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *CancelRepairs) Op() Op { return OpCancelRepairs }
-
-// Check implements Command.
-func (c *CancelRepairs) Check() error {
-	var s shape
+func (c *CancelRepairs) check(s *shape) {
 	s.items(len(c.IDs))
 	for _, id := range c.IDs {
 		s.must(id > 0, "repair id is 0")
 	}
 	s.must(c.Reason != "", "reason is empty")
 	s.text("reason", c.Reason)
-	return s.err()
 }
 
 func (c *CancelRepairs) apply(t *tx) Outcome {

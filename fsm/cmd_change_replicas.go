@@ -60,12 +60,7 @@ type ChangeReplicas struct {
 	SettleMark vtop.Offset `cbor:"7,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *ChangeReplicas) Op() Op { return OpChangeReplicas }
-
-// Check implements Command.
-func (c *ChangeReplicas) Check() error {
-	var s shape
+func (c *ChangeReplicas) check(s *shape) {
 	s.rangeID(c.Range)
 	s.epoch(c.Epoch)
 	s.must(c.Config > 0, "configuration version is 0")
@@ -78,7 +73,6 @@ func (c *ChangeReplicas) Check() error {
 		s.must(c.Node == "", "node %q must be empty: name the replica by its id", c.Node)
 	}
 	s.offset("settle mark", c.SettleMark)
-	return s.err()
 }
 
 func (c *ChangeReplicas) apply(t *tx) Outcome {

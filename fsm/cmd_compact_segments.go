@@ -27,12 +27,7 @@ type CompactSegments struct {
 	Progress CompactionProgress `cbor:"6,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *CompactSegments) Op() Op { return OpCompactSegments }
-
-// Check implements Command.
-func (c *CompactSegments) Check() error {
-	var s shape
+func (c *CompactSegments) check(s *shape) {
 	s.rangeID(c.Range)
 	s.epoch(c.Epoch)
 	s.must(c.Config > 0, "configuration version is 0")
@@ -50,7 +45,6 @@ func (c *CompactSegments) Check() error {
 		end, inputs = step.End, inputs+len(step.Inputs)
 	}
 	s.atMost("inputs", inputs, MaxCompactionInputs)
-	return s.err()
 }
 
 func (c *CompactSegments) apply(t *tx) Outcome {

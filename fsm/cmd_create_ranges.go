@@ -18,16 +18,10 @@ type CreateRanges struct {
 	Ranges [][]vtop.NodeName `cbor:"3,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *CreateRanges) Op() Op { return OpCreateRanges }
-
-// Check implements Command.
-func (c *CreateRanges) Check() error {
-	var s shape
+func (c *CreateRanges) check(s *shape) {
 	s.uuid("topic id", c.Topic)
 	s.must(c.Expected > 0, "expected number of ranges %d", c.Expected)
 	s.placement(c.Ranges)
-	return s.err()
 }
 
 func (c *CreateRanges) apply(t *tx) Outcome {

@@ -28,12 +28,7 @@ type CreateTopic struct {
 	At int64 `cbor:"6,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *CreateTopic) Op() Op { return OpCreateTopic }
-
-// Check implements Command.
-func (c *CreateTopic) Check() error {
-	var s shape
+func (c *CreateTopic) check(s *shape) {
 	s.uuid("topic id", c.ID)
 	s.topicName(c.Name)
 	s.must(c.Name != OffsetsTopic.Name && c.ID != OffsetsTopic.ID, "%s is an internal topic", OffsetsTopic.Name)
@@ -41,7 +36,6 @@ func (c *CreateTopic) Check() error {
 	s.placement(c.Ranges)
 	s.must(c.Factor >= 0, "replication factor %d is negative", c.Factor)
 	s.atMost("replication factor", int(c.Factor), MaxReplicas)
-	return s.err()
 }
 
 func (c *CreateTopic) apply(t *tx) Outcome {

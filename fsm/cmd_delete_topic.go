@@ -23,14 +23,8 @@ type DeleteTopic struct {
 	At int64 `cbor:"2,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *DeleteTopic) Op() Op { return OpDeleteTopic }
-
-// Check implements Command.
-func (c *DeleteTopic) Check() error {
-	var s shape
+func (c *DeleteTopic) check(s *shape) {
 	s.uuid("topic id", c.ID)
-	return s.err()
 }
 
 func (c *DeleteTopic) apply(t *tx) Outcome {

@@ -17,15 +17,9 @@ type DropClaim struct {
 	Storage vtop.StorageID `cbor:"2,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *DropClaim) Op() Op { return OpDropClaim }
-
-// Check implements Command.
-func (c *DropClaim) Check() error {
-	var s shape
+func (c *DropClaim) check(s *shape) {
 	s.node(c.Name)
 	s.uuid("storage id", c.Storage)
-	return s.err()
 }
 
 func (c *DropClaim) apply(t *tx) Outcome {

@@ -26,19 +26,13 @@ type NodeRange struct {
 	Node  vtop.NodeName `cbor:"2,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *FillHoles) Op() Op { return OpFillHoles }
-
-// Check implements Command.
-func (c *FillHoles) Check() error {
-	var s shape
+func (c *FillHoles) check(s *shape) {
 	s.items(len(c.Items))
 	for _, e := range c.Items {
 		s.rangeID(e.Range)
 		s.node(e.Node)
 	}
 	s.transfer(c.Transfer)
-	return s.err()
 }
 
 func (c *FillHoles) apply(t *tx) Outcome {

@@ -34,12 +34,7 @@ type CoordinatorGrant struct {
 	Reason string `cbor:"5,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *GrantCoordinators) Op() Op { return OpGrantCoordinators }
-
-// Check implements Command.
-func (c *GrantCoordinators) Check() error {
-	var s shape
+func (c *GrantCoordinators) check(s *shape) {
 	s.items(len(c.Items))
 	for _, g := range c.Items {
 		s.must(g.Slot >= 0 && g.Slot < GroupSlots, "slot %d: want 0 to %d", g.Slot, GroupSlots-1)
@@ -48,7 +43,6 @@ func (c *GrantCoordinators) Check() error {
 		s.must(g.Expected >= 0, "expected epoch %d: want 0 or more", g.Expected)
 		s.text("reason", g.Reason)
 	}
-	return s.err()
 }
 
 func (c *GrantCoordinators) apply(t *tx) Outcome {

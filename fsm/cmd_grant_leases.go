@@ -37,12 +37,7 @@ type Grant struct {
 	Reason string `cbor:"6,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *GrantLeases) Op() Op { return OpGrantLeases }
-
-// Check implements Command.
-func (c *GrantLeases) Check() error {
-	var s shape
+func (c *GrantLeases) check(s *shape) {
 	s.items(len(c.Items))
 	for _, g := range c.Items {
 		s.rangeID(g.Range)
@@ -51,7 +46,6 @@ func (c *GrantLeases) Check() error {
 		s.must(g.Expected >= 0 && g.Minimum >= 0, "expected epoch %d, minimum %d: want 0 or more", g.Expected, g.Minimum)
 		s.text("reason", g.Reason)
 	}
-	return s.err()
 }
 
 func (c *GrantLeases) apply(t *tx) Outcome {

@@ -22,16 +22,10 @@ type LimitSealTimes struct {
 	Latest int64 `cbor:"3,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *LimitSealTimes) Op() Op { return OpLimitSealTimes }
-
-// Check implements Command.
-func (c *LimitSealTimes) Check() error {
-	var s shape
+func (c *LimitSealTimes) check(s *shape) {
 	s.rangeID(c.Range)
 	s.epoch(c.Epoch)
 	s.must(c.Latest > 0, "latest seal time is %d ms: must be more than 0", c.Latest)
-	return s.err()
 }
 
 func (c *LimitSealTimes) apply(t *tx) Outcome {

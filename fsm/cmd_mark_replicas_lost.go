@@ -30,12 +30,7 @@ type LostReplica struct {
 	ReplicaID vtop.ReplicaID `cbor:"2,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *MarkReplicasLost) Op() Op { return OpMarkReplicasLost }
-
-// Check implements Command.
-func (c *MarkReplicasLost) Check() error {
-	var s shape
+func (c *MarkReplicasLost) check(s *shape) {
 	s.node(c.Node)
 	s.uuid("storage id", c.Storage)
 	s.must(c.Incarnation > 0, "incarnation is 0")
@@ -46,7 +41,6 @@ func (c *MarkReplicasLost) Check() error {
 		s.rangeID(l.Range)
 		s.must(l.ReplicaID > 0, "replica id is 0")
 	}
-	return s.err()
 }
 
 func (c *MarkReplicasLost) apply(t *tx) Outcome {

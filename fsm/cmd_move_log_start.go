@@ -26,18 +26,12 @@ type MoveLogStart struct {
 	Overtakes string `cbor:"5,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *MoveLogStart) Op() Op { return OpMoveLogStart }
-
-// Check implements Command.
-func (c *MoveLogStart) Check() error {
-	var s shape
+func (c *MoveLogStart) check(s *shape) {
 	s.rangeID(c.Range)
 	s.epoch(c.Epoch)
 	s.offset("start", c.Start)
 	s.text("overtakes", c.Overtakes)
 	s.must(c.Retention || c.Overtakes == "", "only retention waits for repairs")
-	return s.err()
 }
 
 func (c *MoveLogStart) apply(t *tx) Outcome {

@@ -60,12 +60,7 @@ type RecoverRange struct {
 	At int64 `cbor:"9,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *RecoverRange) Op() Op { return OpRecoverRange }
-
-// Check implements Command.
-func (c *RecoverRange) Check() error {
-	var s shape
+func (c *RecoverRange) check(s *shape) {
 	s.rangeID(c.Range)
 	s.must((c.Keep > 0) != (c.Empty != ""),
 		"replica id is %d and the node for an empty replica is %q: set exactly one of them", c.Keep, c.Empty)
@@ -76,7 +71,6 @@ func (c *RecoverRange) Check() error {
 	s.must(c.To >= c.From, "the lost offsets [%d, %d) end before they begin", c.From, c.To)
 	s.must(c.Reason != "", "reason is empty")
 	s.text("reason", c.Reason)
-	return s.err()
 }
 
 func (c *RecoverRange) apply(t *tx) Outcome {

@@ -48,16 +48,10 @@ type RegisterNode struct {
 	At int64 `cbor:"7,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *RegisterNode) Op() Op { return OpRegisterNode }
-
-// Check implements Command.
-func (c *RegisterNode) Check() error {
-	var s shape
+func (c *RegisterNode) check(s *shape) {
 	s.node(c.Name)
 	s.identity(c.Identity)
 	s.text("reason", c.ReplicasLost)
-	return s.err()
 }
 
 func (c *RegisterNode) apply(t *tx) Outcome {

@@ -28,12 +28,7 @@ type RegisterSegment struct {
 	Generation uint32 `cbor:"9,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *RegisterSegment) Op() Op { return OpRegisterSegment }
-
-// Check implements Command.
-func (c *RegisterSegment) Check() error {
-	var s shape
+func (c *RegisterSegment) check(s *shape) {
 	s.rangeID(c.Range)
 	s.epoch(c.Epoch)
 	s.must(c.Config > 0, "configuration version is 0")
@@ -41,7 +36,6 @@ func (c *RegisterSegment) Check() error {
 	s.must(c.End > c.Base, "segment [%d, %d) is empty", c.Base, c.End)
 	s.must(c.Bytes > 0, "segment has %d bytes: must be more than 0", c.Bytes)
 	s.must(c.Root != [32]byte{}, "root hash is zero")
-	return s.err()
 }
 
 func (c *RegisterSegment) apply(t *tx) Outcome {

@@ -15,15 +15,9 @@ type ReleaseCoordinators struct {
 	Incarnation vtop.Incarnation `cbor:"2,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *ReleaseCoordinators) Op() Op { return OpReleaseCoordinators }
-
-// Check implements Command.
-func (c *ReleaseCoordinators) Check() error {
-	var s shape
+func (c *ReleaseCoordinators) check(s *shape) {
 	s.node(c.Node)
 	s.must(c.Incarnation > 0, "incarnation is 0")
-	return s.err()
 }
 
 func (c *ReleaseCoordinators) apply(t *tx) (out Outcome) {

@@ -24,19 +24,13 @@ type Release struct {
 	Reason string `cbor:"3,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *ReleaseLeases) Op() Op { return OpReleaseLeases }
-
-// Check implements Command.
-func (c *ReleaseLeases) Check() error {
-	var s shape
+func (c *ReleaseLeases) check(s *shape) {
 	s.items(len(c.Items))
 	for _, e := range c.Items {
 		s.rangeID(e.Range)
 		s.epoch(e.Epoch)
 		s.text("reason", e.Reason)
 	}
-	return s.err()
 }
 
 func (c *ReleaseLeases) apply(t *tx) Outcome {

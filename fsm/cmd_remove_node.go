@@ -25,14 +25,8 @@ type RemoveNode struct {
 	Incarnation vtop.Incarnation `cbor:"2,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *RemoveNode) Op() Op { return OpRemoveNode }
-
-// Check implements Command.
-func (c *RemoveNode) Check() error {
-	var s shape
+func (c *RemoveNode) check(s *shape) {
 	s.node(c.Name)
-	return s.err()
 }
 
 func (c *RemoveNode) apply(t *tx) Outcome {

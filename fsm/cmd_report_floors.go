@@ -45,12 +45,7 @@ func (f FloorReport) Equal(o FloorReport) bool {
 		f.QuorumPosition == o.QuorumPosition && f.LogEnd == o.LogEnd && slices.Equal(f.Acked, o.Acked)
 }
 
-// Op implements Command.
-func (c *ReportFloors) Op() Op { return OpReportFloors }
-
-// Check implements Command.
-func (c *ReportFloors) Check() error {
-	var s shape
+func (c *ReportFloors) check(s *shape) {
 	s.items(len(c.Items))
 	for _, f := range c.Items {
 		s.rangeID(f.Range)
@@ -62,7 +57,6 @@ func (c *ReportFloors) Check() error {
 			"quorum position %d: must be -1 to the log end %d", f.QuorumPosition, f.LogEnd)
 		s.acked(f)
 	}
-	return s.err()
 }
 
 func (s *shape) acked(f FloorReport) {

@@ -16,14 +16,8 @@ type SetBalance struct {
 	At int64 `cbor:"3,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *SetBalance) Op() Op { return OpSetBalance }
-
-// Check implements Command.
-func (c *SetBalance) Check() error {
-	var s shape
+func (c *SetBalance) check(s *shape) {
 	s.text("why", c.Why)
-	return s.err()
 }
 
 func (c *SetBalance) apply(t *tx) Outcome {

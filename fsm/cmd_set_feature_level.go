@@ -12,14 +12,8 @@ type SetFeatureLevel struct {
 	Level Level `cbor:"1,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *SetFeatureLevel) Op() Op { return OpSetFeatureLevel }
-
-// Check implements Command.
-func (c *SetFeatureLevel) Check() error {
-	var s shape
+func (c *SetFeatureLevel) check(s *shape) {
 	s.must(c.Level > 0, "feature level is 0")
-	return s.err()
 }
 
 func (c *SetFeatureLevel) apply(t *tx) Outcome {

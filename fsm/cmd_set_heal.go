@@ -16,14 +16,8 @@ type SetHeal struct {
 	At int64 `cbor:"3,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *SetHeal) Op() Op { return OpSetHeal }
-
-// Check implements Command.
-func (c *SetHeal) Check() error {
-	var s shape
+func (c *SetHeal) check(s *shape) {
 	s.text("why", c.Why)
-	return s.err()
 }
 
 func (c *SetHeal) apply(t *tx) Outcome {

@@ -43,12 +43,7 @@ type RangeTarget struct {
 	Transfer `cbor:"5,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *SetTargets) Op() Op { return OpSetTargets }
-
-// Check implements Command.
-func (c *SetTargets) Check() error {
-	var s shape
+func (c *SetTargets) check(s *shape) {
 	s.items(len(c.Items))
 	for _, e := range c.Items {
 		s.rangeID(e.Range)
@@ -59,7 +54,6 @@ func (c *SetTargets) Check() error {
 		s.atMost("replication factor", int(e.Factor), MaxReplicas)
 		s.transfer(e.Transfer)
 	}
-	return s.err()
 }
 
 func (s *shape) target(nodes []vtop.NodeName) {

@@ -32,19 +32,13 @@ type EpochStart struct {
 	Start vtop.Offset `cbor:"3,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *StartEpochs) Op() Op { return OpStartEpochs }
-
-// Check implements Command.
-func (c *StartEpochs) Check() error {
-	var s shape
+func (c *StartEpochs) check(s *shape) {
 	s.items(len(c.Items))
 	for _, e := range c.Items {
 		s.rangeID(e.Range)
 		s.epoch(e.Epoch)
 		s.offset("start", e.Start)
 	}
-	return s.err()
 }
 
 func (c *StartEpochs) apply(t *tx) Outcome {

@@ -47,12 +47,7 @@ type GroupItem struct {
 	PutOffsets  []GroupOffset `cbor:"8,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *UpdateGroups) Op() Op { return OpUpdateGroups }
-
-// Check implements Command.
-func (c *UpdateGroups) Check() error {
-	var s shape
+func (c *UpdateGroups) check(s *shape) {
 	s.node(c.Node)
 	s.must(c.Incarnation > 0, "incarnation is 0")
 	s.must(c.Sequence > 0, "sequence is 0")
@@ -60,7 +55,6 @@ func (c *UpdateGroups) Check() error {
 	for i := range c.Items {
 		s.groupItem(&c.Items[i])
 	}
-	return s.err()
 }
 
 // Check checks one item alone: limits, missing fields, duplicates. One invalid item makes the state machine refuse the

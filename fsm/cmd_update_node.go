@@ -22,12 +22,7 @@ type UpdateNode struct {
 	State NodeState `cbor:"5,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *UpdateNode) Op() Op { return OpUpdateNode }
-
-// Check implements Command.
-func (c *UpdateNode) Check() error {
-	var s shape
+func (c *UpdateNode) check(s *shape) {
 	s.node(c.Name)
 	if c.Addresses != nil {
 		s.addresses(*c.Addresses)
@@ -36,7 +31,6 @@ func (c *UpdateNode) Check() error {
 		s.utf8("rack", *c.Rack, MaxName)
 	}
 	s.must(c.State <= NodeGone, "node state %d", c.State)
-	return s.err()
 }
 
 func (c *UpdateNode) apply(t *tx) Outcome {

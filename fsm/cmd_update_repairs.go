@@ -38,12 +38,7 @@ type RepairUpdate struct {
 	Progress RepairProgress `cbor:"4,keyasint,omitempty"`
 }
 
-// Op implements Command.
-func (c *UpdateRepairs) Op() Op { return OpUpdateRepairs }
-
-// Check implements Command.
-func (c *UpdateRepairs) Check() error {
-	var s shape
+func (c *UpdateRepairs) check(s *shape) {
 	s.node(c.Node)
 	s.must(c.Incarnation > 0, "incarnation is 0")
 	s.items(len(c.Items))
@@ -55,7 +50,6 @@ func (c *UpdateRepairs) Check() error {
 		s.repairProgress(u.Progress)
 		s.repairEnds(u.Step, u.Progress)
 	}
-	return s.err()
 }
 
 func (c *UpdateRepairs) apply(t *tx) Outcome {

@@ -30,7 +30,7 @@ func BenchmarkCodec_CommandsOf5000Items(b *testing.B) {
 	grants, starts, floors, commits := largeCommands(1, 5000)
 	for _, cmd := range []Command{grants, starts, floors, commits} {
 		raw, err := Encode(cmd)
-		benchmarkCodec(b, cmd.Op().String(), raw, err,
+		benchmarkCodec(b, OpOf(cmd).String(), raw, err,
 			func() error { _, err := Encode(cmd); return err }, func() error { _, err := Decode(raw); return err })
 	}
 }

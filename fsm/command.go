@@ -3,131 +3,93 @@ package fsm
 import (
 	"encoding/binary"
 	"fmt"
+	"reflect"
 )
 
 // Op is the number of a command on the wire. Numbers are only ever appended, never reused.
 type Op uint16
 
-// The commands. Each struct documents its own contract.
-const (
-	OpBootstrapCluster    Op = 1
-	OpRegisterNode        Op = 2
-	OpAdmitPending        Op = 3
-	OpUpdateNode          Op = 4
-	OpCreateTopic         Op = 5
-	OpDeleteTopic         Op = 6
-	OpCreateRanges        Op = 7
-	OpAlterTopicConfig    Op = 8
-	OpGrantLeases         Op = 9
-	OpStartEpochs         Op = 10
-	OpReleaseLeases       Op = 11
-	OpReportFloors        Op = 12
-	OpMoveLogStart        Op = 13
-	OpRegisterSegment     Op = 14
-	OpChangeReplicas      Op = 15
-	OpMarkReplicasLost    Op = 16
-	OpAllocateProducerIDs Op = 17
-	OpSetFeatureLevel     Op = 18
-	OpFillHoles           Op = 19
-	OpUpdateRepairs       Op = 20
-	OpCancelRepairs       Op = 21
-	OpSetHeal             Op = 22
-	OpRemoveNode          Op = 23
-	OpRecoverRange        Op = 24
-	OpGrantCoordinators   Op = 25
-	OpReleaseCoordinators Op = 26
-	OpUpdateGroups        Op = 27
-	OpSetTargets          Op = 28
-	OpAlterClientQuotas   Op = 29
-	OpDropClaim           Op = 30
-	OpLimitSealTimes      Op = 31
-	OpSetBalance          Op = 32
-	OpCompactSegments     Op = 33
-	OpAlterGroupConfig    Op = 34
-	OpAdoptSegment        Op = 35
-)
+// commands is the table of all commands by op, with the feature level that has introduced each. Each struct documents
+// its own contract. The table is never written to.
+var commands = map[Op]commandType{
+	1:  {reflect.TypeFor[BootstrapCluster](), LevelFirst},
+	2:  {reflect.TypeFor[RegisterNode](), LevelFirst},
+	3:  {reflect.TypeFor[AdmitPending](), LevelFirst},
+	4:  {reflect.TypeFor[UpdateNode](), LevelFirst},
+	5:  {reflect.TypeFor[CreateTopic](), LevelFirst},
+	6:  {reflect.TypeFor[DeleteTopic](), LevelFirst},
+	7:  {reflect.TypeFor[CreateRanges](), LevelFirst},
+	8:  {reflect.TypeFor[AlterTopicConfig](), LevelFirst},
+	9:  {reflect.TypeFor[GrantLeases](), LevelFirst},
+	10: {reflect.TypeFor[StartEpochs](), LevelFirst},
+	11: {reflect.TypeFor[ReleaseLeases](), LevelFirst},
+	12: {reflect.TypeFor[ReportFloors](), LevelFirst},
+	13: {reflect.TypeFor[MoveLogStart](), LevelFirst},
+	14: {reflect.TypeFor[RegisterSegment](), LevelFirst},
+	15: {reflect.TypeFor[ChangeReplicas](), LevelFirst},
+	16: {reflect.TypeFor[MarkReplicasLost](), LevelFirst},
+	17: {reflect.TypeFor[AllocateProducerIDs](), LevelFirst},
+	18: {reflect.TypeFor[SetFeatureLevel](), LevelFirst},
+	19: {reflect.TypeFor[FillHoles](), LevelFirst},
+	20: {reflect.TypeFor[UpdateRepairs](), LevelFirst},
+	21: {reflect.TypeFor[CancelRepairs](), LevelFirst},
+	22: {reflect.TypeFor[SetHeal](), LevelFirst},
+	23: {reflect.TypeFor[RemoveNode](), LevelFirst},
+	24: {reflect.TypeFor[RecoverRange](), LevelFirst},
+	25: {reflect.TypeFor[GrantCoordinators](), LevelFirst},
+	26: {reflect.TypeFor[ReleaseCoordinators](), LevelFirst},
+	27: {reflect.TypeFor[UpdateGroups](), LevelFirst},
+	28: {reflect.TypeFor[SetTargets](), LevelFirst},
+	29: {reflect.TypeFor[AlterClientQuotas](), LevelFirst},
+	30: {reflect.TypeFor[DropClaim](), LevelFirst},
+	31: {reflect.TypeFor[LimitSealTimes](), LevelFirst},
+	32: {reflect.TypeFor[SetBalance](), LevelFirst},
+	33: {reflect.TypeFor[CompactSegments](), LevelFirst},
+	34: {reflect.TypeFor[AlterGroupConfig](), LevelFirst},
+	35: {reflect.TypeFor[AdoptSegment](), LevelFirst},
+}
 
 // commandType is one row of the table of commands.
 type commandType struct {
-	op    Op
-	name  string
+	typ   reflect.Type
 	since Level
-	// empty returns a new command to decode into.
-	empty func() Command
 }
 
-// commands is the table of all commands. It is never written to.
-var commands = [...]commandType{
-	{OpBootstrapCluster, "BootstrapCluster", 1, func() Command { return new(BootstrapCluster) }},
-	{OpRegisterNode, "RegisterNode", 1, func() Command { return new(RegisterNode) }},
-	{OpAdmitPending, "AdmitPending", 1, func() Command { return new(AdmitPending) }},
-	{OpUpdateNode, "UpdateNode", 1, func() Command { return new(UpdateNode) }},
-	{OpCreateTopic, "CreateTopic", 1, func() Command { return new(CreateTopic) }},
-	{OpDeleteTopic, "DeleteTopic", 1, func() Command { return new(DeleteTopic) }},
-	{OpCreateRanges, "CreateRanges", 1, func() Command { return new(CreateRanges) }},
-	{OpAlterTopicConfig, "AlterTopicConfig", 1, func() Command { return new(AlterTopicConfig) }},
-	{OpGrantLeases, "GrantLeases", 1, func() Command { return new(GrantLeases) }},
-	{OpStartEpochs, "StartEpochs", 1, func() Command { return new(StartEpochs) }},
-	{OpReleaseLeases, "ReleaseLeases", 1, func() Command { return new(ReleaseLeases) }},
-	{OpReportFloors, "ReportFloors", 1, func() Command { return new(ReportFloors) }},
-	{OpMoveLogStart, "MoveLogStart", 1, func() Command { return new(MoveLogStart) }},
-	{OpRegisterSegment, "RegisterSegment", 1, func() Command { return new(RegisterSegment) }},
-	{OpChangeReplicas, "ChangeReplicas", 1, func() Command { return new(ChangeReplicas) }},
-	{OpMarkReplicasLost, "MarkReplicasLost", 1, func() Command { return new(MarkReplicasLost) }},
-	{OpAllocateProducerIDs, "AllocateProducerIDs", 1, func() Command { return new(AllocateProducerIDs) }},
-	{OpSetFeatureLevel, "SetFeatureLevel", 1, func() Command { return new(SetFeatureLevel) }},
-	{OpFillHoles, "FillHoles", 1, func() Command { return new(FillHoles) }},
-	{OpUpdateRepairs, "UpdateRepairs", 1, func() Command { return new(UpdateRepairs) }},
-	{OpCancelRepairs, "CancelRepairs", 1, func() Command { return new(CancelRepairs) }},
-	{OpSetHeal, "SetHeal", 1, func() Command { return new(SetHeal) }},
-	{OpRemoveNode, "RemoveNode", 1, func() Command { return new(RemoveNode) }},
-	{OpRecoverRange, "RecoverRange", 1, func() Command { return new(RecoverRange) }},
-	{OpGrantCoordinators, "GrantCoordinators", 1, func() Command { return new(GrantCoordinators) }},
-	{OpReleaseCoordinators, "ReleaseCoordinators", 1, func() Command { return new(ReleaseCoordinators) }},
-	{OpUpdateGroups, "UpdateGroups", 1, func() Command { return new(UpdateGroups) }},
-	{OpSetTargets, "SetTargets", 1, func() Command { return new(SetTargets) }},
-	{OpAlterClientQuotas, "AlterClientQuotas", 1, func() Command { return new(AlterClientQuotas) }},
-	{OpDropClaim, "DropClaim", 1, func() Command { return new(DropClaim) }},
-	{OpLimitSealTimes, "LimitSealTimes", 1, func() Command { return new(LimitSealTimes) }},
-	{OpSetBalance, "SetBalance", 1, func() Command { return new(SetBalance) }},
-	{OpCompactSegments, "CompactSegments", 1, func() Command { return new(CompactSegments) }},
-	{OpAlterGroupConfig, "AlterGroupConfig", 1, func() Command { return new(AlterGroupConfig) }},
-	{OpAdoptSegment, "AdoptSegment", 1, func() Command { return new(AdoptSegment) }},
-}
-
-func lookup(op Op) (commandType, bool) {
-	if op == 0 || int(op) > len(commands) {
-		return commandType{}, false
+// OpOf returns the number of a command on the wire.
+func OpOf(cmd Command) Op {
+	typ := reflect.TypeOf(cmd).Elem()
+	for op, row := range commands { // the map order does not matter: each type is in the table once
+		if row.typ == typ {
+			return op
+		}
 	}
-	return commands[op-1], true // a test checks that ops are in order
+	panic(fmt.Sprintf("%s is not in the table of commands", typ))
 }
 
 // String names the command.
 func (op Op) String() string {
-	if t, ok := lookup(op); ok {
-		return t.name
+	if row, ok := commands[op]; ok {
+		return row.typ.Name()
 	}
 	return fmt.Sprintf("op %d", uint16(op))
-}
-
-// Since is the feature level from which the command may be proposed; 0 for an unknown op.
-func (op Op) Since() Level {
-	t, _ := lookup(op)
-	return t.since
 }
 
 // Command is one change of the state machine. The implementations are the structs of this package, used as pointers:
 // &GrantLeases{…}.
 type Command interface {
-	// Op is the number on the wire.
-	Op() Op
-	// Check checks the form of the command alone: limits and missing fields. It returns a *Refusal with CodeInvalid or
-	// CodeLimit.
-	Check() error
-
+	// check reports the errors in the form of the command to s.
+	check(s *shape)
 	// apply checks the command against the state and then changes the state. A refused command or item changes nothing.
 	// It is called only after Check has passed.
 	apply(tx *tx) Outcome
+}
+
+// Check checks the form of a command alone: limits and missing fields. It returns a *Refusal with CodeInvalid or
+// CodeLimit.
+func Check(cmd Command) error {
+	var s shape
+	cmd.check(&s)
+	return s.err()
 }
 
 // The wire form of a command:
@@ -144,16 +106,17 @@ const (
 
 // Encode calls Check and returns the wire form of a command. The error is a *Refusal.
 func Encode(cmd Command) ([]byte, error) {
-	if err := cmd.Check(); err != nil {
+	if err := Check(cmd); err != nil {
 		return nil, err
 	}
+	op := OpOf(cmd)
 	body, err := encoder.Marshal(cmd)
 	if err != nil {
-		return nil, refusef(CodeInvalid, "encode %s: %v", cmd.Op(), err)
+		return nil, refusef(CodeInvalid, "encode %s: %v", op, err)
 	}
-	b := append(binary.BigEndian.AppendUint16([]byte{commandFormat}, uint16(cmd.Op())), body...)
+	b := append(binary.BigEndian.AppendUint16([]byte{commandFormat}, uint16(op)), body...)
 	if len(b) > MaxCommand {
-		return nil, refusef(CodeLimit, "%s has %d bytes, at most %d: propose fewer items per command", cmd.Op(), len(b),
+		return nil, refusef(CodeLimit, "%s has %d bytes, at most %d: propose fewer items per command", op, len(b),
 			MaxCommand)
 	}
 	return b, nil
@@ -170,13 +133,13 @@ func Decode(b []byte) (Command, error) {
 		return nil, fmt.Errorf("command format %d: this build reads format %d", b[0], commandFormat)
 	}
 	op := Op(binary.BigEndian.Uint16(b[1:]))
-	t, ok := lookup(op)
+	row, ok := commands[op]
 	if !ok {
 		return nil, fmt.Errorf("unknown command, op %d: this build knows ops up to %d", op, len(commands))
 	}
-	cmd := t.empty()
+	cmd := reflect.New(row.typ).Interface().(Command)
 	if err := unmarshal(b[commandHeader:], cmd); err != nil {
-		return nil, fmt.Errorf("%s: %w", t.name, err)
+		return nil, fmt.Errorf("%s: %w", op, err)
 	}
 	return cmd, nil
 }
@@ -191,17 +154,19 @@ func (s *State) CheckProposal(cmd Command) error {
 }
 
 func (s *State) admits(cmd Command) *Refusal {
-	op := cmd.Op()
+	op := OpOf(cmd)
 	if s.cluster.ID.IsZero() {
-		if op != OpBootstrapCluster {
+		if _, ok := cmd.(*BootstrapCluster); !ok {
 			return refusef(CodeNotBootstrapped, "%s: the cluster is not bootstrapped yet", op)
 		}
-	} else if since := op.Since(); since > s.cluster.Level {
+	} else if since := commands[op].since; since > s.cluster.Level {
 		return refusef(CodeLevel,
 			"%s needs feature level %d, but the cluster is at %d: upgrade every node, then raise the level", op, since,
 			s.cluster.Level)
 	}
-	return asRefusal(cmd.Check())
+	var form shape
+	cmd.check(&form)
+	return form.bad
 }
 
 // Fault is the panic of a node that cannot continue: it cannot read a committed command, or does not understand it.

@@ -126,18 +126,16 @@ func TestCommands_TableIsComplete(t *testing.T) {
 	if len(all) != len(commands) {
 		t.Fatalf("%d samples, %d commands in the table", len(all), len(commands))
 	}
-	for i, row := range commands {
-		if row.op != Op(i+1) {
-			t.Errorf("row %d holds op %d: rows must be sorted by op", i, row.op)
+	for i, cmd := range all {
+		op := Op(i + 1)
+		if got := OpOf(cmd); got != op {
+			t.Errorf("%T has op %d, want %d", cmd, got, op)
 		}
-		if row.since < LevelFirst || row.since > LevelMax {
-			t.Errorf("%s: since level %d", row.name, row.since)
+		if since := commands[op].since; since < LevelFirst || since > LevelMax {
+			t.Errorf("%s: since level %d", op, since)
 		}
-		if got := reflect.TypeOf(all[i]).Elem().Name(); got != row.name {
-			t.Errorf("row %d is named %s, the struct %s", i, row.name, got)
-		}
-		if all[i].Op() != row.op {
-			t.Errorf("%s answers op %d", row.name, all[i].Op())
+		if name := reflect.TypeOf(cmd).Elem().Name(); op.String() != name {
+			t.Errorf("op %d is named %s, the struct %s", op, op, name)
 		}
 	}
 }
@@ -147,33 +145,33 @@ func TestCommands_RoundTripEveryField(t *testing.T) {
 	for _, cmd := range append(samples(), &ChangeReplicas{
 		Range: rangeID(3, 1), Epoch: 4, Config: 5, Change: AddLearner, Node: "n4", SettleMark: 70,
 	}, &RecoverRange{Range: rangeID(3, 1), Empty: "n4", Config: 5, Epoch: 4, To: 90, Reason: "why"}) {
-		switch {
-		case cmd.Op() == OpChangeReplicas: // node and replica id exclude each other
-		case cmd.Op() == OpRecoverRange: // so do the kept replica and the node for an empty one
-			c := *cmd.(*RecoverRange)
+		switch typed := cmd.(type) {
+		case *ChangeReplicas: // node and replica id exclude each other
+		case *RecoverRange: // so do the kept replica and the node for an empty one
+			c := *typed
 			c.Keep, c.Empty, c.From, c.At = 1, "n4", 1, 1
 			noZero(t, "RecoverRange", reflect.ValueOf(c))
-		case cmd.Op() == OpAlterClientQuotas: // so do a client id and the default
-			item := cmd.(*AlterClientQuotas).Items[0]
+		case *AlterClientQuotas: // so do a client id and the default
+			item := typed.Items[0]
 			item.Default = true
 			noZero(t, "AlterClientQuotas.Items[0]", reflect.ValueOf(item))
-		case cmd.Op() == OpUpdateGroups: // and so do the deletion of a group and its update
-			item := cmd.(*UpdateGroups).Items[0]
+		case *UpdateGroups: // and so do the deletion of a group and its update
+			item := typed.Items[0]
 			item.Delete = true
 			noZero(t, "UpdateGroups.Items[0]", reflect.ValueOf(item))
 		default:
-			noZero(t, cmd.Op().String(), reflect.ValueOf(cmd))
+			noZero(t, OpOf(cmd).String(), reflect.ValueOf(cmd))
 		}
 		b, err := Encode(cmd)
 		if err != nil {
-			t.Fatalf("%s: %v", cmd.Op(), err)
+			t.Fatalf("%s: %v", OpOf(cmd), err)
 		}
 		back, err := Decode(b)
 		if err != nil {
-			t.Fatalf("%s: %v", cmd.Op(), err)
+			t.Fatalf("%s: %v", OpOf(cmd), err)
 		}
 		if !reflect.DeepEqual(cmd, back) {
-			t.Errorf("%s:\n wrote %+v\n read  %+v", cmd.Op(), cmd, back)
+			t.Errorf("%s:\n wrote %+v\n read  %+v", OpOf(cmd), cmd, back)
 		}
 	}
 }
@@ -202,9 +200,9 @@ func TestCommands_GoldenEncoding(t *testing.T) {
 	for _, cmd := range samples() {
 		b, err := Encode(cmd)
 		if err != nil {
-			t.Fatalf("%s: %v", cmd.Op(), err)
+			t.Fatalf("%s: %v", OpOf(cmd), err)
 		}
-		fmt.Fprintf(&got, "%d %s %s\n", uint16(cmd.Op()), cmd.Op(), hex.EncodeToString(b))
+		fmt.Fprintf(&got, "%d %s %s\n", uint16(OpOf(cmd)), OpOf(cmd), hex.EncodeToString(b))
 	}
 	compareGolden(t, "testdata/commands.golden", got.Bytes())
 }
@@ -371,7 +369,7 @@ func TestClip_TextFitsIntoACommand(t *testing.T) {
 	for _, text := range []string{"short",
 		strings.Repeat("x", MaxText+1), "x" + strings.Repeat("é", MaxText), "x\xff"} {
 		cmd := &CancelRepairs{IDs: []RepairID{1}, Reason: Clip(text), At: 1}
-		if err := cmd.Check(); err != nil {
+		if err := Check(cmd); err != nil {
 			t.Errorf("%.10q: %v", text, err)
 		}
 		if _, err := Encode(cmd); err != nil {

@@ -23,7 +23,7 @@ func (s *State) checkGroupConfigs() error {
 		return fmt.Errorf("I13: %d groups have settings", n)
 	}
 	for id, config := range s.GroupConfigs() {
-		if err := (&AlterGroupConfig{Group: id, Set: config}).Check(); err != nil {
+		if err := Check(&AlterGroupConfig{Group: id, Set: config}); err != nil {
 			return fmt.Errorf("settings of group %q: %w", id, err)
 		}
 	}

@@ -28,11 +28,11 @@ func step(t testing.TB, m *Machine, cmd Command) Outcome {
 	t.Helper()
 	out := m.ApplyCommands(m.Applied()+1, cmd)[0]
 	if out.Refusal != nil {
-		t.Fatalf("%s: %v", cmd.Op(), out.Refusal)
+		t.Fatalf("%s: %v", OpOf(cmd), out.Refusal)
 	}
 	for _, item := range out.Items {
 		if item.Refusal != nil {
-			t.Fatalf("%s: %v", cmd.Op(), item.Refusal)
+			t.Fatalf("%s: %v", OpOf(cmd), item.Refusal)
 		}
 	}
 	return out

@@ -50,7 +50,7 @@ func TestAlterClientQuotas_Limits(t *testing.T) {
 		"a rate that is not set":  {Client: "a", Produce: 1},
 		"the default with a name": {Default: true, Client: "a", SetFetch: true, Fetch: 1},
 	} {
-		if err := (&AlterClientQuotas{Items: []QuotaChange{e}}).Check(); err == nil {
+		if err := Check(&AlterClientQuotas{Items: []QuotaChange{e}}); err == nil {
 			t.Errorf("%s: taken", name)
 		}
 	}

@@ -42,9 +42,9 @@ func TestState_InvariantsHoldOnLongWalks(t *testing.T) {
 			walk(fail, &s, h, randomCommand(s, rng.IntN), taken)
 		}
 	}
-	for _, row := range commands {
-		if taken[row.op] == 0 && row.op != OpSetFeatureLevel {
-			t.Errorf("%s was never accepted: the walk does not reach it", row.name)
+	for op := range commands {
+		if taken[op] == 0 && op != OpOf(&SetFeatureLevel{}) {
+			t.Errorf("%s was never accepted: the walk does not reach it", op)
 		}
 	}
 }
@@ -58,7 +58,7 @@ func walk(fail func(string, ...any), s **State, h *history, cmd Command, taken m
 		fail("after %+v: %v", cmd, err)
 	}
 	if outs[0].Refusal == nil && (len(outs[0].Items) == 0 || outs[0].Items[0].Refusal == nil) {
-		taken[cmd.Op()]++
+		taken[OpOf(cmd)]++
 	}
 	*s = next
 }

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"errors"
 	"maps"
 	"slices"
 	"unicode/utf8"
@@ -18,17 +17,6 @@ func (s *shape) err() error {
 		return nil
 	}
 	return s.bad
-}
-
-func asRefusal(err error) *Refusal {
-	if err == nil {
-		return nil
-	}
-	var r *Refusal
-	if errors.As(err, &r) {
-		return r
-	}
-	return refusef(CodeInvalid, "%v", err)
 }
 
 func (s *shape) must(ok bool, format string, args ...any) {

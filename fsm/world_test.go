@@ -58,11 +58,11 @@ func (w *world) do(cmd Command) Outcome {
 	w.t.Helper()
 	b, err := Encode(cmd)
 	if err != nil {
-		w.t.Fatalf("encode %s: %v", cmd.Op(), err)
+		w.t.Fatalf("encode %s: %v", OpOf(cmd), err)
 	}
 	decoded, err := Decode(b)
 	if err != nil {
-		w.t.Fatalf("decode %s: %v", cmd.Op(), err)
+		w.t.Fatalf("decode %s: %v", OpOf(cmd), err)
 	}
 	before := w.s.Hash()
 	next, outs := w.s.Apply(w.s.Index()+1, decoded)
@@ -70,7 +70,7 @@ func (w *world) do(cmd Command) Outcome {
 		w.t.Fatalf("after %+v: %v", cmd, err)
 	}
 	if w.s.Hash() != before || w.s.Check() != nil { // the indexes are not in the hash
-		w.t.Fatalf("%s wrote into the state before it", cmd.Op())
+		w.t.Fatalf("%s wrote into the state before it", OpOf(cmd))
 	}
 	w.s = next
 	return outs[0]
@@ -81,11 +81,11 @@ func (w *world) ok(cmd Command) Outcome {
 	w.t.Helper()
 	out := w.do(cmd)
 	if out.Refusal != nil {
-		w.t.Fatalf("%s: %v", cmd.Op(), out.Refusal)
+		w.t.Fatalf("%s: %v", OpOf(cmd), out.Refusal)
 	}
 	for _, item := range out.Items {
 		if item.Refusal != nil {
-			w.t.Fatalf("%s of %s: %v", cmd.Op(), item.Range, item.Refusal)
+			w.t.Fatalf("%s of %s: %v", OpOf(cmd), item.Range, item.Refusal)
 		}
 	}
 	return out
@@ -101,11 +101,11 @@ func (w *world) refused(cmd Command, code Code) Outcome {
 		refusal = out.Items[0].Refusal
 	}
 	if refusal == nil || refusal.Code != code {
-		w.t.Fatalf("%s: refusal %v, want code %q", cmd.Op(), refusal, code)
+		w.t.Fatalf("%s: refusal %v, want code %q", OpOf(cmd), refusal, code)
 	}
 	before.index = w.s.index
 	if code != CodePending && code != CodeRestoredCopy && before.Hash() != w.s.Hash() {
-		w.t.Fatalf("%s was refused (%v) and changed the state", cmd.Op(), refusal)
+		w.t.Fatalf("%s was refused (%v) and changed the state", OpOf(cmd), refusal)
 	}
 	return out
 }

@@ -152,7 +152,7 @@ func (c *fakeCluster) apply(cmd fsm.Command) error {
 }
 
 func (c *fakeCluster) applyLocked(cmd fsm.Command) error {
-	if err := cmd.Check(); err != nil {
+	if err := fsm.Check(cmd); err != nil {
 		return err
 	}
 	out := c.outcomeLocked(cmd)

@@ -39,7 +39,7 @@ func (n *fakeNode) propose(_ context.Context, cmd fsm.Command) (fsm.Outcome, err
 			return fsm.Outcome{}, err
 		}
 	}
-	if err := cmd.Check(); err != nil {
+	if err := fsm.Check(cmd); err != nil {
 		return fsm.Outcome{}, err
 	}
 	return n.c.outcomeLocked(cmd), nil

@@ -28,7 +28,7 @@ func (n *fakeNode) TransferLease(_ context.Context, r vtop.Range, to vtop.NodeNa
 func (n *fakeNode) outcomes(cmd fsm.Command) ([]fsm.Item, error) {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
-	if err := cmd.Check(); err != nil {
+	if err := fsm.Check(cmd); err != nil {
 		return nil, err
 	}
 	out := n.c.outcomeLocked(cmd)

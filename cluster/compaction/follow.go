@@ -26,7 +26,7 @@ func (c *Compactor) Prepare(ctx context.Context, from transport.Caller,
 	req *peerpb.PrepareCompactionRequest) (*peerpb.PrepareCompactionResponse, error) {
 	decoded, err := fsm.Decode(req.GetCommand())
 	cmd, ok := decoded.(*fsm.CompactSegments)
-	if err != nil || !ok || cmd.Check() != nil {
+	if err != nil || !ok || fsm.Check(cmd) != nil {
 		return nil, fmt.Errorf("%w: the request does not contain a valid compaction round", transport.ErrInvalid)
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerTime)

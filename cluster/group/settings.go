@@ -39,7 +39,7 @@ func (c *Coordinator) Settings() []Setting {
 // AlterSettings validates a change of a group's settings and, unless validateOnly is set, commits it. Any node can do
 // that. Errors: ErrInvalidSetting, an fsm refusal, and those of Config.Propose.
 func (c *Coordinator) AlterSettings(ctx context.Context, change *fsm.AlterGroupConfig, validateOnly bool) error {
-	if err := change.Check(); err != nil {
+	if err := fsm.Check(change); err != nil {
 		return err
 	}
 	if err := c.checkSettings(change.Result(c.cfg.Machine.State())); err != nil || validateOnly {

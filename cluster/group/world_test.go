@@ -66,7 +66,7 @@ func newWorld(t *testing.T, nodes int) *world {
 func (w *world) must(cmd fsm.Command) {
 	w.t.Helper()
 	if out := w.apply(cmd); out.Err() != nil {
-		w.t.Fatalf("%s: %v", cmd.Op(), out.Err())
+		w.t.Fatalf("%s: %v", fsm.OpOf(cmd), out.Err())
 	}
 }
 
@@ -77,8 +77,8 @@ func (w *world) apply(cmd fsm.Command) fsm.Outcome {
 }
 
 func (w *world) applyLocked(cmd fsm.Command) fsm.Outcome {
-	if err := cmd.Check(); err != nil {
-		w.t.Errorf("%s: %v", cmd.Op(), err)
+	if err := fsm.Check(cmd); err != nil {
+		w.t.Errorf("%s: %v", fsm.OpOf(cmd), err)
 	}
 	w.index++
 	return w.machine.ApplyCommands(w.index, cmd)[0]

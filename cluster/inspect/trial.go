@@ -25,7 +25,7 @@ func (p *picture) trial(dryRun bool) *picture {
 func (t *trial) State() *fsm.State { return t.state }
 
 func (t *trial) Propose(_ context.Context, cmd fsm.Command) (fsm.Outcome, error) {
-	if err := cmd.Check(); err != nil {
+	if err := fsm.Check(cmd); err != nil {
 		return fsm.Outcome{}, err
 	}
 	next, outs := t.state.Apply(t.state.Index()+1, cmd)

@@ -84,13 +84,13 @@ func (w *world) apply(cmd fsm.Command) fsm.Outcome {
 		}
 	}
 	if err != nil {
-		w.t.Fatalf("%s: %v", cmd.Op(), err)
+		w.t.Fatalf("%s: %v", fsm.OpOf(cmd), err)
 	}
 	return out
 }
 
 func (w *world) propose(cmd fsm.Command) (fsm.Outcome, error) {
-	if err := cmd.Check(); err != nil {
+	if err := fsm.Check(cmd); err != nil {
 		return fsm.Outcome{}, err
 	}
 	next, outs := w.state.Apply(w.state.Index()+1, cmd)

@@ -62,7 +62,7 @@ func (m *Meta) judgeClaims(w *watcher) {
 func (m *Meta) settleClaim(n *fsm.Node, reason string, cmd fsm.Command) bool {
 	ctx, cancel := context.WithTimeout(m.ctx, changeTimeout)
 	defer cancel()
-	log := m.log.With("node", n.Name, "storage", n.Pending.Storage.String(), "command", cmd.Op().String(), "reason",
+	log := m.log.With("node", n.Name, "storage", n.Pending.Storage.String(), "command", fsm.OpOf(cmd).String(), "reason",
 		reason)
 	out, err := m.Propose(ctx, cmd)
 	if err == nil {

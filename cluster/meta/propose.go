@@ -70,14 +70,14 @@ func (m *Meta) proposeUntil(ctx context.Context, cmd fsm.Command, raw []byte) (f
 			return out, err
 		}
 		if m.ctx.Err() != nil && !unknown && errors.Is(err, errNotProposed) {
-			return out, fmt.Errorf("%s: %w", cmd.Op(), vtop.ErrClosed)
+			return out, fmt.Errorf("%s: %w", fsm.OpOf(cmd), vtop.ErrClosed)
 		}
 		unknown = unknown || !errors.Is(err, errNotProposed)
 		if unknown && !repeatable(cmd) || m.ctx.Err() != nil || pause.Sleep(ctx) != nil {
 			if unknown {
-				return out, fmt.Errorf("%s: %w: %w", cmd.Op(), vtop.ErrTimeout, err)
+				return out, fmt.Errorf("%s: %w: %w", fsm.OpOf(cmd), vtop.ErrTimeout, err)
 			}
-			return out, fmt.Errorf("%s: %w: %w", cmd.Op(), vtop.ErrNotReady, err)
+			return out, fmt.Errorf("%s: %w: %w", fsm.OpOf(cmd), vtop.ErrNotReady, err)
 		}
 	}
 }

@@ -26,7 +26,7 @@ func TestRepeatable(t *testing.T) {
 		{&fsm.ReportFloors{}, true},
 	} {
 		if got := repeatable(c.cmd); got != c.want {
-			t.Errorf("%s: repeatable %t, want %t", c.cmd.Op(), got, c.want)
+			t.Errorf("%s: repeatable %t, want %t", fsm.OpOf(c.cmd), got, c.want)
 		}
 	}
 }

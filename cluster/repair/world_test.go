@@ -184,7 +184,7 @@ func (w *world) must(cmd fsm.Command) fsm.Outcome {
 		}
 	}
 	if err != nil {
-		w.t.Fatalf("%s: %v", cmd.Op(), err)
+		w.t.Fatalf("%s: %v", fsm.OpOf(cmd), err)
 	}
 	return out
 }

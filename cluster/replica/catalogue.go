@@ -128,7 +128,7 @@ func (l *leadership) propose(ctx context.Context, cmd fsm.Command) bool {
 		err = out.Err()
 	}
 	if err != nil && l.ctx.Err() == nil {
-		e.log.Debug("proposal failed", "command", cmd.Op(), "range", e.name(l.r), "error", err)
+		e.log.Debug("proposal failed", "command", fsm.OpOf(cmd), "range", e.name(l.r), "error", err)
 	}
 	return err == nil
 }

@@ -66,7 +66,7 @@ func TestChangeReplicas_UnknownOutcomeStaysJoint(t *testing.T) {
 	c.awaitSame("a", r)
 	c.await("the epoch to settle", func() bool { c.duties("a"); return c.rangeOf(r).Settled() })
 	c.refuse(func(cmd fsm.Command) error {
-		if cmd.Op() == fsm.OpChangeReplicas {
+		if _, ok := cmd.(*fsm.ChangeReplicas); ok {
 			return fmt.Errorf("%w: the metadata does not answer", vtop.ErrTimeout)
 		}
 		return nil

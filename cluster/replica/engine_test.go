@@ -324,7 +324,7 @@ func TestEngine_ManyRangesPromoteTogether(t *testing.T) {
 	starts := 0
 	c.ledger.mu.Lock()
 	for _, cmd := range c.ledger.cmds {
-		if cmd.Op() == fsm.OpStartEpochs {
+		if _, ok := cmd.(*fsm.StartEpochs); ok {
 			starts++
 		}
 	}

@@ -154,7 +154,7 @@ func (c *cluster) mustPropose(cmd fsm.Command) fsm.Outcome {
 		}
 	}
 	if err != nil {
-		c.t.Fatalf("propose %s: %v", cmd.Op(), err)
+		c.t.Fatalf("propose %s: %v", fsm.OpOf(cmd), err)
 	}
 	return out
 }

@@ -112,7 +112,7 @@ func (rp *reporter) propose(cmd fsm.Command) {
 		err = out.Err()
 	}
 	if err != nil && rp.ctx.Err() == nil {
-		rp.log.Warn("cannot report released leases or lost replicas", "command", cmd.Op(), "error", err)
+		rp.log.Warn("cannot report released leases or lost replicas", "command", fsm.OpOf(cmd), "error", err)
 	}
 }
 

@@ -248,13 +248,13 @@ func (g *ledger) propose(ctx context.Context, p *process, cmd fsm.Command) (fsm.
 		}
 		unknown = unknown || !errors.Is(err, errNotProposed)
 		if p.dead.Load() {
-			return out, fmt.Errorf("%s: %w", cmd.Op(), vtop.ErrClosed)
+			return out, fmt.Errorf("%s: %w", fsm.OpOf(cmd), vtop.ErrClosed)
 		}
 		if unknown && !repeatable(cmd) || simnet.Sleep(ctx, pause) != nil {
 			if unknown {
-				return out, fmt.Errorf("%s: %w: %w", cmd.Op(), vtop.ErrTimeout, err)
+				return out, fmt.Errorf("%s: %w: %w", fsm.OpOf(cmd), vtop.ErrTimeout, err)
 			}
-			return out, fmt.Errorf("%s: %w: %w", cmd.Op(), vtop.ErrNotReady, err)
+			return out, fmt.Errorf("%s: %w: %w", fsm.OpOf(cmd), vtop.ErrNotReady, err)
 		}
 	}
 }

@@ -103,7 +103,7 @@ func (o *oracle) saw(who string, r vtop.Range, offset vtop.Offset, value string,
 
 // decided checks one metadata change. It is called with the ledger's lock held.
 func (o *oracle) decided(index uint64, cmd fsm.Command, out fsm.Outcome, before, after *fsm.State) {
-	o.world.trace.note("%4d %s %s", index, cmd.Op(), brief(cmd, out))
+	o.world.trace.note("%4d %s %s", index, fsm.OpOf(cmd), brief(cmd, out))
 	if err := after.Check(); err != nil {
 		o.fail("the state machine: %v", err)
 	}

@@ -143,7 +143,7 @@ func (w *world) target(ctx context.Context, nodes []vtop.NodeName) {
 
 // commit proposes a command until it is committed.
 func (w *world) commit(ctx context.Context, cmd fsm.Command) (out fsm.Outcome) {
-	w.await(ctx, fmt.Sprintf("%s to be decided", cmd.Op()), time.Minute, func() bool {
+	w.await(ctx, fmt.Sprintf("%s to be decided", fsm.OpOf(cmd)), time.Minute, func() bool {
 		var err error
 		i := slices.IndexFunc(w.hosts, func(h *host) bool { return h.running() != nil })
 		out, err = w.ledger.propose(ctx, w.hosts[i].running(), cmd)
