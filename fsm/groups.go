@@ -111,6 +111,7 @@ type GroupHeader struct {
 }
 
 // Group is one consumer group. State.Members and State.Offsets return its members and offsets.
+// Snapshots omit the fields that Load can compute.
 type Group struct {
 	ID          string `cbor:"1,keyasint,omitempty"`
 	Slot        Slot   `cbor:"-"`
