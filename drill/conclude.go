@@ -176,8 +176,7 @@ func (r *runner) scrub(ctx context.Context, unknown map[string]string) (ok int64
 	for n := range r.report.Ranges {
 		err := r.await(ctx, endLimit, func(ctx context.Context) error {
 			_, err := r.admin.Seal(ctx, r.topic, int32(n), adminapi.SealRequest{})
-			var e *adminapi.Error
-			if errors.As(err, &e) && e.Code == adminapi.CodeNeverWritten {
+			if hasCode(err, adminapi.CodeNeverWritten) {
 				return nil
 			}
 			return err

@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -87,14 +88,14 @@ const maxRecords = 2_000_000
 
 // Check fills in defaults and validates the configuration.
 func (c *Config) Check() error {
-	def(&c.Duration, 2*time.Minute)
-	def(&c.Interval, 10*time.Second)
-	def(&c.Pause, 5*time.Second)
-	def(&c.Patience, 2*time.Minute)
-	def(&c.Parallel, 1)
-	def(&c.Ranges, 3)
-	def(&c.PerSecond, 500)
-	def(&c.Size, 256)
+	c.Duration = cmp.Or(c.Duration, 2*time.Minute)
+	c.Interval = cmp.Or(c.Interval, 10*time.Second)
+	c.Pause = cmp.Or(c.Pause, 5*time.Second)
+	c.Patience = cmp.Or(c.Patience, 2*time.Minute)
+	c.Parallel = cmp.Or(c.Parallel, 1)
+	c.Ranges = cmp.Or(c.Ranges, 3)
+	c.PerSecond = cmp.Or(c.PerSecond, 500)
+	c.Size = cmp.Or(c.Size, 256)
 	switch {
 	case !slices.Contains(Kinds(), c.Kind):
 		return fmt.Errorf("unknown drill %q: want one of %v", c.Kind, Kinds())
@@ -115,11 +116,4 @@ func (c *Config) Check() error {
 			"shorter time or a lower rate", c.Duration, c.PerSecond, maxRecords)
 	}
 	return nil
-}
-
-func def[T comparable](v *T, other T) {
-	var zero T
-	if *v == zero {
-		*v = other
-	}
 }

@@ -9,13 +9,16 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/dustin/go-humanize"
 )
 
 //go:embed page.html
 var pageText string
 
 var pageTemplate = template.Must(template.New("page").
-	Funcs(template.FuncMap{"span": span, "rounded": rounded, "float": float, "plural": plural, "thousands": thousands}).
+	Funcs(template.FuncMap{"span": span, "rounded": rounded, "float": float, "plural": plural,
+		"thousands": humanize.Comma}).
 	Parse(pageText))
 
 const (
@@ -162,7 +165,7 @@ func (p *page) throughput() pagePlot {
 	plot := pagePlot{Title: "Throughput",
 		Caption: "Records acknowledged per second. After a pause, the producer catches up."}
 	for _, n := range []float64{0, top / 2, top} {
-		plot.Grid = append(plot.Grid, pageLabel{y(n), thousands(int64(n))})
+		plot.Grid = append(plot.Grid, pageLabel{y(n), humanize.Comma(int64(n))})
 	}
 	plot.Lines = []pageLine{p.line("acked", func(s Second) (float64, bool) { return y(float64(s.Acked)), true })}
 	return plot
@@ -224,12 +227,4 @@ func rounded(ms int64) string {
 		return fmt.Sprintf("%d ms", ms)
 	}
 	return fmt.Sprintf("%.1f s", float64(ms)/1000)
-}
-
-// thousands formats a count as 1,234,567.
-func thousands(n int64) string {
-	if n < 1000 {
-		return strconv.FormatInt(n, 10)
-	}
-	return fmt.Sprintf("%s,%03d", thousands(n/1000), n%1000)
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -129,11 +128,7 @@ func (r *Report) Verdict() string {
 // measure computes the overall latency, the figures per second, and the pause after each fault.
 func (r *Report) measure(acks []audit.Ack, ended time.Time) {
 	r.Seconds = secondsOf(acks, r.Started, ended)
-	all := make([]float64, len(acks))
-	for i, a := range acks {
-		all[i] = millis(a.At.Sub(a.Sent))
-	}
-	slices.Sort(all)
+	all := latencies(acks)
 	r.Load.P50MS, r.Load.P99MS, r.Load.MaxMS = quantile(all, 0.5), quantile(all, 0.99), quantile(all, 1)
 	downs := make([]int64, 0, len(r.Faults))
 	for i := range r.Faults {
@@ -157,39 +152,36 @@ func downOf(downs []int64) Down {
 	if len(downs) == 0 {
 		return Down{MedianMS: -1, WorstMS: -1}
 	}
-	sorted := slices.Clone(downs)
-	slices.SortFunc(sorted, func(a, b int64) int {
-		never := func(x int64) int64 {
-			if x < 0 {
-				return math.MaxInt64
-			}
-			return x
-		}
-		return cmp.Compare(never(a), never(b))
-	})
+	// As an unsigned number, -1 is the greatest.
+	sorted := slices.SortedFunc(slices.Values(downs), func(a, b int64) int { return cmp.Compare(uint64(a), uint64(b)) })
 	return Down{Faults: len(sorted), MedianMS: sorted[(len(sorted)-1)/2], WorstMS: sorted[len(sorted)-1]}
 }
 
 // secondsOf returns every complete second of the load, including seconds without acknowledgements. It leaves out the
 // partial second at the end, which would look like a drop in throughput.
 func secondsOf(acks []audit.Ack, started, ended time.Time) []Second {
-	by := map[int][]float64{}
+	by := map[int][]audit.Ack{}
 	for _, a := range acks {
 		at := int(a.At.Sub(started) / time.Second)
-		by[at] = append(by[at], millis(a.At.Sub(a.Sent)))
+		by[at] = append(by[at], a)
 	}
 	complete := int(ended.Sub(started) / time.Second)
 	out := make([]Second, 0, complete)
 	for at := range complete {
-		l := by[at]
-		slices.Sort(l)
+		l := latencies(by[at])
 		out = append(out, Second{At: at, Acked: len(l), P50MS: quantile(l, 0.5), P99MS: quantile(l, 0.99)})
 	}
 	return out
 }
 
-func millis(d time.Duration) float64 {
-	return math.Round(float64(d)/float64(time.Millisecond)*100) / 100
+// latencies returns how long each record waited for its acknowledgement, in milliseconds and sorted.
+func latencies(acks []audit.Ack) []float64 {
+	out := make([]float64, len(acks))
+	for i, a := range acks {
+		out[i] = round2(float64(a.At.Sub(a.Sent)) / float64(time.Millisecond))
+	}
+	slices.Sort(out)
+	return out
 }
 
 // quantile returns quantile q of sorted values, or -1 if sorted is empty.
@@ -269,12 +261,7 @@ func plural(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-func dash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return s
-}
+func dash(s string) string { return cmp.Or(s, "-") }
 
 // span formats milliseconds as a duration. A value that was not measured appears as a question mark (I12).
 func span(ms int64) string {

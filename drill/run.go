@@ -175,8 +175,9 @@ func (r *runner) await(ctx context.Context, limit time.Duration, check func(cont
 	var last error
 	for {
 		err := check(bounded)
-		var over *permanentError
-		if err == nil || errors.As(err, &over) || isRefusal(err) {
+		_, permanent := errors.AsType[*permanentError](err)
+		if err == nil || permanent ||
+			hasCode(err, adminapi.CodeNotAllowed, adminapi.CodeInvalid, adminapi.CodeCertificate) {
 			return err
 		}
 		if bounded.Err() == nil || last == nil {
@@ -191,11 +192,10 @@ func (r *runner) await(ctx context.Context, limit time.Duration, check func(cont
 	}
 }
 
-// isRefusal reports whether err is a refusal by a node that retrying cannot change.
-func isRefusal(err error) bool {
-	var e *adminapi.Error
-	return errors.As(err, &e) && (e.Code == adminapi.CodeNotAllowed || e.Code == adminapi.CodeInvalid ||
-		e.Code == adminapi.CodeCertificate)
+// hasCode reports whether err is a refusal by a node with one of the codes.
+func hasCode(err error, codes ...adminapi.Code) bool {
+	e, ok := errors.AsType[*adminapi.Error](err)
+	return ok && slices.Contains(codes, e.Code)
 }
 
 func (r *runner) lease(ctx context.Context, n int32) (adminapi.Lease, error) {
@@ -250,15 +250,10 @@ func (r *runner) tick(ctx context.Context) {
 		}
 		acks := r.ledger.Since(from)
 		from += len(acks)
-		lat := make([]float64, len(acks))
-		for i, a := range acks {
-			lat[i] = millis(a.At.Sub(a.Sent))
-		}
-		slices.Sort(lat)
 		phase, _ := r.phase.Load().(string)
 		r.cfg.Progress.Tick(Snapshot{
-			Elapsed: time.Since(r.report.Started), Duration: r.cfg.Duration, Acked: len(acks), P99MS: quantile(lat, 0.99),
-			Total:  int64(from),
+			Elapsed: time.Since(r.report.Started), Duration: r.cfg.Duration, Acked: len(acks),
+			P99MS: quantile(latencies(acks), 0.99), Total: int64(from),
 			Faults: int(r.injected.Load()), Phase: phase, Leases: r.leases.Now(),
 		})
 	}
@@ -279,8 +274,7 @@ func (r *runner) cleanUp(ctx context.Context, keep bool) error {
 	on, cancel := context.WithTimeout(context.WithoutCancel(ctx), endLimit)
 	defer cancel()
 	err := r.admin.DeleteTopic(on, r.topic)
-	var e *adminapi.Error
-	if errors.As(err, &e) && e.Code == adminapi.CodeNotFound {
+	if hasCode(err, adminapi.CodeNotFound) {
 		err = nil
 	}
 	r.report.Kept = err != nil

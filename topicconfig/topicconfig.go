@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -134,7 +135,7 @@ func Items(list string) []string {
 // Validate checks the configuration of a topic whose ranges have the given number of replicas. If that number is not
 // known, pass 0: then limits that depend on it are not checked.
 func Validate(config map[string]string, replicas int) error {
-	for _, name := range sortedNames(config) {
+	for _, name := range slices.Sorted(maps.Keys(config)) {
 		key, ok := Lookup(name)
 		if !ok {
 			return fmt.Errorf("%w: unknown key %q: supported keys are %s", ErrInvalid, name, strings.Join(Names(), ", "))
@@ -280,13 +281,4 @@ func millis(n int64) time.Duration {
 	}
 	const most = maxLong / int64(time.Millisecond)
 	return time.Duration(min(n, most)) * time.Millisecond
-}
-
-func sortedNames(config map[string]string) []string {
-	out := make([]string, 0, len(config))
-	for name := range config {
-		out = append(out, name)
-	}
-	sort.Strings(out)
-	return out
 }
