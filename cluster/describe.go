@@ -45,27 +45,56 @@ func (n *Node) MetadataMembers() []MetadataMember {
 // AppliedIndex is the last index of the metadata that this node has applied.
 func (n *Node) AppliedIndex() uint64 { return n.machine.Applied() }
 
-// DataDir returns this node's data directory and the total and free bytes of its file system, or -1 if unknown. An
-// error means that the disk is hung or failing.
-func (n *Node) DataDir() (path string, total, free int64, err error) {
-	path, total, free = n.cfg.DataDir, -1, -1
-	stalled, failing := n.Disk()
-	switch {
-	case stalled > diskStallSuspect:
-		return path, total, free, fmt.Errorf("the disk has not responded for %s: %w", stalled.Round(time.Millisecond),
-			vtop.ErrStorage)
-	case failing:
-		err = fmt.Errorf("test writes to the disk are failing: %w", vtop.ErrStorage)
-	}
-	if f, t, e := n.cfg.FS.Free(n.cfg.DataDir); e == nil {
-		total, free = int64(min(t, 1<<62)), int64(min(f, 1<<62))
-	}
-	return path, total, free, err
+// LogDir describes this node's data directory.
+type LogDir struct {
+	Path string
+	// Total and Free are the size and free space of the file system in bytes, or -1 if unknown.
+	Total, Free int64
+	// Err is set if the disk hangs or fails.
+	Err      error
+	Replicas []LogDirReplica
 }
+
+// LogDirReplica is a replica on this node's disk that is also listed in the metadata.
+type LogDirReplica struct {
+	Range vtop.Range
+	// Bytes is the size of its records in all segments.
+	Bytes int64
+	// Lag is the number of committed records that it lacks, as far as this node knows.
+	Lag int64
+}
+
+// LogDir describes this node's data directory and the replicas in it.
+func (n *Node) LogDir() LogDir {
+	dir, state := LogDir{Path: n.cfg.DataDir, Total: -1, Free: -1}, n.State()
+	for _, info := range n.Engine().Replicas() {
+		rg, ok := state.Range(info.Range)
+		if !ok {
+			continue
+		}
+		if rep, ok := rg.On(n.Self()); ok && rep.ID == info.ReplicaID { // else the replica was replaced or removed
+			dir.Replicas = append(dir.Replicas, LogDirReplica{info.Range, info.Bytes, int64(max(rg.Floor-info.End, 0))})
+		}
+	}
+	switch stalled, failing := n.Disk(); {
+	case stalled > diskStallSuspect:
+		dir.Err = fmt.Errorf("the disk has not responded for %s: %w", stalled.Round(time.Millisecond), vtop.ErrStorage)
+		return dir
+	case failing:
+		dir.Err = fmt.Errorf("test writes to the disk are failing: %w", vtop.ErrStorage)
+	}
+	if free, total, err := n.cfg.FS.Free(n.cfg.DataDir); err == nil {
+		dir.Total, dir.Free = int64(min(total, 1<<62)), int64(min(free, 1<<62))
+	}
+	return dir
+}
+
+// Producer is one idempotent producer of a range.
+type Producer = producers.Info
 
 // Producers lists up to limit idempotent producers of the local replica, most recent writer first. It returns
 // vtop.ErrUnknownRange if this node has no replica of the range.
-func (n *Node) Producers(r vtop.Range, limit int) ([]producers.Info, error) {
+func (n *Node) Producers(r vtop.Range, limit int) ([]Producer, error) {
 	log := n.store.Get(r)
 	if log == nil {
 		return nil, fmt.Errorf("this node has no replica of range %s: %w", r, vtop.ErrUnknownRange)

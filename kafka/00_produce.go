@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
@@ -125,7 +126,7 @@ func (part *producePart) fail(err error) {
 func (p *produceCall) drop() {
 	c := p.conn // read before the decrement; see pending
 	if p.pending.Add(-1) == 0 {
-		c.signal()
+		c.wake.Send()
 	}
 }
 
@@ -149,7 +150,7 @@ func (c *conn) admitProduce(f *frame) error {
 		roomBy: p.deadline, acks: req.Acks, byID: f.version >= 13}
 	switch {
 	case req.Acks < -1 || req.Acks > 1:
-		a.refuse = fmt.Errorf("%w: acks=%d: must be 0, 1 or -1", errAcks, req.Acks)
+		a.refuse = refusef(kerr.InvalidRequiredAcks, "invalid required acks: acks=%d: must be 0, 1 or -1", req.Acks)
 	case req.TransactionID != nil:
 		a.refuse = errTransactional
 	case unready != nil:
@@ -163,10 +164,8 @@ func (c *conn) admitProduce(f *frame) error {
 	return nil
 }
 
-var (
-	errAcks          = errors.New("invalid required acks")
-	errTransactional = errors.New("transactions are not supported: leave transactional.id unset")
-)
+var errTransactional = refuse(kerr.TransactionalIDAuthorizationFailed,
+	"transactions are not supported: leave transactional.id unset")
 
 // admission is the state shared by all parts of one Produce request.
 type admission struct {
@@ -327,7 +326,8 @@ func (c *conn) answerProduce(f *frame, out *buffer) error {
 	if p.acks == 0 {
 		return failed
 	}
-	return c.append(out, f, resp, f.flexible)
+	out.appendResponse(f, resp)
+	return nil
 }
 
 // partAnswer builds the response for one part.
@@ -347,9 +347,9 @@ func (c *conn) partAnswer(part *producePart) kmsg.ProduceResponseTopicPartition 
 		c.refusals.clear(part.key)
 		return rp
 	}
-	rp.ErrorCode = c.refusals.code(part.key, part.first, c.server.produceCode(err), time.Now())
+	rp.ErrorCode = c.refusals.code(part.key, part.first, c.server.code(classProduce, err), time.Now())
 	rp.ErrorMessage = text(err)
-	c.server.metrics.failed(keyProduce, rp.ErrorCode)
+	c.server.metrics.failed(kmsg.Produce, rp.ErrorCode)
 	return rp
 }
 

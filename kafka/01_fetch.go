@@ -228,14 +228,8 @@ func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *km
 		Offset:           vtop.Offset(p.FetchOffset),
 		MaxBytes:         max(min(int(p.PartitionMaxBytes), w.limit()-w.bytes), 0),
 		AtLeastOne:       w.bytes == 0,
-		ClientEpoch:      -1,
-		LastFetchedEpoch: -1,
-	}
-	if w.frame.version >= 9 {
-		spec.ClientEpoch = vtop.Epoch(p.CurrentLeaderEpoch)
-	}
-	if w.frame.version >= 12 {
-		spec.LastFetchedEpoch = vtop.Epoch(p.LastFetchedEpoch)
+		ClientEpoch:      vtop.Epoch(p.CurrentLeaderEpoch), // -1 before v9
+		LastFetchedEpoch: vtop.Epoch(p.LastFetchedEpoch),   // -1 before v12
 	}
 	var referred *fsm.Node
 	result, err := readPastGaps(spec, e.b, func(spec vtop.FetchSpec, dst []byte) (result vtop.FetchResult, err error) {
@@ -317,7 +311,7 @@ func (w *fetch) fail(e *fetchEncoder, v *view, r vtop.Range, err error, result v
 		w.promoting = true
 	default:
 		w.final = true
-		w.conn.server.metrics.failed(keyFetch, code)
+		w.conn.server.metrics.failed(kmsg.Fetch, code)
 		w.frame.note(true)
 	}
 	e.close(code, high, start, fetchTail{leader: w.hint(v, r, code)})

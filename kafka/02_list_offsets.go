@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -33,35 +32,29 @@ import (
 //     and waits up to Config.LeaderWait for a range that is about to get a leader.
 //   - From v4 the client's leader epoch is checked.
 
-func runListOffsets(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.ListOffsetsRequest)
-	resp := req.ResponseKind().(*kmsg.ListOffsetsResponse)
+func runListOffsets(c *call, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse) {
 	state, unready := c.awaitLeading(req)
-	twice, confirmed := namedTwice(req), c.confirm(state, req)
+	named, confirmed := timesNamed(req), c.confirm(state, req)
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		rt := kmsg.NewListOffsetsResponseTopic()
 		rt.Topic = t.Topic
-		topic, known := state.ReadableTopicByName(t.Topic)
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
 			rp := kmsg.NewListOffsetsResponseTopicPartition()
 			rp.Partition = p.Partition
-			switch {
-			case twice[namedRange{t.Topic, p.Partition}]:
+			switch r, err := findRange(state, unready, t.Topic, p.Partition); {
+			case named[namedRange{t.Topic, p.Partition}] > 1:
 				rp.ErrorCode = kerr.InvalidRequest.Code
-			case !known || p.Partition < 0 || p.Partition >= topic.Ranges:
-				rp.ErrorCode = c.readCode(unlessUnready(unready,
-					fmt.Errorf("%w: %s/%d", vtop.ErrUnknownRange, t.Topic, p.Partition)))
+			case err != nil:
+				rp.ErrorCode = c.readCode(err)
 			default:
-				r := vtop.Range{Topic: topic.ID, Index: p.Partition}
 				c.listOffset(&rp, r, p, confirmed[r])
 			}
 			rt.Partitions = append(rt.Partitions, rp)
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}
-	return resp, nil
 }
 
 // awaitLeading waits for the ranges of the request that this node may lead in a moment. Its results are those of
@@ -119,23 +112,15 @@ type namedRange struct {
 	index int32
 }
 
-// namedTwice finds the ranges that a request names more than once.
-func namedTwice(req *kmsg.ListOffsetsRequest) map[namedRange]bool {
-	var twice map[namedRange]bool
-	seen := map[namedRange]bool{}
-	for i := range req.Topics {
-		for j := range req.Topics[i].Partitions {
-			r := namedRange{req.Topics[i].Topic, req.Topics[i].Partitions[j].Partition}
-			if seen[r] && twice == nil {
-				twice = map[namedRange]bool{}
-			}
-			if seen[r] {
-				twice[r] = true
-			}
-			seen[r] = true
+// timesNamed counts how often a request names each range.
+func timesNamed(req *kmsg.ListOffsetsRequest) map[namedRange]int {
+	named := map[namedRange]int{}
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			named[namedRange{t.Topic, p.Partition}]++
 		}
 	}
-	return twice
+	return named
 }
 
 // Special timestamps of ListOffsets. vtop.MaxTimestamp is another one.
@@ -148,11 +133,7 @@ const (
 
 func (c *call) listOffset(rp *kmsg.ListOffsetsResponseTopicPartition, r vtop.Range,
 	p *kmsg.ListOffsetsRequestTopicPartition, confirmed error) {
-	epoch := vtop.Epoch(-1)
-	if c.frame.version >= 4 {
-		epoch = vtop.Epoch(p.CurrentLeaderEpoch)
-	}
-	version := c.frame.version
+	epoch, version := vtop.Epoch(p.CurrentLeaderEpoch), c.frame.version // the epoch is -1 before v4
 	var at vtop.EpochOffset
 	var err error
 	switch {

@@ -134,7 +134,7 @@ func (c *call) metadataUnknown(ref topicRef) topicMetadata {
 	if checkTopicName(ref.name) != nil {
 		rt.code = kerr.InvalidTopicException.Code
 	} else if err := c.frame.createErr[ref.name]; err != nil {
-		rt.code = c.server.adminCode(err)
+		rt.code = c.server.code(classAdmin, err)
 		if errors.Is(err, vtop.ErrTimeout) || errors.Is(err, vtop.ErrNotReady) || errors.Is(err, context.DeadlineExceeded) {
 			rt.code = kerr.LeaderNotAvailable.Code // the creation may still succeed
 		}
@@ -215,13 +215,13 @@ func (c *call) createMissing(v *view, req *kmsg.MetadataRequest) {
 			continue
 		}
 		created++
-		spec := TopicSpec{Name: name, Ranges: c.server.cfg.DefaultRanges, Replicas: c.server.defaultReplicas(v)}
-		err := checkReplicas(v, spec.Replicas)
+		ranges, replicas := c.server.cfg.DefaultRanges, c.server.defaultReplicas(v)
+		err := checkReplicas(v, replicas)
 		if err == nil {
-			_, err = c.node.CreateTopic(ctx, spec)
+			_, err = c.node.CreateTopic(ctx, name, ranges, replicas, nil)
 		}
 		if err == nil {
-			c.server.log.Info("created a topic on first use", "topic", name, "ranges", spec.Ranges, "replicas", spec.Replicas)
+			c.server.log.Info("created a topic on first use", "topic", name, "ranges", ranges, "replicas", replicas)
 			continue
 		}
 		if errors.Is(err, refusal(fsm.CodeTopicExists)) { // another client was faster

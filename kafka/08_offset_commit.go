@@ -1,12 +1,13 @@
 package kafka
 
 import (
-	"fmt"
+	"cmp"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/group"
+	"github.com/vtop-log/vtop/fsm"
 )
 
 // OffsetCommit: v2-9
@@ -20,58 +21,38 @@ import (
 //   - The retention time of v2-4 is ignored. The cluster's setting applies, and offsets expire only in groups without
 //     members.
 
-func runOffsetCommit(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.OffsetCommitRequest)
-	resp := req.ResponseKind().(*kmsg.OffsetCommitResponse)
+func runOffsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) {
 	commit := group.Commit{Group: req.Group,
 		Claim: group.Claim{MemberID: req.MemberID, InstanceID: req.InstanceID, Generation: req.Generation}}
 	state, unready := c.server.metadata()
-	// indexes maps each partition of the request to its position in commit.Offsets, or to -1 if it does not exist.
-	var indexes []int
-	for i := range req.Topics {
-		t, known := state.ReadableTopicByName(req.Topics[i].Topic)
-		for _, p := range req.Topics[i].Partitions {
-			if !known || p.Partition < 0 || p.Partition >= t.Ranges {
-				indexes = append(indexes, -1)
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			r, err := findRange(state, unready, t.Topic, p.Partition)
+			if err != nil {
 				continue
 			}
-			indexes = append(indexes, len(commit.Offsets))
-			o := group.CommitOffset{Range: vtop.Range{Topic: t.ID, Index: p.Partition}, Offset: vtop.Offset(p.Offset),
-				LeaderEpoch: vtop.Epoch(p.LeaderEpoch)}
+			o := fsm.GroupOffset{Range: r, Offset: vtop.Offset(p.Offset), LeaderEpoch: vtop.Epoch(p.LeaderEpoch)}
 			if p.Metadata != nil {
 				o.Metadata = *p.Metadata
 			}
 			commit.Offsets = append(commit.Offsets, o)
 		}
 	}
-	errs, err := c.commitOffsets(commit)
-	for i := range req.Topics {
-		rt := kmsg.NewOffsetCommitResponseTopic()
-		rt.Topic = req.Topics[i].Topic
-		for _, p := range req.Topics[i].Partitions {
-			rp := kmsg.NewOffsetCommitResponseTopicPartition()
-			rp.Partition = p.Partition
-			own := err
-			switch at := indexes[0]; {
-			case own != nil:
-			case at < 0:
-				own = unlessUnready(unready, fmt.Errorf("%w: %s/%d", vtop.ErrUnknownRange, rt.Topic, p.Partition))
-			default:
-				own = errs[at]
+	var errs []error // one for each range that exists
+	groups, err := c.node.Groups()
+	if err == nil {
+		errs, err = groups.Commit(c, commit)
+	}
+	for _, t := range req.Topics {
+		rt := kmsg.OffsetCommitResponseTopic{Topic: t.Topic}
+		for _, p := range t.Partitions {
+			_, own := findRange(state, unready, t.Topic, p.Partition)
+			if err == nil && own == nil {
+				own, errs = errs[0], errs[1:]
 			}
-			indexes = indexes[1:]
-			rp.ErrorCode = c.groupCode(own)
-			rt.Partitions = append(rt.Partitions, rp)
+			rt.Partitions = append(rt.Partitions,
+				kmsg.OffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: c.groupCode(cmp.Or(err, own))})
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}
-	return resp, nil
-}
-
-func (c *call) commitOffsets(commit group.Commit) ([]error, error) {
-	groups, err := c.node.Groups()
-	if err != nil {
-		return nil, err
-	}
-	return groups.Commit(c, commit)
 }

@@ -22,16 +22,14 @@ import (
 //   - vtop returns NOT_COORDINATOR where Kafka returns COORDINATOR_NOT_AVAILABLE. Every client then looks up the
 //     coordinator again, whereas the Java client treats the other code as fatal here.
 
-func runOffsetFetch(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.OffsetFetchRequest)
-	resp := req.ResponseKind().(*kmsg.OffsetFetchResponse)
+func runOffsetFetch(c *call, req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchResponse) {
 	read := c.readOffsets()
 	if req.Version >= 8 {
 		for i := range req.Groups {
 			g := &req.Groups[i]
 			resp.Groups = append(resp.Groups, c.fetchOffsets(read, g, g.Topics == nil))
 		}
-		return resp, nil
+		return
 	}
 	one := kmsg.NewOffsetFetchRequestGroup()
 	one.Group = req.Group
@@ -46,14 +44,10 @@ func runOffsetFetch(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		rt := kmsg.NewOffsetFetchResponseTopic()
 		rt.Topic = t.Topic
 		for _, p := range t.Partitions {
-			rp := kmsg.NewOffsetFetchResponseTopicPartition()
-			rp.Partition, rp.Offset, rp.LeaderEpoch, rp.Metadata, rp.ErrorCode = p.Partition, p.Offset, p.LeaderEpoch,
-				p.Metadata, p.ErrorCode
-			rt.Partitions = append(rt.Partitions, rp)
+			rt.Partitions = append(rt.Partitions, kmsg.OffsetFetchResponseTopicPartition(p))
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}
-	return resp, nil
 }
 
 // fetchOffsets returns the offsets of one group: either all of them or the requested ones.
@@ -102,50 +96,39 @@ func (c *call) readOffsets() offsetReader {
 	}
 }
 
-func newOffset(index int32) kmsg.OffsetFetchResponseGroupTopicPartition {
-	rp := kmsg.NewOffsetFetchResponseGroupTopicPartition()
-	rp.Partition, rp.Offset, rp.LeaderEpoch, rp.Metadata = index, -1, -1, new(string)
-	return rp
+// offsetAt returns the committed offset of a range, or -1. state may be nil.
+func offsetAt(state *fsm.State, id, topic string, index int32) kmsg.OffsetFetchResponseGroupTopicPartition {
+	if state != nil {
+		if t, ok := state.ReadableTopicByName(topic); ok {
+			if o, ok := state.Offset(id, vtop.Range{Topic: t.ID, Index: index}); ok {
+				return committed(o)
+			}
+		}
+	}
+	return committed(&fsm.GroupOffset{Range: vtop.Range{Index: index}, Offset: -1, LeaderEpoch: vtop.NoEpoch})
 }
 
-func fillOffset(rp *kmsg.OffsetFetchResponseGroupTopicPartition, o *fsm.GroupOffset) {
-	rp.Offset, rp.Metadata = int64(o.Offset), &o.Metadata
+func committed(o *fsm.GroupOffset) kmsg.OffsetFetchResponseGroupTopicPartition {
+	rp := kmsg.NewOffsetFetchResponseGroupTopicPartition()
+	rp.Partition, rp.Offset, rp.LeaderEpoch, rp.Metadata = o.Range.Index, int64(o.Offset), -1, &o.Metadata
 	if o.LeaderEpoch != vtop.NoEpoch {
 		rp.LeaderEpoch = int32(o.LeaderEpoch)
-	}
-}
-
-// offsetAt finds one offset; state may be nil.
-func offsetAt(state *fsm.State, id, topic string, index int32) kmsg.OffsetFetchResponseGroupTopicPartition {
-	rp := newOffset(index)
-	if state == nil {
-		return rp
-	}
-	if t, ok := state.ReadableTopicByName(topic); ok {
-		if o, ok := state.Offset(id, vtop.Range{Topic: t.ID, Index: index}); ok {
-			fillOffset(&rp, o)
-		}
 	}
 	return rp
 }
 
 // allOffsets lists all committed offsets of a group, by topic.
 func allOffsets(state *fsm.State, id string) (out []kmsg.OffsetFetchResponseGroupTopic) {
-	var last vtop.TopicID
 	for o := range state.Offsets(id) {
 		t, ok := state.ReadableTopic(o.Range.Topic)
 		if !ok {
 			continue
 		}
-		if len(out) == 0 || last != t.ID {
-			rt := kmsg.NewOffsetFetchResponseGroupTopic()
-			rt.Topic, last = t.Name, t.ID
-			out = append(out, rt)
+		if len(out) == 0 || out[len(out)-1].Topic != t.Name {
+			out = append(out, kmsg.OffsetFetchResponseGroupTopic{Topic: t.Name})
 		}
-		rp := newOffset(o.Range.Index)
-		fillOffset(&rp, o)
 		rt := &out[len(out)-1]
-		rt.Partitions = append(rt.Partitions, rp)
+		rt.Partitions = append(rt.Partitions, committed(o))
 	}
 	return out
 }

@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -22,16 +21,14 @@ const (
 	coordinatorOfTxn   = 1
 )
 
-func runFindCoordinator(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.FindCoordinatorRequest)
-	resp := req.ResponseKind().(*kmsg.FindCoordinatorResponse)
+func runFindCoordinator(c *call, req *kmsg.FindCoordinatorRequest, resp *kmsg.FindCoordinatorResponse) {
 	ctx, cancel := context.WithTimeout(c, c.server.cfg.LeaderWait)
 	defer cancel()
 	if req.Version < 4 {
 		found := c.findCoordinator(ctx, req.CoordinatorType, req.CoordinatorKey)
 		resp.NodeID, resp.Host, resp.Port = found.NodeID, found.Host, found.Port
 		resp.ErrorCode, resp.ErrorMessage = found.ErrorCode, found.ErrorMessage
-		return resp, nil
+		return
 	}
 	asked := map[string]bool{}
 	for _, key := range req.CoordinatorKeys {
@@ -40,7 +37,6 @@ func runFindCoordinator(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 			resp.Coordinators = append(resp.Coordinators, c.findCoordinator(ctx, req.CoordinatorType, key))
 		}
 	}
-	return resp, nil
 }
 
 func (c *call) findCoordinator(ctx context.Context, kind int8, key string) kmsg.FindCoordinatorResponseCoordinator {
@@ -59,10 +55,10 @@ func (c *call) coordinator(ctx context.Context, kind int8, key string) (broker, 
 	case coordinatorOfGroup:
 	case coordinatorOfTxn:
 		c.server.log.Info("refusing a transactional producer", "transactional_id", key, "reason", errTransactional)
-		return broker{}, refuse(kerr.TransactionalIDAuthorizationFailed, errTransactional.Error())
+		return broker{}, errTransactional
 	default:
-		return broker{}, refuse(kerr.InvalidRequest,
-			fmt.Sprintf("coordinator type %d is not supported: only consumer groups (0) are", kind))
+		return broker{}, refusef(kerr.InvalidRequest, "coordinator type %d is not supported: only consumer groups (0) are",
+			kind)
 	}
 	groups, err := c.node.Groups()
 	if err != nil {
@@ -73,11 +69,10 @@ func (c *call) coordinator(ctx context.Context, kind int8, key string) (broker, 
 		return broker{}, err
 	}
 	v := viewOf(c.node)
-	n, _ := v.state.Node(name)
-	for _, b := range v.brokers() {
-		if n != nil && b.id == int32(n.Broker) {
+	if n, ok := v.state.Node(name); ok {
+		if b, ok := v.broker(int32(n.Broker)); ok {
 			return b, nil
 		}
 	}
-	return broker{}, refuse(kerr.CoordinatorNotAvailable, fmt.Sprintf("coordinator %q has no address for clients", name))
+	return broker{}, refusef(kerr.CoordinatorNotAvailable, "coordinator %q has no address for clients", name)
 }

@@ -19,9 +19,7 @@ import (
 //   - A generation is made durable before it is returned, so no coordinator can reuse its number.
 //   - v0 has no rebalance timeout, so the session timeout is used.
 
-func runJoinGroup(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.JoinGroupRequest)
-	resp := req.ResponseKind().(*kmsg.JoinGroupResponse)
+func runJoinGroup(c *call, req *kmsg.JoinGroupRequest, resp *kmsg.JoinGroupResponse) {
 	j := c.joinGroup(req)
 	resp.ErrorCode, resp.Generation, resp.MemberID = c.groupCode(j.Err), j.Generation, j.MemberID
 	if errors.Is(j.Err, group.ErrMemberIDRequired) {
@@ -31,13 +29,7 @@ func runJoinGroup(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	if j.Err != nil && req.Version >= 7 {
 		resp.ProtocolType, resp.Protocol = nil, nil
 	}
-	resp.LeaderID, resp.SkipAssignment = j.Leader, j.SkipAssignment
-	for _, m := range j.Members {
-		rm := kmsg.NewJoinGroupResponseMember()
-		rm.MemberID, rm.InstanceID, rm.ProtocolMetadata = m.MemberID, m.InstanceID, m.Metadata
-		resp.Members = append(resp.Members, rm)
-	}
-	return resp, nil
+	resp.LeaderID, resp.SkipAssignment, resp.Members = j.Leader, j.SkipAssignment, j.Members
 }
 
 func (c *call) joinGroup(req *kmsg.JoinGroupRequest) group.Joined {

@@ -14,9 +14,7 @@ import (
 //   - As in Kafka, a heartbeat succeeds while the coordinator is loading. Clients would treat
 //     COORDINATOR_LOAD_IN_PROGRESS as a failure here, and loading restarts the session timer anyway.
 
-func runHeartbeat(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.HeartbeatRequest)
-	resp := req.ResponseKind().(*kmsg.HeartbeatResponse)
+func runHeartbeat(c *call, req *kmsg.HeartbeatRequest, resp *kmsg.HeartbeatResponse) {
 	groups, err := c.node.Groups()
 	if err == nil {
 		err = groups.Heartbeat(c, req.Group,
@@ -26,5 +24,4 @@ func runHeartbeat(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		err = nil
 	}
 	resp.ErrorCode = c.groupCode(err)
-	return resp, nil
 }

@@ -1,8 +1,6 @@
 package kafka
 
 import (
-	"errors"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/cluster/group"
@@ -14,46 +12,28 @@ import (
 //     instance id when an operator removes a static member. Both group protocols are supported.
 //   - The response is sent when the resulting change to the group is durable.
 
-func runLeaveGroup(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.LeaveGroupRequest)
-	resp := req.ResponseKind().(*kmsg.LeaveGroupResponse)
-	leavers := []group.Leaver{{MemberID: req.MemberID}}
-	if req.Version >= 3 {
-		leavers = leavers[:0]
-		for _, m := range req.Members {
-			leavers = append(leavers, group.Leaver{MemberID: m.MemberID, InstanceID: m.InstanceID})
+func runLeaveGroup(c *call, req *kmsg.LeaveGroupRequest, resp *kmsg.LeaveGroupResponse) {
+	if req.Version < 3 {
+		req.Members = []kmsg.LeaveGroupRequestMember{{MemberID: req.MemberID}}
+	}
+	var leavers []group.Leaver
+	for _, m := range req.Members {
+		leavers = append(leavers, group.Leaver{MemberID: m.MemberID, InstanceID: m.InstanceID})
+	}
+	var errs []error
+	groups, err := c.node.Groups()
+	if err == nil {
+		errs, err = groups.Leave(c, req.Group, leavers)
+	}
+	switch {
+	case err != nil:
+		resp.ErrorCode = c.groupCode(err)
+	case req.Version < 3:
+		resp.ErrorCode = c.groupCode(errs[0])
+	default:
+		for i, l := range leavers {
+			resp.Members = append(resp.Members,
+				kmsg.LeaveGroupResponseMember{MemberID: l.MemberID, InstanceID: l.InstanceID, ErrorCode: c.groupCode(errs[i])})
 		}
 	}
-	left, err := c.leaveGroup(req.Group, leavers)
-	switch {
-	case req.Version < 3 && err == nil:
-		err = left[0].Err
-		fallthrough
-	case req.Version < 3, err != nil:
-		resp.ErrorCode = c.groupCode(err)
-		return resp, nil
-	}
-	for _, l := range left {
-		rm := kmsg.NewLeaveGroupResponseMember()
-		rm.MemberID, rm.InstanceID, rm.ErrorCode = l.MemberID, l.InstanceID, c.groupCode(l.Err)
-		resp.Members = append(resp.Members, rm)
-	}
-	return resp, nil
-}
-
-// leaveGroup removes members. If the group does not exist, it reports each of them as unknown.
-func (c *call) leaveGroup(id string, leavers []group.Leaver) ([]group.Left, error) {
-	groups, err := c.node.Groups()
-	if err != nil {
-		return nil, err
-	}
-	left, err := groups.Leave(c, id, leavers)
-	if !errors.Is(err, group.ErrUnknownMember) {
-		return left, err
-	}
-	left = nil
-	for _, l := range leavers {
-		left = append(left, group.Left{Leaver: l, Err: err})
-	}
-	return left, nil
 }

@@ -16,9 +16,7 @@ import (
 //   - A coordinator that is loading returns REBALANCE_IN_PROGRESS, and a replaced one NOT_COORDINATOR. Members then
 //     rejoin.
 
-func runSyncGroup(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.SyncGroupRequest)
-	resp := req.ResponseKind().(*kmsg.SyncGroupResponse)
+func runSyncGroup(c *call, req *kmsg.SyncGroupRequest, resp *kmsg.SyncGroupResponse) {
 	s := c.syncGroup(req)
 	if errors.Is(s.Err, group.ErrLoading) {
 		s.Err = refuse(kerr.RebalanceInProgress, s.Err.Error())
@@ -28,7 +26,6 @@ func runSyncGroup(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	if s.Err == nil {
 		resp.ProtocolType, resp.Protocol = &s.ProtocolType, &s.Protocol
 	}
-	return resp, nil
 }
 
 func (c *call) syncGroup(req *kmsg.SyncGroupRequest) group.Synced {
@@ -36,12 +33,8 @@ func (c *call) syncGroup(req *kmsg.SyncGroupRequest) group.Synced {
 	if err != nil {
 		return group.Synced{Err: err}
 	}
-	s := group.Sync{
+	return groups.Sync(c, group.Sync{
 		Group: req.Group, Claim: group.Claim{MemberID: req.MemberID, InstanceID: req.InstanceID, Generation: req.Generation},
-		ProtocolType: req.ProtocolType, Protocol: req.Protocol,
-	}
-	for _, a := range req.GroupAssignment {
-		s.Assignments = append(s.Assignments, group.Assignment{MemberID: a.MemberID, Data: a.MemberAssignment})
-	}
-	return groups.Sync(c, s)
+		ProtocolType: req.ProtocolType, Protocol: req.Protocol, Assignments: req.GroupAssignment,
+	})
 }

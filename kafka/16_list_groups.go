@@ -17,9 +17,7 @@ import (
 //   - Lists the groups that this node coordinates, so clients ask every node.
 //   - The state (v4) and type (v5) filters are case-insensitive.
 
-func runListGroups(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.ListGroupsRequest)
-	resp := req.ResponseKind().(*kmsg.ListGroupsResponse)
+func runListGroups(c *call, req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsResponse) {
 	var listed []group.Listed
 	groups, err := c.node.Groups()
 	if err == nil {
@@ -37,7 +35,6 @@ func runListGroups(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		rg.Group, rg.ProtocolType, rg.GroupState, rg.GroupType = g.ID, g.ProtocolType, g.State, g.Kind.String()
 		resp.Groups = append(resp.Groups, rg)
 	}
-	return resp, nil
 }
 
 // matchesFilter reports whether the filter is empty or contains the value.

@@ -18,13 +18,11 @@ import (
 //     Unsupported features, such as transaction.version and share.version, are omitted. No minimum is 0, because
 //     clients below v4 cannot read that.
 
-func runApiVersions(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	resp := kreq.ResponseKind().(*kmsg.ApiVersionsResponse)
+func runApiVersions(c *call, req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersionsResponse) {
 	fillApiVersions(resp, c.server.apis)
-	if resp.Version >= 3 {
+	if req.Version >= 3 {
 		c.fillFeatures(resp)
 	}
-	return resp, nil
 }
 
 // feature is a cluster feature, with the levels that the nodes support and the active level.
@@ -70,7 +68,7 @@ func unsupportedApiVersions(apis []api) kmsg.Response {
 func fillApiVersions(resp *kmsg.ApiVersionsResponse, apis []api) {
 	for i := range apis {
 		key := kmsg.NewApiVersionsResponseApiKey()
-		key.ApiKey, key.MinVersion, key.MaxVersion = apis[i].key, apis[i].advertisedMin(), apis[i].max
+		key.ApiKey, key.MinVersion, key.MaxVersion = apis[i].key.Int16(), apis[i].advertisedMin(), apis[i].max
 		resp.ApiKeys = append(resp.ApiKeys, key)
 	}
 }

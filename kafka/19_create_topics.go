@@ -1,7 +1,8 @@
 package kafka
 
 import (
-	"fmt"
+	"cmp"
+	"context"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -23,9 +24,7 @@ import (
 //   - A retry gets TOPIC_ALREADY_EXISTS if the first attempt created the topic, even if that attempt returned
 //     REQUEST_TIMED_OUT.
 
-func runCreateTopics(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.CreateTopicsRequest)
-	resp := req.ResponseKind().(*kmsg.CreateTopicsResponse)
+func runCreateTopics(c *call, req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopicsResponse) {
 	ctx, cancel := c.within(req.TimeoutMillis)
 	defer cancel()
 	named := map[string]int{}
@@ -39,64 +38,74 @@ func runCreateTopics(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		}
 		rt := kmsg.NewCreateTopicsResponseTopic()
 		rt.Topic = t.Topic
-		spec, err := c.topicSpec(t)
 		if named[t.Topic] > 1 {
 			named[t.Topic] = 0
-			err = refuse(kerr.InvalidRequest, "the request names this topic more than once")
-		}
-		if err == nil && !req.ValidateOnly {
-			rt.TopicID, err = c.node.CreateTopic(ctx, spec)
-		}
-		if err != nil {
-			rt.TopicID = vtop.TopicID{}
-			rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(err)
+			rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(errTopicTwice)
 		} else {
-			rt.NumPartitions, rt.ReplicationFactor = spec.Ranges, spec.Replicas
-			rt.Configs = createdConfigs(spec.Config)
+			rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(c.createTopic(ctx, t, req.ValidateOnly, &rt))
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}
-	return resp, nil
 }
 
-// topicSpec validates one topic of the request and fills in the defaults.
-func (c *call) topicSpec(t *kmsg.CreateTopicsRequestTopic) (TopicSpec, error) {
-	spec := TopicSpec{Name: t.Topic, Ranges: t.NumPartitions, Replicas: t.ReplicationFactor, Config: map[string]string{}}
-	if err := c.node.Ready(); err != nil {
-		return spec, err
+var errTopicTwice = refuse(kerr.InvalidRequest, "the request names this topic more than once")
+
+// createTopic creates one topic of the request, and describes it in rt.
+func (c *call) createTopic(ctx context.Context, t *kmsg.CreateTopicsRequestTopic, validateOnly bool,
+	rt *kmsg.CreateTopicsResponseTopic) error {
+	placed, err := c.completeTopic(t)
+	if err != nil {
+		return err
 	}
-	v := viewOf(c.node)
-	if err := checkTopicName(t.Topic); err != nil {
-		return spec, err
-	}
-	if _, ok := v.state.ReadableTopicByName(t.Topic); ok {
-		return spec, refuse(kerr.TopicAlreadyExists, fmt.Sprintf("topic %q already exists", t.Topic))
-	}
-	if len(t.ReplicaAssignment) > 0 {
-		if err := spec.assign(v, t.ReplicaAssignment); err != nil {
-			return spec, err
-		}
-	}
-	if spec.Ranges == -1 {
-		spec.Ranges = c.server.cfg.DefaultRanges
-	}
-	if spec.Ranges < 1 || spec.Ranges > fsm.MaxRangesPerTopic {
-		return spec, refuse(kerr.InvalidPartitions,
-			fmt.Sprintf("%d partitions: must be 1 to %d, or -1 for the default", spec.Ranges, fsm.MaxRangesPerTopic))
-	}
-	if spec.Replicas == -1 {
-		spec.Replicas = c.server.defaultReplicas(v)
-	}
-	if err := checkReplicas(v, spec.Replicas); err != nil {
-		return spec, err
-	}
+	config := map[string]string{}
 	for _, kv := range t.Configs {
 		if kv.Value == nil {
-			return spec, refuse(kerr.InvalidConfig, fmt.Sprintf("%s: the value must not be null", kv.Name))
+			return refusef(kerr.InvalidConfig, "%s: the value must not be null", kv.Name)
 		}
-		spec.Config[kv.Name] = *kv.Value
+		config[kv.Name] = *kv.Value
 	}
-	return spec, topicconfig.Validate(spec.Config, int(spec.Replicas))
+	var id vtop.TopicID
+	switch err = topicconfig.Validate(config, int(t.ReplicationFactor)); {
+	case err != nil || validateOnly:
+	case placed != nil:
+		id, err = c.node.CreatePlacedTopic(ctx, t.Topic, placed, t.ReplicationFactor, config)
+	default:
+		id, err = c.node.CreateTopic(ctx, t.Topic, t.NumPartitions, t.ReplicationFactor, config)
+	}
+	if err == nil {
+		rt.TopicID, rt.NumPartitions, rt.ReplicationFactor = id, t.NumPartitions, t.ReplicationFactor
+		rt.Configs = createdConfigs(config)
+	}
+	return err
+}
+
+// completeTopic validates the name and the size of a new topic, and replaces the numbers in t that are -1. It returns
+// the nodes of each range if the request assigns them.
+func (c *call) completeTopic(t *kmsg.CreateTopicsRequestTopic) (placed [][]vtop.NodeName, err error) {
+	if err := cmp.Or(c.node.Ready(), checkTopicName(t.Topic)); err != nil {
+		return nil, err
+	}
+	v := viewOf(c.node)
+	if _, ok := v.state.ReadableTopicByName(t.Topic); ok {
+		return nil, refusef(kerr.TopicAlreadyExists, "topic %q already exists", t.Topic)
+	}
+	if len(t.ReplicaAssignment) > 0 {
+		if placed, err = v.newPlacement(t); err != nil {
+			return nil, err
+		}
+		t.NumPartitions, t.ReplicationFactor = int32(len(placed)), int16(len(placed[0]))
+	}
+	if t.NumPartitions == -1 {
+		t.NumPartitions = c.server.cfg.DefaultRanges
+	}
+	if t.NumPartitions < 1 || t.NumPartitions > fsm.MaxRangesPerTopic {
+		return nil, refusef(kerr.InvalidPartitions, "%d partitions: must be 1 to %d, or -1 for the default",
+			t.NumPartitions, fsm.MaxRangesPerTopic)
+	}
+	if t.ReplicationFactor == -1 {
+		t.ReplicationFactor = c.server.defaultReplicas(v)
+	}
+	return placed, checkReplicas(v, t.ReplicationFactor)
 }
 
 // defaultReplicas returns the configured default, limited to the number of nodes so that a single node can create
@@ -109,8 +118,8 @@ func (s *Server) defaultReplicas(v *view) int16 {
 func checkReplicas(v *view, replicas int16) error {
 	limit := min(v.active(), fsm.MaxReplicas)
 	if replicas < 1 || int(replicas) > limit {
-		return refuse(kerr.InvalidReplicationFactor,
-			fmt.Sprintf("replication factor %d: must be 1 to %d with the current active nodes", replicas, limit))
+		return refusef(kerr.InvalidReplicationFactor,
+			"replication factor %d: must be 1 to %d with the current active nodes", replicas, limit)
 	}
 	return nil
 }
@@ -128,8 +137,8 @@ func checkTopicName(name string) error {
 	if ok {
 		return nil
 	}
-	return refuse(kerr.InvalidTopicException,
-		fmt.Sprintf("topic name %.260q: use 1 to %d characters from a-z A-Z 0-9 . _ - (but not . or ..)", name, maxTopicName))
+	return refusef(kerr.InvalidTopicException,
+		"topic name %.260q: use 1 to %d characters from a-z A-Z 0-9 . _ - (but not . or ..)", name, maxTopicName)
 }
 
 func createdConfigs(set map[string]string) []kmsg.CreateTopicsResponseTopicConfig {
@@ -141,19 +150,4 @@ func createdConfigs(set map[string]string) []kmsg.CreateTopicsResponseTopicConfi
 		out = append(out, rc)
 	}
 	return out
-}
-
-// adminAnswer returns the error code and message for a failed admin request, and counts the error.
-func (c *call) adminAnswer(err error) (int16, *string) {
-	code := c.server.adminCode(err)
-	c.server.metrics.failed(c.frame.api.key, code)
-	return code, text(err)
-}
-
-// readCode returns the error code for a failed read, and counts the error.
-func (c *call) readCode(err error) int16 {
-	code := c.server.code(classRead, err)
-	c.frame.note(true)
-	c.server.metrics.failed(c.frame.api.key, code)
-	return code
 }

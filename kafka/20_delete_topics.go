@@ -19,9 +19,7 @@ import (
 //     twice. These topics are not deleted.
 //   - A new topic with the same name starts with an epoch above all epochs of the deleted one.
 
-func runDeleteTopics(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.DeleteTopicsRequest)
-	resp := req.ResponseKind().(*kmsg.DeleteTopicsResponse)
+func runDeleteTopics(c *call, req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopicsResponse) {
 	ctx, cancel := c.within(req.TimeoutMillis)
 	defer cancel()
 	for i := range req.TopicNames { // until v5
@@ -32,12 +30,9 @@ func runDeleteTopics(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		t := &req.Topics[i]
 		rt := kmsg.NewDeleteTopicsResponseTopic()
 		rt.Topic, rt.TopicID = t.Topic, t.TopicID
-		if err := c.deleteTopic(ctx, t, named, &rt); err != nil {
-			rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(err)
-		}
+		rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(c.deleteTopic(ctx, t, named, &rt))
 		resp.Topics = append(resp.Topics, rt)
 	}
-	return resp, nil
 }
 
 // refToDelete returns the topic of an entry, which must have either a name or an id.
@@ -85,7 +80,7 @@ func (c *call) deleteTopic(ctx context.Context, t *kmsg.DeleteTopicsRequestTopic
 		return errInternalTopic
 	}
 	if named[topic.ID] > 1 {
-		return refuse(kerr.InvalidRequest, "the request names this topic more than once")
+		return errTopicTwice
 	}
 	name := topic.Name
 	rt.Topic, rt.TopicID = &name, topic.ID

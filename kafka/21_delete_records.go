@@ -16,9 +16,7 @@ import (
 //     offset below the log start changes nothing. The response has the log start after the change was applied.
 //   - An offset above the high watermark gets OFFSET_OUT_OF_RANGE.
 
-func runDeleteRecords(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.DeleteRecordsRequest)
-	resp := req.ResponseKind().(*kmsg.DeleteRecordsResponse)
+func runDeleteRecords(c *call, req *kmsg.DeleteRecordsRequest, resp *kmsg.DeleteRecordsResponse) {
 	ctx, cancel := c.within(req.TimeoutMillis)
 	defer cancel()
 	for i := range req.Topics {
@@ -38,7 +36,6 @@ func runDeleteRecords(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}
-	return resp, nil
 }
 
 func (c *call) deleteRecords(ctx context.Context, name string, index int32, before vtop.Offset) (vtop.Offset, error) {
@@ -46,12 +43,12 @@ func (c *call) deleteRecords(ctx context.Context, name string, index int32, befo
 	if name == fsm.OffsetsTopic.Name {
 		return -1, errInternalTopic
 	}
-	t, ok := state.TopicByName(name)
-	if !ok || index < 0 || index >= t.Ranges {
-		return -1, unlessUnready(unready, fmt.Errorf("%w: %s/%d", vtop.ErrUnknownRange, name, index))
+	r, err := findRange(state, unready, name, index)
+	if err != nil {
+		return -1, err
 	}
 	if before < -1 {
 		return -1, fmt.Errorf("%w: %d", vtop.ErrOffsetOutOfRange, before)
 	}
-	return c.node.DeleteRecords(ctx, vtop.Range{Topic: t.ID, Index: index}, before)
+	return c.node.DeleteRecords(ctx, r, before)
 }

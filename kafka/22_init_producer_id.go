@@ -13,15 +13,13 @@ import (
 //   - A transactional id gets TRANSACTIONAL_ID_AUTHORIZATION_FAILED, which no client retries.
 //   - If the cluster cannot allocate an id now, the client gets COORDINATOR_NOT_AVAILABLE and retries.
 
-func runInitProducerID(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.InitProducerIDRequest)
-	resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
+func runInitProducerID(c *call, req *kmsg.InitProducerIDRequest, resp *kmsg.InitProducerIDResponse) {
 	resp.ProducerID, resp.ProducerEpoch = -1, -1
 	if req.TransactionalID != nil {
 		c.server.log.Info("refusing a transactional producer", "transactional_id", *req.TransactionalID, "reason",
 			errTransactional)
 		resp.ErrorCode = kerr.TransactionalIDAuthorizationFailed.Code
-		return resp, nil
+		return
 	}
 	ctx, cancel := c.within(0)
 	defer cancel()
@@ -29,9 +27,8 @@ func runInitProducerID(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	if err != nil {
 		c.server.log.Warn("cannot allocate a producer id", "error", err)
 		resp.ErrorCode = kerr.CoordinatorNotAvailable.Code
-		c.server.metrics.failed(keyInitProducerID, resp.ErrorCode)
-		return resp, nil
+		c.server.metrics.failed(kmsg.InitProducerID, resp.ErrorCode)
+		return
 	}
 	resp.ProducerID, resp.ProducerEpoch = id, 0
-	return resp, nil
 }

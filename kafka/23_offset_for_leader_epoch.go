@@ -1,8 +1,6 @@
 package kafka
 
 import (
-	"fmt"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
@@ -16,23 +14,19 @@ import (
 //   - A requested epoch above the leader's own also gets UNKNOWN_LEADER_EPOCH. The client has read from a newer
 //     leader and must ask that one.
 
-func runOffsetForLeaderEpoch(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.OffsetForLeaderEpochRequest)
-	resp := req.ResponseKind().(*kmsg.OffsetForLeaderEpochResponse)
+func runOffsetForLeaderEpoch(c *call, req *kmsg.OffsetForLeaderEpochRequest, resp *kmsg.OffsetForLeaderEpochResponse) {
 	state, unready := c.server.metadata()
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		rt := kmsg.NewOffsetForLeaderEpochResponseTopic()
 		rt.Topic = t.Topic
-		topic, known := state.ReadableTopicByName(t.Topic)
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
 			rp := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
 			rp.Partition, rp.LeaderEpoch, rp.EndOffset = p.Partition, -1, -1
 			var end vtop.EpochOffset
-			err := unlessUnready(unready, fmt.Errorf("%w: %s/%d", vtop.ErrUnknownRange, t.Topic, p.Partition))
-			if known && p.Partition >= 0 && p.Partition < topic.Ranges {
-				r := vtop.Range{Topic: topic.ID, Index: p.Partition}
+			r, err := findRange(state, unready, t.Topic, p.Partition)
+			if err == nil {
 				end, err = c.node.EpochEnd(r, vtop.Epoch(p.CurrentLeaderEpoch), vtop.Epoch(p.LeaderEpoch))
 			}
 			if err != nil {
@@ -45,5 +39,4 @@ func runOffsetForLeaderEpoch(c *call, kreq kmsg.Request) (kmsg.Response, error) 
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}
-	return resp, nil
 }

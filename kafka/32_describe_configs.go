@@ -19,11 +19,10 @@ import (
 //   - For a topic, returns every key of topicconfig with its value and source (set on the topic, or default).
 //   - For a broker, returns the read-only settings that tools ask for, including the topic defaults under Kafka's
 //     names. A node returns its own settings for every broker, because they should be the same on all nodes.
+//   - For a group, returns the settings that package group defines. Any node responds, and the group need not exist.
 //   - An empty or null list of keys means all keys. As in Kafka, unknown keys are omitted.
 
-func runDescribeConfigs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.DescribeConfigsRequest)
-	resp := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
+func runDescribeConfigs(c *call, req *kmsg.DescribeConfigsRequest, resp *kmsg.DescribeConfigsResponse) {
 	type resource struct {
 		kind kmsg.ConfigResourceType
 		name string
@@ -39,11 +38,9 @@ func runDescribeConfigs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		rr := kmsg.NewDescribeConfigsResponseResource()
 		rr.ResourceType, rr.ResourceName = q.ResourceType, q.ResourceName
 		configs, err := c.describeResource(q)
-		if err != nil {
-			rr.ErrorCode, rr.ErrorMessage = c.adminAnswer(err)
-		}
+		rr.ErrorCode, rr.ErrorMessage = c.adminAnswer(err)
 		for _, entry := range configs {
-			if !isRequested(q.ConfigNames, entry.Name) {
+			if len(q.ConfigNames) > 0 && !slices.Contains(q.ConfigNames, entry.Name) {
 				continue
 			}
 			if !req.IncludeSynonyms {
@@ -56,16 +53,6 @@ func runDescribeConfigs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		}
 		resp.Resources = append(resp.Resources, rr)
 	}
-	return resp, nil
-}
-
-func isRequested(names []string, name string) bool {
-	for _, n := range names {
-		if n == name {
-			return true
-		}
-	}
-	return len(names) == 0
 }
 
 func (c *call) describeResource(q *kmsg.DescribeConfigsRequestResource) ([]kmsg.DescribeConfigsResponseResourceConfig,
@@ -88,8 +75,8 @@ func (c *call) describeResource(q *kmsg.DescribeConfigsRequestResource) ([]kmsg.
 		}
 		return c.brokerConfigs(q.ResourceName), nil
 	}
-	return nil, refuse(kerr.InvalidRequest,
-		fmt.Sprintf("resource type %d is not supported: only topics (2), brokers (4) and groups (32) are", q.ResourceType))
+	return nil, refusef(kerr.InvalidRequest,
+		"resource type %d is not supported: only topics (2), brokers (4) and groups (32) are", q.ResourceType)
 }
 
 // checkBroker returns an error if the broker does not exist. The empty name means all brokers.
@@ -100,7 +87,7 @@ func (c *call) checkBroker(name string) error {
 	if _, ok := c.brokerNamed(name); ok {
 		return nil
 	}
-	return refuse(kerr.InvalidRequest, fmt.Sprintf("broker %.40q not found", name))
+	return refusef(kerr.InvalidRequest, "broker %.40q not found", name)
 }
 
 func (c *call) brokerNamed(name string) (*fsm.Node, bool) {
@@ -136,6 +123,30 @@ func topicConfigs(set map[string]string) []kmsg.DescribeConfigsResponseResourceC
 		out = append(out, entry)
 	}
 	return out
+}
+
+func (c *call) groupConfigs(id string) (out []kmsg.DescribeConfigsResponseResourceConfig, err error) {
+	if id == "" {
+		return nil, refuse(kerr.InvalidRequest, "the group id is empty")
+	}
+	groups, err := c.node.Groups()
+	if err != nil {
+		return nil, err
+	}
+	set := c.node.State().GroupConfig(id)
+	for _, s := range groups.Settings() {
+		fallback := strconv.FormatInt(s.Default.Milliseconds(), 10)
+		entry := configEntry(s.Name, fallback, kmsg.ConfigSourceDefaultConfig, kmsg.ConfigTypeInt)
+		if value, ok := set[s.Name]; ok {
+			entry = configEntry(s.Name, value, kmsg.ConfigSourceGroupConfig, kmsg.ConfigTypeInt)
+			entry.ConfigSynonyms = append(entry.ConfigSynonyms, synonym(s.Name, value, entry.Source))
+		}
+		entry.ConfigSynonyms = append(entry.ConfigSynonyms,
+			synonym("group."+s.Name, fallback, kmsg.ConfigSourceDefaultConfig))
+		entry.Documentation = &s.Doc
+		out = append(out, entry)
+	}
+	return out, nil
 }
 
 func configEntry(name, value string, source kmsg.ConfigSource,

@@ -1,8 +1,6 @@
 package kafka
 
 import (
-	"fmt"
-
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -14,12 +12,10 @@ import (
 //   - A replica that is not on this node yet gets REPLICA_NOT_AVAILABLE, which Kafka's tool retries.
 //   - Any other directory gets LOG_DIR_NOT_FOUND.
 
-func runAlterReplicaLogDirs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.AlterReplicaLogDirsRequest)
-	resp := req.ResponseKind().(*kmsg.AlterReplicaLogDirsResponse)
-	ready := c.node.Ready()
-	path := ""
-	if ready == nil {
+func runAlterReplicaLogDirs(c *call, req *kmsg.AlterReplicaLogDirsRequest, resp *kmsg.AlterReplicaLogDirsResponse) {
+	var path string
+	unready := c.node.Ready()
+	if unready == nil {
 		path = c.node.LogDir().Path
 	}
 	for i := range req.Dirs {
@@ -30,19 +26,12 @@ func runAlterReplicaLogDirs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 			for _, index := range dir.Topics[j].Partitions {
 				rp := kmsg.NewAlterReplicaLogDirsResponseTopicPartition()
 				rp.Partition = index
-				err := ready
-				if err == nil {
-					err = c.checkReplicaDir(rt.Topic, index, dir.Dir, path)
-				}
-				if err != nil {
-					rp.ErrorCode, _ = c.adminAnswer(err)
-				}
+				rp.ErrorCode, _ = c.adminAnswer(unlessUnready(unready, c.checkReplicaDir(rt.Topic, index, dir.Dir, path)))
 				rt.Partitions = append(rt.Partitions, rp)
 			}
 			resp.Topics = append(resp.Topics, rt)
 		}
 	}
-	return resp, nil
 }
 
 // checkReplicaDir returns an error unless the replica is already in the requested directory.
@@ -50,12 +39,12 @@ func (c *call) checkReplicaDir(topic string, index int32, dir, path string) erro
 	rg, err := rangeNamed(c.node.State(), topic, index)
 	switch {
 	case dir != path:
-		return refuse(kerr.LogDirNotFound, fmt.Sprintf("directory %.260q not found: this node only has %s", dir, path))
+		return refusef(kerr.LogDirNotFound, "directory %.260q not found: this node only has %s", dir, path)
 	case err != nil:
 		return err
 	}
 	if _, here := rg.On(c.node.Self()); !here {
-		return refuse(kerr.ReplicaNotAvailable, fmt.Sprintf("this node has no replica of %s/%d yet", topic, index))
+		return refusef(kerr.ReplicaNotAvailable, "this node has no replica of %s/%d yet", topic, index)
 	}
 	return nil
 }

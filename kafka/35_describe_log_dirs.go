@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -20,21 +21,17 @@ import (
 //   - If the disk hangs or fails, the directory gets KAFKA_STORAGE_ERROR.
 //   - v4 returns the total and free bytes of the file system.
 
-func runDescribeLogDirs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.DescribeLogDirsRequest)
-	resp := req.ResponseKind().(*kmsg.DescribeLogDirsResponse)
+func runDescribeLogDirs(c *call, req *kmsg.DescribeLogDirsRequest, resp *kmsg.DescribeLogDirsResponse) {
 	if err := c.node.Ready(); err != nil {
 		resp.ErrorCode, _ = c.adminAnswer(err)
-		return resp, nil
+		return
 	}
 	requested := askedRanges(c.node.State(), req.Topics)
 	found := c.node.LogDir()
 	dir := kmsg.NewDescribeLogDirsResponseDir()
 	dir.Dir, dir.TotalBytes, dir.UsableBytes = found.Path, found.Total, found.Free
-	if found.Err != nil {
-		dir.ErrorCode, _ = c.adminAnswer(found.Err)
-	}
-	slices.SortFunc(found.Replicas, func(a, b LogDirReplica) int { return a.Range.Compare(b.Range) })
+	dir.ErrorCode, _ = c.adminAnswer(found.Err)
+	slices.SortFunc(found.Replicas, func(a, b cluster.LogDirReplica) int { return a.Range.Compare(b.Range) })
 	var last vtop.TopicID
 	for _, rep := range found.Replicas {
 		t, ok := c.node.State().Topic(rep.Range.Topic)
@@ -55,7 +52,6 @@ func runDescribeLogDirs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		return cmp.Compare(a.Topic, b.Topic)
 	})
 	resp.Dirs = append(resp.Dirs, dir)
-	return resp, nil
 }
 
 // askedRanges returns the requested ranges, or nil if the request is for all ranges.

@@ -8,9 +8,7 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 //     is applied.
 //   - A group with members gets NON_EMPTY_GROUP, and an unknown group GROUP_ID_NOT_FOUND.
 
-func runDeleteGroups(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.DeleteGroupsRequest)
-	resp := req.ResponseKind().(*kmsg.DeleteGroupsResponse)
+func runDeleteGroups(c *call, req *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGroupsResponse) {
 	for _, id := range req.Groups {
 		rg := kmsg.NewDeleteGroupsResponseGroup()
 		rg.Group = id
@@ -21,5 +19,4 @@ func runDeleteGroups(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		rg.ErrorCode = c.groupCode(err)
 		resp.Groups = append(resp.Groups, rg)
 	}
-	return resp, nil
 }

@@ -23,16 +23,14 @@ import (
 //   - Null means all topics. That response omits the ranges that need no election.
 //   - The response is sent when the lease is granted. The new leader starts serving shortly afterwards.
 
-func runElectLeaders(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.ElectLeadersRequest)
-	resp := req.ResponseKind().(*kmsg.ElectLeadersResponse)
+func runElectLeaders(c *call, req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeadersResponse) {
 	if err := c.node.Ready(); err != nil {
 		resp.ErrorCode, _ = c.adminAnswer(err)
-		return resp, nil
+		return
 	}
 	if req.ElectionType != 0 && req.ElectionType != 1 {
 		resp.ErrorCode, _ = c.adminAnswer(refuse(kerr.InvalidRequest, "unknown election type"))
-		return resp, nil
+		return
 	}
 	ctx, cancel := c.within(req.TimeoutMillis)
 	defer cancel()
@@ -55,16 +53,13 @@ func runElectLeaders(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 			}
 			rp := kmsg.NewElectLeadersResponseTopicPartition()
 			rp.Partition = index
-			if err != nil {
-				rp.ErrorCode, rp.ErrorMessage = c.adminAnswer(err)
-			}
+			rp.ErrorCode, rp.ErrorMessage = c.adminAnswer(err)
 			rt.Partitions = append(rt.Partitions, rp)
 		}
 		if len(rt.Partitions) > 0 || !all {
 			resp.Topics = append(resp.Topics, rt)
 		}
 	}
-	return resp, nil
 }
 
 var errElectionNotNeeded = refuse(kerr.ElectionNotNeeded, "the partition needs no leader election")
@@ -87,12 +82,8 @@ func (c *call) elect(ctx context.Context, state *fsm.State, topic string, index 
 	case led && rg.Lease.Holder == rg.Target[0]:
 		return errElectionNotNeeded
 	}
-	return electionError(c.transfer(ctx, rg, rg.Target[0]))
-}
-
-func (c *call) transfer(ctx context.Context, rg *fsm.Range, to vtop.NodeName) error {
-	_, err := c.node.TransferLease(ctx, rg.ID, to)
-	return err
+	_, err = c.node.TransferLease(ctx, rg.ID, rg.Target[0])
+	return electionError(err)
 }
 
 // electionError maps a failed lease transfer to an election error. Errors from other nodes arrive as text only.

@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -10,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/topicconfig"
 )
@@ -19,15 +17,15 @@ import (
 //
 //   - Sets and deletes topic settings, atomically for each topic. topicconfig validates the result. validate_only is
 //     supported.
+//   - Any node changes the settings of a group, which need not exist. Package group validates them.
 //   - Deleting a key that is not set succeeds, even if the key is unknown.
 //   - Append and subtract change a list. They start from the default if the list is not set.
 //   - Broker settings are rejected, with a hint to change the flags, environment or config file of each node.
 //   - Setting a rate of Kafka's reassignment tool is rejected, with a hint at the alternative. Deleting one
 //     succeeds and does nothing, because the tool deletes them after every reassignment.
 
-func runIncrementalAlterConfigs(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.IncrementalAlterConfigsRequest)
-	resp := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
+func runIncrementalAlterConfigs(c *call, req *kmsg.IncrementalAlterConfigsRequest,
+	resp *kmsg.IncrementalAlterConfigsResponse) {
 	ctx, cancel := c.within(0)
 	defer cancel()
 	c.catchUpForChange()
@@ -35,12 +33,9 @@ func runIncrementalAlterConfigs(c *call, kreq kmsg.Request) (kmsg.Response, erro
 		q := &req.Resources[i]
 		rr := kmsg.NewIncrementalAlterConfigsResponseResource()
 		rr.ResourceType, rr.ResourceName = q.ResourceType, q.ResourceName
-		if err := c.alterResource(ctx, q, req.ValidateOnly); err != nil {
-			rr.ErrorCode, rr.ErrorMessage = c.adminAnswer(err)
-		}
+		rr.ErrorCode, rr.ErrorMessage = c.adminAnswer(c.alterResource(ctx, q, req.ValidateOnly))
 		resp.Resources = append(resp.Resources, rr)
 	}
-	return resp, nil
 }
 
 // throttles are Kafka's broker settings that limit the bandwidth of a reassignment.
@@ -50,123 +45,126 @@ var throttles = []string{
 	"replica.alter.log.dirs.io.max.bytes.per.second",
 }
 
-// withoutThrottles removes the operations that delete a throttle, and rejects those that set one.
-func withoutThrottles(ops []kmsg.IncrementalAlterConfigsRequestResourceConfig) (
-	[]kmsg.IncrementalAlterConfigsRequestResourceConfig, error) {
-	var out []kmsg.IncrementalAlterConfigsRequestResourceConfig
-	for _, op := range ops {
-		switch {
-		case !slices.Contains(throttles, op.Name):
-			out = append(out, op)
-		case op.Op != kmsg.IncrementalAlterConfigOpDelete && op.Op != kmsg.IncrementalAlterConfigOpSubtract:
-			return nil, refuse(kerr.InvalidConfig,
-				fmt.Sprintf("%s is not supported: reassignments slow down for client traffic automatically; "+
-					"omit the throttle, or limit a single move with 'vtopctl repair --max-rate'", op.Name))
-		}
-	}
-	return out, nil
+// configOp is an operation on one setting.
+type configOp = kmsg.IncrementalAlterConfigsRequestResourceConfig
+
+// configChange is what a request asks to change in the settings of one resource.
+type configChange struct {
+	kind kmsg.ConfigResourceType
+	name string
+	ops  []configOp
+	// resetOthers also deletes the settings that ops does not set.
+	resetOthers bool
 }
 
+// alterResource handles the throttles, and passes the other operations to alterConfigs.
 func (c *call) alterResource(ctx context.Context, q *kmsg.IncrementalAlterConfigsRequestResource,
 	validateOnly bool) error {
-	if q.ResourceType == kmsg.ConfigResourceTypeGroupConfig {
-		return c.alterGroup(ctx, fsm.AlterGroupConfig{Group: q.ResourceName}, q.Configs, validateOnly)
+	change := configChange{kind: q.ResourceType, name: q.ResourceName}
+	for _, op := range q.Configs {
+		switch {
+		case change.kind == kmsg.ConfigResourceTypeGroupConfig || !slices.Contains(throttles, op.Name):
+			change.ops = append(change.ops, op)
+		case op.Op != kmsg.IncrementalAlterConfigOpDelete && op.Op != kmsg.IncrementalAlterConfigOpSubtract:
+			return refusef(kerr.InvalidConfig, "%s is not supported: reassignments slow down for client traffic "+
+				"automatically; omit the throttle, or limit a single move with 'vtopctl repair --max-rate'", op.Name)
+		}
 	}
-	ops, err := withoutThrottles(q.Configs)
-	if err == nil && len(ops) == 0 && q.ResourceType == kmsg.ConfigResourceTypeBroker {
-		return c.checkBroker(q.ResourceName)
+	if change.kind == kmsg.ConfigResourceTypeBroker && len(change.ops) == 0 {
+		return c.checkBroker(change.name)
 	}
-	if err != nil {
-		return err
-	}
-	t, err := c.alterable(q.ResourceType, q.ResourceName)
-	if err != nil {
-		return err
-	}
-	set, unset, err := configChange(t.Config, ops)
-	if err != nil {
-		return err
-	}
-	return c.alterTopic(ctx, t, set, unset, validateOnly)
+	return c.alterConfigs(ctx, change, validateOnly)
 }
 
-// alterable returns the topic whose settings are to change. It rejects all other resource types.
-func (c *call) alterable(kind kmsg.ConfigResourceType, name string) (*fsm.Topic, error) {
+// alterConfigs validates the settings that would result from a change, then applies it.
+func (c *call) alterConfigs(ctx context.Context, change configChange, validateOnly bool) error {
 	if err := c.node.Ready(); err != nil {
-		return nil, err
+		return err
 	}
-	switch kind {
+	switch change.kind {
 	case kmsg.ConfigResourceTypeTopic:
+		return c.alterTopic(ctx, change, validateOnly)
+	case kmsg.ConfigResourceTypeGroupConfig:
+		return c.alterGroup(ctx, change, validateOnly)
 	case kmsg.ConfigResourceTypeBroker:
-		return nil, refuse(kerr.InvalidRequest,
+		return refuse(kerr.InvalidRequest,
 			"broker settings come from the flags, environment and file of each vtopd: change them there and restart it")
-	default:
-		return nil, refuse(kerr.InvalidRequest,
-			fmt.Sprintf("resource type %d cannot be altered: only topics (2) and groups (32) can", kind))
 	}
-	if name == fsm.OffsetsTopic.Name {
-		return nil, errInternalTopic
-	}
-	t, ok := c.node.State().TopicByName(name)
-	if !ok {
-		return nil, fmt.Errorf("%w: %q", vtop.ErrUnknownRange, name)
-	}
-	return t, nil
+	return refusef(kerr.InvalidRequest, "resource type %d cannot be altered: only topics (2) and groups (32) can",
+		change.kind)
 }
 
-// alterTopic validates the resulting settings, then applies the change.
-func (c *call) alterTopic(ctx context.Context, t *fsm.Topic, set map[string]string, unset []string,
-	validateOnly bool) error {
-	v := viewOf(c.node)
-	after := maps.Clone(t.Config)
-	if after == nil {
-		after = map[string]string{}
+func (c *call) alterTopic(ctx context.Context, change configChange, validateOnly bool) error {
+	t, err := c.changeableTopic(change.name)
+	if err != nil {
+		return err
 	}
+	set, unset, err := change.resolve(t.Config)
+	if err != nil {
+		return err
+	}
+	after := map[string]string{}
+	maps.Copy(after, t.Config)
 	for _, name := range unset {
 		delete(after, name)
 	}
 	maps.Copy(after, set)
-	if err := topicconfig.Validate(after, v.replicaCount(t)); err != nil || validateOnly || len(set)+len(unset) == 0 {
+	err = topicconfig.Validate(after, viewOf(c.node).replicaCount(t))
+	if err != nil || validateOnly || len(set)+len(unset) == 0 {
 		return err
 	}
 	return c.node.AlterTopicConfig(ctx, t.ID, set, unset)
 }
 
-// configChange parses the operations for one resource. Each key may appear only once.
-func configChange(current map[string]string, ops []kmsg.IncrementalAlterConfigsRequestResourceConfig) (
-	set map[string]string, unset []string, err error) {
+func (c *call) alterGroup(ctx context.Context, change configChange, validateOnly bool) error {
+	groups, err := c.node.Groups()
+	if err != nil {
+		return err
+	}
+	set, unset, err := change.resolve(c.node.State().GroupConfig(change.name))
+	if err != nil {
+		return err
+	}
+	return groups.AlterSettings(ctx, &fsm.AlterGroupConfig{Group: change.name, Set: set, Delete: unset}, validateOnly)
+}
+
+// resolve returns the keys to set and to delete, given the current settings. Each key may appear only once.
+func (change configChange) resolve(current map[string]string) (set map[string]string, unset []string, err error) {
 	set = map[string]string{}
 	seen := map[string]bool{}
-	for i := range ops {
-		op := &ops[i]
-		if seen[op.Name] {
-			return nil, nil, refuse(kerr.InvalidRequest, fmt.Sprintf("%s is listed more than once", op.Name))
-		}
-		seen[op.Name] = true
+	for _, op := range change.ops {
 		switch {
+		case seen[op.Name]:
+			err = refusef(kerr.InvalidRequest, "%s is listed more than once", op.Name)
 		case op.Op == kmsg.IncrementalAlterConfigOpDelete:
 			unset = append(unset, op.Name)
 		case op.Value == nil:
-			err = refuse(kerr.InvalidRequest, fmt.Sprintf("%s: the value must not be null", op.Name))
+			err = refusef(kerr.InvalidRequest, "%s: the value must not be null", op.Name)
 		case op.Op == kmsg.IncrementalAlterConfigOpSet:
 			set[op.Name] = *op.Value
 		case op.Op == kmsg.IncrementalAlterConfigOpAppend, op.Op == kmsg.IncrementalAlterConfigOpSubtract:
 			set[op.Name], err = changedList(current, op)
 		default:
-			err = refuse(kerr.InvalidRequest, fmt.Sprintf("%s: operation %d: must be 0 to 3", op.Name, op.Op))
+			err = refusef(kerr.InvalidRequest, "%s: operation %d: must be 0 to 3", op.Name, op.Op)
 		}
 		if err != nil {
 			return nil, nil, err
+		}
+		seen[op.Name] = true
+	}
+	for _, name := range slices.Sorted(maps.Keys(current)) {
+		if change.resetOthers && !seen[name] {
+			unset = append(unset, name)
 		}
 	}
 	return set, unset, nil
 }
 
 // changedList returns the value of a list after an append or a subtract.
-func changedList(current map[string]string, op *kmsg.IncrementalAlterConfigsRequestResourceConfig) (string, error) {
+func changedList(current map[string]string, op configOp) (string, error) {
 	key, known := topicconfig.Lookup(op.Name)
 	if !known || key.Type != topicconfig.TypeList {
-		return "", refuse(kerr.InvalidConfig, fmt.Sprintf("%s is not a list: use set or delete", op.Name))
+		return "", refusef(kerr.InvalidConfig, "%s is not a list: use set or delete", op.Name)
 	}
 	if err := key.CheckLength(*op.Value); err != nil {
 		return "", err

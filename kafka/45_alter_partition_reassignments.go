@@ -22,13 +22,12 @@ import (
 //     repair list show the progress.
 //   - A target that the state machine rejects gets INVALID_REPLICA_ASSIGNMENT with the reason, and changes nothing.
 
-func runAlterPartitionReassignments(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.AlterPartitionAssignmentsRequest)
-	resp := req.ResponseKind().(*kmsg.AlterPartitionAssignmentsResponse)
+func runAlterPartitionReassignments(c *call, req *kmsg.AlterPartitionAssignmentsRequest,
+	resp *kmsg.AlterPartitionAssignmentsResponse) {
 	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
 	if err := c.node.Ready(); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = c.adminAnswer(err)
-		return resp, nil
+		return
 	}
 	ctx, cancel := c.within(req.TimeoutMillis)
 	defer cancel()
@@ -48,15 +47,12 @@ func runAlterPartitionReassignments(c *call, kreq kmsg.Request) (kmsg.Response, 
 		for j := range req.Topics[i].Partitions {
 			rp := kmsg.NewAlterPartitionAssignmentsResponseTopicPartition()
 			rp.Partition = req.Topics[i].Partitions[j].Partition
-			if err := b.errs[at]; err != nil {
-				rp.ErrorCode, rp.ErrorMessage = c.adminAnswer(err)
-			}
+			rp.ErrorCode, rp.ErrorMessage = c.adminAnswer(b.errs[at])
 			at++
 			rt.Partitions = append(rt.Partitions, rp)
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}
-	return resp, nil
 }
 
 // reassignBatch collects the targets of one request, to propose them together.
@@ -100,8 +96,8 @@ func (b *reassignBatch) plan(topic string, p *kmsg.AlterPartitionAssignmentsRequ
 		return t, err
 	}
 	if want := len(rg.Target); fixed && p.Replicas != nil && len(t.Nodes) != want {
-		return t, refuse(kerr.InvalidReplicationFactor,
-			fmt.Sprintf("got %d replicas, expected %d: allow the replication factor to change", len(t.Nodes), want))
+		return t, refusef(kerr.InvalidReplicationFactor,
+			"got %d replicas, expected %d: allow the replication factor to change", len(t.Nodes), want)
 	}
 	t.Factor = int32(len(t.Nodes))
 	return t, nil

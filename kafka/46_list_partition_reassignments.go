@@ -13,12 +13,11 @@ import (
 //     the move. A replica that is rebuilt on the same node is not a move.
 //   - Null means all topics. As in Kafka, a requested range that is not moving is omitted.
 
-func runListPartitionReassignments(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.ListPartitionReassignmentsRequest)
-	resp := req.ResponseKind().(*kmsg.ListPartitionReassignmentsResponse)
+func runListPartitionReassignments(c *call, req *kmsg.ListPartitionReassignmentsRequest,
+	resp *kmsg.ListPartitionReassignmentsResponse) {
 	if err := c.node.Ready(); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = c.adminAnswer(err)
-		return resp, nil
+		return
 	}
 	v := viewOf(c.node)
 	requested := map[vtop.Range]bool{}
@@ -44,7 +43,6 @@ func runListPartitionReassignments(c *call, kreq kmsg.Request) (kmsg.Response, e
 			resp.Topics = append(resp.Topics, rt)
 		}
 	}
-	return resp, nil
 }
 
 // reassigning builds the response for one range. It returns false if no replica is moving.

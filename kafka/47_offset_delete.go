@@ -1,8 +1,6 @@
 package kafka
 
 import (
-	"fmt"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
@@ -14,52 +12,34 @@ import (
 //     members are not consumers gets NON_EMPTY_GROUP.
 //   - Deleting an offset that does not exist succeeds.
 
-func runOffsetDelete(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.OffsetDeleteRequest)
-	resp := req.ResponseKind().(*kmsg.OffsetDeleteResponse)
+func runOffsetDelete(c *call, req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDeleteResponse) {
 	state, unready := c.server.metadata()
 	var ranges []vtop.Range
-	names := map[vtop.TopicID]string{}
-	var indexes []int
-	for i := range req.Topics {
-		t, known := state.ReadableTopicByName(req.Topics[i].Topic)
-		for _, p := range req.Topics[i].Partitions {
-			if !known || p.Partition < 0 || p.Partition >= t.Ranges {
-				indexes = append(indexes, -1)
-				continue
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			if r, err := findRange(state, unready, t.Topic, p.Partition); err == nil {
+				ranges = append(ranges, r)
 			}
-			indexes = append(indexes, len(ranges))
-			ranges = append(ranges, vtop.Range{Topic: t.ID, Index: p.Partition})
-			names[t.ID] = t.Name
 		}
 	}
-	errs, err := c.deleteOffsets(req.Group, ranges, names)
-	if resp.ErrorCode = c.groupCode(err); err != nil {
-		return resp, nil
+	var errs []error // one for each range that exists
+	groups, err := c.node.Groups()
+	if err == nil {
+		errs, err = groups.DeleteOffsets(c, req.Group, ranges)
 	}
-	for i := range req.Topics {
-		rt := kmsg.NewOffsetDeleteResponseTopic()
-		rt.Topic = req.Topics[i].Topic
-		for _, p := range req.Topics[i].Partitions {
-			rp := kmsg.NewOffsetDeleteResponseTopicPartition()
-			rp.Partition = p.Partition
-			own := unlessUnready(unready, fmt.Errorf("%w: %s/%d", vtop.ErrUnknownRange, rt.Topic, p.Partition))
-			if at := indexes[0]; at >= 0 {
-				own = errs[at]
+	if resp.ErrorCode = c.groupCode(err); err != nil {
+		return
+	}
+	for _, t := range req.Topics {
+		rt := kmsg.OffsetDeleteResponseTopic{Topic: t.Topic}
+		for _, p := range t.Partitions {
+			_, err := findRange(state, unready, t.Topic, p.Partition)
+			if err == nil {
+				err, errs = errs[0], errs[1:]
 			}
-			indexes = indexes[1:]
-			rp.ErrorCode = c.groupCode(own)
-			rt.Partitions = append(rt.Partitions, rp)
+			rt.Partitions = append(rt.Partitions,
+				kmsg.OffsetDeleteResponseTopicPartition{Partition: p.Partition, ErrorCode: c.groupCode(err)})
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}
-	return resp, nil
-}
-
-func (c *call) deleteOffsets(id string, ranges []vtop.Range, names map[vtop.TopicID]string) ([]error, error) {
-	groups, err := c.node.Groups()
-	if err != nil {
-		return nil, err
-	}
-	return groups.DeleteOffsets(c, id, ranges, func(r vtop.Range) string { return names[r.Topic] })
 }

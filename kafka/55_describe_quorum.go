@@ -2,8 +2,6 @@ package kafka
 
 import (
 	"fmt"
-	"net"
-	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -27,12 +25,10 @@ import (
 // metadataTopic is Kafka's name for its metadata log.
 const metadataTopic = "__cluster_metadata"
 
-func runDescribeQuorum(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.DescribeQuorumRequest)
-	resp := req.ResponseKind().(*kmsg.DescribeQuorumResponse)
+func runDescribeQuorum(c *call, req *kmsg.DescribeQuorumRequest, resp *kmsg.DescribeQuorumResponse) {
 	if err := c.node.Ready(); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = c.adminAnswer(err)
-		return resp, nil
+		return
 	}
 	v := viewOf(c.node)
 	described := false // only once: a small request must not cause a huge response
@@ -51,26 +47,27 @@ func runDescribeQuorum(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 				rp.ErrorCode, rp.ErrorMessage = c.adminAnswer(refuse(kerr.InvalidRequest, "the partition is listed more than once"))
 			default:
 				described = true
-				resp.Nodes = v.quorum(&rp, c.node.Quorum(), time.Now())
+				resp.Nodes = v.quorum(&rp, time.Now())
 			}
 			rt.Partitions = append(rt.Partitions, rp)
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}
-	return resp, nil
 }
 
 // quorum fills in the Raft group and returns its nodes.
-func (v *view) quorum(rp *kmsg.DescribeQuorumResponseTopicPartition, q Quorum,
+func (v *view) quorum(rp *kmsg.DescribeQuorumResponseTopicPartition,
 	now time.Time) (nodes []kmsg.DescribeQuorumResponseNode) {
-	rp.LeaderEpoch, rp.HighWatermark = int32(min(q.Term, 1<<31-1)), int64(q.Commit)
-	for _, m := range q.Members {
+	leader, _ := v.node.RaftLeader()
+	applied := v.node.AppliedIndex()
+	rp.LeaderEpoch, rp.HighWatermark = int32(min(v.node.RaftTerm(), 1<<31-1)), int64(applied)
+	for _, m := range v.node.MetadataMembers() {
 		n, ok := v.state.Node(m.Name)
 		if !ok || n.State == fsm.NodeGone {
 			continue
 		}
 		id := int32(n.Broker)
-		if m.Name == q.Leader {
+		if m.Name == leader {
 			rp.LeaderID = id
 		}
 		st := kmsg.NewDescribeQuorumResponseTopicPartitionReplicaState()
@@ -79,13 +76,13 @@ func (v *view) quorum(rp *kmsg.DescribeQuorumResponseTopicPartition, q Quorum,
 		if m.Known {
 			lastContact := now.Add(-m.Silent).UnixMilli()
 			st.LogEndOffset, st.LastFetchTimestamp = int64(m.Applied), lastContact
-			if m.Applied >= q.Commit || m.Name == q.Leader {
+			if m.Applied >= applied || m.Name == leader {
 				st.LastCaughtUpTimestamp = lastContact
 			}
 		}
 		if m.Voter {
 			rp.CurrentVoters = append(rp.CurrentVoters, st)
-			nodes = append(nodes, v.quorumNode(n))
+			nodes = append(nodes, quorumNode(n))
 		} else {
 			rp.Observers = append(rp.Observers, st)
 		}
@@ -93,15 +90,10 @@ func (v *view) quorum(rp *kmsg.DescribeQuorumResponseTopicPartition, q Quorum,
 	return nodes
 }
 
-func (v *view) quorumNode(n *fsm.Node) kmsg.DescribeQuorumResponseNode {
-	out := kmsg.NewDescribeQuorumResponseNode()
-	out.NodeID = int32(n.Broker)
-	host, port, err := net.SplitHostPort(n.Addresses.Peer)
-	number, bad := strconv.ParseUint(port, 10, 16)
-	if err == nil && bad == nil {
-		l := kmsg.NewDescribeQuorumResponseNodeListener()
-		l.Name, l.Host, l.Port = "PEER", host, uint16(number)
-		out.Listeners = append(out.Listeners, l)
+func quorumNode(n *fsm.Node) kmsg.DescribeQuorumResponseNode {
+	out := kmsg.DescribeQuorumResponseNode{NodeID: int32(n.Broker)}
+	if host, port, ok := splitAddress(n.Addresses.Peer); ok {
+		out.Listeners = []kmsg.DescribeQuorumResponseNodeListener{{Name: "PEER", Host: host, Port: port}}
 	}
 	return out
 }

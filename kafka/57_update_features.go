@@ -1,8 +1,6 @@
 package kafka
 
 import (
-	"fmt"
-
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -13,12 +11,10 @@ import (
 //     other gets INVALID_UPDATE_VERSION.
 //   - v0 and v1 return a result for each feature. v2 returns only the first error.
 
-func runUpdateFeatures(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.UpdateFeaturesRequest)
-	resp := req.ResponseKind().(*kmsg.UpdateFeaturesResponse)
+func runUpdateFeatures(c *call, req *kmsg.UpdateFeaturesRequest, resp *kmsg.UpdateFeaturesResponse) {
 	if err := c.node.Ready(); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = c.adminAnswer(err)
-		return resp, nil
+		return
 	}
 	for i := range req.FeatureUpdates {
 		u := &req.FeatureUpdates[i]
@@ -33,7 +29,6 @@ func runUpdateFeatures(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		}
 		resp.Results = append(resp.Results, r)
 	}
-	return resp, nil
 }
 
 func (c *call) updateFeature(u *kmsg.UpdateFeaturesRequestFeatureUpdate) error {
@@ -43,10 +38,10 @@ func (c *call) updateFeature(u *kmsg.UpdateFeaturesRequestFeatureUpdate) error {
 		case f.level == u.MaxVersionLevel:
 			return nil
 		default:
-			return refuse(kerr.InvalidUpdateVersion,
-				fmt.Sprintf("%s is at level %d, which depends on the vtop version; it cannot be set to %d", f.name, f.level,
-					u.MaxVersionLevel))
+			return refusef(kerr.InvalidUpdateVersion,
+				"%s is at level %d, which depends on the vtop version; it cannot be set to %d",
+				f.name, f.level, u.MaxVersionLevel)
 		}
 	}
-	return refuse(kerr.InvalidUpdateVersion, fmt.Sprintf("feature %.60q is not supported", u.Feature))
+	return refusef(kerr.InvalidUpdateVersion, "feature %.60q is not supported", u.Feature)
 }

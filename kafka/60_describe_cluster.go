@@ -1,8 +1,6 @@
 package kafka
 
 import (
-	"fmt"
-
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -21,12 +19,10 @@ const (
 	endpointControllers = 2
 )
 
-func runDescribeCluster(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.DescribeClusterRequest)
-	resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
+func runDescribeCluster(c *call, req *kmsg.DescribeClusterRequest, resp *kmsg.DescribeClusterResponse) {
 	if err := c.describable(req); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = c.adminAnswer(err)
-		return resp, nil
+		return
 	}
 	v := viewOf(c.node)
 	resp.ClusterID, resp.ControllerID = v.state.Cluster().ID.String(), v.controller()
@@ -43,7 +39,6 @@ func runDescribeCluster(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		rb.NodeID, rb.Host, rb.Port, rb.Rack, rb.IsFenced = b.id, b.host, b.port, b.rack, fenced
 		resp.Brokers = append(resp.Brokers, rb)
 	}
-	return resp, nil
 }
 
 // describable returns an error if the request is not for broker endpoints, or if the node is not ready.
@@ -53,8 +48,8 @@ func (c *call) describable(req *kmsg.DescribeClusterRequest) error {
 			"vtop has no controller endpoints: connect to it as a broker; every node accepts admin requests")
 	}
 	if req.Version >= 1 && req.EndpointType != endpointBrokers {
-		return refuse(kerr.UnsupportedEndpointType,
-			fmt.Sprintf("endpoint type %d is not supported: use %d (brokers)", req.EndpointType, endpointBrokers))
+		return refusef(kerr.UnsupportedEndpointType, "endpoint type %d is not supported: use %d (brokers)",
+			req.EndpointType, endpointBrokers)
 	}
 	return c.node.Ready()
 }

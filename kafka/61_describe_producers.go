@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster"
 )
 
 // DescribeProducers: v0
@@ -17,9 +18,7 @@ import (
 // maxProducers limits the producers in one response.
 const maxProducers = 10_000
 
-func runDescribeProducers(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.DescribeProducersRequest)
-	resp := req.ResponseKind().(*kmsg.DescribeProducersResponse)
+func runDescribeProducers(c *call, req *kmsg.DescribeProducersRequest, resp *kmsg.DescribeProducersResponse) {
 	state, unready := c.server.metadata()
 	left := maxProducers
 	seen := map[vtop.Range]bool{}
@@ -33,10 +32,12 @@ func runDescribeProducers(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 			if err != nil {
 				err = unlessUnready(unready, err)
 			}
-			var found []Producer
+			var found []cluster.Producer
 			if err == nil && !seen[rg.ID] {
 				seen[rg.ID] = true
-				found, err = c.node.Producers(rg.ID, left)
+				if _, err = c.node.EndOffset(rg.ID, vtop.AnyEpoch); err == nil { // called only for its leader checks
+					found, err = c.node.Producers(rg.ID, left)
+				}
 			}
 			if err != nil {
 				rp.ErrorCode, rp.ErrorMessage = c.readCode(err), text(err)
@@ -47,14 +48,13 @@ func runDescribeProducers(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}
-	return resp, nil
 }
 
-func activeProducers(found []Producer) []kmsg.DescribeProducersResponseTopicPartitionActiveProducer {
+func activeProducers(found []cluster.Producer) []kmsg.DescribeProducersResponseTopicPartitionActiveProducer {
 	out := make([]kmsg.DescribeProducersResponseTopicPartitionActiveProducer, 0, len(found))
 	for _, p := range found {
 		ap := kmsg.NewDescribeProducersResponseTopicPartitionActiveProducer()
-		ap.ProducerID, ap.ProducerEpoch, ap.LastSequence, ap.LastTimestamp = p.ID, int32(p.Epoch), p.LastSequence, p.Timestamp
+		ap.ProducerID, ap.ProducerEpoch, ap.LastSequence, ap.LastTimestamp = p.ID, int32(p.Epoch), p.LastSequence, p.Clock
 		ap.CoordinatorEpoch, ap.CurrentTxnStartOffset = -1, -1
 		out = append(out, ap)
 	}

@@ -9,14 +9,11 @@ import (
 //
 //   - vtop has no transactions, so every id gets TRANSACTIONAL_ID_NOT_FOUND.
 
-func runDescribeTransactions(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.DescribeTransactionsRequest)
-	resp := req.ResponseKind().(*kmsg.DescribeTransactionsResponse)
+func runDescribeTransactions(c *call, req *kmsg.DescribeTransactionsRequest, resp *kmsg.DescribeTransactionsResponse) {
 	for _, id := range req.TransactionalIDs {
 		st := kmsg.NewDescribeTransactionsResponseTransactionState()
 		st.TransactionalID, st.ProducerID, st.ProducerEpoch, st.StartTimestamp = id, -1, -1, -1
 		st.ErrorCode, _ = c.adminAnswer(refuse(kerr.TransactionalIDNotFound, "transactions are not supported"))
 		resp.TransactionStates = append(resp.TransactionStates, st)
 	}
-	return resp, nil
 }

@@ -14,13 +14,10 @@ import (
 var transactionStates = []string{"Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort",
 	"Dead", "PrepareEpochFence"}
 
-func runListTransactions(_ *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.ListTransactionsRequest)
-	resp := req.ResponseKind().(*kmsg.ListTransactionsResponse)
+func runListTransactions(_ *call, req *kmsg.ListTransactionsRequest, resp *kmsg.ListTransactionsResponse) {
 	for _, name := range req.StateFilters {
 		if !slices.Contains(transactionStates, name) {
 			resp.UnknownStateFilters = append(resp.UnknownStateFilters, name)
 		}
 	}
-	return resp, nil
 }

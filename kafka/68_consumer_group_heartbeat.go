@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -18,13 +17,12 @@ import (
 //     fatal for the Java client. vtop uses that code for a classic group that cannot be converted.
 //   - The returned heartbeat interval is shorter while the member is waiting for a change.
 
-func runConsumerGroupHeartbeat(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.ConsumerGroupHeartbeatRequest)
-	resp := req.ResponseKind().(*kmsg.ConsumerGroupHeartbeatResponse)
+func runConsumerGroupHeartbeat(c *call, req *kmsg.ConsumerGroupHeartbeatRequest,
+	resp *kmsg.ConsumerGroupHeartbeatResponse) {
 	a, err := c.consumerHeartbeat(req)
 	if err != nil {
 		resp.ErrorCode, resp.ErrorMessage = c.groupCode(err), text(err)
-		return resp, nil
+		return
 	}
 	resp.MemberID, resp.MemberEpoch, resp.HeartbeatIntervalMillis = &a.MemberID, a.Epoch, int32(a.Interval.Milliseconds())
 	if a.Assigned != nil {
@@ -34,7 +32,6 @@ func runConsumerGroupHeartbeat(c *call, kreq kmsg.Request) (kmsg.Response, error
 				kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic{TopicID: id, Partitions: indexes})
 		})
 	}
-	return resp, nil
 }
 
 func (c *call) consumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) (group.ConsumerAnswer, error) {
@@ -49,7 +46,7 @@ func (c *call) consumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) (group
 	h := group.ConsumerHeartbeat{
 		Group: req.Group, MemberID: req.MemberID, Epoch: req.MemberEpoch, InstanceID: req.InstanceID, Rack: req.RackID,
 		ClientID: c.frame.client, ClientHost: c.clientHost(),
-		Rebalance: time.Duration(req.RebalanceTimeoutMillis) * time.Millisecond,
+		Rebalance: millis(req.RebalanceTimeoutMillis),
 		Topics:    req.SubscribedTopicNames, Regex: req.SubscribedTopicRegex, Assignor: req.ServerAssignor,
 	}
 	if req.Topics != nil {

@@ -1,8 +1,6 @@
 package kafka
 
 import (
-	"math"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
@@ -16,21 +14,19 @@ import (
 //     fall back to DescribeGroups.
 //   - A deleted topic that is still assigned to members is listed with its id but no name.
 
-func runConsumerGroupDescribe(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.ConsumerGroupDescribeRequest)
-	resp := req.ResponseKind().(*kmsg.ConsumerGroupDescribeResponse)
+func runConsumerGroupDescribe(c *call, req *kmsg.ConsumerGroupDescribeRequest,
+	resp *kmsg.ConsumerGroupDescribeResponse) {
 	for _, id := range req.Groups {
 		rg := kmsg.NewConsumerGroupDescribeResponseGroup()
-		rg.Group, rg.AuthorizedOperations = id, math.MinInt32
-		d, err := c.describeConsumers(id)
+		var d group.ConsumerDescription // stays empty after an error
+		groups, err := c.node.Groups()
+		if err == nil {
+			d, err = groups.ConsumerDescribe(c, id)
+		}
 		if err != nil {
 			rg.ErrorCode, rg.ErrorMessage = c.groupCode(err), text(err)
-			resp.Groups = append(resp.Groups, rg)
-			continue
 		}
-		if req.IncludeAuthorizedOperations {
-			rg.AuthorizedOperations = groupOperations
-		}
+		rg.Group, rg.AuthorizedOperations = id, operationsIf(req.IncludeAuthorizedOperations && err == nil, groupOperations)
 		rg.State, rg.Epoch, rg.AssignmentEpoch, rg.AssignorName = d.State, d.Epoch, d.AssignmentEpoch, d.Assignor
 		st := c.node.State()
 		for i := range d.Members {
@@ -38,15 +34,6 @@ func runConsumerGroupDescribe(c *call, kreq kmsg.Request) (kmsg.Response, error)
 		}
 		resp.Groups = append(resp.Groups, rg)
 	}
-	return resp, nil
-}
-
-func (c *call) describeConsumers(id string) (group.ConsumerDescription, error) {
-	groups, err := c.node.Groups()
-	if err != nil {
-		return group.ConsumerDescription{}, err
-	}
-	return groups.ConsumerDescribe(c, id)
 }
 
 const (

@@ -12,12 +12,10 @@ import (
 //   - Lists the names of topics, brokers and groups with settings, optionally filtered by resource type. Client
 //     metrics (the only type in v0) have no settings in vtop, so none are listed.
 
-func runListConfigResources(c *call, kreq kmsg.Request) (kmsg.Response, error) {
-	req := kreq.(*kmsg.ListConfigResourcesRequest)
-	resp := req.ResponseKind().(*kmsg.ListConfigResourcesResponse)
+func runListConfigResources(c *call, req *kmsg.ListConfigResourcesRequest, resp *kmsg.ListConfigResourcesResponse) {
 	if err := c.node.Ready(); err != nil {
 		resp.ErrorCode, _ = c.adminAnswer(err)
-		return resp, nil
+		return
 	}
 	const (
 		topic, broker, logger = int8(kmsg.ConfigResourceTypeTopic), int8(kmsg.ConfigResourceTypeBroker),
@@ -27,7 +25,7 @@ func runListConfigResources(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	for _, kind := range req.ResourceTypes {
 		if !slices.Contains([]int8{topic, broker, logger, metrics, group}, kind) {
 			resp.ErrorCode, _ = c.adminAnswer(refuse(kerr.UnsupportedVersion, "unknown resource type"))
-			return resp, nil
+			return
 		}
 	}
 	asked := func(kind int8) bool {
@@ -54,5 +52,4 @@ func runListConfigResources(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 			add(broker, brokerName(b.id))
 		}
 	}
-	return resp, nil
 }

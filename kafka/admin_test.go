@@ -208,7 +208,7 @@ func TestDescribeLogDirs(t *testing.T) {
 
 func TestAlterReplicaLogDirs(t *testing.T) {
 	c := newFakeCluster(t, 2, nil)
-	if _, err := c.nodes[0].CreateTopic(t.Context(), TopicSpec{Name: "t", Ranges: 1, Replicas: 1}); err != nil { // on n1
+	if _, err := c.nodes[0].CreateTopic(t.Context(), "t", 1, 1, nil); err != nil { // on n1
 		t.Fatal(err)
 	}
 	adm, ctx := admin(t, c)

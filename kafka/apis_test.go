@@ -17,7 +17,7 @@ import (
 func TestApis_EveryVersionIsAnswered(t *testing.T) {
 	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.LeaderWait, cfg.MaxTimeout = 0, 10*time.Millisecond })
 	rng := rand.New(rand.NewPCG(5, 6))
-	for _, a := range apiTable() {
+	for _, a := range apiTable {
 		conn := dial(t, c.nodes[0])
 		for version := a.min; version <= a.max; version++ {
 			for range 10 {
@@ -37,15 +37,15 @@ func TestApis_TableIsSortedAndFlexibleWhereKmsgIs(t *testing.T) {
 		if i > 0 && a.key <= s.apis[i-1].key {
 			t.Errorf("%s is out of order", a.name)
 		}
-		if got := kmsg.NameForKey(a.key); !strings.EqualFold(got, a.name) && got != "AlterPartitionAssignments" {
+		if got := kmsg.NameForKey(a.key.Int16()); !strings.EqualFold(got, a.name) && got != "AlterPartitionAssignments" {
 			t.Errorf("key %d is %s, the table says %s", a.key, got, a.name)
 		}
 		for v := a.min; v <= a.max; v++ {
-			if req := a.newRequest(v); req.IsFlexible() != (v >= s.flexMin[a.key]) {
+			if req := a.newRequest(v); req.IsFlexible() != (v >= a.flexibleMin) {
 				t.Errorf("%s v%d: flexible is %v", a.name, v, req.IsFlexible())
 			}
 		}
-		if (a.run == nil) != (a.key == keyProduce || a.key == keyFetch) {
+		if (a.run == nil) != (a.key == kmsg.Produce || a.key == kmsg.Fetch) {
 			t.Errorf("%s: every API except Produce and Fetch must have a run function", a.name)
 		}
 	}

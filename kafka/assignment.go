@@ -1,8 +1,6 @@
 package kafka
 
 import (
-	"fmt"
-
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -11,26 +9,25 @@ import (
 )
 
 func badAssignment(format string, args ...any) error {
-	return refuse(kerr.InvalidReplicaAssignment, fmt.Sprintf(format, args...))
+	return refusef(kerr.InvalidReplicaAssignment, format, args...)
 }
 
-// assign validates the replica assignment of a new topic, and derives the numbers of ranges and replicas from it.
-func (spec *TopicSpec) assign(v *view, ranges []kmsg.CreateTopicsRequestTopicReplicaAssignment) (err error) {
-	if spec.Ranges != -1 || spec.Replicas != -1 {
-		return refuse(kerr.InvalidRequest, fmt.Sprintf(
-			"%d partitions and replication factor %d: both must be -1 with a replica assignment", spec.Ranges, spec.Replicas))
+// newPlacement validates the replica assignment of a new topic, and returns the nodes of each range.
+func (v *view) newPlacement(t *kmsg.CreateTopicsRequestTopic) (placed [][]vtop.NodeName, err error) {
+	if t.NumPartitions != -1 || t.ReplicationFactor != -1 {
+		return nil, refusef(kerr.InvalidRequest, "%d partitions and replication factor %d: both must be -1 with a "+
+			"replica assignment", t.NumPartitions, t.ReplicationFactor)
 	}
-	placed := make([][]vtop.NodeName, len(ranges))
-	for _, r := range ranges {
+	placed = make([][]vtop.NodeName, len(t.ReplicaAssignment))
+	for _, r := range t.ReplicaAssignment {
 		if r.Partition < 0 || int(r.Partition) >= len(placed) || placed[r.Partition] != nil {
-			return badAssignment("partition %d: the assignment must list 0 to %d, each once", r.Partition, len(placed)-1)
+			return nil, badAssignment("partition %d: the assignment must list 0 to %d, each once", r.Partition, len(placed)-1)
 		}
-		if placed[r.Partition], err = v.assignedNodes(r.Replicas, len(ranges[0].Replicas)); err != nil {
-			return err
+		if placed[r.Partition], err = v.assignedNodes(r.Replicas, len(t.ReplicaAssignment[0].Replicas)); err != nil {
+			return nil, err
 		}
 	}
-	spec.Placed, spec.Ranges, spec.Replicas = placed, int32(len(placed)), int16(len(placed[0]))
-	return nil
+	return placed, nil
 }
 
 // addedPlacement validates the replica assignment of the ranges that t adds. It returns nil if t has no assignment.

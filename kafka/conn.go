@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/wait"
 )
 
 // conn is one client connection. It has a reader and a writer goroutine, each with its own fields. The reader passes
@@ -30,10 +31,10 @@ type conn struct {
 	slots  chan struct{} // one token for each request in flight: Config.MaxInFlight
 
 	queue    queue
-	wake     chan struct{} // capacity 1; wakes the writer
-	deadline *time.Timer   // wakes the writer for the deadline of the oldest Produce
-	held     atomic.Int64  // bytes of requests that wait to be run
-	freed    chan struct{} // capacity 1; signals that held has decreased
+	wake     wait.Signal  // wakes the writer
+	deadline *time.Timer  // wakes the writer for the deadline of the oldest Produce
+	held     atomic.Int64 // bytes of requests that wait to be run
+	freed    wait.Signal  // signals that held has decreased
 
 	// Owned by the reader.
 	received   int64 // bytes of all complete frames so far
@@ -56,12 +57,12 @@ type conn struct {
 const readBuffer = 16 << 10
 
 func newConn(s *Server, nc net.Conn, ip string) *conn {
-	c := &conn{server: s, nc: nc, ip: ip, slots: make(chan struct{}, s.cfg.MaxInFlight), wake: make(chan struct{}, 1),
-		freed: make(chan struct{}, 1), fetchCap: s.cfg.FetchBytes}
+	c := &conn{server: s, nc: nc, ip: ip, slots: make(chan struct{}, s.cfg.MaxInFlight), wake: wait.NewSignal(),
+		freed: wait.NewSignal(), fetchCap: s.cfg.FetchBytes}
 	c.ctx, c.cancel = context.WithCancelCause(s.ctx)
 	c.timer = time.NewTimer(time.Hour)
 	c.timer.Stop()
-	c.deadline = time.AfterFunc(time.Hour, c.signal)
+	c.deadline = time.AfterFunc(time.Hour, c.wake.Send)
 	c.deadline.Stop()
 	return c
 }
@@ -85,7 +86,7 @@ func (c *conn) serve() {
 		c.cancel(asCanceled(err)) // ends any fetch that still waits for this client
 	}
 	c.queue.close()
-	c.signal()
+	c.wake.Send()
 	<-written
 	c.deadline.Stop()
 	for f := c.queue.pop(); f != nil; f = c.queue.pop() { // requests that the writer did not process
@@ -131,7 +132,7 @@ func (c *conn) read() error {
 		if err := c.awaitRoom(); err != nil {
 			return err
 		}
-		f, err := c.readFrame(c.ctx, r)
+		f, err := c.readFrame(r)
 		if err != nil {
 			return err
 		}
@@ -142,7 +143,7 @@ func (c *conn) read() error {
 			f.release()
 			return context.Cause(c.ctx)
 		}
-		if f.api.key == keyProduce {
+		if f.api.key == kmsg.Produce {
 			if err := c.admitProduce(f); err != nil {
 				c.finish(f)
 				return err
@@ -191,12 +192,8 @@ func (c *conn) awaitRoom() error {
 func (c *conn) ended() error { return context.Cause(c.ctx) }
 
 func (c *conn) holdBytes(n int) {
-	if c.held.Add(int64(n)); n > 0 {
-		return
-	}
-	select {
-	case c.freed <- struct{}{}:
-	default:
+	if c.held.Add(int64(n)); n <= 0 {
+		c.freed.Send()
 	}
 }
 
@@ -284,7 +281,7 @@ func (c *conn) answer(f *frame, out *buffer) (err error) {
 	switch {
 	case f.produce != nil:
 		err = c.answerProduce(f, out)
-	case f.api.key == keyFetch:
+	case f.api.key == kmsg.Fetch:
 		if err = c.flush(out); err == nil {
 			err = c.answerFetch(f)
 		}
@@ -301,7 +298,8 @@ func (c *conn) answer(f *frame, out *buffer) (err error) {
 // the work budget until the response has been written.
 func (c *conn) answerOther(f *frame, out *buffer) error {
 	if f.unsupported {
-		return c.append(out, f, unsupportedApiVersions(c.server.apis), false)
+		out.appendResponse(f, unsupportedApiVersions(c.server.apis))
+		return nil
 	}
 	elements, err := f.api.check(f.version, f.flexible, f.body)
 	if err != nil {
@@ -324,8 +322,8 @@ func (c *conn) answerOther(f *frame, out *buffer) error {
 	if err != nil {
 		return err
 	}
-	if err := c.append(out, f, resp, f.flexible && f.api.key != keyApiVersions); err != nil || held == 0 {
-		return err
+	if out.appendResponse(f, resp); held == 0 {
+		return nil
 	}
 	return c.flush(out)
 }
@@ -339,17 +337,17 @@ func (f *frame) decode() (kmsg.Request, error) {
 	return req, nil
 }
 
-// append encodes a response: length, correlation id, an empty tag section if the header is flexible, and the body.
-func (c *conn) append(out *buffer, f *frame, resp kmsg.Response, tagged bool) error {
+// appendResponse encodes the response to f: length, correlation id, an empty tag section if the header is flexible, and
+// the body.
+func (out *buffer) appendResponse(f *frame, resp kmsg.Response) {
 	at := len(out.b)
 	out.b = binary.BigEndian.AppendUint32(out.b, 0)
 	out.b = binary.BigEndian.AppendUint32(out.b, uint32(f.corr))
-	if tagged {
+	if f.flexible && f.api.key != kmsg.ApiVersions {
 		out.b = append(out.b, 0)
 	}
 	out.b = resp.AppendTo(out.b)
 	binary.BigEndian.PutUint32(out.b[at:], uint32(len(out.b)-at-4))
-	return nil
 }
 
 // flush writes out to the socket and empties it.

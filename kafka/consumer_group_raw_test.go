@@ -129,7 +129,7 @@ func TestOracle_ConsumerGroups(t *testing.T) { runScenarios(t, newestOnly(consum
 func newestOnly(list []scenario) (out []scenario) {
 	for _, sc := range list {
 		out = append(out, scenario{sc.name, func(s *side) {
-			if !s.newest.HasKey(keyConsumerGroupHeartbeat) {
+			if !s.newest.HasKey(kmsg.ConsumerGroupHeartbeat.Int16()) {
 				s.t.Skip("this client does not know the protocol")
 			}
 			sc.run(s)

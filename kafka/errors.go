@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -89,6 +90,9 @@ func (s *Server) code(class apiClass, err error) int16 {
 	if err == nil {
 		return 0
 	}
+	if own, ok := errors.AsType[*answerError](err); ok {
+		return own.code.Code
+	}
 	for i := range codeTable {
 		if row := &codeTable[i]; errors.Is(err, row.err) {
 			return row.in(class).Code
@@ -133,11 +137,24 @@ func (e *answerError) Error() string { return e.text }
 
 func refuse(code *kerr.Error, text string) error { return &answerError{code, text} }
 
-// adminCode is like code for admin requests, and also handles answerError.
-func (s *Server) adminCode(err error) int16 {
-	var own *answerError
-	if errors.As(err, &own) {
-		return own.code.Code
+// refusef is refuse with a formatted text.
+func refusef(code *kerr.Error, format string, args ...any) error {
+	return refuse(code, fmt.Sprintf(format, args...))
+}
+
+// adminAnswer returns the error code and message for a part of an admin response, and counts the error. err may be nil.
+func (c *call) adminAnswer(err error) (int16, *string) {
+	code := c.server.code(classAdmin, err)
+	if err != nil {
+		c.server.metrics.failed(c.frame.api.key, code)
 	}
-	return s.code(classAdmin, err)
+	return code, text(err)
+}
+
+// readCode returns the error code for a failed read, and counts the error.
+func (c *call) readCode(err error) int16 {
+	code := c.server.code(classRead, err)
+	c.frame.note(true)
+	c.server.metrics.failed(c.frame.api.key, code)
+	return code
 }

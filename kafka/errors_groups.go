@@ -52,13 +52,9 @@ var groupTable = [...]struct {
 	{context.Canceled, kerr.NotCoordinator},
 }
 
-// groupError returns the Kafka error for err, or nil if err is nil.
+// groupError returns the Kafka error for err.
 func (s *Server) groupError(err error) *kerr.Error {
-	if err == nil {
-		return nil
-	}
-	var own *answerError
-	if errors.As(err, &own) {
+	if own, ok := errors.AsType[*answerError](err); ok {
 		return own.code
 	}
 	for i := range groupTable {
@@ -72,11 +68,11 @@ func (s *Server) groupError(err error) *kerr.Error {
 
 // groupCode returns the code for one part of a response, or 0 for nil. It records the outcome for pacing and metrics.
 func (c *call) groupCode(err error) int16 {
-	e := c.server.groupError(err)
-	c.frame.note(e != nil)
-	if e == nil {
+	c.frame.note(err != nil)
+	if err == nil {
 		return 0
 	}
+	e := c.server.groupError(err)
 	c.server.metrics.failed(c.frame.api.key, e.Code)
 	return e.Code
 }

@@ -130,7 +130,7 @@ func TestErrors_RefusalsOfAdministratorsHaveCodes(t *testing.T) {
 				continue
 			}
 			for _, name := range named.FindAllString(line, -1) {
-				if got := s.adminCode(fmt.Errorf("x: %w",
+				if got := s.code(classAdmin, fmt.Errorf("x: %w",
 					&fsm.Refusal{Code: numbers[name], Message: "m"})); got == kerr.UnknownServerError.Code {
 					t.Errorf("refusal %s of %s has no Kafka code", name, command)
 				}
@@ -138,7 +138,7 @@ func TestErrors_RefusalsOfAdministratorsHaveCodes(t *testing.T) {
 		}
 	}
 	few := fmt.Errorf("place: %w", &placement.TooFewNodesError{Need: 3, Have: 2})
-	if got := s.adminCode(few); got != kerr.InvalidReplicationFactor.Code {
+	if got := s.code(classAdmin, few); got != kerr.InvalidReplicationFactor.Code {
 		t.Errorf("%v has code %v, want %v", few, kerr.ErrorForCode(got), kerr.InvalidReplicationFactor)
 	}
 }

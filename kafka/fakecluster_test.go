@@ -265,7 +265,7 @@ func (c *fakeCluster) set(fn func(c *fakeCluster)) {
 func (c *fakeCluster) topic(name string, ranges int32) []vtop.Range {
 	c.t.Helper()
 	id, err := c.nodes[0].CreateTopic(context.Background(),
-		TopicSpec{Name: name, Ranges: ranges, Replicas: int16(len(c.nodes))})
+		name, ranges, int16(len(c.nodes)), nil)
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -62,7 +62,7 @@ func (n *fakeNode) Alive(name vtop.NodeName) bool {
 	return !n.c.down[name]
 }
 
-func (n *fakeNode) Controller() (vtop.NodeName, bool) { return n.c.nodes[len(n.c.nodes)-1].name, true }
+func (n *fakeNode) RaftLeader() (vtop.NodeName, bool) { return n.c.nodes[len(n.c.nodes)-1].name, true }
 
 // leadLocked makes the leader checks that all requests share.
 func (n *fakeNode) leadLocked(r vtop.Range, clientEpoch vtop.Epoch) (*fsm.Range, error) {
@@ -317,15 +317,17 @@ func (n *fakeNode) place(ranges int32, replicas int16) [][]vtop.NodeName {
 	return out
 }
 
-func (n *fakeNode) CreateTopic(_ context.Context, spec TopicSpec) (vtop.TopicID, error) {
+func (n *fakeNode) CreateTopic(ctx context.Context, name string, ranges int32, replicas int16,
+	config map[string]string) (vtop.TopicID, error) {
+	return n.CreatePlacedTopic(ctx, name, n.place(ranges, replicas), replicas, config)
+}
+
+func (n *fakeNode) CreatePlacedTopic(_ context.Context, name string, placed [][]vtop.NodeName, _ int16,
+	config map[string]string) (vtop.TopicID, error) {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
 	id := randomUUID()
-	placed := spec.Placed
-	if placed == nil {
-		placed = n.place(spec.Ranges, spec.Replicas)
-	}
-	if err := n.c.applyLocked(&fsm.CreateTopic{ID: id, Name: spec.Name, Config: spec.Config, Ranges: placed}); err != nil {
+	if err := n.c.applyLocked(&fsm.CreateTopic{ID: id, Name: name, Config: config, Ranges: placed}); err != nil {
 		return id, err
 	}
 	n.c.leaseLocked(id, placed, 0)

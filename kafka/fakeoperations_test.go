@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -39,44 +40,41 @@ func (n *fakeNode) SetTargets(_ context.Context, targets []fsm.RangeTarget) ([]f
 	return n.outcomes(&fsm.SetTargets{Items: targets})
 }
 
-func (n *fakeNode) Quorum() Quorum {
-	leader, _ := n.Controller()
-	q := Quorum{Leader: leader, Term: 7, Commit: n.State().Index()}
+func (n *fakeNode) RaftTerm() uint64     { return 7 }
+func (n *fakeNode) AppliedIndex() uint64 { return n.State().Index() }
+
+func (n *fakeNode) MetadataMembers() (out []cluster.MetadataMember) {
 	for node := range n.State().Nodes() {
-		q.Members = append(q.Members, QuorumMember{Name: node.Name, Voter: node.Broker <= 3, Applied: q.Commit,
+		out = append(out, cluster.MetadataMember{Name: node.Name, Voter: node.Broker <= 3, Applied: n.AppliedIndex(),
 			Known: node.Name != "n2"})
 	}
-	return q
+	return out
 }
 
-func (n *fakeNode) LogDir() LogDir {
+func (n *fakeNode) LogDir() cluster.LogDir {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
-	out := LogDir{Path: "/data/" + string(n.name), Total: 1 << 40, Free: 1 << 39}
+	out := cluster.LogDir{Path: "/data/" + string(n.name), Total: 1 << 40, Free: 1 << 39}
 	for rg := range n.c.state.RangesOf(n.name) {
 		l, bytes := n.c.log(rg.ID), 0
 		for _, b := range l.batches {
 			bytes += len(b)
 		}
-		rep, _ := rg.On(n.name)
 		out.Replicas = append(out.Replicas,
-			LogDirReplica{Range: rg.ID, Bytes: int64(bytes), Lag: int64(l.end - l.high), Learner: rep.Role == fsm.Learner})
+			cluster.LogDirReplica{Range: rg.ID, Bytes: int64(bytes), Lag: int64(l.end - l.high)})
 	}
 	return out
 }
 
-func (n *fakeNode) Producers(r vtop.Range, limit int) ([]Producer, error) {
+func (n *fakeNode) Producers(r vtop.Range, limit int) ([]cluster.Producer, error) {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
-	if _, err := n.leadLocked(r, -1); err != nil {
-		return nil, err
-	}
-	var out []Producer
+	var out []cluster.Producer
 	for id, seen := range n.c.log(r).producers {
 		last := seen[len(seen)-1]
-		out = append(out, Producer{ID: id, Epoch: last.epoch, LastSequence: last.last, Timestamp: 1})
+		out = append(out, cluster.Producer{ID: id, Epoch: last.epoch, LastSequence: last.last, Clock: 1})
 	}
-	slices.SortFunc(out, func(a, b Producer) int { return int(a.ID - b.ID) })
+	slices.SortFunc(out, func(a, b cluster.Producer) int { return int(a.ID - b.ID) })
 	return out[:min(limit, len(out))], nil
 }
 

@@ -2,12 +2,13 @@ package kafka
 
 import (
 	"bufio"
-	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 var (
@@ -72,7 +73,7 @@ func (f *frame) note(failed bool) {
 // then doubles the buffer as bytes arrive. Only a connection that has already sent that many bytes gets the full
 // buffer up front. A frame larger than firstChunk is reserved in the request budget, so the reader waits under
 // overload.
-func (c *conn) readFrame(ctx context.Context, r *bufio.Reader) (*frame, error) {
+func (c *conn) readFrame(r *bufio.Reader) (*frame, error) {
 	head, err := r.Peek(4)
 	if err != nil {
 		return nil, err
@@ -86,12 +87,12 @@ func (c *conn) readFrame(ctx context.Context, r *bufio.Reader) (*frame, error) {
 	if head, err = r.Peek(8); err != nil {
 		return nil, err
 	}
-	key, version := int16(binary.BigEndian.Uint16(head[4:])), int16(binary.BigEndian.Uint16(head[6:]))
+	key, version := kmsg.Key(binary.BigEndian.Uint16(head[4:])), int16(binary.BigEndian.Uint16(head[6:]))
 	f, err := c.identify(key, version)
 	if err != nil {
 		return nil, err
 	}
-	if key != keyProduce && n > c.server.cfg.MaxFrame {
+	if key != kmsg.Produce && n > c.server.cfg.MaxFrame {
 		return nil, fmt.Errorf("%w: %s has %d bytes; the limit is %d", errFrame, f.api.name, n, c.server.cfg.MaxFrame)
 	}
 	if _, err := r.Discard(4); err != nil {
@@ -99,7 +100,7 @@ func (c *conn) readFrame(ctx context.Context, r *bufio.Reader) (*frame, error) {
 	}
 	f.size, f.buf = n, c.server.pool.get(min(n, firstChunk))
 	c.holdBytes(n)
-	if err := c.readBody(ctx, r, f, n); err != nil {
+	if err := c.readBody(r, f, n); err != nil {
 		f.release()
 		return nil, err
 	}
@@ -112,14 +113,14 @@ func (c *conn) readFrame(ctx context.Context, r *bufio.Reader) (*frame, error) {
 }
 
 // identify looks up the API before the body is read, so that its size limit can be enforced.
-func (c *conn) identify(key, version int16) (*frame, error) {
+func (c *conn) identify(key kmsg.Key, version int16) (*frame, error) {
 	a := c.server.api(key)
 	if a == nil {
 		return nil, fmt.Errorf("%w: api key %d version %d", errUnserved, key, version)
 	}
 	f := &frame{conn: c, api: a, version: version}
 	if version < a.min || version > a.max {
-		if key != keyApiVersions {
+		if key != kmsg.ApiVersions {
 			return nil, fmt.Errorf("%w: %s version %d: must be %d to %d", errUnserved, a.name, version, a.min, a.max)
 		}
 		f.unsupported = true
@@ -127,12 +128,12 @@ func (c *conn) identify(key, version int16) (*frame, error) {
 	return f, nil
 }
 
-func (c *conn) readBody(ctx context.Context, r *bufio.Reader, f *frame, n int) error {
+func (c *conn) readBody(r *bufio.Reader, f *frame, n int) error {
 	if err := c.fill(r, f, min(n, firstChunk)); err != nil {
 		return err
 	}
 	if n > firstChunk {
-		reserved, err := c.server.requests.acquire(ctx, int64(n))
+		reserved, err := c.server.requests.acquire(c.ctx, int64(n))
 		if err != nil {
 			return err
 		}
@@ -161,10 +162,8 @@ func (c *conn) readBody(ctx context.Context, r *bufio.Reader, f *frame, n int) e
 func (c *conn) fill(r *bufio.Reader, f *frame, n int) error {
 	have := len(f.buf.b)
 	f.buf.b = f.buf.b[:n]
-	if _, err := io.ReadFull(r, f.buf.b[have:]); err != nil {
-		return err
-	}
-	return nil
+	_, err := io.ReadFull(r, f.buf.b[have:])
+	return err
 }
 
 // header parses the request header: key, version, correlation id, client id, and tags in flexible versions.
@@ -174,7 +173,7 @@ func (f *frame) header() error {
 	if f.unsupported {
 		return nil
 	}
-	f.flexible = f.version >= f.conn.server.flexMin[f.api.key]
+	f.flexible = f.version >= f.api.flexibleMin
 	g := guard{src: b[8:], version: f.version}
 	err := g.sized(2, true) // the client id is never compact
 	if err == nil {

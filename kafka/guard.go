@@ -54,6 +54,23 @@ type field struct {
 	elem   []field
 }
 
+// The fields from which apiTable builds the shapes of requests. A boolean is an i8.
+var (
+	i8, i16, i32, i64    = field{kind: kInt8}, field{kind: kInt16}, field{kind: kInt32}, field{kind: kInt64}
+	uuid, blob           = field{kind: kUUID}, field{kind: kBytes}
+	str, nullStr         = field{kind: kString}, field{kind: kNullableString}
+	strs, nullStrs       = field{kind: kStrings}, field{kind: kNullableStrings}
+	i32s, nullI32s, i64s = field{kind: kInt32s}, field{kind: kNullableInt32s}, field{kind: kInt64s}
+)
+
+func array(elem ...field) field      { return field{kind: kArray, elem: elem} }
+func nullArray(elem ...field) field  { return field{kind: kNullableArray, elem: elem} }
+func nullStruct(elem ...field) field { return field{kind: kNullableStruct, elem: elem} }
+
+// from and below limit the versions that have the field.
+func (f field) from(version int16) field  { return field{f.kind, version, f.before, f.elem} }
+func (f field) below(version int16) field { return field{f.kind, f.since, version, f.elem} }
+
 // guard walks through a request of a given shape, and rejects it unless every declared element is present.
 type guard struct {
 	src      []byte
@@ -123,10 +140,8 @@ func (g *guard) field(f *field) error {
 		return g.array(f.kind == kNullableInt32s, func() error { return g.skip(4) })
 	case kInt64s:
 		return g.array(false, func() error { return g.skip(8) })
-	case kStrings:
-		return g.array(false, func() error { return g.sized(2, false) })
-	case kNullableStrings:
-		return g.array(true, func() error { return g.sized(2, false) })
+	case kStrings, kNullableStrings:
+		return g.array(f.kind == kNullableStrings, func() error { return g.sized(2, false) })
 	default:
 		return g.array(f.kind == kNullableArray, func() error { return g.fields(f.elem) })
 	}

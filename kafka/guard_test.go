@@ -13,7 +13,7 @@ import (
 // sampleRequests returns one populated request for each supported API and version.
 func sampleRequests() (out []kmsg.Request) {
 	rng := rand.New(rand.NewPCG(3, 4))
-	for _, a := range apiTable() {
+	for _, a := range apiTable {
 		for version := a.min; version <= a.max; version++ {
 			out = append(out, randomRequest(rng, &a, version))
 		}
@@ -22,7 +22,7 @@ func sampleRequests() (out []kmsg.Request) {
 }
 
 func randomRequest(rng *rand.Rand, a *api, version int16) kmsg.Request {
-	req := kmsg.RequestForKey(a.key)
+	req := kmsg.RequestForKey(a.key.Int16())
 	randomize(rng, reflect.ValueOf(req).Elem(), 0)
 	req.SetVersion(version)
 	return req
@@ -65,7 +65,7 @@ func randomize(rng *rand.Rand, v reflect.Value, depth int) {
 
 func TestGuard_AcceptsValidRequests(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
-	for _, a := range apiTable() {
+	for _, a := range apiTable {
 		for version := a.min; version <= a.max; version++ {
 			for range 50 {
 				req := randomRequest(rng, &a, version)
@@ -91,7 +91,7 @@ func TestGuard_RefusesMoreElementsThanItsLimit(t *testing.T) {
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.Version = 1
 	req.TopicNames = make([]string, maxElements+1)
-	a := rowOf(keyDeleteTopics)
+	a := rowOf(kmsg.DeleteTopics)
 	if _, err := a.check(1, false, req.AppendTo(nil)); !errors.Is(err, errTooMany) || !errors.Is(err, errMalformed) {
 		t.Fatalf("got %v", err)
 	}
@@ -102,8 +102,8 @@ func TestGuard_RefusesMoreElementsThanItsLimit(t *testing.T) {
 }
 
 // rowOf returns the API with the given key.
-func rowOf(key int16) *api {
-	for _, a := range apiTable() {
+func rowOf(key kmsg.Key) *api {
+	for _, a := range apiTable {
 		if a.key == key {
 			return &a
 		}
@@ -120,12 +120,12 @@ func FuzzGuard(f *testing.F) {
 	// A Fetch whose one tag, the cluster id, is empty.
 	f.Add(int16(1), int16(12), []byte("0000000000000000000000000\x01\x01\x01\x01\x00\x00"))
 	// A cursor with a nonstandard null marker, which kmsg treats as present.
-	f.Add(int16(keyDescribeTopicPartitions), int16(0), []byte{1, 0, 0, 0, 1, 0xfe, 2, 't', 0, 0, 0, 1, 0, 0})
-	table := apiTable()
+	f.Add(int16(kmsg.DescribeTopicPartitions), int16(0), []byte{1, 0, 0, 0, 1, 0xfe, 2, 't', 0, 0, 0, 1, 0, 0})
+	table := apiTable
 	f.Fuzz(func(t *testing.T, key, version int16, body []byte) {
 		for i := range table {
 			a := &table[i]
-			if a.key != key || version < a.min || version > a.max {
+			if a.key.Int16() != key || version < a.min || version > a.max {
 				continue
 			}
 			req := a.newRequest(version)

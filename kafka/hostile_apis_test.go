@@ -156,7 +156,7 @@ func withHeader(a *api, version int16, body []byte) []byte {
 func advertised(t *testing.T, s *Server) (out []*api) {
 	t.Helper()
 	for _, k := range apiVersionsOf(s).ApiKeys {
-		a := s.api(k.ApiKey)
+		a := s.api(kmsg.Key(k.ApiKey))
 		if a == nil {
 			t.Fatalf("ApiVersions names key %d, which is not served", k.ApiKey)
 		}
@@ -170,7 +170,7 @@ func advertised(t *testing.T, s *Server) (out []*api) {
 
 func apiVersionsOf(s *Server) *kmsg.ApiVersionsResponse {
 	req := kmsg.NewPtrApiVersionsRequest()
-	resp, err := runApiVersions(&call{server: s, node: s.node, frame: &frame{}}, req)
+	resp, err := typed(runApiVersions)(&call{server: s, node: s.node, frame: &frame{}}, req)
 	if err != nil {
 		panic(err)
 	}
@@ -191,7 +191,7 @@ func hostileServer(t testing.TB) *Server {
 func allocates(s *Server, sent []byte) uint64 {
 	var before, after runtime.MemStats
 	var nc net.Conn = newPatientConn(sent)
-	if sent[5] == keyProduce { // acks=0 has no response
+	if kmsg.Key(sent[5]) == kmsg.Produce { // acks=0 has no response
 		nc = nullConn{bytes.NewReader(sent)}
 	}
 	runtime.ReadMemStats(&before)

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // patientConn sends one request and stays open until the response arrives or the server closes it.
@@ -84,7 +86,7 @@ func TestHostile_ManyElementsOfEveryAPI(t *testing.T) {
 			sent := withHeader(a, a.max, body)
 			got := allocates(s, sent)
 			most := uint64(1<<20 + 16*len(sent) + 2*elementCost*n)
-			if a.key == keyFetch {
+			if a.key == kmsg.Fetch {
 				// Fetch does not use the work budget. It makes two passes here, and its responses have their own
 				// budget.
 				most = uint64(1<<20 + 64*len(sent))
@@ -103,7 +105,7 @@ func TestHostile_ManyElementsOfEveryAPI(t *testing.T) {
 // Maximum-size requests on many connections must not all run at the same time, but each must get its response.
 func TestHostile_LargeRequestsTakeTurns(t *testing.T) {
 	s := hostileServer(t)
-	a := s.api(keyDescribeGroups)
+	a := s.api(kmsg.DescribeGroups)
 	n := maxElements
 	if raceEnabled {
 		n /= 10
@@ -145,7 +147,7 @@ func TestHostile_LargeRequestsTakeTurns(t *testing.T) {
 // A client that reads a large response slowly holds its share of the work budget until it is done (I13).
 func TestHostile_BudgetIsHeldUntilResponseIsWritten(t *testing.T) {
 	s := hostileServer(t)
-	a := s.api(keyDescribeGroups)
+	a := s.api(kmsg.DescribeGroups)
 	client, server := net.Pipe()
 	served := make(chan struct{})
 	go func() { defer close(served); newConn(s, server, "hostile").serve() }()

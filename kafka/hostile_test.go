@@ -23,7 +23,7 @@ func TestApiVersions_EveryVersionIsAnswered(t *testing.T) {
 	conn := dial(t, c.nodes[0])
 	for version := int16(0); version < 100; version++ {
 		frame := binary.BigEndian.AppendUint32(nil, 0)
-		frame = binary.BigEndian.AppendUint16(frame, keyApiVersions)
+		frame = binary.BigEndian.AppendUint16(frame, uint16(kmsg.ApiVersions))
 		frame = binary.BigEndian.AppendUint16(frame, uint16(version))
 		frame = binary.BigEndian.AppendUint32(frame, uint32(version)+1000)
 		frame = append(frame, 0xff, 0xff) // null client id
@@ -46,11 +46,11 @@ func TestApiVersions_EveryVersionIsAnswered(t *testing.T) {
 		if want := map[bool]int16{true: 0, false: kerr.UnsupportedVersion.Code}[version <= newest]; resp.ErrorCode != want {
 			t.Fatalf("v%d: code %d, want %d", version, resp.ErrorCode, want)
 		}
-		if len(resp.ApiKeys) != len(apiTable()) {
+		if len(resp.ApiKeys) != len(apiTable) {
 			t.Fatalf("v%d: %d keys", version, len(resp.ApiKeys))
 		}
 		for _, k := range resp.ApiKeys {
-			if k.ApiKey == keyProduce && k.MinVersion != 0 {
+			if k.ApiKey == kmsg.Produce.Int16() && k.MinVersion != 0 {
 				t.Fatal("Produce begins at 3: librdkafka 2.0 would send gzip batches uncompressed")
 			}
 		}
@@ -73,7 +73,7 @@ func rss(t testing.TB) int64 {
 // hostileFrames returns malicious frames that must not cause large allocations (S1).
 func hostileFrames() map[string][]byte {
 	length := func(n uint32, rest ...byte) []byte { return append(binary.BigEndian.AppendUint32(nil, n), rest...) }
-	withHeader := func(key, version int16, body []byte) []byte {
+	withHeader := func(key kmsg.Key, version int16, body []byte) []byte {
 		b := binary.BigEndian.AppendUint32(nil, uint32(10+len(body)))
 		b = binary.BigEndian.AppendUint16(b, uint16(key))
 		b = binary.BigEndian.AppendUint16(b, uint16(version))
@@ -109,19 +109,19 @@ func hostileFrames() map[string][]byte {
 		"TLS hello":                {0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3},
 		"HTTP":                     []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n"),
 		"unknown key":              withHeader(999, 0, nil),
-		"produce v2":               withHeader(keyProduce, 2, lying[2:]),
-		"metadata v14":             withHeader(keyMetadata, 14, nil),
+		"produce v2":               withHeader(kmsg.Produce, 2, lying[2:]),
+		"metadata v14":             withHeader(kmsg.Metadata, 14, nil),
 		"client id beyond the end": append(length(10, 0, 3, 0, 1, 0, 0, 0, 1), 0x7f, 0xff),
-		"3M topics claimed":        withHeader(keyProduce, 3, lying),
-		"1M empty topics":          withHeader(keyProduce, 3, empty),
-		"2M empty names":           withHeader(keyMetadata, 0, metadata),
-		"2^31 tags":                withHeader(keyMetadata, 9, tags),
-		"130k tags":                withHeader(keyMetadata, 9, manyTags),
-		"2^28 topic ids":           withHeader(keyProduce, 13, byID),
-		"256k topic ids":           withHeader(keyMetadata, 12, ids),
-		"2^28 names of a page":     withHeader(keyDescribeTopicPartitions, 0, partitions),
-		"fetch cut short":          withHeader(keyFetch, 7, forgotten),
-		"records beyond the end": withHeader(keyProduce, 3,
+		"3M topics claimed":        withHeader(kmsg.Produce, 3, lying),
+		"1M empty topics":          withHeader(kmsg.Produce, 3, empty),
+		"2M empty names":           withHeader(kmsg.Metadata, 0, metadata),
+		"2^31 tags":                withHeader(kmsg.Metadata, 9, tags),
+		"130k tags":                withHeader(kmsg.Metadata, 9, manyTags),
+		"2^28 topic ids":           withHeader(kmsg.Produce, 13, byID),
+		"256k topic ids":           withHeader(kmsg.Metadata, 12, ids),
+		"2^28 names of a page":     withHeader(kmsg.DescribeTopicPartitions, 0, partitions),
+		"fetch cut short":          withHeader(kmsg.Fetch, 7, forgotten),
+		"records beyond the end": withHeader(kmsg.Produce, 3,
 			[]byte{0xff, 0xff, 0, 1, 0, 0, 0, 1, 0, 0, 0, 1, 0, 1, 't', 0, 0, 0, 1, 0, 0, 0, 0, 0x7f, 0xff, 0xff, 0xff}),
 	}
 }

@@ -283,15 +283,16 @@ func TestCreateTopics_Refusals(t *testing.T) {
 
 func TestMetrics_RegisterOnceAndCount(t *testing.T) {
 	reg := prometheus.NewRegistry()
-	m, err := NewMetrics(reg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := NewMetrics(reg); err == nil {
-		t.Error("the metrics were registered twice in one registry")
-	}
-	m.watch(&Server{requests: newBudget(1), responses: newBudget(1), work: newBudget(1), topics: new(topicMetrics)})
-	m.failed(keyProduce, 6)
+	s := &Server{requests: newBudget(1), responses: newBudget(1), work: newBudget(1), topics: new(topicMetrics),
+		metrics: newMetrics(reg)}
+	s.registerGauges(reg)
+	s.metrics.failed(kmsg.Produce, 6)
+	defer func() {
+		if recover() == nil {
+			t.Error("the metrics were registered twice in one registry")
+		}
+	}()
+	defer newMetrics(reg)
 	families, err := reg.Gather()
 	if err != nil {
 		t.Fatal(err)

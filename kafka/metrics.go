@@ -5,11 +5,13 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Metrics holds the server's Prometheus collectors. Their labels are bounded: supported APIs and Kafka error codes.
+// serverMetrics holds the Prometheus collectors. Their labels are bounded: supported APIs and Kafka error codes.
 // The per-topic metrics are in metrics_topics.go.
-type Metrics struct {
+type serverMetrics struct {
 	requests      *prometheus.CounterVec   // by api
 	latency       *prometheus.HistogramVec // by api
 	errors        *prometheus.CounterVec   // by api and code
@@ -23,80 +25,59 @@ type Metrics struct {
 	throttledVec, throttleVec  *prometheus.CounterVec // by request
 	throttled, throttleSeconds [quotaKinds]prometheus.Counter
 
-	names map[int16]string
 	// byAPI caches the series of requests and latency, to avoid a label lookup for each request.
-	byAPI map[int16]apiMetrics
-	reg   prometheus.Registerer
+	byAPI map[kmsg.Key]apiMetrics
 }
 
 type apiMetrics struct {
+	name     string
 	requests prometheus.Counter
 	latency  prometheus.Observer
 }
 
-// NewMetrics creates the collectors and registers them with reg. One registry can serve only one Server.
-func NewMetrics(reg prometheus.Registerer) (*Metrics, error) {
-	m := newMetrics()
-	m.reg = reg
-	for _, c := range []prometheus.Collector{m.requests, m.latency, m.errors, m.bytesIn, m.bytesOut, m.conns,
-		m.refusedConns, m.badFrames, m.badHandshakes, m.throttledVec, m.throttleVec} {
-		if err := reg.Register(c); err != nil {
-			return nil, err
-		}
-	}
-	return m, nil
-}
-
-func newMetrics() *Metrics {
+// newMetrics creates the collectors, and registers them unless reg is nil.
+func newMetrics(reg prometheus.Registerer) *serverMetrics {
+	auto := promauto.With(reg)
 	name := func(s string) string { return "vtop_kafka_" + s }
-	m := &Metrics{
-		requests: prometheus.NewCounterVec(prometheus.CounterOpts{Name: name("requests_total"),
+	m := &serverMetrics{
+		requests: auto.NewCounterVec(prometheus.CounterOpts{Name: name("requests_total"),
 			Help: "Requests completed, by API."}, []string{"api"}),
-		latency: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name("request_seconds"),
+		latency: auto.NewHistogramVec(prometheus.HistogramOpts{Name: name("request_seconds"),
 			Help:    "Time from the last byte of a request to its response, by API. Fetch includes the wait for records.",
 			Buckets: prometheus.ExponentialBuckets(0.0001, 2.5, 13)}, []string{"api"}),
-		errors: prometheus.NewCounterVec(prometheus.CounterOpts{Name: name("errors_total"),
+		errors: auto.NewCounterVec(prometheus.CounterOpts{Name: name("errors_total"),
 			Help: "Errors returned to clients, by API and Kafka error code."}, []string{"api", "code"}),
-		bytesIn: prometheus.NewCounter(prometheus.CounterOpts{Name: name("received_bytes_total"),
+		bytesIn: auto.NewCounter(prometheus.CounterOpts{Name: name("received_bytes_total"),
 			Help: "Bytes received in requests."}),
-		bytesOut: prometheus.NewCounter(prometheus.CounterOpts{Name: name("sent_bytes_total"),
+		bytesOut: auto.NewCounter(prometheus.CounterOpts{Name: name("sent_bytes_total"),
 			Help: "Bytes sent in responses."}),
-		conns: prometheus.NewGauge(prometheus.GaugeOpts{Name: name("connections"), Help: "Open client connections."}),
-		refusedConns: prometheus.NewCounter(prometheus.CounterOpts{Name: name("refused_connections_total"),
+		conns: auto.NewGauge(prometheus.GaugeOpts{Name: name("connections"), Help: "Open client connections."}),
+		refusedConns: auto.NewCounter(prometheus.CounterOpts{Name: name("refused_connections_total"),
 			Help: "Connections rejected because a connection limit was reached."}),
-		badFrames: prometheus.NewCounter(prometheus.CounterOpts{Name: name("bad_requests_total"),
+		badFrames: auto.NewCounter(prometheus.CounterOpts{Name: name("bad_requests_total"),
 			Help: "Connections closed because of a malformed or unsupported request."}),
-		badHandshakes: prometheus.NewCounter(prometheus.CounterOpts{Name: name("tls_handshake_failures_total"),
+		badHandshakes: auto.NewCounter(prometheus.CounterOpts{Name: name("tls_handshake_failures_total"),
 			Help: "Connections that did not complete the TLS handshake."}),
-		throttledVec: prometheus.NewCounterVec(prometheus.CounterOpts{Name: name("throttled_total"),
+		throttledVec: auto.NewCounterVec(prometheus.CounterOpts{Name: name("throttled_total"),
 			Help: "Requests that exceeded the quota of their client id, by request type."}, []string{"request"}),
-		throttleVec: prometheus.NewCounterVec(prometheus.CounterOpts{Name: name("throttle_seconds_total"),
+		throttleVec: auto.NewCounterVec(prometheus.CounterOpts{Name: name("throttle_seconds_total"),
 			Help: "Total throttle time imposed on clients, by request type."}, []string{"request"}),
-		names: map[int16]string{}, byAPI: map[int16]apiMetrics{},
+		byAPI: map[kmsg.Key]apiMetrics{},
 	}
 	for k, kind := range quotaNames {
 		m.throttled[k], m.throttleSeconds[k] = m.throttledVec.WithLabelValues(kind), m.throttleVec.WithLabelValues(kind)
 	}
-	for _, a := range apiTable() {
-		m.names[a.key] = a.name
-		m.byAPI[a.key] = apiMetrics{m.requests.WithLabelValues(a.name), m.latency.WithLabelValues(a.name)}
+	for _, a := range apiTable {
+		m.byAPI[a.key] = apiMetrics{a.name, m.requests.WithLabelValues(a.name), m.latency.WithLabelValues(a.name)}
 	}
 	return m
 }
 
-// watch registers the metrics that read the server's state.
-func (m *Metrics) watch(s *Server) {
-	if m.reg == nil {
-		return
-	}
-	if err := m.reg.Register(s.topics); err != nil {
-		s.log.Warn("cannot register the per-topic metrics", "error", err)
-	}
+// registerGauges registers the metrics that read the server's state.
+func (s *Server) registerGauges(reg prometheus.Registerer) {
+	reg.MustRegister(s.topics)
 	gauge := func(name, help string, value func() float64) {
-		g := prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "vtop_kafka_" + name, Help: help}, value)
-		if err := m.reg.Register(g); err != nil {
-			s.log.Warn("cannot register a metric", "metric", name, "error", err)
-		}
+		promauto.With(reg).NewGaugeFunc(prometheus.GaugeOpts{Name: "vtop_kafka_" + name, Help: help}, value)
 	}
 	limit := func(name, help string, n int64) { gauge(name, help, func() float64 { return float64(n) }) }
 	for _, of := range []struct {
@@ -129,12 +110,12 @@ func (m *Metrics) watch(s *Server) {
 		"0 is no limit.", s.cfg.FetchQuota)
 }
 
-func (m *Metrics) answered(f *frame) {
+func (m *serverMetrics) answered(f *frame) {
 	a := m.byAPI[f.api.key]
 	a.requests.Inc()
 	a.latency.Observe(time.Since(f.at).Seconds())
 }
 
-func (m *Metrics) failed(key, code int16) {
-	m.errors.WithLabelValues(m.names[key], strconv.Itoa(int(code))).Inc()
+func (m *serverMetrics) failed(key kmsg.Key, code int16) {
+	m.errors.WithLabelValues(m.byAPI[key].name, strconv.Itoa(int(code))).Inc()
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
@@ -30,8 +31,8 @@ type Node interface {
 	Alive(name vtop.NodeName) bool
 	// Ping makes one call to another node, and returns nil if that node is serving.
 	Ping(ctx context.Context, name vtop.NodeName) error
-	// Controller returns the Raft leader, or false if it is not known.
-	Controller() (vtop.NodeName, bool)
+	// RaftLeader returns the Raft leader, or false if it is not known.
+	RaftLeader() (vtop.NodeName, bool)
 	// Now returns the timestamp for records of topics that use LogAppendTime.
 	Now() time.Time
 	// Groups returns the consumer group coordinator, or vtop.ErrNotReady until the node has joined its cluster.
@@ -43,7 +44,7 @@ type Node interface {
 	Operations
 }
 
-// Data has the methods that write and read records.
+// Data has the methods that write, read and delete records.
 type Data interface {
 	// Append admits one validated batch to a range that this node leads. It never waits for a disk or a peer. It
 	// copies b, so the caller may reuse the bytes. done must not block. It is called exactly once, possibly before
@@ -94,6 +95,10 @@ type Data interface {
 	// epoch, and its end: the start of the next epoch, or the log end for the current one. Both are -1 if no such
 	// epoch exists.
 	EpochEnd(r vtop.Range, clientEpoch, epoch vtop.Epoch) (vtop.EpochOffset, error)
+
+	// DeleteRecords moves the log start to before (the high watermark if -1) and returns it, once applied.
+	// Errors as Fetch; ErrOffsetOutOfRange above the high watermark.
+	DeleteRecords(ctx context.Context, r vtop.Range, before vtop.Offset) (vtop.Offset, error)
 }
 
 // Followers has the methods that let consumers read from followers. replica.FollowerReads documents them.
@@ -107,28 +112,45 @@ type Followers interface {
 // fsm refusal, ErrTimeout (outcome unknown), ErrNotReady or ErrOverloaded.
 type Admin interface {
 	// CreateTopic places the replicas and creates the topic with all its ranges in one entry.
-	CreateTopic(ctx context.Context, spec TopicSpec) (vtop.TopicID, error)
+	CreateTopic(ctx context.Context, name string, ranges int32, replicas int16, config map[string]string) (
+		vtop.TopicID, error)
+	// CreatePlacedTopic is like CreateTopic, but placed lists the nodes of each range, the preferred leader first.
+	CreatePlacedTopic(ctx context.Context, name string, placed [][]vtop.NodeName, replicas int16,
+		config map[string]string) (vtop.TopicID, error)
 	// DeleteTopic deletes the topic with the given id.
 	DeleteTopic(ctx context.Context, id vtop.TopicID) error
-	// CreateRanges increases a topic's range count to `to`. It fails unless the current count is `from`. placed is
-	// like TopicSpec.Placed, for the new ranges.
+	// CreateRanges increases a topic's range count to `to`. It fails unless the current count is `from`. placed
+	// lists the nodes of the new ranges; if it is nil, the cluster chooses them.
 	CreateRanges(ctx context.Context, id vtop.TopicID, from, to int32, placed [][]vtop.NodeName) error
 	// AlterTopicConfig sets and unsets keys in one step; values were validated by topicconfig.
 	AlterTopicConfig(ctx context.Context, id vtop.TopicID, set map[string]string, unset []string) error
-	// DeleteRecords moves the log start to before (the high watermark if -1) and returns it, once applied.
-	// Errors as Fetch; ErrOffsetOutOfRange above the high watermark.
-	DeleteRecords(ctx context.Context, r vtop.Range, before vtop.Offset) (vtop.Offset, error)
 	// ProducerID allocates a producer id that this cluster has never used.
 	ProducerID(ctx context.Context) (int64, error)
 }
 
-// TopicSpec describes a topic to create. It has been validated, but the name may be taken by now.
-type TopicSpec struct {
-	Name     string
-	Ranges   int32
-	Replicas int16
-	// Placed lists the nodes of each range, the preferred leader first. If it is nil, the cluster chooses them.
-	Placed [][]vtop.NodeName
-	// Config holds only the settings that the client specified.
-	Config map[string]string
+// Operations has the methods that admin tools need for leaders, replica placement and quotas. Each change returns
+// after this node has applied it, or fails with an fsm refusal, ErrTimeout (outcome unknown), ErrNotReady or
+// ErrOverloaded.
+type Operations interface {
+	// TransferLease moves the lease of a range to a voter and returns the new epoch. It does not wait for the new
+	// leader to start. The reason for a failure is a *controller.TransferError, or only its text if it came from
+	// another node.
+	TransferLease(ctx context.Context, r vtop.Range, to vtop.NodeName) (vtop.Epoch, error)
+	// SetTargets sets the nodes that should hold each range. It returns one result for each target.
+	SetTargets(ctx context.Context, targets []fsm.RangeTarget) ([]fsm.Item, error)
+
+	// RaftTerm, AppliedIndex and MetadataMembers describe the Raft group as this node sees it.
+	RaftTerm() uint64
+	AppliedIndex() uint64
+	MetadataMembers() []cluster.MetadataMember
+	// LogDir describes this node's data directory and the replicas in it.
+	LogDir() cluster.LogDir
+	// Producers lists up to limit idempotent producers of the local replica, most recent first.
+	Producers(r vtop.Range, limit int) ([]cluster.Producer, error)
+
+	// ClientQuota returns the quotas of a client id in the metadata, in bytes per second; 0 means not set. It is
+	// called for every Produce and Fetch and must not block.
+	ClientQuota(client string) (produce, fetch int64)
+	// AlterClientQuotas changes quotas. It returns one result for each change.
+	AlterClientQuotas(ctx context.Context, changes []fsm.QuotaChange) ([]fsm.Item, error)
 }

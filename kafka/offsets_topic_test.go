@@ -87,7 +87,7 @@ func TestOffsetsTopic_ClientsCannotChangeIt(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if _, err := c.nodes[0].CreateTopic(ctx, TopicSpec{Name: name, Ranges: 1, Replicas: 1}); err == nil {
+	if _, err := c.nodes[0].CreateTopic(ctx, name, 1, 1, nil); err == nil {
 		t.Error("the state machine created a topic with this name")
 	}
 }

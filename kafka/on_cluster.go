@@ -1,36 +1,34 @@
 package kafka
 
 import (
-	"context"
+	"cmp"
 
-	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/fsm"
 )
 
 // OnCluster adapts a cluster node to the Node interface.
 func OnCluster(n *cluster.Node) Node { return onCluster{n, n.Engine(), n.Engine().FollowerReads} }
 
-// onCluster implements Data with the node's replica engine, and converts the other calls to this package's types.
+// onCluster implements Data and Followers with the node's replica engine, and the rest with the node itself.
 type onCluster struct {
 	*cluster.Node
 	Data
 	Followers
 }
 
-var _ Node = onCluster{}
-
-// Controller implements Node.
-func (o onCluster) Controller() (vtop.NodeName, bool) { return o.RaftLeader() }
-
-// CreateTopic implements Admin.
-func (o onCluster) CreateTopic(ctx context.Context, spec TopicSpec) (vtop.TopicID, error) {
-	if spec.Placed != nil {
-		return o.CreatePlacedTopic(ctx, spec.Name, spec.Placed, spec.Replicas, spec.Config)
-	}
-	return o.Node.CreateTopic(ctx, spec.Name, spec.Ranges, spec.Replicas, spec.Config)
+// ClientQuota implements Operations.
+func (o onCluster) ClientQuota(client string) (produce, fetch int64) {
+	return quotaIn(o.Node.State(), client)
 }
 
-// DeleteRecords implements Admin.
-func (o onCluster) DeleteRecords(ctx context.Context, r vtop.Range, before vtop.Offset) (vtop.Offset, error) {
-	return o.Engine().DeleteRecords(ctx, r, before)
+// quotaIn returns the quotas of a client id in the metadata. A rate that is not set falls back to the default quota.
+func quotaIn(state *fsm.State, client string) (produce, fetch int64) {
+	if q, ok := state.ClientQuota(client); ok {
+		produce, fetch = q.Produce, q.Fetch
+	}
+	if q, ok := state.DefaultClientQuota(); ok {
+		produce, fetch = cmp.Or(produce, q.Produce), cmp.Or(fetch, q.Fetch)
+	}
+	return produce, fetch
 }

@@ -175,7 +175,7 @@ var groupScenarios = []scenario{
 	{"a static member with raw requests", func(s *side) {
 		h := s.rawGroup()
 		static := func(r *kmsg.JoinGroupRequest) { r.InstanceID = kmsg.StringPtr("i") }
-		if v, _ := s.newest.LookupMaxKeyVersion(keyJoinGroup); v < 9 {
+		if v, _ := s.newest.LookupMaxKeyVersion(kmsg.JoinGroup.Int16()); v < 9 {
 			s.t.Skip("kfake makes this old client reassign; Kafka and vtop return a different leader id instead (KIP-814)")
 		}
 		g := h.join("a", static).Generation
@@ -240,7 +240,7 @@ var groupScenarios = []scenario{
 		set := kadm.TopicsSet{}
 		set.Add("t", 0)
 		for _, id := range []string{"real", "simple", "none"} {
-			if !s.newest.HasKey(keyOffsetDelete) {
+			if !s.newest.HasKey(kmsg.OffsetDelete.Int16()) {
 				break
 			}
 			r, err := adm.DeleteOffsets(s.ctx, id, set)

@@ -58,20 +58,12 @@ func (c *conn) enqueue(f *frame) {
 	alone := c.queue.push(f)
 	switch {
 	case p == nil && alone:
-		c.signal()
+		c.wake.Send()
 	case p != nil:
 		if alone {
 			c.deadline.Reset(time.Until(p.deadline))
 		}
 		p.drop() // admission is complete; the writer now owns the call
-	}
-}
-
-// signal wakes the writer. It never blocks, and may be called by anyone at any time.
-func (c *conn) signal() {
-	select {
-	case c.wake <- struct{}{}:
-	default:
 	}
 }
 

@@ -68,7 +68,7 @@ func (c *rawConn) frame(t testing.TB) (int32, []byte) {
 func (c *rawConn) receive(t testing.TB, req kmsg.Request) (int32, kmsg.Response) {
 	t.Helper()
 	corr, body := c.frame(t)
-	if req.IsFlexible() && req.Key() != keyApiVersions {
+	if req.IsFlexible() && req.Key() != kmsg.ApiVersions.Int16() {
 		if body[0] != 0 {
 			t.Fatalf("the header's tag section is %d", body[0])
 		}

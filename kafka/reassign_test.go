@@ -60,7 +60,7 @@ func (c *fakeCluster) completeJob(t *testing.T, r vtop.Range, to vtop.NodeName) 
 
 func TestReassign_MoveGrowShrinkReorderAndCancel(t *testing.T) {
 	c := newFakeCluster(t, 5, nil)
-	id, err := c.nodes[0].CreateTopic(t.Context(), TopicSpec{Name: "t", Ranges: 1, Replicas: 3}) // on n1, n2, n3
+	id, err := c.nodes[0].CreateTopic(t.Context(), "t", 1, 3, nil) // on n1, n2, n3
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -145,7 +145,7 @@ func TestReassign_MoveGrowShrinkReorderAndCancel(t *testing.T) {
 
 func TestReassign_Refusals(t *testing.T) {
 	c := newFakeCluster(t, 5, nil)
-	id, err := c.nodes[0].CreateTopic(t.Context(), TopicSpec{Name: "t", Ranges: 1, Replicas: 3})
+	id, err := c.nodes[0].CreateTopic(t.Context(), "t", 1, 3, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -194,7 +194,7 @@ func TestReassign_Refusals(t *testing.T) {
 func TestListPartitionReassignments_IncludesAutomaticMoves(t *testing.T) {
 	c := newFakeCluster(t, 4, nil)
 	// on n1 n2 n3 and n2 n3 n4
-	id, err := c.nodes[0].CreateTopic(t.Context(), TopicSpec{Name: "t", Ranges: 2, Replicas: 3})
+	id, err := c.nodes[0].CreateTopic(t.Context(), "t", 2, 3, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"errors"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -42,18 +41,13 @@ func (r *refusals) code(key producerKey, first int32, code int16, now time.Time)
 	if key == (producerKey{}) {
 		return code
 	}
-	if code == kerr.OutOfOrderSequenceNumber.Code {
-		before, ok := r.seen[key]
-		if ok && sequenceAfter(first, before.first) && now.Sub(before.at) < refusalAge {
-			return before.code
-		}
-		return code
+	before, ok := r.seen[key]
+	afterGap := ok && sequenceAfter(first, before.first) && now.Sub(before.at) < refusalAge
+	if afterGap && code == kerr.OutOfOrderSequenceNumber.Code {
+		return before.code
 	}
-	if !kerr.IsRetriable(kerr.ErrorForCode(code)) {
-		return code
-	}
-	if before, ok := r.seen[key]; ok && sequenceAfter(first, before.first) && now.Sub(before.at) < refusalAge {
-		return code // the first refused batch is the one that leaves the gap
+	if afterGap || !kerr.IsRetriable(kerr.ErrorForCode(code)) {
+		return code // only the first batch with a temporary error leaves a gap
 	}
 	if r.seen == nil || len(r.seen) >= maxRefusals {
 		r.seen = map[producerKey]refused{}
@@ -73,15 +67,4 @@ func (r *refusals) clear(key producerKey) {
 	if len(r.seen) > 0 {
 		delete(r.seen, key)
 	}
-}
-
-// produceCode is like code for Produce, and also handles the errors that this package defines for it.
-func (s *Server) produceCode(err error) int16 {
-	switch {
-	case errors.Is(err, errAcks):
-		return kerr.InvalidRequiredAcks.Code
-	case errors.Is(err, errTransactional):
-		return kerr.TransactionalIDAuthorizationFailed.Code
-	}
-	return s.code(classProduce, err)
 }

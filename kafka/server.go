@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/loglimit"
@@ -25,10 +26,9 @@ type Server struct {
 	cfg     Config
 	node    Node
 	log     hclog.Logger
-	metrics *Metrics
+	metrics *serverMetrics
 	topics  *topicMetrics
-	apis    []api
-	flexMin map[int16]int16 // the first flexible version of each API
+	apis    []api // apiTable; its own handlers can't refer to it by name
 
 	pool      bufferPool
 	calls     sync.Pool // of *produceCall
@@ -43,27 +43,22 @@ type Server struct {
 
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
-	draining chan struct{} // closed at shutdown, when the server stops reading requests
+	draining chan struct{} // closed under mu at shutdown, when the server stops reading requests
 	wg       sync.WaitGroup
 
 	mu        sync.Mutex
-	closed    bool
 	listeners map[net.Listener]struct{}
 	conns     map[*conn]struct{}
 	perIP     map[string]int
 }
 
-// New makes a server. metrics may be nil.
-func New(cfg Config, node Node, metrics *Metrics, log hclog.Logger) (*Server, error) {
+// New makes a server, and registers its metrics with reg, which may be nil. One registry can serve only one Server.
+func New(cfg Config, node Node, reg prometheus.Registerer, log hclog.Logger) (*Server, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	if metrics == nil {
-		metrics = newMetrics()
-	}
 	s := &Server{
-		cfg: cfg, node: withOffsetsTopic{node}, log: log.Named("kafka"), metrics: metrics,
-		apis: apiTable(), flexMin: map[int16]int16{},
+		cfg: cfg, node: withOffsetsTopic{node}, log: log.Named("kafka"), metrics: newMetrics(reg), apis: apiTable,
 		remoteLog: loglimit.New(log.Named("kafka")),
 		quotas:    clientQuotas{limit: cfg.MaxConnections, byID: map[string]*clientQuota{}},
 		requests:  newBudget(cfg.RequestBytes), responses: newBudget(cfg.ResponseBytes), work: newBudget(cfg.RequestBytes),
@@ -71,10 +66,9 @@ func New(cfg Config, node Node, metrics *Metrics, log hclog.Logger) (*Server, er
 		perIP: map[string]int{}, topics: newTopicMetrics(cfg.MetricsMaxTopics, node.State),
 	}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
-	for i := range s.apis {
-		s.flexMin[s.apis[i].key] = s.apis[i].flexibleMin()
+	if reg != nil {
+		s.registerGauges(reg)
 	}
-	metrics.watch(s)
 	return s, nil
 }
 
@@ -82,7 +76,7 @@ func New(cfg Config, node Node, metrics *Metrics, log hclog.Logger) (*Server, er
 func (s *Server) Serve(l net.Listener) error {
 	defer l.Close()
 	s.mu.Lock()
-	if s.closed {
+	if s.isDraining() {
 		s.mu.Unlock()
 		return errStopped
 	}
@@ -120,7 +114,7 @@ func (s *Server) admit(nc net.Conn) {
 	s.mu.Lock()
 	full := len(s.conns) >= s.cfg.MaxConnections || s.cfg.MaxConnectionsPerIP > 0 &&
 		s.perIP[ip] >= s.cfg.MaxConnectionsPerIP
-	if s.closed || full {
+	if s.isDraining() || full {
 		open := len(s.conns)
 		s.mu.Unlock()
 		s.metrics.refusedConns.Inc()
@@ -137,14 +131,12 @@ func (s *Server) admit(nc net.Conn) {
 	c := newConn(s, nc, ip)
 	s.conns[c] = struct{}{}
 	s.perIP[ip]++
-	s.wg.Add(1)
-	s.mu.Unlock()
 	s.metrics.conns.Inc()
-	go func() {
-		defer s.wg.Done()
+	s.wg.Go(func() {
 		c.serve()
 		s.forget(c)
-	}()
+	})
+	s.mu.Unlock()
 }
 
 func (s *Server) forget(c *conn) {
@@ -162,9 +154,7 @@ func (s *Server) forget(c *conn) {
 // done callbacks that the Node still holds. Close may be called more than once.
 func (s *Server) Close(ctx context.Context) error {
 	s.mu.Lock()
-	first := !s.closed
-	s.closed = true
-	if first {
+	if !s.isDraining() {
 		close(s.draining)
 		for l := range s.listeners {
 			l.Close()
@@ -180,11 +170,7 @@ func (s *Server) Close(ctx context.Context) error {
 	case <-quiet:
 	case <-ctx.Done():
 		s.cancel(errStopped)
-		s.mu.Lock()
-		for c := range s.conns {
-			c.nc.Close()
-		}
-		s.mu.Unlock()
+		s.Disconnect()
 		<-quiet
 	}
 	s.cancel(errStopped)

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -19,12 +20,7 @@ func (s *Server) metadata() (state *fsm.State, unready error) {
 }
 
 // unlessUnready returns the not-found error err, or unready if this node's metadata is too old to be sure.
-func unlessUnready(unready, err error) error {
-	if unready != nil {
-		return unready
-	}
-	return err
-}
+func unlessUnready(unready, err error) error { return cmp.Or(unready, err) }
 
 // topicRef is how a request refers to a topic: by name or, in newer versions, by id (KIP-516).
 //
@@ -79,4 +75,27 @@ func (t topicRef) checkDeleted(state *fsm.State, err error) error {
 		return err
 	}
 	return fmt.Errorf("%w: %w", t.unknown(), err)
+}
+
+// findRange finds a range that a client may read. state and unready are the results of Server.metadata.
+func findRange(state *fsm.State, unready error, topic string, index int32) (vtop.Range, error) {
+	if t, ok := state.ReadableTopicByName(topic); ok && index >= 0 && index < t.Ranges {
+		return vtop.Range{Topic: t.ID, Index: index}, nil
+	}
+	return vtop.Range{}, unlessUnready(unready, fmt.Errorf("%w: %s/%d", vtop.ErrUnknownRange, topic, index))
+}
+
+// changeableTopic finds a topic that a client wants to change.
+func (c *call) changeableTopic(name string) (*fsm.Topic, error) {
+	state, unready := c.server.metadata()
+	t, ok := state.ReadableTopicByName(name)
+	switch {
+	case unready != nil:
+		return nil, unready
+	case !ok:
+		return nil, fmt.Errorf("%w: %q", vtop.ErrUnknownRange, name)
+	case t == fsm.OffsetsTopic:
+		return nil, errInternalTopic
+	}
+	return t, nil
 }

@@ -17,19 +17,19 @@ import (
 )
 
 // kafkaFloors are the minimum versions of Kafka 4.1 that are not 0 (KIP-896, KIP-724).
-var kafkaFloors = map[int16]int16{keyProduce: 3, keyFetch: 4, keyListOffsets: 1, 8: 2, 9: 1, keyCreateTopics: 2,
-	keyDeleteTopics:         1,
-	keyOffsetForLeaderEpoch: 2, 29: 1, 30: 1, 31: 1, keyDescribeConfigs: 1, 34: 1, 35: 1}
+var kafkaFloors = map[kmsg.Key]int16{kmsg.Produce: 3, kmsg.Fetch: 4, kmsg.ListOffsets: 1, 8: 2, 9: 1,
+	kmsg.CreateTopics: 2, kmsg.DeleteTopics: 1,
+	kmsg.OffsetForLeaderEpoch: 2, 29: 1, 30: 1, 31: 1, kmsg.DescribeConfigs: 1, 34: 1, 35: 1}
 
 // deviations lists the APIs whose versions differ from Kafka 4.1, with the reason.
-var deviations = map[int16]string{keyListOffsets: "Burrow 1.2, which Debian ships, sends only version 0"}
+var deviations = map[kmsg.Key]string{kmsg.ListOffsets: "Burrow 1.2, which Debian ships, sends only version 0"}
 
 // Clients infer the features of one API from the versions of another, so a combination that no Kafka release had
 // breaks them (J2).
 func TestApis_VersionsMatchOneKafkaRelease(t *testing.T) {
 	real := kversion.V4_1_0()
-	for _, a := range apiTable() {
-		newest, ok := real.LookupMaxKeyVersion(a.key)
+	for _, a := range apiTable {
+		newest, ok := real.LookupMaxKeyVersion(a.key.Int16())
 		same := ok && a.max == newest && a.min == kafkaFloors[a.key]
 		if why := deviations[a.key]; same == (why != "") {
 			t.Errorf("%s is served in versions %d to %d, Kafka 4.1 has %d to %d; the reason given is %q", a.name, a.min, a.max,
@@ -40,7 +40,7 @@ func TestApis_VersionsMatchOneKafkaRelease(t *testing.T) {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	fillApiVersions(resp, s.apis)
 	for _, k := range resp.ApiKeys {
-		if k.ApiKey == keyProduce && k.MinVersion != 0 {
+		if k.ApiKey == kmsg.Produce.Int16() && k.MinVersion != 0 {
 			t.Error("Produce begins at 3: librdkafka 2.0 would send gzip batches uncompressed")
 		}
 	}
@@ -62,7 +62,7 @@ func TestDocs_Versions(t *testing.T) {
 	}
 	var want strings.Builder
 	want.WriteString("| key | request | versions |\n| --- | --- | --- |\n")
-	for _, a := range apiTable() {
+	for _, a := range apiTable {
 		fmt.Fprintf(&want, "| %d | %s | %d to %d |\n", a.key, a.name, a.min, a.max)
 	}
 	if table == want.String() {

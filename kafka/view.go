@@ -79,26 +79,20 @@ func (v *view) broker(id int32) (broker, bool) {
 
 // asBroker converts a node to a broker. It returns false if the node has no valid Kafka address.
 func asBroker(n *fsm.Node) (broker, bool) {
-	host, port, err := net.SplitHostPort(n.Addresses.Kafka)
-	if err != nil {
-		return broker{}, false
-	}
-	number, err := strconv.ParseUint(port, 10, 16)
-	if err != nil {
-		return broker{}, false
-	}
-	b := broker{id: int32(n.Broker), host: host, port: int32(number)}
-	if n.Rack != "" {
-		rack := n.Rack
-		b.rack = &rack
-	}
-	return b, true
+	host, port, ok := splitAddress(n.Addresses.Kafka)
+	return broker{id: int32(n.Broker), host: host, port: int32(port), rack: orNil(n.Rack)}, ok
+}
+
+func splitAddress(address string) (host string, port uint16, ok bool) {
+	host, digits, err := net.SplitHostPort(address)
+	number, invalid := strconv.ParseUint(digits, 10, 16)
+	return host, uint16(number), err == nil && invalid == nil
 }
 
 // controller returns the broker to which clients send metadata changes. That is the Raft leader if it is known, or
 // else this node, which forwards them. It returns -1 if this node is not registered yet.
 func (v *view) controller() int32 {
-	if name, ok := v.node.Controller(); ok {
+	if name, ok := v.node.RaftLeader(); ok {
 		if n, ok := v.state.Node(name); ok && v.alive(n) {
 			return int32(n.Broker)
 		}

@@ -50,14 +50,9 @@ func (g *assignGraph) give(to int, r vtop.Range) {
 	g.count[to][r.Topic]++
 }
 
+// least returns the first of the members with the fewest ranges.
 func (g *assignGraph) least(of []int) int {
-	best := of[0]
-	for _, i := range of[1:] {
-		if len(g.out[i]) < len(g.out[best]) {
-			best = i
-		}
-	}
-	return best
+	return slices.MinFunc(of, func(a, b int) int { return cmp.Compare(len(g.out[a]), len(g.out[b])) })
 }
 
 // level passes ranges on until no chain to a member with at least two fewer ranges is left. It ends, because each

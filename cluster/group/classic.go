@@ -2,8 +2,6 @@ package group
 
 import (
 	"iter"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
@@ -36,10 +34,8 @@ func (s classicState) String() string {
 // Join; votes has for each protocol the number of members that offer it; a generation number is used only once;
 // static and members are consistent.
 type classicGroup struct {
-	// Set once.
-	id     string
-	limits *Limits
-	newID  func(prefix string) string
+	roster[classicMember]
+	newID func(prefix string) string // set once
 
 	state classicState
 	// generation counts the completed joins. assigned is the generation of the assignments that the members have.
@@ -47,8 +43,6 @@ type classicGroup struct {
 	protocolType, protocol string
 	leader                 string
 
-	members map[string]*classicMember
-	static  map[string]string    // from instance id to member id
 	pending map[string]time.Time // member ids given out with ErrMemberIDRequired, and when they expire
 	votes   map[string]int
 	bytes   int // of subscriptions and assignments
@@ -64,8 +58,6 @@ type classicGroup struct {
 	gatherLeft time.Duration
 	// syncBy is the deadline for the members' Sync requests.
 	syncBy time.Time
-	// next is when tick must be called, or earlier; zero means never.
-	next time.Time
 
 	// stored: the replicated state has the group, or will have it when the queued items are applied.
 	stored bool
@@ -77,11 +69,9 @@ type classicGroup struct {
 }
 
 type classicMember struct {
-	id, instance         string
-	clientID, clientHost string
-	session, rebalance   time.Duration
-	protocols            []Protocol
-	assignment           []byte
+	client
+	protocols  []Protocol
+	assignment []byte
 
 	order            uint64 // order of joining: the oldest member leads
 	joining, syncing ticket
@@ -104,9 +94,7 @@ type effects struct {
 
 func newClassicGroup(id string, limits *Limits, newID func(prefix string) string) *classicGroup {
 	return &classicGroup{
-		id: id, limits: limits, newID: newID,
-		members: map[string]*classicMember{}, static: map[string]string{}, pending: map[string]time.Time{},
-		votes: map[string]int{},
+		roster: newRoster[classicMember](id, limits), newID: newID, pending: map[string]time.Time{}, votes: map[string]int{},
 	}
 }
 
@@ -120,11 +108,10 @@ func loadClassicGroup(old *fsm.Group, members iter.Seq[*fsm.GroupMember], now ti
 	g.protocolType, g.protocol, g.leader = old.ProtocolType, old.Protocol, old.Leader
 	for stored := range members {
 		m := loadMember(stored)
-		m.expires = now.Add(m.session)
 		g.admitted++
 		m.order = g.admitted
 		g.add(m)
-		g.wakeBy(m.expires)
+		g.touch(m, now)
 	}
 	switch {
 	case len(g.members) == 0:
@@ -168,25 +155,6 @@ func (g *classicGroup) header() *fsm.GroupHeader {
 	}
 }
 
-// deadline returns when tick must be called next; zero means never.
-func (g *classicGroup) deadline() time.Time { return g.next }
-
-// wakeBy makes sure that tick is called at t or earlier.
-func (g *classicGroup) wakeBy(t time.Time) {
-	if !t.IsZero() && (g.next.IsZero() || t.Before(g.next)) {
-		g.next = t
-	}
-}
-
-// sorted returns the members sorted by id.
-func (g *classicGroup) sorted() []*classicMember {
-	out := make([]*classicMember, 0, len(g.members))
-	for _, id := range slices.Sorted(maps.Keys(g.members)) {
-		out = append(out, g.members[id])
-	}
-	return out
-}
-
 // rebalanceTime returns the longest rebalance timeout of the members.
 func (g *classicGroup) rebalanceTime() (d time.Duration) {
 	for _, m := range g.members {
@@ -197,10 +165,7 @@ func (g *classicGroup) rebalanceTime() (d time.Duration) {
 
 // add adds a member to all tables.
 func (g *classicGroup) add(m *classicMember) {
-	g.members[m.id] = m
-	if m.instance != "" {
-		g.static[m.instance] = m.id
-	}
+	g.enlist(&m.client, m)
 	g.count(m, 1)
 }
 
@@ -214,12 +179,9 @@ func (g *classicGroup) count(m *classicMember, n int) {
 	g.bytes += n * m.bytes()
 }
 
-// take removes a member from all tables, but does not answer its waiting requests.
-func (g *classicGroup) take(m *classicMember) {
-	delete(g.members, m.id)
-	if g.static[m.instance] == m.id {
-		delete(g.static, m.instance)
-	}
+// remove removes a member from all tables, and answers its waiting requests with why.
+func (g *classicGroup) remove(m *classicMember, why error) {
+	g.delist(&m.client)
 	g.count(m, -1)
 	if m.stored {
 		g.gone = append(g.gone, m.id)
@@ -230,11 +192,6 @@ func (g *classicGroup) take(m *classicMember) {
 	if g.leader == m.id {
 		g.elect(func(*classicMember) bool { return true })
 	}
-}
-
-// remove removes a member, and answers its waiting requests with why.
-func (g *classicGroup) remove(m *classicMember, why error) {
-	g.take(m)
 	g.refuse(m, why)
 }
 
@@ -266,9 +223,6 @@ func (g *classicGroup) elect(fits func(*classicMember) bool) {
 		g.leader = best.id
 	}
 }
-
-// memberCount returns the number of members, including those that have not joined the next generation yet.
-func (g *classicGroup) memberCount() int { return len(g.members) }
 
 // idle reports whether the group can be dropped from memory, because the replicated state has everything.
 func (g *classicGroup) idle() bool {

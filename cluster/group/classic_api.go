@@ -3,9 +3,11 @@ package group
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
 )
 
 // Join adds the caller to the next generation of a classic group. It waits until the other members have joined
@@ -98,37 +100,28 @@ func (c *Coordinator) mayConfirm(session time.Duration) error {
 	return nil
 }
 
-// Leave removes members from a group. The results are in the order of the leavers.
-func (c *Coordinator) Leave(ctx context.Context, id string, leavers []Leaver) ([]Left, error) {
-	g, v, err := c.enter(ctx, id, false)
-	if err != nil {
-		return nil, memberless(err)
-	}
-	var out []Left
-	if g.consumer != nil {
-		out = g.leaveConsumerLocked(v, leavers)
-	} else {
-		var eff effects
-		out, eff = g.classic.leave(v.now, leavers)
-		g.performLocked(eff)
-	}
-	done := make(chan error, 1)
-	g.holdLocked(func(err error) { done <- err })
-	g.scheduleLocked()
-	g.mu.Unlock()
-	return out, c.settled(ctx, done)
-}
-
-func (g *group) leaveConsumerLocked(v view, leavers []Leaver) []Left {
-	out := make([]Left, len(leavers))
-	for i, l := range leavers {
-		item, err := g.consumer.leave(v, l.MemberID, l.InstanceID)
-		out[i] = Left{Leaver: l, Err: err}
-		if item != nil {
-			g.queueLocked(item)
+// Leave removes members from a group. The first result has one error per leaver, in the same order. If the group does
+// not exist, each leaver is an unknown member.
+func (c *Coordinator) Leave(ctx context.Context, id string, leavers []Leaver) (errs []error, err error) {
+	err = c.update(ctx, id, false, func(g *group, v view) (*fsm.GroupItem, error) {
+		if g.consumer == nil {
+			var eff effects
+			errs, eff = g.classic.leave(v.now, leavers)
+			g.performLocked(eff)
+			return nil, nil
 		}
+		for _, l := range leavers {
+			item, err := g.consumer.leave(l)
+			if errs = append(errs, err); item != nil {
+				g.queueLocked(item)
+			}
+		}
+		return nil, nil
+	})
+	if isNotFound(err) {
+		return slices.Repeat([]error{memberless(err)}, len(leavers)), nil
 	}
-	return out
+	return errs, err
 }
 
 // sessionOf returns the session timeout of a member; 0 if the member is unknown.

@@ -6,6 +6,8 @@ import (
 	"math"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -121,7 +123,7 @@ func (g *classicGroup) joinKnown(now time.Time, t ticket, r *Join) error {
 		g.admit(now, t, r, r.MemberID, false)
 		return nil
 	}
-	if _, err := g.member(Claim{MemberID: r.MemberID, InstanceID: r.InstanceID}); err != nil {
+	if _, err := g.known(r.MemberID, r.InstanceID); err != nil {
 		return err
 	}
 	if err := g.fits(r, m); err != nil {
@@ -143,10 +145,7 @@ func (g *classicGroup) joinKnown(now time.Time, t ticket, r *Join) error {
 // admit adds a new member. unnamed means that the client does not know the member id yet.
 func (g *classicGroup) admit(now time.Time, t ticket, r *Join, id string, unnamed bool) {
 	g.admitted++
-	m := &classicMember{id: id, order: g.admitted, unnamed: unnamed}
-	if r.InstanceID != nil {
-		m.instance = *r.InstanceID
-	}
+	m := &classicMember{client: client{id: id, instance: orEmpty(r.InstanceID)}, order: g.admitted, unnamed: unnamed}
 	g.add(m)
 	g.update(m, r)
 	g.grown = g.gathering
@@ -272,7 +271,8 @@ func (g *classicGroup) joined(m *classicMember) Joined {
 		MemberID: m.id}
 	if m.id == g.leader {
 		for _, other := range g.sorted() {
-			j.Members = append(j.Members, JoinedMember{other.id, other.instanceID(), other.metadata(g.protocol)})
+			j.Members = append(j.Members, kmsg.JoinGroupResponseMember{
+				MemberID: other.id, InstanceID: orNil(other.instance), ProtocolMetadata: other.metadata(g.protocol)})
 		}
 	}
 	return j

@@ -2,49 +2,32 @@ package group
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
 // leave removes members. Each has its own result.
-func (g *classicGroup) leave(now time.Time, leavers []Leaver) ([]Left, effects) {
-	out := make([]Left, len(leavers))
-	left := false
+func (g *classicGroup) leave(now time.Time, leavers []Leaver) ([]error, effects) {
+	errs := make([]error, len(leavers))
 	for i, l := range leavers {
-		out[i] = Left{Leaver: l}
-		m, err := g.leaver(l)
-		switch {
-		case err != nil:
-			out[i].Err = err
-		case m != nil:
+		if _, ok := g.pending[l.MemberID]; ok && l.InstanceID == nil { // it has got its id, but not joined yet
+			delete(g.pending, l.MemberID)
+			continue
+		}
+		var m *classicMember
+		if m, errs[i] = g.leaver(l); m != nil {
 			g.remove(m, fmt.Errorf("%w: it was removed from the group", ErrUnknownMember))
 		}
-		left = left || err == nil
 	}
-	if left {
+	if slices.Contains(errs, nil) {
 		g.missing(now)
 	}
-	return out, g.finish()
-}
-
-// leaver returns the member that leaves. It returns nil without an error if the member had only got its id and
-// not joined yet.
-func (g *classicGroup) leaver(l Leaver) (*classicMember, error) {
-	if _, ok := g.pending[l.MemberID]; ok && l.InstanceID == nil {
-		delete(g.pending, l.MemberID)
-		return nil, nil
-	}
-	c := Claim{MemberID: l.MemberID, InstanceID: l.InstanceID}
-	if l.InstanceID != nil && l.MemberID == "" { // an operator may know only the instance id
-		c.MemberID = g.static[*l.InstanceID]
-	}
-	return g.member(c)
+	return errs, g.finish()
 }
 
 // missing continues after members were removed: the others rebalance, or don't have to wait any longer.
 func (g *classicGroup) missing(now time.Time) {
-	switch g.state {
-	case classicEmpty:
-	default:
+	if g.state != classicEmpty {
 		g.rebalance(now)
 	}
 }

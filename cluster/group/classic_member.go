@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -16,13 +15,11 @@ import (
 const subscriptionVersion = 9
 
 // encodeProtocols returns a member's protocols in the stored format: a JoinGroup request with only these fields.
-func encodeProtocols(protocolType string, protocols []Protocol) []byte {
+func encodeProtocols(protocols []Protocol) []byte {
 	req := kmsg.NewJoinGroupRequest()
-	req.Version, req.ProtocolType = subscriptionVersion, protocolType
+	req.Version = subscriptionVersion
 	for _, p := range protocols {
-		rp := kmsg.NewJoinGroupRequestProtocol()
-		rp.Name, rp.Metadata = p.Name, p.Metadata
-		req.Protocols = append(req.Protocols, rp)
+		req.Protocols = append(req.Protocols, kmsg.JoinGroupRequestProtocol{Name: p.Name, Metadata: p.Metadata})
 	}
 	return req.AppendTo(nil)
 }
@@ -42,26 +39,16 @@ func decodeProtocols(b []byte) ([]Protocol, error) {
 
 // store returns the member as it is stored in the replicated state.
 func (m *classicMember) store() fsm.GroupMember {
-	return fsm.GroupMember{
-		ID: m.id, InstanceID: m.instance, ClientID: m.clientID, ClientHost: m.clientHost,
-		RebalanceTimeoutMS: int32(m.rebalance.Milliseconds()), SessionTimeoutMS: int32(m.session.Milliseconds()),
-		Subscription: encodeProtocols("", m.protocols), Assignment: m.assignment,
-	}
+	s := m.record()
+	s.Subscription, s.Assignment = encodeProtocols(m.protocols), m.assignment
+	return s
 }
 
 // loadMember is the reverse of store. If the subscription can't be decoded, the member has no protocols: it is
 // asked to join again by the next rebalance, or its session expires.
 func loadMember(s *fsm.GroupMember) *classicMember {
-	protocols, err := decodeProtocols(s.Subscription)
-	if err != nil {
-		protocols = nil
-	}
-	return &classicMember{
-		id: s.ID, instance: s.InstanceID, clientID: s.ClientID, clientHost: s.ClientHost,
-		rebalance: time.Duration(s.RebalanceTimeoutMS) * time.Millisecond,
-		session:   time.Duration(s.SessionTimeoutMS) * time.Millisecond,
-		protocols: protocols, assignment: s.Assignment, stored: true,
-	}
+	protocols, _ := decodeProtocols(s.Subscription)
+	return &classicMember{client: loadClient(s), protocols: protocols, assignment: s.Assignment, stored: true}
 }
 
 // bytes returns the size of the member that counts for MaxGroupBytes.
@@ -92,12 +79,4 @@ func (m *classicMember) offers(protocol string) bool {
 func (m *classicMember) agrees(protocols []Protocol) bool {
 	return slices.EqualFunc(m.protocols, protocols,
 		func(a, b Protocol) bool { return a.Name == b.Name && bytes.Equal(a.Metadata, b.Metadata) })
-}
-
-// instanceID returns the instance id for clients; nil if the member is not static.
-func (m *classicMember) instanceID() *string {
-	if m.instance == "" {
-		return nil
-	}
-	return &m.instance
 }

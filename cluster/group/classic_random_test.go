@@ -98,10 +98,10 @@ func (w *classicWalk) joinsBack(t *rapid.T) {
 
 func (w *classicWalk) syncs_(t *rapid.T) {
 	id, generation := w.someID(), w.someGeneration()
-	var given []Assignment
+	var given []assigned
 	if id == w.g.leader {
 		for _, m := range w.g.sorted() {
-			given = append(given, Assignment{m.id, fmt.Appendf(nil, "%s at %d", m.id, generation)})
+			given = append(given, assigned{MemberID: m.id, MemberAssignment: fmt.Appendf(nil, "%s at %d", m.id, generation)})
 		}
 	}
 	n := w.sync(id, generation, given...)

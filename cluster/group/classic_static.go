@@ -14,7 +14,7 @@ func (g *classicGroup) replace(now time.Time, t ticket, r *Join, old *classicMem
 	}
 	g.admitted++
 	m := &classicMember{
-		id: g.newID(old.instance), instance: old.instance, order: old.order, assignment: old.assignment,
+		client: client{id: g.newID(old.instance), instance: old.instance}, order: old.order, assignment: old.assignment,
 		protocols: old.protocols, owesSync: old.owesSync, dirty: true,
 	}
 	led := g.leader == old.id

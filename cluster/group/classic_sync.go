@@ -5,29 +5,13 @@ import (
 	"fmt"
 	"slices"
 	"time"
-)
 
-// member returns the member that a claim identifies, whatever its generation.
-func (g *classicGroup) member(c Claim) (*classicMember, error) {
-	m, ok := g.members[c.MemberID]
-	if c.InstanceID != nil {
-		switch id, known := g.static[*c.InstanceID]; {
-		case !known:
-			return nil, fmt.Errorf("%w: group %q has no instance %q", ErrUnknownMember, g.id, *c.InstanceID)
-		case id != c.MemberID:
-			return nil, fmt.Errorf("%w: instance %q of group %q is member %q, not %q", ErrFencedInstance, *c.InstanceID, g.id,
-				id, c.MemberID)
-		}
-	}
-	if !ok {
-		return nil, fmt.Errorf("%w: %q in group %q", ErrUnknownMember, c.MemberID, g.id)
-	}
-	return m, nil
-}
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
 
 // current returns the member that a claim identifies, if the claim has the present generation.
 func (g *classicGroup) current(c Claim) (*classicMember, error) {
-	m, err := g.member(c)
+	m, err := g.known(c.MemberID, c.InstanceID)
 	if err != nil {
 		return nil, err
 	}
@@ -86,13 +70,13 @@ func (g *classicGroup) syncNow(now time.Time, t ticket, r *Sync) (s Synced, wait
 
 // assign stores the leader's assignments and answers the members that wait for them. Members without an
 // assignment get an empty one. Unknown members are ignored.
-func (g *classicGroup) assign(now time.Time, given []Assignment) error {
+func (g *classicGroup) assign(now time.Time, given []kmsg.SyncGroupRequestGroupAssignment) error {
 	size := g.bytes
 	byID := make(map[string][]byte, len(given))
 	for _, a := range given {
 		if m, ok := g.members[a.MemberID]; ok {
-			size += len(a.Data) - len(m.assignment)
-			byID[a.MemberID] = a.Data
+			size += len(a.MemberAssignment) - len(m.assignment)
+			byID[a.MemberID] = a.MemberAssignment
 		}
 	}
 	if size > g.limits.MaxGroupBytes {

@@ -90,7 +90,8 @@ func TestClassic_SyncWaitsForTheLeader(t *testing.T) {
 	w.wantSync(waiting, ErrRebalance, "")
 	w.wantSync(w.sync(ids[0], g-1), ErrIllegalGeneration, "")
 	w.wantSync(w.sync("nobody", g), ErrUnknownMember, "")
-	w.sync(ids[0], g, Assignment{ids[1], []byte("x")}, Assignment{"nobody", []byte("y")})
+	w.sync(ids[0], g, assigned{MemberID: ids[1], MemberAssignment: []byte("x")},
+		assigned{MemberID: "nobody", MemberAssignment: []byte("y")})
 	w.wantSync(again, nil, "x")
 	// Case: the answer was lost.
 	w.wantSync(w.sync(ids[1], g), nil, "x")
@@ -132,7 +133,7 @@ func TestClassic_StaticMemberComesBack(t *testing.T) {
 	static := func(r *Join) { id := "i"; r.InstanceID = &id }
 	w := newClassicWorld(t)
 	one := w.joinedAs(w.join(static))
-	w.sync(one.MemberID, 1, Assignment{one.MemberID, []byte("all")})
+	w.sync(one.MemberID, 1, assigned{MemberID: one.MemberID, MemberAssignment: []byte("all")})
 	// Case: another process with the same instance id takes over without a rebalance; the old one is fenced.
 	two := w.joinedAs(w.join(func(r *Join) { static(r); r.SkipsAssignment = true }))
 	if two.Generation != 1 || !two.SkipAssignment || two.Leader != two.MemberID || two.MemberID == one.MemberID {
@@ -213,8 +214,9 @@ func TestClassic_Bounds(t *testing.T) {
 	w = newClassicWorld(t)
 	w.limits.MaxGroupBytes = 1 << 10
 	j := w.joinedAs(w.join(nil))
-	w.wantSync(w.sync(j.MemberID, 1, Assignment{j.MemberID, make([]byte, 2<<10)}), ErrGroupFull, "")
-	w.wantSync(w.sync(j.MemberID, 1, Assignment{j.MemberID, []byte("small")}), nil, "small")
+	w.wantSync(w.sync(j.MemberID, 1, assigned{MemberID: j.MemberID, MemberAssignment: make([]byte, 2<<10)}),
+		ErrGroupFull, "")
+	w.wantSync(w.sync(j.MemberID, 1, assigned{MemberID: j.MemberID, MemberAssignment: []byte("small")}), nil, "small")
 }
 
 func TestClassic_ChoosesWhatMostPrefer(t *testing.T) {
@@ -248,8 +250,8 @@ func TestClassic_Leavers(t *testing.T) {
 	})
 	w.took(eff)
 	for i, want := range []error{ErrUnknownMember, ErrUnknownMember, ErrFencedInstance, nil, nil} {
-		if !errors.Is(left[i].Err, want) {
-			t.Errorf("leaver %d: %v, want %v", i, left[i].Err, want)
+		if !errors.Is(left[i], want) {
+			t.Errorf("leaver %d: %v, want %v", i, left[i], want)
 		}
 	}
 	w.wantState(classicEmpty, static.Generation+1, 0)
@@ -267,7 +269,7 @@ func TestClassic_Subscribes(t *testing.T) {
 
 // FuzzProtocols: invalid data is refused, and valid data is encoded and decoded without changes.
 func FuzzProtocols(f *testing.F) {
-	f.Add(encodeProtocols("", []Protocol{{"range", []byte("m")}, {"sticky", nil}}))
+	f.Add(encodeProtocols([]Protocol{{"range", []byte("m")}, {"sticky", nil}}))
 	f.Add([]byte{})
 	f.Add(bytes.Repeat([]byte{0xff}, 40))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -275,7 +277,7 @@ func FuzzProtocols(f *testing.F) {
 		if err != nil {
 			return
 		}
-		again, err := decodeProtocols(encodeProtocols("", ps))
+		again, err := decodeProtocols(encodeProtocols(ps))
 		if m := (&classicMember{protocols: ps}); err != nil || !m.agrees(again) {
 			t.Fatalf("%v came back as %v, %v", ps, again, err)
 		}

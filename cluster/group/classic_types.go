@@ -1,6 +1,10 @@
 package group
 
-import "time"
+import (
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
 
 // Protocol is an assignment strategy that a member supports, with the member's metadata for it.
 type Protocol struct {
@@ -37,14 +41,7 @@ type Joined struct {
 	// SkipAssignment: the leader must not assign, because the group continues as it was.
 	SkipAssignment bool
 	// Members are sent only to the leader.
-	Members []JoinedMember
-}
-
-// JoinedMember is a member in the answer to the leader.
-type JoinedMember struct {
-	MemberID   string
-	InstanceID *string
-	Metadata   []byte
+	Members []kmsg.JoinGroupResponseMember
 }
 
 // Sync requests the assignment of a generation. The leader's request has the assignments of all members.
@@ -54,13 +51,7 @@ type Sync struct {
 	// ProtocolType and Protocol must match the generation's, if set.
 	ProtocolType, Protocol *string
 	// Assignments is empty if the member is not the leader.
-	Assignments []Assignment
-}
-
-// Assignment is what the leader assigned to a member.
-type Assignment struct {
-	MemberID string
-	Data     []byte
+	Assignments []kmsg.SyncGroupRequestGroupAssignment
 }
 
 // Synced is the answer to Sync.
@@ -82,12 +73,6 @@ type Claim struct {
 type Leaver struct {
 	MemberID   string
 	InstanceID *string
-}
-
-// Left is the result for one Leaver.
-type Left struct {
-	Leaver
-	Err error
 }
 
 // ticket identifies a caller that waits for an answer; 0 means none.

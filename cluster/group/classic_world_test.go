@@ -201,7 +201,7 @@ func (w *classicWorld) join(edit func(*Join)) ticket {
 	return w.tickets
 }
 
-func (w *classicWorld) sync(id string, generation int32, given ...Assignment) ticket {
+func (w *classicWorld) sync(id string, generation int32, given ...assigned) ticket {
 	w.t.Helper()
 	w.tickets++
 	w.took(w.g.sync(w.now, w.tickets,
@@ -222,7 +222,7 @@ func (w *classicWorld) abandon(t ticket) {
 	w.took(w.g.abandon(w.now, t))
 }
 
-func (w *classicWorld) leave(ids ...string) []Left {
+func (w *classicWorld) leave(ids ...string) []error {
 	w.t.Helper()
 	var ls []Leaver
 	for _, id := range ids {
@@ -238,7 +238,7 @@ func (w *classicWorld) pass(d time.Duration) {
 	w.t.Helper()
 	end := w.now.Add(d)
 	for n := 0; ; n++ {
-		at := w.g.deadline()
+		at := w.g.next
 		if at.IsZero() || at.After(end) {
 			break
 		}
@@ -247,7 +247,7 @@ func (w *classicWorld) pass(d time.Duration) {
 		}
 		w.now = at
 		w.took(w.g.tick(w.now))
-		if next := w.g.deadline(); !next.IsZero() && !next.After(at) {
+		if next := w.g.next; !next.IsZero() && !next.After(at) {
 			w.t.Fatalf("tick at %s wants the next at %s", at, next)
 		}
 	}
@@ -298,7 +298,7 @@ func (w *classicWorld) stable(n int) []string {
 		first := w.joinedAs(tickets[0]).MemberID
 		tickets[0] = w.join(func(r *Join) { r.MemberID = first })
 	}
-	var given []Assignment
+	var given []assigned
 	for _, t := range tickets {
 		j := w.joinedAs(t)
 		if j.MemberID == j.Leader {
@@ -306,7 +306,7 @@ func (w *classicWorld) stable(n int) []string {
 		} else {
 			ids = append(ids, j.MemberID)
 		}
-		given = append(given, Assignment{j.MemberID, []byte("a of " + j.MemberID)})
+		given = append(given, assigned{MemberID: j.MemberID, MemberAssignment: []byte("a of " + j.MemberID)})
 	}
 	for _, id := range ids[1:] {
 		w.sync(id, w.g.generation)

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -80,19 +81,12 @@ const (
 )
 
 func (c *Config) complete() error {
-	def := func(d *time.Duration, v time.Duration) {
-		if *d == 0 {
-			*d = v
-		}
-	}
-	def(&c.LeaseTime, 10*time.Second)
-	def(&c.Retention, 7*24*time.Hour)
-	def(&c.Sweep, 5*time.Minute)
-	def(&c.GrantWait, time.Second)
-	def(&c.CommitTimeout, 5*time.Second)
-	if c.Limits == (Limits{}) {
-		c.Limits = DefaultLimits()
-	}
+	c.LeaseTime = cmp.Or(c.LeaseTime, 10*time.Second)
+	c.Retention = cmp.Or(c.Retention, 7*24*time.Hour)
+	c.Sweep = cmp.Or(c.Sweep, 5*time.Minute)
+	c.GrantWait = cmp.Or(c.GrantWait, time.Second)
+	c.CommitTimeout = cmp.Or(c.CommitTimeout, 5*time.Second)
+	c.Limits = cmp.Or(c.Limits, DefaultLimits())
 	if c.Now == nil {
 		c.Now = time.Now
 	}

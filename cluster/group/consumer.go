@@ -1,7 +1,6 @@
 package group
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -28,17 +27,13 @@ const (
 // Invariants, checked by the tests after every event: a range has at most one holder, which is the member that
 // has it assigned or is still revoking it; the targets of the members are disjoint; epochs never decrease.
 type consumerGroup struct {
-	// Set once.
-	id     string
-	limits *Limits
+	roster[consumerMember]
 
 	// epoch increases with every change of members, subscriptions and topics. assignmentEpoch is the epoch for
 	// which the targets were computed. They differ only while new targets would exceed the size limit.
 	epoch, assignmentEpoch int32
 	assignor               string
 
-	members map[string]*consumerMember
-	static  map[string]string // from instance id to member id
 	// holders are the members that may be reading a range.
 	holders map[vtop.Range]string
 	// resolved are the topics of the members' subscriptions, by subscription key.
@@ -47,8 +42,6 @@ type consumerGroup struct {
 
 	// outdated: topics have changed, and the targets have not been updated yet.
 	outdated bool
-	// next is when tick must be called, or earlier; zero means never.
-	next time.Time
 
 	// Changes that the replicated state does not have yet.
 	headerDirty bool
@@ -57,12 +50,10 @@ type consumerGroup struct {
 }
 
 type consumerMember struct {
-	id, instance         string
-	clientID, clientHost string
-	rack                 string
-	session, rebalance   time.Duration
-	assignor             string // "" for no preference
-	subscription         *consumerSubscription
+	client
+	rack         string
+	assignor     string // "" for no preference
+	subscription *consumerSubscription
 	// topics are the existing topics of the subscription.
 	topics []assignTopic
 
@@ -86,29 +77,16 @@ type consumerMember struct {
 // newConsumerGroup creates a group without members. Its epochs continue from the given one.
 func newConsumerGroup(id string, epoch int32, limits *Limits) *consumerGroup {
 	return &consumerGroup{
-		id: id, limits: limits, epoch: epoch, assignmentEpoch: epoch, assignor: assignNames[0], headerDirty: true,
-		members: map[string]*consumerMember{}, static: map[string]string{}, holders: map[vtop.Range]string{},
+		roster: newRoster[consumerMember](id, limits), epoch: epoch, assignmentEpoch: epoch, assignor: assignNames[0],
+		headerDirty: true, holders: map[vtop.Range]string{},
 		resolved: map[string][]assignTopic{}, dirty: map[string]bool{}, gone: map[string]bool{},
 	}
 }
 
-func (g *consumerGroup) memberCount() int { return len(g.members) }
-
-// sorted returns the members sorted by id.
-func (g *consumerGroup) sorted() []*consumerMember {
-	return slices.SortedFunc(maps.Values(g.members), func(a, b *consumerMember) int { return cmp.Compare(a.id, b.id) })
-}
-
 // put adds a new member with its ranges.
 func (g *consumerGroup) put(m *consumerMember) {
-	g.members[m.id] = m
-	if m.instance != "" {
-		g.static[m.instance] = m.id
-	}
-	for _, r := range m.assigned {
-		g.holders[r] = m.id
-	}
-	for _, r := range m.revoking {
+	g.enlist(&m.client, m)
+	for r := range m.since {
 		g.holders[r] = m.id
 	}
 	g.bytes += m.cost()
@@ -121,19 +99,16 @@ func (g *consumerGroup) take(m *consumerMember) {
 	for r := range m.since {
 		delete(g.holders, r)
 	}
-	delete(g.members, m.id)
-	if g.static[m.instance] == m.id {
-		delete(g.static, m.instance)
-	}
+	g.delist(&m.client)
 	g.bytes -= m.cost()
 	delete(g.dirty, m.id)
 	g.gone[m.id] = true
 }
 
 // remove removes a member permanently, and assigns its ranges to others.
-func (g *consumerGroup) remove(v view, m *consumerMember) {
+func (g *consumerGroup) remove(m *consumerMember) {
 	g.take(m)
-	g.regroup(v)
+	g.regroup()
 }
 
 // release takes ranges away from a member.
@@ -153,7 +128,7 @@ func (g *consumerGroup) grant(m *consumerMember, ranges rangeSet, epoch int32) {
 }
 
 // regroup starts a new group epoch with new targets.
-func (g *consumerGroup) regroup(v view) {
+func (g *consumerGroup) regroup() {
 	g.epoch++
 	g.headerDirty = true
 	g.retarget()

@@ -112,7 +112,7 @@ func (b classicBridge) step(v view, old *consumerMember, h *ConsumerHeartbeat,
 		m = g.admit(old, merged)
 	}
 	if g.update(v, m, merged) || old == nil || g.outdated {
-		g.regroup(v)
+		g.regroup()
 	}
 	m.previous, m.session = m.epoch, session
 	g.touch(v, m)

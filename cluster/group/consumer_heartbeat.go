@@ -96,7 +96,7 @@ func (g *consumerGroup) heartbeat(v view, h *ConsumerHeartbeat) (ConsumerAnswer,
 	before := m.assigned
 	changed := g.update(v, m, merged) || old == nil
 	if changed || g.outdated {
-		g.regroup(v)
+		g.regroup()
 	}
 	m.previous = h.Epoch
 	g.touch(v, m)
@@ -147,10 +147,7 @@ func (g *consumerGroup) merge(old *consumerMember, h *ConsumerHeartbeat) (*merge
 		pattern = *h.Regex
 	}
 	if h.Epoch == consumerJoins { // for a member that joins, missing fields are empty
-		names, s.assignor, s.rack = h.Topics, "", ""
-		if h.Regex == nil {
-			pattern = ""
-		}
+		names, pattern, s.assignor, s.rack = h.Topics, orEmpty(h.Regex), "", ""
 	}
 	if h.Assignor != nil {
 		s.assignor = *h.Assignor
@@ -179,11 +176,8 @@ func (g *consumerGroup) merge(old *consumerMember, h *ConsumerHeartbeat) (*merge
 
 // cost returns the size of the member after this heartbeat.
 func (s *mergedHeartbeat) cost() int {
-	m := consumerMember{id: s.MemberID, clientID: s.ClientID, clientHost: s.ClientHost, rack: s.rack, assignor: s.assignor,
-		subscription: s.subscription, classic: s.classic}
-	if s.InstanceID != nil {
-		m.instance = *s.InstanceID
-	}
+	c := client{id: s.MemberID, instance: orEmpty(s.InstanceID), clientID: s.ClientID, clientHost: s.ClientHost}
+	m := consumerMember{client: c, rack: s.rack, assignor: s.assignor, subscription: s.subscription, classic: s.classic}
 	return m.cost()
 }
 

@@ -39,10 +39,7 @@ func (g *consumerGroup) heartbeatSender(h *ConsumerHeartbeat) (*consumerMember, 
 // joiner is heartbeatSender for members that join.
 func (g *consumerGroup) joiner(h *ConsumerHeartbeat) (*consumerMember, error) {
 	m := g.members[h.MemberID]
-	instance := ""
-	if h.InstanceID != nil {
-		instance = *h.InstanceID
-	}
+	instance := orEmpty(h.InstanceID)
 	if m != nil && m.instance != instance {
 		return nil, fmt.Errorf("%w: member id %q belongs to instance id %q, not to %q", ErrInvalidRequest, m.id, m.instance,
 			instance)
@@ -55,23 +52,6 @@ func (g *consumerGroup) joiner(h *ConsumerHeartbeat) (*consumerMember, error) {
 	}
 	if m == nil && len(g.members) >= g.limits.MaxMembers {
 		return nil, fmt.Errorf("%w: group %q has %d members", ErrGroupFull, g.id, len(g.members))
-	}
-	return m, nil
-}
-
-// known returns the member with this id. If the request has an instance id, it must be the member's.
-func (g *consumerGroup) known(id string, instance *string) (*consumerMember, error) {
-	if instance != nil {
-		switch of, used := g.static[*instance]; {
-		case !used:
-			return nil, fmt.Errorf("%w: no member of group %q has the instance id %q", ErrUnknownMember, g.id, *instance)
-		case of != id:
-			return nil, fmt.Errorf("%w: instance id %q is member %q, not %q", ErrFencedInstance, *instance, of, id)
-		}
-	}
-	m := g.members[id]
-	if m == nil {
-		return nil, fmt.Errorf("%w: group %q has no member %q", ErrUnknownMember, g.id, id)
 	}
 	return m, nil
 }
@@ -89,10 +69,8 @@ func (g *consumerGroup) knownAs(classic bool, id string, instance *string) (*con
 // member has no ranges at this point, which completes any revocation of the old one.
 func (g *consumerGroup) admit(old *consumerMember, s *mergedHeartbeat) *consumerMember {
 	if old == nil {
-		m := &consumerMember{id: s.MemberID, subscription: s.subscription, since: map[vtop.Range]int32{}}
-		if s.InstanceID != nil {
-			m.instance = *s.InstanceID
-		}
+		m := &consumerMember{client: client{id: s.MemberID, instance: orEmpty(s.InstanceID)}, subscription: s.subscription,
+			since: map[vtop.Range]int32{}}
 		g.put(m)
 		return m
 	}
@@ -116,7 +94,7 @@ func (g *consumerGroup) departs(v view, h *ConsumerHeartbeat) (ConsumerAnswer, *
 	}
 	a := ConsumerAnswer{MemberID: m.id, Epoch: h.Epoch}
 	if h.Epoch == consumerLeaves || m.instance == "" { // without an instance id it can't return
-		g.remove(v, m)
+		g.remove(m)
 		return a, g.item(), nil
 	}
 	g.release(m, m.revoking)
@@ -128,20 +106,13 @@ func (g *consumerGroup) departs(v view, h *ConsumerHeartbeat) (ConsumerAnswer, *
 	return a, g.item(), nil
 }
 
-// leave removes a member at the request of another client. The member is identified by its member id, its
-// instance id or both.
-func (g *consumerGroup) leave(v view, id string, instance *string) (*fsm.GroupItem, error) {
-	if id == "" && instance != nil {
-		id = g.static[*instance]
-		if id == "" {
-			return nil, fmt.Errorf("%w: no member of group %q has the instance id %q", ErrUnknownMember, g.id, *instance)
-		}
-	}
-	m, err := g.known(id, instance)
+// leave removes a member at the request of another client.
+func (g *consumerGroup) leave(l Leaver) (*fsm.GroupItem, error) {
+	m, err := g.leaver(l)
 	if err != nil {
 		return nil, err
 	}
-	g.remove(v, m)
+	g.remove(m)
 	return g.item(), nil
 }
 

@@ -135,8 +135,8 @@ func TestConsumer_TopicsChangedDuringFailover(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.g = g
-	if !g.deadline().Equal(w.now) {
-		t.Fatalf("the new coordinator wants to look at %s", g.deadline())
+	if !g.next.Equal(w.now) {
+		t.Fatalf("the new coordinator wants to look at %s", g.next)
 	}
 	w.tick()
 	if a := w.must(alive("a", 1)); a.Epoch != 2 || len(a.Assigned) != 2 {
@@ -249,21 +249,21 @@ func TestConsumer_RemovedByOthers(t *testing.T) {
 	h.InstanceID = ptr("i")
 	w.must(h)
 	w.must(join("b", "t"))
-	if _, err := w.g.leave(w.view(), "", ptr("j")); !errors.Is(err, ErrUnknownMember) {
+	if _, err := w.g.leave(Leaver{InstanceID: ptr("j")}); !errors.Is(err, ErrUnknownMember) {
 		t.Fatalf("an unknown instance id: %v", err)
 	}
-	item, err := w.g.leave(w.view(), "", ptr("i"))
+	item, err := w.g.leave(Leaver{InstanceID: ptr("i")})
 	if err != nil {
 		t.Fatal(err)
 	}
 	w.took(item)
 	w.want("a", "gone")
-	if item, err = w.g.leave(w.view(), "b", nil); err != nil {
+	if item, err = w.g.leave(Leaver{MemberID: "b"}); err != nil {
 		t.Fatal(err)
 	}
 	w.took(item)
-	if w.g.memberCount() != 0 {
-		t.Fatalf("%d members", w.g.memberCount())
+	if len(w.g.members) != 0 {
+		t.Fatalf("%d members", len(w.g.members))
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -97,18 +96,16 @@ func (m *consumerMember) store() fsm.GroupMember {
 	}
 	var protocols []byte
 	if m.classic != nil {
-		protocols = encodeProtocols("", m.classic.protocols)
+		protocols = encodeProtocols(m.classic.protocols)
 	}
-	return fsm.GroupMember{
-		ID: m.id, InstanceID: m.instance, ClientID: m.clientID, ClientHost: m.clientHost, Rack: m.rack,
-		RebalanceTimeoutMS: int32(m.rebalance.Milliseconds()), SessionTimeoutMS: int32(m.session.Milliseconds()),
-		Epoch: m.epoch, PreviousEpoch: m.previous,
-		Subscription: consumerEncode(&grouppb.Subscription{Names: names, Regex: []byte(m.subscription.pattern),
-			Assignor: []byte(m.assignor), ClassicProtocols: protocols}),
-		Assignment: consumerEncode(&grouppb.Assignment{Assigned: putConsumerRanges(m.assigned, m.since),
-			Revoking: putConsumerRanges(m.revoking, m.since)}),
-		Target: consumerEncode(&grouppb.Target{Topics: putConsumerRanges(m.target, nil)}),
-	}
+	s := m.record()
+	s.Rack, s.Epoch, s.PreviousEpoch = m.rack, m.epoch, m.previous
+	s.Subscription = consumerEncode(&grouppb.Subscription{Names: names, Regex: []byte(m.subscription.pattern),
+		Assignor: []byte(m.assignor), ClassicProtocols: protocols})
+	s.Assignment = consumerEncode(&grouppb.Assignment{Assigned: putConsumerRanges(m.assigned, m.since),
+		Revoking: putConsumerRanges(m.revoking, m.since)})
+	s.Target = consumerEncode(&grouppb.Target{Topics: putConsumerRanges(m.target, nil)})
+	return s
 }
 
 func consumerEncode(msg proto.Message) []byte {
@@ -146,9 +143,7 @@ func loadConsumerMember(stored *fsm.GroupMember) (*consumerMember, error) {
 		return nil, fmt.Errorf("%w %q: %w", errConsumerStored, stored.ID, err)
 	}
 	m := &consumerMember{
-		id: stored.ID, instance: stored.InstanceID, clientID: stored.ClientID, clientHost: stored.ClientHost,
-		rack: stored.Rack, session: time.Duration(stored.SessionTimeoutMS) * time.Millisecond,
-		rebalance: time.Duration(stored.RebalanceTimeoutMS) * time.Millisecond, assignor: string(subscription.Assignor),
+		client: loadClient(stored), rack: stored.Rack, assignor: string(subscription.Assignor),
 		epoch: stored.Epoch, previous: stored.PreviousEpoch, since: map[vtop.Range]int32{}, resend: true,
 	}
 	if len(subscription.ClassicProtocols) > 0 {
@@ -192,9 +187,6 @@ func (m *consumerMember) readRanges(topics []*grouppb.Topic, holds bool) (rangeS
 			}
 			out = append(out, r)
 		}
-	}
-	if len(out) == 0 {
-		return nil, nil
 	}
 	return newRangeSet(out), nil
 }

@@ -6,13 +6,6 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// wakeBy makes sure that tick is called at this time or earlier.
-func (g *consumerGroup) wakeBy(at time.Time) {
-	if g.next.IsZero() || at.Before(g.next) {
-		g.next = at
-	}
-}
-
 // touch restarts a member's session.
 func (g *consumerGroup) touch(v view, m *consumerMember) {
 	if m.classic == nil {
@@ -21,9 +14,6 @@ func (g *consumerGroup) touch(v view, m *consumerMember) {
 	m.expires = v.now.Add(m.session)
 	g.wakeBy(m.expires)
 }
-
-// deadline returns when tick must be called next; zero means never.
-func (g *consumerGroup) deadline() time.Time { return g.next }
 
 // tick removes members whose session has expired, and members that have not revoked or rejoined in time. It also
 // checks whether the topics have changed.
@@ -38,7 +28,7 @@ func (g *consumerGroup) tick(v view) *fsm.GroupItem {
 			continue
 		}
 		g.wakeBy(m.expires)
-		if m.classic != nil && !m.classic.dueBy.IsZero() {
+		if m.classic != nil {
 			g.wakeBy(m.classic.dueBy)
 		}
 		if len(m.revoking) > 0 {
@@ -46,7 +36,7 @@ func (g *consumerGroup) tick(v view) *fsm.GroupItem {
 		}
 	}
 	if changed {
-		g.regroup(v)
+		g.regroup()
 	}
 	return g.item()
 }

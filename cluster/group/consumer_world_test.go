@@ -90,10 +90,10 @@ func (w *consumerWorld) tick() {
 func (w *consumerWorld) pass(d time.Duration) {
 	w.t.Helper()
 	end := w.now.Add(d)
-	for at := w.g.deadline(); !at.IsZero() && !at.After(end); at = w.g.deadline() {
+	for at := w.g.next; !at.IsZero() && !at.After(end); at = w.g.next {
 		w.now = at
 		w.tick()
-		if next := w.g.deadline(); !next.IsZero() && !next.After(at) {
+		if next := w.g.next; !next.IsZero() && !next.After(at) {
 			w.t.Fatalf("after the tick at %s the next is due at %s", at, next)
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -57,9 +59,8 @@ func New(cfg Config) (*Coordinator, error) {
 	c.proposer = newProposer(c)
 	cfg.Machine.Observe(c.observe)
 	c.wake.Send()
-	c.wg.Add(2)
-	go func() { defer c.wg.Done(); c.run() }()
-	go func() { defer c.wg.Done(); c.proposer.run() }()
+	c.wg.Go(c.run)
+	c.wg.Go(c.proposer.run)
 	return c, nil
 }
 
@@ -68,7 +69,7 @@ func New(cfg Config) (*Coordinator, error) {
 func (c *Coordinator) Close() {
 	c.cancel(fmt.Errorf("%w: %w", ErrNotCoordinator, vtop.ErrClosed))
 	c.wg.Wait()
-	for _, g := range c.inMemory(func(*group) bool { return true }) {
+	for _, g := range c.inMemory() {
 		g.mu.Lock()
 		g.dropLocked(context.Cause(c.ctx))
 		g.mu.Unlock()
@@ -131,7 +132,7 @@ func (c *Coordinator) reconcile() {
 
 // dropSlot drops the groups of a lost slot. Waiting clients get an error that makes them find the new coordinator.
 func (c *Coordinator) dropSlot(slot fsm.Slot, epoch vtop.Epoch) {
-	groups := c.inMemory(func(g *group) bool { return g.slot == slot && g.epoch == epoch })
+	groups := slices.DeleteFunc(c.inMemory(), func(g *group) bool { return g.slot != slot || g.epoch != epoch })
 	for _, g := range groups {
 		g.mu.Lock()
 		g.dropLocked(fmt.Errorf("%w: slot %d was lost", ErrNotCoordinator, slot))
@@ -162,7 +163,7 @@ func (c *Coordinator) loadSlot(st *fsm.State, slot fsm.Slot, epoch vtop.Epoch) {
 
 // lookAtTopics notifies the consumer groups that topics have changed.
 func (c *Coordinator) lookAtTopics() {
-	for _, g := range c.inMemory(func(*group) bool { return true }) {
+	for _, g := range c.inMemory() {
 		g.mu.Lock()
 		if g.gone == nil && g.consumer != nil {
 			g.tickLocked(c.view())
@@ -171,15 +172,11 @@ func (c *Coordinator) lookAtTopics() {
 	}
 }
 
-func (c *Coordinator) inMemory(fits func(*group) bool) (out []*group) {
+// inMemory returns the groups that are in memory, not locked.
+func (c *Coordinator) inMemory() []*group {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, g := range c.groups {
-		if fits(g) {
-			out = append(out, g)
-		}
-	}
-	return out
+	return slices.Collect(maps.Values(c.groups))
 }
 
 func (c *Coordinator) view() view { return view{now: time.Now(), state: c.cfg.Machine.State()} }

@@ -97,7 +97,7 @@ func TestCoordinator_OffsetsExpire(t *testing.T) {
 			}
 		}
 		lives(50*time.Minute, left)
-		if out, err := c.Leave(t.Context(), "left", []Leaver{{MemberID: left.MemberID}}); err != nil || out[0].Err != nil {
+		if out, err := c.Leave(t.Context(), "left", []Leaver{{MemberID: left.MemberID}}); err != nil || out[0] != nil {
 			t.Fatalf("leave: %v, %v", out, err)
 		}
 		r := w.commitOf("old and new", 2)

@@ -241,7 +241,7 @@ func TestCoordinator_OnlyConsumersMigrate(t *testing.T) {
 		if _, err := asks("new", 0); !errors.Is(err, ErrNotConsumerGroup) {
 			t.Errorf("a consumer in a classic group with members: %v", err)
 		}
-		if out, err := c.Leave(t.Context(), "g", []Leaver{{MemberID: claim.MemberID}}); err != nil || out[0].Err != nil {
+		if out, err := c.Leave(t.Context(), "g", []Leaver{{MemberID: claim.MemberID}}); err != nil || out[0] != nil {
 			t.Fatalf("leave: %v, %v", out, err)
 		}
 		a, err := asks("new", 0)
@@ -254,7 +254,7 @@ func TestCoordinator_OnlyConsumersMigrate(t *testing.T) {
 		if err := c.Heartbeat(t.Context(), "g", claim); !errors.Is(err, ErrUnknownMember) {
 			t.Errorf("heartbeat of a member of before: %v", err)
 		}
-		if out, err := c.Leave(t.Context(), "g", []Leaver{{MemberID: "new"}}); err != nil || out[0].Err != nil {
+		if out, err := c.Leave(t.Context(), "g", []Leaver{{MemberID: "new"}}); err != nil || out[0] != nil {
 			t.Fatalf("leave: %v, %v", out, err)
 		}
 		if j := c.Join(t.Context(), joinRequest("g", "")); j.Err != nil || j.Generation <= a.Epoch {

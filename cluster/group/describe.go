@@ -3,6 +3,7 @@ package group
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -15,46 +16,32 @@ import (
 // consumerProtocol is the protocol type of consumers. Their metadata has topic names.
 const consumerProtocol = "consumer"
 
-// Description describes a classic group.
-type Description struct {
-	State, ProtocolType, Protocol string
-	Members                       []MemberDescription
-}
-
-// MemberDescription describes a member. Metadata is the one for the group's protocol. Metadata and Assignment are
-// empty if the group is not stable.
-type MemberDescription struct {
-	MemberID             string
-	InstanceID           *string
-	ClientID, ClientHost string
-	Metadata, Assignment []byte
-}
-
-// Describe describes a classic group. It returns ErrGroupNotFound if the group does not exist or uses the
-// consumer protocol.
-func (c *Coordinator) Describe(ctx context.Context, id string) (Description, error) {
+// Describe returns the state, the protocol and the members of a classic group. The members have their metadata and
+// assignments only if the group is stable. It returns ErrGroupNotFound if the group does not exist or uses the consumer
+// protocol.
+func (c *Coordinator) Describe(ctx context.Context, id string) (d kmsg.DescribeGroupsResponseGroup, err error) {
 	g, _, err := c.enter(ctx, id, false)
 	if err != nil {
-		return Description{}, err
+		return d, err
 	}
 	defer g.mu.Unlock()
 	switch {
 	case g.consumer != nil:
-		return Description{}, fmt.Errorf("%w: %q uses the consumer protocol", ErrGroupNotFound, id)
+		return d, fmt.Errorf("%w: %q uses the consumer protocol", ErrGroupNotFound, id)
 	case !g.classic.stored && g.memberCount() == 0:
-		return Description{}, fmt.Errorf("%w: %q", ErrGroupNotFound, id)
+		return d, fmt.Errorf("%w: %q", ErrGroupNotFound, id)
 	}
 	m := g.classic
-	d := Description{State: m.state.String(), ProtocolType: m.protocolType}
+	d.State, d.ProtocolType = m.state.String(), m.protocolType
 	stable := m.state == classicStable
 	if stable {
 		d.Protocol = m.protocol
 	}
 	for _, member := range m.sorted() {
-		md := MemberDescription{MemberID: member.id, InstanceID: member.instanceID(), ClientID: member.clientID,
-			ClientHost: member.clientHost}
+		md := kmsg.DescribeGroupsResponseGroupMember{MemberID: member.id, InstanceID: orNil(member.instance),
+			ClientID: member.clientID, ClientHost: member.clientHost}
 		if stable {
-			md.Metadata, md.Assignment = member.metadata(m.protocol), member.assignment
+			md.ProtocolMetadata, md.MemberAssignment = member.metadata(m.protocol), member.assignment
 		}
 		d.Members = append(d.Members, md)
 	}
@@ -87,19 +74,14 @@ func (c *Coordinator) List() ([]Listed, error) {
 			byID[g.ID] = l
 		}
 	}
-	for _, g := range c.inMemory(func(*group) bool { return true }) {
+	for _, g := range c.inMemory() {
 		g.mu.Lock()
 		if l, ok := g.listedLocked(st); ok {
 			byID[g.id] = l
 		}
 		g.mu.Unlock()
 	}
-	out := make([]Listed, 0, len(byID))
-	for _, l := range byID {
-		out = append(out, l)
-	}
-	slices.SortFunc(out, func(a, b Listed) int { return strings.Compare(a.ID, b.ID) })
-	return out, nil
+	return slices.SortedFunc(maps.Values(byID), func(a, b Listed) int { return strings.Compare(a.ID, b.ID) }), nil
 }
 
 func (g *group) listedLocked(st *fsm.State) (Listed, bool) {

@@ -14,5 +14,5 @@
 // timers start again. If an item is refused because the coordinator was replaced, the group is dropped from memory,
 // and waiting clients get a retriable error.
 //
-// The package knows neither connections nor encodings; package kafka does.
+// The package knows neither connections nor the versions of requests; package kafka does.
 package group

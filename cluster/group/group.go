@@ -169,9 +169,6 @@ func (g *group) loadLocked(v view) {
 		if err != nil {
 			g.c.log.Error("failed to load some members of a consumer group: they must join again", "group", g.id, "error", err)
 		}
-		if consumer == nil {
-			consumer = newConsumerGroup(g.id, stored.Epoch, limits)
-		}
 		g.consumer = consumer
 	default:
 		g.classic = loadClassicGroup(stored, v.state.Members(g.id), v.now, limits, newMemberID)
@@ -270,9 +267,9 @@ func (g *group) scheduleLocked() {
 	var at time.Time
 	bytes := 0
 	if g.consumer != nil {
-		at = g.consumer.deadline()
+		at = g.consumer.next
 	} else {
-		at, bytes = g.classic.deadline(), g.classic.bytes
+		at, bytes = g.classic.next, g.classic.bytes
 	}
 	g.c.bytes.Add(int64(bytes - g.counted))
 	g.counted = bytes

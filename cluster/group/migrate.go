@@ -60,8 +60,7 @@ func upgradeMember(v view, old *classicGroup, c *classicMember) (*consumerMember
 		return nil, report, fmt.Errorf("its assignment has data that only the assignor %q can produce", old.protocol)
 	}
 	m := &consumerMember{
-		id: c.id, instance: c.instance, clientID: c.clientID, clientHost: c.clientHost,
-		session: c.session, rebalance: c.rebalance, classic: &bridged{protocols: c.protocols},
+		client: c.client, classic: &bridged{protocols: c.protocols},
 		epoch: old.generation, previous: old.assigned, target: assigned, assigned: assigned, since: map[vtop.Range]int32{},
 	}
 	for _, r := range assigned {
@@ -82,10 +81,8 @@ func downgrade(v view, old *consumerGroup, newID func(string) string) *classicGr
 	}
 	var members []*fsm.GroupMember
 	for _, m := range old.sorted() {
-		c := classicMember{
-			id: m.id, instance: m.instance, clientID: m.clientID, clientHost: m.clientHost, session: m.session,
-			rebalance: m.rebalance, protocols: m.classic.protocols, assignment: encodeAssignment(v.state, m.assigned),
-		}
+		c := classicMember{client: m.client, protocols: m.classic.protocols,
+			assignment: encodeAssignment(v.state, m.assigned)}
 		stored := c.store()
 		members = append(members, &stored)
 	}

@@ -136,10 +136,10 @@ func (s *migration) join(c *migrant) {
 }
 
 // lead assigns round-robin, except for ranges that another member still owns.
-func (s *migration) lead(members []JoinedMember) (out []Assignment) {
+func (s *migration) lead(members []kmsg.JoinGroupResponseMember) (out []assigned) {
 	st, owner := s.machine.State(), map[vtop.Range]string{}
 	for _, m := range members {
-		report, _ := decodeSubscription(st, consumerProtocol, []Protocol{{Metadata: m.Metadata}})
+		report, _ := decodeSubscription(st, consumerProtocol, []Protocol{{Metadata: m.ProtocolMetadata}})
 		for _, r := range report.owned {
 			owner[r] = m.MemberID
 		}
@@ -151,12 +151,12 @@ func (s *migration) lead(members []JoinedMember) (out []Assignment) {
 				mine = append(mine, r)
 			}
 		}
-		out = append(out, Assignment{m.MemberID, encodeAssignment(st, mine)})
+		out = append(out, assigned{MemberID: m.MemberID, MemberAssignment: encodeAssignment(st, mine)})
 	}
 	return out
 }
 
-func (s *migration) sync(c *migrant, members []JoinedMember) {
+func (s *migration) sync(c *migrant, members []kmsg.JoinGroupResponseMember) {
 	r := Sync{Group: "g", Claim: c.Claim, Assignments: s.lead(members)}
 	s.send(c, func(ctx context.Context, to *Coordinator) func() {
 		a := to.Sync(ctx, r)
@@ -174,7 +174,7 @@ func (s *migration) sync(c *migrant, members []JoinedMember) {
 func (s *migration) classicBeat(c *migrant) {
 	if len(c.reads) > 0 {
 		s.received(c, s.commit(s.coordinator(),
-			Commit{Group: "g", Claim: c.Claim, Offsets: []CommitOffset{{Range: c.reads[0]}}}))
+			Commit{Group: "g", Claim: c.Claim, Offsets: []fsm.GroupOffset{{Range: c.reads[0]}}}))
 	}
 	if !s.received(c, s.coordinator().Heartbeat(s.t.Context(), "g", c.Claim)) {
 		c.next = s.join
@@ -260,7 +260,8 @@ func (w *world) classicOwner(c *Coordinator, assignment []byte) Claim {
 	w.grant("g", "n1")
 	j := c.Join(w.t.Context(), subscribing("", nil))
 	claim := Claim{MemberID: j.MemberID, Generation: j.Generation}
-	s := c.Sync(w.t.Context(), Sync{Group: "g", Claim: claim, Assignments: []Assignment{{j.MemberID, assignment}}})
+	s := c.Sync(w.t.Context(), Sync{Group: "g", Claim: claim,
+		Assignments: []assigned{{MemberID: j.MemberID, MemberAssignment: assignment}}})
 	if s.Err != nil {
 		w.t.Fatal(j.Err, s.Err)
 	}
@@ -308,7 +309,7 @@ func TestMigration_IgnoresTheDataOfAStickyAssignor(t *testing.T) {
 	all := kmsg.ConsumerMemberAssignment{UserData: []byte("the previous assignment"),
 		Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: "t", Partitions: []int32{0, 1, 2, 3, 4, 5, 6, 7}}}}
 	s := c.Sync(t.Context(), Sync{Group: "g", Claim: Claim{MemberID: j.MemberID, Generation: j.Generation},
-		Assignments: []Assignment{{j.MemberID, all.AppendTo(nil)}}})
+		Assignments: []assigned{{MemberID: j.MemberID, MemberAssignment: all.AppendTo(nil)}}})
 	if s.Err != nil {
 		t.Fatal(j.Err, s.Err)
 	}

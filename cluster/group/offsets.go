@@ -15,17 +15,7 @@ type Commit struct {
 	Group string
 	// Claim identifies the member. A consumer that assigns ranges itself has generation -1 and no ids.
 	Claim
-	Offsets []CommitOffset
-}
-
-// CommitOffset is the next offset that the group will read from a range.
-type CommitOffset struct {
-	Range  vtop.Range
-	Offset vtop.Offset
-	// LeaderEpoch is the epoch of the last record read; vtop.NoEpoch if it is not known.
-	LeaderEpoch vtop.Epoch
-	// Metadata is set by the client; at most fsm.MaxOffsetMetadata bytes.
-	Metadata string
+	Offsets []fsm.GroupOffset
 }
 
 // Commit stores offsets. It returns after they were applied to the replicated state, so no coordinator will
@@ -88,8 +78,7 @@ func (g *group) commitItemsLocked(v view, r *Commit) (errs []error, items []*fsm
 		}
 	}
 	var item *fsm.GroupItem
-	for i := range r.Offsets {
-		o := &r.Offsets[i]
+	for i, o := range r.Offsets {
 		if last, ok := at[o.Range]; !ok || last != i {
 			continue
 		}
@@ -97,9 +86,8 @@ func (g *group) commitItemsLocked(v view, r *Commit) (errs []error, items []*fsm
 			item = &fsm.GroupItem{Group: g.id, Epoch: g.epoch}
 			items = append(items, item)
 		}
-		item.PutOffsets = append(item.PutOffsets, fsm.GroupOffset{
-			Range: o.Range, Offset: o.Offset, LeaderEpoch: max(o.LeaderEpoch, vtop.NoEpoch), Metadata: o.Metadata,
-		})
+		o.LeaderEpoch = max(o.LeaderEpoch, vtop.NoEpoch)
+		item.PutOffsets = append(item.PutOffsets, o)
 	}
 	if len(items) > 0 && g.classic != nil && !g.classic.stored {
 		// The first commit of a consumer that assigns ranges itself creates the group.
@@ -109,11 +97,11 @@ func (g *group) commitItemsLocked(v view, r *Commit) (errs []error, items []*fsm
 	return errs, items, nil
 }
 
-func (g *group) checkOffset(r *Commit, o *CommitOffset) error {
+func (g *group) checkOffset(r *Commit, o *fsm.GroupOffset) error {
 	switch {
 	case len(o.Metadata) > fsm.MaxOffsetMetadata:
 		return fmt.Errorf("%w: %d bytes, at most %d", ErrMetadataTooLarge, len(o.Metadata), fsm.MaxOffsetMetadata)
-	case g.consumer == nil || r.Generation < 0 && g.consumer.memberCount() == 0:
+	case g.consumer == nil || r.Generation < 0 && len(g.consumer.members) == 0:
 		return nil
 	}
 	return g.consumer.checkCommitOf(r.MemberID, r.InstanceID, r.Generation, o.Range)
@@ -134,9 +122,9 @@ func (c *Coordinator) Delete(ctx context.Context, id string) error {
 
 func (g *group) memberCount() int {
 	if g.consumer != nil {
-		return g.consumer.memberCount()
+		return len(g.consumer.members)
 	}
-	return g.classic.memberCount()
+	return len(g.classic.members)
 }
 
 // deleteLocked resets the group in memory, and returns the item that deletes it in the replicated state.
@@ -145,10 +133,9 @@ func (g *group) deleteLocked() *fsm.GroupItem {
 	return &fsm.GroupItem{Delete: true}
 }
 
-// DeleteOffsets deletes offsets of a group for ranges of topics that its members don't subscribe to. topic
-// returns the topic name of a range. The result has one error per range.
-func (c *Coordinator) DeleteOffsets(ctx context.Context, id string, ranges []vtop.Range,
-	topic func(vtop.Range) string) ([]error, error) {
+// DeleteOffsets deletes offsets of a group for ranges of topics that its members don't subscribe to. The result
+// has one error per range.
+func (c *Coordinator) DeleteOffsets(ctx context.Context, id string, ranges []vtop.Range) ([]error, error) {
 	errs := make([]error, len(ranges))
 	err := c.update(ctx, id, false, func(g *group, v view) (*fsm.GroupItem, error) {
 		if g.classic != nil && g.memberCount() > 0 && g.classic.protocolType != consumerProtocol {
@@ -160,9 +147,9 @@ func (c *Coordinator) DeleteOffsets(ctx context.Context, id string, ranges []vto
 		item := &fsm.GroupItem{}
 		seen := map[vtop.Range]bool{}
 		for i, r := range ranges {
-			switch name := topic(r); {
-			case g.subscribes(name):
-				errs[i] = fmt.Errorf("%w: group %q, topic %q", ErrSubscribed, id, name)
+			switch t, ok := v.state.ReadableTopic(r.Topic); {
+			case ok && g.subscribes(t.Name):
+				errs[i] = fmt.Errorf("%w: group %q, topic %q", ErrSubscribed, id, t.Name)
 			case !seen[r]:
 				seen[r] = true
 				item.DropOffsets = append(item.DropOffsets, r)
@@ -188,7 +175,7 @@ func (c *Coordinator) sweep() {
 	if r, err := c.cfg.Expiry(); err == nil {
 		c.expire(r.Now)
 	}
-	for _, g := range c.inMemory(func(*group) bool { return true }) {
+	for _, g := range c.inMemory() {
 		g.evict()
 	}
 }
@@ -226,7 +213,7 @@ func (c *Coordinator) sweepGroup(id string, now time.Time) {
 	}
 	defer g.mu.Unlock()
 	stored, ok := v.state.Group(id)
-	if !ok || g.memberCount() > 0 || g.queued != g.applied || g.classic != nil && !g.classic.idle() {
+	if !ok || !g.idleLocked() {
 		return
 	}
 	var old []vtop.Range
@@ -259,16 +246,14 @@ func (c *Coordinator) expired(g *fsm.Group, o *fsm.GroupOffset, now time.Time) b
 func (g *group) evict() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.gone == nil && g.queued == g.applied && len(g.waiting) == 0 && g.memberCount() == 0 &&
-		(g.classic == nil || g.classic.idle()) {
-		g.gone = fmt.Errorf("%w: the group was not in use", ErrNotCoordinator)
-		if g.timer != nil {
-			g.timer.Stop()
-		}
-		g.c.bytes.Add(-int64(g.counted))
-		g.counted = 0
-		g.c.forget(g)
+	if g.idleLocked() && len(g.waiting) == 0 {
+		g.dropLocked(fmt.Errorf("%w: the group was not in use", ErrNotCoordinator))
 	}
+}
+
+// idleLocked reports whether the group has no members, and the replicated state has all its changes.
+func (g *group) idleLocked() bool {
+	return g.queued == g.applied && g.memberCount() == 0 && (g.classic == nil || g.classic.idle())
 }
 
 func isNotFound(err error) bool { return errors.Is(err, ErrGroupNotFound) }

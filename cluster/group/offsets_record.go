@@ -66,10 +66,3 @@ func groupValue(st *fsm.State, g *fsm.Group) []byte {
 	}
 	return v.AppendTo(nil)
 }
-
-func orNil(s string) *string {
-	if s == "" {
-		return nil
-	}
-	return &s
-}

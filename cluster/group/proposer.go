@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -191,10 +192,7 @@ func (p *proposer) take() []*change {
 	}
 	p.queue = rest
 	p.bytes -= size
-	p.urgent = false
-	for _, ch := range rest {
-		p.urgent = p.urgent || ch.urgent
-	}
+	p.urgent = slices.ContainsFunc(rest, func(ch *change) bool { return ch.urgent })
 	return batch
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/wallclock"
@@ -169,7 +170,7 @@ func (w *world) offset(id string, index int32) vtop.Offset {
 // commitOf returns a commit of one offset of the first range, without a member.
 func (w *world) commitOf(id string, at vtop.Offset) Commit {
 	return Commit{Group: id, Claim: Claim{Generation: -1},
-		Offsets: []CommitOffset{{Range: vtop.Range{Topic: w.topic}, Offset: at}}}
+		Offsets: []fsm.GroupOffset{{Range: vtop.Range{Topic: w.topic}, Offset: at}}}
 }
 
 func (w *world) commit(c *Coordinator, r Commit) error {
@@ -196,9 +197,13 @@ func (w *world) memberOf(c *Coordinator, r Join) Claim {
 		w.t.Fatalf("join: %v", j.Err)
 	}
 	claim := Claim{MemberID: j.MemberID, Generation: j.Generation}
-	s := c.Sync(w.t.Context(), Sync{Group: r.Group, Claim: claim, Assignments: []Assignment{{j.MemberID, []byte("all")}}})
+	s := c.Sync(w.t.Context(), Sync{Group: r.Group, Claim: claim,
+		Assignments: []assigned{{MemberID: j.MemberID, MemberAssignment: []byte("all")}}})
 	if s.Err != nil || string(s.Assignment) != "all" {
 		w.t.Fatalf("sync: %+v", s)
 	}
 	return claim
 }
+
+// assigned is what the leader assigns to one member.
+type assigned = kmsg.SyncGroupRequestGroupAssignment

@@ -43,7 +43,7 @@ func (a *Admin) resetOffsets(ctx context.Context, n *cluster.Node,
 // resets computes the new offsets. times asks the leaders for the offsets at the requested time. That makes
 // them read from disk, so it is called only after all other checks have passed.
 func (p *picture) resets(req adminapi.ResetRequest,
-	times func(*fsm.Topic) map[vtop.Range]int64) ([]adminapi.OffsetReset, []group.CommitOffset, error) {
+	times func(*fsm.Topic) map[vtop.Range]int64) ([]adminapi.OffsetReset, []fsm.GroupOffset, error) {
 	g, t, err := p.resettable(req)
 	if err != nil {
 		return nil, nil, err
@@ -65,7 +65,7 @@ func (p *picture) resets(req adminapi.ResetRequest,
 		at = times(t)
 	}
 	var resets []adminapi.OffsetReset
-	var offsets []group.CommitOffset
+	var offsets []fsm.GroupOffset
 	for _, r := range ranges {
 		to, err := p.resetTo(t, r, req, at)
 		if err != nil {
@@ -76,7 +76,7 @@ func (p *picture) resets(req adminapi.ResetRequest,
 			reset.Before = int64(o.Offset)
 		}
 		resets = append(resets, reset)
-		offsets = append(offsets, group.CommitOffset{Range: r.ID, Offset: vtop.Offset(to), LeaderEpoch: vtop.NoEpoch})
+		offsets = append(offsets, fsm.GroupOffset{Range: r.ID, Offset: vtop.Offset(to), LeaderEpoch: vtop.NoEpoch})
 	}
 	return resets, offsets, nil
 }

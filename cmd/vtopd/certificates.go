@@ -7,10 +7,10 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/kafka"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
+	"github.com/vtop-log/vtop/wait"
 )
 
 // How often certificates are checked, and how often the same problem is logged again.
@@ -56,14 +56,10 @@ func (c *certLog) report(problems []adminapi.Problem, now time.Time) {
 // watchCertificates checks the certificates until ctx ends.
 func (d *daemon) watchCertificates(ctx context.Context) {
 	problems := newCertLog(d.log)
-	for {
+	for ctx.Err() == nil {
 		now := time.Now()
 		problems.report(d.operators.CertificateProblems(now), now)
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(certCheckEvery):
-		}
+		_ = wait.Sleep(ctx, certCheckEvery)
 	}
 }
 
@@ -81,16 +77,16 @@ func (c *config) loadCertificates() (*tlsid.Identity, *kafka.TLS, error) {
 }
 
 func (c *config) loadIdentity() (*tlsid.Identity, error) {
-	if c.TLSCert == "" {
+	if c.tls.Cert == "" {
 		return nil, nil
 	}
-	id, err := tlsid.Load(tlsid.Files{Cert: c.TLSCert, Key: c.TLSKey, CA: c.TLSCA})
+	id, err := tlsid.Load(c.tls)
 	if err != nil {
 		return nil, fmt.Errorf("%w: --tls-cert, --tls-key, --tls-ca: %w", errUsage, err)
 	}
-	if id.Name() != vtop.NodeName(c.NodeID) {
+	if id.Name() != c.Name {
 		return nil, fmt.Errorf("%w: --tls-cert %s is for %q and --node-id is %q: issue one with 'vtopctl cert issue %s'",
-			errUsage, c.TLSCert, id.Name(), c.NodeID, c.NodeID)
+			errUsage, c.tls.Cert, id.Name(), c.Name, c.Name)
 	}
 	return id, nil
 }

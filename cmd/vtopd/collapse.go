@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"sync"
 	"time"
@@ -22,7 +23,8 @@ const (
 
 // collapse is the output of a node's log. It counts a line instead of writing it if a line with the same message and
 // fields was written less than a minute ago. After that minute, the count is written with the next duplicate, or
-// before the next other line. Debug lines are never suppressed. It is safe for concurrent use.
+// before the next other line. Debug lines are suppressed only if they are a noisyMessage. It is safe for concurrent
+// use.
 type collapse struct {
 	out  io.Writer
 	json bool
@@ -55,11 +57,11 @@ func (c *collapse) LevelWrite(level hclog.Level, p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.now()
-	if level == hclog.Debug || level == hclog.Trace {
+	words, noisy := c.words(p)
+	if !noisy && (level == hclog.Debug || level == hclog.Trace) {
 		c.forgetLocked(now, collapseLines)
 		return c.out.Write(p)
 	}
-	words := c.words(p)
 	s := c.recent[words]
 	if s != nil && now.Sub(s.at) < collapseFor {
 		s.last, s.times = append(s.last[:0], p...), s.times+1
@@ -104,15 +106,26 @@ func (c *collapse) forgetLocked(now time.Time, limit int) {
 // stamp precedes the time in a JSON line. It can't occur inside a string, where quotes are escaped.
 var stamp = []byte(`"@timestamp":"`)
 
-// words returns a line without its timestamp.
-func (c *collapse) words(p []byte) string {
+// noisyMessage matches the messages that Raft logs several times per second while a peer is down, or at every start and
+// stop. They would hide the line that explains the cause. Their other fields vary, so only peerField counts.
+var (
+	noisyMessage = regexp.MustCompile(`(?:^\S+ \[\w+\] +\S+: |"@message":")failed to (appendEntries to|heartbeat to|` +
+		`make requestVote RPC|contact|decode incoming command|accept connection)`)
+	peerField = regexp.MustCompile(`\b(?:peer|target|server-id)(?:=|":)(?:"[^"]*"|\{[^}]*\}|\S+)`)
+)
+
+// words returns the text that duplicates of a line have in common: usually the line without its timestamp.
+func (c *collapse) words(p []byte) (words string, noisy bool) {
+	if m := noisyMessage.FindSubmatch(p); m != nil {
+		return string(m[1]) + string(peerField.Find(p)), true
+	}
 	if !c.json {
-		_, words, _ := bytes.Cut(p, []byte(" "))
-		return string(words)
+		_, after, _ := bytes.Cut(p, []byte(" "))
+		return string(after), false
 	}
 	before, after, _ := bytes.Cut(p, stamp)
 	_, after, _ = bytes.Cut(after, []byte(`"`))
-	return string(before) + string(after)
+	return string(before) + string(after), false
 }
 
 // counted adds the repeat count to a line.

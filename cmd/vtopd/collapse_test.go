@@ -17,7 +17,7 @@ func logged(t *testing.T, format string, story func(log hclog.Logger, pass func(
 	t.Helper()
 	now := time.Unix(1000, 0)
 	var out bytes.Buffer
-	log, done := loggerTo(&out, config{LogLevel: "debug", LogFormat: format}, func() time.Time { return now })
+	log, done := loggerTo(&out, config{logLevel: "debug", logFormat: format}, func() time.Time { return now })
 	story(log, func(d time.Duration) { now = now.Add(d) }, done)
 	var lines []string
 	for line := range strings.Lines(out.String()) {
@@ -115,5 +115,30 @@ func TestCollapse_RemembersALimitedNumberOfLines(t *testing.T) {
 	if n := len(got); n != collapseLines+3 || got[n-3] != "[INFO]  vtopd: first (repeated 1 times)" ||
 		got[n-1] != "[INFO]  vtopd: first" {
 		t.Fatalf("%d lines, the last: %q", n, got[max(0, n-3):])
+	}
+}
+
+// Raft's lines about a peer that is down differ in their other fields. Each kind is logged once a minute for each peer.
+func TestCollapse_LinesAboutAPeer(t *testing.T) {
+	type server struct{ ID, Address string }
+	story := func(log hclog.Logger, pass func(time.Duration), _ func()) {
+		for i := range 2 {
+			log.Error("failed to heartbeat to", "peer", "a", "backoff time", i)
+			log.Error("failed to heartbeat to", "peer", "b", "backoff time", i)
+			log.Error("failed to appendEntries to", "peer", server{"a", "h:1"}, "error", i)
+			log.Error("failed to appendEntries to", "peer", server{"b", "h:2"}, "error", i)
+			log.Debug("failed to contact", "server-id", "a", "time", i)
+			log.Info("lease granted", "peer", "a", "error", fmt.Sprint("x: failed to contact ", i))
+		}
+		pass(collapseFor)
+		log.Error("failed to heartbeat to", "peer", "a", "backoff time", 2)
+	}
+	const beat, entries, lease = "vtopd: failed to heartbeat to repeated=", "vtopd: failed to appendEntries to repeated=",
+		"vtopd: lease granted repeated=<nil>"
+	wantLines(t, logged(t, "json", story), beat+"<nil>", beat+"<nil>", entries+"<nil>", entries+"<nil>",
+		"vtopd: failed to contact repeated=<nil>", lease, lease, beat+"2")
+	got := logged(t, "text", story)
+	if len(got) != 8 || !strings.HasSuffix(got[7], "=2 (repeated 2 times)") {
+		t.Errorf("got %q, want the same lines as in JSON", got)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"os"
 	"path/filepath"
@@ -21,72 +22,24 @@ import (
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
-// config holds all settings. Flags override environment variables (VTOP_*), which override the file. The names in the
-// file are the names of the flags.
+// config holds all settings. bindFlags names them. Flags override environment variables (VTOP_*), which override the
+// file.
 type config struct {
-	NodeID     string `toml:"node-id"`
-	DataDir    string `toml:"data-dir"`
-	JournalDir string `toml:"journal-dir"`
-	Rack       string `toml:"rack"`
+	// Config has the node's settings as the operator gave them. nodeConfig completes them.
+	cluster.Config
+	kafka kafka.Config
 
-	KafkaAddr       string `toml:"kafka-addr"`
-	KafkaAdvertise  string `toml:"kafka-advertise"`
-	PeerAddr        string `toml:"peer-addr"`
-	PeerAdvertise   string `toml:"peer-advertise"`
-	GossipAddr      string `toml:"gossip-addr"`
-	GossipAdvertise string `toml:"gossip-advertise"`
-	AdminAddr       string `toml:"admin-addr"`
-	AdminAdvertise  string `toml:"admin-advertise"`
+	kafkaAddr, adminAddr string
+	transferAllow        []string
 
-	Join            []string `toml:"join"`
-	BootstrapExpect int      `toml:"bootstrap-expect"`
-	BootstrapWait   duration `toml:"bootstrap-wait"`
+	tls             tlsid.Files
+	kafkaTLS        kafka.TLSFiles
+	kafkaClientAuth kafka.ClientAuth
+	allowPlaintext  bool
 
-	TLSCert         string `toml:"tls-cert"`
-	TLSKey          string `toml:"tls-key"`
-	TLSCA           string `toml:"tls-ca"`
-	KafkaTLSCert    string `toml:"kafka-tls-cert"`
-	KafkaTLSKey     string `toml:"kafka-tls-key"`
-	KafkaTLSCA      string `toml:"kafka-tls-ca"`
-	KafkaClientAuth string `toml:"kafka-client-auth"`
-
-	GossipKey      string `toml:"gossip-key"`
-	AllowPlaintext bool   `toml:"allow-plaintext"`
-
-	LogLevel  string `toml:"log-level"`
-	LogFormat string `toml:"log-format"`
-
-	LeaseTime      duration `toml:"lease-time"`
-	NodeTimeout    duration `toml:"node-timeout"`
-	RaftHeartbeat  duration `toml:"raft-heartbeat"`
-	HealAfter      duration `toml:"heal-after"`
-	DiskStallLimit duration `toml:"disk-stall-limit"`
-	DiskReserve    size     `toml:"disk-reserve"`
-
-	TransferAllow []string `toml:"transfer-allow"`
-	RepairRate    size     `toml:"repair-rate"`
-	ScrubRate     size     `toml:"scrub-rate"`
-	RepairHold    duration `toml:"repair-hold"`
-
-	AutoCreateTopics bool  `toml:"auto-create-topics"`
-	DefaultRanges    int32 `toml:"default-ranges"`
-	DefaultReplicas  int16 `toml:"default-replicas"`
-
-	OffsetsRetention duration `toml:"offsets-retention"`
-
-	AllowDrills bool `toml:"allow-drills"`
-	Supervised  bool `toml:"supervised"`
-
-	MaxConnections      int  `toml:"kafka-max-connections"`
-	MaxConnectionsPerIP int  `toml:"kafka-max-connections-per-ip"`
-	MaxRequest          size `toml:"kafka-max-request"`
-	RequestMemory       size `toml:"kafka-request-memory"`
-	ResponseMemory      size `toml:"kafka-response-memory"`
-	ProduceQuota        size `toml:"produce-quota"`
-	FetchQuota          size `toml:"fetch-quota"`
-
-	MetricsMaxTopics      int `toml:"metrics-max-topics"`
-	MetricsMaxGroupSeries int `toml:"metrics-max-group-series"`
+	logLevel, logFormat     string
+	metricsMaxGroupSeries   int
+	allowDrills, supervised bool
 
 	sources sources
 }
@@ -94,52 +47,44 @@ type config struct {
 // defaults returns the default settings.
 func defaults() config {
 	host, _ := os.Hostname()
-	limits := kafka.DefaultConfig()
 	return config{
-		NodeID:           host,
-		DataDir:          "./vtop-data",
-		KafkaAddr:        "127.0.0.1:9092",
-		PeerAddr:         "127.0.0.1:9640",
-		GossipAddr:       "127.0.0.1:9641",
-		AdminAddr:        "127.0.0.1:9642",
-		BootstrapExpect:  1,
-		BootstrapWait:    duration(3 * time.Second),
-		LogLevel:         "info",
-		LogFormat:        "text",
-		LeaseTime:        duration(10 * time.Second),
-		NodeTimeout:      duration(3 * time.Second),
-		RaftHeartbeat:    duration(time.Second),
-		HealAfter:        duration(10 * time.Minute),
-		DiskStallLimit:   duration(10 * time.Second),
-		DiskReserve:      0,
-		ScrubRate:        8 << 20,
-		RepairHold:       duration(2 * time.Minute),
-		AutoCreateTopics: true,
-		DefaultRanges:    1,
-		DefaultReplicas:  3,
-		OffsetsRetention: duration(7 * 24 * time.Hour),
-		KafkaClientAuth:  string(kafka.ClientAuthNone),
-		MaxConnections:   limits.MaxConnections,
-		MaxRequest:       size(limits.MaxProduceFrame),
-		RequestMemory:    size(limits.RequestBytes),
-		ResponseMemory:   size(limits.ResponseBytes),
-
-		MetricsMaxTopics:      limits.MetricsMaxTopics,
-		MetricsMaxGroupSeries: 10_000,
+		Config: cluster.Config{
+			Name:            vtop.NodeName(host),
+			DataDir:         "./vtop-data",
+			PeerBind:        "127.0.0.1:9640",
+			GossipBind:      "127.0.0.1:9641",
+			BootstrapExpect: 1,
+			BootstrapWait:   3 * time.Second,
+			LeaseTime:       10 * time.Second,
+			NodeTimeout:     3 * time.Second,
+			RaftHeartbeat:   time.Second,
+			HealAfter:       10 * time.Minute,
+			DiskStallLimit:  10 * time.Second,
+			ScrubRate:       8 << 20,
+			RepairHold:      2 * time.Minute,
+			OffsetRetention: 7 * 24 * time.Hour,
+		},
+		kafka:                 kafka.DefaultConfig(),
+		kafkaAddr:             "127.0.0.1:9092",
+		adminAddr:             "127.0.0.1:9642",
+		kafkaClientAuth:       kafka.ClientAuthNone,
+		logLevel:              "info",
+		logFormat:             "text",
+		metricsMaxGroupSeries: 10_000,
 	}
 }
 
 // validate checks the settings and their combinations. Each error says what to change.
 func (c *config) validate() error {
 	var errs []error
-	refuse := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
-	if err := tlsid.CheckName(vtop.NodeName(c.NodeID)); err != nil || len(c.NodeID) > 63 {
-		refuse("--node-id %q: want a unique name of 1 to 63 characters that is valid in a certificate (%v)", c.NodeID,
+	refuse := func(format string, args ...any) { errs = append(errs, c.sources.explain(fmt.Errorf(format, args...))) }
+	if err := tlsid.CheckName(c.Name); err != nil || len(c.Name) > 63 {
+		refuse("--node-id %q: want a unique name of 1 to 63 characters that is valid in a certificate (%v)", c.Name,
 			err)
 	}
 	for _, a := range []struct{ flag, bind, advertise string }{
-		{"kafka", c.KafkaAddr, c.KafkaAdvertise}, {"peer", c.PeerAddr, c.PeerAdvertise},
-		{"gossip", c.GossipAddr, c.GossipAdvertise}, {"admin", c.AdminAddr, c.AdminAdvertise},
+		{"kafka", c.kafkaAddr, c.Advertise.Kafka}, {"peer", c.PeerBind, c.Advertise.Peer},
+		{"gossip", c.GossipBind, c.Advertise.Gossip}, {"admin", c.adminAddr, c.Advertise.Admin},
 	} {
 		if err := checkAddress(a.flag, a.bind, a.advertise); err != nil {
 			refuse("--%s-addr %q: %w", a.flag, a.bind, err)
@@ -151,53 +96,52 @@ func (c *config) validate() error {
 	if c.BootstrapExpect > 1 && len(c.Join) == 0 {
 		refuse("--bootstrap-expect %d needs --join with the peer addresses of the initial nodes", c.BootstrapExpect)
 	}
-	for _, name := range c.TransferAllow {
+	for _, name := range c.transferAllow {
 		if len(name) > 63 {
 			refuse("--transfer-allow %q: want node names of at most 63 characters", name)
 		}
 	}
 	if c.RepairRate != 0 && c.RepairRate < 64<<10 {
-		refuse("--repair-rate %s: want at least 64 KiB per second, or 0 to adapt to client load", c.RepairRate)
+		refuse("--repair-rate %s: want at least 64 KiB per second, or 0 to adapt to client load", sizeText(c.RepairRate))
 	}
 	if c.RepairRate > 1<<40 || c.ScrubRate > 1<<40 {
-		refuse("--repair-rate %s, --scrub-rate %s: want at most 1 TiB a second", c.RepairRate, c.ScrubRate)
+		refuse("--repair-rate %s, --scrub-rate %s: want at most 1 TiB a second", sizeText(c.RepairRate),
+			sizeText(c.ScrubRate))
 	}
-	if c.RepairHold < duration(5*time.Second) {
+	if c.RepairHold < 5*time.Second {
 		refuse("--repair-hold %s: want 5s or more: a repair reports its progress about once a second", c.RepairHold)
 	}
-	if hclog.LevelFromString(c.LogLevel) == hclog.NoLevel {
-		refuse("--log-level %q: want trace, debug, info, warn or error", c.LogLevel)
+	if hclog.LevelFromString(c.logLevel) == hclog.NoLevel {
+		refuse("--log-level %q: want trace, debug, info, warn or error", c.logLevel)
 	}
-	if c.HealAfter < duration(time.Second) || c.NodeTimeout < duration(500*time.Millisecond) ||
-		c.DiskStallLimit < duration(time.Second) {
+	if c.HealAfter < time.Second || c.NodeTimeout < 500*time.Millisecond || c.DiskStallLimit < time.Second {
 		refuse("--heal-after %s, --node-timeout %s, --disk-stall-limit %s: want at least 1s, 500ms, 1s", c.HealAfter,
 			c.NodeTimeout, c.DiskStallLimit)
 	}
-	if c.LogFormat != "text" && c.LogFormat != "json" {
-		refuse("--log-format %q: want text or json", c.LogFormat)
+	if c.logFormat != "text" && c.logFormat != "json" {
+		refuse("--log-format %q: want text or json", c.logFormat)
 	}
-	if c.DefaultRanges < 1 || c.DefaultReplicas < 1 {
-		refuse("--default-ranges %d, --default-replicas %d: want 1 or more", c.DefaultRanges, c.DefaultReplicas)
+	if c.kafka.DefaultRanges < 1 || c.kafka.DefaultReplicas < 1 {
+		refuse("--default-ranges %d, --default-replicas %d: want 1 or more", c.kafka.DefaultRanges, c.kafka.DefaultReplicas)
 	}
 	if c.JournalDir != "" && !filepath.IsAbs(c.JournalDir) { // vtopd recover must find it from any working directory
-		errs = append(errs, fmt.Errorf("--journal-dir %s: want an absolute path", c.JournalDir))
+		refuse("--journal-dir %s: want an absolute path", c.JournalDir)
 	}
-	errs = append(errs, c.checkSecrets()...)
-	errs = append(errs, c.checkLeaseTimes()...)
-	errs = append(errs, c.checkClientPort()...)
-	for i, err := range errs {
-		errs[i] = c.sources.explain(err)
-	}
+	c.checkSecrets(refuse)
+	c.checkLeaseTimes(refuse)
+	c.checkClientPort(refuse)
 	return errors.Join(errs...)
 }
 
-func (c *config) checkSecrets() (errs []error) {
-	refuse := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
-	if (c.TLSCert == "") != (c.TLSKey == "") || (c.TLSCert == "") != (c.TLSCA == "") {
+// refuser reports an invalid setting. Its arguments are those of fmt.Errorf.
+type refuser func(format string, args ...any)
+
+func (c *config) checkSecrets(refuse refuser) {
+	if (c.tls.Cert == "") != (c.tls.Key == "") || (c.tls.Cert == "") != (c.tls.CA == "") {
 		refuse("--tls-cert, --tls-key and --tls-ca go together: give all three or none")
 	}
-	if c.TLSCert == "" && !c.AllowPlaintext {
-		for flag, addr := range map[string]string{"--peer-addr": c.PeerAddr, "--admin-addr": c.AdminAddr} {
+	if c.tls.Cert == "" && !c.allowPlaintext {
+		for flag, addr := range map[string]string{"--peer-addr": c.PeerBind, "--admin-addr": c.adminAddr} {
 			if !loopback(addr) {
 				refuse("%s %s is not loopback and has no TLS: give --tls-cert, --tls-key and --tls-ca (vtopctl cert issue "+
 					"makes them), or --allow-plaintext if the network is trusted", flag, addr)
@@ -210,27 +154,25 @@ func (c *config) checkSecrets() (errs []error) {
 			"decode to %d bytes",
 			len(c.GossipKey), len(key))
 	}
-	if c.TLSCert != "" && c.GossipKey == "" && !cluster.KeepsGossipKey(c.DataDir) {
+	if c.tls.Cert != "" && c.GossipKey == "" && !cluster.KeepsGossipKey(c.DataDir) {
 		refuse("--tls-cert needs --gossip-key (or VTOP_GOSSIP_KEY), because TLS does not protect gossip. Create a key " +
 			"with 'openssl rand -base64 32' and use it on every node")
 	}
-	return errs
 }
 
-func (c *config) checkLeaseTimes() (errs []error) {
-	if c.RaftHeartbeat < duration(100*time.Millisecond) {
-		errs = append(errs, fmt.Errorf("--raft-heartbeat %s: want 100ms or more", c.RaftHeartbeat))
+func (c *config) checkLeaseTimes(refuse refuser) {
+	if c.RaftHeartbeat < 100*time.Millisecond {
+		refuse("--raft-heartbeat %s: want 100ms or more", c.RaftHeartbeat)
 	}
 	// A Raft election takes up to three heartbeat timeouts. A lease must last for three elections.
 	if c.LeaseTime < 9*c.RaftHeartbeat {
-		errs = append(errs, fmt.Errorf("--lease-time %s must be at least nine times --raft-heartbeat %s, or leases "+
-			"expire during a Raft election", c.LeaseTime, c.RaftHeartbeat))
+		refuse("--lease-time %s must be at least nine times --raft-heartbeat %s, or leases "+
+			"expire during a Raft election", c.LeaseTime, c.RaftHeartbeat)
 	}
 	limits := group.DefaultLimits()
-	if err := limits.CheckLease(time.Duration(c.LeaseTime)); err != nil {
-		errs = append(errs, fmt.Errorf("--lease-time: %w", err))
+	if err := limits.CheckLease(c.LeaseTime); err != nil {
+		refuse("--lease-time: %w", err)
 	}
-	return errs
 }
 
 func checkAddress(plane, bind, advertise string) error {
@@ -261,51 +203,44 @@ func loopback(addr string) bool {
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// duration is a time.Duration in the form "10s", for flags, environment variables and the file.
+// duration is a time.Duration in the form "10s". It implements pflag.Value.
 type duration time.Duration
 
-func (d duration) String() string { return time.Duration(d).String() }
+func (d *duration) String() string { return time.Duration(*d).String() }
+func (*duration) Type() string     { return "duration" }
 
-// Set implements pflag.Value.
-func (d *duration) Set(s string) error { return d.UnmarshalText([]byte(s)) }
-
-// Type implements pflag.Value.
-func (duration) Type() string { return "duration" }
-
-// UnmarshalText reads the form of time.ParseDuration.
-func (d *duration) UnmarshalText(b []byte) error {
-	v, err := time.ParseDuration(string(b))
+func (d *duration) Set(text string) error {
+	v, err := time.ParseDuration(text)
 	if err != nil {
-		return fmt.Errorf("duration %q: want a form like 500ms, 10s or 2m", b)
+		return fmt.Errorf("duration %q: want a form like 500ms, 10s or 2m", text)
 	}
 	*d = duration(v)
 	return nil
 }
 
-// size is a number of bytes in the form "1GiB". Each setting defines the meaning of 0.
-type size uint64
+// size is a pflag.Value for a number of bytes in the form "1GiB". Each setting defines the meaning of 0.
+type size[T int | int64 | uint64] struct{ bytes *T }
 
-// String returns a text that parses to exactly the same number.
-func (s size) String() string {
-	text := humanize.IBytes(uint64(s))
-	if v, err := humanize.ParseBytes(text); err != nil || v != uint64(s) {
-		return strconv.FormatUint(uint64(s), 10)
+func (s size[T]) String() string { return sizeText(*s.bytes) }
+func (size[T]) Type() string     { return "size" }
+
+func (s size[T]) Set(text string) error {
+	v, err := humanize.ParseBytes(text)
+	switch {
+	case err != nil:
+		return fmt.Errorf("size %q: want a form like 512MiB or 2GB", text)
+	case v > math.MaxInt64:
+		return fmt.Errorf("size %q: want less than 8 EiB", text)
 	}
-	return text
+	*s.bytes = T(v)
+	return nil
 }
 
-// Set implements pflag.Value.
-func (s *size) Set(text string) error { return s.UnmarshalText([]byte(text)) }
-
-// Type implements pflag.Value.
-func (size) Type() string { return "size" }
-
-// UnmarshalText reads the forms of go-humanize.
-func (s *size) UnmarshalText(b []byte) error {
-	v, err := humanize.ParseBytes(string(b))
-	if err != nil {
-		return fmt.Errorf("size %q: want a form like 512MiB or 2GB", b)
+// sizeText returns a text that parses to exactly the same number.
+func sizeText[T int | int64 | uint64](bytes T) string {
+	text := humanize.IBytes(uint64(bytes))
+	if v, err := humanize.ParseBytes(text); err != nil || v != uint64(bytes) {
+		return fmt.Sprint(bytes)
 	}
-	*s = size(v)
-	return nil
+	return text
 }

@@ -34,8 +34,8 @@ func TestLoad_FlagsOverEnvironmentOverFileOverDefaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c.NodeID != "flag" || c.Rack != "env" || c.LeaseTime != duration(20*time.Second) || c.DiskReserve != 2<<30 ||
-		c.KafkaAddr != "127.0.0.1:9092" {
+	if c.Name != "flag" || c.Rack != "env" || c.LeaseTime != 20*time.Second || c.DiskReserve != 2<<30 ||
+		c.kafkaAddr != "127.0.0.1:9092" {
 		t.Fatalf("got %+v", c)
 	}
 	if !slices.Equal(c.Join, []string{"a:1", "b:2"}) {
@@ -59,7 +59,7 @@ func TestLoad_FlagListReplacesTheFileList(t *testing.T) {
 
 func TestLoad_BothAdvertiseSpellings(t *testing.T) {
 	c, err := loadArgs(t, nil, "--kafka-addr-advertise", "h:1", "--peer-advertise", "h:2")
-	if err != nil || c.KafkaAdvertise != "h:1" || c.PeerAdvertise != "h:2" {
+	if err != nil || c.Advertise.Kafka != "h:1" || c.Advertise.Peer != "h:2" {
 		t.Fatalf("%+v, %v", c, err)
 	}
 }
@@ -147,11 +147,11 @@ func TestLoad_SettingsOfRepair(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !slices.Equal(c.TransferAllow, []string{"n1", "n2"}) || c.ScrubRate != 0 || c.RepairRate != 50_000_000 ||
-		c.RepairHold != duration(2*time.Minute) {
+	if !slices.Equal(c.transferAllow, []string{"n1", "n2"}) || c.ScrubRate != 0 || c.RepairRate != 50_000_000 ||
+		c.RepairHold != 2*time.Minute {
 		t.Fatalf("got %+v", c)
 	}
-	if d := defaults(); d.ScrubRate == 0 || len(d.TransferAllow) != 0 || d.RepairRate != 0 {
+	if d := defaults(); d.ScrubRate == 0 || len(d.transferAllow) != 0 || d.RepairRate != 0 {
 		t.Fatalf("defaults %+v", d)
 	}
 }
@@ -164,7 +164,7 @@ func TestLoad_ClientPort(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	k := c.kafkaConfig()
+	k := c.kafka
 	if k.MaxConnections != 10 || k.MaxConnectionsPerIP != 3 || k.MaxProduceFrame != 16<<20 || k.RequestBytes != 32<<20 ||
 		k.ResponseBytes != 16<<20 ||
 		k.ProduceQuota != 1<<20 || k.FetchQuota != 2<<20 || !k.AutoCreate {

@@ -13,13 +13,15 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"syscall"
 	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/vtop-log/vtop/wait"
 )
 
 const (
@@ -41,9 +43,7 @@ type devNode struct {
 	name                       string
 	kafka, peer, gossip, admin int
 	dir                        string
-
-	mu  sync.Mutex
-	pid int
+	pid                        atomic.Int64 // of the newest process; 0 before the first one
 }
 
 func devCommand() *cobra.Command {
@@ -173,12 +173,8 @@ func (n *devNode) args(nodes []*devNode) []string {
 // supervise runs the node until ctx ends, and restarts it whenever it exits. It gives up after a usage error, or if
 // the first process can't be created, because a retry would fail in the same way.
 func (n *devNode) supervise(ctx context.Context, out io.Writer, exe string, nodes []*devNode) error {
-	for first := true; ; first = false {
-		err := n.runOnce(ctx, exe, n.args(nodes), func(pid int) {
-			if !first {
-				fmt.Fprintf(out, "node %s started again, pid %d\n", n.name, pid)
-			}
-		})
+	for {
+		err := n.runOnce(ctx, out, exe, n.args(nodes))
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -186,15 +182,13 @@ func (n *devNode) supervise(ctx context.Context, out io.Writer, exe string, node
 		if errors.As(err, &exit) && exit.ExitCode() == exitUsage {
 			return fmt.Errorf("node %s has invalid settings; see %s", n.name, n.logPath())
 		}
-		if err != nil && exit == nil && n.currentPID() == 0 {
+		if err != nil && exit == nil && n.pid.Load() == 0 {
 			return fmt.Errorf("node %s cannot be started: %w", n.name, err)
 		}
-		fmt.Fprintf(out, "node %s (pid %d) ended: %s; starting it again in %s\n", n.name, n.currentPID(), endText(err),
+		fmt.Fprintf(out, "node %s (pid %d) ended: %s; starting it again in %s\n", n.name, n.pid.Load(), endText(err),
 			devRestartPause)
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(devRestartPause):
+		if err := wait.Sleep(ctx, devRestartPause); err != nil {
+			return err
 		}
 	}
 }
@@ -209,7 +203,7 @@ func endText(err error) string {
 
 func (n *devNode) logPath() string { return filepath.Join(n.dir, "vtopd.log") }
 
-func (n *devNode) runOnce(ctx context.Context, exe string, args []string, started func(pid int)) error {
+func (n *devNode) runOnce(ctx context.Context, out io.Writer, exe string, args []string) error {
 	if err := os.MkdirAll(n.dir, 0o750); err != nil {
 		return err
 	}
@@ -226,17 +220,10 @@ func (n *devNode) runOnce(ctx context.Context, exe string, args []string, starte
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	n.mu.Lock()
-	n.pid = cmd.Process.Pid
-	n.mu.Unlock()
-	started(cmd.Process.Pid)
+	if n.pid.Swap(int64(cmd.Process.Pid)) != 0 {
+		fmt.Fprintf(out, "node %s started again, pid %d\n", n.name, cmd.Process.Pid)
+	}
 	return cmd.Wait()
-}
-
-func (n *devNode) currentPID() int {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.pid
 }
 
 // devReady returns when every node says that it is ready.
@@ -245,13 +232,10 @@ func devReady(ctx context.Context, nodes []*devNode) error {
 	defer cancel()
 	for _, n := range nodes {
 		for !answersReady(ctx, n.admin) {
-			select {
-			case <-ctx.Done():
-				if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-					return fmt.Errorf("node %s was not ready within %s; see %s", n.name, devReadyLimit, n.logPath())
-				}
-				return context.Cause(ctx)
-			case <-time.After(100 * time.Millisecond):
+			if err := wait.Sleep(ctx, 100*time.Millisecond); errors.Is(err, context.DeadlineExceeded) {
+				return fmt.Errorf("node %s was not ready within %s; see %s", n.name, devReadyLimit, n.logPath())
+			} else if err != nil {
+				return err
 			}
 		}
 	}
@@ -275,7 +259,7 @@ func printDevTable(out io.Writer, nodes []*devNode) {
 	w := tabwriter.NewWriter(out, 0, 4, 3, ' ', 0)
 	fmt.Fprintln(w, "NODE\tPID\tKAFKA\tADMIN\tPEER\tLOG")
 	for _, n := range nodes {
-		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\n", n.name, n.currentPID(), loopbackAddr(n.kafka), loopbackAddr(n.admin),
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\n", n.name, n.pid.Load(), loopbackAddr(n.kafka), loopbackAddr(n.admin),
 			loopbackAddr(n.peer), n.logPath())
 	}
 	_ = w.Flush()

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -15,96 +14,97 @@ func bindFlags(f *pflag.FlagSet, c *config) {
 		return pflag.NormalizedName(strings.Replace(name, "-addr-advertise", "-advertise", 1))
 	})
 	f.String("config", "", "TOML configuration file; settings have the same names as these flags")
-	f.StringVar(&c.NodeID, "node-id", c.NodeID, "name of this node, unique in the cluster")
+	f.StringVar((*string)(&c.Name), "node-id", string(c.Name), "name of this node, unique in the cluster")
 	f.StringVar(&c.DataDir, "data-dir", c.DataDir, "directory for this node's data; nodes must not share a directory")
 	f.StringVar(&c.JournalDir, "journal-dir", c.JournalDir,
 		"absolute path of a directory for the write journal, such as on a faster disk (default: in data-dir)")
 	f.StringVar(&c.Rack, "rack", c.Rack, "failure domain of this node; replicas are spread over racks")
-	f.StringVar(&c.KafkaAddr, "kafka-addr", c.KafkaAddr, "listen address for Kafka clients")
-	f.StringVar(&c.KafkaAdvertise, "kafka-advertise", c.KafkaAdvertise,
+	f.StringVar(&c.kafkaAddr, "kafka-addr", c.kafkaAddr, "listen address for Kafka clients")
+	f.StringVar(&c.Advertise.Kafka, "kafka-advertise", c.Advertise.Kafka,
 		"address that Kafka clients connect to (default: --kafka-addr)")
-	f.StringVar(&c.PeerAddr, "peer-addr", c.PeerAddr, "listen address for Raft and replication")
-	f.StringVar(&c.PeerAdvertise, "peer-advertise", c.PeerAdvertise,
+	f.StringVar(&c.PeerBind, "peer-addr", c.PeerBind, "listen address for Raft and replication")
+	f.StringVar(&c.Advertise.Peer, "peer-advertise", c.Advertise.Peer,
 		"peer address that other nodes connect to (default: --peer-addr)")
-	f.StringVar(&c.GossipAddr, "gossip-addr", c.GossipAddr, "listen address for gossip, TCP and UDP")
-	f.StringVar(&c.GossipAdvertise, "gossip-advertise", c.GossipAdvertise,
+	f.StringVar(&c.GossipBind, "gossip-addr", c.GossipBind, "listen address for gossip, TCP and UDP")
+	f.StringVar(&c.Advertise.Gossip, "gossip-advertise", c.Advertise.Gossip,
 		"gossip address that other nodes connect to (default: --gossip-addr)")
-	f.StringVar(&c.AdminAddr, "admin-addr", c.AdminAddr, "listen address for vtopctl, health checks and metrics")
-	f.StringVar(&c.AdminAdvertise, "admin-advertise", c.AdminAdvertise,
+	f.StringVar(&c.adminAddr, "admin-addr", c.adminAddr, "listen address for vtopctl, health checks and metrics")
+	f.StringVar(&c.Advertise.Admin, "admin-advertise", c.Advertise.Admin,
 		"admin address that other nodes and vtopctl connect to (default: --admin-addr)")
 	f.StringSliceVar(&c.Join, "join", c.Join,
 		"peer addresses (HOST:PORT) of the initial nodes; use the same list on every node")
 	f.IntVar(&c.BootstrapExpect, "bootstrap-expect", c.BootstrapExpect,
 		"number of empty nodes that bootstrap a new cluster together")
-	f.Var(&c.BootstrapWait, "bootstrap-wait",
+	f.Var((*duration)(&c.BootstrapWait), "bootstrap-wait",
 		"how long an empty node waits for an existing cluster to contact it before it bootstraps a new one")
-	f.StringVar(&c.TLSCert, "tls-cert", c.TLSCert,
+	f.StringVar(&c.tls.Cert, "tls-cert", c.tls.Cert,
 		"certificate file of this node; enables mutual TLS on the peer and admin ports")
-	f.StringVar(&c.TLSKey, "tls-key", c.TLSKey, "private key file for --tls-cert")
-	f.StringVar(&c.TLSCA, "tls-ca", c.TLSCA, "certificate file of the cluster's CA")
-	f.StringVar(&c.KafkaTLSCert, "kafka-tls-cert", c.KafkaTLSCert,
+	f.StringVar(&c.tls.Key, "tls-key", c.tls.Key, "private key file for --tls-cert")
+	f.StringVar(&c.tls.CA, "tls-ca", c.tls.CA, "certificate file of the cluster's CA")
+	f.StringVar(&c.kafkaTLS.Cert, "kafka-tls-cert", c.kafkaTLS.Cert,
 		"certificate file for the Kafka port, including intermediate certificates; enables TLS on that port")
-	f.StringVar(&c.KafkaTLSKey, "kafka-tls-key", c.KafkaTLSKey, "private key file for --kafka-tls-cert")
-	f.StringVar(&c.KafkaTLSCA, "kafka-tls-ca", c.KafkaTLSCA,
+	f.StringVar(&c.kafkaTLS.Key, "kafka-tls-key", c.kafkaTLS.Key, "private key file for --kafka-tls-cert")
+	f.StringVar(&c.kafkaTLS.CA, "kafka-tls-ca", c.kafkaTLS.CA,
 		"file with the CA certificates for verifying Kafka clients")
-	f.StringVar(&c.KafkaClientAuth, "kafka-client-auth", c.KafkaClientAuth,
+	f.StringVar((*string)(&c.kafkaClientAuth), "kafka-client-auth", string(c.kafkaClientAuth),
 		"whether Kafka clients need a certificate: none, request (verified if sent) or require")
 	f.StringVar(&c.GossipKey, "gossip-key", c.GossipKey,
 		"gossip encryption key: 16, 24 or 32 bytes in base64, the same on every node (required with --tls-cert)")
-	f.BoolVar(&c.AllowPlaintext, "allow-plaintext", c.AllowPlaintext,
+	f.BoolVar(&c.allowPlaintext, "allow-plaintext", c.allowPlaintext,
 		"allow the peer and admin ports to listen on non-loopback addresses without TLS")
-	f.StringVar(&c.LogLevel, "log-level", c.LogLevel, "lowest level to log: trace, debug, info, warn or error")
-	f.StringVar(&c.LogFormat, "log-format", c.LogFormat, "format of the log: text or json")
-	f.Var(&c.LeaseTime, "lease-time",
+	f.StringVar(&c.logLevel, "log-level", c.logLevel, "lowest level to log: trace, debug, info, warn or error")
+	f.StringVar(&c.logFormat, "log-format", c.logFormat, "format of the log: text or json")
+	f.Var((*duration)(&c.LeaseTime), "lease-time",
 		"how long a node keeps serving its ranges without contact to a confirmed Raft leader")
-	f.Var(&c.NodeTimeout, "node-timeout",
+	f.Var((*duration)(&c.NodeTimeout), "node-timeout",
 		"how long a node may be unresponsive before other nodes take over the ranges that it leads")
-	f.Var(&c.RaftHeartbeat, "raft-heartbeat", "Raft heartbeat and election timeout")
-	f.Var(&c.HealAfter, "heal-after",
+	f.Var((*duration)(&c.RaftHeartbeat), "raft-heartbeat", "Raft heartbeat and election timeout")
+	f.Var((*duration)(&c.HealAfter), "heal-after",
 		"how long a node may be down before its replicas are rebuilt elsewhere, or a new node may take its name")
-	f.Var(&c.DiskStallLimit, "disk-stall-limit", "exit with code 5 if the disk hangs for this long")
-	f.Var(&c.DiskReserve, "disk-reserve",
+	f.Var((*duration)(&c.DiskStallLimit), "disk-stall-limit", "exit with code 5 if the disk hangs for this long")
+	f.Var(size[uint64]{&c.DiskReserve}, "disk-reserve",
 		"reject writes below this much free space (0: the lesser of 1 GiB and 5 %, at least 64 MiB)")
-	f.StringSliceVar(&c.TransferAllow, "transfer-allow", c.TransferAllow,
+	f.StringSliceVar(&c.transferAllow, "transfer-allow", c.transferAllow,
 		"names of the nodes that may seal and copy segments from this one (default: all nodes of the cluster)")
-	f.Var(&c.RepairRate, "repair-rate",
+	f.Var(size[int64]{&c.RepairRate}, "repair-rate",
 		"maximum bytes per second for each automatic repair (0: adapt to client load)")
-	f.Var(&c.ScrubRate, "scrub-rate",
+	f.Var(size[int64]{&c.ScrubRate}, "scrub-rate",
 		"bytes per second at which sealed segments are checked for corruption in the background (0: off)")
-	f.Var(&c.RepairHold, "repair-hold", "how long a stalled repair may keep retention from deleting segments")
-	f.Var(&c.OffsetsRetention, "offsets-retention",
+	f.Var((*duration)(&c.RepairHold), "repair-hold", "how long a stalled repair may keep retention from deleting segments")
+	f.Var((*duration)(&c.OffsetRetention), "offsets-retention",
 		"how long to keep the committed offsets of an empty consumer group (negative: permanently)")
-	f.BoolVar(&c.AllowDrills, "allow-drills", c.AllowDrills,
+	f.BoolVar(&c.allowDrills, "allow-drills", c.allowDrills,
 		"allow vtopctl drill to kill, pause and restart this node, and to wipe its replicas")
-	f.BoolVar(&c.Supervised, "supervised", c.Supervised,
+	f.BoolVar(&c.supervised, "supervised", c.supervised,
 		"a supervisor restarts this process, so it must not restart itself in a drill (systemd is detected)")
 	bindClientFlags(f, c)
 }
 
 // bindClientFlags binds the settings that concern Kafka clients.
 func bindClientFlags(f *pflag.FlagSet, c *config) {
-	f.IntVar(&c.MetricsMaxTopics, "metrics-max-topics", c.MetricsMaxTopics,
+	f.IntVar(&c.kafka.MetricsMaxTopics, "metrics-max-topics", c.kafka.MetricsMaxTopics,
 		"topics that get their own metrics on this node; the rest are added up (0: no per-topic metrics)")
-	f.IntVar(&c.MetricsMaxGroupSeries, "metrics-max-group-series", c.MetricsMaxGroupSeries,
+	f.IntVar(&c.metricsMaxGroupSeries, "metrics-max-group-series", c.metricsMaxGroupSeries,
 		"maximum number of metric series about consumer groups on this node (0: no per-group metrics)")
-	f.IntVar(&c.MaxConnections, "kafka-max-connections", c.MaxConnections,
+	f.IntVar(&c.kafka.MaxConnections, "kafka-max-connections", c.kafka.MaxConnections,
 		"maximum number of Kafka connections; additional ones are closed immediately")
-	f.IntVar(&c.MaxConnectionsPerIP, "kafka-max-connections-per-ip", c.MaxConnectionsPerIP,
+	f.IntVar(&c.kafka.MaxConnectionsPerIP, "kafka-max-connections-per-ip", c.kafka.MaxConnectionsPerIP,
 		"maximum number of Kafka connections from one IP address (0: no limit)")
-	f.Var(&c.MaxRequest, "kafka-max-request", "maximum size of a Produce request; a larger request closes the connection")
-	f.Var(&c.RequestMemory, "kafka-request-memory",
+	f.Var(size[int]{&c.kafka.MaxProduceFrame}, "kafka-max-request",
+		"maximum size of a Produce request; a larger request closes the connection")
+	f.Var(size[int64]{&c.kafka.RequestBytes}, "kafka-request-memory",
 		"total memory for Kafka requests; when it is used up, the node pauses reading from clients")
-	f.Var(&c.ResponseMemory, "kafka-response-memory",
+	f.Var(size[int64]{&c.kafka.ResponseBytes}, "kafka-response-memory",
 		"total memory for records in Fetch responses; when it is used up, fetches wait")
-	f.Var(&c.ProduceQuota, "produce-quota",
+	f.Var(size[int64]{&c.kafka.ProduceQuota}, "produce-quota",
 		"bytes per second that a client id may produce to this node, unless a cluster quota applies (0: no limit)")
-	f.Var(&c.FetchQuota, "fetch-quota",
+	f.Var(size[int64]{&c.kafka.FetchQuota}, "fetch-quota",
 		"bytes per second that a client id may fetch from this node, unless a cluster quota applies (0: no limit)")
-	f.BoolVar(&c.AutoCreateTopics, "auto-create-topics", c.AutoCreateTopics,
+	f.BoolVar(&c.kafka.AutoCreate, "auto-create-topics", c.kafka.AutoCreate,
 		"create a topic when a client first asks for it")
-	f.Int32Var(&c.DefaultRanges, "default-ranges", c.DefaultRanges,
+	f.Int32Var(&c.kafka.DefaultRanges, "default-ranges", c.kafka.DefaultRanges,
 		"default number of ranges (Kafka partitions) of a new topic")
-	f.Int16Var(&c.DefaultReplicas, "default-replicas", c.DefaultReplicas,
+	f.Int16Var(&c.kafka.DefaultReplicas, "default-replicas", c.kafka.DefaultReplicas,
 		"default replication factor of a new topic; a smaller cluster uses one replica per node")
 }
 
@@ -121,7 +121,7 @@ func load(f *pflag.FlagSet, c *config, environ func(string) (string, bool)) erro
 		c.sources["config"] = "environment variable VTOP_CONFIG"
 	}
 	if path != "" {
-		if err := c.readFile(path, f); err != nil {
+		if err := c.readFile(path); err != nil {
 			return err
 		}
 	}
@@ -168,5 +168,3 @@ func setFlag(fl *pflag.Flag, text string) error {
 	}
 	return fl.Value.Set(text)
 }
-
-func environment(name string) (string, bool) { return os.LookupEnv(name) }

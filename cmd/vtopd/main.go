@@ -64,7 +64,7 @@ Exit codes: 0 stopped on request, 1 failed, 2 invalid settings or damaged data d
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := load(cmd.Flags(), &c, environment); err != nil {
+			if err := load(cmd.Flags(), &c, os.LookupEnv); err != nil {
 				return fmt.Errorf("%w: %w", errUsage, err)
 			}
 			if checkOnly {
@@ -88,6 +88,6 @@ func checkConfig(cmd *cobra.Command, c config) error {
 	if _, _, err := c.loadCertificates(); err != nil {
 		return err
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "configuration is valid: node %s, data directory %s\n", c.NodeID, c.DataDir)
+	fmt.Fprintf(cmd.OutOrStdout(), "configuration is valid: node %s, data directory %s\n", c.Name, c.DataDir)
 	return nil
 }

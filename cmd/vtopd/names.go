@@ -14,6 +14,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/wait"
 )
 
 const saveNamesEvery = 5 * time.Second
@@ -52,10 +53,7 @@ func (n *rangeNames) follow(ctx context.Context, state func() *fsm.State, log hc
 	n.state.Store(&state)
 	var compared uint64 // the index of the last state that had the written names
 	for written := n.saved; ctx.Err() == nil; {
-		select {
-		case <-ctx.Done():
-		case <-time.After(saveNamesEvery):
-		}
+		_ = wait.Sleep(ctx, saveNamesEvery) // when ctx ends, the names are saved a last time
 		st, names := state(), map[string]string{}
 		if st.Index() == compared {
 			continue

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -49,7 +50,7 @@ A lost node that returns with its old data is refused. docs/operations.md lists 
 Exit codes: 0 recovered, plan shown or nothing to recover, 1 failed and nothing was changed, 2 usage error.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, dirs []string) error {
-			if err := load(cmd.Flags(), &o.node, environment); err != nil {
+			if err := load(cmd.Flags(), &o.node, os.LookupEnv); err != nil {
 				return fmt.Errorf("%w: %w", errUsage, err)
 			}
 			log := hclog.New(&hclog.LoggerOptions{Name: "vtopd", Level: hclog.Error, Output: cmd.ErrOrStderr()})
@@ -87,8 +88,8 @@ func (o *recoverOptions) run(ctx context.Context, out io.Writer, log hclog.Logge
 	}
 	drawFound(out, o.node.DataDir, r)
 	var id *tlsid.Identity
-	if o.node.TLSCert != "" {
-		if id, err = tlsid.Load(tlsid.Files{Cert: o.node.TLSCert, Key: o.node.TLSKey, CA: o.node.TLSCA}); err != nil {
+	if o.node.tls.Cert != "" {
+		if id, err = tlsid.Load(o.node.tls); err != nil {
 			return fmt.Errorf("%w: %w", errUsage, err)
 		}
 	}

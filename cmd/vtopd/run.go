@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,7 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
+	"github.com/vtop-log/vtop/wait"
 )
 
 // stopLimit bounds an orderly stop, so that the process ends within ten seconds.
@@ -59,10 +61,10 @@ func run(ctx context.Context, c config) error {
 
 // loggerTo creates the logger of the process. Call flush before exiting, to write the counts of suppressed lines.
 func loggerTo(out io.Writer, c config, now func() time.Time) (log hclog.Logger, flush func()) {
-	sink := newCollapse(out, c.LogFormat == "json", now)
+	sink := newCollapse(out, c.logFormat == "json", now)
 	return hclog.New(&hclog.LoggerOptions{
-		Name: "vtopd", Level: hclog.LevelFromString(c.LogLevel), JSONFormat: c.LogFormat == "json", Output: sink,
-		TimeFormat: "2006-01-02T15:04:05.000Z07:00", Exclude: newRepeats(now).exclude,
+		Name: "vtopd", Level: hclog.LevelFromString(c.logLevel), JSONFormat: c.logFormat == "json", Output: sink,
+		TimeFormat: "2006-01-02T15:04:05.000Z07:00",
 	}), sink.flush
 }
 
@@ -82,7 +84,7 @@ type daemon struct {
 }
 
 func (d *daemon) openAdmin() error {
-	if err := adminapi.CheckExposure(d.cfg.AdminAddr, d.tls, d.cfg.AllowPlaintext); err != nil {
+	if err := adminapi.CheckExposure(d.cfg.adminAddr, d.tls, d.cfg.allowPlaintext); err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
 	d.operators = inspect.New(d.tls, d.log)
@@ -93,19 +95,19 @@ func (d *daemon) openAdmin() error {
 	if d.kafkaTLS != nil {
 		d.operators.AddCertificate("Kafka port", d.kafkaTLS)
 	}
-	if d.cfg.AllowDrills {
-		drills := newDrills(d.cfg.Supervised, d.log)
+	if d.cfg.allowDrills {
+		drills := newDrills(d.cfg.supervised, d.log)
 		d.operators.AllowDrills(drills)
 		d.log.Warn("drills may kill, pause, restart and wipe this process (--allow-drills)", "returns_by", drills.ReturnsBy())
 	}
 	handler := d.operators.Handler(promhttp.HandlerFor(d.registry, promhttp.HandlerOpts{}), profiles())
 	c := d.cfg
 	guard := adminapi.Guard{AdmitNode: d.operators.AdmitNode, Hosts: []string{
-		c.AdminAddr, c.AdminAdvertise, c.KafkaAddr, c.KafkaAdvertise, c.PeerAddr, c.PeerAdvertise, c.GossipAddr,
-		c.GossipAdvertise,
+		c.adminAddr, c.Advertise.Admin, c.kafkaAddr, c.Advertise.Kafka, c.PeerBind, c.Advertise.Peer, c.GossipBind,
+		c.Advertise.Gossip,
 	}}
 	var err error
-	d.admin, err = adminapi.Listen(c.AdminAddr, d.tls, guard.Protect(handler), d.log.Named("admin"))
+	d.admin, err = adminapi.Listen(c.adminAddr, d.tls, guard.Protect(handler), d.log.Named("admin"))
 	return err
 }
 
@@ -127,7 +129,6 @@ func (d *daemon) serve(ctx context.Context) error {
 	}
 	var err error
 	cfg := d.nodeConfig()
-	cfg.OnSync = registerFsyncLatency(d.registry)
 	names := loadRangeNames(cfg.DataDir)
 	vtop.NameRanges(names.name)
 	if d.node, err = cluster.Start(cfg); err != nil {
@@ -201,43 +202,24 @@ func (d *daemon) awaitDisk(ctx context.Context) error {
 		d.operators.SetStatus(fmt.Sprintf("data directory %s can't be written: %v", d.cfg.DataDir, err))
 		d.log.Error("data directory can't be written and synced; waiting for the disk", "dir", d.cfg.DataDir, "error", err,
 			"retry", pause)
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, pause) != nil {
 			return nil
-		case <-time.After(pause):
 		}
 	}
 }
 
+// nodeConfig adds what the node needs in addition to the operator's settings.
 func (d *daemon) nodeConfig() cluster.Config {
-	c := d.cfg
-	advertise := func(bind, advertised string) string {
-		if advertised != "" {
-			return advertised
-		}
-		return bind
+	c, given := d.cfg.Config, d.cfg.Advertise
+	c.Advertise = fsm.Addresses{
+		Kafka: cmp.Or(given.Kafka, d.cfg.kafkaAddr), Peer: cmp.Or(given.Peer, c.PeerBind),
+		Gossip: cmp.Or(given.Gossip, c.GossipBind), Admin: cmp.Or(given.Admin, d.cfg.adminAddr),
 	}
-	return cluster.Config{
-		Name: vtop.NodeName(c.NodeID), DataDir: c.DataDir, JournalDir: c.JournalDir, Rack: c.Rack, Version: cli.Version(),
-		PeerBind: c.PeerAddr, GossipBind: c.GossipAddr,
-		Advertise: fsm.Addresses{
-			Kafka: advertise(c.KafkaAddr, c.KafkaAdvertise), Peer: advertise(c.PeerAddr, c.PeerAdvertise),
-			Gossip: advertise(c.GossipAddr, c.GossipAdvertise), Admin: advertise(c.AdminAddr, c.AdminAdvertise),
-		},
-		Join: c.Join, BootstrapExpect: c.BootstrapExpect, BootstrapWait: time.Duration(c.BootstrapWait), TLS: d.tls,
-		GossipKey: c.GossipKey,
-		LeaseTime: time.Duration(c.LeaseTime), NodeTimeout: time.Duration(c.NodeTimeout),
-		RaftHeartbeat: time.Duration(c.RaftHeartbeat),
-		HealAfter:     time.Duration(c.HealAfter), DiskStallLimit: time.Duration(c.DiskStallLimit),
-		DiskReserve:   uint64(c.DiskReserve),
-		TransferAllow: nodeNames(c.TransferAllow), RepairRate: int64(c.RepairRate), ScrubRate: int64(c.ScrubRate),
-		RepairHold:      time.Duration(c.RepairHold),
-		OnDiskStall:     d.exitOnDiskStall,
-		OnFault:         exitOnFault,
-		DefaultReplicas: c.DefaultReplicas, DefaultRanges: c.DefaultRanges,
-		OffsetRetention: time.Duration(c.OffsetsRetention),
-		Log:             d.log,
-	}
+	c.DefaultRanges, c.DefaultReplicas = d.cfg.kafka.DefaultRanges, d.cfg.kafka.DefaultReplicas
+	c.TransferAllow = nodeNames(d.cfg.transferAllow)
+	c.Version, c.TLS, c.Log = cli.Version(), d.tls, d.log
+	c.OnDiskStall, c.OnFault, c.OnSync = d.exitOnDiskStall, exitOnFault, registerFsyncLatency(d.registry)
+	return c
 }
 
 func nodeNames(names []string) (out []vtop.NodeName) {
@@ -267,30 +249,22 @@ func exitOnFault(fault *fsm.Fault) {
 }
 
 func (d *daemon) newKafka() (*kafka.Server, error) {
-	metrics, err := kafka.NewMetrics(d.registry)
-	if err != nil {
-		return nil, err
-	}
-	if err := d.registry.Register(inspect.NewCollector(d.node)); err != nil {
-		return nil, err
-	}
-	if err := d.registry.Register(inspect.NewConsumerCollector(d.node, d.cfg.MetricsMaxGroupSeries)); err != nil {
-		return nil, err
-	}
-	cfg := d.cfg.kafkaConfig()
+	d.registry.MustRegister(inspect.NewCollector(d.node))
+	d.registry.MustRegister(inspect.NewConsumerCollector(d.node, d.cfg.metricsMaxGroupSeries))
+	cfg := d.cfg.kafka
 	cfg.TLS = d.kafkaTLS
-	return kafka.New(cfg, kafka.OnCluster(d.node), metrics, d.log)
+	return kafka.New(cfg, kafka.OnCluster(d.node), d.registry, d.log)
 }
 
 // listenKafka opens the Kafka port. d.serving receives an error when the port closes.
 func (d *daemon) listenKafka(server *kafka.Server) (net.Listener, error) {
-	l, err := net.Listen("tcp", d.cfg.KafkaAddr)
+	l, err := net.Listen("tcp", d.cfg.kafkaAddr)
 	if err != nil {
 		return nil, fmt.Errorf("kafka port: %w", err)
 	}
 	go func() { d.serving <- server.Serve(l) }()
 	d.log.Info("listening for Kafka clients", "addr", l.Addr(), "tls", d.kafkaTLS != nil, "client_auth",
-		d.cfg.KafkaClientAuth)
+		d.cfg.kafkaClientAuth)
 	return l, nil
 }
 

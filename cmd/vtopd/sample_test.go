@@ -32,7 +32,7 @@ const sampleHeader = `# Settings of vtopd. Lines that are commented out show the
 // sampleConfig builds the sample configuration from the flags, so that it has every setting and its real default.
 func sampleConfig() string {
 	c := defaults()
-	c.NodeID, c.DataDir = "n1", "/var/lib/vtop"
+	c.Name, c.DataDir = "n1", "/var/lib/vtop"
 	flags := pflag.NewFlagSet("vtopd", pflag.ContinueOnError)
 	flags.SortFlags = false
 	bindFlags(flags, &c)
@@ -75,8 +75,8 @@ func TestSample_UncommentedGivesTheDefaults(t *testing.T) {
 	}
 	got, err := loadArgs(t, nil, "--config", file)
 	want := defaults()
-	want.NodeID, want.DataDir, want.sources = "n1", "/var/lib/vtop", got.sources
-	want.Join, want.TransferAllow = []string{}, []string{}
+	want.Name, want.DataDir, want.sources = "n1", "/var/lib/vtop", got.sources
+	want.Join, want.transferAllow = []string{}, []string{}
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("error %v\n got %+v\nwant %+v", err, got, want)
 	}

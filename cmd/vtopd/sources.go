@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -38,9 +37,6 @@ func (s sources) explain(err error) error {
 	return fmt.Errorf("%w (%s)", err, strings.Join(notes, "; "))
 }
 
-// goFieldInText matches the part of a TOML error that names a Go field, which means nothing to an operator.
-var goFieldInText = regexp.MustCompile(`struct field \S+`)
-
 // isSetting is false for flags that can't be set in the configuration file.
 func isSetting(flag string) bool {
 	return !slices.Contains([]string{"config", "check-config", "help", "version"}, flag)
@@ -48,47 +44,71 @@ func isSetting(flag string) bool {
 
 // readFile applies the settings of a TOML file to c, and records their line numbers. Errors never quote neighbouring
 // lines, which may contain the gossip key.
-func (c *config) readFile(path string, flags *pflag.FlagSet) error {
+func (c *config) readFile(path string) error {
 	text, err := os.ReadFile(filepath.Clean(path))
 	if err != nil {
 		return c.sources.explain(fmt.Errorf("--config: %w", err))
 	}
-	at := func(line int) string { return fmt.Sprintf("%s:%d", path, line) }
-	err = toml.NewDecoder(bytes.NewReader(text)).DisallowUnknownFields().Decode(c)
-	if unknown, ok := errors.AsType[*toml.StrictMissingError](err); ok {
-		var errs []error
-		for _, e := range unknown.Errors {
-			line, _ := e.Position()
-			errs = append(errs, fmt.Errorf("%s: %w", at(line), cli.UnknownSetting(flags, strings.Join(e.Key(), "."))))
+	var values map[string]any
+	if err := toml.Unmarshal(text, &values); err != nil {
+		if invalid, ok := errors.AsType[*toml.DecodeError](err); ok {
+			line, _ := invalid.Position()
+			path = fmt.Sprintf("%s:%d", path, line)
 		}
-		return errors.Join(errs...)
+		return fmt.Errorf("%s: %s", path, strings.TrimPrefix(err.Error(), "toml: "))
 	}
-	if invalid, ok := errors.AsType[*toml.DecodeError](err); ok {
-		line, _ := invalid.Position()
-		reason := strings.TrimPrefix(err.Error(), "toml: ")
-		return fmt.Errorf("%s: %s", at(line), goFieldInText.ReplaceAllString(reason, "a setting"))
-	}
-	if err != nil {
-		return fmt.Errorf("%s: %w", at(lineOf(err, text)), err)
-	}
-	var p unstable.Parser
+	settings := pflag.NewFlagSet(path, pflag.ContinueOnError) // without the flags that a subcommand adds
+	bindFlags(settings, c)
+	var errs []error
+	var p unstable.Parser // only the parser knows the line of a key
 	for p.Reset(text); p.NextExpression(); {
-		if key := p.Expression().Key(); key.Next() {
-			c.sources[string(key.Node().Data)] = at(p.Shape(key.Node().Raw).Start.Line)
+		key := p.Expression().Key()
+		key.Next()
+		name, source := string(key.Node().Data), fmt.Sprintf("%s:%d", path, p.Shape(key.Node().Raw).Start.Line)
+		if fl := settings.Lookup(strings.ToLower(name)); fl == nil || !isSetting(fl.Name) {
+			errs = append(errs, fmt.Errorf("%s: %w", source, cli.UnknownSetting(settings, name)))
+		} else if err := setFromFile(fl, values[name]); err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", source, err))
+		} else {
+			c.sources[fl.Name] = source
+		}
+		if p.Expression().Kind != unstable.KeyValue {
+			break // the remaining keys belong to a table, which was just refused
 		}
 	}
-	return p.Error()
+	return errors.Join(errs...)
 }
 
-// lineOf finds the line that causes a decoding error without a position. The TOML library returns such an error when
-// a size or duration is not written as a string.
-func lineOf(cause error, text []byte) (line int) {
-	end := 0
-	for content := range bytes.Lines(text) {
-		line, end = line+1, end+len(content)
-		if err := toml.Unmarshal(text[:end], new(config)); err != nil && err.Error() == cause.Error() {
-			break
+// setFromFile sets a flag to a TOML value. Sizes and durations check the text of any value themselves.
+func setFromFile(fl *pflag.Flag, value any) error {
+	fits, want := true, ""
+	switch fl.Value.Type() {
+	case "string":
+		_, fits = value.(string)
+		want = "a string in quotes"
+	case "bool":
+		_, fits = value.(bool)
+		want = "true or false"
+	case "int", "int16", "int32":
+		_, fits = value.(int64)
+		want = "an integer"
+	case "stringSlice":
+		if items, ok := stringList(value); ok {
+			return fl.Value.(pflag.SliceValue).Replace(items)
 		}
+		fits, want = false, "a list of strings"
 	}
-	return line
+	if !fits {
+		return fmt.Errorf("%s has the wrong type: want %s", fl.Name, want)
+	}
+	return fl.Value.Set(fmt.Sprint(value))
+}
+
+func stringList(value any) (items []string, ok bool) {
+	list, ok := value.([]any)
+	items = make([]string, len(list))
+	for i := 0; ok && i < len(list); i++ {
+		items[i], ok = list[i].(string)
+	}
+	return items, ok
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/storage/vfs"
+	"github.com/vtop-log/vtop/wait"
 )
 
 const (
@@ -39,12 +40,7 @@ func releaseStartReserve(dir string) error {
 // keepStartReserve creates the file as soon as the disk is not full. It returns when the file exists or ctx ends.
 func (d *daemon) keepStartReserve(ctx context.Context) {
 	name := filepath.Join(d.cfg.DataDir, startReserveName)
-	for pause := time.Duration(0); ; pause = startReserveEvery {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pause):
-		}
+	for pause := time.Duration(0); wait.Sleep(ctx, pause) == nil; pause = startReserveEvery {
 		if _, full := d.node.FullDisk(); full {
 			continue
 		}
