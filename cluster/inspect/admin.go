@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,13 +27,14 @@ type Admin struct {
 	began  time.Time
 	node   atomic.Pointer[cluster.Node]
 	status atomic.Pointer[string]
-	drills atomic.Pointer[Drills]
 	// hashing is held while the metadata is hashed.
 	hashing sync.Mutex
 	// hashTook is the duration of the last hash. differing holds the problems that WatchStates found.
 	hashTook  atomic.Int64
 	differing atomic.Pointer[[]adminapi.Problem]
-	certs     []portCertificate // not changed once the port is open
+	// certs and drills are not changed once the port is open.
+	certs  []portCertificate
+	drills Drills
 
 	mu      sync.Mutex
 	clients map[string]*adminapi.Client
@@ -148,15 +150,30 @@ func callNode[Req, Resp any](ctx context.Context, a *Admin, name vtop.NodeName, 
 	return out, err
 }
 
-// askAll calls ask for several nodes at the same time, and returns the answers and the errors.
-func askAll[T any](names []vtop.NodeName,
-	ask func(vtop.NodeName) (T, error)) (answers map[vtop.NodeName]T, errs map[vtop.NodeName]error) {
+// callNodes calls a route on several nodes at the same time, and waits for them at most as long as limit.
+func callNodes[Req, Resp any](ctx context.Context, a *Admin, names []vtop.NodeName, limit time.Duration,
+	route adminapi.Route[Req, Resp], here func(context.Context, Req) (Resp, error),
+	req Req) (map[vtop.NodeName]Resp, map[vtop.NodeName]error) {
+	return askAll(ctx, names, limit, func(ctx context.Context, name vtop.NodeName) (Resp, error) {
+		out, err := callNode(ctx, a, name, route, here, req)
+		if err != nil {
+			a.log.Debug("node did not answer", "node", name, "error", err)
+		}
+		return out, err
+	})
+}
+
+// askAll calls ask once for each distinct name, all at the same time, and returns the answers and the errors.
+func askAll[T any](ctx context.Context, names []vtop.NodeName, limit time.Duration,
+	ask func(context.Context, vtop.NodeName) (T, error)) (answers map[vtop.NodeName]T, errs map[vtop.NodeName]error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
 	answers, errs = map[vtop.NodeName]T{}, map[vtop.NodeName]error{}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for _, name := range names {
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 		wg.Go(func() {
-			answer, err := ask(name)
+			answer, err := ask(ctx, name)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
@@ -168,16 +185,6 @@ func askAll[T any](names []vtop.NodeName,
 	}
 	wg.Wait()
 	return answers, errs
-}
-
-// members returns the nodes that have not been removed.
-func members(state *fsm.State) (names []vtop.NodeName) {
-	for node := range state.Nodes() {
-		if node.State != fsm.NodeGone {
-			names = append(names, node.Name)
-		}
-	}
-	return names
 }
 
 // refusal converts an error of a lower layer into an API error with a code and a hint.

@@ -18,16 +18,15 @@ type Drills interface {
 	Inject(req adminapi.DrillRequest, wipe func() error) (*adminapi.DrillResult, error)
 }
 
-// AllowDrills lets drills inject faults into the process.
-func (a *Admin) AllowDrills(d Drills) { a.drills.Store(&d) }
+// AllowDrills lets drills inject faults into the process. Call it before the admin port opens.
+func (a *Admin) AllowDrills(d Drills) { a.drills = d }
 
 func (a *Admin) runDrill(_ context.Context, n *cluster.Node, req adminapi.DrillRequest) (*adminapi.DrillResult, error) {
 	if req.Node != string(n.Self()) {
 		return nil, adminapi.Errorf(adminapi.CodeInvalid,
 			"node %s received a request for %s: the admin address is in use by the wrong node", n.Self(), req.Node)
 	}
-	d := a.drills.Load()
-	if d == nil {
+	if a.drills == nil {
 		return nil, adminapi.Errorf(adminapi.CodeNotAllowed,
 			"node %s was started without --allow-drills: it does not %s itself", n.Self(), req.Fault).
 			WithHint("start it with --allow-drills (as vtopd dev does), or run a drill that works without it: " +
@@ -44,12 +43,12 @@ func (a *Admin) runDrill(_ context.Context, n *cluster.Node, req adminapi.DrillR
 		}
 		wipe = func() error { return n.WipeReplica(r.ID) }
 	}
-	a.log.Warn("a drill injects a fault into this process", "fault", req.Fault, "returns_by", (*d).ReturnsBy())
-	out, err := (*d).Inject(req, wipe)
+	a.log.Warn("a drill injects a fault into this process", "fault", req.Fault, "returns_by", a.drills.ReturnsBy())
+	out, err := a.drills.Inject(req, wipe)
 	if err != nil {
 		return nil, err
 	}
 	out.Node, out.Fault, out.Incarnation, out.ReturnsBy = req.Node, req.Fault, uint64(n.Identity().Incarnation),
-		(*d).ReturnsBy()
+		a.drills.ReturnsBy()
 	return out, nil
 }

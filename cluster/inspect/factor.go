@@ -50,7 +50,7 @@ func (p *picture) setFactor(ctx context.Context, name string, factor int) error 
 		}
 		changes = append(changes, change{
 			r: r.ID,
-			make: func(r *fsm.Range) (fsm.RangeTarget, error) {
+			make: func(r *fsm.Range, _ string) (fsm.RangeTarget, error) {
 				return fsm.RangeTarget{Nodes: r.Target, Factor: int32(factor), Transfer: by}, nil
 			},
 			end: func(err error) { refused = cmp.Or(refused, refusal(err)) },
@@ -118,12 +118,4 @@ func (p *picture) whyChanging(r *fsm.Range, stuck []adminapi.Reason) string {
 
 func sameNodes(a, b []vtop.NodeName) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
-}
-
-func nodeNames(nodes []vtop.NodeName) []string {
-	out := make([]string, len(nodes))
-	for i, n := range nodes {
-		out[i] = string(n)
-	}
-	return out
 }

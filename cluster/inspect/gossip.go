@@ -1,7 +1,9 @@
 package inspect
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -13,12 +15,8 @@ import (
 
 const kindGossipBlocked = "gossip_blocked"
 
-func localGossip(faults []meta.GossipFault) []adminapi.LocalGossipFault {
-	out := make([]adminapi.LocalGossipFault, len(faults))
-	for i, f := range faults {
-		out[i] = adminapi.LocalGossipFault{Node: string(f.Node), Address: f.Address, UDP: f.UDP, TCP: f.TCP, Reason: f.Reason}
-	}
-	return out
+func localGossipFault(f meta.GossipFault) adminapi.LocalGossipFault {
+	return adminapi.LocalGossipFault{Node: string(f.Node), Address: f.Address, UDP: f.UDP, TCP: f.TCP, Reason: f.Reason}
 }
 
 // gossipPath is a gossip port that one node can't reach.
@@ -71,15 +69,9 @@ func blockedNode(paths []gossipPath) string {
 			}
 		}
 	}
-	best := ""
-	for node := range others {
-		switch more := len(others[node]) - len(others[best]); {
-		case best == "", more > 0, more == 0 && unreached[node] > unreached[best],
-			more == 0 && unreached[node] == unreached[best] && node < best:
-			best = node
-		}
-	}
-	return best
+	return slices.MaxFunc(slices.Sorted(maps.Keys(others)), func(a, b string) int {
+		return cmp.Or(len(others[a])-len(others[b]), unreached[a]-unreached[b])
+	})
 }
 
 // gossipProblem describes the failures of other nodes to reach node. If there are no such failures, it

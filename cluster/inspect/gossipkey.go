@@ -51,9 +51,7 @@ func rotateKey(ctx context.Context, names []vtop.NodeName,
 	slices.Sort(names)
 	out := &adminapi.GossipRotation{Done: true, Nodes: make([]adminapi.GossipKeyState, len(names))}
 	for _, step := range []meta.KeyStep{meta.KeyAdd, meta.KeyUse, meta.KeyRetire} {
-		_, errs := askAll(names, func(name vtop.NodeName) (adminapi.None, error) {
-			ctx, cancel := context.WithTimeout(ctx, keyStepTimeout)
-			defer cancel()
+		_, errs := askAll(ctx, names, keyStepTimeout, func(ctx context.Context, name vtop.NodeName) (adminapi.None, error) {
 			return adminapi.None{}, take(ctx, name, string(step))
 		})
 		for i, name := range names {

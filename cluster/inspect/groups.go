@@ -1,9 +1,9 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"time"
 
@@ -20,11 +20,8 @@ const stateUnknown = "unknown"
 // listGroups gets the state of each group from its coordinator, and everything else from the metadata.
 func (a *Admin) listGroups(ctx context.Context, n *cluster.Node, _ adminapi.None) ([]adminapi.Group, error) {
 	state := n.State()
-	holders := map[vtop.NodeName]bool{}
-	for c := range state.Coordinators() {
-		holders[c.Holder] = true
-	}
-	states := a.groupStates(ctx, slices.Collect(maps.Keys(holders)))
+	holders := convert(slices.Collect(state.Coordinators()), func(c *fsm.Coordinator) vtop.NodeName { return c.Holder })
+	states := a.groupStates(ctx, holders...)
 	var out []adminapi.Group
 	for g := range state.Groups() {
 		out = append(out, describeGroup(state, g, states))
@@ -34,18 +31,16 @@ func (a *Admin) listGroups(ctx context.Context, n *cluster.Node, _ adminapi.None
 
 // groupStates asks coordinators for the states of their groups. A coordinator that does not respond has no
 // entry.
-func (a *Admin) groupStates(ctx context.Context, coordinators []vtop.NodeName) map[vtop.NodeName]map[string]string {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	out, errs := askAll(coordinators, func(name vtop.NodeName) (map[string]string, error) {
-		groups, err := callNode(ctx, a, name, adminapi.ListLocalGroups, whenReady(a, localGroups), adminapi.None{})
-		states := make(map[string]string, len(groups))
+func (a *Admin) groupStates(ctx context.Context, coordinators ...vtop.NodeName) map[vtop.NodeName]map[string]string {
+	listed, _ := callNodes(ctx, a, coordinators, askTimeout, adminapi.ListLocalGroups, whenReady(a, localGroups),
+		adminapi.None{})
+	out := map[vtop.NodeName]map[string]string{}
+	for name, groups := range listed {
+		out[name] = map[string]string{}
 		for _, g := range groups {
-			states[g.Group] = g.State
+			out[name][g.Group] = g.State
 		}
-		return states, err
-	})
-	a.logFailedCalls(errs)
+	}
 	return out
 }
 
@@ -55,38 +50,18 @@ func localGroups(_ context.Context, n *cluster.Node, _ adminapi.None) ([]adminap
 		return nil, groupRefusal(err)
 	}
 	listed, err := groups.List()
-	if err != nil {
-		return nil, groupRefusal(err)
-	}
-	out := []adminapi.LocalGroup{}
-	for _, l := range listed {
-		out = append(out, adminapi.LocalGroup{Group: l.ID, State: l.State})
-	}
-	return out, nil
+	return convert(listed, func(l group.Listed) adminapi.LocalGroup {
+		return adminapi.LocalGroup{Group: l.ID, State: l.State}
+	}), groupRefusal(err)
 }
 
 func describeGroup(state *fsm.State, g *fsm.Group, states map[vtop.NodeName]map[string]string) adminapi.Group {
 	c := state.Coordinator(g.Slot)
-	out := adminapi.Group{
-		Group: g.ID, Kind: g.Kind.String(), State: stateUnknown, Epoch: g.Epoch, Members: g.Members, Offsets: g.Offsets,
+	return adminapi.Group{
+		Group: g.ID, Kind: g.Kind.String(), State: cmp.Or(states[c.Holder][g.ID], stateUnknown), Epoch: g.Epoch,
+		Members: g.Members, Offsets: g.Offsets, EmptySince: timeOf(g.EmptySince),
 		Coordinator: string(c.Holder), Slot: int32(g.Slot), CoordinatorEpoch: int32(c.Epoch),
 	}
-	if now, ok := states[c.Holder][g.ID]; ok {
-		out.State = now
-	}
-	if g.EmptySince != 0 {
-		out.EmptySince = time.UnixMilli(g.EmptySince).UTC()
-	}
-	return out
-}
-
-func groupNamed(state *fsm.State, id string) (*fsm.Group, error) {
-	g, ok := state.Group(id)
-	if !ok {
-		return nil, adminapi.Errorf(adminapi.CodeNotFound, "group %q not found", id).
-			WithHint("vtopctl group list shows the groups")
-	}
-	return g, nil
 }
 
 func (a *Admin) getGroup(ctx context.Context, n *cluster.Node,
@@ -100,7 +75,7 @@ func (a *Admin) getGroup(ctx context.Context, n *cluster.Node,
 	if err != nil {
 		return nil, err
 	}
-	return p.group(g, a.groupStates(ctx, []vtop.NodeName{p.state.Coordinator(g.Slot).Holder})), nil
+	return p.group(g, a.groupStates(ctx, p.state.Coordinator(g.Slot).Holder)), nil
 }
 
 func (p *picture) group(g *fsm.Group, states map[vtop.NodeName]map[string]string) *adminapi.GroupDetail {
@@ -125,13 +100,7 @@ func (p *picture) group(g *fsm.Group, states map[vtop.NodeName]map[string]string
 	return out
 }
 
-func (p *picture) rangeNames(ranges []vtop.Range) []string {
-	out := make([]string, len(ranges))
-	for i, r := range ranges {
-		out[i] = p.state.RangeName(r)
-	}
-	return out
-}
+func (p *picture) rangeNames(ranges []vtop.Range) []string { return convert(ranges, p.state.RangeName) }
 
 func (p *picture) groupOffset(o *fsm.GroupOffset, member string) adminapi.GroupOffset {
 	out := adminapi.GroupOffset{

@@ -93,7 +93,7 @@ func TestResets(t *testing.T) {
 	p.ranges["n1"][lines].HighWatermark, p.ranges["n1"][lines].LogStart = 100, 20
 	asked := 0
 	answer := map[vtop.Range]int64{lines: 70}
-	times := func(*fsm.Topic) map[vtop.Range]int64 { asked++; return answer }
+	times := func([]*fsm.Range) map[vtop.Range]int64 { asked++; return answer }
 	for _, row := range []struct {
 		name  string
 		req   adminapi.ResetRequest

@@ -3,21 +3,20 @@ package inspect
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/controller"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/adminapi"
+	"github.com/vtop-log/vtop/wait"
 )
-
-func (a *Admin) logFailedCalls(errs map[vtop.NodeName]error) {
-	for name, err := range errs {
-		a.log.Debug("node did not answer", "node", name, "error", err)
-	}
-}
 
 func (p *picture) listLeases(_ context.Context, req adminapi.OfTopic) (out []adminapi.Lease, _ error) {
 	if req.Topic != "" {
@@ -31,15 +30,6 @@ func (p *picture) listLeases(_ context.Context, req adminapi.OfTopic) (out []adm
 		out = append(out, p.leasesOf(t)...)
 	}
 	return out, nil
-}
-
-func topicNamed(state *fsm.State, name string) (*fsm.Topic, error) {
-	t, ok := state.TopicByName(name)
-	if !ok {
-		return nil, adminapi.Errorf(adminapi.CodeNotFound, "topic %q not found", name).
-			WithHint("vtopctl topic list shows the topics")
-	}
-	return t, nil
 }
 
 func (p *picture) leasesOf(t *fsm.Topic) []adminapi.Lease {
@@ -85,16 +75,14 @@ func (p *picture) leader(r *fsm.Range) *adminapi.LocalRange {
 func (p *picture) stateOf(r *fsm.Range, leader *adminapi.LocalRange) (state, reason string) {
 	holder := r.Lease.Holder
 	switch {
-	case holder == "" && p.stuck[r.ID] != "":
-		return "unavailable", p.stuck[r.ID]
-	case holder == "":
-		return "none", "no holder yet"
 	case leader != nil && leader.Role == "leading":
 		return "serving", ""
 	case leader != nil:
 		return "promoting", leader.Reason
 	case p.stuck[r.ID] != "":
 		return "unavailable", p.stuck[r.ID]
+	case holder == "":
+		return "none", "no holder yet"
 	case p.locals[holder] == nil:
 		return "unavailable", fmt.Sprintf("its lease holder %s does not respond", holder)
 	}
@@ -115,14 +103,9 @@ func (p *picture) replicas(r *fsm.Range, leader *adminapi.LocalRange, logEnd int
 	}
 	reps := slices.Clone(r.Replicas)
 	slices.SortStableFunc(reps, func(a, b fsm.Replica) int { return order(a) - order(b) })
-	out := make([]adminapi.Replica, 0, len(reps))
-	made := map[vtop.ReplicaID]bool{}
-	for _, rep := range reps {
-		made[rep.ID] = true
-		out = append(out, p.replica(r, rep, leader, logEnd))
-	}
+	out := convert(reps, func(rep fsm.Replica) adminapi.Replica { return p.replica(r, rep, leader, logEnd) })
 	for j := range p.state.ActiveRepairs(r.ID) {
-		if j.Replica == 0 || !made[j.Replica] {
+		if _, exists := r.Replica(j.Replica); !exists {
 			out = append(out, adminapi.Replica{
 				Node: string(j.Destination), Role: fsm.Learner.String(), State: stateReceiving, ReplicaID: uint64(j.Replica),
 				LogEnd: adminapi.Unknown, DurableEnd: adminapi.Unknown, Lag: adminapi.Unknown, Reason: repairReason(j),
@@ -166,14 +149,22 @@ func (p *picture) replica(r *fsm.Range, rep fsm.Replica, leader *adminapi.LocalR
 			out.State = "damaged"
 		}
 	}
-	if out.State == "following" && leader != nil {
-		for _, fl := range leader.Followers {
-			if fl.ReplicaID == out.ReplicaID && fl.State != "" {
-				out.State, out.Reason = fl.State, fl.Reason
+	if fl, ok := follower(leader, rep); ok && out.State == "following" && fl.State != "" {
+		out.State, out.Reason = fl.State, fl.Reason
+	}
+	return out
+}
+
+// follower returns what a leader, which may be nil, reports about another replica.
+func follower(leader *adminapi.LocalRange, rep fsm.Replica) (adminapi.LocalReplica, bool) {
+	if leader != nil {
+		for _, f := range leader.Followers {
+			if f.ReplicaID == uint64(rep.ID) {
+				return f, true
 			}
 		}
 	}
-	return out
+	return adminapi.LocalReplica{}, false
 }
 
 func (p *picture) getLease(_ context.Context, req adminapi.RangeRequest) (*adminapi.LeaseDetail, error) {
@@ -199,10 +190,7 @@ func (p *picture) leaseDetail(t *fsm.Topic, r *fsm.Range) *adminapi.LeaseDetail 
 	out := &adminapi.LeaseDetail{
 		Lease: p.lease(t, r), TopicID: t.ID.String(), Incarnation: uint64(r.Lease.Incarnation),
 		Why: r.GrantReason, TimeLeftMS: adminapi.Unknown, ConfigVersion: r.ConfigVersion,
-		Epochs: []adminapi.EpochStart{},
-	}
-	if r.GrantedAt != 0 {
-		out.Since = time.UnixMilli(r.GrantedAt).UTC()
+		Since: timeOf(r.GrantedAt), Changes: changesOf(r), Epochs: []adminapi.EpochStart{},
 	}
 	if leader := p.leader(r); leader != nil {
 		out.TimeLeftMS = leader.TimeLeftMS
@@ -216,7 +204,6 @@ func (p *picture) leaseDetail(t *fsm.Topic, r *fsm.Range) *adminapi.LeaseDetail 
 			Reason: l.Reason, At: time.UnixMilli(l.At).UTC(),
 		})
 	}
-	out.Changes = changesOf(r)
 	return out
 }
 
@@ -235,12 +222,9 @@ func changesOf(r *fsm.Range) []adminapi.LeaseChange {
 	out := []adminapi.LeaseChange{}
 	for _, c := range slices.Backward(r.Changes) {
 		change := adminapi.LeaseChange{Epoch: int32(c.Epoch), Holder: string(c.Holder), Why: c.Event.String(),
-			Start: adminapi.Unknown}
+			At: timeOf(c.At), Start: adminapi.Unknown}
 		if c.Reason != "" {
 			change.Why += ": " + c.Reason
-		}
-		if c.At != 0 {
-			change.At = time.UnixMilli(c.At).UTC()
 		}
 		if start, ok := starts[c.Epoch]; ok {
 			change.Start = int64(start)
@@ -248,19 +232,6 @@ func changesOf(r *fsm.Range) []adminapi.LeaseChange {
 		out = append(out, change)
 	}
 	return out
-}
-
-func rangeNamed(state *fsm.State, req adminapi.RangeRequest) (*fsm.Topic, *fsm.Range, error) {
-	t, err := topicNamed(state, req.Topic)
-	if err != nil {
-		return nil, nil, err
-	}
-	r, ok := state.Range(vtop.Range{Topic: t.ID, Index: req.Range})
-	if !ok {
-		return nil, nil, adminapi.Errorf(adminapi.CodeNotFound, "topic %q has ranges 0 to %d, not %d", t.Name, t.Ranges-1,
-			req.Range)
-	}
-	return t, r, nil
 }
 
 // transferLease returns once the new holder is serving, or with an error if it does not start in time.
@@ -276,8 +247,6 @@ func (a *Admin) transferLease(ctx context.Context, n *cluster.Node,
 	if err != nil {
 		return nil, transferRefusal(err, n.State().RangeName(r.ID))
 	}
-	ticker := time.NewTicker(10 * time.Millisecond)
-	defer ticker.Stop()
 	for {
 		if now, ok := n.State().Range(r.ID); ok && (now.LastEpoch > epoch || now.Lease.Epoch == epoch && now.Started) {
 			detail, err := a.look(ctx, n, adminapi.LocalRequest{Topics: req.Topic}).getLease(ctx, req.RangeRequest)
@@ -285,19 +254,28 @@ func (a *Admin) transferLease(ctx context.Context, n *cluster.Node,
 				return detail, nil
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, 10*time.Millisecond) != nil {
 			return nil, adminapi.Errorf(adminapi.CodeTimeout, "%s holds the lease under epoch %d but does not serve yet",
 				req.To, epoch).
 				WithHint("vtopctl lease show %s/%d shows the reason", req.Topic, req.Range)
-		case <-ticker.C:
 		}
 	}
 }
 
-// propose commits a command and updates the picture to the resulting metadata.
-func (p *picture) propose(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
-	out, err := p.node.Propose(ctx, cmd)
-	p.state = p.node.State()
-	return out, err
+// transferRefusal explains why a lease did not move. The text is the same on the Raft leader and on a node that
+// forwarded the request.
+func transferRefusal(err error, name string) error {
+	var refused *controller.TransferError
+	var peer *transport.PeerError
+	var text string
+	switch {
+	case errors.As(err, &refused):
+		text = refused.Error()
+	case errors.As(err, &peer) && errors.Is(peer, transport.ErrInvalid):
+		text = strings.TrimPrefix(peer.Message, transport.ErrInvalid.Error()+": ")
+	default:
+		return refusal(err)
+	}
+	return adminapi.Errorf(adminapi.CodeConflict, "%s", text).
+		WithHint("vtopctl lease show %s shows which nodes have a healthy voter", name)
 }

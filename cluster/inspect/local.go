@@ -17,16 +17,6 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// kindDamaged is the problem of a replica with a damaged sealed segment. A node reports the range as the
-// subject, and the status appends the node.
-const kindDamaged = "segment_damaged"
-
-// kindOpening is the problem of a node that has not opened all its replicas within openingGrace after its start.
-const (
-	kindOpening  = "replicas_opening"
-	openingGrace = 5 * time.Second
-)
-
 // local returns the state that only this node knows.
 func (a *Admin) local(_ context.Context, req adminapi.LocalRequest) (*adminapi.Local, error) {
 	uptime := time.Since(a.began).Milliseconds()
@@ -38,21 +28,14 @@ func (a *Admin) local(_ context.Context, req adminapi.LocalRequest) (*adminapi.L
 	out := &adminapi.Local{
 		Node: string(self.Name), StorageID: self.Storage.String(), Generation: self.Generation, UptimeMS: uptime,
 		RaftLeader:   n.IsRaftLeader(),
-		GossipFaults: localGossip(n.GossipFaults()),
+		GossipFaults: convert(n.GossipFaults(), localGossipFault),
 		Stuck:        adminapi.GroupRanges(n.Stuck()),
 	}
 	if err := n.Ready(); err != nil {
 		out.Reason = err.Error()
 	}
-	if d := a.drills.Load(); d != nil {
-		out.Drills = &adminapi.LocalDrills{ReturnsBy: (*d).ReturnsBy()}
-	}
-	out.Problems = append(out.Problems, a.CertificateProblems(time.Now())...)
-	if doubt := n.ClockDoubt(); doubt != nil {
-		out.Problems = append(out.Problems, clockProblem(doubt))
-	}
-	if err := n.JournalFailure(); err != nil {
-		out.Problems = append(out.Problems, journalProblem(err))
+	if a.drills != nil {
+		out.Drills = &adminapi.LocalDrills{ReturnsBy: a.drills.ReturnsBy()}
 	}
 	if d, full := n.FullDisk(); full {
 		out.FullDisk = &adminapi.LocalFullDisk{Path: d.Path, FreeBytes: d.Free, NeededBytes: d.Reserve,
@@ -63,62 +46,15 @@ func (a *Admin) local(_ context.Context, req adminapi.LocalRequest) (*adminapi.L
 		out.Verdicts = append(out.Verdicts, verdictOf(n, node.Name))
 	}
 	if out.RaftLeader {
-		out.Healing = localHealing(n.Healing())
+		h := n.Healing()
+		out.Healing = &adminapi.LocalHealing{Limit: h.Limit, Stuck: adminapi.GroupRanges(h.Stuck)}
 		if found := a.differing.Load(); found != nil {
 			out.ClusterProblems = *found
 		}
 	}
 	out.Ranges, out.Leases = localRanges(n, state, req)
-	out.Problems = append(out.Problems, compactionProblems(state, n.Engine().Compactor.Stuck())...)
-	replicas := n.Replicas()
-	out.Problems = append(out.Problems, openingProblems(state, replicas, time.Since(a.began))...)
-	for _, info := range replicas {
-		if problem, ok := problemOf(state, info); ok {
-			out.Problems = append(out.Problems, problem)
-		}
-	}
+	out.Problems = a.localProblems(n, state)
 	return out, nil
-}
-
-// openingProblems returns one problem for all replicas that are still not open (I12).
-func openingProblems(state *fsm.State, replicas []storage.ReplicaInfo, uptime time.Duration) []adminapi.Problem {
-	var opening []vtop.Range
-	for _, info := range replicas {
-		if info.State == storage.StateOpening {
-			opening = append(opening, info.Range)
-		}
-	}
-	if len(opening) == 0 || uptime < openingGrace {
-		return nil
-	}
-	return []adminapi.Problem{{
-		Kind: kindOpening, Subject: counted(len(opening), "replica"),
-		Message: "still opening since the node started; the first is " + state.RangeName(opening[0]),
-		Hint:    "a replica cannot vote until it is open. If the number does not fall, check the disk and the kernel log",
-	}}
-}
-
-// problemOf returns the problem of a replica that cannot serve some or all of its records.
-func problemOf(state *fsm.State, info storage.ReplicaInfo) (adminapi.Problem, bool) {
-	problem := adminapi.Problem{Message: info.Reason}
-	switch info.State {
-	case storage.StateQuarantined:
-		problem.Kind = kindQuarantined
-		problem.Hint = "the replica was not modified and serves nothing: keep its directory, and compare it with " +
-			"the other replicas"
-	case storage.StateHoles:
-		problem.Kind = kindDamaged
-		problem.Hint = "the replica keeps its vote, but does not serve that segment until a repair has copied it " +
-			"from another replica. If all replicas are damaged, restore the file from a backup and run vtopctl scrub"
-	case storage.StateFailed:
-		problem.Kind = kindFailed
-		problem.Hint = "the replica is reopened automatically with backoff, and then catches up; check the disk " +
-			"and the kernel log of its node"
-	default:
-		return adminapi.Problem{}, false
-	}
-	problem.Subject = state.RangeName(info.Range)
-	return problem, true
 }
 
 func verdictOf(n *cluster.Node, name vtop.NodeName) adminapi.LocalVerdict {
@@ -225,8 +161,8 @@ func (a *Admin) listSegments(ctx context.Context, n *cluster.Node,
 		return nil, adminapi.Errorf(adminapi.CodeUnavailable, "%s/%d currently has no leader", req.Topic, req.Range).
 			WithHint("choose a replica with --node NODE")
 	}
-	if _, ok := n.State().Node(node); !ok {
-		return nil, noNode(node)
+	if _, err := nodeNamed(n.State(), string(node)); err != nil {
+		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -265,11 +201,4 @@ func localSegments(_ context.Context, n *cluster.Node, req adminapi.RangeRequest
 		out = append(out, seg)
 	}
 	return out, nil
-}
-
-func journalProblem(err error) adminapi.Problem {
-	return adminapi.Problem{
-		Kind: "journal_failing", Subject: "write journal", Message: err.Error() + "; small writes may be slower",
-		Hint: "check the disk of --journal-dir, or stop the node with SIGTERM and start it with a directory that works",
-	}
 }

@@ -21,87 +21,71 @@ func desc(name, help string, labels ...string) *prometheus.Desc {
 }
 
 var (
-	descReady  = desc("ready", "1 if the node has joined and caught up with the metadata.")
 	descRanges = desc("ranges", "Replicas on this node, by role.", "role")
-	descUnder  = desc("ranges_under_replicated",
-		"Ranges led by this node with a voter that is lost, offline or behind the high watermark.")
-	descWaiting       = desc("batches_waiting", "Batches waiting to be acknowledged.")
-	descAppends       = desc("batches_appended_total", "Batches appended as leader.")
-	descSent          = desc("replication_sent_bytes_total", "Bytes sent to followers.")
-	descCuts          = desc("log_cuts_total", "Truncations of logs that diverged from the leader.")
-	descResets        = desc("log_resets_total", "Logs restarted empty at the leader's log start.")
-	descStorageFailed = desc("storage_failures_total", "Writes and syncs that failed.")
-	descNoSpace       = desc("batches_refused_no_space_total", "Batches refused because the disk is under its reserve.")
-	descRebuilds      = desc("replication_rebuilds_total",
-		"Replication connections torn down because a replica made no progress.")
-	descStalled = desc("disk_stalled_seconds", "Age of the oldest unfinished disk write.")
-	descFailing = desc("disk_failing", "1 if the last test write to the disk failed.")
-	descClock   = desc("clock_differs",
-		"1 while time-based retention is suspended because the Raft voters do not confirm the wall clock.")
-	descTimeLeft = desc("lease_time_left_seconds",
-		"Time until the leases of this node expire unless the Raft leader renews them.")
-	descRaftLeader = desc("raft_leader", "1 if this node is the Raft leader.")
-	descRaft       = desc("raft", "Statistics of the Raft library, by name.", "name")
-	descLeases     = desc("leases", "Leases held by this node, according to the applied metadata.")
-	descLost       = desc("replicas_lost", "Replicas in the cluster that may have lost data.")
-	descPending    = desc("nodes_pending", "Unregistered data directories that claim the name of a registered node.")
-	descApplied    = desc("metadata_applied_index", "Raft index of the applied state.")
-
-	descLeaderless  = desc("ranges_without_leader", "Ranges of the cluster that have no serving leader in the metadata.")
-	descNoFollower  = desc("ranges_follower_missing", "Ranges led by this node with a voter that is not following.")
-	descDiskFree    = desc("disk_free_bytes", "Free space on the data disk.")
-	descDiskReserve = desc("disk_reserve_bytes", "The node rejects records when less than this is free.")
+	descRaft   = desc("raft", "Statistics of the Raft library, by name.", "name")
 )
+
+// scrape receives the samples of one scrape.
+type scrape chan<- prometheus.Metric
+
+func (s scrape) gauge(name string, v float64, help string) {
+	s <- prometheus.MustNewConstMetric(desc(name, help), prometheus.GaugeValue, v)
+}
+
+func (s scrape) counter(name string, v uint64, help string) {
+	s <- prometheus.MustNewConstMetric(desc(name, help), prometheus.CounterValue, float64(v))
+}
 
 // Describe implements prometheus.Collector.
 func (c *Collector) Describe(ch chan<- *prometheus.Desc) { prometheus.DescribeByCollect(c, ch) }
 
 // Collect implements prometheus.Collector.
 func (c *Collector) Collect(ch chan<- prometheus.Metric) {
-	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
-		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
-	}
-	count := func(d *prometheus.Desc, v uint64) {
-		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(v))
-	}
-	gauge(descReady, truth(c.node.Ready() == nil))
+	out := scrape(ch)
+	out.gauge("ready", truth(c.node.Ready() == nil), "1 if the node has joined and caught up with the metadata.")
 	if c.node.Ready() == nil {
 		m := c.node.Engine().Metrics()
 		for role, n := range map[string]int{"leading": m.Leading, "following": m.Following, "promoting": m.Promoting,
 			"lost": m.Lost, "failed": m.Failed} {
-			gauge(descRanges, float64(n), role)
+			out <- prometheus.MustNewConstMetric(descRanges, prometheus.GaugeValue, float64(n), role)
 		}
-		gauge(descUnder, float64(m.UnderReplicated))
-		gauge(descNoFollower, float64(m.FollowerMissing))
-		gauge(descWaiting, float64(m.Waiting))
-		count(descAppends, m.Appends)
-		count(descSent, m.SentBytes)
-		count(descCuts, m.Cuts)
-		count(descResets, m.Resets)
-		count(descStorageFailed, m.StorageFailures)
-		count(descNoSpace, m.NoSpace)
-		count(descRebuilds, m.Rebuilds)
-		c.collectCompaction(gauge, count)
+		out.gauge("ranges_under_replicated", float64(m.UnderReplicated),
+			"Ranges led by this node with a voter that is lost, offline or behind the high watermark.")
+		out.gauge("ranges_follower_missing", float64(m.FollowerMissing),
+			"Ranges led by this node with a voter that is not following.")
+		out.gauge("batches_waiting", float64(m.Waiting), "Batches waiting to be acknowledged.")
+		out.counter("batches_appended_total", m.Appends, "Batches appended as leader.")
+		out.counter("replication_sent_bytes_total", m.SentBytes, "Bytes sent to followers.")
+		out.counter("log_cuts_total", m.Cuts, "Truncations of logs that diverged from the leader.")
+		out.counter("log_resets_total", m.Resets, "Logs restarted empty at the leader's log start.")
+		out.counter("storage_failures_total", m.StorageFailures, "Writes and syncs that failed.")
+		out.counter("batches_refused_no_space_total", m.NoSpace,
+			"Batches refused because the disk is under its reserve.")
+		out.counter("replication_rebuilds_total", m.Rebuilds,
+			"Replication connections torn down because a replica made no progress.")
+		c.collectCompaction(out)
 	}
-	c.collectGroups(gauge, count)
+	c.collectGroups(out)
 	stalled, failing := c.node.Disk()
-	gauge(descStalled, stalled.Seconds())
-	gauge(descFailing, truth(failing))
+	out.gauge("disk_stalled_seconds", stalled.Seconds(), "Age of the oldest unfinished disk write.")
+	out.gauge("disk_failing", truth(failing), "1 if the last test write to the disk failed.")
 	free, reserve := c.node.DiskSpace()
-	gauge(descDiskFree, float64(free))
-	gauge(descDiskReserve, float64(reserve))
-	gauge(descClock, truth(c.node.ClockDoubt() != nil))
-	gauge(descTimeLeft, max(0, c.node.TimeLeft().Seconds()))
-	gauge(descRaftLeader, truth(c.node.IsRaftLeader()))
+	out.gauge("disk_free_bytes", float64(free), "Free space on the data disk.")
+	out.gauge("disk_reserve_bytes", float64(reserve), "The node rejects records when less than this is free.")
+	out.gauge("clock_differs", truth(c.node.ClockDoubt() != nil),
+		"1 while time-based retention is suspended because the Raft voters do not confirm the wall clock.")
+	out.gauge("lease_time_left_seconds", max(0, c.node.TimeLeft().Seconds()),
+		"Time until the leases of this node expire unless the Raft leader renews them.")
+	out.gauge("raft_leader", truth(c.node.IsRaftLeader()), "1 if this node is the Raft leader.")
 	for name, text := range c.node.RaftStats() {
 		if v, err := strconv.ParseFloat(text, 64); err == nil {
-			gauge(descRaft, v, name)
+			out <- prometheus.MustNewConstMetric(descRaft, prometheus.GaugeValue, v, name)
 		}
 	}
-	c.collectState(c.node.State(), gauge)
+	c.collectState(c.node.State(), out)
 }
 
-func (c *Collector) collectState(state *fsm.State, gauge func(*prometheus.Desc, float64, ...string)) {
+func (c *Collector) collectState(state *fsm.State, out scrape) {
 	leases, lost, pending, leaderless := 0, 0, 0, 0
 	for r := range state.Ranges() {
 		if r.Lease.Holder == c.node.Self() {
@@ -121,11 +105,13 @@ func (c *Collector) collectState(state *fsm.State, gauge func(*prometheus.Desc, 
 			pending++
 		}
 	}
-	gauge(descLeases, float64(leases))
-	gauge(descLost, float64(lost))
-	gauge(descLeaderless, float64(leaderless))
-	gauge(descPending, float64(pending))
-	gauge(descApplied, float64(state.Index()))
+	out.gauge("leases", float64(leases), "Leases held by this node, according to the applied metadata.")
+	out.gauge("replicas_lost", float64(lost), "Replicas in the cluster that may have lost data.")
+	out.gauge("ranges_without_leader", float64(leaderless),
+		"Ranges of the cluster that have no serving leader in the metadata.")
+	out.gauge("nodes_pending", float64(pending),
+		"Unregistered data directories that claim the name of a registered node.")
+	out.gauge("metadata_applied_index", float64(state.Index()), "Raft index of the applied state.")
 }
 
 func truth(b bool) float64 {
@@ -133,4 +119,38 @@ func truth(b bool) float64 {
 		return 1
 	}
 	return 0
+}
+
+// collectGroups collects the metrics of this node's group coordinator.
+func (c *Collector) collectGroups(out scrape) {
+	groups, err := c.node.Groups()
+	if err != nil {
+		return
+	}
+	s := groups.Stats()
+	out.gauge("group_coordinator_slots", float64(s.Slots),
+		"Slots of consumer groups that this node coordinates, of 64 in the cluster.")
+	out.gauge("groups_in_memory", float64(s.Groups),
+		"Consumer groups that this node has in memory: those with members, and those in use.")
+	out.gauge("group_member_bytes", float64(s.MemberBytes),
+		"Bytes of subscriptions and assignments of the members of classic groups in memory.")
+	out.gauge("group_changes_waiting", float64(s.Waiting),
+		"Consumer group changes (commits, members) waiting to be committed to the metadata log.")
+	out.counter("group_entries_total", s.Entries,
+		"Entries of the metadata log proposed for consumer groups by this node.")
+	out.counter("group_changes_total", s.Changes, "Consumer group changes proposed by this node and applied.")
+	out.counter("group_commits_total", s.Commits, "Offset commits acknowledged.")
+	out.counter("group_offsets_expired_total", s.Expired, "Committed offsets of empty groups that expired.")
+	out.counter("group_generations_total", s.Generations, "Completed rebalances of classic groups with members.")
+}
+
+func (c *Collector) collectCompaction(out scrape) {
+	m := c.node.Engine().Compactor.Metrics()
+	out.counter("compaction_saved_bytes_total", m.SavedBytes, "Bytes that compaction has freed on this node.")
+	out.counter("compaction_passes_total", m.Passes, "Compaction passes completed as leader.")
+	out.counter("compaction_segments_computed_total", m.Computed, "Compacted segments that this node computed.")
+	out.counter("compaction_segments_copied_total", m.Copied,
+		"Segments of compacted ranges that this node copied instead of computing them.")
+	out.gauge("compaction_running", float64(m.Running), "Compaction passes that this node is leading.")
+	out.gauge("compaction_stuck", float64(m.Stuck), "Ranges whose compaction keeps failing on this node.")
 }

@@ -14,14 +14,6 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// answers returns a replica's report on itself, or nil if its node did not respond or has a different replica.
-func (p *picture) answers(r *fsm.Range, rep fsm.Replica) *adminapi.LocalRange {
-	if own := p.ranges[rep.Node][r.ID]; own != nil && own.ReplicaID == uint64(rep.ID) {
-		return own
-	}
-	return nil
-}
-
 // sites returns the nodes that may receive replicas, and the racks of all nodes.
 func (p *picture) sites() ([]placement.Site, map[vtop.NodeName]string) {
 	var out []placement.Site
@@ -57,13 +49,12 @@ func (p *picture) whyUnmovable(node vtop.NodeName) []adminapi.Reason {
 // drainNode marks a node as draining, or as active again. The Raft leader moves the leases and replicas of a draining
 // node.
 func (p *picture) drainNode(ctx context.Context, req adminapi.DrainRequest) (*adminapi.DrainResult, error) {
-	name := vtop.NodeName(req.Node)
-	n, ok := p.state.Node(name)
+	n, err := nodeNamed(p.state, req.Node)
 	switch {
-	case !ok:
-		return nil, noNode(name)
+	case err != nil:
+		return nil, err
 	case n.State == fsm.NodeGone && req.Cancel:
-		return nil, adminapi.Errorf(adminapi.CodeConflict, "node %s was removed", name).
+		return nil, adminapi.Errorf(adminapi.CodeConflict, "node %s was removed", n.Name).
 			WithHint("start vtopd with a new name and an empty directory")
 	case n.State == fsm.NodeGone || req.DryRun:
 		return p.getDrain(ctx, req.NodeRequest)
@@ -73,12 +64,12 @@ func (p *picture) drainNode(ctx context.Context, req adminapi.DrainRequest) (*ad
 		state = fsm.NodeActive
 	}
 	if n.State != state {
-		if _, err := p.propose(ctx, &fsm.UpdateNode{Name: name, State: state}); err != nil {
+		if _, err := p.propose(ctx, &fsm.UpdateNode{Name: n.Name, State: state}); err != nil {
 			return nil, refusal(err)
 		}
 	}
 	if req.Cancel {
-		if err := p.stopDrain(ctx, name); err != nil {
+		if err := p.stopDrain(ctx, n.Name); err != nil {
 			return nil, err
 		}
 	}
@@ -87,12 +78,8 @@ func (p *picture) drainNode(ctx context.Context, req adminapi.DrainRequest) (*ad
 
 // stopDrain cancels the repairs that the drain of a node started. Other repairs continue.
 func (p *picture) stopDrain(ctx context.Context, node vtop.NodeName) error {
-	var ids []fsm.RepairID
-	for j := range p.state.Repairs() {
-		if j.Active() && j.Origin == fsm.OriginDrain && j.Replace == node {
-			ids = append(ids, j.ID)
-		}
-	}
+	jobs := p.running(func(j *fsm.RepairJob) bool { return j.Origin == fsm.OriginDrain && j.Replace == node })
+	ids := convert(jobs, func(j adminapi.Repair) fsm.RepairID { return fsm.RepairID(j.ID) })
 	if len(ids) == 0 {
 		return nil
 	}
@@ -102,11 +89,11 @@ func (p *picture) stopDrain(ctx context.Context, node vtop.NodeName) error {
 }
 
 func (p *picture) getDrain(_ context.Context, req adminapi.NodeRequest) (*adminapi.DrainResult, error) {
-	name := vtop.NodeName(req.Node)
-	n, ok := p.state.Node(name)
-	if !ok {
-		return nil, noNode(name)
+	n, err := nodeNamed(p.state, req.Node)
+	if err != nil {
+		return nil, err
 	}
+	name := n.Name
 	out := &adminapi.DrainResult{Node: req.Node, State: n.State.String(), Repairs: []uint64{}, Stuck: p.whyUnmovable(name)}
 	out.LeasesLeft = count(p.state.LeasesOf(name))
 	for r := range p.state.RangesOf(name) {
@@ -124,13 +111,13 @@ func (p *picture) getDrain(_ context.Context, req adminapi.NodeRequest) (*admina
 // removeNode refuses to remove a node that still has a lease or a voter, so a removal never destroys the last
 // copy of a range (L4 in docs/faults.md).
 func (p *picture) removeNode(ctx context.Context, req adminapi.NodeRequest) (*adminapi.RemoveResult, error) {
-	name := vtop.NodeName(req.Node)
-	n, ok := p.state.Node(name)
-	if !ok {
-		return nil, noNode(name)
+	n, err := nodeNamed(p.state, req.Node)
+	if err != nil {
+		return nil, err
 	}
+	name := n.Name
 	removal := &fsm.RemoveNode{Name: name}
-	_, err := p.trial(true).propose(ctx, removal)
+	_, err = p.trial(true).propose(ctx, removal)
 	if err == nil && n.State == fsm.NodeActive && p.alive(name) {
 		return nil, adminapi.Errorf(adminapi.CodeConflict,
 			"node %s is alive and active: it could receive replicas during the removal", name).
@@ -178,19 +165,17 @@ func leftOn(state *fsm.State, node vtop.NodeName) []adminapi.Reason {
 func (p *picture) replaceNode(ctx context.Context, req adminapi.ReplaceRequest) (*adminapi.ReplaceResult, error) {
 	p = p.trial(req.DryRun)
 	node, with := vtop.NodeName(req.Node), vtop.NodeName(req.With)
-	old, ok := p.state.Node(node)
-	if !ok {
-		return nil, noNode(node)
+	old, err := nodeNamed(p.state, req.Node)
+	if err != nil {
+		return nil, err
 	}
 	out := &adminapi.ReplaceResult{Node: string(node), With: string(with), Repairs: []adminapi.Repair{}}
 	if node == with {
 		out.Admitted = true
 		if old.Pending == nil { // the command is a retry
-			for j := range p.state.RepairsTo(node) {
-				if j.Origin == fsm.OriginReplace {
-					out.Repairs = append(out.Repairs, describeRepair(j, p.alive))
-				}
-			}
+			out.Repairs = p.running(func(j *fsm.RepairJob) bool {
+				return j.Destination == node && j.Origin == fsm.OriginReplace
+			})
 			if len(out.Repairs) > 0 {
 				return out, nil
 			}
@@ -204,7 +189,6 @@ func (p *picture) replaceNode(ctx context.Context, req adminapi.ReplaceRequest) 
 	if refused := p.state.TakesNewReplica(with); refused != nil {
 		return nil, repairRefusal(refused)
 	}
-	var err error
 	if out.Repairs, _, err = p.carryOut(ctx, p.takeovers(node, with)); err != nil {
 		return nil, err
 	}
@@ -313,7 +297,7 @@ func (p *picture) takeovers(node, with vtop.NodeName) (out []request) {
 		if !slices.Contains(r.Target, node) || has && len(r.Target) > int(r.Factor) {
 			continue // the drain removes this replica without a replacement
 		}
-		w := request{r: r, node: with, place: place{replaces: node}, by: fsm.Transfer{
+		w := request{r: r, node: with, replaces: node, by: fsm.Transfer{
 			Origin: fsm.OriginReplace, Reason: fmt.Sprintf("%s replaces %s", with, node),
 		}}
 		if has {

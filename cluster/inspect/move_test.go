@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster/controller"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -218,8 +217,8 @@ func TestHeal(t *testing.T) {
 	}
 	// Case: the Raft leader's reason for a range replaces the local one, and the hint is kept.
 	p := w.look()
-	p.raftLeader.Healing = localHealing(controller.Healing{Limit: 8,
-		Stuck: map[vtop.Range]string{lines: "n3 was removed; no node can take it"}})
+	p.raftLeader.Healing = &adminapi.LocalHealing{Limit: 8,
+		Stuck: adminapi.GroupRanges(map[vtop.Range]string{lines: "n3 was removed; no node can take it"})}
 	if h = p.heal(); h.Limit != 8 || len(h.Stuck) != 1 || h.Stuck[0].Message != "n3 was removed; no node can take it" ||
 		h.Stuck[0].Hint == "" {
 		t.Fatalf("got %+v", h)

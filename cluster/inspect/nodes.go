@@ -2,7 +2,6 @@ package inspect
 
 import (
 	"context"
-	"iter"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/meta"
@@ -70,13 +69,6 @@ func (p *picture) verdict(name vtop.NodeName) (adminapi.LocalVerdict, bool) {
 func (p *picture) alive(name vtop.NodeName) bool {
 	v, judged := p.verdict(name)
 	return v.Alive || !judged && p.locals[name] != nil
-}
-
-func count[T any](all iter.Seq[T]) (n int) {
-	for range all {
-		n++
-	}
-	return n
 }
 
 func raftRole(servers map[vtop.NodeName]meta.RaftServer, name, leader vtop.NodeName) string {

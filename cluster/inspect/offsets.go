@@ -3,8 +3,6 @@ package inspect
 import (
 	"context"
 	"errors"
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -19,7 +17,9 @@ import (
 func (a *Admin) resetOffsets(ctx context.Context, n *cluster.Node,
 	req adminapi.ResetRequest) ([]adminapi.OffsetReset, error) {
 	p := a.look(ctx, n, adminapi.LocalRequest{Topics: req.Topic})
-	resets, offsets, err := p.resets(req, func(t *fsm.Topic) map[vtop.Range]int64 { return a.timesOf(ctx, p, t, req) })
+	resets, offsets, err := p.resets(req, func(ranges []*fsm.Range) map[vtop.Range]int64 {
+		return a.timesOf(ctx, ranges, req.Time)
+	})
 	if err != nil || req.DryRun {
 		return resets, err
 	}
@@ -40,39 +40,41 @@ func (a *Admin) resetOffsets(ctx context.Context, n *cluster.Node,
 	return resets, nil
 }
 
-// resets computes the new offsets. times asks the leaders for the offsets at the requested time. That makes
-// them read from disk, so it is called only after all other checks have passed.
-func (p *picture) resets(req adminapi.ResetRequest,
-	times func(*fsm.Topic) map[vtop.Range]int64) ([]adminapi.OffsetReset, []group.CommitOffset, error) {
-	g, t, err := p.resettable(req)
+// resets computes the new offsets, within the bounds of the leaders' logs. times asks the leaders for the offsets at
+// the requested time. That makes them read from disk, so it is called only after all other checks have passed.
+func (p *picture) resets(req adminapi.ResetRequest, times func([]*fsm.Range) map[vtop.Range]int64) (
+	resets []adminapi.OffsetReset, offsets []group.CommitOffset, _ error) {
+	t, ranges, err := p.resettable(req)
 	if err != nil {
 		return nil, nil, err
 	}
-	var ranges []*fsm.Range
-	for r := range p.state.RangesOfTopic(t.ID) {
-		if req.Range != adminapi.AllRanges && r.ID.Index != req.Range {
-			continue
-		}
-		if l := p.lease(t, r); l.HighWatermark == adminapi.Unknown {
+	at := map[vtop.Range]int64{}
+	for _, r := range ranges {
+		switch l := p.lease(t, r); {
+		case l.HighWatermark == adminapi.Unknown:
 			return nil, nil, adminapi.Errorf(adminapi.CodeUnavailable, "the end of %s/%d is not known: it is %s: %s", t.Name,
 				r.ID.Index, l.State, l.Reason).
 				WithHint("nothing was changed; see vtopctl lease show %s/%d", t.Name, r.ID.Index)
+		case req.To == adminapi.ToEarliest:
+			at[r.ID] = l.LogStart
+		case req.To == adminapi.ToLatest:
+			at[r.ID] = l.HighWatermark
+		case req.To == adminapi.ToOffset:
+			at[r.ID] = min(max(req.Offset, l.LogStart), l.HighWatermark)
 		}
-		ranges = append(ranges, r)
 	}
-	var at map[vtop.Range]int64
 	if req.To == adminapi.ToTime {
-		at = times(t)
+		at = times(ranges)
 	}
-	var resets []adminapi.OffsetReset
-	var offsets []group.CommitOffset
 	for _, r := range ranges {
-		to, err := p.resetTo(t, r, req, at)
-		if err != nil {
-			return nil, nil, err
+		to, ok := at[r.ID]
+		if !ok {
+			return nil, nil, adminapi.Errorf(adminapi.CodeUnavailable, "no offset for %s/%d at %s: its leader did not respond",
+				t.Name, r.ID.Index, req.Time.Format(time.RFC3339Nano)).
+				WithHint("nothing was changed; retry, or see vtopctl lease show %s/%d", t.Name, r.ID.Index)
 		}
 		reset := adminapi.OffsetReset{Topic: t.Name, Range: r.ID.Index, Before: adminapi.Unknown, After: to}
-		if o, ok := p.state.Offset(g.ID, r.ID); ok {
+		if o, ok := p.state.Offset(req.Group, r.ID); ok {
 			reset.Before = int64(o.Offset)
 		}
 		resets = append(resets, reset)
@@ -81,8 +83,8 @@ func (p *picture) resets(req adminapi.ResetRequest,
 	return resets, offsets, nil
 }
 
-// resettable performs the checks that need only the metadata.
-func (p *picture) resettable(req adminapi.ResetRequest) (*fsm.Group, *fsm.Topic, error) {
+// resettable performs the checks that need only the metadata, and returns the ranges to reset.
+func (p *picture) resettable(req adminapi.ResetRequest) (*fsm.Topic, []*fsm.Range, error) {
 	g, err := groupNamed(p.state, req.Group)
 	if err != nil {
 		return nil, nil, err
@@ -107,56 +109,20 @@ func (p *picture) resettable(req adminapi.ResetRequest) (*fsm.Group, *fsm.Topic,
 		return nil, nil, adminapi.Errorf(adminapi.CodeInvalid, "invalid target %q: expected %s, %s, %s or %s", req.To,
 			adminapi.ToEarliest, adminapi.ToLatest, adminapi.ToOffset, adminapi.ToTime)
 	}
-	if req.Range != adminapi.AllRanges {
-		if _, _, err := rangeNamed(p.state, adminapi.RangeRequest{Topic: req.Topic, Range: req.Range}); err != nil {
-			return nil, nil, err
-		}
-	}
-	return g, t, nil
+	ranges, err := rangesNamed(p.state, t.Name, req.Range)
+	return t, ranges, err
 }
 
-// resetTo returns the new offset for one range, limited to the bounds of the leader's log. at holds the offsets
-// that the leaders found for the requested time.
-func (p *picture) resetTo(t *fsm.Topic, r *fsm.Range, req adminapi.ResetRequest,
-	at map[vtop.Range]int64) (int64, error) {
-	l := p.lease(t, r)
-	switch req.To {
-	case adminapi.ToEarliest:
-		return l.LogStart, nil
-	case adminapi.ToLatest:
-		return l.HighWatermark, nil
-	case adminapi.ToOffset:
-		return min(max(req.Offset, l.LogStart), l.HighWatermark), nil
-	}
-	to, ok := at[r.ID]
-	if !ok {
-		return 0, adminapi.Errorf(adminapi.CodeUnavailable, "no offset for %s/%d at %s: its leader did not respond",
-			t.Name, r.ID.Index, req.Time.Format(time.RFC3339Nano)).
-			WithHint("nothing was changed; retry, or see vtopctl lease show %s/%d", t.Name, r.ID.Index)
-	}
-	return to, nil
-}
-
-// timesOf asks the leaders of the requested ranges for the offsets at the requested time. A range has no entry
-// if its leader returns no offset for it.
-func (a *Admin) timesOf(ctx context.Context, p *picture, t *fsm.Topic, req adminapi.ResetRequest) map[vtop.Range]int64 {
-	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
-	defer cancel()
-	holders := map[vtop.NodeName]bool{}
-	for r := range p.state.RangesOfTopic(t.ID) {
-		if req.Range == adminapi.AllRanges || r.ID.Index == req.Range {
-			holders[r.Lease.Holder] = true
-		}
-	}
-	found, errs := askAll(slices.Collect(maps.Keys(holders)), func(name vtop.NodeName) ([]adminapi.LocalOffset, error) {
-		return callNode(ctx, a, name, adminapi.ListLocalOffsets, whenReady(a, a.localOffsets),
-			adminapi.LocalOffsetsRequest{TopicID: t.ID.String(), At: req.Time.UnixMilli()})
-	})
-	a.logFailedCalls(errs)
+// timesOf asks the leaders of ranges of one topic for the offsets at a time. A range has no entry if its leader
+// returns no offset for it.
+func (a *Admin) timesOf(ctx context.Context, ranges []*fsm.Range, at time.Time) map[vtop.Range]int64 {
+	topic, holders := ranges[0].ID.Topic, convert(ranges, func(r *fsm.Range) vtop.NodeName { return r.Lease.Holder })
+	found, _ := callNodes(ctx, a, holders, changeTimeout, adminapi.ListLocalOffsets, whenReady(a, a.localOffsets),
+		adminapi.LocalOffsetsRequest{TopicID: topic.String(), At: at.UnixMilli()})
 	out := map[vtop.Range]int64{}
 	for _, offsets := range found {
 		for _, o := range offsets {
-			out[vtop.Range{Topic: t.ID, Index: o.Range}] = o.Offset
+			out[vtop.Range{Topic: topic, Index: o.Range}] = o.Offset
 		}
 	}
 	return out

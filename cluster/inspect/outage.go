@@ -159,10 +159,8 @@ func (p *picture) acknowledges(r *fsm.Range, v fsm.Replica) bool {
 	if leader == nil {
 		return true
 	}
-	return !p.cutBetween(r.Lease.Holder, v.Node) &&
-		!slices.ContainsFunc(leader.Followers, func(f adminapi.LocalReplica) bool {
-			return f.ReplicaID == uint64(v.ID) && f.State != "following"
-		})
+	f, reported := follower(leader, v)
+	return !p.cutBetween(r.Lease.Holder, v.Node) && (!reported || f.State == "following")
 }
 
 // groupOutages merges the outages that need the same thing. Those that need an operator come first, largest first.

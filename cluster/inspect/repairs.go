@@ -1,7 +1,6 @@
 package inspect
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,8 +48,19 @@ func listRepairs(_ context.Context, n *cluster.Node, req adminapi.RepairsRequest
 			out = append(out, describeRepair(j, n.Alive))
 		}
 	}
-	slices.SortFunc(out, func(a, b adminapi.Repair) int { return cmp.Compare(b.ID, a.ID) })
+	slices.Reverse(out)
 	return out, nil
+}
+
+// running describes the active repairs that match, oldest first.
+func (p *picture) running(match func(*fsm.RepairJob) bool) []adminapi.Repair {
+	out := []adminapi.Repair{}
+	for j := range p.state.Repairs() {
+		if j.Active() && match(j) {
+			out = append(out, describeRepair(j, p.alive))
+		}
+	}
+	return out
 }
 
 func getRepair(_ context.Context, n *cluster.Node, req adminapi.RepairID) (*adminapi.Repair, error) {

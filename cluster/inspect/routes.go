@@ -11,9 +11,11 @@ import (
 
 // Handler returns the handler of the admin port: the API, the health checks, the metrics and the web page.
 func (a *Admin) Handler(metrics, page http.Handler) http.Handler {
-	mux := adminapi.NewServer(adminapi.Hooks{
-		Healthz: http.HandlerFunc(a.serveHealthz), Readyz: http.HandlerFunc(a.serveReadyz), Metrics: metrics, Page: page,
-	})
+	mux := adminapi.NewServer()
+	mux.HandleFunc("/healthz", a.serveHealthz)
+	mux.HandleFunc("/readyz", a.serveReadyz)
+	mux.Handle("/metrics", metrics)
+	mux.Handle("/", page)
 	adminapi.GetStatus.Handle(mux, a.getStatus)
 	a.handleTopics(mux)
 	a.handleNodes(mux)

@@ -1,12 +1,14 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
@@ -15,55 +17,29 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// scrubbed returns the ranges that a request selects.
-func scrubbed(state *fsm.State, req adminapi.ScrubRequest) ([]*fsm.Range, error) {
-	if req.Topic == "" {
-		return slices.Collect(state.Ranges()), nil
-	}
-	if req.Range >= 0 {
-		_, r, err := rangeNamed(state, adminapi.RangeRequest{Topic: req.Topic, Range: req.Range})
-		return []*fsm.Range{r}, err
-	}
-	t, err := topicNamed(state, req.Topic)
-	if err != nil {
-		return nil, err
-	}
-	return slices.Collect(state.RangesOfTopic(t.ID)), nil
-}
-
 // scrub runs on all nodes concurrently, each at its own pace.
 func (a *Admin) scrub(ctx context.Context, req adminapi.ScrubRequest, found func(adminapi.ScrubVerdict) error) error {
 	n, err := a.ready()
 	if err != nil {
 		return err
 	}
-	ranges, err := scrubbed(n.State(), req)
+	ranges, err := rangesNamed(n.State(), req.Topic, req.Range)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
 	var mu sync.Mutex
 	report := func(v adminapi.ScrubVerdict) error {
 		mu.Lock()
 		defer mu.Unlock()
-		if err := found(v); err != nil {
-			cancel(err)
-			return err
-		}
-		return nil
+		return found(v)
 	}
-	var wg sync.WaitGroup
+	all, ctx := errgroup.WithContext(ctx)
 	for node := range n.State().Nodes() {
 		if node.State != fsm.NodeGone {
-			wg.Go(func() {
-				// A failure is either reported as a verdict or cancels ctx.
-				_ = scrubNode(ctx, n.State(), node, ranges, a.scrubber(n, node, req), report)
-			})
+			all.Go(func() error { return scrubNode(ctx, n.State(), node, ranges, a.scrubber(n, node, req), report) })
 		}
 	}
-	wg.Wait()
-	return context.Cause(ctx)
+	return all.Wait()
 }
 
 // scrubber returns a function that scrubs one node.
@@ -87,13 +63,15 @@ func (a *Admin) scrubber(n *cluster.Node, node *fsm.Node,
 func scrubNode(ctx context.Context, state *fsm.State, node *fsm.Node, ranges []*fsm.Range,
 	run func(context.Context, func(adminapi.ScrubVerdict) error) error, report func(adminapi.ScrubVerdict) error) error {
 	reached := map[string]int64{} // verdicts of one range come in the order of offsets
+	var undelivered error
 	err := run(ctx, func(v adminapi.ScrubVerdict) error {
 		v.Node = string(node.Name)
 		reached[v.Range] = max(reached[v.Range], v.End)
-		return report(v)
+		undelivered = report(v)
+		return undelivered
 	})
-	if ctx.Err() != nil {
-		return ctx.Err()
+	if stopped := cmp.Or(undelivered, ctx.Err()); stopped != nil {
+		return stopped
 	}
 	why := "the replica does not list it"
 	if err != nil {
@@ -125,16 +103,6 @@ func scrubNode(ctx context.Context, state *fsm.State, node *fsm.Node, ranges []*
 	return nil
 }
 
-// replicaOn returns the node's replica of a range. It prefers a replica that is not lost.
-func replicaOn(r *fsm.Range, node vtop.NodeName) (rep fsm.Replica, ok bool) {
-	for _, x := range r.Replicas {
-		if x.Node == node && (!ok || rep.Lost != "") {
-			rep, ok = x, true
-		}
-	}
-	return rep, ok
-}
-
 // scrubLocal verifies the replicas of this node, one range at a time. A corrupt segment is marked as damaged.
 func (a *Admin) scrubLocal(ctx context.Context, req adminapi.ScrubRequest,
 	found func(adminapi.ScrubVerdict) error) error {
@@ -142,7 +110,7 @@ func (a *Admin) scrubLocal(ctx context.Context, req adminapi.ScrubRequest,
 	if err != nil {
 		return err
 	}
-	ranges, err := scrubbed(n.State(), req)
+	ranges, err := rangesNamed(n.State(), req.Topic, req.Range)
 	if err != nil {
 		return err
 	}

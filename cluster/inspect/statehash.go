@@ -1,16 +1,19 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"slices"
-	"sync"
+	"strings"
 	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/transport/adminapi"
+	"github.com/vtop-log/vtop/wait"
 )
 
 // The nodes first hash their current state, which is enough in an idle cluster. After that they are asked for a
@@ -58,65 +61,35 @@ func (a *Admin) compareStates(ctx context.Context, n *cluster.Node, _ adminapi.N
 		}), nil
 }
 
-type stateAsker func(ctx context.Context, name vtop.NodeName, index uint64) (*adminapi.StateHash, error)
-
 // compareStates repeats the query until all responding nodes are at the same index, for at most stateRounds
-// rounds.
-func compareStates(ctx context.Context, names []vtop.NodeName, ask stateAsker) *adminapi.StateHashes {
+// rounds. A node that does not respond gets an unknown index and a reason, and is not asked again.
+func compareStates(ctx context.Context, names []vtop.NodeName,
+	ask func(ctx context.Context, name vtop.NodeName, index uint64) (*adminapi.StateHash, error)) *adminapi.StateHashes {
 	ctx, cancel := context.WithTimeout(ctx, stateLimit)
 	defer cancel()
-	answers := make([]adminapi.StateHash, len(names))
-	for i, name := range slices.Sorted(slices.Values(names)) {
-		answers[i].Node = string(name)
-	}
-	askStates(ctx, answers, 0, ask)
-	ahead := int64(stateAhead)
-	for round := 1; round < stateRounds && ctx.Err() == nil && !atOneIndex(answers); round++ {
-		var newest int64
-		for _, a := range answers {
-			newest = max(newest, a.Index)
+	answers := map[vtop.NodeName]adminapi.StateHash{}
+	index, ahead := int64(0), int64(stateAhead)
+	for range stateRounds {
+		hashes, errs := askAll(ctx, names, stateWait+stateAsk,
+			func(ctx context.Context, name vtop.NodeName) (*adminapi.StateHash, error) {
+				return ask(ctx, name, uint64(index))
+			})
+		for name, err := range errs {
+			answers[name] = adminapi.StateHash{Node: string(name), Index: adminapi.Unknown, Reason: err.Error()}
 		}
-		askStates(ctx, answers, uint64(newest+ahead), ask)
+		var indexes []int64
+		for name, hash := range hashes {
+			answers[name], indexes = *hash, append(indexes, hash.Index)
+		}
+		if len(indexes) == 0 || slices.Min(indexes) == slices.Max(indexes) || ctx.Err() != nil {
+			break
+		}
+		names, index = slices.Collect(maps.Keys(hashes)), slices.Max(indexes)+ahead
 		ahead *= stateGrowth
 	}
-	return judgeStates(answers)
-}
-
-// askStates queries the nodes concurrently, except those that failed in an earlier round. A node that does not
-// respond gets an unknown index and a reason.
-func askStates(ctx context.Context, answers []adminapi.StateHash, index uint64, ask stateAsker) {
-	ctx, cancel := context.WithTimeout(ctx, stateWait+stateAsk)
-	defer cancel()
-	var wg sync.WaitGroup
-	for i := range answers {
-		if answers[i].Index == adminapi.Unknown {
-			continue
-		}
-		wg.Go(func() {
-			name := answers[i].Node
-			hash, err := ask(ctx, vtop.NodeName(name), index)
-			if err != nil {
-				answers[i] = adminapi.StateHash{Node: name, Index: adminapi.Unknown, Reason: err.Error()}
-				return
-			}
-			answers[i] = *hash
-		})
-	}
-	wg.Wait()
-}
-
-func atOneIndex(answers []adminapi.StateHash) bool {
-	at := int64(adminapi.Unknown)
-	for _, a := range answers {
-		switch {
-		case a.Index == adminapi.Unknown || a.Index == at:
-		case at == adminapi.Unknown:
-			at = a.Index
-		default:
-			return false
-		}
-	}
-	return true
+	return judgeStates(slices.SortedFunc(maps.Values(answers), func(a, b adminapi.StateHash) int {
+		return cmp.Compare(a.Node, b.Node)
+	}))
 }
 
 // judgeStates takes the most common index, and compares the nodes at that index with the most common hash.
@@ -168,4 +141,57 @@ func most(answers []adminapi.StateHash, of func(adminapi.StateHash) any) (first 
 		}
 	}
 	return first
+}
+
+const (
+	// stateEvery is the minimum interval between two comparisons of the nodes' metadata.
+	stateEvery = time.Minute
+	// stateShare limits the cost of the comparisons to 1/stateShare of one CPU.
+	stateShare = 500
+)
+
+// WatchStates compares the metadata of all nodes in the background while this node is the Raft leader, until ctx ends.
+// Status on any node reports what differs.
+func (a *Admin) WatchStates(ctx context.Context) {
+	for wait.Sleep(ctx, max(stateEvery, stateShare*time.Duration(a.hashTook.Load()))) == nil {
+		if n, err := a.ready(); err != nil || !n.IsRaftLeader() {
+			a.differing.Store(nil)
+		} else if h, err := a.compareStates(ctx, n, adminapi.None{}); err == nil && h.Verdict != adminapi.StateUnknown {
+			found := differences(h)
+			for _, p := range found {
+				a.log.Error("the metadata of the nodes differs", "subject", p.Subject, "reason", p.Message)
+			}
+			a.differing.Store(&found)
+		}
+	}
+}
+
+// differences reports the nodes whose metadata differs from the majority's. Without a majority it reports all
+// nodes.
+func differences(h *adminapi.StateHashes) []adminapi.Problem {
+	if h.Verdict != adminapi.StateDiffers {
+		return nil
+	}
+	var same, differ []string
+	for _, n := range h.Nodes {
+		switch n.Verdict {
+		case adminapi.StateSame:
+			same = append(same, n.Node)
+		case adminapi.StateDiffers:
+			differ = append(differ, n.Node)
+		}
+	}
+	p := adminapi.Problem{
+		Kind: kindMetadataDiffers, Subject: strings.Join(differ, ", "),
+		Message: fmt.Sprintf("its metadata differs from that of %s at index %d", strings.Join(same, ", "), h.Index),
+		Hint: "stop vtopd there, move raft/ in its data directory away, and start it again: it gets the metadata from " +
+			"the other nodes, and its records stay",
+	}
+	if 2*len(same) <= len(h.Nodes) {
+		p.Subject = "metadata"
+		p.Message = fmt.Sprintf("no majority of the nodes has the same metadata at index %d: %s and %s differ", h.Index,
+			strings.Join(same, ", "), strings.Join(differ, ", "))
+		p.Hint = "keep the data directories of all nodes, and compare the output of vtopctl --endpoint NODE topic list"
+	}
+	return []adminapi.Problem{p}
 }

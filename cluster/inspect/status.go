@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/fsm"
@@ -19,6 +21,7 @@ import (
 const (
 	kindNoRaftLeader    = "no_raft_leader"
 	kindNetworkCut      = "network_cut"
+	kindFullDisk        = "disk_full"
 	kindDiskStalled     = "disk_stalled"
 	kindNodeDown        = "node_down"
 	kindNodePending     = "node_pending"
@@ -373,11 +376,8 @@ func (p *picture) checkSlots(s *adminapi.Status) {
 
 // checkRepairs reports repairs that make no progress. It also reports paused healing, which is easy to forget.
 func (p *picture) checkRepairs(s *adminapi.Status) {
-	for j := range p.state.Repairs() {
-		if !j.Active() {
-			continue
-		}
-		if r := describeRepair(j, p.alive); r.Waiting != "" {
+	for _, r := range p.running(func(*fsm.RepairJob) bool { return true }) {
+		if r.Waiting != "" {
 			s.Problems = append(s.Problems, adminapi.Problem{
 				Kind: kindRepairStuck, Subject: fmt.Sprintf("repair %d of %s on %s", r.ID, r.Range, r.Destination),
 				Node: r.Destination, Message: r.Waiting,
@@ -392,4 +392,27 @@ func (p *picture) checkRepairs(s *adminapi.Status) {
 			Hint:    "vtopctl heal resume",
 		})
 	}
+}
+
+const fullDiskHint = "delete topics (vtopctl topic delete) or other files, or add space; writes then resume " +
+	"without a restart"
+
+func fullDiskProblem(node string, d *adminapi.LocalFullDisk) adminapi.Problem {
+	missing := "more space" // the reserve is free, but buffered records or the Raft log do not fit
+	if d.FreeBytes < d.NeededBytes {
+		missing = humanize.IBytes(d.NeededBytes-d.FreeBytes) + " more"
+	}
+	message := fmt.Sprintf("%s needs %s (%s free, %s reserve). Until then the node accepts no records; reads continue",
+		d.Path, missing, humanize.IBytes(d.FreeBytes), humanize.IBytes(d.NeededBytes))
+	if d.RaftBytes > 0 {
+		message += fmt.Sprintf(", and %s are set aside for deleting topics and moving leases",
+			humanize.IBytes(uint64(d.RaftBytes)))
+	}
+	return adminapi.Problem{Kind: kindFullDisk, Subject: node, Node: node, Message: message, Hint: fullDiskHint}
+}
+
+// noSpace reports whether the free space of a node is below its reserve.
+func (p *picture) noSpace(name vtop.NodeName) bool {
+	l := p.locals[name]
+	return l != nil && l.FullDisk != nil && l.FullDisk.FreeBytes < l.FullDisk.NeededBytes
 }

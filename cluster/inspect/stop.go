@@ -13,7 +13,7 @@ import (
 func (p *picture) getSafeToStop(_ context.Context, req adminapi.NodeRequest) (*adminapi.SafeToStop, error) {
 	name := vtop.NodeName(req.Node)
 	if n, ok := p.state.Node(name); !ok || n.State == fsm.NodeGone {
-		return nil, noNode(name)
+		return nil, noNode(req.Node)
 	}
 	quorums := []placement.Quorum{p.metadataQuorum()}
 	for r := range p.state.RangesOf(name) {
@@ -35,11 +35,9 @@ func (p *picture) getSafeToStop(_ context.Context, req adminapi.NodeRequest) (*a
 }
 
 func obstacles(in []placement.Obstacle, hint string) []adminapi.Reason {
-	out := []adminapi.Reason{}
-	for _, o := range in {
-		out = append(out, adminapi.Reason{Subject: o.Subject, Message: o.Message, Hint: hint})
-	}
-	return out
+	return convert(in, func(o placement.Obstacle) adminapi.Reason {
+		return adminapi.Reason{Subject: o.Subject, Message: o.Message, Hint: hint}
+	})
 }
 
 // metadataQuorum returns the Raft voters. A voter is fit if the Raft leader considers it alive and it responded
@@ -81,45 +79,32 @@ func (p *picture) voter(r *fsm.Range, rep fsm.Replica, leader *adminapi.LocalRan
 	m := placement.Member{Node: rep.Node}
 	verdict, judged := p.verdict(rep.Node)
 	damage, unusable := p.damage(rep.Node, r), p.whyUnusable(rep.Node, r)
+	f, reported := follower(leader, rep)
 	switch {
 	case rep.Lost != "":
 		m.Why = "lost: " + rep.Lost
-		return m
 	case judged && !verdict.Alive:
 		m.Why = verdict.Reason
-		return m
 	case damage != "":
 		m.Why = "is damaged: " + damage
-		return m
 	case unusable != "":
 		m.Why = unusable
-		return m
 	case leader == nil:
 		m.Unknown, m.Why = true, "the range's leader does not respond"
-		return m
 	case leader.Role != "leading":
 		m.Why = "the range's leader is not serving: " + leader.Role
-		return m
 	case uint64(rep.ID) == leader.ReplicaID:
 		m.Fit = true
-		return m
-	}
-	m.Unknown, m.Why = true, "its leader does not report it"
-	for _, fl := range leader.Followers {
-		if fl.ReplicaID != uint64(rep.ID) {
-			continue
-		}
-		m.Unknown = false
-		switch behind := int64(r.Floor) - fl.DurableEnd; {
-		case fl.State != "following":
-			m.Why = fmt.Sprintf("is %s, not following", fl.State)
-		case fl.DurableEnd == adminapi.Unknown:
-			m.Unknown, m.Why = true, "its position is not known"
-		case behind > 0:
-			m.Why = fmt.Sprintf("is %d records behind the floor", behind)
-		default:
-			m.Fit, m.Why = true, ""
-		}
+	case !reported:
+		m.Unknown, m.Why = true, "its leader does not report it"
+	case f.State != "following":
+		m.Why = fmt.Sprintf("is %s, not following", f.State)
+	case f.DurableEnd == adminapi.Unknown:
+		m.Unknown, m.Why = true, "its position is not known"
+	case f.DurableEnd < int64(r.Floor):
+		m.Why = fmt.Sprintf("is %d records behind the floor", int64(r.Floor)-f.DurableEnd)
+	default:
+		m.Fit = true
 	}
 	return m
 }

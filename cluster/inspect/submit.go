@@ -21,64 +21,49 @@ type request struct {
 	// holes means that only the damaged segments of the node's voter are replaced. Otherwise the node is added to
 	// the range's target.
 	holes bool
-	place place
+	// replaces is the node that it replaces in the target. add raises the replication factor instead.
+	replaces vtop.NodeName
+	add      bool
 	// nothing says why there is nothing to repair, err why the request is refused.
 	nothing string
 	err     error
 }
 
-// place says how a node is added to a range's target.
-type place struct {
-	// replaces is the node that it replaces. add raises the replication factor instead.
-	replaces vtop.NodeName
-	add      bool
-}
-
-// target returns the range's target with the node added, and the new replication factor (0 if unchanged).
-func (w request) target(r *fsm.Range, name string) (nodes []vtop.NodeName, factor int32, err error) {
-	nodes = slices.Clone(r.Target)
-	at := slices.Index(nodes, w.place.replaces)
+// target returns the range's target with the node added.
+func (w request) target(r *fsm.Range, name string) (fsm.RangeTarget, error) {
+	out := fsm.RangeTarget{Nodes: slices.Clone(r.Target), Transfer: w.by}
+	at := slices.Index(r.Target, w.replaces)
 	switch {
-	case slices.Contains(nodes, w.node):
-		if at >= 0 && w.place.replaces != w.node {
-			return nil, 0, adminapi.Errorf(adminapi.CodeConflict,
-				"%s and %s are both assigned to %s: one cannot replace the other", w.node, w.place.replaces, name).
+	case slices.Contains(r.Target, w.node):
+		if at >= 0 && w.replaces != w.node {
+			return out, adminapi.Errorf(adminapi.CodeConflict,
+				"%s and %s are both assigned to %s: one cannot replace the other", w.node, w.replaces, name).
 				WithHint("choose a node without a replica; vtopctl lease show %s lists the replicas", name)
 		}
 	case at >= 0:
-		nodes[at] = w.node
-	case w.place.replaces != "":
-		return nil, 0, adminapi.Errorf(adminapi.CodeConflict,
-			"%s is not assigned to %s: it has no replica that could be replaced", w.place.replaces, name).
+		out.Nodes[at] = w.node
+	case w.replaces != "":
+		return out, adminapi.Errorf(adminapi.CodeConflict,
+			"%s is not assigned to %s: it has no replica that could be replaced", w.replaces, name).
 			WithHint("vtopctl lease show %s lists its replicas", name)
-	case w.place.add:
-		nodes, factor = append(nodes, w.node), max(r.Factor, int32(len(nodes))+1)
-	case len(nodes) < int(r.Factor):
-		nodes = append(nodes, w.node)
+	case w.add:
+		out.Nodes, out.Factor = append(out.Nodes, w.node), max(r.Factor, int32(len(r.Target))+1)
+	case len(r.Target) < int(r.Factor):
+		out.Nodes = append(out.Nodes, w.node)
 	default:
-		return nil, 0, adminapi.Errorf(adminapi.CodeConflict,
-			"%s has its %d replicas assigned to %s, not to %s", name, len(nodes), joinNames(nodes), w.node).
+		return out, adminapi.Errorf(adminapi.CodeConflict, "%s has its %d replicas assigned to %s, not to %s", name,
+			len(r.Target), strings.Join(nodeNames(r.Target), ", "), w.node).
 			WithHint("use --replace NODE to move a replica, or --add to add one")
 	}
-	return nodes, factor, nil
+	return out, nil
 }
-
-// change returns the function that computes the target to propose.
-func (w request) change(p *picture) func(*fsm.Range) (fsm.RangeTarget, error) {
-	return func(r *fsm.Range) (fsm.RangeTarget, error) {
-		nodes, factor, err := w.target(r, p.state.RangeName(r.ID))
-		return fsm.RangeTarget{Nodes: nodes, Factor: factor, Transfer: w.by}, err
-	}
-}
-
-func joinNames(nodes []vtop.NodeName) string { return strings.Join(nodeNames(nodes), ", ") }
 
 // submitRepairs repairs one range, or all ranges of a node. For one range, a refusal is returned as an error.
 // For a node, each repair has its own result.
 func (p *picture) submitRepairs(ctx context.Context, req adminapi.RepairRequest) ([]adminapi.Repair, error) {
 	dest, ok := p.state.Node(vtop.NodeName(req.Destination))
 	if !ok || dest.State == fsm.NodeGone {
-		return nil, noNode(vtop.NodeName(req.Destination))
+		return nil, noNode(req.Destination)
 	}
 	var requests []request
 	if req.All {
@@ -106,11 +91,6 @@ func (p *picture) submitRepairs(ctx context.Context, req adminapi.RepairRequest)
 	return repairs, err
 }
 
-func noNode(name vtop.NodeName) error {
-	return adminapi.Errorf(adminapi.CodeNotFound, "node %q not found", name).
-		WithHint("vtopctl node list shows the nodes")
-}
-
 // requestsOf returns the repairs of all replicas of a node that need one.
 func (p *picture) requestsOf(dest vtop.NodeName, req adminapi.RepairRequest) []request {
 	var out []request
@@ -127,7 +107,7 @@ func (p *picture) requestsOf(dest vtop.NodeName, req adminapi.RepairRequest) []r
 func (p *picture) request(r *fsm.Range, req adminapi.RepairRequest) request {
 	name := p.state.RangeName(r.ID)
 	w := request{
-		r: r, node: vtop.NodeName(req.Destination), place: place{vtop.NodeName(req.Replaces), req.Add},
+		r: r, node: vtop.NodeName(req.Destination), replaces: vtop.NodeName(req.Replaces), add: req.Add,
 		by: fsm.Transfer{
 			SealTail: req.SealTail, MaxRate: req.MaxRate, Origin: fsm.OriginOperator,
 			Reason: fmt.Sprintf("requested at %s", p.node.Self()),
@@ -154,8 +134,8 @@ func (p *picture) request(r *fsm.Range, req adminapi.RepairRequest) request {
 				rep.Node)
 	case votes && damage != "":
 		w.holes, w.by.Reason = true, w.by.Reason+": "+damage
-	case votes && w.place.replaces != "" && w.place.replaces != rep.Node:
-		_, _, w.err = w.target(r, name)
+	case votes && w.replaces != "" && w.replaces != rep.Node:
+		_, w.err = w.target(r, name)
 	case votes && unusable != "":
 		w.err = adminapi.Errorf(adminapi.CodeConflict,
 			"replica %d of %s on %s is a voter but is currently unusable: %s", rep.ID, name, rep.Node, unusable).
@@ -172,8 +152,8 @@ func (p *picture) request(r *fsm.Range, req adminapi.RepairRequest) request {
 func joins(job *fsm.RepairJob, w request, name string) error {
 	var other []string
 	q := w.by
-	if w.place.replaces != "" && w.place.replaces != job.Replace {
-		other = append(other, fmt.Sprintf("--replace %s (it has %q)", w.place.replaces, job.Replace))
+	if w.replaces != "" && w.replaces != job.Replace {
+		other = append(other, fmt.Sprintf("--replace %s (it has %q)", w.replaces, job.Replace))
 	}
 	if q.SealTail && !job.SealTail {
 		other = append(other, "--seal-tail (it seals nothing)")
@@ -235,7 +215,7 @@ func (p *picture) carryOut(ctx context.Context, requests []request) ([]adminapi.
 			}
 			end(out.Items[0].Err())
 		default:
-			moves = append(moves, change{r: w.r.ID, make: w.change(p), end: end})
+			moves = append(moves, change{r: w.r.ID, make: w.target, end: end})
 		}
 	}
 	return repairs, errs, p.setTargets(ctx, moves)
@@ -248,7 +228,7 @@ const maxStale = 10
 type change struct {
 	r vtop.Range
 	// make computes the new target from the current one. It is called again after a concurrent change.
-	make func(*fsm.Range) (fsm.RangeTarget, error)
+	make func(r *fsm.Range, name string) (fsm.RangeTarget, error)
 	// end receives the result.
 	end func(error)
 }
@@ -263,7 +243,7 @@ func (p *picture) setTargets(ctx context.Context, changes []change) error {
 			if !ok {
 				return refusal(fmt.Errorf("%w: %s", vtop.ErrUnknownRange, c.r))
 			}
-			target, err := c.make(r)
+			target, err := c.make(r, p.state.RangeName(r.ID))
 			if err != nil {
 				c.end(err)
 				continue
@@ -356,7 +336,7 @@ func repairRefusal(r *fsm.Refusal) error {
 
 func (p *picture) blank(w request) adminapi.Repair {
 	out := describeRepair(&fsm.RepairJob{
-		Range: w.r.ID, Destination: w.node, Replace: w.place.replaces, Holes: w.holes, Transfer: w.by,
+		Range: w.r.ID, Destination: w.node, Replace: w.replaces, Holes: w.holes, Transfer: w.by,
 		Name: p.state.RangeName(w.r.ID), Attempts: 1, RepairProgress: fsm.NewRepairProgress(),
 	}, p.alive)
 	out.Step = ""

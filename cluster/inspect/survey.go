@@ -1,8 +1,10 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -61,12 +63,8 @@ func (a *Admin) look(ctx context.Context, n operable, req adminapi.LocalRequest)
 	if req.Topics != "" {
 		perRange = detailTime
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout+perRange*time.Duration(state.RangeCount()))
-	defer cancel()
-	locals, errs := askAll(members(state), func(name vtop.NodeName) (*adminapi.Local, error) {
-		return callNode(ctx, a, name, adminapi.GetLocal, a.local, req)
-	})
-	a.logFailedCalls(errs)
+	limit := askTimeout + perRange*time.Duration(state.RangeCount())
+	locals, errs := callNodes(ctx, a, members(state), limit, adminapi.GetLocal, a.local, req)
 	out := newPicture(n)
 	for name, err := range errs {
 		// An adminapi.Error keeps only the text of the network error.
@@ -144,4 +142,50 @@ func topicList(state *fsm.State, ids map[vtop.TopicID]bool) string {
 		}
 	}
 	return strings.Join(names, ",")
+}
+
+// answers returns a replica's report on itself, or nil if its node did not respond or has a different replica.
+func (p *picture) answers(r *fsm.Range, rep fsm.Replica) *adminapi.LocalRange {
+	if own := p.ranges[rep.Node][r.ID]; own != nil && own.ReplicaID == uint64(rep.ID) {
+		return own
+	}
+	return nil
+}
+
+// whyUnusable returns a reason if the node reports its replica as failed, lost, quarantined, or idle while the
+// range has a leader. Otherwise it returns "". For damaged segments, see damage.
+func (p *picture) whyUnusable(node vtop.NodeName, r *fsm.Range) string {
+	if problem, ok := p.problem(node, r, kindQuarantined, kindFailed); ok {
+		return fmt.Sprintf("%s: %s", problem.Kind, problem.Message)
+	}
+	own, leader := p.ranges[node][r.ID], p.leader(r)
+	if own == nil {
+		return ""
+	}
+	idle := own.Role == "idle" && leader != nil && leader.Role == "leading"
+	if !idle && own.Role != "failed" && own.Role != "lost" {
+		return ""
+	}
+	return fmt.Sprintf("it is %s: %s", own.Role, cmp.Or(own.Reason, "its node gives no reason"))
+}
+
+// damage describes the damaged segments of the node's replica, or returns "" if no damage is known.
+func (p *picture) damage(node vtop.NodeName, r *fsm.Range) string {
+	problem, _ := p.problem(node, r, kindDamaged)
+	return problem.Message
+}
+
+// problem returns the first problem of the given kinds that a node reports for its replica of a range.
+func (p *picture) problem(node vtop.NodeName, r *fsm.Range, kinds ...string) (adminapi.Problem, bool) {
+	local := p.locals[node]
+	if local == nil {
+		return adminapi.Problem{}, false
+	}
+	name := p.state.RangeName(r.ID)
+	for _, problem := range local.Problems {
+		if problem.Subject == name && slices.Contains(kinds, problem.Kind) {
+			return problem, true
+		}
+	}
+	return adminapi.Problem{}, false
 }

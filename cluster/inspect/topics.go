@@ -9,11 +9,10 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
-	"github.com/vtop-log/vtop/cluster/controller"
+	"github.com/vtop-log/vtop/cluster/compaction"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/topicconfig"
-	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -77,20 +76,49 @@ func deleteTopic(ctx context.Context, n *cluster.Node, req adminapi.TopicRequest
 	return none, refusal(n.DeleteTopic(ctx, t.ID))
 }
 
-// transferRefusal explains why a lease did not move. The text is the same on the Raft leader and on a node that
-// forwarded the request.
-func transferRefusal(err error, name string) error {
-	var refused *controller.TransferError
-	var peer *transport.PeerError
-	var text string
-	switch {
-	case errors.As(err, &refused):
-		text = refused.Error()
-	case errors.As(err, &peer) && errors.Is(peer, transport.ErrInvalid):
-		text = strings.TrimPrefix(peer.Message, transport.ErrInvalid.Error()+": ")
-	default:
-		return refusal(err)
+// configureTopic sets and resets settings of a topic in one step.
+func configureTopic(ctx context.Context, n *cluster.Node, req adminapi.ConfigureTopicRequest) (*adminapi.Topic, error) {
+	state := n.State()
+	t, err := topicNamed(state, req.Topic)
+	if err != nil {
+		return nil, err
 	}
-	return adminapi.Errorf(adminapi.CodeConflict, "%s", text).
-		WithHint("vtopctl lease show %s shows which nodes have a healthy voter", name)
+	after := describeTopic(state, t)
+	for _, name := range req.Delete {
+		if _, ok := topicconfig.Lookup(name); !ok {
+			return nil, adminapi.Errorf(adminapi.CodeInvalid, "unknown key %q: supported keys are %s", name,
+				strings.Join(topicconfig.Names(), ", "))
+		}
+		delete(after.Config, name)
+	}
+	maps.Copy(after.Config, req.Set)
+	if err := topicconfig.Validate(after.Config, min(after.Replicas, after.ReplicationFactor)); err != nil {
+		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%v", err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	defer cancel()
+	if err := n.AlterTopicConfig(ctx, t.ID, req.Set, req.Delete); err != nil {
+		return nil, refusal(err)
+	}
+	return &after, nil
+}
+
+// describeCompaction runs the same planner as the leaders of a topic's ranges. It returns nil unless the topic is
+// compacted.
+func describeCompaction(state *fsm.State, t *fsm.Topic, now time.Time) (out []adminapi.Compaction) {
+	cfg := topicconfig.Parse(t.Config)
+	if !cfg.Compact {
+		return nil
+	}
+	for rg := range state.RangesOfTopic(t.ID) {
+		plan := compaction.LogOf(state, rg, cfg).Plan(now.UnixMilli())
+		c := adminapi.Compaction{Range: state.RangeName(rg.ID), CompactedTo: int64(rg.Compaction.Progress.Clean),
+			CompactedBytes: plan.CleanBytes, DirtyBytes: plan.DirtyBytes, SavedBytes: max(rg.Compaction.SavedBytes, 0),
+			Due: plan.Due, Reason: plan.Reason}
+		if plan.Reason != "" {
+			c.NextPass = new(time.UnixMilli(plan.At).UTC())
+		}
+		out = append(out, c)
+	}
+	return out
 }

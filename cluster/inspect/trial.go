@@ -37,3 +37,10 @@ func (t *trial) SetTargets(ctx context.Context, targets []fsm.RangeTarget) ([]fs
 	out, err := t.Propose(ctx, &fsm.SetTargets{Items: targets})
 	return out.Items, err
 }
+
+// propose commits a command and updates the picture to the resulting metadata.
+func (p *picture) propose(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
+	out, err := p.node.Propose(ctx, cmd)
+	p.state = p.node.State()
+	return out, err
+}

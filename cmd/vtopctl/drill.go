@@ -5,7 +5,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -98,10 +97,11 @@ func (o *options) drill(cmd *cobra.Command, f *drillFlags) error {
 	}
 	defer page.discard()
 	o.learn(cmd.Context())
-	show := o.drillProgress(cmd)
-	f.cfg.Progress = show
+	lines := &drillLines{}
+	lines.out, lines.live = o.progressOut(cmd)
+	f.cfg.Progress = lines
 	report, err := drill.Run(cmd.Context(), f.cfg, &drillAdmin{o})
-	show.close()
+	lines.close()
 	if err != nil {
 		if cmd.Context().Err() != nil {
 			return exitf(exitInterrupted, "interrupted before the first fault: %w", err)
@@ -194,23 +194,3 @@ func (p *pageFile) discard() {
 		_ = os.Remove(p.file.Name())
 	}
 }
-
-// drillShow displays the progress of a drill.
-type drillShow interface {
-	drill.Progress
-	close()
-}
-
-// drillProgress returns a live status line for a terminal, and plain lines otherwise. With JSON output, it shows
-// progress only if standard error is a terminal.
-func (o *options) drillProgress(cmd *cobra.Command) drillShow {
-	out := cmd.OutOrStdout()
-	if o.output == "json" {
-		if out = cmd.ErrOrStderr(); !terminal(out) {
-			return &drillLines{out: io.Discard}
-		}
-	}
-	return &drillLines{out: out, live: terminal(out)}
-}
-
-var _ drill.Admin = (*drillAdmin)(nil)

@@ -5,20 +5,15 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
-	"github.com/vtop-log/vtop/wait"
 )
 
 const (
@@ -75,34 +70,6 @@ func withPort(endpoint string) string {
 		return net.JoinHostPort(host, defaultPort)
 	}
 	return endpoint
-}
-
-// show makes a call and prints the answer.
-func show[Req, Resp any](o *options, cmd *cobra.Command, route adminapi.Route[Req, Resp], req Req,
-	draw func(io.Writer, Resp)) error {
-	out, err := call(o, cmd, route, req)
-	if err != nil {
-		return err
-	}
-	return o.print(cmd, out, func(w io.Writer) { draw(w, out) })
-}
-
-// call retries a query on each endpoint until a node responds. It sends a change only once.
-func call[Req, Resp any](o *options, cmd *cobra.Command, route adminapi.Route[Req, Resp], req Req) (Resp, error) {
-	if route.Method == http.MethodGet {
-		return ask(cmd.Context(), o, askLong, route, req)
-	}
-	return once(o, cmd, route, req)
-}
-
-// once makes a call that must not be repeated. With several endpoints, it uses the first node that is ready.
-func once[Req, Resp any](o *options, cmd *cobra.Command, route adminapi.Route[Req, Resp],
-	req Req) (out Resp, err error) {
-	c, err := o.client(cmd.Context())
-	if err != nil {
-		return out, err
-	}
-	return route.Call(cmd.Context(), c, req)
 }
 
 // client returns the client for a call that must not be repeated.
@@ -240,31 +207,6 @@ func try[T any](ctx context.Context, o *options, limit time.Duration,
 		}
 	}
 	return none, bestErr
-}
-
-// poll refreshes state and prints its progress until that is empty. If poll gives up, its error includes meanwhile.
-func poll[T any](o *options, cmd *cobra.Command, patience time.Duration, meanwhile string, state *T,
-	progress func(*T) string, refresh func() (*T, error)) (*T, error) {
-	o.learn(cmd.Context())
-	for shown, answered := "", time.Now(); progress(state) != ""; {
-		if line := progress(state); line != shown && o.output != "json" {
-			fmt.Fprintln(cmd.OutOrStdout(), line)
-			shown = line
-		}
-		if wait.Sleep(cmd.Context(), watchEvery) != nil {
-			return nil, exitf(exitInterrupted, "stopped waiting; %s", meanwhile)
-		}
-		switch now, err := refresh(); {
-		case err == nil:
-			state, answered = now, time.Now()
-		case cmd.Context().Err() != nil:
-		case !retryElsewhere(err):
-			return nil, err
-		case time.Since(answered) > patience:
-			return nil, exitf(exitUsage, "no node answered for %s; %s: %w", patience, meanwhile, err)
-		}
-	}
-	return state, nil
 }
 
 // retryElsewhere reports whether the call might succeed on another node.

@@ -73,7 +73,7 @@ func startFakeCluster() (*fakeCluster, error) {
 
 // handler serves the calls that the scripts make.
 func (n *fakeNode) handler() http.Handler {
-	mux := adminapi.NewServer(adminapi.Hooks{})
+	mux := adminapi.NewServer()
 	adminapi.GetStatus.Handle(mux, n.Status)
 	adminapi.ListNodes.Handle(mux, n.Nodes)
 	adminapi.ListTopics.Handle(mux, n.Topics)
@@ -401,7 +401,8 @@ func (f *fakeCluster) SafeToStop(_ context.Context, req adminapi.NodeRequest) (*
 
 func (f *fakeCluster) heal() *adminapi.HealStatus {
 	s := &adminapi.HealStatus{
-		Paused: f.paused != "", Why: f.paused, Since: time.Unix(1, 0), AfterMS: 600000, Running: 1, Limit: 4,
+		Pause:   adminapi.Pause{Paused: f.paused != "", Why: f.paused, Since: time.Unix(1, 0)},
+		AfterMS: 600000, Running: 1, Limit: 4,
 		Gone: []adminapi.GoneNode{{Node: "n3", GoneMS: 60000, LeftMS: 540000, Replicas: 2}},
 	}
 	s.Stuck = []adminapi.Reason{{Subject: "orders/0", Message: "no node can take it"}}
@@ -410,8 +411,9 @@ func (f *fakeCluster) heal() *adminapi.HealStatus {
 
 func (f *fakeCluster) balance() *adminapi.BalanceStatus {
 	s := &adminapi.BalanceStatus{
-		Paused: f.paused != "", Why: f.paused, Since: time.Unix(1, 0), Repairs: []adminapi.Repair{{}},
-		Nodes: []adminapi.BalanceNode{{Node: "n1", Bytes: 3 << 20, Replicas: 5, First: 2}, {Node: "n4"}},
+		Pause:   adminapi.Pause{Paused: f.paused != "", Why: f.paused, Since: time.Unix(1, 0)},
+		Repairs: []adminapi.Repair{{}},
+		Nodes:   []adminapi.BalanceNode{{Node: "n1", Bytes: 3 << 20, Replicas: 5, First: 2}, {Node: "n4"}},
 		Moves: []adminapi.BalanceMove{{Range: "orders/0", From: "n1", To: "n4", Bytes: 1 << 20,
 			Target: []string{"n4", "n2"}}},
 	}

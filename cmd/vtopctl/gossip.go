@@ -12,9 +12,7 @@ import (
 )
 
 func gossipCommand(o *options) *cobra.Command {
-	cmd := &cobra.Command{Use: "gossip", Short: "Manage the key that encrypts gossip between nodes"}
-	cmd.AddCommand(gossipRotateCommand(o))
-	return cmd
+	return parentCommand("gossip", "Manage the key that encrypts gossip between nodes", gossipRotateCommand(o))
 }
 
 func gossipRotateCommand(o *options) *cobra.Command {
@@ -40,18 +38,14 @@ Exit codes: 0 all nodes use only the new key, 1 the rotation is incomplete.`,
 			if err != nil {
 				return usagef("--key-file: %w", err)
 			}
-			r, err := call(o, cmd, adminapi.RotateGossipKey, adminapi.GossipKey{Key: strings.TrimSpace(string(raw))})
-			if err != nil {
-				return err
-			}
-			if err := o.print(cmd, r, func(w io.Writer) { drawRotation(w, r) }); err != nil {
-				return err
-			}
-			if !r.Done {
+			key := adminapi.GossipKey{Key: strings.TrimSpace(string(raw))}
+			return judge(o, cmd, adminapi.RotateGossipKey, key, drawRotation, func(r *adminapi.GossipRotation) error {
+				if r.Done {
+					return nil
+				}
 				return exitf(exitFailed, "the gossip key is not replaced on all nodes yet: run the same "+
 					"command again when all of them answer")
-			}
-			return nil
+			})
 		},
 	}
 	cmd.Flags().StringVar(&file, "key-file", "", "file with the new key: 16, 24 or 32 bytes in base64")

@@ -13,10 +13,9 @@ import (
 )
 
 func groupCommand(o *options) *cobra.Command {
-	cmd := &cobra.Command{Use: "group", Short: "List, describe and delete consumer groups, and set their offsets"}
-	cmd.AddCommand(showCommand(o, "list", "List the consumer groups", adminapi.ListGroups, drawGroups),
+	return parentCommand("group", "List, describe and delete consumer groups, and set their offsets",
+		showCommand(o, "list", "List the consumer groups", adminapi.ListGroups, drawGroups),
 		groupDescribeCommand(o), groupDeleteCommand(o), groupOffsetsCommand(o))
-	return cmd
 }
 
 func drawGroups(w io.Writer, groups []adminapi.Group) {
@@ -84,9 +83,7 @@ func groupDeleteCommand(o *options) *cobra.Command {
 }
 
 func groupOffsetsCommand(o *options) *cobra.Command {
-	cmd := &cobra.Command{Use: "offsets", Short: "Set the committed offsets of a group"}
-	cmd.AddCommand(groupOffsetsResetCommand(o))
-	return cmd
+	return parentCommand("offsets", "Set the committed offsets of a group", groupOffsetsResetCommand(o))
 }
 
 func groupOffsetsResetCommand(o *options) *cobra.Command {
@@ -106,14 +103,11 @@ timestamps, unless the topic has message.timestamp.type=LogAppendTime.`,
   vtopctl group offsets reset billing orders --to -1h`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req.Group, req.Topic, req.Range = args[0], args[1], adminapi.AllRanges
-			if strings.Contains(args[1], "/") { // topic names contain no slash
-				r, err := rangeArg(args[1])
-				if err != nil {
-					return err
-				}
-				req.Topic, req.Range = r.Topic, r.Range
+			r, err := topicArg(args[1])
+			if err != nil {
+				return err
 			}
+			req.Group, req.Topic, req.Range = args[0], r.Topic, r.Range
 			if err := resetTo(&req, to, time.Now()); err != nil {
 				return err
 			}

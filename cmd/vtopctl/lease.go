@@ -13,9 +13,8 @@ import (
 )
 
 func leaseCommand(o *options) *cobra.Command {
-	cmd := &cobra.Command{Use: "lease", Short: "Show and move the leadership of ranges"}
-	cmd.AddCommand(leaseListCommand(o), leaseShowCommand(o), leaseTransferCommand(o))
-	return cmd
+	return parentCommand("lease", "Show and move the leadership of ranges",
+		leaseListCommand(o), leaseShowCommand(o), leaseTransferCommand(o))
 }
 
 func leaseListCommand(o *options) *cobra.Command {

@@ -1,32 +1,51 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-func drawReasons(w io.Writer, title string, reasons []adminapi.Reason) {
-	if len(reasons) > 0 {
-		fmt.Fprintln(w, title)
-	}
-	for _, r := range reasons {
-		fmt.Fprintf(w, "  %s: %s\n", r.Subject, r.Message)
-		if r.Hint != "" {
-			fmt.Fprintf(w, "    %s\n", r.Hint)
-		}
-	}
+func nodeCommand(o *options) *cobra.Command {
+	return parentCommand("node", "The nodes of the cluster",
+		showCommand(o, "list", "List the nodes", adminapi.ListNodes, drawNodes), nodeDrainCommand(o),
+		nodeRemoveCommand(o), nodeReplaceCommand(o), nodeSafeToStopCommand(o), nodeHashCommand(o))
+}
+
+func drawNodes(w io.Writer, nodes []adminapi.Node) {
+	drawNodeStates(w, nodes)
+	fmt.Fprintln(w)
+	table(w, "NAME KAFKA PEER ADMIN", nodes, func(n adminapi.Node) row {
+		return row{n.Name, n.KafkaAddr, n.PeerAddr, n.AdminAddr}
+	})
+}
+
+func drawNodeStates(w io.Writer, nodes []adminapi.Node) {
+	table(w, "NAME ID STATE ALIVE INCARNATION RAFT LEASES REPLICAS SLOTS RACK DISK", nodes,
+		func(n adminapi.Node) row {
+			alive := "no"
+			switch {
+			case n.Alive:
+				alive = "yes"
+			case n.Starting:
+				alive = "starting"
+			case n.Condition != "" && n.Condition != adminapi.NodeDown:
+				alive = n.Condition
+			}
+			return row{n.Name, n.ID, n.State, alive, n.Incarnation, n.RaftRole, n.Leases, n.Replicas, n.CoordinatorSlots,
+				n.Rack, n.DiskState}
+		})
 }
 
 func nodeDrainCommand(o *options) *cobra.Command {
 	var req adminapi.DrainRequest
-	var noWait bool
-	var patience time.Duration
+	w := &waiter{options: o}
 	cmd := &cobra.Command{
 		Use:   "drain NODE",
 		Short: "Move all leases and replicas off a node",
@@ -46,13 +65,13 @@ response, 3 refused.`,
 			if err != nil {
 				return notStarted(err)
 			}
-			if !req.Cancel && !req.DryRun && !noWait {
-				if d, err = o.awaitDrain(cmd, d, patience); err != nil {
+			if !req.Cancel && !req.DryRun && !w.noWait {
+				if err := w.awaitDrain(cmd, d); err != nil {
 					return err
 				}
 			}
-			err = o.print(cmd, d, func(w io.Writer) { drawDrain(w, d) })
-			if !req.Cancel && !noWait {
+			err = o.print(cmd, d, func(out io.Writer) { drawDrain(out, d) })
+			if !req.Cancel && !w.noWait {
 				err = errors.Join(err, drainVerdict(d))
 			}
 			return err
@@ -60,17 +79,15 @@ response, 3 refused.`,
 	}
 	cmd.Flags().BoolVar(&req.Cancel, "cancel", false, "make the node active again; this does not undo completed moves")
 	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "show what would move, and change nothing")
-	cmd.Flags().BoolVar(&noWait, "no-wait", false, "mark the node and return")
-	patienceFlag(cmd, &patience)
+	w.addFlags(cmd, "mark the node and return")
 	return cmd
 }
 
-// awaitDrain waits until the node is empty, or all its remaining replicas are stuck.
-func (o *options) awaitDrain(cmd *cobra.Command, d *adminapi.DrainResult,
-	patience time.Duration) (*adminapi.DrainResult, error) {
+// awaitDrain updates d until the node is empty, or all its remaining replicas are stuck.
+func (w *waiter) awaitDrain(cmd *cobra.Command, d *adminapi.DrainResult) error {
 	stays := fmt.Sprintf("node %s stays draining: `vtopctl node drain %[1]s` waits again, `--cancel` ends it", d.Node)
-	return poll(o, cmd, patience, stays, d, drainLine, func() (*adminapi.DrainResult, error) {
-		return ask(cmd.Context(), o, askTime, adminapi.GetDrain, adminapi.NodeRequest{Node: d.Node})
+	return awaitLine(w, cmd, d, drainLine, stays, func(ctx context.Context) (*adminapi.DrainResult, error) {
+		return ask(ctx, w.options, askTime, adminapi.GetDrain, adminapi.NodeRequest{Node: d.Node})
 	})
 }
 
@@ -83,15 +100,12 @@ func drainVerdict(d *adminapi.DrainResult) error {
 }
 
 // awaitEmpty waits until a replaced node is empty.
-func (o *options) awaitEmpty(cmd *cobra.Command, node string, patience time.Duration) error {
-	d, err := ask(cmd.Context(), o, askTime, adminapi.GetDrain, adminapi.NodeRequest{Node: node})
-	if err == nil {
-		d, err = o.awaitDrain(cmd, d, patience)
-	}
+func (w *waiter) awaitEmpty(cmd *cobra.Command, node string) error {
+	d, err := ask(cmd.Context(), w.options, askTime, adminapi.GetDrain, adminapi.NodeRequest{Node: node})
 	if err != nil {
 		return err
 	}
-	return drainVerdict(d)
+	return cmp.Or(w.awaitDrain(cmd, d), drainVerdict(d))
 }
 
 func drainLine(d *adminapi.DrainResult) string {
@@ -131,31 +145,30 @@ Exit codes: 0 removed, 2 usage error or no response, 3 refused.`,
 		Example: "  vtopctl node drain n2 && vtopctl node remove n2",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r, err := call(o, cmd, adminapi.RemoveNode, adminapi.NodeRequest{Node: args[0]})
-			if err != nil {
-				return notStarted(err)
-			}
-			err = o.print(cmd, r, func(w io.Writer) {
-				if r.Removed {
-					fmt.Fprintf(w, "%s is removed; you can delete its data directory\n", r.Node)
-					return
-				}
-				drawReasons(w, r.Node+" still has:", r.Left)
-			})
-			if !r.Removed {
-				err = errors.Join(err, exitf(exitRefused,
-					"%s was not removed: it has %d leases and replicas; vtopctl node drain %s moves them", r.Node,
-					len(r.Left), r.Node))
-			}
-			return err
+			req := adminapi.NodeRequest{Node: args[0]}
+			return notStarted(judge(o, cmd, adminapi.RemoveNode, req, drawRemoval, removalVerdict))
 		},
 	}
 }
 
+func drawRemoval(w io.Writer, r *adminapi.RemoveResult) {
+	if r.Removed {
+		fmt.Fprintf(w, "%s is removed; you can delete its data directory\n", r.Node)
+	}
+	drawReasons(w, r.Node+" still has:", r.Left)
+}
+
+func removalVerdict(r *adminapi.RemoveResult) error {
+	if r.Removed {
+		return nil
+	}
+	return exitf(exitRefused, "%s was not removed: it has %d leases and replicas; vtopctl node drain %s moves them",
+		r.Node, len(r.Left), r.Node)
+}
+
 func nodeReplaceCommand(o *options) *cobra.Command {
 	var req adminapi.ReplaceRequest
-	var noWait bool
-	var patience time.Duration
+	w := &waiter{options: o}
 	cmd := &cobra.Command{
 		Use:   "replace OLD NEW",
 		Short: "Replace a node with another node, or with a new disk",
@@ -177,26 +190,23 @@ The exit codes are the same as for vtopctl repair.`,
 			if err != nil {
 				return notStarted(err)
 			}
-			verdict := repairVerdict(r.Repairs, true)
-			if !req.DryRun && !noWait && len(r.Repairs) > 0 {
-				o.learn(cmd.Context())
-				w := watcher{options: o, patience: patience, show: o.progress(cmd)}
-				if r.Repairs, err = w.wait(cmd.Context(), r.Repairs); err != nil {
+			waits := !req.DryRun && !w.noWait
+			if waits && len(r.Repairs) > 0 {
+				if err := w.awaitRepairs(cmd, r.Repairs); err != nil {
 					return err
 				}
-				verdict = repairVerdict(r.Repairs, false)
 			}
-			if verdict == nil && !req.DryRun && !noWait && !r.Admitted {
-				verdict = o.awaitEmpty(cmd, r.Node, patience)
+			verdict := repairVerdict(r.Repairs, !waits)
+			if verdict == nil && waits && !r.Admitted {
+				verdict = w.awaitEmpty(cmd, r.Node)
 			}
-			return errors.Join(o.print(cmd, r, func(w io.Writer) { drawReplaced(w, r, req.DryRun, noWait) }), verdict)
+			return errors.Join(o.print(cmd, r, func(out io.Writer) { drawReplaced(out, r, req.DryRun, w.noWait) }), verdict)
 		},
 	}
 	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "show what would be rebuilt, and change nothing")
-	cmd.Flags().BoolVar(&noWait, "no-wait", false, "print the repair IDs and return")
 	cmd.Flags().BoolVar(&req.AcceptDataLoss, "accept-data-loss", false,
 		"continue even if the old disk may have the last copy of some records")
-	patienceFlag(cmd, &patience)
+	w.addFlags(cmd, "print the repair IDs and return")
 	return cmd
 }
 
@@ -217,7 +227,7 @@ func drawReplaced(w io.Writer, r *adminapi.ReplaceResult, dryRun, noWait bool) {
 	case len(r.Repairs) == 0:
 		fmt.Fprintf(w, "%s has no replica\n", r.Node)
 	case dryRun || noWait:
-		drawSubmitted(w, r.Repairs, adminapi.RepairRequest{Destination: r.With})
+		drawSubmitted(w, r.Repairs, r.With)
 	default:
 		drawEnded(w, r.Repairs)
 	}
@@ -235,22 +245,58 @@ Exit codes: 0 safe, 1 not safe (all reasons are listed), 2 usage error or no res
   until vtopctl node safe-to-stop n2; do sleep 1; done`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			s, err := call(o, cmd, adminapi.GetSafeToStop, adminapi.NodeRequest{Node: args[0]})
-			if err != nil {
-				return notStarted(err)
-			}
-			err = o.print(cmd, s, func(w io.Writer) {
-				if s.Safe {
-					fmt.Fprintf(w, "%s may be stopped: every range and the metadata keep their majority\n", s.Node)
-				}
-				drawReasons(w, s.Node+" must not be stopped now:", s.Reasons)
-				drawReasons(w, "could not be checked:", s.Unknown)
-			})
-			if !s.Safe {
-				err = errors.Join(err, exitf(exitFailed,
-					"not safe to stop %s: %d reasons, %d unknown", s.Node, len(s.Reasons), len(s.Unknown)))
-			}
-			return err
+			req := adminapi.NodeRequest{Node: args[0]}
+			return notStarted(judge(o, cmd, adminapi.GetSafeToStop, req, drawSafeToStop, stopVerdict))
 		},
 	}
+}
+
+func drawSafeToStop(w io.Writer, s *adminapi.SafeToStop) {
+	if s.Safe {
+		fmt.Fprintf(w, "%s may be stopped: every range and the metadata keep their majority\n", s.Node)
+	}
+	drawReasons(w, s.Node+" must not be stopped now:", s.Reasons)
+	drawReasons(w, "could not be checked:", s.Unknown)
+}
+
+func stopVerdict(s *adminapi.SafeToStop) error {
+	if s.Safe {
+		return nil
+	}
+	return exitf(exitFailed, "not safe to stop %s: %d reasons, %d unknown", s.Node, len(s.Reasons), len(s.Unknown))
+}
+
+func nodeHashCommand(o *options) *cobra.Command {
+	return &cobra.Command{
+		Use:     "hash",
+		Aliases: []string{"hashkv"},
+		Short:   "Compare the metadata that the nodes have applied",
+		Long: `Compares the hashes of all nodes' metadata at the same Raft index. It changes nothing and does not block writes.
+A node is reported as unknown if it does not respond or can't reach that index. Different versions of vtopd may hash
+differently, so a mismatch between them does not count as a difference. To verify records, use vtopctl scrub.
+
+Exit codes: 0 all are the same, 1 some are unknown and none differs, 2 usage error or no response, 3 some differ.`,
+		Example: "  vtopctl node hash\n  vtopctl node hash -o json",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return judge(o, cmd, adminapi.CompareStates, adminapi.None{}, drawHashes, hashVerdict)
+		},
+	}
+}
+
+func hashVerdict(h *adminapi.StateHashes) error {
+	switch h.Verdict {
+	case adminapi.StateSame:
+		return nil
+	case adminapi.StateDiffers:
+		return exitf(exitRefused, "the metadata of the nodes differs at index %d: keep the raft directories of all of "+
+			"them, and report it", h.Index)
+	}
+	return exitf(exitFailed, "not all nodes could be compared")
+}
+
+func drawHashes(w io.Writer, h *adminapi.StateHashes) {
+	table(w, "NODE VERDICT INDEX HASH VERSION REASON", h.Nodes, func(n adminapi.StateHash) row {
+		return row{n.Node, n.Verdict, n.Index, n.Hash, n.Version, n.Reason}
+	})
 }

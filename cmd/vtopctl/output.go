@@ -69,15 +69,14 @@ func moment(t time.Time) string {
 
 func rangeName(topic string, n int32) string { return fmt.Sprintf("%s/%d", topic, n) }
 
-// rangeArg reads TOPIC/N.
-func rangeArg(arg string) (r adminapi.RangeRequest, err error) {
-	slash := strings.LastIndexByte(arg, '/')
-	if slash < 1 {
-		return r, usagef("%q: want TOPIC/N, for example orders/0", arg)
+func drawReasons(w io.Writer, title string, reasons []adminapi.Reason) {
+	if len(reasons) > 0 {
+		fmt.Fprintln(w, title)
 	}
-	n, err := strconv.ParseInt(arg[slash+1:], 10, 32)
-	if err != nil || n < 0 {
-		return r, usagef("%q: want TOPIC/N where N is a range number, for example orders/0", arg)
+	for _, r := range reasons {
+		fmt.Fprintf(w, "  %s: %s\n", r.Subject, r.Message)
+		if r.Hint != "" {
+			fmt.Fprintf(w, "    %s\n", r.Hint)
+		}
 	}
-	return adminapi.RangeRequest{Topic: arg[:slash], Range: int32(n)}, nil
 }

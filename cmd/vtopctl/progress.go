@@ -21,16 +21,21 @@ type progress interface {
 	close()
 }
 
-// progress selects the display that suits the output. With -o json, it draws the bar if standard error is a terminal.
-func (o *options) progress(cmd *cobra.Command) progress {
-	out := cmd.OutOrStdout()
-	if o.output == "json" {
-		if terminal(cmd.ErrOrStderr()) {
-			return &bar{out: cmd.ErrOrStderr()}
-		}
-		return noProgress{}
+// progressOut returns where progress is displayed, and whether that is a terminal. With -o json, progress is displayed
+// only if standard error is a terminal.
+func (o *options) progressOut(cmd *cobra.Command) (out io.Writer, live bool) {
+	if o.output != "json" {
+		return cmd.OutOrStdout(), terminal(cmd.OutOrStdout())
 	}
-	if terminal(out) {
+	if terminal(cmd.ErrOrStderr()) {
+		return cmd.ErrOrStderr(), true
+	}
+	return io.Discard, false
+}
+
+func (o *options) progress(cmd *cobra.Command) progress {
+	out, live := o.progressOut(cmd)
+	if live {
 		return &bar{out: out}
 	}
 	return &progressLines{out: out, shown: map[uint64]shownLine{}}
@@ -40,12 +45,6 @@ func terminal(w any) bool {
 	f, ok := w.(*os.File)
 	return ok && isatty.IsTerminal(f.Fd())
 }
-
-type noProgress struct{}
-
-func (noProgress) update([]adminapi.Repair) {}
-func (noProgress) note(string)              {}
-func (noProgress) close()                   {}
 
 // linesEvery is the minimum interval between lines for a job in which only the byte count changes.
 const linesEvery = 5 * time.Second
@@ -145,9 +144,7 @@ func (b *bar) draw(text string, done, total int64) {
 }
 
 func (b *bar) note(text string) {
-	if b.bar != nil {
-		_ = b.bar.Clear()
-	}
+	b.close()
 	fmt.Fprintln(b.out, text)
 }
 

@@ -10,9 +10,7 @@ import (
 )
 
 func rangeCommand(o *options) *cobra.Command {
-	cmd := &cobra.Command{Use: "range", Short: "Recover a range that has lost its majority"}
-	cmd.AddCommand(rangeRecoverCommand(o))
-	return cmd
+	return parentCommand("range", "Recover a range that has lost its majority", rangeRecoverCommand(o))
 }
 
 const rangeRecoverHelp = `Makes one replica the only voter of a range that has permanently lost its majority. Records that this replica lacks are

@@ -6,24 +6,11 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
-
-// repairFlags are the flags of vtopctl repair.
-type repairFlags struct {
-	node, replace string
-	all, add      bool
-	sealTail      bool
-	sources       []string
-	maxRate       byteRate
-	dryRun        bool
-	noWait        bool
-	patience      time.Duration
-}
 
 const repairHelp = `Rebuilds a replica that is missing, wiped, damaged or far behind. The destination node copies the sealed segments from
 healthy replicas and verifies every chunk. It then fetches newer records from the leader, and becomes a voter. You don't
@@ -48,138 +35,104 @@ The result shows the offsets that were read back from the destination. Exit code
   130  stopped waiting; the job continues`
 
 func repairCommand(o *options) *cobra.Command {
-	var f repairFlags
+	var req adminapi.RepairRequest
+	w := &waiter{options: o}
 	cmd := &cobra.Command{
 		Use:   "repair TOPIC/N --node DEST | repair --node DEST --all",
 		Short: "Rebuild, move or add a replica",
 		Long:  repairHelp,
 		Args:  cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req, err := f.request(args)
-			if err != nil {
+			if err := completeRepair(&req, args); err != nil {
 				return err
 			}
-			return o.repair(cmd, req, !f.noWait, f.patience)
+			return w.repair(cmd, req)
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&f.node, "node", "", "node to repair the replica on")
-	flags.StringVar(&f.replace, "replace", "",
+	flags.StringVar(&req.Destination, "node", "", "node to repair the replica on")
+	flags.StringVar(&req.Replaces, "replace", "",
 		"node whose replica to remove: after the new replica votes, or before that if the old one is down or lost")
-	flags.BoolVar(&f.add, "add", false, "add a replica, and increase the range's replication factor")
-	flags.BoolVar(&f.all, "all", false, "repair all unhealthy replicas on the node")
-	flags.BoolVar(&f.sealTail, "seal-tail", false, "seal the leader's active segment first")
-	flags.StringSliceVar(&f.sources, "source", nil,
+	flags.BoolVar(&req.Add, "add", false, "add a replica, and increase the range's replication factor")
+	flags.BoolVar(&req.All, "all", false, "repair all unhealthy replicas on the node")
+	flags.BoolVar(&req.SealTail, "seal-tail", false, "seal the leader's active segment first")
+	flags.StringSliceVar(&req.Sources, "source", nil,
 		"nodes to copy from, comma-separated or repeated (default: all healthy replicas)")
-	flags.Var(&f.maxRate, "max-rate",
+	flags.Var((*byteRate)(&req.MaxRate), "max-rate",
 		"maximum copy rate, such as 50MB/s or 50MiB/s (default: adapts to client load)")
-	flags.BoolVar(&f.dryRun, "dry-run", false, "show the plan, and change nothing")
-	flags.BoolVar(&f.noWait, "no-wait", false, "print the repair ID and return")
-	patienceFlag(cmd, &f.patience)
+	flags.BoolVar(&req.DryRun, "dry-run", false, "show the plan, and change nothing")
+	w.addFlags(cmd, "print the repair ID and return")
 	cmd.AddCommand(repairListCommand(o), repairStatusCommand(o), repairCancelCommand(o), repairWatchCommand(o))
 	return cmd
 }
 
-func patienceFlag(cmd *cobra.Command, d *time.Duration) {
-	cmd.Flags().DurationVar(d, "patience", 2*time.Minute, "how long to keep retrying when no node responds")
-}
-
-// request builds the request from the flags and arguments.
-func (f *repairFlags) request(args []string) (req adminapi.RepairRequest, err error) {
+// completeRepair checks the flags, and adds the range to the request.
+func completeRepair(req *adminapi.RepairRequest, args []string) error {
 	switch {
-	case f.node == "":
-		return req, usagef("--node is missing: vtopctl repair TOPIC/N --node DEST")
-	case f.all && len(args) > 0:
-		return req, usagef("got both %s and --all: name one range, or use only --all", args[0])
-	case !f.all && len(args) == 0:
-		return req, usagef("the range is missing: use vtopctl repair TOPIC/N --node %s, or --all for all unhealthy "+
-			"replicas on that node", f.node)
-	case f.replace == f.node:
-		return req, usagef("--replace %s: a node cannot replace itself; leave --replace out to repair the replica where "+
-			"it is", f.replace)
+	case req.Destination == "":
+		return usagef("--node is missing: vtopctl repair TOPIC/N --node DEST")
+	case req.All && len(args) > 0:
+		return usagef("got both %s and --all: name one range, or use only --all", args[0])
+	case !req.All && len(args) == 0:
+		return usagef("the range is missing: use vtopctl repair TOPIC/N --node %s, or --all for all unhealthy "+
+			"replicas on that node", req.Destination)
+	case req.Replaces == req.Destination:
+		return usagef("--replace %s: a node cannot replace itself; leave --replace out to repair the replica where "+
+			"it is", req.Replaces)
+	case req.All:
+		return nil
 	}
-	req = adminapi.RepairRequest{
-		All: f.all, Destination: f.node, Replaces: f.replace, Add: f.add, SealTail: f.sealTail, Sources: f.sources,
-		MaxRate: int64(f.maxRate), DryRun: f.dryRun,
-	}
-	if !f.all {
-		r, err := rangeArg(args[0])
-		req.Topic, req.Range = r.Topic, r.Range
-		return req, err
-	}
-	return req, nil
+	r, err := rangeArg(args[0])
+	req.Topic, req.Range = r.Topic, r.Range
+	return err
 }
 
 // repair submits the request, waits, and prints the result. Submitting is idempotent, so it may be retried on any
 // node.
-func (o *options) repair(cmd *cobra.Command, req adminapi.RepairRequest, wait bool, patience time.Duration) error {
-	jobs, err := ask(cmd.Context(), o, askLong, adminapi.SubmitRepairs, req)
+func (w *waiter) repair(cmd *cobra.Command, req adminapi.RepairRequest) error {
+	jobs, err := ask(cmd.Context(), w.options, askLong, adminapi.SubmitRepairs, req)
 	if err != nil {
 		return notStarted(err)
 	}
-	if req.DryRun || !wait {
-		return o.printJobs(cmd, jobs, req.All, func(w io.Writer) { drawSubmitted(w, jobs, req) }, repairVerdict(jobs, true))
+	if req.DryRun || w.noWait || len(jobs) == 0 {
+		draw := func(out io.Writer) { drawSubmitted(out, jobs, req.Destination) }
+		return w.printJobs(cmd, jobs, req.All, draw, repairVerdict(jobs, true))
 	}
-	if len(jobs) == 0 {
-		return o.printJobs(cmd, jobs, req.All, func(w io.Writer) {
-			fmt.Fprintf(w, "nothing to repair: every replica of %s is healthy\n", req.Destination)
-		}, nil)
-	}
-	return o.follow(cmd, jobs, req.All, patience)
+	return w.follow(cmd, jobs, req.All)
 }
 
 // follow waits for jobs and prints their results.
-func (o *options) follow(cmd *cobra.Command, jobs []adminapi.Repair, many bool,
-	patience time.Duration) error {
-	o.learn(cmd.Context())
-	w := watcher{options: o, patience: patience, show: o.progress(cmd)}
-	jobs, err := w.wait(cmd.Context(), jobs)
-	if err != nil {
+func (w *waiter) follow(cmd *cobra.Command, jobs []adminapi.Repair, many bool) error {
+	if err := w.awaitRepairs(cmd, jobs); err != nil {
 		return err
 	}
-	return o.printJobs(cmd, jobs, many, func(w io.Writer) { drawEnded(w, jobs) }, repairVerdict(jobs, false))
+	return w.printJobs(cmd, jobs, many, func(out io.Writer) { drawEnded(out, jobs) }, repairVerdict(jobs, false))
 }
 
 // printJobs prints one job as an object, or many as a list. It returns verdict together with any output error.
 func (o *options) printJobs(cmd *cobra.Command, jobs []adminapi.Repair, many bool, draw func(io.Writer),
 	verdict error) error {
 	var v any = jobs
-	if jobs == nil {
-		v = []adminapi.Repair{}
-	}
 	if !many && len(jobs) == 1 {
 		v = jobs[0]
 	}
 	return errors.Join(o.print(cmd, v, draw), verdict)
 }
 
-// notStarted sets the exit code for a request that failed before any work started. Code 1 is reserved for repairs
-// that ran.
-func notStarted(err error) error {
-	if hasCode(err, adminapi.CodeNotFound, adminapi.CodeNotReady, adminapi.CodeUnavailable, adminapi.CodeTimeout) {
-		return &exitError{exitUsage, err}
-	}
-	return err
-}
-
 // repairVerdict returns the error of the job with the highest exit code. If started is true, unfinished jobs count as
 // successful.
-func repairVerdict(jobs []adminapi.Repair, started bool) error {
-	var worst *exitError
+func repairVerdict(jobs []adminapi.Repair, started bool) (worst error) {
 	for i := range jobs {
-		if e := verdictOfJob(&jobs[i], started); e != nil && (worst == nil || e.code > worst.code) {
-			worst = e
+		if err := verdictOfJob(&jobs[i], started); exitCode(err) > exitCode(worst) {
+			worst = err
 		}
-	}
-	if worst == nil {
-		return nil
 	}
 	return worst
 }
 
 // verdictOfJob accepts a successful outcome only if the offsets read back from the destination confirm it (I12).
-func verdictOfJob(j *adminapi.Repair, started bool) *exitError {
-	fail := func(code int, format string, args ...any) *exitError {
+func verdictOfJob(j *adminapi.Repair, started bool) error {
+	fail := func(code int, format string, args ...any) error {
 		text := fmt.Sprintf("repair of %s on %s ", j.Range, j.Destination) + fmt.Sprintf(format, args...)
 		if cause := cmp.Or(j.Cause, j.LastError); cause != "" {
 			text += ": " + cause
@@ -214,9 +167,9 @@ func verdictOfJob(j *adminapi.Repair, started bool) *exitError {
 }
 
 // drawSubmitted prints the plan, or the IDs of the jobs.
-func drawSubmitted(w io.Writer, jobs []adminapi.Repair, req adminapi.RepairRequest) {
+func drawSubmitted(w io.Writer, jobs []adminapi.Repair, destination string) {
 	if len(jobs) == 0 {
-		fmt.Fprintf(w, "nothing to repair: every replica of %s is healthy\n", req.Destination)
+		fmt.Fprintf(w, "nothing to repair: every replica of %s is healthy\n", destination)
 	}
 	for i := range jobs {
 		j := &jobs[i]

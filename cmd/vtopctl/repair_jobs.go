@@ -7,7 +7,6 @@ import (
 	"io"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -80,22 +79,18 @@ func findRepair(ctx context.Context, o *options, arg string) (*adminapi.Repair, 
 }
 
 func drawJob(w io.Writer, j *adminapi.Repair) {
-	line := func(name, format string, args ...any) {
-		fmt.Fprintf(w, "%-12s %s\n", name, fmt.Sprintf(format, args...))
+	line := func(name, format string, args ...any) { // an empty value gets no line
+		if value := fmt.Sprintf(format, args...); value != "" {
+			fmt.Fprintf(w, "%-12s %s\n", name, value)
+		}
 	}
 	line("repair", "%d of %s (topic id %s)", j.ID, j.Range, j.TopicID)
 	line("destination", "%s", j.Destination)
-	if j.Replaces != "" {
-		line("replaces", "%s", j.Replaces)
-	}
+	line("replaces", "%s", j.Replaces)
 	line("asked by", "%s", strings.TrimSuffix(j.Origin+": "+j.Reason, ": "))
 	line("step", "%s", j.Step)
-	if j.Waiting != "" {
-		line("waiting", "%s", j.Waiting)
-	}
-	if j.LastError != "" {
-		line("last error", "%s", j.LastError)
-	}
+	line("waiting", "%s", j.Waiting)
+	line("last error", "%s", j.LastError)
 	line("sources", "%s", orDash(strings.Join(j.Sources, ", ")))
 	for _, d := range j.DroppedSources {
 		line("dropped", "%s: %s", d.Node, d.Reason)
@@ -110,9 +105,7 @@ func drawJob(w io.Writer, j *adminapi.Repair) {
 		line("read back", "log end %s, floor %s, gap %s, votes: %t", number(j.LogEnd), number(j.Floor), number(j.Gap),
 			j.Voter)
 	}
-	if j.Cause != "" {
-		line("cause", "%s", j.Cause)
-	}
+	line("cause", "%s", j.Cause)
 	line("since", "%s, last update %s", moment(j.CreatedAt), moment(j.UpdatedAt))
 }
 
@@ -150,7 +143,7 @@ Exit codes: 0 cancelled, 1 a repair had already finished.`,
 }
 
 func repairWatchCommand(o *options) *cobra.Command {
-	var patience time.Duration
+	w := &waiter{options: o}
 	cmd := &cobra.Command{
 		Use:   "watch [ID|TOPIC/N...]",
 		Short: "Wait for repairs to finish",
@@ -172,11 +165,11 @@ Ctrl-C stops the waiting, not the repairs.`,
 				jobs = append(jobs, *j)
 			}
 			if len(jobs) == 0 {
-				return o.printJobs(cmd, jobs, true, func(w io.Writer) { fmt.Fprintln(w, "no repair is under way") }, nil)
+				return o.printJobs(cmd, jobs, true, func(out io.Writer) { fmt.Fprintln(out, "no repair is under way") }, nil)
 			}
-			return o.follow(cmd, jobs, len(args) != 1, patience)
+			return w.follow(cmd, jobs, len(args) != 1)
 		},
 	}
-	patienceFlag(cmd, &patience)
+	w.addFlags(cmd, "")
 	return cmd
 }

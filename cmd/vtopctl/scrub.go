@@ -28,17 +28,11 @@ Exit codes: 0 all are ok, 1 some are unknown and none is bad, 2 usage error or i
 		Example: "  vtopctl scrub\n  vtopctl scrub orders --max-rate 50MB/s\n  vtopctl scrub orders/0 -o json",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req := adminapi.ScrubRequest{Range: -1, MaxRate: int64(rate)}
-			if len(args) == 1 {
-				req.Topic = args[0]
+			r, err := topicArg(strings.Join(args, ""))
+			if err != nil {
+				return err
 			}
-			if strings.Contains(req.Topic, "/") {
-				r, err := rangeArg(args[0])
-				if err != nil {
-					return err
-				}
-				req.Topic, req.Range = r.Topic, r.Range
-			}
+			req := adminapi.ScrubRequest{Topic: r.Topic, Range: r.Range, MaxRate: int64(rate)}
 			c, err := o.client(cmd.Context())
 			if err != nil {
 				return err

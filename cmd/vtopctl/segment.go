@@ -1,17 +1,20 @@
 package main
 
 import (
+	"encoding/hex"
+	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/storage/manifest"
+	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 func segmentCommand(o *options) *cobra.Command {
-	cmd := &cobra.Command{Use: "segment", Short: "List and verify segment files"}
-	cmd.AddCommand(segmentListCommand(o), segmentVerifyCommand(o))
-	return cmd
+	return parentCommand("segment", "List and verify segment files", segmentListCommand(o), segmentVerifyCommand(o))
 }
 
 func segmentListCommand(o *options) *cobra.Command {
@@ -35,5 +38,106 @@ func segmentListCommand(o *options) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&node, "node", "", "node to ask (default: the leader)")
+	return cmd
+}
+
+// verified is one segment's verdict as printed.
+type verified struct {
+	Path     string   `json:"path"`
+	Status   string   `json:"status"`
+	Base     int64    `json:"base"`
+	End      int64    `json:"end"`
+	Batches  int64    `json:"batches"`
+	Bytes    int64    `json:"bytes"`
+	Root     string   `json:"root,omitempty"`
+	Problems []string `json:"problems"`
+}
+
+func segmentVerifyCommand(o *options) *cobra.Command {
+	return &cobra.Command{
+		Use:   "verify PATH...",
+		Short: "Verify the segment files of a stopped node",
+		Long: `Verifies segment files, or all segments under a directory, without a cluster and without changing them. Sealed segments
+are compared with their manifests. In other segments, each batch must have a valid checksum and continue the previous
+batch. Stop the node first, because a running node changes its newest segments.
+
+Exit codes: 0 all are intact, 2 a path could not be read, 3 a segment is damaged.`,
+		Args: cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			out := []verified{}
+			damaged := 0
+			for _, path := range args {
+				err := manifest.VerifyPath(cmd.Context(), vfs.OS(), path, func(r manifest.Report) {
+					if r.Status == manifest.StatusDamaged {
+						damaged++
+					}
+					out = append(out, verdictOf(r))
+				})
+				if err != nil {
+					return usagef("%w", err)
+				}
+			}
+			if err := o.print(cmd, out, func(w io.Writer) { drawVerified(w, out) }); err != nil {
+				return err
+			}
+			if len(out) == 0 {
+				return usagef("no segments below %s", strings.Join(args, ", "))
+			}
+			if damaged > 0 {
+				return exitf(exitRefused,
+					"%d of %d segments are damaged: don't copy them; let the cluster replace them from a healthy replica",
+					damaged, len(out))
+			}
+			return nil
+		},
+	}
+}
+
+func verdictOf(r manifest.Report) verified {
+	v := verified{
+		Path: r.Path, Status: string(r.Status), Base: int64(r.Base), End: int64(r.End),
+		Batches: r.Batches, Bytes: r.Bytes, Problems: r.Problems,
+	}
+	if r.Root != (manifest.Hash{}) {
+		v.Root = hex.EncodeToString(r.Root[:])
+	}
+	if v.Problems == nil {
+		v.Problems = []string{}
+	}
+	return v
+}
+
+func drawVerified(w io.Writer, all []verified) {
+	table(w, "SEGMENT STATUS BASE END BATCHES BYTES PROBLEMS", all, func(v verified) row {
+		return row{v.Path, v.Status, v.Base, v.End, v.Batches, v.Bytes, strings.Join(v.Problems, "; ")}
+	})
+}
+
+func sealCommand(o *options) *cobra.Command {
+	var epoch int32
+	cmd := &cobra.Command{
+		Use:   "seal TOPIC/N",
+		Short: "Close and seal the active segment of a range",
+		Long: `The leader closes the range's tail (its active segment) and seals it, so that repairs can copy all current records as
+sealed segments. The command returns when the segment is committed and listed in the cluster's metadata. Writes continue
+in a new segment. Sealing an empty tail succeeds with 0 records.
+
+Exit codes: 0 sealed, 1 not committed yet because followers are behind (nothing is lost; try again), 2 usage error or no
+response, 3 refused: the leader changed, or the range was never written.`,
+		Example: "  vtopctl seal orders/0",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r, err := rangeArg(args[0])
+			if err != nil {
+				return err
+			}
+			return notStarted(show(o, cmd, adminapi.SealRange, adminapi.SealRequest{RangeRequest: r, Epoch: epoch},
+				func(w io.Writer, s *adminapi.SealResult) {
+					fmt.Fprintf(w, "%s: sealed end %d, %d records sealed, %d sealed segments (by %s under epoch %d)\n", s.Range,
+						s.SealedEnd, s.RecordsSealed, s.Segments, s.Leader, s.Epoch)
+				}))
+		},
+	}
+	cmd.Flags().Int32Var(&epoch, "epoch", 0, "seal only if the lease has this epoch (0: any epoch)")
 	return cmd
 }

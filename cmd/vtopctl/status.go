@@ -221,35 +221,3 @@ func drillsText(nodes []adminapi.Node, all bool) string {
 	}
 	return wrapped("drills  ", "may kill, pause and wipe (--allow-drills): "+strings.Join(names, ", "))
 }
-
-func nodeCommand(o *options) *cobra.Command {
-	cmd := &cobra.Command{Use: "node", Short: "The nodes of the cluster"}
-	cmd.AddCommand(showCommand(o, "list", "List the nodes", adminapi.ListNodes, drawNodes), nodeDrainCommand(o),
-		nodeRemoveCommand(o), nodeReplaceCommand(o), nodeSafeToStopCommand(o), nodeHashCommand(o))
-	return cmd
-}
-
-func drawNodes(w io.Writer, nodes []adminapi.Node) {
-	drawNodeStates(w, nodes)
-	fmt.Fprintln(w)
-	table(w, "NAME KAFKA PEER ADMIN", nodes, func(n adminapi.Node) row {
-		return row{n.Name, n.KafkaAddr, n.PeerAddr, n.AdminAddr}
-	})
-}
-
-func drawNodeStates(w io.Writer, nodes []adminapi.Node) {
-	table(w, "NAME ID STATE ALIVE INCARNATION RAFT LEASES REPLICAS SLOTS RACK DISK", nodes,
-		func(n adminapi.Node) row {
-			alive := "no"
-			switch {
-			case n.Alive:
-				alive = "yes"
-			case n.Starting:
-				alive = "starting"
-			case n.Condition != "" && n.Condition != adminapi.NodeDown:
-				alive = n.Condition
-			}
-			return row{n.Name, n.ID, n.State, alive, n.Incarnation, n.RaftRole, n.Leases, n.Replicas, n.CoordinatorSlots,
-				n.Rack, n.DiskState}
-		})
-}

@@ -12,10 +12,9 @@ import (
 )
 
 func topicCommand(o *options) *cobra.Command {
-	cmd := &cobra.Command{Use: "topic", Short: "Create, list, describe, alter and delete topics"}
-	cmd.AddCommand(topicCreateCommand(o), showCommand(o, "list", "List the topics", adminapi.ListTopics, drawTopics),
+	return parentCommand("topic", "Create, list, describe, alter and delete topics",
+		topicCreateCommand(o), showCommand(o, "list", "List the topics", adminapi.ListTopics, drawTopics),
 		topicDescribeCommand(o), topicAlterCommand(o), topicDeleteCommand(o))
-	return cmd
 }
 
 func topicCreateCommand(o *options) *cobra.Command {
@@ -122,4 +121,20 @@ to confirm, unless you pass --yes.`,
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask for confirmation")
 	return cmd
+}
+
+func drawCompaction(w io.Writer, ranges []adminapi.Compaction) {
+	table(w, "RANGE UP-TO-OFFSET COMPACTED DIRTY SAVED NEXT-PASS", ranges, func(c adminapi.Compaction) row {
+		return row{c.Range, c.CompactedTo, size(c.CompactedBytes), size(c.DirtyBytes), size(c.SavedBytes), nextPass(c)}
+	})
+}
+
+func nextPass(c adminapi.Compaction) string {
+	switch {
+	case c.Due:
+		return fmt.Sprintf("now (%s)", c.Reason)
+	case c.NextPass != nil:
+		return fmt.Sprintf("%s (%s)", moment(*c.NextPass), c.Reason)
+	}
+	return "when more data is sealed"
 }

@@ -2,9 +2,9 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -13,8 +13,7 @@ import (
 
 func topicAlterCommand(o *options) *cobra.Command {
 	var req adminapi.AlterTopicRequest
-	var noWait bool
-	var patience time.Duration
+	w := &waiter{options: o}
 	var set, unset []string
 	cmd := &cobra.Command{
 		Use:   "alter TOPIC",
@@ -47,21 +46,20 @@ Exit codes:
 			if err != nil {
 				return notStarted(err)
 			}
-			if !noWait {
-				if t, err = o.awaitReplicas(cmd, t, req.ReplicationFactor, patience); err != nil {
+			if !w.noWait {
+				if err := w.awaitReplicas(cmd, t, req.ReplicationFactor); err != nil {
 					return err
 				}
 			}
-			return o.print(cmd, t, func(w io.Writer) {
-				fmt.Fprintf(w, "topic %s: replication factor %d, %s\n", t.Name, req.ReplicationFactor, rangesDone(t))
+			return o.print(cmd, t, func(out io.Writer) {
+				fmt.Fprintf(out, "topic %s: replication factor %d, %s\n", t.Name, req.ReplicationFactor, rangesDone(t))
 			})
 		},
 	}
 	cmd.Flags().StringArrayVar(&set, "config", nil, "Kafka topic setting as NAME=VALUE; may be repeated")
 	cmd.Flags().StringSliceVar(&unset, "delete-config", nil, "setting to reset to its default; may be repeated")
 	cmd.Flags().IntVar(&req.ReplicationFactor, "replicas", 0, "new replication factor")
-	cmd.Flags().BoolVar(&noWait, "no-wait", false, "return as soon as the change has started")
-	patienceFlag(cmd, &patience)
+	w.addFlags(cmd, "return as soon as the change has started")
 	return cmd
 }
 
@@ -79,13 +77,11 @@ func (o *options) configureTopic(cmd *cobra.Command, topic adminapi.TopicRequest
 	}))
 }
 
-// awaitReplicas waits until every range of a topic has its target replicas.
-func (o *options) awaitReplicas(
-	cmd *cobra.Command, t *adminapi.TopicDetail, replicas int, patience time.Duration,
-) (*adminapi.TopicDetail, error) {
+// awaitReplicas updates t until every range of the topic has its target replicas.
+func (w *waiter) awaitReplicas(cmd *cobra.Command, t *adminapi.TopicDetail, replicas int) error {
 	continues := fmt.Sprintf("the change continues: `vtopctl topic describe %s` shows the progress", t.Name)
-	return poll(o, cmd, patience, continues, t, changingLine, func() (*adminapi.TopicDetail, error) {
-		now, err := ask(cmd.Context(), o, askTime, adminapi.GetTopic, adminapi.TopicRequest{Topic: t.Name})
+	return awaitLine(w, cmd, t, changingLine, continues, func(ctx context.Context) (*adminapi.TopicDetail, error) {
+		now, err := ask(ctx, w.options, askTime, adminapi.GetTopic, adminapi.TopicRequest{Topic: t.Name})
 		switch {
 		case err == nil && now.ID != t.ID, hasCode(err, adminapi.CodeNotFound):
 			err = exitf(exitFailed, "topic %s was deleted meanwhile", t.Name)

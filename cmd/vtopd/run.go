@@ -82,7 +82,7 @@ type daemon struct {
 }
 
 func (d *daemon) openAdmin() error {
-	if err := adminapi.CheckExposure(d.cfg.AdminAddr, d.tls, d.cfg.AllowPlaintext); err != nil {
+	if err := tlsid.CheckPlaintext("admin", d.cfg.AdminAddr, d.tls, d.cfg.AllowPlaintext); err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
 	d.operators = inspect.New(d.tls, d.log)

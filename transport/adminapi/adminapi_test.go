@@ -104,8 +104,8 @@ func (f *fake) handle(mux *http.ServeMux) {
 // answers is a node that handles calls.
 type answers interface{ handle(*http.ServeMux) }
 
-func serve(h answers, hooks Hooks) http.Handler {
-	mux := NewServer(hooks)
+func serve(h answers) *http.ServeMux {
+	mux := NewServer()
 	h.handle(mux)
 	return mux
 }
@@ -116,8 +116,11 @@ func port(t *testing.T, h answers, server, client *tlsid.Identity) *Client {
 	hook := func(text string) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, text) })
 	}
-	l, err := Listen("127.0.0.1:0", server,
-		serve(h, Hooks{Healthz: hook("alive"), Readyz: hook("ready"), Metrics: hook("metrics")}), hclog.NewNullLogger())
+	mux := serve(h)
+	mux.Handle("/healthz", hook("alive"))
+	mux.Handle("/readyz", hook("ready"))
+	mux.Handle("/metrics", hook("metrics"))
+	l, err := Listen("127.0.0.1:0", server, mux, hclog.NewNullLogger())
 	must(t, err)
 	c := NewClient(l.Addr().String(), client)
 	t.Cleanup(func() {
@@ -306,11 +309,12 @@ func TestClient_ReportsAnUnreachableNode(t *testing.T) {
 	}
 }
 
-func TestCheckExposure(t *testing.T) {
-	if err := CheckExposure("0.0.0.0:9642", nil, false); err == nil || !strings.Contains(err.Error(), "admin") {
+func TestAdminPort_IsPlaintextOnlyOnLoopback(t *testing.T) {
+	err := tlsid.CheckPlaintext("admin", "0.0.0.0:9642", nil, false)
+	if err == nil || !strings.Contains(err.Error(), "admin") {
 		t.Errorf("%v", err)
 	}
-	must(t, CheckExposure("127.0.0.1:9642", nil, false))
+	must(t, tlsid.CheckPlaintext("admin", "127.0.0.1:9642", nil, false))
 }
 
 func FuzzServer(f *testing.F) {
@@ -324,7 +328,7 @@ func FuzzServer(f *testing.F) {
 		if req.URL, err = req.URL.Parse("/" + strings.TrimLeft(path, "/")); err != nil {
 			return
 		}
-		serve(&fake{}, Hooks{}).ServeHTTP(discard{http.Header{}}, req)
+		serve(&fake{}).ServeHTTP(discard{http.Header{}}, req)
 	})
 }
 

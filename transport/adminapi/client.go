@@ -26,8 +26,6 @@ type Client struct {
 	dialer         net.Dialer
 	alertTime      time.Duration
 	http           *http.Client
-	// long has no timeout; it is used for streamed responses.
-	long *http.Client
 }
 
 // NewClient returns a client for the admin port at endpoint (host:port). With an identity it uses TLS, and accepts
@@ -45,8 +43,7 @@ func NewClient(endpoint string, id *tlsid.Identity) *Client {
 		c.base = "https://" + endpoint
 		tr.DialTLSContext = c.dialTLS
 	}
-	c.http = &http.Client{Transport: tr, Timeout: maxCallTime + 5*time.Second}
-	c.long = &http.Client{Transport: tr}
+	c.http = &http.Client{Transport: tr}
 	return c
 }
 
@@ -74,33 +71,40 @@ func (c *Client) request(ctx context.Context, method, path string, in any) (*htt
 	return req, nil
 }
 
-// read returns the complete response body, or the error that the response contains.
-func (c *Client) read(resp *http.Response, limit int64) ([]byte, error) {
-	data, err := io.ReadAll(io.LimitReader(resp.Body, limit+1))
-	if err != nil || int64(len(data)) > limit {
+// read returns a complete response body.
+func (c *Client) read(body io.Reader) ([]byte, error) {
+	data, err := io.ReadAll(io.LimitReader(body, maxAnswer+1))
+	if err != nil || len(data) > maxAnswer {
 		return nil, Errorf(CodeUnreachable, "response from %s was cut off after %d bytes: %v", c.base, len(data), err)
-	}
-	if resp.StatusCode != http.StatusOK {
-		return nil, c.refusal(resp, data)
 	}
 	return data, nil
 }
 
-// open posts a request and returns the streamed response body, which the caller must close.
-func (c *Client) open(ctx context.Context, path string, in any) (io.ReadCloser, error) {
-	req, err := c.request(ctx, http.MethodPost, path, in)
+// send sends a request. It returns the body of the response, which the caller must close, or the error that the
+// response contains.
+func (c *Client) send(ctx context.Context, method, path string, in any) (io.ReadCloser, error) {
+	req, err := c.request(ctx, method, path, in)
 	if err != nil {
 		return nil, err
 	}
-	resp, err := c.long.Do(req)
+	resp, err := c.http.Do(req)
 	if err != nil {
 		return nil, c.unreachable(ctx, err)
 	}
-	if resp.StatusCode != http.StatusOK {
-		_, err = c.read(resp, maxBody)
-		return nil, errors.Join(err, resp.Body.Close())
+	if resp.StatusCode == http.StatusOK {
+		return resp.Body, nil
 	}
-	return resp.Body, nil
+	defer func() { _ = resp.Body.Close() }()
+	data, err := c.read(resp.Body)
+	if err != nil {
+		return nil, err
+	}
+	e := new(Error)
+	if err := json.Unmarshal(data, e); err != nil || e.Code == "" {
+		return nil, Errorf(CodeUnreachable, "unexpected response from %s: %s", c.base, resp.Status).
+			WithHint("check that this is the admin port of a vtopd, and whether it requires TLS")
+	}
+	return nil, e
 }
 
 func (c *Client) unreachable(ctx context.Context, err error) error {
@@ -117,13 +121,4 @@ func (c *Client) unreachable(ctx context.Context, err error) error {
 	return Errorf(CodeUnreachable, "no answer from %s: %v", c.base, err).
 		WithHint("is vtopd running there? Set --endpoint or VTOPCTL_ENDPOINT to a node's admin port, and --tls-* if it " +
 			"uses TLS")
-}
-
-func (c *Client) refusal(resp *http.Response, data []byte) error {
-	e := new(Error)
-	if err := json.Unmarshal(data, e); err != nil || e.Code == "" {
-		return Errorf(CodeUnreachable, "unexpected response from %s: %s", c.base, resp.Status).
-			WithHint("check that this is the admin port of a vtopd, and whether it requires TLS")
-	}
-	return e
 }

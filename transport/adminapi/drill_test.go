@@ -28,7 +28,7 @@ func (s *drilled) handle(mux *http.ServeMux) { RunDrill.Handle(mux, s.Drill) }
 
 func TestDrill_OnlyValidRequestsArrive(t *testing.T) {
 	node := &drilled{fake: &fake{}}
-	srv := httptest.NewServer(serve(node, Hooks{}))
+	srv := httptest.NewServer(serve(node))
 	defer srv.Close()
 	c := NewClient(strings.TrimPrefix(srv.URL, "http://"), nil)
 	defer c.Close()

@@ -96,7 +96,7 @@ func (a *able) BalanceStatus(context.Context, None) (*BalanceStatus, error) {
 }
 
 func (a *able) PauseBalance(_ context.Context, req PauseRequest) (*BalanceStatus, error) {
-	return &BalanceStatus{Paused: true, Why: req.Why}, a.note("pause balance %s", req.Why)
+	return &BalanceStatus{Pause: Pause{Paused: true, Why: req.Why}}, a.note("pause balance %s", req.Why)
 }
 
 func (a *able) ResumeBalance(context.Context, None) (*BalanceStatus, error) {
@@ -108,7 +108,7 @@ func (a *able) HealStatus(context.Context, None) (*HealStatus, error) {
 }
 
 func (a *able) PauseHeal(_ context.Context, req PauseRequest) (*HealStatus, error) {
-	return &HealStatus{Paused: true, Why: req.Why}, a.note("pause %s", req.Why)
+	return &HealStatus{Pause: Pause{Paused: true, Why: req.Why}}, a.note("pause %s", req.Why)
 }
 
 func (a *able) ResumeHeal(context.Context, None) (*HealStatus, error) {
@@ -359,7 +359,7 @@ func FuzzRepairServer(f *testing.F) {
 			return
 		}
 		rec := httptest.NewRecorder()
-		serve(&able{verdicts: []ScrubVerdict{{Verdict: ScrubOK}}}, Hooks{}).ServeHTTP(rec, req)
+		serve(&able{verdicts: []ScrubVerdict{{Verdict: ScrubOK}}}).ServeHTTP(rec, req)
 		if rec.Code == http.StatusOK && rec.Body.Len() == 0 {
 			t.Fatalf("%s %s: success without an answer", method, path)
 		}

@@ -57,16 +57,14 @@ func (r Route[Req, Resp]) Handle(mux *http.ServeMux, answer func(context.Context
 
 // Call makes the call.
 func (r Route[Req, Resp]) Call(ctx context.Context, c *Client, req Req) (out Resp, err error) {
-	httpReq, err := c.request(ctx, r.Method, r.Path, req)
+	ctx, cancel := context.WithTimeout(ctx, maxCallTime+5*time.Second)
+	defer cancel()
+	body, err := c.send(ctx, r.Method, r.Path, req)
 	if err != nil {
 		return out, err
 	}
-	resp, err := c.http.Do(httpReq)
-	if err != nil {
-		return out, c.unreachable(ctx, err)
-	}
-	defer func() { _ = resp.Body.Close() }()
-	data, err := c.read(resp, maxAnswer)
+	defer func() { _ = body.Close() }()
+	data, err := c.read(body)
 	if err != nil {
 		return out, err
 	}

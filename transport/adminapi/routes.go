@@ -110,8 +110,3 @@ func (r RangeRequest) InTopic() string { return r.Topic }
 type NodeRequest struct {
 	Node string `path:"node" json:"-"`
 }
-
-// PauseRequest says why healing or balancing is paused.
-type PauseRequest struct {
-	Why string `json:"why,omitempty"`
-}

@@ -182,7 +182,7 @@ func (s ScrubRoute) Call(ctx context.Context, c *Client, req ScrubRequest,
 	defer cancel()
 	watch := time.AfterFunc(scrubSilence, cancel)
 	defer watch.Stop()
-	body, err := c.open(ctx, s.Path, req)
+	body, err := c.send(ctx, http.MethodPost, s.Path, req)
 	if err != nil {
 		return nil, err
 	}

@@ -57,6 +57,16 @@ type Recovery struct {
 	Unavailable int `json:"unavailable"`
 }
 
+// Cause is a root cause of one or more problems.
+type Cause struct {
+	// Kind is one of the kinds of Problem.
+	Kind    string `json:"kind"`
+	Message string `json:"message"`
+	Hint    string `json:"hint,omitempty"`
+	// Symptoms are expected to end when the cause is fixed.
+	Symptoms []string `json:"symptoms,omitempty"`
+}
+
 // Problem is one thing an operator should know.
 type Problem struct {
 	// Kind is a fixed word: node_down, node_unfit, node_pending, replica_lost, disk_stalled, disk_full, range_unavailable,
@@ -80,6 +90,16 @@ type Counts struct {
 	RangesPromoting   int `json:"ranges_promoting"`
 	RangesUnavailable int `json:"ranges_unavailable"`
 }
+
+// Values of Node.Condition.
+const (
+	NodeUp          = "up"
+	NodeStarting    = "starting"    // its process has just started
+	NodeDown        = "down"        // its machine refuses connections, so vtopd is not running
+	NodeUnreachable = "unreachable" // there is no response at all, so vtopd may or may not be running
+	NodeCutOff      = "cut-off"     // vtopd is running, but its heartbeats do not arrive
+	NodeUnfit       = "unfit"       // vtopd is running, but may not hold leases
+)
 
 // Node is one line of the node list.
 type Node struct {

@@ -35,14 +35,6 @@ Pause balancing if you place replicas manually. It stays paused until you resume
 	return cmd
 }
 
-// showCommand returns a command without arguments that prints the response to one call.
-func showCommand[Resp any](o *options, name, short string, route adminapi.Route[adminapi.None, Resp],
-	draw func(io.Writer, Resp)) *cobra.Command {
-	return &cobra.Command{Use: name, Short: short, Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
-		return show(o, cmd, route, adminapi.None{}, draw)
-	}}
-}
-
 // pauseCommand makes the command that pauses healing or balancing.
 func pauseCommand[Resp any](o *options, short, whyHelp string, route adminapi.Route[adminapi.PauseRequest, Resp],
 	draw func(io.Writer, Resp)) *cobra.Command {
@@ -53,10 +45,14 @@ func pauseCommand[Resp any](o *options, short, whyHelp string, route adminapi.Ro
 	return cmd
 }
 
+func drawPause(w io.Writer, what string, p adminapi.Pause) {
+	fmt.Fprintf(w, "%s is paused since %s: %s\n", what, moment(p.Since), cmp.Or(p.Why, "no reason was given"))
+}
+
 func drawBalance(w io.Writer, s *adminapi.BalanceStatus) {
 	switch {
 	case s.Paused:
-		fmt.Fprintf(w, "balancing is paused since %s: %s\n", moment(s.Since), cmp.Or(s.Why, "no reason was given"))
+		drawPause(w, "balancing", s.Pause)
 	case len(s.Repairs)+len(s.Moves) == 0:
 		fmt.Fprintln(w, "balanced: no replica needs to move")
 	default:
@@ -76,4 +72,52 @@ func drawMoves(w io.Writer, s *adminapi.BalanceStatus) {
 	table(w, "RANGE FROM TO COPIES TARGET", s.Moves, func(m adminapi.BalanceMove) row {
 		return row{m.Range, m.From, m.To, size(m.Bytes), m.Target}
 	})
+}
+
+func healCommand(o *options) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "heal",
+		Short: "Show or pause automatic repairs",
+		Long: `When a node has been down for --heal-after, the cluster rebuilds its replicas on other nodes, a few at a time and in
+other racks if possible. Lost replicas and damaged segments are rebuilt on the same node.
+
+Pause healing during planned maintenance. It stays paused until you resume it, and vtopctl status shows that. Repairs
+that an operator started continue.`,
+	}
+	cmd.AddCommand(
+		pauseCommand(o, "Stop starting automatic repairs", "reason, shown by vtopctl heal status",
+			adminapi.PauseHeal, drawHeal),
+		showCommand(o, "resume", "Resume automatic repairs", adminapi.ResumeHeal, drawHeal),
+		showCommand(o, "status", "Show missing nodes, and running and blocked repairs", adminapi.GetHeal, drawHeal))
+	return cmd
+}
+
+func drawHeal(w io.Writer, s *adminapi.HealStatus) {
+	if s.Paused {
+		drawPause(w, "healing", s.Pause)
+	} else {
+		most := ""
+		if s.Limit > 0 {
+			most = fmt.Sprintf(" of at most %d", s.Limit)
+		}
+		fmt.Fprintf(w, "healing: a node gone for %s is replaced; %d%s repairs under way\n", milliseconds(s.AfterMS),
+			s.Running, most)
+		if s.Limit < 0 {
+			fmt.Fprintln(w, "the Raft leader did not answer: blocked repairs and the repair limit are not known")
+		}
+	}
+	for _, g := range s.Gone {
+		due := "due now"
+		if g.LeftMS > 0 {
+			due = "replaced in " + milliseconds(g.LeftMS)
+		}
+		if s.Paused {
+			due = "paused"
+		}
+		fmt.Fprintf(w, "  %s is gone for %s with %d replicas: %s\n", g.Node, milliseconds(g.GoneMS), g.Replicas, due)
+	}
+	drawReasons(w, "can't be healed:", s.Stuck)
+	if len(s.Repairs) > 0 {
+		drawJobs(w, s.Repairs)
+	}
 }
