@@ -84,7 +84,7 @@ type daemon struct {
 }
 
 func (d *daemon) openAdmin() error {
-	if err := adminapi.CheckExposure(d.cfg.adminAddr, d.tls, d.cfg.allowPlaintext); err != nil {
+	if err := tlsid.CheckPlaintext("admin", d.cfg.adminAddr, d.tls, d.cfg.allowPlaintext); err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
 	d.operators = inspect.New(d.tls, d.log)
