@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"iter"
 	"math"
 
@@ -60,20 +59,12 @@ func Parse(b []byte, maxBytes int) (first Batch, rest []byte, err error) {
 	return Batch(b[:size:size]), b[size:], nil
 }
 
-// Next is Parse without a size limit. It returns io.EOF if b is empty.
-func Next(b []byte) (first Batch, rest []byte, err error) {
-	if len(b) == 0 {
-		return nil, nil, io.EOF
-	}
-	return Parse(b, 0)
-}
-
 // All iterates over the batches of a buffer. It stops at the end or at the first error of Parse, which it yields.
 func All(b []byte) iter.Seq2[Batch, error] {
 	return func(yield func(Batch, error) bool) {
-		for {
-			first, rest, err := Next(b)
-			if err == io.EOF || !yield(first, err) || err != nil {
+		for len(b) > 0 {
+			first, rest, err := Parse(b, 0)
+			if !yield(first, err) || err != nil {
 				return
 			}
 			b = rest
@@ -112,12 +103,6 @@ func (b Batch) Attributes() uint16 { return binary.BigEndian.Uint16(b[offAttribu
 
 // Codec is the compression of the records.
 func (b Batch) Codec() Codec { return Codec(b.Attributes() & maskCodec) }
-
-// IsTransactional reports whether the batch belongs to a transaction.
-func (b Batch) IsTransactional() bool { return b.Attributes()&maskTransactional != 0 }
-
-// IsControl reports whether the batch has transaction markers instead of records of a client.
-func (b Batch) IsControl() bool { return b.Attributes()&maskControl != 0 }
 
 // LastOffsetDelta is the difference between LastOffset and BaseOffset.
 func (b Batch) LastOffsetDelta() int32 { return int32(binary.BigEndian.Uint32(b[offLastDelta:])) }

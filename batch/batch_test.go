@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"strings"
 	"testing"
@@ -56,9 +55,9 @@ func TestBatch_Accessors(t *testing.T) {
 	b := idempotent(5, CodecLZ4)
 	ok(t, b.Check())
 	got := fmt.Sprint(b.BaseOffset(), b.LastOffset(), b.Size() == len(b), b.Epoch(), b.Magic(), b.Codec(), b.Attributes(),
-		b.IsTransactional(), b.IsControl(), b.LastOffsetDelta(), b.BaseTimestamp(), b.MaxTimestamp(),
+		b.LastOffsetDelta(), b.BaseTimestamp(), b.MaxTimestamp(),
 		b.ProducerID(), b.ProducerEpoch(), b.BaseSequence(), b.LastSequence(), b.Count())
-	want := "40 44 true 3 2 lz4 3 false false 4 1699999999997 1700000000001 9 1 70 74 5"
+	want := "40 44 true 3 2 lz4 3 4 1699999999997 1700000000001 9 1 70 74 5"
 	if got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
@@ -222,8 +221,8 @@ func TestAll_WalksABuffer(t *testing.T) {
 	if bases, err := walk(buf[:len(buf)-1]); bases != "0 100 " || !errors.Is(err, ErrTruncated) {
 		t.Errorf("cut: got %q, %v", bases, err)
 	}
-	if _, _, err := Next(nil); err != io.EOF {
-		t.Errorf("empty: %v", err)
+	if bases, err := walk(nil); bases != "" || err != nil {
+		t.Errorf("empty: got %q, %v", bases, err)
 	}
 	for range All(buf) {
 		break // must not panic

@@ -1,7 +1,5 @@
 package batch
 
-import "math"
-
 // The format of a record batch of format 2. All integers are big endian.
 //
 //	offset size field
@@ -40,8 +38,6 @@ const (
 	HeaderSize = 61
 	// LengthEnd is the number of bytes needed to know how long a batch is: see PeekSize.
 	LengthEnd = 12
-	// MaxSize is the largest size in bytes that the length field allows.
-	MaxSize = math.MaxInt32 + LengthEnd
 	// Magic is the number of the only supported format.
 	Magic = 2
 	// minRecordSize is the size in bytes of a record with no key, no value and no header: seven one-byte varints.

@@ -3,7 +3,6 @@ package batch
 import (
 	"bytes"
 	"errors"
-	"io"
 	"testing"
 
 	"github.com/vtop-log/vtop"
@@ -32,11 +31,8 @@ func FuzzParse(f *testing.F) {
 	seeds(f)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		rest := data
-		for {
-			b, after, err := Next(rest)
-			if err == io.EOF {
-				return
-			}
+		for len(rest) > 0 {
+			b, after, err := Parse(rest, 0)
 			if err != nil {
 				if !known(err) || b != nil || len(after) != len(rest) {
 					t.Fatalf("%d bytes: %v", len(after), err)

@@ -275,7 +275,7 @@ func (s *Store) finishAdoption(r vtop.Range, id vtop.ReplicaID) error {
 // moveAdoption moves a committed staging area into place. It writes the new replica's promise and marks to the
 // journal, shuts down the old replica and sets it aside, and renames the staging directory.
 func (s *Store) moveAdoption(r vtop.Range, id vtop.ReplicaID) error {
-	from, to := layout.StagingPath(s.dir, r), filepath.Join(s.dir, layout.RangesDir, layout.DirName(r))
+	from, to := layout.StagingPath(s.dir, r), layout.RangePath(s.dir, r)
 	if err := s.fs.SyncDir(from); err != nil { // commitAdoption may have failed before it synced the directory
 		return err
 	}

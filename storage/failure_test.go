@@ -86,12 +86,13 @@ func TestLog_DiskFull(t *testing.T) {
 	closedEnd := l.Closed()[0].End
 	root, _, err := l.Root(0)
 	ok(t, err)
-	full := vfs.NewBudget(100)
+	room := 100
 	fsys.SetHook(func(op vfs.Op) error {
-		if matchLog(op) {
-			return full.Hook(op)
+		if !matchLog(op) || op.Kind != vfs.OpWrite {
+			return nil
 		}
-		return nil
+		defer func() { room = 0 }()
+		return &vfs.ShortWrite{N: room, Err: syscall.ENOSPC}
 	})
 	mustLead(t, l, 1, plainBatch(1, 300, 1))
 	wantErr(t, l.Flush(context.Background()), syscall.ENOSPC)
@@ -103,7 +104,7 @@ func TestLog_DiskFull(t *testing.T) {
 		t.Fatal("retention does not work on a full disk")
 	}
 	ok(t, l.Reopen())
-	full.Add(1 << 20)
+	fsys.SetHook(nil)
 	mustLead(t, l, 2, producerBatch(1, 0, 50, 1))
 	mustFlush(t, l)
 	checkLog(t, l)

@@ -59,7 +59,7 @@ func (s *Store) findReplicas() error {
 
 func (s *Store) noteMissing(key journal.Key) {
 	reason := fmt.Sprintf("the directory %s of replica %d is missing",
-		filepath.Join(s.dir, layout.RangesDir, layout.DirName(key.Range)), key.ReplicaID)
+		layout.RangePath(s.dir, key.Range), key.ReplicaID)
 	s.log.Error("the replica is lost", "range", key.Range.String(), "reason", reason)
 	s.mu.Lock()
 	defer s.mu.Unlock()

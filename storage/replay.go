@@ -180,7 +180,7 @@ func (l *Log) retryReplay(meta replicaMeta) (replicaMeta, error) {
 }
 
 func (s *Store) rangeDir(r vtop.Range) *replicaDir {
-	return &replicaDir{s.fs, r, filepath.Join(s.dir, layout.RangesDir, layout.DirName(r))}
+	return &replicaDir{s.fs, r, layout.RangePath(s.dir, r)}
 }
 
 // isGone reports whether an error means that a file was deleted or is damaged. Replay skips such a file, and

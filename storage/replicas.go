@@ -18,7 +18,7 @@ import (
 const newPrefix = ".new-"
 
 func (s *Store) newLog(r vtop.Range, id vtop.ReplicaID) *Log {
-	dir := filepath.Join(s.dir, layout.RangesDir, layout.DirName(r))
+	dir := layout.RangePath(s.dir, r)
 	return &Log{
 		store: s, replicaDir: replicaDir{s.fs, r, dir}, replicaID: id, log: s.log.With("range", hclog.Fmt("%s", r)),
 		segLimit: s.opt.SegmentBytes, suspect: -1,

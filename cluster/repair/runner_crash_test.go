@@ -93,7 +93,7 @@ func TestRunner_CancelAtEveryStep(t *testing.T) {
 				w.release()
 				synctestWait()
 				synctestWait()
-				if left := w.dest.Stagings(); len(left) != 0 {
+				if left := w.staged(); len(left) != 0 {
 					t.Errorf("left in the staging: %+v", left)
 				}
 				if n := len(w.state().Learners()); n != 0 {

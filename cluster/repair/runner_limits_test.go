@@ -9,6 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -26,7 +27,7 @@ func TestRunner_TopicDeleted(t *testing.T) {
 		w.release()
 		job := w.await(id, "ended", func(j *fsm.RepairJob) bool { return !j.Active() })
 		synctestWait()
-		if left := w.dest.Stagings(); job.Step != fsm.RepairCancelled || len(left) != 0 {
+		if left := w.staged(); job.Step != fsm.RepairCancelled || len(left) != 0 {
 			t.Errorf("%s, left in the staging: %+v", job.Step, left)
 		}
 	})
@@ -35,15 +36,16 @@ func TestRunner_TopicDeleted(t *testing.T) {
 // A full disk pauses the job, which reports the reason and resumes when space is available.
 func TestRunner_DiskFull(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := newWorld(t, "d")
+		disk := vfs.NewCrashFS(1)
+		w := newWorldOn(t, "d", disk)
 		w.segments(3, 2_200_000)
-		w.fs.SetFree(10, 1<<30)
+		disk.SetCapacity(1 << 20)
 		ok(t, w.dest.Close())
 		w.dest = w.openStoreReserve(1 << 20)
 		w.start()
 		id := w.submit()
 		w.await(id, "waiting for disk space", func(j *fsm.RepairJob) bool { return strings.Contains(j.Waiting, "full") })
-		w.fs.SetFree(1<<30, 1<<30)
+		disk.SetCapacity(1 << 30)
 		ok(t, w.dest.Tick())
 		w.wantRepaired(w.finish(id))
 	})
@@ -52,13 +54,14 @@ func TestRunner_DiskFull(t *testing.T) {
 // Some disk operations fail, and the job still completes.
 func TestRunner_DiskFails(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := newWorld(t, "d")
+		disk := vfs.NewCrashFS(1)
+		w := newWorldOn(t, "d", disk)
 		w.segments(3, 1_200_000)
 		w.start()
-		w.failSome(9)
+		disk.SetHook(failSome(9))
 		id := w.submit()
 		job := w.finish(id)
-		w.fs.SetHook(nil)
+		disk.SetHook(nil)
 		w.wantRepaired(job)
 	})
 }

@@ -117,14 +117,7 @@ func TestRunner_RetentionOvertakesAcrossACrash(t *testing.T) {
 		gone := w.leader.Segments()[3].Base
 		w.start()
 		id := w.submit()
-		w.await(id, "one segment staged", func(*fsm.RepairJob) bool {
-			for _, s := range w.dest.Stagings() {
-				if s.Bytes >= 1_200_000 {
-					return true
-				}
-			}
-			return false
-		})
+		w.await(id, "one segment staged", func(*fsm.RepairJob) bool { return w.staged()[w.rng] >= 1_200_000 })
 		time.Sleep(time.Second)
 		w.stop()
 		w.overtake(3)

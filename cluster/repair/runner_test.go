@@ -323,7 +323,7 @@ func TestRunner_AllSourcesCorrupt(t *testing.T) {
 			t.Fatalf("ended as %+v", job)
 		}
 		synctestWait()
-		if left := w.dest.Stagings(); len(left) != 0 {
+		if left := w.staged(); len(left) != 0 {
 			t.Errorf("left in the staging: %+v", left)
 		}
 	})

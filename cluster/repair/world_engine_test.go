@@ -16,6 +16,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport"
 )
@@ -139,10 +140,8 @@ func (w *world) wantRepaired(job *fsm.RepairJob) {
 	}
 	w.same()
 	synctestWait()
-	for _, left := range w.dest.Stagings() {
-		if left.Range == w.rng {
-			w.t.Fatalf("left in the staging: %+v", left)
-		}
+	if left, found := w.staged()[w.rng]; found {
+		w.t.Fatalf("left in the staging: %d bytes", left)
 	}
 }
 
@@ -222,14 +221,29 @@ func (w *world) openStoreReserve(reserve uint64) *storage.Store {
 	return s
 }
 
-// failSome makes every n-th modifying operation on the destination's disk fail.
-func (w *world) failSome(n uint64) {
-	w.fs.SetHook(func(op vfs.Op) error {
-		if op.N > 0 && op.N%n == 0 && op.N < 400 {
-			return syscall.EIO
+// failSome makes every n-th modifying operation fail.
+func failSome(n uint64) vfs.Hook {
+	return vfs.Fail(func(op vfs.Op) bool { return op.N > 0 && op.N%n == 0 && op.N < 400 }, syscall.EIO)
+}
+
+// staged returns the bytes of segments in each of the destination's staging areas.
+func (w *world) staged() map[vtop.Range]int64 {
+	areas, err := w.fs.ReadDir(filepath.Join(w.dirs[1], layout.StagingDir))
+	ok(w.t, err)
+	out := map[vtop.Range]int64{}
+	for _, area := range areas {
+		r, _ := layout.ParseDirName(area)
+		out[r] = 0
+		dir := layout.StagingPath(w.dirs[1], r)
+		files, _ := w.fs.ReadDir(dir) // the runner may be removing them
+		for _, file := range files {
+			if suffix := filepath.Ext(file); suffix == layout.Log || suffix == layout.Part {
+				info, _ := w.fs.Stat(filepath.Join(dir, file))
+				out[r] += info.Size
+			}
 		}
-		return nil
-	})
+	}
+	return out
 }
 
 // copyOf makes the destination's replica a copy of the leader's, sealed segments included.

@@ -43,7 +43,7 @@ type world struct {
 	leader *storage.Log // node a's
 	source *storage.Store
 	dest   *storage.Store
-	fs     *vfs.FaultFS // the destination's
+	fs     vfs.FS // the destination's
 	dirs   [2]string
 	runner *Runner
 	tune   func(*Config)
@@ -77,10 +77,13 @@ func testLog() hclog.Logger {
 }
 
 // newWorld creates a range with voters on a (the leader), b and c, and a spare node d. self is the destination.
-func newWorld(t testing.TB, self vtop.NodeName) *world {
+func newWorld(t testing.TB, self vtop.NodeName) *world { return newWorldOn(t, self, vfs.OS()) }
+
+// newWorldOn is newWorld with another file system for the destination.
+func newWorldOn(t testing.TB, self vtop.NodeName, fsys vfs.FS) *world {
 	w := &world{
 		t: t, machine: fsm.New(fsm.Options{}), topic: id(9), self: self, incarnation: map[vtop.NodeName]vtop.Incarnation{},
-		dirs: [2]string{t.TempDir(), t.TempDir()}, fs: vfs.NewFaultFS(vfs.OS()),
+		dirs: [2]string{t.TempDir(), t.TempDir()}, fs: fsys,
 	}
 	w.rng = vtop.Range{Topic: w.topic}
 	w.peers = newPeers(w)

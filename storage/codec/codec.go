@@ -86,37 +86,28 @@ func (r *Reader) take(n int) []byte {
 	return out
 }
 
-// U8 reads one byte.
-func (r *Reader) U8() uint8 {
-	if b := r.take(1); b != nil {
-		return b[0]
+// zeros is the value of every field after the end of the payload.
+var zeros [8]byte
+
+// integer returns the n bytes of an integer.
+func (r *Reader) integer(n int) []byte {
+	if b := r.take(n); b != nil {
+		return b
 	}
-	return 0
+	return zeros[:n]
 }
+
+// U8 reads one byte.
+func (r *Reader) U8() uint8 { return r.integer(1)[0] }
 
 // U16 reads an integer of 2 bytes.
-func (r *Reader) U16() uint16 {
-	if b := r.take(2); b != nil {
-		return binary.BigEndian.Uint16(b)
-	}
-	return 0
-}
+func (r *Reader) U16() uint16 { return binary.BigEndian.Uint16(r.integer(2)) }
 
 // U32 reads an integer of 4 bytes.
-func (r *Reader) U32() uint32 {
-	if b := r.take(4); b != nil {
-		return binary.BigEndian.Uint32(b)
-	}
-	return 0
-}
+func (r *Reader) U32() uint32 { return binary.BigEndian.Uint32(r.integer(4)) }
 
 // U64 reads an integer of 8 bytes.
-func (r *Reader) U64() uint64 {
-	if b := r.take(8); b != nil {
-		return binary.BigEndian.Uint64(b)
-	}
-	return 0
-}
+func (r *Reader) U64() uint64 { return binary.BigEndian.Uint64(r.integer(8)) }
 
 // Bytes reads what AppendBytes wrote. The result aliases the payload.
 func (r *Reader) Bytes() []byte { return r.take(int(min(r.U32(), math.MaxInt32))) }
@@ -147,4 +138,13 @@ func AppendBytes(b, data []byte) []byte {
 func AppendRange(b []byte, r vtop.Range) []byte {
 	b = append(b, r.Topic[:]...)
 	return binary.BigEndian.AppendUint32(b, uint32(r.Index))
+}
+
+// AppendRuns writes 12 bytes for each run: its epoch and its start.
+func AppendRuns(b []byte, runs []vtop.EpochRun) []byte {
+	for _, run := range runs {
+		b = binary.BigEndian.AppendUint32(b, uint32(run.Epoch))
+		b = binary.BigEndian.AppendUint64(b, uint64(run.Start))
+	}
+	return b
 }

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path/filepath"
+	"slices"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -43,7 +45,7 @@ type Journal struct {
 	// failed, if set, is the error that made the file unusable. The next write creates a new file.
 	failed error
 	shut   bool
-	state  map[Key]*State
+	state  map[Key]State
 	// inMemory is true between an Open that found damage and Recreate. There is no file meanwhile.
 	inMemory bool
 }
@@ -103,10 +105,15 @@ func (j *Journal) Recreate() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.inMemory = false
-	if err := j.rewrite(); err != nil {
-		return fmt.Errorf("journal: %w: %w", vtop.ErrStorage, err)
+	return diskError(j.rewrite())
+}
+
+// diskError marks an error as a failure of the disk. It returns nil for nil.
+func diskError(err error) error {
+	if err == nil {
+		return nil
 	}
-	return nil
+	return fmt.Errorf("journal: %w: %w", vtop.ErrStorage, err)
 }
 
 // Read opens the journal in dir read-only. Writes change only the state in memory.
@@ -120,7 +127,7 @@ func Read(fsys vfs.FS, dir string, id vtop.StorageID, log hclog.Logger) (*Journa
 }
 
 func read(fsys vfs.FS, dir string, id vtop.StorageID, log hclog.Logger) (j *Journal, torn int, err error) {
-	j = &Journal{fs: fsys, path: filepath.Join(dir, FileName), id: id, log: log, state: map[Key]*State{}}
+	j = &Journal{fs: fsys, path: filepath.Join(dir, FileName), id: id, log: log, state: map[Key]State{}}
 	data, err := vfs.ReadFile(fsys, j.path, maxSize)
 	if err != nil {
 		return j, 0, err
@@ -138,10 +145,6 @@ func (j *Journal) apply(e Entry) {
 		return
 	}
 	st := j.state[e.Key]
-	if st == nil {
-		st = &State{}
-		j.state[e.Key] = st
-	}
 	switch e.kind {
 	case kindPromise:
 		st.Promise = max(st.Promise, vtop.Epoch(e.value))
@@ -156,27 +159,21 @@ func (j *Journal) apply(e Entry) {
 	case kindSealed:
 		st.Sealed = vtop.Offset(e.value)
 	}
+	j.state[e.Key] = st
 }
 
 // Get returns a replica's state, or the zero value if it has no entry.
 func (j *Journal) Get(key Key) State {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if st := j.state[key]; st != nil {
-		return *st
-	}
-	return State{}
+	return j.state[key]
 }
 
 // Keys returns the replicas that the journal knows.
 func (j *Journal) Keys() []Key {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	out := make([]Key, 0, len(j.state))
-	for k := range j.state {
-		out = append(out, k)
-	}
-	return out
+	return slices.Collect(maps.Keys(j.state))
 }
 
 // Write appends entries with one sync. After an error, the entries may or may not be durable. The file is then
@@ -189,7 +186,7 @@ func (j *Journal) Write(entries ...Entry) error {
 func (j *Journal) Promise(entries []Entry) error {
 	return j.WriteCollected(func() (fresh []Entry) {
 		for _, e := range entries {
-			if st := j.state[e.Key]; st == nil || uint64(st.Promise) < e.value || j.failed != nil {
+			if st, known := j.state[e.Key]; !known || uint64(st.Promise) < e.value || j.failed != nil {
 				fresh = append(fresh, e)
 			}
 		}
@@ -215,16 +212,13 @@ func (j *Journal) WriteCollected(collect func() []Entry) error {
 		return nil
 	}
 	if j.failed != nil || j.size > 2*j.live+slack {
-		if err := j.rewrite(); err != nil {
-			return fmt.Errorf("journal: %w: %w", vtop.ErrStorage, err)
-		}
-		return nil
+		return diskError(j.rewrite())
 	}
-	if err := j.appendSynced(entries); err != nil {
+	err := j.appendSynced(entries)
+	if err != nil {
 		j.giveUp(err)
-		return fmt.Errorf("journal: %w: %w", vtop.ErrStorage, err)
 	}
-	return nil
+	return diskError(err)
 }
 
 func (j *Journal) appendSynced(entries []Entry) error {
@@ -265,10 +259,7 @@ func (j *Journal) zeroAhead(next int64) {
 func (j *Journal) giveUp(err error) {
 	j.log.Error("journal write failed; the next write will create a new file", "error", err)
 	j.failed = err
-	if j.file != nil {
-		_ = j.file.Close()
-		j.file = nil
-	}
+	_ = j.closeFile()
 }
 
 // rewrite atomically replaces the journal with a new file that holds the current state.
@@ -297,22 +288,12 @@ func (j *Journal) rewrite() error {
 	frames := appendFrames(nil, 0, entries)
 	size := int64(headerSize + len(frames))
 	data := append(encodeHeader(j.id, uint64(size)), frames...)
-	if j.file != nil {
-		_ = j.file.Close()
-		j.file = nil
+	_ = j.closeFile()
+	if j.failed = vfs.WriteFileAtomic(j.fs, j.path, append(data, make([]byte, ahead)...)); j.failed == nil {
+		j.file, j.failed = j.fs.OpenRW(j.path)
+		j.size, j.synced, j.live, j.ahead = size, size, size, size+ahead
 	}
-	j.failed = errors.New("a rewrite of the journal was interrupted")
-	if err := vfs.WriteFileAtomic(j.fs, j.path, append(data, make([]byte, ahead)...)); err != nil {
-		j.failed = err
-		return err
-	}
-	file, err := j.fs.OpenRW(j.path)
-	if err != nil {
-		j.failed = err
-		return err
-	}
-	j.file, j.failed, j.size, j.synced, j.live, j.ahead = file, nil, size, size, size, size+ahead
-	return nil
+	return j.failed
 }
 
 // Close rewrites the journal if anything was appended, so that all of it is in the base section.
@@ -323,10 +304,13 @@ func (j *Journal) Close() error {
 	if j.failed != nil || j.size > j.live {
 		err = j.rewrite()
 	}
-	if j.file != nil {
-		err = errors.Join(err, j.file.Close())
-		j.file = nil
-	}
 	j.shut = true
+	return errors.Join(err, j.closeFile())
+}
+
+func (j *Journal) closeFile() (err error) {
+	if j.file != nil {
+		err, j.file = j.file.Close(), nil
+	}
 	return err
 }

@@ -89,11 +89,7 @@ func ParseDirName(name string) (vtop.Range, bool) {
 
 // ReadManifest reads a manifest file and checks that it belongs to the segment at base.
 func ReadManifest(fsys vfs.FS, name string, base vtop.Offset) (*manifest.Manifest, error) {
-	data, err := vfs.ReadFile(fsys, name, manifest.MaxEncodedSize)
-	if err != nil {
-		return nil, err
-	}
-	m, err := manifest.Decode(data)
+	m, err := manifest.ReadFile(fsys, name)
 	if err == nil && m.Base != base {
 		err = fmt.Errorf("%w: the manifest belongs to segment %d", vtop.ErrDamaged, m.Base)
 	}
@@ -103,4 +99,9 @@ func ReadManifest(fsys vfs.FS, name string, base vtop.Offset) (*manifest.Manifes
 // StagingPath returns the directory of a range's staging area.
 func StagingPath(dataDir string, r vtop.Range) string {
 	return filepath.Join(dataDir, StagingDir, DirName(r))
+}
+
+// RangePath returns the directory of a range's replica.
+func RangePath(dataDir string, r vtop.Range) string {
+	return filepath.Join(dataDir, RangesDir, DirName(r))
 }

@@ -3,12 +3,11 @@ package manifest
 import (
 	"encoding/binary"
 	"fmt"
-	"hash/crc32"
-
-	"github.com/zeebo/blake3"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/storage/codec"
+	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 // The bytes of a manifest file. All integers are big endian.
@@ -51,11 +50,9 @@ const (
 	MaxSegmentSize = 1 << 40
 	// MaxProducersSize is the largest producer state in bytes that a manifest holds.
 	MaxProducersSize = 64 << 20
-	// MaxEncodedSize is the size limit of a manifest file. Pass it to vfs.ReadFile.
+	// MaxEncodedSize is the size limit of a manifest file.
 	MaxEncodedSize = 256 << 20
 )
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Hash is the hash of a chunk or of a manifest.
 type Hash = [hashSize]byte
@@ -89,10 +86,7 @@ func (m *Manifest) appendBody(b []byte) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(len(m.Runs)))
 	b = binary.BigEndian.AppendUint32(b, uint32(len(m.Chunks)))
 	b = binary.BigEndian.AppendUint32(b, uint32(len(m.Producers)))
-	for _, run := range m.Runs {
-		b = binary.BigEndian.AppendUint32(b, uint32(run.Epoch))
-		b = binary.BigEndian.AppendUint64(b, uint64(run.Start))
-	}
+	b = codec.AppendRuns(b, m.Runs)
 	for i := range m.Chunks {
 		b = append(b, m.Chunks[i][:]...)
 	}
@@ -110,20 +104,21 @@ func (m *Manifest) version() uint32 {
 	return version
 }
 
-// rootOf hashes what appendBody wrote.
-func rootOf(body []byte) (root Hash) {
-	h := blake3.NewDeriveKey(rootContext)
-	h.Write(body)
-	h.Sum(root[:0])
-	return root
-}
-
 // Encode returns the manifest file. The same manifest gives the same bytes.
 func (m *Manifest) Encode() []byte {
 	size := headerSize + runSize*len(m.Runs) + hashSize*len(m.Chunks) + len(m.Producers) + 4 + trailerSize
 	b := m.appendBody(make([]byte, 0, size))
 	b = append(b, m.Root[:]...)
-	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+	return binary.BigEndian.AppendUint32(b, codec.Checksum(b))
+}
+
+// ReadFile reads and decodes a manifest file.
+func ReadFile(fsys vfs.FS, name string) (*Manifest, error) {
+	data, err := vfs.ReadFile(fsys, name, MaxEncodedSize)
+	if err != nil {
+		return nil, err
+	}
+	return Decode(data)
 }
 
 // Decode parses a manifest file and checks its CRC, its root and the consistency of its fields. The result does not
@@ -181,7 +176,7 @@ func checkFrame(data []byte) (c frameCounts, err error) {
 		return c, fmt.Errorf("unsupported format version %d, want %d or %d", v, version, versionCompacted)
 	}
 	body := data[:len(data)-4]
-	if sum, stored := crc32.Checksum(body, castagnoli), binary.BigEndian.Uint32(data[len(body):]); sum != stored {
+	if sum, stored := codec.Checksum(body), binary.BigEndian.Uint32(data[len(body):]); sum != stored {
 		return c, fmt.Errorf("computed CRC32C %08x does not match stored CRC32C %08x", sum, stored)
 	}
 	if size := binary.BigEndian.Uint32(data[36:]); size != ChunkSize {

@@ -9,17 +9,18 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// hasher hashes chunks, reusing one hash state.
-type hasher struct{ h *blake3.Hasher }
+// hashChunk returns the hash of a chunk.
+func hashChunk(chunk []byte) Hash { return hashOf(chunkContext, chunk) }
 
-func newHasher() hasher { return hasher{blake3.NewDeriveKey(chunkContext)} }
-
-func (h hasher) sum(chunk []byte) (sum Hash) {
-	h.h.Reset()
-	h.h.Write(chunk)
-	h.h.Sum(sum[:0])
+func hashOf(context string, data []byte) (sum Hash) {
+	h := blake3.NewDeriveKey(context)
+	h.Write(data)
+	h.Sum(sum[:0])
 	return sum
 }
+
+// rootOf hashes what appendBody wrote.
+func rootOf(body []byte) Hash { return hashOf(rootContext, body) }
 
 // Compute reads a segment of size bytes that begins at offset base, checks every batch as Walk does, and returns its
 // manifest. producers is the producer state at the end of the segment; the manifest aliases it. The segment must not
@@ -31,9 +32,8 @@ func Compute(r io.ReaderAt, size int64, base vtop.Offset, producers []byte) (*Ma
 	if size > MaxSegmentSize {
 		return nil, fmt.Errorf("segment at %d has %d bytes, want at most %d", base, size, int64(MaxSegmentSize))
 	}
-	h := newHasher()
 	m := &Manifest{Base: base, Size: size, Producers: producers}
-	w := &window{r: r, size: size, chunk: func(chunk []byte) { m.Chunks = append(m.Chunks, h.sum(chunk)) }}
+	w := &window{r: r, size: size, chunk: func(chunk []byte) { m.Chunks = append(m.Chunks, hashChunk(chunk)) }}
 	found, err := walk(w, base, nil)
 	if err != nil {
 		return nil, fmt.Errorf("segment at %d: %w", base, err)
@@ -61,9 +61,7 @@ func (m *Manifest) ChunkRange(i int) (pos int64, length int) {
 }
 
 // VerifyChunk compares the bytes of chunk i with its hash. Errors wrap vtop.ErrDamaged.
-func (m *Manifest) VerifyChunk(i int, data []byte) error { return m.verifyChunk(newHasher(), i, data) }
-
-func (m *Manifest) verifyChunk(h hasher, i int, data []byte) error {
+func (m *Manifest) VerifyChunk(i int, data []byte) error {
 	if i < 0 || i >= len(m.Chunks) {
 		return fmt.Errorf("%w: chunk %d is out of range: the segment has %d chunks", vtop.ErrDamaged, i, len(m.Chunks))
 	}
@@ -71,11 +69,21 @@ func (m *Manifest) verifyChunk(h hasher, i int, data []byte) error {
 	if len(data) != length {
 		return fmt.Errorf("%w: chunk %d has %d bytes, want %d", vtop.ErrDamaged, i, len(data), length)
 	}
-	if sum := h.sum(data); sum != m.Chunks[i] {
+	if sum := hashChunk(data); sum != m.Chunks[i] {
 		return fmt.Errorf("%w: chunk %d (bytes %d to %d) hashes to %x, but the manifest has %x",
 			vtop.ErrDamaged, i, pos, pos+int64(length), sum, m.Chunks[i])
 	}
 	return nil
+}
+
+// ReadChunk reads chunk i of a segment into buf, which must have its length, and verifies it. If the chunk is corrupt
+// or unreadable, the error wraps vtop.ErrDamaged.
+func (m *Manifest) ReadChunk(r io.ReaderAt, i int, buf []byte) error {
+	pos, length := m.ChunkRange(i)
+	if err := readFull(r, buf, pos); err != nil {
+		return fmt.Errorf("%w: chunk %d (bytes %d to %d): %w", vtop.ErrDamaged, i, pos, pos+int64(length), err)
+	}
+	return m.VerifyChunk(i, buf)
 }
 
 // Verify compares a segment of size bytes with the manifest. It returns one vtop.ErrDamaged for each corrupt or
@@ -84,18 +92,13 @@ func (m *Manifest) Verify(r io.ReaderAt, size int64) (bad []error) {
 	if size != m.Size {
 		bad = append(bad, fmt.Errorf("%w: segment has %d bytes, but the manifest has %d", vtop.ErrDamaged, size, m.Size))
 	}
-	h := newHasher()
 	buf := make([]byte, min(ChunkSize, m.Size))
 	for i := range m.Chunks {
 		pos, length := m.ChunkRange(i)
 		if pos >= size {
 			return append(bad, fmt.Errorf("%w: chunks %d to %d are missing", vtop.ErrDamaged, i, len(m.Chunks)-1))
 		}
-		if err := readFull(r, buf[:length], pos); err != nil {
-			bad = append(bad, fmt.Errorf("%w: chunk %d (bytes %d to %d): %w", vtop.ErrDamaged, i, pos, pos+int64(length), err))
-			continue
-		}
-		if err := m.verifyChunk(h, i, buf[:length]); err != nil {
+		if err := m.ReadChunk(r, i, buf[:length]); err != nil {
 			bad = append(bad, err)
 		}
 	}

@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +11,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/storage/pace"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -42,7 +43,7 @@ type Report struct {
 	// batches.
 	Base, End vtop.Offset
 	Batches   int64
-	// Bytes is the file size. Slack counts the trailing zeros, which a tail writes ahead of its records.
+	// Bytes is the file size. Slack counts the trailing zeros, which a power cut can leave after the records.
 	Bytes, Slack int64
 	// Runs are the epochs of the good batches.
 	Runs []vtop.EpochRun
@@ -138,7 +139,7 @@ func segmentNames(files []string) (names []Name) {
 func verifySegment(ctx context.Context, fsys vfs.FS, dir string, name Name) (Report, error) {
 	stem, base := filepath.Join(dir, name.File("")), name.Base
 	report := Report{Path: stem + LogSuffix, Status: StatusChecked, Base: base, End: base}
-	m, err := readManifest(fsys, stem+ManifestSuffix)
+	m, err := ReadFile(fsys, stem+ManifestSuffix)
 	switch {
 	case err == nil && m.Base != base:
 		report.problem("the manifest belongs to the segment at %d", m.Base)
@@ -148,19 +149,14 @@ func verifySegment(ctx context.Context, fsys vfs.FS, dir string, name Name) (Rep
 	case !errors.Is(err, fs.ErrNotExist):
 		report.problem("%v", err)
 	}
-	f, err := fsys.Open(report.Path)
+	f, size, err := vfs.OpenSized(fsys, report.Path)
 	if err != nil {
 		report.problem("%v", err)
 		return report, ctx.Err()
 	}
 	defer f.Close()
-	size, err := f.Size()
-	if err != nil {
-		report.problem("%v", err)
-		return report, ctx.Err()
-	}
 	report.Bytes = size
-	file := cancelReader{ctx, f}
+	file := pace.New(0).Reader(ctx, f) // no rate limit, but it stops when ctx ends
 	if m != nil {
 		for _, bad := range m.Verify(file, size) {
 			report.problem("%v", bad)
@@ -170,20 +166,12 @@ func verifySegment(ctx context.Context, fsys vfs.FS, dir string, name Name) (Rep
 	return report, ctx.Err()
 }
 
-func readManifest(fsys vfs.FS, name string) (*Manifest, error) {
-	data, err := vfs.ReadFile(fsys, name, MaxEncodedSize)
-	if err != nil {
-		return nil, err
-	}
-	return Decode(data)
-}
-
 // batches scans the file to find out which offsets are valid. Trailing zeros are allowed only without a manifest.
 func (r *Report) batches(file io.ReaderAt, size int64, m *Manifest) {
-	found, err := Walk(file, size, r.Base, func(int64, batch.Batch) error { return nil })
+	found, err := Walk(file, size, r.Base, nil)
 	r.End, r.Batches, r.Runs = found.End, found.Batches, found.Runs
 	if err != nil {
-		zeros, zerr := onlyZeros(file, found.Size, size)
+		zeros, zerr := OnlyZeros(file, found.Size, size)
 		switch {
 		case zerr != nil:
 			r.problem("%v", zerr)
@@ -203,33 +191,18 @@ func (r *Report) batches(file io.ReaderAt, size int64, m *Manifest) {
 	}
 }
 
-// onlyZeros reports whether all bytes in [from, size) are zero.
-func onlyZeros(r io.ReaderAt, from, size int64) (bool, error) {
+// OnlyZeros reports whether all bytes in [from, size) are zero.
+func OnlyZeros(r io.ReaderAt, from, size int64) (bool, error) {
 	buf := make([]byte, min(ChunkSize, size-from))
 	for from < size {
 		part := buf[:min(int64(len(buf)), size-from)]
 		if err := readFull(r, part, from); err != nil {
 			return false, fmt.Errorf("read %d bytes at %d: %w", len(part), from, err)
 		}
-		for _, b := range part {
-			if b != 0 {
-				return false, nil
-			}
+		if bytes.Count(part, []byte{0}) < len(part) {
+			return false, nil
 		}
 		from += int64(len(part))
 	}
 	return true, nil
-}
-
-// cancelReader fails all reads once its context ends.
-type cancelReader struct {
-	ctx context.Context
-	io.ReaderAt
-}
-
-func (c cancelReader) ReadAt(p []byte, off int64) (int, error) {
-	if err := c.ctx.Err(); err != nil {
-		return 0, err
-	}
-	return c.ReaderAt.ReadAt(p, off)
 }

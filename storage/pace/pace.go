@@ -4,15 +4,15 @@ package pace
 import (
 	"context"
 	"io"
-	"sync"
 	"time"
+
+	"github.com/vtop-log/vtop/wait"
 )
 
-// Pacer limits reads to a number of bytes per second.
+// Pacer limits reads to a number of bytes per second. It belongs to one goroutine.
 type Pacer struct {
 	rate  int64
 	began time.Time
-	mu    sync.Mutex
 	taken int64
 }
 
@@ -27,24 +27,14 @@ func (p *Pacer) Take(ctx context.Context, n int) error {
 	if p.rate <= 0 {
 		return nil
 	}
-	wait := p.due(n, time.Now())
-	if wait <= 0 {
-		return nil
+	if pause := p.due(n, time.Now()); pause > 0 {
+		return wait.Sleep(ctx, pause)
 	}
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	return nil
 }
 
 // due accounts for n bytes and returns how long the caller must wait.
 func (p *Pacer) due(n int, now time.Time) time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
 	passed := now.Sub(p.began)
 	if allowed := float64(p.rate) * passed.Seconds(); float64(p.taken) < allowed-float64(p.rate) {
 		p.began, p.taken, passed = now.Add(-time.Second), 0, time.Second

@@ -38,8 +38,9 @@ type Table struct {
 	limits Limits
 
 	byID map[int64]*producer
-	// newest and oldest are the ends of a list ordered by each producer's last batch.
-	newest, oldest *producer
+	// ends closes a ring of the producers, ordered by their last batches: ends.newer is the oldest, and ends.older the
+	// newest.
+	ends producer
 	// clock is the latest batch time seen, in ms; ticks counts idempotent batches.
 	clock int64
 	ticks uint64
@@ -64,7 +65,11 @@ type producedBatch struct {
 }
 
 // New returns an empty table.
-func New(limits Limits) *Table { return &Table{limits: limits, byID: map[int64]*producer{}} }
+func New(limits Limits) *Table {
+	t := &Table{limits: limits, byID: map[int64]*producer{}}
+	t.ends.newer, t.ends.older = &t.ends, &t.ends
+	return t
+}
 
 // Len is the number of producers known.
 func (t *Table) Len() int { return len(t.byID) }
@@ -113,7 +118,7 @@ func (t *Table) Add(b batch.Batch) {
 		p = &producer{id: id}
 		t.byID[id] = p
 	} else {
-		t.unlink(p)
+		p.unlink()
 	}
 	t.pushNewest(p)
 	if p.epoch != b.ProducerEpoch() {
@@ -130,9 +135,9 @@ func (t *Table) Add(b batch.Batch) {
 }
 
 func (t *Table) evict() {
-	for len(t.byID) > t.limits.Max || t.oldest != nil && t.expired(t.oldest) {
-		p := t.oldest
-		t.unlink(p)
+	for len(t.byID) > t.limits.Max || len(t.byID) > 0 && t.expired(t.ends.newer) {
+		p := t.ends.newer
+		p.unlink()
 		delete(t.byID, p.id)
 	}
 }
@@ -141,28 +146,11 @@ func (t *Table) expired(p *producer) bool {
 	return t.clock-p.clock > t.limits.Expiry.Milliseconds() && t.ticks-p.ticks >= expiryMinBatches
 }
 
-func (t *Table) unlink(p *producer) {
-	if p.newer != nil {
-		p.newer.older = p.older
-	} else {
-		t.newest = p.older
-	}
-	if p.older != nil {
-		p.older.newer = p.newer
-	} else {
-		t.oldest = p.newer
-	}
-	p.newer, p.older = nil, nil
-}
+func (p *producer) unlink() { p.newer.older, p.older.newer = p.older, p.newer }
 
 func (t *Table) pushNewest(p *producer) {
-	p.older = t.newest
-	if t.newest != nil {
-		t.newest.newer = p
-	} else {
-		t.oldest = p
-	}
-	t.newest = p
+	p.older, p.newer = t.ends.older, &t.ends
+	p.older.newer, p.newer.older = p, p
 }
 
 // The encoding used in snapshots and manifests, oldest producer first, with field sizes in bytes:
@@ -180,7 +168,7 @@ func (t *Table) Encode() []byte {
 	b = binary.BigEndian.AppendUint64(b, uint64(t.clock))
 	b = binary.BigEndian.AppendUint64(b, t.ticks)
 	b = binary.BigEndian.AppendUint32(b, uint32(len(t.byID)))
-	for p := t.oldest; p != nil; p = p.newer {
+	for p := t.ends.newer; p != &t.ends; p = p.newer {
 		b = binary.BigEndian.AppendUint64(b, uint64(p.id))
 		b = binary.BigEndian.AppendUint16(b, uint16(p.epoch))
 		b = binary.BigEndian.AppendUint64(b, uint64(p.clock))
@@ -242,7 +230,7 @@ type Info struct {
 // List returns up to limit producers, most recent writer first.
 func (t *Table) List(limit int) []Info {
 	out := make([]Info, 0, max(min(limit, len(t.byID)), 0))
-	for p := t.newest; p != nil && len(out) < limit; p = p.older {
+	for p := t.ends.older; p != &t.ends && len(out) < limit; p = p.older {
 		out = append(out, Info{ID: p.id, Epoch: p.epoch, LastSequence: p.last[p.count-1].lastSeq, Clock: p.clock})
 	}
 	return out

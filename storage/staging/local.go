@@ -61,7 +61,7 @@ func (a *Area) oldDirs() ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	dirs := []string{filepath.Join(a.cfg.DataDir, layout.RangesDir, layout.DirName(a.cfg.Range))}
+	dirs := []string{layout.RangePath(a.cfg.DataDir, a.cfg.Range)}
 	for _, name := range names {
 		if strings.HasPrefix(name, layout.DirName(a.cfg.Range)+".") && !strings.HasSuffix(name, layout.Why) {
 			dirs = append(dirs, filepath.Join(aside, name))
@@ -169,22 +169,7 @@ func (a *Area) copyIn(old, part string, size int64) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(copyBytes(to, from, size), to.Close())
-}
-
-func copyBytes(to, from vfs.File, size int64) error {
-	buf := make([]byte, min(size, 1<<20))
-	for pos := int64(0); pos < size; {
-		n := min(size-pos, int64(len(buf)))
-		if _, err := from.ReadAt(buf[:n], pos); err != nil {
-			return err
-		}
-		if _, err := to.WriteAt(buf[:n], pos); err != nil {
-			return err
-		}
-		pos += n
-	}
-	return nil
+	return errors.Join(vfs.Copy(to, from, size), to.Close())
 }
 
 // computeOld computes the manifest of a segment that was never sealed or has lost its manifest. It uses the data and

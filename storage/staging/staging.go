@@ -4,9 +4,8 @@ package staging
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -20,6 +19,10 @@ import (
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
+
+// The file `stage` identifies a staging area. Its payload is: 16 bytes cluster id, 16 bytes topic id, 4 bytes range
+// index.
+const magicStage = "vtopstge"
 
 // Config configures an Area. All fields are required.
 type Config struct {
@@ -46,9 +49,8 @@ type Area struct {
 	stop    context.CancelFunc
 
 	// mu is never held across I/O. It is taken after stagedSegment.io.
-	mu     sync.Mutex
-	closed bool
-	segs   map[vtop.Offset]*stagedSegment
+	mu   sync.Mutex
+	segs map[vtop.Offset]*stagedSegment
 }
 
 // stagedSegment is one segment in an Area. Area.mu guards its fields. Changing file or want also requires the write
@@ -90,21 +92,16 @@ func (a *Area) wrap(err error) error {
 }
 
 // Closed reports whether Close was called.
-func (a *Area) Closed() bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.closed
-}
+func (a *Area) Closed() bool { return a.stopped.Err() != nil }
 
 // open loads or creates the directory. It discards a directory that is not marked as belonging to this range and
 // cluster, because staged data can always be fetched again.
 func (a *Area) open() error {
 	fsys := a.cfg.FS
-	meta := stageMeta{cluster: a.cfg.Cluster, rng: a.cfg.Range}
+	owner := codec.AppendRange(slices.Clone(a.cfg.Cluster[:]), a.cfg.Range)
 	data, err := vfs.ReadFile(fsys, filepath.Join(a.dir, layout.StageFile), codec.MaxFile)
 	if err == nil {
-		var have stageMeta
-		if have, err = decodeStageMeta(data); err == nil && have == meta {
+		if data, err = codec.Decode(magicStage, data); err == nil && bytes.Equal(data, owner) {
 			return a.load()
 		}
 	}
@@ -117,7 +114,7 @@ func (a *Area) open() error {
 	if err := vfs.MkdirAllSync(fsys, a.dir); err != nil {
 		return err
 	}
-	return vfs.WriteFileAtomic(fsys, filepath.Join(a.dir, layout.StageFile), meta.encode())
+	return vfs.WriteFileAtomic(fsys, filepath.Join(a.dir, layout.StageFile), codec.Encode(magicStage, owner))
 }
 
 // load registers the segments in the directory and removes temporary files.
@@ -202,27 +199,28 @@ func (a *Area) Segments() []Segment {
 // Close may be called more than once.
 func (a *Area) Close() {
 	a.mu.Lock()
-	a.closed = true
 	a.stop()
-	segs := make([]*stagedSegment, 0, len(a.segs))
-	for _, seg := range a.segs {
-		segs = append(segs, seg)
-	}
+	segs := slices.Collect(maps.Values(a.segs))
 	a.mu.Unlock()
 	for _, seg := range segs {
 		seg.io.Lock()
-		if seg.file != nil {
-			_ = seg.file.Close() // Begin verifies unfinished data again
-			seg.file = nil
-		}
+		seg.closeFile() // Begin verifies unfinished data again
 		seg.io.Unlock()
+	}
+}
+
+// closeFile closes the part file without syncing it. The caller holds the write lock on io.
+func (seg *stagedSegment) closeFile() {
+	if seg.file != nil {
+		_ = seg.file.Close()
+		seg.file = nil
 	}
 }
 
 // removeStaged removes the files of a segment.
 func (a *Area) removeStaged(base vtop.Offset) error {
 	for _, suffix := range []string{layout.Manifest, layout.Want, layout.Log, layout.Part} {
-		if err := a.cfg.FS.Remove(a.path(base, suffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := vfs.RemoveIfExists(a.cfg.FS, a.path(base, suffix)); err != nil {
 			return err
 		}
 	}

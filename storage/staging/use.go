@@ -25,8 +25,7 @@ func (a *Area) PrepareAdoption(segments []Ref, state []byte, limits producers.Li
 		got := staged[want.Base]
 		if !got.Complete || got.End != want.End || got.Bytes != want.Bytes || got.Root != want.Root {
 			return fmt.Errorf("%w: segment %d to %d with root %x is not completely staged", vtop.ErrNotReady, want.Base,
-				want.End,
-				want.Root)
+				want.End, want.Root)
 		}
 		delete(staged, want.Base)
 	}
@@ -125,9 +124,6 @@ func (a *Area) Hold(base vtop.Offset) (Held, error) {
 
 // Release unlocks the segment.
 func (h Held) Release() { h.seg.io.Unlock() }
-
-// End returns the offset after the segment's last record.
-func (h Held) End() vtop.Offset { return h.seg.info.End }
 
 // Path returns the data file of the segment, once it is complete.
 func (h Held) Path() string { return h.area.path(h.seg.info.Base, layout.Log) }

@@ -16,37 +16,36 @@ import (
 // it.
 func (a *Area) lockSegment(base vtop.Offset, create bool) (*stagedSegment, error) {
 	for {
-		a.mu.Lock()
-		seg := a.segs[base]
-		switch {
-		case a.closed:
-			a.mu.Unlock()
-			return nil, a.wrap(vtop.ErrClosed)
-		case seg == nil && !create:
-			a.mu.Unlock()
-			return nil, a.notBegun(base)
-		case seg == nil:
-			seg = &stagedSegment{info: Segment{Base: base}}
-			a.segs[base] = seg
+		seg, err := a.find(base, create)
+		if err != nil {
+			return nil, err
 		}
-		a.mu.Unlock()
 		seg.io.Lock()
-		a.mu.Lock()
-		same, closed := a.segs[base] == seg, a.closed
-		a.mu.Unlock()
-		if same && !closed {
+		if now, _ := a.find(base, false); now == seg {
 			return seg, nil
 		}
 		seg.io.Unlock() // dropped or closed while we waited
 	}
 }
 
+// find returns a segment of an open area, adding it if create is set.
+func (a *Area) find(base vtop.Offset, create bool) (*stagedSegment, error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	switch {
+	case a.Closed():
+		return nil, a.wrap(vtop.ErrClosed)
+	case a.segs[base] == nil && !create:
+		return nil, a.notBegun(base)
+	case a.segs[base] == nil:
+		a.segs[base] = &stagedSegment{info: Segment{Base: base}}
+	}
+	return a.segs[base], nil
+}
+
 // forget removes a segment from the map. The caller holds the write lock on its io.
 func (a *Area) forget(seg *stagedSegment) {
-	if seg.file != nil {
-		_ = seg.file.Close() // the data is being discarded
-		seg.file = nil
-	}
+	seg.closeFile()
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.segs[seg.info.Base] == seg {
@@ -153,11 +152,9 @@ func (a *Area) begin(seg *stagedSegment, m *manifest.Manifest, encoded []byte) e
 
 // empty discards a segment's data. The caller holds the write lock on its io.
 func (a *Area) empty(seg *stagedSegment) error {
-	if seg.file != nil {
-		_ = seg.file.Close() // the data is being discarded
-	}
+	seg.closeFile()
 	a.mu.Lock()
-	seg.file, seg.want, seg.have = nil, nil, nil
+	seg.want, seg.have = nil, nil
 	seg.info = Segment{Base: seg.info.Base}
 	a.mu.Unlock()
 	return a.removeStaged(seg.info.Base)
@@ -194,15 +191,13 @@ func haveChunks(f vfs.File, m *manifest.Manifest) (have []bool, bytes int64, err
 
 // Missing lists the chunks that a segment still needs, in order. Call Begin first.
 func (a *Area) Missing(base vtop.Offset) ([]int, error) {
+	seg, err := a.find(base, false)
+	if err != nil {
+		return nil, err
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	seg := a.segs[base]
-	switch {
-	case a.closed:
-		return nil, a.wrap(vtop.ErrClosed)
-	case seg != nil && seg.info.Complete:
-		return nil, nil
-	case seg == nil || seg.want == nil:
+	if !seg.info.Complete && seg.want == nil {
 		return nil, a.notBegun(base)
 	}
 	var out []int
@@ -220,14 +215,9 @@ func (a *Area) Missing(base vtop.Offset) ([]int, error) {
 // Errors: vtop.ErrDamaged (the source sent wrong data; nothing was written), ErrNoSpace, ErrStorage, ErrNotReady
 // (call Begin first), ErrClosed.
 func (a *Area) WriteChunk(base vtop.Offset, i int, data []byte) error {
-	a.mu.Lock()
-	seg, closed := a.segs[base], a.closed
-	a.mu.Unlock()
-	if closed {
-		return a.wrap(vtop.ErrClosed)
-	}
-	if seg == nil {
-		return a.notBegun(base)
+	seg, err := a.find(base, false)
+	if err != nil {
+		return err
 	}
 	seg.io.RLock()
 	defer seg.io.RUnlock()

@@ -20,7 +20,3 @@ func TestCrashFS_Contract(t *testing.T) {
 		return fsys, "/data"
 	})
 }
-
-func TestFaultFS_Contract(t *testing.T) {
-	vfstest.Run(t, func(t *testing.T) (vfs.FS, string) { return vfs.NewFaultFS(vfs.OS()), t.TempDir() })
-}

@@ -5,6 +5,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -22,7 +23,11 @@ import (
 //
 // Paths are cleaned, and relative paths start at the root, which always exists. CrashFS is safe for concurrent use.
 type CrashFS struct {
-	hooks
+	hook atomic.Pointer[Hook]
+	// ops numbers the modifying calls. dead is true after a power cut.
+	ops  atomic.Uint64
+	dead atomic.Bool
+
 	mu          sync.Mutex
 	rng         *rand.Rand
 	root        *inode
@@ -32,9 +37,6 @@ type CrashFS struct {
 	syncFailure SyncFailure
 	keepPages   bool
 	locked      map[*inode]bool
-	// dirty are the files with unsynced changes; files counts those that ever had any.
-	dirty map[*inode]bool
-	files uint64
 }
 
 // SyncFailure selects what reads return after a failed sync.
@@ -62,7 +64,6 @@ func NewCrashFS(seed uint64) *CrashFS {
 		root:     newDir(),
 		capacity: defaultCapacity,
 		locked:   map[*inode]bool{},
-		dirty:    map[*inode]bool{},
 	}
 }
 
@@ -133,7 +134,6 @@ func (c *CrashFS) create(name string, exclusive bool) (file File, err error) {
 			return syscall.EISDIR
 		default:
 			c.used -= ino.truncate(0)
-			c.touch(ino)
 		}
 		file = c.handle(ino, name, true)
 		return nil
@@ -233,9 +233,6 @@ func (c *CrashFS) Remove(name string) error {
 		return nil
 	})
 }
-
-// RemoveAll implements FS. The hook sees one OpRemove per entry.
-func (c *CrashFS) RemoveAll(name string) error { return removeTree(c, name) }
 
 // SyncDir implements FS.
 func (c *CrashFS) SyncDir(name string) error {

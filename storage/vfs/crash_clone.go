@@ -1,6 +1,9 @@
 package vfs
 
-import "math/rand/v2"
+import (
+	"maps"
+	"math/rand/v2"
+)
 
 // Policy selects which unsynced changes survive a power cut.
 type Policy struct {
@@ -66,15 +69,10 @@ func (c *CrashFS) namesAfterCut(rng *rand.Rand, policy Policy) map[*inode]map[st
 	closeOver(c.journal, kept)
 	after := map[*inode]map[string]*inode{}
 	side := func(dir *inode) map[string]*inode {
-		names := after[dir]
-		if names == nil {
-			names = make(map[string]*inode, len(dir.disk))
-			for name, ino := range dir.disk {
-				names[name] = ino
-			}
-			after[dir] = names
+		if after[dir] == nil {
+			after[dir] = maps.Clone(dir.disk)
 		}
-		return names
+		return after[dir]
 	}
 	for i, n := range c.journal {
 		if kept[i] {

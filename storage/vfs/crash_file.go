@@ -83,14 +83,7 @@ func resize(b []byte, size int64) []byte {
 	if size <= int64(len(b)) {
 		return b[:size]
 	}
-	if size <= int64(cap(b)) {
-		grown := b[:size]
-		clear(grown[len(b):])
-		return grown
-	}
-	grown := make([]byte, size, size+size/4)
-	copy(grown, b)
-	return grown
+	return append(b, make([]byte, size-int64(len(b)))...)
 }
 
 // settle makes the changes up to seq durable, along with the file's length at that point.
@@ -182,7 +175,6 @@ func (f *crashFile) writeLocked(p []byte, off int64) (n int, err error) {
 	}
 	if len(p) > 0 {
 		f.fs.used += f.ino.write(p, off)
-		f.fs.touch(f.ino)
 	}
 	return len(p), err
 }
@@ -193,7 +185,6 @@ func (f *crashFile) Truncate(size int64) error {
 			return syscall.ENOSPC
 		}
 		f.fs.used -= f.ino.truncate(size)
-		f.fs.touch(f.ino)
 		return nil
 	})
 }
@@ -205,21 +196,6 @@ func (f *crashFile) Size() (size int64, err error) {
 		return 0, &fs.PathError{Op: "size", Path: f.name, Err: fs.ErrClosed}
 	}
 	return int64(len(f.ino.data)), nil
-}
-
-func (f *crashFile) Sync() error { return f.sync(Op{Kind: OpSync}) }
-
-func (f *crashFile) SyncData() error { return f.sync(Op{Kind: OpSyncData}) }
-
-// sync covers the writes made before the hook was called.
-func (f *crashFile) sync(op Op) error {
-	f.fs.mu.Lock()
-	seq, size := f.ino.seq, int64(len(f.ino.data))
-	f.fs.mu.Unlock()
-	return f.syncing(op, func() {
-		f.ino.settle(seq, size)
-		f.fs.touch(f.ino)
-	})
 }
 
 // DropCached implements File. The hook does not see it.
@@ -235,8 +211,7 @@ func (f *crashFile) DropCached(off int64) error {
 		return &fs.PathError{Op: "drop cache", Path: f.name, Err: errors.ErrUnsupported}
 	}
 	f.ino.dropPages(0)
-	f.fs.used += int64(len(f.ino.synced) - len(f.ino.data))
-	f.ino.data = append([]byte(nil), f.ino.synced...)
+	f.fs.evict(f.ino)
 	return nil
 }
 

@@ -1,6 +1,10 @@
 package vfs
 
-import "math/rand/v2"
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+)
 
 // KillClone returns a copy of c as the next process would find it if this one were killed now, and does not change c.
 // Open files and locks are gone. The page cache is intact, so reads return everything that was written, even data
@@ -9,8 +13,7 @@ func (c *CrashFS) KillClone() *CrashFS {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	clone := NewCrashFS(c.rng.Uint64())
-	clone.capacity, clone.used, clone.syncFailure, clone.files = c.capacity, c.used, c.syncFailure, c.files
-	clone.keepPages = c.keepPages
+	clone.capacity, clone.used, clone.syncFailure, clone.keepPages = c.capacity, c.used, c.syncFailure, c.keepPages
 	copies := map[*inode]*inode{nil: nil}
 	clone.root = copyInode(c.root, copies)
 	for _, n := range c.journal {
@@ -20,13 +23,7 @@ func (c *CrashFS) KillClone() *CrashFS {
 		})
 	}
 	for _, i := range copies {
-		if i == nil || i.isDir() {
-			continue
-		}
-		if len(i.changes) > 0 {
-			clone.dirty[i] = true
-		}
-		if i.handles > 0 {
+		if i != nil && i.handles > 0 {
 			i.handles = 0
 			clone.release(i)
 		}
@@ -43,12 +40,8 @@ func copyInode(from *inode, copies map[*inode]*inode) *inode {
 	to := new(inode)
 	*to = *from
 	copies[from] = to
-	to.data, to.synced = append([]byte(nil), from.data...), append([]byte(nil), from.synced...)
-	to.changes = append([]dataChange(nil), from.changes...)
-	to.stuck = make(map[int64]bool, len(from.stuck))
-	for page := range from.stuck {
-		to.stuck[page] = true
-	}
+	to.data, to.synced = slices.Clone(from.data), slices.Clone(from.synced)
+	to.changes, to.stuck = slices.Clone(from.changes), maps.Clone(from.stuck)
 	if !from.isDir() {
 		return to
 	}
@@ -68,9 +61,15 @@ func copyInode(from *inode, copies map[*inode]*inode) *inode {
 func (c *CrashFS) FailWriteBack(rng *rand.Rand, chance float64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, i := range c.dirtyFiles() {
-		if rng.Float64() < chance {
-			c.lose(i)
-		}
+	c.failWriteBack(c.root, rng, chance)
+}
+
+// failWriteBack visits the files in sorted order to stay deterministic.
+func (c *CrashFS) failWriteBack(i *inode, rng *rand.Rand, chance float64) {
+	if len(i.changes) > 0 && rng.Float64() < chance {
+		c.lose(i)
+	}
+	for _, name := range sortedNames(i.live) {
+		c.failWriteBack(i.live[name], rng, chance)
 	}
 }

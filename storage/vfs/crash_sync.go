@@ -1,33 +1,21 @@
 package vfs
 
 import (
-	"cmp"
 	"errors"
 	"io/fs"
 	"slices"
 )
 
-// touch updates the set of dirty files that FailWriteBack uses.
-func (c *CrashFS) touch(i *inode) {
-	if i.num == 0 {
-		c.files++
-		i.num = c.files
-	}
-	if len(i.changes) > 0 {
-		c.dirty[i] = true
-	} else {
-		delete(c.dirty, i)
-	}
-}
+func (f *crashFile) Sync() error { return f.sync(Op{Kind: OpSync}) }
 
-// dirtyFiles returns the files with unsynced changes, in a deterministic order.
-func (c *CrashFS) dirtyFiles() []*inode {
-	out := make([]*inode, 0, len(c.dirty))
-	for i := range c.dirty {
-		out = append(out, i)
-	}
-	slices.SortFunc(out, func(a, b *inode) int { return cmp.Compare(a.num, b.num) })
-	return out
+func (f *crashFile) SyncData() error { return f.sync(Op{Kind: OpSyncData}) }
+
+// sync covers the writes made before the hook was called.
+func (f *crashFile) sync(op Op) error {
+	f.fs.mu.Lock()
+	seq, size := f.ino.seq, int64(len(f.ino.data))
+	f.fs.mu.Unlock()
+	return f.syncing(op, func() { f.ino.settle(seq, size) })
 }
 
 // WriteOut makes nothing durable, but can fail like a sync.
@@ -35,13 +23,11 @@ func (f *crashFile) WriteOut() error { return f.syncing(Op{Kind: OpWriteOut}, fu
 
 // syncing runs a call that, like a sync, loses unsynced data if it fails.
 func (f *crashFile) syncing(op Op, fn func()) error {
-	done := false
 	err := f.do(op, func() error {
 		fn()
-		done = true
 		return nil
 	})
-	if err != nil && !done && !errors.Is(err, fs.ErrClosed) {
+	if err != nil && !errors.Is(err, fs.ErrClosed) {
 		f.fs.mu.Lock()
 		defer f.fs.mu.Unlock()
 		if !f.fs.dead.Load() {
@@ -59,10 +45,14 @@ func (c *CrashFS) lose(i *inode) {
 	i.synced = i.afterCut(c.rng, Torn())
 	i.changes = nil
 	if c.syncFailure == DropCache {
-		c.used += int64(len(i.synced) - len(i.data))
-		i.data = append([]byte(nil), i.synced...)
+		c.evict(i)
 	}
-	c.touch(i)
+}
+
+// evict makes reads of a file return the contents of the disk.
+func (c *CrashFS) evict(i *inode) {
+	c.used += int64(len(i.synced) - len(i.data))
+	i.data = slices.Clone(i.synced)
 }
 
 // stick marks the pages that are about to be lost and lie beyond the synced length.

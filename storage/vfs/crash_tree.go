@@ -3,6 +3,7 @@ package vfs
 import (
 	"errors"
 	"io/fs"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -23,8 +24,6 @@ type inode struct {
 	seq uint64
 	// stuck are the pages, by number, whose later writes do not reach the disk: see StuckCache.
 	stuck map[int64]bool
-	// num gives changed files a stable order.
-	num uint64
 
 	// links counts the names beyond the first; unlinked is true once none is left.
 	links    int
@@ -123,7 +122,6 @@ func (c *CrashFS) release(i *inode) {
 	if !i.isDir() && i.unlinked && i.handles == 0 {
 		c.used -= int64(len(i.data))
 		i.data = nil
-		delete(c.dirty, i)
 	}
 }
 
@@ -229,14 +227,7 @@ func (c *CrashFS) ReadDir(name string) (names []string, err error) {
 	return sortedNames(dir.live), nil
 }
 
-func sortedNames(entries map[string]*inode) []string {
-	names := make([]string, 0, len(entries))
-	for name := range entries {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	return names
-}
+func sortedNames(entries map[string]*inode) []string { return slices.Sorted(maps.Keys(entries)) }
 
 // Stat implements FS. The hook does not see it.
 func (c *CrashFS) Stat(name string) (Info, error) {
@@ -268,9 +259,9 @@ func (c *CrashFS) findAlive(name string) (*inode, error) {
 	return c.find(name)
 }
 
-// removeTree removes name recursively with one FS call per entry, so that a hook sees each removal.
-func removeTree(fsys FS, name string) error {
-	info, err := fsys.Stat(name)
+// RemoveAll implements FS. The hook sees one OpRemove per entry.
+func (c *CrashFS) RemoveAll(name string) error {
+	info, err := c.Stat(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -278,18 +269,15 @@ func removeTree(fsys FS, name string) error {
 		return err
 	}
 	if info.IsDir {
-		names, err := fsys.ReadDir(name)
+		names, err := c.ReadDir(name)
 		if err != nil {
 			return err
 		}
 		for _, n := range names {
-			if err := removeTree(fsys, filepath.Join(name, n)); err != nil {
+			if err := c.RemoveAll(filepath.Join(name, n)); err != nil {
 				return err
 			}
 		}
 	}
-	if err := fsys.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
+	return RemoveIfExists(c, name)
 }

@@ -1,9 +1,9 @@
-// Package vfs is the interface through which vtop accesses file systems. It has three implementations, which all pass
+// Package vfs is the interface through which vtop accesses file systems. It has two implementations, which both pass
 // the contract suite in vfstest:
 //
 //   - OS is the real disk.
-//   - CrashFS is in memory, tracks what was synced, and can produce any state that a power failure could leave.
-//   - FaultFS wraps another FS and lets a Hook fail, delay or shorten each call.
+//   - CrashFS is in memory, tracks what was synced, and can produce any state that a power failure could leave. A Hook
+//     can fail, delay or shorten each of its calls.
 //
 // WriteFileAtomic, MkdirAllSync and ReadFile are built on the interface, so that the sequence of create, write, sync,
 // rename and directory sync is implemented only once.

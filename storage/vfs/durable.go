@@ -28,12 +28,12 @@ func WriteFileAtomic(fsys FS, name string, data []byte) error {
 
 func replaceFile(fsys FS, name string, write func(File) error) error {
 	tmp := name + TempSuffix
-	if err := writeSynced(fsys, tmp, write); err != nil {
-		// Best effort: nothing refers to the file, and the next attempt replaces it.
-		_ = fsys.Remove(tmp)
-		return fmt.Errorf("write %s: %w", name, err)
+	err := writeSynced(fsys, tmp, write)
+	if err == nil {
+		err = fsys.Rename(tmp, name)
 	}
-	if err := fsys.Rename(tmp, name); err != nil {
+	if err != nil {
+		// Best effort: nothing refers to the file, and the next attempt replaces it.
 		_ = fsys.Remove(tmp)
 		return fmt.Errorf("write %s: %w", name, err)
 	}
@@ -46,11 +46,14 @@ func replaceFile(fsys FS, name string, write func(File) error) error {
 // CopyAtomic is like WriteFileAtomic, but writes the first size bytes of an open file. That may be the file being
 // replaced.
 func CopyAtomic(fsys FS, name string, from File, size int64) error {
-	return replaceFile(fsys, name, func(to File) error {
-		_, err := io.CopyBuffer(io.NewOffsetWriter(to, 0), io.NewSectionReader(from, 0, size),
-			make([]byte, min(size+1, 1<<20)))
-		return err
-	})
+	return replaceFile(fsys, name, func(to File) error { return Copy(to, from, size) })
+}
+
+// Copy copies the first size bytes of a file, or all of it if it is shorter. It does not sync.
+func Copy(to, from File, size int64) error {
+	_, err := io.CopyBuffer(io.NewOffsetWriter(to, 0), io.NewSectionReader(from, 0, size),
+		make([]byte, min(size+1, 1<<20)))
+	return err
 }
 
 // ReadBack ensures that reads from off onwards return what is really on disk. Use it for a file written by an earlier
@@ -87,20 +90,17 @@ func ReadBack(fsys FS, f File, off int64) (File, error) {
 // writeSynced writes to a new inode. It removes a file left by a failed attempt instead of truncating it, because a
 // failed sync may have wrongly marked that file's pages clean.
 func writeSynced(fsys FS, name string, write func(File) error) error {
-	if err := fsys.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := RemoveIfExists(fsys, name); err != nil {
 		return err
 	}
 	f, err := fsys.CreateNew(name)
 	if err != nil {
 		return err
 	}
-	if err := write(f); err != nil {
-		return errors.Join(err, f.Close())
+	if err = write(f); err == nil {
+		err = f.Sync()
 	}
-	if err := f.Sync(); err != nil {
-		return errors.Join(err, f.Close())
-	}
-	return f.Close()
+	return errors.Join(err, f.Close())
 }
 
 // MkdirAllSync durably creates a directory and its missing parents by syncing the parent of each. It syncs the parent
@@ -125,17 +125,34 @@ func MkdirAllSync(fsys FS, name string) error {
 	return fsys.SyncDir(parent)
 }
 
+// RemoveIfExists is like FS.Remove, but succeeds if name does not exist.
+func RemoveIfExists(fsys FS, name string) error {
+	if err := fsys.Remove(name); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// OpenSized opens a file for reading and returns its size too.
+func OpenSized(fsys FS, name string) (File, int64, error) {
+	f, err := fsys.Open(name)
+	if err != nil {
+		return nil, 0, err
+	}
+	size, err := f.Size()
+	if err != nil {
+		return nil, 0, errors.Join(err, f.Close())
+	}
+	return f, size, nil
+}
+
 // ReadFile returns the content of a file. It rejects a file larger than limit before allocating memory.
 func ReadFile(fsys FS, name string, limit int64) ([]byte, error) {
-	f, err := fsys.Open(name)
+	f, size, err := OpenSized(fsys, name)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	size, err := f.Size()
-	if err != nil {
-		return nil, err
-	}
 	if size > limit {
 		return nil, fmt.Errorf("read %s: %d bytes, want at most %d", name, size, limit)
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"sync/atomic"
 )
 
 // OpKind is the type of an Op.
@@ -54,7 +53,7 @@ type Op struct {
 	// N numbers the modifying calls on one FS, starting at 1. It is 0 for OpRead and OpOpen.
 	N    uint64
 	Kind OpKind
-	// Name is the path of the file or directory. For an open file or Syncer, it is the path used to open it.
+	// Name is the path of the file or directory. For an open file, it is the path used to open it.
 	Name string
 	// To is the new path of OpRename and OpLink.
 	To string
@@ -102,37 +101,24 @@ func (s *ShortWrite) Error() string { return fmt.Sprintf("short write of %d byte
 // Unwrap returns Err.
 func (s *ShortWrite) Unwrap() error { return s.Err }
 
-// hooks numbers the calls of one FS and runs its hook.
-type hooks struct {
-	hook atomic.Pointer[Hook]
-	n    atomic.Uint64
-	dead atomic.Bool
-}
-
 // SetHook replaces the hook; nil removes it. Calls that have already entered the old hook are not affected.
-func (h *hooks) SetHook(hook Hook) {
-	if hook == nil {
-		h.hook.Store(nil)
-		return
-	}
-	h.hook.Store(&hook)
-}
+func (c *CrashFS) SetHook(hook Hook) { c.hook.Store(&hook) }
 
 // Ops returns the number of modifying calls attempted so far. Tests use it to try every crash point.
-func (h *hooks) Ops() uint64 { return h.n.Load() }
+func (c *CrashFS) Ops() uint64 { return c.ops.Load() }
 
 // PowerCut makes all calls fail with ErrPowerCut from now on. Files stay as they are: see CrashFS.CrashClone.
-func (h *hooks) PowerCut() { h.dead.Store(true) }
+func (c *CrashFS) PowerCut() { c.dead.Store(true) }
 
 // ask numbers op, runs the hook and returns its result.
-func (h *hooks) ask(op Op) error {
+func (c *CrashFS) ask(op Op) error {
 	if op.Kind.Changes() {
-		op.N = h.n.Add(1)
+		op.N = c.ops.Add(1)
 	}
-	if h.dead.Load() {
+	if c.dead.Load() {
 		return ErrPowerCut
 	}
-	if hook := h.hook.Load(); hook != nil {
+	if hook := c.hook.Load(); hook != nil && *hook != nil {
 		return (*hook)(op)
 	}
 	return nil

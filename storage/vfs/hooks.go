@@ -4,7 +4,6 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
-	"syscall"
 )
 
 // Match selects calls.
@@ -113,38 +112,4 @@ func (r *Recorder) Take() []Op {
 	ops := r.ops
 	r.ops = nil
 	return ops
-}
-
-// Budget fails writes with ENOSPC after a number of bytes; the write that crosses the limit is short. It counts
-// overwrites too and ignores removals, so use Add to make room. To limit the stored size instead, see
-// CrashFS.SetCapacity.
-type Budget struct {
-	mu   sync.Mutex
-	left int64
-}
-
-// NewBudget returns a budget with the given number of bytes.
-func NewBudget(bytes int64) *Budget { return &Budget{left: bytes} }
-
-// Add changes the budget by bytes, which may be negative.
-func (b *Budget) Add(bytes int64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.left += bytes
-}
-
-// Hook takes the bytes of each write from the budget.
-func (b *Budget) Hook(op Op) error {
-	if op.Kind != OpWrite {
-		return nil
-	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if int64(op.Len) <= b.left {
-		b.left -= int64(op.Len)
-		return nil
-	}
-	n := int(max(b.left, 0))
-	b.left -= int64(n)
-	return &ShortWrite{N: n, Err: syscall.ENOSPC}
 }

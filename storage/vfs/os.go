@@ -132,23 +132,16 @@ func (f osFile) Size() (int64, error) {
 	return st.Size(), nil
 }
 
-func (f osFile) WriteOut() error {
-	if err := writeOut(f.File); err != nil {
-		return &os.PathError{Op: "sync_file_range", Path: f.Name(), Err: err}
-	}
-	return nil
-}
+func (f osFile) WriteOut() error { return f.wrap("sync_file_range", writeOut(f.File)) }
 
-func (f osFile) SyncData() error {
-	if err := fdatasync(f.File); err != nil {
-		return &os.PathError{Op: "fdatasync", Path: f.Name(), Err: err}
-	}
-	return nil
-}
+func (f osFile) SyncData() error { return f.wrap("fdatasync", fdatasync(f.File)) }
 
-func (f osFile) DropCached(off int64) error {
-	if err := dropCached(f.File, off); err != nil {
-		return &os.PathError{Op: "drop cache", Path: f.Name(), Err: err}
+func (f osFile) DropCached(off int64) error { return f.wrap("drop cache", dropCached(f.File, off)) }
+
+// wrap adds the operation and the path to an error, as package os does.
+func (f osFile) wrap(op string, err error) error {
+	if err == nil {
+		return nil
 	}
-	return nil
+	return &os.PathError{Op: op, Path: f.Name(), Err: err}
 }

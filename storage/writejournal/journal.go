@@ -27,6 +27,7 @@ import (
 	"github.com/vtop-log/vtop/storage/iolock"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
+	"github.com/vtop-log/vtop/wait"
 )
 
 // StateFile is in the data directory. Suffix ends the names of the two journal files.
@@ -66,7 +67,7 @@ func (c *Config) path(file int) string { return filepath.Join(c.filesDir(), strc
 type Journal struct {
 	cfg  Config
 	lock io.Closer
-	due  chan struct{}
+	due  wait.Signal
 	// salts includes every salt that StateFile may contain, even after a failed write of it. Recycle changes it
 	// under mu.
 	salts [2]salt
@@ -100,7 +101,7 @@ type round struct {
 
 // Open locks the journal's directory. Call Load next, or Clear for a new data directory.
 func Open(cfg Config) (*Journal, error) {
-	j := &Journal{cfg: cfg, active: none, due: make(chan struct{}, 1)}
+	j := &Journal{cfg: cfg, active: none, due: wait.NewSignal()}
 	if cfg.Dir == "" {
 		return j, nil
 	}
@@ -202,10 +203,7 @@ func (j *Journal) run(r *round) {
 	r.durable, j.used = j.write(r.blocks), true
 	// Ask for the next file early, so that writes still fit in this one while Recycle prepares it.
 	if !r.durable || j.pos > j.cfg.FileBytes/8*7 {
-		select {
-		case j.due <- struct{}{}:
-		default:
-		}
+		j.due.Send()
 	}
 	j.writeMu.Unlock()
 	j.mu.Lock()

@@ -41,15 +41,11 @@ func readPages(fsys vfs.FS, name string) (data []byte, skipped, err error) {
 	if data, err = vfs.ReadFile(fsys, name, MaxFileBytes); !errors.Is(err, syscall.EIO) {
 		return data, nil, err
 	}
-	f, err := fsys.Open(name)
+	f, size, err := vfs.OpenSized(fsys, name)
 	if err != nil {
 		return nil, nil, err
 	}
 	defer f.Close()
-	size, err := f.Size()
-	if err != nil {
-		return nil, nil, err
-	}
 	data = make([]byte, min(size, MaxFileBytes))
 	for pos, bad := 0, 0; pos < len(data); pos += pageSize {
 		page := data[pos:min(pos+pageSize, len(data))]

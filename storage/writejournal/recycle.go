@@ -3,7 +3,6 @@ package writejournal
 import (
 	"crypto/rand"
 	"errors"
-	"io/fs"
 	"path/filepath"
 
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -118,7 +117,7 @@ func (j *Journal) create(file int) error {
 		}
 		j.closeFile(file)
 	}
-	if err := fsys.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := vfs.RemoveIfExists(fsys, name); err != nil {
 		return err
 	}
 	if err := j.cfg.CheckSpace(j.cfg.FileBytes); err != nil && j.cfg.Dir == "" {

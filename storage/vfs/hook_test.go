@@ -2,15 +2,14 @@ package vfs
 
 import (
 	"errors"
-	"path/filepath"
+	"math/rand/v2"
 	"syscall"
 	"testing"
 )
 
-func TestFaultFS_Faults(t *testing.T) {
-	dir := t.TempDir()
-	f := NewFaultFS(OS())
-	name := filepath.Join(dir, "a.log")
+func TestCrashFS_Hooks(t *testing.T) {
+	f := NewCrashFS(1)
+	name := "/a.log"
 	file := create(t, f, name)
 	defer file.Close()
 
@@ -21,17 +20,15 @@ func TestFaultFS_Faults(t *testing.T) {
 	}
 	ok(t, file.SyncData())
 
-	// Case: a budget causes a short write, like a full disk, and Add makes room again.
-	budget := NewBudget(5)
-	f.SetHook(budget.Hook)
+	// Case: a short write, like on a full disk.
+	f.SetHook(FailOnce(On(OpWrite, "*"), &ShortWrite{N: 5, Err: syscall.ENOSPC}))
 	n, err := file.WriteAt([]byte("12345678"), 0)
 	if n != 5 || !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("wrote %d, %v", n, err)
 	}
-	if got := content(t, OS(), name); got != "12345" {
+	if got := content(t, f, name); got != "12345" {
 		t.Errorf("on disk %q", got)
 	}
-	budget.Add(3)
 	write(t, file, 5, "678")
 
 	// Case: reads can fail, and only modifying calls are numbered.
@@ -44,11 +41,12 @@ func TestFaultFS_Faults(t *testing.T) {
 		t.Errorf("a read was numbered")
 	}
 
-	// Case: the reported free space can be overridden.
-	f.SetFree(1, 2)
-	if free, total, err := f.Free(dir); free != 1 || total != 2 || err != nil {
+	// Case: the free space follows the capacity.
+	f.SetCapacity(10)
+	if free, total, err := f.Free("/"); free != 2 || total != 10 || err != nil {
 		t.Errorf("free %d of %d, %v", free, total, err)
 	}
+	ok(t, errors.Join(file.Sync(), f.SyncDir("/")))
 
 	// Case: after a power cut nothing reaches the disk.
 	f.SetHook(Fail(On(OpWrite, "*"), ErrPowerCut))
@@ -61,7 +59,7 @@ func TestFaultFS_Faults(t *testing.T) {
 	if _, err := f.Stat(name); !errors.Is(err, ErrPowerCut) {
 		t.Errorf("stat after the cut: %v", err)
 	}
-	if got := content(t, OS(), name); got != "12345678" {
+	if got := content(t, f.CrashClone(rand.New(rand.NewPCG(1, 1)), KeepNone()), name); got != "12345678" {
 		t.Errorf("on disk %q", got)
 	}
 }
