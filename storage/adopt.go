@@ -1,11 +1,12 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"strings"
+	"slices"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/journal"
@@ -76,8 +77,7 @@ func (s *Store) Adopt(r vtop.Range, id vtop.ReplicaID, a Adoption) (*Log, error)
 		return l, fmt.Errorf("adopt replica %d of range %s: %w", id, r, err)
 	}
 	s.log.Info("adopted a repaired replica", "range", r.String(), "replica", uint64(id), "base", a.Base, "end", a.end(),
-		"segments",
-		len(a.Segments))
+		"segments", len(a.Segments))
 	return l, nil
 }
 
@@ -97,18 +97,15 @@ func (s *Store) adopt(r vtop.Range, id vtop.ReplicaID, a *Adoption) (*Log, error
 	if err != nil {
 		return nil, err
 	}
-	if committed.replicaID == 0 && s.movedAdoption(r, id) {
-		committed.replicaID = id
-	}
-	if committed.replicaID == 0 {
+	if committed.replicaID == 0 && !s.movedAdoption(r, id) {
 		if old, err := s.adoptable(r, id, a); old != nil || err != nil {
 			return old, err
 		}
 		if err := s.commitAdoption(r, id, a); err != nil {
 			return nil, err
 		}
-		committed.replicaID = id
 	}
+	committed.replicaID = cmp.Or(committed.replicaID, id)
 	if err := s.finishAdoption(r, committed.replicaID); err != nil {
 		return nil, fmt.Errorf("%w: %w", vtop.ErrStorage, err)
 	}
@@ -117,8 +114,7 @@ func (s *Store) adopt(r vtop.Range, id vtop.ReplicaID, a *Adoption) (*Log, error
 	s.setLog(r, l)
 	if committed.replicaID != id {
 		return nil, fmt.Errorf("%w: finished an earlier adoption of replica %d instead; stage the segments again",
-			vtop.ErrNotReady,
-			committed.replicaID)
+			vtop.ErrNotReady, committed.replicaID)
 	}
 	l.startAt(a.LogStart)
 	return l, l.Err()
@@ -151,14 +147,12 @@ func (s *Store) adoptable(r vtop.Range, id vtop.ReplicaID, a *Adoption) (*Log, e
 		return old, nil
 	case info.ReplicaID == id:
 		return nil, fmt.Errorf("the replica already exists (%s, offsets %d to %d) and does not match the adoption",
-			info.State,
-			info.Start, info.End)
+			info.State, info.Start, info.End)
 	case info.ReplicaID > id:
 		return nil, fmt.Errorf("%w: the newer replica %d exists", vtop.ErrFenced, info.ReplicaID)
 	case info.State != StateLost && (a.Replaces == 0 || a.Replaces != info.ReplicaID):
 		return nil, fmt.Errorf("replica %d exists (state %s): it must be lost, or be named as the replica to replace",
-			info.ReplicaID,
-			info.State)
+			info.ReplicaID, info.State)
 	}
 	return nil, nil
 }
@@ -176,15 +170,15 @@ func (s *Store) commitAdoption(r vtop.Range, id vtop.ReplicaID, a *Adoption) err
 	}
 	dir := s.stageDir(r)
 	if a.Base > 0 {
-		if err := dir.writeSnapshot(a.Base, a.Producers); err != nil {
-			return fmt.Errorf("%w: %w", vtop.ErrStorage, err)
-		}
+		err = dir.writeSnapshot(a.Base, a.Producers)
 	}
-	if err := s.fs.SyncDir(dir.dir); err != nil {
-		return fmt.Errorf("%w: %w", vtop.ErrStorage, err)
+	if err == nil {
+		err = s.fs.SyncDir(dir.dir)
 	}
-	meta := replicaMeta{cluster: s.Identity().Cluster, rng: r, replicaID: id, base: a.Base, tag: newTag()}
-	if err := dir.writeMeta(meta); err != nil {
+	if err == nil {
+		err = dir.writeMeta(replicaMeta{cluster: s.Identity().Cluster, rng: r, replicaID: id, base: a.Base, tag: newTag()})
+	}
+	if err != nil {
 		return fmt.Errorf("%w: %w", vtop.ErrStorage, err)
 	}
 	return nil
@@ -212,17 +206,15 @@ func (s *Store) committedAdoption(r vtop.Range) (replicaMeta, error) {
 
 // finishAdoptions completes the adoptions that were committed before a crash.
 func (s *Store) finishAdoptions() {
-	names, err := s.fs.ReadDir(filepath.Join(s.dir, layout.StagingDir))
+	ranges, others, err := s.rangesIn(layout.StagingDir)
 	if err != nil {
 		s.log.Error("failed to list the staging areas", "error", err)
 		return
 	}
-	for _, name := range names {
-		r, ok := layout.ParseDirName(name)
-		if !ok {
-			s.log.Warn("ignoring an unknown entry in the staging directory", "name", name)
-			continue
-		}
+	for _, name := range others {
+		s.log.Warn("ignoring an unknown entry in the staging directory", "name", name)
+	}
+	for _, r := range ranges {
 		meta, err := s.committedAdoption(r)
 		if err == nil && meta.replicaID != 0 {
 			s.log.Info("resuming an interrupted adoption of a repaired replica", "range", r.String(), "replica",
@@ -240,7 +232,7 @@ func (s *Store) movedAdoption(r vtop.Range, id vtop.ReplicaID) bool {
 	if old := s.Get(r); old != nil && old.replicaID == id {
 		return false
 	}
-	meta, err := s.newLog(r, id).readMeta()
+	meta, err := s.rangeDir(r).readMeta()
 	return err == nil && meta.rng == r && meta.replicaID == id
 }
 
@@ -249,7 +241,7 @@ func (s *Store) finishAdoption(r vtop.Range, id vtop.ReplicaID) error {
 	_, older := s.promisesOf(r, id)
 	committed, err := s.committedAdoption(r)
 	if err == nil && committed.replicaID == id { // otherwise the directory was already moved
-		err = s.moveAdoption(r, id)
+		err = s.moveAdoption(r, id, committed.base)
 	}
 	if err != nil {
 		return err
@@ -274,7 +266,7 @@ func (s *Store) finishAdoption(r vtop.Range, id vtop.ReplicaID) error {
 
 // moveAdoption moves a committed staging area into place. It writes the new replica's promise and marks to the
 // journal, shuts down the old replica and sets it aside, and renames the staging directory.
-func (s *Store) moveAdoption(r vtop.Range, id vtop.ReplicaID) error {
+func (s *Store) moveAdoption(r vtop.Range, id vtop.ReplicaID, base vtop.Offset) error {
 	from, to := layout.StagingPath(s.dir, r), layout.RangePath(s.dir, r)
 	if err := s.fs.SyncDir(from); err != nil { // commitAdoption may have failed before it synced the directory
 		return err
@@ -284,7 +276,7 @@ func (s *Store) moveAdoption(r vtop.Range, id vtop.ReplicaID) error {
 			return err
 		}
 	}
-	end, err := s.adoptedEnd(r)
+	end, err := s.stageDir(r).lastSealedEnd(base)
 	if err != nil {
 		return err
 	}
@@ -307,31 +299,19 @@ func (s *Store) moveAdoption(r vtop.Range, id vtop.ReplicaID) error {
 	return s.fs.Rename(from, to)
 }
 
-// adoptedEnd returns the log end that the adopted replica will have. It reads it from the last staged manifest.
-func (s *Store) adoptedEnd(r vtop.Range) (vtop.Offset, error) {
-	meta, err := s.committedAdoption(r)
-	if err != nil {
-		return 0, err
-	}
-	names, err := s.fs.ReadDir(layout.StagingPath(s.dir, r))
-	if err != nil {
-		return 0, err
-	}
-	last := ""
-	for _, name := range names {
-		if strings.HasSuffix(name, layout.Manifest) {
-			last = name
+// lastSealedEnd returns the end of the last segment that has a manifest, or base if none has.
+func (d *replicaDir) lastSealedEnd(base vtop.Offset) (vtop.Offset, error) {
+	files, err := d.fs.ReadDir(d.dir)
+	for _, file := range slices.Backward(files) {
+		if name, ok := manifest.ParseName(file, layout.Manifest); ok {
+			m, err := d.readManifest(name)
+			if err != nil {
+				return 0, err
+			}
+			return m.End, nil
 		}
 	}
-	name, ok := manifest.ParseName(last, layout.Manifest)
-	if !ok {
-		return meta.base, nil
-	}
-	m, err := layout.ReadManifest(s.fs, filepath.Join(layout.StagingPath(s.dir, r), last), name.Base)
-	if err != nil {
-		return 0, err
-	}
-	return m.End, nil
+	return base, err
 }
 
 // promisesOf returns the highest promise that any local replica of the range has made. It also returns the journal

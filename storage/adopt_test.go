@@ -67,8 +67,8 @@ func TestAdopt_RestoresAllState(t *testing.T) {
 			if again, err := s.Adopt(testRange(0), 5, a); again != l || err != nil {
 				t.Fatalf("adopted again: %v", err)
 			}
-			if s.Get(testRange(0)) != l || len(s.List()) != 1 || len(s.Stagings()) != 0 {
-				t.Fatalf("%+v, %+v", s.List(), s.Stagings())
+			if s.Get(testRange(0)) != l || len(s.List()) != 1 || len(s.stagedRanges()) != 0 {
+				t.Fatalf("%+v, %+v", s.List(), s.stagedRanges())
 			}
 			for range 2 {
 				base, producers, err := l.ResetPoint()
@@ -263,7 +263,7 @@ func TestAdopt_ResumesAfterDiskError(t *testing.T) {
 		}
 		if err != nil {
 			wantErr(t, err, vtop.ErrStorage)
-			if infos := s.Stagings(); len(infos) == 1 && infos[0].Committed { // it must not be removed now
+			if s.stagedFile(layout.ReplicaFile) { // it must not be removed now
 				removed, err := s.SweepStaging(func(vtop.Range) bool { return false })
 				if _, staged := s.Stage(testRange(0)); err != nil || len(removed) != 0 || !errors.Is(staged, vtop.ErrNotReady) {
 					t.Fatalf("step %d: removed %v, %v, staged %v", step, removed, err, staged)
@@ -282,7 +282,7 @@ func TestAdopt_ResumesAfterDiskError(t *testing.T) {
 		if info := got.Info(); info.State != StateHealthy || info.Promised != 8 || info.End != a.end() {
 			t.Fatalf("step %d: %+v", step, info)
 		}
-		if infos := s.List(); len(infos) != 1 || len(s.Stagings()) != 0 {
+		if infos := s.List(); len(infos) != 1 || len(s.stagedRanges()) != 0 {
 			t.Fatalf("step %d: %+v", step, infos)
 		}
 		ok(t, ld.holds(got))

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -54,11 +55,8 @@ func (c *leadCall) run() error {
 	l := c.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.writableLocked(c.epoch); err != nil {
+	if err := l.leadableLocked(c.epoch); err != nil {
 		return err
-	}
-	if c.epoch <= l.bannedEpoch {
-		return fmt.Errorf("range %s: %w: a disk error ended epoch %d on this node", l.rng, vtop.ErrStorage, c.epoch)
 	}
 	if c.batch.ProducerID() != batch.NoProducer {
 		dup, err := l.producers.Check(c.batch)
@@ -70,27 +68,52 @@ func (c *leadCall) run() error {
 	if err := l.admitLocked(len(c.batch)); err != nil {
 		return err
 	}
-	if tail := l.tailLocked(); tail.size > 0 && tail.size+int64(len(c.batch)) > l.segLimit {
+	if tail := l.segs.tail(); tail.size > 0 && tail.size+int64(len(c.batch)) > l.segLimit {
 		l.rollLocked()
 	}
 	c.base = l.end
 	c.batch.Stamp(l.end, c.epoch)
 	l.ledEpoch = c.epoch
 	l.putLocked(c.batch)
-	l.wakeFlusherLocked()
+	l.flusher.wakeLocked()
+	return nil
+}
+
+// underLease runs fn under mu, if epoch e may act in this mode. The lease cannot change meanwhile (I3).
+func (l *Log) underLease(e vtop.Epoch, mode vtop.FenceMode, fn func() error) error {
+	return l.store.opt.Fence.Hold(l.rng, e, mode, func() error {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		return fn()
+	})
+}
+
+// acceptsLocked returns an error if the log is unusable, or has promised an epoch above e (I6).
+func (l *Log) acceptsLocked(e vtop.Epoch) error {
+	if err := l.usableLocked(); err != nil || e >= l.promised {
+		return err
+	}
+	return &PromiseError{Range: l.rng, Asked: e, Promised: l.promised}
+}
+
+// leadableLocked is writableLocked for the leader of epoch e.
+func (l *Log) leadableLocked(e vtop.Epoch) error {
+	if err := l.writableLocked(e); err != nil {
+		return err
+	}
+	if e <= l.bannedEpoch {
+		return fmt.Errorf("range %s: %w: a disk error ended epoch %d on this node", l.rng, vtop.ErrStorage, e)
+	}
 	return nil
 }
 
 // writableLocked returns an error if the log cannot accept appends in epoch e now.
 func (l *Log) writableLocked(e vtop.Epoch) error {
-	if err := l.usableLocked(); err != nil {
-		return err
-	}
 	if l.gate != nil {
-		return l.gate
+		return cmp.Or(l.usableLocked(), l.gate)
 	}
-	if e < l.promised {
-		return &PromiseError{Range: l.rng, Asked: e, Promised: l.promised}
+	if err := l.acceptsLocked(e); err != nil {
+		return err
 	}
 	if last := l.runs.last(); e < last {
 		return fmt.Errorf("range %s: %w: the request has epoch %d, but the log has records of epoch %d", l.rng,
@@ -112,7 +135,7 @@ func (l *Log) admitLocked(n int) error {
 
 // putLocked copies a stamped batch into the write buffer and advances the log end. Call admitLocked first.
 func (l *Log) putLocked(b batch.Batch) {
-	tail := l.tailLocked()
+	tail := l.segs.tail()
 	l.buffer.put(b, tail)
 	base, next := l.end, b.LastOffset()+1
 	tail.index.add(base, tail.size, b.MaxTimestamp())
@@ -123,15 +146,15 @@ func (l *Log) putLocked(b batch.Batch) {
 	tail.end, l.end = next, next
 }
 
-// rollLocked closes the tail in memory. The flusher closes it on disk before it writes the next segment. The caller
-// must wake the flusher.
+// rollLocked closes the tail in memory. The flusher closes it on disk before it writes the next segment.
 func (l *Log) rollLocked() {
-	tail := l.tailLocked()
+	tail := l.segs.tail()
 	tail.state = SegmentClosed
 	tail.snapshot = l.producers.Encode()
-	l.closing = append(l.closing, tail)
+	l.flusher.closing = append(l.flusher.closing, tail)
 	l.segs = append(l.segs, l.newSegment(l.end))
 	l.tailSince = time.Time{}
+	l.flusher.wakeLocked()
 }
 
 // AppendFollow appends complete batches from another node and returns the log end. With FenceFollow, they come from
@@ -208,7 +231,7 @@ func (l *Log) followLocked(e vtop.Epoch, segmentBase vtop.Offset, batches []byte
 			return err
 		}
 		l.putLocked(b)
-		l.wakeFlusherLocked()
+		l.flusher.wakeLocked()
 	}
 	return nil
 }
@@ -225,7 +248,7 @@ func (l *Log) skipLocked(b batch.Batch) (bool, error) {
 		return false, nil
 	case last >= l.end:
 		return false, &GapError{Range: l.rng, End: l.end, Base: base, Last: last}
-	case base < l.segs[0].base: // deleted by retention, so there is nothing to compare with
+	case base < l.segs.base(): // deleted by retention, so there is nothing to compare with
 		return true, nil
 	}
 	// Epochs inside a hole may be unknown and cannot be compared.
@@ -239,7 +262,7 @@ func (l *Log) skipLocked(b batch.Batch) (bool, error) {
 // segment that the next batch belongs to. If the tail has another base, boundaryLocked starts a new segment or reopens
 // the previous one.
 func (l *Log) boundaryLocked(named vtop.Offset) error {
-	tail := l.tailLocked()
+	tail := l.segs.tail()
 	switch {
 	case tail.base == named:
 		return nil
@@ -269,7 +292,7 @@ func (l *Log) unrollLocked() error {
 	tail.gone = true
 	last.state, last.finished = SegmentTail, false
 	l.segs = slices.Clone(l.segs[:n-1])
-	l.undone = append(l.undone, tail)
+	l.flusher.undone = append(l.flusher.undone, tail)
 	l.tailSince, l.computed = time.Time{}, nil
 	return nil
 }

@@ -3,6 +3,7 @@ package storage
 import (
 	"fmt"
 	"math/bits"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -83,8 +84,7 @@ func (w *writeBuffer) admit(n int, opt *Options) error {
 	if total := w.all.Add(size); total > opt.StoreBufferBytes && total > size {
 		w.all.Add(-size)
 		return fmt.Errorf("%w: %d bytes across all ranges are waiting to be written to disk, the limit is %d",
-			vtop.ErrOverloaded, total-size,
-			opt.StoreBufferBytes)
+			vtop.ErrOverloaded, total-size, opt.StoreBufferBytes)
 	}
 	w.bytes += size
 	return nil
@@ -134,13 +134,10 @@ func (w *writeBuffer) find(o vtop.Offset) *chunk {
 // drop removes the first n chunks, once they are durable or abandoned.
 func (w *writeBuffer) drop(n int) {
 	var bytes int64
-	for i, c := range w.chunks[:n] {
+	for _, c := range w.chunks[:n] {
 		bytes += int64(len(c.data))
-		w.chunks[i] = nil
 		w.pool.release(c)
 	}
-	rest := copy(w.chunks, w.chunks[n:])
-	clear(w.chunks[rest:])
-	w.chunks = w.chunks[:rest]
+	w.chunks = slices.Delete(w.chunks, 0, n)
 	w.giveBack(bytes)
 }

@@ -11,8 +11,8 @@ import (
 )
 
 // A checkpoint saves the next start from reading a log's unsealed segments. It is made in two steps, because the
-// producer state in memory is that of the log end, which is usually not durable yet. takeCheckpoint encodes the state,
-// and saveCheckpoint writes it once all its records are synced. Neither step syncs anything or waits for the flusher.
+// producer state in memory is that of the log end, which is usually not durable yet. take encodes the state, and
+// save writes it once all its records are synced. Neither step syncs anything or waits for the flusher.
 // recover_checkpoint.go reads the checkpoints.
 const (
 	// checkpointTicks is the number of ticks between two checkpoints of a busy log.
@@ -21,8 +21,9 @@ const (
 	checkpointGain = 64
 )
 
-// checkpointState is a log's progress in writing checkpoints. The log's mu guards it.
-type checkpointState struct {
+// checkpointer writes a log's checkpoints. The log's mu guards all fields but log.
+type checkpointer struct {
+	log *Log
 	// pending is an encoded checkpoint that is not written yet, or nil. Its records end at the offset end.
 	pending []byte
 	end     vtop.Offset
@@ -30,66 +31,59 @@ type checkpointState struct {
 	size int64
 }
 
-// unsealed returns the segments after the last sealed one. They always include a log's tail.
-func unsealed(segs []*segment) []*segment {
-	i := len(segs)
-	for i > 0 && segs[i-1].state != SegmentSealed {
-		i--
-	}
-	return segs[i:]
-}
-
 // steadyLocked reports whether the state in memory describes the files and the write buffer.
-func (l *Log) steadyLocked() bool { return l.state <= StateHoles && l.gate == nil }
+func (c *checkpointer) steadyLocked() bool { return c.log.state <= StateHoles && c.log.gate == nil }
 
-// takeCheckpoint captures the state at the log end, if the log has grown enough since the last checkpoint. Set final
+// take captures the state at the log end, if the log has grown enough since the last checkpoint. Set final
 // when the store closes.
-func (l *Log) takeCheckpoint(final bool) {
+func (c *checkpointer) take(final bool) {
+	l := c.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var grown int64
-	for _, s := range unsealed(l.segs) {
+	for _, s := range l.segs.unsealed() {
 		grown += s.size - s.checkpointed
 	}
-	periodic := !l.shut && l.checkpoint.pending == nil && grown >= checkpointGain*l.checkpoint.size
-	if !l.steadyLocked() || grown < l.store.opt.CheckpointBytes || !periodic && !final {
+	periodic := !l.shut && c.pending == nil && grown >= checkpointGain*c.size
+	if !c.steadyLocked() || grown < l.store.opt.CheckpointBytes || !periodic && !final {
 		return
 	}
-	c := checkpoint{key: l.key(), producers: l.producers.Encode()}
-	for _, s := range unsealed(l.segs) {
+	state := checkpoint{key: l.key(), producers: l.producers.Encode()}
+	for _, s := range l.segs.unsealed() {
 		s.checkpointed = s.size
 		if s.size > 0 {
-			c.prefixes = append(c.prefixes, prefix{base: s.base, end: s.end, size: s.size, index: s.index,
-				runs: runsFrom(l.runs.before(s.end), s.base, s.end)})
+			state.prefixes = append(state.prefixes, prefix{base: s.base, end: s.end, size: s.size, index: s.index,
+				runs: l.runs.between(s.base, s.end)})
 		}
 	}
-	data := c.encode()
-	l.checkpoint = checkpointState{pending: data, end: l.end, size: max(int64(len(data)), 4<<10)}
+	data := state.encode()
+	c.pending, c.end, c.size = data, l.end, max(int64(len(data)), 4<<10)
 }
 
-func (l *Log) checkpointPending() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.checkpoint.pending != nil
+func (c *checkpointer) isPending() bool {
+	c.log.mu.Lock()
+	defer c.log.mu.Unlock()
+	return c.pending != nil
 }
 
-// checkpointDue reports whether a checkpoint is pending, and its records are synced and below the durable mark.
-func (l *Log) checkpointDue() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.checkpoint.pending != nil && l.steadyLocked() && l.marked >= l.checkpoint.end &&
-		!slices.ContainsFunc(unsealed(l.segs), func(s *segment) bool { return s.synced < s.checkpointed })
+// isDue reports whether a checkpoint is pending, and its records are synced and below the durable mark.
+func (c *checkpointer) isDue() bool {
+	c.log.mu.Lock()
+	defer c.log.mu.Unlock()
+	return c.pending != nil && c.steadyLocked() && c.log.marked >= c.end &&
+		!slices.ContainsFunc(c.log.segs.unsealed(), func(s *segment) bool { return s.synced < s.checkpointed })
 }
 
-// saveCheckpoint writes the pending checkpoint if it is due. A failure only makes the next start slower.
-func (l *Log) saveCheckpoint() {
-	if !l.checkpointDue() || !l.opMu.TryLock() {
+// save writes the pending checkpoint if it is due. A failure only makes the next start slower.
+func (c *checkpointer) save() {
+	l := c.log
+	if !c.isDue() || !l.opMu.TryLock() {
 		return
 	}
 	defer l.opMu.Unlock()
 	l.mu.Lock()
-	data := l.checkpoint.pending // nil if the log was truncated or removed since the check
-	l.checkpoint.pending = nil
+	data := c.pending // nil if the log was truncated or removed since the check
+	c.pending = nil
 	l.mu.Unlock()
 	if data == nil || len(data) > codec.MaxFile || l.store.Admits() != nil {
 		return

@@ -37,10 +37,7 @@ func (c *checkpoint) encode() []byte {
 		b = binary.BigEndian.AppendUint64(b, uint64(p.index.last))
 		b = codec.AppendBytes(b, p.index.encode(p.base, p.size))
 		b = binary.BigEndian.AppendUint32(b, uint32(len(p.runs)))
-		for _, run := range p.runs {
-			b = binary.BigEndian.AppendUint32(b, uint32(run.Epoch))
-			b = binary.BigEndian.AppendUint64(b, uint64(run.Start))
-		}
+		b = codec.AppendRuns(b, p.runs)
 	}
 	return codec.Encode(magicCheckpoint, b)
 }

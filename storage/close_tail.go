@@ -29,23 +29,17 @@ type ClosedTail struct {
 // operation is running), ErrStorage, ErrReplicaLost, ErrDamaged, ErrClosed.
 func (l *Log) CloseTail(e vtop.Epoch) (ClosedTail, error) {
 	var out ClosedTail
-	err := l.store.opt.Fence.Hold(l.rng, e, vtop.FenceLead, func() error {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		if err := l.writableLocked(e); err != nil {
+	err := l.underLease(e, vtop.FenceLead, func() error {
+		if err := l.leadableLocked(e); err != nil {
 			return err
-		}
-		if e <= l.bannedEpoch {
-			return fmt.Errorf("range %s: %w: a disk error ended epoch %d on this node", l.rng, vtop.ErrStorage, e)
 		}
 		if l.end == 0 {
 			return fmt.Errorf("range %s: %w", l.rng, ErrNeverWritten)
 		}
-		tail := l.tailLocked()
+		tail := l.segs.tail()
 		out = ClosedTail{Base: tail.base, End: tail.end, Records: int64(tail.end - tail.base)}
 		if tail.size > 0 {
 			l.rollLocked()
-			l.wakeFlusherLocked()
 		}
 		return nil
 	})

@@ -34,8 +34,8 @@ func (c Compactor) Scan(inputs []staging.Ref, keys *compact.Keys, yield compact.
 		if !keys.Needs(ref.Base, ref.End) {
 			continue
 		}
-		r := c.log.newSealedReader()
-		if err := r.open(ref.Base, ref.Root); err != nil {
+		r, err := c.log.openSealed(ref.Base, ref.Root)
+		if err != nil {
 			return err
 		}
 		if err := errors.Join(keys.Scan(r.input(), yield), r.Close()); err != nil {
@@ -62,17 +62,15 @@ func (c Compactor) Prepare(inputs []staging.Ref, keys *compact.Keys,
 		last       *manifest.Manifest
 	)
 	for _, ref := range inputs {
-		r := c.log.newSealedReader()
-		if err := r.open(ref.Base, ref.Root); err != nil {
+		r, err := c.log.openSealed(ref.Base, ref.Root)
+		if err != nil {
 			return info, result, err
 		}
 		defer r.Close()
 		if last, err = r.readManifest(); err != nil {
 			return info, result, err
 		}
-		for _, run := range last.Runs {
-			runs.add(run.Epoch, run.Start)
-		}
+		runs.addAll(last.Runs)
 		data, generation = append(data, r.input()), max(generation, last.Generation+1)
 	}
 	if last == nil {

@@ -285,7 +285,8 @@ func TestCrashSweep_AdoptCompacted(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if got, want := l.sealedPrefix(), ld.l.sealedPrefix(); !slices.Equal(got, want) {
+		got, _, _, _ := l.Sealed()
+		if want, _, _, _ := ld.l.Sealed(); !slices.Equal(got, want) {
 			return fmt.Errorf("segments %+v, want %+v", got, want)
 		}
 		return checkKeyed(l)

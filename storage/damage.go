@@ -14,33 +14,34 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// foundDamage handles corrupt data that a reader found. If the log was truncated or the segment deleted during the
+// damaged handles corrupt data that a reader found. If the log was truncated or the segment deleted during the
 // read, it returns vtop.ErrNotReady so that the caller retries. Otherwise it durably marks the segment as a hole or
 // the replica as lost, calls OnDamage, and returns vtop.ErrDamaged.
-func (l *Log) foundDamage(plan *readPlan, at vtop.Offset, reason string) error {
+func (p *readPlan) damaged(at vtop.Offset, reason string) error {
+	l := p.log
 	l.mu.Lock()
-	if plan.seg.gone || plan.generation != l.generation {
+	if p.seg.gone || p.generation != l.generation {
 		l.mu.Unlock()
 		return fmt.Errorf("range %s: %w: the segment was truncated or deleted during the read", l.rng, vtop.ErrNotReady)
 	}
-	if l.state == StateFailed && plan.seg.state != SegmentSealed && plan.seg.synced < plan.seg.durable {
+	if l.state == StateFailed && p.seg.state != SegmentSealed && p.seg.synced < p.seg.durable {
 		defer l.mu.Unlock()
 		return l.usableLocked() // Reopen restores from the write journal what a failed sync has dropped
 	}
 	reason = fmt.Sprintf("at offset %d: %s", at, reason)
-	hole := plan.seg.state == SegmentSealed
-	known := plan.seg.hole != "" || l.state == StateLost
+	hole := p.seg.state == SegmentSealed
+	known := p.seg.hole != "" || l.state == StateLost
 	if hole {
-		plan.seg.hole = reason
-		l.foundHole(plan.seg)
+		p.seg.hole = reason
+		l.foundHole(p.seg)
 	} else {
-		l.loseLocked(fmt.Sprintf("segment %d %s", plan.seg.base, reason))
+		l.loseLocked(fmt.Sprintf("segment %d %s", p.seg.base, reason))
 	}
 	l.mu.Unlock()
 	if !known {
-		l.recordDamage(plan.seg.name(), hole, reason)
+		l.recordDamage(p.seg.name(), hole, reason)
 	}
-	return fmt.Errorf("range %s segment %d: %w: %s", l.rng, plan.seg.base, vtop.ErrDamaged, reason)
+	return fmt.Errorf("range %s segment %d: %w: %s", l.rng, p.seg.base, vtop.ErrDamaged, reason)
 }
 
 func (l *Log) loseLocked(reason string) {
@@ -76,28 +77,33 @@ func (l *Log) recordDamage(seg manifest.Name, hole bool, reason string) {
 	}
 }
 
+// failed handles an error of a scan of the segment, which is either damage or a disk error.
+func (p *readPlan) failed(err error) error {
+	if errors.Is(err, vtop.ErrDamaged) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return p.damaged(p.seg.base, err.Error())
+	}
+	return fmt.Errorf("range %s: %w: read %s: %w", p.log.rng, vtop.ErrStorage, p.seg.path, err)
+}
+
 // sealedIndex returns the index of a sealed segment. It tries the cached copy, then the index file, and finally
 // rebuilds the index from the segment.
-func (l *Log) sealedIndex(plan *readPlan, h *handle) (*index, error) {
-	if x := l.store.files.indexOf(h); x != nil {
+func (p *readPlan) sealedIndex(h *handle) (*index, error) {
+	if x := h.index.Load(); x != nil {
 		return x, nil
 	}
-	s := plan.seg
-	x, err := l.readIndex(s.name(), plan.fileEnd, l.store.opt.IndexBytes)
+	l, s := p.log, p.seg
+	x, err := l.readIndex(s.name(), p.fileEnd, l.store.opt.IndexBytes)
 	if err != nil {
 		x = newIndex(l.store.opt.IndexBytes)
-		_, err := manifest.Walk(h.file, plan.fileEnd, s.base, func(pos int64, b batch.Batch) error {
+		_, err := manifest.Walk(h.file, p.fileEnd, s.base, func(pos int64, b batch.Batch) error {
 			x.add(b.BaseOffset(), pos, b.MaxTimestamp())
 			return nil
 		})
-		if errors.Is(err, vtop.ErrDamaged) || errors.Is(err, io.ErrUnexpectedEOF) {
-			return nil, l.foundDamage(plan, s.base, err.Error())
-		}
 		if err != nil {
-			return nil, fmt.Errorf("range %s: %w: read %s: %w", l.rng, vtop.ErrStorage, s.path, err)
+			return nil, p.failed(err)
 		}
-		l.writeIndex(s.name(), x.encode(s.base, plan.fileEnd), l.log)
+		l.writeIndex(s.name(), x.encode(s.base, p.fileEnd), l.log)
 	}
-	l.store.files.setIndex(h, x)
+	h.index.Store(x)
 	return x, nil
 }

@@ -86,6 +86,24 @@ func (d *replicaDir) writeSnapshot(at vtop.Offset, state []byte) error {
 	return vfs.WriteFileAtomic(d.fs, d.path(at, layout.Producers), producers.EncodeSnapshot(d.rng, at, state))
 }
 
+// hasSnapshot reports whether a snapshot of the producer state at an offset exists.
+func (d *replicaDir) hasSnapshot(at vtop.Offset) bool {
+	_, err := d.fs.Stat(d.path(at, layout.Producers))
+	return err == nil
+}
+
+// keepSnapshot saves the producer state at a segment's end as a snapshot, before its manifest is deleted.
+func (d *replicaDir) keepSnapshot(seg manifest.Name, end vtop.Offset) error {
+	if _, err := d.readSnapshot(end); !errors.Is(err, vtop.ErrDamaged) {
+		return err
+	}
+	m, err := d.readManifest(seg)
+	if err != nil {
+		return err
+	}
+	return d.writeSnapshot(end, m.Producers)
+}
+
 // readHole returns the recorded reason why a segment is a hole.
 func (d *replicaDir) readHole(seg manifest.Name) string {
 	data, err := vfs.ReadFile(d.fs, d.file(seg, layout.Hole), codec.MaxFile)
@@ -129,12 +147,7 @@ func (d *replicaDir) writeUnsynced(name string, data []byte) error {
 }
 
 // remove removes a file if it exists.
-func (d *replicaDir) remove(path string) error {
-	if err := d.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
-}
+func (d *replicaDir) remove(path string) error { return vfs.RemoveIfExists(d.fs, path) }
 
 // removeAbove removes the segments whose base offset is greater than keep, newest first. It syncs after each one so
 // that a crash cannot leave a gap. It also removes the checkpoint, indexes and producer snapshots that become invalid
@@ -199,23 +212,19 @@ func (d *replicaDir) shorten(base, at vtop.Offset, rewrite bool) error {
 // errInsideBatch means that an offset is not the base offset of a batch.
 var errInsideBatch = errors.New("the offset is inside a batch")
 
-// errFound ends a walk.
+// errFound ends a walk over batches or records.
 var errFound = errors.New("found")
 
 // positionOf returns the file position of an offset, which must be the base of a batch or the end of the segment's
 // records. It verifies all batches before that position.
 func (d *replicaDir) positionOf(base, at vtop.Offset) (int64, error) {
-	f, err := d.fs.Open(d.path(base, layout.Log))
+	f, size, err := vfs.OpenSized(d.fs, d.path(base, layout.Log))
 	if err != nil {
 		return 0, err
 	}
 	defer f.Close()
 	if at == base {
 		return 0, nil
-	}
-	size, err := f.Size()
-	if err != nil {
-		return 0, err
 	}
 	walked, err := manifest.Walk(f, size, base, func(_ int64, b batch.Batch) error {
 		if b.BaseOffset() >= at {

@@ -39,9 +39,10 @@
 //
 // # Parts of a Log
 //
-// The append lock, Log.mu, guards the producer table and three types: condition (the replica's state), writeBuffer
-// (unsynced batches) and epochRuns (where each epoch begins). These parts work without it: replicaDir (files and their
-// formats), flushJob (one round of writes and syncs) and recovery (rebuilds the state from the files).
+// The append lock, Log.mu, guards the producer table and these types: condition (the replica's state), segments (their
+// list), epochRuns (where each epoch begins), writeBuffer (unsynced batches), flusher (the work that is left for the
+// disk) and checkpointer. These parts work without it: replicaDir (files and their formats), flushJob (one round of
+// writes and syncs), readPlan (one read of a segment) and recovery (rebuilds the state from the files).
 //
 // # Lock order
 //

@@ -2,7 +2,10 @@ package storage
 
 import (
 	"container/list"
+	"errors"
+	"io/fs"
 	"sync"
+	"sync/atomic"
 
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -12,11 +15,12 @@ import (
 // dropped or when too many files are open.
 type handle struct {
 	file vfs.File
-	// index and manifest (without the producer state) are cached for a sealed segment on first use. fileCache.mu
-	// guards them.
-	index    *index
-	manifest *manifest.Manifest
-	users    int
+	// index and manifest (without the producer state) are cached for a sealed segment on first use.
+	index    atomic.Pointer[index]
+	manifest atomic.Pointer[manifest.Manifest]
+
+	// fileCache.mu guards the remaining fields.
+	users int
 	// dropped is true once the handle is detached from its segment.
 	dropped bool
 	owner   *segment
@@ -38,23 +42,16 @@ type fileCache struct {
 // acquire returns the open file of a segment. Sealed segments are opened read-only. The flusher passes create for a
 // new file, which must not exist yet. Call release once for each acquire.
 func (c *fileCache) acquire(s *segment, create, readOnly bool) (*handle, error) {
-	c.mu.Lock()
-	if h := s.handle; h != nil {
-		c.useLocked(h)
-		c.mu.Unlock()
+	if h := c.borrow(s); h != nil {
 		return h, nil
 	}
-	c.mu.Unlock()
-	var file vfs.File
-	var err error
-	switch {
-	case create:
-		file, err = c.fs.CreateNew(s.path)
-	case readOnly:
-		file, err = c.fs.Open(s.path)
-	default:
-		file, err = c.fs.OpenRW(s.path)
+	open := c.fs.OpenRW
+	if create {
+		open = c.fs.CreateNew
+	} else if readOnly {
+		open = c.fs.Open
 	}
+	file, err := open(s.path)
 	if err != nil {
 		return nil, err
 	}
@@ -76,6 +73,16 @@ func (c *fileCache) acquire(s *segment, create, readOnly bool) (*handle, error) 
 	c.mu.Unlock()
 	closeAll(victims)
 	return h, nil
+}
+
+// borrow returns a segment's file if it is already open, or nil. The caller must release it.
+func (c *fileCache) borrow(s *segment) *handle {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s.handle != nil {
+		c.useLocked(s.handle)
+	}
+	return s.handle
 }
 
 func (c *fileCache) useLocked(h *handle) {
@@ -102,14 +109,16 @@ func (c *fileCache) release(h *handle) {
 	closeAll(victims)
 }
 
-// drop detaches the handle from a segment whose file was replaced or removed, or must no longer be used. Readers that
-// already have the handle can finish.
-func (c *fileCache) drop(s *segment) {
+// drop detaches the handles from segments whose files were replaced or removed, or must no longer be used. Readers
+// that already have a handle can finish.
+func (c *fileCache) drop(segs ...*segment) {
 	c.mu.Lock()
 	var victims []vfs.File
-	if h := s.handle; h != nil {
-		if c.detachLocked(h); h.users == 0 {
-			victims = append(victims, h.file)
+	for _, s := range segs {
+		if h := s.handle; h != nil {
+			if c.detachLocked(h); h.users == 0 {
+				victims = append(victims, h.file)
+			}
 		}
 	}
 	c.mu.Unlock()
@@ -124,9 +133,7 @@ func (c *fileCache) retire(segs ...*segment) {
 		s.retired = true
 	}
 	c.mu.Unlock()
-	for _, s := range segs {
-		c.drop(s)
-	}
+	c.drop(segs...)
 }
 
 func (c *fileCache) detachLocked(h *handle) {
@@ -149,31 +156,24 @@ func (c *fileCache) victimsLocked() (files []vfs.File) {
 	return files
 }
 
-// indexOf returns a handle's cached index, or nil.
-func (c *fileCache) indexOf(h *handle) *index {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return h.index
-}
-
-// setIndex caches an index in a handle.
-func (c *fileCache) setIndex(h *handle, x *index) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	h.index = x
-}
-
-// manifestOf and setManifest do the same for the manifest.
-func (c *fileCache) manifestOf(h *handle) *manifest.Manifest {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return h.manifest
-}
-
-func (c *fileCache) setManifest(h *handle, m *manifest.Manifest) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	h.manifest = m
+// missing describes a segment file that was removed or replaced. It returns "" if the file is in place.
+func (c *fileCache) missing(s *segment) (why string, err error) {
+	same := true
+	if h := c.borrow(s); h != nil {
+		same, err = c.fs.SameFile(s.path, h.file)
+		c.release(h)
+	} else {
+		_, err = c.fs.Stat(s.path)
+	}
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return "its file is missing", nil
+	case err != nil:
+		return "", err
+	case !same:
+		return "its file was replaced by another file", nil
+	}
+	return "", nil
 }
 
 // closeAll closes files and ignores errors, because their contents are synced or no longer needed.

@@ -3,6 +3,7 @@ package storage
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/vtop-log/vtop"
 )
@@ -27,72 +28,98 @@ func (l *Log) Flush(ctx context.Context) error {
 		if l.durable >= target {
 			return nil
 		}
-		l.wakeFlusherLocked()
+		l.flusher.wakeLocked()
 		if err := l.waitLocked(ctx); err != nil {
 			return err
 		}
 	}
 }
 
-// wakeFlusherLocked starts the flusher if it is not running. The flusher exits when it has no work, so an idle range
+// flusher writes a log's buffer to its files, one flushJob at a time. The log's mu guards all fields but log.
+type flusher struct {
+	log     *Log
+	running bool
+	// closing are the closed segments whose files are not finished yet.
+	closing []*segment
+	// undone are the empty tails that unrollLocked dropped and whose files are not removed yet.
+	undone []*segment
+	// unsynced is nil if the log does not depend on the write journal. tag marks its blocks there.
+	unsynced *unsynced
+	tag      uint64
+	// blocksEnd is above every offset that the write journal may have with this tag.
+	blocksEnd vtop.Offset
+}
+
+// wakeLocked starts the flusher if it is not running. The flusher exits when it has no work, so an idle range
 // has no goroutine.
-func (l *Log) wakeFlusherLocked() {
-	if l.flusherOn || !l.hasWorkLocked() {
+func (f *flusher) wakeLocked() {
+	if f.running || !f.hasWorkLocked() {
 		return
 	}
-	l.flusherOn = true
-	l.store.flushers.Add(1)
-	go l.runFlusher()
+	f.running = true
+	f.log.store.flushers.Add(1)
+	go f.run()
 }
 
-func (l *Log) hasWorkLocked() bool {
-	return l.failure == nil && (len(l.buffer.chunks) > 0 || len(l.closing) > 0 || l.syncDueLocked())
+// drainLocked waits until the flusher has finished its work and exited. The caller must have stopped appends.
+func (f *flusher) drainLocked(ctx context.Context) (err error) {
+	for f.wakeLocked(); f.running && err == nil; {
+		err = f.log.waitLocked(ctx)
+	}
+	return err
 }
 
-// runFlusher writes and syncs until no work is left. It holds no lock during I/O.
-func (l *Log) runFlusher() {
+func (f *flusher) hasWorkLocked() bool {
+	return f.log.failure == nil && (len(f.log.buffer.chunks) > 0 || len(f.closing) > 0 || f.syncDueLocked())
+}
+
+// run writes and syncs until no work is left. It holds no lock during I/O.
+func (f *flusher) run() {
+	l := f.log
 	defer l.store.flushers.Done()
 	job := flushJob{dir: &l.replicaDir, files: l.store.files, writes: l.store.writes, onSync: l.store.opt.OnSync,
 		log: l.log}
-	for l.takeJob(&job) {
+	for f.takeJob(&job) {
 		l.store.ioSlots <- struct{}{}
 		err := job.run()
 		<-l.store.ioSlots
-		l.finishJob(&job, err)
+		f.finishJob(&job, err)
 	}
 }
 
 // takeJob moves all pending work into job. It returns false when the flusher should exit.
-func (l *Log) takeJob(job *flushJob) bool {
+func (f *flusher) takeJob(job *flushJob) bool {
+	l := f.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.hasWorkLocked() {
-		l.flusherOn = false
+	if !f.hasWorkLocked() {
+		f.running = false
 		l.broadcastLocked()
 		return false
 	}
 	job.chunks = append(job.chunks[:0], l.buffer.chunks...)
-	job.closing = append(job.closing[:0], l.closing...)
-	job.undone = append(job.undone[:0], l.undone...)
+	job.closing = append(job.closing[:0], f.closing...)
+	job.undone = append(job.undone[:0], f.undone...)
 	job.start, job.end, job.bytes = l.durable, l.durable, 0
 	for _, c := range job.chunks {
 		c.taken = true
 		job.end = c.end
 		job.bytes += int64(len(c.data))
 	}
-	if job.small = l.isSmallLocked(job); job.small && l.unsynced == nil {
-		l.unsynced = &unsynced{seg: l.tailLocked()} // before the commit, so that recycling cannot overlook this log
+	if job.small = f.isSmallLocked(job); job.small && f.unsynced == nil {
+		f.unsynced = &unsynced{seg: l.segs.tail()} // before the commit, so that recycling cannot overlook this log
 	}
-	job.tag, job.unsynced = l.tag, l.unsynced
+	job.tag, job.unsynced = f.tag, f.unsynced
 	job.submitted, job.journaled = false, false
 	return true
 }
 
 // finishJob publishes the result of a round, or fails the log, and wakes all waiters.
-func (l *Log) finishJob(job *flushJob, err error) {
+func (f *flusher) finishJob(job *flushJob, err error) {
+	l := f.log
 	l.mu.Lock()
 	if job.submitted {
-		l.blocksEnd = job.end
+		f.blocksEnd = job.end
 	}
 	if err != nil {
 		l.failLocked(err)
@@ -104,14 +131,14 @@ func (l *Log) finishJob(job *flushJob, err error) {
 				c.seg.synced = c.seg.durable
 			}
 		}
-		if u := l.unsynced; u != nil && !job.journaled {
-			u.seg.synced, l.unsynced = u.seg.durable, nil
+		if u := f.unsynced; u != nil && !job.journaled {
+			u.seg.synced, f.unsynced = u.seg.durable, nil
 		}
 		for _, seg := range job.closing {
 			seg.finished, seg.snapshot = true, nil
 		}
-		l.closing = l.closing[:copy(l.closing, l.closing[len(job.closing):])]
-		l.undone = l.undone[:copy(l.undone, l.undone[len(job.undone):])]
+		f.closing = slices.Delete(f.closing, 0, len(job.closing))
+		f.undone = slices.Delete(f.undone, 0, len(job.undone))
 		l.buffer.drop(len(job.chunks))
 		l.durable = job.end
 		l.store.changes.note(l.rng)

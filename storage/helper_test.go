@@ -182,7 +182,7 @@ func (l *Log) checkLocked() error {
 	if l.state == StateLost || l.shut {
 		return nil
 	}
-	if len(l.segs) == 0 || l.tailLocked().state != SegmentTail {
+	if len(l.segs) == 0 || l.segs.tail().state != SegmentTail {
 		return errors.New("no tail")
 	}
 	base := l.segs[0].base

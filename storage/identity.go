@@ -97,13 +97,11 @@ func usedBy(fsys vfs.FS, dir string) (string, error) {
 	return "", nil
 }
 
-func newStorageID() (vtop.StorageID, error) {
-	var id vtop.StorageID
-	if _, err := rand.Read(id[:]); err != nil {
-		return id, fmt.Errorf("generate a storage id: %w", err)
-	}
+// newStorageID returns a random UUID of version 4.
+func newStorageID() (id vtop.StorageID) {
+	_, _ = rand.Read(id[:]) // it never fails
 	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80
-	return id, nil
+	return id
 }
 
 // Identity returns the durable identity of this data directory.

@@ -22,7 +22,7 @@ type installation struct {
 	m   *manifest.Manifest
 
 	// plan sets the remaining fields. old are the local segments that overlap the new one.
-	old []*segment
+	old segments
 	// refill is true if the segment fills a hole of its own generation.
 	refill bool
 	// unsealed is true if one of old is not sealed, so that appends and the flusher must be stopped.
@@ -73,7 +73,7 @@ func (n *installation) plan() error {
 	if err := l.usableLocked(); err != nil {
 		return err
 	}
-	base := l.segs[0].base
+	base := l.segs.base()
 	if m.End <= base || m.Base < base && m.Generation == 0 {
 		return fmt.Errorf("range %s: %w: retention deleted segment %d; the first segment is %d", l.rng,
 			vtop.ErrOffsetOutOfRange, m.Base, base)
@@ -81,10 +81,10 @@ func (n *installation) plan() error {
 	if l.end < m.Base {
 		return &GapError{Range: l.rng, End: l.end, Base: m.Base, Last: m.End - 1}
 	}
-	n.old = slices.Clone(l.segs[l.segmentAtLocked(max(m.Base, base)) : l.segmentAtLocked(m.End-1)+1])
+	n.old = slices.Clone(l.segs[l.segs.index(max(m.Base, base)) : l.segs.index(m.End-1)+1])
 	n.refill = n.old[0].hole != "" && n.old[0].generation == m.Generation
 	n.unsealed = slices.ContainsFunc(n.old, func(s *segment) bool { return s.state != SegmentSealed })
-	n.extends = n.old[len(n.old)-1].state == SegmentTail
+	n.extends = n.old.endsIn(SegmentTail)
 	if err := n.checkHistoryLocked(); err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func (n *installation) fitsLocked(s *segment) bool {
 func (n *installation) checkHistoryLocked() error {
 	l, m := n.log, n.m
 	last := min(l.end, m.End) - 1
-	if last < l.segs[0].base || l.segs[l.segmentAtLocked(last)].state == SegmentSealed {
+	if last < l.segs.base() || l.segs.at(last).state == SegmentSealed {
 		return nil
 	}
 	have, want := l.runs.at(last), epochRuns(m.Runs).at(max(last, m.Base))
@@ -213,7 +213,7 @@ func (n *installation) splice() {
 	defer l.store.files.retire(n.old...)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	first, last := n.old[0], n.old[len(n.old)-1]
+	first, last := n.old[0], n.old.tail()
 	i := slices.Index(l.segs, first)
 	segs := slices.Clone(l.segs[:i])
 	if first.base < m.Base {
@@ -228,11 +228,8 @@ func (n *installation) splice() {
 		l.segs = append(l.segs, l.newSegment(m.End))
 		l.end, l.durable, l.producers, l.tailSince = m.End, m.End, n.state, time.Time{}
 	}
-	for _, s := range n.old {
-		s.gone = true
-		l.bytes -= s.size
-	}
-	l.bytes += m.Size
+	n.old.markGone()
+	l.bytes += m.Size - n.old.bytes()
 	l.runs = l.runs.with(m).before(l.end)
 	l.sealedEnd = max(l.sealedEnd, m.End)
 	l.store.changes.note(l.rng)

@@ -54,7 +54,7 @@ type Log struct {
 
 	start, end, durable vtop.Offset
 	// segs are the segments in order; the last is the tail. Never empty while the log is open.
-	segs []*segment
+	segs segments
 	// bytes is the size of all segments.
 	bytes     int64
 	runs      epochRuns
@@ -66,20 +66,11 @@ type Log struct {
 	computed *manifest.Manifest
 	// pendingReset is a reset that is not yet known to be on disk.
 	pendingReset *resetPlan
-	checkpoint   checkpointState
+	checkpoints  checkpointer
 
 	// buffer holds the batches that are not durable yet.
-	buffer writeBuffer
-	// unsynced is nil if the log does not depend on the write journal. tag marks its blocks there.
-	unsynced *unsynced
-	tag      uint64
-	// blocksEnd is above every offset that the write journal may have with this tag.
-	blocksEnd vtop.Offset
-	// closing are the closed segments whose files the flusher has not finished yet.
-	closing []*segment
-	// undone are the empty tails that unrollLocked dropped and whose files the flusher has not removed yet.
-	undone    []*segment
-	flusherOn bool
+	buffer  writeBuffer
+	flusher flusher
 	// changed is closed when the flusher next makes progress, fails or exits. It is nil if there are no waiters.
 	changed   chan struct{}
 	onDurable func(end vtop.Offset, err error)
@@ -194,8 +185,6 @@ func (l *Log) SetSegmentBytes(n int64) {
 	}
 	l.segLimit = min(max(n, 1<<10), maxSegmentBytes)
 }
-
-func (l *Log) tailLocked() *segment { return l.segs[len(l.segs)-1] }
 
 // broadcastLocked wakes all goroutines in waitLocked.
 func (l *Log) broadcastLocked() {

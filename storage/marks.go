@@ -1,12 +1,10 @@
 package storage
 
 import (
-	"encoding/binary"
 	"fmt"
 	"math"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/storage/codec"
 	"github.com/vtop-log/vtop/storage/journal"
 )
 
@@ -36,25 +34,15 @@ func (s *Store) writeMarks(logs []*Log) error {
 // epochsBelowLocked returns the checksum that is written with a durable mark. It protects the epochs of the unsealed
 // records, which neither a batch's CRC nor a manifest covers.
 func (l *Log) epochsBelowLocked(mark vtop.Offset) journal.Epochs {
-	records := min(max(mark-unsealed(l.segs)[0].base, 0), math.MaxUint32)
+	records := min(max(mark-l.segs.unsealed().base(), 0), math.MaxUint32)
 	return journal.Epochs{Records: uint32(records), Sum: l.runs.checksum(mark-records, mark)}
-}
-
-// checksum returns the CRC32C of the runs between two offsets.
-func (r epochRuns) checksum(from, to vtop.Offset) uint32 {
-	var b []byte
-	for _, run := range runsFrom(r.before(to), from, to) {
-		b = binary.BigEndian.AppendUint32(b, uint32(run.Epoch))
-		b = binary.BigEndian.AppendUint64(b, uint64(run.Start))
-	}
-	return codec.Checksum(b)
 }
 
 // checkEpochs compares the recovered epochs with the mark's checksum. A damaged epoch would make acknowledged records
 // look divergent, so the replica would truncate them and still vote (I10).
 func (r *recovery) checkEpochs(known journal.State) {
 	from := known.Mark - vtop.Offset(known.Epochs.Records)
-	if from < unsealed(r.segs)[0].base {
+	if from < r.segs.unsealed().base() {
 		return // segments were sealed, replaced or deleted after the mark was written
 	}
 	if sum := r.runs.checksum(from, known.Mark); sum != known.Epochs.Sum {

@@ -45,7 +45,7 @@ func (l *Log) checkNames() error {
 func (l *Log) markLost(why string) error {
 	l.mu.Lock()
 	l.loseLocked(why)
-	tail, err := l.tailLocked().name(), l.usableLocked()
+	tail, err := l.segs.tail().name(), l.usableLocked()
 	l.mu.Unlock()
 	l.recordDamage(tail, false, why)
 	return err
@@ -62,7 +62,7 @@ func (l *Log) missingName() (why string, err error) {
 	})
 	l.mu.Unlock()
 	for _, s := range segs {
-		why, err := l.missingFile(s)
+		why, err := l.store.files.missing(s)
 		if err != nil {
 			return "", err
 		}
@@ -104,31 +104,11 @@ func (l *Log) missingIdentity() (why string, err error) {
 	return "", nil
 }
 
-// missingFile describes a segment file that was removed or replaced. It returns "" if the file is in place.
-func (l *Log) missingFile(s *segment) (why string, err error) {
-	same := true
-	if h := l.store.files.borrow(s); h != nil {
-		same, err = l.fs.SameFile(s.path, h.file)
-		l.store.files.release(h)
-	} else {
-		_, err = l.fs.Stat(s.path)
-	}
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return "its file is missing", nil
-	case err != nil:
-		return "", err
-	case !same:
-		return "its file was replaced by another file", nil
-	}
-	return "", nil
-}
-
 // sameName checks that the segment's path still refers to the open file. If not, it marks the segment as a hole and
 // returns vtop.ErrDamaged.
 func (r *SealedReader) sameName() error {
 	l, s := r.log, r.plan.seg
-	why, err := l.missingFile(s)
+	why, err := l.store.files.missing(s)
 	if err != nil {
 		return fmt.Errorf("range %s: %w: look for segment %d: %w", l.rng, vtop.ErrStorage, s.base, err)
 	}
@@ -136,14 +116,4 @@ func (r *SealedReader) sameName() error {
 		return nil
 	}
 	return r.damaged(why)
-}
-
-// borrow returns a segment's file if it is already open, or nil. The caller must release it.
-func (c *fileCache) borrow(s *segment) *handle {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if s.handle != nil {
-		c.useLocked(s.handle)
-	}
-	return s.handle
 }

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -62,9 +63,6 @@ type Options struct {
 	// MaxProducers limits how many idempotent producers a log remembers. It must be the same on all nodes, because a
 	// segment's root covers the producer state. Default 10 000.
 	MaxProducers int
-	// ProducerExpiry is how long an inactive producer is remembered, measured in batch timestamps. It must also be
-	// the same on all nodes. Default 7 days.
-	ProducerExpiry time.Duration
 	// TickInterval is how often the store writes durable marks and measures free space. Default 1 s. Tests set a
 	// negative value and call Tick themselves; the write journal then stays idle.
 	TickInterval time.Duration
@@ -74,22 +72,13 @@ type Options struct {
 }
 
 const (
-	defaultSegmentBytes     = 256 << 20
-	maxSegmentBytes         = 1 << 30
-	defaultMaxBatchBytes    = 16 << 20
-	defaultLogBufferBytes   = 16 << 20
-	defaultStoreBufferBytes = 64 << 20
-	defaultOpenFiles        = 1024
-	defaultFlushParallel    = 128
-	defaultJournalBytes     = 16 << 20
-	defaultIndexBytes       = 32 << 10
-	defaultCheckpointBytes  = 64 << 10
-	defaultMaxProducers     = 10_000
-	defaultProducerExpiry   = 7 * 24 * time.Hour
-	defaultTickInterval     = time.Second
-	defaultStageFiles       = 16
-	maxReserve              = 1 << 30
-	minReserve              = 64 << 20
+	defaultJournalBytes = 16 << 20
+	maxSegmentBytes     = 1 << 30
+	maxReserve          = 1 << 30
+	minReserve          = 64 << 20
+	// producerExpiry is how long an inactive producer is remembered, measured in batch timestamps. It must be the same
+	// on all nodes, like Options.MaxProducers.
+	producerExpiry = 7 * 24 * time.Hour
 	// openParallel is how many replicas are recovered in parallel, so that their reads and syncs overlap.
 	openParallel = 8
 )
@@ -105,19 +94,18 @@ func (o Options) withDefaults() (Options, error) {
 	if o.OnSync == nil {
 		o.OnSync = func(time.Duration) {}
 	}
-	orDefault(&o.SegmentBytes, defaultSegmentBytes)
-	orDefault(&o.MaxBatchBytes, defaultMaxBatchBytes)
-	orDefault(&o.LogBufferBytes, defaultLogBufferBytes)
-	orDefault(&o.StoreBufferBytes, defaultStoreBufferBytes)
-	orDefault(&o.OpenFiles, defaultOpenFiles)
-	orDefault(&o.FlushParallel, defaultFlushParallel)
-	orDefault(&o.JournalBytes, defaultJournalBytes)
-	orDefault(&o.IndexBytes, defaultIndexBytes)
-	orDefault(&o.CheckpointBytes, defaultCheckpointBytes)
-	orDefault(&o.MaxProducers, defaultMaxProducers)
-	orDefault(&o.ProducerExpiry, defaultProducerExpiry)
-	orDefault(&o.TickInterval, defaultTickInterval)
-	orDefault(&o.StageFiles, defaultStageFiles)
+	o.SegmentBytes = cmp.Or(o.SegmentBytes, 256<<20)
+	o.MaxBatchBytes = cmp.Or(o.MaxBatchBytes, 16<<20)
+	o.LogBufferBytes = cmp.Or(o.LogBufferBytes, 16<<20)
+	o.StoreBufferBytes = cmp.Or(o.StoreBufferBytes, 64<<20)
+	o.OpenFiles = cmp.Or(o.OpenFiles, 1024)
+	o.FlushParallel = cmp.Or(o.FlushParallel, 128)
+	o.JournalBytes = cmp.Or(o.JournalBytes, defaultJournalBytes)
+	o.IndexBytes = cmp.Or(o.IndexBytes, 32<<10)
+	o.CheckpointBytes = cmp.Or(o.CheckpointBytes, 64<<10)
+	o.MaxProducers = cmp.Or(o.MaxProducers, 10_000)
+	o.TickInterval = cmp.Or(o.TickInterval, time.Second)
+	o.StageFiles = cmp.Or(o.StageFiles, 16)
 	switch {
 	case o.SegmentBytes < 0 || o.SegmentBytes > maxSegmentBytes:
 		return o, fmt.Errorf("storage options: SegmentBytes is %d, want 1 to %d", o.SegmentBytes, maxSegmentBytes)
@@ -129,7 +117,7 @@ func (o Options) withDefaults() (Options, error) {
 		return o, fmt.Errorf("storage options: JournalBytes is %d, want %d to %d", o.JournalBytes,
 			writejournal.MinFileBytes, writejournal.MaxFileBytes)
 	case o.LogBufferBytes < 0 || o.StoreBufferBytes < 0 || o.OpenFiles < 0 || o.FlushParallel < 0 ||
-		o.IndexBytes < 0 || o.MaxProducers < 0 || o.ProducerExpiry < 0 || o.StageFiles < 0:
+		o.IndexBytes < 0 || o.MaxProducers < 0 || o.StageFiles < 0:
 		return o, errors.New("storage options: limits must not be negative")
 	}
 	return o, nil
@@ -137,11 +125,5 @@ func (o Options) withDefaults() (Options, error) {
 
 // producers returns the limits of a producer table.
 func (o *Options) producers() producers.Limits {
-	return producers.Limits{Max: o.MaxProducers, Expiry: o.ProducerExpiry}
-}
-
-func orDefault[T int | int64 | time.Duration](field *T, value T) {
-	if *field == 0 {
-		*field = value
-	}
+	return producers.Limits{Max: o.MaxProducers, Expiry: producerExpiry}
 }

@@ -35,7 +35,10 @@ func (o *output) Write(p []byte) (n int, err error) {
 		if err := o.store.checkSpaceAbove(o.reserve, o.size-o.synced+int64(len(piece))); err != nil {
 			return n, err
 		}
-		if err := o.writeOut(piece); err != nil {
+		if _, err := o.file.WriteAt(piece, o.size); err != nil {
+			return n, diskError(err)
+		}
+		if err := o.file.WriteOut(); err != nil {
 			return n, diskError(err)
 		}
 		n, o.size = n+len(piece), o.size+int64(len(piece))
@@ -46,14 +49,6 @@ func (o *output) Write(p []byte) (n int, err error) {
 		}
 	}
 	return n, nil
-}
-
-// writeOut writes a piece and starts sending it to the disk.
-func (o *output) writeOut(piece []byte) error {
-	if _, err := o.file.WriteAt(piece, o.size); err != nil {
-		return err
-	}
-	return o.file.WriteOut()
 }
 
 func (o *output) sync() error {

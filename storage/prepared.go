@@ -71,11 +71,7 @@ func (c Compactor) commit(temp string, m *manifest.Manifest) error {
 }
 
 func (c Compactor) manifest(root [32]byte) (*manifest.Manifest, error) {
-	data, err := vfs.ReadFile(c.log.fs, c.path(root, layout.Want), manifest.MaxEncodedSize)
-	if err != nil {
-		return nil, err
-	}
-	m, err := manifest.Decode(data)
+	m, err := manifest.ReadFile(c.log.fs, c.path(root, layout.Want))
 	if err == nil && m.Root != root {
 		return nil, fmt.Errorf("%w: the manifest has root %x", vtop.ErrDamaged, m.Root)
 	}
@@ -113,9 +109,9 @@ func (c Compactor) verify(base vtop.Offset, root [32]byte) (*manifest.Manifest, 
 	if err != nil {
 		return nil, "", c.unreadable(root, err)
 	}
-	f, err := l.fs.Open(c.path(root, layout.Part))
+	f, size, err := vfs.OpenSized(l.fs, c.path(root, layout.Part))
 	if errors.Is(err, fs.ErrNotExist) && m.Generation > 0 { // an installation may have failed after moving it
-		f, err = l.fs.Open(l.file(m.Name(), layout.Log))
+		f, size, err = vfs.OpenSized(l.fs, l.file(m.Name(), layout.Log))
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w: its file is missing", vtop.ErrDamaged)
@@ -124,10 +120,6 @@ func (c Compactor) verify(base vtop.Offset, root [32]byte) (*manifest.Manifest, 
 		return nil, "", c.unreadable(root, err)
 	}
 	defer f.Close()
-	size, err := f.Size()
-	if err != nil {
-		return nil, "", c.unreadable(root, err)
-	}
 	if bad := m.Verify(f, size); len(bad) > 0 {
 		return nil, "", c.unreadable(root, bad[0])
 	}
@@ -171,9 +163,7 @@ func (c Compactor) open(base vtop.Offset, root [32]byte) *SealedReader {
 	if err != nil {
 		return nil
 	}
-	r := l.newSealedReader()
-	r.info, r.chunks, r.handle, r.file, r.prepared = s.info(), m, h, h.file, true
-	return r
+	return &SealedReader{log: l, info: s.info(), chunks: m, handle: h, at: -1, prepared: true}
 }
 
 // preparedComplete reports whether a sorted list of files has both files of a prepared segment.

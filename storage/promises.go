@@ -44,8 +44,7 @@ func (s *Store) raisePromise(p Promise) error {
 	defer l.mu.Unlock()
 	if l.replicaID != p.ReplicaID {
 		return fmt.Errorf("promise of epoch %d: %w: the request is for replica %d of range %s, but this node has replica %d",
-			p.Epoch,
-			vtop.ErrReplicaLost, p.ReplicaID, p.Range, l.replicaID)
+			p.Epoch, vtop.ErrReplicaLost, p.ReplicaID, p.Range, l.replicaID)
 	}
 	if l.state == StateLost || l.state == StateQuarantined || l.shut {
 		return l.usableLocked()

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -43,6 +44,7 @@ type readSpec struct {
 // readPlan is a snapshot of the log state that one read needs.
 type readPlan struct {
 	readSpec
+	log    *Log
 	seg    *segment
 	sealed bool
 	// chunk is set if the batches are in memory; the reader holds a reference to it. data is a snapshot of its
@@ -60,16 +62,19 @@ type readPlan struct {
 
 func (l *Log) read(spec readSpec, buf []byte) (batches []byte, next, segBase vtop.Offset, err error) {
 	plan, err := l.planRead(spec)
-	if err != nil || plan.seg == nil {
-		return nil, spec.from, plan.base(), err
+	if plan.seg == nil {
+		return nil, spec.from, 0, err
+	}
+	if err != nil {
+		return nil, spec.from, plan.seg.base, err
 	}
 	if plan.chunk != nil {
 		batches, next = plan.readChunk(buf)
 		l.store.chunks.release(plan.chunk)
 		return batches, next, plan.seg.base, nil
 	}
-	batches, next, pos, err := l.readFile(&plan, buf)
-	if err != nil && l.replaced(plan.seg) {
+	batches, next, pos, err := plan.readFile(buf)
+	if err != nil && plan.replaced() {
 		return l.read(spec, buf)
 	}
 	if err != nil {
@@ -83,19 +88,28 @@ func (l *Log) read(spec readSpec, buf []byte) (batches []byte, next, segBase vto
 	return batches, next, plan.seg.base, nil
 }
 
-// replaced reports whether a newer generation has replaced a segment. A read that was planned before that may have
-// failed to open the old file.
-func (l *Log) replaced(s *segment) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return s.gone && s.base >= l.segs[0].base && l.segs[l.segmentAtLocked(s.base)].generation > s.generation
+// planLocked plans a read of an entire segment from its file.
+func (l *Log) planLocked(s *segment) readPlan {
+	return readPlan{readSpec: readSpec{from: s.base, limit: s.end}, log: l, seg: s, sealed: s.state == SegmentSealed,
+		fileEnd: s.size, runs: l.runs, generation: l.generation}
 }
 
-func (p *readPlan) base() vtop.Offset {
-	if p.seg == nil {
-		return 0
+// open returns the segment's file. The caller must release it.
+func (p *readPlan) open() (*handle, error) {
+	h, err := p.log.store.files.acquire(p.seg, false, p.sealed)
+	if err != nil {
+		return nil, fmt.Errorf("range %s: %w: open %s: %w", p.log.rng, vtop.ErrStorage, p.seg.path, err)
 	}
-	return p.seg.base
+	return h, nil
+}
+
+// replaced reports whether a newer generation has replaced the segment. A read that was planned before that may have
+// failed to open the old file.
+func (p *readPlan) replaced() bool {
+	l, s := p.log, p.seg
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return s.gone && s.base >= l.segs.base() && l.segs.at(s.base).generation > s.generation
 }
 
 // planRead locates the data under mu. A plan without a segment means that there is nothing to read yet.
@@ -110,18 +124,17 @@ func (l *Log) planRead(spec readSpec) (plan readPlan, err error) {
 	}
 	lowest := l.start
 	if spec.belowStart {
-		lowest = l.segs[0].base
+		lowest = l.segs.base()
 	}
 	if spec.from < lowest || spec.from > l.end {
 		return plan, fmt.Errorf("range %s: %w: requested offset %d, but the log spans %d to %d", l.rng,
-			vtop.ErrOffsetOutOfRange, spec.from,
-			lowest, l.end)
+			vtop.ErrOffsetOutOfRange, spec.from, lowest, l.end)
 	}
 	if spec.from >= spec.limit {
 		return plan, nil
 	}
-	plan = readPlan{readSpec: spec, pos: -1, runs: l.runs, generation: l.generation}
-	plan.seg = l.segs[l.segmentAtLocked(spec.from)]
+	plan = readPlan{readSpec: spec, log: l, pos: -1, runs: l.runs, generation: l.generation}
+	plan.seg = l.segs.at(spec.from)
 	if spec.peer && plan.seg.generation > 0 {
 		return plan, fmt.Errorf("range %s segment %d: %w", l.rng, plan.seg.base, ErrCompacted)
 	}
@@ -172,48 +185,49 @@ func (p *readPlan) readChunk(buf []byte) (batches []byte, next vtop.Offset) {
 }
 
 // readFile reads and verifies batches from a segment's file. pos is the file position after them.
-func (l *Log) readFile(plan *readPlan, buf []byte) (batches []byte, next vtop.Offset, pos int64, err error) {
-	h, err := l.store.files.acquire(plan.seg, false, plan.sealed)
+func (p *readPlan) readFile(buf []byte) (batches []byte, next vtop.Offset, pos int64, err error) {
+	store := p.log.store
+	h, err := p.open()
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, 0, 0, l.foundDamage(plan, plan.from, "its file is missing")
+		return nil, 0, 0, p.damaged(p.from, "its file is missing")
 	}
 	if err != nil {
-		return nil, 0, 0, fmt.Errorf("range %s: %w: open %s: %w", l.rng, vtop.ErrStorage, plan.seg.path, err)
+		return nil, 0, 0, err
 	}
-	defer l.store.files.release(h)
-	if plan.pos < 0 {
-		x, err := l.sealedIndex(plan, h)
+	defer store.files.release(h)
+	if p.pos < 0 {
+		x, err := p.sealedIndex(h)
 		if err != nil {
 			return nil, 0, 0, err
 		}
-		plan.pos, plan.at, _ = x.find(plan.from)
+		p.pos, p.at, _ = x.find(p.from)
 	}
-	want := int64(max(plan.maxBytes, batch.HeaderSize))
-	if !plan.exact {
-		want += l.store.opt.IndexBytes
+	want := int64(max(p.maxBytes, batch.HeaderSize))
+	if !p.exact {
+		want += store.opt.IndexBytes
 	}
 	for {
-		want = min(want, plan.fileEnd-plan.pos)
+		want = min(want, p.fileEnd-p.pos)
 		buf = slices.Grow(buf[:0], int(want))[:want]
-		if _, err := h.file.ReadAt(buf, plan.pos); err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF) {
-			return nil, 0, 0, l.foundDamage(plan, plan.from, "its file is shorter than its records")
+		if _, err := h.file.ReadAt(buf, p.pos); err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF) {
+			return nil, 0, 0, p.damaged(p.from, "its file is shorter than its records")
 		} else if err != nil {
-			return nil, 0, 0, fmt.Errorf("range %s: %w: read %s: %w", l.rng, vtop.ErrStorage, plan.seg.path, err)
+			return nil, 0, 0, p.failed(err)
 		}
-		w := batchWalk{plan: plan, data: buf, at: plan.at, maxBatch: l.store.opt.MaxBatchBytes}
-		if plan.seg.generation > 0 {
+		w := batchWalk{plan: p, data: buf, at: p.at, maxBatch: store.opt.MaxBatchBytes}
+		if p.seg.generation > 0 {
 			w.maxBatch = manifest.MaxBatch // compressing a batch again can enlarge it
 		}
 		if err := w.run(); err != nil {
-			return nil, 0, 0, l.foundDamage(plan, w.at, err.Error())
+			return nil, 0, 0, p.damaged(w.at, err.Error())
 		}
 		if w.need == 0 {
-			return buf[w.begin:w.end], w.next, plan.pos + int64(w.end), nil
+			return buf[w.begin:w.end], w.next, p.pos + int64(w.end), nil
 		}
 		// The batch extends beyond the buffer. Read again, starting at that batch.
-		plan.pos, plan.at, plan.exact, want = plan.pos+int64(w.end), w.at, true, int64(w.need)
-		if plan.pos+want > plan.fileEnd {
-			return nil, 0, 0, l.foundDamage(plan, w.at,
+		p.pos, p.at, p.exact, want = p.pos+int64(w.end), w.at, true, int64(w.need)
+		if p.pos+want > p.fileEnd {
+			return nil, 0, 0, p.damaged(w.at,
 				fmt.Sprintf("a batch of %d bytes extends beyond the end of the file", w.need))
 		}
 	}
@@ -254,7 +268,7 @@ func (w *batchWalk) run() error {
 			return nil
 		}
 		if b.LastOffset() >= p.from {
-			if err := verifyStored(b, p.runs); err != nil {
+			if err := cmp.Or(b.CheckStored(), verifyEpoch(b, p.runs)); err != nil {
 				return err
 			}
 			if !found {
@@ -281,15 +295,7 @@ func neededSize(b []byte) int {
 	return batch.HeaderSize
 }
 
-// verifyStored checks the CRC of a batch from disk. The CRC covers neither the batch's epoch nor its base offset, so
-// verifyStored also checks that the log has that epoch at that offset.
-func verifyStored(b batch.Batch, runs epochRuns) error {
-	if err := b.CheckStored(); err != nil {
-		return err
-	}
-	return verifyEpoch(b, runs)
-}
-
+// verifyEpoch checks that the log has the epoch of a batch at its base offset. The CRC covers neither.
 func verifyEpoch(b batch.Batch, runs epochRuns) error {
 	if want := runs.at(b.BaseOffset()); b.Epoch() != want {
 		return fmt.Errorf("%w: batch %d has epoch %d, want %d", vtop.ErrCorruptBatch, b.BaseOffset(), b.Epoch(), want)

@@ -60,14 +60,11 @@ func (l *Log) beginExclusive(ctx context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.gate = errBusy
-	l.wakeFlusherLocked()
-	for l.flusherOn {
-		if err := l.waitLocked(ctx); err != nil {
-			l.gate = nil
-			return err
-		}
+	err := l.flusher.drainLocked(ctx)
+	if err != nil {
+		l.gate = nil
 	}
-	return nil
+	return err
 }
 
 // endExclusive allows appends again.
@@ -108,22 +105,12 @@ type cutPlan struct {
 
 // decide compares the log with the epoch table. Holding the lease ensures that the caller's table is the one for
 // p.epoch.
-func (p *cutPlan) decide() error {
-	l := p.log
-	return l.store.opt.Fence.Hold(l.rng, p.epoch, vtop.FenceCut, func() error {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		return p.decideLocked()
-	})
-}
+func (p *cutPlan) decide() error { return p.log.underLease(p.epoch, vtop.FenceCut, p.decideLocked) }
 
 func (p *cutPlan) decideLocked() error {
 	l := p.log
-	if err := l.usableLocked(); err != nil {
+	if err := l.acceptsLocked(p.epoch); err != nil {
 		return err
-	}
-	if p.epoch < l.promised {
-		return &PromiseError{Range: l.rng, Asked: p.epoch, Promised: l.promised}
 	}
 	if last := l.runs.last(); last > p.epoch {
 		return l.quarantineLocked(fmt.Sprintf("the log has records of epoch %d, but the lease has epoch %d: the "+
@@ -134,18 +121,17 @@ func (p *cutPlan) decideLocked() error {
 		return nil
 	}
 	p.end, p.runs = l.end, slices.Clone(l.runs)
-	p.seg = l.segs[l.segmentAtLocked(p.at)]
+	p.seg = l.segs.at(p.at)
 	switch {
 	case p.at < p.floor:
 		return l.quarantineLocked(fmt.Sprintf("the epoch table requires truncating at %d, below the committed floor %d", p.at,
 			p.floor))
-	case p.at < l.segs[0].base:
+	case p.at < l.segs.base():
 		return l.quarantineLocked(fmt.Sprintf("the epoch table requires truncating at %d, below the first segment %d", p.at,
-			l.segs[0].base))
+			l.segs.base()))
 	case p.seg.state == SegmentSealed:
 		return l.quarantineLocked(fmt.Sprintf("the epoch table requires truncating at %d, inside the sealed segment %d to %d",
-			p.at,
-			p.seg.base, p.seg.end-1))
+			p.at, p.seg.base, p.seg.end-1))
 	}
 	return nil
 }
@@ -169,10 +155,7 @@ func (p *cutPlan) locate() error {
 	if err != nil {
 		return err
 	}
-	p.bytes = p.seg.size - pos
-	for _, s := range l.segs[l.segmentAtLocked(p.at)+1:] {
-		p.bytes += s.size
-	}
+	p.bytes = l.segs[l.segs.index(p.at):].bytes() - pos
 	return nil
 }
 
@@ -181,9 +164,7 @@ func (p *cutPlan) locate() error {
 func (p *cutPlan) commit() error {
 	l := p.log
 	at := p.at
-	return l.store.opt.Fence.Hold(l.rng, p.epoch, vtop.FenceCut, func() error {
-		l.mu.Lock()
-		defer l.mu.Unlock()
+	return l.underLease(p.epoch, vtop.FenceCut, func() error {
 		if err := p.decideLocked(); err != nil {
 			return err
 		}

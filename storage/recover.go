@@ -45,7 +45,7 @@ type recovery struct {
 	sealedEnd vtop.Offset
 	sealed    map[vtop.Offset]*manifest.Manifest
 
-	segs      []*segment
+	segs      segments
 	runs      epochRuns
 	producers *producers.Table
 	end       vtop.Offset
@@ -96,10 +96,10 @@ func (l *Log) recover(meta replicaMeta, mark vtop.Offset, trust trust) (*recover
 			return r, err
 		}
 	}
-	if n := len(r.segs); r.end < r.sealedEnd && (n == 0 || r.segs[n-1].state != SegmentTail) {
+	if r.end < r.sealedEnd && !r.segs.endsIn(SegmentTail) {
 		r.unknownHole(r.end, r.sealedEnd, "its files are missing")
 	}
-	if n := len(r.segs); n == 0 || r.segs[n-1].state != SegmentTail {
+	if !r.segs.endsIn(SegmentTail) {
 		if err := r.keepClosed(); err != nil || r.lost != "" {
 			return r, err
 		}
@@ -119,10 +119,8 @@ func (l *Log) recover(meta replicaMeta, mark vtop.Offset, trust trust) (*recover
 // applyRecoveryLocked installs the result of a recovery. It resets all state derived from the log, so that no stale
 // state survives a truncation (B7).
 func (l *Log) applyRecoveryLocked(r *recovery) {
-	for _, s := range l.segs {
-		s.gone = true
-	}
-	if l.generation++; len(r.segs) == 0 || r.segs[len(r.segs)-1].state != SegmentTail {
+	l.segs.markGone()
+	if l.generation++; !r.segs.endsIn(SegmentTail) {
 		r.segs = append(r.segs, l.newSegment(r.end)) // the replica is new or lost
 	}
 	if r.producers == nil {
@@ -131,14 +129,12 @@ func (l *Log) applyRecoveryLocked(r *recovery) {
 	l.segs, l.runs, l.producers = r.segs, r.runs, r.producers
 	l.end, l.durable, l.suspect = r.end, r.end, r.suspect
 	l.sealedEnd = max(l.sealedEnd, r.sealedEnd)
-	l.start = max(min(l.start, l.end), l.segs[0].base)
+	l.start = max(min(l.start, l.end), l.segs.base())
 	l.buffer.drop(len(l.buffer.chunks))
-	l.undone, l.tag, l.checkpoint = nil, r.meta.tag, checkpointState{}
-	l.closing, l.tailSince, l.hints, l.computed = nil, time.Time{}, readHints{}, nil
-	l.bytes = 0
-	for _, s := range l.segs {
-		l.bytes += s.size
-	}
+	l.flusher.undone, l.flusher.closing, l.flusher.tag = nil, nil, r.meta.tag
+	l.checkpoints.pending, l.checkpoints.size = nil, 0
+	l.tailSince, l.hints, l.computed = time.Time{}, readHints{}, nil
+	l.bytes = l.segs.bytes()
 	l.recovered(l.segs, r.lost)
 	l.store.changes.note(l.rng)
 	l.broadcastLocked()
@@ -212,8 +208,12 @@ func (r *recovery) segment(base vtop.Offset, last bool) error {
 		r.lost = fmt.Sprintf("segment %d overlaps the previous segment, which ends at %d", base, r.end)
 		return nil
 	}
-	if base > r.end && !r.gap(base) {
-		return nil
+	if base > r.end { // missing files are a hole only in the sealed part of the log
+		if base > r.sealedEnd {
+			r.lost = fmt.Sprintf("the segments that held records %d to %d are missing", r.end, base-1)
+			return nil
+		}
+		r.unknownHole(r.end, base, "its files are missing")
 	}
 	if err := r.keepClosed(); err != nil || r.lost != "" {
 		return err
@@ -221,38 +221,21 @@ func (r *recovery) segment(base vtop.Offset, last bool) error {
 	if m := r.sealed[base]; m != nil {
 		return r.sealedSegment(m)
 	}
-	if !r.logs[base] { // only a damaged manifest is left
-		if last && base >= r.mark {
-			return nil
+	if !r.logs[base] { // only a damaged manifest is left, so the segment's end is unknown
+		switch next := r.next(base); {
+		case last && base >= r.mark:
+		case next <= r.sealedEnd:
+			r.unknownHole(base, next, "its file is missing")
+		default:
+			r.lost = fmt.Sprintf("segment %d: its file is missing", base)
 		}
-		return r.badSegment(base, "its file is missing")
+		return nil
 	}
 	if err := r.needProducers(); err != nil || r.lost != "" {
 		return err
 	}
 	r.keepSnapshot()
 	return r.openSegment(base, last)
-}
-
-// gap handles missing files between r.end and base. In the sealed part of the log they become a hole. Otherwise the
-// replica is lost and gap returns false.
-func (r *recovery) gap(base vtop.Offset) bool {
-	if base > r.sealedEnd {
-		r.lost = fmt.Sprintf("the segments that held records %d to %d are missing", r.end, base-1)
-		return false
-	}
-	r.unknownHole(r.end, base, "its files are missing")
-	return true
-}
-
-// badSegment handles an unreadable segment whose end is unknown because it has no manifest.
-func (r *recovery) badSegment(base vtop.Offset, reason string) error {
-	if next := r.next(base); next <= r.sealedEnd {
-		r.unknownHole(base, next, reason)
-		return nil
-	}
-	r.lost = fmt.Sprintf("segment %d: %s", base, reason)
-	return nil
 }
 
 // next returns the base of the following segment. If no segment follows, it returns the end of the sealed part of the
@@ -294,9 +277,7 @@ func (r *recovery) sealedSegment(m *manifest.Manifest) error {
 		s.hole = l.readHole(s.name())
 	}
 	r.segs = append(r.segs, s)
-	for _, run := range m.Runs {
-		r.runs.add(run.Epoch, run.Start)
-	}
+	r.runs.addAll(m.Runs)
 	r.end = m.End
 	r.producers = nil
 	return nil
@@ -306,7 +287,7 @@ func (r *recovery) sealedSegment(m *manifest.Manifest) error {
 func (r *recovery) openSegment(base vtop.Offset, last bool) error {
 	l := r.log
 	s := l.newSegment(base)
-	s.exists, s.end = true, base
+	s.exists = true
 	f, err := l.fs.OpenRW(s.path)
 	if err != nil {
 		return err
@@ -338,13 +319,11 @@ func (r *recovery) openSegment(base vtop.Offset, last bool) error {
 			return err
 		}
 	}
-	r.segs = append(r.segs, s)
-	r.end = s.end
 	if r.holes[s.name()] { // a closed segment whose root differs from the catalogue's; see Log.Seal
-		r.segs = r.segs[:len(r.segs)-1]
 		r.hole(base, s.end, l.readHole(s.name()))
 		return nil
 	}
+	r.segs, r.end = append(r.segs, s), s.end
 	if !last {
 		return r.closeSegment(s, f, fileSize, bad)
 	}
@@ -411,7 +390,7 @@ func (r *recovery) closeTail(s *segment, f vfs.File, fileSize int64, bad *manife
 		return nil
 	}
 	if bad != nil {
-		clean, err := zerosFrom(f, s.size, fileSize)
+		clean, err := manifest.OnlyZeros(f, s.size, fileSize)
 		if err != nil {
 			return err
 		}
@@ -436,24 +415,6 @@ func whyEnded(bad *manifest.BadBatch) string {
 		return "the file ends there"
 	}
 	return bad.Error()
-}
-
-// zerosFrom reports whether a file holds nothing but zeros from pos to end.
-func zerosFrom(f io.ReaderAt, pos, end int64) (bool, error) {
-	buf := make([]byte, min(end-pos, 1<<20))
-	for pos < end {
-		n := min(end-pos, int64(len(buf)))
-		if _, err := f.ReadAt(buf[:n], pos); err != nil {
-			return false, err
-		}
-		for _, c := range buf[:n] {
-			if c != 0 {
-				return false, nil
-			}
-		}
-		pos += n
-	}
-	return true, nil
 }
 
 // countValidAfter counts the valid batches after an invalid one, for the log message. It scans at most 1 MiB.

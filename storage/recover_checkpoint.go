@@ -60,9 +60,7 @@ func (r *recovery) skipPrefix(s *segment, f vfs.File, fileSize int64, synced vto
 		return
 	}
 	r.producers = state
-	for _, run := range p.runs {
-		r.runs.add(run.Epoch, run.Start)
-	}
+	r.runs.addAll(p.runs)
 	s.end, s.size, s.index, s.checkpointed, s.skipped = p.end, p.size, p.index, p.size, p.size
 }
 
@@ -101,7 +99,7 @@ func (l *Log) verifyNextSkipped(pacer *pace.Pacer) bool {
 	case err == nil || l.store.stopped.Err() != nil || l.Err() != nil:
 	case errors.Is(err, vtop.ErrDamaged), errors.Is(err, vtop.ErrCorruptBatch), errors.Is(err, io.ErrUnexpectedEOF),
 		errors.Is(err, fs.ErrNotExist):
-		_ = l.foundDamage(&plan, walked.End, err.Error())
+		_ = plan.damaged(walked.End, err.Error())
 	default:
 		l.failUnreadable(fmt.Errorf("verify %s: %w", plan.seg.path, err))
 	}
@@ -134,8 +132,8 @@ func (l *Log) openSkipped() (plan readPlan, f vfs.File, err error) {
 	l.mu.Lock()
 	for _, s := range l.segs {
 		if s.skipped > 0 && s.state != SegmentSealed && l.usableLocked() == nil {
-			plan = readPlan{seg: s, fileEnd: s.skipped, runs: l.runs, generation: l.generation}
-			s.skipped = 0
+			plan = l.planLocked(s)
+			plan.fileEnd, s.skipped = s.skipped, 0
 			break
 		}
 	}

@@ -80,15 +80,11 @@ func (r *recovery) compactedManifest(name manifest.Name) (*manifest.Manifest, er
 
 // rebuildManifest computes the manifest of a compacted segment from its data and the producer snapshot at its end.
 func (d *replicaDir) rebuildManifest(name manifest.Name) (*manifest.Manifest, error) {
-	f, err := d.fs.Open(d.file(name, layout.Log))
+	f, size, err := vfs.OpenSized(d.fs, d.file(name, layout.Log))
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	size, err := f.Size()
-	if err != nil {
-		return nil, err
-	}
 	return d.manifestOf(name, f, size)
 }
 

@@ -50,7 +50,7 @@ func (r *recovery) needProducers() error {
 // state at the segment's end. If the segment has lost its manifest, that state may be gone too, so keepClosed rebuilds
 // and saves it.
 func (r *recovery) keepClosed() error {
-	if n := len(r.segs); n == 0 || r.segs[n-1].state != SegmentClosed {
+	if !r.segs.endsIn(SegmentClosed) {
 		return nil
 	}
 	if err := r.needProducers(); err != nil || r.lost != "" {
@@ -95,20 +95,16 @@ func (r *recovery) savedProducers(at vtop.Offset) (*producers.Table, error) {
 	if !r.snapshots[at] {
 		return nil, nil
 	}
+	var t *producers.Table
 	state, err := l.readSnapshot(at)
+	if err == nil {
+		t, err = producers.Decode(l.store.opt.producers(), state)
+	}
 	if errors.Is(err, vtop.ErrDamaged) {
 		l.log.Warn("producer snapshot is damaged; rebuilding the state from the log", "offset", at, "error", err)
 		return nil, nil
 	}
-	if err != nil {
-		return nil, err
-	}
-	t, err := producers.Decode(l.store.opt.producers(), state)
-	if err != nil {
-		l.log.Warn("producer snapshot is damaged; rebuilding the state from the log", "offset", at, "error", err)
-		return nil, nil
-	}
-	return t, nil
+	return t, err
 }
 
 // replay adds the batches of a segment to a producer state.

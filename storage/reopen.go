@@ -86,26 +86,24 @@ func (l *Log) cutTo(at vtop.Offset, rewrite bool) error {
 		}
 	}
 	l.mu.Lock()
-	i := l.segmentAtLocked(at)
+	i := l.segs.index(at)
 	if i > 0 && l.segs[i].base == at && !l.segs[i-1].finished {
 		i--
 	}
-	keep, unsynced := l.segs[i], l.unsynced
+	keep, unsynced := l.segs[i], l.flusher.unsynced
 	dropped := slices.Clone(l.segs[i:])
 	l.mu.Unlock()
-	for _, s := range dropped {
-		l.store.files.drop(s)
-	}
+	l.store.files.drop(dropped...)
 	if err := l.removeAbove(keep.base, at); err != nil {
 		return err
 	}
 	if unsynced != nil {
-		if err := l.syncFailedTail(unsynced, rewrite); err != nil {
+		if err := l.flusher.syncFailedTail(unsynced, rewrite); err != nil {
 			return err
 		}
 		rewrite = false
 	}
-	if err := l.discardBlocks(at); err != nil {
+	if err := l.flusher.discardBlocks(at); err != nil {
 		return err
 	}
 	if err := l.shorten(keep.base, at, rewrite); err != nil {

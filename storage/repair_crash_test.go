@@ -153,8 +153,8 @@ func (w *repairWorld) resume(s *Store) error {
 	if err := w.ld.holds(l); err != nil {
 		return err
 	}
-	if _, err := s.SweepStaging(func(vtop.Range) bool { return false }); err != nil || len(s.Stagings()) != 0 {
-		return fmt.Errorf("staging is left: %+v, %w", s.Stagings(), err)
+	if _, err := s.SweepStaging(func(vtop.Range) bool { return false }); err != nil || len(s.stagedRanges()) != 0 {
+		return fmt.Errorf("staging is left: %+v, %w", s.stagedRanges(), err)
 	}
 	w.mayBeNew, w.mustBeNew, w.durable, w.hole = true, true, info.End, false // after the next start
 	return nil
@@ -222,7 +222,7 @@ func (w *repairWorld) run(seed uint64) {
 	default:
 		flipInPlace(t, w.fs, name, int64(rng.IntN(int(want.Bytes))))
 	}
-	w.s.files.drop(l.segs[l.segmentAtLocked(want.Base)])
+	w.s.files.drop(l.segs.at(want.Base))
 	w.update(func() { w.step = "scrub" })
 	_, err = w.s.scrubAll(bg, testRange(0), 0, w.ld.want)
 	ok(t, err)

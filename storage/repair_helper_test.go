@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/producers"
 	"github.com/vtop-log/vtop/storage/staging"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -190,7 +192,7 @@ func (ld *leader) holds(l *Log) error {
 		return fmt.Errorf("I9: the data from %d to %d differs", base, end)
 	}
 	ld.l.mu.Lock()
-	kept := runsFrom(ld.l.runs, base, end)
+	kept := ld.l.runs.between(base, end)
 	ld.l.mu.Unlock()
 	for len(kept) > 0 && kept[len(kept)-1].Start >= end {
 		kept = kept[:len(kept)-1]
@@ -227,4 +229,16 @@ func listing(t testing.TB, fsys vfs.FS, dir string) string {
 		out += fmt.Sprintf("%s/%s %d %s\n", dir, name, info.Size, info.ModTime.Format(time.RFC3339Nano))
 	}
 	return out
+}
+
+// stagedRanges lists the ranges that have a staging area on disk.
+func (s *Store) stagedRanges() []vtop.Range {
+	ranges, _, _ := s.rangesIn(layout.StagingDir)
+	return ranges
+}
+
+// stagedFile reports whether the staging area of the first range has a file.
+func (s *Store) stagedFile(name string) bool {
+	_, err := s.fs.Stat(filepath.Join(layout.StagingPath(s.dir, testRange(0)), name))
+	return err == nil
 }

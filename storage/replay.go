@@ -40,9 +40,10 @@ func (d *replicaDir) retag() (replicaMeta, error) {
 // discardBlocks ensures that replay cannot bring back the records from an offset on (I2). It changes the tag only if
 // the write journal may have such records, because writing the tag fails on a full disk (E9). It requires exclusive
 // access.
-func (l *Log) discardBlocks(from vtop.Offset) error {
+func (f *flusher) discardBlocks(from vtop.Offset) error {
+	l := f.log
 	l.mu.Lock()
-	needed := from < l.blocksEnd
+	needed := from < f.blocksEnd
 	l.mu.Unlock()
 	if !needed {
 		return nil
@@ -51,7 +52,7 @@ func (l *Log) discardBlocks(from vtop.Offset) error {
 		return err
 	}
 	l.mu.Lock()
-	l.blocksEnd = 0
+	f.blocksEnd = 0
 	l.mu.Unlock()
 	return nil
 }
@@ -198,8 +199,8 @@ func (d *replicaDir) replay(blocks []writejournal.Block) (replayPlan, error) {
 			return plan, err
 		}
 	}
-	// The previous process may have replaced a file without syncing the directory; see Log.restore. Recovery syncs it
-	// too, but possibly only after the journal was emptied (I1).
+	// The previous process may have replaced a file without syncing the directory; see flusher.restore. Recovery syncs
+	// it too, but possibly only after the journal was emptied (I1).
 	return plan, d.fs.SyncDir(d.dir)
 }
 

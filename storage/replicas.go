@@ -18,12 +18,13 @@ import (
 const newPrefix = ".new-"
 
 func (s *Store) newLog(r vtop.Range, id vtop.ReplicaID) *Log {
-	dir := layout.RangePath(s.dir, r)
-	return &Log{
-		store: s, replicaDir: replicaDir{s.fs, r, dir}, replicaID: id, log: s.log.With("range", hclog.Fmt("%s", r)),
+	l := &Log{
+		store: s, replicaDir: *s.rangeDir(r), replicaID: id, log: s.log.With("range", hclog.Fmt("%s", r)),
 		segLimit: s.opt.SegmentBytes, suspect: -1,
 		buffer: writeBuffer{pool: &s.chunks, all: &s.buffered},
 	}
+	l.flusher.log, l.checkpoints.log = l, l
+	return l
 }
 
 // open recovers one replica. It reports problems through the replica's state instead of returning an error.
@@ -166,19 +167,14 @@ func (s *Store) removeReplica(r vtop.Range, move func(from string) error) error 
 func (l *Log) shutDown() error {
 	l.opMu.Lock()
 	l.mu.Lock()
-	l.shut, l.checkpoint.pending = true, nil
-	l.wakeFlusherLocked()
-	for l.flusherOn {
-		if err := l.waitLocked(l.store.stopped); err != nil {
-			l.mu.Unlock()
-			l.opMu.Unlock()
-			return err
-		}
-	}
+	l.shut, l.checkpoints.pending = true, nil
+	err := l.flusher.drainLocked(l.store.stopped)
 	l.mu.Unlock()
 	l.opMu.Unlock()
-	l.close()
-	return nil
+	if err == nil {
+		l.close()
+	}
+	return err
 }
 
 // moveAside moves a directory from ranges/ to aside/ and writes the reason to a file next to it.

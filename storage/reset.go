@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/producers"
@@ -32,25 +33,18 @@ func (l *Log) ResetTo(ctx context.Context, e vtop.Epoch, base vtop.Offset, state
 	}
 	defer l.endExclusive()
 	var from, to vtop.Offset
-	var old []*segment
-	err := l.store.opt.Fence.Hold(l.rng, e, vtop.FenceCut, func() error {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		if err := l.usableLocked(); err != nil {
+	var old segments
+	err := l.underLease(e, vtop.FenceCut, func() error {
+		if err := l.acceptsLocked(e); err != nil {
 			return err
-		}
-		if e < l.promised {
-			return &PromiseError{Range: l.rng, Asked: e, Promised: l.promised}
 		}
 		if l.end >= base {
 			return fmt.Errorf("range %s: cannot reset to %d: the log already extends to %d", l.rng, base, l.end)
 		}
-		from, to, old = l.segs[0].base, l.end, l.segs
+		from, to, old = l.segs.base(), l.end, l.segs
 		l.generation++
-		for _, s := range l.segs {
-			s.gone = true
-		}
-		l.segs, l.runs, l.hints = []*segment{l.newSegment(base)}, nil, readHints{}
+		old.markGone()
+		l.segs, l.runs, l.hints = segments{l.newSegment(base)}, nil, readHints{}
 		l.start, l.end, l.durable, l.bytes = base, base, base, 0
 		l.pendingReset = &resetPlan{base, state}
 		return nil
@@ -60,8 +54,7 @@ func (l *Log) ResetTo(ctx context.Context, e vtop.Epoch, base vtop.Offset, state
 	}
 	l.store.files.retire(old...)
 	l.log.Warn("resetting the log: the leader has already deleted the records that this replica needs next", "epoch", e,
-		"dropped_from", from, "dropped_to",
-		to, "begins_at", base)
+		"dropped_from", from, "dropped_to", to, "begins_at", base)
 	if err := l.finishReset(); err != nil {
 		return l.failOp(fmt.Errorf("reset to %d: %w", base, err))
 	}
@@ -92,29 +85,28 @@ func (l *Log) finishReset() error {
 // ResetPoint returns the starting point for a follower that is too far behind: the base of the first segment and the
 // encoded producer state at that offset.
 func (l *Log) ResetPoint() (base vtop.Offset, producers []byte, err error) {
-	l.opMu.Lock() // excludes retention
-	defer l.opMu.Unlock()
-	return l.resetPoint()
+	_, base, producers, err = l.Sealed()
+	return base, producers, err
 }
 
-// resetPoint implements ResetPoint. The caller holds opMu.
-func (l *Log) resetPoint() (base vtop.Offset, producers []byte, err error) {
-	l.mu.Lock()
-	err = l.usableLocked()
-	compacted := false
-	if err == nil {
-		base, compacted = l.segs[0].base, l.segs[0].generation > 0
+// Sealed returns the contiguous sealed segments at the beginning of the log, including holes, together with the
+// result of ResetPoint. Both results describe the same state of the log, because retention is blocked during the
+// call.
+func (l *Log) Sealed() (segs []SegmentInfo, base vtop.Offset, producers []byte, err error) {
+	l.opMu.Lock()
+	defer l.opMu.Unlock()
+	segs = l.Segments()
+	first := segs[0]
+	segs = segs[:max(slices.IndexFunc(segs, func(s SegmentInfo) bool { return s.State != SegmentSealed }), 0)]
+	if err := l.Err(); err != nil || first.Base == 0 {
+		return segs, 0, nil, err
 	}
-	l.mu.Unlock()
-	if err != nil || base == 0 {
-		return 0, nil, err
-	}
-	producers, err = l.readSnapshot(base)
-	if compacted && errors.Is(err, vtop.ErrDamaged) { // not needed: a compacted segment is copied, never replayed
-		return base, nil, nil
+	producers, err = l.readSnapshot(first.Base)
+	if first.Generation > 0 && errors.Is(err, vtop.ErrDamaged) { // a compacted segment is copied, never replayed
+		return segs, first.Base, nil, nil
 	}
 	if err != nil {
-		return 0, nil, fmt.Errorf("range %s: producer state at %d: %w", l.rng, base, err)
+		return segs, 0, nil, fmt.Errorf("range %s: producer state at %d: %w", l.rng, first.Base, err)
 	}
-	return base, producers, nil
+	return segs, first.Base, producers, nil
 }

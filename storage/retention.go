@@ -7,8 +7,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/layout"
-	"github.com/vtop-log/vtop/storage/producers"
-	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 // RaiseLogStart applies the log start from the metadata, in memory only, so that records below it can no longer be
@@ -43,11 +41,11 @@ func (l *Log) SetLogStart(start vtop.Offset) error {
 // first, so that recovery finishes the job after a crash. The caller holds opMu.
 func (l *Log) reclaim() error {
 	l.mu.Lock()
-	var victims []*segment
+	var victims segments
 	for _, s := range l.segs {
 		// Unsealed closed segments are deleted too. The catalogue drops entries below the log start, so a replica
 		// that was offline could never seal them.
-		if s.state == SegmentTail || s.end > l.start || s.end > l.durable || slices.Contains(l.closing, s) {
+		if s.state == SegmentTail || s.end > l.start || s.end > l.durable || slices.Contains(l.flusher.closing, s) {
 			break
 		}
 		victims = append(victims, s)
@@ -55,7 +53,7 @@ func (l *Log) reclaim() error {
 	busy := l.pendingReset != nil
 	l.mu.Unlock()
 	for i, s := range victims { // this does I/O, so mu must not be held
-		if s.state == SegmentClosed && !l.keptProducers(s.end) {
+		if s.state == SegmentClosed && !l.hasSnapshot(s.end) {
 			victims = victims[:i]
 			break
 		}
@@ -63,62 +61,25 @@ func (l *Log) reclaim() error {
 	if len(victims) == 0 || busy {
 		return nil
 	}
-	last := victims[len(victims)-1]
-	if err := l.keepProducers(last); err != nil {
+	last := victims.tail()
+	if err := l.keepSnapshot(last.name(), last.end); err != nil {
 		return fmt.Errorf("range %s: %w: save the producer state at %d: %w", l.rng, vtop.ErrStorage, last.end, err)
 	}
 	if err := l.writeBase(last.end); err != nil {
 		return fmt.Errorf("range %s: %w: move the base to %d: %w", l.rng, vtop.ErrStorage, last.end, err)
 	}
 	l.mu.Lock()
-	for _, s := range victims {
-		s.gone = true
-		l.bytes -= s.size
-	}
+	victims.markGone()
+	l.bytes -= victims.bytes()
 	l.segs = slices.Clone(l.segs[len(victims):])
-	l.runs = runsFrom(l.runs, last.end, l.end)
+	l.runs = l.runs.between(last.end, l.end)
 	l.store.changes.note(l.rng)
 	l.mu.Unlock()
 	return l.unlink(victims)
 }
 
-// keptProducers reports whether there is a snapshot of the producer state at a segment's end.
-func (l *Log) keptProducers(end vtop.Offset) bool {
-	_, err := l.store.fs.Stat(l.path(end, layout.Producers))
-	return err == nil
-}
-
-// keepProducers saves the producer state at a segment's end as a snapshot, before its manifest is deleted.
-func (l *Log) keepProducers(s *segment) error {
-	if _, err := l.readSnapshot(s.end); !errors.Is(err, vtop.ErrDamaged) {
-		return err
-	}
-	m, err := l.readManifest(s.name())
-	if err != nil {
-		return err
-	}
-	return vfs.WriteFileAtomic(l.store.fs, l.path(s.end, layout.Producers),
-		producers.EncodeSnapshot(l.rng, s.end, m.Producers))
-}
-
-// runsFrom returns the runs that remain when the log begins at base.
-func runsFrom(runs []vtop.EpochRun, base, end vtop.Offset) []vtop.EpochRun {
-	if base >= end {
-		return nil
-	}
-	drop := 0
-	for drop+1 < len(runs) && runs[drop+1].Start <= base {
-		drop++
-	}
-	out := slices.Clone(runs[drop:])
-	if len(out) > 0 {
-		out[0].Start = max(out[0].Start, base)
-	}
-	return out
-}
-
 // unlink removes the files of segments that no longer belong to the log. Open handles stay readable.
-func (l *Log) unlink(victims []*segment) error {
+func (l *Log) unlink(victims segments) error {
 	var errs []error
 	l.store.files.retire(victims...)
 	for _, s := range victims {
@@ -127,8 +88,8 @@ func (l *Log) unlink(victims []*segment) error {
 		}
 		errs = append(errs, l.remove(l.path(s.base, layout.Producers)))
 	}
-	errs = append(errs, l.store.fs.SyncDir(l.dir))
-	l.log.Debug("deleted segments below the log start", "segments", len(victims), "base", victims[len(victims)-1].end)
+	errs = append(errs, l.fs.SyncDir(l.dir))
+	l.log.Debug("deleted segments below the log start", "segments", len(victims), "base", victims.tail().end)
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("range %s: %w: delete segments below the log start: %w", l.rng, vtop.ErrStorage, err)
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/codec"
 	"github.com/vtop-log/vtop/storage/manifest"
 )
 
@@ -15,6 +16,13 @@ type epochRuns []vtop.EpochRun
 func (r *epochRuns) add(e vtop.Epoch, start vtop.Offset) {
 	if n := len(*r); n == 0 || (*r)[n-1].Epoch != e {
 		*r = append(*r, vtop.EpochRun{Epoch: e, Start: start})
+	}
+}
+
+// addAll appends runs that follow the last one.
+func (r *epochRuns) addAll(runs []vtop.EpochRun) {
+	for _, run := range runs {
+		r.add(run.Epoch, run.Start)
 	}
 }
 
@@ -47,16 +55,28 @@ func (r epochRuns) before(at vtop.Offset) epochRuns {
 	return r
 }
 
+// between returns a copy of the runs of the offsets from base up to end.
+func (r epochRuns) between(base, end vtop.Offset) epochRuns {
+	if r = r.before(end); base >= end || len(r) == 0 {
+		return nil
+	}
+	for len(r) > 1 && r[1].Start <= base {
+		r = r[1:]
+	}
+	r = slices.Clone(r)
+	r[0].Start = max(r[0].Start, base)
+	return r
+}
+
+// checksum returns the CRC32C of the runs between two offsets.
+func (r epochRuns) checksum(from, to vtop.Offset) uint32 {
+	return codec.Checksum(codec.AppendRuns(nil, r.between(from, to)))
+}
+
 // with returns a copy that includes the epochs from a segment's manifest.
 func (r epochRuns) with(m *manifest.Manifest) (out epochRuns) {
-	for _, run := range r {
-		if run.Start < m.Base {
-			out.add(run.Epoch, run.Start)
-		}
-	}
-	for _, run := range m.Runs {
-		out.add(run.Epoch, run.Start)
-	}
+	out.addAll(r.before(m.Base))
+	out.addAll(m.Runs)
 	out.add(r.at(m.End), m.End) // a hole is always followed by a segment
 	for _, run := range r {
 		if run.Start > m.End {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/layout"
@@ -85,6 +84,16 @@ func (s *Store) Scrub(ctx context.Context, r vtop.Range, bytesPerSecond int64,
 	return nil
 }
 
+// VerifySegment checks an entire sealed segment against its manifest, at full speed. A damaged segment becomes a hole,
+// and the error is vtop.ErrDamaged. The other errors are those of Store.OpenSealed.
+func (l *Log) VerifySegment(ctx context.Context, base vtop.Offset) error {
+	l.mu.Lock()
+	root := l.segs.at(base).root
+	l.mu.Unlock()
+	c := scrubber{ctx: ctx, log: l, pacer: pace.New(0)}
+	return c.compare(&Verdict{Segment: SegmentInfo{Base: base, Root: root}}, false)
+}
+
 // scrubber reads the sealed segments of one log at a limited rate.
 type scrubber struct {
 	ctx   context.Context
@@ -128,15 +137,11 @@ func (c *scrubber) check(v *Verdict, known bool) {
 // after a transient read error, when an operator has restored the file, or if only the manifest was damaged.
 func (c *scrubber) recheck(v *Verdict) bool {
 	l, name := c.log, v.Segment.name()
-	f, err := l.fs.Open(l.file(name, layout.Log))
+	f, size, err := vfs.OpenSized(l.fs, l.file(name, layout.Log))
 	if err != nil {
 		return false
 	}
 	defer f.Close()
-	size, err := f.Size()
-	if err != nil {
-		return false
-	}
 	m, err := l.readManifest(name)
 	rebuilt := err != nil
 	if rebuilt {
@@ -145,22 +150,16 @@ func (c *scrubber) recheck(v *Verdict) bool {
 	if err != nil || m.Root != v.Want || size != m.Size { // I9
 		return false
 	}
-	err = c.readChunks(m, v, func(i int, into []byte) error {
-		at, _ := m.ChunkRange(i)
-		if _, err := f.ReadAt(into, at); err != nil {
-			return err
-		}
-		return m.VerifyChunk(i, into)
-	})
-	if err != nil {
+	if c.readChunks(m, v, func(i int, into []byte) error { return m.ReadChunk(f, i, into) }) != nil {
 		return false
 	}
 	v.Root = m.Root
-	return l.closeHole(m, rebuilt)
+	return c.closeHole(m, rebuilt)
 }
 
 // closeHole clears a segment's damage marker. It first stores the manifest if that was rebuilt.
-func (l *Log) closeHole(m *manifest.Manifest, rebuilt bool) bool {
+func (c *scrubber) closeHole(m *manifest.Manifest, rebuilt bool) bool {
+	l := c.log
 	l.opMu.Lock()
 	defer l.opMu.Unlock()
 	fill := installation{log: l, m: m}
@@ -174,8 +173,8 @@ func (l *Log) closeHole(m *manifest.Manifest, rebuilt bool) bool {
 			return false
 		}
 	}
-	err := l.fs.Remove(l.file(m.Name(), layout.Hole))
-	if err == nil || errors.Is(err, fs.ErrNotExist) {
+	err := l.remove(fill.file(layout.Hole))
+	if err == nil {
 		err = l.fs.SyncDir(l.dir)
 	}
 	if err != nil {
@@ -190,15 +189,15 @@ func (l *Log) closeHole(m *manifest.Manifest, rebuilt bool) bool {
 // compare verifies a sealed segment. On a mismatch it marks the segment as a hole and returns vtop.ErrDamaged. Any
 // other error means that the check could not be completed.
 func (c *scrubber) compare(v *Verdict, known bool) error {
-	r := c.log.newSealedReader()
-	if err := r.open(v.Segment.Base, v.Segment.Root); err != nil {
+	r, err := c.log.openSealed(v.Segment.Base, v.Segment.Root)
+	if err != nil {
 		return err
 	}
 	defer r.Close()
 	if err := r.sameName(); err != nil { // an open file stays readable after it is deleted
 		return err
 	}
-	m, err := r.readChunks() // read it from disk; the cached manifest may be old
+	m, err := r.readManifest() // read it from disk; the cached manifest may be old
 	if err != nil {
 		return err
 	}
@@ -206,7 +205,7 @@ func (c *scrubber) compare(v *Verdict, known bool) error {
 	if known && m.Root != v.Want {
 		return r.damaged(fmt.Sprintf("its root is %x, the catalogue has %x", m.Root, v.Want))
 	}
-	switch size, err := r.file.Size(); {
+	switch size, err := r.handle.file.Size(); {
 	case err != nil:
 		return r.damaged("the size of its file cannot be read: " + err.Error())
 	case size != m.Size:

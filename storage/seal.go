@@ -1,10 +1,8 @@
 package storage
 
 import (
-	"context"
-	"errors"
+	"cmp"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -17,13 +15,11 @@ import (
 // maxAge of 0 closes it at any age. The age is measured on the leader's clock, from the first Roll call that saw
 // records. Roll does no I/O; Closed lists the segment once the flusher has finished its file.
 func (l *Log) Roll(e vtop.Epoch, now time.Time, maxAge time.Duration) (rolled bool, err error) {
-	err = l.store.opt.Fence.Hold(l.rng, e, vtop.FenceLead, func() error {
-		l.mu.Lock()
-		defer l.mu.Unlock()
+	err = l.underLease(e, vtop.FenceLead, func() error {
 		if err := l.writableLocked(e); err != nil {
 			return err
 		}
-		if l.tailLocked().size == 0 {
+		if l.segs.tail().size == 0 {
 			l.tailSince = time.Time{}
 			return nil
 		}
@@ -32,7 +28,6 @@ func (l *Log) Roll(e vtop.Epoch, now time.Time, maxAge time.Duration) (rolled bo
 		}
 		if maxAge == 0 || now.Sub(l.tailSince) >= maxAge {
 			l.rollLocked()
-			l.wakeFlusherLocked()
 			rolled = true
 		}
 		return nil
@@ -54,24 +49,20 @@ func (l *Log) TailSince() time.Time {
 func (l *Log) CloseAt(end vtop.Offset) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.usableLocked(); err != nil {
+	if err := cmp.Or(l.usableLocked(), l.gate); err != nil {
 		return err
 	}
-	if l.gate != nil {
-		return l.gate
-	}
-	tail := l.tailLocked()
+	tail := l.segs.tail()
 	switch {
-	case end <= l.segs[0].base:
+	case end <= l.segs.base():
 		return nil
 	case end > l.end:
 		return fmt.Errorf("range %s: %w: cannot close the tail at %d: the log ends at %d", l.rng, vtop.ErrNotReady, end,
 			l.end)
-	case l.segs[l.segmentAtLocked(end)].base == end:
+	case l.segs.at(end).base == end:
 		return nil
 	case end == l.end:
 		l.rollLocked()
-		l.wakeFlusherLocked()
 		return nil
 	}
 	return &BoundaryError{Range: l.rng, Tail: tail.base, End: l.end, Named: end}
@@ -120,17 +111,14 @@ func (l *Log) compute(base vtop.Offset) (*manifest.Manifest, error) {
 	if err != nil {
 		return nil, fmt.Errorf("range %s: producer state at %d: %w", l.rng, plan.limit, err)
 	}
-	h, err := l.store.files.acquire(plan.seg, false, false)
+	h, err := plan.open()
 	if err != nil {
-		return nil, fmt.Errorf("range %s: %w: open %s: %w", l.rng, vtop.ErrStorage, plan.seg.path, err)
+		return nil, err
 	}
 	defer l.store.files.release(h)
 	m, err := manifest.Compute(h.file, plan.fileEnd, base, state)
-	if errors.Is(err, vtop.ErrDamaged) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return nil, l.foundDamage(&plan, base, err.Error())
-	}
 	if err != nil {
-		return nil, fmt.Errorf("range %s: %w: %w", l.rng, vtop.ErrStorage, err)
+		return nil, plan.failed(err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -142,24 +130,23 @@ func (l *Log) compute(base vtop.Offset) (*manifest.Manifest, error) {
 	return m, nil
 }
 
-// planSegmentLocked plans a read of a segment that is closed on disk. The plan's limit is the segment's end.
+// planSegmentLocked plans a read of a segment that is closed on disk.
 func (l *Log) planSegmentLocked(base vtop.Offset) (readPlan, error) {
 	if err := l.usableLocked(); err != nil && l.state != StateFailed {
 		return readPlan{}, err
 	}
-	if base < l.segs[0].base {
+	if base < l.segs.base() {
 		return readPlan{}, fmt.Errorf("range %s: %w: retention deleted segment %d; the first segment is %d", l.rng,
-			vtop.ErrOffsetOutOfRange, base, l.segs[0].base)
+			vtop.ErrOffsetOutOfRange, base, l.segs.base())
 	}
-	s := l.segs[l.segmentAtLocked(base)]
+	s := l.segs.at(base)
 	if s.base != base || s.state == SegmentTail || !s.finished {
 		return readPlan{}, fmt.Errorf("range %s: %w: segment %d is not closed on this node", l.rng, vtop.ErrNotReady, base)
 	}
 	if s.hole != "" {
 		return readPlan{}, fmt.Errorf("range %s segment %d: %w: %s", l.rng, base, vtop.ErrDamaged, s.hole)
 	}
-	return readPlan{readSpec: readSpec{from: base, limit: s.end}, seg: s, sealed: s.state == SegmentSealed,
-		fileEnd: s.size, generation: l.generation}, nil
+	return l.planLocked(s), nil
 }
 
 // Seal writes the manifest of a closed segment that the catalogue lists with root want. It is idempotent. If the
@@ -191,12 +178,12 @@ func (l *Log) Seal(base vtop.Offset, want [32]byte) error {
 		plan.seg.state = SegmentSealed // it is in the catalogue, so it must never be truncated
 		l.store.changes.note(l.rng)
 		l.mu.Unlock()
-		return l.foundDamage(&plan, base, fmt.Sprintf("its root is %x, the catalogue has %x", m.Root, want))
+		return plan.damaged(base, fmt.Sprintf("its root is %x, the catalogue has %x", m.Root, want))
 	}
 	if plan.sealed {
 		return nil
 	}
-	if err := vfs.WriteFileAtomic(l.store.fs, l.path(base, layout.Manifest), m.Encode()); err != nil {
+	if err := vfs.WriteFileAtomic(l.fs, l.path(base, layout.Manifest), m.Encode()); err != nil {
 		return fmt.Errorf("range %s: %w: seal %d: %w", l.rng, vtop.ErrStorage, base, err)
 	}
 	l.mu.Lock()
@@ -206,55 +193,4 @@ func (l *Log) Seal(base vtop.Offset, want [32]byte) error {
 	l.store.changes.note(l.rng)
 	l.mu.Unlock()
 	return l.reclaim()
-}
-
-// Manifest returns the manifest of a sealed segment, from disk.
-func (l *Log) Manifest(base vtop.Offset) (*manifest.Manifest, error) {
-	l.mu.Lock()
-	plan, err := l.planSegmentLocked(base)
-	l.mu.Unlock()
-	if err == nil && !plan.sealed {
-		err = fmt.Errorf("range %s: %w: segment %d is not sealed", l.rng, vtop.ErrNotReady, base)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return l.readManifest(plan.seg.name())
-}
-
-// VerifySegment checks an entire sealed segment against its manifest. A damaged segment becomes a hole, and the error
-// is vtop.ErrDamaged.
-func (l *Log) VerifySegment(ctx context.Context, base vtop.Offset) error {
-	m, err := l.Manifest(base)
-	if err != nil {
-		return err
-	}
-	l.mu.Lock()
-	plan, err := l.planSegmentLocked(base)
-	l.mu.Unlock()
-	if err != nil {
-		return err
-	}
-	if plan.seg.name() != m.Name() {
-		return fmt.Errorf("range %s: %w: segment %d was compacted during the check", l.rng, vtop.ErrNotReady, base)
-	}
-	h, err := l.store.files.acquire(plan.seg, false, true)
-	if err != nil {
-		return fmt.Errorf("range %s: %w: open %s: %w", l.rng, vtop.ErrStorage, plan.seg.path, err)
-	}
-	defer l.store.files.release(h)
-	buf := make([]byte, manifest.ChunkSize)
-	for i := range m.Chunks {
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		pos, n := m.ChunkRange(i)
-		if _, err := h.file.ReadAt(buf[:n], pos); err != nil {
-			return l.foundDamage(&plan, base, fmt.Sprintf("read of chunk %d: %v", i, err))
-		}
-		if err := m.VerifyChunk(i, buf[:n]); err != nil {
-			return l.foundDamage(&plan, base, err.Error())
-		}
-	}
-	return nil
 }

@@ -5,11 +5,9 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"slices"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/manifest"
-	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 var (
@@ -23,10 +21,8 @@ var (
 // SealedReader reads one sealed segment. The file stays readable until Close, even if retention or compaction
 // deletes it.
 type SealedReader struct {
-	store *Store
-	log   *Log
-	info  SegmentInfo
-	file  vfs.File
+	log  *Log
+	info SegmentInfo
 	// chunks is the manifest without the producer state.
 	chunks *manifest.Manifest
 	plan   readPlan
@@ -39,8 +35,6 @@ type SealedReader struct {
 	prepared bool
 }
 
-func (l *Log) newSealedReader() *SealedReader { return &SealedReader{store: l.store, log: l, at: -1} }
-
 // OpenSealed opens the sealed or prepared segment with the given base and root, to send it to a peer. The caller must
 // close it.
 //
@@ -50,47 +44,41 @@ func (s *Store) OpenSealed(r vtop.Range, base vtop.Offset, root [32]byte) (*Seal
 	if l == nil {
 		return nil, fmt.Errorf("%w: this node has no replica of range %s", vtop.ErrUnknownRange, r)
 	}
-	out := l.newSealedReader()
-	err := out.open(base, root)
+	out, err := l.openSealed(base, root)
 	if err != nil && l.Err() == nil {
 		if prepared := l.Compactor().open(base, root); prepared != nil {
 			return prepared, nil
 		}
 	}
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
+	return out, err
 }
 
-func (r *SealedReader) open(base vtop.Offset, root [32]byte) error {
-	l := r.log
+// openSealed opens a segment that is part of the log.
+func (l *Log) openSealed(base vtop.Offset, root [32]byte) (_ *SealedReader, err error) {
+	r := &SealedReader{log: l, at: -1}
 	l.mu.Lock()
-	plan, err := l.planSealedLocked(base)
-	if err == nil {
-		r.info = plan.seg.info()
+	if r.plan, err = l.planSealedLocked(base); err == nil {
+		r.info = r.plan.seg.info()
 	}
 	l.mu.Unlock()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if r.info.Root != root {
-		return fmt.Errorf("range %s segment %d: %w: found %x, requested %x", l.rng, base, ErrWrongRoot, r.info.Root, root)
+		return nil, fmt.Errorf("range %s segment %d: %w: found %x, requested %x", l.rng, base, ErrWrongRoot, r.info.Root,
+			root)
 	}
-	r.plan = plan
-	h, err := l.store.files.acquire(plan.seg, false, true)
-	if err != nil {
-		return r.missing("its file", err)
+	if r.handle, err = l.store.files.acquire(r.plan.seg, false, true); err != nil {
+		return nil, r.missing("its file", err)
 	}
-	if r.chunks = l.store.files.manifestOf(h); r.chunks == nil {
-		if r.chunks, err = r.readChunks(); err != nil {
-			l.store.files.release(h)
-			return err
+	if r.chunks = r.handle.manifest.Load(); r.chunks == nil {
+		if r.chunks, err = r.readManifest(); err != nil {
+			return nil, errors.Join(err, r.Close())
 		}
-		l.store.files.setManifest(h, r.chunks)
+		r.chunks.Producers = nil
+		r.handle.manifest.Store(r.chunks)
 	}
-	r.handle, r.file = h, h.file
-	return nil
+	return r, nil
 }
 
 // planSealedLocked finds a sealed segment that may be served to a peer.
@@ -101,19 +89,18 @@ func (l *Log) planSealedLocked(base vtop.Offset) (readPlan, error) {
 		}
 		return readPlan{}, err
 	}
-	if base < l.segs[0].base {
+	if base < l.segs.base() {
 		return readPlan{}, fmt.Errorf("range %s segment %d: %w: deleted by retention; the first segment is %d", l.rng, base,
-			ErrNoSegment, l.segs[0].base)
+			ErrNoSegment, l.segs.base())
 	}
-	s := l.segs[l.segmentAtLocked(base)]
+	s := l.segs.at(base)
 	if s.hole != "" {
 		return readPlan{}, fmt.Errorf("range %s segment %d: %w: %s", l.rng, base, vtop.ErrDamaged, s.hole)
 	}
 	if s.base != base || s.state != SegmentSealed {
 		return readPlan{}, fmt.Errorf("range %s segment %d: %w: it is not sealed on this node", l.rng, base, ErrNoSegment)
 	}
-	return readPlan{readSpec: readSpec{from: base, limit: s.end}, seg: s, sealed: true, fileEnd: s.size,
-		generation: l.generation}, nil
+	return l.planLocked(s), nil
 }
 
 // missing classifies a failure to open a file as deletion by retention, damage, or a disk error.
@@ -135,20 +122,11 @@ func (r *SealedReader) damaged(reason string) error {
 	gone := r.plan.seg.gone
 	r.plan.generation = l.generation // truncation never affects sealed segments
 	l.mu.Unlock()
-	err := l.foundDamage(&r.plan, r.plan.seg.base, reason)
+	err := r.plan.damaged(r.plan.seg.base, reason)
 	if gone {
 		return fmt.Errorf("range %s segment %d: %w: deleted by retention or compaction", l.rng, r.plan.seg.base, ErrNoSegment)
 	}
 	return err
-}
-
-// readChunks reads the segment's manifest and drops the producer state from it.
-func (r *SealedReader) readChunks() (*manifest.Manifest, error) {
-	m, err := r.readManifest()
-	if err == nil {
-		m.Producers = nil
-	}
-	return m, err
 }
 
 // readManifest reads the segment's manifest from disk and checks its root.
@@ -228,7 +206,7 @@ func (r *SealedReader) ReadAt(p []byte, off int64) (n int, err error) {
 // cachedChunk returns chunk i for a partial read, and keeps it for the next one.
 func (r *SealedReader) cachedChunk(i int) ([]byte, error) {
 	if r.piece == nil {
-		r.piece = r.store.pieces.Get().(*[manifest.ChunkSize]byte)
+		r.piece = r.log.store.pieces.Get().(*[manifest.ChunkSize]byte)
 	}
 	_, length := r.chunks.ChunkRange(i)
 	chunk := r.piece[:length]
@@ -245,16 +223,12 @@ func (r *SealedReader) cachedChunk(i int) ([]byte, error) {
 
 // readChunk reads and verifies one chunk.
 func (r *SealedReader) readChunk(i int, into []byte) error {
-	pos, _ := r.chunks.ChunkRange(i)
-	n, err := r.file.ReadAt(into, pos)
-	if n == len(into) {
-		err = r.chunks.VerifyChunk(i, into)
-	}
+	err := r.chunks.ReadChunk(r.handle.file, i, into)
 	if err == nil {
 		return nil
 	}
 	clear(into) // never expose unverified bytes
-	return r.damaged(fmt.Sprintf("chunk %d: %v", i, err))
+	return r.damaged(err.Error())
 }
 
 // Close releases the file. It may be called more than once.
@@ -264,25 +238,9 @@ func (r *SealedReader) Close() error {
 	}
 	r.closed = true
 	if r.piece != nil {
-		r.store.pieces.Put(r.piece)
+		r.log.store.pieces.Put(r.piece)
 		r.piece = nil
 	}
-	r.store.files.release(r.handle)
+	r.log.store.files.release(r.handle)
 	return nil
-}
-
-// Sealed returns the contiguous sealed segments at the beginning of the log, including holes, together with the
-// result of ResetPoint. Both results describe the same state of the log, because retention is blocked during the
-// call.
-func (l *Log) Sealed() (segs []SegmentInfo, base vtop.Offset, producers []byte, err error) {
-	l.opMu.Lock()
-	defer l.opMu.Unlock()
-	base, producers, err = l.resetPoint()
-	return l.sealedPrefix(), base, producers, err
-}
-
-func (l *Log) sealedPrefix() []SegmentInfo {
-	segs := l.Segments()
-	n := slices.IndexFunc(segs, func(s SegmentInfo) bool { return s.State != SegmentSealed })
-	return segs[:max(n, 0)] // there is always a tail
 }

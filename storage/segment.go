@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"sort"
+
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/manifest"
@@ -65,19 +67,50 @@ func (l *Log) newHole(base, end vtop.Offset, reason string) *segment {
 
 func (s *segment) name() manifest.Name { return manifest.Name{Base: s.base, Generation: s.generation} }
 
-// segmentAtLocked returns the index in segs of the segment that contains offset o. The log end maps to the tail. o
-// must not be below the first base.
-func (l *Log) segmentAtLocked(o vtop.Offset) int {
-	lo, hi := 0, len(l.segs)-1
-	for lo < hi {
-		mid := (lo + hi + 1) / 2
-		if l.segs[mid].base <= o {
-			lo = mid
-		} else {
-			hi = mid - 1
-		}
+// segments lists the segments of a log in order, without gaps.
+type segments []*segment
+
+// base returns the base offset of the first segment.
+func (segs segments) base() vtop.Offset { return segs[0].base }
+
+func (segs segments) tail() *segment { return segs[len(segs)-1] }
+
+// endsIn reports whether there is a last segment, and whether it has the given state.
+func (segs segments) endsIn(state SegmentState) bool {
+	return len(segs) > 0 && segs.tail().state == state
+}
+
+// index returns the position of the segment that contains offset o. The log end maps to the tail, and an offset below
+// the first base to the first segment.
+func (segs segments) index(o vtop.Offset) int {
+	return sort.Search(len(segs)-1, func(i int) bool { return segs[i+1].base > o })
+}
+
+// at returns the segment that index finds.
+func (segs segments) at(o vtop.Offset) *segment { return segs[segs.index(o)] }
+
+// unsealed returns the segments after the last sealed one. They always include a log's tail.
+func (segs segments) unsealed() segments {
+	i := len(segs)
+	for i > 0 && segs[i-1].state != SegmentSealed {
+		i--
 	}
-	return lo
+	return segs[i:]
+}
+
+// bytes returns the total size.
+func (segs segments) bytes() (total int64) {
+	for _, s := range segs {
+		total += s.size
+	}
+	return total
+}
+
+// markGone records that the segments are no longer part of the log.
+func (segs segments) markGone() {
+	for _, s := range segs {
+		s.gone = true
+	}
 }
 
 // Segments lists the segments in order.

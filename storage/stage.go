@@ -11,16 +11,6 @@ import (
 	"github.com/vtop-log/vtop/storage/staging"
 )
 
-// StagingInfo describes a staging area on disk.
-type StagingInfo struct {
-	Range vtop.Range
-	// Segments and Bytes count both complete and partial segments.
-	Segments int
-	Bytes    int64
-	// Open is true while the area is in use. Committed is true once its adoption has passed the commit point.
-	Open, Committed bool
-}
-
 // Stage opens or creates the staging area of a range. If it is already open, Stage returns the same Area. Data from
 // before a restart is kept: complete segments are trusted like sealed ones, and Area.Begin verifies partial ones
 // again.
@@ -50,55 +40,28 @@ func (s *Store) Stage(r vtop.Range) (*staging.Area, error) {
 	return g, nil
 }
 
-// Stagings describes all staging areas on disk, ordered by range.
-func (s *Store) Stagings() []StagingInfo {
-	names, err := s.fs.ReadDir(filepath.Join(s.dir, layout.StagingDir))
-	if err != nil {
-		return nil
-	}
-	var out []StagingInfo
+// rangesIn lists the ranges that have a directory in layout.RangesDir or layout.StagingDir, and the other names there.
+func (s *Store) rangesIn(parent string) (ranges []vtop.Range, others []string, err error) {
+	names, err := s.fs.ReadDir(filepath.Join(s.dir, parent))
 	for _, name := range names {
 		if r, ok := layout.ParseDirName(name); ok {
-			out = append(out, s.stagingInfo(r))
+			ranges = append(ranges, r)
+		} else {
+			others = append(others, name)
 		}
 	}
-	slices.SortFunc(out, func(a, b StagingInfo) int { return a.Range.Compare(b.Range) })
-	return out
-}
-
-func (s *Store) stagingInfo(r vtop.Range) StagingInfo {
-	out := StagingInfo{Range: r}
-	s.stageMu.Lock()
-	out.Open = s.stagings[r] != nil && !s.stagings[r].Closed()
-	s.stageMu.Unlock()
-	names, _ := s.fs.ReadDir(layout.StagingPath(s.dir, r))
-	for _, name := range names {
-		switch ext := filepath.Ext(name); {
-		case name == layout.ReplicaFile:
-			out.Committed = true
-		case ext == layout.Log || ext == layout.Part:
-			if info, err := s.fs.Stat(filepath.Join(layout.StagingPath(s.dir, r), name)); err == nil {
-				out.Segments++
-				out.Bytes += info.Size
-			}
-		}
-	}
-	return out
+	return ranges, others, err
 }
 
 // SweepStaging closes and removes the staging areas that no repair needs, as decided by keep, and returns their
 // ranges. It never removes an area whose adoption is committed.
 func (s *Store) SweepStaging(keep func(vtop.Range) bool) (removed []vtop.Range, err error) {
-	names, err := s.fs.ReadDir(filepath.Join(s.dir, layout.StagingDir))
+	ranges, _, err := s.rangesIn(layout.StagingDir)
 	if err != nil {
 		return nil, fmt.Errorf("list the staging areas: %w: %w", vtop.ErrStorage, err)
 	}
 	var errs []error
-	for _, name := range names {
-		r, ok := layout.ParseDirName(name)
-		if !ok || keep(r) {
-			continue
-		}
+	for _, r := range slices.DeleteFunc(ranges, keep) {
 		if gone, err := s.discard(r); err != nil {
 			errs = append(errs, err)
 		} else if gone {

@@ -75,8 +75,9 @@ func TestStaging_Resumes(t *testing.T) {
 			t.Fatalf("I11: a staging area is listed as a replica: %+v", s.List())
 		}
 		wantErr(t, s.Promise([]Promise{{testRange(0), 5, 1}})[0], vtop.ErrUnknownRange)
-		if infos := s.Stagings(); len(infos) != 1 || infos[0].Open || infos[0].Committed || infos[0].Segments != 1 {
-			t.Fatalf("%s: %+v", name, infos)
+		if ranges := s.stagedRanges(); len(ranges) != 1 || len(s.stagings) != 0 || s.stagedFile(layout.ReplicaFile) ||
+			!s.stagedFile(layout.FileName(0, layout.Part)) {
+			t.Fatalf("%s: want one closed, uncommitted area with a partial segment; areas: %v", name, ranges)
 		}
 		g := mustStage(t, s)
 		_, err := g.Missing(w.Base)
@@ -238,8 +239,8 @@ func TestStaging_Sweep(t *testing.T) {
 	ok(t, err)
 	removed, err := s.SweepStaging(func(r vtop.Range) bool { return r == testRange(0) })
 	ok(t, err)
-	if len(removed) != 1 || removed[0] != testRange(1) || len(s.Stagings()) != 1 {
-		t.Fatalf("%v, %+v", removed, s.Stagings())
+	if len(removed) != 1 || removed[0] != testRange(1) || len(s.stagedRanges()) != 1 {
+		t.Fatalf("%v, %+v", removed, s.stagedRanges())
 	}
 	discardStagings(t, s)
 	_, err = g.Begin(0, ld.all[0].Root, nil)
@@ -247,7 +248,7 @@ func TestStaging_Sweep(t *testing.T) {
 		t.Fatal("a removed staging area is still usable")
 	}
 	after := fsys.CrashClone(newRand(1), vfs.KeepNone())
-	if infos := openStore(t, after).Stagings(); len(infos) != 0 {
+	if infos := openStore(t, after).stagedRanges(); len(infos) != 0 {
 		t.Fatalf("a removed staging area reappeared: %+v", infos)
 	}
 	g = mustStage(t, s)
@@ -265,7 +266,7 @@ func TestStaging_Sweep(t *testing.T) {
 		t.Fatalf("a staging area of another cluster was kept: %+v", segs)
 	}
 	discardStagings(t, s)
-	if infos := s.Stagings(); len(infos) != 0 {
+	if infos := s.stagedRanges(); len(infos) != 0 {
 		t.Fatalf("%+v", infos)
 	}
 }
@@ -374,7 +375,7 @@ func TestStaging_ConcurrentWriters(t *testing.T) {
 				for i := range m.Chunks {
 					errs = errors.Join(errs, g.WriteChunk(w.Base, i, chunkOf(m, data, i)))
 					g.Segments()
-					s.Stagings()
+					s.stagedRanges()
 				}
 				err := g.Finish(w.Base)
 				if errors.Is(err, vtop.ErrNotReady) {

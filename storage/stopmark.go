@@ -15,8 +15,8 @@ import (
 // expires when that start increments the incarnation.
 func (s *Store) prepareNextStart(logs []*Log) {
 	inParallel(len(logs), openParallel, func(i int) {
-		logs[i].takeCheckpoint(true)
-		logs[i].saveCheckpoint()
+		logs[i].checkpoints.take(true)
+		logs[i].checkpoints.save()
 	})
 	// An unopened replica is as the previous process left it, so it is synced only if that process wrote a stop mark.
 	synced := !s.dirSyncFailed.Load() && (s.previous == trustSyncs || len(s.unopenedRanges()) == 0)

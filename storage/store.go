@@ -120,8 +120,7 @@ func Open(fsys vfs.FS, dir string, opt Options) (*Store, error) {
 		return nil, fmt.Errorf("open data directory %s: %w", dir, err)
 	}
 	if opt.TickInterval > 0 {
-		s.background.Add(1)
-		go s.tickLoop()
+		s.background.Go(s.tickLoop)
 		s.background.Go(s.recycleLoop)
 		s.background.Go(func() {
 			s.openAll()
@@ -193,9 +192,7 @@ func (s *Store) open() error {
 // harmless at incarnation 0. At any later incarnation, it means that the journal was lost.
 func (s *Store) openIdentity(id Identity) (lost string, err error) {
 	if id.Storage.IsZero() {
-		if id.Storage, err = newStorageID(); err != nil {
-			return "", err
-		}
+		id.Storage = newStorageID()
 		if err := s.writeIdentity(id); err != nil {
 			return "", err
 		}
@@ -236,7 +233,7 @@ func (s *Store) Close() error {
 	for _, l := range logs {
 		l.mu.Lock()
 		l.shut = true
-		l.wakeFlusherLocked()
+		l.flusher.wakeLocked()
 		l.broadcastLocked()
 		l.mu.Unlock()
 	}
@@ -335,7 +332,6 @@ func (s *Store) List() []ReplicaInfo {
 
 // tickLoop runs Tick until Close.
 func (s *Store) tickLoop() {
-	defer s.background.Done()
 	ticker := time.NewTicker(s.opt.TickInterval)
 	defer ticker.Stop()
 	for {
@@ -358,10 +354,10 @@ func (s *Store) Tick() error {
 	tick := s.ticks.Add(1)
 	for _, l := range logs {
 		if (tick+uint64(l.rng.Index)+uint64(l.rng.Topic[0]))%checkpointTicks == 0 { // the logs take turns
-			l.takeCheckpoint(false)
+			l.checkpoints.take(false)
 		}
-		if l.checkpointPending() {
-			l.saveCheckpoint()
+		if l.checkpoints.isPending() {
+			l.checkpoints.save()
 			s.changes.note(l.rng) // it may have to wait for a sync, and newer records may need another one
 		}
 	}

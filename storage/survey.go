@@ -85,35 +85,26 @@ func TakeSurvey(fsys vfs.FS, dir string, log hclog.Logger) (_ *Survey, err error
 func (s *Survey) Close() error { return s.lock.Close() }
 
 func (s *Store) surveyReplicas() ([]SurveyedReplica, error) {
-	staged, err := s.fs.ReadDir(filepath.Join(s.dir, layout.StagingDir))
+	staged, _, err := s.rangesIn(layout.StagingDir)
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range staged {
-		if r, ok := layout.ParseDirName(name); ok {
-			if meta, err := s.committedAdoption(r); err != nil || meta.replicaID != 0 {
-				return nil, errors.Join(fmt.Errorf("the node stopped while adopting replica %d of range %s: "+
-					"start vtopd once to finish that, stop it, and try again",
-					meta.replicaID, r), err)
-			}
+	for _, r := range staged {
+		if meta, err := s.committedAdoption(r); err != nil || meta.replicaID != 0 {
+			return nil, errors.Join(fmt.Errorf("the node stopped while adopting replica %d of range %s: "+
+				"start vtopd once to finish that, stop it, and try again", meta.replicaID, r), err)
 		}
 	}
-	names, err := s.fs.ReadDir(filepath.Join(s.dir, layout.RangesDir))
+	ranges, _, err := s.rangesIn(layout.RangesDir)
 	if err != nil {
 		return nil, err
 	}
-	var logs []*Log
-	for _, name := range names {
-		if r, ok := layout.ParseDirName(name); ok {
-			logs = append(logs, s.newLog(r, 0))
-		}
-	}
-	inParallel(len(logs), openParallel, func(i int) { logs[i].open(trustNothing) })
-	out := make([]SurveyedReplica, len(logs))
-	for i, l := range logs {
-		out[i].ReplicaInfo = l.Info()
-		_, _, out[i].Runs = l.Position()
-	}
+	out := make([]SurveyedReplica, len(ranges))
+	inParallel(len(ranges), openParallel, func(i int) {
+		l := s.newLog(ranges[i], 0)
+		l.open(trustNothing)
+		out[i] = SurveyedReplica{l.Info(), l.Runs()}
+	})
 	return out, nil
 }
 
@@ -146,10 +137,10 @@ func (r readOnly) Open(name string) (vfs.File, error) {
 }
 
 // Create implements vfs.FS.
-func (readOnly) Create(name string) (vfs.File, error) { return unwritten{name: name}, nil }
+func (readOnly) Create(string) (vfs.File, error) { return unwritten{}, nil }
 
 // CreateNew implements vfs.FS.
-func (readOnly) CreateNew(name string) (vfs.File, error) { return unwritten{name: name}, nil }
+func (readOnly) CreateNew(string) (vfs.File, error) { return unwritten{}, nil }
 
 // OpenRW implements vfs.FS.
 func (r readOnly) OpenRW(name string) (vfs.File, error) {
@@ -157,7 +148,7 @@ func (r readOnly) OpenRW(name string) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return unwritten{f, name}, nil
+	return unwritten{f}, nil
 }
 
 // Rename implements vfs.FS.
@@ -178,19 +169,9 @@ func (readOnly) MkdirAll(string) error { return nil }
 // SyncDir implements vfs.FS.
 func (readOnly) SyncDir(string) error { return nil }
 
-// unwritten is a file that discards writes. File is nil for a newly created file.
-type unwritten struct {
-	vfs.File
-	name string
-}
-
-// ReadAt implements vfs.File.
-func (u unwritten) ReadAt(b []byte, at int64) (int, error) {
-	if u.File == nil {
-		return 0, io.EOF
-	}
-	return u.File.ReadAt(b, at)
-}
+// unwritten is a file that discards writes. File is nil for a newly created file, which can only be written, synced
+// and closed.
+type unwritten struct{ vfs.File }
 
 // WriteAt implements vfs.File.
 func (unwritten) WriteAt(b []byte, _ int64) (int, error) { return len(b), nil }
@@ -206,17 +187,6 @@ func (unwritten) SyncData() error { return nil }
 
 // WriteOut implements vfs.File.
 func (unwritten) WriteOut() error { return nil }
-
-// Size implements vfs.File.
-func (u unwritten) Size() (int64, error) {
-	if u.File == nil {
-		return 0, nil
-	}
-	return u.File.Size()
-}
-
-// Name implements vfs.File.
-func (u unwritten) Name() string { return u.name }
 
 // Close implements vfs.File.
 func (u unwritten) Close() error {

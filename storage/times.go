@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/vtop-log/vtop"
@@ -56,10 +55,8 @@ func (l *Log) OffsetForTime(ts int64, limit vtop.Offset) (offset vtop.Offset, ti
 // records are older.
 func (l *Log) timeRange(at vtop.Offset, ts int64) (from, end vtop.Offset, ok bool, err error) {
 	l.mu.Lock()
-	s := l.segs[l.segmentAtLocked(max(at, l.start))]
-	plan := readPlan{readSpec: readSpec{from: s.base}, seg: s, sealed: s.state == SegmentSealed, fileEnd: s.size,
-		generation: l.generation}
-	end = s.end
+	s := l.segs.at(max(at, l.start))
+	plan, end := l.planLocked(s), s.end
 	if s.hole != "" {
 		l.mu.Unlock()
 		return 0, 0, false, fmt.Errorf("range %s segment %d: %w: %s", l.rng, s.base, vtop.ErrDamaged, s.hole)
@@ -70,24 +67,21 @@ func (l *Log) timeRange(at vtop.Offset, ts int64) (from, end vtop.Offset, ok boo
 		return from, end, ok, nil
 	}
 	l.mu.Unlock()
-	h, err := l.store.files.acquire(s, false, true)
-	if err != nil && l.replaced(s) {
+	h, err := plan.open()
+	if err != nil && plan.replaced() {
 		return l.timeRange(at, ts)
 	}
 	if err != nil {
-		return 0, 0, false, fmt.Errorf("range %s: %w: open %s: %w", l.rng, vtop.ErrStorage, s.path, err)
+		return 0, 0, false, err
 	}
 	defer l.store.files.release(h)
-	x, err := l.sealedIndex(&plan, h)
+	x, err := plan.sealedIndex(h)
 	if err != nil {
 		return 0, 0, false, err
 	}
 	from, ok = x.findTime(ts)
 	return from, end, ok, nil
 }
-
-// errStop ends a walk over records.
-var errStop = errors.New("stop")
 
 // firstRecordAt returns the first record at or above an offset whose time is ts or later.
 func firstRecordAt(batches []byte, ts int64,
@@ -102,15 +96,15 @@ func firstRecordAt(batches []byte, ts int64,
 		err = b.Records(timeRecordBytes, func(r batch.Record) error {
 			if r.Timestamp >= ts && r.Offset >= from {
 				offset, timestamp, found = r.Offset, r.Timestamp, true
-				return errStop
+				return errFound
 			}
 			return nil
 		})
-		if found || err != nil && err != errStop {
-			if found {
-				err = nil
-			}
-			return offset, timestamp, found, err
+		if found {
+			return offset, timestamp, true, nil
+		}
+		if err != nil {
+			return 0, 0, false, err
 		}
 	}
 	return 0, 0, false, nil

@@ -179,8 +179,7 @@ type BoundaryError struct {
 // Error implements error.
 func (e *BoundaryError) Error() string {
 	return fmt.Sprintf("range %s: the batch belongs to segment %d, but the tail begins at %d and ends at %d", e.Range,
-		e.Named, e.Tail,
-		e.End)
+		e.Named, e.Tail, e.End)
 }
 
 // DivergedError means that the log has a different epoch at a batch's offset. The follower must reconcile its log
@@ -194,8 +193,7 @@ type DivergedError struct {
 // Error implements error.
 func (e *DivergedError) Error() string {
 	return fmt.Sprintf("range %s: offset %d has epoch %d locally, but the batch has epoch %d: reconcile first", e.Range,
-		e.Base,
-		e.Have, e.Sent)
+		e.Base, e.Have, e.Sent)
 }
 
 // QuarantineError means that following the metadata would delete records that must be kept (I8). The log is unchanged

@@ -42,16 +42,16 @@ type unsynced struct {
 
 // syncDueLocked reports whether the flusher must sync the tail's file even without new records. Exclusive operations
 // and closing therefore always find the files complete, unless the log has failed.
-func (l *Log) syncDueLocked() bool {
-	return l.unsynced != nil && (l.unsynced.due || l.gate != nil || l.shut)
+func (f *flusher) syncDueLocked() bool {
+	return f.unsynced != nil && (f.unsynced.due || f.log.gate != nil || f.log.shut)
 }
 
 // isSmallLocked reports whether a round may use the write journal. The first and the last round of a segment never do,
 // so replay never has to create a file, and a closed segment does not depend on the journal.
-func (l *Log) isSmallLocked(job *flushJob) bool {
-	tail := l.tailLocked()
+func (f *flusher) isSmallLocked(job *flushJob) bool {
+	tail := f.log.segs.tail()
 	return job.bytes <= maxSmallRound && tail.size-tail.synced <= maxUnsynced &&
-		tail.exists && len(job.closing)+len(job.undone) == 0 && !l.syncDueLocked()
+		tail.exists && len(job.closing)+len(job.undone) == 0 && !f.syncDueLocked()
 }
 
 // verify checks that a file has the unsynced bytes.
@@ -73,33 +73,33 @@ var errWriteLost = errors.New("the disk has lost a write")
 // syncFailedTail makes a failed log independent of the write journal. It requires exclusive access. With rewrite, the
 // file may have lost its unsynced bytes, so it is replaced by a copy that takes them from the journal (E10). If that
 // lacks them too, the error is vtop.ErrReplicaLost.
-func (l *Log) syncFailedTail(u *unsynced, rewrite bool) error {
-	f, err := l.fs.OpenRW(u.seg.path)
+func (f *flusher) syncFailedTail(u *unsynced, rewrite bool) error {
+	file, err := f.log.fs.OpenRW(u.seg.path)
 	if err != nil {
 		return err
 	}
-	defer f.Close()
+	defer file.Close()
 	if rewrite {
-		err = l.restore(u, f)
-	} else if err = f.SyncData(); err == nil {
-		err = u.verify(f)
+		err = f.restore(u, file)
+	} else if err = file.SyncData(); err == nil {
+		err = u.verify(file)
 	}
 	if err == nil {
-		l.mu.Lock()
-		l.unsynced = nil
-		l.mu.Unlock()
+		f.log.mu.Lock()
+		f.unsynced = nil
+		f.log.mu.Unlock()
 	}
 	return err
 }
 
-// restore replaces the segment's file f with a copy whose unsynced bytes come from the write journal.
-func (l *Log) restore(u *unsynced, f vfs.File) error {
+// restore replaces the segment's file with a copy whose unsynced bytes come from the write journal.
+func (f *flusher) restore(u *unsynced, file vfs.File) error {
 	var blocks []writejournal.Block
 	var unread error
 	if u.seg.synced < u.seg.durable {
-		blocks, unread = l.store.writes.Blocks() // an error may concern a file that this log does not need
+		blocks, unread = f.log.store.writes.Blocks() // an error may concern a file that this log does not need
 	}
-	patched, err := withPatches(f, patchesOf(byRange(blocks)[l.rng], l.tag)[u.seg.base])
+	patched, err := withPatches(file, patchesOf(byRange(blocks)[f.log.rng], f.tag)[u.seg.base])
 	if err != nil {
 		return err
 	}
@@ -108,7 +108,7 @@ func (l *Log) restore(u *unsynced, f vfs.File) error {
 	} else if err != nil {
 		return errors.Join(err, unread)
 	}
-	return vfs.CopyAtomic(l.fs, u.seg.path, patched, u.seg.durable)
+	return vfs.CopyAtomic(f.log.fs, u.seg.path, patched, u.seg.durable)
 }
 
 // recycleLoop recycles the write journal when it asks for a new file and at regular times, until Close.
@@ -140,8 +140,8 @@ func (s *Store) syncTails() (failed error) {
 	tails := map[*Log]*unsynced{}
 	for _, l := range logs {
 		l.mu.Lock()
-		if l.unsynced != nil {
-			tails[l] = l.unsynced
+		if l.flusher.unsynced != nil {
+			tails[l] = l.flusher.unsynced
 		}
 		l.mu.Unlock()
 	}
@@ -149,11 +149,11 @@ func (s *Store) syncTails() (failed error) {
 		for _, l := range group {
 			l.mu.Lock()
 			tails[l].due = true
-			l.wakeFlusherLocked()
+			l.flusher.wakeLocked()
 			l.mu.Unlock()
 		}
 		for _, l := range group {
-			if err := l.waitSynced(tails[l]); err != nil {
+			if err := l.flusher.waitSynced(tails[l]); err != nil {
 				failed = err
 			}
 		}
@@ -162,10 +162,11 @@ func (s *Store) syncTails() (failed error) {
 }
 
 // waitSynced waits until the log no longer needs the write journal for the bytes of u.
-func (l *Log) waitSynced(u *unsynced) error {
+func (f *flusher) waitSynced(u *unsynced) error {
+	l := f.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for l.unsynced == u {
+	for f.unsynced == u {
 		if l.failure != nil && l.state == StateLost { // it is never reopened
 			return nil
 		}

@@ -86,7 +86,7 @@ func (w *world) randomBatch() batch.Batch {
 func (w *world) do() {
 	r, tw, l := w.pick()
 	if w.steps++; w.steps%6 == 0 { // a checkpoint is taken, and becomes due while later operations run
-		l.takeCheckpoint(true)
+		l.checkpoints.take(true)
 	} else if w.steps%6 == 3 {
 		w.step = "checkpoint"
 		ok(w.t, w.s.Tick())

@@ -35,7 +35,7 @@ func TestDecode_RoundTrip(t *testing.T) {
 func TestDecode_Refusals(t *testing.T) {
 	data := compute(t, makeSegment(0, 10, 20, 30), 0).Encode()
 	mend := func(b []byte) []byte {
-		binary.BigEndian.PutUint32(b[len(b)-4:], crc32.Checksum(b[:len(b)-4], castagnoli))
+		binary.BigEndian.PutUint32(b[len(b)-4:], crc32.Checksum(b[:len(b)-4], crc32.MakeTable(crc32.Castagnoli)))
 		return b
 	}
 	refused := func(name string, b []byte) {

@@ -32,7 +32,7 @@ func FuzzDecode(f *testing.F) {
 			body := data[:len(data)-trailerSize]
 			root := rootOf(body)
 			copy(data[len(body):], root[:])
-			binary.BigEndian.PutUint32(data[len(data)-4:], crc32.Checksum(data[:len(data)-4], castagnoli))
+			binary.BigEndian.PutUint32(data[len(data)-4:], crc32.Checksum(data[:len(data)-4], crc32.MakeTable(crc32.Castagnoli)))
 		}
 	})
 }

@@ -3,6 +3,7 @@
 package staging
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"maps"

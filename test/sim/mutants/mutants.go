@@ -81,7 +81,7 @@ var All = []Mutant{
 `},
 	}},
 	{"reuse offsets after a failed write", 100, []Edit{
-		{"storage/append.go", "	if c.epoch <= l.bannedEpoch {", "	if c.epoch < 0 {"},
+		{"storage/append.go", "	if e <= l.bannedEpoch {", "	if e < 0 {"},
 		{"cluster/replica/engine.go", "	if ld := s.leading.Load(); ld != nil {\n		s.giveUp(ld.epoch, err)",
 			"	if ld := s.leading.Load(); ld != nil && ld.epoch < 0 {\n		s.giveUp(ld.epoch, err)"},
 	}},
@@ -187,7 +187,7 @@ var InOrders = []Elsewhere{
 		"cluster/protocol/plan.go", "case lost != 0 && ready != 0:", "case lost != 0 && ready != 0 && p.Target == 0:",
 	}}},
 	{"close a tail without the fence", "cluster/replica", "TestSealTail_LeaseMovesBetweenAnyTwoSteps", []Edit{{
-		"storage/close_tail.go", "l.store.opt.Fence.Hold(l.rng, e, vtop.FenceLead, func() error {",
-		"func(unfenced func() error) error { return unfenced() }(func() error {",
+		"storage/close_tail.go", "l.underLease(e, vtop.FenceLead, func() error {",
+		"func(unfenced func() error) error { l.mu.Lock(); defer l.mu.Unlock(); return unfenced() }(func() error {",
 	}}},
 }
