@@ -54,7 +54,7 @@ func (job *flushJob) run() error {
 		return job.writeSegment(job.unsynced.seg, nil)
 	}
 	for len(chunks) > 0 || len(closing) > 0 {
-		seg := (*segment)(nil)
+		var seg *segment
 		if len(closing) > 0 {
 			seg = closing[0]
 		} else {

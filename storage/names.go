@@ -31,7 +31,10 @@ func (l *Log) checkNames() error {
 	if l.Err() != nil {
 		return nil
 	}
-	missing, err := l.missingName()
+	missing, err := l.missingIdentity()
+	if missing == "" && err == nil {
+		missing, err = l.missingSegment()
+	}
 	if err != nil {
 		return fmt.Errorf("range %s: %w: %w", l.rng, vtop.ErrStorage, err)
 	}
@@ -51,11 +54,8 @@ func (l *Log) markLost(why string) error {
 	return err
 }
 
-// missingName describes an essential file that is missing, or returns "". The caller holds opMu.
-func (l *Log) missingName() (why string, err error) {
-	if why, err = l.missingIdentity(); why != "" || err != nil {
-		return why, err
-	}
+// missingSegment describes an unsealed segment whose file is missing, or returns "". The caller holds opMu.
+func (l *Log) missingSegment() (why string, err error) {
 	l.mu.Lock()
 	segs := slices.DeleteFunc(slices.Clone(l.segs), func(s *segment) bool {
 		return s.state == SegmentSealed || s.durable == 0 // its file may not exist yet
@@ -102,18 +102,4 @@ func (l *Log) missingIdentity() (why string, err error) {
 	}
 	l.identity = info
 	return "", nil
-}
-
-// sameName checks that the segment's path still refers to the open file. If not, it marks the segment as a hole and
-// returns vtop.ErrDamaged.
-func (r *SealedReader) sameName() error {
-	l, s := r.log, r.plan.seg
-	why, err := l.store.files.missing(s)
-	if err != nil {
-		return fmt.Errorf("range %s: %w: look for segment %d: %w", l.rng, vtop.ErrStorage, s.base, err)
-	}
-	if why == "" {
-		return nil
-	}
-	return r.damaged(why)
 }

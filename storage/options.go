@@ -85,9 +85,6 @@ const (
 
 // withDefaults fills in the defaults and validates the options.
 func (o Options) withDefaults() (Options, error) {
-	if o.Fence == nil {
-		return o, errors.New("storage options: Fence is missing")
-	}
 	if o.Log == nil {
 		o.Log = hclog.NewNullLogger()
 	}

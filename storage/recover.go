@@ -389,22 +389,20 @@ func (r *recovery) closeTail(s *segment, f vfs.File, fileSize int64, bad *manife
 			whyEnded(bad))
 		return nil
 	}
-	if bad != nil {
-		clean, err := manifest.OnlyZeros(f, s.size, fileSize)
-		if err != nil {
-			return err
-		}
-		if !clean {
-			l.log.Warn("truncating a torn write that was never synced", "offset", s.end, "bytes", fileSize-s.size,
-				"valid_batches_after", countValidAfter(f, s.size, fileSize), "error", bad.Err)
-			r.suspect = s.end
-			if err := f.Truncate(s.size); err != nil {
-				return err
-			}
-			if err := f.Sync(); err != nil { // otherwise an old valid batch could reappear after the next write
-				return &syncError{err}
-			}
-		}
+	if bad == nil {
+		return nil
+	}
+	if clean, err := manifest.OnlyZeros(f, s.size, fileSize); clean || err != nil {
+		return err
+	}
+	l.log.Warn("truncating a torn write that was never synced", "offset", s.end, "bytes", fileSize-s.size,
+		"valid_batches_after", countValidAfter(f, s.size, fileSize), "error", bad.Err)
+	r.suspect = s.end
+	if err := f.Truncate(s.size); err != nil {
+		return err
+	}
+	if err := f.Sync(); err != nil { // otherwise an old valid batch could reappear after the next write
+		return &syncError{err}
 	}
 	return nil
 }

@@ -194,9 +194,6 @@ func (ld *leader) holds(l *Log) error {
 	ld.l.mu.Lock()
 	kept := ld.l.runs.between(base, end)
 	ld.l.mu.Unlock()
-	for len(kept) > 0 && kept[len(kept)-1].Start >= end {
-		kept = kept[:len(kept)-1]
-	}
 	wantRuns := bytesOf(kept)
 	if !bytes.Equal(runs, wantRuns) {
 		return fmt.Errorf("runs %s, want %s", runs, wantRuns)

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/manifest"
@@ -73,11 +74,5 @@ func (l *Log) has(base vtop.Offset, root [32]byte) (bool, error) {
 // Holes lists the damaged or missing segments, in order. A hole without any files may span several segments of the
 // catalogue.
 func (l *Log) Holes() []SegmentInfo {
-	var out []SegmentInfo
-	for _, s := range l.Segments() {
-		if s.Hole != "" {
-			out = append(out, s)
-		}
-	}
-	return out
+	return slices.DeleteFunc(l.Segments(), func(s SegmentInfo) bool { return s.Hole == "" })
 }

@@ -48,22 +48,25 @@ func (l *Log) open(trust trust) {
 	if lost == "" && known.Lost {
 		lost = "it was marked as lost before the restart"
 	}
-	if lost != "" {
-		l.openLost(meta.base, lost)
-		return
-	}
 	var r *recovery
-	if err == nil {
+	if lost == "" && err == nil {
 		r, err = l.recover(meta, max(known.Mark, meta.base), trust)
-	}
-	if err != nil {
-		l.openFailed(meta.base, err)
-		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.applyRecoveryLocked(r); l.state != StateHealthy {
-		l.log.Error("the replica is not healthy", "state", l.state, "reason", l.reason)
+	switch {
+	case lost != "": // its segments are not read
+		l.applyRecoveryLocked(&recovery{end: meta.base, lost: lost, suspect: -1})
+		l.log.Error("the replica is lost", "reason", lost)
+	case err != nil: // a disk error; Reopen tries again
+		l.applyRecoveryLocked(&recovery{end: max(meta.base, l.marked), suspect: -1})
+		l.failLocked(fmt.Errorf("recovery: %w", err))
+		l.unrecovered = true
+		l.logFailure(l.durable, err) // no append can wait for mu, because the log is not published yet
+	default:
+		if l.applyRecoveryLocked(r); l.state != StateHealthy {
+			l.log.Error("the replica is not healthy", "state", l.state, "reason", l.reason)
+		}
 	}
 }
 
@@ -81,25 +84,6 @@ func (s *Store) newestReplicaID(r vtop.Range) (id vtop.ReplicaID) {
 func isIOError(err error) bool {
 	_, fromDisk := errors.AsType[*fs.PathError](err)
 	return fromDisk && !errors.Is(err, fs.ErrNotExist)
-}
-
-// openLost opens a replica as lost, without reading its segments.
-func (l *Log) openLost(base vtop.Offset, reason string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.applyRecoveryLocked(&recovery{log: l, end: base, lost: reason, suspect: -1})
-	l.log.Error("the replica is lost", "reason", reason)
-}
-
-// openFailed opens a replica as failed after a disk error during recovery. Reopen tries again.
-func (l *Log) openFailed(base vtop.Offset, err error) {
-	l.mu.Lock()
-	l.applyRecoveryLocked(&recovery{log: l, end: max(base, l.marked), suspect: -1})
-	l.failLocked(fmt.Errorf("recovery: %w", err))
-	l.unrecovered = true
-	durable := l.durable
-	l.mu.Unlock()
-	l.logFailure(durable, err)
 }
 
 // Delete permanently removes the replica of a range, if it exists. The caller must ensure that the range's tombstone

@@ -194,8 +194,11 @@ func (c *scrubber) compare(v *Verdict, known bool) error {
 		return err
 	}
 	defer r.Close()
-	if err := r.sameName(); err != nil { // an open file stays readable after it is deleted
-		return err
+	switch why, err := c.log.store.files.missing(r.plan.seg); { // an open file stays readable after it is deleted
+	case err != nil:
+		return fmt.Errorf("range %s: %w: look for segment %d: %w", c.log.rng, vtop.ErrStorage, v.Segment.Base, err)
+	case why != "":
+		return r.damaged(why)
 	}
 	m, err := r.readManifest() // read it from disk; the cached manifest may be old
 	if err != nil {

@@ -96,6 +96,9 @@ type Store struct {
 // cannot be written, or the identity is damaged (ErrBadDirectory). A damaged replica is opened as StateLost and does
 // not affect the others (E7). See Options.OpenLazily for a start that does not wait for the replicas.
 func Open(fsys vfs.FS, dir string, opt Options) (*Store, error) {
+	if opt.Fence == nil {
+		return nil, errors.New("storage options: Fence is missing")
+	}
 	opt, err := opt.withDefaults()
 	if err != nil {
 		return nil, err

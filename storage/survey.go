@@ -42,7 +42,7 @@ func TakeSurvey(fsys vfs.FS, dir string, log hclog.Logger) (_ *Survey, err error
 			err = errors.Join(fmt.Errorf("read data directory %s: %w", dir, err), lock.Close())
 		}
 	}()
-	opt, err := Options{Fence: noFence{}, Log: log}.withDefaults()
+	opt, err := Options{Log: log}.withDefaults()
 	if err != nil {
 		return nil, err
 	}
@@ -106,14 +106,6 @@ func (s *Store) surveyReplicas() ([]SurveyedReplica, error) {
 		out[i] = SurveyedReplica{l.Info(), l.Runs()}
 	})
 	return out, nil
-}
-
-// noFence rejects every change to a log.
-type noFence struct{}
-
-// Hold implements Fence.
-func (noFence) Hold(r vtop.Range, e vtop.Epoch, _ vtop.FenceMode, _ func() error) error {
-	return &vtop.FencedError{Range: r, Claimed: e, Reason: "the directory is open for reading only"}
 }
 
 // readOnly is a file system that silently discards writes. This works because recovery never reads back its own

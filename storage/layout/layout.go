@@ -31,9 +31,9 @@ const (
 const (
 	ReplicaFile    = "replica"
 	CheckpointFile = "checkpoint"
-	Log            = ".log"
+	Log            = manifest.LogSuffix
 	Index          = ".index"
-	Manifest       = ".manifest"
+	Manifest       = manifest.ManifestSuffix
 	Producers      = ".producers"
 	Hole           = ".hole"
 )
