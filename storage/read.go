@@ -214,7 +214,7 @@ func (p *readPlan) readFile(buf []byte) (batches []byte, next vtop.Offset, pos i
 		} else if err != nil {
 			return nil, 0, 0, p.failed(err)
 		}
-		w := batchWalk{plan: p, data: buf, at: p.at, maxBatch: store.opt.MaxBatchBytes}
+		w := batchWalk{readSpec: p.readSpec, runs: p.runs, data: buf, at: p.at, maxBatch: store.opt.MaxBatchBytes}
 		if p.seg.generation > 0 {
 			w.maxBatch = manifest.MaxBatch // compressing a batch again can enlarge it
 		}
@@ -235,7 +235,8 @@ func (p *readPlan) readFile(buf []byte) (batches []byte, next vtop.Offset, pos i
 
 // batchWalk iterates over the batches read from a file, verifies them, and selects the ones to return.
 type batchWalk struct {
-	plan     *readPlan
+	readSpec
+	runs     epochRuns
 	data     []byte
 	maxBatch int
 	// at is the offset expected next.
@@ -247,9 +248,8 @@ type batchWalk struct {
 }
 
 func (w *batchWalk) run() error {
-	p := w.plan
 	found := false
-	w.next = p.from
+	w.next = w.from
 	for pos := 0; pos < len(w.data); {
 		b, _, err := batch.Parse(w.data[pos:], w.maxBatch)
 		if errors.Is(err, batch.ErrTruncated) {
@@ -264,11 +264,11 @@ func (w *batchWalk) run() error {
 		if b.BaseOffset() != w.at || b.LastOffset() < w.at {
 			return fmt.Errorf("offset %d is followed by a batch of %d to %d", w.at-1, b.BaseOffset(), b.LastOffset())
 		}
-		if b.LastOffset() >= p.limit || found && pos+len(b)-w.begin > p.maxBytes {
+		if b.LastOffset() >= w.limit || found && pos+len(b)-w.begin > w.maxBytes {
 			return nil
 		}
-		if b.LastOffset() >= p.from {
-			if err := cmp.Or(b.CheckStored(), verifyEpoch(b, p.runs)); err != nil {
+		if b.LastOffset() >= w.from {
+			if err := cmp.Or(b.CheckStored(), verifyEpoch(b, w.runs)); err != nil {
 				return err
 			}
 			if !found {
