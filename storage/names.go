@@ -31,7 +31,10 @@ func (l *Log) checkNames() error {
 	if l.Err() != nil {
 		return nil
 	}
-	missing, err := l.missingName()
+	missing, err := l.missingIdentity()
+	if missing == "" && err == nil {
+		missing, err = l.missingSegment()
+	}
 	if err != nil {
 		return fmt.Errorf("range %s: %w: %w", l.rng, vtop.ErrStorage, err)
 	}
@@ -45,24 +48,21 @@ func (l *Log) checkNames() error {
 func (l *Log) markLost(why string) error {
 	l.mu.Lock()
 	l.loseLocked(why)
-	tail, err := l.tailLocked().name(), l.usableLocked()
+	tail, err := l.segs.tail().name(), l.usableLocked()
 	l.mu.Unlock()
 	l.recordDamage(tail, false, why)
 	return err
 }
 
-// missingName describes an essential file that is missing, or returns "". The caller holds opMu.
-func (l *Log) missingName() (why string, err error) {
-	if why, err = l.missingIdentity(); why != "" || err != nil {
-		return why, err
-	}
+// missingSegment describes an unsealed segment whose file is missing, or returns "". The caller holds opMu.
+func (l *Log) missingSegment() (why string, err error) {
 	l.mu.Lock()
 	segs := slices.DeleteFunc(slices.Clone(l.segs), func(s *segment) bool {
 		return s.state == SegmentSealed || s.durable == 0 // its file may not exist yet
 	})
 	l.mu.Unlock()
 	for _, s := range segs {
-		why, err := l.missingFile(s)
+		why, err := l.store.files.missing(s)
 		if err != nil {
 			return "", err
 		}
@@ -102,48 +102,4 @@ func (l *Log) missingIdentity() (why string, err error) {
 	}
 	l.identity = info
 	return "", nil
-}
-
-// missingFile describes a segment file that was removed or replaced. It returns "" if the file is in place.
-func (l *Log) missingFile(s *segment) (why string, err error) {
-	same := true
-	if h := l.store.files.borrow(s); h != nil {
-		same, err = l.fs.SameFile(s.path, h.file)
-		l.store.files.release(h)
-	} else {
-		_, err = l.fs.Stat(s.path)
-	}
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return "its file is missing", nil
-	case err != nil:
-		return "", err
-	case !same:
-		return "its file was replaced by another file", nil
-	}
-	return "", nil
-}
-
-// sameName checks that the segment's path still refers to the open file. If not, it marks the segment as a hole and
-// returns vtop.ErrDamaged.
-func (r *SealedReader) sameName() error {
-	l, s := r.log, r.plan.seg
-	why, err := l.missingFile(s)
-	if err != nil {
-		return fmt.Errorf("range %s: %w: look for segment %d: %w", l.rng, vtop.ErrStorage, s.base, err)
-	}
-	if why == "" {
-		return nil
-	}
-	return r.damaged(why)
-}
-
-// borrow returns a segment's file if it is already open, or nil. The caller must release it.
-func (c *fileCache) borrow(s *segment) *handle {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if s.handle != nil {
-		c.useLocked(s.handle)
-	}
-	return s.handle
 }
