@@ -20,6 +20,24 @@ func Sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
+// Ticks yields once per interval until ctx ends. Like a time.Ticker, it skips ticks while the loop is busy.
+func Ticks(ctx context.Context, interval time.Duration) func(yield func() bool) {
+	return func(yield func() bool) {
+		tick := time.NewTicker(interval)
+		defer tick.Stop()
+		for {
+			select {
+			case <-tick.C:
+				if !yield() {
+					return
+				}
+			case <-ctx.Done():
+				return
+			}
+		}
+	}
+}
+
 // Pause is how long to wait before the next attempt after n earlier failures in a row: shortest after none, twice as
 // long after each, and at most longest. It is shortened at random by up to a half, so that many callers do not come
 // back at the same moment.
@@ -50,6 +68,23 @@ func (b *Backoff) Reset() { b.failures = 0 }
 // Sleep waits for the next pause. It returns the cause of ctx if that ends first.
 func (b *Backoff) Sleep(ctx context.Context) error { return Sleep(ctx, b.Next()) }
 
+// Retry is a backoff for callers that don't sleep, but check whether the next attempt is due. The zero value is due.
+type Retry struct {
+	// Failures counts the failed attempts in a row.
+	Failures int
+	due      time.Time
+}
+
+// Failed counts a failed attempt, and returns the pause before the next one: see Pause.
+func (r *Retry) Failed(shortest, longest time.Duration) time.Duration {
+	pause := Pause(r.Failures, shortest, longest)
+	r.Failures, r.due = r.Failures+1, time.Now().Add(pause)
+	return pause
+}
+
+// Left returns the time until the next attempt, or 0 if it is due.
+func (r *Retry) Left() time.Duration { return max(time.Until(r.due), 0) }
+
 // Signal wakes one goroutine that receives from it. Signals that are sent before it receives count as one, so the
 // receiver looks at everything that may have changed.
 type Signal chan struct{}
@@ -63,4 +98,21 @@ func (s Signal) Send() {
 	case s <- struct{}{}:
 	default:
 	}
+}
+
+// Wait waits for the signal. It returns false if ctx ends first.
+func (s Signal) Wait(ctx context.Context) bool {
+	select {
+	case <-s:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// WaitAtMost is like Wait, but also returns false after d.
+func (s Signal) WaitAtMost(ctx context.Context, d time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, d)
+	defer cancel()
+	return s.Wait(ctx)
 }

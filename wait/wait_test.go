@@ -56,3 +56,46 @@ func TestSignal_SentTwiceIsReceivedOnce(t *testing.T) {
 	default:
 	}
 }
+
+func TestSignal_WaitAtMost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, began := NewSignal(), time.Now()
+		if s.WaitAtMost(t.Context(), time.Minute) || time.Since(began) != time.Minute {
+			t.Errorf("without a signal, the wait ended after %s", time.Since(began))
+		}
+		s.Send()
+		if !s.WaitAtMost(t.Context(), time.Minute) {
+			t.Error("the signal was not received")
+		}
+	})
+}
+
+func TestTicks_EndWithTheContext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 3500*time.Millisecond)
+		defer cancel()
+		n := 0
+		for range Ticks(ctx, time.Second) {
+			n++
+		}
+		if n != 3 {
+			t.Errorf("%d ticks in 3.5 s, want 3", n)
+		}
+	})
+}
+
+func TestRetry_IsDueAfterThePause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var r Retry
+		for range 3 {
+			if r.Left() != 0 {
+				t.Fatalf("%s left after %d failures, want 0", r.Left(), r.Failures)
+			}
+			pause := r.Failed(time.Second, time.Minute)
+			if r.Left() != pause || pause < time.Second<<(r.Failures-1)/2 {
+				t.Fatalf("pause %s and %s left after %d failures", pause, r.Left(), r.Failures)
+			}
+			time.Sleep(pause)
+		}
+	})
+}
