@@ -45,24 +45,13 @@ type Budget struct {
 	sawPressure        bool
 	stepped, cut, seen time.Time
 	// flow is the last measured throughput in bytes per second.
-	flow     float64
-	observed int
+	flow float64
 }
 
 // New returns a budget at its initial rate.
 func New() *Budget {
 	now := time.Now()
-	return &Budget{Throttle: NewThrottle(rateFirst), stepped: now, cut: now.Add(-cutTime), seen: now, flow: rateFirst,
-		observed: -1}
-}
-
-// Reset returns the budget to its initial state.
-func (b *Budget) Reset() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	now := time.Now()
-	b.sawPressure, b.stepped, b.cut, b.seen, b.flow, b.observed = false, now, now.Add(-cutTime), now, rateFirst, -1
-	b.setRate(rateFirst)
+	return &Budget{Throttle: NewThrottle(rateFirst), stepped: now, cut: now.Add(-cutTime), seen: now, flow: rateFirst}
 }
 
 // Observe adapts the rate to the node's pressure. A negative pressure means unknown.
@@ -70,7 +59,6 @@ func (b *Budget) Observe(pressure int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()
-	b.observed = pressure
 	switch {
 	case pressure >= pressureHigh && now.Sub(b.cut) >= cutTime:
 		b.measureLocked(now)
@@ -121,11 +109,4 @@ func (b *Budget) measureLocked(now time.Time) (held bool) {
 	}
 	b.seen = now
 	return held
-}
-
-// Pressure returns the last observed pressure.
-func (b *Budget) Pressure() int {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.observed
 }

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -28,29 +29,19 @@ type Config struct {
 	// Follows returns the replica engine's view of a follower on this node.
 	Follows func(r vtop.Range) Following
 	// Wake makes the replica engine check a range again, because its replica was adopted or its directory may now be
-	// created. It must not block. Optional.
+	// created. It must not block.
 	Wake func(r vtop.Range)
-	// Alive reports whether another node appears to be running. Only such nodes are used as sources. Default: always
-	// true.
+	// Alive reports whether another node appears to be running. Only such nodes are used as sources.
 	Alive func(vtop.NodeName) bool
 	// Pressure returns this node's client load, from 0 (idle) to 100, or a negative value if unknown. It is called ten
-	// times per second during transfers. Default: idle.
+	// times per second during transfers.
 	Pressure func() int
-	// Now is the wall clock, for displayed times. Default time.Now.
-	Now func() time.Time
-	Log hclog.Logger
+	Log      hclog.Logger
 
-	// Receiving is how many jobs may receive segments at the same time. Other jobs wait. Default 2.
-	Receiving int
-	// Following limits the unfinished jobs that have adopted their replica. At the limit, no new job begins. Default
-	// 16.
-	Following int
 	// Chunks limits the memory of all transfers, in buffers of storage/manifest.ChunkSize bytes. Default 16.
 	Chunks int
 	// PerSource is how many concurrent requests one job sends to one source. Default 3.
 	PerSource int
-	// OpenSegments limits the partly received segments of one job. Each keeps its manifest in memory. Default 4.
-	OpenSegments int
 	// Patience is how long a job may make no progress in this process. It then fails with the reason for its last wait.
 	// After adoption, time does not count while most voters of the range are lost. Default 24 h.
 	Patience time.Duration
@@ -66,41 +57,28 @@ type Following struct {
 
 func (c Config) withDefaults() (Config, error) {
 	if c.Self == "" || c.Incarnation == 0 || c.Machine == nil || c.Store == nil || c.Peers == nil || c.Propose == nil ||
-		c.CaughtUp == nil || c.Follows == nil {
-		return c, errors.New("repair runner: Self, Incarnation, Machine, Store, Peers, Propose, CaughtUp and Follows " +
-			"must be set")
+		c.CaughtUp == nil || c.Follows == nil || c.Wake == nil || c.Alive == nil || c.Pressure == nil || c.Log == nil {
+		return c, errors.New("repair runner: Self, Incarnation, Machine, Store, Peers, Propose, CaughtUp, Follows, " +
+			"Wake, Alive, Pressure and Log must be set")
 	}
-	if c.Wake == nil {
-		c.Wake = func(vtop.Range) {}
+	if c.Chunks < 0 || c.PerSource < 0 {
+		return c, errors.New("repair runner: Chunks and PerSource must not be negative")
 	}
-	if c.Alive == nil {
-		c.Alive = func(vtop.NodeName) bool { return true }
-	}
-	if c.Pressure == nil {
-		c.Pressure = func() int { return 0 }
-	}
-	if c.Now == nil {
-		c.Now = time.Now
-	}
-	if c.Log == nil {
-		c.Log = hclog.NewNullLogger()
-	}
-	for _, n := range []struct {
-		field *int
-		value int
-	}{{&c.Receiving, 2}, {&c.Following, 16}, {&c.Chunks, 16}, {&c.PerSource, 3}, {&c.OpenSegments, 4}} {
-		if *n.field < 0 {
-			return c, errors.New("repair runner: Receiving, Following, Chunks, PerSource and OpenSegments must not be negative")
-		}
-		if *n.field == 0 {
-			*n.field = n.value
-		}
-	}
-	if c.Patience == 0 {
-		c.Patience = 24 * time.Hour
-	}
+	c.Chunks = cmp.Or(c.Chunks, 16)
+	c.PerSource = cmp.Or(c.PerSource, 3)
+	c.Patience = cmp.Or(c.Patience, 24*time.Hour)
 	return c, nil
 }
+
+// The limits of one node (I13).
+const (
+	// maxReceiving is how many jobs may receive segments at the same time. Other jobs wait.
+	maxReceiving = 2
+	// maxFollowing limits the unfinished jobs that have adopted their replica. At the limit, no new job begins.
+	maxFollowing = 16
+	// maxOpenSegments limits the partly received segments of one job. Each keeps its manifest in memory.
+	maxOpenSegments = 4
+)
 
 // Timeouts of single calls. Every call is retried, so they only determine how soon a wait becomes visible.
 const (

@@ -10,6 +10,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/transport"
+	"github.com/vtop-log/vtop/wait"
 )
 
 // item is one piece of work: the manifest of a segment (chunk -1), or a chunk of it.
@@ -40,7 +41,7 @@ func (x *transfer) ready(ctx context.Context, src *source) bool {
 	for {
 		x.mu.Lock()
 		_, ok := x.findLocked(src)
-		pause := time.Until(src.until)
+		pause := src.retry.Left()
 		changed := x.changed
 		x.mu.Unlock()
 		if ok && pause <= 0 {
@@ -49,15 +50,12 @@ func (x *transfer) ready(ctx context.Context, src *source) bool {
 		if pause <= 0 {
 			pause = stealAfter // by then, another source may be late with a chunk
 		}
-		timer := time.NewTimer(pause)
 		select {
 		case <-changed:
-		case <-timer.C:
+		case <-time.After(pause):
 		case <-ctx.Done():
-			timer.Stop()
 			return false
 		}
-		timer.Stop()
 	}
 }
 
@@ -70,7 +68,7 @@ func (x *transfer) take(ctx context.Context, src *source) error {
 	if err := src.budget.Take(ctx, chunkSize); err != nil {
 		return err
 	}
-	if err := x.r.own.Take(ctx, chunkSize); err != nil {
+	if err := x.own.Take(ctx, chunkSize); err != nil {
 		src.budget.GiveBack(chunkSize)
 		return err
 	}
@@ -83,7 +81,7 @@ func (x *transfer) giveBack(src *source, n int) {
 		return
 	}
 	src.budget.GiveBack(n)
-	x.r.own.GiveBack(n)
+	x.own.GiveBack(n)
 }
 
 // next takes the next item for a source.
@@ -127,7 +125,7 @@ func (x *transfer) findLocked(src *source) (item, bool) {
 			open++
 		}
 	}
-	if open < x.r.cfg.OpenSegments {
+	if open < maxOpenSegments {
 		for _, in := range x.needed {
 			if in.state == isPending && in.refused[src.node] == "" {
 				return item{in, nil, -1}, true
@@ -160,7 +158,7 @@ func (x *transfer) do(ctx context.Context, src *source, it item) (used int) {
 	}
 	x.mu.Lock()
 	if err == nil {
-		src.failures, src.until = 0, time.Time{}
+		src.retry = wait.Retry{}
 	}
 	x.putLocked(src, it)
 	finish := it.in.state == isOpen && it.in.left == 0
@@ -236,8 +234,10 @@ func (x *transfer) open(ctx context.Context, src *source, in *incoming) (used in
 	if err == nil {
 		missing, err = x.area.Missing(in.Base)
 	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
 	if err != nil {
-		x.disk(err)
+		x.haltLocked(x.t.diskFailed(err))
 		return used, nil
 	}
 	bytes := int64(0)
@@ -245,8 +245,6 @@ func (x *transfer) open(ctx context.Context, src *source, in *incoming) (used in
 		_, n := m.ChunkRange(i)
 		bytes += int64(n)
 	}
-	x.mu.Lock()
-	defer x.mu.Unlock()
 	in.m, in.missing, in.left, in.state = m, missing, len(missing), isOpen
 	x.left -= in.Bytes - bytes
 	x.done += in.Bytes - bytes
@@ -277,10 +275,9 @@ func (x *transfer) fetch(ctx context.Context, src *source, it item) (used int, e
 	case in.inFlight[chunk] == nil:
 		return n, nil // another source was faster, and the segment may be finished
 	case err != nil:
-		x.haltLocked(halt{kind: haltWait, why: x.t.diskFailed(err).why})
+		x.haltLocked(x.t.diskFailed(err))
 		return n, nil
 	}
-	x.r.count(func(c *Counts) { c.Chunks++; c.Bytes += int64(n) })
 	delete(in.inFlight, chunk)
 	in.left--
 	x.left -= int64(n)
@@ -326,12 +323,5 @@ func (x *transfer) finish(in *incoming) {
 	in.state, in.m = isPending, nil
 	x.left += in.Bytes
 	x.done = max(x.done-in.Bytes, 0)
-	x.haltLocked(halt{kind: haltWait, why: x.t.diskFailed(err).why})
-}
-
-// disk stops the transfer because of an error of this node's disk.
-func (x *transfer) disk(err error) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.haltLocked(halt{kind: haltWait, why: x.t.diskFailed(err).why})
+	x.haltLocked(x.t.diskFailed(err))
 }

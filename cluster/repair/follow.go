@@ -1,10 +1,10 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -56,9 +56,7 @@ func (t *task) replica(s jobState) (*storage.Log, decision, bool) {
 	switch {
 	case log == nil || log.ReplicaID() != s.job.Replica:
 		t.r.cfg.Wake(t.rng)
-		return nil, decision{why: fmt.Sprintf("the directory of replica %d does not exist yet", s.job.Replica),
-				pause: followPause},
-			false
+		return nil, retryAfter(followPause, "the directory of replica %d does not exist yet", s.job.Replica), false
 	case log.Err() != nil:
 		return nil, waiting("replica %d on this node: %v", s.job.Replica, log.Err()), false
 	}
@@ -111,10 +109,10 @@ func (t *task) whyNotVoter(s jobState, rep fsm.Replica) string {
 	if !rep.CanVote() {
 		for _, v := range s.rg.Voters() {
 			if v.Lost != "" {
-				return orElse(noLeader, fmt.Sprintf("the lost voter %d on node %q must be removed first", v.ID, v.Node))
+				return cmp.Or(noLeader, fmt.Sprintf("the lost voter %d on node %q must be removed first", v.ID, v.Node))
 			}
 		}
-		return orElse(noLeader, fmt.Sprintf("the leader %q has not made replica %d a voter yet", s.rg.Lease.Holder,
+		return cmp.Or(noLeader, fmt.Sprintf("the leader %q has not made replica %d a voter yet", s.rg.Lease.Holder,
 			rep.ID))
 	}
 	if s.job.Replace == "" || s.job.Holes {
@@ -122,18 +120,11 @@ func (t *task) whyNotVoter(s jobState, rep fsm.Replica) string {
 	}
 	for _, v := range s.rg.Voters() {
 		if v.Node == s.job.Replace && !slices.Contains(s.rg.Target, v.Node) {
-			return orElse(noLeader, fmt.Sprintf("the replaced replica %d on node %q is still a voter", v.ID,
+			return cmp.Or(noLeader, fmt.Sprintf("the replaced replica %d on node %q is still a voter", v.ID,
 				v.Node))
 		}
 	}
 	return ""
-}
-
-func orElse(a, b string) string {
-	if a != "" {
-		return a
-	}
-	return b
 }
 
 // readBack ends the job with the position of the log on this node's disk.
@@ -158,18 +149,16 @@ func (t *task) readBack(s jobState, log *storage.Log) decision {
 	}
 	if gap > 0 {
 		t.p.Gap = gap
-		return decision{step: fsm.RepairDone, outcome: fsm.OutcomeGap, cause: orElse(cause, "offsets are missing")}
+		return decision{step: fsm.RepairDone, outcome: fsm.OutcomeGap, cause: cmp.Or(cause, "offsets are missing")}
 	}
 	t.p.Cause = ""
 	return decision{step: fsm.RepairDone, outcome: fsm.OutcomeHealthy}
 }
 
-func joined(parts ...string) string {
-	var out []string
-	for _, p := range parts {
-		if p != "" {
-			out = append(out, p)
-		}
+// joined adds a cause to the earlier ones, if there are any.
+func joined(earlier, cause string) string {
+	if earlier == "" {
+		return cause
 	}
-	return strings.Join(out, "; ")
+	return earlier + "; " + cause
 }

@@ -34,14 +34,10 @@ func (t *task) fillHoles(ctx context.Context, s jobState) decision {
 		return t.failIfStalled(t.diskFailed(err))
 	}
 	t.p.Segments, t.p.SealedEnd = int32(len(needed)), needed[len(needed)-1].End
-	switch h := t.transfer(ctx, s, area, needed, vtop.NoEpoch); h.kind {
-	case haltComplete:
-		return t.failIfStalled(t.replaceAll(needed, area))
-	case haltFailed:
-		return fail(fsm.OutcomeFailed, "%s", h.why)
-	default:
-		return t.failIfStalled(decision{why: h.why, pause: h.pause})
+	if next, ok := t.transfer(ctx, s, area, needed, vtop.NoEpoch); !ok {
+		return t.failIfStalled(next)
 	}
+	return t.failIfStalled(t.replaceAll(needed, area))
 }
 
 // replaceAll replaces the damaged segments with the staged ones. The next run of the step checks for remaining holes.

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/budget"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/staging"
@@ -45,27 +47,22 @@ func (t *task) receive(ctx context.Context, s jobState) (next decision, ok bool)
 	} else if err != nil {
 		return t.diskFailed(err), false
 	}
-	if err := t.takeLocal(ctx, s, area); err != nil {
+	own, end := t.r.useOwnBudget()
+	defer end()
+	if err := t.takeLocal(ctx, s, area, own); err != nil {
 		return t.diskFailed(err), false
 	}
-	h := t.transfer(ctx, s, area, t.list.Segments, t.list.Epoch)
-	switch h.kind {
-	case haltComplete:
+	if next, ok = t.transfer(ctx, s, area, t.list.Segments, t.list.Epoch); ok {
 		t.p.CopiedTo = t.list.SealedEnd
-		return decision{}, true
-	case haltFailed:
-		return fail(fsm.OutcomeFailed, "%s", h.why), false
 	}
-	return decision{why: h.why, pause: h.pause}, false
+	return next, ok
 }
 
 // listReplaced reports whether compaction has replaced a listed segment that is not staged yet.
 func (t *task) listReplaced(st *fsm.State) bool {
-	return slices.ContainsFunc(t.list.Segments, func(seg transport.SealedSegment) bool {
+	return slices.ContainsFunc(t.unstaged(t.list.Segments), func(seg transport.SealedSegment) bool {
 		now, ok := st.SegmentAt(t.rng, seg.Base)
-		return ok && now.Root != seg.Root && !slices.ContainsFunc(t.staged(), func(have staging.Segment) bool {
-			return have.Complete && have.Root == seg.Root
-		})
+		return ok && now.Root != seg.Root
 	})
 }
 
@@ -83,28 +80,24 @@ func (t *task) diskFailed(err error) decision {
 
 // takeLocal reuses the listed segments that are intact on this disk, in the lost replica's directory or in one that was
 // set aside. It runs once per task.
-func (t *task) takeLocal(ctx context.Context, s jobState, area *staging.Area) error {
+func (t *task) takeLocal(ctx context.Context, s jobState, area *staging.Area, own *budget.Budget) error {
 	if t.tookLocal {
 		return nil
 	}
-	complete := t.stagedComplete()
+	missing := t.unstaged(t.list.Segments)
 	taken, reportedAt := 0, time.Now()
-	for i, seg := range t.list.Segments {
-		if complete(seg.Base) {
-			continue
-		}
+	for i, seg := range missing {
 		if time.Since(reportedAt) > reportPause {
 			reportedAt = time.Now()
-			t.p.Waiting = fmt.Sprintf("looking for intact segments on this node's disk: %d of %d checked", i,
-				len(t.list.Segments))
+			t.p.Waiting = fmt.Sprintf("looking for intact segments on this node's disk: %d of %d checked",
+				len(t.list.Segments)-len(missing)+i, len(t.list.Segments))
 			t.r.report.record(s.job, t.p)
 		}
-		rate := t.r.own.Rate()
+		rate := own.Rate()
 		if t.limit != nil {
 			rate = t.limit.Rate()
 		}
-		got, err := area.TakeLocal(ctx, int64(rate),
-			[]staging.Ref{{Base: seg.Base, End: seg.End, Bytes: seg.Bytes, Root: seg.Root}})
+		got, err := area.TakeLocal(ctx, int64(rate), []staging.Ref{refOf(seg)})
 		if err != nil {
 			return err
 		}
@@ -112,7 +105,7 @@ func (t *task) takeLocal(ctx context.Context, s jobState, area *staging.Area) er
 			taken++
 			t.p.BytesTotal = max(t.p.BytesTotal-seg.Bytes, 0) // no need to copy it
 		}
-		t.r.own.Observe(t.r.cfg.Pressure())
+		own.Observe(t.r.cfg.Pressure())
 	}
 	t.tookLocal, t.p.Waiting = true, ""
 	if taken > 0 {
@@ -130,13 +123,17 @@ func (t *task) staged() []staging.Segment {
 	return area.Segments()
 }
 
-// stagedComplete returns a function that reports whether a segment was completely staged at the time of this call.
-func (t *task) stagedComplete() func(base vtop.Offset) bool {
-	complete := map[vtop.Offset]bool{}
+// unstaged returns those of the segments that are not completely staged.
+func (t *task) unstaged(segments []transport.SealedSegment) []transport.SealedSegment {
+	complete := map[vtop.Offset][32]byte{}
 	for _, seg := range t.staged() {
-		complete[seg.Base] = seg.Complete
+		if seg.Complete {
+			complete[seg.Base] = seg.Root
+		}
 	}
-	return func(base vtop.Offset) bool { return complete[base] }
+	return slices.DeleteFunc(slices.Clone(segments), func(seg transport.SealedSegment) bool {
+		return complete[seg.Base] == seg.Root
+	})
 }
 
 // adopting atomically turns the staged segments into the log of a new replica (I11).
@@ -153,7 +150,7 @@ func (t *task) adopting(ctx context.Context, s jobState) decision {
 	if !ok {
 		_, why := t.leader(s)
 		return t.failIfStalled(waiting("%s",
-			orElse(why, fmt.Sprintf("the leader %q has not added the replica yet", s.rg.Lease.Holder))))
+			cmp.Or(why, fmt.Sprintf("the leader %q has not added the replica yet", s.rg.Lease.Holder))))
 	}
 	if len(t.list.Segments) == 0 {
 		// The range has no sealed segments. The engine creates an empty directory, and the leader replicates all
@@ -178,11 +175,15 @@ func (t *task) adoption(s jobState) storage.Adoption {
 		LogStart: min(max(s.rg.LogStart, t.list.Segments[0].Base), t.list.SealedEnd),
 	}
 	for _, seg := range t.list.Segments {
-		a.Segments = append(a.Segments, staging.Ref{Base: seg.Base, End: seg.End, Bytes: seg.Bytes, Root: seg.Root})
+		a.Segments = append(a.Segments, refOf(seg))
 	}
 	if old := t.r.cfg.Store.Get(t.rng); old != nil {
 		// The old directory can be replaced: the metadata no longer lists its replica, or marks it as lost.
 		a.Replaces = old.ReplicaID()
 	}
 	return a
+}
+
+func refOf(seg transport.SealedSegment) staging.Ref {
+	return staging.Ref{Base: seg.Base, End: seg.End, Bytes: seg.Bytes, Root: seg.Root}
 }

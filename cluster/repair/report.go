@@ -20,11 +20,10 @@ const (
 	maxIdlePause = time.Minute
 )
 
-// reporter sends the progress of all jobs to the state machine in one command, about once per second and at each change
-// of step.
+// reporter sends the progress of all jobs to the state machine in one command, about once per second. A change of step
+// is a command of its own.
 type reporter struct {
-	r   *Runner
-	now wait.Signal // a change of step is waiting
+	r *Runner
 
 	mu      sync.Mutex
 	entries map[fsm.RepairID]*entry
@@ -35,8 +34,6 @@ type entry struct {
 	update fsm.RepairUpdate
 	// reported is the progress that the state machine has, as far as this node knows.
 	reported fsm.RepairProgress
-	// done receives the result of a change of step. It is nil if no change is in progress.
-	done chan error
 	// idleReports counts the reports since the job last made progress. due is the earliest time for the next such
 	// report.
 	idleReports int
@@ -56,186 +53,127 @@ func moved(a, b fsm.RepairProgress) bool {
 var errJobChanged = errors.New("the repair job has changed")
 
 func newReporter(r *Runner) *reporter {
-	return &reporter{r: r, now: wait.NewSignal(), entries: map[fsm.RepairID]*entry{}}
+	return &reporter{r: r, entries: map[fsm.RepairID]*entry{}}
 }
 
 // record stores the progress of a job for the next report.
 func (p *reporter) record(job *fsm.RepairJob, progress fsm.RepairProgress) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	e := p.entryLocked(job)
-	if e.done == nil {
-		e.update = fsm.RepairUpdate{ID: job.ID, StepVersion: job.StepVersion, Step: job.Step, Progress: progress}
-	}
-}
-
-func (p *reporter) entryLocked(job *fsm.RepairJob) *entry {
 	e := p.entries[job.ID]
 	if e == nil {
 		e = &entry{reported: job.RepairProgress}
 		p.entries[job.ID] = e
 	}
-	return e
+	e.update = fsm.RepairUpdate{ID: job.ID, StepVersion: job.StepVersion, Step: job.Step, Progress: progress}
 }
 
-// advance moves a job to another step. It returns nil once the state machine has accepted the change, errJobChanged if
-// the job was changed concurrently, or another refusal. It retries after network errors until ctx ends.
-func (p *reporter) advance(ctx context.Context, job *fsm.RepairJob, step fsm.RepairStep,
-	progress fsm.RepairProgress) error {
-	done := make(chan error, 1)
-	p.mu.Lock()
-	e := p.entryLocked(job)
-	e.update = fsm.RepairUpdate{ID: job.ID, StepVersion: job.StepVersion, Step: step, Progress: progress}
-	e.done = done
-	p.mu.Unlock()
-	p.now.Send()
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		p.mu.Lock()
-		if e.done == done {
-			e.done = nil
-			e.update.StepVersion = 0
-		}
-		p.mu.Unlock()
-		return context.Cause(ctx)
-	}
-}
-
-// forget drops a job that has ended.
+// forget drops the pending report of a job that has ended or leaves its step.
 func (p *reporter) forget(id fsm.RepairID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if e := p.entries[id]; e != nil && e.done == nil {
-		delete(p.entries, id)
+	delete(p.entries, id)
+}
+
+// advance moves a job to another step. It returns nil once the state machine has accepted the change, errJobChanged if
+// the job was changed concurrently, or another refusal. It retries after network errors until ctx ends. A report of the
+// old step that is still on its way does no harm: the state machine refuses its step version.
+func (p *reporter) advance(ctx context.Context, job *fsm.RepairJob, step fsm.RepairStep,
+	progress fsm.RepairProgress) error {
+	p.forget(job.ID)
+	update := fsm.RepairUpdate{ID: job.ID, StepVersion: job.StepVersion, Step: step, Progress: progress}
+	for pause := retry; ; {
+		if refusals, ok := p.propose(ctx, update); ok {
+			return refusals[0]
+		}
+		if now, ok := p.r.cfg.Machine.State().Repair(job.ID); !ok || !now.Active() || now.StepVersion != job.StepVersion {
+			return errJobChanged // possibly by this proposal, whose response was lost
+		}
+		if err := pause.Sleep(ctx); err != nil {
+			return err
+		}
 	}
 }
 
 func (p *reporter) run() {
-	tick := time.NewTicker(reportPause)
-	defer tick.Stop()
-	for pause := retry; ; {
-		select {
-		case <-p.now:
-		case <-tick.C:
-		case <-p.r.ctx.Done():
-			return
-		}
-		if p.flush(); !p.urgent() {
-			pause.Reset()
-			continue
-		}
-		if pause.Sleep(p.r.ctx) != nil {
-			return
-		}
-		p.now.Send()
-	}
-}
-
-func (p *reporter) urgent() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, e := range p.entries {
-		if e.done != nil {
-			return true
+	for range wait.Ticks(p.r.ctx, reportPause) {
+		if updates := p.pending(); len(updates) > 0 {
+			if _, ok := p.propose(p.r.ctx, updates...); ok {
+				p.answered(updates)
+			}
 		}
 	}
-	return false
-}
-
-// pending collects the reports that are due.
-func (p *reporter) pending() (items []fsm.RepairUpdate, entries []*entry, waits []chan error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	now := time.Now()
-	for _, e := range p.entries {
-		if e.update.StepVersion == 0 || e.done == nil && reflect.DeepEqual(e.update.Progress, e.reported) {
-			continue
-		}
-		if e.done == nil && now.Before(e.due) && !moved(e.update.Progress, e.reported) {
-			continue
-		}
-		items, entries, waits = append(items, e.update), append(entries, e), append(waits, e.done)
-		if len(items) == maxReport {
-			break
-		}
-	}
-	return items, entries, waits
 }
 
 // maxReport limits the jobs in one command. The remaining jobs go into the next one.
 const maxReport = 1000
 
-// flush proposes the pending reports once.
-func (p *reporter) flush() {
-	items, entries, waits := p.pending()
-	if len(items) == 0 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(p.r.ctx, proposeTimeout)
-	defer cancel()
-	cfg := &p.r.cfg
-	out, err := cfg.Propose(ctx, &fsm.UpdateRepairs{Node: cfg.Self, Incarnation: cfg.Incarnation, Items: items,
-		At: cfg.Now().UnixMilli()})
-	if err == nil && out.Refusal == nil && len(out.Items) != len(items) {
-		err = fmt.Errorf("got %d results for %d reports", len(out.Items), len(items))
-	}
-	if err != nil {
-		p.r.log.Debug("cannot report repair progress: retrying later", "jobs", len(items), "error", err)
-		p.resolveFromState(entries, items, waits)
-		return
-	}
+// pending collects the reports that are due.
+func (p *reporter) pending() (updates []fsm.RepairUpdate) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for i, e := range entries {
+	now := time.Now()
+	for _, e := range p.entries {
+		if reflect.DeepEqual(e.update.Progress, e.reported) || now.Before(e.due) && !moved(e.update.Progress, e.reported) {
+			continue
+		}
+		if updates = append(updates, e.update); len(updates) == maxReport {
+			break
+		}
+	}
+	return updates
+}
+
+// answered records that the state machine has seen the reports. They are not sent again, even if it refused them.
+func (p *reporter) answered(updates []fsm.RepairUpdate) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, u := range updates {
+		e := p.entries[u.ID]
+		switch {
+		case e == nil || e.update.StepVersion != u.StepVersion:
+			continue // the job has ended, or left its step meanwhile
+		case moved(u.Progress, e.reported):
+			e.idleReports, e.due = 0, time.Time{}
+		default:
+			e.due = time.Now().Add(min(reportPause<<min(e.idleReports, 10), maxIdlePause))
+			e.idleReports++
+		}
+		e.reported = u.Progress
+	}
+}
+
+// propose proposes the updates once, and returns the refusal of each, or nil. ok is false if the outcome is unknown.
+func (p *reporter) propose(ctx context.Context, updates ...fsm.RepairUpdate) (refusals []error, ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
+	defer cancel()
+	cfg := &p.r.cfg
+	out, err := cfg.Propose(ctx, &fsm.UpdateRepairs{Node: cfg.Self, Incarnation: cfg.Incarnation, Items: updates,
+		At: time.Now().UnixMilli()})
+	if err == nil && out.Refusal == nil && len(out.Items) != len(updates) {
+		err = fmt.Errorf("got %d results for %d reports", len(out.Items), len(updates))
+	}
+	if err != nil {
+		p.r.log.Debug("cannot report repair progress: retrying later", "jobs", len(updates), "error", err)
+		return nil, false
+	}
+	refusals = make([]error, len(updates))
+	for i, u := range updates {
 		refusal := out.Refusal
 		if refusal == nil {
 			refusal = out.Items[i].Refusal
 		}
-		p.answerLocked(e, items[i], waits[i], refusal)
-	}
-}
-
-// resolveFromState completes the changes of step whose response was lost, if the applied state shows that the job has
-// changed.
-func (p *reporter) resolveFromState(entries []*entry, items []fsm.RepairUpdate, waits []chan error) {
-	st := p.r.cfg.Machine.State()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for i, e := range entries {
-		job, ok := st.Repair(items[i].ID)
-		if waits[i] == nil || waits[i] != e.done || ok && job.Active() && job.StepVersion == items[i].StepVersion {
-			continue
-		}
-		e.done, e.update.StepVersion = nil, 0
-		waits[i] <- errJobChanged
-	}
-}
-
-func (p *reporter) answerLocked(e *entry, item fsm.RepairUpdate, wait chan error, refusal *fsm.Refusal) {
-	if moved(item.Progress, e.reported) {
-		e.idleReports, e.due = 0, time.Time{}
-	} else {
-		e.due = time.Now().Add(min(reportPause<<min(e.idleReports, 10), maxIdlePause))
-		e.idleReports++
-	}
-	e.reported = item.Progress // do not send it again, even if it was refused
-	var err error
-	if refusal != nil {
-		err = refusal
-		if refusal.Code == fsm.CodeStaleStep || refusal.Code == fsm.CodeRepairEnded || refusal.Code == fsm.CodeUnknownRepair {
-			err = errors.Join(errJobChanged, refusal)
-		} else {
-			p.r.log.Warn("the metadata refused a repair progress report", "repair", uint64(item.ID), "step", item.Step, "reason",
+		switch {
+		case refusal == nil:
+		case refusal.Code == fsm.CodeStaleStep, refusal.Code == fsm.CodeRepairEnded, refusal.Code == fsm.CodeUnknownRepair:
+			refusals[i] = errJobChanged
+		default:
+			refusals[i] = refusal
+			p.r.log.Warn("the metadata refused a repair progress report", "repair", uint64(u.ID), "step", u.Step, "reason",
 				refusal.Message)
 		}
 	}
-	if wait != nil && wait == e.done {
-		e.done = nil
-		e.update.StepVersion = 0 // the task's next report has the new version
-		wait <- err
-	}
+	return refusals, true
 }
 
 // retry is the backoff after a failure. Each goroutine uses its own copy.

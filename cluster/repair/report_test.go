@@ -18,7 +18,7 @@ func TestReporter_BacksOffWithoutProgress(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		var reported atomic.Int64
 		var last atomic.Pointer[fsm.RepairProgress]
-		r := &Runner{log: hclog.NewNullLogger(), cfg: Config{Now: time.Now}}
+		r := &Runner{log: hclog.NewNullLogger()}
 		r.ctx, r.cancel = context.WithCancelCause(t.Context())
 		r.cfg.Propose = func(_ context.Context, cmd fsm.Command) (fsm.Outcome, error) {
 			reported.Add(1)

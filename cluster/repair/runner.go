@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster/budget"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/wait"
@@ -27,7 +26,7 @@ type Runner struct {
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 	report  *reporter
-	own     *budget.Budget
+	budgets *budgets
 	buffers *buffers
 	// wake triggers a check of the jobs. sweep triggers the removal of staging directories that no job needs.
 	wake, sweep wait.Signal
@@ -37,14 +36,6 @@ type Runner struct {
 	// tasks holds the active jobs by id, and ranges holds their ranges.
 	tasks  map[fsm.RepairID]*task
 	ranges map[vtop.Range]bool
-	closed bool
-	// sources are the budgets of the sources in use.
-	sources map[vtop.NodeName]*sharedBudget
-	counts  Counts
-
-	budgetMu    sync.Mutex
-	budgetUsers int
-	budgetStop  chan struct{}
 }
 
 // errClosed is the cause with which Close cancels all work.
@@ -57,55 +48,31 @@ func New(cfg Config) (*Runner, error) {
 		return nil, err
 	}
 	r := &Runner{
-		cfg: cfg, log: cfg.Log.Named("repair"), own: budget.New(), buffers: newBuffers(cfg.Chunks),
-		wake: wait.NewSignal(), sweep: wait.NewSignal(),
-		tasks: map[fsm.RepairID]*task{}, ranges: map[vtop.Range]bool{}, sources: map[vtop.NodeName]*sharedBudget{},
+		cfg: cfg, log: cfg.Log.Named("repair"), buffers: newBuffers(cfg.Chunks),
+		budgets: &budgets{of: map[vtop.NodeName]*sharedBudget{}}, wake: wait.NewSignal(), sweep: wait.NewSignal(),
+		tasks: map[fsm.RepairID]*task{}, ranges: map[vtop.Range]bool{},
 	}
 	r.ctx, r.cancel = context.WithCancelCause(context.Background())
 	r.report = newReporter(r)
 	cfg.Machine.Observe(r.observe)
-	r.goroutine(r.loop)
-	r.goroutine(r.report.run)
-	r.goroutine(r.sweeper)
-	r.wake.Send()
+	r.wg.Go(r.loop)
+	r.wg.Go(r.report.run)
+	r.wg.Go(r.sweeper)
 	return r, nil
 }
 
 // Close interrupts all work and waits for it to stop. The received data is kept, and the jobs resume when the node
 // restarts. The store stays open.
 func (r *Runner) Close() {
-	r.mu.Lock()
-	r.closed = true
-	r.mu.Unlock()
 	r.cancel(errClosed)
 	r.wg.Wait()
 }
 
-// goroutine runs fn; Close waits for it. Nothing is started once Close was called.
-func (r *Runner) goroutine(fn func()) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.closed {
-		return false
-	}
-	r.wg.Go(fn)
-	return true
-}
-
-// Here reports whether an active job is copying a full replica of the range to this node and has not adopted it yet.
-// Until then, nothing else may create or move the replica's directory. Here only reads the applied state and never
-// blocks.
-func (r *Runner) Here(id vtop.Range) bool {
-	job, ok := r.cfg.Machine.State().ActiveRepair(id, r.cfg.Self)
-	return ok && !job.Holes && job.Step <= fsm.RepairAdopting
-}
-
 // observe runs on the apply goroutine.
 func (r *Runner) observe(c fsm.Change) {
-	if !c.Repairs && !c.Restored && !r.concerns(c.Ranges) {
-		return
+	if c.Repairs || c.Restored || r.concerns(c.Ranges) {
+		r.wake.Send()
 	}
-	r.wake.Send()
 }
 
 func (r *Runner) concerns(ranges []vtop.Range) bool {
@@ -124,27 +91,15 @@ const (
 
 // loop starts the tasks that are due and stops those whose job has ended.
 func (r *Runner) loop() {
-	timer := time.NewTimer(longPause)
-	defer timer.Stop()
-	for caughtUp := false; ; {
-		if !caughtUp {
-			if caughtUp = r.cfg.CaughtUp(); caughtUp {
-				r.sweep.Send()
-			}
-		}
-		next := catchUpPause
-		if caughtUp {
-			next = r.schedule()
-		}
-		timer.Reset(max(next, schedulePause))
-		select {
-		case <-r.wake:
-			if wait.Sleep(r.ctx, schedulePause) != nil {
-				return
-			}
-		case <-timer.C:
-		case <-r.ctx.Done():
+	for !r.cfg.CaughtUp() {
+		if wait.Sleep(r.ctx, catchUpPause) != nil {
 			return
+		}
+	}
+	r.sweep.Send()
+	for r.ctx.Err() == nil {
+		if r.wake.WaitAtMost(r.ctx, max(r.schedule(), schedulePause)) {
+			_ = wait.Sleep(r.ctx, schedulePause) // many changes come together
 		}
 	}
 }
@@ -155,9 +110,6 @@ func (r *Runner) schedule() time.Duration {
 	jobs := slices.Collect(st.RepairsTo(r.cfg.Self))
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.closed {
-		return longPause
-	}
 	r.matchLocked(jobs)
 	receiving, following := 0, 0
 	for _, job := range jobs {
@@ -180,8 +132,8 @@ func (r *Runner) schedule() time.Duration {
 			continue
 		}
 		if t.receives = receives(job); t.receives {
-			if receiving >= r.cfg.Receiving || following >= r.cfg.Following {
-				t.awaitTurnLocked(job, following >= r.cfg.Following)
+			if receiving >= maxReceiving || following >= maxFollowing {
+				t.awaitTurnLocked(job, following >= maxFollowing)
 				continue
 			}
 			receiving++
@@ -242,12 +194,7 @@ func (r *Runner) startLocked(t *task, st *fsm.State) {
 
 // sweeper removes the staging directories of jobs that have ended, including those from before a restart.
 func (r *Runner) sweeper() {
-	for {
-		select {
-		case <-r.sweep:
-		case <-r.ctx.Done():
-			return
-		}
+	for r.sweep.Wait(r.ctx) {
 		removed, err := r.cfg.Store.SweepStaging(func(id vtop.Range) bool {
 			_, needed := r.cfg.Machine.State().ActiveRepair(id, r.cfg.Self)
 			return needed

@@ -2,7 +2,6 @@ package repair
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -106,11 +105,13 @@ func TestRunner_TwoAtATime(t *testing.T) {
 		if job.Step != fsm.RepairQueued {
 			t.Errorf("the third one is %s", job.Step)
 		}
-		status := w.runner.Status()
-		if !slices.Equal(status.Running, []fsm.RepairID{first, second}) ||
-			!slices.Equal(status.Waiting, []fsm.RepairID{third}) {
-			t.Errorf("status %+v", status)
+		w.runner.mu.Lock()
+		for job, want := range map[fsm.RepairID]bool{first: true, second: true, third: false} {
+			if got := w.runner.tasks[job].running; got != want {
+				t.Errorf("job %d runs: %t, want %t", job, got, want)
+			}
 		}
+		w.runner.mu.Unlock()
 		w.release()
 		w.wantRepaired(w.finish(first))
 		w.awaitStep(third, fsm.RepairSealing)

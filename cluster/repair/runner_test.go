@@ -106,7 +106,7 @@ func TestRunner_Hole(t *testing.T) {
 		}
 		w.start()
 		id := w.submit(func(q *order) { q.Holes = true })
-		if w.runner.Here(w.rng) {
+		if w.receiving() {
 			t.Error("a job that only fills holes claims the replica's directory")
 		}
 		job := w.finish(id)

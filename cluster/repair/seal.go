@@ -55,19 +55,11 @@ func (t *task) sealing(ctx context.Context, s jobState) decision {
 	if next, ok := t.askList(ctx, s, s.job.SealTail); !ok {
 		return t.failIfStalled(next)
 	}
-	t.p.BytesTotal = t.lacking()
-	return to(fsm.RepairTransferring)
-}
-
-// lacking returns the size of the listed segments that are not completely staged.
-func (t *task) lacking() (bytes int64) {
-	complete := t.stagedComplete()
-	for _, seg := range t.list.Segments {
-		if !complete(seg.Base) {
-			bytes += seg.Bytes
-		}
+	t.p.BytesTotal = 0
+	for _, seg := range t.unstaged(t.list.Segments) {
+		t.p.BytesTotal += seg.Bytes
 	}
-	return bytes
+	return to(fsm.RepairTransferring)
 }
 
 // askList requests the list of sealed segments from the leader, with the epoch of its lease. ok is true once the list

@@ -23,10 +23,9 @@ type source struct {
 	budget  *budget.Budget
 	cancel  context.CancelCauseFunc
 
-	// failures counts consecutive failures, and until is the end of the backoff.
-	failures int
-	until    time.Time
-	lastErr  string
+	// retry is the backoff after failed requests, and lastErr the last of their errors.
+	retry   wait.Retry
+	lastErr string
 	// fresh counts the bytes received since the last progress report.
 	fresh int64
 }
@@ -59,12 +58,12 @@ func (t *task) dropped(node vtop.NodeName) bool {
 
 // refresh updates the sources from the applied state, and stops the transfer if its list of segments is out of date.
 func (x *transfer) refresh(ctx context.Context, s jobState) {
-	if x.epoch != vtop.NoEpoch && s.rg.Lease.Epoch != x.epoch {
-		x.halt(halt{why: fmt.Sprintf("the lease has moved to epoch %d", s.rg.Lease.Epoch), pause: shortPause})
-		return
-	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	if x.epoch != vtop.NoEpoch && s.rg.Lease.Epoch != x.epoch {
+		x.haltLocked(retryAfter(shortPause, "the lease has moved to epoch %d", s.rg.Lease.Epoch))
+		return
+	}
 	want, _ := x.t.candidates(s)
 	for name, src := range x.sources {
 		if want[name] != src.replica {
@@ -75,7 +74,7 @@ func (x *transfer) refresh(ctx context.Context, s jobState) {
 		if x.sources[name] != nil {
 			continue
 		}
-		src := &source{node: name, replica: replica, budget: x.r.budgetOf(name)}
+		src := &source{node: name, replica: replica, budget: x.r.budgets.acquire(name)}
 		var sctx context.Context
 		sctx, src.cancel = context.WithCancelCause(ctx)
 		x.sources[name] = src
@@ -89,35 +88,33 @@ func (x *transfer) refresh(ctx context.Context, s jobState) {
 func (x *transfer) removeLocked(src *source) {
 	src.cancel(errNoSource)
 	delete(x.sources, src.node)
-	x.r.releaseBudget(src.node)
+	x.r.budgets.release(src.node)
 	x.broadcastLocked()
 }
 
-// noSourceLocked decides how a transfer without sources ends.
-func (x *transfer) noSourceLocked() *halt {
-	s, ok := x.t.state()
+// noSource decides how a transfer without sources ends.
+func (t *task) noSource() decision {
+	s, ok := t.state()
 	if !ok {
-		return &halt{kind: haltWait, pause: shortPause}
+		return decision{pause: shortPause}
 	}
-	want, dead := x.t.candidates(s)
+	want, dead := t.candidates(s)
 	switch {
 	case len(want) > 0:
-		return &halt{kind: haltWait, why: "sources came back", pause: shortPause}
+		return retryAfter(shortPause, "sources came back")
 	case len(dead) > 0:
-		return &halt{kind: haltWait, why: "source offline: " + strings.Join(dead, ", "), pause: offlinePause}
-	case len(x.t.p.DroppedSources) > 0:
+		return retryAfter(offlinePause, "source offline: %s", strings.Join(dead, ", "))
+	case len(t.p.DroppedSources) > 0:
 		var parts []string
-		for _, d := range x.t.p.DroppedSources {
+		for _, d := range t.p.DroppedSources {
 			parts = append(parts, fmt.Sprintf("node %q: %s", d.Node, d.Reason))
 		}
-		return &halt{kind: haltFailed, why: "all sources sent data that failed verification: " + strings.Join(parts, "; ")}
-	}
-	why := "no voter of the range is on another node"
-	if len(s.job.Sources) > 0 {
-		why = fmt.Sprintf("none of the sources that the job may use (--source %v) has a voter of the range: cancel it, "+
+		return fail(fsm.OutcomeFailed, "all sources sent data that failed verification: %s", strings.Join(parts, "; "))
+	case len(s.job.Sources) > 0:
+		return waiting("none of the sources that the job may use (--source %v) has a voter of the range: cancel it, "+
 			"and repair without --source", s.job.Sources)
 	}
-	return &halt{kind: haltWait, why: why}
+	return waiting("no voter of the range is on another node")
 }
 
 // drop permanently excludes a source whose data does not match the catalogue, and reports the damage to it. chunk is -1
@@ -141,12 +138,11 @@ func (x *transfer) drop(src *source, seg transport.SealedSegment, chunk int, cau
 	}
 	x.t.log.Error("dropped a source whose data failed verification", "node", src.node, "replica",
 		uint64(src.replica), "reason", reason)
-	x.r.count(func(c *Counts) { c.DroppedSources++ })
 	req := &peerpb.ReportDamageRequest{
 		Range: transport.RangeTo(x.t.rng), ReplicaId: uint64(src.replica), Base: int64(seg.Base), Root: seg.Root[:],
 		Chunk: int64(chunk), Reason: reason,
 	}
-	x.r.goroutine(func() {
+	x.r.wg.Go(func() {
 		ctx, cancel := context.WithTimeout(x.r.ctx, reportTimeout)
 		defer cancel()
 		resp, err := x.r.cfg.Peers.ReportDamage(ctx, src.node, req)
@@ -169,9 +165,8 @@ func (x *transfer) failed(ctx context.Context, src *source, in *incoming, chunk 
 		x.refused(src, in, err)
 	default:
 		x.mu.Lock()
-		if now := time.Now(); !now.Before(src.until) { // concurrent requests count as one failure
-			src.until = now.Add(wait.Pause(src.failures, retry.Min, retry.Max))
-			src.failures++
+		if src.retry.Left() == 0 { // concurrent requests count as one failure
+			src.retry.Failed(retry.Min, retry.Max)
 		}
 		src.lastErr = fsm.Clip(err.Error())
 		x.broadcastLocked()

@@ -27,7 +27,7 @@ type task struct {
 	// limit enforces the job's fixed rate. It is nil if the job has none.
 	limit *budget.Throttle
 
-	// Guarded by Runner.mu. receives is true if the task counts towards Config.Receiving.
+	// Guarded by Runner.mu. receives is true if the task counts towards maxReceiving.
 	running, receives bool
 	due               time.Time
 	seen              view
@@ -85,10 +85,9 @@ func (t *task) dueLocked(st *fsm.State, now time.Time) time.Duration {
 
 // awaitTurnLocked reports that the job is queued behind other jobs.
 func (t *task) awaitTurnLocked(job *fsm.RepairJob, following bool) {
-	why := fmt.Sprintf("waits for its turn: node %q receives at most %d replicas at a time", t.r.cfg.Self,
-		t.r.cfg.Receiving)
+	why := fmt.Sprintf("waits for its turn: node %q receives at most %d replicas at a time", t.r.cfg.Self, maxReceiving)
 	if following {
-		why = fmt.Sprintf("waits for its turn: %d replicas on node %q wait to become voters", t.r.cfg.Following, t.r.cfg.Self)
+		why = fmt.Sprintf("waits for its turn: %d replicas on node %q wait to become voters", maxFollowing, t.r.cfg.Self)
 	}
 	if p := job.RepairProgress; p.Waiting != why { // report only changes, because many jobs may be queued
 		p.BytesPerSecond, p.ActiveSources, p.Waiting = 0, nil, why
@@ -119,6 +118,11 @@ type decision struct {
 func to(step fsm.RepairStep) decision { return decision{step: step} }
 
 func waiting(format string, args ...any) decision { return decision{why: fmt.Sprintf(format, args...)} }
+
+// retryAfter makes the job wait for a fixed time instead of the backoff.
+func retryAfter(pause time.Duration, format string, args ...any) decision {
+	return decision{why: fmt.Sprintf(format, args...), pause: pause}
+}
 
 func fail(outcome fsm.RepairOutcome, format string, args ...any) decision {
 	return decision{step: fsm.RepairFailed, outcome: outcome, cause: fmt.Sprintf(format, args...)}

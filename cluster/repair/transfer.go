@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/budget"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/staging"
@@ -17,13 +18,14 @@ import (
 )
 
 // transfer copies segments to a staging directory from several sources in parallel. The workers of each source take the
-// next missing item, so each source sends as fast as it can. A transfer ends with a halt, and keeps the data received
+// next missing item, so each source sends as fast as it can. A transfer that ends early keeps the data received
 // until then.
 type transfer struct {
 	// Set once.
 	t    *task
 	r    *Runner
 	area *staging.Area
+	own  *budget.Budget // of this node
 	// epoch is the lease epoch to send to the sources, or 0 for any.
 	epoch vtop.Epoch
 	wg    sync.WaitGroup
@@ -38,26 +40,9 @@ type transfer struct {
 	// done counts the bytes received, and left those still missing. before is the value of done at the start.
 	done, left, before int64
 	moved              time.Time
-	halted             *halt
+	// halted is set if the transfer must end early. It says what the job does next.
+	halted *decision
 }
-
-// halt is why a transfer ended.
-type halt struct {
-	kind  haltKind
-	why   string
-	pause time.Duration
-}
-
-type haltKind uint8
-
-const (
-	// haltWait: no progress is possible now; retry after a pause.
-	haltWait haltKind = iota
-	// haltComplete: all segments are complete.
-	haltComplete
-	// haltFailed: a retry cannot help.
-	haltFailed
-)
 
 // incoming is one segment to receive. It is guarded by transfer.mu.
 type incoming struct {
@@ -105,66 +90,68 @@ func (x *transfer) idleTimeout() time.Duration {
 	return idleLimit + time.Duration(asked/x.t.limit.Rate()*float64(time.Second))
 }
 
-// transfer fetches the segments that are not completely staged.
+// transfer fetches the segments that are not completely staged. ok is true once all are. Otherwise next says what the
+// job waits for, or why it fails.
 func (t *task) transfer(ctx context.Context, s jobState, area *staging.Area, segments []transport.SealedSegment,
-	epoch vtop.Epoch) halt {
+	epoch vtop.Epoch) (next decision, ok bool) {
 	x := &transfer{
 		t: t, r: t.r, area: area, epoch: epoch, changed: make(chan struct{}), sources: map[vtop.NodeName]*source{},
 		moved: time.Now(),
 	}
-	have := map[vtop.Offset]staging.Segment{}
-	for _, seg := range area.Segments() {
-		have[seg.Base] = seg
-	}
-	for _, seg := range segments {
-		got := have[seg.Base]
-		if got.Complete && got.Root == seg.Root {
-			continue
-		}
+	for _, seg := range t.unstaged(segments) {
 		x.needed = append(x.needed,
 			&incoming{SealedSegment: seg, refused: map[vtop.NodeName]string{}, inFlight: map[int]*flight{}})
 		x.left += seg.Bytes
 	}
 	x.done = max(t.p.BytesTotal-x.left, 0)
 	if len(x.needed) == 0 {
-		return halt{kind: haltComplete}
+		return decision{}, true
 	}
 	x.before = x.done
-	h := x.run(ctx, s)
+	next, ok = x.run(ctx, s)
 	if x.done > x.before {
 		t.failures, t.moved = 0, time.Now()
 	}
 	t.p.BytesDone, t.p.BytesTotal = x.done, x.done+x.left
-	return h
+	return next, ok
 }
 
-// run starts the workers and supervises them until the transfer ends.
-func (x *transfer) run(ctx context.Context, s jobState) halt {
+// run starts the workers and supervises them until the transfer ends. Its results are those of task.transfer.
+func (x *transfer) run(ctx context.Context, s jobState) (next decision, ok bool) {
+	own, end := x.r.useOwnBudget()
+	defer end()
+	x.own = own
+	own.Observe(x.r.cfg.Pressure())
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer x.stop(cancel)
-	defer x.r.useBudget()()
 	x.refresh(ctx, s)
 	x.reportProgress(s)
-	second := time.NewTicker(time.Second)
-	defer second.Stop()
+	measure, second := time.Tick(budget.StepTime), time.Tick(time.Second)
 	for {
 		x.mu.Lock()
-		h, changed := x.verdictLocked(), x.changed
+		x.needed = slices.DeleteFunc(x.needed, func(in *incoming) bool { return in.state == isComplete })
+		x.haltIfStuckLocked()
+		halted, complete, changed := x.halted, len(x.needed) == 0, x.changed
 		x.mu.Unlock()
-		if h != nil {
-			return *h
+		if halted != nil {
+			return *halted, false
+		}
+		if complete {
+			return decision{}, true
 		}
 		select {
 		case <-changed:
-		case <-second.C:
+		case <-measure:
+			own.Observe(x.r.cfg.Pressure())
+		case <-second:
 			now, ok := x.t.state()
 			if !ok || now.job.StepVersion != s.job.StepVersion {
-				return halt{kind: haltWait, pause: shortPause}
+				return decision{pause: shortPause}, false
 			}
 			x.refresh(ctx, now)
 			x.reportProgress(now)
 		case <-ctx.Done():
-			return halt{kind: haltWait}
+			return decision{}, false
 		}
 	}
 }
@@ -185,32 +172,22 @@ func (x *transfer) broadcastLocked() {
 	x.changed = make(chan struct{})
 }
 
-// halt ends the transfer. Only the first reason is kept.
-func (x *transfer) halt(h halt) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.haltLocked(h)
-}
-
-func (x *transfer) haltLocked(h halt) {
+// haltLocked ends the transfer early. Only the first decision is kept.
+func (x *transfer) haltLocked(next decision) {
 	if x.halted == nil {
-		x.halted = &h
+		x.halted = &next
 		x.broadcastLocked()
 	}
 }
 
-// verdictLocked returns why the transfer has ended, or nil if it continues.
-func (x *transfer) verdictLocked() *halt {
-	x.needed = slices.DeleteFunc(x.needed, func(in *incoming) bool { return in.state == isComplete })
-	switch {
-	case x.halted != nil:
-		return x.halted
-	case len(x.needed) == 0:
-		return &halt{kind: haltComplete}
-	case x.busy > 0:
-		return nil
-	case len(x.sources) == 0:
-		return x.noSourceLocked()
+// haltIfStuckLocked ends a transfer whose workers are idle and cannot get the remaining segments.
+func (x *transfer) haltIfStuckLocked() {
+	if x.halted != nil || len(x.needed) == 0 || x.busy > 0 {
+		return
+	}
+	if len(x.sources) == 0 {
+		x.haltLocked(x.t.noSource())
+		return
 	}
 	stuck := 0
 	for _, in := range x.needed {
@@ -218,14 +195,14 @@ func (x *transfer) verdictLocked() *halt {
 			continue
 		}
 		if rg, ok := x.r.cfg.Machine.State().Range(x.t.rng); ok && in.End <= rg.LogStart {
-			return &halt{why: fmt.Sprintf("the log start has moved to %d", rg.LogStart), pause: shortPause}
+			x.haltLocked(retryAfter(shortPause, "the log start has moved to %d", rg.LogStart))
+			return
 		}
 		stuck++
 	}
 	if stuck == len(x.needed) || time.Since(x.moved) > x.idleTimeout() {
-		return &halt{kind: haltWait, why: x.whyStuckLocked()}
+		x.haltLocked(decision{why: x.whyStuckLocked()})
 	}
-	return nil
 }
 
 func (x *transfer) refusedByAllLocked(in *incoming) bool {
@@ -250,7 +227,7 @@ func (x *transfer) whyRefused(in *incoming) string {
 func (x *transfer) whyStuckLocked() string {
 	var parts []string
 	for name, s := range x.sources {
-		if s.lastErr != "" && s.failures > 0 {
+		if s.retry.Failures > 0 {
 			parts = append(parts, fmt.Sprintf("node %q: %s", name, s.lastErr))
 		}
 	}
@@ -280,7 +257,7 @@ func (x *transfer) reportProgress(s jobState) {
 			p.ActiveSources = append(p.ActiveSources, name)
 		}
 		src.fresh = 0
-		if src.lastErr != "" && src.failures > 0 {
+		if src.retry.Failures > 0 {
 			p.LastError = fsm.Clip(fmt.Sprintf("node %q: %s", name, src.lastErr))
 		}
 	}

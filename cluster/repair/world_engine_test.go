@@ -26,7 +26,7 @@ func (w *world) engine() {
 	w.t.Helper()
 	rg := w.state()
 	for _, rep := range rg.Learners() {
-		if rep.Node != w.self || w.runner != nil && w.runner.Here(w.rng) {
+		if rep.Node != w.self || w.runner != nil && w.receiving() {
 			continue
 		}
 		log := w.dest.Get(w.rng)
@@ -259,4 +259,10 @@ func (w *world) flip(base vtop.Offset) {
 	ok(w.t, err)
 	data[len(data)/2] ^= 1
 	ok(w.t, os.WriteFile(name, data, 0o644))
+}
+
+// receiving reports whether the engine would leave the replica's directory to a job.
+func (w *world) receiving() bool {
+	job, ok := w.machine.State().ActiveRepair(w.rng, w.self)
+	return ok && !job.Holes && receives(job)
 }

@@ -124,7 +124,8 @@ func (w *world) start() {
 		Propose:  w.propose,
 		CaughtUp: func() bool { return true },
 		Follows:  func(vtop.Range) Following { return Following{HighWatermark: fsm.NoOffset} },
-		Alive:    w.peers.alive, Log: testLog(),
+		Wake:     func(vtop.Range) {}, Pressure: func() int { return 0 },
+		Alive: w.peers.alive, Log: testLog(),
 	}
 	if w.tune != nil {
 		w.tune(&cfg)
