@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/wallclock"
@@ -55,7 +56,7 @@ type Config struct {
 	Machine  *fsm.Machine
 	Replicas Replicas
 	Peers    Peers
-	// Propose waits until this node has applied the command. An error means that the outcome is unknown.
+	// Propose returns nil once the metadata has accepted the command and this node has applied it. It has a timeout.
 	Propose func(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error)
 	// Expiry returns the time, or the reason why the clock is not trusted. No pass starts or ends without it.
 	Expiry func() (wallclock.Reading, error)
@@ -75,9 +76,10 @@ type Compactor struct {
 	ctx  context.Context
 	pace *pacer
 
-	passes, keyMaps, copies turns
+	passes, keyMaps, copies *semaphore.Weighted
 
 	savedBytes, completed, computed, copied atomic.Uint64
+	runningPasses                           atomic.Int64
 
 	mu       sync.Mutex
 	replicas map[vtop.Range]*replica
@@ -86,7 +88,8 @@ type Compactor struct {
 // New returns a Compactor whose work ends with ctx.
 func New(ctx context.Context, cfg Config) *Compactor {
 	return &Compactor{cfg: cfg, ctx: ctx, pace: newPacer(cfg.Pressure), replicas: map[vtop.Range]*replica{},
-		passes: make(turns, maxPasses), keyMaps: make(turns, maxKeyMaps), copies: make(turns, maxCopies)}
+		passes: semaphore.NewWeighted(maxPasses), keyMaps: semaphore.NewWeighted(maxKeyMaps),
+		copies: semaphore.NewWeighted(maxCopies)}
 }
 
 // find returns the compaction state of a range, or nil if it has none.
@@ -219,7 +222,7 @@ type Metrics struct {
 // Metrics returns a snapshot.
 func (c *Compactor) Metrics() Metrics {
 	return Metrics{SavedBytes: c.savedBytes.Load(), Passes: c.completed.Load(), Computed: c.computed.Load(),
-		Copied: c.copied.Load(), Running: len(c.passes), Stuck: len(c.Stuck())}
+		Copied: c.copied.Load(), Running: int(c.runningPasses.Load()), Stuck: len(c.Stuck())}
 }
 
 // configOf returns the settings of a range's topic, or the zero value if the topic sets no cleanup policy.

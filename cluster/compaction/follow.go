@@ -79,7 +79,7 @@ func (r *replica) updateIfNeeded(rg *fsm.Range, log *storage.Log) bool {
 		r.leading = failure{}
 	}
 	differs := r.matched != positionOf(log, rg)
-	needed := differs && !time.Now().Before(r.following.due)
+	needed := differs && r.following.Left() == 0
 	r.mu.Unlock()
 	if needed {
 		r.startUpdate(log)
@@ -133,7 +133,7 @@ func (u *update) finish(err error) {
 	u.mu.Lock()
 	u.update, u.err = nil, err
 	u.following.record(err, updatePauseMax)
-	repeated := u.following.tries == 2
+	repeated := u.following.Failures == 2
 	u.mu.Unlock()
 	close(u.done)
 	if repeated {

@@ -18,8 +18,6 @@ const (
 	roundBytes = 2 << 30
 	// passPauseMax is the longest pause after a failed pass.
 	passPauseMax = time.Minute
-	// proposeTime limits one proposal.
-	proposeTime = 5 * time.Second
 )
 
 // Lead starts a pass over a range that this node leads, if one is due. ctx ends with the leadership. No pass starts if
@@ -40,10 +38,10 @@ func (c *Compactor) Lead(ctx context.Context, log *storage.Log, epoch vtop.Epoch
 	if !due {
 		r.leading = failure{}
 	}
-	if r.leading.tries >= 2 {
+	if r.leading.Failures >= 2 {
 		p.limit = 1 // the first round has a single step
 	}
-	due = due && !time.Now().Before(r.leading.due)
+	due = due && r.leading.Left() == 0
 	r.mu.Unlock()
 	if !due || !c.cfg.Go(func() { p.finish(p.run()) }) {
 		r.queued.Store(false)
@@ -112,10 +110,12 @@ func (p *pass) plan() bool {
 }
 
 func (p *pass) run() error {
-	if err := p.c.passes.take(p.ctx); err != nil {
+	if err := p.c.passes.Acquire(p.ctx, 1); err != nil {
 		return err
 	}
-	defer p.c.passes.release()
+	defer p.c.passes.Release(1)
+	p.c.runningPasses.Add(1)
+	defer p.c.runningPasses.Add(-1)
 	p.running.Store(true)
 	defer p.running.Store(false)
 	if err := p.giveUpRound(); err != nil { // a failed pass may have left its round open
@@ -141,7 +141,7 @@ func (p *pass) finish(err error) {
 	}
 	p.mu.Lock()
 	p.leading.record(err, passPauseMax)
-	repeated := p.leading.tries == 2
+	repeated := p.leading.Failures == 2
 	p.mu.Unlock()
 	p.queued.Store(false)
 	if repeated {
@@ -197,10 +197,10 @@ func (p *pass) compute(st *fsm.State, rg *fsm.Range) (fsm.CompactSegments, error
 	p.disk.Lock()
 	defer p.disk.Unlock()
 	defer p.ask(&cmd) // also after an error, so that giveUpRound leads to the removal of the outputs
-	if err := p.c.keyMaps.take(p.ctx); err != nil {
+	if err := p.c.keyMaps.Acquire(p.ctx, 1); err != nil {
 		return cmd, err
 	}
-	defer p.c.keyMaps.release()
+	defer p.c.keyMaps.Release(1)
 	keys := compact.NewKeys(p.params, compact.DefaultMaxKeys)
 	if err := p.log.Compactor().Scan(p.inputs(st, p.params.From, p.params.To), keys, p.yield); err != nil {
 		return cmd, fmt.Errorf("read the keys: %w", err)
@@ -294,19 +294,8 @@ func (p *pass) giveUpRound() error {
 }
 
 func (p *pass) propose(cmd *fsm.CompactSegments) error {
-	if err := p.c.propose(p.ctx, cmd); err != nil {
+	if _, err := p.c.cfg.Propose(p.ctx, cmd); err != nil {
 		return fmt.Errorf("register round %d: %w", cmd.Number, err)
 	}
 	return nil
-}
-
-// propose returns nil if the metadata has accepted the command.
-func (c *Compactor) propose(ctx context.Context, cmd fsm.Command) error {
-	ctx, cancel := context.WithTimeout(ctx, proposeTime)
-	defer cancel()
-	out, err := c.cfg.Propose(ctx, cmd)
-	if err != nil {
-		return err
-	}
-	return out.Err()
 }

@@ -36,10 +36,10 @@ func (u *update) compute(number uint64, round fsm.CompactionRound) {
 }
 
 func (u *update) computeSteps(number uint64, round fsm.CompactionRound, local []storage.SegmentInfo) error {
-	if err := u.c.keyMaps.take(u.c.ctx); err != nil {
+	if err := u.c.keyMaps.Acquire(u.c.ctx, 1); err != nil {
 		return err
 	}
-	defer u.c.keyMaps.release()
+	defer u.c.keyMaps.Release(1)
 	yield := func(bytes int) error {
 		if u.useless(number) {
 			return errObsolete
@@ -95,10 +95,10 @@ func (u *update) copyIfMissing(base vtop.Offset, root [32]byte, size int64) erro
 	if u.stored[root] {
 		return nil
 	}
-	if err := u.c.copies.take(u.c.ctx); err != nil {
+	if err := u.c.copies.Acquire(u.c.ctx, 1); err != nil {
 		return err
 	}
-	defer u.c.copies.release()
+	defer u.c.copies.Release(1)
 	var reasons []string
 	for _, node := range u.sources() {
 		err := u.copyFrom(node, transport.SegmentRef{Range: u.id, Base: base, Root: root, Size: size})

@@ -48,17 +48,3 @@ func (p *pacer) take(ctx context.Context, bytes, sourcePressure int) error {
 	p.budget.Observe(max(p.pressure(), sourcePressure))
 	return p.budget.Take(ctx, bytes)
 }
-
-// turns is a semaphore that serves its callers in order.
-type turns chan struct{}
-
-func (t turns) take(ctx context.Context) error {
-	select {
-	case t <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
-func (t turns) release() { <-t }

@@ -66,7 +66,7 @@ func (u *update) restoreCatalogue(local []storage.SegmentInfo) error {
 		case diverges && cut < seg.End: // I8
 			return fmt.Errorf("cannot restore the catalogue from this replica: the epoch of offset %d is unknown", cut)
 		}
-		if err := u.c.propose(u.c.ctx, &fsm.AdoptSegment{Range: u.id, Replica: u.log.ReplicaID(), Base: seg.Base,
+		if _, err := u.c.cfg.Propose(u.c.ctx, &fsm.AdoptSegment{Range: u.id, Replica: u.log.ReplicaID(), Base: seg.Base,
 			End: seg.End, Bytes: seg.Bytes, Root: seg.Root, Generation: seg.Generation,
 			SealedAt: time.Now().UnixMilli()}); err != nil {
 			return fmt.Errorf("restore segment %d in the catalogue: %w", seg.Base, err)
@@ -90,7 +90,8 @@ func (u *update) giveUpReplica(seg storage.SegmentInfo) error {
 	if !ok || !isMajority(u.rg, others) {
 		return why // the range still needs this replica's vote
 	}
-	return errors.Join(why, u.c.propose(u.c.ctx, &fsm.MarkReplicasLost{Node: self.Name, Storage: self.Storage,
+	_, err := u.c.cfg.Propose(u.c.ctx, &fsm.MarkReplicasLost{Node: self.Name, Storage: self.Storage,
 		Incarnation: self.Incarnation, Items: []fsm.LostReplica{{Range: u.id, ReplicaID: u.log.ReplicaID()}},
-		Reason: why.Error(), At: time.Now().UnixMilli()}))
+		Reason: why.Error(), At: time.Now().UnixMilli()})
+	return errors.Join(why, err)
 }

@@ -115,9 +115,9 @@ func (r *replica) whyStuck(st *fsm.State) error {
 
 // failure counts the consecutive failed attempts of one activity.
 type failure struct {
-	err        error
-	tries      int
-	since, due time.Time
+	wait.Retry
+	err   error
+	since time.Time
 }
 
 // record notes the result of an attempt. The pause before the next one grows up to longest.
@@ -126,16 +126,16 @@ func (f *failure) record(err error, longest time.Duration) {
 		*f = failure{}
 		return
 	}
-	if f.tries == 0 {
+	if f.Failures == 0 {
 		f.since = time.Now()
 	}
-	f.err, f.due = err, time.Now().Add(wait.Pause(f.tries, 100*time.Millisecond, longest))
-	f.tries++
+	f.err = err
+	f.Failed(100*time.Millisecond, longest)
 }
 
 // lasting returns the last error if a retry has failed too, and the first failure is at least limit ago.
 func (f *failure) lasting(limit time.Duration) error {
-	if f.tries < 2 || time.Since(f.since) < limit {
+	if f.Failures < 2 || time.Since(f.since) < limit {
 		return nil
 	}
 	return f.err

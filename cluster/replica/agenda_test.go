@@ -157,7 +157,7 @@ func TestWatchdog_RestIsNotAStall(t *testing.T) {
 		f.ld.slot.touch()
 	}
 	p.mu.Unlock()
-	if a.engine.checkTimeouts(time.Now()); p.rebuilds.Load() != 0 {
+	if a.engine.checkTimeouts(time.Now()); p.sender.rebuilds.Load() != 0 {
 		t.Fatal("the connection was closed")
 	}
 }

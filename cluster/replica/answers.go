@@ -1,8 +1,10 @@
 package replica
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/protocol"
@@ -15,12 +17,7 @@ func answerOf(id vtop.ReplicaID, epoch vtop.Epoch, a promised) protocol.Answer {
 		out.Refusal = refusalOf(epoch, a)
 		return out
 	}
-	out.End = a.end
-	for i, run := range a.runs {
-		if run.Start < a.end && (i == len(a.runs)-1 || a.runs[i+1].Start >= a.end) {
-			out.Last = run.Epoch
-		}
-	}
+	out.End, out.Last = a.end, epochAt(a.runs, a.end-1)
 	return out
 }
 
@@ -87,21 +84,12 @@ func (s *slot) forgetPromotion() {
 
 // others lists the voters that have not promised, with their nodes.
 func (pr *promotion) others() string {
-	text := ""
-	note := func(id vtop.ReplicaID, how string) {
-		if text != "" {
-			text += ", "
-		}
-		text += fmt.Sprintf("replica %d on %q (%s)", id, pr.nodes[id], how)
-	}
+	var voters []string
 	for _, id := range pr.choice.Missing {
-		note(id, "no answer")
+		voters = append(voters, fmt.Sprintf("replica %d on %q (no answer)", id, pr.nodes[id]))
 	}
 	for _, a := range pr.choice.Refused {
-		note(a.Replica, a.Refusal.Error())
+		voters = append(voters, fmt.Sprintf("replica %d on %q (%v)", a.Replica, pr.nodes[a.Replica], a.Refusal))
 	}
-	if text == "" {
-		return "none of the remaining voters"
-	}
-	return text
+	return cmp.Or(strings.Join(voters, ", "), "none of the remaining voters")
 }

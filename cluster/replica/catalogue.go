@@ -54,12 +54,10 @@ func (l *leadership) catalogue(ctx context.Context) {
 // register adds closed, fully committed segments to the catalogue. It holds no mutex while it computes a root hash.
 func (l *leadership) register(ctx context.Context, st *fsm.State, rg *fsm.Range) {
 	e := l.slot.engine
-	select {
-	case l.registering <- struct{}{}:
-		defer func() { <-l.registering }()
-	case <-ctx.Done():
+	if l.registering.Acquire(ctx, 1) != nil {
 		return
 	}
+	defer l.registering.Release(1)
 	if now, ok := e.machine.State().Range(l.r); ok {
 		st, rg = e.machine.State(), now // another goroutine may have registered segments meanwhile
 	}
@@ -119,14 +117,11 @@ func (l *leadership) registerSealed(ctx context.Context, rg *fsm.Range) bool {
 // propose proposes a command and reports whether it was accepted. It gives up when the leadership ends.
 func (l *leadership) propose(ctx context.Context, cmd fsm.Command) bool {
 	e := l.slot.engine
-	ctx, cancel := context.WithTimeout(ctx, dutyTime)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := context.AfterFunc(l.ctx, cancel)
 	defer stop()
-	out, err := e.cfg.Propose(ctx, cmd)
-	if err == nil {
-		err = out.Err()
-	}
+	_, err := e.propose(ctx, cmd)
 	if err != nil && l.ctx.Err() == nil {
 		e.log.Debug("proposal failed", "command", cmd.Op(), "range", e.name(l.r), "error", err)
 	}

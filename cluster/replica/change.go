@@ -1,9 +1,9 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/compaction"
@@ -101,7 +101,7 @@ func (e *Engine) driveChange(ld *leadership, c *voterChange) {
 	defer close(c.done)
 	pause := retry
 	for {
-		ctx, cancel := context.WithTimeout(ld.ctx, 5*time.Second)
+		ctx, cancel := context.WithTimeout(ld.ctx, proposeTime)
 		out, err := e.cfg.Propose(ctx, c.cmd)
 		cancel()
 		rg, ok := e.machine.State().Range(ld.r)
@@ -186,10 +186,7 @@ func (e *Engine) DeleteRecords(ctx context.Context, r vtop.Range, before vtop.Of
 		}
 	}
 	out, err := e.cfg.Propose(ctx, &fsm.MoveLogStart{Range: r, Epoch: ld.epoch, Start: before})
-	if err == nil {
-		err = out.Err()
-	}
-	if err != nil {
+	if err := cmp.Or(err, out.Err()); err != nil {
 		return -1, fmt.Errorf("move the log start of range %s to %d: %w", r, before, err)
 	}
 	ld.slot.slow.Lock()

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/wait"
 )
 
 // Close stops the engine. It refuses new batches, waits for the admitted ones until ctx ends, reports the last floors,
@@ -17,10 +19,8 @@ import (
 func (e *Engine) Close(ctx context.Context) error {
 	e.admitting.Store(false)
 	e.drain(ctx)
-	err := e.ReportFloors(ctx)
-	if releaseErr := e.releaseAll(ctx, "orderly stop"); err == nil {
-		err = releaseErr
-	}
+	reportErr := e.ReportFloors(ctx)
+	releaseErr := e.releaseAll(ctx, "orderly stop")
 	cause := fmt.Errorf("%w: node %q is stopping", vtop.ErrClosed, e.self)
 	e.cancel(cause)
 	e.dirty.close()
@@ -36,31 +36,21 @@ func (e *Engine) Close(ctx context.Context) error {
 			log.OnDurable(nil)
 		}
 	}
-	return err
+	return cmp.Or(reportErr, releaseErr)
 }
 
 // drain waits until all admitted batches have been answered.
 func (e *Engine) drain(ctx context.Context) {
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for e.waiting() > 0 {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		case <-e.ctx.Done():
+	for e.waiting() > 0 && e.ctx.Err() == nil {
+		if wait.Sleep(ctx, 2*time.Millisecond) != nil {
 			return
 		}
 	}
 }
 
 func (e *Engine) waiting() (n int) {
-	for _, s := range e.agenda.slots() {
-		if ld := s.leading.Load(); ld != nil {
-			ld.mu.Lock()
-			n += ld.all.len() + ld.one.len()
-			ld.mu.Unlock()
-		}
+	for ld := range e.activeLeaderships {
+		n += ld.waiting()
 	}
 	return n
 }
@@ -76,10 +66,7 @@ func (e *Engine) releaseAll(ctx context.Context, reason string) error {
 	var last error
 	for part := range slices.Chunk(items, fsm.MaxItems) {
 		out, err := e.cfg.Propose(ctx, &fsm.ReleaseLeases{Items: part, At: e.cfg.Now().UnixMilli()})
-		if err == nil {
-			err = out.Err()
-		}
-		if err != nil {
+		if err := cmp.Or(err, out.Err()); err != nil {
 			last = fmt.Errorf("release %d leases: %w", len(part), err)
 		}
 	}

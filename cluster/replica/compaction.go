@@ -17,7 +17,7 @@ var errCopiesCompacted = fmt.Errorf("%w: the replica is copying compacted segmen
 
 func newCompactor(e *Engine) *compaction.Compactor {
 	return compaction.New(e.ctx, compaction.Config{
-		Self: e.self, Machine: e.machine, Replicas: compactedLogs{e}, Peers: e.cfg.Network, Propose: e.cfg.Propose,
+		Self: e.self, Machine: e.machine, Replicas: compactedLogs{e}, Peers: e.cfg.Network, Propose: e.propose,
 		Expiry: e.cfg.Expiry, Pressure: e.Pressure.Level, Go: e.goroutine, Patience: e.cfg.RepairHold,
 		Log: e.cfg.Log.Named("compaction"),
 	})

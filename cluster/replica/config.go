@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -100,17 +101,12 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Expiry == nil {
 		c.Expiry = func() (wallclock.Reading, error) { return wallclock.Reading{Now: c.Now()}, nil }
 	}
-	for _, d := range []struct {
-		field *time.Duration
-		value time.Duration
-	}{
-		{&c.AckTimeout, 30 * time.Second}, {&c.FenceTimeout, 3 * time.Second}, {&c.StallTimeout, 10 * time.Second},
-		{&c.DutyInterval, time.Second}, {&c.TargetInterval, 5 * time.Second}, {&c.SealTimeout, 20 * time.Second},
-		{&c.RepairHold, 2 * time.Minute},
-	} {
-		if *d.field == 0 {
-			*d.field = d.value
-		}
-	}
+	c.AckTimeout = cmp.Or(c.AckTimeout, 30*time.Second)
+	c.FenceTimeout = cmp.Or(c.FenceTimeout, 3*time.Second)
+	c.StallTimeout = cmp.Or(c.StallTimeout, 10*time.Second)
+	c.DutyInterval = cmp.Or(c.DutyInterval, time.Second)
+	c.TargetInterval = cmp.Or(c.TargetInterval, 5*time.Second)
+	c.SealTimeout = cmp.Or(c.SealTimeout, 20*time.Second)
+	c.RepairHold = cmp.Or(c.RepairHold, 2*time.Minute)
 	return c, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/storage/iolock"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
@@ -20,12 +21,12 @@ const (
 	verdictTimeout = 8 * time.Second
 )
 
-// suspects queues the segments that another node could not verify. They are verified one at a time.
+// suspects holds the segments that another node could not verify, until this node has verified them.
 type suspects struct {
+	verifying iolock.Mutex // allows one verification at a time
+
 	mu sync.Mutex
 	of map[suspect]*verification
-	// next has a capacity of maxSuspects.
-	next chan suspect
 }
 
 type suspect struct {
@@ -37,10 +38,6 @@ type suspect struct {
 type verification struct {
 	done chan struct{}
 	err  error
-}
-
-func newSuspects() *suspects {
-	return &suspects{of: make(map[suspect]*verification), next: make(chan suspect, maxSuspects)}
 }
 
 // ReportDamage verifies the local copy of a segment that another node could not verify. A damaged segment becomes a
@@ -62,16 +59,14 @@ func (src *Source) ReportDamage(ctx context.Context, from transport.Caller,
 	src.log.Warn("another node could not verify a segment that it fetched from this node", "range", src.name(r),
 		"base", req.GetBase(),
 		"chunk", req.GetChunk(), "node", from.Name, "reason", fsm.Clip(req.GetReason()))
-	v, err := src.suspects.add(suspect{r, vtop.Offset(req.GetBase())})
+	v, err := src.verify(suspect{r, vtop.Offset(req.GetBase())})
 	if err != nil {
 		return nil, err
 	}
-	timer := time.NewTimer(verdictTimeout)
-	defer timer.Stop()
+	ctx, cancel := context.WithTimeout(ctx, verdictTimeout)
+	defer cancel()
 	select {
 	case <-v.done:
-	case <-timer.C:
-		return answer(peerpb.DamageVerdict_DAMAGE_VERDICT_PENDING, "the segment is being verified")
 	case <-ctx.Done():
 		return answer(peerpb.DamageVerdict_DAMAGE_VERDICT_PENDING, "the segment is being verified")
 	}
@@ -86,40 +81,29 @@ func (src *Source) ReportDamage(ctx context.Context, from transport.Caller,
 	return answer(peerpb.DamageVerdict_DAMAGE_VERDICT_UNKNOWN, "%v", v.err)
 }
 
-func (q *suspects) add(s suspect) (*verification, error) {
+// verify returns the verification of a segment. It starts one unless an earlier report has done so.
+func (src *Source) verify(s suspect) (*verification, error) {
+	q := &src.suspects
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if v := q.of[s]; v != nil {
 		return v, nil
 	}
-	v := &verification{done: make(chan struct{})}
-	select {
-	case q.next <- s:
-		q.of[s] = v
-		return v, nil
-	default:
+	if len(q.of) > maxSuspects { // one of them is not waiting
 		return nil, fmt.Errorf("%w: %d reported segments are waiting for verification", vtop.ErrOverloaded, maxSuspects)
 	}
-}
-
-// runSuspects verifies the reported segments.
-func (src *Source) runSuspects() {
-	q := src.suspects
-	for {
-		select {
-		case s := <-q.next:
-			err := fmt.Errorf("%w: %s", vtop.ErrUnknownRange, s.r)
-			if log := src.store.Get(s.r); log != nil {
-				err = log.VerifySegment(src.ctx, s.base)
-			}
-			q.mu.Lock()
-			v := q.of[s]
-			delete(q.of, s)
-			q.mu.Unlock()
-			v.err = err
-			close(v.done)
-		case <-src.ctx.Done():
-			return
+	v := &verification{done: make(chan struct{}), err: fmt.Errorf("%w: %s", vtop.ErrUnknownRange, s.r)}
+	q.of[s] = v
+	src.goroutine(func() {
+		defer close(v.done)
+		q.verifying.Lock()
+		defer q.verifying.Unlock()
+		if log := src.store.Get(s.r); log != nil {
+			v.err = log.VerifySegment(src.ctx, s.base)
 		}
-	}
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		delete(q.of, s)
+	})
+	return v, nil
 }

@@ -19,8 +19,6 @@ type Description struct {
 	HighWatermark, LogEnd, LogStart vtop.Offset
 	// Damaged describes a sealed segment that this node's replica cannot serve. It is empty if all are intact.
 	Damaged string
-	// Joint is true while a change of voters is in progress.
-	Joint bool
 	// Replicas has one entry for each replica in the metadata, in the same order.
 	Replicas []ReplicaDescription
 }
@@ -68,9 +66,6 @@ func (e *Engine) Describe(r vtop.Range) (Description, error) {
 	}
 	if ld != nil {
 		d.HighWatermark, own.Lag = ld.highWatermark(), 0
-		ld.mu.Lock()
-		d.Joint = ld.quorum.Voters().Joint()
-		ld.mu.Unlock()
 	}
 	for _, rep := range rg.Replicas {
 		d.Replicas = append(d.Replicas, e.describeReplica(rep, own, ld, d.LogEnd))

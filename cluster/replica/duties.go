@@ -12,40 +12,19 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// dutyTime is the timeout for one proposal of a duty.
-const dutyTime = 5 * time.Second
-
 // runDuties runs the periodic work of a leader. Floors come first, because they are quick and other work waits for
-// them.
+// them. The slow duties (rolling, sealing and retention) read entire segments, so they have their own goroutine.
 func (e *Engine) runDuties() {
 	housekeeping := wait.NewSignal()
-	if !e.goroutine(func() { e.runHousekeeping(housekeeping) }) || e.cfg.DutyInterval < 0 {
-		return
-	}
-	tick := time.NewTicker(e.cfg.DutyInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-e.ctx.Done():
-			return
+	e.goroutine(func() {
+		for housekeeping.Wait(e.ctx) {
+			e.housekeep(e.ctx)
 		}
+	})
+	for range wait.Ticks(e.ctx, e.cfg.DutyInterval) {
 		e.checkTimeouts(time.Now())
 		_ = e.ReportFloors(e.ctx)
 		housekeeping.Send()
-	}
-}
-
-// runHousekeeping runs the slow duties: rolling, sealing and retention. They read entire segments, so they have their
-// own goroutine and do not delay the floors.
-func (e *Engine) runHousekeeping(due <-chan struct{}) {
-	for {
-		select {
-		case <-due:
-			e.housekeep(e.ctx)
-		case <-e.ctx.Done():
-			return
-		}
 	}
 }
 
@@ -64,12 +43,10 @@ func (e *Engine) Duties(ctx context.Context) error {
 // checkTimeouts fails the batches that have waited too long, and looks for stalled followers.
 func (e *Engine) checkTimeouts(now time.Time) {
 	flows := map[*peer][]*flow{}
-	for _, s := range e.agenda.slots() {
-		if ld := s.leading.Load(); ld != nil {
-			ld.expire(now)
-			for _, f := range *ld.flows.Load() {
-				flows[f.peer] = append(flows[f.peer], f)
-			}
+	for ld := range e.activeLeaderships {
+		ld.expire(now)
+		for _, f := range *ld.flows.Load() {
+			flows[f.peer] = append(flows[f.peer], f)
 		}
 	}
 	for p, of := range flows {
@@ -82,11 +59,9 @@ func (e *Engine) checkTimeouts(now time.Time) {
 func (e *Engine) ReportFloors(ctx context.Context) error {
 	var items []fsm.FloorReport
 	var of []*leadership
-	for _, s := range e.agenda.slots() {
-		if ld := s.leading.Load(); ld != nil {
-			if item, ok := ld.floorReport(); ok {
-				items, of = append(items, item), append(of, ld)
-			}
+	for ld := range e.activeLeaderships {
+		if item, ok := ld.floorReport(); ok {
+			items, of = append(items, item), append(of, ld)
 		}
 	}
 	var last error
@@ -101,12 +76,7 @@ func (e *Engine) ReportFloors(ctx context.Context) error {
 }
 
 func (e *Engine) reportFloors(ctx context.Context, items []fsm.FloorReport, of []*leadership) error {
-	ctx, cancel := context.WithTimeout(ctx, dutyTime)
-	defer cancel()
-	out, err := e.cfg.Propose(ctx, &fsm.ReportFloors{Items: items})
-	if err == nil {
-		err = out.Err()
-	}
+	out, err := e.propose(ctx, &fsm.ReportFloors{Items: items})
 	if err != nil {
 		if e.ctx.Err() == nil {
 			e.log.Debug("cannot report floors", "ranges", len(items), "error", err)
@@ -143,9 +113,7 @@ func (l *leadership) floorReport() (item fsm.FloorReport, ok bool) {
 
 // busy reports whether checkTimeouts or ReportFloors has work left for the leadership.
 func (l *leadership) busy() bool {
-	l.mu.Lock()
-	waiting := l.all.len()+l.one.len() > 0
-	l.mu.Unlock()
+	waiting := l.waiting() > 0
 	_, unreported := l.floorReport()
 	return waiting || unreported || slices.ContainsFunc(*l.flows.Load(), (*flow).needsWatchdog)
 }

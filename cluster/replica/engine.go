@@ -75,12 +75,15 @@ func New(cfg Config) (*Engine, error) {
 	e.goroutine(e.runCreation)
 	e.goroutine(e.promoter.run)
 	e.goroutine(e.reporter.run)
-	e.goroutine(e.runDuties)
 	e.goroutine(e.awaitCaughtUp)
-	e.goroutine(e.runTargets)
-	e.goroutine(e.Source.runSuspects)
 	e.goroutine(e.holes.run)
-	e.goroutine(e.runFileChecks)
+	if cfg.DutyInterval > 0 {
+		e.goroutine(e.runDuties)
+		e.goroutine(e.runFileChecks)
+	}
+	if cfg.TargetInterval > 0 {
+		e.goroutine(e.runTargets)
+	}
 	for range slowWorkers {
 		e.goroutine(e.slowWorker)
 	}
@@ -114,25 +117,16 @@ func (e *Engine) WakeRange(r vtop.Range) { e.dirty.add(r) }
 
 // awaitCaughtUp activates the engine once the node has caught up with the metadata.
 func (e *Engine) awaitCaughtUp() {
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
 	for !e.cfg.CaughtUp() {
-		select {
-		case <-tick.C:
-		case <-e.ctx.Done():
+		if wait.Sleep(e.ctx, 20*time.Millisecond) != nil {
 			return
 		}
 	}
 	e.ready.Store(true)
-	e.addStoredSlots()
-	e.Wake()
-}
-
-// addStoredSlots creates a slot for each replica on disk, whether or not the metadata lists it.
-func (e *Engine) addStoredSlots() {
 	for _, info := range e.store.List() {
-		e.slots.get(info.Range, true)
+		e.slots.get(info.Range, true) // whether or not the metadata lists the replica
 	}
+	e.Wake()
 }
 
 // loop compares each changed range with the applied state. It blocks only while it has no work.

@@ -1,10 +1,12 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -41,11 +43,7 @@ func (e *env) goroutine(fn func()) bool {
 	if e.closed {
 		return false
 	}
-	e.wg.Add(1)
-	go func() {
-		defer e.wg.Done()
-		fn()
-	}()
+	e.wg.Go(fn)
 	return true
 }
 
@@ -54,6 +52,26 @@ func (e *env) caughtUp() bool { return e.ready.Load() }
 // errBehind is the error of a node that does not know its replicas and leases yet.
 func (e *env) errBehind() error {
 	return fmt.Errorf("%w: node %q has not caught up with the metadata", vtop.ErrNotReady, e.self)
+}
+
+// proposeTime limits one proposal.
+const proposeTime = 5 * time.Second
+
+// propose proposes a command. It returns a refusal of the whole command as an error.
+func (e *env) propose(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
+	ctx, cancel := context.WithTimeout(ctx, proposeTime)
+	defer cancel()
+	out, err := e.cfg.Propose(ctx, cmd)
+	return out, cmp.Or(err, out.Err())
+}
+
+// activeLeaderships yields the leaderships of the active slots: see agenda.
+func (e *env) activeLeaderships(yield func(*leadership) bool) {
+	for _, s := range e.agenda.slots() {
+		if ld := s.leading.Load(); ld != nil && !yield(ld) {
+			return
+		}
+	}
 }
 
 // mine returns the range and this node's replica of it.

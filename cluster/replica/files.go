@@ -2,9 +2,9 @@ package replica
 
 import (
 	"errors"
-	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/wait"
 )
 
 const (
@@ -18,20 +18,10 @@ const (
 // runFileChecks periodically checks that the open files of the replicas were not removed or replaced. It has its own
 // goroutine, because it may block on the disk and must still notice a loss within seconds.
 func (e *Engine) runFileChecks() {
-	if e.cfg.DutyInterval < 0 {
-		return
-	}
-	tick := time.NewTicker(fileCheckRounds * e.cfg.DutyInterval)
-	defer tick.Stop()
 	var patrol []*slot
-	for {
-		select {
-		case <-tick.C:
-			patrol = e.patrol(patrol)
-			e.checkFiles()
-		case <-e.ctx.Done():
-			return
-		}
+	for range wait.Ticks(e.ctx, fileCheckRounds*e.cfg.DutyInterval) {
+		patrol = e.patrol(patrol)
+		e.checkFiles()
 	}
 }
 

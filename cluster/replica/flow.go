@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"math"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -88,8 +89,7 @@ func (f *flow) startOverLocked() int64 {
 
 // sentQueue tracks the frames that were sent and not yet acknowledged as durable.
 type sentQueue struct {
-	frames []sentFrame
-	head   int
+	frames fifo[sentFrame]
 	bytes  int64
 }
 
@@ -99,29 +99,19 @@ type sentFrame struct {
 }
 
 func (q *sentQueue) push(end vtop.Offset, bytes int) {
-	if q.head > 0 && q.head == len(q.frames) {
-		q.frames, q.head = q.frames[:0], 0
-	}
-	q.frames = append(q.frames, sentFrame{end, int64(bytes)})
+	q.frames.push(sentFrame{end, int64(bytes)})
 	q.bytes += int64(bytes)
 }
 
 // upTo removes the frames that end at or below durable and returns their size.
 func (q *sentQueue) upTo(durable vtop.Offset) (freed int64) {
-	for q.head < len(q.frames) && q.frames[q.head].end <= durable {
-		freed += q.frames[q.head].bytes
-		q.head++
+	frames, n := q.frames.items(), 0
+	for ; n < len(frames) && frames[n].end <= durable; n++ {
+		freed += frames[n].bytes
 	}
-	if q.head > 256 && q.head*2 > len(q.frames) {
-		q.frames = q.frames[:copy(q.frames, q.frames[q.head:])]
-		q.head = 0
-	}
+	q.frames.drop(n)
 	q.bytes -= freed
 	return freed
 }
 
-func (q *sentQueue) clear() (freed int64) {
-	freed = q.bytes
-	q.frames, q.head, q.bytes = q.frames[:0], 0, 0
-	return freed
-}
+func (q *sentQueue) clear() (freed int64) { return q.upTo(math.MaxInt64) }

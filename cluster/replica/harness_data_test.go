@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -131,7 +132,10 @@ func (n *node) rejoin() {
 
 // breakConnections closes this node's connections to its followers, and waits until all are closed.
 func (e *Engine) breakConnections() {
-	for _, p := range e.sender.allPeers() {
+	e.sender.mu.Lock()
+	peers := maps.Clone(e.sender.peers)
+	e.sender.mu.Unlock()
+	for _, p := range peers {
 		for {
 			p.mu.Lock()
 			stream := p.stream

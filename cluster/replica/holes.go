@@ -43,13 +43,8 @@ func (e *Engine) Damaged(d storage.Damage) {
 
 // run calls fill whenever the store finds a hole. Every round of the duties calls fill too.
 func (h *holeFiller) run() {
-	for {
-		select {
-		case <-h.found:
-			h.fill(h.ctx, h.agenda.slots())
-		case <-h.ctx.Done():
-			return
-		}
+	for h.found.Wait(h.ctx) {
+		h.fill(h.ctx, h.agenda.slots())
 	}
 }
 
@@ -68,27 +63,20 @@ func (h *holeFiller) fill(ctx context.Context, slots []*slot) {
 		}
 		info := log.Info()
 		if info.State != storage.StateHoles {
-			s.fillBackoff = fillBackoff{}
+			s.filling = wait.Retry{}
 			continue
 		}
 		st := h.machine.State()
 		rg, mine, ok := h.mine(st, s.r)
-		if !ok || !mine.CanVote() || log.ReplicaID() != mine.ID || time.Now().Before(s.fillBackoff.due) {
+		if !ok || !mine.CanVote() || log.ReplicaID() != mine.ID || s.filling.Left() > 0 {
 			continue
 		}
 		if ld := s.leading.Load(); ld != nil {
 			h.yieldLease(ctx, rg, ld, info.Reason)
 		}
 		h.requestRepair(ctx, st, rg, info.Reason)
-		s.fillBackoff.due = time.Now().Add(wait.Pause(s.fillBackoff.tries, fillPauseMin, fillPauseMax))
-		s.fillBackoff.tries++
+		s.filling.Failed(fillPauseMin, fillPauseMax) // until the holes are gone
 	}
-}
-
-// fillBackoff counts the attempts to repair the holes of one replica.
-type fillBackoff struct {
-	tries int
-	due   time.Time
 }
 
 // requestRepair requests a repair job that fills this node's holes, unless one is active or healing is paused.
@@ -96,16 +84,11 @@ func (h *holeFiller) requestRepair(ctx context.Context, st *fsm.State, rg *fsm.R
 	if _, ok := st.ActiveRepair(rg.ID, h.self); ok || st.Heal().Paused {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, dutyTime)
-	defer cancel()
-	out, err := h.cfg.Propose(ctx, &fsm.FillHoles{
+	out, err := h.propose(ctx, &fsm.FillHoles{
 		Items:    []fsm.NodeRange{{Range: rg.ID, Node: h.self}},
 		Transfer: fsm.Transfer{Origin: fsm.OriginHeal, Reason: fsm.Clip(why), MaxRate: h.cfg.RepairRate},
 		At:       h.cfg.Now().UnixMilli(),
 	})
-	if err == nil {
-		err = out.Err()
-	}
 	if err == nil && len(out.Items) == 1 {
 		err = out.Items[0].Err()
 	}

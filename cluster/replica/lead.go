@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/protocol"
 	"github.com/vtop-log/vtop/fsm"
@@ -37,8 +39,8 @@ type leadership struct {
 	visible atomic.Int64
 	// flows has one entry per follower. The slice is replaced under mu, never modified.
 	flows atomic.Pointer[[]*flow]
-	// registering is a semaphore: only one goroutine at a time computes root hashes and proposes segments.
-	registering chan struct{}
+	// registering allows one goroutine at a time to compute root hashes and propose segments.
+	registering *semaphore.Weighted
 	repairs     repairWatch
 
 	mu       sync.Mutex
@@ -60,7 +62,7 @@ func (s *slot) lead(rg *fsm.Range, self vtop.ReplicaID, log *storage.Log, index 
 	}
 	l := &leadership{slot: s, r: s.r, epoch: rg.Lease.Epoch, start: start.Start, self: self, log: log, index: index,
 		quorum:      quorum,
-		registering: make(chan struct{}, 1)}
+		registering: semaphore.NewWeighted(1)}
 	l.ctx, l.end = context.WithCancelCause(s.engine.ctx)
 	l.visible.Store(int64(quorum.HighWatermark()))
 	l.flows.Store(new([]*flow))
@@ -95,14 +97,13 @@ func (l *leadership) settled() bool { return l.highWatermark() >= l.start }
 // admit calls done when the batch [base, last], which is already in the log, is as durable as acks requires. A
 // duplicate batch takes the same path and waits as long as the original would.
 func (l *leadership) admit(base, last vtop.Offset, acks int16, done func(vtop.AppendResult)) {
-	now := time.Now()
-	w := waiter{base: base, last: last, since: now, expires: now.Add(l.slot.engine.cfg.AckTimeout), done: done}
+	w := waiter{base: base, last: last, since: time.Now(), done: done}
 	l.mu.Lock()
 	switch {
 	case l.ended != nil:
 		err := l.ended
 		l.mu.Unlock()
-		done(vtop.AppendResult{Base: base, LogStart: -1, Err: err}) // the batch is in the log: the outcome is unknown
+		w.fail(err)
 		return
 	case acks == 1 && last >= l.log.Durable():
 		l.one.add(w)
@@ -121,6 +122,13 @@ func (l *leadership) full() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.all.len() >= maxPending || l.one.len() >= maxPending
+}
+
+// waiting returns the number of batches that wait for their acknowledgement.
+func (l *leadership) waiting() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.all.len() + l.one.len()
 }
 
 // acknowledge records that replica id is durable up to end in this epoch. It advances the high watermark by the
@@ -189,20 +197,19 @@ func (l *leadership) stop(cause error) {
 		f.peer.drop(f)
 	}
 	for _, w := range waiting {
-		w.done(vtop.AppendResult{Base: w.base, LogStart: -1, Err: err})
+		w.fail(err)
 	}
 	l.slot.engine.watches.moved(l.r)
 }
 
-// expire fails the batches that have timed out. Their outcome is unknown.
+// expire fails the batches that have timed out.
 func (l *leadership) expire(now time.Time) {
+	before := now.Add(-l.slot.engine.cfg.AckTimeout)
 	l.mu.Lock()
-	late := l.one.expired(now, l.all.expired(now, nil))
+	late := l.one.admittedBefore(before, l.all.admittedBefore(before, nil))
 	l.mu.Unlock()
 	for _, w := range late {
-		w.done(vtop.AppendResult{Base: w.base, LogStart: -1,
-			Err: fmt.Errorf("%w: range %s offset %d is not on a majority yet",
-				vtop.ErrTimeout, l.r, w.base)})
+		w.fail(fmt.Errorf("%w: range %s offset %d is not on a majority yet", vtop.ErrTimeout, l.r, w.base))
 	}
 }
 

@@ -30,25 +30,14 @@ type Metrics struct {
 func (e *Engine) Metrics() Metrics {
 	m := Metrics{
 		Waiting: e.waiting(), Appends: e.metrics.appends.Load(), SentBytes: e.sender.sentBytes.Load(),
-		Cuts: e.metrics.cuts.Load(), Resets: e.Receiver.resets.Load(),
+		Cuts: e.metrics.cuts.Load(), Resets: e.Receiver.resets.Load(), Rebuilds: e.sender.rebuilds.Load(),
 		StorageFailures: e.metrics.storageFailures.Load(), NoSpace: e.metrics.noSpace.Load(),
 	}
+	roles := map[Role]int{}
 	for _, s := range e.slots.all() {
 		s.mu.Lock()
-		role := s.role
+		roles[s.role]++
 		s.mu.Unlock()
-		switch role {
-		case RoleLeading:
-			m.Leading++
-		case RoleFollowing:
-			m.Following++
-		case RolePromoting:
-			m.Promoting++
-		case RoleLost:
-			m.Lost++
-		case RoleFailed:
-			m.Failed++
-		}
 		if ld := s.leading.Load(); ld != nil {
 			missing, behind := ld.followerHealth()
 			if missing {
@@ -59,9 +48,8 @@ func (e *Engine) Metrics() Metrics {
 			}
 		}
 	}
-	for _, p := range e.sender.allPeers() {
-		m.Rebuilds += p.rebuilds.Load()
-	}
+	m.Leading, m.Following, m.Promoting = roles[RoleLeading], roles[RoleFollowing], roles[RolePromoting]
+	m.Lost, m.Failed = roles[RoleLost], roles[RoleFailed]
 	return m
 }
 

@@ -46,9 +46,9 @@ func TestWaitList_ExpiresOnlyLateWaiters(t *testing.T) {
 	var list waitList
 	now := time.Now()
 	for i := range 10 {
-		list.add(waiter{last: vtop.Offset(i), expires: now.Add(time.Duration(i-5) * time.Second)})
+		list.add(waiter{last: vtop.Offset(i), since: now.Add(time.Duration(i-5) * time.Second)})
 	}
-	if late := list.expired(now, nil); len(late) != 5 || list.len() != 5 {
+	if late := list.admittedBefore(now, nil); len(late) != 5 || list.len() != 5 {
 		t.Fatalf("%d late, %d left", len(late), list.len())
 	}
 	if rest := list.all(nil); len(rest) != 5 || rest[0].last != 5 || list.len() != 0 {
@@ -151,5 +151,21 @@ func TestWatches_WakeOnceAndStop(t *testing.T) {
 	w.moved(r)
 	if len(wake) != 0 || len(w.of) != 0 || w.any.Load() != 0 {
 		t.Fatalf("still registered: %d woken, %d ranges, %d", len(wake), len(w.of), w.any.Load())
+	}
+}
+
+// The queue keeps its order while it moves its items, and does not grow if it is never empty.
+func TestFifo_ReusesItsMemory(t *testing.T) {
+	var q fifo[int]
+	q.push(0)
+	for i := range 10_000 {
+		q.push(i + 1)
+		if got := q.items(); !slices.Equal(got, []int{i, i + 1}) {
+			t.Fatalf("items %v, want %d and %d", got, i, i+1)
+		}
+		q.drop(1)
+	}
+	if cap(q.buf) > 1024 {
+		t.Errorf("room for %d items, but at most 2 were queued", cap(q.buf))
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -27,13 +26,10 @@ type peer struct {
 	ctx    context.Context
 	wake   wait.Signal
 
-	rebuilds atomic.Uint64 // connections closed because a follower made no progress
-
 	mu       sync.Mutex
 	flows    map[uint32]*flow // by handle
 	handles  uint32
-	queue    []*flow
-	head     int
+	queue    fifo[*flow]
 	inflight int64
 	marks    []*flow // their high watermarks need to be sent
 	stream   *transport.Stream
@@ -88,14 +84,10 @@ func (p *peer) readyLocked(f *flow) bool {
 }
 
 func (p *peer) enqueueLocked(f *flow) {
-	if f.queued {
-		return
+	if !f.queued {
+		f.queued = true
+		p.queue.push(f)
 	}
-	f.queued = true
-	if p.head > 0 && p.head == len(p.queue) {
-		p.queue, p.head = p.queue[:0], 0
-	}
-	p.queue = append(p.queue, f)
 }
 
 // pop removes the next flow from the queue. It returns nil if the queue is empty or the connection's window is full.
@@ -103,16 +95,11 @@ func (p *peer) pop() (f *flow, marks []*flow) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	marks, p.marks = p.marks, nil
-	if p.head == len(p.queue) || p.inflight >= peerWindow {
+	if p.queue.len() == 0 || p.inflight >= peerWindow {
 		return nil, marks
 	}
-	f = p.queue[p.head]
-	p.queue[p.head] = nil
-	p.head++
-	if p.head > 1024 && p.head*2 > len(p.queue) {
-		p.queue = p.queue[:copy(p.queue, p.queue[p.head:])]
-		p.head = 0
-	}
+	f = p.queue.items()[0]
+	p.queue.drop(1)
 	f.queued = false
 	return f, marks
 }
@@ -125,11 +112,7 @@ func (p *peer) run() {
 	pause := retry
 	for p.awaitFlows() {
 		began := time.Now()
-		err := p.connect()
-		p.lost(err)
-		if p.ctx.Err() != nil {
-			return
-		}
+		p.lost(p.connect())
 		if time.Since(began) > 5*time.Second {
 			pause.Reset()
 		}
@@ -147,9 +130,7 @@ func (p *peer) awaitFlows() bool {
 		if n > 0 {
 			return p.ctx.Err() == nil
 		}
-		select {
-		case <-p.wake:
-		case <-p.ctx.Done():
+		if !p.wake.Wait(p.ctx) {
 			return false
 		}
 	}
@@ -185,15 +166,13 @@ func (p *peer) connect() error {
 
 // lost resets all flows after the connection broke.
 func (p *peer) lost(err error) {
-	now := time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err != nil && p.ctx.Err() == nil && p.downErr == nil && len(p.flows) > 0 {
 		p.log.Warn("replication connection lost", "ranges", len(p.flows), "error", err)
 	}
 	p.stream, p.downErr = nil, err
-	clear(p.queue[p.head:])
-	p.queue, p.head, p.inflight = p.queue[:0], 0, 0
+	p.queue, p.inflight = fifo[*flow]{}, 0
 	for handle, f := range p.flows {
 		f.queued = false
 		if f.state == flowGone {
@@ -201,7 +180,7 @@ func (p *peer) lost(err error) {
 			continue
 		}
 		f.startOverLocked()
-		f.moved, f.why = now, err
+		f.why = err
 		p.enqueueLocked(f)
 	}
 }

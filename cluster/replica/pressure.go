@@ -95,5 +95,5 @@ func (w *waitList) age(now time.Time) time.Duration {
 	if w.len() == 0 {
 		return 0
 	}
-	return now.Sub(w.items[w.head].since)
+	return now.Sub(w.items()[0].since)
 }

@@ -3,8 +3,11 @@ package replica
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/protocol"
@@ -62,16 +65,16 @@ type promotion struct {
 type promoter struct {
 	engine *Engine
 	wake   wait.Signal
-	room   chan struct{} // one entry per running chunk
-	fetch  chan struct{}
+	room   *semaphore.Weighted // counts the running chunks
+	fetch  *semaphore.Weighted // counts the ranges that fetch records
 
 	mu      sync.Mutex
 	pending map[vtop.Range]*promotion
 }
 
 func newPromoter(e *Engine) *promoter {
-	return &promoter{engine: e, wake: wait.NewSignal(), room: make(chan struct{}, promoteParallel),
-		fetch: make(chan struct{}, fetchParallel), pending: make(map[vtop.Range]*promotion)}
+	return &promoter{engine: e, wake: wait.NewSignal(), room: semaphore.NewWeighted(promoteParallel),
+		fetch: semaphore.NewWeighted(fetchParallel), pending: make(map[vtop.Range]*promotion)}
 }
 
 // add registers a lease of this process whose epoch has not started. Adding the same lease again has no effect. The
@@ -92,16 +95,12 @@ func (p *promoter) add(s *slot, rg *fsm.Range, mine fsm.Replica) {
 	pr := &promotion{slot: s, r: rg.ID, lease: rg.Lease, grant: rg.GrantIndex, self: mine.ID,
 		nodes: make(map[vtop.ReplicaID]vtop.NodeName)}
 	pr.ctx, pr.cancel = context.WithCancelCause(p.engine.ctx)
-	var voters []vtop.ReplicaID
 	for _, rep := range rg.Replicas {
-		if rep.Role == fsm.Voter {
-			voters = append(voters, rep.ID)
-		}
 		if rep.CanVote() {
 			pr.nodes[rep.ID] = rep.Node
 		}
 	}
-	pr.rule = protocol.Promotion{Epoch: rg.Lease.Epoch, Self: mine.ID, Voters: protocol.NewSet(voters...),
+	pr.rule = protocol.Promotion{Epoch: rg.Lease.Epoch, Self: mine.ID, Voters: membersOf(rg).Voters,
 		Floor: s.knownHighWatermark(rg.Floor), LogStart: rg.LogStart, Table: rg.Epochs}
 	p.pending[rg.ID] = pr
 	s.mu.Lock()
@@ -112,27 +111,13 @@ func (p *promoter) add(s *slot, rg *fsm.Range, mine fsm.Replica) {
 
 // run starts a goroutine for each chunk of promotions that are due.
 func (p *promoter) run() {
-	timer := time.NewTimer(time.Hour)
-	defer timer.Stop()
-	for {
+	ctx := p.engine.ctx
+	for ctx.Err() == nil {
 		chunk, next := p.due(time.Now())
-		if len(chunk) > 0 {
-			select {
-			case p.room <- struct{}{}:
-			case <-p.engine.ctx.Done():
-				return
-			}
-			if !p.engine.goroutine(func() { p.chunk(chunk); p.wake.Send() }) {
-				return
-			}
-			continue
-		}
-		timer.Reset(next)
-		select {
-		case <-p.wake:
-		case <-timer.C:
-		case <-p.engine.ctx.Done():
-			return
+		if len(chunk) == 0 {
+			p.wake.WaitAtMost(ctx, next)
+		} else if p.room.Acquire(ctx, 1) == nil {
+			p.engine.goroutine(func() { p.chunk(chunk); p.wake.Send() })
 		}
 	}
 }
@@ -173,13 +158,12 @@ func (p *promoter) due(now time.Time) (chunk []*promotion, next time.Duration) {
 	return chunk, next
 }
 
-// fenced is one peer's answer to one Fence call.
+// fenced is one node's answer to one Fence call.
 type fenced struct {
-	asked     []*promotion
-	answers   []protocol.Answer // one per entry of asked, for the replica on that node
-	committed []vtop.Offset
-	err       error
-	node      vtop.NodeName
+	node    vtop.NodeName
+	asked   []*promotion
+	answers []promised // one per entry of asked, for the replica on that node
+	err     error
 }
 
 // chunk asks the voters of all its promotions. Each range proceeds as soon as a majority of its own voters has
@@ -189,7 +173,7 @@ func (p *promoter) chunk(chunk []*promotion) {
 	defer cancel()
 	results, n := p.ask(ctx, chunk)
 	var later sync.WaitGroup
-	leave := sync.OnceFunc(func() { <-p.room })
+	leave := sync.OnceFunc(func() { p.room.Release(1) })
 	defer leave()
 	undecided := len(chunk)
 	for range n {
@@ -230,60 +214,49 @@ func (p *promoter) ask(ctx context.Context, chunk []*promotion) (<-chan fenced, 
 	results := make(chan fenced, len(byNode)) // buffered, so that no sender blocks
 	for node, asked := range byNode {
 		go func() {
+			f := fenced{node: node, asked: asked}
 			if node == p.engine.self {
-				results <- p.askSelf(ctx, asked)
+				f.answers, f.err = p.askSelf(ctx, asked)
 			} else {
-				results <- p.askPeer(ctx, node, asked)
+				f.answers, f.err = p.askPeer(ctx, node, asked)
 			}
+			results <- f
 		}()
 	}
 	return results, len(byNode)
 }
 
-func (p *promoter) askSelf(ctx context.Context, asked []*promotion) fenced {
-	out := fenced{asked: asked, node: p.engine.self}
+func (p *promoter) askSelf(ctx context.Context, asked []*promotion) ([]promised, error) {
 	asks := make([]protocol.Ask, len(asked))
 	var grant uint64
 	for i, pr := range asked {
 		asks[i] = protocol.Ask{Lease: pr.lease, Grant: pr.grant, Replica: pr.self}
 		grant = max(grant, pr.grant)
 	}
-	promises, err := p.engine.promise(ctx, grant, asks)
-	out.err = err
-	for i, a := range promises {
-		out.answers = append(out.answers, answerOf(asked[i].self, asked[i].lease.Epoch, a))
-		out.committed = append(out.committed, a.committed)
-	}
-	return out
+	return p.engine.promise(ctx, grant, asks)
 }
 
-func (p *promoter) askPeer(ctx context.Context, node vtop.NodeName, asked []*promotion) fenced {
-	out := fenced{asked: asked, node: node}
+func (p *promoter) askPeer(ctx context.Context, node vtop.NodeName, asked []*promotion) ([]promised, error) {
 	req := &peerpb.FenceRequest{}
-	ids := make([]vtop.ReplicaID, len(asked))
-	for i, pr := range asked {
-		ids[i] = pr.voterOn(node)
+	for _, pr := range asked {
 		req.GrantIndex = max(req.GrantIndex, pr.grant)
-		req.Items = append(req.Items, &peerpb.FenceItem{Range: transport.RangeTo(pr.r), ReplicaId: uint64(ids[i]),
+		req.Items = append(req.Items, &peerpb.FenceItem{Range: transport.RangeTo(pr.r), ReplicaId: uint64(pr.voterOn(node)),
 			Epoch: int32(pr.lease.Epoch)})
 	}
 	resp, err := p.engine.cfg.Network.Fence(ctx, node, req)
-	if err == nil && len(resp.Results) != len(asked) {
-		err = fmt.Errorf("node %q answered %d of %d ranges", node, len(resp.Results), len(asked))
-	}
 	if err != nil {
-		out.err = err
-		return out
+		return nil, err
 	}
+	if len(resp.Results) != len(asked) {
+		return nil, fmt.Errorf("node %q answered %d of %d ranges", node, len(resp.Results), len(asked))
+	}
+	answers := make([]promised, len(asked))
 	for i, m := range resp.Results {
-		a, err := promisedFrom(m)
-		if err != nil {
-			a = promised{err: err, committed: protocol.NoOffset}
+		if answers[i], err = promisedFrom(m); err != nil {
+			answers[i] = promised{err: err, committed: protocol.NoOffset}
 		}
-		out.answers = append(out.answers, answerOf(ids[i], asked[i].lease.Epoch, a))
-		out.committed = append(out.committed, a.committed)
 	}
-	return out
+	return answers, nil
 }
 
 func (pr *promotion) voterOn(node vtop.NodeName) vtop.ReplicaID {
@@ -307,9 +280,8 @@ func (p *promoter) take(f fenced) (next []*promotion) {
 		if pr.state != promoteAsk {
 			continue // decided without this voter
 		}
-		pr.answers = append(dropAnswer(pr.answers, f.answers[i].Replica), f.answers[i])
-		pr.rule.Floor = max(pr.rule.Floor, f.committed[i])
-		pr.choice = pr.rule.Choose(pr.answers)
+		pr.rule.Floor = max(pr.rule.Floor, f.answers[i].committed)
+		pr.chooseLocked(pr.voterOn(f.node), f.answers[i])
 		switch pr.choice.Step {
 		case protocol.StepStart:
 			pr.state = promoteStart
@@ -325,14 +297,11 @@ func (p *promoter) take(f fenced) (next []*promotion) {
 	return next
 }
 
-func dropAnswer(answers []protocol.Answer, id vtop.ReplicaID) []protocol.Answer {
-	out := answers[:0]
-	for _, a := range answers {
-		if a.Replica != id {
-			out = append(out, a)
-		}
-	}
-	return out
+// chooseLocked replaces the last answer of a voter, and chooses the next step again.
+func (pr *promotion) chooseLocked(voter vtop.ReplicaID, a promised) {
+	pr.answers = slices.DeleteFunc(pr.answers, func(old protocol.Answer) bool { return old.Replica == voter })
+	pr.answers = append(pr.answers, answerOf(voter, pr.lease.Epoch, a))
+	pr.choice = pr.rule.Choose(pr.answers)
 }
 
 // advance starts all epochs that are ready with one proposal. It handles the other promotions concurrently.

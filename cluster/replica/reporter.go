@@ -1,10 +1,9 @@
 package replica
 
 import (
-	"context"
+	"maps"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
@@ -55,12 +54,7 @@ func (rp *reporter) lost(node vtop.NodeName, r fsm.LostReplica, why string) {
 }
 
 func (rp *reporter) run() {
-	for {
-		select {
-		case <-rp.wake:
-		case <-rp.ctx.Done():
-			return
-		}
+	for rp.wake.Wait(rp.ctx) {
 		pause := retry
 		for rp.once() {
 			if pause.Sleep(rp.ctx) != nil {
@@ -74,10 +68,7 @@ func (rp *reporter) run() {
 func (rp *reporter) once() bool {
 	rp.prune()
 	rp.mu.Lock()
-	releases := make([]fsm.Release, 0, len(rp.releases))
-	for _, r := range rp.releases {
-		releases = append(releases, r)
-	}
+	releases := slices.Collect(maps.Values(rp.releases))
 	byReason := make(map[lossReason][]fsm.LostReplica)
 	for _, l := range rp.losses {
 		byReason[l.reason] = append(byReason[l.reason], l.replica)
@@ -85,7 +76,7 @@ func (rp *reporter) once() bool {
 	rp.mu.Unlock()
 	at := rp.cfg.Now().UnixMilli()
 	for part := range slices.Chunk(releases, fsm.MaxItems) {
-		rp.propose(&fsm.ReleaseLeases{Items: part, At: at})
+		rp.report(&fsm.ReleaseLeases{Items: part, At: at})
 	}
 	for reason, items := range byReason {
 		node, ok := rp.machine.State().Node(reason.node)
@@ -93,7 +84,7 @@ func (rp *reporter) once() bool {
 			continue // its replicas are gone, too
 		}
 		for part := range slices.Chunk(items, fsm.MaxItems) {
-			rp.propose(&fsm.MarkReplicasLost{
+			rp.report(&fsm.MarkReplicasLost{
 				Node: node.Name, Storage: node.Storage, Incarnation: node.Incarnation, Items: part, Reason: reason.why, At: at,
 			})
 		}
@@ -104,14 +95,8 @@ func (rp *reporter) once() bool {
 	return len(rp.releases)+len(rp.losses) > 0
 }
 
-func (rp *reporter) propose(cmd fsm.Command) {
-	ctx, cancel := context.WithTimeout(rp.ctx, 5*time.Second)
-	defer cancel()
-	out, err := rp.cfg.Propose(ctx, cmd)
-	if err == nil {
-		err = out.Err()
-	}
-	if err != nil && rp.ctx.Err() == nil {
+func (rp *reporter) report(cmd fsm.Command) {
+	if _, err := rp.propose(rp.ctx, cmd); err != nil && rp.ctx.Err() == nil {
 		rp.log.Warn("cannot report released leases or lost replicas", "command", cmd.Op(), "error", err)
 	}
 }

@@ -51,8 +51,12 @@ func (src *Source) SealTail(ctx context.Context, _ transport.Caller,
 	}
 	src.sealStep(r, SealAsked)
 	closed, err := ld.log.CloseTail(vtop.Epoch(req.GetEpoch()))
+	if errors.Is(err, storage.ErrNeverWritten) {
+		return nil, fmt.Errorf("%w: %s: produce to the range before repairing from it", transport.ErrNeverWritten,
+			src.name(r))
+	}
 	if err != nil {
-		return nil, src.closeRefused(ld, err)
+		return nil, err
 	}
 	ld.wakeFlows()
 	ld.slot.touch()
@@ -107,14 +111,6 @@ func (src *Source) leadingUnder(r vtop.Range, epoch vtop.Epoch) (*leadership, er
 		return nil, fmt.Errorf("%w: node %q is about to lead range %s under epoch %d", vtop.ErrNotReady, src.self, r, epoch)
 	}
 	return ld, nil
-}
-
-func (src *Source) closeRefused(ld *leadership, err error) error {
-	if errors.Is(err, storage.ErrNeverWritten) {
-		return fmt.Errorf("%w: %s: produce to the range before repairing from it", transport.ErrNeverWritten,
-			src.name(ld.r))
-	}
-	return err
 }
 
 // awaitSealed waits until all records below end are committed, catalogued and sealed on this node. It catalogues them

@@ -41,12 +41,7 @@ func (p *peer) send(ctx context.Context, stream *transport.Stream) error {
 			}
 			gathered = 0
 		}
-		if f != nil {
-			continue
-		}
-		select {
-		case <-p.wake:
-		case <-ctx.Done():
+		if f == nil && !p.wake.Wait(ctx) {
 			return context.Cause(ctx)
 		}
 	}

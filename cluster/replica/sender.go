@@ -2,8 +2,6 @@ package replica
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,6 +17,7 @@ type sender struct {
 	reporter *reporter
 
 	sentBytes atomic.Uint64
+	rebuilds  atomic.Uint64 // connections closed because a follower made no progress
 
 	mu    sync.Mutex
 	peers map[vtop.NodeName]*peer
@@ -42,10 +41,4 @@ func (s *sender) dial(ctx context.Context, to vtop.NodeName) (*transport.Stream,
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	return s.cfg.Network.Dial(ctx, to)
-}
-
-func (s *sender) allPeers() []*peer {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Collect(maps.Values(s.peers))
 }

@@ -221,12 +221,7 @@ func (s *session) acknowledge(f *link) {
 func (s *session) write(ctx context.Context) error {
 	var due []*link
 	var acks []transport.Ack
-	for {
-		select {
-		case <-s.wake:
-		case <-ctx.Done():
-			return nil
-		}
+	for s.wake.Wait(ctx) {
 		s.mu.Lock()
 		answers, rewinds := s.answers, s.rewinds
 		s.answers, s.rewinds = nil, nil
@@ -246,6 +241,7 @@ func (s *session) write(ctx context.Context) error {
 			return err
 		}
 	}
+	return nil
 }
 
 // ackOf returns the acknowledgement for a link, if the link's epoch is still the applied one.

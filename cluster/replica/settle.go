@@ -107,10 +107,7 @@ func lostOn(rg *fsm.Range, self vtop.NodeName) (why string, lost bool) {
 // empty (I10). If the replica may have lost data, openSlow reports it as lost and returns the reason as an error. The
 // caller holds s.slow.
 func (e *Engine) openSlow(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.Replica) (*storage.Log, error) {
-	s.mu.Lock()
-	log := s.log
-	s.mu.Unlock()
-	if log != nil && log.ReplicaID() == mine.ID {
+	if log := s.opened(); log != nil && log.ReplicaID() == mine.ID {
 		return log, e.checkHealth(s, rg, mine, log)
 	}
 	if e.receiving(st, rg, mine) {
@@ -244,7 +241,7 @@ func (e *Engine) checkHealth(s *slot, rg *fsm.Range, mine fsm.Replica, log *stor
 // reopen reads a failed log from disk again, so that the replica can follow once a full or failing disk works again.
 // Attempts back off, however often the range is queued. If the files are gone, the replica is lost.
 func (e *Engine) reopen(s *slot, rg *fsm.Range, mine fsm.Replica, log *storage.Log) error {
-	if left := time.Until(s.reopenDue); left > 0 {
+	if left := s.reopening.Left(); left > 0 {
 		return fmt.Errorf("range %s will be reopened in %s: %w", s.r, left.Round(time.Millisecond), log.Err())
 	}
 	s.requireReconcile()
@@ -260,7 +257,7 @@ func (e *Engine) reopen(s *slot, rg *fsm.Range, mine fsm.Replica, log *storage.L
 		e.retryLater(s, err)
 		return fmt.Errorf("reopen range %s: %w", s.r, err)
 	}
-	s.reopens, s.reopenDue = 0, time.Time{}
+	s.reopening = wait.Retry{}
 	if why := e.missingRecords(s.r, mine, log); why != "" { // the log may never have been readable since the start
 		return e.markLost(s, mine, why)
 	}
@@ -271,9 +268,7 @@ func (e *Engine) reopen(s *slot, rg *fsm.Range, mine fsm.Replica, log *storage.L
 
 // retryLater queues the range's slow step again after a pause. The caller holds s.slow.
 func (e *Engine) retryLater(s *slot, cause error) {
-	pause := wait.Pause(s.reopens, reopenFirst, reopenLast)
-	s.reopens++
-	s.reopenDue = time.Now().Add(pause)
+	pause := s.reopening.Failed(reopenFirst, reopenLast)
 	e.goroutine(func() {
 		if wait.Sleep(e.ctx, pause) == nil {
 			e.slow.add(s.r)

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/protocol"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/iolock"
+	"github.com/vtop-log/vtop/wait"
 )
 
 // slot is this node's state for one range. It stays when the replica is rebuilt with a new id.
@@ -60,13 +60,10 @@ type slot struct {
 	lossProposed vtop.ReplicaID
 	promotion    *promotion
 
-	// fillBackoff is guarded by holeFiller.mu.
-	fillBackoff fillBackoff
-
-	// reopens counts consecutive attempts to reopen a failed log, and reopenDue is the earliest time for the next one.
-	// Both are guarded by slow.
-	reopens   int
-	reopenDue time.Time
+	// filling spaces the attempts to repair holes. It is guarded by holeFiller.mu.
+	filling wait.Retry
+	// reopening spaces the attempts to reopen a failed log. It is guarded by slow.
+	reopening wait.Retry
 }
 
 func newSlot(e *Engine, r vtop.Range) *slot {
@@ -217,7 +214,7 @@ func (e *Engine) Replicas() []storage.ReplicaInfo {
 func (s *slot) forgetLog() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.reopens, s.reopenDue = 0, time.Time{}
+	s.reopening = wait.Retry{}
 	s.log, s.promise, s.reconciled = nil, protocol.Promise{}, protocol.Compared{}
 	s.contradiction, s.committed = "", protocol.NoOffset
 }

@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/vtop-log/vtop"
@@ -34,11 +36,7 @@ func (t *slotTable) get(r vtop.Range, create bool) *slot {
 func (t *slotTable) all() []*slot {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	out := make([]*slot, 0, len(t.slots))
-	for _, s := range t.slots {
-		out = append(out, s)
-	}
-	return out
+	return slices.Collect(maps.Values(t.slots))
 }
 
 func (t *slotTable) remove(r vtop.Range) {

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
@@ -17,14 +19,15 @@ import (
 type Source struct {
 	*env
 	pressure *Pressure
-	suspects *suspects
-	served   chan struct{} // one entry per segment that is open for another node
+	suspects suspects
+	served   *semaphore.Weighted // counts the segments that are open for another node
 }
 
 var _ transport.SegmentHandler = (*Source)(nil)
 
 func newSource(e *env, pressure *Pressure) *Source {
-	return &Source{env: e, pressure: pressure, suspects: newSuspects(), served: make(chan struct{}, maxServed)}
+	return &Source{env: e, pressure: pressure, suspects: suspects{of: map[suspect]*verification{}},
+		served: semaphore.NewWeighted(maxServed)}
 }
 
 // maxServed limits the segments that are open for other nodes (I13). Further requests fail with vtop.ErrOverloaded.
@@ -38,20 +41,18 @@ func (src *Source) OpenSegment(_ context.Context, _ transport.Caller,
 	if err := src.mayServe(seg); err != nil {
 		return nil, err
 	}
-	select {
-	case src.served <- struct{}{}:
-	default:
+	if !src.served.TryAcquire(1) {
 		return nil, fmt.Errorf("%w: node %q is already serving %d segments", vtop.ErrOverloaded, src.self, maxServed)
 	}
 	reader, err := src.store.OpenSealed(seg.Range, seg.Base, seg.Root)
 	if err != nil {
-		<-src.served
+		src.served.Release(1)
 		return nil, onWire(err)
 	}
 	return &transport.SegmentBytes{Bytes: wireReader{reader}, Size: reader.Size(), Pressure: src.pressure.Level(),
 		Release: func() {
 			_ = reader.Close()
-			<-src.served
+			src.served.Release(1)
 		}}, nil
 }
 

@@ -11,17 +11,12 @@ import (
 // timeouts. The batches stay in the log and their outcome is unknown; the retry of an idempotent producer is
 // deduplicated.
 func (e *Engine) RefuseWaiting(why string) {
-	for _, s := range e.agenda.slots() {
-		ld := s.leading.Load()
-		if ld == nil {
-			continue
-		}
+	for ld := range e.activeLeaderships {
 		ld.mu.Lock()
 		waiting := ld.one.all(ld.all.all(nil))
 		ld.mu.Unlock()
 		for _, w := range waiting {
-			w.done(vtop.AppendResult{Base: w.base, LogStart: -1,
-				Err: fmt.Errorf("%w: range %s offset %d: %s", vtop.ErrNotLeader, ld.r, w.base, why)})
+			w.fail(fmt.Errorf("%w: range %s offset %d: %s", vtop.ErrNotLeader, ld.r, w.base, why))
 		}
 	}
 }

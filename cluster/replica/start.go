@@ -40,12 +40,7 @@ func (p *promoter) start(ready []*promotion) {
 		e.closeCatalogued(st, pr.r, pr.slot.opened())
 		items[i] = fsm.EpochStart{Range: pr.r, Epoch: pr.lease.Epoch, Start: pr.choice.End}
 	}
-	ctx, cancel := context.WithTimeout(e.ctx, 5*time.Second)
-	defer cancel()
-	out, err := e.cfg.Propose(ctx, &fsm.StartEpochs{Items: items, At: e.cfg.Now().UnixMilli()})
-	if err == nil {
-		err = out.Err()
-	}
+	out, err := e.propose(e.ctx, &fsm.StartEpochs{Items: items, At: e.cfg.Now().UnixMilli()})
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, pr := range ready {
@@ -65,12 +60,10 @@ func (p *promoter) start(ready []*promotion) {
 // fetchMissing copies the missing part of the longest log from a voter that has promised this epoch and no later one.
 // It verifies the batches like any append, makes them durable, and starts the epoch.
 func (p *promoter) fetchMissing(pr *promotion) {
-	select {
-	case p.fetch <- struct{}{}:
-		defer func() { <-p.fetch }()
-	case <-pr.ctx.Done():
+	if p.fetch.Acquire(pr.ctx, 1) != nil {
 		return
 	}
+	defer p.fetch.Release(1)
 	ctx, cancel := context.WithTimeout(pr.ctx, fetchTime)
 	defer cancel()
 	log := pr.slot.opened()
@@ -96,9 +89,7 @@ func (p *promoter) fetchMissing(pr *promotion) {
 			"from", from, "to", durable, "took", time.Since(began))
 	}
 	p.mu.Lock()
-	own := answerOf(pr.self, pr.lease.Epoch, promised{end: durable, logEnd: end, runs: runs})
-	pr.answers = append(dropAnswer(pr.answers, pr.self), own)
-	pr.choice = pr.rule.Choose(pr.answers)
+	pr.chooseLocked(pr.self, promised{end: durable, logEnd: end, runs: runs})
 	ready := err == nil && pr.choice.Step == protocol.StepStart
 	if ready {
 		pr.state = promoteStart
@@ -153,7 +144,7 @@ func (p *promoter) renew(pr *promotion) {
 	minimum := pr.choice.Minimum
 	e.log.Warn("a voter has promised a higher epoch: asking for a grant above it", "range", e.name(pr.r), "epoch",
 		pr.lease.Epoch, "promised", minimum)
-	ctx, cancel := context.WithTimeout(pr.ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(pr.ctx, proposeTime)
 	defer cancel()
 	_, err := e.cfg.Propose(ctx, &fsm.GrantLeases{At: e.cfg.Now().UnixMilli(), Items: []fsm.Grant{{
 		Range: pr.r, Holder: e.self, Incarnation: e.cfg.Incarnation(), Expected: pr.lease.Epoch, Minimum: minimum + 1,

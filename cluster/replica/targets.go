@@ -16,26 +16,14 @@ const learnerPause = 500 * time.Millisecond
 
 // runTargets calls FollowTargets periodically, and more often while a range differs from its target.
 func (e *Engine) runTargets() {
-	if e.cfg.TargetInterval < 0 {
-		return
-	}
-	timer := time.NewTimer(e.cfg.TargetInterval)
-	defer timer.Stop()
-	for {
-		select {
-		case <-timer.C:
-		case <-e.targetsNow:
-			if wait.Sleep(e.ctx, learnerPause/5) != nil { // many ranges change together
-				return
-			}
-		case <-e.ctx.Done():
-			return
+	for next := e.cfg.TargetInterval; e.ctx.Err() == nil; {
+		if e.targetsNow.WaitAtMost(e.ctx, next) {
+			_ = wait.Sleep(e.ctx, learnerPause/5) // many ranges change together
 		}
-		next := e.cfg.TargetInterval
+		next = e.cfg.TargetInterval
 		if e.FollowTargets(e.ctx) {
 			next = min(next, learnerPause)
 		}
-		timer.Reset(next)
 	}
 }
 
@@ -46,10 +34,9 @@ func (e *Engine) FollowTargets(ctx context.Context) (busy bool) {
 		return false
 	}
 	st := e.machine.State()
-	for _, s := range e.agenda.slots() {
-		ld := s.leading.Load()
-		rg, ok := st.Range(s.r)
-		if ld == nil || !ok || rg.Lease.Epoch != ld.epoch || ctx.Err() != nil || onTarget(rg) {
+	for ld := range e.activeLeaderships {
+		rg, ok := st.Range(ld.r)
+		if !ok || rg.Lease.Epoch != ld.epoch || ctx.Err() != nil || onTarget(rg) {
 			continue
 		}
 		busy = true
@@ -109,7 +96,7 @@ func planFor(rg *fsm.Range, ld *leadership) protocol.Plan {
 
 func (e *Engine) changeReplica(ctx context.Context, rg *fsm.Range, change fsm.ReplicaChange, node vtop.NodeName,
 	id vtop.ReplicaID) {
-	ctx, cancel := context.WithTimeout(ctx, dutyTime)
+	ctx, cancel := context.WithTimeout(ctx, proposeTime)
 	defer cancel()
 	added, err := e.ChangeReplicas(ctx, rg.ID, change, node, id)
 	if err != nil {

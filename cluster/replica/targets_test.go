@@ -29,7 +29,8 @@ func (n *node) startRunner() {
 			}
 			return repair.Following{HighWatermark: d.HighWatermark, Why: d.Why}
 		},
-		Wake: n.engine.WakeRange, Pressure: n.engine.Pressure.Level, Log: n.c.log.Named(string(n.name)),
+		Alive: func(vtop.NodeName) bool { return true },
+		Wake:  n.engine.WakeRange, Pressure: n.engine.Pressure.Level, Log: n.c.log.Named(string(n.name)),
 	})
 	if err != nil {
 		n.c.t.Fatal(err)

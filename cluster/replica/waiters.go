@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -11,72 +12,51 @@ import (
 type waiter struct {
 	base, last vtop.Offset
 	since      time.Time
-	expires    time.Time // zero: never
 	done       func(vtop.AppendResult)
 }
 
+// fail answers the waiter with an error. Its batch stays in the log, so the outcome is unknown.
+func (w waiter) fail(err error) { w.done(vtop.AppendResult{Base: w.base, LogStart: -1, Err: err}) }
+
 // waitList holds the waiters of one leadership, ordered by last offset. It is guarded by leadership.mu. Waiters are
 // answered outside that lock.
-type waitList struct {
-	items []waiter
-	head  int
-}
-
-func (w *waitList) len() int { return len(w.items) - w.head }
+type waitList struct{ fifo[waiter] }
 
 // add inserts a waiter. It searches from the end, because batches are admitted nearly in order.
 func (w *waitList) add(n waiter) {
-	i := len(w.items)
-	w.items = append(w.items, n)
-	for i > w.head && w.items[i-1].last > n.last {
-		w.items[i] = w.items[i-1]
-		i--
+	w.push(n)
+	items := w.items()
+	for i := len(items) - 1; i > 0 && items[i-1].last > n.last; i-- {
+		items[i-1], items[i] = n, items[i-1]
 	}
-	w.items[i] = n
 }
 
 // below moves the waiters whose last record is below end to out.
 func (w *waitList) below(end vtop.Offset, out []waiter) []waiter {
-	for w.head < len(w.items) && w.items[w.head].last < end {
-		out = append(out, w.items[w.head])
-		w.items[w.head] = waiter{}
-		w.head++
+	items, n := w.items(), 0
+	for n < len(items) && items[n].last < end {
+		n++
 	}
-	w.compact()
+	out = append(out, items[:n]...)
+	w.drop(n)
 	return out
 }
 
-// expired moves the waiters that have timed out to out.
-func (w *waitList) expired(now time.Time, out []waiter) []waiter {
-	kept := w.items[w.head:w.head]
-	for _, n := range w.items[w.head:] {
-		if !n.expires.IsZero() && now.After(n.expires) {
+// admittedBefore moves the waiters that began to wait before t to out.
+func (w *waitList) admittedBefore(t time.Time, out []waiter) []waiter {
+	kept := slices.DeleteFunc(w.items(), func(n waiter) bool {
+		if n.since.Before(t) {
 			out = append(out, n)
-			continue
 		}
-		kept = append(kept, n)
-	}
-	clear(w.items[w.head+len(kept):])
-	w.items = w.items[:w.head+len(kept)]
-	w.compact()
+		return n.since.Before(t)
+	})
+	w.buf = w.buf[:w.head+len(kept)]
 	return out
 }
 
 // all moves all waiters to out.
 func (w *waitList) all(out []waiter) []waiter {
-	out = append(out, w.items[w.head:]...)
+	out = append(out, w.items()...)
 	*w = waitList{}
 	return out
-}
-
-// compact reuses the space of removed waiters, so that the slice does not keep growing.
-func (w *waitList) compact() {
-	switch {
-	case w.head == len(w.items):
-		w.items, w.head = w.items[:0], 0
-	case w.head > 1024 && w.head > len(w.items)/2:
-		n := copy(w.items, w.items[w.head:])
-		clear(w.items[n:])
-		w.items, w.head = w.items[:n], 0
-	}
 }

@@ -40,7 +40,7 @@ func (p *peer) watchdog(flows []*flow, now time.Time, timeout time.Duration) {
 	}
 	p.mu.Unlock()
 	if stalled != nil {
-		p.rebuilds.Add(1)
+		p.sender.rebuilds.Add(1)
 		p.log.Warn("a lagging follower makes no progress: reconnecting", "timeout", timeout)
 		stalled.Close()
 	}
