@@ -79,14 +79,9 @@ func (h *targeter) steady() bool {
 func Moves(state *fsm.State, disks []placement.Disk, limit int) []placement.Move {
 	var ranges []placement.Holding
 	for r := range state.Ranges() {
-		h := placement.Holding{Range: r.ID, Bytes: SealedBytes(state, r.ID), Target: r.Target, Fixed: !r.Started ||
-			len(r.Replicas) != len(r.Target)}
-		for _, node := range r.Target {
-			if _, votes := r.VoterOn(node); !votes {
-				h.Fixed = true
-			}
-		}
-		ranges = append(ranges, h)
+		changing := !r.Started || len(r.Replicas) != len(r.Target) || !targetVotes(r)
+		ranges = append(ranges,
+			placement.Holding{Range: r.ID, Bytes: SealedBytes(state, r.ID), Target: r.Target, Fixed: changing})
 	}
 	return placement.Spread(disks, ranges, limit)
 }

@@ -25,7 +25,7 @@ func (h *targeter) cancel(ctx context.Context) {
 		for _, job := range list {
 			cmd.IDs = append(cmd.IDs, job.ID)
 		}
-		if _, err := h.command(ctx, cmd); err != nil {
+		if _, err := h.c.command(ctx, cmd); err != nil {
 			h.c.cfg.Log.Warn("failed to cancel repairs", "reason", why, "repairs", len(list), "error", err)
 			continue
 		}

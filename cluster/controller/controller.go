@@ -1,7 +1,9 @@
 package controller
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"sync"
 	"time"
 
@@ -107,12 +109,8 @@ type Controller struct {
 
 // Start starts the controller. Close stops it.
 func Start(cfg Config) *Controller {
-	if cfg.HealEvery == 0 {
-		cfg.HealEvery = time.Second
-	}
-	if cfg.MaxHeals == 0 {
-		cfg.MaxHeals = 8
-	}
+	cfg.HealEvery = cmp.Or(cfg.HealEvery, time.Second)
+	cfg.MaxHeals = cmp.Or(cfg.MaxHeals, 8)
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &Controller{
 		cfg: cfg, wake: wait.NewSignal(), cancel: cancel,
@@ -120,9 +118,8 @@ func Start(cfg Config) *Controller {
 		again: map[subject]again{}, progress: map[vtop.NodeName]progress{},
 	}
 	cfg.Machine.Observe(c.observe)
-	c.wg.Add(2)
-	go c.acknowledge(ctx)
-	go c.place(ctx)
+	c.wg.Go(func() { c.acknowledge(ctx) })
+	c.wg.Go(func() { c.place(ctx) })
 	return c
 }
 
@@ -139,11 +136,7 @@ func (c *Controller) Wake() { c.wake.Send() }
 func (c *Controller) Stuck() map[vtop.Range]string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	out := make(map[vtop.Range]string, len(c.stuck))
-	for r, why := range c.stuck {
-		out[r] = why
-	}
-	return out
+	return maps.Clone(c.stuck)
 }
 
 // observe runs on the state machine's apply goroutine.
@@ -177,16 +170,8 @@ func groupsAlone(ch fsm.Change) bool {
 // beats have arrived, verifies its leadership, and acknowledges those beats. So an acknowledgement proves that
 // this node was still the Raft leader after the beat was sent.
 func (c *Controller) acknowledge(ctx context.Context) {
-	defer c.wg.Done()
-	ticker := time.NewTicker(c.cfg.Interval)
-	defer ticker.Stop()
 	_, known := c.cfg.Tracker.Now()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for range wait.Ticks(ctx, c.cfg.Interval) {
 		if _, slept := c.cfg.Tracker.Now(); slept != known {
 			c.cfg.Log.Warn("this process was paused: restarting the timeouts of all nodes", "pause", slept-known)
 			known = slept
@@ -218,7 +203,6 @@ func (c *Controller) acknowledge(ctx context.Context) {
 // place runs a round after every change, and once per interval, because a node that stops sending beats causes no
 // change.
 func (c *Controller) place(ctx context.Context) {
-	defer c.wg.Done()
 	ticker := time.NewTicker(c.cfg.Interval)
 	defer ticker.Stop()
 	for {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster/liveness"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
 )
@@ -48,14 +47,13 @@ type unplaced struct {
 // coordinate gives the slots of failed coordinators to the nodes with the fewest slots, and balances the others.
 // Slots without groups move immediately, because no client notices it. Slots with groups move a few at a time,
 // once per BalanceEvery, and only while those groups have no members.
-func (c *Controller) coordinate(ctx context.Context, state *fsm.State, nodes []placement.Node) {
+func (c *Controller) coordinate(ctx context.Context, v view, nodes []placement.Node) {
 	now := c.now()
 	sites := make([]*site, 0, len(nodes))
 	for _, n := range nodes {
-		since, fit := c.fitSince[n.Name]
-		sites = append(sites, &site{Node: n, home: fit && n.HasRoom && now-since >= c.cfg.HomeAfter})
+		sites = append(sites, &site{Node: n, home: n.HasRoom && c.settled(n.Name, now)})
 	}
-	s := &spread{sites: sites, slots: c.slots(state, sites)}
+	s := &spread{sites: sites, slots: v.slots(sites)}
 	s.place()
 	s.even()
 	if now-c.slotsBalanced >= c.cfg.BalanceEvery {
@@ -83,23 +81,22 @@ func (c *Controller) noteUnplaced(now time.Duration, slots int) {
 }
 
 // slots finds out which slots need another holder, and counts the slots that each node keeps.
-func (c *Controller) slots(state *fsm.State, sites []*site) []*slotHolder {
-	verdicts := map[vtop.NodeName]liveness.Verdict{}
+func (in view) slots(sites []*site) []*slotHolder {
 	byName := map[vtop.NodeName]*site{}
 	room := false
 	for _, n := range sites {
-		verdicts[n.Name], byName[n.Name] = c.cfg.Tracker.Verdict(n.Name), n
+		byName[n.Name] = n
 		room = room || n.HasRoom
 	}
 	out := make([]*slotHolder, 0, fsm.GroupSlots)
-	for lease := range state.Coordinators() {
-		h := &slotHolder{lease: lease, lost: processLost(state, verdicts, lease.Holder, lease.Incarnation)}
-		for g := range state.GroupsOf(lease.Slot) {
+	for lease := range in.state.Coordinators() {
+		h := &slotHolder{lease: lease, lost: in.processLost(lease.Holder, lease.Incarnation)}
+		for g := range in.state.GroupsOf(lease.Slot) {
 			if h.busy, h.pinned = true, g.Members > 0; h.pinned {
 				break
 			}
 		}
-		v := verdicts[lease.Holder]
+		v := in.verdicts[lease.Holder]
 		h.alive = v.Alive && v.Incarnation == lease.Incarnation
 		switch {
 		case lease.Holder == "":
@@ -222,12 +219,7 @@ func (s *spread) heaviest(busy bool, weight func(*site) int) (found *slotHolder,
 }
 
 func (c *Controller) proposeSlots(ctx context.Context, grants []fsm.CoordinatorGrant) {
-	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
-	defer cancel()
-	out, err := c.cfg.Quorum.Propose(ctx, &fsm.GrantCoordinators{Items: grants, At: time.Now().UnixMilli()})
-	if err == nil {
-		err = out.Err()
-	}
+	out, err := c.command(ctx, &fsm.GrantCoordinators{Items: grants, At: time.Now().UnixMilli()})
 	if err != nil {
 		c.cfg.Log.Warn("failed to grant coordinators", "slots", len(grants), "error", err)
 		return

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -8,7 +9,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster/liveness"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
 )
@@ -16,6 +16,14 @@ import (
 // proposeTimeout limits a proposal. After a timeout the outcome is unknown, and the next round looks at the state
 // again.
 const proposeTimeout = 5 * time.Second
+
+// command proposes a command. It returns a refusal of the whole command as an error.
+func (c *Controller) command(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
+	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
+	defer cancel()
+	out, err := c.cfg.Quorum.Propose(ctx, cmd)
+	return out, cmp.Or(err, out.Err())
+}
 
 // grantChunk is the maximum number of leases in one command. It limits the size of Raft entries, and lets other
 // proposals through. It also keeps requests for log ends below the 4,096 ranges that a node accepts.
@@ -33,7 +41,7 @@ type needy struct {
 func (c *Controller) round(ctx context.Context) {
 	v := c.take(&c.leases)
 	nodes := c.nodes(v)
-	c.coordinate(ctx, v.state, nodes)
+	c.coordinate(ctx, v, nodes)
 	need := c.needy(v)
 	c.noteStuck(v.state, c.grant(ctx, v.state, nodes, need))
 	if now := c.now(); len(need) == 0 && now-c.balanced >= c.cfg.BalanceEvery {
@@ -47,16 +55,21 @@ func (c *Controller) nodes(in view) []placement.Node {
 	now := c.now()
 	var out []placement.Node
 	for n := range in.state.Nodes() {
-		v := in.verdicts[n.Name]
-		fit := v.Alive && n.State == fsm.NodeActive && v.Incarnation == n.Incarnation
+		fit := in.fit(n.Name)
 		if !fit {
 			delete(c.fitSince, n.Name)
 		} else if _, ok := c.fitSince[n.Name]; !ok {
 			c.fitSince[n.Name] = now
 		}
-		out = append(out, placement.Node{Name: n.Name, Incarnation: n.Incarnation, Fit: fit, HasRoom: fit && v.HasRoom})
+		out = append(out, placement.Node{Name: n.Name, Incarnation: n.Incarnation, Fit: fit, HasRoom: in.hasRoom(n.Name)})
 	}
 	return out
+}
+
+// settled reports whether a node has been fit for long enough to get leases and slots back.
+func (c *Controller) settled(node vtop.NodeName, now time.Duration) bool {
+	since, fit := c.fitSince[node]
+	return fit && now-since >= c.cfg.HomeAfter
 }
 
 // needy returns the ranges whose holder has failed, has a full disk, or did not start its epoch in time.
@@ -65,10 +78,7 @@ func (c *Controller) needy(v view) []needy {
 	backlog := c.noteStarts(v.state, now)
 	var out []needy
 	for _, r := range v.ranges {
-		reason := holderLost(v.state, v.verdicts, r)
-		if reason == "" {
-			reason = holderFull(v.state, v.verdicts, r)
-		}
+		reason := cmp.Or(v.holderLost(r), v.holderFull(r))
 		switch {
 		case reason != "":
 			delete(c.attempts, r.ID)
@@ -85,21 +95,20 @@ func (c *Controller) needy(v view) []needy {
 }
 
 // holderLost returns why the holder of the lease is not usable, or "".
-func holderLost(state *fsm.State, verdicts map[vtop.NodeName]liveness.Verdict, r *fsm.Range) string {
+func (v view) holderLost(r *fsm.Range) string {
 	if r.Lease.Holder == "" {
 		if r.EverStarted() {
 			return "no holder"
 		}
 		return "new range"
 	}
-	return processLost(state, verdicts, r.Lease.Holder, r.Lease.Incarnation)
+	return v.processLost(r.Lease.Holder, r.Lease.Incarnation)
 }
 
 // processLost returns why a process must not keep its leases, or "".
-func processLost(state *fsm.State, verdicts map[vtop.NodeName]liveness.Verdict, holder vtop.NodeName,
-	incarnation vtop.Incarnation) string {
-	n, ok := state.Node(holder)
-	v := verdicts[holder]
+func (in view) processLost(holder vtop.NodeName, incarnation vtop.Incarnation) string {
+	n, ok := in.state.Node(holder)
+	v := in.verdicts[holder]
 	switch {
 	case !ok || n.State == fsm.NodeGone:
 		return fmt.Sprintf("%s was removed", holder)
@@ -115,16 +124,13 @@ func processLost(state *fsm.State, verdicts map[vtop.NodeName]liveness.Verdict, 
 
 // holderFull returns a reason if the disk of the holder is full while another voter has space. If no voter has
 // space, the holder keeps the lease, so that reads, retention and deletion continue.
-func holderFull(state *fsm.State, verdicts map[vtop.NodeName]liveness.Verdict, r *fsm.Range) string {
-	holder := verdicts[r.Lease.Holder]
+func (v view) holderFull(r *fsm.Range) string {
+	holder := v.verdicts[r.Lease.Holder]
 	if !r.Started || holder.HasRoom {
 		return ""
 	}
-	for _, rep := range r.Voters() {
-		n, ok := state.Node(rep.Node)
-		other := verdicts[rep.Node]
-		if ok && n.Name != r.Lease.Holder && rep.CanVote() && n.State == fsm.NodeActive && other.HasRoom &&
-			other.Incarnation == n.Incarnation {
+	for _, rep := range r.Replicas {
+		if rep.CanVote() && v.hasRoom(rep.Node) {
 			return fmt.Sprintf("%s: %s", r.Lease.Holder, holder.Reason)
 		}
 	}
@@ -182,12 +188,7 @@ func (c *Controller) propose(ctx context.Context, grants []placement.Grant, reas
 		}
 		cmd.Items = append(cmd.Items, item)
 	}
-	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
-	defer cancel()
-	out, err := c.cfg.Quorum.Propose(ctx, cmd)
-	if err == nil {
-		err = out.Err()
-	}
+	out, err := c.command(ctx, cmd)
 	if err != nil {
 		c.cfg.Log.Warn("failed to grant leases", "leases", len(cmd.Items), "error", err)
 		return
@@ -207,27 +208,20 @@ func (c *Controller) propose(ctx context.Context, grants []placement.Grant, reas
 func describe(r *fsm.Range, ends positions, avoid vtop.NodeName) placement.Range {
 	out := placement.Range{ID: r.ID, Lease: r.Lease, Fresh: !r.EverStarted(), Avoid: avoid}
 	out.Lease.Epoch = r.LastEpoch
-	add := func(rep fsm.Replica) {
+	rank := func(rep fsm.Replica) int {
+		if i := slices.Index(r.Target, rep.Node); i >= 0 {
+			return i
+		}
+		return len(r.Target)
+	}
+	voters := r.Voters()
+	slices.SortStableFunc(voters, func(a, b fsm.Replica) int { return rank(a) - rank(b) })
+	for _, rep := range voters {
 		v := placement.Voter{Node: rep.Node, Lost: !rep.CanVote(), End: placement.UnknownEnd}
 		if e, ok := ends.ends[Ask{r.ID, rep.ID}]; ok {
 			v.End, v.LastEpoch, v.Damaged = e.End, e.LastEpoch, e.Damaged
 		}
 		out.Voters = append(out.Voters, v)
-	}
-	voters := r.Voters()
-	listed := map[vtop.ReplicaID]bool{}
-	for _, name := range r.Target {
-		for _, rep := range voters {
-			if rep.Node == name && !listed[rep.ID] {
-				listed[rep.ID] = true
-				add(rep)
-			}
-		}
-	}
-	for _, rep := range voters {
-		if !listed[rep.ID] {
-			add(rep)
-		}
 	}
 	return out
 }

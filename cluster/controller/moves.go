@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -15,14 +16,10 @@ import (
 // balance returns a few leases to their preferred nodes, if these have been fit for a while.
 func (c *Controller) balance(ctx context.Context, nodes []placement.Node) {
 	v, now := c.take(&c.away), c.now()
-	for i := range nodes {
-		if since, ok := c.fitSince[nodes[i].Name]; !ok || now-since < c.cfg.HomeAfter {
-			nodes[i].HasRoom = false // it keeps its leases, but gets none back yet
-		}
-	}
 	home := map[vtop.NodeName]bool{}
-	for _, n := range nodes {
-		home[n.Name] = n.HasRoom
+	for i, n := range nodes {
+		home[n.Name] = n.HasRoom && c.settled(n.Name, now)
+		nodes[i].HasRoom = home[n.Name] // any other node keeps its leases, but gets none back yet
 	}
 	limit := min(max(1, v.state.RangeCount()/20), grantChunk)
 	var away []needy
@@ -105,10 +102,7 @@ func (c *Controller) Transfer(ctx context.Context, id vtop.Range, to vtop.NodeNa
 		Range: id, Holder: to, Incarnation: n.Incarnation, Expected: r.LastEpoch, Reason: transferReason,
 	}}}
 	out, err := c.cfg.Quorum.Propose(ctx, cmd)
-	if err != nil {
-		return 0, err
-	}
-	if err := out.Err(); err != nil {
+	if err := cmp.Or(err, out.Err()); err != nil {
 		return 0, err
 	}
 	if err := out.Items[0].Err(); err != nil {

@@ -28,7 +28,7 @@ func (h *targeter) keepSurvivors(ctx context.Context) {
 				max(r.Floor, r.SettleMark))
 		}
 		if err == nil {
-			_, err = h.command(ctx, &fsm.RecoverRange{
+			_, err = h.c.command(ctx, &fsm.RecoverRange{
 				Range: r.ID, Keep: kept.ID, Config: r.ConfigVersion, Epoch: r.LastEpoch, From: end, To: end,
 				At: time.Now().UnixMilli(),
 				Reason: fsm.Clip(fmt.Sprintf("%s; %s has every acknowledged record, because both voters had to acknowledge it",
@@ -56,8 +56,7 @@ func (h *targeter) survivor(r *fsm.Range) (kept fsm.Replica, why string) {
 	}
 	for i, rep := range voters {
 		other := voters[1-i]
-		n, ok := h.state.Node(rep.Node)
-		if !ok || !rep.CanVote() || !h.alive(n) {
+		if !rep.CanVote() || !h.alive(rep.Node) {
 			continue
 		}
 		if other.Lost != "" {

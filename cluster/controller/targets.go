@@ -151,7 +151,7 @@ func (h *targeter) findSites() (sites []placement.Site) {
 		}
 	}
 	for n := range h.state.Nodes() {
-		if h.fit(n.Name) && h.verdicts[n.Name].HasRoom {
+		if h.hasRoom(n.Name) {
 			sites = append(sites, placement.Site{Name: n.Name, Rack: n.Rack, Replicas: replicas[n.Name]})
 		}
 	}
@@ -166,23 +166,6 @@ func (h *targeter) take(a aim) {
 			sites[i].Replicas++
 		}
 	}
-}
-
-// alive reports whether the registered incarnation of a node is alive.
-func (h *targeter) alive(n *fsm.Node) bool {
-	v := h.verdicts[n.Name]
-	return v.Alive && v.Incarnation == n.Incarnation
-}
-
-// fit reports whether a node is active and alive.
-func (h *targeter) fit(name vtop.NodeName) bool {
-	n, ok := h.state.Node(name)
-	return ok && n.State == fsm.NodeActive && h.alive(n)
-}
-
-func (h *targeter) draining(name vtop.NodeName) bool {
-	n, ok := h.state.Node(name)
-	return ok && n.State == fsm.NodeDraining
 }
 
 // gone returns why a node is not expected to come back, or "".
@@ -228,7 +211,7 @@ func (h *targeter) aimFor(r *fsm.Range) (a aim, ok bool) {
 func (h *targeter) noMajority(r *fsm.Range) string {
 	voters, able := r.Voters(), 0
 	for _, rep := range voters {
-		if n, ok := h.state.Node(rep.Node); ok && rep.CanVote() && h.alive(n) {
+		if rep.CanVote() && h.alive(rep.Node) {
 			able++
 		}
 	}
@@ -375,14 +358,19 @@ func (h *targeter) transferLeases(ctx context.Context) {
 // mayTransfer reports whether every node of the target has a voter, and one of them can take the lease and keep it.
 // Otherwise the lease would move back and forth: between nodes outside the target, or to a full disk and away again.
 func (h *targeter) mayTransfer(r *fsm.Range, holder vtop.NodeName) bool {
+	return targetVotes(r) && slices.ContainsFunc(r.Target, func(node vtop.NodeName) bool {
+		return h.fit(node) && (h.verdicts[node].HasRoom || !h.verdicts[holder].HasRoom)
+	})
+}
+
+// targetVotes reports whether every node of the range's target has a voter.
+func targetVotes(r *fsm.Range) bool {
 	for _, node := range r.Target {
 		if _, votes := r.VoterOn(node); !votes {
 			return false
 		}
 	}
-	return slices.ContainsFunc(r.Target, func(node vtop.NodeName) bool {
-		return h.fit(node) && (h.verdicts[node].HasRoom || !h.verdicts[holder].HasRoom)
-	})
+	return true
 }
 
 // propose sets the new targets, and records when the next attempt is due.
@@ -397,7 +385,7 @@ func (h *targeter) propose(ctx context.Context, aims []aim) {
 			Transfer: fsm.Transfer{Origin: a.origin, Reason: fsm.Clip(a.reason), MaxRate: h.c.cfg.RepairRate},
 		})
 	}
-	out, err := h.command(ctx, cmd)
+	out, err := h.c.command(ctx, cmd)
 	if err != nil {
 		h.c.cfg.Log.Warn("failed to change targets", "ranges", len(aims), "error", err)
 		return
@@ -416,14 +404,4 @@ func (h *targeter) propose(ctx context.Context, aims []aim) {
 		h.c.cfg.Log.Info("target changed", "range", name, "target", a.target, "previous_target", a.r.Target,
 			"origin", a.origin, "reason", a.reason)
 	}
-}
-
-func (h *targeter) command(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
-	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
-	defer cancel()
-	out, err := h.c.cfg.Quorum.Propose(ctx, cmd)
-	if err == nil {
-		err = out.Err()
-	}
-	return out, err
 }

@@ -37,6 +37,26 @@ type view struct {
 	ranges []*fsm.Range
 }
 
+// alive reports whether the registered incarnation of a node is alive.
+func (v view) alive(name vtop.NodeName) bool {
+	n, ok := v.state.Node(name)
+	return ok && v.verdicts[name].Alive && v.verdicts[name].Incarnation == n.Incarnation
+}
+
+// fit reports whether a node is active and alive.
+func (v view) fit(name vtop.NodeName) bool {
+	n, ok := v.state.Node(name)
+	return ok && n.State == fsm.NodeActive && v.alive(name)
+}
+
+// hasRoom reports whether a node is fit, and its disk accepts writes.
+func (v view) hasRoom(name vtop.NodeName) bool { return v.fit(name) && v.verdicts[name].HasRoom }
+
+func (v view) draining(name vtop.NodeName) bool {
+	n, ok := v.state.Node(name)
+	return ok && n.State == fsm.NodeDraining
+}
+
 func (w *worklist) add(ranges ...vtop.Range) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
