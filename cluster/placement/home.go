@@ -28,7 +28,7 @@ func Home(sites []Site, racks map[vtop.NodeName]string, have []vtop.NodeName,
 		}
 	}
 	if len(free) == 0 {
-		return "", whyNoHome(sites, have, leaving)
+		return "", whyNoHome(sites, leaving)
 	}
 	best := slices.MinFunc(free, func(a, b Site) int {
 		return cmp.Or(order(used[a.Rack], used[b.Rack]), order(b.Votes, a.Votes), cmp.Compare(a.Replicas, b.Replicas),
@@ -48,7 +48,7 @@ func order(a, b bool) int {
 	return 1
 }
 
-func whyNoHome(sites []Site, have []vtop.NodeName, leaving vtop.NodeName) string {
+func whyNoHome(sites []Site, leaving vtop.NodeName) string {
 	var taken []string
 	for _, s := range sites {
 		if s.Name != leaving {

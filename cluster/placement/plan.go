@@ -61,8 +61,7 @@ type Grant struct {
 // the preferred leaders, and the lease would only have to return later.
 func Plan(nodes []Node, ranges []Range) (grants []Grant, stuck []vtop.Range) {
 	byName := make(map[vtop.NodeName]*Node, len(nodes))
-	for i := range nodes {
-		n := nodes[i]
+	for _, n := range nodes {
 		byName[n.Name] = &n
 	}
 	for _, r := range ranges {

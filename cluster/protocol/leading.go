@@ -69,9 +69,8 @@ func (l *Leading) Clone() *Leading {
 	return &c
 }
 
-// Epoch returns the epoch, and Start its first offset.
-func (l *Leading) Epoch() vtop.Epoch  { return l.epoch }
-func (l *Leading) Start() vtop.Offset { return l.start }
+// Epoch returns the epoch.
+func (l *Leading) Epoch() vtop.Epoch { return l.epoch }
 
 // Voters returns the replicas that count now, and Version their configuration version.
 func (l *Leading) Voters() Voters  { return l.voters }

@@ -1,6 +1,8 @@
 package protocol
 
 import (
+	"slices"
+
 	"github.com/vtop-log/vtop"
 )
 
@@ -156,5 +158,6 @@ func (w *world) rewind(k int) {
 
 func (w *world) mayRewind(k int) bool {
 	a, b := w.hist[k], w.last()
-	return a.conf.Version == b.conf.Version && a.next == b.next && a.conf.Lost.Equal(b.conf.Lost) && a.reps == b.reps
+	return a.conf.Version == b.conf.Version && a.next == b.next && slices.Equal(a.conf.Lost, b.conf.Lost) &&
+		a.reps == b.reps
 }

@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/vtop-log/vtop"
@@ -32,17 +33,8 @@ func (s Set) With(id vtop.ReplicaID) Set {
 
 // Without returns the set with id removed.
 func (s Set) Without(id vtop.ReplicaID) Set {
-	out := make(Set, 0, len(s))
-	for _, have := range s {
-		if have != id {
-			out = append(out, have)
-		}
-	}
-	return out
+	return slices.DeleteFunc(slices.Clone(s), func(have vtop.ReplicaID) bool { return have == id })
 }
-
-// Equal reports whether both sets have the same members.
-func (s Set) Equal(o Set) bool { return slices.Equal(s, o) }
 
 // Majority returns the number of members that form a quorum: more than half.
 func (s Set) Majority() int { return len(s)/2 + 1 }
@@ -102,15 +94,7 @@ func (m Marks) lower(id vtop.ReplicaID, end vtop.Offset) {
 }
 
 func (m Marks) find(id vtop.ReplicaID) (int, bool) {
-	return slices.BinarySearchFunc(m, id, func(a Mark, id vtop.ReplicaID) int {
-		switch {
-		case a.Replica < id:
-			return -1
-		case a.Replica > id:
-			return 1
-		}
-		return 0
-	})
+	return slices.BinarySearchFunc(m, id, func(a Mark, id vtop.ReplicaID) int { return cmp.Compare(a.Replica, id) })
 }
 
 // Voters are the replicas that count for a range's quorum. While a change of voters is in flight there are two
