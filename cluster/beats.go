@@ -40,7 +40,7 @@ func (n *Node) startSender() *liveness.Sender {
 		Dial: func(ctx context.Context, to transport.Target) (*transport.Stream, error) {
 			ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 			defer cancel()
-			stream, err := n.dialer.DialStream(ctx, to, transport.Heartbeat)
+			stream, err := n.client.DialStream(ctx, to, transport.Heartbeat)
 			n.noteRemoval(err)
 			return stream, err
 		},
@@ -153,9 +153,6 @@ func (n *Node) logEnds(ctx context.Context, node vtop.NodeName, asks []controlle
 	if err != nil {
 		return nil, err
 	}
-	if len(resp.GetResults()) != len(asks) {
-		return nil, errors.New("log ends: the number of results does not match the number of requested ranges")
-	}
 	var out []controller.LogEnd
 	for i, r := range resp.GetResults() {
 		if r.GetCode() != peerpb.Code_CODE_UNSPECIFIED {
@@ -175,9 +172,5 @@ func (n *Node) askLogEnds(ctx context.Context, node vtop.NodeName,
 	if node == n.cfg.Name {
 		return n.engine.LogEnds(ctx, transport.Caller{Self: n.who.Self()}, req)
 	}
-	to, err := n.target(node)
-	if err != nil {
-		return nil, err
-	}
-	return n.client.LogEnds(ctx, to, req)
+	return transport.LogEnds.Call(ctx, n.peers(), node, req)
 }

@@ -36,9 +36,7 @@ type Node struct {
 	store   *storage.Store
 	who     *meta.Who
 	mux     *transport.Mux
-	dialer  *transport.Dialer
 	client  *transport.Client
-	gate    *raftGate
 	meta    *meta.Meta
 	tracker *liveness.Tracker
 	receive *liveness.Receiver
@@ -116,7 +114,7 @@ func Start(cfg Config) (_ *Node, err error) {
 	go n.recheckPeers()
 	go n.join()
 	go n.scrub()
-	go n.watchRaftGate()
+	go n.watchDisk()
 	go n.watchMeta()
 	go n.watchClock()
 	return n, nil
@@ -145,9 +143,6 @@ func (n *Node) openPeerPlane() (err error) {
 	if n.mux, err = transport.Listen(n.cfg.PeerBind, opt); err != nil {
 		return fmt.Errorf("peer port: %w", err)
 	}
-	if n.dialer, err = transport.NewDialer(opt); err != nil {
-		return err
-	}
 	n.client, err = transport.NewClient(opt)
 	return err
 }
@@ -158,8 +153,6 @@ func (n *Node) openMeta() (err error) {
 	if _, err := rand.Read(boot[:]); err != nil {
 		return err
 	}
-	raftLayer := n.mux.Raft()
-	n.gate = newRaftGate(raftLayer.DialTarget)
 	n.meta, err = meta.Open(n.ctx, meta.Config{
 		Who: n.who, Boot: boot, Cluster: id.Cluster, HoldsData: len(n.store.List()) > 0 || !id.Cluster.IsZero(),
 		SetCluster: n.store.SetCluster,
@@ -171,7 +164,7 @@ func (n *Node) openMeta() (err error) {
 		Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, BootstrapWait: n.cfg.BootstrapWait, Rack: n.cfg.Rack,
 		Version:          n.cfg.Version,
 		HeartbeatTimeout: n.cfg.RaftHeartbeat, HealAfter: n.cfg.HealAfter,
-		Machine: n.machine, Peers: n.client, RaftListener: raftLayer, DialRaft: n.gate.Dial, Log: n.cfg.Log,
+		Machine: n.machine, Peers: n.client, Raft: n.mux.Raft(), Log: n.cfg.Log,
 	})
 	if err != nil {
 		return fmt.Errorf("metadata: %w", err)
@@ -190,8 +183,9 @@ func (n *Node) openMeta() (err error) {
 	}
 	close(n.opened)
 	n.machine.Observe(n.observeNodes)
-	n.mux.SetHandler(transport.Join(n.meta.Handler(), n.engine, controlSide{n: n}).WithSegments(n.engine.Source))
-	n.mux.HandleStream(transport.Replication, n.engine.Receiver.ServeStream)
+	n.meta.Serve(n.mux)
+	n.engine.Serve(n.mux)
+	transport.TransferLease.Handle(n.mux, n.handleTransferLease)
 	return nil
 }
 
@@ -336,9 +330,8 @@ func (n *Node) leasesToTransfer() int {
 // the process and its sockets alive in the kernel. Closing the sockets first lets other nodes detect the failure
 // immediately.
 func (n *Node) endHung(stalled time.Duration) {
-	n.gate.Set(true)
+	n.mux.Raft().Suspend(errDiskHung)
 	go func() { _ = n.mux.Close() }()
-	go func() { _ = n.dialer.Close() }()
 	go func() { _ = n.client.Close() }()
 	if s := n.sender.Load(); s != nil {
 		go s.Close()
@@ -377,9 +370,6 @@ func (n *Node) closeParts(ctx context.Context) error {
 	}
 	if n.client != nil {
 		errs = append(errs, n.client.Close())
-	}
-	if n.dialer != nil {
-		errs = append(errs, n.dialer.Close())
 	}
 	if n.disk != nil {
 		n.disk.Close()

@@ -23,11 +23,7 @@ func (n *Node) TransferLease(ctx context.Context, r vtop.Range, to vtop.NodeName
 	if !ok {
 		return 0, fmt.Errorf("%w: no Raft leader is known", vtop.ErrNotReady)
 	}
-	target, err := n.target(leader)
-	if err != nil {
-		return 0, err
-	}
-	resp, err := n.client.TransferLease(ctx, target,
+	resp, err := transport.TransferLease.Call(ctx, n.peers(), leader,
 		&peerpb.TransferLeaseRequest{Range: transport.RangeTo(r), To: string(to)})
 	if err != nil {
 		return 0, err

@@ -22,26 +22,20 @@ func (n *Node) target(node vtop.NodeName) (transport.Target, error) {
 
 // peers calls other nodes by name.
 func (n *Node) peers() transport.Nodes {
-	return transport.Nodes{Client: n.client, Dialer: n.dialer, Target: n.target}
+	return transport.Nodes{Client: n.client, Target: n.target}
 }
 
-// controlSide handles operator requests that other nodes forward to the Raft leader.
-type controlSide struct {
-	transport.Refuser
-	n *Node
-}
-
-// TransferLease implements transport.ControlHandler.
-func (s controlSide) TransferLease(ctx context.Context, _ transport.Caller,
+// handleTransferLease answers an operator's request that another node forwards to the Raft leader.
+func (n *Node) handleTransferLease(ctx context.Context, _ transport.Caller,
 	req *peerpb.TransferLeaseRequest) (*peerpb.TransferLeaseResponse, error) {
 	r, err := transport.RangeFrom(req.GetRange())
 	if err != nil {
 		return nil, err
 	}
-	if !s.n.meta.IsLeader() {
-		return nil, transport.NotRaftLeader(s.n.cfg.Name, nil)
+	if !n.meta.IsLeader() {
+		return nil, transport.NotRaftLeader(n.cfg.Name, nil)
 	}
-	epoch, err := s.n.control.Transfer(ctx, r, vtop.NodeName(req.GetTo()), vtop.Epoch(req.GetExpectedEpoch()))
+	epoch, err := n.control.Transfer(ctx, r, vtop.NodeName(req.GetTo()), vtop.Epoch(req.GetExpectedEpoch()))
 	var refused *controller.TransferError
 	if errors.As(err, &refused) {
 		return nil, fmt.Errorf("%w: %w", transport.ErrInvalid, err)

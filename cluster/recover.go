@@ -164,7 +164,7 @@ func (r *Recovery) running(ctx context.Context, client *transport.Client, v meta
 	}
 	ctx, cancel := context.WithTimeout(ctx, identifyTimeout)
 	defer cancel()
-	resp, err := client.Identify(ctx, transport.Target{Addr: addr}, &peerpb.IdentifyRequest{})
+	resp, err := transport.Identify.CallAt(ctx, client, transport.Target{Addr: addr}, &peerpb.IdentifyRequest{})
 	switch theirs := transport.GenerationOf(err); {
 	case err == nil && resp.GetNode().GetServerId() == v.ServerID:
 		return fmt.Sprintf("%s is running at %s with its metadata", v.Name, addr)

@@ -45,7 +45,7 @@ func (n *Node) AlterClientQuotas(ctx context.Context, changes []fsm.QuotaChange)
 }
 
 // SealTail asks a range's leader to close its tail, and waits until the segment is committed and in the catalogue.
-// Epoch 0 means the current epoch. It returns the errors of transport.SegmentHandler, and vtop.ErrNotLeader if the
+// Epoch 0 means the current epoch. It returns the errors of transport.SealTail, and vtop.ErrNotLeader if the
 // range has no leader.
 func (n *Node) SealTail(ctx context.Context, r vtop.Range,
 	epoch vtop.Epoch) (leader vtop.NodeName, at vtop.Epoch, _ *peerpb.SealTailResponse, _ error) {
@@ -59,11 +59,8 @@ func (n *Node) SealTail(ctx context.Context, r vtop.Range,
 	if epoch == 0 {
 		epoch = rg.Lease.Epoch
 	}
-	to, err := n.target(rg.Lease.Holder)
-	if err != nil {
-		return "", 0, nil, err
-	}
-	resp, err := n.client.SealTail(ctx, to, &peerpb.SealTailRequest{Range: transport.RangeTo(r), Epoch: int32(epoch)})
+	resp, err := transport.SealTail.Call(ctx, n.peers(), rg.Lease.Holder,
+		&peerpb.SealTailRequest{Range: transport.RangeTo(r), Epoch: int32(epoch)})
 	return rg.Lease.Holder, epoch, resp, err
 }
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Generates Go code next to every .proto file, with the plugins pinned by go.mod.
+# Generates Go code next to every .proto file, with the plugin pinned by go.mod.
 #   tools/generate.sh           writes the generated files
 #   tools/generate.sh --check   writes nothing; fails if a committed file is out of date
 set -euo pipefail
@@ -11,15 +11,10 @@ fi
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 go build -o "$work/bin/protoc-gen-go" google.golang.org/protobuf/cmd/protoc-gen-go
-go build -o "$work/bin/protoc-gen-connect-go" connectrpc.com/connect/cmd/protoc-gen-connect-go
 mkdir "$work/out"
 stale=0
 while read -r proto; do
-  plugins=(--go_out="$work/out" --go_opt=paths=source_relative)
-  if grep -q '^service ' "$proto"; then
-    plugins+=(--connect-go_out="$work/out" --connect-go_opt=paths=source_relative,simple=false)
-  fi
-  PATH="$work/bin:$PATH" protoc -I . "${plugins[@]}" "$proto"
+  PATH="$work/bin:$PATH" protoc -I . --go_out="$work/out" --go_opt=paths=source_relative "$proto"
 done < <(git ls-files '*.proto')
 while read -r made; do
   rel=${made#"$work/out/"}

@@ -1,8 +1,8 @@
 package transport
 
 import (
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/transport/peerpb"
-	"github.com/vtop-log/vtop/transport/peerpb/peerpbconnect"
 )
 
 // Access says which nodes may make a call, or open a stream or a Raft connection. With TLS, all need a node
@@ -21,27 +21,58 @@ const (
 	AccessTransfer
 )
 
-// access lists everything that a node can request on the peer port. Requests that are not listed are refused.
-var access = map[string]Access{
-	peerpbconnect.PeerServiceIdentifyProcedure: AccessAny,
-	peerpbconnect.PeerServicePledgeProcedure:   AccessAny,
-	peerpbconnect.PeerServiceJoinProcedure:     AccessAny,
+// accessOf says which nodes may open a connection for a purpose. Other purposes are refused. Calls have their access in
+// calls.go, and segments need AccessTransfer.
+var accessOf = map[Purpose]Access{
+	peerpb.Purpose_PURPOSE_RAFT: AccessRaft,
+	Heartbeat:                   AccessMember,
+	Replication:                 AccessMember,
+}
 
-	peerpb.Purpose_PURPOSE_RAFT.String(): AccessRaft,
+// admit decides whether the sender of a hello may have access a on c, and returns the sender. An error names both
+// sides.
+func (m *Mux) admit(c *conn, h *peerpb.Hello, a Access) (Caller, error) {
+	from, err := callerOf(h, c.RemoteAddr().String(), c.name)
+	if err != nil {
+		return from, err
+	}
+	m.conns.note(c, from, a)
+	self := m.opt.Self()
+	if m.opt.Heard != nil && !from.Cluster.IsZero() && self.Cluster.IsZero() {
+		m.opt.Heard(from)
+	}
+	if err := checkHello(self, h, from); err != nil {
+		return from, err
+	}
+	if err := fits(self, from, vtop.NodeName(h.GetTo()), a != AccessAny); err != nil {
+		return from, err
+	}
+	if err := m.standing(from, a); err != nil {
+		return from, err
+	}
+	if a == AccessTransfer {
+		return from, m.allowTransfer(from)
+	}
+	return from, nil
+}
 
-	peerpb.Purpose_PURPOSE_HEARTBEAT.String():           AccessMember,
-	peerpb.Purpose_PURPOSE_REPLICATION.String():         AccessMember,
-	peerpbconnect.PeerServiceProposeProcedure:           AccessMember,
-	peerpbconnect.PeerServiceReadIndexProcedure:         AccessMember,
-	peerpbconnect.PeerServiceFenceProcedure:             AccessMember,
-	peerpbconnect.PeerServiceLogEndsProcedure:           AccessMember,
-	peerpbconnect.PeerServiceReadLogProcedure:           AccessMember,
-	peerpbconnect.PeerServicePrepareCompactionProcedure: AccessMember,
-	peerpbconnect.PeerServiceTransferLeaseProcedure:     AccessMember,
-	peerpbconnect.PeerServiceWatermarksProcedure:        AccessMember,
+// standing calls Options.Admit, if it is set.
+func (m *Mux) standing(from Caller, a Access) error {
+	if m.opt.Admit == nil || a == AccessAny {
+		return nil
+	}
+	return m.opt.Admit(from, a)
+}
 
-	peerpbconnect.RepairServiceSealTailProcedure:     AccessTransfer,
-	peerpbconnect.RepairServiceListSealedProcedure:   AccessTransfer,
-	peerpbconnect.RepairServiceReportDamageProcedure: AccessTransfer,
-	segmentPrefix: AccessTransfer,
+// allowTransfer checks the transfer allowlist.
+func (m *Mux) allowTransfer(from Caller) error {
+	if m.opt.AllowTransfer == nil {
+		return nil
+	}
+	err := m.opt.AllowTransfer(from)
+	if err == nil || rowOf(err).err != nil {
+		return err
+	}
+	return refusef(ErrNotAllowed, "node %q at %s may not seal ranges or copy segments of node %q: %v", from.Name,
+		from.Addr, m.opt.Self().Name, err)
 }

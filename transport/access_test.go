@@ -15,7 +15,14 @@ import (
 
 // Every call and kind of stream needs a decision about which callers may use it.
 func TestAccess_HasARowForEverything(t *testing.T) {
-	want := []string{segmentPrefix}
+	access := map[string]Access{}
+	for _, m := range methods {
+		access[m.path] = m.access
+	}
+	for purpose, a := range accessOf {
+		access[purpose.String()] = a
+	}
+	var want []string
 	services := peerpb.File_transport_peerpb_peer_proto.Services()
 	repairs := peerpb.File_transport_peerpb_repair_proto.Services()
 	for _, service := range []protoreflect.ServiceDescriptor{services.Get(0), repairs.Get(0)} {
@@ -55,7 +62,7 @@ func TestRecheck_ClosesTheConnectionsOfARemovedNode(t *testing.T) {
 				return nil
 			}
 		})
-		b.SetHandler(&echo{})
+		b.handle(&echo{})
 		b.serve(Replication, func(_ context.Context, s *Stream) { _, _ = s.Recv() })
 		a, c := w.node("a", clusterA), w.node("c", clusterA)
 		streams := map[vtop.NodeName]*Stream{}
@@ -64,7 +71,7 @@ func TestRecheck_ClosesTheConnectionsOfARemovedNode(t *testing.T) {
 			must(t, err)
 			streams[n.self.Load().Name] = s
 		}
-		raft, err := a.Raft().DialTarget(limit(t), b.target())
+		raft, err := a.Raft().Dial(limit(t), b.target())
 		must(t, err)
 		removed.Store(true)
 		b.Recheck()
@@ -75,10 +82,10 @@ func TestRecheck_ClosesTheConnectionsOfARemovedNode(t *testing.T) {
 		if _, err := a.dialer.DialStream(limit(t), b.target(), Replication); !errors.Is(err, ErrRemoved) {
 			t.Errorf("new stream of the removed node: %v, want ErrRemoved", err)
 		}
-		if _, err := a.client.Propose(limit(t), b.target(), &peerpb.ProposeRequest{}); !errors.Is(err, ErrRemoved) {
+		if _, err := Propose.CallAt(limit(t), a.client, b.target(), &peerpb.ProposeRequest{}); !errors.Is(err, ErrRemoved) {
 			t.Errorf("call of the removed node: %v, want ErrRemoved", err)
 		}
-		if _, err := a.client.Identify(limit(t), b.target(), &peerpb.IdentifyRequest{}); err != nil {
+		if _, err := Identify.CallAt(limit(t), a.client, b.target(), &peerpb.IdentifyRequest{}); err != nil {
 			t.Errorf("the removed node looks for a cluster: %v", err)
 		}
 		must(t, streams["c"].End(nil))

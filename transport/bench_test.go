@@ -84,11 +84,11 @@ func BenchmarkStream_RoundTrip(b *testing.B) {
 func BenchmarkCall(b *testing.B) {
 	bothBench(b, func(b *testing.B, w *world) {
 		x, y := w.node("x", clusterA), w.node("y", clusterA)
-		y.SetHandler(&echo{})
+		y.handle(&echo{})
 		req := &peerpb.ProposeRequest{Command: make([]byte, 100)}
 		b.ReportAllocs()
 		for b.Loop() {
-			if _, err := x.client.Propose(context.Background(), y.target(), req); err != nil {
+			if _, err := Propose.CallAt(context.Background(), x.client, y.target(), req); err != nil {
 				b.Fatal(err)
 			}
 		}

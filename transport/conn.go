@@ -2,6 +2,8 @@ package transport
 
 import (
 	"container/list"
+	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -9,6 +11,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
 // kind is the use of a connection.
@@ -51,6 +54,16 @@ func (c *conn) Close() error {
 	return c.err
 }
 
+// secure makes the handshake of t, which wraps c.raw. Afterwards c uses t, and knows the name of its peer.
+func (c *conn) secure(ctx context.Context, t *tls.Conn) error {
+	if err := t.HandshakeContext(ctx); err != nil {
+		return err
+	}
+	subject, err := tlsid.SubjectOf(t.ConnectionState())
+	c.Conn, c.name = t, subject.Name
+	return err
+}
+
 // connSet contains all connections of one Mux or Dialer, so that closing it closes all of them.
 type connSet struct {
 	max, maxPending int
@@ -59,8 +72,6 @@ type connSet struct {
 	all     map[*conn]struct{}
 	pending *list.List // oldest first
 	closed  bool
-	evicted uint64
-	refused uint64
 }
 
 func newConnSet(maxConns, maxPending int) *connSet {
@@ -73,7 +84,6 @@ func (s *connSet) add(raw net.Conn) *conn {
 	c := &conn{Conn: raw, raw: raw, set: s}
 	s.mu.Lock()
 	if s.closed || len(s.all) >= s.max {
-		s.refused++
 		s.mu.Unlock()
 		_ = raw.Close() // nothing was sent on it
 		return nil
@@ -81,7 +91,6 @@ func (s *connSet) add(raw net.Conn) *conn {
 	var victim *conn
 	if s.pending.Len() >= s.maxPending {
 		victim, _ = s.pending.Front().Value.(*conn)
-		s.evicted++
 	}
 	s.all[c] = struct{}{}
 	c.pending = s.pending.PushBack(c)
@@ -165,23 +174,6 @@ func (s *connSet) closeIf(match func(*conn) bool) {
 	for _, c := range victims {
 		_ = c.Close() // the goroutine that uses it gets the error
 	}
-}
-
-// Stats counts the connections of a Mux, for metrics.
-type Stats struct {
-	// Conns is the number of open connections. Pending is the number of those whose peer has not identified itself yet.
-	Conns, Pending int
-	// Refused connections were closed because MaxConns were open, Evicted ones because MaxPending were pending.
-	Refused, Evicted uint64
-	// Rejected connections and calls were from another cluster, under a wrong name, without a valid certificate, or
-	// malformed.
-	Rejected uint64
-}
-
-func (s *connSet) stats() Stats {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return Stats{Conns: len(s.all), Pending: s.pending.Len(), Refused: s.refused, Evicted: s.evicted}
 }
 
 // deadline sets a deadline for reading and writing; zero means none. It ignores the error: if the connection is

@@ -6,15 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"net"
 	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/transport/peerpb"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
-
-func defaultDialer() NetDialer { return &net.Dialer{KeepAlive: 15 * time.Second} }
 
 // Dialer opens Raft and stream connections. It is safe for concurrent use, and keeps track of its open connections.
 type Dialer struct {
@@ -45,7 +42,7 @@ func (d *Dialer) DialStream(ctx context.Context, to Target, p Purpose) (*Stream,
 		return nil, fmt.Errorf("stream to %s: %w", to, err)
 	}
 	d.conns.settle(c, kindStream)
-	return newStream(c, peer, p), nil
+	return newStream(c, peer), nil
 }
 
 // greet dials, sends the hello and checks the reply.
@@ -106,53 +103,14 @@ func (d *Dialer) dial(ctx context.Context, to Target, alpn string) (*conn, error
 	if d.opt.TLS == nil {
 		return c, nil
 	}
-	t := tls.Client(raw, d.opt.TLS.ClientConfig(to.Name, alpn))
-	if err := t.HandshakeContext(ctx); err != nil {
-		_ = c.Close() // err is the one to report
-		if errors.Is(err, tlsid.ErrWrongName) {
-			return nil, refusef(ErrWrongNode, "%s: %v", to, err)
-		}
-		return nil, fmt.Errorf("%w: tls handshake with %s failed (does it use --tls-* with the same authority?): %w",
-			ErrUnreachable, to, err)
+	err = c.secure(ctx, tls.Client(raw, d.opt.TLS.ClientConfig(to.Name, alpn)))
+	if err == nil {
+		return c, nil
 	}
-	subject, err := tlsid.SubjectOf(t.ConnectionState())
-	if err != nil {
-		_ = c.Close() // err is the one to report
-		return nil, err
+	_ = c.Close() // err is the one to report
+	if errors.Is(err, tlsid.ErrWrongName) {
+		return nil, refusef(ErrWrongNode, "%s: %v", to, err)
 	}
-	c.Conn, c.name = t, subject.Name
-	return c, nil
-}
-
-// RaftLayer is the part of the peer port for Raft: a net.Listener and a Dial function, from which cluster/meta makes a
-// raft.StreamLayer. Both sides of each connection have checked each other's cluster and generation.
-type RaftLayer struct {
-	*handoff
-	conns  *connSet
-	dialer *Dialer
-}
-
-// Dial connects to the node at addr, whatever its name, if it has the same cluster and generation.
-func (l *RaftLayer) Dial(addr string, timeout time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
-	return l.DialTarget(ctx, Target{Addr: addr})
-}
-
-// DialTarget connects to the given node. Another node at that address is refused.
-func (l *RaftLayer) DialTarget(ctx context.Context, to Target) (net.Conn, error) {
-	c, _, err := l.dialer.greet(ctx, to, peerpb.Purpose_PURPOSE_RAFT)
-	if err != nil {
-		return nil, fmt.Errorf("raft connection to %s: %w", to, err)
-	}
-	l.dialer.conns.settle(c, kindRaft)
-	return c, nil
-}
-
-// Close ends Accept and closes all Raft connections, accepted and dialled: Raft's own transport would leave them open.
-// The rest of the Mux keeps working.
-func (l *RaftLayer) Close() error {
-	l.handoff.close()
-	l.conns.closeKind(kindRaft)
-	return l.dialer.Close()
+	return nil, fmt.Errorf("%w: tls handshake with %s failed (does it use --tls-* with the same authority?): %w",
+		ErrUnreachable, to, err)
 }

@@ -48,50 +48,49 @@ var (
 	ErrWrongRoot = errors.New("segment has another root hash")
 )
 
-// codeRow maps an error to its wire code. retry says whether the same call can succeed later or at another node.
+// codeRow maps an error to its wire code.
 type codeRow struct {
-	code  peerpb.Code
-	err   error
-	http  connect.Code
-	retry bool
+	code peerpb.Code
+	err  error
+	http connect.Code
 }
 
 // codes is the only table of errors and wire codes. The first row whose error matches is used.
 var codes = []codeRow{
-	{peerpb.Code_CODE_FENCED, vtop.ErrFenced, connect.CodeAborted, true},
-	{peerpb.Code_CODE_NOT_LEADER, vtop.ErrNotLeader, connect.CodeFailedPrecondition, true},
-	{peerpb.Code_CODE_NOT_READY, vtop.ErrNotReady, connect.CodeUnavailable, true},
-	{peerpb.Code_CODE_EPOCH_FENCED, vtop.ErrEpochFenced, connect.CodeAborted, true},
-	{peerpb.Code_CODE_EPOCH_UNKNOWN, vtop.ErrEpochUnknown, connect.CodeAborted, true},
-	{peerpb.Code_CODE_OFFSET_OUT_OF_RANGE, vtop.ErrOffsetOutOfRange, connect.CodeOutOfRange, false},
-	{peerpb.Code_CODE_OFFSET_NOT_AVAILABLE, vtop.ErrOffsetNotAvailable, connect.CodeUnavailable, true},
-	{peerpb.Code_CODE_UNKNOWN_RANGE, vtop.ErrUnknownRange, connect.CodeNotFound, true},
-	{peerpb.Code_CODE_CORRUPT_BATCH, vtop.ErrCorruptBatch, connect.CodeInvalidArgument, false},
-	{peerpb.Code_CODE_BATCH_TOO_LARGE, vtop.ErrBatchTooLarge, connect.CodeInvalidArgument, false},
-	{peerpb.Code_CODE_UNSUPPORTED_BATCH, vtop.ErrUnsupportedBatch, connect.CodeInvalidArgument, false},
-	{peerpb.Code_CODE_OUT_OF_ORDER_SEQUENCE, vtop.ErrOutOfOrderSequence, connect.CodeInvalidArgument, false},
-	{peerpb.Code_CODE_STALE_PRODUCER_EPOCH, vtop.ErrStaleProducerEpoch, connect.CodeInvalidArgument, false},
-	{peerpb.Code_CODE_NO_SPACE, vtop.ErrNoSpace, connect.CodeResourceExhausted, true},
-	{peerpb.Code_CODE_STORAGE, vtop.ErrStorage, connect.CodeInternal, true},
-	{peerpb.Code_CODE_DAMAGED, vtop.ErrDamaged, connect.CodeDataLoss, false},
-	{peerpb.Code_CODE_REPLICA_LOST, vtop.ErrReplicaLost, connect.CodeFailedPrecondition, false},
-	{peerpb.Code_CODE_OVERLOADED, vtop.ErrOverloaded, connect.CodeResourceExhausted, true},
-	{peerpb.Code_CODE_TIMEOUT, vtop.ErrTimeout, connect.CodeDeadlineExceeded, true},
-	{peerpb.Code_CODE_CLOSED, vtop.ErrClosed, connect.CodeUnavailable, true},
-	{peerpb.Code_CODE_WRONG_CLUSTER, ErrWrongCluster, connect.CodePermissionDenied, false},
-	{peerpb.Code_CODE_WRONG_GENERATION, ErrWrongGeneration, connect.CodePermissionDenied, false},
-	{peerpb.Code_CODE_WRONG_NODE, ErrWrongNode, connect.CodePermissionDenied, true},
-	{peerpb.Code_CODE_NOT_RAFT_LEADER, ErrNotRaftLeader, connect.CodeFailedPrecondition, true},
-	{peerpb.Code_CODE_INVALID, ErrInvalid, connect.CodeInvalidArgument, false},
-	{peerpb.Code_CODE_UNIMPLEMENTED, ErrUnimplemented, connect.CodeUnimplemented, true},
-	{peerpb.Code_CODE_NOT_ALLOWED, ErrNotAllowed, connect.CodePermissionDenied, false},
-	{peerpb.Code_CODE_REMOVED, ErrRemoved, connect.CodePermissionDenied, false},
-	{peerpb.Code_CODE_NOT_COMMITTED, ErrNotCommitted, connect.CodeUnavailable, true},
-	{peerpb.Code_CODE_NEVER_WRITTEN, ErrNeverWritten, connect.CodeFailedPrecondition, false},
-	{peerpb.Code_CODE_NO_SEGMENT, ErrNoSegment, connect.CodeNotFound, true},
-	{peerpb.Code_CODE_WRONG_ROOT, ErrWrongRoot, connect.CodeFailedPrecondition, true},
-	{peerpb.Code_CODE_TIMEOUT, context.DeadlineExceeded, connect.CodeDeadlineExceeded, true},
-	{peerpb.Code_CODE_CANCELED, context.Canceled, connect.CodeCanceled, true},
+	{peerpb.Code_CODE_FENCED, vtop.ErrFenced, connect.CodeAborted},
+	{peerpb.Code_CODE_NOT_LEADER, vtop.ErrNotLeader, connect.CodeFailedPrecondition},
+	{peerpb.Code_CODE_NOT_READY, vtop.ErrNotReady, connect.CodeUnavailable},
+	{peerpb.Code_CODE_EPOCH_FENCED, vtop.ErrEpochFenced, connect.CodeAborted},
+	{peerpb.Code_CODE_EPOCH_UNKNOWN, vtop.ErrEpochUnknown, connect.CodeAborted},
+	{peerpb.Code_CODE_OFFSET_OUT_OF_RANGE, vtop.ErrOffsetOutOfRange, connect.CodeOutOfRange},
+	{peerpb.Code_CODE_OFFSET_NOT_AVAILABLE, vtop.ErrOffsetNotAvailable, connect.CodeUnavailable},
+	{peerpb.Code_CODE_UNKNOWN_RANGE, vtop.ErrUnknownRange, connect.CodeNotFound},
+	{peerpb.Code_CODE_CORRUPT_BATCH, vtop.ErrCorruptBatch, connect.CodeInvalidArgument},
+	{peerpb.Code_CODE_BATCH_TOO_LARGE, vtop.ErrBatchTooLarge, connect.CodeInvalidArgument},
+	{peerpb.Code_CODE_UNSUPPORTED_BATCH, vtop.ErrUnsupportedBatch, connect.CodeInvalidArgument},
+	{peerpb.Code_CODE_OUT_OF_ORDER_SEQUENCE, vtop.ErrOutOfOrderSequence, connect.CodeInvalidArgument},
+	{peerpb.Code_CODE_STALE_PRODUCER_EPOCH, vtop.ErrStaleProducerEpoch, connect.CodeInvalidArgument},
+	{peerpb.Code_CODE_NO_SPACE, vtop.ErrNoSpace, connect.CodeResourceExhausted},
+	{peerpb.Code_CODE_STORAGE, vtop.ErrStorage, connect.CodeInternal},
+	{peerpb.Code_CODE_DAMAGED, vtop.ErrDamaged, connect.CodeDataLoss},
+	{peerpb.Code_CODE_REPLICA_LOST, vtop.ErrReplicaLost, connect.CodeFailedPrecondition},
+	{peerpb.Code_CODE_OVERLOADED, vtop.ErrOverloaded, connect.CodeResourceExhausted},
+	{peerpb.Code_CODE_TIMEOUT, vtop.ErrTimeout, connect.CodeDeadlineExceeded},
+	{peerpb.Code_CODE_CLOSED, vtop.ErrClosed, connect.CodeUnavailable},
+	{peerpb.Code_CODE_WRONG_CLUSTER, ErrWrongCluster, connect.CodePermissionDenied},
+	{peerpb.Code_CODE_WRONG_GENERATION, ErrWrongGeneration, connect.CodePermissionDenied},
+	{peerpb.Code_CODE_WRONG_NODE, ErrWrongNode, connect.CodePermissionDenied},
+	{peerpb.Code_CODE_NOT_RAFT_LEADER, ErrNotRaftLeader, connect.CodeFailedPrecondition},
+	{peerpb.Code_CODE_INVALID, ErrInvalid, connect.CodeInvalidArgument},
+	{peerpb.Code_CODE_UNIMPLEMENTED, ErrUnimplemented, connect.CodeUnimplemented},
+	{peerpb.Code_CODE_NOT_ALLOWED, ErrNotAllowed, connect.CodePermissionDenied},
+	{peerpb.Code_CODE_REMOVED, ErrRemoved, connect.CodePermissionDenied},
+	{peerpb.Code_CODE_NOT_COMMITTED, ErrNotCommitted, connect.CodeUnavailable},
+	{peerpb.Code_CODE_NEVER_WRITTEN, ErrNeverWritten, connect.CodeFailedPrecondition},
+	{peerpb.Code_CODE_NO_SEGMENT, ErrNoSegment, connect.CodeNotFound},
+	{peerpb.Code_CODE_WRONG_ROOT, ErrWrongRoot, connect.CodeFailedPrecondition},
+	{peerpb.Code_CODE_TIMEOUT, context.DeadlineExceeded, connect.CodeDeadlineExceeded},
+	{peerpb.Code_CODE_CANCELED, context.Canceled, connect.CodeCanceled},
 }
 
 // CodeOf returns the wire code of err: CODE_UNSPECIFIED for nil, and CODE_INTERNAL for an error that is not in the
@@ -110,16 +109,6 @@ func ErrorOf(code peerpb.Code, message string) error {
 		return nil
 	}
 	return &PeerError{Code: code, Message: message}
-}
-
-// Retryable reports whether the same call can succeed later or at another node. Errors that are not in the table, such
-// as a broken connection, are retryable; the caller must make sure that repeating the call is safe.
-func Retryable(err error) bool {
-	if row := rowOf(err); row.err != nil {
-		return row.retry
-	}
-	var peer *PeerError
-	return !errors.As(err, &peer)
 }
 
 // PeerError is an error that another node has returned, with the text that it has there.
@@ -167,12 +156,7 @@ func (e *PeerError) Unwrap() error {
 	if e.NotCommitted != nil && e.Code == peerpb.Code_CODE_NOT_COMMITTED {
 		return e.NotCommitted
 	}
-	for _, row := range codes {
-		if row.code == e.Code {
-			return row.err
-		}
-	}
-	return nil
+	return rowOf(e).err
 }
 
 // NotRaftLeader returns the error of a node that cannot propose. leader may be nil.
@@ -213,14 +197,14 @@ func rowOf(err error) codeRow {
 				return row
 			}
 		}
-		return codeRow{peer.Code, nil, connect.CodeUnknown, false}
+		return codeRow{peer.Code, nil, connect.CodeUnknown}
 	}
 	for _, row := range codes {
 		if errors.Is(err, row.err) {
 			return row
 		}
 	}
-	return codeRow{peerpb.Code_CODE_INTERNAL, nil, connect.CodeInternal, false}
+	return codeRow{peerpb.Code_CODE_INTERNAL, nil, connect.CodeInternal}
 }
 
 // refusef returns an error that matches sentinel. Its text is that of sentinel and the formatted one.

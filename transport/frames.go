@@ -3,6 +3,7 @@ package transport
 import (
 	"encoding/binary"
 	"fmt"
+	"reflect"
 
 	"google.golang.org/protobuf/proto"
 
@@ -43,33 +44,29 @@ const (
 	FrameBeatAck FrameType = 17
 )
 
+// frames has the name of each frame type. Control frames also have the type of their protobuf body.
+var frames = map[FrameType]struct {
+	name string
+	body proto.Message
+}{
+	FrameEnd:      {"end", &peerpb.End{}},
+	FrameFollow:   {"follow", &peerpb.Follow{}},
+	FrameFollowOK: {"follow-ok", &peerpb.FollowOK{}},
+	FrameRefuse:   {"refuse", &peerpb.Refuse{}},
+	FrameAppend:   {"append", nil},
+	FrameAcks:     {"acks", nil},
+	FrameMarks:    {"marks", nil},
+	FrameRewind:   {"rewind", nil},
+	FrameReset:    {"reset", &peerpb.Reset{}},
+	FrameUnfollow: {"unfollow", &peerpb.Unfollow{}},
+	FrameBeat:     {"beat", &peerpb.Beat{}},
+	FrameBeatAck:  {"beat-ack", &peerpb.BeatAck{}},
+}
+
 // String names the type for error texts.
 func (t FrameType) String() string {
-	switch t {
-	case FrameEnd:
-		return "end"
-	case FrameFollow:
-		return "follow"
-	case FrameFollowOK:
-		return "follow-ok"
-	case FrameRefuse:
-		return "refuse"
-	case FrameAppend:
-		return "append"
-	case FrameAcks:
-		return "acks"
-	case FrameMarks:
-		return "marks"
-	case FrameRewind:
-		return "rewind"
-	case FrameReset:
-		return "reset"
-	case FrameUnfollow:
-		return "unfollow"
-	case FrameBeat:
-		return "beat"
-	case FrameBeatAck:
-		return "beat-ack"
+	if f, ok := frames[t]; ok {
+		return f.name
 	}
 	return fmt.Sprintf("type %d", uint8(t))
 }
@@ -240,48 +237,12 @@ func maxBody(t FrameType) int {
 	return MaxControl
 }
 
-// control returns an empty message for a control frame; nil for the other frames, which are not protobuf.
-func control(t FrameType) proto.Message {
-	switch t {
-	case FrameEnd:
-		return &peerpb.End{}
-	case FrameFollow:
-		return &peerpb.Follow{}
-	case FrameFollowOK:
-		return &peerpb.FollowOK{}
-	case FrameRefuse:
-		return &peerpb.Refuse{}
-	case FrameReset:
-		return &peerpb.Reset{}
-	case FrameUnfollow:
-		return &peerpb.Unfollow{}
-	case FrameBeat:
-		return &peerpb.Beat{}
-	case FrameBeatAck:
-		return &peerpb.BeatAck{}
-	}
-	return nil
-}
-
 // ControlType returns the frame type for m; ok is false if m is not a control message.
 func ControlType(m proto.Message) (t FrameType, ok bool) {
-	switch m.(type) {
-	case *peerpb.End:
-		return FrameEnd, true
-	case *peerpb.Follow:
-		return FrameFollow, true
-	case *peerpb.FollowOK:
-		return FrameFollowOK, true
-	case *peerpb.Refuse:
-		return FrameRefuse, true
-	case *peerpb.Reset:
-		return FrameReset, true
-	case *peerpb.Unfollow:
-		return FrameUnfollow, true
-	case *peerpb.Beat:
-		return FrameBeat, true
-	case *peerpb.BeatAck:
-		return FrameBeatAck, true
+	for t, f := range frames {
+		if f.body != nil && reflect.TypeOf(f.body) == reflect.TypeOf(m) {
+			return t, true
+		}
 	}
 	return 0, false
 }
@@ -289,10 +250,10 @@ func ControlType(m proto.Message) (t FrameType, ok bool) {
 // DecodeControl decodes the body of a control frame. The message does not alias body. Other or unknown types are
 // refused with ErrInvalid.
 func DecodeControl(t FrameType, body []byte) (proto.Message, error) {
-	m := control(t)
-	if m == nil {
+	if frames[t].body == nil {
 		return nil, refusef(ErrInvalid, "%s is not a control frame", t)
 	}
+	m := frames[t].body.ProtoReflect().New().Interface()
 	if err := proto.Unmarshal(body, m); err != nil {
 		return nil, refusef(ErrInvalid, "%s frame of %d bytes: %v", t, len(body), err)
 	}

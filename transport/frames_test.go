@@ -89,7 +89,7 @@ func TestCodes_TableIsOneToOne(t *testing.T) {
 	if CodeOf(nil) != 0 || ErrorOf(0, "") != nil {
 		t.Error("no error has a code")
 	}
-	if err := ErrorOf(999, "from the future"); CodeOf(err) != 999 || Retryable(err) {
+	if err := ErrorOf(999, "from the future"); CodeOf(err) != 999 {
 		t.Errorf("unknown code: %v", err)
 	}
 }

@@ -59,36 +59,36 @@ func callerOf(h *peerpb.Hello, addr string, proven vtop.NodeName) (Caller, error
 			Name: vtop.NodeName(h.GetName()), Cluster: cluster, Generation: h.GetGeneration(), Storage: storage,
 			Incarnation: vtop.Incarnation(h.GetIncarnation()), ServerID: h.GetServerId(),
 		},
-		Addr: addr, Proven: proven != "",
+		Addr: addr,
 	}
-	return from, proveName(from.Name, proven, addr)
+	if proven != "" && from.Name != proven {
+		return from, refusef(ErrWrongNode, "peer at %s says that it is node %q, but its certificate is for node %q", addr,
+			from.Name, proven)
+	}
+	return from, nil
 }
 
-// proveName compares the name that a peer has sent with the one in its certificate.
-func proveName(name, proven vtop.NodeName, addr string) error {
-	if proven != "" && name != proven {
-		return refusef(ErrWrongNode, "peer at %s says that it is node %q, but its certificate is for node %q", addr, name,
-			proven)
+// responderOf is callerOf on the calling side. It refuses another node than the one that was called.
+func responderOf(h *peerpb.Hello, to Target, proven vtop.NodeName) (Caller, error) {
+	peer, err := callerOf(h, to.Addr, proven)
+	if err == nil && to.Name != "" && peer.Name != to.Name {
+		err = refusef(ErrWrongNode, "got a response from node %q instead of %s", peer.Name, to)
 	}
-	return nil
+	return peer, err
 }
 
-// checkHello decides on the receiving side whether to accept a hello.
-func (o Options) checkHello(h *peerpb.Hello, from Caller, raft bool) error {
-	o.noteCaller(from)
+// checkHello refuses a hello in another version of the protocol, or for another Raft server.
+func checkHello(self Self, h *peerpb.Hello, from Caller) error {
 	if h.GetProtocol() != protocolVersion {
 		return refusef(ErrInvalid, "node %q at %s uses version %d of the peer protocol, this node uses version %d: upgrade "+
 			"the older one",
 			from.Name, from.Addr, h.GetProtocol(), protocolVersion)
 	}
-	if raft != (h.GetPurpose() == peerpb.Purpose_PURPOSE_RAFT) {
-		return refusef(ErrInvalid, "purpose %s is not allowed on this kind of connection", h.GetPurpose())
-	}
-	if self := o.Self(); h.GetToServer() != "" && h.GetToServer() != self.ServerID {
+	if h.GetToServer() != "" && h.GetToServer() != self.ServerID {
 		return refusef(ErrWrongNode, "node %q at %s expects Raft server %q, but node %q now runs Raft server %q: it has "+
 			"lost its Raft state and joins as a new server", from.Name, from.Addr, h.GetToServer(), self.Name, self.ServerID)
 	}
-	return o.admit(from, vtop.NodeName(h.GetTo()), h.GetPurpose().String())
+	return nil
 }
 
 // writeMessage sends prefix and one message with its length, in one write.
@@ -160,12 +160,9 @@ func checkReply(self Self, to Target, r *peerpb.HelloReply, proven vtop.NodeName
 	}
 	as := &peerpb.Hello{ClusterId: r.GetClusterId(), Generation: r.GetGeneration(), Name: r.GetName(),
 		ServerId: r.GetServerId(), StorageId: r.GetStorageId(), Incarnation: r.GetIncarnation()}
-	peer, err := callerOf(as, to.Addr, proven)
+	peer, err := responderOf(as, to, proven)
 	if err != nil {
 		return Caller{}, err
-	}
-	if to.Name != "" && peer.Name != to.Name {
-		return Caller{}, refusef(ErrWrongNode, "got a reply from node %q instead of %s", peer.Name, to)
 	}
 	return peer, fits(self, peer, "", true)
 }

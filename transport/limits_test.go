@@ -64,7 +64,7 @@ func hello(t *testing.T, p Purpose) []byte {
 func TestStrangers_GetNoMemory(t *testing.T) {
 	w := newWorld(t, false)
 	a, b := w.node("a", clusterA), w.node("b", clusterA)
-	b.SetHandler(&echo{})
+	b.handle(&echo{})
 	b.serve(Replication, mirror(t))
 	frame := func(length uint32) []byte {
 		return binary.BigEndian.AppendUint32(append(hello(t, Replication), byte(FrameAppend)), length)
@@ -112,11 +112,8 @@ func TestStrangers_GetNoMemory(t *testing.T) {
 		t.Errorf("%d MiB allocated", grown>>20)
 	}
 	// Case: real nodes are not affected.
-	_, err := a.client.Identify(limit(t), b.target(), &peerpb.IdentifyRequest{})
+	_, err := Identify.CallAt(limit(t), a.client, b.target(), &peerpb.IdentifyRequest{})
 	must(t, err)
-	if b.Stats().Rejected == 0 {
-		t.Error("nothing was counted as rejected")
-	}
 }
 
 // TestStrangers_LongFrameDisconnects: the node closes the connection although the peer keeps it open.
@@ -141,7 +138,7 @@ func TestStrangers_LongFrameDisconnects(t *testing.T) {
 func TestStrangers_IdleOnesAreEvicted(t *testing.T) {
 	onBoth(t, func(t *testing.T, w *world) {
 		a, b := w.node("a", clusterA), w.node("b", clusterA, func(o *Options) { o.MaxPending = 4 })
-		b.SetHandler(&echo{})
+		b.handle(&echo{})
 		var crowd []net.Conn
 		for range 12 {
 			crowd = append(crowd, raw(t, b.Addr()))
@@ -149,10 +146,10 @@ func TestStrangers_IdleOnesAreEvicted(t *testing.T) {
 		for _, c := range crowd[:8] {
 			closedByPeer(t, c)
 		}
-		_, err := a.client.Identify(limit(t), b.target(), &peerpb.IdentifyRequest{})
+		_, err := Identify.CallAt(limit(t), a.client, b.target(), &peerpb.IdentifyRequest{})
 		must(t, err)
-		if s := b.Stats(); s.Evicted < 8 || s.Conns > 6 {
-			t.Errorf("%+v", s)
+		if all, _ := b.open(); all > 6 {
+			t.Errorf("%d connections are open", all)
 		}
 	})
 }
@@ -175,8 +172,8 @@ func TestStrangers_CapOnConnections(t *testing.T) {
 	if _, err := a.dialer.DialStream(limit(t), b.target(), Heartbeat); !errors.Is(err, ErrCut) {
 		t.Errorf("third connection of two: %v", err)
 	}
-	if s := b.Stats(); s.Refused != 1 || s.Conns != 2 || s.Pending != 0 {
-		t.Errorf("%+v", s)
+	if all, pending := b.open(); all != 2 || pending != 0 {
+		t.Errorf("%d connections are open, %d pending", all, pending)
 	}
 	for _, s := range open {
 		must(t, s.Close())

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -21,8 +22,8 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// Mux is the peer port of a node. It accepts connections immediately. It refuses calls until SetHandler was called,
-// and streams until HandleStream was called. Raft connections wait a few seconds for RaftLayer.Accept.
+// Mux is the peer port of a node. It accepts connections immediately. It refuses calls, segment requests and streams
+// until their handlers are registered. Raft connections wait a few seconds for RaftLayer.Accept.
 type Mux struct {
 	opt   Options
 	log   hclog.Logger
@@ -33,20 +34,20 @@ type Mux struct {
 	http  *http.Server
 	rpc   *handoff
 
-	handler atomic.Pointer[Handler]
-	calls   atomic.Int64
+	calls atomic.Int64
 	// transfers is the number of segment requests in progress.
 	transfers atomic.Int64
-	rejected  atomic.Uint64
 	strangers *loglimit.ByAddress // for log lines that remote hosts cause
 
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	wg     sync.WaitGroup
+	once   sync.Once
 
-	mu      sync.Mutex
-	streams map[Purpose]func(context.Context, *Stream)
-	closed  bool
+	mu       sync.Mutex
+	streams  map[Purpose]func(context.Context, *Stream)
+	answers  map[*Method]answerer
+	segments SegmentHandler
 }
 
 // Listen opens the peer port at addr (host:port).
@@ -63,19 +64,17 @@ func Listen(addr string, opt Options) (*Mux, error) {
 
 // Serve is Listen for an existing listener of any network. The Mux closes it.
 func Serve(ln net.Listener, opt Options) (*Mux, error) {
-	opt, err := opt.withDefaults()
-	if err != nil {
-		return nil, err
-	}
 	dialer, err := NewDialer(opt)
 	if err != nil {
 		return nil, err
 	}
+	opt = dialer.opt // with defaults
 	m := &Mux{
 		opt: opt, log: opt.Log.Named("peer"), ln: ln,
 		conns:   newConnSet(opt.MaxConns, opt.MaxPending),
 		rpc:     newHandoff(ln.Addr()),
 		streams: map[Purpose]func(context.Context, *Stream){},
+		answers: map[*Method]answerer{},
 
 		strangers: loglimit.New(opt.Log.Named("peer")),
 	}
@@ -83,20 +82,22 @@ func Serve(ln net.Listener, opt Options) (*Mux, error) {
 	if opt.TLS != nil {
 		m.tls = opt.TLS.ServerConfig([]tlsid.Role{tlsid.Node}, alpnRaft, alpnStream, alpnHTTP)
 	}
-	m.raft = &RaftLayer{handoff: newHandoff(ln.Addr()), conns: m.conns, dialer: dialer}
-	m.SetHandler(Refuser{})
+	m.raft = &RaftLayer{accepted: newHandoff(ln.Addr()), conns: m.conns, dialer: dialer}
 	m.http = m.newHTTPServer()
-	m.wg.Add(2)
-	go m.serveHTTP()
-	go m.accept()
+	m.wg.Go(m.serveHTTP)
+	m.wg.Go(m.accept)
 	return m, nil
 }
 
 // Addr is the local address of the port, not the advertised one.
 func (m *Mux) Addr() net.Addr { return m.ln.Addr() }
 
-// SetHandler sets the handler for all following calls. It may be called again while the node starts.
-func (m *Mux) SetHandler(h Handler) { m.handler.Store(&h) }
+// HandleSegments registers the source of sealed segments.
+func (m *Mux) HandleSegments(h SegmentHandler) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.segments = h
+}
 
 // HandleStream registers the function that serves streams of one purpose, each in its own goroutine. The stream is
 // closed when serve returns. Close ends the context of serve and waits for it to return. Streams without a registered
@@ -114,44 +115,29 @@ func (m *Mux) Raft() *RaftLayer { return m.raft }
 // connect again. Call it after a node was removed.
 func (m *Mux) Recheck() {
 	for _, c := range m.conns.noted() {
-		if err := m.opt.standing(c.from, c.access); err != nil {
+		if err := m.standing(c.from, c.access); err != nil {
 			m.reject("connection closed", c.conn.RemoteAddr(), err, "node", c.from.Name)
 			_ = c.conn.Close() // refused
 		}
 	}
 }
 
-// Stats returns the connection counters.
-func (m *Mux) Stats() Stats {
-	s := m.conns.stats()
-	s.Rejected = m.rejected.Load()
-	return s
-}
-
 // Close stops accepting, closes all connections, including Raft's, and waits for the goroutines that served them. The
 // contexts of running calls end. It is safe to call twice.
-func (m *Mux) Close() error {
-	m.mu.Lock()
-	again := m.closed
-	m.closed = true
-	m.mu.Unlock()
-	if again {
+func (m *Mux) Close() (err error) {
+	m.once.Do(func() {
+		m.cancel(vtop.ErrClosed)
+		err = errors.Join(m.ln.Close(), m.raft.Close(), m.http.Close())
+		m.rpc.close()
+		m.conns.close()
 		m.wg.Wait()
-		return nil
-	}
-	m.cancel(vtop.ErrClosed)
-	err := m.ln.Close()
-	err = errors.Join(err, m.raft.Close(), m.http.Close())
-	m.rpc.close()
-	m.conns.close()
-	m.wg.Wait()
-	m.strangers.Close()
+		m.strangers.Close()
+	})
 	return err
 }
 
-// reject counts and logs a connection or call that was refused.
+// reject logs a connection or call that was refused.
 func (m *Mux) reject(what string, from net.Addr, err error, args ...any) {
-	m.rejected.Add(1)
 	args = append(args, "error", err)
 	if errors.Is(err, io.EOF) { // a port scan, or a load balancer's health check
 		m.log.Debug(what, append(args, "remote", from)...)
@@ -162,7 +148,6 @@ func (m *Mux) reject(what string, from net.Addr, err error, args ...any) {
 
 // accept starts a goroutine for each connection immediately, so that no peer can delay the next connection.
 func (m *Mux) accept() {
-	defer m.wg.Done()
 	pause := wait.Backoff{Min: 5 * time.Millisecond, Max: time.Second}
 	for {
 		raw, err := m.ln.Accept()
@@ -182,20 +167,18 @@ func (m *Mux) accept() {
 		if c == nil {
 			continue
 		}
-		m.wg.Add(1)
-		go func() {
-			defer m.wg.Done()
-			if err := m.admit(c); err != nil {
+		m.wg.Go(func() {
+			if err := m.dispatch(c); err != nil {
 				m.reject("connection refused", raw.RemoteAddr(), err)
 				_ = c.Close() // refused
 			}
-		}()
+		})
 	}
 }
 
-// admit detects the kind of a connection, checks the peer, and passes the connection on. If admit returns an error,
+// dispatch detects the kind of a connection, checks the peer, and passes the connection on. If it returns an error,
 // the caller closes the connection.
-func (m *Mux) admit(c *conn) error {
+func (m *Mux) dispatch(c *conn) error {
 	deadline(c, time.Now().Add(HandshakeTimeout))
 	proto, err := m.secure(c)
 	if err != nil {
@@ -210,9 +193,9 @@ func (m *Mux) admit(c *conn) error {
 	}
 	switch got := string(first[:]); {
 	case got == preambleRaft && proto != alpnStream:
-		return m.admitRaft(c)
+		return m.greet(c, kindRaft)
 	case got == preambleStream && proto != alpnRaft:
-		return m.admitStream(c)
+		return m.greet(c, kindStream)
 	case proto != "":
 		return refusef(ErrInvalid, "the connection negotiated protocol %s, but began with %q", proto, first)
 	case first[0] == tlsHandshake:
@@ -229,24 +212,16 @@ func (m *Mux) secure(c *conn) (string, error) {
 	t := tls.Server(c.raw, m.tls)
 	ctx, cancel := context.WithTimeout(m.ctx, HandshakeTimeout)
 	defer cancel()
-	if err := t.HandshakeContext(ctx); err != nil {
+	if err := c.secure(ctx, t); err != nil {
 		return "", fmt.Errorf("tls handshake: %w", tlsid.Named(err))
 	}
-	subject, err := tlsid.SubjectOf(t.ConnectionState())
-	if err != nil {
-		return "", err
-	}
-	c.Conn, c.name = t, subject.Name
-	if p := t.ConnectionState().NegotiatedProtocol; p != "" {
-		return p, nil
-	}
-	return alpnHTTP, nil
+	return cmp.Or(t.ConnectionState().NegotiatedProtocol, alpnHTTP), nil
 }
 
 func (m *Mux) admitHTTP(c *conn, first []byte) error {
 	deadline(c, time.Time{})
 	m.conns.settle(c, kindHTTP)
-	rc := &rpcConn{Conn: c, under: c, ended: m.wg.Done}
+	rc := &rpcConn{Conn: c, under: c, end: sync.OnceFunc(m.wg.Done)}
 	if len(first) > 0 {
 		rc.Conn = &prefixConn{Conn: c, prefix: first}
 	}
@@ -258,51 +233,39 @@ func (m *Mux) admitHTTP(c *conn, first []byte) error {
 	return err
 }
 
-// greet reads the hello, decides whether to accept it, and replies.
-func (m *Mux) greet(c *conn, raft bool, ready func(*peerpb.Hello) error) (Caller, Purpose, error) {
+// greet reads the hello of a Raft connection or a stream, and replies. It then passes an accepted connection to Raft,
+// or serves the stream.
+func (m *Mux) greet(c *conn, k kind) error {
 	h := new(peerpb.Hello)
 	if err := readMessage(c, h); err != nil {
-		return Caller{}, 0, fmt.Errorf("read hello: %w", err)
+		return fmt.Errorf("read hello: %w", err)
 	}
-	from, err := callerOf(h, c.RemoteAddr().String(), c.name)
-	if err == nil {
-		m.conns.note(c, from, access[h.GetPurpose().String()])
-		err = m.opt.checkHello(h, from, raft)
-	}
-	if err == nil {
-		err = ready(h)
+	purpose := h.GetPurpose()
+	m.mu.Lock()
+	serve := m.streams[purpose]
+	m.mu.Unlock()
+	from, err := m.admit(c, h, cmp.Or(accessOf[purpose], AccessAny))
+	switch {
+	case err != nil:
+	case (k == kindRaft) != (purpose == peerpb.Purpose_PURPOSE_RAFT):
+		err = refusef(ErrInvalid, "purpose %s is not allowed on this kind of connection", purpose)
+	case accessOf[purpose] == 0:
+		err = refusef(ErrUnimplemented, "node %q does not serve %s", m.opt.Self().Name, purpose)
+	case k == kindStream && serve == nil:
+		err = refusef(vtop.ErrNotReady, "node %q does not serve %s streams yet", m.opt.Self().Name, purpose)
 	}
 	if werr := writeMessage(c, "", replyOf(m.opt.Self(), err)); err == nil && werr != nil {
 		err = fmt.Errorf("reply to hello: %w", werr)
 	}
-	return from, h.GetPurpose(), err
-}
-
-func (m *Mux) admitRaft(c *conn) error {
-	if _, _, err := m.greet(c, true, func(*peerpb.Hello) error { return nil }); err != nil {
-		return err
-	}
-	deadline(c, time.Time{})
-	m.conns.settle(c, kindRaft)
-	return m.raft.give(m.ctx, c)
-}
-
-func (m *Mux) admitStream(c *conn) error {
-	var serve func(context.Context, *Stream)
-	from, purpose, err := m.greet(c, false, func(h *peerpb.Hello) error {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		if serve = m.streams[h.GetPurpose()]; serve == nil {
-			return refusef(vtop.ErrNotReady, "node %q does not serve %s streams yet", m.opt.Self().Name, h.GetPurpose())
-		}
-		return nil
-	})
 	if err != nil {
 		return err
 	}
 	deadline(c, time.Time{})
-	m.conns.settle(c, kindStream)
-	s := newStream(c, from, purpose)
+	m.conns.settle(c, k)
+	if k == kindRaft {
+		return m.raft.accepted.give(m.ctx, c)
+	}
+	s := newStream(c, from)
 	defer func() { _ = s.Close() }() // serve no longer uses it
 	serve(m.ctx, s)
 	return nil

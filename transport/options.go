@@ -1,12 +1,13 @@
 package transport
 
 import (
+	"cmp"
 	"fmt"
+	"net"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/transport/peerpb"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -73,12 +74,7 @@ func (o Options) withDefaults() (Options, error) {
 	if o.Self == nil || o.Log == nil {
 		return o, fmt.Errorf("transport options: Self and Log must be set")
 	}
-	if o.MaxConns == 0 {
-		o.MaxConns = 4096
-	}
-	if o.MaxPending == 0 {
-		o.MaxPending = 256
-	}
+	o.MaxConns, o.MaxPending = cmp.Or(o.MaxConns, 4096), cmp.Or(o.MaxPending, 256)
 	if o.MaxConns < 1 || o.MaxPending < 1 || o.MaxPending > o.MaxConns {
 		return o, fmt.Errorf("transport options: MaxConns is %d and MaxPending is %d: must be 1 <= MaxPending <= MaxConns",
 			o.MaxConns, o.MaxPending)
@@ -88,22 +84,9 @@ func (o Options) withDefaults() (Options, error) {
 			"'vtopctl cert issue'", o.TLS.Name(), name)
 	}
 	if o.Dialer == nil {
-		o.Dialer = defaultDialer()
+		o.Dialer = &net.Dialer{KeepAlive: 15 * time.Second}
 	}
 	return o, nil
-}
-
-// allowTransfer checks the transfer allowlist for a caller that admit has accepted.
-func (o Options) allowTransfer(from Caller) error {
-	if o.AllowTransfer == nil {
-		return nil
-	}
-	err := o.AllowTransfer(from)
-	if err == nil || rowOf(err).err != nil {
-		return err
-	}
-	return refusef(ErrNotAllowed, "node %q at %s may not seal ranges or copy segments of node %q: %v", from.Name,
-		from.Addr, o.Self().Name, err)
 }
 
 // Purpose is the purpose of a stream.
@@ -114,36 +97,3 @@ const (
 	Replication Purpose = peerpb.Purpose_PURPOSE_REPLICATION
 	Heartbeat   Purpose = peerpb.Purpose_PURPOSE_HEARTBEAT
 )
-
-// admit decides whether a caller may do what the row for what in the access table requires.
-func (o Options) admit(from Caller, to vtop.NodeName, what string) error {
-	o.noteCaller(from)
-	a, ok := access[what]
-	if !ok {
-		return refusef(ErrUnimplemented, "node %q does not serve %s", o.Self().Name, what)
-	}
-	if err := fits(o.Self(), from, to, a != AccessAny); err != nil {
-		return err
-	}
-	if err := o.standing(from, a); err != nil {
-		return err
-	}
-	if a == AccessTransfer {
-		return o.allowTransfer(from)
-	}
-	return nil
-}
-
-func (o Options) noteCaller(from Caller) {
-	if o.Heard != nil && !from.Cluster.IsZero() && o.Self().Cluster.IsZero() {
-		o.Heard(from)
-	}
-}
-
-// standing calls Admit, if it is set.
-func (o Options) standing(from Caller, a Access) error {
-	if o.Admit == nil || a == AccessAny {
-		return nil
-	}
-	return o.Admit(from, a)
-}

@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"math"
 	"net"
 	"net/http"
 	"net/http/httptrace"
@@ -18,7 +17,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/transport/peerpb"
-	"github.com/vtop-log/vtop/transport/peerpb/peerpbconnect"
 )
 
 // Client calls other nodes. It is safe for concurrent use and keeps connections open, for each node and address. Large
@@ -29,23 +27,21 @@ import (
 // errors are ErrUnreachable if nothing was sent, and vtop.ErrTimeout if the outcome is unknown. If the caller's
 // context has ended, they also match context.DeadlineExceeded or context.Canceled.
 type Client struct {
-	opt     Options
-	conns   *connSet
-	control *exchange
-	bulk    *exchange
-	// segments is for sealed segments.
-	segments *exchange
+	// Dialer opens the connections of the pools, and streams.
+	*Dialer
+	// These are the pools for normal calls, bulk calls and sealed segments.
+	control, bulk, segments *exchange
+	senders                 map[*Method]sender
 	// silence is how long a source of segments may send nothing before the transfer fails.
 	silence time.Duration
 }
 
-// exchange is one pool of connections with the generated clients that use it.
+// exchange is one pool of connections.
 type exchange struct {
 	client *Client
-	scheme string
 	http   *http.Transport
-	peer   peerpbconnect.PeerServiceClient
-	repair peerpbconnect.RepairServiceClient
+	// maxResponse is the largest response of a call in bytes.
+	maxResponse int
 }
 
 // The maximum of idle connections per node, and of all connections per node.
@@ -57,44 +53,44 @@ const (
 
 // NewClient checks the options. Call Close when the Client is no longer needed.
 func NewClient(opt Options) (*Client, error) {
-	opt, err := opt.withDefaults()
+	dialer, err := NewDialer(opt)
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{opt: opt, conns: newConnSet(math.MaxInt, math.MaxInt), silence: silence}
+	c := &Client{Dialer: dialer, senders: map[*Method]sender{}, silence: silence}
 	c.control = c.newExchange(controlIdle, controlConns, MaxMessage)
 	c.bulk = c.newExchange(bulkIdle, bulkConns, MaxBulkMessage)
 	c.segments = c.newExchange(segmentIdle, segmentConns, 0)
+	for _, m := range methods {
+		pool := c.control
+		if m.bulk {
+			pool = c.bulk
+		}
+		c.senders[m] = m.newSender(pool)
+	}
 	return c, nil
 }
 
-func (c *Client) newExchange(idle, conns, readMax int) *exchange {
+func (c *Client) newExchange(idle, conns, maxResponse int) *exchange {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
-	e := &exchange{client: c, http: &http.Transport{
-		DialContext:            c.dial,
-		DialTLSContext:         c.dial,
+	return &exchange{client: c, maxResponse: maxResponse, http: &http.Transport{
+		DialContext:            c.dialHost,
+		DialTLSContext:         c.dialHost,
 		Protocols:              protocols,
-		MaxIdleConns:           0,
 		MaxIdleConnsPerHost:    idle,
 		MaxConnsPerHost:        conns,
 		IdleConnTimeout:        keepAliveIdle * 2 / 3, // less than the other side allows
 		DisableCompression:     true,
 		MaxResponseHeaderBytes: maxHeader,
 	}}
-	scheme := "http"
+}
+
+func (c *Client) scheme() string {
 	if c.opt.TLS != nil {
-		scheme = "https"
+		return "https"
 	}
-	e.scheme = scheme
-	options := connect.WithClientOptions(
-		connect.WithAcceptCompression("gzip", nil, nil),
-		connect.WithReadMaxBytes(readMax),
-		connect.WithSendMaxBytes(MaxMessage),
-	)
-	e.peer = peerpbconnect.NewPeerServiceClient(e, scheme+"://peer", options)
-	e.repair = peerpbconnect.NewRepairServiceClient(e, scheme+"://peer", options)
-	return e
+	return "http"
 }
 
 // Close closes all connections; waiting calls return an error.
@@ -124,16 +120,15 @@ func targetOf(host string) (Target, error) {
 	return Target{Name: vtop.NodeName(n), Addr: string(a)}, errors.Join(nerr, aerr)
 }
 
-// dial opens a connection for the pool. The HTTP transport passes a context that outlives the call.
-func (c *Client) dial(ctx context.Context, _, host string) (net.Conn, error) {
+// dialHost opens a connection for the pool. The HTTP transport passes a context that outlives the call.
+func (c *Client) dialHost(ctx context.Context, _, host string) (net.Conn, error) {
 	to, err := targetOf(host)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, HandshakeTimeout)
 	defer cancel()
-	d := Dialer{opt: c.opt, conns: c.conns}
-	conn, err := d.dial(ctx, to, alpnHTTP)
+	conn, err := c.dial(ctx, to, alpnHTTP)
 	if err != nil {
 		return nil, err
 	}
@@ -184,30 +179,41 @@ func checkAnswer(self Self, to Target, header http.Header, c *conn) error {
 	if c != nil {
 		proven = c.name
 	}
-	name := vtop.NodeName(hello.GetName())
-	if err := proveName(name, proven, to.Addr); err != nil {
-		return err
-	}
-	if to.Name != "" && name != to.Name {
-		return refusef(ErrWrongNode, "got a response from node %q instead of %s", name, to)
-	}
-	from, err := callerOf(hello, to.Addr, proven)
+	from, err := responderOf(hello, to, proven)
 	if err != nil {
 		return err
 	}
 	return sameGeneration(self, from)
 }
 
-// call makes one call and converts its error.
-func call[Req, Resp any](ctx context.Context, to Target, what string, req *Req,
-	do func(context.Context, *connect.Request[Req]) (*connect.Response[Resp], error)) (*Resp, error) {
+// InvokeAt implements Invoker.
+func (c *Client) InvokeAt(ctx context.Context, to Target, m *Method, req any) (any, error) {
 	ctx, cancel := context.WithTimeout(context.WithValue(ctx, targetKey{}, to), maxCallTime)
 	defer cancel()
-	resp, err := do(ctx, connect.NewRequest(req))
+	resp, err := c.senders[m](ctx, req)
 	if err != nil {
-		return nil, fmt.Errorf("%s to %s: %w", what, to, unwire(err))
+		return nil, fmt.Errorf("%s to %s: %w", m.name, to, unwire(err))
 	}
-	return resp.Msg, nil
+	return resp, nil
+}
+
+// newSender returns the calling end of a call on the connections of e.
+func newSender[Req, Resp any](e *exchange, m *Method, check func(vtop.NodeName, *Req, *Resp) error) sender {
+	client := connect.NewClient[Req, Resp](e, e.client.scheme()+"://peer"+m.path,
+		connect.WithAcceptCompression("gzip", nil, nil),
+		connect.WithReadMaxBytes(e.maxResponse),
+		connect.WithSendMaxBytes(MaxMessage),
+	)
+	return func(ctx context.Context, req any) (any, error) {
+		resp, err := client.CallUnary(ctx, connect.NewRequest(req.(*Req)))
+		if err == nil && check != nil {
+			err = check(vtop.NodeName(resp.Header().Get(headerFrom)), req.(*Req), resp.Msg)
+		}
+		if err != nil {
+			return nil, err
+		}
+		return resp.Msg, nil
+	}
 }
 
 // unwire converts the error of a failed call to one that callers can check with errors.Is.
@@ -260,88 +266,4 @@ func plain(err error) error {
 		return ce.Unwrap()
 	}
 	return err
-}
-
-// Identify asks a node for its identity. The target's name may be empty. The response must describe the node that the
-// connection belongs to; otherwise it is refused.
-func (c *Client) Identify(ctx context.Context, to Target,
-	req *peerpb.IdentifyRequest) (*peerpb.IdentifyResponse, error) {
-	return call(ctx, to, "identify", req,
-		func(ctx context.Context, r *connect.Request[peerpb.IdentifyRequest]) (*connect.Response[peerpb.IdentifyResponse],
-			error) {
-			resp, err := c.control.peer.Identify(ctx, r)
-			if err != nil {
-				return nil, err
-			}
-			if n := resp.Msg.GetNode(); n != nil && n.GetName() != resp.Header().Get(headerFrom) {
-				return nil, refusef(ErrWrongNode, "%s is node %q, but its response describes node %q", to,
-					resp.Header().Get(headerFrom), n.GetName())
-			}
-			return resp, nil
-		})
-}
-
-// Pledge asks a node without a cluster for its pledge. A node gives only one.
-func (c *Client) Pledge(ctx context.Context, to Target, req *peerpb.PledgeRequest) (*peerpb.PledgeResponse, error) {
-	return call(ctx, to, "pledge", req, c.control.peer.Pledge)
-}
-
-// Join registers this node with the Raft leader.
-func (c *Client) Join(ctx context.Context, to Target, req *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
-	return call(ctx, to, "join", req, c.control.peer.Join)
-}
-
-// Propose sends a command to the Raft leader.
-func (c *Client) Propose(ctx context.Context, to Target, req *peerpb.ProposeRequest) (*peerpb.ProposeResponse, error) {
-	return call(ctx, to, "propose", req, c.control.peer.Propose)
-}
-
-// ReadIndex asks the Raft leader for a commit index of its own term.
-func (c *Client) ReadIndex(ctx context.Context, to Target,
-	req *peerpb.ReadIndexRequest) (*peerpb.ReadIndexResponse, error) {
-	return call(ctx, to, "read index", req, c.control.peer.ReadIndex)
-}
-
-// Fence asks for promises. The response must have one result for each item; otherwise it is refused with ErrInvalid.
-func (c *Client) Fence(ctx context.Context, to Target, req *peerpb.FenceRequest) (*peerpb.FenceResponse, error) {
-	resp, err := call(ctx, to, "fence", req, c.control.peer.Fence)
-	if err == nil && len(resp.GetResults()) != len(req.GetItems()) {
-		return nil, refusef(ErrInvalid, "fence of %s: got %d results for %d requests", to, len(resp.GetResults()),
-			len(req.GetItems()))
-	}
-	return resp, err
-}
-
-// LogEnds asks for the log ends of replicas. The response must have one result for each item; otherwise it is refused
-// with ErrInvalid.
-func (c *Client) LogEnds(ctx context.Context, to Target, req *peerpb.LogEndsRequest) (*peerpb.LogEndsResponse, error) {
-	resp, err := call(ctx, to, "log ends", req, c.control.peer.LogEnds)
-	if err == nil && len(resp.GetResults()) != len(req.GetItems()) {
-		return nil, refusef(ErrInvalid, "log ends of %s: got %d results for %d requests", to, len(resp.GetResults()),
-			len(req.GetItems()))
-	}
-	return resp, err
-}
-
-// Watermarks asks a leader for the watermarks of ranges that this node follows.
-func (c *Client) Watermarks(ctx context.Context, to Target,
-	req *peerpb.WatermarksRequest) (*peerpb.WatermarksResponse, error) {
-	return call(ctx, to, "watermarks", req, c.control.peer.Watermarks)
-}
-
-// ReadLog reads batches. The caller must verify them (I9).
-func (c *Client) ReadLog(ctx context.Context, to Target, req *peerpb.ReadLogRequest) (*peerpb.ReadLogResponse, error) {
-	return call(ctx, to, "read log", req, c.bulk.peer.ReadLog)
-}
-
-// PrepareCompaction asks a follower to store the outputs of a compaction round.
-func (c *Client) PrepareCompaction(ctx context.Context, to Target,
-	req *peerpb.PrepareCompactionRequest) (*peerpb.PrepareCompactionResponse, error) {
-	return call(ctx, to, "prepare compaction", req, c.bulk.peer.PrepareCompaction)
-}
-
-// TransferLease asks for one lease to move.
-func (c *Client) TransferLease(ctx context.Context, to Target,
-	req *peerpb.TransferLeaseRequest) (*peerpb.TransferLeaseResponse, error) {
-	return call(ctx, to, "transfer lease", req, c.control.peer.TransferLease)
 }

@@ -1,21 +1,20 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
 	"net"
 	"net/http"
+	"path"
 	"strings"
-	"sync"
 	"time"
 
 	"connectrpc.com/connect"
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/transport/peerpb"
-	"github.com/vtop-log/vtop/transport/peerpb/peerpbconnect"
 )
 
 // maxHeader limits the headers of a request in bytes.
@@ -30,32 +29,15 @@ type (
 type rpcConn struct {
 	net.Conn
 	under *conn
-	once  sync.Once
-	ended func()
+	// end must be called when the server no longer uses the connection.
+	end func()
 }
-
-func (c *rpcConn) end() { c.once.Do(c.ended) }
 
 func (m *Mux) newHTTPServer() *http.Server {
 	calls := http.NewServeMux()
-	calls.Handle(peerpbconnect.NewPeerServiceHandler(service{m},
-		connect.WithRequestGate(m.gate),
-		connect.WithReadMaxBytes(MaxControl),
-		connect.WithConditionalHandlerOptions(func(spec connect.Spec) []connect.HandlerOption {
-			if spec.Procedure != peerpbconnect.PeerServiceProposeProcedure {
-				return nil
-			}
-			return []connect.HandlerOption{connect.WithReadMaxBytes(MaxMessage)}
-		}),
-		connect.WithSendMaxBytes(MaxBulkMessage),
-		connect.WithCompression("gzip", nil, nil),
-	))
-	calls.Handle(peerpbconnect.NewRepairServiceHandler(repairService{m},
-		connect.WithRequestGate(m.gate),
-		connect.WithReadMaxBytes(MaxControl),
-		connect.WithSendMaxBytes(MaxBulkMessage),
-		connect.WithCompression("gzip", nil, nil),
-	))
+	for _, method := range methods {
+		calls.Handle(method.path, method.newHandler(m))
+	}
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
 	return &http.Server{
@@ -82,7 +64,6 @@ func (m *Mux) newHTTPServer() *http.Server {
 }
 
 func (m *Mux) serveHTTP() {
-	defer m.wg.Done()
 	if err := m.http.Serve(m.rpc); err != nil && !errors.Is(err, http.ErrServerClosed) && m.ctx.Err() == nil {
 		m.log.Error("the HTTP server of the peer port failed", "error", err)
 	}
@@ -142,37 +123,59 @@ func (b *timedBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// gate checks the caller before any of the message is read.
-func (m *Mux) gate(ctx context.Context, spec connect.Spec, _ connect.Peer,
-	header http.Header) (context.Context, error) {
-	c, ok := ctx.Value(connKey{}).(*conn)
-	if !ok {
-		return ctx, m.wireError(errors.New("the call did not arrive on the peer port"))
+// newHandler returns the answering end of a call. It checks the caller before any of the message is read.
+func newHandler[Req, Resp any](m *Mux, method *Method) http.Handler {
+	gate := func(ctx context.Context, _ connect.Spec, _ connect.Peer, header http.Header) (context.Context, error) {
+		from, err := m.admitRequest(ctx, header, method.path, method.access)
+		if err != nil {
+			return ctx, m.wireError(err)
+		}
+		return context.WithValue(ctx, callerKey{}, from), nil
 	}
-	from, err := m.judge(c, spec.Procedure, header)
-	if err != nil {
-		m.reject("call refused", c.RemoteAddr(), err, "call", spec.Procedure, "node", from.Name)
-		return ctx, m.wireError(err)
+	answer := func(ctx context.Context, req *connect.Request[Req]) (*connect.Response[Resp], error) {
+		from, ok := ctx.Value(callerKey{}).(Caller)
+		if !ok {
+			return nil, m.wireError(errors.New("the caller was not checked"))
+		}
+		resp, err := typed[Resp](m.Answer(ctx, from, method, req.Msg))
+		if err != nil {
+			return nil, m.wireError(err)
+		}
+		return connect.NewResponse(resp), nil
 	}
-	return context.WithValue(ctx, callerKey{}, from), nil
+	return connect.NewUnaryHandler(method.path, answer,
+		connect.WithRequestGate(gate),
+		connect.WithReadMaxBytes(cmp.Or(method.maxRequest, MaxControl)),
+		connect.WithSendMaxBytes(MaxBulkMessage),
+		connect.WithCompression("gzip", nil, nil),
+	)
 }
 
-func (m *Mux) judge(c *conn, procedure string, header http.Header) (Caller, error) {
+// Answer passes a request to the function that Call.Handle has registered. It does not check the caller.
+func (m *Mux) Answer(ctx context.Context, from Caller, method *Method, req any) (any, error) {
+	m.mu.Lock()
+	answer := m.answers[method]
+	m.mu.Unlock()
+	if answer == nil {
+		return nil, refusef(ErrUnimplemented, "this node does not serve %s now", path.Base(method.path))
+	}
+	return answer(ctx, from, req)
+}
+
+// admitRequest is admit for an HTTP request. It logs a refusal.
+func (m *Mux) admitRequest(ctx context.Context, header http.Header, path string, a Access) (from Caller, _ error) {
+	c, ok := ctx.Value(connKey{}).(*conn)
+	if !ok {
+		return from, errors.New("the request did not arrive on the peer port")
+	}
 	hello, err := helloFromHeaders(header)
+	if err == nil {
+		from, err = m.admit(c, hello, a)
+	}
 	if err != nil {
-		return Caller{}, err
+		m.reject("call refused", c.RemoteAddr(), err, "call", path, "node", from.Name)
 	}
-	from, err := callerOf(hello, c.RemoteAddr().String(), c.name)
-	if err != nil {
-		return from, err
-	}
-	if hello.GetProtocol() != protocolVersion {
-		return from, refusef(ErrInvalid,
-			"node %q uses version %d of the peer protocol, this node uses version %d: upgrade the older one",
-			from.Name, hello.GetProtocol(), protocolVersion)
-	}
-	m.conns.note(c, from, access[procedure])
-	return from, m.opt.admit(from, vtop.NodeName(hello.GetTo()), procedure)
+	return from, err
 }
 
 // wireError encodes an error for the caller.
@@ -183,102 +186,4 @@ func (m *Mux) wireError(err error) error {
 		out.AddDetail(d)
 	}
 	return out
-}
-
-// answer calls one method of the handler.
-func answer[Req, Resp any](ctx context.Context, m *Mux, req *connect.Request[Req],
-	call func(context.Context, Caller, *Req) (*Resp, error)) (*connect.Response[Resp], error) {
-	from, ok := ctx.Value(callerKey{}).(Caller)
-	if !ok {
-		return nil, m.wireError(errors.New("the caller was not checked"))
-	}
-	resp, err := call(ctx, from, req.Msg)
-	if err != nil {
-		return nil, m.wireError(err)
-	}
-	return connect.NewResponse(resp), nil
-}
-
-// service adapts the handler to the interface that connect requires.
-type service struct{ m *Mux }
-
-var _ peerpbconnect.PeerServiceHandler = service{}
-
-func (s service) h() Handler { return *s.m.handler.Load() }
-
-func (s service) Identify(ctx context.Context,
-	req *connect.Request[peerpb.IdentifyRequest]) (*connect.Response[peerpb.IdentifyResponse], error) {
-	return answer(ctx, s.m, req, s.h().Identify)
-}
-
-func (s service) Pledge(ctx context.Context,
-	req *connect.Request[peerpb.PledgeRequest]) (*connect.Response[peerpb.PledgeResponse], error) {
-	return answer(ctx, s.m, req, s.h().Pledge)
-}
-
-func (s service) Join(ctx context.Context,
-	req *connect.Request[peerpb.JoinRequest]) (*connect.Response[peerpb.JoinResponse], error) {
-	return answer(ctx, s.m, req, s.h().Join)
-}
-
-func (s service) Propose(ctx context.Context,
-	req *connect.Request[peerpb.ProposeRequest]) (*connect.Response[peerpb.ProposeResponse], error) {
-	return answer(ctx, s.m, req, s.h().Propose)
-}
-
-func (s service) ReadIndex(ctx context.Context,
-	req *connect.Request[peerpb.ReadIndexRequest]) (*connect.Response[peerpb.ReadIndexResponse], error) {
-	return answer(ctx, s.m, req, s.h().ReadIndex)
-}
-
-func (s service) Fence(ctx context.Context,
-	req *connect.Request[peerpb.FenceRequest]) (*connect.Response[peerpb.FenceResponse], error) {
-	return answer(ctx, s.m, req, s.h().Fence)
-}
-
-func (s service) LogEnds(ctx context.Context,
-	req *connect.Request[peerpb.LogEndsRequest]) (*connect.Response[peerpb.LogEndsResponse], error) {
-	return answer(ctx, s.m, req, s.h().LogEnds)
-}
-
-func (s service) Watermarks(ctx context.Context,
-	req *connect.Request[peerpb.WatermarksRequest]) (*connect.Response[peerpb.WatermarksResponse], error) {
-	return answer(ctx, s.m, req, s.h().Watermarks)
-}
-
-func (s service) ReadLog(ctx context.Context,
-	req *connect.Request[peerpb.ReadLogRequest]) (*connect.Response[peerpb.ReadLogResponse], error) {
-	return answer(ctx, s.m, req, s.h().ReadLog)
-}
-
-func (s service) PrepareCompaction(ctx context.Context,
-	req *connect.Request[peerpb.PrepareCompactionRequest]) (*connect.Response[peerpb.PrepareCompactionResponse], error) {
-	return answer(ctx, s.m, req, s.h().PrepareCompaction)
-}
-
-func (s service) TransferLease(ctx context.Context,
-	req *connect.Request[peerpb.TransferLeaseRequest]) (*connect.Response[peerpb.TransferLeaseResponse], error) {
-	return answer(ctx, s.m, req, s.h().TransferLease)
-}
-
-// repairService does the same for the calls about sealed segments.
-type repairService struct{ m *Mux }
-
-var _ peerpbconnect.RepairServiceHandler = repairService{}
-
-func (s repairService) h() SegmentHandler { return *s.m.handler.Load() }
-
-func (s repairService) SealTail(ctx context.Context,
-	req *connect.Request[peerpb.SealTailRequest]) (*connect.Response[peerpb.SealTailResponse], error) {
-	return answer(ctx, s.m, req, s.h().SealTail)
-}
-
-func (s repairService) ListSealed(ctx context.Context,
-	req *connect.Request[peerpb.ListSealedRequest]) (*connect.Response[peerpb.ListSealedResponse], error) {
-	return answer(ctx, s.m, req, s.h().ListSealed)
-}
-
-func (s repairService) ReportDamage(ctx context.Context,
-	req *connect.Request[peerpb.ReportDamageRequest]) (*connect.Response[peerpb.ReportDamageResponse], error) {
-	return answer(ctx, s.m, req, s.h().ReportDamage)
 }

@@ -19,7 +19,6 @@ import (
 
 // echo is a handler that returns what it has received, or err.
 type echo struct {
-	Refuser
 	err  error
 	mu   sync.Mutex
 	from Caller
@@ -55,23 +54,23 @@ func TestCall_CarriesBytesAndCaller(t *testing.T) {
 	onBoth(t, func(t *testing.T, w *world) {
 		a, b := w.node("a", clusterA), w.node("b", clusterA)
 		h := &echo{}
-		b.SetHandler(h)
-		resp, err := a.client.Propose(limit(t), b.target(), &peerpb.ProposeRequest{Command: []byte("grant")})
+		b.handle(h)
+		resp, err := Propose.CallAt(limit(t), a.client, b.target(), &peerpb.ProposeRequest{Command: []byte("grant")})
 		must(t, err)
 		if string(resp.GetOutcome()) != "grant" || resp.GetIndex() != 42 {
 			t.Fatalf("answer %v", resp)
 		}
-		if want := *a.self.Load(); h.from.Self != want || h.from.Proven != (w.ca != nil) {
+		if want := *a.self.Load(); h.from.Self != want {
 			t.Fatalf("caller %+v, want %+v", h.from, want)
 		}
 		// Case: a response that is too large for a normal call.
-		bulk, err := a.client.ReadLog(limit(t), b.target(), &peerpb.ReadLogRequest{MaxBytes: MaxMessage + 1})
+		bulk, err := ReadLog.CallAt(limit(t), a.client, b.target(), &peerpb.ReadLogRequest{MaxBytes: MaxMessage + 1})
 		must(t, err)
 		if len(bulk.GetBatches()) != MaxMessage+1 {
 			t.Fatalf("%d bytes", len(bulk.GetBatches()))
 		}
 		// Case: the number of results differs from the number of items.
-		_, err = a.client.Fence(limit(t), b.target(), &peerpb.FenceRequest{Items: []*peerpb.FenceItem{{}, {}}})
+		_, err = Fence.CallAt(limit(t), a.client, b.target(), &peerpb.FenceRequest{Items: []*peerpb.FenceItem{{}, {}}})
 		if !errors.Is(err, ErrInvalid) {
 			t.Fatalf("short fence answer: %v", err)
 		}
@@ -85,14 +84,11 @@ func TestCall_ErrorsKeepIdentityAndText(t *testing.T) {
 			if row.err == context.DeadlineExceeded || row.err == context.Canceled {
 				continue
 			}
-			b.SetHandler(&echo{err: fmt.Errorf("range x/1: want 7, found 8: %w", row.err)})
-			_, err := a.client.Propose(limit(t), b.target(), &peerpb.ProposeRequest{})
+			b.handle(&echo{err: fmt.Errorf("range x/1: want 7, found 8: %w", row.err)})
+			_, err := Propose.CallAt(limit(t), a.client, b.target(), &peerpb.ProposeRequest{})
 			if !errors.Is(err, row.err) || !strings.Contains(err.Error(), "range x/1: want 7, found 8") ||
 				!strings.Contains(err.Error(), `node "b"`) {
 				t.Errorf("%s came back as %v", row.code, err)
-			}
-			if Retryable(err) != row.retry {
-				t.Errorf("%s: retryable %v, want %v", row.code, Retryable(err), row.retry)
 			}
 			for _, other := range codes {
 				if other.code != row.code && errors.Is(err, other.err) {
@@ -101,14 +97,14 @@ func TestCall_ErrorsKeepIdentityAndText(t *testing.T) {
 			}
 		}
 		// Case: an error that is not in the table.
-		b.SetHandler(&echo{err: errors.New("odd")})
-		_, err := a.client.Propose(limit(t), b.target(), &peerpb.ProposeRequest{})
+		b.handle(&echo{err: errors.New("odd")})
+		_, err := Propose.CallAt(limit(t), a.client, b.target(), &peerpb.ProposeRequest{})
 		if err == nil || CodeOf(err) != peerpb.Code_CODE_INTERNAL || !strings.Contains(err.Error(), "odd") {
 			t.Errorf("odd error came back as %v", err)
 		}
 		// Case: a FencedError matches vtop.ErrFenced.
-		b.SetHandler(&echo{err: &vtop.FencedError{Claimed: 3, Reason: "lease moved"}})
-		if _, err = a.client.Propose(limit(t), b.target(), &peerpb.ProposeRequest{}); !errors.Is(err, vtop.ErrFenced) {
+		b.handle(&echo{err: &vtop.FencedError{Claimed: 3, Reason: "lease moved"}})
+		if _, err = Propose.CallAt(limit(t), a.client, b.target(), &peerpb.ProposeRequest{}); !errors.Is(err, vtop.ErrFenced) {
 			t.Errorf("fenced came back as %v", err)
 		}
 	})
@@ -118,13 +114,13 @@ func TestCall_NotRaftLeaderNamesTheLeader(t *testing.T) {
 	w := newWorld(t, false)
 	a, b := w.node("a", clusterA), w.node("b", clusterA)
 	hint := &peerpb.LeaderHint{Name: "c", PeerAddr: "10.0.0.3:9640"}
-	b.SetHandler(Refuser{Err: NotRaftLeader("b", hint)})
-	_, err := a.client.Propose(limit(t), b.target(), &peerpb.ProposeRequest{})
+	b.handle(&echo{err: NotRaftLeader("b", hint)})
+	_, err := Propose.CallAt(limit(t), a.client, b.target(), &peerpb.ProposeRequest{})
 	if !errors.Is(err, ErrNotRaftLeader) || LeaderOf(err).GetPeerAddr() != hint.PeerAddr {
 		t.Fatalf("%v, leader %v", err, LeaderOf(err))
 	}
-	b.SetHandler(Refuser{Err: NotRaftLeader("b", nil)})
-	if _, err = a.client.Propose(limit(t), b.target(), &peerpb.ProposeRequest{}); LeaderOf(err) != nil {
+	b.handle(&echo{err: NotRaftLeader("b", nil)})
+	if _, err = Propose.CallAt(limit(t), a.client, b.target(), &peerpb.ProposeRequest{}); LeaderOf(err) != nil {
 		t.Fatalf("leader %v out of nothing", LeaderOf(err))
 	}
 }
@@ -132,12 +128,12 @@ func TestCall_NotRaftLeaderNamesTheLeader(t *testing.T) {
 func TestCall_RefusedUntilAHandlerIsSet(t *testing.T) {
 	w := newWorld(t, false)
 	a, b := w.node("a", clusterA), w.node("b", clusterA)
-	_, err := a.client.ReadIndex(limit(t), b.target(), &peerpb.ReadIndexRequest{})
+	_, err := ReadIndex.CallAt(limit(t), a.client, b.target(), &peerpb.ReadIndexRequest{})
 	if !errors.Is(err, ErrUnimplemented) {
-		t.Fatalf("before SetHandler: %v", err)
+		t.Fatalf("without any handler: %v", err)
 	}
-	b.SetHandler(Join(nil, nil, nil))
-	_, err = a.client.TransferLease(limit(t), b.target(), &peerpb.TransferLeaseRequest{})
+	b.handle(&echo{})
+	_, err = TransferLease.CallAt(limit(t), a.client, b.target(), &peerpb.TransferLeaseRequest{})
 	if !errors.Is(err, ErrUnimplemented) {
 		t.Fatalf("missing side: %v", err)
 	}
@@ -146,14 +142,14 @@ func TestCall_RefusedUntilAHandlerIsSet(t *testing.T) {
 func TestCall_BeforeThereIsACluster(t *testing.T) {
 	onBoth(t, func(t *testing.T, w *world) {
 		a, b := w.node("a", vtop.ClusterID{}), w.node("b", clusterA)
-		b.SetHandler(&echo{})
+		b.handle(&echo{})
 		// Only the address is known, not the name.
-		resp, err := a.client.Identify(limit(t), Target{Addr: b.target().Addr}, &peerpb.IdentifyRequest{})
+		resp, err := Identify.CallAt(limit(t), a.client, Target{Addr: b.target().Addr}, &peerpb.IdentifyRequest{})
 		must(t, err)
 		if resp.GetNode().GetVersion() != "answer to a" {
 			t.Fatalf("answer %v", resp)
 		}
-		if _, err = a.client.Propose(limit(t), b.target(), &peerpb.ProposeRequest{}); !errors.Is(err, vtop.ErrNotReady) {
+		if _, err = Propose.CallAt(limit(t), a.client, b.target(), &peerpb.ProposeRequest{}); !errors.Is(err, vtop.ErrNotReady) {
 			t.Fatalf("propose without a cluster: %v", err)
 		}
 		if _, err = a.dialer.DialStream(limit(t), b.target(), Heartbeat); !errors.Is(err, vtop.ErrNotReady) {
@@ -166,8 +162,8 @@ func TestCall_BeforeThereIsACluster(t *testing.T) {
 func TestCall_IdentifyDescribesTheNodeThatAnswers(t *testing.T) {
 	onBoth(t, func(t *testing.T, w *world) {
 		a, b := w.node("a", clusterA), w.node("b", clusterA)
-		b.SetHandler(&echo{describes: "c"})
-		if _, err := a.client.Identify(limit(t), Target{Addr: b.target().Addr}, &peerpb.IdentifyRequest{}); !errors.Is(err,
+		b.handle(&echo{describes: "c"})
+		if _, err := Identify.CallAt(limit(t), a.client, Target{Addr: b.target().Addr}, &peerpb.IdentifyRequest{}); !errors.Is(err,
 			ErrWrongNode) {
 			t.Fatalf("b describes c: %v", err)
 		}
@@ -179,7 +175,7 @@ func TestCall_IdentifyDescribesTheNodeThatAnswers(t *testing.T) {
 func TestStrangers_AreRefusedWithBothSidesNamed(t *testing.T) {
 	onBoth(t, func(t *testing.T, w *world) {
 		b := w.node("b", clusterB)
-		b.SetHandler(&echo{})
+		b.handle(&echo{})
 		b.serve(Heartbeat, func(context.Context, *Stream) { t.Error("stream reached the node") })
 		recovered := w.node("r", clusterB)
 		recovered.self.Store(&Self{Name: "r", Cluster: clusterB, Generation: 1})
@@ -198,9 +194,9 @@ func TestStrangers_AreRefusedWithBothSidesNamed(t *testing.T) {
 			{"another node", w.node("c", clusterB), Target{Name: "x", Addr: b.target().Addr}, ErrWrongNode, []string{"x", "b"}},
 		} {
 			t.Run(row.name, func(t *testing.T) {
-				_, rpc := row.from.client.Identify(limit(t), row.to, &peerpb.IdentifyRequest{})
+				_, rpc := Identify.CallAt(limit(t), row.from.client, row.to, &peerpb.IdentifyRequest{})
 				_, stream := row.from.dialer.DialStream(limit(t), row.to, Heartbeat)
-				_, raft := row.from.Raft().DialTarget(limit(t), row.to)
+				_, raft := row.from.Raft().Dial(limit(t), row.to)
 				for what, err := range map[string]error{"call": rpc, "stream": stream, "raft": raft} {
 					if !errors.Is(err, row.want) {
 						t.Errorf("%s: %v, want %v", what, err, row.want)
@@ -220,7 +216,7 @@ func TestStrangers_AreRefusedWithBothSidesNamed(t *testing.T) {
 func TestCertificate_BindsTheName(t *testing.T) {
 	w, other := newWorld(t, true), newWorld(t, true)
 	b := w.node("b", clusterA)
-	b.SetHandler(&echo{})
+	b.handle(&echo{})
 	b.serve(Heartbeat, func(context.Context, *Stream) { t.Error("stream reached the node") })
 
 	// Case: the certificate of a node has another name.
@@ -250,9 +246,9 @@ func TestCertificate_BindsTheName(t *testing.T) {
 
 func refusedBy(t *testing.T, what string, from, to *node, want error) {
 	t.Helper()
-	_, rpc := from.client.Identify(limit(t), to.target(), &peerpb.IdentifyRequest{})
+	_, rpc := Identify.CallAt(limit(t), from.client, to.target(), &peerpb.IdentifyRequest{})
 	_, stream := from.dialer.DialStream(limit(t), to.target(), Heartbeat)
-	_, raft := from.Raft().DialTarget(limit(t), to.target())
+	_, raft := from.Raft().Dial(limit(t), to.target())
 	for plane, err := range map[string]error{"call": rpc, "stream": stream, "raft": raft} {
 		if err == nil || want != nil && !errors.Is(err, want) {
 			t.Errorf("%s, %s: %v, want %v", what, plane, err, want)
@@ -272,9 +268,9 @@ func TestAdmit_CanRefuseAnyCaller(t *testing.T) {
 		}
 	})
 	a := w.node("a", clusterA)
-	_, rpc := a.client.Propose(limit(t), b.target(), &peerpb.ProposeRequest{})
+	_, rpc := Propose.CallAt(limit(t), a.client, b.target(), &peerpb.ProposeRequest{})
 	_, stream := a.dialer.DialStream(limit(t), b.target(), Heartbeat)
-	_, raft := a.Raft().DialTarget(limit(t), b.target())
+	_, raft := a.Raft().Dial(limit(t), b.target())
 	for plane, err := range map[string]error{"call": rpc, "stream": stream, "raft": raft} {
 		if !errors.Is(err, vtop.ErrFenced) {
 			t.Errorf("%s: %v, want ErrFenced", plane, err)
@@ -285,7 +281,7 @@ func TestAdmit_CanRefuseAnyCaller(t *testing.T) {
 func TestCall_UnreachableSaysThatNothingWasSent(t *testing.T) {
 	onBoth(t, func(t *testing.T, w *world) {
 		a, b := w.node("a", clusterA), Target{Name: "b", Addr: transporttest.RefusingAddr(t)}
-		_, err := a.client.Propose(limit(t), b, &peerpb.ProposeRequest{})
+		_, err := Propose.CallAt(limit(t), a.client, b, &peerpb.ProposeRequest{})
 		if !errors.Is(err, ErrUnreachable) || !errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, vtop.ErrTimeout) {
 			t.Errorf("call: %v", err)
 		}
@@ -298,7 +294,6 @@ func TestCall_UnreachableSaysThatNothingWasSent(t *testing.T) {
 
 // waiter does not respond until its context ends.
 type waiter struct {
-	Refuser
 	entered chan struct{}
 }
 
@@ -312,18 +307,18 @@ func TestCall_OutcomeUnknownWhenItIs(t *testing.T) {
 	onBoth(t, func(t *testing.T, w *world) {
 		a, b := w.node("a", clusterA), w.node("b", clusterA)
 		h := waiter{entered: make(chan struct{}, 1)}
-		b.SetHandler(h)
+		b.handle(h)
 		// Case: the caller cancels the call. The handler's context must end, otherwise Close would hang.
 		ctx, cancel := context.WithCancel(limit(t))
 		go func() { <-h.entered; cancel() }()
-		_, err := a.client.Propose(ctx, b.target(), &peerpb.ProposeRequest{})
+		_, err := Propose.CallAt(ctx, a.client, b.target(), &peerpb.ProposeRequest{})
 		if !errors.Is(err, vtop.ErrTimeout) || !errors.Is(err, context.Canceled) {
 			t.Errorf("cancelled: %v", err)
 		}
 		// Case: the node is closed during a call.
 		go func() { <-h.entered; _ = b.Close() }() // closed again at the end
-		_, err = a.client.Propose(limit(t), b.target(), &peerpb.ProposeRequest{})
-		if err == nil || errors.Is(err, ErrUnreachable) || !Retryable(err) {
+		_, err = Propose.CallAt(limit(t), a.client, b.target(), &peerpb.ProposeRequest{})
+		if err == nil || errors.Is(err, ErrUnreachable) {
 			t.Errorf("node closed: %v", err)
 		}
 	})
@@ -332,30 +327,30 @@ func TestCall_OutcomeUnknownWhenItIs(t *testing.T) {
 func TestCall_TooManyAreRefused(t *testing.T) {
 	w := newWorld(t, false)
 	a, b := w.node("a", clusterA), w.node("b", clusterA)
-	b.SetHandler(&echo{})
+	b.handle(&echo{})
 	b.calls.Store(maxCalls)
-	_, err := a.client.Propose(limit(t), b.target(), &peerpb.ProposeRequest{})
+	_, err := Propose.CallAt(limit(t), a.client, b.target(), &peerpb.ProposeRequest{})
 	if !errors.Is(err, vtop.ErrOverloaded) {
 		t.Fatalf("call %d: %v", maxCalls+1, err)
 	}
 	b.calls.Store(0)
-	_, err = a.client.Propose(limit(t), b.target(), &peerpb.ProposeRequest{})
+	_, err = Propose.CallAt(limit(t), a.client, b.target(), &peerpb.ProposeRequest{})
 	must(t, err)
 }
 
 func TestCall_TooLargeIsRefused(t *testing.T) {
 	w := newWorld(t, false)
 	a, b := w.node("a", clusterA), w.node("b", clusterA)
-	b.SetHandler(&echo{})
-	_, err := a.client.Propose(limit(t), b.target(), &peerpb.ProposeRequest{Command: make([]byte, MaxMessage+1)})
-	if !errors.Is(err, ErrInvalid) || Retryable(err) {
+	b.handle(&echo{})
+	_, err := Propose.CallAt(limit(t), a.client, b.target(), &peerpb.ProposeRequest{Command: make([]byte, MaxMessage+1)})
+	if !errors.Is(err, ErrInvalid) {
 		t.Fatalf("request of more than %d bytes: %v", MaxMessage, err)
 	}
-	_, err = a.client.Propose(limit(t), b.target(), &peerpb.ProposeRequest{Command: make([]byte, MaxMessage-100)})
+	_, err = Propose.CallAt(limit(t), a.client, b.target(), &peerpb.ProposeRequest{Command: make([]byte, MaxMessage-100)})
 	must(t, err)
 	// Case: messages that need much memory when decoded have a lower limit.
-	_, err = a.client.Join(limit(t), b.target(), &peerpb.JoinRequest{LostReason: strings.Repeat("x", MaxControl+1)})
-	if !errors.Is(err, ErrInvalid) || Retryable(err) {
+	_, err = Join.CallAt(limit(t), a.client, b.target(), &peerpb.JoinRequest{LostReason: strings.Repeat("x", MaxControl+1)})
+	if !errors.Is(err, ErrInvalid) {
 		t.Fatalf("request of more than %d bytes: %v", MaxControl, err)
 	}
 }

@@ -16,9 +16,9 @@ import (
 // repairCalls lists all calls that the transfer allowlist protects.
 func repairCalls(ctx context.Context, from *node, to Target) map[string]error {
 	errs := map[string]error{}
-	_, errs["SealTail"] = from.client.SealTail(ctx, to, &peerpb.SealTailRequest{})
-	_, errs["ListSealed"] = from.client.ListSealed(ctx, to, &peerpb.ListSealedRequest{})
-	_, errs["ReportDamage"] = from.client.ReportDamage(ctx, to, &peerpb.ReportDamageRequest{})
+	_, errs["SealTail"] = SealTail.CallAt(ctx, from.client, to, &peerpb.SealTailRequest{})
+	_, errs["ListSealed"] = ListSealed.CallAt(ctx, from.client, to, &peerpb.ListSealedRequest{})
+	_, errs["ReportDamage"] = ReportDamage.CallAt(ctx, from.client, to, &peerpb.ReportDamageRequest{})
 	_, errs["FetchRange"] = from.client.FetchRange(ctx, to, segment, 0, make([]byte, 10))
 	_, errs["FetchManifest"] = from.client.FetchManifest(ctx, to, segment, 100)
 	return errs
@@ -33,7 +33,7 @@ func TestRepair_DefaultHandlerRefuses(t *testing.T) {
 					t.Errorf("%s: %v", call, err)
 				}
 			}
-			b.SetHandler(Join(nil, nil, nil))
+			b.handle(&echo{}) // it answers other calls
 		}
 	})
 }
@@ -52,7 +52,7 @@ func TestRepair_AllowlistComesFirst(t *testing.T) {
 			}
 		})
 		s, _ := newSource(100)
-		b.SetHandler(Join(nil, nil, nil).WithSegments(s))
+		b.handle(s)
 		c := w.node("c", clusterA)
 		for _, row := range []struct{ says, want error }{
 			{errors.New("it is not registered"), ErrNotAllowed},
@@ -71,7 +71,7 @@ func TestRepair_AllowlistComesFirst(t *testing.T) {
 		}
 		b.transfers.Store(0)
 		// Case: the allowlist does not affect other calls, and nodes on it can make all calls.
-		if _, err := c.client.ReadIndex(limit(t), b.target(), &peerpb.ReadIndexRequest{}); !errors.Is(err, ErrUnimplemented) {
+		if _, err := ReadIndex.CallAt(limit(t), c.client, b.target(), &peerpb.ReadIndexRequest{}); !errors.Is(err, ErrUnimplemented) {
 			t.Errorf("another call: %v", err)
 		}
 		buf := make([]byte, 100)
@@ -89,7 +89,7 @@ func TestRepair_StrangersAreNotEvenAskedAbout(t *testing.T) {
 		}
 	})
 	s, _ := newSource(100)
-	b.SetHandler(Join(nil, nil, nil).WithSegments(s))
+	b.handle(s)
 	liar := w.node("a", clusterA)
 	liar.self.Store(&Self{Name: "c", Cluster: clusterA})
 	older := w.node("o", clusterA)

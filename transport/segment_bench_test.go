@@ -27,7 +27,7 @@ func BenchmarkSegment_Copy(b *testing.B) {
 		file := benchFile(b)
 		s := &source{ref: segment, log: file, size: benchSegment}
 		s.ref.Size = benchSegment
-		y.SetHandler(Join(nil, nil, nil).WithSegments(s))
+		y.handle(s)
 		for _, row := range []struct{ step, flight int }{{SegmentStep, 1}, {SegmentStep, 2}, {SegmentStep, 4}, {8 << 20, 1},
 			{8 << 20, 2}} {
 			b.Run(fmt.Sprintf("%dMiBx%d", row.step>>20, row.flight), func(b *testing.B) {

@@ -99,7 +99,7 @@ func (c *Client) fetch(ctx context.Context, to Target, seg SegmentRef, manifest 
 	path, query := seg.url(manifest)
 	req := (&http.Request{
 		Method: http.MethodGet, Header: http.Header{}, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
-		URL: &url.URL{Scheme: c.segments.scheme, Path: path, RawQuery: query},
+		URL: &url.URL{Scheme: c.scheme(), Path: path, RawQuery: query},
 	}).WithContext(ctx)
 	want := http.StatusOK
 	if span != "" {
@@ -195,31 +195,4 @@ func pressureOf(h http.Header) int {
 		return PressureUnknown
 	}
 	return n
-}
-
-// SealTail seals the tail of a range at its leader. A response that contradicts itself is refused with ErrInvalid.
-// Decode the snapshot with SnapshotFrom.
-func (c *Client) SealTail(ctx context.Context, to Target,
-	req *peerpb.SealTailRequest) (*peerpb.SealTailResponse, error) {
-	resp, err := call(ctx, to, "seal tail", req, c.bulk.repair.SealTail)
-	if err != nil {
-		return nil, err
-	}
-	if resp.GetRecordsSealed() < 0 || resp.GetSealedEnd() != resp.GetSnapshot().GetSealedEnd() {
-		return nil, refusef(ErrInvalid, "%s sealed %d records up to offset %d, but its snapshot ends at offset %d", to,
-			resp.GetRecordsSealed(), resp.GetSealedEnd(), resp.GetSnapshot().GetSealedEnd())
-	}
-	return resp, nil
-}
-
-// ListSealed asks the leader of a range for its sealed segments.
-func (c *Client) ListSealed(ctx context.Context, to Target,
-	req *peerpb.ListSealedRequest) (*peerpb.ListSealedResponse, error) {
-	return call(ctx, to, "list sealed segments", req, c.bulk.repair.ListSealed)
-}
-
-// ReportDamage reports to a source that it has sent damaged data.
-func (c *Client) ReportDamage(ctx context.Context, to Target,
-	req *peerpb.ReportDamageRequest) (*peerpb.ReportDamageResponse, error) {
-	return call(ctx, to, "report damage", req, c.control.repair.ReportDamage)
 }

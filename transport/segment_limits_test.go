@@ -137,7 +137,7 @@ func TestSegments_RequestsCostNothing(t *testing.T) {
 		}
 	})
 	s, data := newSource(10)
-	b.SetHandler(Join(nil, nil, nil).WithSegments(s))
+	b.handle(s)
 	path, query := s.ref.url(false)
 	url := path + "?" + query
 	from := func(name string) string {
@@ -214,7 +214,7 @@ func TestSegments_LargeOnesAreNeverHeld(t *testing.T) {
 	a, b := w.node("a", clusterA), w.node("b", clusterA)
 	s := &source{ref: segment, size: 2 << 30, log: readerAt(func(p []byte, _ int64) (int, error) { return len(p), nil })}
 	s.ref.Size = s.size
-	b.SetHandler(Join(nil, nil, nil).WithSegments(s))
+	b.handle(s)
 	path, query := s.ref.url(false)
 	grown := growth(func() {
 		for range 8 {
@@ -243,7 +243,7 @@ func TestSegments_LargeOnesAreNeverHeld(t *testing.T) {
 
 // empty is a handler that returns neither data nor an error.
 type empty struct {
-	Refuser
+	SegmentHandler
 	bytes *SegmentBytes
 }
 
@@ -257,7 +257,7 @@ func TestSegments_OpenedWithoutBytes(t *testing.T) {
 	released := 0
 	for _, bytes := range []*SegmentBytes{nil, {}, {Bytes: bytes.NewReader(nil), Release: func() { released++ }},
 		{Bytes: bytes.NewReader(nil), Size: 10}} {
-		b.SetHandler(Join(nil, nil, nil).WithSegments(empty{bytes: bytes}))
+		b.handle(empty{bytes: bytes})
 		if _, err := a.client.FetchRange(limit(t), b.target(), segment, 0,
 			make([]byte, 10)); CodeOf(err) != peerpb.Code_CODE_INTERNAL {
 			t.Errorf("%+v: %v", bytes, err)
@@ -350,10 +350,6 @@ func TestSnapshot_RoundTrip(t *testing.T) {
 	must(t, err)
 	if fmt.Sprintf("%+v", got) != fmt.Sprintf("%+v", snapshot()) {
 		t.Errorf("%+v", got)
-	}
-	ref := got.Ref(segment.Range, got.Segments[1])
-	if ref != (SegmentRef{segment.Range, 20, [32]byte{2}, 7, 9, 4}) || ref.check() != nil {
-		t.Errorf("%+v", ref)
 	}
 	none, err := SnapshotFrom(&peerpb.Snapshot{Epoch: 1, ReplicaId: 1, LogStart: 5, SealedEnd: 5, LogEnd: 5})
 	must(t, err)

@@ -3,7 +3,6 @@ package transport
 import (
 	"context"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -36,14 +35,8 @@ const (
 // segment can be large and the caller may read slowly on purpose. Each step has a time limit instead.
 func (m *Mux) serveSegments(w http.ResponseWriter, r *http.Request) {
 	setHeaders(w.Header(), m.opt.Self(), "")
-	c, ok := r.Context().Value(connKey{}).(*conn)
-	if !ok {
-		m.refuseSegment(w, errors.New("the segment request did not arrive on the peer port"))
-		return
-	}
-	from, err := m.judge(c, segmentPrefix, r.Header)
+	from, err := m.admitRequest(r.Context(), r.Header, segmentPrefix, AccessTransfer)
 	if err != nil {
-		m.reject("call refused", c.RemoteAddr(), err, "call", segmentPrefix, "node", from.Name)
 		m.refuseSegment(w, err)
 		return
 	}
@@ -88,7 +81,12 @@ func (m *Mux) serveSegment(w http.ResponseWriter, r *http.Request, from Caller) 
 }
 
 func (m *Mux) openSegment(ctx context.Context, from Caller, seg SegmentRef, manifest bool) (*SegmentBytes, error) {
-	h := *m.handler.Load()
+	m.mu.Lock()
+	h := m.segments
+	m.mu.Unlock()
+	if h == nil {
+		return nil, refusef(ErrUnimplemented, "this node does not serve segments now")
+	}
 	open := h.OpenSegment
 	if manifest {
 		open = h.OpenManifest

@@ -19,7 +19,6 @@ import (
 
 // source is a handler that has one sealed segment.
 type source struct {
-	Refuser
 	ref      SegmentRef
 	log      io.ReaderAt
 	size     int64
@@ -77,7 +76,7 @@ func TestFetch_ReturnsTheBytes(t *testing.T) {
 	onBoth(t, func(t *testing.T, w *world) {
 		a, b := w.node("a", clusterA), w.node("b", clusterA)
 		s, data := newSource(3*SegmentStep + 5)
-		b.SetHandler(Join(nil, nil, nil).WithSegments(s))
+		b.handle(s)
 		for _, row := range []struct{ off, n int }{
 			{0, len(data)}, {0, 1}, {len(data) - 1, 1}, {SegmentStep - 1, 2}, {SegmentStep, SegmentStep}, {17, 2 * SegmentStep},
 			{3 * SegmentStep, 5},
@@ -105,7 +104,7 @@ func TestFetch_RefusalsKeepIdentityAndText(t *testing.T) {
 	onBoth(t, func(t *testing.T, w *world) {
 		a, b := w.node("a", clusterA), w.node("b", clusterA)
 		s, _ := newSource(100)
-		b.SetHandler(Join(nil, nil, nil).WithSegments(s))
+		b.handle(s)
 		fetch := func(seg SegmentRef, off int64) error {
 			got, err := a.client.FetchRange(limit(t), b.target(), seg, off, make([]byte, 100))
 			if err != nil && got != (Fetched{}) {
@@ -156,23 +155,22 @@ func TestSeal_NotCommittedKeepsItsOffsets(t *testing.T) {
 	w := newWorld(t, false)
 	a, b := w.node("a", clusterA), w.node("b", clusterA)
 	s, _ := newSource(1)
-	b.SetHandler(Join(nil, nil, nil).WithSegments(s))
+	b.handle(s)
 	s.err = fmt.Errorf("range x/1: %w", &NotCommittedError{ClosedEnd: 900, HighWatermark: 850})
-	_, err := a.client.SealTail(limit(t), b.target(), &peerpb.SealTailRequest{})
+	_, err := SealTail.CallAt(limit(t), a.client, b.target(), &peerpb.SealTailRequest{})
 	var open *NotCommittedError
-	if !errors.Is(err, ErrNotCommitted) || !errors.As(err, &open) || *open != (NotCommittedError{900, 850}) ||
-		!Retryable(err) {
+	if !errors.Is(err, ErrNotCommitted) || !errors.As(err, &open) || *open != (NotCommittedError{900, 850}) {
 		t.Errorf("%v, %+v", err, open)
 	}
 	// Case: the two ends in the response differ.
 	s.err = nil
-	b.SetHandler(Join(nil, nil, nil).WithSegments(twoEnds{}))
-	if _, err := a.client.SealTail(limit(t), b.target(), &peerpb.SealTailRequest{}); !errors.Is(err, ErrInvalid) {
+	b.handle(twoEnds{})
+	if _, err := SealTail.CallAt(limit(t), a.client, b.target(), &peerpb.SealTailRequest{}); !errors.Is(err, ErrInvalid) {
 		t.Errorf("two ends: %v", err)
 	}
 }
 
-type twoEnds struct{ Refuser }
+type twoEnds struct{}
 
 func (twoEnds) SealTail(context.Context, Caller, *peerpb.SealTailRequest) (*peerpb.SealTailResponse, error) {
 	return &peerpb.SealTailResponse{SealedEnd: 9, Snapshot: &peerpb.Snapshot{SealedEnd: 8}}, nil
@@ -205,7 +203,7 @@ func TestFetch_ResumesAfterFailure(t *testing.T) {
 		s, data := newSource(5*SegmentStep + 77)
 		s.log = &failing{r: s.log, err: fmt.Errorf("chunk 2: %w", vtop.ErrDamaged), wall: 3*SegmentStep - 1,
 			stride: SegmentStep}
-		b.SetHandler(Join(nil, nil, nil).WithSegments(s))
+		b.handle(s)
 		buf, have, cuts := make([]byte, len(data)), 0, 0
 		for have < len(buf) {
 			got, err := a.client.FetchRange(limit(t), b.target(), s.ref, int64(have), buf[have:])
@@ -243,10 +241,10 @@ func TestFetch_SourceClosesMidway(t *testing.T) {
 			}
 			return bytes.NewReader(data).ReadAt(p, off)
 		})
-		b.SetHandler(Join(nil, nil, nil).WithSegments(s))
+		b.handle(s)
 		buf := make([]byte, len(data))
 		got, err := a.client.FetchRange(limit(t), b.target(), s.ref, 0, buf)
-		if !errors.Is(err, ErrCut) || !Retryable(err) || got.Bytes >= len(buf) ||
+		if !errors.Is(err, ErrCut) || got.Bytes >= len(buf) ||
 			!bytes.Equal(buf[:got.Bytes], data[:got.Bytes]) {
 			t.Errorf("%d bytes, then %v", got.Bytes, err)
 		}
@@ -272,7 +270,7 @@ func TestFetch_SilentSourceIsGivenUp(t *testing.T) {
 			}
 			return bytes.NewReader(data).ReadAt(p, off)
 		})
-		b.SetHandler(Join(nil, nil, nil).WithSegments(s))
+		b.handle(s)
 		buf := make([]byte, len(data))
 		// Case: the caller cancels the request.
 		ctx, cancel := context.WithCancel(limit(t))
@@ -283,8 +281,7 @@ func TestFetch_SilentSourceIsGivenUp(t *testing.T) {
 		}
 		// Case: the caller does not cancel it.
 		a.client.silence = 100 * time.Millisecond
-		if _, err := a.client.FetchRange(limit(t), b.target(), s.ref, 0, buf); !errors.Is(err, vtop.ErrTimeout) ||
-			!Retryable(err) {
+		if _, err := a.client.FetchRange(limit(t), b.target(), s.ref, 0, buf); !errors.Is(err, vtop.ErrTimeout) {
 			t.Errorf("silence: %v", err)
 		}
 		close(hang)
@@ -301,7 +298,7 @@ func TestSegments_AreReadInSteps(t *testing.T) {
 		reads = append(reads, [2]int64{off, int64(len(p))})
 		return bytes.NewReader(data).ReadAt(p, off)
 	})
-	b.SetHandler(Join(nil, nil, nil).WithSegments(s))
+	b.handle(s)
 	_, err := a.client.FetchRange(limit(t), b.target(), s.ref, 5, make([]byte, len(data)-5))
 	must(t, err)
 	must(t, b.Close())
@@ -316,7 +313,7 @@ func TestSegments_ConcurrentRequests(t *testing.T) {
 	onBoth(t, func(t *testing.T, w *world) {
 		a, c, b := w.node("a", clusterA), w.node("c", clusterA), w.node("b", clusterA)
 		s, data := newSource(2*SegmentStep + 123)
-		b.SetHandler(Join(nil, nil, nil).WithSegments(s))
+		b.handle(s)
 		ctx := limit(t)
 		var wg sync.WaitGroup
 		for i := range 24 {
@@ -334,7 +331,7 @@ func TestSegments_ConcurrentRequests(t *testing.T) {
 		}
 		wg.Wait()
 		// Case: one node gets only its share of the connections.
-		if n := b.Stats().Conns; n > 2*segmentConns {
+		if n, _ := b.open(); n > 2*segmentConns {
 			t.Errorf("%d connections", n)
 		}
 	})
@@ -357,7 +354,7 @@ func TestSegments_TooManyAreRefused(t *testing.T) {
 	b := w.node("b", clusterA)
 	s, _ := newSource(10)
 	g := gate{s, make(chan struct{}), make(chan struct{})}
-	b.SetHandler(Join(nil, nil, nil).WithSegments(g))
+	b.handle(g)
 	ctx := limit(t)
 	fetch := func(from *node) error {
 		_, err := from.client.FetchRange(ctx, b.target(), s.ref, 0, make([]byte, 10))
@@ -378,7 +375,7 @@ func TestSegments_TooManyAreRefused(t *testing.T) {
 		<-g.entered
 	}
 	last := w.node("z", clusterA)
-	if err := fetch(last); !errors.Is(err, vtop.ErrOverloaded) || !Retryable(err) {
+	if err := fetch(last); !errors.Is(err, vtop.ErrOverloaded) {
 		t.Errorf("transfer %d: %v", maxTransfers+1, err)
 	}
 	close(g.open)

@@ -29,8 +29,6 @@ type Caller struct {
 	Self
 	// Addr is the remote address of the connection. It cannot be used to connect to the node.
 	Addr string
-	// Proven reports whether Name was proven by a certificate.
-	Proven bool
 }
 
 // Target is the node that a call or connection is for.

@@ -29,11 +29,6 @@ type SealedSegment struct {
 	SealEpoch vtop.Epoch
 }
 
-// Ref returns a reference to the segment, for requests to the node that has returned the snapshot.
-func (s *Snapshot) Ref(r vtop.Range, seg SealedSegment) SegmentRef {
-	return SegmentRef{Range: r, Base: seg.Base, Root: seg.Root, Size: seg.Bytes, Replica: s.Replica, Epoch: s.Epoch}
-}
-
 // SnapshotFrom decodes a snapshot. If it contradicts itself, it is refused with ErrInvalid, which names the field.
 func SnapshotFrom(m *peerpb.Snapshot) (*Snapshot, error) {
 	if m == nil {

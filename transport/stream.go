@@ -37,14 +37,12 @@ const (
 // later sends return it. There is no queue behind the buffer. If a peer reads too slowly, Send and Flush block, and
 // after WriteTimeout without progress the stream fails (I13).
 type Stream struct {
-	c       *conn
-	peer    Caller
-	purpose Purpose
-	in      *bufio.Reader
-	closed  atomic.Bool
+	c      *conn
+	peer   Caller
+	in     *bufio.Reader
+	closed atomic.Bool
 
 	// These fields belong to Recv.
-	idle     time.Duration
 	deadline bool
 	head     [frameHead]byte
 
@@ -72,21 +70,13 @@ func (f Frame) Release() {
 	}
 }
 
-func newStream(c *conn, peer Caller, purpose Purpose) *Stream {
-	return &Stream{c: c, peer: peer, purpose: purpose, in: bufio.NewReaderSize(c, recvBuffer),
+func newStream(c *conn, peer Caller) *Stream {
+	return &Stream{c: c, peer: peer, in: bufio.NewReaderSize(c, recvBuffer),
 		out: make([]byte, 0, sendBuffer)}
 }
 
 // Peer returns the node at the other end.
 func (s *Stream) Peer() Caller { return s.peer }
-
-// Purpose returns the purpose for which the stream was opened.
-func (s *Stream) Purpose() Purpose { return s.purpose }
-
-// SetIdleTimeout limits the time between two frames in Recv. With 0, the default, there is no limit: then only a
-// broken connection ends Recv, which TCP keep-alive detects after about two and a half minutes. It must not be called
-// concurrently with Recv.
-func (s *Stream) SetIdleTimeout(d time.Duration) { s.idle = d }
 
 // SendAppend sends batches. The caller may reuse them afterwards.
 func (s *Stream) SendAppend(a Append, batches []byte) error {
@@ -248,9 +238,10 @@ func (s *Stream) peerText() string { return Target{Name: s.peer.Name, Addr: s.pe
 
 // Recv returns the next frame. The error is io.EOF after an orderly end; the reason that the peer passed to End;
 // ErrCut if the connection broke; ErrFrameTooLarge if a length exceeds the limit of its type, which closes the stream;
-// os.ErrDeadlineExceeded after the idle timeout; or vtop.ErrClosed after Close.
+// os.ErrDeadlineExceeded if the rest of a frame does not arrive; or vtop.ErrClosed after Close. The time between two
+// frames has no limit. TCP keep-alive detects a broken connection after about two and a half minutes.
 func (s *Stream) Recv() (Frame, error) {
-	if err := s.await(s.in.Buffered() >= frameHead, s.idle); err != nil {
+	if err := s.await(s.in.Buffered() >= frameHead, 0); err != nil {
 		return Frame{}, s.recvError(err)
 	}
 	if _, err := io.ReadFull(s.in, s.head[:]); err != nil {
@@ -277,7 +268,7 @@ func (s *Stream) Recv() (Frame, error) {
 	return Frame{}, s.ended(f.Body)
 }
 
-// await sets the deadline for the next data, unless it is already in the buffer.
+// await sets the deadline for the next data, unless it is already in the buffer. 0 means no deadline.
 func (s *Stream) await(here bool, d time.Duration) error {
 	if here || d == 0 && !s.deadline {
 		return nil

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -68,8 +67,8 @@ func recv(t testing.TB, s *Stream, want FrameType) Frame {
 func TestStream_CarriesEveryFrame(t *testing.T) {
 	onBoth(t, func(t *testing.T, w *world) {
 		s, _, b := pair(t, w, Replication, mirror(t))
-		if s.Peer().Name != "b" || s.Peer().ServerID != "srv-b" || s.Purpose() != Replication {
-			t.Fatalf("peer %+v, purpose %s", s.Peer(), s.Purpose())
+		if s.Peer().Name != "b" || s.Peer().ServerID != "srv-b" {
+			t.Fatalf("peer %+v", s.Peer())
 		}
 		head := Append{Handle: 3, Epoch: 4, SegmentBase: 5, Base: 6, HighWatermark: 7, LogStart: 2}
 		for _, size := range []int{1, directWrite - 1, directWrite, sendBuffer, firstRead + 1, 5 << 20} {
@@ -222,19 +221,6 @@ func TestStream_ManySenders(t *testing.T) {
 	})
 }
 
-func TestStream_IdleTimeout(t *testing.T) {
-	w := newWorld(t, false)
-	done := make(chan struct{})
-	s, _, _ := pair(t, w, Heartbeat, func(context.Context, *Stream) { <-done })
-	s.SetIdleTimeout(time.Millisecond)
-	_, err := s.Recv()
-	if !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("silence: %v", err)
-	}
-	close(done)
-	must(t, s.Close())
-}
-
 // TestStream_NoAllocationPerFrame: replication does not allocate for each frame.
 func TestStream_NoAllocationPerFrame(t *testing.T) {
 	w := newWorld(t, false)
@@ -274,7 +260,7 @@ func TestRaftLayer_CarriesBytesAndClosesAll(t *testing.T) {
 		accepted := make(chan net.Conn)
 		go func() {
 			for {
-				c, err := b.Raft().Accept()
+				c, _, err := b.Raft().Accept()
 				if err != nil {
 					close(accepted)
 					return
@@ -282,7 +268,7 @@ func TestRaftLayer_CarriesBytesAndClosesAll(t *testing.T) {
 				accepted <- c
 			}
 		}()
-		out, err := a.Raft().Dial(b.Addr().String(), time.Minute)
+		out, err := a.Raft().Dial(limit(t), Target{Addr: b.Addr().String()})
 		must(t, err)
 		in := <-accepted
 		_, err = out.Write([]byte("append entries"))
@@ -301,11 +287,11 @@ func TestRaftLayer_CarriesBytesAndClosesAll(t *testing.T) {
 		if _, open := <-accepted; open {
 			t.Error("accepted after Close")
 		}
-		b.SetHandler(&echo{})
-		_, err = a.client.Identify(limit(t), b.target(), &peerpb.IdentifyRequest{})
+		b.handle(&echo{})
+		_, err = Identify.CallAt(limit(t), a.client, b.target(), &peerpb.IdentifyRequest{})
 		must(t, err)
 		must(t, a.Raft().Close())
-		if _, err := a.Raft().Dial(b.Addr().String(), time.Minute); err == nil {
+		if _, err := a.Raft().Dial(limit(t), Target{Addr: b.Addr().String()}); err == nil {
 			t.Error("dialled after Close")
 		}
 	})
@@ -318,12 +304,44 @@ func TestRaftLayer_RefusesConnectionsForAnotherServer(t *testing.T) {
 		a, b := w.node("a", clusterA), w.node("b", clusterA)
 		to := b.target()
 		to.Server = "srv-b"
-		conn, err := a.Raft().DialTarget(limit(t), to)
+		conn, err := a.Raft().Dial(limit(t), to)
 		must(t, err)
 		must(t, conn.Close())
 		to.Server = "srv-b-before"
-		if _, err := a.Raft().DialTarget(limit(t), to); !errors.Is(err, ErrWrongNode) {
+		if _, err := a.Raft().Dial(limit(t), to); !errors.Is(err, ErrWrongNode) {
 			t.Errorf("a connection for another Raft server: %v, want %v", err, ErrWrongNode)
 		}
 	})
+}
+
+func TestRaftLayer_SuspendCutsEveryConnectionAndRefusesNewOnes(t *testing.T) {
+	w := newWorld(t, false)
+	a, b := w.node("a", clusterA), w.node("b", clusterA)
+	var accepted []net.Conn
+	for range 2 {
+		_, err := a.Raft().Dial(limit(t), b.target())
+		must(t, err)
+		in, from, err := b.Raft().Accept()
+		must(t, err)
+		if from.Self != *a.self.Load() {
+			t.Fatalf("accepted a connection of %+v", from)
+		}
+		accepted = append(accepted, in)
+	}
+	reason := errors.New("the disk is hung")
+	if !a.Raft().Suspend(reason) || a.Raft().Suspend(reason) {
+		t.Fatal("Suspend must report a change only the first time")
+	}
+	for _, in := range accepted {
+		must(t, in.SetDeadline(time.Now().Add(time.Minute)))
+		closedByPeer(t, in)
+	}
+	if _, err := a.Raft().Dial(limit(t), b.target()); !errors.Is(err, reason) {
+		t.Fatalf("dial while suspended: %v", err)
+	}
+	if !a.Raft().Resume() || a.Raft().Resume() {
+		t.Fatal("Resume must report a change only the first time")
+	}
+	_, err := a.Raft().Dial(limit(t), b.target())
+	must(t, err)
 }

@@ -3,7 +3,9 @@ package transport
 import (
 	"context"
 	"os"
+	"path"
 	"path/filepath"
+	"reflect"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -123,4 +125,29 @@ func limit(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	t.Cleanup(cancel)
 	return ctx
+}
+
+// handle registers the methods that h has.
+func (n *node) handle(h any) {
+	handleByName(n, h, Identify)
+	handleByName(n, h, Propose)
+	handleByName(n, h, Fence)
+	handleByName(n, h, ReadLog)
+	handleByName(n, h, SealTail)
+	if segments, ok := h.(SegmentHandler); ok {
+		n.HandleSegments(segments)
+	}
+}
+
+func handleByName[Req, Resp any](n *node, h any, c Call[Req, Resp]) {
+	if m := reflect.ValueOf(h).MethodByName(path.Base(c.path)); m.IsValid() {
+		c.Handle(n.Mux, m.Interface().(func(context.Context, Caller, *Req) (*Resp, error)))
+	}
+}
+
+// open returns the number of accepted connections, and how many of them have not identified themselves.
+func (n *node) open() (all, pending int) {
+	n.conns.mu.Lock()
+	defer n.conns.mu.Unlock()
+	return len(n.conns.all), n.conns.pending.Len()
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/vtop-log/vtop/storage/compact"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport"
-	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
 // The limits of one node (I13). Further work waits for its turn, with at most two goroutines per range.
@@ -30,15 +29,6 @@ const (
 	// maxCopies limits the segments that are copied at the same time. Each needs a buffer of one chunk.
 	maxCopies = 4
 )
-
-// Peers is how compaction calls other nodes; transport.Nodes implements it.
-type Peers interface {
-	PrepareCompaction(ctx context.Context, to vtop.NodeName,
-		req *peerpb.PrepareCompactionRequest) (*peerpb.PrepareCompactionResponse, error)
-	FetchRange(ctx context.Context, to vtop.NodeName, seg transport.SegmentRef, off int64, buf []byte) (transport.Fetched,
-		error)
-	FetchManifest(ctx context.Context, to vtop.NodeName, seg transport.SegmentRef, limit int) ([]byte, error)
-}
 
 // Replicas is the owner of this node's logs.
 type Replicas interface {
@@ -55,7 +45,7 @@ type Config struct {
 	Self     vtop.NodeName
 	Machine  *fsm.Machine
 	Replicas Replicas
-	Peers    Peers
+	Peers    transport.Peers
 	// Propose returns nil once the metadata has accepted the command and this node has applied it. It has a timeout.
 	Propose func(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error)
 	// Expiry returns the time, or the reason why the clock is not trusted. No pass starts or ends without it.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -59,7 +60,7 @@ func (p *pass) askFollower(ctx context.Context, rep fsm.Replica, req *peerpb.Pre
 	answers chan<- answer) {
 	for failures := 0; failures < maxAskFailures; {
 		call, cancel := context.WithTimeout(ctx, askTime)
-		resp, err := p.c.cfg.Peers.PrepareCompaction(call, rep.Node, req)
+		resp, err := transport.PrepareCompaction.Call(call, p.c.cfg.Peers, rep.Node, req)
 		cancel()
 		switch {
 		case err != nil:

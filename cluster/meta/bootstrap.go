@@ -332,7 +332,7 @@ func (m *Meta) collect(b *bootstrap, log *repeatLog) bool {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(m.ctx, askTimeout)
-		resp, err := m.cfg.Peers.Pledge(ctx, transport.Target{Name: f.Name, Addr: f.Peer}, req)
+		resp, err := transport.Pledge.CallAt(ctx, m.cfg.Peers, transport.Target{Name: f.Name, Addr: f.Peer}, req)
 		cancel()
 		switch {
 		case err != nil:

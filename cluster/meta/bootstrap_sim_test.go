@@ -182,7 +182,7 @@ func (w wire) Identify(ctx context.Context, to transport.Target,
 	if err != nil {
 		return nil, err
 	}
-	resp, err := handler{k.meta}.Identify(ctx, transport.Caller{Self: w.self}, req)
+	resp, err := k.meta.handleIdentify(ctx, transport.Caller{Self: w.self}, req)
 	if lost {
 		return nil, vtop.ErrTimeout
 	}
@@ -195,7 +195,7 @@ func (w wire) Pledge(ctx context.Context, to transport.Target,
 	if err != nil {
 		return nil, err
 	}
-	resp, err := handler{k.meta}.Pledge(ctx, transport.Caller{Self: w.self}, req)
+	resp, err := k.meta.handlePledge(ctx, transport.Caller{Self: w.self}, req)
 	if err != nil {
 		w.n.say("%s loses power while it pledges: %v", k.name, err)
 		k.crash()
@@ -209,15 +209,13 @@ func (w wire) Pledge(ctx context.Context, to transport.Target,
 	return resp, nil
 }
 
-func (wire) Join(context.Context, transport.Target, *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
-	return nil, transport.ErrUnimplemented
-}
-
-func (wire) Propose(context.Context, transport.Target, *peerpb.ProposeRequest) (*peerpb.ProposeResponse, error) {
-	return nil, transport.ErrUnimplemented
-}
-
-func (wire) ReadIndex(context.Context, transport.Target, *peerpb.ReadIndexRequest) (*peerpb.ReadIndexResponse, error) {
+func (w wire) InvokeAt(ctx context.Context, to transport.Target, _ *transport.Method, req any) (any, error) {
+	switch req := req.(type) {
+	case *peerpb.IdentifyRequest:
+		return w.Identify(ctx, to, req)
+	case *peerpb.PledgeRequest:
+		return w.Pledge(ctx, to, req)
+	}
 	return nil, transport.ErrUnimplemented
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/transport"
 )
 
 // onceWritten calls then when a text is written for the first time. The writer waits for it.
@@ -28,15 +29,14 @@ func (w *onceWritten) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-type closeNotifier struct {
-	net.Listener
-	once   sync.Once
-	closed chan struct{}
-}
-
-func (l *closeNotifier) Close() error {
-	l.once.Do(func() { close(l.closed) })
-	return l.Listener.Close()
+// whenClosed returns a channel that is closed when the layer is. No node may connect to it.
+func whenClosed(l *transport.RaftLayer) <-chan struct{} {
+	closed := make(chan struct{})
+	go func() {
+		_, _, _ = l.Accept()
+		close(closed)
+	}()
+	return closed
 }
 
 // A node may be stopped while it starts Raft and gossip. Nothing may continue after Close has returned: Raft would
@@ -45,14 +45,13 @@ func TestClose_WhileItStarts(t *testing.T) {
 	w := newWorld(t, 1, "a")
 	w.join, w.gossip = nil, true
 	starting := make(chan struct{})
-	listener := &closeNotifier{closed: make(chan struct{})}
 	w.tune = func(cfg *Config) {
-		listener.Listener, cfg.RaftListener = cfg.RaftListener, listener
+		closed := whenClosed(cfg.Raft)
 		cfg.Log = hclog.New(&hclog.LoggerOptions{Level: hclog.Info,
 			Output: &onceWritten{text: "initial configuration", then: func() {
 				close(starting)
 				select {
-				case <-listener.closed: // Close has found no server to stop yet
+				case <-closed: // Close has found no server to stop yet
 				case <-time.After(time.Second): // Close waits for this
 				}
 			}}})
@@ -79,13 +78,13 @@ func TestClose_WhileItStarts(t *testing.T) {
 func TestClose_BeforeItStarts(t *testing.T) {
 	w := newWorld(t, 1, "a")
 	w.join, w.gossip = nil, true
-	before, listener := make(chan struct{}), &closeNotifier{closed: make(chan struct{})}
+	before := make(chan struct{})
 	w.tune = func(cfg *Config) {
-		listener.Listener, cfg.RaftListener = cfg.RaftListener, listener
+		closed := whenClosed(cfg.Raft)
 		write := cfg.SetCluster
 		cfg.SetCluster = func(id vtop.ClusterID) error {
 			close(before)
-			<-listener.closed // Close has stopped everything
+			<-closed // Close has stopped everything
 			return write(id)
 		}
 	}

@@ -1,7 +1,6 @@
 package meta
 
 import (
-	"context"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -15,18 +14,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport"
-	"github.com/vtop-log/vtop/transport/peerpb"
 )
-
-// Peers has the calls to other nodes that this package uses. *transport.Client implements it. Calls end when ctx
-// does.
-type Peers interface {
-	Identify(ctx context.Context, to transport.Target, req *peerpb.IdentifyRequest) (*peerpb.IdentifyResponse, error)
-	Pledge(ctx context.Context, to transport.Target, req *peerpb.PledgeRequest) (*peerpb.PledgeResponse, error)
-	Join(ctx context.Context, to transport.Target, req *peerpb.JoinRequest) (*peerpb.JoinResponse, error)
-	Propose(ctx context.Context, to transport.Target, req *peerpb.ProposeRequest) (*peerpb.ProposeResponse, error)
-	ReadIndex(ctx context.Context, to transport.Target, req *peerpb.ReadIndexRequest) (*peerpb.ReadIndexResponse, error)
-}
 
 // Config is the configuration of Meta. Zero durations take their defaults.
 type Config struct {
@@ -99,13 +87,10 @@ type Config struct {
 	TrailingLogs, SnapshotThreshold uint64
 
 	Machine *fsm.Machine
-	Peers   Peers
-	// RaftListener returns Raft connections from peers that the transport has authenticated. Its Addr is not
-	// used.
-	RaftListener net.Listener
-	// DialRaft opens a Raft connection.
-	DialRaft func(ctx context.Context, to transport.Target) (net.Conn, error)
-	Log      hclog.Logger
+	// Peers carries the calls to other nodes, and Raft the connections of the Raft server.
+	Peers transport.Invoker
+	Raft  *transport.RaftLayer
+	Log   hclog.Logger
 
 	gossipKey []byte
 }
@@ -148,8 +133,8 @@ func (c *Config) complete() error {
 		c.Log = hclog.NewNullLogger()
 	}
 	switch {
-	case c.Who == nil || c.Machine == nil || c.Peers == nil || c.RaftListener == nil || c.DialRaft == nil:
-		return errors.New("meta: Who, Machine, Peers, RaftListener and DialRaft must be set")
+	case c.Who == nil || c.Machine == nil || c.Peers == nil || c.Raft == nil:
+		return errors.New("meta: Who, Machine, Peers and Raft must be set")
 	case c.RaftDir == "" || c.StateDir == "":
 		return errors.New("meta: RaftDir and StateDir must be set")
 	case c.BootstrapExpect < 0 || c.BootstrapExpect > maxMembers:

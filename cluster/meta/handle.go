@@ -13,19 +13,20 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// handler answers the metadata calls of other nodes.
-type handler struct{ m *Meta }
-
-// Handler returns the handler for transport.Join. It can be used as soon as Open has returned.
-func (m *Meta) Handler() transport.MetaHandler { return handler{m} }
+// Serve makes this node answer the metadata calls of other nodes. It can be called as soon as Open has returned.
+func (m *Meta) Serve(mux *transport.Mux) {
+	transport.Identify.Handle(mux, m.handleIdentify)
+	transport.Pledge.Handle(mux, m.handlePledge)
+	transport.Join.Handle(mux, m.handleJoin)
+	transport.Propose.Handle(mux, m.handlePropose)
+	transport.ReadIndex.Handle(mux, m.handleReadIndex)
+}
 
 // maxNames limits the names in an Identify request.
 const maxNames = 64
 
-// Identify implements transport.MetaHandler.
-func (h handler) Identify(ctx context.Context, _ transport.Caller,
+func (m *Meta) handleIdentify(ctx context.Context, _ transport.Caller,
 	req *peerpb.IdentifyRequest) (*peerpb.IdentifyResponse, error) {
-	m := h.m
 	if len(req.GetNames()) > maxNames {
 		return nil, fmt.Errorf("%w: identify asks for %d names, at most %d", transport.ErrInvalid, len(req.GetNames()),
 			maxNames)
@@ -90,10 +91,9 @@ func (b *bootstrap) pb() *peerpb.PledgeState {
 	return out
 }
 
-// Pledge implements transport.MetaHandler. A granted pledge is durable before Pledge returns.
-func (h handler) Pledge(_ context.Context, from transport.Caller,
+// handlePledge returns only after a granted pledge is durable.
+func (m *Meta) handlePledge(_ context.Context, from transport.Caller,
 	req *peerpb.PledgeRequest) (*peerpb.PledgeResponse, error) {
-	m := h.m
 	b, err := bootstrapFrom(req.GetClusterId(), req.GetCoordinator().GetName(), req.GetMembers())
 	if err != nil {
 		return nil, err
@@ -149,18 +149,11 @@ func bootstrapFrom(cluster []byte, coordinator string, members []*peerpb.PledgeM
 	return b, nil
 }
 
-// Join implements transport.MetaHandler.
-func (h handler) Join(ctx context.Context, from transport.Caller,
-	req *peerpb.JoinRequest) (*peerpb.JoinResponse, error) {
-	return h.m.handleJoin(ctx, from, req)
-}
-
-// Propose implements transport.MetaHandler. It proposes the command with this node's Raft server. If the error
-// matches ErrNotRaftLeader, vtop.ErrNotReady or vtop.ErrOverloaded, the command was certainly not proposed. After
-// vtop.ErrTimeout this is unknown.
-func (h handler) Propose(ctx context.Context, _ transport.Caller,
+// handlePropose proposes the command with this node's Raft server. If the error matches ErrNotRaftLeader,
+// vtop.ErrNotReady or vtop.ErrOverloaded, the command was certainly not proposed. After vtop.ErrTimeout this is
+// unknown.
+func (m *Meta) handlePropose(ctx context.Context, _ transport.Caller,
 	req *peerpb.ProposeRequest) (*peerpb.ProposeResponse, error) {
-	m := h.m
 	s := m.server.Load()
 	if s == nil || s.raft.State() != raft.Leader {
 		return nil, m.notLeader()
@@ -213,12 +206,11 @@ func (m *Meta) proposeHere(ctx context.Context, s *server, cmd fsm.Command, raw 
 	return out, fmt.Errorf("%w: %w", vtop.ErrTimeout, err)
 }
 
-// ReadIndex implements transport.MetaHandler.
-func (h handler) ReadIndex(ctx context.Context, _ transport.Caller,
+func (m *Meta) handleReadIndex(ctx context.Context, _ transport.Caller,
 	_ *peerpb.ReadIndexRequest) (*peerpb.ReadIndexResponse, error) {
-	index, err := h.m.leaderReadIndex(ctx)
+	index, err := m.leaderReadIndex(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return &peerpb.ReadIndexResponse{Index: index, Term: h.m.Term(), Leader: h.m.leaderHint()}, nil
+	return &peerpb.ReadIndexResponse{Index: index, Term: m.Term(), Leader: m.leaderHint()}, nil
 }

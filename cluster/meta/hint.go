@@ -159,7 +159,7 @@ func (m *Meta) askLeader(id raft.ServerID) (leads <-chan bool, forget func()) {
 			answer <- false
 			return
 		}
-		_, err := m.cfg.Peers.ReadIndex(ctx, transport.Target{Name: p.Name, Addr: p.Addresses.Peer},
+		_, err := transport.ReadIndex.CallAt(ctx, m.cfg.Peers, transport.Target{Name: p.Name, Addr: p.Addresses.Peer},
 			&peerpb.ReadIndexRequest{})
 		answer <- err == nil
 	}()

@@ -149,7 +149,7 @@ func (m *Meta) joinVia(ctx context.Context, to transport.Target,
 			return nil, m.notLeader()
 		}
 		var resp *peerpb.JoinResponse
-		if resp, err = m.cfg.Peers.Join(ctx, to, req); err == nil {
+		if resp, err = transport.Join.CallAt(ctx, m.cfg.Peers, to, req); err == nil {
 			return resp, nil
 		}
 		hint := transport.LeaderOf(err)
@@ -300,7 +300,7 @@ func (m *Meta) answersAs(ctx context.Context, name vtop.NodeName, addr string, s
 func (m *Meta) whoAnswers(ctx context.Context, addr string) *peerpb.NodeInfo {
 	ctx, cancel := context.WithTimeout(ctx, proveTimeout)
 	defer cancel()
-	resp, err := m.cfg.Peers.Identify(ctx, transport.Target{Addr: addr}, &peerpb.IdentifyRequest{})
+	resp, err := transport.Identify.CallAt(ctx, m.cfg.Peers, transport.Target{Addr: addr}, &peerpb.IdentifyRequest{})
 	if err != nil {
 		return nil
 	}

@@ -211,7 +211,7 @@ func (m *Meta) close(ctx context.Context) error {
 	if s != nil {
 		err = s.stop()
 	} else {
-		_ = m.cfg.RaftListener.Close()
+		_ = m.cfg.Raft.Close()
 	}
 	m.group.Wait()
 	if e := m.book.save(); e != nil {

@@ -117,7 +117,7 @@ func (m *Meta) proposeOnce(ctx context.Context, cmd fsm.Command, raw []byte) (fs
 		return fsm.Outcome{}, fmt.Errorf("%w: node %q does not know a raft leader", errNotProposed, m.name())
 	}
 	to := transport.Target{Name: vtop.NodeName(hint.GetName()), Addr: hint.GetPeerAddr()}
-	resp, err := m.cfg.Peers.Propose(ctx, to, &peerpb.ProposeRequest{Command: raw})
+	resp, err := transport.Propose.CallAt(ctx, m.cfg.Peers, to, &peerpb.ProposeRequest{Command: raw})
 	if err != nil {
 		return fsm.Outcome{}, classify(err)
 	}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/vtop-log/vtop"
 )
 
 const (
@@ -34,8 +36,6 @@ type server struct {
 	raft    *raft.Raft
 	trans   *raft.NetworkTransport
 	witness *witness
-	layer   *layer
-	stores  *stores
 	events  chan raft.Observation
 	watch   *raft.Observer
 }
@@ -65,14 +65,14 @@ func (m *Meta) startRaft(founders []member) (*server, error) {
 	if err != nil {
 		return nil, err
 	}
-	lay := newLayer(m)
+	lay := &layer{m: m, accepted: map[vtop.NodeName]int{}}
 	trans := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		ServerAddressProvider: m, Logger: m.log.Named("raft.net"), Stream: lay,
 		MaxPool: raftMaxPool, MaxRPCsInFlight: 1, Timeout: raftIOTimeout,
 	})
 	idle := newIdleLog(cache)
 	seen := newWitness(trans, m.book, idle)
-	s := &server{trans: trans, witness: seen, layer: lay, stores: m.db()}
+	s := &server{trans: trans, witness: seen}
 	conf := m.raftConfig()
 	stable := &stableStore{StableStore: m.db().votes, log: m.log, closed: m.ctx.Done(), fatal: func(err error) {
 		m.fail(fmt.Errorf("%s: store Raft's term: %w", m.db().dir+"/"+raftDBName, err))
@@ -87,7 +87,6 @@ func (m *Meta) startRaft(founders []member) (*server, error) {
 		return err
 	})
 	if err != nil {
-		lay.shut()
 		_ = trans.Close()
 		return nil, m.notStarted(err)
 	}
@@ -144,9 +143,8 @@ func (s *server) stop() error {
 	s.raft.DeregisterObserver(s.watch)
 	done := make(chan error, 1)
 	go func() { done <- s.raft.Shutdown().Error() }()
-	s.layer.shut()
+	_ = s.trans.Close() // and with it all connections
 	s.witness.stop()
-	_ = s.trans.Close()
 	s.trans.CloseStreams()
 	select {
 	case err := <-done:

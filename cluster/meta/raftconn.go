@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
 )
@@ -19,41 +21,37 @@ import (
 type layer struct {
 	m *Meta
 
-	mu     sync.Mutex
-	conns  map[*layerConn]struct{}
-	closed chan struct{}
-	once   sync.Once
-}
+	closed atomic.Bool
 
-func newLayer(m *Meta) *layer {
-	return &layer{m: m, conns: map[*layerConn]struct{}{}, closed: make(chan struct{})}
+	mu sync.Mutex
+	// accepted counts the open connections from each node.
+	accepted map[vtop.NodeName]int
 }
 
 // Accept implements net.Listener.
 func (l *layer) Accept() (net.Conn, error) {
-	for {
-		conn, err := l.m.cfg.RaftListener.Accept()
-		if err != nil {
-			return nil, err
-		}
-		if c := l.track(conn, true, callerOf(conn)); c != nil {
-			return c, nil
-		}
+	conn, from, err := l.m.cfg.Raft.Accept()
+	if err != nil {
+		return nil, err
 	}
+	l.count(from.Name, +1)
+	return &acceptedConn{Conn: conn, layer: l, from: from}, nil
 }
 
-// callerOf returns the authenticated peer of an accepted connection; empty if the transport does not know it.
-func callerOf(conn net.Conn) transport.Caller {
-	if c, ok := conn.(interface{ Peer() transport.Caller }); ok {
-		return c.Peer()
+// count changes the number of connections from a node, and returns the new one.
+func (l *layer) count(from vtop.NodeName, by int) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.accepted[from] += by; l.accepted[from] == 0 {
+		delete(l.accepted, from)
 	}
-	return transport.Caller{}
+	return l.accepted[from]
 }
 
-// Close implements net.Listener.
+// Close implements net.Listener. It also closes all connections.
 func (l *layer) Close() error {
-	l.once.Do(func() { close(l.closed) })
-	return l.m.cfg.RaftListener.Close()
+	l.closed.Store(true)
+	return l.m.cfg.Raft.Close()
 }
 
 // Addr implements net.Listener. It returns the advertised address.
@@ -68,54 +66,19 @@ func (l *layer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Con
 	}
 	ctx, cancel := context.WithTimeout(l.m.ctx, timeout)
 	defer cancel()
-	conn, err := l.m.cfg.DialRaft(ctx, to)
+	conn, err := l.m.cfg.Raft.Dial(ctx, to)
 	if err != nil {
 		l.m.dialRefused(to, err)
-		return nil, err
 	}
-	if c := l.track(conn, false, transport.Caller{}); c != nil {
-		return c, nil
-	}
-	return nil, net.ErrClosed
+	return conn, err
 }
 
-func (l *layer) track(conn net.Conn, accepted bool, from transport.Caller) *layerConn {
-	c := &layerConn{Conn: conn, layer: l, accepted: accepted, from: from}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	select {
-	case <-l.closed:
-		_ = conn.Close()
-		return nil
-	default:
-	}
-	l.conns[c] = struct{}{}
-	return c
-}
-
-// shut closes the layer and all its connections, because Raft's transport does not close accepted ones.
-func (l *layer) shut() {
-	_ = l.Close()
-	l.mu.Lock()
-	conns := make([]*layerConn, 0, len(l.conns))
-	for c := range l.conns {
-		conns = append(conns, c)
-	}
-	l.mu.Unlock()
-	for _, c := range conns {
-		_ = c.Close()
-	}
-}
-
-// layerConn detects that the last connection from the Raft leader has ended. The leader always has one open for
-// its heartbeats, so without any its process is probably gone. If the transport does not know the peer of a
-// connection, the end of any connection counts as a hint; the leader's next heartbeat refutes it.
-type layerConn struct {
+// acceptedConn is a connection from another Raft server.
+type acceptedConn struct {
 	net.Conn
-	layer    *layer
-	accepted bool
-	from     transport.Caller
-	once     sync.Once
+	layer *layer
+	from  transport.Caller
+	once  sync.Once
 }
 
 // errSuperseded: the peer uses a data directory that was started again by another process.
@@ -124,9 +87,9 @@ var errSuperseded = errors.New("a later start of this data directory is register
 // Read implements net.Conn. It returns an error if the peer's data directory was started again elsewhere, for
 // example while that process was paused or unreachable. Otherwise there would be two Raft servers with the same
 // id.
-func (c *layerConn) Read(b []byte) (int, error) {
+func (c *acceptedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if c.accepted && c.layer.m.superseded(c.from) {
+	if c.layer.m.superseded(c.from) {
 		_ = c.Close() // the returned error has the reason
 		return 0, fmt.Errorf("raft connection of node %q, incarnation %d: %w", c.from.Name, c.from.Incarnation, errSuperseded)
 	}
@@ -139,29 +102,18 @@ func (m *Meta) superseded(c transport.Caller) bool {
 }
 
 // Close implements net.Conn.
-func (c *layerConn) Close() error {
+func (c *acceptedConn) Close() error {
 	err := c.Conn.Close()
 	c.once.Do(c.ended)
 	return err
 }
 
-func (c *layerConn) ended() {
+// ended detects that the last connection from the Raft leader has ended. The leader always has one open for its
+// heartbeats, so without any its process is probably gone.
+func (c *acceptedConn) ended() {
 	l := c.layer
-	l.mu.Lock()
-	delete(l.conns, c)
-	last := c.accepted
-	for o := range l.conns {
-		if c.from.Name != "" && o.accepted && o.from.Name == c.from.Name {
-			last = false
-		}
-	}
-	l.mu.Unlock()
-	select {
-	case <-l.closed:
-		return
-	default:
-	}
-	if leader, ok := l.m.LeaderName(); last && ok && (c.from.Name == "" || c.from.Name == leader) {
+	last := l.count(c.from.Name, -1) == 0
+	if leader, _ := l.m.LeaderName(); last && leader == c.from.Name && !l.closed.Load() {
 		l.m.HintLeaderDead(leader)
 	}
 }

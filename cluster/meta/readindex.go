@@ -38,8 +38,7 @@ func (m *Meta) askReadIndex(ctx context.Context) (uint64, error) {
 	if hint == nil {
 		return 0, fmt.Errorf("%w: node %q knows of no raft leader", vtop.ErrNotReady, m.name())
 	}
-	resp, err := m.cfg.Peers.ReadIndex(ctx,
-		transport.Target{Name: vtop.NodeName(hint.GetName()), Addr: hint.GetPeerAddr()}, &peerpb.ReadIndexRequest{})
+	resp, err := transport.ReadIndex.CallAt(ctx, m.cfg.Peers, transport.Target{Name: vtop.NodeName(hint.GetName()), Addr: hint.GetPeerAddr()}, &peerpb.ReadIndexRequest{})
 	if err != nil {
 		return 0, err
 	}

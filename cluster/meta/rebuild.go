@@ -54,7 +54,7 @@ func (m *Meta) othersCommit() bool {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(m.ctx, joinTimeout)
-		_, err := m.cfg.Peers.ReadIndex(ctx, transport.Target{Name: vtop.NodeName(hint.GetName()), Addr: hint.GetPeerAddr()},
+		_, err := transport.ReadIndex.CallAt(ctx, m.cfg.Peers, transport.Target{Name: vtop.NodeName(hint.GetName()), Addr: hint.GetPeerAddr()},
 			&peerpb.ReadIndexRequest{})
 		cancel()
 		if err == nil {

@@ -183,14 +183,13 @@ func TestVote_CopyFoundWhileItRunsRaft(t *testing.T) {
 
 // silentOriginal removes from all answers that the caller uses a copy, until answers is set.
 type silentOriginal struct {
-	Peers
+	transport.Invoker
 	answers *atomic.Bool
 }
 
-func (s silentOriginal) Identify(ctx context.Context, to transport.Target,
-	req *peerpb.IdentifyRequest) (*peerpb.IdentifyResponse, error) {
-	resp, err := s.Peers.Identify(ctx, to, req)
-	if resp != nil && !s.answers.Load() {
+func (s silentOriginal) InvokeAt(ctx context.Context, to transport.Target, m *transport.Method, req any) (any, error) {
+	resp, err := s.Invoker.InvokeAt(ctx, to, m, req)
+	if resp, ok := resp.(*peerpb.IdentifyResponse); ok && !s.answers.Load() {
 		resp.CopyOf = ""
 	}
 	return resp, err

@@ -194,7 +194,6 @@ func (b *box) tryStart() (err error) {
 	if b.client, err = transport.NewClient(opt); err != nil {
 		return err
 	}
-	layer := b.mux.Raft()
 	cfg := Config{
 		Who: b.who, Boot: randomUUID(), Cluster: d.cluster(), HoldsData: !d.cluster().IsZero(),
 		SetCluster: d.setCluster,
@@ -207,7 +206,7 @@ func (b *box) tryStart() (err error) {
 		Join:      b.w.join, BootstrapExpect: b.w.expect,
 		HeartbeatTimeout: max(500*time.Millisecond, b.w.pace), HealAfter: b.w.heal, ReconcileEvery: 200 * time.Millisecond,
 		GossipProbe: 300 * time.Millisecond, RestoredWait: time.Second,
-		Machine: b.fsm, Peers: b.client, RaftListener: layer, DialRaft: layer.DialTarget, Log: log,
+		Machine: b.fsm, Peers: b.client, Raft: b.mux.Raft(), Log: log,
 	}
 	if b.w.gossip {
 		cfg.GossipBind = b.gossip
@@ -219,7 +218,7 @@ func (b *box) tryStart() (err error) {
 		return errors.Join(err, b.client.Close(), b.mux.Close())
 	}
 	running.Store(b.meta)
-	b.mux.SetHandler(transport.Join(b.meta.Handler(), nil, nil))
+	b.meta.Serve(b.mux)
 	return nil
 }
 

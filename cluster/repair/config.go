@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
+	"github.com/vtop-log/vtop/transport"
 )
 
 // Config configures a Runner. All fields without a default are required.
@@ -19,7 +20,7 @@ type Config struct {
 	Incarnation vtop.Incarnation
 	Machine     *fsm.Machine
 	Store       *storage.Store
-	Peers       Peers
+	Peers       transport.Peers
 	// Propose sends a command to the Raft leader and waits until this node has applied it. An error means that the
 	// outcome is unknown. A refusal is returned in the outcome, not as an error.
 	Propose func(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error)

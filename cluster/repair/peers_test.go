@@ -83,7 +83,19 @@ func (p *peers) leads(node vtop.NodeName, epoch int32) error {
 	return nil
 }
 
-// SealTail implements Peers.
+// Invoke implements transport.Peers.
+func (p *peers) Invoke(ctx context.Context, to vtop.NodeName, _ *transport.Method, req any) (any, error) {
+	switch req := req.(type) {
+	case *peerpb.SealTailRequest:
+		return p.SealTail(ctx, to, req)
+	case *peerpb.ListSealedRequest:
+		return p.ListSealed(ctx, to, req)
+	case *peerpb.ReportDamageRequest:
+		return p.ReportDamage(ctx, to, req)
+	}
+	return nil, transport.ErrUnimplemented
+}
+
 func (p *peers) SealTail(_ context.Context, to vtop.NodeName,
 	req *peerpb.SealTailRequest) (*peerpb.SealTailResponse, error) {
 	if err := p.leads(to, req.GetEpoch()); err != nil {
@@ -107,7 +119,6 @@ func (p *peers) SealTail(_ context.Context, to vtop.NodeName,
 	return &peerpb.SealTailResponse{SealedEnd: snap.GetSealedEnd(), RecordsSealed: records, Snapshot: snap}, nil
 }
 
-// ListSealed implements Peers.
 func (p *peers) ListSealed(ctx context.Context, to vtop.NodeName,
 	req *peerpb.ListSealedRequest) (*peerpb.ListSealedResponse, error) {
 	if r, err := transport.RangeFrom(req.GetRange()); err != nil || r != p.w.rng {
@@ -140,7 +151,6 @@ func (p *peers) snapshot(node vtop.NodeName) (*peerpb.Snapshot, error) {
 	return transport.SnapshotTo(snap), nil
 }
 
-// ReportDamage implements Peers.
 func (p *peers) ReportDamage(_ context.Context, _ vtop.NodeName,
 	req *peerpb.ReportDamageRequest) (*peerpb.ReportDamageResponse, error) {
 	p.with(func() { p.reports = append(p.reports, req) })

@@ -90,7 +90,7 @@ func (t *task) ask(ctx context.Context, s jobState, leader vtop.NodeName,
 	if seal {
 		ctx, cancel := context.WithTimeout(ctx, sealTimeout)
 		defer cancel()
-		resp, err := t.r.cfg.Peers.SealTail(ctx, leader,
+		resp, err := transport.SealTail.Call(ctx, t.r.cfg.Peers, leader,
 			&peerpb.SealTailRequest{Range: transport.RangeTo(t.rng), Epoch: epoch})
 		if err != nil {
 			return nil, 0, err
@@ -99,7 +99,7 @@ func (t *task) ask(ctx context.Context, s jobState, leader vtop.NodeName,
 	} else {
 		ctx, cancel := context.WithTimeout(ctx, listTimeout)
 		defer cancel()
-		resp, err := t.r.cfg.Peers.ListSealed(ctx, leader,
+		resp, err := transport.ListSealed.Call(ctx, t.r.cfg.Peers, leader,
 			&peerpb.ListSealedRequest{Range: transport.RangeTo(t.rng), Epoch: epoch})
 		if err != nil {
 			return nil, 0, err

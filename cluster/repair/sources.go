@@ -145,7 +145,7 @@ func (x *transfer) drop(src *source, seg transport.SealedSegment, chunk int, cau
 	x.r.wg.Go(func() {
 		ctx, cancel := context.WithTimeout(x.r.ctx, reportTimeout)
 		defer cancel()
-		resp, err := x.r.cfg.Peers.ReportDamage(ctx, src.node, req)
+		resp, err := transport.ReportDamage.Call(ctx, x.r.cfg.Peers, src.node, req)
 		x.r.log.Info("reported damage to a source", "node", src.node, "base", seg.Base, "verdict", resp.GetVerdict(),
 			"message",
 			resp.GetMessage(), "error", err)

@@ -23,7 +23,7 @@ func newCompactor(e *Engine) *compaction.Compactor {
 	})
 }
 
-// PrepareCompaction implements transport.ReplicaHandler.
+// PrepareCompaction answers transport.PrepareCompaction.
 func (e *Engine) PrepareCompaction(ctx context.Context, from transport.Caller,
 	req *peerpb.PrepareCompactionRequest) (*peerpb.PrepareCompactionResponse, error) {
 	if !e.caughtUp() {

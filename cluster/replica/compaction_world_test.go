@@ -70,16 +70,16 @@ func (n tableNetwork) FetchManifest(ctx context.Context, to vtop.NodeName, seg t
 	return n.Network.FetchManifest(ctx, to, seg, limit)
 }
 
-func (n tableNetwork) PrepareCompaction(ctx context.Context, to vtop.NodeName,
-	req *peerpb.PrepareCompactionRequest) (*peerpb.PrepareCompactionResponse, error) {
-	if before := n.c.beforeAsk.Load(); before != nil {
+func (n tableNetwork) Invoke(ctx context.Context, to vtop.NodeName, m *transport.Method, msg any) (any, error) {
+	req, prepares := msg.(*peerpb.PrepareCompactionRequest)
+	if before := n.c.beforeAsk.Load(); prepares && before != nil {
 		cmd, _ := fsm.Decode(req.Command)
 		if err := (*before)(to, cmd.(*fsm.CompactSegments)); err != nil {
 			return nil, err
 		}
 		req.Command, _ = fsm.Encode(cmd)
 	}
-	return n.Network.PrepareCompaction(ctx, to, req)
+	return n.Network.Invoke(ctx, to, m, msg)
 }
 
 func (c *table) onAsk(fn func(vtop.NodeName, *fsm.CompactSegments) error) { c.beforeAsk.Store(&fn) }

@@ -9,24 +9,18 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster/compaction"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport"
-	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
 // Network is how the engine calls other nodes; transport.Nodes implements it. The methods look up the node's address,
 // are called concurrently, and return when ctx ends. Their errors match the sentinels that the other node returned.
 type Network interface {
-	compaction.Peers
+	transport.Peers
 	// Dial opens a replication stream to a node.
 	Dial(ctx context.Context, to vtop.NodeName) (*transport.Stream, error)
-	Fence(ctx context.Context, to vtop.NodeName, req *peerpb.FenceRequest) (*peerpb.FenceResponse, error)
-	ReadLog(ctx context.Context, to vtop.NodeName, req *peerpb.ReadLogRequest) (*peerpb.ReadLogResponse, error)
-	LogEnds(ctx context.Context, to vtop.NodeName, req *peerpb.LogEndsRequest) (*peerpb.LogEndsResponse, error)
-	Watermarks(ctx context.Context, to vtop.NodeName, req *peerpb.WatermarksRequest) (*peerpb.WatermarksResponse, error)
 }
 
 // Config configures an Engine. All fields without a default are required.

@@ -120,7 +120,7 @@ func (e *Engine) askVoter(ctx context.Context, c *confirmation, node vtop.NodeNa
 		}
 		req.Items = append(req.Items, item)
 	}
-	resp, err := e.cfg.Network.LogEnds(ctx, node, req)
+	resp, err := transport.LogEnds.Call(ctx, e.cfg.Network, node, req)
 	if err != nil || len(resp.Results) != len(items) {
 		return false
 	}

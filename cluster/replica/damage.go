@@ -41,7 +41,7 @@ type verification struct {
 }
 
 // ReportDamage verifies the local copy of a segment that another node could not verify. A damaged segment becomes a
-// hole: it is no longer served, and it is repaired. ReportDamage implements transport.SegmentHandler.
+// hole: it is no longer served, and it is repaired. ReportDamage answers transport.ReportDamage.
 func (src *Source) ReportDamage(ctx context.Context, from transport.Caller,
 	req *peerpb.ReportDamageRequest) (*peerpb.ReportDamageResponse, error) {
 	r, err := transport.RangeFrom(req.GetRange())

@@ -73,7 +73,7 @@ func (fr *FollowerReads) ask(ctx context.Context, leader vtop.NodeName, links []
 		req.Items = append(req.Items, &peerpb.WatermarksItem{Range: transport.RangeTo(f.r), ReplicaId: uint64(f.replica),
 			Epoch: int32(f.epoch), CompactionRounds: fr.compactionRounds(f.r)})
 	}
-	resp, err := fr.cfg.Network.Watermarks(ctx, leader, req)
+	resp, err := transport.Watermarks.Call(ctx, fr.cfg.Network, leader, req)
 	if err != nil || len(resp.Results) != len(links) {
 		return nil
 	}

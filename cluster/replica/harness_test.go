@@ -50,7 +50,6 @@ type node struct {
 	machine *fsm.Machine
 	store   *storage.Store
 	mux     *transport.Mux
-	dialer  *transport.Dialer
 	client  *transport.Client
 	engine  *Engine
 	runner  *repair.Runner // nil unless cluster.runs
@@ -209,9 +208,6 @@ func (n *node) listen() {
 	if n.mux, err = transport.Listen("127.0.0.1:0", opt); err != nil {
 		n.c.t.Fatal(err)
 	}
-	if n.dialer, err = transport.NewDialer(opt); err != nil {
-		n.c.t.Fatal(err)
-	}
 	if n.client, err = transport.NewClient(opt); err != nil {
 		n.c.t.Fatal(err)
 	}
@@ -220,7 +216,7 @@ func (n *node) listen() {
 func (n *node) run() {
 	cfg := Config{
 		Self: n.name, Incarnation: func() vtop.Incarnation { return n.self.Incarnation }, Machine: n.machine, Store: n.store,
-		Network: network{transport.Nodes{Client: n.client, Dialer: n.dialer, Target: n.target}, n},
+		Network: network{transport.Nodes{Client: n.client, Target: n.target}, n},
 		Propose: n.propose, CaughtUp: func() bool { return n.machine.Applied() >= n.goal }, CatchUp: n.catchUp,
 		Log:          n.c.log.Named(string(n.name)),
 		DutyInterval: -1, TargetInterval: -1,
@@ -232,8 +228,7 @@ func (n *node) run() {
 	if n.engine, err = New(cfg); err != nil {
 		n.c.t.Fatal(err)
 	}
-	n.mux.SetHandler(transport.Join(nil, n.engine, nil).WithSegments(n.engine.Source))
-	n.mux.HandleStream(transport.Replication, n.engine.Receiver.ServeStream)
+	n.engine.Serve(n.mux)
 	n.wg.Add(1)
 	go n.apply()
 	if n.c.runs {
@@ -320,7 +315,6 @@ func (n *node) end(abrupt bool) {
 	_ = n.engine.Close(ctx)
 	n.mux.Close()
 	n.client.Close()
-	n.dialer.Close()
 	close(n.stop)
 	n.wg.Wait()
 	if err := n.store.Close(); err != nil && !abrupt {

@@ -115,7 +115,7 @@ func (h *holeFiller) yieldLease(ctx context.Context, rg *fsm.Range, ld *leadersh
 }
 
 func (h *holeFiller) reportsHealthy(ctx context.Context, r vtop.Range, rep fsm.Replica) bool {
-	resp, err := h.cfg.Network.LogEnds(ctx, rep.Node, &peerpb.LogEndsRequest{
+	resp, err := transport.LogEnds.Call(ctx, h.cfg.Network, rep.Node, &peerpb.LogEndsRequest{
 		Items: []*peerpb.LogEndsItem{{Range: transport.RangeTo(r), ReplicaId: uint64(rep.ID)}},
 	})
 	if err != nil || len(resp.GetResults()) != 1 {

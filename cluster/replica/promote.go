@@ -243,7 +243,7 @@ func (p *promoter) askPeer(ctx context.Context, node vtop.NodeName, asked []*pro
 		req.Items = append(req.Items, &peerpb.FenceItem{Range: transport.RangeTo(pr.r), ReplicaId: uint64(pr.voterOn(node)),
 			Epoch: int32(pr.lease.Epoch)})
 	}
-	resp, err := p.engine.cfg.Network.Fence(ctx, node, req)
+	resp, err := transport.Fence.Call(ctx, p.engine.cfg.Network, node, req)
 	if err != nil {
 		return nil, err
 	}

@@ -31,7 +31,7 @@ const (
 const sealPoll = 20 * time.Millisecond
 
 // SealTail closes the tail of a range that this node leads. It waits until all records up to there are committed,
-// catalogued and sealed on this node, and returns the list of sealed segments. It implements transport.SegmentHandler.
+// catalogued and sealed on this node, and returns the list of sealed segments. It answers transport.SealTail.
 //
 // The log checks the request's epoch in the critical section in which it closes the tail (I3). A stale epoch fails with
 // vtop.ErrFenced and changes nothing. The lease may end during the later steps. The catalogue entry is proposed with
@@ -78,7 +78,7 @@ func (src *Source) SealTail(ctx context.Context, _ transport.Caller,
 }
 
 // ListSealed returns the same list as SealTail without closing the tail. The list is empty if the range was never
-// sealed. It implements transport.SegmentHandler.
+// sealed. It answers transport.ListSealed.
 func (src *Source) ListSealed(_ context.Context, _ transport.Caller,
 	req *peerpb.ListSealedRequest) (*peerpb.ListSealedResponse, error) {
 	r, err := transport.RangeFrom(req.GetRange())

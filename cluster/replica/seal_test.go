@@ -21,7 +21,7 @@ import (
 func (c *cluster) sealAt(ctx context.Context, asker, leader vtop.NodeName,
 	req *peerpb.SealTailRequest) (*peerpb.SealTailResponse, error) {
 	c.t.Helper()
-	return c.nodes[asker].client.SealTail(ctx, c.targetOf(leader), req)
+	return transport.SealTail.CallAt(ctx, c.nodes[asker].client, c.targetOf(leader), req)
 }
 
 func (c *cluster) targetOf(name vtop.NodeName) transport.Target {

@@ -17,7 +17,7 @@ func TestListSealed_DoesNotSeal(t *testing.T) {
 	c.lead("a", r)
 	a := c.nodes["a"]
 	ask := func() (*transport.Snapshot, error) {
-		resp, err := c.nodes["b"].client.ListSealed(waiting(t), c.targetOf("a"),
+		resp, err := transport.ListSealed.CallAt(waiting(t), c.nodes["b"].client, c.targetOf("a"),
 			&peerpb.ListSealedRequest{Range: transport.RangeTo(r), Epoch: int32(c.rangeOf(r).LastEpoch)})
 		if err != nil {
 			return nil, err
@@ -103,7 +103,7 @@ func TestOpenSegment_ServesOnlyMatchingIntactSegments(t *testing.T) {
 	}
 	// Case: reported damage is verified. b's copy is damaged, and a's is intact.
 	report := func(node vtop.NodeName) peerpb.DamageVerdict {
-		resp, err := c.nodes["c"].client.ReportDamage(waiting(t), c.targetOf(node), &peerpb.ReportDamageRequest{
+		resp, err := transport.ReportDamage.CallAt(waiting(t), c.nodes["c"].client, c.targetOf(node), &peerpb.ReportDamageRequest{
 			Range: transport.RangeTo(r), ReplicaId: uint64(c.nodes[node].store.Get(r).ReplicaID()), Base: int64(seg.Base),
 			Root: seg.Root[:], Reason: "test",
 		})

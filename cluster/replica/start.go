@@ -110,7 +110,7 @@ func (p *promoter) fetchFrom(ctx context.Context, pr *promotion, source vtop.Rep
 		return fmt.Errorf("%w: log of range %s", vtop.ErrClosed, pr.r)
 	}
 	for end := log.End(); end < pr.choice.End; {
-		resp, err := p.engine.cfg.Network.ReadLog(ctx, pr.nodes[source], &peerpb.ReadLogRequest{
+		resp, err := transport.ReadLog.Call(ctx, p.engine.cfg.Network, pr.nodes[source], &peerpb.ReadLogRequest{
 			Range: transport.RangeTo(pr.r), ReplicaId: uint64(source), Epoch: int32(pr.lease.Epoch),
 			From: int64(end), Limit: int64(pr.choice.End), MaxBytes: 4 << 20,
 		})

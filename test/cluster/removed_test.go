@@ -46,7 +46,7 @@ func impersonate(t *testing.T, c *harness.Cluster, n *harness.Node) impostor {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = errors.Join(im.client.Close(), im.dialer.Close()) })
-	who, err := im.client.Identify(t.Context(), transport.Target{Addr: n.Peer}, &peerpb.IdentifyRequest{})
+	who, err := transport.Identify.CallAt(t.Context(), im.client, transport.Target{Addr: n.Peer}, &peerpb.IdentifyRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func (im impostor) propose(t *testing.T, c *harness.Cluster, cmd fsm.Command) er
 		t.Fatal(err)
 	}
 	leader := c.RaftLeader()
-	_, err = im.client.Propose(t.Context(), transport.Target{Name: vtop.NodeName(leader.Name), Addr: leader.Peer},
+	_, err = transport.Propose.CallAt(t.Context(), im.client, transport.Target{Name: vtop.NodeName(leader.Name), Addr: leader.Peer},
 		&peerpb.ProposeRequest{Command: raw})
 	return err
 }

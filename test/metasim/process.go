@@ -83,7 +83,6 @@ func (w *world) startProcess(id string, name vtop.NodeName, addr, dir string) (_
 	}
 	var boot vtop.UUID
 	_, _ = rand.Read(boot[:]) // never fails
-	layer := p.mux.Raft()
 	p.meta, err = meta.Open(context.Background(), meta.Config{
 		Who: who, Boot: boot, Cluster: disk.Cluster, HoldsData: !disk.Cluster.IsZero(), SetCluster: p.store.SetCluster,
 		RaiseIncarnation: func(above vtop.Incarnation) (vtop.Incarnation, error) {
@@ -92,12 +91,12 @@ func (w *world) startProcess(id string, name vtop.NodeName, addr, dir string) (_
 		RaftDir: filepath.Join(dir, "raft"), StateDir: filepath.Join(dir, "meta"),
 		Addresses: fsm.Addresses{Peer: addr, Kafka: addr, Admin: addr}, Join: w.join, BootstrapExpect: len(w.join),
 		HealAfter: healAfter, TrailingLogs: w.plan.trailing, SnapshotThreshold: w.plan.threshold,
-		Machine: p.machine, Peers: p.client, RaftListener: layer, DialRaft: layer.DialTarget, Log: log,
+		Machine: p.machine, Peers: p.client, Raft: p.mux.Raft(), Log: log,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("metadata: %w", err)
 	}
-	p.mux.SetHandler(transport.Join(p.meta.Handler(), nil, nil))
+	p.meta.Serve(p.mux)
 	w.background.Go(func() { w.oracle.watchLeadership(p) })
 	return p, nil
 }

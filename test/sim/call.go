@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/test/simnet"
 	"github.com/vtop-log/vtop/transport"
@@ -85,19 +83,6 @@ func wireError(q *process, err error) error {
 		return nil
 	}
 	return transport.RefusalOf(transport.RefuseFollow(q.host.name, 0, 0, 0, err))
-}
-
-// call is exchange for the messages of the peer plane.
-func call[Q, A proto.Message](ctx context.Context, p *process, to vtop.NodeName, req Q,
-	serve func(context.Context, *process, transport.Caller, Q) (A, error)) (A, error) {
-	from := transport.Caller{Self: p.self(), Addr: p.name()}
-	return exchange(ctx, p, to, func(ctx context.Context, q *process) (A, error) {
-		a, err := serve(ctx, q, from, proto.CloneOf(req))
-		if err == nil {
-			a = proto.CloneOf(a)
-		}
-		return a, err
-	})
 }
 
 // spawn runs fn in a goroutine that the process waits for on shutdown. It returns false if the process has ended.

@@ -184,7 +184,7 @@ func (w *world) seal(ctx context.Context, e event) {
 		return
 	}
 	w.faults.Go(func() {
-		resp, err := peers{p}.SealTail(ctx, rg.Lease.Holder,
+		resp, err := transport.SealTail.Call(ctx, peers{p}, rg.Lease.Holder,
 			&peerpb.SealTailRequest{Range: transport.RangeTo(rg.ID), Epoch: int32(rg.Lease.Epoch)})
 		w.trace.note("seal: %d records up to %d, %v", resp.GetRecordsSealed(), resp.GetSealedEnd(), err)
 	})

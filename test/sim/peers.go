@@ -6,9 +6,10 @@ import (
 	"fmt"
 	"io"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/controller"
-	"github.com/vtop-log/vtop/cluster/repair"
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
@@ -19,7 +20,6 @@ import (
 type peers struct{ p *process }
 
 var _ replica.Network = peers{}
-var _ repair.Peers = peers{}
 
 // Dial implements replica.Network.
 func (w peers) Dial(ctx context.Context, to vtop.NodeName) (*transport.Stream, error) {
@@ -33,84 +33,26 @@ func (p *process) replicas() (*replica.Engine, error) {
 	return nil, fmt.Errorf("%w: node %q has not joined yet", vtop.ErrNotReady, p.host.name)
 }
 
-// on calls one method of the engine of another node.
-func on[Q, A any](method func(*replica.Engine, context.Context, transport.Caller, Q) (A,
-	error)) func(context.Context, *process, transport.Caller, Q) (A, error) {
-	return func(ctx context.Context, q *process, from transport.Caller, req Q) (A, error) {
-		e, err := q.replicas()
-		if err != nil {
-			var none A
-			return none, err
+// Invoke implements transport.Peers. The messages are copied, as on a network.
+func (w peers) Invoke(ctx context.Context, to vtop.NodeName, m *transport.Method, req any) (any, error) {
+	from := transport.Caller{Self: w.p.self(), Addr: w.p.name()}
+	return exchange(ctx, w.p, to, func(ctx context.Context, q *process) (any, error) {
+		if _, err := q.replicas(); err != nil {
+			return nil, err
 		}
-		return method(e, ctx, from, req)
-	}
-}
-
-// onSource calls one method of the repair source of another node.
-func onSource[Q, A any](method func(*replica.Source, context.Context, transport.Caller, Q) (A,
-	error)) func(context.Context, *process, transport.Caller, Q) (A, error) {
-	return on(func(e *replica.Engine, ctx context.Context, from transport.Caller, req Q) (A, error) {
-		return method(e.Source, ctx, from, req)
+		req := proto.Clone(req.(proto.Message))
+		resp, err := q.mux.Answer(ctx, from, m, req)
+		if err != nil {
+			return nil, err
+		}
+		if fence, ok := req.(*peerpb.FenceRequest); ok && !q.dead.Load() {
+			q.host.world.oracle.promised(q, fence, resp.(*peerpb.FenceResponse))
+		}
+		return proto.Clone(resp.(proto.Message)), nil
 	})
 }
 
-// Fence implements replica.Network.
-func (w peers) Fence(ctx context.Context, to vtop.NodeName,
-	req *peerpb.FenceRequest) (*peerpb.FenceResponse, error) {
-	return call(ctx, w.p, to, req,
-		func(ctx context.Context, q *process, from transport.Caller, req *peerpb.FenceRequest) (*peerpb.FenceResponse,
-			error) {
-			resp, err := on((*replica.Engine).Fence)(ctx, q, from, req)
-			if err == nil && !q.dead.Load() {
-				q.host.world.oracle.promised(q, req, resp)
-			}
-			return resp, err
-		})
-}
-
-// ReadLog implements replica.Network.
-func (w peers) ReadLog(ctx context.Context, to vtop.NodeName,
-	req *peerpb.ReadLogRequest) (*peerpb.ReadLogResponse, error) {
-	return call(ctx, w.p, to, req, on((*replica.Engine).ReadLog))
-}
-
-// PrepareCompaction implements replica.Network.
-func (w peers) PrepareCompaction(ctx context.Context, to vtop.NodeName,
-	req *peerpb.PrepareCompactionRequest) (*peerpb.PrepareCompactionResponse, error) {
-	return call(ctx, w.p, to, req, on((*replica.Engine).PrepareCompaction))
-}
-
-// LogEnds implements replica.Network.
-func (w peers) LogEnds(ctx context.Context, to vtop.NodeName,
-	req *peerpb.LogEndsRequest) (*peerpb.LogEndsResponse, error) {
-	return call(ctx, w.p, to, req, on((*replica.Engine).LogEnds))
-}
-
-// Watermarks implements replica.Network.
-func (w peers) Watermarks(ctx context.Context, to vtop.NodeName,
-	req *peerpb.WatermarksRequest) (*peerpb.WatermarksResponse, error) {
-	return call(ctx, w.p, to, req, on((*replica.Engine).Watermarks))
-}
-
-// SealTail implements repair.Peers.
-func (w peers) SealTail(ctx context.Context, to vtop.NodeName,
-	req *peerpb.SealTailRequest) (*peerpb.SealTailResponse, error) {
-	return call(ctx, w.p, to, req, onSource((*replica.Source).SealTail))
-}
-
-// ListSealed implements repair.Peers.
-func (w peers) ListSealed(ctx context.Context, to vtop.NodeName,
-	req *peerpb.ListSealedRequest) (*peerpb.ListSealedResponse, error) {
-	return call(ctx, w.p, to, req, onSource((*replica.Source).ListSealed))
-}
-
-// ReportDamage implements repair.Peers.
-func (w peers) ReportDamage(ctx context.Context, to vtop.NodeName,
-	req *peerpb.ReportDamageRequest) (*peerpb.ReportDamageResponse, error) {
-	return call(ctx, w.p, to, req, onSource((*replica.Source).ReportDamage))
-}
-
-// FetchRange implements repair.Peers. It sometimes corrupts a byte, to expose missing verification.
+// FetchRange implements transport.Peers. It sometimes corrupts a byte, to expose missing verification.
 func (w peers) FetchRange(ctx context.Context, to vtop.NodeName, seg transport.SegmentRef, off int64,
 	buf []byte) (transport.Fetched, error) {
 	none := transport.Fetched{Pressure: transport.PressureUnknown}
@@ -126,7 +68,7 @@ func (w peers) FetchRange(ctx context.Context, to vtop.NodeName, seg transport.S
 	return transport.Fetched{Bytes: copy(buf, got), Size: seg.Size, Pressure: 0}, nil
 }
 
-// FetchManifest implements repair.Peers.
+// FetchManifest implements transport.Peers.
 func (w peers) FetchManifest(ctx context.Context, to vtop.NodeName, seg transport.SegmentRef,
 	limit int) ([]byte, error) {
 	return exchange(ctx, w.p, to, func(ctx context.Context, q *process) ([]byte, error) {
@@ -164,7 +106,7 @@ func (p *process) logEnds(ctx context.Context, node vtop.NodeName, asks []contro
 	for _, a := range asks {
 		req.Items = append(req.Items, &peerpb.LogEndsItem{Range: transport.RangeTo(a.Range), ReplicaId: uint64(a.Replica)})
 	}
-	resp, err := peers{p}.LogEnds(ctx, node, req)
+	resp, err := transport.LogEnds.Call(ctx, peers{p}, node, req)
 	if err != nil {
 		return nil, err
 	}

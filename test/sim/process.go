@@ -214,9 +214,9 @@ func (p *process) join(ctx context.Context) {
 		p.host.world.oracle.fail("runner of %s: %v", p.name(), err)
 		return
 	}
+	engine.Serve(p.mux)
 	p.engine.Store(engine)
 	p.runner.Store(runner)
-	p.mux.HandleStream(transport.Replication, engine.Receiver.ServeStream)
 	p.sender.Store(liveness.StartSender(liveness.SenderConfig{
 		Interval: beatInterval, AckTimeout: 2 * nodeTimeout, Voters: p.others, Beat: p.beat, Extend: p.extend,
 		Gone: func(vtop.NodeName) {}, Leads: quorum{p}.IsLeader,

@@ -5,19 +5,11 @@ import (
 	"io"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
 // SegmentHandler answers requests for sealed segments, with which other nodes repair their replicas. The transfer
 // allowlist (Options.AllowTransfer) was checked before any of the request was read.
 type SegmentHandler interface {
-	// SealTail returns after everything below the returned end is committed, in the catalogue and durable on this node.
-	// Errors: vtop.ErrFenced, if nothing was changed; *NotCommittedError, if the tail was sealed, but nothing above the
-	// high watermark was added to the catalogue; ErrNeverWritten.
-	SealTail(ctx context.Context, from Caller, req *peerpb.SealTailRequest) (*peerpb.SealTailResponse, error)
-	// ListSealed lists the sealed segments of a range that this node leads. Errors: vtop.ErrFenced.
-	ListSealed(ctx context.Context, from Caller, req *peerpb.ListSealedRequest) (*peerpb.ListSealedResponse, error)
-	ReportDamage(ctx context.Context, from Caller, req *peerpb.ReportDamageRequest) (*peerpb.ReportDamageResponse, error)
 	// OpenSegment opens the data of a sealed segment whose root hash is seg.Root. Errors: ErrNoSegment, ErrWrongRoot,
 	// vtop.ErrDamaged, and vtop.ErrFenced if the replica or epoch is not the present one.
 	OpenSegment(ctx context.Context, from Caller, seg SegmentRef) (*SegmentBytes, error)
@@ -63,29 +55,3 @@ const (
 	// MaxSegmentSize is the largest size of a segment that is accepted, in bytes.
 	MaxSegmentSize = 1 << 40
 )
-
-// SealTail refuses.
-func (r Refuser) SealTail(context.Context, Caller, *peerpb.SealTailRequest) (*peerpb.SealTailResponse, error) {
-	return nil, r.refuse("SealTail")
-}
-
-// ListSealed refuses.
-func (r Refuser) ListSealed(context.Context, Caller, *peerpb.ListSealedRequest) (*peerpb.ListSealedResponse, error) {
-	return nil, r.refuse("ListSealed")
-}
-
-// ReportDamage refuses.
-func (r Refuser) ReportDamage(context.Context, Caller,
-	*peerpb.ReportDamageRequest) (*peerpb.ReportDamageResponse, error) {
-	return nil, r.refuse("ReportDamage")
-}
-
-// OpenSegment refuses.
-func (r Refuser) OpenSegment(context.Context, Caller, SegmentRef) (*SegmentBytes, error) {
-	return nil, r.refuse("OpenSegment")
-}
-
-// OpenManifest refuses.
-func (r Refuser) OpenManifest(context.Context, Caller, SegmentRef) (*SegmentBytes, error) {
-	return nil, r.refuse("OpenManifest")
-}

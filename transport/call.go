@@ -1,0 +1,85 @@
+package transport
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/vtop-log/vtop"
+)
+
+// Call is one call between nodes, with the types of its messages. The table of calls is in calls.go.
+type Call[Req, Resp any] struct{ *Method }
+
+// Method is the part of a Call that does not depend on the types of its messages.
+type Method struct {
+	// path is the path of the URL. name names the call in errors.
+	path, name string
+	access     Access
+	// maxRequest is the largest request in bytes; default MaxControl.
+	maxRequest int
+	// bulk calls may be slow or large, so they have their own connections.
+	bulk bool
+
+	newSender  func(*exchange) sender
+	newHandler func(*Mux) http.Handler
+}
+
+// sender and answerer are the two ends of a call. req and resp point to its messages.
+type (
+	sender   func(ctx context.Context, req any) (resp any, err error)
+	answerer func(ctx context.Context, from Caller, req any) (resp any, err error)
+)
+
+// methods lists all calls.
+var methods []*Method
+
+// newCall adds a call to methods. check, if set, lets the caller refuse a response of the node from that does not fit
+// the request or contradicts itself.
+func newCall[Req, Resp any](m Method, check func(from vtop.NodeName, req *Req, resp *Resp) error) Call[Req, Resp] {
+	m.newSender = func(e *exchange) sender { return newSender(e, &m, check) }
+	m.newHandler = func(mux *Mux) http.Handler { return newHandler[Req, Resp](mux, &m) }
+	methods = append(methods, &m)
+	return Call[Req, Resp]{&m}
+}
+
+// Handle registers the function that answers the call, concurrently. Its context ends with the caller's deadline, with
+// its connection, or when the Mux is closed. The caller was already checked: its cluster, generation and target match,
+// and with TLS its certificate proves its name. answer itself must check whether the caller's incarnation and storage
+// id are current. Errors are encoded with the table in errors.go and keep their text.
+func (c Call[Req, Resp]) Handle(m *Mux, answer func(context.Context, Caller, *Req) (*Resp, error)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.answers[c.Method] = func(ctx context.Context, from Caller, req any) (any, error) {
+		return answer(ctx, from, req.(*Req))
+	}
+}
+
+// Call makes the call to the node with the given name.
+func (c Call[Req, Resp]) Call(ctx context.Context, via Peers, to vtop.NodeName, req *Req) (*Resp, error) {
+	return typed[Resp](via.Invoke(ctx, to, c.Method, req))
+}
+
+// CallAt makes the call to the node at the given address.
+func (c Call[Req, Resp]) CallAt(ctx context.Context, via Invoker, to Target, req *Req) (*Resp, error) {
+	return typed[Resp](via.InvokeAt(ctx, to, c.Method, req))
+}
+
+func typed[Resp any](resp any, err error) (*Resp, error) {
+	if err != nil {
+		return nil, err
+	}
+	return resp.(*Resp), nil
+}
+
+// Invoker carries the calls of Call.CallAt. Client implements it; tests replace it to inject faults.
+type Invoker interface {
+	InvokeAt(ctx context.Context, to Target, m *Method, req any) (resp any, err error)
+}
+
+// Peers carries the calls of Call.Call, and reads sealed segments. Nodes implements it; the simulation replaces it. The
+// methods are called concurrently, and return when ctx ends. Their errors are those of Client.
+type Peers interface {
+	Invoke(ctx context.Context, to vtop.NodeName, m *Method, req any) (resp any, err error)
+	FetchRange(ctx context.Context, to vtop.NodeName, seg SegmentRef, off int64, buf []byte) (Fetched, error)
+	FetchManifest(ctx context.Context, to vtop.NodeName, seg SegmentRef, limit int) ([]byte, error)
+}
