@@ -9,7 +9,6 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"math/big"
 	"net"
 	"net/url"
 	"time"
@@ -40,12 +39,7 @@ func NewAuthority(commonName string, valid time.Duration, now time.Time) (*Autho
 	if err != nil {
 		return nil, fmt.Errorf("create key: %w", err)
 	}
-	serial, err := newSerial()
-	if err != nil {
-		return nil, err
-	}
 	tmpl := &x509.Certificate{
-		SerialNumber:          serial,
 		Subject:               pkix.Name{CommonName: commonName},
 		NotBefore:             now.Add(-backdate),
 		NotAfter:              now.Add(valid),
@@ -114,18 +108,13 @@ func (a *Authority) Issue(req Request, now time.Time) (cert, key []byte, err err
 	if err != nil {
 		return nil, nil, fmt.Errorf("create key: %w", err)
 	}
-	serial, err := newSerial()
-	if err != nil {
-		return nil, nil, err
-	}
 	tmpl := &x509.Certificate{
-		SerialNumber: serial,
-		Subject:      pkix.Name{CommonName: string(req.Name), Organization: []string{"vtop " + string(req.Role)}},
-		NotBefore:    now.Add(-backdate),
-		NotAfter:     now.Add(req.Valid),
-		KeyUsage:     x509.KeyUsageDigitalSignature,
-		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
-		URIs:         []*url.URL{req.uri()},
+		Subject:     pkix.Name{CommonName: string(req.Name), Organization: []string{"vtop " + string(req.Role)}},
+		NotBefore:   now.Add(-backdate),
+		NotAfter:    now.Add(req.Valid),
+		KeyUsage:    x509.KeyUsageDigitalSignature,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		URIs:        []*url.URL{req.uri()},
 	}
 	if tmpl.NotAfter.After(a.cert.NotAfter) {
 		tmpl.NotAfter = a.cert.NotAfter
@@ -148,14 +137,6 @@ func (a *Authority) Issue(req Request, now time.Time) (cert, key []byte, err err
 		return nil, nil, err
 	}
 	return certPEM(der), key, nil
-}
-
-func newSerial() (*big.Int, error) {
-	n, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 120))
-	if err != nil {
-		return nil, fmt.Errorf("create serial number: %w", err)
-	}
-	return n, nil
 }
 
 func certPEM(der []byte) []byte {

@@ -100,12 +100,12 @@ func Named(err error) error {
 // Each handshake uses the newest files. Sessions are not resumed, because that would skip the check.
 func (i *Identity) ServerConfig(accept []Role, alpn ...string) *tls.Config {
 	build := func() *tls.Config {
-		l := i.current()
+		l := i.Current()
 		return &tls.Config{
 			MinVersion:             tls.VersionTLS13,
-			Certificates:           []tls.Certificate{l.cert},
+			Certificates:           []tls.Certificate{l.Own},
 			ClientAuth:             tls.RequireAndVerifyClientCert,
-			ClientCAs:              l.roots,
+			ClientCAs:              l.Authorities,
 			NextProtos:             alpn,
 			SessionTicketsDisabled: true,
 			// Small first records help browsers on slow links. Between nodes they only cost system calls.
@@ -130,16 +130,16 @@ func (i *Identity) ServerConfig(accept []Role, alpn ...string) *tls.Config {
 // ClientConfig returns the configuration for one connection to the node want, or to any node of the cluster if want is
 // empty. It verifies the authority and the node's name, not the host name.
 func (i *Identity) ClientConfig(want vtop.NodeName, alpn ...string) *tls.Config {
-	l := i.current()
+	l := i.Current()
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
-		Certificates:       []tls.Certificate{l.cert},
+		Certificates:       []tls.Certificate{l.Own},
 		NextProtos:         alpn,
 		ServerName:         "vtop",
 		InsecureSkipVerify: true, // VerifyConnection checks the node's name instead of the host name
 
 		DynamicRecordSizingDisabled: true,
-		VerifyConnection:            func(cs tls.ConnectionState) error { return verifyServer(cs, l.roots, want) },
+		VerifyConnection:            func(cs tls.ConnectionState) error { return verifyServer(cs, l.Authorities, want) },
 	}
 }
 
@@ -148,20 +148,23 @@ func verifyServer(cs tls.ConnectionState, roots *x509.CertPool, want vtop.NodeNa
 	if err != nil {
 		return err
 	}
-	inter := x509.NewCertPool()
-	for _, c := range cs.PeerCertificates[1:] {
-		inter.AddCert(c)
-	}
-	_, err = cs.PeerCertificates[0].Verify(x509.VerifyOptions{
-		Roots: roots, Intermediates: inter, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
-	})
-	if err != nil {
+	if err := verifyChain(cs.PeerCertificates, roots, x509.ExtKeyUsageServerAuth); err != nil {
 		return fmt.Errorf("certificate of %s: %w", s, err)
 	}
 	if s.Role != Node || want != "" && s.Name != want {
 		return fmt.Errorf("%w: the peer is %s, expected %s", ErrWrongName, s, Subject{Node, want})
 	}
 	return nil
+}
+
+// verifyChain verifies the first certificate of chain. The others are its intermediates.
+func verifyChain(chain []*x509.Certificate, roots *x509.CertPool, usage x509.ExtKeyUsage) error {
+	inter := x509.NewCertPool()
+	for _, c := range chain[1:] {
+		inter.AddCert(c)
+	}
+	_, err := chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: inter, KeyUsages: []x509.ExtKeyUsage{usage}})
+	return err
 }
 
 // CheckPlaintext checks whether a port ("peer", "admin") may listen at addr without TLS. Loopback addresses are
