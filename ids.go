@@ -1,6 +1,7 @@
 package vtop
 
 import (
+	"crypto/rand"
 	"encoding/hex"
 	"fmt"
 	"strconv"
@@ -41,6 +42,13 @@ type (
 	StorageID = UUID
 	TopicID   = UUID
 )
+
+// NewUUID returns a random UUID of version 4 (RFC 9562).
+func NewUUID() (u UUID) {
+	_, _ = rand.Read(u[:]) // it never fails
+	u[6], u[8] = u[6]&0x0f|0x40, u[8]&0x3f|0x80
+	return u
+}
 
 // IsZero reports whether u is not set.
 func (u UUID) IsZero() bool { return u == UUID{} }

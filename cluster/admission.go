@@ -19,7 +19,10 @@ func (n *Node) admit(from transport.Caller, access transport.Access) error {
 	// This node does not know a Raft leader that registered while it was down, and can only learn about it from that
 	// leader. So a node without a leader accepts Raft traffic from every server that was not removed. Raft's own
 	// checks of terms and logs keep this safe.
-	if leader, ok := n.raftLeader(); ok && leader != from.Name {
+	if !n.opened.Load() {
+		return nil
+	}
+	if leader, ok := n.meta.LeaderName(); ok && leader != from.Name {
 		return err
 	}
 	return nil
@@ -27,20 +30,8 @@ func (n *Node) admit(from transport.Caller, access transport.Access) error {
 
 // heard is called when a member of a cluster connects to this node before it has joined one.
 func (n *Node) heard(from transport.Caller) {
-	select {
-	case <-n.opened:
+	if n.opened.Load() {
 		n.meta.Heard(from)
-	default:
-	}
-}
-
-// raftLeader returns the Raft leader that this node follows. It is safe to call during startup.
-func (n *Node) raftLeader() (vtop.NodeName, bool) {
-	select {
-	case <-n.opened:
-		return n.meta.LeaderName()
-	default:
-		return "", false
 	}
 }
 
@@ -64,7 +55,6 @@ func member(st *fsm.State, from transport.Self) error {
 
 // recheckPeers closes the connections of nodes that were removed or replaced.
 func (n *Node) recheckPeers() {
-	defer n.wg.Done()
 	for {
 		select {
 		case <-n.nodesChanged:

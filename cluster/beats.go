@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -51,12 +52,9 @@ func (n *Node) startSender() *liveness.Sender {
 
 func (n *Node) otherVoters() []transport.Target {
 	var out []transport.Target
-	for _, s := range n.meta.RaftServers() {
-		if s.Name == n.cfg.Name || !s.Voter || s.Name == "" {
-			continue
-		}
-		if addr, ok := n.peerAddress(s.Name); ok {
-			out = append(out, transport.Target{Name: s.Name, Addr: addr})
+	for _, name := range n.voterNames() {
+		if to, err := n.target(name); err == nil && name != n.cfg.Name {
+			out = append(out, to)
 		}
 	}
 	return out
@@ -135,14 +133,7 @@ func believedAlive(v liveness.Verdict, self bool, votes func() bool) bool {
 	return v.Alive || !self && !votes()
 }
 
-func (n *Node) votes() bool {
-	for _, s := range n.meta.RaftServers() {
-		if s.Name == n.cfg.Name {
-			return s.Voter
-		}
-	}
-	return false
-}
+func (n *Node) votes() bool { return slices.Contains(n.voterNames(), n.cfg.Name) }
 
 func (n *Node) logEnds(ctx context.Context, node vtop.NodeName, asks []controller.Ask) ([]controller.LogEnd, error) {
 	req := &peerpb.LogEndsRequest{}

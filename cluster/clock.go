@@ -6,6 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/wallclock"
+	"github.com/vtop-log/vtop/wait"
 )
 
 // clockInterval is how often the wall clock is checked, even if nothing is about to expire.
@@ -36,15 +37,7 @@ func (n *Node) ClockDoubt() *wallclock.DiffersError {
 
 // watchClock logs when the wall clock starts to differ from the Raft voters' clocks, and when it agrees again.
 func (n *Node) watchClock() {
-	defer n.wg.Done()
-	ticker := time.NewTicker(clockInterval)
-	defer ticker.Stop()
-	for doubted := false; ; {
-		select {
-		case <-ticker.C:
-		case <-n.ctx.Done():
-			return
-		}
+	for doubted := false; wait.Sleep(n.ctx, clockInterval) == nil; {
 		_, err := n.clock.Expiry()
 		switch doubt := n.ClockDoubt(); {
 		case doubt != nil && !doubted:

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -91,25 +92,14 @@ const (
 )
 
 func (c *Config) withDefaults() {
-	def := func(d *time.Duration, v time.Duration) {
-		if *d == 0 {
-			*d = v
-		}
-	}
-	def(&c.LeaseTime, 10*time.Second)
-	def(&c.NodeTimeout, 3*time.Second)
-	def(&c.RaftHeartbeat, time.Second)
-	def(&c.HealAfter, 10*time.Minute)
-	def(&c.DiskStallLimit, 10*time.Second)
-	if c.DefaultReplicas == 0 {
-		c.DefaultReplicas = 3
-	}
-	if c.DefaultRanges == 0 {
-		c.DefaultRanges = 1
-	}
-	if c.Groups == (group.Limits{}) {
-		c.Groups = group.DefaultLimits()
-	}
+	c.LeaseTime = cmp.Or(c.LeaseTime, 10*time.Second)
+	c.NodeTimeout = cmp.Or(c.NodeTimeout, 3*time.Second)
+	c.RaftHeartbeat = cmp.Or(c.RaftHeartbeat, time.Second)
+	c.HealAfter = cmp.Or(c.HealAfter, 10*time.Minute)
+	c.DiskStallLimit = cmp.Or(c.DiskStallLimit, 10*time.Second)
+	c.DefaultReplicas = cmp.Or(c.DefaultReplicas, 3)
+	c.DefaultRanges = cmp.Or(c.DefaultRanges, 1)
+	c.Groups = cmp.Or(c.Groups, group.DefaultLimits())
 	if c.FS == nil {
 		c.FS = vfs.OS()
 	}

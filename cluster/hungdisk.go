@@ -24,7 +24,6 @@ func (n *Node) stepAside() {
 
 // watchDisk steps aside and disconnects from Raft while the disk hangs.
 func (n *Node) watchDisk() {
-	defer n.wg.Done()
 	for wait.Sleep(n.ctx, beatInterval) == nil {
 		stalled := n.disk.Stalled()
 		if stalled > diskStallSuspect {

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -52,8 +51,8 @@ type Node struct {
 	runner atomic.Pointer[repair.Runner]
 	groups atomic.Pointer[group.Coordinator]
 
-	// opened is closed when meta and engine are set; the peer port accepts connections before that.
-	opened       chan struct{}
+	// opened is set after meta and engine; the peer port accepts connections before that.
+	opened       atomic.Bool
 	nodesChanged wait.Signal
 	// removal is set once a peer reports that this node was removed from the cluster.
 	removal atomic.Pointer[error]
@@ -64,7 +63,6 @@ type Node struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
-	fatal  chan error
 }
 
 // monotonic is the clock for lease deadlines and failure detection. It includes time spent suspended, so that a
@@ -84,8 +82,7 @@ func Start(cfg Config) (_ *Node, err error) {
 	if err := cfg.Groups.CheckLease(cfg.LeaseTime); err != nil {
 		return nil, err
 	}
-	n := &Node{cfg: cfg, log: cfg.Log, fatal: make(chan error, 1), opened: make(chan struct{}),
-		nodesChanged: wait.NewSignal()}
+	n := &Node{cfg: cfg, log: cfg.Log, nodesChanged: wait.NewSignal()}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	defer func() {
 		if err != nil {
@@ -110,13 +107,11 @@ func Start(cfg Config) (_ *Node, err error) {
 	})
 	n.clock = wallclock.New(wallclock.Config{Self: cfg.Name, Voters: n.voterNames, Wall: time.Now, Monotonic: monotonic})
 	n.startLiveness()
-	n.wg.Add(6)
-	go n.recheckPeers()
-	go n.join()
-	go n.scrub()
-	go n.watchDisk()
-	go n.watchMeta()
-	go n.watchClock()
+	n.wg.Go(n.recheckPeers)
+	n.wg.Go(n.join)
+	n.wg.Go(n.scrub)
+	n.wg.Go(n.watchDisk)
+	n.wg.Go(n.watchClock)
 	return n, nil
 }
 
@@ -149,12 +144,8 @@ func (n *Node) openPeerPlane() (err error) {
 
 func (n *Node) openMeta() (err error) {
 	id := n.store.Identity()
-	var boot vtop.UUID
-	if _, err := rand.Read(boot[:]); err != nil {
-		return err
-	}
 	n.meta, err = meta.Open(n.ctx, meta.Config{
-		Who: n.who, Boot: boot, Cluster: id.Cluster, HoldsData: len(n.store.List()) > 0 || !id.Cluster.IsZero(),
+		Who: n.who, Boot: vtop.NewUUID(), Cluster: id.Cluster, HoldsData: len(n.store.List()) > 0 || !id.Cluster.IsZero(),
 		SetCluster: n.store.SetCluster,
 		RaiseIncarnation: func(above vtop.Incarnation) (vtop.Incarnation, error) {
 			return above + 1, n.store.SetIncarnation(above + 1)
@@ -181,7 +172,7 @@ func (n *Node) openMeta() (err error) {
 	if err != nil {
 		return err
 	}
-	close(n.opened)
+	n.opened.Store(true)
 	n.machine.Observe(n.observeNodes)
 	n.meta.Serve(n.mux)
 	n.engine.Serve(n.mux)
@@ -206,16 +197,12 @@ func (n *Node) Copies() []meta.Copy { return n.meta.Copies() }
 
 // join waits until the node is registered in a cluster, and then starts the parts that need its incarnation.
 func (n *Node) join() {
-	defer n.wg.Done()
-	if err := n.meta.WaitJoined(n.ctx); err != nil {
-		if n.ctx.Err() == nil {
-			n.fail(err)
-		}
-		return
+	if n.meta.WaitJoined(n.ctx) != nil {
+		return // the node is closing, or Fatal has the reason
 	}
 	self := n.who.Self()
 	if err := errors.Join(n.startGroups(self.Name, self.Incarnation), n.startRepairs()); err != nil {
-		n.fail(err)
+		n.meta.Fail(err)
 		return
 	}
 	n.joined.Store(true)
@@ -223,26 +210,8 @@ func (n *Node) join() {
 	n.log.Info("joined", "cluster", self.Cluster, "node", self.Name, "incarnation", self.Incarnation)
 }
 
-// watchMeta forwards fatal metadata errors, such as a different cluster, an outdated copy of a disk, or a transfer
-// that never finished.
-func (n *Node) watchMeta() {
-	defer n.wg.Done()
-	select {
-	case err := <-n.meta.Fatal():
-		n.fail(err)
-	case <-n.ctx.Done():
-	}
-}
-
-func (n *Node) fail(err error) {
-	select {
-	case n.fatal <- err:
-	default:
-	}
-}
-
 // Fatal delivers an unrecoverable error. The process should log it and exit.
-func (n *Node) Fatal() <-chan error { return n.fatal }
+func (n *Node) Fatal() <-chan error { return n.meta.Fatal() }
 
 // Admission returns two channels. refused is closed if this node's name belongs to another data directory, and
 // admitted when the node is registered. A node that was refused may be admitted later.
@@ -296,15 +265,11 @@ func (n *Node) TransferAll(ctx context.Context) {
 	n.control.Wake()
 	ctx, cancel := context.WithTimeout(ctx, 4*time.Second)
 	defer cancel()
-	ticker := time.NewTicker(10 * time.Millisecond)
-	defer ticker.Stop()
 	for n.leasesToTransfer()+n.slotsToTransfer() > 0 {
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, 10*time.Millisecond) != nil {
 			n.log.Warn("stopping before all leases were transferred", "leases", n.leasesToTransfer(), "coordinators",
 				n.slotsToTransfer())
 			return
-		case <-ticker.C:
 		}
 	}
 }

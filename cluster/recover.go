@@ -8,6 +8,7 @@ import (
 	"net"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -142,18 +143,13 @@ func (r *Recovery) Running(ctx context.Context, tls *tlsid.Identity, log hclog.L
 	}
 	defer client.Close()
 	found := make([]string, len(r.Metadata.Voters))
-	done := make(chan struct{})
+	var wg sync.WaitGroup
 	for i, v := range r.Metadata.Voters {
-		go func() {
-			defer func() { done <- struct{}{} }()
-			if v.ServerID != self.ServerID {
-				found[i] = r.running(ctx, client, v)
-			}
-		}()
+		if v.ServerID != self.ServerID {
+			wg.Go(func() { found[i] = r.running(ctx, client, v) })
+		}
 	}
-	for range found {
-		<-done
-	}
+	wg.Wait()
 	return slices.DeleteFunc(found, func(s string) bool { return s == "" }), nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -26,9 +27,7 @@ const targetChunk = 1000
 // far.
 func (n *Node) SetTargets(ctx context.Context, targets []fsm.RangeTarget) ([]fsm.Item, error) {
 	var out []fsm.Item
-	for len(targets) > 0 {
-		chunk := targets[:min(len(targets), targetChunk)]
-		targets = targets[len(chunk):]
+	for chunk := range slices.Chunk(targets, targetChunk) {
 		res, err := n.Propose(ctx, &fsm.SetTargets{Items: chunk, At: time.Now().UnixMilli()})
 		if err != nil {
 			return out, err

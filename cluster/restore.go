@@ -48,17 +48,14 @@ func follows(e *replica.Engine, r vtop.Range) repair.Following {
 
 // onDamage forwards damage reports to the engine. The engine discovers earlier damage itself when it starts.
 func (n *Node) onDamage(d storage.Damage) {
-	select {
-	case <-n.opened:
+	if n.opened.Load() {
 		n.engine.Damaged(d)
-	default:
 	}
 }
 
 // scrub periodically verifies this node's sealed segments at a limited rate (L3). A corrupt segment becomes a hole
 // and is fetched again.
 func (n *Node) scrub() {
-	defer n.wg.Done()
 	if n.cfg.ScrubRate <= 0 || n.meta.WaitCaughtUp(n.ctx) != nil {
 		return
 	}

@@ -1,8 +1,8 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"sync"
@@ -22,10 +22,7 @@ import (
 // Errors: *placement.TooFewNodesError or *fsm.Refusal. After any other error, the outcome is unknown.
 func (n *Node) CreateTopic(ctx context.Context, name string, ranges int32, replicas int16,
 	config map[string]string) (vtop.TopicID, error) {
-	if ranges == 0 {
-		ranges = n.cfg.DefaultRanges
-	}
-	placed, err := n.assign(ctx, int(ranges), int(replicas))
+	placed, err := n.assign(ctx, int(cmp.Or(ranges, n.cfg.DefaultRanges)), int(replicas))
 	if err != nil {
 		return vtop.TopicID{}, err
 	}
@@ -35,20 +32,10 @@ func (n *Node) CreateTopic(ctx context.Context, name string, ranges int32, repli
 // CreatePlacedTopic is like CreateTopic, but placed lists the nodes of each range, the preferred leader first.
 func (n *Node) CreatePlacedTopic(ctx context.Context, name string, placed [][]vtop.NodeName, replicas int16,
 	config map[string]string) (vtop.TopicID, error) {
-	id, err := newUUID()
-	if err != nil {
-		return vtop.TopicID{}, err
-	}
-	factor := int32(replicas)
-	if factor == 0 {
-		factor = int32(min(n.cfg.DefaultReplicas, fsm.MaxReplicas))
-	}
-	out, err := n.meta.Propose(ctx,
+	id := vtop.NewUUID()
+	factor := int32(cmp.Or(replicas, min(n.cfg.DefaultReplicas, fsm.MaxReplicas)))
+	return id, n.propose(ctx,
 		&fsm.CreateTopic{ID: id, Name: name, Config: config, Ranges: placed, Factor: factor, At: time.Now().UnixMilli()})
-	if err != nil {
-		return vtop.TopicID{}, err
-	}
-	return id, out.Err()
 }
 
 // ReplicasFor returns how many replicas a new topic starts with, given the requested number. 0 requests the default.
@@ -178,12 +165,6 @@ func (n *Node) sites(state *fsm.State, absent bool) []placement.Site {
 	return out
 }
 
-func newUUID() (id vtop.UUID, err error) {
-	_, err = rand.Read(id[:])
-	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80 // RFC 9562, version 4
-	return id, err
-}
-
 // producerBlock is how many producer ids a node allocates at a time.
 const producerBlock = 1000
 
@@ -201,11 +182,8 @@ func (n *Node) ProducerID(ctx context.Context) (int64, error) {
 	defer p.mu.Unlock()
 	if p.next == p.end {
 		self := n.who.Self()
-		out, err := n.meta.Propose(ctx,
+		out, err := n.Propose(ctx,
 			&fsm.AllocateProducerIDs{Node: self.Name, Incarnation: self.Incarnation, Count: producerBlock})
-		if err == nil {
-			err = out.Err()
-		}
 		if err != nil {
 			return 0, err
 		}

@@ -34,7 +34,6 @@ type TLSFiles = tlsid.Files
 // renewing a certificate needs no restart. Open connections are not affected. It is safe for concurrent use.
 type TLS struct {
 	*tlsid.Reloader[*tls.Config]
-	auth ClientAuth
 	// listener is the configuration for listeners. It selects the newest certificate for each handshake.
 	listener *tls.Config
 }
@@ -74,7 +73,7 @@ func LoadTLS(files TLSFiles, auth ClientAuth) (*TLS, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &TLS{Reloader: reloader, auth: auth, listener: &tls.Config{
+	return &TLS{Reloader: reloader, listener: &tls.Config{
 		MinVersion:         tls.VersionTLS12,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return reloader.Current(), nil },
 	}}, nil

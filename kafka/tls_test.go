@@ -255,7 +255,7 @@ func TestLoadTLS_Refusals(t *testing.T) {
 		{"expired", TLSFiles{Cert: at("c", expired), Key: at("k2", expiredKey)}, ClientAuthNone, "renew it"},
 		{"no authority in the file", TLSFiles{Cert: good.Cert, Key: good.Key, CA: at("ca", []byte("x"))}, ClientAuthRequest,
 			"contains no CA certificate"},
-		{"too large", TLSFiles{Cert: at("big", make([]byte, maxTLSFile+1)), Key: good.Key}, ClientAuthNone, "at most"},
+		{"too large", TLSFiles{Cert: at("big", make([]byte, 1<<20+1)), Key: good.Key}, ClientAuthNone, "at most"},
 	}
 	for _, tc := range cases {
 		t.Run(tc.name, func(t *testing.T) {

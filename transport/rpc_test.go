@@ -104,7 +104,8 @@ func TestCall_ErrorsKeepIdentityAndText(t *testing.T) {
 		}
 		// Case: a FencedError matches vtop.ErrFenced.
 		b.handle(&echo{err: &vtop.FencedError{Claimed: 3, Reason: "lease moved"}})
-		if _, err = Propose.CallAt(limit(t), a.client, b.target(), &peerpb.ProposeRequest{}); !errors.Is(err, vtop.ErrFenced) {
+		if _, err = Propose.CallAt(limit(t), a.client, b.target(),
+			&peerpb.ProposeRequest{}); !errors.Is(err, vtop.ErrFenced) {
 			t.Errorf("fenced came back as %v", err)
 		}
 	})
@@ -149,7 +150,8 @@ func TestCall_BeforeThereIsACluster(t *testing.T) {
 		if resp.GetNode().GetVersion() != "answer to a" {
 			t.Fatalf("answer %v", resp)
 		}
-		if _, err = Propose.CallAt(limit(t), a.client, b.target(), &peerpb.ProposeRequest{}); !errors.Is(err, vtop.ErrNotReady) {
+		if _, err = Propose.CallAt(limit(t), a.client, b.target(),
+			&peerpb.ProposeRequest{}); !errors.Is(err, vtop.ErrNotReady) {
 			t.Fatalf("propose without a cluster: %v", err)
 		}
 		if _, err = a.dialer.DialStream(limit(t), b.target(), Heartbeat); !errors.Is(err, vtop.ErrNotReady) {
@@ -163,7 +165,8 @@ func TestCall_IdentifyDescribesTheNodeThatAnswers(t *testing.T) {
 	onBoth(t, func(t *testing.T, w *world) {
 		a, b := w.node("a", clusterA), w.node("b", clusterA)
 		b.handle(&echo{describes: "c"})
-		if _, err := Identify.CallAt(limit(t), a.client, Target{Addr: b.target().Addr}, &peerpb.IdentifyRequest{}); !errors.Is(err,
+		if _, err := Identify.CallAt(limit(t), a.client, Target{Addr: b.target().Addr},
+			&peerpb.IdentifyRequest{}); !errors.Is(err,
 			ErrWrongNode) {
 			t.Fatalf("b describes c: %v", err)
 		}
@@ -349,7 +352,8 @@ func TestCall_TooLargeIsRefused(t *testing.T) {
 	_, err = Propose.CallAt(limit(t), a.client, b.target(), &peerpb.ProposeRequest{Command: make([]byte, MaxMessage-100)})
 	must(t, err)
 	// Case: messages that need much memory when decoded have a lower limit.
-	_, err = Join.CallAt(limit(t), a.client, b.target(), &peerpb.JoinRequest{LostReason: strings.Repeat("x", MaxControl+1)})
+	_, err = Join.CallAt(limit(t), a.client, b.target(),
+		&peerpb.JoinRequest{LostReason: strings.Repeat("x", MaxControl+1)})
 	if !errors.Is(err, ErrInvalid) {
 		t.Fatalf("request of more than %d bytes: %v", MaxControl, err)
 	}

@@ -71,7 +71,8 @@ func TestRepair_AllowlistComesFirst(t *testing.T) {
 		}
 		b.transfers.Store(0)
 		// Case: the allowlist does not affect other calls, and nodes on it can make all calls.
-		if _, err := ReadIndex.CallAt(limit(t), c.client, b.target(), &peerpb.ReadIndexRequest{}); !errors.Is(err, ErrUnimplemented) {
+		if _, err := ReadIndex.CallAt(limit(t), c.client, b.target(),
+			&peerpb.ReadIndexRequest{}); !errors.Is(err, ErrUnimplemented) {
 			t.Errorf("another call: %v", err)
 		}
 		buf := make([]byte, 100)

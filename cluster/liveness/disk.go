@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/wait"
 )
 
 // DiskConfig configures the watchdog.
@@ -44,8 +45,7 @@ func StartDisk(cfg DiskConfig) *Disk {
 	ctx, cancel := context.WithCancel(context.Background())
 	d := &Disk{cfg: cfg, cancel: cancel}
 	go d.probe(ctx) // Close does not wait for it: it may hang in the kernel as long as the disk does
-	d.wg.Add(1)
-	go d.watch(ctx)
+	d.wg.Go(func() { d.watch(ctx) })
 	return d
 }
 
@@ -97,18 +97,10 @@ func (d *Disk) probe(ctx context.Context) {
 }
 
 func (d *Disk) watch(ctx context.Context) {
-	defer d.wg.Done()
 	period := min(d.cfg.Interval, d.cfg.Limit/4)
-	ticker := time.NewTicker(period)
-	defer ticker.Stop()
 	warned := false
 	seen, last := time.Duration(0), d.cfg.Clock()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for wait.Sleep(ctx, period) == nil {
 		stalled, now := d.Stalled(), d.cfg.Clock()
 		seen, last = witnessed(seen, stalled, now-last, 2*period), now
 		switch {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/wallclock"
@@ -86,12 +87,7 @@ const timeEvery = 25
 func (r *Receiver) read(in *inbound, peer transport.Caller) error {
 	var last Health
 	for {
-		frame, err := in.stream.Recv()
-		if err != nil {
-			return err
-		}
-		msg, err := transport.DecodeControl(frame.Type, frame.Body)
-		frame.Release()
+		msg, err := recvControl(in.stream)
 		if err != nil {
 			return err
 		}
@@ -111,6 +107,16 @@ func (r *Receiver) read(in *inbound, peer transport.Caller) error {
 		}
 		last = h
 	}
+}
+
+// recvControl returns the next message of a heartbeat stream.
+func recvControl(s *transport.Stream) (proto.Message, error) {
+	frame, err := s.Recv()
+	if err != nil {
+		return nil, err
+	}
+	defer frame.Release()
+	return transport.DecodeControl(frame.Type, frame.Body)
 }
 
 func healthOf(b *peerpb.Beat, peer transport.Caller) Health {

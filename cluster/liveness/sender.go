@@ -69,8 +69,7 @@ type link struct {
 func StartSender(cfg SenderConfig) *Sender {
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &Sender{cfg: cfg, ctx: ctx, cancel: cancel, links: map[vtop.NodeName]*link{}}
-	s.wg.Add(1)
-	go s.followVoters()
+	s.wg.Go(s.followVoters)
 	return s
 }
 
@@ -90,15 +89,10 @@ func (s *Sender) Now() {
 }
 
 func (s *Sender) followVoters() {
-	defer s.wg.Done()
-	ticker := time.NewTicker(s.cfg.Interval)
-	defer ticker.Stop()
 	for {
 		s.adjust(s.cfg.Voters())
-		select {
-		case <-s.ctx.Done():
+		if wait.Sleep(s.ctx, s.cfg.Interval) != nil {
 			return
-		case <-ticker.C:
 		}
 	}
 }
@@ -124,14 +118,12 @@ func (s *Sender) adjust(voters []transport.Target) {
 		ctx, cancel := context.WithCancel(s.ctx)
 		l := &link{target: target, cancel: cancel, poke: wait.NewSignal()}
 		s.links[name] = l
-		s.wg.Add(1)
-		go s.keep(ctx, l)
+		s.wg.Go(func() { s.keep(ctx, l) })
 	}
 }
 
 // keep maintains a stream to the voter, and reopens it when needed, until ctx ends.
 func (s *Sender) keep(ctx context.Context, l *link) {
-	defer s.wg.Done()
 	defer l.cancel()
 	pause := wait.Backoff{Min: s.cfg.Interval / 4, Max: 2 * s.cfg.Interval}
 	for ctx.Err() == nil {
@@ -237,12 +229,7 @@ func (s *Sender) send(ctx context.Context, stream *transport.Stream, l *link, ri
 
 func (s *Sender) receive(stream *transport.Stream, l *link, ring *sentRing) error {
 	for {
-		frame, err := stream.Recv()
-		if err != nil {
-			return err
-		}
-		msg, err := transport.DecodeControl(frame.Type, frame.Body)
-		frame.Release()
+		msg, err := recvControl(stream)
 		if err != nil {
 			return err
 		}

@@ -121,16 +121,12 @@ func (m *Meta) checkCandidates() {
 			return
 		case <-m.candidates.more:
 		}
-		m.checkRound()
+		found := slices.Collect(maps.Values(m.candidates.take()))
+		inParallel(len(found), func(i int) { m.check(m.ctx, found[i]) })
 		if wait.Sleep(m.ctx, candidatePause) != nil {
 			return
 		}
 	}
-}
-
-func (m *Meta) checkRound() {
-	found := slices.Collect(maps.Values(m.candidates.take()))
-	inParallel(len(found), func(i int) { m.check(m.ctx, found[i]) })
 }
 
 // check stores an address if the server answers there, and does not answer at its old address.

@@ -1,10 +1,12 @@
 package meta
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,6 +16,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage/vfs"
+	"github.com/vtop-log/vtop/transport"
 )
 
 const (
@@ -38,6 +41,10 @@ type peer struct {
 	// term that it is known to have reached. A disk with less is an old copy: see checkDisk.
 	RaftIndex uint64 `json:"raft_index,omitempty"`
 	RaftTerm  uint64 `json:"raft_term,omitempty"`
+}
+
+func (p peer) target() transport.Target {
+	return transport.Target{Name: p.Name, Addr: p.Addresses.Peer}
 }
 
 // book stores the addresses at which other nodes have answered (address.go), and the progress of their Raft
@@ -137,14 +144,10 @@ func (b *book) forgetLocked(p peer) {
 }
 
 func mergeAddresses(news, old fsm.Addresses) fsm.Addresses {
-	for _, f := range []struct{ n, o *string }{
-		{&news.Kafka, &old.Kafka}, {&news.Peer, &old.Peer}, {&news.Gossip, &old.Gossip}, {&news.Admin, &old.Admin},
-	} {
-		if *f.n == "" {
-			*f.n = *f.o
-		}
+	return fsm.Addresses{
+		Kafka: cmp.Or(news.Kafka, old.Kafka), Peer: cmp.Or(news.Peer, old.Peer),
+		Gossip: cmp.Or(news.Gossip, old.Gossip), Admin: cmp.Or(news.Admin, old.Admin),
 	}
-	return news
 }
 
 // byServer returns the peer with this Raft server id.
@@ -180,12 +183,7 @@ func (b *book) list() []peer {
 }
 
 func (b *book) sortedLocked() []peer {
-	out := make([]peer, 0, len(b.peers))
-	for _, p := range b.peers {
-		out = append(out, p)
-	}
-	slices.SortFunc(out, func(x, y peer) int { return strings.Compare(x.ServerID, y.ServerID) })
-	return out
+	return slices.SortedFunc(maps.Values(b.peers), func(x, y peer) int { return strings.Compare(x.ServerID, y.ServerID) })
 }
 
 // progress records that a Raft server has stored the committed entry at index, and has reached term.
@@ -211,10 +209,7 @@ func (b *book) save() error {
 	st := bookState{Version: bookVersion, Peers: b.sortedLocked()}
 	b.dirty, b.progressed, b.savedAt = false, false, time.Now()
 	b.mu.Unlock()
-	raw, err := json.MarshalIndent(st, "", "  ")
-	if err == nil {
-		err = vfs.WriteFileAtomic(b.fs, b.path, append(raw, '\n'))
-	}
+	err := writeJSON(b.fs, b.path, st)
 	if err != nil {
 		b.mu.Lock()
 		b.dirty = true

@@ -2,11 +2,10 @@ package meta
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -72,8 +71,8 @@ func (m *Meta) bootstrapStep(answers []answer, log *repeatLog) error {
 	case m.cfg.HoldsData:
 		m.waitFor(log, "waiting for the cluster of this data directory to answer", "asked", addressesOf(answers))
 		return nil
-	case m.callers.recent() != nil:
-		c := m.callers.recent()
+	case m.calledRecently():
+		c := m.lastCall.Load().from
 		m.waitFor(log, "not bootstrapping a cluster, because an existing cluster is calling this address: this "+
 			"node's disk may have been emptied. Add a node of that cluster to --join to join it",
 			"cluster", c.Cluster.String(), "node", string(c.Name), "at", c.Addr)
@@ -92,31 +91,21 @@ func (m *Meta) bootstrapStep(answers []answer, log *repeatLog) error {
 	return m.found(st, answers, log)
 }
 
-// callers has the last call from a node of another cluster.
-type callers struct {
-	mu   sync.Mutex
-	last transport.Caller
+// foreignCall is a call from a node of a cluster, while this node belongs to none.
+type foreignCall struct {
+	from transport.Caller
 	at   time.Time
 }
 
 // callerMemory is how long such a call prevents an empty node from bootstrapping a cluster.
 const callerMemory = time.Minute
 
-func (c *callers) recent() *transport.Caller {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.at.IsZero() || time.Since(c.at) > callerMemory {
-		return nil
-	}
-	last := c.last
-	return &last
-}
+// Heard records such a call (transport.Options.Heard).
+func (m *Meta) Heard(from transport.Caller) { m.lastCall.Store(&foreignCall{from, time.Now()}) }
 
-// Heard records that a node of a cluster has called this node, which belongs to none (transport.Options.Heard).
-func (m *Meta) Heard(from transport.Caller) {
-	m.callers.mu.Lock()
-	defer m.callers.mu.Unlock()
-	m.callers.last, m.callers.at = from, time.Now()
+func (m *Meta) calledRecently() bool {
+	c := m.lastCall.Load()
+	return c != nil && time.Since(c.at) <= callerMemory
 }
 
 // settlePledge checks whether the bootstrap to which this node is pledged has become a cluster, or was given up
@@ -199,12 +188,8 @@ func (m *Meta) found(st clusterState, answers []answer, log *repeatLog) error {
 	}
 	members = choose(members, joined, m.name(), m.cfg.BootstrapExpect)
 	attempt := st.Pledge
-	if attempt == nil || !sameMembers(attempt.Members, members) {
-		var id vtop.ClusterID
-		if _, err := rand.Read(id[:]); err != nil {
-			return err
-		}
-		attempt = &bootstrap{Cluster: id.String(), Coordinator: m.name(), Members: members}
+	if attempt == nil || !slices.EqualFunc(attempt.Members, members, member.sameDisk) {
+		attempt = &bootstrap{Cluster: vtop.NewUUID().String(), Coordinator: m.name(), Members: members}
 		if _, err := m.cluster.pledge(attempt, m.asMember()); err != nil {
 			return err
 		}
@@ -253,9 +238,7 @@ func (m *Meta) gather(answers []answer) (members []member, joined []vtop.NodeNam
 	if len(joined) == 0 {
 		joined = append(joined, self.Name)
 	}
-	for _, f := range byName {
-		members = append(members, f)
-	}
+	members = slices.Collect(maps.Values(byName))
 	if len(members) < m.cfg.BootstrapExpect {
 		return nil, nil, fmt.Sprintf("found only %d of %d expected nodes: %s", len(members), m.cfg.BootstrapExpect,
 			namesOf(members))
@@ -309,24 +292,13 @@ func choose(all []member, joined []vtop.NodeName, self vtop.NodeName, expect int
 	return must
 }
 
-func sameMembers(a, b []member) bool {
-	return slices.EqualFunc(a, b, member.sameDisk)
-}
-
 // collect asks every member for its pledge, in the order of names. If there are two coordinators, the second one
 // is refused by the first common member and gives up.
 func (m *Meta) collect(b *bootstrap, log *repeatLog) bool {
-	id, err := vtop.ParseUUID(b.Cluster)
-	if err != nil {
-		return false
-	}
-	req := &peerpb.PledgeRequest{ClusterId: id[:], BootstrapExpect: uint32(m.cfg.BootstrapExpect)}
-	for _, f := range b.Members {
-		req.Members = append(req.Members, f.pb())
-		if f.Name == b.Coordinator {
-			req.Coordinator = f.pb()
-		}
-	}
+	state := b.pb()
+	coordinator, _ := b.member(b.Coordinator)
+	req := &peerpb.PledgeRequest{ClusterId: state.GetClusterId(), Coordinator: coordinator.pb(),
+		Members: state.GetMembers(), BootstrapExpect: uint32(m.cfg.BootstrapExpect)}
 	for _, f := range b.Members {
 		if f.Name == m.name() {
 			continue

@@ -95,7 +95,7 @@ func TestBootstrap_EmptiedFoundersFindTheirCluster(t *testing.T) {
 		for _, n := range []string{"a", "b", "c"} {
 			if b := w.box(n); !b.disk.cluster().IsZero() {
 				t.Fatalf("%s belongs to cluster %s", n, b.disk.cluster())
-			} else if !contains(b.meta.Status(), "cluster") || b.meta.callers.recent() == nil {
+			} else if !contains(b.meta.Status(), "cluster") || !b.meta.calledRecently() {
 				return false
 			}
 		}

@@ -12,7 +12,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/transport"
 )
 
 // onceWritten calls then when a text is written for the first time. The writer waits for it.
@@ -30,7 +29,7 @@ func (w *onceWritten) Write(b []byte) (int, error) {
 }
 
 // whenClosed returns a channel that is closed when the layer is. No node may connect to it.
-func whenClosed(l *transport.RaftLayer) <-chan struct{} {
+func whenClosed(l RaftNetwork) <-chan struct{} {
 	closed := make(chan struct{})
 	go func() {
 		_, _, _ = l.Accept()

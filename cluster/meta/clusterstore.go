@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/vtop-log/vtop"
@@ -60,11 +59,7 @@ func (b *bootstrap) has(disk member) bool {
 
 // String describes the attempt for logs and errors.
 func (b *bootstrap) String() string {
-	names := make([]string, len(b.Members))
-	for i, m := range b.Members {
-		names[i] = string(m.Name)
-	}
-	return fmt.Sprintf("cluster %s by %q with %s", b.Cluster, b.Coordinator, strings.Join(names, ", "))
+	return fmt.Sprintf("cluster %s by %q with %s", b.Cluster, b.Coordinator, namesOf(b.Members))
 }
 
 // validate checks data from the disk or from a peer.
@@ -187,16 +182,21 @@ func (s *clusterStore) update(fn func(*clusterState) error) (clusterState, error
 	if err := fn(&next); err != nil {
 		return s.state, err
 	}
-	raw, err := json.MarshalIndent(next, "", "  ")
-	if err != nil {
-		return s.state, err
-	}
-	if err := vfs.WriteFileAtomic(s.fs, s.path, append(raw, '\n')); err != nil {
+	if err := writeJSON(s.fs, s.path, next); err != nil {
 		s.broken = fmt.Errorf("store the cluster of this node: %w: %w", vtop.ErrStorage, err)
 		return s.state, s.broken
 	}
 	s.state = next
 	return s.state, nil
+}
+
+// writeJSON atomically replaces a file of the state directory.
+func writeJSON(fsys vfs.FS, path string, v any) error {
+	raw, err := json.MarshalIndent(v, "", "  ")
+	if err != nil {
+		return err
+	}
+	return vfs.WriteFileAtomic(fsys, path, append(raw, '\n'))
 }
 
 // errPledged: the node is pledged to another bootstrap, or already belongs to a cluster.
@@ -226,10 +226,9 @@ func (s *clusterStore) pledge(b *bootstrap, self member) (clusterState, error) {
 // void drops the pledge to this cluster, unless the pledge has changed or the cluster was decided.
 func (s *clusterStore) void(cluster string) error {
 	_, err := s.update(func(st *clusterState) error {
-		if st.Cluster != "" || st.Pledge == nil || st.Pledge.Cluster != cluster {
-			return nil
+		if st.Cluster == "" && st.Pledge != nil && st.Pledge.Cluster == cluster {
+			st.Pledge = nil
 		}
-		st.Pledge = nil
 		return nil
 	})
 	return err

@@ -1,10 +1,13 @@
 package meta
 
 import (
+	"cmp"
+	"context"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,6 +18,13 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport"
 )
+
+// RaftNetwork has the connections between Raft servers: see transport.RaftLayer. Tests wrap it to cut them.
+type RaftNetwork interface {
+	Accept() (net.Conn, transport.Caller, error)
+	Dial(ctx context.Context, to transport.Target) (net.Conn, error)
+	Close() error
+}
 
 // Config is the configuration of Meta. Zero durations take their defaults.
 type Config struct {
@@ -27,14 +37,11 @@ type Config struct {
 	// HoldsData: the data directory has replicas, or has belonged to a cluster. The node then never bootstraps a
 	// cluster.
 	HoldsData bool
-	// ReplicasLost is the reason if the node already knows that its replicas may have lost records; otherwise
-	// empty.
-	ReplicasLost string
 	// SetCluster durably writes the cluster id into the data directory before the node uses it. It must accept
-	// repeated calls with the same id. nil does nothing.
+	// repeated calls with the same id.
 	SetCluster func(vtop.ClusterID) error
 	// RaiseIncarnation durably sets the data directory's incarnation to a value above the given one, and returns
-	// it. It is called if the disk is an old copy. If it is nil, such a node can't join.
+	// it. It is called if the disk is an old copy.
 	RaiseIncarnation func(above vtop.Incarnation) (vtop.Incarnation, error)
 
 	// RaftDir has raft.db and the snapshots, StateDir the node's pledge and its known peers. They are separate so
@@ -63,8 +70,8 @@ type Config struct {
 	Rack          string
 	Version       string
 
-	// HeartbeatTimeout and ElectionTimeout default to 1 s, LeaderLease to half the heartbeat timeout.
-	HeartbeatTimeout, ElectionTimeout, LeaderLease time.Duration
+	// HeartbeatTimeout is also Raft's election timeout; default 1 s.
+	HeartbeatTimeout time.Duration
 	// HealAfter is how long the owner of a node name must be unreachable before a node with another data
 	// directory can take over the name. Default 10 min. The vote of an unreachable Raft voter moves to another
 	// node after this time or 10 s, whichever is less, or immediately if a repair replaces the node. The Raft
@@ -89,43 +96,27 @@ type Config struct {
 	Machine *fsm.Machine
 	// Peers carries the calls to other nodes, and Raft the connections of the Raft server.
 	Peers transport.Invoker
-	Raft  *transport.RaftLayer
+	Raft  RaftNetwork
 	Log   hclog.Logger
 
 	gossipKey []byte
 }
 
 const (
-	defaultHeartbeat     = time.Second
-	defaultHealAfter     = 10 * time.Minute
-	defaultReconcile     = 2 * time.Second
-	defaultRestoredWait  = 3 * time.Second
-	defaultSnapshotBytes = 16 << 20
-	defaultTrailingLogs  = 10240
-	defaultThreshold     = 8192
-	minTrailingLogs      = 256
-	defaultPeerPort      = "9640"
+	minTrailingLogs = 256
+	defaultPeerPort = "9640"
 )
-
-func setDefault[T comparable](v *T, def T) {
-	var zero T
-	if *v == zero {
-		*v = def
-	}
-}
 
 // complete sets the defaults and validates the configuration.
 func (c *Config) complete() error {
-	setDefault(&c.HeartbeatTimeout, defaultHeartbeat)
-	setDefault(&c.ElectionTimeout, c.HeartbeatTimeout)
-	setDefault(&c.LeaderLease, c.HeartbeatTimeout/2)
-	setDefault(&c.HealAfter, defaultHealAfter)
-	setDefault(&c.ReconcileEvery, defaultReconcile)
-	setDefault(&c.RestoredWait, defaultRestoredWait)
-	setDefault(&c.SnapshotBytes, uint64(defaultSnapshotBytes))
-	setDefault(&c.TrailingBytes, uint64(defaultSnapshotBytes))
-	setDefault(&c.TrailingLogs, uint64(defaultTrailingLogs))
-	setDefault(&c.SnapshotThreshold, uint64(defaultThreshold))
+	c.HeartbeatTimeout = cmp.Or(c.HeartbeatTimeout, time.Second)
+	c.HealAfter = cmp.Or(c.HealAfter, 10*time.Minute)
+	c.ReconcileEvery = cmp.Or(c.ReconcileEvery, 2*time.Second)
+	c.RestoredWait = cmp.Or(c.RestoredWait, 3*time.Second)
+	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, 16<<20)
+	c.TrailingBytes = cmp.Or(c.TrailingBytes, 16<<20)
+	c.TrailingLogs = cmp.Or(c.TrailingLogs, 10240)
+	c.SnapshotThreshold = cmp.Or(c.SnapshotThreshold, 8192)
 	if c.FS == nil {
 		c.FS = vfs.OS()
 	}
@@ -135,6 +126,8 @@ func (c *Config) complete() error {
 	switch {
 	case c.Who == nil || c.Machine == nil || c.Peers == nil || c.Raft == nil:
 		return errors.New("meta: Who, Machine, Peers and Raft must be set")
+	case c.SetCluster == nil || c.RaiseIncarnation == nil:
+		return errors.New("meta: SetCluster and RaiseIncarnation must be set")
 	case c.RaftDir == "" || c.StateDir == "":
 		return errors.New("meta: RaftDir and StateDir must be set")
 	case c.BootstrapExpect < 0 || c.BootstrapExpect > maxMembers:
@@ -152,7 +145,6 @@ func (c *Config) complete() error {
 }
 
 func (c *Config) completeJoin() error {
-	seen := map[string]bool{}
 	var join []string
 	for _, a := range c.Join {
 		if a = strings.TrimSpace(a); a == "" {
@@ -164,8 +156,8 @@ func (c *Config) completeJoin() error {
 		if _, _, err := splitHostPort(a); err != nil {
 			return fmt.Errorf("join: %w", err)
 		}
-		if !seen[a] {
-			join, seen[a] = append(join, a), true
+		if !slices.Contains(join, a) {
+			join = append(join, a)
 		}
 	}
 	if len(join) > maxMembers {

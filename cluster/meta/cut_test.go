@@ -58,6 +58,16 @@ func (c *cable) breakAll() {
 	c.conns = nil
 }
 
+// dialVia is a RaftNetwork with another Dial.
+type dialVia struct {
+	RaftNetwork
+	dial func(context.Context, transport.Target) (net.Conn, error)
+}
+
+func (d dialVia) Dial(ctx context.Context, to transport.Target) (net.Conn, error) {
+	return d.dial(ctx, to)
+}
+
 // newCabledWorld creates three boxes whose Raft connections can be cut.
 func newCabledWorld(t *testing.T, tune func(*Config)) (*world, map[vtop.NodeName]*cable) {
 	w := newWorld(t, 3, "a", "b", "c")
@@ -67,8 +77,8 @@ func newCabledWorld(t *testing.T, tune func(*Config)) (*world, map[vtop.NodeName
 		if tune != nil {
 			tune(cfg)
 		}
-		own, dial := cables[cfg.Who.Self().Name], cfg.DialRaft
-		cfg.DialRaft = func(ctx context.Context, to transport.Target) (net.Conn, error) {
+		own, dial := cables[cfg.Who.Self().Name], cfg.Raft.Dial
+		cfg.Raft = dialVia{cfg.Raft, func(ctx context.Context, to transport.Target) (net.Conn, error) {
 			own.tries.Add(1)
 			ends := []*cable{own}
 			if other := cables[to.Name]; other != nil {
@@ -89,7 +99,7 @@ func newCabledWorld(t *testing.T, tune func(*Config)) (*world, map[vtop.NodeName
 				end.mu.Unlock()
 			}
 			return speaker{conn, &own.said}, nil
-		}
+		}}
 	}
 	return w, cables
 }

@@ -30,8 +30,8 @@ func (m *Meta) checkDisk() error {
 		return m.refuseIfCopy()
 	case !m.db().hasState.Load():
 		return nil
-	case m.db().damage == nil && !m.restored:
-		if err := m.askAboutDisk(); err != nil || !m.restored {
+	case m.db().damage == nil && !m.isRestored():
+		if err := m.askAboutDisk(); err != nil || !m.isRestored() {
 			return err
 		}
 	}

@@ -46,12 +46,12 @@ func MarkRestored(fsys vfs.FS, stateDir, reason string) error {
 
 // noteRestored marks the disk as an old copy.
 func (m *Meta) noteRestored(reason string) error {
-	if m.restored {
+	if m.isRestored() {
 		return nil
 	}
 	m.log.Error("this disk is an old copy: the node will join as a new Raft server, and its replicas will be rebuilt",
 		"reason", reason)
-	m.distrustDisk(reason)
+	m.restored.Store(&reason)
 	return MarkRestored(m.cfg.FS, m.cfg.StateDir, reason)
 }
 
@@ -59,19 +59,16 @@ func (m *Meta) noteRestored(reason string) error {
 func (m *Meta) readRestored() error {
 	reason, marked, err := m.readMark(restoredFile)
 	if marked {
-		m.distrustDisk(reason)
+		m.restored.Store(&reason)
 	}
 	return err
 }
 
-func (m *Meta) distrustDisk(reason string) {
-	m.restored = true
-	m.setReplicasLost("the disk is an old copy: " + reason)
-}
+func (m *Meta) isRestored() bool { return m.restored.Load() != nil }
 
 // settleRestored removes the mark, because the cluster now knows that the replicas are lost.
 func (m *Meta) settleRestored() {
-	if !m.restored {
+	if !m.isRestored() {
 		return
 	}
 	path := m.markPath(restoredFile)

@@ -5,9 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
-
-	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
@@ -52,17 +49,17 @@ func (m *Meta) askForLeader(ctx context.Context) *peerpb.LeaderHint {
 func (m *Meta) askVoters(ctx context.Context, s *server) *peerpb.LeaderHint {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	servers, _ := s.configuration()
+	servers := m.otherVoters(s)
 	hints := make(chan *peerpb.LeaderHint, len(servers))
 	asked := 0
 	for _, srv := range servers {
 		p, ok := m.lookup(srv.ID)
-		if srv.ID == m.db().serverID || srv.Suffrage != raft.Voter || !ok {
+		if !ok {
 			continue
 		}
 		asked++
 		go func() {
-			resp, _ := m.ask(ctx, transport.Target{Name: p.Name, Addr: p.Addresses.Peer})
+			resp, _ := m.ask(ctx, p.target())
 			hints <- resp.GetLeader()
 		}()
 	}

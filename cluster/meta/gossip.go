@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -105,30 +106,15 @@ func startGossip(cfg gossipConfig) (*gossip, error) {
 	return g, nil
 }
 
-func setGossipAddress(mc *memberlist.Config, bind, adv string) error {
-	host, port, err := splitHostPort(bind)
-	if err != nil {
+func setGossipAddress(mc *memberlist.Config, bind, adv string) (err error) {
+	if mc.BindAddr, mc.BindPort, err = resolve(bind, "0.0.0.0"); err != nil {
 		return fmt.Errorf("gossip address: %w", err)
 	}
-	if host == "" {
-		host = "0.0.0.0"
-	}
-	ip, err := resolveIP(host)
-	if err != nil {
-		return fmt.Errorf("gossip address: %w", err)
-	}
-	mc.BindAddr, mc.BindPort = ip, port
 	if adv == "" {
-		mc.AdvertisePort = port
-		return nil
-	}
-	if host, port, err = splitHostPort(adv); err != nil {
+		mc.AdvertisePort = mc.BindPort
+	} else if mc.AdvertiseAddr, mc.AdvertisePort, err = resolve(adv, ""); err != nil {
 		return fmt.Errorf("advertised gossip address: %w", err)
 	}
-	if ip, err = resolveIP(host); err != nil {
-		return fmt.Errorf("advertised gossip address: %w", err)
-	}
-	mc.AdvertiseAddr, mc.AdvertisePort = ip, port
 	return nil
 }
 
@@ -144,17 +130,19 @@ func splitHostPort(addr string) (string, int, error) {
 	return host, int(port), nil
 }
 
-func resolveIP(host string) (string, error) {
-	if net.ParseIP(host) != nil {
-		return host, nil
+// resolve returns the IP address and the port of host:port. An empty host means defaultHost.
+func resolve(addr, defaultHost string) (ip string, port int, err error) {
+	host, port, err := splitHostPort(addr)
+	if err != nil {
+		return "", 0, err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	ips, err := net.DefaultResolver.LookupHost(ctx, host)
+	ips, err := net.DefaultResolver.LookupHost(ctx, cmp.Or(host, defaultHost))
 	if err != nil {
-		return "", err
+		return "", 0, err
 	}
-	return ips[0], nil
+	return ips[0], port, nil
 }
 
 // offer stores whether a member is alive, and passes an event to the loop. It never blocks, because memberlist
@@ -172,11 +160,14 @@ func (g *gossip) offer(n *memberlist.Node, alive bool) {
 	}
 	g.mu.Unlock()
 	conflict := m.Name == g.self.Name && m.Storage != g.self.Storage
-	if m.Name == g.self.Name && !conflict {
-		return
+	if m.Name != g.self.Name || conflict {
+		g.send(gossipEvent{meta: m, addr: n.Address(), alive: alive, conflict: conflict})
 	}
+}
+
+func (g *gossip) send(e gossipEvent) {
 	select {
-	case g.events <- gossipEvent{meta: m, addr: n.Address(), alive: alive, conflict: conflict}:
+	case g.events <- e:
 	default:
 		g.dropped.Add(1)
 	}
@@ -209,15 +200,8 @@ func (g *gossip) NotifyUpdate(n *memberlist.Node) { g.offer(n, true) }
 // NotifyConflict implements memberlist.ConflictDelegate. Two processes have the same data directory and
 // incarnation, so the directory was copied while it was in use.
 func (g *gossip) NotifyConflict(existing, other *memberlist.Node) {
-	m, err := decodeNodeMeta(other.Meta)
-	if err != nil {
-		return
-	}
-	select {
-	case g.events <- gossipEvent{meta: m, addr: other.Address() + " and " + existing.Address(), alive: true,
-		conflict: true}:
-	default:
-		g.dropped.Add(1)
+	if m, err := decodeNodeMeta(other.Meta); err == nil {
+		g.send(gossipEvent{meta: m, addr: other.Address() + " and " + existing.Address(), alive: true, conflict: true})
 	}
 }
 

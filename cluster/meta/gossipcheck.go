@@ -8,7 +8,6 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -50,51 +49,37 @@ type gossipCheck struct {
 	reason   string
 }
 
-// gossipChecks has the results by node.
-type gossipChecks struct {
-	mu     sync.Mutex
-	byNode map[vtop.NodeName]gossipCheck
-}
-
-// GossipFaults returns the gossip ports that this node can't reach, sorted by node name.
+// GossipFaults returns the gossip ports that this node can't reach, sorted by node name. Don't modify the result.
 func (m *Meta) GossipFaults() []GossipFault {
-	m.gossipChecks.mu.Lock()
-	defer m.gossipChecks.mu.Unlock()
-	var out []GossipFault
-	for name, c := range m.gossipChecks.byNode {
-		if f := (GossipFault{name, c.addr, c.udp >= gossipCheckTries, c.tcp >= gossipCheckTries, c.reason}); f.UDP || f.TCP {
-			out = append(out, f)
-		}
+	if faults := m.gossipFaults.Load(); faults != nil {
+		return *faults
 	}
-	slices.SortFunc(out, func(a, b GossipFault) int { return strings.Compare(string(a.Node), string(b.Node)) })
-	return out
+	return nil
 }
 
 // checkGossip checks the gossip ports of all other nodes regularly while the node runs.
 func (m *Meta) checkGossip(g *gossip) {
+	var checks map[vtop.NodeName]gossipCheck
 	for {
 		peers := m.gossipSeeds()
-		m.checkGossipRound(g, peers)
+		names := slices.Sorted(maps.Keys(peers))
+		results := make([]gossipCheck, len(names))
+		inParallel(len(names), func(i int) {
+			results[i] = m.checkGossipPort(g, names[i], peers[names[i]], checks[names[i]])
+		})
+		checks = map[vtop.NodeName]gossipCheck{}
+		var faults []GossipFault
+		for i, c := range results {
+			checks[names[i]] = c
+			if udp, tcp := c.udp >= gossipCheckTries, c.tcp >= gossipCheckTries; udp || tcp {
+				faults = append(faults, GossipFault{names[i], c.addr, udp, tcp, c.reason})
+			}
+		}
+		m.gossipFaults.Store(&faults)
 		if wait.Sleep(m.ctx, gossipCheckMin+time.Duration(len(peers))*gossipCheckEach) != nil {
 			return
 		}
 	}
-}
-
-func (m *Meta) checkGossipRound(g *gossip, peers map[vtop.NodeName]string) {
-	m.gossipChecks.mu.Lock()
-	before := m.gossipChecks.byNode
-	m.gossipChecks.mu.Unlock()
-	names := slices.Collect(maps.Keys(peers))
-	results := make([]gossipCheck, len(names))
-	inParallel(len(names), func(i int) { results[i] = m.checkGossipPort(g, names[i], peers[names[i]], before[names[i]]) })
-	after := map[vtop.NodeName]gossipCheck{}
-	for i, name := range names {
-		after[name] = results[i]
-	}
-	m.gossipChecks.mu.Lock()
-	m.gossipChecks.byNode = after
-	m.gossipChecks.mu.Unlock()
 }
 
 // checkGossipPort checks a port and updates its result c. If the node does not answer on its peer port either,

@@ -141,22 +141,10 @@ func (k *gossipKeys) change(step KeyStep, key []byte) error {
 	case step != KeyRetire:
 		return fmt.Errorf("%w: unknown step %q", ErrGossipKey, step)
 	}
-	if err := k.save(next); err != nil {
-		return err
-	}
-	return k.install(old, next)
-}
-
-func (k *gossipKeys) save(keys [][]byte) error {
-	raw, err := json.MarshalIndent(keysState{Version: keysVersion, Configured: k.configured, Keys: keys}, "",
-		"  ")
-	if err != nil {
-		return err
-	}
-	if err := vfs.WriteFileAtomic(k.fs, k.path, append(raw, '\n')); err != nil {
+	if err := writeJSON(k.fs, k.path, keysState{Version: keysVersion, Configured: k.configured, Keys: next}); err != nil {
 		return fmt.Errorf("store the gossip keys: %w: %w", vtop.ErrStorage, err)
 	}
-	return nil
+	return k.install(old, next)
 }
 
 // install changes the keyring from old to next. memberlist may read the keyring at any time.

@@ -45,9 +45,7 @@ func (m *Meta) handleIdentify(ctx context.Context, _ transport.Caller,
 	if id, err := vtop.ParseUUID(st.Cluster); err == nil {
 		resp.ClusterId = id[:]
 	}
-	if st.Pledge != nil {
-		resp.Pledge = st.Pledge.pb()
-	}
+	resp.Pledge = st.Pledge.pb()
 	for _, name := range req.GetNames() {
 		if node, ok := state.Node(vtop.NodeName(name)); ok {
 			resp.Known = append(resp.Known, knownNode(node))
@@ -81,6 +79,9 @@ func (p peer) pb() *peerpb.KnownNode {
 }
 
 func (b *bootstrap) pb() *peerpb.PledgeState {
+	if b == nil {
+		return nil
+	}
 	out := &peerpb.PledgeState{Coordinator: string(b.Coordinator)}
 	if id, err := vtop.ParseUUID(b.Cluster); err == nil {
 		out.ClusterId = id[:]
@@ -103,11 +104,7 @@ func (m *Meta) handlePledge(_ context.Context, from transport.Caller,
 	}
 	st := m.cluster.get()
 	refuse := func(reason string) *peerpb.PledgeResponse {
-		resp := &peerpb.PledgeResponse{Reason: reason, Node: m.nodeInfo()}
-		if st.Pledge != nil {
-			resp.Pledge = st.Pledge.pb()
-		}
-		return resp
+		return &peerpb.PledgeResponse{Reason: reason, Node: m.nodeInfo(), Pledge: st.Pledge.pb()}
 	}
 	switch {
 	case st.Cluster == "" && !m.empty(st):
@@ -162,15 +159,19 @@ func (m *Meta) handlePropose(ctx context.Context, _ transport.Caller,
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", transport.ErrInvalid, err)
 	}
-	select {
-	case m.slots <- struct{}{}:
-		defer func() { <-m.slots }()
-	default:
+	if !m.proposals.TryAcquire(1) {
 		return nil, fmt.Errorf("%w: %d proposals in flight at node %q", vtop.ErrOverloaded, maxProposals, m.name())
 	}
+	defer m.proposals.Release(1)
 	out, err := m.proposeHere(ctx, s, cmd, req.GetCommand())
-	if err != nil {
-		return nil, err
+	var refusal *fsm.Refusal
+	switch {
+	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, transport.ErrNotRaftLeader):
+		return nil, m.notLeader()
+	case errors.As(err, &refusal):
+		out = fsm.Outcome{Refusal: refusal} // a refusal without an index means that the command was not proposed
+	case err != nil:
+		return nil, forCaller(err)
 	}
 	raw, err := fsm.EncodeResult(out)
 	if err != nil {
@@ -179,31 +180,12 @@ func (m *Meta) handlePropose(ctx context.Context, _ transport.Caller,
 	return &peerpb.ProposeResponse{Outcome: raw, Index: out.Index}, nil
 }
 
-func (m *Meta) proposeHere(ctx context.Context, s *server, cmd fsm.Command, raw []byte) (fsm.Outcome, error) {
-	if err := m.machine.State().CheckProposal(cmd); err != nil {
-		var refusal *fsm.Refusal
-		switch {
-		case !m.IsLeader():
-			return fsm.Outcome{}, m.notLeader()
-		case errors.As(err, &refusal):
-			// A refusal without an index means that the command was not proposed.
-			return fsm.Outcome{Refusal: refusal}, nil
-		}
-		return fsm.Outcome{}, err
+// forCaller converts the error of a proposal, so that another node can see whether it was certainly not proposed.
+func forCaller(err error) error {
+	if errors.Is(err, errNotProposed) {
+		return fmt.Errorf("%w: %w", vtop.ErrNotReady, err)
 	}
-	if err := m.hasRoomFor(cmd); err != nil {
-		return fsm.Outcome{}, fmt.Errorf("%w: %w", vtop.ErrNotReady, err)
-	}
-	out, err := m.apply(ctx, s, raw)
-	switch {
-	case err == nil:
-		return out, nil
-	case errors.Is(err, raft.ErrNotLeader):
-		return out, m.notLeader()
-	case errors.Is(err, errNotProposed):
-		return out, fmt.Errorf("%w: %w", vtop.ErrNotReady, err)
-	}
-	return out, fmt.Errorf("%w: %w", vtop.ErrTimeout, err)
+	return fmt.Errorf("%w: %w", vtop.ErrTimeout, err)
 }
 
 func (m *Meta) handleReadIndex(ctx context.Context, _ transport.Caller,

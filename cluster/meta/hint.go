@@ -77,8 +77,8 @@ func (m *Meta) electEarly(s *server, leader raft.ServerID) (stood bool) {
 	}
 	m.log.Info("the Raft leader's process may be gone: preparing an election", "leader", serverName(leader))
 	w.turn, w.term = time.Duration(m.rank(s, leader))*hintStagger, s.raft.CurrentTerm()
-	defer m.setTimeouts(s, m.cfg.HeartbeatTimeout, m.cfg.ElectionTimeout)
-	short := m.cfg.LeaderLease
+	defer m.setTimeouts(s, m.cfg.HeartbeatTimeout, m.cfg.HeartbeatTimeout)
+	short := m.leaderLease()
 	for time.Since(w.start) < hintFor && wait.Sleep(m.ctx, hintPulse) == nil && !w.settled(leads) {
 		if w.gone.IsZero() {
 			continue
@@ -139,7 +139,7 @@ func (w *leaderWatch) settled(leads <-chan bool) bool {
 // mayStartElection reports whether this server may start an election now. Two servers that do so at the same time would
 // split the vote, and a server that has voted waits for the result.
 func (w *leaderWatch) mayStartElection() bool {
-	return w.s.raft.State() == raft.Follower && time.Since(w.voted) >= w.m.cfg.LeaderLease &&
+	return w.s.raft.State() == raft.Follower && time.Since(w.voted) >= w.m.leaderLease() &&
 		time.Since(w.s.raft.LastContact()) >= w.m.hintSilent()+w.turn && time.Since(w.gone) >= w.turn
 }
 
@@ -159,8 +159,7 @@ func (m *Meta) askLeader(id raft.ServerID) (leads <-chan bool, forget func()) {
 			answer <- false
 			return
 		}
-		_, err := transport.ReadIndex.CallAt(ctx, m.cfg.Peers, transport.Target{Name: p.Name, Addr: p.Addresses.Peer},
-			&peerpb.ReadIndexRequest{})
+		_, err := transport.ReadIndex.CallAt(ctx, m.cfg.Peers, p.target(), &peerpb.ReadIndexRequest{})
 		answer <- err == nil
 	}()
 	return answer, func() { cancel(); <-done }
@@ -174,7 +173,7 @@ func (s *stores) votedIn(term uint64) bool {
 
 // startElection makes this server start an election immediately.
 func (m *Meta) startElection(s *server) {
-	ctx, cancel := context.WithTimeout(m.ctx, m.cfg.LeaderLease)
+	ctx, cancel := context.WithTimeout(m.ctx, m.leaderLease())
 	defer cancel()
 	err := await(ctx, func() error {
 		req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
@@ -188,10 +187,10 @@ func (m *Meta) startElection(s *server) {
 // canWin reports whether this server is a voter and a majority of the voters answers. A server that can't win
 // must not increase the term.
 func (m *Meta) canWin(s *server, leader raft.ServerID) bool {
-	ctx, cancel := context.WithTimeout(m.ctx, m.cfg.LeaderLease)
+	ctx, cancel := context.WithTimeout(m.ctx, m.leaderLease())
 	defer cancel()
 	servers, _ := s.configuration()
-	voters := view{servers: servers}.voters()
+	voters := votersOf(servers)
 	alive := make([]bool, len(voters))
 	inParallel(len(voters), func(i int) { alive[i] = voters[i].ID != leader && m.probe(ctx, voters[i].ID).alive })
 	own, answers := false, 0
@@ -206,10 +205,9 @@ func (m *Meta) canWin(s *server, leader raft.ServerID) bool {
 
 // rank returns this server's position among the voters without the leader.
 func (m *Meta) rank(s *server, leader raft.ServerID) int {
-	servers, _ := s.configuration()
 	n := 0
-	for _, o := range servers {
-		if o.Suffrage == raft.Voter && o.ID != leader && o.ID < m.db().serverID {
+	for _, o := range m.otherVoters(s) {
+		if o.ID != leader && o.ID < m.db().serverID {
 			n++
 		}
 	}

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -90,11 +91,6 @@ func (m *Meta) raiseIncarnation(registered vtop.Incarnation) error {
 	if m.cfg.Who.Self().Incarnation > registered {
 		return nil
 	}
-	if m.cfg.RaiseIncarnation == nil {
-		return fmt.Errorf("%w: this is start %d of the data directory, but start %d was registered: empty the data "+
-			"directory to join as a new node",
-			vtop.ErrReplicaLost, m.cfg.Who.Self().Incarnation, registered)
-	}
 	inc, err := m.cfg.RaiseIncarnation(registered)
 	if err != nil {
 		return fmt.Errorf("raise the incarnation above %d: %w", registered, err)
@@ -114,8 +110,7 @@ func (m *Meta) joinAnywhere() (*peerpb.JoinResponse, error) {
 	var err error
 	if hint := m.leaderHint(); hint != nil {
 		var resp *peerpb.JoinResponse
-		if resp, err = m.joinVia(ctx, transport.Target{Name: vtop.NodeName(hint.GetName()), Addr: hint.GetPeerAddr()},
-			req); err == nil {
+		if resp, err = m.joinVia(ctx, leaderTarget(hint), req); err == nil {
 			return resp, nil
 		}
 	}
@@ -143,10 +138,7 @@ func (m *Meta) joinVia(ctx context.Context, to transport.Target,
 	var err error
 	for range joinHops {
 		if to.Addr == m.cfg.Addresses.Peer {
-			if m.IsLeader() {
-				return m.handleJoin(ctx, transport.Caller{Self: m.cfg.Who.Self()}, req)
-			}
-			return nil, m.notLeader()
+			return m.handleJoin(ctx, transport.Caller{Self: m.cfg.Who.Self()}, req)
 		}
 		var resp *peerpb.JoinResponse
 		if resp, err = transport.Join.CallAt(ctx, m.cfg.Peers, to, req); err == nil {
@@ -156,7 +148,7 @@ func (m *Meta) joinVia(ctx context.Context, to transport.Target,
 		if hint == nil || hint.GetPeerAddr() == to.Addr {
 			return nil, err
 		}
-		to = transport.Target{Name: vtop.NodeName(hint.GetName()), Addr: hint.GetPeerAddr()}
+		to = leaderTarget(hint)
 	}
 	return nil, err
 }
@@ -200,10 +192,7 @@ func (m *Meta) handleJoin(ctx context.Context, from transport.Caller,
 	}
 	out, err := m.apply(ctx, s, raw)
 	if err != nil {
-		if errors.Is(err, errNotProposed) {
-			return nil, fmt.Errorf("%w: %w", vtop.ErrNotReady, err)
-		}
-		return nil, fmt.Errorf("%w: %w", vtop.ErrTimeout, err)
+		return nil, forCaller(err)
 	}
 	m.heard(req.GetNode(), "")
 	m.nudge.Send()
@@ -237,10 +226,7 @@ func registration(from transport.Caller, req *peerpb.JoinRequest) (*fsm.Register
 		At: time.Now().UnixMilli(),
 	}
 	if req.GetReplicasLost() {
-		cmd.ReplicasLost = req.GetLostReason()
-		if cmd.ReplicasLost == "" {
-			cmd.ReplicasLost = "the node reported that it may have lost records"
-		}
+		cmd.ReplicasLost = cmp.Or(req.GetLostReason(), "the node reported that it may have lost records")
 	}
 	return cmd, nil
 }

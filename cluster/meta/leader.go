@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -22,12 +23,14 @@ const (
 	transferTimeout = 3 * time.Second
 )
 
+// LogLeading is logged, with the term, when IsLeader becomes true. The simulation checks the state at that moment.
+const LogLeading = "this node is the Raft leader"
+
 // watchLeadership follows Raft's state. The channels only signal a possible change; the state and the term are
 // always read again.
 func (m *Meta) watchLeadership(s *server) {
 	tick := time.NewTicker(leaderLook)
 	defer tick.Stop()
-	defer m.publish(Leadership{})
 	for {
 		m.lookAtLeadership(s)
 		select {
@@ -45,7 +48,6 @@ func (m *Meta) lookAtLeadership(s *server) {
 	ready := m.readyTerm.Load()
 	if ready != 0 && (!leads || term != ready) {
 		m.readyTerm.Store(0)
-		m.publish(Leadership{})
 		m.log.Info("this node is no longer the Raft leader", "term", ready)
 	}
 	if !leads || ready == term {
@@ -64,8 +66,7 @@ func (m *Meta) lookAtLeadership(s *server) {
 		return
 	}
 	m.readyTerm.Store(term)
-	m.publish(Leadership{Leading: true, Term: term})
-	m.log.Info("this node is the Raft leader", "term", term)
+	m.log.Info(LogLeading, "term", term)
 	m.nudge.Send()
 }
 
@@ -84,25 +85,6 @@ func (m *Meta) writeClusterID(ctx context.Context, s *server) bool {
 	}
 	return err == nil
 }
-
-// publish replaces a value that was not read yet, because only the present leadership matters.
-func (m *Meta) publish(l Leadership) {
-	for {
-		select {
-		case m.leading <- l:
-			return
-		default:
-		}
-		select {
-		case <-m.leading:
-		default:
-		}
-	}
-}
-
-// Leadership returns a channel that receives this node's leadership whenever it changes. The channel has only the
-// newest value, and must have only one reader.
-func (m *Meta) Leadership() <-chan Leadership { return m.leading }
 
 // IsLeader reports whether this node is the Raft leader and has applied everything that was committed before its
 // term.
@@ -160,6 +142,10 @@ func (m *Meta) leaderHint() *peerpb.LeaderHint {
 	return hint
 }
 
+func leaderTarget(hint *peerpb.LeaderHint) transport.Target {
+	return transport.Target{Name: vtop.NodeName(hint.GetName()), Addr: hint.GetPeerAddr()}
+}
+
 func (m *Meta) notLeader() error { return transport.NotRaftLeader(m.name(), m.leaderHint()) }
 
 // VerifyLeader asks a majority whether this node is still the Raft leader. It waits until ctx ends, but at most 3
@@ -205,13 +191,9 @@ func (m *Meta) TransferLeadership(ctx context.Context) error {
 // transferTarget returns the voter that should become the leader: among those that answer, the one that has applied the
 // most.
 func (m *Meta) transferTarget(ctx context.Context, s *server) (raft.Server, error) {
-	servers, _ := s.configuration()
+	servers := m.otherVoters(s)
 	results := make([]probeResult, len(servers))
-	inParallel(len(servers), func(i int) {
-		if srv := servers[i]; srv.ID != m.db().serverID && srv.Suffrage == raft.Voter {
-			results[i] = m.probe(ctx, srv.ID)
-		}
-	})
+	inParallel(len(servers), func(i int) { results[i] = m.probe(ctx, servers[i].ID) })
 	best := -1
 	for i, r := range results {
 		if r.alive && (best < 0 || r.applied > results[best].applied) {
@@ -224,6 +206,12 @@ func (m *Meta) transferTarget(ctx context.Context, s *server) (raft.Server, erro
 	return servers[best], nil
 }
 
+// otherVoters returns the voters of the latest Raft configuration, without this server.
+func (m *Meta) otherVoters(s *server) []raft.Server {
+	servers, _ := s.configuration()
+	return slices.DeleteFunc(votersOf(servers), func(srv raft.Server) bool { return srv.ID == m.db().serverID })
+}
+
 // probe asks a Raft server whether it is alive and which index it has applied.
 func (m *Meta) probe(ctx context.Context, id raft.ServerID) probeResult {
 	if id == m.db().serverID {
@@ -233,7 +221,7 @@ func (m *Meta) probe(ctx context.Context, id raft.ServerID) probeResult {
 	if !ok {
 		return probeResult{}
 	}
-	resp, err := m.ask(ctx, transport.Target{Name: p.Name, Addr: p.Addresses.Peer})
+	resp, err := m.ask(ctx, p.target())
 	if err != nil || resp.GetNode().GetServerId() != string(id) {
 		return probeResult{}
 	}
@@ -242,50 +230,13 @@ func (m *Meta) probe(ctx context.Context, id raft.ServerID) probeResult {
 	return probeResult{alive: true, storage: storage, applied: resp.GetAppliedIndex()}
 }
 
-// maxBarriers limits the callers that wait for a barrier.
-const maxBarriers = 256
-
 // barrier returns nil when everything that was committed before the call is applied here. This also proves that
 // this node was the leader. Callers that arrive while a barrier is in progress share the next one.
 func (m *Meta) barrier(ctx context.Context) error {
-	done := make(chan error, 1)
-	select {
-	case m.barriers <- done:
-	default:
-		return fmt.Errorf("%w: %d callers wait for a barrier", vtop.ErrOverloaded, maxBarriers)
-	}
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-m.ctx.Done():
-		return context.Cause(m.ctx)
-	}
+	_, err := m.barriers.get(ctx, m.ctx)
+	return err
 }
 
-func (m *Meta) barrierLoop(s *server) {
-	for {
-		var waiting []chan error
-		select {
-		case <-m.ctx.Done():
-			return
-		case first := <-m.barriers:
-			waiting = append(waiting, first)
-		}
-		for more := true; more; {
-			select {
-			case next := <-m.barriers:
-				waiting = append(waiting, next)
-			default:
-				more = false
-			}
-		}
-		ctx, cancel := context.WithTimeout(m.ctx, barrierTimeout)
-		err := await(ctx, func() error { return s.raft.Barrier(barrierTimeout).Error() })
-		cancel()
-		for _, done := range waiting {
-			done <- err
-		}
-	}
+func (m *Meta) commitBarrier(ctx context.Context) (struct{}, error) {
+	return struct{}{}, await(ctx, func() error { return m.server.Load().raft.Barrier(barrierTimeout).Error() })
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
@@ -30,36 +32,36 @@ type Meta struct {
 	// candidates are reported addresses of peers that were not checked yet.
 	candidates *candidates
 	gossipKeys *gossipKeys
-	// gossipChecks has the gossip ports that this node can't reach.
-	gossipChecks gossipChecks
+	// gossipFaults are the results of the last round of checkGossip.
+	gossipFaults atomic.Pointer[[]GossipFault]
 	ctx          context.Context
 	cancel       context.CancelCauseFunc
-	group        sync.WaitGroup
-	slots        chan struct{}
-	nudge        wait.Signal // has reconcileLoop look immediately
+	group        sync.WaitGroup      // Close waits for it
+	proposals    *semaphore.Weighted // in flight
+	nudge        wait.Signal         // has reconcileLoop look immediately
 	fatal        chan error
-	leading      chan Leadership
 	hints        chan vtop.NodeName
 	copies       copies
-	callers      callers
+	lastCall     atomic.Pointer[foreignCall]
 	// calling: a node is being asked why it has another Raft server id than expected.
 	calling atomic.Bool
 	began   time.Time
-	// barriers are the callers that wait for a barrier.
-	barriers chan chan error
-	reads    *sharedReads
+	// Callers share the barriers of this node as the leader, and its questions for the read index.
+	barriers *shared[struct{}]
+	reads    *shared[uint64]
 
 	// Each latch is set once.
-	clusterKnown, refused, joined, caughtUp *latch
+	refused, joined, caughtUp *latch
 
-	// hadState: this start runs Raft with state that was already on the disk. restored: the disk is an old copy.
-	// Only the run loop uses these fields.
-	hadState, restored bool
+	// hadState: this start runs Raft with state that was already on the disk. Only the run loop uses it.
+	hadState bool
 
 	// Written by the run loop.
 	stores atomic.Pointer[stores]
 	server atomic.Pointer[server]
 	gossip atomic.Pointer[gossip]
+	// restored is the reason why the disk is an old copy; nil if it is not.
+	restored atomic.Pointer[string]
 	// readyTerm is the term in which this node leads and has applied its barrier; 0 if it does not lead.
 	readyTerm atomic.Uint64
 	status    atomic.Pointer[string]
@@ -76,17 +78,6 @@ type Meta struct {
 
 	// reloadMu serialises changes of Raft's reloadable configuration.
 	reloadMu sync.Mutex
-
-	// mu protects replicasLost.
-	mu           sync.Mutex
-	replicasLost string
-}
-
-// Leadership says whether this node is the Raft leader, and in which term. If Leading is true, this node has
-// applied everything that was committed before.
-type Leadership struct {
-	Leading bool
-	Term    uint64
 }
 
 // maxProposals limits the proposals in flight from this node. More are refused with vtop.ErrOverloaded.
@@ -100,10 +91,10 @@ func Open(ctx context.Context, cfg Config) (*Meta, error) {
 	}
 	m := &Meta{
 		cfg: cfg, log: cfg.Log.Named("meta"), machine: cfg.Machine, began: time.Now(),
-		slots: make(chan struct{}, maxProposals), nudge: wait.NewSignal(), fatal: make(chan error, 1),
-		leading: make(chan Leadership, 1), hints: make(chan vtop.NodeName, 8), barriers: make(chan chan error, maxBarriers),
-		candidates: newCandidates(), clusterKnown: newLatch(), joined: newLatch(), caughtUp: newLatch(),
-		refused: newLatch(), replicasLost: cfg.ReplicasLost,
+		proposals: semaphore.NewWeighted(maxProposals), nudge: wait.NewSignal(), fatal: make(chan error, 1),
+		hints:      make(chan vtop.NodeName, 8),
+		candidates: newCandidates(), joined: newLatch(), caughtUp: newLatch(),
+		refused: newLatch(),
 	}
 	m.setStatus("starting")
 	if err := m.openState(); err != nil {
@@ -115,10 +106,11 @@ func Open(ctx context.Context, cfg Config) (*Meta, error) {
 			"join", n, "bootstrap_expect", m.cfg.BootstrapExpect)
 	}
 	m.ctx, m.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	m.reads = newSharedReads(m.askReadIndex)
-	m.spawn(func() { m.reads.run(m.ctx) })
-	m.spawn(m.run)
-	m.spawn(m.checkCandidates)
+	m.barriers, m.reads = newShared(m.commitBarrier, barrierTimeout, 0), newShared(m.askReadIndex, readTimeout, readPause)
+	m.group.Go(func() { m.barriers.loop(m.ctx) })
+	m.group.Go(func() { m.reads.loop(m.ctx) })
+	m.group.Go(m.run)
+	m.group.Go(m.checkCandidates)
 	return m, nil
 }
 
@@ -177,17 +169,8 @@ func (m *Meta) checkCluster() error {
 	return nil
 }
 
-// spawn runs fn on a goroutine that Close waits for.
-func (m *Meta) spawn(fn func()) {
-	m.group.Add(1)
-	go func() {
-		defer m.group.Done()
-		fn()
-	}()
-}
-
 // Close transfers Raft leadership to another voter, leaves gossip, stops Raft and closes raft.db. It waits for the
-// transfer until ctx ends, and a few seconds for the rest. Later calls return ErrClosed. If the disk hangs, Close
+// transfer until ctx ends, and a few seconds for the rest. Later calls do nothing. If the disk hangs, Close
 // returns an error and raft.db stays open.
 func (m *Meta) Close(ctx context.Context) (err error) {
 	m.closeOnce.Do(func() { err = m.close(ctx) })
@@ -195,7 +178,7 @@ func (m *Meta) Close(ctx context.Context) (err error) {
 }
 
 func (m *Meta) close(ctx context.Context) error {
-	if m.IsLeader() && m.otherVoters() > 0 {
+	if m.IsLeader() && len(m.otherVoters(m.server.Load())) > 0 {
 		if err := m.TransferLeadership(ctx); err != nil {
 			m.log.Warn("failed to transfer the Raft leadership before the shutdown", "error", err)
 		}
@@ -227,7 +210,8 @@ func (m *Meta) close(ctx context.Context) error {
 // process should log it and exit.
 func (m *Meta) Fatal() <-chan error { return m.fatal }
 
-func (m *Meta) fail(err error) {
+// Fail reports that the node can't continue: see Fatal.
+func (m *Meta) Fail(err error) {
 	m.setStatus(err.Error())
 	m.log.Error("the node can't continue", "error", err)
 	select {
@@ -248,7 +232,7 @@ func (m *Meta) ClusterID() (vtop.ClusterID, bool) {
 }
 
 // WaitJoined returns nil when this start of the node is registered with its cluster, or the cause of ctx.
-func (m *Meta) WaitJoined(ctx context.Context) error { return m.joined.wait(ctx, m.ctx) }
+func (m *Meta) WaitJoined(ctx context.Context) error { return waitClosed(ctx, m.ctx, m.joined.ch) }
 
 // Admission returns two channels. refused is closed when the cluster answers that this node's name belongs to another
 // data directory. The node keeps asking, and admitted is closed when it is registered.
@@ -260,17 +244,10 @@ func (m *Meta) Joined() bool { return m.joined.isSet() }
 // ReplicasLost returns why this node's replicas may have lost records; empty if there is no reason. It can change
 // while the node joins: see Config.RaiseIncarnation.
 func (m *Meta) ReplicasLost() string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.replicasLost
-}
-
-func (m *Meta) setReplicasLost(reason string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.replicasLost == "" {
-		m.replicasLost = reason
+	if reason := m.restored.Load(); reason != nil {
+		return "the disk is an old copy: " + *reason
 	}
+	return ""
 }
 
 // LogStall returns how long the present write of Raft's log has taken; 0 if no write is running. The disk watchdog
@@ -281,9 +258,7 @@ func (m *Meta) LogStall() time.Duration { return m.db().log.stall() }
 func (m *Meta) Stats() map[string]string {
 	out := map[string]string{"status": m.Status(), "server_id": string(m.db().serverID)}
 	if s := m.server.Load(); s != nil {
-		for k, v := range s.raft.Stats() {
-			out[k] = v
-		}
+		maps.Copy(out, s.raft.Stats())
 	}
 	st := m.db().log
 	out["log_bytes_stored"] = fmt.Sprint(st.bytes.Load())
@@ -335,16 +310,6 @@ func raftServer(srv raft.Server) RaftServer {
 // isMember reports whether a server is in the latest Raft configuration.
 func (m *Meta) isMember(id raft.ServerID) bool {
 	return slices.ContainsFunc(m.RaftServers(), func(s RaftServer) bool { return s.ServerID == string(id) })
-}
-
-func (m *Meta) otherVoters() int {
-	n := 0
-	for _, s := range m.RaftServers() {
-		if s.Voter && s.ServerID != string(m.db().serverID) {
-			n++
-		}
-	}
-	return n
 }
 
 // NodeAddress returns the addresses at which a node last answered, or its registered ones.

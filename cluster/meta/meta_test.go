@@ -224,13 +224,9 @@ func TestMeta_LongGoneVoterIsReplaced(t *testing.T) {
 	w.wantVoters(want)
 }
 
-func TestMeta_LeadershipEvents(t *testing.T) {
+func TestMeta_TransferLeadership(t *testing.T) {
 	w := newCluster(t, "a", "b", "c")
 	leader := w.leader()
-	var l Leadership
-	for !l.Leading {
-		l = <-leader.meta.Leadership()
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	if err := leader.meta.VerifyLeader(ctx); err != nil {
@@ -239,9 +235,7 @@ func TestMeta_LeadershipEvents(t *testing.T) {
 	if err := leader.meta.TransferLeadership(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if l = <-leader.meta.Leadership(); l.Leading {
-		t.Fatalf("after the transfer: %+v", l)
-	}
+	w.until("the old leader has stepped down", func() bool { return !leader.meta.IsLeader() })
 	w.until("another leads", func() bool { return w.leader() != leader })
 	if err := leader.meta.TransferLeadership(ctx); err == nil {
 		t.Fatal("a follower transferred leadership")

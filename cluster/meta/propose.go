@@ -47,13 +47,11 @@ func (m *Meta) Propose(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error
 		ctx, cancel = context.WithTimeout(ctx, proposeTimeout)
 		defer cancel()
 	}
-	select {
-	case m.slots <- struct{}{}:
-		defer func() { <-m.slots }()
-	default:
+	if !m.proposals.TryAcquire(1) {
 		return fsm.Outcome{}, fmt.Errorf("%w: %d proposals in flight from node %q", vtop.ErrOverloaded, maxProposals,
 			m.name())
 	}
+	defer m.proposals.Release(1)
 	return m.proposeUntil(ctx, cmd, raw)
 }
 
@@ -100,23 +98,13 @@ func (m *Meta) proposeOnce(ctx context.Context, cmd fsm.Command, raw []byte) (fs
 		return fsm.Outcome{}, fmt.Errorf("%w: raft is not running: %s", errNotProposed, m.Status())
 	}
 	if s.raft.State() == raft.Leader {
-		if err := m.machine.State().CheckProposal(cmd); err != nil {
-			if m.IsLeader() {
-				return fsm.Outcome{}, err
-			}
-			// The applied state may be old, because this new leader has not completed its barrier yet.
-			return fsm.Outcome{}, fmt.Errorf("%w: %w", errNotProposed, transport.ErrNotRaftLeader)
-		}
-		if err := m.hasRoomFor(cmd); err != nil {
-			return fsm.Outcome{}, err
-		}
-		return m.apply(ctx, s, raw)
+		return m.proposeHere(ctx, s, cmd, raw)
 	}
 	hint := m.findLeader(ctx)
 	if hint == nil {
 		return fsm.Outcome{}, fmt.Errorf("%w: node %q does not know a raft leader", errNotProposed, m.name())
 	}
-	to := transport.Target{Name: vtop.NodeName(hint.GetName()), Addr: hint.GetPeerAddr()}
+	to := leaderTarget(hint)
 	resp, err := transport.Propose.CallAt(ctx, m.cfg.Peers, to, &peerpb.ProposeRequest{Command: raw})
 	if err != nil {
 		return fsm.Outcome{}, classify(err)
@@ -129,6 +117,21 @@ func (m *Meta) proposeOnce(ctx context.Context, cmd fsm.Command, raw []byte) (fs
 		return fsm.Outcome{}, out.Refusal
 	}
 	return out, m.machine.WaitApplied(ctx, out.Index)
+}
+
+// proposeHere checks a command, and proposes it with this node's own Raft server, which leads.
+func (m *Meta) proposeHere(ctx context.Context, s *server, cmd fsm.Command, raw []byte) (fsm.Outcome, error) {
+	if err := m.machine.State().CheckProposal(cmd); err != nil {
+		if m.IsLeader() {
+			return fsm.Outcome{}, err
+		}
+		// The applied state may be old, because this new leader has not completed its barrier yet.
+		return fsm.Outcome{}, fmt.Errorf("%w: %w", errNotProposed, transport.ErrNotRaftLeader)
+	}
+	if err := m.hasRoomFor(cmd); err != nil {
+		return fsm.Outcome{}, err
+	}
+	return m.apply(ctx, s, raw)
 }
 
 // classify marks errors of a forwarded proposal that prove that it was not proposed. After other errors this is
@@ -183,7 +186,7 @@ func (m *Meta) noteTransfer(err error) {
 	}
 	now := time.Now().UnixNano()
 	if !m.transferring.CompareAndSwap(0, now) && now-m.transferring.Load() > int64(transferLimit) {
-		m.fail(fmt.Errorf("raft has been transferring its leadership for more than %s and refuses proposals: "+
+		m.Fail(fmt.Errorf("raft has been transferring its leadership for more than %s and refuses proposals: "+
 			"restart this node", transferLimit))
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -40,11 +41,14 @@ type server struct {
 	watch   *raft.Observer
 }
 
+// leaderLease is how long a Raft leader stays one without answers from a majority.
+func (m *Meta) leaderLease() time.Duration { return m.cfg.HeartbeatTimeout / 2 }
+
 func (m *Meta) raftConfig() *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = m.db().serverID
-	c.HeartbeatTimeout, c.ElectionTimeout = m.cfg.HeartbeatTimeout, m.cfg.ElectionTimeout
-	c.LeaderLeaseTimeout = m.cfg.LeaderLease
+	c.HeartbeatTimeout, c.ElectionTimeout = m.cfg.HeartbeatTimeout, m.cfg.HeartbeatTimeout
+	c.LeaderLeaseTimeout = m.leaderLease()
 	c.CommitTimeout = commitTimeout
 	c.MaxAppendEntries = maxAppendEntries
 	c.BatchApplyCh = true
@@ -75,7 +79,7 @@ func (m *Meta) startRaft(founders []member) (*server, error) {
 	s := &server{trans: trans, witness: seen}
 	conf := m.raftConfig()
 	stable := &stableStore{StableStore: m.db().votes, log: m.log, closed: m.ctx.Done(), fatal: func(err error) {
-		m.fail(fmt.Errorf("%s: store Raft's term: %w", m.db().dir+"/"+raftDBName, err))
+		m.Fail(fmt.Errorf("%s: store Raft's term: %w", m.db().path(), err))
 	}}
 	err = guard(func() (err error) {
 		if len(founders) > 0 {
@@ -91,7 +95,7 @@ func (m *Meta) startRaft(founders []member) (*server, error) {
 		return nil, m.notStarted(err)
 	}
 	seen.unreachable.raft.Store(s.raft)
-	m.spawn(func() { seen.receive(s.raft) })
+	m.group.Go(func() { seen.receive(s.raft) })
 	s.events = make(chan raft.Observation, 64)
 	s.watch = raft.NewObserver(s.events, false, func(o *raft.Observation) bool {
 		switch o.Data.(type) {
@@ -161,6 +165,11 @@ func (s *server) configuration() ([]raft.Server, uint64) {
 		return nil, 0
 	}
 	return f.Configuration().Servers, f.Index()
+}
+
+// votersOf returns the voters among servers, in a new slice.
+func votersOf(servers []raft.Server) []raft.Server {
+	return slices.DeleteFunc(slices.Clone(servers), func(s raft.Server) bool { return s.Suffrage != raft.Voter })
 }
 
 // await waits for a Raft future until ctx ends. The future of a leader whose disk hangs never returns; its

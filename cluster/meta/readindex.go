@@ -3,13 +3,11 @@ package meta
 import (
 	"context"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
-	"github.com/vtop-log/vtop/wait"
 )
 
 // CatchUp returns nil once this node has applied everything that was committed when CatchUp was called. Otherwise the
@@ -38,7 +36,7 @@ func (m *Meta) askReadIndex(ctx context.Context) (uint64, error) {
 	if hint == nil {
 		return 0, fmt.Errorf("%w: node %q knows of no raft leader", vtop.ErrNotReady, m.name())
 	}
-	resp, err := transport.ReadIndex.CallAt(ctx, m.cfg.Peers, transport.Target{Name: vtop.NodeName(hint.GetName()), Addr: hint.GetPeerAddr()}, &peerpb.ReadIndexRequest{})
+	resp, err := transport.ReadIndex.CallAt(ctx, m.cfg.Peers, leaderTarget(hint), &peerpb.ReadIndexRequest{})
 	if err != nil {
 		return 0, err
 	}
@@ -66,65 +64,3 @@ const (
 	// readTimeout bounds one question.
 	readTimeout = 2 * time.Second
 )
-
-// sharedReads lets all callers that came before a question was put share its answer. The answer to a question that is
-// under way already is of no use to them: it may not cover what was committed since.
-type sharedReads struct {
-	ask  func(context.Context) (uint64, error)
-	wake wait.Signal
-
-	mu   sync.Mutex
-	next *sharedRead // the next question to be put
-}
-
-type sharedRead struct {
-	done  chan struct{} // closed when index and err are set
-	index uint64
-	err   error
-}
-
-func newSharedReads(ask func(context.Context) (uint64, error)) *sharedReads {
-	return &sharedReads{ask: ask, wake: wait.NewSignal(), next: &sharedRead{done: make(chan struct{})}}
-}
-
-// get returns the answer to the next question. owner ends with run.
-func (s *sharedReads) get(ctx, owner context.Context) (uint64, error) {
-	s.mu.Lock()
-	read := s.next
-	s.wake.Send()
-	s.mu.Unlock()
-	select {
-	case <-read.done:
-		return read.index, read.err
-	case <-ctx.Done():
-		return 0, context.Cause(ctx)
-	case <-owner.Done():
-		return 0, context.Cause(owner)
-	}
-}
-
-// run puts the questions, one at a time, until ctx ends.
-func (s *sharedReads) run(ctx context.Context) {
-	for {
-		select {
-		case <-s.wake:
-		case <-ctx.Done():
-			return
-		}
-		s.mu.Lock()
-		read := s.next
-		s.next = &sharedRead{done: make(chan struct{})}
-		select {
-		case <-s.wake: // sent by a caller that shares this question
-		default:
-		}
-		s.mu.Unlock()
-		bounded, cancel := context.WithTimeout(ctx, readTimeout)
-		read.index, read.err = s.ask(bounded)
-		cancel()
-		close(read.done)
-		if wait.Sleep(ctx, readPause) != nil {
-			return
-		}
-	}
-}

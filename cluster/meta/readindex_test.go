@@ -13,15 +13,15 @@ import (
 func TestSharedReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var committed, requests atomic.Uint64
-		reads := newSharedReads(func(context.Context) (uint64, error) {
+		reads := newShared(func(context.Context) (uint64, error) {
 			requests.Add(1)
 			index := committed.Load()
 			time.Sleep(3 * time.Millisecond)
 			return index, nil
-		})
+		}, readTimeout, readPause)
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
-		wg.Go(func() { reads.run(ctx) })
+		wg.Go(func() { reads.loop(ctx) })
 		began := time.Now()
 		var callers sync.WaitGroup
 		for i := range 1000 {
@@ -50,10 +50,10 @@ func TestSharedReads(t *testing.T) {
 // A single caller does not wait for others.
 func TestSharedReads_OneCallerIsAnsweredImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		reads := newSharedReads(func(context.Context) (uint64, error) { return 7, nil })
+		reads := newShared(func(context.Context) (uint64, error) { return 7, nil }, readTimeout, readPause)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		go reads.run(ctx)
+		go reads.loop(ctx)
 		for range 3 {
 			time.Sleep(time.Second)
 			began := time.Now()

@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"time"
 
-	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
@@ -54,8 +52,7 @@ func (m *Meta) othersCommit() bool {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(m.ctx, joinTimeout)
-		_, err := transport.ReadIndex.CallAt(ctx, m.cfg.Peers, transport.Target{Name: vtop.NodeName(hint.GetName()), Addr: hint.GetPeerAddr()},
-			&peerpb.ReadIndexRequest{})
+		_, err := transport.ReadIndex.CallAt(ctx, m.cfg.Peers, leaderTarget(hint), &peerpb.ReadIndexRequest{})
 		cancel()
 		if err == nil {
 			return true // the leader answers after a majority has stored a barrier
@@ -86,7 +83,7 @@ func (m *Meta) renewStores() error {
 // notStarted returns the error for Raft state that has valid checksums, but was refused by Raft or the state
 // machine.
 func (m *Meta) notStarted(cause error) error {
-	err := damagedDB(filepath.Join(m.db().dir, raftDBName), cause)
+	err := damagedDB(m.db().path(), cause)
 	if errors.Is(err, ErrBadRaftDB) {
 		err = fmt.Errorf("%w: if a majority of the other Raft voters is running, remove the directory %s and restart: "+
 			"this node then gets the metadata from them and keeps its segments",
@@ -97,6 +94,6 @@ func (m *Meta) notStarted(cause error) error {
 
 // damagedWhileRunning stops the node. Its next start verifies the complete raft.db and rebuilds it.
 func (m *Meta) damagedWhileRunning(err error) {
-	m.fail(fmt.Errorf("%w: restart this node: it will get the metadata from the other nodes",
-		damagedDB(filepath.Join(m.db().dir, raftDBName), err)))
+	m.Fail(fmt.Errorf("%w: restart this node: it will get the metadata from the other nodes",
+		damagedDB(m.db().path(), err)))
 }

@@ -101,15 +101,6 @@ func (v view) byName(name vtop.NodeName) (nodeView, bool) {
 	return v.nodes[i], true
 }
 
-func (v view) voters() (out []raft.Server) {
-	for _, s := range v.servers {
-		if s.Suffrage == raft.Voter {
-			out = append(out, s)
-		}
-	}
-	return out
-}
-
 func (v view) alive(id raft.ServerID) bool {
 	n, ok := v.node(id)
 	return id == v.self || ok && n.alive
@@ -124,7 +115,7 @@ func (v view) mayLose(s raft.Server) bool {
 	if s.Suffrage != raft.Voter {
 		return true
 	}
-	voters, live := v.voters(), 0
+	voters, live := votersOf(v.servers), 0
 	for _, o := range voters {
 		if o.ID != s.ID && v.alive(o.ID) {
 			live++
@@ -168,7 +159,7 @@ func (v view) longGone() change {
 	if len(v.ready()) == 0 {
 		return change{}
 	}
-	for _, s := range v.voters() {
+	for _, s := range votersOf(v.servers) {
 		n, ok := v.node(s.ID)
 		if !ok || n.alive || !v.mayLose(s) {
 			continue
@@ -197,7 +188,7 @@ func (v view) ready() (out []raft.Server) {
 
 // promotion gives a vote to a node that has caught up. The target is an odd number of at most five voters.
 func (v view) promotion() change {
-	ready, voters := v.ready(), len(v.voters())
+	ready, voters := v.ready(), len(votersOf(v.servers))
 	target := min(voters+len(ready), maxVoters)
 	if target%2 == 0 {
 		target--

@@ -120,24 +120,24 @@ func TestView_DecideConverges(t *testing.T) {
 				t.Fatalf("servers %q, nodes %q: no end, last %s %s", servers, nodes, c.kind, c.server)
 			}
 			before := liveVoters(v)
-			quorumBefore := before >= len(v.voters())/2+1
+			quorumBefore := before >= len(votersOf(v.servers))/2+1
 			v.servers = applyChange(v.servers, c)
 			if _, ok := serverOf(v.servers, "a/1"); !ok {
 				t.Fatalf("servers %q, nodes %q: the leader is removed", servers, nodes)
 			}
-			if quorumBefore && liveVoters(v) < len(v.voters())/2+1 {
+			if quorumBefore && liveVoters(v) < len(votersOf(v.servers))/2+1 {
 				t.Fatalf("servers %q, nodes %q: %s %s leaves %d of %d voters alive", servers, nodes, c.kind, c.server,
-					liveVoters(v), len(v.voters()))
+					liveVoters(v), len(votersOf(v.servers)))
 			}
 		}
-		if len(v.voters()) > maxVoters {
-			t.Fatalf("servers %q, nodes %q: %d voters", servers, nodes, len(v.voters()))
+		if len(votersOf(v.servers)) > maxVoters {
+			t.Fatalf("servers %q, nodes %q: %d voters", servers, nodes, len(votersOf(v.servers)))
 		}
 	}
 }
 
 func liveVoters(v view) (n int) {
-	for _, s := range v.voters() {
+	for _, s := range votersOf(v.servers) {
 		if v.alive(s.ID) {
 			n++
 		}

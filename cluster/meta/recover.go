@@ -132,10 +132,8 @@ func (r *Remains) read() error {
 	if err != nil {
 		return err
 	}
-	for _, s := range servers.Servers {
-		if s.Suffrage == raft.Voter {
-			r.Voters = append(r.Voters, raftServer(s))
-		}
+	for _, s := range votersOf(servers.Servers) {
+		r.Voters = append(r.Voters, raftServer(s))
 	}
 	r.State = machine.State()
 	return nil
@@ -379,7 +377,7 @@ func (m *Meta) dialRefused(to transport.Target, err error) {
 	if m.endIfRecovered(to, err) || !errors.Is(err, transport.ErrWrongNode) || !m.calling.CompareAndSwap(false, true) {
 		return
 	}
-	m.spawn(func() {
+	m.group.Go(func() {
 		defer m.calling.Store(false)
 		_, err := m.ask(m.ctx, transport.Target{Addr: to.Addr})
 		m.endIfRecovered(to, err)
@@ -418,7 +416,7 @@ func (m *Meta) endForRecovery(peer transport.Target, ours, theirs vtop.Generatio
 		what = fmt.Sprintf("this node and the other one were recovered separately, as generations %s and %s, so there "+
 			"are two clusters now. Keep one of them, and start the nodes of the other with empty data directories", ours, theirs)
 	}
-	m.fail(fmt.Errorf("%w: %s says: %s", transport.ErrWrongGeneration, peer, what))
+	m.Fail(fmt.Errorf("%w: %s says: %s", transport.ErrWrongGeneration, peer, what))
 	m.cancel(transport.ErrWrongGeneration)
 }
 

@@ -17,7 +17,7 @@ import (
 // run takes the steps listed in the package comment.
 func (m *Meta) run() {
 	if err := m.bringUp(); err != nil && m.ctx.Err() == nil {
-		m.fail(err)
+		m.Fail(err)
 	}
 }
 
@@ -30,13 +30,10 @@ func (m *Meta) bringUp() error {
 	if err != nil {
 		return err
 	}
-	if m.cfg.SetCluster != nil {
-		if err := m.cfg.SetCluster(id); err != nil {
-			return fmt.Errorf("write cluster id %s into the data directory: %w", id, err)
-		}
+	if err := m.cfg.SetCluster(id); err != nil {
+		return fmt.Errorf("write cluster id %s into the data directory: %w", id, err)
 	}
 	m.cfg.Who.update(func(s *transport.Self) { s.Cluster, s.Generation = id, st.Generation })
-	m.clusterKnown.set()
 	if err := m.checkDisk(); err != nil {
 		return err
 	}
@@ -63,12 +60,11 @@ func (m *Meta) start(st clusterState) error {
 		return err
 	}
 	m.server.Store(s)
-	m.spawn(func() { m.barrierLoop(s) })
-	m.spawn(func() { m.watchLeadership(s) })
-	m.spawn(func() { m.reconcileLoop(s) })
-	m.spawn(func() { m.hintLoop(s) })
-	m.spawn(m.catchUp)
-	m.spawn(func() { m.housekeeping(s) })
+	m.group.Go(func() { m.watchLeadership(s) })
+	m.group.Go(func() { m.reconcileLoop(s) })
+	m.group.Go(func() { m.hintLoop(s) })
+	m.group.Go(m.catchUp)
+	m.group.Go(func() { m.housekeeping(s) })
 	return m.startGossip(m.cfg.Who.Self().Cluster)
 }
 
@@ -84,9 +80,9 @@ func (m *Meta) startGossip(cluster vtop.ClusterID) error {
 		return err
 	}
 	m.gossip.Store(g)
-	m.spawn(func() { g.rejoin(m.ctx, m.gossipSeeds) })
-	m.spawn(func() { m.hearGossip(g) })
-	m.spawn(func() { m.checkGossip(g) })
+	m.group.Go(func() { g.rejoin(m.ctx, m.gossipSeeds) })
+	m.group.Go(func() { m.hearGossip(g) })
+	m.group.Go(func() { m.checkGossip(g) })
 	return nil
 }
 
@@ -133,24 +129,16 @@ func (m *Meta) hearGossip(g *gossip) {
 // catchUp sets caughtUp when this node has applied what the Raft leader had applied after a barrier in its own
 // term.
 func (m *Meta) catchUp() {
-	if m.joined.wait(m.ctx, m.ctx) != nil { // the leader answers only registered nodes
+	if m.WaitJoined(m.ctx) != nil { // the leader answers only registered nodes
 		return
 	}
 	pause := wait.Backoff{Min: 20 * time.Millisecond, Max: time.Second}
-	for {
-		ctx, cancel := context.WithTimeout(m.ctx, 3*time.Second)
-		index, err := m.ReadIndex(ctx)
-		cancel()
-		if err == nil {
-			if err = m.machine.WaitApplied(m.ctx, index); err == nil {
-				m.caughtUp.set()
-				return
-			}
-		}
+	for m.CatchUp(m.ctx) != nil {
 		if pause.Sleep(m.ctx) != nil {
 			return
 		}
 	}
+	m.caughtUp.set()
 }
 
 // CaughtUp reports whether the node has applied everything that was committed when it started. Before that, the
@@ -158,7 +146,7 @@ func (m *Meta) catchUp() {
 func (m *Meta) CaughtUp() bool { return m.caughtUp.isSet() }
 
 // WaitCaughtUp returns nil when CaughtUp is true, or the cause of ctx.
-func (m *Meta) WaitCaughtUp(ctx context.Context) error { return m.caughtUp.wait(ctx, m.ctx) }
+func (m *Meta) WaitCaughtUp(ctx context.Context) error { return waitClosed(ctx, m.ctx, m.caughtUp.ch) }
 
 const (
 	houseEvery = time.Second
@@ -177,7 +165,7 @@ func (m *Meta) housekeeping(s *server) {
 		if err := m.book.save(); err != nil {
 			m.log.Warn("failed to store the known peers", "error", err)
 		}
-		m.boundTrailing()
+		m.boundTrailing(s)
 		m.db().refill(m.log)
 		// A leader with a low reserve refuses most commands (hasRoomFor), which another voter may be able to accept.
 		if m.db().room.low() && m.IsLeader() && time.Since(transferred) >= fullTransferGap {
@@ -221,17 +209,13 @@ func (m *Meta) snapshot(s *server) bool {
 }
 
 // boundTrailing keeps fewer entries after a snapshot if entries are large.
-func (m *Meta) boundTrailing() {
+func (m *Meta) boundTrailing(s *server) {
 	entries, bytes := m.db().log.entries.Load(), m.db().log.bytes.Load()
 	if entries == 0 {
 		return
 	}
 	fit := m.cfg.TrailingBytes / max(bytes/entries, 1)
 	want := min(m.cfg.TrailingLogs, max(fit, minTrailingLogs))
-	s := m.server.Load()
-	if s == nil {
-		return
-	}
 	if now := s.raft.ReloadableConfig().TrailingLogs; want > now-now/4 && want < now+now/4 {
 		return
 	}

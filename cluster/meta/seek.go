@@ -123,7 +123,8 @@ func (m *Meta) ask(ctx context.Context, to transport.Target) (*peerpb.IdentifyRe
 func (m *Meta) identify(ctx context.Context, to transport.Target) (*peerpb.IdentifyResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	return transport.Identify.CallAt(ctx, m.cfg.Peers, to, &peerpb.IdentifyRequest{Node: m.nodeInfo(), Names: []string{string(m.name())}})
+	return transport.Identify.CallAt(ctx, m.cfg.Peers, to,
+		&peerpb.IdentifyRequest{Node: m.nodeInfo(), Names: []string{string(m.name())}})
 }
 
 func (m *Meta) nodeInfo() *peerpb.NodeInfo {

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -92,10 +91,10 @@ func (s *stores) init(name vtop.NodeName, log hclog.Logger) error {
 	}
 	s.snapshots = snaps
 	if s.votes, err = openVoteRecord(s.bolt); err != nil {
-		return damagedDB(filepath.Join(s.dir, raftDBName), err)
+		return damagedDB(s.path(), err)
 	}
 	if err := guard(func() error { return s.checkState(log) }); err != nil {
-		return damagedDB(filepath.Join(s.dir, raftDBName), err)
+		return damagedDB(s.path(), err)
 	}
 	s.hasState.Store(s.found.index > 0 || s.found.term > 0)
 	if s.serverID, err = s.loadServerID(name); err != nil {
@@ -151,8 +150,7 @@ func (s *stores) checkState(log hclog.Logger) error {
 		}
 	}
 	s.found.index = max(snapshot.Index, last)
-	s.found.voters = slices.DeleteFunc(slices.Clone(servers),
-		func(srv raft.Server) bool { return srv.Suffrage != raft.Voter })
+	s.found.voters = votersOf(servers)
 	if s.found.term, err = s.votes.GetUint64(currentTermKey); err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
 		return err
 	}
@@ -183,14 +181,12 @@ func (s *stores) loadServerID(name vtop.NodeName) (raft.ServerID, error) {
 	case err == nil && len(id) > 0:
 		return raft.ServerID(id), nil
 	case err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound):
-		return "", damagedDB(filepath.Join(s.dir, raftDBName), err)
+		return "", damagedDB(s.path(), err)
 	case s.hasState.Load():
-		return "", damagedDB(filepath.Join(s.dir, raftDBName), errors.New("it holds Raft state but no server id"))
+		return "", damagedDB(s.path(), errors.New("it holds Raft state but no server id"))
 	}
 	var raw [8]byte
-	if _, err := rand.Read(raw[:]); err != nil {
-		return "", fmt.Errorf("create a Raft server id: %w", err)
-	}
+	_, _ = rand.Read(raw[:]) // it never fails
 	fresh := string(name) + "/" + hex.EncodeToString(raw[:])
 	if err := s.votes.Set([]byte(serverIDKey), []byte(fresh)); err != nil {
 		return "", fmt.Errorf("store the Raft server id: %w", err)
@@ -214,18 +210,14 @@ func cutLast(s string, sep byte) (before, after string, ok bool) {
 	return s, "", false
 }
 
+func (s *stores) path() string { return filepath.Join(s.dir, raftDBName) }
+
 func (s *stores) close() error {
 	if s.damage != nil {
 		return nil
 	}
 	return s.bolt.Close()
 }
-
-// SetAside moves raft.db and the snapshots of a stopped node to another directory and returns its name. This is
-// the remedy for ErrBadRaftDB. At its next start the node is a new Raft server, and gets the metadata from the
-// other nodes. It can't be undone, because the new server replaces the old one. Don't use it on the only node of
-// a cluster, because its metadata would be lost.
-func SetAside(raftDir string) (string, error) { return setAside(raftDir, time.Now()) }
 
 // setAside durably moves raft.db and the snapshots into a new subdirectory, where an operator can examine them.
 // The stores must be closed. The next openStores creates a new server.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/vtop-log/vtop/wait"
 )
@@ -30,10 +31,10 @@ func (l *latch) isSet() bool {
 	}
 }
 
-// wait returns nil when the latch is set, or the cause of the context that ended first.
-func (l *latch) wait(ctx, owner context.Context) error {
+// waitClosed returns nil when ch is closed, or the cause of the context that ended first.
+func waitClosed(ctx, owner context.Context, ch <-chan struct{}) error {
 	select {
-	case <-l.ch:
+	case <-ch:
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -91,14 +92,10 @@ func (m *Meta) retry(try func(log *repeatLog) (done bool, err error)) error {
 
 // inParallel calls do for 0 to n-1, maxParallelAsks calls at a time, and returns when all have returned.
 func inParallel(n int, do func(i int)) {
-	slots := make(chan struct{}, maxParallelAsks)
-	var wg sync.WaitGroup
+	var group errgroup.Group
+	group.SetLimit(maxParallelAsks)
 	for i := range n {
-		slots <- struct{}{}
-		wg.Go(func() {
-			do(i)
-			<-slots
-		})
+		group.Go(func() error { do(i); return nil })
 	}
-	wg.Wait()
+	_ = group.Wait() // no call fails
 }

@@ -103,10 +103,11 @@ func TestOpenSegment_ServesOnlyMatchingIntactSegments(t *testing.T) {
 	}
 	// Case: reported damage is verified. b's copy is damaged, and a's is intact.
 	report := func(node vtop.NodeName) peerpb.DamageVerdict {
-		resp, err := transport.ReportDamage.CallAt(waiting(t), c.nodes["c"].client, c.targetOf(node), &peerpb.ReportDamageRequest{
-			Range: transport.RangeTo(r), ReplicaId: uint64(c.nodes[node].store.Get(r).ReplicaID()), Base: int64(seg.Base),
-			Root: seg.Root[:], Reason: "test",
-		})
+		resp, err := transport.ReportDamage.CallAt(waiting(t), c.nodes["c"].client, c.targetOf(node),
+			&peerpb.ReportDamageRequest{
+				Range: transport.RangeTo(r), ReplicaId: uint64(c.nodes[node].store.Get(r).ReplicaID()), Base: int64(seg.Base),
+				Root: seg.Root[:], Reason: "test",
+			})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -46,7 +46,8 @@ func impersonate(t *testing.T, c *harness.Cluster, n *harness.Node) impostor {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = errors.Join(im.client.Close(), im.dialer.Close()) })
-	who, err := transport.Identify.CallAt(t.Context(), im.client, transport.Target{Addr: n.Peer}, &peerpb.IdentifyRequest{})
+	who, err := transport.Identify.CallAt(t.Context(), im.client, transport.Target{Addr: n.Peer},
+		&peerpb.IdentifyRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -154,21 +155,8 @@ func (o *oracle) elected(p *process, term uint64) {
 	o.terms[term] = election{p.id, time.Now()}
 }
 
-// watchLeadership checks that a leader has every command that was acknowledged before its election. It checks each
-// time the process leads and reports that it has applied all committed entries.
-func (o *oracle) watchLeadership(p *process) {
-	for {
-		select {
-		case l := <-p.meta.Leadership():
-			if l.Leading && !p.Dead() {
-				o.leads(p, l.Term)
-			}
-		case <-p.ended:
-			return
-		}
-	}
-}
-
+// leads checks that a leader has every command that was acknowledged before its election. It is called each time a
+// process leads and reports that it has applied all committed entries.
 func (o *oracle) leads(p *process, term uint64) {
 	s := p.machine.State()
 	o.mu.Lock()
@@ -226,11 +214,13 @@ func (s sink) Accept(name string, level hclog.Level, msg string, args ...any) {
 		return
 	}
 	o := s.p.w.oracle
-	if msg == "election won" {
-		for i := 0; i+1 < len(args); i += 2 {
-			if term, ok := args[i+1].(uint64); ok && args[i] == "term" {
-				o.elected(s.p, term)
-			}
+	for i := 0; i+1 < len(args); i += 2 {
+		switch term, ok := args[i+1].(uint64); {
+		case !ok || args[i] != "term":
+		case msg == "election won":
+			o.elected(s.p, term)
+		case msg == meta.LogLeading:
+			o.leads(s.p, term)
 		}
 	}
 	if o.tooOften(name + msg) {

@@ -39,8 +39,6 @@ type process struct {
 	mux     *transport.Mux
 	client  *transport.Client
 	meta    *meta.Meta
-	// ended is closed when the process was killed or stopped.
-	ended chan struct{}
 }
 
 // Host implements simnet.Process.
@@ -56,7 +54,7 @@ func (p *process) DialContext(ctx context.Context, _, addr string) (net.Conn, er
 
 // startProcess starts a node on a data directory. It returns the error that vtopd would exit with.
 func (w *world) startProcess(id string, name vtop.NodeName, addr, dir string) (_ *process, err error) {
-	p := &process{w: w, id: id, addr: addr, ended: make(chan struct{})}
+	p := &process{w: w, id: id, addr: addr}
 	log := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: id, Level: hclog.Off, Output: io.Discard})
 	log.RegisterSink(sink{p})
 	defer func() {
@@ -97,13 +95,11 @@ func (w *world) startProcess(id string, name vtop.NodeName, addr, dir string) (_
 		return nil, fmt.Errorf("metadata: %w", err)
 	}
 	p.meta.Serve(p.mux)
-	w.background.Go(func() { w.oracle.watchLeadership(p) })
 	return p, nil
 }
 
 // close shuts down the components of the process.
 func (p *process) close(ctx context.Context) error {
-	defer close(p.ended)
 	var errs []error
 	if p.meta != nil {
 		errs = append(errs, p.meta.Close(ctx))

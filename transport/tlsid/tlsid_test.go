@@ -221,7 +221,7 @@ func TestLoad_SaysWhatIsWrong(t *testing.T) {
 			put(t, f.CA, other.CertPEM())
 			return f
 		}},
-		{"authority file without certificates", "no certificate of an authority", func() Files {
+		{"authority file without certificates", "contains no CA certificate", func() Files {
 			f := good()
 			put(t, f.CA, []byte("hello"))
 			return f

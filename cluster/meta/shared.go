@@ -1,0 +1,70 @@
+package meta
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/vtop-log/vtop/wait"
+)
+
+// shared runs an operation for many callers at a time. All callers that came before a run began share its result. The
+// result of a run that is under way already is of no use to them: it may not cover what was committed since.
+type shared[T any] struct {
+	do func(context.Context) (T, error)
+	// timeout limits one run, and pause is the time between two runs.
+	timeout, pause time.Duration
+	wake           wait.Signal
+
+	mu   sync.Mutex
+	next *sharedRun[T]
+}
+
+type sharedRun[T any] struct {
+	done  chan struct{} // closed when value and err are set
+	value T
+	err   error
+}
+
+func newShared[T any](do func(context.Context) (T, error), timeout, pause time.Duration) *shared[T] {
+	return &shared[T]{do: do, timeout: timeout, pause: pause, wake: wait.NewSignal(),
+		next: &sharedRun[T]{done: make(chan struct{})}}
+}
+
+// get returns the result of the next run. owner ends with loop.
+func (s *shared[T]) get(ctx, owner context.Context) (none T, _ error) {
+	s.mu.Lock()
+	run := s.next
+	s.wake.Send()
+	s.mu.Unlock()
+	if err := waitClosed(ctx, owner, run.done); err != nil {
+		return none, err
+	}
+	return run.value, run.err
+}
+
+// loop makes the runs, one at a time, until ctx ends.
+func (s *shared[T]) loop(ctx context.Context) {
+	for {
+		select {
+		case <-s.wake:
+		case <-ctx.Done():
+			return
+		}
+		s.mu.Lock()
+		run := s.next
+		s.next = &sharedRun[T]{done: make(chan struct{})}
+		select {
+		case <-s.wake: // sent by a caller that shares this run
+		default:
+		}
+		s.mu.Unlock()
+		bounded, cancel := context.WithTimeout(ctx, s.timeout)
+		run.value, run.err = s.do(bounded)
+		cancel()
+		close(run.done)
+		if wait.Sleep(ctx, s.pause) != nil {
+			return
+		}
+	}
+}
