@@ -66,7 +66,8 @@ func (im impostor) propose(t *testing.T, c *harness.Cluster, cmd fsm.Command) er
 		t.Fatal(err)
 	}
 	leader := c.RaftLeader()
-	_, err = transport.Propose.CallAt(t.Context(), im.client, transport.Target{Name: vtop.NodeName(leader.Name), Addr: leader.Peer},
+	_, err = transport.Propose.CallAt(t.Context(), im.client,
+		transport.Target{Name: vtop.NodeName(leader.Name), Addr: leader.Peer},
 		&peerpb.ProposeRequest{Command: raw})
 	return err
 }
