@@ -55,13 +55,8 @@ func member(st *fsm.State, from transport.Self) error {
 
 // recheckPeers closes the connections of nodes that were removed or replaced.
 func (n *Node) recheckPeers() {
-	for {
-		select {
-		case <-n.nodesChanged:
-			n.mux.Recheck()
-		case <-n.ctx.Done():
-			return
-		}
+	for n.nodesChanged.Wait(n.ctx) {
+		n.mux.Recheck()
 	}
 }
 

@@ -37,7 +37,8 @@ func (n *Node) ClockDoubt() *wallclock.DiffersError {
 
 // watchClock logs when the wall clock starts to differ from the Raft voters' clocks, and when it agrees again.
 func (n *Node) watchClock() {
-	for doubted := false; wait.Sleep(n.ctx, clockInterval) == nil; {
+	doubted := false
+	for range wait.Ticks(n.ctx, clockInterval) {
 		_, err := n.clock.Expiry()
 		switch doubt := n.ClockDoubt(); {
 		case doubt != nil && !doubted:

@@ -24,7 +24,7 @@ func (n *Node) stepAside() {
 
 // watchDisk steps aside and disconnects from Raft while the disk hangs.
 func (n *Node) watchDisk() {
-	for wait.Sleep(n.ctx, beatInterval) == nil {
+	for range wait.Ticks(n.ctx, beatInterval) {
 		stalled := n.disk.Stalled()
 		if stalled > diskStallSuspect {
 			n.stepAside()

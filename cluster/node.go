@@ -192,9 +192,6 @@ func MarkRestored(dataDir, reason string) error {
 // use if none is configured.
 func KeepsGossipKey(dataDir string) bool { return meta.KeepsGossipKey(vfs.OS(), stateDir(dataDir)) }
 
-// Copies lists the nodes that are currently running on a copy of another node's data directory.
-func (n *Node) Copies() []meta.Copy { return n.meta.Copies() }
-
 // join waits until the node is registered in a cluster, and then starts the parts that need its incarnation.
 func (n *Node) join() {
 	if n.meta.WaitJoined(n.ctx) != nil {
@@ -212,10 +209,6 @@ func (n *Node) join() {
 
 // Fatal delivers an unrecoverable error. The process should log it and exit.
 func (n *Node) Fatal() <-chan error { return n.meta.Fatal() }
-
-// Admission returns two channels. refused is closed if this node's name belongs to another data directory, and
-// admitted when the node is registered. A node that was refused may be admitted later.
-func (n *Node) Admission() (refused, admitted <-chan struct{}) { return n.meta.Admission() }
 
 // Ready returns nil once the node has joined, caught up with the metadata and can serve. Otherwise the error says
 // what it is waiting for.
@@ -347,6 +340,9 @@ func (n *Node) closeParts(ctx context.Context) error {
 
 // Engine returns the replica engine. Its methods return vtop.ErrNotReady until the node has caught up.
 func (n *Node) Engine() *replica.Engine { return n.engine }
+
+// Meta returns this node's part of the Raft group and of gossip. The node closes it.
+func (n *Node) Meta() *meta.Meta { return n.meta }
 
 // RaftLeader names the Raft leader; ok is false if none is known.
 func (n *Node) RaftLeader() (name vtop.NodeName, ok bool) { return n.meta.LeaderName() }

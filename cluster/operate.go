@@ -31,28 +31,14 @@ func (n *Node) TransferLease(ctx context.Context, r vtop.Range, to vtop.NodeName
 	return vtop.Epoch(resp.GetEpoch()), nil
 }
 
-// ClusterID returns the id of this node's cluster. ok is false until the node has bootstrapped or found one.
-func (n *Node) ClusterID() (id vtop.ClusterID, ok bool) { return n.meta.ClusterID() }
-
 // Version is the build's version.
 func (n *Node) Version() string { return n.cfg.Version }
-
-// IsRaftLeader reports whether this node is the Raft leader and has passed its barrier.
-func (n *Node) IsRaftLeader() bool { return n.meta.IsLeader() }
 
 // RaftTerm is the term this node is in; it rises with each Raft election.
 func (n *Node) RaftTerm() uint64 { return n.meta.Term() }
 
 // RaftServers are the members of the Raft group.
 func (n *Node) RaftServers() []meta.RaftServer { return n.meta.RaftServers() }
-
-// ChangeGossipKey performs one step of a gossip key rotation on this node.
-func (n *Node) ChangeGossipKey(step meta.KeyStep, key string) error {
-	return n.meta.ChangeGossipKey(step, key)
-}
-
-// GossipFaults are the gossip ports that this node can't reach, although their nodes answer on the peer port.
-func (n *Node) GossipFaults() []meta.GossipFault { return n.meta.GossipFaults() }
 
 // Verdict returns this node's view of another node, based on the heartbeats that it receives as a Raft voter.
 func (n *Node) Verdict(name vtop.NodeName) liveness.Verdict { return n.tracker.Verdict(name) }
@@ -104,6 +90,3 @@ func (n *Node) FullDisk() (FullDisk, bool) {
 	}
 	return FullDisk{Path: n.cfg.DataDir, Free: free, Reserve: reserve, RaftReserve: left}, true
 }
-
-// RaftStats returns the Raft library's statistics, under its own names.
-func (n *Node) RaftStats() map[string]string { return n.meta.Stats() }

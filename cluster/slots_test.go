@@ -109,7 +109,7 @@ func TestNode_TransferAllMovesCoordinatorSlots(t *testing.T) {
 	}
 	var stops *Node
 	for _, n := range nodes {
-		if n.IsRaftLeader() {
+		if n.Meta().IsLeader() {
 			stops = n // the hardest case: it must reassign its own slots
 		}
 	}

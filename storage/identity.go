@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -95,13 +94,6 @@ func usedBy(fsys vfs.FS, dir string) (string, error) {
 		}
 	}
 	return "", nil
-}
-
-// newStorageID returns a random UUID of version 4.
-func newStorageID() (id vtop.StorageID) {
-	_, _ = rand.Read(id[:]) // it never fails
-	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80
-	return id
 }
 
 // Identity returns the durable identity of this data directory.

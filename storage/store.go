@@ -195,7 +195,7 @@ func (s *Store) open() error {
 // harmless at incarnation 0. At any later incarnation, it means that the journal was lost.
 func (s *Store) openIdentity(id Identity) (lost string, err error) {
 	if id.Storage.IsZero() {
-		id.Storage = newStorageID()
+		id.Storage = vtop.NewUUID()
 		if err := s.writeIdentity(id); err != nil {
 			return "", err
 		}

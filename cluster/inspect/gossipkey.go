@@ -21,7 +21,7 @@ func (a *Admin) stepGossipKey(_ context.Context, req adminapi.GossipKey) (*admin
 	if err != nil {
 		return nil, err
 	}
-	err = n.ChangeGossipKey(meta.KeyStep(req.Step), req.Key)
+	err = n.Meta().ChangeGossipKey(meta.KeyStep(req.Step), req.Key)
 	if errors.Is(err, meta.ErrGossipKey) {
 		return nil, adminapi.Errorf(adminapi.CodeInvalid, "node %s: %v", n.Self(), err).
 			WithHint("generate a key with openssl rand -base64 32")

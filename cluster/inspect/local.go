@@ -27,8 +27,8 @@ func (a *Admin) local(_ context.Context, req adminapi.LocalRequest) (*adminapi.L
 	self := n.Identity()
 	out := &adminapi.Local{
 		Node: string(self.Name), StorageID: self.Storage.String(), Generation: self.Generation, UptimeMS: uptime,
-		RaftLeader:   n.IsRaftLeader(),
-		GossipFaults: convert(n.GossipFaults(), localGossipFault),
+		RaftLeader:   n.Meta().IsLeader(),
+		GossipFaults: convert(n.Meta().GossipFaults(), localGossipFault),
 		Stuck:        adminapi.GroupRanges(n.Stuck()),
 	}
 	if err := n.Ready(); err != nil {

@@ -76,8 +76,8 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 		"1 while time-based retention is suspended because the Raft voters do not confirm the wall clock.")
 	out.gauge("lease_time_left_seconds", max(0, c.node.TimeLeft().Seconds()),
 		"Time until the leases of this node expire unless the Raft leader renews them.")
-	out.gauge("raft_leader", truth(c.node.IsRaftLeader()), "1 if this node is the Raft leader.")
-	for name, text := range c.node.RaftStats() {
+	out.gauge("raft_leader", truth(c.node.Meta().IsLeader()), "1 if this node is the Raft leader.")
+	for name, text := range c.node.Meta().Stats() {
 		if v, err := strconv.ParseFloat(text, 64); err == nil {
 			out <- prometheus.MustNewConstMetric(descRaft, prometheus.GaugeValue, v, name)
 		}

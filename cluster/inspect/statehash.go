@@ -154,7 +154,7 @@ const (
 // Status on any node reports what differs.
 func (a *Admin) WatchStates(ctx context.Context) {
 	for wait.Sleep(ctx, max(stateEvery, stateShare*time.Duration(a.hashTook.Load()))) == nil {
-		if n, err := a.ready(); err != nil || !n.IsRaftLeader() {
+		if n, err := a.ready(); err != nil || !n.Meta().IsLeader() {
 			a.differing.Store(nil)
 		} else if h, err := a.compareStates(ctx, n, adminapi.None{}); err == nil && h.Verdict != adminapi.StateUnknown {
 			found := differences(h)

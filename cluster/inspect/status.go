@@ -52,7 +52,7 @@ func (a *Admin) getStatus(ctx context.Context, _ adminapi.None) (*adminapi.Statu
 		LostReplicas: []adminapi.LostReplica{}, StalledDisks: []adminapi.StalledDisk{}, Recoveries: recoveries(state),
 		Causes: []adminapi.Cause{},
 	}
-	if id, ok := n.ClusterID(); ok {
+	if id, ok := n.Meta().ClusterID(); ok {
 		s.ClusterID = id.String()
 	}
 	if err := n.Ready(); err != nil {
@@ -67,7 +67,7 @@ func (a *Admin) getStatus(ctx context.Context, _ adminapi.None) (*adminapi.Statu
 	if topics := p.damagedTopics(); topics != "" {
 		p = a.look(ctx, n, adminapi.LocalRequest{Leases: true, Topics: topics})
 	}
-	p.describe(s, n.Copies())
+	p.describe(s, n.Meta().Copies())
 	return s, nil
 }
 

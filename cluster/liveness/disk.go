@@ -100,7 +100,7 @@ func (d *Disk) watch(ctx context.Context) {
 	period := min(d.cfg.Interval, d.cfg.Limit/4)
 	warned := false
 	seen, last := time.Duration(0), d.cfg.Clock()
-	for wait.Sleep(ctx, period) == nil {
+	for range wait.Ticks(ctx, period) {
 		stalled, now := d.Stalled(), d.cfg.Clock()
 		seen, last = witnessed(seen, stalled, now-last, 2*period), now
 		switch {

@@ -115,12 +115,7 @@ func peerFrom(n *peerpb.NodeInfo) (peer, bool) {
 
 // checkCandidates checks the reported addresses while the node runs.
 func (m *Meta) checkCandidates() {
-	for {
-		select {
-		case <-m.ctx.Done():
-			return
-		case <-m.candidates.more:
-		}
+	for m.candidates.more.Wait(m.ctx) {
 		found := slices.Collect(maps.Values(m.candidates.take()))
 		inParallel(len(found), func(i int) { m.check(m.ctx, found[i]) })
 		if wait.Sleep(m.ctx, candidatePause) != nil {

@@ -45,12 +45,7 @@ func (s *shared[T]) get(ctx, owner context.Context) (none T, _ error) {
 
 // loop makes the runs, one at a time, until ctx ends.
 func (s *shared[T]) loop(ctx context.Context) {
-	for {
-		select {
-		case <-s.wake:
-		case <-ctx.Done():
-			return
-		}
+	for s.wake.Wait(ctx) {
 		s.mu.Lock()
 		run := s.next
 		s.next = &sharedRun[T]{done: make(chan struct{})}

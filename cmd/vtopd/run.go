@@ -154,7 +154,7 @@ func (d *daemon) serveKafka(ctx context.Context) error {
 		return err
 	}
 	d.kafka.Store(server)
-	refused, admitted := d.node.Admission()
+	refused, admitted := d.node.Meta().Admission()
 	var reopen <-chan struct{}
 	d.serving = make(chan error, 1)
 	port, err := d.listenKafka(server)
