@@ -29,10 +29,11 @@ func (n *Node) watchDisk() {
 		if stalled > diskStallSuspect {
 			n.stepAside()
 		}
-		switch hung := stalled > raftStall; {
-		case hung && n.mux.Raft().Suspend(errDiskHung):
-			n.log.Warn("disk is hung: disconnecting from Raft so that another node can lead", "stalled", stalled)
-		case !hung && n.mux.Raft().Resume():
+		if stalled > raftStall {
+			if n.mux.Raft().Suspend(errDiskHung) {
+				n.log.Warn("disk is hung: disconnecting from Raft so that another node can lead", "stalled", stalled)
+			}
+		} else if n.mux.Raft().Resume() {
 			n.log.Info("disk is responding again: reconnecting to Raft")
 		}
 	}

@@ -46,12 +46,12 @@ func runOffsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCo
 	for _, t := range req.Topics {
 		rt := kmsg.OffsetCommitResponseTopic{Topic: t.Topic}
 		for _, p := range t.Partitions {
-			_, own := findRange(state, unready, t.Topic, p.Partition)
-			if err == nil && own == nil {
-				own, errs = errs[0], errs[1:]
+			_, rangeErr := findRange(state, unready, t.Topic, p.Partition)
+			if err == nil && rangeErr == nil {
+				rangeErr, errs = errs[0], errs[1:]
 			}
 			rt.Partitions = append(rt.Partitions,
-				kmsg.OffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: c.groupCode(cmp.Or(err, own))})
+				kmsg.OffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: c.groupCode(cmp.Or(err, rangeErr))})
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}

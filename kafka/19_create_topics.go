@@ -64,9 +64,12 @@ func (c *call) createTopic(ctx context.Context, t *kmsg.CreateTopicsRequestTopic
 		}
 		config[kv.Name] = *kv.Value
 	}
+	if err := topicconfig.Validate(config, int(t.ReplicationFactor)); err != nil {
+		return err
+	}
 	var id vtop.TopicID
-	switch err = topicconfig.Validate(config, int(t.ReplicationFactor)); {
-	case err != nil || validateOnly:
+	switch {
+	case validateOnly: // nothing is created, and the id stays zero
 	case placed != nil:
 		id, err = c.node.CreatePlacedTopic(ctx, t.Topic, placed, t.ReplicationFactor, config)
 	default:

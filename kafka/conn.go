@@ -322,7 +322,8 @@ func (c *conn) answerOther(f *frame, out *buffer) error {
 	if err != nil {
 		return err
 	}
-	if out.appendResponse(f, resp); held == 0 {
+	out.appendResponse(f, resp)
+	if held == 0 {
 		return nil
 	}
 	return c.flush(out)

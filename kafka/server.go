@@ -28,7 +28,7 @@ type Server struct {
 	log     hclog.Logger
 	metrics *serverMetrics
 	topics  *topicMetrics
-	apis    []api // apiTable; its own handlers can't refer to it by name
+	apis    []api // apiTable. A handler that used that name would cause an initialization cycle.
 
 	pool      bufferPool
 	calls     sync.Pool // of *produceCall

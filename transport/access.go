@@ -29,8 +29,7 @@ var accessOf = map[Purpose]Access{
 	Replication:                 AccessMember,
 }
 
-// admit decides whether the sender of a hello may have access a on c, and returns the sender. An error names both
-// sides.
+// admit checks the sender of a hello that arrived on c, and returns it. It fails unless the sender has the access a.
 func (m *Mux) admit(c *conn, h *peerpb.Hello, a Access) (Caller, error) {
 	from, err := callerOf(h, c.RemoteAddr().String(), c.name)
 	if err != nil {
@@ -47,7 +46,7 @@ func (m *Mux) admit(c *conn, h *peerpb.Hello, a Access) (Caller, error) {
 	if err := fits(self, from, vtop.NodeName(h.GetTo()), a != AccessAny); err != nil {
 		return from, err
 	}
-	if err := m.standing(from, a); err != nil {
+	if err := m.checkMembership(from, a); err != nil {
 		return from, err
 	}
 	if a == AccessTransfer {
@@ -56,8 +55,8 @@ func (m *Mux) admit(c *conn, h *peerpb.Hello, a Access) (Caller, error) {
 	return from, nil
 }
 
-// standing calls Options.Admit, if it is set.
-func (m *Mux) standing(from Caller, a Access) error {
+// checkMembership asks Options.Admit whether the node belongs to the cluster, if the access requires that.
+func (m *Mux) checkMembership(from Caller, a Access) error {
 	if m.opt.Admit == nil || a == AccessAny {
 		return nil
 	}

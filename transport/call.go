@@ -33,8 +33,8 @@ type (
 // methods lists all calls.
 var methods []*Method
 
-// newCall adds a call to methods. check, if set, lets the caller refuse a response of the node from that does not fit
-// the request or contradicts itself.
+// newCall adds a call to methods. If check is set, the calling side runs it on each response. It refuses a response
+// that does not match the request or contradicts itself. from is the node that has responded.
 func newCall[Req, Resp any](m Method, check func(from vtop.NodeName, req *Req, resp *Resp) error) Call[Req, Resp] {
 	m.newSender = func(e *exchange) sender { return newSender(e, &m, check) }
 	m.newHandler = func(mux *Mux) http.Handler { return newHandler[Req, Resp](mux, &m) }
@@ -42,10 +42,12 @@ func newCall[Req, Resp any](m Method, check func(from vtop.NodeName, req *Req, r
 	return Call[Req, Resp]{&m}
 }
 
-// Handle registers the function that answers the call, concurrently. Its context ends with the caller's deadline, with
-// its connection, or when the Mux is closed. The caller was already checked: its cluster, generation and target match,
-// and with TLS its certificate proves its name. answer itself must check whether the caller's incarnation and storage
-// id are current. Errors are encoded with the table in errors.go and keep their text.
+// Handle registers the function that answers the call. The function is called concurrently. Its context ends with the
+// caller's deadline, with the connection, or when the Mux is closed. Its errors are encoded with the table in errors.go
+// and keep their text.
+//
+// The Mux has already checked the caller's cluster, generation and target, and with TLS its name. The function must
+// check whether the caller's incarnation and storage id are current.
 func (c Call[Req, Resp]) Handle(m *Mux, answer func(context.Context, Caller, *Req) (*Resp, error)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -5,7 +5,7 @@
 // for replication and heartbeats, go to the function registered with HandleStream. Everything else is HTTP/1.1 and
 // makes one of the calls in calls.go (Call.Handle, Call.Call). Sealed segments are HTTP resources that can be read in
 // parts, by nodes on the transfer allowlist (Options.AllowTransfer, SegmentHandler, Client.FetchRange). To call other
-// nodes, use a Client. A Dialer is the part of it that opens streams.
+// nodes, use a Client. Its embedded Dialer opens streams.
 //
 // Every connection and every call names the sender with its cluster, generation and incarnation, and the node that it
 // is for (Self, Caller, Target). The receiver refuses a mismatch with an error that names both sides, so that two

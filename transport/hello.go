@@ -68,7 +68,7 @@ func callerOf(h *peerpb.Hello, addr string, proven vtop.NodeName) (Caller, error
 	return from, nil
 }
 
-// responderOf is callerOf on the calling side. It refuses another node than the one that was called.
+// responderOf returns the node that has sent a response. It fails if that is not the node that was called.
 func responderOf(h *peerpb.Hello, to Target, proven vtop.NodeName) (Caller, error) {
 	peer, err := callerOf(h, to.Addr, proven)
 	if err == nil && to.Name != "" && peer.Name != to.Name {

@@ -115,7 +115,7 @@ func (m *Mux) Raft() *RaftLayer { return m.raft }
 // connect again. Call it after a node was removed.
 func (m *Mux) Recheck() {
 	for _, c := range m.conns.noted() {
-		if err := m.standing(c.from, c.access); err != nil {
+		if err := m.checkMembership(c.from, c.access); err != nil {
 			m.reject("connection closed", c.conn.RemoteAddr(), err, "node", c.from.Name)
 			_ = c.conn.Close() // refused
 		}
@@ -233,6 +233,23 @@ func (m *Mux) admitHTTP(c *conn, first []byte) error {
 	return err
 }
 
+// checkPurpose refuses a purpose that this node does not serve on a connection of kind k. For a stream, it returns the
+// function that serves it.
+func (m *Mux) checkPurpose(k kind, purpose Purpose) (func(context.Context, *Stream), error) {
+	m.mu.Lock()
+	serve := m.streams[purpose]
+	m.mu.Unlock()
+	switch _, known := accessOf[purpose]; {
+	case (k == kindRaft) != (purpose == peerpb.Purpose_PURPOSE_RAFT):
+		return nil, refusef(ErrInvalid, "purpose %s is not allowed on this kind of connection", purpose)
+	case !known:
+		return nil, refusef(ErrUnimplemented, "node %q does not serve %s", m.opt.Self().Name, purpose)
+	case k == kindStream && serve == nil:
+		return nil, refusef(vtop.ErrNotReady, "node %q does not serve %s streams yet", m.opt.Self().Name, purpose)
+	}
+	return serve, nil
+}
+
 // greet reads the hello of a Raft connection or a stream, and replies. It then passes an accepted connection to Raft,
 // or serves the stream.
 func (m *Mux) greet(c *conn, k kind) error {
@@ -240,19 +257,10 @@ func (m *Mux) greet(c *conn, k kind) error {
 	if err := readMessage(c, h); err != nil {
 		return fmt.Errorf("read hello: %w", err)
 	}
-	purpose := h.GetPurpose()
-	m.mu.Lock()
-	serve := m.streams[purpose]
-	m.mu.Unlock()
-	from, err := m.admit(c, h, cmp.Or(accessOf[purpose], AccessAny))
-	switch {
-	case err != nil:
-	case (k == kindRaft) != (purpose == peerpb.Purpose_PURPOSE_RAFT):
-		err = refusef(ErrInvalid, "purpose %s is not allowed on this kind of connection", purpose)
-	case accessOf[purpose] == 0:
-		err = refusef(ErrUnimplemented, "node %q does not serve %s", m.opt.Self().Name, purpose)
-	case k == kindStream && serve == nil:
-		err = refusef(vtop.ErrNotReady, "node %q does not serve %s streams yet", m.opt.Self().Name, purpose)
+	from, err := m.admit(c, h, cmp.Or(accessOf[h.GetPurpose()], AccessAny)) // checkPurpose refuses an unknown purpose
+	var serve func(context.Context, *Stream)
+	if err == nil {
+		serve, err = m.checkPurpose(k, h.GetPurpose())
 	}
 	if werr := writeMessage(c, "", replyOf(m.opt.Self(), err)); err == nil && werr != nil {
 		err = fmt.Errorf("reply to hello: %w", werr)

@@ -16,7 +16,7 @@ type RaftLayer struct {
 	accepted *handoff
 	conns    *connSet // of the Mux
 	dialer   *Dialer
-	// suspended is the error of Dial between Suspend and Resume.
+	// suspended is set between Suspend and Resume. Dial then returns this error.
 	suspended atomic.Pointer[error]
 }
 

@@ -112,7 +112,8 @@ func (c *Coordinator) Leave(ctx context.Context, id string, leavers []Leaver) (e
 		}
 		for _, l := range leavers {
 			item, err := g.consumer.leave(l)
-			if errs = append(errs, err); item != nil {
+			errs = append(errs, err)
+			if item != nil {
 				g.queueLocked(item)
 			}
 		}

@@ -67,7 +67,7 @@ func (g *roster[M]) known(id string, instance *string) (*M, error) {
 	return m, nil
 }
 
-// leaver is known for a member that leaves. An operator may know only its instance id.
+// leaver returns the member that is to leave. An operator may identify it by its instance id alone.
 func (g *roster[M]) leaver(l Leaver) (*M, error) {
 	if l.MemberID == "" && l.InstanceID != nil {
 		l.MemberID = g.static[*l.InstanceID]

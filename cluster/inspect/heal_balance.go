@@ -55,7 +55,8 @@ func (p *picture) heal() *adminapi.HealStatus {
 			}
 		}
 	}
-	if p.raftLeader != nil && p.raftLeader.Healing != nil { // its reason for a range replaces the one computed here
+	// If the Raft leader reports why a range is stuck, that replaces the reason that was computed above.
+	if p.raftLeader != nil && p.raftLeader.Healing != nil {
 		out.Limit = p.raftLeader.Healing.Limit
 		for r, why := range p.raftLeader.Healing.Stuck.ByRange() {
 			name := p.state.RangeName(r)

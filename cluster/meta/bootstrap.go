@@ -100,7 +100,7 @@ type foreignCall struct {
 // callerMemory is how long such a call prevents an empty node from bootstrapping a cluster.
 const callerMemory = time.Minute
 
-// Heard records such a call (transport.Options.Heard).
+// Heard records that a node of a cluster has called this node, which belongs to none (transport.Options.Heard).
 func (m *Meta) Heard(from transport.Caller) { m.lastCall.Store(&foreignCall{from, time.Now()}) }
 
 func (m *Meta) calledRecently() bool {

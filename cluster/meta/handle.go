@@ -180,7 +180,8 @@ func (m *Meta) handlePropose(ctx context.Context, _ transport.Caller,
 	return &peerpb.ProposeResponse{Outcome: raw, Index: out.Index}, nil
 }
 
-// forCaller converts the error of a proposal, so that another node can see whether it was certainly not proposed.
+// forCaller converts the error of a proposal that another node has forwarded. The result is vtop.ErrNotReady if the
+// command was certainly not proposed, and vtop.ErrTimeout if that is unknown.
 func forCaller(err error) error {
 	if errors.Is(err, errNotProposed) {
 		return fmt.Errorf("%w: %w", vtop.ErrNotReady, err)

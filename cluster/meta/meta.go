@@ -46,7 +46,7 @@ type Meta struct {
 	// calling: a node is being asked why it has another Raft server id than expected.
 	calling atomic.Bool
 	began   time.Time
-	// Callers share the barriers of this node as the leader, and its questions for the read index.
+	// barriers commits a Raft barrier while this node leads. reads asks the Raft leader for its read index.
 	barriers *shared[struct{}]
 	reads    *shared[uint64]
 

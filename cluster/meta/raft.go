@@ -41,7 +41,7 @@ type server struct {
 	watch   *raft.Observer
 }
 
-// leaderLease is how long a Raft leader stays one without answers from a majority.
+// leaderLease is how long a Raft leader keeps its role without answers from a majority.
 func (m *Meta) leaderLease() time.Duration { return m.cfg.HeartbeatTimeout / 2 }
 
 func (m *Meta) raftConfig() *raft.Config {

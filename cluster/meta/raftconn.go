@@ -38,7 +38,7 @@ func (l *layer) Accept() (net.Conn, error) {
 	return &acceptedConn{Conn: conn, layer: l, from: from}, nil
 }
 
-// count changes the number of connections from a node, and returns the new one.
+// count adds to the number of open connections from a node, and returns the new number.
 func (l *layer) count(from vtop.NodeName, by int) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()

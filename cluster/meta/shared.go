@@ -8,8 +8,10 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// shared runs an operation for many callers at a time. All callers that came before a run began share its result. The
-// result of a run that is under way already is of no use to them: it may not cover what was committed since.
+// shared runs an operation once for many callers. A caller waits for the next run and gets its result. It can't use a
+// run that has already started, because that run may miss entries that were committed before the call.
+//
+// There is no queue: a waiting caller adds no state and no work, and waits for at most two runs (I13).
 type shared[T any] struct {
 	do func(context.Context) (T, error)
 	// timeout limits one run, and pause is the time between two runs.
@@ -31,7 +33,7 @@ func newShared[T any](do func(context.Context) (T, error), timeout, pause time.D
 		next: &sharedRun[T]{done: make(chan struct{})}}
 }
 
-// get returns the result of the next run. owner ends with loop.
+// get returns the result of the next run. owner is the context that was passed to loop.
 func (s *shared[T]) get(ctx, owner context.Context) (none T, _ error) {
 	s.mu.Lock()
 	run := s.next
@@ -43,7 +45,7 @@ func (s *shared[T]) get(ctx, owner context.Context) (none T, _ error) {
 	return run.value, run.err
 }
 
-// loop makes the runs, one at a time, until ctx ends.
+// loop runs the operation whenever callers are waiting, until ctx ends.
 func (s *shared[T]) loop(ctx context.Context) {
 	for s.wake.Wait(ctx) {
 		s.mu.Lock()

@@ -27,7 +27,7 @@ type waiter struct {
 	patience time.Duration
 }
 
-// addFlags adds --patience, and --no-wait if it has a help text.
+// addFlags adds --patience. It also adds --no-wait, unless noWaitHelp is empty.
 func (w *waiter) addFlags(cmd *cobra.Command, noWaitHelp string) {
 	cmd.Flags().DurationVar(&w.patience, "patience", 2*time.Minute, "how long to keep retrying when no node responds")
 	if noWaitHelp != "" {
@@ -40,9 +40,9 @@ type task struct {
 	// show displays the progress, and reports whether the work has ended. refresh fetches the progress.
 	show    func() (ended bool)
 	refresh func(context.Context) error
-	// meanwhile says that the work continues without vtopctl.
+	// meanwhile returns a text for errors, which says that the work continues without vtopctl.
 	meanwhile func() string
-	// note displays that no node responds.
+	// note displays a message when nodes stop responding.
 	note func(string)
 }
 

@@ -35,7 +35,7 @@ func show[Req, Resp any](o *options, cmd *cobra.Command, route adminapi.Route[Re
 	return judge(o, cmd, route, req, draw, func(Resp) error { return nil })
 }
 
-// judge is show for a command whose exit code depends on the response.
+// judge makes a call and prints the response. verdict then derives the exit code from the response.
 func judge[Req, Resp any](o *options, cmd *cobra.Command, route adminapi.Route[Req, Resp], req Req,
 	draw func(io.Writer, Resp), verdict func(Resp) error) error {
 	out, err := call(o, cmd, route, req)

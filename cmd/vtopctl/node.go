@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -105,7 +104,10 @@ func (w *waiter) awaitEmpty(cmd *cobra.Command, node string) error {
 	if err != nil {
 		return err
 	}
-	return cmp.Or(w.awaitDrain(cmd, d), drainVerdict(d))
+	if err := w.awaitDrain(cmd, d); err != nil {
+		return err
+	}
+	return drainVerdict(d)
 }
 
 func drainLine(d *adminapi.DrainResult) string {

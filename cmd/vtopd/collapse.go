@@ -23,7 +23,7 @@ const (
 
 // collapse is the output of a node's log. It counts a line instead of writing it if a line with the same message and
 // fields was written less than a minute ago. After that minute, the count is written with the next duplicate, or
-// before the next other line. Debug lines are suppressed only if they are a noisyMessage. It is safe for concurrent
+// before the next other line. Debug lines are suppressed only if they match noisyMessage. It is safe for concurrent
 // use.
 type collapse struct {
 	out  io.Writer
@@ -107,7 +107,8 @@ func (c *collapse) forgetLocked(now time.Time, limit int) {
 var stamp = []byte(`"@timestamp":"`)
 
 // noisyMessage matches the messages that Raft logs several times per second while a peer is down, or at every start and
-// stop. They would hide the line that explains the cause. Their other fields vary, so only peerField counts.
+// stop. They would hide the line that explains the cause. Their fields vary, so only the message and the peer
+// (peerField) decide whether two such lines are duplicates.
 var (
 	noisyMessage = regexp.MustCompile(`(?:^\S+ \[\w+\] +\S+: |"@message":")failed to (appendEntries to|heartbeat to|` +
 		`make requestVote RPC|contact|decode incoming command|accept connection)`)

@@ -79,7 +79,8 @@ func (c *config) readFile(path string) error {
 	return errors.Join(errs...)
 }
 
-// setFromFile sets a flag to a TOML value. Sizes and durations check the text of any value themselves.
+// setFromFile sets a flag to a TOML value, which must have the flag's type. A size or a duration may have any type,
+// because the flag parses its text.
 func setFromFile(fl *pflag.Flag, value any) error {
 	fits, want := true, ""
 	switch fl.Value.Type() {

@@ -46,8 +46,8 @@ func (i *Identity) Name() vtop.NodeName { return i.subject.Name }
 // Subject returns the role and the name in the certificate.
 func (i *Identity) Subject() Subject { return i.subject }
 
-// accept verifies this process's own certificate, so that it reports invalid files itself, and not the other nodes.
-// The first certificate sets the subject.
+// accept verifies this process's own certificate. Otherwise an invalid one would appear only in the logs of other
+// nodes. The first certificate sets the subject, and renewed ones must have the same.
 func (i *Identity) accept(f Files, c Certificates) error {
 	subject, err := subjectOf(c.Own.Leaf)
 	if err != nil {

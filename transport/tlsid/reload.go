@@ -31,8 +31,8 @@ type Certificates struct {
 }
 
 // Reloader reads Files again when they change, so that a renewed certificate needs no restart. If the new files are
-// invalid, perhaps because they are just being replaced, the previous ones stay in use. T is what the owner makes of
-// the files. It is safe for concurrent use.
+// invalid, perhaps because they are just being replaced, the previous ones stay in use. T is the value that is built
+// from the files, such as a *tls.Config. A Reloader is safe for concurrent use.
 type Reloader[T any] struct {
 	files Files
 	build func(Certificates) (T, error)
@@ -40,7 +40,7 @@ type Reloader[T any] struct {
 	mu    sync.Mutex
 	value T
 	leaf  *x509.Certificate
-	// loaded are the files in use. failed are the last ones that were invalid, because of err.
+	// loaded is the version of the files that is in use. failed is the last invalid version, and err is its error.
 	loaded, failed stamps
 	failedAt       time.Time
 	err            error
