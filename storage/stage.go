@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/layout"
@@ -61,7 +60,10 @@ func (s *Store) SweepStaging(keep func(vtop.Range) bool) (removed []vtop.Range, 
 		return nil, fmt.Errorf("list the staging areas: %w: %w", vtop.ErrStorage, err)
 	}
 	var errs []error
-	for _, r := range slices.DeleteFunc(ranges, keep) {
+	for _, r := range ranges {
+		if keep(r) { // ask just before the removal: a repair may have started while other areas were removed
+			continue
+		}
 		if gone, err := s.discard(r); err != nil {
 			errs = append(errs, err)
 		} else if gone {

@@ -227,6 +227,20 @@ func TestStaging_Bounded(t *testing.T) {
 	ok(t, ld.transfer(g, ld.all[2]))
 }
 
+// Removing an area takes time. A repair of another range may start meanwhile, and must keep its area.
+func TestStaging_SweepKeepsTheAreaOfANewRepair(t *testing.T) {
+	s := openStore(t, vfs.NewCrashFS(2))
+	mustStage(t, s)
+	_, err := s.Stage(testRange(1))
+	ok(t, err)
+	startsAfterFirstRemoval := func(vtop.Range) bool { return len(s.stagedRanges()) == 1 }
+	removed, err := s.SweepStaging(startsAfterFirstRemoval)
+	ok(t, err)
+	if len(removed) != 1 {
+		t.Fatalf("removed the areas of %v, want only the first", removed)
+	}
+}
+
 // SweepStaging removes only the areas that no repair needs. An area without a valid marker for this cluster and range
 // is discarded.
 func TestStaging_Sweep(t *testing.T) {
