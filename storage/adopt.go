@@ -105,16 +105,16 @@ func (s *Store) adopt(r vtop.Range, id vtop.ReplicaID, a *Adoption) (*Log, error
 			return nil, err
 		}
 	}
-	committed.replicaID = cmp.Or(committed.replicaID, id)
-	if err := s.finishAdoption(r, committed.replicaID); err != nil {
+	adopted := cmp.Or(committed.replicaID, id) // an adoption that was committed earlier must be finished first
+	if err := s.finishAdoption(r, adopted); err != nil {
 		return nil, fmt.Errorf("%w: %w", vtop.ErrStorage, err)
 	}
-	l := s.newLog(r, committed.replicaID)
+	l := s.newLog(r, adopted)
 	l.open(trustNothing)
 	s.setLog(r, l)
-	if committed.replicaID != id {
+	if adopted != id {
 		return nil, fmt.Errorf("%w: finished an earlier adoption of replica %d instead; stage the segments again",
-			vtop.ErrNotReady, committed.replicaID)
+			vtop.ErrNotReady, adopted)
 	}
 	l.startAt(a.LogStart)
 	return l, l.Err()
@@ -302,6 +302,9 @@ func (s *Store) moveAdoption(r vtop.Range, id vtop.ReplicaID, base vtop.Offset) 
 // lastSealedEnd returns the end of the last segment that has a manifest, or base if none has.
 func (d *replicaDir) lastSealedEnd(base vtop.Offset) (vtop.Offset, error) {
 	files, err := d.fs.ReadDir(d.dir)
+	if err != nil {
+		return 0, err
+	}
 	for _, file := range slices.Backward(files) {
 		if name, ok := manifest.ParseName(file, layout.Manifest); ok {
 			m, err := d.readManifest(name)
@@ -311,7 +314,7 @@ func (d *replicaDir) lastSealedEnd(base vtop.Offset) (vtop.Offset, error) {
 			return m.End, nil
 		}
 	}
-	return base, err
+	return base, nil
 }
 
 // promisesOf returns the highest promise that any local replica of the range has made. It also returns the journal

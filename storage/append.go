@@ -79,7 +79,8 @@ func (c *leadCall) run() error {
 	return nil
 }
 
-// underLease runs fn under mu, if epoch e may act in this mode. The lease cannot change meanwhile (I3).
+// underLease checks that the lease allows this mode in epoch e, and then runs fn under mu. The lease cannot change
+// meanwhile (I3).
 func (l *Log) underLease(e vtop.Epoch, mode vtop.FenceMode, fn func() error) error {
 	return l.store.opt.Fence.Hold(l.rng, e, mode, func() error {
 		l.mu.Lock()
@@ -90,13 +91,16 @@ func (l *Log) underLease(e vtop.Epoch, mode vtop.FenceMode, fn func() error) err
 
 // acceptsLocked returns an error if the log is unusable, or has promised an epoch above e (I6).
 func (l *Log) acceptsLocked(e vtop.Epoch) error {
-	if err := l.usableLocked(); err != nil || e >= l.promised {
+	if err := l.usableLocked(); err != nil {
 		return err
 	}
-	return &PromiseError{Range: l.rng, Asked: e, Promised: l.promised}
+	if e < l.promised {
+		return &PromiseError{Range: l.rng, Asked: e, Promised: l.promised}
+	}
+	return nil
 }
 
-// leadableLocked is writableLocked for the leader of epoch e.
+// leadableLocked is like writableLocked, but also refuses an epoch that a disk error has ended on this node.
 func (l *Log) leadableLocked(e vtop.Epoch) error {
 	if err := l.writableLocked(e); err != nil {
 		return err

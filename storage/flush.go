@@ -46,7 +46,7 @@ type flusher struct {
 	// unsynced is nil if the log does not depend on the write journal. tag marks its blocks there.
 	unsynced *unsynced
 	tag      uint64
-	// blocksEnd is above every offset that the write journal may have with this tag.
+	// blocksEnd is above the offsets of all records that may be in the write journal with this tag.
 	blocksEnd vtop.Offset
 }
 
@@ -62,11 +62,14 @@ func (f *flusher) wakeLocked() {
 }
 
 // drainLocked waits until the flusher has finished its work and exited. The caller must have stopped appends.
-func (f *flusher) drainLocked(ctx context.Context) (err error) {
-	for f.wakeLocked(); f.running && err == nil; {
-		err = f.log.waitLocked(ctx)
+func (f *flusher) drainLocked(ctx context.Context) error {
+	f.wakeLocked()
+	for f.running {
+		if err := f.log.waitLocked(ctx); err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 func (f *flusher) hasWorkLocked() bool {

@@ -295,7 +295,8 @@ func neededSize(b []byte) int {
 	return batch.HeaderSize
 }
 
-// verifyEpoch checks that the log has the epoch of a batch at its base offset. The CRC covers neither.
+// verifyEpoch checks that the log has a batch's epoch at the batch's base offset. A batch's CRC covers neither the
+// epoch nor the base offset.
 func verifyEpoch(b batch.Batch, runs epochRuns) error {
 	if want := runs.at(b.BaseOffset()); b.Epoch() != want {
 		return fmt.Errorf("%w: batch %d has epoch %d, want %d", vtop.ErrCorruptBatch, b.BaseOffset(), b.Epoch(), want)

@@ -120,7 +120,8 @@ func (l *Log) recover(meta replicaMeta, mark vtop.Offset, trust trust) (*recover
 // state survives a truncation (B7).
 func (l *Log) applyRecoveryLocked(r *recovery) {
 	l.segs.markGone()
-	if l.generation++; !r.segs.endsIn(SegmentTail) {
+	l.generation++
+	if !r.segs.endsIn(SegmentTail) {
 		r.segs = append(r.segs, l.newSegment(r.end)) // the replica is new or lost
 	}
 	if r.producers == nil {
@@ -208,7 +209,7 @@ func (r *recovery) segment(base vtop.Offset, last bool) error {
 		r.lost = fmt.Sprintf("segment %d overlaps the previous segment, which ends at %d", base, r.end)
 		return nil
 	}
-	if base > r.end { // missing files are a hole only in the sealed part of the log
+	if base > r.end { // Missing sealed segments become a hole. If unsealed ones are missing, the replica is lost.
 		if base > r.sealedEnd {
 			r.lost = fmt.Sprintf("the segments that held records %d to %d are missing", r.end, base-1)
 			return nil
@@ -223,7 +224,7 @@ func (r *recovery) segment(base vtop.Offset, last bool) error {
 	}
 	if !r.logs[base] { // only a damaged manifest is left, so the segment's end is unknown
 		switch next := r.next(base); {
-		case last && base >= r.mark:
+		case last && base >= r.mark: // it held no records below the durable mark, so it is ignored
 		case next <= r.sealedEnd:
 			r.unknownHole(base, next, "its file is missing")
 		default:

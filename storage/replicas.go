@@ -53,20 +53,25 @@ func (l *Log) open(trust trust) {
 		r, err = l.recover(meta, max(known.Mark, meta.base), trust)
 	}
 	l.mu.Lock()
-	defer l.mu.Unlock()
 	switch {
-	case lost != "": // its segments are not read
+	case lost != "": // the segments of a lost replica are not read
 		l.applyRecoveryLocked(&recovery{end: meta.base, lost: lost, suspect: -1})
-		l.log.Error("the replica is lost", "reason", lost)
 	case err != nil: // a disk error; Reopen tries again
 		l.applyRecoveryLocked(&recovery{end: max(meta.base, l.marked), suspect: -1})
 		l.failLocked(fmt.Errorf("recovery: %w", err))
 		l.unrecovered = true
-		l.logFailure(l.durable, err) // no append can wait for mu, because the log is not published yet
 	default:
-		if l.applyRecoveryLocked(r); l.state != StateHealthy {
-			l.log.Error("the replica is not healthy", "state", l.state, "reason", l.reason)
-		}
+		l.applyRecoveryLocked(r)
+	}
+	state, reason, durable := l.state, l.reason, l.durable
+	l.mu.Unlock()
+	switch {
+	case lost != "":
+		l.log.Error("the replica is lost", "reason", lost)
+	case err != nil:
+		l.logFailure(durable, err)
+	case state != StateHealthy:
+		l.log.Error("the replica is not healthy", "state", state, "reason", reason)
 	}
 }
 

@@ -97,7 +97,8 @@ func (l *Log) Sealed() (segs []SegmentInfo, base vtop.Offset, producers []byte, 
 	defer l.opMu.Unlock()
 	segs = l.Segments()
 	first := segs[0]
-	segs = segs[:max(slices.IndexFunc(segs, func(s SegmentInfo) bool { return s.State != SegmentSealed }), 0)]
+	unsealed := slices.IndexFunc(segs, func(s SegmentInfo) bool { return s.State != SegmentSealed })
+	segs = segs[:max(unsealed, 0)] // there is always a tail
 	if err := l.Err(); err != nil || first.Base == 0 {
 		return segs, 0, nil, err
 	}

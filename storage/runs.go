@@ -55,9 +55,10 @@ func (r epochRuns) before(at vtop.Offset) epochRuns {
 	return r
 }
 
-// between returns a copy of the runs of the offsets from base up to end.
+// between returns a copy of the runs that cover the offsets [base, end). No run in it starts below base.
 func (r epochRuns) between(base, end vtop.Offset) epochRuns {
-	if r = r.before(end); base >= end || len(r) == 0 {
+	r = r.before(end)
+	if base >= end || len(r) == 0 {
 		return nil
 	}
 	for len(r) > 1 && r[1].Start <= base {

@@ -75,7 +75,7 @@ func (segs segments) base() vtop.Offset { return segs[0].base }
 
 func (segs segments) tail() *segment { return segs[len(segs)-1] }
 
-// endsIn reports whether there is a last segment, and whether it has the given state.
+// endsIn reports whether the last segment has the given state. It returns false for an empty list.
 func (segs segments) endsIn(state SegmentState) bool {
 	return len(segs) > 0 && segs.tail().state == state
 }
@@ -86,7 +86,7 @@ func (segs segments) index(o vtop.Offset) int {
 	return sort.Search(len(segs)-1, func(i int) bool { return segs[i+1].base > o })
 }
 
-// at returns the segment that index finds.
+// at returns the segment that contains offset o: see index.
 func (segs segments) at(o vtop.Offset) *segment { return segs[segs.index(o)] }
 
 // unsealed returns the segments after the last sealed one. They always include a log's tail.

@@ -39,7 +39,8 @@ func (s *Store) Stage(r vtop.Range) (*staging.Area, error) {
 	return g, nil
 }
 
-// rangesIn lists the ranges that have a directory in layout.RangesDir or layout.StagingDir, and the other names there.
+// rangesIn lists the ranges that have a directory in parent, which is layout.RangesDir or layout.StagingDir. others are
+// the entries that don't name a range.
 func (s *Store) rangesIn(parent string) (ranges []vtop.Range, others []string, err error) {
 	names, err := s.fs.ReadDir(filepath.Join(s.dir, parent))
 	for _, name := range names {

@@ -289,11 +289,15 @@ func (j *Journal) rewrite() error {
 	size := int64(headerSize + len(frames))
 	data := append(encodeHeader(j.id, uint64(size)), frames...)
 	_ = j.closeFile()
-	if j.failed = vfs.WriteFileAtomic(j.fs, j.path, append(data, make([]byte, ahead)...)); j.failed == nil {
+	j.failed = vfs.WriteFileAtomic(j.fs, j.path, append(data, make([]byte, ahead)...))
+	if j.failed == nil {
 		j.file, j.failed = j.fs.OpenRW(j.path)
-		j.size, j.synced, j.live, j.ahead = size, size, size, size+ahead
 	}
-	return j.failed
+	if j.failed != nil {
+		return j.failed
+	}
+	j.size, j.synced, j.live, j.ahead = size, size, size, size+ahead
+	return nil
 }
 
 // Close rewrites the journal if anything was appended, so that all of it is in the base section.

@@ -38,8 +38,8 @@ type Table struct {
 	limits Limits
 
 	byID map[int64]*producer
-	// ends closes a ring of the producers, ordered by their last batches: ends.newer is the oldest, and ends.older the
-	// newest.
+	// The producers form a circular list, ordered by their last batches. ends is its sentinel, not a real producer:
+	// ends.newer is the oldest producer, and ends.older is the newest. The list points to ends, so never copy a Table.
 	ends producer
 	// clock is the latest batch time seen, in ms; ticks counts idempotent batches.
 	clock int64

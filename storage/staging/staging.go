@@ -54,8 +54,8 @@ type Area struct {
 	segs map[vtop.Offset]*stagedSegment
 }
 
-// stagedSegment is one segment in an Area. Area.mu guards its fields. Changing file or want also requires the write
-// lock on io.
+// stagedSegment is one segment in an Area. io guards file, and Area.mu guards the other fields. Changing want also
+// requires the write lock on io.
 type stagedSegment struct {
 	// io is held across I/O. WriteChunk takes the read lock, and all other operations take the write lock.
 	io sync.RWMutex
