@@ -11,13 +11,14 @@ import (
 // Commands, snapshot records and outcomes are the structs of this package in CBOR (RFC 8949). A struct is a map from
 // the numbers in its cbor tags to the fields that are not empty. So a field can be renamed or added, but its number
 // must never change or be reused. A new field of a command or record needs a new feature level, because a node stops
-// when it reads a field that it does not know.
+// when it reads a field that it does not know. A new UUID or hash also needs omitzero in its tag. Otherwise the encoder
+// always writes it, and unmarshal refuses all existing commands and snapshots.
 
 // maxListLength is the length of the longest list that is ever encoded: an epoch table.
 const maxListLength = MaxEpochs
 
 var (
-	// encoder writes equal values as equal bytes; nil and empty are equal. Strings are written as bytes, because the
+	// encoder writes equal values as equal bytes, and nil like empty. Strings are written as bytes, because the
 	// names that clients choose need not be UTF-8.
 	encoder = mustMode(cbor.EncOptions{
 		Sort:          cbor.SortCoreDeterministic,

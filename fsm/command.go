@@ -9,7 +9,7 @@ import (
 // Op is the number of a command on the wire. Numbers are only ever appended, never reused.
 type Op uint16
 
-// commands is the table of all commands by op, with the feature level that has introduced each. Each struct documents
+// commands is the table of all commands by op, with the feature level that each one needs. Each struct documents
 // its own contract. The table is never written to.
 var commands = map[Op]commandType{
 	1:  {reflect.TypeFor[BootstrapCluster](), LevelFirst},

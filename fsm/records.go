@@ -57,7 +57,7 @@ func saveAll[T any](out *recordWriter, kind byte, objects iter.Seq[T]) {
 	}
 }
 
-// loaders has, for each kind of record, the function that adds a record to a state that is not published yet.
+// loaders has one function for each kind of record. It adds a record to a state that is not published yet.
 var loaders = [...]func(s *State, body []byte) error{
 	recordCluster:     decoding((*State).loadCluster),
 	recordNode:        decoding((*State).loadNode),

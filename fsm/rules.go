@@ -128,7 +128,7 @@ func (t *tx) addRanges(topic vtop.TopicID, first, factor int32, ranges [][]vtop.
 	}
 }
 
-// changedConfig returns a copy of old without the deleted keys, and then with those in set.
+// changedConfig returns a changed copy of old. It first removes the deleted keys, and then adds those in set.
 func changedConfig(old, set map[string]string, deleted []string) map[string]string {
 	config := make(map[string]string, len(old)+len(set))
 	maps.Copy(config, old)
