@@ -51,7 +51,7 @@ func (c *Controller) coordinate(ctx context.Context, v view, nodes []placement.N
 	now := c.now()
 	sites := make([]*site, 0, len(nodes))
 	for _, n := range nodes {
-		sites = append(sites, &site{Node: n, home: n.HasRoom && c.settled(n.Name, now)})
+		sites = append(sites, &site{Node: n, home: n.HasRoom && c.fitLongEnough(n.Name, now)})
 	}
 	s := &spread{sites: sites, slots: v.slots(sites)}
 	s.place()
@@ -81,7 +81,7 @@ func (c *Controller) noteUnplaced(now time.Duration, slots int) {
 }
 
 // slots finds out which slots need another holder, and counts the slots that each node keeps.
-func (in view) slots(sites []*site) []*slotHolder {
+func (v view) slots(sites []*site) []*slotHolder {
 	byName := map[vtop.NodeName]*site{}
 	room := false
 	for _, n := range sites {
@@ -89,20 +89,20 @@ func (in view) slots(sites []*site) []*slotHolder {
 		room = room || n.HasRoom
 	}
 	out := make([]*slotHolder, 0, fsm.GroupSlots)
-	for lease := range in.state.Coordinators() {
-		h := &slotHolder{lease: lease, lost: in.processLost(lease.Holder, lease.Incarnation)}
-		for g := range in.state.GroupsOf(lease.Slot) {
+	for lease := range v.state.Coordinators() {
+		h := &slotHolder{lease: lease, lost: v.processLost(lease.Holder, lease.Incarnation)}
+		for g := range v.state.GroupsOf(lease.Slot) {
 			if h.busy, h.pinned = true, g.Members > 0; h.pinned {
 				break
 			}
 		}
-		v := in.verdicts[lease.Holder]
-		h.alive = v.Alive && v.Incarnation == lease.Incarnation
+		verdict := v.verdicts[lease.Holder]
+		h.alive = verdict.Alive && verdict.Incarnation == lease.Incarnation
 		switch {
 		case lease.Holder == "":
 			h.lost = "no holder"
-		case h.lost == "" && !v.HasRoom && room:
-			h.lost = fmt.Sprintf("%s: %s", lease.Holder, v.Reason)
+		case h.lost == "" && !verdict.HasRoom && room:
+			h.lost = fmt.Sprintf("%s: %s", lease.Holder, verdict.Reason)
 		}
 		if h.lost == "" {
 			byName[lease.Holder].hold(h, 1)

@@ -51,23 +51,23 @@ func (c *Controller) round(ctx context.Context) {
 }
 
 // nodes returns the present condition of all registered nodes. It does not count their leases.
-func (c *Controller) nodes(in view) []placement.Node {
+func (c *Controller) nodes(v view) []placement.Node {
 	now := c.now()
 	var out []placement.Node
-	for n := range in.state.Nodes() {
-		fit := in.fit(n.Name)
+	for n := range v.state.Nodes() {
+		fit := v.fit(n.Name)
 		if !fit {
 			delete(c.fitSince, n.Name)
 		} else if _, ok := c.fitSince[n.Name]; !ok {
 			c.fitSince[n.Name] = now
 		}
-		out = append(out, placement.Node{Name: n.Name, Incarnation: n.Incarnation, Fit: fit, HasRoom: in.hasRoom(n.Name)})
+		out = append(out, placement.Node{Name: n.Name, Incarnation: n.Incarnation, Fit: fit, HasRoom: v.hasRoom(n.Name)})
 	}
 	return out
 }
 
-// settled reports whether a node has been fit for long enough to get leases and slots back.
-func (c *Controller) settled(node vtop.NodeName, now time.Duration) bool {
+// fitLongEnough reports whether a node has been fit for long enough to get leases and slots back.
+func (c *Controller) fitLongEnough(node vtop.NodeName, now time.Duration) bool {
 	since, fit := c.fitSince[node]
 	return fit && now-since >= c.cfg.HomeAfter
 }
@@ -106,18 +106,18 @@ func (v view) holderLost(r *fsm.Range) string {
 }
 
 // processLost returns why a process must not keep its leases, or "".
-func (in view) processLost(holder vtop.NodeName, incarnation vtop.Incarnation) string {
-	n, ok := in.state.Node(holder)
-	v := in.verdicts[holder]
+func (v view) processLost(holder vtop.NodeName, incarnation vtop.Incarnation) string {
+	n, ok := v.state.Node(holder)
+	verdict := v.verdicts[holder]
 	switch {
 	case !ok || n.State == fsm.NodeGone:
 		return fmt.Sprintf("%s was removed", holder)
 	case n.State == fsm.NodeDraining:
 		return fmt.Sprintf("%s is draining", holder)
-	case incarnation != n.Incarnation || v.Incarnation > incarnation:
+	case incarnation != n.Incarnation || verdict.Incarnation > incarnation:
 		return fmt.Sprintf("%s restarted", holder)
-	case !v.Alive:
-		return fmt.Sprintf("%s: %s", holder, v.Reason)
+	case !verdict.Alive:
+		return fmt.Sprintf("%s: %s", holder, verdict.Reason)
 	}
 	return ""
 }

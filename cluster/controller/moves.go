@@ -18,7 +18,7 @@ func (c *Controller) balance(ctx context.Context, nodes []placement.Node) {
 	v, now := c.take(&c.away), c.now()
 	home := map[vtop.NodeName]bool{}
 	for i, n := range nodes {
-		home[n.Name] = n.HasRoom && c.settled(n.Name, now)
+		home[n.Name] = n.HasRoom && c.fitLongEnough(n.Name, now)
 		nodes[i].HasRoom = home[n.Name] // any other node keeps its leases, but gets none back yet
 	}
 	limit := min(max(1, v.state.RangeCount()/20), grantChunk)

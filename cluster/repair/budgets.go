@@ -7,8 +7,8 @@ import (
 	"github.com/vtop-log/vtop/cluster/budget"
 )
 
-// budgets holds the budgets of this node and of its sources. All transfers share the budget of a node. It is dropped
-// with its last user, so that the next transfer starts at the initial rate.
+// budgets holds one budget for this node and one for each source, which all transfers share. A budget is removed when
+// its last user releases it, so that the next transfer starts at the initial rate.
 type budgets struct {
 	mu sync.Mutex
 	of map[vtop.NodeName]*sharedBudget
@@ -30,7 +30,7 @@ func (b *budgets) acquire(node vtop.NodeName) *budget.Budget {
 	return b.of[node].Budget
 }
 
-// release reports whether the caller was the last user of the node's budget.
+// release ends one use of a node's budget, and reports whether it was the last.
 func (b *budgets) release(node vtop.NodeName) (last bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -123,7 +123,7 @@ func (t *task) staged() []staging.Segment {
 	return area.Segments()
 }
 
-// unstaged returns those of the segments that are not completely staged.
+// unstaged returns a copy of segments without those that are completely staged.
 func (t *task) unstaged(segments []transport.SealedSegment) []transport.SealedSegment {
 	complete := map[vtop.Offset][32]byte{}
 	for _, seg := range t.staged() {

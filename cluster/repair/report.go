@@ -114,7 +114,9 @@ func (p *reporter) pending() (updates []fsm.RepairUpdate) {
 	defer p.mu.Unlock()
 	now := time.Now()
 	for _, e := range p.entries {
-		if reflect.DeepEqual(e.update.Progress, e.reported) || now.Before(e.due) && !moved(e.update.Progress, e.reported) {
+		unchanged := reflect.DeepEqual(e.update.Progress, e.reported)
+		idle := !moved(e.update.Progress, e.reported)
+		if unchanged || idle && now.Before(e.due) {
 			continue
 		}
 		if updates = append(updates, e.update); len(updates) == maxReport {
@@ -143,7 +145,8 @@ func (p *reporter) answered(updates []fsm.RepairUpdate) {
 	}
 }
 
-// propose proposes the updates once, and returns the refusal of each, or nil. ok is false if the outcome is unknown.
+// propose proposes the updates once. refusals has one entry per update, which is nil if the update was accepted. ok is
+// false if the outcome is unknown.
 func (p *reporter) propose(ctx context.Context, updates ...fsm.RepairUpdate) (refusals []error, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()

@@ -147,8 +147,7 @@ func (x *transfer) drop(src *source, seg transport.SealedSegment, chunk int, cau
 		defer cancel()
 		resp, err := transport.ReportDamage.Call(ctx, x.r.cfg.Peers, src.node, req)
 		x.r.log.Info("reported damage to a source", "node", src.node, "base", seg.Base, "verdict", resp.GetVerdict(),
-			"message",
-			resp.GetMessage(), "error", err)
+			"message", resp.GetMessage(), "error", err)
 	})
 }
 

@@ -89,10 +89,10 @@ func (src *Source) verify(s suspect) (*verification, error) {
 	if v := q.of[s]; v != nil {
 		return v, nil
 	}
-	if len(q.of) > maxSuspects { // one of them is not waiting
+	if waiting := len(q.of) - 1; waiting >= maxSuspects { // q.of also has the verification that is running
 		return nil, fmt.Errorf("%w: %d reported segments are waiting for verification", vtop.ErrOverloaded, maxSuspects)
 	}
-	v := &verification{done: make(chan struct{}), err: fmt.Errorf("%w: %s", vtop.ErrUnknownRange, s.r)}
+	v := &verification{done: make(chan struct{})}
 	q.of[s] = v
 	src.goroutine(func() {
 		defer close(v.done)
@@ -100,6 +100,8 @@ func (src *Source) verify(s suspect) (*verification, error) {
 		defer q.verifying.Unlock()
 		if log := src.store.Get(s.r); log != nil {
 			v.err = log.VerifySegment(src.ctx, s.base)
+		} else {
+			v.err = fmt.Errorf("%w: %s", vtop.ErrUnknownRange, s.r)
 		}
 		q.mu.Lock()
 		defer q.mu.Unlock()

@@ -15,6 +15,12 @@ func (q *fifo[T]) len() int { return len(q.buf) - q.head }
 
 func (q *fifo[T]) push(item T) { q.buf = append(q.buf, item) }
 
+// truncate keeps only the n oldest items.
+func (q *fifo[T]) truncate(n int) {
+	clear(q.items()[n:])
+	q.buf = q.buf[:q.head+n]
+}
+
 // drop removes the n oldest items. Once most of the buffer is unused, the remaining items move to its front.
 func (q *fifo[T]) drop(n int) {
 	clear(q.items()[:n])

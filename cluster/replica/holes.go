@@ -75,7 +75,7 @@ func (h *holeFiller) fill(ctx context.Context, slots []*slot) {
 			h.yieldLease(ctx, rg, ld, info.Reason)
 		}
 		h.requestRepair(ctx, st, rg, info.Reason)
-		s.filling.Failed(fillPauseMin, fillPauseMax) // until the holes are gone
+		s.filling.Failed(fillPauseMin, fillPauseMax) // every attempt counts as failed until the holes are gone
 	}
 }
 

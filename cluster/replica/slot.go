@@ -60,9 +60,9 @@ type slot struct {
 	lossProposed vtop.ReplicaID
 	promotion    *promotion
 
-	// filling spaces the attempts to repair holes. It is guarded by holeFiller.mu.
+	// filling is the backoff between attempts to repair holes. It is guarded by holeFiller.mu.
 	filling wait.Retry
-	// reopening spaces the attempts to reopen a failed log. It is guarded by slow.
+	// reopening is the backoff between attempts to reopen a failed log. It is guarded by slow.
 	reopening wait.Retry
 }
 

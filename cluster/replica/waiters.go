@@ -45,12 +45,13 @@ func (w *waitList) below(end vtop.Offset, out []waiter) []waiter {
 // admittedBefore moves the waiters that began to wait before t to out.
 func (w *waitList) admittedBefore(t time.Time, out []waiter) []waiter {
 	kept := slices.DeleteFunc(w.items(), func(n waiter) bool {
-		if n.since.Before(t) {
+		late := n.since.Before(t)
+		if late {
 			out = append(out, n)
 		}
-		return n.since.Before(t)
+		return late
 	})
-	w.buf = w.buf[:w.head+len(kept)]
+	w.truncate(len(kept))
 	return out
 }
 
