@@ -1,7 +1,10 @@
 package replica
 
 import (
+	"errors"
 	"testing"
+
+	"github.com/vtop-log/vtop"
 )
 
 // A lease is granted to one node and, before the epoch starts, to another. The first node's promotion finishes when
@@ -56,4 +59,20 @@ func TestPromotion_LateResultAfterTheLeaseMoved(t *testing.T) {
 	c.nodes["c"].cutOff("a", "b")
 	c.grant("c", r)
 	c.await("b to be idle", func() bool { return role() == RoleIdle })
+}
+
+// The engine ends a leadership shortly after the lease has moved. Until then, WaitLeading must not report it.
+func TestWaitLeading_IgnoresTheLeadershipOfAnEarlierEpoch(t *testing.T) {
+	c := newCluster(t, 3, 1)
+	r, a := c.r(0), c.nodes["a"]
+	c.lead("a", r)
+	s := a.engine.slots.get(r, false)
+	earlier := s.leading.Load()
+	c.lead("b", r)
+	c.await("a to follow", func() bool { return s.following.Load() != nil })
+	s.leading.Store(earlier)
+	defer s.leading.Store(nil)
+	if err := a.engine.WaitLeading(t.Context(), r); !errors.Is(err, vtop.ErrNotLeader) {
+		t.Fatalf("WaitLeading returned %v, want %v", err, vtop.ErrNotLeader)
+	}
 }

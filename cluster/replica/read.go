@@ -330,8 +330,10 @@ func (e *Engine) WaitLeading(ctx context.Context, r vtop.Range) error {
 		if !ok {
 			return fmt.Errorf("%w: %s", vtop.ErrUnknownRange, r)
 		}
-		if s := e.slots.get(r, false); s != nil && s.leading.Load() != nil {
-			return nil
+		if s := e.slots.get(r, false); s != nil {
+			if ld := s.leading.Load(); ld != nil && ld.epoch >= rg.Lease.Epoch {
+				return nil
+			}
 		}
 		if !rg.Lease.HeldBy(e.self, e.cfg.Incarnation()) {
 			return fmt.Errorf("%w: the lease of range %s is held by node %q", vtop.ErrNotLeader, r, rg.Lease.Holder)
