@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"context"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -126,18 +127,17 @@ func TestLog_IdempotentProducer(t *testing.T) {
 func TestStore_PromiseOutlivesRestart(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)
 	s, l := newLogOn(t, fsys)
-	var syncs int
+	ok(t, s.CreateAll([]NewReplica{{testRange(1), 2}, {testRange(2), 3}}))
+	var syncs atomic.Int32
 	fsys.SetHook(func(op vfs.Op) error {
 		if op.Kind.IsSync() {
-			syncs++
+			syncs.Add(1)
 		}
 		return nil
 	})
-	ok(t, s.CreateAll([]NewReplica{{testRange(1), 2}, {testRange(2), 3}}))
-	syncs = 0
 	errs := s.Promise([]Promise{{testRange(0), 1, 5}, {testRange(1), 2, 6}, {testRange(2), 9, 7}, {testRange(9), 1, 1}})
-	if syncs != 1 || errs[0] != nil || errs[1] != nil {
-		t.Fatalf("%d syncs, errors %v, want one sync", syncs, errs)
+	if syncs.Load() != 1 || errs[0] != nil || errs[1] != nil {
+		t.Fatalf("%d syncs, errors %v, want one sync", syncs.Load(), errs)
 	}
 	wantErr(t, errs[2], vtop.ErrReplicaLost)
 	wantErr(t, errs[3], vtop.ErrUnknownRange)
