@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -44,6 +46,7 @@ func balance(b *testing.B) {
 		produce(b, c.Bootstrap(), "big", 16<<10, 128<<20)
 	}
 	makeTopic(b, c.Bootstrap(), "sync", 1)
+	waitIdle(b, c)
 	before50, before99 := clientLatency(b, c, nil)
 
 	joined := time.Now()
@@ -72,6 +75,20 @@ func balance(b *testing.B) {
 		millis(during50), millis(during99), millis(before50), millis(before99), ratio)
 	b.ReportMetric(took.Seconds(), "s-to-balance")
 	b.ReportMetric(ratio, "p99-ratio")
+}
+
+// waitIdle waits until the nodes have sealed what was written. That work would raise the latency before the balancing,
+// and so hide its cost.
+func waitIdle(b *testing.B, c *harness.Cluster) {
+	c.Eventually(5*time.Minute, "idle nodes", func() error {
+		unix.Sync()
+		before := sumOfMetric(b, cpuSeries, c.Nodes...)
+		time.Sleep(2 * time.Second)
+		if used := sumOfMetric(b, cpuSeries, c.Nodes...) - before; used > 0.3 {
+			return fmt.Errorf("the nodes used %.2f s of CPU in 2 s", used)
+		}
+		return nil
+	})
 }
 
 // balanced checks, once per second, whether all five nodes have their share and no replica is moving.
