@@ -1,7 +1,9 @@
 package vtop
 
 import (
+	"cmp"
 	"crypto/rand"
+	"encoding/binary"
 	"encoding/hex"
 	"fmt"
 	"strconv"
@@ -109,18 +111,12 @@ func (r Range) IDString() string { return r.Topic.String() + "/" + strconv.Itoa(
 
 // Compare orders ranges by topic id, then index.
 func (r Range) Compare(o Range) int {
-	for i := range r.Topic {
-		if r.Topic[i] != o.Topic[i] {
-			return int(r.Topic[i]) - int(o.Topic[i])
+	for i := 0; i < len(r.Topic); i += 8 { // eight bytes at a time: every lookup in the metadata compares many ranges
+		if a, b := binary.BigEndian.Uint64(r.Topic[i:]), binary.BigEndian.Uint64(o.Topic[i:]); a != b {
+			return cmp.Compare(a, b)
 		}
 	}
-	switch {
-	case r.Index < o.Index:
-		return -1
-	case r.Index > o.Index:
-		return 1
-	}
-	return 0
+	return cmp.Compare(r.Index, o.Index)
 }
 
 // Lease is the right to lead a range, as granted by the state machine. The zero Lease means that no node holds it.

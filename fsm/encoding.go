@@ -137,6 +137,7 @@ func Load(r io.Reader) (*State, error) {
 	if err := s.Check(); err != nil {
 		return nil, fmt.Errorf("load state: %w", err)
 	}
+	s.routingIndex = s.index
 	return s, nil
 }
 

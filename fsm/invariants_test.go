@@ -24,7 +24,7 @@ func TestState_CheckSeesEveryBreach(t *testing.T) {
 			r := old.clone()
 			r.Replicas, r.Epochs = slices.Clone(r.Replicas), slices.Clone(r.Epochs)
 			change(r)
-			s.ranges.Set(r)
+			s.setRange(r)
 		}
 	}
 	node := func(change func(n *Node)) func(*State) {
@@ -49,14 +49,14 @@ func TestState_CheckSeesEveryBreach(t *testing.T) {
 		"a replica on a gone node":    {node(func(n *Node) { n.State = NodeGone }), "unknown or gone"},
 		"a name that leads elsewhere": {func(s *State) { s.names.Set("lines", uuid(9)) }, "the index by name has"},
 		"a topic with a tombstone":    {func(s *State) { s.tombstones.Set(&Tombstone{Topic: uuid(1)}) }, "has a tombstone"},
-		"a range that is missing":     {func(s *State) { s.ranges.Delete(&Range{ID: r1}) }, "1 ranges found"},
-		"a range of no topic":         {func(s *State) { s.ranges.Set(&Range{ID: rangeID(8, 0)}) }, "topics have 2"},
+		"a range that is missing":     {func(s *State) { s.ranges.Delete(keyedRange{id: r1}) }, "1 ranges found"},
+		"a range of no topic":         {func(s *State) { s.setRange(&Range{ID: rangeID(8, 0)}) }, "topics have 2"},
 		"a replica id given twice": {func(s *State) {
 			old, _ := s.Range(r1)
 			r := old.clone()
 			r.Replicas = slices.Clone(r.Replicas)
 			r.Replicas[0].ID = 1
-			s.ranges.Set(r)
+			s.setRange(r)
 		}, "I10: ranges"},
 		"a replica id never issued": {edit(func(r *Range) { r.Replicas[3].ID = 999 }), "above the last one assigned"},
 		"no voter":                  {edit(func(r *Range) { r.Replicas = r.Replicas[3:] }), "invalid configuration"},
@@ -181,7 +181,7 @@ func TestState_CheckSeesEveryBreachOfRepairs(t *testing.T) {
 			old, _ := s.Range(r0)
 			r := old.clone()
 			r.Target = r.Target[:3]
-			s.ranges.Set(r)
+			s.setRange(r)
 		}, "is not in the target"},
 		"a destination that is gone": {func(s *State) { n, _ := s.Node("n4"); c := *n; c.State = NodeGone; s.nodes.Set(&c) },
 			"gone"},
@@ -190,7 +190,7 @@ func TestState_CheckSeesEveryBreachOfRepairs(t *testing.T) {
 			r := old.clone()
 			r.Replicas = slices.Clone(r.Replicas)
 			r.Replicas[3].Lost = "x"
-			s.ranges.Set(r)
+			s.setRange(r)
 		}, "I10: repairs replica"},
 	} {
 		bad := good.fork()

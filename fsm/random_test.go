@@ -1,9 +1,12 @@
 package fsm
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"runtime"
+	"slices"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -57,10 +60,36 @@ func walk(fail func(string, ...any), s **State, h *history, cmd Command, taken m
 	if err := h.step(*s, next, outs[0]); err != nil {
 		fail("after %+v: %v", cmd, err)
 	}
+	if next.RoutingIndex() <= (*s).RoutingIndex() && !reflect.DeepEqual(routingOf(*s), routingOf(next)) {
+		fail("after %+v: the routing has changed, but its index is still %d", cmd, next.RoutingIndex())
+	}
 	if outs[0].Refusal == nil && (len(outs[0].Items) == 0 || outs[0].Items[0].Refusal == nil) {
 		taken[OpOf(cmd)]++
 	}
 	*s = next
+}
+
+// routingOf lists everything that State.RoutingIndex covers.
+func routingOf(s *State) []any {
+	out := []any{slices.Collect(s.Nodes())}
+	for c := range s.Coordinators() {
+		out = append(out, c.Holder, c.Incarnation, c.Epoch)
+	}
+	for r := range s.Ranges() {
+		out = append(out, r.ID, r.Lease, r.LastEpoch, r.Replicas, r.Target)
+	}
+	return out
+}
+
+func TestLoad_SetsTheRoutingIndex(t *testing.T) {
+	_, s := randomLog(t, 1, 100)
+	back, err := Load(bytes.NewReader(save(t, s)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if back.RoutingIndex() != s.Index() {
+		t.Errorf("routing index %d, want %d", back.RoutingIndex(), s.Index())
+	}
 }
 
 // randomLog returns a log of encoded commands and the resulting state.

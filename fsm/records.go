@@ -148,7 +148,7 @@ func (s *State) loadTopic(t *Topic) error {
 }
 
 func (s *State) loadRange(r *Range) error {
-	if _, twice := s.ranges.Set(r); twice {
+	if _, twice := s.setRange(r); twice {
 		return fmt.Errorf("duplicate range %s", r.ID)
 	}
 	for _, rep := range r.Replicas {

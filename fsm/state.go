@@ -17,8 +17,10 @@ import (
 //
 // It has only what was committed. It does not know which nodes are alive, or what is on this node's disk.
 type State struct {
-	index   uint64
-	cluster Cluster
+	index uint64
+	// routingIndex is not saved, so it may differ between nodes. No command may read it.
+	routingIndex uint64
+	cluster      Cluster
 	// recoveries are the last MaxRecoveries recoveries of the metadata.
 	recoveries []Recovery
 
@@ -31,7 +33,7 @@ type State struct {
 	nodes      *btree.BTreeG[*Node]
 	topics     *btree.BTreeG[*Topic]
 	names      *btree.Map[string, vtop.TopicID]
-	ranges     *btree.BTreeG[*Range]
+	ranges     *btree.BTreeG[keyedRange]
 	held       *btree.BTreeG[nodeReplica]
 	segments   *btree.BTreeG[*Segment]
 	tombstones *btree.BTreeG[*Tombstone]
@@ -51,6 +53,18 @@ type State struct {
 
 	// forkMu is only for fork: copying a tree changes a mark in it that readers never use.
 	forkMu sync.Mutex
+}
+
+// keyedRange keeps the id in the tree, so that a search does not load every range that it passes.
+type keyedRange struct {
+	id vtop.Range
+	r  *Range
+}
+
+// setRange stores a range, and returns the one that it replaces.
+func (s *State) setRange(r *Range) (old *Range, had bool) {
+	e, had := s.ranges.Set(keyedRange{r.ID, r})
+	return e.r, had
 }
 
 // nodeReplica is an entry of the index from nodes to their replicas.
@@ -100,7 +114,7 @@ func NewState() *State {
 		topics:            newTree(func(a, b *Topic) bool { return compareUUID(a.ID, b.ID) < 0 }),
 		nextProducerID:    1,
 		names:             new(btree.Map[string, vtop.TopicID]),
-		ranges:            newTree(func(a, b *Range) bool { return a.ID.Compare(b.ID) < 0 }),
+		ranges:            newTree(func(a, b keyedRange) bool { return a.id.Compare(b.id) < 0 }),
 		held:              newTree(func(a, b nodeReplica) bool { return a.compare(b) < 0 }),
 		segments:          newTree(segmentLess),
 		tombstones:        newTree(func(a, b *Tombstone) bool { return compareUUID(a.Topic, b.Topic) < 0 }),
@@ -133,7 +147,7 @@ func (s *State) fork() *State {
 	s.forkMu.Lock()
 	defer s.forkMu.Unlock()
 	return &State{
-		index: s.index, cluster: s.cluster, recoveries: s.recoveries,
+		index: s.index, routingIndex: s.routingIndex, cluster: s.cluster, recoveries: s.recoveries,
 		lastBroker: s.lastBroker, lastReplica: s.lastReplica, nextProducerID: s.nextProducerID, firstEpoch: s.firstEpoch,
 		nodes: s.nodes.Copy(), topics: s.topics.Copy(), names: s.names.Copy(), ranges: s.ranges.Copy(), held: s.held.Copy(),
 		segments: s.segments.Copy(), tombstones: s.tombstones.Copy(), tombstonesByIndex: s.tombstonesByIndex.Copy(),
@@ -146,6 +160,11 @@ func (s *State) fork() *State {
 // Index is the Raft index of the last command applied; 0 before the first. Raft's own entries (barriers, no-ops,
 // configurations) do not count, so compare it only with the Index of another State or Outcome.
 func (s *State) Index() uint64 { return s.index }
+
+// RoutingIndex rises whenever clients may have to go to other nodes: when a node or a coordinator's lease changes, or
+// the lease, last epoch, replicas or target of a range. Floors, sealed segments and offset commits leave it unchanged.
+// Compare it only between states of one Machine.
+func (s *State) RoutingIndex() uint64 { return s.routingIndex }
 
 // Cluster returns the properties of the cluster. Its ID is zero before the cluster is bootstrapped.
 func (s *State) Cluster() Cluster { return s.cluster }
@@ -206,17 +225,14 @@ func (s *State) Tombstones() iter.Seq[*Tombstone] { return all(s.tombstones) }
 
 // Range finds a range.
 func (s *State) Range(id vtop.Range) (*Range, bool) {
-	key := rangeKeys.Get().(*Range)
-	defer rangeKeys.Put(key)
-	key.ID = id
-	return s.ranges.Get(key)
+	e, ok := s.ranges.Get(keyedRange{id: id})
+	return e.r, ok
 }
 
-// rangeKeys holds search keys. The tree compares entire Ranges, which are too large to allocate for each lookup.
-var rangeKeys = sync.Pool{New: func() any { return new(Range) }}
-
 // Ranges iterates over all ranges by topic id and index.
-func (s *State) Ranges() iter.Seq[*Range] { return all(s.ranges) }
+func (s *State) Ranges() iter.Seq[*Range] {
+	return func(yield func(*Range) bool) { s.ranges.Scan(func(e keyedRange) bool { return yield(e.r) }) }
+}
 
 // RangeCount is the number of ranges of all topics.
 func (s *State) RangeCount() int { return s.ranges.Len() }
@@ -224,7 +240,8 @@ func (s *State) RangeCount() int { return s.ranges.Len() }
 // RangesOfTopic iterates over the ranges of a topic by index.
 func (s *State) RangesOfTopic(id vtop.TopicID) iter.Seq[*Range] {
 	return func(yield func(*Range) bool) {
-		s.ranges.Ascend(&Range{ID: vtop.Range{Topic: id}}, func(r *Range) bool { return r.ID.Topic == id && yield(r) })
+		first := keyedRange{id: vtop.Range{Topic: id}}
+		s.ranges.Ascend(first, func(e keyedRange) bool { return e.id.Topic == id && yield(e.r) })
 	}
 }
 

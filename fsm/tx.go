@@ -65,13 +65,16 @@ func (t *tx) putTopic(topic *Topic) {
 
 func (t *tx) putNode(n *Node) {
 	t.s.nodes.Set(n)
-	t.nodes = true
+	t.nodes, t.s.routingIndex = true, t.index
 }
 
 // putRange stores a range. It updates the index from nodes to replicas and the repair jobs of the range.
 func (t *tx) putRange(r *Range) {
-	old, had := t.s.ranges.Set(r)
+	old, had := t.s.setRange(r)
 	t.ranges[r.ID] = struct{}{}
+	if !had || !sameRouting(old, r) {
+		t.s.routingIndex = t.index
+	}
 	if had {
 		if sameReplicas(old, r) {
 			return
@@ -95,8 +98,13 @@ func sameReplicas(a, b *Range) bool {
 	return len(a.Replicas) == len(b.Replicas) && &a.Replicas[0] == &b.Replicas[0]
 }
 
+func sameRouting(a, b *Range) bool {
+	return a.Lease == b.Lease && a.LastEpoch == b.LastEpoch && sameReplicas(a, b) && slices.Equal(a.Target, b.Target)
+}
+
 func (t *tx) deleteRange(r *Range) {
-	t.s.ranges.Delete(r)
+	t.s.ranges.Delete(keyedRange{id: r.ID})
+	t.s.routingIndex = t.index
 	t.ranges[r.ID] = struct{}{}
 	for _, rep := range r.Replicas {
 		t.s.held.Delete(nodeReplica{rep.Node, r.ID, rep.ID})
