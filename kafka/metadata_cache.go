@@ -16,7 +16,7 @@ const (
 
 // viewKey is equal for two views that describe all ranges in the same way.
 type viewKey struct {
-	index uint64
+	index uint64 // fsm.State.RoutingIndex
 	// mayLead has one byte for each node.
 	mayLead string
 }
@@ -26,7 +26,7 @@ func (v *view) key() viewKey {
 	for n := range v.state.Nodes() {
 		e.bool(v.judge(n.Name).mayLead)
 	}
-	return viewKey{v.state.Index(), string(e.b)}
+	return viewKey{v.state.RoutingIndex(), string(e.b)}
 }
 
 type topicVersion struct {
@@ -34,8 +34,8 @@ type topicVersion struct {
 	version int16
 }
 
-// rangeCache keeps encoded ranges until the state or the liveness of a node changes. Its unit is the topic, so requests
-// for different sets of topics share it. The zero value is ready to use.
+// rangeCache keeps encoded ranges until the routing or the liveness of a node changes. Its unit is the topic, so
+// requests for different sets of topics share it. The zero value is ready to use.
 type rangeCache struct {
 	mu     sync.Mutex
 	key    viewKey

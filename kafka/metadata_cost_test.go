@@ -66,8 +66,13 @@ func TestMetadata_ReusesATopicUntilSomethingChanges(t *testing.T) {
 	if n := c.judged.Load(); n != 3 {
 		t.Errorf("%d liveness checks for 3 nodes", n)
 	}
+	rg, _ := viewOf(c.nodes[1]).state.Range(vtop.Range{Topic: r.Topic, Index: 1})
+	floor := fsm.FloorReport{Range: rg.ID, Epoch: rg.Lease.Epoch, Config: rg.ConfigVersion, Floor: 1, LogEnd: 1}
+	if err := c.apply(&fsm.ReportFloors{Items: []fsm.FloorReport{floor}}); err != nil {
+		t.Fatal(err)
+	}
 	if again := encoded("t"); &again[0] != &last[0] {
-		t.Error("the topic was encoded twice")
+		t.Error("the topic was encoded again, although only a floor has changed")
 	}
 	for i, change := range []func(){
 		func() { c.grant(r, "n2", true) },
