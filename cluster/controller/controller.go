@@ -92,8 +92,11 @@ type Controller struct {
 	// Used only by the goroutine of place.
 	attempts map[vtop.Range]attempt
 	progress map[vtop.NodeName]progress
-	fitSince map[vtop.NodeName]time.Duration
-	balanced time.Duration
+	// backlog counts the attempts of each holder, as of the time listedLate.
+	backlog    map[vtop.NodeName]int
+	listedLate time.Duration
+	fitSince   map[vtop.NodeName]time.Duration
+	balanced   time.Duration
 	// slotsBalanced is when slots with groups were last balanced, unplaced are the slots that no node can take.
 	slotsBalanced time.Duration
 	unplaced      unplaced

@@ -13,6 +13,8 @@ const (
 	// Each lease that a holder has yet to start adds backlogTime to its deadlines, up to maxBacklogTime: it must apply
 	// all the grants before it can start the first epoch.
 	backlogTime, maxBacklogTime = 3 * time.Millisecond, 15 * time.Second
+	// pausePerAttempt makes the search for late holders rarer if it takes longer.
+	pausePerAttempt = 40 * time.Microsecond
 	// maxDeadline limits the doubling of Config.PromotionDeadline.
 	maxDeadline = time.Minute
 )
@@ -32,45 +34,58 @@ type progress struct {
 	last   time.Duration
 }
 
-// noteStarts ends the attempts whose epoch has started or whose range was deleted. It counts the others by holder.
-func (c *Controller) noteStarts(state *fsm.State, now time.Duration) map[vtop.NodeName]int {
-	backlog := map[vtop.NodeName]int{}
-	for id, a := range c.attempts {
-		r, ok := state.Range(id)
-		if ok && !r.Started {
-			backlog[r.Lease.Holder]++
-			continue
-		}
-		delete(c.attempts, id)
-		if ok && r.Lease == a.lease {
-			c.progress[a.lease.Holder] = progress{starts: c.progress[a.lease.Holder].starts + 1, last: now}
+// noteAttempts begins an attempt for each new lease, and ends the attempts whose epoch has started.
+func (c *Controller) noteAttempts(ranges []*fsm.Range, now time.Duration) {
+	for _, r := range ranges {
+		a, ok := c.attempts[r.ID]
+		switch {
+		case ok && r.Started:
+			delete(c.attempts, r.ID)
+			if r.Lease == a.lease {
+				c.progress[a.lease.Holder] = progress{starts: c.progress[a.lease.Holder].starts + 1, last: now}
+			}
+		case !r.Started && r.Lease != a.lease:
+			deadline := c.cfg.PromotionDeadline
+			if a.failed {
+				deadline = min(2*a.deadline, maxDeadline)
+			}
+			c.attempts[r.ID] = attempt{lease: r.Lease, since: now, deadline: deadline,
+				before: c.progress[r.Lease.Holder].starts, failed: a.failed}
 		}
 	}
-	return backlog
+}
+
+// listLate adds the ranges whose holder is late to the worklist. It skips most rounds of a busy controller: every start
+// of an epoch causes a round, so checking all attempts each time would take quadratic time.
+func (c *Controller) listLate() {
+	now := c.now()
+	if now-c.listedLate < c.cfg.Interval/2+time.Duration(len(c.attempts))*pausePerAttempt {
+		return
+	}
+	c.listedLate, c.backlog = now, map[vtop.NodeName]int{}
+	for _, a := range c.attempts {
+		c.backlog[a.lease.Holder]++
+	}
+	for id, a := range c.attempts {
+		if !c.late(a, now) {
+			continue
+		}
+		c.leases.add(id)
+		if _, ok := c.cfg.Machine.State().Range(id); !ok {
+			delete(c.attempts, id)
+		}
+	}
 }
 
 // late reports whether the holder has exceeded the time to start its epoch. A node that gets thousands of leases
 // cannot start them all within the deadline, and moving them would only add work. So a holder is late if it has
 // started no epoch at all for the length of the deadline, or if the lease has also used up its credit. The second rule
 // moves a single stuck range away from a holder that keeps starting others.
-func (c *Controller) late(r *fsm.Range, backlog int, now time.Duration) bool {
-	a, p := c.attempts[r.ID], c.progress[r.Lease.Holder]
-	if a.lease != r.Lease {
-		deadline := c.cfg.PromotionDeadline
-		if a.failed {
-			deadline = min(2*a.deadline, maxDeadline)
-		}
-		c.attempts[r.ID] = attempt{lease: r.Lease, since: now, deadline: deadline, before: p.starts, failed: a.failed}
-		return false
-	}
+func (c *Controller) late(a attempt, now time.Duration) bool {
+	p := c.progress[a.lease.Holder]
 	credit := min(time.Duration(p.starts-a.before)*startCredit, maxCredit)
-	deadline := a.deadline + min(time.Duration(backlog)*backlogTime, maxBacklogTime)
+	deadline := a.deadline + min(time.Duration(c.backlog[a.lease.Holder])*backlogTime, maxBacklogTime)
 	progressing := now < max(a.since, p.last)+deadline
 	hasCredit := now < a.since+deadline+credit
-	if progressing && hasCredit {
-		return false
-	}
-	a.failed = true
-	c.attempts[r.ID] = a
-	return true
+	return !progressing || !hasCredit
 }

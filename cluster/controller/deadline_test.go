@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/liveness"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -68,5 +69,41 @@ func TestController_LargeFailoverUsesTheLogEnds(t *testing.T) {
 				w.t.Fatalf("lease is %+v, want n3, which has the longest log", r.Lease)
 			}
 		}
+	})
+}
+
+// After a restart of all nodes, the first node must not get every lease.
+func TestController_LargeGrantUsesANodeThatStartsMeanwhile(t *testing.T) {
+	run(t, func(w *world) {
+		w.hush("n2")
+		w.pass(4 * time.Second)
+		w.machine.Observe(func(fsm.Change) {
+			if r, ok := w.machine.State().Range(vtop.Range{Topic: vtop.UUID{8}}); ok && r.Lease.Holder != "" {
+				w.tracker.Beat("n2", 1, liveness.Health{Incarnation: 1})
+			}
+		})
+		ranges := w.manyLeases(grantChunk + 1)
+		if first, last := ranges[0].Lease.Holder, ranges[grantChunk].Lease.Holder; first != "n1" || last != "n2" {
+			t.Errorf("the first lease went to %s and the last to %s, want n1 and n2", first, last)
+		}
+	})
+}
+
+func TestController_ForgetsStuckRangesBeforeItGrantsThem(t *testing.T) {
+	run(t, func(w *world) {
+		w.hush("n3")
+		w.pass(4 * time.Second)
+		w.must(&fsm.CreateTopic{ID: vtop.UUID{8}, Name: "alone", Ranges: [][]vtop.NodeName{{"n3"}}, At: 1})
+		w.pass(time.Second)
+		if stuck := w.control.Stuck(); len(stuck) != 1 {
+			t.Fatalf("stuck ranges: %v, want alone/0", stuck)
+		}
+		w.machine.Observe(func(ch fsm.Change) {
+			if stuck := w.control.Stuck(); len(ch.Ranges) > 0 && len(stuck) > 0 {
+				t.Errorf("still stuck during the grant: %v", stuck)
+			}
+		})
+		w.set(func() { w.silent["n3"] = false })
+		w.pass(time.Second)
 	})
 }

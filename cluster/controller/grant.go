@@ -39,11 +39,15 @@ type needy struct {
 // round checks the leases. Coordinators come first, because they take only one command and no requests to other
 // nodes.
 func (c *Controller) round(ctx context.Context) {
+	c.listLate()
 	v := c.take(&c.leases)
+	if v.complete {
+		c.noteStuck(v.state, nil) // the reasons may be outdated, and this round may take seconds
+	}
 	nodes := c.nodes(v)
 	c.coordinate(ctx, v, nodes)
 	need := c.needy(v)
-	c.noteStuck(v.state, c.grant(ctx, v.state, nodes, need))
+	c.noteStuck(v.state, c.grant(ctx, v.state, need))
 	if now := c.now(); len(need) == 0 && now-c.balanced >= c.cfg.BalanceEvery {
 		c.balanced = now
 		c.balance(ctx, nodes)
@@ -75,17 +79,19 @@ func (c *Controller) fitLongEnough(node vtop.NodeName, now time.Duration) bool {
 // needy returns the ranges whose holder has failed, has a full disk, or did not start its epoch in time.
 func (c *Controller) needy(v view) []needy {
 	now := c.now()
-	backlog := c.noteStarts(v.state, now)
+	c.noteAttempts(v.ranges, now)
 	var out []needy
 	for _, r := range v.ranges {
 		reason := cmp.Or(v.holderLost(r), v.holderFull(r))
-		switch {
+		switch a := c.attempts[r.ID]; {
 		case reason != "":
 			delete(c.attempts, r.ID)
 			out = append(out, needy{r: r, reason: reason})
-		case r.Started:
+		case r.Started || !c.late(a, now):
 			continue
-		case c.late(r, backlog[r.Lease.Holder], now):
+		default:
+			a.failed = true
+			c.attempts[r.ID] = a
 			out = append(out, needy{r: r, reason: fmt.Sprintf("%s did not start epoch %d in time", r.Lease.Holder,
 				r.Lease.Epoch), avoid: r.Lease.Holder})
 		}
@@ -139,8 +145,7 @@ func (v view) holderFull(r *fsm.Range) string {
 
 // grant chooses new holders and proposes the grants, grantChunk ranges at a time. It returns the ranges that no voter
 // can lead, and why they need a holder.
-func (c *Controller) grant(ctx context.Context, state *fsm.State, nodes []placement.Node,
-	need []needy) map[vtop.Range]string {
+func (c *Controller) grant(ctx context.Context, state *fsm.State, need []needy) map[vtop.Range]string {
 	if len(need) == 0 {
 		return nil
 	}
@@ -149,6 +154,7 @@ func (c *Controller) grant(ctx context.Context, state *fsm.State, nodes []placem
 		leases[r.Lease.Holder]++
 	}
 	for chunk := range slices.Chunk(need, grantChunk) {
+		nodes := c.nodes(c.look()) // many chunks take seconds, in which nodes may start or fail
 		for i := range nodes {
 			nodes[i].Leases = leases[nodes[i].Name]
 		}
@@ -284,10 +290,16 @@ func (c *Controller) noteStuck(state *fsm.State, stuck map[vtop.Range]string) {
 	defer c.mu.Unlock()
 	old := c.stuck
 	c.stuck = make(map[vtop.Range]string, len(stuck))
+	var added []vtop.Range
 	for r, reason := range stuck {
 		c.stuck[r] = reason + "; no voter is alive and healthy"
 		if old[r] == "" {
-			c.cfg.Log.Warn("range has no voter that can lead", "range", state.RangeName(r), "reason", reason)
+			added = append(added, r)
 		}
+	}
+	if len(added) > 0 { // one line, because a restart of all nodes affects every range
+		first := slices.MinFunc(added, vtop.Range.Compare)
+		c.cfg.Log.Warn("range has no voter that can lead", "range", state.RangeName(first), "reason", stuck[first],
+			"other_ranges", len(added)-1)
 	}
 }

@@ -351,7 +351,7 @@ func (h *targeter) transferLeases(ctx context.Context) {
 		}
 	}
 	if len(need) > 0 {
-		h.c.grant(ctx, h.state, h.c.nodes(h.view), need)
+		h.c.grant(ctx, h.state, need)
 	}
 }
 

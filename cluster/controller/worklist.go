@@ -35,6 +35,8 @@ type view struct {
 	verdicts map[vtop.NodeName]liveness.Verdict
 	// ranges may need attention. They are in the order of State.Ranges.
 	ranges []*fsm.Range
+	// complete is true if all ranges are listed, because the condition of a node may have changed.
+	complete bool
 }
 
 // alive reports whether the registered incarnation of a node is alive.
@@ -74,23 +76,30 @@ func (w *worklist) addAll() {
 	w.ranges = nil
 }
 
+// look returns a view without ranges.
+func (c *Controller) look() view {
+	v := view{state: c.cfg.Machine.State(), verdicts: map[vtop.NodeName]liveness.Verdict{}}
+	for n := range v.state.Nodes() {
+		v.verdicts[n.Name] = c.cfg.Tracker.Verdict(n.Name)
+	}
+	return v
+}
+
 // take empties a worklist. The caller must add the ranges again that still need attention.
 func (c *Controller) take(w *worklist) view {
 	w.mu.Lock()
 	listed := w.ranges
 	w.ranges = map[vtop.Range]struct{}{}
 	w.mu.Unlock()
-	// Read the state after the list, so that it includes every change that was listed.
-	v := view{state: c.cfg.Machine.State(), verdicts: map[vtop.NodeName]liveness.Verdict{}}
+	v := c.look() // after taking the list, so that the state includes every change that was listed
 	var conditions []condition
 	for n := range v.state.Nodes() {
-		verdict := c.cfg.Tracker.Verdict(n.Name)
-		v.verdicts[n.Name] = verdict
+		verdict := v.verdicts[n.Name]
 		conditions = append(conditions, condition{node: n, incarnation: verdict.Incarnation, alive: verdict.Alive,
 			hasRoom: verdict.HasRoom, gone: verdict.SilentFor >= c.goneAfter(n)})
 	}
 	if listed == nil || !slices.Equal(conditions, w.conditions) {
-		w.conditions, v.ranges = conditions, slices.Collect(v.state.Ranges())
+		w.conditions, v.ranges, v.complete = conditions, slices.Collect(v.state.Ranges()), true
 		return v
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(listed), vtop.Range.Compare) {

@@ -121,3 +121,13 @@ func TestWorklist_ListsOnlyChangedRanges(t *testing.T) {
 		}
 	})
 }
+
+func TestWorklist_DoesNotListLeasesThatAreStarting(t *testing.T) {
+	run(t, func(w *world) {
+		w.manyLeases(100)
+		w.control.Close()
+		if got := w.control.take(&w.control.leases).ranges; len(got) > 0 {
+			t.Errorf("%d ranges are listed, although no holder is late", len(got))
+		}
+	})
+}
