@@ -267,6 +267,10 @@ func (p *picture) summary(s *adminapi.Status, outages []*outage, found causes) s
 		}
 		reason, action := p.whyNoRaftLeader()
 		return withAction(impact+": "+reason, action)
+	case len(outages) > 0 && outages[0].unknown:
+		o := outages[0]
+		return withAction(fmt.Sprintf("Availability of %s is unknown: %s", counted(len(o.ranges), "range"), o.reason()),
+			o.action)
 	case len(outages) == 1:
 		return withAction(impact+": "+outages[0].reason(), outages[0].action)
 	case len(outages) > 1:

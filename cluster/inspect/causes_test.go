@@ -40,6 +40,19 @@ func (w *world) without(down ...vtop.NodeName) *picture {
 	return p
 }
 
+const slowHolder = "Availability of 1 range is unknown: it needs n3, which is alive but did not answer this query " +
+	"in time. Check again, or check the load and the admin address of n3"
+
+// withSlowHolder returns a picture in which n3 leads a range and sends heartbeats, but has not answered.
+func (w *world) withSlowHolder() *picture {
+	w.addTopic("orders", 1, "n3", "n1", "n2")
+	p := w.without()
+	delete(p.locals, "n3")
+	delete(p.ranges, "n3")
+	p.unreachable["n3"] = true
+	return p
+}
+
 // loseAndRebuild marks the replicas of n3 in some ranges lost, and rebuilds the first of them.
 func (w *world) loseAndRebuild(ids []vtop.Range, rebuilt int) {
 	n, _ := w.state.Node("n3")
@@ -182,6 +195,13 @@ var situations = map[string]struct {
 		},
 		"lines/0 takes no writes: it needs n2 or n3. Check the vtopd log on n2 and n3", "range_unavailable", nil,
 	},
+	"a new leader waits for the first answer of a follower": {
+		func(w *world) *picture {
+			w.flows["n2"], w.flows["n3"] = "asked to follow", "refused"
+			return w.without()
+		},
+		"lines/0 takes no writes: it needs a new leader to take over. Check again in a few seconds", "range_unavailable", nil,
+	},
 	"the network between two nodes is cut": {
 		func(w *world) *picture {
 			p := w.without("n3")
@@ -199,6 +219,18 @@ var situations = map[string]struct {
 		},
 		"All ranges take writes. Degraded: n3 cannot reach n1 or n2. Repair the network between the nodes", "network_cut",
 		[]string{"n3 is running but cannot reach n1 or n2"},
+	},
+	"a holder answers too late": {
+		func(w *world) *picture { return w.withSlowHolder() }, slowHolder, "range_unavailable",
+		[]string{"the state of orders/0 is unknown"},
+	},
+	"a holder answers too late, and the verdicts of the Raft leader are missing": {
+		func(w *world) *picture {
+			p := w.withSlowHolder()
+			p.raftLeader, p.locals["n2"].Verdicts = nil, []adminapi.LocalVerdict{{Node: "n3", Alive: true, Incarnation: 1}}
+			return p
+		},
+		slowHolder, "range_unavailable", nil,
 	},
 	"a machine is silent": {
 		func(w *world) *picture {

@@ -100,7 +100,11 @@ func localRanges(n *cluster.Node, state *fsm.State,
 func summarize(r *fsm.Range, l *adminapi.LocalRange) adminapi.LocalLease {
 	out := adminapi.LocalLease{Role: l.Role, Epoch: l.Epoch, TimeLeftMS: l.TimeLeftMS, Damaged: len(l.Holes) > 0}
 	for _, f := range l.Followers {
-		if rep, _ := r.Replica(vtop.ReplicaID(f.ReplicaID)); rep.CanVote() && f.State != "following" {
+		switch rep, _ := r.Replica(vtop.ReplicaID(f.ReplicaID)); {
+		case !rep.CanVote() || f.State == "following":
+		case f.Reason == "":
+			out.Connecting += string(rep.Node) + "\n"
+		default:
 			out.NotFollowing += string(rep.Node) + "\n"
 		}
 	}

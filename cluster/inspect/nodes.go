@@ -65,10 +65,11 @@ func (p *picture) verdict(name vtop.NodeName) (adminapi.LocalVerdict, bool) {
 	return adminapi.LocalVerdict{}, false
 }
 
-// alive returns the verdict on a node. Without one, it reports whether the node responded to the survey.
+// alive returns the verdict on a node. Without one, it reports whether the node responded to the survey, or is
+// only too slow for that: a Raft voter receives its heartbeats.
 func (p *picture) alive(name vtop.NodeName) bool {
 	v, judged := p.verdict(name)
-	return v.Alive || !judged && p.locals[name] != nil
+	return v.Alive || !judged && (p.locals[name] != nil || p.unreachable[name] && len(p.reachOf(name).receivedBy) > 0)
 }
 
 func raftRole(servers map[vtop.NodeName]meta.RaftServer, name, leader vtop.NodeName) string {

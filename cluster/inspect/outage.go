@@ -72,11 +72,14 @@ type outage struct {
 	action string
 	// nodes are the nodes whose problems cause the outage.
 	nodes []vtop.NodeName
-	// noMajority is set if too few voters are usable; transient if a failover is in progress.
-	noMajority, transient bool
+	// noMajority is set if too few voters are usable; transient if a failover is in progress; unknown if the
+	// ranges probably take writes, but their holder has not confirmed it (I12).
+	noMajority, transient, unknown bool
 	// ranges are the names of the affected ranges.
 	ranges []string
 }
+
+const takeOver, checkAgain = "a new leader to take over", "check again in a few seconds"
 
 // outageOf returns why a range takes no writes, or nil if it takes them.
 func (p *picture) outageOf(r *fsm.Range) *outage {
@@ -105,6 +108,8 @@ func (p *picture) outageOf(r *fsm.Range) *outage {
 		}
 	case p.noSpace(holder) && state == "serving":
 		o.needs, o.action = "disk space", fmt.Sprintf("delete topics or add space on %s", holder)
+	case short.count > 0 && p.connecting(r) >= short.count:
+		o.needs, o.action, o.transient = takeOver, checkAgain, true
 	case short.count > 0:
 		o.needs, o.action, o.nodes, o.noMajority = short.String(), p.remedy(short), short.from, true
 		if i := slices.IndexFunc(short.from, p.alive); i >= 0 && p.damage(holder, r) != "" {
@@ -112,10 +117,13 @@ func (p *picture) outageOf(r *fsm.Range) *outage {
 		}
 	case state == "serving":
 		return nil
+	case r.Started && p.unreachable[holder] && p.alive(holder) && p.stuck[r.ID] == "":
+		o.needs, o.unknown = fmt.Sprintf("%s, which is alive but did not answer this query in time", holder), true
+		o.action = fmt.Sprintf("check again, or check the load and the admin address of %s", holder)
 	case state == "unavailable":
 		o.needs, o.action = "a leader", "see why with vtopctl lease show "+p.state.RangeName(r.ID)
 	default:
-		o.needs, o.action, o.transient = "a new leader to take over", "check again in a few seconds", true
+		o.needs, o.action, o.transient = takeOver, checkAgain, true
 	}
 	o.ranges = []string{p.state.RangeName(r.ID)}
 	return o
@@ -163,6 +171,19 @@ func (p *picture) acknowledges(r *fsm.Range, v fsm.Replica) bool {
 	return !p.cutBetween(r.Lease.Holder, v.Node) && (!reported || f.State == "following")
 }
 
+// connecting counts the reachable voters that have not answered the range's leader yet, and have caused no error. A new
+// leader of thousands of ranges may wait seconds for them.
+func (p *picture) connecting(r *fsm.Range) (count int) {
+	for _, v := range r.Voters() {
+		f, reported := follower(p.leader(r), v)
+		if reported && f.State != "following" && f.Reason == "" && v.CanVote() && p.alive(v.Node) && !p.noSpace(v.Node) &&
+			!p.cutBetween(r.Lease.Holder, v.Node) {
+			count++
+		}
+	}
+	return count
+}
+
 // groupOutages merges the outages that need the same thing. Those that need an operator come first, largest first.
 func groupOutages(all []*outage) (out []*outage) {
 	byNeed := map[string]*outage{}
@@ -185,6 +206,9 @@ func (o *outage) reason() string { return plural(len(o.ranges), "it needs ", "th
 
 // String names the first ranges, and what they need.
 func (o *outage) String() string {
+	if o.unknown {
+		return fmt.Sprintf("the state of %s is unknown: %s", someOf(o.ranges), o.reason())
+	}
 	return fmt.Sprintf("%s %s no writes: %s", someOf(o.ranges), plural(len(o.ranges), "takes", "take"), o.reason())
 }
 
@@ -205,5 +229,5 @@ func (p *picture) whyNoRaftLeader() (reason, action string) {
 			return "Raft has no leader", fmt.Sprintf("free disk space on %s", name)
 		}
 	}
-	return "Raft is electing a leader", "check again in a few seconds"
+	return "Raft is electing a leader", checkAgain
 }

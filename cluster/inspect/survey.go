@@ -115,12 +115,16 @@ func reportedRanges(state *fsm.State, l *adminapi.Local) map[vtop.Range]*adminap
 	out := map[vtop.Range]*adminapi.LocalRange{}
 	for id, lease := range l.Leases.ByRange() {
 		out[id] = &adminapi.LocalRange{Role: lease.Role, Epoch: lease.Epoch, TimeLeftMS: lease.TimeLeftMS}
-		for node := range strings.Lines(lease.NotFollowing) {
-			if r, ok := state.Range(id); ok {
-				voter, _ := r.VoterOn(vtop.NodeName(strings.TrimSuffix(node, "\n")))
-				out[id].Followers = append(out[id].Followers, adminapi.LocalReplica{ReplicaID: uint64(voter.ID)})
+		add := func(nodes, reason string) {
+			for node := range strings.Lines(nodes) {
+				if r, ok := state.Range(id); ok {
+					voter, _ := r.VoterOn(vtop.NodeName(strings.TrimSuffix(node, "\n")))
+					out[id].Followers = append(out[id].Followers, adminapi.LocalReplica{ReplicaID: uint64(voter.ID), Reason: reason})
+				}
 			}
 		}
+		add(lease.NotFollowing, "does not follow")
+		add(lease.Connecting, "")
 	}
 	for i, r := range l.Ranges {
 		if id, err := vtop.ParseUUID(r.TopicID); err == nil {

@@ -16,8 +16,11 @@ const kindUnreadable = "range_unreadable"
 func (p *picture) damagedTopics() string {
 	topics := map[vtop.TopicID]bool{}
 	for _, l := range p.locals {
-		for r, lease := range l.Leases.ByRange() {
-			if lease.Damaged {
+		for i, group := range l.Leases {
+			if !group.Value.Damaged {
+				continue
+			}
+			for r := range l.Leases[i : i+1].ByRange() {
 				topics[r.Topic] = true
 			}
 		}

@@ -153,8 +153,12 @@ func (w *world) look() *picture {
 			if state == "" {
 				state = "following"
 			}
+			reason := ""
+			if state != "following" && state != "asked to follow" {
+				reason = "the last attempt failed"
+			}
 			leader.Followers = append(leader.Followers,
-				adminapi.LocalReplica{ReplicaID: uint64(rep.ID), State: state, DurableEnd: w.ends[rep.Node]})
+				adminapi.LocalReplica{ReplicaID: uint64(rep.ID), State: state, DurableEnd: w.ends[rep.Node], Reason: reason})
 		}
 	}
 	if !w.noRaft && p.locals["n1"] != nil {

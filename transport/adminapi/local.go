@@ -135,8 +135,10 @@ type LocalLease struct {
 	Epoch      int32  `json:"epoch"`
 	TimeLeftMS int64  `json:"time_left_ms"`
 	Damaged    bool   `json:"damaged"`
-	// NotFollowing names the nodes whose voters do not follow the leader. Each name ends with a newline.
+	// NotFollowing names the nodes whose voters do not follow the leader because of an error. Connecting names those
+	// that have not answered the leader yet. Each name ends with a newline.
 	NotFollowing string `json:"not_following"`
+	Connecting   string `json:"connecting"`
 }
 
 // LocalRange describes one replica on the node. On the leader it also describes the followers.
