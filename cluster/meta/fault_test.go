@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -275,4 +276,22 @@ func TestMeta_KillsAroundSnapshotsForgetNothing(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestMeta_OrderlyStopWithManyRangesTakesASnapshot(t *testing.T) {
+	w := newWorld(t, 1, "a")
+	w.startAll("a")
+	w.joined("a")
+	a := w.box("a")
+	many := &fsm.CreateTopic{ID: randomUUID(), Name: "t", Ranges: slices.Repeat([][]vtop.NodeName{{"a"}}, snapshotAtStop)}
+	if _, err := a.meta.Propose(t.Context(), many); err != nil {
+		t.Fatal(err)
+	}
+	a.stop()
+	if files, err := filepath.Glob(filepath.Join(a.disk.dir, "raft", snapshotsName, "*", "state.bin")); len(files) != 1 {
+		t.Fatalf("%d snapshots, want 1 (%v)", len(files), err)
+	}
+	a.start()
+	w.joined("a")
+	w.knowTopic("t")
 }

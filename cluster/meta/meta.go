@@ -183,6 +183,9 @@ func (m *Meta) close(ctx context.Context) error {
 			m.log.Warn("failed to transfer the Raft leadership before the shutdown", "error", err)
 		}
 	}
+	if s := m.server.Load(); s != nil && m.machine.State().RangeCount() >= snapshotAtStop {
+		m.snapshot(ctx, s)
+	}
 	m.cancel(vtop.ErrClosed)
 	m.startMu.Lock() // nothing is started after this, because the context has ended
 	g, s := m.gossip.Load(), m.server.Load()

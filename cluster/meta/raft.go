@@ -19,6 +19,9 @@ const (
 	commitTimeout    = 10 * time.Millisecond
 	maxAppendEntries = 256
 	snapshotInterval = 30 * time.Second
+	// snapshotAtStop is the number of ranges from which an orderly stop takes a snapshot. The next start loads it faster
+	// than it would apply the grants and floors in the log.
+	snapshotAtStop = 1000
 	// stopTimeout limits the wait for Raft's goroutines in Close. If the disk hangs, they never return.
 	stopTimeout = 5 * time.Second
 )

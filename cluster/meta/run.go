@@ -175,7 +175,7 @@ func (m *Meta) housekeeping(s *server) {
 			}
 		}
 		if stored := m.db().log.bytes.Load(); stored-marked >= m.cfg.SnapshotBytes {
-			if m.snapshot(s) {
+			if m.snapshot(m.ctx, s) {
 				marked = stored
 			}
 		}
@@ -197,8 +197,8 @@ func (m *Meta) rememberNodes() {
 	}
 }
 
-func (m *Meta) snapshot(s *server) bool {
-	ctx, cancel := context.WithTimeout(m.ctx, time.Minute)
+func (m *Meta) snapshot(ctx context.Context, s *server) bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	err := await(ctx, func() error { return s.raft.Snapshot().Error() })
 	if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
