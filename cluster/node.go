@@ -258,19 +258,22 @@ func (n *Node) TransferAll(ctx context.Context) {
 	n.control.Wake()
 	ctx, cancel := context.WithTimeout(ctx, 4*time.Second)
 	defer cancel()
-	for n.leasesToTransfer()+n.slotsToTransfer() > 0 {
+	for n.leasesToTransfer(1)+n.slotsToTransfer() > 0 {
 		if wait.Sleep(ctx, 10*time.Millisecond) != nil {
-			n.log.Warn("stopping before all leases were transferred", "leases", n.leasesToTransfer(), "coordinators",
-				n.slotsToTransfer())
+			n.log.Warn("stopping before all leases were transferred", "leases", n.leasesToTransfer(fsm.MaxRanges),
+				"coordinators", n.slotsToTransfer())
 			return
 		}
 	}
 }
 
-// leasesToTransfer counts the leases of this process that another voter could take.
-func (n *Node) leasesToTransfer() int {
+// leasesToTransfer counts the leases of this process that another voter could take, up to limit.
+func (n *Node) leasesToTransfer(limit int) int {
 	self, count := n.who.Self(), 0
 	for r := range n.State().LeasesOf(self.Name) {
+		if count == limit {
+			break
+		}
 		if !r.Lease.HeldBy(self.Name, self.Incarnation) {
 			continue
 		}

@@ -66,6 +66,9 @@ func (n *Node) scrub() {
 		began := monotonic()
 		bad := 0
 		for _, info := range n.store.List() {
+			if _, sealed := n.State().LastSegment(info.Range); !sealed {
+				continue
+			}
 			for n.engine.Pressure.Level() > scrubCalm {
 				if wait.Sleep(n.ctx, scrubPause) != nil {
 					return

@@ -122,7 +122,9 @@ func TestPatrol_ReachesEverySlot(t *testing.T) {
 			e.agenda.visit(s, func() alarm { return alarm{} })
 		}
 		for _, s := range e.agenda.takeUnchecked() {
-			checks[s]++
+			if s.checkDue.Swap(false) {
+				checks[s]++
+			}
 		}
 	}
 	for _, s := range e.slots.all() {

@@ -31,6 +31,7 @@ func (e *Engine) runDuties() {
 // Duties runs one round of all duties now, for every range. In vtopd a timer runs them, for the active ranges.
 func (e *Engine) Duties(ctx context.Context) error {
 	for _, s := range e.slots.all() {
+		s.checkDue.Store(true)
 		s.touch()
 	}
 	e.checkTimeouts(time.Now())

@@ -32,6 +32,7 @@ func (e *Engine) patrol(tour []*slot) []*slot {
 	}
 	n := min(len(tour), patrolSlots)
 	for _, s := range tour[:n] {
+		s.checkDue.Store(true)
 		s.touch()
 		if s.removalFailed.Swap(false) {
 			e.slow.add(s.r)
@@ -40,12 +41,12 @@ func (e *Engine) patrol(tour []*slot) []*slot {
 	return tour[n:]
 }
 
-// checkFiles checks the files of each log that was active since the last check. A replica whose files are gone is lost
-// (I10), and its slow step stops it from leading or following.
+// checkFiles checks the files of each log that was written or patrolled since the last check. A replica whose files are
+// gone is lost (I10), and its slow step stops it from leading or following.
 func (e *Engine) checkFiles() {
 	for _, s := range e.agenda.takeUnchecked() {
 		log := s.opened()
-		if log == nil || e.ctx.Err() != nil {
+		if log == nil || !s.checkDue.Swap(false) || e.ctx.Err() != nil {
 			continue
 		}
 		switch err := log.CheckNames(); {

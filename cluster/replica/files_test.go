@@ -31,7 +31,7 @@ func TestFiles_DirectoryRemovedWhileTheNodeRuns(t *testing.T) {
 			c.awaitSame("a", r)
 			old, _ := c.rangeOf(r).On(victim)
 			wipe(t, c, victim, r)
-			c.duties(victim)
+			c.nodes[victim].engine.checkFiles() // the writes have made the check due
 			c.await("the loss to be known", func() bool { rep, _ := c.rangeOf(r).Replica(old.ID); return rep.Lost != "" })
 			if d, err := c.nodes[victim].engine.Describe(r); err != nil || d.Role == RoleLeading || d.Role == RoleFollowing {
 				t.Fatalf("%+v, %v", d, err)

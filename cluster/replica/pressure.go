@@ -72,7 +72,7 @@ func (p *Pressure) Level() int {
 	if p.synced.Swap(false) && now.Sub(p.at) < activeTime { // after a longer gap, the time of the write is unknown
 		p.moved = now
 	}
-	p.at, p.behind = now, behind
+	p.at, p.behind = time.Now(), behind // with many active ranges, measuring takes longer than pressureAge
 	p.last = int(min(100*oldest/pressureFull, 100))
 	if !p.moved.IsZero() && now.Sub(p.moved) < activeTime {
 		p.last = max(p.last, pressureActive)

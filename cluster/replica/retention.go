@@ -20,6 +20,10 @@ import (
 // again, because a repair may begin at any moment. The result says when to call retain again.
 func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *leadership, cfg topicconfig.Config,
 	hold hold) (next alarm) {
+	last, ok := st.LastSegment(ld.r) // seal times never decrease along a range
+	if !ok {
+		return next
+	}
 	clock, doubt := e.cfg.Expiry()
 	start, left := rg.LogStart, bytesAbove(ld.log, rg.LogStart)
 	for seg := range st.Catalogue(ld.r) {
@@ -47,8 +51,7 @@ func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *l
 				"overtakes", move.Overtakes)
 		}
 	}
-	last, ok := st.LastSegment(ld.r) // seal times never decrease along a range
-	if ok && (doubt != nil || time.UnixMilli(last.SealedAt).Sub(clock.Now) > wallclock.Tolerance) {
+	if doubt != nil || time.UnixMilli(last.SealedAt).Sub(clock.Now) > wallclock.Tolerance {
 		next.busy = true
 		if doubt == nil && clock.Proven {
 			e.limitSealTimes(ctx, ld, last, clock.Now)

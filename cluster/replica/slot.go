@@ -29,6 +29,8 @@ type slot struct {
 	following atomic.Pointer[link]
 	// touched is true if the slot is active and must stay so after the current visit: see agenda.
 	touched atomic.Bool
+	// checkDue is true if the log has synced records since the last check of its files, or the patrol has passed.
+	checkDue atomic.Bool
 	// removalFailed is true if the slow step failed to remove files. The patrol then queues it again.
 	removalFailed atomic.Bool
 
@@ -234,6 +236,7 @@ func (s *slot) onDurable(log *storage.Log, err error) {
 		s.engine.failed(s, err)
 		return
 	}
+	s.checkDue.Store(true)
 	s.touch()
 	s.engine.Pressure.synced.Store(true)
 	if ld := s.leading.Load(); ld != nil && ld.log == log {
