@@ -117,8 +117,10 @@ var (
 
 // words returns the text that duplicates of a line have in common: usually the line without its timestamp.
 func (c *collapse) words(p []byte) (words string, noisy bool) {
-	if m := noisyMessage.FindSubmatch(p); m != nil {
-		return string(m[1]) + string(peerField.Find(p)), true
+	if bytes.Contains(p, []byte("failed to ")) { // much faster than the regular expression
+		if m := noisyMessage.FindSubmatch(p); m != nil {
+			return string(m[1]) + string(peerField.Find(p)), true
+		}
 	}
 	if !c.json {
 		_, after, _ := bytes.Cut(p, []byte(" "))
