@@ -5,6 +5,7 @@ package bench
 import (
 	"cmp"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -72,10 +73,20 @@ func startLarge(b *testing.B, usual int) *largeCluster {
 			c.ranges += n
 		}
 	})
-	reused, size := c.metadata(func() {})
-	encoded, _ := c.metadata(func() { c.change("topic", "alter", "t0", "--config", "retention.ms=-1") })
-	fmt.Printf("  Metadata of %d bytes: %s (%s a range), after a change %s (%s a range); empty cluster %s\n", size,
-		reused, reused/time.Duration(count), encoded, encoded/time.Duration(count), empty)
+	fmt.Printf("  Metadata of the empty cluster: %s\n", empty)
+	turn := 0
+	for _, before := range []struct {
+		name   string
+		change func()
+	}{
+		{"no change", func() {}},
+		{"a change that moves no lease", func() { c.change("topic", "alter", "t0", "--config", "retention.ms=-1") }},
+		{"a lease has moved", func() { turn++; c.change("lease", "transfer", "t0/0", "--to", c.Nodes[turn%3].Name) }},
+	} {
+		took, size := c.metadata(before.change)
+		fmt.Printf("  Metadata of %d bytes after %s: %s, %s a range (aim 500ns)\n", size, before.name, took,
+			took/time.Duration(count))
+	}
 	return c
 }
 
@@ -89,35 +100,48 @@ func (c *largeCluster) change(args ...string) {
 	})
 }
 
-// step prints how long after the start of an action all replicas of the running nodes are working, and then what the
-// status says. It reads the metrics, so that it does not depend on the status.
+// step prints how long after the start of an action all replicas of the running nodes are working, and what the status
+// says meanwhile and afterwards. It reads the metrics, so that it does not depend on the status.
 func (c *largeCluster) step(name string, action func()) {
-	began := time.Now()
+	fmt.Println(name)
+	began, late := time.Now(), c.lateGrants()
 	action()
-	for _, want := range []struct {
-		role  string
-		count int
-	}{{"leading", c.ranges}, {"following", c.ranges * (len(c.Running()) - 1)}} {
-		c.Eventually(5*time.Minute, name, func() error {
-			if got := c.replicas(want.role); got < want.count {
-				time.Sleep(500 * time.Millisecond)
-				return fmt.Errorf("%d replicas are %s, want %d", got, want.role, want.count)
-			}
+	asked := began
+	c.Eventually(5*time.Minute, name, func() error {
+		if c.replicas("following") >= c.ranges*(len(c.Running())-1) {
 			return nil
-		})
-		name += fmt.Sprintf(", all %s after %s", want.role, ms(time.Since(began)))
-	}
-	fmt.Print(name, "\n  resident MB:")
+		}
+		if time.Since(asked) > 5*time.Second+time.Since(began)/5 {
+			fmt.Printf("  after %s:", ms(time.Since(began)))
+			c.status(c.Running()[0])
+			asked = time.Now()
+		}
+		time.Sleep(time.Since(began) / 20)
+		return errors.New("some replicas do not follow a leader")
+	})
+	fmt.Printf("  all replicas work after %s; %d leases moved because a holder was late; resident MB:",
+		ms(time.Since(began)), c.lateGrants()-late)
 	for _, n := range c.Running() {
 		fmt.Print(" ", n.RSS()/1e6)
 	}
 	fmt.Println()
 	for _, n := range c.Running() {
-		began = time.Now()
-		out, errOut, _ := n.Ctl("status")
-		summary, _, _ := strings.Cut(out+errOut, "\n")
-		fmt.Printf("  status on %s in %s: %s\n", n.Name, ms(time.Since(began)), summary)
+		c.status(n)
 	}
+}
+
+func (c *largeCluster) status(n *harness.Node) {
+	began := time.Now()
+	out, errOut, _ := n.Ctl("status")
+	summary, _, _ := strings.Cut(out+errOut, "\n")
+	fmt.Printf("  status on %s in %s: %s\n", n.Name, ms(time.Since(began)), summary)
+}
+
+func (c *largeCluster) lateGrants() (sum int) {
+	for _, n := range c.Nodes {
+		sum += strings.Count(n.Log(), "did not start epoch")
+	}
+	return sum
 }
 
 func (c *largeCluster) replicas(role string) (sum int) {
