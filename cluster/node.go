@@ -177,6 +177,7 @@ func (n *Node) openMeta() (err error) {
 	n.meta.Serve(n.mux)
 	n.engine.Serve(n.mux)
 	transport.TransferLease.Handle(n.mux, n.handleTransferLease)
+	transport.WaitApplied.Handle(n.mux, n.handleWaitApplied)
 	return nil
 }
 

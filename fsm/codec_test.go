@@ -16,6 +16,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 )
 
 // fields is a struct as it is encoded: its values by key.
@@ -33,7 +34,7 @@ func marshal(t *testing.T, v any) []byte {
 // encodedTypes returns the types of all commands, all records, and the outcome.
 func encodedTypes(t *testing.T) (types []reflect.Type) {
 	records := []any{clusterRecord{}, Node{}, Topic{}, Range{}, Segment{}, Tombstone{}, RepairJob{}, Coordinator{},
-		Group{}, groupMember{}, groupOffset{}, ClientQuota{}, GroupLogEntry{}, groupConfigRecord{}}
+		Group{}, groupMember{}, groupOffset{}, ClientQuota{}, GroupLogEntry{}, groupConfigRecord{}, User{}, acl.Entry{}}
 	if len(records) != len(loaders)-1 {
 		t.Fatalf("%d types for %d kinds of records: add the new one here", len(records), len(loaders)-1)
 	}
@@ -118,7 +119,7 @@ func fill(v reflect.Value, random *rand.Rand, empty bool) {
 		v.SetString([]string{"", "", "a\xff"}[n])
 	case reflect.Bool:
 		v.SetBool(n == 2)
-	case reflect.Int, reflect.Int32, reflect.Int64:
+	case reflect.Int, reflect.Int8, reflect.Int32, reflect.Int64:
 		v.SetInt([]int64{0, 0, -1}[n])
 	default:
 		v.SetUint([]uint64{0, 0, 200}[n])

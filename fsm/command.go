@@ -47,6 +47,9 @@ var commands = map[Op]commandType{
 	33: {reflect.TypeFor[CompactSegments](), LevelFirst},
 	34: {reflect.TypeFor[AlterGroupConfig](), LevelFirst},
 	35: {reflect.TypeFor[AdoptSegment](), LevelFirst},
+	36: {reflect.TypeFor[AlterUsers](), LevelFirst},
+	37: {reflect.TypeFor[AlterACLs](), LevelFirst},
+	38: {reflect.TypeFor[SetACLMode](), LevelFirst},
 }
 
 // commandType is one row of the table of commands.

@@ -14,6 +14,8 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/credential"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
@@ -74,6 +76,10 @@ func samples() []Command {
 		&AlterGroupConfig{Group: "g", Set: map[string]string{"a": "1"}, Delete: []string{"b"}},
 		&AdoptSegment{Range: rangeID(3, 1), Replica: 2, Base: 3, End: 4, Bytes: 5, Root: [32]byte{6}, Generation: 7,
 			SealedAt: 8},
+		&AlterUsers{Items: []UserChange{{Name: "alice", Delete: []credential.Mechanism{credential.SHA512},
+			Set: []credential.Credential{someCredential(credential.SHA256, 1)}}}},
+		&AlterACLs{Remove: []acl.Entry{mayRead("a")}, Add: []acl.Entry{mayRead("b")}},
+		&SetACLMode{Mode: acl.Enforce},
 	}
 }
 

@@ -171,7 +171,7 @@ func TestLoad_RefusesWhatDoesNotFit(t *testing.T) {
 		"two clusters":   {rewrite(cluster, cluster), "kind 1 after kind 1"},
 		"kinds out of order": {rewrite(cluster, rec(recordTopic, topic), rec(recordNode, n1)),
 			"kind 2 after kind 3"},
-		"an unknown kind":        {rewrite(cluster, rec(15, s.clusterRecord())), "unknown record kind 15"},
+		"an unknown kind":        {rewrite(cluster, rec(99, s.clusterRecord())), "unknown record kind 99"},
 		"a node twice":           {rewrite(cluster, rec(recordNode, n1), rec(recordNode, n1)), "duplicate"},
 		"a topic without ranges": {rewrite(cluster, rec(recordTopic, topic)), "0 ranges found"},
 		"a higher feature level": {rewrite(rec(recordCluster, newer)), "feature level 2"},

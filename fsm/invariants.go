@@ -11,7 +11,7 @@ import (
 // docs/protocol.md. Tests call it after every command; Load calls it on the state that it has read.
 func (s *State) Check() error {
 	for _, check := range []func() error{s.checkNodes, s.checkTopics, s.checkRanges, s.checkCatalogue, s.checkRepairs,
-		s.checkIndexes, s.checkGroups, s.checkGroupLog, s.checkGroupConfigs, s.checkQuotas} {
+		s.checkIndexes, s.checkGroups, s.checkGroupLog, s.checkGroupConfigs, s.checkQuotas, s.checkAccess} {
 		if err := check(); err != nil {
 			return fmt.Errorf("state at index %d: %w", s.index, err)
 		}

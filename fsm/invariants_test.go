@@ -219,7 +219,7 @@ func TestImports_ApplyIsPure(t *testing.T) {
 		"github.com/hashicorp/raft":     {"fsm.go", "snapshot.go"},
 		"github.com/hashicorp/go-hclog": {"machine.go"},
 		"time":                          {"machine.go", "leaseview.go"},
-		"sync":                          {"machine.go", "moment.go", "leaseview.go", "state.go"},
+		"sync":                          {"machine.go", "moment.go", "leaseview.go", "state.go", "access.go"},
 		"sync/atomic":                   {"machine.go", "moment.go", "leaseview.go"},
 		"context":                       {"machine.go", "moment.go"},
 		"io":                            {"encoding.go", "snapshot.go"},

@@ -38,6 +38,9 @@ func randomCommand(s *State, choose chooser) Command {
 		return &AlterClientQuotas{Items: []QuotaChange{{Client: fmt.Sprint(choose(3)), SetFetch: true,
 			Fetch: int64(choose(3))}}}
 	}
+	if choose(40) == 0 {
+		return randomAccessCommand(choose)
+	}
 	if choose(12) == 0 {
 		return randomNodeCommand(s, choose, names)
 	}

@@ -5,6 +5,7 @@ import (
 	"iter"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 )
 
 // The records of a snapshot: the objects of a state, without the indexes and counters that can be computed from them.
@@ -26,6 +27,8 @@ const (
 	recordQuota       = 12
 	recordGroupLog    = 13
 	recordGroupConfig = 14
+	recordUser        = 15
+	recordACL         = 16
 )
 
 func (s *State) saveRecords(out *recordWriter) {
@@ -49,6 +52,8 @@ func (s *State) saveRecords(out *recordWriter) {
 	for id, config := range s.GroupConfigs() {
 		out.record(recordGroupConfig, &groupConfigRecord{id, config})
 	}
+	saveAll(out, recordUser, s.access.Users())
+	saveAll(out, recordACL, s.access.acls.All())
 }
 
 func saveAll[T any](out *recordWriter, kind byte, objects iter.Seq[T]) {
@@ -73,6 +78,8 @@ var loaders = [...]func(s *State, body []byte) error{
 	recordQuota:       decoding((*State).loadQuota),
 	recordGroupLog:    decoding((*State).loadGroupLogEntry),
 	recordGroupConfig: decoding((*State).loadGroupConfig),
+	recordUser:        decoding((*State).loadUser),
+	recordACL:         decoding((*State).loadACL),
 }
 
 // decoding returns a function that decodes the body of a record and calls load with it.
@@ -111,13 +118,14 @@ type clusterRecord struct {
 	LastRepair     RepairID       `cbor:"6,keyasint,omitempty"`
 	NextProducerID int64          `cbor:"7,keyasint,omitempty"`
 	FirstEpoch     vtop.Epoch     `cbor:"8,keyasint,omitempty"`
+	ACLMode        acl.Mode       `cbor:"9,keyasint,omitempty"`
 }
 
 func (s *State) clusterRecord() *clusterRecord {
 	return &clusterRecord{
 		Index: s.index, Cluster: s.cluster, Recoveries: s.recoveries,
 		LastBroker: s.lastBroker, LastReplica: s.lastReplica, LastRepair: s.lastRepair,
-		NextProducerID: s.nextProducerID, FirstEpoch: s.firstEpoch,
+		NextProducerID: s.nextProducerID, FirstEpoch: s.firstEpoch, ACLMode: s.access.mode,
 	}
 }
 
@@ -128,7 +136,7 @@ func (s *State) loadCluster(c *clusterRecord) error {
 	}
 	s.index, s.cluster, s.recoveries = c.Index, c.Cluster, c.Recoveries
 	s.lastBroker, s.lastReplica, s.lastRepair = c.LastBroker, c.LastReplica, c.LastRepair
-	s.nextProducerID, s.firstEpoch = c.NextProducerID, c.FirstEpoch
+	s.nextProducerID, s.firstEpoch, s.access.mode = c.NextProducerID, c.FirstEpoch, c.ACLMode
 	return nil
 }
 

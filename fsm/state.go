@@ -50,6 +50,7 @@ type State struct {
 
 	groups groupTables
 	quotas *btree.BTreeG[*ClientQuota]
+	access *Access
 
 	// forkMu is only for fork: copying a tree changes a mark in it that readers never use.
 	forkMu sync.Mutex
@@ -125,6 +126,7 @@ func NewState() *State {
 		ended:             newTree(func(a, b endedRepair) bool { return a.compare(b) < 0 }),
 		groups:            newGroupTables(),
 		quotas:            newTree(quotaLess),
+		access:            newAccess(),
 	}
 }
 
@@ -153,7 +155,7 @@ func (s *State) fork() *State {
 		segments: s.segments.Copy(), tombstones: s.tombstones.Copy(), tombstonesByIndex: s.tombstonesByIndex.Copy(),
 		lastRepair: s.lastRepair, repairs: s.repairs.Copy(), repairing: s.repairing.Copy(), repairsTo: s.repairsTo.Copy(),
 		ended:  s.ended.Copy(),
-		groups: s.groups.fork(), quotas: s.quotas.Copy(),
+		groups: s.groups.fork(), quotas: s.quotas.Copy(), access: s.access,
 	}
 }
 

@@ -118,11 +118,16 @@ type api struct {
 	// run is nil for Produce and Fetch, which conn.go handles separately.
 	run   handler
 	shape []field
+	needs needs
 }
 
-// serve returns a row of apiTable.
+// serve returns a row of apiTable. It panics unless the API has a row in permissions.
 func serve(key kmsg.Key, name string, oldest, newest int16, run handler, shape ...field) api {
-	a := api{key: key, name: name, min: oldest, max: newest, flexibleMin: oldest, run: run, shape: shape}
+	row, ok := permissions[key]
+	if !ok {
+		panic("kafka: add " + name + " to the table in permissions.go")
+	}
+	a := api{key: key, name: name, min: oldest, max: newest, flexibleMin: oldest, run: run, shape: shape, needs: row}
 	for a.flexibleMin <= newest && !a.newRequest(a.flexibleMin).IsFlexible() {
 		a.flexibleMin++
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -45,6 +46,10 @@ type Config struct {
 
 	// TLS enables TLS on every listener. nil means plaintext.
 	TLS *TLS
+	// SuperUsers are the principals that may do everything, whatever the ACLs say.
+	SuperUsers []string
+	// Audit receives changes and refusals. With nil, they are only logged.
+	Audit *audit.Trail
 
 	// AutoCreate lets Metadata create the topics it is asked for.
 	AutoCreate bool

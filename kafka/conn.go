@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"os"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -16,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -30,6 +33,11 @@ type conn struct {
 	cancel context.CancelCauseFunc
 	slots  chan struct{} // one token for each request in flight: Config.MaxInFlight
 
+	// client is the sender of all requests, and super is true if it needs no ACLs. The reader sets them with
+	// setPrincipal before it accepts a request that needs them, and never changes them afterwards.
+	client acl.Client
+	super  bool
+
 	queue    queue
 	wake     wait.Signal  // wakes the writer
 	deadline *time.Timer  // wakes the writer for the deadline of the oldest Produce
@@ -39,6 +47,7 @@ type conn struct {
 	// Owned by the reader.
 	received   int64 // bytes of all complete frames so far
 	produceReq kmsg.ProduceRequest
+	writable   allowedTopics
 	quota      *clientQuota // for the client id of the last request
 
 	mute muteUntil // the reader pauses until this time
@@ -46,6 +55,7 @@ type conn struct {
 	// Owned by the writer.
 	produceResp kmsg.ProduceResponse
 	refusals    refusals
+	readable    allowedTopics
 	timer       *time.Timer
 	fetchSize   int          // size of the last Fetch response, used to size the next buffer
 	fetchRanges []vtop.Range // memory for the ranges of the next fetch
@@ -64,7 +74,13 @@ func newConn(s *Server, nc net.Conn, ip string) *conn {
 	c.timer.Stop()
 	c.deadline = time.AfterFunc(time.Hour, c.wake.Send)
 	c.deadline.Stop()
+	c.client.Host, _ = netip.ParseAddr(ip) // without an address, only the ACLs for all hosts apply
+	c.setPrincipal(acl.Anonymous)
 	return c
+}
+
+func (c *conn) setPrincipal(principal string) {
+	c.client.Principal, c.super = principal, slices.Contains(c.server.cfg.SuperUsers, principal)
 }
 
 // serve runs the connection until it ends, and waits for both its goroutines.

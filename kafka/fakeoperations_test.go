@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
@@ -80,6 +81,25 @@ func (n *fakeNode) Producers(r vtop.Range, limit int) ([]cluster.Producer, error
 
 func (n *fakeNode) ClientQuota(client string) (produce, fetch int64) {
 	return quotaIn(n.State(), client)
+}
+
+func (n *fakeNode) ChangeAccess(_ context.Context, cmd fsm.Command) (fsm.Outcome, error) {
+	if err := fsm.Check(cmd); err != nil {
+		return fsm.Outcome{}, err
+	}
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	out := n.c.outcomeLocked(cmd)
+	return out, out.Err()
+}
+
+func (n *fakeNode) TimeLeft() time.Duration {
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	if n.c.down[n.name] {
+		return 0
+	}
+	return time.Minute
 }
 
 func (n *fakeNode) AlterClientQuotas(_ context.Context, changes []fsm.QuotaChange) ([]fsm.Item, error) {

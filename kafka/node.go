@@ -29,6 +29,8 @@ type Node interface {
 	// Alive reports whether this node believes that the named node is running. It only affects what clients are
 	// shown.
 	Alive(name vtop.NodeName) bool
+	// TimeLeft is how much longer this node may rely on its metadata without contact to the Raft leader.
+	TimeLeft() time.Duration
 	// Ping makes one call to another node, and returns nil if that node is serving.
 	Ping(ctx context.Context, name vtop.NodeName) error
 	// RaftLeader returns the Raft leader, or false if it is not known.
@@ -126,6 +128,8 @@ type Admin interface {
 	AlterTopicConfig(ctx context.Context, id vtop.TopicID, set map[string]string, unset []string) error
 	// ProducerID allocates a producer id that this cluster has never used.
 	ProducerID(ctx context.Context) (int64, error)
+	// ChangeAccess proposes a change of users or ACLs, and also waits until the other live nodes have applied it.
+	ChangeAccess(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error)
 }
 
 // Operations has the methods that admin tools need for leaders, replica placement and quotas. Each change returns

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/loglimit"
 )
 
@@ -26,6 +27,7 @@ type Server struct {
 	cfg     Config
 	node    Node
 	log     hclog.Logger
+	audit   *audit.Trail
 	metrics *serverMetrics
 	topics  *topicMetrics
 	apis    []api // apiTable. A handler that used that name would cause an initialization cycle.
@@ -58,12 +60,16 @@ func New(cfg Config, node Node, reg prometheus.Registerer, log hclog.Logger) (*S
 		return nil, err
 	}
 	s := &Server{
-		cfg: cfg, node: withOffsetsTopic{node}, log: log.Named("kafka"), metrics: newMetrics(reg), apis: apiTable,
+		cfg: cfg, node: withCurrentACLs{withOffsetsTopic{node}}, log: log.Named("kafka"), audit: cfg.Audit,
+		metrics: newMetrics(reg), apis: apiTable,
 		remoteLog: loglimit.New(log.Named("kafka")),
 		quotas:    clientQuotas{limit: cfg.MaxConnections, byID: map[string]*clientQuota{}},
 		requests:  newBudget(cfg.RequestBytes), responses: newBudget(cfg.ResponseBytes), work: newBudget(cfg.RequestBytes),
 		draining: make(chan struct{}), listeners: map[net.Listener]struct{}{}, conns: map[*conn]struct{}{},
 		perIP: map[string]int{}, topics: newTopicMetrics(cfg.MetricsMaxTopics, node.State),
+	}
+	if s.audit == nil {
+		s.audit = audit.New(log)
 	}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	if reg != nil {

@@ -20,6 +20,8 @@ var (
 		Method{path: peerService + "ReadIndex", name: "read index", access: AccessMember}, nil)
 	TransferLease = newCall[peerpb.TransferLeaseRequest, peerpb.TransferLeaseResponse](
 		Method{path: peerService + "TransferLease", name: "transfer lease", access: AccessMember}, nil)
+	WaitApplied = newCall[peerpb.WaitAppliedRequest, peerpb.WaitAppliedResponse](
+		Method{path: peerService + "WaitApplied", name: "wait applied", access: AccessMember}, nil)
 
 	// Fence returns only after every promise in the response is durable (I6). If single ranges are refused, the results
 	// say so. An error means that nothing was promised, or that this is unknown.

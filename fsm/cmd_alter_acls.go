@@ -1,0 +1,42 @@
+package fsm
+
+import "github.com/vtop-log/vtop/acl"
+
+// AlterACLs removes and adds ACLs in one step.
+//
+//	op            37, since level 1
+//	proposed by   any node for a client or an operator
+//	precondition  none
+//	effect        removes the entries of Remove that exist, then adds those of Add that don't
+//	refused       CodeLimit (MaxACLs)
+//	a repeat      changes nothing
+type AlterACLs struct {
+	Remove []acl.Entry `cbor:"1,keyasint,omitempty"`
+	Add    []acl.Entry `cbor:"2,keyasint,omitempty"`
+}
+
+func (c *AlterACLs) check(s *shape) {
+	s.items(len(c.Remove) + len(c.Add))
+	for _, list := range [][]acl.Entry{c.Remove, c.Add} {
+		for _, e := range list {
+			s.valid(e.Check())
+		}
+	}
+}
+
+func (c *AlterACLs) apply(t *tx) Outcome {
+	before := t.s.access
+	set := t.changeAccess().acls
+	for _, e := range c.Remove {
+		set.Remove(e)
+	}
+	for _, e := range c.Add {
+		set.Add(e)
+	}
+	if set.Len() > MaxACLs {
+		t.s.access = before
+		return Outcome{Refusal: refusef(CodeLimit, "%d ACLs would exist, at most %d: remove some, or use prefixes",
+			set.Len(), MaxACLs)}
+	}
+	return Outcome{}
+}

@@ -1,0 +1,69 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/vtop-log/vtop/credential"
+)
+
+// AlterUsers sets and deletes the credentials of users.
+//
+//	op            36, since level 1
+//	proposed by   any node for a client or an operator
+//	precondition  none
+//	effect        per item: a user exists as long as it has a credential. Its ACLs and quotas are not changed
+//	refused       per item: CodeLimit (MaxUsers)
+//	a repeat      changes nothing
+type AlterUsers struct {
+	Items []UserChange `cbor:"1,keyasint,omitempty"`
+}
+
+// UserChange is one item of AlterUsers. Delete is applied before Set.
+type UserChange struct {
+	Name   string                  `cbor:"1,keyasint,omitempty"`
+	Delete []credential.Mechanism  `cbor:"2,keyasint,omitempty"`
+	Set    []credential.Credential `cbor:"3,keyasint,omitempty"`
+}
+
+func (c *AlterUsers) check(s *shape) {
+	s.items(len(c.Items))
+	for _, e := range c.Items {
+		s.userName(e.Name)
+		s.atMost("credentials of one user", max(len(e.Set), len(e.Delete)), len(credential.Mechanisms))
+		if s.bad != nil {
+			return
+		}
+		s.credentials(e.Set)
+		for _, m := range e.Delete {
+			s.must(slices.Contains(credential.Mechanisms, m), "unknown %s", m)
+		}
+	}
+}
+
+func (c *AlterUsers) apply(t *tx) Outcome {
+	a := t.changeAccess()
+	return eachItem(c.Items, func(e UserChange) Item { return Item{Refusal: e.apply(a)} })
+}
+
+func (e UserChange) apply(a *Access) *Refusal {
+	old, had := a.User(e.Name)
+	u, given := &User{Name: e.Name}, &User{Credentials: e.Set}
+	for _, m := range credential.Mechanisms {
+		c, ok := given.Credential(m)
+		if !ok && had && !slices.Contains(e.Delete, m) {
+			c, ok = old.Credential(m)
+		}
+		if ok {
+			u.Credentials = append(u.Credentials, c)
+		}
+	}
+	switch {
+	case len(u.Credentials) == 0:
+		a.users.Delete(u)
+	case !had && a.users.Len() >= MaxUsers:
+		return refusef(CodeLimit, "%d users exist, at most %d: delete some", a.users.Len(), MaxUsers)
+	default:
+		a.users.Set(u)
+	}
+	return nil
+}

@@ -1,0 +1,187 @@
+package kafka
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/audit"
+	"github.com/vtop-log/vtop/fsm"
+)
+
+// A handler calls authorize once for each resource that its request names, before it looks that resource up. So the
+// response does not reveal whether a forbidden resource exists. A handler that lists resources omits those for which
+// sees is false. Both take the operation from the table in permissions.go, and both end in frame.permitted.
+
+// authorize returns nil if the client may use a resource as its request needs. Otherwise it returns Kafka's
+// authorization error, or vtop.ErrNotReady if this node does not know the current ACLs. It reports a refusal to the
+// audit trail.
+func (f *frame) authorize(t acl.ResourceType, name string) error {
+	return f.authorizeAs(f.api.needs, t, name)
+}
+
+// authorizeCluster is authorize for the cluster.
+func (f *frame) authorizeCluster() error { return f.authorize(acl.Cluster, acl.ClusterName) }
+
+// authorizeAs is authorize with another API's row of the table.
+func (f *frame) authorizeAs(row needs, t acl.ResourceType, name string) error {
+	state, unready := f.conn.server.metadata()
+	if unready != nil {
+		return unready // its state may be from before the ACLs were turned on
+	}
+	access := state.Access()
+	if f.permitted(access, row, t, name) {
+		return nil
+	}
+	e := f.event(t, name)
+	e.Operation, e.Result = row.on(t).String(), audit.Denied
+	if access.Mode() == acl.DryRun {
+		e.Result = audit.WouldDeny
+	}
+	f.conn.server.audit.Refusal(e)
+	if access.Mode() == acl.DryRun {
+		return nil
+	}
+	// The message omits the name, because a client that sent a topic id must not learn it.
+	return refusef(authorizationErrors[t], "%s lacks the permission %s on this %s: ask an operator for an ACL",
+		f.conn.client.Principal, row.on(t), t)
+}
+
+var authorizationErrors = map[acl.ResourceType]*kerr.Error{
+	acl.Topic:           kerr.TopicAuthorizationFailed,
+	acl.Group:           kerr.GroupAuthorizationFailed,
+	acl.Cluster:         kerr.ClusterAuthorizationFailed,
+	acl.TransactionalID: kerr.TransactionalIDAuthorizationFailed,
+}
+
+// permitted reports whether the client needs no ACL or has one.
+func (f *frame) permitted(access *fsm.Access, row needs, t acl.ResourceType, name string) bool {
+	if access.Mode() == acl.Off || f.conn.super {
+		return true
+	}
+	acls, client, op := access.ACLs(), f.conn.client, row.on(t)
+	return op != 0 && acls.Allows(client, op, t, name) ||
+		row.orCluster != 0 && acls.Allows(client, row.orCluster, acl.Cluster, acl.ClusterName) ||
+		op == acl.IdempotentWrite && f.api.key == kmsg.InitProducerID && acls.AllowsSome(client, acl.Write, acl.Topic)
+}
+
+// sees reports whether a list may include a resource. Omitting one is not a refusal, so nothing is audited. The caller
+// must have checked that the node is ready.
+func (f *frame) sees(t acl.ResourceType, name string) bool { return f.mayAs(f.api.needs, t, name) }
+
+// may is like sees, for any operation.
+func (f *frame) may(op acl.Operation, t acl.ResourceType, name string) bool {
+	return f.mayAs(needs{topic: op, group: op, transaction: op, cluster: op}, t, name)
+}
+
+func (f *frame) mayAs(row needs, t acl.ResourceType, name string) bool {
+	access := f.conn.server.node.State().Access()
+	return access.Mode() != acl.Enforce || f.permitted(access, row, t, name)
+}
+
+// operationsOmitted is Kafka's value for authorized operations that the client did not ask for.
+const operationsOmitted = math.MinInt32
+
+// operations returns the operations that the client may use on a resource, as a bit set, if the request asks for them.
+// As in Kafka, a client that may not describe the cluster learns nothing about its other permissions on it.
+func (f *frame) operations(asked bool, t acl.ResourceType, name string) (bits int32) {
+	switch {
+	case !asked:
+		return operationsOmitted
+	case t == acl.Cluster && !f.may(acl.Describe, t, name):
+		return 0
+	}
+	for _, op := range t.Operations() {
+		if f.may(op, t, name) {
+			bits |= 1 << op
+		}
+	}
+	return bits
+}
+
+// allowedTopics remembers the topics that one connection may produce to, or fetch from, until the ACLs change. It
+// belongs to one goroutine. The zero value is ready to use.
+type allowedTopics struct {
+	access *fsm.Access
+	ids    map[vtop.TopicID]struct{}
+}
+
+// maxAllowedTopics limits an allowedTopics (I13). A full one is cleared.
+const maxAllowedTopics = 4096
+
+// authorize is frame.authorizeTopic for Produce and Fetch. The node must be ready. topic is nil if it is not in state.
+func (a *allowedTopics) authorize(f *frame, state *fsm.State, ref topicRef, topic *fsm.Topic) error {
+	access := state.Access()
+	if access.Mode() == acl.Off {
+		return nil
+	}
+	if a.access != access || len(a.ids) >= maxAllowedTopics {
+		a.access, a.ids = access, map[vtop.TopicID]struct{}{}
+	}
+	if topic != nil {
+		if _, ok := a.ids[topic.ID]; ok {
+			return nil
+		}
+		if f.permitted(access, f.api.needs, acl.Topic, topic.Name) {
+			a.ids[topic.ID] = struct{}{}
+			return nil
+		}
+	}
+	return f.authorizeTopic(ref, topic)
+}
+
+// authorizeTopic is authorize for a topic that a request may name by its id. topic is nil if it does not exist. As in
+// Kafka, any client may learn that an id is unknown.
+func (f *frame) authorizeTopic(ref topicRef, topic *fsm.Topic) error {
+	switch {
+	case topic != nil:
+		return f.authorize(acl.Topic, topic.Name)
+	case ref.byID:
+		return nil
+	}
+	return f.authorize(acl.Topic, ref.name)
+}
+
+// withCurrentACLs is a Node that is not ready while it enforces ACLs that may be outdated.
+type withCurrentACLs struct{ Node }
+
+var errACLsOutdated = fmt.Errorf("%w: no contact with the Raft leader, so the ACLs may be outdated", vtop.ErrNotReady)
+
+// Ready implements Node.
+func (n withCurrentACLs) Ready() error {
+	err := n.Node.Ready()
+	if err == nil && n.State().Access().Mode() == acl.Enforce && n.TimeLeft() <= 0 {
+		return errACLsOutdated
+	}
+	return err
+}
+
+// event returns an audit event about this request and a resource.
+func (f *frame) event(t acl.ResourceType, name string) audit.Event {
+	return audit.Event{Principal: f.conn.client.Principal, Address: f.conn.ip, Request: f.api.name,
+		Resource: t.String() + ":" + name}
+}
+
+// change authorizes a change of a resource, makes it, and reports it to the audit trail. detail describes the change.
+// With validateOnly, apply must change nothing, and only a refusal is reported.
+func (f *frame) change(t acl.ResourceType, name, detail string, validateOnly bool, apply func() error) error {
+	if err := f.authorize(t, name); err != nil {
+		return err
+	}
+	err := apply()
+	if !validateOnly {
+		f.changed(t, name, detail, err)
+	}
+	return err
+}
+
+// changed reports an authorized change to the audit trail. err is its result.
+func (f *frame) changed(t acl.ResourceType, name, detail string, err error) {
+	e := f.event(t, name)
+	e.Detail = detail
+	f.conn.server.audit.Change(e, err)
+}
