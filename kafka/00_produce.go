@@ -1,9 +1,11 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/topicconfig"
 )
@@ -146,13 +149,13 @@ func (c *conn) admitProduce(f *frame) error {
 	wait := min(max(time.Duration(req.TimeoutMillis)*time.Millisecond, time.Millisecond), c.server.cfg.MaxTimeout)
 	p.deadline = f.at.Add(wait)
 	state, unready := c.server.metadata()
-	a := admission{conn: c, state: state, at: f.at, leadBy: f.at.Add(min(wait, c.server.cfg.LeaderWait)),
+	a := admission{conn: c, frame: f, state: state, at: f.at, leadBy: f.at.Add(min(wait, c.server.cfg.LeaderWait)),
 		roomBy: p.deadline, acks: req.Acks, byID: f.version >= 13}
 	switch {
 	case req.Acks < -1 || req.Acks > 1:
 		a.refuse = refusef(kerr.InvalidRequiredAcks, "invalid required acks: acks=%d: must be 0, 1 or -1", req.Acks)
 	case req.TransactionID != nil:
-		a.refuse = errTransactional
+		a.refuse = cmp.Or(f.authorize(acl.TransactionalID, *req.TransactionID), errTransactional)
 	case unready != nil:
 		a.refuse = unready
 	}
@@ -170,6 +173,7 @@ var errTransactional = refuse(kerr.TransactionalIDAuthorizationFailed,
 // admission is the state shared by all parts of one Produce request.
 type admission struct {
 	conn           *conn
+	frame          *frame
 	state          *fsm.State
 	at             time.Time // when the request arrived
 	leadBy, roomBy time.Time
@@ -188,29 +192,39 @@ func (a *admission) catchUp() {
 
 func (a *admission) topic(p *produceCall, t *kmsg.ProduceRequestTopic) {
 	ref := topicRef{t.Topic, t.TopicID, a.byID}
-	topic, known := ref.in(a.state)
-	has := func(index int32) bool { return known && index >= 0 && index < topic.Ranges }
+	topic, err := a.find(ref, t.Partitions)
 	for i := range t.Partitions {
 		rp := &t.Partitions[i]
-		part := p.add(ref, rp.Partition)
-		if a.refuse != nil {
-			part.fail(a.refuse)
-			continue
+		switch part := p.add(ref, rp.Partition); {
+		case err != nil:
+			part.fail(err)
+		case !hasRange(topic, rp.Partition):
+			part.fail(unlessUnready(a.catchUpErr, ref.noRange(topic != nil, rp.Partition)))
+		default:
+			a.part(part, vtop.Range{Topic: topic.ID, Index: rp.Partition}, rp.Records, topic.Config)
 		}
-		if topic == fsm.OffsetsTopic {
-			part.fail(errInternalTopic)
-			continue
-		}
-		if !has(rp.Partition) && !a.caughtUp && !a.state.Deleted(ref.id) {
-			a.catchUp()
-			topic, known = ref.in(a.state)
-		}
-		if !has(rp.Partition) {
-			part.fail(unlessUnready(a.catchUpErr, ref.noRange(known, rp.Partition)))
-			continue
-		}
-		a.part(part, vtop.Range{Topic: topic.ID, Index: rp.Partition}, rp.Records, topic.Config)
 	}
+}
+
+// find returns a topic that the client may write to, or nil if the topic does not exist. If one of the requested ranges
+// is missing, it catches up first.
+func (a *admission) find(ref topicRef, parts []kmsg.ProduceRequestTopicPartition) (*fsm.Topic, error) {
+	if a.refuse != nil {
+		return nil, a.refuse
+	}
+	topic, _ := ref.in(a.state)
+	if err := a.conn.writable.authorize(a.frame, a.state, ref, topic); err != nil {
+		return nil, err
+	}
+	if topic == fsm.OffsetsTopic {
+		return nil, errInternalTopic
+	}
+	missing := func(rp kmsg.ProduceRequestTopicPartition) bool { return !hasRange(topic, rp.Partition) }
+	if !a.caughtUp && slices.ContainsFunc(parts, missing) && !a.state.Deleted(ref.id) {
+		a.catchUp()
+		return a.find(ref, parts)
+	}
+	return topic, nil
 }
 
 // part validates one batch and admits it. After a temporary error it waits and retries.

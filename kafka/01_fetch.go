@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -36,6 +37,8 @@ import (
 //     arrived (Node.Confirm), because a newer leader may have acknowledged that offset. Otherwise the client gets
 //     NOT_LEADER_OR_FOLLOWER and refreshes its metadata.
 //   - From v11, a client that names its rack reads from a replica in that rack (fetch_rack.go).
+//   - Every pass over the ranges authorizes them again. A request that waits gets no record that arrives after the
+//     client has lost its permission, and fails within recheckACLs.
 //   - vtop has no transactions. The last stable offset is the high watermark, and no aborted transactions are listed.
 
 // fetch is the state of one Fetch request in progress.
@@ -146,11 +149,17 @@ func (w *fetch) wait() (out *buffer, held int64, err error) {
 		if !watch.begin(s.node, w.ranges) {
 			continue // a range may have changed before the watch started
 		}
+		if s.node.State().Access().Mode() == acl.Enforce && time.Until(until) > recheckACLs {
+			until = time.Now().Add(recheckACLs)
+		}
 		if err := watch.wait(c, w.near.beforeWait(c, until), w.bytes > 0); err != nil {
 			return nil, 0, err
 		}
 	}
 }
+
+// recheckACLs is the longest time between two passes while ACLs are enforced.
+const recheckACLs = time.Second
 
 // enough reports whether the result of the last pass can be returned before the deadline.
 func (w *fetch) enough() bool {
@@ -189,16 +198,22 @@ func (w *fetch) pass(out *buffer) {
 	for i := range w.req.Topics {
 		t := &w.req.Topics[i]
 		ref := topicRef{t.Topic, t.TopicID, w.frame.version >= 13}
-		topic, known := ref.in(v.state)
+		topic, _ := ref.in(v.state)
+		refused := unready
+		if refused == nil {
+			refused = w.conn.readable.authorize(w.frame, state, ref, topic)
+		}
 		e.topic(ref, len(t.Partitions))
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
-			e.open(p.Partition)
-			if !known || p.Partition < 0 || p.Partition >= topic.Ranges {
-				w.absent(&e, v, unready, ref, p.Partition)
-				continue
+			switch e.open(p.Partition); {
+			case refused != nil:
+				w.fail(&e, v, vtop.Range{}, refused, vtop.FetchResult{})
+			case !hasRange(topic, p.Partition):
+				w.absent(&e, v, ref, p.Partition)
+			default:
+				w.part(&e, v, ref, vtop.Range{Topic: topic.ID, Index: p.Partition}, p)
 			}
-			w.part(&e, v, ref, vtop.Range{Topic: topic.ID, Index: p.Partition}, p)
 		}
 		e.endTopic()
 	}
@@ -207,10 +222,10 @@ func (w *fetch) pass(out *buffer) {
 }
 
 // absent encodes the error for a range that is not in the metadata.
-func (w *fetch) absent(e *fetchEncoder, v *view, unready error, ref topicRef, index int32) {
+func (w *fetch) absent(e *fetchEncoder, v *view, ref topicRef, index int32) {
 	_, known := ref.in(v.state)
-	err := unlessUnready(unready, ref.noRange(known, index))
-	if unready == nil && !v.state.Deleted(ref.id) {
+	err := ref.noRange(known, index)
+	if !v.state.Deleted(ref.id) {
 		if !w.caughtUp {
 			w.outdated = true
 			e.close(w.conn.server.code(classRead, err), -1, -1, fetchTail{})

@@ -43,7 +43,7 @@ func runListOffsets(c *call, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffset
 			p := &t.Partitions[j]
 			rp := kmsg.NewListOffsetsResponseTopicPartition()
 			rp.Partition = p.Partition
-			switch r, err := findRange(state, unready, t.Topic, p.Partition); {
+			switch r, err := c.findRange(state, unready, t.Topic, p.Partition); {
 			case named[namedRange{t.Topic, p.Partition}] > 1:
 				rp.ErrorCode = kerr.InvalidRequest.Code
 			case err != nil:
@@ -65,11 +65,11 @@ func (c *call) awaitLeading(req *kmsg.ListOffsetsRequest) (state *fsm.State, unr
 		_, err := c.node.StartOffset(r, vtop.AnyEpoch)
 		return err != nil
 	}
-	if ranges, all := listedRanges(state, req); unready != nil || all && !slices.ContainsFunc(ranges, refuses) {
+	if ranges, all := c.listedRanges(state, req); unready != nil || all && !slices.ContainsFunc(ranges, refuses) {
 		return state, unready
 	}
 	unready = c.server.catchUp(c)
-	ranges, _ := listedRanges(c.node.State(), req)
+	ranges, _ := c.listedRanges(c.node.State(), req)
 	for len(ranges) > 0 && time.Since(c.frame.at) < c.server.cfg.LeaderWait && !c.server.isDraining() {
 		_, err := c.node.StartOffset(ranges[0], vtop.AnyEpoch)
 		coming := errors.Is(err, vtop.ErrNotReady) || errors.Is(err, vtop.ErrNotLeader) && c.server.leaderComing(ranges[0])
@@ -82,13 +82,17 @@ func (c *call) awaitLeading(req *kmsg.ListOffsetsRequest) (state *fsm.State, unr
 	return c.node.State(), unready
 }
 
-// listedRanges returns the ranges of the request that exist, and whether all of them do.
-func listedRanges(state *fsm.State, req *kmsg.ListOffsetsRequest) (ranges []vtop.Range, all bool) {
+// listedRanges returns the ranges of the request that exist, and whether all of them do. It ignores the
+// topics that the client may not describe.
+func (c *call) listedRanges(state *fsm.State, req *kmsg.ListOffsetsRequest) (ranges []vtop.Range, all bool) {
 	listed := 0
 	for i := range req.Topics {
-		topic, known := state.ReadableTopicByName(req.Topics[i].Topic)
+		if c.authorizeTopic(req.Topics[i].Topic) != nil {
+			continue
+		}
+		topic, _ := state.ReadableTopicByName(req.Topics[i].Topic)
 		for j := range req.Topics[i].Partitions {
-			if index := req.Topics[i].Partitions[j].Partition; known && index >= 0 && index < topic.Ranges {
+			if index := req.Topics[i].Partitions[j].Partition; hasRange(topic, index) {
 				ranges = append(ranges, vtop.Range{Topic: topic.ID, Index: index})
 			}
 		}
@@ -99,7 +103,7 @@ func listedRanges(state *fsm.State, req *kmsg.ListOffsetsRequest) (ranges []vtop
 
 // confirm checks, in one call, whether this node still leads each range of the request.
 func (c *call) confirm(state *fsm.State, req *kmsg.ListOffsetsRequest) map[vtop.Range]error {
-	ranges, _ := listedRanges(state, req)
+	ranges, _ := c.listedRanges(state, req)
 	confirmed := make(map[vtop.Range]error, len(ranges))
 	for i, err := range c.node.Confirm(c, ranges) {
 		confirmed[ranges[i]] = err

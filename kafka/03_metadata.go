@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -25,7 +27,8 @@ import (
 //     for specific topics also waits for ranges without a holder, such as new ones. This saves the client a backoff.
 //   - From v12 topics can be requested by id; such a topic is never created. Before v12, an id or a null name fails
 //     the entire request with INVALID_REQUEST. The top-level error code of v13 is always 0.
-//   - vtop has no ACLs, so the authorized operations include everything.
+//   - The list of all topics omits those that the client may not describe. Requesting one gets
+//     TOPIC_AUTHORIZATION_FAILED, whether or not it exists.
 //   - A node that has not caught up with the metadata cannot know which topics exist. It returns LEADER_NOT_AVAILABLE
 //     for specific topics. A request for all topics or for none waits up to readyWait, and then the connection is
 //     closed. The node waits first because some clients treat an early disconnect as a configuration error.
@@ -58,13 +61,17 @@ func runMetadata(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 func (c *call) metadata(req *kmsg.MetadataRequest, all bool) *metadataResponse {
 	v := viewOf(c.node)
 	resp, key := newMetadataResponse(req, v), v.key()
+	resp.operations = c.frame.operations(req.IncludeClusterAuthorizedOperations, acl.Cluster, acl.ClusterName)
 	add := func(t *fsm.Topic) {
-		resp.topics = append(resp.topics,
-			topicMetadata{name: &t.Name, id: t.ID, ranges: c.server.encodedRanges(v, key, t, req.Version)})
+		resp.topics = append(resp.topics, topicMetadata{name: &t.Name, id: t.ID,
+			ranges:     c.server.encodedRanges(v, key, t, req.Version),
+			operations: c.frame.operations(req.IncludeTopicAuthorizedOperations, acl.Topic, t.Name)})
 	}
 	if all {
 		for t := range v.topics() {
-			add(t)
+			if c.frame.sees(acl.Topic, t.Name) {
+				add(t)
+			}
 		}
 		return resp
 	}
@@ -72,11 +79,19 @@ func (c *call) metadata(req *kmsg.MetadataRequest, all bool) *metadataResponse {
 	for i := range req.Topics { // skip duplicates: a small request must not cause a huge response
 		ref := requestedTopic(&req.Topics[i])
 		t, known := ref.in(v.state)
+		var refused error
 		if known {
+			refused = c.authorizeTopic(t.Name)
+		} else if !ref.byID {
+			refused = c.authorizeTopic(ref.name)
+		}
+		if known && refused == nil {
 			ref = topicRef{id: t.ID, byID: true}
 		}
 		switch {
 		case seen[ref]:
+		case refused != nil:
+			resp.topics = append(resp.topics, c.metadataError(ref, refused))
 		case known:
 			add(t)
 		default:
@@ -86,14 +101,6 @@ func (c *call) metadata(req *kmsg.MetadataRequest, all bool) *metadataResponse {
 	}
 	return resp
 }
-
-// Authorized operations, as bit sets of Kafka's ACL operations. vtop has no ACLs, so everything is allowed.
-const (
-	// Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs
-	topicOperations = 1<<3 | 1<<4 | 1<<5 | 1<<6 | 1<<7 | 1<<8 | 1<<10 | 1<<11
-	// Create, Alter, Describe, ClusterAction, DescribeConfigs, AlterConfigs, IdempotentWrite
-	clusterOperations = 1<<5 | 1<<7 | 1<<8 | 1<<9 | 1<<10 | 1<<11 | 1<<12
-)
 
 // requestedTopic refers to the topic by id if the request has one, and otherwise by name.
 func requestedTopic(t *kmsg.MetadataRequestTopic) topicRef {
@@ -130,16 +137,26 @@ func (c *call) metadataUnknown(ref topicRef) topicMetadata {
 	if ref.byID {
 		return topicMetadata{code: kerr.UnknownTopicID.Code, id: ref.id}
 	}
-	rt := topicMetadata{code: kerr.UnknownTopicOrPartition.Code, name: &ref.name}
-	if checkTopicName(ref.name) != nil {
-		rt.code = kerr.InvalidTopicException.Code
-	} else if err := c.frame.createErr[ref.name]; err != nil {
-		rt.code = c.server.code(classAdmin, err)
-		if errors.Is(err, vtop.ErrTimeout) || errors.Is(err, vtop.ErrNotReady) || errors.Is(err, context.DeadlineExceeded) {
-			rt.code = kerr.LeaderNotAvailable.Code // the creation may still succeed
-		}
+	if err := cmp.Or(checkTopicName(ref.name), c.frame.createErr[ref.name]); err != nil {
+		return c.metadataError(ref, err)
 	}
-	return rt
+	return topicMetadata{code: kerr.UnknownTopicOrPartition.Code, name: &ref.name}
+}
+
+// metadataError builds the response for a topic that is refused. It has only the name or id that the client sent.
+func (c *call) metadataError(ref topicRef, err error) topicMetadata {
+	if ref.byID {
+		return topicMetadata{code: c.metadataCode(err), id: ref.id}
+	}
+	return topicMetadata{code: c.metadataCode(err), name: &ref.name}
+}
+
+// metadataCode returns the code for a topic. A temporary error gets LEADER_NOT_AVAILABLE, which clients retry.
+func (c *call) metadataCode(err error) int16 {
+	if errors.Is(err, vtop.ErrTimeout) || errors.Is(err, vtop.ErrNotReady) || errors.Is(err, context.DeadlineExceeded) {
+		return kerr.LeaderNotAvailable.Code
+	}
+	return c.server.code(classAdmin, err)
 }
 
 // metadataWithLeaders builds the response again until no new leader is expected, or Config.LeaderWait has passed.
@@ -214,23 +231,37 @@ func (c *call) createMissing(v *view, req *kmsg.MetadataRequest) {
 		if _, ok := ref.in(v.state); ok || ref.byID || checkTopicName(name) != nil || created == maxAutoCreate {
 			continue
 		}
+		if c.authorizeTopic(name) != nil {
+			continue
+		}
 		created++
-		ranges, replicas := c.server.cfg.DefaultRanges, c.server.defaultReplicas(v)
-		err := checkReplicas(v, replicas)
-		if err == nil {
-			_, err = c.node.CreateTopic(ctx, name, ranges, replicas, nil)
+		if err := c.autoCreate(ctx, v, name); err != nil {
+			if c.frame.createErr == nil {
+				c.frame.createErr = map[string]error{}
+			}
+			c.frame.createErr[name] = err
 		}
-		if err == nil {
-			c.server.log.Info("created a topic on first use", "topic", name, "ranges", ranges, "replicas", replicas)
-			continue
-		}
-		if errors.Is(err, refusal(fsm.CodeTopicExists)) { // another client was faster
-			continue
-		}
-		c.server.log.Warn("cannot create a topic on first use", "topic", name, "error", err)
-		if c.frame.createErr == nil {
-			c.frame.createErr = map[string]error{}
-		}
-		c.frame.createErr[name] = err
 	}
+}
+
+// autoCreate creates one topic with the default settings. The client needs the same permission as for CreateTopics.
+func (c *call) autoCreate(ctx context.Context, v *view, name string) error {
+	if err := c.frame.authorizeAs(permissions[kmsg.CreateTopics], acl.Topic, name); err != nil {
+		return err
+	}
+	ranges, replicas := c.server.cfg.DefaultRanges, c.server.defaultReplicas(v)
+	err := checkReplicas(v, replicas)
+	if err == nil {
+		_, err = c.node.CreateTopic(ctx, name, ranges, replicas, nil)
+	}
+	switch {
+	case errors.Is(err, refusal(fsm.CodeTopicExists)): // another client was faster
+		return nil
+	case err != nil:
+		c.server.log.Warn("cannot create a topic on first use", "topic", name, "error", err)
+	default:
+		c.server.log.Info("created a topic on first use", "topic", name, "ranges", ranges, "replicas", replicas)
+	}
+	c.frame.changed(acl.Topic, name, "create the topic on first use", err)
+	return err
 }

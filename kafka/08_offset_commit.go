@@ -27,7 +27,7 @@ func runOffsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCo
 	state, unready := c.server.metadata()
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
-			r, err := findRange(state, unready, t.Topic, p.Partition)
+			r, err := c.findRange(state, unready, t.Topic, p.Partition)
 			if err != nil {
 				continue
 			}
@@ -39,14 +39,14 @@ func runOffsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCo
 		}
 	}
 	var errs []error // one for each range that exists
-	groups, err := c.node.Groups()
+	groups, err := c.coordinatorFor(req.Group)
 	if err == nil {
 		errs, err = groups.Commit(c, commit)
 	}
 	for _, t := range req.Topics {
 		rt := kmsg.OffsetCommitResponseTopic{Topic: t.Topic}
 		for _, p := range t.Partitions {
-			_, rangeErr := findRange(state, unready, t.Topic, p.Partition)
+			_, rangeErr := c.findRange(state, unready, t.Topic, p.Partition)
 			if err == nil && rangeErr == nil {
 				rangeErr, errs = errs[0], errs[1:]
 			}

@@ -2,11 +2,13 @@ package kafka
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
 )
@@ -62,7 +64,9 @@ func (c *call) fetchOffsets(read offsetReader, g *kmsg.OffsetFetchRequestGroup,
 	rg.ErrorCode = c.groupCode(err)
 	switch {
 	case err == nil && all:
-		rg.Topics = allOffsets(state, g.Group)
+		rg.Topics = slices.DeleteFunc(allOffsets(state, g.Group), func(t kmsg.OffsetFetchResponseGroupTopic) bool {
+			return !c.frame.sees(acl.Topic, t.Topic)
+		})
 		return rg
 	case err != nil && c.frame.version >= 8:
 		return rg
@@ -71,9 +75,13 @@ func (c *call) fetchOffsets(read offsetReader, g *kmsg.OffsetFetchRequestGroup,
 		t := &g.Topics[i]
 		rt := kmsg.NewOffsetFetchResponseGroupTopic()
 		rt.Topic = t.Topic
+		from, code := state, rg.ErrorCode // v1 has no top-level error code
+		if err == nil && c.authorizeTopic(t.Topic) != nil {
+			from, code = nil, c.groupCode(c.authorizeTopic(t.Topic))
+		}
 		for _, index := range t.Partitions {
-			rp := offsetAt(state, g.Group, t.Topic, index)
-			rp.ErrorCode = rg.ErrorCode // v1 has no top-level error code
+			rp := offsetAt(from, g.Group, t.Topic, index)
+			rp.ErrorCode = code
 			rt.Partitions = append(rt.Partitions, rp)
 		}
 		rg.Topics = append(rg.Topics, rt)
@@ -92,6 +100,9 @@ func (c *call) readOffsets() offsetReader {
 	}
 	reading := groups.Read()
 	return func(g *kmsg.OffsetFetchRequestGroup) (*fsm.State, error) {
+		if err := c.frame.authorize(acl.Group, g.Group); err != nil {
+			return nil, err
+		}
 		return reading.Offsets(c, g.Group, g.MemberID, g.MemberEpoch)
 	}
 }

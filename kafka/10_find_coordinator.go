@@ -2,9 +2,12 @@ package kafka
 
 import (
 	"context"
+	"errors"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop"
 )
 
 // FindCoordinator: v0-6
@@ -54,15 +57,16 @@ func (c *call) coordinator(ctx context.Context, kind int8, key string) (broker, 
 	switch kind {
 	case coordinatorOfGroup:
 	case coordinatorOfTxn:
-		c.server.log.Info("refusing a transactional producer", "transactional_id", key, "reason", errTransactional)
-		return broker{}, errTransactional
+		return broker{}, c.refuseTransaction(key)
 	default:
 		return broker{}, refusef(kerr.InvalidRequest, "coordinator type %d is not supported: only consumer groups (0) are",
 			kind)
 	}
-	groups, err := c.node.Groups()
-	if err != nil {
+	groups, err := c.coordinatorFor(key)
+	if errors.Is(err, vtop.ErrNotReady) {
 		return broker{}, refuse(kerr.CoordinatorNotAvailable, err.Error())
+	} else if err != nil {
+		return broker{}, err
 	}
 	name, err := groups.Holder(ctx, key)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 //     COORDINATOR_LOAD_IN_PROGRESS as a failure here, and loading restarts the session timer anyway.
 
 func runHeartbeat(c *call, req *kmsg.HeartbeatRequest, resp *kmsg.HeartbeatResponse) {
-	groups, err := c.node.Groups()
+	groups, err := c.coordinatorFor(req.Group)
 	if err == nil {
 		err = groups.Heartbeat(c, req.Group,
 			group.Claim{MemberID: req.MemberID, InstanceID: req.InstanceID, Generation: req.Generation})

@@ -21,7 +21,7 @@ func runLeaveGroup(c *call, req *kmsg.LeaveGroupRequest, resp *kmsg.LeaveGroupRe
 		leavers = append(leavers, group.Leaver{MemberID: m.MemberID, InstanceID: m.InstanceID})
 	}
 	var errs []error
-	groups, err := c.node.Groups()
+	groups, err := c.coordinatorFor(req.Group)
 	if err == nil {
 		errs, err = groups.Leave(c, req.Group, leavers)
 	}

@@ -29,7 +29,7 @@ func runSyncGroup(c *call, req *kmsg.SyncGroupRequest, resp *kmsg.SyncGroupRespo
 }
 
 func (c *call) syncGroup(req *kmsg.SyncGroupRequest) group.Synced {
-	groups, err := c.node.Groups()
+	groups, err := c.coordinatorFor(req.Group)
 	if err != nil {
 		return group.Synced{Err: err}
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/cluster/group"
 )
 
@@ -18,17 +19,18 @@ import (
 func runDescribeGroups(c *call, req *kmsg.DescribeGroupsRequest, resp *kmsg.DescribeGroupsResponse) {
 	for _, id := range req.Groups {
 		var rg kmsg.DescribeGroupsResponseGroup
-		groups, err := c.node.Groups()
+		groups, err := c.coordinatorFor(id)
 		if err == nil {
 			rg, err = groups.Describe(c, id)
 		}
-		rg.Group, rg.AuthorizedOperations = id, operationsIf(req.IncludeAuthorizedOperations, groupOperations)
 		if errors.Is(err, group.ErrGroupNotFound) {
 			rg.State = "Dead"
 			if req.Version < 6 {
 				err = nil
 			}
 		}
+		rg.Group = id
+		rg.AuthorizedOperations = c.frame.operations(req.IncludeAuthorizedOperations && err == nil, acl.Group, id)
 		rg.ErrorCode, rg.ErrorMessage = c.groupCode(err), text(err)
 		resp.Groups = append(resp.Groups, rg)
 	}

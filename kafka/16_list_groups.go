@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/cluster/group"
 )
 
@@ -20,7 +22,7 @@ import (
 func runListGroups(c *call, req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsResponse) {
 	var listed []group.Listed
 	groups, err := c.node.Groups()
-	if err == nil {
+	if err = cmp.Or(err, c.node.Ready()); err == nil {
 		listed, err = groups.List()
 	}
 	if errors.Is(err, vtop.ErrNotReady) {
@@ -28,7 +30,8 @@ func runListGroups(c *call, req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsRe
 	}
 	resp.ErrorCode = c.groupCode(err)
 	for _, g := range listed {
-		if !matchesFilter(req.StatesFilter, g.State) || !matchesFilter(req.TypesFilter, g.Kind.String()) {
+		if !matchesFilter(req.StatesFilter, g.State) || !matchesFilter(req.TypesFilter, g.Kind.String()) ||
+			!c.frame.sees(acl.Group, g.ID) {
 			continue
 		}
 		rg := kmsg.NewListGroupsResponseGroup()

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/topicconfig"
 )
@@ -42,7 +43,8 @@ func runCreateTopics(c *call, req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTo
 			named[t.Topic] = 0
 			rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(errTopicTwice)
 		} else {
-			rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(c.createTopic(ctx, t, req.ValidateOnly, &rt))
+			rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(c.frame.change(acl.Topic, t.Topic, "", req.ValidateOnly,
+				func() error { return c.createTopic(ctx, t, req.ValidateOnly, &rt) }))
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}
@@ -75,11 +77,15 @@ func (c *call) createTopic(ctx context.Context, t *kmsg.CreateTopicsRequestTopic
 	default:
 		id, err = c.node.CreateTopic(ctx, t.Topic, t.NumPartitions, t.ReplicationFactor, config)
 	}
-	if err == nil {
-		rt.TopicID, rt.NumPartitions, rt.ReplicationFactor = id, t.NumPartitions, t.ReplicationFactor
-		rt.Configs = createdConfigs(config)
+	if err != nil {
+		return err
 	}
-	return err
+	if rt.TopicID = id; c.frame.may(acl.DescribeConfigs, acl.Topic, t.Topic) {
+		rt.NumPartitions, rt.ReplicationFactor, rt.Configs = t.NumPartitions, t.ReplicationFactor, createdConfigs(config)
+	} else {
+		rt.ConfigErrorCode = kerr.TopicAuthorizationFailed.Code
+	}
+	return nil
 }
 
 // completeTopic validates the name and the size of a new topic, and replaces the numbers in t that are -1. It returns

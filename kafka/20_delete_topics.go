@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -73,6 +74,16 @@ func (c *call) deleteTopic(ctx context.Context, t *kmsg.DeleteTopicsRequestTopic
 		return err
 	}
 	topic, ok := ref.in(c.node.State())
+	if !ok && (ref.byID || c.frame.may(acl.Describe, acl.Topic, ref.name)) {
+		return ref.unknown()
+	}
+	name := ref.name
+	if ok {
+		name = topic.Name
+	}
+	if err := c.frame.authorize(acl.Topic, name); err != nil {
+		return err
+	}
 	if !ok {
 		return ref.unknown()
 	}
@@ -82,7 +93,8 @@ func (c *call) deleteTopic(ctx context.Context, t *kmsg.DeleteTopicsRequestTopic
 	if named[topic.ID] > 1 {
 		return errTopicTwice
 	}
-	name := topic.Name
 	rt.Topic, rt.TopicID = &name, topic.ID
-	return c.node.DeleteTopic(ctx, topic.ID)
+	err = c.node.DeleteTopic(ctx, topic.ID)
+	c.frame.changed(acl.Topic, name, "", err)
+	return err
 }

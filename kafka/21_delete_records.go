@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -40,15 +41,17 @@ func runDeleteRecords(c *call, req *kmsg.DeleteRecordsRequest, resp *kmsg.Delete
 
 func (c *call) deleteRecords(ctx context.Context, name string, index int32, before vtop.Offset) (vtop.Offset, error) {
 	state, unready := c.server.metadata()
-	if name == fsm.OffsetsTopic.Name {
-		return -1, errInternalTopic
-	}
-	r, err := findRange(state, unready, name, index)
+	r, err := c.findRange(state, unready, name, index)
 	if err != nil {
 		return -1, err
+	}
+	if name == fsm.OffsetsTopic.Name {
+		return -1, errInternalTopic
 	}
 	if before < -1 {
 		return -1, fmt.Errorf("%w: %d", vtop.ErrOffsetOutOfRange, before)
 	}
-	return c.node.DeleteRecords(ctx, r, before)
+	start, err := c.node.DeleteRecords(ctx, r, before)
+	c.frame.changed(acl.Topic, name, fmt.Sprintf("delete the records of %s/%d before offset %d", name, index, before), err)
+	return start, err
 }

@@ -1,8 +1,13 @@
 package kafka
 
 import (
+	"errors"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 )
 
 // InitProducerId: v0-5
@@ -15,20 +20,36 @@ import (
 
 func runInitProducerID(c *call, req *kmsg.InitProducerIDRequest, resp *kmsg.InitProducerIDResponse) {
 	resp.ProducerID, resp.ProducerEpoch = -1, -1
-	if req.TransactionalID != nil {
-		c.server.log.Info("refusing a transactional producer", "transactional_id", *req.TransactionalID, "reason",
-			errTransactional)
-		resp.ErrorCode = kerr.TransactionalIDAuthorizationFailed.Code
+	id, err := c.producerID(req.TransactionalID)
+	if err == nil {
+		resp.ProducerID, resp.ProducerEpoch = id, 0
 		return
+	}
+	if _, final := errors.AsType[*answerError](err); !final {
+		c.server.log.Warn("cannot allocate a producer id", "error", err)
+		err = refuse(kerr.CoordinatorNotAvailable, err.Error())
+	}
+	resp.ErrorCode, _ = c.adminAnswer(err)
+}
+
+func (c *call) producerID(transactionalID *string) (int64, error) {
+	if transactionalID != nil {
+		return 0, c.refuseTransaction(*transactionalID)
+	}
+	if err := c.frame.authorizeCluster(); err != nil {
+		return 0, err
 	}
 	ctx, cancel := c.within(0)
 	defer cancel()
-	id, err := c.node.ProducerID(ctx)
-	if err != nil {
-		c.server.log.Warn("cannot allocate a producer id", "error", err)
-		resp.ErrorCode = kerr.CoordinatorNotAvailable.Code
-		c.server.metrics.failed(kmsg.InitProducerID, resp.ErrorCode)
-		return
+	return c.node.ProducerID(ctx)
+}
+
+// refuseTransaction returns the error for a transactional id. The code is the same whether the client lacks the
+// permission or vtop lacks transactions, so the log says which.
+func (c *call) refuseTransaction(id string) error {
+	if err := c.frame.authorize(acl.TransactionalID, id); err != nil && !errors.Is(err, vtop.ErrNotReady) {
+		return err
 	}
-	resp.ProducerID, resp.ProducerEpoch = id, 0
+	c.server.log.Info("refusing a transactional producer", "transactional_id", id, "reason", errTransactional)
+	return errTransactional
 }

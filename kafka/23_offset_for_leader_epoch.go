@@ -25,7 +25,7 @@ func runOffsetForLeaderEpoch(c *call, req *kmsg.OffsetForLeaderEpochRequest, res
 			rp := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
 			rp.Partition, rp.LeaderEpoch, rp.EndOffset = p.Partition, -1, -1
 			var end vtop.EpochOffset
-			r, err := findRange(state, unready, t.Topic, p.Partition)
+			r, err := c.findRange(state, unready, t.Topic, p.Partition)
 			if err == nil {
 				end, err = c.node.EpochEnd(r, vtop.Epoch(p.CurrentLeaderEpoch), vtop.Epoch(p.LeaderEpoch))
 			}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/topicconfig"
 )
@@ -57,7 +58,7 @@ func runDescribeConfigs(c *call, req *kmsg.DescribeConfigsRequest, resp *kmsg.De
 
 func (c *call) describeResource(q *kmsg.DescribeConfigsRequestResource) ([]kmsg.DescribeConfigsResponseResourceConfig,
 	error) {
-	if err := c.node.Ready(); err != nil {
+	if err := c.frame.authorize(aclResource(q.ResourceType, q.ResourceName)); err != nil {
 		return nil, err
 	}
 	switch q.ResourceType {
@@ -77,6 +78,17 @@ func (c *call) describeResource(q *kmsg.DescribeConfigsRequestResource) ([]kmsg.
 	}
 	return nil, refusef(kerr.InvalidRequest,
 		"resource type %d is not supported: only topics (2), brokers (4) and groups (32) are", q.ResourceType)
+}
+
+// aclResource returns the resource whose ACLs protect the settings of a config resource.
+func aclResource(kind kmsg.ConfigResourceType, name string) (acl.ResourceType, string) {
+	switch kind {
+	case kmsg.ConfigResourceTypeTopic:
+		return acl.Topic, name
+	case kmsg.ConfigResourceTypeGroupConfig:
+		return acl.Group, name
+	}
+	return acl.Cluster, acl.ClusterName
 }
 
 // checkBroker returns an error if the broker does not exist. The empty name means all brokers.

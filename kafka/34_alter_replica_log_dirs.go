@@ -1,6 +1,8 @@
 package kafka
 
 import (
+	"cmp"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -14,8 +16,8 @@ import (
 
 func runAlterReplicaLogDirs(c *call, req *kmsg.AlterReplicaLogDirsRequest, resp *kmsg.AlterReplicaLogDirsResponse) {
 	var path string
-	unready := c.node.Ready()
-	if unready == nil {
+	refused := c.frame.authorizeCluster()
+	if refused == nil {
 		path = c.node.LogDir().Path
 	}
 	for i := range req.Dirs {
@@ -26,7 +28,7 @@ func runAlterReplicaLogDirs(c *call, req *kmsg.AlterReplicaLogDirsRequest, resp 
 			for _, index := range dir.Topics[j].Partitions {
 				rp := kmsg.NewAlterReplicaLogDirsResponseTopicPartition()
 				rp.Partition = index
-				rp.ErrorCode, _ = c.adminAnswer(unlessUnready(unready, c.checkReplicaDir(rt.Topic, index, dir.Dir, path)))
+				rp.ErrorCode, _ = c.adminAnswer(cmp.Or(refused, c.checkReplicaDir(rt.Topic, index, dir.Dir, path)))
 				rt.Partitions = append(rt.Partitions, rp)
 			}
 			resp.Topics = append(resp.Topics, rt)

@@ -22,7 +22,7 @@ import (
 //   - v4 returns the total and free bytes of the file system.
 
 func runDescribeLogDirs(c *call, req *kmsg.DescribeLogDirsRequest, resp *kmsg.DescribeLogDirsResponse) {
-	if err := c.node.Ready(); err != nil {
+	if err := c.frame.authorizeCluster(); err != nil {
 		resp.ErrorCode, _ = c.adminAnswer(err)
 		return
 	}

@@ -2,10 +2,12 @@ package kafka
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -23,7 +25,8 @@ func runCreatePartitions(c *call, req *kmsg.CreatePartitionsRequest, resp *kmsg.
 		t := &req.Topics[i]
 		rt := kmsg.NewCreatePartitionsResponseTopic()
 		rt.Topic = t.Topic
-		rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(c.createPartitions(ctx, t, req.ValidateOnly))
+		rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(c.frame.change(acl.Topic, t.Topic, fmt.Sprint(t.Count, " ranges"),
+			req.ValidateOnly, func() error { return c.createPartitions(ctx, t, req.ValidateOnly) }))
 		resp.Topics = append(resp.Topics, rt)
 	}
 }

@@ -1,6 +1,10 @@
 package kafka
 
-import "github.com/twmb/franz-go/pkg/kmsg"
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop/acl"
+)
 
 // DeleteGroups: v0-2
 //
@@ -12,9 +16,10 @@ func runDeleteGroups(c *call, req *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGr
 	for _, id := range req.Groups {
 		rg := kmsg.NewDeleteGroupsResponseGroup()
 		rg.Group = id
-		groups, err := c.node.Groups()
+		groups, err := c.coordinatorFor(id)
 		if err == nil {
 			err = groups.Delete(c, id)
+			c.frame.changed(acl.Group, id, "", err)
 		}
 		rg.ErrorCode = c.groupCode(err)
 		resp.Groups = append(resp.Groups, rg)

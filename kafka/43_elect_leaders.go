@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -24,8 +25,8 @@ import (
 //   - The response is sent when the lease is granted. The new leader starts serving shortly afterwards.
 
 func runElectLeaders(c *call, req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeadersResponse) {
-	if err := c.node.Ready(); err != nil {
-		resp.ErrorCode, _ = c.adminAnswer(err)
+	refused := c.frame.authorizeCluster()
+	if resp.ErrorCode, _ = c.adminAnswer(refused); refused != nil && req.Topics == nil {
 		return
 	}
 	if req.ElectionType != 0 && req.ElectionType != 1 {
@@ -47,7 +48,10 @@ func runElectLeaders(c *call, req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLea
 		rt := kmsg.NewElectLeadersResponseTopic()
 		rt.Topic = topics[i].Topic
 		for _, index := range topics[i].Partitions {
-			err := c.elect(ctx, state, rt.Topic, index, req.ElectionType)
+			err := refused // v0 has no top-level error code
+			if err == nil {
+				err = c.elect(ctx, state, rt.Topic, index, req.ElectionType)
+			}
 			if all && errors.Is(err, errElectionNotNeeded) {
 				continue
 			}
@@ -83,6 +87,7 @@ func (c *call) elect(ctx context.Context, state *fsm.State, topic string, index 
 		return errElectionNotNeeded
 	}
 	_, err = c.node.TransferLease(ctx, rg.ID, rg.Target[0])
+	c.frame.changed(acl.Topic, topic, fmt.Sprintf("move the lease of %s/%d to %s", topic, index, rg.Target[0]), err)
 	return electionError(err)
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/topicconfig"
 )
@@ -33,7 +34,8 @@ func runIncrementalAlterConfigs(c *call, req *kmsg.IncrementalAlterConfigsReques
 		q := &req.Resources[i]
 		rr := kmsg.NewIncrementalAlterConfigsResponseResource()
 		rr.ResourceType, rr.ResourceName = q.ResourceType, q.ResourceName
-		rr.ErrorCode, rr.ErrorMessage = c.adminAnswer(c.alterResource(ctx, q, req.ValidateOnly))
+		change := configChange{kind: q.ResourceType, name: q.ResourceName, ops: q.Configs}
+		rr.ErrorCode, rr.ErrorMessage = c.adminAnswer(c.changeConfigs(ctx, change, req.ValidateOnly))
 		resp.Resources = append(resp.Resources, rr)
 	}
 }
@@ -57,11 +59,38 @@ type configChange struct {
 	resetOthers bool
 }
 
-// alterResource handles the throttles, and passes the other operations to alterConfigs.
-func (c *call) alterResource(ctx context.Context, q *kmsg.IncrementalAlterConfigsRequestResource,
-	validateOnly bool) error {
-	change := configChange{kind: q.ResourceType, name: q.ResourceName}
-	for _, op := range q.Configs {
+// String describes the change for the audit trail. It omits the values of broker settings, which may be passwords.
+func (change configChange) String() string {
+	var parts []string
+	for _, op := range change.ops {
+		part := strings.ToLower(op.Op.String()) + " " + op.Name
+		if resource, _ := aclResource(change.kind, change.name); op.Value != nil && resource != acl.Cluster {
+			part += "=" + *op.Value
+		}
+		parts = append(parts, part)
+	}
+	if change.resetOthers {
+		parts = append(parts, "delete all other settings")
+	}
+	return strings.Join(parts, ", ")
+}
+
+// changeConfigs authorizes a change, makes it and reports it to the audit trail.
+func (c *call) changeConfigs(ctx context.Context, change configChange, validateOnly bool) error {
+	resource, name := aclResource(change.kind, change.name)
+	return c.frame.change(resource, name, change.String(), validateOnly, func() error {
+		if change.resetOthers {
+			return c.alterConfigs(ctx, change, validateOnly)
+		}
+		return c.alterIncrementally(ctx, change, validateOnly)
+	})
+}
+
+// alterIncrementally handles the throttles, and passes the other operations to alterConfigs.
+func (c *call) alterIncrementally(ctx context.Context, change configChange, validateOnly bool) error {
+	ops := change.ops
+	change.ops = nil
+	for _, op := range ops {
 		switch {
 		case change.kind == kmsg.ConfigResourceTypeGroupConfig || !slices.Contains(throttles, op.Name):
 			change.ops = append(change.ops, op)
@@ -78,9 +107,6 @@ func (c *call) alterResource(ctx context.Context, q *kmsg.IncrementalAlterConfig
 
 // alterConfigs validates the settings that would result from a change, then applies it.
 func (c *call) alterConfigs(ctx context.Context, change configChange, validateOnly bool) error {
-	if err := c.node.Ready(); err != nil {
-		return err
-	}
 	switch change.kind {
 	case kmsg.ConfigResourceTypeTopic:
 		return c.alterTopic(ctx, change, validateOnly)

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -25,7 +26,7 @@ import (
 func runAlterPartitionReassignments(c *call, req *kmsg.AlterPartitionAssignmentsRequest,
 	resp *kmsg.AlterPartitionAssignmentsResponse) {
 	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
-	if err := c.node.Ready(); err != nil {
+	if err := c.frame.authorizeCluster(); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = c.adminAnswer(err)
 		return
 	}
@@ -115,6 +116,10 @@ func (b *reassignBatch) propose(ctx context.Context) {
 		} else if refused := items[k].Err(); refused != nil {
 			b.errs[i] = reassignError(refused)
 		}
+		target := b.targets[k]
+		topic, _ := b.state.Topic(target.Range.Topic)
+		b.call.frame.changed(acl.Topic, topic.Name,
+			fmt.Sprintf("move %s to %v", b.state.RangeName(target.Range), target.Nodes), b.errs[i])
 	}
 }
 

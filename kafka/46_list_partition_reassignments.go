@@ -15,7 +15,7 @@ import (
 
 func runListPartitionReassignments(c *call, req *kmsg.ListPartitionReassignmentsRequest,
 	resp *kmsg.ListPartitionReassignmentsResponse) {
-	if err := c.node.Ready(); err != nil {
+	if err := c.frame.authorizeCluster(); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = c.adminAnswer(err)
 		return
 	}

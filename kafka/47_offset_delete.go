@@ -1,9 +1,13 @@
 package kafka
 
 import (
+	"cmp"
+	"fmt"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 )
 
 // OffsetDelete: v0
@@ -17,15 +21,16 @@ func runOffsetDelete(c *call, req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDe
 	var ranges []vtop.Range
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
-			if r, err := findRange(state, unready, t.Topic, p.Partition); err == nil {
+			if r, err := c.findRange(state, unready, t.Topic, p.Partition); err == nil {
 				ranges = append(ranges, r)
 			}
 		}
 	}
 	var errs []error // one for each range that exists
-	groups, err := c.node.Groups()
+	groups, err := c.coordinatorFor(req.Group)
 	if err == nil {
 		errs, err = groups.DeleteOffsets(c, req.Group, ranges)
+		c.frame.changed(acl.Group, req.Group, fmt.Sprint("delete the offsets of ", ranges), cmp.Or(err, cmp.Or(errs...)))
 	}
 	if resp.ErrorCode = c.groupCode(err); err != nil {
 		return
@@ -33,7 +38,7 @@ func runOffsetDelete(c *call, req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDe
 	for _, t := range req.Topics {
 		rt := kmsg.OffsetDeleteResponseTopic{Topic: t.Topic}
 		for _, p := range t.Partitions {
-			_, err := findRange(state, unready, t.Topic, p.Partition)
+			_, err := c.findRange(state, unready, t.Topic, p.Partition)
 			if err == nil {
 				err, errs = errs[0], errs[1:]
 			}

@@ -26,7 +26,7 @@ import (
 const metadataTopic = "__cluster_metadata"
 
 func runDescribeQuorum(c *call, req *kmsg.DescribeQuorumRequest, resp *kmsg.DescribeQuorumResponse) {
-	if err := c.node.Ready(); err != nil {
+	if err := c.frame.authorizeCluster(); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = c.adminAnswer(err)
 		return
 	}

@@ -12,7 +12,7 @@ import (
 //   - v0 and v1 return a result for each feature. v2 returns only the first error.
 
 func runUpdateFeatures(c *call, req *kmsg.UpdateFeaturesRequest, resp *kmsg.UpdateFeaturesResponse) {
-	if err := c.node.Ready(); err != nil {
+	if err := c.frame.authorizeCluster(); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = c.adminAnswer(err)
 		return
 	}

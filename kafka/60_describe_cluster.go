@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -26,9 +27,8 @@ func runDescribeCluster(c *call, req *kmsg.DescribeClusterRequest, resp *kmsg.De
 	}
 	v := viewOf(c.node)
 	resp.ClusterID, resp.ControllerID = v.state.Cluster().ID.String(), v.controller()
-	if req.IncludeClusterAuthorizedOperations {
-		resp.ClusterAuthorizedOperations = clusterOperations
-	}
+	resp.ClusterAuthorizedOperations = c.frame.operations(req.IncludeClusterAuthorizedOperations, acl.Cluster,
+		acl.ClusterName)
 	for n := range v.state.Nodes() {
 		b, ok := asBroker(n)
 		fenced := !v.alive(n)

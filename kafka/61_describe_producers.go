@@ -1,6 +1,8 @@
 package kafka
 
 import (
+	"cmp"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
@@ -32,6 +34,7 @@ func runDescribeProducers(c *call, req *kmsg.DescribeProducersRequest, resp *kms
 			if err != nil {
 				err = unlessUnready(unready, err)
 			}
+			err = cmp.Or(c.authorizeTopic(rt.Topic), err)
 			var found []cluster.Producer
 			if err == nil && !seen[rg.ID] {
 				seen[rg.ID] = true

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/cluster/group"
 )
 
@@ -35,9 +36,14 @@ func runConsumerGroupHeartbeat(c *call, req *kmsg.ConsumerGroupHeartbeatRequest,
 }
 
 func (c *call) consumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) (group.ConsumerAnswer, error) {
-	groups, err := c.node.Groups()
+	groups, err := c.coordinatorFor(req.Group)
 	if err != nil {
 		return group.ConsumerAnswer{}, err
+	}
+	for _, name := range req.SubscribedTopicNames {
+		if err := c.frame.authorize(acl.Topic, name); err != nil {
+			return group.ConsumerAnswer{}, err
+		}
 	}
 	if req.Version >= 1 && req.MemberID == "" {
 		return group.ConsumerAnswer{},

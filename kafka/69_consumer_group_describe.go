@@ -1,9 +1,12 @@
 package kafka
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
 )
@@ -18,17 +21,14 @@ func runConsumerGroupDescribe(c *call, req *kmsg.ConsumerGroupDescribeRequest,
 	resp *kmsg.ConsumerGroupDescribeResponse) {
 	for _, id := range req.Groups {
 		rg := kmsg.NewConsumerGroupDescribeResponseGroup()
-		var d group.ConsumerDescription // stays empty after an error
-		groups, err := c.node.Groups()
-		if err == nil {
-			d, err = groups.ConsumerDescribe(c, id)
-		}
+		st := c.node.State()
+		d, err := c.describeConsumerGroup(st, id)
 		if err != nil {
 			rg.ErrorCode, rg.ErrorMessage = c.groupCode(err), text(err)
 		}
-		rg.Group, rg.AuthorizedOperations = id, operationsIf(req.IncludeAuthorizedOperations && err == nil, groupOperations)
+		rg.Group = id
+		rg.AuthorizedOperations = c.frame.operations(req.IncludeAuthorizedOperations && err == nil, acl.Group, id)
 		rg.State, rg.Epoch, rg.AssignmentEpoch, rg.AssignorName = d.State, d.Epoch, d.AssignmentEpoch, d.Assignor
-		st := c.node.State()
 		for i := range d.Members {
 			rg.Members = append(rg.Members, consumerMember(st, &d.Members[i]))
 		}
@@ -36,12 +36,27 @@ func runConsumerGroupDescribe(c *call, req *kmsg.ConsumerGroupDescribeRequest,
 	}
 }
 
+// describeConsumerGroup describes a group, unless its members have topics that the client may not describe.
+func (c *call) describeConsumerGroup(st *fsm.State, id string) (none group.ConsumerDescription, _ error) {
+	groups, err := c.coordinatorFor(id)
+	if err != nil {
+		return none, err
+	}
+	d, err := groups.ConsumerDescribe(c, id)
+	for _, m := range d.Members {
+		for _, r := range slices.Concat(m.Assigned, m.Target) {
+			if t, ok := st.ReadableTopic(r.Topic); ok && c.authorizeTopic(t.Name) != nil {
+				return none, c.authorizeTopic(t.Name)
+			}
+		}
+	}
+	return d, err
+}
+
 const (
 	// The protocol that a member uses.
 	classicMemberType  = 0
 	consumerMemberType = 1
-	// groupOperations are the authorized operations on a group: Read, Delete and Describe.
-	groupOperations = 1<<3 | 1<<6 | 1<<8
 )
 
 func consumerMember(st *fsm.State, m *group.ConsumerMemberDescription) kmsg.ConsumerGroupDescribeResponseGroupMember {

@@ -13,7 +13,7 @@ import (
 //     metrics (the only type in v0) have no settings in vtop, so none are listed.
 
 func runListConfigResources(c *call, req *kmsg.ListConfigResourcesRequest, resp *kmsg.ListConfigResourcesResponse) {
-	if err := c.node.Ready(); err != nil {
+	if err := c.frame.authorizeCluster(); err != nil {
 		resp.ErrorCode, _ = c.adminAnswer(err)
 		return
 	}

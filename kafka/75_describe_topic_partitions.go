@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -53,7 +54,7 @@ func runDescribeTopicPartitions(c *call, kreq kmsg.Request) (kmsg.Response, erro
 	}
 	if len(req.Topics) == 0 {
 		for t := range page.view.topics() { // sorted by name
-			if !page.add(t.Name, t) {
+			if c.frame.sees(acl.Topic, t.Name) && !page.add(t.Name, t) {
 				break
 			}
 		}
@@ -116,15 +117,19 @@ func (p *topicPage) add(name string, t *fsm.Topic) bool {
 		p.next(name, first)
 		return false
 	}
-	if t == nil {
-		code := kerr.UnknownTopicOrPartition
-		if checkTopicName(name) != nil {
-			code = kerr.InvalidTopicException
-		}
-		p.resp.Topics = append(p.resp.Topics, describedTopic(name, code.Code))
+	if err := p.call.authorizeTopic(name); err != nil {
+		p.resp.Topics = append(p.resp.Topics, describedTopic(name, p.call.metadataCode(err)))
 		return true
 	}
 	rt := describedTopic(name, 0)
+	rt.AuthorizedOperations = p.call.frame.operations(true, acl.Topic, name)
+	if t == nil {
+		if rt.ErrorCode = kerr.UnknownTopicOrPartition.Code; checkTopicName(name) != nil {
+			rt.ErrorCode = kerr.InvalidTopicException.Code
+		}
+		p.resp.Topics = append(p.resp.Topics, rt)
+		return true
+	}
 	rt.TopicID, rt.IsInternal = t.ID, t == fsm.OffsetsTopic
 	first = min(first, t.Ranges)
 	last := first + min(p.left, t.Ranges-first)
@@ -165,6 +170,6 @@ func (p *topicPage) partition(r *fsm.Range) kmsg.DescribeTopicPartitionsResponse
 
 func describedTopic(name string, code int16) kmsg.DescribeTopicPartitionsResponseTopic {
 	rt := kmsg.NewDescribeTopicPartitionsResponseTopic()
-	rt.Topic, rt.ErrorCode, rt.AuthorizedOperations = &name, code, topicOperations
+	rt.Topic, rt.ErrorCode = &name, code
 	return rt
 }

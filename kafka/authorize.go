@@ -10,6 +10,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/audit"
+	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -113,7 +114,7 @@ type allowedTopics struct {
 // maxAllowedTopics limits an allowedTopics (I13). A full one is cleared.
 const maxAllowedTopics = 4096
 
-// authorize is frame.authorizeTopic for Produce and Fetch. The node must be ready. topic is nil if it is not in state.
+// authorize is frame.authorize for Produce and Fetch. The node must be ready. topic is nil if it is not in state.
 func (a *allowedTopics) authorize(f *frame, state *fsm.State, ref topicRef, topic *fsm.Topic) error {
 	access := state.Access()
 	if access.Mode() == acl.Off {
@@ -130,20 +131,34 @@ func (a *allowedTopics) authorize(f *frame, state *fsm.State, ref topicRef, topi
 			a.ids[topic.ID] = struct{}{}
 			return nil
 		}
-	}
-	return f.authorizeTopic(ref, topic)
-}
-
-// authorizeTopic is authorize for a topic that a request may name by its id. topic is nil if it does not exist. As in
-// Kafka, any client may learn that an id is unknown.
-func (f *frame) authorizeTopic(ref topicRef, topic *fsm.Topic) error {
-	switch {
-	case topic != nil:
 		return f.authorize(acl.Topic, topic.Name)
-	case ref.byID:
-		return nil
+	}
+	if ref.byID {
+		return nil // as in Kafka, any client may learn that an id is unknown
 	}
 	return f.authorize(acl.Topic, ref.name)
+}
+
+// authorizeTopic is frame.authorize for handlers that visit a topic several times, for example once for each range. All
+// calls for one name return the same result, and a refusal is reported once.
+func (c *call) authorizeTopic(name string) error {
+	err, ok := c.topicErrs[name]
+	if !ok {
+		if c.topicErrs == nil {
+			c.topicErrs = map[string]error{}
+		}
+		err = c.frame.authorize(acl.Topic, name)
+		c.topicErrs[name] = err
+	}
+	return err
+}
+
+// coordinatorFor authorizes a group and returns this node's group coordinator.
+func (c *call) coordinatorFor(id string) (*group.Coordinator, error) {
+	if err := c.frame.authorize(acl.Group, id); err != nil {
+		return nil, err
+	}
+	return c.node.Groups()
 }
 
 // withCurrentACLs is a Node that is not ready while it enforces ACLs that may be outdated.

@@ -397,6 +397,8 @@ type call struct {
 	server *Server
 	node   Node
 	frame  *frame
+	// topicErrs has the results of authorizeTopic.
+	topicErrs map[string]error
 }
 
 // within returns a context with the client's timeout, capped at MaxTimeout. Without one it uses AdminTimeout.

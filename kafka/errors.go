@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
@@ -38,6 +39,7 @@ type codeRow struct {
 // NOT_LEADER_OR_FOLLOWER instead.
 var codeTable = [...]codeRow{
 	{topicconfig.ErrInvalid, kerr.InvalidConfig, kerr.InvalidConfig, kerr.InvalidConfig},
+	{acl.ErrInvalid, kerr.InvalidRequest, kerr.InvalidRequest, kerr.InvalidRequest},
 	{refusal(fsm.CodeTopicExists), kerr.TopicAlreadyExists, kerr.TopicAlreadyExists, kerr.TopicAlreadyExists},
 	{refusal(fsm.CodeLimit), kerr.PolicyViolation, kerr.PolicyViolation, kerr.PolicyViolation},
 	{refusal(fsm.CodeLevel), kerr.UnsupportedVersion, kerr.UnsupportedVersion, kerr.UnsupportedVersion},

@@ -18,7 +18,8 @@ import (
 
 // metadataOn builds a response without a connection, and without waiting.
 func metadataOn(n *fakeNode, req *kmsg.MetadataRequest) *metadataResponse {
-	return (&call{server: n.server, node: n, frame: &frame{}}).metadata(req, req.Topics == nil)
+	f := &frame{conn: &conn{server: n.server}, api: n.server.api(kmsg.Metadata)}
+	return (&call{server: n.server, node: n, frame: f}).metadata(req, req.Topics == nil)
 }
 
 func TestMetadata_EncodesLikeKmsg(t *testing.T) {

@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"math"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -18,6 +17,7 @@ type metadataResponse struct {
 	req           *kmsg.MetadataRequest
 	view          *view
 	topics        []topicMetadata
+	operations    int32 // on the cluster
 }
 
 // topicMetadata has either an error code or ranges.
@@ -26,6 +26,8 @@ type topicMetadata struct {
 	name   *string
 	id     vtop.TopicID
 	ranges encodedRanges
+	// operations are the authorized operations. They are omitted if there is an error code.
+	operations int32
 }
 
 // encodedRanges describes all ranges of one topic. It is the same for every client, and never changes.
@@ -38,7 +40,7 @@ type encodedRanges struct {
 }
 
 func newMetadataResponse(req *kmsg.MetadataRequest, v *view) *metadataResponse {
-	return &metadataResponse{Response: req.ResponseKind(), req: req, view: v}
+	return &metadataResponse{Response: req.ResponseKind(), req: req, view: v, operations: operationsOmitted}
 }
 
 func metadataEncoder(dst []byte, version int16) *encoder {
@@ -81,27 +83,22 @@ func (m *metadataResponse) AppendTo(dst []byte) []byte {
 		}
 		e.arrayLen(t.ranges.count)
 		e.b = append(e.b, t.ranges.bytes...)
+		if t.code != 0 {
+			t.operations = operationsOmitted
+		}
 		if e.version >= 8 {
-			e.int32(operationsIf(m.req.IncludeTopicAuthorizedOperations && t.code == 0, topicOperations))
+			e.int32(t.operations)
 		}
 		e.noTags()
 	}
 	if e.version >= 8 && e.version <= 10 {
-		e.int32(operationsIf(m.req.IncludeClusterAuthorizedOperations, clusterOperations))
+		e.int32(m.operations)
 	}
 	if e.version >= 13 {
 		e.int16(0) // error code
 	}
 	e.noTags()
 	return e.b
-}
-
-// operationsIf returns the authorized operations, or Kafka's value for "omitted".
-func operationsIf(included bool, operations int32) int32 {
-	if included {
-		return operations
-	}
-	return math.MinInt32
 }
 
 // encodedRanges returns the ranges of a topic from the cache, or encodes them. key is that of v.

@@ -77,9 +77,15 @@ func (t topicRef) checkDeleted(state *fsm.State, err error) error {
 	return fmt.Errorf("%w: %w", t.unknown(), err)
 }
 
-// findRange finds a range that a client may read. state and unready are the results of Server.metadata.
-func findRange(state *fsm.State, unready error, topic string, index int32) (vtop.Range, error) {
-	if t, ok := state.ReadableTopicByName(topic); ok && index >= 0 && index < t.Ranges {
+// hasRange reports whether a topic, which may be nil, has a range with that index.
+func hasRange(t *fsm.Topic, index int32) bool { return t != nil && index >= 0 && index < t.Ranges }
+
+// findRange authorizes a topic and finds one of its ranges. state and unready are the results of Server.metadata.
+func (c *call) findRange(state *fsm.State, unready error, topic string, index int32) (vtop.Range, error) {
+	if err := c.authorizeTopic(topic); err != nil {
+		return vtop.Range{}, err
+	}
+	if t, _ := state.ReadableTopicByName(topic); hasRange(t, index) {
 		return vtop.Range{Topic: t.ID, Index: index}, nil
 	}
 	return vtop.Range{}, unlessUnready(unready, fmt.Errorf("%w: %s/%d", vtop.ErrUnknownRange, topic, index))
