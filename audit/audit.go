@@ -1,8 +1,16 @@
 // Package audit records who changed the cluster, and whose requests were refused.
+//
+// Every change is one event. Any client can cause refusals, so those are summed (limiter.go) and kept in a bounded
+// table (recent.go).
 package audit
 
 import (
+	"strings"
+	"sync"
+	"time"
+
 	"github.com/hashicorp/go-hclog"
+	"github.com/prometheus/client_golang/prometheus"
 )
 
 // Result is the outcome of a request.
@@ -21,6 +29,12 @@ const (
 
 // Event is one change or one refused request. It must not contain a secret.
 type Event struct {
+	// The trail sets Time, Node and Count. An event with a Count above 1 is a sum of refusals, and has the time and the
+	// reason of the last one.
+	Time  time.Time `json:"time"`
+	Node  string    `json:"node"`
+	Count int64     `json:"count"`
+
 	// Principal is "User:NAME" for a Kafka client. After a failed login, it is the name that the client claimed.
 	Principal string `json:"principal"`
 	// Address is the client's IP address.
@@ -38,26 +52,141 @@ type Event struct {
 	Reason string `json:"reason,omitempty"`
 }
 
-// Trail is the audit trail of one node. It is safe for concurrent use.
-type Trail struct {
-	log hclog.Logger
+// The longest texts of an event, in bytes. Clients choose most of them.
+const (
+	maxWord   = 64
+	maxName   = 300
+	maxReason = 500
+	maxDetail = 8 << 10
+)
+
+// mapTexts returns the event with f applied to each text and its limit.
+func (e Event) mapTexts(f func(text string, limit int) string) Event {
+	e.Address, e.Request, e.Operation = f(e.Address, maxWord), f(e.Request, maxWord), f(e.Operation, maxWord)
+	e.Principal, e.Resource = f(e.Principal, maxName), f(e.Resource, maxName)
+	e.Reason, e.Detail = f(e.Reason, maxReason), f(e.Detail, maxDetail)
+	return e
 }
 
-// New returns a trail that writes to the logger "audit" below log.
-func New(log hclog.Logger) *Trail { return &Trail{log: log.Named("audit")} }
+// clipped returns the event with texts that are within their limits.
+func (e Event) clipped() Event { return e.mapTexts(clip) }
+
+// cloned returns a copy that is safe to keep. A text of the original may be part of a large request buffer.
+func (e Event) cloned() Event {
+	return e.mapTexts(func(text string, _ int) string { return strings.Clone(text) })
+}
+
+func clip(text string, limit int) string {
+	if len(text) <= limit {
+		return text
+	}
+	return strings.ToValidUTF8(text[:limit], "") + "..."
+}
+
+// Trail is the audit trail of one node. It is safe for concurrent use, and no method that records an event waits for
+// the network.
+type Trail struct {
+	log    hclog.Logger
+	node   string
+	events *prometheus.CounterVec // by result
+
+	// reporting is held while sums are written, so that Flush waits for a report that the timer has begun.
+	reporting sync.Mutex
+
+	mu      sync.Mutex
+	limiter limiter
+	recent  recent
+	timer   *time.Timer // set while the limiter is not empty
+}
+
+// New returns a trail that writes to the logger "audit" below log, at the level info. Its events name no node.
+func New(log hclog.Logger) *Trail { return ForNode("", log) }
+
+// ForNode is New for a node. log must write every line of the level info.
+func ForNode(node string, log hclog.Logger) *Trail {
+	t := &Trail{log: log.Named("audit"), node: node, events: prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "vtop_audit_events_total", Help: "Changes and refused requests on this node, by result.",
+	}, []string{"result"})}
+	for _, r := range []Result{OK, Failed, Denied, WouldDeny, Unauthenticated} {
+		t.events.WithLabelValues(string(r)) // a series that starts at 0 shows its first increase
+	}
+	return t
+}
+
+// Metrics returns the trail's collectors.
+func (t *Trail) Metrics() []prometheus.Collector { return []prometheus.Collector{t.events} }
 
 // Change records an attempt to change the cluster. It sets the event's result and reason from err.
 func (t *Trail) Change(e Event, err error) {
 	if e.Result = OK; err != nil {
 		e.Result, e.Reason = Failed, err.Error()
 	}
-	t.write("change", e)
+	t.write("change", t.admit(e))
 }
 
-// Refusal records a refused request.
-func (t *Trail) Refusal(e Event) { t.write("refusal", e) }
+// Refusal records a refused request. It writes the first refusal of a kind immediately, and the sum of its repeats
+// within a minute.
+func (t *Trail) Refusal(e Event) {
+	e.Detail = clip(e.Detail, maxReason) // thousands of refusals are kept in memory
+	e = t.admit(e)
+	t.mu.Lock()
+	t.recent.add(e)
+	first := t.limiter.add(e)
+	if t.timer == nil {
+		t.timer = time.AfterFunc(reportEvery, func() { t.report(false) })
+	}
+	t.mu.Unlock()
+	if first {
+		t.write("refusal", e)
+	}
+}
+
+// Refusals returns this node's recent refusals.
+func (t *Trail) Refusals() Refusals {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.recent.list(time.Now())
+}
+
+// Flush writes the sums of refusals that are outstanding, and stops the timer. The trail remains usable.
+func (t *Trail) Flush() { t.report(true) }
+
+func (t *Trail) report(final bool) {
+	t.reporting.Lock()
+	defer t.reporting.Unlock()
+	t.mu.Lock()
+	sums := t.limiter.takeSums()
+	switch {
+	case t.timer == nil:
+	case final || t.limiter.empty():
+		t.timer.Stop()
+		t.timer, t.limiter = nil, limiter{}
+	default:
+		t.timer.Reset(reportEvery)
+	}
+	t.mu.Unlock()
+	for _, e := range sums {
+		t.write("refusal", e)
+	}
+}
+
+// admit completes, clips and counts a new event.
+func (t *Trail) admit(e Event) Event {
+	e.Time, e.Node, e.Count = time.Now().UTC(), t.node, 1
+	t.events.WithLabelValues(string(e.Result)).Inc()
+	return e.clipped()
+}
 
 func (t *Trail) write(message string, e Event) {
-	t.log.Info(message, "principal", e.Principal, "address", e.Address, "request", e.Request, "operation", e.Operation,
-		"resource", e.Resource, "detail", e.Detail, "result", e.Result, "reason", e.Reason)
+	fields := []any{"time", e.Time.Format("2006-01-02T15:04:05.000Z"), "result", string(e.Result), "count", e.Count}
+	for _, f := range [...]struct{ name, text string }{
+		{"node", e.Node}, {"principal", e.Principal}, {"address", e.Address}, {"request", e.Request},
+		{"operation", e.Operation}, {"resource", e.Resource}, {"detail", e.Detail}, {"reason", e.Reason},
+	} {
+		// Without Quote, hclog writes line breaks and backslashes unchanged, so a client could forge lines and fields.
+		if f.text != "" {
+			fields = append(fields, f.name, hclog.Quote(f.text))
+		}
+	}
+	t.log.Info(message, fields...)
 }

@@ -181,6 +181,7 @@ func (s *Server) Close(ctx context.Context) error {
 	}
 	s.cancel(errStopped)
 	s.remoteLog.Close()
+	s.audit.Flush()
 	return nil
 }
 

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/vtop-log/vtop/audit"
 )
 
 // logged runs a scenario against a node's logger, and returns the lines without timestamps.
@@ -140,5 +142,16 @@ func TestCollapse_LinesAboutAPeer(t *testing.T) {
 	got := logged(t, "text", story)
 	if len(got) != 8 || !strings.HasSuffix(got[7], "=2 (repeated 2 times)") {
 		t.Errorf("got %q, want the same lines as in JSON", got)
+	}
+}
+
+func TestAuditLogger_WritesEveryChangeAtAnyLevel(t *testing.T) {
+	var out strings.Builder
+	trail := audit.ForNode("n1", auditLoggerTo(&out, config{logLevel: "error"}))
+	for range 3 {
+		trail.Change(audit.Event{Principal: "User:ann", Request: "DeleteTopics"}, nil)
+	}
+	if got := strings.Count(out.String(), "vtopd.audit: change"); got != 3 {
+		t.Errorf("%d changes in the log, want 3:\n%s", got, &out)
 	}
 }

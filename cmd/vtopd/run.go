@@ -21,6 +21,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect"
 	"github.com/vtop-log/vtop/cmd/internal/cli"
@@ -45,6 +46,9 @@ func run(ctx context.Context, c config) error {
 		return err
 	}
 	d := &daemon{cfg: c, log: log, tls: id, kafkaTLS: kafkaTLS, registry: prometheus.NewRegistry()}
+	d.audit = audit.ForNode(string(c.Name), auditLoggerTo(os.Stderr, c))
+	defer d.audit.Flush()
+	d.registry.MustRegister(d.audit.Metrics()...)
 	d.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	// The admin port opens first, so that it can report a failing disk.
 	if err := d.openAdmin(); err != nil {
@@ -62,16 +66,24 @@ func run(ctx context.Context, c config) error {
 // loggerTo creates the logger of the process. Call flush before exiting, to write the counts of suppressed lines.
 func loggerTo(out io.Writer, c config, now func() time.Time) (log hclog.Logger, flush func()) {
 	sink := newCollapse(out, c.logFormat == "json", now)
+	return newLogger(sink, hclog.LevelFromString(c.logLevel), c), sink.flush
+}
+
+// auditLoggerTo creates the logger of the audit trail. It ignores --log-level, and does not suppress repeated lines.
+func auditLoggerTo(out io.Writer, c config) hclog.Logger { return newLogger(out, hclog.Info, c) }
+
+func newLogger(out io.Writer, level hclog.Level, c config) hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{
-		Name: "vtopd", Level: hclog.LevelFromString(c.logLevel), JSONFormat: c.logFormat == "json", Output: sink,
+		Name: "vtopd", Level: level, JSONFormat: c.logFormat == "json", Output: out,
 		TimeFormat: "2006-01-02T15:04:05.000Z07:00",
-	}), sink.flush
+	})
 }
 
 // daemon holds the node, its Kafka server and its admin server.
 type daemon struct {
 	cfg      config
 	log      hclog.Logger
+	audit    *audit.Trail
 	tls      *tlsid.Identity
 	kafkaTLS *kafka.TLS
 	registry *prometheus.Registry
@@ -252,7 +264,7 @@ func (d *daemon) newKafka() (*kafka.Server, error) {
 	d.registry.MustRegister(inspect.NewCollector(d.node))
 	d.registry.MustRegister(inspect.NewConsumerCollector(d.node, d.cfg.metricsMaxGroupSeries))
 	cfg := d.cfg.kafka
-	cfg.TLS = d.kafkaTLS
+	cfg.TLS, cfg.Audit = d.kafkaTLS, d.audit
 	return kafka.New(cfg, kafka.OnCluster(d.node), d.registry, d.log)
 }
 

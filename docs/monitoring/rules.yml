@@ -159,3 +159,11 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} does not export some consumer groups, so their lag raises no alert.'
           description: 'Delete unused groups, or raise --metrics-max-group-series.'
+
+      - alert: VtopRequestsRefused
+        expr: sum by (job, result) (rate(vtop_audit_events_total{result=~"denied|unauthenticated"}[5m])) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Clients keep being refused ({{ $labels.result }}).'
+          description: 'Search the logs for "vtopd.audit". The refusals name the principal, address and resource.'

@@ -337,3 +337,21 @@ tests:
               summary: 'n1 does not export some consumer groups, so their lag raises no alert.'
               description: 'Delete unused groups, or raise --metrics-max-group-series.'
       - {alertname: VtopConsumerGroupsOmitted, eval_time: 50m, exp_alerts: []}
+
+  - name: VtopRequestsRefused
+    interval: 1m
+    input_series:
+      - series: vtop_audit_events_total{job="vtop",instance="n1",result="denied"}
+        values: 0+1x19 20+60x19 1160x30
+      - series: vtop_audit_events_total{job="vtop",instance="n1",result="would_deny"}
+        values: 0+60x70
+    alert_rule_test:
+      - {alertname: VtopRequestsRefused, eval_time: 20m, exp_alerts: []}
+      - alertname: VtopRequestsRefused
+        eval_time: 36m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop, result: denied}
+            exp_annotations:
+              summary: 'Clients keep being refused (denied).'
+              description: 'Search the logs for "vtopd.audit". The refusals name the principal, address and resource.'
+      - {alertname: VtopRequestsRefused, eval_time: 50m, exp_alerts: []}
