@@ -21,6 +21,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect"
 	"github.com/vtop-log/vtop/cmd/internal/cli"
@@ -45,6 +46,7 @@ func run(ctx context.Context, c config) error {
 		return err
 	}
 	d := &daemon{cfg: c, log: log, tls: id, kafkaTLS: kafkaTLS, registry: prometheus.NewRegistry()}
+	d.audit = audit.New(log)
 	d.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	// The admin port opens first, so that it can report a failing disk.
 	if err := d.openAdmin(); err != nil {
@@ -75,6 +77,8 @@ type daemon struct {
 	tls      *tlsid.Identity
 	kafkaTLS *kafka.TLS
 	registry *prometheus.Registry
+	// audit is the trail of both the admin port and the Kafka port.
+	audit *audit.Trail
 
 	admin     *adminapi.Listener
 	operators *inspect.Admin
@@ -252,7 +256,7 @@ func (d *daemon) newKafka() (*kafka.Server, error) {
 	d.registry.MustRegister(inspect.NewCollector(d.node))
 	d.registry.MustRegister(inspect.NewConsumerCollector(d.node, d.cfg.metricsMaxGroupSeries))
 	cfg := d.cfg.kafka
-	cfg.TLS = d.kafkaTLS
+	cfg.TLS, cfg.Audit = d.kafkaTLS, d.audit
 	return kafka.New(cfg, kafka.OnCluster(d.node), d.registry, d.log)
 }
 
