@@ -87,6 +87,8 @@ type daemon struct {
 	tls      *tlsid.Identity
 	kafkaTLS *kafka.TLS
 	registry *prometheus.Registry
+	// audit is the trail of both the admin port and the Kafka port.
+	audit *audit.Trail
 
 	admin     *adminapi.Listener
 	operators *inspect.Admin
