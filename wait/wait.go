@@ -38,6 +38,23 @@ func Ticks(ctx context.Context, interval time.Duration) func(yield func() bool) 
 	}
 }
 
+// Spread yields all items, and pauses after each group of them, so that background work does not delay clients in one
+// burst. The pauses add up to less than total. A short list has none. Once ctx ends, there are no more pauses.
+func Spread[T any](ctx context.Context, items []T, total time.Duration) func(yield func(T) bool) {
+	const groups, smallestGroup = 64, 16
+	size := max(len(items)/groups+1, smallestGroup)
+	return func(yield func(T) bool) {
+		for i, item := range items {
+			if i > 0 && i%size == 0 {
+				_ = Sleep(ctx, total/groups)
+			}
+			if !yield(item) {
+				return
+			}
+		}
+	}
+}
+
 // Pause is how long to wait before the next attempt after n earlier failures in a row: shortest after none, twice as
 // long after each, and at most longest. It is shortened at random by up to a half, so that many callers do not come
 // back at the same moment.

@@ -99,3 +99,18 @@ func TestRetry_IsDueAfterThePause(t *testing.T) {
 		}
 	})
 }
+
+func TestSpread(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for n, wantBurst := range map[int]int{0: 0, 16: 16, 1000: 16, 64_000: 1001} {
+			began, seen, burst, at := time.Now(), 0, 0, map[time.Duration]int{}
+			for range Spread(t.Context(), make([]int, n), time.Second) {
+				at[time.Since(began)]++
+				seen, burst = seen+1, max(burst, at[time.Since(began)])
+			}
+			if took := time.Since(began); seen != n || burst != wantBurst || took >= time.Second || n == burst && took > 0 {
+				t.Errorf("got %d of %d items within %s and %d at a time, want %d at a time", seen, n, took, burst, wantBurst)
+			}
+		}
+	})
+}

@@ -127,7 +127,7 @@ func (e *Engine) housekeep(ctx context.Context) {
 	clock, _ := e.cfg.Expiry()
 	e.agenda.ring(time.Now(), clock.Now)
 	slots := e.agenda.slots()
-	for _, s := range slots {
+	for s := range wait.Spread(ctx, slots, e.cfg.DutyInterval/2) {
 		if ctx.Err() != nil || e.ctx.Err() != nil {
 			return
 		}

@@ -44,7 +44,7 @@ func (e *Engine) patrol(tour []*slot) []*slot {
 // checkFiles checks the files of each log that was written or patrolled since the last check. A replica whose files are
 // gone is lost (I10), and its slow step stops it from leading or following.
 func (e *Engine) checkFiles() {
-	for _, s := range e.agenda.takeUnchecked() {
+	for s := range wait.Spread(e.ctx, e.agenda.takeUnchecked(), e.cfg.DutyInterval) {
 		log := s.opened()
 		if log == nil || !s.checkDue.Swap(false) || e.ctx.Err() != nil {
 			continue
