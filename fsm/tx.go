@@ -18,6 +18,7 @@ type tx struct {
 	topics  bool
 	nodes   bool
 	repairs bool // repair jobs or targets have changed
+	others  bool // a command other than ReportFloors has run
 	// slots and groups are nil until one changes.
 	slots  map[Slot]struct{}
 	groups map[string]struct{}
@@ -28,6 +29,9 @@ func begin(s *State) *tx { return &tx{s: s.fork(), ranges: make(map[vtop.Range]s
 // run applies one command. It cannot fail: a command that cannot be applied is refused.
 func (t *tx) run(index uint64, cmd Command) Outcome {
 	t.index, t.s.index = index, index
+	if _, floors := cmd.(*ReportFloors); !floors {
+		t.others = true
+	}
 	if r := t.s.admits(cmd); r != nil {
 		return Outcome{Index: index, Refusal: r}
 	}
@@ -55,7 +59,7 @@ func (t *tx) change() Change {
 	}
 	slices.SortFunc(ranges, vtop.Range.Compare)
 	return Change{Index: t.s.index, Ranges: ranges, Topics: t.topics, Nodes: t.nodes, Repairs: t.repairs,
-		Coordinators: slices.Sorted(maps.Keys(t.slots)), Groups: slices.Sorted(maps.Keys(t.groups))}
+		Coordinators: slices.Sorted(maps.Keys(t.slots)), Groups: slices.Sorted(maps.Keys(t.groups)), FloorsOnly: !t.others}
 }
 
 func (t *tx) putTopic(topic *Topic) {

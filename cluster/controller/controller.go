@@ -144,8 +144,8 @@ func (c *Controller) Stuck() map[vtop.Range]string {
 
 // observe runs on the state machine's apply goroutine.
 func (c *Controller) observe(ch fsm.Change) {
-	if groupsAlone(ch) {
-		return // consumers commit often, and leases don't depend on it
+	if ch.FloorsOnly || groupsAlone(ch) {
+		return // floors and offset commits are frequent, and never make a range need attention
 	}
 	if ch.Nodes || ch.Restored {
 		c.checkAll()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -92,6 +93,9 @@ func New(cfg Config) (*Engine, error) {
 
 // observe runs on the state machine's apply goroutine, so it only enqueues work.
 func (e *Engine) observe(c fsm.Change) {
+	if c.FloorsOnly {
+		c.Ranges = slices.DeleteFunc(slices.Clone(c.Ranges), e.absorbFloor)
+	}
 	e.dirty.add(c.Ranges...)
 	if c.Restored || c.Nodes {
 		e.Wake()
@@ -99,6 +103,22 @@ func (e *Engine) observe(c fsm.Change) {
 	if c.Repairs || c.Restored {
 		e.targetsNow.Send()
 	}
+}
+
+// absorbFloor handles a new floor without the slow step, and reports whether that is enough. It is for a healthy
+// replica that leads or follows, has all that it acknowledged (I10), and has nothing to delete below the log start.
+func (e *Engine) absorbFloor(r vtop.Range) bool {
+	s := e.slots.get(r, false)
+	if s == nil || s.leading.Load() == nil && s.following.Load() == nil {
+		return false
+	}
+	log := s.opened()
+	rg, mine, ok := e.mine(e.machine.State(), r)
+	if !ok || log == nil || log.Err() != nil || log.End() < rg.AckedBy(mine.ID) || log.Segments()[0].Base < rg.LogStart {
+		return false
+	}
+	s.touch()
+	return true
 }
 
 // Wake makes the engine check all its ranges again.
