@@ -29,7 +29,7 @@ func TestMarks_ChangedEpochIsDamage(t *testing.T) {
 		case "orderly":
 			ok(t, s.Close())
 		case "killed":
-			ok(t, s.writes.Recycle(s.syncTails)) // or replay would undo the damage
+			ok(t, s.writes.Recycle(func() error { return s.syncTails(0) })) // or replay would undo the damage
 			ok(t, s.Tick())
 		case "truncated":
 			mustLead(t, l, 6, plainBatch(1, 10, 1))

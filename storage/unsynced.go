@@ -27,6 +27,10 @@ const (
 	recycleRetryTicks = 5
 	// recycleParallel is how many logs sync at the same time for recycling. Clients' syncs queue behind them.
 	recycleParallel = 4
+	// Recycling pauses between these groups for at most recyclePause. Together, the pauses take at most one part in
+	// recycleShare of the time for which the journal file was active, so they end long before the next file is full.
+	recyclePause = 20 * time.Millisecond
+	recycleShare = 5
 )
 
 // unsynced describes the bytes from seg.synced to seg.durable. They are written to the segment's file, but are durable
@@ -114,6 +118,7 @@ func (f *flusher) restore(u *unsynced, file vfs.File) error {
 // recycleLoop recycles the write journal when it asks for a new file and at regular times, until Close.
 func (s *Store) recycleLoop() {
 	for due, ticks := s.writes.Due(), recycleTicks; ; {
+		began := time.Now()
 		select {
 		case <-s.stopped.Done():
 			return
@@ -121,7 +126,9 @@ func (s *Store) recycleLoop() {
 		case <-time.After(time.Duration(ticks) * s.opt.TickInterval):
 		}
 		due, ticks = s.writes.Due(), recycleTicks
-		if err := s.writes.Recycle(s.syncTails); err != nil && s.stopped.Err() == nil {
+		spread := time.Since(began) / recycleShare
+		err := s.writes.Recycle(func() error { return s.syncTails(spread) })
+		if err != nil && s.stopped.Err() == nil {
 			s.log.Warn("failed to recycle the write journal; small writes may be slower until a retry succeeds", "error", err)
 			due, ticks = nil, recycleRetryTicks
 		}
@@ -129,8 +136,8 @@ func (s *Store) recycleLoop() {
 }
 
 // syncTails returns nil once the segment files have everything that was committed to the write journal before the
-// call (I1).
-func (s *Store) syncTails() (failed error) {
+// call (I1). It spreads the syncs over at most the given time, unless the journal needs its next file earlier.
+func (s *Store) syncTails(spread time.Duration) (failed error) {
 	s.mu.Lock()
 	logs := slices.Collect(maps.Values(s.logs))
 	for r := range s.unreplayed {
@@ -145,7 +152,11 @@ func (s *Store) syncTails() (failed error) {
 		}
 		l.mu.Unlock()
 	}
-	for group := range slices.Chunk(slices.Collect(maps.Keys(tails)), recycleParallel) {
+	pause := min(spread*recycleParallel/time.Duration(len(tails)+1), recyclePause)
+	for i, group := range slices.Collect(slices.Chunk(slices.Collect(maps.Keys(tails)), recycleParallel)) {
+		if i > 0 && pause > 0 && s.writes.Due().WaitAtMost(s.stopped, pause) {
+			pause = 0 // the journal repeats the signal with each write
+		}
 		for _, l := range group {
 			l.mu.Lock()
 			tails[l].due = true
@@ -183,7 +194,7 @@ func (f *flusher) waitSynced(u *unsynced) error {
 // closeWrites leaves the write journal empty, unless a failed log needs it. All flushers must have exited.
 func (s *Store) closeWrites() (err error) {
 	if s.writes.InUse() {
-		if err = s.syncTails(); err == nil {
+		if err = s.syncTails(0); err == nil {
 			err = s.writes.Clear()
 		}
 	}

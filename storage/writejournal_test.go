@@ -28,7 +28,7 @@ func secondDisk(o *Options) { o.JournalDir = "/fast" }
 // recycle switches to the next journal file, even if the store was idle.
 func (s *Store) recycle() error {
 	s.writes.Commit(nil)
-	return s.writes.Recycle(s.syncTails)
+	return s.writes.Recycle(func() error { return s.syncTails(0) })
 }
 
 var (
@@ -148,6 +148,27 @@ func TestWriteJournal_IdleStoreNeedsNone(t *testing.T) {
 		}
 		j.checkAfterPowerCut()
 	})
+}
+
+// Recycling pauses between the syncs of many logs, unless the next journal file is filling up.
+func TestWriteJournal_RecyclingIsSpread(t *testing.T) {
+	for filling, want := range map[bool]int64{false: recycleParallel, true: 3 * recycleParallel} {
+		synctest.Test(t, func(t *testing.T) {
+			j := newJournaled(t, 3*recycleParallel)
+			var syncs atomic.Int64
+			j.fs.SetHook(vfs.Fail(func(op vfs.Op) bool { return segmentSync(op) && syncs.Add(1) < 0 }, syscall.EIO))
+			done := make(chan error)
+			go func() { done <- j.s.writes.Recycle(func() error { return j.s.syncTails(time.Second) }) }()
+			if synctest.Wait(); filling {
+				j.s.writes.Commit([]writejournal.Block{{Range: testRange(99), Data: make([]byte, 15<<10)}})
+			}
+			if synctest.Wait(); syncs.Load() != want {
+				t.Errorf("filling %t: %d logs were synced without a pause, want %d", filling, syncs.Load(), want)
+			}
+			ok(t, <-done)
+			j.checkAfterPowerCut()
+		})
+	}
 }
 
 // Blocks of records that were removed must not overwrite their successors (I2).

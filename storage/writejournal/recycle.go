@@ -6,10 +6,11 @@ import (
 	"path/filepath"
 
 	"github.com/vtop-log/vtop/storage/vfs"
+	"github.com/vtop-log/vtop/wait"
 )
 
 // Due receives a value when writes need a new file. Call Recycle then.
-func (j *Journal) Due() <-chan struct{} { return j.due }
+func (j *Journal) Due() wait.Signal { return j.due }
 
 // Recycle retires the active file, calls syncSegments, and releases the file. syncSegments must make the data of all
 // earlier commits durable in the segment files. After an error, the next call continues the work.
