@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -42,8 +41,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// bareQuorum measures the latency of sequential records through the bare quorum.
-func bareQuorum(b *testing.B) (p50, p99 time.Duration) {
+// startBareQuorum returns a function that writes one record through a new bare quorum.
+func startBareQuorum(b *testing.B) (write func()) {
 	b.Helper()
 	dir := b.TempDir()
 	followers := []string{bareStart(b, dir, "f1", ""), bareStart(b, dir, "f2", "")}
@@ -51,20 +50,16 @@ func bareQuorum(b *testing.B) (p50, p99 time.Duration) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	defer conn.Close()
+	b.Cleanup(func() { conn.Close() })
 	record, answer := make([]byte, bareRecord), make([]byte, 8)
-	var times []time.Duration
-	for end := time.Now().Add(syncTime); time.Now().Before(end); {
-		started := time.Now()
+	return func() {
 		if _, err := conn.Write(record); err != nil {
 			b.Fatal(err)
 		}
 		if _, err := io.ReadFull(conn, answer); err != nil {
 			b.Fatal(err)
 		}
-		times = append(times, time.Since(started))
 	}
-	return quantiles(times)
 }
 
 // bareStart starts one process and returns its address. The process exits when its standard input closes.

@@ -198,7 +198,7 @@ func latency(b *testing.B) {
 	makeTopic(b, c.Bootstrap(), "sync", 1)
 	makeTopic(b, fake.ListenAddrs(), "sync", 1)
 	p50, p99, worst, n := synchronous(b, c.Bootstrap(), "sync")
-	q50, q99 := bareQuorum(b)
+	q50, q99 := quantiles(timeEach(syncTime, startBareQuorum(b)))
 	f50, f99, _, _ := synchronous(b, fake.ListenAddrs(), "sync")
 	disk := measureDisk(b)
 	fmt.Fprintf(&out, "one synchronous producer, 1 KiB: p50 %.3f ms, p99 %.3f ms, max %.0f ms (%d records); kfake p50 "+
@@ -216,25 +216,38 @@ func latency(b *testing.B) {
 // synchronous writes one record after the other.
 func synchronous(b *testing.B, seeds []string, topic string) (p50, p99, worst time.Duration, n int) {
 	b.Helper()
+	times := timeEach(syncTime, startProducer(b, seeds, topic))
+	times = times[len(times)/10:] // the first find the leader and warm the caches
+	p50, p99 = quantiles(times)
+	return p50, p99, times[len(times)-1], len(times)
+}
+
+// startProducer returns a function that writes one record of 1 KiB and waits for its acknowledgement.
+func startProducer(b *testing.B, seeds []string, topic string) (write func()) {
+	b.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(seeds...), kgo.DefaultProduceTopic(topic),
 		kgo.RequiredAcks(kgo.AllISRAcks()),
 		kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	if err != nil {
 		b.Fatal(err)
 	}
-	defer client.Close()
+	b.Cleanup(client.Close)
 	value := harness.Payload(1, 1<<10)
-	var times []time.Duration
-	for end := time.Now().Add(syncTime); time.Now().Before(end); {
-		started := time.Now()
+	return func() {
 		if err := client.ProduceSync(context.Background(), &kgo.Record{Value: value}).FirstErr(); err != nil {
 			b.Fatal(err)
 		}
+	}
+}
+
+// timeEach repeats a call for a while, and returns the duration of each.
+func timeEach(total time.Duration, call func()) (times []time.Duration) {
+	for end := time.Now().Add(total); time.Now().Before(end); {
+		started := time.Now()
+		call()
 		times = append(times, time.Since(started))
 	}
-	times = times[len(times)/10:] // the first find the leader and warm the caches
-	p50, p99 = quantiles(times)
-	return p50, p99, times[len(times)-1], len(times)
+	return times
 }
 
 // consume reads the topic from its start to its present end.

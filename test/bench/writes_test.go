@@ -5,6 +5,7 @@ package bench
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sys/unix"
 
@@ -20,33 +22,78 @@ import (
 )
 
 // BenchmarkCostSmallWrites sends 1,000 records of 100 B per second, each to the next range, without batching. The run
-// over many ranges is long enough to include the recycling of the write journal.
+// over many ranges is long enough to include the recycling of the write journal. kfake shows the client's share.
 func BenchmarkCostSmallWrites(b *testing.B) {
-	c := harness.Start(b, harness.Options{Nodes: 3})
-	for _, run := range []struct{ ranges, seconds int }{{1, 5}, {1000, 20}} {
+	builds, fake := startBuilds(b), startFake(b)
+	for _, run := range []struct{ ranges, seconds int }{{1, 5}, {1000, 25}} {
 		topic, records := fmt.Sprintf("small-%d", run.ranges), 1000*run.seconds
-		makeTopic(b, c.Bootstrap(), topic, int32(run.ranges))
-		client, err := kgo.NewClient(kgo.SeedBrokers(c.Bootstrap()...), kgo.DefaultProduceTopic(topic),
-			kgo.ProducerLinger(0), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
-		if err != nil {
-			b.Fatal(err)
+		fmt.Printf("\n1000 records/s over %d ranges:\n", run.ranges)
+		fmt.Printf("  %-8s %s\n", "kfake", trickle(b, startTrickle(b, fake, topic, run.ranges), 5000))
+		for _, c := range builds {
+			client := startTrickle(b, c.Bootstrap(), topic, run.ranges)
+			stop, before := profile(b, c.Cluster, topic+"-"+c.name), readWriteCosts(b, c.Cluster)
+			latency := trickle(b, client, records)
+			after, each := readWriteCosts(b, c.Cluster), float64(records*len(c.Nodes))
+			stop()
+			fmt.Printf("  %-8s %s; per node: %.0f syncs/s of records, and for each record %.3f ms CPU and %.1f KB written\n",
+				c.name, latency, (after.syncs-before.syncs)/each*1000, (after.cpuMs-before.cpuMs)/each,
+				(after.bytes-before.bytes)/each/1000)
+			unix.Sync() // or the next run would pay for the dirty pages of this one
 		}
-		trickle(b, client, 2000)
-		stop, before := profile(b, c, topic), readWriteCosts(b, c)
-		p50, p99 := trickle(b, client, records)
-		after, each := readWriteCosts(b, c), float64(records*len(c.Nodes))
-		stop()
-		client.Close()
-		fmt.Printf("\n1000 records/s over %d ranges: p50 %.2f ms, p99 %.2f ms; per node: %.0f syncs/s of records, and for "+
-			"each record %.3f ms CPU and %.1f KB written\n", run.ranges, p50.Seconds()*1e3, p99.Seconds()*1e3,
-			(after.syncs-before.syncs)/each*1000, (after.cpuMs-before.cpuMs)/each, (after.bytes-before.bytes)/each/1000)
 	}
 	fmt.Println(measureDisk(b))
 }
 
-// trickle sends one record each millisecond, without waiting for acknowledgements.
-func trickle(b *testing.B, client *kgo.Client, records int) (p50, p99 time.Duration) {
+// startFake starts kfake, an in-memory Kafka, and returns its addresses.
+func startFake(b *testing.B) []string {
 	b.Helper()
+	fake, err := kfake.NewCluster(kfake.NumBrokers(3))
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.Cleanup(fake.Close)
+	return fake.ListenAddrs()
+}
+
+// startTrickle creates a topic, and returns a client that has already written to it.
+func startTrickle(b *testing.B, seeds []string, topic string, ranges int) *kgo.Client {
+	b.Helper()
+	makeTopic(b, seeds, topic, int32(ranges))
+	client, err := kgo.NewClient(kgo.SeedBrokers(seeds...), kgo.DefaultProduceTopic(topic), kgo.ProducerLinger(0),
+		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.Cleanup(client.Close)
+	trickle(b, client, 2000)
+	return client
+}
+
+// watchSteal returns a function that describes how much CPU time the host of a virtual machine has withheld since the
+// call. A few percent are enough to dominate a p99.
+func watchSteal(b *testing.B) func() string {
+	read := func() (steal, all float64) {
+		text, err := os.ReadFile("/proc/stat")
+		if err != nil {
+			b.Fatal(err)
+		}
+		for _, field := range strings.Fields(string(text))[1:9] { // steal is the last of these
+			steal, _ = strconv.ParseFloat(field, 64)
+			all += steal
+		}
+		return steal, all
+	}
+	stealBefore, allBefore := read()
+	return func() string {
+		steal, all := read()
+		return fmt.Sprintf("CPU steal %.1f %%", 100*(steal-stealBefore)/(all-allBefore))
+	}
+}
+
+// trickle sends one record each millisecond, without waiting for acknowledgements, and describes the latency.
+func trickle(b *testing.B, client *kgo.Client, records int) string {
+	b.Helper()
+	steal := watchSteal(b)
 	times, value, began := make([]time.Duration, records), harness.Payload(1, 100), time.Now()
 	for i := range times {
 		time.Sleep(time.Until(began.Add(time.Duration(i) * time.Millisecond)))
@@ -60,7 +107,8 @@ func trickle(b *testing.B, client *kgo.Client, records int) (p50, p99 time.Durat
 	if err := client.Flush(context.Background()); err != nil {
 		b.Fatal(err)
 	}
-	return quantiles(times)
+	p50, p99 := quantiles(times)
+	return fmt.Sprintf("p50 %.2f ms, p99 %.2f ms (%s)", p50.Seconds()*1e3, p99.Seconds()*1e3, steal())
 }
 
 // writeCosts are totals over all nodes.
@@ -105,24 +153,33 @@ func startBuilds(b *testing.B) []build {
 	return builds
 }
 
-// BenchmarkCostSynchronous alternates between one synchronous producer and the bare quorum.
+// BenchmarkCostSynchronous compares one synchronous producer with the bare quorum. They take short turns in random
+// order, because the speed of a shared disk changes within seconds. kfake shows the share of a Kafka client.
 func BenchmarkCostSynchronous(b *testing.B) {
-	builds := startBuilds(b)
+	builds, fake := startBuilds(b), startFake(b)
+	makeTopic(b, fake, "sync", 1)
+	names, writers := []string{"bare quorum", "kfake"}, []func(){startBareQuorum(b), startProducer(b, fake, "sync")}
 	for _, c := range builds {
 		makeTopic(b, c.Bootstrap(), "sync", 1)
+		names, writers = append(names, c.name), append(writers, startProducer(b, c.Bootstrap(), "sync"))
 	}
-	for range rounds {
-		bare, _ := bareQuorum(b)
-		fmt.Printf("\nsynchronous, 1 KiB: bare quorum p50 %.3f ms", bare.Seconds()*1e3)
-		for _, c := range builds {
-			stop := profile(b, c.Cluster, "sync-"+c.name)
-			p50, p99, _, _ := synchronous(b, c.Bootstrap(), "sync")
-			stop()
-			fmt.Printf(" | %s p50 %.3f ms (%.2f of it), p99 %.2f ms", c.name, p50.Seconds()*1e3,
-				p50.Seconds()/bare.Seconds(), p99.Seconds()*1e3)
+	for _, write := range writers {
+		timeEach(time.Second, write) // finds the leader and warms the caches
+	}
+	times, steal, stop := make([][]time.Duration, len(writers)), watchSteal(b), profile(b, builds[0].Cluster, "sync")
+	for range 30 {
+		for _, i := range rand.Perm(len(writers)) {
+			times[i] = append(times[i], timeEach(200*time.Millisecond, writers[i])...)
 		}
 	}
-	fmt.Println()
+	stop()
+	fmt.Printf("\nsynchronous, 1 KiB (%s):\n", steal())
+	bare, _ := quantiles(times[0])
+	for i, name := range names {
+		p50, p99 := quantiles(times[i])
+		fmt.Printf("  %-11s p50 %.3f ms (%.2f of the bare quorum), p99 %.2f ms\n", name, p50.Seconds()*1e3,
+			p50.Seconds()/bare.Seconds(), p99.Seconds()*1e3)
+	}
 }
 
 // BenchmarkCostLargeBatches alternates pipelined producers between this build and VTOP_BASELINE.
