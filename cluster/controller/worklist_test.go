@@ -114,9 +114,13 @@ func TestWorklist_ListsOnlyChangedRanges(t *testing.T) {
 		c := w.control
 		c.Close()
 		w.report(5)
+		if got := c.take(&c.leases).ranges; len(got) > 0 {
+			t.Errorf("%d ranges are listed after a floor has moved, want none", len(got))
+		}
+		w.must(&fsm.MoveLogStart{Range: w.rangeOf().ID, Epoch: w.rangeOf().Lease.Epoch, Start: 1})
 		for _, list := range []*worklist{&c.leases, &c.away, &c.targets} {
 			if got := c.take(list).ranges; len(got) != 1 || got[0] != w.rangeOf() {
-				t.Errorf("%d ranges are listed, want only the one whose floor has moved", len(got))
+				t.Errorf("%d ranges are listed, want only the one whose log start has moved", len(got))
 			}
 		}
 	})
