@@ -142,15 +142,21 @@ type build struct {
 }
 
 // startBuilds starts this build, and the one in the directory VTOP_BASELINE if that is set.
-func startBuilds(b *testing.B) []build {
-	builds := []build{{"vtop", harness.Start(b, harness.Options{Nodes: 3})}}
-	if dir := os.Getenv("VTOP_BASELINE"); dir != "" {
-		swap := func(*harness.Node) []string {
-			return []string{"sh", "-c", `shift; exec "$0" "$@"`, filepath.Join(dir, "vtopd")}
-		}
-		builds = append(builds, build{"baseline", harness.Start(b, harness.Options{Nodes: 3, Wrap: swap})})
+func startBuilds(b *testing.B) []build { return append(startThisBuild(b), startBaseline(b)...) }
+
+func startThisBuild(b *testing.B) []build {
+	return []build{{"vtop", harness.Start(b, harness.Options{Nodes: 3})}}
+}
+
+func startBaseline(b *testing.B) []build {
+	dir := os.Getenv("VTOP_BASELINE")
+	if dir == "" {
+		return nil
 	}
-	return builds
+	swap := func(*harness.Node) []string {
+		return []string{"sh", "-c", `shift; exec "$0" "$@"`, filepath.Join(dir, "vtopd")}
+	}
+	return []build{{"baseline", harness.Start(b, harness.Options{Nodes: 3, Wrap: swap})}}
 }
 
 // BenchmarkCostSynchronous compares one synchronous producer with the bare quorum. They take short turns in random
@@ -182,27 +188,31 @@ func BenchmarkCostSynchronous(b *testing.B) {
 	}
 }
 
-// BenchmarkCostLargeBatches alternates pipelined producers between this build and VTOP_BASELINE.
+// BenchmarkCostLargeBatches alternates pipelined producers between this build and VTOP_BASELINE. Each build has two
+// clusters, because the one that starts first can be slower by several percent, whatever its build.
 func BenchmarkCostLargeBatches(b *testing.B) {
-	builds := startBuilds(b)
+	builds := slices.Concat(startThisBuild(b), startBaseline(b), startBaseline(b), startThisBuild(b))
 	for _, size := range []int{1 << 10, 16 << 10} {
 		rates := map[string][]float64{}
-		for round := range 6 {
+		for round := range 7 {
 			topic := fmt.Sprintf("large-%d-%d", size, round)
-			for _, c := range builds {
+			for _, i := range rand.Perm(len(builds)) {
+				c := builds[i]
 				makeTopic(b, c.Bootstrap(), topic, ranges)
 				unix.Sync()
-				rates[c.name] = append(rates[c.name], produce(b, c.Bootstrap(), topic, size, 400<<20).mb)
+				if mb := produce(b, c.Bootstrap(), topic, size, 400<<20).mb; round > 0 { // the first round warms up
+					rates[c.name] = append(rates[c.name], mb)
+				}
 				if _, stderr, code := c.Nodes[0].Ctl("topic", "delete", topic, "--yes"); code != 0 {
 					b.Fatal(stderr)
 				}
 				time.Sleep(time.Second) // the nodes delete the files
 			}
-			slices.Reverse(builds)
 		}
-		for _, c := range builds {
-			slices.Sort(rates[c.name])
-			fmt.Printf("\npipelined, %5d B, %-8s %4.0f MB/s", size, c.name, rates[c.name])
+		for _, c := range builds[:len(builds)/2] {
+			of := rates[c.name]
+			slices.Sort(of)
+			fmt.Printf("\npipelined, %5d B, %-8s median %.0f of %4.0f MB/s", size, c.name, of[len(of)/2], of)
 		}
 	}
 	fmt.Println()
