@@ -63,7 +63,7 @@ var All = []Mutant{
 	}},
 	{"keep the epoch after a restart", 60, []Edit{
 		{"ids.go", "l.Holder == n && l.Incarnation == i", "l.Holder == n && i > 0"},
-		{"cluster/controller/grant.go", "case incarnation != n.Incarnation || v.Incarnation > incarnation:",
+		{"cluster/controller/grant.go", "case incarnation != n.Incarnation || verdict.Incarnation > incarnation:",
 			"case n.Incarnation == 0:"},
 		{"cluster/replica/engine.go", "	start, _ := rg.Epochs.Last()\n",
 			"	if rg.Started {\n		return nil\n	}\n	start, _ := rg.Epochs.Last()\n"},
