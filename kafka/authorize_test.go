@@ -199,7 +199,7 @@ func TestPermissions_DryRunAllowsAndReports(t *testing.T) {
 		wantCode(t, mode.String(), produced(conn.ask(t, sampleRequest(c, kmsg.Produce, 9, ""))).ErrorCode, want)
 	}
 	for _, result := range []audit.Result{audit.WouldDeny, audit.Denied} {
-		if !lines.has("result="+string(result), acl.Anonymous, "127.0.0.1", "Produce", "operation=Write", "Topic:t") {
+		if !lines.has("result="+string(result), acl.Anonymous, "127.0.0.1", "Produce", `operation="Write"`, "Topic:t") {
 			t.Errorf("the audit trail has no event with the result %s", result)
 		}
 	}
@@ -222,7 +222,7 @@ func TestAudit_EveryChangeIsReported(t *testing.T) {
 		req := sampleRequest(c, a.key, a.max, "")
 		makeValid(c, req)
 		resp := dial(t, c.nodes[0]).ask(t, req)
-		if !lines.has("change:", "request="+a.name+" ", acl.Anonymous, "127.0.0.1") {
+		if !lines.has("change:", `request="`+a.name+`"`, acl.Anonymous, "127.0.0.1") {
 			t.Errorf("%s is not in the audit trail; its response is %+v", a.name, resp)
 		}
 	}

@@ -83,7 +83,6 @@ func newLogger(out io.Writer, level hclog.Level, c config) hclog.Logger {
 type daemon struct {
 	cfg      config
 	log      hclog.Logger
-	audit    *audit.Trail
 	tls      *tlsid.Identity
 	kafkaTLS *kafka.TLS
 	registry *prometheus.Registry
