@@ -91,7 +91,7 @@ func New(cfg Config) (*Engine, error) {
 	return e, nil
 }
 
-// observe runs on the state machine's apply goroutine, so it only enqueues work.
+// observe runs on the state machine's apply goroutine, so it must not wait for the disk or the network.
 func (e *Engine) observe(c fsm.Change) {
 	if c.FloorsOnly {
 		c.Ranges = slices.DeleteFunc(slices.Clone(c.Ranges), e.absorbFloor)
