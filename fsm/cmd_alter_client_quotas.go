@@ -1,6 +1,6 @@
 package fsm
 
-// AlterClientQuotas changes how many bytes per second a client id may produce and fetch on each node.
+// AlterClientQuotas changes how many bytes per second a user or client id may produce and fetch on each node.
 //
 //	op            29, since level 1
 //	proposed by   any node for a client
@@ -14,11 +14,8 @@ type AlterClientQuotas struct {
 
 // QuotaChange is one item of AlterClientQuotas.
 type QuotaChange struct {
-	// Default is the quota of all client ids that have no quota of their own; Client must be empty then. Without Default,
-	// an empty Client means the empty client id.
-	Default bool   `cbor:"1,keyasint,omitempty"`
-	Client  string `cbor:"2,keyasint,omitempty"`
-	// SetProduce and SetFetch say which of the two rates to replace. A rate is 0 to MaxQuota; 0 means no limit.
+	Entity QuotaEntity `cbor:"1,keyasint,omitempty"`
+	// SetProduce and SetFetch say which of the two rates to replace. A rate is 0 to MaxQuota; 0 removes it.
 	SetProduce bool  `cbor:"3,keyasint,omitempty"`
 	SetFetch   bool  `cbor:"4,keyasint,omitempty"`
 	Produce    int64 `cbor:"5,keyasint,omitempty"`
@@ -28,13 +25,9 @@ type QuotaChange struct {
 func (c *AlterClientQuotas) check(s *shape) {
 	s.items(len(c.Items))
 	for _, e := range c.Items {
-		s.atMost("length of client id", len(e.Client), MaxName)
-		s.must(!e.Default || e.Client == "", "the default quota must not name a client id, got %q", e.Client)
+		s.quota(ClientQuota{e.Entity, e.Produce, e.Fetch})
 		s.must(e.SetProduce || e.Produce == 0, "produce rate is %d, but SetProduce is false", e.Produce)
 		s.must(e.SetFetch || e.Fetch == 0, "fetch rate is %d, but SetFetch is false", e.Fetch)
-		for _, n := range []int64{e.Produce, e.Fetch} {
-			s.must(n >= 0 && n <= MaxQuota, "rate %d: want 0 to %d", n, int64(MaxQuota))
-		}
 	}
 }
 
@@ -43,11 +36,8 @@ func (c *AlterClientQuotas) apply(t *tx) Outcome {
 }
 
 func (e QuotaChange) apply(t *tx) *Refusal {
-	q := ClientQuota{Default: e.Default, Client: e.Client}
-	old, had := t.s.quotas.Get(&q)
-	if had {
-		q = *old
-	}
+	q, had := t.s.quotas.Get(ClientQuota{Entity: e.Entity})
+	q.Entity = e.Entity
 	if e.SetProduce {
 		q.Produce = e.Produce
 	}
@@ -56,12 +46,12 @@ func (e QuotaChange) apply(t *tx) *Refusal {
 	}
 	switch {
 	case q.Produce == 0 && q.Fetch == 0:
-		t.s.quotas.Delete(&q)
+		t.s.quotas.Delete(q)
 		return nil
 	case !had && t.s.quotas.Len() >= MaxClientQuotas:
-		return refusef(CodeLimit, "%d client ids have a quota, at most %d: remove some, or use the default quota",
+		return refusef(CodeLimit, "%d quotas exist, at most %d: remove some, or use a default quota",
 			t.s.quotas.Len(), MaxClientQuotas)
 	}
-	t.s.quotas.Set(&q)
+	t.s.quotas.Set(q)
 	return nil
 }

@@ -86,8 +86,9 @@ func samples() []Command {
 // everyQuota are items of AlterClientQuotas with every field set between them.
 func everyQuota() []QuotaChange {
 	return []QuotaChange{
-		{Client: "c\xff", SetProduce: true, SetFetch: true, Produce: 1 << 20, Fetch: 2 << 20},
-		{Default: true, SetFetch: true, Fetch: 3 << 20},
+		{Entity: QuotaEntity{QuotaName{QuotaExact, "u"}, QuotaName{QuotaExact, "c\xff"}},
+			SetProduce: true, SetFetch: true, Produce: 1 << 20, Fetch: 2 << 20},
+		{Entity: QuotaEntity{Client: QuotaName{Match: QuotaDefault}}, SetFetch: true, Fetch: 3 << 20},
 	}
 }
 
@@ -157,11 +158,9 @@ func TestCommands_RoundTripEveryField(t *testing.T) {
 			c := *typed
 			c.Keep, c.Empty, c.From, c.At = 1, "n4", 1, 1
 			noZero(t, "RecoverRange", reflect.ValueOf(c))
-		case *AlterClientQuotas: // so do a client id and the default
-			item := typed.Items[0]
-			item.Default = true
-			noZero(t, "AlterClientQuotas.Items[0]", reflect.ValueOf(item))
-		case *UpdateGroups: // and so do the deletion of a group and its update
+		case *AlterClientQuotas: // only the first item has every field
+			noZero(t, "AlterClientQuotas.Items[0]", reflect.ValueOf(typed.Items[0]))
+		case *UpdateGroups: // the deletion of a group and its update exclude each other
 			item := typed.Items[0]
 			item.Delete = true
 			noZero(t, "UpdateGroups.Items[0]", reflect.ValueOf(item))

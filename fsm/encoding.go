@@ -18,7 +18,7 @@ import (
 //	2 bytes   format, big endian: 2
 //	then records, in this order: the cluster, nodes by name, topics by id, ranges by id, segments by range and base,
 //	tombstones by id, repair jobs by id, coordinator slots, groups by slot and id, members by group and id, offsets by
-//	group and range, quotas by client id, the group log by slot and position, group settings by group:
+//	group and range, quotas by entity, the group log by slot and position, group settings by group:
 //	  1 byte    kind (1…14)
 //	  4 bytes   length of the body, big endian, at most MaxRecord
 //	  n bytes   body: the object in CBOR (codec.go, records.go)

@@ -77,7 +77,7 @@ func contents(s *State) []any {
 		out = append(out, id, config)
 	}
 	for q := range s.ClientQuotas() {
-		out = append(out, *q)
+		out = append(out, q)
 	}
 	for g := range s.Groups() {
 		out = append(out, *g)

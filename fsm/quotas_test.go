@@ -9,46 +9,38 @@ import (
 	"testing"
 )
 
-func quotasOf(s *State) (out []ClientQuota) {
-	for q := range s.ClientQuotas() {
-		out = append(out, *q)
-	}
-	return out
-}
+func quotasOf(s *State) []ClientQuota { return slices.Collect(s.ClientQuotas()) }
+
+func ofClient(id string) QuotaEntity { return QuotaEntity{Client: QuotaName{QuotaExact, id}} }
 
 func TestAlterClientQuotas_EachRateByItself(t *testing.T) {
 	w := newWorld(t)
 	change := func(items ...QuotaChange) { w.t.Helper(); w.ok(&AlterClientQuotas{Items: items}) }
-	change(QuotaChange{Client: "a", SetProduce: true, Produce: 10}, QuotaChange{Default: true, SetFetch: true, Fetch: 20},
-		QuotaChange{SetFetch: true, Fetch: 5})
-	change(QuotaChange{Client: "a", SetFetch: true, Fetch: 30})
-	want := []ClientQuota{{Default: true, Fetch: 20}, {Fetch: 5}, {Client: "a", Produce: 10, Fetch: 30}}
+	a, empty, others := ofClient("a"), ofClient(""), QuotaEntity{Client: QuotaName{Match: QuotaDefault}}
+	change(QuotaChange{Entity: a, SetProduce: true, Produce: 10}, QuotaChange{Entity: others, SetFetch: true, Fetch: 20},
+		QuotaChange{Entity: empty, SetFetch: true, Fetch: 5})
+	change(QuotaChange{Entity: a, SetFetch: true, Fetch: 30})
+	want := []ClientQuota{{others, 0, 20}, {empty, 0, 5}, {a, 10, 30}}
 	if got := quotasOf(w.s); !slices.Equal(got, want) {
 		t.Fatalf("got %+v\nwant %+v", got, want)
 	}
-	if q, ok := w.s.ClientQuota("a"); !ok || q.Produce != 10 {
-		t.Errorf("a: %+v", q)
-	}
-	if _, ok := w.s.ClientQuota("b"); ok {
-		t.Error("b has a quota of its own")
-	}
-	if q, ok := w.s.DefaultClientQuota(); !ok || q.Fetch != 20 {
-		t.Errorf("default: %+v", q)
-	}
 	// Case: removing the last rate removes the quota.
-	change(QuotaChange{Client: "a", SetProduce: true}, QuotaChange{Default: true, SetFetch: true},
-		QuotaChange{Client: "never"})
-	if got := quotasOf(w.s); !slices.Equal(got, []ClientQuota{{Fetch: 5}, {Client: "a", Fetch: 30}}) {
+	change(QuotaChange{Entity: a, SetProduce: true}, QuotaChange{Entity: others, SetFetch: true},
+		QuotaChange{Entity: ofClient("never")})
+	if got := quotasOf(w.s); !slices.Equal(got, []ClientQuota{{empty, 0, 5}, {a, 0, 30}}) {
 		t.Errorf("got %+v", got)
 	}
 }
 
 func TestAlterClientQuotas_Limits(t *testing.T) {
 	for name, e := range map[string]QuotaChange{
-		"a rate below 0":          {Client: "a", SetFetch: true, Fetch: -1},
-		"a rate that is too high": {Client: "a", SetProduce: true, Produce: MaxQuota + 1},
-		"a rate that is not set":  {Client: "a", Produce: 1},
-		"the default with a name": {Default: true, Client: "a", SetFetch: true, Fetch: 1},
+		"a rate below 0":           {Entity: ofClient("a"), SetFetch: true, Fetch: -1},
+		"a rate that is too high":  {Entity: ofClient("a"), SetProduce: true, Produce: MaxQuota + 1},
+		"a rate that is not set":   {Entity: ofClient("a"), Produce: 1},
+		"the default with a name":  {Entity: QuotaEntity{Client: QuotaName{QuotaDefault, "a"}}},
+		"no user and no client id": {SetFetch: true, Fetch: 1},
+		"an empty user":            {Entity: QuotaEntity{User: QuotaName{Match: QuotaExact}}},
+		"an unknown match":         {Entity: QuotaEntity{User: QuotaName{Match: QuotaExact + 1}}},
 	} {
 		if err := Check(&AlterClientQuotas{Items: []QuotaChange{e}}); err == nil {
 			t.Errorf("%s: taken", name)
@@ -57,11 +49,11 @@ func TestAlterClientQuotas_Limits(t *testing.T) {
 	w := newWorld(t)
 	var items []QuotaChange
 	for i := range MaxClientQuotas {
-		items = append(items, QuotaChange{Client: fmt.Sprint(i), SetFetch: true, Fetch: 1})
+		items = append(items, QuotaChange{Entity: ofClient(fmt.Sprint(i)), SetFetch: true, Fetch: 1})
 	}
 	w.ok(&AlterClientQuotas{Items: items})
-	w.refused(&AlterClientQuotas{Items: []QuotaChange{{Client: "more", SetFetch: true, Fetch: 1}}}, CodeLimit)
-	w.ok(&AlterClientQuotas{Items: []QuotaChange{{Client: "0", SetFetch: true, Fetch: 2}}})
+	w.refused(&AlterClientQuotas{Items: []QuotaChange{{Entity: ofClient("more"), SetFetch: true, Fetch: 1}}}, CodeLimit)
+	w.ok(&AlterClientQuotas{Items: []QuotaChange{{Entity: ofClient("0"), SetFetch: true, Fetch: 2}}})
 }
 
 // Later builds must be able to read the snapshots of running clusters.

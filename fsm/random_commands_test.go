@@ -35,7 +35,7 @@ func randomCommand(s *State, choose chooser) Command {
 			Delete: []string{fmt.Sprint(choose(2))}}
 	}
 	if choose(40) == 0 {
-		return &AlterClientQuotas{Items: []QuotaChange{{Client: fmt.Sprint(choose(3)), SetFetch: true,
+		return &AlterClientQuotas{Items: []QuotaChange{{Entity: ofClient(fmt.Sprint(choose(3))), SetFetch: true,
 			Fetch: int64(choose(3))}}}
 	}
 	if choose(40) == 0 {

@@ -242,8 +242,8 @@ func (s *State) loadOffset(o *groupOffset) error {
 }
 
 func (s *State) loadQuota(q *ClientQuota) error {
-	if _, twice := s.quotas.Set(q); twice {
-		return fmt.Errorf("duplicate quota of client id %q", q.Client)
+	if _, twice := s.quotas.Set(*q); twice {
+		return fmt.Errorf("duplicate quota of %+v", q.Entity)
 	}
 	return nil
 }

@@ -49,7 +49,7 @@ type State struct {
 	ended     *btree.BTreeG[endedRepair]
 
 	groups groupTables
-	quotas *btree.BTreeG[*ClientQuota]
+	quotas *btree.BTreeG[ClientQuota]
 	access *Access
 
 	// forkMu is only for fork: copying a tree changes a mark in it that readers never use.

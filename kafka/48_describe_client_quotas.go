@@ -1,7 +1,7 @@
 package kafka
 
 import (
-	"fmt"
+	"cmp"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -11,9 +11,10 @@ import (
 
 // DescribeClientQuotas: v0-1
 //
-//   - Returns the quotas set with AlterClientQuotas: those of client ids, and the default. A node's own settings
-//     (--produce-quota, --fetch-quota) are not included.
-//   - vtop has no quotas for users or IP addresses, so a filter on them matches nothing.
+//   - Returns the quotas set with AlterClientQuotas: those of users, of client ids, and of both. A node's own
+//     settings (--produce-quota, --fetch-quota) are not included.
+//   - An entity must match every component of the filter. With strict, it must have no other part.
+//   - vtop has no quotas for IP addresses, so a filter on them matches nothing.
 
 // Entity types and quota keys.
 const (
@@ -24,31 +25,33 @@ const (
 func runDescribeClientQuotas(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.DescribeClientQuotasRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeClientQuotasResponse)
-	match, err := quotaFilter(req)
-	if err == nil {
-		err = c.node.Ready()
-	}
-	if err != nil {
+	filter, invalid := parseQuotaFilter(req)
+	if err := cmp.Or(c.frame.authorizeCluster(), invalid); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = c.adminAnswer(err)
 		return resp, nil
 	}
 	resp.Entries = []kmsg.DescribeClientQuotasResponseEntry{} // null is for errors
 	for q := range c.node.State().ClientQuotas() {
-		if match(q) {
+		if filter.matches(q.Entity) {
 			resp.Entries = append(resp.Entries, quotaEntry(q))
 		}
 	}
 	return resp, nil
 }
 
-func quotaEntry(q *fsm.ClientQuota) kmsg.DescribeClientQuotasResponseEntry {
-	entity := kmsg.NewDescribeClientQuotasResponseEntryEntity()
-	entity.Type = entityClient
-	if !q.Default {
-		entity.Name = &q.Client
-	}
+func quotaEntry(q fsm.ClientQuota) kmsg.DescribeClientQuotasResponseEntry {
 	entry := kmsg.NewDescribeClientQuotasResponseEntry()
-	entry.Entity = append(entry.Entity, entity)
+	addPart := func(entityType string, n fsm.QuotaName) {
+		part := kmsg.DescribeClientQuotasResponseEntryEntity{Type: entityType}
+		if n.Match == fsm.QuotaExact {
+			part.Name = &n.Name
+		}
+		if n.Match != fsm.QuotaAbsent {
+			entry.Entity = append(entry.Entity, part)
+		}
+	}
+	addPart(entityUser, q.Entity.User)
+	addPart(entityClient, q.Entity.Client)
 	add := func(key string, n int64) {
 		if n > 0 {
 			v := kmsg.NewDescribeClientQuotasResponseEntryValue()
@@ -61,41 +64,54 @@ func quotaEntry(q *fsm.ClientQuota) kmsg.DescribeClientQuotasResponseEntry {
 	return entry
 }
 
-// quotaFilter turns the components of a request into a predicate. The only entity of a quota is its client id.
-func quotaFilter(req *kmsg.DescribeClientQuotasRequest) (func(*fsm.ClientQuota) bool, error) {
-	seen := map[string]bool{}
-	match := func(*fsm.ClientQuota) bool { return !req.Strict }
-	none := false
+// quotaName converts a name of the protocol, where null means the default.
+func quotaName(name *string) fsm.QuotaName {
+	if name == nil {
+		return fsm.QuotaName{Match: fsm.QuotaDefault}
+	}
+	return fsm.QuotaName{Match: fsm.QuotaExact, Name: *name}
+}
+
+// quotaFilter has the components of a request, by entity type.
+type quotaFilter struct {
+	components map[string]*kmsg.DescribeClientQuotasRequestComponent
+	strict     bool
+}
+
+func parseQuotaFilter(req *kmsg.DescribeClientQuotasRequest) (quotaFilter, error) {
+	f := quotaFilter{map[string]*kmsg.DescribeClientQuotasRequestComponent{}, req.Strict}
 	for i := range req.Components {
 		q := &req.Components[i]
-		if seen[q.EntityType] {
-			return nil, refuse(kerr.InvalidRequest, fmt.Sprintf("entity type %.40q is listed more than once", q.EntityType))
-		}
-		seen[q.EntityType] = true
-		switch q.EntityType {
-		case entityUser, entityIP:
-			none = true
-			continue
-		case entityClient:
-		default:
-			return nil, refuse(kerr.UnsupportedVersion,
-				fmt.Sprintf("entity type %.40q: only %s has quotas", q.EntityType, entityClient))
-		}
 		switch {
-		case q.MatchType == kmsg.QuotasMatchTypeExact && q.Match != nil:
-			name := *q.Match
-			match = func(e *fsm.ClientQuota) bool { return !e.Default && e.Client == name }
-		case q.MatchType == kmsg.QuotasMatchTypeDefault && q.Match == nil:
-			match = func(e *fsm.ClientQuota) bool { return e.Default }
-		case q.MatchType == kmsg.QuotasMatchTypeAny && q.Match == nil:
-			match = func(*fsm.ClientQuota) bool { return true }
-		default:
-			return nil, refuse(kerr.InvalidRequest,
-				fmt.Sprintf("match type %d: must be 0 with a name, or 1 or 2 without a name", q.MatchType))
+		case f.components[q.EntityType] != nil:
+			return f, refusef(kerr.InvalidRequest, "entity type %.40q is listed more than once", q.EntityType)
+		case q.EntityType != entityUser && q.EntityType != entityClient && q.EntityType != entityIP:
+			return f, refusef(kerr.UnsupportedVersion, "entity type %.40q: only %s and %s have quotas", q.EntityType,
+				entityUser, entityClient)
+		case q.MatchType < 0 || q.MatchType > kmsg.QuotasMatchTypeAny ||
+			(q.MatchType == kmsg.QuotasMatchTypeExact) != (q.Match != nil):
+			return f, refusef(kerr.InvalidRequest, "match type %d: must be 0 with a name, or 1 or 2 without a name",
+				q.MatchType)
 		}
+		f.components[q.EntityType] = q
 	}
-	if none {
-		return func(*fsm.ClientQuota) bool { return false }, nil
+	if f.components[entityIP] != nil && len(f.components) > 1 {
+		return f, refusef(kerr.InvalidRequest, "entity type %s can't be combined with another type", entityIP)
 	}
-	return match, nil
+	return f, nil
+}
+
+func (f quotaFilter) matches(e fsm.QuotaEntity) bool {
+	return f.matchesPart(entityUser, e.User) && f.matchesPart(entityClient, e.Client) && f.components[entityIP] == nil
+}
+
+func (f quotaFilter) matchesPart(entityType string, n fsm.QuotaName) bool {
+	switch q := f.components[entityType]; {
+	case q == nil:
+		return !f.strict || n.Match == fsm.QuotaAbsent
+	case q.MatchType == kmsg.QuotasMatchTypeAny:
+		return n.Match != fsm.QuotaAbsent
+	default:
+		return n == quotaName(q.Match)
+	}
 }

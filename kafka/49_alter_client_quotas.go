@@ -4,18 +4,21 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
 )
 
 // AlterClientQuotas: v0-1
 //
-//   - Sets producer_byte_rate and consumer_byte_rate for a client id. A null name sets the default. Rates are
-//     positive integers, in bytes per second. Each node enforces them independently once it has applied the change.
-//   - Users, IP addresses and other quota keys get INVALID_REQUEST.
+//   - Sets producer_byte_rate and consumer_byte_rate for a user, a client id, or a user's client id. A null name
+//     sets the default. Rates are positive integers, in bytes per second. Each node enforces them independently once
+//     it has applied the change.
+//   - IP addresses and other quota keys get INVALID_REQUEST.
 //   - Each entry is applied atomically.
 
 func runAlterClientQuotas(c *call, kreq kmsg.Request) (kmsg.Response, error) {
@@ -31,18 +34,34 @@ func runAlterClientQuotas(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 			entity.Type, entity.Name = e.Type, e.Name
 			entry.Entity = append(entry.Entity, entity)
 		}
-		if err := c.alterQuota(ctx, q, req.ValidateOnly); err != nil {
-			entry.ErrorCode, entry.ErrorMessage = c.adminAnswer(err)
-		}
+		entry.ErrorCode, entry.ErrorMessage = c.adminAnswer(c.frame.change(acl.Cluster, acl.ClusterName,
+			describeQuotaChange(q), req.ValidateOnly, func() error { return c.alterQuota(ctx, q, req.ValidateOnly) }))
 		resp.Entries = append(resp.Entries, entry)
 	}
 	return resp, nil
 }
 
-func (c *call) alterQuota(ctx context.Context, q *kmsg.AlterClientQuotasRequestEntry, validateOnly bool) error {
-	if err := c.node.Ready(); err != nil {
-		return err
+// describeQuotaChange describes an entry for the audit trail. It ignores the parts beyond those of a valid entry.
+func describeQuotaChange(q *kmsg.AlterClientQuotasRequestEntry) string {
+	var entity, ops []string
+	for _, e := range q.Entity[:min(len(q.Entity), 2)] {
+		if e.Name == nil {
+			entity = append(entity, fmt.Sprintf("default %.40s", e.Type))
+		} else {
+			entity = append(entity, fmt.Sprintf("%.40s %.*q", e.Type, acl.MaxText, *e.Name))
+		}
 	}
+	for _, op := range q.Ops[:min(len(q.Ops), int(quotaKinds))] {
+		if op.Remove {
+			ops = append(ops, fmt.Sprintf("delete %.60s", op.Key))
+		} else {
+			ops = append(ops, fmt.Sprintf("set %.60s=%.16g", op.Key, op.Value))
+		}
+	}
+	return "quota of " + strings.Join(entity, " and ") + ": " + strings.Join(ops, ", ")
+}
+
+func (c *call) alterQuota(ctx context.Context, q *kmsg.AlterClientQuotasRequestEntry, validateOnly bool) error {
 	change, err := quotaChange(q)
 	if err != nil || validateOnly || !change.SetProduce && !change.SetFetch {
 		return err
@@ -54,20 +73,37 @@ func (c *call) alterQuota(ctx context.Context, q *kmsg.AlterClientQuotasRequestE
 	return items[0].Err()
 }
 
+// quotaEntity parses the entity of an entry.
+func quotaEntity(parts []kmsg.AlterClientQuotasRequestEntryEntity) (out fsm.QuotaEntity, err error) {
+	if len(parts) == 0 {
+		return out, refusef(kerr.InvalidRequest, "the entity is empty: name a %s, a %s or both", entityUser, entityClient)
+	}
+	for _, e := range parts {
+		part, limit := &out.User, acl.MaxText
+		if e.Type == entityClient {
+			part, limit = &out.Client, maxClientID
+		}
+		switch name := quotaName(e.Name); {
+		case e.Type != entityUser && e.Type != entityClient:
+			return out, refusef(kerr.InvalidRequest, "entity type %.40q: only %s and %s have quotas", e.Type, entityUser,
+				entityClient)
+		case part.Match != fsm.QuotaAbsent:
+			return out, refusef(kerr.InvalidRequest, "entity type %s is listed more than once", e.Type)
+		case len(name.Name) > limit:
+			return out, refusef(kerr.InvalidRequest, "the %s has %d bytes; the limit is %d", e.Type, len(name.Name), limit)
+		case e.Type == entityUser && e.Name != nil && *e.Name == "":
+			return out, refuse(kerr.InvalidRequest, "the user name is empty: use null for the default")
+		default:
+			*part = name
+		}
+	}
+	return out, nil
+}
+
 // quotaChange parses one entry of the request.
 func quotaChange(q *kmsg.AlterClientQuotasRequestEntry) (out fsm.QuotaChange, err error) {
-	if len(q.Entity) != 1 || q.Entity[0].Type != entityClient {
-		return out, refuse(kerr.InvalidRequest,
-			"the entity must be exactly one "+entityClient+": quotas for users and IP addresses are not supported")
-	}
-	if name := q.Entity[0].Name; name != nil {
-		out.Client = *name
-	} else {
-		out.Default = true
-	}
-	if len(out.Client) > maxClientID {
-		return out, refuse(kerr.InvalidRequest,
-			fmt.Sprintf("the client id has %d bytes; the limit is %d", len(out.Client), maxClientID))
+	if out.Entity, err = quotaEntity(q.Entity); err != nil {
+		return out, err
 	}
 	for i := range q.Ops {
 		op := &q.Ops[i]

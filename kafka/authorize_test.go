@@ -237,6 +237,8 @@ func makeValid(c *fakeCluster, req kmsg.Request) {
 	case *kmsg.DeleteACLsRequest:
 		req.Filters[0] = kmsg.DeleteACLsRequestFilter{ResourceType: 1, ResourcePatternType: 1, Principal: new("User:bob"),
 			Operation: 1, PermissionType: 1}
+	case *kmsg.AlterClientQuotasRequest:
+		req.Entries[0].Entity[0].Type, req.Entries[0].Ops[0].Key, req.Entries[0].Ops[0].Value = "user", quotaProducer, 1e9
 	case *kmsg.AlterPartitionAssignmentsRequest:
 		req.Topics[0].Partitions[0].Replicas = []int32{1}
 	case *kmsg.ElectLeadersRequest: // the range needs an election only if it has no leader

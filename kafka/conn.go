@@ -48,7 +48,7 @@ type conn struct {
 	received   int64 // bytes of all complete frames so far
 	produceReq kmsg.ProduceRequest
 	writable   allowedTopics
-	quota      *clientQuota // for the client id of the last request
+	quota      *quotaClient // for the client id of the last request
 
 	mute muteUntil // the reader pauses until this time
 
@@ -97,7 +97,7 @@ func (c *conn) serve() {
 	if err == nil {
 		err = c.read()
 	}
-	c.server.quotas.release(c.quota)
+	c.server.quotas.disconnect(c.quota)
 	if !errors.Is(err, errStopped) {
 		c.cancel(asCanceled(err)) // ends any fetch that still waits for this client
 	}

@@ -79,10 +79,6 @@ func (n *fakeNode) Producers(r vtop.Range, limit int) ([]cluster.Producer, error
 	return out[:min(limit, len(out))], nil
 }
 
-func (n *fakeNode) ClientQuota(client string) (produce, fetch int64) {
-	return quotaIn(n.State(), client)
-}
-
 func (n *fakeNode) ChangeAccess(_ context.Context, cmd fsm.Command) (fsm.Outcome, error) {
 	if err := fsm.Check(cmd); err != nil {
 		return fsm.Outcome{}, err

@@ -33,9 +33,9 @@ type frame struct {
 	api     *api
 	version int16
 	corr    int32
-	// client is the client id, truncated to maxClientID; it may be empty. quota is the quota state of that id.
+	// client is the client id, truncated to maxClientID; it may be empty. quota has the buckets of the client.
 	client string
-	quota  *clientQuota
+	quota  *quotaClient
 	// body is what follows the request header.
 	body     []byte
 	flexible bool

@@ -152,9 +152,6 @@ type Operations interface {
 	// Producers lists up to limit idempotent producers of the local replica, most recent first.
 	Producers(r vtop.Range, limit int) ([]cluster.Producer, error)
 
-	// ClientQuota returns the quotas of a client id in the metadata, in bytes per second; 0 means not set. It is
-	// called for every Produce and Fetch and must not block.
-	ClientQuota(client string) (produce, fetch int64)
 	// AlterClientQuotas changes quotas. It returns one result for each change.
 	AlterClientQuotas(ctx context.Context, changes []fsm.QuotaChange) ([]fsm.Item, error)
 }

@@ -2,15 +2,23 @@ package kafka
 
 import (
 	"encoding/binary"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/fsm"
 )
 
-// Quotas limit the bytes per second of each client id. As in Kafka, each node enforces them independently, and
+// Quotas limit the bytes per second of users and client ids. As in Kafka, each node enforces them independently, and
 // separately for produce and fetch. A request over the quota still runs. Its response is sent immediately with a
 // throttle time, and the connection is not read for that time (KIP-219). A Fetch from a client that is already over
 // its quota gets no records.
+//
+// The quota that applies (fsm.State.QuotaOf) also decides which connections share a bucket: those that are equal in the
+// parts that its entity has. So all client ids of a user share a user's quota, all users of a client id share a client
+// id's quota, and a default gives each name a bucket of its own.
 
 // quotaKind selects the produce quota or the fetch quota.
 type quotaKind uint8
@@ -22,6 +30,10 @@ const (
 )
 
 var quotaNames = [quotaKinds]string{"produce", "fetch"}
+
+var quotaRates = [quotaKinds]func(fsm.ClientQuota) int64{
+	func(q fsm.ClientQuota) int64 { return q.Produce }, func(q fsm.ClientQuota) int64 { return q.Fetch },
+}
 
 const (
 	// maxThrottle caps one throttle time, so that requests that the client has already sent do not time out. Any
@@ -60,30 +72,52 @@ func (b *bucket) take(n int, rate int64, now time.Time) time.Duration {
 	return min(max(time.Duration(owed*float64(time.Second)), time.Millisecond), maxThrottle)
 }
 
-// clientQuota is the state of one client id on this node.
+// quotaScope says what the connections that share a bucket have in common.
+type quotaScope uint8
+
+const (
+	scopeClient quotaScope = iota
+	scopeUser
+	scopeBoth
+	quotaScopes
+)
+
+// quotaKey names the connections that share a bucket. A name that is not in the scope is empty.
+type quotaKey struct {
+	scope        quotaScope
+	user, client string
+}
+
+// quotaClient is a principal with a client id, and its buckets for each scope. It is never modified.
+type quotaClient struct {
+	principal, user, id string
+	scopes              [quotaScopes]*clientQuota
+}
+
+// clientQuota is the state of one quotaKey on this node.
 type clientQuota struct {
-	name    string
+	key     quotaKey
 	conns   int // guarded by clientQuotas.mu
 	buckets [quotaKinds]bucket
 }
 
-// clientQuotas tracks the client ids that are connected, and those that disconnected while over their quota.
+// clientQuotas tracks the clients that are connected, and those that disconnected soon after using a quota.
 type clientQuotas struct {
 	limit int // maximum number of entries without a connection
 	mu    sync.Mutex
-	byID  map[string]*clientQuota
+	byID  map[quotaKey]*clientQuota
 	idle  int
 }
 
-// acquire returns the entry of a client id. The connection must call release when it is done.
-func (q *clientQuotas) acquire(name string) *clientQuota {
+// acquire returns the entry of a key. The connection must call release when it is done.
+func (q *clientQuotas) acquire(key quotaKey) *clientQuota {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	e := q.byID[name]
+	e := q.byID[key]
 	switch {
 	case e == nil:
-		e = &clientQuota{name: name}
-		q.byID[name] = e
+		e = &clientQuota{key: key}
+		q.byID[key] = e
 	case e.conns == 0:
 		q.idle--
 	}
@@ -91,70 +125,70 @@ func (q *clientQuotas) acquire(name string) *clientQuota {
 	return e
 }
 
-// release drops a connection's reference. An entry with debt is kept, so that reconnecting does not clear the debt.
-// When more than limit such entries exist, all of them are removed.
+// release drops a connection's reference. An entry that was used recently is kept, so that a client can't refill its
+// bucket by reconnecting. When more than limit such entries exist, all of them are removed.
 func (q *clientQuotas) release(e *clientQuota) {
-	if e == nil {
-		return
-	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if e.conns--; e.conns > 0 {
 		return
 	}
-	if !e.owing() {
-		delete(q.byID, e.name)
+	if !e.usedRecently() {
+		delete(q.byID, e.key)
 		return
 	}
 	if q.idle++; q.idle <= q.limit {
 		return
 	}
-	for name, old := range q.byID {
+	for key, old := range q.byID {
 		if old.conns == 0 {
-			delete(q.byID, name)
+			delete(q.byID, key)
 		}
 	}
 	q.idle = 0
 }
 
-// owing reports whether the client was in debt after its last charge, and that charge was within the last minute.
-func (e *clientQuota) owing() bool {
+// usedRecently reports whether a bucket was charged within the last minute.
+func (e *clientQuota) usedRecently() bool {
 	for k := range e.buckets {
 		b := &e.buckets[k]
 		b.mu.Lock()
-		owes := b.begun && b.level < 0 && time.Since(b.at) < time.Minute
+		used := b.begun && time.Since(b.at) < time.Minute
 		b.mu.Unlock()
-		if owes {
+		if used {
 			return true
 		}
 	}
 	return false
 }
 
-// rate returns the quota of a client id in bytes per second, or 0 for no limit. The order of precedence is the
-// client's quota in the metadata, the default in the metadata, and this node's setting.
-func (s *Server) rate(client string, kind quotaKind) int64 {
-	produce, fetch := s.node.ClientQuota(client)
-	if kind == quotaProduce {
-		if produce > 0 {
-			return produce
-		}
-		return s.cfg.ProduceQuota
+// quotaOf returns a client's quota in bytes per second, or 0 for no limit, and the bucket to charge. If the metadata
+// has no quota for the client, this node's setting applies to its client id.
+func (s *Server) quotaOf(client *quotaClient, kind quotaKind) (int64, *bucket) {
+	if client == nil {
+		return 0, nil
 	}
-	if fetch > 0 {
-		return fetch
+	q, ok := s.node.State().QuotaOf(client.user, client.id, quotaRates[kind])
+	if !ok {
+		q = fsm.ClientQuota{Produce: s.cfg.ProduceQuota, Fetch: s.cfg.FetchQuota}
 	}
-	return s.cfg.FetchQuota
+	scope := scopeBoth
+	if q.Entity.User.Match == fsm.QuotaAbsent {
+		scope = scopeClient
+	} else if q.Entity.Client.Match == fsm.QuotaAbsent {
+		scope = scopeUser
+	}
+	return quotaRates[kind](q), &client.scopes[scope].buckets[kind]
 }
 
 // charge counts n bytes against the client's quota. It returns the throttle time, and mutes the connection for that
 // long.
 func (c *conn) charge(f *frame, kind quotaKind, n int) time.Duration {
-	rate := c.server.rate(f.client, kind)
-	if rate <= 0 || f.quota == nil {
+	rate, b := c.server.quotaOf(f.quota, kind)
+	if rate <= 0 {
 		return 0
 	}
-	owed := f.quota.buckets[kind].take(n, rate, time.Now())
+	owed := b.take(n, rate, time.Now())
 	if owed > 0 {
 		c.mute.until(time.Now().Add(owed))
 		c.server.metrics.throttled[kind].Inc()
@@ -173,7 +207,7 @@ func (c *conn) fetchDebt(f *frame) time.Duration { return c.charge(f, quotaFetch
 // returned even if it is larger.
 func (c *conn) fetchLimit(f *frame) int {
 	limit := c.server.cfg.FetchBytes
-	if rate := c.server.rate(f.client, quotaFetch); rate > 0 && rate < int64(limit) {
+	if rate, _ := c.server.quotaOf(f.quota, quotaFetch); rate > 0 && rate < int64(limit) {
 		return int(rate)
 	}
 	return limit
@@ -245,13 +279,32 @@ func (c *conn) awaitUnmuted() error {
 	return nil
 }
 
-// identifyClient stores the client id in the frame. It reuses the string while the connection's client id stays the
-// same. Only the reader calls it.
+// identifyClient stores the client id and its buckets in the frame. It allocates nothing while the connection's
+// principal and client id stay the same. Only the reader calls it.
 func (c *conn) identifyClient(f *frame, id []byte) {
 	id = id[:min(len(id), maxClientID)]
-	if c.quota == nil || c.quota.name != string(id) {
-		c.server.quotas.release(c.quota)
-		c.quota = c.server.quotas.acquire(string(id))
+	if old := c.quota; old == nil || old.id != string(id) || old.principal != c.client.Principal {
+		c.quota = c.server.quotas.connect(c.client.Principal, string(id))
+		c.server.quotas.disconnect(old)
 	}
-	f.client, f.quota = c.quota.name, c.quota
+	f.client, f.quota = c.quota.id, c.quota
+}
+
+// connect acquires the entries of a client. The connection must call disconnect when it is done.
+func (q *clientQuotas) connect(principal, id string) *quotaClient {
+	user := strings.TrimPrefix(principal, acl.UserPrefix)
+	return &quotaClient{principal: principal, user: user, id: id, scopes: [quotaScopes]*clientQuota{
+		scopeClient: q.acquire(quotaKey{scopeClient, "", id}),
+		scopeUser:   q.acquire(quotaKey{scopeUser, user, ""}),
+		scopeBoth:   q.acquire(quotaKey{scopeBoth, user, id}),
+	}}
+}
+
+// disconnect releases the entries of a client, which may be nil.
+func (q *clientQuotas) disconnect(client *quotaClient) {
+	if client != nil {
+		for _, e := range client.scopes {
+			q.release(e)
+		}
+	}
 }

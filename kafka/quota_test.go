@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -43,17 +44,18 @@ func TestBucket(t *testing.T) {
 }
 
 func TestClientQuotas_EntriesAreBounded(t *testing.T) {
-	q := clientQuotas{limit: 3, byID: map[string]*clientQuota{}}
+	q := clientQuotas{limit: 3, byID: map[quotaKey]*clientQuota{}}
+	acquire := func(id string) *clientQuota { return q.acquire(quotaKey{client: id}) }
 	owe := func(name string) {
-		e := q.acquire(name)
+		e := acquire(name)
 		e.buckets[quotaProduce].take(100, 1, time.Now())
 		q.release(e)
 	}
 	for i := range 3 {
 		owe(fmt.Sprint(i))
 	}
-	q.release(q.acquire("owes nothing"))
-	again := q.acquire("1")
+	q.release(acquire("owes nothing"))
+	again := acquire("1")
 	if owed := again.buckets[quotaProduce].take(0, 1, time.Now()); owed == 0 || len(q.byID) != 3 || q.idle != 2 {
 		t.Errorf("a client that comes back owes %s; %d entries, %d idle", owed, len(q.byID), q.idle)
 	}
@@ -63,7 +65,7 @@ func TestClientQuotas_EntriesAreBounded(t *testing.T) {
 	if len(q.byID) > 1+q.limit {
 		t.Errorf("%d entries for one connection", len(q.byID))
 	}
-	if q.acquire("1") != again {
+	if acquire("1") != again {
 		t.Error("the entry of a connected client was forgotten")
 	}
 }
@@ -101,7 +103,7 @@ func TestQuota_ProduceRespondsThenMutesTheClient(t *testing.T) {
 		t.Errorf("after the mute: %+v", p)
 	}
 	if _, err := c.nodes[0].AlterClientQuotas(t.Context(),
-		[]fsm.QuotaChange{{Client: "raw", SetProduce: true, Produce: 1}}); err != nil {
+		[]fsm.QuotaChange{{Entity: ofClient("raw"), SetProduce: true, Produce: 1}}); err != nil {
 		t.Fatal(err)
 	}
 	other := dial(t, c.nodes[0]) // connections of a client id share the quota, and this debt lasts over a day
@@ -116,7 +118,7 @@ func TestQuota_ThrottledFetchGetsNoRecords(t *testing.T) {
 	c.topic("t", 1)
 	n := c.nodes[0]
 	if _, err := n.AlterClientQuotas(t.Context(),
-		[]fsm.QuotaChange{{Client: "raw", SetFetch: true, Fetch: 50_000}}); err != nil {
+		[]fsm.QuotaChange{{Entity: ofClient("raw"), SetFetch: true, Fetch: 50_000}}); err != nil {
 		t.Fatal(err)
 	}
 	conn := dial(t, n)
@@ -159,18 +161,65 @@ func TestQuota_MetadataOverridesNodeSetting(t *testing.T) {
 	}
 	want := func(client string, produce, fetch int64) {
 		t.Helper()
-		if p, f := s.rate(client, quotaProduce), s.rate(client, quotaFetch); p != produce || f != fetch {
+		connected := s.quotas.connect(acl.Anonymous, client)
+		p, _ := s.quotaOf(connected, quotaProduce)
+		if f, _ := s.quotaOf(connected, quotaFetch); p != produce || f != fetch {
 			t.Errorf("%q: %d and %d, want %d and %d", client, p, f, produce, fetch)
 		}
 	}
 	want("a", 7, 8)
-	set(fsm.QuotaChange{Default: true, SetProduce: true, Produce: 100},
-		fsm.QuotaChange{Client: "a", SetFetch: true, Fetch: 200})
+	set(fsm.QuotaChange{Entity: defaultClient, SetProduce: true, Produce: 100},
+		fsm.QuotaChange{Entity: ofClient("a"), SetFetch: true, Fetch: 200})
 	want("a", 100, 200)
 	want("b", 100, 8)
-	set(fsm.QuotaChange{Client: "a", SetProduce: true, Produce: 300}, fsm.QuotaChange{Default: true, SetProduce: true})
+	set(fsm.QuotaChange{Entity: ofClient("a"), SetProduce: true, Produce: 300},
+		fsm.QuotaChange{Entity: defaultClient, SetProduce: true})
 	want("a", 300, 200)
 	want("b", 7, 8)
+}
+
+// Each step removes the quota that applied, so that the next one in Kafka's order takes over.
+func TestQuota_OrderAndSharing(t *testing.T) {
+	c := newFakeCluster(t, 1, nil)
+	s := c.nodes[0].server
+	alice, app := fsm.QuotaName{Match: fsm.QuotaExact, Name: "alice"}, ofClient("app").Client
+	other, none := defaultClient.Client, fsm.QuotaName{}
+	order := [][2]fsm.QuotaName{{alice, app}, {alice, other}, {alice, none}, {other, app}, {other, other}, {other, none},
+		{none, app}, {none, other}}
+	set := func(step int, rate int64) {
+		c.mustApply(&fsm.AlterClientQuotas{Items: []fsm.QuotaChange{
+			{Entity: fsm.QuotaEntity{User: order[step][0], Client: order[step][1]}, SetProduce: true, Produce: rate}}})
+	}
+	for step := range order {
+		set(step, int64(step+1))
+	}
+	client := s.quotas.connect("User:alice", "app")
+	for step, entity := range order {
+		rate, own := s.quotaOf(client, quotaProduce)
+		_, ofOtherID := s.quotaOf(s.quotas.connect("User:alice", "tool"), quotaProduce)
+		_, ofOtherUser := s.quotaOf(s.quotas.connect("User:bob", "app"), quotaProduce)
+		if rate != int64(step+1) || (ofOtherUser == own) != (entity[0] == none) || (ofOtherID == own) != (entity[1] == none) {
+			t.Errorf("%+v: rate %d, want %d; shared with another user: %t, with another client id: %t", entity, rate, step+1,
+				ofOtherUser == own, ofOtherID == own)
+		}
+		if n := testing.AllocsPerRun(10, func() { s.quotaOf(client, quotaProduce) }); n > 0 {
+			t.Errorf("%+v: %v allocations", entity, n)
+		}
+		set(step, 0)
+	}
+}
+
+func TestQuota_UserIsThrottledUnderAnyClientID(t *testing.T) {
+	c := newFakeCluster(t, 1, nil)
+	c.topic("t", 1)
+	user := fsm.QuotaEntity{User: fsm.QuotaName{Match: fsm.QuotaExact, Name: "ANONYMOUS"}}
+	c.mustApply(&fsm.AlterClientQuotas{Items: []fsm.QuotaChange{{Entity: user, SetProduce: true, Produce: 1}}})
+	resp := dial(t, c.nodes[0]).ask(t, produceRequest(9, -1, "t", 0, oneBatch(strings.Repeat("x", 10_000), nil)))
+	s := c.nodes[0].server
+	rate, b := s.quotaOf(s.quotas.connect(acl.Anonymous, "another id"), quotaProduce)
+	if got := resp.(*kmsg.ProduceResponse).ThrottleMillis; got == 0 || b.take(0, rate, time.Now()) == 0 {
+		t.Errorf("throttled for %d ms, and another client id has no debt", got)
+	}
 }
 
 // A real client handles throttling: all records arrive, in order.
@@ -236,7 +285,7 @@ func TestClientID(t *testing.T) {
 	if allocs := testing.AllocsPerRun(100, func() { nc.identifyClient(f, []byte("a")) }); allocs > 0 {
 		t.Errorf("%v allocations for a client id that is known", allocs)
 	}
-	s.quotas.release(nc.quota)
+	s.quotas.disconnect(nc.quota)
 	if len(s.quotas.byID) != 0 {
 		t.Errorf("%d entries are left", len(s.quotas.byID))
 	}

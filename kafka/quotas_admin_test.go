@@ -16,6 +16,56 @@ func clientEntity(name *string) kadm.ClientQuotaEntity {
 	return kadm.ClientQuotaEntity{{Type: "client-id", Name: name}}
 }
 
+func ofClient(id string) fsm.QuotaEntity {
+	return fsm.QuotaEntity{Client: fsm.QuotaName{Match: fsm.QuotaExact, Name: id}}
+}
+
+var defaultClient = fsm.QuotaEntity{Client: fsm.QuotaName{Match: fsm.QuotaDefault}}
+
+// The requests are those of kafka-configs with --entity-type users, alone and with --entity-type clients.
+func TestClientQuotas_OfUsers(t *testing.T) {
+	adm, ctx := admin(t, newFakeCluster(t, 1, nil))
+	alice, anyone := kadm.ClientQuotaEntityComponent{Type: "user", Name: new("alice")},
+		kadm.ClientQuotaEntityComponent{Type: "user"}
+	app := clientEntity(new("app"))[0]
+	entities := []kadm.ClientQuotaEntity{{app}, {anyone}, {anyone, app}, {alice}, {alice, {Type: "client-id"}}, {alice, app}}
+	for i, e := range entities {
+		rs, err := adm.AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{
+			{Entity: e, Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: float64(i + 1)}}}})
+		if err != nil || rs[0].Err != nil {
+			t.Fatalf("%s: %+v, %v", e, rs, err)
+		}
+	}
+	type filter = []kadm.DescribeClientQuotaComponent
+	named := kadm.DescribeClientQuotaComponent{Type: "user", MatchName: alice.Name}
+	for _, tc := range []struct {
+		strict bool
+		ask    filter
+		want   []int // the rates
+	}{
+		{true, filter{named}, []int{4}},
+		{false, filter{named}, []int{4, 5, 6}},
+		{true, filter{{Type: "user", MatchType: kmsg.QuotasMatchTypeDefault}}, []int{2}},
+		{true, filter{{Type: "user", MatchType: kmsg.QuotasMatchTypeAny}}, []int{2, 4}},
+		{true, filter{named, {Type: "client-id", MatchType: kmsg.QuotasMatchTypeDefault}}, []int{5}},
+		{true, filter{{Type: "client-id", MatchName: app.Name}}, []int{1}},
+		{false, filter{{Type: "client-id", MatchName: app.Name}}, []int{1, 3, 6}},
+		{false, filter{{Type: "ip", MatchType: kmsg.QuotasMatchTypeAny}}, nil},
+	} {
+		rs, err := adm.DescribeClientQuotas(ctx, tc.strict, tc.ask)
+		var got []int
+		for _, q := range rs {
+			rate := int(q.Values[0].Value)
+			if got = append(got, rate); q.Entity.String() != entities[rate-1].String() {
+				t.Errorf("the quota of %s is described as that of %s", entities[rate-1], q.Entity)
+			}
+		}
+		if err != nil || !slices.Equal(got, tc.want) {
+			t.Errorf("%+v: got %v, %v", tc, got, err)
+		}
+	}
+}
+
 func TestAlterClientQuotas(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	adm, ctx := admin(t, c)
@@ -49,8 +99,8 @@ func TestAlterClientQuotas(t *testing.T) {
 		e  kadm.ClientQuotaEntity
 		op kadm.AlterClientQuotaOp
 	}{
-		"a user":                   {user, op("producer_byte_rate", 1)},
-		"a user's client":          {append(user, clientEntity(&a)...), op("producer_byte_rate", 1)},
+		"an empty user":            {kadm.ClientQuotaEntity{{Type: "user", Name: &empty}}, op("producer_byte_rate", 1)},
+		"two users":                {append(user, user...), op("producer_byte_rate", 1)},
 		"an address":               {kadm.ClientQuotaEntity{{Type: "ip", Name: &a}}, op("connection_creation_rate", 1)},
 		"nothing":                  {nil, op("producer_byte_rate", 1)},
 		"an unsupported quota":     {clientEntity(&a), op("request_percentage", 1)},
@@ -73,10 +123,10 @@ func TestAlterClientQuotas(t *testing.T) {
 	}
 	var got []fsm.ClientQuota
 	for q := range c.nodes[0].State().ClientQuotas() {
-		got = append(got, *q)
+		got = append(got, q)
 	}
-	if want := []fsm.ClientQuota{{Default: true, Fetch: 3000}, {Produce: 4000},
-		{Client: "a", Fetch: 2000}}; !slices.Equal(got, want) {
+	if want := []fsm.ClientQuota{{Entity: defaultClient, Fetch: 3000}, {Entity: ofClient(""), Produce: 4000},
+		{Entity: ofClient("a"), Fetch: 2000}}; !slices.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
@@ -84,8 +134,9 @@ func TestAlterClientQuotas(t *testing.T) {
 func TestDescribeClientQuotas(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	if _, err := c.nodes[0].AlterClientQuotas(t.Context(), []fsm.QuotaChange{
-		{Default: true, SetFetch: true, Fetch: 1}, {Client: "a", SetProduce: true, Produce: 2, SetFetch: true, Fetch: 3},
-		{Client: "b", SetFetch: true, Fetch: 4},
+		{Entity: defaultClient, SetFetch: true, Fetch: 1},
+		{Entity: ofClient("a"), SetProduce: true, Produce: 2, SetFetch: true, Fetch: 3},
+		{Entity: ofClient("b"), SetFetch: true, Fetch: 4},
 	}); err != nil {
 		t.Fatal(err)
 	}

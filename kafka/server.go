@@ -63,7 +63,7 @@ func New(cfg Config, node Node, reg prometheus.Registerer, log hclog.Logger) (*S
 		cfg: cfg, node: withCurrentACLs{withOffsetsTopic{node}}, log: log.Named("kafka"), audit: cfg.Audit,
 		metrics: newMetrics(reg), apis: apiTable,
 		remoteLog: loglimit.New(log.Named("kafka")),
-		quotas:    clientQuotas{limit: cfg.MaxConnections, byID: map[string]*clientQuota{}},
+		quotas:    clientQuotas{limit: cfg.MaxConnections, byID: map[quotaKey]*clientQuota{}},
 		requests:  newBudget(cfg.RequestBytes), responses: newBudget(cfg.ResponseBytes), work: newBudget(cfg.RequestBytes),
 		draining: make(chan struct{}), listeners: map[net.Listener]struct{}{}, conns: map[*conn]struct{}{},
 		perIP: map[string]int{}, topics: newTopicMetrics(cfg.MetricsMaxTopics, node.State),
