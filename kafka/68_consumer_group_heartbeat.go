@@ -16,6 +16,7 @@ import (
 //     their own ids.
 //   - A member of a deleted group gets UNKNOWN_MEMBER_ID and rejoins. Kafka returns GROUP_ID_NOT_FOUND, which is
 //     fatal for the Java client. vtop uses that code for a classic group that cannot be converted.
+//   - While ACLs are enforced, a regular expression matches only the topics that the member may describe.
 //   - The returned heartbeat interval is shorter while the member is waiting for a change.
 
 func runConsumerGroupHeartbeat(c *call, req *kmsg.ConsumerGroupHeartbeatRequest,
@@ -52,6 +53,7 @@ func (c *call) consumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) (group
 	h := group.ConsumerHeartbeat{
 		Group: req.Group, MemberID: req.MemberID, Epoch: req.MemberEpoch, InstanceID: req.InstanceID, Rack: req.RackID,
 		ClientID: c.frame.client, ClientHost: c.clientHost(),
+		Viewer:    group.Viewer{Client: c.frame.conn.client, Super: c.frame.conn.super},
 		Rebalance: millis(req.RebalanceTimeoutMillis),
 		Topics:    req.SubscribedTopicNames, Regex: req.SubscribedTopicRegex, Assignor: req.ServerAssignor,
 	}

@@ -8,6 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop/acl"
 )
 
 // shortBackoff keeps the tests short.
@@ -219,5 +221,21 @@ func TestConsumerGroup_Version0(t *testing.T) {
 	req.Version = 0
 	if resp := raw.ask(t, req).(*kmsg.ConsumerGroupHeartbeatResponse); resp.ErrorCode != 0 {
 		t.Fatalf("second heartbeat in version 0: %v", kerr.ErrorForCode(resp.ErrorCode))
+	}
+}
+
+func TestConsumerGroup_RegexMatchesOnlyWhatThePrincipalMayDescribe(t *testing.T) {
+	for want, superUsers := range map[int][]string{1: nil, 3: {acl.Anonymous}} {
+		c := newFakeCluster(t, 1, func(cfg *Config) { cfg.SuperUsers = superUsers })
+		c.topic("public", 1)
+		c.topic("secret", 2)
+		public := allow(t, "Describe", "Topic", "public")
+		public.Host = "127.0.0.1"
+		c.enforce(allow(t, "Read", "Group", "g"), public)
+		req := beat("a")
+		req.SubscribedTopicRegex = new(".*")
+		if resp := dial(t, c.nodes[0]).ask(t, req).(*kmsg.ConsumerGroupHeartbeatResponse); assigned(resp) != want {
+			t.Errorf("super users %v: got %+v, want %d ranges", superUsers, resp, want)
+		}
 	}
 }

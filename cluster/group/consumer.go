@@ -36,8 +36,9 @@ type consumerGroup struct {
 
 	// holders are the members that may be reading a range.
 	holders map[vtop.Range]string
-	// resolved are the topics of the members' subscriptions, by subscription key.
-	resolved map[string][]assignTopic
+	// resolved are the topics of the members' subscriptions. access has the ACLs with which they were resolved.
+	resolved map[resolution][]assignTopic
+	access   *fsm.Access
 	bytes    int // of members, without their ranges
 
 	// outdated: topics have changed, and the targets have not been updated yet.
@@ -54,7 +55,8 @@ type consumerMember struct {
 	rack         string
 	assignor     string // "" for no preference
 	subscription *consumerSubscription
-	// topics are the existing topics of the subscription.
+	viewer       Viewer // zero unless the subscription has a regular expression
+	// topics are the existing topics of the subscription that the member may see.
 	topics []assignTopic
 
 	// epoch is the epoch that the member was given last. previous is the one of its last heartbeat; if our answer
@@ -79,7 +81,7 @@ func newConsumerGroup(id string, epoch int32, limits *Limits) *consumerGroup {
 	return &consumerGroup{
 		roster: newRoster[consumerMember](id, limits), epoch: epoch, assignmentEpoch: epoch, assignor: assignNames[0],
 		headerDirty: true, holders: map[vtop.Range]string{},
-		resolved: map[string][]assignTopic{}, dirty: map[string]bool{}, gone: map[string]bool{},
+		resolved: map[resolution][]assignTopic{}, dirty: map[string]bool{}, gone: map[string]bool{},
 	}
 }
 
@@ -197,6 +199,6 @@ func (m *consumerMember) cost() int {
 	if m.classic != nil {
 		protocols = protocolBytes(m.classic.protocols)
 	}
-	return 256 + protocols + len(m.id) + len(m.instance) +
+	return 256 + protocols + len(m.id) + len(m.instance) + len(m.viewer.Principal) +
 		len(m.clientID) + len(m.clientHost) + len(m.rack) + len(m.assignor) + m.subscription.cost()
 }

@@ -2,6 +2,7 @@ package group
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -17,6 +18,7 @@ type ConsumerHeartbeat struct {
 	Epoch                int32
 	InstanceID, Rack     *string
 	ClientID, ClientHost string
+	Viewer               Viewer
 	// Rebalance is the time that the member needs to give up ranges; a negative value means unchanged.
 	Rebalance time.Duration
 	Topics    []string
@@ -87,6 +89,9 @@ func (g *consumerGroup) heartbeat(v view, h *ConsumerHeartbeat) (ConsumerAnswer,
 	merged, err := g.merge(old, h)
 	if err != nil {
 		return ConsumerAnswer{}, nil, err
+	}
+	if g.access != v.state.Access() && g.refresh(v.state) { // no answer may be based on older ACLs
+		g.outdated = true
 	}
 	m := old
 	if h.Epoch == consumerJoins {
@@ -177,8 +182,17 @@ func (g *consumerGroup) merge(old *consumerMember, h *ConsumerHeartbeat) (*merge
 // cost returns the size of the member after this heartbeat.
 func (s *mergedHeartbeat) cost() int {
 	c := client{id: s.MemberID, instance: orEmpty(s.InstanceID), clientID: s.ClientID, clientHost: s.ClientHost}
-	m := consumerMember{client: c, rack: s.rack, assignor: s.assignor, subscription: s.subscription, classic: s.classic}
+	m := consumerMember{client: c, rack: s.rack, assignor: s.assignor, subscription: s.subscription, classic: s.classic,
+		viewer: s.viewer()}
 	return m.cost()
+}
+
+// viewer returns the identity to store with the member. Only a regular expression needs one.
+func (s *mergedHeartbeat) viewer() Viewer {
+	if s.subscription.re == nil {
+		return Viewer{}
+	}
+	return s.Viewer
 }
 
 // update stores what a member reported, and returns whether new targets are needed.
@@ -199,8 +213,12 @@ func (g *consumerGroup) update(v view, m *consumerMember, s *mergedHeartbeat) bo
 		m.subscription = s.subscription
 		g.dirty[m.id] = true
 	}
+	if m.viewer != s.viewer() {
+		m.viewer, g.dirty[m.id] = s.viewer(), true
+		changed = changed || !slices.Equal(m.topics, g.lookup(m, v.state))
+	}
 	if changed || m.topics == nil {
-		m.topics = g.lookup(m.subscription, v.state)
+		m.topics = g.lookup(m, v.state)
 	}
 	return changed || m.assignor != voted && g.vote() != g.assignor
 }

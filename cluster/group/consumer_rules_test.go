@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -95,6 +96,44 @@ func TestConsumer_RegularExpressions(t *testing.T) {
 	// Case: a heartbeat without names and expression changes neither.
 	w.must(owning("a", 3, ranges(topicN(2), 0)...))
 	w.want("a", "epoch 4: [2/0] revoking [] target [2/0]")
+}
+
+func TestConsumer_RegularExpressionFollowsACLs(t *testing.T) {
+	w := newConsumerWorld(t)
+	w.topic("one", 1)
+	w.topic("two", 1)
+	describe := func(user, topic string) []acl.Entry {
+		return []acl.Entry{{Type: acl.Topic, Pattern: acl.Literal, Name: topic, Principal: acl.UserPrefix + user,
+			Host: acl.Wildcard, Operation: acl.Describe, Permission: acl.Allow}}
+	}
+	send := func(h ConsumerHeartbeat) {
+		t.Helper()
+		h.Viewer.Principal = acl.UserPrefix + h.MemberID
+		if h.Epoch == consumerJoins {
+			h.Topics, h.Regex = nil, ptr(".*")
+		}
+		w.must(h)
+	}
+	w.apply(&fsm.AlterACLs{Add: describe("a", "one")})
+	w.apply(&fsm.SetACLMode{Mode: acl.Enforce})
+	send(join("a"))
+	w.want("a", "epoch 1: [1/0] revoking [] target [1/0]")
+	send(join("b"))
+	w.want("b", "epoch 2: [] revoking [] target []")
+	// Case: a new permission applies at the next heartbeat.
+	w.apply(&fsm.AlterACLs{Add: describe("b", "two")})
+	send(alive("b", 2))
+	w.want("b", "epoch 3: [2/0] revoking [] target [2/0]")
+	// Case: so does a revocation, also if a new coordinator has loaded the group meanwhile.
+	w.apply(&fsm.AlterACLs{Remove: describe("b", "two")})
+	w.failover()
+	send(owning("b", 3, ranges(topicN(2), 0)...))
+	w.want("b", "epoch 3: [] revoking [2/0] target []")
+	w.want("a", "epoch 1: [1/0] revoking [] target [1/0]")
+	// Case: a dry run hides nothing.
+	w.apply(&fsm.SetACLMode{Mode: acl.DryRun})
+	send(owning("b", 3))
+	w.want("b", "epoch 5: [2/0] revoking [] target [2/0]")
 }
 
 func TestConsumer_TopicsComeGrowAndGo(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"net/netip"
 
 	"google.golang.org/protobuf/proto"
 
@@ -22,7 +23,7 @@ var errConsumerStored = errors.New("invalid member of a consumer group")
 func loadConsumerGroup(old *fsm.Group, members iter.Seq[*fsm.GroupMember], v view,
 	limits *Limits) (*consumerGroup, error) {
 	g := newConsumerGroup(old.ID, old.Epoch, limits)
-	g.headerDirty = false
+	g.headerDirty, g.access = false, v.state.Access()
 	g.assignmentEpoch = old.AssignmentEpoch
 	if assignKnown(old.Protocol) {
 		g.assignor = old.Protocol
@@ -40,14 +41,15 @@ func loadConsumerGroup(old *fsm.Group, members iter.Seq[*fsm.GroupMember], v vie
 			continue
 		}
 		g.put(m)
-		m.topics = g.lookup(m.subscription, v.state)
+		m.topics = g.lookup(m, v.state)
 		for _, r := range m.target {
 			targets[r] = true
+			g.outdated = g.outdated || !m.hasTopicOf(r) // the member may have lost a permission
 		}
 	}
 	clear(g.dirty)
 	g.rearm(v)
-	if g.outdated = errs != nil || !g.covers(targets); g.outdated {
+	if g.outdated = g.outdated || errs != nil || !g.covers(targets); g.outdated {
 		g.wakeBy(v.now)
 	}
 	return g, errs
@@ -101,7 +103,8 @@ func (m *consumerMember) store() fsm.GroupMember {
 	s := m.record()
 	s.Rack, s.Epoch, s.PreviousEpoch = m.rack, m.epoch, m.previous
 	s.Subscription = consumerEncode(&grouppb.Subscription{Names: names, Regex: []byte(m.subscription.pattern),
-		Assignor: []byte(m.assignor), ClassicProtocols: protocols})
+		Assignor: []byte(m.assignor), ClassicProtocols: protocols,
+		Principal: []byte(m.viewer.Principal), Host: m.viewer.Host.AsSlice(), SuperUser: m.viewer.Super})
 	s.Assignment = consumerEncode(&grouppb.Assignment{Assigned: putConsumerRanges(m.assigned, m.since),
 		Revoking: putConsumerRanges(m.revoking, m.since)})
 	s.Target = consumerEncode(&grouppb.Target{Topics: putConsumerRanges(m.target, nil)})
@@ -146,6 +149,8 @@ func loadConsumerMember(stored *fsm.GroupMember) (*consumerMember, error) {
 		client: loadClient(stored), rack: stored.Rack, assignor: string(subscription.Assignor),
 		epoch: stored.Epoch, previous: stored.PreviousEpoch, since: map[vtop.Range]int32{}, resend: true,
 	}
+	m.viewer.Principal, m.viewer.Super = string(subscription.Principal), subscription.SuperUser
+	m.viewer.Host, _ = netip.AddrFromSlice(subscription.Host) // the member's next heartbeat has the address again
 	if len(subscription.ClassicProtocols) > 0 {
 		protocols, err := decodeProtocols(subscription.ClassicProtocols)
 		if err != nil || len(protocols) == 0 {

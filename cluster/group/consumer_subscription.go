@@ -1,12 +1,15 @@
 package group
 
 import (
+	"bytes"
 	"fmt"
 	"regexp"
 	"regexp/syntax"
 	"slices"
 	"strings"
 
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -92,25 +95,72 @@ func (s *consumerSubscription) resolve(state *fsm.State) []assignTopic {
 	return out
 }
 
-// lookup resolves a subscription. Members with equal subscriptions share the result.
-func (g *consumerGroup) lookup(s *consumerSubscription, state *fsm.State) []assignTopic {
-	topics, known := g.resolved[s.key]
+// Viewer is the identity of a member. While ACLs are enforced, its regular expression matches only the topics that it
+// may describe.
+type Viewer struct {
+	acl.Client
+	// Super is true for a super user, which may describe all topics.
+	Super bool
+}
+
+// resolution identifies a result of lookup. viewer is set only if the topics are filtered for it.
+type resolution struct {
+	subscription string
+	filtered     bool
+	viewer       Viewer
+}
+
+// lookup resolves a member's subscription. Members with equal subscriptions and permissions share the result.
+func (g *consumerGroup) lookup(m *consumerMember, state *fsm.State) []assignTopic {
+	s, key := m.subscription, resolution{subscription: m.subscription.key}
+	topics, known := g.resolved[key]
 	if !known {
 		topics = s.resolve(state)
-		g.resolved[s.key] = topics
+		g.resolved[key] = topics
 	}
-	return topics
+	if s.re == nil || m.viewer.Super || state.Access().Mode() != acl.Enforce {
+		return topics
+	}
+	key.filtered, key.viewer = true, m.viewer
+	visible, known := g.resolved[key]
+	if !known {
+		visible = s.visible(topics, m.viewer.Client, state)
+		g.resolved[key] = visible
+	}
+	return visible
+}
+
+// visible omits the topics that only the regular expression matches and that the client may not describe. The Kafka
+// API authorizes the topics that a member names.
+func (s *consumerSubscription) visible(topics []assignTopic, client acl.Client, state *fsm.State) []assignTopic {
+	return slices.DeleteFunc(slices.Clone(topics), func(t assignTopic) bool {
+		topic, ok := state.Topic(t.id)
+		if !ok {
+			return true
+		}
+		_, named := slices.BinarySearch(s.names, topic.Name)
+		return !named && !state.Access().ACLs().Allows(client, acl.Describe, acl.Topic, topic.Name)
+	})
 }
 
 // refresh resolves all subscriptions again. It reports whether the topics of a member or their numbers of ranges
 // have changed.
 func (g *consumerGroup) refresh(state *fsm.State) bool {
 	clear(g.resolved)
+	g.access = state.Access()
 	changed := false
 	for _, m := range g.members {
-		topics := g.lookup(m.subscription, state)
+		topics := g.lookup(m, state)
 		changed = changed || !slices.Equal(topics, m.topics)
 		m.topics = topics
 	}
 	return changed
+}
+
+// hasTopicOf reports whether a range belongs to one of the member's topics.
+func (m *consumerMember) hasTopicOf(r vtop.Range) bool {
+	_, found := slices.BinarySearchFunc(m.topics, r.Topic, func(t assignTopic, id vtop.TopicID) int {
+		return bytes.Compare(t.id[:], id[:])
+	})
+	return found
 }

@@ -36,6 +36,7 @@ func (g *consumerGroup) retarget() {
 	assignor := g.vote()
 	targets := assign(assignor, in)
 	if !g.fits(targets) {
+		g.dropInvisible()
 		return
 	}
 	if g.assignmentEpoch != g.epoch || g.assignor != assignor {
@@ -48,6 +49,16 @@ func (g *consumerGroup) retarget() {
 		}
 		if m.epoch == consumerAway {
 			g.releaseExtra(m)
+		}
+	}
+}
+
+// dropInvisible removes the topics from the old targets that a regular expression no longer matches. A member must not
+// get a topic after it has lost the permission to describe it.
+func (g *consumerGroup) dropInvisible() {
+	for _, m := range g.members {
+		if kept := m.target.where(m.hasTopicOf); m.subscription.re != nil && len(kept) < len(m.target) {
+			m.target, g.dirty[m.id] = kept, true
 		}
 	}
 }

@@ -224,7 +224,7 @@ func (w *consumerWorld) checkStored() {
 	for id, m := range w.g.members {
 		l := g.members[id]
 		if l == nil || l.epoch != m.epoch || l.instance != m.instance || l.subscription.key != m.subscription.key ||
-			l.rebalance != m.rebalance || l.assignor != m.assignor ||
+			l.rebalance != m.rebalance || l.viewer != m.viewer || l.assignor != m.assignor ||
 			!l.target.equal(m.target) || !l.assigned.equal(m.assigned) || !l.revoking.equal(m.revoking) ||
 			!maps.Equal(l.since, m.since) {
 			w.t.Fatalf("stored of %q is %+v, want %+v", id, l, m)

@@ -33,7 +33,7 @@ func upgrade(v view, old *classicGroup) (*consumerGroup, error) {
 			return nil, fmt.Errorf("%w: classic group %q cannot be converted while it has member %q: %w",
 				ErrNotConsumerGroup, old.id, c.id, err)
 		}
-		m.topics, reports[m] = g.lookup(m.subscription, v.state), report
+		m.topics, reports[m] = g.lookup(m, v.state), report
 		g.put(m)
 	}
 	// In a cooperative rebalance, a range is assigned to no member while its last owner revokes it. If several members
