@@ -1,12 +1,13 @@
 // Package audit records who changed the cluster, and whose requests were refused.
 //
 // Every change is one event. Any client can cause refusals, so those are summed (limiter.go) and kept in a bounded
-// table (recent.go).
+// table (recent.go). Events go to the log, and optionally to a topic (export.go).
 package audit
 
 import (
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -25,6 +26,8 @@ const (
 	WouldDeny Result = "would_deny"
 	// Unauthenticated: the client failed to log in, or its session has ended.
 	Unauthenticated Result = "unauthenticated"
+	// Dropped is not the result of a request. It reports how many changes and refusals are missing from the topic.
+	Dropped Result = "dropped"
 )
 
 // Event is one change or one refused request. It must not contain a secret.
@@ -90,6 +93,10 @@ type Trail struct {
 	node   string
 	events *prometheus.CounterVec // by result
 
+	export  atomic.Pointer[Export]
+	queued  prometheus.Gauge
+	dropped prometheus.Counter
+
 	// reporting is held while sums are written, so that Flush waits for a report that the timer has begun.
 	reporting sync.Mutex
 
@@ -107,6 +114,10 @@ func ForNode(node string, log hclog.Logger) *Trail {
 	t := &Trail{log: log.Named("audit"), node: node, events: prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "vtop_audit_events_total", Help: "Changes and refused requests on this node, by result.",
 	}, []string{"result"})}
+	t.queued = prometheus.NewGauge(prometheus.GaugeOpts{
+		Name: "vtop_audit_topic_queued_records", Help: "Records that wait to be appended to the audit topic."})
+	t.dropped = prometheus.NewCounter(prometheus.CounterOpts{Name: "vtop_audit_topic_dropped_total",
+		Help: "Changes and refusals that are missing from the audit topic because the queue was full."})
 	for _, r := range []Result{OK, Failed, Denied, WouldDeny, Unauthenticated} {
 		t.events.WithLabelValues(string(r)) // a series that starts at 0 shows its first increase
 	}
@@ -114,7 +125,9 @@ func ForNode(node string, log hclog.Logger) *Trail {
 }
 
 // Metrics returns the trail's collectors.
-func (t *Trail) Metrics() []prometheus.Collector { return []prometheus.Collector{t.events} }
+func (t *Trail) Metrics() []prometheus.Collector {
+	return []prometheus.Collector{t.events, t.queued, t.dropped}
+}
 
 // Change records an attempt to change the cluster. It sets the event's result and reason from err.
 func (t *Trail) Change(e Event, err error) {
@@ -178,6 +191,13 @@ func (t *Trail) admit(e Event) Event {
 }
 
 func (t *Trail) write(message string, e Event) {
+	t.logEvent(message, e)
+	if x := t.export.Load(); x != nil {
+		x.add(e)
+	}
+}
+
+func (t *Trail) logEvent(message string, e Event) {
 	fields := []any{"time", e.Time.Format("2006-01-02T15:04:05.000Z"), "result", string(e.Result), "count", e.Count}
 	for _, f := range [...]struct{ name, text string }{
 		{"node", e.Node}, {"principal", e.Principal}, {"address", e.Address}, {"request", e.Request},

@@ -178,6 +178,7 @@ func (n *Node) openMeta() (err error) {
 	n.engine.Serve(n.mux)
 	transport.TransferLease.Handle(n.mux, n.handleTransferLease)
 	transport.WaitApplied.Handle(n.mux, n.handleWaitApplied)
+	transport.AppendAudit.Handle(n.mux, n.handleAppendAudit)
 	return nil
 }
 

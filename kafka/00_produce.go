@@ -14,6 +14,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/topicconfig"
 )
@@ -218,6 +219,9 @@ func (a *admission) find(ref topicRef, parts []kmsg.ProduceRequestTopicPartition
 	}
 	if topic == fsm.OffsetsTopic {
 		return nil, errInternalTopic
+	}
+	if topic != nil && topic.Name == audit.Topic { // writable has only checked the ACLs
+		return nil, a.frame.protectAuditTopic(acl.Write, acl.Topic, topic.Name)
 	}
 	missing := func(rp kmsg.ProduceRequestTopicPartition) bool { return !hasRange(topic, rp.Partition) }
 	if !a.caughtUp && slices.ContainsFunc(parts, missing) && !a.state.Deleted(ref.id) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -231,7 +232,7 @@ func (c *call) createMissing(v *view, req *kmsg.MetadataRequest) {
 		if _, ok := ref.in(v.state); ok || ref.byID || checkTopicName(name) != nil || created == maxAutoCreate {
 			continue
 		}
-		if c.authorizeTopic(name) != nil {
+		if c.authorizeTopic(name) != nil || name == audit.Topic { // a consumer may be waiting for the first audit event
 			continue
 		}
 		created++

@@ -100,7 +100,9 @@ func (b *reassignBatch) plan(topic string, p *kmsg.AlterPartitionAssignmentsRequ
 		return t, refusef(kerr.InvalidReplicationFactor,
 			"got %d replicas, expected %d: allow the replication factor to change", len(t.Nodes), want)
 	}
-	t.Factor = int32(len(t.Nodes))
+	if t.Factor = int32(len(t.Nodes)); t.Factor < rg.Factor {
+		return t, b.call.frame.protectAuditTopic(acl.Alter, acl.Topic, topic)
+	}
 	return t, nil
 }
 

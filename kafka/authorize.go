@@ -36,7 +36,7 @@ func (f *frame) authorizeAs(row needs, t acl.ResourceType, name string) error {
 	}
 	access := state.Access()
 	if f.permitted(access, row, t, name) {
-		return nil
+		return f.protectAuditTopic(row.on(t), t, name)
 	}
 	e := f.event(t, name)
 	e.Operation, e.Result = row.on(t).String(), audit.Denied
@@ -45,7 +45,7 @@ func (f *frame) authorizeAs(row needs, t acl.ResourceType, name string) error {
 	}
 	f.conn.server.audit.Refusal(e)
 	if access.Mode() == acl.DryRun {
-		return nil
+		return f.protectAuditTopic(row.on(t), t, name)
 	}
 	// The message omits the name, because a client that sent a topic id must not learn it.
 	return refusef(authorizationErrors[t], "%s lacks the permission %s on this %s: ask an operator for an ACL",
@@ -97,7 +97,7 @@ func (f *frame) operations(asked bool, t acl.ResourceType, name string) (bits in
 		return 0
 	}
 	for _, op := range t.Operations() {
-		if f.may(op, t, name) {
+		if f.may(op, t, name) && !changesAuditTopic(op, t, name) {
 			bits |= 1 << op
 		}
 	}

@@ -22,6 +22,9 @@ var (
 		Method{path: peerService + "TransferLease", name: "transfer lease", access: AccessMember}, nil)
 	WaitApplied = newCall[peerpb.WaitAppliedRequest, peerpb.WaitAppliedResponse](
 		Method{path: peerService + "WaitApplied", name: "wait applied", access: AccessMember}, nil)
+	// AppendAudit may be repeated with the same batch after any error: the leader recognizes a duplicate.
+	AppendAudit = newCall[peerpb.AppendAuditRequest, peerpb.AppendAuditResponse](
+		Method{path: peerService + "AppendAudit", name: "append audit events", access: AccessMember, bulk: true}, nil)
 
 	// Fence returns only after every promise in the response is durable (I6). If single ranges are refused, the results
 	// say so. An error means that nothing was promised, or that this is unknown.

@@ -38,6 +38,7 @@ type config struct {
 	allowPlaintext  bool
 
 	logLevel, logFormat     string
+	auditTopic              bool
 	metricsMaxGroupSeries   int
 	allowDrills, supervised bool
 

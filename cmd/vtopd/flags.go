@@ -54,6 +54,8 @@ func bindFlags(f *pflag.FlagSet, c *config) {
 		"allow the peer and admin ports to listen on non-loopback addresses without TLS")
 	f.StringVar(&c.logLevel, "log-level", c.logLevel, "lowest level to log: trace, debug, info, warn or error")
 	f.StringVar(&c.logFormat, "log-format", c.logFormat, "format of the log: text or json")
+	f.BoolVar(&c.auditTopic, "audit-topic", c.auditTopic,
+		"also append this node's audit events to the topic vtop.audit, which is created if necessary")
 	f.Var((*duration)(&c.LeaseTime), "lease-time",
 		"how long a node keeps serving its ranges without contact to a confirmed Raft leader")
 	f.Var((*duration)(&c.NodeTimeout), "node-timeout",

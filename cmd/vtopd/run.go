@@ -36,6 +36,9 @@ import (
 // stopLimit bounds an orderly stop, so that the process ends within ten seconds.
 const stopLimit = 9 * time.Second
 
+// auditFlushLimit is the part of stopLimit for appending the last events to the audit topic.
+const auditFlushLimit = 2 * time.Second
+
 // run starts the parts of a node in dependency order, waits for a signal, and closes them in reverse order. The Kafka
 // server closes first, so that it accepts no write that could not be acknowledged.
 func run(ctx context.Context, c config) error {
@@ -48,6 +51,9 @@ func run(ctx context.Context, c config) error {
 	d := &daemon{cfg: c, log: log, tls: id, kafkaTLS: kafkaTLS, registry: prometheus.NewRegistry()}
 	d.audit = audit.ForNode(string(c.Name), auditLoggerTo(os.Stderr, c))
 	defer d.audit.Flush()
+	if c.auditTopic {
+		d.export = d.audit.Export()
+	}
 	d.registry.MustRegister(d.audit.Metrics()...)
 	d.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	// The admin port opens first, so that it can report a failing disk.
@@ -87,7 +93,8 @@ type daemon struct {
 	kafkaTLS *kafka.TLS
 	registry *prometheus.Registry
 	// audit is the trail of both the admin port and the Kafka port.
-	audit *audit.Trail
+	audit  *audit.Trail
+	export *audit.Export // nil without --audit-topic
 
 	admin     *adminapi.Listener
 	operators *inspect.Admin
@@ -148,6 +155,9 @@ func (d *daemon) serve(ctx context.Context) error {
 		return err
 	}
 	d.operators.Attach(d.node)
+	if d.export != nil {
+		d.export.Start(d.node.AuditSink())
+	}
 	ctx, stop := context.WithCancel(ctx)
 	var watch sync.WaitGroup
 	watch.Go(func() { names.follow(ctx, d.node.State, cfg.Log) })
@@ -290,6 +300,11 @@ func (d *daemon) close(ctx context.Context) error {
 	}
 	if s := d.kafka.Load(); s != nil {
 		errs = append(errs, s.Close(ctx))
+	}
+	if d.export != nil {
+		flush, cancel := context.WithTimeout(ctx, auditFlushLimit)
+		d.export.Close(flush)
+		cancel()
 	}
 	if d.node != nil {
 		errs = append(errs, d.node.Close(ctx))

@@ -167,3 +167,11 @@ groups:
         annotations:
           summary: 'Clients keep being refused ({{ $labels.result }}).'
           description: 'Search the logs for "vtopd.audit". The refusals name the principal, address and resource.'
+
+      - alert: VtopAuditTopicIncomplete
+        expr: min_over_time(vtop_audit_topic_queued_records[5m]) > 0 or increase(vtop_audit_topic_dropped_total[15m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Audit events of {{ $labels.instance }} do not reach the topic vtop.audit.'
+          description: 'Run "vtopctl topic describe vtop.audit". Keep the log of this node: it has all events.'

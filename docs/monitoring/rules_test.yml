@@ -355,3 +355,25 @@ tests:
               summary: 'Clients keep being refused (denied).'
               description: 'Search the logs for "vtopd.audit". The refusals name the principal, address and resource.'
       - {alertname: VtopRequestsRefused, eval_time: 50m, exp_alerts: []}
+
+  - name: VtopAuditTopicIncomplete
+    interval: 1m
+    input_series:
+      - series: vtop_audit_topic_queued_records{job="vtop",instance="n1"}
+        values: 0x10 3 0x7 5x19 0x30
+      - series: vtop_audit_topic_dropped_total{job="vtop",instance="n2"}
+        values: 0x25 7x44
+    alert_rule_test:
+      - {alertname: VtopAuditTopicIncomplete, eval_time: 20m, exp_alerts: []}
+      - alertname: VtopAuditTopicIncomplete
+        eval_time: 36m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop, instance: n1}
+            exp_annotations:
+              summary: 'Audit events of n1 do not reach the topic vtop.audit.'
+              description: 'Run "vtopctl topic describe vtop.audit". Keep the log of this node: it has all events.'
+          - exp_labels: {severity: warning, job: vtop, instance: n2}
+            exp_annotations:
+              summary: 'Audit events of n2 do not reach the topic vtop.audit.'
+              description: 'Run "vtopctl topic describe vtop.audit". Keep the log of this node: it has all events.'
+      - {alertname: VtopAuditTopicIncomplete, eval_time: 50m, exp_alerts: []}

@@ -1736,6 +1736,87 @@ func (*WaitAppliedResponse) Descriptor() ([]byte, []int) {
 	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{21}
 }
 
+type AppendAuditRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// batch is one record batch of an idempotent producer.
+	Batch         []byte `protobuf:"bytes,1,opt,name=batch,proto3" json:"batch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AppendAuditRequest) Reset() {
+	*x = AppendAuditRequest{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AppendAuditRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AppendAuditRequest) ProtoMessage() {}
+
+func (x *AppendAuditRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AppendAuditRequest.ProtoReflect.Descriptor instead.
+func (*AppendAuditRequest) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *AppendAuditRequest) GetBatch() []byte {
+	if x != nil {
+		return x.Batch
+	}
+	return nil
+}
+
+type AppendAuditResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AppendAuditResponse) Reset() {
+	*x = AppendAuditResponse{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AppendAuditResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AppendAuditResponse) ProtoMessage() {}
+
+func (x *AppendAuditResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AppendAuditResponse.ProtoReflect.Descriptor instead.
+func (*AppendAuditResponse) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{23}
+}
+
 type FenceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// grant_index is the Raft index that a voter applies before it answers.
@@ -1747,7 +1828,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[22]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1759,7 +1840,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[22]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1772,7 +1853,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{22}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *FenceRequest) GetGrantIndex() uint64 {
@@ -1800,7 +1881,7 @@ type FenceItem struct {
 
 func (x *FenceItem) Reset() {
 	*x = FenceItem{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[23]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1812,7 +1893,7 @@ func (x *FenceItem) String() string {
 func (*FenceItem) ProtoMessage() {}
 
 func (x *FenceItem) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[23]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1825,7 +1906,7 @@ func (x *FenceItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceItem.ProtoReflect.Descriptor instead.
 func (*FenceItem) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{23}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FenceItem) GetRange() *Range {
@@ -1859,7 +1940,7 @@ type FenceResponse struct {
 
 func (x *FenceResponse) Reset() {
 	*x = FenceResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[24]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1871,7 +1952,7 @@ func (x *FenceResponse) String() string {
 func (*FenceResponse) ProtoMessage() {}
 
 func (x *FenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[24]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1884,7 +1965,7 @@ func (x *FenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceResponse.ProtoReflect.Descriptor instead.
 func (*FenceResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{24}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *FenceResponse) GetResults() []*FenceResult {
@@ -1913,7 +1994,7 @@ type FenceResult struct {
 
 func (x *FenceResult) Reset() {
 	*x = FenceResult{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[25]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1925,7 +2006,7 @@ func (x *FenceResult) String() string {
 func (*FenceResult) ProtoMessage() {}
 
 func (x *FenceResult) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[25]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1938,7 +2019,7 @@ func (x *FenceResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceResult.ProtoReflect.Descriptor instead.
 func (*FenceResult) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{25}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FenceResult) GetCode() Code {
@@ -2006,7 +2087,7 @@ type LogEndsRequest struct {
 
 func (x *LogEndsRequest) Reset() {
 	*x = LogEndsRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[26]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2018,7 +2099,7 @@ func (x *LogEndsRequest) String() string {
 func (*LogEndsRequest) ProtoMessage() {}
 
 func (x *LogEndsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[26]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2031,7 +2112,7 @@ func (x *LogEndsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndsRequest.ProtoReflect.Descriptor instead.
 func (*LogEndsRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{26}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LogEndsRequest) GetItems() []*LogEndsItem {
@@ -2052,7 +2133,7 @@ type LogEndsItem struct {
 
 func (x *LogEndsItem) Reset() {
 	*x = LogEndsItem{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[27]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2064,7 +2145,7 @@ func (x *LogEndsItem) String() string {
 func (*LogEndsItem) ProtoMessage() {}
 
 func (x *LogEndsItem) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[27]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2077,7 +2158,7 @@ func (x *LogEndsItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndsItem.ProtoReflect.Descriptor instead.
 func (*LogEndsItem) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{27}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LogEndsItem) GetRange() *Range {
@@ -2103,7 +2184,7 @@ type LogEndsResponse struct {
 
 func (x *LogEndsResponse) Reset() {
 	*x = LogEndsResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[28]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2115,7 +2196,7 @@ func (x *LogEndsResponse) String() string {
 func (*LogEndsResponse) ProtoMessage() {}
 
 func (x *LogEndsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[28]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2128,7 +2209,7 @@ func (x *LogEndsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndsResponse.ProtoReflect.Descriptor instead.
 func (*LogEndsResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{28}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LogEndsResponse) GetResults() []*LogEndsResult {
@@ -2157,7 +2238,7 @@ type LogEndsResult struct {
 
 func (x *LogEndsResult) Reset() {
 	*x = LogEndsResult{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[29]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2169,7 +2250,7 @@ func (x *LogEndsResult) String() string {
 func (*LogEndsResult) ProtoMessage() {}
 
 func (x *LogEndsResult) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[29]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2182,7 +2263,7 @@ func (x *LogEndsResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndsResult.ProtoReflect.Descriptor instead.
 func (*LogEndsResult) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{29}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LogEndsResult) GetCode() Code {
@@ -2268,7 +2349,7 @@ type PrepareCompactionRequest struct {
 
 func (x *PrepareCompactionRequest) Reset() {
 	*x = PrepareCompactionRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2280,7 +2361,7 @@ func (x *PrepareCompactionRequest) String() string {
 func (*PrepareCompactionRequest) ProtoMessage() {}
 
 func (x *PrepareCompactionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2293,7 +2374,7 @@ func (x *PrepareCompactionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareCompactionRequest.ProtoReflect.Descriptor instead.
 func (*PrepareCompactionRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{30}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PrepareCompactionRequest) GetCommand() []byte {
@@ -2327,7 +2408,7 @@ type PrepareCompactionResponse struct {
 
 func (x *PrepareCompactionResponse) Reset() {
 	*x = PrepareCompactionResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2339,7 +2420,7 @@ func (x *PrepareCompactionResponse) String() string {
 func (*PrepareCompactionResponse) ProtoMessage() {}
 
 func (x *PrepareCompactionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2352,7 +2433,7 @@ func (x *PrepareCompactionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareCompactionResponse.ProtoReflect.Descriptor instead.
 func (*PrepareCompactionResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{31}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PrepareCompactionResponse) GetReady() bool {
@@ -2371,7 +2452,7 @@ type WatermarksRequest struct {
 
 func (x *WatermarksRequest) Reset() {
 	*x = WatermarksRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[32]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2383,7 +2464,7 @@ func (x *WatermarksRequest) String() string {
 func (*WatermarksRequest) ProtoMessage() {}
 
 func (x *WatermarksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[32]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2396,7 +2477,7 @@ func (x *WatermarksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatermarksRequest.ProtoReflect.Descriptor instead.
 func (*WatermarksRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{32}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *WatermarksRequest) GetItems() []*WatermarksItem {
@@ -2420,7 +2501,7 @@ type WatermarksItem struct {
 
 func (x *WatermarksItem) Reset() {
 	*x = WatermarksItem{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[33]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2432,7 +2513,7 @@ func (x *WatermarksItem) String() string {
 func (*WatermarksItem) ProtoMessage() {}
 
 func (x *WatermarksItem) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[33]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2445,7 +2526,7 @@ func (x *WatermarksItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatermarksItem.ProtoReflect.Descriptor instead.
 func (*WatermarksItem) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{33}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *WatermarksItem) GetRange() *Range {
@@ -2485,7 +2566,7 @@ type WatermarksResponse struct {
 
 func (x *WatermarksResponse) Reset() {
 	*x = WatermarksResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[34]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2497,7 +2578,7 @@ func (x *WatermarksResponse) String() string {
 func (*WatermarksResponse) ProtoMessage() {}
 
 func (x *WatermarksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[34]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2510,7 +2591,7 @@ func (x *WatermarksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatermarksResponse.ProtoReflect.Descriptor instead.
 func (*WatermarksResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{34}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *WatermarksResponse) GetResults() []*WatermarksResult {
@@ -2532,7 +2613,7 @@ type WatermarksResult struct {
 
 func (x *WatermarksResult) Reset() {
 	*x = WatermarksResult{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[35]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2544,7 +2625,7 @@ func (x *WatermarksResult) String() string {
 func (*WatermarksResult) ProtoMessage() {}
 
 func (x *WatermarksResult) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[35]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2557,7 +2638,7 @@ func (x *WatermarksResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatermarksResult.ProtoReflect.Descriptor instead.
 func (*WatermarksResult) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{35}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *WatermarksResult) GetPermitted() bool {
@@ -2597,7 +2678,7 @@ type ReadLogRequest struct {
 
 func (x *ReadLogRequest) Reset() {
 	*x = ReadLogRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[36]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2609,7 +2690,7 @@ func (x *ReadLogRequest) String() string {
 func (*ReadLogRequest) ProtoMessage() {}
 
 func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[36]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2622,7 +2703,7 @@ func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{36}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ReadLogRequest) GetRange() *Range {
@@ -2681,7 +2762,7 @@ type ReadLogResponse struct {
 
 func (x *ReadLogResponse) Reset() {
 	*x = ReadLogResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[37]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2693,7 +2774,7 @@ func (x *ReadLogResponse) String() string {
 func (*ReadLogResponse) ProtoMessage() {}
 
 func (x *ReadLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[37]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2706,7 +2787,7 @@ func (x *ReadLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{37}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ReadLogResponse) GetSegmentBase() int64 {
@@ -2749,7 +2830,7 @@ type TransferLeaseRequest struct {
 
 func (x *TransferLeaseRequest) Reset() {
 	*x = TransferLeaseRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[38]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2761,7 +2842,7 @@ func (x *TransferLeaseRequest) String() string {
 func (*TransferLeaseRequest) ProtoMessage() {}
 
 func (x *TransferLeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[38]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2774,7 +2855,7 @@ func (x *TransferLeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaseRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaseRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{38}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *TransferLeaseRequest) GetRange() *Range {
@@ -2808,7 +2889,7 @@ type TransferLeaseResponse struct {
 
 func (x *TransferLeaseResponse) Reset() {
 	*x = TransferLeaseResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[39]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2820,7 +2901,7 @@ func (x *TransferLeaseResponse) String() string {
 func (*TransferLeaseResponse) ProtoMessage() {}
 
 func (x *TransferLeaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[39]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2833,7 +2914,7 @@ func (x *TransferLeaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaseResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaseResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{39}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *TransferLeaseResponse) GetHolder() string {
@@ -2981,7 +3062,10 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x06leader\x18\x03 \x01(\v2\x18.vtop.peer.v1.LeaderHintR\x06leader\"*\n" +
 	"\x12WaitAppliedRequest\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"\x15\n" +
-	"\x13WaitAppliedResponse\"^\n" +
+	"\x13WaitAppliedResponse\"*\n" +
+	"\x12AppendAuditRequest\x12\x14\n" +
+	"\x05batch\x18\x01 \x01(\fR\x05batch\"\x15\n" +
+	"\x13AppendAuditResponse\"^\n" +
 	"\fFenceRequest\x12\x1f\n" +
 	"\vgrant_index\x18\x01 \x01(\x04R\n" +
 	"grantIndex\x12-\n" +
@@ -3109,7 +3193,7 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x15JOIN_OUTCOME_ACCEPTED\x10\x01\x12\x1b\n" +
 	"\x17JOIN_OUTCOME_NAME_TAKEN\x10\x02\x12\x18\n" +
 	"\x14JOIN_OUTCOME_PENDING\x10\x03\x12\x1e\n" +
-	"\x1aJOIN_OUTCOME_RESTORED_COPY\x10\x042\xa9\a\n" +
+	"\x1aJOIN_OUTCOME_RESTORED_COPY\x10\x042\xfd\a\n" +
 	"\vPeerService\x12I\n" +
 	"\bIdentify\x12\x1d.vtop.peer.v1.IdentifyRequest\x1a\x1e.vtop.peer.v1.IdentifyResponse\x12C\n" +
 	"\x06Pledge\x12\x1b.vtop.peer.v1.PledgeRequest\x1a\x1c.vtop.peer.v1.PledgeResponse\x12=\n" +
@@ -3123,7 +3207,8 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\aReadLog\x12\x1c.vtop.peer.v1.ReadLogRequest\x1a\x1d.vtop.peer.v1.ReadLogResponse\x12d\n" +
 	"\x11PrepareCompaction\x12&.vtop.peer.v1.PrepareCompactionRequest\x1a'.vtop.peer.v1.PrepareCompactionResponse\x12X\n" +
 	"\rTransferLease\x12\".vtop.peer.v1.TransferLeaseRequest\x1a#.vtop.peer.v1.TransferLeaseResponse\x12R\n" +
-	"\vWaitApplied\x12 .vtop.peer.v1.WaitAppliedRequest\x1a!.vtop.peer.v1.WaitAppliedResponseB+Z)github.com/vtop-log/vtop/transport/peerpbb\x06proto3"
+	"\vWaitApplied\x12 .vtop.peer.v1.WaitAppliedRequest\x1a!.vtop.peer.v1.WaitAppliedResponse\x12R\n" +
+	"\vAppendAudit\x12 .vtop.peer.v1.AppendAuditRequest\x1a!.vtop.peer.v1.AppendAuditResponseB+Z)github.com/vtop-log/vtop/transport/peerpbb\x06proto3"
 
 var (
 	file_transport_peerpb_peer_proto_rawDescOnce sync.Once
@@ -3138,7 +3223,7 @@ func file_transport_peerpb_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_transport_peerpb_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_transport_peerpb_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_transport_peerpb_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_transport_peerpb_peer_proto_goTypes = []any{
 	(Code)(0),                         // 0: vtop.peer.v1.Code
 	(JoinOutcome)(0),                  // 1: vtop.peer.v1.JoinOutcome
@@ -3164,24 +3249,26 @@ var file_transport_peerpb_peer_proto_goTypes = []any{
 	(*ReadIndexResponse)(nil),         // 21: vtop.peer.v1.ReadIndexResponse
 	(*WaitAppliedRequest)(nil),        // 22: vtop.peer.v1.WaitAppliedRequest
 	(*WaitAppliedResponse)(nil),       // 23: vtop.peer.v1.WaitAppliedResponse
-	(*FenceRequest)(nil),              // 24: vtop.peer.v1.FenceRequest
-	(*FenceItem)(nil),                 // 25: vtop.peer.v1.FenceItem
-	(*FenceResponse)(nil),             // 26: vtop.peer.v1.FenceResponse
-	(*FenceResult)(nil),               // 27: vtop.peer.v1.FenceResult
-	(*LogEndsRequest)(nil),            // 28: vtop.peer.v1.LogEndsRequest
-	(*LogEndsItem)(nil),               // 29: vtop.peer.v1.LogEndsItem
-	(*LogEndsResponse)(nil),           // 30: vtop.peer.v1.LogEndsResponse
-	(*LogEndsResult)(nil),             // 31: vtop.peer.v1.LogEndsResult
-	(*PrepareCompactionRequest)(nil),  // 32: vtop.peer.v1.PrepareCompactionRequest
-	(*PrepareCompactionResponse)(nil), // 33: vtop.peer.v1.PrepareCompactionResponse
-	(*WatermarksRequest)(nil),         // 34: vtop.peer.v1.WatermarksRequest
-	(*WatermarksItem)(nil),            // 35: vtop.peer.v1.WatermarksItem
-	(*WatermarksResponse)(nil),        // 36: vtop.peer.v1.WatermarksResponse
-	(*WatermarksResult)(nil),          // 37: vtop.peer.v1.WatermarksResult
-	(*ReadLogRequest)(nil),            // 38: vtop.peer.v1.ReadLogRequest
-	(*ReadLogResponse)(nil),           // 39: vtop.peer.v1.ReadLogResponse
-	(*TransferLeaseRequest)(nil),      // 40: vtop.peer.v1.TransferLeaseRequest
-	(*TransferLeaseResponse)(nil),     // 41: vtop.peer.v1.TransferLeaseResponse
+	(*AppendAuditRequest)(nil),        // 24: vtop.peer.v1.AppendAuditRequest
+	(*AppendAuditResponse)(nil),       // 25: vtop.peer.v1.AppendAuditResponse
+	(*FenceRequest)(nil),              // 26: vtop.peer.v1.FenceRequest
+	(*FenceItem)(nil),                 // 27: vtop.peer.v1.FenceItem
+	(*FenceResponse)(nil),             // 28: vtop.peer.v1.FenceResponse
+	(*FenceResult)(nil),               // 29: vtop.peer.v1.FenceResult
+	(*LogEndsRequest)(nil),            // 30: vtop.peer.v1.LogEndsRequest
+	(*LogEndsItem)(nil),               // 31: vtop.peer.v1.LogEndsItem
+	(*LogEndsResponse)(nil),           // 32: vtop.peer.v1.LogEndsResponse
+	(*LogEndsResult)(nil),             // 33: vtop.peer.v1.LogEndsResult
+	(*PrepareCompactionRequest)(nil),  // 34: vtop.peer.v1.PrepareCompactionRequest
+	(*PrepareCompactionResponse)(nil), // 35: vtop.peer.v1.PrepareCompactionResponse
+	(*WatermarksRequest)(nil),         // 36: vtop.peer.v1.WatermarksRequest
+	(*WatermarksItem)(nil),            // 37: vtop.peer.v1.WatermarksItem
+	(*WatermarksResponse)(nil),        // 38: vtop.peer.v1.WatermarksResponse
+	(*WatermarksResult)(nil),          // 39: vtop.peer.v1.WatermarksResult
+	(*ReadLogRequest)(nil),            // 40: vtop.peer.v1.ReadLogRequest
+	(*ReadLogResponse)(nil),           // 41: vtop.peer.v1.ReadLogResponse
+	(*TransferLeaseRequest)(nil),      // 42: vtop.peer.v1.TransferLeaseRequest
+	(*TransferLeaseResponse)(nil),     // 43: vtop.peer.v1.TransferLeaseResponse
 }
 var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	0,  // 0: vtop.peer.v1.ErrorDetail.code:type_name -> vtop.peer.v1.Code
@@ -3203,18 +3290,18 @@ var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	1,  // 16: vtop.peer.v1.JoinResponse.outcome:type_name -> vtop.peer.v1.JoinOutcome
 	4,  // 17: vtop.peer.v1.JoinResponse.leader:type_name -> vtop.peer.v1.LeaderHint
 	4,  // 18: vtop.peer.v1.ReadIndexResponse.leader:type_name -> vtop.peer.v1.LeaderHint
-	25, // 19: vtop.peer.v1.FenceRequest.items:type_name -> vtop.peer.v1.FenceItem
+	27, // 19: vtop.peer.v1.FenceRequest.items:type_name -> vtop.peer.v1.FenceItem
 	5,  // 20: vtop.peer.v1.FenceItem.range:type_name -> vtop.peer.v1.Range
-	27, // 21: vtop.peer.v1.FenceResponse.results:type_name -> vtop.peer.v1.FenceResult
+	29, // 21: vtop.peer.v1.FenceResponse.results:type_name -> vtop.peer.v1.FenceResult
 	0,  // 22: vtop.peer.v1.FenceResult.code:type_name -> vtop.peer.v1.Code
 	6,  // 23: vtop.peer.v1.FenceResult.runs:type_name -> vtop.peer.v1.EpochRun
-	29, // 24: vtop.peer.v1.LogEndsRequest.items:type_name -> vtop.peer.v1.LogEndsItem
+	31, // 24: vtop.peer.v1.LogEndsRequest.items:type_name -> vtop.peer.v1.LogEndsItem
 	5,  // 25: vtop.peer.v1.LogEndsItem.range:type_name -> vtop.peer.v1.Range
-	31, // 26: vtop.peer.v1.LogEndsResponse.results:type_name -> vtop.peer.v1.LogEndsResult
+	33, // 26: vtop.peer.v1.LogEndsResponse.results:type_name -> vtop.peer.v1.LogEndsResult
 	0,  // 27: vtop.peer.v1.LogEndsResult.code:type_name -> vtop.peer.v1.Code
-	35, // 28: vtop.peer.v1.WatermarksRequest.items:type_name -> vtop.peer.v1.WatermarksItem
+	37, // 28: vtop.peer.v1.WatermarksRequest.items:type_name -> vtop.peer.v1.WatermarksItem
 	5,  // 29: vtop.peer.v1.WatermarksItem.range:type_name -> vtop.peer.v1.Range
-	37, // 30: vtop.peer.v1.WatermarksResponse.results:type_name -> vtop.peer.v1.WatermarksResult
+	39, // 30: vtop.peer.v1.WatermarksResponse.results:type_name -> vtop.peer.v1.WatermarksResult
 	5,  // 31: vtop.peer.v1.ReadLogRequest.range:type_name -> vtop.peer.v1.Range
 	5,  // 32: vtop.peer.v1.TransferLeaseRequest.range:type_name -> vtop.peer.v1.Range
 	11, // 33: vtop.peer.v1.PeerService.Identify:input_type -> vtop.peer.v1.IdentifyRequest
@@ -3222,27 +3309,29 @@ var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	16, // 35: vtop.peer.v1.PeerService.Join:input_type -> vtop.peer.v1.JoinRequest
 	18, // 36: vtop.peer.v1.PeerService.Propose:input_type -> vtop.peer.v1.ProposeRequest
 	20, // 37: vtop.peer.v1.PeerService.ReadIndex:input_type -> vtop.peer.v1.ReadIndexRequest
-	24, // 38: vtop.peer.v1.PeerService.Fence:input_type -> vtop.peer.v1.FenceRequest
-	28, // 39: vtop.peer.v1.PeerService.LogEnds:input_type -> vtop.peer.v1.LogEndsRequest
-	34, // 40: vtop.peer.v1.PeerService.Watermarks:input_type -> vtop.peer.v1.WatermarksRequest
-	38, // 41: vtop.peer.v1.PeerService.ReadLog:input_type -> vtop.peer.v1.ReadLogRequest
-	32, // 42: vtop.peer.v1.PeerService.PrepareCompaction:input_type -> vtop.peer.v1.PrepareCompactionRequest
-	40, // 43: vtop.peer.v1.PeerService.TransferLease:input_type -> vtop.peer.v1.TransferLeaseRequest
+	26, // 38: vtop.peer.v1.PeerService.Fence:input_type -> vtop.peer.v1.FenceRequest
+	30, // 39: vtop.peer.v1.PeerService.LogEnds:input_type -> vtop.peer.v1.LogEndsRequest
+	36, // 40: vtop.peer.v1.PeerService.Watermarks:input_type -> vtop.peer.v1.WatermarksRequest
+	40, // 41: vtop.peer.v1.PeerService.ReadLog:input_type -> vtop.peer.v1.ReadLogRequest
+	34, // 42: vtop.peer.v1.PeerService.PrepareCompaction:input_type -> vtop.peer.v1.PrepareCompactionRequest
+	42, // 43: vtop.peer.v1.PeerService.TransferLease:input_type -> vtop.peer.v1.TransferLeaseRequest
 	22, // 44: vtop.peer.v1.PeerService.WaitApplied:input_type -> vtop.peer.v1.WaitAppliedRequest
-	12, // 45: vtop.peer.v1.PeerService.Identify:output_type -> vtop.peer.v1.IdentifyResponse
-	15, // 46: vtop.peer.v1.PeerService.Pledge:output_type -> vtop.peer.v1.PledgeResponse
-	17, // 47: vtop.peer.v1.PeerService.Join:output_type -> vtop.peer.v1.JoinResponse
-	19, // 48: vtop.peer.v1.PeerService.Propose:output_type -> vtop.peer.v1.ProposeResponse
-	21, // 49: vtop.peer.v1.PeerService.ReadIndex:output_type -> vtop.peer.v1.ReadIndexResponse
-	26, // 50: vtop.peer.v1.PeerService.Fence:output_type -> vtop.peer.v1.FenceResponse
-	30, // 51: vtop.peer.v1.PeerService.LogEnds:output_type -> vtop.peer.v1.LogEndsResponse
-	36, // 52: vtop.peer.v1.PeerService.Watermarks:output_type -> vtop.peer.v1.WatermarksResponse
-	39, // 53: vtop.peer.v1.PeerService.ReadLog:output_type -> vtop.peer.v1.ReadLogResponse
-	33, // 54: vtop.peer.v1.PeerService.PrepareCompaction:output_type -> vtop.peer.v1.PrepareCompactionResponse
-	41, // 55: vtop.peer.v1.PeerService.TransferLease:output_type -> vtop.peer.v1.TransferLeaseResponse
-	23, // 56: vtop.peer.v1.PeerService.WaitApplied:output_type -> vtop.peer.v1.WaitAppliedResponse
-	45, // [45:57] is the sub-list for method output_type
-	33, // [33:45] is the sub-list for method input_type
+	24, // 45: vtop.peer.v1.PeerService.AppendAudit:input_type -> vtop.peer.v1.AppendAuditRequest
+	12, // 46: vtop.peer.v1.PeerService.Identify:output_type -> vtop.peer.v1.IdentifyResponse
+	15, // 47: vtop.peer.v1.PeerService.Pledge:output_type -> vtop.peer.v1.PledgeResponse
+	17, // 48: vtop.peer.v1.PeerService.Join:output_type -> vtop.peer.v1.JoinResponse
+	19, // 49: vtop.peer.v1.PeerService.Propose:output_type -> vtop.peer.v1.ProposeResponse
+	21, // 50: vtop.peer.v1.PeerService.ReadIndex:output_type -> vtop.peer.v1.ReadIndexResponse
+	28, // 51: vtop.peer.v1.PeerService.Fence:output_type -> vtop.peer.v1.FenceResponse
+	32, // 52: vtop.peer.v1.PeerService.LogEnds:output_type -> vtop.peer.v1.LogEndsResponse
+	38, // 53: vtop.peer.v1.PeerService.Watermarks:output_type -> vtop.peer.v1.WatermarksResponse
+	41, // 54: vtop.peer.v1.PeerService.ReadLog:output_type -> vtop.peer.v1.ReadLogResponse
+	35, // 55: vtop.peer.v1.PeerService.PrepareCompaction:output_type -> vtop.peer.v1.PrepareCompactionResponse
+	43, // 56: vtop.peer.v1.PeerService.TransferLease:output_type -> vtop.peer.v1.TransferLeaseResponse
+	23, // 57: vtop.peer.v1.PeerService.WaitApplied:output_type -> vtop.peer.v1.WaitAppliedResponse
+	25, // 58: vtop.peer.v1.PeerService.AppendAudit:output_type -> vtop.peer.v1.AppendAuditResponse
+	46, // [46:59] is the sub-list for method output_type
+	33, // [33:46] is the sub-list for method input_type
 	33, // [33:33] is the sub-list for extension type_name
 	33, // [33:33] is the sub-list for extension extendee
 	0,  // [0:33] is the sub-list for field type_name
@@ -3259,7 +3348,7 @@ func file_transport_peerpb_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_transport_peerpb_peer_proto_rawDesc), len(file_transport_peerpb_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   40,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
