@@ -28,7 +28,8 @@ func TestClientQuotas_OfUsers(t *testing.T) {
 	alice, anyone := kadm.ClientQuotaEntityComponent{Type: "user", Name: new("alice")},
 		kadm.ClientQuotaEntityComponent{Type: "user"}
 	app := clientEntity(new("app"))[0]
-	entities := []kadm.ClientQuotaEntity{{app}, {anyone}, {anyone, app}, {alice}, {alice, {Type: "client-id"}}, {alice, app}}
+	entities := []kadm.ClientQuotaEntity{{app}, {anyone}, {anyone, app}, {alice},
+		{alice, {Type: "client-id"}}, {alice, app}}
 	for i, e := range entities {
 		rs, err := adm.AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{
 			{Entity: e, Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: float64(i + 1)}}}})

@@ -54,8 +54,6 @@ func bindFlags(f *pflag.FlagSet, c *config) {
 		"allow the peer and admin ports to listen on non-loopback addresses without TLS")
 	f.StringVar(&c.logLevel, "log-level", c.logLevel, "lowest level to log: trace, debug, info, warn or error")
 	f.StringVar(&c.logFormat, "log-format", c.logFormat, "format of the log: text or json")
-	f.BoolVar(&c.auditTopic, "audit-topic", c.auditTopic,
-		"also append this node's audit events to the topic vtop.audit, which is created if necessary")
 	f.Var((*duration)(&c.LeaseTime), "lease-time",
 		"how long a node keeps serving its ranges without contact to a confirmed Raft leader")
 	f.Var((*duration)(&c.NodeTimeout), "node-timeout",
@@ -84,6 +82,8 @@ func bindFlags(f *pflag.FlagSet, c *config) {
 
 // bindClientFlags binds the settings that concern Kafka clients.
 func bindClientFlags(f *pflag.FlagSet, c *config) {
+	f.BoolVar(&c.auditTopic, "audit-topic", c.auditTopic,
+		"also append this node's audit events to the topic vtop.audit, which is created if necessary")
 	f.IntVar(&c.kafka.MetricsMaxTopics, "metrics-max-topics", c.kafka.MetricsMaxTopics,
 		"topics that get their own metrics on this node; the rest are added up (0: no per-topic metrics)")
 	f.IntVar(&c.metricsMaxGroupSeries, "metrics-max-group-series", c.metricsMaxGroupSeries,
