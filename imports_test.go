@@ -39,6 +39,8 @@ var layers = []struct {
 	{"storage/staging", []string{"", "batch", "storage/codec", "storage/layout", "storage/manifest", "storage/pace",
 		"storage/producers", "storage/vfs"}, "staged segments are not part of any log"},
 	{"storage/...", []string{"", "batch", "storage/...", "wait"}, "one node's disk knows nothing of nodes or metadata"},
+	{"transport/adminapi", []string{"", "loglimit", "transport/tlsid", "acl", "credential", "audit"},
+		"the admin API carries ACLs and credentials, and reports its changes and refusals"},
 	{"transport/...", []string{"", "loglimit", "wait", "transport/..."}, "bytes between nodes, whatever they mean"},
 	{"cluster/protocol/...", []string{"", "cluster/protocol/..."}, "the protocol core is pure"},
 	{"cluster/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...",

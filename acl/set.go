@@ -63,7 +63,12 @@ type Client struct {
 // Allows reports whether an entry allows the operation on a resource, and no entry denies it. Its cost grows with the
 // logarithm of the size of the set.
 func (s *Set) Allows(c Client, op Operation, t ResourceType, name string) bool {
-	allowed, denied := false, false
+	allowed, denied := s.Decide(c, op, t, name)
+	return allowed && !denied
+}
+
+// Decide reports whether an entry allows the operation on a resource, and whether an entry denies it.
+func (s *Set) Decide(c Client, op Operation, t ResourceType, name string) (allowed, denied bool) {
 	visit := func(e Entry) {
 		if e.coversOperation(op) && e.coversHost(c.Host) {
 			allowed, denied = allowed || e.Permission == Allow, denied || e.Permission == Deny
@@ -74,7 +79,7 @@ func (s *Set) Allows(c Client, op Operation, t ResourceType, name string) bool {
 		s.each(Entry{Principal: principal, Type: t, Pattern: Literal, Name: Wildcard}, visit)
 		s.eachPrefix(Entry{Principal: principal, Type: t, Pattern: Prefixed, Name: name}, visit)
 	}
-	return allowed && !denied
+	return allowed, denied
 }
 
 // AllowsSome reports whether the operation is allowed on at least one resource of a type, which need not exist.

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
@@ -24,6 +25,7 @@ import (
 type Admin struct {
 	tls    *tlsid.Identity
 	log    hclog.Logger
+	trail *audit.Trail
 	began  time.Time
 	node   atomic.Pointer[cluster.Node]
 	status atomic.Pointer[string]
@@ -41,8 +43,9 @@ type Admin struct {
 }
 
 // New creates an Admin without a node. It reports "starting" until Attach is called.
-func New(id *tlsid.Identity, log hclog.Logger) *Admin {
-	a := &Admin{tls: id, log: log.Named("admin"), began: time.Now(), clients: map[string]*adminapi.Client{}}
+func New(id *tlsid.Identity, trail *audit.Trail, log hclog.Logger) *Admin {
+	a := &Admin{tls: id, trail: trail, log: log.Named("admin"), began: time.Now(),
+clients: map[string]*adminapi.Client{}}
 	a.SetStatus("starting")
 	return a
 }
@@ -73,8 +76,8 @@ func (a *Admin) ready() (*cluster.Node, error) {
 	return n, nil
 }
 
-// AdmitNode returns why a node may not use the admin port with its certificate: it was removed, or never joined.
-func (a *Admin) AdmitNode(name vtop.NodeName) error {
+// admitNode returns why a node may not use the admin port with its certificate: it was removed, or never joined.
+func (a *Admin) admitNode(name vtop.NodeName) error {
 	n, err := a.attached()
 	if err != nil {
 		return nil // nothing can be changed yet
@@ -140,6 +143,8 @@ func callNode[Req, Resp any](ctx context.Context, a *Admin, name vtop.NodeName, 
 	answered := name
 	switch v := any(out).(type) {
 	case *adminapi.StateHash:
+		answered = vtop.NodeName(v.Node)
+	case *adminapi.LocalRefusals:
 		answered = vtop.NodeName(v.Node)
 	case *adminapi.GossipKeyState:
 		answered = vtop.NodeName(v.Node)

@@ -9,17 +9,19 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// Handler returns the handler of the admin port: the API, the health checks, the metrics and the web page.
-func (a *Admin) Handler(metrics, page http.Handler) http.Handler {
-	mux := adminapi.NewServer()
-	mux.HandleFunc("/healthz", a.serveHealthz)
-	mux.HandleFunc("/readyz", a.serveReadyz)
-	mux.Handle("/metrics", metrics)
-	mux.Handle("/", page)
+// Handler returns the handler of the admin port: the API, the health checks, the metrics and the profiles. hosts
+// is adminapi.Guard.Hosts.
+func (a *Admin) Handler(hosts []string, metrics, profiles http.Handler) *adminapi.Server {
+	mux := adminapi.NewServer(adminapi.Guard{Hosts: hosts, AdmitNode: a.admitNode}, a.trail)
+	adminapi.HealthPage.Handle(mux, http.HandlerFunc(a.serveHealthz))
+	adminapi.ReadyPage.Handle(mux, http.HandlerFunc(a.serveReadyz))
+	adminapi.MetricsPage.Handle(mux, metrics)
+	adminapi.ProfilesPage.Handle(mux, profiles)
 	adminapi.GetStatus.Handle(mux, a.getStatus)
 	a.handleTopics(mux)
 	a.handleNodes(mux)
 	a.handleRepairs(mux)
+	a.handleAccess(mux)
 
 	adminapi.ListGroups.Handle(mux, whenReady(a, a.listGroups))
 	adminapi.GetGroup.Handle(mux, whenReady(a, a.getGroup))
@@ -37,7 +39,7 @@ func (a *Admin) Handler(metrics, page http.Handler) http.Handler {
 	return mux
 }
 
-func (a *Admin) handleTopics(mux *http.ServeMux) {
+func (a *Admin) handleTopics(mux *adminapi.Server) {
 	adminapi.ListTopics.Handle(mux, whenReady(a, listTopics))
 	adminapi.GetTopic.Handle(mux, surveying(a, ofTopic, (*picture).getTopic))
 	adminapi.CreateTopic.Handle(mux, whenReady(a, a.createTopic))
@@ -52,7 +54,7 @@ func (a *Admin) handleTopics(mux *http.ServeMux) {
 	adminapi.ListLocalSegments.Handle(mux, whenReady(a, localSegments))
 }
 
-func (a *Admin) handleNodes(mux *http.ServeMux) {
+func (a *Admin) handleNodes(mux *adminapi.Server) {
 	adminapi.ListNodes.Handle(mux, surveying(a, noRanges, (*picture).listNodes))
 	adminapi.GetDrain.Handle(mux, surveying(a, noRanges, (*picture).getDrain))
 	adminapi.DrainNode.Handle(mux, surveying(a, noRanges, (*picture).drainNode))
@@ -61,7 +63,7 @@ func (a *Admin) handleNodes(mux *http.ServeMux) {
 	adminapi.GetSafeToStop.Handle(mux, surveying(a, allRanges, (*picture).getSafeToStop))
 }
 
-func (a *Admin) handleRepairs(mux *http.ServeMux) {
+func (a *Admin) handleRepairs(mux *adminapi.Server) {
 	adminapi.SealRange.Handle(mux, whenReady(a,
 		func(ctx context.Context, n *cluster.Node, req adminapi.SealRequest) (*adminapi.SealResult, error) {
 			return seal(ctx, n, req)
@@ -79,6 +81,30 @@ func (a *Admin) handleRepairs(mux *http.ServeMux) {
 	adminapi.ResumeBalance.Handle(mux, surveying(a, noRanges, (*picture).resumeBalance))
 	adminapi.ScrubRanges.Handle(mux, a.scrub)
 	adminapi.ScrubLocal.Handle(mux, a.scrubLocal)
+}
+
+func (a *Admin) handleAccess(mux *adminapi.Server) {
+	adminapi.ListUsers.Handle(mux, withAccess(a, listUsers))
+	adminapi.CreateUser.Handle(mux, withAccess(a, createUser))
+	adminapi.SetPassword.Handle(mux, withAccess(a, setPassword))
+	adminapi.DeleteUser.Handle(mux, withAccess(a, deleteUser))
+	adminapi.ListACLs.Handle(mux, withAccess(a, listACLs))
+	adminapi.AddACLs.Handle(mux, withAccess(a, addACLs))
+	adminapi.RemoveACLs.Handle(mux, withAccess(a, removeACLs))
+	adminapi.GetACLStatus.Handle(mux, withAccess(a, getACLStatus))
+	adminapi.SetACLMode.Handle(mux, withAccess(a, setACLMode))
+	adminapi.ListRefusals.Handle(mux, whenReady(a, a.listRefusals))
+	adminapi.ListLocalRefusals.Handle(mux, a.localRefusals)
+}
+
+// withAccess wraps a handler that reads or changes users and ACLs.
+func withAccess[Req, Resp any](a *Admin,
+	answer func(context.Context, accessNode, Req) (Resp, error)) func(context.Context, Req) (Resp, error) {
+	return whenReady(a, func(ctx context.Context, n *cluster.Node, req Req) (Resp, error) {
+		ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+		defer cancel()
+		return answer(ctx, n, req)
+	})
 }
 
 // whenReady wraps a handler that needs a node that has caught up with the metadata.

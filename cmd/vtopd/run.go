@@ -107,7 +107,7 @@ func (d *daemon) openAdmin() error {
 	if err := tlsid.CheckPlaintext("admin", d.cfg.adminAddr, d.tls, d.cfg.allowPlaintext); err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
-	d.operators = inspect.New(d.tls, d.log)
+	d.operators = inspect.New(d.tls, d.audit, d.log)
 	if d.tls != nil {
 		d.operators.AddCertificate("peer and admin ports", d.tls)
 		d.registry.MustRegister(inspect.CertificateMetrics(d.tls)...)
@@ -120,18 +120,18 @@ func (d *daemon) openAdmin() error {
 		d.operators.AllowDrills(drills)
 		d.log.Warn("drills may kill, pause, restart and wipe this process (--allow-drills)", "returns_by", drills.ReturnsBy())
 	}
-	handler := d.operators.Handler(promhttp.HandlerFor(d.registry, promhttp.HandlerOpts{}), profiles())
 	c := d.cfg
-	guard := adminapi.Guard{AdmitNode: d.operators.AdmitNode, Hosts: []string{
+	hosts := []string{
 		c.adminAddr, c.Advertise.Admin, c.kafkaAddr, c.Advertise.Kafka, c.PeerBind, c.Advertise.Peer, c.GossipBind,
 		c.Advertise.Gossip,
-	}}
+	}
+	handler := d.operators.Handler(hosts, promhttp.HandlerFor(d.registry, promhttp.HandlerOpts{}), profiles())
 	var err error
-	d.admin, err = adminapi.Listen(c.adminAddr, d.tls, guard.Protect(handler), d.log.Named("admin"))
+	d.admin, err = adminapi.Listen(c.adminAddr, d.tls, handler, d.log.Named("admin"))
 	return err
 }
 
-// profiles serves Go's profiles under /debug/pprof/. The admin port is loopback or mutual TLS.
+// profiles serves Go's profiles under /debug/pprof/.
 func profiles() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/debug/pprof/", pprof.Index)

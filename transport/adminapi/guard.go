@@ -5,13 +5,53 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
-// Guard decides which requests reach the admin port's handler.
+// Callers is the set of roles that may make a call. Without TLS, every client is an admin.
+type Callers uint8
+
+const (
+	// Admins are the operators with the role admin. They may make every call.
+	Admins Callers = 1 << iota
+	// Nodes may make only the calls that they send to each other.
+	Nodes
+	onlyViewers
+	// Viewers are the operators with the role viewer, and the admins.
+	Viewers = onlyViewers | Admins
+)
+
+var callerOf = map[tlsid.Role]Callers{tlsid.Operator: Admins, tlsid.Viewer: onlyViewers, tlsid.Node: Nodes}
+
+// senderOf returns the subject of the client's certificate. If that is invalid, the result has no role.
+func senderOf(r *http.Request) tlsid.Subject {
+	if r.TLS == nil {
+		return tlsid.Subject{Role: tlsid.Operator, Name: anonymous}
+	}
+	subject, _ := tlsid.SubjectOf(*r.TLS)
+	return subject
+}
+
+// permit refuses a client whose role may not make the call.
+func (c Call) permit(r *http.Request) error {
+	sender := senderOf(r)
+	if c.Callers&callerOf[sender.Role] != 0 {
+		return nil
+	}
+	need := "admin"
+	if c.Callers&onlyViewers != 0 {
+		need = "viewer"
+	}
+	return Errorf(CodeNotAllowed, "the certificate of %s has the role %s, but %s needs the role %s", sender.Name,
+		sender.Role, c.pattern(), need).
+		WithHint("use a certificate from vtopctl cert issue NAME --operator --role %s", need)
+}
+
+// Guard decides which clients may use the admin port at all.
 type Guard struct {
 	// Hosts lists the host names, with or without a port, that plaintext requests may use. localhost and all IP
 	// addresses are always allowed.
@@ -20,28 +60,16 @@ type Guard struct {
 	AdmitNode func(vtop.NodeName) error
 }
 
-// Protect refuses requests that a web page made a browser send, and those of nodes that may not use the port. Programs
+// check refuses requests that a web page made a browser send, and those of nodes that may not use the port. Programs
 // such as vtopctl, curl and Prometheus send none of the headers that browsers add, and are served.
-func (g Guard) Protect(next http.Handler) http.Handler {
-	hosts := map[string]bool{"": true, "localhost": true}
-	for _, h := range g.Hosts {
-		hosts[hostName(h)] = true
+func (g Guard) check(r *http.Request) error {
+	if err := crossSite(r); err != nil {
+		return err
 	}
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		err := crossSite(r)
-		switch {
-		case err != nil:
-		case r.TLS == nil:
-			err = foreignHost(r, hosts)
-		default:
-			err = g.checkNode(r)
-		}
-		if err != nil {
-			writeError(w, err)
-			return
-		}
-		next.ServeHTTP(w, r)
-	})
+	if r.TLS == nil {
+		return g.foreignHost(r)
+	}
+	return g.checkNode(r)
 }
 
 func (g Guard) checkNode(r *http.Request) error {
@@ -73,9 +101,11 @@ func crossSite(r *http.Request) error {
 // foreignHost refuses names that are not this machine's. A page on a name that its owner points at this machine (DNS
 // rebinding) counts as the same site for the browser, and only the Host header shows the name. An IP address can't be
 // pointed elsewhere.
-func foreignHost(r *http.Request, hosts map[string]bool) error {
+func (g Guard) foreignHost(r *http.Request) error {
 	host := hostName(r.Host)
-	if _, err := netip.ParseAddr(host); err == nil || hosts[host] {
+	own := host == "" || host == "localhost" ||
+		slices.ContainsFunc(g.Hosts, func(h string) bool { return hostName(h) == host })
+	if _, err := netip.ParseAddr(host); err == nil || own {
 		return nil
 	}
 	return Errorf(CodeNotAllowed, "host %q is not a name of this node", host).

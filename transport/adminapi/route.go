@@ -27,22 +27,27 @@ const (
 // Fields of Req with the tag `path` or `query` are sent in the URL; a query parameter that is the zero value is left
 // out. If Req has other fields, they are sent as a JSON body. If Req has a method check, the server refuses requests
 // for which it returns an error.
-type Route[Req, Resp any] struct{ Method, Path string }
+//
+// Every method but GET is a change, and is audited. Its Req must have a method in changes.go.
+type Route[Req, Resp any] struct {
+	Method, Path string
+	Callers      Callers
+}
 
 // None is the request or response of a call that has none.
 type None struct{}
 
 // Handle registers the handler for the call. Create errors with Errorf; other errors are sent as CodeInternal.
-func (r Route[Req, Resp]) Handle(mux *http.ServeMux, answer func(context.Context, Req) (Resp, error)) {
-	mux.HandleFunc(r.Method+" "+r.Path, func(w http.ResponseWriter, httpReq *http.Request) {
+func (r Route[Req, Resp]) Handle(s *Server, answer func(context.Context, Req) (Resp, error)) {
+	handle(s, r.Method, r.Path, r.Callers, func(w http.ResponseWriter, httpReq *http.Request, req Req, done func(error)) {
 		ctx, cancel := context.WithTimeout(httpReq.Context(), maxCallTime)
 		defer cancel()
-		var req Req
-		if err := decode(httpReq, &req); err != nil {
-			writeError(w, err)
-			return
-		}
 		out, err := answer(ctx, req)
+		if partial, ok := any(out).(interface{ incomplete() error }); ok && err == nil {
+			done(partial.incomplete())
+		} else {
+			done(err)
+		}
 		if err != nil {
 			writeError(w, err)
 			return
@@ -53,6 +58,18 @@ func (r Route[Req, Resp]) Handle(mux *http.ServeMux, answer func(context.Context
 		}
 		writeJSON(w, http.StatusOK, out)
 	})
+}
+
+// Page is a path of the admin port that is not a JSON call. It changes nothing. If the path ends with a slash, it
+// includes the paths below it.
+type Page struct {
+	Path    string
+	Callers Callers
+}
+
+// Handle registers the handler for the page.
+func (p Page) Handle(s *Server, h http.Handler) {
+	s.register(Call{"", p.Path, p.Callers}, pathOf, h.ServeHTTP)
 }
 
 // Call makes the call.

@@ -1,84 +1,109 @@
 package adminapi
 
-// The calls of the admin API. Calls under /v1/local concern only the node that receives them; nodes send them to each
-// other.
+// The calls of the admin API, and who may make them. Calls under /v1/local concern only the node that receives them.
+//
+// A node that passes a call on uses its own certificate, after it has checked the operator's role. So a call that is
+// open to Viewers must never cause a call that is not.
 var (
-	GetStatus = Route[None, *Status]{"GET", "/v1/status"}
+	// A probe on the node's machine may use the node's certificate.
+	HealthPage  = Page{"/healthz", Viewers | Nodes}
+	ReadyPage   = Page{"/readyz", Viewers | Nodes}
+	MetricsPage = Page{"/metrics", Viewers}
+	// ProfilesPage shows the command line and details of the memory, which can contain secrets.
+	ProfilesPage = Page{"/debug/pprof/", Admins}
 
-	ListTopics = Route[None, []Topic]{"GET", "/v1/topics"}
-	GetTopic   = Route[TopicRequest, *TopicDetail]{"GET", "/v1/topics/{topic}"}
+	GetStatus = Route[None, *Status]{"GET", "/v1/status", Viewers}
+
+	ListTopics = Route[None, []Topic]{"GET", "/v1/topics", Viewers}
+	GetTopic   = Route[TopicRequest, *TopicDetail]{"GET", "/v1/topics/{topic}", Viewers}
 	// CreateTopic returns once the metadata has the topic; its ranges get their leaders right after.
-	CreateTopic = Route[CreateTopicRequest, *TopicDetail]{"POST", "/v1/topics"}
+	CreateTopic = Route[CreateTopicRequest, *TopicDetail]{"POST", "/v1/topics", Admins}
 	// AlterTopic returns once the metadata has the change; the replicas follow.
-	AlterTopic  = Route[AlterTopicRequest, *TopicDetail]{"PATCH", "/v1/topics/{topic}"}
-	DeleteTopic = Route[TopicRequest, None]{"DELETE", "/v1/topics/{topic}"}
+	AlterTopic  = Route[AlterTopicRequest, *TopicDetail]{"PATCH", "/v1/topics/{topic}", Admins}
+	DeleteTopic = Route[TopicRequest, None]{"DELETE", "/v1/topics/{topic}", Admins}
 	// ConfigureTopic returns the topic with its new settings.
-	ConfigureTopic = Route[ConfigureTopicRequest, *Topic]{"PATCH", "/v1/topics/{topic}/config"}
+	ConfigureTopic = Route[ConfigureTopicRequest, *Topic]{"PATCH", "/v1/topics/{topic}/config", Admins}
 
-	ListLeases = Route[OfTopic, []Lease]{"GET", "/v1/leases"}
-	GetLease   = Route[RangeRequest, *LeaseDetail]{"GET", "/v1/leases/{topic}/{range}"}
+	ListLeases = Route[OfTopic, []Lease]{"GET", "/v1/leases", Viewers}
+	GetLease   = Route[RangeRequest, *LeaseDetail]{"GET", "/v1/leases/{topic}/{range}", Viewers}
 	// GetTopicLeases returns the details of every range of a topic.
-	GetTopicLeases = Route[TopicRequest, []*LeaseDetail]{"GET", "/v1/leases/{topic}"}
+	GetTopicLeases = Route[TopicRequest, []*LeaseDetail]{"GET", "/v1/leases/{topic}", Viewers}
 	// TransferLease returns once the new holder serves, or says why it does not.
-	TransferLease = Route[TransferRequest, *LeaseDetail]{"POST", "/v1/leases/{topic}/{range}/transfer"}
+	TransferLease = Route[TransferRequest, *LeaseDetail]{"POST", "/v1/leases/{topic}/{range}/transfer", Admins}
 
-	ListSegments      = Route[SegmentsRequest, []Segment]{"GET", "/v1/segments/{topic}/{range}"}
-	ListLocalSegments = Route[RangeRequest, []Segment]{"GET", "/v1/local/segments/{topic}/{range}"}
+	ListSegments      = Route[SegmentsRequest, []Segment]{"GET", "/v1/segments/{topic}/{range}", Viewers}
+	ListLocalSegments = Route[RangeRequest, []Segment]{"GET", "/v1/local/segments/{topic}/{range}", Viewers | Nodes}
 
 	// SealRange returns once the sealed segment is committed and catalogued.
-	SealRange = Route[SealRequest, *SealResult]{"POST", "/v1/ranges/{topic}/{range}/seal"}
+	SealRange = Route[SealRequest, *SealResult]{"POST", "/v1/ranges/{topic}/{range}/seal", Admins}
 	// RecoverRange returns the plan, Applied if the request was for more than a dry run.
-	RecoverRange = Route[RecoverRequest, *RecoverPlan]{"POST", "/v1/ranges/{topic}/{range}/recover"}
+	RecoverRange = Route[RecoverRequest, *RecoverPlan]{"POST", "/v1/ranges/{topic}/{range}/recover", Admins}
 
 	// SubmitRepairs returns one job per range: a new job, or the running job for the same range and destination. If no
 	// repair is needed, the entry has OutcomeNothingToRepair and no ID.
-	SubmitRepairs = Route[RepairRequest, []Repair]{"POST", "/v1/repairs"}
+	SubmitRepairs = Route[RepairRequest, []Repair]{"POST", "/v1/repairs", Admins}
 	// ListRepairs returns the jobs that have not ended, or all that are known, newest first.
-	ListRepairs = Route[RepairsRequest, []Repair]{"GET", "/v1/repairs"}
-	GetRepair   = Route[RepairID, *Repair]{"GET", "/v1/repairs/{id}"}
+	ListRepairs = Route[RepairsRequest, []Repair]{"GET", "/v1/repairs", Viewers}
+	GetRepair   = Route[RepairID, *Repair]{"GET", "/v1/repairs/{id}", Viewers}
 	// CancelRepair returns the updated job. Cancelling a finished job changes nothing.
-	CancelRepair = Route[RepairID, *Repair]{"POST", "/v1/repairs/{id}/cancel"}
+	CancelRepair = Route[RepairID, *Repair]{"POST", "/v1/repairs/{id}/cancel", Admins}
 
-	ListNodes = Route[None, []Node]{"GET", "/v1/nodes"}
-	GetDrain  = Route[NodeRequest, *DrainResult]{"GET", "/v1/nodes/{node}/drain"}
-	DrainNode = Route[DrainRequest, *DrainResult]{"POST", "/v1/nodes/{node}/drain"}
+	ListNodes = Route[None, []Node]{"GET", "/v1/nodes", Viewers}
+	GetDrain  = Route[NodeRequest, *DrainResult]{"GET", "/v1/nodes/{node}/drain", Viewers}
+	DrainNode = Route[DrainRequest, *DrainResult]{"POST", "/v1/nodes/{node}/drain", Admins}
 	// RemoveNode refuses while the node has leases or replicas: Removed is then false, and Left lists them.
-	RemoveNode    = Route[NodeRequest, *RemoveResult]{"DELETE", "/v1/nodes/{node}"}
-	ReplaceNode   = Route[ReplaceRequest, *ReplaceResult]{"POST", "/v1/nodes/{node}/replace"}
-	GetSafeToStop = Route[NodeRequest, *SafeToStop]{"GET", "/v1/nodes/{node}/safe-to-stop"}
+	RemoveNode    = Route[NodeRequest, *RemoveResult]{"DELETE", "/v1/nodes/{node}", Admins}
+	ReplaceNode   = Route[ReplaceRequest, *ReplaceResult]{"POST", "/v1/nodes/{node}/replace", Admins}
+	GetSafeToStop = Route[NodeRequest, *SafeToStop]{"GET", "/v1/nodes/{node}/safe-to-stop", Viewers}
 
 	// Pauses of healing and balancing are stored in the metadata, so they survive restarts.
-	GetHeal       = Route[None, *HealStatus]{"GET", "/v1/heal"}
-	PauseHeal     = Route[PauseRequest, *HealStatus]{"POST", "/v1/heal/pause"}
-	ResumeHeal    = Route[None, *HealStatus]{"POST", "/v1/heal/resume"}
-	GetBalance    = Route[None, *BalanceStatus]{"GET", "/v1/balance"}
-	PauseBalance  = Route[PauseRequest, *BalanceStatus]{"POST", "/v1/balance/pause"}
-	ResumeBalance = Route[None, *BalanceStatus]{"POST", "/v1/balance/resume"}
+	GetHeal       = Route[None, *HealStatus]{"GET", "/v1/heal", Viewers}
+	PauseHeal     = Route[PauseRequest, *HealStatus]{"POST", "/v1/heal/pause", Admins}
+	ResumeHeal    = Route[None, *HealStatus]{"POST", "/v1/heal/resume", Admins}
+	GetBalance    = Route[None, *BalanceStatus]{"GET", "/v1/balance", Viewers}
+	PauseBalance  = Route[PauseRequest, *BalanceStatus]{"POST", "/v1/balance/pause", Admins}
+	ResumeBalance = Route[None, *BalanceStatus]{"POST", "/v1/balance/resume", Admins}
 
-	ListGroups = Route[None, []Group]{"GET", "/v1/groups"}
+	ListGroups = Route[None, []Group]{"GET", "/v1/groups", Viewers}
 	// GetGroup and DeleteGroup have the id as a query parameter, since it may be "..".
-	GetGroup         = Route[GroupRequest, *GroupDetail]{"GET", "/v1/group"}
-	DeleteGroup      = Route[GroupRequest, None]{"DELETE", "/v1/group"}
-	ResetOffsets     = Route[ResetRequest, []OffsetReset]{"POST", "/v1/group/reset"}
-	ListLocalGroups  = Route[None, []LocalGroup]{"GET", "/v1/local/groups"}
-	ListLocalOffsets = Route[LocalOffsetsRequest, []LocalOffset]{"GET", "/v1/local/offsets"}
+	GetGroup         = Route[GroupRequest, *GroupDetail]{"GET", "/v1/group", Viewers}
+	DeleteGroup      = Route[GroupRequest, None]{"DELETE", "/v1/group", Admins | Nodes}
+	ResetOffsets     = Route[ResetRequest, []OffsetReset]{"POST", "/v1/group/reset", Admins | Nodes}
+	ListLocalGroups  = Route[None, []LocalGroup]{"GET", "/v1/local/groups", Viewers | Nodes}
+	ListLocalOffsets = Route[LocalOffsetsRequest, []LocalOffset]{"GET", "/v1/local/offsets", Viewers | Nodes}
+
+	// The calls that change users and ACLs return once every live node has applied the change.
+	ListUsers   = Route[None, []User]{"GET", "/v1/users", Viewers}
+	CreateUser  = Route[CreateUserRequest, *UserDetail]{"POST", "/v1/users", Admins}
+	SetPassword = Route[PasswordRequest, *UserDetail]{"POST", "/v1/user/password", Admins}
+	// DeleteUser returns the user with the ACLs that remain.
+	DeleteUser = Route[UserRequest, *UserDetail]{"DELETE", "/v1/user", Admins}
+
+	ListACLs     = Route[None, []ACL]{"GET", "/v1/acls", Viewers}
+	AddACLs      = Route[ACLsRequest, *ACLChange]{"POST", "/v1/acls", Admins}
+	RemoveACLs   = Route[ACLsRequest, *ACLChange]{"POST", "/v1/acls/remove", Admins}
+	GetACLStatus = Route[None, *ACLStatus]{"GET", "/v1/acls/status", Viewers}
+	SetACLMode   = Route[ACLModeRequest, *ACLStatus]{"POST", "/v1/acls/mode", Admins}
+	// ListRefusals returns the recent requests of Kafka clients, on all nodes, that the present ACLs do not allow.
+	ListRefusals      = Route[None, *Refusals]{"GET", "/v1/acls/refusals", Viewers}
+	ListLocalRefusals = Route[None, *LocalRefusals]{"GET", "/v1/local/refusals", Viewers | Nodes}
 
 	// ScrubRanges and ScrubLocal read replicas and compare them with the catalogue.
-	ScrubRanges = ScrubRoute{"/v1/scrub"}
-	ScrubLocal  = ScrubRoute{"/v1/local/scrub"}
+	ScrubRanges = ScrubRoute{"/v1/scrub", Admins}
+	ScrubLocal  = ScrubRoute{"/v1/local/scrub", Admins | Nodes}
 
-	GetLocal = Route[LocalRequest, *Local]{"GET", "/v1/local"}
+	GetLocal = Route[LocalRequest, *Local]{"GET", "/v1/local", Viewers | Nodes}
 
-	CompareStates = Route[None, *StateHashes]{"GET", "/v1/state-hash"}
-	HashState     = Route[StateHashRequest, *StateHash]{"GET", "/v1/local/state-hash"}
+	CompareStates = Route[None, *StateHashes]{"GET", "/v1/state-hash", Viewers}
+	HashState     = Route[StateHashRequest, *StateHash]{"GET", "/v1/local/state-hash", Viewers | Nodes}
 
 	// RotateGossipKey may be repeated with the same key until it is done. StepGossipKey takes one step on one node.
-	RotateGossipKey = Route[GossipKey, *GossipRotation]{"POST", "/v1/gossip-key"}
-	StepGossipKey   = Route[GossipKey, *GossipKeyState]{"POST", "/v1/local/gossip-key"}
+	RotateGossipKey = Route[GossipKey, *GossipRotation]{"POST", "/v1/gossip-key", Admins}
+	StepGossipKey   = Route[GossipKey, *GossipKeyState]{"POST", "/v1/local/gossip-key", Admins | Nodes}
 
 	// RunDrill responds first, then injects the fault into the node's process. It returns CodeNotAllowed without
 	// --allow-drills, and CodeConflict while another fault is in progress.
-	RunDrill = Route[DrillRequest, *DrillResult]{"POST", "/v1/local/drill"}
+	RunDrill = Route[DrillRequest, *DrillResult]{"POST", "/v1/local/drill", Admins}
 )
 
 // TopicRequest names a topic.

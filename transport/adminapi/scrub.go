@@ -85,22 +85,19 @@ const (
 )
 
 // ScrubRoute is a call that streams results while the replicas are read. Only its context limits its total duration.
-type ScrubRoute struct{ Path string }
+type ScrubRoute struct {
+Path string
+Callers Callers
+}
 
 // scrub calls found for each segment of each selected replica, in any order but never concurrently. It stops if found
 // returns an error.
 type scrub func(ctx context.Context, req ScrubRequest, found func(ScrubVerdict) error) error
 
 // Handle registers the handler for the call.
-func (s ScrubRoute) Handle(mux *http.ServeMux, run scrub) {
-	mux.HandleFunc("POST "+s.Path, func(w http.ResponseWriter, r *http.Request) {
-		var req ScrubRequest
-		if err := decode(r, &req); err != nil {
-			writeError(w, err)
-			return
-		}
-		serveScrub(w, r, req, run)
-	})
+func (s ScrubRoute) Handle(server *Server, run scrub) {
+	handle(server, http.MethodPost, s.Path, s.Callers,
+		func(w http.ResponseWriter, r *http.Request, req ScrubRequest, done func(error)) { serveScrub(w, r, req, run, done) })
 }
 
 func (req *ScrubRequest) check() error {
@@ -111,7 +108,7 @@ func (req *ScrubRequest) check() error {
 	return nil
 }
 
-func serveScrub(w http.ResponseWriter, r *http.Request, req ScrubRequest, run scrub) {
+func serveScrub(w http.ResponseWriter, r *http.Request, req ScrubRequest, run scrub, done func(error)) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	// The server's own read deadline would end the context in the middle of a long answer.
@@ -129,6 +126,7 @@ func serveScrub(w http.ResponseWriter, r *http.Request, req ScrubRequest, run sc
 	})
 	cancel()
 	pulse.Wait()
+	done(err)
 	last := scrubLine{Summary: &sum}
 	if err != nil {
 		e := *asError(err)

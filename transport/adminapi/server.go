@@ -1,6 +1,7 @@
 package adminapi
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -8,23 +9,99 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/loglimit"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
-// NewServer returns the admin port's handler. Register calls with Route.Handle. The handler does not authenticate
-// clients: serve it with Listen.
-func NewServer() *http.ServeMux {
-	mux := http.NewServeMux()
-	mux.HandleFunc("/v1/", func(w http.ResponseWriter, r *http.Request) {
-		writeError(w, Errorf(CodeNotFound, "no such call: %s %s", r.Method, r.URL.Path).
-			WithHint("check that vtopctl and vtopd have the same version"))
+// Server is the admin port's handler. It serves only the routes and pages that were registered with their method
+// Handle, and only to their Callers. It trusts the certificate of a connection, so serve it with Listen.
+type Server struct {
+	guard Guard
+	trail *audit.Trail
+	mux   *http.ServeMux
+	calls []Call
+}
+
+// Call describes a registered Route or Page. A Page has no Method.
+type Call struct {
+	Method, Path string
+	Callers      Callers
+}
+
+func (c Call) pattern() string { return strings.TrimSpace(c.Method + " " + c.Path) }
+
+// NewServer returns a server without calls. It reports changes and refusals to trail.
+func NewServer(guard Guard, trail *audit.Trail) *Server {
+	s := &Server{guard: guard, trail: trail, mux: http.NewServeMux()}
+	s.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+		s.refuse(w, r, "unknown", pathOf(r), cmp.Or[error](guard.check(r),
+			Errorf(CodeNotFound, "no such call: %s %s", r.Method, r.URL.Path).
+				WithHint("check that vtopctl and vtopd have the same version")))
 	})
-	return mux
+	return s
+}
+
+// ServeHTTP implements http.Handler.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.mux.ServeHTTP(w, r) }
+
+// Calls lists everything that the server serves.
+func (s *Server) Calls() []Call { return slices.Clone(s.calls) }
+
+// register is the only way to a handler. resourceOf describes a refused request.
+func (s *Server) register(c Call, resourceOf func(*http.Request) string, serve http.HandlerFunc) {
+	if c.Callers == 0 {
+		panic(c.pattern() + " has no Callers: add them in routes.go")
+	}
+	s.calls = append(s.calls, c)
+	s.mux.HandleFunc(c.pattern(), func(w http.ResponseWriter, r *http.Request) {
+		if err := s.guard.check(r); err != nil {
+			s.refuse(w, r, c.pattern(), pathOf(r), err)
+		} else if err := c.permit(r); err != nil {
+			s.refuse(w, r, c.pattern(), resourceOf(r), err)
+		} else {
+			serve(w, r)
+		}
+	})
+}
+
+// handle registers a call whose request is a Req. serve must call done with the result before it ends the response.
+func handle[Req any](s *Server, method, path string, callers Callers,
+	serve func(w http.ResponseWriter, r *http.Request, req Req, done func(error))) {
+	c, changing := Call{method, path, callers}, method != http.MethodGet
+	if _, described := any(new(Req)).(changer); changing && !described {
+		panic(c.pattern() + " does not describe its changes: add a method in changes.go")
+	}
+	resourceOf := func(r *http.Request) string {
+		var req Req
+		if !changing || decode(r, &req) != nil {
+			return pathOf(r)
+		}
+		return any(req).(changer).changes()[0].resource
+	}
+	s.register(c, resourceOf, func(w http.ResponseWriter, r *http.Request) {
+		var req Req
+		var changes []change
+		err := decode(r, &req)
+		if changing && err == nil {
+			changes = any(req).(changer).changes()
+		} else if changing {
+			changes = []change{{resource: pathOf(r)}}
+		}
+		done := func(err error) { s.changed(r, c.pattern(), changes, err) }
+		if err != nil {
+			done(err)
+			writeError(w, err)
+			return
+		}
+		serve(w, r, req, done)
+	})
 }
 
 func writeError(w http.ResponseWriter, err error) {
@@ -57,14 +134,15 @@ type Listener struct {
 
 // Listen opens the admin port. If id is set, it requires TLS with a node or operator certificate. Call
 // tlsid.CheckPlaintext first.
-func Listen(addr string, id *tlsid.Identity, h http.Handler, log hclog.Logger) (*Listener, error) {
+func Listen(addr string, id *tlsid.Identity, s *Server, log hclog.Logger) (*Listener, error) {
 	ln, err := net.Listen("tcp", addr)
 	if err != nil {
 		return nil, fmt.Errorf("admin port: %w", err)
 	}
 	l := &Listener{ln: ln, strangers: loglimit.New(log), done: make(chan error, 1)}
 	l.srv = &http.Server{
-		Handler:           h,
+		Handler:           s,
+ConnState: s.auditHandshake,
 		ReadHeaderTimeout: 5 * time.Second,
 		ReadTimeout:       2 * maxCallTime,
 		WriteTimeout:      2 * maxCallTime,
@@ -74,7 +152,7 @@ func Listen(addr string, id *tlsid.Identity, h http.Handler, log hclog.Logger) (
 	}
 	serve := net.Listener(ln)
 	if id != nil {
-		serve = tls.NewListener(ln, id.ServerConfig([]tlsid.Role{tlsid.Node, tlsid.Operator}, "http/1.1"))
+		serve = tls.NewListener(ln, id.ServerConfig(tlsid.Roles, "http/1.1"))
 	}
 	go func() { l.done <- l.srv.Serve(serve) }()
 	return l, nil

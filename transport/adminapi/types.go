@@ -41,6 +41,8 @@ type Status struct {
 	StalledDisks []StalledDisk `json:"stalled_disks"`
 	// Recoveries lists the runs of vtopd recover, oldest first.
 	Recoveries []Recovery `json:"recoveries"`
+	// Access is missing while the node is not ready.
+	Access *ACLStatus `json:"access,omitempty"`
 }
 
 // Recovery is one run of vtopd recover.

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"slices"
 	"time"
 )
 
@@ -98,8 +99,8 @@ func (a *Authority) NotAfter() time.Time { return a.cert.NotAfter }
 
 // Issue creates a key and a certificate for req, both as PEM.
 func (a *Authority) Issue(req Request, now time.Time) (cert, key []byte, err error) {
-	if req.Role != Node && req.Role != Operator {
-		return nil, nil, fmt.Errorf("invalid role %q: must be node or operator", req.Role)
+	if !slices.Contains(Roles, req.Role) {
+		return nil, nil, fmt.Errorf("invalid role %q: must be node, operator or viewer", req.Role)
 	}
 	if err := CheckName(req.Name); err != nil {
 		return nil, nil, err

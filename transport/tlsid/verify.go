@@ -17,11 +17,16 @@ import (
 type Role string
 
 const (
-	// Node may use the peer port and the admin port.
+	// Node may use the peer port, and make the calls on the admin port that nodes send to each other.
 	Node Role = "node"
-	// Operator may use the admin port.
+	// Operator may make every call on the admin port.
 	Operator Role = "operator"
+	// Viewer is an operator who may only read on the admin port.
+	Viewer Role = "viewer"
 )
+
+// Roles lists all roles.
+var Roles = []Role{Node, Operator, Viewer}
 
 // Subject is the role and the name in a certificate.
 type Subject struct {
@@ -64,8 +69,8 @@ func subjectOf(c *x509.Certificate) (Subject, error) {
 			"'vtopctl cert issue'", c.Subject.CommonName, len(found))
 	}
 	s := found[0]
-	if s.Role != Node && s.Role != Operator {
-		return Subject{}, fmt.Errorf("certificate is for %s: the role must be node or operator", s)
+	if !slices.Contains(Roles, s.Role) {
+		return Subject{}, fmt.Errorf("certificate is for %s: the role must be node, operator or viewer", s)
 	}
 	if err := CheckName(s.Name); err != nil {
 		return Subject{}, fmt.Errorf("certificate: %w", err)
@@ -86,14 +91,20 @@ func SubjectOf(cs tls.ConnectionState) (Subject, error) {
 // other errors unchanged.
 func Named(err error) error {
 	var refused *tls.CertificateVerificationError
+	if s, ok := Claimed(err); ok && errors.As(err, &refused) {
+		return fmt.Errorf("certificate of %s: %w", s, refused.Err)
+	}
+	return err
+}
+
+// Claimed returns the subject of the certificate that this side has refused in a handshake. Anyone can forge it.
+func Claimed(err error) (Subject, bool) {
+	var refused *tls.CertificateVerificationError
 	if !errors.As(err, &refused) || len(refused.UnverifiedCertificates) == 0 {
-		return err
+		return Subject{}, false
 	}
-	s, serr := subjectOf(refused.UnverifiedCertificates[0])
-	if serr != nil {
-		return err
-	}
-	return fmt.Errorf("certificate of %s: %w", s, refused.Err)
+	s, err := subjectOf(refused.UnverifiedCertificates[0])
+	return s, err == nil
 }
 
 // ServerConfig returns the configuration for listeners. Clients need a certificate with one of the accepted roles.

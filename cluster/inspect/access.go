@@ -1,0 +1,182 @@
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/credential"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// accessNode is the part of a cluster.Node that reads and changes users and ACLs.
+type accessNode interface {
+	State() *fsm.State
+	CatchUp(ctx context.Context) error
+	ChangeAccess(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error)
+}
+
+// currentAccess returns the users and ACLs with all changes that were committed before the call.
+func currentAccess(ctx context.Context, n accessNode) (*fsm.Access, error) {
+	if err := n.CatchUp(ctx); err != nil {
+		return nil, adminapi.Errorf(adminapi.CodeUnavailable, "can't read the current users and ACLs: %v", err).
+			WithHint("nothing was changed. Is there a Raft leader? see vtopctl status")
+	}
+	return n.State().Access(), nil
+}
+
+func changeAccess(ctx context.Context, n accessNode, cmd fsm.Command) error {
+	out, err := n.ChangeAccess(ctx, cmd)
+	for _, item := range out.Items {
+		err = cmp.Or(err, item.Err())
+	}
+	return refusal(err)
+}
+
+func listUsers(_ context.Context, n accessNode, _ adminapi.None) ([]adminapi.User, error) {
+	return convert(slices.Collect(n.State().Access().Users()), describeUser), nil
+}
+
+func describeUser(u *fsm.User) adminapi.User {
+	return adminapi.User{Name: u.Name,
+		Mechanisms: convert(u.Credentials, func(c credential.Credential) string { return c.Mechanism.String() })}
+}
+
+// userDetail adds the ACLs that name a user, who need not exist.
+func userDetail(access *fsm.Access, u *fsm.User) *adminapi.UserDetail {
+	own := access.ACLs().Matching(acl.Filter{Type: acl.AnyResource, Pattern: acl.AnyPattern, Operation: acl.AnyOperation,
+		Permission: acl.AnyPermission, Principal: new(acl.UserPrefix + u.Name)})
+	return &adminapi.UserDetail{User: describeUser(u), ACLs: adminapi.ACLsOf(own), Mode: access.Mode().String()}
+}
+
+func createUser(ctx context.Context, n accessNode, req adminapi.CreateUserRequest) (*adminapi.UserDetail, error) {
+	access, err := currentAccess(ctx, n)
+	if err != nil {
+		return nil, err
+	}
+	if _, exists := access.User(req.Name); exists {
+		return nil, adminapi.Errorf(adminapi.CodeExists, "user %q already exists", req.Name).
+			WithHint("vtopctl user password changes its password")
+	}
+	user := &fsm.User{Name: req.Name, Credentials: req.Credentials}
+	if err := replaceCredentials(ctx, n, user); err != nil {
+		return nil, err
+	}
+	// The ACLs come second, so that a refused user leaves no permissions behind.
+	if req.Admin {
+		if err := changeAccess(ctx, n, &fsm.AlterACLs{Add: allowEverything(acl.UserPrefix + req.Name)}); err != nil {
+			return nil, adminapi.Errorf(adminapi.CodeUnavailable, "user %q was created, but adding its ACLs failed: %v",
+				req.Name, err).WithHint("delete the user and create it again")
+		}
+	}
+	return userDetail(n.State().Access(), user), nil
+}
+
+func allowEverything(principal string) []acl.Entry {
+	return convert([]acl.ResourceType{acl.Topic, acl.Group, acl.Cluster, acl.TransactionalID},
+		func(t acl.ResourceType) acl.Entry {
+			e := acl.Entry{Type: t, Pattern: acl.Literal, Name: acl.Wildcard, Principal: principal, Host: acl.Wildcard,
+				Operation: acl.All, Permission: acl.Allow}
+			if t == acl.Cluster {
+				e.Name = acl.ClusterName
+			}
+			return e
+		})
+}
+
+// replaceCredentials deletes all other credentials of the user, so that no mechanism keeps an old password.
+func replaceCredentials(ctx context.Context, n accessNode, u *fsm.User) error {
+	return changeAccess(ctx, n,
+		&fsm.AlterUsers{Items: []fsm.UserChange{{Name: u.Name, Delete: credential.Mechanisms, Set: u.Credentials}}})
+}
+
+func setPassword(ctx context.Context, n accessNode, req adminapi.PasswordRequest) (*adminapi.UserDetail, error) {
+	return alterUser(ctx, n, &fsm.User{Name: req.Name, Credentials: req.Credentials})
+}
+
+func deleteUser(ctx context.Context, n accessNode, req adminapi.UserRequest) (*adminapi.UserDetail, error) {
+	return alterUser(ctx, n, &fsm.User{Name: req.Name})
+}
+
+// alterUser replaces a user that exists. Without credentials, it deletes the user.
+func alterUser(ctx context.Context, n accessNode, u *fsm.User) (*adminapi.UserDetail, error) {
+	access, err := currentAccess(ctx, n)
+	if err != nil {
+		return nil, err
+	}
+	if _, exists := access.User(u.Name); !exists {
+		return nil, adminapi.Errorf(adminapi.CodeNotFound, "user %q not found", u.Name).
+			WithHint("vtopctl user list shows the users")
+	}
+	if err := replaceCredentials(ctx, n, u); err != nil {
+		return nil, err
+	}
+	return userDetail(n.State().Access(), u), nil
+}
+
+func listACLs(_ context.Context, n accessNode, _ adminapi.None) ([]adminapi.ACL, error) {
+	return adminapi.ACLsOf(slices.Collect(n.State().Access().ACLs().All())), nil
+}
+
+func addACLs(ctx context.Context, n accessNode, req adminapi.ACLsRequest) (*adminapi.ACLChange, error) {
+	return alterACLs(ctx, n, req, true)
+}
+
+func removeACLs(ctx context.Context, n accessNode, req adminapi.ACLsRequest) (*adminapi.ACLChange, error) {
+	return alterACLs(ctx, n, req, false)
+}
+
+// alterACLs proposes even a change that has no effect. So repeating a call after a timeout also waits for all nodes.
+func alterACLs(ctx context.Context, n accessNode, req adminapi.ACLsRequest, add bool) (*adminapi.ACLChange, error) {
+	entries, err := adminapi.Entries(req.ACLs)
+	if err != nil {
+		return nil, err
+	}
+	before, err := currentAccess(ctx, n)
+	if err != nil {
+		return nil, err
+	}
+	cmd := &fsm.AlterACLs{Remove: entries}
+	if add {
+		cmd = &fsm.AlterACLs{Add: entries}
+	}
+	if err := changeAccess(ctx, n, cmd); err != nil {
+		return nil, err
+	}
+	changed := acl.NewSet()
+	for _, e := range entries {
+		if before.ACLs().Has(e) != add {
+			changed.Add(e)
+		}
+	}
+	return &adminapi.ACLChange{Changed: adminapi.ACLsOf(slices.Collect(changed.All())), Mode: before.Mode().String()}, nil
+}
+
+func getACLStatus(_ context.Context, n accessNode, _ adminapi.None) (*adminapi.ACLStatus, error) {
+	return aclStatus(n.State().Access()), nil
+}
+
+func aclStatus(access *fsm.Access) *adminapi.ACLStatus {
+	return &adminapi.ACLStatus{Mode: access.Mode().String(), ACLs: access.ACLs().Len(), Users: count(access.Users())}
+}
+
+func setACLMode(ctx context.Context, n accessNode, req adminapi.ACLModeRequest) (*adminapi.ACLStatus, error) {
+	mode, err := acl.ParseMode(req.Mode)
+	if err != nil {
+		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%v", err)
+	}
+	access, err := currentAccess(ctx, n)
+	if err != nil {
+		return nil, err
+	}
+	if req.From != "" && req.From != access.Mode().String() {
+		return nil, adminapi.Errorf(adminapi.CodeConflict, "the ACL mode is %s, not %s", access.Mode(), req.From).
+			WithHint("it changed in the meantime: check vtopctl acl status before you retry")
+	}
+	if err := changeAccess(ctx, n, &fsm.SetACLMode{Mode: mode}); err != nil {
+		return nil, err
+	}
+	return aclStatus(n.State().Access()), nil
+}

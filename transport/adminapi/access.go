@@ -1,0 +1,152 @@
+package adminapi
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/credential"
+)
+
+// User is a name with which Kafka clients can log in by password. The API never returns credentials.
+type User struct {
+	Name string `json:"name"`
+	// Mechanisms are the SCRAM mechanisms for which the user has a credential.
+	Mechanisms []string `json:"mechanisms"`
+}
+
+// UserDetail is a user with the ACLs that name it.
+type UserDetail struct {
+	User
+	ACLs []ACL `json:"acls"`
+	// Mode is the cluster's ACL mode.
+	Mode string `json:"acl_mode"`
+}
+
+// UserRequest names a user. The name is a query parameter, since it may be "..".
+type UserRequest struct {
+	Name string `query:"name"`
+}
+
+// PasswordRequest replaces all credentials of a user.
+type PasswordRequest struct {
+	Name        string                  `json:"name"`
+	Credentials []credential.Credential `json:"credentials"`
+}
+
+func (req *PasswordRequest) check() error {
+	if len(req.Credentials) == 0 {
+		return Errorf(CodeInvalid, "user %q has no credential: want one for each SCRAM mechanism", req.Name)
+	}
+	return nil
+}
+
+// CreateUserRequest describes a new user.
+type CreateUserRequest struct {
+	PasswordRequest
+	// Admin adds ACLs that allow the user everything.
+	Admin bool `json:"admin,omitempty"`
+}
+
+// ACL is an acl.Entry with names instead of numbers.
+type ACL struct {
+	Principal    string `json:"principal"`
+	Host         string `json:"host"`
+	Permission   string `json:"permission"`
+	Operation    string `json:"operation"`
+	ResourceType string `json:"resource_type"`
+	Name         string `json:"name"`
+	PatternType  string `json:"pattern_type"`
+}
+
+// ACLsOf converts entries. The result is never nil.
+func ACLsOf(entries []acl.Entry) []ACL {
+	out := make([]ACL, len(entries))
+	for i, e := range entries {
+		out[i] = ACL{e.Principal, e.Host, e.Permission.String(), e.Operation.String(), e.Type.String(), e.Name,
+			e.Pattern.String()}
+	}
+	return out
+}
+
+// Entries reverses ACLsOf. It returns CodeInvalid unless all entries may be stored.
+func Entries(acls []ACL) ([]acl.Entry, error) {
+	out := make([]acl.Entry, len(acls))
+	for i, a := range acls {
+		e := acl.Entry{Principal: a.Principal, Host: a.Host, Name: a.Name}
+		var errs [4]error
+		e.Permission, errs[0] = acl.ParsePermission(a.Permission)
+		e.Operation, errs[1] = acl.ParseOperation(a.Operation)
+		e.Type, errs[2] = acl.ParseResourceType(a.ResourceType)
+		e.Pattern, errs[3] = acl.ParsePattern(a.PatternType)
+		if err := cmp.Or(cmp.Or(errs[:]...), e.Check()); err != nil {
+			return nil, Errorf(CodeInvalid, "%v", err)
+		}
+		out[i] = e
+	}
+	return out, nil
+}
+
+// ACLsRequest lists the ACLs to add or to remove in one step.
+type ACLsRequest struct {
+	ACLs []ACL `json:"acls"`
+}
+
+func (req *ACLsRequest) check() error {
+	if len(req.ACLs) == 0 {
+		return Errorf(CodeInvalid, "the request has no ACL: want at least one")
+	}
+	_, err := Entries(req.ACLs)
+	return err
+}
+
+// ACLChange is the result of adding or removing ACLs.
+type ACLChange struct {
+	// Changed omits the ACLs of the request that already existed, or that were already gone.
+	Changed []ACL  `json:"changed"`
+	Mode    string `json:"acl_mode"`
+}
+
+// ACLStatus says whether ACLs are enforced.
+type ACLStatus struct {
+	// Mode is off, dry-run or enforce.
+	Mode  string `json:"acl_mode"`
+	ACLs  int    `json:"acls"`
+	Users int    `json:"users"`
+}
+
+// ACLModeRequest sets the ACL mode.
+type ACLModeRequest struct {
+	Mode string `json:"mode"`
+	// From is the mode that the operator has seen. If it is not empty, the request is refused in any other mode.
+	From string `json:"from,omitempty"`
+}
+
+// Refusal counts the requests of one Kafka client that lacked one permission.
+type Refusal struct {
+	Principal    string    `json:"principal"`
+	Address      string    `json:"address"`
+	Operation    string    `json:"operation"`
+	ResourceType string    `json:"resource_type"`
+	Name         string    `json:"name"`
+	Count        int64     `json:"count"`
+	Last         time.Time `json:"last"`
+	// Denied is true if an ACL denies the request, so that adding another ACL would not help.
+	Denied bool `json:"denied_by_acl"`
+}
+
+// LocalRefusals are the recent refusals of one node, including those that the ACLs allow by now.
+type LocalRefusals struct {
+	Node     string    `json:"node"`
+	Refusals []Refusal `json:"refusals"`
+	// Incomplete is true if the node had more kinds of refusals than it can remember.
+	Incomplete bool `json:"incomplete"`
+}
+
+// Refusals are the recent requests that the present ACLs do not allow.
+type Refusals struct {
+	Mode     string    `json:"acl_mode"`
+	Refusals []Refusal `json:"refusals"`
+	// Unknown lists the nodes whose refusals are missing, completely or in part (I12).
+	Unknown []Reason `json:"unknown"`
+}

@@ -1,0 +1,141 @@
+package adminapi
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/vtop-log/vtop/acl"
+)
+
+// changer is the request of a call that changes something.
+type changer interface {
+	// changes describes a request that has passed its check, with at least one item. It names each field that it
+	// includes, so that a new field with a secret cannot reach the audit trail by accident.
+	changes() []change
+}
+
+// change is the resource and the detail of an audit event.
+type change struct{ resource, detail string }
+
+const clusterResource = "Cluster:" + acl.ClusterName
+
+type fields map[string]any
+
+// changeOf returns one change whose detail is a JSON object.
+func changeOf(resource string, f fields) []change {
+	if len(f) == 0 {
+		return []change{{resource: resource}}
+	}
+	detail, _ := json.Marshal(f) // the values came from JSON
+	return []change{{resource, string(detail)}}
+}
+
+// topicResource names one range, or the topic if index is AllRanges, or the cluster if topic is empty.
+func topicResource(topic string, index int32) string {
+	switch {
+	case topic == "":
+		return clusterResource
+	case index == AllRanges:
+		return "Topic:" + topic
+	}
+	return fmt.Sprintf("Range:%s/%d", topic, index)
+}
+
+func (None) changes() []change { return changeOf(clusterResource, nil) }
+
+func (r PauseRequest) changes() []change { return changeOf(clusterResource, fields{"why": r.Why}) }
+
+func (r GossipKey) changes() []change { return changeOf(clusterResource, fields{"step": r.Step}) }
+
+func (r TopicRequest) changes() []change { return changeOf("Topic:"+r.Topic, nil) }
+
+func (r CreateTopicRequest) changes() []change {
+	return changeOf("Topic:"+r.Name, fields{"ranges": r.Ranges, "replicas": r.Replicas, "config": r.Config})
+}
+
+func (r AlterTopicRequest) changes() []change {
+	return changeOf("Topic:"+r.Topic, fields{"replication_factor": r.ReplicationFactor})
+}
+
+func (r ConfigureTopicRequest) changes() []change {
+	return changeOf("Topic:"+r.Topic, fields{"set": r.Set, "delete": r.Delete})
+}
+
+func (r TransferRequest) changes() []change {
+	return changeOf(topicResource(r.Topic, r.Range), fields{"to": r.To})
+}
+
+func (r SealRequest) changes() []change {
+	return changeOf(topicResource(r.Topic, r.Range), fields{"epoch": r.Epoch})
+}
+
+func (r RecoverRequest) changes() []change {
+	return changeOf(topicResource(r.Topic, r.Range), fields{"from": r.From, "empty": r.Empty, "dry_run": r.DryRun})
+}
+
+func (r RepairRequest) changes() []change {
+	return changeOf(topicResource(r.Topic, r.Range), fields{"destination": r.Destination, "all": r.All,
+		"replaces": r.Replaces, "add": r.Add, "seal_tail": r.SealTail, "sources": r.Sources, "dry_run": r.DryRun})
+}
+
+func (r RepairID) changes() []change { return changeOf("Repair:"+strconv.FormatUint(r.ID, 10), nil) }
+
+func (r ScrubRequest) changes() []change {
+	return changeOf(topicResource(r.Topic, r.Range), fields{"max_rate": r.MaxRate})
+}
+
+func (r NodeRequest) changes() []change { return changeOf("Node:"+r.Node, nil) }
+
+func (r DrainRequest) changes() []change {
+	return changeOf("Node:"+r.Node, fields{"cancel": r.Cancel, "dry_run": r.DryRun})
+}
+
+func (r ReplaceRequest) changes() []change {
+	return changeOf("Node:"+r.Node, fields{"with": r.With, "accept_data_loss": r.AcceptDataLoss, "dry_run": r.DryRun})
+}
+
+func (r DrillRequest) changes() []change {
+	return changeOf("Node:"+r.Node, fields{"fault": r.Fault, "pause_ms": r.PauseMS, "topic": r.Topic, "range": r.Range})
+}
+
+func (r GroupRequest) changes() []change { return changeOf("Group:"+r.ID, nil) }
+
+func (r ResetRequest) changes() []change {
+	return changeOf("Group:"+r.Group, fields{"topic": r.Topic, "range": r.Range, "to": r.To, "offset": r.Offset,
+		"time": r.Time, "dry_run": r.DryRun})
+}
+
+func (r UserRequest) changes() []change { return changeOf("User:"+r.Name, nil) }
+
+func (r PasswordRequest) changes() []change { return changeOf("User:"+r.Name, nil) }
+
+func (r CreateUserRequest) changes() []change { return changeOf("User:"+r.Name, fields{"admin": r.Admin}) }
+
+func (r ACLModeRequest) changes() []change { return changeOf(clusterResource, fields{"mode": r.Mode}) }
+
+// changes has an item for each ACL, because the audit trail shortens a long detail.
+func (r ACLsRequest) changes() (out []change) {
+	entries, _ := Entries(r.ACLs)
+	for _, e := range entries {
+		out = append(out, change{e.Type.String() + ":" + e.Name, e.String()})
+	}
+	return out
+}
+
+// A response with the method incomplete can report a failure although the call returned no error.
+
+func (r *RemoveResult) incomplete() error {
+	if r.Removed {
+		return nil
+	}
+	return errors.New("the node still has leases or replicas")
+}
+
+func (r *GossipRotation) incomplete() error {
+	if r.Done {
+		return nil
+	}
+	return errors.New("not all nodes have taken all steps")
+}
