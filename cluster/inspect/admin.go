@@ -25,7 +25,7 @@ import (
 type Admin struct {
 	tls    *tlsid.Identity
 	log    hclog.Logger
-	trail *audit.Trail
+	trail  *audit.Trail
 	began  time.Time
 	node   atomic.Pointer[cluster.Node]
 	status atomic.Pointer[string]
@@ -45,7 +45,7 @@ type Admin struct {
 // New creates an Admin without a node. It reports "starting" until Attach is called.
 func New(id *tlsid.Identity, trail *audit.Trail, log hclog.Logger) *Admin {
 	a := &Admin{tls: id, trail: trail, log: log.Named("admin"), began: time.Now(),
-clients: map[string]*adminapi.Client{}}
+		clients: map[string]*adminapi.Client{}}
 	a.SetStatus("starting")
 	return a
 }

@@ -29,6 +29,7 @@ func certCommand() *cobra.Command {
   vtopctl cert init --dir certs
   vtopctl cert issue n1 --dir certs --host 10.0.0.1
   vtopctl cert issue alice --dir certs --operator
+  vtopctl cert issue prometheus --dir certs --operator --role viewer
 
 Don't copy ca.key to the nodes. You need it only to issue certificates.`,
 	}
@@ -72,8 +73,10 @@ func certInitCommand() *cobra.Command {
 	return cmd
 }
 
+var operatorRoles = map[string]tlsid.Role{"viewer": tlsid.Viewer, "admin": tlsid.Operator}
+
 func certIssueCommand() *cobra.Command {
-	var dir string
+	var dir, role string
 	var hosts []string
 	var days int
 	var operator bool
@@ -87,8 +90,13 @@ func certIssueCommand() *cobra.Command {
 				return err
 			}
 			subject := tlsid.Subject{Role: tlsid.Node, Name: vtop.NodeName(args[0])}
-			if operator {
-				subject.Role = tlsid.Operator
+			switch known, ok := operatorRoles[role]; {
+			case !ok:
+				return usagef("--role %q: want viewer or admin", role)
+			case operator:
+				subject.Role = known
+			case cmd.Flags().Changed("role"):
+				return usagef("a node's certificate has no --role: add --operator")
 			}
 			cert, key, err := ca.Issue(tlsid.Request{Subject: subject, Hosts: hosts,
 				Valid: time.Duration(days) * 24 * time.Hour}, time.Now())
@@ -111,6 +119,8 @@ func certIssueCommand() *cobra.Command {
 	cmd.Flags().StringSliceVar(&hosts, "host", nil, "DNS name or IP address of the node, for browsers; may be repeated")
 	cmd.Flags().IntVar(&days, "days", 397, "days of validity")
 	cmd.Flags().BoolVar(&operator, "operator", false, "issue the certificate for a user of vtopctl instead of a node")
+	cmd.Flags().StringVar(&role, "role", "admin", "role of an operator: viewer may only read, admin may do everything")
+	completeFlag(cmd, "role", cobra.FixedCompletions([]string{"viewer", "admin"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
 

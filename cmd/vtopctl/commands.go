@@ -93,21 +93,32 @@ func topicArg(arg string) (adminapi.RangeRequest, error) {
 	return adminapi.RangeRequest{Topic: arg, Range: adminapi.AllRanges}, nil
 }
 
-// confirmByName asks the operator to type the name of a topic or range before its records are destroyed.
+// confirmByName asks the operator to type a name, such as that of a topic before its records are destroyed.
 func confirmByName(cmd *cobra.Command, name string) error {
 	fmt.Fprintf(cmd.ErrOrStderr(), "Type %s to continue: ", name)
-	answer := make(chan string, 1)
-	go func() { // a read from a terminal can't be cancelled: after Ctrl-C, it ends with the process
-		line, _ := bufio.NewReader(cmd.InOrStdin()).ReadString('\n') // an incomplete line won't match the name
-		answer <- strings.TrimSpace(line)
+	line, err := readInput(cmd, func() ([]byte, error) {
+		line, _ := bufio.NewReader(cmd.InOrStdin()).ReadBytes('\n') // an incomplete line won't match the name
+		return line, nil
+	})
+	if got := strings.TrimSpace(line); err == nil && got != name {
+		return usagef("%q is not %s: nothing was changed", got, name)
+	}
+	return err
+}
+
+// readInput waits for read, or for Ctrl-C. A read from a terminal can't be cancelled: it then ends with the process.
+func readInput(cmd *cobra.Command, read func() ([]byte, error)) (string, error) {
+	var data []byte
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		data, err = read()
+		done <- err
 	}()
 	select {
 	case <-cmd.Context().Done():
-		return exitf(exitInterrupted, "interrupted: nothing was changed")
-	case got := <-answer:
-		if got != name {
-			return usagef("%q is not %s: nothing was changed", got, name)
-		}
-		return nil
+		return "", exitf(exitInterrupted, "interrupted: nothing was changed")
+	case err := <-done:
+		return string(data), err
 	}
 }

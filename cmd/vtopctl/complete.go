@@ -7,16 +7,18 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// flagKinds says which flags take the name of a node or a topic.
+// flagKinds says which flags take the name of a node, a topic or a principal.
 var flagKinds = map[string]string{
 	"node": "NODE", "replace": "NODE", "source": "NODE", "from": "NODE", "to": "NODE", "topic": "TOPIC",
+	"principal": "PRINCIPAL", "allow-principal": "PRINCIPAL", "deny-principal": "PRINCIPAL",
 }
 
 // addCompletion sets up shell completion for cmd and all commands below it. The placeholders in a command's usage line
-// (TOPIC, TOPIC/N, NODE) determine which names are offered for each argument.
+// (TOPIC, TOPIC/N, NODE, USER, PRINCIPAL) determine which names are offered for each argument.
 func (o *options) addCompletion(cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
 		o.addCompletion(sub)
@@ -63,6 +65,14 @@ func (o *options) complete(ctx context.Context, kind, prefix string) ([]string, 
 		nodes, _ := ask(ctx, o, askTime, adminapi.ListNodes, adminapi.None{})
 		for _, n := range nodes {
 			names = append(names, n.Name)
+		}
+	case kind == "USER", kind == "PRINCIPAL":
+		users, _ := ask(ctx, o, askTime, adminapi.ListUsers, adminapi.None{})
+		for _, u := range users {
+			if kind == "PRINCIPAL" {
+				u.Name = acl.UserPrefix + u.Name
+			}
+			names = append(names, printable(u.Name))
 		}
 	case strings.Contains(kind, "TOPIC"):
 		// Where the range number is optional, offer ranges only after the slash.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -33,7 +33,8 @@ type fakeCluster struct {
 	looks int
 	fatal bool
 	// ready: n1 has caught up.
-	ready bool
+	ready  bool
+	access *fakeAccess
 }
 
 // lookedAt returns how often stuck jobs were polled.
@@ -56,7 +57,7 @@ type fakeNode struct {
 }
 
 func startFakeCluster() (*fakeCluster, error) {
-	f := &fakeCluster{looked: map[uint64]int{}, plan: 6}
+	f := &fakeCluster{looked: map[uint64]int{}, plan: 6, access: newFakeAccess()}
 	for i := range 2 {
 		l, err := adminapi.Listen("127.0.0.1:0", nil, (&fakeNode{f, i}).handler(),
 			hclog.NewNullLogger())
@@ -72,8 +73,9 @@ func startFakeCluster() (*fakeCluster, error) {
 }
 
 // handler serves the calls that the scripts make.
-func (n *fakeNode) handler() http.Handler {
-	mux := adminapi.NewServer()
+func (n *fakeNode) handler() *adminapi.Server {
+	mux := adminapi.NewServer(adminapi.Guard{}, audit.New(hclog.NewNullLogger()))
+	n.access.handle(mux)
 	adminapi.GetStatus.Handle(mux, n.Status)
 	adminapi.ListNodes.Handle(mux, n.Nodes)
 	adminapi.ListTopics.Handle(mux, n.Topics)

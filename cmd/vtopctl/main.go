@@ -111,6 +111,8 @@ A range (orders/0) is a Kafka partition. The node that holds its lease is its le
   vtopctl node safe-to-stop n2             check whether n2 can be restarted now
   vtopctl repair orders/0 --node n4        rebuild a missing, damaged or lagging replica
   vtopctl node drain n2                    move everything off a node before you remove it
+  vtopctl user create alice                create a user for Kafka clients
+  vtopctl acl dry-run                      list the requests that the ACLs would refuse
   vtopctl scrub                            verify all sealed segments
   vtopctl drill leader-kill                kill leaders under load, and check that no record is lost
 
@@ -140,7 +142,7 @@ Exit codes: 0 success, 1 failed, 2 usage error or no response, 3 refused or data
 		return nil
 	}
 	cmd.AddCommand(statusCommand(o), nodeCommand(o), topicCommand(o), groupCommand(o), leaseCommand(o), segmentCommand(o),
-		certCommand(),
+		certCommand(), userCommand(o), aclCommand(o),
 		sealCommand(o), repairCommand(o), healCommand(o), balanceCommand(o), scrubCommand(o), rangeCommand(o),
 		gossipCommand(o), drillCommand(o), versionCommand(o))
 	cmd.InitDefaultCompletionCmd()

@@ -203,7 +203,7 @@ func totalsText(s *adminapi.Status, all bool) string {
 				r.Node, moment(r.At), r.Generation, strings.Join(r.Lost, ", "), r.Truncated, r.Unavailable))
 		}
 	}
-	return text + drillsText(s.Nodes, all)
+	return text + accessText(s.Access) + drillsText(s.Nodes, all)
 }
 
 // drillsText names the nodes that allow drills, so that the flag is not left on by accident.

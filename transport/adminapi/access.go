@@ -124,13 +124,15 @@ type ACLModeRequest struct {
 
 // Refusal counts the requests of one Kafka client that lacked one permission.
 type Refusal struct {
-	Principal    string    `json:"principal"`
-	Address      string    `json:"address"`
-	Operation    string    `json:"operation"`
-	ResourceType string    `json:"resource_type"`
-	Name         string    `json:"name"`
-	Count        int64     `json:"count"`
-	Last         time.Time `json:"last"`
+	Principal    string `json:"principal"`
+	Address      string `json:"address"`
+	Operation    string `json:"operation"`
+	ResourceType string `json:"resource_type"`
+	Name         string `json:"name"`
+	// Requests names the Kafka APIs. In LocalRefusals, it has one item.
+	Requests []string  `json:"requests"`
+	Count    int64     `json:"count"`
+	Last     time.Time `json:"last"`
 	// Denied is true if an ACL denies the request, so that adding another ACL would not help.
 	Denied bool `json:"denied_by_acl"`
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/transport/tlsid"
 	"github.com/vtop-log/vtop/transport/transporttest"
 )
@@ -87,7 +88,7 @@ func (f *fake) Segments(_ context.Context, req SegmentsRequest) ([]Segment, erro
 	return []Segment{{Node: req.Node, Base: 0, End: 9}}, f.note("segments %s/%d on %q", req.Topic, req.Range, req.Node)
 }
 
-func (f *fake) handle(mux *http.ServeMux) {
+func (f *fake) handle(mux *Server) {
 	GetStatus.Handle(mux, f.Status)
 	ListNodes.Handle(mux, f.Nodes)
 	ListTopics.Handle(mux, f.Topics)
@@ -102,10 +103,10 @@ func (f *fake) handle(mux *http.ServeMux) {
 }
 
 // answers is a node that handles calls.
-type answers interface{ handle(*http.ServeMux) }
+type answers interface{ handle(*Server) }
 
-func serve(h answers) *http.ServeMux {
-	mux := NewServer()
+func serve(h answers) *Server {
+	mux := NewServer(Guard{}, audit.New(hclog.NewNullLogger()))
 	h.handle(mux)
 	return mux
 }
@@ -117,9 +118,9 @@ func port(t *testing.T, h answers, server, client *tlsid.Identity) *Client {
 		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, text) })
 	}
 	mux := serve(h)
-	mux.Handle("/healthz", hook("alive"))
-	mux.Handle("/readyz", hook("ready"))
-	mux.Handle("/metrics", hook("metrics"))
+	HealthPage.Handle(mux, hook("alive"))
+	ReadyPage.Handle(mux, hook("ready"))
+	MetricsPage.Handle(mux, hook("metrics"))
 	l, err := Listen("127.0.0.1:0", server, mux, hclog.NewNullLogger())
 	must(t, err)
 	c := NewClient(l.Addr().String(), client)
@@ -321,7 +322,7 @@ func FuzzServer(f *testing.F) {
 	f.Add("POST", "/v1/leases/t/1/transfer", `{"to":"b"}`)
 	f.Add("GET", "/v1/segments/t/1?node=x", "")
 	f.Fuzz(func(t *testing.T, method, path, body string) {
-		req, err := http.NewRequest(method, "http://h/", strings.NewReader(body))
+		req, err := http.NewRequest(method, "http://localhost/", strings.NewReader(body))
 		if err != nil {
 			return
 		}

@@ -111,7 +111,9 @@ func (r UserRequest) changes() []change { return changeOf("User:"+r.Name, nil) }
 
 func (r PasswordRequest) changes() []change { return changeOf("User:"+r.Name, nil) }
 
-func (r CreateUserRequest) changes() []change { return changeOf("User:"+r.Name, fields{"admin": r.Admin}) }
+func (r CreateUserRequest) changes() []change {
+	return changeOf("User:"+r.Name, fields{"admin": r.Admin})
+}
 
 func (r ACLModeRequest) changes() []change { return changeOf(clusterResource, fields{"mode": r.Mode}) }
 

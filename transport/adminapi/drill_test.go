@@ -24,7 +24,7 @@ func (s *drilled) Drill(_ context.Context, req DrillRequest) (*DrillResult, erro
 		s.note("%s %s %d %s/%d", req.Node, req.Fault, req.PauseMS, req.Topic, req.Range)
 }
 
-func (s *drilled) handle(mux *http.ServeMux) { RunDrill.Handle(mux, s.Drill) }
+func (s *drilled) handle(mux *Server) { RunDrill.Handle(mux, s.Drill) }
 
 func TestDrill_OnlyValidRequestsArrive(t *testing.T) {
 	node := &drilled{fake: &fake{}}

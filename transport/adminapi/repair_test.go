@@ -24,7 +24,7 @@ type able struct {
 	hold func(ctx context.Context)
 }
 
-func (a *able) handle(mux *http.ServeMux) {
+func (a *able) handle(mux *Server) {
 	a.fake.handle(mux)
 	SubmitRepairs.Handle(mux, a.SubmitRepairs)
 	ListRepairs.Handle(mux, a.Repairs)

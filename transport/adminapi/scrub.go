@@ -86,8 +86,8 @@ const (
 
 // ScrubRoute is a call that streams results while the replicas are read. Only its context limits its total duration.
 type ScrubRoute struct {
-Path string
-Callers Callers
+	Path    string
+	Callers Callers
 }
 
 // scrub calls found for each segment of each selected replica, in any order but never concurrently. It stops if found
@@ -97,7 +97,9 @@ type scrub func(ctx context.Context, req ScrubRequest, found func(ScrubVerdict) 
 // Handle registers the handler for the call.
 func (s ScrubRoute) Handle(server *Server, run scrub) {
 	handle(server, http.MethodPost, s.Path, s.Callers,
-		func(w http.ResponseWriter, r *http.Request, req ScrubRequest, done func(error)) { serveScrub(w, r, req, run, done) })
+		func(w http.ResponseWriter, r *http.Request, req ScrubRequest, done func(error)) {
+			serveScrub(w, r, req, run, done)
+		})
 }
 
 func (req *ScrubRequest) check() error {

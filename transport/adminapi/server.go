@@ -142,7 +142,7 @@ func Listen(addr string, id *tlsid.Identity, s *Server, log hclog.Logger) (*List
 	l := &Listener{ln: ln, strangers: loglimit.New(log), done: make(chan error, 1)}
 	l.srv = &http.Server{
 		Handler:           s,
-ConnState: s.auditHandshake,
+		ConnState:         s.auditHandshake,
 		ReadHeaderTimeout: 5 * time.Second,
 		ReadTimeout:       2 * maxCallTime,
 		WriteTimeout:      2 * maxCallTime,

@@ -1,0 +1,226 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/dustin/go-humanize/english"
+	"github.com/spf13/cobra"
+
+	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+func aclCommand(o *options) *cobra.Command {
+	cmd := parentCommand("acl", "Manage the permissions of Kafka clients",
+		aclAddCommand(o), aclRemoveCommand(o), aclListCommand(o), aclCheckCommand(o),
+		showCommand(o, "status", "Show whether ACLs are enforced", adminapi.GetACLStatus, drawACLStatus),
+		aclDryRunCommand(o), aclEnforceCommand(o), aclDisableCommand(o))
+	cmd.Long = `Manages the ACLs of the Kafka port. A request needs an ACL that allows it, and no ACL that denies it.
+A new cluster does not enforce ACLs. To turn them on without an outage:
+
+  vtopctl acl dry-run    allow everything, but record what would be refused
+  vtopctl acl dry-run    later: list those requests, and the commands that allow them
+  vtopctl acl add ...    allow the requests that you expect
+  vtopctl acl enforce    refuse everything else
+
+Exit codes: 0 success, 1 failed or the result of a check is negative, 2 usage error, not confirmed or no response,
+3 refused.`
+	return cmd
+}
+
+func drawACLs(w io.Writer, acls []adminapi.ACL) {
+	table(w, "PRINCIPAL HOST PERMISSION OPERATION RESOURCE PATTERN", acls, func(a adminapi.ACL) row {
+		return row{printable(a.Principal), printable(a.Host), a.Permission, a.Operation,
+			printable(a.ResourceType + ":" + a.Name), a.PatternType}
+	})
+}
+
+// printable quotes a text that could control the terminal. Kafka clients choose the names of users and resources.
+func printable(text string) string {
+	if strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
+		return strconv.Quote(text)
+	}
+	return text
+}
+
+// shellWord quotes a text for a POSIX shell, if that is necessary.
+func shellWord(text string) string {
+	const safe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-:/@"
+	if text != "" && strings.Trim(text, safe) == "" {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}
+
+func aclAddCommand(o *options) *cobra.Command {
+	var flags aclFlags
+	cmd := &cobra.Command{
+		Use:   "add",
+		Short: "Add ACLs",
+		Long: `Adds an ACL for every combination of the principals, hosts, resources and operations. Without a host, an ACL
+applies to all hosts. Adding an ACL that exists changes nothing.`,
+		Example: `  vtopctl acl add --allow-principal User:alice --producer --topic orders
+  vtopctl acl add --allow-principal User:bob --consumer --topic orders --group billing
+  vtopctl acl add --deny-principal User:eve --operation all --topic pay- --resource-pattern-type prefixed`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			entries, err := flags.entries(cmd)
+			if err != nil {
+				return err
+			}
+			req := adminapi.ACLsRequest{ACLs: adminapi.ACLsOf(entries)}
+			return show(o, cmd, adminapi.AddACLs, req, func(w io.Writer, c *adminapi.ACLChange) {
+				drawACLChange(w, c, "added", "these ACLs already exist")
+				fmt.Fprint(w, notEnforcedText(c.Mode))
+			})
+		},
+	}
+	flags.bind(cmd, "literal", "prefixed")
+	return cmd
+}
+
+func drawACLChange(w io.Writer, c *adminapi.ACLChange, verb, whyNone string) {
+	if len(c.Changed) == 0 {
+		fmt.Fprintf(w, "nothing was %s: %s\n", verb, whyNone)
+		return
+	}
+	fmt.Fprintf(w, "%s %s:\n", english.Plural(len(c.Changed), "ACL", "ACLs"), verb)
+	drawACLs(w, c.Changed)
+}
+
+func aclListCommand(o *options) *cobra.Command {
+	var flags aclFlags
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "List all ACLs, or those that match the flags",
+		Example: `  vtopctl acl list --principal User:alice
+  vtopctl acl list --topic orders --resource-pattern-type match    includes the prefixes and '*' that apply to orders`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			acls, err := flags.matching(o, cmd)
+			if err != nil {
+				return err
+			}
+			return o.print(cmd, acls, func(w io.Writer) { drawACLs(w, acls) })
+		},
+	}
+	flags.bindFilter(cmd, "any", "match", "literal", "prefixed")
+	return cmd
+}
+
+func aclRemoveCommand(o *options) *cobra.Command {
+	var flags aclFlags
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "remove",
+		Short: "Remove the ACLs that match the flags",
+		Long: `Removes the ACLs that match the flags. A flag that you omit matches everything, but a principal or a resource is
+required. If standard input is a terminal, the command shows the ACLs and asks for confirmation, unless you pass --yes.
+The exit code is 1 if no ACL matches.`,
+		Example: "  vtopctl acl remove --allow-principal User:alice --topic orders\n  vtopctl acl remove --principal User:bob",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if !flags.cluster &&
+				len(slices.Concat(flags.allowed, flags.denied, flags.either, flags.topics, flags.groups, flags.ids)) == 0 {
+				return usagef("no principal and no resource: add --principal, --topic or a similar flag")
+			}
+			acls, err := flags.matching(o, cmd)
+			if err != nil {
+				return err
+			}
+			if len(acls) == 0 {
+				return exitf(exitFailed, "no ACL matches, so nothing was removed: vtopctl acl list shows the ACLs; for a "+
+					"prefix, add --resource-pattern-type prefixed")
+			}
+			if !yes && terminal(cmd.InOrStdin()) {
+				fmt.Fprintf(cmd.ErrOrStderr(), "This removes %s:\n", english.Plural(len(acls), "ACL", "ACLs"))
+				drawACLs(cmd.ErrOrStderr(), acls)
+				if err := confirmByName(cmd, "remove"); err != nil {
+					return err
+				}
+			}
+			return show(o, cmd, adminapi.RemoveACLs, adminapi.ACLsRequest{ACLs: acls},
+				func(w io.Writer, c *adminapi.ACLChange) {
+					drawACLChange(w, c, "removed", "these ACLs are already gone")
+				})
+		},
+	}
+	flags.bindFilter(cmd, "literal", "prefixed", "any", "match")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask for confirmation")
+	return cmd
+}
+
+// decision is one line of acl check.
+type decision struct {
+	Operation    string `json:"operation"`
+	ResourceType string `json:"resource_type"`
+	Name         string `json:"name"`
+	Allowed      bool   `json:"allowed"`
+	Reason       string `json:"reason"`
+}
+
+func aclCheckCommand(o *options) *cobra.Command {
+	var flags aclFlags
+	var host netip.Addr
+	cmd := &cobra.Command{
+		Use:   "check PRINCIPAL",
+		Short: "Check whether the ACLs allow a principal some operations",
+		Long: `Checks operations against the ACLs alone, in any mode. It does not know the --super-users of the nodes, which need
+no ACL. The exit code is 0 if all operations are allowed, and 1 otherwise.`,
+		Example: "  vtopctl acl check User:bob --consumer --topic orders --group billing",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			flags.allowed = args
+			requests, err := flags.entries(cmd)
+			if err != nil {
+				return err
+			}
+			entries, err := allACLs(o, cmd)
+			if err != nil {
+				return err
+			}
+			decisions, verdict := decideAll(entries, requests, host)
+			return errors.Join(verdict, o.print(cmd, decisions, func(w io.Writer) {
+				table(w, "OPERATION RESOURCE ALLOWED REASON", decisions, func(d decision) row {
+					return row{d.Operation, printable(d.ResourceType + ":" + d.Name), d.Allowed, d.Reason}
+				})
+			}))
+		},
+	}
+	flags.bindRequests(cmd)
+	cmd.Flags().TextVar(&host, "host", netip.Addr{}, "the client's IP `address`; without it, only ACLs for all hosts apply")
+	return cmd
+}
+
+// decideAll returns a decision for each request, and an error unless all are allowed.
+func decideAll(entries, requests []acl.Entry, host netip.Addr) (out []decision, verdict error) {
+	set := acl.NewSet()
+	for _, e := range entries {
+		set.Add(e)
+	}
+	for _, r := range requests {
+		ops := []acl.Operation{r.Operation}
+		if r.Operation == acl.All {
+			ops = r.Type.Operations()
+		}
+		for _, op := range ops {
+			allowed, denied := set.Decide(acl.Client{Principal: r.Principal, Host: host}, op, r.Type, r.Name)
+			d := decision{op.String(), r.Type.String(), r.Name, allowed && !denied, "an ACL allows it"}
+			if denied {
+				d.Reason = "an ACL denies it"
+			} else if !allowed {
+				d.Reason = "no ACL allows it"
+			}
+			if out = append(out, d); !d.Allowed {
+				verdict = exitf(exitFailed, "the ACLs do not allow %s all of these operations", r.Principal)
+			}
+		}
+	}
+	return out, verdict
+}

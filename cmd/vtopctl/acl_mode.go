@@ -1,0 +1,222 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize/english"
+	"github.com/spf13/cobra"
+
+	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+var modeMeanings = map[string]string{
+	acl.Off.String():     "every Kafka client has full access",
+	acl.DryRun.String():  "every Kafka client has full access, and requests without an ACL are recorded",
+	acl.Enforce.String(): "requests without an ACL are refused",
+}
+
+func drawACLStatus(w io.Writer, s *adminapi.ACLStatus) {
+	fmt.Fprintf(w, "mode   %s: %s\nACLs   %d\nusers  %d\n", s.Mode, modeMeanings[s.Mode], s.ACLs, s.Users)
+}
+
+// accessText is the line of vtopctl status. A cluster that does not use ACLs has no such line.
+func accessText(s *adminapi.ACLStatus) string {
+	if s == nil || s.ACLs == 0 && s.Mode == acl.Off.String() {
+		return ""
+	}
+	return fmt.Sprintf("acls    %d, mode %s: %s\n", s.ACLs, s.Mode, modeMeanings[s.Mode])
+}
+
+func notEnforcedText(mode string) string {
+	if mode == acl.Enforce.String() {
+		return ""
+	}
+	return fmt.Sprintf("\nACLs are not enforced (mode %s): every Kafka client has full access. See vtopctl acl --help.\n",
+		mode)
+}
+
+// confirmMode asks for the name of the new mode. Without a terminal it fails.
+func confirmMode(cmd *cobra.Command, to acl.Mode, risk string) error {
+	if !terminal(cmd.InOrStdin()) {
+		return usagef("%s; nothing was changed: add --yes to set the mode %s anyway", risk, to)
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "Warning: %s.\n", risk)
+	return confirmByName(cmd, to.String())
+}
+
+// relaxMode sets a mode that gives every client full access. It asks first if ACLs are enforced.
+func relaxMode(o *options, cmd *cobra.Command, from string, to acl.Mode, yes bool) (*adminapi.ACLStatus, error) {
+	if from == acl.Enforce.String() && !yes {
+		if err := confirmMode(cmd, to, "ACLs are enforced, and this gives every Kafka client full access"); err != nil {
+			return nil, err
+		}
+	}
+	return call(o, cmd, adminapi.SetACLMode, adminapi.ACLModeRequest{Mode: to.String(), From: from})
+}
+
+func aclDisableCommand(o *options) *cobra.Command {
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "disable",
+		Short: "Give every Kafka client full access, but keep the ACLs",
+		Long:  "Sets the ACL mode off. If ACLs are enforced, you must confirm on a terminal, or pass --yes.",
+		Args:  cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			s, err := call(o, cmd, adminapi.GetACLStatus, adminapi.None{})
+			if err != nil {
+				return err
+			}
+			if s, err = relaxMode(o, cmd, s.Mode, acl.Off, yes); err != nil {
+				return err
+			}
+			return o.print(cmd, s, func(w io.Writer) { drawACLStatus(w, s) })
+		},
+	}
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask for confirmation")
+	return cmd
+}
+
+func aclDryRunCommand(o *options) *cobra.Command {
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "dry-run",
+		Short: "Turn the dry run on, and list the requests that the ACLs would refuse",
+		Long: `In a dry run, every Kafka client has full access, but the nodes record the requests that the ACLs would refuse.
+This command turns the dry run on. If ACLs are enforced, you must confirm on a terminal, or pass --yes.
+
+It then lists the recorded requests of all nodes that the present ACLs do not allow, and the commands that would allow
+them. A node remembers a request for 24 hours, or until it restarts.
+
+The exit code is 0 if no such request remains, and 1 if some remain or a node did not answer.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			s, err := call(o, cmd, adminapi.GetACLStatus, adminapi.None{})
+			if err != nil {
+				return err
+			}
+			head := "The dry run is on: "
+			if s.Mode != acl.DryRun.String() {
+				if _, err := relaxMode(o, cmd, s.Mode, acl.DryRun, yes); err != nil {
+					return err
+				}
+				head = "The dry run has started. Let your clients work, then run this command again.\nFrom now on, "
+			}
+			return judge(o, cmd, adminapi.ListRefusals, adminapi.None{}, func(w io.Writer, r *adminapi.Refusals) {
+				fmt.Fprintf(w, "%s%s.\n\n", head, modeMeanings[acl.DryRun.String()])
+				drawRefusals(w, r)
+			}, func(r *adminapi.Refusals) error {
+				if risk := refusalsRisk(r); risk != "" {
+					return exitf(exitFailed, "%s", risk)
+				}
+				return nil
+			})
+		},
+	}
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask for confirmation")
+	return cmd
+}
+
+// refusalsRisk says why enforcing the ACLs could break clients; empty if no reason is known.
+func refusalsRisk(r *adminapi.Refusals) string {
+	switch {
+	case len(r.Refusals) > 0:
+		return "the ACLs would refuse " + english.Plural(len(r.Refusals), "kind", "") + " of recent requests"
+	case len(r.Unknown) > 0:
+		return "the recent requests of " + english.Plural(len(r.Unknown), "node", "") + " are not all known"
+	}
+	return ""
+}
+
+func aclEnforceCommand(o *options) *cobra.Command {
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "enforce",
+		Short: "Refuse the requests that no ACL allows",
+		Long: `Enforces the ACLs on all nodes, also for open connections. You must confirm on a terminal, or pass --yes, if no ACL
+exists, if the ACLs would refuse requests that the dry run has recorded, or if a node did not answer.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if !yes {
+				if err := confirmEnforce(o, cmd); err != nil {
+					return err
+				}
+			}
+			return show(o, cmd, adminapi.SetACLMode, adminapi.ACLModeRequest{Mode: acl.Enforce.String()}, drawACLStatus)
+		},
+	}
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask for confirmation")
+	return cmd
+}
+
+func confirmEnforce(o *options, cmd *cobra.Command) error {
+	s, err := call(o, cmd, adminapi.GetACLStatus, adminapi.None{})
+	if err != nil || s.Mode == acl.Enforce.String() {
+		return err
+	}
+	if s.ACLs == 0 {
+		return confirmMode(cmd, acl.Enforce, "no ACL exists, so every Kafka client but the super users would be refused")
+	}
+	r, err := call(o, cmd, adminapi.ListRefusals, adminapi.None{})
+	if err != nil || refusalsRisk(r) == "" {
+		return err
+	}
+	drawRefusals(cmd.ErrOrStderr(), r)
+	return confirmMode(cmd, acl.Enforce, refusalsRisk(r))
+}
+
+func drawRefusals(w io.Writer, r *adminapi.Refusals) {
+	if len(r.Refusals) == 0 {
+		fmt.Fprintln(w, "No recorded request would be refused.")
+	} else {
+		fmt.Fprintln(w, "These requests would be refused:")
+		table(w, "PRINCIPAL ADDRESS OPERATION RESOURCE COUNT LAST", r.Refusals, func(r adminapi.Refusal) row {
+			return row{printable(r.Principal), r.Address, r.Operation, printable(r.ResourceType + ":" + r.Name), r.Count, r.Last}
+		})
+		fmt.Fprintln(w, "\nAny client can add to this list. Allow only the requests that you expect:")
+		var remedies []string
+		for _, refusal := range r.Refusals {
+			remedies = append(remedies, remedy(refusal))
+		}
+		fmt.Fprintf(w, "  %s\n", strings.Join(slices.Compact(remedies), "\n  "))
+	}
+	drawReasons(w, "\nThe list may be incomplete:", r.Unknown)
+}
+
+var resourceFlags = map[string]string{
+	acl.Topic.String(): "--topic", acl.Group.String(): "--group", acl.TransactionalID.String(): "--transactional-id",
+}
+
+// remedy returns the command that allows a refused request, or a shell comment. The client has chosen the names, so it
+// must not be able to make the command do anything else.
+func remedy(r adminapi.Refusal) string {
+	request := printable(fmt.Sprintf("%s %s %s:%s", r.Principal, r.Operation, r.ResourceType, r.Name))
+	resource, named := resourceFlags[r.ResourceType]
+	if named {
+		resource += " " + shellWord(r.Name)
+	}
+	resource = cmp.Or(resource, "--cluster")
+	switch {
+	case r.Denied:
+		return "# " + request + ": an ACL denies it; see vtopctl acl list"
+	case !isPlain(r.Principal) || !isPlain(r.Name) || r.ResourceType == acl.Topic.String() && shellWord(r.Name) != r.Name:
+		return "# " + request + ": no command is suggested for this name"
+	}
+	command := fmt.Sprintf("vtopctl acl add --allow-principal %s --operation %s %s", shellWord(r.Principal), r.Operation,
+		resource)
+	if r.Operation == acl.IdempotentWrite.String() {
+		command += "  # or allow Write on any topic"
+	}
+	return command
+}
+
+// isPlain is false for a text that could be a wildcard, that the audit trail has shortened, or that is not safe to
+// paste into a terminal. Some shells treat a backslash in single quotes as an escape.
+func isPlain(text string) bool {
+	return text != "" && printable(text) == text && !strings.ContainsAny(text, acl.Wildcard+`\`) &&
+		!strings.HasSuffix(text, "...")
+}

@@ -1,0 +1,102 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/credential"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// maxPassword is the length of the longest password in bytes.
+const maxPassword = 1024
+
+// passwordSource says where a password comes from. No flag takes the password itself, because other users of the
+// machine can read the arguments of a process.
+type passwordSource struct {
+	stdin bool
+	file  string
+}
+
+func (s *passwordSource) bind(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&s.stdin, "password-stdin", false, "read the password from standard input")
+	cmd.Flags().StringVar(&s.file, "password-file", "", "read the password from this file")
+	cmd.MarkFlagsMutuallyExclusive("password-stdin", "password-file")
+}
+
+// request reads the password of a user, and derives a credential for each mechanism.
+func (s *passwordSource) request(cmd *cobra.Command, name string) (adminapi.PasswordRequest, error) {
+	req := adminapi.PasswordRequest{Name: name}
+	if bare, ok := strings.CutPrefix(name, acl.UserPrefix); ok {
+		return req, usagef("%q is a principal: want the user's name, %s", name, bare)
+	}
+	password, err := s.read(cmd, name)
+	if err != nil {
+		return req, err
+	}
+	if password == "" || len(password) > maxPassword || !utf8.ValidString(password) ||
+		strings.ContainsAny(password, "\x00\r\n") {
+		return req, usagef("invalid password: want one line with 1 to %d bytes of UTF-8", maxPassword)
+	}
+	for _, m := range credential.Mechanisms {
+		c, err := credential.New(m, password)
+		if err != nil {
+			return req, err
+		}
+		req.Credentials = append(req.Credentials, c)
+	}
+	return req, nil
+}
+
+func (s *passwordSource) read(cmd *cobra.Command, name string) (string, error) {
+	switch in := cmd.InOrStdin(); {
+	case s.file != "":
+		f, err := os.Open(s.file)
+		if err != nil {
+			return "", usagef("--password-file: %w", err)
+		}
+		defer func() { _ = f.Close() }()
+		return readPassword(cmd, f)
+	case terminal(in): // also with --password-stdin, so that the terminal does not show the password
+		return promptPassword(cmd, int(in.(*os.File).Fd()), name)
+	case s.stdin:
+		return readPassword(cmd, in)
+	}
+	return "", usagef("can't ask for the password without a terminal: add --password-stdin or --password-file FILE")
+}
+
+// readPassword removes one final line break, and nothing else.
+func readPassword(cmd *cobra.Command, from io.Reader) (string, error) {
+	data, err := readInput(cmd, func() ([]byte, error) {
+		return io.ReadAll(io.LimitReader(from, int64(maxPassword+len("\r\n")+1)))
+	})
+	return strings.TrimSuffix(strings.TrimSuffix(data, "\n"), "\r"), err
+}
+
+func promptPassword(cmd *cobra.Command, fd int, name string) (string, error) {
+	state, err := term.GetState(fd)
+	if err != nil {
+		return "", fmt.Errorf("read the password: %w", err)
+	}
+	defer func() { _ = term.Restore(fd, state) }() // after Ctrl-C, the echo is still off
+	var typed [2]string
+	for i, prompt := range []string{"New password for " + name + ": ", "Repeat it: "} {
+		fmt.Fprint(cmd.ErrOrStderr(), prompt)
+		typed[i], err = readInput(cmd, func() ([]byte, error) { return term.ReadPassword(fd) })
+		fmt.Fprintln(cmd.ErrOrStderr())
+		if err != nil {
+			return "", err
+		}
+	}
+	if typed[0] != typed[1] {
+		return "", usagef("the passwords differ: nothing was changed")
+	}
+	return typed[0], nil
+}
