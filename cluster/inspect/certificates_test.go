@@ -40,7 +40,7 @@ func TestCertificates_AreReportedInTime(t *testing.T) {
 		{"ended, and the new files are wrong", day, 2 * day, bad, kindCertExpired, "the key is another one"},
 		{"half replaced", 365 * day, 0, bad, kindCertNotUsed, "until 2031-01-01T00:00:00Z: the key is another one"},
 	} {
-		f := New(nil, hclog.NewNullLogger())
+		f := New(nil, nil, hclog.NewNullLogger())
 		f.AddCertificate("Kafka port", fakeCert{t0, t0.Add(c.valid), c.err})
 		got := f.CertificateProblems(t0.Add(c.age))
 		if c.kind == "" {

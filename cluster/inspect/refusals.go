@@ -52,7 +52,8 @@ func (a *Admin) listRefusals(ctx context.Context, n *cluster.Node, req adminapi.
 // remainingRefusals sums the refusals of all nodes, and omits those that the ACLs allow by now.
 func remainingRefusals(access *fsm.Access, locals map[vtop.NodeName]*adminapi.LocalRefusals,
 	errs map[vtop.NodeName]error) *adminapi.Refusals {
-	out := &adminapi.Refusals{Mode: access.Mode().String(), Refusals: []adminapi.Refusal{}, Unknown: []adminapi.Reason{}}
+	out := &adminapi.Refusals{ACLStatus: *aclStatus(access), Refusals: []adminapi.Refusal{},
+		Unknown: []adminapi.Reason{}}
 	for name, err := range errs {
 		out.Unknown = append(out.Unknown, adminapi.Reason{Subject: string(name), Message: "did not answer: " + err.Error()})
 	}

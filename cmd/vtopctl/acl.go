@@ -19,13 +19,14 @@ import (
 func aclCommand(o *options) *cobra.Command {
 	cmd := parentCommand("acl", "Manage the permissions of Kafka clients",
 		aclAddCommand(o), aclRemoveCommand(o), aclListCommand(o), aclCheckCommand(o),
-		showCommand(o, "status", "Show whether ACLs are enforced", adminapi.GetACLStatus, drawACLStatus),
-		aclDryRunCommand(o), aclEnforceCommand(o), aclDisableCommand(o))
+		aclStatusCommand(o), aclEnforceCommand(o),
+		aclRelaxCommand(o, "dry-run", acl.DryRun, "Allow everything, but record the requests that the ACLs would refuse"),
+		aclRelaxCommand(o, "disable", acl.Off, "Allow everything, but keep the ACLs"))
 	cmd.Long = `Manages the ACLs of the Kafka port. A request needs an ACL that allows it, and no ACL that denies it.
 A new cluster does not enforce ACLs. To turn them on without an outage:
 
   vtopctl acl dry-run    allow everything, but record what would be refused
-  vtopctl acl dry-run    later: list those requests, and the commands that allow them
+  vtopctl acl status     later: list those requests, and the commands that allow them
   vtopctl acl add ...    allow the requests that you expect
   vtopctl acl enforce    refuse everything else
 

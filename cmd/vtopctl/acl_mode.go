@@ -24,9 +24,9 @@ func drawACLStatus(w io.Writer, s *adminapi.ACLStatus) {
 	fmt.Fprintf(w, "mode   %s: %s\nACLs   %d\nusers  %d\n", s.Mode, modeMeanings[s.Mode], s.ACLs, s.Users)
 }
 
-// accessText is the line of vtopctl status. A cluster that does not use ACLs has no such line.
+// accessText is the line of vtopctl status.
 func accessText(s *adminapi.ACLStatus) string {
-	if s == nil || s.ACLs == 0 && s.Mode == acl.Off.String() {
+	if s == nil {
 		return ""
 	}
 	return fmt.Sprintf("acls    %d, mode %s: %s\n", s.ACLs, s.Mode, modeMeanings[s.Mode])
@@ -49,76 +49,63 @@ func confirmMode(cmd *cobra.Command, to acl.Mode, risk string) error {
 	return confirmByName(cmd, to.String())
 }
 
-// relaxMode sets a mode that gives every client full access. It asks first if ACLs are enforced.
-func relaxMode(o *options, cmd *cobra.Command, from string, to acl.Mode, yes bool) (*adminapi.ACLStatus, error) {
-	if from == acl.Enforce.String() && !yes {
-		if err := confirmMode(cmd, to, "ACLs are enforced, and this gives every Kafka client full access"); err != nil {
-			return nil, err
-		}
-	}
-	return call(o, cmd, adminapi.SetACLMode, adminapi.ACLModeRequest{Mode: to.String(), From: from})
-}
-
-func aclDisableCommand(o *options) *cobra.Command {
+// aclRelaxCommand sets a mode that gives every client full access.
+func aclRelaxCommand(o *options, name string, to acl.Mode, short string) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
-		Use:   "disable",
-		Short: "Give every Kafka client full access, but keep the ACLs",
-		Long:  "Sets the ACL mode off. If ACLs are enforced, you must confirm on a terminal, or pass --yes.",
+		Use:   name,
+		Short: short,
+		Long:  short + ".\nIf ACLs are enforced, you must confirm on a terminal, or pass --yes.",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, err := call(o, cmd, adminapi.GetACLStatus, adminapi.None{})
-			if err != nil {
-				return err
+			req := adminapi.ACLModeRequest{Mode: to.String()}
+			if !yes {
+				s, err := call(o, cmd, adminapi.GetACLStatus, adminapi.None{})
+				if err == nil && s.Mode == acl.Enforce.String() {
+					err = confirmMode(cmd, to, "ACLs are enforced, and this gives every Kafka client full access")
+				}
+				if err != nil {
+					return err
+				}
+				req.From = s.Mode
 			}
-			if s, err = relaxMode(o, cmd, s.Mode, acl.Off, yes); err != nil {
-				return err
-			}
-			return o.print(cmd, s, func(w io.Writer) { drawACLStatus(w, s) })
+			return show(o, cmd, adminapi.SetACLMode, req, func(w io.Writer, s *adminapi.ACLStatus) {
+				drawACLStatus(w, s)
+				if to == acl.DryRun {
+					fmt.Fprintln(w, "\nLet your clients work. Then vtopctl acl status lists the requests that would be refused.")
+				}
+			})
 		},
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask for confirmation")
 	return cmd
 }
 
-func aclDryRunCommand(o *options) *cobra.Command {
-	var yes bool
-	cmd := &cobra.Command{
-		Use:   "dry-run",
-		Short: "Turn the dry run on, and list the requests that the ACLs would refuse",
-		Long: `In a dry run, every Kafka client has full access, but the nodes record the requests that the ACLs would refuse.
-This command turns the dry run on. If ACLs are enforced, you must confirm on a terminal, or pass --yes.
+func aclStatusCommand(o *options) *cobra.Command {
+	return &cobra.Command{
+		Use:   "status",
+		Short: "Show the ACL mode, and the recent requests that the ACLs do not allow",
+		Long: `Shows the ACL mode. It also lists the recent requests, from all nodes, that the present ACLs do not allow, and the
+commands that would allow them. A node records such requests in a dry run and while ACLs are enforced. It remembers
+them for 24 hours, or until it restarts.
 
-It then lists the recorded requests of all nodes that the present ACLs do not allow, and the commands that would allow
-them. A node remembers a request for 24 hours, or until it restarts.
-
-The exit code is 0 if no such request remains, and 1 if some remain or a node did not answer.`,
+In a dry run, the exit code is 1 if such requests remain or a node did not answer.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, err := call(o, cmd, adminapi.GetACLStatus, adminapi.None{})
-			if err != nil {
-				return err
-			}
-			head := "The dry run is on: "
-			if s.Mode != acl.DryRun.String() {
-				if _, err := relaxMode(o, cmd, s.Mode, acl.DryRun, yes); err != nil {
-					return err
-				}
-				head = "The dry run has started. Let your clients work, then run this command again.\nFrom now on, "
-			}
 			return judge(o, cmd, adminapi.ListRefusals, adminapi.None{}, func(w io.Writer, r *adminapi.Refusals) {
-				fmt.Fprintf(w, "%s%s.\n\n", head, modeMeanings[acl.DryRun.String()])
-				drawRefusals(w, r)
+				drawACLStatus(w, &r.ACLStatus)
+				if r.Mode != acl.Off.String() {
+					fmt.Fprintln(w)
+					drawRefusals(w, r)
+				}
 			}, func(r *adminapi.Refusals) error {
-				if risk := refusalsRisk(r); risk != "" {
+				if risk := refusalsRisk(r); risk != "" && r.Mode == acl.DryRun.String() {
 					return exitf(exitFailed, "%s", risk)
 				}
 				return nil
 			})
 		},
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask for confirmation")
-	return cmd
 }
 
 // refusalsRisk says why enforcing the ACLs could break clients; empty if no reason is known.
@@ -154,16 +141,15 @@ exists, if the ACLs would refuse requests that the dry run has recorded, or if a
 }
 
 func confirmEnforce(o *options, cmd *cobra.Command) error {
-	s, err := call(o, cmd, adminapi.GetACLStatus, adminapi.None{})
-	if err != nil || s.Mode == acl.Enforce.String() {
+	r, err := call(o, cmd, adminapi.ListRefusals, adminapi.None{})
+	if err != nil || r.Mode == acl.Enforce.String() {
 		return err
 	}
-	if s.ACLs == 0 {
+	if r.ACLs == 0 {
 		return confirmMode(cmd, acl.Enforce, "no ACL exists, so every Kafka client but the super users would be refused")
 	}
-	r, err := call(o, cmd, adminapi.ListRefusals, adminapi.None{})
-	if err != nil || refusalsRisk(r) == "" {
-		return err
+	if refusalsRisk(r) == "" {
+		return nil
 	}
 	drawRefusals(cmd.ErrOrStderr(), r)
 	return confirmMode(cmd, acl.Enforce, refusalsRisk(r))
@@ -171,9 +157,9 @@ func confirmEnforce(o *options, cmd *cobra.Command) error {
 
 func drawRefusals(w io.Writer, r *adminapi.Refusals) {
 	if len(r.Refusals) == 0 {
-		fmt.Fprintln(w, "No recorded request would be refused.")
+		fmt.Fprintln(w, "The ACLs allow all recorded requests.")
 	} else {
-		fmt.Fprintln(w, "These requests would be refused:")
+		fmt.Fprintln(w, "The ACLs do not allow these recent requests:")
 		table(w, "PRINCIPAL ADDRESS OPERATION RESOURCE COUNT LAST", r.Refusals, func(r adminapi.Refusal) row {
 			return row{printable(r.Principal), r.Address, r.Operation, printable(r.ResourceType + ":" + r.Name), r.Count, r.Last}
 		})

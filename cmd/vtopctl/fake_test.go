@@ -33,8 +33,7 @@ type fakeCluster struct {
 	looks int
 	fatal bool
 	// ready: n1 has caught up.
-	ready  bool
-	access *fakeAccess
+	ready bool
 }
 
 // lookedAt returns how often stuck jobs were polled.
@@ -57,7 +56,7 @@ type fakeNode struct {
 }
 
 func startFakeCluster() (*fakeCluster, error) {
-	f := &fakeCluster{looked: map[uint64]int{}, plan: 6, access: newFakeAccess()}
+	f := &fakeCluster{looked: map[uint64]int{}, plan: 6}
 	for i := range 2 {
 		l, err := adminapi.Listen("127.0.0.1:0", nil, (&fakeNode{f, i}).handler(),
 			hclog.NewNullLogger())
@@ -75,7 +74,6 @@ func startFakeCluster() (*fakeCluster, error) {
 // handler serves the calls that the scripts make.
 func (n *fakeNode) handler() *adminapi.Server {
 	mux := adminapi.NewServer(adminapi.Guard{}, audit.New(hclog.NewNullLogger()))
-	n.access.handle(mux)
 	adminapi.GetStatus.Handle(mux, n.Status)
 	adminapi.ListNodes.Handle(mux, n.Nodes)
 	adminapi.ListTopics.Handle(mux, n.Topics)

@@ -112,7 +112,7 @@ A range (orders/0) is a Kafka partition. The node that holds its lease is its le
   vtopctl repair orders/0 --node n4        rebuild a missing, damaged or lagging replica
   vtopctl node drain n2                    move everything off a node before you remove it
   vtopctl user create alice                create a user for Kafka clients
-  vtopctl acl dry-run                      list the requests that the ACLs would refuse
+  vtopctl acl status                       list the requests that the ACLs would refuse
   vtopctl scrub                            verify all sealed segments
   vtopctl drill leader-kill                kill leaders under load, and check that no record is lost
 

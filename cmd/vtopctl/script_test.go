@@ -39,9 +39,6 @@ func TestScripts(t *testing.T) {
 			"killnodes":   cmdKillNodes,
 			"tlsnode":     cmdTLSNode,
 			"ready":       cmdReady,
-			"haspassword": cmdHasPassword,
-			"refused":     cmdRefused,
-			"silent":      cmdSilent,
 		},
 		Setup: func(env *testscript.Env) error {
 			nobody, free, err := transporttest.Refuse()

@@ -145,9 +145,9 @@ type LocalRefusals struct {
 	Incomplete bool `json:"incomplete"`
 }
 
-// Refusals are the recent requests that the present ACLs do not allow.
+// Refusals is the ACL status with the recent requests that the present ACLs do not allow.
 type Refusals struct {
-	Mode     string    `json:"acl_mode"`
+	ACLStatus
 	Refusals []Refusal `json:"refusals"`
 	// Unknown lists the nodes whose refusals are missing, completely or in part (I12).
 	Unknown []Reason `json:"unknown"`
