@@ -1,0 +1,76 @@
+package adminapi
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/base64"
+	"errors"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/vtop-log/vtop/audit"
+	"github.com/vtop-log/vtop/credential"
+	"github.com/vtop-log/vtop/transport/tlsid"
+)
+
+// Over real TLS connections, the trail receives an admin's change, a viewer's attempt and a client without a
+// certificate. It never receives a credential.
+func TestAudit_NamesTheOperatorAndNoSecret(t *testing.T) {
+	ca, err := tlsid.NewAuthority("c", time.Hour, time.Now())
+	must(t, err)
+	var log strings.Builder
+	var logging sync.Mutex
+	trail := audit.New(hclog.New(&hclog.LoggerOptions{Output: &log, Mutex: &logging}))
+	defer trail.Flush()
+	server := NewServer(Guard{}, trail)
+	SetPassword.Handle(server, func(context.Context, PasswordRequest) (*UserDetail, error) { return &UserDetail{}, nil })
+	l, err := Listen("127.0.0.1:0", identity(t, ca, tlsid.Subject{Role: tlsid.Node, Name: "a"}), server,
+		hclog.NewNullLogger())
+	must(t, err)
+	defer func() { must(t, l.Close(context.Background())) }()
+
+	secret, err := credential.New(credential.Mechanisms[0], "password")
+	must(t, err)
+	for _, s := range []tlsid.Subject{{Role: tlsid.Operator, Name: "ann"}, {Role: tlsid.Viewer, Name: "vic"}} {
+		c := NewClient(l.Addr().String(), identity(t, ca, s))
+		_, err := SetPassword.Call(t.Context(), c, PasswordRequest{"alice", []credential.Credential{secret}})
+		c.Close()
+		var refusal *Error
+		if s.Role == tlsid.Operator {
+			must(t, err)
+		} else if !errors.As(err, &refusal) || refusal.Code != CodeNotAllowed {
+			t.Errorf("a viewer changes a password: got %v, want %s", err, CodeNotAllowed)
+		}
+	}
+	stranger := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+	if resp, err := stranger.Get("https://" + l.Addr().String() + "/healthz"); err == nil {
+		_ = resp.Body.Close()
+		t.Fatalf("a client without a certificate received %s", resp.Status)
+	}
+	logged := func() string {
+		logging.Lock()
+		defer logging.Unlock()
+		return log.String()
+	}
+	for end := time.Now().Add(time.Minute); !strings.Contains(logged(), "TLS handshake") && time.Now().Before(end); {
+		time.Sleep(time.Millisecond)
+	}
+	const call = `address="127.0.0.1" request="POST /v1/user/password" resource="User:alice"`
+	for _, want := range []string{
+		`result=ok count=1 principal="Operator:ann" ` + call + "\n",
+		`result=denied count=1 principal="Operator:vic" ` + call,
+		`result=unauthenticated count=1 principal="Operator:ANONYMOUS" address="127.0.0.1" request="TLS handshake"`,
+	} {
+		if !strings.Contains(logged(), want) {
+			t.Errorf("the audit trail lacks %s:\n%s", want, logged())
+		}
+	}
+	if strings.Contains(logged(), base64.StdEncoding.EncodeToString(secret.StoredKey)) {
+		t.Errorf("the audit trail has a key:\n%s", logged())
+	}
+}
