@@ -4,30 +4,32 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/credential"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/adminapi"
+	"github.com/vtop-log/vtop/wait"
 )
 
-// accessNode is the part of a cluster.Node that reads and changes users and ACLs.
-type accessNode interface {
-	State() *fsm.State
-	CatchUp(ctx context.Context) error
-	ChangeAccess(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error)
-}
-
-// currentAccess returns the users and ACLs with all changes that were committed before the call.
-func currentAccess(ctx context.Context, n accessNode) (*fsm.Access, error) {
-	if err := n.CatchUp(ctx); err != nil {
-		return nil, adminapi.Errorf(adminapi.CodeUnavailable, "can't read the current users and ACLs: %v", err).
-			WithHint("nothing was changed. Is there a Raft leader? see vtopctl status")
+// currentAccess returns the users and ACLs with all changes that were committed before the call. It waits for a
+// Raft election until ctx ends.
+func currentAccess(ctx context.Context, n *cluster.Node) (*fsm.Access, error) {
+	for {
+		err := n.CatchUp(ctx)
+		if err == nil {
+			return n.State().Access(), nil
+		}
+		if wait.Sleep(ctx, 50*time.Millisecond) != nil {
+			return nil, adminapi.Errorf(adminapi.CodeUnavailable, "can't read the current users and ACLs: %v", err).
+				WithHint("nothing was changed. Is there a Raft leader? see vtopctl status")
+		}
 	}
-	return n.State().Access(), nil
 }
 
-func changeAccess(ctx context.Context, n accessNode, cmd fsm.Command) error {
+func changeAccess(ctx context.Context, n *cluster.Node, cmd fsm.Command) error {
 	out, err := n.ChangeAccess(ctx, cmd)
 	for _, item := range out.Items {
 		err = cmp.Or(err, item.Err())
@@ -35,7 +37,7 @@ func changeAccess(ctx context.Context, n accessNode, cmd fsm.Command) error {
 	return refusal(err)
 }
 
-func listUsers(_ context.Context, n accessNode, _ adminapi.None) ([]adminapi.User, error) {
+func listUsers(_ context.Context, n *cluster.Node, _ adminapi.None) ([]adminapi.User, error) {
 	return convert(slices.Collect(n.State().Access().Users()), describeUser), nil
 }
 
@@ -51,7 +53,7 @@ func userDetail(access *fsm.Access, u *fsm.User) *adminapi.UserDetail {
 	return &adminapi.UserDetail{User: describeUser(u), ACLs: adminapi.ACLsOf(own), Mode: access.Mode().String()}
 }
 
-func createUser(ctx context.Context, n accessNode, req adminapi.CreateUserRequest) (*adminapi.UserDetail, error) {
+func createUser(ctx context.Context, n *cluster.Node, req adminapi.CreateUserRequest) (*adminapi.UserDetail, error) {
 	access, err := currentAccess(ctx, n)
 	if err != nil {
 		return nil, err
@@ -87,21 +89,21 @@ func allowEverything(principal string) []acl.Entry {
 }
 
 // replaceCredentials deletes all other credentials of the user, so that no mechanism keeps an old password.
-func replaceCredentials(ctx context.Context, n accessNode, u *fsm.User) error {
+func replaceCredentials(ctx context.Context, n *cluster.Node, u *fsm.User) error {
 	return changeAccess(ctx, n,
 		&fsm.AlterUsers{Items: []fsm.UserChange{{Name: u.Name, Delete: credential.Mechanisms, Set: u.Credentials}}})
 }
 
-func setPassword(ctx context.Context, n accessNode, req adminapi.PasswordRequest) (*adminapi.UserDetail, error) {
+func setPassword(ctx context.Context, n *cluster.Node, req adminapi.PasswordRequest) (*adminapi.UserDetail, error) {
 	return alterUser(ctx, n, &fsm.User{Name: req.Name, Credentials: req.Credentials})
 }
 
-func deleteUser(ctx context.Context, n accessNode, req adminapi.UserRequest) (*adminapi.UserDetail, error) {
+func deleteUser(ctx context.Context, n *cluster.Node, req adminapi.UserRequest) (*adminapi.UserDetail, error) {
 	return alterUser(ctx, n, &fsm.User{Name: req.Name})
 }
 
 // alterUser replaces a user that exists. Without credentials, it deletes the user.
-func alterUser(ctx context.Context, n accessNode, u *fsm.User) (*adminapi.UserDetail, error) {
+func alterUser(ctx context.Context, n *cluster.Node, u *fsm.User) (*adminapi.UserDetail, error) {
 	access, err := currentAccess(ctx, n)
 	if err != nil {
 		return nil, err
@@ -116,20 +118,21 @@ func alterUser(ctx context.Context, n accessNode, u *fsm.User) (*adminapi.UserDe
 	return userDetail(n.State().Access(), u), nil
 }
 
-func listACLs(_ context.Context, n accessNode, _ adminapi.None) ([]adminapi.ACL, error) {
+func listACLs(_ context.Context, n *cluster.Node, _ adminapi.None) ([]adminapi.ACL, error) {
 	return adminapi.ACLsOf(slices.Collect(n.State().Access().ACLs().All())), nil
 }
 
-func addACLs(ctx context.Context, n accessNode, req adminapi.ACLsRequest) (*adminapi.ACLChange, error) {
+func addACLs(ctx context.Context, n *cluster.Node, req adminapi.ACLsRequest) (*adminapi.ACLChange, error) {
 	return alterACLs(ctx, n, req, true)
 }
 
-func removeACLs(ctx context.Context, n accessNode, req adminapi.ACLsRequest) (*adminapi.ACLChange, error) {
+func removeACLs(ctx context.Context, n *cluster.Node, req adminapi.ACLsRequest) (*adminapi.ACLChange, error) {
 	return alterACLs(ctx, n, req, false)
 }
 
 // alterACLs proposes even a change that has no effect. So repeating a call after a timeout also waits for all nodes.
-func alterACLs(ctx context.Context, n accessNode, req adminapi.ACLsRequest, add bool) (*adminapi.ACLChange, error) {
+func alterACLs(ctx context.Context, n *cluster.Node, req adminapi.ACLsRequest,
+	add bool) (*adminapi.ACLChange, error) {
 	entries, err := adminapi.Entries(req.ACLs)
 	if err != nil {
 		return nil, err
@@ -154,7 +157,7 @@ func alterACLs(ctx context.Context, n accessNode, req adminapi.ACLsRequest, add 
 	return &adminapi.ACLChange{Changed: adminapi.ACLsOf(slices.Collect(changed.All())), Mode: before.Mode().String()}, nil
 }
 
-func getACLStatus(_ context.Context, n accessNode, _ adminapi.None) (*adminapi.ACLStatus, error) {
+func getACLStatus(_ context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.ACLStatus, error) {
 	return aclStatus(n.State().Access()), nil
 }
 
@@ -162,7 +165,7 @@ func aclStatus(access *fsm.Access) *adminapi.ACLStatus {
 	return &adminapi.ACLStatus{Mode: access.Mode().String(), ACLs: access.ACLs().Len(), Users: count(access.Users())}
 }
 
-func setACLMode(ctx context.Context, n accessNode, req adminapi.ACLModeRequest) (*adminapi.ACLStatus, error) {
+func setACLMode(ctx context.Context, n *cluster.Node, req adminapi.ACLModeRequest) (*adminapi.ACLStatus, error) {
 	mode, err := acl.ParseMode(req.Mode)
 	if err != nil {
 		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%v", err)

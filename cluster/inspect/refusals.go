@@ -45,7 +45,8 @@ func aclRefusals(node vtop.NodeName, recent audit.Refusals) *adminapi.LocalRefus
 }
 
 func (a *Admin) listRefusals(ctx context.Context, n *cluster.Node, req adminapi.None) (*adminapi.Refusals, error) {
-	locals, errs := callNodes(ctx, a, members(n.State()), refusalsTimeout, adminapi.ListLocalRefusals, a.localRefusals, req)
+	locals, errs := callNodes(ctx, a, members(n.State()), refusalsTimeout, adminapi.ListLocalRefusals,
+		a.localRefusals, req)
 	return remainingRefusals(n.State().Access(), locals, errs), nil
 }
 
@@ -77,7 +78,8 @@ func remainingRefusals(access *fsm.Access, locals map[vtop.NodeName]*adminapi.Lo
 			sums[key] = r
 		}
 	}
-	for _, key := range slices.SortedFunc(maps.Keys(sums), func(a, b [5]string) int { return slices.Compare(a[:], b[:]) }) {
+	order := func(a, b [5]string) int { return slices.Compare(a[:], b[:]) }
+	for _, key := range slices.SortedFunc(maps.Keys(sums), order) {
 		out.Refusals = append(out.Refusals, sums[key])
 	}
 	slices.SortFunc(out.Unknown, func(a, b adminapi.Reason) int { return cmp.Compare(a.Subject, b.Subject) })

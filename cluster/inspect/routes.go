@@ -99,7 +99,7 @@ func (a *Admin) handleAccess(mux *adminapi.Server) {
 
 // withAccess wraps a handler that reads or changes users and ACLs.
 func withAccess[Req, Resp any](a *Admin,
-	answer func(context.Context, accessNode, Req) (Resp, error)) func(context.Context, Req) (Resp, error) {
+	answer func(context.Context, *cluster.Node, Req) (Resp, error)) func(context.Context, Req) (Resp, error) {
 	return whenReady(a, func(ctx context.Context, n *cluster.Node, req Req) (Resp, error) {
 		ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 		defer cancel()

@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -19,7 +20,10 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-var pathParameter = regexp.MustCompile(`\{\w+\}`)
+var (
+	pathParameter = regexp.MustCompile(`\{\w+\}`)
+	pathInRow     = regexp.MustCompile("/[^`]*")
+)
 
 // served makes a call with a certificate that has the role, or none, and reports whether the call reached its handler.
 // A refusal must be audited, and so must a change.
@@ -65,8 +69,8 @@ func TestRoutes_RolesAreAsDocumented(t *testing.T) {
 		rows = append(rows, fmt.Sprintf("| `%s` | %s | %s | %s |\n", strings.TrimSpace(c.Method+" "+c.Path), words[viewer],
 			words[served(t, c, "operator")], words[served(t, c, "node")]))
 	}
-	slices.SortStableFunc(rows, func(a, b string) int {
-		return strings.Compare(a[strings.Index(a, "/"):], b[strings.Index(b, "/"):])
+	slices.SortFunc(rows, func(a, b string) int {
+		return cmp.Or(cmp.Compare(pathInRow.FindString(a), pathInRow.FindString(b)), cmp.Compare(a, b))
 	})
 	want := "<!-- roles -->\n| call | viewer | admin | node |\n| --- | --- | --- | --- |\n" + strings.Join(rows, "") +
 		"<!-- end -->\n"

@@ -124,8 +124,9 @@ func aclRemoveCommand(o *options) *cobra.Command {
 		Long: `Removes the ACLs that match the flags. A flag that you omit matches everything, but a principal or a resource is
 required. If standard input is a terminal, the command shows the ACLs and asks for confirmation, unless you pass --yes.
 The exit code is 1 if no ACL matches.`,
-		Example: "  vtopctl acl remove --allow-principal User:alice --topic orders\n  vtopctl acl remove --principal User:bob",
-		Args:    cobra.NoArgs,
+		Example: "  vtopctl acl remove --allow-principal User:alice --topic orders\n" +
+			"  vtopctl acl remove --principal User:bob",
+		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !flags.cluster &&
 				len(slices.Concat(flags.allowed, flags.denied, flags.either, flags.topics, flags.groups, flags.ids)) == 0 {
@@ -195,7 +196,8 @@ no ACL. The exit code is 0 if all operations are allowed, and 1 otherwise.`,
 		},
 	}
 	flags.bindRequests(cmd)
-	cmd.Flags().TextVar(&host, "host", netip.Addr{}, "the client's IP `address`; without it, only ACLs for all hosts apply")
+	cmd.Flags().TextVar(&host, "host", netip.Addr{},
+		"the client's IP `address`; without it, only ACLs for all hosts apply")
 	return cmd
 }
 

@@ -40,7 +40,8 @@ func (a *aclFlags) bindRequests(cmd *cobra.Command) {
 func (a *aclFlags) bind(cmd *cobra.Command, patterns ...string) {
 	a.bindRequests(cmd)
 	f := cmd.Flags()
-	f.StringArrayVar(&a.allowed, "allow-principal", nil, "allowed principal, such as User:alice or 'User:*'; may be repeated")
+	f.StringArrayVar(&a.allowed, "allow-principal", nil,
+		"allowed principal, such as User:alice or 'User:*'; may be repeated")
 	f.StringArrayVar(&a.denied, "deny-principal", nil, "denied principal; may be repeated")
 	f.StringSliceVar(&a.allowHosts, "allow-host", nil, "IP addresses from which --allow-principal is allowed")
 	f.StringSliceVar(&a.denyHosts, "deny-host", nil, "IP addresses from which --deny-principal is denied")

@@ -154,9 +154,9 @@ func drawFound(out io.Writer, dir string, r *cluster.Recovery) {
 		"the highest term and, among those, the\n")
 	fmt.Fprintf(out,
 		"highest entry. It has all metadata that the others have. Name the other survivors with --survivor.\n\n")
-	fmt.Fprintf(out, "WARNING: changes of users and ACLs after entry %d are lost. Deleted users, old passwords and removed "+
-		"ACLs may\ncome back, and the ACLs may no longer be enforced. Afterwards, check vtopctl acl status, acl list and "+
-		"user list.\n\n", m.LastIndex)
+	fmt.Fprintf(out, "WARNING: changes of users and ACLs after entry %d are lost. Deleted users, old passwords and "+
+		"removed ACLs may\ncome back, and the ACLs may no longer be enforced. Afterwards, check vtopctl acl status, "+
+		"acl list and user list.\n\n", m.LastIndex)
 
 	counts := map[fsm.RangeFate]int{}
 	var rows [][]string

@@ -117,7 +117,8 @@ func wantAllowed(t *testing.T, c *harness.Cluster, topic string, want bool) {
 	t.Helper()
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.SetVersion(4)
-	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic}}
+	req.Resources = []kmsg.DescribeConfigsRequestResource{
+		{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic}}
 	for _, n := range c.Running() {
 		c.Eventually(time.Minute, "a decision of "+n.Name, func() error {
 			conn, err := net.DialTimeout("tcp", n.Kafka, 5*time.Second)
