@@ -123,7 +123,7 @@ func aclRemoveCommand(o *options) *cobra.Command {
 		Short: "Remove the ACLs that match the flags",
 		Long: `Removes the ACLs that match the flags. A flag that you omit matches everything, but a principal or a resource is
 required. If standard input is a terminal, the command shows the ACLs and asks for confirmation, unless you pass --yes.
-The exit code is 1 if no ACL matches.`,
+A resource's name is literal, unless you set --resource-pattern-type. The exit code is 1 if no ACL matches.`,
 		Example: "  vtopctl acl remove --allow-principal User:alice --topic orders\n" +
 			"  vtopctl acl remove --principal User:bob",
 		Args: cobra.NoArgs,
