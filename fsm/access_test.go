@@ -56,6 +56,23 @@ func TestAlterUsers_AUserExistsWhileItHasACredential(t *testing.T) {
 	change(UserChange{Name: "alice", Delete: []credential.Mechanism{long}})
 }
 
+func TestAlterUsers_Preconditions(t *testing.T) {
+	s := newWorld(t).s
+	create, createAgain := setCredential("alice", credential.SHA256, 1), setCredential("alice", credential.SHA256, 2)
+	password := setCredential("alice", credential.SHA256, 3)
+	create.MustBeNew, createAgain.MustBeNew, password.MustExist = true, true, true
+	for i, step := range []struct {
+		change  UserChange
+		refused bool
+	}{{password, true}, {create, false}, {create, false}, {createAgain, true}, {password, false}} {
+		next, outs := s.Apply(s.Index()+1, &AlterUsers{Items: []UserChange{step.change}})
+		if err := outs[0].Items[0].Err(); (err != nil) != step.refused {
+			t.Errorf("step %d: got %v, want a refusal: %t", i, err, step.refused)
+		}
+		s = next
+	}
+}
+
 func TestAccess_RefusesMalformedCommands(t *testing.T) {
 	cut, twice := setCredential("a", credential.SHA256, 1), setCredential("a", credential.SHA256, 1)
 	cut.Set[0].StoredKey = nil

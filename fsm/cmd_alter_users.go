@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"reflect"
 	"slices"
 
 	"github.com/vtop-log/vtop/credential"
@@ -10,9 +11,9 @@ import (
 //
 //	op            36, since level 1
 //	proposed by   any node for a client or an operator
-//	precondition  none
+//	precondition  per item: MustBeNew, MustExist
 //	effect        per item: a user exists as long as it has a credential. Its ACLs and quotas are not changed
-//	refused       per item: CodeLimit (MaxUsers)
+//	refused       per item: CodeLimit (MaxUsers), CodeConflict (precondition)
 //	a repeat      changes nothing
 type AlterUsers struct {
 	Items []UserChange `cbor:"1,keyasint,omitempty"`
@@ -23,6 +24,10 @@ type UserChange struct {
 	Name   string                  `cbor:"1,keyasint,omitempty"`
 	Delete []credential.Mechanism  `cbor:"2,keyasint,omitempty"`
 	Set    []credential.Credential `cbor:"3,keyasint,omitempty"`
+	// MustBeNew refuses the change if the user exists with other credentials than Set. MustExist refuses it if the user
+	// does not exist, so that a new password cannot bring back a deleted user.
+	MustBeNew bool `cbor:"4,keyasint,omitempty"`
+	MustExist bool `cbor:"5,keyasint,omitempty"`
 }
 
 func (c *AlterUsers) check(s *shape) {
@@ -58,6 +63,10 @@ func (e UserChange) apply(a *Access) *Refusal {
 		}
 	}
 	switch {
+	case e.MustBeNew && had && !reflect.DeepEqual(old.Credentials, u.Credentials):
+		return refusef(CodeConflict, "user %q already exists", e.Name)
+	case e.MustExist && !had:
+		return refusef(CodeConflict, "user %q does not exist", e.Name)
 	case len(u.Credentials) == 0:
 		a.users.Delete(u)
 	case !had && a.users.Len() >= MaxUsers:

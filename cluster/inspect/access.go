@@ -63,7 +63,7 @@ func createUser(ctx context.Context, n *cluster.Node, req adminapi.CreateUserReq
 			WithHint("vtopctl user password changes its password")
 	}
 	user := &fsm.User{Name: req.Name, Credentials: req.Credentials}
-	if err := replaceCredentials(ctx, n, user); err != nil {
+	if err := replaceCredentials(ctx, n, user, true); err != nil {
 		return nil, err
 	}
 	// The ACLs come second, so that a refused user leaves no permissions behind.
@@ -89,9 +89,10 @@ func allowEverything(principal string) []acl.Entry {
 }
 
 // replaceCredentials deletes all other credentials of the user, so that no mechanism keeps an old password.
-func replaceCredentials(ctx context.Context, n *cluster.Node, u *fsm.User) error {
-	return changeAccess(ctx, n,
-		&fsm.AlterUsers{Items: []fsm.UserChange{{Name: u.Name, Delete: credential.Mechanisms, Set: u.Credentials}}})
+func replaceCredentials(ctx context.Context, n *cluster.Node, u *fsm.User, isNew bool) error {
+	change := fsm.UserChange{Name: u.Name, Delete: credential.Mechanisms, Set: u.Credentials,
+		MustBeNew: isNew, MustExist: !isNew && len(u.Credentials) > 0}
+	return changeAccess(ctx, n, &fsm.AlterUsers{Items: []fsm.UserChange{change}})
 }
 
 func setPassword(ctx context.Context, n *cluster.Node, req adminapi.PasswordRequest) (*adminapi.UserDetail, error) {
@@ -112,7 +113,7 @@ func alterUser(ctx context.Context, n *cluster.Node, u *fsm.User) (*adminapi.Use
 		return nil, adminapi.Errorf(adminapi.CodeNotFound, "user %q not found", u.Name).
 			WithHint("vtopctl user list shows the users")
 	}
-	if err := replaceCredentials(ctx, n, u); err != nil {
+	if err := replaceCredentials(ctx, n, u, false); err != nil {
 		return nil, err
 	}
 	return userDetail(n.State().Access(), u), nil
