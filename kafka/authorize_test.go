@@ -239,6 +239,9 @@ func makeValid(c *fakeCluster, req kmsg.Request) {
 			Operation: 1, PermissionType: 1}
 	case *kmsg.AlterClientQuotasRequest:
 		req.Entries[0].Entity[0].Type, req.Entries[0].Ops[0].Key, req.Entries[0].Ops[0].Value = "user", quotaProducer, 1e9
+	case *kmsg.AlterUserSCRAMCredentialsRequest:
+		req.Deletions, req.Upsertions[0] = nil, kmsg.AlterUserSCRAMCredentialsRequestUpsertion{Name: "bob", Mechanism: 1,
+			Iterations: 4096, Salt: []byte("salt"), SaltedPassword: make([]byte, 32)}
 	case *kmsg.AlterPartitionAssignmentsRequest:
 		req.Topics[0].Partitions[0].Replicas = []int32{1}
 	case *kmsg.ElectLeadersRequest: // the range needs an election only if it has no leader

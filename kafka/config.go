@@ -46,6 +46,8 @@ type Config struct {
 
 	// TLS enables TLS on every listener. nil means plaintext.
 	TLS *TLS
+	// Logins says how clients prove who they are.
+	Logins Logins
 	// SuperUsers are the principals that may do everything, whatever the ACLs say.
 	SuperUsers []string
 	// Audit receives changes and refusals. With nil, they are only logged.
@@ -78,6 +80,7 @@ func DefaultConfig() Config {
 		LeaderWait:          time.Second,
 		AdminTimeout:        15 * time.Second,
 		MaxTimeout:          5 * time.Minute,
+		Logins:              Logins{Timeout: 10 * time.Second},
 		AutoCreate:          true,
 		DefaultRanges:       1,
 		DefaultReplicas:     3,
@@ -112,5 +115,5 @@ func (c Config) Validate() error {
 	case c.DefaultRanges < 1 || c.DefaultReplicas < 1:
 		return fmt.Errorf("kafka: DefaultRanges %d, DefaultReplicas %d: must be positive", c.DefaultRanges, c.DefaultReplicas)
 	}
-	return nil
+	return c.Logins.validate()
 }

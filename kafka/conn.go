@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"bufio"
+	"container/list"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -19,6 +20,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/auth"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -27,7 +29,9 @@ import (
 type conn struct {
 	// Set once.
 	server *Server
-	nc     net.Conn
+	socket net.Conn // the TCP connection
+	nc     net.Conn // socket, or TLS on top of it; handshake sets it before the writer starts
+	opened time.Time
 	ip     string
 	ctx    context.Context // canceled when the connection closes
 	cancel context.CancelCauseFunc
@@ -37,6 +41,13 @@ type conn struct {
 	// setPrincipal before it accepts a request that needs them, and never changes them afterwards.
 	client acl.Client
 	super  bool
+	// session is the current login, or nil before the first. certificateExpires is set before it, or stays zero.
+	session            atomic.Pointer[auth.Identity]
+	certificateExpires time.Time
+	// sparedUntil, in Unix nanoseconds, delays the end of a revoked session: see spare.
+	sparedUntil atomic.Int64
+	// waiting is the place in serverLogins.waiting, or nil. Server.mu guards it.
+	waiting *list.Element
 
 	queue    queue
 	wake     wait.Signal  // wakes the writer
@@ -45,6 +56,8 @@ type conn struct {
 	freed    wait.Signal  // signals that held has decreased
 
 	// Owned by the reader.
+	in         io.Reader // the requests
+	login      login
 	received   int64 // bytes of all complete frames so far
 	produceReq kmsg.ProduceRequest
 	writable   allowedTopics
@@ -69,6 +82,7 @@ const readBuffer = 16 << 10
 func newConn(s *Server, nc net.Conn, ip string) *conn {
 	c := &conn{server: s, nc: nc, ip: ip, slots: make(chan struct{}, s.cfg.MaxInFlight), wake: wait.NewSignal(),
 		freed: wait.NewSignal(), fetchCap: s.cfg.FetchBytes}
+	c.socket, c.in, c.opened = nc, nc, time.Now()
 	c.ctx, c.cancel = context.WithCancelCause(s.ctx)
 	c.timer = time.NewTimer(time.Hour)
 	c.timer.Stop()
@@ -85,6 +99,7 @@ func (c *conn) setPrincipal(principal string) {
 
 // serve runs the connection until it ends, and waits for both its goroutines.
 func (c *conn) serve() {
+	err := c.handshake()
 	written := make(chan struct{})
 	go func() {
 		defer close(written)
@@ -93,12 +108,11 @@ func (c *conn) serve() {
 			c.nc.Close() // wakes the reader
 		}
 	}()
-	err := c.handshake()
 	if err == nil {
 		err = c.read()
 	}
 	c.server.quotas.disconnect(c.quota)
-	if !errors.Is(err, errStopped) {
+	if !errors.Is(err, errStopped) && !errors.Is(err, errLogin) { // these two still send the pending responses
 		c.cancel(asCanceled(err)) // ends any fetch that still waits for this client
 	}
 	c.queue.close()
@@ -122,6 +136,7 @@ func asCanceled(err error) error { return fmt.Errorf("%w: %w", context.Canceled,
 func (c *conn) logEnd(err error) {
 	switch {
 	case err == nil, errors.Is(err, io.EOF), errors.Is(err, errStopped), errors.Is(err, net.ErrClosed):
+	case errors.Is(err, errLogin), errors.Is(err, errUndecided), errors.Is(err, errSession): // already reported
 	case errors.Is(err, errHandshake):
 		c.server.metrics.badHandshakes.Inc()
 		c.server.remoteLog.Log(hclog.Info, c.nc.RemoteAddr().String(), "TLS handshake failed", "error", err)
@@ -134,10 +149,10 @@ func (c *conn) logEnd(err error) {
 	}
 }
 
-// read reads requests until the connection closes. It admits Produce requests, and queues every request for the
-// writer.
+// read reads requests until the connection closes. It admits Produce requests, runs SASL requests, and queues
+// every request for the writer.
 func (c *conn) read() error {
-	r := bufio.NewReaderSize(c.nc, readBuffer)
+	r := bufio.NewReaderSize(c.in, readBuffer)
 	for {
 		if err := c.awaitUnmuted(); err != nil {
 			return err
@@ -153,19 +168,34 @@ func (c *conn) read() error {
 			return err
 		}
 		c.server.metrics.bytesIn.Add(float64(f.size + 4))
-		select {
-		case c.slots <- struct{}{}:
-		case <-c.ctx.Done():
-			f.release()
-			return context.Cause(c.ctx)
+		if err := c.takeSlot(f); err != nil {
+			return err
 		}
-		if f.api.key == kmsg.Produce {
-			if err := c.admitProduce(f); err != nil {
-				c.finish(f)
-				return err
-			}
+		switch {
+		case f.api.key == kmsg.Produce:
+			err = c.admitProduce(f)
+		case f.api.isSASL():
+			err = c.answerSASL(f)
+		}
+		if err != nil {
+			c.finish(f)
+			return err
 		}
 		c.enqueue(f)
+		if c.login.failed {
+			return errLogin
+		}
+	}
+}
+
+// takeSlot waits until the connection may have another request in flight. On failure it releases the request.
+func (c *conn) takeSlot(f *frame) error {
+	select {
+	case c.slots <- struct{}{}:
+		return nil
+	case <-c.ctx.Done():
+		f.release()
+		return context.Cause(c.ctx)
 	}
 }
 
@@ -297,6 +327,8 @@ func (c *conn) answer(f *frame, out *buffer) (err error) {
 	switch {
 	case f.produce != nil:
 		err = c.answerProduce(f, out)
+	case f.response != nil:
+		out.b = append(out.b, f.response.b...)
 	case f.api.key == kmsg.Fetch:
 		if err = c.flush(out); err == nil {
 			err = c.answerFetch(f)

@@ -50,6 +50,9 @@ type frame struct {
 	createErr map[string]error
 	// unsupported marks an ApiVersions request of an unsupported version. Only that API responds in this case.
 	unsupported bool
+	// response is set on a SASL request, which the reader has already run. bare marks one without a request header.
+	response *buffer
+	bare     bool
 }
 
 func (f *frame) release() {
@@ -79,6 +82,9 @@ func (c *conn) readFrame(r *bufio.Reader) (*frame, error) {
 		return nil, err
 	}
 	n := int(int32(binary.BigEndian.Uint32(head)))
+	if c.login.bare {
+		return c.readBare(r, n)
+	}
 	if n < minFrame || n > c.server.cfg.MaxProduceFrame {
 		return nil, fmt.Errorf("%w: length %d: must be %d to %d%s", errFrame, n, minFrame, c.server.cfg.MaxProduceFrame,
 			guessProtocol(head))
@@ -90,6 +96,9 @@ func (c *conn) readFrame(r *bufio.Reader) (*frame, error) {
 	key, version := kmsg.Key(binary.BigEndian.Uint16(head[4:])), int16(binary.BigEndian.Uint16(head[6:]))
 	f, err := c.identify(key, version)
 	if err != nil {
+		return nil, err
+	}
+	if err := c.screen(r, f, n); err != nil {
 		return nil, err
 	}
 	if key != kmsg.Produce && n > c.server.cfg.MaxFrame {

@@ -12,15 +12,17 @@ import (
 // serverMetrics holds the Prometheus collectors. Their labels are bounded: supported APIs and Kafka error codes.
 // The per-topic metrics are in metrics_topics.go.
 type serverMetrics struct {
-	requests      *prometheus.CounterVec   // by api
-	latency       *prometheus.HistogramVec // by api
-	errors        *prometheus.CounterVec   // by api and code
-	bytesIn       prometheus.Counter
-	bytesOut      prometheus.Counter
-	conns         prometheus.Gauge
-	refusedConns  prometheus.Counter
-	badFrames     prometheus.Counter
-	badHandshakes prometheus.Counter
+	requests       *prometheus.CounterVec   // by api
+	latency        *prometheus.HistogramVec // by api
+	errors         *prometheus.CounterVec   // by api and code
+	bytesIn        prometheus.Counter
+	bytesOut       prometheus.Counter
+	conns          prometheus.Gauge
+	refusedConns   prometheus.Counter
+	badFrames      prometheus.Counter
+	badHandshakes  prometheus.Counter
+	logins         *prometheus.CounterVec // by mechanism, transport and result
+	closedSessions *prometheus.CounterVec // by reason
 	// throttled counts the responses with a throttle time, and throttleSeconds sums those times.
 	throttledVec, throttleVec  *prometheus.CounterVec // by request
 	throttled, throttleSeconds [quotaKinds]prometheus.Counter
@@ -58,6 +60,12 @@ func newMetrics(reg prometheus.Registerer) *serverMetrics {
 			Help: "Connections closed because of a malformed or unsupported request."}),
 		badHandshakes: auto.NewCounter(prometheus.CounterOpts{Name: name("tls_handshake_failures_total"),
 			Help: "Connections that did not complete the TLS handshake."}),
+		logins: auto.NewCounterVec(prometheus.CounterOpts{Name: name("logins_total"),
+			Help: "Logins and re-authentications, by result: ok, failed, throttled or unavailable."},
+			[]string{"mechanism", "transport", "result"}),
+		closedSessions: auto.NewCounterVec(prometheus.CounterOpts{Name: name("closed_sessions_total"),
+			Help: "Connections closed without a valid login, by reason: expired, revoked, login_timeout or displaced."},
+			[]string{"reason"}),
 		throttledVec: auto.NewCounterVec(prometheus.CounterOpts{Name: name("throttled_total"),
 			Help: "Requests that exceeded the quota of their client id, by request type."}, []string{"request"}),
 		throttleVec: auto.NewCounterVec(prometheus.CounterOpts{Name: name("throttle_seconds_total"),
@@ -99,6 +107,14 @@ func (s *Server) registerGauges(reg prometheus.Registerer) {
 				}
 				return 0
 			})
+	}
+	if t := s.cfg.Logins.Tokens; t != nil {
+		gauge("oauth_keys_reload_failing", "1 if the keys of the identity provider cannot be loaded.", func() float64 {
+			if t.ReloadErr() != nil {
+				return 1
+			}
+			return 0
+		})
 	}
 	limit("connections_limit", "Maximum number of client connections.", int64(s.cfg.MaxConnections))
 	limit("connections_per_address_limit", "Maximum per IP address; 0 is no limit.", int64(s.cfg.MaxConnectionsPerIP))

@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -41,6 +40,7 @@ type Server struct {
 	encoded   rangeCache
 	pings     pingTable
 	quotas    clientQuotas
+	logins    serverLogins
 	remoteLog *loglimit.ByAddress // rate-limits the log lines that remote hosts cause
 
 	ctx      context.Context
@@ -72,6 +72,7 @@ func New(cfg Config, node Node, reg prometheus.Registerer, log hclog.Logger) (*S
 		s.audit = audit.New(log)
 	}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
+	s.startLogins()
 	if reg != nil {
 		s.registerGauges(reg)
 	}
@@ -118,8 +119,8 @@ func (s *Server) admit(nc net.Conn) {
 		ip = nc.RemoteAddr().String()
 	}
 	s.mu.Lock()
-	full := len(s.conns) >= s.cfg.MaxConnections || s.cfg.MaxConnectionsPerIP > 0 &&
-		s.perIP[ip] >= s.cfg.MaxConnectionsPerIP
+	full := s.cfg.MaxConnectionsPerIP > 0 && s.perIP[ip] >= s.cfg.MaxConnectionsPerIP ||
+		len(s.conns) >= s.cfg.MaxConnections && !s.makeRoomLocked()
 	if s.isDraining() || full {
 		open := len(s.conns)
 		s.mu.Unlock()
@@ -131,10 +132,10 @@ func (s *Server) admit(nc net.Conn) {
 		nc.Close()
 		return
 	}
-	if s.cfg.TLS != nil {
-		nc = tls.Server(nc, s.cfg.TLS.listener)
-	}
 	c := newConn(s, nc, ip)
+	if !s.cfg.AdmitsAnonymous() {
+		c.waiting = s.logins.waiting.PushBack(c)
+	}
 	s.conns[c] = struct{}{}
 	s.perIP[ip]++
 	s.metrics.conns.Inc()
@@ -150,6 +151,7 @@ func (s *Server) forget(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, c)
+	c.stopWaitingLocked()
 	if s.perIP[c.ip]--; s.perIP[c.ip] <= 0 {
 		delete(s.perIP, c.ip)
 	}
@@ -162,11 +164,12 @@ func (s *Server) Close(ctx context.Context) error {
 	s.mu.Lock()
 	if !s.isDraining() {
 		close(s.draining)
+		s.logins.stop()
 		for l := range s.listeners {
 			l.Close()
 		}
 		for c := range s.conns {
-			c.nc.SetReadDeadline(time.Unix(1, 0)) // wakes the reader; it sees draining
+			c.socket.SetReadDeadline(time.Unix(1, 0)) // wakes the reader; it sees draining
 		}
 	}
 	s.mu.Unlock()
@@ -190,7 +193,7 @@ func (s *Server) Disconnect() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.conns {
-		c.nc.Close()
+		c.socket.Close()
 	}
 }
 

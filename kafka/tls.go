@@ -1,11 +1,15 @@
 package kafka
 
 import (
+	"bytes"
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"time"
 
+	"github.com/vtop-log/vtop/auth"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
@@ -36,6 +40,15 @@ type TLS struct {
 	*tlsid.Reloader[*tls.Config]
 	// listener is the configuration for listeners. It selects the newest certificate for each handshake.
 	listener *tls.Config
+	clients  ClientAuth
+}
+
+// cipherSuites are the suites for TLS 1.2 that have forward secrecy and authenticated encryption, as all of TLS 1.3 do.
+// Go's default also has CBC with SHA-1.
+var cipherSuites = []uint16{
+	tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
+	tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
+	tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
 }
 
 // handshakeTimeout bounds a handshake from the first byte to the last.
@@ -63,6 +76,7 @@ func LoadTLS(files TLSFiles, auth ClientAuth) (*TLS, error) {
 		}
 		return &tls.Config{
 			MinVersion:   tls.VersionTLS12,
+			CipherSuites: cipherSuites,
 			Certificates: []tls.Certificate{c.Own},
 			ClientCAs:    c.Authorities,
 			ClientAuth:   policy,
@@ -73,7 +87,7 @@ func LoadTLS(files TLSFiles, auth ClientAuth) (*TLS, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &TLS{Reloader: reloader, listener: &tls.Config{
+	return &TLS{Reloader: reloader, clients: auth, listener: &tls.Config{
 		MinVersion:         tls.VersionTLS12,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return reloader.Current(), nil },
 	}}, nil
@@ -82,19 +96,60 @@ func LoadTLS(files TLSFiles, auth ClientAuth) (*TLS, error) {
 // errHandshake means that a client did not complete the TLS handshake.
 var errHandshake = errors.New("TLS handshake")
 
+// tlsHandshakeRecord is the first byte that a TLS client sends. A request that began with it would have 352 MiB.
+const tlsHandshakeRecord = 0x16
+
 // handshake performs the TLS handshake within handshakeTimeout. It does nothing on a plaintext connection.
 func (c *conn) handshake() error {
-	secure, ok := c.nc.(*tls.Conn)
-	if !ok {
+	cfg := &c.server.cfg
+	if cfg.TLS == nil {
 		return nil
 	}
-	secure.SetDeadline(time.Now().Add(handshakeTimeout))
-	if c.server.isDraining() { // Close may have set its deadline before ours
-		return errStopped
+	under := c.socket
+	if cfg.Logins.AllowPlaintext {
+		if err := c.limitHandshake(cfg.IdleTimeout); err != nil {
+			return err
+		}
+		first := make([]byte, 1)
+		if _, err := io.ReadFull(c.socket, first); err != nil {
+			return err
+		}
+		c.in = io.MultiReader(bytes.NewReader(first), c.socket)
+		if first[0] != tlsHandshakeRecord {
+			return nil
+		}
+		under = peekedConn{c.socket, c.in}
 	}
+	if err := c.limitHandshake(handshakeTimeout); err != nil {
+		return err
+	}
+	secure := tls.Server(under, cfg.TLS.listener)
 	if err := secure.HandshakeContext(c.ctx); err != nil {
 		return fmt.Errorf("%w: %w", errHandshake, err)
 	}
 	secure.SetDeadline(time.Time{})
+	c.nc, c.in, c.login.secure = secure, secure, true
+	if chains := secure.ConnectionState().VerifiedChains; len(chains) > 0 {
+		c.certificateExpires = auth.ChainsExpire(chains)
+		if c.login.certificate, c.login.unmapped = cfg.Logins.Rules.Identify(chains[0][0]); c.login.unmapped == nil {
+			c.stopWaiting()
+		}
+	}
 	return nil
 }
+
+func (c *conn) limitHandshake(d time.Duration) error {
+	c.socket.SetDeadline(time.Now().Add(d))
+	if c.server.isDraining() { // Close may have set its deadline before ours
+		return errStopped
+	}
+	return nil
+}
+
+// peekedConn is a connection whose first byte has been read already. in returns that byte again.
+type peekedConn struct {
+	net.Conn
+	in io.Reader
+}
+
+func (p peekedConn) Read(b []byte) (int, error) { return p.in.Read(b) }

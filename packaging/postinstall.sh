@@ -11,6 +11,11 @@ getent passwd vtop >/dev/null ||
 [ -d /var/lib/vtop ] || install -d -o vtop -g vtop -m 0750 /var/lib/vtop
 # The configuration contains keys.
 install -d -o root -g vtop -m 0750 /etc/vtop
+# vtopd refuses to start if all users can read a file with the gossip key.
+if [ -f /etc/vtop/vtopd.toml ] && [ -n "$(find -L /etc/vtop/vtopd.toml -perm /007)" ]; then
+  chgrp vtop /etc/vtop/vtopd.toml
+  chmod g+r,o-rwx /etc/vtop/vtopd.toml
+fi
 
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload || true

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/auth"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/kafka"
@@ -36,6 +37,7 @@ type config struct {
 	kafkaTLS        kafka.TLSFiles
 	kafkaClientAuth kafka.ClientAuth
 	allowPlaintext  bool
+	logins          loginSettings
 
 	logLevel, logFormat     string
 	auditTopic              bool
@@ -69,6 +71,7 @@ func defaults() config {
 		kafkaAddr:             "127.0.0.1:9092",
 		adminAddr:             "127.0.0.1:9642",
 		kafkaClientAuth:       kafka.ClientAuthNone,
+		logins:                loginSettings{oauth: auth.TokenConfig{PrincipalClaim: "sub"}},
 		logLevel:              "info",
 		logFormat:             "text",
 		metricsMaxGroupSeries: 10_000,
@@ -131,6 +134,8 @@ func (c *config) validate() error {
 	c.checkSecrets(refuse)
 	c.checkLeaseTimes(refuse)
 	c.checkClientPort(refuse)
+	c.checkLogins(refuse)
+	c.checkPrivateKeys(refuse)
 	return errors.Join(errs...)
 }
 

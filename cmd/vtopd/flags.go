@@ -108,6 +108,7 @@ func bindClientFlags(f *pflag.FlagSet, c *config) {
 		"default number of ranges (Kafka partitions) of a new topic")
 	f.Int16Var(&c.kafka.DefaultReplicas, "default-replicas", c.kafka.DefaultReplicas,
 		"default replication factor of a new topic; a smaller cluster uses one replica per node")
+	bindLoginFlags(f, c)
 }
 
 // load computes the final settings and validates them. The flags in f must be bound to c and parsed. It applies the

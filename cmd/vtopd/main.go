@@ -88,6 +88,9 @@ func checkConfig(cmd *cobra.Command, c config) error {
 	if _, _, err := c.loadCertificates(); err != nil {
 		return err
 	}
+	if err := c.loadLogins(); err != nil {
+		return err
+	}
 	fmt.Fprintf(cmd.OutOrStdout(), "configuration is valid: node %s, data directory %s\n", c.Name, c.DataDir)
 	return nil
 }

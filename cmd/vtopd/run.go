@@ -48,6 +48,10 @@ func run(ctx context.Context, c config) error {
 	if err != nil {
 		return err
 	}
+	if err := c.loadLogins(); err != nil {
+		return err
+	}
+	warnIfShared(log, c.DataDir, c.JournalDir)
 	d := &daemon{cfg: c, log: log, tls: id, kafkaTLS: kafkaTLS, registry: prometheus.NewRegistry()}
 	d.audit = audit.ForNode(string(c.Name), auditLoggerTo(os.Stderr, c))
 	defer d.audit.Flush()
@@ -276,6 +280,7 @@ func (d *daemon) newKafka() (*kafka.Server, error) {
 	d.registry.MustRegister(inspect.NewConsumerCollector(d.node, d.cfg.metricsMaxGroupSeries))
 	cfg := d.cfg.kafka
 	cfg.TLS, cfg.Audit = d.kafkaTLS, d.audit
+	warnIfOpen(d.log, d.cfg.kafkaAddr, cfg)
 	return kafka.New(cfg, kafka.OnCluster(d.node), d.registry, d.log)
 }
 
@@ -287,7 +292,7 @@ func (d *daemon) listenKafka(server *kafka.Server) (net.Listener, error) {
 	}
 	go func() { d.serving <- server.Serve(l) }()
 	d.log.Info("listening for Kafka clients", "addr", l.Addr(), "tls", d.kafkaTLS != nil, "client_auth",
-		d.cfg.kafkaClientAuth)
+		d.cfg.kafkaClientAuth, "sasl_mechanisms", d.cfg.kafka.Logins.Mechanisms)
 	return l, nil
 }
 

@@ -77,6 +77,7 @@ func TestSample_UncommentedGivesTheDefaults(t *testing.T) {
 	want := defaults()
 	want.Name, want.DataDir, want.sources = "n1", "/var/lib/vtop", got.sources
 	want.Join, want.transferAllow = []string{}, []string{}
+	want.logins.mechanisms, want.logins.oauth.Audiences = []string{}, []string{}
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("error %v\n got %+v\nwant %+v", err, got, want)
 	}

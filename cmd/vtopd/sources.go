@@ -76,6 +76,9 @@ func (c *config) readFile(path string) error {
 			break // the remaining keys belong to a table, which was just refused
 		}
 	}
+	if strings.HasPrefix(c.sources["gossip-key"], path+":") && c.GossipKey != "" {
+		errs = append(errs, checkPrivate(path, "the gossip key"))
+	}
 	return errors.Join(errs...)
 }
 

@@ -1,0 +1,262 @@
+package auth
+
+import (
+	"context"
+	"crypto/rsa"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/vtop-log/vtop/wait"
+)
+
+// TokenConfig says which tokens OAUTHBEARER accepts. Only CA is optional.
+type TokenConfig struct {
+	// JWKS is the file or URL with the identity provider's public keys. CA is a PEM file with the authorities for that
+	// URL. Without it, the system's authorities apply.
+	JWKS, CA string
+	// A token must have this issuer, and at least one of these audiences.
+	Issuer    string
+	Audiences []string
+	// PrincipalClaim names the claim that has the name of the principal.
+	PrincipalClaim string
+}
+
+const (
+	// The keys are loaded again after reloadEvery, or after retryEvery if the last attempt failed. An unknown key id
+	// causes an earlier attempt, but attempts are at least reloadGap apart.
+	reloadEvery = 5 * time.Minute
+	retryEvery  = 15 * time.Second
+	reloadGap   = 3 * time.Second
+
+	downloadTimeout = 5 * time.Second
+	maxJWKSBytes    = 1 << 20
+	maxKeys         = 100
+	minRSABits      = 2048
+)
+
+// Tokens has the settings and keys that verify tokens. It is safe for concurrent use.
+type Tokens struct {
+	cfg  TokenConfig
+	keys keyCache
+}
+
+// NewTokens checks the settings, and reads the keys if they are in a file. It does not contact a URL, so a node can
+// start while the identity provider is down. Call Run before the first login.
+func NewTokens(cfg TokenConfig) (*Tokens, error) {
+	if cfg.JWKS == "" || cfg.Issuer == "" || cfg.PrincipalClaim == "" || len(cfg.Audiences) == 0 ||
+		slices.Contains(cfg.Audiences, "") {
+		return nil, errors.New("the keys, the issuer, the audience and the principal claim are all required")
+	}
+	t := &Tokens{cfg: cfg, keys: keyCache{asked: wait.NewSignal(), next: make(chan struct{})}}
+	path := strings.TrimPrefix(cfg.JWKS, "file://")
+	if strings.Contains(path, "://") {
+		var err error
+		if t.keys.open, err = downloader(cfg.JWKS, cfg.CA); err != nil {
+			return nil, err
+		}
+		return t, nil
+	}
+	if cfg.CA != "" {
+		return nil, fmt.Errorf("the CA file %s has no effect, because the keys are in a file: remove it", cfg.CA)
+	}
+	t.keys.open = func(context.Context) (io.ReadCloser, error) { return os.Open(path) }
+	keys, err := t.keys.load(context.Background())
+	if err == nil && len(keys) == 0 {
+		err = fmt.Errorf("no usable key: want a public key for RSA (%d bits or more), ECDSA or Ed25519", minRSABits)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("keys in %s: %w", path, err)
+	}
+	t.keys.keys = keys
+	return t, nil
+}
+
+// Run keeps the keys up to date until ctx ends. While they cannot be loaded, the previous ones stay in use.
+func (t *Tokens) Run(ctx context.Context, log hclog.Logger) {
+	for failing := false; ; {
+		err := t.keys.reload(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		pause := reloadEvery
+		switch {
+		case err != nil && !failing:
+			log.Warn("cannot load the keys of the identity provider; the previous ones stay in use", "error", err)
+		case err == nil && failing:
+			log.Info("loaded the keys of the identity provider again")
+		}
+		if failing = err != nil; failing {
+			pause = retryEvery
+		}
+		_ = wait.Sleep(ctx, reloadGap)
+		t.keys.asked.WaitAtMost(ctx, pause-reloadGap)
+	}
+}
+
+// ReloadErr returns the error of the last attempt to load the keys.
+func (t *Tokens) ReloadErr() error {
+	t.keys.mu.Lock()
+	defer t.keys.mu.Unlock()
+	return t.keys.err
+}
+
+// keyCache holds the public keys of the identity provider.
+type keyCache struct {
+	open  func(context.Context) (io.ReadCloser, error)
+	asked wait.Signal // a login waits for a key
+
+	mu   sync.Mutex
+	keys []jose.JSONWebKey
+	err  error // of the last attempt
+	// next is closed when the next attempt has ended, and running when the one in progress has. running may be nil.
+	next, running chan struct{}
+}
+
+// find returns the keys with an id, or all keys if id is empty. If it has none, it waits for a new attempt to load
+// them. An error means that it is unknown whether such a key exists.
+func (c *keyCache) find(ctx context.Context, id string) ([]jose.JSONWebKey, error) {
+	c.mu.Lock()
+	found, running, next := c.matching(id), c.running, c.next
+	c.mu.Unlock()
+	if len(found) == 0 && running != nil {
+		found, _ = c.after(ctx, running, id) // that attempt may have begun before the key was published
+	}
+	if len(found) > 0 {
+		return found, nil
+	}
+	c.asked.Send()
+	return c.after(ctx, next, id)
+}
+
+// after is find once an attempt has ended.
+func (c *keyCache) after(ctx context.Context, attempt <-chan struct{}, id string) ([]jose.JSONWebKey, error) {
+	select {
+	case <-attempt:
+	case <-ctx.Done():
+		return nil, fmt.Errorf("waiting for the keys of the identity provider: %w", context.Cause(ctx))
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	found := c.matching(id)
+	if len(found) == 0 && c.err != nil {
+		return nil, fmt.Errorf("cannot load the keys of the identity provider: %w", c.err)
+	}
+	return found, nil
+}
+
+func (c *keyCache) matching(id string) []jose.JSONWebKey {
+	return slices.DeleteFunc(slices.Clone(c.keys), func(k jose.JSONWebKey) bool { return id != "" && k.KeyID != id })
+}
+
+func (c *keyCache) reload(ctx context.Context) error {
+	c.mu.Lock()
+	c.running, c.next = c.next, make(chan struct{})
+	c.mu.Unlock()
+	keys, err := c.load(ctx)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.err = err; err == nil {
+		c.keys = keys
+	}
+	close(c.running)
+	c.running = nil
+	return err
+}
+
+func (c *keyCache) load(ctx context.Context) ([]jose.JSONWebKey, error) {
+	r, err := c.open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	text, err := io.ReadAll(io.LimitReader(r, maxJWKSBytes+1))
+	if err != nil {
+		return nil, err
+	}
+	return parseJWKS(text)
+}
+
+// parseJWKS returns the keys of a key set that can verify a signature. It skips the others, as RFC 7517 asks.
+func parseJWKS(text []byte) (keys []jose.JSONWebKey, err error) {
+	var set struct{ Keys []json.RawMessage }
+	switch {
+	case len(text) > maxJWKSBytes:
+		return nil, fmt.Errorf("the key set has more than %d bytes", maxJWKSBytes)
+	case json.Unmarshal(text, &set) != nil || set.Keys == nil:
+		return nil, errors.New(`not a JSON Web Key Set: want an object with the list "keys"`)
+	case len(set.Keys) > maxKeys:
+		return nil, fmt.Errorf("the key set has %d keys; the limit is %d", len(set.Keys), maxKeys)
+	}
+	for _, raw := range set.Keys {
+		var k jose.JSONWebKey
+		if k.UnmarshalJSON(raw) != nil || !k.IsPublic() || !k.Valid() || k.Use != "" && k.Use != "sig" {
+			continue
+		}
+		if key, isRSA := k.Key.(*rsa.PublicKey); !isRSA || key.N.BitLen() >= minRSABits {
+			keys = append(keys, k)
+		}
+	}
+	return keys, nil
+}
+
+// downloader returns the function that requests a URL. Anyone who can change the response can log in as any user, so
+// it allows plain HTTP only on loopback, and no redirect to plain HTTP.
+func downloader(address, caFile string) (func(context.Context) (io.ReadCloser, error), error) {
+	u, err := url.Parse(address)
+	if err != nil || u.Host == "" {
+		return nil, errors.New("the URL of the keys is malformed: want https://HOST/PATH")
+	}
+	ip, _ := netip.ParseAddr(u.Hostname())
+	if u.Scheme != "https" && (u.Scheme != "http" || !ip.IsLoopback() && u.Hostname() != "localhost") {
+		return nil, fmt.Errorf("keys at %s: want https, or http on a loopback address", u.Redacted())
+	}
+	secure := &tls.Config{MinVersion: tls.VersionTLS12}
+	if caFile != "" {
+		pem, err := os.ReadFile(caFile)
+		if err != nil {
+			return nil, err
+		}
+		if secure.RootCAs = x509.NewCertPool(); !secure.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, fmt.Errorf("%s has no certificate: want a PEM file", caFile)
+		}
+	}
+	client := &http.Client{Timeout: downloadTimeout,
+		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: secure, DisableKeepAlives: true,
+			MaxResponseHeaderBytes: 64 << 10},
+		CheckRedirect: func(to *http.Request, earlier []*http.Request) error {
+			if to.URL.Scheme != "https" || len(earlier) > 3 {
+				return errors.New("refused a redirect: want at most 3, and only to https")
+			}
+			return nil
+		}}
+	return func(ctx context.Context) (io.ReadCloser, error) {
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
+		if err != nil {
+			return nil, err
+		}
+		resp, err := client.Do(req)
+		if err != nil {
+			return nil, err
+		}
+		if resp.StatusCode != http.StatusOK {
+			resp.Body.Close()
+			return nil, fmt.Errorf("%s returned HTTP status %d, want 200", u.Redacted(), resp.StatusCode)
+		}
+		return resp.Body, nil
+	}, nil
+}

@@ -1,0 +1,113 @@
+package kafka
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop/auth"
+)
+
+// SaslAuthenticate: v0-2
+//
+//   - Carries one SASL message and its reply. From v1, the last response has the lifetime of the session, or 0.
+//   - A refused login gets SASL_AUTHENTICATION_FAILED, and the connection is closed.
+//   - Clients treat every error code here as permanent. So a node that cannot decide now closes the connection without
+//     a response, and the client tries again.
+//   - The reader runs this handler: see login.go.
+
+func runSASLAuthenticate(c *call, kreq kmsg.Request) (kmsg.Response, error) {
+	req, conn := kreq.(*kmsg.SASLAuthenticateRequest), c.frame.conn
+	resp := req.ResponseKind().(*kmsg.SASLAuthenticateResponse)
+	var err error
+	switch {
+	case len(c.server.cfg.Logins.Mechanisms) == 0:
+		err = errNoSASL
+	case conn.login.exchange == nil:
+		err = conn.failLogin(c.frame, kerr.IllegalSaslState, "sent SaslAuthenticate without a SaslHandshake")
+	default:
+		var lifetime time.Duration
+		resp.SASLAuthBytes, lifetime, err = conn.stepSASL(c.frame, req.SASLAuthBytes)
+		resp.SessionLifetimeMillis = lifetime.Milliseconds()
+	}
+	if errors.Is(err, errUndecided) {
+		return nil, err
+	}
+	resp.ErrorCode, resp.ErrorMessage = c.adminAnswer(err)
+	return resp, nil
+}
+
+// errUndecided closes a connection whose login this node can neither accept nor refuse now.
+var errUndecided = errors.New("cannot check a login now")
+
+// maxLifetime caps the session lifetime in a response, because clients overflow on very large values.
+const maxLifetime = 30 * 24 * time.Hour
+
+// stepSASL handles one SASL message, and erases it. lifetime is set when a session begins that will expire.
+func (c *conn) stepSASL(f *frame, message []byte) (reply []byte, lifetime time.Duration, err error) {
+	l, cfg := &c.login, &c.server.cfg.Logins
+	ctx, cancel := context.WithTimeout(c.ctx, cfg.Timeout)
+	defer cancel()
+	defer context.AfterFunc(c.server.logins.ctx, cancel)()
+	reply, id, err := l.exchange.Step(ctx, message)
+	clear(message)
+	if failure, failed := errors.AsType[*auth.Failure](err); failed {
+		if failure.Challenge != nil {
+			c.reportFailure(f.api.name, failure) // now, because many clients disconnect instead of responding
+			l.reported = true
+			return failure.Challenge, 0, nil
+		}
+		return nil, 0, c.endLogin(f, kerr.SaslAuthenticationFailed, failure)
+	}
+	switch {
+	case err != nil:
+		c.reportUndecided(f, err)
+		return nil, 0, fmt.Errorf("%w: %w", errUndecided, err)
+	case id == nil:
+		return reply, 0, nil
+	case l.done && id.Principal != c.client.Principal:
+		return nil, 0, c.failLogin(f, kerr.SaslAuthenticationFailed, fmt.Sprintf(
+			"cannot change from %s to %s: open a new connection", c.client.Principal, id.Principal))
+	}
+	if limit := time.Now().Add(cfg.MaxReauth); cfg.MaxReauth > 0 && (id.Expires.IsZero() || limit.Before(id.Expires)) {
+		id.Expires = limit
+	}
+	if !id.Expires.IsZero() {
+		lifetime = min(max(time.Until(id.Expires), time.Millisecond), maxLifetime)
+	}
+	l.exchange, l.bare = nil, false
+	c.beginSession(id, string(l.mechanism))
+	return reply, lifetime, nil
+}
+
+// readBare reads a SASL message that follows SaslHandshake v0, and presents it as a SaslAuthenticate request. n is its
+// declared length.
+func (c *conn) readBare(r *bufio.Reader, n int) (*frame, error) {
+	f := &frame{conn: c, api: c.server.api(kmsg.SASLAuthenticate), size: n, bare: true}
+	if n < 0 || n > maxSASLFrame {
+		return nil, c.failLogin(f, kerr.SaslAuthenticationFailed, tooLarge(f, n, maxSASLFrame))
+	}
+	c.extendRead()
+	data := make([]byte, 4+n)
+	if _, err := io.ReadFull(r, data); err != nil {
+		return nil, err
+	}
+	f.body, f.at = data[4:], time.Now()
+	return f, nil
+}
+
+// answerBare is runSASLAuthenticate for a bare message. That form has no error codes, so a failure has no response.
+func (c *conn) answerBare(f *frame, out *buffer) error {
+	reply, _, err := c.stepSASL(f, f.body)
+	if err == nil {
+		out.b = append(binary.BigEndian.AppendUint32(out.b, uint32(len(reply))), reply...)
+	}
+	return err
+}

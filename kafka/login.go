@@ -1,0 +1,249 @@
+package kafka
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/audit"
+	"github.com/vtop-log/vtop/auth"
+)
+
+// A connection gets its principal once: from SASL, or else from its certificate or as anonymous with its first request
+// other than ApiVersions. The reader runs the SASL requests itself, and the writer only sends their responses in
+// order. So no later request is read before a login has been decided.
+
+// Logins says how clients prove who they are.
+type Logins struct {
+	// Mechanisms are the enabled SASL mechanisms. With any, a client must log in or present a verified certificate,
+	// unless AllowAnonymous is set.
+	Mechanisms     []auth.Mechanism
+	AllowAnonymous bool
+	// AllowPlaintext lets a port with TLS accept plaintext too.
+	AllowPlaintext bool
+	// SecretsWithoutTLS offers PLAIN and OAUTHBEARER on plaintext connections.
+	SecretsWithoutTLS bool
+	// Rules map client certificates to principals.
+	Rules auth.Rules
+	// Tokens is required for OAUTHBEARER. The server keeps its keys up to date, so servers must not share one.
+	Tokens *auth.Tokens
+	// MaxReauth is the longest SASL session without re-authentication. 0 means no limit.
+	MaxReauth time.Duration
+	// Timeout is the time from connecting to the end of a required login.
+	Timeout time.Duration
+}
+
+func (l *Logins) validate() error {
+	for _, m := range l.Mechanisms {
+		if !slices.Contains(auth.Mechanisms, m) {
+			return fmt.Errorf("kafka: SASL mechanism %q: must be one of %s", m, auth.Mechanisms)
+		}
+	}
+	switch {
+	case slices.Contains(l.Mechanisms, auth.OAuthBearer) && l.Tokens == nil:
+		return errors.New("kafka: OAUTHBEARER needs Logins.Tokens")
+	case l.Timeout <= 0 || l.MaxReauth < 0:
+		return fmt.Errorf("kafka: Logins.Timeout %s must be above zero, and MaxReauth %s at least zero", l.Timeout,
+			l.MaxReauth)
+	}
+	return nil
+}
+
+// offered returns the mechanisms for a connection with or without TLS.
+func (l *Logins) offered(secure bool) []auth.Mechanism {
+	return slices.DeleteFunc(slices.Clone(l.Mechanisms), func(m auth.Mechanism) bool {
+		return m.SendsSecret() && !secure && !l.SecretsWithoutTLS
+	})
+}
+
+// AdmitsAnonymous reports whether a client without a login or a certificate is served, as acl.Anonymous.
+func (c *Config) AdmitsAnonymous() bool {
+	if len(c.Logins.Mechanisms) > 0 || c.TLS != nil && c.TLS.clients == ClientAuthRequire {
+		return c.Logins.AllowAnonymous
+	}
+	return true
+}
+
+// login is the progress of one connection's authentication. The reader owns it.
+type login struct {
+	// done is set once the connection has its principal.
+	done   bool
+	secure bool // the connection uses TLS
+	// certificate is the identity of the verified client certificate. unmapped is set instead if the rules refuse it.
+	certificate *auth.Identity
+	unmapped    *auth.Failure
+	// requests counts the requests before a required login.
+	requests int
+
+	// expectSASL is set once the client has asked for SASL. It then cannot fall back to another identity.
+	expectSASL bool
+	mechanism  auth.Mechanism
+	exchange   *auth.Exchange // nil unless an exchange is in progress
+	bare       bool           // the messages of the exchange have no request header
+	reported   bool           // the failure of the exchange is already in the audit trail
+	// failed is set after a refusal. The connection ends once the response is sent.
+	failed bool
+}
+
+// Limits for a client that has not logged in yet (I13). maxSASLFrame also applies afterwards.
+const (
+	maxSASLFrame     = 32 << 10
+	maxLoginFrame    = 4 << 10 // ApiVersions and SaslHandshake
+	maxLoginRequests = 16
+	// maxDiscard is how much of an oversized SASL message is read and dropped, so that its sender gets the error.
+	maxDiscard = 4 << 20
+)
+
+// errLogin closes a connection after a refused login.
+var errLogin = errors.New("authentication failed")
+
+func (a *api) isSASL() bool { return a.key == kmsg.SASLHandshake || a.key == kmsg.SASLAuthenticate }
+
+// screen decides whether the reader may read a request of n bytes, before anything is allocated for it.
+func (c *conn) screen(r *bufio.Reader, f *frame, n int) error {
+	l := &c.login
+	switch {
+	case l.done && l.exchange == nil && !f.api.isSASL():
+		return nil
+	case f.api.key == kmsg.SASLAuthenticate && n > maxSASLFrame:
+		return c.refuseOversized(r, f, n)
+	case f.api.isSASL() || f.api.key == kmsg.ApiVersions:
+		return c.screenEarly(f, n)
+	case l.expectSASL:
+		return c.failLogin(f, kerr.IllegalSaslState, "sent a request before the SASL exchange was complete")
+	case l.certificate != nil:
+		c.beginSession(l.certificate, byCertificate)
+	case l.unmapped != nil:
+		return c.endLogin(f, kerr.IllegalSaslState, l.unmapped)
+	case c.server.cfg.AdmitsAnonymous():
+		c.beginSession(&auth.Identity{Principal: acl.Anonymous}, byNothing)
+	default:
+		return c.failLogin(f, kerr.IllegalSaslState,
+			"sent a request without logging in: configure SASL or a certificate in the client")
+	}
+	return nil
+}
+
+// screenEarly limits the requests that need no login, if the client still has to log in.
+func (c *conn) screenEarly(f *frame, n int) error {
+	l := &c.login
+	if l.done || !l.expectSASL && (l.certificate != nil || c.server.cfg.AdmitsAnonymous()) {
+		return nil
+	}
+	if l.requests++; l.requests > maxLoginRequests {
+		return c.failLogin(f, kerr.IllegalSaslState, fmt.Sprintf("sent more than %d requests without logging in",
+			maxLoginRequests))
+	}
+	if f.api.key != kmsg.SASLAuthenticate && n > maxLoginFrame {
+		return c.failLogin(f, kerr.IllegalSaslState, tooLarge(f, n, maxLoginFrame))
+	}
+	return nil
+}
+
+func tooLarge(f *frame, n, limit int) string {
+	return fmt.Sprintf("%s has %d bytes; the limit is %d", f.api.name, n, limit)
+}
+
+// refuseOversized responds to a SaslAuthenticate request without storing it. It always returns an error.
+func (c *conn) refuseOversized(r *bufio.Reader, f *frame, n int) error {
+	head, err := r.Peek(4 + minFrame)
+	if err != nil {
+		return err
+	}
+	f.corr, f.flexible, f.at = int32(binary.BigEndian.Uint32(head[8:])), f.version >= f.api.flexibleMin, time.Now()
+	refused := c.failLogin(f, kerr.SaslAuthenticationFailed, tooLarge(f, n, maxSASLFrame))
+	if n > maxDiscard {
+		return refused
+	}
+	if _, err := r.Discard(4 + n); err != nil {
+		return err
+	}
+	resp := kmsg.NewPtrSASLAuthenticateResponse()
+	resp.Version, resp.ErrorCode, resp.ErrorMessage = f.version, kerr.SaslAuthenticationFailed.Code, text(refused)
+	f.response = &buffer{}
+	f.response.appendResponse(f, resp)
+	if err := c.takeSlot(f); err != nil {
+		return err
+	}
+	c.enqueue(f)
+	return refused
+}
+
+// answerSASL runs a SASL request, and leaves the response in the frame for the writer.
+func (c *conn) answerSASL(f *frame) error {
+	defer f.release()
+	f.response = &buffer{}
+	if f.bare {
+		return c.answerBare(f, f.response)
+	}
+	return c.answerOther(f, f.response)
+}
+
+// failLogin is endLogin for a client that has not claimed another name.
+func (c *conn) failLogin(f *frame, code *kerr.Error, reason string) error {
+	failure := &auth.Failure{Reason: reason}
+	if c.login.done {
+		failure.Claimed = c.client.Principal
+	}
+	return c.endLogin(f, code, failure)
+}
+
+// endLogin reports a refused login, and stops the reader after the current request. It returns the client's error.
+func (c *conn) endLogin(f *frame, code *kerr.Error, failure *auth.Failure) error {
+	if !c.login.reported {
+		c.reportFailure(f.api.name, failure)
+	}
+	c.login.failed = true
+	return fmt.Errorf("%w: %w", errLogin, refuse(code, failure.Reason))
+}
+
+func (c *conn) reportFailure(request string, failure *auth.Failure) {
+	c.countLogin(c.login.method(), "failed")
+	c.server.audit.Refusal(audit.Event{Principal: failure.Claimed, Address: c.ip, Request: request,
+		Detail: string(c.login.mechanism), Result: audit.Unauthenticated, Reason: failure.Reason})
+}
+
+func (c *conn) reportUndecided(f *frame, err error) {
+	if errors.Is(err, auth.ErrThrottled) {
+		c.countLogin(c.login.method(), "throttled")
+		c.server.audit.Refusal(audit.Event{Address: c.ip, Request: f.api.name, Detail: string(c.login.mechanism),
+			Result: audit.Unauthenticated, Reason: auth.ErrThrottled.Error()})
+		return
+	}
+	c.countLogin(c.login.method(), "unavailable")
+	c.server.remoteLog.Log(hclog.Info, c.socket.RemoteAddr().String(),
+		"cannot check a login now; the client will try again", "error", err)
+}
+
+// The values of the metrics' label "mechanism" in addition to the SASL mechanisms.
+const (
+	byCertificate = "certificate"
+	byNothing     = "none"
+)
+
+// method returns the label for a login that has not succeeded.
+func (l *login) method() string {
+	switch {
+	case l.mechanism != "":
+		return string(l.mechanism)
+	case l.unmapped != nil && !l.expectSASL:
+		return byCertificate
+	}
+	return byNothing
+}
+
+func (c *conn) countLogin(method, result string) {
+	transport := "plaintext"
+	if c.login.secure {
+		transport = "tls"
+	}
+	c.server.metrics.logins.WithLabelValues(method, transport, result).Inc()
+}

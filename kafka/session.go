@@ -1,0 +1,154 @@
+package kafka
+
+import (
+	"container/list"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/vtop-log/vtop/audit"
+	"github.com/vtop-log/vtop/auth"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/wait"
+)
+
+// sessionCheck is how often the server looks for connections that have lost their right to stay open. Requests do not
+// check that themselves, so a connection in a long poll is closed as promptly as a busy one.
+const sessionCheck = 250 * time.Millisecond
+
+// serverLogins is the server's state for authentication.
+type serverLogins struct {
+	sasl *auth.Authenticator
+	// ctx ends when the server begins to close.
+	ctx  context.Context
+	stop context.CancelFunc
+	// waiting has the connections that must log in and have not yet, oldest first. Server.mu guards it.
+	waiting list.List
+}
+
+// startLogins starts the goroutines that authentication needs. Close stops them.
+func (s *Server) startLogins() {
+	l, cfg := &s.logins, &s.cfg.Logins
+	l.sasl = auth.New(s.metadata, cfg.Tokens)
+	l.ctx, l.stop = context.WithCancel(s.ctx)
+	for _, reason := range []string{"expired", "revoked", "login_timeout", "displaced"} {
+		s.metrics.closedSessions.WithLabelValues(reason) // a series that starts at 0 shows its first increase
+	}
+	if cfg.Tokens != nil {
+		s.wg.Go(func() { cfg.Tokens.Run(l.ctx, s.log) })
+	}
+	if len(cfg.Mechanisms) > 0 || s.cfg.TLS != nil && s.cfg.TLS.clients != ClientAuthNone {
+		s.wg.Go(func() {
+			for wait.Sleep(l.ctx, sessionCheck) == nil {
+				s.closeEndedSessions()
+			}
+		})
+	}
+}
+
+// beginSession records a successful login. Only the first one sets the principal.
+func (c *conn) beginSession(id *auth.Identity, method string) {
+	c.session.Store(id)
+	c.countLogin(method, "ok")
+	if c.login.done {
+		return
+	}
+	c.login.done = true
+	c.setPrincipal(id.Principal)
+	c.stopWaiting()
+}
+
+// stopWaiting exempts the connection from the login timeout, and from being closed to make room.
+func (c *conn) stopWaiting() {
+	c.server.mu.Lock()
+	defer c.server.mu.Unlock()
+	c.stopWaitingLocked()
+}
+
+func (c *conn) stopWaitingLocked() {
+	if c.waiting != nil {
+		c.server.logins.waiting.Remove(c.waiting)
+		c.waiting = nil
+	}
+}
+
+// errSession closes a connection that has no valid session.
+var errSession = errors.New("no valid session")
+
+// abort closes the connection without waiting for its responses. It does not block.
+func (c *conn) abort(label string) {
+	c.server.metrics.closedSessions.WithLabelValues(label).Inc()
+	c.cancel(asCanceled(fmt.Errorf("%w: %s", errSession, label)))
+	c.socket.Close()
+}
+
+// makeRoomLocked closes the connection that has waited longest for its login, and reports whether one exists. So
+// clients that never log in cannot keep others from connecting.
+func (s *Server) makeRoomLocked() bool {
+	oldest := s.logins.waiting.Front()
+	if oldest == nil {
+		return false
+	}
+	c := oldest.Value.(*conn)
+	c.stopWaitingLocked()
+	c.abort("displaced")
+	return true
+}
+
+// closeEndedSessions closes the connections whose login is overdue, or whose session has expired or been revoked.
+func (s *Server) closeEndedSessions() {
+	now := time.Now()
+	s.mu.Lock()
+	for e := s.logins.waiting.Front(); e != nil && now.Sub(e.Value.(*conn).opened) > s.cfg.Logins.Timeout; {
+		c := e.Value.(*conn)
+		e = e.Next()
+		c.stopWaitingLocked()
+		c.abort("login_timeout")
+	}
+	conns := slices.Collect(maps.Keys(s.conns))
+	s.mu.Unlock()
+	access := s.node.State().Access()
+	for _, c := range conns {
+		id := c.session.Load()
+		if id == nil || c.ctx.Err() != nil {
+			continue
+		}
+		label, reason := c.whyEnded(id, access, now)
+		if label != "" { // the login may be newer than access, so check again
+			label, reason = c.whyEnded(id, s.node.State().Access(), now)
+		}
+		if label != "" {
+			c.abort(label)
+			s.audit.Refusal(audit.Event{Principal: id.Principal, Address: c.ip, Request: "Session",
+				Result: audit.Unauthenticated, Reason: reason})
+		}
+	}
+}
+
+// whyEnded returns the metric label and the reason if a session has ended, and otherwise empty strings.
+func (c *conn) whyEnded(id *auth.Identity, access *fsm.Access, now time.Time) (label, reason string) {
+	passed := func(t time.Time) bool { return !t.IsZero() && now.After(t) }
+	switch {
+	case passed(c.certificateExpires):
+		return "expired", "the client certificate expired"
+	case passed(id.Expires):
+		return "expired", "the session expired without re-authentication"
+	case id.Revoked(access) && now.UnixNano() > c.sparedUntil.Load():
+		return "revoked", "the user was deleted, or its password was changed"
+	}
+	return "", ""
+}
+
+// spare keeps a valid session open during a change of users, so that a client that changes its own password still
+// gets the response. Call done after the change. A session that is already revoked gains no time.
+func (c *conn) spare() (done func()) {
+	if id := c.session.Load(); id == nil || id.Revoked(c.server.node.State().Access()) {
+		return func() {}
+	}
+	c.sparedUntil.Store(math.MaxInt64)
+	return func() { c.sparedUntil.Store(time.Now().Add(sessionCheck).UnixNano()) }
+}
