@@ -5,6 +5,7 @@ package cluster
 import (
 	"errors"
 	"net"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -14,7 +15,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -25,7 +28,8 @@ const testPassword = "correct horse battery staple"
 // A change of users or ACLs holds on every node when vtopctl returns, also if the Raft leader dies just before or just
 // after it. It survives a Raft snapshot, a restart of all nodes, and vtopd recover.
 func TestAccess_ChangesHoldEverywhereAndSurvive(t *testing.T) {
-	c := harness.Start(t, harness.Options{Nodes: 3, TLS: true})
+	c := harness.Start(t, harness.Options{Nodes: 3, TLS: true,
+		Flags: []string{"--kafka-sasl-mechanisms", "SCRAM-SHA-512", "--kafka-allow-anonymous"}})
 	createTopic(t, c, "orders", 1, 1)
 	createTopic(t, c, "payments", 1, 1)
 	dryRunThenEnforce(t, c)
@@ -37,10 +41,16 @@ func TestAccess_ChangesHoldEverywhereAndSurvive(t *testing.T) {
 		wantAllowed(t, c, "payments", false)
 	}
 	wantCtl(t, c.Nodes[0], 0, "user alice created", "user", "create", "alice", "--password-stdin")
-	wantUsers(t, c, "alice")
+	wantLogin(t, c, "alice", testPassword, true)
 	wantCtl(t, c.Nodes[1], 1, "already exists", "user", "create", "alice", "--password-stdin")
 	wantCtl(t, c.Nodes[1], 1, "not found", "user", "password", "bob", "--password-stdin")
-	wantCtl(t, c.Nodes[2], 0, "changed", "user", "password", "alice", "--password-stdin")
+	file := filepath.Join(t.TempDir(), "password")
+	if err := os.WriteFile(file, []byte("another one\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	wantCtl(t, c.Nodes[2], 0, "changed", "user", "password", "alice", "--password-file", file)
+	wantLogin(t, c, "alice", testPassword, false)
+	wantLogin(t, c, "alice", "another one", true)
 
 	leader := c.RaftLeader()
 	wantCtl(t, leader, 0, "added", aclOn("add", "payments")...)
@@ -50,13 +60,14 @@ func TestAccess_ChangesHoldEverywhereAndSurvive(t *testing.T) {
 	wantCtl(t, c.Running()[0], 0, "1 ACL removed", aclOn("remove", "payments")...) // waits for the election
 	wantAllowed(t, c, "payments", false)
 	wantCtl(t, c.Running()[1], 0, "user alice deleted", "user", "delete", "alice")
-	wantUsers(t, c, "root")
+	wantLogin(t, c, "alice", "another one", false)
 
 	unchanged := func() {
 		t.Helper()
 		wantAllowed(t, c, "payments", false)
 		wantAllowed(t, c, "orders", true)
 		wantUsers(t, c, "root")
+		wantLogin(t, c, "root", testPassword, true)
 	}
 	leader.Start() // its disk still allows payments
 	unchanged()
@@ -138,6 +149,29 @@ func wantAllowed(t *testing.T, c *harness.Cluster, topic string, want bool) {
 			}
 			if want && err != nil || !want && !errors.Is(err, kerr.TopicAuthorizationFailed) {
 				t.Fatalf("%s answers %v for %s, want allowed = %t", n.Name, err, topic, want)
+			}
+			return nil
+		})
+	}
+}
+
+// wantLogin is like wantAllowed, for a login with SCRAM.
+func wantLogin(t *testing.T, c *harness.Cluster, user, password string, want bool) {
+	t.Helper()
+	for _, n := range c.Running() {
+		c.Eventually(time.Minute, "a login on "+n.Name, func() error {
+			cl, err := kgo.NewClient(kgo.SeedBrokers(n.Kafka),
+				kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism()))
+			if err != nil {
+				return err
+			}
+			defer cl.Close()
+			_, err = cl.SeedBrokers()[0].Request(t.Context(), kmsg.NewPtrDescribeClusterRequest())
+			if err != nil && !errors.Is(err, kerr.SaslAuthenticationFailed) {
+				return err
+			}
+			if (err == nil) != want {
+				t.Fatalf("%s answers %v to the login of %s, want accepted = %t", n.Name, err, user, want)
 			}
 			return nil
 		})
