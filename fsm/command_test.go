@@ -77,7 +77,7 @@ func samples() []Command {
 		&AdoptSegment{Range: rangeID(3, 1), Replica: 2, Base: 3, End: 4, Bytes: 5, Root: [32]byte{6}, Generation: 7,
 			SealedAt: 8},
 		&AlterUsers{Items: []UserChange{{Name: "alice", Delete: []credential.Mechanism{credential.SHA512},
-			Set: []credential.Credential{someCredential(credential.SHA256, 1)}}}},
+			Set: []credential.Credential{someCredential(credential.SHA256, 1)}, MustBeNew: true, MustExist: true}}},
 		&AlterACLs{Remove: []acl.Entry{mayRead("a")}, Add: []acl.Entry{mayRead("b")}},
 		&SetACLMode{Mode: acl.Enforce},
 	}
