@@ -225,3 +225,22 @@ func recoverFirstNode(t *testing.T, c *harness.Cluster) {
 	}
 	n.Start()
 }
+
+// A drill logs in, and needs only the ACLs that docs/drills.md names.
+func TestAccess_DrillLogsIn(t *testing.T) {
+	c := harness.Start(t, harness.Options{Nodes: 3,
+		Flags: []string{"--kafka-sasl-mechanisms", "SCRAM-SHA-512", "--allow-drills"}})
+	n, file := c.Nodes[0], filepath.Join(t.TempDir(), "password")
+	if err := os.WriteFile(file, []byte(testPassword), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c.MustCtl("user", "create", "drill", "--password-file", file)
+	c.MustCtl("acl", "add", "--allow-principal", "User:drill", "--operation", "read,write", "--topic", "vtop-drill-",
+		"--resource-pattern-type", "prefixed")
+	c.MustCtl("acl", "enforce")
+	wantCtl(t, n, 0, "", "drill", "leader-pause", "--duration", "2s", "--pause", "1s", "--kafka-user", "drill",
+		"--kafka-password-file", file)
+	if denied, err := n.Metric(`vtop_audit_events_total{result="denied"}`); err != nil || denied > 0 {
+		t.Errorf("%v requests were denied: %v", denied, err)
+	}
+}

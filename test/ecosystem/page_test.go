@@ -58,8 +58,8 @@ const pageEnd = `
 ## What cannot run
 
 vtop has no transactions, so the exactly-once modes of Kafka Streams, Connect, MirrorMaker, Flink and Quix Streams are
-not available. It has no ACLs for MirrorMaker to copy. Kafka Streams must use its default group protocol, because vtop
-does not serve the requests of the streams protocol (KIP-1071).
+not available. Copying ACLs with MirrorMaker is not tested. Kafka Streams must use its default group protocol,
+because vtop does not serve the requests of the streams protocol (KIP-1071).
 
 ## Run it yourself
 
