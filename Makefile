@@ -104,7 +104,7 @@ ecosystem-short: build ## test only Kafka Streams and Connect (needs Java and Ma
 	GOFLAGS="$$($(GO) env GOFLAGS) -short" ./tools/cluster-test.sh ./test/ecosystem
 
 bench: build ## measure the figures of docs/performance.md on this machine
-	$(GO) test -tags cluster -count=1 -run '^$$' -bench . -benchtime 1x ./test/bench/...
+	$(GO) test -tags cluster -count=1 -run '^$$' -timeout 2h -bench . -benchtime 1x ./test/bench/...
 
 clean: ## delete bin
 	rm -rf bin
