@@ -63,25 +63,15 @@ func (e *Exchange) verifyToken(ctx context.Context, text string) (*Identity, err
 	if err != nil {
 		return nil, failure("", "the token is not a JWT with an RSA, ECDSA or Ed25519 signature")
 	}
-	header := token.Headers[0] // the compact form has exactly one
-	keys, err := e.tokens.keys.find(ctx, header.KeyID)
-	if err != nil {
-		return nil, err
-	}
+	signed, err := e.signedByProvider(ctx, token)
 	var claims jwt.Claims
 	var all map[string]any
-	signed := false
-	if err := e.compute(ctx, func() {
-		signed = slices.ContainsFunc(keys, func(k jose.JSONWebKey) bool {
-			return (k.Algorithm == "" || k.Algorithm == header.Algorithm) && token.Claims(k.Key) == nil
-		})
-	}); err != nil {
-		return nil, err
-	}
 	switch {
+	case err != nil:
+		return nil, err
 	case !signed:
 		return nil, failure("", fmt.Sprintf("no key of the identity provider has signed the token (key id %.60q)",
-			header.KeyID))
+			token.Headers[0].KeyID))
 	case token.UnsafeClaimsWithoutVerification(&claims, &all) != nil: // the signature is verified above
 		return nil, failure("", "the claims of the token are malformed")
 	}
@@ -91,6 +81,22 @@ func (e *Exchange) verifyToken(ctx context.Context, text string) (*Identity, err
 		return nil, failure(name, err.Error())
 	}
 	return id, nil
+}
+
+// signedByProvider checks the signature of a token. If the cached keys may be outdated, it waits for new ones before it
+// returns false. An error means that this node cannot decide now.
+func (e *Exchange) signedByProvider(ctx context.Context, token *jwt.JSONWebToken) (signed bool, err error) {
+	header := token.Headers[0] // the compact form has exactly one
+	err = e.tokens.keys.try(ctx, header.KeyID, func(keys []jose.JSONWebKey) (bool, error) {
+		err := e.compute(ctx, func() {
+			signed = slices.ContainsFunc(keys, func(k jose.JSONWebKey) bool {
+				return (k.Algorithm == "" || k.Algorithm == header.Algorithm) && token.Claims(k.Key) == nil
+			})
+		})
+		// Without a key id, a wrong signature may mean that the provider has a new key.
+		return signed || header.KeyID != "" && len(keys) > 0, err
+	})
+	return signed, err
 }
 
 // clockSkew is how far the identity provider's clock may be ahead. The expiry time has no such tolerance.

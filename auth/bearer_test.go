@@ -142,6 +142,23 @@ func TestTokens_Rotation(t *testing.T) {
 	})
 }
 
+// A provider with a single key may omit the key id.
+func TestTokens_RotationWithoutKeyIDs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old, current := newKey(t, ""), newKey(t, "")
+		tokens, path := fromFile(t, old)
+		go tokens.Run(t.Context(), hclog.NewNullLogger())
+		synctest.Wait()
+		writeFile(t, path, current.jwks())
+		if _, err := present(t.Context(), tokens, current.sign(t, validClaims())); err != nil {
+			t.Errorf("the new key: %v", err)
+		}
+		if _, err := present(t.Context(), tokens, old.sign(t, validClaims())); !isFailure(err) {
+			t.Errorf("the removed key: got %v, want a refusal", err)
+		}
+	})
+}
+
 func TestTokens_URLMustBeTrusted(t *testing.T) {
 	key := newKey(t, "a")
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write(key.jwks()) }))

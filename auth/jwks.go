@@ -123,40 +123,48 @@ type keyCache struct {
 	mu   sync.Mutex
 	keys []jose.JSONWebKey
 	err  error // of the last attempt
-	// next is closed when the next attempt has ended, and running when the one in progress has. running may be nil.
+	// Each reload closes a channel when it ends. next belongs to the next reload. running belongs to the reload in
+	// progress, and is nil between reloads.
 	next, running chan struct{}
 }
 
-// find returns the keys with an id, or all keys if id is empty. If it has none, it waits for a new attempt to load
-// them. An error means that it is unknown whether such a key exists.
-func (c *keyCache) find(ctx context.Context, id string) ([]jose.JSONWebKey, error) {
+// try calls check with the keys that have an id, or with all keys if id is empty. Until check reports that it is done,
+// try waits for the reload in progress and then for a new one, and repeats the call after each. It returns an error if
+// check is still not done and the keys cannot be loaded.
+func (c *keyCache) try(ctx context.Context, id string, check func([]jose.JSONWebKey) (done bool, err error)) error {
 	c.mu.Lock()
-	found, running, next := c.matching(id), c.running, c.next
+	keys, running, next := c.matching(id), c.running, c.next
 	c.mu.Unlock()
-	if len(found) == 0 && running != nil {
-		found, _ = c.after(ctx, running, id) // that attempt may have begun before the key was published
+	if done, err := check(keys); done || err != nil {
+		return err
 	}
-	if len(found) > 0 {
-		return found, nil
+	if running != nil { // this reload may have begun before the key was published, so it is not the last one to wait for
+		keys, _ = c.after(ctx, running, id)
+		if done, err := check(keys); done || err != nil {
+			return err
+		}
 	}
 	c.asked.Send()
-	return c.after(ctx, next, id)
+	keys, loadErr := c.after(ctx, next, id)
+	if done, err := check(keys); done || err != nil {
+		return err
+	}
+	return loadErr
 }
 
-// after is find once an attempt has ended.
-func (c *keyCache) after(ctx context.Context, attempt <-chan struct{}, id string) ([]jose.JSONWebKey, error) {
+// after waits until a reload has ended. It returns the matching keys, and the error of the reload or of ctx.
+func (c *keyCache) after(ctx context.Context, reload <-chan struct{}, id string) ([]jose.JSONWebKey, error) {
 	select {
-	case <-attempt:
+	case <-reload:
 	case <-ctx.Done():
 		return nil, fmt.Errorf("waiting for the keys of the identity provider: %w", context.Cause(ctx))
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	found := c.matching(id)
-	if len(found) == 0 && c.err != nil {
-		return nil, fmt.Errorf("cannot load the keys of the identity provider: %w", c.err)
+	if c.err != nil {
+		return c.matching(id), fmt.Errorf("cannot load the keys of the identity provider: %w", c.err)
 	}
-	return found, nil
+	return c.matching(id), nil
 }
 
 func (c *keyCache) matching(id string) []jose.JSONWebKey {
