@@ -24,8 +24,10 @@ const (
 	// Denied: the client lacks a permission. WouldDeny: it does too, but the ACLs are in a dry run.
 	Denied    Result = "denied"
 	WouldDeny Result = "would_deny"
-	// Unauthenticated: the client failed to log in, or its session has ended.
+	// Unauthenticated: the client failed to log in, or its password is no longer valid.
 	Unauthenticated Result = "unauthenticated"
+	// Expired: the node closed a connection whose session or certificate had expired. That is normal for idle clients.
+	Expired Result = "expired"
 	// Dropped is not the result of a request. It reports how many changes and refusals are missing from the topic.
 	Dropped Result = "dropped"
 )
@@ -118,7 +120,7 @@ func ForNode(node string, log hclog.Logger) *Trail {
 		Name: "vtop_audit_topic_queued_records", Help: "Records that wait to be appended to the audit topic."})
 	t.dropped = prometheus.NewCounter(prometheus.CounterOpts{Name: "vtop_audit_topic_dropped_total",
 		Help: "Changes and refusals that are missing from the audit topic because the queue was full."})
-	for _, r := range []Result{OK, Failed, Denied, WouldDeny, Unauthenticated} {
+	for _, r := range []Result{OK, Failed, Denied, WouldDeny, Unauthenticated, Expired} {
 		t.events.WithLabelValues(string(r)) // a series that starts at 0 shows its first increase
 	}
 	return t

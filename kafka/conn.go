@@ -41,9 +41,10 @@ type conn struct {
 	// setPrincipal before it accepts a request that needs them, and never changes them afterwards.
 	client acl.Client
 	super  bool
-	// session is the current login, or nil before the first. certificateExpires is set before it, or stays zero.
-	session            atomic.Pointer[auth.Identity]
-	certificateExpires time.Time
+	// session is the current login, or nil before the first.
+	session atomic.Pointer[auth.Identity]
+	// certificateExpires is nil unless the client has presented a verified certificate.
+	certificateExpires atomic.Pointer[time.Time]
 	// sparedUntil, in Unix nanoseconds, delays the end of a revoked session: see spare.
 	sparedUntil atomic.Int64
 	// waiting is the place in serverLogins.waiting, or nil. Server.mu guards it.

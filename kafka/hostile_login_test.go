@@ -3,6 +3,7 @@ package kafka
 import (
 	"bufio"
 	"bytes"
+	"crypto/tls"
 	"encoding/base64"
 	"encoding/binary"
 	"fmt"
@@ -194,6 +195,10 @@ func TestHostileLogin_SessionEndsWithTheToken(t *testing.T) {
 	idle.closedWithoutResponse(t)
 	polling.closed(t)
 	renewed.ask(t, fetchRequest(12, "t", 0, 0))
+	eventually(t, "the audit trail has the reason", func() bool { return c.audited.has("User:ann", "session expired") })
+	if c.audited.has("result=unauthenticated") {
+		t.Error("an expired session counts as a failed login, so idle clients would raise VtopRequestsRefused")
+	}
 
 	conn := dial(t, c.nodes[0])
 	conn.ask(t, handshakeRequest(1, "OAUTHBEARER"))
@@ -201,6 +206,33 @@ func TestHostileLogin_SessionEndsWithTheToken(t *testing.T) {
 	resp := conn.ask(t, authenticateRequest("\x01")).(*kmsg.SASLAuthenticateResponse)
 	if resp.ErrorCode != kerr.SaslAuthenticationFailed.Code || !strings.Contains(*resp.ErrorMessage, "expired at") {
 		t.Errorf("the expired token: got %+v", resp)
+	}
+}
+
+// A client must not be able to keep unused connections for the time after its certificate has expired.
+func TestHostileLogin_ConnectionEndsWithTheCertificate(t *testing.T) {
+	ca := newTestCA(t)
+	c := newLoginCluster(t, func(cfg *Config) { cfg.TLS = serverTLS(t, ca, ClientAuthRequire) })
+	pair, err := tls.X509KeyPair(ca.issue("client", 4*time.Second))
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg := ca.client(nil)
+	cfg.Certificates = []tls.Certificate{pair}
+	var conns []*rawConn
+	for _, first := range []kmsg.Request{fetchRequest(12, "t", 0, 0), kmsg.NewPtrApiVersionsRequest()} {
+		nc, err := tls.Dial("tcp", c.nodes[0].addr, cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer nc.Close()
+		nc.SetDeadline(time.Now().Add(hangTimeout))
+		conn := &rawConn{Conn: nc, r: bufio.NewReader(nc)}
+		conn.ask(t, first)
+		conns = append(conns, conn)
+	}
+	for _, conn := range conns {
+		conn.closedWithoutResponse(t)
 	}
 }
 

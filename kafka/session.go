@@ -12,7 +12,6 @@ import (
 
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/auth"
-	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -111,36 +110,36 @@ func (s *Server) closeEndedSessions() {
 	}
 	conns := slices.Collect(maps.Keys(s.conns))
 	s.mu.Unlock()
-	access := s.node.State().Access()
 	for _, c := range conns {
-		id := c.session.Load()
-		if id == nil || c.ctx.Err() != nil {
-			continue
-		}
-		label, reason := c.whyEnded(id, access, now)
-		if label != "" { // the login may be newer than access, so check again
-			label, reason = c.whyEnded(id, s.node.State().Access(), now)
-		}
-		if label != "" {
-			c.abort(label)
-			s.audit.Refusal(audit.Event{Principal: id.Principal, Address: c.ip, Request: "Session",
-				Result: audit.Unauthenticated, Reason: reason})
+		if c.ctx.Err() == nil {
+			c.closeIfEnded(now)
 		}
 	}
 }
 
-// whyEnded returns the metric label and the reason if a session has ended, and otherwise empty strings.
-func (c *conn) whyEnded(id *auth.Identity, access *fsm.Access, now time.Time) (label, reason string) {
-	passed := func(t time.Time) bool { return !t.IsZero() && now.After(t) }
+// closeIfEnded closes the connection if its certificate or its session is no longer valid, and audits that. The
+// certificate also limits a connection that has no session yet.
+func (c *conn) closeIfEnded(now time.Time) {
+	id, certificate := c.session.Load(), c.certificateExpires.Load()
+	label, e := "expired", audit.Event{Address: c.ip, Request: "Session", Result: audit.Expired}
 	switch {
-	case passed(c.certificateExpires):
-		return "expired", "the client certificate expired"
-	case passed(id.Expires):
-		return "expired", "the session expired without re-authentication"
-	case id.Revoked(access) && now.UnixNano() > c.sparedUntil.Load():
-		return "revoked", "the user was deleted, or its password was changed"
+	case certificate != nil && now.After(*certificate):
+		e.Reason = "the client certificate expired"
+	case id == nil:
+		return
+	case !id.Expires.IsZero() && now.After(id.Expires):
+		e.Reason = "the session expired without re-authentication"
+	// The state is read after the session, so it is at least as new as the login.
+	case id.Revoked(c.server.node.State().Access()) && now.UnixNano() > c.sparedUntil.Load():
+		label, e.Result, e.Reason = "revoked", audit.Unauthenticated, "the user was deleted, or its password was changed"
+	default:
+		return
 	}
-	return "", ""
+	if id != nil {
+		e.Principal = id.Principal
+	}
+	c.abort(label)
+	c.server.audit.Refusal(e)
 }
 
 // spare keeps a valid session open during a change of users, so that a client that changes its own password still

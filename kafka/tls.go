@@ -130,7 +130,7 @@ func (c *conn) handshake() error {
 	secure.SetDeadline(time.Time{})
 	c.nc, c.in, c.login.secure = secure, secure, true
 	if chains := secure.ConnectionState().VerifiedChains; len(chains) > 0 {
-		c.certificateExpires = auth.ChainsExpire(chains)
+		c.certificateExpires.Store(new(auth.ChainsExpire(chains)))
 		if c.login.certificate, c.login.unmapped = cfg.Logins.Rules.Identify(chains[0][0]); c.login.unmapped == nil {
 			c.stopWaiting()
 		}
