@@ -48,6 +48,8 @@ type Event struct {
 	Request string `json:"request"`
 	// Operation is the ACL operation that a refused request needs.
 	Operation string `json:"operation,omitempty"`
+	// OrCluster is an operation on the cluster that would also allow the request.
+	OrCluster string `json:"or_cluster,omitempty"`
 	// Resource is a type and a name, such as "Topic:orders".
 	Resource string `json:"resource,omitempty"`
 	// Detail describes the change.
@@ -203,7 +205,8 @@ func (t *Trail) logEvent(message string, e Event) {
 	fields := []any{"time", e.Time.Format("2006-01-02T15:04:05.000Z"), "result", string(e.Result), "count", e.Count}
 	for _, f := range [...]struct{ name, text string }{
 		{"node", e.Node}, {"principal", e.Principal}, {"address", e.Address}, {"request", e.Request},
-		{"operation", e.Operation}, {"resource", e.Resource}, {"detail", e.Detail}, {"reason", e.Reason},
+		{"operation", e.Operation}, {"resource", e.Resource}, {"or_cluster", e.OrCluster}, {"detail", e.Detail},
+		{"reason", e.Reason},
 	} {
 		// Without Quote, hclog writes line breaks and backslashes unchanged, so a client could forge lines and fields.
 		if f.text != "" {

@@ -40,6 +40,9 @@ func (f *frame) authorizeAs(row needs, t acl.ResourceType, name string) error {
 	}
 	e := f.event(t, name)
 	e.Operation, e.Result = row.on(t).String(), audit.Denied
+	if row.orCluster != 0 {
+		e.OrCluster = row.orCluster.String()
+	}
 	if access.Mode() == acl.DryRun {
 		e.Result = audit.WouldDeny
 	}

@@ -205,6 +205,16 @@ func TestPermissions_DryRunAllowsAndReports(t *testing.T) {
 	}
 }
 
+// vtopctl acl status needs this field to know that an ACL on the cluster allows a refused request.
+func TestAudit_RefusalNamesTheOperationOnTheCluster(t *testing.T) {
+	c, lines := newAuditedCluster(t)
+	c.enforce(allow(t, "Describe", "Topic", acl.Wildcard))
+	dial(t, c.nodes[0]).ask(t, metadataRequest(12, true, "new"))
+	if !lines.has(`request="Metadata"`, `operation="Create"`, `or_cluster="Create"`) {
+		t.Error("the refusal does not say that Create on the cluster would allow the request")
+	}
+}
+
 // Every API that needs a permission to create, change or delete something reports what it did.
 func TestAudit_EveryChangeIsReported(t *testing.T) {
 	// These never change anything in vtop.

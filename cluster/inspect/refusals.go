@@ -34,11 +34,12 @@ func aclRefusals(node vtop.NodeName, recent audit.Refusals) *adminapi.LocalRefus
 	out := &adminapi.LocalRefusals{Node: string(node), Refusals: []adminapi.Refusal{},
 		Incomplete: recent.Omitted[audit.WouldDeny]+recent.Omitted[audit.Denied] > 0}
 	for _, e := range recent.Kinds {
-		if (e.Result == audit.WouldDeny || e.Result == audit.Denied) && e.Operation != "" {
+		// No ACL would prevent a refusal that has no operation, or that has a reason of its own.
+		if (e.Result == audit.WouldDeny || e.Result == audit.Denied) && e.Operation != "" && e.Reason == "" {
 			kind, name, _ := strings.Cut(e.Resource, ":")
 			out.Refusals = append(out.Refusals, adminapi.Refusal{Principal: e.Principal, Address: e.Address,
-				Operation: e.Operation, ResourceType: kind, Name: name, Requests: []string{e.Request}, Count: e.Count,
-				Last: e.Time})
+				Operation: e.Operation, OrCluster: e.OrCluster, ResourceType: kind, Name: name,
+				Requests: []string{e.Request}, Count: e.Count, Last: e.Time})
 		}
 	}
 	return out
@@ -71,6 +72,7 @@ func remainingRefusals(access *fsm.Access, locals map[vtop.NodeName]*adminapi.Lo
 			}
 			key := [...]string{r.Principal, r.ResourceType, r.Name, r.Operation, r.Address}
 			sum := sums[key]
+			r.OrCluster = "" // it can differ between the requests of a sum
 			r.Requests = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.Requests, sum.Requests))))
 			if r.Count += sum.Count; sum.Last.After(r.Last) {
 				r.Last = sum.Last
@@ -86,15 +88,6 @@ func remainingRefusals(access *fsm.Access, locals map[vtop.NodeName]*adminapi.Lo
 	return out
 }
 
-// onCluster has the Kafka requests for which an operation on the cluster replaces the one on a topic. It repeats
-// orCluster of kafka/permissions.go. Metadata needs Create if it creates a topic.
-var onCluster = map[[2]string]acl.Operation{
-	{"CreateTopics", "Create"}:           acl.Create,
-	{"Metadata", "Create"}:               acl.Create,
-	{"DeleteTopics", "Delete"}:           acl.Delete,
-	{"OffsetForLeaderEpoch", "Describe"}: acl.ClusterAction,
-}
-
 // decide reports whether the ACLs would allow a refused request now, and otherwise whether an ACL denies it.
 func decide(acls *acl.Set, r adminapi.Refusal) (allowed, denied bool) {
 	op, opErr := acl.ParseOperation(r.Operation)
@@ -104,9 +97,8 @@ func decide(acls *acl.Set, r adminapi.Refusal) (allowed, denied bool) {
 	}
 	host, _ := netip.ParseAddr(r.Address) // an invalid address matches only the ACLs for all hosts
 	client := acl.Client{Principal: r.Principal, Host: host}
-	request := strings.Join(r.Requests, ",")
-	instead, replaceable := onCluster[[2]string{request, r.Operation}]
-	if replaceable && acls.Allows(client, instead, acl.Cluster, acl.ClusterName) ||
+	onCluster, err := acl.ParseOperation(r.OrCluster)
+	if err == nil && acls.Allows(client, onCluster, acl.Cluster, acl.ClusterName) ||
 		op == acl.IdempotentWrite && acls.AllowsSome(client, acl.Write, acl.Topic) {
 		return true, false
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// The refusals of all nodes are summed. Failed logins and refusals of the admin port are omitted, and a node that did
-// not answer is listed (I12).
+// The refusals of all nodes are summed. Those that no ACL could prevent are omitted, and a node that did not answer is
+// listed (I12).
 func TestRefusals_AreSummedOverNodes(t *testing.T) {
 	trail := audit.New(hclog.NewNullLogger())
 	defer trail.Flush()
@@ -23,6 +23,8 @@ func TestRefusals_AreSummedOverNodes(t *testing.T) {
 		{Principal: "User:ann", Request: "Produce", Operation: "Write", Resource: "Topic:a", Result: audit.WouldDeny},
 		{Principal: "User:hunter2", Request: "SaslAuthenticate", Result: audit.Unauthenticated},
 		{Principal: "Operator:bob", Request: "POST /v1/topics", Resource: "Topic:a", Result: audit.Denied},
+		{Principal: "User:ann", Request: "Produce", Operation: "Write", Resource: "Topic:" + audit.Topic,
+			Result: audit.Denied, Reason: "the audit topic is read-only"},
 	} {
 		trail.Refusal(e)
 	}
@@ -49,17 +51,18 @@ func TestRefusals_AreDecidedWithThePresentACLs(t *testing.T) {
 		set.Add(e)
 	}
 	for _, c := range []struct {
-		request, operation, kind, name string
-		allowed, denied                bool
+		operation, orCluster, kind, name string
+		allowed, denied                  bool
 	}{
-		{"Produce", "Write", "Topic", "a", true, false},
-		{"Produce", "Write", "Topic", "b", false, true},
-		{"Produce", "Write", "Topic", "c", false, false},
-		{"CreateTopics", "Create", "Topic", "c", true, false},
-		{"InitProducerID", "IdempotentWrite", "Cluster", acl.ClusterName, true, false},
+		{"Write", "", "Topic", "a", true, false},
+		{"Write", "", "Topic", "b", false, true},
+		{"Write", "", "Topic", "c", false, false},
+		{"Create", "Create", "Topic", "c", true, false},
+		{"Create", "", "Topic", "c", false, false},
+		{"IdempotentWrite", "", "Cluster", acl.ClusterName, true, false},
 	} {
 		allowed, denied := decide(set, adminapi.Refusal{Principal: "User:ann", Address: "10.0.0.1",
-			Requests: []string{c.request}, Operation: c.operation, ResourceType: c.kind, Name: c.name})
+			Operation: c.operation, OrCluster: c.orCluster, ResourceType: c.kind, Name: c.name})
 		if allowed != c.allowed || denied != c.denied {
 			t.Errorf("%+v: got allowed = %t, denied = %t", c, allowed, denied)
 		}

@@ -129,6 +129,8 @@ type Refusal struct {
 	Operation    string `json:"operation"`
 	ResourceType string `json:"resource_type"`
 	Name         string `json:"name"`
+	// OrCluster is an operation on the cluster that would also allow the request. Only LocalRefusals has it.
+	OrCluster string `json:"or_cluster,omitempty"`
 	// Requests names the Kafka APIs. In LocalRefusals, it has one item.
 	Requests []string  `json:"requests"`
 	Count    int64     `json:"count"`
