@@ -111,8 +111,9 @@ func (s *Set) each(key Entry, visit func(Entry)) {
 	})
 }
 
-// eachPrefix is like each, for all names that are a prefix of key.Name. It finds the greatest name that is not above
-// key.Name. All other prefixes are smaller than that name, so they are also prefixes of the part that both share.
+// eachPrefix is like each, for all names that are a prefix of key.Name. It walks backwards from key.Name. When it meets
+// a name that is not a prefix, it skips ahead: every remaining prefix also begins the part that this name shares with
+// key.Name, so the walk continues from that part.
 func (s *Set) eachPrefix(key Entry, visit func(Entry)) {
 	key.Host = "\xff" // above every entry with this name
 	for key.Name != "" {

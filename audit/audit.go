@@ -21,7 +21,7 @@ type Result string
 const (
 	OK     Result = "ok"
 	Failed Result = "failed"
-	// Denied: the client lacks a permission. WouldDeny: it does too, but the ACLs are in a dry run.
+	// Denied: the client lacks a permission. WouldDeny: the client lacks a permission, but a dry run allowed the request.
 	Denied    Result = "denied"
 	WouldDeny Result = "would_deny"
 	// Unauthenticated: the client failed to log in, or its password is no longer valid.

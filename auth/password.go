@@ -43,7 +43,8 @@ func (e *Exchange) plain(ctx context.Context, message string) (_ string, id *Ide
 	return "", id, err
 }
 
-// userIdentity returns the identity of a user whose password c has accepted, unless c is not the stored credential.
+// userIdentity returns the identity of a user after the credential c has accepted the password. It refuses the login if
+// c is a decoy, or has been replaced since the exchange began.
 func (e *Exchange) userIdentity(name string, c credential.Credential) (*Identity, error) {
 	state, err := e.metadata()
 	if err != nil {
@@ -93,7 +94,8 @@ func modelCredential(access *fsm.Access, m credential.Mechanism) credential.Cred
 	return credential.Credential{Iterations: credential.MinIterations, Salt: bytes.Repeat([]byte("A"), 26)}
 }
 
-// saltLike turns random bytes into a salt that the tool which made model could have made.
+// saltLike turns random bytes into a salt with the same format as model. Each tool that creates users has its own
+// format.
 func saltLike(model, random []byte) []byte {
 	only := func(alphabet string) bool { return len(bytes.Trim(model, alphabet)) == 0 }
 	switch {

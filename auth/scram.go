@@ -71,8 +71,9 @@ func (s *scramLogin) final(ctx context.Context, message string) (reply string, i
 // which the library then verifies, and the reply that the client expects on success. It returns any other message
 // unchanged, with an empty reply.
 //
-// A proof is the client's key XOR a signature of the messages. So exchanging one signature for the other keeps a right
-// proof right and a wrong one wrong. Both signatures cover the server's nonce, so a replay still fails.
+// A proof is the client's key XOR a signature of the messages. The function removes the signature of the sent message
+// and applies that of the standard message. The client's key stays the same, so a wrong password still fails. Both
+// signatures cover the server's nonce, so a replay fails too.
 func (s *scramLogin) withSingleNonce(message string) (standard, reply string) {
 	first := strings.Split(s.clientFirst, ",") // the library has checked the form: flag, authzid, n=NAME, r=NONCE
 	nonce, _, _ := strings.Cut(s.serverFirst, ",")

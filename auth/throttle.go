@@ -20,8 +20,9 @@ const (
 	maxLines = 16384
 )
 
-// throttle limits how fast one address can guess passwords. Delaying only the failures would not do that: a client
-// with many connections would take every slow response as a failure. So logins wait in line before they are checked.
+// throttle limits how fast one address can guess passwords. Logins wait in a queue, called a line, before they are
+// checked. Delaying only the responses to wrong passwords would not work: a client could treat every slow response as a
+// failure, and try the next password on another connection.
 //
 // Each address has a line, and so has each user name at an address. A login waits in the line of its name first, so a
 // client that repeats one wrong password takes only one place in the line of its address. A name that has logged in
@@ -39,8 +40,9 @@ type lineKey struct {
 
 type line struct {
 	turn chan struct{} // has a token while a login is at the head of the line
-	// paidAt is the time when the failures so far no longer count. The login at the head owns it.
-	paidAt time.Time
+	// clearAt is the time when all earlier failures have been forgiven. Each failure adds failureInterval. Only the login
+	// at the head of the line may use it.
+	clearAt time.Time
 	// Guarded by throttle.mu.
 	logins    int
 	succeeded bool
@@ -55,7 +57,8 @@ func networkOf(from netip.Addr) netip.Prefix {
 
 // guess calls check when it is the turn of a login, and returns its result. A *Failure delays later logins.
 func (t *throttle) guess(ctx context.Context, from netip.Addr, name string, check func() error) error {
-	// The prefix distinguishes an empty name from the whole network, and makes a copy without the rest of the message.
+	// The "=" distinguishes an empty name from the whole network. Adding it also copies the name, so that the key does
+	// not keep the client's message in memory.
 	key := lineKey{networkOf(from), "=" + name[:min(len(name), fsm.MaxName)]}
 	return t.inLine(ctx, key, func(known bool) error {
 		if known {
@@ -65,7 +68,8 @@ func (t *throttle) guess(ctx context.Context, from netip.Addr, name string, chec
 	})
 }
 
-// delay returns a failure after it has waited in the line of its address. It is for logins that cannot be guessed.
+// delay counts a failure against an address, waits as guess would, and returns the failure. It is for tokens: they
+// cannot be guessed, so they are checked before they wait.
 func (t *throttle) delay(ctx context.Context, from netip.Addr, f *Failure) *Failure {
 	_ = t.inLine(ctx, lineKey{network: networkOf(from)}, func(bool) error { return f })
 	return f
@@ -81,12 +85,12 @@ func (t *throttle) inLine(ctx context.Context, key lineKey, check func(known boo
 	case <-ctx.Done():
 		return throttled(ctx)
 	}
-	if left := time.Until(l.paidAt) - (freeFailures-1)*failureInterval; left > 0 && wait.Sleep(ctx, left) != nil {
+	if left := time.Until(l.clearAt) - (freeFailures-1)*failureInterval; left > 0 && wait.Sleep(ctx, left) != nil {
 		return throttled(ctx)
 	}
 	err = check(known)
 	if _, failed := errors.AsType[*Failure](err); failed {
-		l.paidAt = time.Now().Add(max(time.Until(l.paidAt), 0) + failureInterval)
+		l.clearAt = time.Now().Add(max(time.Until(l.clearAt), 0) + failureInterval)
 	}
 	return err
 }
@@ -108,7 +112,7 @@ func (t *throttle) join(key lineKey) (l *line, known bool) {
 		if len(t.lines) >= maxLines {
 			t.forgetOne()
 		}
-		l = &line{turn: make(chan struct{}, 1), paidAt: time.Now()}
+		l = &line{turn: make(chan struct{}, 1), clearAt: time.Now()}
 		t.lines[key] = l
 	}
 	l.logins++

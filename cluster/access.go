@@ -16,8 +16,8 @@ const accessWait = 3 * time.Second
 // ChangeAccess is Propose for commands that change users, ACLs or the ACL mode. It returns only after every live node
 // has applied the change, so a revoked permission is gone everywhere even if the Raft leader dies right afterwards.
 //
-// It does not wait for a node that is down or cut off. Such a node refuses all requests once its lease time has
-// passed, until it has caught up.
+// It does not wait for a node that is down or cut off. If such a node enforces ACLs, it refuses all requests once its
+// lease time has passed, until it has caught up. Otherwise it uses its old users and mode until then.
 func (n *Node) ChangeAccess(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
 	out, err := n.Propose(ctx, cmd)
 	if err != nil {

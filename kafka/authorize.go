@@ -28,11 +28,11 @@ func (f *frame) authorize(t acl.ResourceType, name string) error {
 // authorizeCluster is authorize for the cluster.
 func (f *frame) authorizeCluster() error { return f.authorize(acl.Cluster, acl.ClusterName) }
 
-// authorizeAs is authorize with another API's row of the table.
+// authorizeAs is like authorize, but takes the row of the permissions table as an argument.
 func (f *frame) authorizeAs(row needs, t acl.ResourceType, name string) error {
 	state, unready := f.conn.server.metadata()
 	if unready != nil {
-		return unready // its state may be from before the ACLs were turned on
+		return unready // this node may not know yet that the ACLs were turned on
 	}
 	access := state.Access()
 	if f.permitted(access, row, t, name) {
@@ -68,9 +68,14 @@ func (f *frame) permitted(access *fsm.Access, row needs, t acl.ResourceType, nam
 		return true
 	}
 	acls, client, op := access.ACLs(), f.conn.client, row.on(t)
-	return op != 0 && acls.Allows(client, op, t, name) ||
-		row.orCluster != 0 && acls.Allows(client, row.orCluster, acl.Cluster, acl.ClusterName) ||
-		op == acl.IdempotentWrite && f.api.key == kmsg.InitProducerID && acls.AllowsSome(client, acl.Write, acl.Topic)
+	switch {
+	case op != 0 && acls.Allows(client, op, t, name):
+		return true
+	case row.orCluster != 0 && acls.Allows(client, row.orCluster, acl.Cluster, acl.ClusterName):
+		return true
+	}
+	// As in Kafka, a client that may write to some topic also gets a producer id.
+	return op == acl.IdempotentWrite && f.api.key == kmsg.InitProducerID && acls.AllowsSome(client, acl.Write, acl.Topic)
 }
 
 // sees reports whether a list may include a resource. Omitting one is not a refusal, so nothing is audited. The caller

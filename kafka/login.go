@@ -17,14 +17,16 @@ import (
 	"github.com/vtop-log/vtop/auth"
 )
 
-// A connection gets its principal once: from SASL, or else from its certificate or as anonymous with its first request
-// other than ApiVersions. The reader runs the SASL requests itself, and the writer only sends their responses in
-// order. So no later request is read before a login has been decided.
+// A connection's principal is set once. If the client uses SASL, the login sets it. Otherwise the first request other
+// than ApiVersions sets it, to the name in the client's certificate or to acl.Anonymous.
+//
+// The reader runs the SASL requests itself, and the writer only sends their responses in order. So no later request is
+// read before a login has been decided.
 
 // Logins says how clients prove who they are.
 type Logins struct {
-	// Mechanisms are the enabled SASL mechanisms. With any, a client must log in or present a verified certificate,
-	// unless AllowAnonymous is set.
+	// Mechanisms are the enabled SASL mechanisms. If the list is not empty, a client must log in or present a verified
+	// certificate, unless AllowAnonymous is set.
 	Mechanisms     []auth.Mechanism
 	AllowAnonymous bool
 	// AllowPlaintext lets a port with TLS accept plaintext too.
@@ -132,10 +134,11 @@ func (c *conn) screen(r *bufio.Reader, f *frame, n int) error {
 	return nil
 }
 
-// screenEarly limits the requests that need no login, if the client still has to log in.
+// screenEarly limits the number and size of ApiVersions and SASL requests until the client has logged in.
 func (c *conn) screenEarly(f *frame, n int) error {
 	l := &c.login
-	if l.done || !l.expectSASL && (l.certificate != nil || c.server.cfg.AdmitsAnonymous()) {
+	needsLogin := l.expectSASL || l.certificate == nil && !c.server.cfg.AdmitsAnonymous()
+	if l.done || !needsLogin {
 		return nil
 	}
 	if l.requests++; l.requests > maxLoginRequests {
@@ -187,7 +190,7 @@ func (c *conn) answerSASL(f *frame) error {
 	return c.answerOther(f, f.response)
 }
 
-// failLogin is endLogin for a client that has not claimed another name.
+// failLogin calls endLogin with a reason. The audit event names the connection's principal, if it has one.
 func (c *conn) failLogin(f *frame, code *kerr.Error, reason string) error {
 	failure := &auth.Failure{Reason: reason}
 	if c.login.done {
@@ -211,6 +214,7 @@ func (c *conn) reportFailure(request string, failure *auth.Failure) {
 		Detail: string(c.login.mechanism), Result: audit.Unauthenticated, Reason: failure.Reason})
 }
 
+// reportUndecided records a login that was neither accepted nor refused.
 func (c *conn) reportUndecided(f *frame, err error) {
 	if errors.Is(err, auth.ErrThrottled) {
 		c.countLogin(c.login.method(), "throttled")

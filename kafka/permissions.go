@@ -70,7 +70,7 @@ var permissions = map[kmsg.Key]needs{
 // needs is one row of permissions. Zero means that the API does not use that type of resource.
 type needs struct {
 	topic, group, transaction, cluster acl.Operation
-	// orCluster is an operation on the cluster that replaces all of the others.
+	// orCluster is an operation on the cluster. A client that may use it needs none of the others.
 	orCluster acl.Operation
 }
 

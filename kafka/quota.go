@@ -16,9 +16,9 @@ import (
 // throttle time, and the connection is not read for that time (KIP-219). A Fetch from a client that is already over
 // its quota gets no records.
 //
-// The quota that applies (fsm.State.QuotaOf) also decides which connections share a bucket: those that are equal in the
-// parts that its entity has. So all client ids of a user share a user's quota, all users of a client id share a client
-// id's quota, and a default gives each name a bucket of its own.
+// The quota that applies (fsm.State.QuotaOf) also decides which connections share a bucket. All client ids of a user
+// share that user's quota, and all users of a client id share that client id's quota. A default quota gives each name
+// its own bucket.
 
 // quotaKind selects the produce quota or the fetch quota.
 type quotaKind uint8

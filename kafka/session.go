@@ -15,8 +15,8 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// sessionCheck is how often the server looks for connections that have lost their right to stay open. Requests do not
-// check that themselves, so a connection in a long poll is closed as promptly as a busy one.
+// sessionCheck is how often the server looks for sessions that have expired or been revoked. Requests do not check
+// the session, so a connection still works until the next check. Idle connections and long polls end just as quickly.
 const sessionCheck = 250 * time.Millisecond
 
 // serverLogins is the server's state for authentication.
@@ -143,7 +143,7 @@ func (c *conn) closeIfEnded(now time.Time) {
 }
 
 // spare keeps a valid session open during a change of users, so that a client that changes its own password still
-// gets the response. Call done after the change. A session that is already revoked gains no time.
+// gets the response. Call done after the change. It does nothing for a session that is already revoked.
 func (c *conn) spare() (done func()) {
 	if id := c.session.Load(); id == nil || id.Revoked(c.server.node.State().Access()) {
 		return func() {}
