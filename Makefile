@@ -93,7 +93,7 @@ chaos: build ## inject every fault into clusters under load: SEED, RUNS=2, FAULT
 chaos-long: build ## repeat chaos on new clusters for MINUTES=60, starting at SEED
 	$(CHAOS) VTOP_CHAOS_MINUTES=$(or $(MINUTES),60) $(GO) test -tags cluster -count=1 -timeout 0 -v -run '^TestChaos$$' ./test/chaos
 
-clients: build ## test Kafka clients and write docs/clients.md: PARTS="vtop migrate tools franz kfake", also apache
+clients: build ## test Kafka clients and write docs/clients.md: PARTS="vtop secure migrate tools franz kfake", also apache
 	./tools/clients.sh $(PARTS)
 
 ecosystem: build ## test Kafka Streams, Connect, Flink and other programs, and write docs/ecosystem.md

@@ -2,6 +2,7 @@
 # Runs real Kafka clients against vtop and against another Kafka server, and writes the results to docs/clients.md
 # (or to VTOP_CLIENTS_DOC). The arguments select parts; the default is all except apache and same:
 #   vtop     all clients against vtop
+#   secure   the same with TLS, SCRAM and ACLs
 #   migrate  all clients in a group that changes its protocol
 #   tools    Kafka's command-line tools
 #   franz    franz-go's own tests
@@ -13,7 +14,7 @@
 set -uo pipefail
 cd "$(dirname "$0")/.."
 export VTOP_BIN=${VTOP_BIN:-$PWD/bin}
-[ $# -gt 0 ] || set -- vtop migrate tools franz kfake
+[ $# -gt 0 ] || set -- vtop secure migrate tools franz kfake
 export VTOP_CLIENTS_OUT=${VTOP_CLIENTS_OUT:-$PWD/bin/clients}
 export VTOP_CLIENTS_DOC=${VTOP_CLIENTS_DOC:-$PWD/docs/clients.md}
 mkdir -p "$VTOP_CLIENTS_OUT"
@@ -32,8 +33,8 @@ for part in "$@"; do
     tools) test=TestTools_Vtop ;;
     same) test=TestApache_Same ;;
     franz) test=TestFranzGo_OwnTests ;;
-    vtop | kfake | apache) test=TestClients_${part^} ;;
-    *) echo "clients: unknown part $part: want vtop, migrate, tools, franz, kfake, apache or same" >&2; exit 2 ;;
+    vtop | secure | kfake | apache) test=TestClients_${part^} ;;
+    *) echo "clients: unknown part $part: want vtop, secure, migrate, tools, franz, kfake, apache or same" >&2; exit 2 ;;
   esac
   began=$SECONDS
   if ! run 60m "$test"; then

@@ -18,7 +18,7 @@ import (
 // controller nodes, with default settings except those that three nodes require.
 func TestClients_Apache(t *testing.T) {
 	a := &apache{external.StartApache(t, 3)}
-	matrix(t, "apache", []target{a}, func(_ *testing.T, lane target) target { return lane })
+	matrix(t, "apache", allFeatures(), []target{a}, func(_ *testing.T, lane target) target { return lane })
 }
 
 type apache struct{ *external.Apache }
@@ -73,7 +73,7 @@ func (a *apache) killHolder(topic string) (func() error, error) {
 }
 
 func (a *apache) killCoordinator(group string) (func() error, error) {
-	id, err := coordinator(a.seeds(), group)
+	id, err := coordinator(a, group)
 	if err != nil {
 		return nil, err
 	}

@@ -25,14 +25,15 @@ func TestClients_Vtop(t *testing.T) {
 	for range lanes {
 		clusters = append(clusters, vtop{harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--log-level", "info"}})})
 	}
-	matrix(t, "vtop", clusters, func(_ *testing.T, lane target) target { return lane })
+	matrix(t, "vtop", allFeatures(), clusters, func(_ *testing.T, lane target) target { return lane })
 }
 
 // matrix tests every feature with every client and saves the results. Each client has a lane to itself and runs the
 // features in order, against the server that open returns. Features that mostly wait run at the end, together in the
 // first lane. The regular expressions VTOP_CLIENTS and VTOP_FEATURES select a subset, whose results are not saved.
-func matrix(t *testing.T, name string, free []target, open func(t *testing.T, lane target) target) {
-	clients, features := chosen(t)
+func matrix(t *testing.T, name string, all []feature, free []target,
+	open func(t *testing.T, lane target) target) {
+	clients, features := chosen(t, all)
 	first, pool := free[0], make(chan target, len(free))
 	for _, lane := range free {
 		pool <- lane
@@ -129,7 +130,7 @@ func (x *cell) try(f feature) error {
 	return f.run(x)
 }
 
-func chosen(t *testing.T) ([]*client, []feature) {
+func chosen(t *testing.T, all []feature) ([]*client, []feature) {
 	t.Helper()
 	desired := func(env string) *regexp.Regexp { return regexp.MustCompile("(?i)" + os.Getenv(env)) }
 	var clients []*client
@@ -139,7 +140,7 @@ func chosen(t *testing.T) ([]*client, []feature) {
 		}
 	}
 	var features []feature
-	for _, f := range allFeatures() {
+	for _, f := range all {
 		if desired("VTOP_FEATURES").MatchString(strings.ToLower(f.name)) {
 			features = append(features, f)
 		}

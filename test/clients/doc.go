@@ -28,6 +28,10 @@
 //
 // The last event has "error" if an error reached the application, or "unsupported" if the library lacks the feature.
 //
+// If VTOP_USER is set, a program logs in with SCRAM-SHA-512 and VTOP_PASSWORD, over TLS with the CA in the file
+// VTOP_CA. The files KCAT_CONFIG and VTOP_JAVA_CONFIG have the same settings for librdkafka and the Java client. They
+// are empty otherwise.
+//
 // A program uses its library's defaults, except for settings that the test needs (session timeouts of six seconds) or
 // that the library's manual recommends to all users. Its source gives the reason for each such setting.
 package clients

@@ -48,9 +48,13 @@ func TestDocument(t *testing.T) {
 	var b strings.Builder
 	b.WriteString(docHead)
 	writeVersions(&b, ours)
-	writeTable(&b, ours)
-	writeOnce(&b, ours)
-	writeFeatures(&b)
+	b.WriteString("\n## Results\n")
+	writeTable(&b, allFeatures(), ours)
+	b.WriteString("\n## Features\n")
+	writeFeatures(&b, allFeatures())
+	if err := writeSecure(&b, dir); err != nil {
+		t.Fatal(err)
+	}
 	b.WriteString(docSettings)
 	for _, s := range servers() {
 		theirs, err := load(dir, s.name)
@@ -81,6 +85,13 @@ This page shows which features work with which Kafka clients. Each client runs w
 against three vtopd processes. ` + "`make clients`" + ` runs the tests and generates this page. A failed test is retried
 once, and the page lists every test that needed the retry. The programs and the driver are in test/clients.
 
+`
+
+const docSecure = `
+## With TLS, SCRAM and ACLs
+
+The same tests run against a cluster that requires TLS and SCRAM-SHA-512, and enforces ACLs. The client is not a super
+user. It has the ACLs of ` + "`--producer` and `--consumer`" + ` for a prefix of topics and groups, and none on the cluster.
 `
 
 const docSettings = `
@@ -141,14 +152,14 @@ func find(cells []result, client, feature string) (result, bool) {
 }
 
 // writeTable writes one row per feature. Every result other than a plain yes gets a footnote.
-func writeTable(b *strings.Builder, cells []result) {
-	b.WriteString("\n## Results\n\n| feature |")
+func writeTable(b *strings.Builder, features []feature, cells []result) {
+	b.WriteString("\n| feature |")
 	for _, c := range allClients() {
 		fmt.Fprintf(b, " %s |", c.name)
 	}
 	b.WriteString("\n| --- |" + strings.Repeat(" --- |", len(allClients())) + "\n")
 	var notes []string
-	for _, f := range allFeatures() {
+	for _, f := range features {
 		fmt.Fprintf(b, "| %s |", f.name)
 		for _, c := range allClients() {
 			r, _ := find(cells, c.name, f.name)
@@ -162,6 +173,19 @@ func writeTable(b *strings.Builder, cells []result) {
 	for i, n := range notes {
 		fmt.Fprintf(b, "%d. %s\n", i+1, n)
 	}
+	writeOnce(b, cells)
+}
+
+// writeSecure writes the table for SCRAM over TLS.
+func writeSecure(b *strings.Builder, dir string) error {
+	cells, err := load(dir, "secure")
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	b.WriteString(docSecure)
+	writeTable(b, secureFeatures(), cells)
+	writeFeatures(b, refusalFeatures())
+	return err
 }
 
 // writeOnce lists the cells that passed only on the retry.
@@ -196,12 +220,12 @@ func mark(r result, notes *[]string) string {
 
 // oneLine shortens s to one line, and replaces addresses and topic names, which differ between runs.
 func oneLine(s string) string {
-	return external.TableCell(regexp.MustCompile(`(vtop|kfake|apache)-\d{3}`).ReplaceAllString(s, "TOPIC"))
+	return external.TableCell(regexp.MustCompile(`(vtop|secure|kfake|apache)-\d{3}`).ReplaceAllString(s, "TOPIC"))
 }
 
-func writeFeatures(b *strings.Builder) {
-	b.WriteString("\n## Features\n\n")
-	for _, f := range allFeatures() {
+func writeFeatures(b *strings.Builder, features []feature) {
+	b.WriteString("\n")
+	for _, f := range features {
 		fmt.Fprintf(b, "- **%s**: %s.\n", f.name, f.what)
 	}
 }
@@ -242,8 +266,9 @@ func writeTools(b *strings.Builder, dir string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	b.WriteString("\n## Kafka's command-line tools\n\nThe tools have the same version as the Java client. The " +
-		"commands and their expected results are in\ntest/clients/toolchecks_test.go.\n\n| tool | result |\n| --- | --- |\n")
+	b.WriteString("\n## Kafka's command-line tools\n\nThe tools have the same version as the Java client. They " +
+		"log in with SCRAM over TLS, as a user whose ACLs allow\neverything. The commands and their expected results are " +
+		"in test/clients/tool*_test.go.\n\n| tool | result |\n| --- | --- |\n")
 	for _, c := range cells {
 		word := "yes"
 		if c.Outcome != ok {
@@ -274,7 +299,8 @@ func writeFranz(b *strings.Builder, dir string) error {
 		}
 	}
 	fmt.Fprintf(b, "The unmodified tests of franz-go's kgo package run against vtop: %d tests and sub-tests "+
-		"pass. Many of them need no\nbroker. TestGroupETL does, and covers all balancers and both group protocols.\n\n%s",
+		"pass. Many of them need no\nbroker. TestGroupETL does, and covers all balancers and both group protocols. "+
+		"TestSCRAMAuth and\nTestSCRAMAuthBadCredentials run against a port that requires SCRAM.\n\n%s",
 		passed,
 		strings.Join(rest, ""))
 	for _, s := range franzSkips {

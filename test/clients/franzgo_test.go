@@ -18,7 +18,7 @@ import (
 var franzSkips = []struct{ tests, why string }{
 	{"TestTxnEtl", "needs transactions"},
 	{"TestShareGroup.*|TestConsumeRegexShareSkipsInternal", "need share groups (KIP-932)"},
-	{"TestScram.*|TestOAuth.*", "need SASL"},
+	{"TestOAuthAuth", "needs a server that accepts tokens without a signature"},
 	{"TestConsumeRegex", "expects `__consumer_offsets` in the list of topics before any group exists"},
 	{"Test848RegexBrokerResolves",
 		"expects that the server matches regular expressions against `__consumer_offsets`"},
@@ -27,6 +27,9 @@ var franzSkips = []struct{ tests, why string }{
 // Runs franz-go's unmodified producer, consumer and group tests against three vtopd processes.
 func TestFranzGo_OwnTests(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--log-level", "info"}})
+	// Only the tests of SCRAM log in, and they cannot use TLS.
+	scram := harness.Start(t, harness.Options{Nodes: 1, Flags: []string{"--kafka-sasl-mechanisms", "SCRAM-SHA-256"}})
+	createUser(scram, appUser)
 	var skips []string
 	for _, s := range franzSkips {
 		skips = append(skips, s.tests)
@@ -38,14 +41,14 @@ func TestFranzGo_OwnTests(t *testing.T) {
 		"github.com/twmb/franz-go/pkg/kgo")
 	cmd.Dir = programs("go")
 	cmd.Env = append(os.Environ(), "KGO_SEEDS="+strings.Join(c.Bootstrap(), ","), "KGO_TEST_RECORDS="+franzRecords(),
-		"KGO_LOG_LEVEL=none")
+		"KGO_LOG_LEVEL=none", "KGO_TEST_SCRAM_SEEDS="+scram.Nodes[0].Kafka, "KGO_TEST_SCRAM="+appUser+":"+password)
 	out, err := cmd.CombinedOutput()
 	res := newResults("franz-go")
 	for _, m := range regexp.MustCompile(`(?m)^ *--- (PASS|FAIL|SKIP): (\S+)`).FindAllStringSubmatch(string(out), -1) {
 		o := map[string]outcome{"PASS": ok, "FAIL": failed, "SKIP": notRun}[m[1]]
 		res.cells = append(res.cells, result{Client: "franz-go", Feature: m[2], Outcome: o})
-		if o == failed {
-			t.Errorf("%s failed", m[2])
+		if o == failed || o == notRun && strings.HasPrefix(m[2], "TestSCRAM") {
+			t.Errorf("%s: %s", m[2], m[1])
 		}
 	}
 	t.Logf("%d tests ended", len(res.cells))

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -95,12 +96,12 @@ type operation struct {
 }
 
 // startProgram starts a program and waits until it said hello.
-func startProgram(t testing.TB, c *client, seeds []string) (*process, error) {
+func startProgram(t testing.TB, c *client, seeds []string, as login) (*process, error) {
 	t.Helper()
 	argv := append(append([]string{}, c.argv...), strings.Join(seeds, ","))
 	p := &process{name: c.name, cmd: exec.Command(argv[0], argv[1:]...), ended: make(chan struct{}),
 		ops: map[int]*operation{}, notify: make(chan struct{})}
-	p.cmd.Env = append(os.Environ(), c.env...)
+	p.cmd.Env = slices.Concat(os.Environ(), c.env, as.env(t))
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	var err error
 	if p.in, err = p.cmd.StdinPipe(); err != nil {

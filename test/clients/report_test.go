@@ -65,7 +65,7 @@ func (r *results) keep(complete bool) error {
 
 // placeOf returns the position of a cell in the table. Cells outside the table keep their order.
 func placeOf(r result) int {
-	features := allFeatures()
+	features := secureFeatures()
 	c := slices.IndexFunc(allClients(), func(c *client) bool { return c.name == r.Client })
 	f := slices.IndexFunc(features, func(f feature) bool { return f.name == r.Feature })
 	if f < 0 {

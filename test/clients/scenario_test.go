@@ -14,8 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/vtop-log/vtop/test/harness"
 )
 
 // cell is the test of one feature with one client.
@@ -83,8 +81,10 @@ func valueID(v string) (int, error) {
 }
 
 // program starts the client; the test ends it.
-func (x *cell) program() (*process, error) {
-	p, err := startProgram(x.t, x.client, x.target.seeds())
+func (x *cell) program() (*process, error) { return x.programAs(loginTo(x.target, appUser)) }
+
+func (x *cell) programAs(as login) (*process, error) {
+	p, err := startProgram(x.t, x.client, x.target.seeds(), as)
 	if err == nil {
 		x.client.version = p.hello
 	}
@@ -153,7 +153,7 @@ func leads(topic kmsg.MetadataResponseTopic, ranges int) error {
 
 // open creates a client for the driver.
 func (x *cell) open(opts ...kgo.Opt) (*kgo.Client, error) {
-	return kgo.NewClient(append(harness.ClientOptions(x.target.seeds()), opts...)...)
+	return kgo.NewClient(append(driverOptions(x.target), opts...)...)
 }
 
 // ends returns the end offset of each range of the topic.

@@ -114,7 +114,7 @@ func (v vtop) kill(n *harness.Node) func() error {
 }
 
 func (v vtop) killCoordinator(group string) (func() error, error) {
-	id, err := coordinator(v.seeds(), group)
+	id, err := coordinator(v, group)
 	if err != nil {
 		return nil, err
 	}
@@ -131,8 +131,8 @@ func (v vtop) killCoordinator(group string) (func() error, error) {
 }
 
 // coordinator asks for the node that coordinates group.
-func coordinator(seeds []string, group string) (int32, error) {
-	cl, err := kgo.NewClient(harness.ClientOptions(seeds)...)
+func coordinator(on target, group string) (int32, error) {
+	cl, err := kgo.NewClient(driverOptions(on)...)
 	if err != nil {
 		return 0, err
 	}

@@ -37,6 +37,13 @@ func allTools() []toolCheck {
 		{"kafka-features describe", toolFeatures},
 		{"kafka-cluster cluster-id", toolCluster},
 		{"kafka-transactions list", toolTransactions},
+		{"kafka-acls --add --list --remove", toolACLs},
+		{"kafka-acls --producer --consumer", toolACLRoles},
+		{"kafka-acls --deny-principal --allow-host --deny-host", toolACLHosts},
+		{"kafka-configs --entity-type users: SCRAM credentials", toolSCRAM},
+		{"kafka-configs --entity-type users: quotas", toolUserQuotas},
+		{"kafka-producer-perf-test: re-authentication with SCRAM", toolReauthenticates},
+		{"kafka-producer-perf-test: OAUTHBEARER, with re-authentication", toolOAuth},
 	}
 }
 

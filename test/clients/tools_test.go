@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,7 +20,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/vtop-log/vtop/test/external"
-	"github.com/vtop-log/vtop/test/harness"
 )
 
 // kafkaTools runs Kafka's command-line tools against a server.
@@ -28,12 +28,16 @@ type kafkaTools struct {
 	jars string
 	dir  string
 	ids  []int32 // of the nodes
+	// config is the file with the settings to log in.
+	config   string
+	jvmFlags []string
 }
 
 // The Java classes that the scripts of Kafka's distribution start.
 const (
 	topicsTool     = "org.apache.kafka.tools.TopicCommand"
 	configsTool    = "org.apache.kafka.tools.ConfigCommand"
+	aclsTool       = "org.apache.kafka.tools.AclCommand"
 	groupsTool     = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand"
 	offsetsTool    = "org.apache.kafka.tools.GetOffsetShell"
 	reassignTool   = "org.apache.kafka.tools.reassign.ReassignPartitionsCommand"
@@ -56,12 +60,11 @@ const (
 func (k *kafkaTools) run(class string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
-	argv := append(append([]string{}, jvm[1:]...), "-cp", filepath.Join(k.jars, "*"), class, "--bootstrap-server",
-		strings.Join(k.target.seeds(), ","))
+	argv := slices.Concat(jvm[1:], k.jvmFlags, []string{"-cp", filepath.Join(k.jars, "*"), class})
 	if class == clusterTool {
-		argv = append(argv[:len(argv)-2], args[0], "--bootstrap-server", strings.Join(k.target.seeds(), ","))
-		args = args[1:]
+		argv, args = append(argv, args[0]), args[1:]
 	}
+	argv = append(argv, "--bootstrap-server", strings.Join(k.target.seeds(), ","), "--command-config", k.config)
 	cmd := exec.CommandContext(ctx, jvm[0], append(argv, args...)...)
 	var out, said bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &said
@@ -118,8 +121,7 @@ func TestTools_Vtop(t *testing.T) {
 	if err != nil {
 		t.Skipf("did not run: %v", err)
 	}
-	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--log-level", "info"}})
-	toolMatrix(t, "vtop-tools", jars, vtop{c})
+	toolMatrix(t, "vtop-tools", jars, startSecure(t, 3, toolFlags(t)...))
 }
 
 func toolMatrix(t *testing.T, name, jars string, tg target) {
@@ -151,6 +153,7 @@ func toolMatrix(t *testing.T, name, jars string, tg target) {
 
 func tryTool(t *testing.T, check toolCheck, jars string, tg target, topic string) error {
 	k := &kafkaTools{cell: &cell{t: t, target: tg, topic: topic}, jars: jars, dir: t.TempDir()}
+	k.config = loginTo(tg, adminUser).javaConfig(t)
 	cl, err := k.open()
 	if err != nil {
 		return err

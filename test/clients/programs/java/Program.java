@@ -3,6 +3,7 @@ import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.node.ArrayNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.io.BufferedReader;
+import java.io.FileInputStream;
 import java.io.IOException;
 import java.io.InputStream;
 import java.io.InputStreamReader;
@@ -32,6 +33,7 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 public final class Program {
   private static final ObjectMapper JSON = new ObjectMapper();
   private static final Map<Integer, Stop> STOPS = new ConcurrentHashMap<>();
+  private static final Properties LOGIN = new Properties();
   private static String seeds;
 
   private static final class Stop {
@@ -40,6 +42,9 @@ public final class Program {
 
   public static void main(String[] args) throws Exception {
     seeds = args[0];
+    try (InputStream in = new FileInputStream(System.getenv("VTOP_JAVA_CONFIG"))) {
+      LOGIN.load(in);
+    }
     ObjectNode hello = JSON.createObjectNode().put("id", 0);
     hello.putObject("hello").put("client", "Java client").put("version", version());
     write(hello);
@@ -98,6 +103,7 @@ public final class Program {
 
   private static Properties config(Object... pairs) {
     Properties p = new Properties();
+    p.putAll(LOGIN);
     p.put("bootstrap.servers", seeds);
     for (int i = 0; i < pairs.length; i += 2) {
       p.put(pairs[i], pairs[i + 1]);

@@ -1,6 +1,7 @@
 // The test program for kafkajs, with its usual codec packages. The line protocol is in test/clients/doc.go.
 'use strict'
 
+const fs = require('fs')
 const readline = require('readline')
 const { createRequire } = require('module')
 
@@ -27,11 +28,13 @@ class Unsupported extends Error {}
 const write = event => process.stdout.write(JSON.stringify(event) + '\n')
 const sleep = ms => new Promise(resolve => setTimeout(resolve, ms))
 const brokers = process.argv[2].split(',')
+const { VTOP_USER: username, VTOP_PASSWORD: password, VTOP_CA: ca } = process.env
+const login = username ? { ssl: { ca: fs.readFileSync(ca) }, sasl: { mechanism: 'scram-sha-512', username, password } } : {}
 
 function open(id) {
   // The default of five retries ends after ten seconds, and a node may need that long to return on a busy machine.
   return new Kafka({
-    brokers, clientId: 'kafkajs-program', logLevel: logLevel.WARN, retry: { retries: 30, maxRetryTime: 2000 },
+    ...login, brokers, clientId: 'kafkajs-program', logLevel: logLevel.WARN, retry: { retries: 30, maxRetryTime: 2000 },
     logCreator: () => ({ log }) => write({ id, warn: `${log.message} ${log.error || ''}` }),
   })
 }

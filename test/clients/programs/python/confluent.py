@@ -1,5 +1,7 @@
 """The test program for confluent-kafka (librdkafka, as its wheel brings it)."""
 
+import os
+
 import confluent_kafka
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
@@ -9,10 +11,12 @@ import program
 
 class Client:
     def __init__(self, seeds):
-        self.seeds = seeds
+        with open(os.environ["KCAT_CONFIG"]) as settings:
+            self.common = dict(line.strip().split("=", 1) for line in settings)
+        self.common["bootstrap.servers"] = seeds
 
     def create_topic(self, command, stop, out):
-        admin = AdminClient({"bootstrap.servers": self.seeds})
+        admin = AdminClient(self.common)
         topic = NewTopic(command["topic"], num_partitions=command["ranges"], replication_factor=command["replicas"])
         for future in admin.create_topics([topic]).values():
             future.result()
@@ -20,7 +24,7 @@ class Client:
     def produce(self, command, stop, out):
         # error_cb only reports broken connections. Real failures reach delivered or raise an exception.
         producer = Producer({
-            "bootstrap.servers": self.seeds, "acks": "all", "compression.type": command.get("codec") or "none",
+            **self.common, "acks": "all", "compression.type": command.get("codec") or "none",
             "enable.idempotence": command.get("idempotent", False), "linger.ms": 5, "error_cb": out.warn,
         })
         acked, failed = 0, []
@@ -42,7 +46,7 @@ class Client:
 
     def consume(self, command, stop, out):
         consumer = Consumer({
-            "bootstrap.servers": self.seeds, "group.id": "none", "enable.auto.commit": False,
+            **self.common, "group.id": "none", "enable.auto.commit": False,
             "auto.offset.reset": "earliest", "error_cb": out.warn,
         })
         topic = consumer.list_topics(command["topic"], timeout=60).topics[command["topic"]]
@@ -54,7 +58,7 @@ class Client:
 
     def group(self, command, stop, out):
         config = {
-            "bootstrap.servers": self.seeds, "group.id": command["group"], "enable.auto.commit": False,
+            **self.common, "group.id": command["group"], "enable.auto.commit": False,
             "auto.offset.reset": "earliest", "error_cb": out.warn,
         }
         if command.get("protocol") == "consumer":

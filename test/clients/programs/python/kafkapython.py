@@ -1,5 +1,7 @@
 """The test program for kafka-python."""
 
+import os
+
 import kafka
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import KafkaAdminClient, NewTopic
@@ -10,16 +12,20 @@ import program
 
 class Client:
     def __init__(self, seeds):
-        self.seeds = seeds.split(",")
+        self.common = {"bootstrap_servers": seeds.split(",")}
+        if os.environ.get("VTOP_USER"):
+            self.common.update(
+                security_protocol="SASL_SSL", ssl_cafile=os.environ["VTOP_CA"], sasl_mechanism="SCRAM-SHA-512",
+                sasl_plain_username=os.environ["VTOP_USER"], sasl_plain_password=os.environ["VTOP_PASSWORD"])
 
     def create_topic(self, command, stop, out):
-        admin = KafkaAdminClient(bootstrap_servers=self.seeds)
+        admin = KafkaAdminClient(**self.common)
         admin.create_topics([NewTopic(command["topic"], command["ranges"], command["replicas"])])
         admin.close()
 
     def produce(self, command, stop, out):
         producer = KafkaProducer(
-            bootstrap_servers=self.seeds, acks="all", compression_type=command.get("codec") or None,
+            **self.common, acks="all", compression_type=command.get("codec") or None,
             enable_idempotence=command.get("idempotent", False), linger_ms=5)
         futures = [producer.send(command["topic"], value=value) for value in program.values(command, stop)]
         producer.flush()
@@ -29,7 +35,7 @@ class Client:
         return len(futures)
 
     def consume(self, command, stop, out):
-        consumer = KafkaConsumer(bootstrap_servers=self.seeds, group_id=None, auto_offset_reset="earliest")
+        consumer = KafkaConsumer(**self.common, group_id=None, auto_offset_reset="earliest")
         ranges = consumer.partitions_for_topic(command["topic"])
         consumer.assign([TopicPartition(command["topic"], r) for r in ranges])
         n, count = 0, command.get("count", 0)
@@ -41,7 +47,7 @@ class Client:
         if command.get("protocol") == "consumer":
             raise program.Unsupported("it speaks the classic protocol only")
         consumer = KafkaConsumer(
-            command["topic"], bootstrap_servers=self.seeds, group_id=command["group"], auto_offset_reset="earliest",
+            command["topic"], **self.common, group_id=command["group"], auto_offset_reset="earliest",
             enable_auto_commit=False, session_timeout_ms=6000, heartbeat_interval_ms=1000,
             group_instance_id=command.get("instance") or None)
         while not stop.asked():

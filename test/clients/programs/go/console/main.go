@@ -37,7 +37,8 @@ func version() string {
 
 func (c console) java(class string, args ...string) []string {
 	return append([]string{"java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
-		"-cp", filepath.Join(jars(), "*"), class, "--bootstrap-server", c.seeds}, args...)
+		"-cp", filepath.Join(jars(), "*"), class, "--bootstrap-server", c.seeds,
+		"--command-config", os.Getenv("VTOP_JAVA_CONFIG")}, args...)
 }
 
 func (c console) create(cmd program.Command) []string {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/vtop-log/vtop/test/clients/programs/go/program"
 )
@@ -22,6 +23,9 @@ func main() {
 }
 
 func (c client) open(opts ...kgo.Opt) (*kgo.Client, error) {
+	if user, password, tls := program.Login(); tls != nil {
+		opts = append(opts, kgo.DialTLSConfig(tls), kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism()))
+	}
 	return kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(c.seeds...)}, opts...)...)
 }
 

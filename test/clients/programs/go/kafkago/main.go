@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/segmentio/kafka-go"
+	"github.com/segmentio/kafka-go/sasl/scram"
 
 	"github.com/vtop-log/vtop/test/clients/programs/go/program"
 )
@@ -16,6 +17,15 @@ import (
 type client struct{ seeds []string }
 
 func main() {
+	if user, password, tls := program.Login(); tls != nil {
+		mechanism, err := scram.Mechanism(scram.SHA512, user, password)
+		if err != nil {
+			panic(err)
+		}
+		transport := kafka.DefaultTransport.(*kafka.Transport) // of Client and Writer
+		transport.TLS, transport.SASL = tls, mechanism
+		kafka.DefaultDialer.TLS, kafka.DefaultDialer.SASLMechanism = tls, mechanism // of Reader
+	}
 	program.Main(program.Hello{Client: "kafka-go", Version: program.Version("github.com/segmentio/kafka-go")},
 		func(seeds []string) program.Client { return client{seeds} })
 }

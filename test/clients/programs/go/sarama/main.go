@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
+	"github.com/xdg-go/scram"
 
 	"github.com/vtop-log/vtop/test/clients/programs/go/program"
 )
@@ -26,7 +27,24 @@ func main() {
 func config() *sarama.Config {
 	cfg := sarama.NewConfig()
 	cfg.ClientID = "sarama-program"
+	if user, password, tls := program.Login(); tls != nil {
+		cfg.Net.TLS.Enable, cfg.Net.TLS.Config = true, tls
+		cfg.Net.SASL.Enable, cfg.Net.SASL.Mechanism = true, sarama.SASLTypeSCRAMSHA512
+		cfg.Net.SASL.User, cfg.Net.SASL.Password = user, password
+		cfg.Net.SASL.SCRAMClientGeneratorFunc = func() sarama.SCRAMClient { return &conversation{} }
+	}
 	return cfg
+}
+
+// conversation is a sarama.SCRAMClient. sarama leaves SCRAM to the application.
+type conversation struct{ *scram.ClientConversation }
+
+func (c *conversation) Begin(user, password, authzID string) error {
+	client, err := scram.SHA512.NewClient(user, password, authzID)
+	if err == nil {
+		c.ClientConversation = client.NewConversation()
+	}
+	return err
 }
 
 func (c client) CreateTopic(_ context.Context, cmd program.Command) error {
