@@ -22,7 +22,7 @@ mkdir -p "$VTOP_CLIENTS_OUT"
 # Build once, so that all parts run the same code even if the working tree changes.
 go test -c -tags cluster -o "$VTOP_CLIENTS_OUT/clients.test" ./test/clients || exit 1
 run() { # TIMEOUT TEST
-  (cd test/clients && "$VTOP_CLIENTS_OUT/clients.test" -test.v -test.parallel 16 -test.timeout "$1" -test.run "^$2\$" 2>&1) | tee "$VTOP_CLIENTS_OUT/$2.log" |
+  (cd test/clients && "$VTOP_CLIENTS_OUT/clients.test" -test.v -test.parallel 16 -test.timeout "$1" -test.run "^$2\$" 2>&1) | tee "$VTOP_CLIENTS_OUT/${2%_.*}.log" |
     grep --line-buffered -E '^ *--- |_test\.go:|^(PASS|FAIL|panic)'
   return "${PIPESTATUS[0]}"
 }
@@ -31,7 +31,7 @@ for part in "$@"; do
   case $part in
     migrate) test=TestGroups_EveryClientMigrates ;;
     tools) test=TestTools_Vtop ;;
-    same) test=TestApache_Same ;;
+    same) test='TestApache_.*' ;;
     franz) test=TestFranzGo_OwnTests ;;
     vtop | secure | kfake | apache) test=TestClients_${part^} ;;
     *) echo "clients: unknown part $part: want vtop, secure, migrate, tools, franz, kfake, apache or same" >&2; exit 2 ;;
@@ -39,7 +39,7 @@ for part in "$@"; do
   began=$SECONDS
   if ! run 60m "$test"; then
     status=1
-    grep -vE '^=== |^ *--- (PASS|SKIP)' "$VTOP_CLIENTS_OUT/$test.log" | tail -n 80
+    grep -vE '^=== |^ *--- (PASS|SKIP)' "$VTOP_CLIENTS_OUT/${test%_.*}.log" | tail -n 80
   fi
   echo "clients: $part took $((SECONDS - began)) s"
 done

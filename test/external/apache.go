@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/transporttest"
@@ -24,6 +25,7 @@ type Apache struct {
 	t     testing.TB
 	jars  string
 	nodes []*apacheNode
+	login []kgo.Opt
 }
 
 type apacheNode struct {
@@ -36,6 +38,28 @@ type apacheNode struct {
 // size requires and the given lines of server.properties. The test is skipped if Java or Maven is not installed.
 func StartApache(t testing.TB, nodes int, settings ...string) *Apache {
 	t.Helper()
+	return startApache(t, nodes, nil, settings...)
+}
+
+// StartApacheWithACLs starts one node with Kafka's StandardAuthorizer. The users log in with SASL/PLAIN, without TLS,
+// and have the same password. The first one is a super user.
+func StartApacheWithACLs(t testing.TB, password string, users ...string) *Apache {
+	t.Helper()
+	jaas := fmt.Sprintf("org.apache.kafka.common.security.plain.PlainLoginModule required username=%q password=%q",
+		users[0], password)
+	for _, user := range users {
+		jaas += fmt.Sprintf(" user_%s=%q", user, password)
+	}
+	return startApache(t, 1, []kgo.Opt{kgo.SASL(plain.Auth{User: users[0], Pass: password}.AsMechanism())},
+		"listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
+		"inter.broker.listener.name=PLAINTEXT", "sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
+		"listener.name.plaintext.plain.sasl.jaas.config="+jaas+";",
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"super.users=User:ANONYMOUS;User:"+users[0]) // the controller's listener has no SASL
+}
+
+func startApache(t testing.TB, nodes int, login []kgo.Opt, settings ...string) *Apache {
+	t.Helper()
 	jars, err := KafkaJars()
 	if errors.Is(err, ErrNotInstalled) {
 		t.Skipf("did not run: %v", err)
@@ -43,7 +67,7 @@ func StartApache(t testing.TB, nodes int, settings ...string) *Apache {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := &Apache{t: t, jars: jars}
+	a := &Apache{t: t, jars: jars, login: login}
 	for i := range nodes {
 		a.nodes = append(a.nodes, &apacheNode{id: i + 1, dir: t.TempDir(), kafka: transporttest.FreeAddr(t),
 			control: transporttest.FreeAddr(t)})
@@ -76,7 +100,7 @@ func (a *Apache) Kill(id int32) (restart func() error, err error) {
 
 // WithAdmin calls fn with an admin client and a timeout.
 func (a *Apache) WithAdmin(limit time.Duration, fn func(ctx context.Context, adm *kadm.Client) error) error {
-	cl, err := kgo.NewClient(harness.ClientOptions(a.Seeds())...)
+	cl, err := kgo.NewClient(append(harness.ClientOptions(a.Seeds()), a.login...)...)
 	if err != nil {
 		return err
 	}
