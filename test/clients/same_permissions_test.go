@@ -129,7 +129,7 @@ func (s *session) prepare(rights string) error {
 				kind, name, pattern, operation, permission))
 		}
 	}
-	lines = append(lines, `FindCoordinator 4 {"CoordinatorKeys":["NAME"]}`,
+	lines = append(lines, `FindCoordinator 4 {"CoordinatorKeys":["NAME"]}`, `InitProducerID 4 {}`,
 		`Produce 9 {"Acks":-1,"TimeoutMillis":60000,"Topics":[{"Topic":"NAME","Partitions":[{"Records":$BATCH}]}]}`,
 		`OffsetCommit 9 {"Group":"NAME","Topics":[{"Topic":"NAME","Partitions":[{"Offset":1,"LeaderEpoch":-1}]}]}`,
 		`ConsumerGroupHeartbeat 1 {"Group":"NAME-848","MemberID":"m","RebalanceTimeoutMillis":60000,`+
