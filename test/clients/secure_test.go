@@ -133,18 +133,21 @@ func secureFeatures() []feature { return append(allFeatures(), refusalFeatures()
 
 func refusalFeatures() []feature {
 	return []feature{
-		{"forbidden topic", "a producer without ACLs for the topic reports TOPIC_AUTHORIZATION_FAILED, and stores nothing",
-			forbiddenTopic, false},
+		{"forbidden topic", "a producer without ACLs for the topic reports TOPIC_AUTHORIZATION_FAILED, and stores nothing " +
+			"(kafka-go reports an unknown topic, because it looks only at the list of all topics)", forbiddenTopic, false},
 		{"forbidden group", "a member without ACLs for the group reports GROUP_AUTHORIZATION_FAILED, and receives nothing",
 			forbiddenGroup, false},
-		{"wrong password", "a producer reports that the authentication failed, and stores nothing", wrongPassword, false},
+		{"wrong password", "a producer reports or logs that the authentication failed, and stores nothing", wrongPassword, false},
 	}
 }
 
 func forbiddenTopic(x *cell) error {
 	x.topic = "forbidden-" + x.topic
-	return x.refused(loginTo(x.target, appUser), command{Op: "produce", Topic: x.topic, Count: 1},
-		`topic.?authorization.?(failed|exception)|not authorized to access (this )?topic`)
+	pattern := `topic.?authorization.?(failed|exception)|not authorized to access (this )?topic`
+	if x.client.name == "kafka-go" {
+		pattern = "Unknown Topic Or Partition"
+	}
+	return x.refused(loginTo(x.target, appUser), command{Op: "produce", Topic: x.topic, Count: 1}, pattern)
 }
 
 func forbiddenGroup(x *cell) error {
@@ -159,7 +162,7 @@ func wrongPassword(x *cell) error {
 }
 
 // refused runs a command on a topic with one record, and waits until the client reports an error that matches pattern.
-// A warning counts, because some libraries keep retrying.
+// A warning or a line of its log counts, because some libraries keep retrying.
 func (x *cell) refused(as login, cmd command, pattern string) error {
 	if err := errors.Join(x.makeTopic(1), x.write(1, 0, 1, kgo.NoCompression())); err != nil {
 		return err
@@ -175,7 +178,7 @@ func (x *cell) refused(as login, cmd command, pattern string) error {
 	}
 	want := regexp.MustCompile("(?i).*(" + pattern + ").*")
 	err = p.until(stepTimeout, "an error like "+pattern, func() (bool, error) {
-		said := strings.Join(slices.Concat([]string{fmt.Sprint(op.failedLocked())}, op.warned), "\n")
+		said := strings.Join(slices.Concat([]string{fmt.Sprint(op.failedLocked())}, op.warned, p.said), "\n")
 		if line := want.FindString(said); line != "" {
 			x.t.Log(line)
 			return true, nil

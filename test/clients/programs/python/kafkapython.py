@@ -1,5 +1,6 @@
 """The test program for kafka-python."""
 
+import logging
 import os
 
 import kafka
@@ -69,4 +70,5 @@ class Client:
 
 
 if __name__ == "__main__":
+    logging.basicConfig(level=logging.ERROR)  # a failed login appears only in the log
     program.main("kafka-python", kafka.__version__, Client)
