@@ -131,6 +131,7 @@ func (p *process) read(out, said io.Reader) {
 			p.mu.Lock()
 			p.said = append(p.said[max(0, len(p.said)-20):], s.Text())
 			p.mu.Unlock()
+			p.take(event{}) // a test may be waiting for this line
 		}
 	})
 	s := bufio.NewScanner(out)
