@@ -96,7 +96,7 @@ func (c *call) metadata(req *kmsg.MetadataRequest, all bool) *metadataResponse {
 		case known:
 			add(t)
 		default:
-			resp.topics = append(resp.topics, c.metadataUnknown(ref))
+			resp.topics = append(resp.topics, c.metadataUnknown(req, ref))
 		}
 		seen[ref] = true
 	}
@@ -134,14 +134,15 @@ func (c *call) metadataRefused(req *kmsg.MetadataRequest, code *kerr.Error) *met
 }
 
 // metadataUnknown builds the response for a topic that does not exist.
-func (c *call) metadataUnknown(ref topicRef) topicMetadata {
+func (c *call) metadataUnknown(req *kmsg.MetadataRequest, ref topicRef) topicMetadata {
 	if ref.byID {
 		return topicMetadata{code: kerr.UnknownTopicID.Code, id: ref.id}
 	}
-	if err := cmp.Or(checkTopicName(ref.name), c.frame.createErr[ref.name]); err != nil {
+	if err := cmp.Or(c.frame.createErr[ref.name], checkTopicName(ref.name)); err != nil {
 		return c.metadataError(ref, err)
 	}
-	return topicMetadata{code: kerr.UnknownTopicOrPartition.Code, name: &ref.name}
+	return topicMetadata{code: kerr.UnknownTopicOrPartition.Code, name: &ref.name,
+		operations: c.frame.operations(req.IncludeTopicAuthorizedOperations, acl.Topic, ref.name)}
 }
 
 // metadataError builds the response for a topic that is refused. It has only the name or id that the client sent.
@@ -229,7 +230,7 @@ func (c *call) createMissing(v *view, req *kmsg.MetadataRequest) {
 	for i := range req.Topics {
 		ref := requestedTopic(&req.Topics[i])
 		name := ref.name
-		if _, ok := ref.in(v.state); ok || ref.byID || checkTopicName(name) != nil || created == maxAutoCreate {
+		if _, ok := ref.in(v.state); ok || ref.byID || created == maxAutoCreate {
 			continue
 		}
 		if c.authorizeTopic(name) != nil || name == audit.Topic { // a consumer may be waiting for the first audit event
@@ -248,6 +249,9 @@ func (c *call) createMissing(v *view, req *kmsg.MetadataRequest) {
 // autoCreate creates one topic with the default settings. The client needs the same permission as for CreateTopics.
 func (c *call) autoCreate(ctx context.Context, v *view, name string) error {
 	if err := c.frame.authorizeAs(permissions[kmsg.CreateTopics], acl.Topic, name); err != nil {
+		return err
+	}
+	if err := checkTopicName(name); err != nil {
 		return err
 	}
 	ranges, replicas := c.server.cfg.DefaultRanges, c.server.defaultReplicas(v)

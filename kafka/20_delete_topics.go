@@ -18,6 +18,7 @@ import (
 //     later.
 //   - An entry with both a name and an id, or with neither, gets INVALID_REQUEST. So does a topic that is listed
 //     twice. These topics are not deleted.
+//   - As in Kafka, a name also needs Describe. Delete implies it, unless an ACL denies Describe.
 //   - A new topic with the same name starts with an epoch above all epochs of the deleted one.
 
 func runDeleteTopics(c *call, req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopicsResponse) {
@@ -81,7 +82,14 @@ func (c *call) deleteTopic(ctx context.Context, t *kmsg.DeleteTopicsRequestTopic
 	if ok {
 		name = topic.Name
 	}
-	if err := c.frame.authorize(acl.Topic, name); err != nil {
+	if c.frame.may(acl.Describe, acl.Topic, name) {
+		rt.Topic = &name
+	}
+	err = c.frame.authorize(acl.Topic, name)
+	if err == nil && !ref.byID {
+		err = c.frame.authorizeAs(needs{topic: acl.Describe, orCluster: acl.Delete}, acl.Topic, name)
+	}
+	if err != nil {
 		return err
 	}
 	if !ok {

@@ -26,10 +26,8 @@ import (
 func runAlterPartitionReassignments(c *call, req *kmsg.AlterPartitionAssignmentsRequest,
 	resp *kmsg.AlterPartitionAssignmentsResponse) {
 	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
-	if err := c.frame.authorizeCluster(); err != nil {
-		resp.ErrorCode, resp.ErrorMessage = c.adminAnswer(err)
-		return
-	}
+	refused := c.frame.authorizeCluster()
+	resp.ErrorCode, resp.ErrorMessage = c.adminAnswer(refused)
 	ctx, cancel := c.within(req.TimeoutMillis)
 	defer cancel()
 	fixed := req.Version >= 1 && !req.AllowReplicationFactorChange
@@ -37,7 +35,11 @@ func runAlterPartitionReassignments(c *call, req *kmsg.AlterPartitionAssignments
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		for j := range t.Partitions {
-			b.add(t.Topic, &t.Partitions[j], fixed)
+			if refused != nil {
+				b.errs = append(b.errs, refused)
+			} else {
+				b.add(t.Topic, &t.Partitions[j], fixed)
+			}
 		}
 	}
 	b.propose(ctx)

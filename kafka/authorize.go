@@ -51,8 +51,10 @@ func (f *frame) authorizeAs(row needs, t acl.ResourceType, name string) error {
 		return f.protectAuditTopic(row.on(t), t, name)
 	}
 	// The message omits the name, because a client that sent a topic id must not learn it.
-	return refusef(authorizationErrors[t], "%s lacks the permission %s on this %s: ask an operator for an ACL",
-		f.conn.client.Principal, row.on(t), t)
+	// It begins like Kafka's, because some clients show it instead of the error code.
+	return refusef(authorizationErrors[t],
+		"%s authorization failed: %s lacks the permission %s: ask an operator for an ACL",
+		t, f.conn.client.Principal, row.on(t))
 }
 
 var authorizationErrors = map[acl.ResourceType]*kerr.Error{

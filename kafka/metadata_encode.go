@@ -26,7 +26,7 @@ type topicMetadata struct {
 	name   *string
 	id     vtop.TopicID
 	ranges encodedRanges
-	// operations are the authorized operations. They are omitted if there is an error code.
+	// operations are the authorized operations. They are omitted for any error except an unknown name.
 	operations int32
 }
 
@@ -83,7 +83,7 @@ func (m *metadataResponse) AppendTo(dst []byte) []byte {
 		}
 		e.arrayLen(t.ranges.count)
 		e.b = append(e.b, t.ranges.bytes...)
-		if t.code != 0 {
+		if t.code != 0 && t.code != kerr.UnknownTopicOrPartition.Code {
 			t.operations = operationsOmitted
 		}
 		if e.version >= 8 {
