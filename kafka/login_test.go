@@ -409,3 +409,11 @@ func TestUsers_ChangingTheOwnPasswordEndsTheSessionAfterTheResponse(t *testing.T
 	own.spare() // too late
 	client.closed(t)
 }
+
+// A restarted node is listed in Metadata shortly before it hears from the Raft leader.
+func TestLogin_WaitsForANodeThatIsAboutToBeReady(t *testing.T) {
+	c := newLoginCluster(t, func(cfg *Config) { cfg.LeaderWait = hangTimeout })
+	c.set(func(c *fakeCluster) { c.notReady = true })
+	defer time.AfterFunc(100*time.Millisecond, func() { c.set(func(c *fakeCluster) { c.notReady = false }) }).Stop()
+	c.loggedIn(t, withPassword("ann", annsPassword)[1])
+}
