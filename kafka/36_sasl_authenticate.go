@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/auth"
+	"github.com/vtop-log/vtop/wait"
 )
 
 // SaslAuthenticate: v0-2
@@ -20,7 +21,7 @@ import (
 //   - Carries one SASL message and its reply. From v1, the last response has the lifetime of the session, or 0.
 //   - A refused login gets SASL_AUTHENTICATION_FAILED, and the connection is closed.
 //   - Clients treat every error code here as permanent. So a node that cannot decide now closes the connection without
-//     a response, and the client tries again.
+//     a response, and the client tries again. It first waits up to Config.LeaderWait to become ready.
 //   - The reader runs this handler: see login.go.
 
 func runSASLAuthenticate(c *call, kreq kmsg.Request) (kmsg.Response, error) {
@@ -56,6 +57,11 @@ func (c *conn) stepSASL(f *frame, message []byte) (reply []byte, lifetime time.D
 	ctx, cancel := context.WithTimeout(c.ctx, cfg.Timeout)
 	defer cancel()
 	defer context.AfterFunc(c.server.logins.ctx, cancel)()
+	for deadline := f.at.Add(c.server.cfg.LeaderWait); c.server.node.Ready() != nil && time.Now().Before(deadline); {
+		if wait.Sleep(ctx, alivePause) != nil {
+			break
+		}
+	}
 	reply, id, err := l.exchange.Step(ctx, message)
 	clear(message)
 	if failure, failed := errors.AsType[*auth.Failure](err); failed {

@@ -123,6 +123,9 @@ func (c *conn) serve() {
 	for f := c.queue.pop(); f != nil; f = c.queue.pop() { // requests that the writer did not process
 		c.finish(f)
 	}
+	if errors.Is(err, errLogin) {
+		c.linger()
+	}
 	c.nc.Close()
 	if cause := context.Cause(c.ctx); cause != nil {
 		err = cause

@@ -208,6 +208,17 @@ func (c *conn) endLogin(f *frame, code *kerr.Error, failure *auth.Failure) error
 	return fmt.Errorf("%w: %w", errLogin, refuse(code, failure.Reason))
 }
 
+// lingerTime is the longest time that a connection stays open after a refused login.
+const lingerTime = 100 * time.Millisecond
+
+// linger lets the client read the refusal before the connection closes. kafka-python drops a response that arrives
+// together with the end of the connection, and would never report a wrong password.
+func (c *conn) linger() {
+	if c.login.exchange != nil && c.socket.SetReadDeadline(time.Now().Add(lingerTime)) == nil {
+		_, _ = c.socket.Read(make([]byte, 1)) // returns early if the client closes the connection
+	}
+}
+
 func (c *conn) reportFailure(request string, failure *auth.Failure) {
 	c.countLogin(c.login.method(), "failed")
 	c.server.audit.Refusal(audit.Event{Principal: failure.Claimed, Address: c.ip, Request: request,
