@@ -37,7 +37,8 @@ type Config struct {
 	// WriteTimeout is the time allowed to write a response. One second is added for each 32 KiB.
 	WriteTimeout time.Duration
 	// LeaderWait is how long Produce, Fetch and ListOffsets wait for this node's promotion, and how long Metadata waits
-	// for a range that just lost its leader. Waiting saves clients a backoff during a failover.
+	// for a range that just lost its leader. A login waits as long for this node to become ready. Waiting saves clients
+	// a backoff during a failover.
 	LeaderWait time.Duration
 	// AdminTimeout is the timeout for metadata changes whose request has none, and for automatic topic creation.
 	AdminTimeout time.Duration

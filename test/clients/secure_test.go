@@ -137,7 +137,8 @@ func refusalFeatures() []feature {
 			"(kafka-go reports an unknown topic, because it looks only at the list of all topics)", forbiddenTopic, false},
 		{"forbidden group", "a member without ACLs for the group reports GROUP_AUTHORIZATION_FAILED, and receives nothing",
 			forbiddenGroup, false},
-		{"wrong password", "a producer reports or logs that the authentication failed, and stores nothing", wrongPassword, false},
+		{"wrong password", "a producer reports or logs that the authentication failed, and stores nothing",
+			wrongPassword, false},
 	}
 }
 

@@ -122,7 +122,8 @@ func toolACLs(k *kafkaTools) error {
 		k.listed("--topic NAME --resource-pattern-type any", prefixed),
 		k.listed(mine+"--topic NAME-a --resource-pattern-type match", literal, prefixed, wildcard),
 		k.say(aclsTool, remove+"--topic NAME"), // matches nothing, because the default is literal
-		k.say(aclsTool, remove+"--allow-principal User:NAME --operation Describe --topic NAME-a --resource-pattern-type match"),
+		k.say(aclsTool, remove+"--allow-principal User:NAME --operation Describe --topic NAME-a "+
+			"--resource-pattern-type match"),
 		k.listed(mine, literal, prefixed, cluster),
 		k.say(aclsTool, remove+"--topic NAME --topic NAME-a --resource-pattern-type any"),
 		k.say(aclsTool, remove+"--allow-principal User:NAME --operation Describe --cluster"),
@@ -176,13 +177,15 @@ func toolUserQuotas(k *kafkaTools) error {
 	var errs []error
 	entities := []struct{ flags, printed string }{
 		{"--entity-type users --entity-name NAME", "user-principal 'NAME'"},
-		{"--entity-type users --entity-name NAME --entity-type clients --entity-name c", "user-principal 'NAME', client-id 'c'"},
+		{"--entity-type users --entity-name NAME --entity-type clients --entity-name c",
+			"user-principal 'NAME', client-id 'c'"},
 		{"--user NAME --client-defaults", "user-principal 'NAME', the default client-id"},
 		{"--entity-type users --entity-default", "the default user-principal"},
 		{"--user-defaults --client-defaults", "the default user-principal, the default client-id"},
 	}
 	for i, e := range entities {
-		errs = append(errs, k.say(configsTool, fmt.Sprintf("--alter %s --add-config producer_byte_rate=%d000000", e.flags, i+1)))
+		errs = append(errs,
+			k.say(configsTool, fmt.Sprintf("--alter %s --add-config producer_byte_rate=%d000000", e.flags, i+1)))
 	}
 	for i, e := range entities {
 		errs = append(errs,

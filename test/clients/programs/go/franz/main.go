@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"sync"
 	"time"
 
@@ -25,6 +26,8 @@ func main() {
 func (c client) open(opts ...kgo.Opt) (*kgo.Client, error) {
 	if user, password, tls := program.Login(); tls != nil {
 		opts = append(opts, kgo.DialTLSConfig(tls), kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism()))
+		// A producer retries a failed login without end, and reports it only in the log.
+		opts = append(opts, kgo.WithLogger(kgo.BasicLogger(os.Stderr, kgo.LogLevelError, nil)))
 	}
 	return kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(c.seeds...)}, opts...)...)
 }
