@@ -43,7 +43,7 @@ func allTools() []toolCheck {
 		{"kafka-configs --entity-type users: SCRAM credentials", toolSCRAM},
 		{"kafka-configs --entity-type users: quotas", toolUserQuotas},
 		{"kafka-producer-perf-test: re-authentication with SCRAM", toolReauthenticates},
-		{"kafka-producer-perf-test: OAUTHBEARER, with re-authentication", toolOAuth},
+		{"kafka-producer-perf-test: OAUTHBEARER with re-authentication", toolOAuth},
 	}
 }
 
