@@ -410,7 +410,7 @@ func TestUsers_ChangingTheOwnPasswordEndsTheSessionAfterTheResponse(t *testing.T
 	client.closed(t)
 }
 
-// A restarted node is listed in Metadata shortly before it hears from the Raft leader.
+// A restarted node is listed in Metadata shortly before it has contact with the Raft leader.
 func TestLogin_WaitsForANodeThatIsAboutToBeReady(t *testing.T) {
 	c := newLoginCluster(t, func(cfg *Config) { cfg.LeaderWait = hangTimeout })
 	c.set(func(c *fakeCluster) { c.notReady = true })

@@ -33,7 +33,7 @@ func TestMetadata_EncodesLikeKmsg(t *testing.T) {
 	want := kmsg.MetadataResponse{
 		ClusterID: new(v.state.Cluster().ID.String()), ControllerID: 3, AuthorizedOperations: math.MinInt32,
 		Topics: []kmsg.MetadataResponseTopic{
-			{Topic: new("none"), ErrorCode: kerr.UnknownTopicOrPartition.Code, AuthorizedOperations: math.MinInt32},
+			{Topic: new("none"), ErrorCode: kerr.UnknownTopicOrPartition.Code, AuthorizedOperations: topicOperations},
 			{Topic: new("t"), TopicID: first.ID.Topic, AuthorizedOperations: topicOperations},
 		},
 	}
