@@ -23,6 +23,7 @@ func readCompacted(x *cell) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*stepTimeout)
 	defer cancel()
 	l := &keyedLog{sameTopic: sameTopic{server: &server{ctx: ctx, kgo: x.kgo, admin: x.admin}, t: x.t, topic: x.topic}}
+	l.login = loginTo(x.target, adminUser)
 	l.must(x.makeTopic(1))
 	l.write(batch.CodecNone, "---")
 	l.must(x.target.move(x.topic))

@@ -27,6 +27,7 @@ type server struct {
 	ctx    context.Context
 	kgo    *kgo.Client
 	admin  *kadm.Client
+	login  login // for raw connections
 }
 
 // same runs a test whose expectations must hold for both vtop and Apache Kafka. It starts vtop, unless VTOP_APACHE has

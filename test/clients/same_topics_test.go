@@ -313,6 +313,7 @@ func (x *sameTopic) ask(broker int32, req kmsg.Request) (resp kmsg.Response) {
 		for _, b := range x.metadata().Brokers {
 			if b.NodeID == broker {
 				raw := harness.DialRaw(x.t, fmt.Sprintf("%s:%d", b.Host, b.Port))
+				x.must(x.login.secure(raw))
 				resp, err = raw.Ask(req, stepTimeout)
 				x.must(errors.Join(err, raw.Conn.Close()))
 				return nil

@@ -97,6 +97,15 @@ func (l login) options(seeds []string) []kgo.Opt {
 		kgo.SASL(scram.Auth{User: l.user, Pass: l.password}.AsSha512Mechanism()))
 }
 
+// secure starts TLS on a raw connection and logs in with PLAIN, unless l is the zero value.
+func (l login) secure(raw *harness.Raw) error {
+	if l.user == "" {
+		return nil
+	}
+	raw.Conn = tls.Client(raw.Conn, l.tls())
+	return (&session{raw: raw}).logIn(l.user)
+}
+
 func (l login) tls() *tls.Config {
 	ca, err := os.ReadFile(l.ca)
 	if err != nil {
