@@ -63,6 +63,11 @@ const (
 	TwoPhaseCommit
 )
 
+// Administers reports whether the operation creates, changes or deletes a resource.
+func (o Operation) Administers() bool {
+	return o == Create || o == Delete || o == Alter || o == AlterConfigs
+}
+
 // Permission says whether an entry allows or denies.
 type Permission int8
 
@@ -106,10 +111,10 @@ func invalid(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrInvalid, fmt.Sprintf(format, args...))
 }
 
-// Check returns ErrInvalid unless the entry may be stored. Unlike Kafka, it refuses a host name: clients are compared
-// by address, so an entry that denies a host name would silently deny nothing.
+// Check returns ErrInvalid unless the entry may be stored. Unlike Kafka, it refuses a host name, and a principal that
+// is not a user. No client has either, so an entry that denies one would silently deny nothing.
 func (e Entry) Check() error {
-	kind, name, _ := strings.Cut(e.Principal, ":")
+	name, isUser := strings.CutPrefix(e.Principal, UserPrefix)
 	switch {
 	case e.Type < Topic || e.Type > User:
 		return invalid("resource type %s: want %s", e.Type, list(resourceNames[Topic:]))
@@ -123,7 +128,7 @@ func (e Entry) Check() error {
 		return invalid("resource name %.60q: want 1 to %d bytes of UTF-8", e.Name, MaxText)
 	case e.Type == Cluster && e.Name != ClusterName:
 		return invalid("cluster name %.60q: want %s", e.Name, ClusterName)
-	case kind == "" || name == "" || !isText(e.Principal):
+	case !isUser || name == "" || !isText(e.Principal):
 		return invalid("principal %.60q: want %sNAME, in at most %d bytes of UTF-8", e.Principal, UserPrefix, MaxText)
 	}
 	if _, err := netip.ParseAddr(e.Host); err != nil && e.Host != Wildcard || !isText(e.Host) {

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // Rules map the subject of a client certificate to a principal. The first rule that matches applies. Without rules,
@@ -83,9 +84,9 @@ func (rules Rules) name(subject string) (string, bool) {
 		name := string(r.pattern.ExpandString(nil, r.template, subject, match))
 		switch r.toCase {
 		case "L":
-			name = strings.ToLower(name)
+			name = changeCase(name, unicode.ToLower)
 		case "U":
-			name = strings.ToUpper(name)
+			name = changeCase(name, unicode.ToUpper)
 		}
 		return name, true
 	}
@@ -170,4 +171,14 @@ func escapeValue(value string) string {
 		out.WriteByte(value[i])
 	}
 	return out.String()
+}
+
+// changeCase never turns another letter into an ASCII one. Otherwise a name with a dotted capital I could become admin.
+func changeCase(name string, to func(rune) rune) string {
+	return strings.Map(func(r rune) rune {
+		if r > unicode.MaxASCII && to(r) <= unicode.MaxASCII {
+			return r
+		}
+		return to(r)
+	}, name)
 }

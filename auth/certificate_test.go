@@ -27,6 +27,8 @@ func TestRules_Identify(t *testing.T) {
 		{"RULE:^CN=(.*?),OU=Ops.*$/$1/", "Ann", "User:Ann"},
 		{"RULE:CN=(.*?),OU=(.*?),.*/$1_at_$2/L, DEFAULT", "Ann", "User:ann_at_ops"},
 		{`RULE:CN=x/y/,RULE:CN=a\/(.*?),.*/svc\/$1/U`, "a/b", "User:SVC/B"},
+		{"RULE:CN=(.*?),.*/$1/L", "ADM\u0130N\u212a\u00c4", "User:adm\u0130n\u212a\u00e4"}, // never into ASCII
+		{"RULE:CN=(.*?),.*/$1/U", "\u017fu", "User:\u017fU"},
 		{"RULE:CN=x/y/,DEFAULT", "x", "User:CN=x,OU=Ops,DC=example"},
 		{"RULE:CN=Ann/ann/", "Ann", ""}, // a pattern must match all of the subject
 		{"RULE:CN=(.*?),.*/$1/", "*", ""},

@@ -75,6 +75,8 @@ func TestAlterUsers_Preconditions(t *testing.T) {
 
 func TestAccess_RefusesMalformedCommands(t *testing.T) {
 	cut, twice := setCredential("a", credential.SHA256, 1), setCredential("a", credential.SHA256, 1)
+	otherType := mayRead("t")
+	otherType.Principal = "user:alice"
 	cut.Set[0].StoredKey = nil
 	twice.Set = append(twice.Set, twice.Set...)
 	for name, cmd := range map[string]Command{
@@ -84,6 +86,7 @@ func TestAccess_RefusesMalformedCommands(t *testing.T) {
 		"a mechanism twice":              &AlterUsers{Items: []UserChange{twice}},
 		"an unknown mechanism":           &AlterUsers{Items: []UserChange{{Name: "a", Delete: []credential.Mechanism{3}}}},
 		"an ACL without a name":          &AlterACLs{Add: []acl.Entry{mayRead("")}},
+		"a principal that no client has": &AlterACLs{Add: []acl.Entry{otherType}},
 		"an unknown mode":                &SetACLMode{Mode: 3},
 	} {
 		if Check(cmd) == nil {

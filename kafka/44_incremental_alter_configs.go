@@ -59,12 +59,13 @@ type configChange struct {
 	resetOthers bool
 }
 
-// String describes the change for the audit trail. It omits the values of broker settings, which may be passwords.
+// String describes the change for the audit trail. It has only the values of topic settings and of durations,
+// because others may be passwords.
 func (change configChange) String() string {
 	var parts []string
 	for _, op := range change.ops {
 		part := strings.ToLower(op.Op.String()) + " " + op.Name
-		if resource, _ := aclResource(change.kind, change.name); op.Value != nil && resource != acl.Cluster {
+		if _, known := topicconfig.Lookup(op.Name); op.Value != nil && (known || strings.HasSuffix(op.Name, ".ms")) {
 			part += "=" + *op.Value
 		}
 		parts = append(parts, part)

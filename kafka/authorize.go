@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"context"
 	"fmt"
 	"math"
 
@@ -30,6 +31,11 @@ func (f *frame) authorizeCluster() error { return f.authorize(acl.Cluster, acl.C
 
 // authorizeAs is like authorize, but takes the row of the permissions table as an argument.
 func (f *frame) authorizeAs(row needs, t acl.ResourceType, name string) error {
+	if row.on(t).Administers() && f.conn.server.node.TimeLeft() <= 0 {
+		if err := f.catchUpOnce(); err != nil {
+			return err
+		}
+	}
 	state, unready := f.conn.server.metadata()
 	if unready != nil {
 		return unready // this node may not know yet that the ACLs were turned on
@@ -55,6 +61,17 @@ func (f *frame) authorizeAs(row needs, t acl.ResourceType, name string) error {
 	return refusef(authorizationErrors[t],
 		"%s authorization failed: %s lacks the permission %s: ask an operator for an ACL",
 		t, f.conn.client.Principal, row.on(t))
+}
+
+// catchUpOnce applies all committed metadata. A node that is cut off must not decide about a change with its old ACL
+// mode, because its proposal would be committed when it reconnects.
+func (f *frame) catchUpOnce() error {
+	if !f.askedLeader {
+		ctx, cancel := context.WithTimeout(f.conn.ctx, f.conn.server.cfg.AdminTimeout)
+		defer cancel()
+		f.askedLeader, f.catchUpErr = true, f.conn.server.node.CatchUp(ctx)
+	}
+	return f.catchUpErr
 }
 
 var authorizationErrors = map[acl.ResourceType]*kerr.Error{
@@ -171,15 +188,19 @@ func (c *call) coordinatorFor(id string) (*group.Coordinator, error) {
 	return c.node.Groups()
 }
 
-// withCurrentACLs is a Node that is not ready while it enforces ACLs that may be outdated.
-type withCurrentACLs struct{ Node }
+// withCurrentACLs is a Node that is not ready while its users and ACLs may be outdated. That includes the ACL mode, so
+// it also applies in a dry run, and to every node that identifies its clients.
+type withCurrentACLs struct {
+	Node
+	identifiesClients bool
+}
 
 var errACLsOutdated = fmt.Errorf("%w: no contact with the Raft leader, so the ACLs may be outdated", vtop.ErrNotReady)
 
 // Ready implements Node.
 func (n withCurrentACLs) Ready() error {
 	err := n.Node.Ready()
-	if err == nil && n.State().Access().Mode() == acl.Enforce && n.TimeLeft() <= 0 {
+	if err == nil && (n.identifiesClients || n.State().Access().Mode() != acl.Off) && n.TimeLeft() <= 0 {
 		return errACLsOutdated
 	}
 	return err

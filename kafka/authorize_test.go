@@ -223,9 +223,7 @@ func TestAudit_EveryChangeIsReported(t *testing.T) {
 	c.enforce(allExcept(t)...)
 	for _, a := range apiTable {
 		changes := slices.ContainsFunc([]acl.Operation{a.needs.topic, a.needs.group, a.needs.cluster},
-			func(op acl.Operation) bool {
-				return op == acl.Create || op == acl.Delete || op == acl.Alter || op == acl.AlterConfigs
-			})
+			acl.Operation.Administers)
 		if !changes || slices.Contains(unreported, a.key) {
 			continue
 		}
@@ -235,6 +233,21 @@ func TestAudit_EveryChangeIsReported(t *testing.T) {
 		if !lines.has("change:", `request="`+a.name+`"`, acl.Anonymous, "127.0.0.1") {
 			t.Errorf("%s is not in the audit trail; its response is %+v", a.name, resp)
 		}
+	}
+}
+
+// A setting that vtop does not know may be a password that was meant for a broker.
+func TestAudit_OmitsTheValuesOfUnknownSettings(t *testing.T) {
+	c, lines := newAuditedCluster(t)
+	c.topic("t", 1)
+	for _, kind := range []kmsg.ConfigResourceType{kmsg.ConfigResourceTypeTopic, kmsg.ConfigResourceTypeGroupConfig} {
+		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+		req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kind, ResourceName: "t",
+			Configs: []configOp{{Name: "sasl.jaas.config", Value: new("hunter2")}, {Name: "retention.ms", Value: new("5")}}}}
+		dial(t, c.nodes[0]).ask(t, req)
+	}
+	if lines.has("hunter2") || !lines.has("set sasl.jaas.config, set retention.ms=5") {
+		t.Errorf("the audit trail has:\n%s", &lines.text)
 	}
 }
 

@@ -48,6 +48,9 @@ type frame struct {
 	failed, succeeded bool
 	// createErr holds the errors of automatic topic creation by a Metadata request, by topic name.
 	createErr map[string]error
+	// askedLeader is set once catchUpOnce has run, and catchUpErr is its result.
+	askedLeader bool
+	catchUpErr  error
 	// unsupported marks an ApiVersions request of an unsupported version. Only that API responds in this case.
 	unsupported bool
 	// response is set on a SASL request, which the reader has already run. bare marks one without a request header.

@@ -66,6 +66,11 @@ func (l *Logins) offered(secure bool) []auth.Mechanism {
 	})
 }
 
+// identifiesClients reports whether clients can log in, with SASL or a certificate.
+func (c *Config) identifiesClients() bool {
+	return len(c.Logins.Mechanisms) > 0 || c.TLS != nil && c.TLS.clients != ClientAuthNone
+}
+
 // AdmitsAnonymous reports whether a client without a login or a certificate is served, as acl.Anonymous.
 func (c *Config) AdmitsAnonymous() bool {
 	if len(c.Logins.Mechanisms) > 0 || c.TLS != nil && c.TLS.clients == ClientAuthRequire {

@@ -296,6 +296,15 @@ func TestLogin_CertificateInsteadOfSASL(t *testing.T) {
 	}
 }
 
+func TestLogin_RefusedCertificateIsAudited(t *testing.T) {
+	ca := newTestCA(t)
+	c := newLoginCluster(t, func(cfg *Config) { cfg.TLS = serverTLS(t, ca, ClientAuthRequire) })
+	if pings(t, c.fakeCluster, ca.client(newTestCA(t))) {
+		t.Fatal("a certificate of another CA was accepted")
+	}
+	eventually(t, "the audit event", func() bool { return c.audited.has("result=unauthenticated", "TLS handshake") })
+}
+
 func TestTLS_RefusesWeakCipherSuites(t *testing.T) {
 	ca := newTestCA(t)
 	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.TLS = serverTLS(t, ca, ClientAuthNone) })

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/auth"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -232,22 +233,33 @@ func checkPermissions(t *testing.T, c *fakeCluster, key kmsg.Key, version int16,
 	allowed(row.needs...)
 }
 
-// A node that has not caught up may have a state from before the ACLs were turned on. A node that is cut off may have
-// missed a revocation. Neither may serve a request that needs a permission, or refuse it for good.
+// A node that has not caught up, or is cut off, may have missed a revocation or the start of enforcement. It may not
+// serve a request that needs a permission, or refuse it for good. Only if nothing suggests that ACLs will be used does
+// it go on serving requests that change nothing.
 func TestPermissions_NodeWithOutdatedMetadataDecidesNothing(t *testing.T) {
-	for name, outdate := range map[string]func(*fakeCluster){
-		"not caught up": func(c *fakeCluster) { c.set(func(c *fakeCluster) { c.notReady = true }) },
-		"cut off": func(c *fakeCluster) {
-			c.enforce(allExcept(t)...)
-			c.set(func(c *fakeCluster) { c.down["n1"] = true })
-		},
+	cutOff := func(c *fakeCluster) { c.down["n1"], c.noQuorum = true, true }
+	for name, tc := range map[string]struct {
+		mode        acl.Mode
+		logins      []auth.Mechanism
+		outdate     func(*fakeCluster)
+		onlyChanges bool
+	}{
+		"not caught up":          {outdate: func(c *fakeCluster) { c.notReady = true }},
+		"cut off, enforced":      {mode: acl.Enforce, outdate: cutOff},
+		"cut off in a dry run":   {mode: acl.DryRun, outdate: cutOff},
+		"cut off, with logins":   {logins: []auth.Mechanism{auth.ScramSHA512}, outdate: cutOff},
+		"cut off, without users": {outdate: cutOff, onlyChanges: true},
 	} {
-		c := newFakeCluster(t, 1, func(cfg *Config) { cfg.LeaderWait = 0 })
+		c := newFakeCluster(t, 1, func(cfg *Config) {
+			cfg.LeaderWait, cfg.Logins.Mechanisms, cfg.Logins.AllowAnonymous = 0, tc.logins, true
+		})
 		c.topic("t", 1)
-		outdate(c)
+		c.enforce(allExcept(t)...)
+		c.mustApply(&fsm.SetACLMode{Mode: tc.mode})
+		c.set(tc.outdate)
 		for _, row := range documentedPermissions(t) {
 			i := slices.IndexFunc(apiTable, func(a api) bool { return a.name == row.api })
-			if len(row.needs) == 0 {
+			if len(row.needs) == 0 || tc.onlyChanges && !row.needs[0].Operation.Administers() {
 				continue
 			}
 			req := sampleRequest(c, apiTable[i].key, apiTable[i].max, row.variant)

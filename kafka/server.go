@@ -60,8 +60,8 @@ func New(cfg Config, node Node, reg prometheus.Registerer, log hclog.Logger) (*S
 		return nil, err
 	}
 	s := &Server{
-		cfg: cfg, node: withCurrentACLs{withOffsetsTopic{node}}, log: log.Named("kafka"), audit: cfg.Audit,
-		metrics: newMetrics(reg), apis: apiTable,
+		cfg: cfg, node: withCurrentACLs{withOffsetsTopic{node}, cfg.identifiesClients()},
+		log: log.Named("kafka"), audit: cfg.Audit, metrics: newMetrics(reg), apis: apiTable,
 		remoteLog: loglimit.New(log.Named("kafka")),
 		quotas:    clientQuotas{limit: cfg.MaxConnections, byID: map[quotaKey]*clientQuota{}},
 		requests:  newBudget(cfg.RequestBytes), responses: newBudget(cfg.ResponseBytes), work: newBudget(cfg.RequestBytes),

@@ -40,7 +40,7 @@ func (s *Server) startLogins() {
 	if cfg.Tokens != nil {
 		s.wg.Go(func() { cfg.Tokens.Run(l.ctx, s.log) })
 	}
-	if len(cfg.Mechanisms) > 0 || s.cfg.TLS != nil && s.cfg.TLS.clients != ClientAuthNone {
+	if s.cfg.identifiesClients() {
 		s.wg.Go(func() {
 			for wait.Sleep(l.ctx, sessionCheck) == nil {
 				s.closeEndedSessions()

@@ -9,6 +9,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/auth"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -125,6 +126,11 @@ func (c *conn) handshake() error {
 	}
 	secure := tls.Server(under, cfg.TLS.listener)
 	if err := secure.HandshakeContext(c.ctx); err != nil {
+		if _, refused := errors.AsType[*tls.CertificateVerificationError](err); refused {
+			c.countLogin(byCertificate, "failed")
+			c.server.audit.Refusal(audit.Event{Address: c.ip, Request: "TLS handshake", Result: audit.Unauthenticated,
+				Reason: err.Error()})
+		}
 		return fmt.Errorf("%w: %w", errHandshake, err)
 	}
 	secure.SetDeadline(time.Time{})
