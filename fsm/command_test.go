@@ -105,7 +105,7 @@ func everyItem() []GroupItem {
 			ID: "m1", InstanceID: "i1", ClientID: "c\xff", ClientHost: "10.0.0.1", Rack: "r", RebalanceTimeoutMS: 9,
 			SessionTimeoutMS: 10,
 			Epoch:            11, PreviousEpoch: 12, State: 13, Subscription: []byte{14}, Assignment: []byte{15},
-			Target: []byte{16},
+			Target: []byte{16}, Principal: "User:u", SuperUser: true,
 		}},
 		DropOffsets: []vtop.Range{rangeID(3, 1)},
 		PutOffsets:  []GroupOffset{{Range: rangeID(3, 2), Offset: 17, LeaderEpoch: 18, Metadata: "m", CommittedAt: 19}},

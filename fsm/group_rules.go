@@ -71,7 +71,7 @@ func (s *shape) groupHeader(id string, h *GroupHeader) {
 }
 
 func (s *shape) groupMember(id string, m *GroupMember) {
-	for _, v := range []string{m.InstanceID, m.ClientID, m.ClientHost, m.Rack} {
+	for _, v := range []string{m.InstanceID, m.ClientID, m.ClientHost, m.Rack, m.Principal} {
 		s.atMost("length of a name in the member", len(v), MaxGroupName)
 	}
 	for _, b := range [][]byte{m.Subscription, m.Assignment, m.Target} {

@@ -148,6 +148,9 @@ type GroupMember struct {
 	Subscription []byte `cbor:"11,keyasint,omitempty"`
 	Assignment   []byte `cbor:"12,keyasint,omitempty"`
 	Target       []byte `cbor:"13,keyasint,omitempty"`
+	// Principal and SuperUser decide which topics the member may see.
+	Principal string `cbor:"14,keyasint,omitempty"`
+	SuperUser bool   `cbor:"15,keyasint,omitempty"`
 }
 
 // GroupOffset is the committed offset of one range.
@@ -171,7 +174,7 @@ func (h *GroupHeader) bytes(id string) int64 {
 
 func (m *GroupMember) bytes() int64 {
 	return memberCost + int64(len(m.ID)+len(m.InstanceID)+len(m.ClientID)+len(m.ClientHost)+len(m.Rack)+
-		len(m.Subscription)+len(m.Assignment)+len(m.Target))
+		len(m.Principal)+len(m.Subscription)+len(m.Assignment)+len(m.Target))
 }
 
 func (o *GroupOffset) bytes() int64 { return offsetCost + int64(len(o.Metadata)) }

@@ -43,8 +43,8 @@ func (c *call) joinGroup(req *kmsg.JoinGroupRequest) group.Joined {
 	}
 	j := group.Join{
 		Group: req.Group, MemberID: req.MemberID, InstanceID: req.InstanceID, ClientID: c.frame.client,
-		ClientHost: c.clientHost(),
-		Session:    millis(req.SessionTimeoutMillis), Rebalance: millis(rebalance), ProtocolType: req.ProtocolType,
+		ClientHost: c.clientHost(), Viewer: c.viewer(),
+		Session: millis(req.SessionTimeoutMillis), Rebalance: millis(rebalance), ProtocolType: req.ProtocolType,
 		NeedsID: req.Version >= 4, SkipsAssignment: req.Version >= 9,
 	}
 	for _, p := range req.Protocols {

@@ -53,7 +53,7 @@ func (c *call) consumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) (group
 	h := group.ConsumerHeartbeat{
 		Group: req.Group, MemberID: req.MemberID, Epoch: req.MemberEpoch, InstanceID: req.InstanceID, Rack: req.RackID,
 		ClientID: c.frame.client, ClientHost: c.clientHost(),
-		Viewer:    group.Viewer{Client: c.frame.conn.client, Super: c.frame.conn.super},
+		Viewer:    c.viewer(),
 		Rebalance: millis(req.RebalanceTimeoutMillis),
 		Topics:    req.SubscribedTopicNames, Regex: req.SubscribedTopicRegex, Assignor: req.ServerAssignor,
 	}

@@ -239,3 +239,44 @@ func TestConsumerGroup_RegexMatchesOnlyWhatThePrincipalMayDescribe(t *testing.T)
 		}
 	}
 }
+
+// The coordinator looks up the topics that a classic member names, once the group uses the consumer protocol. That must
+// not reveal a hidden topic, whether the member joins before or after the conversion.
+func TestConsumerGroup_ClassicMemberGetsOnlyWhatItMayDescribe(t *testing.T) {
+	for _, classicFirst := range []bool{false, true} {
+		c := newFakeCluster(t, 1, nil)
+		c.topic("public", 1)
+		c.topic("secret", 2)
+		public := allow(t, "Describe", "Topic", "public")
+		public.Host = "127.0.0.1"
+		c.enforce(allow(t, "Read", "Group", "g"), allow(t, "Describe", "Topic", "other"), public)
+		conn := dial(t, c.nodes[0])
+		join := func(member string) *kmsg.JoinGroupResponse {
+			return conn.join(t, joinRequest(2, "g", member, func(req *kmsg.JoinGroupRequest) {
+				req.Protocols[0].Metadata = (&kmsg.ConsumerMemberMetadata{Topics: []string{"public", "secret"}}).AppendTo(nil)
+			}))
+		}
+		var joined *kmsg.JoinGroupResponse
+		if classicFirst {
+			joined = join("")
+			guess := kmsg.ConsumerMemberAssignment{
+				Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: "secret", Partitions: []int32{0}}}}
+			conn.ask(t, syncRequest("g", joined.MemberID, joined.Generation,
+				map[string]string{joined.MemberID: string(guess.AppendTo(nil))}))
+		}
+		wantCode(t, "heartbeat", conn.ask(t, beat("a", "other")).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode, nil)
+		described := conn.ask(t, &kmsg.ConsumerGroupDescribeRequest{Groups: []string{"g"}})
+		wantCode(t, "describe", described.(*kmsg.ConsumerGroupDescribeResponse).Groups[0].ErrorCode, nil)
+		if classicFirst {
+			joined = join(joined.MemberID)
+		} else {
+			joined = join("")
+		}
+		synced := conn.ask(t, syncRequest("g", joined.MemberID, joined.Generation, nil)).(*kmsg.SyncGroupResponse)
+		var got kmsg.ConsumerMemberAssignment
+		if err := got.ReadFrom(synced.MemberAssignment); err != nil || len(got.Topics) != 1 ||
+			got.Topics[0].Topic != "public" {
+			t.Errorf("classic member first: %t: got %+v, %v; want only the topic public", classicFirst, got.Topics, err)
+		}
+	}
+}

@@ -79,3 +79,7 @@ func (c *call) groupCode(err error) int16 {
 
 // clientHost is the client's address as Kafka shows it.
 func (c *call) clientHost() string { return "/" + c.frame.conn.ip }
+
+func (c *call) viewer() group.Viewer {
+	return group.Viewer{Principal: c.frame.conn.client.Principal, Super: c.frame.conn.super}
+}

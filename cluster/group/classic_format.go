@@ -21,7 +21,8 @@ type classicSubscription struct {
 }
 
 // decodeSubscription combines the metadata of all protocols of a member.
-func decodeSubscription(st *fsm.State, protocolType string, protocols []Protocol) (classicSubscription, error) {
+func decodeSubscription(st *fsm.State, sees visibility, protocolType string,
+	protocols []Protocol) (classicSubscription, error) {
 	out := classicSubscription{topics: []string{}, owned: rangeSet{}, generation: -1}
 	if size := protocolBytes(protocols); protocolType != consumerProtocol || size == 0 || size > fsm.MaxMemberBytes/2 {
 		return out, fmt.Errorf("protocols of type %q with %d bytes: want type %q and 1 to %d bytes", protocolType, size,
@@ -39,7 +40,7 @@ func decodeSubscription(st *fsm.State, protocolType string, protocols []Protocol
 		}
 		out.topics, out.generation = append(out.topics, meta.Topics...), max(out.generation, meta.Generation)
 		for _, t := range meta.OwnedPartitions {
-			out.owned = appendExisting(out.owned, st, t.Topic, t.Partitions)
+			out.owned = appendExisting(out.owned, st, sees, t.Topic, t.Partitions)
 		}
 	}
 	out.owned = newRangeSet(out.owned)
@@ -65,22 +66,23 @@ func encodeAssignment(st *fsm.State, ranges rangeSet) []byte {
 
 // decodeAssignment returns the existing ranges of an assignment. plain is false if the assignment has another format,
 // or has additional data that its assignor may need.
-func decodeAssignment(st *fsm.State, assignor string, data []byte) (ranges rangeSet, plain bool) {
+func decodeAssignment(st *fsm.State, sees visibility, assignor string, data []byte) (ranges rangeSet, plain bool) {
 	var a kmsg.ConsumerMemberAssignment
 	if a.ReadFrom(data) != nil {
 		return nil, len(data) == 0
 	}
 	var out []vtop.Range
 	for _, t := range a.Topics {
-		out = appendExisting(out, st, t.Topic, t.Partitions)
+		out = appendExisting(out, st, sees, t.Topic, t.Partitions)
 	}
 	// librdkafka's sticky assignor returns each member's previous assignment to it as user data, and never reads that.
 	return newRangeSet(out), len(a.UserData) == 0 || assignor == "cooperative-sticky"
 }
 
-// appendExisting appends those of the named ranges that exist.
-func appendExisting(out []vtop.Range, st *fsm.State, name string, indexes []int32) []vtop.Range {
+// appendExisting appends those of the named ranges that exist and are not hidden.
+func appendExisting(out []vtop.Range, st *fsm.State, sees visibility, name string, indexes []int32) []vtop.Range {
 	topic, ok := st.ReadableTopicByName(name)
+	ok = ok && sees(name)
 	for _, index := range indexes {
 		if ok && index >= 0 && index < topic.Ranges {
 			out = append(out, vtop.Range{Topic: topic.ID, Index: index})

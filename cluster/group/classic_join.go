@@ -159,7 +159,7 @@ func (g *classicGroup) admit(now time.Time, t ticket, r *Join, id string, unname
 // update stores what a member sent about itself.
 func (g *classicGroup) update(m *classicMember, r *Join) {
 	g.count(m, -1)
-	m.clientID, m.clientHost = r.ClientID[:min(len(r.ClientID), maxPrefix)], r.ClientHost
+	m.clientID, m.clientHost, m.viewer = r.ClientID[:min(len(r.ClientID), maxPrefix)], r.ClientHost, r.Viewer
 	m.session, m.rebalance = r.Session, min(max(r.Rebalance, 0), g.limits.MaxRebalance)
 	m.protocols, m.dirty = r.Protocols, true
 	g.count(m, 1)

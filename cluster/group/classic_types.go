@@ -20,6 +20,7 @@ type Join struct {
 	// InstanceID is set for static members (KIP-345).
 	InstanceID           *string
 	ClientID, ClientHost string
+	Viewer               Viewer
 	// Session is the time without heartbeats after which the member is removed. Rebalance is the time that the
 	// member needs to join again.
 	Session, Rebalance time.Duration

@@ -55,7 +55,6 @@ type consumerMember struct {
 	rack         string
 	assignor     string // "" for no preference
 	subscription *consumerSubscription
-	viewer       Viewer // zero unless the subscription has a regular expression
 	// topics are the existing topics of the subscription that the member may see.
 	topics []assignTopic
 

@@ -32,7 +32,7 @@ func (b classicBridge) join(v view, r *Join, newID func(prefix string) string) J
 	if err := r.check(b.g.limits); err != nil {
 		return refused(err)
 	}
-	report, err := decodeSubscription(v.state, r.ProtocolType, r.Protocols)
+	report, err := decodeSubscription(v.state, r.Viewer.visibilityAt(r.ClientHost, v.state), r.ProtocolType, r.Protocols)
 	if err != nil {
 		return refused(fmt.Errorf("%w: group %q has members of the consumer protocol: %w", ErrInconsistentProtocol,
 			b.g.id, err))
@@ -49,7 +49,7 @@ func (b classicBridge) join(v view, r *Join, newID func(prefix string) string) J
 	h := &ConsumerHeartbeat{
 		MemberID: r.MemberID, InstanceID: r.InstanceID, ClientID: r.ClientID[:min(len(r.ClientID), maxPrefix)],
 		ClientHost: r.ClientHost, Rebalance: max(r.Rebalance, 0), Topics: report.topics, Owned: report.owned,
-		classic: &bridged{protocols: r.Protocols},
+		Viewer: r.Viewer, classic: &bridged{protocols: r.Protocols},
 	}
 	if h.MemberID == "" {
 		h.MemberID = newID(h.ClientID)

@@ -181,26 +181,19 @@ func (g *consumerGroup) merge(old *consumerMember, h *ConsumerHeartbeat) (*merge
 
 // cost returns the size of the member after this heartbeat.
 func (s *mergedHeartbeat) cost() int {
-	c := client{id: s.MemberID, instance: orEmpty(s.InstanceID), clientID: s.ClientID, clientHost: s.ClientHost}
-	m := consumerMember{client: c, rack: s.rack, assignor: s.assignor, subscription: s.subscription, classic: s.classic,
-		viewer: s.viewer()}
+	c := client{id: s.MemberID, instance: orEmpty(s.InstanceID), clientID: s.ClientID, clientHost: s.ClientHost,
+		viewer: s.Viewer}
+	m := consumerMember{client: c, rack: s.rack, assignor: s.assignor, subscription: s.subscription, classic: s.classic}
 	return m.cost()
-}
-
-// viewer returns the identity to store with the member. Only a regular expression needs one.
-func (s *mergedHeartbeat) viewer() Viewer {
-	if s.subscription.re == nil {
-		return Viewer{}
-	}
-	return s.Viewer
 }
 
 // update stores what a member reported, and returns whether new targets are needed.
 func (g *consumerGroup) update(v view, m *consumerMember, s *mergedHeartbeat) bool {
 	g.bytes -= m.cost()
 	defer func() { g.bytes += m.cost() }()
-	if m.classic != s.classic {
-		m.classic, g.dirty[m.id] = s.classic, true
+	otherView := m.viewer != s.Viewer || m.clientHost != s.ClientHost || (m.classic == nil) != (s.classic == nil)
+	if m.classic != s.classic || m.viewer != s.Viewer {
+		m.classic, m.viewer, g.dirty[m.id] = s.classic, s.Viewer, true
 	}
 	voted := m.assignor
 	if m.clientID != s.ClientID || m.clientHost != s.ClientHost || m.rack != s.rack || m.assignor != s.assignor ||
@@ -213,10 +206,7 @@ func (g *consumerGroup) update(v view, m *consumerMember, s *mergedHeartbeat) bo
 		m.subscription = s.subscription
 		g.dirty[m.id] = true
 	}
-	if m.viewer != s.viewer() {
-		m.viewer, g.dirty[m.id] = s.viewer(), true
-		changed = changed || !slices.Equal(m.topics, g.lookup(m, v.state))
-	}
+	changed = changed || otherView && !slices.Equal(m.topics, g.lookup(m, v.state))
 	if changed || m.topics == nil {
 		m.topics = g.lookup(m, v.state)
 	}

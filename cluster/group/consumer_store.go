@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"net/netip"
 
 	"google.golang.org/protobuf/proto"
 
@@ -103,8 +102,7 @@ func (m *consumerMember) store() fsm.GroupMember {
 	s := m.record()
 	s.Rack, s.Epoch, s.PreviousEpoch = m.rack, m.epoch, m.previous
 	s.Subscription = consumerEncode(&grouppb.Subscription{Names: names, Regex: []byte(m.subscription.pattern),
-		Assignor: []byte(m.assignor), ClassicProtocols: protocols,
-		Principal: []byte(m.viewer.Principal), Host: m.viewer.Host.AsSlice(), SuperUser: m.viewer.Super})
+		Assignor: []byte(m.assignor), ClassicProtocols: protocols})
 	s.Assignment = consumerEncode(&grouppb.Assignment{Assigned: putConsumerRanges(m.assigned, m.since),
 		Revoking: putConsumerRanges(m.revoking, m.since)})
 	s.Target = consumerEncode(&grouppb.Target{Topics: putConsumerRanges(m.target, nil)})
@@ -149,8 +147,6 @@ func loadConsumerMember(stored *fsm.GroupMember) (*consumerMember, error) {
 		client: loadClient(stored), rack: stored.Rack, assignor: string(subscription.Assignor),
 		epoch: stored.Epoch, previous: stored.PreviousEpoch, since: map[vtop.Range]int32{}, resend: true,
 	}
-	m.viewer.Principal, m.viewer.Super = string(subscription.Principal), subscription.SuperUser
-	m.viewer.Host, _ = netip.AddrFromSlice(subscription.Host) // the member's next heartbeat has the address again
 	if len(subscription.ClassicProtocols) > 0 {
 		protocols, err := decodeProtocols(subscription.ClassicProtocols)
 		if err != nil || len(protocols) == 0 {

@@ -26,7 +26,7 @@ func StoredMembers(st *fsm.State, id string) (out []ConsumerMemberDescription) {
 			}
 		} else {
 			d.Epoch = g.Epoch
-			d.Assigned, _ = decodeAssignment(st, "", m.Assignment)
+			d.Assigned, _ = decodeAssignment(st, seesAll, "", m.Assignment)
 		}
 		out = append(out, d)
 	}

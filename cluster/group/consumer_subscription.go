@@ -3,6 +3,7 @@ package group
 import (
 	"bytes"
 	"fmt"
+	"net/netip"
 	"regexp"
 	"regexp/syntax"
 	"slices"
@@ -95,20 +96,39 @@ func (s *consumerSubscription) resolve(state *fsm.State) []assignTopic {
 	return out
 }
 
-// Viewer is the identity of a member. While ACLs are enforced, its regular expression matches only the topics that it
-// may describe.
+// Viewer is the identity of a member. While ACLs are enforced, the coordinator treats the topics that the member may
+// not describe as missing. Only the names in a heartbeat are exempt, because the Kafka API has authorized them.
 type Viewer struct {
-	acl.Client
+	Principal string
 	// Super is true for a super user, which may describe all topics.
 	Super bool
 }
 
-// resolution identifies a result of lookup. viewer is set only if the topics are filtered for it.
-type resolution struct {
-	subscription string
-	filtered     bool
-	viewer       Viewer
+// visibility reports whether a member may describe a topic.
+type visibility func(topic string) bool
+
+func seesAll(string) bool { return true }
+
+// visibilityAt returns what the viewer may describe from a host, which has Kafka's form "/IP".
+func (v Viewer) visibilityAt(host string, state *fsm.State) visibility {
+	if v.Super || state.Access().Mode() != acl.Enforce {
+		return seesAll
+	}
+	client := acl.Client{Principal: v.Principal}
+	client.Host, _ = netip.ParseAddr(strings.TrimPrefix(host, "/")) // without an address, the ACLs for all hosts apply
+	return func(topic string) bool { return state.Access().ACLs().Allows(client, acl.Describe, acl.Topic, topic) }
 }
+
+// resolution identifies a result of lookup. The other fields than subscription are set only if the topics are filtered.
+type resolution struct {
+	subscription      string
+	filtered, classic bool
+	viewer            Viewer
+	host              string
+}
+
+// isFiltered reports whether the member's subscription can include topics that the Kafka API has not authorized.
+func (m *consumerMember) isFiltered() bool { return m.subscription.re != nil || m.classic != nil }
 
 // lookup resolves a member's subscription. Members with equal subscriptions and permissions share the result.
 func (g *consumerGroup) lookup(m *consumerMember, state *fsm.State) []assignTopic {
@@ -118,28 +138,29 @@ func (g *consumerGroup) lookup(m *consumerMember, state *fsm.State) []assignTopi
 		topics = s.resolve(state)
 		g.resolved[key] = topics
 	}
-	if s.re == nil || m.viewer.Super || state.Access().Mode() != acl.Enforce {
+	if !m.isFiltered() || state.Access().Mode() != acl.Enforce {
 		return topics
 	}
-	key.filtered, key.viewer = true, m.viewer
+	key.filtered, key.classic, key.viewer, key.host = true, m.classic != nil, m.viewer, m.clientHost
 	visible, known := g.resolved[key]
 	if !known {
-		visible = s.visible(topics, m.viewer.Client, state)
+		visible = m.visible(topics, state)
 		g.resolved[key] = visible
 	}
 	return visible
 }
 
-// visible omits the topics that only the regular expression matches and that the client may not describe. The Kafka
-// API authorizes the topics that a member names.
-func (s *consumerSubscription) visible(topics []assignTopic, client acl.Client, state *fsm.State) []assignTopic {
+// visible omits the topics that are hidden from the member.
+func (m *consumerMember) visible(topics []assignTopic, state *fsm.State) []assignTopic {
+	sees := m.viewer.visibilityAt(m.clientHost, state)
 	return slices.DeleteFunc(slices.Clone(topics), func(t assignTopic) bool {
-		topic, ok := state.Topic(t.id)
+		topic, ok := state.ReadableTopic(t.id)
 		if !ok {
 			return true
 		}
-		_, named := slices.BinarySearch(s.names, topic.Name)
-		return !named && !state.Access().ACLs().Allows(client, acl.Describe, acl.Topic, topic.Name)
+		_, named := slices.BinarySearch(m.subscription.names, topic.Name)
+		authorized := named && m.classic == nil
+		return !authorized && !sees(topic.Name)
 	})
 }
 

@@ -53,11 +53,11 @@ func (g *consumerGroup) retarget() {
 	}
 }
 
-// dropInvisible removes the topics from the old targets that a regular expression no longer matches. A member must not
-// get a topic after it has lost the permission to describe it.
+// dropInvisible removes the hidden topics from the old targets. A member must not get a topic
+// after it has lost the permission to describe it.
 func (g *consumerGroup) dropInvisible() {
 	for _, m := range g.members {
-		if kept := m.target.where(m.hasTopicOf); m.subscription.re != nil && len(kept) < len(m.target) {
+		if kept := m.target.where(m.hasTopicOf); m.isFiltered() && len(kept) < len(m.target) {
 			m.target, g.dirty[m.id] = kept, true
 		}
 	}

@@ -51,11 +51,12 @@ func upgrade(v view, old *classicGroup) (*consumerGroup, error) {
 }
 
 func upgradeMember(v view, old *classicGroup, c *classicMember) (*consumerMember, classicSubscription, error) {
-	report, err := decodeSubscription(v.state, old.protocolType, c.protocols)
+	sees := c.viewer.visibilityAt(c.clientHost, v.state)
+	report, err := decodeSubscription(v.state, sees, old.protocolType, c.protocols)
 	if err != nil {
 		return nil, report, err
 	}
-	assigned, plain := decodeAssignment(v.state, old.protocol, c.assignment)
+	assigned, plain := decodeAssignment(v.state, sees, old.protocol, c.assignment)
 	if !plain {
 		return nil, report, fmt.Errorf("its assignment has data that only the assignor %q can produce", old.protocol)
 	}

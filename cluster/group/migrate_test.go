@@ -139,7 +139,7 @@ func (s *migration) join(c *migrant) {
 func (s *migration) lead(members []kmsg.JoinGroupResponseMember) (out []assigned) {
 	st, owner := s.machine.State(), map[vtop.Range]string{}
 	for _, m := range members {
-		report, _ := decodeSubscription(st, consumerProtocol, []Protocol{{Metadata: m.ProtocolMetadata}})
+		report, _ := decodeSubscription(st, seesAll, consumerProtocol, []Protocol{{Metadata: m.ProtocolMetadata}})
 		for _, r := range report.owned {
 			owner[r] = m.MemberID
 		}
@@ -162,7 +162,7 @@ func (s *migration) sync(c *migrant, members []kmsg.JoinGroupResponseMember) {
 		a := to.Sync(ctx, r)
 		return func() {
 			if s.received(c, a.Err) {
-				c.assigned, _ = decodeAssignment(s.machine.State(), "", a.Assignment)
+				c.assigned, _ = decodeAssignment(s.machine.State(), seesAll, "", a.Assignment)
 				if c.reads = c.reads.or(c.assigned); c.reads.equal(c.assigned) {
 					c.next = s.classicBeat
 				}
@@ -321,7 +321,7 @@ func TestMigration_IgnoresTheDataOfAStickyAssignor(t *testing.T) {
 func TestMigration_WaitsForACooperativeRevocation(t *testing.T) {
 	w := newWorld(t, 1)
 	c := w.start("n1")
-	all := appendExisting(nil, w.machine.State(), "t", []int32{0, 1, 2, 3, 4, 5, 6, 7})
+	all := appendExisting(nil, w.machine.State(), seesAll, "t", []int32{0, 1, 2, 3, 4, 5, 6, 7})
 	claim := w.classicOwner(c, encodeAssignment(w.machine.State(), all))
 	claim.Generation = c.Join(t.Context(), subscribing(claim.MemberID, all)).Generation
 	if s := c.Sync(t.Context(), Sync{Group: "g", Claim: claim}); s.Err != nil { // it must give up all ranges
@@ -362,11 +362,12 @@ func FuzzClassicFormats(f *testing.F) {
 	f.Add(subscribing("", rangeSet{{}}).Protocols[0].Metadata)
 	f.Add(encodeAssignment(st, rangeSet{{Topic: fsm.OffsetsTopic.ID}}))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if s, err := decodeSubscription(st, consumerProtocol, []Protocol{{"p", data}}); err == nil && s.owned == nil {
+		s, err := decodeSubscription(st, seesAll, consumerProtocol, []Protocol{{"p", data}})
+		if err == nil && s.owned == nil {
 			t.Error("the owned ranges are nil, which reconcile takes as unknown")
 		}
-		ranges, _ := decodeAssignment(st, "", data)
-		if again, plain := decodeAssignment(st, "", encodeAssignment(st, ranges)); !plain || !again.equal(ranges) {
+		ranges, _ := decodeAssignment(st, seesAll, "", data)
+		if again, plain := decodeAssignment(st, seesAll, "", encodeAssignment(st, ranges)); !plain || !again.equal(ranges) {
 			t.Errorf("encoded %v, decoded %v", ranges, again)
 		}
 	})

@@ -87,6 +87,7 @@ type client struct {
 	// instance is empty unless the member is static.
 	id, instance         string
 	clientID, clientHost string
+	viewer               Viewer
 	session, rebalance   time.Duration
 }
 
@@ -94,6 +95,7 @@ type client struct {
 func (c *client) record() fsm.GroupMember {
 	return fsm.GroupMember{
 		ID: c.id, InstanceID: c.instance, ClientID: c.clientID, ClientHost: c.clientHost,
+		Principal: c.viewer.Principal, SuperUser: c.viewer.Super,
 		RebalanceTimeoutMS: int32(c.rebalance.Milliseconds()), SessionTimeoutMS: int32(c.session.Milliseconds()),
 	}
 }
@@ -102,6 +104,7 @@ func (c *client) record() fsm.GroupMember {
 func loadClient(s *fsm.GroupMember) client {
 	return client{
 		id: s.ID, instance: s.InstanceID, clientID: s.ClientID, clientHost: s.ClientHost,
+		viewer:    Viewer{Principal: s.Principal, Super: s.SuperUser},
 		rebalance: time.Duration(s.RebalanceTimeoutMS) * time.Millisecond,
 		session:   time.Duration(s.SessionTimeoutMS) * time.Millisecond,
 	}

@@ -32,13 +32,8 @@ type Subscription struct {
 	Assignor []byte                 `protobuf:"bytes,3,opt,name=assignor,proto3" json:"assignor,omitempty"`
 	// classic_protocols is set for a member of the classic protocol, in the format in which classic groups store them.
 	ClassicProtocols []byte `protobuf:"bytes,4,opt,name=classic_protocols,json=classicProtocols,proto3" json:"classic_protocols,omitempty"`
-	// principal, host and super_user identify a member that has a regex. They decide which topics it matches. host is an
-	// IP address of 4 or 16 bytes, or empty.
-	Principal     []byte `protobuf:"bytes,5,opt,name=principal,proto3" json:"principal,omitempty"`
-	Host          []byte `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"`
-	SuperUser     bool   `protobuf:"varint,7,opt,name=super_user,json=superUser,proto3" json:"super_user,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Subscription) Reset() {
@@ -97,27 +92,6 @@ func (x *Subscription) GetClassicProtocols() []byte {
 		return x.ClassicProtocols
 	}
 	return nil
-}
-
-func (x *Subscription) GetPrincipal() []byte {
-	if x != nil {
-		return x.Principal
-	}
-	return nil
-}
-
-func (x *Subscription) GetHost() []byte {
-	if x != nil {
-		return x.Host
-	}
-	return nil
-}
-
-func (x *Subscription) GetSuperUser() bool {
-	if x != nil {
-		return x.SuperUser
-	}
-	return false
 }
 
 // Topic lists ranges of one topic.
@@ -286,16 +260,12 @@ var File_cluster_group_grouppb_group_proto protoreflect.FileDescriptor
 const file_cluster_group_grouppb_group_proto_rawDesc = "" +
 	"\n" +
 	"!cluster/group/grouppb/group.proto\x12\n" +
-	"vtop.group\"\xd4\x01\n" +
+	"vtop.group\"\x83\x01\n" +
 	"\fSubscription\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\fR\x05names\x12\x14\n" +
 	"\x05regex\x18\x02 \x01(\fR\x05regex\x12\x1a\n" +
 	"\bassignor\x18\x03 \x01(\fR\bassignor\x12+\n" +
-	"\x11classic_protocols\x18\x04 \x01(\fR\x10classicProtocols\x12\x1c\n" +
-	"\tprincipal\x18\x05 \x01(\fR\tprincipal\x12\x12\n" +
-	"\x04host\x18\x06 \x01(\fR\x04host\x12\x1d\n" +
-	"\n" +
-	"super_user\x18\a \x01(\bR\tsuperUser\"E\n" +
+	"\x11classic_protocols\x18\x04 \x01(\fR\x10classicProtocols\"E\n" +
 	"\x05Topic\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x16\n" +
 	"\x06ranges\x18\x02 \x03(\x05R\x06ranges\x12\x14\n" +
