@@ -34,12 +34,14 @@ func runAlterUserScramCredentials(c *call, req *kmsg.AlterUserSCRAMCredentialsRe
 	refused := c.frame.authorizeCluster()
 	changes := userChanges(req, c.node.State().Access())
 	if refused == nil {
+		// An invalid item attempts no change, so it is not audited.
+		valid := slices.DeleteFunc(slices.Clone(changes), func(u *userChange) bool { return u.err != nil })
 		c.alterUsers(changes)
-	}
-	for _, u := range changes {
-		if refused == nil {
+		for _, u := range valid {
 			c.frame.changed(acl.User, fmt.Sprintf("%.255s", u.Name), u.describe(), u.err)
 		}
+	}
+	for _, u := range changes {
 		r := kmsg.NewAlterUserSCRAMCredentialsResponseResult()
 		r.User = u.Name
 		r.ErrorCode, r.ErrorMessage = c.adminAnswer(cmp.Or(refused, u.err))
