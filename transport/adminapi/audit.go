@@ -32,7 +32,9 @@ func pathOf(r *http.Request) string { return "Path:" + r.URL.Path }
 func (s *Server) changed(r *http.Request, request string, changes []change, err error) {
 	for _, c := range changes {
 		e := event(senderOf(r), r.RemoteAddr, request, c.resource)
-		e.Detail = c.detail
+		if e.Detail = c.detail; err == nil && c.detailIfOK != "" {
+			e.Detail = c.detailIfOK
+		}
 		s.trail.Change(e, err)
 	}
 }

@@ -74,3 +74,35 @@ func TestAudit_NamesTheOperatorAndNoSecret(t *testing.T) {
 		t.Errorf("the audit trail has a key:\n%s", logged())
 	}
 }
+
+// A setting that vtop refuses may be a password that was meant for another program.
+func TestAudit_HasOnlyAcceptedSettings(t *testing.T) {
+	var log strings.Builder
+	server := NewServer(Guard{}, audit.New(hclog.New(&hclog.LoggerOptions{Output: &log})))
+	check := func(settings map[string]string) error {
+		if settings["retention.ms"] == "" {
+			return Errorf(CodeInvalid, "unknown key")
+		}
+		return nil
+	}
+	CreateTopic.Handle(server, func(_ context.Context, r CreateTopicRequest) (*TopicDetail, error) {
+		return &TopicDetail{}, check(r.Config)
+	})
+	ConfigureTopic.Handle(server, func(_ context.Context, r ConfigureTopicRequest) (*Topic, error) {
+		return &Topic{}, check(r.Set)
+	})
+	l, err := Listen("127.0.0.1:0", nil, server, hclog.NewNullLogger())
+	must(t, err)
+	c := NewClient(l.Addr().String(), nil)
+	for _, settings := range []map[string]string{{"sasl.jaas.config": "hunter2"}, {"retention.ms": "12345"}} {
+		_, _ = CreateTopic.Call(t.Context(), c, CreateTopicRequest{Name: "t", Ranges: 1, Config: settings})
+		_, _ = ConfigureTopic.Call(t.Context(), c, ConfigureTopicRequest{Topic: "t", Set: settings})
+	}
+	c.Close()
+	must(t, l.Close(context.Background()))
+	text := log.String()
+	if strings.Contains(text, "hunter2") || strings.Count(text, "sasl.jaas.config") != 2 ||
+		strings.Count(text, `retention.ms\":\"12345`) != 2 {
+		t.Errorf("the audit trail has:\n%s", text)
+	}
+}

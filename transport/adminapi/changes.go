@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/vtop-log/vtop/acl"
@@ -17,7 +19,11 @@ type changer interface {
 }
 
 // change is the resource and the detail of an audit event.
-type change struct{ resource, detail string }
+type change struct {
+	resource, detail string
+	// detailIfOK, if set, replaces detail after a success.
+	detailIfOK string
+}
 
 const clusterResource = "Cluster:" + acl.ClusterName
 
@@ -29,7 +35,17 @@ func changeOf(resource string, f fields) []change {
 		return []change{{resource: resource}}
 	}
 	detail, _ := json.Marshal(f) // the values came from JSON
-	return []change{{resource, string(detail)}}
+	return []change{{resource: resource, detail: string(detail)}}
+}
+
+// changeOfSettings is changeOf with the topic settings in one more field. Their values are included only if vtop has
+// accepted them, because a refused one may be a password.
+func changeOfSettings(topic string, f fields, field string, settings map[string]string) []change {
+	f[field] = slices.Sorted(maps.Keys(settings))
+	out := changeOf("Topic:"+topic, f)
+	f[field] = settings
+	out[0].detailIfOK = changeOf("", f)[0].detail
+	return out
 }
 
 // topicResource names one range, or the topic if index is AllRanges, or the cluster if topic is empty.
@@ -52,7 +68,7 @@ func (r GossipKey) changes() []change { return changeOf(clusterResource, fields{
 func (r TopicRequest) changes() []change { return changeOf("Topic:"+r.Topic, nil) }
 
 func (r CreateTopicRequest) changes() []change {
-	return changeOf("Topic:"+r.Name, fields{"ranges": r.Ranges, "replicas": r.Replicas, "config": r.Config})
+	return changeOfSettings(r.Name, fields{"ranges": r.Ranges, "replicas": r.Replicas}, "config", r.Config)
 }
 
 func (r AlterTopicRequest) changes() []change {
@@ -60,7 +76,7 @@ func (r AlterTopicRequest) changes() []change {
 }
 
 func (r ConfigureTopicRequest) changes() []change {
-	return changeOf("Topic:"+r.Topic, fields{"set": r.Set, "delete": r.Delete})
+	return changeOfSettings(r.Topic, fields{"delete": r.Delete}, "set", r.Set)
 }
 
 func (r TransferRequest) changes() []change {
@@ -121,7 +137,7 @@ func (r ACLModeRequest) changes() []change { return changeOf(clusterResource, fi
 func (r ACLsRequest) changes() (out []change) {
 	entries, _ := Entries(r.ACLs)
 	for _, e := range entries {
-		out = append(out, change{e.Type.String() + ":" + e.Name, e.String()})
+		out = append(out, change{resource: e.Type.String() + ":" + e.Name, detail: e.String()})
 	}
 	return out
 }
