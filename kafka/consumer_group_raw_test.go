@@ -278,5 +278,11 @@ func TestConsumerGroup_ClassicMemberGetsOnlyWhatItMayDescribe(t *testing.T) {
 			got.Topics[0].Topic != "public" {
 			t.Errorf("classic member first: %t: got %+v, %v; want only the topic public", classicFirst, got.Topics, err)
 		}
+		c.enforce(allow(t, "Read", "Group", "g")) // no heartbeat follows, so the join must notice the revocation
+		joined = join(joined.MemberID)
+		synced = conn.ask(t, syncRequest("g", joined.MemberID, joined.Generation, nil)).(*kmsg.SyncGroupResponse)
+		if err := got.ReadFrom(synced.MemberAssignment); err != nil || len(got.Topics) != 0 {
+			t.Errorf("after the revocation: got %+v, %v; want no topic", got.Topics, err)
+		}
 	}
 }

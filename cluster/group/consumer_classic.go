@@ -108,6 +108,7 @@ func (b classicBridge) step(v view, old *consumerMember, h *ConsumerHeartbeat,
 	if err != nil {
 		return nil, err
 	}
+	g.followACLs(v.state)
 	if old == nil || old.id != h.MemberID {
 		m = g.admit(old, merged)
 	}

@@ -90,9 +90,7 @@ func (g *consumerGroup) heartbeat(v view, h *ConsumerHeartbeat) (ConsumerAnswer,
 	if err != nil {
 		return ConsumerAnswer{}, nil, err
 	}
-	if g.access != v.state.Access() && g.refresh(v.state) { // no answer may be based on older ACLs
-		g.outdated = true
-	}
+	g.followACLs(v.state)
 	m := old
 	if h.Epoch == consumerJoins {
 		m = g.admit(old, merged)

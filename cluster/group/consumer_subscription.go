@@ -178,6 +178,13 @@ func (g *consumerGroup) refresh(state *fsm.State) bool {
 	return changed
 }
 
+// followACLs resolves the subscriptions again if the ACLs have changed. Call it before you assign ranges to a member.
+func (g *consumerGroup) followACLs(state *fsm.State) {
+	if g.access != state.Access() && g.refresh(state) {
+		g.outdated = true
+	}
+}
+
 // hasTopicOf reports whether a range belongs to one of the member's topics.
 func (m *consumerMember) hasTopicOf(r vtop.Range) bool {
 	_, found := slices.BinarySearchFunc(m.topics, r.Topic, func(t assignTopic, id vtop.TopicID) int {
