@@ -207,13 +207,17 @@ const readyWait = 12 * time.Second
 
 // awaitReady waits up to readyWait for this node to catch up with the metadata, then returns errNotCaughtUp.
 func (c *call) awaitReady() error {
-	deadline := c.frame.at.Add(min(readyWait, c.server.cfg.MaxTimeout))
+	return c.server.awaitReady(c, c.frame.at.Add(min(readyWait, c.server.cfg.MaxTimeout)))
+}
+
+// awaitReady waits until this node is ready. It returns errNotCaughtUp at the deadline, or when the server closes.
+func (s *Server) awaitReady(ctx context.Context, deadline time.Time) error {
 	for {
-		err := c.node.Ready()
+		err := s.node.Ready()
 		if err == nil {
 			return nil
 		}
-		if !time.Now().Before(deadline) || c.server.isDraining() || wait.Sleep(c, alivePause) != nil {
+		if !time.Now().Before(deadline) || s.isDraining() || wait.Sleep(ctx, alivePause) != nil {
 			return fmt.Errorf("%w: %w", errNotCaughtUp, err)
 		}
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/auth"
-	"github.com/vtop-log/vtop/wait"
 )
 
 // SaslAuthenticate: v0-2
@@ -57,11 +56,7 @@ func (c *conn) stepSASL(f *frame, message []byte) (reply []byte, lifetime time.D
 	ctx, cancel := context.WithTimeout(c.ctx, cfg.Timeout)
 	defer cancel()
 	defer context.AfterFunc(c.server.logins.ctx, cancel)()
-	for deadline := f.at.Add(c.server.cfg.LeaderWait); c.server.node.Ready() != nil && time.Now().Before(deadline); {
-		if wait.Sleep(ctx, alivePause) != nil {
-			break
-		}
-	}
+	_ = c.server.awaitReady(ctx, f.at.Add(c.server.cfg.LeaderWait)) // Step fails if it needs the metadata
 	reply, id, err := l.exchange.Step(ctx, message)
 	clear(message)
 	if failure, failed := errors.AsType[*auth.Failure](err); failed {

@@ -36,7 +36,7 @@ func runAlterUserScramCredentials(c *call, req *kmsg.AlterUserSCRAMCredentialsRe
 	if refused == nil {
 		// An invalid item attempts no change, so it is not audited.
 		valid := slices.DeleteFunc(slices.Clone(changes), func(u *userChange) bool { return u.err != nil })
-		c.alterUsers(changes)
+		c.alterUsers(valid)
 		for _, u := range valid {
 			c.frame.changed(acl.User, fmt.Sprintf("%.255s", u.Name), u.describe(), u.err)
 		}
@@ -129,14 +129,13 @@ func (u *userChange) describe() string {
 // usersPerCommand keeps a command far below the size limit of a Raft entry.
 const usersPerCommand = 256
 
-// alterUsers makes the valid changes, and stores their results in them.
+// alterUsers makes valid changes, and stores their results in them.
 func (c *call) alterUsers(changes []*userChange) {
 	ctx, cancel := c.within(0)
 	defer cancel()
 	done := c.frame.conn.spare()
 	defer done()
-	valid := slices.DeleteFunc(slices.Clone(changes), func(u *userChange) bool { return u.err != nil })
-	for chunk := range slices.Chunk(valid, usersPerCommand) {
+	for chunk := range slices.Chunk(changes, usersPerCommand) {
 		cmd := &fsm.AlterUsers{}
 		for _, u := range chunk {
 			cmd.Items = append(cmd.Items, u.UserChange)

@@ -229,8 +229,6 @@ func whyNotAnEntry(f acl.Filter) error {
 	case f.Principal == nil:
 		return usagef("no principal: add --allow-principal, which --allow-host needs, or --deny-principal, which " +
 			"--deny-host needs")
-	case !strings.HasPrefix(*f.Principal, acl.UserPrefix):
-		return usagef("principal %q would match no client: want %sNAME", *f.Principal, acl.UserPrefix)
 	case f.Name == nil:
 		return usagef("no resource: add --topic, --group, --transactional-id or --cluster")
 	case f.Operation == acl.AnyOperation:
