@@ -45,7 +45,7 @@ type conn struct {
 	session atomic.Pointer[auth.Identity]
 	// certificateExpires is nil unless the client has presented a verified certificate.
 	certificateExpires atomic.Pointer[time.Time]
-	// sparedUntil, in Unix nanoseconds, delays the end of a revoked session: see spare.
+	// sparedUntil, in nanoseconds after opened, delays the end of a revoked session: see spare.
 	sparedUntil atomic.Int64
 	// waiting is the place in serverLogins.waiting, or nil. Server.mu guards it.
 	waiting *list.Element

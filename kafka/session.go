@@ -130,7 +130,7 @@ func (c *conn) closeIfEnded(now time.Time) {
 	case !id.Expires.IsZero() && now.After(id.Expires):
 		e.Reason = "the session expired without re-authentication"
 	// The state is read after the session, so it is at least as new as the login.
-	case id.Revoked(c.server.node.State().Access()) && now.UnixNano() > c.sparedUntil.Load():
+	case id.Revoked(c.server.node.State().Access()) && int64(now.Sub(c.opened)) > c.sparedUntil.Load():
 		label, e.Result, e.Reason = "revoked", audit.Unauthenticated, "the user was deleted, or its password was changed"
 	default:
 		return
@@ -149,5 +149,5 @@ func (c *conn) spare() (done func()) {
 		return func() {}
 	}
 	c.sparedUntil.Store(math.MaxInt64)
-	return func() { c.sparedUntil.Store(time.Now().Add(sessionCheck).UnixNano()) }
+	return func() { c.sparedUntil.Store(int64(time.Since(c.opened) + sessionCheck)) }
 }
