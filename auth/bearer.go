@@ -32,7 +32,7 @@ func (e *Exchange) bearer(ctx context.Context, message string) (string, *Identit
 	return "", id, err
 }
 
-// parseBearer splits "n,a=AUTHZID,^Aauth=Bearer TOKEN^AKEY=VALUE^A^A". It ignores other keys than auth.
+// parseBearer splits "n,a=AUTHZID,^Aauth=Bearer TOKEN^AKEY=VALUE^A^A". It ignores all keys except auth.
 func parseBearer(message string) (authzID, token string, ok bool) {
 	header, rest, _ := strings.Cut(message, ",\x01")
 	flag, authz, hasFlag := strings.Cut(header, ",")

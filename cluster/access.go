@@ -13,11 +13,10 @@ import (
 // accessWait is how long ChangeAccess waits for the other nodes. It covers a Raft election.
 const accessWait = 3 * time.Second
 
-// ChangeAccess is Propose for commands that change users, ACLs or the ACL mode. It returns only after every live node
-// has applied the change, so a revoked permission is gone everywhere even if the Raft leader dies right afterwards.
-//
-// It does not wait for a node that is down or cut off. If such a node enforces ACLs, it refuses all requests once its
-// lease time has passed, until it has caught up. Otherwise it uses its old users and mode until then.
+// ChangeAccess is Propose for commands that change users, ACLs or the ACL mode. It then waits up to accessWait for
+// every live node to apply the change, so a revoked permission is gone everywhere even if the Raft leader dies
+// right afterwards. A node that does not confirm only causes a warning. The Kafka server of a node that is cut off
+// stops trusting its ACLs after the lease time.
 func (n *Node) ChangeAccess(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
 	out, err := n.Propose(ctx, cmd)
 	if err != nil {

@@ -58,8 +58,8 @@ type configChange struct {
 	resetOthers bool
 }
 
-// String describes the change for the audit trail. It has only the values of topic settings and of durations,
-// because others may be passwords.
+// String describes the change for the audit trail. It includes a value only for topic settings and durations,
+// because other values may be passwords.
 func (change configChange) String() string {
 	var parts []string
 	for _, op := range change.ops {

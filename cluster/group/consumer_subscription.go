@@ -97,7 +97,8 @@ func (s *consumerSubscription) resolve(state *fsm.State) []assignTopic {
 }
 
 // Viewer is the identity of a member. While ACLs are enforced, the coordinator treats the topics that the member may
-// not describe as missing. Only the names in a heartbeat are exempt, because the Kafka API has authorized them.
+// not describe as missing. It does not check the topics that a ConsumerGroupHeartbeat names, because the Kafka
+// server has already done that.
 type Viewer struct {
 	Principal string
 	// Super is true for a super user, which may describe all topics.
@@ -119,7 +120,7 @@ func (v Viewer) visibilityAt(host string, state *fsm.State) visibility {
 	return func(topic string) bool { return state.Access().ACLs().Allows(client, acl.Describe, acl.Topic, topic) }
 }
 
-// resolution identifies a result of lookup. The other fields than subscription are set only if the topics are filtered.
+// resolution identifies a result of lookup. Unless the topics are filtered, only subscription is set.
 type resolution struct {
 	subscription      string
 	filtered, classic bool

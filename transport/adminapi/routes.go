@@ -1,6 +1,7 @@
 package adminapi
 
-// The calls of the admin API, and who may make them. Calls under /v1/local concern only the node that receives them.
+// The calls of the admin API, with the roles that can make them. Calls under /v1/local concern only the node that
+// receives them.
 //
 // A node that passes a call on uses its own certificate, after it has checked the operator's role. So a call that is
 // open to Viewers must never cause a call that is not.
@@ -72,7 +73,7 @@ var (
 	ListLocalGroups  = Route[None, []LocalGroup]{"GET", "/v1/local/groups", Viewers | Nodes}
 	ListLocalOffsets = Route[LocalOffsetsRequest, []LocalOffset]{"GET", "/v1/local/offsets", Viewers | Nodes}
 
-	// The calls that change users and ACLs return once every live node has applied the change.
+	// The calls that change users and ACLs wait a few seconds for every live node to apply the change.
 	ListUsers   = Route[None, []User]{"GET", "/v1/users", Viewers}
 	CreateUser  = Route[CreateUserRequest, *UserDetail]{"POST", "/v1/users", Admins}
 	SetPassword = Route[PasswordRequest, *UserDetail]{"POST", "/v1/user/password", Admins}

@@ -21,7 +21,7 @@ const (
 	Node Role = "node"
 	// Operator may make every call on the admin port.
 	Operator Role = "operator"
-	// Viewer is an operator who may only read on the admin port.
+	// Viewer is an operator with read-only access to the admin port.
 	Viewer Role = "viewer"
 )
 
