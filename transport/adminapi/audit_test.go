@@ -96,7 +96,7 @@ func TestAudit_HasOnlyAcceptedSettings(t *testing.T) {
 	c := NewClient(l.Addr().String(), nil)
 	for _, settings := range []map[string]string{{"sasl.jaas.config": "hunter2"}, {"retention.ms": "12345"}} {
 		_, _ = CreateTopic.Call(t.Context(), c, CreateTopicRequest{Name: "t", Ranges: 1, Config: settings})
-		_, _ = ConfigureTopic.Call(t.Context(), c, ConfigureTopicRequest{Topic: "t", Set: settings})
+		_, _ = ConfigureTopic.Call(t.Context(), c, ConfigureTopicRequest{TopicRequest: TopicRequest{"t"}, Set: settings})
 	}
 	c.Close()
 	must(t, l.Close(context.Background()))
