@@ -96,6 +96,8 @@ type Trail struct {
 	log    hclog.Logger
 	node   string
 	events *prometheus.CounterVec // by result
+	// started is the zero of the times in recent.
+	started time.Time
 
 	export  atomic.Pointer[Export]
 	queued  prometheus.Gauge
@@ -117,7 +119,7 @@ func New(log hclog.Logger) *Trail { return ForNode("", log) }
 func ForNode(node string, log hclog.Logger) *Trail {
 	t := &Trail{log: log.Named("audit"), node: node, events: prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "vtop_audit_events_total", Help: "Changes and refused requests on this node, by result.",
-	}, []string{"result"})}
+	}, []string{"result"}), started: time.Now()}
 	t.queued = prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "vtop_audit_topic_queued_records", Help: "Records that wait to be appended to the audit topic."})
 	t.dropped = prometheus.NewCounter(prometheus.CounterOpts{Name: "vtop_audit_topic_dropped_total",
@@ -147,7 +149,7 @@ func (t *Trail) Refusal(e Event) {
 	e.Detail = clip(e.Detail, maxReason) // thousands of refusals are kept in memory
 	e = t.admit(e)
 	t.mu.Lock()
-	t.recent.add(e)
+	t.recent.add(e, time.Since(t.started))
 	first := t.limiter.add(e)
 	if t.timer == nil {
 		t.timer = time.AfterFunc(reportEvery, func() { t.report(false) })
@@ -162,7 +164,7 @@ func (t *Trail) Refusal(e Event) {
 func (t *Trail) Refusals() Refusals {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.recent.list(time.Now())
+	return t.recent.list(time.Since(t.started))
 }
 
 // Flush writes the sums of refusals that are outstanding, and stops the timer. The trail remains usable.

@@ -140,3 +140,17 @@ func TestTrail_ClientsCannotForgeOrFloodTheLog(t *testing.T) {
 		t.Errorf("got %.2000s", line)
 	}
 }
+
+// "vtopctl acl enforce" relies on the refusals of the dry run, so a wrong clock must not remove them.
+func TestRecent_IgnoresStepsOfTheWallClock(t *testing.T) {
+	var r recent
+	now := time.Now()
+	r.add(Event{Time: now, Result: WouldDeny, Principal: "User:a"}, 0)
+	r.add(Event{Time: now.Add(2 * keepFor), Result: WouldDeny, Principal: "User:b"}, time.Second)
+	if got := r.list(time.Minute).Kinds; len(got) != 2 {
+		t.Errorf("after a minute: %+v, want both refusals", got)
+	}
+	if got := r.list(keepFor + time.Minute).Kinds; len(got) != 0 {
+		t.Errorf("after a day: %+v, want none", got)
+	}
+}

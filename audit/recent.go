@@ -24,18 +24,23 @@ type Refusals struct {
 }
 
 // recent has one table for each result, so that failed logins can't displace the findings of a dry run. The zero value
-// is ready to use.
+// is ready to use. Times are durations on the monotonic clock, so that a step of the wall clock expires nothing.
 type recent struct{ tables map[Result]*recentTable }
 
 type recentTable struct {
 	byKind map[kind]*list.Element
-	order  list.List // of *Event, newest first
+	order  list.List // of *recentKind, newest first
 	// omitted counts the refusals of displaced kinds. lastOmitted is the time of the newest one.
 	omitted     int64
-	lastOmitted time.Time
+	lastOmitted time.Duration
 }
 
-func (r *recent) add(e Event) {
+type recentKind struct {
+	Event
+	last time.Duration
+}
+
+func (r *recent) add(e Event, now time.Duration) {
 	if r.tables == nil {
 		r.tables = map[Result]*recentTable{}
 	}
@@ -44,41 +49,43 @@ func (r *recent) add(e Event) {
 		t = &recentTable{byKind: map[kind]*list.Element{}}
 		r.tables[e.Result] = t
 	}
-	t.expire(e.Time)
+	t.expire(now)
 	if at := t.byKind[e.kind()]; at != nil {
-		at.Value.(*Event).repeat(e)
+		known := at.Value.(*recentKind)
+		known.repeat(e)
+		known.last = now
 		t.order.MoveToFront(at)
 		return
 	}
 	if len(t.byKind) >= maxRecent {
 		oldest := t.removeOldest()
-		t.omitted, t.lastOmitted = t.omitted+oldest.Count, oldest.Time
+		t.omitted, t.lastOmitted = t.omitted+oldest.Count, oldest.last
 	}
-	kept := e.cloned()
+	kept := recentKind{e.cloned(), now}
 	t.byKind[kept.kind()] = t.order.PushFront(&kept)
 }
 
-func (t *recentTable) removeOldest() *Event {
-	oldest := t.order.Remove(t.order.Back()).(*Event)
+func (t *recentTable) removeOldest() *recentKind {
+	oldest := t.order.Remove(t.order.Back()).(*recentKind)
 	delete(t.byKind, oldest.kind())
 	return oldest
 }
 
-func (t *recentTable) expire(now time.Time) {
-	for t.order.Len() > 0 && now.Sub(t.order.Back().Value.(*Event).Time) > keepFor {
+func (t *recentTable) expire(now time.Duration) {
+	for t.order.Len() > 0 && now-t.order.Back().Value.(*recentKind).last > keepFor {
 		t.removeOldest()
 	}
-	if t.omitted > 0 && now.Sub(t.lastOmitted) > keepFor {
+	if t.omitted > 0 && now-t.lastOmitted > keepFor {
 		t.omitted = 0
 	}
 }
 
-func (r *recent) list(now time.Time) Refusals {
+func (r *recent) list(now time.Duration) Refusals {
 	out := Refusals{Omitted: map[Result]int64{}}
 	for result, t := range r.tables {
 		t.expire(now)
 		for at := t.order.Front(); at != nil; at = at.Next() {
-			out.Kinds = append(out.Kinds, *at.Value.(*Event))
+			out.Kinds = append(out.Kinds, at.Value.(*recentKind).Event)
 		}
 		if t.omitted > 0 {
 			out.Omitted[result] = t.omitted
