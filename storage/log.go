@@ -95,6 +95,9 @@ func (l *Log) ReplicaID() vtop.ReplicaID { return l.replicaID }
 // Start returns the log start offset. Clients cannot read below it.
 func (l *Log) Start() vtop.Offset { l.mu.Lock(); defer l.mu.Unlock(); return l.start }
 
+// Base returns the base offset of the first segment. It is below Start while that segment has deleted records.
+func (l *Log) Base() vtop.Offset { l.mu.Lock(); defer l.mu.Unlock(); return l.segs[0].base }
+
 // End returns the log end: the offset that the next record will have, synced or not.
 func (l *Log) End() vtop.Offset { l.mu.Lock(); defer l.mu.Unlock(); return l.end }
 

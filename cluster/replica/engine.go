@@ -114,7 +114,7 @@ func (e *Engine) absorbFloor(r vtop.Range) bool {
 	}
 	log := s.opened()
 	rg, mine, ok := e.mine(e.machine.State(), r)
-	if !ok || log == nil || log.Err() != nil || log.End() < rg.AckedBy(mine.ID) || log.Segments()[0].Base < rg.LogStart {
+	if !ok || log == nil || log.Err() != nil || log.End() < rg.AckedBy(mine.ID) || log.Base() < rg.LogStart {
 		return false
 	}
 	s.touch()
