@@ -20,6 +20,8 @@ const (
 	balanceBytes  = 2 << 30
 	// balanceShare is how far a node may be from an equal share of the bytes.
 	balanceShare = 0.10
+	// balanceReference is how long the client is measured before the nodes join. A p99 of a few seconds varies too much.
+	balanceReference = time.Minute
 	// balanceLimit ends a run that never balances.
 	balanceLimit = 20 * time.Minute
 )
@@ -47,7 +49,8 @@ func balance(b *testing.B) {
 	}
 	makeTopic(b, c.Bootstrap(), "sync", 1)
 	waitIdle(b, c)
-	before50, before99 := clientLatency(b, c, nil)
+	began := time.Now()
+	before50, before99 := clientLatency(b, c, func() bool { return time.Since(began) < balanceReference })
 
 	joined := time.Now()
 	for range 2 {
