@@ -24,7 +24,7 @@ func (n *Node) stepAside() {
 
 // watchDisk steps aside and disconnects from Raft while the disk hangs.
 func (n *Node) watchDisk() {
-	for range wait.Ticks(n.ctx, beatInterval) {
+	for wait.Sleep(n.ctx, wait.UntilTick(beatInterval)) == nil {
 		stalled := n.disk.Stalled()
 		if stalled > diskStallSuspect {
 			n.stepAside()

@@ -20,6 +20,14 @@ func Sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
+// UntilTick returns the time until the clock shows the next multiple of interval. Periodic loops that wait for this
+// long wake up together. That saves CPU on an idle node, where waking the process costs more than the work. Loops that
+// can have much work should use Ticks instead, so that they don't delay clients in one burst.
+func UntilTick(interval time.Duration) time.Duration {
+	now := time.Now()
+	return interval - now.Sub(now.Truncate(interval))
+}
+
 // Ticks yields once per interval until ctx ends. Like a time.Ticker, it skips ticks while the loop is busy.
 func Ticks(ctx context.Context, interval time.Duration) func(yield func() bool) {
 	return func(yield func() bool) {

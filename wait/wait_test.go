@@ -24,6 +24,20 @@ func TestSleep(t *testing.T) {
 	})
 }
 
+func TestUntilTick_WakesLoopsTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const interval = 200 * time.Millisecond
+		time.Sleep(UntilTick(interval))
+		for _, work := range []time.Duration{0, time.Nanosecond, 70 * time.Millisecond, interval - 1} {
+			tick := time.Now()
+			time.Sleep(work)
+			if time.Sleep(UntilTick(interval)); time.Since(tick) != interval {
+				t.Errorf("after %s of work: woke up %s after the last tick, want %s", work, time.Since(tick), interval)
+			}
+		}
+	})
+}
+
 func TestBackoff(t *testing.T) {
 	b := Backoff{Min: 20 * time.Millisecond, Max: 100 * time.Millisecond}
 	for range 2 {

@@ -174,7 +174,7 @@ func groupsAlone(ch fsm.Change) bool {
 // this node was still the Raft leader after the beat was sent.
 func (c *Controller) acknowledge(ctx context.Context) {
 	_, known := c.cfg.Tracker.Now()
-	for range wait.Ticks(ctx, c.cfg.Interval) {
+	for wait.Sleep(ctx, wait.UntilTick(c.cfg.Interval)) == nil {
 		if _, slept := c.cfg.Tracker.Now(); slept != known {
 			c.cfg.Log.Warn("this process was paused: restarting the timeouts of all nodes", "pause", slept-known)
 			known = slept
@@ -206,13 +206,11 @@ func (c *Controller) acknowledge(ctx context.Context) {
 // place runs a round after every change, and once per interval, because a node that stops sending beats causes no
 // change.
 func (c *Controller) place(ctx context.Context) {
-	ticker := time.NewTicker(c.cfg.Interval)
-	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticker.C:
+		case <-time.After(wait.UntilTick(c.cfg.Interval)):
 		case <-c.wake:
 		}
 		if c.cfg.Quorum.IsLeader() {

@@ -71,8 +71,6 @@ func (d *Disk) Close() {
 }
 
 func (d *Disk) probe(ctx context.Context) {
-	ticker := time.NewTicker(d.cfg.Interval)
-	defer ticker.Stop()
 	for {
 		d.started.Store(max(int64(d.cfg.Clock()), 1))
 		err := d.cfg.Probe(ctx)
@@ -91,7 +89,7 @@ func (d *Disk) probe(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticker.C:
+		case <-time.After(wait.UntilTick(d.cfg.Interval)):
 		}
 	}
 }
@@ -100,7 +98,7 @@ func (d *Disk) watch(ctx context.Context) {
 	period := min(d.cfg.Interval, d.cfg.Limit/4)
 	warned := false
 	seen, last := time.Duration(0), d.cfg.Clock()
-	for range wait.Ticks(ctx, period) {
+	for wait.Sleep(ctx, wait.UntilTick(period)) == nil {
 		stalled, now := d.Stalled(), d.cfg.Clock()
 		seen, last = witnessed(seen, stalled, now-last, 2*period), now
 		switch {

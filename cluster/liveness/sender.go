@@ -91,7 +91,7 @@ func (s *Sender) Now() {
 func (s *Sender) followVoters() {
 	for {
 		s.adjust(s.cfg.Voters())
-		if wait.Sleep(s.ctx, s.cfg.Interval) != nil {
+		if wait.Sleep(s.ctx, wait.UntilTick(s.cfg.Interval)) != nil {
 			return
 		}
 	}
@@ -201,8 +201,6 @@ func (s *Sender) silent(l *link, opened time.Duration) bool {
 
 func (s *Sender) send(ctx context.Context, stream *transport.Stream, l *link, ring *sentRing,
 	received chan error) error {
-	ticker := time.NewTicker(s.cfg.Interval)
-	defer ticker.Stop()
 	opened := s.cfg.Clock()
 	for seq := uint64(1); ; seq++ {
 		if s.silent(l, opened) {
@@ -221,7 +219,7 @@ func (s *Sender) send(ctx context.Context, stream *transport.Stream, l *link, ri
 		case err := <-received:
 			received <- err
 			return err
-		case <-ticker.C:
+		case <-time.After(wait.UntilTick(s.cfg.Interval)):
 		case <-l.poke:
 		}
 	}

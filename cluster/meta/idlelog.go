@@ -5,13 +5,15 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/vtop-log/vtop/wait"
 )
 
 const (
 	// idleAfter is the time without a new entry after which the Raft log counts as idle.
 	idleAfter = time.Second
 	// idleDelay is the longest delay of an empty append.
-	idleDelay = 500 * time.Millisecond
+	idleDelay = 600 * time.Millisecond
 )
 
 // idleLog is Raft's log store. It slows down the empty appends of an idle leader.
@@ -54,6 +56,6 @@ func (l *idleLog) delay(req *raft.AppendEntriesRequest, stop <-chan struct{}) {
 	select {
 	case <-nextWrite:
 	case <-stop:
-	case <-time.After(idleDelay):
+	case <-time.After(wait.UntilTick(idleDelay)):
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/vtop-log/vtop/wait"
 )
 
 func TestIdleLog_DelaysOnlyEmptyAppendsOfAnIdleLeader(t *testing.T) {
@@ -21,7 +23,7 @@ func TestIdleLog_DelaysOnlyEmptyAppendsOfAnIdleLeader(t *testing.T) {
 		expect("heartbeat", raft.AppendEntriesRequest{}, 0)
 		expect("entries", raft.AppendEntriesRequest{PrevLogEntry: 7, LeaderCommitIndex: 7, Entries: entries}, 0)
 		expect("uncommitted entry", raft.AppendEntriesRequest{PrevLogEntry: 7, LeaderCommitIndex: 6}, 0)
-		expect("idle", empty, idleDelay)
+		expect("idle", empty, wait.UntilTick(idleDelay))
 		time.AfterFunc(time.Millisecond, func() {
 			if err := log.StoreLogs(entries); err != nil {
 				t.Error(err)
@@ -30,6 +32,6 @@ func TestIdleLog_DelaysOnlyEmptyAppendsOfAnIdleLeader(t *testing.T) {
 		expect("interrupted by a write", empty, time.Millisecond)
 		expect("after a write", empty, 0)
 		time.Sleep(idleAfter)
-		expect("idle again", empty, idleDelay)
+		expect("idle again", empty, wait.UntilTick(idleDelay))
 	})
 }

@@ -13,10 +13,11 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
+	"github.com/vtop-log/vtop/wait"
 )
 
 const (
-	leaderLook     = 500 * time.Millisecond
+	leaderLook     = 400 * time.Millisecond
 	barrierTimeout = 5 * time.Second
 	verifyTimeout  = 3 * time.Second
 	// transferTimeout limits a leadership transfer; Raft itself gives up after an election timeout.
@@ -29,8 +30,6 @@ const LogLeading = "this node is the Raft leader"
 // watchLeadership follows Raft's state. The channels only signal a possible change; the state and the term are
 // always read again.
 func (m *Meta) watchLeadership(s *server) {
-	tick := time.NewTicker(leaderLook)
-	defer tick.Stop()
 	for {
 		m.lookAtLeadership(s)
 		select {
@@ -38,7 +37,7 @@ func (m *Meta) watchLeadership(s *server) {
 			return
 		case <-s.raft.LeaderCh():
 		case <-s.events:
-		case <-tick.C:
+		case <-time.After(wait.UntilTick(leaderLook)):
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/wait"
 )
 
 const (
@@ -225,14 +226,12 @@ type probeResult struct {
 
 // reconcileLoop adapts the Raft configuration to the registered nodes while this node is the leader.
 func (m *Meta) reconcileLoop(s *server) {
-	tick := time.NewTicker(m.cfg.ReconcileEvery)
-	defer tick.Stop()
 	var w watcher
 	for {
 		select {
 		case <-m.ctx.Done():
 			return
-		case <-tick.C:
+		case <-time.After(wait.UntilTick(m.cfg.ReconcileEvery)):
 		case <-m.nudge:
 		}
 		term, ok := m.LeadingTerm()

@@ -160,7 +160,7 @@ func (m *Meta) housekeeping(s *server) {
 	var marked uint64
 	var transferred time.Time
 	led := time.Now()
-	for wait.Sleep(m.ctx, houseEvery) == nil {
+	for wait.Sleep(m.ctx, wait.UntilTick(houseEvery)) == nil {
 		m.rememberNodes()
 		if err := m.book.save(); err != nil {
 			m.log.Warn("failed to store the known peers", "error", err)
