@@ -78,7 +78,7 @@ type change struct {
 // It never changes the address of a server in the configuration. Addresses are looked up by server id
 // (ServerAddr), and Raft's replication would read the field while the change writes it.
 func (v view) decide() change {
-	for _, rule := range []func() change{v.stale, v.missing, v.longGone, v.promotion} {
+	for _, rule := range []func() change{v.stale, v.missing, v.longGone, v.surplus, v.promotion} {
 		if c := rule(); c.kind != noChange {
 			return c
 		}
@@ -155,23 +155,41 @@ func (v view) missing() change {
 	return change{}
 }
 
-// longGone takes the vote from a node that has been unreachable for too long, if another node can get it.
+// longGone moves the vote of a node that has been unreachable for too long. Another node gets a vote first, which
+// makes the number of voters even, and then the old voter loses its own. The other order would leave two of three
+// voters in between, and if one of those lost its disk, the third could not restore the quorum by returning.
 func (v view) longGone() change {
-	if len(v.ready()) == 0 {
-		return change{}
+	voters, ready := votersOf(v.servers), v.ready()
+	for _, s := range voters {
+		switch why := v.overdue(s.ID); {
+		case why == "" || !v.mayLose(s):
+		case len(voters)%2 == 0:
+			return change{demoteVoter, s.ID, "", "the node " + why + ", and enough other nodes vote"}
+		case len(ready) > 0:
+			return change{addVoter, ready[0].ID, ready[0].Address, fmt.Sprintf("node %s %s", serverName(s.ID), why)}
+		}
 	}
-	for _, s := range votersOf(v.servers) {
-		n, ok := v.node(s.ID)
-		if !ok || n.alive || !v.mayLose(s) {
-			continue
-		}
-		switch {
-		case n.away >= v.patience:
-			return change{demoteVoter, s.ID, "",
-				fmt.Sprintf("the node has not answered for %s, and another node can vote", n.away.Round(time.Second))}
-		case n.replaced:
-			return change{demoteVoter, s.ID, "", "the node does not answer, a repair is replacing it, and another node can vote"}
-		}
+	return change{}
+}
+
+// overdue returns why the vote of a server should move, or "".
+func (v view) overdue(id raft.ServerID) string {
+	switch n, ok := v.node(id); {
+	case !ok || n.alive:
+		return ""
+	case n.away >= v.patience:
+		return fmt.Sprintf("has not answered for %s", n.away.Round(time.Second))
+	case n.replaced:
+		return "does not answer while a repair is replacing it"
+	}
+	return ""
+}
+
+// surplus demotes a sixth voter. There is one if a node returned while its vote was being moved.
+func (v view) surplus() change {
+	voters := votersOf(v.servers)
+	if i := slices.IndexFunc(voters, v.mayLose); i >= 0 && len(voters) > maxVoters {
+		return change{demoteVoter, voters[i].ID, "", fmt.Sprintf("there are more than %d voters", maxVoters)}
 	}
 	return change{}
 }
@@ -244,23 +262,26 @@ func (m *Meta) reconcileLoop(s *server) {
 				claims:     map[vtop.StorageID]time.Time{},
 				lastCopies: &repeatLog{log: m.log}}
 		}
-		for m.reconcile(s, &w) {
-			if m.ctx.Err() != nil {
-				return
+		for last := noChange; m.ctx.Err() == nil; {
+			// A check waits for nodes that don't answer. The second step of moving a vote should not wait with it.
+			if last != addVoter {
+				m.look(&w)
+			}
+			if last = m.reconcile(s, &w); last == noChange {
+				break
 			}
 		}
 	}
 }
 
-// reconcile makes at most one change, and reports whether it did.
-func (m *Meta) reconcile(s *server, w *watcher) bool {
-	m.look(w)
+// reconcile makes at most one change, and returns its kind.
+func (m *Meta) reconcile(s *server, w *watcher) changeKind {
 	servers, index := s.configuration()
 	v := m.view(w, servers)
 	m.judgeClaims(w)
 	c := v.decide()
 	if c.kind == noChange || !m.IsLeader() {
-		return false
+		return noChange
 	}
 	ctx, cancel := context.WithTimeout(m.ctx, changeTimeout)
 	defer cancel()
@@ -268,11 +289,11 @@ func (m *Meta) reconcile(s *server, w *watcher) bool {
 	if err != nil {
 		m.log.Warn("failed to change the Raft configuration", "change", c.kind.String(), "server", string(c.server),
 			"error", err)
-		return false
+		return noChange
 	}
 	m.log.Info("Raft configuration changed", "change", c.kind.String(), "server", string(c.server), "address",
 		string(c.addr), "reason", c.reason)
-	return true
+	return c.kind
 }
 
 // apply proposes the change. It fails if the configuration is not the one at index any more.

@@ -76,13 +76,16 @@ func TestView_Decide(t *testing.T) {
 		{"the leader never removes itself", "a1 b1 c1", "a1x b1 c1", "none "},
 		{"a founder that has not registered yet stays", "a1 b1 c1", "a1 b1", "none "},
 		{"a voter that is away for long, without a replacement", "a1 b1 c1", "a1 b1 c1+", "none "},
-		{"a voter that is away for long loses its vote", "a1 b1 c1 -d1", "a1 b1 c1+ d1", "demote to non-voter c/1"},
-		{"immediately if a repair replaces it", "a1 b1 c1 -d1", "a1 b1 c1r d1", "demote to non-voter c/1"},
+		{"a voter that is away for long gets a replacement", "a1 b1 c1 -d1", "a1 b1 c1+ d1", "make a voter d/1"},
+		{"and only then loses its vote", "a1 b1 c1 d1", "a1 b1 c1+ d1", "demote to non-voter c/1"},
+		{"immediately if a repair replaces it", "a1 b1 c1 -d1", "a1 b1 c1r d1", "make a voter d/1"},
 		{"not while it is alive", "a1 b1 c1 -d1", "a1 b1 c1R d1", "none "},
 		{"and not if the live voters would lose the majority", "a1 b1 c1 -d1", "a1 b1! c1r d1", "none "},
 		{"not for a short absence", "a1 b1 c1 -d1", "a1 b1 c1! d1", "none "},
 		{"not below a majority of the living (H6)", "a1 b1 c1 d1 e1 -f1", "a1 b1+ c1+ d1+ e1 f1", "none "},
-		{"two away of five, one after the other", "a1 b1 c1 d1 e1 -f1", "a1 b1+ c1+ d1 e1 f1", "demote to non-voter b/1"},
+		{"two away of five, one after the other", "a1 b1 c1 d1 e1 -f1", "a1 b1+ c1+ d1 e1 f1", "make a voter f/1"},
+		{"the first of the two", "a1 b1 c1 d1 e1 f1", "a1 b1+ c1+ d1 e1 f1", "demote to non-voter b/1"},
+		{"six voters become five even if all are back", "a1 b1 c1 d1 e1 f1", "a1 b1 c1 d1 e1 f1", "demote to non-voter b/1"},
 		{"addresses are looked up, not changed", "a1 b1 c1 -d1", "a1 b1> c1 d1>", "none "},
 	} {
 		v := view{self: "a/1", servers: parseServers(c.servers), nodes: parseNodes(c.nodes), patience: time.Minute}
@@ -94,7 +97,7 @@ func TestView_Decide(t *testing.T) {
 }
 
 // From any state, the changes end. They never cost the live voters their majority, and never take the vote of the
-// leader.
+// leader. Moving a vote never leaves two voters, because then one lost disk would end the quorum for good.
 func TestView_DecideConverges(t *testing.T) {
 	marks := []string{"1", "1!", "1?", "1x", "1+", "1r", "2", "1>"}
 	roles := []string{"", "1", "-1"}
@@ -124,6 +127,9 @@ func TestView_DecideConverges(t *testing.T) {
 			v.servers = applyChange(v.servers, c)
 			if _, ok := serverOf(v.servers, "a/1"); !ok {
 				t.Fatalf("servers %q, nodes %q: the leader is removed", servers, nodes)
+			}
+			if c.kind == demoteVoter && len(votersOf(v.servers)) < 3 {
+				t.Fatalf("servers %q, nodes %q: demoting %s leaves fewer than three voters", servers, nodes, c.server)
 			}
 			if quorumBefore && liveVoters(v) < len(votersOf(v.servers))/2+1 {
 				t.Fatalf("servers %q, nodes %q: %s %s leaves %d of %d voters alive", servers, nodes, c.kind, c.server,

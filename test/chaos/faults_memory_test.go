@@ -57,7 +57,9 @@ func wipingBehind(what string, wipe func(*injection, *harness.Node, string) erro
 		q.spare.Start()
 		err = errors.Join(err, b.resumeHealing())
 		for _, n := range b.w.c.Nodes {
-			err = errors.Join(err, b.ready(n))
+			if err == nil { // otherwise each node would use up the time limit
+				err = b.ready(n)
+			}
 		}
 		if err != nil {
 			return err
