@@ -221,7 +221,7 @@ func (n *Node) Ready() error {
 	if !n.joined.Load() {
 		return fmt.Errorf("%w: %s", vtop.ErrNotReady, n.meta.Status())
 	}
-	if !n.meta.CaughtUp() {
+	if !n.engine.Active() {
 		return fmt.Errorf("%w: catching up with the metadata", vtop.ErrNotReady)
 	}
 	return nil

@@ -135,6 +135,9 @@ func (e *Engine) Wake() {
 // block.
 func (e *Engine) WakeRange(r vtop.Range) { e.dirty.add(r) }
 
+// Active reports whether the engine has noticed that the node has caught up. Until then, it refuses all requests.
+func (e *Engine) Active() bool { return e.caughtUp() }
+
 // awaitCaughtUp activates the engine once the node has caught up with the metadata.
 func (e *Engine) awaitCaughtUp() {
 	for !e.cfg.CaughtUp() {
