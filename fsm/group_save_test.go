@@ -123,7 +123,7 @@ func TestState_CheckSeesEveryBreachOfGroups(t *testing.T) {
 			"gone"},
 		"a kind unknown":     {group(func(g *Group) { g.Kind = 0 }), "kind 0"},
 		"members miscounted": {group(func(g *Group) { g.Members++ }), "counts 2 members, 1 exist"},
-		"bytes miscounted":   {group(func(g *Group) { g.Bytes++ }), "bytes, they take"},
+		"bytes miscounted":   {group(func(g *Group) { g.Bytes++ }), "counts 554 bytes, they take 553"},
 		"offsets miscounted": {group(func(g *Group) { g.Offsets++ }), "counts 3 offsets, 2 exist"},
 		"a member of no group": {func(s *State) { s.groups.members.Set(groupMember{"nobody", &GroupMember{ID: "m"}}) },
 			"groups count 1 members, 2 exist"},
