@@ -96,7 +96,7 @@ type Trail struct {
 	log    hclog.Logger
 	node   string
 	events *prometheus.CounterVec // by result
-	// started is the zero of the times in recent.
+	// The times in recent are measured from started.
 	started time.Time
 
 	export  atomic.Pointer[Export]

@@ -263,7 +263,7 @@ func (m *Meta) reconcileLoop(s *server) {
 				lastCopies: &repeatLog{log: m.log}}
 		}
 		for last := noChange; m.ctx.Err() == nil; {
-			// A check waits for nodes that don't answer. The second step of moving a vote should not wait with it.
+			// look is slow if a node does not answer. Skip it between adding a new voter and demoting the old one.
 			if last != addVoter {
 				m.look(&w)
 			}
