@@ -61,45 +61,23 @@ func (m *Meta) hintLoop(s *server) {
 	}
 }
 
-// electEarly watches a leader whose process may be gone, and reports whether this server started an election.
-//
-// To start one, this server sends itself the message with which a leader transfers its leadership. Raft then
-// skips the pre-vote, and other servers vote even if they still consider the old leader alive. If another server
-// has a longer log, it learns the new term and starts the next election. In case this node can't reach its own
-// advertised address, Raft's timeouts are also shortened to the leader lease, which is the minimum that Raft
-// allows.
-func (m *Meta) electEarly(s *server, leader raft.ServerID) (stood bool) {
+// electEarly watches a leader whose process may be gone, and reports whether this server started an election. If
+// another server has a longer log, that election fails, and the other server starts the next one when its turn comes.
+func (m *Meta) electEarly(s *server, leader raft.ServerID) (started bool) {
 	w := &leaderWatch{m: m, s: s, leader: leader, start: time.Now()}
 	leads, forget := m.askLeader(leader)
 	defer forget()
 	if !m.canWin(s, leader) {
 		return false
 	}
-	m.log.Info("the Raft leader's process may be gone: preparing an election", "leader", serverName(leader))
 	w.turn, w.term = time.Duration(m.rank(s, leader))*hintStagger, s.raft.CurrentTerm()
-	defer m.setTimeouts(s, m.cfg.HeartbeatTimeout, m.cfg.HeartbeatTimeout)
-	short := m.leaderLease()
 	for time.Since(w.start) < hintFor && wait.Sleep(m.ctx, hintPulse) == nil && !w.settled(leads) {
-		if w.gone.IsZero() {
-			continue
+		if !w.gone.IsZero() && w.mayStartElection() {
+			m.log.Info("the Raft leader's process is gone: starting an election", "leader", serverName(leader))
+			return s.witness.startElection(m.leaderLease())
 		}
-		if !stood && w.mayStartElection() {
-			stood = true
-			m.startElection(s)
-		}
-		// A follower checks a timeout immediately when it becomes shorter, and then waits for one to two of the new ones.
-		// So the timeout is changed back and forth.
-		m.setTimeouts(s, short+time.Millisecond, short+time.Millisecond)
-		m.setTimeouts(s, short, short+time.Millisecond)
 	}
-	return stood
-}
-
-func (m *Meta) setTimeouts(s *server, heartbeat, election time.Duration) {
-	err := m.reload(s, func(c *raft.ReloadableConfig) { c.HeartbeatTimeout, c.ElectionTimeout = heartbeat, election })
-	if err != nil {
-		m.log.Warn("failed to change the Raft timeouts", "error", err)
-	}
+	return false
 }
 
 // leaderWatch is the state of electEarly.
@@ -169,19 +147,6 @@ func (m *Meta) askLeader(id raft.ServerID) (leads <-chan bool, forget func()) {
 func (s *stores) votedIn(term uint64) bool {
 	t, err := s.votes.GetUint64(lastVoteTermKey)
 	return err == nil && t == term
-}
-
-// startElection makes this server start an election immediately.
-func (m *Meta) startElection(s *server) {
-	ctx, cancel := context.WithTimeout(m.ctx, m.leaderLease())
-	defer cancel()
-	err := await(ctx, func() error {
-		req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
-		return s.trans.TimeoutNow(m.db().serverID, raft.ServerAddress(m.cfg.Addresses.Peer), req, &raft.TimeoutNowResponse{})
-	})
-	if err != nil {
-		m.log.Debug("failed to start an election", "error", err)
-	}
 }
 
 // canWin reports whether this server is a voter and a majority of the voters answers. A server that can't win

@@ -75,9 +75,6 @@ type Meta struct {
 
 	// reportedLeader is the leader that the voters named when they were last asked.
 	reportedLeader reportedLeader
-
-	// reloadMu serialises changes of Raft's reloadable configuration.
-	reloadMu sync.Mutex
 }
 
 // maxProposals limits the proposals in flight from this node. More are refused with vtop.ErrOverloaded.

@@ -216,19 +216,12 @@ func (m *Meta) boundTrailing(s *server) {
 	}
 	fit := m.cfg.TrailingBytes / max(bytes/entries, 1)
 	want := min(m.cfg.TrailingLogs, max(fit, minTrailingLogs))
-	if now := s.raft.ReloadableConfig().TrailingLogs; want > now-now/4 && want < now+now/4 {
+	c := s.raft.ReloadableConfig()
+	if now := c.TrailingLogs; want > now-now/4 && want < now+now/4 {
 		return
 	}
-	if err := m.reload(s, func(c *raft.ReloadableConfig) { c.TrailingLogs = want }); err != nil {
+	c.TrailingLogs = want
+	if err := s.raft.ReloadConfig(c); err != nil {
 		m.log.Warn("failed to limit the trailing log entries", "error", err)
 	}
-}
-
-// reload changes Raft's reloadable configuration. ReloadConfig needs all of its fields.
-func (m *Meta) reload(s *server, fn func(*raft.ReloadableConfig)) error {
-	m.reloadMu.Lock()
-	defer m.reloadMu.Unlock()
-	c := s.raft.ReloadableConfig()
-	fn(&c)
-	return s.raft.ReloadConfig(c)
 }

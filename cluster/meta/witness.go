@@ -2,6 +2,7 @@ package meta
 
 import (
 	"errors"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -83,6 +84,19 @@ func (w *witness) receive(r *raft.Raft) {
 		case <-w.done:
 			return
 		}
+	}
+}
+
+// startElection passes Raft the message with which a leader transfers its leadership. Raft then starts an election
+// without a pre-vote, and other servers vote even if they still consider the old leader alive. It reports false
+// if Raft did not take the message within the timeout.
+func (w *witness) startElection(timeout time.Duration) bool {
+	req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
+	select {
+	case w.in <- raft.RPC{Command: req, RespChan: make(chan raft.RPCResponse, 1)}:
+		return true
+	case <-time.After(timeout):
+		return false
 	}
 }
 
