@@ -49,8 +49,11 @@ func Ticks(ctx context.Context, interval time.Duration) func(yield func() bool) 
 // Spread yields all items, and pauses after each group of them, so that background work does not delay clients in one
 // burst. The pauses add up to less than total. A short list has none. Once ctx ends, there are no more pauses.
 func Spread[T any](ctx context.Context, items []T, total time.Duration) func(yield func(T) bool) {
-	const groups, smallestGroup = 64, 16
+	const groups, smallestGroup, shortList = 64, 16, 128
 	size := max(len(items)/groups+1, smallestGroup)
+	if len(items) <= shortList {
+		size = shortList
+	}
 	return func(yield func(T) bool) {
 		for i, item := range items {
 			if i > 0 && i%size == 0 {

@@ -116,7 +116,7 @@ func TestRetry_IsDueAfterThePause(t *testing.T) {
 
 func TestSpread(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for n, wantBurst := range map[int]int{0: 0, 16: 16, 1000: 16, 64_000: 1001} {
+		for n, wantBurst := range map[int]int{0: 0, 128: 128, 129: 16, 1000: 16, 64_000: 1001} {
 			began, seen, burst, at := time.Now(), 0, 0, map[time.Duration]int{}
 			for range Spread(t.Context(), make([]int, n), time.Second) {
 				at[time.Since(began)]++

@@ -93,6 +93,7 @@ func startGossip(cfg gossipConfig) (*gossip, error) {
 	mc.Logger = g.lines.standard()
 	mc.LogOutput = nil
 	mc.TCPTimeout = gossipTCPTimeout
+	mc.EnableCompression = false // the messages are short, and compressing one allocates a table of 64 KiB
 	if cfg.probeInterval > 0 {
 		mc.ProbeInterval, mc.ProbeTimeout = cfg.probeInterval, cfg.probeInterval/2
 	}

@@ -96,7 +96,7 @@ func (p *reporter) advance(ctx context.Context, job *fsm.RepairJob, step fsm.Rep
 }
 
 func (p *reporter) run() {
-	for range wait.Ticks(p.r.ctx, reportPause) {
+	for wait.Sleep(p.r.ctx, wait.UntilTick(reportPause)) == nil {
 		if updates := p.pending(); len(updates) > 0 {
 			if _, ok := p.propose(p.r.ctx, updates...); ok {
 				p.answered(updates)
