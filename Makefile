@@ -8,9 +8,9 @@ STATICCHECK := $(GO) tool -modfile=tools/go.mod staticcheck
 .PHONY: help install static package package-test quick ecosystem ecosystem-short
 .PHONY: build test race check fmt vet lint generated tidy sim metasim sim-mutants fuzz cluster-test repair-test chaos chaos-long clients bench clean
 
+# Without cgo, as in the packages: see cmd/vtopd/timerslack_linux.go.
 build: ## build bin/vtopd and bin/vtopctl
-	$(GO) build -o bin/vtopd ./cmd/vtopd
-	$(GO) build -o bin/vtopctl ./cmd/vtopctl
+	CGO_ENABLED=0 $(GO) build -o bin/ ./cmd/vtopd ./cmd/vtopctl
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)

@@ -51,6 +51,7 @@ func run(ctx context.Context, c config) error {
 	if err := c.loadLogins(); err != nil {
 		return err
 	}
+	raiseTimerSlack(log)
 	warnIfShared(log, c.DataDir, c.JournalDir)
 	d := &daemon{cfg: c, log: log, tls: id, kafkaTLS: kafkaTLS, registry: prometheus.NewRegistry()}
 	d.audit = audit.ForNode(string(c.Name), auditLoggerTo(os.Stderr, c))

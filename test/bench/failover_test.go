@@ -5,8 +5,12 @@ package bench
 import (
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/test/harness"
 )
@@ -98,18 +102,20 @@ func firstUnder(b *testing.B, c *harness.Cluster, ledger *harness.Ledger, old, n
 
 // BenchmarkCostFirstProduce measures the time from kill -9 of a holder to the next acknowledged record, for clients
 // with franz-go's defaults. The reference is a client that repeats Metadata requests without a pause. Every second
-// holder is also the Raft leader.
+// holder is also the Raft leader. For each client that needs more than a second, it prints when the client first asked
+// a running node for the new leader.
 func BenchmarkCostFirstProduce(b *testing.B) {
-	const kills, clients = 8, 4
+	const kills, clients = 16, 4
 	c := harness.Start(b, harness.Options{Nodes: 3})
 	makeTopic(b, c.Bootstrap(), "ledger", 1)
 	times := map[bool][]time.Duration{}
 	for kill := range kills * b.N {
 		c.PlaceHolder("ledger", kill%2 == 1)
 		var ledgers []*harness.Ledger
+		requests := make([]metadataRequests, clients)
 		for i := range clients {
-			ledgers = append(ledgers, harness.StartLedger(b, c.Bootstrap(), "ledger",
-				harness.LedgerOptions{Ranges: 1, Size: 100, InFlight: 8, Plain: i > 0}))
+			ledgers = append(ledgers, harness.StartLedger(b, c.Bootstrap(), "ledger", harness.LedgerOptions{
+				Ranges: 1, Size: 100, InFlight: 8, Plain: i > 0, Client: []kgo.Opt{kgo.WithHooks(&requests[i])}}))
 			ledgers[i].WaitMore(1, time.Minute)
 		}
 		time.Sleep(5100 * time.Millisecond) // a default client sends no Metadata request within 5 s of its last one
@@ -122,6 +128,9 @@ func BenchmarkCostFirstProduce(b *testing.B) {
 			_, after := c.Holder("ledger", 0)
 			took := firstUnder(b, c, ledger, before.Epoch, after.Epoch).Sub(killed)
 			times[i > 0] = append(times[i > 0], took.Round(time.Millisecond))
+			if took > time.Second {
+				fmt.Printf("a client needed %s; %s\n", ms(took), requests[i].around(killed))
+			}
 		}
 		victim.Start()
 		victim.WaitReady()
@@ -131,4 +140,29 @@ func BenchmarkCostFirstProduce(b *testing.B) {
 		slices.Sort(times[plain])
 		fmt.Printf("first produce after kill -9, default client %t: %v\n", plain, times[plain])
 	}
+}
+
+// metadataRequests records when a client sent the Metadata requests that got a response.
+type metadataRequests struct {
+	mu   sync.Mutex
+	sent []time.Time
+}
+
+// OnBrokerE2E implements kgo.HookBrokerE2E.
+func (m *metadataRequests) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, e kgo.BrokerE2E) {
+	if key == kmsg.Metadata.Int16() && e.Err() == nil {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.sent = append(m.sent, time.Now().Add(-e.DurationE2E()))
+	}
+}
+
+func (m *metadataRequests) around(kill time.Time) string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var times []string
+	for _, at := range m.sent {
+		times = append(times, ms(at.Sub(kill)))
+	}
+	return fmt.Sprintf("its Metadata requests reached a running node at %v, relative to the kill", times)
 }

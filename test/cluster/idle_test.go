@@ -3,7 +3,10 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"testing"
 	"time"
 
@@ -55,6 +58,24 @@ func TestIdle_HundredsOfRangesMoveInBatches(t *testing.T) {
 	acks := ledger.Stop(60 * time.Second)
 	idle(t, c)
 	c.VerifyLedger("ledger", acks)
+}
+
+// The monitor thread of Go's runtime starts before main, and needs the larger timer slack most.
+func TestIdle_EveryThreadHasTheLargerTimerSlack(t *testing.T) {
+	c := harness.Start(t, harness.Options{Nodes: 1})
+	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", c.Nodes[0].PID()))
+	if err != nil {
+		t.Skipf("cannot list the threads of vtopd: %v", err)
+	}
+	for _, thread := range threads {
+		slack, err := os.ReadFile("/proc/" + thread.Name() + "/timerslack_ns")
+		if errors.Is(err, fs.ErrPermission) {
+			t.Skipf("reading the timer slack of another process needs CAP_SYS_NICE: %v", err)
+		}
+		if string(slack) != "1000000\n" {
+			t.Errorf("thread %s has a timer slack of %q ns (error %v), want 1000000", thread.Name(), slack, err)
+		}
+	}
 }
 
 // idle logs the CPU and memory use of idle nodes.

@@ -64,9 +64,9 @@ var binaries = sync.OnceValues(func() (string, error) {
 		return "", err
 	}
 	for _, name := range []string{"vtopd", "vtopctl"} {
-		out, err := exec.Command("go", "build", "-o", filepath.Join(dir, name), "github.com/vtop-log/vtop/cmd/"+name).
-			CombinedOutput()
-		if err != nil {
+		build := exec.Command("go", "build", "-o", filepath.Join(dir, name), "github.com/vtop-log/vtop/cmd/"+name)
+		build.Env = append(os.Environ(), "CGO_ENABLED=0") // like make build
+		if out, err := build.CombinedOutput(); err != nil {
 			return "", fmt.Errorf("build %s: %w\n%s", name, err, out)
 		}
 	}
