@@ -27,6 +27,8 @@ const (
 	bareEnv    = "VTOP_BARE_QUORUM"
 	bareRecord = 1 << 10
 	bareFile   = 64 << 20
+
+	bareKafkaLeader = "kafka-leader"
 )
 
 func TestMain(m *testing.M) {
@@ -44,9 +46,7 @@ func TestMain(m *testing.M) {
 // startBareQuorum returns a function that writes one record through a new bare quorum.
 func startBareQuorum(b *testing.B) (write func()) {
 	b.Helper()
-	dir := b.TempDir()
-	followers := []string{bareStart(b, dir, "f1", ""), bareStart(b, dir, "f2", "")}
-	conn, err := net.Dial("tcp", bareStart(b, dir, "l", strings.Join(followers, ",")))
+	conn, err := net.Dial("tcp", startBareProcesses(b, "leader"))
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -60,6 +60,14 @@ func startBareQuorum(b *testing.B) (write func()) {
 			b.Fatal(err)
 		}
 	}
+}
+
+// startBareProcesses starts a leader with two followers and returns its address. The leader named bareKafkaLeader
+// serves the topic "sync" to a Kafka client.
+func startBareProcesses(b *testing.B, leader string) string {
+	b.Helper()
+	dir := b.TempDir()
+	return bareStart(b, dir, leader, bareStart(b, dir, "f1", "")+","+bareStart(b, dir, "f2", ""))
 }
 
 // bareStart starts one process and returns its address. The process exits when its standard input closes.
@@ -111,7 +119,32 @@ func bareProcess(role string) error {
 		}
 		return bareFollow(conn, f)
 	}
-	return bareLead(l, f, strings.Split(followers, ","))
+	commit, err := bareLead(f, strings.Split(followers, ","))
+	if err != nil {
+		return err
+	}
+	if filepath.Base(path) == bareKafkaLeader {
+		return (&bareKafka{addr: l.Addr().(*net.TCPAddr), commit: commit}).listen(l)
+	}
+	return bareServe(l, commit)
+}
+
+func bareServe(l net.Listener, commit func(record []byte) error) error {
+	client, err := l.Accept()
+	if err != nil {
+		return err
+	}
+	for record := make([]byte, bareRecord); ; {
+		if _, err := io.ReadFull(client, record); err != nil {
+			return err
+		}
+		if err := commit(record); err != nil {
+			return err
+		}
+		if _, err := client.Write(record[:8]); err != nil {
+			return err
+		}
+	}
 }
 
 func bareSync(f *os.File, seq uint64, record []byte) error {
@@ -144,13 +177,14 @@ type bareAck struct {
 	err error
 }
 
-func bareLead(l net.Listener, f *os.File, followers []string) error {
+// bareLead connects to the followers, and returns a function that writes a record on a majority.
+func bareLead(f *os.File, followers []string) (commit func(record []byte) error, err error) {
 	var conns []net.Conn
 	acks := make(chan bareAck, 64)
 	for i, addr := range followers {
 		conn, err := net.Dial("tcp", addr)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		conns = append(conns, conn)
 		go func() {
@@ -164,22 +198,15 @@ func bareLead(l net.Listener, f *os.File, followers []string) error {
 			}
 		}()
 	}
-	client, err := l.Accept()
-	if err != nil {
-		return err
-	}
-	record := make([]byte, bareRecord)
 	own, mine := make(chan uint64, 1), make([]byte, bareRecord)
 	go func() {
 		for seq := range own {
 			acks <- bareAck{0, seq, bareSync(f, seq, mine)}
 		}
 	}()
-	ends := make([]uint64, 1+len(conns))
-	for seq := uint64(1); ; seq++ {
-		if _, err := io.ReadFull(client, record); err != nil {
-			return err
-		}
+	ends, seq := make([]uint64, 1+len(conns)), uint64(0)
+	return func(record []byte) error {
+		seq++
 		for _, conn := range conns {
 			if _, err := conn.Write(record); err != nil {
 				return err
@@ -196,8 +223,6 @@ func bareLead(l net.Listener, f *os.File, followers []string) error {
 			}
 			ends[ack.who] = max(ends[ack.who], ack.seq)
 		}
-		if _, err := client.Write(binary.BigEndian.AppendUint64(nil, seq)); err != nil {
-			return err
-		}
-	}
+		return nil
+	}, nil
 }

@@ -160,11 +160,14 @@ func startBaseline(b *testing.B) []build {
 }
 
 // BenchmarkCostSynchronous compares one synchronous producer with the bare quorum. They take short turns in random
-// order, because the speed of a shared disk changes within seconds. kfake shows the share of a Kafka client.
+// order, because the speed of a shared disk changes within seconds. Two more references show what a Kafka
+// client costs.
 func BenchmarkCostSynchronous(b *testing.B) {
 	builds, fake := startBuilds(b), startFake(b)
 	makeTopic(b, fake, "sync", 1)
-	names, writers := []string{"bare quorum", "kfake"}, []func(){startBareQuorum(b), startProducer(b, fake, "sync")}
+	names := []string{"bare quorum", "bare quorum with a Kafka client", "kfake"}
+	writers := []func(){startBareQuorum(b), startProducer(b, []string{startBareProcesses(b, bareKafkaLeader)}, "sync"),
+		startProducer(b, fake, "sync")}
 	for _, c := range builds {
 		makeTopic(b, c.Bootstrap(), "sync", 1)
 		names, writers = append(names, c.name), append(writers, startProducer(b, c.Bootstrap(), "sync"))
@@ -183,7 +186,7 @@ func BenchmarkCostSynchronous(b *testing.B) {
 	bare, _ := quantiles(times[0])
 	for i, name := range names {
 		p50, p99 := quantiles(times[i])
-		fmt.Printf("  %-11s p50 %.3f ms (%.2f of the bare quorum), p99 %.2f ms\n", name, p50.Seconds()*1e3,
+		fmt.Printf("  %-31s p50 %.3f ms (%.2f of the bare quorum), p99 %.2f ms\n", name, p50.Seconds()*1e3,
 			p50.Seconds()/bare.Seconds(), p99.Seconds()*1e3)
 	}
 }
