@@ -123,6 +123,15 @@ var situations = map[string]struct {
 		"lines/0 takes no writes: Raft has no majority without n2 or n3. Start one of them", "no_raft_leader node_down",
 		[]string{"vtopd recover"},
 	},
+	"one Raft voter has lost its data, and another is down": {
+		func(w *world) *picture {
+			w.noRaft = true
+			p := w.without("n3")
+			p.locals["n2"].RaftServerID = "n2/new"
+			return p
+		},
+		"Writes stop within 10s: Raft has no majority without n3. Start n3", "no_raft_leader node_down", nil,
+	},
 	"Raft holds an election": {
 		func(w *world) *picture {
 			w.noRaft = true

@@ -212,11 +212,20 @@ func (o *outage) String() string {
 	return fmt.Sprintf("%s %s no writes: %s", someOf(o.ranges), plural(len(o.ranges), "takes", "take"), o.reason())
 }
 
+const seeRecover = "see vtopd recover --help"
+
 // whyNoRaftLeader explains why no Raft leader is known, and returns the one thing to do.
 func (p *picture) whyNoRaftLeader() (reason, action string) {
+	lost := p.votersWithoutRaftData()
+	isLost := func(name vtop.NodeName) bool { return slices.Contains(lost, name) }
 	short := raftShortfall(p.node, func(name vtop.NodeName) bool {
-		return p.locals[name] != nil && !p.cutBetween(p.node.Self(), name)
+		return p.locals[name] != nil && !p.cutBetween(p.node.Self(), name) && !isLost(name)
 	})
+	short.from = slices.DeleteFunc(short.from, isLost)
+	if len(lost) > 0 && short.count > len(short.from) {
+		return fmt.Sprintf("Raft has no majority, because %s lost %s Raft data", allOf(nodeNames(lost)),
+			plural(len(lost), "its", "their")), seeRecover
+	}
 	if short.count > 0 && len(short.from) > 0 {
 		// Voters that may be running can have a majority without this node.
 		if slices.ContainsFunc(short.from, func(n vtop.NodeName) bool { return p.unreachable[n] || p.locals[n] != nil }) {
@@ -230,4 +239,16 @@ func (p *picture) whyNoRaftLeader() (reason, action string) {
 		}
 	}
 	return "Raft is electing a leader", checkAgain
+}
+
+// votersWithoutRaftData returns the Raft voters whose nodes now run another Raft server. They can't vote until a leader
+// has added that server (I10).
+func (p *picture) votersWithoutRaftData() (lost []vtop.NodeName) {
+	for _, s := range p.node.RaftServers() {
+		if l := p.locals[s.Name]; s.Voter && l != nil && l.RaftServerID != "" && l.RaftServerID != s.ServerID {
+			lost = append(lost, s.Name)
+		}
+	}
+	slices.Sort(lost)
+	return lost
 }

@@ -120,9 +120,12 @@ func (p *picture) checkRaft(s *adminapi.Status) {
 		return
 	}
 	reason, action := p.whyNoRaftLeader()
+	if action != seeRecover {
+		action += ". If most voters have lost their disks, " + seeRecover
+	}
 	s.Problems = append(s.Problems, adminapi.Problem{
 		Kind: kindNoRaftLeader, Subject: "metadata", Message: reason + ": leases cannot be renewed or moved",
-		Hint: action + ". If most voters have lost their disks, see vtopd recover --help",
+		Hint: action,
 	})
 }
 

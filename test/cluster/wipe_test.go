@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -239,4 +240,24 @@ func TestWipe_ClaimantThatGoesAwayTakesItsClaimWithIt(t *testing.T) {
 	statusNames(t, other, "the claim", claims(1))
 	victim.Kill()
 	statusNames(t, other, "no claim after the claimant has gone", claims(0))
+}
+
+// I12: nodes that have lost their Raft data run with their registered disks, but can't vote. Status must not announce
+// an election that will never end.
+func TestWipe_StatusNamesVotersThatLostTheirRaftData(t *testing.T) {
+	c := harness.Start(t, harness.Options{Nodes: 3})
+	createTopic(t, c, "ledger", 1, 3)
+	for _, n := range c.Nodes[1:] {
+		n.Kill()
+	}
+	for _, n := range c.Nodes[1:] {
+		removeAll(t, filepath.Join(n.Dir, "raft"))
+		n.Start()
+	}
+	statusNames(t, c.Nodes[0], "status names both nodes", func(s *adminapi.Status) error {
+		if want := "because n2 and n3 lost their Raft data"; !strings.Contains(s.Summary, want) {
+			return fmt.Errorf("the summary is %q, want %q in it", s.Summary, want)
+		}
+		return nil
+	})
 }

@@ -21,6 +21,8 @@ type Local struct {
 	// StorageID and Generation identify the node's disk and its cluster generation.
 	StorageID  string `json:"storage_id"`
 	Generation uint64 `json:"generation"`
+	// RaftServerID changes when the node loses its Raft data. It is empty until that data is open.
+	RaftServerID string `json:"raft_server_id,omitempty"`
 	// UptimeMS is how long ago the process started. Reason says what it waits for; empty once it serves.
 	UptimeMS int64  `json:"uptime_ms"`
 	Reason   string `json:"reason,omitempty"`
