@@ -30,9 +30,9 @@ import (
 //     the entire request with INVALID_REQUEST. The top-level error code of v13 is always 0.
 //   - The list of all topics omits those that the client may not describe. Requesting one gets
 //     TOPIC_AUTHORIZATION_FAILED, whether or not it exists.
-//   - A node that has not caught up with the metadata cannot know which topics exist. It returns LEADER_NOT_AVAILABLE
-//     for specific topics. A request for all topics or for none waits up to readyWait, and then the connection is
-//     closed. The node waits first because some clients treat an early disconnect as a configuration error.
+//   - A node that has not caught up with the metadata knows neither the brokers nor the topics, and librdkafka forgets
+//     all brokers that a response omits. So the request waits up to readyWait, and then the connection is closed. The
+//     node waits first because some clients treat an early disconnect as a configuration error.
 
 // errNotCaughtUp closes the connection, so that the client tries another node.
 var errNotCaughtUp = errors.New("cannot serve metadata: this node is still catching up")
@@ -40,14 +40,11 @@ var errNotCaughtUp = errors.New("cannot serve metadata: this node is still catch
 func runMetadata(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.MetadataRequest)
 	all := req.Topics == nil || req.Version == 0 && len(req.Topics) == 0
-	switch err := c.node.Ready(); {
-	case err == nil:
-	case all || len(req.Topics) == 0:
-		if err := c.awaitReady(); err != nil {
-			return nil, err
-		}
-	default:
+	if len(req.Topics) > 0 && errors.Is(c.node.Ready(), errACLsOutdated) { // it can still name the other brokers
 		return c.metadataRefused(req, kerr.LeaderNotAvailable), nil
+	}
+	if err := c.awaitReady(); err != nil {
+		return nil, err
 	}
 	if req.Version < 12 && usesIDOrNullName(req) {
 		return c.metadataRefused(req, kerr.InvalidRequest), nil

@@ -187,13 +187,7 @@ func TestMetadata_NodeThatHasNotCaughtUp(t *testing.T) {
 	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.MaxTimeout = 300 * time.Millisecond })
 	c.topic("t", 1)
 	c.set(func(c *fakeCluster) { c.notReady = true })
-	resp := dial(t, c.nodes[0]).ask(t, metadataRequest(9, true, "t", "new")).(*kmsg.MetadataResponse)
-	for _, rt := range resp.Topics {
-		if rt.ErrorCode != kerr.LeaderNotAvailable.Code {
-			t.Errorf("%s: code %d", *rt.Topic, rt.ErrorCode)
-		}
-	}
-	for _, topics := range []kmsg.Request{metadataRequest(9, false), noTopics(9)} {
+	for _, topics := range []kmsg.Request{metadataRequest(9, false), noTopics(9), metadataRequest(9, true, "t", "new")} {
 		conn := dial(t, c.nodes[0])
 		conn.send(t, topics)
 		conn.closed(t) // a response without brokers or a cluster id would be wrong

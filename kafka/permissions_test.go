@@ -262,6 +262,9 @@ func TestPermissions_NodeWithOutdatedMetadataDecidesNothing(t *testing.T) {
 			if len(row.needs) == 0 || tc.onlyChanges && !row.needs[0].Operation.Administers() {
 				continue
 			}
+			if name == "not caught up" && row.api == "Metadata" {
+				continue // it gets no response: see TestMetadata_NodeThatHasNotCaughtUp
+			}
 			req := sampleRequest(c, apiTable[i].key, apiTable[i].max, row.variant)
 			before := c.nodes[0].State()
 			codes := codesIn(reflect.ValueOf(dial(t, c.nodes[0]).ask(t, req)))
