@@ -43,7 +43,7 @@ var All = []Mutant{
 	{"a minority promotes", 200, []Edit{{
 		"cluster/protocol/promotion.go", "if len(given) >= p.Voters.Majority() && own {", "if len(given) >= 1 && own {",
 	}}},
-	{"start with the own log, not the longest", 60, []Edit{{
+	{"start with the own log, not the longest", 400, []Edit{{
 		"cluster/protocol/promotion.go", "	case self < c.End:\n		c.Step = StepFetch",
 		"	case self < c.End:\n		c.Step, c.End, c.Sources = StepStart, self, nil",
 	}}},
