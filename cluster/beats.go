@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
+	"github.com/vtop-log/vtop/wait"
 )
 
 func (n *Node) startLiveness() {
@@ -48,6 +49,41 @@ func (n *Node) startSender() *liveness.Sender {
 		Beat: n.beat, Extend: n.extend, Time: n.clock.Heard, Gone: n.meta.HintLeaderDead, Clock: monotonic,
 		Log: n.cfg.Log.Named("liveness"),
 	})
+}
+
+// unreachedLimit is how long a Raft leader may get heartbeats from less than a majority of the voters. It is much
+// longer than a voter that starts needs for its first heartbeat.
+const unreachedLimit = 10 * time.Second
+
+// watchReach gives up the Raft leadership if other nodes can't connect to this one. Raft does not notice that, because
+// its leader opens all connections. But this node would get no heartbeats, and consider all other nodes dead.
+func (n *Node) watchReach() {
+	reached := monotonic()
+	for wait.Sleep(n.ctx, wait.UntilTick(time.Second)) == nil {
+		if !n.meta.IsLeader() || n.getsHeartbeats() {
+			reached = monotonic()
+		}
+		if monotonic()-reached < unreachedLimit {
+			continue
+		}
+		n.log.Warn("most Raft voters send no heartbeats to this node: transferring the Raft leadership; " +
+			"check that they can connect to its peer port")
+		if err := n.meta.TransferLeadership(n.ctx); err != nil {
+			n.log.Warn("failed to transfer the Raft leadership", "error", err)
+		}
+		reached = monotonic()
+	}
+}
+
+// getsHeartbeats reports whether this node is a Raft voter, and has heartbeats from enough others for a majority.
+func (n *Node) getsHeartbeats() bool {
+	voters, recent := n.voterNames(), 0
+	for _, name := range voters {
+		if name == n.cfg.Name || n.tracker.Verdict(name).SilentFor <= n.cfg.NodeTimeout {
+			recent++
+		}
+	}
+	return recent > len(voters)/2 && slices.Contains(voters, n.cfg.Name)
 }
 
 func (n *Node) otherVoters() []transport.Target {
@@ -113,12 +149,12 @@ func (n *Node) beat() *peerpb.Beat {
 //
 // If this node's own lease deadline has passed, it is partitioned or has just started, so missing heartbeats prove
 // nothing. It then reports every node but itself as alive: it leads nothing, and its clients must still be able to
-// discover the others.
+// discover the others. For the same reason, it ignores missing heartbeats if most voters don't reach it.
 func (n *Node) Alive(name vtop.NodeName) bool {
 	if n.TimeLeft() <= 0 {
 		return name != n.cfg.Name
 	}
-	return believedAlive(n.tracker.Verdict(name), name == n.cfg.Name, n.votes)
+	return believedAlive(n.tracker.Verdict(name), name == n.cfg.Name, n.getsHeartbeats)
 }
 
 // Ping makes one empty call to a node, and returns nil if that node is serving.
@@ -127,13 +163,10 @@ func (n *Node) Ping(ctx context.Context, name vtop.NodeName) error {
 	return err
 }
 
-// believedAlive ignores missing heartbeats unless this node is currently a Raft voter, because only voters receive
-// them.
-func believedAlive(v liveness.Verdict, self bool, votes func() bool) bool {
-	return v.Alive || !self && !votes()
+// believedAlive ignores missing heartbeats unless this node gets heartbeats at all.
+func believedAlive(v liveness.Verdict, self bool, getsHeartbeats func() bool) bool {
+	return v.Alive || !self && !getsHeartbeats()
 }
-
-func (n *Node) votes() bool { return slices.Contains(n.voterNames(), n.cfg.Name) }
 
 func (n *Node) logEnds(ctx context.Context, node vtop.NodeName, asks []controller.Ask) ([]controller.LogEnd, error) {
 	req := &peerpb.LogEndsRequest{}

@@ -253,12 +253,9 @@ func (p *picture) summary(s *adminapi.Status, outages []*outage, found causes) s
 		impact = outages[0].ranges[0] + " takes no writes"
 	}
 	switch {
-	case s.RaftLeader == "" && p.raftLeader != nil && p.cutBetween(p.node.Self(), vtop.NodeName(p.raftLeader.Node)):
-		// The metadata of this node is stale: the leases that it knows may have moved.
-		return fmt.Sprintf("Availability is unknown: %s is cut off from the Raft leader. Ask %s with --endpoint",
-			p.node.Self(), p.raftLeader.Node)
-	case s.RaftLeader == "" && raftShortfall(p.node, func(n vtop.NodeName) bool { return p.unreachable[n] }).count <= 0:
-		// The unreachable voters may be running, and have a majority on their side of the network.
+	case s.RaftLeader == "" && (p.nodeWithRaftLeader() != "" ||
+		raftShortfall(p.node, func(n vtop.NodeName) bool { return p.unreachable[n] }).count <= 0):
+		// Other nodes have a Raft leader, or may have one on their side of the network. The leases may have moved.
 		reason, action := p.whyNoRaftLeader()
 		return withAction("Availability is unknown: "+reason, action)
 	case s.RaftLeader == "":

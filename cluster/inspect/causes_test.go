@@ -132,6 +132,16 @@ var situations = map[string]struct {
 		},
 		"Writes stop within 10s: Raft has no majority without n3. Start n3", "no_raft_leader node_down", nil,
 	},
+	"only this node misses the Raft leader": {
+		func(w *world) *picture {
+			w.noRaft = true
+			p := w.without()
+			p.locals["n3"].RaftLeaderContact = true
+			p.ranges["n1"][lines].TimeLeftMS = 0
+			return p
+		},
+		"Availability is unknown: n1 is cut off from the Raft leader. Ask n3 with --endpoint", "no_raft_leader", nil,
+	},
 	"Raft holds an election": {
 		func(w *world) *picture {
 			w.noRaft = true
@@ -265,6 +275,7 @@ var situations = map[string]struct {
 			w.noRaft = true
 			p := w.without()
 			p.raftLeader = p.locals["n2"]
+			p.raftLeader.RaftLeader = true
 			p.raftLeader.Verdicts = []adminapi.LocalVerdict{{Node: "n1", SilentMS: 9000}}
 			p.locals["n3"].Verdicts = p.raftLeader.Verdicts
 			return p

@@ -27,10 +27,11 @@ func (a *Admin) local(_ context.Context, req adminapi.LocalRequest) (*adminapi.L
 	self := n.Identity()
 	out := &adminapi.Local{
 		Node: string(self.Name), StorageID: self.Storage.String(), Generation: self.Generation, UptimeMS: uptime,
-		RaftServerID: self.ServerID,
-		RaftLeader:   n.Meta().IsLeader(),
-		GossipFaults: convert(n.Meta().GossipFaults(), localGossipFault),
-		Stuck:        adminapi.GroupRanges(n.Stuck()),
+		RaftServerID:      self.ServerID,
+		RaftLeader:        n.Meta().IsLeader(),
+		RaftLeaderContact: n.Meta().HasLeaderContact(),
+		GossipFaults:      convert(n.Meta().GossipFaults(), localGossipFault),
+		Stuck:             adminapi.GroupRanges(n.Stuck()),
 	}
 	if err := n.Ready(); err != nil {
 		out.Reason = err.Error()

@@ -216,6 +216,9 @@ const seeRecover = "see vtopd recover --help"
 
 // whyNoRaftLeader explains why no Raft leader is known, and returns the one thing to do.
 func (p *picture) whyNoRaftLeader() (reason, action string) {
+	if other := p.nodeWithRaftLeader(); other != "" {
+		return fmt.Sprintf("%s is cut off from the Raft leader", p.node.Self()), fmt.Sprintf("ask %s with --endpoint", other)
+	}
 	lost := p.votersWithoutRaftData()
 	isLost := func(name vtop.NodeName) bool { return slices.Contains(lost, name) }
 	short := raftShortfall(p.node, func(name vtop.NodeName) bool {
@@ -251,4 +254,15 @@ func (p *picture) votersWithoutRaftData() (lost []vtop.NodeName) {
 	}
 	slices.Sort(lost)
 	return lost
+}
+
+// nodeWithRaftLeader returns another node that is the Raft leader or is in contact with it. It may be "".
+func (p *picture) nodeWithRaftLeader() (found vtop.NodeName) {
+	for n := range p.state.Nodes() {
+		l := p.locals[n.Name]
+		if l != nil && n.Name != p.node.Self() && (l.RaftLeader || l.RaftLeaderContact && found == "") {
+			found = n.Name
+		}
+	}
+	return found
 }

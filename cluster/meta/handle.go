@@ -41,6 +41,7 @@ func (m *Meta) handleIdentify(ctx context.Context, _ transport.Caller,
 		Node: m.nodeInfo(), Generation: st.Generation, Leader: m.leaderHint(),
 		Join: m.cfg.Join, BootstrapExpect: uint32(m.cfg.BootstrapExpect),
 		CaughtUp: m.CaughtUp(), AppliedIndex: m.machine.Applied(), Empty: m.empty(st), CopyOf: copyOf,
+		LeaderContact: m.HasLeaderContact(),
 	}
 	if id, err := vtop.ParseUUID(st.Cluster); err == nil {
 		resp.ClusterId = id[:]

@@ -2,6 +2,8 @@ package meta
 
 import (
 	"context"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -30,10 +32,9 @@ const (
 )
 
 // HintLeaderDead reports evidence that the process of the named node is gone: a refused or reset connection, not
-// only silence. If the node is the Raft leader and has been silent for three tenths of the heartbeat timeout,
-// this follower starts an election, instead of waiting for one to two heartbeat timeouts. It does so only if a
-// majority of the voters answers it, and the leader does not answer on another connection. If the evidence was
-// wrong, this costs an election. HintLeaderDead returns immediately.
+// only silence. If the node is the Raft leader, this follower starts an election instead of waiting for one to two
+// heartbeat timeouts. It does so only if a majority of the voters misses the leader too, and the leader does not answer
+// on another connection. HintLeaderDead returns immediately.
 func (m *Meta) HintLeaderDead(name vtop.NodeName) {
 	select {
 	case m.hints <- name:
@@ -64,15 +65,17 @@ func (m *Meta) hintLoop(s *server) {
 // electEarly watches a leader whose process may be gone, and reports whether this server started an election. If
 // another server has a longer log, that election fails, and the other server starts the next one when its turn comes.
 func (m *Meta) electEarly(s *server, leader raft.ServerID) (started bool) {
-	w := &leaderWatch{m: m, s: s, leader: leader, start: time.Now()}
+	w := &leaderWatch{m: m, s: s, leader: leader, start: time.Now(), term: s.raft.CurrentTerm()}
 	leads, forget := m.askLeader(leader)
 	defer forget()
-	if !m.canWin(s, leader) {
-		return false
-	}
-	w.turn, w.term = time.Duration(m.rank(s, leader))*hintStagger, s.raft.CurrentTerm()
 	for time.Since(w.start) < hintFor && wait.Sleep(m.ctx, hintPulse) == nil && !w.settled(leads) {
-		if !w.gone.IsZero() && w.mayStartElection() {
+		switch {
+		case !w.gone:
+		case w.turn.IsZero():
+			if m.majorityMissesLeader(s, leader) {
+				w.turn = time.Now().Add(time.Duration(m.rank(s, leader)) * hintStagger)
+			}
+		case w.mayStartElection():
 			m.log.Info("the Raft leader's process is gone: starting an election", "leader", serverName(leader))
 			return s.witness.startElection(m.leaderLease())
 		}
@@ -86,12 +89,13 @@ type leaderWatch struct {
 	s      *server
 	leader raft.ServerID
 	start  time.Time
-	// turn is this follower's delay compared with the first one.
-	turn time.Duration
-	// term is the last known term, and voted is when this server voted in it. gone is when the leader was found
-	// not to lead any more.
-	term        uint64
-	voted, gone time.Time
+	// gone is set once the leader has failed to confirm that it leads.
+	gone bool
+	// turn is when this follower may start an election. It is zero until a majority misses the leader.
+	turn time.Time
+	// term is the last known term, and voted is when this server voted in it.
+	term  uint64
+	voted time.Time
 }
 
 // settled reports whether there is a leader: the old one is alive, or another one was elected.
@@ -102,7 +106,7 @@ func (w *leaderWatch) settled(leads <-chan bool) bool {
 			w.m.log.Info("lost a connection to the Raft leader, but it still leads: no election", "leader", serverName(w.leader))
 			return true
 		}
-		w.gone = time.Now()
+		w.gone = true
 	default:
 	}
 	if _, now := w.s.raft.LeaderWithID(); now != "" && now != w.leader {
@@ -117,8 +121,7 @@ func (w *leaderWatch) settled(leads <-chan bool) bool {
 // mayStartElection reports whether this server may start an election now. Two servers that do so at the same time would
 // split the vote, and a server that has voted waits for the result.
 func (w *leaderWatch) mayStartElection() bool {
-	return w.s.raft.State() == raft.Follower && time.Since(w.voted) >= w.m.leaderLease() &&
-		time.Since(w.s.raft.LastContact()) >= w.m.hintSilent()+w.turn && time.Since(w.gone) >= w.turn
+	return w.s.raft.State() == raft.Follower && time.Since(w.voted) >= w.m.leaderLease() && !time.Now().Before(w.turn)
 }
 
 // hintSilent returns how long the leader must have been silent.
@@ -149,23 +152,33 @@ func (s *stores) votedIn(term uint64) bool {
 	return err == nil && t == term
 }
 
-// canWin reports whether this server is a voter and a majority of the voters answers. A server that can't win
-// must not increase the term.
-func (m *Meta) canWin(s *server, leader raft.ServerID) bool {
-	ctx, cancel := context.WithTimeout(m.ctx, m.leaderLease())
-	defer cancel()
+// HasLeaderContact reports whether this server is the Raft leader, or has had a message from it within hintSilent.
+func (m *Meta) HasLeaderContact() bool {
+	s := m.server.Load()
+	return s != nil && (s.raft.State() == raft.Leader || time.Since(s.raft.LastContact()) < m.hintSilent())
+}
+
+// majorityMissesLeader reports whether this voter and enough others for a majority have no contact with the leader. It
+// replaces Raft's pre-vote: a server that can't win, or that alone has lost the leader, must not increase the term.
+func (m *Meta) majorityMissesLeader(s *server, leader raft.ServerID) bool {
 	servers, _ := s.configuration()
 	voters := votersOf(servers)
-	alive := make([]bool, len(voters))
-	inParallel(len(voters), func(i int) { alive[i] = voters[i].ID != leader && m.probe(ctx, voters[i].ID).alive })
-	own, answers := false, 0
-	for i, v := range voters {
-		own = own || v.ID == m.db().serverID
-		if alive[i] {
-			answers++
-		}
+	if m.HasLeaderContact() || !slices.ContainsFunc(voters, func(v raft.Server) bool { return v.ID == m.db().serverID }) {
+		return false
 	}
-	return own && answers >= len(voters)/2+1
+	ctx, cancel := context.WithTimeout(m.ctx, m.leaderLease())
+	defer cancel()
+	var missing atomic.Int32
+	majority := int32(len(voters)/2 + 1)
+	inParallel(len(voters), func(i int) {
+		if voters[i].ID == leader {
+			return
+		}
+		if r := m.probe(ctx, voters[i].ID); r.alive && !r.leaderContact && missing.Add(1) == majority {
+			cancel() // don't wait for a silent voter
+		}
+	})
+	return missing.Load() >= majority
 }
 
 // rank returns this server's position among the voters without the leader.

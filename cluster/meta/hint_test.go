@@ -36,3 +36,20 @@ func TestMeta_DeadLeaderCausesAnElectionBeforeRaftsTimeout(t *testing.T) {
 		return false
 	})
 }
+
+// M6: to a follower whose connections with the leader are all reset, the leader's process seems to be gone. The other
+// follower still has contact with the leader.
+func TestMeta_FollowerThatAloneMissesTheLeaderStartsNoElection(t *testing.T) {
+	w, cables := newCabledWorld(t, nil)
+	w.startVoters("a", "b", "c")
+	leader, victim := w.leader(), w.box("a")
+	if victim == leader {
+		victim = w.box("b")
+	}
+	cables[victim.name].deafen()
+	m := victim.meta
+	w.until("the victim to miss its leader", func() bool { return !m.HasLeaderContact() })
+	if m.majorityMissesLeader(m.server.Load(), leader.meta.db().serverID) {
+		t.Fatal("the victim would start an election without a pre-vote")
+	}
+}

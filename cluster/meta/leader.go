@@ -214,7 +214,7 @@ func (m *Meta) otherVoters(s *server) []raft.Server {
 // probe asks a Raft server whether it is alive and which index it has applied.
 func (m *Meta) probe(ctx context.Context, id raft.ServerID) probeResult {
 	if id == m.db().serverID {
-		return probeResult{true, m.cfg.Who.Self().Storage, m.machine.Applied()}
+		return probeResult{alive: true, storage: m.cfg.Who.Self().Storage, applied: m.machine.Applied()}
 	}
 	p, ok := m.lookup(id)
 	if !ok {
@@ -226,7 +226,8 @@ func (m *Meta) probe(ctx context.Context, id raft.ServerID) probeResult {
 	}
 	// An invalid id is returned as zero, which never matches.
 	storage, _ := transport.UUIDFrom("storage id", resp.GetNode().GetStorageId())
-	return probeResult{alive: true, storage: storage, applied: resp.GetAppliedIndex()}
+	return probeResult{alive: true, storage: storage, applied: resp.GetAppliedIndex(),
+		leaderContact: resp.GetLeaderContact()}
 }
 
 // barrier returns nil when everything that was committed before the call is applied here. This also proves that

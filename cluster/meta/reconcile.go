@@ -237,9 +237,10 @@ type watcher struct {
 type probeResult struct {
 	// alive: the Raft server answers, with the data directory storage. If a node lost its data but kept its
 	// raft.db, its Raft server is alive, but the node does not own its name.
-	alive   bool
-	storage vtop.StorageID
-	applied uint64
+	alive         bool
+	storage       vtop.StorageID
+	applied       uint64
+	leaderContact bool
 }
 
 // reconcileLoop adapts the Raft configuration to the registered nodes while this node is the leader.

@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 // A2, C4: the holder is silently cut off from the other nodes, while clients still reach it. Within its lease time,
@@ -260,4 +262,41 @@ func TestNetwork_BlockedGossipPortIsReported(t *testing.T) {
 			t.Fatalf("the node is down, and its gossip port is called blocked: %v", err)
 		}
 	}
+}
+
+// The Raft leader's own connections work, but nobody can connect to it. Raft is content with that, although the leader
+// gets no heartbeats and considers all other nodes dead.
+func TestNetwork_RaftLeaderThatNobodyReachesIsReplaced(t *testing.T) {
+	net := harness.NewNetwork(t, 3)
+	c := harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--allow-plaintext"}, Host: net.Host, Wrap: net.Wrap})
+	createTopic(t, c, "ledger", 1, 3)
+	ledger := harness.StartLedger(t, c.Bootstrap(), "ledger", harness.LedgerOptions{Ranges: 1, InFlight: 16})
+	ledger.WaitMore(200, 30*time.Second)
+	leader := c.RaftLeader()
+	others := []*harness.Node{c.Nodes[(leader.Index+1)%3], c.Nodes[(leader.Index+2)%3]}
+	for _, n := range others {
+		net.CutPort(n.Index, leader.Peer)
+	}
+	c.Eventually(30*time.Second, "the leader misses both nodes", func() error {
+		if !strings.Contains(leader.Log(), "most Raft voters send no heartbeats") {
+			return errors.New("it has not noticed yet")
+		}
+		return nil
+	})
+	resp, err := harness.DialRaw(t, leader.Kafka).Ask(&kmsg.MetadataRequest{Version: 9}, time.Minute)
+	if err != nil || len(resp.(*kmsg.MetadataResponse).Brokers) != 3 {
+		t.Errorf("its Metadata must keep all brokers, or clients forget them: %+v, error %v", resp, err)
+	}
+	statusNames(t, others[0], "another Raft leader, and a serving range", func(s *adminapi.Status) error {
+		if s.RaftLeader == "" || s.RaftLeader == leader.Name || s.Counts.RangesServing != 1 {
+			return fmt.Errorf("the Raft leader is %q: %s", s.RaftLeader, s.Summary)
+		}
+		return nil
+	})
+	ledger.WaitMore(200, 60*time.Second)
+	for _, n := range others {
+		net.HealPort(n.Index, leader.Peer)
+	}
+	c.WaitInSync("ledger", 90*time.Second)
+	c.VerifyLedger("ledger", ledger.Stop(60*time.Second))
 }

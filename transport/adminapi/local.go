@@ -29,6 +29,8 @@ type Local struct {
 	// RaftLeader is true on the Raft leader. Only its Verdicts and Stuck are authoritative.
 	RaftLeader bool           `json:"raft_leader"`
 	Verdicts   []LocalVerdict `json:"verdicts"`
+	// RaftLeaderContact is true if the node has just had a message from the Raft leader, or is that leader.
+	RaftLeaderContact bool `json:"raft_leader_contact,omitempty"`
 	// Stuck says why ranges have no holder.
 	Stuck RangeGroups[string] `json:"stuck"`
 	// Ranges are the replicas of this node.

@@ -915,7 +915,9 @@ type IdentifyResponse struct {
 	Empty bool `protobuf:"varint,11,opt,name=empty,proto3" json:"empty,omitempty"`
 	// copy_of is set if the caller runs on a copied data directory. It is the peer address of the process on the
 	// original.
-	CopyOf        string `protobuf:"bytes,12,opt,name=copy_of,json=copyOf,proto3" json:"copy_of,omitempty"`
+	CopyOf string `protobuf:"bytes,12,opt,name=copy_of,json=copyOf,proto3" json:"copy_of,omitempty"`
+	// leader_contact: the node is the Raft leader, or has just had a message from it.
+	LeaderContact bool `protobuf:"varint,13,opt,name=leader_contact,json=leaderContact,proto3" json:"leader_contact,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1032,6 +1034,13 @@ func (x *IdentifyResponse) GetCopyOf() string {
 		return x.CopyOf
 	}
 	return ""
+}
+
+func (x *IdentifyResponse) GetLeaderContact() bool {
+	if x != nil {
+		return x.LeaderContact
+	}
+	return false
 }
 
 type KnownNode struct {
@@ -2987,7 +2996,7 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\tpeer_addr\x18\x04 \x01(\tR\bpeerAddr\"S\n" +
 	"\x0fIdentifyRequest\x12*\n" +
 	"\x04node\x18\x01 \x01(\v2\x16.vtop.peer.v1.NodeInfoR\x04node\x12\x14\n" +
-	"\x05names\x18\x02 \x03(\tR\x05names\"\xc1\x03\n" +
+	"\x05names\x18\x02 \x03(\tR\x05names\"\xe8\x03\n" +
 	"\x10IdentifyResponse\x12*\n" +
 	"\x04node\x18\x01 \x01(\v2\x16.vtop.peer.v1.NodeInfoR\x04node\x12\x1d\n" +
 	"\n" +
@@ -3004,7 +3013,8 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\rapplied_index\x18\n" +
 	" \x01(\x04R\fappliedIndex\x12\x14\n" +
 	"\x05empty\x18\v \x01(\bR\x05empty\x12\x17\n" +
-	"\acopy_of\x18\f \x01(\tR\x06copyOf\"\xab\x02\n" +
+	"\acopy_of\x18\f \x01(\tR\x06copyOf\x12%\n" +
+	"\x0eleader_contact\x18\r \x01(\bR\rleaderContact\"\xab\x02\n" +
 	"\tKnownNode\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
