@@ -51,32 +51,34 @@ func (n *Node) startSender() *liveness.Sender {
 	})
 }
 
-// unreachedLimit is how long a Raft leader may get heartbeats from less than a majority of the voters. It is much
-// longer than a voter that starts needs for its first heartbeat.
-const unreachedLimit = 10 * time.Second
+// unreachableLimit is how long a Raft leader waits for heartbeats from a majority before it transfers the leadership.
+// A restarted voter sends its first heartbeat well within this time.
+const unreachableLimit = 10 * time.Second
 
-// watchReach gives up the Raft leadership if other nodes can't connect to this one. Raft does not notice that, because
-// its leader opens all connections. But this node would get no heartbeats, and consider all other nodes dead.
-func (n *Node) watchReach() {
-	reached := monotonic()
+// resignIfUnreachable gives up the Raft leadership if other nodes can't connect to this one. Raft does not detect that,
+// because its leader opens all connections. But this node would get no heartbeats, and consider all other nodes dead.
+// It stays the leader if the others would need its vote, because they can't ask for it.
+func (n *Node) resignIfUnreachable() {
+	lastMajority := monotonic()
 	for wait.Sleep(n.ctx, wait.UntilTick(time.Second)) == nil {
-		if !n.meta.IsLeader() || n.getsHeartbeats() {
-			reached = monotonic()
+		if !n.meta.IsLeader() || n.hasHeartbeatMajority() {
+			lastMajority = monotonic()
 		}
-		if monotonic()-reached < unreachedLimit {
+		if monotonic()-lastMajority < unreachableLimit {
 			continue
 		}
-		n.log.Warn("most Raft voters send no heartbeats to this node: transferring the Raft leadership; " +
-			"check that they can connect to its peer port")
-		if err := n.meta.TransferLeadership(n.ctx); err != nil {
-			n.log.Warn("failed to transfer the Raft leadership", "error", err)
+		n.log.Warn("most Raft voters send no heartbeats to this leader: check that they can connect to its peer port")
+		if n.meta.OthersFormMajority() {
+			if err := n.meta.TransferLeadership(n.ctx); err != nil {
+				n.log.Warn("failed to transfer the Raft leadership", "error", err)
+			}
 		}
-		reached = monotonic()
+		lastMajority = monotonic()
 	}
 }
 
-// getsHeartbeats reports whether this node is a Raft voter, and has heartbeats from enough others for a majority.
-func (n *Node) getsHeartbeats() bool {
+// hasHeartbeatMajority reports whether this node is a Raft voter, and gets heartbeats from a majority, counting itself.
+func (n *Node) hasHeartbeatMajority() bool {
 	voters, recent := n.voterNames(), 0
 	for _, name := range voters {
 		if name == n.cfg.Name || n.tracker.Verdict(name).SilentFor <= n.cfg.NodeTimeout {
@@ -149,12 +151,12 @@ func (n *Node) beat() *peerpb.Beat {
 //
 // If this node's own lease deadline has passed, it is partitioned or has just started, so missing heartbeats prove
 // nothing. It then reports every node but itself as alive: it leads nothing, and its clients must still be able to
-// discover the others. For the same reason, it ignores missing heartbeats if most voters don't reach it.
+// discover the others. For the same reason, a voter without heartbeats from a majority judges no other node.
 func (n *Node) Alive(name vtop.NodeName) bool {
 	if n.TimeLeft() <= 0 {
 		return name != n.cfg.Name
 	}
-	return believedAlive(n.tracker.Verdict(name), name == n.cfg.Name, n.getsHeartbeats)
+	return believedAlive(n.tracker.Verdict(name), name == n.cfg.Name, n.hasHeartbeatMajority)
 }
 
 // Ping makes one empty call to a node, and returns nil if that node is serving.
@@ -163,9 +165,9 @@ func (n *Node) Ping(ctx context.Context, name vtop.NodeName) error {
 	return err
 }
 
-// believedAlive ignores missing heartbeats unless this node gets heartbeats at all.
-func believedAlive(v liveness.Verdict, self bool, getsHeartbeats func() bool) bool {
-	return v.Alive || !self && !getsHeartbeats()
+// believedAlive trusts a negative verdict about another node only if heartbeats from a majority arrive.
+func believedAlive(v liveness.Verdict, self bool, hasHeartbeatMajority func() bool) bool {
+	return v.Alive || !self && !hasHeartbeatMajority()
 }
 
 func (n *Node) logEnds(ctx context.Context, node vtop.NodeName, asks []controller.Ask) ([]controller.LogEnd, error) {

@@ -111,7 +111,7 @@ func Start(cfg Config) (_ *Node, err error) {
 	n.wg.Go(n.join)
 	n.wg.Go(n.scrub)
 	n.wg.Go(n.watchDisk)
-	n.wg.Go(n.watchReach)
+	n.wg.Go(n.resignIfUnreachable)
 	n.wg.Go(n.watchClock)
 	return n, nil
 }

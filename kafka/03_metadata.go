@@ -33,6 +33,7 @@ import (
 //   - A node that has not caught up with the metadata knows neither the brokers nor the topics, and librdkafka forgets
 //     all brokers that a response omits. So the request waits up to readyWait, and then the connection is closed. The
 //     node waits first because some clients treat an early disconnect as a configuration error.
+//   - If only its ACLs may be outdated, it returns LEADER_NOT_AVAILABLE for specific topics.
 
 // errNotCaughtUp closes the connection, so that the client tries another node.
 var errNotCaughtUp = errors.New("cannot serve metadata: this node is still catching up")
@@ -40,7 +41,7 @@ var errNotCaughtUp = errors.New("cannot serve metadata: this node is still catch
 func runMetadata(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	req := kreq.(*kmsg.MetadataRequest)
 	all := req.Topics == nil || req.Version == 0 && len(req.Topics) == 0
-	if len(req.Topics) > 0 && errors.Is(c.node.Ready(), errACLsOutdated) { // it can still name the other brokers
+	if len(req.Topics) > 0 && errors.Is(c.node.Ready(), errACLsOutdated) { // the list of brokers is still valid
 		return c.metadataRefused(req, kerr.LeaderNotAvailable), nil
 	}
 	if err := c.awaitReady(); err != nil {

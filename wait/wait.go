@@ -52,7 +52,7 @@ func Spread[T any](ctx context.Context, items []T, total time.Duration) func(yie
 	const groups, smallestGroup, shortList = 64, 16, 128
 	size := max(len(items)/groups+1, smallestGroup)
 	if len(items) <= shortList {
-		size = shortList
+		size = shortList // one group, so no pause
 	}
 	return func(yield func(T) bool) {
 		for i, item := range items {

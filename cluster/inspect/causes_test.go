@@ -132,7 +132,7 @@ var situations = map[string]struct {
 		},
 		"Writes stop within 10s: Raft has no majority without n3. Start n3", "no_raft_leader node_down", nil,
 	},
-	"only this node misses the Raft leader": {
+	"only this node has lost the Raft leader": {
 		func(w *world) *picture {
 			w.noRaft = true
 			p := w.without()

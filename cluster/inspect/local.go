@@ -25,11 +25,12 @@ func (a *Admin) local(_ context.Context, req adminapi.LocalRequest) (*adminapi.L
 		return &adminapi.Local{UptimeMS: uptime, Reason: err.Error()}, nil
 	}
 	self := n.Identity()
+	_, knowsLeader := n.Meta().LeaderName()
 	out := &adminapi.Local{
 		Node: string(self.Name), StorageID: self.Storage.String(), Generation: self.Generation, UptimeMS: uptime,
 		RaftServerID:      self.ServerID,
 		RaftLeader:        n.Meta().IsLeader(),
-		RaftLeaderContact: n.Meta().HasLeaderContact(),
+		RaftLeaderContact: knowsLeader && n.Meta().HasLeaderContact(),
 		GossipFaults:      convert(n.Meta().GossipFaults(), localGossipFault),
 		Stuck:             adminapi.GroupRanges(n.Stuck()),
 	}

@@ -225,7 +225,7 @@ func (p *picture) whyNoRaftLeader() (reason, action string) {
 		return p.locals[name] != nil && !p.cutBetween(p.node.Self(), name) && !isLost(name)
 	})
 	short.from = slices.DeleteFunc(short.from, isLost)
-	if len(lost) > 0 && short.count > len(short.from) {
+	if impossible := short.count > len(short.from); impossible && len(lost) > 0 {
 		return fmt.Sprintf("Raft has no majority, because %s lost %s Raft data", allOf(nodeNames(lost)),
 			plural(len(lost), "its", "their")), seeRecover
 	}
@@ -256,13 +256,19 @@ func (p *picture) votersWithoutRaftData() (lost []vtop.NodeName) {
 	return lost
 }
 
-// nodeWithRaftLeader returns another node that is the Raft leader or is in contact with it. It may be "".
-func (p *picture) nodeWithRaftLeader() (found vtop.NodeName) {
+// nodeWithRaftLeader returns the Raft leader, or else a node in contact with it, if this node knows no leader.
+// Otherwise it returns "".
+func (p *picture) nodeWithRaftLeader() vtop.NodeName {
+	if _, known := p.node.RaftLeader(); known { // an election has ended during the survey
+		return ""
+	}
+	if p.raftLeader != nil {
+		return vtop.NodeName(p.raftLeader.Node)
+	}
 	for n := range p.state.Nodes() {
-		l := p.locals[n.Name]
-		if l != nil && n.Name != p.node.Self() && (l.RaftLeader || l.RaftLeaderContact && found == "") {
-			found = n.Name
+		if l := p.locals[n.Name]; l != nil && l.RaftLeaderContact {
+			return n.Name
 		}
 	}
-	return found
+	return ""
 }

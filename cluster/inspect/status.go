@@ -120,13 +120,14 @@ func (p *picture) checkRaft(s *adminapi.Status) {
 		return
 	}
 	reason, action := p.whyNoRaftLeader()
-	if action != seeRecover {
-		action += ". If most voters have lost their disks, " + seeRecover
+	problem := adminapi.Problem{Kind: kindNoRaftLeader, Subject: "metadata", Message: reason, Hint: action}
+	if p.nodeWithRaftLeader() == "" {
+		problem.Message += ": leases cannot be renewed or moved"
+		if action != seeRecover {
+			problem.Hint += ". If most voters have lost their disks, " + seeRecover
+		}
 	}
-	s.Problems = append(s.Problems, adminapi.Problem{
-		Kind: kindNoRaftLeader, Subject: "metadata", Message: reason + ": leases cannot be renewed or moved",
-		Hint: action,
-	})
+	s.Problems = append(s.Problems, problem)
 }
 
 func recoveries(st *fsm.State) []adminapi.Recovery {

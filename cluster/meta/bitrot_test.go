@@ -49,7 +49,7 @@ func contentsOf(t *testing.T, s *stores) string {
 func writeRaftState(t *testing.T, dir string) {
 	t.Helper()
 	s := mustOpen(t, dir)
-	for _, key := range [][]byte{currentTermKey, lastVoteTermKey} {
+	for _, key := range [][]byte{currentTermKey, []byte("LastVoteTerm")} {
 		if err := s.votes.SetUint64(key, 3); err != nil {
 			t.Fatal(err)
 		}

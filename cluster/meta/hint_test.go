@@ -39,17 +39,33 @@ func TestMeta_DeadLeaderCausesAnElectionBeforeRaftsTimeout(t *testing.T) {
 
 // M6: to a follower whose connections with the leader are all reset, the leader's process seems to be gone. The other
 // follower still has contact with the leader.
-func TestMeta_FollowerThatAloneMissesTheLeaderStartsNoElection(t *testing.T) {
+func TestMeta_FollowerThatAloneLostTheLeaderStartsNoElection(t *testing.T) {
 	w, cables := newCabledWorld(t, nil)
 	w.startVoters("a", "b", "c")
 	leader, victim := w.leader(), w.box("a")
 	if victim == leader {
 		victim = w.box("b")
 	}
-	cables[victim.name].deafen()
 	m := victim.meta
-	w.until("the victim to miss its leader", func() bool { return !m.HasLeaderContact() })
-	if m.majorityMissesLeader(m.server.Load(), leader.meta.db().serverID) {
-		t.Fatal("the victim would start an election without a pre-vote")
+	w.until("the victim follows", func() bool { name, _ := m.LeaderName(); return name == leader.name })
+	cables[victim.name].deafen()
+	noAnswer := make(chan bool)
+	close(noAnswer)
+	if m.electEarly(m.server.Load(), leader.meta.db().serverID, noAnswer) {
+		t.Fatal("the victim started an election without a pre-vote")
+	}
+}
+
+func TestMeta_OthersFormMajority(t *testing.T) {
+	w := newCluster(t, "a", "b", "c")
+	leader := w.leader()
+	w.until("both others answer", leader.meta.OthersFormMajority)
+	other := w.box("a")
+	if other == leader {
+		other = w.box("b")
+	}
+	other.kill()
+	if leader.meta.OthersFormMajority() {
+		t.Fatal("one of three voters counts as a majority")
 	}
 }

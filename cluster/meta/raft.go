@@ -26,11 +26,8 @@ const (
 	stopTimeout = 5 * time.Second
 )
 
-// The keys under which Raft keeps its term, and the term in which it last voted.
-var (
-	currentTermKey  = []byte("CurrentTerm")
-	lastVoteTermKey = []byte("LastVoteTerm")
-)
+// currentTermKey is the key under which Raft keeps its term.
+var currentTermKey = []byte("CurrentTerm")
 
 // errStopping: Raft did not stop in time.
 var errStopping = errors.New("raft did not stop in time: its disk may hang")

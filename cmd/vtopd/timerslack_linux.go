@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// timerSlack is how late the kernel may end a sleep of this process. Go's own timers are no more precise.
+	// timerSlack is how late the kernel may end a sleep of this process. Go's timers are about as precise.
 	timerSlack = time.Millisecond
 	// defaultTimerSlack is what Linux gives a process.
 	defaultTimerSlack = 50 * time.Microsecond

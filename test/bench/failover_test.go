@@ -102,8 +102,8 @@ func firstUnder(b *testing.B, c *harness.Cluster, ledger *harness.Ledger, old, n
 
 // BenchmarkCostFirstProduce measures the time from kill -9 of a holder to the next acknowledged record, for clients
 // with franz-go's defaults. The reference is a client that repeats Metadata requests without a pause. Every second
-// holder is also the Raft leader. For each client that needs more than a second, it prints when the client first asked
-// a running node for the new leader.
+// holder is also the Raft leader. For each client that needs more than a second, it prints when the client's
+// Metadata requests reached a running node.
 func BenchmarkCostFirstProduce(b *testing.B) {
 	const kills, clients = 16, 4
 	c := harness.Start(b, harness.Options{Nodes: 3})

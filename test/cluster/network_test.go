@@ -264,7 +264,7 @@ func TestNetwork_BlockedGossipPortIsReported(t *testing.T) {
 	}
 }
 
-// The Raft leader's own connections work, but nobody can connect to it. Raft is content with that, although the leader
+// The Raft leader's own connections work, but nobody can connect to it. Raft does not detect this, but the leader
 // gets no heartbeats and considers all other nodes dead.
 func TestNetwork_RaftLeaderThatNobodyReachesIsReplaced(t *testing.T) {
 	net := harness.NewNetwork(t, 3)
@@ -277,7 +277,7 @@ func TestNetwork_RaftLeaderThatNobodyReachesIsReplaced(t *testing.T) {
 	for _, n := range others {
 		net.CutPort(n.Index, leader.Peer)
 	}
-	c.Eventually(30*time.Second, "the leader misses both nodes", func() error {
+	c.Eventually(30*time.Second, "the leader warns", func() error {
 		if !strings.Contains(leader.Log(), "most Raft voters send no heartbeats") {
 			return errors.New("it has not noticed yet")
 		}

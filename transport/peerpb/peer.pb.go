@@ -916,7 +916,7 @@ type IdentifyResponse struct {
 	// copy_of is set if the caller runs on a copied data directory. It is the peer address of the process on the
 	// original.
 	CopyOf string `protobuf:"bytes,12,opt,name=copy_of,json=copyOf,proto3" json:"copy_of,omitempty"`
-	// leader_contact: the node is the Raft leader, or has just had a message from it.
+	// leader_contact: the node is the Raft leader, has just had a message from it, or has just granted a vote.
 	LeaderContact bool `protobuf:"varint,13,opt,name=leader_contact,json=leaderContact,proto3" json:"leader_contact,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
