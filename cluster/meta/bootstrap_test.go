@@ -92,10 +92,10 @@ func TestBootstrap_EmptiedFoundersFindTheirCluster(t *testing.T) {
 	}
 	w.startAll("a", "b", "c")
 	w.until("the emptied nodes know of the cluster", func() bool {
+		w.wantOneCluster() // a node that has learned the address of a survivor joins its cluster
 		for _, n := range []string{"a", "b", "c"} {
-			if b := w.box(n); !b.disk.cluster().IsZero() {
-				t.Fatalf("%s belongs to cluster %s", n, b.disk.cluster())
-			} else if !contains(b.meta.Status(), "cluster") || !b.meta.calledRecently() {
+			b := w.box(n)
+			if b.disk.cluster().IsZero() && (!contains(b.meta.Status(), "cluster") || !b.meta.calledRecently()) {
 				return false
 			}
 		}
