@@ -275,7 +275,6 @@ var situations = map[string]struct {
 			w.noRaft = true
 			p := w.without()
 			p.raftLeader = p.locals["n2"]
-			p.raftLeader.RaftLeader = true
 			p.raftLeader.Verdicts = []adminapi.LocalVerdict{{Node: "n1", SilentMS: 9000}}
 			p.locals["n3"].Verdicts = p.raftLeader.Verdicts
 			return p

@@ -110,10 +110,7 @@ func newCabledWorld(t *testing.T, tune func(*Config)) (*world, map[vtop.NodeName
 func TestMeta_CutOffVoterDoesNotRaiseTheTerm(t *testing.T) {
 	w, cables := newCabledWorld(t, nil)
 	w.startVoters("a", "b", "c")
-	leader, victim := w.leader(), w.box("a")
-	if victim == leader {
-		victim = w.box("b")
-	}
+	leader, victim := w.leaderAndFollower()
 	term, line := leader.meta.Term(), cables[victim.name]
 	line.sever()
 	state := func() string { return victim.meta.Stats()["state"] }
@@ -140,10 +137,7 @@ func TestMeta_BrokenConnectionCausesNoElection(t *testing.T) {
 	w, cables := newCabledWorld(t, nil)
 	w.startVoters("a", "b", "c")
 	for range 3 {
-		leader, victim := w.leader(), w.box("a")
-		if victim == leader {
-			victim = w.box("b")
-		}
+		leader, victim := w.leaderAndFollower()
 		term := leader.meta.Term()
 		state := func() string { return victim.meta.Stats()["state"] }
 		cables[victim.name].deafen()

@@ -42,10 +42,7 @@ func TestMeta_DeadLeaderCausesAnElectionBeforeRaftsTimeout(t *testing.T) {
 func TestMeta_FollowerThatAloneLostTheLeaderStartsNoElection(t *testing.T) {
 	w, cables := newCabledWorld(t, nil)
 	w.startVoters("a", "b", "c")
-	leader, victim := w.leader(), w.box("a")
-	if victim == leader {
-		victim = w.box("b")
-	}
+	leader, victim := w.leaderAndFollower()
 	m := victim.meta
 	w.until("the victim follows", func() bool { name, _ := m.LeaderName(); return name == leader.name })
 	cables[victim.name].deafen()
@@ -58,12 +55,8 @@ func TestMeta_FollowerThatAloneLostTheLeaderStartsNoElection(t *testing.T) {
 
 func TestMeta_OthersFormMajority(t *testing.T) {
 	w := newCluster(t, "a", "b", "c")
-	leader := w.leader()
+	leader, other := w.leaderAndFollower()
 	w.until("both others answer", leader.meta.OthersFormMajority)
-	other := w.box("a")
-	if other == leader {
-		other = w.box("b")
-	}
 	other.kill()
 	if leader.meta.OthersFormMajority() {
 		t.Fatal("one of three voters counts as a majority")

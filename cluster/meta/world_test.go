@@ -299,6 +299,15 @@ func (w *world) joined(names ...string) {
 	}
 }
 
+// leaderAndFollower returns the leader, and one of the nodes a and b that does not lead.
+func (w *world) leaderAndFollower() (leader, follower *box) {
+	w.t.Helper()
+	if leader = w.leader(); leader == w.box("a") {
+		return leader, w.box("b")
+	}
+	return leader, w.box("a")
+}
+
 func (w *world) leader() *box {
 	w.t.Helper()
 	var found *box
