@@ -3,6 +3,9 @@ package meta
 import (
 	"testing"
 	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/transport"
 )
 
 func seeds(short, long uint64) uint64 {
@@ -103,4 +106,29 @@ func TestBootstrap_EmptiedFoundersFindTheirCluster(t *testing.T) {
 	})
 	time.Sleep(2 * w.box("a").meta.cfg.BootstrapWait)
 	w.wantOneCluster()
+}
+
+// I10: empty nodes that an existing cluster calls don't bootstrap a second one, even if they can't reach the caller.
+func TestBootstrap_NodesThatAClusterCallsDoNotBootstrap(t *testing.T) {
+	w := newWorld(t, 3, "a", "b", "c")
+	w.tune = func(c *Config) { c.BootstrapWait = 4 * c.HeartbeatTimeout }
+	caller := transport.Caller{Self: transport.Self{Name: "d", Cluster: vtop.ClusterID(randomUUID())}}
+	for _, b := range w.boxes {
+		b.start()
+		b.meta.Heard(caller)
+	}
+	end := time.Now().Add(2 * w.box("a").meta.cfg.BootstrapWait)
+	w.until("all of them say why they wait", func() bool {
+		waiting := 0
+		for _, b := range w.boxes {
+			b.meta.Heard(caller)
+			if id := b.disk.cluster(); !id.IsZero() {
+				t.Fatalf("%s has bootstrapped cluster %s", b.name, id)
+			}
+			if contains(b.meta.Status(), "an existing cluster is calling") {
+				waiting++
+			}
+		}
+		return waiting == len(w.boxes) && time.Now().After(end)
+	})
 }
