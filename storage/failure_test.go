@@ -277,6 +277,16 @@ func TestStore_Probe(t *testing.T) {
 	wantErr(t, s.Probe(context.Background()), vtop.ErrStorage)
 }
 
+// A disk without room for the test write is full. Status must not call it failing.
+func TestStore_ProbeOfAFullDisk(t *testing.T) {
+	fsys := vfs.NewCrashFS(1)
+	s := openStore(t, fsys)
+	for _, op := range []vfs.OpKind{vfs.OpCreate, vfs.OpWrite, vfs.OpSync} {
+		fsys.SetHook(vfs.Fail(vfs.On(op, layout.ProbeFile), syscall.ENOSPC))
+		wantErr(t, s.Probe(context.Background()), vtop.ErrNoSpace)
+	}
+}
+
 // A temporary error while the replica id is read must not cost the replica.
 func TestLog_ReplicaFileUnreadableAtOpen(t *testing.T) {
 	fsys := vfs.NewCrashFS(1)

@@ -65,7 +65,7 @@ func (s *Store) measureSpace() error {
 
 // Probe tests the disk by writing and syncing a small file, and measures the free space. If ctx ends first, Probe
 // returns its cause and the test keeps running. The next Probe waits for that same test, so a hung disk ties up only
-// one goroutine. Probe does not report low free space; see Admits.
+// one goroutine. Probe returns vtop.ErrNoSpace only if the file does not fit; for the reserve, see Admits.
 func (s *Store) Probe(ctx context.Context) error {
 	s.probeMu.Lock()
 	if s.probing == nil {
@@ -126,7 +126,7 @@ func (s *Store) probeOnce(dir string) error {
 		err = errors.Join(err, f.Close())
 	}
 	if err != nil {
-		return fmt.Errorf("%w: probe of %s: %w", vtop.ErrStorage, dir, err)
+		return fmt.Errorf("probe of %s: %w", dir, diskError(err))
 	}
 	return nil
 }
