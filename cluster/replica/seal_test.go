@@ -201,7 +201,9 @@ func TestSealTail_LeaseMovesBetweenAnyTwoSteps(t *testing.T) {
 			req := c.sealRequest(r)
 			var before map[string]file
 			move := func() {
-				before = c.listing("a")
+				if step == SealAsked { // later, the flusher renames files while they are listed
+					before = c.listing("a")
+				}
 				c.grant("b", r)
 				if err := a.machine.WaitApplied(waiting(t), c.state().Index()); err != nil {
 					t.Error(err)
