@@ -283,7 +283,12 @@ func TestStore_ProbeOfAFullDisk(t *testing.T) {
 	s := openStore(t, fsys)
 	for _, op := range []vfs.OpKind{vfs.OpCreate, vfs.OpWrite, vfs.OpSync} {
 		fsys.SetHook(vfs.Fail(vfs.On(op, layout.ProbeFile), syscall.ENOSPC))
+		fsys.SetCapacity(1 << 20)
 		wantErr(t, s.Probe(context.Background()), vtop.ErrNoSpace)
+		fsys.SetCapacity(1 << 40)
+		if err := s.Probe(context.Background()); err == nil || errors.Is(err, vtop.ErrNoSpace) {
+			t.Errorf("got %v from a disk that reports free space and has none, want a failure", err)
+		}
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"syscall"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/layout"
@@ -98,6 +99,10 @@ func (s *Store) runProbe(done chan struct{}) {
 		journalErr = s.probeOnce(s.writes.Dir())
 	}
 	err := errors.Join(s.probeOnce(s.dir), s.measureSpace())
+	// A disk that refuses the file although it reports free space counts as failing: Admits would let writes through.
+	if errors.Is(err, syscall.ENOSPC) && s.Admits() != nil {
+		err = fmt.Errorf("%w: %w", vtop.ErrNoSpace, err)
+	}
 	s.probeMu.Lock()
 	s.probed, s.journalProbed, s.probing = err, journalErr, nil
 	s.probeMu.Unlock()
@@ -126,7 +131,7 @@ func (s *Store) probeOnce(dir string) error {
 		err = errors.Join(err, f.Close())
 	}
 	if err != nil {
-		return fmt.Errorf("probe of %s: %w", dir, diskError(err))
+		return fmt.Errorf("%w: probe of %s: %w", vtop.ErrStorage, dir, err)
 	}
 	return nil
 }
