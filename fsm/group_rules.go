@@ -298,7 +298,8 @@ func (t *tx) touchGroup(id string) {
 
 // putCoordinator replaces the lease of a slot.
 func (t *tx) putCoordinator(c *Coordinator) {
-	t.s.groups.coordinators[c.Slot], t.s.routingIndex = c, t.index
+	t.s.groups.coordinators[c.Slot] = c
+	t.s.topicRouting.Set(topicRouting{OffsetsTopic.ID, t.index})
 	if t.slots == nil {
 		t.slots = make(map[Slot]struct{})
 	}

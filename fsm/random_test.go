@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/vtop-log/vtop"
 )
 
 // Every invariant holds after every command, and so do the rules between states.
@@ -60,8 +62,8 @@ func walk(fail func(string, ...any), s **State, h *history, cmd Command, taken m
 	if err := h.step(*s, next, outs[0]); err != nil {
 		fail("after %+v: %v", cmd, err)
 	}
-	if next.RoutingIndex() <= (*s).RoutingIndex() && !reflect.DeepEqual(routingOf(*s), routingOf(next)) {
-		fail("after %+v: the routing has changed, but its index is still %d", cmd, next.RoutingIndex())
+	if err := checkRouting(*s, next); err != nil {
+		fail("after %+v: %v", cmd, err)
 	}
 	if outs[0].Refusal == nil && (len(outs[0].Items) == 0 || outs[0].Items[0].Refusal == nil) {
 		taken[OpOf(cmd)]++
@@ -69,14 +71,30 @@ func walk(fail func(string, ...any), s **State, h *history, cmd Command, taken m
 	*s = next
 }
 
-// routingOf lists everything that State.RoutingIndex covers.
-func routingOf(s *State) []any {
-	out := []any{slices.Collect(s.Nodes())}
+// checkRouting checks that an index has risen for every change of the routing.
+func checkRouting(before, after *State) error {
+	if after.RoutingIndex() > before.RoutingIndex() {
+		return nil
+	}
+	was, is := routingOf(before), routingOf(after)
+	for _, topics := range []map[vtop.TopicID][]any{was, is} {
+		for id := range topics {
+			if after.TopicRoutingIndex(id) <= before.TopicRoutingIndex(id) && !reflect.DeepEqual(was[id], is[id]) {
+				return fmt.Errorf("the routing of topic %s has changed, but no index has risen", id)
+			}
+		}
+	}
+	return nil
+}
+
+// routingOf lists everything that the routing indexes cover, by topic. The nodes are listed under the zero id.
+func routingOf(s *State) map[vtop.TopicID][]any {
+	out := map[vtop.TopicID][]any{{}: {slices.Collect(s.Nodes())}}
 	for c := range s.Coordinators() {
-		out = append(out, c.Holder, c.Incarnation, c.Epoch)
+		out[OffsetsTopic.ID] = append(out[OffsetsTopic.ID], c.Holder, c.Incarnation, c.Epoch)
 	}
 	for r := range s.Ranges() {
-		out = append(out, r.ID, r.Lease, r.LastEpoch, r.Replicas, r.Target)
+		out[r.ID.Topic] = append(out[r.ID.Topic], r.ID, r.Lease, r.LastEpoch, r.Replicas, r.Target)
 	}
 	return out
 }

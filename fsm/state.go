@@ -18,8 +18,9 @@ import (
 // It has only what was committed. It does not know which nodes are alive, or what is on this node's disk.
 type State struct {
 	index uint64
-	// routingIndex is not saved, so it may differ between nodes. No command may read it.
+	// routingIndex and topicRouting are not saved, so they may differ between nodes. No command may read them.
 	routingIndex uint64
+	topicRouting *btree.BTreeG[topicRouting]
 	cluster      Cluster
 	// recoveries are the last MaxRecoveries recoveries of the metadata.
 	recoveries []Recovery
@@ -54,6 +55,12 @@ type State struct {
 
 	// forkMu is only for fork: copying a tree changes a mark in it that readers never use.
 	forkMu sync.Mutex
+}
+
+// topicRouting is an entry for State.TopicRoutingIndex.
+type topicRouting struct {
+	topic vtop.TopicID
+	index uint64
 }
 
 // keyedRange keeps the id in the tree, so that a search does not load every range that it passes.
@@ -111,6 +118,7 @@ func (a endedRepair) compare(b endedRepair) int {
 // NewState returns an empty state.
 func NewState() *State {
 	return &State{
+		topicRouting:      newTree(func(a, b topicRouting) bool { return compareUUID(a.topic, b.topic) < 0 }),
 		nodes:             newTree(func(a, b *Node) bool { return a.Name < b.Name }),
 		topics:            newTree(func(a, b *Topic) bool { return compareUUID(a.ID, b.ID) < 0 }),
 		nextProducerID:    1,
@@ -149,7 +157,8 @@ func (s *State) fork() *State {
 	s.forkMu.Lock()
 	defer s.forkMu.Unlock()
 	return &State{
-		index: s.index, routingIndex: s.routingIndex, cluster: s.cluster, recoveries: s.recoveries,
+		routingIndex: s.routingIndex, topicRouting: s.topicRouting.Copy(),
+		index: s.index, cluster: s.cluster, recoveries: s.recoveries,
 		lastBroker: s.lastBroker, lastReplica: s.lastReplica, nextProducerID: s.nextProducerID, firstEpoch: s.firstEpoch,
 		nodes: s.nodes.Copy(), topics: s.topics.Copy(), names: s.names.Copy(), ranges: s.ranges.Copy(), held: s.held.Copy(),
 		segments: s.segments.Copy(), tombstones: s.tombstones.Copy(), tombstonesByIndex: s.tombstonesByIndex.Copy(),
@@ -163,10 +172,16 @@ func (s *State) fork() *State {
 // configurations) do not count, so compare it only with the Index of another State or Outcome.
 func (s *State) Index() uint64 { return s.index }
 
-// RoutingIndex rises whenever clients may have to go to other nodes: when a node or a coordinator's lease changes, or
-// the lease, last epoch, replicas or target of a range. Floors, sealed segments and offset commits leave it unchanged.
-// Compare it only between states of one Machine.
+// RoutingIndex rises when a node changes or a topic is deleted. While it and the TopicRoutingIndex of a topic stay the
+// same, the clients of that topic can stay with their nodes. Compare both only between states of one Machine.
 func (s *State) RoutingIndex() uint64 { return s.routingIndex }
+
+// TopicRoutingIndex rises when the lease, last epoch, replicas or target of one of the topic's ranges changes; for
+// OffsetsTopic, when a coordinator's lease does. Floors, sealed segments and offset commits leave it unchanged.
+func (s *State) TopicRoutingIndex(id vtop.TopicID) uint64 {
+	entry, _ := s.topicRouting.Get(topicRouting{topic: id})
+	return entry.index
+}
 
 // Cluster returns the properties of the cluster. Its ID is zero before the cluster is bootstrapped.
 func (s *State) Cluster() Cluster { return s.cluster }

@@ -77,7 +77,7 @@ func (t *tx) putRange(r *Range) {
 	old, had := t.s.setRange(r)
 	t.ranges[r.ID] = struct{}{}
 	if !had || !sameRouting(old, r) {
-		t.s.routingIndex = t.index
+		t.s.topicRouting.Set(topicRouting{r.ID.Topic, t.index})
 	}
 	if had {
 		if sameReplicas(old, r) {
@@ -108,6 +108,7 @@ func sameRouting(a, b *Range) bool {
 
 func (t *tx) deleteRange(r *Range) {
 	t.s.ranges.Delete(keyedRange{id: r.ID})
+	t.s.topicRouting.Delete(topicRouting{topic: r.ID.Topic})
 	t.s.routingIndex = t.index
 	t.ranges[r.ID] = struct{}{}
 	for _, rep := range r.Replicas {

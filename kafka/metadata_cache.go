@@ -14,7 +14,7 @@ const (
 	cacheEntryBytes = 256
 )
 
-// viewKey is equal for two views that describe all ranges in the same way.
+// viewKey is equal for two views that describe all nodes in the same way.
 type viewKey struct {
 	index uint64 // fsm.State.RoutingIndex
 	// mayLead has one byte for each node.
@@ -34,8 +34,8 @@ type topicVersion struct {
 	version int16
 }
 
-// rangeCache keeps encoded ranges until the routing or the liveness of a node changes. Its unit is the topic, so
-// requests for different sets of topics share it. The zero value is ready to use.
+// rangeCache keeps the encoded ranges of a topic until its routing, a node or the liveness of a node changes. Requests
+// for different sets of topics share it. The zero value is ready to use.
 type rangeCache struct {
 	mu     sync.Mutex
 	key    viewKey
@@ -43,6 +43,7 @@ type rangeCache struct {
 	bytes  int
 }
 
+// get may return ranges that were encoded for another fsm.State.TopicRoutingIndex.
 func (c *rangeCache) get(key viewKey, t topicVersion) (encodedRanges, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -62,9 +63,17 @@ func (c *rangeCache) put(key viewKey, t topicVersion, ranges encodedRanges) {
 	if key != c.key || c.topics == nil {
 		c.key, c.topics, c.bytes = key, map[topicVersion]encodedRanges{}, 0
 	}
-	size := cacheEntryBytes + cap(ranges.bytes) + 8*cap(ranges.leaderless)
-	if _, has := c.topics[t]; !has && c.bytes+size <= maxCacheBytes {
+	if old, has := c.topics[t]; has {
+		if ranges.index <= old.index {
+			return
+		}
+		delete(c.topics, t)
+		c.bytes -= old.memory()
+	}
+	if c.bytes+ranges.memory() <= maxCacheBytes {
 		c.topics[t] = ranges
-		c.bytes += size
+		c.bytes += ranges.memory()
 	}
 }
+
+func (r encodedRanges) memory() int { return cacheEntryBytes + cap(r.bytes) + 8*cap(r.leaderless) }

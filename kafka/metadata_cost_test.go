@@ -75,6 +75,10 @@ func TestMetadata_ReusesATopicUntilSomethingChanges(t *testing.T) {
 	if again := encoded("t"); &again[0] != &last[0] {
 		t.Error("the topic was encoded again, although only a floor has changed")
 	}
+	c.grant(c.topic("u", 1)[0], "n3", true)
+	if again := encoded("t"); &again[0] != &last[0] {
+		t.Error("the topic was encoded again, although only another topic has changed")
+	}
 	for i, change := range []func(){
 		func() { c.grant(r, "n2", true) },
 		func() { c.set(func(c *fakeCluster) { c.down["n3"] = true }) },
@@ -85,6 +89,9 @@ func TestMetadata_ReusesATopicUntilSomethingChanges(t *testing.T) {
 			t.Errorf("the response is stale after change %d", i)
 		}
 		last = encoded()
+		if again := encoded(); &again[0] != &last[0] {
+			t.Errorf("the topic is not reused after change %d", i)
+		}
 	}
 }
 
@@ -97,6 +104,16 @@ func TestRangeCache_IsBounded(t *testing.T) {
 	c.put(viewKey{index: 1}, topicVersion{}, large)
 	if want := maxCacheBytes>>20 - 1; len(c.topics) != want {
 		t.Errorf("%d topics of 1 MiB, want %d (I13)", len(c.topics), want)
+	}
+}
+
+func TestRangeCache_KeepsTheNewestRangesOfATopic(t *testing.T) {
+	var c rangeCache
+	for _, index := range []uint64{1, 3, 2} {
+		c.put(viewKey{}, topicVersion{}, encodedRanges{index: index, bytes: make([]byte, 100)})
+	}
+	if got, _ := c.get(viewKey{}, topicVersion{}); got.index != 3 || c.bytes != got.memory() {
+		t.Errorf("index %d in %d bytes, want 3 in %d", got.index, c.bytes, got.memory())
 	}
 }
 

@@ -32,6 +32,7 @@ type topicMetadata struct {
 
 // encodedRanges describes all ranges of one topic. It is the same for every client, and never changes.
 type encodedRanges struct {
+	index uint64 // fsm.State.TopicRoutingIndex
 	count int
 	bytes []byte
 	// leaders are the nodes that bytes names as leaders, and leaderless the ranges for which it names none.
@@ -103,9 +104,9 @@ func (m *metadataResponse) AppendTo(dst []byte) []byte {
 
 // encodedRanges returns the ranges of a topic from the cache, or encodes them. key is that of v.
 func (s *Server) encodedRanges(v *view, key viewKey, t *fsm.Topic, version int16) encodedRanges {
-	out, ok := s.encoded.get(key, topicVersion{t.ID, version})
-	if ok {
-		return out
+	out := encodedRanges{index: v.state.TopicRoutingIndex(t.ID)}
+	if cached, ok := s.encoded.get(key, topicVersion{t.ID, version}); ok && cached.index == out.index {
+		return cached
 	}
 	const usualSize = 50 // bytes of a range with three replicas
 	e := metadataEncoder(make([]byte, 0, usualSize*t.Ranges), version)
