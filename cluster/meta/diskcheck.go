@@ -39,7 +39,8 @@ func (m *Meta) checkDisk() error {
 }
 
 // askAboutDisk asks the other nodes until a majority of the voters has answered. If the disk is an old copy, it
-// marks it. The wait costs no availability, because without a majority no leader can be elected anyway.
+// marks it. That wait costs no availability, because without a majority no leader can be elected anyway. If no leader
+// answers, it waits up to RestoredWait longer for the remaining voters, which can delay an election.
 func (m *Meta) askAboutDisk() error {
 	disk := m.db().found
 	m.setStatus("asking the other Raft voters whether this node's disk is up to date")
@@ -63,6 +64,8 @@ func (m *Meta) askAboutDisk() error {
 				strings.Join(v.silent, ", "))
 		case deadline.IsZero():
 			deadline = time.Now().Add(m.cfg.RestoredWait)
+			m.log.Info("waiting for the remaining Raft voters to confirm that this node's disk is up to date",
+				"no_answer_from", strings.Join(v.silent, ", "), "limit", m.cfg.RestoredWait)
 		case asked.After(deadline): // so a voter that started just before the deadline has been asked
 			return nil
 		}

@@ -41,7 +41,10 @@ func (m *Meta) handleIdentify(ctx context.Context, _ transport.Caller,
 		Node: m.nodeInfo(), Generation: st.Generation, Leader: m.leaderHint(),
 		Join: m.cfg.Join, BootstrapExpect: uint32(m.cfg.BootstrapExpect),
 		CaughtUp: m.CaughtUp(), AppliedIndex: m.machine.Applied(), Empty: m.empty(st), CopyOf: copyOf,
-		LeaderContact: m.HasLeaderContact(),
+	}
+	if s := m.server.Load(); s != nil {
+		resp.Candidate, resp.RaftLogEnd = s.raft.State() == raft.Candidate, s.raft.LastIndex()
+		resp.LeaderContact = m.HasLeaderContact() // after Candidate, so that a server that is just winning has one of them
 	}
 	if id, err := vtop.ParseUUID(st.Cluster); err == nil {
 		resp.ClusterId = id[:]

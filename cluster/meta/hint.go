@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync/atomic"
@@ -19,8 +20,8 @@ const (
 	hintFor = 3 * time.Second
 	// hintPulse is the time between two checks.
 	hintPulse = 10 * time.Millisecond
-	// hintStagger is the delay between the followers. If two start an election at the same time, they split the vote,
-	// which costs an election timeout. A vote takes three writes to the disk.
+	// hintStagger is the delay between the turns of two followers, and the time limit of a poll. If two start an
+	// election at the same time, they split the vote, which costs an election timeout.
 	hintStagger = 150 * time.Millisecond
 	// hintRefuted: if the leader sends a message this long after the evidence, it is alive.
 	hintRefuted = 250 * time.Millisecond
@@ -31,8 +32,8 @@ const (
 
 // HintLeaderDead reports evidence that the process of the named node is gone: a refused or reset connection, not
 // only silence. If the node is the Raft leader, this follower starts an election instead of waiting for one to two
-// heartbeat timeouts. It does so only if a majority of the voters has lost contact with the leader, and the leader does
-// not answer on another connection. HintLeaderDead returns immediately.
+// heartbeat timeouts. It also does so if it knows no leader, because the node may have died just after winning an
+// election. HintLeaderDead returns immediately.
 func (m *Meta) HintLeaderDead(name vtop.NodeName) {
 	select {
 	case m.hints <- name:
@@ -46,71 +47,67 @@ func (m *Meta) hintLoop(s *server) {
 		case <-m.ctx.Done():
 			return
 		case name := <-m.hints:
-			if _, id := s.raft.LeaderWithID(); id != "" && serverName(id) == name && id != m.db().serverID {
-				leads, forget := m.askLeader(id)
-				m.electEarly(s, id, leads)
-				forget()
+			switch _, id := s.raft.LeaderWithID(); {
+			case id == "":
+				m.electEarly(s, id)
+			case serverName(id) != name || id == m.db().serverID:
+			case m.stillLeads(id):
+				m.log.Info("lost a connection to the Raft leader, but it still leads: no election", "leader", name)
+			default:
+				m.electEarly(s, id)
 			}
 		}
 	}
 }
 
-// electEarly watches a leader whose process may be gone, and reports whether this server started an election. leads
-// delivers the result of askLeader. If another server has a longer log, the election fails, and that server starts the
-// next one when its turn comes.
-func (m *Meta) electEarly(s *server, leader raft.ServerID, leads <-chan bool) (started bool) {
-	start, term := time.Now(), s.raft.CurrentTerm()
-	if <-leads {
-		m.log.Info("lost a connection to the Raft leader, but it still leads: no election", "leader", serverName(leader))
-		return false
-	}
-	var turn time.Time // zero until a majority has lost contact with the leader
+// electEarly watches the voters while the leader is silent, and reports whether this server started an election.
+// leader is empty if this server knows none.
+func (m *Meta) electEarly(s *server, leader raft.ServerID) (started bool) {
+	start := time.Now()
+	var free time.Time // since when no voter has had a leader or a candidate; zero if one has
 	for time.Since(start) < hintFor && wait.Sleep(m.ctx, hintPulse) == nil && !s.settled(leader, start) {
-		switch now := time.Now(); {
-		case turn.IsZero():
-			if m.majorityLostContact(s, leader) {
-				turn = time.Now().Add(time.Duration(m.rank(s, leader)) * hintStagger)
+		if m.HasLeaderContact() || s.raft.State() != raft.Follower {
+			free = time.Time{}
+			continue
+		}
+		switch c := m.poll(s, leader); {
+		case c.busy:
+			free = time.Time{}
+		case !c.canWin:
+			free = time.Time{}
+			_ = wait.Sleep(m.ctx, hintStagger) // this can last for hours; the loop notices a shutdown
+		default:
+			free = cmp.Or(free, time.Now())
+			if time.Since(free) >= time.Duration(c.rank)*hintStagger && !m.HasLeaderContact() {
+				m.log.Info("a Raft voter's process is gone and no leader answers: starting an election")
+				return s.witness.startElection(m.leaderLease())
 			}
-		case s.raft.CurrentTerm() > term: // another server has started an election: give it time to win
-			term = s.raft.CurrentTerm()
-			if later := now.Add(hintStagger); later.After(turn) {
-				turn = later
-			}
-		case !now.Before(turn) && s.raft.State() == raft.Follower && !m.HasLeaderContact():
-			m.log.Info("the Raft leader's process is gone: starting an election", "leader", serverName(leader))
-			return s.witness.startElection(m.leaderLease())
 		}
 	}
 	return false
 }
 
-// settled reports whether the old leader has proved to be alive since start, another one was elected, or this server
-// has voted for another one.
+// settled reports whether the old leader has proved to be alive since start, or another one was elected.
 func (s *server) settled(old raft.ServerID, start time.Time) bool {
+	contact := s.raft.LastContact() // read first: a vote clears the leader, and then counts as contact
 	_, now := s.raft.LeaderWithID()
-	return now != "" && now != old || s.raft.LastContact().After(start.Add(hintRefuted))
+	return now != "" && (now != old || contact.After(start.Add(hintRefuted)))
 }
 
 // hintSilent returns how long the leader must have been silent.
 func (m *Meta) hintSilent() time.Duration { return m.cfg.HeartbeatTimeout * hintSilence / 10 }
 
-// askLeader asks the server, on another connection than Raft's, whether it leads and still has a majority and a
-// working disk. If there is no answer within hintSilent, the result is false. forget cancels the request and
-// waits for its end.
-func (m *Meta) askLeader(id raft.ServerID) (leads <-chan bool, forget func()) {
+// stillLeads asks the server, on another connection than Raft's, whether it leads and still has a majority and a
+// working disk. If there is no answer within hintSilent, the result is false.
+func (m *Meta) stillLeads(id raft.ServerID) bool {
+	p, ok := m.lookup(id)
+	if !ok {
+		return false
+	}
 	ctx, cancel := context.WithTimeout(m.ctx, m.hintSilent())
-	answer, done := make(chan bool, 1), make(chan struct{})
-	go func() {
-		defer close(done)
-		p, ok := m.lookup(id)
-		if !ok {
-			answer <- false
-			return
-		}
-		_, err := transport.ReadIndex.CallAt(ctx, m.cfg.Peers, p.target(), &peerpb.ReadIndexRequest{})
-		answer <- err == nil
-	}()
-	return answer, func() { cancel(); <-done }
+	defer cancel()
+	_, err := transport.ReadIndex.CallAt(ctx, m.cfg.Peers, p.target(), &peerpb.ReadIndexRequest{})
+	return err == nil
 }
 
 // HasLeaderContact reports whether this server is the Raft leader, or has had a message from it within hintSilent. Raft
@@ -120,50 +117,66 @@ func (m *Meta) HasLeaderContact() bool {
 	return s != nil && (s.raft.State() == raft.Leader || time.Since(s.raft.LastContact()) < m.hintSilent())
 }
 
-// majorityLostContact reports whether a majority of the voters, including this one, has lost contact with the leader.
-// It replaces Raft's pre-vote: a server that can't win, or that alone has lost the leader, must not increase the term.
-func (m *Meta) majorityLostContact(s *server, leader raft.ServerID) bool {
+// poll asks all other voters except the leader how an election would go. It replaces Raft's pre-vote: a server that
+// can't win, or that alone has lost the leader, must not increase the term.
+func (m *Meta) poll(s *server, leader raft.ServerID) chances {
+	ctx, cancel := context.WithTimeout(m.ctx, hintStagger)
+	defer cancel()
 	servers, _ := s.configuration()
-	voters := votersOf(servers)
-	if m.HasLeaderContact() || !slices.ContainsFunc(voters, func(v raft.Server) bool { return v.ID == m.db().serverID }) {
-		return false
+	voters, self := votersOf(servers), m.db().serverID
+	position := slices.IndexFunc(voters, func(v raft.Server) bool { return v.ID == self })
+	if position < 0 {
+		return chances{}
 	}
-	return m.majorityOf(voters, leader, func(r probeResult) bool { return !r.leaderContact })
+	answers := make([]probeResult, len(voters))
+	inParallel(len(voters), func(i int) {
+		if id := voters[i].ID; id != leader && id != self {
+			answers[i] = m.probe(ctx, id)
+		}
+	})
+	answers[position].logEnd = s.raft.LastIndex()
+	return chancesOf(position, answers)
 }
 
-// OthersFormMajority reports whether enough other voters answer to elect a leader without this server's vote.
-// Only a leader may call it.
+// chances says whether and when a voter may start an election.
+type chances struct {
+	// busy: a voter still has a leader, or an election is running. Starting another one would split the vote.
+	busy bool
+	// canWin: a majority of the voters is running and has no longer log than this one.
+	canWin bool
+	// rank is the number of running voters whose turn comes first: those with a longer log, then those that are earlier
+	// in the configuration.
+	rank int
+}
+
+// chancesOf judges the answers of all voters for the one at position self. A voter that did not answer has logEnd 0.
+func chancesOf(self int, answers []probeResult) (c chances) {
+	votes, own := 0, answers[self].logEnd
+	for i, a := range answers {
+		c.busy = c.busy || a.leaderContact || a.candidate
+		if a.logEnd > 0 && a.logEnd <= own {
+			votes++
+		}
+		if a.logEnd > own || a.logEnd == own && i < self {
+			c.rank++
+		}
+	}
+	c.canWin = votes > len(answers)/2
+	return c
+}
+
+// OthersFormMajority reports whether enough other voters answer to elect a leader without this server's vote. It
+// returns as soon as they have. Only a leader may call it.
 func (m *Meta) OthersFormMajority() bool {
-	servers, _ := m.server.Load().configuration()
-	return m.majorityOf(votersOf(servers), m.db().serverID, func(probeResult) bool { return true })
-}
-
-// majorityOf probes all voters but one. It returns true as soon as a majority of all voters has answered and counts.
-func (m *Meta) majorityOf(voters []raft.Server, except raft.ServerID, counts func(probeResult) bool) bool {
 	ctx, cancel := context.WithTimeout(m.ctx, m.leaderLease())
 	defer cancel()
+	others := m.otherVoters(m.server.Load())
+	majority := int32((len(others)+1)/2 + 1)
 	var count atomic.Int32
-	majority := int32(len(voters)/2 + 1)
-	inParallel(len(voters), func(i int) {
-		if voters[i].ID == except {
-			return
-		}
-		if r := m.probe(ctx, voters[i].ID); r.alive && counts(r) {
-			if count.Add(1) == majority {
-				cancel()
-			}
+	inParallel(len(others), func(i int) {
+		if m.probe(ctx, others[i].ID).alive && count.Add(1) == majority {
+			cancel()
 		}
 	})
 	return count.Load() >= majority
-}
-
-// rank returns this server's position among the voters without the leader.
-func (m *Meta) rank(s *server, leader raft.ServerID) int {
-	n := 0
-	for _, o := range m.otherVoters(s) {
-		if o.ID != leader && o.ID < m.db().serverID {
-			n++
-		}
-	}
-	return n
 }

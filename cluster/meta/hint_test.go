@@ -3,38 +3,109 @@ package meta
 import (
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
-// Raft's own timeouts are an hour here, so only electEarly can start an election.
-func TestMeta_DeadLeaderCausesAnElectionBeforeRaftsTimeout(t *testing.T) {
-	w := newCluster(t, "a", "b", "c")
-	old := w.leader()
+// disableTimeouts waits until the followers know the leader, and sets their Raft timeouts to an hour. Then only
+// electEarly can start an election.
+func (w *world) disableTimeouts(leader *box) (followers []*box) {
 	for _, b := range w.boxes {
-		if b == old {
+		if b == leader {
 			continue
 		}
-		w.until("all follow the leader", func() bool { name, _ := b.meta.LeaderName(); return name == old.name })
+		w.until("all follow the leader", func() bool { name, _ := b.meta.LeaderName(); return name == leader.name })
 		r := b.meta.server.Load().raft
 		c := r.ReloadableConfig()
 		c.HeartbeatTimeout, c.ElectionTimeout = time.Hour, time.Hour
 		if err := r.ReloadConfig(c); err != nil {
-			t.Fatal(err)
+			w.t.Fatal(err)
 		}
+		followers = append(followers, b)
 	}
-	term := old.meta.Term()
-	old.kill()
+	return followers
+}
+
+// hintUntilElection repeats the hint, as the heartbeats of a node do, until a follower has passed the term.
+func (w *world) hintUntilElection(followers []*box, dead *box, term uint64) {
+	w.t.Helper()
 	w.until("an election", func() bool {
-		for _, b := range w.boxes {
-			if b == old {
-				continue
-			}
+		for _, b := range followers {
 			if b.meta.Term() > term {
 				return true
 			}
-			b.meta.HintLeaderDead(old.name) // on a busy machine, the other voter may have answered too late
+			b.meta.HintLeaderDead(dead.name)
 		}
 		return false
 	})
+}
+
+func TestMeta_DeadLeaderCausesAnElectionBeforeRaftsTimeout(t *testing.T) {
+	w := newCluster(t, "a", "b", "c")
+	old := w.leader()
+	followers, term := w.disableTimeouts(old), old.meta.Term()
+	old.kill()
+	w.hintUntilElection(followers, old, term)
+}
+
+// The followers have voted in a new term, but the winner dies before its first message.
+func TestMeta_DeadWinnerCausesAnElectionBeforeRaftsTimeout(t *testing.T) {
+	w := newCluster(t, "a", "b", "c")
+	winner := w.leader()
+	followers, term := w.disableTimeouts(winner), winner.meta.Term()+1
+	vote := &raft.RequestVoteRequest{
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(winner.meta.db().serverID),
+			Addr: []byte(winner.peer)},
+		Term: term, LastLogTerm: term, LeadershipTransfer: true,
+	}
+	for _, b := range followers {
+		answer := make(chan raft.RPCResponse, 1)
+		b.meta.server.Load().witness.in <- raft.RPC{Command: vote, RespChan: answer}
+		<-answer
+	}
+	winner.kill()
+	w.hintUntilElection(followers, winner, term)
+}
+
+func TestChancesOf(t *testing.T) {
+	dead, usual, longer := probeResult{}, probeResult{logEnd: 7}, probeResult{logEnd: 8}
+	for _, c := range []struct {
+		name    string
+		self    int
+		answers []probeResult
+		want    chances
+	}{
+		{"a dead voter has no turn", 1, []probeResult{dead, usual, usual}, chances{canWin: true}},
+		{"the second in line", 2, []probeResult{dead, usual, usual}, chances{canWin: true, rank: 1}},
+		{"the longest log goes first", 2, []probeResult{dead, usual, longer}, chances{canWin: true}},
+		{"a shorter log gets no vote", 1, []probeResult{dead, usual, longer}, chances{rank: 1}},
+		{"a voter that is starting can't vote", 1, []probeResult{dead, usual, {alive: true}}, chances{}},
+		{"half is no majority", 0, []probeResult{usual, usual, dead, dead}, chances{}},
+		{"one candidate among five", 0, []probeResult{usual, usual, usual, dead, {logEnd: 7, candidate: true}},
+			chances{busy: true, canWin: true}},
+		{"one of five still has a leader", 0, []probeResult{usual, usual, usual, dead, {logEnd: 7, leaderContact: true}},
+			chances{busy: true, canWin: true}},
+	} {
+		if got := chancesOf(c.self, c.answers); got != c.want {
+			t.Errorf("%s: %+v, want %+v", c.name, got, c.want)
+		}
+	}
+}
+
+// One follower is a candidate whose vote requests are late. The other must not start an election in the same term.
+func TestMeta_NoEarlyElectionWhileAnotherRuns(t *testing.T) {
+	w, cables := newCabledWorld(t, nil)
+	w.startVoters("a", "b", "c")
+	old := w.leader()
+	followers, id := w.disableTimeouts(old), old.meta.db().serverID
+	candidate, other := followers[0].meta.server.Load(), followers[1].meta
+	cables[followers[0].name].sever()
+	candidate.witness.startElection(time.Minute)
+	w.until("a candidate", func() bool { return candidate.raft.State() == raft.Candidate })
+	old.kill()
+	if other.electEarly(other.server.Load(), id) {
+		t.Fatal("a second election splits the vote")
+	}
 }
 
 // M6: to a follower whose connections with the leader are all reset, the leader's process seems to be gone. The other
@@ -46,9 +117,9 @@ func TestMeta_FollowerThatAloneLostTheLeaderStartsNoElection(t *testing.T) {
 	m := victim.meta
 	w.until("the victim follows", func() bool { name, _ := m.LeaderName(); return name == leader.name })
 	cables[victim.name].deafen()
-	noAnswer := make(chan bool)
-	close(noAnswer)
-	if m.electEarly(m.server.Load(), leader.meta.db().serverID, noAnswer) {
+	s, id := m.server.Load(), leader.meta.db().serverID
+	w.until("the other follower reports its leader", func() bool { return m.poll(s, id).busy })
+	if m.electEarly(s, id) {
 		t.Fatal("the victim started an election without a pre-vote")
 	}
 }

@@ -227,7 +227,7 @@ func (m *Meta) probe(ctx context.Context, id raft.ServerID) probeResult {
 	// An invalid id is returned as zero, which never matches.
 	storage, _ := transport.UUIDFrom("storage id", resp.GetNode().GetStorageId())
 	return probeResult{alive: true, storage: storage, applied: resp.GetAppliedIndex(),
-		leaderContact: resp.GetLeaderContact()}
+		leaderContact: resp.GetLeaderContact(), candidate: resp.GetCandidate(), logEnd: resp.GetRaftLogEnd()}
 }
 
 // barrier returns nil when everything that was committed before the call is applied here. This also proves that

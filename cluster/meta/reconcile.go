@@ -241,6 +241,8 @@ type probeResult struct {
 	storage       vtop.StorageID
 	applied       uint64
 	leaderContact bool
+	candidate     bool
+	logEnd        uint64
 }
 
 // reconcileLoop adapts the Raft configuration to the registered nodes while this node is the leader.

@@ -5,6 +5,7 @@ package bench
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -140,6 +141,59 @@ func BenchmarkCostFirstProduce(b *testing.B) {
 		slices.Sort(times[plain])
 		fmt.Printf("first produce after kill -9, default client %t: %v\n", plain, times[plain])
 	}
+}
+
+// BenchmarkCostElection kills the Raft leader of five nodes, and then its successor as soon as that has won. It prints
+// the time from each kill to the next leader. Raft's own timeout would take 1 to 2 s.
+func BenchmarkCostElection(b *testing.B) {
+	const rounds = 12
+	c := harness.Start(b, harness.Options{Nodes: 5})
+	var first, second []time.Duration
+	for range rounds * b.N {
+		waitVoters(c)
+		old := c.RaftLeader()
+		winner, took := killLeader(c, old)
+		first = append(first, took)
+		_, took = killLeader(c, winner)
+		second = append(second, took)
+		old.Start()
+		winner.Start()
+		c.WaitReady()
+	}
+	slices.Sort(first)
+	slices.Sort(second)
+	fmt.Printf("election after kill -9 of the leader: %v\nand of the winner: %v\n", first, second)
+}
+
+func waitVoters(c *harness.Cluster) {
+	c.Eventually(time.Minute, "all nodes vote", func() error {
+		nodes, err := c.NodeLines()
+		for _, n := range nodes {
+			if n.RaftRole != "leader" && n.RaftRole != "voter" {
+				return fmt.Errorf("%s is a %s", n.Name, n.RaftRole)
+			}
+		}
+		return err
+	})
+}
+
+// killLeader reads the logs, because a query would be answered only after the winner's first messages.
+func killLeader(c *harness.Cluster, leader *harness.Node) (winner *harness.Node, took time.Duration) {
+	wins := map[*harness.Node]int{}
+	for _, n := range c.Running() {
+		wins[n] = strings.Count(n.Log(), "election won")
+	}
+	killed := time.Now()
+	leader.Kill()
+	for ; time.Since(killed) < time.Minute; time.Sleep(200 * time.Microsecond) {
+		for n, before := range wins {
+			if strings.Count(n.Log(), "election won") > before {
+				return n, time.Since(killed).Round(time.Millisecond)
+			}
+		}
+	}
+	c.T.Fatalf("no election within a minute after %s was killed", leader.Name)
+	return nil, 0
 }
 
 // metadataRequests records when a client sent the Metadata requests that got a response.

@@ -918,6 +918,10 @@ type IdentifyResponse struct {
 	CopyOf string `protobuf:"bytes,12,opt,name=copy_of,json=copyOf,proto3" json:"copy_of,omitempty"`
 	// leader_contact: the node is the Raft leader, has just had a message from it, or has just granted a vote.
 	LeaderContact bool `protobuf:"varint,13,opt,name=leader_contact,json=leaderContact,proto3" json:"leader_contact,omitempty"`
+	// candidate: the node is trying to become the Raft leader.
+	Candidate bool `protobuf:"varint,14,opt,name=candidate,proto3" json:"candidate,omitempty"`
+	// raft_log_end is the index of the last entry in the node's Raft log; 0 if its Raft server is not running yet.
+	RaftLogEnd    uint64 `protobuf:"varint,15,opt,name=raft_log_end,json=raftLogEnd,proto3" json:"raft_log_end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1041,6 +1045,20 @@ func (x *IdentifyResponse) GetLeaderContact() bool {
 		return x.LeaderContact
 	}
 	return false
+}
+
+func (x *IdentifyResponse) GetCandidate() bool {
+	if x != nil {
+		return x.Candidate
+	}
+	return false
+}
+
+func (x *IdentifyResponse) GetRaftLogEnd() uint64 {
+	if x != nil {
+		return x.RaftLogEnd
+	}
+	return 0
 }
 
 type KnownNode struct {
@@ -2996,7 +3014,7 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\tpeer_addr\x18\x04 \x01(\tR\bpeerAddr\"S\n" +
 	"\x0fIdentifyRequest\x12*\n" +
 	"\x04node\x18\x01 \x01(\v2\x16.vtop.peer.v1.NodeInfoR\x04node\x12\x14\n" +
-	"\x05names\x18\x02 \x03(\tR\x05names\"\xe8\x03\n" +
+	"\x05names\x18\x02 \x03(\tR\x05names\"\xa8\x04\n" +
 	"\x10IdentifyResponse\x12*\n" +
 	"\x04node\x18\x01 \x01(\v2\x16.vtop.peer.v1.NodeInfoR\x04node\x12\x1d\n" +
 	"\n" +
@@ -3014,7 +3032,10 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	" \x01(\x04R\fappliedIndex\x12\x14\n" +
 	"\x05empty\x18\v \x01(\bR\x05empty\x12\x17\n" +
 	"\acopy_of\x18\f \x01(\tR\x06copyOf\x12%\n" +
-	"\x0eleader_contact\x18\r \x01(\bR\rleaderContact\"\xab\x02\n" +
+	"\x0eleader_contact\x18\r \x01(\bR\rleaderContact\x12\x1c\n" +
+	"\tcandidate\x18\x0e \x01(\bR\tcandidate\x12 \n" +
+	"\fraft_log_end\x18\x0f \x01(\x04R\n" +
+	"raftLogEnd\"\xab\x02\n" +
 	"\tKnownNode\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
