@@ -77,7 +77,7 @@ func checkRouting(before, after *State) error {
 		return nil
 	}
 	was, is := routingOf(before), routingOf(after)
-	for _, topics := range []map[vtop.TopicID][]any{was, is} {
+	for _, topics := range []map[vtop.TopicID][]any{was, is} { // a topic may be in only one of them
 		for id := range topics {
 			if after.TopicRoutingIndex(id) <= before.TopicRoutingIndex(id) && !reflect.DeepEqual(was[id], is[id]) {
 				return fmt.Errorf("the routing of topic %s has changed, but no index has risen", id)

@@ -172,8 +172,8 @@ func (s *State) fork() *State {
 // configurations) do not count, so compare it only with the Index of another State or Outcome.
 func (s *State) Index() uint64 { return s.index }
 
-// RoutingIndex rises when a node changes or a topic is deleted. While it and the TopicRoutingIndex of a topic stay the
-// same, the clients of that topic can stay with their nodes. Compare both only between states of one Machine.
+// RoutingIndex rises when a node changes or a topic is deleted. The routing of a topic is unchanged as long as this
+// index and its TopicRoutingIndex are. Compare them only between states of one Machine.
 func (s *State) RoutingIndex() uint64 { return s.routingIndex }
 
 // TopicRoutingIndex rises when the lease, last epoch, replicas or target of one of the topic's ranges changes; for

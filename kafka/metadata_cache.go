@@ -43,7 +43,7 @@ type rangeCache struct {
 	bytes  int
 }
 
-// get may return ranges that were encoded for another fsm.State.TopicRoutingIndex.
+// get does not check encodedRanges.index; the caller must compare it.
 func (c *rangeCache) get(key viewKey, t topicVersion) (encodedRanges, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

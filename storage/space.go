@@ -66,7 +66,7 @@ func (s *Store) measureSpace() error {
 
 // Probe tests the disk by writing and syncing a small file, and measures the free space. If ctx ends first, Probe
 // returns its cause and the test keeps running. The next Probe waits for that same test, so a hung disk ties up only
-// one goroutine. Probe returns vtop.ErrNoSpace only if the file does not fit; for the reserve, see Admits.
+// one goroutine. Probe returns vtop.ErrNoSpace only if the write fails with ENOSPC and Admits also refuses.
 func (s *Store) Probe(ctx context.Context) error {
 	s.probeMu.Lock()
 	if s.probing == nil {
@@ -99,7 +99,7 @@ func (s *Store) runProbe(done chan struct{}) {
 		journalErr = s.probeOnce(s.writes.Dir())
 	}
 	err := errors.Join(s.probeOnce(s.dir), s.measureSpace())
-	// A disk that refuses the file although it reports free space counts as failing: Admits would let writes through.
+	// ENOSPC from a disk that reports free space remains a failure, because Admits would keep accepting writes.
 	if errors.Is(err, syscall.ENOSPC) && s.Admits() != nil {
 		err = fmt.Errorf("%w: %w", vtop.ErrNoSpace, err)
 	}

@@ -39,7 +39,7 @@ func (m *Meta) checkDisk() error {
 }
 
 // askAboutDisk asks the other nodes until a majority of the voters has answered. If the disk is an old copy, it
-// marks it. That wait costs no availability, because without a majority no leader can be elected anyway. If no leader
+// marks it. Waiting for a majority costs no availability, because no leader can be elected without one. If no leader
 // answers, it waits up to RestoredWait longer for the remaining voters, which can delay an election.
 func (m *Meta) askAboutDisk() error {
 	disk := m.db().found

@@ -43,8 +43,11 @@ func (m *Meta) handleIdentify(ctx context.Context, _ transport.Caller,
 		CaughtUp: m.CaughtUp(), AppliedIndex: m.machine.Applied(), Empty: m.empty(st), CopyOf: copyOf,
 	}
 	if s := m.server.Load(); s != nil {
-		resp.Candidate, resp.RaftLogEnd = s.raft.State() == raft.Candidate, s.raft.LastIndex()
-		resp.LeaderContact = m.HasLeaderContact() // after Candidate, so that a server that is just winning has one of them
+		last := s.lastEntry()
+		resp.LastLogTerm, resp.LastLogIndex = last.term, last.index
+		// In this order, a server that wins between the two reads reports at least one of them as true.
+		resp.Candidate = s.raft.State() == raft.Candidate
+		resp.LeaderContact = m.HasLeaderContact()
 	}
 	if id, err := vtop.ParseUUID(st.Cluster); err == nil {
 		resp.ClusterId = id[:]

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -20,9 +21,11 @@ const (
 	hintFor = 3 * time.Second
 	// hintPulse is the time between two checks.
 	hintPulse = 10 * time.Millisecond
-	// hintStagger is the delay between the turns of two followers, and the time limit of a poll. If two start an
-	// election at the same time, they split the vote, which costs an election timeout.
+	// hintStagger is the delay between the turns of two followers. If two start an election at the same time, they
+	// split the vote, which costs an election timeout.
 	hintStagger = 150 * time.Millisecond
+	// pollTimeout is how long a poll waits for the answers of the voters.
+	pollTimeout = 150 * time.Millisecond
 	// hintRefuted: if the leader sends a message this long after the evidence, it is alive.
 	hintRefuted = 250 * time.Millisecond
 	// hintSilence is how long the leader must also have been silent, in tenths of the heartbeat timeout. A leader that
@@ -32,8 +35,8 @@ const (
 
 // HintLeaderDead reports evidence that the process of the named node is gone: a refused or reset connection, not
 // only silence. If the node is the Raft leader, this follower starts an election instead of waiting for one to two
-// heartbeat timeouts. It also does so if it knows no leader, because the node may have died just after winning an
-// election. HintLeaderDead returns immediately.
+// heartbeat timeouts. If this server knows no leader, a hint about any node can start an election, because that node
+// may have just won one. HintLeaderDead returns immediately.
 func (m *Meta) HintLeaderDead(name vtop.NodeName) {
 	select {
 	case m.hints <- name:
@@ -50,7 +53,7 @@ func (m *Meta) hintLoop(s *server) {
 			switch _, id := s.raft.LeaderWithID(); {
 			case id == "":
 				m.electEarly(s, id)
-			case serverName(id) != name || id == m.db().serverID:
+			case serverName(id) != name || id == m.db().serverID: // the hint is not about a leader that we follow
 			case m.stillLeads(id):
 				m.log.Info("lost a connection to the Raft leader, but it still leads: no election", "leader", name)
 			default:
@@ -60,36 +63,37 @@ func (m *Meta) hintLoop(s *server) {
 	}
 }
 
-// electEarly watches the voters while the leader is silent, and reports whether this server started an election.
-// leader is empty if this server knows none.
+// electEarly polls the voters for up to hintFor, and starts an election when it is this server's turn. It reports
+// whether it did. leader is empty if this server knows none.
 func (m *Meta) electEarly(s *server, leader raft.ServerID) (started bool) {
-	start := time.Now()
-	var free time.Time // since when no voter has had a leader or a candidate; zero if one has
+	start, skip := time.Now(), []raft.ServerID{leader}
+	waiting := start // since when every poll has allowed an election
 	for time.Since(start) < hintFor && wait.Sleep(m.ctx, hintPulse) == nil && !s.settled(leader, start) {
-		if m.HasLeaderContact() || s.raft.State() != raft.Follower {
-			free = time.Time{}
-			continue
-		}
-		switch c := m.poll(s, leader); {
+		c, late := m.poll(s, skip)
+		switch {
+		case len(late) > 0 && leader == "": // one of them may be a leader that is only slow
+		case len(late) > 0: // the other answers are old by now
+			skip = append(skip, late...)
 		case c.busy:
-			free = time.Time{}
 		case !c.canWin:
-			free = time.Time{}
-			_ = wait.Sleep(m.ctx, hintStagger) // this can last for hours; the loop notices a shutdown
+			skip = skip[:1]
+			_ = wait.Sleep(m.ctx, pollTimeout) // poll less often: hints arrive for as long as a majority is down
+		case time.Since(waiting) < time.Duration(c.rank)*hintStagger:
+			continue
 		default:
-			free = cmp.Or(free, time.Now())
-			if time.Since(free) >= time.Duration(c.rank)*hintStagger && !m.HasLeaderContact() {
-				m.log.Info("a Raft voter's process is gone and no leader answers: starting an election")
-				return s.witness.startElection(m.leaderLease())
-			}
+			m.log.Info("starting a Raft election early: a voter is down and no leader answers")
+			return s.witness.startElection(m.leaderLease())
 		}
+		waiting = time.Now()
 	}
 	return false
 }
 
 // settled reports whether the old leader has proved to be alive since start, or another one was elected.
 func (s *server) settled(old raft.ServerID, start time.Time) bool {
-	contact := s.raft.LastContact() // read first: a vote clears the leader, and then counts as contact
+	// Granting a vote clears the leader and then updates LastContact. In the other order, a vote could be mistaken for a
+	// message from the old leader.
+	contact := s.raft.LastContact()
 	_, now := s.raft.LeaderWithID()
 	return now != "" && (now != old || contact.After(start.Add(hintRefuted)))
 }
@@ -117,47 +121,82 @@ func (m *Meta) HasLeaderContact() bool {
 	return s != nil && (s.raft.State() == raft.Leader || time.Since(s.raft.LastContact()) < m.hintSilent())
 }
 
-// poll asks all other voters except the leader how an election would go. It replaces Raft's pre-vote: a server that
-// can't win, or that alone has lost the leader, must not increase the term.
-func (m *Meta) poll(s *server, leader raft.ServerID) chances {
-	ctx, cancel := context.WithTimeout(m.ctx, hintStagger)
-	defer cancel()
-	servers, _ := s.configuration()
-	voters, self := votersOf(servers), m.db().serverID
-	position := slices.IndexFunc(voters, func(v raft.Server) bool { return v.ID == self })
-	if position < 0 {
-		return chances{}
+// poll asks the other voters, except those in skip, for their last log entry and their part in elections. late are
+// those that neither answered nor refused in time. It replaces Raft's pre-vote: a server that can't win, or that alone
+// has lost the leader, must not increase the term.
+func (m *Meta) poll(s *server, skip []raft.ServerID) (c chances, late []raft.ServerID) {
+	if m.HasLeaderContact() || s.raft.State() != raft.Follower {
+		return chances{busy: true}, nil
 	}
-	answers := make([]probeResult, len(voters))
+	servers, _ := s.configuration()
+	voters := votersOf(servers)
+	self := slices.IndexFunc(voters, func(v raft.Server) bool { return v.ID == m.db().serverID })
+	if self < 0 {
+		return chances{}, nil
+	}
+	ctx, cancel := context.WithTimeout(m.ctx, pollTimeout)
+	defer cancel()
+	answers, timedOut := make([]probeResult, len(voters)), make([]bool, len(voters))
 	inParallel(len(voters), func(i int) {
-		if id := voters[i].ID; id != leader && id != self {
-			answers[i] = m.probe(ctx, id)
+		if i != self && !slices.Contains(skip, voters[i].ID) {
+			answers[i] = m.probe(ctx, voters[i].ID)
+			timedOut[i] = !answers[i].alive && ctx.Err() != nil
 		}
 	})
-	answers[position].logEnd = s.raft.LastIndex()
-	return chancesOf(position, answers)
+	for i, v := range voters {
+		if timedOut[i] {
+			late = append(late, v.ID)
+		}
+	}
+	answers[self] = probeResult{last: s.lastEntry(), leaderContact: m.HasLeaderContact()}
+	return chancesOf(self, answers), late
+}
+
+// logEntry identifies an entry of the Raft log. It is zero for a server that is not running.
+type logEntry struct{ term, index uint64 }
+
+// compare orders logs by their last entries, as Raft does for a vote.
+func (a logEntry) compare(b logEntry) int {
+	return cmp.Or(cmp.Compare(a.term, b.term), cmp.Compare(a.index, b.index))
+}
+
+// lastEntry returns the last entry of the log, or of the snapshot if that is later. Only Raft's Stats has the terms.
+func (s *server) lastEntry() logEntry {
+	stats := s.raft.Stats()
+	number := func(key string) uint64 {
+		n, _ := strconv.ParseUint(stats[key], 10, 64)
+		return n
+	}
+	return logEntry{
+		term:  max(number("last_log_term"), number("last_snapshot_term")),
+		index: max(number("last_log_index"), number("last_snapshot_index")),
+	}
 }
 
 // chances says whether and when a voter may start an election.
 type chances struct {
 	// busy: a voter still has a leader, or an election is running. Starting another one would split the vote.
 	busy bool
-	// canWin: a majority of the voters is running and has no longer log than this one.
+	// canWin: a majority of the voters, including this one, is running and would grant its vote.
 	canWin bool
-	// rank is the number of running voters whose turn comes first: those with a longer log, then those that are earlier
+	// rank is the number of running voters whose turn comes first: those with a newer log, then those that are earlier
 	// in the configuration.
 	rank int
 }
 
-// chancesOf judges the answers of all voters for the one at position self. A voter that did not answer has logEnd 0.
+// chancesOf computes the chances of the voter at index self from the answers of all voters.
 func chancesOf(self int, answers []probeResult) (c chances) {
-	votes, own := 0, answers[self].logEnd
+	votes := 0
 	for i, a := range answers {
 		c.busy = c.busy || a.leaderContact || a.candidate
-		if a.logEnd > 0 && a.logEnd <= own {
+		if a.last == (logEntry{}) {
+			continue
+		}
+		order := a.last.compare(answers[self].last)
+		if order <= 0 {
 			votes++
 		}
-		if a.logEnd > own || a.logEnd == own && i < self {
+		if order > 0 || (order == 0 && i < self) {
 			c.rank++
 		}
 	}
@@ -171,7 +210,8 @@ func (m *Meta) OthersFormMajority() bool {
 	ctx, cancel := context.WithTimeout(m.ctx, m.leaderLease())
 	defer cancel()
 	others := m.otherVoters(m.server.Load())
-	majority := int32((len(others)+1)/2 + 1)
+	voters := len(others) + 1
+	majority := int32(voters/2 + 1)
 	var count atomic.Int32
 	inParallel(len(others), func(i int) {
 		if m.probe(ctx, others[i].ID).alive && count.Add(1) == majority {

@@ -26,7 +26,7 @@ func (w *world) disableTimeouts(leader *box) (followers []*box) {
 	return followers
 }
 
-// hintUntilElection repeats the hint, as the heartbeats of a node do, until a follower has passed the term.
+// hintUntilElection repeats the hint, as the heartbeats of a node do, until a follower's term is greater than term.
 func (w *world) hintUntilElection(followers []*box, dead *box, term uint64) {
 	w.t.Helper()
 	w.until("an election", func() bool {
@@ -67,8 +67,17 @@ func TestMeta_DeadWinnerCausesAnElectionBeforeRaftsTimeout(t *testing.T) {
 	w.hintUntilElection(followers, winner, term)
 }
 
+func TestServer_LastEntry(t *testing.T) {
+	w := newCluster(t, "a", "b", "c")
+	s := w.leader().meta.server.Load()
+	w.until("the leader's last entry is of its term", func() bool {
+		return s.lastEntry() == logEntry{s.raft.CurrentTerm(), s.raft.LastIndex()}
+	})
+}
+
 func TestChancesOf(t *testing.T) {
-	dead, usual, longer := probeResult{}, probeResult{logEnd: 7}, probeResult{logEnd: 8}
+	dead, usual, longer := probeResult{}, probeResult{last: logEntry{2, 7}}, probeResult{last: logEntry{2, 8}}
+	deposed := probeResult{last: logEntry{1, 9}} // a former leader with entries that were never committed
 	for _, c := range []struct {
 		name    string
 		self    int
@@ -79,11 +88,12 @@ func TestChancesOf(t *testing.T) {
 		{"the second in line", 2, []probeResult{dead, usual, usual}, chances{canWin: true, rank: 1}},
 		{"the longest log goes first", 2, []probeResult{dead, usual, longer}, chances{canWin: true}},
 		{"a shorter log gets no vote", 1, []probeResult{dead, usual, longer}, chances{rank: 1}},
+		{"the term counts before the index", 1, []probeResult{dead, deposed, usual}, chances{rank: 1}},
 		{"a voter that is starting can't vote", 1, []probeResult{dead, usual, {alive: true}}, chances{}},
 		{"half is no majority", 0, []probeResult{usual, usual, dead, dead}, chances{}},
-		{"one candidate among five", 0, []probeResult{usual, usual, usual, dead, {logEnd: 7, candidate: true}},
+		{"one candidate among five", 0, []probeResult{usual, usual, usual, dead, {last: usual.last, candidate: true}},
 			chances{busy: true, canWin: true}},
-		{"one of five still has a leader", 0, []probeResult{usual, usual, usual, dead, {logEnd: 7, leaderContact: true}},
+		{"one still has a leader", 0, []probeResult{usual, usual, usual, dead, {last: usual.last, leaderContact: true}},
 			chances{busy: true, canWin: true}},
 	} {
 		if got := chancesOf(c.self, c.answers); got != c.want {
@@ -103,7 +113,15 @@ func TestMeta_NoEarlyElectionWhileAnotherRuns(t *testing.T) {
 	candidate.witness.startElection(time.Minute)
 	w.until("a candidate", func() bool { return candidate.raft.State() == raft.Candidate })
 	old.kill()
-	if other.electEarly(other.server.Load(), id) {
+	s, term := other.server.Load(), other.Term()
+	w.until("the other follower sees the candidate", func() bool {
+		if other.HasLeaderContact() {
+			return false
+		}
+		c, _ := other.poll(s, []raft.ServerID{id})
+		return c.busy
+	})
+	if other.electEarly(s, id) || other.Term() != term {
 		t.Fatal("a second election splits the vote")
 	}
 }
@@ -118,7 +136,13 @@ func TestMeta_FollowerThatAloneLostTheLeaderStartsNoElection(t *testing.T) {
 	w.until("the victim follows", func() bool { name, _ := m.LeaderName(); return name == leader.name })
 	cables[victim.name].deafen()
 	s, id := m.server.Load(), leader.meta.db().serverID
-	w.until("the other follower reports its leader", func() bool { return m.poll(s, id).busy })
+	w.until("the other follower reports its leader", func() bool {
+		if m.HasLeaderContact() {
+			return false
+		}
+		c, _ := m.poll(s, []raft.ServerID{id})
+		return c.busy
+	})
 	if m.electEarly(s, id) {
 		t.Fatal("the victim started an election without a pre-vote")
 	}

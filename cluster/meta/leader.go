@@ -227,7 +227,8 @@ func (m *Meta) probe(ctx context.Context, id raft.ServerID) probeResult {
 	// An invalid id is returned as zero, which never matches.
 	storage, _ := transport.UUIDFrom("storage id", resp.GetNode().GetStorageId())
 	return probeResult{alive: true, storage: storage, applied: resp.GetAppliedIndex(),
-		leaderContact: resp.GetLeaderContact(), candidate: resp.GetCandidate(), logEnd: resp.GetRaftLogEnd()}
+		leaderContact: resp.GetLeaderContact(), candidate: resp.GetCandidate(),
+		last: logEntry{resp.GetLastLogTerm(), resp.GetLastLogIndex()}}
 }
 
 // barrier returns nil when everything that was committed before the call is applied here. This also proves that

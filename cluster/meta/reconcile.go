@@ -242,7 +242,7 @@ type probeResult struct {
 	applied       uint64
 	leaderContact bool
 	candidate     bool
-	logEnd        uint64
+	last          logEntry
 }
 
 // reconcileLoop adapts the Raft configuration to the registered nodes while this node is the leader.

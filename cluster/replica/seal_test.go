@@ -201,7 +201,7 @@ func TestSealTail_LeaseMovesBetweenAnyTwoSteps(t *testing.T) {
 			req := c.sealRequest(r)
 			var before map[string]file
 			move := func() {
-				if step == SealAsked { // later, the flusher renames files while they are listed
+				if step == SealAsked { // at later steps, the flusher may rename files during the listing
 					before = c.listing("a")
 				}
 				c.grant("b", r)

@@ -143,8 +143,8 @@ func BenchmarkCostFirstProduce(b *testing.B) {
 	}
 }
 
-// BenchmarkCostElection kills the Raft leader of five nodes, and then its successor as soon as that has won. It prints
-// the time from each kill to the next leader. Raft's own timeout would take 1 to 2 s.
+// BenchmarkCostElection kills the Raft leader of five nodes, and then its successor as soon as it is elected. It
+// prints the time from each kill to the next leader. Raft's own timeout would take 1 to 2 s.
 func BenchmarkCostElection(b *testing.B) {
 	const rounds = 12
 	c := harness.Start(b, harness.Options{Nodes: 5})
@@ -177,7 +177,8 @@ func waitVoters(c *harness.Cluster) {
 	})
 }
 
-// killLeader reads the logs, because a query would be answered only after the winner's first messages.
+// killLeader kills the leader and finds the winner in the logs. A query would return only after the winner has
+// contacted its followers.
 func killLeader(c *harness.Cluster, leader *harness.Node) (winner *harness.Node, took time.Duration) {
 	wins := map[*harness.Node]int{}
 	for _, n := range c.Running() {

@@ -920,8 +920,10 @@ type IdentifyResponse struct {
 	LeaderContact bool `protobuf:"varint,13,opt,name=leader_contact,json=leaderContact,proto3" json:"leader_contact,omitempty"`
 	// candidate: the node is trying to become the Raft leader.
 	Candidate bool `protobuf:"varint,14,opt,name=candidate,proto3" json:"candidate,omitempty"`
-	// raft_log_end is the index of the last entry in the node's Raft log; 0 if its Raft server is not running yet.
-	RaftLogEnd    uint64 `protobuf:"varint,15,opt,name=raft_log_end,json=raftLogEnd,proto3" json:"raft_log_end,omitempty"`
+	// last_log_term and last_log_index describe the last entry of the node's Raft log. They are 0 if its Raft server is
+	// not running yet.
+	LastLogTerm   uint64 `protobuf:"varint,15,opt,name=last_log_term,json=lastLogTerm,proto3" json:"last_log_term,omitempty"`
+	LastLogIndex  uint64 `protobuf:"varint,16,opt,name=last_log_index,json=lastLogIndex,proto3" json:"last_log_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1054,9 +1056,16 @@ func (x *IdentifyResponse) GetCandidate() bool {
 	return false
 }
 
-func (x *IdentifyResponse) GetRaftLogEnd() uint64 {
+func (x *IdentifyResponse) GetLastLogTerm() uint64 {
 	if x != nil {
-		return x.RaftLogEnd
+		return x.LastLogTerm
+	}
+	return 0
+}
+
+func (x *IdentifyResponse) GetLastLogIndex() uint64 {
+	if x != nil {
+		return x.LastLogIndex
 	}
 	return 0
 }
@@ -3014,7 +3023,7 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\tpeer_addr\x18\x04 \x01(\tR\bpeerAddr\"S\n" +
 	"\x0fIdentifyRequest\x12*\n" +
 	"\x04node\x18\x01 \x01(\v2\x16.vtop.peer.v1.NodeInfoR\x04node\x12\x14\n" +
-	"\x05names\x18\x02 \x03(\tR\x05names\"\xa8\x04\n" +
+	"\x05names\x18\x02 \x03(\tR\x05names\"\xd0\x04\n" +
 	"\x10IdentifyResponse\x12*\n" +
 	"\x04node\x18\x01 \x01(\v2\x16.vtop.peer.v1.NodeInfoR\x04node\x12\x1d\n" +
 	"\n" +
@@ -3033,9 +3042,9 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x05empty\x18\v \x01(\bR\x05empty\x12\x17\n" +
 	"\acopy_of\x18\f \x01(\tR\x06copyOf\x12%\n" +
 	"\x0eleader_contact\x18\r \x01(\bR\rleaderContact\x12\x1c\n" +
-	"\tcandidate\x18\x0e \x01(\bR\tcandidate\x12 \n" +
-	"\fraft_log_end\x18\x0f \x01(\x04R\n" +
-	"raftLogEnd\"\xab\x02\n" +
+	"\tcandidate\x18\x0e \x01(\bR\tcandidate\x12\"\n" +
+	"\rlast_log_term\x18\x0f \x01(\x04R\vlastLogTerm\x12$\n" +
+	"\x0elast_log_index\x18\x10 \x01(\x04R\flastLogIndex\"\xab\x02\n" +
 	"\tKnownNode\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
