@@ -31,6 +31,7 @@ const LogLeading = "this node is the Raft leader"
 // always read again.
 func (m *Meta) watchLeadership(s *server) {
 	for {
+		m.adaptElectionTimeout(s)
 		m.lookAtLeadership(s)
 		select {
 		case <-m.ctx.Done():
@@ -40,6 +41,40 @@ func (m *Meta) watchLeadership(s *server) {
 		case <-time.After(wait.UntilTick(leaderLook)):
 		}
 	}
+}
+
+// adaptElectionTimeout raises Raft's election timeout while elections fail, and resets it when there is a leader. On
+// slow disks, storing a vote takes longer than the usual timeout, so each election would end the one before it.
+func (m *Meta) adaptElectionTimeout(s *server) {
+	c := s.raft.ReloadableConfig()
+	want := c.HeartbeatTimeout
+	if _, id := s.raft.LeaderWithID(); id == "" {
+		// Every leader writes an entry. A term begins only after a pre-vote or a poll, so none begins without a quorum.
+		led := s.lastEntry().term
+		want *= electionFactor(s.raft.CurrentTerm() - led)
+	}
+	if c.ElectionTimeout == want {
+		return
+	}
+	if want > c.ElectionTimeout {
+		m.log.Warn("Raft elections do not finish: waiting longer for votes; check the latency of the voters' disks",
+			"election_timeout", want)
+	}
+	c.ElectionTimeout = want
+	if err := s.raft.ReloadConfig(c); err != nil {
+		m.log.Error("failed to change Raft's election timeout", "error", err)
+	}
+}
+
+// electionFactor returns the multiple of the usual election timeout, given the number of terms without a leader.
+func electionFactor(terms uint64) time.Duration {
+	switch {
+	case terms <= 1:
+		return 1
+	case terms == 2:
+		return 2
+	}
+	return 4
 }
 
 func (m *Meta) lookAtLeadership(s *server) {

@@ -27,6 +27,29 @@ func waitNotHolder(t *testing.T, other, victim *harness.Node, epoch int32) {
 	})
 }
 
+// Storing a vote takes six syncs. On these disks that is longer than Raft's election timeout, so the candidates must
+// wait longer, or each election would end the one before it.
+func TestDisk_SlowDisksElectARaftLeader(t *testing.T) {
+	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
+	createTopic(t, c, "ledger", 1, 3)
+	c.WaitInSync("ledger", time.Minute)
+	old := c.RaftLeader()
+	for _, n := range c.Nodes {
+		if n != old {
+			n.Inject("trace=fdatasync,fsync", "inject=fdatasync,fsync:delay_enter=300ms")
+		}
+	}
+	old.Kill()
+	c.Eventually(2*time.Minute, "a new Raft leader", func() error {
+		for _, n := range c.Running() {
+			if leads, err := n.Metric("vtop_raft_leader"); err == nil && leads == 1 {
+				return nil
+			}
+		}
+		return fmt.Errorf("none in term %d", c.RaftTerm())
+	})
+}
+
 // A3: a disk hangs for less than the watchdog's limit, while heartbeats continue. Status reports the disk, and the
 // node loses its lease but keeps running. It follows again when the disk responds.
 func TestDisk_HangShorterThanTheLimitHealsByItself(t *testing.T) {
