@@ -40,6 +40,19 @@ func (w *world) hintUntilElection(followers []*box, dead *box, term uint64) {
 	})
 }
 
+// untilPollIsBusy waits until another voter reports a leader or an election to m. The state of m itself does not count.
+func (w *world) untilPollIsBusy(m *Meta, leader raft.ServerID) {
+	w.t.Helper()
+	s := m.server.Load()
+	w.until("another voter reports a leader or an election", func() bool {
+		if m.HasLeaderContact() {
+			return false
+		}
+		c, _ := m.poll(s, []raft.ServerID{leader})
+		return c.busy && s.raft.State() == raft.Follower
+	})
+}
+
 func TestMeta_DeadLeaderCausesAnElectionBeforeRaftsTimeout(t *testing.T) {
 	w := newCluster(t, "a", "b", "c")
 	old := w.leader()
@@ -65,6 +78,17 @@ func TestMeta_DeadWinnerCausesAnElectionBeforeRaftsTimeout(t *testing.T) {
 	}
 	winner.kill()
 	w.hintUntilElection(followers, winner, term)
+}
+
+func TestMeta_ElectionTimeoutIsResetWhenThereIsALeader(t *testing.T) {
+	w := newCluster(t, "a", "b", "c")
+	r := w.leader().meta.server.Load().raft
+	c := r.ReloadableConfig()
+	c.ElectionTimeout = time.Hour
+	if err := r.ReloadConfig(c); err != nil {
+		t.Fatal(err)
+	}
+	w.until("the usual timeout", func() bool { return r.ReloadableConfig().ElectionTimeout == c.HeartbeatTimeout })
 }
 
 func TestServer_LastEntry(t *testing.T) {
@@ -114,13 +138,7 @@ func TestMeta_NoEarlyElectionWhileAnotherRuns(t *testing.T) {
 	w.until("a candidate", func() bool { return candidate.raft.State() == raft.Candidate })
 	old.kill()
 	s, term := other.server.Load(), other.Term()
-	w.until("the other follower sees the candidate", func() bool {
-		if other.HasLeaderContact() {
-			return false
-		}
-		c, _ := other.poll(s, []raft.ServerID{id})
-		return c.busy
-	})
+	w.untilPollIsBusy(other, id)
 	if other.electEarly(s, id) || other.Term() != term {
 		t.Fatal("a second election splits the vote")
 	}
@@ -133,16 +151,10 @@ func TestMeta_FollowerThatAloneLostTheLeaderStartsNoElection(t *testing.T) {
 	w.startVoters("a", "b", "c")
 	leader, victim := w.leaderAndFollower()
 	m := victim.meta
-	w.until("the victim follows", func() bool { name, _ := m.LeaderName(); return name == leader.name })
+	w.disableTimeouts(leader)
 	cables[victim.name].deafen()
 	s, id := m.server.Load(), leader.meta.db().serverID
-	w.until("the other follower reports its leader", func() bool {
-		if m.HasLeaderContact() {
-			return false
-		}
-		c, _ := m.poll(s, []raft.ServerID{id})
-		return c.busy
-	})
+	w.untilPollIsBusy(m, id)
 	if m.electEarly(s, id) {
 		t.Fatal("the victim started an election without a pre-vote")
 	}
