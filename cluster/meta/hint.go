@@ -72,7 +72,7 @@ func (m *Meta) electEarly(s *server, leader raft.ServerID) (started bool) {
 		c, late := m.poll(s, skip)
 		switch {
 		case len(late) > 0 && leader == "": // one of them may be a leader that is only slow
-		case len(late) > 0: // the other answers are old by now
+		case len(late) > 0: // the other answers are old by now: poll again without the late voters
 			skip = append(skip, late...)
 		case c.busy:
 		case !c.canWin:
@@ -121,9 +121,9 @@ func (m *Meta) HasLeaderContact() bool {
 	return s != nil && (s.raft.State() == raft.Leader || time.Since(s.raft.LastContact()) < m.hintSilent())
 }
 
-// poll asks the other voters, except those in skip, for their last log entry and their part in elections. late are
-// those that neither answered nor refused in time. It replaces Raft's pre-vote: a server that can't win, or that alone
-// has lost the leader, must not increase the term.
+// poll asks the other voters, except those in skip, for their last log entry, and whether they have a leader or are a
+// candidate. late lists the voters whose request timed out. The poll replaces Raft's pre-vote: a server that can't
+// win, or that alone has lost the leader, must not increase the term.
 func (m *Meta) poll(s *server, skip []raft.ServerID) (c chances, late []raft.ServerID) {
 	if m.HasLeaderContact() || s.raft.State() != raft.Follower {
 		return chances{busy: true}, nil

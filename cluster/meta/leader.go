@@ -49,9 +49,10 @@ func (m *Meta) adaptElectionTimeout(s *server) {
 	c := s.raft.ReloadableConfig()
 	want := c.HeartbeatTimeout
 	if _, id := s.raft.LeaderWithID(); id == "" {
-		// Every leader writes an entry. A term begins only after a pre-vote or a poll, so none begins without a quorum.
-		led := s.lastEntry().term
-		want *= electionFactor(s.raft.CurrentTerm() - led)
+		// Every leader writes an entry, so the terms after the last entry count the failed elections. The count does not
+		// grow while a majority is down, because then the pre-vote fails.
+		lastLeaderTerm := s.lastEntry().term
+		want *= electionFactor(s.raft.CurrentTerm() - lastLeaderTerm)
 	}
 	if c.ElectionTimeout == want {
 		return
