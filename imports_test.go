@@ -11,6 +11,8 @@ import (
 
 const module = "github.com/vtop-log/vtop"
 
+const featureTable = "internal/feature"
+
 // layers lists for each package all packages of this module that it may import. A prefix ending in "/..." includes the
 // packages below it. All other imports are forbidden: packages import only lower layers, never siblings, and nothing
 // imports test/.
@@ -22,6 +24,7 @@ var layers = []struct {
 	{"", nil, "the shared types use only the standard library"},
 	{"batch", []string{""}, "record batch bytes are below every store and protocol"},
 	{"topicconfig", []string{""}, "a topic's configuration is values and their checks"},
+	{featureTable, nil, "the table of feature levels is below everything that has a format, so all may import it"},
 	{"loglimit", nil, "log lines that remote hosts cause: every port uses it"},
 	{"wait", nil, "pauses and signals between goroutines: the standard library alone"},
 	{"acl", nil, "ACLs are values and pure functions, for the state machine, the Kafka API and vtopctl"},
@@ -116,7 +119,7 @@ func checkImports(t *testing.T, p listed) {
 			continue
 		}
 		for _, imp := range p.Imports {
-			if rel, ours := relative(imp); ours && !granted(layer.may, rel) {
+			if rel, ours := relative(imp); ours && rel != featureTable && !granted(layer.may, rel) {
 				t.Errorf("%s imports %s: %s", p.ImportPath, imp, layer.reason)
 			}
 			if rel, ours := relative(imp); ours && strings.HasSuffix(rel, "test") && !covers("test/...", pkg) {

@@ -38,6 +38,8 @@ type Options struct {
 	Balance bool
 	// TLS creates certificates with vtopctl cert, and uses them on the peer and admin ports.
 	TLS bool
+	// Bin is the first value of every Node.Bin.
+	Bin string
 }
 
 // operator is the name of the certificate that tests use on the admin port.
@@ -128,7 +130,7 @@ func (c *Cluster) AddNode() *Node {
 	i := len(c.Nodes)
 	host := c.opt.Host(i)
 	n := &Node{
-		Name: "n" + strconv.Itoa(i+1), Index: i, Dir: c.opt.Dir(i), cluster: c,
+		Name: "n" + strconv.Itoa(i+1), Index: i, Dir: c.opt.Dir(i), Bin: c.opt.Bin, cluster: c,
 		Kafka: addrOn(c.T, host), Peer: addrOn(c.T, host), Gossip: addrOn(c.T, host), Admin: addrOn(c.T, host),
 		logPath: filepath.Join(c.base, "n"+strconv.Itoa(i+1)+".log"),
 	}

@@ -30,6 +30,8 @@ type Node struct {
 	Bare []string
 	// Env is added to the environment of the next start.
 	Env []string
+	// Bin is the directory with the vtopd of the next start, and with the vtopctl of Ctl. Empty means this build.
+	Bin string
 
 	cluster *Cluster
 	logPath string
@@ -91,7 +93,7 @@ func (n *Node) Start() {
 	if err != nil {
 		t.Fatal(err)
 	}
-	argv := append([]string{Binary(t, "vtopd")}, n.Args()...)
+	argv := append([]string{n.binary("vtopd")}, n.Args()...)
 	if n.cluster.opt.Wrap != nil {
 		argv = append(n.cluster.opt.Wrap(n), argv...)
 	}
@@ -114,6 +116,14 @@ func (n *Node) Start() {
 		n.mu.Unlock()
 		close(ended)
 	}()
+}
+
+// binary returns the path of the node's vtopd or vtopctl.
+func (n *Node) binary(name string) string {
+	if n.Bin != "" {
+		return filepath.Join(n.Bin, name)
+	}
+	return Binary(n.cluster.T, name)
 }
 
 // Runs reports whether the process runs, paused or not.
@@ -294,7 +304,7 @@ func (n *Node) CtlCommand(args ...string) *exec.Cmd {
 		base := filepath.Join(certs, operator)
 		flags = append(flags, "--tls-cert", base+".crt", "--tls-key", base+".key", "--tls-ca", filepath.Join(certs, "ca.crt"))
 	}
-	return exec.Command(Binary(n.cluster.T, "vtopctl"), append(flags, args...)...)
+	return exec.Command(n.binary("vtopctl"), append(flags, args...)...)
 }
 
 // CtlJSON runs vtopctl -o json and decodes the output. It fails the test unless the exit code is 0.

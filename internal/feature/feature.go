@@ -1,0 +1,76 @@
+// Package feature lists everything that an older build cannot read, with the feature level that enables it.
+//
+// A cluster has one level, which is stored in its metadata and only ever rises. Below a feature's level, a node writes
+// nothing of that feature, so every node can still go back to the older build. docs/upgrade.md has the rules.
+package feature
+
+import (
+	"fmt"
+	"slices"
+)
+
+// Feature is a change of a command, a rule of the state machine, a file or a frame.
+type Feature int
+
+// The features. Their numbers are never stored.
+const (
+	// Base is everything that the builds of level 1 read.
+	Base Feature = iota
+	// RecordedLevel is version 2 of the file store/identity.
+	RecordedLevel
+)
+
+// The levels of this build.
+const (
+	// First is the lowest level.
+	First = 1
+	// Max is the highest level. A new cluster starts at it.
+	Max = 2
+)
+
+// table has one row for each feature, ordered by level. The rows of a released level never change.
+var table = [...]struct {
+	level   uint32
+	name    string
+	summary string
+}{
+	Base:          {1, "base", "the commands, files and frames of data format 2"},
+	RecordedLevel: {2, "recorded-level", "the data directory records the level, so that an older vtopd cannot open it"},
+}
+
+// All returns the features, ordered by level.
+func All() []Feature {
+	all := make([]Feature, len(table))
+	for i := range all {
+		all[i] = Feature(i)
+	}
+	return all
+}
+
+// Named returns the feature with the given name.
+func Named(name string) (f Feature, ok bool) {
+	i := slices.IndexFunc(All(), func(f Feature) bool { return f.String() == name })
+	return Feature(i), i >= 0
+}
+
+// String returns the name that operators see.
+func (f Feature) String() string { return table[f].name }
+
+// Summary says in one line what the feature is.
+func (f Feature) Summary() string { return table[f].summary }
+
+// Level returns the lowest level that has the feature.
+func (f Feature) Level() uint32 { return table[f].level }
+
+// Enabled reports whether a cluster at the given level may use the feature.
+func Enabled[L ~uint32](f Feature, level L) bool { return uint32(level) >= f.Level() }
+
+// Require returns nil if a cluster at the given level may use the feature. Otherwise the error starts with what, which
+// names the thing that was asked for, and ends with the command that enables it.
+func Require[L ~uint32](f Feature, level L, what string) error {
+	if Enabled(f, level) {
+		return nil
+	}
+	return fmt.Errorf("%s needs feature level %d, but the cluster is at %d: upgrade every node, then run "+
+		`"vtopctl upgrade finalize"`, what, f.Level(), level)
+}
