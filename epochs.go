@@ -83,6 +83,26 @@ func (t EpochTable) At(o Offset) (epoch Epoch, ok bool) {
 	return NoEpoch, false
 }
 
+// End answers a consumer that asks where an epoch ended, in a log that spans logStart to logEnd. The result has the
+// largest epoch in the table that is at most epoch, and the start of the next entry, or logEnd for the last entry.
+//
+// An epoch below the first entry had no records, or they were deleted. As in Kafka, it keeps its number and ends where
+// the remaining records begin. Both values are -1 only for a negative epoch or an empty table: a consumer that
+// receives -1 gives up its position.
+func (t EpochTable) End(epoch Epoch, logStart, logEnd Offset) EpochOffset {
+	if epoch < 0 || len(t) == 0 {
+		return EpochOffset{Epoch: -1, Offset: -1}
+	}
+	end := logEnd
+	for i := len(t) - 1; i >= 0; i-- {
+		if t[i].Epoch <= epoch {
+			return EpochOffset{Epoch: t[i].Epoch, Offset: end}
+		}
+		end = max(t[i].Start, logStart)
+	}
+	return EpochOffset{Epoch: epoch, Offset: end}
+}
+
 // EpochRun is a part of a local log in which all records have the same epoch: from Start up to the next run or the log
 // end. If Epoch is NoEpoch, the records are missing on this replica, so their epochs are not known: this is a hole
 // until a repair fills it.

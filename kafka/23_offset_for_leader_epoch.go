@@ -9,7 +9,9 @@ import (
 // OffsetForLeaderEpoch: v2-4
 //
 //   - Clients ask where an epoch ended, to detect log truncation. The response has the largest epoch, up to the
-//     requested one, that has records or is serving, and its end offset. Both are -1 if no such epoch exists.
+//     requested one, that has records or is serving, and its end offset.
+//   - If no such epoch exists, the response has the requested epoch and the log start, as in Kafka. The client then
+//     keeps its position.
 //   - The client's current leader epoch is checked first (FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH).
 //   - A requested epoch above the leader's own also gets UNKNOWN_LEADER_EPOCH. The client has read from a newer
 //     leader and must ask that one.

@@ -168,7 +168,8 @@ func (n *fakeNode) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.Fe
 	l := n.c.log(r)
 	out.HighWatermark, out.LogStart = l.high, l.start
 	if spec.LastFetchedEpoch >= 0 {
-		if end := l.epochEnd(fr, spec.LastFetchedEpoch); end.Epoch != spec.LastFetchedEpoch || end.Offset < spec.Offset {
+		end := fr.Epochs.End(spec.LastFetchedEpoch, l.start, l.end)
+		if end.Epoch != spec.LastFetchedEpoch || end.Offset < spec.Offset {
 			out.Diverging = &end
 			return out, nil
 		}
@@ -198,20 +199,6 @@ func (n *fakeNode) Permits(context.Context, []vtop.Range) map[vtop.Range]replica
 // FetchFollower always refuses, because the fake has no replication.
 func (n *fakeNode) FetchFollower(replica.Permit, vtop.FetchSpec, []byte) (vtop.FetchResult, error) {
 	return vtop.FetchResult{}, vtop.ErrNotLeader
-}
-
-// epochEnd is the largest epoch at or below e in the table, and its end.
-func (l *fakeLog) epochEnd(fr *fsm.Range, e vtop.Epoch) vtop.EpochOffset {
-	out := vtop.EpochOffset{Epoch: -1, Offset: -1}
-	for i, entry := range fr.Epochs {
-		if entry.Epoch <= e {
-			out = vtop.EpochOffset{Epoch: entry.Epoch, Offset: l.end}
-			if i+1 < len(fr.Epochs) {
-				out.Offset = fr.Epochs[i+1].Start
-			}
-		}
-	}
-	return out
 }
 
 func (n *fakeNode) Watch(ranges []vtop.Range, wake chan<- struct{}) func() {
@@ -304,7 +291,7 @@ func (n *fakeNode) EpochEnd(r vtop.Range, clientEpoch, epoch vtop.Epoch) (vtop.E
 	if err != nil {
 		return vtop.EpochOffset{}, err
 	}
-	return n.c.log(r).epochEnd(fr, epoch), nil
+	return fr.Epochs.End(epoch, n.c.log(r).start, n.c.log(r).end), nil
 }
 
 func (n *fakeNode) place(ranges int32, replicas int16) [][]vtop.NodeName {

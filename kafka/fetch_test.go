@@ -264,7 +264,8 @@ func TestOffsetForLeaderEpoch(t *testing.T) {
 			{-1, first, 0, first, 3},
 			{-1, first + 1, 0, first, 3},
 			{-1, first + 2, 0, first + 2, 5},
-			{-1, 0, 0, -1, -1},
+			{-1, 0, 0, 0, 0}, // below the first entry
+			{-1, -1, 0, -1, -1},
 			{first, first, int32(kerr.FencedLeaderEpoch.Code), -1, -1},
 			{first + 9, first, int32(kerr.UnknownLeaderEpoch.Code), -1, -1},
 		} {

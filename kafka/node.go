@@ -93,9 +93,7 @@ type Data interface {
 	// milliseconds. found is false if no record matches. vtop.MaxTimestamp finds the record with the greatest
 	// timestamp.
 	OffsetForTime(r vtop.Range, clientEpoch vtop.Epoch, ts int64) (at vtop.TimeOffset, found bool, err error)
-	// EpochEnd implements OffsetForLeaderEpoch. It returns the largest epoch in the epoch table that is at most
-	// epoch, and its end: the start of the next epoch, or the log end for the current one. Both are -1 if no such
-	// epoch exists.
+	// EpochEnd implements OffsetForLeaderEpoch, with the result of vtop.EpochTable.End.
 	EpochEnd(r vtop.Range, clientEpoch, epoch vtop.Epoch) (vtop.EpochOffset, error)
 
 	// DeleteRecords moves the log start to before (the high watermark if -1) and returns it, once applied.

@@ -197,10 +197,7 @@ func (e *env) diverging(r vtop.Range, spec vtop.FetchSpec, start, end vtop.Offse
 	if spec.LastFetchedEpoch < 0 {
 		return nil
 	}
-	at := e.epochEnd(r, spec.LastFetchedEpoch, end)
-	if at.Epoch < 0 && spec.Offset == start {
-		return nil // the client's records are below the log start, so divergence cannot be proven
-	}
+	at := e.epochEnd(r, spec.LastFetchedEpoch, start, end)
 	if at.Epoch < spec.LastFetchedEpoch || at.Offset < spec.Offset {
 		return &at
 	}
@@ -283,9 +280,8 @@ func latest(log *storage.Log, limit vtop.Offset) (o vtop.Offset, when int64, fou
 	return o, when, found, err
 }
 
-// EpochEnd returns the largest epoch in the epoch table that is at or below epoch, and its end offset. That is the next
-// epoch's start, or the log end for the current epoch. Both values are -1 if no such epoch exists. For an epoch above
-// this leader's, the error is vtop.ErrEpochUnknown.
+// EpochEnd returns where an epoch ended: see vtop.EpochTable.End. For an epoch above this leader's, the error is
+// vtop.ErrEpochUnknown.
 func (e *Engine) EpochEnd(r vtop.Range, clientEpoch, epoch vtop.Epoch) (vtop.EpochOffset, error) {
 	ld, err := e.serving(r, clientEpoch)
 	if err != nil {
@@ -294,24 +290,15 @@ func (e *Engine) EpochEnd(r vtop.Range, clientEpoch, epoch vtop.Epoch) (vtop.Epo
 	if err := checkRead(r, epoch, ld.epoch); err != nil {
 		return vtop.EpochOffset{Epoch: -1, Offset: -1}, err
 	}
-	return e.epochEnd(r, epoch, ld.log.End()), nil
+	return e.epochEnd(r, epoch, ld.log.Start(), ld.log.End()), nil
 }
 
-func (e *env) epochEnd(r vtop.Range, epoch vtop.Epoch, logEnd vtop.Offset) vtop.EpochOffset {
+func (e *env) epochEnd(r vtop.Range, epoch vtop.Epoch, logStart, logEnd vtop.Offset) vtop.EpochOffset {
 	rg, ok := e.machine.State().Range(r)
 	if !ok {
 		return vtop.EpochOffset{Epoch: -1, Offset: -1}
 	}
-	for i := len(rg.Epochs) - 1; i >= 0; i-- {
-		if rg.Epochs[i].Epoch > epoch {
-			continue
-		}
-		if i == len(rg.Epochs)-1 {
-			return vtop.EpochOffset{Epoch: rg.Epochs[i].Epoch, Offset: logEnd}
-		}
-		return vtop.EpochOffset{Epoch: rg.Epochs[i].Epoch, Offset: rg.Epochs[i+1].Start}
-	}
-	return vtop.EpochOffset{Epoch: -1, Offset: -1}
+	return rg.Epochs.End(epoch, max(logStart, rg.LogStart), logEnd)
 }
 
 // Watch sends on wake, without blocking, whenever the high watermark, the log start or the lease of one of the ranges
