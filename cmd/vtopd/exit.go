@@ -1,6 +1,7 @@
 package main
 
 // Exit codes of vtopd, documented in docs/operations.md. A supervisor restarts the process on all but exitUsage.
+// A crash ends the process with a signal instead: see abortOnCrash.
 const (
 	exitOK     = 0
 	exitFailed = 1 // could not start or continue; the last log line has the reason

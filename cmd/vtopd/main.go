@@ -20,6 +20,7 @@ import (
 var errUsage = errors.New("usage")
 
 func main() {
+	abortOnCrash()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	err := rootCommand().ExecuteContext(ctx)
 	stop()
@@ -58,7 +59,7 @@ Flags override environment variables (--node-id is VTOP_NODE_ID), which override
 On SIGTERM the node transfers its leases and exits within ten seconds, without losing data.
 
 Exit codes: 0 stopped on request, 1 failed, 2 invalid settings or damaged data directory,
-5 the disk hung for longer than --disk-stall-limit.`,
+5 the disk hung for longer than --disk-stall-limit. A crash ends the process with a signal.`,
 		Version:       cli.Version(),
 		Args:          noArgs,
 		SilenceUsage:  true,

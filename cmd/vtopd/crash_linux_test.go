@@ -1,0 +1,79 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime/debug"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+)
+
+// crashes are the ways in which Go ends a process, by a text of their report.
+var crashes = map[string]func(){
+	"panic: a bug":             func() { panic("a bug") },
+	"nil pointer":              func() { var c *config; fmt.Println(c.DataDir) },
+	"unlock of unlocked mutex": func() { new(sync.Mutex).Unlock() },
+	"SIGQUIT":                  func() { _ = syscall.Kill(os.Getpid(), syscall.SIGQUIT) },
+	"stack overflow": func() {
+		debug.SetMaxStack(1 << 20)
+		var deeper func() int
+		deeper = func() int { return deeper() + 1 }
+		deeper()
+	},
+	"out of memory": func() {
+		_ = syscall.Setrlimit(syscall.RLIMIT_AS, &syscall.Rlimit{Cur: 8 << 30, Max: 8 << 30})
+		fmt.Println(len(make([]byte, 16<<30)), make([]byte, 16<<30)[:1])
+	},
+}
+
+const envCrash = "TEST_CRASH"
+
+// crashInMain runs main with a named pipe as its configuration file, and crashes while main waits for the contents.
+func crashInMain(crash func(), pipe string) {
+	go func() {
+		file, err := os.OpenFile(pipe, os.O_WRONLY, 0)
+		if err != nil {
+			os.Exit(exitFailed)
+		}
+		defer file.Close()
+		var core syscall.Rlimit
+		_ = syscall.Getrlimit(syscall.RLIMIT_CORE, &core)
+		fmt.Printf("core limit %d\n", core.Cur)
+		crash()
+		select {}
+	}()
+	os.Args = []string{"vtopd", "--config", pipe}
+	main()
+}
+
+// Supervisors don't restart vtopd after exit code 2, which is also Go's code for a crash.
+func TestMain_CrashEndsWithASignal(t *testing.T) {
+	if name, pipe, ok := strings.Cut(os.Getenv(envCrash), "@"); ok {
+		crashInMain(crashes[name], pipe)
+	}
+	for name := range crashes {
+		for where, flags := range map[string]uintptr{"on a host": 0, "as process 1": syscall.CLONE_NEWPID} {
+			t.Run(name+" "+where, func(t *testing.T) {
+				pipe := filepath.Join(t.TempDir(), "vtopd.toml")
+				if err := syscall.Mkfifo(pipe, 0o600); err != nil {
+					t.Fatal(err)
+				}
+				cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestMain_CrashEndsWithASignal$")
+				cmd.Env = []string{envCrash + "=" + name + "@" + pipe}
+				cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: flags}
+				out, err := cmd.CombinedOutput()
+				if cmd.ProcessState == nil && flags != 0 {
+					t.Skipf("did not run: cannot create a PID namespace: %v", err)
+				}
+				status := cmd.ProcessState.Sys().(syscall.WaitStatus)
+				if !status.Signaled() || !strings.Contains(string(out), name) || !strings.Contains(string(out), "core limit 0\n") {
+					t.Errorf("ended with %v, want a signal, a report and no core file:\n%.600s", err, out)
+				}
+			})
+		}
+	}
+}
