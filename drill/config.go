@@ -54,6 +54,8 @@ type Snapshot struct {
 	Phase string
 	// Leases lists the number of ranges that each node leads, as "n1:2 n3:1".
 	Leases string
+	// Deprecated: use Faults.
+	Blows int
 }
 
 // Config configures a drill. A zero value selects the default shown in parentheses.
@@ -81,6 +83,8 @@ type Config struct {
 	Client    []kgo.Opt
 	// Progress may be nil.
 	Progress Progress
+	// Deprecated: use Parallel, which wins if both are set.
+	AtOnce int
 }
 
 // maxRecords limits the records of one drill, because it tracks all of them in memory.
@@ -92,7 +96,8 @@ func (c *Config) Check() error {
 	c.Interval = cmp.Or(c.Interval, 10*time.Second)
 	c.Pause = cmp.Or(c.Pause, 5*time.Second)
 	c.Patience = cmp.Or(c.Patience, 2*time.Minute)
-	c.Parallel = cmp.Or(c.Parallel, 1)
+	c.Parallel = cmp.Or(c.Parallel, c.AtOnce, 1)
+	c.AtOnce = c.Parallel
 	c.Ranges = cmp.Or(c.Ranges, 3)
 	c.PerSecond = cmp.Or(c.PerSecond, 500)
 	c.Size = cmp.Or(c.Size, 256)

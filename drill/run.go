@@ -69,7 +69,7 @@ func Run(ctx context.Context, cfg Config, admin Admin) (*Report, error) {
 	if err := r.cleanUp(ctx, broken); err != nil {
 		r.note("topic %s could not be deleted: %v", r.topic, err)
 	}
-	return r.report, nil
+	return r.report.withBothNames(), nil
 }
 
 func (r *runner) event(format string, args ...any) {
@@ -251,10 +251,11 @@ func (r *runner) tick(ctx context.Context) {
 		acks := r.ledger.Since(from)
 		from += len(acks)
 		phase, _ := r.phase.Load().(string)
+		injected := int(r.injected.Load())
 		r.cfg.Progress.Tick(Snapshot{
 			Elapsed: time.Since(r.report.Started), Duration: r.cfg.Duration, Acked: len(acks),
 			P99MS: quantile(latencies(acks), 0.99), Total: int64(from),
-			Faults: int(r.injected.Load()), Phase: phase, Leases: r.leases.Now(),
+			Faults: injected, Blows: injected, Phase: phase, Leases: r.leases.Now(),
 		})
 	}
 }

@@ -73,6 +73,7 @@ func (a *Admin) handleRepairs(mux *adminapi.Server) {
 	adminapi.ListRepairs.Handle(mux, whenReady(a, listRepairs))
 	adminapi.GetRepair.Handle(mux, whenReady(a, getRepair))
 	adminapi.CancelRepair.Handle(mux, whenReady(a, cancelRepair))
+	adminapi.ListPins.Handle(mux, func(context.Context, adminapi.None) ([]adminapi.Pin, error) { return nil, nil })
 	adminapi.GetHeal.Handle(mux, surveying(a, noRanges, (*picture).getHeal))
 	adminapi.PauseHeal.Handle(mux, surveying(a, noRanges, (*picture).pauseHeal))
 	adminapi.ResumeHeal.Handle(mux, surveying(a, noRanges, (*picture).resumeHeal))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -211,6 +212,13 @@ func (o *Observer) Reached(acks []Ack) error {
 		}
 	}
 	return nil
+}
+
+// Positions returns the next offset to read in each range that the reader has had records from.
+func (o *Observer) Positions() map[int32]int64 {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return maps.Clone(o.next)
 }
 
 // Counts returns the number of records read and the number of queries for the end offsets.

@@ -54,7 +54,7 @@ func (c Call) permit(r *http.Request) error {
 // Guard decides which clients may use the admin port at all.
 type Guard struct {
 	// Hosts lists the host names, with or without a port, that plaintext requests may use. localhost and all IP
-	// addresses are always allowed.
+	// addresses are always allowed. The health checks and the metrics are served under any name.
 	Hosts []string
 	// AdmitNode returns why a node may not use the port with its certificate. Operators' certificates are always accepted.
 	AdmitNode func(vtop.NodeName) error
@@ -66,11 +66,18 @@ func (g Guard) check(r *http.Request) error {
 	if err := crossSite(r); err != nil {
 		return err
 	}
-	if r.TLS == nil {
-		return g.foreignHost(r)
+	switch {
+	case r.TLS != nil:
+		return g.checkNode(r)
+	case slices.Contains(anyHost, r.Pattern):
+		return nil
 	}
-	return g.checkNode(r)
+	return g.foreignHost(r)
 }
+
+// anyHost lists the pages that are served under every host name, because probes and Prometheus use names that a node
+// can't know. These pages change nothing, and show no records or secrets.
+var anyHost = []string{HealthPage.Path, ReadyPage.Path, MetricsPage.Path}
 
 func (g Guard) checkNode(r *http.Request) error {
 	subject, err := tlsid.SubjectOf(*r.TLS)

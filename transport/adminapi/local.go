@@ -49,6 +49,8 @@ type Local struct {
 	FullDisk *LocalFullDisk `json:"full_disk,omitempty"`
 	// ClusterProblems are those that this node found as the Raft leader, and that belong to no single node.
 	ClusterProblems []Problem `json:"cluster_problems,omitempty"`
+	// Deprecated: Pins is always empty. See ListPins.
+	Pins []Pin `json:"pins,omitempty"`
 }
 
 // LocalFullDisk is a data disk without room for records.

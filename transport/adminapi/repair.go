@@ -88,6 +88,9 @@ type Repair struct {
 	// Outcome is empty before the end; Cause says why it is not OutcomeHealthy.
 	Outcome string `json:"outcome"`
 	Cause   string `json:"cause"`
+	// Warning is set in the response to SubmitRepairs if the repair makes a change that the request did not name. It
+	// says how to undo that change.
+	Warning string `json:"warning,omitempty"`
 
 	// CreatedAt and UpdatedAt come from the nodes' clocks, and are only informational.
 	CreatedAt time.Time `json:"created_at"`
@@ -144,7 +147,8 @@ type RepairRequest struct {
 	Destination string `json:"destination"`
 	// Replaces is the node whose replica should be removed.
 	Replaces string `json:"replaces,omitempty"`
-	// Add adds a replica and increases the replication factor.
+	// Add adds a replica and increases the replication factor. If the range has no room for Destination, and neither
+	// Add nor Replaces is set, Destination replaces a lost replica or else is added, with a Repair.Warning.
 	Add      bool `json:"add,omitempty"`
 	SealTail bool `json:"seal_tail,omitempty"`
 	// Sources restricts the nodes to copy from. If it is empty, any healthy replica may be used.

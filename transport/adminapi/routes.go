@@ -48,6 +48,9 @@ var (
 	GetRepair   = Route[RepairID, *Repair]{"GET", "/v1/repairs/{id}", Viewers}
 	// CancelRepair returns the updated job. Cancelling a finished job changes nothing.
 	CancelRepair = Route[RepairID, *Repair]{"POST", "/v1/repairs/{id}/cancel", Admins}
+	// ListPins is for scripts of release 991e954. The list is empty, because a repair holds no segments open: retention
+	// waits for it instead.
+	ListPins = Route[None, []Pin]{"GET", "/v1/pins", Viewers}
 
 	ListNodes = Route[None, []Node]{"GET", "/v1/nodes", Viewers}
 	GetDrain  = Route[NodeRequest, *DrainResult]{"GET", "/v1/nodes/{node}/drain", Viewers}

@@ -40,12 +40,14 @@ func (c Call) pattern() string { return strings.TrimSpace(c.Method + " " + c.Pat
 // NewServer returns a server without calls. It reports changes and refusals to trail.
 func NewServer(guard Guard, trail *audit.Trail) *Server {
 	s := &Server{guard: guard, trail: trail, mux: http.NewServeMux()}
-	s.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		s.refuse(w, r, "unknown", pathOf(r), cmp.Or[error](guard.check(r),
-			Errorf(CodeNotFound, "no such call: %s %s", r.Method, r.URL.Path).
-				WithHint("check that vtopctl and vtopd have the same version")))
-	})
+	s.mux.HandleFunc("/", s.serveUnknown)
 	return s
+}
+
+func (s *Server) serveUnknown(w http.ResponseWriter, r *http.Request) {
+	s.refuse(w, r, "unknown", pathOf(r), cmp.Or[error](s.guard.check(r),
+		Errorf(CodeNotFound, "no such call: %s %s", r.Method, r.URL.Path).
+			WithHint("check that vtopctl and vtopd have the same version")))
 }
 
 // ServeHTTP implements http.Handler.
