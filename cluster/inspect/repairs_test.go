@@ -153,9 +153,6 @@ func TestSubmitRepairs_Refusals(t *testing.T) {
 	req := repairOf("n4")
 	req.Replaces = "n9"
 	wantRefusal(t, ask(req), adminapi.CodeConflict) // n9 has no voter
-	if err := ask(repairOf("n4")); codeOf(err) != adminapi.CodeConflict || !strings.Contains(err.Error(), "n1, n2, n3") {
-		t.Fatalf("a wrong node is refused with %v", err)
-	}
 	req = repairOf("n4")
 	req.Sources = []string{"n4"} // a node, and no voter
 	wantRefusal(t, ask(req), adminapi.CodeConflict)
@@ -184,13 +181,34 @@ func TestSubmitRepairs_OneReplicaMore(t *testing.T) {
 	req.Add = true
 	got, err := w.look().submitRepairs(ctx, req)
 	must(t, err)
-	if w.target() != "[n1 n2 n3 n4]" || w.rng().Factor != 4 {
-		t.Fatalf("target %s, factor %d", w.target(), w.rng().Factor)
+	if w.target() != "[n1 n2 n3 n4]" || w.rng().Factor != 4 || got[0].Warning != "" {
+		t.Fatalf("target %s, factor %d, warning %q", w.target(), w.rng().Factor, got[0].Warning)
 	}
 	_, err = w.propose(&fsm.CancelRepairs{IDs: []fsm.RepairID{fsm.RepairID(got[0].ID)}, Reason: "test"})
 	must(t, err)
 	if w.target() != "[n1 n2 n3]" || w.rng().Factor != 3 {
 		t.Fatalf("cancelled: target %s, factor %d", w.target(), w.rng().Factor)
+	}
+}
+
+// Without --add or --replace, a full range gets one more replica, and the response says how to undo that.
+func TestSubmitRepairs_FullRangeGrowsWithAWarning(t *testing.T) {
+	w, ctx := newWorld(t), context.Background()
+	for _, want := range []struct {
+		dryRun bool
+		target string
+	}{{true, "[n1 n2 n3]"}, {false, "[n1 n2 n3 n4]"}} {
+		req := repairOf("n4")
+		req.DryRun = want.dryRun
+		got, err := w.look().submitRepairs(ctx, req)
+		must(t, err)
+		if w.target() != want.target || !strings.Contains(got[0].Warning, "vtopctl topic alter lines --replicas 3") {
+			t.Fatalf("dry run %t: target %s, warning %q", want.dryRun, w.target(), got[0].Warning)
+		}
+	}
+	must(t, w.look().setFactor(ctx, "lines", 3))
+	if w.rng().Factor != 3 {
+		t.Fatalf("after the undo: factor %d", w.rng().Factor)
 	}
 }
 

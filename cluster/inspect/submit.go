@@ -24,6 +24,8 @@ type request struct {
 	// replaces is the node that it replaces in the target. add raises the replication factor instead.
 	replaces vtop.NodeName
 	add      bool
+	// warning is set if the node chose replaces or add, because the request had neither.
+	warning string
 	// nothing says why there is nothing to repair, err why the request is refused.
 	nothing string
 	err     error
@@ -144,8 +146,30 @@ func (p *picture) request(r *fsm.Range, req adminapi.RepairRequest) request {
 		w.nothing = fmt.Sprintf("replica %d of %s on %s is a healthy voter: nothing to repair", rep.ID, name, rep.Node)
 	case p.empty(r):
 		w.err = neverWritten(name)
+	case !req.All && !w.add && w.replaces == "":
+		w.makeRoom(req.Topic, name)
 	}
 	return w
+}
+
+// makeRoom decides how a node gets into a target that is full: in the place of a lost replica, or else as one more.
+func (w *request) makeRoom(topic, name string) {
+	r := w.r
+	if slices.Contains(r.Target, w.node) || len(r.Target) < int(r.Factor) {
+		return
+	}
+	for _, rep := range r.Replicas {
+		if rep.Lost != "" && slices.Contains(r.Target, rep.Node) {
+			w.replaces = rep.Node
+			w.warning = fmt.Sprintf("%[1]s takes the place of the lost replica of %[2]s on %[3]s, as with --replace %[3]s. "+
+				"To undo it, run vtopctl repair %[2]s --node %[3]s --replace %[1]s", w.node, name, rep.Node)
+			return
+		}
+	}
+	w.add = true
+	w.warning = fmt.Sprintf("%s has its %d replicas on %s, so this repair adds one on %s, as with --add. To undo it, "+
+		"run vtopctl repair cancel ID while it runs, or vtopctl topic alter %s --replicas %d afterwards",
+		name, len(r.Target), strings.Join(nodeNames(r.Target), ", "), w.node, topic, r.Factor)
 }
 
 // joins returns nil if a running repair matches the request. Options that the request does not set are ignored.
@@ -201,7 +225,11 @@ func (p *picture) carryOut(ctx context.Context, requests []request) ([]adminapi.
 	before := p.state
 	var moves []change
 	for i, w := range requests {
-		end := func(err error) { repairs[i], errs[i] = p.submitted(before, w, err) }
+		end := func(err error) {
+			if repairs[i], errs[i] = p.submitted(before, w, err); errs[i] == nil {
+				repairs[i].Warning = w.warning
+			}
+		}
 		switch {
 		case w.err != nil:
 			end(w.err)

@@ -94,6 +94,11 @@ func (w *waiter) repair(cmd *cobra.Command, req adminapi.RepairRequest) error {
 	if err != nil {
 		return notStarted(err)
 	}
+	for _, job := range jobs {
+		if job.Warning != "" {
+			fmt.Fprintln(cmd.ErrOrStderr(), "warning:", job.Warning)
+		}
+	}
 	if req.DryRun || w.noWait || len(jobs) == 0 {
 		draw := func(out io.Writer) { drawSubmitted(out, jobs, req.Destination) }
 		return w.printJobs(cmd, jobs, req.All, draw, repairVerdict(jobs, true))

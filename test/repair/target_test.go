@@ -58,16 +58,22 @@ func TestTarget_TwoReplacementsAtTheSameTime(t *testing.T) {
 	c.VerifyLedger("ledger", acks)
 }
 
-// A repair to a node outside the range's target is refused. With --add, it adds a replica. Lowering the replication
+// A repair to a node outside the range's target adds a replica, and warns unless it has --add. Lowering the replication
 // factor removes one again, preferably from a draining node.
 func TestTarget_WrongNodeAndOneReplicaMore(t *testing.T) {
 	c, spare := withSpare(t, harness.Options{}, 1, smallSegments...)
 	acks := fill(t, c, 1, 4*mib, 4096, 1)
 	has := replicasOf(t, c, 0)
-	refused(t, has[0], []string{"ledger/0", "--replace", "--add"}, "repair", "ledger/0", "--node", spare.Name)
+	if _, errOut, code := has[0].Ctl("repair", "ledger/0", "--node", spare.Name, "--add", "--dry-run"); code != 0 ||
+		errOut != "" {
+		t.Errorf("with --add: exit %d: %s", code, errOut)
+	}
 	votersAre(t, c, "ledger", has...)
-	job, stderr, code := has[0].Repair(time.Minute, "ledger/0", "--node", spare.Name, "--add")
+	job, stderr, code := has[0].Repair(time.Minute, "ledger/0", "--node", spare.Name)
 	mustBeRepaired(t, job, stderr, code)
+	if undo := "vtopctl topic alter ledger --replicas 3"; strings.Count(stderr, undo) != 1 {
+		t.Errorf("want one warning with %q, got %s", undo, stderr)
+	}
 	votersAre(t, c, "ledger", append(slices.Clone(has), spare)...)
 	if out, errOut, code := has[0].Ctl("node", "drain", has[1].Name); code != 1 {
 		t.Errorf("drain of one of four nodes with four replicas: exit %d, want 1: %s%s", code, out, errOut)
