@@ -5,7 +5,6 @@ package cli
 import (
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,15 +13,6 @@ import (
 
 // maxTypos is the largest edit distance at which a name is suggested.
 const maxTypos = 2
-
-// Version returns the version that go build derived from the Git tag or commit, or "devel".
-func Version() string {
-	info, ok := debug.ReadBuildInfo()
-	if !ok || info.Main.Version == "" || info.Main.Version == "(devel)" {
-		return "devel"
-	}
-	return info.Main.Version
-}
 
 // SimilarCommands returns the subcommands of cmd whose names are close to word.
 func SimilarCommands(cmd *cobra.Command, word string) []string {
