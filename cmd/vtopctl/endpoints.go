@@ -124,6 +124,7 @@ type fleet struct {
 // fleet returns the nodes that the flags name.
 func (o *options) fleet() (*fleet, error) {
 	o.open.Do(func() {
+		o.useFormerVariables()
 		o.opened = &fleet{clients: map[string]*adminapi.Client{}}
 		if o.opened.id, o.openErr = o.identity(); o.openErr == nil {
 			o.opened.endpoints, o.openErr = o.endpoints()

@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/vtop-log/vtop/cmd/internal/cli"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -90,6 +91,7 @@ type options struct {
 	tls      tlsid.Files
 	// variables are the environment variables that set any of the options above.
 	variables []string
+	flags     *pflag.FlagSet
 
 	open    sync.Once
 	opened  *fleet
@@ -123,6 +125,7 @@ Exit codes: 0 success, 1 failed, 2 usage error or no response, 3 refused or data
 		SilenceErrors: true,
 	}
 	f := cmd.PersistentFlags()
+	o.flags = f
 	f.StringVar(&o.endpoint, "endpoint", cmp.Or(os.Getenv(variableFor("endpoint")), defaultEndpoint),
 		"admin address of any node, HOST[:PORT]; with a comma-separated list, the first node that responds is used")
 	f.StringVarP(&o.output, "output", "o", "table", "output format: table or json")
@@ -219,8 +222,8 @@ func explainArgs(cmd *cobra.Command) {
 	}
 }
 
-// variableFor returns the environment variable that sets a flag. The prefix differs from vtopd's, so that vtopctl never
-// uses a node's certificate by accident.
+// variableFor returns the environment variable that sets a flag. The prefix differs from vtopd's, so that one
+// environment can name both a node's certificate and an operator's.
 func variableFor(flag string) string {
 	return "VTOPCTL_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }

@@ -44,8 +44,13 @@ type config struct {
 	metricsMaxGroupSeries   int
 	allowDrills, supervised bool
 
+	// pinIdle is the former form of RepairHold: see compat.go.
+	pinIdle time.Duration
+
 	sources sources
 }
+
+const minRepairHold = 5 * time.Second
 
 // defaults returns the default settings.
 func defaults() config {
@@ -112,7 +117,7 @@ func (c *config) validate() error {
 		refuse("--repair-rate %s, --scrub-rate %s: want at most 1 TiB a second", sizeText(c.RepairRate),
 			sizeText(c.ScrubRate))
 	}
-	if c.RepairHold < 5*time.Second {
+	if c.RepairHold < minRepairHold {
 		refuse("--repair-hold %s: want 5s or more: a repair reports its progress about once a second", c.RepairHold)
 	}
 	if hclog.LevelFromString(c.logLevel) == hclog.NoLevel {

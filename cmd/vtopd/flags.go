@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"os"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -78,6 +79,7 @@ func bindFlags(f *pflag.FlagSet, c *config) {
 	f.BoolVar(&c.supervised, "supervised", c.supervised,
 		"a supervisor restarts this process, so it must not restart itself in a drill (systemd is detected)")
 	bindClientFlags(f, c)
+	bindFormerFlags(f, c)
 }
 
 // bindClientFlags binds the settings that concern Kafka clients.
@@ -147,6 +149,9 @@ func load(f *pflag.FlagSet, c *config, environ func(string) (string, bool)) erro
 		}
 	})
 	if err != nil {
+		return err
+	}
+	if err := c.useFormerSettings(given, os.Stderr); err != nil {
 		return err
 	}
 	return c.validate()

@@ -38,6 +38,9 @@ func sampleConfig() string {
 	bindFlags(flags, &c)
 	text := sampleHeader
 	flags.VisitAll(func(f *pflag.Flag) {
+		if f.Hidden {
+			return
+		}
 		help, comment, value := strings.ReplaceAll(f.Usage, "--", ""), "#", f.DefValue
 		switch f.Name {
 		case "config":

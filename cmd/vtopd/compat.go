@@ -1,0 +1,34 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/spf13/pflag"
+)
+
+// bindFormerFlags binds the settings that only earlier releases document. The help does not show them.
+func bindFormerFlags(f *pflag.FlagSet, c *config) {
+	f.Var((*duration)(&c.pinIdle), "pin-idle", "former name of --repair-hold")
+	f.Lookup("pin-idle").Hidden = true
+}
+
+// useFormerSettings gives --repair-hold the value of --pin-idle unless it has its own, and writes a warning. given has
+// the flags of the command line.
+func (c *config) useFormerSettings(given map[string]string, warnings io.Writer) error {
+	isSet := func(name string) bool { return given[name] != "" || c.sources[name] != "" }
+	if !isSet("pin-idle") {
+		return nil
+	}
+	if c.pinIdle < time.Second {
+		return c.sources.explain(fmt.Errorf("--pin-idle %s: want 1s or more; better, use --repair-hold", c.pinIdle))
+	}
+	if !isSet("repair-hold") {
+		c.RepairHold = max(c.pinIdle, minRepairHold)
+	}
+	log := hclog.New(&hclog.LoggerOptions{Output: warnings, JSONFormat: c.logFormat == "json"})
+	log.Warn("the setting pin-idle is deprecated: use repair-hold", "repair_hold", c.RepairHold.String())
+	return nil
+}
