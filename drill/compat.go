@@ -14,13 +14,9 @@ import (
 
 // This file keeps the Go names and the JSON fields of release 991e954 working.
 
-// Blow describes one fault.
-//
 // Deprecated: use Fault.
 type Blow = Fault
 
-// Strikes reports whether a drill needs nodes that run with --allow-drills.
-//
 // Deprecated: use NeedsAllowDrills.
 func Strikes(kind string) bool { return NeedsAllowDrills(kind) }
 

@@ -212,6 +212,16 @@ func TestSubmitRepairs_FullRangeGrowsWithAWarning(t *testing.T) {
 	}
 }
 
+func TestSubmitRepairs_NewNodeTakesThePlaceOfALostReplica(t *testing.T) {
+	w := newWorld(t)
+	w.lose("n3")
+	got, err := w.look().submitRepairs(context.Background(), repairOf("n4"))
+	must(t, err)
+	if w.target() != "[n1 n2 n4]" || w.rng().Factor != 3 || !strings.Contains(got[0].Warning, "--node n3 --replace n4") {
+		t.Fatalf("target %s, factor %d, warning %q", w.target(), w.rng().Factor, got[0].Warning)
+	}
+}
+
 // Two operators ask for different replicas of one range at the same time: both are in the target.
 func TestSubmitRepairs_ConcurrentRequestsBothApply(t *testing.T) {
 	w, ctx := newWorld(t), context.Background()

@@ -3,14 +3,19 @@ package main
 import (
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/pflag"
 )
 
-// bindFormerFlags binds the settings that only earlier releases document. The help does not show them.
-func bindFormerFlags(f *pflag.FlagSet, c *config) {
+// bindAliases binds the names that the help does not show. --kafka-addr-advertise is an alias of --kafka-advertise, and
+// likewise for the other ports. --pin-idle is from release 991e954.
+func bindAliases(f *pflag.FlagSet, c *config) {
+	f.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+		return pflag.NormalizedName(strings.Replace(name, "-addr-advertise", "-advertise", 1))
+	})
 	f.Var((*duration)(&c.pinIdle), "pin-idle", "former name of --repair-hold")
 	f.Lookup("pin-idle").Hidden = true
 }

@@ -8,12 +8,10 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// bindFlags binds each flag to its setting. --kafka-addr-advertise is an alias of --kafka-advertise, and likewise for
-// the other ports. The help texts are also the comments in packaging/vtopd.toml: see sample_test.go.
+// bindFlags binds each flag to its setting. The help texts are also the comments in packaging/vtopd.toml: see
+// sample_test.go.
 func bindFlags(f *pflag.FlagSet, c *config) {
-	f.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
-		return pflag.NormalizedName(strings.Replace(name, "-addr-advertise", "-advertise", 1))
-	})
+	bindAliases(f, c)
 	f.String("config", "", "TOML configuration file; settings have the same names as these flags")
 	f.StringVar((*string)(&c.Name), "node-id", string(c.Name), "name of this node, unique in the cluster")
 	f.StringVar(&c.DataDir, "data-dir", c.DataDir, "directory for this node's data; nodes must not share a directory")
@@ -79,7 +77,6 @@ func bindFlags(f *pflag.FlagSet, c *config) {
 	f.BoolVar(&c.supervised, "supervised", c.supervised,
 		"a supervisor restarts this process, so it must not restart itself in a drill (systemd is detected)")
 	bindClientFlags(f, c)
-	bindFormerFlags(f, c)
 }
 
 // bindClientFlags binds the settings that concern Kafka clients.
