@@ -137,9 +137,17 @@ func (p *produceCall) drop() {
 // admitProduce decodes a Produce request, admits its batches and frees the request's memory. enqueue later decrements
 // pending for the admission itself.
 func (c *conn) admitProduce(f *frame) error {
-	if _, err := f.api.check(f.version, f.flexible, f.body); err != nil {
+	elements, err := f.api.check(f.version, f.flexible, f.body)
+	if err != nil {
 		return err
 	}
+	if f.ranges = int64(elements); c.ranges.Add(f.ranges) > freeRanges {
+		if err := f.work.acquire(c.ctx, f.ranges*rangeCost, knownFast); err != nil {
+			return err
+		}
+	}
+	f.memory.secure()            // the admission waits only for this node
+	defer f.work.expose(c.evict) // the response may wait for the client
 	req := &c.produceReq
 	req.Version = f.version
 	if err := req.ReadFrom(f.body); err != nil {
@@ -341,11 +349,14 @@ func (c *conn) answerProduce(f *frame, out *buffer) error {
 		}
 		appendPart(resp, part.topic, rp)
 	}
-	if p.acks == 0 {
-		return failed
+	if p.acks != 0 {
+		out.appendResponse(f, resp)
+		failed = nil
 	}
-	out.appendResponse(f, resp)
-	return nil
+	if p.used > freeRanges {
+		resp.Topics = nil // too large to keep
+	}
+	return failed
 }
 
 // partAnswer builds the response for one part.

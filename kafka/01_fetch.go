@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/topicconfig"
 )
 
 // Fetch: v4-18
@@ -21,6 +22,7 @@ import (
 //   - Batches in which compaction has left no record for the client are skipped (readPastGaps).
 //   - With fewer than MinBytes available, the request waits up to MaxWait for new records (Node.Watch). An error or a
 //     diverging epoch is returned immediately.
+//   - A response that the client does not read holds no memory that other fetches need (fetch_send.go).
 //   - From v9 the client's leader epoch is checked. From v12 its last fetched epoch is checked too, and a mismatch is
 //     returned as the diverging epoch (KIP-320).
 //   - v13 uses topic ids. From v16, a client that asks the wrong node or uses an old epoch receives the current
@@ -46,9 +48,10 @@ type fetch struct {
 	conn   *conn
 	frame  *frame
 	req    *kmsg.FetchRequest
-	quota  int          // maximum record bytes under the client's quota
+	quota  int          // maximum record bytes under the client's quota and the free memory
 	ranges []vtop.Range // the requested ranges that exist, for Watch
 	near   rackFetch
+	memory claim // for the response
 	// Results of the last pass over the ranges.
 	bytes      int
 	reads      []rangeRead  // the ranges that had records or an error
@@ -66,33 +69,35 @@ type fetch struct {
 
 // answerFetch runs a Fetch request and writes its response.
 func (c *conn) answerFetch(f *frame) error {
-	// A Fetch may wait for a long time, so it reserves nothing in the work budget. That is safe because its decoded
-	// elements are hardly larger than the request.
-	if _, err := f.api.check(f.version, f.flexible, f.body); err != nil {
+	elements, err := f.api.check(f.version, f.flexible, f.body)
+	if err != nil {
 		return err
 	}
+	if err := f.work.acquire(c.ctx, int64(elements-freeRanges)*rangeCost, c.reading); err != nil {
+		return err
+	}
+	f.work.expose(c.evict) // the client chooses how long the request waits
 	req, err := f.decode()
 	if err != nil {
 		return err
 	}
 	w := &fetch{conn: c, frame: f, req: req.(*kmsg.FetchRequest), quota: c.fetchLimit(f), ranges: c.fetchRanges[:0],
-		reads: c.fetchReads[:0]}
+		reads: c.fetchReads[:0], memory: claim{budget: c.server.responses}}
+	defer w.memory.release()
 	w.near.rack = w.req.Rack
 	defer w.keepRanges()
 	if owed := c.fetchDebt(f); owed > 0 {
 		return w.throttled(owed)
 	}
-	out, held, err := w.wait()
+	out, err := w.wait()
 	if err != nil {
 		return err
 	}
 	c.chargeFetch(f, out)
 	c.server.topics.fetched(w.reads)
-	defer c.server.responses.release(held)
-	defer c.server.pool.put(out)
 	c.fetchSize = len(out.b)
 	began := time.Now()
-	err = c.flush(out)
+	err = w.send(out)
 	c.paceFetch(time.Since(began))
 	return err
 }
@@ -104,33 +109,33 @@ func (w *fetch) keepRanges() {
 	}
 }
 
-const maxKeptRanges = 4096
+const maxKeptRanges = 1024
 
-// paceFetch shrinks the responses of a client that needs more than a second to read one. Memory held for a slow
-// reader is not available to other clients.
+// paceFetch shrinks the responses of a client that needs more than a second to read one, and lets faster clients have
+// memory first.
 func (c *conn) paceFetch(took time.Duration) {
 	switch {
 	case took > time.Second:
-		c.fetchCap = max(c.fetchCap/2, firstChunk)
+		c.fetchCap, c.reading = max(c.fetchCap/2, firstChunk), knownSlow
 	case took < time.Second/8:
-		c.fetchCap = min(c.fetchCap*2, c.server.cfg.FetchBytes)
+		c.fetchCap, c.reading = min(c.fetchCap*2, c.server.cfg.FetchBytes), knownFast
 	}
 }
 
-// wait reads the ranges repeatedly until it has enough for a response. It returns the encoded response and the bytes
-// reserved in the response budget. It releases both between passes.
-func (w *fetch) wait() (out *buffer, held int64, err error) {
+// wait reads the ranges repeatedly until it has enough for a response, and returns the encoded response. It holds no
+// memory between passes.
+func (w *fetch) wait() (out *buffer, err error) {
 	c, s := w.conn, w.conn.server
 	deadline := w.frame.at.Add(min(time.Duration(w.req.MaxWaitMillis)*time.Millisecond, s.cfg.MaxTimeout))
 	leadBy := w.frame.at.Add(s.cfg.LeaderWait)
 	if w.req.SessionEpoch > 0 {
-		return w.sessionRefused(), 0, nil
+		return w.sessionRefused(), nil
 	}
 	var watch watcher
 	defer watch.stop()
 	for {
-		if out, held, err = w.attempt(); err != nil {
-			return nil, 0, err
+		if out, err = w.attempt(); err != nil {
+			return nil, err
 		}
 		until := deadline
 		if w.leadBy || w.promoting && leadBy.After(until) {
@@ -138,10 +143,9 @@ func (w *fetch) wait() (out *buffer, held int64, err error) {
 		}
 		unsure := w.outdated || len(w.doubtful) > 0 || w.near.needsPermits()
 		if !unsure && (w.enough() || !time.Now().Before(until)) || s.isDraining() {
-			return out, held, nil
+			return out, nil
 		}
-		s.pool.put(out)
-		s.responses.release(held)
+		w.free(out)
 		if unsure {
 			w.verify()
 			continue
@@ -153,7 +157,7 @@ func (w *fetch) wait() (out *buffer, held int64, err error) {
 			until = time.Now().Add(recheckACLs)
 		}
 		if err := watch.wait(c, w.near.beforeWait(c, until), w.bytes > 0); err != nil {
-			return nil, 0, err
+			return nil, err
 		}
 	}
 }
@@ -170,20 +174,34 @@ func (w *fetch) enough() bool {
 // limit returns the maximum record bytes of this response.
 func (w *fetch) limit() int { return max(min(int(w.req.MaxBytes), w.conn.fetchCap, w.quota), 0) }
 
-// attempt reserves memory and encodes a response from the current state.
-func (w *fetch) attempt() (*buffer, int64, error) {
-	s := w.conn.server
-	held, err := s.responses.acquire(w.conn.ctx, int64(w.limit()))
-	if err != nil {
-		return nil, 0, context.Cause(w.conn.ctx)
+// attempt reserves memory and encodes a response from the current state. While memory is short, a client gets a large
+// response only if it has read the last one quickly.
+func (w *fetch) attempt() (*buffer, error) {
+	c, s := w.conn, w.conn.server
+	if c.reading != knownFast && s.responses.contended() {
+		w.quota = min(w.quota, pieceBytes)
 	}
-	out := s.pool.get(max(w.conn.fetchSize, 1<<minClass))
+	reserved := max(w.limit(), min(w.largestBatch(), int(s.responses.size/4)))
+	if err := w.memory.acquire(c.ctx, int64(reserved), c.reading); err != nil {
+		return nil, err
+	}
+	out := s.pool.get(min(c.fetchSize, reserved))
 	w.pass(out)
-	if used := int64(cap(out.b)); used < held { // release the unused part
-		s.responses.release(held - used)
-		held = used
+	w.memory.resize(int64(min(cap(out.b), max(reserved, len(out.b)))))
+	return out, nil
+}
+
+// largestBatch returns the highest max.message.bytes of the requested topics. The first batch of a response can be
+// that large, whatever the limits of the request.
+func (w *fetch) largestBatch() (size int) {
+	state := w.conn.server.node.State()
+	for i := range w.req.Topics {
+		t := &w.req.Topics[i]
+		if topic, _ := (topicRef{t.Topic, t.TopicID, w.frame.version >= 13}).in(state); topic != nil {
+			size = max(size, topicconfig.ParseProduce(topic.Config).MaxBatch)
+		}
 	}
-	return out, held, nil
+	return size
 }
 
 // pass reads every range once and encodes the results into out.
@@ -261,9 +279,6 @@ func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *km
 	n := len(result.Dst) - len(e.b)
 	e.b = result.Dst
 	w.bytes += n
-	if n > 0 {
-		w.reads = append(w.reads, rangeRead{topic: r.Topic, bytes: n})
-	}
 	w.final = w.final || result.Diverging != nil || referred != nil
 	if referred != nil {
 		e.refer(int32(referred.Broker))
@@ -273,6 +288,9 @@ func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *km
 		result.HighWatermark = -1 // this leader is new, and the client may have seen a higher value (I7)
 	}
 	e.close(0, result.HighWatermark, result.LogStart, fetchTail{diverging: result.Diverging})
+	if n > 0 {
+		w.reads = append(w.reads, rangeRead{r: r, from: spec.Offset, at: e.records, bytes: n})
+	}
 }
 
 // aboveTheEnd returns the error for an offset above the end of this node's log.
@@ -310,7 +328,7 @@ func (w *fetch) verify() {
 // fail ends a partition with an error and discards any records already encoded for it.
 func (w *fetch) fail(e *fetchEncoder, v *view, r vtop.Range, err error, result vtop.FetchResult) {
 	e.b = e.b[:e.records]
-	w.reads = append(w.reads, rangeRead{topic: r.Topic, failed: true})
+	w.reads = append(w.reads, rangeRead{r: r, failed: true})
 	high, start := vtop.Offset(-1), vtop.Offset(-1)
 	if errors.Is(err, vtop.ErrOffsetOutOfRange) {
 		high, start = result.HighWatermark, result.LogStart

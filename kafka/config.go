@@ -15,9 +15,11 @@ type Config struct {
 	MaxProduceFrame, MaxFrame int
 	// RequestBytes limits the request bytes held by all connections together. At the limit the server stops reading,
 	// which applies backpressure to clients (I13). A second budget of the same size, the work budget, covers the
-	// memory needed to process requests with many array elements.
+	// memory needed to process requests with many array elements, and large responses other than Fetch. Slow clients
+	// may hold half of each budget while others wait; further ones are disconnected.
 	RequestBytes int64
-	// ResponseBytes limits the fetched bytes that clients have not read yet. At the limit, fetches wait.
+	// ResponseBytes limits the fetched bytes that clients have not read yet. At the limit, the server drops
+	// them, and reads them again when their clients continue.
 	ResponseBytes int64
 	// FetchBytes limits the record bytes in one Fetch response, regardless of the client's limits. A larger first
 	// batch is returned on its own.

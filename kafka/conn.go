@@ -29,13 +29,15 @@ import (
 type conn struct {
 	// Set once.
 	server *Server
-	socket net.Conn // the TCP connection
+	socket *outlet  // the TCP connection
 	nc     net.Conn // socket, or TLS on top of it; handshake sets it before the writer starts
 	opened time.Time
 	ip     string
 	ctx    context.Context // canceled when the connection closes
 	cancel context.CancelCauseFunc
 	slots  chan struct{} // one token for each request in flight: Config.MaxInFlight
+	// evict and interrupt answer the recall of a claim: by closing the connection, or by ending the current write.
+	evict, interrupt func()
 
 	// client is the sender of all requests, and super is true if it needs no ACLs. The reader sets them with
 	// setPrincipal before it accepts a request that needs them, and never changes them afterwards.
@@ -54,6 +56,7 @@ type conn struct {
 	wake     wait.Signal  // wakes the writer
 	deadline *time.Timer  // wakes the writer for the deadline of the oldest Produce
 	held     atomic.Int64 // bytes of requests that wait to be run
+	ranges   atomic.Int64 // topics and ranges of the Produce requests in flight
 	freed    wait.Signal  // signals that held has decreased
 
 	// Owned by the reader.
@@ -74,16 +77,22 @@ type conn struct {
 	fetchSize   int          // size of the last Fetch response, used to size the next buffer
 	fetchRanges []vtop.Range // memory for the ranges of the next fetch
 	fetchReads  []rangeRead
-	fetchCap    int // maximum record bytes per response; shrinks for a slow reader
-	failures    int // consecutive responses that had only errors
+	fetchCap    int      // maximum record bytes per response; shrinks for a slow reader
+	reading     standing // how fast the client has read its last Fetch response
+	failures    int      // consecutive responses that had only errors
 }
 
-const readBuffer = 16 << 10
+// The sizes of the buffers that an idle connection keeps.
+const (
+	readBuffer     = 16 << 10
+	smallResponses = 8 << 10
+)
 
 func newConn(s *Server, nc net.Conn, ip string) *conn {
-	c := &conn{server: s, nc: nc, ip: ip, slots: make(chan struct{}, s.cfg.MaxInFlight), wake: wait.NewSignal(),
-		freed: wait.NewSignal(), fetchCap: s.cfg.FetchBytes}
-	c.socket, c.in, c.opened = nc, nc, time.Now()
+	c := &conn{server: s, ip: ip, slots: make(chan struct{}, s.cfg.MaxInFlight), wake: wait.NewSignal(),
+		freed: wait.NewSignal(), fetchCap: s.cfg.FetchBytes, reading: unproven, socket: &outlet{Conn: nc}}
+	c.nc, c.in, c.opened = c.socket, nc, time.Now()
+	c.evict, c.interrupt = c.closeForMemory, c.socket.interrupt
 	c.ctx, c.cancel = context.WithCancelCause(s.ctx)
 	c.timer = time.NewTimer(time.Hour)
 	c.timer.Stop()
@@ -92,6 +101,13 @@ func newConn(s *Server, nc net.Conn, ip string) *conn {
 	c.client.Host, _ = netip.ParseAddr(ip) // without an address, only the ACLs for all hosts apply
 	c.setPrincipal(acl.Anonymous)
 	return c
+}
+
+var errEvicted = errors.New("other clients need the memory")
+
+func (c *conn) closeForMemory() {
+	c.cancel(asCanceled(errEvicted))
+	c.socket.Close()
 }
 
 func (c *conn) setPrincipal(principal string) {
@@ -141,6 +157,11 @@ func (c *conn) logEnd(err error) {
 	switch {
 	case err == nil, errors.Is(err, io.EOF), errors.Is(err, errStopped), errors.Is(err, net.ErrClosed):
 	case errors.Is(err, errLogin), errors.Is(err, errUndecided), errors.Is(err, errSession): // already reported
+	case errors.Is(err, errEvicted):
+		c.server.metrics.evictedConns.Inc()
+		c.server.remoteLog.Log(hclog.Warn, c.nc.RemoteAddr().String(),
+			"closed the connection of a slow client because others need its memory; see --kafka-request-memory",
+			"limit", c.server.cfg.RequestBytes)
 	case errors.Is(err, errHandshake):
 		c.server.metrics.badHandshakes.Inc()
 		c.server.remoteLog.Log(hclog.Info, c.nc.RemoteAddr().String(), "TLS handshake failed", "error", err)
@@ -226,9 +247,10 @@ func (c *conn) awaitFrame(r *bufio.Reader) error {
 	}
 }
 
-// awaitRoom waits while the queued requests of this connection exceed the per-connection memory limit.
+// awaitRoom waits while the queued requests of this connection exceed firstChunk. They run one after another, so
+// reading further ahead would only take memory.
 func (c *conn) awaitRoom() error {
-	for c.held.Load() > 2*int64(c.server.cfg.MaxFrame) {
+	for c.held.Load() > firstChunk {
 		select {
 		case <-c.freed:
 		case <-c.ctx.Done():
@@ -252,7 +274,7 @@ func (c *conn) extendRead() { c.nc.SetReadDeadline(time.Now().Add(c.server.cfg.F
 
 // write responds to requests in order until the queue is closed. It combines ready responses into one write.
 func (c *conn) write() error {
-	out := c.server.pool.get(firstChunk >> 3)
+	out := c.server.pool.get(smallResponses)
 	defer func() { c.server.pool.put(out) }()
 	for {
 		f, closed := c.queue.head()
@@ -270,16 +292,30 @@ func (c *conn) write() error {
 		if err == nil {
 			err = c.pace(f)
 		}
+		if err == nil && (f.work.bytes > 0 || len(out.b) >= firstChunk) {
+			err = c.flushLarge(f, out)
+		}
 		c.finish(f)
 		if err != nil {
 			return errors.Join(err, c.flush(out))
 		}
-		if len(out.b) >= firstChunk {
-			if err := c.flush(out); err != nil {
-				return err
-			}
-		}
 	}
+}
+
+// flushLarge writes out, which ends with the response to f. It reserves the size of out in the work budget meanwhile,
+// and leaves the connection with a small buffer.
+func (c *conn) flushLarge(f *frame, out *buffer) error {
+	f.release()
+	f.work.budget = c.server.work // a bare SASL message has none yet
+	f.work.resize(min(int64(cap(out.b)), c.server.work.spared))
+	f.work.expose(c.evict)
+	err := c.flush(out)
+	if cap(out.b) > firstChunk {
+		large := c.server.pool.get(smallResponses)
+		large.b, out.b = out.b, large.b
+		c.server.pool.put(large)
+	}
+	return err
 }
 
 // Some clients retry errors without backoff, for example when their leader epoch is too old. After a few consecutive
@@ -357,28 +393,22 @@ func (c *conn) answerOther(f *frame, out *buffer) error {
 	if err != nil {
 		return err
 	}
-	held, err := c.server.work.acquire(c.ctx, int64(max(0, elements-freeElements))*elementCost)
-	if err != nil {
+	if err := f.work.acquire(c.ctx, int64(elements-freeElements)*elementCost, unproven); err != nil {
 		return err
 	}
-	defer func() { c.server.work.release(held) }()
 	req, err := f.decode()
 	if err != nil {
 		return err
 	}
 	if f.api.parks() {
-		c.server.work.release(held)
-		held = 0
+		f.work.release()
 	}
 	resp, err := f.api.run(&call{Context: c.ctx, server: c.server, node: c.server.node, frame: f}, req)
 	if err != nil {
 		return err
 	}
 	out.appendResponse(f, resp)
-	if held == 0 {
-		return nil
-	}
-	return c.flush(out)
+	return nil
 }
 
 // decode decodes a request body that has passed the guard.
@@ -408,18 +438,24 @@ func (c *conn) flush(out *buffer) error {
 	if len(out.b) == 0 {
 		return nil
 	}
-	const slowest = 32 << 10 // bytes per second
-	allowed := c.server.cfg.WriteTimeout + time.Duration(len(out.b)/slowest)*time.Second
-	c.nc.SetWriteDeadline(time.Now().Add(allowed))
+	c.nc.SetWriteDeadline(c.writeDeadline(len(out.b)))
 	n, err := c.nc.Write(out.b)
 	c.server.metrics.bytesOut.Add(float64(n))
 	out.b = out.b[:0]
 	return err
 }
 
+// writeDeadline returns the time by which the client must have read a response of n bytes.
+func (c *conn) writeDeadline(n int) time.Time {
+	const slowest = 32 << 10 // bytes per second
+	return time.Now().Add(c.server.cfg.WriteTimeout + time.Duration(n/slowest)*time.Second)
+}
+
 // finish releases the resources of a request. The last owner of the frame must call it exactly once.
 func (c *conn) finish(f *frame) {
 	f.release()
+	f.work.release()
+	c.ranges.Add(-f.ranges)
 	if f.produce != nil {
 		c.server.recycle(f.produce)
 		f.produce = nil

@@ -72,8 +72,8 @@ func TestConn_RequestBudgetStopsReaders(t *testing.T) {
 	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.MaxProduceFrame, cfg.RequestBytes = 4<<20, 4<<20 })
 	c.topic("t", 1)
 	s := c.nodes[0].server
-	taken, err := s.requests.acquire(context.Background(), 4<<20)
-	if err != nil {
+	taken := claim{budget: s.requests}
+	if err := taken.acquire(context.Background(), 4<<20, knownFast); err != nil {
 		t.Fatal(err)
 	}
 	conn := dial(t, c.nodes[0])
@@ -84,7 +84,7 @@ func TestConn_RequestBudgetStopsReaders(t *testing.T) {
 	if c.appends.Load() != 1 {
 		t.Fatal("the large request was read although it exceeds the budget (I13)")
 	}
-	s.requests.release(taken)
+	taken.release()
 	if _, resp := conn.receive(t, big); produced(resp).ErrorCode != 0 {
 		t.Fatalf("code %d", produced(resp).ErrorCode)
 	}
@@ -213,9 +213,9 @@ func TestConn_BytesOfWaitingRequestsAreBounded(t *testing.T) {
 		for sc := range s.conns {
 			server = sc
 		}
-		return server.held.Load() > 2*(64<<10)
+		return server.held.Load() > firstChunk
 	})
-	if held := server.held.Load(); held > 4*(64<<10) {
+	if held := server.held.Load(); held > 2*firstChunk {
 		t.Errorf("%d bytes wait behind a parked fetch (I13)", held)
 	}
 	c.fill(t, "t", 0, 1, 10)

@@ -145,6 +145,7 @@ func (e *fetchEncoder) compactLength(n int) {
 		copy(e.b[at+w:], e.b[e.records:e.records+n])
 	}
 	copy(e.b[at:], width[:w])
+	e.records = at + w
 }
 
 func (e *fetchEncoder) endTopic() { e.noTags() }

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -36,6 +37,17 @@ func (k *rackFetch) read(v *view, r vtop.Range, spec vtop.FetchSpec, dst []byte)
 	}
 	result, err := v.node.Fetch(r, spec, dst)
 	return result, nil, err
+}
+
+// reread reads records again that this node has begun to send, so it refers the client nowhere.
+func (k *rackFetch) reread(c *conn, v *view, r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.FetchResult, error) {
+	if !slices.Contains(k.followed, r) {
+		return v.node.Fetch(r, spec, dst)
+	}
+	if !time.Now().Before(k.renewAt) {
+		k.renew(c)
+	}
+	return v.node.FetchFollower(k.permits[r], spec, dst)
 }
 
 // nodes returns the range, its leader and this node. It returns nil if the client has no rack or knows another epoch.

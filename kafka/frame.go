@@ -26,9 +26,10 @@ const minFrame = 8
 
 // frame is one request as received. release frees its memory.
 type frame struct {
-	conn     *conn
-	buf      *buffer
-	reserved int64
+	conn *conn
+	buf  *buffer
+	// memory covers buf if that is larger than firstChunk. work covers the decoded request and a large response.
+	memory, work claim
 
 	api     *api
 	version int16
@@ -42,8 +43,9 @@ type frame struct {
 	// size is the length of the frame, and at is the time when its last byte arrived.
 	size int
 	at   time.Time
-	// produce is set on a Produce that was admitted.
+	// produce is set on a Produce that was admitted, and ranges is its share of conn.ranges.
 	produce *produceCall
+	ranges  int64
 	// failed is set if any part of the response has an error, and succeeded if any part has none. See conn.pace.
 	failed, succeeded bool
 	// createErr holds the errors of automatic topic creation by a Metadata request, by topic name.
@@ -62,12 +64,14 @@ func (f *frame) release() {
 	if f.buf == nil {
 		return
 	}
-	s := f.conn.server
-	s.pool.put(f.buf)
-	s.requests.release(f.reserved)
-	f.buf, f.body, f.reserved = nil, nil, 0
-	f.conn.holdBytes(-f.size)
+	f.conn.server.pool.put(f.buf)
+	f.memory.release()
+	f.buf, f.body = nil, nil
+	f.conn.holdBytes(-f.footprint())
 }
+
+// footprint is the size of the frame, or of the smallest buffer.
+func (f *frame) footprint() int { return max(f.size, 1<<minClass) }
 
 // note records the outcome of one part of the response.
 func (f *frame) note(failed bool) {
@@ -77,7 +81,7 @@ func (f *frame) note(failed bool) {
 
 // readFrame reads the next request. It does not trust the declared length for allocation: it validates the length,
 // then doubles the buffer as bytes arrive. Only a connection that has already sent that many bytes gets the full
-// buffer up front. A frame larger than firstChunk is reserved in the request budget, so the reader waits under
+// buffer up front. A buffer larger than firstChunk is reserved in the request budget, so the reader waits under
 // overload.
 func (c *conn) readFrame(r *bufio.Reader) (*frame, error) {
 	head, err := r.Peek(4)
@@ -111,7 +115,7 @@ func (c *conn) readFrame(r *bufio.Reader) (*frame, error) {
 		return nil, err
 	}
 	f.size, f.buf = n, c.server.pool.get(min(n, firstChunk))
-	c.holdBytes(n)
+	c.holdBytes(f.footprint())
 	if err := c.readBody(r, f, n); err != nil {
 		f.release()
 		return nil, err
@@ -131,6 +135,7 @@ func (c *conn) identify(key kmsg.Key, version int16) (*frame, error) {
 		return nil, fmt.Errorf("%w: api key %d version %d", errUnserved, key, version)
 	}
 	f := &frame{conn: c, api: a, version: version}
+	f.memory.budget, f.work.budget = c.server.requests, c.server.work
 	if version < a.min || version > a.max {
 		if key != kmsg.ApiVersions {
 			return nil, fmt.Errorf("%w: %s version %d: must be %d to %d", errUnserved, a.name, version, a.min, a.max)
@@ -144,29 +149,33 @@ func (c *conn) readBody(r *bufio.Reader, f *frame, n int) error {
 	if err := c.fill(r, f, min(n, firstChunk)); err != nil {
 		return err
 	}
-	if n > firstChunk {
-		reserved, err := c.server.requests.acquire(c.ctx, int64(n))
-		if err != nil {
-			return err
-		}
-		f.reserved = reserved
-		if c.received >= int64(n) {
-			f.buf = c.server.pool.grow(f.buf, n)
-		}
-	}
 	const step = 1 << 20 // each step must arrive within FrameTimeout
-	for len(f.buf.b) < n {
-		want := min(n, len(f.buf.b)+step)
-		if want > cap(f.buf.b) {
-			f.buf = c.server.pool.grow(f.buf, min(n, 2*cap(f.buf.b)))
-			want = min(want, cap(f.buf.b))
+	for have := len(f.buf.b); have < n; have = len(f.buf.b) {
+		if have >= int(f.memory.bytes) {
+			if err := c.enlarge(f, n); err != nil {
+				return err
+			}
 		}
 		c.extendRead()
-		if err := c.fill(r, f, want); err != nil {
+		if err := c.fill(r, f, min(have+step, int(f.memory.bytes))); err != nil {
 			return err
 		}
 	}
 	c.received += int64(n)
+	return nil
+}
+
+// enlarge reserves and allocates more room for a frame of n bytes.
+func (c *conn) enlarge(f *frame, n int) error {
+	room, rank := int64(min(n, 2*len(f.buf.b))), unproven
+	if c.received >= int64(n) {
+		room, rank = int64(n), knownFast
+	}
+	if err := f.memory.acquirePart(c.ctx, room-f.memory.bytes, int64(n)-f.memory.bytes, rank); err != nil {
+		return err
+	}
+	f.memory.expose(c.evict)
+	f.buf = c.server.pool.grow(f.buf, int(room))
 	return nil
 }
 

@@ -21,6 +21,9 @@ const (
 	// Elements beyond the first freeElements are reserved in the work budget, so that large requests take turns.
 	elementCost  = 1 << 10
 	freeElements = 64
+	// Fetch and Produce need less for each range, and a connection has more of them for free.
+	rangeCost  = 512
+	freeRanges = 512
 )
 
 // kind is the wire encoding of a request field.

@@ -23,6 +23,8 @@ type serverMetrics struct {
 	badHandshakes  prometheus.Counter
 	logins         *prometheus.CounterVec // by mechanism, transport and result
 	closedSessions *prometheus.CounterVec // by reason
+	// droppedResponses and evictedConns count the recalls of memory from slow clients.
+	droppedResponses, evictedConns prometheus.Counter
 	// throttled counts the responses with a throttle time, and throttleSeconds sums those times.
 	throttledVec, throttleVec  *prometheus.CounterVec // by request
 	throttled, throttleSeconds [quotaKinds]prometheus.Counter
@@ -56,6 +58,10 @@ func newMetrics(reg prometheus.Registerer) *serverMetrics {
 		conns: auto.NewGauge(prometheus.GaugeOpts{Name: name("connections"), Help: "Open client connections."}),
 		refusedConns: auto.NewCounter(prometheus.CounterOpts{Name: name("refused_connections_total"),
 			Help: "Connections rejected because a connection limit was reached."}),
+		droppedResponses: auto.NewCounter(prometheus.CounterOpts{Name: name("reread_responses_total"),
+			Help: "Fetch responses of slow clients that were dropped from memory, to be read from the log again."}),
+		evictedConns: auto.NewCounter(prometheus.CounterOpts{Name: name("evicted_connections_total"),
+			Help: "Connections of slow clients that were closed because other clients needed their memory."}),
 		badFrames: auto.NewCounter(prometheus.CounterOpts{Name: name("bad_requests_total"),
 			Help: "Connections closed because of a malformed or unsupported request."}),
 		badHandshakes: auto.NewCounter(prometheus.CounterOpts{Name: name("tls_handshake_failures_total"),

@@ -44,9 +44,10 @@ type topicCounters struct {
 
 // rangeRead is the result of reading one range for a Fetch.
 type rangeRead struct {
-	topic  vtop.TopicID
-	bytes  int
-	failed bool
+	r         vtop.Range
+	from      vtop.Offset // the requested offset
+	at, bytes int         // the position and size of the records in the response
+	failed    bool
 }
 
 func newTopicMetrics(limit int, state func() *fsm.State) *topicMetrics {
@@ -97,7 +98,7 @@ func (m *topicMetrics) produced(part *producePart, err error) {
 // fetched counts one Fetch response.
 func (m *topicMetrics) fetched(reads []rangeRead) {
 	for _, r := range reads {
-		switch c := m.counters(r.topic); {
+		switch c := m.counters(r.r.Topic); {
 		case c == nil:
 		case r.failed:
 			c.fetchErrors.Add(1)

@@ -35,7 +35,7 @@ type Server struct {
 	calls     sync.Pool // of *produceCall
 	requests  *budget
 	responses *budget
-	work      *budget // memory for processing requests with many array elements
+	work      *budget // memory for processing requests with many array elements, and for large responses
 	leaders   leaderTable
 	encoded   rangeCache
 	pings     pingTable
@@ -64,7 +64,8 @@ func New(cfg Config, node Node, reg prometheus.Registerer, log hclog.Logger) (*S
 		log: log.Named("kafka"), audit: cfg.Audit, metrics: newMetrics(reg), apis: apiTable,
 		remoteLog: loglimit.New(log.Named("kafka")),
 		quotas:    clientQuotas{limit: cfg.MaxConnections, byID: map[quotaKey]*clientQuota{}},
-		requests:  newBudget(cfg.RequestBytes), responses: newBudget(cfg.ResponseBytes), work: newBudget(cfg.RequestBytes),
+		requests:  newBudget(cfg.RequestBytes), responses: newFetchBudget(cfg.ResponseBytes),
+		work:     newBudget(cfg.RequestBytes),
 		draining: make(chan struct{}), listeners: map[net.Listener]struct{}{}, conns: map[*conn]struct{}{},
 		perIP: map[string]int{}, topics: newTopicMetrics(cfg.MetricsMaxTopics, node.State),
 	}

@@ -106,7 +106,7 @@ func (c *conn) handshake() error {
 	if cfg.TLS == nil {
 		return nil
 	}
-	under := c.socket
+	under := net.Conn(c.socket)
 	if cfg.Logins.AllowPlaintext {
 		if err := c.limitHandshake(cfg.IdleTimeout); err != nil {
 			return err

@@ -1,0 +1,93 @@
+package kafka
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// budgetWorld records in which order claims are granted and recalled.
+type budgetWorld struct {
+	*budget
+	ctx    context.Context
+	events []string
+}
+
+func inBudgetWorld(t *testing.T, test func(w *budgetWorld)) {
+	synctest.Test(t, func(t *testing.T) { test(&budgetWorld{budget: newBudget(80), ctx: t.Context()}) })
+}
+
+func (w *budgetWorld) ask(name string, take, need int64, rank standing) *claim {
+	c := &claim{budget: w.budget}
+	go func() {
+		if c.acquirePart(w.ctx, take, need, rank) == nil {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			w.events = append(w.events, name)
+		}
+	}()
+	synctest.Wait()
+	return c
+}
+
+func (w *budgetWorld) want(t *testing.T, after time.Duration, events ...string) {
+	t.Helper()
+	time.Sleep(after)
+	synctest.Wait()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !slices.Equal(w.events, events) {
+		t.Errorf("events %q, want %q", w.events, events)
+	}
+	w.events = nil
+}
+
+func TestBudget_FastClientsGoFirstButNotPermanently(t *testing.T) {
+	inBudgetWorld(t, func(w *budgetWorld) {
+		all := w.ask("all", 80, 80, knownFast)
+		w.ask("slow", 10, 10, knownSlow)
+		w.ask("fast", 10, 10, knownFast)
+		w.want(t, time.Minute, "all")
+		w.ask("late", 10, 10, knownFast)
+		all.resize(70)
+		w.want(t, 0, "fast")
+		all.resize(60)
+		w.want(t, 0, "slow")
+	})
+}
+
+func TestBudget_PartialClaimsCanFinish(t *testing.T) {
+	inBudgetWorld(t, func(w *budgetWorld) {
+		first := w.ask("first", 30, 60, unproven)
+		w.ask("second", 30, 60, unproven) // with 30 each, neither could get the rest
+		w.ask("small", 10, 10, unproven)
+		w.want(t, 0, "first", "small")
+		if err := first.acquire(w.ctx, 30, unproven); err != nil {
+			t.Fatal(err)
+		}
+		first.release()
+		w.want(t, 0, "second")
+	})
+}
+
+func TestBudget_RecallsOnlyWhatIsNeededFromSlowClients(t *testing.T) {
+	inBudgetWorld(t, func(w *budgetWorld) {
+		for _, name := range []string{"a", "b", "c", "d"} {
+			w.ask(name, 20, 20, unproven).expose(func() { w.events = append(w.events, "recall "+name) })
+		}
+		w.want(t, 0, "a", "b", "c", "d")
+		w.ask("waits", 10, 10, unproven)
+		w.want(t, w.patience/2)
+		w.want(t, w.patience, "recall c", "recall d")
+		w.want(t, maxSpared, "recall a", "recall b")
+	})
+}
+
+func TestBudget_RecallsNothingWhileNoClaimWaits(t *testing.T) {
+	inBudgetWorld(t, func(w *budgetWorld) {
+		w.ask("a", 80, 80, unproven).expose(func() { w.events = append(w.events, "recall") })
+		w.want(t, time.Hour, "a")
+	})
+}
