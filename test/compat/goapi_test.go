@@ -1,0 +1,84 @@
+//go:build cluster
+
+package compat
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/vtop-log/vtop/test/external"
+)
+
+const module = "github.com/vtop-log/vtop"
+
+// promisedBy991e954 matches the differences in the packages of that release that outside programs use, and in those
+// that their signatures name. A difference in the root package starts with a capital letter or a receiver. Later
+// releases promise every package that is not internal.
+var promisedBy991e954 = regexp.MustCompile(`^([A-Z(]|(\./|package ` + module + `/)` +
+	`(transport/adminapi|transport/tlsid|drill|batch|topicconfig|storage/manifest|storage/vfs)[.:])`)
+
+// missingGoAPI returns the incompatible changes that apidiff finds, such as a removed name or a new interface method.
+func missingGoAPI(t *testing.T, old, next *build) (missing []string) {
+	out := mustRun(t, root(t), nil, apidiff(t), "-m", "-incompatible", old.goAPI(t), next.goAPI(t))
+	for line := range strings.Lines(out) {
+		change, ok := strings.CutPrefix(strings.TrimSuffix(line, "\n"), "- ")
+		if ok && (old.commit != "991e954" || promisedBy991e954.MatchString(change)) {
+			missing = append(missing, change)
+		}
+	}
+	return missing
+}
+
+// apidiff returns the path of the tool, in the version that tools/go.mod pins.
+func apidiff(t *testing.T) string {
+	return mustRun(t, root(t), nil, "go", "tool", "-modfile=tools/go.mod", "-n", "apidiff")
+}
+
+// goAPI returns a file with the exported API of all packages.
+func (b *build) goAPI(t *testing.T) string {
+	if b.api != "" {
+		return b.api
+	}
+	write := func(dir string) error {
+		return external.Run(b.source, "env", "CGO_ENABLED=0", "GOFLAGS=-tags=cluster -buildvcs=false", apidiff(t), "-m",
+			"-w", filepath.Join(dir, "api"), module)
+	}
+	dir, err := b.owner.TempDir(), error(nil)
+	if b.commit == "" {
+		err = write(dir)
+	} else {
+		pins := []string{filepath.Join(root(t), "tools", "go.mod")}
+		dir, err = external.Cached("release-"+b.commit+"-api-"+runtime.Version(), pins, write)
+	}
+	must(t, err)
+	b.api = filepath.Join(dir, "api")
+	return b.api
+}
+
+// checkProgram compiles testdata/program with the release and with this tree, and runs both against a node of this
+// tree. They must print the same.
+func checkProgram(t *testing.T, old, current *build) {
+	node := current.running(t)
+	run := func(b *build, topic string) string {
+		// The overlay puts the program into the module without a write to the release's source.
+		overlay, err := json.Marshal(map[string]map[string]string{"Replace": {
+			filepath.Join(b.source, "program", "main.go"): filepath.Join(root(t), "test/compat/testdata/program/main.go"),
+		}})
+		must(t, err)
+		file := filepath.Join(t.TempDir(), "overlay.json")
+		must(t, os.WriteFile(file, overlay, 0o600))
+		if _, stderr, code := node.Ctl("topic", "create", topic, "--config", "max.message.bytes=5000"); code != 0 {
+			t.Fatalf("topic create: exit %d: %s", code, stderr)
+		}
+		return mustRun(t, b.source, nil, "go", "run", "-overlay", file, "./program", node.Admin, node.Kafka, topic, node.Dir)
+	}
+	want, got := run(old, "for-the-release"), run(current, "for-this-tree")
+	if t.Log(want); got != want {
+		t.Errorf("compiled with this tree, the program prints:\n%s", got)
+	}
+}
