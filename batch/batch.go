@@ -114,6 +114,11 @@ func (b Batch) HasAppendTime() bool { return b.Attributes()&maskLogAppendTime !=
 // but are no longer used. It computes the CRC again, so the batch must have passed Check before.
 func (b Batch) SetAppendTime(ms int64) {
 	binary.BigEndian.PutUint16(b[offAttributes:], b.Attributes()|maskLogAppendTime)
+	b.SetMaxTimestamp(ms)
+}
+
+// SetMaxTimestamp corrects MaxTimestamp. It computes the CRC again, so the batch must have passed Check before.
+func (b Batch) SetMaxTimestamp(ms int64) {
 	binary.BigEndian.PutUint64(b[offMaxTimestamp:], uint64(ms))
 	binary.BigEndian.PutUint32(b[offCRC:], crc32.Checksum(b[offAttributes:], castagnoli))
 }

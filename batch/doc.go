@@ -5,7 +5,8 @@
 // decompressing, including the CRC32C. Stamp sets the offset and the leader epoch, which the CRC does not cover. A
 // Batch aliases the buffer that it was parsed from. None of these allocates.
 //
-// Records, Inspect, Recompress and Editor decompress the records. Compaction removes records with an Editor. The
+// Inspect, Find, Recompress and Editor read the records as a stream (scanner.go), with bounded memory and time
+// (lanes.go). Records decompresses them all into memory. Compaction removes records with an Editor. The
 // batches of a compacted log still cover every offset, but an offset may have no record: see CheckStored.
 //
 // The format is documented in format.go. Batches of format 0 and 1, control batches and transactional batches are

@@ -2,6 +2,8 @@ package batch
 
 import (
 	"encoding/binary"
+	"errors"
+	"fmt"
 	"iter"
 	"math"
 
@@ -25,41 +27,62 @@ type Entry struct {
 	Tombstone bool
 }
 
-func (c *cursor) entry() Entry {
-	return Entry{Offset: c.offset(), Key: c.key, Tombstone: c.value == nil}
+func (s *scanner) entry() Entry {
+	e := Entry{Offset: s.offset(), Tombstone: s.valueLength < 0}
+	if s.keyLength >= 0 {
+		e.Key = s.key
+	}
+	return e
 }
 
-// Editor removes records from one batch after another, and reuses its memory. The zero value is ready to use.
+// Editor removes records from one batch after another, and reuses its memory. It keeps the records of a small batch in
+// memory, and decompresses a large one again for each call. The zero value is ready to use.
 type Editor struct {
 	coders
-	start cursor
-	kept  []byte
-	out   Batch
-}
-
-type coders struct {
-	decompressor
-	compressor
+	batch Batch
+	// all has all records, or is nil if they must be decompressed with the window needed.
+	all    []byte
+	needed int
+	size   int64 // of the records
+	key    []byte
+	out    Batch
 }
 
 // Open decompresses a batch that has passed CheckStored, and validates all its records. The other methods work on the
 // batch that was opened last, and only if Open succeeded. Their results are valid until the next call.
-func (e *Editor) Open(b Batch) error {
-	plain, err := e.records(b, MaxPlainBytes)
-	if err != nil {
+func (e *Editor) Open(b Batch) (err error) {
+	e.batch = b
+	if e.all, err = e.readAll(b, inMemory, smallWindow); err != nil && !errors.Is(err, vtop.ErrBatchTooLarge) {
 		return err
 	}
-	e.start = newCursor(b, plain)
-	c := e.start
-	for c.next() {
+	return withEitherWindow(func(window int) error {
+		e.needed = window
+		s := e.rewind()
+		s.key = nil
+		for s.next() {
+		}
+		e.size = s.position()
+		return s.err
+	})
+}
+
+// rewind returns a scanner in front of the first record.
+func (e *Editor) rewind() scanner {
+	s := scanPlain(e.batch, e.all)
+	if e.all == nil {
+		s = e.scan(e.batch, MaxPlainBytes, e.needed)
 	}
-	return c.err
+	if e.key == nil {
+		e.key = make([]byte, 0, 1<<10)
+	}
+	s.key = e.key
+	return s
 }
 
 // Entries iterates over the records in order.
 func (e *Editor) Entries() iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {
-		for c := e.start; c.next() && yield(c.entry()); {
+		for s := e.rewind(); s.next() && yield(s.entry()); {
 		}
 	}
 }
@@ -68,17 +91,23 @@ func (e *Editor) Entries() iter.Seq[Entry] {
 // and timestamps. The result begins at base, which may be below the base offset of the batch, unless it would then
 // have too many offsets or bytes. If nothing changes, Filter returns the batch itself.
 func (e *Editor) Filter(base vtop.Offset, keep func(Entry) bool) Batch {
-	c, b := e.start, e.start.batch
-	if b.LastOffset()-base >= MaxOffsets || len(c.rest) > MaxPlainBytes/2 { // longer deltas less than double a record
+	s, b := e.rewind(), e.batch
+	if b.LastOffset()-base >= MaxOffsets || e.size > MaxPlainBytes/2 { // longer deltas less than double a record
 		base = b.BaseOffset()
 	}
-	e.kept = e.kept[:0]
+	e.begin(b.Codec(), DefaultLevel)
 	count, latest := int32(0), int64(math.MinInt64)
-	for c.next() {
-		if keep(c.entry()) {
-			e.kept = c.appendTo(e.kept, base)
-			count, latest = count+1, max(latest, c.timestamp())
+	for s.head() {
+		if keep(s.entry()) {
+			s.writeHead(&e.compressor, base)
+			s.teeTo(&e.compressor)
+			count, latest = count+1, max(latest, s.timestamp())
 		}
+		s.tail()
+		s.teeTo(nil)
+	}
+	if s.err != nil {
+		panic(fmt.Sprintf("batch: records that Open has read cannot be read again: %v", s.err))
 	}
 	if count == 0 {
 		return nil
@@ -86,7 +115,7 @@ func (e *Editor) Filter(base vtop.Offset, keep func(Entry) bool) Batch {
 	if count == b.Count() && base == b.BaseOffset() {
 		return b
 	}
-	e.out = append(append(e.out[:0], b[:HeaderSize]...), e.compress(b.Codec(), DefaultLevel, e.kept)...)
+	e.out = append(append(e.out[:0], b[:HeaderSize]...), e.finish()...)
 	e.out.Stamp(base, b.Epoch())
 	if b.ProducerID() != NoProducer { // a record's sequence number is the base sequence plus its offset delta
 		sequence := AddSequence(b.BaseSequence(), int32(base-b.BaseOffset()))
@@ -98,12 +127,20 @@ func (e *Editor) Filter(base vtop.Offset, keep func(Entry) bool) Batch {
 	return e.out
 }
 
-// appendTo encodes the current record for a batch that begins at base.
-func (c *cursor) appendTo(out []byte, base vtop.Offset) []byte {
-	var room [binary.MaxVarintLen64]byte
-	delta := binary.AppendVarint(room[:0], int64(c.offset()-base))
-	out = binary.AppendVarint(out, int64(len(c.before)+len(delta)+len(c.after)))
-	return append(append(append(out, c.before...), delta...), c.after...)
+// writeHead encodes the current record up to its value, for a batch that begins at base.
+func (s *scanner) writeHead(c *compressor, base vtop.Offset) {
+	var room [6 * binary.MaxVarintLen64]byte
+	const reserved = binary.MaxVarintLen64 // for the length
+	fields := append(room[reserved:reserved], s.attributes)
+	fields = binary.AppendVarint(fields, s.timeDelta)
+	fields = binary.AppendVarint(fields, int64(s.offset()-base))
+	fields = binary.AppendVarint(fields, s.keyLength)
+	valueLength := binary.AppendVarint(fields[len(fields):], s.valueLength)
+	size := int64(len(fields)+len(s.key)+len(valueLength)) + s.end - s.valueStart
+	c.write(binary.AppendVarint(room[:0], size))
+	c.write(fields)
+	c.write(s.key)
+	c.write(valueLength)
 }
 
 // SetLastOffset makes the batch cover the offsets up to last, at most MaxOffsets, and computes the CRC again.

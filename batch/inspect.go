@@ -1,31 +1,13 @@
 package batch
 
 import (
+	"context"
 	"encoding/binary"
 	"math"
-	"runtime"
 	"slices"
-	"sync"
 
 	"github.com/vtop-log/vtop"
 )
-
-// A small batch can have MaxPlainBytes of records. turns limits how many are in memory, however many clients are
-// connected (I13). The others wait.
-var (
-	turns      = make(chan struct{}, min(runtime.GOMAXPROCS(0), 8))
-	idleCoders = sync.Pool{New: func() any { return new(coders) }}
-)
-
-func takeCoders() *coders {
-	turns <- struct{}{}
-	return idleCoders.Get().(*coders)
-}
-
-func returnCoders(c *coders) {
-	idleCoders.Put(c)
-	<-turns
-}
 
 // Summary describes the records of a batch.
 type Summary struct {
@@ -38,28 +20,65 @@ type Summary struct {
 	LargestRecord int
 }
 
-// Inspect validates and summarizes the records of a batch that has passed Check. The errors are those of Records, with
-// MaxPlainBytes as the limit. It does not allocate per record.
-func (b Batch) Inspect() (s Summary, err error) {
-	plain := []byte(b[HeaderSize:])
-	if b.Codec() != CodecNone {
-		coders := takeCoders()
-		defer returnCoders(coders)
-		if plain, err = coders.records(b, MaxPlainBytes); err != nil {
-			return s, err
+// Inspect validates and summarizes the records of a batch that has passed Check. The errors are those of Records. The
+// limit is 256 MiB, or 32 times the size of the batch if that is more. Inspect reads the records as a stream, and does
+// not allocate per record.
+func (b Batch) Inspect() (Summary, error) {
+	sum, _, err := b.InspectContext(context.Background(), nil)
+	return sum, err
+}
+
+// InspectContext is like Inspect, but also returns the size of the decompressed records, and stops waiting for its turn
+// when ctx ends. Batches that expand far wait for each other, which can take long. slow, unless it is nil, is called
+// before that wait.
+func (b Batch) InspectContext(ctx context.Context, slow func()) (sum Summary, size int64, err error) {
+	if b.Codec() == CodecNone {
+		return summarize(scanPlain(b, b[HeaderSize:]))
+	}
+	if err := b.checkFraming(); err != nil {
+		return sum, 0, err
+	}
+	err = b.inTurn(ctx, b.expandedLimit(), slow, func(_ *coders, s scanner) (err error) {
+		sum, size, err = summarize(s)
+		return err
+	})
+	return sum, size, err
+}
+
+func summarize(s scanner) (Summary, int64, error) {
+	sum := Summary{MinTimestamp: math.MaxInt64, MaxTimestamp: math.MinInt64}
+	s.strict = true
+	for s.next() {
+		sum.LargestRecord = max(sum.LargestRecord, int(s.size))
+		sum.Keyless = sum.Keyless || s.keyLength < 0
+		if at := s.timestamp(); at != noTimestamp {
+			sum.MinTimestamp, sum.MaxTimestamp = min(sum.MinTimestamp, at), max(sum.MaxTimestamp, at)
 		}
 	}
-	s.MinTimestamp, s.MaxTimestamp = math.MaxInt64, math.MinInt64
-	c := newCursor(b, plain)
-	for c.next() {
-		var delta [binary.MaxVarintLen64]byte
-		s.LargestRecord = max(s.LargestRecord, len(c.before)+binary.PutVarint(delta[:], c.offsetDelta)+len(c.after))
-		s.Keyless = s.Keyless || c.key == nil
-		if at := c.timestamp(); at != noTimestamp {
-			s.MinTimestamp, s.MaxTimestamp = min(s.MinTimestamp, at), max(s.MaxTimestamp, at)
+	return sum, s.position(), s.err
+}
+
+// Find returns the first record whose offset is at least from and whose timestamp is at least ts, in a batch that has
+// passed CheckStored. The errors are those of Inspect, but Find does not look at the records after the result.
+func (b Batch) Find(from vtop.Offset, ts int64) (at vtop.TimeOffset, found bool, err error) {
+	search := func(_ *coders, s scanner) error {
+		for s.head() {
+			if s.offset() >= from && s.timestamp() >= ts {
+				at, found = vtop.TimeOffset{Timestamp: s.timestamp(), Offset: s.offset(), Epoch: b.Epoch()}, true
+				return nil
+			}
+			if !s.tail() {
+				break
+			}
 		}
+		return s.err
 	}
-	return s, c.err
+	if b.Codec() == CodecNone {
+		err = search(nil, scanPlain(b, b[HeaderSize:]))
+	} else {
+		err = b.inTurn(context.Background(), b.expandedLimit(), nil, search)
+	}
+	return at, found, err
 }
 
 // HasRecordFrom reports whether a batch that has passed CheckStored has a record at or above an offset. It decodes the
@@ -71,43 +90,35 @@ func (b Batch) HasRecordFrom(offset vtop.Offset) bool {
 	if offset < b.BaseOffset()+vtop.Offset(b.Count()) {
 		return true
 	}
-	coders := takeCoders()
-	defer returnCoders(coders)
-	plain, err := coders.records(b, MaxPlainBytes)
-	if err != nil {
-		return true
-	}
-	c := newCursor(b, plain)
-	for c.next() {
-		if c.offset() >= offset {
-			return true
-		}
-	}
-	return c.err != nil
+	_, found, err := b.Find(offset, math.MinInt64)
+	return found || err != nil
 }
 
 // Recompress returns a copy of a batch that has passed Check, with another codec. It returns b itself if b already has
-// that codec. level is on Kafka's scale for the codec, or DefaultLevel. The errors are those of Inspect.
-func (b Batch) Recompress(codec Codec, level int) (Batch, error) {
+// that codec. level is on Kafka's scale for the codec, or DefaultLevel. The errors are those of Records, with
+// MaxPlainBytes as the limit.
+func (b Batch) Recompress(codec Codec, level int) (out Batch, err error) {
 	if b.Codec() == codec {
 		return b, nil
 	}
-	coders := takeCoders()
-	defer returnCoders(coders)
-	plain, err := coders.records(b, MaxPlainBytes)
+	if b.Codec() == CodecNone && len(b)-HeaderSize > MaxPlainBytes {
+		return nil, tooLarge(MaxPlainBytes)
+	}
+	err = b.inTurn(context.Background(), MaxPlainBytes, nil, func(c *coders, s scanner) error {
+		c.begin(codec, level)
+		s.teeTo(&c.compressor)
+		for s.next() { // the result must pass Check, which compares the size of uncompressed records with their count
+		}
+		if s.err != nil {
+			return s.err
+		}
+		s.teeTo(nil)
+		out = slices.Concat(b[:HeaderSize], Batch(c.finish()))
+		return nil
+	})
 	if err != nil {
 		return nil, err
 	}
-	if len(plain) > MaxPlainBytes {
-		return nil, tooLarge(MaxPlainBytes)
-	}
-	c := newCursor(b, plain)
-	for c.next() { // the result must pass Check, which compares the size of uncompressed records with their count
-	}
-	if c.err != nil {
-		return nil, c.err
-	}
-	out := slices.Concat(b[:HeaderSize], Batch(coders.compress(codec, level, plain)))
 	binary.BigEndian.PutUint16(out[offAttributes:], b.Attributes()&^maskCodec|uint16(codec))
 	out.Reseal()
 	return out, nil

@@ -31,7 +31,11 @@ type Header struct {
 // The data that fn gets aliases the batch or a buffer, and is valid only until fn returns. Do not call Records while
 // producing: it allocates as much memory as the decompressed records need.
 func (b Batch) Records(limit int, fn func(Record) error) error {
-	plain, err := new(decompressor).records(b, limit)
+	var plain []byte
+	err := withEitherWindow(func(window int) (err error) {
+		plain, err = new(decompressor).readAll(b, limit, window)
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -50,7 +54,7 @@ func (b Batch) Records(limit int, fn func(Record) error) error {
 	return c.err
 }
 
-// cursor decodes the records of a batch one by one, without allocating. A record has these fields:
+// cursor decodes records that are in memory one by one, without allocating. A record has these fields:
 //
 //	length | attributes int8 (unused) | timestamp delta | offset delta | key length, key | value length, value |
 //	header count, and for each: key length, key, value length, value
@@ -62,10 +66,9 @@ type cursor struct {
 	done  int32
 	err   error
 
-	// The current record. before and after are the encoded fields on both sides of the offset delta.
+	// The current record.
 	timeDelta, offsetDelta int64
 	key, value, headers    []byte
-	before, after          []byte
 }
 
 func newCursor(b Batch, plain []byte) cursor { return cursor{batch: b, rest: plain, offsetDelta: -1} }
@@ -104,9 +107,7 @@ func (c *cursor) decode(fields []byte) bool {
 	r := reader{rest: fields}
 	r.bytes(1)
 	c.timeDelta = r.varint()
-	c.before = fields[:len(fields)-len(r.rest)]
 	c.offsetDelta = r.varint()
-	c.after = r.rest
 	c.key = r.bytes(r.varint())
 	c.value = r.bytes(r.varint())
 	count := r.varint()

@@ -22,8 +22,9 @@ import (
 // Produce: v3-13 (advertised from 0; see api.advertisedMin)
 //
 //   - Each range must have exactly one record batch of format 2, as in Kafka since v3. The batch is fully validated,
-//     including its CRC32C, and checked against the topic's settings (produce_batch.go). It is stored as received,
-//     unless compression.type names another codec. The node fills in the offsets and the epoch.
+//     including its CRC32C and each record, and checked against the topic's settings (produce_batch.go). It is stored
+//     as received, unless compression.type names another codec. The node fills in the offsets and the epoch, and
+//     corrects the greatest timestamp in the header.
 //   - The reader goroutine admits batches (passes them to Node.Append) in request order, frees the request's memory
 //     and reads the next request. The writer goroutine waits for the acknowledgements.
 //   - acks=-1 always waits for a majority (I1). acks=1 waits for the local fsync. acks=0 has no response: as in
@@ -146,6 +147,7 @@ func (c *conn) admitProduce(f *frame) error {
 			return err
 		}
 	}
+	c.admitting = f
 	f.memory.secure()            // the admission waits only for this node
 	defer f.work.expose(c.evict) // the response may wait for the client
 	req := &c.produceReq
@@ -175,6 +177,9 @@ func (c *conn) admitProduce(f *frame) error {
 	req.Topics = nil // they point into the buffer that was just released
 	return nil
 }
+
+// exposeAdmission lets other clients recall the memory of a request whose batches take long to decompress.
+func (c *conn) exposeAdmission() { c.admitting.memory.expose(c.evict) }
 
 var errTransactional = refuse(kerr.TransactionalIDAuthorizationFailed,
 	"transactions are not supported: leave transactional.id unset")
@@ -244,7 +249,7 @@ func (a *admission) part(part *producePart, r vtop.Range, records []byte, config
 	part.r = r
 	node, rules := a.conn.server.node, topicconfig.ParseProduce(config)
 	now := node.Now().UnixMilli()
-	b, err := prepareBatch(records, rules, now)
+	b, err := prepareBatch(a.conn.ctx, records, rules, now, a.conn.expanding)
 	if err != nil {
 		part.fail(err)
 		return

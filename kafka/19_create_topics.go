@@ -66,7 +66,7 @@ func (c *call) createTopic(ctx context.Context, t *kmsg.CreateTopicsRequestTopic
 		}
 		config[kv.Name] = *kv.Value
 	}
-	if err := topicconfig.Validate(config, int(t.ReplicationFactor)); err != nil {
+	if err := topicconfig.ValidateAt(uint32(c.node.State().Cluster().Level), config, int(t.ReplicationFactor)); err != nil {
 		return err
 	}
 	var id vtop.TopicID
@@ -152,7 +152,7 @@ func checkTopicName(name string) error {
 
 func createdConfigs(set map[string]string) []kmsg.CreateTopicsResponseTopicConfig {
 	out := []kmsg.CreateTopicsResponseTopicConfig{}
-	for _, key := range topicconfig.Keys() {
+	for _, key := range topicconfig.Listed(set) {
 		value, source := configValue(key, set)
 		rc := kmsg.NewCreateTopicsResponseTopicConfig()
 		rc.Name, rc.Value, rc.Source = key.Name, &value, int8(source)

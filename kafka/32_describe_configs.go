@@ -123,7 +123,7 @@ func configValue(key topicconfig.Key, set map[string]string) (string, kmsg.Confi
 
 func topicConfigs(set map[string]string) []kmsg.DescribeConfigsResponseResourceConfig {
 	var out []kmsg.DescribeConfigsResponseResourceConfig
-	for _, key := range topicconfig.Keys() {
+	for _, key := range topicconfig.Listed(set) {
 		value, source := configValue(key, set)
 		doc := key.Doc + " Allowed: " + key.Allowed() + "."
 		entry := configEntry(key.Name, value, source, kmsg.ConfigType(key.Type))

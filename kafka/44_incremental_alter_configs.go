@@ -135,7 +135,7 @@ func (c *call) alterTopic(ctx context.Context, change configChange, validateOnly
 		delete(after, name)
 	}
 	maps.Copy(after, set)
-	err = topicconfig.Validate(after, viewOf(c.node).replicaCount(t))
+	err = topicconfig.ValidateAt(uint32(c.node.State().Cluster().Level), after, viewOf(c.node).replicaCount(t))
 	if err != nil || validateOnly || len(set)+len(unset) == 0 {
 		return err
 	}

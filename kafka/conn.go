@@ -64,6 +64,8 @@ type conn struct {
 	login      login
 	received   int64 // bytes of all complete frames so far
 	produceReq kmsg.ProduceRequest
+	admitting  *frame // the latest Produce
+	expanding  func() // exposeAdmission, allocated once
 	writable   allowedTopics
 	quota      *quotaClient // for the client id of the last request
 
@@ -92,7 +94,7 @@ func newConn(s *Server, nc net.Conn, ip string) *conn {
 	c := &conn{server: s, ip: ip, slots: make(chan struct{}, s.cfg.MaxInFlight), wake: wait.NewSignal(),
 		freed: wait.NewSignal(), fetchCap: s.cfg.FetchBytes, reading: unproven, socket: &outlet{Conn: nc}}
 	c.nc, c.in, c.opened = c.socket, nc, time.Now()
-	c.evict, c.interrupt = c.closeForMemory, c.socket.interrupt
+	c.evict, c.interrupt, c.expanding = c.closeForMemory, c.socket.interrupt, c.exposeAdmission
 	c.ctx, c.cancel = context.WithCancelCause(s.ctx)
 	c.timer = time.NewTimer(time.Hour)
 	c.timer.Stop()

@@ -1,9 +1,13 @@
 package kafka
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"math"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
@@ -19,22 +23,37 @@ var codecs = map[string]batch.Codec{
 }
 
 // prepareBatch validates the records that a producer sent for one range, and returns the batch to store. now is the
-// cluster's time in Unix milliseconds.
-func prepareBatch(records []byte, rules topicconfig.Produce, now int64) (batch.Batch, error) {
+// cluster's time in Unix milliseconds. slow is called before a long wait: see batch.Batch.InspectContext.
+func prepareBatch(ctx context.Context, records []byte, rules topicconfig.Produce, now int64,
+	slow func()) (batch.Batch, error) {
 	b, err := singleBatch(records, rules.MaxBatch)
 	if err != nil {
 		return nil, err
 	}
-	if err := checkRecords(b, rules, now); err != nil {
+	s := batch.Summary{MinTimestamp: math.MaxInt64, MaxTimestamp: b.MaxTimestamp()}
+	if rules.ChecksRecords() {
+		var size int64
+		if s, size, err = b.InspectContext(ctx, slow); errors.Is(err, vtop.ErrCorruptBatch) {
+			// The CRC is right, so the producer has made this batch. Clients would retry CORRUPT_MESSAGE.
+			return nil, refuse(kerr.InvalidRecord, err.Error())
+		}
+		if err := cmp.Or(err, checkExpanded(b, size, rules)); err != nil {
+			return nil, err
+		}
+	}
+	if err := checkRecords(b, s, rules, now); err != nil {
 		return nil, err
+	}
+	// The time index relies on the header, which sarama leaves at -1.
+	if latest := max(s.MaxTimestamp, -1); latest != b.MaxTimestamp() && !rules.AppendTime {
+		b.SetMaxTimestamp(latest)
 	}
 	if codec, ok := codecs[rules.Compression]; ok {
 		if b, err = b.Recompress(codec, rules.Level); err != nil {
 			return nil, err
 		}
 		if len(b) > rules.MaxBatch {
-			return nil, fmt.Errorf("%w: it has %d bytes with compression.type=%s, but max.message.bytes is %d",
-				vtop.ErrBatchTooLarge, len(b), rules.Compression, rules.MaxBatch)
+			return nil, tooLargeWithCodec(int64(len(b)), rules)
 		}
 	}
 	if rules.AppendTime {
@@ -57,14 +76,26 @@ func singleBatch(records []byte, limit int) (batch.Batch, error) {
 	return b, err
 }
 
-// checkRecords applies the topic's rules for keys, sizes and timestamps.
-func checkRecords(b batch.Batch, rules topicconfig.Produce, now int64) (err error) {
-	s := batch.Summary{MinTimestamp: math.MaxInt64, MaxTimestamp: b.MaxTimestamp()}
-	if rules.ChecksRecords() {
-		if s, err = b.Inspect(); err != nil {
-			return err
-		}
+// checkExpanded refuses a batch whose records, with size bytes, are too large for what the topic does with them.
+func checkExpanded(b batch.Batch, size int64, rules topicconfig.Produce) error {
+	switch {
+	case b.Codec() == batch.CodecNone:
+	case rules.Keyed && size > batch.MaxPlainBytes:
+		return fmt.Errorf("%w: it has %d bytes when decompressed, but a compacted topic allows %d; send smaller batches",
+			vtop.ErrBatchTooLarge, size, batch.MaxPlainBytes)
+	case rules.Compression == "uncompressed" && batch.HeaderSize+size > int64(rules.MaxBatch):
+		return tooLargeWithCodec(batch.HeaderSize+size, rules)
 	}
+	return nil
+}
+
+func tooLargeWithCodec(size int64, rules topicconfig.Produce) error {
+	return fmt.Errorf("%w: it has %d bytes with compression.type=%s, but max.message.bytes is %d",
+		vtop.ErrBatchTooLarge, size, rules.Compression, rules.MaxBatch)
+}
+
+// checkRecords applies the topic's rules for keys, sizes and timestamps.
+func checkRecords(b batch.Batch, s batch.Summary, rules topicconfig.Produce, now int64) error {
 	switch {
 	case rules.Keyed && s.Keyless:
 		return fmt.Errorf("%w: a record has no key, but the topic is compacted", vtop.ErrUnsupportedBatch)

@@ -212,7 +212,7 @@ func (d *replicaDir) shorten(base, at vtop.Offset, rewrite bool) error {
 // errInsideBatch means that an offset is not the base offset of a batch.
 var errInsideBatch = errors.New("the offset is inside a batch")
 
-// errFound ends a walk over batches or records.
+// errFound ends a walk over batches.
 var errFound = errors.New("found")
 
 // positionOf returns the file position of an offset, which must be the base of a batch or the end of the segment's

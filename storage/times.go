@@ -7,12 +7,8 @@ import (
 	"github.com/vtop-log/vtop/batch"
 )
 
-// In a search by timestamp, timeReadBytes is the size of each read and timeRecordBytes limits the decompressed size
-// of a batch.
-const (
-	timeReadBytes   = 256 << 10
-	timeRecordBytes = 128 << 20
-)
+// timeReadBytes is the size of each read in a search by timestamp.
+const timeReadBytes = 256 << 10
 
 // OffsetForTime returns the first record between the log start and limit whose timestamp is at least ts (in ms).
 // found is false if no record matches. It starts at the position given by the time index and decompresses one batch.
@@ -93,18 +89,8 @@ func firstRecordAt(batches []byte, ts int64,
 		if b.MaxTimestamp() < ts || b.LastOffset() < from {
 			continue
 		}
-		err = b.Records(timeRecordBytes, func(r batch.Record) error {
-			if r.Timestamp >= ts && r.Offset >= from {
-				offset, timestamp, found = r.Offset, r.Timestamp, true
-				return errFound
-			}
-			return nil
-		})
-		if found {
-			return offset, timestamp, true, nil
-		}
-		if err != nil {
-			return 0, 0, false, err
+		if at, found, err := b.Find(from, ts); found || err != nil {
+			return at.Offset, at.Timestamp, found, err
 		}
 	}
 	return 0, 0, false, nil

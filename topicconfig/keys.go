@@ -27,6 +27,13 @@ const (
 	ZstdLevel              = "compression.zstd.level"
 )
 
+// ValidateRecords is the only key that Kafka does not have.
+const ValidateRecords = "vtop.validate.records"
+
+var validateRecords = Key{Name: ValidateRecords, Type: TypeBoolean, Default: "true",
+	Doc: "With false, the leader checks only the header and the CRC of a batch. A faulty producer can then store " +
+		"records that consumers cannot read."}
+
 // MaxBatchBytes is the size of the largest batch, even if max.message.bytes is higher. Storage, transport and the Kafka
 // server derive their own limits from it.
 const MaxBatchBytes = 64 << 20

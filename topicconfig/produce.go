@@ -15,6 +15,8 @@ type Produce struct {
 	// Compression is compression.type, and Level the level for that codec.
 	Compression string
 	Level       int
+	// trusted is set if the topic has opted out with ValidateRecords.
+	trusted bool
 }
 
 var defaultProduce = Produce{
@@ -43,6 +45,8 @@ func ParseProduce(config map[string]string) Produce {
 			p.BeforeMs = number(config, name)
 		case TimestampAfterMaxMs:
 			p.AfterMs = number(config, name)
+		case ValidateRecords:
+			p.trusted = text(config, name) == "false"
 		case CompressionType:
 			p.Compression = text(config, name)
 			if key, ok := levelKeys[p.Compression]; ok {
@@ -53,9 +57,10 @@ func ParseProduce(config map[string]string) Produce {
 	return p
 }
 
-// ChecksRecords reports whether the settings require a look at every record. With the default limits the header of a
-// batch is enough, which saves decompressing it.
+// ChecksRecords reports whether the settings require a look at every record. They do, unless the topic has opted out
+// and has no other rule that needs the records.
 func (p Produce) ChecksRecords() bool {
 	d := &defaultProduce
-	return p.Keyed || p.MaxRecord < d.MaxRecord || !p.AppendTime && (p.BeforeMs < d.BeforeMs || p.AfterMs < d.AfterMs)
+	return !p.trusted || p.Keyed || p.MaxRecord < d.MaxRecord || p.Compression != d.Compression ||
+		!p.AppendTime && (p.BeforeMs < d.BeforeMs || p.AfterMs < d.AfterMs)
 }

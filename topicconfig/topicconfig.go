@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/feature"
 )
 
 // ErrInvalid: a key is unknown or a value is not allowed. Final; the text lists what is allowed.
@@ -44,14 +45,26 @@ type Key struct {
 	only     []string // for strings and the items of lists: the allowed values; nil allows all
 }
 
-// Keys returns all known keys, sorted by name. The caller must not change them.
+// Keys returns the keys that Kafka has too, sorted by name. The caller must not change them.
 func Keys() []Key { return keys }
+
+// Listed returns the keys to show for a topic: those of Keys, and vtop's own if the topic has set them. So tools that
+// copy all settings of a topic to Kafka keep working.
+func Listed(config map[string]string) []Key {
+	if _, set := config[ValidateRecords]; set {
+		return append(slices.Clip(keys), validateRecords)
+	}
+	return keys
+}
 
 // Lookup finds a key by its name.
 func Lookup(name string) (Key, bool) {
 	i := sort.Search(len(keys), func(i int) bool { return keys[i].Name >= name })
 	if i < len(keys) && keys[i].Name == name {
 		return keys[i], true
+	}
+	if name == ValidateRecords {
+		return validateRecords, true
 	}
 	return Key{}, false
 }
@@ -150,6 +163,16 @@ func Validate(config map[string]string, replicas int) error {
 	return checkDurability(config, replicas)
 }
 
+// ValidateAt is Validate for a configuration that a cluster at the given feature level is about to store.
+func ValidateAt(level uint32, config map[string]string, replicas int) error {
+	if _, set := config[ValidateRecords]; set {
+		if err := feature.Require(feature.ValidationSetting, level, ValidateRecords); err != nil {
+			return fmt.Errorf("%w: %w", ErrInvalid, err)
+		}
+	}
+	return Validate(config, replicas)
+}
+
 // checkDurability refuses the values that Kafka accepts, but that conflict with how vtop acknowledges records (I1).
 func checkDurability(config map[string]string, replicas int) error {
 	if text(config, UncleanLeaderElection) == "true" {
@@ -169,7 +192,7 @@ func Names() []string {
 	for i, k := range keys {
 		out[i] = k.Name
 	}
-	return out
+	return append(out, ValidateRecords)
 }
 
 // Config is the parsed configuration of a topic. A limit of -1 means none.

@@ -33,8 +33,18 @@ func TestParseProduce_DoesNotAllocate(t *testing.T) {
 	if n := testing.AllocsPerRun(10, func() { got = ParseProduce(config) }); n != 0 || got != want {
 		t.Errorf("got %+v with %v allocations, want %+v", got, n, want)
 	}
-	if ParseProduce(nil).ChecksRecords() {
-		t.Error("batches are decompressed with the default settings")
+}
+
+func TestValidateRecords_IsOnUnlessATopicOptsOut(t *testing.T) {
+	optOut := map[string]string{ValidateRecords: "false"}
+	if !ParseProduce(nil).ChecksRecords() || ParseProduce(optOut).ChecksRecords() {
+		t.Error("records must be checked by default, and not after the opt-out")
+	}
+	if below, at := ValidateAt(1, optOut, 3), ValidateAt(2, optOut, 3); !errors.Is(below, ErrInvalid) || at != nil {
+		t.Errorf("at level 1: %v; at level 2: %v", below, at)
+	}
+	if listed := Listed(optOut); len(Listed(nil)) != len(Keys()) || listed[len(listed)-1].Name != ValidateRecords {
+		t.Error("the key must be listed only if it is set")
 	}
 }
 

@@ -49,7 +49,8 @@ func (a *Admin) createTopic(ctx context.Context, n *cluster.Node,
 		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%d ranges with %d replicas: the limits are %d and %d", req.Ranges,
 			req.Replicas, fsm.MaxRangesPerTopic, fsm.MaxReplicas)
 	}
-	if err := topicconfig.Validate(req.Config, n.ReplicasFor(req.Replicas)); err != nil {
+	level := uint32(n.State().Cluster().Level)
+	if err := topicconfig.ValidateAt(level, req.Config, n.ReplicasFor(req.Replicas)); err != nil {
 		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%v", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
@@ -92,7 +93,8 @@ func configureTopic(ctx context.Context, n *cluster.Node, req adminapi.Configure
 		delete(after.Config, name)
 	}
 	maps.Copy(after.Config, req.Set)
-	if err := topicconfig.Validate(after.Config, min(after.Replicas, after.ReplicationFactor)); err != nil {
+	level := uint32(state.Cluster().Level)
+	if err := topicconfig.ValidateAt(level, after.Config, min(after.Replicas, after.ReplicationFactor)); err != nil {
 		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%v", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)

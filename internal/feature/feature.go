@@ -18,6 +18,8 @@ const (
 	Base Feature = iota
 	// RecordedLevel is version 2 of the file store/identity.
 	RecordedLevel
+	// ValidationSetting is the topic setting vtop.validate.records.
+	ValidationSetting
 )
 
 // The levels of this build.
@@ -34,8 +36,9 @@ var table = [...]struct {
 	name    string
 	summary string
 }{
-	Base:          {1, "base", "the commands, files and frames of data format 2"},
-	RecordedLevel: {2, "recorded-level", "the data directory records the level, so that an older vtopd cannot open it"},
+	Base:              {1, "base", "the commands, files and frames of data format 2"},
+	RecordedLevel:     {2, "recorded-level", "the data directory records the level, so that an older vtopd cannot open it"},
+	ValidationSetting: {2, "validation-setting", "topics may have the setting vtop.validate.records"},
 }
 
 // All returns the features, ordered by level.
