@@ -90,6 +90,9 @@ func Start(cfg Config) (_ *Node, err error) {
 		}
 	}()
 	n.machine = fsm.New(fsm.Options{Clock: monotonic, OnFault: cfg.OnFault, Log: cfg.Log})
+	if err := n.migrate(); err != nil {
+		return nil, err
+	}
 	if err := n.openStore(); err != nil {
 		return nil, err
 	}

@@ -44,6 +44,9 @@ type Recovery struct {
 
 // ReadMetadata reads the metadata in the data directory of a stopped node.
 func ReadMetadata(dataDir string, log hclog.Logger) (*meta.Remains, error) {
+	if err := refuseFormat1(dataDir); err != nil {
+		return nil, err
+	}
 	return meta.ReadRemains(filepath.Join(dataDir, "raft"), filepath.Join(dataDir, "meta"), log)
 }
 
@@ -96,6 +99,9 @@ func lockStore(dataDir string, log hclog.Logger) (*storage.Survey, error) {
 	store := filepath.Join(dataDir, "store")
 	if _, err := vfs.OS().Stat(filepath.Join(store, "identity")); err != nil {
 		return nil, fmt.Errorf("%s is not the data directory of a node: %w", dataDir, err)
+	}
+	if err := refuseFormat1(dataDir); err != nil {
+		return nil, err
 	}
 	survey, err := storage.TakeSurvey(vfs.OS(), store, log)
 	if errors.Is(err, vfs.ErrLocked) {

@@ -176,6 +176,9 @@ func (m *Meta) handleJoin(ctx context.Context, from transport.Caller,
 		return nil, fmt.Errorf("%w: node %q wants to join cluster %x, this is cluster %s", transport.ErrWrongCluster,
 			cmd.Name, req.GetClusterId(), own)
 	}
+	if err := m.refuseOldJoiner(ctx, req.GetNode()); err != nil {
+		return nil, err
+	}
 	if at := m.copyOf(ctx, req.GetNode()); at != "" {
 		return &peerpb.JoinResponse{
 			Outcome: peerpb.JoinOutcome_JOIN_OUTCOME_NAME_TAKEN, Leader: m.leaderHint(),

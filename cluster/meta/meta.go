@@ -43,6 +43,8 @@ type Meta struct {
 	hints        chan vtop.NodeName
 	copies       copies
 	lastCall     atomic.Pointer[foreignCall]
+	// oldPeer is set once a node of release 991e954 was reported in the log.
+	oldPeer atomic.Bool
 	// calling: a node is being asked why it has another Raft server id than expected.
 	calling atomic.Bool
 	began   time.Time

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/format1"
 )
 
 const (
@@ -35,6 +36,7 @@ var errStopping = errors.New("raft did not stop in time: its disk may hang")
 // server is a running Raft server with its connections and stores.
 type server struct {
 	raft    *raft.Raft
+	machine *format1.Machine
 	trans   *raft.NetworkTransport
 	witness *witness
 	events  chan raft.Observation
@@ -76,7 +78,7 @@ func (m *Meta) startRaft(founders []member) (*server, error) {
 	})
 	idle := newIdleLog(cache)
 	seen := newWitness(trans, m.book, idle)
-	s := &server{trans: trans, witness: seen}
+	s := &server{trans: trans, witness: seen, machine: format1.NewMachine(m.machine, m.log)}
 	conf := m.raftConfig()
 	stable := &stableStore{StableStore: m.db().votes, log: m.log, closed: m.ctx.Done(), fatal: func(err error) {
 		m.Fail(fmt.Errorf("%s: store Raft's term: %w", m.db().path(), err))
@@ -87,7 +89,7 @@ func (m *Meta) startRaft(founders []member) (*server, error) {
 				return fmt.Errorf("bootstrap raft: %w", err)
 			}
 		}
-		s.raft, err = raft.NewRaft(conf, m.machine, idle, stable, m.db().snapshots, seen)
+		s.raft, err = raft.NewRaft(conf, s.machine, idle, stable, m.db().snapshots, seen)
 		return err
 	})
 	if err != nil {

@@ -66,6 +66,9 @@ func (l *layer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Con
 	}
 	ctx, cancel := context.WithTimeout(l.m.ctx, timeout)
 	defer cancel()
+	if err := l.m.refuseOldServer(ctx, to); err != nil {
+		return nil, err
+	}
 	conn, err := l.m.cfg.Raft.Dial(ctx, to)
 	if err != nil {
 		l.m.dialRefused(to, err)
@@ -79,6 +82,8 @@ type acceptedConn struct {
 	layer *layer
 	from  transport.Caller
 	once  sync.Once
+	// checked: the peer does not run an old release. Only Read uses it.
+	checked bool
 }
 
 // errSuperseded: the peer uses a data directory that was started again by another process.
@@ -88,6 +93,9 @@ var errSuperseded = errors.New("a later start of this data directory is register
 // example while that process was paused or unreachable. Otherwise there would be two Raft servers with the same
 // id.
 func (c *acceptedConn) Read(b []byte) (int, error) {
+	if err := c.refuseOld(); err != nil {
+		return 0, err
+	}
 	n, err := c.Conn.Read(b)
 	if c.layer.m.superseded(c.from) {
 		_ = c.Close() // the returned error has the reason

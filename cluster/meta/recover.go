@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/format1"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport"
@@ -122,12 +123,13 @@ func (r *Remains) read() error {
 		return fmt.Errorf("%s: Raft term: %w", path, err)
 	}
 	machine := fsm.New(fsm.Options{Log: r.log})
+	both := format1.NewMachine(machine, r.log)
 	var servers raft.Configuration
 	err = guard(func() error {
-		if servers, err = r.restore(machine); err != nil {
+		if servers, err = r.restore(both); err != nil {
 			return err
 		}
-		return r.replay(machine, bolt, &servers)
+		return r.replay(both, bolt, &servers)
 	})
 	if err != nil {
 		return err
@@ -140,7 +142,7 @@ func (r *Remains) read() error {
 }
 
 // restore loads the newest readable snapshot, if there is one.
-func (r *Remains) restore(machine *fsm.Machine) (servers raft.Configuration, err error) {
+func (r *Remains) restore(machine raft.FSM) (servers raft.Configuration, err error) {
 	store, err := openSnapshots(r.raftDir, r.log)
 	if err != nil {
 		return servers, err
@@ -163,7 +165,7 @@ func (r *Remains) restore(machine *fsm.Machine) (servers raft.Configuration, err
 
 // replay applies the entries after the snapshot, up to the first damaged one. The last entries may not have been
 // committed, but this can't be determined any more.
-func (r *Remains) replay(machine *fsm.Machine, log raft.LogStore, servers *raft.Configuration) error {
+func (r *Remains) replay(machine raft.FSM, log raft.LogStore, servers *raft.Configuration) error {
 	last, err := log.LastIndex()
 	if err != nil {
 		return err

@@ -159,12 +159,14 @@ const (
 func (m *Meta) housekeeping(s *server) {
 	var marked uint64
 	var transferred time.Time
+	converted := false
 	led := time.Now()
 	for wait.Sleep(m.ctx, wait.UntilTick(houseEvery)) == nil {
 		m.rememberNodes()
 		if err := m.book.save(); err != nil {
 			m.log.Warn("failed to store the known peers", "error", err)
 		}
+		converted = converted || m.dropFormat1(s)
 		m.boundTrailing(s)
 		m.db().refill(m.log)
 		// A leader with a low reserve refuses most commands (hasRoomFor), which another voter may be able to accept.

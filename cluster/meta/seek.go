@@ -123,8 +123,15 @@ func (m *Meta) ask(ctx context.Context, to transport.Target) (*peerpb.IdentifyRe
 func (m *Meta) identify(ctx context.Context, to transport.Target) (*peerpb.IdentifyResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	return transport.Identify.CallAt(ctx, m.cfg.Peers, to,
+	resp, err := transport.Identify.CallAt(ctx, m.cfg.Peers, to,
 		&peerpb.IdentifyRequest{Node: m.nodeInfo(), Names: []string{string(m.name())}})
+	if err == nil {
+		err = m.refuseOld(ctx, to.Addr, resp)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return resp, nil
 }
 
 func (m *Meta) nodeInfo() *peerpb.NodeInfo {

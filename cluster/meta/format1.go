@@ -1,0 +1,128 @@
+package meta
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/vtop-log/vtop/cluster/internal/format1"
+	"github.com/vtop-log/vtop/transport"
+	"github.com/vtop-log/vtop/transport/peerpb"
+)
+
+// A cluster that was migrated from data format 1 has two more duties (docs/format.md):
+//
+//   - It keeps nodes of release 991e954 out. Their Raft would accept this node's messages and votes, but they can't
+//     apply its commands.
+//   - It drops the entries and the snapshot of format 1 as soon as it can, because release 617dbfb can't read them.
+
+// refuseOld returns format1.ErrOldNode if the node that has answered at addr runs release 991e954. The error also
+// stops a node that has no Raft state, because that node would otherwise join the old one or bootstrap next to it.
+func (m *Meta) refuseOld(ctx context.Context, addr string, resp *peerpb.IdentifyResponse) error {
+	if resp.GetNode().GetVersion() == m.cfg.Version {
+		return nil
+	}
+	err := format1.CheckPeer(ctx, m.cfg.Peers, addr, resp)
+	switch {
+	case err == nil:
+	case m.db().hasState.Load() || m.Joined():
+		if !m.oldPeer.Swap(true) {
+			m.log.Error("refusing a node of an old release", "error", err)
+		}
+	case m.ctx.Err() == nil:
+		m.Fail(err)
+		m.cancel(err)
+	}
+	return err
+}
+
+// refuseOldAt is like refuseOld, but asks the node first. A node that does not answer is not refused.
+func (m *Meta) refuseOldAt(ctx context.Context, addr string) error {
+	if _, err := m.identify(ctx, transport.Target{Addr: addr}); errors.Is(err, format1.ErrOldNode) {
+		return err
+	}
+	return nil
+}
+
+// refuseOldJoiner keeps a node of release 991e954 from registering.
+func (m *Meta) refuseOldJoiner(ctx context.Context, node *peerpb.NodeInfo) error {
+	if node.GetVersion() == m.cfg.Version {
+		return nil
+	}
+	if err := m.refuseOldAt(ctx, node.GetAddresses().GetPeer()); err != nil {
+		return fmt.Errorf("%w: %w", transport.ErrNotAllowed, err)
+	}
+	return nil
+}
+
+// refuseOldServer is called before a Raft connection is opened. It asks only servers that may run release 991e954:
+// those that have not registered since the migration, and unknown ones while the log has entries of format 1.
+func (m *Meta) refuseOldServer(ctx context.Context, to transport.Target) error {
+	node, known := m.machine.State().Node(to.Name)
+	if known && node.MaxLevel == format1.Level || !known && m.lastFormat1() > 0 {
+		return m.refuseOldAt(ctx, to.Addr)
+	}
+	return nil
+}
+
+// refuseOld does the same for an accepted connection, before Raft reads its first message.
+func (c *acceptedConn) refuseOld() error {
+	if c.checked {
+		return nil
+	}
+	m := c.layer.m
+	if address, err := m.ServerAddr(raft.ServerID(c.from.ServerID)); err == nil {
+		to, _ := targetOf(address)
+		if err := m.refuseOldServer(m.ctx, to); err != nil {
+			return err
+		}
+	}
+	c.checked = true
+	return nil
+}
+
+// lastFormat1 returns the index of the last command of format 1 in the log, or 0. Such commands come before all others.
+func (m *Meta) lastFormat1() (found uint64) {
+	log := m.db().bolt
+	_ = guard(func() error { // Raft reports a damaged log
+		first, _ := log.FirstIndex()
+		last, _ := log.LastIndex()
+		for index := max(first, 1); index <= last; index++ {
+			var entry raft.Log
+			if log.GetLog(index, &entry) != nil || entry.Type != raft.LogCommand {
+				continue
+			}
+			if !format1.IsCommand(entry.Data) {
+				break
+			}
+			found = index
+		}
+		return nil
+	})
+	return found
+}
+
+// dropFormat1 takes a snapshot that replaces everything of format 1, and reports whether nothing of it is left. Only
+// housekeeping calls it, because it changes the number of trailing entries.
+func (m *Meta) dropFormat1(s *server) (done bool) {
+	if !m.CaughtUp() { // afterwards the machine has applied a command of format 2: the registration of this node
+		return false
+	}
+	last := m.lastFormat1()
+	if last == 0 && !s.machine.Used() {
+		return true
+	}
+	usual := s.raft.ReloadableConfig()
+	short := usual
+	short.TrailingLogs = min(usual.TrailingLogs, s.raft.LastIndex()-last)
+	done = s.raft.ReloadConfig(short) == nil && m.snapshot(m.ctx, s) && m.lastFormat1() == 0
+	if err := s.raft.ReloadConfig(usual); err != nil {
+		m.log.Warn("failed to limit the trailing log entries", "error", err)
+	}
+	if done {
+		m.log.Info("replaced the metadata of data format 1 by a snapshot of format 2")
+	}
+	return done
+}

@@ -1,0 +1,226 @@
+//go:build cluster
+
+package upgrade
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// answers is what a cluster reports about its data, one fact for each key. Keys name a topic by its id.
+type answers map[string]string
+
+// ask collects the answers of the running nodes. It ignores the internal topic of group offsets.
+func (c *storedCluster) ask() (found answers) {
+	c.t.Helper()
+	c.Eventually(storedLimit, "the cluster's answers", func() error {
+		found = answers{}
+		admin, ctx := c.admin()
+		meta, err := admin.Metadata(ctx)
+		if err != nil {
+			return err
+		}
+		found["cluster id"] = meta.Cluster
+		for _, b := range meta.Brokers {
+			found[fmt.Sprint("broker ", b.NodeID)] = fmt.Sprint(b.Host, ":", b.Port)
+		}
+		maps.DeleteFunc(meta.Topics, func(_ string, t kadm.TopicDetail) bool { return string(t.ID[:]) == "consumer_offsets" })
+		for _, topic := range meta.Topics {
+			if err := errors.Join(found.addTopic(ctx, admin, topic), c.addRanges(found, topic)); err != nil {
+				return fmt.Errorf("topic %s: %w", topic.Topic, err)
+			}
+		}
+		return errors.Join(found.addGroups(ctx, admin, meta.Topics), found.addQuotas(ctx, admin),
+			c.addUsers(ctx, found, admin))
+	})
+	return found
+}
+
+func (a answers) addTopic(ctx context.Context, admin *kadm.Client, topic kadm.TopicDetail) error {
+	a[fmt.Sprint("topic ", topic.ID, " name")] = topic.Topic
+	a[fmt.Sprint("topic ", topic.ID, " ranges")] = fmt.Sprint(len(topic.Partitions))
+	configs, err := admin.DescribeTopicConfigs(ctx, topic.Topic)
+	for _, resource := range configs {
+		err = errors.Join(err, resource.Err)
+		for _, setting := range resource.Configs {
+			a[fmt.Sprint("topic ", topic.ID, " setting ", setting.Key)] = fmt.Sprint(setting.MaybeValue(), ", set: ",
+				setting.Source == kmsg.ConfigSourceDynamicTopicConfig)
+		}
+	}
+	return errors.Join(topic.Err, err)
+}
+
+func (c *storedCluster) addRanges(a answers, topic kadm.TopicDetail) error {
+	admin, ctx := c.admin()
+	starts, err1 := admin.ListStartOffsets(ctx, topic.Topic)
+	ends, err2 := admin.ListEndOffsets(ctx, topic.Topic)
+	if err := errors.Join(err1, err2, starts.Error(), ends.Error()); err != nil {
+		return err
+	}
+	for index, p := range topic.Partitions {
+		key := fmt.Sprint("topic ", topic.ID, " range ", index)
+		start, end := starts[topic.Topic][index].Offset, ends[topic.Topic][index].Offset
+		a[key+" replicas"] = fmt.Sprint(slices.Sorted(slices.Values(p.Replicas)))
+		a[key+" offsets"] = fmt.Sprint(start, " to ", end)
+		lease, err := c.Running()[0].LeaseDetail(topic.Topic, index)
+		if err != nil {
+			return err
+		}
+		a.addHistory(key, lease, end)
+		if a[key+" records"], err = c.digest(topic.Topic, index, start, end); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addHistory omits an epoch without records, because the next one replaces it in the epoch table.
+func (a answers) addHistory(key string, lease *adminapi.LeaseDetail, end int64) {
+	for _, e := range lease.Epochs {
+		if e.Start < end {
+			a[fmt.Sprint(key, " epoch ", e.Epoch)] = fmt.Sprint("starts at ", e.Start)
+		}
+	}
+	for _, change := range lease.Changes {
+		a[fmt.Sprint(key, " lease ", change.Epoch)] = fmt.Sprint(change.Holder, change.At.UnixMilli(), change.Why)
+	}
+}
+
+// digest reads a range, and hashes everything that a consumer sees of its records.
+func (c *storedCluster) digest(topic string, index int32, start, end int64) (string, error) {
+	client, ctx := c.connect(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {index: kgo.NewOffset().At(start)}}))
+	defer client.Close()
+	hash, count := sha256.New(), 0
+	for next := start; next < end; {
+		fetches := client.PollFetches(ctx)
+		if err := fetches.Err(); err != nil {
+			return "", err
+		}
+		for _, r := range fetches.Records() {
+			fmt.Fprintln(hash, r.Offset, r.LeaderEpoch, r.Timestamp.UnixMilli(), r.Attrs, r.ProducerID, r.ProducerEpoch,
+				r.Headers, r.Key, r.Value == nil, sha256.Sum256(r.Value))
+			next, count = r.Offset+1, count+1
+		}
+	}
+	return fmt.Sprintf("%d with hash %x", count, hash.Sum(nil)), nil
+}
+
+func (a answers) addGroups(ctx context.Context, admin *kadm.Client, topics kadm.TopicDetails) error {
+	groups, err := admin.DescribeGroups(ctx)
+	if err := errors.Join(err, groups.Error()); err != nil {
+		return err
+	}
+	for name, g := range groups {
+		a["group "+name] = fmt.Sprint(g.State, " ", g.ProtocolType, " ", g.Protocol)
+		for _, m := range g.Members {
+			assigned, _ := m.Assigned.AsConsumer()
+			a["group "+name+" member "+m.MemberID] = fmt.Sprint(*m.InstanceID, m.ClientID, m.ClientHost, assigned.Topics)
+		}
+		offsets, err := admin.FetchOffsets(ctx, name)
+		if err := errors.Join(err, offsets.Error()); err != nil {
+			return err
+		}
+		offsets.Each(func(o kadm.OffsetResponse) {
+			a[fmt.Sprint("group ", name, " offset of ", topics[o.Topic].ID, "/", o.Partition)] =
+				fmt.Sprintf("%d %d %.40s %d", o.At, o.LeaderEpoch, o.Metadata, len(o.Metadata))
+		})
+	}
+	return nil
+}
+
+func (a answers) addQuotas(ctx context.Context, admin *kadm.Client) error {
+	quotas, err := admin.DescribeClientQuotas(ctx, false, nil)
+	for _, q := range quotas {
+		for _, v := range q.Values {
+			a[fmt.Sprint("quota ", q.Entity, " ", v.Key)] = fmt.Sprint(v.Value)
+		}
+	}
+	return err
+}
+
+func (c *storedCluster) addUsers(ctx context.Context, a answers, admin *kadm.Client) error {
+	if c.release.Format == 1 { // it has no users
+		return nil
+	}
+	users, err := admin.DescribeUserSCRAMs(ctx)
+	for name, user := range users {
+		a["user "+name] = fmt.Sprint(user.CredInfos)
+	}
+	return err
+}
+
+// historyIsFull reports whether key is a lease that later ones may have pushed out of the history of its range. A lease
+// takes up to three events there.
+func (a answers) historyIsFull(key string) bool {
+	ofRange, _, isLease := strings.Cut(key, " lease ")
+	leases := 0
+	for other := range a {
+		if isLease && strings.HasPrefix(other, ofRange+" lease ") {
+			leases++
+		}
+	}
+	return leases >= fsm.MaxLeaseChanges/3
+}
+
+// requireAnswers fails the test unless the cluster still gives all answers of the release. It may know more settings,
+// and have later epochs and leases.
+func (c *storedCluster) requireAnswers(before answers) {
+	c.t.Helper()
+	after := c.ask()
+	for _, key := range slices.Sorted(maps.Keys(before)) {
+		expected := before[key]
+		if c.release.Format == 1 && (expected == "vtop.audit" || expected == "__consumer_offsets") {
+			expected += "-renamed"
+		}
+		if got, ok := after[key]; ok && got != expected || !ok && !after.historyIsFull(key) {
+			c.t.Errorf("%s: got %q (found: %t), but release %s answered %q", key, got, ok, c.release, before[key])
+		}
+	}
+	for key, got := range after {
+		grows := strings.Contains(key, " setting ") || strings.Contains(key, " lease ")
+		if _, ok := before[key]; !ok && !grows && !strings.HasPrefix(key, "broker ") {
+			c.t.Errorf("%s: got %q, but release %s had no such answer", key, got, c.release)
+		}
+	}
+}
+
+// requireHealthy waits until all replicas follow and all nodes have the same state, and fails if a replica was lost or
+// repaired.
+func (c *storedCluster) requireHealthy() {
+	c.t.Helper()
+	c.WaitInSync("", storedLimit)
+	c.requireEqualStates()
+	repairs, err := c.Repairs(true)
+	c.must(err)
+	for _, job := range repairs {
+		if job.Origin != "balance" {
+			c.t.Errorf("the upgrade has caused a repair: %+v", job)
+		}
+	}
+}
+
+func (c *storedCluster) requireEqualStates() {
+	c.t.Helper()
+	c.Eventually(storedLimit, "equal state hashes", func() error {
+		var hashes adminapi.StateHashes
+		if err := c.Running()[0].Get("/v1/state-hash", &hashes); err != nil {
+			return err
+		}
+		if hashes.Verdict != adminapi.StateSame {
+			return fmt.Errorf("%+v", hashes)
+		}
+		return nil
+	})
+}

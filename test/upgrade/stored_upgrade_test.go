@@ -1,0 +1,247 @@
+//go:build cluster
+
+package upgrade
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/test/internal/release"
+)
+
+// Three nodes of a release write a data set and stop. This build must then give every answer that the release gave,
+// from the same segment files, and continue where the release has left off.
+func TestStored_AfterACleanStop(t *testing.T) {
+	for _, r := range release.All {
+		t.Run(r.String(), func(t *testing.T) {
+			c := startRelease(t, r, 3)
+			c.writeDataSet()
+			before := c.ask()
+			t.Logf("release %s gave %d answers", r, len(before))
+			c.stopAll()
+			segments := c.sealedSegments()
+
+			c.startAll("")
+			c.requireAnswers(before)
+			c.requireHealthy()
+			c.requireSameFiles(segments)
+			if r.Format == 1 {
+				c.waitForLog(c.Nodes[0], "new_name=vtop.audit-renamed")
+				c.waitForLog(c.Nodes[0], "new_name=__consumer_offsets-renamed")
+				c.requireLevelOneFiles(before)
+			}
+			c.requireContinues()
+		})
+	}
+}
+
+// The release is killed under load. It has a snapshot, and the three Raft logs differ: one is behind, and one has an
+// entry that was never committed.
+func TestStored_AfterAKill(t *testing.T) {
+	for _, r := range release.All {
+		t.Run(r.String(), func(t *testing.T) {
+			c := startRelease(t, r, 3)
+			c.writeDataSet()
+			c.forceSnapshots()
+			before := c.ask()
+			c.createTopic("busy", 2, 3)
+			ledger := harness.StartLedger(t, c.Bootstrap(), "busy", harness.LedgerOptions{Ranges: 2, Size: 100,
+				InFlight: 50, PerSecond: 500})
+			ledger.WaitMore(200, storedLimit)
+			ahead := c.killWithDifferentLogs(ledger)
+
+			for _, n := range c.Nodes {
+				if n.Bin = ""; n != ahead {
+					n.Start()
+				}
+			}
+			c.WaitReady() // the two have a leader, which lacks the uncommitted entry
+			ahead.Start()
+			c.WaitReady()
+			ledger.WaitMore(200, storedLimit)
+			c.VerifyLedger("busy", ledger.Stop(storedLimit))
+			admin, ctx := c.admin()
+			for _, topic := range []string{"busy", "committed-late"} {
+				_, err := admin.DeleteTopic(ctx, topic)
+				c.must(err)
+			}
+			c.requireHealthy()
+			c.requireAnswers(before)
+			c.requireContinues()
+		})
+	}
+}
+
+// stopAll sends SIGTERM to all nodes at the same time. A node of release 991e954 exits with 1 if it can't release its
+// leases because the others have stopped first.
+func (c *storedCluster) stopAll() {
+	c.t.Helper()
+	running := c.Running()
+	for _, n := range running {
+		n.Signal(syscall.SIGTERM)
+	}
+	for _, n := range running {
+		if code := n.WaitEnd(storedLimit); code != 0 && (code != 1 || c.release.Format > 1) {
+			c.t.Fatalf("%s stopped with exit code %d", n.Name, code)
+		}
+	}
+}
+
+func (c *storedCluster) killAll() {
+	for _, n := range c.Running() {
+		n.Kill()
+	}
+}
+
+// startAll starts all nodes with the binaries in a directory. The empty one means this build.
+func (c *storedCluster) startAll(bin string) {
+	c.t.Helper()
+	for _, n := range c.Nodes {
+		n.Bin = bin
+		n.Start()
+	}
+	c.WaitReady()
+}
+
+func (c *storedCluster) waitForLog(n *harness.Node, text string) {
+	c.t.Helper()
+	c.Eventually(storedLimit, n.Name+" logs "+text, func() error {
+		if !strings.Contains(n.Log(), text) {
+			return fmt.Errorf("the log ends with %s", n.LogTail(3))
+		}
+		return nil
+	})
+}
+
+func (c *storedCluster) sealedSegments() map[string]os.FileInfo {
+	found := map[string]os.FileInfo{}
+	for _, n := range c.Nodes {
+		manifests, _ := filepath.Glob(filepath.Join(n.Dir, "store", "ranges", "*", "*.manifest"))
+		for _, manifest := range manifests {
+			name := strings.TrimSuffix(manifest, "manifest") + "log"
+			info, err := os.Stat(name)
+			c.must(err)
+			found[name] = info
+		}
+	}
+	if len(found) < 2*len(c.Nodes) {
+		c.t.Fatalf("the data set has only %d sealed segments", len(found))
+	}
+	return found
+}
+
+// requireSameFiles shows that no record was copied.
+func (c *storedCluster) requireSameFiles(before map[string]os.FileInfo) {
+	for name, old := range before {
+		if now, err := os.Stat(name); err != nil || !os.SameFile(old, now) || !now.ModTime().Equal(old.ModTime()) {
+			c.t.Errorf("segment %s was replaced or written to: %v", name, err)
+		}
+	}
+}
+
+// requireLevelOneFiles runs the first release of format 2 on the migrated directories, and then this build again.
+func (c *storedCluster) requireLevelOneFiles(before answers) {
+	for _, n := range c.Nodes {
+		c.waitForLog(n, "replaced the metadata of data format 1")
+		n.Kill()
+	}
+	c.startAll(release.Rolling()[0].Binaries(c.t))
+	c.requireAnswers(before)
+	c.requireHealthy()
+	c.killAll()
+	c.startAll("")
+}
+
+// requireContinues checks the state that only a write reveals.
+func (c *storedCluster) requireContinues() {
+	if repeated, next := c.sendSequence(0), c.sendSequence(1); repeated != 0 || next != 1 {
+		c.t.Errorf("the producer's repeated batch has offset %d and its next one %d, expected 0 and 1", repeated, next)
+	}
+	client, ctx := c.connect()
+	id, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(ctx, client)
+	if err != nil || id.ErrorCode != 0 || id.ProducerID == c.producer.ProducerID {
+		c.t.Errorf("a new producer got %+v (%v), and the old one has id %d", id, err, c.producer.ProducerID)
+	}
+	if err := c.produceAhead("ahead"); err != nil {
+		c.t.Errorf("a topic without a limit for timestamps refused a record: %v", err)
+	}
+	c.createTopic("new", 1, 3)
+	if c.produceAhead("new") == nil {
+		c.t.Error("a new topic accepted a record that is dated a year ahead")
+	}
+}
+
+// forceSnapshots commits large offsets until every node has taken a snapshot because of the size of its log.
+func (c *storedCluster) forceSnapshots() {
+	const ranges, metadata = 20, 4000
+	c.createTopic("wide", ranges, 1)
+	admin, ctx := c.admin()
+	for round := range int64(17 << 20 / (ranges * metadata)) {
+		var offsets kadm.Offsets
+		for index := range int32(ranges) {
+			offsets.Add(kadm.Offset{Topic: "wide", Partition: index, At: round, Metadata: strings.Repeat("x", metadata)})
+		}
+		c.must(admin.CommitAllOffsets(ctx, "large", offsets))
+	}
+	for _, n := range c.Nodes {
+		c.Eventually(storedLimit, "a snapshot on "+n.Name, func() error {
+			if found, _ := filepath.Glob(filepath.Join(n.Dir, "raft", "snapshots", "*[0-9]")); len(found) == 0 {
+				return os.ErrNotExist
+			}
+			return nil
+		})
+	}
+}
+
+// killWithDifferentLogs kills all nodes, and returns the one whose Raft log creates the topic "never-committed".
+func (c *storedCluster) killWithDifferentLogs(ledger *harness.Ledger) (ahead *harness.Node) {
+	behind := c.Nodes[(c.RaftLeader().Index+1)%3]
+	behind.Kill()
+	c.createTopic("committed-late", 1, 2)
+	ledger.WaitMore(200, storedLimit)
+	ahead = c.RaftLeader()
+	other := c.Nodes[3-ahead.Index-behind.Index]
+	raw := harness.DialRaw(c.t, ahead.Kafka)
+	req := kmsg.NewPtrCreateTopicsRequest()
+	req.Version, req.TimeoutMillis = 4, 60_000
+	req.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "never-committed", NumPartitions: 1, ReplicationFactor: 1}}
+	// The leader appends the entry only if it has not noticed yet that it is alone. Otherwise, try again.
+	c.Eventually(storedLimit, "an entry that only the Raft leader has", func() error {
+		other.Pause()
+		c.must(raw.Send(req))
+		err := harness.Within(2*time.Second, func() error { return logHas(ahead, "never-committed") })
+		if err != nil {
+			_ = raw.Conn.Close()
+			other.Resume()
+			if leader := c.RaftLeader(); leader != ahead {
+				ahead, other = other, ahead
+			}
+			raw = harness.DialRaw(c.t, ahead.Kafka)
+		}
+		return err
+	})
+	ahead.Kill()
+	other.Kill()
+	if logHas(other, "never-committed") == nil || logHas(behind, "committed-late") == nil {
+		c.t.Fatal("the Raft logs don't differ as intended")
+	}
+	return ahead
+}
+
+func logHas(n *harness.Node, text string) error {
+	data, err := os.ReadFile(filepath.Join(n.Dir, "raft", "raft.db"))
+	if err == nil && !bytes.Contains(data, []byte(text)) {
+		err = fmt.Errorf("raft.db of %s does not contain %q", n.Name, text)
+	}
+	return err
+}
