@@ -194,13 +194,18 @@ func (c *storedCluster) forceSnapshots() {
 		c.must(admin.CommitAllOffsets(ctx, "large", offsets))
 	}
 	for _, n := range c.Nodes {
-		c.Eventually(storedLimit, "a snapshot on "+n.Name, func() error {
-			if found, _ := filepath.Glob(filepath.Join(n.Dir, "raft", "snapshots", "*[0-9]")); len(found) == 0 {
-				return os.ErrNotExist
-			}
-			return nil
-		})
+		c.waitForSnapshot(n)
 	}
+}
+
+func (c *storedCluster) waitForSnapshot(n *harness.Node) {
+	c.t.Helper()
+	c.Eventually(storedLimit, "a snapshot on "+n.Name, func() error {
+		if found, _ := filepath.Glob(filepath.Join(n.Dir, "raft", "snapshots", "*[0-9]")); len(found) == 0 {
+			return os.ErrNotExist
+		}
+		return nil
+	})
 }
 
 // killWithDifferentLogs kills all nodes, and returns the one whose Raft log creates the topic "never-committed".

@@ -10,7 +10,9 @@ import (
 	"testing"
 )
 
-var recordedFile = flag.String("recorded", "testdata/random.log.gz", "logs that testdata/record.sh has written")
+const defaultRecorded = "testdata/random.log.gz"
+
+var recordedFile = flag.String("recorded", defaultRecorded, "logs that testdata/record.sh has written")
 
 // recordedEntry is a Raft entry, and the first bytes of the state hash that release 991e954 had after it.
 type recordedEntry struct {
