@@ -100,7 +100,8 @@ func (a answers) addHistory(key string, lease *adminapi.LeaseDetail, end int64) 
 
 // digest reads a range, and hashes everything that a consumer sees of its records.
 func (c *storedCluster) digest(topic string, index int32, start, end int64) (string, error) {
-	client, ctx := c.connect(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {index: kgo.NewOffset().At(start)}}))
+	from := map[string]map[int32]kgo.Offset{topic: {index: kgo.NewOffset().At(start)}}
+	client, ctx := c.connect(kgo.ConsumePartitions(from))
 	defer client.Close()
 	hash, count := sha256.New(), 0
 	for next := start; next < end; {

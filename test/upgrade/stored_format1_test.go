@@ -44,14 +44,14 @@ func (c *storedCluster) contents(n *harness.Node) map[string][sha256.Size]byte {
 	return found
 }
 
-// requireExit starts a node, which must exit with an error that has the text.
-func (c *storedCluster) requireExit(n *harness.Node, bin, text string) {
+// requireExit starts a node, which must exit with that code and an error that has the text.
+func (c *storedCluster) requireExit(n *harness.Node, bin string, code int, text string) {
 	c.t.Helper()
 	known := len(n.Log())
 	n.Bin = bin
 	n.Start()
-	if code := n.WaitEnd(storedLimit); code == 0 || !strings.Contains(n.Log()[known:], text) {
-		c.t.Fatalf("%s ended with exit code %d, expected an error with %q:\n%s", n.Name, code, text, n.Log()[known:])
+	if got := n.WaitEnd(storedLimit); got != code || !strings.Contains(n.Log()[known:], text) {
+		c.t.Fatalf("%s ended with exit code %d, expected %d and %q:\n%s", n.Name, got, code, text, n.Log()[known:])
 	}
 }
 
@@ -59,9 +59,10 @@ func (c *storedCluster) requireExit(n *harness.Node, bin, text string) {
 func TestFormat1_NodeRefusesToRunNextToTheOldRelease(t *testing.T) {
 	c, before := startFormat1(t)
 	n, old := c.Nodes[0], c.Nodes[0].Bin
-	n.Stop(storedLimit)
+	replica := c.RangeDir("orders", 0, n)
+	n.Kill()
 	files := c.contents(n)
-	c.requireExit(n, "", "runs release 991e954")
+	c.requireExit(n, "", 1, "runs release 991e954")
 	for _, args := range [][]string{
 		{"recover", "--data-dir", n.Dir},
 		{"recover", "--data-dir", n.Dir, "--join-generation", "2-8f3a01c2"},
@@ -72,20 +73,20 @@ func TestFormat1_NodeRefusesToRunNextToTheOldRelease(t *testing.T) {
 			t.Errorf("vtopd %v: %v: %s", args, err, out)
 		}
 	}
-	if _, stderr, code := n.Ctl("segment", "verify", c.RangeDir("orders", 0, n)); code != 0 {
+	if _, stderr, code := n.Ctl("segment", "verify", replica); code != 0 {
 		t.Errorf("vtopctl segment verify: exit code %d: %s", code, stderr)
 	}
 	if !maps.Equal(files, c.contents(n)) {
 		t.Error("the directory has changed")
 	}
-	c.requireExit(n.Twin(t.TempDir()), "", "runs release 991e954")
+	c.requireExit(n.Twin(t.TempDir()), "", 1, "runs release 991e954")
 
 	// A migration that is committed, but not finished, keeps both releases out.
 	trash := filepath.Join(n.Dir, "store", "trash")
 	c.must(errors.Join(os.Remove(trash), os.WriteFile(trash, nil, 0o600)))
 	files = c.contents(n)
 	for _, r := range release.All[:2] {
-		c.requireExit(n, r.Binaries(t), "not a directory")
+		c.requireExit(n, r.Binaries(t), 1, "not a directory")
 	}
 	if !maps.Equal(files, c.contents(n)) {
 		t.Error("a release has changed a directory whose migration is not finished")
@@ -166,7 +167,7 @@ func TestFormat1_OtherNodesAfterTheMigration(t *testing.T) {
 	tried.Kill()
 	c.Nodes[1].Bin = ""
 	c.Nodes[1].Start()
-	c.requireExit(tried, release.Rolling()[0].Binaries(t), "command format 1")
+	c.requireExit(tried, release.Rolling()[0].Binaries(t), 2, "command format 1")
 	c.Nodes[1].Kill()
 
 	c.AddNode()

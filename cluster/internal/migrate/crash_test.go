@@ -111,7 +111,7 @@ func TestMigrate_PowerCutAtEveryOperation(t *testing.T) {
 }
 
 // A killed process leaves changes that the next one sees, but that are not durable. After each kill, a power cut hits
-// the next start: at each operation if the migration was committed, and otherwise, where it starts from scratch, at one.
+// the next start at each of its operations. If that starts from scratch, one random operation is enough.
 func TestMigrate_KillAndThenPowerCutAtEveryOperation(t *testing.T) {
 	s := newSweep(t)
 	for _, op := range s.ops {

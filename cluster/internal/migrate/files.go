@@ -52,9 +52,9 @@ func (d Dir) IsFormat1() (bool, error) {
 	}
 	found := false
 	for _, name := range files {
-		payload, err := d.readReplica(name)
-		if err != nil || len(payload) > replicaBytes {
-			return false, err
+		payload, _ := d.readReplica(name) // a file that can't be read proves nothing
+		if len(payload) > replicaBytes {
+			return false, nil
 		}
 		found = found || len(payload) == replicaBytes
 	}

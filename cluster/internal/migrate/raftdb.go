@@ -57,10 +57,11 @@ type raftState struct {
 // that no snapshot has.
 func (d Dir) readRaft() (*raftState, error) {
 	r := &raftState{dir: d.path(raftDir), stable: map[string][]byte{}}
-	if info, err := d.FS.Stat(d.path(raftDir, raftDBFile)); errors.Is(err, fs.ErrNotExist) || err == nil && info.Size == 0 {
+	info, err := d.FS.Stat(d.path(raftDir, raftDBFile))
+	if errors.Is(err, fs.ErrNotExist) || err == nil && info.Size == 0 {
 		return r, nil
 	}
-	err := d.withScratch(func(path string) error {
+	err = d.withScratch(func(path string) error {
 		if err := d.copyRaftDB(path); err != nil {
 			return err
 		}
