@@ -32,6 +32,9 @@ func (c *storedCluster) ask() (found answers) {
 		if err != nil {
 			return err
 		}
+		if len(meta.Brokers) != len(c.Running()) {
+			return fmt.Errorf("%d of %d nodes are listed as brokers", len(meta.Brokers), len(c.Running()))
+		}
 		found["cluster id"] = meta.Cluster
 		for _, b := range meta.Brokers {
 			found[fmt.Sprint("broker ", b.NodeID)] = fmt.Sprint(b.Host, ":", b.Port)
@@ -191,7 +194,7 @@ func (c *storedCluster) requireAnswers(before answers) {
 	}
 	for key, got := range after {
 		grows := strings.Contains(key, " setting ") || strings.Contains(key, " lease ")
-		if _, ok := before[key]; !ok && !grows && !strings.HasPrefix(key, "broker ") {
+		if _, ok := before[key]; !ok && !grows {
 			c.t.Errorf("%s: got %q, but release %s had no such answer", key, got, c.release)
 		}
 	}
