@@ -3,7 +3,7 @@ package fsm
 // SetFeatureLevel raises the feature level of the cluster.
 //
 //	op            18, since level 1
-//	proposed by   an operator, or the Raft leader when every node understands the level
+//	proposed by   an operator, through any node (cluster/levels.go)
 //	precondition  Level is not lower than the present one; every node that is not gone understands it
 //	effect        commands of that level may be proposed from now on; a node whose build does not understand it stops
 //	refused       CodeConflict if the level is lower than the present one, or if a node does not understand it

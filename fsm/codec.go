@@ -6,13 +6,15 @@ import (
 	"fmt"
 
 	"github.com/fxamacker/cbor/v2"
+
+	"github.com/vtop-log/vtop/internal/feature"
 )
 
 // Commands, snapshot records and outcomes are the structs of this package in CBOR (RFC 8949). A struct is a map from
 // the numbers in its cbor tags to the fields that are not empty. So a field can be renamed or added, but its number
-// must never change or be reused. A new field of a command or record needs a new feature level, because a node stops
-// when it reads a field that it does not know. A new UUID or hash also needs omitzero in its tag. Otherwise the encoder
-// always writes it, and unmarshal refuses all existing commands and snapshots.
+// must never change or be reused. A new field of a command or record needs a new feature level (levels.go), because a
+// node stops when it reads a field that it does not know. A new UUID or hash also needs omitzero in its tag. Otherwise
+// the encoder always writes it, and unmarshal refuses all existing commands and snapshots.
 
 // maxListLength is the length of the longest list that is ever encoded: an epoch table.
 const maxListLength = MaxEpochs
@@ -54,7 +56,7 @@ func mustMode[M any](mode M, err error) M {
 func unmarshal(b []byte, v any) error {
 	if err := strictDecoder.Unmarshal(b, v); err != nil {
 		if _, unknown := errors.AsType[*cbor.UnknownFieldError](err); unknown {
-			return fmt.Errorf("has fields that this build does not know: %w", err)
+			return fmt.Errorf("%w: it has fields that this build does not know: %w", feature.ErrNewer, err)
 		}
 		return err
 	}

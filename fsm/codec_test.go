@@ -48,7 +48,7 @@ func encodedTypes(t *testing.T) (types []reflect.Type) {
 }
 
 // The library silently omits unexported fields, and fields that share a key. The golden file also pins the keys of
-// fields that no sample sets. After a rename, only the name in it may change.
+// fields that no sample sets. After a rename, only the name in it may change. A key above the first level has @LEVEL.
 func TestCodec_EveryFieldHasItsOwnKey(t *testing.T) {
 	computed := []string{"Group.Slot", "Group.Members", "Group.Offsets", "Group.Bytes", "GroupLogEntry.slot"}
 	seen := map[reflect.Type]bool{}
@@ -75,6 +75,9 @@ func TestCodec_EveryFieldHasItsOwnKey(t *testing.T) {
 			}
 			keys[key] = true
 			line += fmt.Sprintf(" %d:%s", key, f.Name)
+			if level := Level(featureOf(f).Level()); level > LevelFirst {
+				line += fmt.Sprintf("@%d", level)
+			}
 			visit(f.Type)
 		}
 		lines = append(lines, line+"\n")

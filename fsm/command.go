@@ -4,58 +4,60 @@ import (
 	"encoding/binary"
 	"fmt"
 	"reflect"
+
+	"github.com/vtop-log/vtop/internal/feature"
 )
 
 // Op is the number of a command on the wire. Numbers are only ever appended, never reused.
 type Op uint16
 
-// commands is the table of all commands by op, with the feature level that each one needs. Each struct documents
-// its own contract. The table is never written to.
+// commands is the table of all commands by op, with the feature that added each one. Each struct documents its
+// own contract. The table is never written to.
 var commands = map[Op]commandType{
-	1:  {reflect.TypeFor[BootstrapCluster](), LevelFirst},
-	2:  {reflect.TypeFor[RegisterNode](), LevelFirst},
-	3:  {reflect.TypeFor[AdmitPending](), LevelFirst},
-	4:  {reflect.TypeFor[UpdateNode](), LevelFirst},
-	5:  {reflect.TypeFor[CreateTopic](), LevelFirst},
-	6:  {reflect.TypeFor[DeleteTopic](), LevelFirst},
-	7:  {reflect.TypeFor[CreateRanges](), LevelFirst},
-	8:  {reflect.TypeFor[AlterTopicConfig](), LevelFirst},
-	9:  {reflect.TypeFor[GrantLeases](), LevelFirst},
-	10: {reflect.TypeFor[StartEpochs](), LevelFirst},
-	11: {reflect.TypeFor[ReleaseLeases](), LevelFirst},
-	12: {reflect.TypeFor[ReportFloors](), LevelFirst},
-	13: {reflect.TypeFor[MoveLogStart](), LevelFirst},
-	14: {reflect.TypeFor[RegisterSegment](), LevelFirst},
-	15: {reflect.TypeFor[ChangeReplicas](), LevelFirst},
-	16: {reflect.TypeFor[MarkReplicasLost](), LevelFirst},
-	17: {reflect.TypeFor[AllocateProducerIDs](), LevelFirst},
-	18: {reflect.TypeFor[SetFeatureLevel](), LevelFirst},
-	19: {reflect.TypeFor[FillHoles](), LevelFirst},
-	20: {reflect.TypeFor[UpdateRepairs](), LevelFirst},
-	21: {reflect.TypeFor[CancelRepairs](), LevelFirst},
-	22: {reflect.TypeFor[SetHeal](), LevelFirst},
-	23: {reflect.TypeFor[RemoveNode](), LevelFirst},
-	24: {reflect.TypeFor[RecoverRange](), LevelFirst},
-	25: {reflect.TypeFor[GrantCoordinators](), LevelFirst},
-	26: {reflect.TypeFor[ReleaseCoordinators](), LevelFirst},
-	27: {reflect.TypeFor[UpdateGroups](), LevelFirst},
-	28: {reflect.TypeFor[SetTargets](), LevelFirst},
-	29: {reflect.TypeFor[AlterClientQuotas](), LevelFirst},
-	30: {reflect.TypeFor[DropClaim](), LevelFirst},
-	31: {reflect.TypeFor[LimitSealTimes](), LevelFirst},
-	32: {reflect.TypeFor[SetBalance](), LevelFirst},
-	33: {reflect.TypeFor[CompactSegments](), LevelFirst},
-	34: {reflect.TypeFor[AlterGroupConfig](), LevelFirst},
-	35: {reflect.TypeFor[AdoptSegment](), LevelFirst},
-	36: {reflect.TypeFor[AlterUsers](), LevelFirst},
-	37: {reflect.TypeFor[AlterACLs](), LevelFirst},
-	38: {reflect.TypeFor[SetACLMode](), LevelFirst},
+	1:  {reflect.TypeFor[BootstrapCluster](), feature.Base},
+	2:  {reflect.TypeFor[RegisterNode](), feature.Base},
+	3:  {reflect.TypeFor[AdmitPending](), feature.Base},
+	4:  {reflect.TypeFor[UpdateNode](), feature.Base},
+	5:  {reflect.TypeFor[CreateTopic](), feature.Base},
+	6:  {reflect.TypeFor[DeleteTopic](), feature.Base},
+	7:  {reflect.TypeFor[CreateRanges](), feature.Base},
+	8:  {reflect.TypeFor[AlterTopicConfig](), feature.Base},
+	9:  {reflect.TypeFor[GrantLeases](), feature.Base},
+	10: {reflect.TypeFor[StartEpochs](), feature.Base},
+	11: {reflect.TypeFor[ReleaseLeases](), feature.Base},
+	12: {reflect.TypeFor[ReportFloors](), feature.Base},
+	13: {reflect.TypeFor[MoveLogStart](), feature.Base},
+	14: {reflect.TypeFor[RegisterSegment](), feature.Base},
+	15: {reflect.TypeFor[ChangeReplicas](), feature.Base},
+	16: {reflect.TypeFor[MarkReplicasLost](), feature.Base},
+	17: {reflect.TypeFor[AllocateProducerIDs](), feature.Base},
+	18: {reflect.TypeFor[SetFeatureLevel](), feature.Base},
+	19: {reflect.TypeFor[FillHoles](), feature.Base},
+	20: {reflect.TypeFor[UpdateRepairs](), feature.Base},
+	21: {reflect.TypeFor[CancelRepairs](), feature.Base},
+	22: {reflect.TypeFor[SetHeal](), feature.Base},
+	23: {reflect.TypeFor[RemoveNode](), feature.Base},
+	24: {reflect.TypeFor[RecoverRange](), feature.Base},
+	25: {reflect.TypeFor[GrantCoordinators](), feature.Base},
+	26: {reflect.TypeFor[ReleaseCoordinators](), feature.Base},
+	27: {reflect.TypeFor[UpdateGroups](), feature.Base},
+	28: {reflect.TypeFor[SetTargets](), feature.Base},
+	29: {reflect.TypeFor[AlterClientQuotas](), feature.Base},
+	30: {reflect.TypeFor[DropClaim](), feature.Base},
+	31: {reflect.TypeFor[LimitSealTimes](), feature.Base},
+	32: {reflect.TypeFor[SetBalance](), feature.Base},
+	33: {reflect.TypeFor[CompactSegments](), feature.Base},
+	34: {reflect.TypeFor[AlterGroupConfig](), feature.Base},
+	35: {reflect.TypeFor[AdoptSegment](), feature.Base},
+	36: {reflect.TypeFor[AlterUsers](), feature.Base},
+	37: {reflect.TypeFor[AlterACLs](), feature.Base},
+	38: {reflect.TypeFor[SetACLMode](), feature.Base},
 }
 
 // commandType is one row of the table of commands.
 type commandType struct {
 	typ   reflect.Type
-	since Level
+	since feature.Feature
 }
 
 // OpOf returns the number of a command on the wire.
@@ -132,13 +134,17 @@ func Decode(b []byte) (Command, error) {
 	if len(b) < commandHeader || len(b) > MaxCommand {
 		return nil, fmt.Errorf("command has %d bytes: must be %d to %d", len(b), commandHeader, MaxCommand)
 	}
+	if b[0] > commandFormat {
+		return nil, fmt.Errorf("the command %w", feature.NewerFormat(uint32(b[0]), commandFormat))
+	}
 	if b[0] != commandFormat {
 		return nil, fmt.Errorf("command format %d: this build reads format %d", b[0], commandFormat)
 	}
 	op := Op(binary.BigEndian.Uint16(b[1:]))
 	row, ok := commands[op]
 	if !ok {
-		return nil, fmt.Errorf("unknown command, op %d: this build knows ops up to %d", op, len(commands))
+		return nil, fmt.Errorf("unknown command: %w",
+			&feature.NewerError{What: "op", Found: uint32(op), Supported: uint32(len(commands))})
 	}
 	cmd := reflect.New(row.typ).Interface().(Command)
 	if err := unmarshal(b[commandHeader:], cmd); err != nil {
@@ -157,15 +163,12 @@ func (s *State) CheckProposal(cmd Command) error {
 }
 
 func (s *State) admits(cmd Command) *Refusal {
-	op := OpOf(cmd)
 	if s.cluster.ID.IsZero() {
 		if _, ok := cmd.(*BootstrapCluster); !ok {
-			return refusef(CodeNotBootstrapped, "%s: the cluster is not bootstrapped yet", op)
+			return refusef(CodeNotBootstrapped, "%s: the cluster is not bootstrapped yet", OpOf(cmd))
 		}
-	} else if since := commands[op].since; since > s.cluster.Level {
-		return refusef(CodeLevel,
-			"%s needs feature level %d, but the cluster is at %d: upgrade every node, then raise the level", op, since,
-			s.cluster.Level)
+	} else if r := checkLevel(cmd, s.cluster.Level); r != nil {
+		return r
 	}
 	var form shape
 	cmd.check(&form)

@@ -138,7 +138,7 @@ func TestCommands_TableIsComplete(t *testing.T) {
 		if got := OpOf(cmd); got != op {
 			t.Errorf("%T has op %d, want %d", cmd, got, op)
 		}
-		if since := commands[op].since; since < LevelFirst || since > LevelMax {
+		if since := Level(commands[op].since.Level()); since < LevelFirst || since > LevelMax {
 			t.Errorf("%s: since level %d", op, since)
 		}
 		if name := reflect.TypeOf(cmd).Elem().Name(); op.String() != name {
@@ -241,7 +241,7 @@ func TestDecode_RefusesWhatItDoesNotKnow(t *testing.T) {
 		want string
 	}{
 		"empty":                     {nil, "0 bytes"},
-		"another format":            {append([]byte{9}, good[1:]...), "format 9"},
+		"another format":            {append([]byte{9}, good[1:]...), "format version 9"},
 		"an unknown op":             {command(200, fields{}), "unknown command"},
 		"op 0":                      {command(0, fields{}), "unknown command"},
 		"a field of a newer build":  {command(startEpochs, fields{100: 1}), "does not know"},

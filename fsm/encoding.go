@@ -10,6 +10,8 @@ import (
 	"hash"
 	"hash/crc32"
 	"io"
+
+	"github.com/vtop-log/vtop/internal/feature"
 )
 
 // The format of a state on disk, and on its way to a node that is far behind:
@@ -27,7 +29,8 @@ import (
 //	8 bytes   number of records, big endian
 //	4 bytes   CRC32C of everything before
 //
-// Equal states give equal bytes if the same build writes them.
+// Equal states give equal bytes in every build that understands their feature level. Every later format keeps the first
+// ten bytes and the last four, so that this build can distinguish it from damage.
 const (
 	stateMagic  = "VTOPSTAT"
 	stateFormat = 2
@@ -63,8 +66,7 @@ func (s *State) save(w io.Writer) error {
 	return buf.Flush()
 }
 
-// Hash is the SHA-256 of what Save writes. It is equal on all nodes that run the same build and have applied the same
-// log.
+// Hash is the SHA-256 of what Save writes. It is equal on all nodes that have applied the same log.
 func (s *State) Hash() [sha256.Size]byte {
 	h := sha256.New()
 	if err := s.save(h); err != nil {
@@ -105,9 +107,21 @@ func (w *recordWriter) record(kind byte, object any) {
 	w.bytes(w.buf.Bytes())
 }
 
-// Load reads what Save wrote. It trusts nothing: it checks lengths, counts, checksum, references and invariants. A
-// complete state of a higher feature level is refused with a *Fault.
-func Load(r io.Reader) (*State, error) {
+// Load reads what Save wrote. It trusts nothing: it checks lengths, counts, checksum, references and invariants. An
+// intact state that a newer build has written is refused with a *Fault.
+func Load(r io.Reader) (*State, error) { return load(r, false) }
+
+// FindNewer returns a *Fault if r has an intact state of a newer format or feature level, and otherwise nil. It reads
+// only the first record of any other state.
+func FindNewer(r io.Reader) error {
+	_, err := load(r, true)
+	if fault, newer := errors.AsType[*Fault](err); newer {
+		return fault
+	}
+	return nil
+}
+
+func load(r io.Reader, firstRecordOnly bool) (*State, error) {
 	in := &recordReader{crc: newCRC()}
 	in.src = bufio.NewReaderSize(r, 64<<10)
 	head := in.bytes(len(stateMagic) + 2)
@@ -117,19 +131,23 @@ func Load(r io.Reader) (*State, error) {
 	if string(head[:len(stateMagic)]) != stateMagic {
 		return nil, errors.New("load state: not a vtop snapshot: bad magic")
 	}
-	if f := binary.BigEndian.Uint16(head[len(stateMagic):]); f != stateFormat {
+	if f := binary.BigEndian.Uint16(head[len(stateMagic):]); f > stateFormat && in.endsWithChecksum() {
+		return nil, &Fault{Err: fmt.Errorf("snapshot of format %d: %w", f, feature.NewerFormat(uint32(f), stateFormat))}
+	} else if f != stateFormat {
 		return nil, fmt.Errorf("load state: format %d, this build reads format %d", f, stateFormat)
 	}
 	s := NewState()
 	for previous := byte(0); in.next(); previous = in.kind {
-		if err := s.loadRecord(previous, in.kind, in.body); err != nil {
-			var newer *Fault
-			for errors.As(err, &newer) && in.next() {
-			} // read to the end: a damaged state must not be reported as one of a newer build
-			if newer != nil && in.err != nil {
-				err = in.err
-			}
+		switch err := s.loadRecord(previous, in.kind, in.body); {
+		case err == nil && firstRecordOnly:
+			return s, nil
+		case err == nil:
+		case !errors.Is(err, feature.ErrNewer):
 			return nil, fmt.Errorf("load state: record %d: %w", in.n, err)
+		case in.endsWithChecksum():
+			return nil, &Fault{Index: s.index, Err: fmt.Errorf("record %d of the snapshot: %w", in.n, err)}
+		default:
+			return nil, fmt.Errorf("load state: record %d is unreadable, and the checksum does not match", in.n)
 		}
 	}
 	if in.err != nil {
@@ -189,6 +207,22 @@ func (r *recordReader) next() bool {
 	r.kind, r.body = kind[0], r.bytes(int(size))
 	r.n++
 	return r.err == nil
+}
+
+// endsWithChecksum reads the rest without parsing it, and reports whether the last four bytes are the right checksum.
+func (r *recordReader) endsWithChecksum() bool {
+	for {
+		rest, err := r.src.Peek(r.src.Size())
+		if len(rest) < crc32.Size {
+			return false
+		}
+		body, last := rest[:len(rest)-crc32.Size], rest[len(rest)-crc32.Size:]
+		r.crc.Write(body)
+		if err != nil {
+			return err == io.EOF && binary.BigEndian.Uint32(last) == r.crc.Sum32()
+		}
+		_, _ = r.src.Discard(len(body)) // the bytes are in the buffer
+	}
 }
 
 // end checks the number of records and the checksum, and that nothing follows.

@@ -174,7 +174,7 @@ func TestLoad_RefusesWhatDoesNotFit(t *testing.T) {
 		"an unknown kind":        {rewrite(cluster, rec(99, s.clusterRecord())), "unknown record kind 99"},
 		"a node twice":           {rewrite(cluster, rec(recordNode, n1), rec(recordNode, n1)), "duplicate"},
 		"a topic without ranges": {rewrite(cluster, rec(recordTopic, topic)), "0 ranges found"},
-		"a higher feature level": {rewrite(rec(recordCluster, newer)), "feature level 2"},
+		"a higher feature level": {rewrite(rec(recordCluster, newer)), fmt.Sprint("feature level ", LevelMax+1)},
 		"garbage in a record":    {rewrite(func(w *recordWriter) { w.n++; w.bytes([]byte{1, 0, 0, 0, 1, 0xff}) }), "kind 1"},
 		"a record over the cap": {rewrite(func(w *recordWriter) { w.n++; w.bytes([]byte{1, 0x7f, 0xff, 0xff, 0xff}) }),
 			"at most"},

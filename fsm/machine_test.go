@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"reflect"
 	"strings"
@@ -155,7 +156,8 @@ func TestMachine_StopsAtASnapshotOfANewerLevel(t *testing.T) {
 		if err == nil || m.Applied() != 0 || (reported != nil) != whole {
 			t.Fatalf("bit of byte %d of %d: %v, reported %v, applied %d", at, len(b), err, reported, m.Applied())
 		}
-		if whole && (reported.Index != w.s.Index() || !strings.Contains(reported.Error(), "feature level 2")) {
+		if whole && (reported.Index != w.s.Index() ||
+			!strings.Contains(reported.Error(), fmt.Sprint("feature level ", LevelMax+1))) {
 			t.Errorf("reported %v", reported)
 		}
 	}

@@ -271,16 +271,17 @@ func TestSetFeatureLevel(t *testing.T) {
 	for i := 1; i <= 5; i++ {
 		name := vtop.NodeName([]string{"n1", "n2", "n3", "n4", "n5"}[i-1])
 		id := identityOf(name, 0, 2)
-		id.MaxLevel = 2
+		id.MaxLevel = LevelMax + 1
 		w.ok(&RegisterNode{Name: name, Identity: id})
 	}
+	w.ok(&SetFeatureLevel{Level: LevelMax})
 	defer func() {
 		var fault *Fault
 		if err, _ := recover().(error); !errors.As(err, &fault) {
 			t.Errorf("this build continued at a level that it does not understand: %v", err)
 		}
 	}()
-	w.do(&SetFeatureLevel{Level: 2})
+	w.do(&SetFeatureLevel{Level: LevelMax + 1})
 }
 
 func TestRangesOf_IsAnIndex(t *testing.T) {

@@ -4,16 +4,6 @@ import "github.com/vtop-log/vtop"
 
 // Everything in this file is immutable once a State that contains it is published, including slices and maps.
 
-// Level is a feature level: the set of commands and fields that every node of the cluster understands.
-type Level uint32
-
-const (
-	// LevelFirst is the level of the first release.
-	LevelFirst Level = 1
-	// LevelMax is the highest level that this build understands.
-	LevelMax = LevelFirst
-)
-
 // NoOffset means that an offset is not known.
 const NoOffset vtop.Offset = -1
 

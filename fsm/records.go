@@ -6,6 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/internal/feature"
 )
 
 // The records of a snapshot: the objects of a state, without the indexes and counters that can be computed from them.
@@ -64,7 +65,7 @@ func saveAll[T any](out *recordWriter, kind byte, objects iter.Seq[T]) {
 
 // loaders has one function for each kind of record. It adds a record to a state that is not published yet.
 var loaders = [...]func(s *State, body []byte) error{
-	recordCluster:     decoding((*State).loadCluster),
+	recordCluster:     (*State).loadClusterRecord,
 	recordNode:        decoding((*State).loadNode),
 	recordTopic:       decoding((*State).loadTopic),
 	recordRange:       decoding((*State).loadRange),
@@ -100,7 +101,8 @@ func (s *State) loadRecord(previous, kind byte, body []byte) error {
 		return fmt.Errorf("record of kind %d after kind %d: out of order", kind, previous)
 	}
 	if int(kind) >= len(loaders) {
-		return fmt.Errorf("unknown record kind %d: this build knows kinds up to %d", kind, len(loaders)-1)
+		return fmt.Errorf("unknown record kind %d: %w", kind,
+			&feature.NewerError{What: "record kind", Found: uint32(kind), Supported: uint32(len(loaders) - 1)})
 	}
 	if err := loaders[kind](s, body); err != nil {
 		return fmt.Errorf("kind %d: %w", kind, err)
@@ -129,11 +131,17 @@ func (s *State) clusterRecord() *clusterRecord {
 	}
 }
 
-func (s *State) loadCluster(c *clusterRecord) error {
-	if c.Cluster.Level > LevelMax {
-		return &Fault{Index: c.Index, Err: fmt.Errorf("the state has feature level %d, this build understands levels up "+
-			"to %d", c.Cluster.Level, LevelMax)}
+// loadClusterRecord reads the level before anything else, because a newer build may have added fields to the record.
+func (s *State) loadClusterRecord(body []byte) error {
+	var c clusterRecord
+	if lenientDecoder.Unmarshal(body, &c) == nil && c.Cluster.Level > LevelMax {
+		s.index = c.Index
+		return feature.NewerLevel(c.Cluster.Level)
 	}
+	return decoding((*State).loadCluster)(s, body)
+}
+
+func (s *State) loadCluster(c *clusterRecord) error {
 	s.index, s.cluster, s.recoveries = c.Index, c.Cluster, c.Recoveries
 	s.lastBroker, s.lastReplica, s.lastRepair = c.LastBroker, c.LastReplica, c.LastRepair
 	s.nextProducerID, s.firstEpoch, s.access.mode = c.NextProducerID, c.FirstEpoch, c.ACLMode

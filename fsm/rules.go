@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 
@@ -229,13 +228,4 @@ func appendCapped[T any](list []T, v T, limit int) []T {
 	}
 	out := make([]T, 0, len(list)+1)
 	return append(append(out, list...), v)
-}
-
-// understands stops the node if the cluster moves to a feature level that this build does not know. From then on, the
-// log may contain commands that the node cannot read.
-func (t *tx) understands(level Level) {
-	if level > LevelMax {
-		panic(&Fault{Index: t.index, Err: fmt.Errorf("the cluster has moved to feature level %d, this build understands "+
-			"levels up to %d", level, LevelMax)})
-	}
 }

@@ -31,8 +31,7 @@ func (s snapshot) Persist(sink raft.SnapshotSink) error {
 func (snapshot) Release() {}
 
 // Restore implements raft.FSM. It loads a new state and then replaces the old one, so that a snapshot that cannot be
-// read changes nothing. If the snapshot is intact, but has a feature level that this build does not understand, the
-// process ends (Options.OnFault).
+// read changes nothing. If the snapshot is intact, but needs a newer build, the process ends (Options.OnFault).
 func (m *Machine) Restore(source io.ReadCloser) error {
 	s, err := Load(source)
 	if cl := source.Close(); err == nil && cl != nil {

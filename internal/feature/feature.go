@@ -37,7 +37,7 @@ var table = [...]struct {
 	summary string
 }{
 	Base:              {1, "base", "the commands, files and frames of data format 2"},
-	RecordedLevel:     {2, "recorded-level", "the data directory records the level, so that an older vtopd cannot open it"},
+	RecordedLevel:     {2, "recorded-level", "the data directory records the level, so that an older vtopd refuses it"},
 	ValidationSetting: {2, "validation-setting", "topics may have the setting vtop.validate.records"},
 }
 

@@ -1,6 +1,8 @@
 package feature
 
 import (
+	"fmt"
+	"os"
 	"strings"
 	"testing"
 )
@@ -29,6 +31,18 @@ func TestRequire_NamesTheCommandThatEnablesAFeature(t *testing.T) {
 	for _, want := range []string{"this needs feature level 2", "is at 1", "vtopctl upgrade finalize"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("below the feature's level: got %v, want an error with %q", err, want)
+		}
+	}
+}
+
+func TestTable_IsOnTheUpgradePage(t *testing.T) {
+	page, err := os.ReadFile("../../docs/upgrade.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range All() {
+		if row := fmt.Sprintf("| %d | `%s` | ", f.Level(), f); !strings.Contains(string(page), row) {
+			t.Errorf("docs/upgrade.md lacks the row %s%s |", row, f.Summary())
 		}
 	}
 }

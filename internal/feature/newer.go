@@ -8,6 +8,9 @@ import (
 // ErrNewer matches every NewerError.
 var ErrNewer = errors.New("needs a newer vtopd")
 
+// NewerAdvice ends the message of a node that refuses to start because of a NewerError.
+const NewerAdvice = "nothing was changed. Start the version that last ran here, or a later one"
+
 // NewerError means that intact data was written by a newer build. It is not damage: the reader must neither repair nor
 // discard the data.
 type NewerError struct {
@@ -24,3 +27,13 @@ func (e *NewerError) Error() string {
 
 // Unwrap returns ErrNewer.
 func (e *NewerError) Unwrap() error { return ErrNewer }
+
+// NewerLevel returns the error for a feature level above Max.
+func NewerLevel[L ~uint32](level L) error {
+	return &NewerError{What: "feature level", Found: uint32(level), Supported: Max}
+}
+
+// NewerFormat returns the error for a file or command whose format version is above the supported one.
+func NewerFormat(found, supported uint32) error {
+	return &NewerError{What: "format version", Found: found, Supported: supported}
+}

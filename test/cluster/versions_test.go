@@ -23,7 +23,7 @@ func nextBuild(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const file, now = "fsm/objects.go", "LevelMax = LevelFirst\n"
+	file, now := "internal/feature/feature.go", fmt.Sprintf("\tMax = %d\n", fsm.LevelMax)
 	src, err := os.ReadFile(filepath.Join(root, file))
 	if err != nil || strings.Count(string(src), now) != 1 {
 		t.Fatalf("%s does not say %q once: %v", file, now, err)
@@ -36,8 +36,8 @@ func nextBuild(t *testing.T) string {
 		}
 		return name
 	}
-	next := write("objects.go", []byte(strings.Replace(string(src), now,
-		fmt.Sprintf("LevelMax = Level(%d)\n", fsm.LevelMax+1), 1)))
+	next := write("feature.go", []byte(strings.Replace(string(src), now,
+		fmt.Sprintf("\tMax = %d\n", fsm.LevelMax+1), 1)))
 	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{filepath.Join(root, file): next}})
 	if err != nil {
 		t.Fatal(err)

@@ -1,0 +1,112 @@
+//go:build cluster
+
+package upgrade
+
+import (
+	"bytes"
+	"compress/gzip"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/vtop-log/vtop/test/external"
+	"github.com/vtop-log/vtop/test/internal/release"
+)
+
+// The tests of package fsm compare this build with recordings of each release, so they need no Git history. This test
+// checks that the recordings are the release's own. It writes them if they are missing.
+func TestRecordings_ComeFromTheReleases(t *testing.T) {
+	for _, r := range release.Rolling() {
+		dir := filepath.Join("../../fsm/testdata/releases", r.Commit)
+		keys := mustRead(t, filepath.Join(r.Source(t), "fsm/testdata/keys.golden"))
+		logs := recordLogs(t, r)
+		if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
+			writeRecordings(t, dir, keys, logs)
+			t.Fatalf("release %s had no recordings: commit %s", r, dir)
+		}
+		if !bytes.Equal(keys, mustRead(t, filepath.Join(dir, "keys"))) || !bytes.Equal(logs, unzip(t, dir+"/logs.gz")) {
+			t.Errorf("%s differs from what release %s writes: delete it, and run this test again", dir, r)
+		}
+	}
+}
+
+// A golden file of a release pins bytes that users have stored. A new format gets a new file.
+func TestGoldenFiles_OfEveryReleaseAreUnchanged(t *testing.T) {
+	for _, r := range release.Rolling() {
+		source, compared := r.Source(t), 0
+		for _, dir := range []string{"storage", "storage/*", "transport", "cluster/*"} {
+			paths, err := filepath.Glob(filepath.Join(source, dir, "testdata/*.golden"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, path := range paths {
+				if name := path[len(source)+1:]; !bytes.Equal(mustRead(t, path), mustRead(t, "../../"+name)) {
+					t.Errorf("%s differs from that of release %s: a changed format needs a feature and a new version", name, r)
+				}
+				compared++
+			}
+		}
+		if compared == 0 {
+			t.Errorf("found no golden file in release %s", r)
+		}
+	}
+}
+
+// recordLogs runs testdata/record_test.go.txt in the release's package fsm.
+func recordLogs(t *testing.T, r release.Release) []byte {
+	t.Helper()
+	source := r.Source(t)
+	recorder, err := filepath.Abs("testdata/record_test.go.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir, err := external.Cached("release-"+r.Commit+"-logs", []string{recorder}, func(dir string) error {
+		overlay := filepath.Join(dir, "overlay.json")
+		text := fmt.Sprintf(`{"Replace": {%q: %q}}`, filepath.Join(source, "fsm/record_test.go"), recorder)
+		if err := os.WriteFile(overlay, []byte(text), 0o600); err != nil {
+			return err
+		}
+		return external.Run(source, "env", "VTOP_RECORD="+filepath.Join(dir, "logs"), "GOFLAGS=-buildvcs=false",
+			"go", "test", "-overlay", overlay, "-vet=off", "-count=1", "-run", "^TestRecord$", "./fsm")
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return mustRead(t, filepath.Join(dir, "logs"))
+}
+
+func writeRecordings(t *testing.T, dir string, keys, logs []byte) {
+	t.Helper()
+	var zipped bytes.Buffer
+	w := gzip.NewWriter(&zipped)
+	_, err := w.Write(logs)
+	if err := errors.Join(err, w.Close(), os.MkdirAll(dir, 0o755), os.WriteFile(dir+"/keys", keys, 0o644),
+		os.WriteFile(dir+"/logs.gz", zipped.Bytes(), 0o644)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func unzip(t *testing.T, path string) []byte {
+	t.Helper()
+	r, err := gzip.NewReader(bytes.NewReader(mustRead(t, path)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	data, err := io.ReadAll(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return data
+}
+
+func mustRead(t *testing.T, path string) []byte {
+	t.Helper()
+	data, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return data
+}
