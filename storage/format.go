@@ -12,13 +12,13 @@ import (
 // file. The table lists each payload's fields; the number before a field is its size in bytes. All integers are big
 // endian.
 //
-//	identity    16 storage id, 16 cluster id (zeros: none), 8 incarnation
+//	identity    16 storage id, 16 cluster id (zeros: none), 8 incarnation; in version 2 also 4 feature level
 //	replica     16 cluster id, 16 topic id, 4 range index, 8 replica id, 8 base, 8 tag
 //	producers   see package producers
 //	index       8 base, 8 size of the segment, 4 count, then entries (see index.go)
 //	checkpoint  see checkpoint_format.go
 //	hole        the reason, as text
-//	stage       see package staging
+//	stage       see layout.StageMagic
 const (
 	magicIdentity   = "vtopidnt"
 	magicReplica    = "vtoprepl"

@@ -53,7 +53,8 @@ func FuzzRecoverTail(f *testing.F) {
 // A small file that decodes must encode to the same bytes, so decoding neither invents nor ignores anything.
 func FuzzSmallFiles(f *testing.F) {
 	f.Add(replicaMeta{vtop.UUID{1}, testRange(3), 7, 100, 9}.encode())
-	f.Add(Identity{vtop.UUID{1}, vtop.UUID{2}, 3}.encode())
+	f.Add(Identity{vtop.UUID{1}, vtop.UUID{2}, 3, 0}.encode())
+	f.Add(Identity{vtop.UUID{1}, vtop.UUID{2}, 3, 2}.encode())
 	x := newIndex(10)
 	x.add(5, 0, 1)
 	x.add(9, 100, 2)

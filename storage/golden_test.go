@@ -29,7 +29,8 @@ func TestFormat_Golden(t *testing.T) {
 		codec.MaxFile)
 	ok(t, err)
 	for name, got := range map[string][]byte{
-		"identity":   Identity{vtop.UUID{1}, vtop.UUID{2}, 3}.encode(),
+		"identity":   Identity{vtop.UUID{1}, vtop.UUID{2}, 3, 0}.encode(),
+		"identity2":  Identity{vtop.UUID{1}, vtop.UUID{2}, 3, 2}.encode(),
 		"replica":    replicaMeta{vtop.UUID{2}, testRange(3), 7, 100, 9}.encode(),
 		"index":      x.encode(5, 200),
 		"hole":       codec.Encode(magicHole, []byte("its file is missing")),

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/storage/codec"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
@@ -23,22 +24,37 @@ type Identity struct {
 	// Incarnation is durably incremented each time the store is opened (I5). On disk it is 0 until the journal
 	// exists.
 	Incarnation vtop.Incarnation
+	// Level is the feature level that SetLevel has recorded, or 0. The store writes the files of a later feature only if
+	// this level has it, so a build that could not read them stops at this file.
+	Level uint32
 }
+
+// identityWithLevel is the version of the file that has Identity.Level.
+const identityWithLevel = 2
 
 func (id Identity) encode() []byte {
 	b := append([]byte(nil), id.Storage[:]...)
 	b = append(b, id.Cluster[:]...)
 	b = binary.BigEndian.AppendUint64(b, uint64(id.Incarnation))
-	return codec.Encode(magicIdentity, b)
+	if id.Level == 0 {
+		return codec.Encode(magicIdentity, b)
+	}
+	return codec.EncodeVersion(magicIdentity, identityWithLevel, binary.BigEndian.AppendUint32(b, id.Level))
 }
 
 func decodeIdentity(data []byte) (Identity, error) {
-	payload, err := codec.Decode(magicIdentity, data)
+	payload, version, err := codec.DecodeVersion(magicIdentity, identityWithLevel, data)
 	if err != nil {
 		return Identity{}, err
 	}
 	r := codec.Reader{Rest: payload}
 	id := Identity{Storage: r.UUID(), Cluster: r.UUID(), Incarnation: vtop.Incarnation(r.U64())}
+	if version == identityWithLevel {
+		id.Level = r.U32()
+	}
+	if id.Level > feature.Max {
+		return Identity{}, feature.NewerLevel(id.Level)
+	}
 	if err := r.Done(); err != nil {
 		return Identity{}, err
 	}
@@ -48,8 +64,8 @@ func decodeIdentity(data []byte) (Identity, error) {
 	return id, nil
 }
 
-// ErrBadDirectory means that an essential file of the data directory is damaged or missing. Nothing was changed, and
-// a restart will not help.
+// ErrBadDirectory means that an essential file of the data directory is damaged or missing, or that a file needs a
+// newer build. Nothing was changed, and a restart will not help.
 var ErrBadDirectory = errors.New("the data directory cannot be used")
 
 // readIdentity returns the directory's identity, or the zero value for a new, empty directory. It rejects a used
@@ -62,6 +78,8 @@ func readIdentity(fsys vfs.FS, dir string) (Identity, error) {
 	case err == nil:
 		if id, err = decodeIdentity(data); err == nil {
 			return id, nil
+		} else if errors.Is(err, feature.ErrNewer) {
+			return Identity{}, refuseNewer(name, err)
 		}
 	case !errors.Is(err, fs.ErrNotExist):
 		return Identity{}, fmt.Errorf("read identity: %w: %w", vtop.ErrStorage, err)
@@ -123,6 +141,17 @@ func (s *Store) SetIncarnation(n vtop.Incarnation) error {
 			return fmt.Errorf("cannot lower the incarnation to %d: the data directory is at %d", n, now.Incarnation)
 		}
 		now.Incarnation = n
+		return nil
+	})
+}
+
+// SetLevel durably records the feature level of the cluster. It never lowers the recorded level, and records no level
+// whose builds could not read the record.
+func (s *Store) SetLevel(level uint32) error {
+	return s.updateIdentity(func(now *Identity) error {
+		if feature.Enabled(feature.RecordedLevel, level) {
+			now.Level = max(now.Level, level)
+		}
 		return nil
 	})
 }

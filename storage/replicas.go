@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -37,7 +38,7 @@ func (l *Log) open(trust trust) {
 	if err != nil {
 		// The directory keeps its id, so that it is not mistaken for an earlier replica and replaced by an empty one (I10).
 		meta = replicaMeta{replicaID: l.store.newestReplicaID(l.rng)}
-		if meta.replicaID == 0 || !isIOError(err) {
+		if meta.replicaID == 0 || !isIOError(err) && !errors.Is(err, feature.ErrNewer) {
 			lost = fmt.Sprintf("the file %s: %v", filepath.Join(l.dir, layout.ReplicaFile), err)
 		}
 	}

@@ -57,6 +57,8 @@ type Store struct {
 
 	// previous says how far the files of the previous process are trusted. Set once.
 	previous trust
+	// unsearched is true if Open did not wait until all replicas were searched for files of a newer build. Set once.
+	unsearched bool
 	// allLost, which is set only during Open, is the reason why every replica is lost.
 	allLost       string
 	dirSyncFailed atomic.Bool
@@ -143,6 +145,9 @@ func (s *Store) open() error {
 	}
 	s.lock = lock
 	id, err := readIdentity(s.fs, s.dir) // before anything is changed
+	if err == nil {
+		err = s.searchNewer(id)
+	}
 	if err != nil {
 		return err
 	}

@@ -55,6 +55,9 @@ func TakeSurvey(fsys vfs.FS, dir string, log hclog.Logger) (_ *Survey, err error
 	if err == nil && id.Storage.IsZero() {
 		err = errors.New("it is empty: no node has used it")
 	}
+	if err == nil {
+		err = findNewer(s.fs, dir, id)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -8,22 +8,24 @@ import (
 	"math"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/feature"
 )
 
 // Every small file has one frame. All integers are big endian.
 //
 //	offset size field
 //	     0    8 magic           which kind of file
-//	     8    4 version         1
+//	     8    4 version         1, unless the kind of file has later ones
 //	    12    4 length          bytes of the payload
 //	    16    n payload
 //	  16+n    4 CRC32C          of all bytes before
 //
 // A file that is empty, truncated, extended, zeroed or altered fails to decode. It is then rebuilt from the log or
-// treated as lost, and never mistaken for an empty payload (E7).
+// treated as lost, and never mistaken for an empty payload (E7). Every later version keeps the magic, the version and
+// the CRC32C in their places, so that this build can distinguish it from damage.
 const (
 	headerSize = 16
-	// Version is the format version of all framed files.
+	// Version is the first format version of all framed files.
 	Version = 1
 	// MaxFile is the size limit of a small file. Pass it to vfs.ReadFile.
 	MaxFile = 16 << 20
@@ -38,34 +40,48 @@ func Checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 func Extend(sum uint32, b []byte) uint32 { return crc32.Update(sum, castagnoli, b) }
 
 // Encode frames a payload. magic has 8 bytes.
-func Encode(magic string, payload []byte) []byte {
+func Encode(magic string, payload []byte) []byte { return EncodeVersion(magic, Version, payload) }
+
+// EncodeVersion frames a payload of the given format version.
+func EncodeVersion(magic string, version uint32, payload []byte) []byte {
 	b := make([]byte, 0, headerSize+len(payload)+4)
 	b = append(b, magic...)
-	b = binary.BigEndian.AppendUint32(b, Version)
+	b = binary.BigEndian.AppendUint32(b, version)
 	b = binary.BigEndian.AppendUint32(b, uint32(len(payload)))
 	b = append(b, payload...)
 	return binary.BigEndian.AppendUint32(b, Checksum(b))
 }
 
-// Decode returns the payload, aliasing data. Its errors wrap vtop.ErrDamaged.
+// Decode returns the payload, aliasing data. Its errors wrap vtop.ErrDamaged, unless the file is intact and needs a
+// newer build.
 func Decode(magic string, data []byte) ([]byte, error) {
+	payload, _, err := DecodeVersion(magic, Version, data)
+	return payload, err
+}
+
+// DecodeVersion is like Decode for a kind of file whose versions go up to latest.
+func DecodeVersion(magic string, latest uint32, data []byte) (payload []byte, version uint32, err error) {
 	if len(data) < headerSize+4 {
-		return nil, fmt.Errorf("%w: %d bytes, want at least %d", vtop.ErrDamaged, len(data), headerSize+4)
+		return nil, 0, fmt.Errorf("%w: %d bytes, want at least %d", vtop.ErrDamaged, len(data), headerSize+4)
 	}
 	if got := string(data[:8]); got != magic {
-		return nil, fmt.Errorf("%w: magic %q, want %q", vtop.ErrDamaged, got, magic)
+		return nil, 0, fmt.Errorf("%w: magic %q, want %q", vtop.ErrDamaged, got, magic)
 	}
-	if v := binary.BigEndian.Uint32(data[8:]); v != Version {
-		return nil, fmt.Errorf("%w: unsupported format version %d, want %d", vtop.ErrDamaged, v, Version)
+	version, body := binary.BigEndian.Uint32(data[8:]), data[:len(data)-4]
+	sum, want := Checksum(body), binary.BigEndian.Uint32(data[len(body):])
+	switch n := binary.BigEndian.Uint32(data[12:]); {
+	case version > latest && sum == want:
+		err = feature.NewerFormat(version, latest)
+	case version < Version || version > latest:
+		err = fmt.Errorf("%w: unsupported format version %d, want %d", vtop.ErrDamaged, version, latest)
+	case int64(n) != int64(len(body)-headerSize):
+		err = fmt.Errorf("%w: length field %d in a file of %d bytes", vtop.ErrDamaged, n, len(data))
+	case sum != want:
+		err = fmt.Errorf("%w: CRC32C %08x, want %08x", vtop.ErrDamaged, sum, want)
+	default:
+		payload = body[headerSize:]
 	}
-	if n := binary.BigEndian.Uint32(data[12:]); int64(n) != int64(len(data)-headerSize-4) {
-		return nil, fmt.Errorf("%w: length field %d in a file of %d bytes", vtop.ErrDamaged, n, len(data))
-	}
-	body := data[:len(data)-4]
-	if sum, want := Checksum(body), binary.BigEndian.Uint32(data[len(body):]); sum != want {
-		return nil, fmt.Errorf("%w: CRC32C %08x, want %08x", vtop.ErrDamaged, sum, want)
-	}
-	return body[headerSize:], nil
+	return payload, version, err
 }
 
 // Reader decodes the fields of a payload in order. If the payload is too short, Bad is set and all further fields are

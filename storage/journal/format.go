@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/storage/codec"
 )
 
@@ -181,7 +182,9 @@ func parse(data []byte, id vtop.StorageID) (entries []Entry, torn int, err error
 		return nil, 0, &damageError{0, "invalid header"}
 	}
 	r := codec.Reader{Rest: data[8:headerSize]}
-	if version := r.U32(); version != codec.Version {
+	if version := r.U32(); version > codec.Version {
+		return nil, 0, feature.NewerFormat(version, codec.Version)
+	} else if version != codec.Version {
 		return nil, 0, &damageError{8, fmt.Sprintf("unsupported format version %d, want %d", version, codec.Version)}
 	}
 	if owner := r.UUID(); owner != id {
@@ -195,7 +198,10 @@ func parse(data []byte, id vtop.StorageID) (entries []Entry, torn int, err error
 			break
 		}
 		for _, e := range es {
-			if e.kind < kindPromise || e.kind > kindRaise {
+			if e.kind > kindRaise {
+				return nil, 0, &feature.NewerError{What: "entry kind", Found: uint32(e.kind), Supported: uint32(kindRaise)}
+			}
+			if e.kind < kindPromise {
 				return entries, 0, &damageError{pos, fmt.Sprintf("entry of unknown kind %d", e.kind)}
 			}
 		}

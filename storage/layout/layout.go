@@ -46,6 +46,10 @@ const (
 	Want      = ".want"
 )
 
+// StageMagic begins the file `stage`, which identifies a staging area. Its payload is: 16 bytes cluster id, 16 bytes
+// topic id, 4 bytes range index.
+const StageMagic = "vtopstge"
+
 // Why is the suffix of the note that explains why a directory was moved to AsideDir.
 const Why = ".why"
 

@@ -2,10 +2,12 @@ package manifest
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/storage/codec"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
@@ -122,9 +124,12 @@ func ReadFile(fsys vfs.FS, name string) (*Manifest, error) {
 }
 
 // Decode parses a manifest file and checks its CRC, its root and the consistency of its fields. The result does not
-// alias data. Errors wrap vtop.ErrDamaged.
+// alias data. Errors wrap vtop.ErrDamaged, unless the file is intact and needs a newer build.
 func Decode(data []byte) (*Manifest, error) {
 	counts, err := checkFrame(data)
+	if errors.Is(err, feature.ErrNewer) {
+		return nil, err
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: manifest: %w", vtop.ErrDamaged, err)
 	}
@@ -171,12 +176,13 @@ func checkFrame(data []byte) (c frameCounts, err error) {
 	if string(data[:8]) != magic {
 		return c, fmt.Errorf("magic %q, want %q", data[:8], magic)
 	}
-	v := binary.BigEndian.Uint32(data[8:])
-	if v != version && v != versionCompacted {
+	v, body := binary.BigEndian.Uint32(data[8:]), data[:len(data)-4]
+	switch sum, stored := codec.Checksum(body), binary.BigEndian.Uint32(data[len(body):]); {
+	case v > versionCompacted && sum == stored:
+		return c, feature.NewerFormat(v, versionCompacted)
+	case v != version && v != versionCompacted:
 		return c, fmt.Errorf("unsupported format version %d, want %d or %d", v, version, versionCompacted)
-	}
-	body := data[:len(data)-4]
-	if sum, stored := codec.Checksum(body), binary.BigEndian.Uint32(data[len(body):]); sum != stored {
+	case sum != stored:
 		return c, fmt.Errorf("computed CRC32C %08x does not match stored CRC32C %08x", sum, stored)
 	}
 	if size := binary.BigEndian.Uint32(data[36:]); size != ChunkSize {

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/feature"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
@@ -49,7 +50,11 @@ func TestDecode_Refusals(t *testing.T) {
 			b := bytes.Clone(data)
 			b[i] ^= 1 << bit
 			refused(fmt.Sprintf("bit %d of byte %d", bit, i), b)
-			if i < len(data)-4 {
+			if binary.BigEndian.Uint32(b[8:]) > versionCompacted {
+				if _, err := Decode(mend(b)); !errors.Is(err, feature.ErrNewer) || errors.Is(err, vtop.ErrDamaged) {
+					t.Errorf("bit %d of byte %d gives an intact file of a higher version: got %v", bit, i, err)
+				}
+			} else if i < len(data)-4 {
 				refused(fmt.Sprintf("bit %d of byte %d, CRC recomputed", bit, i), mend(b))
 			}
 		}

@@ -21,10 +21,6 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// The file `stage` identifies a staging area. Its payload is: 16 bytes cluster id, 16 bytes topic id, 4 bytes range
-// index.
-const magicStage = "vtopstge"
-
 // Config configures an Area. All fields are required.
 type Config struct {
 	FS      vfs.FS
@@ -102,7 +98,7 @@ func (a *Area) open() error {
 	owner := codec.AppendRange(slices.Clone(a.cfg.Cluster[:]), a.cfg.Range)
 	data, err := vfs.ReadFile(fsys, filepath.Join(a.dir, layout.StageFile), codec.MaxFile)
 	if err == nil {
-		if data, err = codec.Decode(magicStage, data); err == nil && bytes.Equal(data, owner) {
+		if data, err = codec.Decode(layout.StageMagic, data); err == nil && bytes.Equal(data, owner) {
 			return a.load()
 		}
 	}
@@ -115,7 +111,7 @@ func (a *Area) open() error {
 	if err := vfs.MkdirAllSync(fsys, a.dir); err != nil {
 		return err
 	}
-	return vfs.WriteFileAtomic(fsys, filepath.Join(a.dir, layout.StageFile), codec.Encode(magicStage, owner))
+	return vfs.WriteFileAtomic(fsys, filepath.Join(a.dir, layout.StageFile), codec.Encode(layout.StageMagic, owner))
 }
 
 // load registers the segments in the directory and removes temporary files.

@@ -136,6 +136,12 @@ func (j *Journal) Load() ([]Block, error) {
 	return blocks, err
 }
 
+// CheckState returns an error if the StateFile in dataDir cannot be read.
+func CheckState(fsys vfs.FS, dataDir string) error {
+	_, err := (&Config{FS: fsys, DataDir: dataDir}).readState()
+	return err
+}
+
 // Read returns the blocks of a stopped node, from the directory that it last used. It changes nothing.
 func Read(fsys vfs.FS, dataDir string, id vtop.StorageID) ([]Block, error) {
 	cfg := Config{FS: fsys, DataDir: dataDir, Storage: id}

@@ -191,3 +191,18 @@ var InOrders = []Elsewhere{
 		"func(unfenced func() error) error { l.mu.Lock(); defer l.mu.Unlock(); return unfenced() }(func() error {",
 	}}},
 }
+
+// Upgrades lists changes that would break a cluster of mixed versions, or the way back to the older one.
+var Upgrades = []Elsewhere{
+	{"a field without a feature", "fsm", "TestReleases_KnowEveryKeyOfTheirLevel", []Edit{{
+		"fsm/cmd_set_heal.go", "type SetHeal struct {\n",
+		"type SetHeal struct {\n\tBy string `cbor:\"9,keyasint,omitempty\"`\n",
+	}}},
+	{"a changed rule without a feature", "fsm", "TestReleases_LogsReplayToTheirStateHashes", []Edit{{
+		"fsm/cmd_register_node.go", "n.Identity, n.RegisteredAt, n.Pending = c.Identity, c.At, nil",
+		"n.Identity, n.RegisteredAt = c.Identity, c.At",
+	}}},
+	{"a new file version below its feature level", "storage", "TestSetLevel_KeepsTheOldIdentityUntilItsLevel", []Edit{{
+		"storage/identity.go", "if feature.Enabled(feature.RecordedLevel, level) {", "if level > 0 {",
+	}}},
+}

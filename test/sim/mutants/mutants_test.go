@@ -46,7 +46,7 @@ func TestMutants_StillApply(t *testing.T) {
 			t.Errorf("%s: %d runs, %d edits", m.Name, m.Runs, len(m.Edits))
 		}
 	}
-	for _, m := range InOrders {
+	for _, m := range slices.Concat(InOrders, Upgrades) {
 		if _, err := edited(m.Name, m.Edits); err != nil {
 			t.Error(err)
 		}
@@ -77,7 +77,7 @@ func TestMutants_AreFound(t *testing.T) {
 			t.Run(m.Name, func(t *testing.T) { findInMetasim(t, m) })
 		}
 	}
-	for _, m := range InOrders {
+	for _, m := range slices.Concat(InOrders, Upgrades) {
 		if selected(m.Name) {
 			t.Run(m.Name, func(t *testing.T) { findElsewhere(t, m) })
 		}
