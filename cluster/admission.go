@@ -60,10 +60,11 @@ func (n *Node) recheckPeers() {
 	}
 }
 
-// observeNodes wakes recheckPeers without waiting for it.
+// observeNodes wakes recheckPeers and recordLevel without waiting for them.
 func (n *Node) observeNodes(c fsm.Change) {
 	if c.Nodes {
 		n.nodesChanged.Send()
+		n.levelChanged.Send()
 	}
 }
 

@@ -54,6 +54,7 @@ type Node struct {
 	// opened is set after meta and engine; the peer port accepts connections before that.
 	opened       atomic.Bool
 	nodesChanged wait.Signal
+	levelChanged wait.Signal
 	// removal is set once a peer reports that this node was removed from the cluster.
 	removal atomic.Pointer[error]
 
@@ -82,7 +83,7 @@ func Start(cfg Config) (_ *Node, err error) {
 	if err := cfg.Groups.CheckLease(cfg.LeaseTime); err != nil {
 		return nil, err
 	}
-	n := &Node{cfg: cfg, log: cfg.Log, nodesChanged: wait.NewSignal()}
+	n := &Node{cfg: cfg, log: cfg.Log, nodesChanged: wait.NewSignal(), levelChanged: wait.NewSignal()}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	defer func() {
 		if err != nil {
@@ -90,6 +91,9 @@ func Start(cfg Config) (_ *Node, err error) {
 		}
 	}()
 	n.machine = fsm.New(fsm.Options{Clock: monotonic, OnFault: cfg.OnFault, Log: cfg.Log})
+	if err := meta.FindNewer(filepath.Join(cfg.DataDir, "raft"), stateDir(cfg.DataDir)); err != nil {
+		return nil, fmt.Errorf("%w: %w", storage.ErrBadDirectory, err)
+	}
 	if err := n.migrate(); err != nil {
 		return nil, err
 	}
@@ -116,6 +120,7 @@ func Start(cfg Config) (_ *Node, err error) {
 	n.wg.Go(n.watchDisk)
 	n.wg.Go(n.resignIfUnreachable)
 	n.wg.Go(n.watchClock)
+	n.wg.Go(n.recordLevel)
 	return n, nil
 }
 

@@ -44,6 +44,9 @@ type Recovery struct {
 
 // ReadMetadata reads the metadata in the data directory of a stopped node.
 func ReadMetadata(dataDir string, log hclog.Logger) (*meta.Remains, error) {
+	if err := meta.FindNewer(filepath.Join(dataDir, "raft"), stateDir(dataDir)); err != nil {
+		return nil, err
+	}
 	if err := refuseFormat1(dataDir); err != nil {
 		return nil, err
 	}

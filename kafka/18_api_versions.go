@@ -31,6 +31,9 @@ type feature struct {
 	min, max, level int16
 }
 
+// levelFeature is the cluster's own feature level.
+const levelFeature = "vtop.level"
+
 // kafkaLevel is the metadata.version of Kafka 4.1 (4.1-IV1).
 const kafkaLevel = 27
 
@@ -38,7 +41,7 @@ const kafkaLevel = 27
 func supportedFeatures(state *fsm.State) []feature {
 	out := []feature{{"metadata.version", kafkaLevel, kafkaLevel, kafkaLevel}, {"group.version", 1, 1, 1}}
 	if level := state.Cluster().Level; level > 0 {
-		out = append(out, feature{"vtop.level", int16(fsm.LevelFirst), int16(fsm.LevelMax), int16(level)})
+		out = append(out, feature{levelFeature, int16(fsm.LevelFirst), int16(fsm.LevelMax), int16(level)})
 	}
 	return out
 }

@@ -1,18 +1,38 @@
 package kafka
 
 import (
+	"context"
+	"errors"
+	"fmt"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/fsm"
 )
 
 // UpdateFeatures: v0-2
 //
-//   - Feature levels cannot be changed. A request for the current level, as listed by ApiVersions, succeeds. Any
-//     other gets INVALID_UPDATE_VERSION.
-//   - v0 and v1 return a result for each feature. v2 returns only the first error.
+//   - vtop.level can be raised once every node understands the level, as with vtopctl upgrade finalize. It cannot be
+//     lowered.
+//   - For the other features of ApiVersions, only a request for the current level succeeds.
+//   - A refusal has the code INVALID_UPDATE_VERSION.
+//   - v0 and v1 return a result for each feature. v2 returns only the first error, and then changes nothing.
+
+// levelRaiser is a Node that can raise the cluster's feature level: see cluster.Node.
+type levelRaiser interface {
+	RaiseLevel(ctx context.Context, level fsm.Level, dryRun bool) error
+}
 
 func runUpdateFeatures(c *call, req *kmsg.UpdateFeaturesRequest, resp *kmsg.UpdateFeaturesResponse) {
-	if err := c.frame.authorizeCluster(); err != nil {
+	ctx, cancel := c.within(req.TimeoutMillis)
+	defer cancel()
+	err := c.frame.authorizeCluster()
+	for i := 0; err == nil && req.Version >= 2 && i < len(req.FeatureUpdates); i++ {
+		err = c.updateFeature(ctx, &req.FeatureUpdates[i], true)
+	}
+	if err != nil {
 		resp.ErrorCode, resp.ErrorMessage = c.adminAnswer(err)
 		return
 	}
@@ -20,7 +40,9 @@ func runUpdateFeatures(c *call, req *kmsg.UpdateFeaturesRequest, resp *kmsg.Upda
 		u := &req.FeatureUpdates[i]
 		r := kmsg.NewUpdateFeaturesResponseResult()
 		r.Feature = u.Feature
-		if err := c.updateFeature(u); err != nil {
+		detail := fmt.Sprintf("set %.60q to level %d", u.Feature, u.MaxVersionLevel)
+		if err := c.frame.change(acl.Cluster, acl.ClusterName, detail, req.ValidateOnly,
+			func() error { return c.updateFeature(ctx, u, req.ValidateOnly) }); err != nil {
 			r.ErrorCode, r.ErrorMessage = c.adminAnswer(err)
 			if req.Version >= 2 {
 				resp.ErrorCode, resp.ErrorMessage = r.ErrorCode, r.ErrorMessage
@@ -31,12 +53,18 @@ func runUpdateFeatures(c *call, req *kmsg.UpdateFeaturesRequest, resp *kmsg.Upda
 	}
 }
 
-func (c *call) updateFeature(u *kmsg.UpdateFeaturesRequestFeatureUpdate) error {
+func (c *call) updateFeature(ctx context.Context, u *kmsg.UpdateFeaturesRequestFeatureUpdate, dryRun bool) error {
 	for _, f := range supportedFeatures(c.node.State()) {
 		switch {
 		case f.name != u.Feature:
 		case f.level == u.MaxVersionLevel:
 			return nil
+		case f.name == levelFeature && f.level < u.MaxVersionLevel && u.MaxVersionLevel <= f.max:
+			return c.raiseLevel(ctx, fsm.Level(u.MaxVersionLevel), dryRun)
+		case f.name == levelFeature:
+			return refusef(kerr.InvalidUpdateVersion,
+				"%s cannot be set to %d: it is at level %d, can only rise, and this node understands levels up to %d",
+				f.name, u.MaxVersionLevel, f.level, f.max)
 		default:
 			return refusef(kerr.InvalidUpdateVersion,
 				"%s is at level %d, which depends on the vtop version; it cannot be set to %d",
@@ -44,4 +72,15 @@ func (c *call) updateFeature(u *kmsg.UpdateFeaturesRequestFeatureUpdate) error {
 		}
 	}
 	return refusef(kerr.InvalidUpdateVersion, "feature %.60q is not supported", u.Feature)
+}
+
+func (c *call) raiseLevel(ctx context.Context, level fsm.Level, dryRun bool) error {
+	if c.server.levels == nil {
+		return refusef(kerr.InvalidUpdateVersion, "this node cannot raise %s", levelFeature)
+	}
+	err := c.server.levels.RaiseLevel(ctx, level, dryRun)
+	if refusal, refused := errors.AsType[*fsm.Refusal](err); refused && refusal.Code == fsm.CodeConflict {
+		return refusef(kerr.InvalidUpdateVersion, "%s", refusal.Message)
+	}
+	return err
 }

@@ -218,7 +218,7 @@ func TestAudit_RefusalNamesTheOperationOnTheCluster(t *testing.T) {
 // Every API that needs a permission to create, change or delete something reports what it did.
 func TestAudit_EveryChangeIsReported(t *testing.T) {
 	// These never change anything in vtop.
-	unreported := []kmsg.Key{kmsg.AlterReplicaLogDirs, kmsg.UpdateFeatures}
+	unreported := []kmsg.Key{kmsg.AlterReplicaLogDirs}
 	c, lines := newAuditedCluster(t)
 	c.enforce(allExcept(t)...)
 	for _, a := range apiTable {
@@ -265,6 +265,8 @@ func makeValid(c *fakeCluster, req kmsg.Request) {
 	case *kmsg.AlterUserSCRAMCredentialsRequest:
 		req.Deletions, req.Upsertions[0] = nil, kmsg.AlterUserSCRAMCredentialsRequestUpsertion{Name: "bob", Mechanism: 1,
 			Iterations: 4096, Salt: []byte("salt"), SaltedPassword: make([]byte, 32)}
+	case *kmsg.UpdateFeaturesRequest:
+		req.FeatureUpdates[0].Feature, req.FeatureUpdates[0].MaxVersionLevel = levelFeature, int16(fsm.LevelMax)
 	case *kmsg.AlterPartitionAssignmentsRequest:
 		req.Topics[0].Partitions[0].Replicas = []int32{1}
 	case *kmsg.ElectLeadersRequest: // the range needs an election only if it has no leader

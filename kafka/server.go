@@ -25,6 +25,7 @@ type Server struct {
 	// Set once.
 	cfg     Config
 	node    Node
+	levels  levelRaiser // nil if the Node is none
 	log     hclog.Logger
 	audit   *audit.Trail
 	metrics *serverMetrics
@@ -69,6 +70,7 @@ func New(cfg Config, node Node, reg prometheus.Registerer, log hclog.Logger) (*S
 		draining: make(chan struct{}), listeners: map[net.Listener]struct{}{}, conns: map[*conn]struct{}{},
 		perIP: map[string]int{}, topics: newTopicMetrics(cfg.MetricsMaxTopics, node.State),
 	}
+	s.levels, _ = node.(levelRaiser)
 	if s.audit == nil {
 		s.audit = audit.New(log)
 	}

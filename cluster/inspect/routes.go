@@ -33,6 +33,8 @@ func (a *Admin) Handler(hosts []string, metrics, profiles http.Handler) *adminap
 	adminapi.GetLocal.Handle(mux, a.local)
 	adminapi.CompareStates.Handle(mux, whenReady(a, a.compareStates))
 	adminapi.HashState.Handle(mux, a.hashState)
+	adminapi.GetUpgrade.Handle(mux, whenReady(a, getUpgrade))
+	adminapi.FinalizeUpgrade.Handle(mux, whenReady(a, finalizeUpgrade))
 	adminapi.RotateGossipKey.Handle(mux, whenReady(a, a.rotateGossipKey))
 	adminapi.StepGossipKey.Handle(mux, a.stepGossipKey)
 	adminapi.RunDrill.Handle(mux, whenReady(a, a.runDrill))

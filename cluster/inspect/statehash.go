@@ -93,7 +93,6 @@ func compareStates(ctx context.Context, names []vtop.NodeName,
 }
 
 // judgeStates takes the most common index, and compares the nodes at that index with the most common hash.
-// Different versions may encode the same state differently, so a difference between them proves nothing.
 func judgeStates(answers []adminapi.StateHash) *adminapi.StateHashes {
 	out := &adminapi.StateHashes{Index: adminapi.Unknown, Verdict: adminapi.StateSame, Nodes: answers}
 	if at := most(answers, func(a adminapi.StateHash) any { return a.Index }); at != nil {
@@ -112,8 +111,8 @@ func judgeStates(answers []adminapi.StateHash) *adminapi.StateHashes {
 		case a.Hash == common.Hash:
 			a.Verdict = adminapi.StateSame
 		case a.Version != common.Version:
-			a.Reason = fmt.Sprintf("it runs version %s and %s runs %s: their hashes may not be comparable", a.Version,
-				common.Node, common.Version)
+			a.Verdict, a.Reason = adminapi.StateDiffers, fmt.Sprintf("it runs version %s, and its metadata differs from "+
+				"that of %s, which runs %s: do not finalize the upgrade", a.Version, common.Node, common.Version)
 		default:
 			a.Verdict, a.Reason = adminapi.StateDiffers, fmt.Sprintf(
 				"its metadata differs from that of %s at this index", common.Node)

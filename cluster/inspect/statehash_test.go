@@ -69,7 +69,7 @@ func TestStateHashes(t *testing.T) {
 			"unknown same same"},
 		"nobody answers":          {&copies{silent: "n1 n2 n3"}, "unknown", "unknown unknown unknown"},
 		"another version, alike":  {&copies{at: 50, other: "n1"}, "same", "same same same"},
-		"another version, unlike": {&copies{at: 50, other: "n1", wrong: "n1"}, "unknown", "unknown same same"},
+		"another version, unlike": {&copies{at: 50, other: "n1", wrong: "n1"}, "differs", "differs same same"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			x.asked = map[vtop.NodeName]int{}

@@ -8,6 +8,7 @@ import (
 	"hash/fnv"
 	"io"
 	"os"
+	"slices"
 )
 
 // bbolt has checksums only in its two meta pages. It trusts all other pages. If one is damaged, bbolt may return
@@ -106,7 +107,7 @@ func (b *boltFile) tree(number uint64, low, high []byte, bucket func([]byte) err
 	if err != nil {
 		return fmt.Errorf("page %d: %w", number, err)
 	}
-	for i, c := range children {
+	for i, c := range slices.Backward(children) { // copyLiveBolt relies on this order
 		end := high
 		if i+1 < len(children) {
 			end = children[i+1].key

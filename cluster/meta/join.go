@@ -11,6 +11,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
@@ -41,6 +42,9 @@ func (m *Meta) register() error {
 
 func (m *Meta) joinAnswer(resp *peerpb.JoinResponse, log *repeatLog) (done bool, err error) {
 	self := m.cfg.Who.Self()
+	if level := fsm.Level(resp.GetFeatureLevel()); level > fsm.LevelMax {
+		return true, fmt.Errorf("the cluster %w; upgrade this node", feature.NewerLevel(level))
+	}
 	switch resp.GetOutcome() {
 	case peerpb.JoinOutcome_JOIN_OUTCOME_ACCEPTED:
 		m.machine.Leases().SetIdentity(self.Name, self.Incarnation)
@@ -175,6 +179,9 @@ func (m *Meta) handleJoin(ctx context.Context, from transport.Caller,
 	if own := m.cfg.Who.Self().Cluster; len(req.GetClusterId()) > 0 && string(req.GetClusterId()) != string(own[:]) {
 		return nil, fmt.Errorf("%w: node %q wants to join cluster %x, this is cluster %s", transport.ErrWrongCluster,
 			cmd.Name, req.GetClusterId(), own)
+	}
+	if refusal := m.refuseIfTooOld(cmd); refusal != nil {
+		return refusal, nil
 	}
 	if err := m.refuseOldJoiner(ctx, req.GetNode()); err != nil {
 		return nil, err

@@ -139,6 +139,9 @@ func statusHead(s *adminapi.Status, running []string) string {
 		text += wrapped("", fmt.Sprintf("The network between the nodes is cut: vtopctl reaches %s, but %s does not",
 			english.WordSeries(running, "and"), s.Node))
 	}
+	if s.Upgrade != "" {
+		text += wrapped("", s.Upgrade)
+	}
 	starting := slices.DeleteFunc(slices.Clone(s.Nodes), func(n adminapi.Node) bool { return !n.Starting })
 	if len(starting) > 2 {
 		return text + fmt.Sprintf("%d nodes have just started and are catching up\n", len(starting))

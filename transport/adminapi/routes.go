@@ -101,6 +101,10 @@ var (
 	CompareStates = Route[None, *StateHashes]{"GET", "/v1/state-hash", Viewers}
 	HashState     = Route[StateHashRequest, *StateHash]{"GET", "/v1/local/state-hash", Viewers | Nodes}
 
+	GetUpgrade = Route[None, *Upgrade]{"GET", "/v1/upgrade", Viewers}
+	// FinalizeUpgrade raises the feature level permanently. It returns CodeConflict unless every node is ready for that.
+	FinalizeUpgrade = Route[FinalizeRequest, *Upgrade]{"POST", "/v1/upgrade/finalize", Admins}
+
 	// RotateGossipKey may be repeated with the same key until it is done. StepGossipKey takes one step on one node.
 	RotateGossipKey = Route[GossipKey, *GossipRotation]{"POST", "/v1/gossip-key", Admins}
 	StepGossipKey   = Route[GossipKey, *GossipKeyState]{"POST", "/v1/local/gossip-key", Admins | Nodes}

@@ -34,7 +34,7 @@ type StateHash struct {
 	Node string `json:"node"`
 	// Index is the index of the last applied command, or -1 if the node did not respond.
 	Index int64 `json:"index"`
-	// Hash is the SHA-256 of the state, in hexadecimal. Nodes with the same version and index must have the same hash.
+	// Hash is the SHA-256 of the state, in hexadecimal. Nodes with the same index must have the same hash.
 	Hash    string `json:"hash,omitempty"`
 	Version string `json:"version,omitempty"`
 	// Verdict is same, differs or unknown, compared with the most common state; the first node by name breaks a tie.

@@ -43,6 +43,8 @@ type Status struct {
 	Recoveries []Recovery `json:"recoveries"`
 	// Access is missing while the node is not ready.
 	Access *ACLStatus `json:"access,omitempty"`
+	// Upgrade says in one line that versions differ, or that an upgrade can be finalized. Neither is a problem.
+	Upgrade string `json:"upgrade,omitempty"`
 }
 
 // Recovery is one run of vtopd recover.

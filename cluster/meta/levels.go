@@ -1,0 +1,99 @@
+package meta
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/storage/vfs"
+	"github.com/vtop-log/vtop/transport"
+	"github.com/vtop-log/vtop/transport/peerpb"
+)
+
+// refuseIfTooOld returns the answer for a node that could not read the cluster's log, or nil. The leader decides this,
+// because a check in RegisterNode would be a rule that the builds of level 1 don't have.
+func (m *Meta) refuseIfTooOld(cmd *fsm.RegisterNode) *peerpb.JoinResponse {
+	level := m.machine.State().Cluster().Level
+	if cmd.MaxLevel >= level {
+		return nil
+	}
+	message := fmt.Sprintf("the cluster needs a newer vtopd: it is at feature level %d, and node %q (version %s) "+
+		"understands levels up to %d; upgrade that node", level, cmd.Name, cmd.Version, cmd.MaxLevel)
+	m.log.Warn("refused a node that is too old for the cluster", "node", cmd.Name, "reason", message)
+	return &peerpb.JoinResponse{Message: message, FeatureLevel: uint32(level), Leader: m.leaderHint()}
+}
+
+// RunningBuild asks the process of a registered node for its version and its highest feature level. The registration
+// may be out of date: a node that has just gone back to an older build has not registered yet.
+func (m *Meta) RunningBuild(ctx context.Context, node *fsm.Node) (version string, level fsm.Level, err error) {
+	if node.Name == m.name() {
+		return m.cfg.Version, fsm.LevelMax, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	at, _ := m.NodeAddress(node.Name)
+	resp, err := transport.Identify.CallAt(ctx, m.cfg.Peers, transport.Target{Name: node.Name, Addr: at.Peer},
+		&peerpb.IdentifyRequest{})
+	if err != nil {
+		return "", 0, err
+	}
+	if string(resp.GetNode().GetStorageId()) != string(node.Storage[:]) {
+		return "", 0, fmt.Errorf("%w: vtopd at %s has another data directory", vtop.ErrNotReady, at.Peer)
+	}
+	return resp.GetNode().GetVersion(), fsm.Level(resp.GetNode().GetFeatureLevel()), nil
+}
+
+// FindNewer returns an error if a snapshot or a file of the state directory is intact and needs a newer build. It
+// changes nothing, and leaves all other errors to Open.
+func FindNewer(raftDir, stateDir string) error {
+	refuse := func(path string, err error) error {
+		if newer, ok := errors.AsType[*feature.NewerError](err); ok {
+			err = newer
+		}
+		return fmt.Errorf("%s %w; %s", path, err, feature.NewerAdvice)
+	}
+	for _, file := range []struct {
+		name    string
+		version uint32
+	}{{clusterFile, clusterVersion}, {bookFile, bookVersion}, {keysFile, keysVersion}} {
+		var head struct{ Version uint32 }
+		path := filepath.Join(stateDir, file.name)
+		if raw, err := vfs.ReadFile(vfs.OS(), path, maxBook); err == nil && json.Unmarshal(raw, &head) == nil &&
+			head.Version > file.version {
+			return refuse(path, feature.NewerFormat(head.Version, file.version))
+		}
+	}
+	snapshots, _ := os.ReadDir(filepath.Join(raftDir, snapshotsName))
+	for _, snapshot := range snapshots {
+		path := filepath.Join(raftDir, snapshotsName, snapshot.Name(), "state.bin")
+		if err := findNewerState(path); err != nil {
+			return refuse(path, err)
+		}
+	}
+	return nil
+}
+
+// findNewerState skips the header of a snapshot's file, and examines the state.
+func findNewerState(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	var length uint32
+	if binary.Read(f, binary.BigEndian, &length) != nil {
+		return nil
+	}
+	if _, err := f.Seek(int64(length), io.SeekCurrent); err != nil {
+		return nil
+	}
+	return fsm.FindNewer(f)
+}
