@@ -110,9 +110,17 @@ func bindClientFlags(f *pflag.FlagSet, c *config) {
 	bindLoginFlags(f, c)
 }
 
-// load computes the final settings and validates them. The flags in f must be bound to c and parsed. It applies the
-// defaults, then the file, then the environment, then the flags from the command line.
+// load computes the final settings and validates them.
 func load(f *pflag.FlagSet, c *config, environ func(string) (string, bool)) error {
+	if err := merge(f, c, environ); err != nil {
+		return err
+	}
+	return c.validate()
+}
+
+// merge applies the defaults, then the file, then the environment, then the flags from the command line. The flags in f
+// must be bound to c and parsed.
+func merge(f *pflag.FlagSet, c *config, environ func(string) (string, bool)) error {
 	given := map[string]string{}
 	f.Visit(func(fl *pflag.Flag) { given[fl.Name] = flagText(fl) })
 	*c = defaults()
@@ -148,10 +156,7 @@ func load(f *pflag.FlagSet, c *config, environ func(string) (string, bool)) erro
 	if err != nil {
 		return err
 	}
-	if err := c.useFormerSettings(given, os.Stderr); err != nil {
-		return err
-	}
-	return c.validate()
+	return c.useFormerSettings(given, os.Stderr)
 }
 
 func flagText(fl *pflag.Flag) string {

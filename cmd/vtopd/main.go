@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/cmd/internal/cli"
+	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport"
 )
@@ -27,7 +28,8 @@ func main() {
 	switch {
 	case err == nil:
 		os.Exit(exitOK)
-	case errors.Is(err, errUsage), errors.Is(err, transport.ErrWrongGeneration), errors.Is(err, storage.ErrBadDirectory):
+	case errors.Is(err, errUsage), errors.Is(err, transport.ErrWrongGeneration), errors.Is(err, storage.ErrBadDirectory),
+		errors.Is(err, feature.ErrNewer):
 		fmt.Fprintln(os.Stderr, "vtopd:", err)
 		os.Exit(exitUsage)
 	default:
@@ -79,7 +81,7 @@ Exit codes: 0 stopped on request, 1 failed, 2 invalid settings or damaged data d
 	})
 	cmd.Flags().BoolVar(&checkOnly, "check-config", false, "check the settings and certificates, then exit")
 	bindFlags(cmd.Flags(), &c)
-	cmd.AddCommand(devCommand(), recoverCommand(), markRestoredCommand(), helperCommand())
+	cmd.AddCommand(devCommand(), recoverCommand(), markRestoredCommand(), upgradeCheckCommand(), helperCommand())
 	return cmd
 }
 

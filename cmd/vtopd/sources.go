@@ -39,7 +39,7 @@ func (s sources) explain(err error) error {
 
 // isSetting is false for flags that can't be set in the configuration file.
 func isSetting(flag string) bool {
-	return !slices.Contains([]string{"config", "check-config", "help", "version"}, flag)
+	return !slices.Contains([]string{"config", "check-config", "help", "version", "output"}, flag)
 }
 
 // readFile applies the settings of a TOML file to c, and records their line numbers. Errors never quote neighbouring

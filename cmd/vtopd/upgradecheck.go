@@ -1,0 +1,207 @@
+package main
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/vtop-log/vtop/cluster/meta"
+	"github.com/vtop-log/vtop/cmd/internal/cli"
+	"github.com/vtop-log/vtop/storage"
+	"github.com/vtop-log/vtop/storage/vfs"
+	"github.com/vtop-log/vtop/transport/adminapi"
+	"github.com/vtop-log/vtop/transport/tlsid"
+)
+
+// rehearsal is the result of vtopd upgrade-check.
+type rehearsal struct {
+	Safe bool `json:"safe"`
+	// Difference is the first thing that this build reads differently, or not at all.
+	Difference string `json:"difference,omitempty"`
+	Node       string `json:"node"`
+	Running    bool   `json:"running"`
+	// OldVersion is that of the node's last start.
+	OldVersion string              `json:"old_version"`
+	NewVersion string              `json:"new_version"`
+	Files      []storage.FileCount `json:"files"`
+	// Entries is the number of replayed Raft entries, and Index that of the last command among them.
+	Entries int    `json:"entries"`
+	Index   uint64 `json:"index"`
+	// Compared lists the Raft indexes at which both builds have the same state hash.
+	Compared []uint64 `json:"compared_indexes"`
+}
+
+func upgradeCheckCommand() *cobra.Command {
+	c, output := defaults(), "text"
+	cmd := &cobra.Command{
+		Use:   "upgrade-check --data-dir DIR",
+		Short: "Check that this vtopd can take over from an older one, without changing anything",
+		Long: `Rehearses an upgrade. Run it with the new vtopd on the machine of an old node, which may be running or stopped.
+
+It decodes every kind of file, and applies a temporary copy of the node's Raft log. It compares the resulting state hash
+with the old version's: with each snapshot, and with the running node, which it asks on its admin port. If that port
+uses TLS, pass the node's --config, or --tls-cert, --tls-key and --tls-ca. It writes nothing to the data directory.
+
+Exit codes: 0 safe to upgrade, 1 a difference was found, 2 usage error, or the check could not run.`,
+		Args: noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := loadForCheck(cmd.Flags(), &c); err != nil {
+				return fmt.Errorf("%w: %w", errUsage, err)
+			}
+			if output != "text" && output != "json" {
+				return fmt.Errorf("%w: -o %s: want text or json", errUsage, output)
+			}
+			r := &rehearsal{NewVersion: cli.Version(), Files: []storage.FileCount{}, Compared: []uint64{}}
+			err := r.run(cmd.Context(), c)
+			if errors.Is(err, errUsage) {
+				return err
+			}
+			return r.report(cmd.OutOrStdout(), output, err)
+		},
+	}
+	settings := pflag.NewFlagSet("", pflag.ContinueOnError)
+	bindFlags(settings, &c)
+	settings.VisitAll(func(f *pflag.Flag) {
+		f.Hidden = !slices.Contains([]string{"data-dir", "config", "tls-cert", "tls-key", "tls-ca"}, f.Name)
+	})
+	cmd.Flags().AddFlagSet(settings)
+	cmd.Flags().StringVarP(&output, "output", "o", output, "output format: text or json")
+	return cmd
+}
+
+// loadForCheck reads the settings, of which the check needs only a few.
+func loadForCheck(flags *pflag.FlagSet, c *config) error {
+	if err := merge(flags, c, os.LookupEnv); err != nil {
+		return err
+	}
+	if c.DataDir == "" {
+		return errors.New("--data-dir is missing: name the data directory of the old node")
+	}
+	switch _, err := os.Stat(filepath.Join(c.DataDir, "store", "identity")); {
+	case errors.Is(err, fs.ErrPermission):
+		return fmt.Errorf("%w: run the check as the user that runs vtopd", err)
+	case err != nil:
+		return fmt.Errorf("%s is not the data directory of a node: %w", c.DataDir, err)
+	}
+	return nil
+}
+
+// run returns the first difference, or an errUsage if it cannot check.
+func (r *rehearsal) run(ctx context.Context, c config) error {
+	raftDir := filepath.Join(c.DataDir, "raft")
+	if err := meta.FindNewer(raftDir, filepath.Join(c.DataDir, "meta")); err != nil {
+		return err
+	}
+	files, err := storage.CheckFiles(vfs.OS(), filepath.Join(c.DataDir, "store"))
+	if err != nil {
+		return err
+	}
+	r.Files = files
+	replay, err := meta.ReplayLog(raftDir, math.MaxUint64)
+	if err != nil {
+		return err
+	}
+	r.note(replay)
+	node, registered := replay.State.Node(replay.Node)
+	if !registered || !replay.Running {
+		return nil
+	}
+	// The node's current state is beyond the copy, so the log is copied again after the answer.
+	old, err := askStateHash(ctx, node.Addresses.Admin, c.tls, r.Node)
+	if err != nil {
+		return fmt.Errorf("%w: node %s is running, but its state hash is not available: %w", errUsage, r.Node, err)
+	}
+	if replay, err = meta.ReplayLog(raftDir, uint64(old.Index)); err != nil {
+		return err
+	}
+	r.note(replay)
+	if hash := replay.State.Hash(); hex.EncodeToString(hash[:]) != old.Hash {
+		return fmt.Errorf("the metadata differs at index %d: this build computes the state hash %x, but the running "+
+			"node has %s", old.Index, hash, old.Hash)
+	}
+	r.Compared = append(r.Compared, uint64(old.Index))
+	return nil
+}
+
+func (r *rehearsal) note(replay *meta.Replay) {
+	r.Node, r.Running, r.Entries, r.Index = string(replay.Node), replay.Running, replay.Entries, replay.State.Index()
+	r.Compared = append([]uint64{}, replay.Snapshots...)
+	if node, registered := replay.State.Node(replay.Node); registered {
+		r.OldVersion = node.Version
+	}
+}
+
+// askStateHash asks a running node for the hash of its current state.
+func askStateHash(ctx context.Context, addr string, files tlsid.Files, node string) (*adminapi.StateHash, error) {
+	var id *tlsid.Identity
+	if files.Cert != "" {
+		var err error
+		if id, err = tlsid.Load(files); err != nil {
+			return nil, fmt.Errorf("--tls-cert, --tls-key, --tls-ca: %w", err)
+		}
+	}
+	hash, err := adminapi.HashState.Call(ctx, adminapi.NewClient(addr, id), adminapi.StateHashRequest{})
+	switch {
+	case err != nil && id == nil:
+		return nil, fmt.Errorf("%w; if the admin port uses TLS, pass the node's --config or --tls-* flags", err)
+	case err != nil:
+		return nil, err
+	case hash.Node != node:
+		return nil, fmt.Errorf("its admin address %s is in use by node %q", addr, hash.Node)
+	case hash.Index == 0:
+		return nil, errors.New("it has applied no metadata yet; wait until it is ready, or stop it")
+	}
+	return hash, nil
+}
+
+// report prints the result. It returns an error if there is a difference.
+func (r *rehearsal) report(out io.Writer, output string, difference error) error {
+	if r.Safe = difference == nil; !r.Safe {
+		r.Difference = difference.Error()
+		difference = errors.New("not safe to upgrade: " + r.Difference) // not wrapped, so that the exit code is 1
+	}
+	if output == "json" {
+		encoder := json.NewEncoder(out)
+		encoder.SetIndent("", "  ")
+		return errors.Join(encoder.Encode(r), difference)
+	}
+	if r.Safe {
+		r.draw(out)
+	}
+	return difference
+}
+
+func (r *rehearsal) draw(out io.Writer) {
+	var files []string
+	for _, f := range r.Files {
+		files = append(files, fmt.Sprintf("%d %s", f.Files, f.Kind))
+	}
+	condition := "stopped"
+	if r.Running {
+		condition = "running"
+	}
+	fmt.Fprintf(out, "node      %s, %s\n", r.Node, condition)
+	fmt.Fprintf(out, "versions  from %s to %s\n", r.OldVersion, r.NewVersion)
+	fmt.Fprintf(out, "files     decoded %s\n", strings.Join(files, ", "))
+	fmt.Fprintf(out, "metadata  applied %d Raft entries, up to index %d\n", r.Entries, r.Index)
+	if len(r.Compared) > 0 {
+		fmt.Fprintf(out, "hash      equal to the old version's at index %s\n",
+			strings.ReplaceAll(strings.Trim(fmt.Sprint(r.Compared), "[]"), " ", ", "))
+	} else {
+		fmt.Fprintln(out, "hash      not compared: the node is stopped, and its log leads to no snapshot. To compare, run "+
+			"the check while the node runs")
+	}
+	fmt.Fprintln(out, "\nsafe to upgrade")
+}
