@@ -5,7 +5,7 @@ PREFIX      ?= /usr/local
 FUZZTIME    ?= 60s
 STATICCHECK := $(GO) tool -modfile=tools/go.mod staticcheck
 
-.PHONY: help install static package package-test quick ecosystem ecosystem-short
+.PHONY: help install static package package-test quick ecosystem ecosystem-short upgrade-test
 .PHONY: build test race check fmt vet lint generated tidy sim metasim sim-mutants fuzz cluster-test repair-test chaos chaos-long clients bench clean
 
 # Without cgo, as in the packages: see cmd/vtopd/timerslack_linux.go.
@@ -85,9 +85,12 @@ cluster-test: build ## test real processes, clients and disks; skipped tests pri
 repair-test: build ## test seal, repair, drain and healing with real processes
 	./tools/cluster-test.sh ./test/repair
 
-CHAOS = VTOP_BIN=$(CURDIR)/bin VTOP_CHAOS_SEED=$(SEED) VTOP_CHAOS_FAULTS=$(FAULTS)
+upgrade-test: build ## test stored data, upgrades and interfaces against every release (needs the Git history)
+	./tools/cluster-test.sh ./test/upgrade ./test/compat
 
-chaos: build ## inject every fault into clusters under load: SEED, RUNS=2, FAULTS=a,b (docs/chaos.md)
+CHAOS = VTOP_BIN=$(CURDIR)/bin VTOP_CHAOS_SEED=$(SEED) VTOP_CHAOS_FAULTS=$(FAULTS) VTOP_CHAOS_MIXED=$(MIXED)
+
+chaos: build ## inject every fault into clusters under load: SEED, RUNS=2, FAULTS=a,b, MIXED=1 (docs/chaos.md)
 	$(CHAOS) VTOP_CHAOS_RUNS=$(or $(RUNS),2) $(GO) test -tags cluster -count=1 -timeout 90m -v ./test/chaos
 
 chaos-long: build ## repeat chaos on new clusters for MINUTES=60, starting at SEED

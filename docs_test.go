@@ -53,7 +53,8 @@ func (f testFile) target() string {
 	case f.constraint != "cluster", !strings.HasPrefix(f.pkg, "test/"):
 		return ""
 	}
-	targets := map[string]string{"test/repair": "repair-test", "test/chaos": "chaos", "test/clients": "clients"}
+	targets := map[string]string{"test/repair": "repair-test", "test/chaos": "chaos", "test/clients": "clients",
+		"test/upgrade": "upgrade-test"}
 	if target := targets[f.pkg]; target != "" {
 		return target
 	}

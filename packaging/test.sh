@@ -39,8 +39,39 @@ check_removal() {
   [[ -n $before && $(data_checksums) = "$before" ]] || fail "$* changed the data"
 }
 
+# check_upgrade runs the latest release, and upgrades it in place while it runs. The arguments install a package.
+check_upgrade() {
+  local format=$1 settings
+  shift
+  "$@" "/tmp/release.$format"
+  echo 'node-id = "packaged"' >>/etc/vtop/vtopd.toml
+  settings=$(cksum </etc/vtop/vtopd.toml)
+  start_node
+  vtopctl topic create orders
+  echo first | timeout 120 kcat -P -b 127.0.0.1:9092 -t orders
+  "$@" "/tmp/vtop.$format" 2>&1 </dev/null | tee /tmp/upgrade.log
+  ! grep -qi downgrad /tmp/upgrade.log || fail "the version of the $format is not above that of the release"
+  [ "$(cksum </etc/vtop/vtopd.toml)" = "$settings" ] || fail "the upgrade changed the settings"
+  vtopd upgrade-check --config /etc/vtop/vtopd.toml || fail "upgrade-check failed next to the running release"
+  stop_node
+  start_node
+  check_record
+  vtopctl upgrade finalize
+  stop_node
+}
+
 in_overlay() {
   trap '[ $? = 0 ] || tail -n 30 /tmp/vtopd.log' EXIT
+  if [ -e /tmp/release.deb ]; then
+    step "upgrade the deb and the rpm of the latest release: the settings and the record stay"
+    check_upgrade deb dpkg --no-triggers --force-confold -i
+    dpkg --no-triggers --purge vtop
+    rm -rf /etc/vtop /var/lib/vtop
+    check_upgrade rpm rpm --upgrade --nodeps --force-debian
+    rpm --erase --force-debian vtop
+    rm -rf /etc/vtop /var/lib/vtop
+  fi
+
   step "install the deb"
   dpkg --no-triggers -i /tmp/vtop.deb
   [ "$(stat -c %U:%G:%a /etc/vtop /var/lib/vtop | xargs)" = "root:vtop:750 vtop:vtop:750" ] || fail "wrong permissions"
@@ -87,8 +118,25 @@ in_namespaces() {
   ip link set lo up
   cp bin/package/*.deb "$root/tmp/vtop.deb"
   cp bin/package/*.rpm "$root/tmp/vtop.rpm"
+  if [ -n "$release_packages" ]; then
+    cp "$release_packages"/*.deb "$root/tmp/release.deb"
+    cp "$release_packages"/*.rpm "$root/tmp/release.rpm"
+  fi
   exec env -i HOME=/tmp PATH=/usr/sbin:/usr/bin:/sbin:/bin \
     chroot "$root" bash -euo pipefail -c "$(declare -p unit; declare -f); in_overlay"
+}
+
+# build_release builds the packages of a commit into a directory, unless it exists.
+build_release() {
+  local commit=$1 dir=$2 source
+  [ ! -d "$dir" ] || return 0
+  source=$(mktemp -d)
+  git clone -q --no-checkout . "$source"
+  git -C "$source" checkout -q --detach "$commit"
+  make -s -C "$source" package
+  mkdir -p "$(dirname "$dir")"
+  mv "$source/bin/package" "$dir"
+  rm -rf "$source"
 }
 
 cd "$(dirname "$0")/.."
@@ -111,8 +159,18 @@ step "the binaries run in an empty root, as in the container image"
 chroot bin/static /vtopd --version
 chroot bin/static /vtopctl version
 
+release=$(sed -n 's/.*{Commit: "\([0-9a-f]*\)".*/\1/p' test/internal/release/release.go | tail -n 1)
+release_packages=${VTOP_TEST_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/vtop-tests}/release-$release-packages
+if git cat-file -e "$release^{commit}" 2>/dev/null; then
+  step "build the packages of release $release"
+  build_release "$release" "$release_packages"
+else
+  step "SKIPPED the upgrade: release $release is not in the Git history here"
+  release_packages=
+fi
+
 scratch=$(mktemp -d)
 trap 'rmdir "$scratch"' EXIT
 unshare --mount --pid --net --fork --kill-child \
-  bash -euo pipefail -c "$(declare -p unit; declare -f); in_namespaces \"\$0\"" "$scratch"
+  bash -euo pipefail -c "$(declare -p unit release_packages; declare -f); in_namespaces \"\$0\"" "$scratch"
 step "ok"

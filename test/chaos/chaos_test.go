@@ -26,6 +26,7 @@ const defaultSeed = 20_241
 //   - VTOP_CHAOS_MINUTES starts one cluster after another for that long.
 //   - VTOP_CHAOS_FAULTS is a comma-separated list of the faults to inject. Without it, even seeds skip the faults
 //     that are always injected alone.
+//   - VTOP_CHAOS_MIXED runs the latest release on half of the nodes.
 func TestChaos(t *testing.T) {
 	first, runs, minutes := number(t, "VTOP_CHAOS_SEED", defaultSeed), number(t, "VTOP_CHAOS_RUNS", 1),
 		number(t, "VTOP_CHAOS_MINUTES", 0)
@@ -72,6 +73,9 @@ func run(t *testing.T, seed uint64, faults []fault, rep *report) {
 			if names := os.Getenv("VTOP_CHAOS_FAULTS"); names != "" {
 				line += " FAULTS=" + names
 			}
+			if os.Getenv("VTOP_CHAOS_MIXED") != "" {
+				line += " MIXED=1"
+			}
 			t.Logf("run it again: %s", line)
 		}
 	})
@@ -111,7 +115,7 @@ func run(t *testing.T, seed uint64, faults []fault, rep *report) {
 func (w *world) round(r round) {
 	began := time.Now()
 	w.stalledBefore = harness.Stalled()
-	if err := w.load.more(10, waitLimit); err != nil {
+	if err := errors.Join(w.mixVersions(r.number), w.load.more(10, waitLimit)); err != nil {
 		w.t.Fatalf("round %d (%s): before the first fault: %v", r.number, r, err)
 	}
 	admins := w.startChurn(r)

@@ -41,6 +41,8 @@ type world struct {
 	net     *harness.Network
 	missing map[need]string // the reason for each missing capability
 	adm     *kadm.Client
+	// release is the directory of the older binaries in a run with mixed versions, and otherwise empty.
+	release string
 
 	// claims ensure that a node has one fault at a time, and that the supervisor leaves it alone meanwhile.
 	claims [nodes]sync.Mutex
@@ -63,9 +65,9 @@ type world struct {
 
 func newWorld(t *testing.T, rep *report) *world {
 	t.Helper()
-	w := &world{t: t, missing: map[need]string{}, report: rep, began: time.Now()}
+	w := &world{t: t, missing: map[need]string{}, report: rep, began: time.Now(), release: releaseOfRun(t)}
 	w.prepare()
-	opt := harness.Options{Nodes: founders, Flags: []string{
+	opt := harness.Options{Nodes: founders, Bin: w.release, Flags: []string{
 		"--log-level", "debug", "--heal-after", healAfter, "--disk-reserve", "64MiB", "--auto-create-topics=false",
 		"--repair-hold", "20s",
 	}}
