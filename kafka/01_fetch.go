@@ -21,7 +21,8 @@ import (
 //     Config.FetchBytes apply, except that the first batch is always returned, however large.
 //   - Batches in which compaction has left no record for the client are skipped (readPastGaps).
 //   - With fewer than MinBytes available, the request waits up to MaxWait for new records (Node.Watch). An error or a
-//     diverging epoch is returned immediately.
+//     diverging epoch is returned immediately. So is a response that has left available records behind.
+//   - A range that is listed more than once has records only the first time.
 //   - A response that the client does not read holds no memory that other fetches need (fetch_send.go).
 //   - From v9 the client's leader epoch is checked. From v12 its last fetched epoch is checked too, and a mismatch is
 //     returned as the diverging epoch (KIP-320).
@@ -54,15 +55,17 @@ type fetch struct {
 	memory claim // for the response
 	// Results of the last pass over the ranges.
 	bytes      int
-	reads      []rangeRead  // the ranges that had records or an error
-	final      bool         // an error, a diverging epoch or a referral must be returned now
-	promoting  bool         // a range will soon have a leader, on this node or another
-	leadBy     bool         // wait no longer than Config.LeaderWait, then return the error
-	outdated   bool         // a refusal may be wrong because this node has not caught up with the metadata
-	leaders    []broker     // the brokers named in leader hints
-	doubtful   []vtop.Range // the client's offset is above the end here, and the lease is not confirmed yet
-	caughtUp   bool         // Server.catchUp was called
-	catchUpErr error        // the Raft leader did not answer
+	reads      []rangeRead         // the ranges that had records or an error
+	read       map[vtop.Range]bool // the ranges that had records to read
+	behind     bool                // a range has more records than the response
+	final      bool                // an error, a diverging epoch or a referral must be returned now
+	promoting  bool                // a range will soon have a leader, on this node or another
+	leadBy     bool                // wait no longer than Config.LeaderWait, then return the error
+	outdated   bool                // a refusal may be wrong because this node has not caught up with the metadata
+	leaders    []broker            // the brokers named in leader hints
+	doubtful   []vtop.Range        // the client's offset is above the end here, and the lease is not confirmed yet
+	caughtUp   bool                // Server.catchUp was called
+	catchUpErr error               // the Raft leader did not answer
 	// confirmed holds the results of Node.Confirm for the doubtful ranges.
 	confirmed map[vtop.Range]error
 }
@@ -168,7 +171,7 @@ const recheckACLs = time.Second
 // enough reports whether the result of the last pass can be returned before the deadline.
 func (w *fetch) enough() bool {
 	want := min(int(w.req.MinBytes), w.limit())
-	return w.final || w.bytes >= want && (w.bytes > 0 || !w.promoting) || len(w.ranges) == 0
+	return w.final || w.behind && w.bytes > 0 || w.bytes >= want && (w.bytes > 0 || !w.promoting) || len(w.ranges) == 0
 }
 
 // limit returns the maximum record bytes of this response.
@@ -211,7 +214,8 @@ func (w *fetch) pass(out *buffer) {
 	e := fetchEncoder{encoder: encoder{b: out.b[:0], version: w.frame.version}, committed: w.req.IsolationLevel == 1}
 	w.bytes, w.final, w.promoting, w.leadBy, w.outdated = 0, false, false, false, false
 	w.ranges, w.leaders, w.doubtful, w.reads = w.ranges[:0], w.leaders[:0], w.doubtful[:0], w.reads[:0]
-	w.near.followed = w.near.followed[:0]
+	w.near.followed, w.behind = w.near.followed[:0], false
+	clear(w.read)
 	e.begin(w.frame.corr, 0, len(w.req.Topics))
 	for i := range w.req.Topics {
 		t := &w.req.Topics[i]
@@ -264,6 +268,9 @@ func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *km
 		ClientEpoch:      vtop.Epoch(p.CurrentLeaderEpoch), // -1 before v9
 		LastFetchedEpoch: vtop.Epoch(p.LastFetchedEpoch),   // -1 before v12
 	}
+	if w.read[r] {
+		spec.MaxBytes, spec.AtLeastOne = 0, false
+	}
 	var referred *fsm.Node
 	result, err := readPastGaps(spec, e.b, func(spec vtop.FetchSpec, dst []byte) (result vtop.FetchResult, err error) {
 		result, referred, err = w.near.read(v, r, spec, dst)
@@ -279,6 +286,7 @@ func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *km
 	n := len(result.Dst) - len(e.b)
 	e.b = result.Dst
 	w.bytes += n
+	w.noteAvailable(r, spec.Offset, e.b[e.records:], result.HighWatermark)
 	w.final = w.final || result.Diverging != nil || referred != nil
 	if referred != nil {
 		e.refer(int32(referred.Broker))
@@ -291,6 +299,21 @@ func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *km
 	if n > 0 {
 		w.reads = append(w.reads, rangeRead{r: r, from: spec.Offset, at: e.records, bytes: n})
 	}
+}
+
+// noteAvailable compares the batches that were read from an offset with the high watermark.
+func (w *fetch) noteAvailable(r vtop.Range, from vtop.Offset, batches []byte, high vtop.Offset) {
+	if from >= high {
+		return
+	}
+	if w.read == nil {
+		w.read = map[vtop.Range]bool{}
+	}
+	w.read[r] = true
+	for size := 0; len(batches) > 0 && w.bytes < int(w.req.MinBytes); batches = batches[size:] {
+		size, from = firstBatches(batches)
+	}
+	w.behind = w.behind || from < high // matters only below MinBytes
 }
 
 // aboveTheEnd returns the error for an offset above the end of this node's log.

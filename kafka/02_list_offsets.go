@@ -10,6 +10,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -35,6 +36,7 @@ import (
 func runListOffsets(c *call, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse) {
 	state, unready := c.awaitLeading(req)
 	named, confirmed := timesNamed(req), c.confirm(state, req)
+	c.reserve(searchMemory(state, req))
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		rt := kmsg.NewListOffsetsResponseTopic()
@@ -55,6 +57,19 @@ func runListOffsets(c *call, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffset
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}
+}
+
+// searchMemory returns the size of the largest batch that a search by time may read for the request.
+func searchMemory(state *fsm.State, req *kmsg.ListOffsetsRequest) (size int) {
+	searches := func(p kmsg.ListOffsetsRequestTopicPartition) bool {
+		return p.Timestamp >= 0 || p.Timestamp == vtop.MaxTimestamp
+	}
+	for i := range req.Topics {
+		if t, ok := state.TopicByName(req.Topics[i].Topic); ok && slices.ContainsFunc(req.Topics[i].Partitions, searches) {
+			size = max(size, topicconfig.ParseProduce(t.Config).MaxBatch)
+		}
+	}
+	return size
 }
 
 // awaitLeading waits for the ranges of the request that this node may lead in a moment. Its results are those of

@@ -20,6 +20,7 @@ import (
 //   - A range that has no committed offset, or does not exist, gets offset -1 and no error.
 //   - The response includes every commit that any node acknowledged earlier. To ensure that, the coordinator checks
 //     with the metadata quorum once per request. It waits up to 5 s for a quorum.
+//   - A group or range that is listed more than once is answered once.
 //   - vtop has no transactions, so every offset is stable.
 //   - vtop returns NOT_COORDINATOR where Kafka returns COORDINATOR_NOT_AVAILABLE. Every client then looks up the
 //     coordinator again, whereas the Java client treats the other code as fatal here.
@@ -27,10 +28,11 @@ import (
 func runOffsetFetch(c *call, req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchResponse) {
 	read := c.readOffsets()
 	if req.Version >= 8 {
-		for i := range req.Groups {
-			g := &req.Groups[i]
-			resp.Groups = append(resp.Groups, c.fetchOffsets(read, g, g.Topics == nil))
+		groups := distinctGroups(req.Groups)
+		for i := range groups {
+			resp.Groups = append(resp.Groups, c.fetchOffsets(read, &groups[i], groups[i].Topics == nil))
 		}
+		c.reserveOffsets(resp.Groups...)
 		return
 	}
 	one := kmsg.NewOffsetFetchRequestGroup()
@@ -41,6 +43,7 @@ func runOffsetFetch(c *call, req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetc
 		one.Topics = append(one.Topics, rt)
 	}
 	found := c.fetchOffsets(read, &one, req.Topics == nil && req.Version >= 2)
+	c.reserveOffsets(found)
 	resp.ErrorCode = found.ErrorCode
 	for _, t := range found.Topics {
 		rt := kmsg.NewOffsetFetchResponseTopic()
@@ -50,6 +53,38 @@ func runOffsetFetch(c *call, req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetc
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}
+}
+
+func distinctGroups(groups []kmsg.OffsetFetchRequestGroup) []kmsg.OffsetFetchRequestGroup {
+	return merged(groups, func(g *kmsg.OffsetFetchRequestGroup) string { return g.Group },
+		func(into, from *kmsg.OffsetFetchRequestGroup) {
+			if into.Topics == nil || from.Topics == nil {
+				into.Topics = nil // all
+			} else {
+				into.Topics = append(into.Topics, from.Topics...)
+			}
+		})
+}
+
+func distinctTopics(topics []kmsg.OffsetFetchRequestGroupTopic) []kmsg.OffsetFetchRequestGroupTopic {
+	return merged(topics, func(t *kmsg.OffsetFetchRequestGroupTopic) string { return t.Topic },
+		func(into, from *kmsg.OffsetFetchRequestGroupTopic) {
+			into.Partitions = append(into.Partitions, from.Partitions...)
+		})
+}
+
+// reserveOffsets reserves the memory for encoding. Until then, the response shares the metadata with the state.
+func (c *call) reserveOffsets(groups ...kmsg.OffsetFetchResponseGroup) {
+	const fields = 20 // of a partition, without its metadata
+	size := 0
+	for i := range groups {
+		for _, t := range groups[i].Topics {
+			for j := range t.Partitions {
+				size += fields + len(*t.Partitions[j].Metadata)
+			}
+		}
+	}
+	c.reserve(size * encodingCost)
 }
 
 // fetchOffsets returns the offsets of one group: either all of them or the requested ones.
@@ -71,15 +106,14 @@ func (c *call) fetchOffsets(read offsetReader, g *kmsg.OffsetFetchRequestGroup,
 	case err != nil && c.frame.version >= 8:
 		return rg
 	}
-	for i := range g.Topics {
-		t := &g.Topics[i]
+	for _, t := range distinctTopics(g.Topics) {
 		rt := kmsg.NewOffsetFetchResponseGroupTopic()
 		rt.Topic = t.Topic
 		from, code := state, rg.ErrorCode // v1 has no top-level error code
 		if err == nil && c.authorizeTopic(t.Topic) != nil {
 			from, code = nil, c.groupCode(c.authorizeTopic(t.Topic))
 		}
-		for _, index := range t.Partitions {
+		for _, index := range distinct(t.Partitions) {
 			rp := offsetAt(from, g.Group, t.Topic, index)
 			rp.ErrorCode = code
 			rt.Partitions = append(rt.Partitions, rp)

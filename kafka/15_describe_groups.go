@@ -17,7 +17,8 @@ import (
 //   - Member metadata and assignments are included only while the group is stable.
 
 func runDescribeGroups(c *call, req *kmsg.DescribeGroupsRequest, resp *kmsg.DescribeGroupsResponse) {
-	for _, id := range req.Groups {
+	size := 0
+	for _, id := range distinct(req.Groups) {
 		var rg kmsg.DescribeGroupsResponseGroup
 		groups, err := c.coordinatorFor(id)
 		if err == nil {
@@ -33,5 +34,9 @@ func runDescribeGroups(c *call, req *kmsg.DescribeGroupsRequest, resp *kmsg.Desc
 		rg.AuthorizedOperations = c.frame.operations(req.IncludeAuthorizedOperations && err == nil, acl.Group, id)
 		rg.ErrorCode, rg.ErrorMessage = c.groupCode(err), text(err)
 		resp.Groups = append(resp.Groups, rg)
+		for i := range rg.Members {
+			size += len(rg.Members[i].ProtocolMetadata) + len(rg.Members[i].MemberAssignment)
+		}
 	}
+	c.reserve(size * encodingCost)
 }

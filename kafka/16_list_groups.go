@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -29,9 +28,9 @@ func runListGroups(c *call, req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsRe
 		err = fmt.Errorf("%w: %w", group.ErrLoading, err) // the client must retry on this node
 	}
 	resp.ErrorCode = c.groupCode(err)
+	states, types := newFilter(req.StatesFilter), newFilter(req.TypesFilter)
 	for _, g := range listed {
-		if !matchesFilter(req.StatesFilter, g.State) || !matchesFilter(req.TypesFilter, g.Kind.String()) ||
-			!c.frame.sees(acl.Group, g.ID) {
+		if !states.matches(g.State) || !types.matches(g.Kind.String()) || !c.frame.sees(acl.Group, g.ID) {
 			continue
 		}
 		rg := kmsg.NewListGroupsResponseGroup()
@@ -40,7 +39,15 @@ func runListGroups(c *call, req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsRe
 	}
 }
 
-// matchesFilter reports whether the filter is empty or contains the value.
-func matchesFilter(filter []string, value string) bool {
-	return len(filter) == 0 || slices.ContainsFunc(filter, func(f string) bool { return strings.EqualFold(f, value) })
+// filter is a set of names in lower case. An empty one matches everything.
+type filter map[string]bool
+
+func newFilter(names []string) filter {
+	f := filter{}
+	for _, name := range names {
+		f[strings.ToLower(name)] = true
+	}
+	return f
 }
+
+func (f filter) matches(name string) bool { return len(f) == 0 || f[strings.ToLower(name)] }

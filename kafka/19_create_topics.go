@@ -28,6 +28,7 @@ import (
 func runCreateTopics(c *call, req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopicsResponse) {
 	ctx, cancel := c.within(req.TimeoutMillis)
 	defer cancel()
+	c.reserve(len(req.Topics) * settingsCost)
 	named := map[string]int{}
 	for i := range req.Topics {
 		named[req.Topics[i].Topic]++
@@ -42,6 +43,8 @@ func runCreateTopics(c *call, req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTo
 		if named[t.Topic] > 1 {
 			named[t.Topic] = 0
 			rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(errTopicTwice)
+		} else if i >= maxDescribed {
+			rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(errTooManyDescribed)
 		} else {
 			rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(c.frame.change(acl.Topic, t.Topic, "", req.ValidateOnly,
 				func() error { return c.createTopic(ctx, t, req.ValidateOnly, &rt) }))

@@ -29,6 +29,8 @@ func runDescribeConfigs(c *call, req *kmsg.DescribeConfigsRequest, resp *kmsg.De
 		name string
 	}
 	seen := make(map[resource]bool, len(req.Resources))
+	c.reserve(len(req.Resources) * settingsCost)
+	madeUp := 0 // any name is a group, and a broker's number has many spellings
 	for i := range req.Resources {
 		q := &req.Resources[i]
 		if id := (resource{q.ResourceType, q.ResourceName}); seen[id] {
@@ -38,7 +40,14 @@ func runDescribeConfigs(c *call, req *kmsg.DescribeConfigsRequest, resp *kmsg.De
 		}
 		rr := kmsg.NewDescribeConfigsResponseResource()
 		rr.ResourceType, rr.ResourceName = q.ResourceType, q.ResourceName
-		configs, err := c.describeResource(q)
+		if q.ResourceType != kmsg.ConfigResourceTypeTopic {
+			madeUp++
+		}
+		var configs []kmsg.DescribeConfigsResponseResourceConfig
+		err := errTooManyDescribed
+		if madeUp <= maxDescribed || q.ResourceType == kmsg.ConfigResourceTypeTopic {
+			configs, err = c.describeResource(q)
+		}
 		rr.ErrorCode, rr.ErrorMessage = c.adminAnswer(err)
 		for _, entry := range configs {
 			if len(q.ConfigNames) > 0 && !slices.Contains(q.ConfigNames, entry.Name) {

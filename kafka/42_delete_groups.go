@@ -13,7 +13,7 @@ import (
 //   - A group with members gets NON_EMPTY_GROUP, and an unknown group GROUP_ID_NOT_FOUND.
 
 func runDeleteGroups(c *call, req *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGroupsResponse) {
-	for _, id := range req.Groups {
+	for _, id := range distinct(req.Groups) {
 		rg := kmsg.NewDeleteGroupsResponseGroup()
 		rg.Group = id
 		groups, err := c.coordinatorFor(id)

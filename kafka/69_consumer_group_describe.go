@@ -19,7 +19,7 @@ import (
 
 func runConsumerGroupDescribe(c *call, req *kmsg.ConsumerGroupDescribeRequest,
 	resp *kmsg.ConsumerGroupDescribeResponse) {
-	for _, id := range req.Groups {
+	for _, id := range distinct(req.Groups) {
 		rg := kmsg.NewConsumerGroupDescribeResponseGroup()
 		st := c.node.State()
 		d, err := c.describeConsumerGroup(st, id)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -122,7 +123,7 @@ func text(err error) *string {
 	}
 	s := err.Error()
 	if len(s) > maxErrorText {
-		s = s[:maxErrorText]
+		s = strings.Clone(s[:maxErrorText]) // frees the rest
 	}
 	return &s
 }

@@ -402,3 +402,19 @@ func differ(a, b []byte) int {
 	}
 	return min(len(a), len(b))
 }
+
+// Complete batches rarely add up to exactly fetch.min.bytes. With a backlog, waiting would not add any.
+func TestFetch_MinBytesDoesNotWaitWhileMoreIsAvailable(t *testing.T) {
+	c := newFakeCluster(t, 1, nil)
+	c.topic("t", 1)
+	c.fill(t, "t", 0, 5, 300<<10)
+	req := fetchRequest(12, "t", 0, 0)
+	req.MinBytes, req.MaxBytes, req.MaxWaitMillis = 1<<20, 50<<20, 200_000
+	conn := dial(t, c.nodes[0])
+	if p := fetched(conn.ask(t, req)); len(p.RecordBatches) < 900<<10 || c.watched.Load() > 0 {
+		t.Errorf("got %d bytes after %d waits, want three batches without a wait", len(p.RecordBatches), c.watched.Load())
+	}
+	req.Topics[0].Partitions[0].FetchOffset = 3
+	conn.send(t, req)
+	eventually(t, "a fetch of the last two batches waits", func() bool { return c.watched.Load() == 1 })
+}

@@ -17,6 +17,10 @@ const (
 	maxElements = 100_000
 	maxTags     = 128
 	maxTagBytes = 64 << 10
+	// A name applies to the elements of the arrays after it, and can appear in an error for each. maxExcess limits what
+	// names longer than any valid topic name add in this way.
+	usualName = 255
+	maxExcess = 4 << 20
 	// elementCost is the maximum memory, in bytes, needed to decode, process and respond to one array element.
 	// Elements beyond the first freeElements are reserved in the work budget, so that large requests take turns.
 	elementCost  = 1 << 10
@@ -83,6 +87,7 @@ type guard struct {
 	elements int
 	tags     int
 	tagBytes int
+	excess   int
 }
 
 // check validates a body against the API's shape and counts its array elements. Errors wrap errMalformed. As in
@@ -96,21 +101,30 @@ func (a *api) check(version int16, flexible bool, body []byte) (elements int, er
 }
 
 var (
-	errShort    = errors.New("unexpected end of the request")
-	errNull     = errors.New("null in a non-nullable field")
-	errTooMany  = errors.New("too many elements")
-	errTags     = fmt.Errorf("more than %d tags or %d bytes of tags", maxTags, maxTagBytes)
-	errUvarint  = errors.New("length does not fit 32 bits")
-	errNegative = errors.New("negative length")
+	errShort     = errors.New("unexpected end of the request")
+	errNull      = errors.New("null in a non-nullable field")
+	errTooMany   = errors.New("too many elements")
+	errTags      = fmt.Errorf("more than %d tags or %d bytes of tags", maxTags, maxTagBytes)
+	errLongNames = errors.New("too many elements for a name of this length")
+	errUvarint   = errors.New("length does not fit 32 bits")
+	errNegative  = errors.New("negative length")
 )
 
 func (g *guard) fields(shape []field) error {
+	name := 0 // the longest string so far
 	for i := range shape {
-		if f := &shape[i]; g.version < f.since || f.before > 0 && g.version >= f.before {
+		f, size, elements := &shape[i], len(g.src), g.elements
+		if g.version < f.since || f.before > 0 && g.version >= f.before {
 			continue
 		}
-		if err := g.field(&shape[i]); err != nil {
+		if err := g.field(f); err != nil {
 			return err
+		}
+		if f.kind == kString {
+			name = max(name, size-len(g.src))
+		}
+		if g.excess += max(name-usualName, 0) * (g.elements - elements); g.excess > maxExcess {
+			return errLongNames
 		}
 	}
 	if g.flexible {
