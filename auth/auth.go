@@ -5,6 +5,7 @@ package auth
 import (
 	"context"
 	"crypto/hmac"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -108,6 +109,7 @@ type Authenticator struct {
 	metadata func() (*fsm.State, error)
 	tokens   *Tokens
 	throttle throttle
+	secret   []byte // the key of fingerprint
 	// cpu limits the concurrent password hashes and signature checks to half of the processors.
 	cpu chan struct{}
 }
@@ -115,8 +117,12 @@ type Authenticator struct {
 // New returns an Authenticator. metadata returns the current state, or an error if this node must not rely on it.
 // tokens may be nil if OAUTHBEARER is not used.
 func New(metadata func() (*fsm.State, error), tokens *Tokens) *Authenticator {
-	return &Authenticator{metadata: metadata, tokens: tokens, cpu: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))}
+	return &Authenticator{metadata: metadata, tokens: tokens, secret: []byte(rand.Text()),
+		cpu: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))}
 }
+
+// SetFailureRate replaces DefaultFailureRate, unless perSecond is 0. Call it before the first login.
+func (a *Authenticator) SetFailureRate(perSecond int) { a.throttle.rate = perSecond }
 
 // compute runs an expensive check once a processor is available for it.
 func (a *Authenticator) compute(ctx context.Context, check func()) error {

@@ -132,13 +132,14 @@ func TestThrottle_ParallelGuessesAreNoFaster(t *testing.T) {
 			defer cancel()
 			immediate := func(from netip.Addr, name string) bool {
 				began := time.Now()
-				return limit.guess(ctx, from, name, func() error { return nil }) == nil && time.Since(began) == 0
+				return limit.guessProof(ctx, from, name, func() error { return nil }) == nil && time.Since(began) == 0
 			}
 			known := immediate(someAddress, "ann")
 			for i := range 1000 {
 				from, name := guesser(i)
 				wg.Go(func() {
-					limit.guess(ctx, netip.MustParseAddr(from), name, func() error { checked.Add(1); return &Failure{} })
+					limit.guessPassword(ctx, netip.MustParseAddr(from), name, func() uint64 { return uint64(2 * i) },
+						func() error { checked.Add(1); return &Failure{} })
 				})
 			}
 			synctest.Wait()
@@ -153,10 +154,86 @@ func TestThrottle_ParallelGuessesAreNoFaster(t *testing.T) {
 	}
 }
 
+// 300 clients at one address keep trying an old password.
+func TestThrottle_RightPasswordPassesStaleClients(t *testing.T) {
+	for _, m := range []Mechanism{Plain, ScramSHA256} {
+		synctest.Test(t, func(t *testing.T) {
+			a := New(withAnn(t), nil)
+			ctx, cancel := context.WithCancel(t.Context())
+			var wg sync.WaitGroup
+			defer wg.Wait()
+			defer cancel()
+			try := func(password string) error {
+				if m == Plain {
+					_, _, err := a.Begin(m, someAddress).Step(ctx, []byte("\x00ann\x00"+password))
+					return err
+				}
+				e := a.Begin(m, someAddress)
+				reply, _, _ := e.Step(ctx, []byte("n,,n=ann,r=x"))
+				nonce, _, _ := strings.Cut(string(reply), ",")
+				_, _, err := e.Step(ctx, []byte("c=biws,"+nonce+",p="+strings.Repeat("A", 43)+"="))
+				return err
+			}
+			for range 300 {
+				wg.Go(func() {
+					for ctx.Err() == nil {
+						try("old")
+					}
+				})
+			}
+			time.Sleep(5 * time.Second) // in virtual time, like the wait below
+			began := time.Now()
+			if err := try("right"); m == Plain && err != nil || time.Since(began) > 5*time.Second {
+				t.Errorf("%s: checked after %s: %v", m, time.Since(began), err)
+			}
+		})
+	}
+}
+
+func TestThrottle_RateOfProofs(t *testing.T) {
+	for name, tc := range map[string]struct{ setting, guessers, names, want int }{
+		"a few connections get the usual rate":   {0, 30, 1, 10},
+		"so do many names":                       {0, 1000, 1000, 10},
+		"a crowd gets at most ten times as much": {0, 1000, 1, 100},
+		"the setting lowers both":                {1, 1000, 1, 10},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			limit := throttle{rate: tc.setting}
+			var checked atomic.Int64
+			var wg sync.WaitGroup
+			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Second)
+			defer cancel()
+			for i := range tc.guessers {
+				wg.Go(func() {
+					for ctx.Err() == nil {
+						limit.guessProof(ctx, someAddress, fmt.Sprint(i%tc.names), func() error { checked.Add(1); return &Failure{} })
+					}
+				})
+			}
+			if wg.Wait(); int(checked.Load()/100) != tc.want {
+				t.Errorf("%s: %d proofs in 100 seconds, want %d each second", name, checked.Load(), tc.want)
+			}
+		})
+	}
+}
+
+// A password that was wrong is checked again after the user has got it.
+func TestPlain_RepeatedPasswordIsCheckedAfterAChange(t *testing.T) {
+	machine := fsm.New(fsm.Options{})
+	current := func() (*fsm.State, error) { return machine.State(), nil }
+	a := New(func() (*fsm.State, error) { return current() }, nil)
+	for _, want := range []bool{false, true} {
+		if _, id, err := a.Begin(Plain, someAddress).Step(t.Context(), []byte("\x00ann\x00right")); (id != nil) != want {
+			t.Fatalf("the user exists: %t; got %v", want, err)
+		}
+		current = withAnn(t)
+	}
+}
+
 func TestThrottle_MemoryIsBounded(t *testing.T) {
 	var limit throttle
 	for i := range 2 * maxLines {
-		limit.guess(t.Context(), netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}), "eve",
+		limit.guessProof(t.Context(), netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}), "eve",
 			func() error { return &Failure{} })
 	}
 	if len(limit.lines) > maxLines {

@@ -3,8 +3,12 @@ package auth
 import (
 	"bytes"
 	"context"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
 	"crypto/sha3"
 	"encoding/base32"
+	"encoding/binary"
 	"fmt"
 	"math/big"
 	"strings"
@@ -23,7 +27,8 @@ func (e *Exchange) plain(ctx context.Context, message string) (_ string, id *Ide
 	if authzID != "" && authzID != name {
 		return "", nil, failure(name, wrongAuthzID)
 	}
-	err = e.throttle.guess(ctx, e.from, name, func() error {
+	fingerprint := func() uint64 { return e.fingerprint(name, password) }
+	err = e.throttle.guessPassword(ctx, e.from, name, fingerprint, func() error {
 		state, err := e.metadata()
 		if err != nil {
 			return err
@@ -41,6 +46,21 @@ func (e *Exchange) plain(ctx context.Context, message string) (_ string, id *Ide
 		return failure(name, wrongPassword)
 	})
 	return "", id, err
+}
+
+// fingerprint identifies a password together with the user's current credentials. Its key is secret, so a client
+// cannot make two passwords share one. Without metadata, the result matches no other.
+func (a *Authenticator) fingerprint(name, password string) uint64 {
+	mac := hmac.New(sha256.New, a.secret)
+	if state, err := a.metadata(); err != nil {
+		mac.Write([]byte(rand.Text()))
+	} else {
+		for _, m := range credential.Mechanisms {
+			mac.Write(credentialOrDecoy(state, name, m).StoredKey)
+		}
+	}
+	mac.Write([]byte(password))
+	return binary.BigEndian.Uint64(mac.Sum(nil))
 }
 
 // userIdentity returns the identity of a user after the credential c has accepted the password. It refuses the login if

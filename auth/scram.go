@@ -53,7 +53,7 @@ func (e *Exchange) scramFirst(m credential.Mechanism) step {
 func (s *scramLogin) final(ctx context.Context, message string) (reply string, id *Identity, err error) {
 	name := s.talk.Username()
 	message, ownReply := s.withSingleNonce(message)
-	err = s.throttle.guess(ctx, s.from, name, func() (err error) {
+	err = s.throttle.guessProof(ctx, s.from, name, func() (err error) {
 		if reply, err = s.talk.Step(message); err != nil || !s.talk.Valid() {
 			return failure(name, wrongPassword)
 		}

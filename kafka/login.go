@@ -41,6 +41,8 @@ type Logins struct {
 	MaxReauth time.Duration
 	// Timeout is the time from connecting to the end of a required login.
 	Timeout time.Duration
+	// FailureRate is how many wrong passwords one address may try each second. 0 means auth.DefaultFailureRate.
+	FailureRate int
 }
 
 func (l *Logins) validate() error {
@@ -52,6 +54,8 @@ func (l *Logins) validate() error {
 	switch {
 	case slices.Contains(l.Mechanisms, auth.OAuthBearer) && l.Tokens == nil:
 		return errors.New("kafka: OAUTHBEARER needs Logins.Tokens")
+	case l.FailureRate < 0:
+		return fmt.Errorf("kafka: Logins.FailureRate %d: must be at least 1, or 0 for the default", l.FailureRate)
 	case l.Timeout <= 0 || l.MaxReauth < 0:
 		return fmt.Errorf("kafka: Logins.Timeout %s must be above zero, and MaxReauth %s at least zero", l.Timeout,
 			l.MaxReauth)
