@@ -147,18 +147,19 @@ func (c *conn) admitProduce(f *frame) error {
 			return err
 		}
 	}
-	c.admitting = f
-	f.memory.secure()            // the admission waits only for this node
-	defer f.work.expose(c.evict) // the response may wait for the client
+	f.work.expose(c.evict) // the request may wait for its quota, and the response for the client
 	req := &c.produceReq
 	req.Version = f.version
 	if err := req.ReadFrom(f.body); err != nil {
 		return errors.Join(errMalformed, err)
 	}
 	p := c.take()
-	f.produce, p.acks, p.throttle = p, req.Acks, c.chargeProduce(f)
+	f.produce, p.acks, c.admitting = p, req.Acks, f
 	wait := min(max(time.Duration(req.TimeoutMillis)*time.Millisecond, time.Millisecond), c.server.cfg.MaxTimeout)
 	p.deadline = f.at.Add(wait)
+	var overQuota error
+	p.throttle, overQuota = c.chargeProduce(f, p.deadline)
+	f.memory.secure() // from here on, the admission waits only for this node
 	state, unready := c.server.metadata()
 	a := admission{conn: c, frame: f, state: state, at: f.at, leadBy: f.at.Add(min(wait, c.server.cfg.LeaderWait)),
 		roomBy: p.deadline, acks: req.Acks, byID: f.version >= 13}
@@ -167,8 +168,8 @@ func (c *conn) admitProduce(f *frame) error {
 		a.refuse = refusef(kerr.InvalidRequiredAcks, "invalid required acks: acks=%d: must be 0, 1 or -1", req.Acks)
 	case req.TransactionID != nil:
 		a.refuse = cmp.Or(f.authorize(acl.TransactionalID, *req.TransactionID), errTransactional)
-	case unready != nil:
-		a.refuse = unready
+	default:
+		a.refuse = cmp.Or(unready, overQuota)
 	}
 	for i := range req.Topics {
 		a.topic(p, &req.Topics[i])

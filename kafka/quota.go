@@ -2,19 +2,23 @@ package kafka
 
 import (
 	"encoding/binary"
+	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/wait"
 )
 
 // Quotas limit the bytes per second of users and client ids. As in Kafka, each node enforces them independently, and
 // separately for produce and fetch. A request over the quota still runs. Its response is sent immediately with a
 // throttle time, and the connection is not read for that time (KIP-219). A Fetch from a client that is already over
-// its quota gets no records.
+// its quota gets no records. A Produce waits while its client owes more than maxThrottle, so that neither large
+// requests nor new connections get around the quota.
 //
 // The quota that applies (fsm.State.QuotaOf) also decides which connections share a bucket. All client ids of a user
 // share that user's quota, and all users of a client id share that client id's quota. A default quota gives each name
@@ -36,9 +40,10 @@ var quotaRates = [quotaKinds]func(fsm.ClientQuota) int64{
 }
 
 const (
-	// maxThrottle caps one throttle time, so that requests that the client has already sent do not time out. Any
-	// remaining debt throttles the next request.
+	// maxThrottle caps the time for which a connection is not read, so that its other requests do not time out.
 	maxThrottle = 10 * time.Second
+	// maxDebt caps the throttle time of a Produce. Most clients send nothing for that time.
+	maxDebt = time.Hour
 	// maxClientID is the maximum length of a stored client id. Longer ids are truncated.
 	maxClientID = 255
 )
@@ -68,8 +73,8 @@ func (b *bucket) take(n int, rate int64, now time.Time) time.Duration {
 	if b.level >= 0 {
 		return 0
 	}
-	owed := -b.level / full
-	return min(max(time.Duration(owed*float64(time.Second)), time.Millisecond), maxThrottle)
+	owed := min(-b.level/full, maxDebt.Seconds())
+	return max(time.Duration(owed*float64(time.Second)), time.Millisecond)
 }
 
 // quotaScope says what the connections that share a bucket have in common.
@@ -148,12 +153,12 @@ func (q *clientQuotas) release(e *clientQuota) {
 	q.idle = 0
 }
 
-// usedRecently reports whether a bucket was charged within the last minute.
+// usedRecently reports whether a bucket was charged within the last minute, or was left in debt.
 func (e *clientQuota) usedRecently() bool {
 	for k := range e.buckets {
 		b := &e.buckets[k]
 		b.mu.Lock()
-		used := b.begun && time.Since(b.at) < time.Minute
+		used := b.begun && (time.Since(b.at) < time.Minute || b.level < 0)
 		b.mu.Unlock()
 		if used {
 			return true
@@ -182,23 +187,44 @@ func (s *Server) quotaOf(client *quotaClient, kind quotaKind) (int64, *bucket) {
 }
 
 // charge counts n bytes against the client's quota. It returns the throttle time, and mutes the connection for that
-// long.
+// long, up to maxThrottle.
 func (c *conn) charge(f *frame, kind quotaKind, n int) time.Duration {
 	rate, b := c.server.quotaOf(f.quota, kind)
 	if rate <= 0 {
 		return 0
 	}
 	owed := b.take(n, rate, time.Now())
+	if kind == quotaFetch { // an empty response is cheap, so the client may ask again early
+		owed = min(owed, maxThrottle)
+	}
 	if owed > 0 {
-		c.mute.until(time.Now().Add(owed))
+		c.mute.until(time.Now().Add(min(owed, maxThrottle)))
 		c.server.metrics.throttled[kind].Inc()
 		c.server.metrics.throttleSeconds[kind].Add(owed.Seconds())
 	}
 	return owed
 }
 
-// chargeProduce charges a Produce that was read; the reader calls it.
-func (c *conn) chargeProduce(f *frame) time.Duration { return c.charge(f, quotaProduce, f.size+4) }
+// chargeProduce charges a Produce that was read, once the client's debt is below maxThrottle. If that takes beyond the
+// deadline, the request is refused and costs nothing. The reader calls it.
+func (c *conn) chargeProduce(f *frame, deadline time.Time) (throttle time.Duration, refused error) {
+	for {
+		rate, b := c.server.quotaOf(f.quota, quotaProduce)
+		if rate <= 0 {
+			return 0, nil
+		}
+		owed := b.take(0, rate, time.Now())
+		if owed <= maxThrottle {
+			return c.charge(f, quotaProduce, f.size+4), nil
+		}
+		pause := min(owed-maxThrottle, time.Until(deadline), time.Second) // the quota may change meanwhile
+		if pause <= 0 || c.server.isDraining() || wait.Sleep(c.ctx, pause) != nil {
+			return c.charge(f, quotaProduce, 0), fmt.Errorf(
+				"%w: the client is %s ahead of its quota of %d bytes per second; send less, or raise producer_byte_rate",
+				vtop.ErrOverloaded, owed.Round(time.Second), rate)
+		}
+	}
+}
 
 // fetchDebt returns the throttle time that the client already has before this Fetch.
 func (c *conn) fetchDebt(f *frame) time.Duration { return c.charge(f, quotaFetch, 0) }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -33,7 +34,7 @@ func TestBucket(t *testing.T) {
 		{"paid", time.Second, 0, 1000, 0},
 		{"idle time refills at most one second of quota", time.Hour, 1500, 1000, 500 * time.Millisecond},
 		{"a higher rate is paid back sooner", 0, 0, 5000, 100 * time.Millisecond},
-		{"never longer than the bound", 0, 1 << 30, 1000, maxThrottle},
+		{"never longer than the bound", 0, 1 << 30, 1000, maxDebt},
 	}
 	for _, s := range steps {
 		now = now.Add(s.after)
@@ -110,6 +111,28 @@ func TestQuota_ProduceRespondsThenMutesTheClient(t *testing.T) {
 	conn.ask(t, produceRequest(9, -1, "t", 0, oneBatch(strings.Repeat("x", 550<<10), nil)))
 	if resp := other.ask(t, small).(*kmsg.ProduceResponse); resp.ThrottleMillis == 0 {
 		t.Error("another connection of the client is not throttled")
+	}
+}
+
+// A request of 100 seconds' worth of quota is the last one for that time, on any connection.
+func TestQuota_LargeRequestsDoNotExceedIt(t *testing.T) {
+	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.ProduceQuota = 10_000 })
+	c.topic("t", 1)
+	req := produceRequest(9, -1, "t", 0, oneBatch(strings.Repeat("x", 1e6), nil))
+	if resp := dial(t, c.nodes[0]).ask(t, req).(*kmsg.ProduceResponse); resp.ThrottleMillis < 99_000 {
+		t.Errorf("throttled for %d ms, want the whole debt", resp.ThrottleMillis)
+	}
+	req.TimeoutMillis = 50
+	wantCode(t, "the next request", produced(dial(t, c.nodes[0]).ask(t, req)).ErrorCode, kerr.NotEnoughReplicas)
+	req.TimeoutMillis = 60_000
+	waits := dial(t, c.nodes[0])
+	waits.send(t, req)
+	if _, err := c.nodes[0].AlterClientQuotas(t.Context(),
+		[]fsm.QuotaChange{{Entity: ofClient("raw"), SetProduce: true, Produce: 1e9}}); err != nil {
+		t.Fatal(err)
+	}
+	if _, resp := waits.receive(t, req); produced(resp).ErrorCode != 0 || produced(resp).BaseOffset != 1 {
+		t.Errorf("after the quota was raised: %+v", produced(resp))
 	}
 }
 
