@@ -49,8 +49,8 @@ type conn struct {
 	certificateExpires atomic.Pointer[time.Time]
 	// sparedUntil, in nanoseconds after opened, delays the end of a revoked session: see spare.
 	sparedUntil atomic.Int64
-	// waiting is the place in serverLogins.waiting, or nil. Server.mu guards it.
-	waiting *list.Element
+	// waiting and silent are the places in serverLogins.waiting and Server.silent, or nil. Server.mu guards them.
+	waiting, silent *list.Element
 
 	queue    queue
 	wake     wait.Signal  // wakes the writer
@@ -180,7 +180,7 @@ func (c *conn) logEnd(err error) {
 // every request for the writer.
 func (c *conn) read() error {
 	r := bufio.NewReaderSize(c.in, readBuffer)
-	for {
+	for first := true; ; first = false {
 		if err := c.awaitUnmuted(); err != nil {
 			return err
 		}
@@ -193,6 +193,11 @@ func (c *conn) read() error {
 		f, err := c.readFrame(r)
 		if err != nil {
 			return err
+		}
+		if first {
+			c.server.mu.Lock()
+			c.endSilenceLocked()
+			c.server.mu.Unlock()
 		}
 		c.server.metrics.bytesIn.Add(float64(f.size + 4))
 		if err := c.takeSlot(f); err != nil {

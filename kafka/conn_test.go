@@ -108,6 +108,18 @@ func TestConn_TooManyAreRefused(t *testing.T) {
 	dial(t, c.nodes[0]).ask(t, meta)
 }
 
+func TestConn_SilentConnectionMakesRoom(t *testing.T) {
+	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.MaxConnections = 2 })
+	active := dial(t, c.nodes[0])
+	active.ask(t, noTopics(9))
+	silent := dial(t, c.nodes[0])
+	eventually(t, "both are connected", func() bool { return c.nodes[0].server.Connections() == 2 })
+	time.Sleep(silentGrace)
+	dial(t, c.nodes[0]).ask(t, noTopics(9))
+	silent.closed(t)
+	active.ask(t, noTopics(9))
+}
+
 func TestConn_IdleTimeoutSparesPendingRequests(t *testing.T) {
 	c := newFakeCluster(t, 1, func(cfg *Config) { cfg.IdleTimeout = 50 * time.Millisecond })
 	c.topic("t", 1)

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"container/list"
 	"context"
 	"errors"
 	"fmt"
@@ -53,6 +54,7 @@ type Server struct {
 	listeners map[net.Listener]struct{}
 	conns     map[*conn]struct{}
 	perIP     map[string]int
+	silent    list.List // the connections that have not sent a request yet, oldest first
 }
 
 // New makes a server, and registers its metrics with reg, which may be nil. One registry can serve only one Server.
@@ -139,7 +141,7 @@ func (s *Server) admit(nc net.Conn) {
 	if !s.cfg.AdmitsAnonymous() {
 		c.waiting = s.logins.waiting.PushBack(c)
 	}
-	s.conns[c] = struct{}{}
+	s.conns[c], c.silent = struct{}{}, s.silent.PushBack(c)
 	s.perIP[ip]++
 	s.metrics.conns.Inc()
 	s.wg.Go(func() {
@@ -155,6 +157,7 @@ func (s *Server) forget(c *conn) {
 	defer s.mu.Unlock()
 	delete(s.conns, c)
 	c.stopWaitingLocked()
+	c.endSilenceLocked()
 	if s.perIP[c.ip]--; s.perIP[c.ip] <= 0 {
 		delete(s.perIP, c.ip)
 	}
@@ -198,6 +201,13 @@ func (s *Server) Disconnect() {
 	for c := range s.conns {
 		c.socket.Close()
 	}
+}
+
+// Connections returns the number of open client connections.
+func (s *Server) Connections() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.conns)
 }
 
 // isDraining reports whether Close has begun.

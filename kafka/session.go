@@ -33,6 +33,7 @@ type serverLogins struct {
 func (s *Server) startLogins() {
 	l, cfg := &s.logins, &s.cfg.Logins
 	l.sasl = auth.New(s.metadata, cfg.Tokens)
+	l.sasl.SetFailureRate(cfg.FailureRate)
 	l.ctx, l.stop = context.WithCancel(s.ctx)
 	for _, reason := range []string{"expired", "revoked", "login_timeout", "displaced"} {
 		s.metrics.closedSessions.WithLabelValues(reason) // a series that starts at 0 shows its first increase
@@ -85,17 +86,30 @@ func (c *conn) abort(label string) {
 	c.socket.Close()
 }
 
-// makeRoomLocked closes the connection that has waited longest for its login, and reports whether one exists. So
-// clients that never log in cannot keep others from connecting.
+// makeRoomLocked closes the connection that has waited longest for its login, or else one that has never sent a
+// request, and reports whether one exists. So such clients cannot keep others from connecting.
 func (s *Server) makeRoomLocked() bool {
 	oldest := s.logins.waiting.Front()
 	if oldest == nil {
-		return false
+		if oldest = s.silent.Front(); oldest == nil || time.Since(oldest.Value.(*conn).opened) < silentGrace {
+			return false
+		}
 	}
 	c := oldest.Value.(*conn)
 	c.stopWaitingLocked()
+	c.endSilenceLocked()
 	c.abort("displaced")
 	return true
+}
+
+// silentGrace is the time that a new connection has for its first request, even if the server is full.
+const silentGrace = time.Second
+
+func (c *conn) endSilenceLocked() {
+	if c.silent != nil {
+		c.server.silent.Remove(c.silent)
+		c.silent = nil
+	}
 }
 
 // closeEndedSessions closes the connections whose login is overdue, or whose session has expired or been revoked.
