@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/audit"
+	"github.com/vtop-log/vtop/auth"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -83,7 +84,7 @@ func DefaultConfig() Config {
 		LeaderWait:          time.Second,
 		AdminTimeout:        15 * time.Second,
 		MaxTimeout:          5 * time.Minute,
-		Logins:              Logins{Timeout: 10 * time.Second},
+		Logins:              Logins{Timeout: 10 * time.Second, FailureRate: auth.DefaultFailureRate},
 		AutoCreate:          true,
 		DefaultRanges:       1,
 		DefaultReplicas:     3,

@@ -50,7 +50,7 @@ func (c *config) checkClientPort(refuse refuser) {
 		refuse("--offsets-retention 0s: want a positive duration, or a negative one to keep offsets permanently")
 	}
 	k := c.kafka
-	k.Logins.MaxReauth = 0 // checkLogins reports it
+	k.Logins.MaxReauth, k.Logins.FailureRate = 0, 0 // checkLogins reports them
 	for flag, n := range map[string]int64{"--kafka-request-memory": k.RequestBytes,
 		"--kafka-response-memory": k.ResponseBytes, "--produce-quota": k.ProduceQuota, "--fetch-quota": k.FetchQuota} {
 		if n > fsm.MaxQuota {

@@ -33,6 +33,8 @@ func bindLoginFlags(f *pflag.FlagSet, c *config) {
 		"also accept plaintext connections on a Kafka port with TLS")
 	f.BoolVar(&logins.SecretsWithoutTLS, "kafka-sasl-plain-without-tls", logins.SecretsWithoutTLS,
 		"allow PLAIN and OAUTHBEARER without TLS, although they send the password or token unencrypted")
+	f.IntVar(&logins.FailureRate, "kafka-login-failure-rate", logins.FailureRate,
+		"wrong passwords that one address may try each second; a crowd of SCRAM logins gets up to ten times as many")
 	f.StringVar(&given.rules, "kafka-principal-rules", given.rules,
 		"rules that map a client certificate's subject to a principal, as in Kafka's ssl.principal.mapping.rules")
 	f.Var((*duration)(&logins.MaxReauth), "kafka-max-reauth",
@@ -93,6 +95,9 @@ func (c *config) checkLogins(refuse refuser) {
 		}
 	case oauth.JWKS == "" || oauth.Issuer == "" || len(oauth.Audiences) == 0:
 		refuse("--kafka-sasl-mechanisms OAUTHBEARER needs --oauth-jwks, --oauth-issuer and --oauth-audience")
+	}
+	if rate := c.kafka.Logins.FailureRate; rate < 1 {
+		refuse("--kafka-login-failure-rate %d: want at least 1", rate)
 	}
 	if _, err := auth.ParseRules(c.logins.rules); err != nil {
 		refuse("--kafka-principal-rules: %w", err)
