@@ -19,8 +19,11 @@ type Config struct {
 	DataDir string
 	// JournalDir holds the write journal; see storage.Options. Optional.
 	JournalDir string
-	Rack       string
-	Version    string
+	// OpenFiles and FlushParallel limit the file descriptors of the store; see storage.Options. Optional.
+	OpenFiles, FlushParallel int
+
+	Rack    string
+	Version string
 
 	// PeerBind and GossipBind are the listen addresses. Advertise holds the addresses that others connect to.
 	PeerBind, GossipBind string

@@ -123,6 +123,7 @@ func (s *Server) admit(nc net.Conn) {
 	if err != nil {
 		ip = nc.RemoteAddr().String()
 	}
+	limitUnsent(nc)
 	s.mu.Lock()
 	full := s.cfg.MaxConnectionsPerIP > 0 && s.perIP[ip] >= s.cfg.MaxConnectionsPerIP ||
 		len(s.conns) >= s.cfg.MaxConnections && !s.makeRoomLocked()

@@ -34,6 +34,8 @@ type Admin struct {
 	// hashTook is the duration of the last hash. differing holds the problems that WatchStates found.
 	hashTook  atomic.Int64
 	differing atomic.Pointer[[]adminapi.Problem]
+	// connections is nil until the Kafka server exists.
+	connections atomic.Pointer[connectionLimit]
 	// certs and drills are not changed once the port is open.
 	certs  []portCertificate
 	drills Drills

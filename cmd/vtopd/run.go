@@ -53,7 +53,8 @@ func run(ctx context.Context, c config) error {
 	}
 	raiseTimerSlack(log)
 	warnIfShared(log, c.DataDir, c.JournalDir)
-	d := &daemon{cfg: c, log: log, tls: id, kafkaTLS: kafkaTLS, registry: prometheus.NewRegistry()}
+	origin := fitProcessLimits(&c, log)
+	d := &daemon{cfg: c, limitOrigin: origin, log: log, tls: id, kafkaTLS: kafkaTLS, registry: prometheus.NewRegistry()}
 	d.audit = audit.ForNode(string(c.Name), auditLoggerTo(os.Stderr, c))
 	defer d.audit.Flush()
 	if c.auditTopic {
@@ -97,6 +98,8 @@ type daemon struct {
 	tls      *tlsid.Identity
 	kafkaTLS *kafka.TLS
 	registry *prometheus.Registry
+	// limitOrigin says what the limit on Kafka connections follows from.
+	limitOrigin string
 	// audit is the trail of both the admin port and the Kafka port.
 	audit  *audit.Trail
 	export *audit.Export // nil without --audit-topic
@@ -182,6 +185,7 @@ func (d *daemon) serveKafka(ctx context.Context) error {
 		return err
 	}
 	d.kafka.Store(server)
+	d.operators.WatchConnections(server.Connections, d.cfg.kafka.MaxConnections, d.limitOrigin)
 	refused, admitted := d.node.Meta().Admission()
 	var reopen <-chan struct{}
 	d.serving = make(chan error, 1)

@@ -1,0 +1,87 @@
+package main
+
+import (
+	"fmt"
+	"io/fs"
+	"math"
+	"os"
+	"path"
+	"runtime/debug"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/vtop-log/vtop/kafka"
+)
+
+// fitProcessLimits lowers the settings of c to what the limits of the process allow. It returns the origin of the limit
+// on Kafka connections, for the status.
+func fitProcessLimits(c *config, log hclog.Logger) (origin string) {
+	origin = "--kafka-max-connections"
+	var files syscall.Rlimit // Go has already raised the soft limit as far as it can
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files); err != nil {
+		log.Warn("cannot read the limit on open files; assuming that it is high enough", "error", err)
+	} else if limit := int(min(files.Cur, math.MaxInt32/8)); c.fitFiles(limit) {
+		origin = fmt.Sprintf("the limit of %d open files (ulimit -n, or LimitNOFILE in systemd)", limit)
+		log.Warn("the limit on open files is low, so fewer connections and segments stay open; raise ulimit -n or "+
+			"LimitNOFILE", "open_files_limit", limit, "kafka_connections", c.kafka.MaxConnections,
+			"segment_files", c.OpenFiles)
+	}
+	if limit, ok := cgroupMemory(os.DirFS("/")); ok {
+		c.fitMemory(limit)
+		if os.Getenv("GOMEMLIMIT") == "" {
+			debug.SetMemoryLimit(limit / 4 * 3) // the rest is for sockets and the page cache
+		}
+		log.Info("memory is limited by the cgroup", "memory_limit", sizeText(limit), "request_memory",
+			sizeText(c.kafka.RequestBytes), "response_memory", sizeText(c.kafka.ResponseBytes), "max_request",
+			sizeText(c.kafka.MaxProduceFrame))
+	}
+	return origin
+}
+
+// fitFiles divides the file descriptors of the process, so that clients cannot take those that the store needs. It
+// reports whether the limit lowers the number of connections.
+func (c *config) fitFiles(limit int) (lowered bool) {
+	c.OpenFiles, c.FlushParallel = max(min(limit/8, 1024), 1), max(min(limit/32, 128), 1)
+	flushing := 2 * c.FlushParallel // a segment and its directory
+	others := min(limit*5/16, 2048) // the peer and admin ports, Raft, the journals, and reads in progress
+	left := max(limit-c.OpenFiles-flushing-others, 1)
+	lowered = left < c.kafka.MaxConnections
+	c.kafka.MaxConnections = min(c.kafka.MaxConnections, left)
+	return lowered
+}
+
+// fitMemory lowers the memory budgets that have their default values. The request budget exists twice, and the garbage
+// collector can double all of them, so they take at most five eighths of the limit.
+func (c *config) fitMemory(limit int64) {
+	k, usual := &c.kafka, kafka.DefaultConfig()
+	if k.RequestBytes == usual.RequestBytes && k.MaxProduceFrame <= usual.MaxProduceFrame {
+		k.RequestBytes = max(min(k.RequestBytes, limit/8), int64(k.MaxFrame))
+		k.MaxProduceFrame = min(k.MaxProduceFrame, int(k.RequestBytes))
+	}
+	if k.ResponseBytes == usual.ResponseBytes {
+		k.ResponseBytes = max(min(k.ResponseBytes, limit/16), int64(k.FetchBytes))
+	}
+}
+
+// cgroupMemory returns the lowest memory limit of this process's cgroup and its parents, in version 1 or 2. In a
+// container, the process's own cgroup may be mounted as the root.
+func cgroupMemory(root fs.FS) (limit int64, ok bool) {
+	const unlimited = 1 << 60                          // version 1 has no word for it
+	groups, _ := fs.ReadFile(root, "proc/self/cgroup") // only Linux has it
+	limit = unlimited
+	for line := range strings.Lines(string(groups)) {
+		_, rest, _ := strings.Cut(strings.TrimSpace(line), ":")
+		controller, group, _ := strings.Cut(rest, ":")
+		file, known := map[string]string{"": "memory.max", "memory": "memory.limit_in_bytes"}[controller]
+		for group = path.Clean("/" + group); known; group, known = path.Dir(group), group != "/" {
+			text, _ := fs.ReadFile(root, path.Join("sys/fs/cgroup", controller, group, file))
+			if n, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil && n > 0 {
+				limit = min(limit, n)
+			}
+		}
+	}
+	return limit, limit < unlimited
+}

@@ -1,0 +1,66 @@
+package main
+
+import (
+	"testing"
+	"testing/fstest"
+)
+
+func TestFitFiles_LeavesRoomForTheStore(t *testing.T) {
+	for limit, want := range map[int][2]int{256: {128, 32}, 1024: {512, 128}, 8192: {4096, 1024}, 524288: {4096, 1024}} {
+		c := defaults()
+		lowered := c.fitFiles(limit)
+		if got := [2]int{c.kafka.MaxConnections, c.OpenFiles}; got != want || lowered != (want[0] < 4096) {
+			t.Errorf("limit %d: connections and segment files are %v, lowered %t; want %v", limit, got, lowered, want)
+		}
+	}
+}
+
+func TestFitMemory_LowersOnlyDefaults(t *testing.T) {
+	for limit, want := range map[int64][2]int64{16 << 20: {4, 8}, 512 << 20: {64, 32}, 8 << 30: {128, 64}} {
+		c := defaults()
+		c.fitMemory(limit)
+		if got := [2]int64{c.kafka.RequestBytes >> 20, c.kafka.ResponseBytes >> 20}; got != want || c.kafka.Validate() != nil {
+			t.Errorf("limit %d MiB: budgets of %v MiB, %v; want %v", limit>>20, got, c.kafka.Validate(), want)
+		}
+	}
+	c := defaults()
+	c.kafka.RequestBytes, c.kafka.ResponseBytes = 200<<20, 100<<20
+	if c.fitMemory(512 << 20); c.kafka.RequestBytes != 200<<20 || c.kafka.ResponseBytes != 100<<20 {
+		t.Errorf("the operator's budgets have changed to %d and %d", c.kafka.RequestBytes, c.kafka.ResponseBytes)
+	}
+}
+
+func TestCgroupMemory(t *testing.T) {
+	for name, tc := range map[string]struct {
+		groups string
+		files  map[string]string
+		want   int64
+	}{
+		"version 2, limited by a parent": {"0::/a/b\n", map[string]string{"a/b/memory.max": "max\n",
+			"a/memory.max": "1000\n", "memory.max": "2000\n"}, 1000},
+		"version 2 without a limit": {"0::/a\n", map[string]string{"a/memory.max": "max\n"}, 0},
+		"version 1 in a container": {"5:cpu:/docker/x\n4:memory:/docker/x\n0::/\n",
+			map[string]string{"memory/memory.limit_in_bytes": "3000\n"}, 3000},
+		"version 1 without a limit": {"4:memory:/\n",
+			map[string]string{"memory/memory.limit_in_bytes": "9223372036854771712\n"}, 0},
+		"no cgroups": {},
+	} {
+		root := fstest.MapFS{"proc/self/cgroup": {Data: []byte(tc.groups)}}
+		for file, text := range tc.files {
+			root["sys/fs/cgroup/"+file] = &fstest.MapFile{Data: []byte(text)}
+		}
+		if got, ok := cgroupMemory(root); ok != (tc.want > 0) || ok && got != tc.want {
+			t.Errorf("%s: got %d, %t; want %d", name, got, ok, tc.want)
+		}
+	}
+}
+
+func FuzzCgroupMemory(f *testing.F) {
+	f.Add("0::/a/../..\n4:memory:b", "12\n")
+	f.Fuzz(func(t *testing.T, groups, text string) {
+		root := fstest.MapFS{"proc/self/cgroup": {Data: []byte(groups)}, "sys/fs/cgroup/memory.max": {Data: []byte(text)}}
+		if limit, ok := cgroupMemory(root); ok && limit <= 0 {
+			t.Fatalf("limit %d", limit)
+		}
+	})
+}

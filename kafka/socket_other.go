@@ -1,0 +1,8 @@
+//go:build !linux
+
+package kafka
+
+import "net"
+
+// limitUnsent does nothing: the send buffers of other systems are small.
+func limitUnsent(net.Conn) {}
