@@ -114,8 +114,7 @@ func (w *fetch) keepRanges() {
 
 const maxKeptRanges = 1024
 
-// paceFetch shrinks the responses of a client that needs more than a second to read one, and lets faster clients have
-// memory first.
+// paceFetch shrinks the responses of a client that needs more than a second to read one, and updates its standing.
 func (c *conn) paceFetch(took time.Duration) {
 	switch {
 	case took > time.Second:

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"container/list"
 	"context"
 	"slices"
@@ -11,7 +12,7 @@ import (
 
 // budget bounds the bytes that all connections hold together (I13). No client can keep them from the others:
 //
-//  1. A claim waits until its bytes are free. Clients that have been fast before go first (standing).
+//  1. A claim waits until its bytes are free. The claims of fast, new and slow clients take turns (standing).
 //  2. A claim is exposed while only its client can end it, for example by reading the response.
 //  3. While claims wait, exposed claims that are older than the patience are recalled. If the budget is overdrawn,
 //     younger ones are recalled too.
@@ -29,9 +30,12 @@ type budget struct {
 	used atomic.Int64 // written under mu
 
 	mu      sync.Mutex
-	waiting []*waiter // by due time
-	exposed list.List // of *claim, oldest first
-	recheck *time.Timer
+	waiting []*waiter // by turn
+	// turn is that of the latest claim that was served, and lastTurn that of the latest waiter of each standing.
+	turn     uint64
+	lastTurn [standings]uint64
+	exposed  list.List // of *claim, oldest first
+	recheck  *time.Timer
 }
 
 // newBudget returns a budget for memory that only closing a connection can free.
@@ -47,13 +51,15 @@ func newFetchBudget(size int64) *budget {
 // maxSpared ends the protection of rule 4.
 const maxSpared = 30 * time.Second
 
-// standing is the time for which a waiting claim lets those of faster clients pass.
-type standing time.Duration
+// standing is what a client has shown so far. Each standing has its own order of waiting claims, and they take turns.
+// So a crowd of slow or new clients does not delay a fast one, and no claim waits permanently.
+type standing uint8
 
 const (
-	knownFast standing = 0
-	unproven           = standing(2 * time.Second)
-	knownSlow          = standing(4 * time.Second)
+	knownFast standing = iota
+	unproven
+	knownSlow
+	standings
 )
 
 // claim is the share of one request in a budget. One goroutine uses it at a time, and must end with release. It must
@@ -71,7 +77,7 @@ type claim struct {
 type waiter struct {
 	claim      *claim
 	take, need int64
-	due        time.Time
+	turn       uint64
 	granted    chan struct{}
 }
 
@@ -95,8 +101,9 @@ func (c *claim) acquirePart(ctx context.Context, take, need int64, rank standing
 		b.mu.Unlock()
 		return nil
 	}
-	w := &waiter{c, take, need, time.Now().Add(time.Duration(rank)), make(chan struct{})}
-	at, _ := slices.BinarySearchFunc(b.waiting, w, func(a, b *waiter) int { return a.due.Compare(b.due) })
+	b.lastTurn[rank] = max(b.lastTurn[rank], b.turn) + 1
+	w := &waiter{c, take, need, b.lastTurn[rank], make(chan struct{})}
+	at, _ := slices.BinarySearchFunc(b.waiting, w, func(a, b *waiter) int { return cmp.Compare(a.turn, b.turn) })
 	b.waiting = slices.Insert(b.waiting, at, w)
 	b.settleLocked()
 	b.mu.Unlock()
@@ -188,6 +195,9 @@ func (b *budget) grantLocked() {
 		if b.used.Load()+w.need > b.size || blocked && w.claim.bytes == 0 {
 			blocked = blocked || w.need <= b.orderly
 			return false
+		}
+		if !blocked {
+			b.turn = max(b.turn, w.turn)
 		}
 		w.claim.addLocked(w.take)
 		close(w.granted)

@@ -44,17 +44,20 @@ func (w *budgetWorld) want(t *testing.T, after time.Duration, events ...string) 
 	w.events = nil
 }
 
-func TestBudget_FastClientsGoFirstButNotPermanently(t *testing.T) {
+func TestBudget_FastAndSlowClientsTakeTurns(t *testing.T) {
 	inBudgetWorld(t, func(w *budgetWorld) {
 		all := w.ask("all", 80, 80, knownFast)
-		w.ask("slow", 10, 10, knownSlow)
-		w.ask("fast", 10, 10, knownFast)
+		for range 10 {
+			w.ask("slow", 10, 10, knownSlow)
+		}
 		w.want(t, time.Minute, "all")
-		w.ask("late", 10, 10, knownFast)
-		all.resize(70)
-		w.want(t, 0, "fast")
-		all.resize(60)
-		w.want(t, 0, "slow")
+		for range 10 {
+			w.ask("fast", 10, 10, knownFast)
+		}
+		for _, next := range []string{"fast", "slow", "fast", "slow"} {
+			all.resize(all.bytes - 10)
+			w.want(t, 0, next)
+		}
 	})
 }
 
