@@ -140,13 +140,22 @@ func (s *stores) checkState(log hclog.Logger) error {
 			first, snapshot.Index)
 	}
 	servers := snapshot.Configuration.Servers
+	var gapEnd uint64
 	for i := first; i > 0 && i <= last; i++ {
 		var entry raft.Log
-		if err := readEntry(s.bolt, i, &entry); err != nil {
+		if err := readEntry(s.bolt, i, &entry); errors.Is(err, raft.ErrLogNotFound) && i <= snapshot.Index {
+			gapEnd = i
+		} else if err != nil {
 			return err
 		}
 		if entry.Type == raft.LogConfiguration && i > snapshot.Index {
 			servers = raft.DecodeConfiguration(entry.Data).Servers
+		}
+	}
+	// Raft keeps the end of the old log when it installs a snapshot from the leader. Nothing needs those entries.
+	if gapEnd > 0 {
+		if err := s.bolt.DeleteRange(first, gapEnd); err != nil {
+			log.Warn("failed to delete the log entries that a snapshot has replaced", "error", err)
 		}
 	}
 	s.found.index = max(snapshot.Index, last)
