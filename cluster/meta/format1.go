@@ -83,7 +83,7 @@ func (c *acceptedConn) refuseOld() error {
 	return nil
 }
 
-// lastFormat1 returns the index of the last command of format 1 in the log, or 0. Such commands come before all others.
+// lastFormat1 returns the index before the first command of format 2, or 0 if the log has no command of format 1.
 func (m *Meta) lastFormat1() (found uint64) {
 	log := m.db().bolt
 	_ = guard(func() error { // Raft reports a damaged log
@@ -91,13 +91,13 @@ func (m *Meta) lastFormat1() (found uint64) {
 		last, _ := log.LastIndex()
 		for index := max(first, 1); index <= last; index++ {
 			var entry raft.Log
-			if log.GetLog(index, &entry) != nil || entry.Type != raft.LogCommand {
-				continue
-			}
-			if !format1.IsCommand(entry.Data) {
+			isCommand := log.GetLog(index, &entry) == nil && entry.Type == raft.LogCommand
+			if isCommand && !format1.IsCommand(entry.Data) {
 				break
 			}
-			found = index
+			if isCommand || found > 0 {
+				found = index
+			}
 		}
 		return nil
 	})

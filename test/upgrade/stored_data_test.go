@@ -35,8 +35,8 @@ type storedCluster struct {
 	producer *kmsg.InitProducerIDResponse
 }
 
-func startRelease(t *testing.T, r release.Release, nodes int) *storedCluster {
-	opt := harness.Options{Nodes: nodes, Bin: r.Binaries(t)}
+func startRelease(t *testing.T, r release.Release, opt harness.Options) *storedCluster {
+	opt.Nodes, opt.Bin = 3, r.Binaries(t)
 	if r.Format > 1 {
 		return &storedCluster{Cluster: harness.Start(t, opt), t: t, release: r}
 	}

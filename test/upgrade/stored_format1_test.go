@@ -5,6 +5,7 @@ package upgrade
 import (
 	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -20,8 +21,8 @@ import (
 )
 
 // startFormat1 starts three nodes of the release of format 1, with one topic.
-func startFormat1(t *testing.T) (*storedCluster, answers) {
-	c := startRelease(t, release.All[0], 3)
+func startFormat1(t *testing.T, opt harness.Options) (*storedCluster, answers) {
+	c := startRelease(t, release.All[0], opt)
 	c.createTopic("orders", 1, 3)
 	c.produce("orders", 0, 100, 100, kgo.NoCompression())
 	c.WaitCaughtUp("orders", storedLimit)
@@ -57,7 +58,7 @@ func (c *storedCluster) requireExit(n *harness.Node, bin string, code int, text 
 
 // An operator upgrades node by node, or runs an offline command first. Nothing changes, and the old release goes on.
 func TestFormat1_NodeRefusesToRunNextToTheOldRelease(t *testing.T) {
-	c, before := startFormat1(t)
+	c, before := startFormat1(t, harness.Options{TLS: true})
 	n, old := c.Nodes[0], c.Nodes[0].Bin
 	replica := c.RangeDir("orders", 0, n)
 	n.Kill()
@@ -103,7 +104,7 @@ func TestFormat1_NodeRefusesToRunNextToTheOldRelease(t *testing.T) {
 // One node is migrated while all are down, and then the other two return with the old release. Later a majority is
 // migrated, and one node returns with the old release. The two kinds never work together, and nothing is lost.
 func TestFormat1_MigratedNodesKeepTheOldReleaseOut(t *testing.T) {
-	c, _ := startFormat1(t)
+	c, _ := startFormat1(t, harness.Options{})
 	first, second, last := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	c.killAll()
 	first.Bin = ""
@@ -154,7 +155,7 @@ func TestFormat1_MigratedNodesKeepTheOldReleaseOut(t *testing.T) {
 // Release 617dbfb can't apply entries of format 1, so it exits on a directory that still has them, without harming it.
 // A node that was marked as restored, and a node that joins later, get the converted metadata from the others.
 func TestFormat1_OtherNodesAfterTheMigration(t *testing.T) {
-	c, before := startFormat1(t)
+	c, before := startFormat1(t, harness.Options{})
 	c.killAll()
 	restored, tried := c.Nodes[2], c.Nodes[0]
 	out, err := exec.Command(harness.Binary(t, "vtopd"), "mark-restored", "--data-dir", restored.Dir).CombinedOutput()
@@ -189,6 +190,35 @@ func TestFormat1_OtherNodesAfterTheMigration(t *testing.T) {
 			t.Errorf("a replica of another node than %s was repaired: %+v", restored.Name, job)
 		}
 	}
+}
+
+// A repair is copying a range to a third node when the old release is killed. It is cancelled, and can be repeated.
+func TestFormat1_ActiveRepairIsCancelled(t *testing.T) {
+	c := startRelease(t, release.All[0], harness.Options{})
+	c.createTopic("orders", 1, 2, "segment.bytes=1048576")
+	c.produce("orders", 0, 4000, 1000, kgo.NoCompression())
+	lease := c.WaitCaughtUp("orders", storedLimit)[0]
+	from := c.Node(lease.Replicas[0].Node)
+	to := c.Nodes[3-from.Index-c.Node(lease.Replicas[1].Node).Index]
+	before := c.ask()
+	move := []string{"repair", "orders/0", "--node", to.Name, "--replace", from.Name}
+	c.ctlOn(to, append(move, "--max-rate", "64KiB/s", "--no-wait")...)
+	c.Eventually(storedLimit, "the repair copies", func() error {
+		if jobs, err := c.Repairs(false); err != nil || len(jobs) != 1 || jobs[0].Step != "transferring" {
+			return fmt.Errorf("%+v, %v", jobs, err)
+		}
+		return nil
+	})
+	c.killAll()
+
+	c.startAll("")
+	c.requireAnswers(before)
+	if jobs, err := c.Repairs(true); err != nil || len(jobs) != 1 || jobs[0].Step != "cancelled" {
+		t.Fatalf("the repairs are %+v (%v), expected one that was cancelled", jobs, err)
+	}
+	c.ctlOn(to, move...)
+	c.WaitInSync("orders", storedLimit)
+	c.must(c.CompareReplicas(c.WaitCaughtUp("orders", storedLimit)))
 }
 
 // ctlOn runs vtopctl against one node.

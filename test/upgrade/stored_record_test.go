@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/release"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -27,7 +28,7 @@ func TestFormat1_RecordDirectory(t *testing.T) {
 	if *format1File == "" {
 		t.Skip("it only records test data, if -record-format1 is set")
 	}
-	c := startRelease(t, release.All[0], 3)
+	c := startRelease(t, release.All[0], harness.Options{})
 	n := c.Nodes[0]
 	var hashes []adminapi.StateHash
 	recordHash := func() {

@@ -24,7 +24,7 @@ import (
 func TestStored_AfterACleanStop(t *testing.T) {
 	for _, r := range release.All {
 		t.Run(r.String(), func(t *testing.T) {
-			c := startRelease(t, r, 3)
+			c := startRelease(t, r, harness.Options{})
 			c.writeDataSet()
 			before := c.ask()
 			t.Logf("release %s gave %d answers", r, len(before))
@@ -50,7 +50,7 @@ func TestStored_AfterACleanStop(t *testing.T) {
 func TestStored_AfterAKill(t *testing.T) {
 	for _, r := range release.All {
 		t.Run(r.String(), func(t *testing.T) {
-			c := startRelease(t, r, 3)
+			c := startRelease(t, r, harness.Options{})
 			c.writeDataSet()
 			c.forceSnapshots()
 			before := c.ask()

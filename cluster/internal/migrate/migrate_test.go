@@ -211,7 +211,7 @@ func TestMigrate_UnusualFiles(t *testing.T) {
 	after.editRaftDB(t, func(db *raftboltdb.BoltStore) error {
 		first, err := db.FirstIndex()
 		if first != 8001 {
-			t.Errorf("the log starts at %d, expected 8001: format 2 counts a gap as damage", first)
+			t.Errorf("the log starts at %d, expected 8001: release 617dbfb counts a gap as damage", first)
 		}
 		return err
 	})
