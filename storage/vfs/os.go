@@ -93,8 +93,13 @@ func (osFS) Free(name string) (free, total uint64, err error) {
 	if err := unix.Statfs(name, &st); err != nil {
 		return 0, 0, &os.PathError{Op: "statfs", Path: name, Err: err}
 	}
-	block := uint64(st.Bsize)
-	return uint64(st.Bavail) * block, uint64(st.Blocks) * block, nil
+	free, total = spaceOf(&st)
+	return free, total, nil
+}
+
+// spaceOf converts the block counts of statfs to bytes.
+func spaceOf(st *unix.Statfs_t) (free, total uint64) {
+	return uint64(st.Bavail) * blockSize(st), uint64(st.Blocks) * blockSize(st)
 }
 
 func (osFS) Lock(name string) (io.Closer, error) {

@@ -1,12 +1,17 @@
 package vfs
 
 import (
+	"cmp"
 	"os"
 
 	"golang.org/x/sys/unix"
 )
 
 func fdatasync(f *os.File) error { return control(f, unix.Fdatasync) }
+
+// blockSize returns the unit of the block counts. Bsize is only the preferred size of a write, which is much larger on
+// some file systems, such as virtiofs.
+func blockSize(st *unix.Statfs_t) uint64 { return cmp.Or(uint64(st.Frsize), uint64(st.Bsize)) }
 
 // writeOut waits for any write-back in progress and starts another for the dirty pages. For the new one it waits only
 // for block allocation, not for the disk.

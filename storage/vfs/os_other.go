@@ -5,10 +5,15 @@ package vfs
 import (
 	"errors"
 	"os"
+
+	"golang.org/x/sys/unix"
 )
 
 // fdatasync falls back to fsync on other systems.
 func fdatasync(f *os.File) error { return f.Sync() }
+
+// blockSize returns the unit of the block counts.
+func blockSize(st *unix.Statfs_t) uint64 { return uint64(st.Bsize) }
 
 // writeOut does nothing, because other systems have no such call.
 func writeOut(*os.File) error { return nil }
