@@ -128,7 +128,7 @@ func (m *Meta) poll(s *server, skip []raft.ServerID) (c chances, late []raft.Ser
 	if m.HasLeaderContact() || s.raft.State() != raft.Follower {
 		return chances{busy: true}, nil
 	}
-	servers, _ := s.configuration()
+	servers := s.configuration()
 	voters := votersOf(servers)
 	self := slices.IndexFunc(voters, func(v raft.Server) bool { return v.ID == m.db().serverID })
 	if self < 0 {

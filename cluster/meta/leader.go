@@ -183,21 +183,6 @@ func leaderTarget(hint *peerpb.LeaderHint) transport.Target {
 
 func (m *Meta) notLeader() error { return transport.NotRaftLeader(m.name(), m.leaderHint()) }
 
-// VerifyLeader asks a majority whether this node is still the Raft leader. It waits until ctx ends, but at most 3
-// s.
-func (m *Meta) VerifyLeader(ctx context.Context) error {
-	s := m.server.Load()
-	if s == nil {
-		return m.notLeader()
-	}
-	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
-	defer cancel()
-	if err := await(ctx, func() error { return s.raft.VerifyLeader().Error() }); err != nil {
-		return fmt.Errorf("verify raft leadership: %w", err)
-	}
-	return nil
-}
-
 // TransferLeadership transfers the Raft leadership to another voter that answers and has caught up. It waits
 // until ctx ends, but at most 3 s. After an error, the leadership may still move. It first checks that the target
 // answers, because Raft refuses all proposals during a transfer.
@@ -243,7 +228,7 @@ func (m *Meta) transferTarget(ctx context.Context, s *server) (raft.Server, erro
 
 // otherVoters returns the voters of the latest Raft configuration, without this server.
 func (m *Meta) otherVoters(s *server) []raft.Server {
-	servers, _ := s.configuration()
+	servers := s.configuration()
 	return slices.DeleteFunc(votersOf(servers), func(srv raft.Server) bool { return srv.ID == m.db().serverID })
 }
 

@@ -290,7 +290,7 @@ func (m *Meta) RaftServers() []RaftServer {
 	if s == nil {
 		return nil
 	}
-	servers, _ := s.configuration()
+	servers := s.configuration()
 	out := make([]RaftServer, 0, len(servers))
 	for _, srv := range servers {
 		r := raftServer(srv)

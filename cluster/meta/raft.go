@@ -35,12 +35,13 @@ var errStopping = errors.New("raft did not stop in time: its disk may hang")
 
 // server is a running Raft server with its connections and stores.
 type server struct {
-	raft    *raft.Raft
-	machine *format1.Machine
-	trans   *raft.NetworkTransport
-	witness *witness
-	events  chan raft.Observation
-	watch   *raft.Observer
+	raft      *raft.Raft
+	machine   *format1.Machine
+	trans     *raft.NetworkTransport
+	witness   *witness
+	snapshots raft.SnapshotStore
+	events    chan raft.Observation
+	watch     *raft.Observer
 }
 
 // leaderLease is how long a Raft leader keeps its role without answers from a majority.
@@ -78,7 +79,7 @@ func (m *Meta) startRaft(founders []member) (*server, error) {
 	})
 	idle := newIdleLog(cache)
 	seen := newWitness(trans, m.book, idle)
-	s := &server{trans: trans, witness: seen, machine: format1.NewMachine(m.machine, m.log)}
+	s := &server{trans: trans, witness: seen, snapshots: m.db().snapshots, machine: format1.NewMachine(m.machine, m.log)}
 	conf := m.raftConfig()
 	stable := &stableStore{StableStore: m.db().votes, log: m.log, closed: m.ctx.Done(), fatal: func(err error) {
 		m.Fail(fmt.Errorf("%s: store Raft's term: %w", m.db().path(), err))
@@ -160,13 +161,9 @@ func (s *server) stop() error {
 	}
 }
 
-// configuration returns the members of the Raft configuration and its index. It does not block.
-func (s *server) configuration() ([]raft.Server, uint64) {
-	f := s.raft.GetConfiguration()
-	if f.Error() != nil {
-		return nil, 0
-	}
-	return f.Configuration().Servers, f.Index()
+// configuration returns the members of the latest Raft configuration. It does not block.
+func (s *server) configuration() []raft.Server {
+	return s.raft.GetConfiguration().Configuration().Servers
 }
 
 // votersOf returns the voters among servers, in a new slice.

@@ -154,7 +154,7 @@ func (m *Meta) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 		return serverAddress(id, p.Addresses.Peer), nil
 	}
 	if s := m.server.Load(); s != nil {
-		servers, _ := s.configuration()
+		servers := s.configuration()
 		for _, srv := range servers {
 			if srv.ID == id {
 				return srv.Address, nil

@@ -279,7 +279,7 @@ func (m *Meta) reconcileLoop(s *server) {
 
 // reconcile makes at most one change, and returns its kind.
 func (m *Meta) reconcile(s *server, w *watcher) changeKind {
-	servers, index := s.configuration()
+	servers := s.configuration()
 	v := m.view(w, servers)
 	m.judgeClaims(w)
 	c := v.decide()
@@ -288,7 +288,7 @@ func (m *Meta) reconcile(s *server, w *watcher) changeKind {
 	}
 	ctx, cancel := context.WithTimeout(m.ctx, changeTimeout)
 	defer cancel()
-	err := await(ctx, func() error { return c.apply(s.raft, index).Error() })
+	err := await(ctx, func() error { return c.apply(s, servers) })
 	if err != nil {
 		m.log.Warn("failed to change the Raft configuration", "change", c.kind.String(), "server", string(c.server),
 			"error", err)
@@ -299,8 +299,17 @@ func (m *Meta) reconcile(s *server, w *watcher) changeKind {
 	return c.kind
 }
 
-// apply proposes the change. It fails if the configuration is not the one at index any more.
-func (c change) apply(r *raft.Raft, index uint64) raft.Future {
+// apply proposes the change and waits for it. It fails if the configuration does not consist of servers any more.
+func (c change) apply(s *server, servers []raft.Server) error {
+	index, err := s.configurationIndex(servers)
+	if err != nil {
+		return err
+	}
+	return c.propose(s.raft, index).Error()
+}
+
+// propose passes the change to Raft, which refuses it unless the latest configuration is the one at index.
+func (c change) propose(r *raft.Raft, index uint64) raft.Future {
 	switch c.kind {
 	case removeServer:
 		return r.RemoveServer(c.server, index, changeTimeout)

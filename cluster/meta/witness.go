@@ -10,9 +10,9 @@ import (
 // errEmptyServer refuses a vote request: see witness.receive.
 var errEmptyServer = errors.New("this Raft server is empty and can't vote until a leader has added it")
 
-// witness is Raft's transport. It records how far the other servers have got, for checkDisk. It also prevents a
-// server without a Raft configuration from voting, because hashicorp/raft would grant its vote to any candidate
-// (I10).
+// witness is Raft's transport. It records how far the other servers have got, for checkDisk, and their answers, for
+// VerifyLeader. It also prevents a server without a Raft configuration from voting, because hashicorp/raft would grant
+// its vote to any candidate (I10).
 type witness struct {
 	*raft.NetworkTransport
 	book *book
@@ -21,6 +21,7 @@ type witness struct {
 	done chan struct{}
 
 	unreachable unreachable
+	acks        leaderAcks
 }
 
 func newWitness(trans *raft.NetworkTransport, b *book, idle *idleLog) *witness {
@@ -34,6 +35,7 @@ func (w *witness) Consumer() <-chan raft.RPC { return w.in }
 func (w *witness) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) error {
 	w.idle.delay(req, w.done)
+	sent := request{term: req.Term, number: w.acks.nextNumber()}
 	err := w.NetworkTransport.AppendEntries(id, target, req, resp)
 	if err != nil {
 		if !isHeartbeat(req) {
@@ -42,6 +44,9 @@ func (w *witness) AppendEntries(id raft.ServerID, target raft.ServerAddress, req
 		return err
 	}
 	w.unreachable.answered(id)
+	if resp.Term == sent.term {
+		w.acks.add(id, sent)
+	}
 	stored := uint64(0)
 	if resp.Success {
 		stored = min(req.PrevLogEntry+uint64(len(req.Entries)), req.LeaderCommitIndex)

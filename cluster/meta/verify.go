@@ -1,0 +1,99 @@
+package meta
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/hashicorp/raft"
+)
+
+// VerifyLeader returns nil if a majority of the voters has answered a request that this node sent as Raft leader after
+// the call. So no other node was the leader when the call began. It waits until ctx ends, but at most 3 s.
+//
+// hashicorp/raft's VerifyLeader proves less: it also counts non-voters, and answers to earlier requests. It only serves
+// to send the heartbeats immediately.
+func (m *Meta) VerifyLeader(ctx context.Context) error {
+	s := m.server.Load()
+	if s == nil {
+		return m.notLeader()
+	}
+	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
+	defer cancel()
+	acks := &s.witness.acks
+	asked := request{term: s.raft.CurrentTerm(), number: acks.nextNumber()}
+	if err := await(ctx, func() error { return s.raft.VerifyLeader().Error() }); err != nil {
+		return fmt.Errorf("verify raft leadership: %w", err)
+	}
+	for {
+		voters := votersOf(s.configuration())
+		got, more := acks.count(voters, m.db().serverID, asked)
+		switch {
+		case s.raft.State() != raft.Leader || s.raft.CurrentTerm() != asked.term:
+			return fmt.Errorf("verify raft leadership: %w", raft.ErrLeadershipLost)
+		case got > len(voters)/2:
+			return nil
+		}
+		select {
+		case <-more:
+		case <-ctx.Done():
+			return fmt.Errorf("verify raft leadership: %d of %d voters confirmed it, want a majority: %w", got,
+				len(voters), context.Cause(ctx))
+		}
+	}
+}
+
+// request identifies an append or a heartbeat of this server. Numbers rise in the order of sending.
+type request struct{ term, number uint64 }
+
+// leaderAcks records which servers have accepted this one as their leader, and when. The zero value is ready to use.
+type leaderAcks struct {
+	mu   sync.Mutex
+	sent uint64
+	// latest has the newest request that each server has answered in that request's term. It is cleared with each term.
+	latest map[raft.ServerID]uint64
+	term   uint64
+	// more is closed by the next answer. It is nil while no caller waits.
+	more chan struct{}
+}
+
+// nextNumber returns a number above all earlier ones.
+func (a *leaderAcks) nextNumber() uint64 {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.sent++
+	return a.sent
+}
+
+// add records that a server has answered a request, and knew no later term.
+func (a *leaderAcks) add(id raft.ServerID, r request) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if r.term < a.term {
+		return
+	}
+	if r.term > a.term || a.latest == nil {
+		a.term, a.latest = r.term, map[raft.ServerID]uint64{}
+	}
+	a.latest[id] = max(a.latest[id], r.number)
+	if a.more != nil {
+		close(a.more)
+		a.more = nil
+	}
+}
+
+// count returns how many of the voters are self, or have answered a request after asked in its term. more is closed
+// when the result may have changed.
+func (a *leaderAcks) count(voters []raft.Server, self raft.ServerID, asked request) (n int, more <-chan struct{}) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, v := range voters {
+		if v.ID == self || a.term == asked.term && a.latest[v.ID] > asked.number {
+			n++
+		}
+	}
+	if a.more == nil {
+		a.more = make(chan struct{})
+	}
+	return n, a.more
+}
