@@ -1,18 +1,22 @@
 package kafka
 
 import (
+	"errors"
+
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 )
+
+// rangeReader appends batches of one range to dst.
+type rangeReader func(spec vtop.FetchSpec, dst []byte) (vtop.FetchResult, error)
 
 // readPastGaps repeats a read of a compacted log until it has a record for the client, and leaves out the batches that
 // have none. Several clients stall on such batches: kafka-go cannot parse two empty ones in a row, and kafkajs does not
 // move past a response without records.
 //
-// If no record is left below the high watermark, the result is the last batch, so that the client's position still
-// reaches the end.
-func readPastGaps(spec vtop.FetchSpec, dst []byte,
-	read func(vtop.FetchSpec, []byte) (vtop.FetchResult, error)) (vtop.FetchResult, error) {
+// If no record is left below the high watermark, the result is one batch that ends there, so that the client's position
+// still reaches the end.
+func readPastGaps(spec vtop.FetchSpec, dst []byte, read rangeReader) (vtop.FetchResult, error) {
 	for {
 		result, err := read(spec, dst)
 		if err != nil || len(result.Dst) <= len(dst) {
@@ -23,12 +27,54 @@ func readPastGaps(spec vtop.FetchSpec, dst []byte,
 			return result, nil
 		}
 		if result.HighWatermark >= 0 && last.LastOffset()+1 >= result.HighWatermark {
+			if last.Count() == 0 {
+				return readFinalGap(spec, result, last, read)
+			}
 			result.Dst = append(result.Dst, last...)
 			return result, nil
 		}
 		// The first read has checked the client's last epoch.
 		spec.Offset, spec.LastFetchedEpoch, dst = last.LastOffset()+1, -1, result.Dst
 	}
+}
+
+// readFinalGap completes the result of a read that found only batches without records, of which gap is the last. Older
+// releases leave such batches at the end of a range.
+//
+// kafka-go takes a response without any record for one that ends at offset 0, and reads the range again. So the result
+// is the last batch that has records, stretched to the end of the gap. Clients skip its records, because these are below
+// the offset that they asked for. Only a range without any record returns the gap itself.
+func readFinalGap(spec vtop.FetchSpec, result vtop.FetchResult, gap batch.Batch,
+	read rangeReader) (vtop.FetchResult, error) {
+	dst, base, last, epoch := result.Dst, gap.BaseOffset(), gap.LastOffset(), gap.Epoch() // the reads overwrite gap
+	room, mayExceed := spec.MaxBytes, spec.AtLeastOne
+	spec.MaxBytes, spec.AtLeastOne, spec.LastFetchedEpoch = 1, true, -1
+	for spec.Offset = base - 1; spec.Offset >= max(result.LogStart, 0); {
+		before, err := read(spec, dst)
+		if errors.Is(err, vtop.ErrOffsetOutOfRange) {
+			break // the log start has just moved, but not past the client's offset
+		}
+		if err != nil || len(before.Dst) <= len(dst) {
+			return before, err
+		}
+		b := batch.Batch(before.Dst[len(dst):])
+		b = b[:b.Size()]
+		if last-b.BaseOffset() >= batch.MaxOffsets {
+			break
+		}
+		if b.Count() == 0 {
+			spec.Offset = b.BaseOffset() - 1
+			continue
+		}
+		if len(b) <= room || mayExceed {
+			b.Stamp(b.BaseOffset(), epoch) // the client's position gets the epoch of the gap
+			b.SetLastOffset(last)
+			result.Dst = before.Dst[:len(dst)+len(b)]
+		}
+		return result, nil
+	}
+	result.Dst = append(dst, batch.Empty(base, last, epoch)...)
+	return result, nil
 }
 
 // dropGaps moves the batches with a record at or above from to the front, and returns their size. If that is 0, last

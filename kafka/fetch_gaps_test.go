@@ -22,12 +22,50 @@ func TestFetch_ReadsPastGaps(t *testing.T) {
 		i := int(spec.Offset / 10)
 		return vtop.FetchResult{Dst: append(dst, slices.Concat(log[i:min(i/3*3+3, len(log))]...)...), HighWatermark: 110}, nil
 	}
+	end := two(80)
+	end.Stamp(80, 1)
+	end.SetLastOffset(109)
 	for from, want := range map[vtop.Offset]batch.Batch{
-		0: two(20), 21: two(20), 22: slices.Concat(two(60), two(80)), 65: two(80), 82: none(100), 110: nil,
+		0: two(20), 21: two(20), 22: slices.Concat(two(60), two(80)), 65: two(80), 82: end, 105: end,
+		110: nil,
 	} {
 		got, err := readPastGaps(vtop.FetchSpec{Offset: from}, []byte("header"), read)
 		if err != nil || !bytes.Equal(got.Dst, append([]byte("header"), want...)) {
 			t.Errorf("from offset %d: got %x (%v), want %x", from, got.Dst, err, want)
+		}
+	}
+}
+
+// Release 617dbfb compacts "a:1 b:1", a new epoch, and "c:1 c:null" to the first two of these batches. kafka-go 0.4.51
+// continues at offset 1 after a response without any record, and at the end of the last batch otherwise.
+func TestFetch_RangeThatEndsWithoutARecord(t *testing.T) {
+	records := func(epoch vtop.Epoch, last vtop.Offset) batch.Batch {
+		b := batch.Build(batch.Spec{Epoch: epoch, Records: []batch.Record{{Key: []byte("a")}, {Key: []byte("b")}}})
+		b.SetLastOffset(last)
+		return b
+	}
+	log := []batch.Batch{records(1, 1), batch.Empty(2, 3, 2), batch.Empty(4, 5, 3)}
+	for _, c := range []struct {
+		name string
+		spec vtop.FetchSpec
+		// A read reports the log start, but fails below readable.
+		start, readable vtop.Offset
+		want            batch.Batch
+	}{
+		{"the last records are stretched", vtop.FetchSpec{Offset: 2, MaxBytes: 1000}, 0, 0, records(3, 5)},
+		{"the first batch may be large", vtop.FetchSpec{Offset: 5, MaxBytes: 1, AtLeastOne: true}, 0, 0, records(3, 5)},
+		{"a later batch must fit", vtop.FetchSpec{Offset: 2, MaxBytes: batch.HeaderSize}, 0, 0, nil},
+		{"deleted records are not returned", vtop.FetchSpec{Offset: 2, MaxBytes: 1000}, 2, 0, log[2]},
+		{"the log start moves meanwhile", vtop.FetchSpec{Offset: 2, MaxBytes: 1000}, 0, 2, log[2]},
+	} {
+		got, err := readPastGaps(c.spec, []byte("header"), func(spec vtop.FetchSpec, dst []byte) (vtop.FetchResult, error) {
+			if spec.Offset < c.readable {
+				return vtop.FetchResult{Dst: dst}, vtop.ErrOffsetOutOfRange
+			}
+			return vtop.FetchResult{Dst: append(dst, log[spec.Offset/2]...), HighWatermark: 6, LogStart: c.start}, nil
+		})
+		if err != nil || got.HighWatermark != 6 || !bytes.Equal(got.Dst, append([]byte("header"), c.want...)) {
+			t.Errorf("%s: got %x (%v), want %x", c.name, got.Dst, err, c.want)
 		}
 	}
 }
