@@ -226,7 +226,8 @@ func configOf(st *fsm.State, rg *fsm.Range) (cfg topicconfig.Config) {
 // LogOf describes a range to the planner.
 func LogOf(st *fsm.State, rg *fsm.Range, cfg topicconfig.Config) compact.Log {
 	p := rg.Compaction.Progress
-	log := compact.Log{Start: rg.LogStart, Progress: compact.Progress{Clean: p.Clean, Unreadable: p.Unreadable},
+	log := compact.Log{Start: rg.LogStart, End: rg.Floor,
+		Progress: compact.Progress{Clean: p.Clean, Unreadable: p.Unreadable},
 		Policy: compact.Policy{DeleteRetention: cfg.DeleteRetention, MinLag: cfg.MinCompactionLag,
 			MaxLag: cfg.MaxCompactionLag, Retention: cfg.RetentionTime, MinDirtyRatio: cfg.MinDirtyRatio,
 			SegmentBytes: cfg.RollBytes()}}

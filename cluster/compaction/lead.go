@@ -212,7 +212,7 @@ func (p *pass) compute(st *fsm.State, rg *fsm.Range) (fsm.CompactSegments, error
 		return cmd, err
 	}
 	clock, err := p.c.cfg.Expiry()
-	after := p.planned.Progress.After(keys, clock.Now.UnixMilli())
+	after := p.planned.After(keys, clock.Now.UnixMilli())
 	cmd.Progress = fsm.CompactionProgress{Clean: after.Clean, Unreadable: after.Unreadable}
 	for _, m := range after.Marks {
 		cmd.Progress.Marks = append(cmd.Progress.Marks, fsm.CompactionMark(m))

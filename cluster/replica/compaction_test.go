@@ -33,6 +33,27 @@ func TestCompaction_EveryReplicaComputesTheSameSegments(t *testing.T) {
 	c.want("2:z=1 3:x=2 5:x=3")
 }
 
+// In Kafka the last record is in the active segment, which is never compacted. Groups of librdkafka and kafka-go commit
+// only offsets of records, so they would lag permanently without it.
+func TestCompaction_KeepsTheLastRecordUntilAnotherFollows(t *testing.T) {
+	c := newTable(t)
+	c.segments("a=1 b=1")
+	c.lead("b", c.id)
+	c.segments("a c=1 c")
+	c.compact()
+	c.want("1:b=1 2:a 4:c")
+	c.skipDays(2)
+	c.compact()
+	c.want("1:b=1 4:c")
+	c.lead("c", c.id)
+	c.compact()
+	c.want("1:b=1 4:c")
+	c.put("d=1")
+	c.until("the floor", func() bool { return c.rangeOf(c.id).Floor == 6 })
+	c.compact()
+	c.want("1:b=1 5:d=1")
+}
+
 // I9: other parameters simulate another version of a compressor.
 func TestCompaction_FollowerWithAnotherRootCopies(t *testing.T) {
 	c := newTable(t)

@@ -5,10 +5,10 @@
 //
 //  1. Keys.Scan reads the records that no earlier pass has covered, and notes the latest offset of each key.
 //  2. Log.Steps groups the segments, and Rewrite turns each group into one segment with the same offsets.
-//  3. Progress.After records that the pass is complete.
+//  3. Log.After records that the pass is complete.
 //
 // The log is valid after every step, so an interrupted pass is simply planned again. A tombstone is removed only after
-// a complete pass has removed all older records of its key.
+// a complete pass has removed all older records of its key. The last record of a range is never removed.
 //
 // A topic may have records from before it was compacted. Those without a key are kept, and so are batches that cannot
 // be decoded.

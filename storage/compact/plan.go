@@ -54,6 +54,17 @@ type Log struct {
 	Start    vtop.Offset
 	Progress Progress
 	Policy   Policy
+	// End is an offset below which all records are committed. It only matters if it is above the segments.
+	End vtop.Offset
+}
+
+// lastOffset returns the offset of the last record that is known to be committed. No pass removes that record: some
+// clients only reach the end of a range by reading a record there.
+func (l Log) lastOffset() vtop.Offset {
+	if n := len(l.Segments); n > 0 {
+		return max(l.End, l.Segments[n-1].End) - 1
+	}
+	return l.End - 1
 }
 
 // Plan describes the next pass.
@@ -132,15 +143,19 @@ func (l Log) planTombstones(p *Plan, now int64) {
 		return
 	}
 	for _, m := range l.Progress.Marks {
-		if m.End <= l.Start {
+		if m.End <= l.Start || m.At == longAgo && m.End > l.lastOffset() {
 			continue
 		}
 		p.propose(m.At, l.Policy.DeleteRetention, ReasonTombstones)
 		// An expired mark covers all earlier ones, including those that got their time from a clock that was ahead.
-		if now-m.At >= l.Policy.DeleteRetention.Milliseconds() {
-			p.Horizon = m.End
+		if l.expired(m, now) {
+			p.Horizon = min(m.End, l.lastOffset())
 		}
 	}
+}
+
+func (l Log) expired(m Mark, now int64) bool {
+	return now-m.At >= l.Policy.DeleteRetention.Milliseconds()
 }
 
 // Steps returns the groups of adjacent segments that a pass rewrites, oldest first. Each becomes one segment.

@@ -85,6 +85,7 @@ func TestSteps_Limits(t *testing.T) {
 func TestProgress_FrequentPassesDelayTombstonesLittle(t *testing.T) {
 	const retention = 1000
 	l := evenLog(1)
+	l.End = 10 * retention
 	l.Policy.DeleteRetention = retention * time.Millisecond
 	var removed int64
 	for now := int64(1); now < 10*retention; now++ { // each pass finds one tombstone, which ends at the offset now

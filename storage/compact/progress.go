@@ -27,7 +27,23 @@ type Mark struct {
 	At  int64
 }
 
-// After returns the progress once all steps of a pass are done. now is in Unix milliseconds.
+// longAgo is the time of an expired mark whose only remaining tombstone is the last record of the range. The mark makes
+// no pass due until a later record is committed.
+const longAgo = 0
+
+// After returns the progress once all steps of a pass over the log are done. now is in Unix milliseconds.
+func (l Log) After(keys *Keys, now int64) Progress {
+	next := l.Progress.After(keys, now)
+	for i, m := range next.Marks {
+		// A mark above From is this pass's own, and its time is not final.
+		if keys.pass.Horizon == l.lastOffset() && m.End <= keys.pass.From && l.expired(m, now) {
+			next.Marks[i].At = longAgo
+		}
+	}
+	return next
+}
+
+// After advances the progress by a complete pass. Log.After adds the rule for the last record of a range.
 func (p Progress) After(keys *Keys, now int64) Progress {
 	next := Progress{Clean: max(p.Clean, keys.pass.To), Unreadable: max(p.Unreadable, keys.unreadableEnd)}
 	for _, m := range p.Marks {

@@ -23,6 +23,7 @@ func TestRewrite_RemovedBatchesTakeNoSpace(t *testing.T) {
 	for range 10 {
 		w.seal(put("a", []byte("v")), put("b", nil))
 	}
+	w.End = w.end + 1
 	w.settle(t, 10)
 	if got, want := len(w.bytes()), len(put("a", []byte("v"))); got != want {
 		t.Errorf("%d bytes are left, want %d", got, want)
@@ -35,6 +36,7 @@ func TestRewrite_UndecodableBatchIsKeptAndKeepsTombstones(t *testing.T) {
 	w := newWorld(eager)
 	good, old, tombstone := put("a", []byte("good")), put("b", []byte("old")), put("b", nil)
 	w.seal(good, bad, old, put("c", nil), tombstone)
+	w.End = w.end + 1
 	w.settle(t, 10)
 	if all := w.bytes(); !bytes.Contains(all, good) || !bytes.Contains(all, bad) || !bytes.Contains(all, tombstone) ||
 		bytes.Contains(all, []byte("old")) {

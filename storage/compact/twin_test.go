@@ -163,7 +163,7 @@ func (w *world) pass(t fataler, maxKeys, maxSteps int) (pass Pass, reached vtop.
 			t.Fatalf("epochs and end are %s, want %s", got, epochs)
 		}
 	}
-	w.Progress = w.Progress.After(keys, w.now)
+	w.Progress = w.After(keys, w.now)
 	return keys.Pass(), w.end, removed
 }
 
@@ -246,8 +246,12 @@ func TestCompaction_EqualsItsTwin(t *testing.T) {
 			}
 		}
 		w.settle(t, 8)
-		if got, want := decode(t, w.bytes()), twin(written, Pass{0, w.end, w.end}, w.end); !slices.Equal(got, want) {
-			t.Fatalf("the idle range has more or less than the latest values:\ngot  %v\nwant %v", got, want)
+		for _, horizon := range []vtop.Offset{max(w.end-1, 0), w.end} {
+			if got, want := decode(t, w.bytes()), twin(written, Pass{0, w.end, horizon}, w.end); !slices.Equal(got, want) {
+				t.Fatalf("the idle range has more or less than the latest values:\ngot  %v\nwant %v", got, want)
+			}
+			w.End = w.end + 1 // a record in the open segment releases the last tombstone
+			w.settle(t, 8)
 		}
 	})
 }

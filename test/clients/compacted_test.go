@@ -34,9 +34,11 @@ func readCompacted(x *cell) error {
 	l.must(x.target.move(x.topic))
 	l.write(batch.CodecGzip, "--x")
 	l.set(map[string]string{"cleanup.policy": "compact", "delete.retention.ms": "0", "max.compaction.lag.ms": "100"})
-	l.until(l.compacted)
-	l.set(map[string]string{"cleanup.policy": "delete"}) // keeps the last record in a segment of its own
+	// The tombstone stays until a record follows it. That record stays in a segment of its own.
+	l.until(func() error { return l.hasRecords(len(l.kept) + 1) })
+	l.set(map[string]string{"max.compaction.lag.ms": "86400000"})
 	l.write(batch.CodecNone, "k")
+	l.until(func() error { return l.hasRecords(len(l.kept)) })
 
 	p, err := x.program()
 	if err != nil {
@@ -93,8 +95,8 @@ func (l *keyedLog) set(settings map[string]string) {
 	l.must(rs[0].Err)
 }
 
-// compacted checks that only the records with unique keys are left.
-func (l *keyedLog) compacted() error {
+// hasRecords checks the number of records that are left.
+func (l *keyedLog) hasRecords(want int) error {
 	left := 0
 	for at := int64(0); at < l.end; {
 		p := l.fetch(l.leader(), "", at)
@@ -106,8 +108,8 @@ func (l *keyedLog) compacted() error {
 			left, at = left+int(b.Count()), int64(b.LastOffset())+1
 		}
 	}
-	if left != len(l.kept) {
-		return fmt.Errorf("%d records are left, want %d", left, len(l.kept))
+	if left != want {
+		return fmt.Errorf("%d records are left, want %d", left, want)
 	}
 	return nil
 }

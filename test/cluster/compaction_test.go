@@ -79,13 +79,14 @@ func (c *compacted) compact() {
 	})
 }
 
-// verify waits until a consumer gets exactly one record per key, with or without the tombstones.
+// verify waits until a consumer gets exactly one record per key, with or without the tombstones. The last record of
+// the range always stays.
 func (c *compacted) verify(tombstones bool) (read []*kgo.Record) {
 	c.t.Helper()
 	keys := map[string]bool{}
 	for _, a := range c.acks {
 		key, deleted := harness.KeyOf(a.ID)
-		if keys[key] = true; deleted && !tombstones {
+		if keys[key] = true; deleted && !tombstones && a.Offset != c.last.Offset {
 			delete(keys, key)
 		}
 	}
