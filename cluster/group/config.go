@@ -45,7 +45,8 @@ type Config struct {
 	// Retention (7 days) is how long the offsets of a group without members are kept. If it is negative, they
 	// never expire.
 	Retention time.Duration
-	// Sweep (5 min) is the time between two searches for expired offsets.
+	// Sweep (a tenth of Retention, from 1 s to 5 min) is the time between two searches for expired offsets. A slot is
+	// also searched when this process has taken it over.
 	Sweep time.Duration
 	// GrantWait (1 s) is how long a request waits for a slot that has lost its holder to be granted again.
 	GrantWait time.Duration
@@ -78,12 +79,17 @@ const (
 	lateTimer = time.Second
 	// mutedPause is the time between checks whether the coordinator can serve a group again.
 	mutedPause = 500 * time.Millisecond
+	// sweepPause is the time between attempts to search a slot that is due. maxSweep is the longest default of Sweep.
+	sweepPause, maxSweep = time.Second, 5 * time.Minute
 )
 
 func (c *Config) complete() error {
 	c.LeaseTime = cmp.Or(c.LeaseTime, 10*time.Second)
 	c.Retention = cmp.Or(c.Retention, 7*24*time.Hour)
-	c.Sweep = cmp.Or(c.Sweep, 5*time.Minute)
+	if c.Retention > 0 {
+		c.Sweep = cmp.Or(c.Sweep, min(max(c.Retention/10, sweepPause), maxSweep))
+	}
+	c.Sweep = cmp.Or(c.Sweep, maxSweep)
 	c.GrantWait = cmp.Or(c.GrantWait, time.Second)
 	c.CommitTimeout = cmp.Or(c.CommitTimeout, 5*time.Second)
 	c.Limits = cmp.Or(c.Limits, DefaultLimits())

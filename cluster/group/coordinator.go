@@ -43,6 +43,8 @@ type Coordinator struct {
 
 	// Used only by run: the epochs of the loaded slots; vtop.NoEpoch if a slot is not held.
 	held [fsm.GroupSlots]vtop.Epoch
+	// unswept has the slots that are due to be searched for expired offsets.
+	unswept [fsm.GroupSlots]bool
 }
 
 // New creates the coordinator of a registered process and starts its goroutines. Close stops them.
@@ -98,7 +100,11 @@ func (c *Coordinator) observe(change fsm.Change) {
 func (c *Coordinator) run() {
 	sweep := time.NewTicker(c.cfg.Sweep)
 	defer sweep.Stop()
+	var soon <-chan time.Time
 	for {
+		if soon == nil && slices.Contains(c.unswept[:], true) {
+			soon = time.After(sweepPause)
+		}
 		select {
 		case <-c.wake:
 			c.reconcile()
@@ -107,6 +113,9 @@ func (c *Coordinator) run() {
 			}
 		case <-sweep.C:
 			c.sweep()
+		case <-soon:
+			soon = nil
+			c.expire()
 		case <-c.ctx.Done():
 			return
 		}
@@ -120,11 +129,11 @@ func (c *Coordinator) reconcile() {
 		l := st.Coordinator(slot)
 		mine, old := l.HeldBy(c.cfg.Self, c.cfg.Incarnation), c.held[slot]
 		if old != vtop.NoEpoch && (!mine || l.Epoch != old) {
-			c.held[slot] = vtop.NoEpoch
+			c.held[slot], c.unswept[slot] = vtop.NoEpoch, false
 			c.dropSlot(slot, old)
 		}
 		if mine && l.Epoch != old {
-			c.held[slot] = l.Epoch
+			c.held[slot], c.unswept[slot] = l.Epoch, true // earlier holders may never have reached their sweep
 			c.loadSlot(st, slot, l.Epoch)
 		}
 	}

@@ -125,6 +125,50 @@ func TestCoordinator_OffsetsExpire(t *testing.T) {
 	})
 }
 
+// No coordinator runs for as long as the time between two sweeps, and each needs some seconds to trust its clock.
+func TestCoordinator_OffsetsExpireAcrossRestarts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 3)
+		w.retention = time.Hour
+		var c *Coordinator
+		for turn := range 181 {
+			name, started := vtop.NodeName(fmt.Sprint("n", turn%3+1)), time.Now()
+			w.expiry = func() (wallclock.Reading, error) {
+				if time.Since(started) < 5*time.Second {
+					return wallclock.Reading{}, wallclock.ErrNotCompared
+				}
+				return wallclock.Reading{Now: time.Now()}, nil
+			}
+			c = w.start(name)
+			if w.grant("idle", name); turn == 0 {
+				if err := w.commit(c, w.commitOf("idle", 1)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			time.Sleep(20 * time.Second)
+			c.Close()
+			if kept := w.offset("idle", 0) == 1; kept != (turn < 180) {
+				t.Fatalf("after %d seconds, the offset is kept: %t", 20*(turn+1), kept)
+			}
+		}
+	})
+}
+
+func TestCoordinator_ShortRetentionIsOnTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		w.retention = time.Minute
+		c := w.start("n1")
+		w.grant("idle", "n1")
+		if err := w.commit(c, w.commitOf("idle", 1)); err != nil {
+			t.Fatal(err)
+		}
+		if time.Sleep(67 * time.Second); w.offset("idle", 0) != -1 {
+			t.Error("the offset is a tenth of its retention overdue")
+		}
+	})
+}
+
 // TestCoordinator_OffsetsStayWhileTheClockIsInDoubt: a wrong clock would make the offsets of idle groups look
 // old.
 func TestCoordinator_OffsetsStayWhileTheClockIsInDoubt(t *testing.T) {

@@ -170,11 +170,12 @@ func (g *group) subscribes(topic string) bool {
 	return g.classic.subscribes(topic)
 }
 
-// sweep deletes expired offsets, unless this node's clock can't be trusted, and drops unused groups from memory.
+// sweep deletes expired offsets in all slots, and drops unused groups from memory.
 func (c *Coordinator) sweep() {
-	if r, err := c.cfg.Expiry(); err == nil {
-		c.expire(r.Now)
+	for slot, epoch := range c.held {
+		c.unswept[slot] = epoch != vtop.NoEpoch
 	}
+	c.expire()
 	for _, g := range c.inMemory() {
 		g.evict()
 	}
@@ -183,21 +184,42 @@ func (c *Coordinator) sweep() {
 // expire deletes expired offsets, and groups without offsets (KIP-211). Offsets expire only if the group has no
 // members. Their age counts from when the last member left. For consumers that assign ranges themselves it counts
 // from the commit.
-func (c *Coordinator) expire(now time.Time) {
+//
+// It searches the unswept slots. A slot stays unswept while it can't be served, or this node's clock can't be trusted.
+func (c *Coordinator) expire() {
+	clock, doubt := c.cfg.Expiry()
+	if doubt != nil {
+		return
+	}
 	st := c.cfg.Machine.State()
 	for slot := range fsm.Slot(fsm.GroupSlots) {
-		if _, err := c.serves(slot); err != nil {
+		if _, err := c.serves(slot); err != nil || !c.unswept[slot] {
 			continue
 		}
+		c.unswept[slot] = false
 		for stored := range st.GroupsOf(slot) {
-			if stored.Members == 0 {
-				c.sweepGroup(stored.ID, now)
+			if c.needsSweep(st, stored, clock.Now) {
+				c.sweepGroup(stored.ID, clock.Now)
 			}
 			if c.ctx.Err() != nil {
 				return
 			}
 		}
 	}
+}
+
+// needsSweep reports whether a group has anything to delete, without loading it. A group without offsets is kept for
+// one Sweep, so that a failover does not delete a group whose members have only just left.
+func (c *Coordinator) needsSweep(st *fsm.State, g *fsm.Group, now time.Time) bool {
+	if g.Members > 0 {
+		return false
+	}
+	for o := range st.Offsets(g.ID) {
+		if c.expired(g, o, now) {
+			return true
+		}
+	}
+	return g.Offsets == 0 && now.Sub(time.UnixMilli(g.EmptySince)).Abs() >= c.cfg.Sweep
 }
 
 // sweepGroup checks one group. It does not wait for the proposer. If an item is refused, the next sweep tries
