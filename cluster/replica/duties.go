@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -174,18 +173,7 @@ func (e *Engine) leaderDuties(ctx context.Context, st *fsm.State, rg *fsm.Range,
 	cfg := topicconfig.Parse(topic.Config)
 	ld.log.SetSegmentBytes(cfg.RollBytes())
 	base, size := tailOf(ld.log)
-	age := cfg.RollAge() - cfg.RollJitter(ld.r, base)
-	if size >= cfg.RollBytes() {
-		age = 0 // the size limit was lowered, and no append has rolled the tail since
-	}
-	if rolled, err := ld.log.Roll(ld.epoch, time.Now(), age); err != nil {
-		e.log.Debug("roll", "range", e.name(ld.r), "error", err)
-		next.busy = size > 0
-	} else if rolled {
-		ld.wakeFlows()
-	} else if since := ld.log.TailSince(); !since.IsZero() {
-		next.roll = since.Add(age)
-	}
+	next = e.roll(st, ld, cfg, base, size)
 	ld.register(ctx, st, rg)
 	st = e.machine.State() // retention also applies to the segments that were just catalogued
 	if rg, ok = st.Range(ld.r); !ok {
@@ -194,21 +182,12 @@ func (e *Engine) leaderDuties(ctx context.Context, st *fsm.State, rg *fsm.Range,
 	next.busy = next.busy || max(rg.CatalogueEnd, rg.LogStart) < base // segments are left to register
 	// Retention and compaction take turns, because deleting an input wastes a round. A full disk cannot wait.
 	full := e.fullDisk(rg)
-	hold := ld.repairs.check(st, ld.r, time.Now(), e.cfg.RepairHold, full)
+	clock, _ := e.cfg.Expiry()
+	hold := ld.repairs.check(st, rg, time.Now(), clock.Now, e.cfg.RepairHold, full)
 	if full == "" && e.Compactor.Running(ld.r) {
 		return alarm{busy: true}
 	}
 	next = next.or(e.retain(ctx, st, rg, ld, cfg, hold))
 	busy, at := e.Compactor.Lead(ld.ctx, ld.log, ld.epoch, hold.until)
 	return next.or(alarm{busy: busy, expiry: at})
-}
-
-// tailOf returns the first offset and the size of the open segment.
-func tailOf(log *storage.Log) (base vtop.Offset, size int64) {
-	for _, s := range log.Segments() {
-		if s.State == storage.SegmentTail {
-			base, size = s.Base, s.Bytes
-		}
-	}
-	return base, size
 }

@@ -81,41 +81,62 @@ type hold struct {
 }
 
 // repairWatch detects repairs that make no progress. A repair's progress is stored in the metadata, so after a
-// failover the new leader keeps the same segments for it. The time without progress is kept only in memory, and
-// starts again at zero.
+// failover the new leader keeps the same segments for it. Until the new leader sees progress, the time without any
+// counts from the repair's last report.
 type repairWatch struct {
 	mu   sync.Mutex
-	seen map[fsm.RepairID]repairProgress
+	seen map[fsm.RepairID]watchedRepair
 }
 
 type repairProgress struct {
 	step        uint64
 	copiedTo    vtop.Offset
 	done, total int64
-	since       time.Time
+}
+
+// watchedRepair has the progress of a repair, and the time at which this leader first saw it.
+type watchedRepair struct {
+	repairProgress
+	since time.Time
+	// reported is the time of the last report of a repair that has not moved under this leader, or zero.
+	reported time.Time
+}
+
+// minStall is how long a leader must itself have seen no progress before it believes the time of a repair's last
+// report. That time is from the clock of the destination, which may be wrong. A healthy repair reports every second.
+const minStall = 5 * time.Second
+
+// stalled reports whether the last progress is at least limit ago. wall is zero while the wall clock is not trusted.
+func (w watchedRepair) stalled(now, wall time.Time, limit time.Duration) bool {
+	seen := now.Sub(w.since)
+	return seen >= limit || seen >= minStall && !w.reported.IsZero() && wall.Sub(w.reported) >= limit
 }
 
 // check compares the progress of a range's repairs with the previous call. Retention stops waiting for a repair when a
 // disk is full, or when the repair's last progress is at least limit ago.
-func (w *repairWatch) check(st *fsm.State, r vtop.Range, now time.Time, limit time.Duration, full string) hold {
+func (w *repairWatch) check(st *fsm.State, rg *fsm.Range, now, wall time.Time, limit time.Duration,
+	full string) hold {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	out := hold{until: math.MaxInt64, overtakes: math.MaxInt64}
-	seen := map[fsm.RepairID]repairProgress{}
-	for job := range st.ActiveRepairs(r) {
+	seen := map[fsm.RepairID]watchedRepair{}
+	for job := range st.ActiveRepairs(rg.ID) {
 		if !job.Keeps() {
 			continue
 		}
-		p := repairProgress{job.StepVersion, job.CopiedTo, job.BytesDone, job.BytesTotal, now}
-		before := w.seen[job.ID]
-		if p.since = before.since; p != before {
-			p.since = now
+		progress := repairProgress{job.StepVersion, job.CopiedTo, job.BytesDone, job.BytesTotal}
+		p, known := w.seen[job.ID]
+		if !known || p.repairProgress != progress {
+			p = watchedRepair{repairProgress: progress, since: now}
+		}
+		if !known && job.Created < rg.GrantIndex {
+			p.reported = time.UnixMilli(job.UpdatedAt)
 		}
 		seen[job.ID] = p
 		switch {
 		case full != "":
 			out.overtakes, out.why = min(out.overtakes, job.CopiedTo), full
-		case now.Sub(p.since) >= limit:
+		case p.stalled(now, wall, limit):
 			out.overtakes = min(out.overtakes, job.CopiedTo)
 			out.why = fmt.Sprintf("repair %d to node %q made no progress for %s", job.ID, job.Destination, limit)
 		default:

@@ -23,9 +23,8 @@ func (c *cluster) repairing(r vtop.Range, to vtop.NodeName) (report func(copiedT
 		p := job.RepairProgress
 		p.CopiedTo = copiedTo
 		node, _ := c.state().Node(to)
-		c.mustPropose(&fsm.UpdateRepairs{Node: to, Incarnation: node.Incarnation, At: 1, Items: []fsm.RepairUpdate{{
-			ID: job.ID, StepVersion: job.StepVersion, Step: fsm.RepairTransferring, Progress: p,
-		}}})
+		c.mustPropose(&fsm.UpdateRepairs{Node: to, Incarnation: node.Incarnation, At: time.Now().UnixMilli(),
+			Items: []fsm.RepairUpdate{{ID: job.ID, StepVersion: job.StepVersion, Step: fsm.RepairTransferring, Progress: p}}})
 	}
 	step(0)
 	return step
@@ -87,7 +86,7 @@ func TestRepairWatch_WaitsWithinLimits(t *testing.T) {
 	look := func(after time.Duration, full string, waits bool, why string) {
 		t.Helper()
 		now = now.Add(after)
-		got := w.check(c.state(), r, now, time.Minute, full)
+		got := w.check(c.state(), c.rangeOf(r), now, now, time.Minute, full)
 		want := hold{until: math.MaxInt64, overtakes: 4, why: got.why}
 		if waits {
 			want = hold{until: 4, overtakes: math.MaxInt64}
@@ -104,7 +103,34 @@ func TestRepairWatch_WaitsWithinLimits(t *testing.T) {
 	look(0, "", false, "no progress")
 	look(0, "the disk of node a is nearly full", false, "nearly full")
 	c.setTarget(r, "a", "b", "c")
-	if got := w.check(c.state(), r, now, time.Minute, ""); got != (hold{until: math.MaxInt64, overtakes: math.MaxInt64}) {
+	got := w.check(c.state(), c.rangeOf(r), now, now, time.Minute, "")
+	if got != (hold{until: math.MaxInt64, overtakes: math.MaxInt64}) {
 		t.Fatalf("holds %+v for a repair that has ended", got)
 	}
+}
+
+// A new leader continues to count the time without progress, but a wrong clock does not stop a repair that moves.
+func TestRepairWatch_CountsAcrossFailovers(t *testing.T) {
+	c := newCluster(t, 4, 1)
+	c.topic = c.createTopic("moving", 1, nil, "a", "b", "c")
+	r := c.r(0)
+	c.lead("a", r)
+	report := c.repairing(r, "d")
+	c.lead("b", r)
+	var w repairWatch
+	began := time.Now()
+	look := func(name string, after time.Duration, wall time.Time, waits bool) {
+		t.Helper()
+		if got := w.check(c.state(), c.rangeOf(r), began.Add(after), wall, time.Hour, ""); (got.why == "") != waits {
+			t.Errorf("%s: holds %+v", name, got)
+		}
+	}
+	late := began.Add(2 * time.Hour)
+	look("the leader has not watched it yet", 0, late, true)
+	look("the last report is recent", minStall, began, true)
+	look("the clock is in doubt", minStall, time.Time{}, true)
+	look("the last report is old", minStall, late, false)
+	report(4)
+	look("it has moved", 2*minStall, late, true)
+	look("it has moved under this leader", 4*minStall, late, true)
 }
