@@ -100,6 +100,8 @@ type Config struct {
 	Log   hclog.Logger
 
 	gossipKey []byte
+	// lookupHost replaces the resolver for the advertised gossip address in tests.
+	lookupHost func(ctx context.Context, host string) ([]string, error)
 }
 
 const (

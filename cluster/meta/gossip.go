@@ -92,6 +92,7 @@ func startGossip(cfg gossipConfig) (*gossip, error) {
 	mc.Transport = cfg.transport
 	mc.Logger = g.lines.standard()
 	mc.LogOutput = nil
+	mc.DeadNodeReclaimTime = time.Millisecond // a member may return with another address: see followGossipAddress
 	mc.TCPTimeout = gossipTCPTimeout
 	mc.EnableCompression = false // the messages are short, and compressing one allocates a table of 64 KiB
 	if cfg.probeInterval > 0 {
@@ -137,7 +138,7 @@ func resolve(addr, defaultHost string) (ip string, port int, err error) {
 	if err != nil {
 		return "", 0, err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
 	ips, err := net.DefaultResolver.LookupHost(ctx, cmp.Or(host, defaultHost))
 	if err != nil {

@@ -57,8 +57,8 @@ func (m *Meta) GossipFaults() []GossipFault {
 	return nil
 }
 
-// checkGossip checks the gossip ports of all other nodes regularly while the node runs.
-func (m *Meta) checkGossip(g *gossip) {
+// checkGossip checks the gossip ports of all other nodes regularly, until ctx ends.
+func (m *Meta) checkGossip(ctx context.Context, g *gossip) {
 	var checks map[vtop.NodeName]gossipCheck
 	for {
 		peers := m.gossipSeeds()
@@ -76,7 +76,7 @@ func (m *Meta) checkGossip(g *gossip) {
 			}
 		}
 		m.gossipFaults.Store(&faults)
-		if wait.Sleep(m.ctx, gossipCheckMin+time.Duration(len(peers))*gossipCheckEach) != nil {
+		if wait.Sleep(ctx, gossipCheckMin+time.Duration(len(peers))*gossipCheckEach) != nil {
 			return
 		}
 	}

@@ -187,7 +187,7 @@ func (m *Meta) close(ctx context.Context) error {
 	}
 	m.cancel(vtop.ErrClosed)
 	m.startMu.Lock() // nothing is started after this, because the context has ended
-	g, s := m.gossip.Load(), m.server.Load()
+	g, s := m.gossip.Swap(nil), m.server.Load()
 	m.startMu.Unlock()
 	if g != nil {
 		g.close()

@@ -65,25 +65,7 @@ func (m *Meta) start(st clusterState) error {
 	m.group.Go(func() { m.hintLoop(s) })
 	m.group.Go(m.catchUp)
 	m.group.Go(func() { m.housekeeping(s) })
-	return m.startGossip(m.cfg.Who.Self().Cluster)
-}
-
-func (m *Meta) startGossip(cluster vtop.ClusterID) error {
-	if m.cfg.GossipBind == "" || m.cfg.Addresses.Gossip == "" {
-		return nil
-	}
-	g, err := startGossip(gossipConfig{
-		cluster: cluster, self: m.nodeMeta(), bind: m.cfg.GossipBind, adv: m.cfg.Addresses.Gossip,
-		keys: m.gossipKeys.ring, probeInterval: m.cfg.GossipProbe, log: m.log.Named("gossip"),
-	})
-	if err != nil {
-		return err
-	}
-	m.gossip.Store(g)
-	m.group.Go(func() { g.rejoin(m.ctx, m.gossipSeeds) })
-	m.group.Go(func() { m.hearGossip(g) })
-	m.group.Go(func() { m.checkGossip(g) })
-	return nil
+	return m.startGossip()
 }
 
 // gossipSeeds returns the gossip addresses of all other known nodes.
@@ -104,11 +86,11 @@ func (m *Meta) gossipSeeds() map[vtop.NodeName]string {
 	return out
 }
 
-func (m *Meta) hearGossip(g *gossip) {
+func (m *Meta) hearGossip(ctx context.Context, g *gossip) {
 	log := &repeatLog{log: m.log}
 	for {
 		select {
-		case <-m.ctx.Done():
+		case <-ctx.Done():
 			return
 		case e := <-g.events:
 			if e.conflict {
