@@ -29,7 +29,7 @@ func TestFetch_ReadsPastGaps(t *testing.T) {
 		0: two(20), 21: two(20), 22: slices.Concat(two(60), two(80)), 65: two(80), 82: end, 105: end,
 		110: nil,
 	} {
-		got, err := readPastGaps(vtop.FetchSpec{Offset: from}, []byte("header"), read)
+		got, err := readPastGaps(vtop.FetchSpec{Offset: from, AtLeastOne: true}, []byte("header"), read)
 		if err != nil || !bytes.Equal(got.Dst, append([]byte("header"), want...)) {
 			t.Errorf("from offset %d: got %x (%v), want %x", from, got.Dst, err, want)
 		}

@@ -80,7 +80,7 @@ func TestCompaction_MetadataIsRecoveredWithAnOutdatedReplica(t *testing.T) {
 	c := newTable(t)
 	c.segments("x=1 x=2 y=1")
 	c.compact()
-	c.segments("x")
+	c.segments("x w=1")
 	c.sealOn("c")
 	c.missRounds("c")
 	c.recoverMetadata(c.state(), "c")
@@ -88,13 +88,13 @@ func TestCompaction_MetadataIsRecoveredWithAnOutdatedReplica(t *testing.T) {
 	c.move(c.id, "c", "d")
 	c.compact()
 	c.elect("d")
-	c.want("2:y=1 3:x")
+	c.want("2:y=1 3:x 4:w=1")
 }
 
 // I2: node a returns with the results of lost rounds after the other nodes have compacted the range again.
 func TestCompaction_ReplicaWithLostRoundsReturnsTooLate(t *testing.T) {
 	c := newTable(t)
-	c.segments("x=1 y=1", "x")
+	c.segments("x=1", "x y=1")
 	c.sealOn("b")
 	c.sealOn("c")
 	old := c.state()
@@ -120,7 +120,7 @@ func TestCompaction_ReplicaWithLostRoundsReturnsTooLate(t *testing.T) {
 	c.move(c.id, "a", "b", "c")
 	c.awaitCatalogue()
 	c.elect("a")
-	c.want("2:x 3:y=2")
+	c.want("1:x 3:y=2")
 }
 
 func TestCatalogue_ContinuesAfterItsLastEntriesWereLost(t *testing.T) {

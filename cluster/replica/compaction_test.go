@@ -166,7 +166,8 @@ func TestCompaction_LongPassTakesSeveralRounds(t *testing.T) {
 	c.want(fmt.Sprintf("0:y=1 %d:x=2", fsm.MaxCompactionInputs+1))
 }
 
-// missRounds stops a node, and compacts twice without it. The second round removes the tombstone of x.
+// missRounds stops a node, and compacts twice without it. The second round removes the tombstone of x, which
+// must not be the last record.
 func (c *table) missRounds(name vtop.NodeName, segments ...string) {
 	c.t.Helper()
 	c.kill(name)
@@ -193,7 +194,7 @@ func TestCompaction_ReplicaReturnsAfterSeveralRounds(t *testing.T) {
 			c.sealOn("c")
 			c.put("y=1")
 			c.await("the record", func() bool { return c.nodes["c"].store.Get(c.id).Durable() == 2 })
-			c.missRounds("c", "y=2 y=3", "x")
+			c.missRounds("c", "y=2 y=3", "x", "w=1")
 			back(c)
 			c.grant("c", c.id)
 			c.until("c to lead", func() bool { return c.nodes["c"].engine.Metrics().Leading == 1 })
@@ -202,7 +203,7 @@ func TestCompaction_ReplicaReturnsAfterSeveralRounds(t *testing.T) {
 				t.Fatalf("the retry of a removed batch: %+v", retry)
 			}
 			c.put("z=1")
-			c.want("3:y=3 5:z=1")
+			c.want("3:y=3 5:w=1 6:z=1")
 		})
 	}
 }
@@ -225,7 +226,7 @@ func TestCompaction_OldLeaderReturnsWithDivergentRecords(t *testing.T) {
 // I2: a consumer must not get a value whose tombstone is gone on the other replicas.
 func TestCompaction_OutdatedSegmentIsNotServed(t *testing.T) {
 	c := newTable(t, func(cfg *Config) { cfg.RepairHold = time.Millisecond })
-	c.segments("x=1 y=1", "x")
+	c.segments("x=1", "x y=1")
 	c.sealOn("c")
 	c.missRounds("c")
 	c.noCopies.Store(true)
@@ -238,21 +239,21 @@ func TestCompaction_OutdatedSegmentIsNotServed(t *testing.T) {
 	c.until("the replica to report it", func() bool { return c.metrics("c").Stuck == 1 })
 	c.noCopies.Store(false)
 	c.awaitCatalogue()
-	c.want("1:y=1 3:z=1")
+	c.want("2:y=1 3:z=1")
 }
 
 func TestCompaction_RangeIsRecoveredFromAnOutdatedReplica(t *testing.T) {
 	c := newTable(t)
 	c.segments("x=1 x=2 y=1")
 	c.compact()
-	c.missRounds("c", "x")
+	c.missRounds("c", "x w=1")
 	c.kill("a")
 	c.kill("b")
 	c.restart("c")
 	rg := c.rangeOf(c.id)
 	kept, _ := rg.On("c")
 	c.mustPropose(&fsm.RecoverRange{Range: c.id, Keep: kept.ID, Config: rg.ConfigVersion, Epoch: rg.LastEpoch, From: 3,
-		To: 4, Reason: "test"})
+		To: 5, Reason: "test"})
 	c.lead("c", c.id)
 	c.sequence = 3
 	c.segments("y=2")
