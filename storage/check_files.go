@@ -27,8 +27,9 @@ type FileCount struct {
 }
 
 // CheckFiles decodes every versioned file of a data directory and the first batch of every segment, and returns the
-// first one that this build cannot read. It takes no lock and writes nothing, so the directory may be in use.
-func CheckFiles(fsys vfs.FS, dir string) ([]FileCount, error) {
+// first one that this build cannot read. It takes no lock and writes nothing, so the directory may be in use. It
+// skips the kinds of files in except.
+func CheckFiles(fsys vfs.FS, dir string, except ...string) ([]FileCount, error) {
 	id, err := readIdentity(fsys, dir)
 	if err == nil && id.Storage.IsZero() {
 		err = fmt.Errorf("%s is empty: no node has used it", dir)
@@ -37,15 +38,16 @@ func CheckFiles(fsys vfs.FS, dir string) ([]FileCount, error) {
 		err = findNewer(fsys, dir, id)
 	}
 	if err == nil {
-		err = checkJournals(fsys, dir, id)
+		err = checkJournals(fsys, dir, id, except)
 	}
 	if err != nil {
 		return nil, err
 	}
 	var mu sync.Mutex
 	counts := map[string]int{layout.IdentityFile: 1, journal.FileName: 1, writejournal.StateFile: 1}
+	maps.DeleteFunc(counts, func(kind string, _ int) bool { return slices.Contains(except, kind) })
 	err = eachReplicaDir(fsys, dir, func(dir string) error {
-		kinds, err := checkDir(fsys, dir)
+		kinds, err := checkDir(fsys, dir, except)
 		mu.Lock()
 		defer mu.Unlock()
 		for _, kind := range kinds {
@@ -61,12 +63,13 @@ func CheckFiles(fsys vfs.FS, dir string) ([]FileCount, error) {
 }
 
 // checkJournals tries several times, because a running node may replace a journal while it is read.
-func checkJournals(fsys vfs.FS, dir string, id Identity) (err error) {
+func checkJournals(fsys vfs.FS, dir string, id Identity, except []string) (err error) {
 	for range 5 {
-		if _, err = journal.Read(fsys, dir, id.Storage, hclog.NewNullLogger()); err != nil {
-			continue
+		_, err = journal.Read(fsys, dir, id.Storage, hclog.NewNullLogger())
+		if err == nil && !slices.Contains(except, writejournal.StateFile) {
+			_, err = writejournal.Read(fsys, dir, id.Storage)
 		}
-		if _, err = writejournal.Read(fsys, dir, id.Storage); err == nil {
+		if err == nil {
 			break
 		}
 	}
@@ -74,12 +77,15 @@ func checkJournals(fsys vfs.FS, dir string, id Identity) (err error) {
 }
 
 // checkDir returns the kind of each file that it has read.
-func checkDir(fsys vfs.FS, dir string) (kinds []string, err error) {
+func checkDir(fsys vfs.FS, dir string, except []string) (kinds []string, err error) {
 	names, err := fsys.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	for _, name := range names {
+		if slices.Contains(except, kindOf(name)) {
+			continue
+		}
 		if read, err := checkFile(fsys, filepath.Join(dir, name)); err != nil {
 			return kinds, err
 		} else if read {

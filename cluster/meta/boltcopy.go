@@ -3,6 +3,7 @@ package meta
 import (
 	"errors"
 	"os"
+	"path/filepath"
 
 	"golang.org/x/sys/unix"
 )
@@ -46,9 +47,9 @@ func (t teeAt) ReadAt(b []byte, off int64) (int, error) {
 	return t.to.WriteAt(b, off)
 }
 
-// inUse reports whether a process has a bbolt file open for writing. A node that starts meanwhile waits for the lock.
-func inUse(path string) bool {
-	f, err := os.Open(path)
+// InUse reports whether a process has the Raft log in raftDir open. A node that starts meanwhile waits for the lock.
+func InUse(raftDir string) bool {
+	f, err := os.Open(filepath.Join(raftDir, raftDBName))
 	if err != nil {
 		return false
 	}

@@ -14,7 +14,7 @@ import (
 
 // Every copy that succeeds next to a real writer has all entries that were stored before it began.
 func TestCopyLiveBolt_IsCompleteNextToAWriter(t *testing.T) {
-	live, copied := filepath.Join(t.TempDir(), "live"), filepath.Join(t.TempDir(), "copy")
+	live, copied := filepath.Join(t.TempDir(), raftDBName), filepath.Join(t.TempDir(), raftDBName)
 	store, err := openBolt(live)
 	if err != nil {
 		t.Fatal(err)
@@ -41,7 +41,7 @@ func TestCopyLiveBolt_IsCompleteNextToAWriter(t *testing.T) {
 			appendEntries(1)
 		}
 	})
-	if !inUse(live) {
+	if !InUse(filepath.Dir(live)) {
 		t.Error("the open file does not count as in use")
 	}
 	for copies, attempts := 0, 0; copies < 5; attempts++ {
@@ -53,7 +53,7 @@ func TestCopyLiveBolt_IsCompleteNextToAWriter(t *testing.T) {
 			t.Fatalf("%d copies in %d attempts; the last failed with %v", copies, attempts, err)
 		}
 	}
-	if inUse(copied) {
+	if InUse(filepath.Dir(copied)) {
 		t.Error("the closed file counts as in use")
 	}
 }

@@ -1,10 +1,12 @@
 package meta
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"os"
 	"path/filepath"
@@ -17,6 +19,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/format1"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -27,10 +30,8 @@ const copyAttempts = 20
 type Replay struct {
 	Node  vtop.NodeName
 	State *fsm.State
-	// Running is true if a process has the files open.
-	Running bool
-	// Entries is the number of entries that were applied.
-	Entries int
+	// Hash is the state hash that the build that wrote the log must have at State.Index().
+	Hash [sha256.Size]byte
 	// Snapshots lists the indexes at which the replay has reached a snapshot, and had the same state.
 	Snapshots []uint64
 }
@@ -61,7 +62,7 @@ func ReplayLog(raftDir string, until uint64) (*Replay, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Replay{State: fsm.NewState(), Running: inUse(filepath.Join(raftDir, raftDBName))}
+	r := new(Replay)
 	if r.Node, err = ownerOf(log); err != nil {
 		return nil, err
 	}
@@ -80,6 +81,9 @@ func copyRaftFiles(from, to string) error {
 	return os.CopyFS(to, os.DirFS(from))
 }
 
+// NodeOfServer returns the node that a Raft server id belongs to.
+func NodeOfServer(id string) vtop.NodeName { return serverName(raft.ServerID(id)) }
+
 // ownerOf returns the node that a raft.db belongs to.
 func ownerOf(log *raftboltdb.BoltStore) (vtop.NodeName, error) {
 	votes, err := openVoteRecord(log)
@@ -87,7 +91,7 @@ func ownerOf(log *raftboltdb.BoltStore) (vtop.NodeName, error) {
 		return "", err
 	}
 	id, err := votes.Get([]byte(serverIDKey))
-	return serverName(raft.ServerID(id)), err
+	return NodeOfServer(string(id)), err
 }
 
 func (r *Replay) run(log raft.LogStore, store snapshotStore, until uint64) error {
@@ -98,52 +102,83 @@ func (r *Replay) run(log raft.LogStore, store snapshotStore, until uint64) error
 		return err
 	}
 	slices.SortFunc(snapshots, func(a, b *raft.SnapshotMeta) int { return cmp.Compare(a.Index, b.Index) })
-	next := uint64(1)
+	next, current := uint64(1), fsm.New(fsm.Options{})
+	machine := format1.NewMachine(current, hclog.NewNullLogger()) // a migrated node keeps one snapshot of format 1
 	for _, snapshot := range snapshots {
 		if snapshot.Index > until {
 			break
 		}
-		stored, err := loadSnapshot(store, snapshot.ID)
-		if err != nil {
-			return err
-		}
-		if first <= next && snapshot.Index <= last {
-			if err := r.apply(log, next, snapshot.Index); err != nil {
+		reached := first <= next && snapshot.Index <= last
+		if reached {
+			if err := applyEntries(machine, log, next, snapshot.Index); err != nil {
 				return err
-			}
-			if got, want := r.State.Hash(), stored.Hash(); got != want {
-				return fmt.Errorf("the metadata differs at index %d: this build computes the state hash %x, but "+
-					"snapshot %s has %x", snapshot.Index, got, snapshot.ID, want)
 			}
 			r.Snapshots = append(r.Snapshots, snapshot.Index)
 		}
-		r.State, next = stored, snapshot.Index+1
+		if err := restoreAndCompare(machine, store, snapshot, reached); err != nil {
+			return err
+		}
+		next = snapshot.Index + 1
 	}
-	return r.apply(log, next, min(last, until))
+	if err := applyEntries(machine, log, next, min(last, until)); err != nil {
+		return err
+	}
+	r.State, r.Hash = current.State(), current.State().Hash()
+	return nil
 }
 
-// loadSnapshot loads a state, and checks that this build would write the same bytes for it.
-func loadSnapshot(store snapshotStore, id string) (*fsm.State, error) {
-	_, source, err := store.Open(id)
+// restoreAndCompare checks that the machine has the snapshot's state, if it has reached its index. It then restores
+// the snapshot, and checks that this build would write the same bytes for it.
+func restoreAndCompare(machine raft.FSM, store snapshotStore, snapshot *raft.SnapshotMeta, reached bool) error {
+	replayed, err := hashOf(machine)
+	if err != nil {
+		return err
+	}
+	_, source, err := store.Open(snapshot.ID)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	read := sha256.New()
+	if err := machine.Restore(io.NopCloser(io.TeeReader(source, read))); err != nil {
+		return fmt.Errorf("snapshot %s: %w", snapshot.ID, err)
+	}
+	stored := read.Sum(nil)
+	if reached && !bytes.Equal(replayed, stored) {
+		return fmt.Errorf("the metadata differs at index %d: this build computes the state hash %x, but snapshot %s has %x",
+			snapshot.Index, replayed, snapshot.ID, stored)
+	}
+	restored, err := hashOf(machine)
+	if err == nil && !bytes.Equal(restored, stored) {
+		err = fmt.Errorf("snapshot %s has the hash %x, but this build writes its state with the hash %x", snapshot.ID,
+			stored, restored)
+	}
+	return err
+}
+
+// hashOf returns the hash of the snapshot that a machine would write.
+func hashOf(machine raft.FSM) ([]byte, error) {
+	snapshot, err := machine.Snapshot()
 	if err != nil {
 		return nil, err
 	}
-	defer source.Close()
-	stored := sha256.New()
-	state, err := fsm.Load(io.TeeReader(source, stored))
-	if err != nil {
-		return nil, fmt.Errorf("snapshot %s: %w", id, err)
-	}
-	if got, want := state.Hash(), [sha256.Size]byte(stored.Sum(nil)); got != want {
-		return nil, fmt.Errorf("snapshot %s has the hash %x, but this build writes its state with the hash %x", id, want, got)
-	}
-	return state, nil
+	defer snapshot.Release()
+	sink := &hashSink{hash: sha256.New()}
+	err = snapshot.Persist(sink)
+	return sink.hash.Sum(nil), err
 }
 
-// apply applies the entries from first to last.
-func (r *Replay) apply(log raft.LogStore, first, last uint64) (err error) {
-	machine := fsm.New(fsm.Options{})
-	machine.Replace(r.State)
+// hashSink hashes a snapshot instead of storing it.
+type hashSink struct {
+	raft.DiscardSnapshotSink
+	hash hash.Hash
+}
+
+// Write implements io.Writer.
+func (s *hashSink) Write(b []byte) (int, error) { return s.hash.Write(b) }
+
+// applyEntries applies the entries from first to last.
+func applyEntries(machine raft.FSM, log raft.LogStore, first, last uint64) (err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
 			fault, unreadable := cause.(*fsm.Fault)
@@ -159,8 +194,6 @@ func (r *Replay) apply(log raft.LogStore, first, last uint64) (err error) {
 			return fmt.Errorf("entry %d of the Raft log: %w", i, err)
 		}
 		machine.Apply(&entry)
-		r.Entries++
 	}
-	r.State = machine.State()
 	return nil
 }

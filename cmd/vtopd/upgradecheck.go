@@ -13,14 +13,15 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/cmd/internal/cli"
 	"github.com/vtop-log/vtop/storage"
-	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -36,9 +37,10 @@ type rehearsal struct {
 	OldVersion string              `json:"old_version"`
 	NewVersion string              `json:"new_version"`
 	Files      []storage.FileCount `json:"files"`
-	// Entries is the number of replayed Raft entries, and Index that of the last command among them.
-	Entries int    `json:"entries"`
-	Index   uint64 `json:"index"`
+	// Migrates is true for data format 1, whose upgrade needs a stop of the cluster.
+	Migrates bool `json:"migrates"`
+	// Index is that of the last Raft command that was applied.
+	Index uint64 `json:"index"`
 	// Compared lists the Raft indexes at which both builds have the same state hash.
 	Compared []uint64 `json:"compared_indexes"`
 }
@@ -67,6 +69,9 @@ Exit codes: 0 safe to upgrade, 1 a difference was found, 2 usage error, or the c
 			err := r.run(cmd.Context(), c)
 			if errors.Is(err, errUsage) {
 				return err
+			} else if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.ENOSPC) {
+				return fmt.Errorf("%w: the check could not run: %w; run it as the user of vtopd, with room in TMPDIR",
+					errUsage, err)
 			}
 			return r.report(cmd.OutOrStdout(), output, err)
 		},
@@ -100,22 +105,24 @@ func loadForCheck(flags *pflag.FlagSet, c *config) error {
 
 // run returns the first difference, or an errUsage if it cannot check.
 func (r *rehearsal) run(ctx context.Context, c config) error {
-	raftDir := filepath.Join(c.DataDir, "raft")
-	if err := meta.FindNewer(raftDir, filepath.Join(c.DataDir, "meta")); err != nil {
+	dir, err := cluster.NewRehearsal(c.DataDir)
+	if err != nil {
 		return err
 	}
-	files, err := storage.CheckFiles(vfs.OS(), filepath.Join(c.DataDir, "store"))
+	defer dir.Close()
+	r.Running, r.Migrates = dir.Running(), dir.Migrates
+	files, err := dir.CheckFiles()
 	if err != nil {
 		return err
 	}
 	r.Files = files
-	replay, err := meta.ReplayLog(raftDir, math.MaxUint64)
+	replay, err := dir.Replay(math.MaxUint64)
 	if err != nil {
 		return err
 	}
 	r.note(replay)
 	node, registered := replay.State.Node(replay.Node)
-	if !registered || !replay.Running {
+	if !registered || !r.Running {
 		return nil
 	}
 	// The node's current state is beyond the copy, so the log is copied again after the answer.
@@ -123,20 +130,20 @@ func (r *rehearsal) run(ctx context.Context, c config) error {
 	if err != nil {
 		return fmt.Errorf("%w: node %s is running, but its state hash is not available: %w", errUsage, r.Node, err)
 	}
-	if replay, err = meta.ReplayLog(raftDir, uint64(old.Index)); err != nil {
+	if replay, err = dir.Replay(uint64(old.Index)); err != nil {
 		return err
 	}
 	r.note(replay)
-	if hash := replay.State.Hash(); hex.EncodeToString(hash[:]) != old.Hash {
+	if hex.EncodeToString(replay.Hash[:]) != old.Hash {
 		return fmt.Errorf("the metadata differs at index %d: this build computes the state hash %x, but the running "+
-			"node has %s", old.Index, hash, old.Hash)
+			"node has %s", old.Index, replay.Hash, old.Hash)
 	}
 	r.Compared = append(r.Compared, uint64(old.Index))
 	return nil
 }
 
 func (r *rehearsal) note(replay *meta.Replay) {
-	r.Node, r.Running, r.Entries, r.Index = string(replay.Node), replay.Running, replay.Entries, replay.State.Index()
+	r.Node, r.Index = string(replay.Node), replay.State.Index()
 	r.Compared = append([]uint64{}, replay.Snapshots...)
 	if node, registered := replay.State.Node(replay.Node); registered {
 		r.OldVersion = node.Version
@@ -152,7 +159,9 @@ func askStateHash(ctx context.Context, addr string, files tlsid.Files, node stri
 			return nil, fmt.Errorf("--tls-cert, --tls-key, --tls-ca: %w", err)
 		}
 	}
-	hash, err := adminapi.HashState.Call(ctx, adminapi.NewClient(addr, id), adminapi.StateHashRequest{})
+	// A node that has passed the index hashes its current state. Release 991e954 requires both parameters.
+	hash, err := adminapi.HashState.Call(ctx, adminapi.NewClient(addr, id),
+		adminapi.StateHashRequest{Index: 1, WaitMS: 1})
 	switch {
 	case err != nil && id == nil:
 		return nil, fmt.Errorf("%w; if the admin port uses TLS, pass the node's --config or --tls-* flags", err)
@@ -195,13 +204,17 @@ func (r *rehearsal) draw(out io.Writer) {
 	fmt.Fprintf(out, "node      %s, %s\n", r.Node, condition)
 	fmt.Fprintf(out, "versions  from %s to %s\n", r.OldVersion, r.NewVersion)
 	fmt.Fprintf(out, "files     decoded %s\n", strings.Join(files, ", "))
-	fmt.Fprintf(out, "metadata  applied %d Raft entries, up to index %d\n", r.Entries, r.Index)
+	fmt.Fprintf(out, "metadata  applied the Raft log up to index %d\n", r.Index)
 	if len(r.Compared) > 0 {
 		fmt.Fprintf(out, "hash      equal to the old version's at index %s\n",
 			strings.ReplaceAll(strings.Trim(fmt.Sprint(r.Compared), "[]"), " ", ", "))
 	} else {
-		fmt.Fprintln(out, "hash      not compared: the node is stopped, and its log leads to no snapshot. To compare, run "+
-			"the check while the node runs")
+		fmt.Fprintln(out, "hash      not compared: the node is stopped, and has no snapshot to compare with. To compare, "+
+			"run the check while the node runs")
+	}
+	if r.Migrates {
+		fmt.Fprintln(out, "format    1 (release 991e954): stop all nodes before you start this version on any of them. "+
+			"There is no way back")
 	}
 	fmt.Fprintln(out, "\nsafe to upgrade")
 }

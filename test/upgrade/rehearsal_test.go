@@ -16,6 +16,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/vtop-log/vtop/test/external"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/release"
@@ -138,6 +140,21 @@ func TestUpgradeCheck_FindsAChangedRuleAndOnlyReads(t *testing.T) {
 			wantNewerFilesRefused(t, n)
 		})
 	}
+}
+
+func TestUpgradeCheck_RehearsesAMigration(t *testing.T) {
+	c := startRelease(t, release.All[0], 1)
+	n := c.Nodes[0]
+	c.createTopic("orders", 1, 1)
+	c.produce("orders", 0, 10, 100, kgo.NoCompression())
+	wantSafe(t, n, "n1, running", "equal to the old version's", "stop all nodes")
+	n.Kill()
+	before := contents(t, n.Dir)
+	wantSafe(t, n, "n1, stopped", "stop all nodes")
+	wantContents(t, n.Dir, before)
+	c.startAll("")
+	c.waitForLog(n, "replaced the metadata of data format 1")
+	wantSafe(t, n, "n1, running", "equal to the old version's")
 }
 
 // wantNewerFilesRefused gives the files outside the store, one at a time, the version of a future build.

@@ -15,6 +15,8 @@ import (
 
 // Replayed is the metadata of a directory of format 1.
 type Replayed struct {
+	// ServerID is that of the node's Raft server.
+	ServerID string
 	// Hash is the state hash that release 991e954 reports at State.Index().
 	Hash [sha256.Size]byte
 	// State is the result of the conversion to format 2, and Changes what that has renamed and cancelled.
@@ -41,7 +43,7 @@ func (r *raftState) replay(index uint64) (*Replayed, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := new(Replayed)
+	out := &Replayed{ServerID: string(r.stable[serverIDKey])}
 	if out.Hash, err = old.Hash(); err != nil {
 		return nil, err
 	}
