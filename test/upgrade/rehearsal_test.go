@@ -143,7 +143,7 @@ func TestUpgradeCheck_FindsAChangedRuleAndOnlyReads(t *testing.T) {
 }
 
 func TestUpgradeCheck_RehearsesAMigration(t *testing.T) {
-	c := startRelease(t, release.All[0], 1)
+	c := startRelease(t, release.All[0], harness.Options{Nodes: 1})
 	n := c.Nodes[0]
 	c.createTopic("orders", 1, 1)
 	c.produce("orders", 0, 10, 100, kgo.NoCompression())
