@@ -143,12 +143,12 @@ func TestUpgradeCheck_FindsAChangedRuleAndOnlyReads(t *testing.T) {
 }
 
 func TestUpgradeCheck_RehearsesAMigration(t *testing.T) {
-	c := startRelease(t, release.All[0], harness.Options{Nodes: 1})
+	c := startRelease(t, release.All[0], harness.Options{})
 	n := c.Nodes[0]
 	c.createTopic("orders", 1, 1)
 	c.produce("orders", 0, 10, 100, kgo.NoCompression())
 	wantSafe(t, n, "n1, running", "equal to the old version's", "stop all nodes")
-	n.Kill()
+	c.killAll()
 	before := contents(t, n.Dir)
 	wantSafe(t, n, "n1, stopped", "stop all nodes")
 	wantContents(t, n.Dir, before)
