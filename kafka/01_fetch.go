@@ -52,6 +52,7 @@ type fetch struct {
 	quota  int          // maximum record bytes under the client's quota and the free memory
 	ranges []vtop.Range // the requested ranges that exist, for Watch
 	near   rackFetch
+	small  bool  // the pass has no memory reserved: see attemptSmall
 	memory claim // for the response
 	// Results of the last pass over the ranges.
 	bytes      int
@@ -180,8 +181,13 @@ func (w *fetch) limit() int { return max(min(int(w.req.MaxBytes), w.conn.fetchCa
 // response only if it has read the last one quickly.
 func (w *fetch) attempt() (*buffer, error) {
 	c, s := w.conn, w.conn.server
-	if c.reading != knownFast && s.responses.contended() {
-		w.quota = min(w.quota, pieceBytes)
+	if s.responses.contended() {
+		if out := w.attemptSmall(); out != nil {
+			return out, nil
+		}
+		if c.reading != knownFast {
+			w.quota = min(w.quota, pieceBytes)
+		}
 	}
 	reserved := max(w.limit(), min(w.largestBatch(), int(s.responses.size/4)))
 	if err := w.memory.acquire(c.ctx, int64(reserved), c.reading); err != nil {
@@ -191,6 +197,23 @@ func (w *fetch) attempt() (*buffer, error) {
 	w.pass(out)
 	w.memory.resize(int64(min(cap(out.b), max(reserved, len(out.b)))))
 	return out, nil
+}
+
+// smallFetch is the most record bytes that a fetch may read without waiting for the budget.
+const smallFetch = 32 << 10
+
+// attemptSmall lets a consumer that has almost caught up pass all waiting fetches. It returns nil if more than
+// smallFetch bytes are available.
+func (w *fetch) attemptSmall() *buffer {
+	out := w.conn.server.pool.get(1 << minClass)
+	w.small = true
+	w.pass(out)
+	if w.small = false; w.behind {
+		w.free(out)
+		return nil
+	}
+	w.memory.resize(int64(cap(out.b)))
+	return out
 }
 
 // largestBatch returns the highest max.message.bytes of the requested topics. The first batch of a response can be
@@ -267,8 +290,10 @@ func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *km
 		ClientEpoch:      vtop.Epoch(p.CurrentLeaderEpoch), // -1 before v9
 		LastFetchedEpoch: vtop.Epoch(p.LastFetchedEpoch),   // -1 before v12
 	}
-	if w.read[r] {
+	if w.read[r] || w.small && w.behind {
 		spec.MaxBytes, spec.AtLeastOne = 0, false
+	} else if w.small {
+		spec.MaxBytes, spec.AtLeastOne = min(spec.MaxBytes, smallFetch-w.bytes), false
 	}
 	var referred *fsm.Node
 	result, err := readPastGaps(spec, e.b, func(spec vtop.FetchSpec, dst []byte) (result vtop.FetchResult, err error) {
@@ -302,17 +327,17 @@ func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *km
 
 // noteAvailable compares the batches that were read from an offset with the high watermark.
 func (w *fetch) noteAvailable(r vtop.Range, from vtop.Offset, batches []byte, high vtop.Offset) {
-	if from >= high {
+	if from >= high && len(batches) == 0 || w.read[r] {
 		return
 	}
 	if w.read == nil {
 		w.read = map[vtop.Range]bool{}
 	}
 	w.read[r] = true
-	for size := 0; len(batches) > 0 && w.bytes < int(w.req.MinBytes); batches = batches[size:] {
+	for size := 0; len(batches) > 0; batches = batches[size:] {
 		size, from = firstBatches(batches)
 	}
-	w.behind = w.behind || from < high // matters only below MinBytes
+	w.behind = w.behind || from < high
 }
 
 // aboveTheEnd returns the error for an offset above the end of this node's log.

@@ -175,3 +175,27 @@ func TestConn_UnreadResponsesStayWithinTheWorkBudget(t *testing.T) {
 		t.Errorf("a fast client received %d topics", len(got.Topics))
 	}
 }
+
+func TestFetch_SmallResponseDoesNotWaitForMemory(t *testing.T) {
+	c := newFakeCluster(t, 1, withoutTimeouts)
+	large, _ := backlog(t, c)
+	c.topic("t", 1)
+	c.fill(t, "t", 0, 1, 10)
+	s := c.nodes[0].server
+	all := claim{budget: s.responses}
+	all.resize(s.responses.size)
+	waits := dial(t, c.nodes[0])
+	waits.send(t, large)
+	eventually(t, "the large fetch waits", s.responses.contended)
+	if p := fetched(dial(t, c.nodes[0]).ask(t, fetchRequest(12, "t", 0, 0))); len(p.RecordBatches) == 0 {
+		t.Errorf("got no records, and code %d", p.ErrorCode)
+	}
+	second := dial(t, c.nodes[0])
+	second.send(t, large)
+	all.release()
+	for _, conn := range []*rawConn{waits, second} {
+		if _, resp := conn.receive(t, large); len(fetched(resp).RecordBatches) < 900<<10 {
+			t.Errorf("a large fetch got %d bytes, want its first batch", len(fetched(resp).RecordBatches))
+		}
+	}
+}

@@ -26,6 +26,12 @@ func (l *Log) Read(from vtop.Offset, maxBytes int, limit vtop.Offset,
 	return l.read(readSpec{from: from, maxBytes: maxBytes, limit: limit}, buf)
 }
 
+// ReadAtMost is like Read, but returns nothing if the first batch is larger than maxBytes. It does not load that batch.
+func (l *Log) ReadAtMost(from vtop.Offset, maxBytes int, limit vtop.Offset,
+	buf []byte) (batches []byte, next, segBase vtop.Offset, err error) {
+	return l.read(readSpec{from: from, maxBytes: maxBytes, limit: limit, atMost: true}, buf)
+}
+
 // ReadPeer is Read for replication. It also serves offsets below the log start while their segment exists, because a
 // transfer begins at a batch and segment boundary, not at the log start (F4). It returns ErrCompacted for an offset
 // in a compacted segment.
@@ -39,6 +45,13 @@ type readSpec struct {
 	maxBytes    int
 	// belowStart allows offsets below the log start. peer refuses compacted segments.
 	belowStart, peer bool
+	// atMost applies maxBytes to the first batch too.
+	atMost bool
+}
+
+// excludes reports whether atMost rules out a batch. b may be only its header.
+func (s *readSpec) excludes(b batch.Batch) bool {
+	return s.atMost && len(b) >= batch.HeaderSize && b.LastOffset() >= s.from && b.Size() > s.maxBytes
 }
 
 // readPlan is a snapshot of the log state that one read needs.
@@ -168,7 +181,7 @@ func (p *readPlan) readChunk(buf []byte) (batches []byte, next vtop.Offset) {
 	for pos := 0; pos < len(p.data); {
 		b := batch.Batch(p.data[pos:])
 		size, last := b.Size(), b.LastOffset()
-		if last >= p.limit || begin >= 0 && pos+size-begin > p.maxBytes {
+		if last >= p.limit || begin >= 0 && pos+size-begin > p.maxBytes || p.excludes(b) {
 			break
 		}
 		if begin < 0 && last >= p.from {
@@ -253,7 +266,7 @@ func (w *batchWalk) run() error {
 	for pos := 0; pos < len(w.data); {
 		b, _, err := batch.Parse(w.data[pos:], w.maxBatch)
 		if errors.Is(err, batch.ErrTruncated) {
-			if !found {
+			if !found && !w.excludes(w.data[pos:]) {
 				w.end, w.need = pos, neededSize(w.data[pos:])
 			}
 			return nil
@@ -264,7 +277,7 @@ func (w *batchWalk) run() error {
 		if b.BaseOffset() != w.at || b.LastOffset() < w.at {
 			return fmt.Errorf("offset %d is followed by a batch of %d to %d", w.at-1, b.BaseOffset(), b.LastOffset())
 		}
-		if b.LastOffset() >= w.limit || found && pos+len(b)-w.begin > w.maxBytes {
+		if b.LastOffset() >= w.limit || found && pos+len(b)-w.begin > w.maxBytes || w.excludes(b) {
 			return nil
 		}
 		if b.LastOffset() >= w.from {

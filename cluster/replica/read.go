@@ -177,14 +177,16 @@ func readBelow(log *storage.Log, spec vtop.FetchSpec, hw vtop.Offset, dst []byte
 		return dst, nil
 	}
 	room := dst[len(dst):cap(dst)]
-	got, _, _, err := log.Read(spec.Offset, max(spec.MaxBytes, 1), hw, room)
+	read := log.ReadAtMost
+	if spec.AtLeastOne {
+		read = log.Read
+	}
+	got, _, _, err := read(spec.Offset, max(spec.MaxBytes, 1), hw, room)
 	switch {
 	case errors.Is(err, vtop.ErrOffsetOutOfRange) && spec.Offset >= log.Start():
 		return dst, nil // the log end moved since it was read; the client fetches again
 	case err != nil:
 		return dst, err
-	case len(got) > spec.MaxBytes && !spec.AtLeastOne:
-		return dst, nil
 	}
 	if len(got) > 0 && len(room) > 0 && cap(got) > 0 && &got[:1][0] == &room[:1][0] {
 		return dst[:len(dst)+len(got)], nil
