@@ -69,7 +69,8 @@ func (c *call) createTopic(ctx context.Context, t *kmsg.CreateTopicsRequestTopic
 		}
 		config[kv.Name] = *kv.Value
 	}
-	if err := topicconfig.ValidateAt(uint32(c.node.State().Cluster().Level), config, int(t.ReplicationFactor)); err != nil {
+	level := uint32(c.node.State().Cluster().Level)
+	if err := topicconfig.ValidateAt(level, config, int(t.ReplicationFactor)); err != nil {
 		return err
 	}
 	var id vtop.TopicID

@@ -19,7 +19,8 @@ func TestFitMemory_LowersOnlyDefaults(t *testing.T) {
 	for limit, want := range map[int64][2]int64{16 << 20: {4, 8}, 512 << 20: {64, 32}, 8 << 30: {128, 64}} {
 		c := defaults()
 		c.fitMemory(limit)
-		if got := [2]int64{c.kafka.RequestBytes >> 20, c.kafka.ResponseBytes >> 20}; got != want || c.kafka.Validate() != nil {
+		got := [2]int64{c.kafka.RequestBytes >> 20, c.kafka.ResponseBytes >> 20}
+		if got != want || c.kafka.Validate() != nil {
 			t.Errorf("limit %d MiB: budgets of %v MiB, %v; want %v", limit>>20, got, c.kafka.Validate(), want)
 		}
 	}
