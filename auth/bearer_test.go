@@ -170,8 +170,8 @@ func TestTokens_URLMustBeTrusted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if keys, err := tokens.keys.load(t.Context()); (len(keys) == 1) != trusted {
-			t.Errorf("CA %q: got %d keys, %v", file, len(keys), err)
+		if set, err := tokens.keys.load(t.Context()); (len(set.keys) == 1) != trusted {
+			t.Errorf("CA %q: got %d keys, %v", file, len(set.keys), err)
 		}
 	}
 	if _, err := NewTokens(keysAt("http://idp.example.com/keys", "")); err == nil {
@@ -183,8 +183,8 @@ func FuzzJWKS(f *testing.F) {
 	f.Add(newKey(f, "a").jwks())
 	f.Add([]byte(`{"keys":[{"kty":"oct","k":"c2VjcmV0"},{"kty":"RSA","n":"AQAB","e":"AQAB"},{"kty":"EC"}]}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		keys, _ := parseJWKS(text)
-		for _, k := range keys {
+		set, _ := parseJWKS(text)
+		for _, k := range set.keys {
 			if _, secret := k.Key.([]byte); secret {
 				t.Fatal("accepted a symmetric key")
 			}

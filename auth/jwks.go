@@ -2,10 +2,8 @@ package auth
 
 import (
 	"context"
-	"crypto/rsa"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -44,9 +42,6 @@ const (
 	reloadGap   = 3 * time.Second
 
 	downloadTimeout = 5 * time.Second
-	maxJWKSBytes    = 1 << 20
-	maxKeys         = 100
-	minRSABits      = 2048
 )
 
 // Tokens has the settings and keys that verify tokens. It is safe for concurrent use.
@@ -75,23 +70,27 @@ func NewTokens(cfg TokenConfig) (*Tokens, error) {
 		return nil, fmt.Errorf("the CA file %s has no effect, because the keys are in a file: remove it", cfg.CA)
 	}
 	t.keys.open = func(context.Context) (io.ReadCloser, error) { return os.Open(path) }
-	keys, err := t.keys.load(context.Background())
-	if err == nil && len(keys) == 0 {
-		err = fmt.Errorf("no usable key: want a public key for RSA (%d bits or more), ECDSA or Ed25519", minRSABits)
-	}
+	set, err := t.keys.load(context.Background())
 	if err != nil {
 		return nil, fmt.Errorf("keys in %s: %w", path, err)
 	}
-	t.keys.keys = keys
+	t.keys.keys = set.keys
 	return t, nil
 }
 
 // Run keeps the keys up to date until ctx ends. While they cannot be loaded, the previous ones stay in use.
 func (t *Tokens) Run(ctx context.Context, log hclog.Logger) {
+	var reported []string
 	for failing := false; ; {
-		err := t.keys.reload(ctx)
+		skipped, err := t.keys.reload(ctx)
 		if ctx.Err() != nil {
 			return
+		}
+		if err == nil && !slices.Equal(skipped, reported) {
+			reported = skipped
+			for _, reason := range skipped {
+				log.Warn("skipped a key of the identity provider", "reason", reason)
+			}
 		}
 		pause := reloadEvery
 		switch {
@@ -171,55 +170,32 @@ func (c *keyCache) matching(id string) []jose.JSONWebKey {
 	return slices.DeleteFunc(slices.Clone(c.keys), func(k jose.JSONWebKey) bool { return id != "" && k.KeyID != id })
 }
 
-func (c *keyCache) reload(ctx context.Context) error {
+func (c *keyCache) reload(ctx context.Context) (skipped []string, err error) {
 	c.mu.Lock()
 	c.running, c.next = c.next, make(chan struct{})
 	c.mu.Unlock()
-	keys, err := c.load(ctx)
+	set, err := c.load(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err = err; err == nil {
-		c.keys = keys
+		c.keys = set.keys
 	}
 	close(c.running)
 	c.running = nil
-	return err
+	return set.skipped, err
 }
 
-func (c *keyCache) load(ctx context.Context) ([]jose.JSONWebKey, error) {
+func (c *keyCache) load(ctx context.Context) (keySet, error) {
 	r, err := c.open(ctx)
 	if err != nil {
-		return nil, err
+		return keySet{}, err
 	}
 	defer r.Close()
 	text, err := io.ReadAll(io.LimitReader(r, maxJWKSBytes+1))
 	if err != nil {
-		return nil, err
+		return keySet{}, err
 	}
 	return parseJWKS(text)
-}
-
-// parseJWKS returns the keys of a key set that can verify a signature. It skips the others, as RFC 7517 asks.
-func parseJWKS(text []byte) (keys []jose.JSONWebKey, err error) {
-	var set struct{ Keys []json.RawMessage }
-	switch {
-	case len(text) > maxJWKSBytes:
-		return nil, fmt.Errorf("the key set has more than %d bytes", maxJWKSBytes)
-	case json.Unmarshal(text, &set) != nil || set.Keys == nil:
-		return nil, errors.New(`not a JSON Web Key Set: want an object with the list "keys"`)
-	case len(set.Keys) > maxKeys:
-		return nil, fmt.Errorf("the key set has %d keys; the limit is %d", len(set.Keys), maxKeys)
-	}
-	for _, raw := range set.Keys {
-		var k jose.JSONWebKey
-		if k.UnmarshalJSON(raw) != nil || !k.IsPublic() || !k.Valid() || k.Use != "" && k.Use != "sig" {
-			continue
-		}
-		if key, isRSA := k.Key.(*rsa.PublicKey); !isRSA || key.N.BitLen() >= minRSABits {
-			keys = append(keys, k)
-		}
-	}
-	return keys, nil
 }
 
 // downloader returns the function that requests a URL. Anyone who can change the response can log in as any user, so

@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -92,15 +91,15 @@ func (c *conn) stepSASL(f *frame, message []byte) (reply []byte, lifetime time.D
 // declared length.
 func (c *conn) readBare(r *bufio.Reader, n int) (*frame, error) {
 	f := &frame{conn: c, api: c.server.api(kmsg.SASLAuthenticate), size: n, bare: true}
-	if n < 0 || n > maxSASLFrame {
-		return nil, c.failLogin(f, kerr.SaslAuthenticationFailed, tooLarge(f, n, maxSASLFrame))
+	f.memory.budget = c.server.requests
+	if limit := c.login.maxFrame(); n < 0 || n > limit {
+		return nil, c.failLogin(f, kerr.SaslAuthenticationFailed, tooLarge(f, n, limit))
 	}
 	c.extendRead()
-	data := make([]byte, 4+n)
-	if _, err := io.ReadFull(r, data); err != nil {
+	if err := c.receive(r, f, n); err != nil {
 		return nil, err
 	}
-	f.body, f.at = data[4:], time.Now()
+	f.body = f.buf.b
 	return f, nil
 }
 

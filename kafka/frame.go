@@ -111,21 +111,29 @@ func (c *conn) readFrame(r *bufio.Reader) (*frame, error) {
 	if key != kmsg.Produce && n > c.server.cfg.MaxFrame {
 		return nil, fmt.Errorf("%w: %s has %d bytes; the limit is %d", errFrame, f.api.name, n, c.server.cfg.MaxFrame)
 	}
-	if _, err := r.Discard(4); err != nil {
+	if err := c.receive(r, f, n); err != nil {
 		return nil, err
 	}
-	f.size, f.buf = n, c.server.pool.get(min(n, firstChunk))
-	c.holdBytes(f.footprint())
-	if err := c.readBody(r, f, n); err != nil {
-		f.release()
-		return nil, err
-	}
-	f.at = time.Now()
 	if err := f.header(); err != nil {
 		f.release()
 		return nil, err
 	}
 	return f, nil
+}
+
+// receive skips the length, and reads the n bytes of a frame within the server's budget.
+func (c *conn) receive(r *bufio.Reader, f *frame, n int) error {
+	if _, err := r.Discard(4); err != nil {
+		return err
+	}
+	f.size, f.buf = n, c.server.pool.get(min(n, firstChunk))
+	c.holdBytes(f.footprint())
+	if err := c.readBody(r, f, n); err != nil {
+		f.release()
+		return err
+	}
+	f.at = time.Now()
+	return nil
 }
 
 // identify looks up the API before the body is read, so that its size limit can be enforced.

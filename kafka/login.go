@@ -104,14 +104,23 @@ type login struct {
 	failed bool
 }
 
-// Limits for a client that has not logged in yet (I13). maxSASLFrame also applies afterwards.
+// Limits for a client that has not logged in yet (I13). Those of SASL messages also apply afterwards.
 const (
 	maxSASLFrame     = 32 << 10
-	maxLoginFrame    = 4 << 10 // ApiVersions and SaslHandshake
+	maxTokenFrame    = 512 << 10 // with OAUTHBEARER; Kafka's sasl.server.max.receive.size
+	maxLoginFrame    = 4 << 10   // ApiVersions and SaslHandshake
 	maxLoginRequests = 16
 	// maxDiscard is how much of an oversized SASL message is read and dropped, so that its sender gets the error.
 	maxDiscard = 4 << 20
 )
+
+// maxFrame is the limit of the next SASL message. A token that lists many groups is large.
+func (l *login) maxFrame() int {
+	if l.mechanism == auth.OAuthBearer {
+		return maxTokenFrame
+	}
+	return maxSASLFrame
+}
 
 // errLogin closes a connection after a refused login.
 var errLogin = errors.New("authentication failed")
@@ -124,7 +133,7 @@ func (c *conn) screen(r *bufio.Reader, f *frame, n int) error {
 	switch {
 	case l.done && l.exchange == nil && !f.api.isSASL():
 		return nil
-	case f.api.key == kmsg.SASLAuthenticate && n > maxSASLFrame:
+	case f.api.key == kmsg.SASLAuthenticate && n > l.maxFrame():
 		return c.refuseOversized(r, f, n)
 	case f.api.isSASL() || f.api.key == kmsg.ApiVersions:
 		return c.screenEarly(f, n)
@@ -171,7 +180,7 @@ func (c *conn) refuseOversized(r *bufio.Reader, f *frame, n int) error {
 		return err
 	}
 	f.corr, f.flexible, f.at = int32(binary.BigEndian.Uint32(head[8:])), f.version >= f.api.flexibleMin, time.Now()
-	refused := c.failLogin(f, kerr.SaslAuthenticationFailed, tooLarge(f, n, maxSASLFrame))
+	refused := c.failLogin(f, kerr.SaslAuthenticationFailed, tooLarge(f, n, c.login.maxFrame()))
 	if n > maxDiscard {
 		return refused
 	}
