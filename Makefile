@@ -6,7 +6,7 @@ FUZZTIME    ?= 60s
 STATICCHECK := $(GO) tool -modfile=tools/go.mod staticcheck
 
 .PHONY: help install static package package-test quick ecosystem ecosystem-short upgrade-test
-.PHONY: build test race check fmt vet lint generated tidy sim metasim sim-mutants fuzz cluster-test repair-test chaos chaos-long clients bench clean
+.PHONY: build test race check fmt vet lint generated tidy sim metasim sim-mutants fuzz cluster-test repair-test chaos chaos-mixed chaos-long clients bench clean
 
 # Without cgo, as in the packages: see cmd/vtopd/timerslack_linux.go.
 build: ## build bin/vtopd and bin/vtopctl
@@ -92,6 +92,9 @@ CHAOS = VTOP_BIN=$(CURDIR)/bin VTOP_CHAOS_SEED=$(SEED) VTOP_CHAOS_FAULTS=$(FAULT
 
 chaos: build ## inject every fault into clusters under load: SEED, RUNS=2, FAULTS=a,b, MIXED=1 (docs/chaos.md)
 	$(CHAOS) VTOP_CHAOS_RUNS=$(or $(RUNS),2) $(GO) test -tags cluster -count=1 -timeout 90m -v ./test/chaos
+
+chaos-mixed: build ## a short chaos run with half of the nodes on the latest release
+	$(MAKE) -o build chaos RUNS=1 MIXED=1 FAULTS=kill-leader-of-both,kill-coordinator,power-one,wipe-disk,cut-raft-leader,flip-sealed
 
 chaos-long: build ## repeat chaos on new clusters for MINUTES=60, starting at SEED
 	$(CHAOS) VTOP_CHAOS_MINUTES=$(or $(MINUTES),60) $(GO) test -tags cluster -count=1 -timeout 0 -v -run '^TestChaos$$' ./test/chaos

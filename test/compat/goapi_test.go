@@ -22,12 +22,15 @@ const module = "github.com/vtop-log/vtop"
 var promisedBy991e954 = regexp.MustCompile(`^([A-Z(]|(\./|package ` + module + `/)` +
 	`(transport/adminapi|transport/tlsid|drill|batch|topicconfig|storage/manifest|storage/vfs)[.:])`)
 
+// risingLevel is the one constant that is meant to change: the highest feature level of the build.
+const risingLevel = "./fsm.LevelMax: value changed"
+
 // missingGoAPI returns the incompatible changes that apidiff finds, such as a removed name or a new interface method.
 func missingGoAPI(t *testing.T, old, next *build) (missing []string) {
 	out := mustRun(t, root(t), nil, apidiff(t), "-m", "-incompatible", old.goAPI(t), next.goAPI(t))
 	for line := range strings.Lines(out) {
 		change, ok := strings.CutPrefix(strings.TrimSuffix(line, "\n"), "- ")
-		if ok && (old.commit != "991e954" || promisedBy991e954.MatchString(change)) {
+		if ok && !strings.HasPrefix(change, risingLevel) && (old.commit != "991e954" || promisedBy991e954.MatchString(change)) {
 			missing = append(missing, change)
 		}
 	}
