@@ -42,7 +42,7 @@ func readPastGaps(spec vtop.FetchSpec, dst []byte, read rangeReader) (vtop.Fetch
 // releases leave such batches at the end of a range.
 //
 // kafka-go takes a response without any record for one that ends at offset 0, and reads the range again. So the result
-// is the last batch that has records, stretched to the end of the gap. Clients skip its records, because these are below
+// is the last batch that has records, stretched to the end of the gap. Clients skip its records, because they are below
 // the offset that they asked for. Only a range without any record returns the gap itself.
 func readFinalGap(spec vtop.FetchSpec, result vtop.FetchResult, gap batch.Batch,
 	read rangeReader) (vtop.FetchResult, error) {

@@ -24,7 +24,7 @@ func newAgingTable(t *testing.T, created time.Duration, config map[string]string
 	return c
 }
 
-// restartInTurn lets the wall clocks advance by 20 minutes, n times. Each time, the leader restarts and loses its lease.
+// restartInTurn advances the wall clocks by 20 minutes, n times. Each time, the leader restarts and loses its lease.
 func (c *table) restartInTurn(n int) {
 	c.t.Helper()
 	nodes := []vtop.NodeName{"a", "b", "c"}
