@@ -102,7 +102,7 @@ func usedBy(fsys vfs.FS, dir string) (string, error) {
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return "", fmt.Errorf("%w: %w", vtop.ErrStorage, err)
 	}
-	for _, sub := range []string{layout.RangesDir, layout.StagingDir, layout.AsideDir, layout.TrashDir} {
+	for _, sub := range []string{layout.RangesDir, layout.StagingDir, layout.AsideDir, trashOf(fsys, dir)} {
 		names, err := fsys.ReadDir(filepath.Join(dir, sub))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return "", fmt.Errorf("%w: %w", vtop.ErrStorage, err)
@@ -148,10 +148,14 @@ func (s *Store) SetIncarnation(n vtop.Incarnation) error {
 // SetLevel durably records the feature level of the cluster. It never lowers the recorded level, and records no level
 // whose builds could not read the record.
 func (s *Store) SetLevel(level uint32) error {
+	if !feature.Enabled(feature.RecordedLevel, level) || level <= s.Identity().Level {
+		return nil
+	}
+	if err := s.keepFormat1Out(); err != nil {
+		return fmt.Errorf("%w: %w", vtop.ErrStorage, err)
+	}
 	return s.updateIdentity(func(now *Identity) error {
-		if feature.Enabled(feature.RecordedLevel, level) {
-			now.Level = max(now.Level, level)
-		}
+		now.Level = max(now.Level, level)
 		return nil
 	})
 }

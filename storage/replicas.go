@@ -97,7 +97,7 @@ func isIOError(err error) bool {
 // fails, the next start retries it.
 func (s *Store) Delete(r vtop.Range) error {
 	return s.removeReplica(r, func(from string) error {
-		to, err := vfs.FreeName(s.fs, filepath.Join(s.dir, layout.TrashDir), layout.DirName(r))
+		to, err := vfs.FreeName(s.fs, s.trashPath(), layout.DirName(r))
 		if err != nil {
 			return err
 		}
@@ -191,7 +191,7 @@ func (s *Store) move(from, to string) error {
 
 // sweepTrash removes the remains of deleted replicas.
 func (s *Store) sweepTrash() {
-	dir := filepath.Join(s.dir, layout.TrashDir)
+	dir := s.trashPath()
 	names, err := s.fs.ReadDir(dir)
 	for _, name := range names {
 		err = errors.Join(err, s.fs.RemoveAll(filepath.Join(dir, name)))

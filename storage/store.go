@@ -151,7 +151,7 @@ func (s *Store) open() error {
 	if err != nil {
 		return err
 	}
-	for _, name := range []string{layout.RangesDir, layout.StagingDir, layout.AsideDir, layout.TrashDir} {
+	for _, name := range []string{layout.RangesDir, layout.StagingDir, layout.AsideDir, trashOf(s.fs, s.dir)} {
 		sub := filepath.Join(s.dir, name)
 		if err := s.fs.MkdirAll(sub); err != nil {
 			return err

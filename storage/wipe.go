@@ -2,7 +2,6 @@ package storage
 
 import (
 	"fmt"
-	"path/filepath"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/layout"
@@ -18,7 +17,7 @@ func (s *Store) Wipe(r vtop.Range) error {
 	if l == nil {
 		return fmt.Errorf("wipe range %s: this node has no replica of it: %w", r, vtop.ErrUnknownRange)
 	}
-	to, err := vfs.FreeName(s.fs, filepath.Join(s.dir, layout.TrashDir), layout.DirName(r))
+	to, err := vfs.FreeName(s.fs, s.trashPath(), layout.DirName(r))
 	if err == nil {
 		s.log.Warn("removing a replica's directory for a drill", "range", r.String(), "replica", l.ReplicaID(), "to", to)
 		err = s.fs.Rename(l.dir, to)

@@ -23,6 +23,9 @@ const (
 	StagingDir   = "staging"
 	AsideDir     = "aside"
 	TrashDir     = "trash"
+	// DeletedDir takes the place of TrashDir once a level is recorded. TrashDir is then a file with TrashText.
+	DeletedDir = "deleted"
+	TrashText  = "This file keeps old versions of vtopd from opening the directory. Do not delete it.\n"
 	// AcceptLossFile is created by an operator to start a node whose write journal is lost.
 	AcceptLossFile = "accept-journal-loss"
 )

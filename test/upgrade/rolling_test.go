@@ -235,12 +235,17 @@ func wantNoWayBack(t *testing.T, o *rollout, n *harness.Node) {
 	t.Helper()
 	n.Stop(patience)
 	before := contents(t, n.Dir)
-	n.Bin = o.old
-	n.Start()
-	if code := n.WaitEnd(patience); code != 2 {
-		t.Errorf("the release ended with %d on a finalized data directory, want 2", code)
+	for _, r := range release.All {
+		if r.Level == feature.Max {
+			continue
+		}
+		n.Bin = r.Binaries(t)
+		n.Start()
+		if code := n.WaitEnd(patience); code != 2 && (r.Format > 1 || code != 1) {
+			t.Errorf("release %s ended with %d on a finalized data directory, want 2, or 1 for format 1", r, code)
+		}
+		wantContents(t, n.Dir, before)
 	}
-	wantContents(t, n.Dir, before)
 	n.Bin = ""
 	n.Start()
 	n.WaitReady()

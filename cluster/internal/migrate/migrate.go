@@ -86,8 +86,12 @@ func (d Dir) Migrate(log hclog.Logger, allow func(Peers) error) (err error) {
 
 // committed reports whether a migration was committed and is not finished.
 func (d Dir) committed() bool {
-	info, err := d.FS.Stat(d.path(storeDir, layout.TrashDir))
-	return err == nil && !info.IsDir
+	trash := d.path(storeDir, layout.TrashDir)
+	if info, err := d.FS.Stat(trash); err != nil || info.IsDir {
+		return false
+	}
+	text, _ := vfs.ReadFile(d.FS, trash, 1<<10) // the store has such a file too, from feature level 2 on
+	return string(text) != layout.TrashText
 }
 
 // prepare writes the new versions of the files. It deletes those of an earlier attempt, because the old release may

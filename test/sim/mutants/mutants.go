@@ -203,6 +203,6 @@ var Upgrades = []Elsewhere{
 		"n.Identity, n.RegisteredAt = c.Identity, c.At",
 	}}},
 	{"a new file version below its feature level", "storage", "TestSetLevel_KeepsTheOldIdentityUntilItsLevel", []Edit{{
-		"storage/identity.go", "if feature.Enabled(feature.RecordedLevel, level) {", "if level > 0 {",
+		"storage/identity.go", "!feature.Enabled(feature.RecordedLevel, level) || ", "",
 	}}},
 }
