@@ -18,7 +18,9 @@ import (
 type Rehearsal struct {
 	// Migrates is true for a directory of data format 1.
 	Migrates bool
-	dir      migrate.Dir
+	// Renamed has the new names of the topics that the migration renames. Replay sets it.
+	Renamed map[string]string
+	dir     migrate.Dir
 }
 
 // NewRehearsal finds out the format of a data directory. The caller must call Close.
@@ -59,6 +61,7 @@ func (r *Rehearsal) Replay(until uint64) (*meta.Replay, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.Renamed = old.Changes.Renamed
 	return &meta.Replay{Node: meta.NodeOfServer(old.ServerID), State: old.State, Hash: old.Hash}, nil
 }
 

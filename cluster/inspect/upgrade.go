@@ -45,7 +45,7 @@ func describeUpgrade(level fsm.Level, builds []cluster.Build) *adminapi.Upgrade 
 			"new vtopd", oldest.Node, newest.Version, oldest.Node)
 	case oldest.MaxLevel > level && silent < 0:
 		out.State = adminapi.UpgradeReady
-		out.NextStep = "run vtopctl upgrade finalize. Until then, any node can go back to its earlier version"
+		out.NextStep = "run vtopctl upgrade finalize. After that, no node can go back to an earlier version"
 	case oldest.MaxLevel > level:
 		out.State = adminapi.UpgradeWaiting
 	case other >= 0:

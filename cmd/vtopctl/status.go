@@ -99,6 +99,7 @@ func drawStatus(w io.Writer, s *adminapi.Status, running []string, all bool) {
 		fmt.Fprint(w, head, "\n", notReadyText(s), problemsText(s.Problems))
 		return
 	}
+	all = all || s.Summary == "" // an older vtopd sends no causes either, so only the problems say what is wrong
 	totals := totalsText(s, all)
 	room := screenHeight - height(head+totals) - 2 // an empty line, and the last line that points to --all
 	fmt.Fprint(w, head)

@@ -2,14 +2,19 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
+
+// upgradeAskTimeout limits the wait for one node, which itself waits for those that don't answer.
+const upgradeAskTimeout = 5 * time.Second
 
 func upgradeCommand(o *options) *cobra.Command {
 	cmd := parentCommand("upgrade", "Show the progress of an upgrade, or finalize it",
@@ -20,7 +25,8 @@ func upgradeCommand(o *options) *cobra.Command {
   vtopctl node safe-to-stop NODE
   stop vtopd, replace it, and start it again
 
-Until you finalize, the cluster writes only what the old version reads, and any node can go back by the same steps.`
+Until you finalize, the cluster writes only what the old version reads, and any node can go back by the same steps.
+Release 991e954 is different: all nodes must stop first, and there is no way back.`
 	return cmd
 }
 
@@ -56,26 +62,28 @@ func upgradeThroughOldNode(o *options, cmd *cobra.Command) (*adminapi.Upgrade, e
 	}
 	u := &adminapi.Upgrade{State: adminapi.UpgradeCurrent, Level: s.FeatureLevel, Target: s.FeatureLevel,
 		Pending: []adminapi.Feature{}, NextStep: fmt.Sprintf("to begin an upgrade, run vtopd upgrade-check on %s with the "+
-			"new vtopd. Then run vtopctl node safe-to-stop %[1]s, and restart it with the new vtopd", s.Node)}
+			"new vtopd. If it reports format 1, stop all nodes and start them with the new vtopd. Otherwise run vtopctl "+
+			"node safe-to-stop %[1]s, and restart it with the new vtopd", s.Node)}
 	for _, n := range s.Nodes {
 		if n.State == "gone" {
 			continue
 		}
 		build := adminapi.NodeBuild{Node: n.Name, Version: n.Version, MaxLevel: feature.First}
-		if !n.Alive {
-			build.Error = n.Condition
-		}
 		if n.Version != s.Version {
-			theirs, err := adminapi.GetUpgrade.Call(cmd.Context(), f.client(n.AdminAddr), adminapi.None{})
-			if err == nil {
-				return theirs, nil
-			}
 			u.State = adminapi.UpgradeMixed
-			if !hasCode(err, adminapi.CodeNotFound) {
-				build.Error = err.Error()
-			}
 		}
-		if build.Error != "" {
+		ctx, cancel := context.WithTimeout(cmd.Context(), upgradeAskTimeout)
+		theirs, err := adminapi.GetUpgrade.Call(ctx, f.client(n.AdminAddr), adminapi.None{})
+		cancel()
+		switch {
+		case err == nil:
+			return theirs, nil
+		case hasCode(err, adminapi.CodeNotReady):
+			u.State, build.Error = adminapi.UpgradeMixed, "runs a newer vtopd, and has not joined"
+			u.NextStep = fmt.Sprintf("wait until %s has joined, or read its log. If the other nodes run release 991e954, "+
+				"stop them all, and start them with the new vtopd", n.Name)
+		case !n.Alive:
+			build.Error = n.Condition
 			u.NextStep = fmt.Sprintf("start %s, which does not answer, or remove it from the cluster", n.Name)
 		}
 		u.Nodes = append(u.Nodes, build)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"math"
 	"os"
 	"path/filepath"
@@ -39,6 +40,8 @@ type rehearsal struct {
 	Files      []storage.FileCount `json:"files"`
 	// Migrates is true for data format 1, whose upgrade needs a stop of the cluster.
 	Migrates bool `json:"migrates"`
+	// Renamed has the new names of the topics that the migration renames.
+	Renamed map[string]string `json:"renamed_topics,omitempty"`
 	// Index is that of the last Raft command that was applied.
 	Index uint64 `json:"index"`
 	// Compared lists the Raft indexes at which both builds have the same state hash.
@@ -121,6 +124,7 @@ func (r *rehearsal) run(ctx context.Context, c config) error {
 		return err
 	}
 	r.note(replay)
+	r.Renamed = dir.Renamed
 	node, registered := replay.State.Node(replay.Node)
 	if !registered || !r.Running {
 		return nil
@@ -215,6 +219,9 @@ func (r *rehearsal) draw(out io.Writer) {
 	if r.Migrates {
 		fmt.Fprintln(out, "format    1 (release 991e954): stop all nodes before you start this version on any of them. "+
 			"There is no way back")
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.Renamed)) {
+		fmt.Fprintf(out, "topic     %s will be renamed to %s: change its clients\n", name, r.Renamed[name])
 	}
 	fmt.Fprintln(out, "\nsafe to upgrade")
 }

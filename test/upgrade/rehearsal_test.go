@@ -147,7 +147,8 @@ func TestUpgradeCheck_RehearsesAMigration(t *testing.T) {
 	n := c.Nodes[0]
 	c.createTopic("orders", 1, 1)
 	c.produce("orders", 0, 10, 100, kgo.NoCompression())
-	wantSafe(t, n, "n1, running", "equal to the old version's", "stop all nodes")
+	c.createTopic("vtop.audit", 1, 1)
+	wantSafe(t, n, "n1, running", "equal to the old version's", "stop all nodes", "renamed to vtop.audit-renamed")
 	c.killAll()
 	before := contents(t, n.Dir)
 	wantSafe(t, n, "n1, stopped", "stop all nodes")
