@@ -28,6 +28,7 @@ func TestStored_AfterACleanStop(t *testing.T) {
 			c.writeDataSet()
 			before := c.ask()
 			t.Logf("release %s gave %d answers", r, len(before))
+			c.waitForSealedSegments()
 			c.stopAll()
 			segments := c.sealedSegments()
 
@@ -118,6 +119,18 @@ func (c *storedCluster) waitForLog(n *harness.Node, text string) {
 	c.Eventually(storedLimit, n.Name+" logs "+text, func() error {
 		if !strings.Contains(n.Log(), text) {
 			return fmt.Errorf("the log ends with %s", n.LogTail(3))
+		}
+		return nil
+	})
+}
+
+// waitForSealedSegments waits until the closed segments of the data set have their manifests.
+func (c *storedCluster) waitForSealedSegments() {
+	c.Eventually(storedLimit, "sealed segments", func() error {
+		for _, n := range c.Nodes {
+			if manifests, _ := filepath.Glob(filepath.Join(n.Dir, "store", "ranges", "*", "*.manifest")); len(manifests) < 2 {
+				return fmt.Errorf("%s has only %d", n.Name, len(manifests))
+			}
 		}
 		return nil
 	})
