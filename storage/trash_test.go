@@ -23,7 +23,8 @@ func TestSetLevel_SurvivesAFaultAtEveryStep(t *testing.T) {
 		})
 		done = s.SetLevel(feature.Max) == nil
 		fsys.SetHook(nil)
-		for _, disk := range []*vfs.CrashFS{fsys.KillClone(), fsys.CrashClone(newRand(uint64(step)), vfs.Policy{Names: 0.5}), fsys} {
+		powerCut := fsys.CrashClone(newRand(uint64(step)), vfs.Policy{Names: 0.5})
+		for _, disk := range []*vfs.CrashFS{fsys.KillClone(), powerCut, fsys} {
 			next := s
 			if disk != fsys {
 				next = openStore(t, disk)

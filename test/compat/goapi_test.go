@@ -30,7 +30,8 @@ func missingGoAPI(t *testing.T, old, next *build) (missing []string) {
 	out := mustRun(t, root(t), nil, apidiff(t), "-m", "-incompatible", old.goAPI(t), next.goAPI(t))
 	for line := range strings.Lines(out) {
 		change, ok := strings.CutPrefix(strings.TrimSuffix(line, "\n"), "- ")
-		if ok && !strings.HasPrefix(change, risingLevel) && (old.commit != "991e954" || promisedBy991e954.MatchString(change)) {
+		promised := old.commit != "991e954" || promisedBy991e954.MatchString(change)
+		if ok && promised && !strings.HasPrefix(change, risingLevel) {
 			missing = append(missing, change)
 		}
 	}
