@@ -74,7 +74,7 @@ func (a *Admin) getStatus(ctx context.Context, _ adminapi.None) (*adminapi.Statu
 // describe fills in the status: first every single problem, then their root causes, then the summary.
 func (p *picture) describe(s *adminapi.Status, copies []meta.Copy) {
 	s.Nodes, s.Access = p.nodes(), aclStatus(p.state.Access())
-	s.Upgrade = upgradeNote(p.state)
+	s.Upgrade = p.upgradeNote()
 	p.checkRaft(s)
 	p.checkNodes(s)
 	p.checkNetwork(s)

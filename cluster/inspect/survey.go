@@ -89,6 +89,8 @@ func (p *picture) add(node *fsm.Node, generation vtop.Generation, l *adminapi.Lo
 		p.others[node.Name] = fmt.Sprintf("started %s ago and is not serving yet: %s", roughly(uptime), l.Reason)
 	case l.Node != string(node.Name):
 		p.others[node.Name] = fmt.Sprintf("its admin address %s is in use by node %s", node.Addresses.Admin, l.Node)
+	case l.StorageID == "": // every later release reports it
+		p.others[node.Name] = "release 991e954 is running there, and cannot join: stop it and start the new vtopd"
 	case l.StorageID != node.Storage.String():
 		p.others[node.Name] = "vtopd is running there with an unregistered data directory"
 	case theirs != generation && theirs != 0: // a node that has just started does not know its generation yet

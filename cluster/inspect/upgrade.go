@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/feature"
@@ -78,15 +79,21 @@ func pendingFeatures(level fsm.Level) []adminapi.Feature {
 }
 
 // upgradeNote is the line about an unfinished upgrade in the status, or "". It uses the registered versions.
-func upgradeNote(state *fsm.State) string {
+func (p *picture) upgradeNote() string {
 	var builds []cluster.Build
-	for _, name := range members(state) {
-		node, _ := state.Node(name)
-		builds = append(builds, cluster.Build{Node: name, Version: node.Version, MaxLevel: node.MaxLevel})
+	for _, name := range members(p.state) {
+		node, _ := p.state.Node(name)
+		build := cluster.Build{Node: name, Version: node.Version, MaxLevel: node.MaxLevel}
+		if !p.alive(name) {
+			build.Err = vtop.ErrNotReady
+		}
+		builds = append(builds, build)
 	}
-	switch u := describeUpgrade(state.Cluster().Level, builds); u.State {
+	switch u := describeUpgrade(p.state.Cluster().Level, builds); u.State {
 	case adminapi.UpgradeMixed:
 		return "The nodes run different versions: see vtopctl upgrade status"
+	case adminapi.UpgradeWaiting:
+		return "The upgrade can be finalized once all nodes are up: see vtopctl upgrade status"
 	case adminapi.UpgradeReady:
 		return fmt.Sprintf("All nodes are upgraded, and the cluster is ready to finalize feature level %d: run vtopctl "+
 			"upgrade finalize", u.Target)

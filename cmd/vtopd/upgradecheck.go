@@ -14,7 +14,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -72,9 +71,9 @@ Exit codes: 0 safe to upgrade, 1 a difference was found, 2 usage error, or the c
 			err := r.run(cmd.Context(), c)
 			if errors.Is(err, errUsage) {
 				return err
-			} else if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.ENOSPC) {
-				return fmt.Errorf("%w: the check could not run: %w; run it as the user of vtopd, with room in TMPDIR",
-					errUsage, err)
+			} else if couldNotRun(err, c.DataDir) {
+				return fmt.Errorf("%w: the check could not run: %w; run it as the user of vtopd, with room for a copy of "+
+					"raft/ in TMPDIR", errUsage, err)
 			}
 			return r.report(cmd.OutOrStdout(), output, err)
 		},
@@ -87,6 +86,16 @@ Exit codes: 0 safe to upgrade, 1 a difference was found, 2 usage error, or the c
 	cmd.Flags().AddFlagSet(settings)
 	cmd.Flags().StringVarP(&output, "output", "o", output, "output format: text or json")
 	return cmd
+}
+
+// couldNotRun reports whether an error says nothing about the node: access was denied, or a temporary file failed.
+func couldNotRun(err error, dataDir string) bool {
+	file, isFile := errors.AsType[*fs.PathError](err)
+	if !isFile {
+		return false
+	}
+	inside, _ := filepath.Rel(dataDir, file.Path)
+	return errors.Is(err, fs.ErrPermission) || !filepath.IsLocal(inside)
 }
 
 // loadForCheck reads the settings, of which the check needs only a few.

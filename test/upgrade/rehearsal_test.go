@@ -125,6 +125,13 @@ func TestUpgradeCheck_FindsAChangedRuleAndOnlyReads(t *testing.T) {
 			}
 			n.Kill()
 			wantSafe(t, n, "n1, stopped", "not compared")
+			t.Run("without a temporary directory", func(t *testing.T) {
+				vtopd := harness.Binary(t, "vtopd")
+				t.Setenv("TMPDIR", filepath.Join(t.TempDir(), "missing"))
+				if out, code := upgradeCheck(t, vtopd, n); code != 2 || !strings.Contains(out, "TMPDIR") {
+					t.Errorf("upgrade-check ended with %d, want 2 and the variable:\n%s", code, out)
+				}
+			})
 
 			n.Start()
 			n.WaitReady()

@@ -128,6 +128,17 @@ func ctl(t *testing.T, n *harness.Node, command string, code int, says ...string
 	}
 }
 
+// waitForStatus waits, because a node learns from heartbeats which others are up.
+func waitForStatus(c *harness.Cluster, n *harness.Node, says string) {
+	c.T.Helper()
+	c.Eventually(patience, "a status that says "+says, func() error {
+		if stdout, _, _ := n.Ctl("status"); !strings.Contains(stdout, says) {
+			return errors.New(stdout)
+		}
+		return nil
+	})
+}
+
 func wantWords(t *testing.T, what, text string, says ...string) {
 	t.Helper()
 	for _, want := range says {
@@ -184,11 +195,12 @@ func TestRollingUpgrade_WithAWayBack(t *testing.T) {
 			ctl(t, n2, "upgrade finalize", 3)
 			o.restart(n2, "")
 			o.restart(n3, "")
-			ctl(t, n2, "status", 0, "ready to finalize")
+			waitForStatus(o.c, n2, "ready to finalize")
 			ctl(t, n2, "upgrade finalize --dry-run", 0, "nothing was changed")
 
 			n2.Kill() // its registration still has the new level, but it may come back with the old build
 			ctl(t, n1, "upgrade finalize", 3, `node "n2" does not answer`)
+			waitForStatus(o.c, n1, "once all nodes are up")
 			n2.Bin = o.old
 			n2.Start()
 			n2.WaitReady()
