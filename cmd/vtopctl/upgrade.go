@@ -111,9 +111,12 @@ already has that level, the command succeeds.`,
 				return err
 			}
 			return o.print(cmd, u, func(w io.Writer) {
-				if req.DryRun && u.Target > u.Level {
+				switch {
+				case req.DryRun && u.Target > u.Level:
 					fmt.Fprintf(w, "the cluster is ready for feature level %d; nothing was changed\n", u.Target)
-				} else {
+				case req.DryRun:
+					fmt.Fprintf(w, "the cluster is already at feature level %d; nothing was changed\n", u.Level)
+				default:
 					fmt.Fprintf(w, "finalized: the cluster is at feature level %d\n", u.Level)
 				}
 			})
