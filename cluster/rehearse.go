@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"errors"
 	"os"
 	"path/filepath"
@@ -60,6 +61,9 @@ func (r *Rehearsal) Replay(until uint64) (*meta.Replay, error) {
 	old, err := r.dir.Replay(until)
 	if err != nil {
 		return nil, err
+	}
+	if old.ServerID == "" {
+		return nil, fmt.Errorf("%s has no Raft log: the node has lost its metadata, or has never run", raftDir)
 	}
 	r.Renamed = old.Changes.Renamed
 	return &meta.Replay{Node: meta.NodeOfServer(old.ServerID), State: old.State, Hash: old.Hash}, nil

@@ -117,6 +117,11 @@ func loadForCheck(flags *pflag.FlagSet, c *config) error {
 
 // run returns the first difference, or an errUsage if it cannot check.
 func (r *rehearsal) run(ctx context.Context, c config) error {
+	var refused error
+	c.checkPrivateKeys(func(format string, args ...any) { refused = errors.Join(refused, fmt.Errorf(format, args...)) })
+	if refused != nil {
+		return refused
+	}
 	dir, err := cluster.NewRehearsal(c.DataDir)
 	if err != nil {
 		return err

@@ -72,6 +72,17 @@ func wantSafe(t *testing.T, n *harness.Node, says ...string) {
 	}
 }
 
+// wantRefusalAfter makes a change, expects "not safe to upgrade", and undoes the change.
+func wantRefusalAfter(t *testing.T, n *harness.Node, says string, set func(changed bool) error) {
+	t.Helper()
+	err := set(true)
+	out, code := upgradeCheck(t, harness.Binary(t, "vtopd"), n, tlsFlags(n)...)
+	wantWords(t, "upgrade-check", out, "not safe to upgrade", says)
+	if err := errors.Join(err, set(false)); err != nil || code != 1 {
+		t.Errorf("upgrade-check ended with %d, want 1; changing the files: %v", code, err)
+	}
+}
+
 func tlsFlags(n *harness.Node) []string {
 	if n.CertDir() == "" {
 		return nil
@@ -125,6 +136,9 @@ func TestUpgradeCheck_FindsAChangedRuleAndOnlyReads(t *testing.T) {
 			}
 			n.Kill()
 			wantSafe(t, n, "n1, stopped", "not compared")
+			wantRefusalAfter(t, n, "all users can access it", func(changed bool) error {
+				return os.Chmod(filepath.Join(n.CertDir(), "n1.key"), map[bool]os.FileMode{true: 0o644, false: 0o600}[changed])
+			})
 			t.Run("without a temporary directory", func(t *testing.T) {
 				vtopd := harness.Binary(t, "vtopd")
 				t.Setenv("TMPDIR", filepath.Join(t.TempDir(), "missing"))
@@ -160,6 +174,12 @@ func TestUpgradeCheck_RehearsesAMigration(t *testing.T) {
 	before := contents(t, n.Dir)
 	wantSafe(t, n, "n1, stopped", "stop all nodes")
 	wantContents(t, n.Dir, before)
+	wantRefusalAfter(t, n, "has no Raft log", func(changed bool) error {
+		if changed {
+			return os.Rename(n.Dir+"/raft/raft.db", n.Dir+"/away")
+		}
+		return os.Rename(n.Dir+"/away", n.Dir+"/raft/raft.db")
+	})
 	c.startAll("")
 	c.waitForLog(n, "replaced the metadata of data format 1")
 	wantSafe(t, n, "n1, running", "equal to the old version's")
