@@ -9,7 +9,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -131,8 +130,8 @@ func (e Entry) Check() error {
 	case !isUser || name == "" || !isText(e.Principal):
 		return invalid("principal %.60q: want %sNAME, in at most %d bytes of UTF-8", e.Principal, UserPrefix, MaxText)
 	}
-	if _, err := netip.ParseAddr(e.Host); err != nil && e.Host != Wildcard || !isText(e.Host) {
-		return invalid("host %.60q: want an IP address or %s", e.Host, Wildcard)
+	if !e.hasValidHost() {
+		return invalid("host %.60q: want an IP address, a subnet such as 10.0.0.0/8, or %s", e.Host, Wildcard)
 	}
 	return nil
 }
@@ -167,15 +166,6 @@ func (e Entry) coversName(name string) bool {
 		return strings.HasPrefix(name, e.Name)
 	}
 	return e.Name == name || e.Name == Wildcard
-}
-
-// coversHost compares addresses, not their text, because an IPv6 address has many spellings.
-func (e Entry) coversHost(host netip.Addr) bool {
-	if e.Host == Wildcard {
-		return true
-	}
-	addr, err := netip.ParseAddr(e.Host)
-	return err == nil && addr.Unmap().WithZone("") == host.Unmap().WithZone("")
 }
 
 // coversOperation reports whether the entry applies to op. Allowing a client to use or change something also allows it

@@ -1,6 +1,11 @@
 package fsm
 
-import "github.com/vtop-log/vtop/acl"
+import (
+	"slices"
+
+	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/internal/feature"
+)
 
 // AlterACLs removes and adds ACLs in one step.
 //
@@ -8,7 +13,7 @@ import "github.com/vtop-log/vtop/acl"
 //	proposed by   any node for a client or an operator
 //	precondition  none
 //	effect        removes the entries of Remove that exist, then adds those of Add that don't
-//	refused       CodeLimit (MaxACLs)
+//	refused       CodeLimit (MaxACLs); CodeLevel for a subnet below level 2
 //	a repeat      changes nothing
 type AlterACLs struct {
 	Remove []acl.Entry `cbor:"1,keyasint,omitempty"`
@@ -22,6 +27,13 @@ func (c *AlterACLs) check(s *shape) {
 			s.valid(e.Check())
 		}
 	}
+}
+
+func (c *AlterACLs) checkValues(level Level) error {
+	if slices.ContainsFunc(c.Add, acl.Entry.ForSubnet) || slices.ContainsFunc(c.Remove, acl.Entry.ForSubnet) {
+		return feature.Require(feature.SubnetACLs, level, "an ACL for a subnet")
+	}
+	return nil
 }
 
 func (c *AlterACLs) apply(t *tx) Outcome {

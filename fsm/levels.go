@@ -12,6 +12,7 @@ import (
 //   - A command has its feature in the table of commands.
 //   - A field that a later feature adds names it in a tag: `cbor:"9,keyasint,omitempty" since:"NAME"`. Below the
 //     feature's level, a command is refused unless that field is empty, and so not encoded.
+//   - A command that accepts new values in an old field has the method checkValues.
 //   - A changed rule is a branch on feature.Enabled inside apply. The old branch stays, for old logs.
 
 // Level is a feature level: the set of commands and fields that every node of the cluster understands.
@@ -30,6 +31,9 @@ func checkLevel(cmd Command, level Level) *Refusal {
 	err := feature.Require(commands[op].since, level, op.String())
 	if err == nil && level < LevelMax {
 		err = checkFields(reflect.ValueOf(cmd), level)
+	}
+	if c, ok := cmd.(interface{ checkValues(Level) error }); ok && err == nil {
+		err = c.checkValues(level)
 	}
 	if err != nil {
 		return refusef(CodeLevel, "%v", err)

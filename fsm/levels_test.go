@@ -16,6 +16,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/internal/feature"
 )
 
@@ -154,6 +155,18 @@ func TestCheckFields_RefusesAFieldBelowItsLevel(t *testing.T) {
 			t.Errorf("%s, at the highest level: %v", name, err)
 		}
 	}
+}
+
+// A node of level 1 would refuse the command as invalid, so the states would diverge.
+func TestAlterACLs_SubnetNeedsItsLevel(t *testing.T) {
+	w := newWorld(t)
+	cmd := &AlterACLs{Add: []acl.Entry{{Type: acl.Topic, Pattern: acl.Literal, Name: "t", Principal: "User:a",
+		Host: "10.0.0.0/8", Operation: acl.Read, Permission: acl.Allow}}}
+	if out := w.refused(cmd, CodeLevel); !strings.Contains(out.Refusal.Message, "vtopctl upgrade finalize") {
+		t.Errorf("the refusal does not name the command that enables it: %v", out.Refusal)
+	}
+	w.s.cluster.Level = Level(feature.SubnetACLs.Level())
+	w.ok(cmd)
 }
 
 func TestLoad_DistinguishesANewerStateFromDamage(t *testing.T) {

@@ -43,8 +43,8 @@ func (a *aclFlags) bind(cmd *cobra.Command, patterns ...string) {
 	f.StringArrayVar(&a.allowed, "allow-principal", nil,
 		"allowed principal, such as User:alice or 'User:*'; may be repeated")
 	f.StringArrayVar(&a.denied, "deny-principal", nil, "denied principal; may be repeated")
-	f.StringSliceVar(&a.allowHosts, "allow-host", nil, "IP addresses from which --allow-principal is allowed")
-	f.StringSliceVar(&a.denyHosts, "deny-host", nil, "IP addresses from which --deny-principal is denied")
+	f.StringSliceVar(&a.allowHosts, "allow-host", nil, "IP addresses or subnets from which --allow-principal is allowed")
+	f.StringSliceVar(&a.denyHosts, "deny-host", nil, "IP addresses or subnets from which --deny-principal is denied")
 	f.StringVar(&a.pattern, "resource-pattern-type", patterns[0], "how names are compared: "+strings.Join(patterns, ", "))
 	completeFlag(cmd, "resource-pattern-type", cobra.FixedCompletions(patterns, cobra.ShellCompDirectiveNoFileComp))
 }

@@ -20,6 +20,8 @@ const (
 	RecordedLevel
 	// ValidationSetting is the topic setting vtop.validate.records.
 	ValidationSetting
+	// SubnetACLs are ACLs whose host is a subnet.
+	SubnetACLs
 )
 
 // The levels of this build.
@@ -39,6 +41,7 @@ var table = [...]struct {
 	Base:              {1, "base", "the commands, files and frames of data format 2"},
 	RecordedLevel:     {2, "recorded-level", "the data directory records the level, so that an older vtopd refuses it"},
 	ValidationSetting: {2, "validation-setting", "topics may have the setting vtop.validate.records"},
+	SubnetACLs:        {2, "subnet-acls", "the host of an ACL may be a subnet"},
 }
 
 // All returns the features, ordered by level.
