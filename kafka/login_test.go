@@ -51,6 +51,9 @@ func newLoginCluster(t testing.TB, edit func(*Config)) *loginCluster {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { provider.Shutdown() })
+	if _, err := provider.Keypair.KeyID(); err != nil { // its first call writes, without a lock
+		t.Fatal(err)
+	}
 	tokens, err := auth.NewTokens(auth.TokenConfig{JWKS: provider.JWKSEndpoint(), Issuer: provider.Issuer(),
 		Audiences: []string{provider.ClientID}, PrincipalClaim: "sub"})
 	if err != nil {

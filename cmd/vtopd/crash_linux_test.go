@@ -70,7 +70,9 @@ func TestMain_CrashEndsWithASignal(t *testing.T) {
 					t.Skipf("did not run: cannot create a PID namespace: %v", err)
 				}
 				status := cmd.ProcessState.Sys().(syscall.WaitStatus)
-				if !status.Signaled() || !strings.Contains(string(out), name) || !strings.Contains(string(out), "core limit 0\n") {
+				// The race detector's runtime has other words for a failed allocation.
+				report := strings.Replace(string(out), "too many address space collisions for -race mode", "out of memory", 1)
+				if !status.Signaled() || !strings.Contains(report, name) || !strings.Contains(report, "core limit 0\n") {
 					t.Errorf("ended with %v, want a signal, a report and no core file:\n%.600s", err, out)
 				}
 			})
