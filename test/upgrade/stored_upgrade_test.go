@@ -250,6 +250,7 @@ func (c *storedCluster) killWithDifferentLogs(ledger *harness.Ledger) (ahead *ha
 	})
 	ahead.Kill()
 	other.Kill()
+	other.Resume() // so that it counts as running after its next start
 	if logHas(other, "never-committed") == nil || logHas(behind, "committed-late") == nil {
 		c.t.Fatal("the Raft logs don't differ as intended")
 	}
