@@ -340,8 +340,11 @@ func TestClient_ExactlyOnceThroughFaults(t *testing.T) {
 			})
 		if i%100 == 99 {
 			to := c.nodes[i/100%3].name
-			c.grant(r, to, i%200 == 99)
-			c.start(r)
+			started := i%200 == 99
+			c.grant(r, to, started)
+			if !started { // a second start would fail if a record has arrived since the first
+				c.start(r)
+			}
 		}
 	}
 	if err := cl.Flush(testContext(t)); err != nil {
