@@ -85,7 +85,7 @@ func whyNotReady(builds []Build, level fsm.Level) string {
 	for _, b := range builds {
 		switch {
 		case b.Err != nil:
-			return fmt.Sprintf("node %q does not answer (%v); start it with the new version, or remove it", b.Node, b.Err)
+			return fmt.Sprintf("node %q does not answer (%v); start it with the new version, or replace it", b.Node, b.Err)
 		case b.MaxLevel < level:
 			return fmt.Sprintf("node %q (version %s) understands levels up to %d; upgrade it first", b.Node, b.Version,
 				b.MaxLevel)

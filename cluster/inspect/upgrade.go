@@ -55,7 +55,7 @@ func describeUpgrade(level fsm.Level, builds []cluster.Build) *adminapi.Upgrade 
 			newest.Node, newest.Version, builds[other].Node, builds[other].Version)
 	}
 	if silent >= 0 && out.State != adminapi.UpgradeCurrent { // stopping a second node could stop writes
-		out.NextStep = fmt.Sprintf("start %s, which does not answer, or remove it from the cluster", builds[silent].Node)
+		out.NextStep = fmt.Sprintf("start %s, which does not answer, or replace it", builds[silent].Node)
 	}
 	return out
 }

@@ -84,7 +84,7 @@ func upgradeThroughOldNode(o *options, cmd *cobra.Command) (*adminapi.Upgrade, e
 				"stop them all, and start them with the new vtopd", n.Name)
 		case !n.Alive:
 			build.Error = n.Condition
-			u.NextStep = fmt.Sprintf("start %s, which does not answer, or remove it from the cluster", n.Name)
+			u.NextStep = fmt.Sprintf("start %s, which does not answer, or replace it", n.Name)
 		}
 		u.Nodes = append(u.Nodes, build)
 	}
