@@ -13,6 +13,9 @@ const module = "github.com/vtop-log/vtop"
 
 const featureTable = "internal/feature"
 
+// everywhere lists the packages that all others may import.
+var everywhere = []string{featureTable, "internal/input", "internal/plain"}
+
 // layers lists for each package all packages of this module that it may import. A prefix ending in "/..." includes the
 // packages below it. All other imports are forbidden: packages import only lower layers, never siblings, and nothing
 // imports test/.
@@ -25,6 +28,8 @@ var layers = []struct {
 	{"batch", []string{""}, "record batch bytes are below every store and protocol"},
 	{"topicconfig", []string{""}, "a topic's configuration is values and their checks"},
 	{featureTable, nil, "the table of feature levels is below everything that has a format, so all may import it"},
+	{"internal/input", nil, "all that reads what people type or save uses one set of parsers"},
+	{"internal/plain", nil, "all that prints a client's text uses one filter"},
 	{"loglimit", nil, "log lines that remote hosts cause: every port uses it"},
 	{"wait", nil, "pauses and signals between goroutines: the standard library alone"},
 	{"acl", nil, "ACLs are values and pure functions, for the state machine, the Kafka API and vtopctl"},
@@ -119,7 +124,7 @@ func checkImports(t *testing.T, p listed) {
 			continue
 		}
 		for _, imp := range p.Imports {
-			if rel, ours := relative(imp); ours && rel != featureTable && !granted(layer.may, rel) {
+			if rel, ours := relative(imp); ours && !granted(everywhere, rel) && !granted(layer.may, rel) {
 				t.Errorf("%s imports %s: %s", p.ImportPath, imp, layer.reason)
 			}
 			if rel, ours := relative(imp); ours && strings.HasSuffix(rel, "test") && !covers("test/...", pkg) {

@@ -1,14 +1,16 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
-	"strconv"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -20,7 +22,7 @@ func groupCommand(o *options) *cobra.Command {
 
 func drawGroups(w io.Writer, groups []adminapi.Group) {
 	table(w, "GROUP KIND STATE EPOCH MEMBERS OFFSETS COORDINATOR", groups, func(g adminapi.Group) row {
-		return row{visible(g.Group), g.Kind, g.State, g.Epoch, g.Members, g.Offsets, g.Coordinator}
+		return row{g.Group, g.Kind, g.State, g.Epoch, g.Members, g.Offsets, g.Coordinator}
 	})
 }
 
@@ -36,8 +38,8 @@ func groupDescribeCommand(o *options) *cobra.Command {
 }
 
 func drawGroup(w io.Writer, g *adminapi.GroupDetail) {
-	fmt.Fprintf(w, "group %s (%s), %s, epoch %d, assignor %s\n", visible(g.Group.Group), g.Kind, g.State, g.Epoch,
-		orDash(g.Protocol))
+	fmt.Fprintf(w, "group %s (%s), %s, epoch %d, assignor %s\n", plain.Text(g.Group.Group), plain.Text(g.Kind),
+		g.State, g.Epoch, orDash(plain.Text(g.Protocol)))
 	fmt.Fprintf(w, "coordinator %s, slot %d, epoch %d\n", orDash(g.Coordinator), g.Slot, g.CoordinatorEpoch)
 	if g.Members == 0 {
 		fmt.Fprintf(w, "empty since %s\n", moment(g.EmptySince))
@@ -45,26 +47,15 @@ func drawGroup(w io.Writer, g *adminapi.GroupDetail) {
 	if len(g.MembersDetail) > 0 {
 		fmt.Fprintln(w)
 		table(w, "MEMBER INSTANCE CLIENT HOST EPOCH ASSIGNED REVOKING", g.MembersDetail, func(m adminapi.GroupMember) row {
-			return row{visible(m.ID), visible(m.InstanceID), visible(m.ClientID), visible(m.ClientHost), m.Epoch, m.Assigned,
-				m.Revoking}
+			return row{m.ID, m.InstanceID, m.ClientID, m.ClientHost, m.Epoch, m.Assigned, m.Revoking}
 		})
 	}
 	if len(g.CommittedDetail) > 0 {
 		fmt.Fprintln(w)
 		table(w, "RANGE OFFSET END LAG MEMBER COMMITTED", g.CommittedDetail, func(p adminapi.GroupOffset) row {
-			return row{rangeName(p.Topic, p.Range), p.Offset, p.HighWatermark, p.Lag, visible(p.Member), p.CommittedAt}
+			return row{rangeName(p.Topic, p.Range), p.Offset, p.HighWatermark, p.Lag, p.Member, p.CommittedAt}
 		})
 	}
-}
-
-// visible quotes a client-supplied string if it contains control characters, which a terminal would interpret.
-func visible(s string) string {
-	for _, r := range s {
-		if !strconv.IsPrint(r) {
-			return strconv.Quote(s)
-		}
-	}
-	return s
 }
 
 func groupDeleteCommand(o *options) *cobra.Command {
@@ -76,7 +67,7 @@ func groupDeleteCommand(o *options) *cobra.Command {
 			if _, err := call(o, cmd, adminapi.DeleteGroup, adminapi.GroupRequest{ID: args[0]}); err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "group %s deleted\n", visible(args[0]))
+			fmt.Fprintf(cmd.OutOrStdout(), "group %s deleted\n", plain.Text(args[0]))
 			return nil
 		},
 	}
@@ -95,8 +86,8 @@ func groupOffsetsResetCommand(o *options) *cobra.Command {
 		Long: `Resets the committed offsets of a group that has no members, for one range or for all ranges of a topic.
 
 A time selects the first record whose timestamp is that time or later, or the end of the range if no such record exists.
-Write it with a time zone (RFC 3339), or relative to this machine's clock: -90s, -15m, -1h30m, -7d. Producers set the
-timestamps, unless the topic has message.timestamp.type=LogAppendTime.`,
+Write it with a time zone (RFC 3339), as @ and milliseconds since 1970, or relative to this machine's clock: -90s,
+-1h30m, -7d. Producers set the timestamps, unless the topic has message.timestamp.type=LogAppendTime.`,
 		Example: `  vtopctl group offsets reset billing orders --to earliest --dry-run
   vtopctl group offsets reset billing orders/3 --to 1200
   vtopctl group offsets reset billing orders --to 2026-02-14T08:00:00Z
@@ -109,6 +100,9 @@ timestamps, unless the topic has message.timestamp.type=LogAppendTime.`,
 			}
 			req.Group, req.Topic, req.Range = args[0], r.Topic, r.Range
 			if err := resetTo(&req, to, time.Now()); err != nil {
+				return err
+			}
+			if err := refuseTimeAsOffset(o, cmd, req, time.Now()); err != nil {
 				return err
 			}
 			return show(o, cmd, adminapi.ResetOffsets, req, func(w io.Writer, resets []adminapi.OffsetReset) {
@@ -131,41 +125,37 @@ timestamps, unless the topic has message.timestamp.type=LogAppendTime.`,
 
 // resetTo parses the value of --to. Relative times count back from now.
 func resetTo(req *adminapi.ResetRequest, to string, now time.Time) error {
-	switch to {
-	case adminapi.ToEarliest, adminapi.ToLatest:
-		req.To = to
+	if end, err := input.Choice(to, adminapi.ToEarliest, adminapi.ToLatest); err == nil {
+		req.To = end
 		return nil
 	}
-	if offset, err := strconv.ParseInt(to, 10, 64); err == nil && offset >= 0 {
+	offset, notOffset := input.Int(to)
+	if notOffset == nil && offset >= 0 {
 		req.To, req.Offset = adminapi.ToOffset, offset
 		return nil
 	}
-	at, err := time.Parse(time.RFC3339, to)
-	if err != nil {
-		ago, ok := howLongAgo(to)
-		if !ok {
-			return usagef("--to %q: want earliest, latest, an offset from 0, a time with its zone such as "+
-				"2026-02-14T08:00:00Z, or how long ago, such as -1h or -7d", to)
-		}
-		at = now.Add(-ago)
+	at, err := input.Time(to, now)
+	if errors.Is(err, input.ErrNoTime) {
+		return usagef("--to %q: want earliest, latest, an offset from 0, %s", to, input.TimeForms)
+	} else if err != nil {
+		return usagef("--to: %w", err)
 	}
-	if at.UnixMilli() < 0 {
-		return usagef("--to %q: it is before 1970", to)
-	}
-	req.To, req.Time = adminapi.ToTime, at.UTC()
+	req.To, req.Time = adminapi.ToTime, at
 	return nil
 }
 
-// howLongAgo reads -1h, -1h30m and, since Go has no days, -7d.
-func howLongAgo(text string) (time.Duration, bool) {
-	text, ok := strings.CutPrefix(text, "-")
-	if !ok || text == "" || text[0] < '0' || text[0] > '9' {
-		return 0, false
+// refuseTimeAsOffset refuses an offset that is also a Unix time, unless a dry run shows that a range has reached it.
+// The reset would otherwise skip all unread records.
+func refuseTimeAsOffset(o *options, cmd *cobra.Command, req adminapi.ResetRequest, now time.Time) error {
+	at, suspect := input.LooksLikeTime(req.Offset, now)
+	if req.To != adminapi.ToOffset || !suspect {
+		return nil
 	}
-	if days, ok := strings.CutSuffix(text, "d"); ok {
-		n, err := strconv.ParseUint(days, 10, 16)
-		return time.Duration(n) * 24 * time.Hour, err == nil
+	req.DryRun = true
+	resets, err := call(o, cmd, adminapi.ResetOffsets, req)
+	if slices.ContainsFunc(resets, func(r adminapi.OffsetReset) bool { return r.After >= req.Offset }) {
+		return nil
 	}
-	d, err := time.ParseDuration(text)
-	return d, err == nil
+	return errors.Join(usagef("--to %d looks like a time, not an offset: write --to %s or --to @%[1]d for that time, or "+
+		"--to latest for the end", req.Offset, at.Format(time.RFC3339Nano)), err)
 }

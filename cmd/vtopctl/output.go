@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -32,15 +33,15 @@ type row []any
 func cellText(cell any) string {
 	switch v := cell.(type) {
 	case string:
-		return orDash(v)
+		return orDash(plain.Text(v))
 	case []string:
-		return orDash(strings.Join(v, ","))
+		return orDash(plain.Line(strings.Join(v, ",")))
 	case int64:
 		return number(v)
 	case time.Time:
 		return moment(v)
 	}
-	return fmt.Sprint(cell)
+	return plain.Text(fmt.Sprint(cell))
 }
 
 // number formats an offset or count. An unknown value is a question mark, never 0 (I12).

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -23,7 +24,7 @@ func topicCreateCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "create NAME",
 		Short:   "Create a topic",
-		Example: "  vtopctl topic create orders --ranges 12 --replicas 3 --config retention.ms=604800000",
+		Example: "  vtopctl topic create orders --ranges 12 --replicas 3 --config retention.ms=7d",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Name = args[0]
@@ -38,19 +39,17 @@ func topicCreateCommand(o *options) *cobra.Command {
 	}
 	cmd.Flags().IntVar(&req.Ranges, "ranges", 0, "number of ranges (0: the cluster's default)")
 	cmd.Flags().IntVar(&req.Replicas, "replicas", 0, "replicas of each range (0: the cluster's default)")
-	cmd.Flags().StringArrayVar(&config, "config", nil, "Kafka topic setting as NAME=VALUE; may be repeated")
+	cmd.Flags().StringArrayVar(&config, "config", nil, settingHelp)
 	return cmd
 }
 
+const settingHelp = "Kafka topic setting as NAME=VALUE, such as retention.ms=7d or retention.bytes=1GB; may be repeated"
+
 // parseSettings parses the values of --config.
 func parseSettings(pairs []string) (map[string]string, error) {
-	settings := map[string]string{}
-	for _, pair := range pairs {
-		name, value, ok := strings.Cut(pair, "=")
-		if !ok {
-			return nil, usagef("--config %q: want NAME=VALUE", pair)
-		}
-		settings[name] = value
+	settings, err := input.Settings(pairs)
+	if err != nil {
+		return nil, usagef("--config %w", err)
 	}
 	return settings, nil
 }

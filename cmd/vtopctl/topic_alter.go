@@ -30,7 +30,7 @@ Exit codes:
   2    usage error, invalid setting, topic not found, or no response
   3    refused: the cluster has fewer than N nodes, or min.insync.replicas is too high for N
   130  stopped waiting; the change continues`,
-		Example: `  vtopctl topic alter orders --config retention.ms=86400000
+		Example: `  vtopctl topic alter orders --config retention.ms=1d --config retention.bytes=50GB
   vtopctl topic alter orders --delete-config retention.ms
   vtopctl topic alter orders --replicas 5`,
 		Args: cobra.ExactArgs(1),
@@ -56,7 +56,7 @@ Exit codes:
 			})
 		},
 	}
-	cmd.Flags().StringArrayVar(&set, "config", nil, "Kafka topic setting as NAME=VALUE; may be repeated")
+	cmd.Flags().StringArrayVar(&set, "config", nil, settingHelp)
 	cmd.Flags().StringSliceVar(&unset, "delete-config", nil, "setting to reset to its default; may be repeated")
 	cmd.Flags().IntVar(&req.ReplicationFactor, "replicas", 0, "new replication factor")
 	w.addFlags(cmd, "return as soon as the change has started")
