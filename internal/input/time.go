@@ -151,7 +151,7 @@ func pointInTime(text string, now time.Time) (time.Time, error) {
 	}
 	d, err := duration(length)
 	switch {
-	case errors.Is(err, errDuration) || d < 0 || err != nil && !ago:
+	case errors.Is(err, errDuration) || strings.ContainsAny(length, "+-") || err != nil && !ago:
 		return time.Time{}, ErrNoTime
 	case err == nil && !ago:
 		return time.Time{}, fmt.Errorf("write -%s for that long ago: %w", length, ErrNoTime)
