@@ -28,7 +28,7 @@ func (n *Node) startLiveness() {
 		SelfHealth: n.health, LogEnds: n.logEnds, Extend: n.extend,
 		Interval: beatInterval, LogEndTimeout: logEndTimeout, PromotionDeadline: promotionDeadline,
 		BalanceEvery: balanceEvery, HomeAfter: homeAfter, HealAfter: n.cfg.HealAfter, RepairRate: n.cfg.RepairRate,
-		Clock: monotonic, Log: n.cfg.Log.Named("controller"),
+		Clock: monotonic, Expiry: n.clock.Expiry, Log: n.cfg.Log.Named("controller"),
 	})
 	n.mux.HandleStream(transport.Heartbeat, n.receive.Serve)
 }

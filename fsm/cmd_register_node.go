@@ -93,7 +93,7 @@ func (c *RegisterNode) add(t *tx) *Refusal {
 // advance registers the next start of the data directory that owns the name.
 func (c *RegisterNode) advance(t *tx, old *Node) {
 	n := *old
-	n.Identity, n.RegisteredAt, n.Pending = c.Identity, c.At, nil
+	n.Identity, n.RegisteredAt, n.Pending, n.SilentSince = c.Identity, c.At, nil, 0
 	t.putNode(&n)
 	if c.ReplicasLost != "" {
 		t.loseAll(c.Name, c.ReplicasLost, c.At)

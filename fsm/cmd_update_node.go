@@ -2,10 +2,10 @@ package fsm
 
 import "github.com/vtop-log/vtop"
 
-// UpdateNode changes a node's addresses, its rack, or the state that an operator has chosen for it.
+// UpdateNode changes a node's addresses, its rack, its silence, or the state that an operator has chosen for it.
 //
 //	op            4, since level 1
-//	proposed by   the Raft leader: for the node (addresses, rack) or for an operator (state)
+//	proposed by   the Raft leader: for the node (addresses, rack), for the controller (silence) or for an operator (state)
 //	precondition  Incarnation is the registered one, or 0 for any, so that the change also applies after a restart
 //	effect        sets each field that is not nil. If the node becomes gone, repair jobs to it fail, and its coordinator
 //	              slots have no holder any more
@@ -20,9 +20,16 @@ type UpdateNode struct {
 	Rack        *string          `cbor:"4,keyasint,omitempty"`
 	// State 0 leaves the state as it is.
 	State NodeState `cbor:"5,keyasint,omitempty"`
+	// SilentSince is the new value of Node.SilentSince. The node's next registration sets that to 0.
+	SilentSince *int64 `cbor:"6,keyasint,omitempty" since:"silent-since"`
+	// MoreKafka is the new value of Node.MoreKafka.
+	MoreKafka *string `cbor:"7,keyasint,omitempty" since:"kafka-listeners"`
 }
 
 func (c *UpdateNode) check(s *shape) {
+	if c.MoreKafka != nil {
+		s.utf8("the Kafka addresses", *c.MoreKafka, MaxValue)
+	}
 	s.node(c.Name)
 	if c.Addresses != nil {
 		s.addresses(*c.Addresses)
@@ -61,6 +68,12 @@ func (c *UpdateNode) apply(t *tx) Outcome {
 	}
 	if c.State != 0 {
 		n.State = c.State
+	}
+	if c.SilentSince != nil {
+		n.SilentSince = *c.SilentSince
+	}
+	if c.MoreKafka != nil {
+		n.MoreKafka = *c.MoreKafka
 	}
 	t.putNode(&n)
 	return Outcome{}

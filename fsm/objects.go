@@ -97,6 +97,12 @@ type Node struct {
 	Pending *Claim `cbor:"5,keyasint,omitempty"`
 	// RegisteredAt is for display only: Unix milliseconds.
 	RegisteredAt int64 `cbor:"6,keyasint,omitempty"`
+	// SilentSince is the time since which no Raft leader has had a heartbeat from this start of the node, in Unix
+	// milliseconds. It is 0 unless a leader has recorded a silence.
+	SilentSince int64 `cbor:"7,keyasint,omitempty" since:"silent-since"`
+	// MoreKafka has the advertised addresses of the node's Kafka listeners after the first, separated by commas. It stays
+	// when the node restarts, so that clients of those listeners find the node at once.
+	MoreKafka string `cbor:"8,keyasint,omitempty" since:"kafka-listeners"`
 }
 
 // Claim is a request of another data directory to take over a node name.

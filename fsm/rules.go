@@ -168,6 +168,7 @@ func (t *tx) registration(name vtop.NodeName) Registration {
 func (t *tx) replaceOwner(old *Node, id Identity, reason string, at int64) {
 	n := *old
 	n.Identity, n.State, n.Pending, n.RegisteredAt = id, NodeActive, nil, at
+	n.SilentSince, n.MoreKafka = 0, ""
 	t.putNode(&n)
 	t.loseAll(n.Name, reason, at)
 	t.endCoordinators(n.Name)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/liveness"
+	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -76,7 +77,10 @@ type Config struct {
 	// Clock is used for Extend. It also advances while this process does not run. Other nodes are judged by the
 	// Tracker's clock.
 	Clock func() time.Duration
-	Log   hclog.Logger
+	// Expiry returns the wall-clock time, or the reason why it is not trusted. Without it, the silence of a node counts
+	// only from the start of this process.
+	Expiry func() (wallclock.Reading, error)
+	Log    hclog.Logger
 }
 
 // Controller runs on every node, but is active only on the Raft leader.

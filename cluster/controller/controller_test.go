@@ -14,6 +14,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/liveness"
+	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -34,6 +35,8 @@ type world struct {
 	extends atomic.Int64
 
 	healAfter time.Duration
+	// doubt: the wall clock is not trusted.
+	doubt atomic.Bool
 	// jump is how far the clock advanced while the process did not run.
 	jump atomic.Int64
 
@@ -120,6 +123,11 @@ func runHealing(t *testing.T, after time.Duration, fn func(w *world)) {
 
 // runJudging is runHealing with a limit for silence.
 func runJudging(t *testing.T, silence, after time.Duration, fn func(w *world)) {
+	runAtLevel(t, fsm.LevelMax, silence, after, fn)
+}
+
+// runAtLevel is runJudging with a feature level.
+func runAtLevel(t *testing.T, level fsm.Level, silence, after time.Duration, fn func(w *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{
 			t: t, machine: fsm.New(fsm.Options{}), start: time.Now().Add(-time.Hour), topic: vtop.UUID{9},
@@ -127,7 +135,7 @@ func runJudging(t *testing.T, silence, after time.Duration, fn func(w *world)) {
 			racks: map[vtop.NodeName]string{}, healAfter: after,
 		}
 		w.tracker = liveness.NewTracker(liveness.Limits{Silence: silence, DiskStall: 2 * time.Second}, w.clock)
-		w.must(&fsm.BootstrapCluster{ID: vtop.UUID{7}, Level: fsm.LevelMax, At: 1})
+		w.must(&fsm.BootstrapCluster{ID: vtop.UUID{7}, Level: level, At: 1})
 		for _, n := range []vtop.NodeName{"n1", "n2", "n3"} {
 			w.register(n, 1)
 		}
@@ -154,9 +162,15 @@ func runJudging(t *testing.T, silence, after time.Duration, fn func(w *world)) {
 			Extend:   func(time.Duration) { w.extends.Add(1) },
 			Interval: 200 * time.Millisecond, LogEndTimeout: 200 * time.Millisecond, PromotionDeadline: 5 * time.Second,
 			BalanceEvery: 10 * time.Second, HomeAfter: 30 * time.Second, HealAfter: w.healAfter, MaxHeals: 2, Clock: w.clock,
+			Expiry: func() (wallclock.Reading, error) {
+				if w.doubt.Load() {
+					return wallclock.Reading{}, wallclock.ErrNotCompared
+				}
+				return wallclock.Reading{Now: time.Now()}, nil
+			},
 			Log: hclog.NewNullLogger(),
 		})
-		defer w.control.Close()
+		defer func() { w.control.Close() }()
 		fn(w)
 	})
 }

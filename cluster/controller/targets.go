@@ -84,6 +84,7 @@ func (c *Controller) retarget(ctx context.Context) {
 		return
 	}
 	c.healed = now
+	c.recordSilences(ctx)
 	h := c.newTargeter(now)
 	h.cancel(ctx)
 	h.keepSurvivors(ctx)

@@ -80,7 +80,9 @@ func (w *worklist) addAll() {
 func (c *Controller) look() view {
 	v := view{state: c.cfg.Machine.State(), verdicts: map[vtop.NodeName]liveness.Verdict{}}
 	for n := range v.state.Nodes() {
-		v.verdicts[n.Name] = c.cfg.Tracker.Verdict(n.Name)
+		verdict := c.cfg.Tracker.Verdict(n.Name)
+		verdict.SilentFor = c.silenceOf(n, verdict)
+		v.verdicts[n.Name] = verdict
 	}
 	return v
 }

@@ -22,6 +22,12 @@ const (
 	ValidationSetting
 	// SubnetACLs are ACLs whose host is a subnet.
 	SubnetACLs
+	// SilentSince is the time in the metadata since which a node has been unreachable.
+	SilentSince
+	// KafkaListeners are the addresses in the metadata of a node's Kafka listeners after the first.
+	KafkaListeners
+	// UnreadRecords is the list in the metadata of the records that were deleted before a group read them.
+	UnreadRecords
 )
 
 // The levels of this build.
@@ -29,7 +35,7 @@ const (
 	// First is the lowest level.
 	First = 1
 	// Max is the highest level. A new cluster starts at it.
-	Max = 2
+	Max = 3
 )
 
 // table has one row for each feature, ordered by level. The rows of a released level never change.
@@ -42,6 +48,9 @@ var table = [...]struct {
 	RecordedLevel:     {2, "recorded-level", "the data directory records the level, so that an older vtopd refuses it"},
 	ValidationSetting: {2, "validation-setting", "topics may have the setting vtop.validate.records"},
 	SubnetACLs:        {2, "subnet-acls", "the host of an ACL may be a subnet"},
+	SilentSince:       {3, "silent-since", "restarts of other nodes don't delay the healing of an unreachable node"},
+	KafkaListeners:    {3, "kafka-listeners", "a node may have several Kafka listeners"},
+	UnreadRecords:     {3, "unread-records", "a group's description lists the records that were deleted unread"},
 }
 
 // All returns the features, ordered by level.
