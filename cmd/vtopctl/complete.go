@@ -8,17 +8,19 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// flagKinds says which flags take the name of a node, a topic or a principal.
+// flagKinds says which flags take the name of a node, a topic, a group, a user or a principal.
 var flagKinds = map[string]string{
 	"node": "NODE", "replace": "NODE", "source": "NODE", "from": "NODE", "to": "NODE", "topic": "TOPIC",
+	"group": "GROUP", "user": "USER", "kafka-user": "USER",
 	"principal": "PRINCIPAL", "allow-principal": "PRINCIPAL", "deny-principal": "PRINCIPAL",
 }
 
 // addCompletion sets up shell completion for cmd and all commands below it. The placeholders in a command's usage line
-// (TOPIC, TOPIC/N, NODE, USER, PRINCIPAL) determine which names are offered for each argument.
+// (TOPIC, TOPIC/N, NODE, GROUP, USER, PRINCIPAL) determine which names are offered for each argument.
 func (o *options) addCompletion(cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
 		o.addCompletion(sub)
@@ -40,6 +42,11 @@ func completeFlag(cmd *cobra.Command, flag string, f cobra.CompletionFunc) {
 	if err := cmd.RegisterFlagCompletionFunc(flag, f); err != nil {
 		panic(err)
 	}
+}
+
+// completeWords offers fixed words for a flag.
+func completeWords(cmd *cobra.Command, flag string, words ...string) {
+	completeFlag(cmd, flag, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp))
 }
 
 // placeholder returns the word of a usage line that describes argument n, counted from 0, without brackets. It is
@@ -65,6 +72,13 @@ func (o *options) complete(ctx context.Context, kind, prefix string) ([]string, 
 		nodes, _ := ask(ctx, o, askTime, adminapi.ListNodes, adminapi.None{})
 		for _, n := range nodes {
 			names = append(names, n.Name)
+		}
+	case kind == "GROUP":
+		groups, _ := ask(ctx, o, askTime, adminapi.ListGroups, adminapi.None{})
+		for _, g := range groups {
+			if plain.Safe(g.Group) {
+				names = append(names, g.Group)
+			}
 		}
 	case kind == "USER", kind == "PRINCIPAL":
 		users, _ := ask(ctx, o, askTime, adminapi.ListUsers, adminapi.None{})

@@ -2,8 +2,6 @@ package main
 
 import (
 	"cmp"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"os"
@@ -11,20 +9,15 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/sasl"
-	"github.com/twmb/franz-go/pkg/sasl/plain"
-	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/vtop-log/vtop/drill"
 )
 
 // drillFlags are the flags that all drills share.
 type drillFlags struct {
-	cfg      drill.Config
-	html     string
-	kafkaTLS struct{ ca, cert, key string }
-	login    struct{ user, passwordFile, mechanism string }
+	cfg   drill.Config
+	html  string
+	login kafkaLogin
 	// formerParallel is --at-once. It counts if --parallel is not set.
 	formerParallel int
 }
@@ -85,21 +78,8 @@ func drillCommand(o *options) *cobra.Command {
 	flags.IntVar(&f.cfg.Size, "record-size", 0, "record size in bytes (default 256)")
 	flags.StringVar(&f.html, "html", "",
 		"write the report and its timeline to this file, as a self-contained HTML page")
-	f.bindKafka(cmd)
+	f.login.bind(cmd)
 	return cmd
-}
-
-// bindKafka adds the flags that say how to connect to the Kafka ports.
-func (f *drillFlags) bindKafka(cmd *cobra.Command) {
-	flags := cmd.PersistentFlags()
-	flags.StringSliceVar(&f.cfg.Bootstrap, "bootstrap", nil, "Kafka addresses (default: those that the nodes advertise)")
-	flags.StringVar(&f.kafkaTLS.ca, "kafka-tls-ca", "",
-		"use TLS for Kafka connections, and verify the nodes with these CA certificates")
-	flags.StringVar(&f.kafkaTLS.cert, "kafka-tls-cert", "", "client certificate for the Kafka ports")
-	flags.StringVar(&f.kafkaTLS.key, "kafka-tls-key", "", "key of --kafka-tls-cert")
-	flags.StringVar(&f.login.user, "kafka-user", "", "log in to the Kafka ports as this user")
-	flags.StringVar(&f.login.passwordFile, "kafka-password-file", "", "file with the password of --kafka-user")
-	flags.StringVar(&f.login.mechanism, "kafka-sasl-mechanism", "SCRAM-SHA-512", "SCRAM-SHA-512, SCRAM-SHA-256 or PLAIN")
 }
 
 func (o *options) drill(cmd *cobra.Command, f *drillFlags) error {
@@ -107,9 +87,11 @@ func (o *options) drill(cmd *cobra.Command, f *drillFlags) error {
 	if err := f.cfg.Check(); err != nil {
 		return usagef("%w", err)
 	}
-	if err := cmp.Or(f.tlsOptions(), f.loginOptions(cmd)); err != nil {
+	login, err := f.login.clientOptions(cmd)
+	if err != nil {
 		return err
 	}
+	f.cfg.Client, f.cfg.Bootstrap = login, f.login.bootstrap
 	page, err := openPage(f.html)
 	if err != nil {
 		return err
@@ -144,63 +126,6 @@ func onlyFaultsMissing(r *drill.Report) bool {
 	with := *r
 	with.Faults = append(with.Faults[:len(with.Faults):len(with.Faults)], drill.Fault{})
 	return with.Held()
-}
-
-// loginOptions configures SASL for the Kafka client.
-func (f *drillFlags) loginOptions(cmd *cobra.Command) error {
-	l := f.login
-	if (l.user == "") != (l.passwordFile == "") {
-		return usagef("--kafka-user and --kafka-password-file go together")
-	}
-	if l.user == "" {
-		return nil
-	}
-	file, err := os.Open(l.passwordFile)
-	if err != nil {
-		return usagef("--kafka-password-file: %w", err)
-	}
-	defer func() { _ = file.Close() }()
-	password, err := readPassword(cmd, file)
-	if err != nil {
-		return usagef("--kafka-password-file: %w", err)
-	}
-	keys := scram.Auth{User: l.user, Pass: password}
-	for _, m := range []sasl.Mechanism{keys.AsSha512Mechanism(), keys.AsSha256Mechanism(),
-		plain.Auth{User: l.user, Pass: password}.AsMechanism()} {
-		if strings.EqualFold(m.Name(), l.mechanism) {
-			f.cfg.Client = append(f.cfg.Client, kgo.SASL(m))
-			return nil
-		}
-	}
-	return usagef("--kafka-sasl-mechanism %q: want SCRAM-SHA-512, SCRAM-SHA-256 or PLAIN", l.mechanism)
-}
-
-// tlsOptions configures TLS for the Kafka client.
-func (f *drillFlags) tlsOptions() error {
-	t := f.kafkaTLS
-	if t.ca == "" && t.cert == "" && t.key == "" {
-		return nil
-	}
-	if t.ca == "" || (t.cert == "") != (t.key == "") {
-		return usagef("--kafka-tls-ca is needed, and --kafka-tls-cert and --kafka-tls-key go together")
-	}
-	pem, err := os.ReadFile(filepath.Clean(t.ca))
-	if err != nil {
-		return usagef("--kafka-tls-ca: %w", err)
-	}
-	cfg := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: x509.NewCertPool()}
-	if !cfg.RootCAs.AppendCertsFromPEM(pem) {
-		return usagef("--kafka-tls-ca %s: no certificate in it", t.ca)
-	}
-	if t.cert != "" {
-		pair, err := tls.LoadX509KeyPair(t.cert, t.key)
-		if err != nil {
-			return usagef("--kafka-tls-cert: %w", err)
-		}
-		cfg.Certificates = []tls.Certificate{pair}
-	}
-	f.cfg.Client = append(f.cfg.Client, kgo.DialTLSConfig(cfg))
-	return nil
 }
 
 // pageFile is the temporary file for the HTML report. It is created before the drill, so that a bad path is detected

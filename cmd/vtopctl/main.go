@@ -149,6 +149,7 @@ Exit codes: 0 success, 1 failed, 2 usage error or no response, 3 refused or data
 		sealCommand(o), repairCommand(o), healCommand(o), balanceCommand(o), scrubCommand(o), rangeCommand(o),
 		gossipCommand(o), drillCommand(o), upgradeCommand(o), versionCommand(o))
 	cmd.InitDefaultCompletionCmd()
+	acceptKafkaNames(cmd)
 	explainUsageErrors(cmd)
 	o.addCompletion(cmd)
 	return cmd

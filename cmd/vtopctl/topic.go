@@ -13,7 +13,8 @@ import (
 )
 
 func topicCommand(o *options) *cobra.Command {
-	return parentCommand("topic", "Create, list, describe, alter and delete topics",
+	return parentCommand("topic", "Create, inspect, change and delete topics, and write and read records",
+		topicProduceCommand(o), topicConsumeCommand(o),
 		topicCreateCommand(o), showCommand(o, "list", "List the topics", adminapi.ListTopics, drawTopics),
 		topicDescribeCommand(o), topicAlterCommand(o), topicDeleteCommand(o))
 }

@@ -1,0 +1,209 @@
+package records
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	commitEvery = time.Second
+	// leaveTime limits the last commit, and the request to leave the group.
+	leaveTime = 3 * time.Second
+)
+
+// member reads the ranges that a consumer group assigns to it. The Kafka library keeps the membership, but fetches
+// nothing.
+type member struct {
+	*consumer
+	client *kgo.Client
+	// changes has the library's callbacks, which wait until the scan has handled them or left is closed.
+	changes chan change
+	left    chan struct{}
+	// settled is false until the first assignment, and during a rebalance.
+	settled     bool
+	unsettledAt time.Time
+	saved       map[int32]int64
+	savedAt     time.Time
+}
+
+type change struct {
+	assigned, revoked, lost []int32
+	joined                  bool
+	err                     error
+	handled                 chan struct{}
+}
+
+func (c *consumer) readInGroup(ctx context.Context, cluster Cluster) (err error) {
+	if _, err := c.committed(ctx, c.query.Group, []int32{0}); err != nil { // so that a refusal is reported immediately
+		return err
+	}
+	m := &member{consumer: c, changes: make(chan change), left: make(chan struct{}), saved: map[int32]int64{},
+		unsettledAt: time.Now()}
+	if m.client, err = cluster.client(m.options()...); err != nil {
+		return err
+	}
+	m.client.PauseFetchTopics(c.topic)
+	err = c.run(ctx, func() (bool, error) { return m.step(ctx) })
+
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTime)
+	defer cancel()
+	if c.sink.Flush() == nil {
+		if commitErr := m.commit(ctx); commitErr != nil && (err == nil || errors.Is(err, errEnough)) {
+			err = commitErr
+		}
+	}
+	close(m.left)
+	_ = m.client.LeaveGroupContext(ctx) // otherwise the session expires
+	m.client.Close()
+	return err
+}
+
+func (m *member) options() []kgo.Opt {
+	type ranges = map[string][]int32
+	return []kgo.Opt{kgo.ConsumerGroup(m.query.Group), kgo.ConsumeTopics(m.topic), kgo.DisableAutoCommit(),
+		kgo.Balancers(kgo.RangeBalancer(), kgo.RoundRobinBalancer(), kgo.StickyBalancer(), kgo.CooperativeStickyBalancer()),
+		kgo.HeartbeatInterval(time.Second), kgo.MetadataMaxAge(layoutEvery), kgo.WithHooks(m),
+		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, r ranges) {
+			m.report(change{assigned: r[m.topic], joined: true})
+		}),
+		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, r ranges) { m.report(change{revoked: r[m.topic]}) }),
+		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, r ranges) { m.report(change{lost: r[m.topic]}) }),
+	}
+}
+
+// OnGroupManageError implements kgo.HookGroupManageError.
+func (m *member) OnGroupManageError(err error) { m.report(change{err: err}) }
+
+func (m *member) report(c change) {
+	c.handled = make(chan struct{})
+	select {
+	case m.changes <- c:
+		<-c.handled
+	case <-m.left:
+	}
+}
+
+func (m *member) step(ctx context.Context) (more bool, err error) {
+	if err := m.consumer.step(); err != nil {
+		return false, err
+	}
+	select {
+	case c := <-m.changes:
+		err = m.handle(ctx, c)
+		close(c.handled)
+	default:
+	}
+	if err == nil && time.Since(m.savedAt) > commitEvery {
+		if err = m.commit(ctx); !errors.Is(err, ErrDenied) {
+			err = nil // the next commit includes these offsets
+		}
+	}
+	if !m.settled && !m.unsettledAt.IsZero() && time.Since(m.unsettledAt) > 2*layoutEvery {
+		m.unsettledAt = time.Time{}
+		m.note(fmt.Sprintf("waiting for group %q to assign ranges; vtopctl group describe shows why", m.query.Group))
+	}
+	return !m.settled || m.query.Follow && (m.query.Until == Position{} || len(m.cursors) == 0), err
+}
+
+func (m *member) handle(ctx context.Context, c change) error {
+	if err := explain(c.err, fmt.Sprintf("join group %q", m.query.Group)); errors.Is(err, ErrDenied) ||
+		errors.Is(err, ErrLogin) || errors.Is(err, kerr.InconsistentGroupProtocol) ||
+		errors.Is(err, kerr.InvalidGroupID) || errors.Is(err, kerr.GroupMaxSizeReached) {
+		return err
+	}
+	if len(c.revoked) > 0 {
+		if err := m.commit(ctx); err != nil {
+			m.note(err.Error() + "; the group will read some records again")
+		}
+	}
+	for _, index := range append(c.revoked, c.lost...) {
+		delete(m.cursors, index)
+		delete(m.saved, index)
+		m.settled, m.unsettledAt = false, time.Now()
+	}
+	if !c.joined {
+		return nil
+	}
+	spans, err := m.firstSpans(ctx, c.assigned)
+	if err != nil {
+		return err
+	}
+	m.start(spans)
+	if m.settled = true; len(m.cursors) == 0 {
+		m.note(fmt.Sprintf("group %q has assigned all ranges of %s to other members", m.query.Group, m.topic))
+	}
+	return nil
+}
+
+// commit stores the positions that have changed. The sink must be flushed.
+func (m *member) commit(ctx context.Context) error {
+	m.savedAt = time.Now()
+	req, topic := kmsg.NewPtrOffsetCommitRequest(), kmsg.NewOffsetCommitRequestTopic()
+	topic.Topic, topic.TopicID = m.topic, m.layout.id
+	for index, c := range m.cursors {
+		if saved, ok := m.saved[index]; !ok || saved != c.next {
+			p := kmsg.NewOffsetCommitRequestTopicPartition()
+			p.Partition, p.Offset = index, c.next
+			topic.Partitions = append(topic.Partitions, p)
+		}
+	}
+	if len(topic.Partitions) == 0 {
+		return nil
+	}
+	req.Group, req.Topics = m.query.Group, append(req.Topics, topic)
+	req.MemberID, req.Generation = m.client.GroupMetadata()
+	ctx, cancel := context.WithTimeout(ctx, leaveTime)
+	defer cancel()
+	resp, err := req.RequestWith(ctx, m.session) // the member's own connection may be waiting in a join
+	if err == nil {
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				if c := m.cursors[p.Partition]; p.ErrorCode == 0 && c != nil {
+					m.saved[p.Partition] = c.next
+				} else {
+					err = kerr.ErrorForCode(p.ErrorCode)
+				}
+			}
+		}
+	}
+	if err != nil {
+		return explain(err, fmt.Sprintf("commit the offsets of group %q", m.query.Group))
+	}
+	return nil
+}
+
+// committed returns the offsets that a group has committed for some ranges.
+func (s *session) committed(ctx context.Context, group string, ranges []int32) (map[int32]int64, error) {
+	found := map[int32]int64{}
+	if len(ranges) == 0 {
+		return found, nil
+	}
+	return found, s.retry(ctx, func(ctx context.Context) error {
+		req, topic := kmsg.NewPtrOffsetFetchRequest(), kmsg.NewOffsetFetchRequestTopic()
+		topic.Topic, topic.Partitions = s.topic, ranges
+		req.Group, req.Topics = group, append(req.Topics, topic)
+		resp, err := req.RequestWith(ctx, s)
+		if err == nil {
+			err = kerr.ErrorForCode(resp.ErrorCode)
+			for _, t := range resp.Topics {
+				for _, p := range t.Partitions {
+					if p.ErrorCode != 0 {
+						err = kerr.ErrorForCode(p.ErrorCode)
+					} else if p.Offset >= 0 {
+						found[p.Partition] = p.Offset
+					}
+				}
+			}
+		}
+		if err != nil {
+			return explain(err, fmt.Sprintf("use group %q", group))
+		}
+		return nil
+	})
+}

@@ -1,0 +1,169 @@
+package records
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"time"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// AppendJSON appends a record as one JSON object without a line break. The timestamp is in milliseconds. Bytes that are
+// not UTF-8 are in a field with the suffix _base64. All characters that a terminal would not print are escaped.
+func AppendJSON(dst []byte, r *Record) []byte {
+	dst = appendField(append(dst, '{'), "topic", []byte(r.Topic))
+	dst = strconv.AppendInt(append(dst, `,"range":`...), int64(r.Partition), 10)
+	dst = strconv.AppendInt(append(dst, `,"offset":`...), r.Offset, 10)
+	dst = strconv.AppendInt(append(dst, `,"timestamp":`...), r.Timestamp.UnixMilli(), 10)
+	dst = appendField(append(dst, ','), "key", r.Key)
+	dst = appendField(append(dst, ','), "value", r.Value)
+	dst = append(dst, `,"headers":[`...)
+	for i, h := range r.Headers {
+		if i > 0 {
+			dst = append(dst, ',')
+		}
+		dst = appendField(append(dst, '{'), "key", append([]byte{}, h.Key...))
+		dst = append(appendField(append(dst, ','), "value", h.Value), '}')
+	}
+	return append(dst, "]}"...)
+}
+
+func appendField(dst []byte, name string, data []byte) []byte {
+	dst = append(append(dst, '"'), name...)
+	if data == nil {
+		return append(dst, `":null`...)
+	}
+	if !utf8.Valid(data) {
+		return append(base64.StdEncoding.AppendEncode(append(dst, `_base64":"`...), data), '"')
+	}
+	dst = append(dst, `":"`...)
+	for _, c := range string(data) {
+		switch {
+		case c == '"' || c == '\\':
+			dst = append(dst, '\\', byte(c))
+		case c >= ' ' && c <= '~':
+			dst = append(dst, byte(c))
+		case c == '\n':
+			dst = append(dst, `\n`...)
+		case strconv.IsPrint(c):
+			dst = utf8.AppendRune(dst, c)
+		default:
+			for _, unit := range utf16.AppendRune(nil, c) {
+				dst = fmt.Appendf(dst, `\u%04x`, unit)
+			}
+		}
+	}
+	return append(dst, '"')
+}
+
+// jsonPair is the key and the value of a record or of a header.
+type jsonPair struct {
+	Key         json.RawMessage `json:"key"`
+	KeyBase64   []byte          `json:"key_base64"`
+	Value       json.RawMessage `json:"value"`
+	ValueBase64 []byte          `json:"value_base64"`
+}
+
+type jsonRecord struct {
+	jsonPair
+	Topic     string     `json:"topic"`
+	Range     *int32     `json:"range"`
+	Partition *int32     `json:"partition"` // as rpk writes it
+	Offset    *int64     `json:"offset"`
+	Timestamp *int64     `json:"timestamp"`
+	Headers   []jsonPair `json:"headers"`
+}
+
+// ParseJSON reads what AppendJSON writes. Only the value is required. The record has the range AnyRange and the offset
+// -1 if the object has none. An unknown field is an error, so that no other document is taken for a record.
+func ParseJSON(line []byte) (*Record, error) {
+	r, err := parseJSON(line)
+	if err != nil {
+		return nil, fmt.Errorf(`%w: %w; want one object on each line, such as {"key":"k","value":"v"}`, ErrInput, err)
+	}
+	return r, nil
+}
+
+func parseJSON(line []byte) (r *Record, err error) {
+	if !utf8.Valid(line) {
+		return nil, errors.New("the line is not UTF-8 (binary data belongs in key_base64 and value_base64)")
+	}
+	var in jsonRecord
+	dec := json.NewDecoder(bytes.NewReader(line))
+	dec.DisallowUnknownFields()
+	if err := dec.Decode(&in); err != nil {
+		return nil, err
+	}
+	if len(bytes.TrimSpace(line[dec.InputOffset():])) > 0 {
+		return nil, errors.New("more text follows the object")
+	}
+	r = &Record{Topic: in.Topic, Partition: AnyRange, Offset: -1}
+	if r.Key, r.Value, err = in.decode(); err != nil {
+		return nil, err
+	}
+	for _, h := range in.Headers {
+		name, value, err := h.decode()
+		if err != nil || name == nil {
+			return nil, errors.Join(errors.New("a header needs a key and a value"), err)
+		}
+		r.Headers = append(r.Headers, Header{Key: string(name), Value: value})
+	}
+	for _, index := range []*int32{in.Partition, in.Range} {
+		if index != nil && (*index < 0 || *index == math.MaxInt32) {
+			return nil, fmt.Errorf("range %d is invalid", *index)
+		} else if index != nil {
+			r.Partition = *index
+		}
+	}
+	if in.Offset != nil {
+		r.Offset = *in.Offset
+	}
+	if ms := in.Timestamp; ms != nil {
+		if limit := int64(math.MaxInt64 / time.Millisecond); *ms > limit || *ms < -limit {
+			return nil, fmt.Errorf("timestamp %d is not in milliseconds since 1970", *ms)
+		}
+		r.Timestamp = time.UnixMilli(*ms)
+	}
+	return r, nil
+}
+
+func (p *jsonPair) decode() (key, value []byte, err error) {
+	if p.Value == nil && p.ValueBase64 == nil {
+		return nil, nil, errors.New(`"value" is missing (a tombstone has "value":null)`)
+	}
+	if key, err = decodeField("key", p.Key, p.KeyBase64); err != nil {
+		return nil, nil, err
+	}
+	value, err = decodeField("value", p.Value, p.ValueBase64)
+	return key, value, err
+}
+
+// decodeField returns the bytes of a string, nil for null, and the text of any other JSON value.
+func decodeField(name string, raw json.RawMessage, binary []byte) ([]byte, error) {
+	switch {
+	case raw == nil || string(raw) == "null":
+		return binary, nil
+	case binary != nil:
+		return nil, fmt.Errorf("both %s and %[1]s_base64 are set", name)
+	case raw[0] != '"':
+		return raw, nil
+	case bytes.IndexByte(raw, '\\') < 0:
+		return raw[1 : len(raw)-1], nil
+	}
+	var text string
+	if err := json.Unmarshal(raw, &text); err != nil {
+		return nil, err
+	}
+	// The decoder silently replaces half a surrogate pair.
+	data, replacement := []byte(text), []byte(string(utf8.RuneError))
+	if n := bytes.Count(data, replacement); n > 0 &&
+		n > bytes.Count(raw, replacement)+bytes.Count(bytes.ToLower(raw), []byte(`\ufffd`)) {
+		return nil, fmt.Errorf("%s has an escape that is not a character (binary data belongs in %[1]s_base64)", name)
+	}
+	return data, nil
+}

@@ -1,0 +1,150 @@
+package records
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/vtop-log/vtop/internal/input"
+)
+
+// Query says which records Consume reads.
+type Query struct {
+	Topic string
+	// Range is the number of one range, or AnyRange.
+	Range int32
+	// From is the first position to read. In a group, it applies to the ranges without a committed offset.
+	From Position
+	// Last, if positive, replaces From: the read starts with the newest Last matching records of the topic.
+	Last int
+	// Until is the first position not to read. The zero value sets no limit.
+	Until Position
+	// Follow waits for new records. Otherwise the read ends where each range ended when it began.
+	Follow bool
+	// Limit, if positive, ends the read after that many matching records.
+	Limit  int64
+	Filter Filter
+	// Group joins a consumer group, starts at its offsets and commits new ones. With Peek, the read only starts at them.
+	Group string
+	Peek  bool
+}
+
+// Position is a place in every range. The zero value is the start.
+type Position struct {
+	kind positionKind
+	n    int64
+}
+
+type positionKind int
+
+const (
+	fromStart positionKind = iota
+	fromEnd
+	byOffset
+	byTime
+)
+
+// BeforeEnd is the position n offsets before the end of each range.
+func BeforeEnd(n int64) Position { return Position{fromEnd, n} }
+
+// AtOffset is the same offset in each range.
+func AtOffset(offset int64) Position { return Position{byOffset, offset} }
+
+// AtTime is the first record of each range whose timestamp is t or later.
+func AtTime(t time.Time) Position { return Position{byTime, max(0, t.UnixMilli())} }
+
+// After reports whether p is known to be after other, without a look at a range.
+func (p Position) After(other Position) bool {
+	if p.kind == fromEnd {
+		return other.kind == fromEnd && p.n < other.n
+	}
+	return p.kind == other.kind && p.n > other.n
+}
+
+// endless is the stop offset of a range that is followed.
+const endless = math.MaxInt64
+
+// span is the part of a range that a query reads: the offsets from next to before stop.
+type span struct {
+	index      int32
+	next, stop int64
+	// start and end are the bounds of the log as last seen.
+	start, end int64
+}
+
+// spans finds the offsets of a query in some ranges.
+func (s *session) spans(ctx context.Context, ranges []int32, q *Query) ([]span, error) {
+	// The ends come first: a record that is written during a lookup by time must not be skipped.
+	ends, err := s.offsetsAt(ctx, ranges, atEnd)
+	if err != nil {
+		return nil, err
+	}
+	starts, err := s.offsetsAt(ctx, ranges, atStart)
+	if err != nil {
+		return nil, err
+	}
+	from, err := s.locate(ctx, ranges, q.From, starts, ends)
+	if err != nil {
+		return nil, err
+	}
+	until, err := s.locate(ctx, ranges, q.Until, starts, ends)
+	if err != nil {
+		return nil, err
+	}
+	var out []span
+	for _, i := range ranges {
+		sp := span{index: i, next: from[i], stop: until[i], start: starts[i], end: ends[i]}
+		future := q.Until.kind == byTime && sp.stop >= sp.end && q.Until.n > time.Now().UnixMilli()
+		if q.Until.kind == fromStart || future {
+			sp.stop = endless
+		}
+		if !q.Follow {
+			sp.stop = min(sp.stop, sp.end)
+		}
+		out = append(out, sp)
+	}
+	return out, nil
+}
+
+// locate returns the offset of a position in each range. Only an exact offset can be outside of the log.
+func (s *session) locate(ctx context.Context, ranges []int32, p Position,
+	starts, ends map[int32]int64) (at map[int32]int64, err error) {
+	at = map[int32]int64{}
+	if p.kind == byTime {
+		if at, err = s.offsetsAt(ctx, ranges, p.n); err != nil {
+			return nil, err
+		}
+	}
+	for _, i := range ranges {
+		switch {
+		case p.kind == fromStart:
+			at[i] = starts[i]
+		case p.kind == fromEnd:
+			at[i] = max(starts[i], ends[i]-p.n)
+		case p.kind == byOffset:
+			at[i] = p.n
+		case at[i] < 0:
+			at[i] = ends[i]
+		}
+	}
+	return at, nil
+}
+
+// checkOffset refuses a first offset that is beyond the end of all ranges, because it is probably a mistake.
+func checkOffset(q *Query, spans []span) error {
+	highest := int64(0)
+	for _, sp := range spans {
+		highest = max(highest, sp.end)
+	}
+	for _, p := range []Position{q.From, q.Until} {
+		if at, ok := input.LooksLikeTime(p.n, time.Now()); ok && p.kind == byOffset && p.n > highest {
+			return fmt.Errorf("%w: offset %d is far beyond the end of %s; for the time %s, write @%[2]d", ErrInput, p.n,
+				q.Topic, at.UTC().Format(time.RFC3339))
+		}
+	}
+	if q.From.kind == byOffset && q.From.n > highest {
+		return fmt.Errorf("offset %d %w in %s, which ends at offset %d", q.From.n, ErrNotFound, q.Topic, highest)
+	}
+	return nil
+}

@@ -1,0 +1,301 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/oauth"
+	saslplain "github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+	"golang.org/x/term"
+
+	"github.com/vtop-log/vtop/cmd/internal/cli"
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
+	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+const (
+	mechanismScram512 = "SCRAM-SHA-512"
+	mechanismScram256 = "SCRAM-SHA-256"
+	mechanismPlain    = "PLAIN"
+	mechanismOAuth    = "OAUTHBEARER"
+	// Secrets have variables but no flags, because other users of the machine can read the arguments of a process.
+	passwordVariable = "VTOPCTL_KAFKA_PASSWORD"
+	tokenVariable    = "VTOPCTL_KAFKA_TOKEN"
+)
+
+var mechanisms = []string{mechanismScram512, mechanismScram256, mechanismPlain, mechanismOAuth}
+
+const kafkaLoginHelp = `The command is a Kafka client, so the ACLs of its login apply. Without --bootstrap, it asks the admin
+port (--endpoint) for the Kafka addresses. These variables set the defaults of the corresponding flags:
+  VTOPCTL_BOOTSTRAP, VTOPCTL_KAFKA_TLS, VTOPCTL_KAFKA_TLS_CA, VTOPCTL_KAFKA_TLS_CERT, VTOPCTL_KAFKA_TLS_KEY,
+  VTOPCTL_KAFKA_USER, VTOPCTL_KAFKA_PASSWORD_FILE, VTOPCTL_KAFKA_TOKEN_FILE, VTOPCTL_KAFKA_SASL_MECHANISM
+Instead of a file, you can set VTOPCTL_KAFKA_PASSWORD or VTOPCTL_KAFKA_TOKEN. On a terminal, it asks for the password.`
+
+// kafkaLogin holds the flags that say how to connect to the Kafka ports.
+type kafkaLogin struct {
+	bootstrap                                []string
+	tls                                      bool
+	ca, cert, key                            string
+	user, passwordFile, tokenFile, mechanism string
+	flags                                    pflag.FlagSet
+}
+
+// bind adds the flags to those of cmd and its subcommands.
+func (k *kafkaLogin) bind(cmd *cobra.Command) {
+	f := &k.flags
+	f.Var(input.WordsFlag(&k.bootstrap), "bootstrap", "Kafka addresses (default: those that the nodes advertise)")
+	f.BoolVar(&k.tls, "kafka-tls", false, "use TLS for Kafka connections, with the system's CA certificates")
+	f.StringVar(&k.ca, "kafka-tls-ca", "",
+		"use TLS for Kafka connections, and verify the nodes with these CA certificates")
+	f.StringVar(&k.cert, "kafka-tls-cert", "", "client certificate for the Kafka ports")
+	f.StringVar(&k.key, "kafka-tls-key", "", "key of --kafka-tls-cert")
+	f.StringVar(&k.user, "kafka-user", "", "log in to the Kafka ports as this user")
+	f.StringVar(&k.passwordFile, "kafka-password-file", "", "file with the password of --kafka-user")
+	f.StringVar(&k.tokenFile, "kafka-token-file", "", "log in to the Kafka ports with the OAuth token in this file")
+	f.Var(input.ChoiceFlag(&k.mechanism, mechanisms...), "kafka-sasl-mechanism",
+		strings.Join(mechanisms, ", ")+" (default: one that the nodes offer)")
+	cmd.PersistentFlags().AddFlagSet(f)
+	completeWords(cmd, "kafka-sasl-mechanism", mechanisms...)
+}
+
+// readVariables sets each flag that was not given from its variable.
+func (k *kafkaLogin) readVariables() (err error) {
+	k.flags.VisitAll(func(f *pflag.Flag) {
+		value := input.Clean(os.Getenv(variableFor(f.Name)))
+		if f.Changed || value == "" {
+			return
+		}
+		if f.Value.Type() == "bool" {
+			if on, err := input.Bool(value); err == nil {
+				value = fmt.Sprint(on)
+			}
+		}
+		if setErr := f.Value.Set(value); setErr != nil {
+			err = usagef("%s: %w", variableFor(f.Name), setErr)
+		}
+	})
+	for i := 0; err == nil && i < len(k.bootstrap); i++ {
+		if k.bootstrap[i], err = input.Address(k.bootstrap[i], "9092"); err != nil {
+			err = usagef("--bootstrap: %w", err)
+		}
+	}
+	return err
+}
+
+// clientOptions returns the TLS configuration and the login.
+func (k *kafkaLogin) clientOptions(cmd *cobra.Command) (options []kgo.Opt, _ error) {
+	if err := k.readVariables(); err != nil {
+		return nil, err
+	}
+	if k.cert != "" && k.ca == "" && !k.tls {
+		return nil, usagef("--kafka-tls-ca is needed with --kafka-tls-cert, or --kafka-tls for the system's CA certificates")
+	}
+	if k.tls = k.tls || k.ca+k.cert+k.key != ""; k.tls {
+		cfg, err := k.tlsConfig()
+		if err != nil {
+			return nil, err
+		}
+		options = append(options, kgo.DialTLSConfig(cfg))
+	}
+	offered, err := k.mechanisms(cmd)
+	if len(offered) > 0 {
+		options = append(options, kgo.SASL(offered...))
+	}
+	return options, err
+}
+
+func (k *kafkaLogin) tlsConfig() (*tls.Config, error) {
+	if (k.cert == "") != (k.key == "") {
+		return nil, usagef("--kafka-tls-cert and --kafka-tls-key go together")
+	}
+	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
+	if k.ca != "" {
+		pem, err := input.ReadText(k.ca)
+		if err != nil {
+			return nil, usagef("--kafka-tls-ca: %w", err)
+		}
+		if cfg.RootCAs = x509.NewCertPool(); !cfg.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, usagef("--kafka-tls-ca %s: no certificate in it", k.ca)
+		}
+	}
+	if k.cert != "" {
+		pair, err := tls.LoadX509KeyPair(k.cert, k.key)
+		if err != nil {
+			return nil, usagef("--kafka-tls-cert: %w", err)
+		}
+		cfg.Certificates = []tls.Certificate{pair}
+	}
+	return cfg, nil
+}
+
+// mechanisms returns the SASL mechanisms to try. PLAIN sends the password itself, so without TLS it must be asked for.
+func (k *kafkaLogin) mechanisms(cmd *cobra.Command) (out []sasl.Mechanism, _ error) {
+	hasToken := k.tokenFile != "" || os.Getenv(tokenVariable) != ""
+	switch {
+	case k.mechanism == mechanismOAuth && !hasToken:
+		return nil, usagef("%s needs --kafka-token-file or %s", mechanismOAuth, tokenVariable)
+	case k.mechanism == mechanismOAuth,
+		k.mechanism == "" && hasToken && (k.user == "" || k.flags.Changed("kafka-token-file")):
+		_, err := k.token(cmd.Context())
+		return []sasl.Mechanism{oauth.Oauth(k.token)}, err
+	case k.user == "" && k.passwordFile != "":
+		return nil, usagef("--kafka-user and --kafka-password-file go together")
+	case k.user == "" && k.mechanism != "":
+		return nil, usagef("--kafka-sasl-mechanism %s needs --kafka-user", k.mechanism)
+	case k.user == "":
+		return nil, nil
+	}
+	password, err := k.password(cmd)
+	if err != nil {
+		return nil, err
+	}
+	keys := scram.Auth{User: k.user, Pass: password}
+	for _, m := range []sasl.Mechanism{keys.AsSha512Mechanism(), keys.AsSha256Mechanism(),
+		saslplain.Auth{User: k.user, Pass: password}.AsMechanism()} {
+		if m.Name() == k.mechanism || k.mechanism == "" && (k.tls || m.Name() != mechanismPlain) {
+			out = append(out, m)
+		}
+	}
+	return out, nil
+}
+
+// token reads the file for each login, so that a renewed token is used.
+func (k *kafkaLogin) token(context.Context) (oauth.Auth, error) {
+	text, from := []byte(os.Getenv(tokenVariable)), tokenVariable
+	if k.tokenFile != "" {
+		var err error
+		if text, err = input.ReadText(k.tokenFile); err != nil {
+			return oauth.Auth{}, usagef("--kafka-token-file: %w", err)
+		}
+		from = k.tokenFile
+	}
+	token := strings.TrimPrefix(input.Clean(string(text)), "Bearer ")
+	if token == "" {
+		return oauth.Auth{}, usagef("%s has no token", from)
+	}
+	return oauth.Auth{Token: token}, nil
+}
+
+// password prompts on the process's terminal, because standard input may have the records.
+func (k *kafkaLogin) password(cmd *cobra.Command) (string, error) {
+	if k.passwordFile != "" {
+		file, err := os.Open(k.passwordFile)
+		if err != nil {
+			return "", usagef("--kafka-password-file: %w", err)
+		}
+		defer func() { _ = file.Close() }()
+		return readPassword(cmd, file)
+	}
+	if password := os.Getenv(passwordVariable); password != "" {
+		return password, nil
+	}
+	missing := usagef("--kafka-user needs a password: add --kafka-password-file FILE or set %s", passwordVariable)
+	if !terminal(cmd.ErrOrStderr()) {
+		return "", missing
+	}
+	tty, err := os.Open("/dev/tty")
+	if err != nil {
+		return "", missing
+	}
+	defer func() { _ = tty.Close() }()
+	fd := int(tty.Fd())
+	state, err := term.GetState(fd)
+	if err != nil {
+		return "", missing
+	}
+	defer func() { _ = term.Restore(fd, state) }() // after Ctrl-C, the echo is still off
+	fmt.Fprintf(cmd.ErrOrStderr(), "Password of %s: ", k.user)
+	defer fmt.Fprintln(cmd.ErrOrStderr())
+	return readInput(cmd, func() ([]byte, error) { return term.ReadPassword(fd) })
+}
+
+// cluster returns the addresses and the login for the records package.
+func (k *kafkaLogin) cluster(o *options, cmd *cobra.Command) (records.Cluster, error) {
+	options, err := k.clientOptions(cmd)
+	if err != nil {
+		return records.Cluster{}, err
+	}
+	c := records.Cluster{Bootstrap: k.bootstrap, Options: append(options, kgo.ClientID("vtopctl"),
+		kgo.SoftwareNameAndVersion("vtopctl", softwareVersion()))}
+	if len(c.Bootstrap) > 0 {
+		return c, nil
+	}
+	nodes, err := ask(cmd.Context(), o, askTime, adminapi.ListNodes, adminapi.None{})
+	if err != nil {
+		return c, notStarted(fmt.Errorf("can't find the Kafka addresses (set --bootstrap to do without the admin "+
+			"port): %w", err))
+	}
+	var down []string
+	for _, n := range nodes {
+		if n.Alive {
+			c.Bootstrap = append(c.Bootstrap, n.KafkaAddr)
+		} else if n.KafkaAddr != "" {
+			down = append(down, n.KafkaAddr)
+		}
+	}
+	if len(c.Bootstrap) == 0 {
+		c.Bootstrap = down
+	}
+	return c, nil
+}
+
+// softwareVersion returns the version in the characters that Kafka allows.
+func softwareVersion() string {
+	words := strings.FieldsFunc(cli.Version(), func(c rune) bool {
+		return !(c == '.' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z')
+	})
+	return cmp.Or(strings.Join(words, "-"), "unknown")
+}
+
+// failure gives an error of the records package its exit code and a hint.
+func (k *kafkaLogin) failure(err error) error {
+	code, hint := exitFailed, ""
+	var certificate *tls.CertificateVerificationError
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, context.Canceled):
+		return exitf(exitInterrupted, "interrupted")
+	case errors.Is(err, records.ErrInput):
+		code = exitUsage
+	case errors.Is(err, records.ErrNotFound):
+		hint = "vtopctl topic list and vtopctl topic describe show the topics, their ranges and their offsets"
+	case errors.Is(err, records.ErrDenied):
+		code, hint = exitRefused, "an operator sees the missing ACL with vtopctl acl status"
+	case errors.As(err, &certificate):
+		code, hint = exitRefused, "set --kafka-tls-ca to the CA that issued the nodes' Kafka certificates"
+	case errors.Is(err, records.ErrLogin):
+		code, hint = exitRefused, "check the login: --kafka-user and its password, the token, or the client certificate"
+	case errors.Is(err, records.ErrUnreachable):
+		code, hint = exitUsage, k.connectionHint()
+	}
+	if hint != "" {
+		err = &adminapi.Error{Message: err.Error(), Hint: hint}
+	}
+	return &exitError{code, err}
+}
+
+func (k *kafkaLogin) connectionHint() string {
+	hint := "check that vtopd listens there"
+	if k.tls {
+		hint += ", with TLS"
+	} else {
+		hint += "; a port with TLS needs --kafka-tls-ca or --kafka-tls"
+	}
+	if k.user+k.tokenFile+k.cert == "" {
+		hint += "; a port that requires a login needs --kafka-user, --kafka-token-file or --kafka-tls-cert"
+	}
+	return hint
+}

@@ -1,0 +1,293 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/signal"
+	"regexp"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
+	"github.com/vtop-log/vtop/internal/input"
+)
+
+const consumeHelp = `Prints the records of a topic, or searches them. By default it reads from the start to the present end.
+The records of one range are in order.
+
+--from and --until take a position, which applies to each range. --until is the first position that is not read.
+  start, end            the oldest record; the next record that will be written
+  1200                  an offset
+  -5                    five offsets before the end
+  2026-02-14T08:00:00Z  the first record with that timestamp or a later one; also -1h, -7d or @1771056000000
+
+--last N prints the newest N matching records of the whole topic. So --last 1 --key K finds the present value of a key.
+
+--group joins a consumer group, starts at its offsets and commits what was read, so the group's other members will not
+get those records. With --no-commit it only shows what the group would read next, and changes nothing.
+
+Formats (-o):
+  table  one line for each record; binary data and control characters are escaped
+  json   one object on each line, which topic produce reads back without loss
+  raw    the values, each followed by --delimiter; they are escaped only for a terminal
+
+` + kafkaLoginHelp + `
+
+Exit codes: 0 success, also without a match, after a closed pipe, and after Ctrl-C with --follow; 1 failed or not found;
+2 usage error or no response; 3 refused by a login or an ACL; 130 interrupted.`
+
+type consumeFlags struct {
+	login                          kafkaLogin
+	query                          records.Query
+	from, offset, until, last, num string
+	key, regex, text               string
+	headers                        []string
+	ignoreCase, fromBeginning      bool
+	format, delimiter              string
+}
+
+func topicConsumeCommand(o *options) *cobra.Command {
+	f := &consumeFlags{format: "table"}
+	cmd := &cobra.Command{
+		Use: "consume TOPIC[/N]", Short: "Print, follow or search the records of a topic", Long: consumeHelp,
+		Example: `  vtopctl topic consume orders --last 10
+  vtopctl topic consume orders --key order-17
+  vtopctl topic consume orders --from -1h --grep timeout
+  vtopctl topic consume orders/2 --from 1200 --until 1300 -o json
+  vtopctl topic consume orders --from end --follow
+  vtopctl topic consume orders --group billing --no-commit -n 1`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error { return f.run(o, cmd, args[0]) },
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&f.from, "from", "", "first `position` to read: start, end, an offset or a time (default start)")
+	flags.StringVar(&f.until, "until", "", "first `position` not to read: an offset or a time")
+	flags.StringVar(&f.offset, "offset", "", "`FROM[:UNTIL]`, as in rpk and kcat")
+	flags.BoolVar(&f.fromBeginning, "from-beginning", false, "the same as --from start")
+	_ = flags.MarkHidden("from-beginning") // fails only for an unknown flag
+	for _, flag := range []string{"from", "until", "offset"} {
+		completeWords(cmd, flag, "start", "end")
+	}
+	flags.StringVar(&f.last, "last", "", "start with the newest `N` matching records of the topic")
+	flags.StringVarP(&f.num, "num", "n", "", "stop after `N` matching records")
+	flags.BoolVarP(&f.query.Follow, "follow", "f", false, "wait for new records, until Ctrl-C, --until or --num")
+	addRangeFlag(cmd, "read only this range")
+	flags.StringVarP(&f.query.Group, "group", "g", "", "read as a member of this consumer group, and commit offsets")
+	flags.BoolVar(&f.query.Peek, "no-commit", false, "start at the offsets of --group, but don't join it or commit")
+	flags.StringVarP(&f.key, "key", "k", "", "only records with exactly this key")
+	flags.StringArrayVarP(&f.headers, "header", "H", nil,
+		"only records with this header, NAME or NAME=VALUE; may be repeated")
+	flags.StringVar(&f.text, "grep", "", "only records with this `text` in the key, the value or a header's value")
+	flags.StringVar(&f.regex, "regex", "", "like --grep, for a regular `expression` (RE2)")
+	flags.BoolVarP(&f.ignoreCase, "ignore-case", "i", false, "ignore the case of --grep or --regex")
+	addChoice(cmd, &f.format, "output", "o", "output format", "table", "json", "raw")
+	flags.AddFlag(aliasFlag(flags.Lookup("output"), "format"))
+	flags.StringVarP(&f.delimiter, "delimiter", "D", `\n`, "text after each value of -o raw; may be empty")
+	f.login.bind(cmd)
+	return cmd
+}
+
+// abandonAfter is how long an interrupted read may take to end. A write to a full pipe can't be cancelled.
+const abandonAfter = 5 * time.Second
+
+func (f *consumeFlags) run(o *options, cmd *cobra.Command, arg string) (err error) {
+	if f.query.Topic, f.query.Range, err = topicAndRange(cmd, arg); err != nil {
+		return err
+	}
+	if err := errors.Join(f.parsePositions(cmd, time.Now()), f.parseFilter(cmd), f.checkGroup()); err != nil {
+		return err
+	}
+	delimiter, err := separatorFlag(cmd, "delimiter", f.delimiter)
+	if err != nil {
+		return err
+	}
+	cluster, err := f.login.cluster(o, cmd)
+	if err != nil {
+		return err
+	}
+	signal.Ignore(syscall.SIGPIPE) // so that the command can leave its group when the reader of its output ends
+	meter := newMeter(cmd.ErrOrStderr(), searchText)
+	printer := newRecordPrinter(cmd.OutOrStdout(), f.format, delimiter, meter)
+	var done records.Progress
+	ended := make(chan error, 1)
+	go func() {
+		var err error
+		done, err = records.Consume(cmd.Context(), cluster, f.query, printer, meter.observer())
+		meter.clear()
+		ended <- err
+	}()
+	stop := context.AfterFunc(cmd.Context(), func() {
+		time.Sleep(abandonAfter)
+		ended <- context.Canceled
+	})
+	defer stop()
+	switch err := <-ended; {
+	case errors.Is(err, syscall.EPIPE), errors.Is(err, context.Canceled) && f.query.Follow:
+		return nil
+	case err != nil:
+		return f.login.failure(err)
+	}
+	if done.Matched == 0 && f.format == "table" {
+		fmt.Fprintln(cmd.ErrOrStderr(), nothingFound(done))
+	}
+	return nil
+}
+
+func nothingFound(p records.Progress) string {
+	if p.Read == 0 {
+		return "no records"
+	}
+	return "no match in " + counted(p.Read, "record")
+}
+
+func searchText(p records.Progress) string {
+	if p.Remaining == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d%%: %s read, %d found", 100*p.Passed/(p.Passed+p.Remaining), counted(p.Read, "record"),
+		p.Matched)
+}
+
+func (f *consumeFlags) parsePositions(cmd *cobra.Command, now time.Time) (err error) {
+	starts := 0
+	for _, flag := range []string{"from", "offset", "last", "from-beginning"} {
+		if cmd.Flags().Changed(flag) {
+			starts++
+		}
+	}
+	if starts > 1 {
+		return usagef("--from, --offset and --last each say where to start: choose one")
+	}
+	fromFlag, untilFlag := "from", "until"
+	if f.offset != "" {
+		fromFlag, f.from = "offset", f.offset
+		if from, until, ok := cutSpan(f.offset, now); ok && f.until == "" {
+			untilFlag, f.from, f.until = "offset", from, until
+		}
+	}
+	if f.query.From, err = position(fromFlag, f.from, now); err != nil {
+		return err
+	}
+	if f.query.Until, err = position(untilFlag, f.until, now); err != nil {
+		return err
+	}
+	if f.until != "" && f.query.Until == (records.Position{}) || f.query.From.After(f.query.Until) {
+		return usagef("--%s %s is before the first position to read", untilFlag, f.until)
+	}
+	last, err := positive(cmd, "last", f.last, maxLast)
+	if err != nil {
+		return err
+	}
+	f.query.Last = int(last)
+	f.query.Limit, err = positive(cmd, "num", f.num, 1<<62)
+	return err
+}
+
+// maxLast limits the memory for the search of --last, which is 16 bytes for each record and range.
+const maxLast = 1_000_000
+
+func positive(cmd *cobra.Command, flag, text string, most int64) (int64, error) {
+	if !cmd.Flags().Changed(flag) {
+		return 0, nil
+	}
+	n, err := input.Int(text)
+	if err != nil || n < 1 {
+		return 0, usagef("--%s %q: want a number from 1", flag, text)
+	}
+	if n > most {
+		return 0, usagef("--%s %d: the limit is %d; use --from -%[2]d for that many offsets of each range", flag, n, most)
+	}
+	return n, nil
+}
+
+// cutSpan splits FROM:UNTIL. Times have colons of their own, so it tries each colon. As in rpk, an @ at the start makes
+// both sides times.
+func cutSpan(text string, now time.Time) (from, until string, ok bool) {
+	for i, c := range text {
+		if c != ':' {
+			continue
+		}
+		from, until = text[:i], text[i+1:]
+		if strings.HasPrefix(from, "@") && until != "" && until != "end" && until[0] != '@' {
+			until = "@" + until
+		}
+		_, fromErr := position("", from, now)
+		if _, untilErr := position("", until, now); fromErr == nil && untilErr == nil {
+			return from, until, true
+		}
+	}
+	return "", "", false
+}
+
+// position reads the value of --from or --until.
+func position(flag, text string, now time.Time) (records.Position, error) {
+	switch text = input.Clean(text); strings.ToLower(text) {
+	case "", "start", "beginning", "earliest", "oldest":
+		return records.Position{}, nil
+	case "end", "latest", "newest":
+		return records.BeforeEnd(0), nil
+	}
+	if strings.HasPrefix(text, "+") {
+		return records.Position{}, usagef("--%s %s: want an offset without a sign, or -N for N before the end", flag, text)
+	}
+	if n, err := input.Int(text); err == nil && strings.HasPrefix(text, "-") {
+		return records.BeforeEnd(max(0, -n)), nil
+	} else if err == nil {
+		return records.AtOffset(n), nil
+	}
+	at, err := input.Time(text, now)
+	if bare, ok := strings.CutPrefix(text, "@"); ok && err != nil {
+		at, err = input.Time(bare, now)
+	}
+	if err != nil {
+		return records.Position{}, usagef("--%s: want start, end, an offset or a time: %w", flag, err)
+	}
+	return records.AtTime(at), nil
+}
+
+func (f *consumeFlags) parseFilter(cmd *cobra.Command) (err error) {
+	filter := &f.query.Filter
+	if cmd.Flags().Changed("key") {
+		filter.Key = []byte(f.key)
+	}
+	for _, text := range f.headers {
+		h, err := headerArg(text)
+		if err != nil {
+			return err
+		}
+		filter.Headers = append(filter.Headers, h)
+	}
+	pattern := f.regex
+	switch {
+	case f.text != "" && f.regex != "":
+		return usagef("--grep and --regex both search the text: choose one")
+	case f.ignoreCase && f.text+f.regex == "":
+		return usagef("--ignore-case needs --grep or --regex")
+	case f.ignoreCase:
+		pattern = "(?i)" + f.regex + regexp.QuoteMeta(f.text)
+	default:
+		filter.Text = []byte(f.text)
+	}
+	if pattern != "" {
+		if filter.Pattern, err = regexp.Compile(pattern); err != nil {
+			return usagef("--regex: %w; --grep searches for plain text", err)
+		}
+	}
+	return nil
+}
+
+func (f *consumeFlags) checkGroup() error {
+	switch q := &f.query; {
+	case q.Group == "" && q.Peek:
+		return usagef("--no-commit needs --group: without a group, nothing is committed")
+	case q.Group != "" && q.Last > 0:
+		return usagef("--group and --last each say where to start: choose one")
+	case q.Group != "" && !q.Peek && q.Range != records.AnyRange:
+		return usagef("a group assigns the ranges to its members: name only the topic, or add --no-commit")
+	}
+	return nil
+}

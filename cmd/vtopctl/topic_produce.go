@@ -1,0 +1,233 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
+	"github.com/vtop-log/vtop/internal/input"
+)
+
+const produceHelp = `Writes records to a topic, from standard input or a file. Each record is written once, with acks=all.
+
+Formats of the input:
+  text  each line is the value of a record; line ends (LF or CRLF) and a byte order mark are removed
+  json  each line is an object as topic consume -o json prints it: {"key":"k","value":"v"}, optionally with
+        "headers":[{"key":"name","value":"v"}], "timestamp" in milliseconds and "range". A tombstone has "value":null,
+        and binary data is in "key_base64" and "value_base64"
+  raw   the whole input is the value of one record
+  auto  json if the first line is one that topic consume printed, otherwise text
+
+The key chooses the range, as in Kafka's Java client. Records without a key all go to one range, so they keep their
+order. The command stops at the first line that it can't write, and says how many records it has written.
+
+` + kafkaLoginHelp + `
+
+Exit codes: 0 all records are written, 1 failed or topic not found, 2 usage error, invalid input or no response,
+3 refused by a login or an ACL, 130 interrupted.`
+
+var codecs = map[string]kgo.CompressionCodec{"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(),
+	"snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}
+
+type produceFlags struct {
+	login                       kafkaLogin
+	in                          records.Input
+	target                      records.Target
+	file, key, value            string
+	separator, delimiter, codec string
+	headers                     []string
+}
+
+func topicProduceCommand(o *options) *cobra.Command {
+	f := &produceFlags{in: records.Input{Format: records.Auto}, codec: "none"}
+	cmd := &cobra.Command{
+		Use: "produce TOPIC[/N]", Short: "Write records from standard input or a file", Long: produceHelp,
+		Example: `  vtopctl topic produce greetings --value hello
+  seq 1000 | vtopctl topic produce numbers --create
+  vtopctl topic produce orders --key order-17 --header source=manual --value '{"total": 5}'
+  vtopctl topic produce prices --key-separator = --file prices.txt
+  vtopctl topic produce prices --key apples --tombstone
+  vtopctl topic consume orders -o json | vtopctl topic produce orders-copy --create`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error { return f.run(o, cmd, args[0]) },
+	}
+	flags := cmd.Flags()
+	flags.StringVarP(&f.file, "file", "f", "", "read this file instead of standard input")
+	flags.StringVar(&f.value, "value", "", "write one record with this value, and read no input")
+	addChoice(cmd, &f.in.Format, "format", "", "format of the input", "auto", "text", "json", "raw")
+	flags.StringVarP(&f.key, "key", "k", "", "key of the records that have none")
+	flags.StringVarP(&f.separator, "key-separator", "K", "", `split each line into key and value at this text, such as \t`)
+	flags.StringVarP(&f.delimiter, "delimiter", "D", "", `end each record at this text instead of a line end, such as \0`)
+	flags.StringArrayVarP(&f.headers, "header", "H", nil, "add a header NAME=VALUE to each record; may be repeated")
+	flags.BoolVarP(&f.in.Tombstones, "tombstone", "Z", false,
+		"write empty values as tombstones, which delete their keys; with --key and no input, write one")
+	addRangeFlag(cmd, "write all records to this range")
+	flags.BoolVar(&f.in.KeepRanges, "keep-ranges", false,
+		"write records that topic consume printed to the ranges with the same numbers")
+	flags.BoolVar(&f.target.Create, "create", false, "create the topic with the cluster's defaults if it does not exist")
+	addChoice(cmd, &f.codec, "compression", "z", "compression", "none", "gzip", "snappy", "lz4", "zstd")
+	f.login.bind(cmd)
+	return cmd
+}
+
+func (f *produceFlags) run(o *options, cmd *cobra.Command, arg string) (err error) {
+	if f.target.Topic, f.target.Range, err = topicAndRange(cmd, arg); err != nil {
+		return err
+	}
+	if err := f.parse(cmd); err != nil {
+		return err
+	}
+	from, err := f.open(cmd)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = from.Close() }()
+	cluster, err := f.login.cluster(o, cmd)
+	if err != nil {
+		return err
+	}
+	meter := newMeter(cmd.ErrOrStderr(), func(p records.Progress) string {
+		return counted(p.Matched, "record") + " written"
+	})
+	observer := meter.observer()
+	if terminal(from) {
+		observer.Progress = nil
+		fmt.Fprintln(cmd.ErrOrStderr(), "Type one record on each line, and Ctrl-D to end.")
+	}
+	result, err := records.Produce(cmd.Context(), cluster, f.target, f.in.Open(from), observer)
+	meter.clear()
+	if result.Topic == "" && errors.Is(err, records.ErrNotFound) && f.target.Range == records.AnyRange {
+		return exitf(exitFailed, "%w: add --create to create it, or see vtopctl topic list", err)
+	}
+	if result.Topic != "" {
+		if printErr := o.print(cmd, result, func(w io.Writer) { drawProduced(w, result) }); err == nil {
+			err = printErr
+		}
+	}
+	return f.login.failure(err)
+}
+
+// parse checks the flags, and completes the description of the input.
+func (f *produceFlags) parse(cmd *cobra.Command) (err error) {
+	flags := cmd.Flags()
+	f.target.Compression = codecs[f.codec]
+	if flags.Changed("key") {
+		f.in.Key = []byte(f.key)
+	}
+	for _, text := range f.headers {
+		h, err := headerArg(text)
+		if err != nil || h.Value == nil {
+			return usagef("--header %q: want NAME=VALUE", text)
+		}
+		f.in.Headers = append(f.in.Headers, h)
+	}
+	if f.in.KeySeparator, err = separatorFlag(cmd, "key-separator", f.separator); err != nil {
+		return err
+	}
+	if f.in.Delimiter, err = separatorFlag(cmd, "delimiter", f.delimiter); err != nil {
+		return err
+	}
+	splits, one := f.separator+f.delimiter != "", flags.Changed("value")
+	switch {
+	case one && (splits || flags.Changed("file") || flags.Changed("format")):
+		return usagef("--value is one record: it can't be combined with --file, --format, --key-separator or --delimiter")
+	case splits && (f.in.Format == records.JSON || f.in.Format == records.Raw):
+		return usagef("--key-separator and --delimiter are for --format text, not %s", f.in.Format)
+	case f.in.Key != nil && f.separator != "":
+		return usagef("--key and --key-separator both set the key: choose one")
+	case f.in.Tombstones && f.in.Key == nil && f.separator == "" && f.in.Format != records.JSON:
+		return usagef("a tombstone deletes a key: add --key KEY or --key-separator")
+	case f.in.Tombstones && f.value != "":
+		return usagef("a tombstone has no value: remove --value or --tombstone")
+	case f.in.KeepRanges && f.target.Range != records.AnyRange:
+		return usagef("--keep-ranges and a range both choose the range: choose one")
+	case one:
+		f.in.Format = records.Raw
+	}
+	return nil
+}
+
+func (f *produceFlags) open(cmd *cobra.Command) (io.ReadCloser, error) {
+	switch in := cmd.InOrStdin(); {
+	case f.file != "" && f.file != "-":
+		file, err := os.Open(f.file)
+		if err != nil {
+			return nil, usagef("--file: %w", err)
+		}
+		return file, nil
+	case cmd.Flags().Changed("value"), f.in.Tombstones && f.in.Key != nil && terminal(in):
+		return io.NopCloser(strings.NewReader(f.value)), nil
+	case terminal(in):
+		return in.(*os.File), nil
+	default:
+		return io.NopCloser(in), nil
+	}
+}
+
+func drawProduced(w io.Writer, p records.Produced) {
+	fmt.Fprintf(w, "wrote %s to ", counted(p.Records, "record"))
+	switch {
+	case len(p.Ranges) == 0:
+		fmt.Fprintln(w, p.Topic)
+	case len(p.Ranges) > 1:
+		fmt.Fprintf(w, "%d ranges of %s\n", len(p.Ranges), p.Topic)
+	case p.Records == 1:
+		fmt.Fprintf(w, "%s at offset %d\n", rangeName(p.Topic, p.Ranges[0].Range), p.Ranges[0].First)
+	default:
+		fmt.Fprintf(w, "%s at offsets %d to %d\n", rangeName(p.Topic, p.Ranges[0].Range), p.Ranges[0].First,
+			p.Ranges[0].Last)
+	}
+	if p.Unconfirmed > 0 {
+		fmt.Fprintf(w, "not confirmed, but possibly written: %s\n", counted(p.Unconfirmed, "record"))
+	}
+}
+
+// headerArg reads NAME=VALUE, rpk's NAME:VALUE, or NAME, which has a nil value.
+func headerArg(text string) (records.Header, error) {
+	name, value, found := strings.Cut(text, "=")
+	if !found {
+		name, value, found = strings.Cut(text, ":")
+	}
+	h := records.Header{Key: input.Trim(name)}
+	if h.Key == "" {
+		return h, usagef("--header %q has no name: want NAME=VALUE", text)
+	}
+	if found {
+		h.Value = []byte(value)
+	}
+	return h, nil
+}
+
+// separatorFlag reads the escapes \t, \n, \r, \0, \\ and \xFF, which are hard to type in a shell. It returns nil if the
+// flag is not set.
+func separatorFlag(cmd *cobra.Command, flag, text string) (out []byte, _ error) {
+	if !cmd.Flags().Changed(flag) {
+		return nil, nil
+	}
+	out = []byte{}
+	for rest := text; rest != ""; {
+		switch {
+		case strings.HasPrefix(rest, `\0`) && (len(rest) == 2 || rest[2] < '0' || rest[2] > '7'):
+			out, rest = append(out, 0), rest[2:]
+		case rest[0] == '\\' && len(rest) > 1:
+			c, _, tail, err := strconv.UnquoteChar(rest, 0)
+			if err != nil || c > 0xFF {
+				return nil, usagef(`--%s %s: want text with the escapes \t, \n, \r, \0, \\ or \xFF`, flag, text)
+			}
+			out, rest = append(out, byte(c)), tail
+		default:
+			out, rest = append(out, rest[0]), rest[1:]
+		}
+	}
+	if len(out) == 0 && cmd.Name() == "produce" {
+		return nil, usagef("--%s is empty", flag)
+	}
+	return out, nil
+}

@@ -1,0 +1,157 @@
+package main
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
+	"github.com/vtop-log/vtop/internal/plain"
+)
+
+// recordPrinter is the records.Sink of topic consume.
+type recordPrinter struct {
+	out       *bufio.Writer
+	format    string
+	delimiter []byte
+	terminal  bool
+	meter     *meter
+	line      []byte
+	// The columns of the table only grow, because later records are not known yet. rangeWidth is 0 before the first row.
+	rangeWidth, offsetWidth, keyWidth int
+}
+
+// newRecordPrinter ends raw values with a line break if delimiter is nil.
+func newRecordPrinter(out io.Writer, format string, delimiter []byte, m *meter) *recordPrinter {
+	if delimiter == nil {
+		delimiter = []byte("\n")
+	}
+	return &recordPrinter{out: bufio.NewWriterSize(out, 64<<10), format: format, delimiter: delimiter,
+		terminal: terminal(out), meter: m}
+}
+
+// Write implements records.Sink.
+func (p *recordPrinter) Write(r *records.Record) error {
+	if p.terminal {
+		p.meter.clear()
+	}
+	switch {
+	case p.format == "json":
+		p.line = append(records.AppendJSON(p.line[:0], r), '\n')
+	case p.format == "table":
+		p.line = p.appendRow(p.line[:0], r)
+	case p.terminal:
+		p.line = append(append(p.line[:0], plain.Line(string(r.Value))...), plain.Lines(string(p.delimiter))...)
+	default:
+		p.line = append(append(p.line[:0], r.Value...), p.delimiter...)
+	}
+	_, err := p.out.Write(p.line)
+	return err
+}
+
+// Flush implements records.Sink.
+func (p *recordPrinter) Flush() error { return p.out.Flush() }
+
+const (
+	recordTime  = "2006-01-02T15:04:05.000Z"
+	maxKeyWidth = 40
+	tombstone   = "(tombstone)"
+)
+
+func (p *recordPrinter) appendRow(dst []byte, r *records.Record) []byte {
+	name, offset, key := rangeName(r.Topic, r.Partition), fmt.Sprint(r.Offset), recordText(r.Key, "-")
+	first := p.rangeWidth == 0
+	p.rangeWidth = max(p.rangeWidth, len(name), len("RANGE"))
+	p.offsetWidth = max(p.offsetWidth, len(offset), len("OFFSET"))
+	p.keyWidth = max(p.keyWidth, min(utf8.RuneCountInString(key), maxKeyWidth), len("KEY"))
+	add := func(name, offset, at, key, value string) {
+		dst = fmt.Appendf(dst, "%-*s  %-*s  %-*s  %-*s  %s", p.rangeWidth, name, p.offsetWidth, offset, len(recordTime), at,
+			p.keyWidth, key, value)
+	}
+	if first {
+		add("RANGE", "OFFSET", "TIME", "KEY", "VALUE  [HEADERS]\n")
+	}
+	at := "-"
+	if r.Timestamp.UnixMilli() >= 0 {
+		at = r.Timestamp.UTC().Format(recordTime)
+	}
+	add(name, offset, at, key, recordText(r.Value, tombstone))
+	if len(r.Headers) > 0 {
+		pairs := make([]string, len(r.Headers))
+		for i, h := range r.Headers {
+			pairs[i] = plain.Text(h.Key) + "=" + recordText(h.Value, "(null)")
+		}
+		dst = fmt.Appendf(dst, "  [%s]", strings.Join(pairs, ", "))
+	}
+	return append(dst, '\n')
+}
+
+// recordText quotes a text that would be invisible, or look like the word for null.
+func recordText(data []byte, null string) string {
+	switch text := string(data); {
+	case data == nil:
+		return null
+	case text == "" || text == null || strings.TrimSpace(text) != text:
+		return fmt.Sprintf("%q", text)
+	default:
+		return plain.Text(text)
+	}
+}
+
+// meter shows notes and the progress of a long read or write on standard error: as one changing line on a terminal, and
+// otherwise as a line every few seconds.
+type meter struct {
+	out      io.Writer
+	terminal bool
+	// text returns "" if nothing is in progress.
+	text    func(records.Progress) string
+	due     time.Time
+	showing bool
+}
+
+func newMeter(out io.Writer, text func(records.Progress) string) *meter {
+	m := &meter{out: out, terminal: terminal(out), text: text, due: time.Now().Add(linesEvery)}
+	if m.terminal {
+		m.due = time.Now().Add(time.Second)
+	}
+	return m
+}
+
+func (m *meter) observer() records.Observer {
+	var last records.Progress
+	return records.Observer{
+		Note: func(text string) {
+			m.clear()
+			fmt.Fprintln(m.out, "note:", plain.Line(text))
+		},
+		Progress: func(p records.Progress) {
+			if p != last && !time.Now().Before(m.due) {
+				last = p
+				m.show(m.text(p))
+			}
+		},
+	}
+}
+
+func (m *meter) show(text string) {
+	m.clear()
+	switch {
+	case text == "":
+	case m.terminal:
+		m.showing, m.due = true, time.Now().Add(200*time.Millisecond)
+		fmt.Fprint(m.out, text, "\r")
+	default:
+		m.due = time.Now().Add(linesEvery)
+		fmt.Fprintln(m.out, text)
+	}
+}
+
+func (m *meter) clear() {
+	if m.showing {
+		m.showing = false
+		fmt.Fprint(m.out, "\r\x1b[K")
+	}
+}
