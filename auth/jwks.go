@@ -3,7 +3,6 @@ package auth
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -19,6 +18,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -211,12 +211,8 @@ func downloader(address, caFile string) (func(context.Context) (io.ReadCloser, e
 	}
 	secure := &tls.Config{MinVersion: tls.VersionTLS12}
 	if caFile != "" {
-		pem, err := os.ReadFile(caFile)
-		if err != nil {
+		if secure.RootCAs, err = input.ReadAuthorities(caFile); err != nil {
 			return nil, err
-		}
-		if secure.RootCAs = x509.NewCertPool(); !secure.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("%s has no certificate: want a PEM file", caFile)
 		}
 	}
 	client := &http.Client{Timeout: downloadTimeout,

@@ -1,7 +1,6 @@
 package auth
 
 import (
-	"bytes"
 	"crypto/rsa"
 	"encoding/json"
 	"errors"
@@ -9,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/go-jose/go-jose/v4"
+
+	"github.com/vtop-log/vtop/internal/input"
 )
 
 const (
@@ -30,7 +31,7 @@ func parseJWKS(text []byte) (keySet, error) {
 	switch {
 	case len(text) > maxJWKSBytes:
 		return keySet{}, fmt.Errorf("the key set has more than %d bytes", maxJWKSBytes)
-	case json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), &set) != nil || set.Keys == nil:
+	case json.Unmarshal(input.Text(text), &set) != nil || set.Keys == nil:
 		return keySet{}, errors.New(`not a JSON Web Key Set: want an object with the list "keys"`)
 	case len(set.Keys) > maxKeys:
 		return keySet{}, fmt.Errorf("the key set has %d keys; the limit is %d", len(set.Keys), maxKeys)

@@ -145,6 +145,10 @@ func alterACLs(ctx context.Context, n *cluster.Node, req adminapi.ACLsRequest,
 	cmd := &fsm.AlterACLs{Remove: entries}
 	if add {
 		cmd = &fsm.AlterACLs{Add: entries}
+		isUser := func(name string) bool { _, exists := before.User(name); return exists }
+		if err := adminapi.CheckACLNames(entries, isUser); err != nil {
+			return nil, err
+		}
 	}
 	if err := changeAccess(ctx, n, cmd); err != nil {
 		return nil, err

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -13,11 +15,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/transport/adminapi"
+	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
 var (
@@ -51,6 +55,56 @@ func served(t *testing.T, c adminapi.Call, role string) bool {
 		t.Errorf("%v as %q: is a change = %t, but the audit trail has %q", c, role, changes, &log)
 	}
 	return !refused
+}
+
+// Every call of the admin port is made over TLS without a certificate. Only the two health checks are served.
+func TestRoutes_OnlyHealthChecksNeedNoCertificate(t *testing.T) {
+	ca, err := tlsid.NewAuthority("ca", time.Hour, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	cert, key, err := ca.Issue(tlsid.Request{Subject: tlsid.Subject{Role: tlsid.Node, Name: "n1"}, Valid: time.Hour,
+		Hosts: []string{"127.0.0.1"}}, time.Now())
+	t.Chdir(t.TempDir())
+	err = errors.Join(err, os.WriteFile("crt", cert, 0o600), os.WriteFile("key", key, 0o600),
+		os.WriteFile("ca", ca.CertPEM(), 0o600))
+	id, loadErr := tlsid.Load(tlsid.Files{Cert: "crt", Key: "key", CA: "ca"})
+	if err := errors.Join(err, loadErr); err != nil {
+		t.Fatal(err)
+	}
+	trail := audit.New(hclog.NewNullLogger())
+	defer trail.Flush()
+	server := New(id, trail, hclog.NewNullLogger()).Handler(nil, http.NotFoundHandler(), http.NotFoundHandler())
+	port, err := adminapi.Listen("127.0.0.1:0", id, server, hclog.NewNullLogger())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer port.Close(t.Context())
+	client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: id.Current().Authorities}}}
+	probes := map[string]int{"/healthz": http.StatusOK, "/readyz": http.StatusServiceUnavailable} // no node runs
+	others := []adminapi.Call{{Path: "/"}, {Path: "/healthz/"}, {Path: "/healthz/../metrics"}, {Path: "/readyz/x"}}
+	for _, c := range append(server.Calls(), others...) {
+		address := "https://" + port.Addr().String() + pathParameter.ReplaceAllString(c.Path, "1")
+		req, _ := http.NewRequestWithContext(t.Context(), c.Method, address, strings.NewReader("{}"))
+		resp, err := client.Do(req)
+		if err != nil {
+			t.Fatalf("%v: %v", c, err)
+		}
+		body, _ := io.ReadAll(resp.Body)
+		_ = resp.Body.Close()
+		want, isProbe := probes[c.Path]
+		if !isProbe {
+			want = http.StatusForbidden
+		}
+		if resp.StatusCode != want || isProbe == strings.Contains(string(body), "no certificate") || !resp.Close {
+			t.Errorf("%v: got %s %s, connection closed: %t; want %d", c, resp.Status, body, resp.Close, want)
+		}
+	}
+	for _, e := range trail.Refusals().Kinds {
+		if e.Result != audit.Unauthenticated || probes[e.Request] != 0 {
+			t.Errorf("the audit trail has %+v", e)
+		}
+	}
 }
 
 // Every call of the admin port is made with every role, and the results are the table in docs/security.md.

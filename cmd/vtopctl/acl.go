@@ -6,7 +6,6 @@ import (
 	"io"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/dustin/go-humanize/english"
@@ -37,17 +36,8 @@ Exit codes: 0 success, 1 failed or the result of a check is negative, 2 usage er
 
 func drawACLs(w io.Writer, acls []adminapi.ACL) {
 	table(w, "PRINCIPAL HOST PERMISSION OPERATION RESOURCE PATTERN", acls, func(a adminapi.ACL) row {
-		return row{printable(a.Principal), printable(a.Host), a.Permission, a.Operation,
-			printable(a.ResourceType + ":" + a.Name), a.PatternType}
+		return row{a.Principal, a.Host, a.Permission, a.Operation, a.ResourceType + ":" + a.Name, a.PatternType}
 	})
-}
-
-// printable quotes a text that could control the terminal. Kafka clients choose the names of users and resources.
-func printable(text string) string {
-	if strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
-		return strconv.Quote(text)
-	}
-	return text
 }
 
 // shellWord quotes a text for a POSIX shell, if that is necessary.
@@ -65,7 +55,10 @@ func aclAddCommand(o *options) *cobra.Command {
 		Use:   "add",
 		Short: "Add ACLs",
 		Long: `Adds an ACL for every combination of the principals, hosts, resources and operations. Without a host, an ACL
-applies to all hosts. Adding an ACL that exists changes nothing.`,
+applies to all hosts. Adding an ACL that exists changes nothing.
+
+Blanks around a name are ignored, and a name that nothing can have is refused. Only --topic takes a list with commas:
+repeat the other flags for each name.`,
 		Example: `  vtopctl acl add --allow-principal User:alice --producer --topic orders
   vtopctl acl add --allow-principal User:bob --consumer --topic orders --group billing
   vtopctl acl add --deny-principal User:eve --operation all --topic pay- --resource-pattern-type prefixed`,
@@ -74,6 +67,13 @@ applies to all hosts. Adding an ACL that exists changes nothing.`,
 			entries, err := flags.entries(cmd)
 			if err != nil {
 				return err
+			}
+			warnings, err := flags.checkNames(o, cmd, entries)
+			if err != nil {
+				return err
+			}
+			for _, warning := range warnings {
+				warnf(cmd, "%s", warning)
 			}
 			req := adminapi.ACLsRequest{ACLs: adminapi.ACLsOf(entries)}
 			return show(o, cmd, adminapi.AddACLs, req, func(w io.Writer, c *adminapi.ACLChange) {
@@ -190,7 +190,7 @@ no ACL. The exit code is 0 if all operations are allowed, and 1 otherwise.`,
 			decisions, verdict := decideAll(entries, requests, host)
 			return errors.Join(verdict, o.print(cmd, decisions, func(w io.Writer) {
 				table(w, "OPERATION RESOURCE ALLOWED REASON", decisions, func(d decision) row {
-					return row{d.Operation, printable(d.ResourceType + ":" + d.Name), d.Allowed, d.Reason}
+					return row{d.Operation, d.ResourceType + ":" + d.Name, d.Allowed, d.Reason}
 				})
 			}))
 		},

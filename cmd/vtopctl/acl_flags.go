@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -20,12 +21,13 @@ type aclFlags struct {
 	cluster                 bool
 	pattern                 string
 	producer, consumer      bool
+	verbatim                bool
 }
 
 // bindRequests adds the flags for resources and operations. Values that may contain a comma are not split.
 func (a *aclFlags) bindRequests(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringSliceVar(&a.operations, "operation", nil, "operations: "+strings.Join(operationNames(), ", "))
+	f.Var(input.WordsFlag(&a.operations), "operation", "operations: "+strings.Join(operationNames(), ", "))
 	f.StringSliceVar(&a.topics, "topic", nil, "topics; '*' is the name for all topics")
 	f.StringArrayVar(&a.groups, "group", nil, "consumer group, or '*'; may be repeated")
 	f.StringArrayVar(&a.ids, "transactional-id", nil, "transactional id, or '*'; may be repeated")
@@ -33,6 +35,8 @@ func (a *aclFlags) bindRequests(cmd *cobra.Command) {
 	f.BoolVar(&a.producer, "producer", false,
 		"a producer's operations: Write, Describe and Create on --topic; Write and Describe on --transactional-id")
 	f.BoolVar(&a.consumer, "consumer", false, "a consumer's operations: Read and Describe on --topic; Read on --group")
+	f.BoolVar(&a.verbatim, "verbatim", false, "take names exactly as given, including blanks, commas and stars")
+	f.Lookup("topic").Annotations = map[string][]string{asTyped: {}}
 	completeFlag(cmd, "operation", cobra.FixedCompletions(operationNames(), cobra.ShellCompDirectiveNoFileComp))
 }
 
@@ -43,8 +47,8 @@ func (a *aclFlags) bind(cmd *cobra.Command, patterns ...string) {
 	f.StringArrayVar(&a.allowed, "allow-principal", nil,
 		"allowed principal, such as User:alice or 'User:*'; may be repeated")
 	f.StringArrayVar(&a.denied, "deny-principal", nil, "denied principal; may be repeated")
-	f.StringSliceVar(&a.allowHosts, "allow-host", nil, "IP addresses or subnets from which --allow-principal is allowed")
-	f.StringSliceVar(&a.denyHosts, "deny-host", nil, "IP addresses or subnets from which --deny-principal is denied")
+	f.Var(input.WordsFlag(&a.allowHosts), "allow-host", "IP addresses or subnets from which --allow-principal is allowed")
+	f.Var(input.WordsFlag(&a.denyHosts), "deny-host", "IP addresses or subnets from which --deny-principal is denied")
 	f.StringVar(&a.pattern, "resource-pattern-type", patterns[0], "how names are compared: "+strings.Join(patterns, ", "))
 	completeFlag(cmd, "resource-pattern-type", cobra.FixedCompletions(patterns, cobra.ShellCompDirectiveNoFileComp))
 }
@@ -71,9 +75,9 @@ func principalOf(name string) string {
 }
 
 // orAny returns pointers to the values, or one nil if there are no values.
-func orAny(values []string, normalize func(string) string) (out []*string) {
+func orAny(values []string) (out []*string) {
 	for _, v := range values {
-		out = append(out, new(normalize(v)))
+		out = append(out, &v)
 	}
 	if out == nil {
 		return []*string{nil}
@@ -87,8 +91,8 @@ func (a *aclFlags) clients() (out []acl.Filter) {
 		if len(principals)+len(hosts) == 0 {
 			return
 		}
-		for _, principal := range orAny(principals, principalOf) {
-			for _, host := range orAny(hosts, strings.TrimSpace) {
+		for _, principal := range orAny(principals) {
+			for _, host := range orAny(hosts) {
 				out = append(out, acl.Filter{Permission: permission, Principal: principal, Host: host})
 			}
 		}
@@ -178,7 +182,7 @@ func (a *aclFlags) filters(cmd *cobra.Command) (out []acl.Filter, _ error) {
 	if err := a.check(cmd); err != nil {
 		return nil, err
 	}
-	pattern, err := acl.ParsePattern(cmp.Or(a.pattern, acl.Literal.String()))
+	pattern, err := acl.ParsePattern(cmp.Or(input.Clean(a.pattern), acl.Literal.String()))
 	if err != nil {
 		return nil, usagef("--resource-pattern-type: %w", err)
 	}
@@ -202,6 +206,7 @@ func (a *aclFlags) filters(cmd *cobra.Command) (out []acl.Filter, _ error) {
 
 // entries returns the ACLs that the flags describe completely.
 func (a *aclFlags) entries(cmd *cobra.Command) (out []acl.Entry, _ error) {
+	a.cleanNames(nil)
 	filters, err := a.filters(cmd)
 	if err != nil {
 		return nil, err
@@ -247,11 +252,15 @@ func whyNotAnEntry(f acl.Filter) error {
 
 // matching returns the cluster's ACLs that the flags select.
 func (a *aclFlags) matching(o *options, cmd *cobra.Command) ([]adminapi.ACL, error) {
-	filters, err := a.filters(cmd)
-	if err != nil {
+	if _, err := a.filters(cmd); err != nil { // a usage error needs no cluster
 		return nil, err
 	}
 	entries, err := allACLs(o, cmd)
+	if err != nil {
+		return nil, err
+	}
+	a.cleanNames(entries)
+	filters, err := a.filters(cmd)
 	return adminapi.ACLsOf(slices.DeleteFunc(entries, func(e acl.Entry) bool {
 		return !slices.ContainsFunc(filters, func(f acl.Filter) bool { return f.Matches(e) })
 	})), err

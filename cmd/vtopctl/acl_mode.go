@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -161,7 +163,7 @@ func drawRefusals(w io.Writer, r *adminapi.Refusals) {
 	} else {
 		fmt.Fprintln(w, "The ACLs do not allow these recent requests:")
 		table(w, "PRINCIPAL ADDRESS OPERATION RESOURCE COUNT LAST", r.Refusals, func(r adminapi.Refusal) row {
-			return row{printable(r.Principal), r.Address, r.Operation, printable(r.ResourceType + ":" + r.Name), r.Count, r.Last}
+			return row{r.Principal, r.Address, r.Operation, r.ResourceType + ":" + r.Name, r.Count, r.Last}
 		})
 		fmt.Fprintln(w, "\nAny client can add to this list. Allow only the requests that you expect:")
 		var remedies []string
@@ -180,7 +182,7 @@ var resourceFlags = map[string]string{
 // remedy returns the command that allows a refused request, or a shell comment. The client has chosen the names, so it
 // must not be able to make the command do anything else.
 func remedy(r adminapi.Refusal) string {
-	request := printable(fmt.Sprintf("%s %s %s:%s", r.Principal, r.Operation, r.ResourceType, r.Name))
+	request := plain.Text(fmt.Sprintf("%s %s %s:%s", r.Principal, r.Operation, r.ResourceType, r.Name))
 	resource, named := resourceFlags[r.ResourceType]
 	if named {
 		resource += " " + shellWord(r.Name)
@@ -189,7 +191,8 @@ func remedy(r adminapi.Refusal) string {
 	switch {
 	case r.Denied:
 		return "# " + request + ": an ACL denies it; see vtopctl acl list"
-	case !isPlain(r.Principal) || !isPlain(r.Name) || r.ResourceType == acl.Topic.String() && shellWord(r.Name) != r.Name:
+	case !isPlain(r.Principal) || input.Principal(r.Principal) != r.Principal,
+		!isPlain(r.Name) || r.ResourceType == acl.Topic.String() && shellWord(r.Name) != r.Name:
 		return "# " + request + ": no command is suggested for this name"
 	}
 	command := fmt.Sprintf("vtopctl acl add --allow-principal %s --operation %s %s", shellWord(r.Principal), r.Operation,
@@ -203,6 +206,6 @@ func remedy(r adminapi.Refusal) string {
 // isPlain is false for a text that could be a wildcard, that the audit trail has shortened, or that is not safe to
 // paste into a terminal. Some shells treat a backslash in single quotes as an escape.
 func isPlain(text string) bool {
-	return text != "" && printable(text) == text && !strings.ContainsAny(text, acl.Wildcard+`\`) &&
+	return text != "" && plain.Safe(text) && input.Clean(text) == text && !strings.ContainsAny(text, acl.Wildcard+`\`) &&
 		!strings.HasSuffix(text, "...")
 }

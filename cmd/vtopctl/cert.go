@@ -6,11 +6,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
@@ -30,7 +32,9 @@ func certCommand() *cobra.Command {
   vtopctl cert issue n1 --dir certs --host 10.0.0.1
   vtopctl cert issue alice --dir certs --operator
   vtopctl cert issue prometheus --dir certs --operator --role viewer
+  vtopctl cert issue billing --dir certs --client
 
+An operator's certificate opens the admin port, so give Kafka clients one from --client.
 Don't copy ca.key to the nodes. You need it only to issue certificates.`,
 	}
 	cmd.AddCommand(certInitCommand(), certIssueCommand())
@@ -45,7 +49,11 @@ func certInitCommand() *cobra.Command {
 		Short: "Create the certificate authority of a cluster",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			ca, err := tlsid.NewAuthority(name, time.Duration(days)*24*time.Hour, time.Now())
+			valid, err := validity(days)
+			if err != nil {
+				return err
+			}
+			ca, err := tlsid.NewAuthority(name, valid, time.Now())
 			if err != nil {
 				return err
 			}
@@ -75,35 +83,34 @@ func certInitCommand() *cobra.Command {
 
 var operatorRoles = map[string]tlsid.Role{"viewer": tlsid.Viewer, "admin": tlsid.Operator}
 
+// validity converts --days.
+func validity(days int) (time.Duration, error) {
+	const most = 100_000 // a time.Duration ends at 292 years
+	if days < 1 || days > most {
+		return 0, usagef("--days %d: want 1 to %d", days, most)
+	}
+	return time.Duration(days) * 24 * time.Hour, nil
+}
+
+type issueFlags struct {
+	dir, role        string
+	hosts            []string
+	days             int
+	operator, client bool
+}
+
 func certIssueCommand() *cobra.Command {
-	var dir, role string
-	var hosts []string
-	var days int
-	var operator bool
+	f := issueFlags{role: "admin"}
 	cmd := &cobra.Command{
 		Use:   "issue NAME",
-		Short: "Issue a certificate for a node or an operator",
+		Short: "Issue a certificate for a node, an operator or a Kafka client",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ca, err := readAuthority(dir)
-			if err != nil {
-				return err
-			}
-			subject := tlsid.Subject{Role: tlsid.Node, Name: vtop.NodeName(args[0])}
-			switch known, ok := operatorRoles[role]; {
-			case !ok:
-				return usagef("--role %q: want viewer or admin", role)
-			case operator:
-				subject.Role = known
-			case cmd.Flags().Changed("role"):
-				return usagef("a node's certificate has no --role: add --operator")
-			}
-			cert, key, err := ca.Issue(tlsid.Request{Subject: subject, Hosts: hosts,
-				Valid: time.Duration(days) * 24 * time.Hour}, time.Now())
+			cert, key, holder, err := f.issue(cmd, args[0])
 			if err != nil {
 				return usagef("%w", err)
 			}
-			base := filepath.Join(dir, args[0])
+			base := filepath.Join(f.dir, args[0])
 			// The key first: a certificate without its key would look like a finished pair.
 			if err := writeNew(base+".key", key, 0o600); err != nil {
 				return err
@@ -111,27 +118,77 @@ func certIssueCommand() *cobra.Command {
 			if err := writeNew(base+".crt", cert, 0o644); err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "%s.crt and %s.key made for %s %s\n", base, base, subject.Role, subject.Name)
+			fmt.Fprintf(cmd.OutOrStdout(), "%s.crt and %s.key made for %s\n", base, base, holder)
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&dir, "dir", "certs", "directory of the authority; the certificate is written there")
-	cmd.Flags().StringSliceVar(&hosts, "host", nil, "DNS name or IP address of the node, for browsers; may be repeated")
-	cmd.Flags().IntVar(&days, "days", 397, "days of validity")
-	cmd.Flags().BoolVar(&operator, "operator", false, "issue the certificate for a user of vtopctl instead of a node")
-	cmd.Flags().StringVar(&role, "role", "admin", "role of an operator: viewer may only read, admin may do everything")
+	cmd.Flags().StringVar(&f.dir, "dir", "certs", "directory of the authority; the certificate is written there")
+	cmd.Flags().StringSliceVar(&f.hosts, "host", nil,
+		"DNS name or IP address of the node, for Kafka clients and browsers; may be repeated")
+	cmd.Flags().IntVar(&f.days, "days", 397, "days of validity")
+	cmd.Flags().BoolVar(&f.operator, "operator", false, "issue the certificate for a user of vtopctl instead of a node")
+	cmd.Flags().BoolVar(&f.client, "client", false,
+		"issue the certificate for a Kafka client; it gives no access to the admin and peer ports")
+	cmd.Flags().Var(input.KeywordFlag(&f.role), "role",
+		"role of an operator: viewer may only read, admin may do everything")
 	completeFlag(cmd, "role", cobra.FixedCompletions([]string{"viewer", "admin"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
 
-func readAuthority(dir string) (*tlsid.Authority, error) {
-	cert, err := os.ReadFile(filepath.Join(dir, caCertFile))
+// issue returns a certificate, its key, and a description of its holder.
+func (f *issueFlags) issue(cmd *cobra.Command, name string) (cert, key []byte, holder string, _ error) {
+	ca, err := readAuthority(f.dir)
 	if err != nil {
-		return nil, usagef("%w: make an authority first with vtopctl cert init --dir %s", err, dir)
+		return nil, nil, "", err
 	}
-	key, err := os.ReadFile(filepath.Join(dir, caKeyFile))
+	req, err := f.request(cmd, name)
 	if err != nil {
-		return nil, usagef("%w", err)
+		return nil, nil, "", err
+	}
+	if f.client {
+		cert, key, err = ca.IssueClient(name, req.Valid, time.Now())
+		return cert, key, fmt.Sprintf("Kafka client %s, with the subject CN=%[1]s,O=%s", name, tlsid.ClientOrganization), err
+	}
+	cert, key, err = ca.Issue(req, time.Now())
+	return cert, key, fmt.Sprintf("%s %s", req.Role, name), err
+}
+
+func (f *issueFlags) request(cmd *cobra.Command, name string) (req tlsid.Request, err error) {
+	req.Subject = tlsid.Subject{Role: tlsid.Node, Name: vtop.NodeName(name)}
+	switch known, ok := operatorRoles[f.role]; {
+	case !ok:
+		return req, fmt.Errorf("--role %q: want viewer or admin", f.role)
+	case f.client && (f.operator || cmd.Flags().Changed("role") || len(f.hosts) > 0):
+		return req, errors.New("a Kafka client's certificate has no role and no host: omit --operator, --role and --host")
+	case f.operator:
+		req.Role = known
+	case cmd.Flags().Changed("role"):
+		return req, errors.New("a node's certificate has no --role: add --operator")
+	}
+	for _, text := range f.hosts {
+		domain, wildcard := strings.CutPrefix(text, "*.")
+		host, err := input.Host(domain)
+		if err != nil {
+			return req, fmt.Errorf("--host: %w, without a port", err)
+		} else if wildcard {
+			host = "*." + host
+		}
+		req.Hosts = append(req.Hosts, host)
+	}
+	req.Valid, err = validity(f.days)
+	return req, err
+}
+
+func readAuthority(dir string) (*tlsid.Authority, error) {
+	cert, err := input.ReadCertificates(filepath.Join(dir, caCertFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%w: make an authority first with vtopctl cert init --dir %s", err, dir)
+	} else if err != nil {
+		return nil, err
+	}
+	key, err := input.ReadKey(filepath.Join(dir, caKeyFile))
+	if err != nil {
+		return nil, err
 	}
 	return tlsid.ParseAuthority(cert, key)
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -95,12 +97,12 @@ func topicArg(arg string) (adminapi.RangeRequest, error) {
 
 // confirmByName asks the operator to type a name, such as that of a topic before its records are destroyed.
 func confirmByName(cmd *cobra.Command, name string) error {
-	fmt.Fprintf(cmd.ErrOrStderr(), "Type %s to continue: ", name)
+	fmt.Fprintf(cmd.ErrOrStderr(), "Type %s to continue: ", plain.Text(name))
 	line, err := readInput(cmd, func() ([]byte, error) {
 		line, _ := bufio.NewReader(cmd.InOrStdin()).ReadBytes('\n') // an incomplete line won't match the name
 		return line, nil
 	})
-	if got := strings.TrimSpace(line); err == nil && got != name {
+	if got := input.Trim(line); err == nil && got != name {
 		return usagef("%q is not %s: nothing was changed", got, name)
 	}
 	return err

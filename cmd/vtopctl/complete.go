@@ -86,7 +86,7 @@ func (o *options) complete(ctx context.Context, kind, prefix string) ([]string, 
 			if kind == "PRINCIPAL" {
 				u.Name = acl.UserPrefix + u.Name
 			}
-			names = append(names, printable(u.Name))
+			names = append(names, u.Name)
 		}
 	case strings.Contains(kind, "TOPIC"):
 		// Where the range number is optional, offer ranges only after the slash.
@@ -102,6 +102,8 @@ func (o *options) complete(ctx context.Context, kind, prefix string) ([]string, 
 			}
 		}
 	}
-	names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, prefix) })
+	names = slices.DeleteFunc(names, func(name string) bool {
+		return !strings.HasPrefix(name, prefix) || !plain.Safe(name) // the shell would print it
+	})
 	return names, cobra.ShellCompDirectiveNoFileComp
 }

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -45,11 +46,16 @@ func (o *options) identity() (*tlsid.Identity, error) {
 // endpoints splits --endpoint.
 func (o *options) endpoints() ([]string, error) {
 	var out []string
-	for _, e := range strings.Split(o.endpoint, ",") {
-		if e = strings.TrimSpace(e); e == "" {
-			continue
+	for _, e := range input.Words(o.endpoint) {
+		if scheme, rest, isURL := strings.Cut(e, "://"); isURL && (scheme == "https") == complete(o.tls) &&
+			strings.HasPrefix(scheme, "http") {
+			e = strings.TrimSuffix(rest, "/")
 		}
-		if e = withPort(e); !slices.Contains(out, e) {
+		e, err := input.ListenAddress(withPort(e)) // a wildcard reaches this machine
+		if err != nil {
+			return nil, usagef("--endpoint: %w", err)
+		}
+		if !slices.Contains(out, e) {
 			out = append(out, e)
 		}
 	}

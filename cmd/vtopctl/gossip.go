@@ -3,11 +3,10 @@ package main
 import (
 	"fmt"
 	"io"
-	"os"
-	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -34,11 +33,11 @@ Exit codes: 0 all nodes use only the new key, 1 the rotation is incomplete.`,
 			if file == "" {
 				return usagef("--key-file is missing: make a key with openssl rand -base64 32 > gossip.key")
 			}
-			raw, err := os.ReadFile(file)
+			raw, err := input.ReadText(file)
 			if err != nil {
 				return usagef("--key-file: %w", err)
 			}
-			key := adminapi.GossipKey{Key: strings.TrimSpace(string(raw))}
+			key := adminapi.GossipKey{Key: input.Clean(string(raw))}
 			return judge(o, cmd, adminapi.RotateGossipKey, key, drawRotation, func(r *adminapi.GossipRotation) error {
 				if r.Done {
 					return nil

@@ -17,6 +17,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/vtop-log/vtop/cmd/internal/cli"
+	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -49,13 +51,17 @@ func usagef(format string, args ...any) error { return exitf(exitUsage, format, 
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	err := rootCommand().ExecuteContext(ctx)
+	root := rootCommand()
+	err := cli.CheckDashes(root, os.Args[1:])
+	if err == nil {
+		err = root.ExecuteContext(ctx)
+	}
 	stop()
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "vtopctl:", err)
+		fmt.Fprintln(os.Stderr, "vtopctl:", plain.Lines(err.Error()))
 		var refusal *adminapi.Error
 		if errors.As(err, &refusal) && refusal.Hint != "" {
-			fmt.Fprintln(os.Stderr, "hint:", refusal.Hint)
+			fmt.Fprintln(os.Stderr, "hint:", plain.Line(refusal.Hint))
 		}
 	}
 	os.Exit(exitCode(err))
@@ -99,7 +105,7 @@ type options struct {
 }
 
 func rootCommand() *cobra.Command {
-	o := &options{}
+	o := &options{output: "table"}
 	cmd := &cobra.Command{
 		Use:   "vtopctl",
 		Short: "Inspect and manage a vtop cluster",
@@ -128,31 +134,40 @@ Exit codes: 0 success, 1 failed, 2 usage error or no response, 3 refused or data
 	o.flags = f
 	f.StringVar(&o.endpoint, "endpoint", cmp.Or(os.Getenv(variableFor("endpoint")), defaultEndpoint),
 		"admin address of any node, HOST[:PORT]; with a comma-separated list, the first node that responds is used")
-	f.StringVarP(&o.output, "output", "o", "table", "output format: table or json")
+	f.VarP(input.KeywordFlag(&o.output), "output", "o", "output format: table or json")
 	f.StringVar(&o.tls.Cert, "tls-cert", os.Getenv(variableFor("tls-cert")),
 		"operator's certificate (from vtopctl cert issue --operator)")
 	f.StringVar(&o.tls.Key, "tls-key", os.Getenv(variableFor("tls-key")), "private key for --tls-cert")
 	f.StringVar(&o.tls.CA, "tls-ca", os.Getenv(variableFor("tls-ca")), "certificate of the cluster's CA")
-	cmd.PersistentPreRunE = func(*cobra.Command, []string) error {
-		for _, flag := range []string{"endpoint", "tls-cert", "tls-key", "tls-ca"} {
-			if !f.Changed(flag) && os.Getenv(variableFor(flag)) != "" {
-				o.variables = append(o.variables, variableFor(flag))
-			}
-		}
-		if o.output != "table" && o.output != "json" {
-			return usagef("-o %s: want table or json", o.output)
-		}
-		return nil
-	}
+	cmd.PersistentPreRunE = o.prepare
 	cmd.AddCommand(statusCommand(o), nodeCommand(o), topicCommand(o), groupCommand(o), leaseCommand(o), segmentCommand(o),
 		certCommand(), userCommand(o), aclCommand(o),
 		sealCommand(o), repairCommand(o), healCommand(o), balanceCommand(o), scrubCommand(o), rangeCommand(o),
 		gossipCommand(o), drillCommand(o), upgradeCommand(o), versionCommand(o))
 	cmd.InitDefaultCompletionCmd()
 	acceptKafkaNames(cmd)
+	cli.ReadAllAsTyped(cmd)
 	explainUsageErrors(cmd)
 	o.addCompletion(cmd)
 	return cmd
+}
+
+// prepare runs before every command.
+func (o *options) prepare(cmd *cobra.Command, args []string) error {
+	for _, flag := range []string{"endpoint", "tls-cert", "tls-key", "tls-ca"} {
+		if !o.flags.Changed(flag) && os.Getenv(variableFor(flag)) != "" {
+			o.variables = append(o.variables, variableFor(flag))
+		}
+	}
+	if o.output != "table" && o.output != "json" {
+		return usagef("-o %s: want table or json", o.output)
+	}
+	if err := cleanFlags(cmd.Flags()); err != nil {
+		return err
+	}
+	o.cleanArgs(cmd, args)
+	warnOfStrayVariables(cmd)
+	return nil
 }
 
 func versionCommand(o *options) *cobra.Command {
@@ -225,6 +240,6 @@ func explainArgs(cmd *cobra.Command) {
 
 // variableFor returns the environment variable that sets a flag. The prefix differs from vtopd's, so that one
 // environment can name both a node's certificate and an operator's.
-func variableFor(flag string) string {
-	return "VTOPCTL_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
-}
+func variableFor(flag string) string { return cli.Variable(variablePrefix, flag) }
+
+const variablePrefix = "VTOPCTL_"

@@ -15,10 +15,11 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// print writes v as JSON, or as the table that draw makes.
+// print writes v as JSON, or as the table that draw makes. No control character gets through, except line feeds and
+// tabs: so draw must pass a client's text through package plain, as table does.
 func (o *options) print(cmd *cobra.Command, v any, draw func(w io.Writer)) error {
-	out := cmd.OutOrStdout()
-	if o.output == "json" {
+	out := plain.Writer{Out: cmd.OutOrStdout(), JSON: o.output == "json"}
+	if out.JSON {
 		enc := json.NewEncoder(out)
 		enc.SetIndent("", "  ")
 		return enc.Encode(v)
@@ -75,9 +76,9 @@ func drawReasons(w io.Writer, title string, reasons []adminapi.Reason) {
 		fmt.Fprintln(w, title)
 	}
 	for _, r := range reasons {
-		fmt.Fprintf(w, "  %s: %s\n", r.Subject, r.Message)
+		fmt.Fprintf(w, "  %s: %s\n", plain.Line(r.Subject), plain.Line(r.Message))
 		if r.Hint != "" {
-			fmt.Fprintf(w, "    %s\n", r.Hint)
+			fmt.Fprintf(w, "    %s\n", plain.Line(r.Hint))
 		}
 	}
 }

@@ -12,6 +12,8 @@ import (
 
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/credential"
+	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -35,7 +37,7 @@ func (s *passwordSource) bind(cmd *cobra.Command) {
 func (s *passwordSource) request(cmd *cobra.Command, name string) (adminapi.PasswordRequest, error) {
 	req := adminapi.PasswordRequest{Name: name}
 	if bare, ok := strings.CutPrefix(name, acl.UserPrefix); ok {
-		return req, usagef("%q is a principal: want the user's name, %s", name, bare)
+		return req, usagef("%q is a principal: want the user's name, %s", name, plain.Text(bare))
 	}
 	password, err := s.read(cmd, name)
 	if err != nil {
@@ -72,12 +74,17 @@ func (s *passwordSource) read(cmd *cobra.Command, name string) (string, error) {
 	return "", usagef("can't ask for the password without a terminal: add --password-stdin or --password-file FILE")
 }
 
-// readPassword removes one final line break, and nothing else.
+// readPassword removes a byte order mark and the final line breaks. Blanks may be part of a password, so they stay.
 func readPassword(cmd *cobra.Command, from io.Reader) (string, error) {
+	const widest = 4 // bytes for each character in UTF-32
 	data, err := readInput(cmd, func() ([]byte, error) {
-		return io.ReadAll(io.LimitReader(from, int64(maxPassword+len("\r\n")+1)))
+		return io.ReadAll(io.LimitReader(from, 2*widest*maxPassword))
 	})
-	return strings.TrimSuffix(strings.TrimSuffix(data, "\n"), "\r"), err
+	password := strings.TrimRight(string(input.Text([]byte(data))), "\n")
+	if password != input.Trim(password) {
+		warnf(cmd, "the password begins or ends with a blank or an invisible character, which is part of it")
+	}
+	return password, err
 }
 
 func promptPassword(cmd *cobra.Command, fd int, name string) (string, error) {
@@ -87,7 +94,7 @@ func promptPassword(cmd *cobra.Command, fd int, name string) (string, error) {
 	}
 	defer func() { _ = term.Restore(fd, state) }() // after Ctrl-C, the echo is still off
 	var typed [2]string
-	for i, prompt := range []string{"New password for " + name + ": ", "Repeat it: "} {
+	for i, prompt := range []string{"New password for " + plain.Text(name) + ": ", "Repeat it: "} {
 		fmt.Fprint(cmd.ErrOrStderr(), prompt)
 		typed[i], err = readInput(cmd, func() ([]byte, error) { return term.ReadPassword(fd) })
 		fmt.Fprintln(cmd.ErrOrStderr())

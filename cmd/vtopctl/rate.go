@@ -1,12 +1,11 @@
 package main
 
 import (
-	"math"
-	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -19,7 +18,7 @@ func (r *byteRate) String() string {
 	if *r == 0 {
 		return ""
 	}
-	return size(int64(*r)) + "/s"
+	return input.FormatSize(int64(*r)) + "/s"
 }
 
 // Type implements pflag.Value.
@@ -27,13 +26,9 @@ func (r *byteRate) Type() string { return "rate" }
 
 // Set implements pflag.Value.
 func (r *byteRate) Set(text string) error {
-	bare := strings.TrimSpace(text)
-	if n := len(bare) - len("/s"); n > 0 && strings.EqualFold(bare[n:], "/s") {
-		bare = bare[:n]
-	}
-	v, err := humanize.ParseBytes(bare)
-	if err != nil || v > math.MaxInt64 {
-		return usagef("invalid rate %q: want bytes per second, such as 50MB/s or 50MiB/s", text)
+	v, err := input.Rate(text)
+	if err != nil {
+		return usagef("invalid %w", err)
 	}
 	if v == 0 {
 		return usagef("rate %q is zero: omit the flag to use the default budget, which adapts to client load", text)

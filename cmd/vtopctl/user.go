@@ -7,6 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -24,7 +26,7 @@ Exit codes: 0 success, 1 the user already exists or was not found, 2 usage error
 }
 
 func drawUsers(w io.Writer, users []adminapi.User) {
-	table(w, "NAME MECHANISMS", users, func(u adminapi.User) row { return row{printable(u.Name), u.Mechanisms} })
+	table(w, "NAME MECHANISMS", users, func(u adminapi.User) row { return row{u.Name, u.Mechanisms} })
 }
 
 func userCreateCommand(o *options) *cobra.Command {
@@ -36,11 +38,14 @@ func userCreateCommand(o *options) *cobra.Command {
 		Example: "  vtopctl user create alice\n  vtopctl user create root --admin --password-file root.txt",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if _, err := input.Name(args[0]); err != nil {
+				return usagef("%w", err)
+			}
 			if req.PasswordRequest, err = source.request(cmd, args[0]); err != nil {
 				return err
 			}
 			return show(o, cmd, adminapi.CreateUser, req, func(w io.Writer, u *adminapi.UserDetail) {
-				fmt.Fprintf(w, "user %s created\n", u.Name)
+				fmt.Fprintf(w, "user %s created\n", plain.Text(u.Name))
 				if len(u.ACLs) > 0 {
 					fmt.Fprintln(w, "\nThese ACLs apply to it:")
 					drawACLs(w, u.ACLs)
@@ -67,7 +72,7 @@ func userPasswordCommand(o *options) *cobra.Command {
 				return err
 			}
 			return show(o, cmd, adminapi.SetPassword, req, func(w io.Writer, u *adminapi.UserDetail) {
-				fmt.Fprintf(w, "password of user %s changed\n", u.Name)
+				fmt.Fprintf(w, "password of user %s changed\n", plain.Text(u.Name))
 			})
 		},
 	}
@@ -87,10 +92,12 @@ func userDeleteCommand(o *options) *cobra.Command {
 }
 
 func drawDeletedUser(w io.Writer, u *adminapi.UserDetail) {
-	fmt.Fprintf(w, "user %s deleted\n", u.Name)
+	fmt.Fprintf(w, "user %s deleted\n", plain.Text(u.Name))
 	if len(u.ACLs) > 0 {
 		fmt.Fprintln(w, "\nThese ACLs remain, and a new user with this name would inherit them:")
 		drawACLs(w, u.ACLs)
-		fmt.Fprintf(w, "\nTo remove them: vtopctl acl remove --principal %s\n", shellWord(acl.UserPrefix+u.Name))
+		if plain.Safe(u.Name) {
+			fmt.Fprintf(w, "\nTo remove them: vtopctl acl remove --principal %s\n", shellWord(acl.UserPrefix+u.Name))
+		}
 	}
 }

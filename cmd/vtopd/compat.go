@@ -8,6 +8,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/pflag"
+
+	"github.com/vtop-log/vtop/internal/input"
 )
 
 // bindAliases binds the names that the help does not show. --kafka-addr-advertise is an alias of --kafka-advertise, and
@@ -16,7 +18,7 @@ func bindAliases(f *pflag.FlagSet, c *config) {
 	f.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		return pflag.NormalizedName(strings.Replace(name, "-addr-advertise", "-advertise", 1))
 	})
-	f.Var((*duration)(&c.pinIdle), "pin-idle", "former name of --repair-hold")
+	f.Var(input.DurationFlag(&c.pinIdle), "pin-idle", "former name of --repair-hold")
 	f.Lookup("pin-idle").Hidden = true
 }
 

@@ -1,24 +1,23 @@
 package main
 
 import (
+	"cmp"
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"math"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"time"
 
-	"github.com/dustin/go-humanize"
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/auth"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/group"
+	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/kafka"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -50,7 +49,10 @@ type config struct {
 	sources sources
 }
 
-const minRepairHold = 5 * time.Second
+const (
+	minRepairHold   = 5 * time.Second
+	defaultPeerPort = "9640"
+)
 
 // defaults returns the default settings.
 func defaults() config {
@@ -59,7 +61,7 @@ func defaults() config {
 		Config: cluster.Config{
 			Name:            vtop.NodeName(host),
 			DataDir:         "./vtop-data",
-			PeerBind:        "127.0.0.1:9640",
+			PeerBind:        "127.0.0.1:" + defaultPeerPort,
 			GossipBind:      "127.0.0.1:9641",
 			BootstrapExpect: 1,
 			BootstrapWait:   3 * time.Second,
@@ -96,7 +98,12 @@ func (c *config) validate() error {
 		{"gossip", c.GossipBind, c.Advertise.Gossip}, {"admin", c.adminAddr, c.Advertise.Admin},
 	} {
 		if err := checkAddress(a.flag, a.bind, a.advertise); err != nil {
-			refuse("--%s-addr %q: %w", a.flag, a.bind, err)
+			refuse("%w", err)
+		}
+	}
+	for _, address := range c.Join {
+		if _, err := input.Address(address, defaultPeerPort); err != nil {
+			refuse("--join: %w", err)
 		}
 	}
 	if c.BootstrapExpect < 1 {
@@ -106,8 +113,8 @@ func (c *config) validate() error {
 		refuse("--bootstrap-expect %d needs --join with the peer addresses of the initial nodes", c.BootstrapExpect)
 	}
 	for _, name := range c.transferAllow {
-		if len(name) > 63 {
-			refuse("--transfer-allow %q: want node names of at most 63 characters", name)
+		if err := tlsid.CheckName(vtop.NodeName(name)); err != nil {
+			refuse("--transfer-allow: %w", err)
 		}
 	}
 	if c.RepairRate != 0 && c.RepairRate < 64<<10 {
@@ -186,21 +193,17 @@ func (c *config) checkLeaseTimes(refuse refuser) {
 	}
 }
 
+// checkAddress checks the address at which a port listens, and the one that others connect to.
 func checkAddress(plane, bind, advertise string) error {
-	host, port, err := net.SplitHostPort(bind)
-	if err != nil {
-		return fmt.Errorf("want HOST:PORT: %w", err)
+	if _, err := input.ListenAddress(bind); err != nil {
+		return fmt.Errorf("--%s-addr: %w", plane, err)
 	}
-	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
-		return fmt.Errorf("port %q: want 1 to 65535", port)
+	if advertise == "" && input.Wildcard(bind) {
+		return fmt.Errorf("--%s-addr %q: other machines can't connect to a wildcard address: give --%[1]s-advertise "+
+			"HOST:PORT", plane, bind)
 	}
-	if ip := net.ParseIP(host); advertise == "" && (host == "" || ip != nil && ip.IsUnspecified()) {
-		return fmt.Errorf("other machines can't connect to a wildcard address: give --%s-advertise HOST:PORT", plane)
-	}
-	if advertise != "" {
-		if _, _, err := net.SplitHostPort(advertise); err != nil {
-			return fmt.Errorf("--%s-advertise %q: want HOST:PORT: %w", plane, advertise, err)
-		}
+	if _, err := input.Address(cmp.Or(advertise, bind), ""); err != nil {
+		return fmt.Errorf("--%s-advertise: %w", plane, err)
 	}
 	return nil
 }
@@ -214,44 +217,5 @@ func loopback(addr string) bool {
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// duration is a time.Duration in the form "10s". It implements pflag.Value.
-type duration time.Duration
-
-func (d *duration) String() string { return time.Duration(*d).String() }
-func (*duration) Type() string     { return "duration" }
-
-func (d *duration) Set(text string) error {
-	v, err := time.ParseDuration(text)
-	if err != nil {
-		return fmt.Errorf("duration %q: want a form like 500ms, 10s or 2m", text)
-	}
-	*d = duration(v)
-	return nil
-}
-
-// size is a pflag.Value for a number of bytes in the form "1GiB". Each setting defines the meaning of 0.
-type size[T int | int64 | uint64] struct{ bytes *T }
-
-func (s size[T]) String() string { return sizeText(*s.bytes) }
-func (size[T]) Type() string     { return "size" }
-
-func (s size[T]) Set(text string) error {
-	v, err := humanize.ParseBytes(text)
-	switch {
-	case err != nil:
-		return fmt.Errorf("size %q: want a form like 512MiB or 2GB", text)
-	case v > math.MaxInt64:
-		return fmt.Errorf("size %q: want less than 8 EiB", text)
-	}
-	*s.bytes = T(v)
-	return nil
-}
-
 // sizeText returns a text that parses to exactly the same number.
-func sizeText[T int | int64 | uint64](bytes T) string {
-	text := humanize.IBytes(uint64(bytes))
-	if v, err := humanize.ParseBytes(text); err != nil || v != uint64(bytes) {
-		return fmt.Sprint(bytes)
-	}
-	return text
-}
+func sizeText[T input.Bytes](bytes T) string { return input.FormatSize(int64(bytes)) }

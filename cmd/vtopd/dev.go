@@ -21,6 +21,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -47,7 +48,7 @@ type devNode struct {
 }
 
 func devCommand() *cobra.Command {
-	var dataDir string
+	dataDir := "./vtop-data"
 	var nodes, portBase int
 	cmd := &cobra.Command{
 		Use:   "dev",
@@ -62,7 +63,7 @@ in use, move them with --port-base. Ctrl-C shuts the cluster down. The next vtop
 			return runDev(cmd.Context(), cmd.OutOrStdout(), dataDir, nodes, portBase)
 		},
 	}
-	cmd.Flags().StringVar(&dataDir, "data-dir", "./vtop-data", "parent of the nodes' data directories")
+	cmd.Flags().Var(input.PathFlag(&dataDir), "data-dir", "parent of the nodes' data directories")
 	cmd.Flags().IntVar(&nodes, "nodes", 3, "number of nodes")
 	cmd.Flags().IntVar(&portBase, "port-base", devPortBase,
 		"Kafka port of the first node; all other ports move by the same amount")

@@ -31,10 +31,10 @@ func TestErrors_Text(t *testing.T) {
 		"a mistyped setting next to a secret": {file: "gossip-key = 'secret'\ndata_dir = 'x'",
 			want: `vtopd.toml:2: unknown setting "data_dir"; did you mean data-dir?`},
 		"a malformed value in the file": {file: "\n\nlease-time = 'soon'",
-			want: `vtopd.toml:3: duration "soon": want a form like 500ms, 10s or 2m`},
+			want: `vtopd.toml:3: duration "soon": want a form like 500ms, 10s, 2m, 1h30m or 7d`},
 		"a size that is not a string": {file: "join = [\n'a:1']\nscrub-rate = true\nrack = 'a'",
-			want: `vtopd.toml:3: size "true": want a form like 512MiB or 2GB`},
-		"a string instead of a list": {file: "join = 'a:1'",
+			want: `vtopd.toml:3: rate "true": want a form like 50MB/s or 50MiB/s, in bytes per second`},
+		"a number instead of a list": {file: "join = 1",
 			want: "vtopd.toml:1: join has the wrong type: want a list of strings"},
 		"a number instead of a string": {file: "rack = 1",
 			want: "vtopd.toml:1: rack has the wrong type: want a string in quotes"},
@@ -48,8 +48,8 @@ func TestErrors_Text(t *testing.T) {
 		"a flag overrides both": {args: "--log-format xml", env: "VTOP_LOG_FORMAT=json", file: "log-format = 'json'",
 			want: `--log-format "xml": want text or json`},
 		"a malformed variable": {env: "VTOP_SCRUB_RATE=fast",
-			want: `--scrub-rate: size "fast": want a form like 512MiB or 2GB (scrub-rate is set in environment variable ` +
-				`VTOP_SCRUB_RATE)`},
+			want: `--scrub-rate: rate "fast": want a form like 50MB/s or 50MiB/s, in bytes per second ` +
+				`(scrub-rate is set in environment variable VTOP_SCRUB_RATE)`},
 		"two sources conflict": {env: "VTOP_RAFT_HEARTBEAT=2s", file: "lease-time = '9s'",
 			want: "--lease-time 9s must be at least nine times --raft-heartbeat 2s, or leases expire during a Raft election " +
 				"(lease-time is set in vtopd.toml:1; raft-heartbeat is set in environment variable VTOP_RAFT_HEARTBEAT)"},

@@ -6,6 +6,9 @@ import (
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"github.com/vtop-log/vtop/cmd/internal/cli"
+	"github.com/vtop-log/vtop/internal/input"
 )
 
 // bindFlags binds each flag to its setting. The help texts are also the comments in packaging/vtopd.toml: see
@@ -13,70 +16,78 @@ import (
 func bindFlags(f *pflag.FlagSet, c *config) {
 	bindAliases(f, c)
 	f.String("config", "", "TOML configuration file; settings have the same names as these flags")
-	f.StringVar((*string)(&c.Name), "node-id", string(c.Name), "name of this node, unique in the cluster")
-	f.StringVar(&c.DataDir, "data-dir", c.DataDir, "directory for this node's data; nodes must not share a directory")
-	f.StringVar(&c.JournalDir, "journal-dir", c.JournalDir,
+	f.Var(input.TextFlag(&c.Name), "node-id", "name of this node, unique in the cluster")
+	f.Var(input.PathFlag(&c.DataDir), "data-dir", "directory for this node's data; nodes must not share a directory")
+	f.Var(input.PathFlag(&c.JournalDir), "journal-dir",
 		"absolute path of a directory for the write journal, such as on a faster disk (default: in data-dir)")
-	f.StringVar(&c.Rack, "rack", c.Rack, "failure domain of this node; replicas are spread over racks")
-	f.StringVar(&c.kafkaAddr, "kafka-addr", c.kafkaAddr, "listen address for Kafka clients")
-	f.StringVar(&c.Advertise.Kafka, "kafka-advertise", c.Advertise.Kafka,
+	f.Var(input.TextFlag(&c.Rack), "rack", "failure domain of this node; replicas are spread over racks")
+	f.Var(input.TextFlag(&c.kafkaAddr), "kafka-addr", "listen address for Kafka clients")
+	f.Var(input.TextFlag(&c.Advertise.Kafka), "kafka-advertise",
 		"address that Kafka clients connect to (default: --kafka-addr)")
-	f.StringVar(&c.PeerBind, "peer-addr", c.PeerBind, "listen address for Raft and replication")
-	f.StringVar(&c.Advertise.Peer, "peer-advertise", c.Advertise.Peer,
+	f.Var(input.TextFlag(&c.PeerBind), "peer-addr", "listen address for Raft and replication")
+	f.Var(input.TextFlag(&c.Advertise.Peer), "peer-advertise",
 		"peer address that other nodes connect to (default: --peer-addr)")
-	f.StringVar(&c.GossipBind, "gossip-addr", c.GossipBind, "listen address for gossip, TCP and UDP")
-	f.StringVar(&c.Advertise.Gossip, "gossip-advertise", c.Advertise.Gossip,
+	f.Var(input.TextFlag(&c.GossipBind), "gossip-addr", "listen address for gossip, TCP and UDP")
+	f.Var(input.TextFlag(&c.Advertise.Gossip), "gossip-advertise",
 		"gossip address that other nodes connect to (default: --gossip-addr)")
-	f.StringVar(&c.adminAddr, "admin-addr", c.adminAddr, "listen address for vtopctl, health checks and metrics")
-	f.StringVar(&c.Advertise.Admin, "admin-advertise", c.Advertise.Admin,
+	f.Var(input.TextFlag(&c.adminAddr), "admin-addr", "listen address for vtopctl, health checks and metrics")
+	f.Var(input.TextFlag(&c.Advertise.Admin), "admin-advertise",
 		"admin address that other nodes and vtopctl connect to (default: --admin-addr)")
-	f.StringSliceVar(&c.Join, "join", c.Join,
+	f.Var(input.WordsFlag(&c.Join), "join",
 		"peer addresses (HOST:PORT) of the initial nodes; use the same list on every node")
 	f.IntVar(&c.BootstrapExpect, "bootstrap-expect", c.BootstrapExpect,
 		"number of empty nodes that bootstrap a new cluster together")
-	f.Var((*duration)(&c.BootstrapWait), "bootstrap-wait",
+	f.Var(input.DurationFlag(&c.BootstrapWait), "bootstrap-wait",
 		"how long an empty node waits for an existing cluster to contact it before it bootstraps a new one")
-	f.StringVar(&c.tls.Cert, "tls-cert", c.tls.Cert,
-		"certificate file of this node; enables mutual TLS on the peer and admin ports")
-	f.StringVar(&c.tls.Key, "tls-key", c.tls.Key, "private key file for --tls-cert")
-	f.StringVar(&c.tls.CA, "tls-ca", c.tls.CA, "certificate file of the cluster's CA")
-	f.StringVar(&c.kafkaTLS.Cert, "kafka-tls-cert", c.kafkaTLS.Cert,
-		"certificate file for the Kafka port, including intermediate certificates; enables TLS on that port")
-	f.StringVar(&c.kafkaTLS.Key, "kafka-tls-key", c.kafkaTLS.Key, "private key file for --kafka-tls-cert")
-	f.StringVar(&c.kafkaTLS.CA, "kafka-tls-ca", c.kafkaTLS.CA,
-		"file with the CA certificates for verifying Kafka clients")
-	f.StringVar((*string)(&c.kafkaClientAuth), "kafka-client-auth", string(c.kafkaClientAuth),
-		"whether Kafka clients need a certificate: none, request (verified if sent) or require")
-	f.StringVar(&c.GossipKey, "gossip-key", c.GossipKey,
-		"gossip encryption key: 16, 24 or 32 bytes in base64, the same on every node (required with --tls-cert)")
-	f.BoolVar(&c.allowPlaintext, "allow-plaintext", c.allowPlaintext,
-		"allow the peer and admin ports to listen on non-loopback addresses without TLS")
-	f.StringVar(&c.logLevel, "log-level", c.logLevel, "lowest level to log: trace, debug, info, warn or error")
-	f.StringVar(&c.logFormat, "log-format", c.logFormat, "format of the log: text or json")
-	f.Var((*duration)(&c.LeaseTime), "lease-time",
+	bindTLSFlags(f, c)
+	f.Var(input.KeywordFlag(&c.logLevel), "log-level", "lowest level to log: trace, debug, info, warn or error")
+	f.Var(input.KeywordFlag(&c.logFormat), "log-format", "format of the log: text or json")
+	f.Var(input.DurationFlag(&c.LeaseTime), "lease-time",
 		"how long a node keeps serving its ranges without contact to a confirmed Raft leader")
-	f.Var((*duration)(&c.NodeTimeout), "node-timeout",
+	f.Var(input.DurationFlag(&c.NodeTimeout), "node-timeout",
 		"how long a node may be unresponsive before other nodes take over the ranges that it leads")
-	f.Var((*duration)(&c.RaftHeartbeat), "raft-heartbeat", "Raft heartbeat and election timeout")
-	f.Var((*duration)(&c.HealAfter), "heal-after",
+	f.Var(input.DurationFlag(&c.RaftHeartbeat), "raft-heartbeat", "Raft heartbeat and election timeout")
+	f.Var(input.DurationFlag(&c.HealAfter), "heal-after",
 		"how long a node may be down before its replicas are rebuilt elsewhere, or a new node may take its name")
-	f.Var((*duration)(&c.DiskStallLimit), "disk-stall-limit", "exit with code 5 if the disk hangs for this long")
-	f.Var(size[uint64]{&c.DiskReserve}, "disk-reserve",
+	f.Var(input.DurationFlag(&c.DiskStallLimit), "disk-stall-limit",
+		"exit with code 5 if the disk hangs for this long")
+	f.Var(input.SizeFlag(&c.DiskReserve), "disk-reserve",
 		"reject writes below this much free space (0: the lesser of 1 GiB and 5 %, at least 64 MiB)")
-	f.StringSliceVar(&c.transferAllow, "transfer-allow", c.transferAllow,
+	f.Var(input.WordsFlag(&c.transferAllow), "transfer-allow",
 		"names of the nodes that may seal and copy segments from this one (default: all nodes of the cluster)")
-	f.Var(size[int64]{&c.RepairRate}, "repair-rate",
+	f.Var(input.RateFlag(&c.RepairRate), "repair-rate",
 		"maximum bytes per second for each automatic repair (0: adapt to client load)")
-	f.Var(size[int64]{&c.ScrubRate}, "scrub-rate",
+	f.Var(input.RateFlag(&c.ScrubRate), "scrub-rate",
 		"bytes per second at which sealed segments are checked for corruption in the background (0: off)")
-	f.Var((*duration)(&c.RepairHold), "repair-hold", "how long a stalled repair may keep retention from deleting segments")
-	f.Var((*duration)(&c.OffsetRetention), "offsets-retention",
+	f.Var(input.DurationFlag(&c.RepairHold), "repair-hold",
+		"how long a stalled repair may keep retention from deleting segments")
+	f.Var(input.DurationFlag(&c.OffsetRetention), "offsets-retention",
 		"how long to keep the committed offsets of an empty consumer group (negative: permanently)")
 	f.BoolVar(&c.allowDrills, "allow-drills", c.allowDrills,
 		"allow vtopctl drill to kill, pause and restart this node, and to wipe its replicas")
 	f.BoolVar(&c.supervised, "supervised", c.supervised,
 		"a supervisor restarts this process, so it must not restart itself in a drill (systemd is detected)")
 	bindClientFlags(f, c)
+	cli.ReadAsTyped(f)
+}
+
+// bindTLSFlags binds the settings that protect the ports.
+func bindTLSFlags(f *pflag.FlagSet, c *config) {
+	f.Var(input.PathFlag(&c.tls.Cert), "tls-cert",
+		"certificate file of this node; enables mutual TLS on the peer and admin ports")
+	f.Var(input.PathFlag(&c.tls.Key), "tls-key", "private key file for --tls-cert")
+	f.Var(input.PathFlag(&c.tls.CA), "tls-ca", "certificate file of the cluster's CA")
+	f.Var(input.PathFlag(&c.kafkaTLS.Cert), "kafka-tls-cert",
+		"certificate file for the Kafka port, including intermediate certificates; enables TLS on that port")
+	f.Var(input.PathFlag(&c.kafkaTLS.Key), "kafka-tls-key", "private key file for --kafka-tls-cert")
+	f.Var(input.PathFlag(&c.kafkaTLS.CA), "kafka-tls-ca",
+		"file with the CA certificates for verifying Kafka clients")
+	f.Var(input.KeywordFlag(&c.kafkaClientAuth), "kafka-client-auth",
+		"whether Kafka clients need a certificate: none, request (verified if sent) or require")
+	f.Var(input.TextFlag(&c.GossipKey), "gossip-key",
+		"gossip encryption key: 16, 24 or 32 bytes in base64, the same on every node (required with --tls-cert)")
+	f.BoolVar(&c.allowPlaintext, "allow-plaintext", c.allowPlaintext,
+		"allow the peer and admin ports to listen on non-loopback addresses without TLS")
 }
 
 // bindClientFlags binds the settings that concern Kafka clients.
@@ -91,15 +102,15 @@ func bindClientFlags(f *pflag.FlagSet, c *config) {
 		"maximum number of Kafka connections; additional ones are closed immediately")
 	f.IntVar(&c.kafka.MaxConnectionsPerIP, "kafka-max-connections-per-ip", c.kafka.MaxConnectionsPerIP,
 		"maximum number of Kafka connections from one IP address (0: no limit)")
-	f.Var(size[int]{&c.kafka.MaxProduceFrame}, "kafka-max-request",
+	f.Var(input.SizeFlag(&c.kafka.MaxProduceFrame), "kafka-max-request",
 		"maximum size of a Produce request; a larger request closes the connection")
-	f.Var(size[int64]{&c.kafka.RequestBytes}, "kafka-request-memory",
+	f.Var(input.SizeFlag(&c.kafka.RequestBytes), "kafka-request-memory",
 		"total memory for Kafka requests; when it is used up, the node pauses reading from clients")
-	f.Var(size[int64]{&c.kafka.ResponseBytes}, "kafka-response-memory",
+	f.Var(input.SizeFlag(&c.kafka.ResponseBytes), "kafka-response-memory",
 		"total memory for records in Fetch responses; when it is used up, fetches wait")
-	f.Var(size[int64]{&c.kafka.ProduceQuota}, "produce-quota",
+	f.Var(input.RateFlag(&c.kafka.ProduceQuota), "produce-quota",
 		"bytes per second that a client id may produce to this node, unless a cluster quota applies (0: no limit)")
-	f.Var(size[int64]{&c.kafka.FetchQuota}, "fetch-quota",
+	f.Var(input.RateFlag(&c.kafka.FetchQuota), "fetch-quota",
 		"bytes per second that a client id may fetch from this node, unless a cluster quota applies (0: no limit)")
 	f.BoolVar(&c.kafka.AutoCreate, "auto-create-topics", c.kafka.AutoCreate,
 		"create a topic when a client first asks for it")
@@ -130,7 +141,7 @@ func merge(f *pflag.FlagSet, c *config, environ func(string) (string, bool)) err
 		path, _ = environ("VTOP_CONFIG")
 		c.sources["config"] = "environment variable VTOP_CONFIG"
 	}
-	if path != "" {
+	if path = input.Path(path); path != "" {
 		if err := c.readFile(path); err != nil {
 			return err
 		}
@@ -140,7 +151,7 @@ func merge(f *pflag.FlagSet, c *config, environ func(string) (string, bool)) err
 		if err != nil || !isSetting(fl.Name) {
 			return
 		}
-		variable := "VTOP_" + strings.ToUpper(strings.ReplaceAll(fl.Name, "-", "_"))
+		variable := cli.Variable(variablePrefix, fl.Name)
 		text, ok := given[fl.Name]
 		if ok {
 			delete(c.sources, fl.Name)
@@ -168,13 +179,7 @@ func flagText(fl *pflag.Flag) string {
 
 func setFlag(fl *pflag.Flag, text string) error {
 	if list, ok := fl.Value.(pflag.SliceValue); ok {
-		var items []string
-		for item := range strings.SplitSeq(text, ",") {
-			if item = strings.TrimSpace(item); item != "" {
-				items = append(items, item)
-			}
-		}
-		return list.Replace(items)
+		return list.Replace([]string{text})
 	}
 	return fl.Value.Set(text)
 }

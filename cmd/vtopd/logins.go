@@ -12,6 +12,7 @@ import (
 
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/auth"
+	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/kafka"
 )
 
@@ -25,7 +26,7 @@ type loginSettings struct {
 // bindLoginFlags binds the settings that decide who a Kafka client is.
 func bindLoginFlags(f *pflag.FlagSet, c *config) {
 	given, logins := &c.logins, &c.kafka.Logins
-	f.StringSliceVar(&given.mechanisms, "kafka-sasl-mechanisms", given.mechanisms,
+	f.Var(input.WordsFlag(&given.mechanisms), "kafka-sasl-mechanisms",
 		"require Kafka clients to log in with one of these: SCRAM-SHA-256, SCRAM-SHA-512, PLAIN, OAUTHBEARER")
 	f.BoolVar(&logins.AllowAnonymous, "kafka-allow-anonymous", logins.AllowAnonymous,
 		"also serve Kafka clients that have neither a login nor a certificate, as User:ANONYMOUS")
@@ -35,27 +36,27 @@ func bindLoginFlags(f *pflag.FlagSet, c *config) {
 		"allow PLAIN and OAUTHBEARER without TLS, although they send the password or token unencrypted")
 	f.IntVar(&logins.FailureRate, "kafka-login-failure-rate", logins.FailureRate,
 		"wrong passwords that one address may try each second; a crowd of SCRAM logins gets up to ten times as many")
-	f.StringVar(&given.rules, "kafka-principal-rules", given.rules,
+	f.Var(input.TextFlag(&given.rules), "kafka-principal-rules",
 		"rules that map a client certificate's subject to a principal, as in Kafka's ssl.principal.mapping.rules")
-	f.Var((*duration)(&logins.MaxReauth), "kafka-max-reauth",
+	f.Var(input.DurationFlag(&logins.MaxReauth), "kafka-max-reauth",
 		"how long a SASL login is valid before the client must log in again (0: no limit)")
-	f.StringVar(&given.oauth.JWKS, "oauth-jwks", given.oauth.JWKS,
+	f.Var(input.PathFlag(&given.oauth.JWKS), "oauth-jwks",
 		"file or https URL with the public keys (JWKS) of the identity provider, for OAUTHBEARER")
-	f.StringVar(&given.oauth.CA, "oauth-jwks-ca", given.oauth.CA,
+	f.Var(input.PathFlag(&given.oauth.CA), "oauth-jwks-ca",
 		"file with the CA certificates for the URL in --oauth-jwks (default: those of the system)")
-	f.StringVar(&given.oauth.Issuer, "oauth-issuer", given.oauth.Issuer, "issuer (iss) that a token must have")
-	f.StringSliceVar(&given.oauth.Audiences, "oauth-audience", given.oauth.Audiences,
+	f.Var(input.TextFlag(&given.oauth.Issuer), "oauth-issuer", "issuer (iss) that a token must have")
+	f.Var(input.ListFlag(&given.oauth.Audiences), "oauth-audience",
 		"audiences (aud), of which a token must have at least one")
-	f.StringVar(&given.oauth.PrincipalClaim, "oauth-principal-claim", given.oauth.PrincipalClaim,
+	f.Var(input.TextFlag(&given.oauth.PrincipalClaim), "oauth-principal-claim",
 		"claim of a token that has the user's name")
-	f.StringVar(&given.superUsers, "super-users", given.superUsers,
+	f.Var(input.TextFlag(&given.superUsers), "super-users",
 		"principals that need no ACLs, separated by semicolons: User:admin;User:CN=ops,O=Example")
 }
 
 // saslMechanisms returns the mechanisms in upper case, each once.
 func (l *loginSettings) saslMechanisms() (list []auth.Mechanism) {
 	for _, name := range l.mechanisms {
-		if m := auth.Mechanism(strings.ToUpper(name)); !slices.Contains(list, m) {
+		if m := auth.Mechanism(strings.ReplaceAll(strings.ToUpper(name), "_", "-")); !slices.Contains(list, m) {
 			list = append(list, m)
 		}
 	}
@@ -68,8 +69,10 @@ var listedPrincipal = regexp.MustCompile(`(?:\\.|[^;])+`)
 
 func (l *loginSettings) superPrincipals() (list []string) {
 	for _, entry := range listedPrincipal.FindAllString(l.superUsers, -1) {
-		if entry = strings.TrimSpace(entry); entry != "" {
-			list = append(list, entry)
+		if entry = input.Trim(entry); strings.Contains(entry, ":") {
+			list = append(list, input.Principal(entry))
+		} else if entry != "" {
+			list = append(list, entry) // checkLogins refuses it
 		}
 	}
 	return list
@@ -116,6 +119,8 @@ func (c *config) checkLogins(refuse refuser) {
 		if name, ok := strings.CutPrefix(p, acl.UserPrefix); !ok || name == "" || p == acl.Everyone ||
 			strings.Contains(strings.ReplaceAll(name, " ", ""), ","+acl.UserPrefix) {
 			refuse("--super-users %q: want User:NAME without a wildcard, and semicolons between several", p)
+		} else if err := input.CheckPrincipal(p); err != nil {
+			refuse("--super-users: %w", err)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/internal/cli"
 	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport"
 )
@@ -23,19 +24,27 @@ var errUsage = errors.New("usage")
 func main() {
 	abortOnCrash()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	err := rootCommand().ExecuteContext(ctx)
+	err := executeArgs(ctx, os.Args[1:])
 	stop()
 	switch {
 	case err == nil:
 		os.Exit(exitOK)
 	case errors.Is(err, errUsage), errors.Is(err, transport.ErrWrongGeneration), errors.Is(err, storage.ErrBadDirectory),
 		errors.Is(err, feature.ErrNewer):
-		fmt.Fprintln(os.Stderr, "vtopd:", err)
+		fmt.Fprintln(os.Stderr, "vtopd:", plain.Lines(err.Error()))
 		os.Exit(exitUsage)
 	default:
-		fmt.Fprintln(os.Stderr, "vtopd:", err)
+		fmt.Fprintln(os.Stderr, "vtopd:", plain.Lines(err.Error()))
 		os.Exit(exitFailed)
 	}
+}
+
+func executeArgs(ctx context.Context, args []string) error {
+	root := rootCommand()
+	if err := cli.CheckDashes(root, args); err != nil {
+		return fmt.Errorf("%w: %w", errUsage, err)
+	}
+	return root.ExecuteContext(ctx)
 }
 
 // noArgs rejects positional arguments with a usage error.
@@ -67,7 +76,10 @@ Exit codes: 0 stopped on request, 1 failed, 2 invalid settings or damaged data d
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := load(cmd.Flags(), &c, os.LookupEnv); err != nil {
+			err := load(cmd.Flags(), &c, os.LookupEnv)
+			// A mistyped variable may be the cause of an error. --log-level does not hide the warning.
+			warnOfStrayVariables(auditLoggerTo(cmd.ErrOrStderr(), c), os.Environ())
+			if err != nil {
 				return fmt.Errorf("%w: %w", errUsage, err)
 			}
 			if checkOnly {
@@ -82,14 +94,19 @@ Exit codes: 0 stopped on request, 1 failed, 2 invalid settings or damaged data d
 	cmd.Flags().BoolVar(&checkOnly, "check-config", false, "check the settings and certificates, then exit")
 	bindFlags(cmd.Flags(), &c)
 	cmd.AddCommand(devCommand(), recoverCommand(), markRestoredCommand(), upgradeCheckCommand(), helperCommand())
+	cli.ReadAllAsTyped(cmd)
 	return cmd
 }
 
 // checkConfig finishes the checks of a normal start without opening a port or writing a file, so it is safe to use
 // while the node runs.
 func checkConfig(cmd *cobra.Command, c config) error {
-	if _, _, err := c.loadCertificates(); err != nil {
+	_, kafkaTLS, err := c.loadCertificates()
+	if err != nil {
 		return err
+	}
+	if err := c.checkKafkaCertificate(kafkaTLS); err != nil {
+		return fmt.Errorf("%w: %w", errUsage, c.sources.explain(err))
 	}
 	if err := c.loadLogins(); err != nil {
 		return err

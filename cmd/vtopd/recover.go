@@ -17,6 +17,7 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
@@ -67,9 +68,9 @@ Exit codes: 0 recovered, plan shown or nothing to recover, 1 failed and nothing 
 	bindFlags(f, &o.node)
 	f.BoolVar(&o.acceptDataLoss, "accept-data-loss", false,
 		"perform the recovery; records that only the lost nodes had are lost permanently")
-	f.StringSliceVar(&o.survivors, "survivor", nil,
+	f.Var(input.WordsFlag(&o.survivors), "survivor",
 		"names of other nodes whose disks survive: their replicas keep their votes")
-	f.StringVar(&o.joinGeneration, "join-generation", "",
+	f.Var(input.TextFlag(&o.joinGeneration), "join-generation",
 		"on a node that was named with --survivor: join this generation, which the recovery printed")
 	return cmd
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/internal/input"
 )
 
 // markRestoredCommand is a command and not a flag of vtopd: a flag that stays in a unit file would rebuild the node at
@@ -43,6 +44,6 @@ Exit codes: 0 marked, 1 failed, 2 usage error.`,
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&dataDir, "data-dir", "", "data directory of the stopped node")
+	cmd.Flags().Var(input.PathFlag(&dataDir), "data-dir", "data directory of the stopped node")
 	return cmd
 }

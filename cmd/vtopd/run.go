@@ -26,6 +26,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/inspect"
 	"github.com/vtop-log/vtop/cmd/internal/cli"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/kafka"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -50,6 +51,9 @@ func run(ctx context.Context, c config) error {
 	}
 	if err := c.loadLogins(); err != nil {
 		return err
+	}
+	if err := c.checkKafkaCertificate(kafkaTLS); err != nil {
+		log.Warn("the certificate of the Kafka port does not fit", "error", err)
 	}
 	raiseTimerSlack(log)
 	warnIfShared(log, c.DataDir, c.JournalDir)
@@ -77,12 +81,14 @@ func run(ctx context.Context, c config) error {
 
 // loggerTo creates the logger of the process. Call flush before exiting, to write the counts of suppressed lines.
 func loggerTo(out io.Writer, c config, now func() time.Time) (log hclog.Logger, flush func()) {
-	sink := newCollapse(out, c.logFormat == "json", now)
+	sink := newCollapse(plain.Writer{Out: out, JSON: c.logFormat == "json"}, c.logFormat == "json", now)
 	return newLogger(sink, hclog.LevelFromString(c.logLevel), c), sink.flush
 }
 
 // auditLoggerTo creates the logger of the audit trail. It ignores --log-level, and does not suppress repeated lines.
-func auditLoggerTo(out io.Writer, c config) hclog.Logger { return newLogger(out, hclog.Info, c) }
+func auditLoggerTo(out io.Writer, c config) hclog.Logger {
+	return newLogger(plain.Writer{Out: out, JSON: c.logFormat == "json"}, hclog.Info, c)
+}
 
 func newLogger(out io.Writer, level hclog.Level, c config) hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{

@@ -51,8 +51,10 @@ func sampleConfig() string {
 			comment = ""
 		}
 		switch f.Value.Type() {
-		case "string", "duration", "size":
+		case "string", "duration", "size", "rate":
 			value = strconv.Quote(value)
+		case "stringSlice":
+			value = "[" + value + "]"
 		}
 		text += fmt.Sprintf("\n# %s%s.\n%s%s = %s\n", strings.ToUpper(help[:1]), help[1:], comment, f.Name, value)
 	})
@@ -79,8 +81,6 @@ func TestSample_UncommentedGivesTheDefaults(t *testing.T) {
 	got, err := loadArgs(t, nil, "--config", file)
 	want := defaults()
 	want.Name, want.DataDir, want.sources = "n1", "/var/lib/vtop", got.sources
-	want.Join, want.transferAllow = []string{}, []string{}
-	want.logins.mechanisms, want.logins.oauth.Audiences = []string{}, []string{}
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("error %v\n got %+v\nwant %+v", err, got, want)
 	}

@@ -3,17 +3,15 @@ package main
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"
 	"github.com/spf13/pflag"
 
 	"github.com/vtop-log/vtop/cmd/internal/cli"
+	"github.com/vtop-log/vtop/internal/input"
 )
 
 // sources maps the name of a setting to the environment variable, or the file and line, that its value came from.
@@ -45,17 +43,13 @@ func isSetting(flag string) bool {
 // readFile applies the settings of a TOML file to c, and records their line numbers. Errors never quote neighbouring
 // lines, which may contain the gossip key.
 func (c *config) readFile(path string) error {
-	text, err := os.ReadFile(filepath.Clean(path))
+	text, err := input.ReadText(path)
 	if err != nil {
 		return c.sources.explain(fmt.Errorf("--config: %w", err))
 	}
-	var values map[string]any
-	if err := toml.Unmarshal(text, &values); err != nil {
-		if invalid, ok := errors.AsType[*toml.DecodeError](err); ok {
-			line, _ := invalid.Position()
-			path = fmt.Sprintf("%s:%d", path, line)
-		}
-		return fmt.Errorf("%s: %s", path, strings.TrimPrefix(err.Error(), "toml: "))
+	values, text, err := decodeTOML(path, text)
+	if err != nil {
+		return err
 	}
 	settings := pflag.NewFlagSet(path, pflag.ContinueOnError) // without the flags that a subcommand adds
 	bindFlags(settings, c)
@@ -82,14 +76,15 @@ func (c *config) readFile(path string) error {
 	return errors.Join(errs...)
 }
 
-// setFromFile sets a flag to a TOML value, which must have the flag's type. A size or a duration may have any type,
-// because the flag parses its text.
+// setFromFile sets a flag to a TOML value. Every flag takes a string, as on the command line.
 func setFromFile(fl *pflag.Flag, value any) error {
+	if text, ok := value.(string); ok {
+		return setFlag(fl, text)
+	}
 	fits, want := true, ""
 	switch fl.Value.Type() {
 	case "string":
-		_, fits = value.(string)
-		want = "a string in quotes"
+		fits, want = false, "a string in quotes"
 	case "bool":
 		_, fits = value.(bool)
 		want = "true or false"
@@ -101,6 +96,9 @@ func setFromFile(fl *pflag.Flag, value any) error {
 			return fl.Value.(pflag.SliceValue).Replace(items)
 		}
 		fits, want = false, "a list of strings"
+	default:
+		_, fraction := value.(float64) // such as 1.000, which may mean a thousand
+		fits, want = !fraction, "a number with its unit, in quotes"
 	}
 	if !fits {
 		return fmt.Errorf("%s has the wrong type: want %s", fl.Name, want)

@@ -21,6 +21,7 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/cmd/internal/cli"
+	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
@@ -84,7 +85,7 @@ Exit codes: 0 safe to upgrade, 1 a difference was found, 2 usage error, or the c
 		f.Hidden = !slices.Contains([]string{"data-dir", "config", "tls-cert", "tls-key", "tls-ca"}, f.Name)
 	})
 	cmd.Flags().AddFlagSet(settings)
-	cmd.Flags().StringVarP(&output, "output", "o", output, "output format: text or json")
+	cmd.Flags().VarP(input.KeywordFlag(&output), "output", "o", "output format: text or json")
 	return cmd
 }
 

@@ -3,10 +3,13 @@ package input
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
@@ -27,6 +30,19 @@ var marks = []struct {
 	{"\x00\x00\xfe\xff", utf32.UTF32(utf32.BigEndian, utf32.UseBOM)},
 	{"\xff\xfe", unicode.UTF16(unicode.LittleEndian, unicode.UseBOM)},
 	{"\xfe\xff", unicode.UTF16(unicode.BigEndian, unicode.UseBOM)},
+}
+
+// Path returns the name of a file or directory. A name that exists is returned as it is, so a node finds its data even
+// under an odd name. Any other name is cleaned, and "~/" is expanded, which shells omit after "--flag=".
+func Path(text string) string {
+	if _, err := os.Lstat(text); !errors.Is(err, fs.ErrNotExist) {
+		return text
+	}
+	path := Clean(text)
+	if home, err := os.UserHomeDir(); err == nil && strings.HasPrefix(path, "~/") {
+		return home + path[1:]
+	}
+	return path
 }
 
 // ReadText returns the contents of a text file, as Text converts them.

@@ -117,3 +117,19 @@ func (l *ListValue) Replace(texts []string) error {
 
 // GetSlice returns the items.
 func (l *ListValue) GetSlice() []string { return *l.items }
+
+// TextFlag returns a flag that reads a string into p, as Clean returns it.
+func TextFlag[T ~string](p *T) *Flag[T] { return stringFlag(p, Clean) }
+
+// KeywordFlag is TextFlag for a keyword in lower case that the caller checks.
+func KeywordFlag[T ~string](p *T) *Flag[T] {
+	return stringFlag(p, func(text string) string { return strings.ToLower(Clean(text)) })
+}
+
+// PathFlag returns a flag that reads a Path into p.
+func PathFlag(p *string) *Flag[string] { return stringFlag(p, Path) }
+
+func stringFlag[T ~string](p *T, clean func(string) string) *Flag[T] {
+	return &Flag[T]{p, "string", func(text string) (T, error) { return T(clean(text)), nil },
+		func(text T) string { return string(text) }}
+}

@@ -105,8 +105,8 @@ func timeUnit(name string, alone bool) (time.Duration, error) {
 }
 
 // TimeForms lists the forms of a time, for help texts and errors.
-const TimeForms = "a time with its zone such as 2026-02-14T08:00:00Z, milliseconds since 1970 such as @1771056000000, " +
-	"or how long ago, such as -1h or -7d"
+const TimeForms = "a time with its zone such as 2026-02-14T08:00:00Z, milliseconds since 1970 such as " +
+	"@1771056000000, or how long ago, such as -1h or -7d"
 
 // ErrNoTime is wrapped by the error of Time if the text does not resemble a time.
 var ErrNoTime = errors.New("want " + TimeForms)

@@ -8,6 +8,7 @@ package plain
 
 import (
 	"fmt"
+	"io"
 	"strconv"
 	"strings"
 	"unicode/utf16"
@@ -34,7 +35,7 @@ func Line(s string) string { return escape(s, "") }
 func Lines(s string) string { return escape(s, "\n\t") }
 
 func escape(s, keep string) string {
-	if Safe(s) {
+	if Safe(strings.TrimRight(s, keep)) {
 		return s
 	}
 	var out strings.Builder
@@ -49,6 +50,26 @@ func escape(s, keep string) string {
 		s = s[n:]
 	}
 	return out.String()
+}
+
+// Writer applies a filter to each write, which must consist of complete characters.
+type Writer struct {
+	Out io.Writer
+	// JSON selects the filter JSON instead of Lines.
+	JSON bool
+}
+
+func (w Writer) Write(p []byte) (int, error) {
+	var err error
+	if w.JSON {
+		_, err = w.Out.Write(JSON(p))
+	} else {
+		_, err = io.WriteString(w.Out, Lines(string(p)))
+	}
+	if err != nil {
+		return 0, err
+	}
+	return len(p), nil
 }
 
 // JSON returns the output of encoding/json with the same meaning, but safe to print. That package escapes the ASCII

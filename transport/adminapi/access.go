@@ -2,10 +2,12 @@ package adminapi
 
 import (
 	"cmp"
+	"strings"
 	"time"
 
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/credential"
+	"github.com/vtop-log/vtop/internal/input"
 )
 
 // User is a name with which Kafka clients can log in by password. The API never returns credentials.
@@ -85,6 +87,24 @@ func Entries(acls []ACL) ([]acl.Entry, error) {
 		out[i] = e
 	}
 	return out, nil
+}
+
+// CheckACLNames refuses new ACLs with a name that no topic or client can have. The Kafka port stores such ACLs, as
+// Apache Kafka does, and it can create users with odd names: isUser reports whether a user exists.
+func CheckACLNames(entries []acl.Entry, isUser func(name string) bool) error {
+	for _, e := range entries {
+		err := input.CheckPrincipal(e.Principal)
+		if err != nil && isUser(strings.TrimPrefix(e.Principal, acl.UserPrefix)) {
+			err = nil
+		}
+		if err == nil && e.Type == acl.Topic && (e.Name != acl.Wildcard || e.Pattern == acl.Prefixed) {
+			err = input.CheckTopic(e.Name, e.Pattern == acl.Prefixed)
+		}
+		if err != nil {
+			return Errorf(CodeInvalid, "%v", err)
+		}
+	}
+	return nil
 }
 
 // ACLsRequest lists the ACLs to add or to remove in one step.

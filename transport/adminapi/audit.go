@@ -43,6 +43,9 @@ func (s *Server) changed(r *http.Request, request string, changes []change, err 
 func (s *Server) refuse(w http.ResponseWriter, r *http.Request, request, resource string, why error) {
 	e := event(senderOf(r), r.RemoteAddr, request, resource)
 	e.Result, e.Reason = audit.Denied, why.Error()
+	if lacksCertificate(r) {
+		e.Result = audit.Unauthenticated
+	}
 	s.trail.Refusal(e)
 	writeError(w, why)
 }

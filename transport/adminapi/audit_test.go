@@ -47,10 +47,15 @@ func TestAudit_NamesTheOperatorAndNoSecret(t *testing.T) {
 			t.Errorf("a viewer changes a password: got %v, want %s", err, CodeNotAllowed)
 		}
 	}
-	stranger := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+	cert, key, err := ca.IssueClient("billing", time.Hour, time.Now())
+	must(t, err)
+	roleless, err := tls.X509KeyPair(cert, key)
+	must(t, err)
+	stranger := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true,
+		Certificates: []tls.Certificate{roleless}}}}
 	if resp, err := stranger.Get("https://" + l.Addr().String() + "/healthz"); err == nil {
 		_ = resp.Body.Close()
-		t.Fatalf("a client without a certificate received %s", resp.Status)
+		t.Fatalf("a Kafka client's certificate received %s", resp.Status)
 	}
 	logged := func() string {
 		logging.Lock()
@@ -65,6 +70,7 @@ func TestAudit_NamesTheOperatorAndNoSecret(t *testing.T) {
 		`result=ok count=1 principal="Operator:ann" ` + call + "\n",
 		`result=denied count=1 principal="Operator:vic" ` + call,
 		`result=unauthenticated count=1 principal="Operator:ANONYMOUS" address="127.0.0.1" request="TLS handshake"`,
+		`certificate of \"billing\" is for a Kafka client`,
 	} {
 		if !strings.Contains(logged(), want) {
 			t.Errorf("the audit trail lacks %s:\n%s", want, logged())

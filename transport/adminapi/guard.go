@@ -32,14 +32,24 @@ func senderOf(r *http.Request) tlsid.Subject {
 	if r.TLS == nil {
 		return tlsid.Subject{Role: tlsid.Operator, Name: anonymous}
 	}
+	if lacksCertificate(r) {
+		return tlsid.Subject{Name: anonymous}
+	}
 	subject, _ := tlsid.SubjectOf(*r.TLS)
 	return subject
+}
+
+func lacksCertificate(r *http.Request) bool { return r.TLS != nil && len(r.TLS.PeerCertificates) == 0 }
+
+// isProbe reports whether r is a health check without a certificate, which Kubernetes and load balancers can't send.
+func isProbe(r *http.Request) bool {
+	return lacksCertificate(r) && (r.Pattern == HealthPage.Path || r.Pattern == ReadyPage.Path)
 }
 
 // permit refuses a client whose role may not make the call.
 func (c Call) permit(r *http.Request) error {
 	sender := senderOf(r)
-	if c.Callers&callerOf[sender.Role] != 0 {
+	if c.Callers&callerOf[sender.Role] != 0 || isProbe(r) {
 		return nil
 	}
 	need := "admin"
@@ -67,6 +77,12 @@ func (g Guard) check(r *http.Request) error {
 		return err
 	}
 	switch {
+	case isProbe(r):
+		return nil
+	case lacksCertificate(r):
+		return Errorf(CodeCertificate, "the node received no certificate from the cluster's CA").
+			WithHint("only %s and %s need none: use one from vtopctl cert issue NAME --operator", HealthPage.Path,
+				ReadyPage.Path)
 	case r.TLS != nil:
 		return g.checkNode(r)
 	case slices.Contains(anyHost, r.Pattern):

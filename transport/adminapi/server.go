@@ -51,7 +51,16 @@ func (s *Server) serveUnknown(w http.ResponseWriter, r *http.Request) {
 }
 
 // ServeHTTP implements http.Handler.
-func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.mux.ServeHTTP(w, r) }
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if lacksCertificate(r) { // such a client gets one short request on each connection
+		w.Header().Set("Connection", "close")
+		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(headerTime)) // supported by net/http's server
+	}
+	s.mux.ServeHTTP(w, r)
+}
+
+// headerTime is how long a client may take for the TLS handshake, and for the header of a request.
+const headerTime = 5 * time.Second
 
 // Calls lists everything that the server serves.
 func (s *Server) Calls() []Call { return slices.Clone(s.calls) }
@@ -134,8 +143,8 @@ type Listener struct {
 	done      chan error
 }
 
-// Listen opens the admin port. If id is set, it requires TLS with a node or operator certificate. Call
-// tlsid.CheckPlaintext first.
+// Listen opens the admin port. If id is set, it requires TLS, and a node or operator certificate for everything but
+// the health checks. Call tlsid.CheckPlaintext first.
 func Listen(addr string, id *tlsid.Identity, s *Server, log hclog.Logger) (*Listener, error) {
 	ln, err := net.Listen("tcp", addr)
 	if err != nil {
@@ -145,7 +154,7 @@ func Listen(addr string, id *tlsid.Identity, s *Server, log hclog.Logger) (*List
 	l.srv = &http.Server{
 		Handler:           s,
 		ConnState:         s.auditHandshake,
-		ReadHeaderTimeout: 5 * time.Second,
+		ReadHeaderTimeout: headerTime,
 		ReadTimeout:       2 * maxCallTime,
 		WriteTimeout:      2 * maxCallTime,
 		IdleTimeout:       2 * time.Minute,
@@ -154,7 +163,7 @@ func Listen(addr string, id *tlsid.Identity, s *Server, log hclog.Logger) (*List
 	}
 	serve := net.Listener(ln)
 	if id != nil {
-		serve = tls.NewListener(ln, id.ServerConfig(tlsid.Roles, "http/1.1"))
+		serve = tls.NewListener(ln, id.OpenServerConfig(tlsid.Roles, "http/1.1"))
 	}
 	go func() { l.done <- l.srv.Serve(serve) }()
 	return l, nil

@@ -3,8 +3,8 @@
 // An Identity is a certificate, its key and the authorities that it trusts. It is read from three files, and again
 // when they change, so that renewed certificates need no restart. The name is in a URI of the certificate:
 // vtop://node/NAME for a node, vtop://operator/NAME for an operator, and vtop://viewer/NAME for a read-only
-// operator. Both sides of every connection need a certificate (mutual TLS, only version 1.3). An Authority issues such
-// certificates; 'vtopctl cert' uses it.
+// operator. Both sides of a connection need a certificate (mutual TLS, only version 1.3), except for health checks.
+// An Authority issues such certificates; 'vtopctl cert' uses it.
 //
 // The Kafka port has certificates without such names, and uses only the Reloader.
 //

@@ -13,6 +13,8 @@ import (
 	"net/url"
 	"slices"
 	"time"
+
+	"github.com/vtop-log/vtop"
 )
 
 // Authority is the certificate authority of one cluster. Anyone who has its key can act as any node. So do not store
@@ -25,7 +27,7 @@ type Authority struct {
 // Request describes the certificate to issue.
 type Request struct {
 	Subject
-	// Hosts are the DNS names and IP addresses of the node, for browsers and curl. Nodes ignore them.
+	// Hosts are the DNS names and IP addresses of the node, for Kafka clients, browsers and curl. Nodes ignore them.
 	Hosts []string
 	// Valid is the validity from now on. The certificate cannot outlive the authority.
 	Valid time.Duration
@@ -102,26 +104,12 @@ func (a *Authority) Issue(req Request, now time.Time) (cert, key []byte, err err
 	if !slices.Contains(Roles, req.Role) {
 		return nil, nil, fmt.Errorf("invalid role %q: must be node, operator or viewer", req.Role)
 	}
-	if err := CheckName(req.Name); err != nil {
-		return nil, nil, err
-	}
-	priv, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return nil, nil, fmt.Errorf("create key: %w", err)
-	}
 	tmpl := &x509.Certificate{
-		Subject:     pkix.Name{CommonName: string(req.Name), Organization: []string{"vtop " + string(req.Role)}},
-		NotBefore:   now.Add(-backdate),
-		NotAfter:    now.Add(req.Valid),
-		KeyUsage:    x509.KeyUsageDigitalSignature,
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
-		URIs:        []*url.URL{req.uri()},
-	}
-	if tmpl.NotAfter.After(a.cert.NotAfter) {
-		tmpl.NotAfter = a.cert.NotAfter
+		Subject: pkix.Name{Organization: []string{"vtop " + string(req.Role)}},
+		URIs:    []*url.URL{req.uri()},
 	}
 	if req.Role == Node {
-		tmpl.ExtKeyUsage = append(tmpl.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
+		tmpl.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 	}
 	for _, h := range req.Hosts {
 		if ip := net.ParseIP(h); ip != nil {
@@ -130,9 +118,37 @@ func (a *Authority) Issue(req Request, now time.Time) (cert, key []byte, err err
 			tmpl.DNSNames = append(tmpl.DNSNames, h)
 		}
 	}
+	return a.sign(tmpl, req.Name, req.Valid, now)
+}
+
+// ClientOrganization is the organization in the subject of a certificate from IssueClient.
+const ClientOrganization = "vtop client"
+
+// IssueClient is Issue for a Kafka client. The certificate has no role, so the peer and admin ports refuse it.
+func (a *Authority) IssueClient(name string, valid time.Duration, now time.Time) (cert, key []byte, err error) {
+	tmpl := &x509.Certificate{Subject: pkix.Name{Organization: []string{ClientOrganization}}}
+	return a.sign(tmpl, vtop.NodeName(name), valid, now)
+}
+
+// sign adds what all certificates have to tmpl, and signs it for a new key.
+func (a *Authority) sign(tmpl *x509.Certificate, name vtop.NodeName, valid time.Duration,
+	now time.Time) (cert, key []byte, err error) {
+	if err := CheckName(name); err != nil {
+		return nil, nil, err
+	}
+	priv, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return nil, nil, fmt.Errorf("create key: %w", err)
+	}
+	tmpl.Subject.CommonName, tmpl.KeyUsage = string(name), x509.KeyUsageDigitalSignature
+	tmpl.ExtKeyUsage = slices.Insert(tmpl.ExtKeyUsage, 0, x509.ExtKeyUsageClientAuth)
+	tmpl.NotBefore, tmpl.NotAfter = now.Add(-backdate), now.Add(valid)
+	if tmpl.NotAfter.After(a.cert.NotAfter) {
+		tmpl.NotAfter = a.cert.NotAfter
+	}
 	der, err := x509.CreateCertificate(rand.Reader, tmpl, a.cert, &priv.PublicKey, a.key)
 	if err != nil {
-		return nil, nil, fmt.Errorf("sign certificate of %s: %w", req.Subject, err)
+		return nil, nil, fmt.Errorf("sign certificate of %s: %w", name, err)
 	}
 	if key, err = keyPEM(priv); err != nil {
 		return nil, nil, err

@@ -1,13 +1,14 @@
 package tlsid
 
 import (
-	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
 	"os"
 	"sync"
 	"time"
+
+	"github.com/vtop-log/vtop/internal/input"
 )
 
 const (
@@ -138,20 +139,8 @@ func (f Files) stat() (s stamps, _ error) {
 }
 
 func (f Files) read() (c Certificates, err error) {
-	var pems [3][]byte
-	for i, name := range f.names() {
-		if pems[i], err = os.ReadFile(name); err != nil {
-			return c, fmt.Errorf("read TLS file: %w", err)
-		}
+	if c.Own, err = input.ReadKeyPair(f.Cert, f.Key); err == nil && f.CA != "" {
+		c.Authorities, err = input.ReadAuthorities(f.CA)
 	}
-	if c.Own, err = tls.X509KeyPair(pems[0], pems[1]); err != nil {
-		return c, fmt.Errorf("certificate %s with key %s: %w", f.Cert, f.Key, err)
-	}
-	if f.CA != "" {
-		c.Authorities = x509.NewCertPool()
-		if !c.Authorities.AppendCertsFromPEM(bytes.TrimSpace(pems[2])) {
-			return c, fmt.Errorf("%s contains no CA certificate", f.CA)
-		}
-	}
-	return c, nil
+	return c, err
 }

@@ -64,6 +64,10 @@ func subjectOf(c *x509.Certificate) (Subject, error) {
 			found = append(found, Subject{Role(u.Host), vtop.NodeName(strings.TrimPrefix(u.Path, "/"))})
 		}
 	}
+	if len(found) == 0 && slices.Contains(c.Subject.Organization, ClientOrganization) {
+		return Subject{}, fmt.Errorf("certificate of %q is for a Kafka client, and has no role on this port: issue one "+
+			"with 'vtopctl cert issue NAME --operator'", c.Subject.CommonName)
+	}
 	if len(found) != 1 {
 		return Subject{}, fmt.Errorf("certificate of %q has %d vtop:// names, must have one: issue it with "+
 			"'vtopctl cert issue'", c.Subject.CommonName, len(found))
@@ -110,18 +114,31 @@ func Claimed(err error) (Subject, bool) {
 // ServerConfig returns the configuration for listeners. Clients need a certificate with one of the accepted roles.
 // Each handshake uses the newest files. Sessions are not resumed, because that would skip the check.
 func (i *Identity) ServerConfig(accept []Role, alpn ...string) *tls.Config {
+	return i.serverConfig(tls.RequireAndVerifyClientCert, accept, alpn)
+}
+
+// OpenServerConfig is like ServerConfig, but a client may also send no certificate at all. The server must then refuse
+// each request that needs one.
+func (i *Identity) OpenServerConfig(accept []Role, alpn ...string) *tls.Config {
+	return i.serverConfig(tls.VerifyClientCertIfGiven, accept, alpn)
+}
+
+func (i *Identity) serverConfig(clients tls.ClientAuthType, accept []Role, alpn []string) *tls.Config {
 	build := func() *tls.Config {
 		l := i.Current()
 		return &tls.Config{
 			MinVersion:             tls.VersionTLS13,
 			Certificates:           []tls.Certificate{l.Own},
-			ClientAuth:             tls.RequireAndVerifyClientCert,
+			ClientAuth:             clients,
 			ClientCAs:              l.Authorities,
 			NextProtos:             alpn,
 			SessionTicketsDisabled: true,
 			// Small first records help browsers on slow links. Between nodes they only cost system calls.
 			DynamicRecordSizingDisabled: true,
 			VerifyConnection: func(cs tls.ConnectionState) error {
+				if len(cs.PeerCertificates) == 0 && clients == tls.VerifyClientCertIfGiven {
+					return nil
+				}
 				s, err := SubjectOf(cs)
 				if err != nil {
 					return err
@@ -142,7 +159,7 @@ func (i *Identity) ServerConfig(accept []Role, alpn ...string) *tls.Config {
 // empty. It verifies the authority and the node's name, not the host name.
 func (i *Identity) ClientConfig(want vtop.NodeName, alpn ...string) *tls.Config {
 	l := i.Current()
-	return &tls.Config{
+	cfg := &tls.Config{
 		MinVersion:         tls.VersionTLS13,
 		Certificates:       []tls.Certificate{l.Own},
 		NextProtos:         alpn,
@@ -152,6 +169,14 @@ func (i *Identity) ClientConfig(want vtop.NodeName, alpn ...string) *tls.Config 
 		DynamicRecordSizingDisabled: true,
 		VerifyConnection:            func(cs tls.ConnectionState) error { return verifyServer(cs, l.Authorities, want) },
 	}
+	// Go would send no certificate from a CA that the node does not list, and neither side could name the cause.
+	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		if len(cfg.Certificates) == 0 {
+			return new(tls.Certificate), nil
+		}
+		return &cfg.Certificates[0], nil
+	}
+	return cfg
 }
 
 func verifyServer(cs tls.ConnectionState, roots *x509.CertPool, want vtop.NodeName) error {

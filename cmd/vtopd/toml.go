@@ -1,0 +1,74 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/pelletier/go-toml/v2"
+)
+
+// typography undoes what word processors and web pages do to a line.
+var typography = strings.NewReplacer("“", `"`, "”", `"`, "„", `"`, "‘", "'", "’", "'",
+	"\u00a0", " ", "\u202f", " ", "\u200b", "", "\ufeff", "")
+
+// decodeTOML returns the values in text, and the text that they were decoded from. That differs in the lines that are
+// valid only with plain quotes and spaces. An error names the line, its cause and the remedy, but never a value.
+func decodeTOML(path string, text []byte) (values map[string]any, _ []byte, _ error) {
+	lines := strings.Split(string(text), "\n")
+	for {
+		values, text = nil, []byte(strings.Join(lines, "\n"))
+		err := toml.Unmarshal(text, &values)
+		if err == nil {
+			return values, text, nil
+		}
+		message := strings.TrimPrefix(err.Error(), "toml: ")
+		invalid, ok := errors.AsType[*toml.DecodeError](err)
+		if !ok {
+			return nil, nil, fmt.Errorf("%s: %s", path, message)
+		}
+		n, _ := invalid.Position()
+		line := &lines[min(max(n, 1), len(lines))-1]
+		if typography.Replace(*line) == *line {
+			return nil, nil, fmt.Errorf("%s:%d: %s", path, n, whyNotTOML(*line, message))
+		}
+		*line = typography.Replace(*line)
+	}
+}
+
+// tomlMistakes explains the lines that people write who know other formats. $1 is the name of the setting.
+var tomlMistakes = []struct {
+	line   *regexp.Regexp
+	advice string
+}{
+	{regexp.MustCompile(`^(;|//)`), "a comment must begin with #"},
+	{regexp.MustCompile(`^(?:export +)?VTOP_\w+ *=`), `this is an environment variable: write a setting as node-id = "n1"`},
+	{regexp.MustCompile(`^--([a-z][a-z-]*)`), `write the setting without dashes in front, as $1 = "VALUE"`},
+	{regexp.MustCompile(`^([a-z][a-z-]*)(\s*:|\s+[^=\s])`), `want "=" after the name: write $1 = "VALUE"`},
+	{regexp.MustCompile(`^([\w-]+)\s*=\s*(#|$)`), `$1 has no value: give one, or remove the line`},
+	{regexp.MustCompile(`^([\w-]+)\s*=\s*(?i:true|false|yes|no|on|off)\s*(#|$)`),
+		`write the value of $1 as true or false in lower case, or put it in quotes`},
+	{regexp.MustCompile(`^([\w-]+)\s*=\s*\[\s*[^\s"'\]#]`), `each item of $1 needs quotes: write $1 = ["A", "B"]`},
+	{regexp.MustCompile(`^([\w-]+)\s*=\s*[^\s"'\[{]`), `the value of $1 needs quotes: write $1 = "VALUE"`},
+	{regexp.MustCompile(`^([\w-]+)\s*=\s*"[^"]*\\`), `a backslash in "..." begins an escape: write $1 = 'VALUE'`},
+	{regexp.MustCompile(`^([\w-]+)\s*=\s*("[^"]*|'[^']*)$`), `the value of $1 lacks its closing quote`},
+	{regexp.MustCompile(`^([\w-]+)\s*=\s*("[^"]*"|'[^']*')\s*[^\s#]`),
+		`only a comment with # may follow the value of $1; write a list as ["A", "B"]`},
+}
+
+func whyNotTOML(line, message string) string {
+	if !utf8.ValidString(line) {
+		return "the line is not valid UTF-8: save the file as UTF-8"
+	}
+	if line = strings.TrimSpace(line); strings.Contains(message, "already defined") {
+		return message
+	}
+	for _, mistake := range tomlMistakes {
+		if match := mistake.line.FindStringSubmatchIndex(line); match != nil {
+			return string(mistake.line.ExpandString(nil, mistake.advice, line, match))
+		}
+	}
+	return message
+}
