@@ -1,7 +1,8 @@
 // Package audit records who changed the cluster, and whose requests were refused.
 //
-// Every change is one event. Any client can cause refusals, so those are summed (limiter.go) and kept in a bounded
-// table (recent.go). Events go to the log, and optionally to a topic (export.go).
+// Every change is one event, except in a flood of those that consumers can make. Any client can cause refusals, so
+// those are summed (limiter.go) and kept in a bounded table (recent.go). Events go to the log, and optionally to a
+// topic (export.go).
 package audit
 
 import (
@@ -34,7 +35,7 @@ const (
 
 // Event is one change or one refused request. It must not contain a secret.
 type Event struct {
-	// The trail sets Time, Node and Count. An event with a Count above 1 is a sum of refusals, and has the time and the
+	// The trail sets Time, Node and Count. An event with a Count above 1 is a sum, and has the time, the detail and the
 	// reason of the last one.
 	Time  time.Time `json:"time"`
 	Node  string    `json:"node"`
@@ -108,8 +109,10 @@ type Trail struct {
 
 	mu      sync.Mutex
 	limiter limiter
+	// changes is separate from limiter, so that a flood of refusals can't displace a change.
+	changes limiter
 	recent  recent
-	timer   *time.Timer // set while the limiter is not empty
+	timer   *time.Timer // set while a limiter is not empty
 }
 
 // New returns a trail that writes to the logger "audit" below log, at the level info. Its events name no node.
@@ -143,6 +146,28 @@ func (t *Trail) Change(e Event, err error) {
 	t.write("change", t.admit(e))
 }
 
+// FrequentChange is Change for a request that ordinary clients may send all the time. It writes the first ten of a kind
+// in each minute immediately, and sums the others like refusals.
+func (t *Trail) FrequentChange(e Event, err error) {
+	if e.Result = OK; err != nil {
+		e.Result, e.Reason = Failed, err.Error()
+	}
+	e = t.admit(e)
+	t.mu.Lock()
+	now := t.changes.addFrequent(e)
+	t.startTimerLocked()
+	t.mu.Unlock()
+	if now {
+		t.write("change", e)
+	}
+}
+
+func (t *Trail) startTimerLocked() {
+	if t.timer == nil {
+		t.timer = time.AfterFunc(reportEvery, func() { t.report(false) })
+	}
+}
+
 // Refusal records a refused request. It writes the first refusal of a kind immediately, and the sum of its repeats
 // within a minute.
 func (t *Trail) Refusal(e Event) {
@@ -151,9 +176,7 @@ func (t *Trail) Refusal(e Event) {
 	t.mu.Lock()
 	t.recent.add(e, time.Since(t.started))
 	first := t.limiter.add(e)
-	if t.timer == nil {
-		t.timer = time.AfterFunc(reportEvery, func() { t.report(false) })
-	}
+	t.startTimerLocked()
 	t.mu.Unlock()
 	if first {
 		t.write("refusal", e)
@@ -167,25 +190,28 @@ func (t *Trail) Refusals() Refusals {
 	return t.recent.list(time.Since(t.started))
 }
 
-// Flush writes the sums of refusals that are outstanding, and stops the timer. The trail remains usable.
+// Flush writes the sums that are outstanding, and stops the timer. The trail remains usable.
 func (t *Trail) Flush() { t.report(true) }
 
 func (t *Trail) report(final bool) {
 	t.reporting.Lock()
 	defer t.reporting.Unlock()
 	t.mu.Lock()
-	sums := t.limiter.takeSums()
+	sums, changes := t.limiter.takeSums(), t.changes.takeSums()
 	switch {
 	case t.timer == nil:
-	case final || t.limiter.empty():
+	case final || t.limiter.empty() && t.changes.empty():
 		t.timer.Stop()
-		t.timer, t.limiter = nil, limiter{}
+		t.timer, t.limiter, t.changes = nil, limiter{}, limiter{}
 	default:
 		t.timer.Reset(reportEvery)
 	}
 	t.mu.Unlock()
 	for _, e := range sums {
 		t.write("refusal", e)
+	}
+	for _, e := range changes {
+		t.write("change", e)
 	}
 }
 

@@ -14,6 +14,8 @@ const (
 	maxKindsPerAddress = 100
 	// maxClients limits the clients whose further refusals are summed separately.
 	maxClients = 100
+	// frequentRepeats is how many repeats of a frequent change are written in full between two sums.
+	frequentRepeats = 9
 )
 
 // kind is what repeats of a refusal have in common.
@@ -35,12 +37,15 @@ type limiter struct {
 	kinds      map[kind]*Event
 	perAddress map[string]int // entries in kinds
 	overflow   map[kind]*Event
+	// repeats counts for entries in kinds the repeats that addFrequent has let pass since the last report.
+	repeats map[*Event]int
 }
 
 // add reports whether e is the first of its kind, and must be written now. Otherwise it is added to a sum.
 func (l *limiter) add(e Event) (first bool) {
 	if l.kinds == nil {
-		*l = limiter{kinds: map[kind]*Event{}, perAddress: map[string]int{}, overflow: map[kind]*Event{}}
+		*l = limiter{kinds: map[kind]*Event{}, perAddress: map[string]int{}, overflow: map[kind]*Event{},
+			repeats: map[*Event]int{}}
 	}
 	if sum := l.kinds[e.kind()]; sum != nil {
 		sum.repeat(e)
@@ -57,9 +62,21 @@ func (l *limiter) add(e Event) (first bool) {
 	return true
 }
 
+// addFrequent is like add, but also lets the first repeats pass.
+func (l *limiter) addFrequent(e Event) (now bool) {
+	if sum := l.kinds[e.kind()]; sum != nil && l.repeats[sum] < frequentRepeats {
+		l.repeats[sum]++
+		return true
+	}
+	return l.add(e)
+}
+
 func (l *limiter) addOverflow(e Event) {
 	rest := Event{Time: e.Time, Node: e.Node, Count: 1, Address: e.Address, Result: e.Result,
 		Detail: "various requests: too many kinds of refusal to report each one"}
+	if e.Result == OK || e.Result == Failed {
+		rest.Detail = "various requests: too many changes of groups to report each one"
+	}
 	if e.Result != Unauthenticated { // a client that has not logged in can claim any number of names
 		rest.Principal = e.Principal
 	}
@@ -99,6 +116,7 @@ func (l *limiter) takeSums() (sums []Event) {
 		sums = append(sums, *sum)
 	}
 	clear(l.overflow)
+	clear(l.repeats)
 	slices.SortFunc(sums, func(a, b Event) int { return a.Time.Compare(b.Time) })
 	return sums
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -61,6 +62,8 @@ type Config struct {
 	ScrubRate int64
 	// RepairHold (2 min) is how long retention waits for a repair that makes no progress.
 	RepairHold time.Duration
+	// Audit receives the refusals of the peer port. Optional.
+	Audit *audit.Trail
 	// OnDiskStall ends the process.
 	OnDiskStall func(stalled time.Duration)
 	// OnSync receives the duration of each fsync of records; see storage.Options. Optional.

@@ -144,7 +144,7 @@ func (n *Node) openStore() (err error) {
 
 func (n *Node) openPeerPlane() (err error) {
 	opt := transport.Options{Self: n.who.Self, TLS: n.cfg.TLS, Log: n.cfg.Log, Admit: n.admit,
-		AllowTransfer: n.allowTransfer, Heard: n.heard}
+		AllowTransfer: n.allowTransfer, Heard: n.heard, Refused: n.auditRefusal}
 	if n.mux, err = transport.Listen(n.cfg.PeerBind, opt); err != nil {
 		return fmt.Errorf("peer port: %w", err)
 	}

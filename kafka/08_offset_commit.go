@@ -42,6 +42,7 @@ func runOffsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCo
 	groups, err := c.coordinatorFor(req.Group)
 	if err == nil {
 		errs, err = groups.Commit(c, commit)
+		c.auditCommit(state, commit, errs, err)
 	}
 	for _, t := range req.Topics {
 		rt := kmsg.OffsetCommitResponseTopic{Topic: t.Topic}

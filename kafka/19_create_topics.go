@@ -3,6 +3,7 @@ package kafka
 import (
 	"cmp"
 	"context"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -46,14 +47,38 @@ func runCreateTopics(c *call, req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTo
 		} else if i >= maxDescribed {
 			rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(errTooManyDescribed)
 		} else {
-			rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(c.frame.change(acl.Topic, t.Topic, "", req.ValidateOnly,
-				func() error { return c.createTopic(ctx, t, req.ValidateOnly, &rt) }))
+			rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(c.createAudited(ctx, t, req.ValidateOnly, &rt))
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}
 }
 
 var errTopicTwice = refuse(kerr.InvalidRequest, "the request names this topic more than once")
+
+// createAudited reports the topic after createTopic has filled in the defaults.
+func (c *call) createAudited(ctx context.Context, t *kmsg.CreateTopicsRequestTopic, validateOnly bool,
+	rt *kmsg.CreateTopicsResponseTopic) error {
+	if err := c.frame.authorize(acl.Topic, t.Topic); err != nil {
+		return err
+	}
+	err := c.createTopic(ctx, t, validateOnly, rt)
+	if validateOnly {
+		return err
+	}
+	detail := fmt.Sprintf("%d ranges, %d replicas", t.NumPartitions, t.ReplicationFactor)
+	if len(t.ReplicaAssignment) > 0 {
+		detail += ", placed by the client"
+	}
+	var settings configChange
+	for _, kv := range t.Configs[:min(len(t.Configs), maxListed)] {
+		settings.ops = append(settings.ops, configOp{Name: kv.Name, Value: kv.Value})
+	}
+	if len(settings.ops) > 0 {
+		detail += ", " + settings.String()
+	}
+	c.frame.changed(acl.Topic, t.Topic, detail, err)
+	return err
+}
 
 // createTopic creates one topic of the request, and describes it in rt.
 func (c *call) createTopic(ctx context.Context, t *kmsg.CreateTopicsRequestTopic, validateOnly bool,

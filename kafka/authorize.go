@@ -185,6 +185,7 @@ func (c *call) coordinatorFor(id string) (*group.Coordinator, error) {
 	if err := c.frame.authorize(acl.Group, id); err != nil {
 		return nil, err
 	}
+	c.frame.conn.groups.note(c.frame.api.key)
 	return c.node.Groups()
 }
 

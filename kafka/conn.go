@@ -47,6 +47,8 @@ type conn struct {
 	session atomic.Pointer[auth.Identity]
 	// certificateExpires is nil unless the client has presented a verified certificate.
 	certificateExpires atomic.Pointer[time.Time]
+	// groups separates the commits and leaves of consumers from those of operators, for the audit trail.
+	groups groupUse
 	// sparedUntil, in nanoseconds after opened, delays the end of a revoked session: see spare.
 	sparedUntil atomic.Int64
 	// waiting and silent are the places in serverLogins.waiting and Server.silent, or nil. Server.mu guards them.

@@ -29,8 +29,8 @@ var accessOf = map[Purpose]Access{
 	Replication:                 AccessMember,
 }
 
-// admit checks the sender of a hello that arrived on c, and returns it. It fails unless the sender has the access a.
-func (m *Mux) admit(c *conn, h *peerpb.Hello, a Access) (Caller, error) {
+// checkSender returns the sender of a hello that arrived on c. It fails unless the sender has the access a.
+func (m *Mux) checkSender(c *conn, h *peerpb.Hello, a Access) (Caller, error) {
 	from, err := callerOf(h, c.RemoteAddr().String(), c.name)
 	if err != nil {
 		return from, err

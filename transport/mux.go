@@ -213,6 +213,7 @@ func (m *Mux) secure(c *conn) (string, error) {
 	ctx, cancel := context.WithTimeout(m.ctx, HandshakeTimeout)
 	defer cancel()
 	if err := c.secure(ctx, t); err != nil {
+		m.refusedHandshake(c, err)
 		return "", fmt.Errorf("tls handshake: %w", tlsid.Named(err))
 	}
 	return cmp.Or(t.ConnectionState().NegotiatedProtocol, alpnHTTP), nil

@@ -63,6 +63,8 @@ type Options struct {
 	// Heard is called for every caller that belongs to a cluster while this node belongs to none. It must not block.
 	// Optional.
 	Heard func(from Caller)
+	// Refused is called for every peer whose certificate or identity a Mux refuses. It must not block. Optional.
+	Refused func(Refusal)
 	// MaxConns limits the accepted connections of a Mux; default 4096. Further connections are closed.
 	MaxConns int
 	// MaxPending limits connections that have not identified themselves; default 256. If there are more, the oldest of

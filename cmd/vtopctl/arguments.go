@@ -21,7 +21,7 @@ import (
 const asTyped = "as-typed"
 
 var (
-	pathFlag = regexp.MustCompile(`(^|-)(file|dir|tls-cert|tls-key|tls-ca)$`)
+	pathFlag = regexp.MustCompile(`(^|-)(file|dir|html|tls-cert|tls-key|tls-ca)$`)
 	// wordLists are the lists whose items contain no blanks, so that blanks may separate them.
 	wordLists = []string{"source", "bootstrap", "brokers", "host", "delete-config"}
 )

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/drill"
+	"github.com/vtop-log/vtop/internal/input"
 )
 
 // drillFlags are the flags that all drills share.
@@ -75,7 +76,8 @@ func drillCommand(o *options) *cobra.Command {
 	flags.IntVar(&f.cfg.Replicas, "replicas", 0,
 		"replication factor of the temporary topic (default 3, at most the number of nodes)")
 	flags.IntVar(&f.cfg.PerSecond, "rate", 0, "records to produce per second (default 500)")
-	flags.IntVar(&f.cfg.Size, "record-size", 0, "record size in bytes (default 256)")
+	flags.Var(input.SizeFlag(&f.cfg.Size), "record-size", "record size in bytes (default 256)")
+	flags.Lookup("record-size").DefValue = "0" // so that the help omits it
 	flags.StringVar(&f.html, "html", "",
 		"write the report and its timeline to this file, as a self-contained HTML page")
 	f.login.bind(cmd)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"os"
@@ -122,16 +121,13 @@ func (k *kafkaLogin) tlsConfig() (*tls.Config, error) {
 	}
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
 	if k.ca != "" {
-		pem, err := input.ReadText(k.ca)
-		if err != nil {
+		var err error
+		if cfg.RootCAs, err = input.ReadAuthorities(input.Path(k.ca)); err != nil {
 			return nil, usagef("--kafka-tls-ca: %w", err)
-		}
-		if cfg.RootCAs = x509.NewCertPool(); !cfg.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, usagef("--kafka-tls-ca %s: no certificate in it", k.ca)
 		}
 	}
 	if k.cert != "" {
-		pair, err := tls.LoadX509KeyPair(k.cert, k.key)
+		pair, err := input.ReadKeyPair(input.Path(k.cert), input.Path(k.key))
 		if err != nil {
 			return nil, usagef("--kafka-tls-cert: %w", err)
 		}

@@ -255,7 +255,7 @@ func (d *daemon) nodeConfig() cluster.Config {
 	}
 	c.DefaultRanges, c.DefaultReplicas = d.cfg.kafka.DefaultRanges, d.cfg.kafka.DefaultReplicas
 	c.TransferAllow = nodeNames(d.cfg.transferAllow)
-	c.Version, c.TLS, c.Log = cli.Version(), d.tls, d.log
+	c.Version, c.TLS, c.Log, c.Audit = cli.Version(), d.tls, d.log, d.audit
 	c.OnDiskStall, c.OnFault, c.OnSync = d.exitOnDiskStall, exitOnFault, registerFsyncLatency(d.registry)
 	return c
 }

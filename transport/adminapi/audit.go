@@ -2,8 +2,6 @@ package adminapi
 
 import (
 	"crypto/tls"
-	"errors"
-	"io"
 	"net"
 	"net/http"
 
@@ -50,16 +48,14 @@ func (s *Server) refuse(w http.ResponseWriter, r *http.Request, request, resourc
 	writeError(w, why)
 }
 
-// auditHandshake reports a connection whose TLS handshake this node has refused. A client that only disconnects, such
-// as a load balancer's probe, was not refused.
+// auditHandshake reports a connection whose TLS handshake this node has refused.
 func (s *Server) auditHandshake(conn net.Conn, state http.ConnState) {
 	secure, ok := conn.(*tls.Conn)
 	if !ok || state != http.StateClosed {
 		return
 	}
 	err := secure.Handshake() // returns the result of the server's attempt
-	var network *net.OpError
-	if err == nil || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.As(err, &network) {
+	if !tlsid.RefusedHere(err) {
 		return
 	}
 	sender, ok := tlsid.Claimed(err)

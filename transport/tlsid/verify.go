@@ -1,10 +1,12 @@
 package tlsid
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/url"
 	"slices"
@@ -103,12 +105,31 @@ func Named(err error) error {
 
 // Claimed returns the subject of the certificate that this side has refused in a handshake. Anyone can forge it.
 func Claimed(err error) (Subject, bool) {
+	if wrong, ok := errors.AsType[wrongRole](err); ok {
+		return wrong.Subject, true
+	}
 	var refused *tls.CertificateVerificationError
 	if !errors.As(err, &refused) || len(refused.UnverifiedCertificates) == 0 {
 		return Subject{}, false
 	}
 	s, err := subjectOf(refused.UnverifiedCertificates[0])
 	return s, err == nil
+}
+
+// wrongRole refuses a valid certificate on a port that its role may not use.
+type wrongRole struct{ Subject Subject }
+
+func (e wrongRole) Error() string {
+	return fmt.Sprintf("%v: %s may not use this port", ErrWrongName, e.Subject)
+}
+func (wrongRole) Unwrap() error { return ErrWrongName }
+
+// RefusedHere reports whether a server's handshake failed because it refused the client. A client that only
+// disconnects or stays silent, such as a load balancer's probe, was not refused.
+func RefusedHere(err error) bool {
+	_, network := errors.AsType[*net.OpError](err)
+	return err != nil && !network && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) &&
+		!errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled) && !errors.Is(err, net.ErrClosed)
 }
 
 // ServerConfig returns the configuration for listeners. Clients need a certificate with one of the accepted roles.
@@ -144,7 +165,7 @@ func (i *Identity) serverConfig(clients tls.ClientAuthType, accept []Role, alpn 
 					return err
 				}
 				if !slices.Contains(accept, s.Role) {
-					return fmt.Errorf("%w: %s may not use this port", ErrWrongName, s)
+					return wrongRole{s}
 				}
 				return nil
 			},
