@@ -83,13 +83,16 @@ func readPEM(path, what string, fits func(*pem.Block) bool) (out []byte, _ error
 	return out, nil
 }
 
+// lostLineBreaks repairs PEM that was a JSON string, and files that were joined although the first has no final line
+// break.
+var lostLineBreaks = strings.NewReplacer(`\n`, "\n", "----------BEGIN", "-----\n-----BEGIN")
+
 // pemBlocks decodes PEM that may be indented or have blanks at the ends of its lines. Unlike pem.Decode, it does not
 // skip a damaged block.
 func pemBlocks(data []byte) (blocks []*pem.Block, _ error) {
 	var lines []string
 	var starts []int
-	// A variable or a JSON string has \n in place of each line break.
-	for line := range strings.Lines(strings.ReplaceAll(string(Text(data)), `\n`, "\n")) {
+	for line := range strings.Lines(lostLineBreaks.Replace(string(Text(data)))) {
 		line = strings.ReplaceAll(Trim(line), "\u00a0", " ")
 		if strings.HasPrefix(line, "-----BEGIN ") {
 			starts = append(starts, len(lines))
