@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -196,8 +197,13 @@ no ACL. The exit code is 0 if all operations are allowed, and 1 otherwise.`,
 		},
 	}
 	flags.bindRequests(cmd)
-	cmd.Flags().TextVar(&host, "host", netip.Addr{},
-		"the client's IP `address`; without it, only ACLs for all hosts apply")
+	cmd.Flags().Func("host", "the client's IP `address`; without it, only ACLs for all hosts apply",
+		func(text string) error {
+			if host.UnmarshalText([]byte(input.Clean(text))) != nil {
+				return errors.New("want an IP address, such as 10.0.0.7")
+			}
+			return nil
+		})
 	return cmd
 }
 

@@ -44,7 +44,7 @@ func cleanFlags(flags *pflag.FlagSet) (err error) {
 		case kind != "string" || f.Value.String() == "":
 		case pathFlag.MatchString(f.Name):
 			err = f.Value.Set(input.Path(f.Value.String()))
-		case flagKinds[f.Name] == "NODE" || flagKinds[f.Name] == "TOPIC":
+		case flagKinds[f.Name] != "":
 			if input.Clean(f.Value.String()) != "" { // an empty name would select all
 				err = f.Value.Set(input.Clean(f.Value.String()))
 			}

@@ -8,6 +8,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/mitchellh/go-wordwrap"
+
+	"github.com/vtop-log/vtop/internal/plain"
 )
 
 // screenWidth is the width that tables and the status fit into. Only a single word, such as a very long topic name, can
@@ -95,6 +97,6 @@ func widestCell(rows [][]string, column, limit int) (width int) {
 
 // wrapped returns the label and the text as lines that fit the screen. Further lines are indented like the text.
 func wrapped(label, text string) string {
-	text = wordwrap.WrapString(text, uint(screenWidth-len(label)))
+	text = wordwrap.WrapString(plain.Line(text), uint(screenWidth-len(label)))
 	return label + strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", len(label))) + "\n"
 }

@@ -64,15 +64,15 @@ func refuseStrangers(t *testing.T, c *harness.Cluster) {
 		"a certificate of another authority": foreign,
 	} {
 		for plane, addr := range map[string]string{"admin": n.Admin, "peer": n.Peer} {
-			if err := request(addr, cfg); err == nil {
+			if err := request(addr, "/v1/status", cfg); err == nil {
 				t.Errorf("%s is accepted on the %s port", name, plane)
 			}
 		}
 	}
-	if err := request(n.Peer, load(c.CertDir(), "operator", c.CertDir())); err == nil {
+	if err := request(n.Peer, "/v1/status", load(c.CertDir(), "operator", c.CertDir())); err == nil {
 		t.Error("an operator certificate is accepted on the peer port")
 	}
-	if err := request(n.Admin, load(c.CertDir(), "operator", c.CertDir())); err != nil {
+	if err := request(n.Admin, "/v1/status", load(c.CertDir(), "operator", c.CertDir())); err != nil {
 		t.Errorf("the operator's certificate on the admin plane: %v", err)
 	}
 	for plane, addr := range map[string]string{"admin": n.Admin, "peer": n.Peer} {
@@ -87,15 +87,18 @@ func refuseStrangers(t *testing.T, c *harness.Cluster) {
 	t.Logf("vtopctl without a certificate prints: %s", strings.TrimSpace(string(out)))
 }
 
-// request asks for the health page; a refused certificate may show only when the first byte is read.
-func request(addr string, cfg *tls.Config) error {
+// request fails if the port refuses the client or is not ready. A refused certificate may show only at the first read.
+func request(addr, path string, cfg *tls.Config) error {
 	client := http.Client{Transport: &http.Transport{TLSClientConfig: cfg, DisableKeepAlives: true},
 		Timeout: 10 * time.Second}
-	resp, err := client.Get("https://" + addr + "/healthz")
+	resp, err := client.Get("https://" + addr + path)
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusForbidden || resp.StatusCode == http.StatusServiceUnavailable {
+		return errors.New(resp.Status)
+	}
 	_, err = io.Copy(io.Discard, resp.Body)
 	return err
 }
