@@ -24,7 +24,7 @@ import (
 //   - Each range must have exactly one record batch of format 2, as in Kafka since v3. The batch is fully validated,
 //     including its CRC32C and each record, and checked against the topic's settings (produce_batch.go). It is stored
 //     as received, unless compression.type names another codec. The node fills in the offsets and the epoch, and
-//     corrects the greatest timestamp in the header.
+//     corrects the greatest timestamp in the header. zstd needs v7.
 //   - The reader goroutine admits batches (passes them to Node.Append) in request order, frees the request's memory
 //     and reads the next request. The writer goroutine waits for the acknowledgements.
 //   - acks=-1 always waits for a majority (I1). acks=1 waits for the local fsync. acks=0 has no response: as in
@@ -250,7 +250,7 @@ func (a *admission) part(part *producePart, r vtop.Range, records []byte, config
 	part.r = r
 	node, rules := a.conn.server.node, topicconfig.ParseProduce(config)
 	now := node.Now().UnixMilli()
-	b, err := prepareBatch(a.conn.ctx, records, rules, now, a.conn.expanding)
+	b, err := prepareBatch(a.conn.ctx, records, a.frame.version, rules, now, a.conn.expanding)
 	if err != nil {
 		part.fail(err)
 		return

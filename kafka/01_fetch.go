@@ -11,6 +11,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/topicconfig"
 )
@@ -22,6 +23,8 @@ import (
 //   - Batches in which compaction has left no record for the client are skipped (readPastGaps).
 //   - With fewer than MinBytes available, the request waits up to MaxWait for new records (Node.Watch). An error or a
 //     diverging epoch is returned immediately. So is a response that has left available records behind.
+//   - A batch without records does not count for MinBytes. kafka-go does not move past it, and would otherwise fetch
+//     it again without a pause.
 //   - A range that is listed more than once has records only the first time.
 //   - A response that the client does not read holds no memory that other fetches need (fetch_send.go).
 //   - From v9 the client's leader epoch is checked. From v12 its last fetched epoch is checked too, and a mismatch is
@@ -56,6 +59,7 @@ type fetch struct {
 	memory claim // for the response
 	// Results of the last pass over the ranges.
 	bytes      int
+	gapBytes   int                 // the part of bytes that is in batches without records
 	reads      []rangeRead         // the ranges that had records or an error
 	read       map[vtop.Range]bool // the ranges that had records to read
 	behind     bool                // a range has more records than the response
@@ -170,8 +174,8 @@ const recheckACLs = time.Second
 
 // enough reports whether the result of the last pass can be returned before the deadline.
 func (w *fetch) enough() bool {
-	want := min(int(w.req.MinBytes), w.limit())
-	return w.final || w.behind && w.bytes > 0 || w.bytes >= want && (w.bytes > 0 || !w.promoting) || len(w.ranges) == 0
+	want, have := min(int(w.req.MinBytes), w.limit()), w.bytes-w.gapBytes
+	return w.final || w.behind && w.bytes > 0 || have >= want && (have > 0 || !w.promoting) || len(w.ranges) == 0
 }
 
 // limit returns the maximum record bytes of this response.
@@ -236,7 +240,7 @@ func (w *fetch) pass(out *buffer) {
 	e := fetchEncoder{encoder: encoder{b: out.b[:0], version: w.frame.version}, committed: w.req.IsolationLevel == 1}
 	w.bytes, w.final, w.promoting, w.leadBy, w.outdated = 0, false, false, false, false
 	w.ranges, w.leaders, w.doubtful, w.reads = w.ranges[:0], w.leaders[:0], w.doubtful[:0], w.reads[:0]
-	w.near.followed, w.behind = w.near.followed[:0], false
+	w.near.followed, w.behind, w.gapBytes = w.near.followed[:0], false, 0
 	clear(w.read)
 	e.begin(w.frame.corr, 0, len(w.req.Topics))
 	for i := range w.req.Topics {
@@ -252,7 +256,7 @@ func (w *fetch) pass(out *buffer) {
 			p := &t.Partitions[j]
 			switch e.open(p.Partition); {
 			case refused != nil:
-				w.fail(&e, v, vtop.Range{}, refused, vtop.FetchResult{})
+				w.fail(&e, v, vtop.Range{}, refused)
 			case !hasRange(topic, p.Partition):
 				w.absent(&e, v, ref, p.Partition)
 			default:
@@ -277,7 +281,7 @@ func (w *fetch) absent(e *fetchEncoder, v *view, ref topicRef, index int32) {
 		}
 		err = unlessUnready(w.catchUpErr, err)
 	}
-	w.fail(e, v, vtop.Range{}, err, vtop.FetchResult{})
+	w.fail(e, v, vtop.Range{}, err)
 }
 
 // part reads one range directly into the response.
@@ -304,12 +308,15 @@ func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *km
 		err = w.aboveTheEnd(r, err)
 	}
 	if err != nil {
-		w.fail(e, v, r, ref.checkDeleted(w.conn.server.node.State(), err), result)
+		w.fail(e, v, r, ref.checkDeleted(w.conn.server.node.State(), err))
 		return
 	}
 	n := len(result.Dst) - len(e.b)
 	e.b = result.Dst
 	w.bytes += n
+	if n > 0 && batch.Batch(e.b[e.records:]).Count() == 0 {
+		w.gapBytes += n // readPastGaps returns such a batch only alone
+	}
 	w.noteAvailable(r, spec.Offset, e.b[e.records:], result.HighWatermark)
 	w.final = w.final || result.Diverging != nil || referred != nil
 	if referred != nil {
@@ -373,13 +380,9 @@ func (w *fetch) verify() {
 }
 
 // fail ends a partition with an error and discards any records already encoded for it.
-func (w *fetch) fail(e *fetchEncoder, v *view, r vtop.Range, err error, result vtop.FetchResult) {
+func (w *fetch) fail(e *fetchEncoder, v *view, r vtop.Range, err error) {
 	e.b = e.b[:e.records]
 	w.reads = append(w.reads, rangeRead{r: r, failed: true})
-	high, start := vtop.Offset(-1), vtop.Offset(-1)
-	if errors.Is(err, vtop.ErrOffsetOutOfRange) {
-		high, start = result.HighWatermark, result.LogStart
-	}
 	code := w.conn.server.code(classRead, err)
 	notLeader := errors.Is(err, vtop.ErrNotLeader) && w.confirmed[r] == nil // else Confirm checked the metadata
 	switch {
@@ -394,7 +397,7 @@ func (w *fetch) fail(e *fetchEncoder, v *view, r vtop.Range, err error, result v
 		w.conn.server.metrics.failed(kmsg.Fetch, code)
 		w.frame.note(true)
 	}
-	e.close(code, high, start, fetchTail{leader: w.hint(v, r, code)})
+	e.close(code, -1, -1, fetchTail{leader: w.hint(v, r, code)})
 }
 
 // hint returns the leader to send with an error code, and adds its address to the response (KIP-951).

@@ -48,6 +48,8 @@ func runListOffsets(c *call, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffset
 			switch r, err := c.findRange(state, unready, t.Topic, p.Partition); {
 			case named[namedRange{t.Topic, p.Partition}] > 1:
 				rp.ErrorCode = kerr.InvalidRequest.Code
+			case !hasTimestamp(req.Version, p.Timestamp) && c.authorizeTopic(t.Topic) == nil:
+				rp.ErrorCode = kerr.UnsupportedVersion.Code
 			case err != nil:
 				rp.ErrorCode = c.readCode(err)
 			default:
@@ -150,20 +152,35 @@ const (
 	latestTieredTimestamp  = -5
 )
 
+// hasTimestamp reports whether a version of the request can ask for a timestamp.
+func hasTimestamp(version int16, timestamp int64) bool {
+	switch timestamp {
+	case latestTimestamp, earliestTimestamp:
+		return true
+	case vtop.MaxTimestamp:
+		return version >= 7
+	case earliestLocalTimestamp:
+		return version >= 8
+	case latestTieredTimestamp:
+		return version >= 9
+	}
+	return timestamp >= 0 && version >= 1
+}
+
 func (c *call) listOffset(rp *kmsg.ListOffsetsResponseTopicPartition, r vtop.Range,
 	p *kmsg.ListOffsetsRequestTopicPartition, confirmed error) {
 	epoch, version := vtop.Epoch(p.CurrentLeaderEpoch), c.frame.version // the epoch is -1 before v4
 	var at vtop.EpochOffset
 	var err error
-	switch {
-	case p.Timestamp == latestTimestamp:
+	switch p.Timestamp {
+	case latestTimestamp:
 		at, err = c.node.EndOffset(r, epoch)
-	case p.Timestamp == earliestTimestamp, p.Timestamp == earliestLocalTimestamp && version >= 8:
+	case earliestTimestamp, earliestLocalTimestamp:
 		at, err = c.node.StartOffset(r, epoch)
-	case p.Timestamp == latestTieredTimestamp && version >= 9:
+	case latestTieredTimestamp:
 		_, err = c.node.StartOffset(r, epoch) // called only for its leader checks
 		at = vtop.EpochOffset{Epoch: -1, Offset: -1}
-	case p.Timestamp == vtop.MaxTimestamp && version >= 7, p.Timestamp >= 0 && version >= 1:
+	default:
 		var found vtop.TimeOffset
 		var ok bool
 		if found, ok, err = c.node.OffsetForTime(r, epoch, p.Timestamp); err == nil && ok {
@@ -171,9 +188,6 @@ func (c *call) listOffset(rp *kmsg.ListOffsetsResponseTopicPartition, r vtop.Ran
 		} else {
 			at = vtop.EpochOffset{Epoch: -1, Offset: -1}
 		}
-	default: // a special timestamp that is unknown, or too new for this version
-		rp.ErrorCode = kerr.UnsupportedVersion.Code
-		return
 	}
 	if err == nil {
 		err = confirmed

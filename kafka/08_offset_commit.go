@@ -2,7 +2,9 @@ package kafka
 
 import (
 	"cmp"
+	"errors"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
@@ -17,6 +19,8 @@ import (
 //   - The member must belong to the current generation (UNKNOWN_MEMBER_ID, ILLEGAL_GENERATION, FENCED_INSTANCE_ID,
 //     STALE_MEMBER_EPOCH). While the group waits for its assignments, the error is REBALANCE_IN_PROGRESS. A consumer
 //     with manual assignment sends no generation, and may commit while the group has no members.
+//   - A member of a group that does not exist gets GROUP_ID_NOT_FOUND, or ILLEGAL_GENERATION before v9.
+//   - A range that is unknown or forbidden gets its own error, whatever the coordinator says about the others.
 //   - Negative offsets are stored like others. kafkajs commits -1 or -2 to reset its position.
 //   - The retention time of v2-4 is ignored. The cluster's setting applies, and offsets expire only in groups without
 //     members.
@@ -39,20 +43,24 @@ func runOffsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCo
 		}
 	}
 	var errs []error // one for each range that exists
-	groups, err := c.coordinatorFor(req.Group)
-	if err == nil {
+	var err error
+	groups, refused := c.coordinatorFor(req.Group)
+	if refused == nil && len(commit.Offsets) > 0 {
 		errs, err = groups.Commit(c, commit)
 		c.auditCommit(state, commit, errs, err)
+	}
+	if req.Version >= 9 && errors.Is(err, group.ErrGroupNotFound) {
+		err = refuse(kerr.GroupIDNotFound, err.Error())
 	}
 	for _, t := range req.Topics {
 		rt := kmsg.OffsetCommitResponseTopic{Topic: t.Topic}
 		for _, p := range t.Partitions {
 			_, rangeErr := c.findRange(state, unready, t.Topic, p.Partition)
-			if err == nil && rangeErr == nil {
+			if refused == nil && err == nil && rangeErr == nil {
 				rangeErr, errs = errs[0], errs[1:]
 			}
-			rt.Partitions = append(rt.Partitions,
-				kmsg.OffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: c.groupCode(cmp.Or(err, rangeErr))})
+			rt.Partitions = append(rt.Partitions, kmsg.OffsetCommitResponseTopicPartition{Partition: p.Partition,
+				ErrorCode: c.groupCode(cmp.Or(refused, rangeErr, err))})
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}

@@ -103,7 +103,7 @@ func (c *call) fetchOffsets(read offsetReader, g *kmsg.OffsetFetchRequestGroup,
 			return !c.frame.sees(acl.Topic, t.Topic)
 		})
 		return rg
-	case err != nil && c.frame.version >= 8:
+	case err != nil && c.frame.version >= 2:
 		return rg
 	}
 	for _, t := range distinctTopics(g.Topics) {

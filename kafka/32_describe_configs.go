@@ -140,10 +140,45 @@ func topicConfigs(set map[string]string) []kmsg.DescribeConfigsResponseResourceC
 		if source == kmsg.ConfigSourceDynamicTopicConfig {
 			entry.ConfigSynonyms = append(entry.ConfigSynonyms, synonym(key.Name, value, source))
 		}
-		entry.ConfigSynonyms = append(entry.ConfigSynonyms, synonym(key.Name, key.Default, kmsg.ConfigSourceDefaultConfig))
+		if name, ok := defaultSynonyms[key.Name]; ok {
+			entry.ConfigSynonyms = append(entry.ConfigSynonyms, synonym(name, key.Default, kmsg.ConfigSourceDefaultConfig))
+		}
 		out = append(out, entry)
 	}
 	return out
+}
+
+// defaultSynonyms has the name under which Kafka lists the default of a topic setting. For the other settings it lists
+// none, because its brokers have no such default or give it in other units.
+var defaultSynonyms = map[string]string{
+	topicconfig.CleanupPolicy:          "log.cleanup.policy",
+	topicconfig.CompressionType:        topicconfig.CompressionType,
+	topicconfig.DeleteRetentionMs:      "log.cleaner.delete.retention.ms",
+	topicconfig.GzipLevel:              topicconfig.GzipLevel,
+	topicconfig.LZ4Level:               topicconfig.LZ4Level,
+	topicconfig.MaxCompactionLagMs:     "log.cleaner.max.compaction.lag.ms",
+	topicconfig.MaxDecompressedBytes:   topicconfig.MaxDecompressedBytes,
+	topicconfig.MaxMessageBytes:        "message.max.bytes",
+	topicconfig.MessageTimestampType:   "log.message.timestamp.type",
+	topicconfig.MinCleanableDirtyRatio: "log.cleaner.min.cleanable.ratio",
+	topicconfig.MinCompactionLagMs:     "log.cleaner.min.compaction.lag.ms",
+	topicconfig.MinInsyncReplicas:      topicconfig.MinInsyncReplicas,
+	topicconfig.RetentionBytes:         "log.retention.bytes",
+	topicconfig.SegmentBytes:           "log.segment.bytes",
+	topicconfig.TimestampAfterMaxMs:    "log.message.timestamp.after.max.ms",
+	topicconfig.TimestampBeforeMaxMs:   "log.message.timestamp.before.max.ms",
+	topicconfig.UncleanLeaderElection:  topicconfig.UncleanLeaderElection,
+	topicconfig.ValidateRecords:        topicconfig.ValidateRecords,
+	topicconfig.ZstdLevel:              topicconfig.ZstdLevel,
+	"file.delete.delay.ms":             "log.segment.delete.delay.ms",
+	"flush.messages":                   "log.flush.interval.messages",
+	"index.interval.bytes":             "log.index.interval.bytes",
+	"local.retention.bytes":            "log.local.retention.bytes",
+	"local.retention.ms":               "log.local.retention.ms",
+	"preallocate":                      "log.preallocate",
+	"remote.copy.lag.bytes":            "log.remote.copy.lag.bytes",
+	"remote.copy.lag.ms":               "log.remote.copy.lag.ms",
+	"segment.index.bytes":              "log.index.size.max.bytes",
 }
 
 func (c *call) groupConfigs(id string) (out []kmsg.DescribeConfigsResponseResourceConfig, err error) {

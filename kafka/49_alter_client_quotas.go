@@ -18,7 +18,7 @@ import (
 //   - Sets producer_byte_rate and consumer_byte_rate for a user, a client id, or a user's client id. A null name
 //     sets the default. Rates are positive integers, in bytes per second. Each node enforces them independently once
 //     it has applied the change.
-//   - IP addresses and other quota keys get INVALID_REQUEST.
+//   - IP addresses and other quota keys get INVALID_REQUEST. Removing another key succeeds, because it is not set.
 //   - Each entry is applied atomically.
 
 func runAlterClientQuotas(c *call, kreq kmsg.Request) (kmsg.Response, error) {
@@ -113,6 +113,9 @@ func quotaChange(q *kmsg.AlterClientQuotasRequestEntry) (out fsm.QuotaChange, er
 		case quotaConsumer:
 			field, set = &out.Fetch, &out.SetFetch
 		default:
+			if op.Remove {
+				continue
+			}
 			return out, refuse(kerr.InvalidRequest,
 				fmt.Sprintf("quota %.60q is not supported: use %s or %s", op.Key, quotaProducer, quotaConsumer))
 		}

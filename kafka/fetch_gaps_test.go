@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
@@ -67,5 +68,30 @@ func TestFetch_RangeThatEndsWithoutARecord(t *testing.T) {
 		if err != nil || got.HighWatermark != 6 || !bytes.Equal(got.Dst, append([]byte("header"), c.want...)) {
 			t.Errorf("%s: got %x (%v), want %x", c.name, got.Dst, err, c.want)
 		}
+	}
+}
+
+// kafka-go does not move past a batch without records, so an immediate response would make it fetch without a pause.
+func TestFetch_WaitsIfNoRecordIsLeft(t *testing.T) {
+	c := newFakeCluster(t, 1, nil)
+	r := c.topic("t", 1)[0]
+	gap := batch.Empty(0, 3, 1)
+	c.set(func(c *fakeCluster) {
+		l := c.log(r)
+		l.batches, l.end, l.high = []batch.Batch{gap}, 4, 4
+	})
+	conn := dial(t, c.nodes[0])
+	req := fetchRequest(10, "t", 0, 1)
+	req.MinBytes, req.MaxWaitMillis = 1, 200
+	began := time.Now()
+	if p := fetched(conn.ask(t, req)); !bytes.Equal(p.RecordBatches, gap) || time.Since(began) < 200*time.Millisecond {
+		t.Errorf("got %x after %s, want the empty batch after 200ms", p.RecordBatches, time.Since(began))
+	}
+	// A new record ends the wait.
+	req.MaxWaitMillis = 600_000
+	conn.send(t, req)
+	c.fill(t, "t", 0, 1, 10)
+	if _, resp := conn.receive(t, req); batch.Batch(fetched(resp).RecordBatches).BaseOffset() != 4 {
+		t.Errorf("got %x, want the record at offset 4", fetched(resp).RecordBatches)
 	}
 }

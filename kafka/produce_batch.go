@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"math"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -24,9 +25,9 @@ var codecs = map[string]batch.Codec{
 
 // prepareBatch validates the records that a producer sent for one range, and returns the batch to store. now is the
 // cluster's time in Unix milliseconds. slow is called before a long wait: see batch.Batch.InspectContext.
-func prepareBatch(ctx context.Context, records []byte, rules topicconfig.Produce, now int64,
+func prepareBatch(ctx context.Context, records []byte, version int16, rules topicconfig.Produce, now int64,
 	slow func()) (batch.Batch, error) {
-	b, err := singleBatch(records, rules.MaxBatch)
+	b, err := singleBatch(records, version, rules.MaxBatch)
 	if err != nil {
 		return nil, err
 	}
@@ -62,18 +63,45 @@ func prepareBatch(ctx context.Context, records []byte, rules topicconfig.Produce
 	return b, nil
 }
 
-func singleBatch(records []byte, limit int) (batch.Batch, error) {
-	b, rest, err := batch.Parse(records, limit)
-	if err == nil && len(rest) > 0 {
-		err = fmt.Errorf("%w: expected exactly one batch, but %d more bytes follow it", vtop.ErrUnsupportedBatch, len(rest))
+// singleBatch checks everything but the records. If a batch has several faults, the order decides the error code, so it
+// is Kafka's.
+func singleBatch(records []byte, version int16, limit int) (batch.Batch, error) {
+	b, rest, err := batch.Parse(records, 0)
+	switch {
+	case errors.Is(err, batch.ErrTruncated):
+		return nil, refuse(kerr.InvalidRecord, err.Error())
+	case err != nil:
+		return nil, err
+	case b.Codec() == batch.CodecZstd && version < zstdVersion:
+		return nil, refusef(kerr.UnsupportedCompressionType, "zstd needs Produce version %d, but the request has "+
+			"version %d: use another codec or a newer client", zstdVersion, version)
+	case len(rest) > 0:
+		return nil, fmt.Errorf("%w: expected exactly one batch, but %d more bytes follow it", vtop.ErrUnsupportedBatch,
+			len(rest))
+	case b.BaseOffset() != 0:
+		return nil, fmt.Errorf("%w: its base offset is %d, must be 0", vtop.ErrUnsupportedBatch, b.BaseOffset())
+	case len(b) > limit:
+		return nil, fmt.Errorf("%w: it has %d bytes, at most %d are allowed", vtop.ErrBatchTooLarge, len(b), limit)
 	}
-	if err == nil {
-		err = b.Check()
+	if err := b.Check(); err != nil {
+		if hasRightCRC(b) {
+			err = refuse(kerr.InvalidRecord, err.Error()) // clients would retry CORRUPT_MESSAGE
+		}
+		return nil, err
 	}
-	if err == nil && b.HasAppendTime() {
-		err = fmt.Errorf("%w: producers may not set the LogAppendTime attribute", vtop.ErrUnsupportedBatch)
+	if b.HasAppendTime() {
+		return nil, fmt.Errorf("%w: producers may not set the LogAppendTime attribute", vtop.ErrUnsupportedBatch)
 	}
-	return b, err
+	return b, nil
+}
+
+// zstdVersion is the first version of Produce that may carry zstd.
+const zstdVersion = 7
+
+// hasRightCRC reports whether the batch has arrived as the producer made it.
+func hasRightCRC(b batch.Batch) bool {
+	const attributes = 21 // the first field that the CRC covers
+	return crc32.Checksum(b[attributes:], crc32.MakeTable(crc32.Castagnoli)) == b.CRC()
 }
 
 // checkExpanded refuses a batch whose records, with size bytes, are too large for what the topic does with them.

@@ -36,7 +36,7 @@ func TestProduce_Refusals(t *testing.T) {
 		{"message format 1", 0, produceRequest(9, -1, "t", 0, old), kerr.InvalidRecord},
 		{"two batches", 0, produceRequest(9, -1, "t", 0, append(append(batch.Batch(nil), good...), good...)),
 			kerr.InvalidRecord},
-		{"null", 0, produceRequest(9, -1, "t", 0, nil), kerr.CorruptMessage},
+		{"null", 0, produceRequest(9, -1, "t", 0, nil), kerr.InvalidRecord},
 		{"too large", 0, produceRequest(9, -1, "t", 0,
 			batch.Build(batch.Spec{Records: []batch.Record{{Value: make([]byte, 1<<20)}}})), kerr.MessageTooLarge},
 		{"transactional", 0, func() *kmsg.ProduceRequest {

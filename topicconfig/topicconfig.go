@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"sort"
 	"strconv"
@@ -42,7 +43,7 @@ type Key struct {
 
 	min, max int64    // for numbers, both inclusive
 	minusOne string   // for integers: if set, -1 is allowed too and has this meaning
-	only     []string // for strings and the items of lists: the allowed values; nil allows all
+	only     []string // for strings and the items of lists: the allowed values; nil for a list of replicas
 }
 
 // Keys returns the keys that Kafka has too, sorted by name. The caller must not change them.
@@ -77,7 +78,7 @@ func (k Key) Allowed() string {
 	case k.Type == TypeString:
 		return "only " + strings.Join(k.only, ", ")
 	case k.Type == TypeList && k.only == nil:
-		return "any list"
+		return "* or a list of PARTITION:BROKER"
 	case k.Type == TypeList:
 		return "a list of " + strings.Join(k.only, ", ")
 	case k.minusOne != "":
@@ -116,14 +117,19 @@ func (k Key) Normalize(value string) string {
 	return value
 }
 
+var replicaList = regexp.MustCompile(`^(\*|\d+:\d+(,\d+:\d+)*)?$`)
+
 func (k Key) accepts(value string) bool {
-	refused := func(item string) bool { return k.only != nil && !slices.Contains(k.only, item) }
+	refused := func(item string) bool { return !slices.Contains(k.only, item) }
 	switch k.Type {
 	case TypeBoolean:
 		return value == "true" || value == "false"
 	case TypeString:
 		return !refused(value)
 	case TypeList:
+		if k.only == nil {
+			return replicaList.MatchString(value)
+		}
 		return !slices.ContainsFunc(Items(value), refused)
 	case TypeDouble:
 		f, err := strconv.ParseFloat(value, 64)
