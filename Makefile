@@ -5,6 +5,7 @@ PREFIX      ?= /usr/local
 FUZZTIME    ?= 60s
 STATICCHECK := $(GO) tool -modfile=tools/go.mod staticcheck
 
+.PHONY: kafka-diff kafka-diff-short kafka-diff-mutants
 .PHONY: help install static package package-test quick ecosystem ecosystem-short upgrade-test
 .PHONY: build test race check fmt vet lint generated tidy sim metasim sim-mutants fuzz cluster-test repair-test chaos chaos-mixed chaos-long clients bench clean
 
@@ -100,8 +101,18 @@ chaos-mixed: build ## a short chaos run with half of the nodes on the latest rel
 chaos-long: build ## repeat chaos on new clusters for MINUTES=60, starting at SEED
 	$(CHAOS) VTOP_CHAOS_MINUTES=$(or $(MINUTES),60) $(GO) test -tags cluster -count=1 -timeout 0 -v -run '^TestChaos$$' ./test/chaos
 
-clients: build ## test Kafka clients and write docs/clients.md: PARTS="vtop secure migrate tools franz kfake", also apache
+clients: build ## test Kafka clients and write docs/clients.md: PARTS="vtop secure paused old migrate tools franz kfake", also apache
 	./tools/clients.sh $(PARTS)
+
+kafka-diff: build ## compare vtop with Apache Kafka on generated scripts: RUNS=1000, starting at SEED=1 (needs Java and Maven)
+	VTOP_BIN=$(CURDIR)/bin VTOP_DIFF_SEED=$(or $(SEED),1) VTOP_DIFF_RUNS=$(or $(RUNS),1000) \
+	$(GO) test -tags cluster -count=1 -timeout 0 -v ./test/kafkadiff
+
+kafka-diff-short: build ## the same with a few seeds
+	./tools/cluster-test.sh ./test/kafkadiff
+
+kafka-diff-mutants: ## insert known bugs and check that the comparison with Kafka finds each one
+	VTOP_DIFF_MUTANTS=all $(GO) test -tags cluster -count=1 -timeout 60m -v -run AreFound ./test/kafkadiff
 
 ecosystem: build ## test Kafka Streams, Connect, Flink and other programs, and write docs/ecosystem.md
 	VTOP_BIN=$(CURDIR)/bin VTOP_ECOSYSTEM_DOC=$(CURDIR)/docs/ecosystem.md \

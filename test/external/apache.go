@@ -45,17 +45,25 @@ func StartApache(t testing.TB, nodes int, settings ...string) *Apache {
 // and have the same password. The first one is a super user.
 func StartApacheWithACLs(t testing.TB, password string, users ...string) *Apache {
 	t.Helper()
+	return StartApacheWithUsers(t, password, users)
+}
+
+// StartApacheWithUsers is StartApacheWithACLs with additional lines of server.properties.
+func StartApacheWithUsers(t testing.TB, password string, users []string, settings ...string) *Apache {
+	t.Helper()
 	jaas := fmt.Sprintf("org.apache.kafka.common.security.plain.PlainLoginModule required username=%q password=%q",
 		users[0], password)
 	for _, user := range users {
 		jaas += fmt.Sprintf(" user_%s=%q", user, password)
 	}
-	return startApache(t, 1, []kgo.Opt{kgo.SASL(plain.Auth{User: users[0], Pass: password}.AsMechanism())},
+	login := []kgo.Opt{kgo.SASL(plain.Auth{User: users[0], Pass: password}.AsMechanism())}
+	return startApache(t, 1, login, append([]string{
 		"listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
 		"inter.broker.listener.name=PLAINTEXT", "sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
-		"listener.name.plaintext.plain.sasl.jaas.config="+jaas+";",
+		"listener.name.plaintext.plain.sasl.jaas.config=" + jaas + ";",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-		"super.users=User:ANONYMOUS;User:"+users[0]) // the controller's listener has no SASL
+		"super.users=User:ANONYMOUS;User:" + users[0], // the controller's listener has no SASL
+	}, settings...)...)
 }
 
 func startApache(t testing.TB, nodes int, login []kgo.Opt, settings ...string) *Apache {
@@ -96,6 +104,15 @@ func (a *Apache) Seeds() []string {
 func (a *Apache) Kill(id int32) (restart func() error, err error) {
 	n := a.nodes[id-1]
 	return func() error { return errors.Join(a.start(n), a.waitReady()) }, n.process.Stop(syscall.SIGKILL)
+}
+
+// Restart stops a node gracefully, starts it again, and waits until its replicas are in sync.
+func (a *Apache) Restart(id int32) error {
+	n := a.nodes[id-1]
+	if err := errors.Join(n.process.Stop(syscall.SIGTERM), a.start(n)); err != nil {
+		return err
+	}
+	return a.waitReady()
 }
 
 // WithAdmin calls fn with an admin client and a timeout.

@@ -1,7 +1,6 @@
 package mutants
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -15,40 +14,19 @@ import (
 
 const root = "../../.."
 
-// edited returns the content of each file after the edits.
-func edited(name string, edits []Edit) (map[string]string, error) {
-	out := map[string]string{}
-	for _, e := range edits {
-		text, ok := out[e.File]
-		if !ok {
-			raw, err := os.ReadFile(filepath.Join(root, e.File))
-			if err != nil {
-				return nil, err
-			}
-			text = string(raw)
-		}
-		if n := strings.Count(text, e.Old); n != 1 {
-			return nil, fmt.Errorf("%s has %d occurrences of %q, want 1: update the mutant %q", e.File, n,
-				e.Old, name)
-		}
-		out[e.File] = strings.Replace(text, e.Old, e.New, 1)
-	}
-	return out, nil
-}
-
 // TestMutants_StillApply keeps the list in step with the code.
 func TestMutants_StillApply(t *testing.T) {
 	for _, m := range slices.Concat(All, Metadata) {
-		if _, err := edited(m.Name, m.Edits); err != nil {
-			t.Error(err)
+		if _, err := Overlay(root, t.TempDir(), m.Edits); err != nil {
+			t.Errorf("%s: %v", m.Name, err)
 		}
 		if m.Runs < 1 || len(m.Edits) == 0 {
 			t.Errorf("%s: %d runs, %d edits", m.Name, m.Runs, len(m.Edits))
 		}
 	}
 	for _, m := range slices.Concat(InOrders, Upgrades) {
-		if _, err := edited(m.Name, m.Edits); err != nil {
-			t.Error(err)
+		if _, err := Overlay(root, t.TempDir(), m.Edits); err != nil {
+			t.Errorf("%s: %v", m.Name, err)
 		}
 		if len(m.Edits) == 0 {
 			t.Errorf("%s: no edits", m.Name)
@@ -87,31 +65,12 @@ func TestMutants_AreFound(t *testing.T) {
 // build compiles the tests of a package with the edits, and returns the command that runs one of them.
 func build(t *testing.T, name, pkg, test string, edits []Edit) *exec.Cmd {
 	t.Helper()
-	files, err := edited(name, edits)
-	if err != nil {
-		t.Fatal(err)
-	}
 	dir := t.TempDir()
-	replace := map[string]string{}
-	for name, text := range files {
-		at, err := filepath.Abs(filepath.Join(root, name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		copied := filepath.Join(dir, strings.ReplaceAll(name, "/", "_"))
-		if err := os.WriteFile(copied, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		replace[at] = copied
-	}
-	overlay, err := json.Marshal(map[string]any{"Replace": replace})
+	list, err := Overlay(root, dir, edits)
 	if err != nil {
-		t.Fatal(err)
+		t.Fatalf("%s: %v", name, err)
 	}
-	list, bin := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "mutant.test")
-	if err := os.WriteFile(list, overlay, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	bin := filepath.Join(dir, "mutant.test")
 	compile := exec.Command("go", "test", "-c", "-overlay", list, "-o", bin, "./"+pkg)
 	compile.Dir = root
 	if out, err := compile.CombinedOutput(); err != nil {

@@ -1,0 +1,309 @@
+//go:build cluster
+
+package kafkadiff
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// intended is a difference between Kafka and vtop that is not a bug. The texts are a row in docs/kafka.md.
+type intended struct {
+	when, kafka, vtop string
+	// matches recognizes the difference, and nothing else. It is nil if no script can cause the difference. A match of an
+	// error code also covers the other fields of the part that has that code.
+	matches func(d *difference) bool
+	// diverges reports whether the servers have different states afterwards, which ends the script.
+	diverges func(d *difference) bool
+}
+
+var intendedDifferences = []intended{
+	// Produce
+	{when: "A batch cannot be decoded, or has an unknown codec",
+		kafka: "often UNKNOWN_SERVER_ERROR", vtop: "INVALID_RECORD, with the reason",
+		matches: func(d *difference) bool {
+			return d.codes("UNKNOWN_SERVER_ERROR", "INVALID_RECORD") && d.hasFlaw(undecodable...)
+		}},
+	{when: "A batch has wrong offset deltas, more records than its header says, or the LogAppendTime attribute",
+		kafka: "stores some such batches", vtop: "INVALID_RECORD",
+		matches: func(d *difference) bool {
+			return (d.codes("NONE", "INVALID_RECORD") || d.codes("OUT_OF_ORDER_SEQUENCE_NUMBER", "INVALID_RECORD") ||
+				d.codes("INVALID_PRODUCER_EPOCH", "INVALID_RECORD") || d.codes("MESSAGE_TOO_LARGE", "INVALID_RECORD")) &&
+				d.hasFlaw("offset delta 1000", "count too low", "append time set")
+		},
+		diverges: func(d *difference) bool { return d.kafkaAnswer["Appended"] != "0" }},
+	{when: "A request has two faults, such as an invalid record and a timestamp out of range, or an invalid value and " +
+		"an unknown topic", kafka: "reports one of them", vtop: "may report the other one", matches: twoFaults},
+	{when: "A batch is refused",
+		kafka: "may add the log start and the indexes of the invalid records", vtop: "returns only the code and a message",
+		matches: func(d *difference) bool {
+			return is[produce](d) && !d.vtopAnswer.succeeded() && (d.field() == "Topics.Partitions.LogStartOffset" &&
+				d.vtop == "-1" || strings.Contains(d.path, ".ErrorRecords[") && d.vtop == absent)
+		}},
+	{when: "An idempotent producer repeats a stored batch",
+		kafka: "returns the batch's greatest timestamp as the append time",
+		vtop:  "returns the append time as for a new batch: none, or the current time with LogAppendTime",
+		matches: func(d *difference) bool {
+			return d.field() == "Topics.Partitions.LogAppendTime" && d.vtopAnswer.isDuplicate() &&
+				(d.vtop == "-1" || d.vtop == "now")
+		}},
+	{when: "An idempotent producer continues after a restart",
+		kafka: "remembers only its last batch, and forgets the producer if all records of the range were deleted",
+		vtop:  "remembers its last five batches", matches: forgottenByKafka,
+		diverges: func(d *difference) bool { return d.kafkaAnswer["Appended"] != d.vtopAnswer["Appended"] }},
+	{when: "A batch decompresses to more than [the limits](#validation-of-batches)",
+		kafka: "stores it", vtop: "MESSAGE_TOO_LARGE"},
+	{when: "A producer has a transactional id",
+		kafka: "supports transactions", vtop: "TRANSACTIONAL_ID_AUTHORIZATION_FAILED, which clients don't retry"},
+
+	// Fetch, ListOffsets and OffsetForLeaderEpoch
+	{when: "A fetch asks for a session", kafka: "opens one", vtop: "returns [session id 0](#fetch-sessions)",
+		matches: func(d *difference) bool {
+			f, _ := d.step.action.(fetch)
+			return f.Session && d.path == "SessionID" && d.vtop == "0"
+		}},
+	{when: "The next batch of a range exceeds the size limit of the response",
+		kafka:   "fills the response with a part of that batch",
+		vtop:    "returns only complete batches, and uses the room for the next range",
+		matches: roomForNextRange},
+	{when: "A client has read from an epoch above the leader's",
+		kafka: "OFFSET_OUT_OF_RANGE for Fetch, and the offset -1 for OffsetForLeaderEpoch",
+		vtop:  "UNKNOWN_LEADER_EPOCH, so that the client looks for the newer leader and keeps its position",
+		matches: func(d *difference) bool {
+			f, _ := d.step.action.(fetch)
+			e, _ := d.step.action.(epochEnd)
+			return f.LastEpoch == "future" && d.codes("OFFSET_OUT_OF_RANGE", "UNKNOWN_LEADER_EPOCH") ||
+				e.Of == "future" && d.codes("NONE", "UNKNOWN_LEADER_EPOCH")
+		}},
+	{when: "A search by time, or for the greatest timestamp, follows DeleteRecords or compaction",
+		kafka:   "may return a deleted record, or miss one that is left",
+		vtop:    "returns the first matching record that is left",
+		matches: exactSearch},
+	{when: "ListOffsets has version 0", kafka: "closes the connection", vtop: "returns the start or the end of a range"},
+	{when: "A client sets `client.rack`", kafka: "needs `replica.selector.class` to refer it to a follower",
+		vtop: "needs only `--rack`, and [differs in three details](#reading-from-followers)"},
+	{when: "A request repeats a group, topic or partition", kafka: "answers most of them repeatedly",
+		vtop: "answers once, wherever the answer can be large"},
+
+	// Compaction
+	{when: "Compaction has removed records", kafka: "keeps the offsets of each batch, and returns some empty batches",
+		vtop: "extends the remaining batches over the gaps, and leaves out empty ones. The records are the same, but a " +
+			"size limit may hold more or fewer of them", matches: compactedBatches},
+	{when: "A compacted range ends with batches without records, as older releases left it",
+		kafka: "returns an empty batch",
+		vtop: "returns the last batch that has records, stretched to the end. Clients skip its records, which are below " +
+			"their offset. If no record is left, the fetch waits as on an empty range"},
+	{when: "Compaction finds a record without a key", kafka: "removes it", vtop: "keeps it",
+		matches: keepsKeyless, diverges: always},
+	{when: "Retention or compaction needs the age of a segment", kafka: "uses the timestamps of the records",
+		vtop: "uses the time at which the segment was sealed, and also seals the segments of an idle range"},
+
+	// Groups
+	{when: "A group has neither members nor offsets", kafka: "keeps it until the next cleanup",
+		vtop: "may report that it does not exist", matches: emptyGroup},
+
+	// Settings, ACLs and quotas
+	{when: "A topic does not set `min.insync.replicas`",
+		kafka: "names a setting of the cluster as the source", vtop: "names the default",
+		matches: func(d *difference) bool {
+			return strings.Contains(d.path, ".Configs[min.insync.replicas].") &&
+				(strings.HasSuffix(d.path, "].Source") || strings.Contains(d.path, ".ConfigSynonyms["))
+		}},
+	{when: "`min.insync.replicas` exceeds the majority of the replicas, or `unclean.leader.election.enable` is true",
+		kafka: "accepts it", vtop: "INVALID_CONFIG: [`acks=all`](#what-acks-promises) always means a majority",
+		matches: func(d *difference) bool {
+			set := d.setting()
+			n, _ := strconv.Atoi(strings.TrimSpace(set.value))
+			return d.codes("NONE", "INVALID_CONFIG") && (set.name == "min.insync.replicas" && n > 1 ||
+				set == setting{"unclean.leader.election.enable", "true"})
+		}},
+	{when: "`cleanup.policy` has an empty item", kafka: "INVALID_CONFIG", vtop: "ignores the item",
+		matches: func(d *difference) bool {
+			a, _ := d.step.action.(alterSetting)
+			set := d.setting()
+			return d.codes("INVALID_CONFIG", "NONE") && set.name == "cleanup.policy" &&
+				(strings.HasSuffix(set.value, ",") || set.value == "" && a.Op == kmsg.IncrementalAlterConfigOpAppend)
+		}},
+	{when: "An ACL has a host name, or a principal that is not `User:`, so that no client would match it",
+		kafka: "stores it", vtop: "INVALID_REQUEST",
+		matches: func(d *difference) bool {
+			c, _ := d.step.action.(createACL)
+			return (c.Host == "client.example" || c.Principal == "Group:staff") && d.codes("NONE", "INVALID_REQUEST")
+		}, diverges: always},
+	{when: "An ACL has an operation or a pattern type that only filters may have",
+		kafka: "UNKNOWN_SERVER_ERROR", vtop: "INVALID_REQUEST, with the reason",
+		matches: func(d *difference) bool {
+			c, _ := d.step.action.(createACL)
+			return (c.Operation == kmsg.ACLOperationAny || c.Pattern == kmsg.ACLResourcePatternTypeMatch) &&
+				d.codes("UNKNOWN_SERVER_ERROR", "INVALID_REQUEST")
+		}},
+	{when: "A quota is for an IP address, or is `request_percentage` or `controller_mutation_rate`",
+		kafka: "enforces it", vtop: "INVALID_REQUEST",
+		matches: func(d *difference) bool {
+			a, _ := d.step.action.(alterQuota)
+			return (a.Key == "request_percentage" || a.Key == "controller_mutation_rate") &&
+				d.codes("NONE", "INVALID_REQUEST")
+		}},
+}
+
+// intendedRow returns the row that explains a difference, or nil.
+func intendedRow(d *difference) *intended {
+	for i := range intendedDifferences {
+		if row := &intendedDifferences[i]; row.matches != nil && row.matches(d) {
+			return row
+		}
+	}
+	return nil
+}
+
+func always(*difference) bool { return true }
+
+func is[A action](d *difference) bool {
+	_, ok := d.step.action.(A)
+	return ok
+}
+
+// codes reports whether the difference is in an error code, with these values.
+func (d *difference) codes(kafka, vtop string) bool {
+	return strings.HasSuffix(d.path, "ErrorCode") && d.kafka == kafka && d.vtop == vtop
+}
+
+// undecodable are the flaws that a decoder of records fails on.
+var undecodable = []string{"20 bytes of 0xff", "not compressed", "count 2^31-1", "count too high", "last record cut",
+	"offset delta 1000", "codec 7"}
+
+func (d *difference) hasFlaw(names ...string) bool {
+	p, _ := d.step.action.(produce)
+	return slices.Contains(names, p.Flaw)
+}
+
+// setting returns the setting that the step changes, if any.
+func (d *difference) setting() setting {
+	if a, ok := d.step.action.(alterSetting); ok {
+		return a.Setting
+	}
+	a, _ := d.step.action.(replaceSettings)
+	return a.Setting
+}
+
+// rangeIndex returns N for a path such as Range[N].Records.
+func (d *difference) rangeIndex() (index int32, ok bool) {
+	_, err := fmt.Sscanf(d.path, "Range[%d]", &index)
+	return index, err == nil
+}
+
+// isDuplicate reports whether a produce has succeeded without a new record.
+func (a answer) isDuplicate() bool { return a.succeeded() && a["Appended"] == "0" }
+
+func twoFaults(d *difference) bool {
+	switch a := d.step.action.(type) {
+	case produce:
+		keyless := slices.ContainsFunc(a.Records, func(r record) bool { return r.Key == "-" })
+		return a.Acks == 2 && d.vtop == "INVALID_REQUIRED_ACKS" && d.kafka != "NONE" ||
+			d.codes("INVALID_TIMESTAMP", "INVALID_RECORD") &&
+				(keyless || d.hasFlaw(undecodable...) || d.hasFlaw("count too low", "append time set"))
+	case alterSetting:
+		return a.Absent && d.codes("INVALID_CONFIG", "UNKNOWN_TOPIC_OR_PARTITION")
+	case replaceSettings:
+		return a.Absent && d.codes("INVALID_CONFIG", "UNKNOWN_TOPIC_OR_PARTITION")
+	}
+	return false
+}
+
+// forgottenByKafka matches a batch out of sequence, from a producer that has written before a restart.
+func forgottenByKafka(d *difference) bool {
+	p, _ := d.step.action.(produce)
+	if p.Sequence == "" || len(d.side.state(p.Range).epochs) == 1 {
+		return false
+	}
+	if d.codes("OUT_OF_ORDER_SEQUENCE_NUMBER", "NONE") {
+		return d.vtopAnswer.isDuplicate()
+	}
+	return d.side.state(p.Range).emptyAtRestart && d.vtopAnswer["Appended"] == "0" && d.kafkaAnswer["Appended"] != "0"
+}
+
+// roomForNextRange matches additional batches of the second range of a fetch, or fewer of them if a segment of the
+// first range has ended early in Kafka.
+func roomForNextRange(d *difference) bool {
+	f, _ := d.step.action.(fetch)
+	index, ok := d.rangeIndex()
+	return ok && f.Both && index != f.Range && f.Limit != limit{} && d.vtopAnswer["WithinLimit"] == "true" &&
+		(strings.HasPrefix(d.vtop, d.kafka) || len(d.side.state(f.Range).edges) > 1 && strings.HasPrefix(d.kafka, d.vtop))
+}
+
+// exactSearch matches if vtop has found what a scan of Kafka's own log finds.
+func exactSearch(d *difference) bool {
+	k, ok := d.step.action.(seek)
+	if !ok || k.Special != 0 && k.Special != -3 || !d.kafkaAnswer.succeeded() || !d.vtopAnswer.succeeded() {
+		return false
+	}
+	c := d.side.contents(k.Range)
+	if c.start == 0 && d.side.compactions == 0 {
+		return false
+	}
+	records, _ := decode(c.batches, c.start)
+	offset, found := int64(-1), int64(-1)
+	for _, r := range records {
+		at := r.Timestamp.UnixMilli()
+		if k.Special == -3 && at > found || k.Special == 0 && offset < 0 && at >= timeT+k.Time {
+			offset, found = r.Offset, at
+		}
+	}
+	part := fmt.Sprintf("Topics[%s].Partitions[%d].", theTopic, k.Range)
+	return d.vtopAnswer[part+"Offset"] == fmt.Sprint(offset) && d.vtopAnswer[part+"Timestamp"] == timeName(found) &&
+		d.kafkaAnswer[part+"Offset"] != fmt.Sprint(offset)
+}
+
+// compactedBatches matches other headers in the compacted part of a log, and another length of a limited fetch there.
+func compactedBatches(d *difference) bool {
+	index, ok := d.rangeIndex()
+	compacted := d.side.state(index).compacted
+	if !ok || compacted == 0 {
+		return false
+	}
+	f, _ := d.step.action.(fetch)
+	from := d.side.contents(index).start
+	if index == f.Range {
+		from = d.side.offset(index, f.From)
+	}
+	kafka, vtop := d.kafka, d.vtop
+	switch d.field() {
+	case "Range.Batches":
+		inCompacted := func(line string) bool {
+			var base int64
+			_, _ = fmt.Sscanf(line, "%d", &base)
+			return base < compacted
+		}
+		kafka, vtop = withoutLines(kafka, inCompacted), withoutLines(vtop, inCompacted)
+	case "Range.Records":
+		if vtop == "" && index == f.Range {
+			return false // the first batch is exempt from the limits
+		}
+	default:
+		return false
+	}
+	limited := from < compacted && (f.Limit != limit{} || f.RangeLimit != limit{})
+	return kafka == vtop || limited && (strings.HasPrefix(kafka, vtop) || strings.HasPrefix(vtop, kafka))
+}
+
+func keepsKeyless(d *difference) bool {
+	keyless := func(line string) bool { return strings.Contains(line, " key=null ") }
+	return is[compaction](d) && d.field() == "Range.Records" && withoutLines(d.vtop, keyless) == d.kafka
+}
+
+func withoutLines(text string, drop func(line string) bool) string {
+	return strings.Join(slices.DeleteFunc(slices.Collect(strings.Lines(text)), drop), "")
+}
+
+// emptyGroup matches after a first commit that was refused, or after the last offset was deleted.
+func emptyGroup(d *difference) bool {
+	if d.side.committed == nil || len(d.side.committed) > 0 {
+		return false
+	}
+	return is[deleteOffset](d) && d.codes("NONE", "GROUP_ID_NOT_FOUND") || is[commit](d) &&
+		(d.codes("UNKNOWN_MEMBER_ID", "GROUP_ID_NOT_FOUND") || d.codes("UNKNOWN_MEMBER_ID", "ILLEGAL_GENERATION"))
+}

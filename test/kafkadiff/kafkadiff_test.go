@@ -1,0 +1,134 @@
+//go:build cluster
+
+package kafkadiff
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	// shortRuns is the number of seeds unless VTOP_DIFF_RUNS is set.
+	shortRuns = 60
+	// seedsPerPair is the number of scripts that share a pair of servers.
+	seedsPerPair = 500
+	// maxShrunk is the number of differences that are shrunk.
+	maxShrunk = 3
+)
+
+func number(t *testing.T, variable string, fallback int) int {
+	text := os.Getenv(variable)
+	if text == "" {
+		return fallback
+	}
+	n, err := strconv.Atoi(text)
+	if err != nil || n < 1 {
+		t.Fatalf("%s=%s: want a positive number", variable, text)
+	}
+	return n
+}
+
+// Runs VTOP_DIFF_RUNS scripts from the seed VTOP_DIFF_SEED on, and expects no difference that is not intended.
+func TestSeeds(t *testing.T) {
+	first, count := number(t, "VTOP_DIFF_SEED", 1), number(t, "VTOP_DIFF_RUNS", shortRuns)
+	start := time.Now()
+	var all []*run
+	for from := first; from < first+count && !t.Failed(); from += seedsPerPair {
+		n := min(seedsPerPair, first+count-from)
+		t.Run(fmt.Sprintf("%d to %d", from, from+n-1), func(t *testing.T) {
+			p := pair{startKafka(t), startVtop(t, "")}
+			checkVersions(t, p.vtop)
+			runs := runSeeds(t, p, from, n)
+			all = append(all, runs...)
+			for _, text := range explain(t, p, from, runs) {
+				t.Error(text)
+			}
+		})
+	}
+	steps, planned, used := 0, 0, map[*intended]int{}
+	for _, r := range all {
+		steps, planned = steps+r.done, planned+len(r.script)
+		for row := range r.used {
+			used[row]++
+		}
+	}
+	for i := range intendedDifferences {
+		if row := &intendedDifferences[i]; row.matches != nil {
+			t.Logf("intended in %4d seeds: %s", used[row], row.when)
+		}
+	}
+	t.Logf("%d seeds, %d of their %d steps compared, %s", len(all), steps, planned, time.Since(start).Round(time.Second))
+}
+
+func runSeeds(t *testing.T, p pair, first, count int) []*run {
+	var scripts []script
+	for seed := first; seed < first+count; seed++ {
+		scripts = append(scripts, generate(uint64(seed)))
+	}
+	runs, err := p.runAll(scripts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return runs
+}
+
+// explain returns a report for each class of difference in the runs of consecutive seeds. It shrinks the first few.
+func explain(t *testing.T, p pair, firstSeed int, runs []*run) (reports []string) {
+	classes := map[string][]*run{}
+	for _, r := range runs {
+		if r.found != nil {
+			classes[r.found.class()] = append(classes[r.found.class()], r)
+		}
+	}
+	var examples []*run
+	for _, class := range slices.Sorted(maps.Keys(classes)) {
+		t.Logf("found: %s", class)
+		examples = append(examples, shortest(classes[class]))
+	}
+	shown := slices.Clone(examples)
+	copy(shown, shrunk(t, p, examples[:min(len(examples), maxShrunk)]))
+	for i, r := range examples {
+		reports = append(reports, fmt.Sprintf("%d seeds differ like this one: make kafka-diff SEED=%d RUNS=1\n%s",
+			len(classes[r.found.class()]), firstSeed+slices.Index(runs, r), shown[i].report()))
+	}
+	return reports
+}
+
+func shortest(runs []*run) *run {
+	return slices.MinFunc(runs, func(a, b *run) int { return a.done - b.done })
+}
+
+// shrunk shrinks the runs, unless VTOP_DIFF_SHRINK is "no".
+func shrunk(t *testing.T, p pair, runs []*run) []*run {
+	if os.Getenv("VTOP_DIFF_SHRINK") == "no" {
+		return runs
+	}
+	short, err := shrink(runs, p.runAll)
+	if err != nil {
+		t.Errorf("shrink: %v", err)
+		return runs
+	}
+	return short
+}
+
+// checkVersions keeps the table of kinds in step with the versions that vtop serves.
+func checkVersions(t *testing.T, vtop *server) {
+	resp, err := vtop.ask(admin, kmsg.NewPtrApiVersionsRequest())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, served := range resp.(*kmsg.ApiVersionsResponse).ApiKeys {
+		for _, k := range kinds {
+			if int16(k.key) == served.ApiKey && k.newest != served.MaxVersion {
+				t.Errorf("vtop serves %s up to version %d, but kinds has %d", k.key.Name(), served.MaxVersion, k.newest)
+			}
+		}
+	}
+}
