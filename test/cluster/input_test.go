@@ -41,7 +41,18 @@ func TestInput_MeansWhatWasTyped(t *testing.T) {
 	})
 	t.Run("a time as an offset", func(t *testing.T) {
 		reset := []string{"group", "offsets", "reset", "g", "orders/0", "--to"}
-		c.Eventually(time.Minute, "a reset", func() error { return n.CtlCommand(append(reset, "999999")...).Run() })
+		client, err := kgo.NewClient(kgo.SeedBrokers(n.Kafka))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		commit := kmsg.NewPtrOffsetCommitRequest() // creates the group
+		commit.Group, commit.Topics = "g", []kmsg.OffsetCommitRequestTopic{{Topic: "orders",
+			Partitions: []kmsg.OffsetCommitRequestTopicPartition{{LeaderEpoch: -1}}}}
+		harness.Eventually(t, 30*time.Second, "a reset beyond the end", func() error {
+			_, err := commit.RequestWith(t.Context(), client)
+			return errors.Join(err, n.CtlCommand(append(reset, "999999")...).Run())
+		})
 		at := time.Now().Truncate(time.Second).UTC()
 		for _, number := range []int64{at.UnixMilli(), at.Unix()} {
 			wantCtl(t, n, 2, "write --to "+at.Format(time.RFC3339), append(reset, strconv.FormatInt(number, 10))...)
@@ -79,6 +90,7 @@ func namesInACLs(t *testing.T, c *harness.Cluster) {
 	}
 
 	// The Kafka port stores the same ACL, as Apache Kafka does. Removing it leaves the ACL with the right name.
+	wantCtl(t, n, 0, "dry-run", "acl", "dry-run") // it takes no ACLs while they are off
 	client, err := kgo.NewClient(kgo.SeedBrokers(n.Kafka))
 	if err != nil {
 		t.Fatal(err)
