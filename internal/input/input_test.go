@@ -15,7 +15,8 @@ import (
 )
 
 // check runs a parser on forms with their values, and on forms with a part of their error.
-func check[T comparable](t *testing.T, parse func(string) (T, error), accepted map[string]T, refused map[string]string) {
+func check[T comparable](t *testing.T, parse func(string) (T, error), accepted map[string]T,
+	refused map[string]string) {
 	t.Helper()
 	for text, want := range accepted {
 		for _, form := range []string{text, " " + text + "\r", "\ufeff" + text + "\u00a0", "“" + text + "”", `"` + text + `"`} {
@@ -76,8 +77,9 @@ func TestTime(t *testing.T) {
 		accepted[text] = now
 	}
 	check(t, func(text string) (time.Time, error) { return Time(text, now) }, accepted, map[string]string{
-		"2026-02-14": "2026-02-14T00:00:00Z for UTC", "2026-02-14 08:00": "with its zone", "2026-14-02T08:00Z": "no such date",
-		"1h": "write -1h", "1771056000000": "@1771056000000", "02/03/2026": "2026-02-14T08", "-1,5h": "comma",
+		"2026-02-14": "2026-02-14T00:00:00Z for UTC", "2026-02-14 08:00": "with its zone",
+		"2026-14-02T08:00Z": "no such date",
+		"1h":                "write -1h", "1771056000000": "@1771056000000", "02/03/2026": "2026-02-14T08", "-1,5h": "comma",
 		"2026-02-14 08:00 CST": "with its zone", "1969-12-31T23:59:59Z": "before 1970", "--1h": "how long ago"})
 }
 
