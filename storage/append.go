@@ -8,6 +8,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/storage/producers"
 )
 
@@ -20,9 +21,8 @@ import (
 // Errors: vtop.ErrFenced, ErrNoSpace, ErrOverloaded, ErrNotReady (an exclusive operation is running), ErrStorage,
 // ErrReplicaLost, ErrOutOfOrderSequence, ErrStaleProducerEpoch, ErrBatchTooLarge.
 func (l *Log) AppendLead(e vtop.Epoch, b batch.Batch) (base vtop.Offset, dup *producers.Duplicate, err error) {
-	if len(b) > l.store.opt.MaxBatchBytes {
-		return 0, nil, fmt.Errorf("range %s: %w: %d bytes, the limit is %d", l.rng, vtop.ErrBatchTooLarge, len(b),
-			l.store.opt.MaxBatchBytes)
+	if err := l.store.checkLeadSize(len(b)); err != nil {
+		return 0, nil, fmt.Errorf("range %s: %w: %w", l.rng, vtop.ErrBatchTooLarge, err)
 	}
 	call := l.store.leadCalls.Get().(*leadCall)
 	call.log, call.epoch, call.batch, call.base = l, e, b, 0
@@ -31,6 +31,18 @@ func (l *Log) AppendLead(e vtop.Epoch, b batch.Batch) (base vtop.Offset, dup *pr
 	call.log, call.batch, call.dup = nil, nil, nil
 	l.store.leadCalls.Put(call)
 	return base, dup, err
+}
+
+// checkLeadSize returns an error if a leader must not append a batch of this size.
+func (s *Store) checkLeadSize(size int) error {
+	switch {
+	case size <= s.opt.alwaysLeads:
+		return nil
+	case size > s.opt.MaxBatchBytes:
+		return fmt.Errorf("%d bytes, the limit is %d", size, s.opt.MaxBatchBytes)
+	}
+	return feature.Require(feature.LargeBatches, max(s.Identity().Level, feature.First),
+		fmt.Sprintf("a batch of more than %d bytes", smallBatch))
 }
 
 // leadCall passes an append through Fence.Hold without allocating a closure per batch.

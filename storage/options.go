@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/producers"
 	"github.com/vtop-log/vtop/storage/writejournal"
 )
@@ -39,7 +40,8 @@ type Options struct {
 	// SegmentBytes is the size at which a leader closes the tail. Default 256 MiB; at most 1 GiB. Log.SetSegmentBytes
 	// overrides it for one log.
 	SegmentBytes int64
-	// MaxBatchBytes limits the size of a record batch, both on append and on read. Default 16 MiB.
+	// MaxBatchBytes limits the size of a record batch, both on append and on read. Default 64 MiB, of which a
+	// leader may use 16 MiB below the level of feature.LargeBatches.
 	MaxBatchBytes int
 	// LogBufferBytes limits the bytes that one log has accepted but not synced yet. Default 16 MiB.
 	LogBufferBytes int64
@@ -69,7 +71,13 @@ type Options struct {
 
 	// StageFiles limits the partly received segments in one staging area. Default 16.
 	StageFiles int
+
+	// alwaysLeads is the size of the largest batch that a leader appends at every feature level.
+	alwaysLeads int
 }
+
+// smallBatch is the largest batch that a build without feature.LargeBatches reads.
+const smallBatch = 16 << 20
 
 const (
 	defaultJournalBytes = 16 << 20
@@ -92,7 +100,8 @@ func (o Options) withDefaults() (Options, error) {
 		o.OnSync = func(time.Duration) {}
 	}
 	o.SegmentBytes = cmp.Or(o.SegmentBytes, 256<<20)
-	o.MaxBatchBytes = cmp.Or(o.MaxBatchBytes, 16<<20)
+	o.alwaysLeads = cmp.Or(o.MaxBatchBytes, smallBatch)
+	o.MaxBatchBytes = cmp.Or(o.MaxBatchBytes, manifest.MaxBatch)
 	o.LogBufferBytes = cmp.Or(o.LogBufferBytes, 16<<20)
 	o.StoreBufferBytes = cmp.Or(o.StoreBufferBytes, 64<<20)
 	o.OpenFiles = cmp.Or(o.OpenFiles, 1024)

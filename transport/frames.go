@@ -232,7 +232,7 @@ func decodePair(b []byte) (handle uint32, epoch vtop.Epoch, x, y vtop.Offset) {
 // maxBody is the maximum length of a frame's body.
 func maxBody(t FrameType) int {
 	if t == FrameAppend || t == FrameReset {
-		return MaxFrame
+		return maxBulk
 	}
 	return MaxControl
 }

@@ -255,7 +255,7 @@ func FuzzReadBody(f *testing.F) {
 	f.Add([]byte("abc"), 3)
 	f.Add(make([]byte, firstRead+1), firstRead+1)
 	f.Fuzz(func(t *testing.T, raw []byte, n int) {
-		if n < 0 || n > MaxFrame {
+		if n < 0 || n > maxBulk {
 			return
 		}
 		b, err := readBody(bytes.NewReader(raw), n)

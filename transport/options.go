@@ -25,14 +25,16 @@ const (
 	// maxCallTime limits a call on the receiving side, whatever deadline the caller has.
 	maxCallTime = 2 * time.Minute
 
-	// MaxFrame is the largest body in bytes of append and reset frames, which carry raw data.
+	// MaxFrame is the most raw data in an append or reset frame, in bytes.
 	MaxFrame = 64 << 20
+	// maxBulk adds room for the fields next to the raw data. Only a batch of feature.LargeBatches needs it.
+	maxBulk = MaxFrame + 4<<10
 	// MaxControl is the largest body in bytes of all other frames, and the largest request that is not a proposal. It is
 	// smaller because decoding it can take up to forty times its size.
 	MaxControl = 4 << 20
 	// MaxMessage is the largest proposal in bytes, and the largest response of all calls except ReadLog.
 	MaxMessage = 16 << 20
-	// MaxBulkMessage is the largest response of ReadLog in bytes.
+	// MaxBulkMessage is the most raw data in a response of ReadLog, in bytes.
 	MaxBulkMessage = MaxFrame
 	// maxHello is the largest Hello or HelloReply in bytes. Nothing more is buffered for a peer that has not identified
 	// itself.

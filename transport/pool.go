@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// Buffers have sizes from 4 KiB to 64 MiB, each four times the previous one. A buffer that is not returned is garbage
-// collected.
+// Buffers have sizes from 4 KiB to 64 MiB, each four times the previous one. The largest is maxBulk. A buffer that is not
+// returned is garbage collected.
 const (
 	minBuffer  = 4 << 10
 	bufferStep = 4
@@ -30,7 +30,7 @@ var buffers [bufferSize]sync.Pool
 
 func classOf(n int) int {
 	class, size := 0, minBuffer
-	for size < n {
+	for size < min(n, MaxFrame) {
 		class, size = class+1, size*bufferStep
 	}
 	return class
@@ -45,6 +45,9 @@ func getBuffer(n int) *buffer {
 	for range class {
 		size *= bufferStep
 	}
+	if size == MaxFrame {
+		size = maxBulk
+	}
 	return &buffer{bytes: make([]byte, size), class: class}
 }
 
@@ -53,7 +56,7 @@ func (b *buffer) put() {
 	buffers[b.class].Put(b)
 }
 
-// readBody reads n bytes, n at most MaxFrame, into a pooled buffer.
+// readBody reads n bytes, n at most maxBulk, into a pooled buffer.
 func readBody(r io.Reader, n int) (*buffer, error) {
 	b := getBuffer(min(n, firstRead))
 	for have := 0; ; {

@@ -59,7 +59,7 @@ func NewClient(opt Options) (*Client, error) {
 	}
 	c := &Client{Dialer: dialer, senders: map[*Method]sender{}, silence: silence}
 	c.control = c.newExchange(controlIdle, controlConns, MaxMessage)
-	c.bulk = c.newExchange(bulkIdle, bulkConns, MaxBulkMessage)
+	c.bulk = c.newExchange(bulkIdle, bulkConns, maxBulk)
 	c.segments = c.newExchange(segmentIdle, segmentConns, 0)
 	for _, m := range methods {
 		pool := c.control

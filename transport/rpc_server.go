@@ -146,7 +146,7 @@ func newHandler[Req, Resp any](m *Mux, method *Method) http.Handler {
 	return connect.NewUnaryHandler(method.path, answer,
 		connect.WithRequestGate(gate),
 		connect.WithReadMaxBytes(cmp.Or(method.maxRequest, MaxControl)),
-		connect.WithSendMaxBytes(MaxBulkMessage),
+		connect.WithSendMaxBytes(maxBulk),
 		connect.WithCompression("gzip", nil, nil),
 	)
 }

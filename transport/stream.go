@@ -138,7 +138,7 @@ func (s *Stream) encode(t FrameType, build func([]byte) ([]byte, error)) error {
 }
 
 // Send sends a frame whose body is head followed by payload. The caller may reuse both afterwards. It writes to the
-// connection only if the buffer is full or the payload is large. A body above MaxFrame (append and reset frames) or
+// connection only if the buffer is full or the payload is large. A body above maxBulk (append and reset frames) or
 // MaxControl (all others) is refused with ErrFrameTooLarge; the stream can still be used.
 func (s *Stream) Send(t FrameType, head, payload []byte) error {
 	s.mu.Lock()

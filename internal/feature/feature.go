@@ -28,6 +28,10 @@ const (
 	KafkaListeners
 	// UnreadRecords is the list in the metadata of the records that were deleted before a group read them.
 	UnreadRecords
+	// LargeBatches are batches of more than 16 MiB.
+	LargeBatches
+	// ShownOffsetsTopic is the command ShowOffsetsTopic.
+	ShownOffsetsTopic
 )
 
 // The levels of this build.
@@ -51,6 +55,8 @@ var table = [...]struct {
 	SilentSince:       {3, "silent-since", "restarts of other nodes don't delay the healing of an unreachable node"},
 	KafkaListeners:    {3, "kafka-listeners", "a node may have several Kafka listeners"},
 	UnreadRecords:     {3, "unread-records", "a group's description lists the records that were deleted unread"},
+	LargeBatches:      {3, "large-batches", "a batch may have 64 MiB instead of 16 MiB"},
+	ShownOffsetsTopic: {3, "shown-offsets-topic", "the first search for a coordinator lists __consumer_offsets"},
 }
 
 // All returns the features, ordered by level.

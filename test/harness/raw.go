@@ -53,7 +53,7 @@ func (r *Raw) Receive(limit time.Duration) (kmsg.Response, error) {
 		return nil, err
 	}
 	size := int32(binary.BigEndian.Uint32(head[:]))
-	if size < 4 || size > 64<<20 {
+	if size < 4 || size > 100<<20 {
 		return nil, fmt.Errorf("invalid response size %d", size)
 	}
 	body := make([]byte, size-4)
