@@ -52,6 +52,7 @@ var commands = map[Op]commandType{
 	36: {reflect.TypeFor[AlterUsers](), feature.Base},
 	37: {reflect.TypeFor[AlterACLs](), feature.Base},
 	38: {reflect.TypeFor[SetACLMode](), feature.Base},
+	39: {reflect.TypeFor[ShowOffsetsTopic](), feature.ShownOffsetsTopic},
 }
 
 // commandType is one row of the table of commands.

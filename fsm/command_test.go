@@ -81,6 +81,7 @@ func samples() []Command {
 			Set: []credential.Credential{someCredential(credential.SHA256, 1)}, MustBeNew: true, MustExist: true}}},
 		&AlterACLs{Remove: []acl.Entry{mayRead("a")}, Add: []acl.Entry{mayRead("b")}},
 		&SetACLMode{Mode: acl.Enforce},
+		&ShowOffsetsTopic{},
 	}
 }
 
@@ -165,6 +166,7 @@ func TestCommands_RoundTripEveryField(t *testing.T) {
 			item := typed.Items[0]
 			item.Delete = true
 			noZero(t, "UpdateGroups.Items[0]", reflect.ValueOf(item))
+		case *ShowOffsetsTopic: // it has no field
 		default:
 			noZero(t, OpOf(cmd).String(), reflect.ValueOf(cmd))
 		}

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -63,6 +64,17 @@ func TestAlterGroupConfig_LimitsTheNumberOfGroups(t *testing.T) {
 	for i, out := range outs {
 		if errors.Is(out.Err(), &Refusal{Code: CodeLimit}) != (i == MaxGroupConfigs) {
 			t.Fatalf("command %d: %v", i, out.Err())
+		}
+	}
+}
+
+func TestShowOffsetsTopic_NeedsItsLevelAndIsSaved(t *testing.T) {
+	for level, want := range map[Level]bool{2: false, 3: true} {
+		s, _ := NewState().Apply(1, &BootstrapCluster{ID: uuid(1), Level: level})
+		s, _ = s.Apply(2, &ShowOffsetsTopic{})
+		back, err := Load(bytes.NewReader(save(t, s)))
+		if err != nil || back.OffsetsTopicShown() != want {
+			t.Errorf("level %d: want shown to be %t; error: %v", level, want, err)
 		}
 	}
 }

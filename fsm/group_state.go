@@ -101,6 +101,9 @@ func (s *State) GroupsOf(slot Slot) iter.Seq[*Group] {
 	}
 }
 
+// GroupBytes is the memory of all groups, members and offsets, which MaxGroupState limits.
+func (s *State) GroupBytes() int64 { return s.groups.bytes }
+
 // GroupCount is the number of groups.
 func (s *State) GroupCount() int { return s.groups.all.Len() }
 

@@ -1,6 +1,10 @@
 package fsm
 
-import "github.com/vtop-log/vtop"
+import (
+	"strings"
+
+	"github.com/vtop-log/vtop"
+)
 
 // Everything in this file is immutable once a State that contains it is published, including slices and maps.
 
@@ -18,6 +22,8 @@ type Cluster struct {
 	// Heal says whether healing is paused, Balance whether the balancing of replicas and leases is.
 	Heal    Pause `cbor:"5,keyasint,omitempty"`
 	Balance Pause `cbor:"6,keyasint,omitempty"`
+	// OffsetsShown is set by ShowOffsetsTopic.
+	OffsetsShown bool `cbor:"7,keyasint,omitempty" since:"shown-offsets-topic"`
 }
 
 // Pause says whether an operator has paused an automatic activity of the cluster. During a pause, existing repair jobs
@@ -103,6 +109,14 @@ type Node struct {
 	// MoreKafka has the advertised addresses of the node's Kafka listeners after the first, separated by commas. It stays
 	// when the node restarts, so that clients of those listeners find the node at once.
 	MoreKafka string `cbor:"8,keyasint,omitempty" since:"kafka-listeners"`
+}
+
+// KafkaAddresses returns the advertised address of each Kafka listener, in order.
+func (n *Node) KafkaAddresses() []string {
+	if n.MoreKafka == "" {
+		return []string{n.Addresses.Kafka}
+	}
+	return append([]string{n.Addresses.Kafka}, strings.Split(n.MoreKafka, ",")...)
 }
 
 // Claim is a request of another data directory to take over a node name.

@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/feature"
 )
 
 // Every invariant holds after every command, and so do the rules between states.
@@ -48,7 +49,7 @@ func TestState_InvariantsHoldOnLongWalks(t *testing.T) {
 		}
 	}
 	for op := range commands {
-		if taken[op] == 0 && op != OpOf(&SetFeatureLevel{}) {
+		if taken[op] == 0 && op != OpOf(&SetFeatureLevel{}) && commands[op].since == feature.Base { // the walks stay at level 1
 			t.Errorf("%s was never accepted: the walk does not reach it", op)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -49,6 +50,9 @@ func (r *Join) check(l *Limits) error {
 		if _, twice := seen[p.Name]; twice || p.Name == "" || len(p.Name) > fsm.MaxGroupName {
 			return fmt.Errorf("%w: protocol %.40q: want names of 1 to %d bytes, each once", ErrInvalidRequest, p.Name,
 				fsm.MaxGroupName)
+		}
+		if len(p.Metadata) > fsm.MaxMemberBytes { // it could not be stored, which would fail the generation of all members
+			return fmt.Errorf("%w: a subscription of %d bytes, at most %d", ErrGroupFull, len(p.Metadata), fsm.MaxMemberBytes)
 		}
 		seen[p.Name] = struct{}{}
 	}
@@ -102,7 +106,7 @@ func (g *classicGroup) joinNew(now time.Time, t ticket, r *Join) (string, error)
 		return "", fmt.Errorf("%w: %d members, including those that are about to join, at most %d",
 			ErrGroupFull, n, g.limits.MaxMembers)
 	}
-	id := g.newID(prefix[:min(len(prefix), maxPrefix)])
+	id := g.newID(strings.ToValidUTF8(prefix[:min(len(prefix), maxPrefix)], ""))
 	if r.NeedsID && r.InstanceID == nil {
 		g.pending[id] = now.Add(r.Session)
 		g.wakeBy(g.pending[id])

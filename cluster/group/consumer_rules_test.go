@@ -110,7 +110,7 @@ func TestConsumer_RegularExpressionFollowsACLs(t *testing.T) {
 		t.Helper()
 		h.Viewer.Principal = acl.UserPrefix + h.MemberID
 		if h.Epoch == consumerJoins {
-			h.Topics, h.Regex = nil, ptr(".*")
+			h.Topics, h.Regex = nil, ptr("[a-z]*")
 		}
 		w.must(h)
 	}

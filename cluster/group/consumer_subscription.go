@@ -85,6 +85,9 @@ func (s *consumerSubscription) resolve(state *fsm.State) []assignTopic {
 				out = append(out, assignTopic{t.ID, t.Ranges})
 			}
 		}
+		if t := fsm.OffsetsTopic; s.matches(t.Name) { // as in Kafka
+			out = append(out, assignTopic{t.ID, t.Ranges})
+		}
 	} else {
 		for _, name := range s.names {
 			if t, ok := state.ReadableTopicByName(name); ok {

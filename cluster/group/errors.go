@@ -35,6 +35,8 @@ var (
 	ErrFencedInstance = errors.New("instance id is used by another member")
 	// ErrGroupFull: the group has reached the limit for its members or their size.
 	ErrGroupFull = errors.New("group is full")
+	// ErrNoRoom: the cluster has reached the limit for the number of groups or for their memory.
+	ErrNoRoom = errors.New("the cluster has no room for more groups")
 	// ErrGroupNotFound: the group does not exist.
 	ErrGroupNotFound = errors.New("group not found")
 	// ErrNotConsumerGroup: the group uses the classic protocol and has members that cannot be converted.

@@ -1,12 +1,14 @@
 package group
 
 import (
+	"context"
 	"fmt"
 	"sync"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/feature"
 )
 
 // OffsetsRange is one range of fsm.OffsetsTopic in one applied state. Its offsets are the positions of the group log,
@@ -110,5 +112,17 @@ func (s *slotWatches) notify(change fsm.Change) {
 			default:
 			}
 		}
+	}
+}
+
+// ShowOffsetsTopic adds the topic to the lists of all topics, if it is not there yet. A failure is only logged, because
+// the first stored group has the same effect.
+func (c *Coordinator) ShowOffsetsTopic(ctx context.Context) {
+	state := c.cfg.Machine.State()
+	if state.OffsetsTopicShown() || !feature.Enabled(feature.ShownOffsetsTopic, state.Cluster().Level) {
+		return
+	}
+	if _, err := c.cfg.Propose(ctx, &fsm.ShowOffsetsTopic{}); err != nil {
+		c.log.Debug("failed to list the topic of committed offsets", "error", err)
 	}
 }

@@ -274,11 +274,20 @@ func (p *proposer) propose(batch []*change) (again []*change) {
 			ch.done(nil)
 		case r.Code == fsm.CodeOvertaken: // a later command was applied first: propose it again
 			again = append(again, ch)
+		case r.Code == fsm.CodeLimit && p.clusterFull(ch.item.Group):
+			ch.done(fmt.Errorf("%w: %s", ErrNoRoom, r.Message))
 		default:
 			ch.done(translate(r))
 		}
 	}
 	return again
+}
+
+// clusterFull reports whether a limit of all groups together explains that a change of a group was refused.
+func (p *proposer) clusterFull(id string) bool {
+	state := p.c.cfg.Machine.State()
+	_, exists := state.Group(id)
+	return !exists || state.GroupBytes() > fsm.MaxGroupState-fsm.MaxGroupState/16 // no change adds more than a 16th
 }
 
 // translate converts a refusal of the state machine to an error of this package.

@@ -19,9 +19,6 @@ var franzSkips = []struct{ tests, why string }{
 	{"TestTxnEtl", "needs transactions"},
 	{"TestShareGroup.*|TestConsumeRegexShareSkipsInternal", "need share groups (KIP-932)"},
 	{"TestOAuthAuth", "needs a server that accepts tokens without a signature"},
-	{"TestConsumeRegex", "expects `__consumer_offsets` in the list of topics before any group exists"},
-	{"Test848RegexBrokerResolves",
-		"expects that the server matches regular expressions against `__consumer_offsets`"},
 }
 
 // Runs franz-go's unmodified producer, consumer and group tests against three vtopd processes.
