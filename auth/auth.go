@@ -139,7 +139,8 @@ func (a *Authenticator) compute(ctx context.Context, check func()) error {
 // Exchange is one login in progress. It belongs to one goroutine.
 type Exchange struct {
 	*Authenticator
-	from netip.Addr
+	from   netip.Addr
+	tokens *Tokens
 	// next handles the client's next message.
 	next step
 }
@@ -148,7 +149,12 @@ type step func(ctx context.Context, message string) (reply string, id *Identity,
 
 // Begin starts a login from an address. It panics if the mechanism is not in Mechanisms.
 func (a *Authenticator) Begin(m Mechanism, from netip.Addr) *Exchange {
-	e := &Exchange{Authenticator: a, from: from}
+	return a.BeginWith(m, from, a.tokens)
+}
+
+// BeginWith is Begin for a listener that has its own identity provider.
+func (a *Authenticator) BeginWith(m Mechanism, from netip.Addr, tokens *Tokens) *Exchange {
+	e := &Exchange{Authenticator: a, from: from, tokens: tokens}
 	e.next = []step{e.scramFirst(credential.SHA256), e.scramFirst(credential.SHA512), e.plain,
 		e.bearer}[slices.Index(Mechanisms, m)]
 	return e

@@ -29,6 +29,8 @@ type Config struct {
 	// PeerBind and GossipBind are the listen addresses. Advertise holds the addresses that others connect to.
 	PeerBind, GossipBind string
 	Advertise            fsm.Addresses
+	// MoreKafka has the advertised addresses of the Kafka listeners after the first. Optional.
+	MoreKafka []string
 
 	Join            []string
 	BootstrapExpect int

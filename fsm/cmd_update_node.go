@@ -5,7 +5,7 @@ import "github.com/vtop-log/vtop"
 // UpdateNode changes a node's addresses, its rack, its silence, or the state that an operator has chosen for it.
 //
 //	op            4, since level 1
-//	proposed by   the Raft leader: for the node (addresses, rack), for the controller (silence) or for an operator (state)
+//	proposed by   the node (addresses, rack), the controller (silence) or an operator (state)
 //	precondition  Incarnation is the registered one, or 0 for any, so that the change also applies after a restart
 //	effect        sets each field that is not nil. If the node becomes gone, repair jobs to it fail, and its coordinator
 //	              slots have no holder any more

@@ -107,7 +107,7 @@ type Node struct {
 	// milliseconds. It is 0 unless a leader has recorded a silence.
 	SilentSince int64 `cbor:"7,keyasint,omitempty" since:"silent-since"`
 	// MoreKafka has the advertised addresses of the node's Kafka listeners after the first, separated by commas. It stays
-	// when the node restarts, so that clients of those listeners find the node at once.
+	// when the node restarts, so that clients of those listeners find the node immediately.
 	MoreKafka string `cbor:"8,keyasint,omitempty" since:"kafka-listeners"`
 }
 

@@ -49,7 +49,8 @@ func TestState_InvariantsHoldOnLongWalks(t *testing.T) {
 		}
 	}
 	for op := range commands {
-		if taken[op] == 0 && op != OpOf(&SetFeatureLevel{}) && commands[op].since == feature.Base { // the walks stay at level 1
+		reachable := op != OpOf(&SetFeatureLevel{}) && commands[op].since == feature.Base // the walks stay at level 1
+		if reachable && taken[op] == 0 {
 			t.Errorf("%s was never accepted: the walk does not reach it", op)
 		}
 	}

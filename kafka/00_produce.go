@@ -399,7 +399,7 @@ func appendPart(resp *kmsg.ProduceResponse, topic topicRef, rp kmsg.ProduceRespo
 			resp.Topics = append(resp.Topics, kmsg.ProduceResponseTopic{})
 		}
 		t := &resp.Topics[n]
-		t.Topic, t.TopicID, t.Partitions = topic.name, topic.id, t.Partitions[:0]
+		t.Topic, t.TopicID, t.Partitions = validText(topic.name), topic.id, t.Partitions[:0]
 		n++
 	}
 	t := &resp.Topics[n-1]

@@ -236,7 +236,7 @@ func (w *fetch) largestBatch() (size int) {
 // pass reads every range once and encodes the results into out.
 func (w *fetch) pass(out *buffer) {
 	state, unready := w.conn.server.metadata()
-	v := &view{state: state, node: w.conn.server.node}
+	v := w.conn.viewAt(state)
 	e := fetchEncoder{encoder: encoder{b: out.b[:0], version: w.frame.version}, committed: w.req.IsolationLevel == 1}
 	w.bytes, w.final, w.promoting, w.leadBy, w.outdated = 0, false, false, false, false
 	w.ranges, w.leaders, w.doubtful, w.reads = w.ranges[:0], w.leaders[:0], w.doubtful[:0], w.reads[:0]

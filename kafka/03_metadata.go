@@ -58,7 +58,7 @@ func runMetadata(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 
 // metadata builds the response from the present state.
 func (c *call) metadata(req *kmsg.MetadataRequest, all bool) *metadataResponse {
-	v := viewOf(c.node)
+	v := c.frame.conn.view()
 	resp, key := newMetadataResponse(req, v), v.key()
 	resp.operations = c.frame.operations(req.IncludeClusterAuthorizedOperations, acl.Cluster, acl.ClusterName)
 	add := func(t *fsm.Topic) {
@@ -124,7 +124,7 @@ func topicName(t *kmsg.MetadataRequestTopic) string {
 
 // metadataRefused returns the same error code for every topic of the request.
 func (c *call) metadataRefused(req *kmsg.MetadataRequest, code *kerr.Error) *metadataResponse {
-	resp := newMetadataResponse(req, viewOf(c.node))
+	resp := newMetadataResponse(req, c.frame.conn.view())
 	for _, t := range req.Topics {
 		resp.topics = append(resp.topics, topicMetadata{code: code.Code, name: new(topicName(&t)), id: t.TopicID})
 	}

@@ -72,7 +72,8 @@ func (c *call) coordinator(ctx context.Context, kind int8, key string) (broker, 
 	if err != nil {
 		return broker{}, err
 	}
-	v := viewOf(c.node)
+	groups.ShowOffsetsTopic(ctx)
+	v := c.frame.conn.view()
 	if n, ok := v.state.Node(name); ok {
 		if b, ok := v.broker(int32(n.Broker)); ok {
 			return b, nil

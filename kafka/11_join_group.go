@@ -42,8 +42,8 @@ func (c *call) joinGroup(req *kmsg.JoinGroupRequest) group.Joined {
 		rebalance = req.SessionTimeoutMillis
 	}
 	j := group.Join{
-		Group: req.Group, MemberID: req.MemberID, InstanceID: req.InstanceID, ClientID: c.frame.client,
-		ClientHost: c.clientHost(), Viewer: c.viewer(),
+		Group: req.Group, MemberID: req.MemberID, InstanceID: req.InstanceID,
+		ClientID: validText(c.frame.client), ClientHost: c.clientHost(), Viewer: c.viewer(),
 		Session: millis(req.SessionTimeoutMillis), Rebalance: millis(rebalance), ProtocolType: req.ProtocolType,
 		NeedsID: req.Version >= 4, SkipsAssignment: req.Version >= 9,
 	}

@@ -22,11 +22,11 @@ import (
 
 func runSASLHandshake(c *call, req *kmsg.SASLHandshakeRequest, resp *kmsg.SASLHandshakeResponse) {
 	conn, m := c.frame.conn, auth.Mechanism(req.Mechanism)
-	l, offered := &conn.login, c.server.cfg.Logins.offered(conn.login.secure)
+	l, offered := &conn.login, conn.port.Logins.offered(conn.login.secure)
 	for _, name := range offered {
 		resp.SupportedMechanisms = append(resp.SupportedMechanisms, string(name))
 	}
-	if len(c.server.cfg.Logins.Mechanisms) == 0 {
+	if len(conn.port.Logins.Mechanisms) == 0 {
 		resp.ErrorCode, _ = c.adminAnswer(errNoSASL)
 		return
 	}
@@ -40,14 +40,14 @@ func runSASLHandshake(c *call, req *kmsg.SASLHandshakeRequest, resp *kmsg.SASLHa
 	case !slices.Contains(offered, m):
 		l.expectSASL = true
 		reason := fmt.Sprintf("mechanism %.30q is not enabled: use one of %s", m, offered)
-		if slices.Contains(c.server.cfg.Logins.Mechanisms, m) {
+		if slices.Contains(conn.port.Logins.Mechanisms, m) {
 			reason = fmt.Sprintf("mechanism %s needs TLS, because it sends a secret", m)
 		}
 		conn.reportFailure(c.frame.api.name, &auth.Failure{Reason: reason})
 		err = refuse(kerr.UnsupportedSaslMechanism, reason)
 	default:
 		l.expectSASL, l.mechanism, l.bare = true, m, req.Version == 0
-		l.exchange = c.server.logins.sasl.Begin(m, conn.client.Host)
+		l.exchange = c.server.logins.sasl.BeginWith(m, conn.client.Host, conn.port.Logins.Tokens)
 	}
 	resp.ErrorCode, _ = c.adminAnswer(err)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -245,7 +246,8 @@ func (c *call) brokerConfigs(name string) []kmsg.DescribeConfigsResponseResource
 		add(key, strconv.FormatInt(n, 10), kmsg.ConfigSourceStaticBrokerConfig, kmsg.ConfigTypeLong)
 	}
 	if n, ok := c.brokerNamed(name); ok {
-		add("advertised.listeners", n.Addresses.Kafka, kmsg.ConfigSourceStaticBrokerConfig, kmsg.ConfigTypeString)
+		add("advertised.listeners", strings.Join(n.KafkaAddresses(), ","), kmsg.ConfigSourceStaticBrokerConfig,
+			kmsg.ConfigTypeString)
 		add("broker.id", name, kmsg.ConfigSourceStaticBrokerConfig, kmsg.ConfigTypeInt)
 		add("broker.rack", n.Rack, kmsg.ConfigSourceStaticBrokerConfig, kmsg.ConfigTypeString)
 		add("node.id", name, kmsg.ConfigSourceStaticBrokerConfig, kmsg.ConfigTypeInt)

@@ -27,7 +27,7 @@ func runSASLAuthenticate(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	resp := req.ResponseKind().(*kmsg.SASLAuthenticateResponse)
 	var err error
 	switch {
-	case len(c.server.cfg.Logins.Mechanisms) == 0:
+	case len(conn.port.Logins.Mechanisms) == 0:
 		err = errNoSASL
 	case conn.login.exchange == nil:
 		err = conn.failLogin(c.frame, kerr.IllegalSaslState, "sent SaslAuthenticate without a SaslHandshake")
@@ -51,7 +51,7 @@ const maxLifetime = 30 * 24 * time.Hour
 
 // stepSASL handles one SASL message, and erases it. lifetime is set when a session begins that will expire.
 func (c *conn) stepSASL(f *frame, message []byte) (reply []byte, lifetime time.Duration, err error) {
-	l, cfg := &c.login, &c.server.cfg.Logins
+	l, cfg := &c.login, &c.port.Logins
 	ctx, cancel := context.WithTimeout(c.ctx, cfg.Timeout)
 	defer cancel()
 	defer context.AfterFunc(c.server.logins.ctx, cancel)()

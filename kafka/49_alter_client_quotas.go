@@ -41,6 +41,9 @@ func runAlterClientQuotas(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 	return resp, nil
 }
 
+// userQuotaKeys is the number of Kafka's keys for users and client ids. Strimzi lists all of them in each entry.
+const userQuotaKeys = 4
+
 // describeQuotaChange describes an entry for the audit trail. It ignores the parts beyond those of a valid entry.
 func describeQuotaChange(q *kmsg.AlterClientQuotasRequestEntry) string {
 	var entity, ops []string
@@ -51,7 +54,7 @@ func describeQuotaChange(q *kmsg.AlterClientQuotasRequestEntry) string {
 			entity = append(entity, fmt.Sprintf("%.40s %.*q", e.Type, acl.MaxText, *e.Name))
 		}
 	}
-	for _, op := range q.Ops[:min(len(q.Ops), int(quotaKinds))] {
+	for _, op := range q.Ops[:min(len(q.Ops), userQuotaKeys)] {
 		if op.Remove {
 			ops = append(ops, fmt.Sprintf("delete %.60s", op.Key))
 		} else {

@@ -25,12 +25,12 @@ func runDescribeCluster(c *call, req *kmsg.DescribeClusterRequest, resp *kmsg.De
 		resp.ErrorCode, resp.ErrorMessage = c.adminAnswer(err)
 		return
 	}
-	v := viewOf(c.node)
+	v := c.frame.conn.view()
 	resp.ClusterID, resp.ControllerID = v.state.Cluster().ID.String(), v.controller()
 	resp.ClusterAuthorizedOperations = c.frame.operations(req.IncludeClusterAuthorizedOperations, acl.Cluster,
 		acl.ClusterName)
 	for n := range v.state.Nodes() {
-		b, ok := asBroker(n)
+		b, ok := v.asBroker(n)
 		fenced := !v.alive(n)
 		if !ok || n.State == fsm.NodeGone || fenced && !(req.Version >= 2 && req.IncludeFencedBrokers) {
 			continue

@@ -52,7 +52,7 @@ func (c *call) consumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest) (group
 	}
 	h := group.ConsumerHeartbeat{
 		Group: req.Group, MemberID: req.MemberID, Epoch: req.MemberEpoch, InstanceID: req.InstanceID, Rack: req.RackID,
-		ClientID: c.frame.client, ClientHost: c.clientHost(),
+		ClientID: validText(c.frame.client), ClientHost: c.clientHost(),
 		Viewer:    c.viewer(),
 		Rebalance: millis(req.RebalanceTimeoutMillis),
 		Topics:    req.SubscribedTopicNames, Regex: req.SubscribedTopicRegex, Assignor: req.ServerAssignor,

@@ -47,7 +47,7 @@ func runDescribeTopicPartitions(c *call, kreq kmsg.Request) (kmsg.Response, erro
 	if err := checkCursor(req); err != nil {
 		return refused(kerr.InvalidRequest, err)
 	}
-	page := topicPage{call: c, view: viewOf(c.node), resp: resp,
+	page := topicPage{call: c, view: c.frame.conn.view(), resp: resp,
 		left: min(max(req.ResponsePartitionLimit, 1), maxPage)}
 	if req.Cursor != nil {
 		page.from, page.index = req.Cursor.Topic, req.Cursor.Partition

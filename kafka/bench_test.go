@@ -90,7 +90,7 @@ func BenchmarkProduce(b *testing.B) {
 				b.SetBytes(int64(len(frame)))
 				b.ReportAllocs()
 				b.ResetTimer()
-				newConn(s, &wire{nullConn: nullConn{&repeat{frame: frame, left: b.N}}}, "bench").serve()
+				s.firstPortConn(&wire{nullConn: nullConn{&repeat{frame: frame, left: b.N}}}, "bench").serve()
 			})
 		}
 	}
@@ -104,7 +104,7 @@ func BenchmarkFetch(b *testing.B) {
 			b.SetBytes(int64(size))
 			b.ReportAllocs()
 			b.ResetTimer()
-			newConn(s, &wire{nullConn: nullConn{&repeat{frame: frame, left: b.N}}}, "bench").serve()
+			s.firstPortConn(&wire{nullConn: nullConn{&repeat{frame: frame, left: b.N}}}, "bench").serve()
 		})
 	}
 }
@@ -136,7 +136,7 @@ func BenchmarkFetch_QuietRanges(b *testing.B) {
 			w := &wire{nullConn: nullConn{&repeat{frame: frame, left: b.N}}}
 			b.ReportAllocs()
 			b.ResetTimer()
-			newConn(s, w, "bench").serve()
+			s.firstPortConn(w, "bench").serve()
 			b.ReportMetric(float64(len(frame)), "B-asked/op")
 			b.ReportMetric(float64(w.written)/float64(b.N), "B-answered/op")
 		})
@@ -155,7 +155,7 @@ func TestProduce_AllocatesNothingForEachBatch(t *testing.T) {
 			records := batch.Build(batch.Spec{Records: []batch.Record{{Value: make([]byte, size)}}})
 			frame := encodeRequest(manyRanges(version, sinkTopic(s), ranges, records), 1)
 			return testing.AllocsPerRun(3, func() {
-				newConn(s, &wire{nullConn: nullConn{&repeat{frame: frame, left: requests}}}, "test").serve()
+				s.firstPortConn(&wire{nullConn: nullConn{&repeat{frame: frame, left: requests}}}, "test").serve()
 			}) / requests
 		}
 		one, many, large := cost(1, 100), cost(50, 100), cost(1, 500<<10)

@@ -48,10 +48,12 @@ type Config struct {
 	// MaxTimeout caps the timeouts that clients ask for.
 	MaxTimeout time.Duration
 
-	// TLS enables TLS on every listener. nil means plaintext.
+	// TLS enables TLS on the first listener. nil means plaintext.
 	TLS *TLS
-	// Logins says how clients prove who they are.
+	// Logins says how its clients prove who they are. Timeout and FailureRate apply to all listeners.
 	Logins Logins
+	// MoreListeners are the listeners after the first: see ServeListener.
+	MoreListeners []Listener
 	// SuperUsers are the principals that may do everything, whatever the ACLs say.
 	SuperUsers []string
 	// Audit receives changes and refusals. With nil, they are only logged.
@@ -119,5 +121,10 @@ func (c Config) Validate() error {
 	case c.DefaultRanges < 1 || c.DefaultReplicas < 1:
 		return fmt.Errorf("kafka: DefaultRanges %d, DefaultReplicas %d: must be positive", c.DefaultRanges, c.DefaultReplicas)
 	}
-	return c.Logins.validate()
+	for _, l := range c.listeners() {
+		if err := l.Logins.validate(); err != nil {
+			return err
+		}
+	}
+	return nil
 }

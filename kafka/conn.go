@@ -29,6 +29,7 @@ import (
 type conn struct {
 	// Set once.
 	server *Server
+	port   *port
 	socket *outlet  // the TCP connection
 	nc     net.Conn // socket, or TLS on top of it; handshake sets it before the writer starts
 	opened time.Time
@@ -92,8 +93,8 @@ const (
 	smallResponses = 8 << 10
 )
 
-func newConn(s *Server, nc net.Conn, ip string) *conn {
-	c := &conn{server: s, ip: ip, slots: make(chan struct{}, s.cfg.MaxInFlight), wake: wait.NewSignal(),
+func newConn(s *Server, p *port, nc net.Conn, ip string) *conn {
+	c := &conn{server: s, port: p, ip: ip, slots: make(chan struct{}, s.cfg.MaxInFlight), wake: wait.NewSignal(),
 		freed: wait.NewSignal(), fetchCap: s.cfg.FetchBytes, reading: unproven, socket: &outlet{Conn: nc}}
 	c.nc, c.in, c.opened = c.socket, nc, time.Now()
 	c.evict, c.interrupt, c.expanding = c.closeForMemory, c.socket.interrupt, c.exposeAdmission
@@ -412,10 +413,12 @@ func (c *conn) answerOther(f *frame, out *buffer) error {
 	if f.api.parks() {
 		f.work.release()
 	}
+	repeated := cleanRequest(req, c.server.node.State())
 	resp, err := f.api.run(&call{Context: c.ctx, server: c.server, node: c.server.node, frame: f}, req)
 	if err != nil {
 		return err
 	}
+	cleanResponse(resp, repeated)
 	out.appendResponse(f, resp)
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/fsm"
 )
 
 // shortBackoff keeps the tests short.
@@ -225,7 +226,7 @@ func TestConsumerGroup_Version0(t *testing.T) {
 }
 
 func TestConsumerGroup_RegexMatchesOnlyWhatThePrincipalMayDescribe(t *testing.T) {
-	for want, superUsers := range map[int][]string{1: nil, 3: {acl.Anonymous}} {
+	for want, superUsers := range map[int][]string{1: nil, 3 + fsm.GroupSlots: {acl.Anonymous}} { // with OffsetsTopic
 		c := newFakeCluster(t, 1, func(cfg *Config) { cfg.SuperUsers = superUsers })
 		c.topic("public", 1)
 		c.topic("secret", 2)

@@ -25,6 +25,7 @@ func (e *encoder) addresses(brokers []broker) {
 }
 
 func (e *encoder) string(s string) {
+	s = validText(s)
 	if e.flexible {
 		e.b = binary.AppendUvarint(e.b, uint64(len(s))+1)
 	} else {

@@ -32,6 +32,7 @@ var groupTable = [...]struct {
 	{group.ErrInconsistentProtocol, kerr.InconsistentGroupProtocol},
 	{group.ErrFencedInstance, kerr.FencedInstanceID},
 	{group.ErrGroupFull, kerr.GroupMaxSizeReached},
+	{group.ErrNoRoom, kerr.PolicyViolation}, // as for too many topics
 	{group.ErrGroupNotFound, kerr.GroupIDNotFound},
 	{group.ErrNotConsumerGroup, kerr.GroupIDNotFound},
 	{group.ErrNotEmpty, kerr.NonEmptyGroup},

@@ -195,7 +195,7 @@ func allocates(s *Server, sent []byte) uint64 {
 		nc = nullConn{bytes.NewReader(sent)}
 	}
 	runtime.ReadMemStats(&before)
-	newConn(s, nc, "hostile").serve()
+	s.firstPortConn(nc, "hostile").serve()
 	runtime.ReadMemStats(&after)
 	return after.TotalAlloc - before.TotalAlloc
 }
@@ -255,7 +255,7 @@ func TestHostile_GuardRunsBeforeEveryDecoder(t *testing.T) {
 			t.Fatalf("%s: its decoder refuses that, too", a.name)
 		}
 		nc := newPatientConn(withHeader(a, a.max, body))
-		c := newConn(s, nc, "hostile")
+		c := s.firstPortConn(nc, "hostile")
 		time.AfterFunc(10*time.Second, func() { nc.Close() }) // in case no response arrives
 		c.serve()
 		if err := context.Cause(c.ctx); !errors.Is(err, errMalformed) || !errors.Is(err, errTags) || nc.got.Load() != 0 {

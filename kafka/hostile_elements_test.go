@@ -117,7 +117,7 @@ func TestHostile_LargeRequestsTakeTurns(t *testing.T) {
 	for range 16 {
 		all.Go(func() {
 			nc := newPatientConn(sent)
-			newConn(s, nc, "hostile").serve()
+			s.firstPortConn(nc, "hostile").serve()
 			answered.Add(nc.got.Load())
 		})
 	}
@@ -150,7 +150,7 @@ func TestHostile_BudgetIsHeldUntilResponseIsWritten(t *testing.T) {
 	a := s.api(kmsg.DescribeGroups)
 	client, server := net.Pipe()
 	served := make(chan struct{})
-	go func() { defer close(served); newConn(s, server, "hostile").serve() }()
+	go func() { defer close(served); s.firstPortConn(server, "hostile").serve() }()
 	if _, err := client.Write(withHeader(a, a.max, manyElements(a, 0, 1000))); err != nil {
 		t.Fatal(err)
 	}

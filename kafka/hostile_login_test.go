@@ -248,7 +248,7 @@ func FuzzLogin(f *testing.F) {
 			binary.BigEndian.AppendUint32(nil, uint32(len(message))), []byte(message), then))
 	}
 	f.Fuzz(func(t *testing.T, sent []byte) {
-		conn := newConn(c.nodes[0].server, nullConn{bytes.NewReader(sent)}, "192.0.2.1")
+		conn := c.nodes[0].server.firstPortConn(nullConn{bytes.NewReader(sent)}, "192.0.2.1")
 		conn.serve()
 		if conn.session.Load() != nil || c.fetches.Load()+c.appends.Load() > 0 {
 			t.Fatal("the client was served")

@@ -213,7 +213,7 @@ func FuzzConnection(f *testing.F) {
 	f.Fuzz(func(t *testing.T, sent []byte) {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		newConn(c.nodes[0].server, nullConn{bytes.NewReader(sent)}, "fuzz").serve()
+		c.nodes[0].server.firstPortConn(nullConn{bytes.NewReader(sent)}, "fuzz").serve()
 		runtime.ReadMemStats(&after)
 		if grown := after.TotalAlloc - before.TotalAlloc; grown > 32<<20+64*uint64(len(sent)) {
 			t.Fatalf("%d bytes made it allocate %d", len(sent), grown)

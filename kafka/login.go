@@ -70,19 +70,6 @@ func (l *Logins) offered(secure bool) []auth.Mechanism {
 	})
 }
 
-// identifiesClients reports whether clients can log in, with SASL or a certificate.
-func (c *Config) identifiesClients() bool {
-	return len(c.Logins.Mechanisms) > 0 || c.TLS != nil && c.TLS.clients != ClientAuthNone
-}
-
-// AdmitsAnonymous reports whether a client without a login or a certificate is served, as acl.Anonymous.
-func (c *Config) AdmitsAnonymous() bool {
-	if len(c.Logins.Mechanisms) > 0 || c.TLS != nil && c.TLS.clients == ClientAuthRequire {
-		return c.Logins.AllowAnonymous
-	}
-	return true
-}
-
 // login is the progress of one connection's authentication. The reader owns it.
 type login struct {
 	// done is set once the connection has its principal.
@@ -143,7 +130,7 @@ func (c *conn) screen(r *bufio.Reader, f *frame, n int) error {
 		c.beginSession(l.certificate, byCertificate)
 	case l.unmapped != nil:
 		return c.endLogin(f, kerr.IllegalSaslState, l.unmapped)
-	case c.server.cfg.AdmitsAnonymous():
+	case c.port.AdmitsAnonymous():
 		c.beginSession(&auth.Identity{Principal: acl.Anonymous}, byNothing)
 	default:
 		return c.failLogin(f, kerr.IllegalSaslState,
@@ -155,7 +142,7 @@ func (c *conn) screen(r *bufio.Reader, f *frame, n int) error {
 // screenEarly limits the number and size of ApiVersions and SASL requests until the client has logged in.
 func (c *conn) screenEarly(f *frame, n int) error {
 	l := &c.login
-	needsLogin := l.expectSASL || l.certificate == nil && !c.server.cfg.AdmitsAnonymous()
+	needsLogin := l.expectSASL || l.certificate == nil && !c.port.AdmitsAnonymous()
 	if l.done || !needsLogin {
 		return nil
 	}

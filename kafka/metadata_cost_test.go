@@ -18,7 +18,7 @@ import (
 
 // metadataOn builds a response without a connection, and without waiting.
 func metadataOn(n *fakeNode, req *kmsg.MetadataRequest) *metadataResponse {
-	f := &frame{conn: &conn{server: n.server}, api: n.server.api(kmsg.Metadata)}
+	f := &frame{conn: &conn{server: n.server, port: n.server.firstPort()}, api: n.server.api(kmsg.Metadata)}
 	return (&call{server: n.server, node: n, frame: f}).metadata(req, req.Topics == nil)
 }
 

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"slices"
 	"strconv"
 	"time"
 
@@ -103,24 +104,17 @@ func (s *Server) registerGauges(reg prometheus.Registerer) {
 			func() float64 { return float64(of.b.used.Load()) })
 		limit(of.name+"_inflight_limit_bytes", "Memory limit for "+of.what+". At the limit, clients wait.", of.b.size)
 	}
-	if t := s.cfg.TLS; t != nil {
-		gauge("tls_certificate_expiry_seconds", "Expiry time of the Kafka port's certificate, in Unix seconds.",
-			func() float64 { return float64(t.NotAfter().Unix()) })
-		gauge("tls_reload_failing", "1 if the certificate files cannot be loaded and the previous ones are still in use.",
+	if all := s.cfg.certificates(); len(all) > 0 {
+		gauge("tls_certificate_expiry_seconds", "Earliest expiry time of a Kafka port's certificate, in Unix seconds.",
 			func() float64 {
-				if t.ReloadErr() != nil {
-					return 1
-				}
-				return 0
+				first := slices.MinFunc(all, func(a, b *TLS) int { return a.NotAfter().Compare(b.NotAfter()) })
+				return float64(first.NotAfter().Unix())
 			})
+		gauge("tls_reload_failing", "1 if the certificate files cannot be loaded and the previous ones are still in use.",
+			reloadFailing(all))
 	}
-	if t := s.cfg.Logins.Tokens; t != nil {
-		gauge("oauth_keys_reload_failing", "1 if the keys of the identity provider cannot be loaded.", func() float64 {
-			if t.ReloadErr() != nil {
-				return 1
-			}
-			return 0
-		})
+	if all := s.cfg.tokens(); len(all) > 0 {
+		gauge("oauth_keys_reload_failing", "1 if the keys of the identity provider cannot be loaded.", reloadFailing(all))
 	}
 	limit("connections_limit", "Maximum number of client connections.", int64(s.cfg.MaxConnections))
 	limit("connections_per_address_limit", "Maximum per IP address; 0 is no limit.", int64(s.cfg.MaxConnectionsPerIP))
@@ -130,6 +124,16 @@ func (s *Server) registerGauges(reg prometheus.Registerer) {
 		"0 is no limit.", s.cfg.ProduceQuota)
 	limit("fetch_quota_bytes", "Default fetch quota of a client id on this node, in bytes per second; "+
 		"0 is no limit.", s.cfg.FetchQuota)
+}
+
+// reloadFailing returns a gauge that is 1 while any of the sources cannot be loaded.
+func reloadFailing[S interface{ ReloadErr() error }](sources []S) func() float64 {
+	return func() float64 {
+		if slices.ContainsFunc(sources, func(s S) bool { return s.ReloadErr() != nil }) {
+			return 1
+		}
+		return 0
+	}
 }
 
 func (m *serverMetrics) answered(f *frame) {

@@ -42,7 +42,7 @@ func (c *conn) hintLeader(resp *kmsg.ProduceResponse, rp *kmsg.ProduceResponseTo
 	if !carriesLeaderHint(rp.ErrorCode) {
 		return
 	}
-	v := viewOf(c.server.node)
+	v := c.view()
 	hint, ok := v.hint(r, rp.ErrorCode)
 	if !ok {
 		return

@@ -17,7 +17,7 @@ import (
 //
 //   - Clients read it like a compacted topic. The group coordinator produces its records from the state machine.
 //   - Each range is a coordinator slot. The slot's holder is shown as its leader and only replica.
-//   - It is marked as internal. As in Kafka, lists of all topics include it once a group has been used.
+//   - It is marked as internal. As in Kafka, lists of all topics include it after the first FindCoordinator.
 //   - Clients cannot write to it, create it, change it or delete it.
 
 // errInternalTopic refuses a change of fsm.OffsetsTopic.
@@ -26,7 +26,7 @@ var errInternalTopic = errors.New("__consumer_offsets is an internal, read-only 
 // topics iterates over the topics that clients see, sorted by name.
 func (v *view) topics() iter.Seq[*fsm.Topic] {
 	return func(yield func(*fsm.Topic) bool) {
-		pending := !v.state.GroupLogEmpty()
+		pending := v.state.OffsetsTopicShown()
 		for t := range v.state.Topics() {
 			if pending && t.Name > fsm.OffsetsTopic.Name {
 				if pending = false; !yield(fsm.OffsetsTopic) {

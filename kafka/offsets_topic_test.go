@@ -91,3 +91,17 @@ func TestOffsetsTopic_ClientsCannotChangeIt(t *testing.T) {
 		t.Error("the state machine created a topic with this name")
 	}
 }
+
+// Kafka creates the topic at the first FindCoordinator, and franz-go's TestConsumeRegex relies on that.
+func TestOffsetsTopic_IsListedByEveryNodeAfterTheFirstFindCoordinator(t *testing.T) {
+	c := newFakeCluster(t, 2, nil)
+	c.mustApply(&fsm.SetFeatureLevel{Level: fsm.LevelMax})
+	listed := func() int {
+		return len(dial(t, c.nodes[1]).ask(t, &kmsg.MetadataRequest{Version: 12}).(*kmsg.MetadataResponse).Topics)
+	}
+	before := listed()
+	dial(t, c.nodes[0]).ask(t, &kmsg.FindCoordinatorRequest{CoordinatorKey: "g"})
+	if after := listed(); before != 0 || after != 1 {
+		t.Errorf("%d topics before and %d after, want 0 and 1", before, after)
+	}
+}

@@ -203,3 +203,23 @@ func TestDescribeClientQuotas(t *testing.T) {
 		t.Errorf("an unknown entity type: %v", err)
 	}
 }
+
+// Strimzi's user operator sends all four keys in one entry, and removes those that the user does not have (its class
+// QuotaUtils).
+func TestClientQuotas_AsStrimziSendsThem(t *testing.T) {
+	c := newFakeCluster(t, 1, nil)
+	adm, ctx := admin(t, c)
+	for _, rate := range []float64{1 << 20, 0} {
+		rs, err := adm.AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{{
+			Entity: kadm.ClientQuotaEntity{{Type: "user", Name: new("CN=alice")}},
+			Ops: []kadm.AlterClientQuotaOp{{Key: "request_percentage", Remove: true},
+				{Key: "controller_mutation_rate", Remove: true}, {Key: "consumer_byte_rate", Remove: true},
+				{Key: "producer_byte_rate", Value: rate, Remove: rate == 0}}}})
+		if err != nil || rs[0].Err != nil {
+			t.Fatalf("rate %v: %+v, %v", rate, rs, err)
+		}
+		if q, _ := c.nodes[0].State().QuotaOf("CN=alice", "", quotaRates[quotaProduce]); q.Produce != int64(rate) {
+			t.Errorf("the quota is %+v, want the rate %v", q, rate)
+		}
+	}
+}

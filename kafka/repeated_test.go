@@ -110,7 +110,7 @@ func TestRepeatedElements_DoNotRepeatLargeAnswers(t *testing.T) {
 		r.times = times
 		eachRepetition(r, func(what string, req kmsg.Request) {
 			conn := newPatientConn(encodeRequest(req, 1))
-			newConn(c.nodes[0].server, conn, "test").serve()
+			c.nodes[0].server.firstPortConn(conn, "test").serve()
 			most := int64(64<<10 + times*each)
 			if strings.Contains(what, "AlterConfigs") {
 				most += times * maxErrorText // the error lists all keys
@@ -129,7 +129,7 @@ func TestRepeatedElements_DoNotMultiplyLongNames(t *testing.T) {
 		sent := encodeRequest(req, 1)
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		newConn(s, newPatientConn(sent), "test").serve()
+		s.firstPortConn(newPatientConn(sent), "test").serve()
 		if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > 64<<20 {
 			t.Errorf("%s: %d bytes made the server allocate %d MiB", what, len(sent), (after.TotalAlloc-before.TotalAlloc)>>20)
 		}

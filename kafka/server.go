@@ -85,8 +85,17 @@ func New(cfg Config, node Node, reg prometheus.Registerer, log hclog.Logger) (*S
 }
 
 // Serve accepts connections from l until l fails or the server closes; then it returns vtop.ErrClosed. It closes l.
-func (s *Server) Serve(l net.Listener) error {
+// The connections belong to the first listener.
+func (s *Server) Serve(l net.Listener) error { return s.ServeListener(0, l) }
+
+// ServeListener is Serve for the listener at a position: 1 is the first of Config.MoreListeners.
+func (s *Server) ServeListener(position int, l net.Listener) error {
 	defer l.Close()
+	all := s.cfg.listeners()
+	if position < 0 || position >= len(all) {
+		return fmt.Errorf("kafka: listener %d: must be 0 to %d", position, len(all)-1)
+	}
+	p := &port{all[position], position}
 	s.mu.Lock()
 	if s.isDraining() {
 		s.mu.Unlock()
@@ -99,7 +108,7 @@ func (s *Server) Serve(l net.Listener) error {
 	for {
 		nc, err := l.Accept()
 		if err == nil {
-			s.admit(nc)
+			s.admit(nc, p)
 			continue
 		}
 		if s.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
@@ -118,7 +127,7 @@ func (s *Server) Serve(l net.Listener) error {
 const acceptPause = 100 * time.Millisecond
 
 // admit starts serving a connection, or closes it immediately if a connection limit is reached (I13).
-func (s *Server) admit(nc net.Conn) {
+func (s *Server) admit(nc net.Conn, p *port) {
 	ip, _, err := net.SplitHostPort(nc.RemoteAddr().String())
 	if err != nil {
 		ip = nc.RemoteAddr().String()
@@ -138,8 +147,8 @@ func (s *Server) admit(nc net.Conn) {
 		nc.Close()
 		return
 	}
-	c := newConn(s, nc, ip)
-	if !s.cfg.AdmitsAnonymous() {
+	c := newConn(s, p, nc, ip)
+	if !p.AdmitsAnonymous() {
 		c.waiting = s.logins.waiting.PushBack(c)
 	}
 	s.conns[c], c.silent = struct{}{}, s.silent.PushBack(c)

@@ -38,8 +38,8 @@ func (s *Server) startLogins() {
 	for _, reason := range []string{"expired", "revoked", "login_timeout", "displaced"} {
 		s.metrics.closedSessions.WithLabelValues(reason) // a series that starts at 0 shows its first increase
 	}
-	if cfg.Tokens != nil {
-		s.wg.Go(func() { cfg.Tokens.Run(l.ctx, s.log) })
+	for _, tokens := range s.cfg.tokens() {
+		s.wg.Go(func() { tokens.Run(l.ctx, s.log) })
 	}
 	if s.cfg.identifiesClients() {
 		s.wg.Go(func() {

@@ -21,7 +21,7 @@ import (
 // pipeTo connects to a server without any buffer in between, so a client that does not read blocks the server's write.
 func pipeTo(t *testing.T, s *Server, secure *tls.Config) *rawConn {
 	client, server := net.Pipe()
-	s.admit(server)
+	s.admit(server, s.firstPort())
 	t.Cleanup(func() { client.Close() })
 	client.SetDeadline(time.Now().Add(hangTimeout))
 	nc := client

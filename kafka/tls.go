@@ -102,13 +102,13 @@ const tlsHandshakeRecord = 0x16
 
 // handshake performs the TLS handshake within handshakeTimeout. It does nothing on a plaintext connection.
 func (c *conn) handshake() error {
-	cfg := &c.server.cfg
+	cfg := c.port
 	if cfg.TLS == nil {
 		return nil
 	}
 	under := net.Conn(c.socket)
 	if cfg.Logins.AllowPlaintext {
-		if err := c.limitHandshake(cfg.IdleTimeout); err != nil {
+		if err := c.limitHandshake(c.server.cfg.IdleTimeout); err != nil {
 			return err
 		}
 		first := make([]byte, 1)

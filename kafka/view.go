@@ -15,12 +15,21 @@ import (
 // view is the cluster as clients see it: one applied state, plus the liveness of the nodes. It judges each node only
 // once, so a response is consistent and does not read the clock for each range. It belongs to one goroutine.
 type view struct {
-	state  *fsm.State
-	node   Node
-	judged map[vtop.NodeName]judgement
+	state *fsm.State
+	node  Node
+	// listener is the position of the listener whose addresses the client needs.
+	listener int
+	judged   map[vtop.NodeName]judgement
 }
 
 func viewOf(n Node) *view { return &view{state: n.State(), node: n} }
+
+// view returns the cluster as the client of this connection can reach it.
+func (c *conn) view() *view { return c.viewAt(c.server.node.State()) }
+
+func (c *conn) viewAt(state *fsm.State) *view {
+	return &view{state: state, node: c.server.node, listener: c.port.position}
+}
 
 // judgement is a node with its liveness. It is zero for an unknown node.
 type judgement struct {
@@ -35,7 +44,7 @@ func (v *view) judge(name vtop.NodeName) judgement {
 	if ok {
 		return j
 	}
-	if j.Node, ok = v.state.Node(name); ok && j.State != fsm.NodeGone {
+	if j.Node, ok = v.state.Node(name); ok && j.State != fsm.NodeGone && v.hasListener(j.Node) {
 		j.mayLead = v.node.Alive(name)
 		j.alive = j.mayLead || name == v.node.Self()
 	}
@@ -44,6 +53,10 @@ func (v *view) judge(name vtop.NodeName) judgement {
 	}
 	v.judged[name] = j
 	return j
+}
+
+func (v *view) hasListener(n *fsm.Node) bool {
+	return v.listener == 0 || v.listener < len(n.KafkaAddresses())
 }
 
 // broker is one node as clients see it.
@@ -61,7 +74,7 @@ func (v *view) alive(n *fsm.Node) bool { return v.judge(n.Name).alive }
 func (v *view) brokers() []broker {
 	var out []broker
 	for n := range v.state.Nodes() {
-		if b, ok := asBroker(n); ok && v.alive(n) {
+		if b, ok := v.asBroker(n); ok && v.alive(n) {
 			out = append(out, b)
 		}
 	}
@@ -74,12 +87,15 @@ func (v *view) broker(id int32) (broker, bool) {
 	if !ok || !v.alive(n) {
 		return broker{}, false
 	}
-	return asBroker(n)
+	return v.asBroker(n)
 }
 
-// asBroker converts a node to a broker. It returns false if the node has no valid Kafka address.
-func asBroker(n *fsm.Node) (broker, bool) {
-	host, port, ok := splitAddress(n.Addresses.Kafka)
+// asBroker converts a node to a broker. It returns false if the node has no valid address for the listener.
+func (v *view) asBroker(n *fsm.Node) (broker, bool) {
+	if !v.hasListener(n) {
+		return broker{}, false
+	}
+	host, port, ok := splitAddress(n.KafkaAddresses()[v.listener])
 	return broker{id: int32(n.Broker), host: host, port: int32(port), rack: orNil(n.Rack)}, ok
 }
 

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// Buffers have sizes from 4 KiB to 64 MiB, each four times the previous one. The largest is maxBulk. A buffer that is not
-// returned is garbage collected.
+// Buffers have sizes from 4 KiB to 64 MiB, each four times the previous one. The largest is maxBulk. A buffer that is
+// not returned is garbage collected.
 const (
 	minBuffer  = 4 << 10
 	bufferStep = 4

@@ -36,6 +36,7 @@ type Admin struct {
 	differing atomic.Pointer[[]adminapi.Problem]
 	// connections is nil until the Kafka server exists.
 	connections atomic.Pointer[connectionLimit]
+	kafkaOpen   atomic.Pointer[func() bool]
 	// certs and drills are not changed once the port is open.
 	certs  []portCertificate
 	drills Drills
@@ -103,6 +104,10 @@ func (a *Admin) serveReadyz(w http.ResponseWriter, _ *http.Request) {
 	if _, ok := n.RaftLeader(); !ok {
 		http.Error(w, "no Raft leader is known: a majority of the Raft voters must run and reach one another",
 			http.StatusServiceUnavailable)
+		return
+	}
+	if a.kafkaPortClosed() {
+		http.Error(w, "the Kafka port is not open yet", http.StatusServiceUnavailable)
 		return
 	}
 	_, _ = fmt.Fprintln(w, "ready")

@@ -32,6 +32,7 @@ const openingGrace = 5 * time.Second
 // localProblems returns the problems that only this node sees.
 func (a *Admin) localProblems(n *cluster.Node, state *fsm.State) []adminapi.Problem {
 	out := append(a.CertificateProblems(time.Now()), a.connectionProblems()...)
+	out = append(out, listenerProblems(n, state)...)
 	if doubt := n.ClockDoubt(); doubt != nil {
 		out = append(out, clockProblem(doubt))
 	}

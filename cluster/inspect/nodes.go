@@ -32,8 +32,8 @@ func (p *picture) nodes() []adminapi.Node {
 		node := adminapi.Node{
 			Name: string(n.Name), ID: int32(n.Broker), State: n.State.String(), Incarnation: uint64(n.Incarnation),
 			KafkaAddr: n.Addresses.Kafka, PeerAddr: n.Addresses.Peer, GossipAddr: n.Addresses.Gossip,
-			AdminAddr: n.Addresses.Admin,
-			RaftRole:  raftRole(servers, n.Name, leader), Rack: n.Rack, StorageID: n.Storage.String(), Version: n.Version,
+			AdminAddr: n.Addresses.Admin, MoreKafkaAddrs: n.MoreKafka,
+			RaftRole: raftRole(servers, n.Name, leader), Rack: n.Rack, StorageID: n.Storage.String(), Version: n.Version,
 			LastSeenMS: adminapi.Unknown, UptimeMS: adminapi.Unknown, DiskState: "unknown", FreeBytes: adminapi.Unknown,
 		}
 		node.Leases, node.Replicas = leases[n.Name], replicas[n.Name]

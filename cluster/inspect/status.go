@@ -85,6 +85,7 @@ func (p *picture) describe(s *adminapi.Status, copies []meta.Copy) {
 	p.checkSlots(s)
 	p.checkRepairs(s)
 	p.addReported(s)
+	s.Problems = append(s.Problems, limitProblems(p.state)...)
 	for _, c := range copies {
 		s.Problems = append(s.Problems, p.copyProblem(c))
 	}

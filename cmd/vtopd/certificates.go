@@ -7,7 +7,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/vtop-log/vtop/kafka"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
 	"github.com/vtop-log/vtop/wait"
@@ -63,17 +62,14 @@ func (d *daemon) watchCertificates(ctx context.Context) {
 	}
 }
 
-// loadCertificates reads the certificates of the node and of its Kafka port. Each is nil if it is not configured.
-func (c *config) loadCertificates() (*tlsid.Identity, *kafka.TLS, error) {
+// loadFiles reads the node's certificate, which is nil if it is not configured, and the files of the Kafka listeners.
+func (c *config) loadFiles() (*tlsid.Identity, []*listener, error) {
 	id, err := c.loadIdentity()
 	if err != nil {
 		return nil, nil, c.sources.explain(err)
 	}
-	kafkaTLS, err := c.loadKafkaTLS()
-	if err != nil {
-		return nil, nil, c.sources.explain(err)
-	}
-	return id, kafkaTLS, nil
+	listeners, err := c.loadListeners()
+	return id, listeners, err
 }
 
 func (c *config) loadIdentity() (*tlsid.Identity, error) {

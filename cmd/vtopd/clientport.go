@@ -20,8 +20,9 @@ func (c *config) loadKafkaTLS() (*kafka.TLS, error) {
 	return t, nil
 }
 
-// checkClientPort validates the settings of the Kafka port.
-func (c *config) checkClientPort(refuse refuser) {
+// checkKafkaTLS validates the TLS settings of a Kafka listener.
+func (c *config) checkKafkaTLS(refuse refuser) {
+	checkPrivateKey(refuse, "--kafka-tls-key", c.kafkaTLS.Key)
 	if (c.kafkaTLS.Cert == "") != (c.kafkaTLS.Key == "") {
 		refuse("--kafka-tls-cert and --kafka-tls-key go together: give both or none")
 	}
@@ -40,6 +41,10 @@ func (c *config) checkClientPort(refuse refuser) {
 		refuse("--kafka-tls-ca has no effect unless clients are asked for a certificate: add --kafka-client-auth " +
 			"request or require")
 	}
+}
+
+// checkClientPort validates the settings that all Kafka listeners share.
+func (c *config) checkClientPort(refuse refuser) {
 	if c.kafka.MetricsMaxTopics < 0 {
 		refuse("--metrics-max-topics %d: must be 0 (off) or more", c.kafka.MetricsMaxTopics)
 	}

@@ -29,7 +29,9 @@ type config struct {
 	cluster.Config
 	kafka kafka.Config
 
+	// kafkaAddr and Advertise.Kafka are lists: see listeners.
 	kafkaAddr, adminAddr string
+	listenerSettings     []string
 	transferAllow        []string
 
 	tls             tlsid.Files
@@ -77,6 +79,7 @@ func defaults() config {
 		kafka:                 kafka.DefaultConfig(),
 		kafkaAddr:             "127.0.0.1:9092",
 		adminAddr:             "127.0.0.1:9642",
+		listenerSettings:      []string{},
 		kafkaClientAuth:       kafka.ClientAuthNone,
 		logins:                loginSettings{oauth: auth.TokenConfig{PrincipalClaim: "sub"}},
 		logLevel:              "info",
@@ -94,8 +97,8 @@ func (c *config) validate() error {
 			err)
 	}
 	for _, a := range []struct{ flag, bind, advertise string }{
-		{"kafka", c.kafkaAddr, c.Advertise.Kafka}, {"peer", c.PeerBind, c.Advertise.Peer},
-		{"gossip", c.GossipBind, c.Advertise.Gossip}, {"admin", c.adminAddr, c.Advertise.Admin},
+		{"peer", c.PeerBind, c.Advertise.Peer}, {"gossip", c.GossipBind, c.Advertise.Gossip},
+		{"admin", c.adminAddr, c.Advertise.Admin},
 	} {
 		if err := checkAddress(a.flag, a.bind, a.advertise); err != nil {
 			refuse("%w", err)
@@ -146,8 +149,8 @@ func (c *config) validate() error {
 	c.checkSecrets(refuse)
 	c.checkLeaseTimes(refuse)
 	c.checkClientPort(refuse)
-	c.checkLogins(refuse)
-	c.checkPrivateKeys(refuse)
+	c.checkListeners(refuse)
+	checkPrivateKey(refuse, "--tls-key", c.tls.Key)
 	return errors.Join(errs...)
 }
 

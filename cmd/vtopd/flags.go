@@ -21,9 +21,11 @@ func bindFlags(f *pflag.FlagSet, c *config) {
 	f.Var(input.PathFlag(&c.JournalDir), "journal-dir",
 		"absolute path of a directory for the write journal, such as on a faster disk (default: in data-dir)")
 	f.Var(input.TextFlag(&c.Rack), "rack", "failure domain of this node; replicas are spread over racks")
-	f.Var(input.TextFlag(&c.kafkaAddr), "kafka-addr", "listen address for Kafka clients")
+	f.Var(input.TextFlag(&c.kafkaAddr), "kafka-addr", "listen address for Kafka clients, or several with commas")
 	f.Var(input.TextFlag(&c.Advertise.Kafka), "kafka-advertise",
-		"address that Kafka clients connect to (default: --kafka-addr)")
+		"address that Kafka clients connect to, one for each of --kafka-addr (default: the same)")
+	f.StringArrayVar(&c.listenerSettings, "kafka-listener-settings", c.listenerSettings,
+		"TLS and login settings of one address of --kafka-addr, by its place: 2:kafka-sasl-mechanisms=SCRAM-SHA-256")
 	f.Var(input.TextFlag(&c.PeerBind), "peer-addr", "listen address for Raft and replication")
 	f.Var(input.TextFlag(&c.Advertise.Peer), "peer-advertise",
 		"peer address that other nodes connect to (default: --peer-addr)")

@@ -101,15 +101,14 @@ Exit codes: 0 stopped on request, 1 failed, 2 invalid settings or damaged data d
 // checkConfig finishes the checks of a normal start without opening a port or writing a file, so it is safe to use
 // while the node runs.
 func checkConfig(cmd *cobra.Command, c config) error {
-	_, kafkaTLS, err := c.loadCertificates()
+	_, listeners, err := c.loadFiles()
 	if err != nil {
 		return err
 	}
-	if err := c.checkKafkaCertificate(kafkaTLS); err != nil {
-		return fmt.Errorf("%w: %w", errUsage, c.sources.explain(err))
-	}
-	if err := c.loadLogins(); err != nil {
-		return err
+	for _, l := range listeners {
+		if err := l.checkKafkaCertificate(l.kafka.TLS); err != nil {
+			return fmt.Errorf("%w: %w", errUsage, c.sources.explain(l.explain(err)))
+		}
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "configuration is valid: node %s, data directory %s\n", c.Name, c.DataDir)
 	return nil

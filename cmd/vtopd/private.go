@@ -26,12 +26,10 @@ func checkPrivate(path, secret string) error {
 	return nil
 }
 
-// checkPrivateKeys applies checkPrivate to the keys of all ports.
-func (c *config) checkPrivateKeys(refuse refuser) {
-	for _, key := range []struct{ flag, path string }{{"--tls-key", c.tls.Key}, {"--kafka-tls-key", c.kafkaTLS.Key}} {
-		if err := checkPrivate(key.path, "a private key"); err != nil {
-			refuse("%s: %w", key.flag, err)
-		}
+// checkPrivateKey applies checkPrivate to the key that a flag names.
+func checkPrivateKey(refuse refuser, flag, path string) {
+	if err := checkPrivate(path, "a private key"); err != nil {
+		refuse("%s: %w", flag, err)
 	}
 }
 

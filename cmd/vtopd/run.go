@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/pprof"
 	"os"
@@ -45,20 +44,19 @@ const auditFlushLimit = 2 * time.Second
 func run(ctx context.Context, c config) error {
 	log, flush := loggerTo(os.Stderr, c, time.Now)
 	defer flush()
-	id, kafkaTLS, err := c.loadCertificates()
+	id, listeners, err := c.loadFiles()
 	if err != nil {
 		return err
 	}
-	if err := c.loadLogins(); err != nil {
-		return err
-	}
-	if err := c.checkKafkaCertificate(kafkaTLS); err != nil {
-		log.Warn("the certificate of the Kafka port does not fit", "error", err)
+	for _, l := range listeners {
+		if err := l.checkKafkaCertificate(l.kafka.TLS); err != nil {
+			log.Warn("the certificate of the Kafka port does not fit", "error", l.explain(err))
+		}
 	}
 	raiseTimerSlack(log)
 	warnIfShared(log, c.DataDir, c.JournalDir)
 	origin := fitProcessLimits(&c, log)
-	d := &daemon{cfg: c, limitOrigin: origin, log: log, tls: id, kafkaTLS: kafkaTLS, registry: prometheus.NewRegistry()}
+	d := &daemon{cfg: c, limitOrigin: origin, log: log, tls: id, listeners: listeners, registry: prometheus.NewRegistry()}
 	d.audit = audit.ForNode(string(c.Name), auditLoggerTo(os.Stderr, c))
 	defer d.audit.Flush()
 	if c.auditTopic {
@@ -99,11 +97,11 @@ func newLogger(out io.Writer, level hclog.Level, c config) hclog.Logger {
 
 // daemon holds the node, its Kafka server and its admin server.
 type daemon struct {
-	cfg      config
-	log      hclog.Logger
-	tls      *tlsid.Identity
-	kafkaTLS *kafka.TLS
-	registry *prometheus.Registry
+	cfg       config
+	log       hclog.Logger
+	tls       *tlsid.Identity
+	listeners []*listener
+	registry  *prometheus.Registry
 	// limitOrigin says what the limit on Kafka connections follows from.
 	limitOrigin string
 	// audit is the trail of both the admin port and the Kafka port.
@@ -114,7 +112,7 @@ type daemon struct {
 	operators *inspect.Admin
 	node      *cluster.Node
 	kafka     atomic.Pointer[kafka.Server]
-	serving   chan error
+	openPorts atomic.Int32 // of listeners
 }
 
 func (d *daemon) openAdmin() error {
@@ -126,18 +124,18 @@ func (d *daemon) openAdmin() error {
 		d.operators.AddCertificate("peer and admin ports", d.tls)
 		d.registry.MustRegister(inspect.CertificateMetrics(d.tls)...)
 	}
-	if d.kafkaTLS != nil {
-		d.operators.AddCertificate("Kafka port", d.kafkaTLS)
-	}
+	d.operators.WatchKafkaPort(d.kafkaPortsOpen)
 	if d.cfg.allowDrills {
 		drills := newDrills(d.cfg.supervised, d.log)
 		d.operators.AllowDrills(drills)
 		d.log.Warn("drills may kill, pause, restart and wipe this process (--allow-drills)", "returns_by", drills.ReturnsBy())
 	}
 	c := d.cfg
-	hosts := []string{
-		c.adminAddr, c.Advertise.Admin, c.kafkaAddr, c.Advertise.Kafka, c.PeerBind, c.Advertise.Peer, c.GossipBind,
-		c.Advertise.Gossip,
+	hosts := []string{c.adminAddr, c.Advertise.Admin, c.PeerBind, c.Advertise.Peer, c.GossipBind, c.Advertise.Gossip}
+	for _, l := range d.listeners {
+		if hosts = append(hosts, l.kafkaAddr, l.Advertise.Kafka); l.kafka.TLS != nil {
+			d.operators.AddCertificate(l.name(), l.kafka.TLS)
+		}
 	}
 	handler := d.operators.Handler(hosts, promhttp.HandlerFor(d.registry, promhttp.HandlerOpts{}), profiles())
 	var err error
@@ -169,6 +167,9 @@ func (d *daemon) serve(ctx context.Context) error {
 		return err
 	}
 	d.operators.Attach(d.node)
+	if err := d.tryKafkaPorts(); err != nil {
+		return err
+	}
 	if d.export != nil {
 		d.export.Start(d.node.AuditSink())
 	}
@@ -180,43 +181,6 @@ func (d *daemon) serve(ctx context.Context) error {
 	defer watch.Wait()
 	defer stop()
 	return d.serveKafka(ctx)
-}
-
-// serveKafka runs the Kafka server until ctx ends or a fatal error occurs. The port is closed while the cluster refuses
-// this node, which can last indefinitely. Such a node has no metadata, and clients that can connect to it keep asking
-// it instead of trying another node.
-func (d *daemon) serveKafka(ctx context.Context) error {
-	server, err := d.newKafka()
-	if err != nil {
-		return err
-	}
-	d.kafka.Store(server)
-	d.operators.WatchConnections(server.Connections, d.cfg.kafka.MaxConnections, d.limitOrigin)
-	refused, admitted := d.node.Meta().Admission()
-	var reopen <-chan struct{}
-	d.serving = make(chan error, 1)
-	port, err := d.listenKafka(server)
-	for err == nil {
-		select {
-		case <-refused:
-			d.log.Warn("closing the Kafka port until the cluster admits this node")
-			refused, reopen = nil, admitted
-			err = port.Close()
-			<-d.serving
-			server.Disconnect()
-		case <-reopen:
-			reopen = nil
-			port, err = d.listenKafka(server)
-		case <-ctx.Done():
-			d.log.Info("stopping: transferring leases to other nodes first")
-			return nil
-		case err := <-d.node.Fatal():
-			return err
-		case err := <-d.serving:
-			return fmt.Errorf("kafka port: %w", err)
-		}
-	}
-	return err
 }
 
 // awaitDisk writes and fsyncs a test file before the data directory is used. It retries until that succeeds;
@@ -250,8 +214,11 @@ func (d *daemon) awaitDisk(ctx context.Context) error {
 func (d *daemon) nodeConfig() cluster.Config {
 	c, given := d.cfg.Config, d.cfg.Advertise
 	c.Advertise = fsm.Addresses{
-		Kafka: cmp.Or(given.Kafka, d.cfg.kafkaAddr), Peer: cmp.Or(given.Peer, c.PeerBind),
+		Kafka: d.listeners[0].advertised(), Peer: cmp.Or(given.Peer, c.PeerBind),
 		Gossip: cmp.Or(given.Gossip, c.GossipBind), Admin: cmp.Or(given.Admin, d.cfg.adminAddr),
+	}
+	for _, l := range d.listeners[1:] {
+		c.MoreKafka = append(c.MoreKafka, l.advertised())
 	}
 	c.DefaultRanges, c.DefaultReplicas = d.cfg.kafka.DefaultRanges, d.cfg.kafka.DefaultReplicas
 	c.TransferAllow = nodeNames(d.cfg.transferAllow)
@@ -284,27 +251,6 @@ func (d *daemon) exitOnDiskStall(time.Duration) {
 func exitOnFault(fault *fsm.Fault) {
 	fmt.Fprintln(os.Stderr, "vtopd:", fault)
 	os.Exit(exitUsage)
-}
-
-func (d *daemon) newKafka() (*kafka.Server, error) {
-	d.registry.MustRegister(inspect.NewCollector(d.node))
-	d.registry.MustRegister(inspect.NewConsumerCollector(d.node, d.cfg.metricsMaxGroupSeries))
-	cfg := d.cfg.kafka
-	cfg.TLS, cfg.Audit = d.kafkaTLS, d.audit
-	warnIfOpen(d.log, d.cfg.kafkaAddr, cfg)
-	return kafka.New(cfg, kafka.OnCluster(d.node), d.registry, d.log)
-}
-
-// listenKafka opens the Kafka port. d.serving receives an error when the port closes.
-func (d *daemon) listenKafka(server *kafka.Server) (net.Listener, error) {
-	l, err := net.Listen("tcp", d.cfg.kafkaAddr)
-	if err != nil {
-		return nil, fmt.Errorf("kafka port: %w", err)
-	}
-	go func() { d.serving <- server.Serve(l) }()
-	d.log.Info("listening for Kafka clients", "addr", l.Addr(), "tls", d.kafkaTLS != nil, "client_auth",
-		d.cfg.kafkaClientAuth, "sasl_mechanisms", d.cfg.kafka.Logins.Mechanisms)
-	return l, nil
 }
 
 // close shuts down in reverse order. The node transfers its leases while the Kafka server still runs, so that clients

@@ -81,6 +81,9 @@ func setFromFile(fl *pflag.Flag, value any) error {
 	if text, ok := value.(string); ok {
 		return setFlag(fl, text)
 	}
+	if items, ok := stringList(value); ok && (fl.Name == "kafka-addr" || fl.Name == "kafka-advertise") {
+		return setFlag(fl, strings.Join(items, ","))
+	}
 	fits, want := true, ""
 	switch fl.Value.Type() {
 	case "string":
@@ -91,7 +94,7 @@ func setFromFile(fl *pflag.Flag, value any) error {
 	case "int", "int16", "int32":
 		_, fits = value.(int64)
 		want = "an integer"
-	case "stringSlice":
+	case "stringSlice", "stringArray":
 		if items, ok := stringList(value); ok {
 			return fl.Value.(pflag.SliceValue).Replace(items)
 		}

@@ -119,7 +119,8 @@ func loadForCheck(flags *pflag.FlagSet, c *config) error {
 // run returns the first difference, or an errUsage if it cannot check.
 func (r *rehearsal) run(ctx context.Context, c config) error {
 	var refused error
-	c.checkPrivateKeys(func(format string, args ...any) { refused = errors.Join(refused, fmt.Errorf(format, args...)) })
+	refuse := func(format string, args ...any) { refused = fmt.Errorf(format, args...) }
+	checkPrivateKey(refuse, "--tls-key", c.tls.Key)
 	if refused != nil {
 		return refused
 	}

@@ -24,8 +24,8 @@ func batchOf(size int) batch.Batch {
 	return build(guess + size - len(build(guess)))
 }
 
-// The documented limit is 64 MiB. One follower gets the batch at once. The other is down meanwhile, and then the only
-// node next to the first, so that it gets the batch from a disk.
+// The documented limit is 64 MiB. One follower is down during the write. The batch can then only be committed under
+// the next leader if that follower gets it from the other's disk.
 func TestLimits_TheLargestBatchIsReplicatedAndRead(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
 	createTopic(t, c, "large", 1, 3, "--config", "max.message.bytes=100000000")

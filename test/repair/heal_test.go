@@ -182,3 +182,24 @@ func TestHeal_RepairAllDuringHealing(t *testing.T) {
 	}
 	c.VerifyLedger("ledger", ledger.Stop(60*time.Second))
 }
+
+// No node runs for as long as --heal-after, so none would ever see a silence of that length by itself.
+func TestHeal_IsDueAlthoughTheOtherNodesRestart(t *testing.T) {
+	c, spare := withSpare(t, harness.Options{Flags: []string{"--heal-after", "25s"}}, 1)
+	lost := replicasOf(t, c, 0)[1]
+	lost.Kill()
+	c.Eventually(3*time.Minute, "a repair to the spare", func() error {
+		time.Sleep(16 * time.Second)
+		if jobs, err := c.Repairs(true); err == nil && len(jobs) > 0 {
+			return nil
+		}
+		others := c.Running()
+		for _, n := range others {
+			n.Kill()
+		}
+		for _, n := range others {
+			n.Start()
+		}
+		return fmt.Errorf("no repair to %s", spare.Name)
+	})
+}

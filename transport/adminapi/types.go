@@ -124,6 +124,8 @@ type Node struct {
 	PeerAddr    string `json:"peer_addr"`
 	GossipAddr  string `json:"gossip_addr"`
 	AdminAddr   string `json:"admin_addr"`
+	// MoreKafkaAddrs has the addresses of the Kafka listeners after the first, separated by commas.
+	MoreKafkaAddrs string `json:"more_kafka_addrs,omitempty"`
 	// RaftRole is leader, voter, nonvoter or none.
 	RaftRole string `json:"raft_role"`
 	Leases   int    `json:"leases"`

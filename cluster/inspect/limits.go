@@ -1,0 +1,76 @@
+package inspect
+
+import (
+	"fmt"
+
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+const kindLimit = "limit_near"
+
+// usage is how much of one limit of the metadata is used.
+type usage struct {
+	subject, unit string
+	used, limit   int64
+	// refused is what fails at the limit, and hint how to make room.
+	refused, hint string
+}
+
+const (
+	deleteGroups = "delete unused groups with 'vtopctl group delete', or lower --offsets-retention. " +
+		"'vtopctl group list' shows whether a client creates a new group at each start"
+	deleteTopics = "delete unused topics with 'vtopctl topic delete'"
+	splitGroup   = "divide its topics among several groups"
+)
+
+func usages(state *fsm.State) []usage {
+	users, quotas, configs := count(state.Access().Users()), count(state.ClientQuotas()), 0
+	for range state.GroupConfigs() {
+		configs++
+	}
+	all := []usage{
+		{"groups", "groups", int64(state.GroupCount()), fsm.MaxGroups, "new groups", deleteGroups},
+		{"memory of groups", "MiB", state.GroupBytes() >> 20, fsm.MaxGroupState >> 20, "new members and offsets",
+			deleteGroups},
+		{"settings of groups", "groups with settings", int64(configs), fsm.MaxGroupConfigs, "settings of further groups",
+			"delete the settings of unused groups with kafka-configs"},
+		{"topics", "topics", int64(state.TopicCount()), fsm.MaxTopics, "new topics", deleteTopics},
+		{"ranges", "ranges", int64(state.RangeCount()), fsm.MaxRanges, "new topics and ranges", deleteTopics},
+		{"users", "users", int64(users), fsm.MaxUsers, "new users", "delete unused users with 'vtopctl user delete'"},
+		{"ACLs", "ACLs", int64(state.Access().ACLs().Len()), fsm.MaxACLs, "new ACLs",
+			"replace ACLs for single names with ACLs for a prefix"},
+		{"quotas", "quotas", int64(quotas), fsm.MaxClientQuotas, "new quotas", "replace equal quotas with a default quota"},
+		{"nodes", "node names", int64(state.NodeCount()), fsm.MaxNodes, "nodes with new names",
+			"give new nodes the names of removed ones"},
+	}
+	var most, largest fsm.Group // one group for each limit keeps the status short
+	for g := range state.Groups() {
+		if g.Members > most.Members {
+			most = *g
+		}
+		if g.Bytes > largest.Bytes {
+			largest = *g
+		}
+	}
+	return append(all,
+		usage{"group " + plain.Text(most.ID), "members", int64(most.Members), fsm.MaxGroupMembers, "new members", splitGroup},
+		usage{"group " + plain.Text(largest.ID), "KiB for subscriptions and assignments", largest.Bytes >> 10,
+			fsm.MaxGroupBytes >> 10, "new members", splitGroup})
+}
+
+// limitProblems reports each limit of the metadata of which nine tenths are used.
+func limitProblems(state *fsm.State) (out []adminapi.Problem) {
+	for _, u := range usages(state) {
+		if u.used*10 < u.limit*9 {
+			continue
+		}
+		message := fmt.Sprintf("%d of %d %s are in use; at the limit, %s are refused", u.used, u.limit, u.unit, u.refused)
+		if u.used >= u.limit {
+			message = fmt.Sprintf("all %d %s are in use, so %s are refused", u.limit, u.unit, u.refused)
+		}
+		out = append(out, adminapi.Problem{Kind: kindLimit, Subject: u.subject, Message: message, Hint: u.hint})
+	}
+	return out
+}
