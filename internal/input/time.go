@@ -93,7 +93,7 @@ func timeUnit(name string, alone bool) (time.Duration, error) {
 	unit, known := timeUnits[strings.ToLower(name)]
 	switch {
 	case name == "M" && alone:
-		return 0, errors.New("M may mean minutes or months: write m for minutes, or days, as in 30d")
+		return 0, errors.New("the unit M may mean minutes or months: write m for minutes, or days, as in 30d")
 	case known:
 		return unit, nil
 	case name == "" && alone:
