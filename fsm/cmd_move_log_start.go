@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/feature"
 )
 
 // MoveLogStart deletes the oldest records of a range.
@@ -13,7 +14,8 @@ import (
 //	precondition  Epoch is the lease's and has started; Start is at or below the floor; retention does not delete what an
 //	              active repair still has to copy, unless Overtakes gives a reason
 //	effect        the log start rises to Start; it never falls. Catalogue entries and epoch table entries that end at or
-//	              below it are removed. Repairs that were still copying below Start store the reason
+//	              below it are removed. Repairs that were still copying below Start store the reason. With the feature
+//	              unread-records, each group whose committed offset is below Start stores the offsets that it missed
 //	refused       CodeUnknownRange; CodeStaleEpoch; CodeNotStarted; CodeAboveFloor (I1); CodeConflict (a repair)
 //	a repeat      changes nothing and succeeds
 type MoveLogStart struct {
@@ -24,6 +26,8 @@ type MoveLogStart struct {
 	Retention bool `cbor:"4,keyasint,omitempty"`
 	// Overtakes says why retention does not wait for the repairs that it passes; empty if it waits.
 	Overtakes string `cbor:"5,keyasint,omitempty"`
+	// At is for display only: Unix milliseconds by the proposer's clock.
+	At int64 `cbor:"6,keyasint,omitempty" since:"unread-records"`
 }
 
 func (c *MoveLogStart) check(s *shape) {
@@ -55,6 +59,9 @@ func (c *MoveLogStart) apply(t *tx) Outcome {
 	r.Epochs = r.Epochs.Trim(c.Start)
 	t.putRange(r)
 	t.dropSegments(c.Range, c.Start)
+	if feature.Enabled(feature.UnreadRecords, t.s.cluster.Level) {
+		t.noteUnread(c, old.LogStart)
+	}
 	return Outcome{}
 }
 

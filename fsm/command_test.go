@@ -43,7 +43,7 @@ func samples() []Command {
 		&StartEpochs{Items: []EpochStart{{rangeID(3, 1), 4, 100}}, At: 5},
 		&ReleaseLeases{Items: []Release{{rangeID(3, 1), 4, "why"}}, At: 5},
 		&ReportFloors{Items: []FloorReport{{rangeID(3, 1), 4, 5, 90, -1, 100, []ReplicaEnd{{7, 95}, {9, 100}}}}},
-		&MoveLogStart{Range: rangeID(3, 1), Epoch: 4, Start: 50, Retention: true, Overtakes: "disk full"},
+		&MoveLogStart{Range: rangeID(3, 1), Epoch: 4, Start: 50, Retention: true, Overtakes: "disk full", At: 7},
 		&RegisterSegment{Generation: 2,
 			Range: rangeID(3, 1), Epoch: 4, Config: 5, Base: 10, End: 20, Bytes: 300, Root: root, SealedAt: 7},
 		&ChangeReplicas{Range: rangeID(3, 1), Epoch: 4, Config: 5, Change: RemoveVoter, ReplicaID: 6, SettleMark: 70},

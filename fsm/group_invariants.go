@@ -83,5 +83,5 @@ func (s *State) checkGroup(g *Group) (total int64, err error) {
 	if offsets != g.Offsets || members > MaxGroupMembers || bytes > MaxGroupBytes || offsets > MaxGroupOffsets {
 		return 0, fmt.Errorf("I13: counts %d offsets, %d exist; %d members, %d bytes", g.Offsets, offsets, members, bytes)
 	}
-	return total, nil
+	return total, g.checkUnread()
 }

@@ -126,6 +126,10 @@ type Group struct {
 	CreatedAt int64  `cbor:"3,keyasint,omitempty"`
 	UpdatedAt int64  `cbor:"4,keyasint,omitempty"`
 	Index     uint64 `cbor:"5,keyasint,omitempty"`
+	// Unread and UnreadTotals record what was deleted before the group had read it, the latest change last. They stay
+	// until the group is deleted.
+	Unread       []UnreadSpan  `cbor:"6,keyasint,omitempty" since:"unread-records"`
+	UnreadTotals []UnreadTotal `cbor:"7,keyasint,omitempty" since:"unread-records"`
 }
 
 // GroupMember is one member of a group, as last stored.

@@ -375,7 +375,7 @@ func (c *conn) partAnswer(part *producePart) kmsg.ProduceResponseTopicPartition 
 	} else {
 		err = part.topic.checkDeleted(c.server.node.State(), part.result.Err)
 	}
-	c.server.topics.produced(part, err)
+	c.countProduced(part, err)
 	if err == nil {
 		rp.BaseOffset, rp.LogStartOffset, rp.LogAppendTime = int64(part.result.Base), int64(part.result.LogStart),
 			part.appended

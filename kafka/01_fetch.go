@@ -102,7 +102,7 @@ func (c *conn) answerFetch(f *frame) error {
 		return err
 	}
 	c.chargeFetch(f, out)
-	c.server.topics.fetched(w.reads)
+	c.countFetched(w.reads)
 	c.fetchSize = len(out.b)
 	began := time.Now()
 	err = w.send(out)

@@ -22,6 +22,7 @@ func runApiVersions(c *call, req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersion
 	fillApiVersions(resp, c.server.apis)
 	if req.Version >= 3 {
 		c.fillFeatures(resp)
+		c.frame.conn.traffic.SetSoftware(req.ClientSoftwareName, req.ClientSoftwareVersion)
 	}
 }
 

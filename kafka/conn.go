@@ -21,6 +21,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/auth"
+	"github.com/vtop-log/vtop/internal/traffic"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -39,6 +40,8 @@ type conn struct {
 	slots  chan struct{} // one token for each request in flight: Config.MaxInFlight
 	// evict and interrupt answer the recall of a claim: by closing the connection, or by ending the current write.
 	evict, interrupt func()
+	// traffic is the entry in the list of clients.
+	traffic *traffic.Conn
 
 	// client is the sender of all requests, and super is true if it needs no ACLs. The reader sets them with
 	// setPrincipal before it accepts a request that needs them, and never changes them afterwards.
@@ -105,6 +108,7 @@ func newConn(s *Server, p *port, nc net.Conn, ip string) *conn {
 	c.deadline.Stop()
 	c.client.Host, _ = netip.ParseAddr(ip) // without an address, only the ACLs for all hosts apply
 	c.setPrincipal(acl.Anonymous)
+	c.traffic = s.traffic.Open(ip, c.opened)
 	return c
 }
 
@@ -152,6 +156,7 @@ func (c *conn) serve() {
 		err = cause
 	}
 	c.cancel(err)
+	c.traffic.Close(time.Now())
 	c.logEnd(err)
 }
 
@@ -216,6 +221,7 @@ func (c *conn) read() error {
 			c.finish(f)
 			return err
 		}
+		c.traffic.Request(c.client.Principal, f.client, f.at)
 		c.enqueue(f)
 		if c.login.failed {
 			return errLogin
@@ -396,6 +402,7 @@ func (c *conn) answer(f *frame, out *buffer) (err error) {
 // the work budget until the response has been written.
 func (c *conn) answerOther(f *frame, out *buffer) error {
 	if f.unsupported {
+		c.noteNewerSoftware(f.buf.b)
 		out.appendResponse(f, unsupportedApiVersions(c.server.apis))
 		return nil
 	}

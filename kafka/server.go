@@ -14,6 +14,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/audit"
+	"github.com/vtop-log/vtop/internal/traffic"
 	"github.com/vtop-log/vtop/loglimit"
 )
 
@@ -41,6 +42,7 @@ type Server struct {
 	leaders   leaderTable
 	encoded   rangeCache
 	pings     pingTable
+	traffic   traffic.Table
 	quotas    clientQuotas
 	logins    serverLogins
 	remoteLog *loglimit.ByAddress // rate-limits the log lines that remote hosts cause

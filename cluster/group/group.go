@@ -44,6 +44,9 @@ type group struct {
 	timerAt time.Time
 	muted   bool
 	counted int // of the coordinator's bytes
+	// rebalancingSince is zero unless the group is rebalancing. tracked is queued+1 at the last look at a consumer group.
+	rebalancingSince time.Time
+	tracked          uint64
 }
 
 // heldAnswer is sent when the number of applied items has reached after.
@@ -259,11 +262,12 @@ func (g *group) dropLocked(why error) {
 	}
 }
 
-// scheduleLocked sets the timer for the next call of tick.
+// scheduleLocked follows every event. It sets the timer for the next call of tick.
 func (g *group) scheduleLocked() {
 	if g.gone != nil {
 		return
 	}
+	g.trackRebalanceLocked()
 	var at time.Time
 	bytes := 0
 	if g.consumer != nil {

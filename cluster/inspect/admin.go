@@ -16,6 +16,7 @@ import (
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/traffic"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
@@ -37,6 +38,9 @@ type Admin struct {
 	// connections is nil until the Kafka server exists.
 	connections atomic.Pointer[connectionLimit]
 	kafkaOpen   atomic.Pointer[func() bool]
+	// traffic is nil until the Kafka server exists.
+	traffic atomic.Pointer[traffic.Table]
+	readers readerWatch
 	// certs and drills are not changed once the port is open.
 	certs  []portCertificate
 	drills Drills

@@ -88,6 +88,8 @@ func (p *picture) groupProblems(problems []adminapi.Problem) (groups [][]adminap
 			key[1] = p.condition(vtop.NodeName(problem.Node))
 		case kindCertEnding: // certificates that were issued together expire together
 			key[1] = ""
+		case kindRebalancing, kindUnreadExpiring: // each group needs its own action
+			key[1] = problem.Message
 		}
 		if _, ok := index[key]; !ok {
 			index[key] = len(groups)
@@ -145,7 +147,7 @@ func (p *picture) causeOf(group []adminapi.Problem) *cause {
 		c.action = "see below"
 	case kindNodeUnfit, kindCertRefused, kindQuarantined, kindFailed:
 		c.nodes = []vtop.NodeName{node}
-	case kindUnderReplicated, kindNoCoordinator:
+	case kindUnderReplicated, kindNoCoordinator, kindRebalancing, kindUnreadExpiring:
 		c.Message = first.Message
 	case kindRepairStuck:
 		if len(group) > 1 {

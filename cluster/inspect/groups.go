@@ -17,31 +17,39 @@ import (
 // stateUnknown is the state of a group whose coordinator does not respond.
 const stateUnknown = "unknown"
 
-// listGroups gets the state of each group from its coordinator, and everything else from the metadata.
+// listGroups gets the state of each group from its coordinator, the ends of the ranges from their leaders, and
+// everything else from the metadata.
 func (a *Admin) listGroups(ctx context.Context, n *cluster.Node, _ adminapi.None) ([]adminapi.Group, error) {
 	state := n.State()
 	holders := convert(slices.Collect(state.Coordinators()), func(c *fsm.Coordinator) vtop.NodeName { return c.Holder })
-	states := a.groupStates(ctx, holders...)
+	topics := topicsRead(state, slices.Collect(state.Groups())...)
+	p, states := a.lookAtGroups(ctx, n, adminapi.LocalRequest{Topics: topics}, holders...)
 	var out []adminapi.Group
-	for g := range state.Groups() {
-		out = append(out, describeGroup(state, g, states))
+	for g := range p.state.Groups() {
+		described, _ := p.describeGroup(g, group.StoredMembers(p.state, g.ID), states)
+		out = append(out, described)
 	}
 	return out, nil
 }
 
-// groupStates asks coordinators for the states of their groups. A coordinator that does not respond has no
-// entry.
-func (a *Admin) groupStates(ctx context.Context, coordinators ...vtop.NodeName) map[vtop.NodeName]map[string]string {
+// groupStates has the reports of coordinators by group id. A coordinator that does not respond has no entry.
+type groupStates map[vtop.NodeName]map[string]adminapi.LocalGroup
+
+// lookAtGroups asks all nodes and some coordinators at the same time.
+func (a *Admin) lookAtGroups(ctx context.Context, n *cluster.Node, req adminapi.LocalRequest,
+	coordinators ...vtop.NodeName) (*picture, groupStates) {
+	looked := make(chan *picture, 1)
+	go func() { looked <- a.look(ctx, n, req) }()
 	listed, _ := callNodes(ctx, a, coordinators, askTimeout, adminapi.ListLocalGroups, whenReady(a, localGroups),
 		adminapi.None{})
-	out := map[vtop.NodeName]map[string]string{}
+	out := groupStates{}
 	for name, groups := range listed {
-		out[name] = map[string]string{}
+		out[name] = map[string]adminapi.LocalGroup{}
 		for _, g := range groups {
-			out[name][g.Group] = g.State
+			out[name][g.Group] = g
 		}
 	}
-	return out
+	return <-looked, out
 }
 
 func localGroups(_ context.Context, n *cluster.Node, _ adminapi.None) ([]adminapi.LocalGroup, error) {
@@ -50,80 +58,63 @@ func localGroups(_ context.Context, n *cluster.Node, _ adminapi.None) ([]adminap
 		return nil, groupRefusal(err)
 	}
 	listed, err := groups.List()
+	rebalances, now := groups.Rebalances(), time.Now()
 	return convert(listed, func(l group.Listed) adminapi.LocalGroup {
-		return adminapi.LocalGroup{Group: l.ID, State: l.State}
+		out := adminapi.LocalGroup{Group: l.ID, State: l.State}
+		if r, ok := rebalances[l.ID]; ok {
+			out.Rebalance = describeRebalance(r, now)
+		}
+		return out
 	}), groupRefusal(err)
 }
 
-func describeGroup(state *fsm.State, g *fsm.Group, states map[vtop.NodeName]map[string]string) adminapi.Group {
-	c := state.Coordinator(g.Slot)
+func (p *picture) describeGroup(g *fsm.Group, members []group.ConsumerMemberDescription,
+	states groupStates) (adminapi.Group, []adminapi.GroupOffset) {
+	c := p.state.Coordinator(g.Slot)
+	local := states[c.Holder][g.ID]
+	offsets, lag := p.groupOffsets(positionsOf(p.state, g.ID, members))
 	return adminapi.Group{
-		Group: g.ID, Kind: g.Kind.String(), State: cmp.Or(states[c.Holder][g.ID], stateUnknown), Epoch: g.Epoch,
+		Group: g.ID, Kind: g.Kind.String(), State: cmp.Or(local.State, stateUnknown), Epoch: g.Epoch,
 		Members: g.Members, Offsets: g.Offsets, EmptySince: timeOf(g.EmptySince),
 		Coordinator: string(c.Holder), Slot: int32(g.Slot), CoordinatorEpoch: int32(c.Epoch),
-	}
+		Lag: &lag, NeverRead: neverRead(g), Rebalance: local.Rebalance,
+	}, offsets
 }
 
 func (a *Admin) getGroup(ctx context.Context, n *cluster.Node,
 	req adminapi.GroupRequest) (*adminapi.GroupDetail, error) {
-	topics := map[vtop.TopicID]bool{}
-	for o := range n.State().Offsets(req.ID) {
-		topics[o.Range.Topic] = true
-	}
-	p := a.look(ctx, n, adminapi.LocalRequest{Topics: topicList(n.State(), topics)})
-	g, err := groupNamed(p.state, req.ID)
+	state := n.State()
+	g, err := groupNamed(state, req.ID)
 	if err != nil {
 		return nil, err
 	}
-	return p.group(g, a.groupStates(ctx, p.state.Coordinator(g.Slot).Holder)), nil
+	p, states := a.lookAtGroups(ctx, n, adminapi.LocalRequest{Topics: topicsRead(state, g), Readers: true},
+		state.Coordinator(g.Slot).Holder)
+	if g, err = groupNamed(p.state, req.ID); err != nil {
+		return nil, err
+	}
+	return p.group(g, states), nil
 }
 
-func (p *picture) group(g *fsm.Group, states map[vtop.NodeName]map[string]string) *adminapi.GroupDetail {
+func (p *picture) group(g *fsm.Group, states groupStates) *adminapi.GroupDetail {
+	members := group.StoredMembers(p.state, g.ID)
 	out := &adminapi.GroupDetail{
-		Group: describeGroup(p.state, g, states), AssignmentEpoch: g.AssignmentEpoch, Protocol: g.Protocol,
-		MembersDetail: []adminapi.GroupMember{}, CommittedDetail: []adminapi.GroupOffset{},
+		AssignmentEpoch: g.AssignmentEpoch, Protocol: g.Protocol, MembersDetail: []adminapi.GroupMember{},
+		Unread:    describeUnread(g),
+		Forecasts: slices.DeleteFunc(p.forecasts(), func(f adminapi.Forecast) bool { return f.Group != g.ID }),
 	}
-	reads := map[vtop.Range]string{}
-	for _, m := range group.StoredMembers(p.state, g.ID) {
+	out.Group, out.CommittedDetail = p.describeGroup(g, members, states)
+	for _, m := range members {
 		out.MembersDetail = append(out.MembersDetail, adminapi.GroupMember{
 			ID: m.ID, InstanceID: m.InstanceID, ClientID: m.ClientID, ClientHost: m.ClientHost, Rack: m.Rack, Epoch: m.Epoch,
 			RebalanceMS: m.Rebalance.Milliseconds(), Topics: m.Topics, Regex: m.Regex,
 			Assigned: p.rangeNames(m.Assigned), Revoking: p.rangeNames(m.Revoking), Target: p.rangeNames(m.Target),
 		})
-		for _, r := range m.Assigned {
-			reads[r] = m.ID
-		}
-	}
-	for o := range p.state.Offsets(g.ID) {
-		out.CommittedDetail = append(out.CommittedDetail, p.groupOffset(o, reads[o.Range]))
 	}
 	return out
 }
 
 func (p *picture) rangeNames(ranges []vtop.Range) []string { return convert(ranges, p.state.RangeName) }
-
-func (p *picture) groupOffset(o *fsm.GroupOffset, member string) adminapi.GroupOffset {
-	out := adminapi.GroupOffset{
-		Range: o.Range.Index, Offset: int64(o.Offset), LeaderEpoch: int32(o.LeaderEpoch), Metadata: o.Metadata,
-		Member:      member,
-		CommittedAt: time.UnixMilli(o.CommittedAt).UTC(), LogStart: adminapi.Unknown, HighWatermark: adminapi.Unknown,
-		Lag: adminapi.Unknown,
-	}
-	t, known := p.state.ReadableTopic(o.Range.Topic)
-	if known {
-		out.Topic = t.Name
-	}
-	r, there := p.state.Range(o.Range)
-	if !there {
-		return out
-	}
-	l := p.lease(t, r)
-	out.LogStart, out.HighWatermark = l.LogStart, l.HighWatermark
-	if l.HighWatermark != adminapi.Unknown && o.Offset >= 0 {
-		out.Lag = max(0, l.HighWatermark-out.Offset)
-	}
-	return out
-}
 
 // groupRefusal converts an error of a coordinator into an API error.
 func groupRefusal(err error) error {

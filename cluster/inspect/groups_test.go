@@ -39,7 +39,7 @@ func (w *world) withGroup(id string, members int, offset vtop.Offset) {
 		At: 60_000})
 }
 
-func (w *world) group(id string, states map[vtop.NodeName]map[string]string) *adminapi.GroupDetail {
+func (w *world) group(id string, states groupStates) *adminapi.GroupDetail {
 	w.t.Helper()
 	g, err := groupNamed(w.state, id)
 	if err != nil {
@@ -54,7 +54,7 @@ func TestGroup_Described(t *testing.T) {
 	p := w.look()
 	p.ranges["n1"][lines].HighWatermark = 100
 	g, _ := w.state.Group("g")
-	d := p.group(g, map[vtop.NodeName]map[string]string{"n2": {"g": "Stable"}})
+	d := p.group(g, groupStates{"n2": {"g": {State: "Stable"}}})
 	if d.State != "Stable" || d.Kind != "classic" || d.Epoch != 3 || d.Coordinator != "n2" ||
 		d.Slot != int32(fsm.GroupSlot("g")) || d.CoordinatorEpoch != 1 || !d.EmptySince.IsZero() {
 		t.Errorf("the group is %+v", d.Group)

@@ -57,6 +57,9 @@ func (a *Admin) local(_ context.Context, req adminapi.LocalRequest) (*adminapi.L
 	}
 	out.Ranges, out.Leases = localRanges(n, state, req)
 	out.Problems = a.localProblems(n, state)
+	if req.Readers {
+		out.Forecasts, out.Rebalances = a.forecasts(0), longRebalances(n)
+	}
 	return out, nil
 }
 

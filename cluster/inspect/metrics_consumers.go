@@ -19,7 +19,10 @@ var (
 	descConsumerReaders = desc("consumer_group_topic_members",
 		"Members of the group that are assigned at least one range of the topic.", "group", "topic")
 	descConsumerLag = desc("consumer_group_lag_records",
-		"Records after the group's committed offsets, summed over the ranges of the topic.", "group", "topic")
+		"Records that the group can still read, summed over its committed and assigned ranges of the topic.", "group",
+		"topic")
+	descNeverRead = desc("consumer_group_never_read_records_total",
+		"Records that retention or a trim deleted before the group had read them.", "group", "topic")
 	descConsumersOmitted = desc("consumer_groups_omitted",
 		"Groups that this node coordinates but does not export because of --metrics-max-group-series.")
 )
@@ -39,7 +42,7 @@ func NewConsumerCollector(n *cluster.Node, maxSeries int) *ConsumerCollector {
 // Describe implements prometheus.Collector.
 func (c *ConsumerCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{descConsumerState, descConsumerMembers, descConsumerReaders, descConsumerLag,
-		descConsumersOmitted} {
+		descNeverRead, descConsumersOmitted} {
 		ch <- d
 	}
 }
@@ -55,7 +58,11 @@ func (c *ConsumerCollector) Collect(ch chan<- prometheus.Metric) {
 		return
 	}
 	collectConsumers(c.node.State(), groups, c.maxSeries, func(d *prometheus.Desc, v int64, labels ...string) {
-		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(v), labels...)
+		kind := prometheus.GaugeValue
+		if d == descNeverRead {
+			kind = prometheus.CounterValue
+		}
+		ch <- prometheus.MustNewConstMetric(d, kind, float64(v), labels...)
 	})
 }
 
@@ -72,7 +79,7 @@ func collectConsumers(state *fsm.State, groups []group.Listed, room int,
 				continue
 			}
 			topics := consumedTopics(state, g.ID)
-			series := seriesPerGroup + seriesPerTopic*len(topics)
+			series := seriesPerGroup + seriesPerTopic*len(topics) + len(g.UnreadTotals)
 			if series > room {
 				omitted++
 				continue
@@ -84,32 +91,30 @@ func collectConsumers(state *fsm.State, groups []group.Listed, room int,
 			for id, use := range topics {
 				if topic, ok := state.Topic(id); ok {
 					gauge(descConsumerReaders, use.members, label, topic.Name)
-					if use.committed {
-						gauge(descConsumerLag, use.lag, label, topic.Name)
-					}
+					gauge(descConsumerLag, use.lag, label, topic.Name)
 				}
+			}
+			for _, u := range g.UnreadTotals {
+				gauge(descNeverRead, u.Records, label, u.Topic)
 			}
 		}
 	}
 	gauge(descConsumersOmitted, omitted)
 }
 
-// consumedTopic describes how one group reads one topic. Without a committed offset the lag is unknown.
-type consumedTopic struct {
-	members, lag int64
-	committed    bool
-}
+// consumedTopic describes how one group reads one topic.
+type consumedTopic struct{ members, lag int64 }
 
 func consumedTopics(state *fsm.State, groupID string) map[vtop.TopicID]consumedTopic {
-	topics := map[vtop.TopicID]consumedTopic{}
-	for o := range state.Offsets(groupID) {
-		if r, ok := state.Range(o.Range); ok && o.Offset >= 0 {
+	topics, members := map[vtop.TopicID]consumedTopic{}, group.StoredMembers(state, groupID)
+	for _, p := range positionsOf(state, groupID, members) {
+		if r, ok := state.Range(p.Range); ok {
 			// The floor trails the high watermark, so a fast consumer can be ahead of it.
-			lag := max(0, int64(r.Floor-o.Offset))
-			topics[r.ID.Topic] = consumedTopic{lag: topics[r.ID.Topic].lag + lag, committed: true}
+			lag := lagOf(int64(p.Offset), int64(r.LogStart), int64(r.Floor))
+			topics[r.ID.Topic] = consumedTopic{lag: topics[r.ID.Topic].lag + lag}
 		}
 	}
-	for _, m := range group.StoredMembers(state, groupID) {
+	for _, m := range members {
 		for i, r := range m.Assigned { // sorted by topic
 			if i == 0 || m.Assigned[i-1].Topic != r.Topic {
 				use := topics[r.Topic]

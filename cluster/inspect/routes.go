@@ -22,6 +22,7 @@ func (a *Admin) Handler(hosts []string, metrics, profiles http.Handler) *adminap
 	a.handleNodes(mux)
 	a.handleRepairs(mux)
 	a.handleAccess(mux)
+	a.handleClients(mux)
 
 	adminapi.ListGroups.Handle(mux, whenReady(a, a.listGroups))
 	adminapi.GetGroup.Handle(mux, whenReady(a, a.getGroup))
@@ -43,17 +44,29 @@ func (a *Admin) Handler(hosts []string, metrics, profiles http.Handler) *adminap
 
 func (a *Admin) handleTopics(mux *adminapi.Server) {
 	adminapi.ListTopics.Handle(mux, whenReady(a, listTopics))
-	adminapi.GetTopic.Handle(mux, surveying(a, ofTopic, (*picture).getTopic))
+	adminapi.GetTopic.Handle(mux, whenReady(a, a.getTopicWithUsage))
 	adminapi.CreateTopic.Handle(mux, whenReady(a, a.createTopic))
 	adminapi.AlterTopic.Handle(mux, surveying(a, ofTopic, (*picture).alterTopic))
 	adminapi.ConfigureTopic.Handle(mux, whenReady(a, configureTopic))
 	adminapi.DeleteTopic.Handle(mux, whenReady(a, deleteTopic))
+	adminapi.AddRanges.Handle(mux, whenReady(a, addRanges))
+	adminapi.TrimTopic.Handle(mux, whenReady(a, a.trimTopic))
+	adminapi.TrimLocal.Handle(mux, whenReady(a, trimLocal))
 	adminapi.ListLeases.Handle(mux, surveying(a, ofTopic, (*picture).listLeases))
 	adminapi.GetLease.Handle(mux, surveying(a, ofTopic, (*picture).getLease))
 	adminapi.GetTopicLeases.Handle(mux, surveying(a, ofTopic, (*picture).getTopicLeases))
 	adminapi.TransferLease.Handle(mux, whenReady(a, a.transferLease))
 	adminapi.ListSegments.Handle(mux, whenReady(a, a.listSegments))
 	adminapi.ListLocalSegments.Handle(mux, whenReady(a, localSegments))
+}
+
+func (a *Admin) handleClients(mux *adminapi.Server) {
+	adminapi.ListTopicUsage.Handle(mux, whenReady(a, a.listUsage))
+	adminapi.GetLocalUsage.Handle(mux, whenReady(a, a.localUsage))
+	adminapi.ListClients.Handle(mux, whenReady(a, a.listClients))
+	adminapi.ListLocalClients.Handle(mux, whenReady(a, a.localClients))
+	adminapi.ListQuotas.Handle(mux, whenReady(a, listQuotas))
+	adminapi.AlterQuota.Handle(mux, whenReady(a, alterQuota))
 }
 
 func (a *Admin) handleNodes(mux *adminapi.Server) {

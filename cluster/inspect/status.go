@@ -63,9 +63,9 @@ func (a *Admin) getStatus(ctx context.Context, _ adminapi.None) (*adminapi.Statu
 		s.Summary = notReadySummary(n, s)
 		return s, nil
 	}
-	p := a.look(ctx, n, adminapi.LocalRequest{Leases: true})
+	p := a.look(ctx, n, adminapi.LocalRequest{Leases: true, Readers: true})
 	if topics := p.damagedTopics(); topics != "" {
-		p = a.look(ctx, n, adminapi.LocalRequest{Leases: true, Topics: topics})
+		p = a.look(ctx, n, adminapi.LocalRequest{Leases: true, Readers: true, Topics: topics})
 	}
 	p.describe(s, n.Meta().Copies())
 	return s, nil
@@ -84,6 +84,8 @@ func (p *picture) describe(s *adminapi.Status, copies []meta.Copy) {
 	p.checkCopies(s)
 	p.checkSlots(s)
 	p.checkRepairs(s)
+	p.checkRebalances(s)
+	p.checkForecasts(s)
 	p.addReported(s)
 	s.Problems = append(s.Problems, limitProblems(p.state)...)
 	for _, c := range copies {

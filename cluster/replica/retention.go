@@ -10,6 +10,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/topicconfig"
 )
@@ -42,7 +43,7 @@ func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *l
 		start, left = seg.End, left-seg.Bytes
 	}
 	if start > rg.LogStart {
-		move := &fsm.MoveLogStart{Range: ld.r, Epoch: ld.epoch, Start: start, Retention: true}
+		move := &fsm.MoveLogStart{Range: ld.r, Epoch: ld.epoch, Start: start, Retention: true, At: e.deletionTime()}
 		if start > hold.overtakes {
 			move.Overtakes = fsm.Clip(hold.why)
 		}
@@ -58,6 +59,14 @@ func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *l
 		}
 	}
 	return next
+}
+
+// deletionTime returns MoveLogStart.At, which must be empty below its feature level.
+func (e *Engine) deletionTime() int64 {
+	if !feature.Enabled(feature.UnreadRecords, e.machine.State().Cluster().Level) {
+		return 0
+	}
+	return e.cfg.Now().UnixMilli()
 }
 
 // fullDisk returns a message that names a replica's node whose disk is nearly full, or "" if all have space.

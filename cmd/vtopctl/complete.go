@@ -12,10 +12,10 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// flagKinds says which flags take the name of a node, a topic, a group, a user or a principal.
+// flagKinds says which flags take the name of a node, a topic, a group, a client, a user or a principal.
 var flagKinds = map[string]string{
 	"node": "NODE", "replace": "NODE", "source": "NODE", "from": "NODE", "to": "NODE", "topic": "TOPIC",
-	"group": "GROUP", "user": "USER", "kafka-user": "USER",
+	"group": "GROUP", "user": "USER", "kafka-user": "USER", "client-id": "CLIENT",
 	"principal": "PRINCIPAL", "allow-principal": "PRINCIPAL", "deny-principal": "PRINCIPAL",
 }
 
@@ -72,6 +72,14 @@ func (o *options) complete(ctx context.Context, kind, prefix string) ([]string, 
 		nodes, _ := ask(ctx, o, askTime, adminapi.ListNodes, adminapi.None{})
 		for _, n := range nodes {
 			names = append(names, n.Name)
+		}
+	case kind == "CLIENT":
+		if found, err := ask(ctx, o, askTime, adminapi.ListClients, adminapi.ClientsRequest{Recent: true}); err == nil {
+			for _, c := range found.Clients {
+				if c.ClientID != "" && plain.Safe(c.ClientID) && !slices.Contains(names, c.ClientID) {
+					names = append(names, c.ClientID)
+				}
+			}
 		}
 	case kind == "GROUP":
 		groups, _ := ask(ctx, o, askTime, adminapi.ListGroups, adminapi.None{})

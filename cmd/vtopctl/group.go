@@ -16,46 +16,7 @@ import (
 
 func groupCommand(o *options) *cobra.Command {
 	return parentCommand("group", "List, describe and delete consumer groups, and set their offsets",
-		showCommand(o, "list", "List the consumer groups", adminapi.ListGroups, drawGroups),
-		groupDescribeCommand(o), groupDeleteCommand(o), groupOffsetsCommand(o))
-}
-
-func drawGroups(w io.Writer, groups []adminapi.Group) {
-	table(w, "GROUP KIND STATE EPOCH MEMBERS OFFSETS COORDINATOR", groups, func(g adminapi.Group) row {
-		return row{g.Group, g.Kind, g.State, g.Epoch, g.Members, g.Offsets, g.Coordinator}
-	})
-}
-
-func groupDescribeCommand(o *options) *cobra.Command {
-	return &cobra.Command{
-		Use:   "describe GROUP",
-		Short: "Show a group's members, assignments and lag",
-		Args:  cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return show(o, cmd, adminapi.GetGroup, adminapi.GroupRequest{ID: args[0]}, drawGroup)
-		},
-	}
-}
-
-func drawGroup(w io.Writer, g *adminapi.GroupDetail) {
-	fmt.Fprintf(w, "group %s (%s), %s, epoch %d, assignor %s\n", plain.Text(g.Group.Group), plain.Text(g.Kind),
-		g.State, g.Epoch, orDash(plain.Text(g.Protocol)))
-	fmt.Fprintf(w, "coordinator %s, slot %d, epoch %d\n", orDash(g.Coordinator), g.Slot, g.CoordinatorEpoch)
-	if g.Members == 0 {
-		fmt.Fprintf(w, "empty since %s\n", moment(g.EmptySince))
-	}
-	if len(g.MembersDetail) > 0 {
-		fmt.Fprintln(w)
-		table(w, "MEMBER INSTANCE CLIENT HOST EPOCH ASSIGNED REVOKING", g.MembersDetail, func(m adminapi.GroupMember) row {
-			return row{m.ID, m.InstanceID, m.ClientID, m.ClientHost, m.Epoch, m.Assigned, m.Revoking}
-		})
-	}
-	if len(g.CommittedDetail) > 0 {
-		fmt.Fprintln(w)
-		table(w, "RANGE OFFSET END LAG MEMBER COMMITTED", g.CommittedDetail, func(p adminapi.GroupOffset) row {
-			return row{rangeName(p.Topic, p.Range), p.Offset, p.HighWatermark, p.Lag, p.Member, p.CommittedAt}
-		})
-	}
+		groupListCommand(o), groupDescribeCommand(o), groupDeleteCommand(o), groupOffsetsCommand(o))
 }
 
 func groupDeleteCommand(o *options) *cobra.Command {

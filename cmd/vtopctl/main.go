@@ -113,6 +113,10 @@ func rootCommand() *cobra.Command {
 A range (orders/0) is a Kafka partition. The node that holds its lease is its leader.
 
   vtopctl status                           show the cluster's health, and what to do about problems
+  vtopctl topic list --sort bytes          list the topics, the largest first
+  vtopctl topic consume orders --key K     find records; topic produce writes them
+  vtopctl client list --topic orders       show who writes and reads a topic
+  vtopctl group describe billing           show a consumer group's lag, and why it is stuck
   vtopctl lease list                       list the leader and offsets of each range
   vtopctl lease show orders/0              show the replicas and history of one range
   vtopctl lease transfer orders/0 --to n2  make n2 the leader
@@ -141,7 +145,7 @@ Exit codes: 0 success, 1 failed, 2 usage error or no response, 3 refused or data
 	f.StringVar(&o.tls.CA, "tls-ca", os.Getenv(variableFor("tls-ca")), "certificate of the cluster's CA")
 	cmd.PersistentPreRunE = o.prepare
 	cmd.AddCommand(statusCommand(o), nodeCommand(o), topicCommand(o), groupCommand(o), leaseCommand(o), segmentCommand(o),
-		certCommand(), userCommand(o), aclCommand(o),
+		clientCommand(o), quotaCommand(o), certCommand(), userCommand(o), aclCommand(o),
 		sealCommand(o), repairCommand(o), healCommand(o), balanceCommand(o), scrubCommand(o), rangeCommand(o),
 		gossipCommand(o), drillCommand(o), upgradeCommand(o), versionCommand(o))
 	cmd.InitDefaultCompletionCmd()

@@ -15,8 +15,8 @@ import (
 func topicCommand(o *options) *cobra.Command {
 	return parentCommand("topic", "Create, inspect, change and delete topics, and write and read records",
 		topicProduceCommand(o), topicConsumeCommand(o),
-		topicCreateCommand(o), showCommand(o, "list", "List the topics", adminapi.ListTopics, drawTopics),
-		topicDescribeCommand(o), topicAlterCommand(o), topicDeleteCommand(o))
+		topicCreateCommand(o), topicListCommand(o),
+		topicDescribeCommand(o), topicAlterCommand(o), topicTrimCommand(o), topicDeleteCommand(o))
 }
 
 func topicCreateCommand(o *options) *cobra.Command {
@@ -38,7 +38,7 @@ func topicCreateCommand(o *options) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().IntVar(&req.Ranges, "ranges", 0, "number of ranges (0: the cluster's default)")
+	cmd.Flags().IntVar(&req.Ranges, "ranges", 0, "number of ranges (0: the cluster's default); also --partitions")
 	cmd.Flags().IntVar(&req.Replicas, "replicas", 0, "replicas of each range (0: the cluster's default)")
 	cmd.Flags().StringArrayVar(&config, "config", nil, settingHelp)
 	return cmd
@@ -55,12 +55,6 @@ func parseSettings(pairs []string) (map[string]string, error) {
 	return settings, nil
 }
 
-func drawTopics(w io.Writer, topics []adminapi.Topic) {
-	table(w, "NAME RANGES REPLICAS ID CONFIG", topics, func(t adminapi.Topic) row {
-		return row{t.Name, t.Ranges, t.Replicas, t.ID, configText(t.Config)}
-	})
-}
-
 func configText(config map[string]string) string {
 	var parts []string
 	for k, v := range config {
@@ -71,26 +65,40 @@ func configText(config map[string]string) string {
 }
 
 func topicDescribeCommand(o *options) *cobra.Command {
-	return &cobra.Command{
+	order := "range"
+	cmd := &cobra.Command{
 		Use:   "describe TOPIC",
-		Short: "Show a topic with its ranges",
+		Short: "Show a topic with its size, rates and ranges",
+		Long:  "Shows a topic with its size, rates and ranges.\n\n" + usageHelp,
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req := adminapi.TopicRequest{Topic: args[0]}
-			return show(o, cmd, adminapi.GetTopic, req, func(w io.Writer, t *adminapi.TopicDetail) {
-				fmt.Fprintf(w, "topic %s, id %s, %d ranges, replication factor %d\nconfig %s\n\n", t.Name, t.ID, t.Ranges,
-					t.ReplicationFactor, orDash(configText(t.Config)))
-				drawLeases(w, t.Leases)
-				if len(t.Compaction) > 0 {
-					fmt.Fprintln(w, "\ncompaction of sealed segments:")
-					drawCompaction(w, t.Compaction)
-				}
-				if len(t.Changing) > 0 {
-					fmt.Fprintln(w, "\nranges with pending replica changes:")
-					drawChanging(w, t.Changing)
-				}
-			})
+			t, err := call(o, cmd, adminapi.GetTopic, adminapi.TopicRequest{Topic: args[0]})
+			if err != nil {
+				return err
+			}
+			sortRanges(t, order)
+			return o.print(cmd, t, func(w io.Writer) { drawTopic(w, t) })
 		},
+	}
+	addSort(cmd, &order, "range", "bytes", "records")
+	return cmd
+}
+
+func drawTopic(w io.Writer, t *adminapi.TopicDetail) {
+	fmt.Fprintf(w, "topic %s, id %s, %d ranges, replication factor %d\nconfig %s\n", t.Name, t.ID, t.Ranges,
+		t.ReplicationFactor, orDash(configText(t.Config)))
+	if t.Usage != nil {
+		drawUsage(w, t)
+	}
+	fmt.Fprintln(w)
+	drawLeases(w, t.Leases)
+	if len(t.Compaction) > 0 {
+		fmt.Fprintln(w, "\ncompaction of sealed segments:")
+		drawCompaction(w, t.Compaction)
+	}
+	if len(t.Changing) > 0 {
+		fmt.Fprintln(w, "\nranges with pending replica changes:")
+		drawChanging(w, t.Changing)
 	}
 }
 

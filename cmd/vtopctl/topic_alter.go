@@ -15,10 +15,14 @@ func topicAlterCommand(o *options) *cobra.Command {
 	var req adminapi.AlterTopicRequest
 	w := &waiter{options: o}
 	var set, unset []string
+	var ranges int
 	cmd := &cobra.Command{
 		Use:   "alter TOPIC",
-		Short: "Change the settings or the replication factor of a topic",
+		Short: "Change the settings, the number of ranges or the replication factor of a topic",
 		Long: `With --config and --delete-config, changes settings such as retention.ms. Either all changes are applied or none.
+
+With --ranges N, adds ranges until the topic has N. Records stay where they are, but new records of a key may go to
+another range, so consumers may see them before the older ones. Ranges can't be removed.
 
 With --replicas N, changes the replication factor and waits until every range has N replicas. The cluster copies a few
 ranges at a time and does not interrupt clients. Ctrl-C only stops waiting: run the same command to wait again, or
@@ -28,19 +32,24 @@ Exit codes:
   0    the change is complete; with --no-wait, it has started
   1    the topic was deleted, or its replication factor was changed again, while waiting
   2    usage error, invalid setting, topic not found, or no response
-  3    refused: the cluster has fewer than N nodes, or min.insync.replicas is too high for N
+  3    refused: the cluster has fewer than N nodes, min.insync.replicas is too high for N, or the topic has more ranges
   130  stopped waiting; the change continues`,
 		Example: `  vtopctl topic alter orders --config retention.ms=1d --config retention.bytes=50GB
   vtopctl topic alter orders --delete-config retention.ms
+  vtopctl topic alter orders --ranges 24
   vtopctl topic alter orders --replicas 5`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Topic = args[0]
+			if cmd.Flags().Changed("ranges") {
+				return o.addRanges(cmd, adminapi.AddRangesRequest{TopicRequest: req.TopicRequest, Ranges: ranges})
+			}
 			if len(set)+len(unset) > 0 {
 				return o.configureTopic(cmd, req.TopicRequest, set, unset)
 			}
 			if req.ReplicationFactor < 1 {
-				return usagef("nothing to change: use --config NAME=VALUE, --delete-config NAME, or --replicas N (1 or more)")
+				return usagef("nothing to change: use --config NAME=VALUE, --delete-config NAME, --ranges N, or " +
+					"--replicas N (1 or more)")
 			}
 			t, err := ask(cmd.Context(), o, askLong, adminapi.AlterTopic, req)
 			if err != nil {
@@ -58,9 +67,22 @@ Exit codes:
 	}
 	cmd.Flags().StringArrayVar(&set, "config", nil, settingHelp)
 	cmd.Flags().StringSliceVar(&unset, "delete-config", nil, "setting to reset to its default; may be repeated")
+	cmd.Flags().IntVar(&ranges, "ranges", 0, "new number of ranges; also --partitions")
 	cmd.Flags().IntVar(&req.ReplicationFactor, "replicas", 0, "new replication factor")
 	w.addFlags(cmd, "return as soon as the change has started")
 	return cmd
+}
+
+func (o *options) addRanges(cmd *cobra.Command, req adminapi.AddRangesRequest) error {
+	if f := cmd.Flags(); f.Changed("replicas") || f.Changed("config") || f.Changed("delete-config") {
+		return usagef("--ranges can't be combined with other changes: run two commands")
+	}
+	if req.Ranges < 1 {
+		return usagef("--ranges %d: want the new total, 1 or more", req.Ranges)
+	}
+	return notStarted(show(o, cmd, adminapi.AddRanges, req, func(w io.Writer, t *adminapi.Topic) {
+		fmt.Fprintf(w, "topic %s: %s\n", t.Name, counted(int64(t.Ranges), "range"))
+	}))
 }
 
 func (o *options) configureTopic(cmd *cobra.Command, topic adminapi.TopicRequest, set, unset []string) error {

@@ -97,8 +97,10 @@ func (f *produceFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 		return counted(p.Matched, "record") + " written"
 	})
 	observer := meter.observer()
-	if terminal(from) {
+	if terminal(from) || !meter.terminal && f.file == "" { // a pipe may never end
 		observer.Progress = nil
+	}
+	if terminal(from) {
 		fmt.Fprintln(cmd.ErrOrStderr(), "Type one record on each line, and Ctrl-D to end.")
 	}
 	result, err := records.Produce(cmd.Context(), cluster, f.target, f.in.Open(from), observer)

@@ -272,10 +272,10 @@ func printDevTable(out io.Writer, nodes []*devNode) {
 		ctl += " --endpoint " + loopbackAddr(nodes[0].admin)
 	}
 	fmt.Fprintf(out, `ready. Try:
-  seq 1 1000 | kcat -P -b %[1]s -t numbers
-  kcat -C -b %[1]s -t numbers -o beginning -e
+  seq 1 1000 | %[2]s topic produce numbers --create
+  %[2]s topic consume numbers --last 3
   %[2]s lease list
   %[2]s drill leader-kill
-Ctrl-C stops the cluster.
+Kafka clients connect to %[1]s. Ctrl-C stops the cluster.
 `, loopbackAddr(nodes[0].kafka), ctl)
 }

@@ -20,6 +20,7 @@ func (d *daemon) serveKafka(ctx context.Context) error {
 		return err
 	}
 	d.kafka.Store(server)
+	d.operators.WatchTraffic(server.Traffic())
 	d.operators.WatchConnections(server.Connections, d.cfg.kafka.MaxConnections, d.limitOrigin)
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -51,6 +52,7 @@ func (d *daemon) serveKafka(ctx context.Context) error {
 func (d *daemon) newKafka() (*kafka.Server, error) {
 	d.registry.MustRegister(inspect.NewCollector(d.node))
 	d.registry.MustRegister(inspect.NewConsumerCollector(d.node, d.cfg.metricsMaxGroupSeries))
+	d.registry.MustRegister(d.operators.ForecastMetrics(d.cfg.metricsMaxGroupSeries))
 	cfg := withListeners(d.cfg.kafka, d.listeners)
 	cfg.Audit = d.audit
 	for _, l := range d.listeners {

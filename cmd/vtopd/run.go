@@ -177,6 +177,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	var watch sync.WaitGroup
 	watch.Go(func() { names.follow(ctx, d.node.State, cfg.Log) })
 	watch.Go(func() { d.operators.WatchStates(ctx) })
+	watch.Go(func() { d.operators.WatchReaders(ctx) })
 	watch.Go(func() { d.keepStartReserve(ctx) })
 	defer watch.Wait()
 	defer stop()

@@ -144,13 +144,34 @@ groups:
           summary: 'Group {{ $labels.group }} is over 10,000 records behind on topic {{ $labels.topic }}.'
           description: '"vtopctl group describe" shows the lag and the consumer of each range.'
 
+      - alert: VtopUnreadRecordsExpiring
+        expr: min by (job, group, topic) (vtop_consumer_group_unread_expiry_seconds) < 6 * 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Group {{ $labels.group }} will lose unread records of {{ $labels.topic }} in {{ $value | humanizeDuration }}.'
+          description: 'Start or speed up its consumers, or raise the retention. "vtopctl status" has the details.'
+
+      # The series begins with the first loss, and moves with the group's coordinator. So increase() would miss both.
+      - alert: VtopUnreadRecordsDeleted
+        expr: |
+          max by (job, group, topic) (vtop_consumer_group_never_read_records_total)
+            unless (
+              max by (job, group, topic) (vtop_consumer_group_never_read_records_total)
+                == max by (job, group, topic) (max_over_time(vtop_consumer_group_never_read_records_total[10m] offset 1h))
+            )
+        labels: {severity: warning}
+        annotations:
+          summary: 'Records of {{ $labels.topic }} were deleted before group {{ $labels.group }} read them.'
+          description: '"vtopctl group describe" lists the ranges, the offsets and the times.'
+
       - alert: VtopConsumerGroupRebalancing
         expr: max by (job, group) (vtop_consumer_group_state{state!~"Stable|Empty"}) == 1
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: 'Group {{ $labels.group }} does not finish rebalancing.'
-          description: 'Look for a consumer that hangs or keeps restarting.'
+          description: '"vtopctl group describe" names the member that it waits for.'
 
       - alert: VtopConsumerGroupsOmitted
         expr: vtop_consumer_groups_omitted > 0

@@ -304,6 +304,46 @@ tests:
               description: '"vtopctl group describe" shows the lag and the consumer of each range.'
       - {alertname: VtopConsumerLag, eval_time: 50m, exp_alerts: []}
 
+  - name: VtopUnreadRecordsExpiring
+    interval: 1m
+    input_series:
+      - series: vtop_consumer_group_unread_expiry_seconds{job="vtop",instance="n1",group="billing",topic="orders"}
+        values: 30000x50
+      - series: vtop_consumer_group_unread_expiry_seconds{job="vtop",instance="n2",group="billing",topic="orders"}
+        values: _x20 10800x19 stale
+    alert_rule_test:
+      - {alertname: VtopUnreadRecordsExpiring, eval_time: 20m, exp_alerts: []}
+      - alertname: VtopUnreadRecordsExpiring
+        eval_time: 26m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop, group: billing, topic: orders}
+            exp_annotations:
+              summary: 'Group billing will lose unread records of orders in 3h 0m 0s.'
+              description: 'Start or speed up its consumers, or raise the retention. "vtopctl status" has the details.'
+      - {alertname: VtopUnreadRecordsExpiring, eval_time: 45m, exp_alerts: []}
+
+  # The first loss is in minute 10, and the second in minute 150. The coordinator moves in minute 100.
+  - name: VtopUnreadRecordsDeleted
+    interval: 1m
+    input_series:
+      - series: vtop_consumer_group_never_read_records_total{job="vtop",instance="n1",group="billing",topic="orders"}
+        values: _x10 8x89 stale
+      - series: vtop_consumer_group_never_read_records_total{job="vtop",instance="n2",group="billing",topic="orders"}
+        values: _x101 8x48 9x100
+    alert_rule_test:
+      - {alertname: VtopUnreadRecordsDeleted, eval_time: 9m, exp_alerts: []}
+      - alertname: VtopUnreadRecordsDeleted
+        eval_time: 11m
+        exp_alerts: &deleted
+          - exp_labels: {severity: warning, job: vtop, group: billing, topic: orders}
+            exp_annotations:
+              summary: 'Records of orders were deleted before group billing read them.'
+              description: '"vtopctl group describe" lists the ranges, the offsets and the times.'
+      - {alertname: VtopUnreadRecordsDeleted, eval_time: 75m, exp_alerts: []}
+      - {alertname: VtopUnreadRecordsDeleted, eval_time: 105m, exp_alerts: []}
+      - {alertname: VtopUnreadRecordsDeleted, eval_time: 151m, exp_alerts: *deleted}
+      - {alertname: VtopUnreadRecordsDeleted, eval_time: 215m, exp_alerts: []}
+
   - name: VtopConsumerGroupRebalancing
     interval: 1m
     input_series:
@@ -319,7 +359,7 @@ tests:
           - exp_labels: {severity: warning, job: vtop, group: billing}
             exp_annotations:
               summary: 'Group billing does not finish rebalancing.'
-              description: 'Look for a consumer that hangs or keeps restarting.'
+              description: '"vtopctl group describe" names the member that it waits for.'
       - {alertname: VtopConsumerGroupRebalancing, eval_time: 50m, exp_alerts: []}
 
   - name: VtopConsumerGroupsOmitted

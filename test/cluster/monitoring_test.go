@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/vtop-log/vtop/test/harness"
@@ -92,6 +93,16 @@ func TestMonitoring_LagAlertFiresAndClears(t *testing.T) {
 	for _, query := range dashboardQueries(t) {
 		p.await(query)
 	}
+	// Another group has committed offset 0, and is abandoned.
+	var abandoned kadm.Offsets
+	abandoned.AddOffset("orders", 0, 0, -1)
+	ctl := daily{t: t, c: c}
+	ctl.ok(kadm.NewClient(client).CommitAllOffsets(ctx, "abandoned", abandoned))
+	ctl.want(0, "", "", "topic alter orders --config retention.ms=1h")
+	ctl.want(0, "", "", "topic trim orders/0 --before 1")
+	p.await(`ALERTS{alertname="VtopUnreadRecordsDeleted",alertstate="firing",group="abandoned"}`)
+	p.await(`ALERTS{alertname="VtopUnreadRecordsExpiring",alertstate="firing",group="abandoned"}`)
+
 	all := monitoringFile(t, "rules.yml") + monitoringFile(t, "dashboard.json") + monitoringFile(t, "README.md")
 	for _, name := range regexp.MustCompile(`\bvtop_\w+`).FindAllString(all, -1) {
 		p.await(name + " or " + name + "_bucket")

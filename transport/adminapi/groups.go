@@ -24,6 +24,61 @@ type Group struct {
 	CoordinatorEpoch int32  `json:"coordinator_epoch"`
 	// EmptySince is when the last member left.
 	EmptySince time.Time `json:"empty_since,omitzero"`
+	// Lag is the sum of GroupOffset.Lag over all ranges, or Unknown if one of them is. Older nodes omit it.
+	Lag *int64 `json:"lag,omitempty"`
+	// NeverRead counts the offsets that were deleted before the group had read them.
+	NeverRead int64 `json:"never_read"`
+	// Rebalance is nil unless the coordinator reports one.
+	Rebalance *Rebalance `json:"rebalance,omitempty"`
+}
+
+// Rebalance describes a group whose members don't have their final assignments yet.
+type Rebalance struct {
+	// Since is when it began, or when the present coordinator took over.
+	Since    time.Time `json:"since"`
+	LastedMS int64     `json:"lasted_ms"`
+	// WaitsFor has at most 100 members.
+	WaitsFor []AwaitedMember `json:"waits_for"`
+}
+
+// AwaitedMember is a member that a rebalance waits for.
+type AwaitedMember struct {
+	ID         string `json:"id"`
+	ClientID   string `json:"client_id"`
+	ClientHost string `json:"client_host"`
+	// Step is what the member has to do, such as "join again". The coordinator waits at most LeftMS for that.
+	Step   string `json:"step"`
+	LeftMS int64  `json:"left_ms"`
+}
+
+// Values of UnreadSpan.Cause. CauseTrim includes Kafka's DeleteRecords.
+const (
+	CauseRetention = "retention"
+	CauseTrim      = "trim"
+)
+
+// UnreadSpan says that the offsets in [From, To) were deleted before a group had committed them as read.
+type UnreadSpan struct {
+	Topic string `json:"topic"`
+	Range int32  `json:"range"`
+	From  int64  `json:"from"`
+	To    int64  `json:"to"`
+	Cause string `json:"cause"`
+	// Adjacent deletions form one span, from FirstAt to LastAt.
+	FirstAt time.Time `json:"first_at,omitzero"`
+	LastAt  time.Time `json:"last_at,omitzero"`
+}
+
+// Forecast says that retention is expected to delete records of a topic before a group reads them.
+type Forecast struct {
+	Group string `json:"group"`
+	Topic string `json:"topic"`
+	// LeftMS is the time until the first loss, and Setting the limit that causes it: retention.ms or retention.bytes.
+	LeftMS  int64  `json:"left_ms"`
+	Setting string `json:"setting"`
+	// Reason says why the group is not expected to read the records. Lag is that of the ranges at risk.
+	Reason string `json:"reason"`
+	Lag    int64  `json:"lag"`
 }
 
 // GroupDetail is what `vtopctl group describe` prints.
@@ -34,6 +89,9 @@ type GroupDetail struct {
 	Protocol        string        `json:"protocol"`
 	MembersDetail   []GroupMember `json:"member_list"`
 	CommittedDetail []GroupOffset `json:"offset_list"`
+	// Unread has the latest 100 spans of NeverRead, the newest first.
+	Unread    []UnreadSpan `json:"never_read_list"`
+	Forecasts []Forecast   `json:"forecasts,omitempty"`
 }
 
 // GroupMember is one member of a group, as it is kept in the metadata.
@@ -56,7 +114,8 @@ type GroupMember struct {
 	Target   []string `json:"target,omitempty"`
 }
 
-// GroupOffset is the committed offset of one range.
+// GroupOffset is the committed offset of one range. A range that is assigned but has no committed offset has the Offset
+// -1 and a zero CommittedAt.
 type GroupOffset struct {
 	Topic       string    `json:"topic"`
 	Range       int32     `json:"range"`
@@ -65,7 +124,8 @@ type GroupOffset struct {
 	Metadata    string    `json:"metadata,omitempty"`
 	CommittedAt time.Time `json:"committed_at"`
 	LogStart    int64     `json:"log_start"`
-	// HighWatermark and Lag, how far the group is behind it, are -1 if the range's leader does not answer.
+	// Lag counts the offsets from Offset, or from LogStart if that is higher, to HighWatermark. Lag and HighWatermark are
+	// -1 if the range's leader does not answer.
 	HighWatermark int64 `json:"high_watermark"`
 	Lag           int64 `json:"lag"`
 	// Member is the id of the member that reads the range; empty for none.
@@ -131,8 +191,9 @@ type OffsetReset struct {
 
 // LocalGroup is the in-memory state of a group on its coordinator. Only other nodes request it.
 type LocalGroup struct {
-	Group string `json:"group"`
-	State string `json:"state"`
+	Group     string     `json:"group"`
+	State     string     `json:"state"`
+	Rebalance *Rebalance `json:"rebalance,omitempty"`
 }
 
 // LocalOffsetsRequest asks for the offsets at a time in the ranges of a topic that the answering node leads.

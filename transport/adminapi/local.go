@@ -8,6 +8,8 @@ type LocalRequest struct {
 	Topics string `query:"topics"`
 	// Leases asks for Local.Leases.
 	Leases bool `query:"leases"`
+	// Readers asks for Local.Forecasts and Local.Rebalances.
+	Readers bool `query:"readers"`
 }
 
 // AllTopics is not a valid topic name.
@@ -49,6 +51,10 @@ type Local struct {
 	FullDisk *LocalFullDisk `json:"full_disk,omitempty"`
 	// ClusterProblems are those that this node found as the Raft leader, and that belong to no single node.
 	ClusterProblems []Problem `json:"cluster_problems,omitempty"`
+	// Forecasts are for the ranges that this node leads, and Rebalances are the long ones among the groups that it
+	// coordinates. Both are set only if the request has Readers.
+	Forecasts  []Forecast   `json:"forecasts,omitempty"`
+	Rebalances []LocalGroup `json:"rebalances,omitempty"`
 	// Deprecated: Pins is always empty. See ListPins.
 	Pins []Pin `json:"pins,omitempty"`
 }

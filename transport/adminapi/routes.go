@@ -24,6 +24,21 @@ var (
 	DeleteTopic = Route[TopicRequest, None]{"DELETE", "/v1/topics/{topic}", Admins}
 	// ConfigureTopic returns the topic with its new settings.
 	ConfigureTopic = Route[ConfigureTopicRequest, *Topic]{"PATCH", "/v1/topics/{topic}/config", Admins}
+	// AddRanges returns the topic with its new number of ranges.
+	AddRanges = Route[AddRangesRequest, *Topic]{"PATCH", "/v1/topics/{topic}/ranges", Admins}
+	// TrimTopic reports for each range whether its records were deleted.
+	TrimTopic = Route[TrimRequest, *Trimmed]{"POST", "/v1/topics/{topic}/trim", Admins}
+	TrimLocal = Route[LocalTrimRequest, *Trimmed]{"POST", "/v1/local/trim/{topic}", Admins | Nodes}
+
+	// ListTopicUsage is ListTopics with sizes and rates, for which it asks all nodes.
+	ListTopicUsage   = Route[None, []TopicUsage]{"GET", "/v1/usage", Viewers}
+	GetLocalUsage    = Route[OfTopic, *LocalUsage]{"GET", "/v1/local/usage", Viewers | Nodes}
+	ListClients      = Route[ClientsRequest, *Clients]{"GET", "/v1/clients", Viewers}
+	ListLocalClients = Route[ClientsRequest, *Clients]{"GET", "/v1/local/clients", Viewers | Nodes}
+
+	ListQuotas = Route[None, []Quota]{"GET", "/v1/quotas", Viewers}
+	// AlterQuota returns the quota after the change. It has no rate if it was removed.
+	AlterQuota = Route[QuotaRequest, *Quota]{"POST", "/v1/quotas", Admins}
 
 	ListLeases = Route[OfTopic, []Lease]{"GET", "/v1/leases", Viewers}
 	GetLease   = Route[RangeRequest, *LeaseDetail]{"GET", "/v1/leases/{topic}/{range}", Viewers}

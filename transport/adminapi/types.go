@@ -191,6 +191,9 @@ type TopicDetail struct {
 	Changing []ChangingRange `json:"changing"`
 	// Compaction has one entry per range if the topic is compacted.
 	Compaction []Compaction `json:"compaction,omitempty"`
+	// Usage and RangeSizes are set by GetTopic only.
+	*Usage
+	RangeSizes []RangeSize `json:"range_sizes,omitempty"`
 }
 
 // Compaction describes the sealed segments of a compacted range. Sizes are those of one replica.

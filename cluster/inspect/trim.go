@@ -1,0 +1,201 @@
+package inspect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/placement"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/topicconfig"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// addRanges succeeds without a change if the topic has that number of ranges, so that it can be repeated.
+func addRanges(ctx context.Context, n *cluster.Node, req adminapi.AddRangesRequest) (*adminapi.Topic, error) {
+	t, err := topicNamed(n.State(), req.Topic)
+	switch {
+	case err != nil:
+		return nil, err
+	case req.Ranges < int(t.Ranges):
+		return nil, adminapi.Errorf(adminapi.CodeConflict, "topic %s has %d ranges, and ranges can't be removed", t.Name,
+			t.Ranges).WithHint("create a topic with %d ranges, and copy the records with topic consume and produce", req.Ranges)
+	case req.Ranges > fsm.MaxRangesPerTopic:
+		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%d ranges: the limit is %d", req.Ranges, fsm.MaxRangesPerTopic)
+	case req.Ranges > int(t.Ranges):
+		ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+		defer cancel()
+		err = n.CreateRanges(ctx, t.ID, t.Ranges, int32(req.Ranges), nil)
+	}
+	if few := new(placement.TooFewNodesError); errors.As(err, &few) {
+		return nil, adminapi.Errorf(adminapi.CodeUnavailable, "%v", err)
+	} else if err != nil {
+		return nil, refusal(err)
+	}
+	out := describeTopic(n.State(), t)
+	out.Ranges = req.Ranges
+	return &out, nil
+}
+
+// trimTopic checks all ranges before it changes any. The leaders then trim their ranges independently.
+func (a *Admin) trimTopic(ctx context.Context, n *cluster.Node, req adminapi.TrimRequest) (*adminapi.Trimmed, error) {
+	p := a.look(ctx, n, adminapi.LocalRequest{Topics: req.Topic})
+	t, err := trimmable(p.state, req.Topic, req.TopicID)
+	if err != nil {
+		return nil, err
+	}
+	ranges, err := rangesNamed(p.state, t.Name, req.Range)
+	if err != nil {
+		return nil, err
+	}
+	if req.To == adminapi.ToTime && req.Time.UnixMilli() >= 0 {
+		req.To, req.Offsets = adminapi.ToOffsets, map[int32]int64{}
+		at := a.timesOf(ctx, ranges, req.Time)
+		p = a.look(ctx, n, adminapi.LocalRequest{Topics: req.Topic}) // an end that was found may be a later one
+		for _, r := range ranges {
+			offset, ok := at[r.ID]
+			if !ok {
+				return nil, noLeaderToTrim(p.state, r)
+			}
+			req.Offsets[r.ID.Index] = offset
+		}
+	}
+	out, err := p.planTrim(t, ranges, req)
+	if err == nil && !req.DryRun {
+		a.trimOnLeaders(ctx, p.state, t, out)
+	}
+	if err == nil {
+		out.Unread = unreadAfter(p.state, t, out.Ranges)
+	}
+	return out, err
+}
+
+func trimmable(state *fsm.State, name, id string) (*fsm.Topic, error) {
+	t, err := topicNamed(state, name)
+	if err != nil {
+		return nil, err
+	}
+	if id != "" && id != t.ID.String() {
+		return nil, adminapi.Errorf(adminapi.CodeConflict, "topic %s was deleted and created again meanwhile", name)
+	}
+	if cfg := topicconfig.Parse(t.Config); cfg.Compact && !cfg.Delete {
+		return nil, adminapi.Errorf(adminapi.CodeConflict,
+			"topic %s is compacted, so its keys would lose their values", name).
+			WithHint("to trim it anyway, first run vtopctl topic alter %s --config cleanup.policy=compact,delete", name)
+	}
+	return t, nil
+}
+
+func noLeaderToTrim(state *fsm.State, r *fsm.Range) error {
+	return adminapi.Errorf(adminapi.CodeUnavailable, "%s has no leader that responds", state.RangeName(r.ID)).
+		WithHint("nothing was changed; retry, or see vtopctl lease show %s", state.RangeName(r.ID))
+}
+
+func (p *picture) planTrim(t *fsm.Topic, ranges []*fsm.Range, req adminapi.TrimRequest) (*adminapi.Trimmed, error) {
+	out := &adminapi.Trimmed{Topic: t.Name, TopicID: t.ID.String(), DryRun: req.DryRun}
+	for _, r := range ranges {
+		start, end := p.bounds(r.ID)
+		to := req.Offset
+		switch req.To {
+		case adminapi.ToOffset:
+		case adminapi.ToLatest:
+			to = end
+		case adminapi.ToOffsets:
+			to = req.Offsets[r.ID.Index]
+		default:
+			return nil, adminapi.Errorf(adminapi.CodeInvalid, "invalid target %q: expected %s, %s, %s or a %s from 1970",
+				req.To, adminapi.ToLatest, adminapi.ToOffset, adminapi.ToOffsets, adminapi.ToTime)
+		}
+		if end == adminapi.Unknown {
+			return nil, noLeaderToTrim(p.state, r)
+		}
+		if to < 0 || to > end {
+			err := adminapi.Errorf(adminapi.CodeInvalid, "offset %d is not in %s, which ends at offset %d: nothing was changed",
+				to, p.state.RangeName(r.ID), end)
+			if at, ok := input.LooksLikeTime(to, time.Now()); ok {
+				return nil, err.WithHint("for the time %s, write @%d", at.UTC().Format(time.RFC3339), to)
+			}
+			return nil, err.WithHint("each range has its own offsets: name one range, or use a time or end")
+		}
+		out.Ranges = append(out.Ranges, adminapi.TrimmedRange{Range: r.ID.Index, Before: start, After: max(start, to)})
+	}
+	return out, nil
+}
+
+// trimOnLeaders carries out a plan, and puts the outcomes into it.
+func (a *Admin) trimOnLeaders(ctx context.Context, state *fsm.State, t *fsm.Topic, plan *adminapi.Trimmed) {
+	byLeader, leaders := map[vtop.NodeName]map[int32]int64{}, map[int32]vtop.NodeName{}
+	for _, planned := range plan.Ranges {
+		if r, ok := state.Range(vtop.Range{Topic: t.ID, Index: planned.Range}); ok && planned.After > planned.Before {
+			if byLeader[r.Lease.Holder] == nil {
+				byLeader[r.Lease.Holder] = map[int32]int64{}
+			}
+			byLeader[r.Lease.Holder][planned.Range], leaders[planned.Range] = planned.After, r.Lease.Holder
+		}
+	}
+	results, errs := askAll(ctx, slices.Collect(maps.Keys(byLeader)), changeTimeout,
+		func(ctx context.Context, name vtop.NodeName) (*adminapi.Trimmed, error) {
+			return callNode(ctx, a, name, adminapi.TrimLocal, whenReady(a, trimLocal), adminapi.LocalTrimRequest{
+				TopicRequest: adminapi.TopicRequest{Topic: t.Name}, TopicID: plan.TopicID, Offsets: byLeader[name]})
+		})
+	failures := map[int32]string{}
+	for _, result := range results {
+		for _, r := range result.Ranges {
+			failures[r.Range] = r.Error
+		}
+	}
+	for i := range plan.Ranges {
+		r := &plan.Ranges[i]
+		if r.Error = failures[r.Range]; errs[leaders[r.Range]] != nil {
+			r.Error = fmt.Sprintf("%s: %v", leaders[r.Range], errs[leaders[r.Range]])
+		}
+		if r.Error != "" {
+			r.After = adminapi.Unknown
+		}
+	}
+}
+
+func trimLocal(ctx context.Context, n *cluster.Node, req adminapi.LocalTrimRequest) (*adminapi.Trimmed, error) {
+	t, err := trimmable(n.State(), req.Topic, req.TopicID)
+	if err != nil {
+		return nil, err
+	}
+	out := &adminapi.Trimmed{Topic: t.Name, TopicID: req.TopicID, Ranges: make([]adminapi.TrimmedRange, len(req.Offsets))}
+	var work errgroup.Group
+	work.SetLimit(32)
+	for i, index := range slices.Sorted(maps.Keys(req.Offsets)) {
+		work.Go(func() error {
+			start, err := n.Engine().DeleteRecords(ctx, vtop.Range{Topic: t.ID, Index: index},
+				vtop.Offset(max(0, req.Offsets[index])))
+			out.Ranges[i] = adminapi.TrimmedRange{Range: index, Before: adminapi.Unknown, After: int64(start)}
+			if err != nil {
+				out.Ranges[i].Error = err.Error()
+			}
+			return nil
+		})
+	}
+	return out, work.Wait()
+}
+
+// unreadAfter counts for each group the offsets that a trim deletes although the group has not read them.
+func unreadAfter(state *fsm.State, t *fsm.Topic, ranges []adminapi.TrimmedRange) map[string]int64 {
+	byIndex, out := map[int32]adminapi.TrimmedRange{}, map[string]int64{}
+	for _, r := range ranges {
+		byIndex[r.Range] = r
+	}
+	for id, o := range state.OffsetsOf(t.ID) {
+		r := byIndex[o.Range.Index]
+		if lost := r.After - max(r.Before, int64(o.Offset)); o.Offset >= 0 && lost > 0 {
+			out[id] += lost
+		}
+	}
+	return out
+}

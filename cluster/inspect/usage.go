@@ -1,0 +1,144 @@
+package inspect
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/traffic"
+	"github.com/vtop-log/vtop/topicconfig"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// WatchTraffic makes the admin API report the connections and the traffic of this node's Kafka server.
+func (a *Admin) WatchTraffic(t *traffic.Table) { a.traffic.Store(t) }
+
+func (a *Admin) listUsage(ctx context.Context, n *cluster.Node, _ adminapi.None) (out []adminapi.TopicUsage, _ error) {
+	state, locals := n.State(), a.usages(ctx, n, "")
+	for t := range state.Topics() {
+		usage, _ := usageOf(state, t, locals)
+		out = append(out, adminapi.TopicUsage{Topic: describeTopic(state, t), Usage: usage})
+	}
+	return out, nil
+}
+
+// getTopicWithUsage asks for the leases and the usage at the same time, because each may wait for a node that is down.
+func (a *Admin) getTopicWithUsage(ctx context.Context, n *cluster.Node,
+	req adminapi.TopicRequest) (*adminapi.TopicDetail, error) {
+	locals := make(chan map[vtop.NodeName]*adminapi.LocalUsage, 1)
+	go func() { locals <- a.usages(ctx, n, req.Topic) }()
+	p := a.look(ctx, n, adminapi.LocalRequest{Topics: req.Topic})
+	out, err := p.getTopic(ctx, req)
+	if usages := <-locals; err == nil {
+		t, _ := p.state.TopicByName(req.Topic)
+		out.Usage, out.RangeSizes = usageOf(p.state, t, usages)
+	}
+	return out, err
+}
+
+// usages asks all nodes about one topic, or about all if topic is empty.
+func (a *Admin) usages(ctx context.Context, n *cluster.Node, topic string) map[vtop.NodeName]*adminapi.LocalUsage {
+	limit := askTimeout + detailTime*time.Duration(n.State().RangeCount())
+	locals, _ := callNodes(ctx, a, members(n.State()), limit, adminapi.GetLocalUsage, whenReady(a, a.localUsage),
+		adminapi.OfTopic{Topic: topic})
+	for name, l := range locals {
+		if l.Node != string(name) {
+			delete(locals, name)
+		}
+	}
+	return locals
+}
+
+func (a *Admin) localUsage(_ context.Context, n *cluster.Node, req adminapi.OfTopic) (*adminapi.LocalUsage, error) {
+	state, topics := n.State(), map[vtop.TopicID]adminapi.LocalTopicUsage{}
+	if table := a.traffic.Load(); table != nil {
+		for id, rates := range table.TopicRates(time.Now()) {
+			topics[id] = adminapi.LocalTopicUsage{Rates: roundRates(rates)}
+		}
+	}
+	for _, info := range n.Replicas() {
+		r, ok := state.Range(info.Range)
+		if !ok || info.End < 0 { // the replica is still opening
+			continue
+		}
+		if own, ok := r.On(n.Self()); !ok || own.ID != info.ReplicaID {
+			continue
+		}
+		replica := adminapi.LocalReplicaUsage{Range: r.ID.Index, Bytes: info.Bytes, End: adminapi.Unknown}
+		if end, ok := leaderEnd(n, r); ok {
+			replica.End = int64(end)
+		}
+		usage := topics[r.ID.Topic]
+		usage.Replicas = append(usage.Replicas, replica)
+		topics[r.ID.Topic] = usage
+	}
+	out := &adminapi.LocalUsage{Node: string(n.Self()), Topics: map[string]adminapi.LocalTopicUsage{}}
+	for id, usage := range topics {
+		if t, ok := state.Topic(id); ok && (req.Topic == "" || t.Name == req.Topic) {
+			out.Topics[id.String()] = usage
+		}
+	}
+	return out, nil
+}
+
+// leaderEnd returns the high watermark of a range, if this node is its leader.
+func leaderEnd(n *cluster.Node, r *fsm.Range) (vtop.Offset, bool) {
+	if r.Lease.Holder != n.Self() {
+		return 0, false
+	}
+	end, err := n.Engine().EndOffset(r.ID, vtop.AnyEpoch)
+	return end.Offset, err == nil
+}
+
+func roundRates(r traffic.Rates) adminapi.Rates {
+	return adminapi.Rates{ProducedRecords: math.Round(r.ProducedRecords*100) / 100,
+		ProducedBytes: math.Round(r.ProducedBytes), FetchedBytes: math.Round(r.FetchedBytes)}
+}
+
+// usageOf adds up the reports of the nodes. A range has the bytes of its leader, or else of its largest replica.
+func usageOf(state *fsm.State, t *fsm.Topic,
+	locals map[vtop.NodeName]*adminapi.LocalUsage) (*adminapi.Usage, []adminapi.RangeSize) {
+	out := &adminapi.Usage{Compacted: topicconfig.Parse(t.Config).Compact}
+	reports := map[int32][]adminapi.LocalReplicaUsage{}
+	for _, l := range locals {
+		usage := l.Topics[t.ID.String()]
+		out.Rates.Add(usage.Rates)
+		for _, replica := range usage.Replicas {
+			reports[replica.Range] = append(reports[replica.Range], replica)
+		}
+	}
+	var ranges []adminapi.RangeSize
+	for r := range state.RangesOfTopic(t.ID) {
+		size := adminapi.Size{Bytes: adminapi.Unknown, Records: adminapi.Unknown}
+		for _, replica := range reports[r.ID.Index] {
+			size.DiskBytes += replica.Bytes
+			if replica.End != adminapi.Unknown {
+				size.Bytes, size.Records = replica.Bytes, max(0, replica.End-int64(r.LogStart))
+			} else if size.Records == adminapi.Unknown {
+				size.Bytes = max(size.Bytes, replica.Bytes)
+			}
+		}
+		for _, replica := range r.Replicas {
+			if locals[replica.Node] == nil && !slices.Contains(out.Silent, string(replica.Node)) {
+				out.Silent = append(out.Silent, string(replica.Node))
+			}
+		}
+		ranges = append(ranges, adminapi.RangeSize{Range: r.ID.Index, Size: size})
+		out.Size = adminapi.Size{Bytes: sumKnown(out.Bytes, size.Bytes), DiskBytes: out.DiskBytes + size.DiskBytes,
+			Records: sumKnown(out.Records, size.Records)}
+	}
+	slices.Sort(out.Silent)
+	return out, ranges
+}
+
+// sumKnown returns adminapi.Unknown if a part is unknown (I12).
+func sumKnown(a, b int64) int64 {
+	if a == adminapi.Unknown || b == adminapi.Unknown {
+		return adminapi.Unknown
+	}
+	return a + b
+}

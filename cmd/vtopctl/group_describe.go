@@ -1,0 +1,132 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+const lagHelp = `Lag is the number of offsets that the group can still read. Records that are deleted don't count. An assigned range
+without a committed offset counts from its start. A question mark means that the leader of a range did not respond.`
+
+func groupListCommand(o *options) *cobra.Command {
+	order := "name"
+	cmd := &cobra.Command{
+		Use: "list", Short: "List the consumer groups with their lag", Args: cobra.NoArgs,
+		Long:    "Lists the consumer groups with their total lag.\n\n" + lagHelp,
+		Example: "  vtopctl group list --sort lag",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			groups, err := call(o, cmd, adminapi.ListGroups, adminapi.None{})
+			if err != nil {
+				return err
+			}
+			slices.SortFunc(groups, func(a, b adminapi.Group) int {
+				if order == "lag" && totalLag(a) != totalLag(b) {
+					return cmp.Compare(totalLag(b), totalLag(a))
+				}
+				return strings.Compare(a.Group, b.Group)
+			})
+			return o.print(cmd, groups, func(w io.Writer) { drawGroups(w, groups) })
+		},
+	}
+	addSort(cmd, &order, "name", "lag")
+	return cmd
+}
+
+func totalLag(g adminapi.Group) int64 {
+	if g.Lag == nil {
+		return adminapi.Unknown
+	}
+	return *g.Lag
+}
+
+func drawGroups(w io.Writer, groups []adminapi.Group) {
+	table(w, "GROUP KIND STATE EPOCH MEMBERS OFFSETS COORDINATOR LAG", groups, func(g adminapi.Group) row {
+		return row{g.Group, g.Kind, g.State, g.Epoch, g.Members, g.Offsets, g.Coordinator, totalLag(g)}
+	})
+}
+
+func groupDescribeCommand(o *options) *cobra.Command {
+	return &cobra.Command{
+		Use:   "describe GROUP",
+		Short: "Show a group's members and lag, what a rebalance waits for, and the records that it missed",
+		Long: `Shows a group's members, assignments and lag. During a rebalance, it names the members that the group waits for. It
+also lists the records that retention or a trim deleted before the group had read them.
+
+` + lagHelp,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return show(o, cmd, adminapi.GetGroup, adminapi.GroupRequest{ID: args[0]}, drawGroup)
+		},
+	}
+}
+
+func drawGroup(w io.Writer, g *adminapi.GroupDetail) {
+	fmt.Fprintf(w, "group %s (%s), %s, epoch %d, assignor %s\n", plain.Text(g.Group.Group), plain.Text(g.Kind),
+		g.State, g.Epoch, orDash(plain.Text(g.Protocol)))
+	fmt.Fprintf(w, "coordinator %s, slot %d, epoch %d\n", orDash(g.Coordinator), g.Slot, g.CoordinatorEpoch)
+	fmt.Fprintf(w, "total lag %s\n", number(totalLag(g.Group)))
+	if g.Members == 0 {
+		fmt.Fprintf(w, "empty since %s\n", moment(g.EmptySince))
+	}
+	for _, f := range g.Forecasts {
+		fmt.Fprintf(w, "will lose unread records of %s in about %s (%s): %s\n", f.Topic, seconds(f.LeftMS), f.Setting,
+			f.Reason)
+	}
+	if g.Rebalance != nil {
+		drawRebalance(w, g.Rebalance)
+	}
+	if len(g.MembersDetail) > 0 {
+		fmt.Fprintln(w)
+		table(w, "MEMBER INSTANCE CLIENT HOST EPOCH ASSIGNED REVOKING", g.MembersDetail, func(m adminapi.GroupMember) row {
+			return row{m.ID, m.InstanceID, m.ClientID, m.ClientHost, m.Epoch, m.Assigned, m.Revoking}
+		})
+	}
+	if len(g.CommittedDetail) > 0 {
+		fmt.Fprintln(w)
+		table(w, "RANGE OFFSET END LAG MEMBER COMMITTED", g.CommittedDetail, func(p adminapi.GroupOffset) row {
+			offset := number(p.Offset)
+			if p.Offset < 0 {
+				offset = "none"
+			}
+			return row{rangeName(p.Topic, p.Range), offset, p.HighWatermark, p.Lag, p.Member, p.CommittedAt}
+		})
+	}
+	if len(g.Unread) > 0 {
+		drawUnread(w, g)
+	}
+}
+
+func drawRebalance(w io.Writer, r *adminapi.Rebalance) {
+	fmt.Fprintf(w, "rebalancing since %s (%s)\n", moment(r.Since), seconds(r.LastedMS))
+	for _, m := range r.WaitsFor {
+		fmt.Fprint(w, wrapped("  ", fmt.Sprintf("waits for member %s (client %s on %s) to %s, for at most %s more",
+			plain.Text(m.ID), orDash(plain.Text(m.ClientID)), plain.Text(strings.TrimPrefix(m.ClientHost, "/")), m.Step,
+			seconds(m.LeftMS))))
+	}
+}
+
+func drawUnread(w io.Writer, g *adminapi.GroupDetail) {
+	fmt.Fprintf(w, "\nnever read: %s, deleted before the group reached them\n", counted(g.NeverRead, "record"))
+	var listed int64
+	table(w, "RANGE OFFSETS RECORDS CAUSE FIRST-DELETED LAST-DELETED", g.Unread, func(u adminapi.UnreadSpan) row {
+		listed += u.To - u.From
+		return row{rangeName(u.Topic, u.Range), fmt.Sprintf("%d-%d", u.From, u.To-1), u.To - u.From, u.Cause, u.FirstAt,
+			u.LastAt}
+	})
+	if listed < g.NeverRead {
+		fmt.Fprintf(w, "older entries with %s are no longer listed\n", counted(g.NeverRead-listed, "record"))
+	}
+}
+
+func seconds(ms int64) string {
+	return (time.Duration(ms) * time.Millisecond).Round(time.Second).String()
+}

@@ -1,0 +1,83 @@
+package fsm
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/vtop-log/vtop"
+)
+
+// Limits of a group's unread records (I13). Beyond them, the entries that changed longest ago are dropped.
+const (
+	MaxUnreadSpans  = 100
+	MaxUnreadTopics = 100
+)
+
+// UnreadSpan says that the offsets from From to before To were deleted while a group's committed offset was below To.
+// The topic has its name, so that the entry outlives the topic.
+type UnreadSpan struct {
+	Topic string      `cbor:"1,keyasint,omitempty"`
+	Index int32       `cbor:"2,keyasint,omitempty"`
+	From  vtop.Offset `cbor:"3,keyasint,omitempty"`
+	To    vtop.Offset `cbor:"4,keyasint,omitempty"`
+	// Retention is false if a client or an operator deleted the records.
+	Retention bool `cbor:"5,keyasint,omitempty"`
+	// FirstAt and LastAt are the times of the first and the last deletion in Unix milliseconds, or 0 if unknown.
+	FirstAt int64 `cbor:"6,keyasint,omitempty"`
+	LastAt  int64 `cbor:"7,keyasint,omitempty"`
+}
+
+// UnreadTotal counts the offsets of all unread spans of a topic, including the spans that were dropped.
+type UnreadTotal struct {
+	Topic   string `cbor:"1,keyasint,omitempty"`
+	Records int64  `cbor:"2,keyasint,omitempty"`
+}
+
+// noteUnread adds a span to each group that has committed an offset below the new log start of a range. from is the old
+// log start. A group without an offset for the range has no position, so it misses nothing.
+func (t *tx) noteUnread(c *MoveLogStart, from vtop.Offset) {
+	topic, _ := t.s.Topic(c.Range.Topic)
+	t.s.groups.byRange.Ascend(&groupOffset{GroupOffset: GroupOffset{Range: c.Range}}, func(o *groupOffset) bool {
+		if o.Range != c.Range {
+			return false
+		}
+		if o.Offset >= 0 && o.Offset < c.Start {
+			old, _ := t.s.Group(o.Group)
+			t.s.groups.all.Set(old.withUnread(UnreadSpan{Topic: topic.Name, Index: c.Range.Index, From: max(from, o.Offset),
+				To: c.Start, Retention: c.Retention, FirstAt: c.At, LastAt: c.At}))
+			t.touchGroup(o.Group)
+		}
+		return true
+	})
+}
+
+// withUnread returns a copy of the group with one more span, which extends an adjacent one with the same cause.
+func (g Group) withUnread(span UnreadSpan) *Group {
+	total := UnreadTotal{Topic: span.Topic, Records: int64(span.To - span.From)}
+	g.UnreadTotals, g.Unread = slices.Clone(g.UnreadTotals), slices.Clone(g.Unread)
+	if i := slices.IndexFunc(g.UnreadTotals, func(u UnreadTotal) bool { return u.Topic == span.Topic }); i >= 0 {
+		total.Records += g.UnreadTotals[i].Records
+		g.UnreadTotals = slices.Delete(g.UnreadTotals, i, i+1)
+	}
+	if i := slices.IndexFunc(g.Unread, func(u UnreadSpan) bool {
+		return u.Topic == span.Topic && u.Index == span.Index && u.To == span.From && u.Retention == span.Retention
+	}); i >= 0 {
+		span.From, span.FirstAt = g.Unread[i].From, g.Unread[i].FirstAt
+		g.Unread = slices.Delete(g.Unread, i, i+1)
+	}
+	g.UnreadTotals = append(g.UnreadTotals[max(0, len(g.UnreadTotals)-MaxUnreadTopics+1):], total)
+	g.Unread = append(g.Unread[max(0, len(g.Unread)-MaxUnreadSpans+1):], span)
+	return &g
+}
+
+func (g *Group) checkUnread() error {
+	if len(g.Unread) > MaxUnreadSpans || len(g.UnreadTotals) > MaxUnreadTopics {
+		return fmt.Errorf("I13: %d spans of unread records in %d topics", len(g.Unread), len(g.UnreadTotals))
+	}
+	for _, u := range g.Unread {
+		if u.Topic == "" || u.From < 0 || u.To <= u.From {
+			return fmt.Errorf("invalid span of unread records %+v", u)
+		}
+	}
+	return nil
+}

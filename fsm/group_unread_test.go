@@ -1,0 +1,73 @@
+package fsm
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/feature"
+)
+
+// unreadWorld has 1000 records in r0, of which group g has read 10. It returns a function that deletes records.
+func unreadWorld(t *testing.T) (*world, func(start vtop.Offset, retention bool) *MoveLogStart) {
+	w := groupWorld(t)
+	e := w.lead("n1", 0)
+	w.ok(w.segmentOf(0, 1000))
+	return w, func(start vtop.Offset, retention bool) *MoveLogStart {
+		return &MoveLogStart{Range: r0, Epoch: e, Start: start, Retention: retention, At: int64(start)}
+	}
+}
+
+func TestMoveLogStart_NotesWhatAGroupHasNotRead(t *testing.T) {
+	w, move := unreadWorld(t)
+	w.s.cluster.Level = Level(feature.UnreadRecords.Level())
+	commit := func(offset vtop.Offset) {
+		w.ok(w.updateOf(GroupItem{Group: "g", PutOffsets: []GroupOffset{{Range: r0, Offset: offset}}}))
+	}
+	w.ok(move(10, true)) // all of them were read
+	w.ok(move(20, true))
+	w.ok(move(30, true))
+	w.ok(move(30, true)) // a repeat
+	w.ok(move(35, false))
+	commit(50)
+	w.ok(move(60, false))
+	commit(-1)
+	w.ok(move(70, true)) // the group has no position
+	w.ok(w.updateOf(GroupItem{Group: "g", Header: &GroupHeader{Kind: GroupConsumer, Epoch: 9}}))
+	w.ok(&DeleteTopic{ID: r0.Topic})
+	loaded, err := Load(bytes.NewReader(save(t, w.s)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	g, _ := loaded.Group("g")
+	want := []UnreadSpan{{"lines", 0, 10, 30, true, 20, 30}, {"lines", 0, 30, 35, false, 35, 35},
+		{"lines", 0, 50, 60, false, 60, 60}}
+	if !slices.Equal(g.Unread, want) || !slices.Equal(g.UnreadTotals, []UnreadTotal{{"lines", 35}}) {
+		t.Errorf("got %+v and %+v, want %+v", g.Unread, g.UnreadTotals, want)
+	}
+}
+
+func TestMoveLogStart_KeepsTheNewestSpansAndCountsAll(t *testing.T) {
+	w, move := unreadWorld(t)
+	w.s.cluster.Level = Level(feature.UnreadRecords.Level())
+	for i := range vtop.Offset(2 * MaxUnreadSpans) {
+		w.ok(move(11+i, i%2 == 0))
+	}
+	g := w.group("g")
+	if len(g.Unread) != MaxUnreadSpans || g.Unread[0].From != 10+MaxUnreadSpans ||
+		g.UnreadTotals[0].Records != 2*MaxUnreadSpans {
+		t.Errorf("%d spans from %+v, totals %+v", len(g.Unread), g.Unread[0], g.UnreadTotals)
+	}
+}
+
+func TestMoveLogStart_NotesNothingBelowItsLevel(t *testing.T) {
+	w, move := unreadWorld(t)
+	w.s.cluster.Level = Level(feature.UnreadRecords.Level() - 1)
+	cmd := move(20, true)
+	w.refused(cmd, CodeLevel)
+	cmd.At = 0
+	if w.ok(cmd); w.group("g").Unread != nil || w.group("g").UnreadTotals != nil {
+		t.Errorf("the group is %+v", w.group("g"))
+	}
+}

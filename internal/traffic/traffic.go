@@ -1,0 +1,245 @@
+// Package traffic records who is connected to a Kafka port, and how much each connection writes to and reads from each
+// topic. The Kafka server fills the table, and the admin API reads it.
+//
+// Each connection has its own lock, which only a reader of the table competes for. Counting a batch allocates nothing
+// after the connection's first batch for that topic.
+package traffic
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/vtop-log/vtop"
+)
+
+// Limits (I13). Traffic beyond the limits on topics still counts for the topic, but not for the connection.
+const (
+	maxTopicsPerConn = 1000
+	// maxTopics is for all open connections together. One takes about 400 bytes.
+	maxTopics = 100_000
+	maxText   = 255
+	// maxClosed connections with traffic are remembered, each with at most maxClosedTopics.
+	maxClosed       = 1000
+	maxClosedTopics = 16
+)
+
+// KeepClosed is how long a closed connection with traffic is listed.
+const KeepClosed = time.Hour
+
+var processStart = time.Now()
+
+// Identity is what a connection has said about itself.
+type Identity struct {
+	Host, Principal, ClientID string
+	Software, Version         string
+}
+
+// Table holds the connections of one server. The zero value is ready for use.
+type Table struct {
+	topics atomic.Int64
+
+	mu     sync.Mutex
+	open   map[*Conn]struct{}
+	closed []Connection // oldest first
+	// others has the recent traffic that no open connection holds. prunedAt is when idle topics were last removed.
+	others   map[vtop.TopicID]*meter
+	prunedAt time.Duration
+}
+
+// Conn counts for one connection.
+type Conn struct {
+	table  *Table
+	opened time.Time
+	// activeAt is the time of the last request, counted from processStart.
+	activeAt atomic.Int64
+
+	mu sync.Mutex
+	// Only the goroutine that calls Request changes Principal and ClientID, so it reads them without the lock.
+	who     Identity
+	topics  map[vtop.TopicID]*use
+	omitted bool
+}
+
+type use struct {
+	meter
+	total         Counts
+	writes, reads bool
+}
+
+// Open adds a connection. The caller must close it.
+func (t *Table) Open(host string, now time.Time) *Conn {
+	c := &Conn{table: t, opened: now, who: Identity{Host: host}, topics: map[vtop.TopicID]*use{}}
+	c.activeAt.Store(int64(now.Sub(processStart)))
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.open == nil {
+		t.open, t.others = map[*Conn]struct{}{}, map[vtop.TopicID]*meter{}
+	}
+	t.open[c] = struct{}{}
+	return c
+}
+
+// Request notes a request. Only one goroutine may call it.
+func (c *Conn) Request(principal, clientID string, now time.Time) {
+	c.activeAt.Store(int64(now.Sub(processStart)))
+	if clientID = clip(clientID); c.who.Principal == principal && c.who.ClientID == clientID {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.who.Principal, c.who.ClientID = principal, strings.Clone(clientID)
+}
+
+// SetSoftware notes the name and the version of the client library.
+func (c *Conn) SetSoftware(name, version string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.who.Software, c.who.Version = strings.Clone(clip(name)), strings.Clone(clip(version))
+}
+
+func clip(text string) string { return text[:min(len(text), maxText)] }
+
+// Produced counts an accepted batch.
+func (c *Conn) Produced(topic vtop.TopicID, records, bytes int64, now time.Time) {
+	c.count(topic, Counts{ProducedRecords: records, ProducedBytes: bytes}, true, now)
+}
+
+// Fetched counts a read of a range, even if it found no records.
+func (c *Conn) Fetched(topic vtop.TopicID, bytes int64, now time.Time) {
+	c.count(topic, Counts{FetchedBytes: bytes}, false, now)
+}
+
+func (c *Conn) count(topic vtop.TopicID, n Counts, write bool, now time.Time) {
+	at := now.Sub(processStart)
+	c.mu.Lock()
+	u := c.topics[topic]
+	if u == nil && len(c.topics) < maxTopicsPerConn && c.table.topics.Load() < maxTopics {
+		u = new(use)
+		c.topics[topic] = u
+		c.table.topics.Add(1)
+	}
+	if c.omitted = c.omitted || u == nil; u != nil {
+		u.add(at, n)
+		u.total.add(n)
+		u.writes, u.reads = u.writes || write, u.reads || !write
+	}
+	c.mu.Unlock()
+	if u == nil && n != (Counts{}) {
+		c.table.mu.Lock()
+		defer c.table.mu.Unlock()
+		c.table.otherLocked(topic, at).add(at, n)
+	}
+}
+
+// otherLocked returns a topic's meter in Table.others.
+func (t *Table) otherLocked(topic vtop.TopicID, now time.Duration) *meter {
+	if now-t.prunedAt > Window {
+		t.prunedAt = now
+		maps.DeleteFunc(t.others, func(_ vtop.TopicID, m *meter) bool { return now-m.last > 2*Window })
+	}
+	if t.others[topic] == nil {
+		t.others[topic] = new(meter)
+	}
+	return t.others[topic]
+}
+
+// Close removes the connection. Its traffic still counts for the rates of the topics. No other method may be running.
+func (c *Conn) Close(now time.Time) {
+	last, t := c.describe(now), c.table
+	t.topics.Add(-int64(len(c.topics)))
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.open, c)
+	for topic, u := range c.topics {
+		t.otherLocked(topic, now.Sub(processStart)).merge(&u.meter)
+	}
+	if len(last.Topics) == 0 {
+		return
+	}
+	if len(last.Topics) > maxClosedTopics {
+		last.Topics, last.TopicsOmitted = slices.Clone(last.Topics[:maxClosedTopics]), true
+	}
+	for i := range last.Topics {
+		last.Topics[i].Rates = Rates{}
+	}
+	last.Closed = true
+	t.closed = append(t.closed[max(0, len(t.closed)-maxClosed+1):], last)
+}
+
+// Connection describes a connection. It must not be modified.
+type Connection struct {
+	Identity
+	Opened, Active time.Time
+	Closed         bool
+	Topics         []TopicUse
+	// TopicsOmitted is true if the connection has used more topics than are listed.
+	TopicsOmitted bool
+}
+
+// TopicUse is the traffic of one connection with one topic.
+type TopicUse struct {
+	Topic         vtop.TopicID
+	Writes, Reads bool
+	Total         Counts
+	Rates         Rates
+}
+
+func (c *Conn) describe(now time.Time) Connection {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	out := Connection{Identity: c.who, Opened: c.opened, TopicsOmitted: c.omitted,
+		Active: now.Add(time.Duration(c.activeAt.Load()) - now.Sub(processStart))}
+	for topic, u := range c.topics {
+		out.Topics = append(out.Topics, TopicUse{topic, u.writes, u.reads, u.total, u.rates(now.Sub(processStart))})
+	}
+	return out
+}
+
+// Connections returns the open connections and, with closed, the recent closed ones that had traffic.
+func (t *Table) Connections(closed bool, now time.Time) (out []Connection) {
+	t.mu.Lock()
+	open := slices.Collect(maps.Keys(t.open))
+	for _, c := range t.closed {
+		if closed && now.Sub(c.Active) < KeepClosed {
+			out = append(out, c)
+		}
+	}
+	t.mu.Unlock()
+	for _, c := range open {
+		out = append(out, c.describe(now))
+	}
+	return out
+}
+
+// TopicRates returns the rates of the topics with recent traffic.
+func (t *Table) TopicRates(now time.Time) map[vtop.TopicID]Rates {
+	sums := map[vtop.TopicID]*meter{}
+	merge := func(topic vtop.TopicID, m *meter) {
+		if sums[topic] == nil {
+			sums[topic] = new(meter)
+		}
+		sums[topic].merge(m)
+	}
+	t.mu.Lock()
+	open := slices.Collect(maps.Keys(t.open))
+	for topic, m := range t.others {
+		merge(topic, m)
+	}
+	t.mu.Unlock()
+	for _, c := range open {
+		c.mu.Lock()
+		for topic, u := range c.topics {
+			merge(topic, &u.meter)
+		}
+		c.mu.Unlock()
+	}
+	out := map[vtop.TopicID]Rates{}
+	for topic, m := range sums {
+		out[topic] = m.rates(now.Sub(processStart))
+	}
+	return out
+}

@@ -1,0 +1,79 @@
+package adminapi
+
+import (
+	"errors"
+	"time"
+)
+
+// AddRangesRequest raises the number of ranges of a topic.
+type AddRangesRequest struct {
+	TopicRequest
+	// Ranges is the new total.
+	Ranges int `json:"ranges"`
+}
+
+func (r AddRangesRequest) changes() []change {
+	return changeOf("Topic:"+r.Topic, fields{"ranges": r.Ranges})
+}
+
+// ToOffsets as TrimRequest.To gives each range its own offset.
+const ToOffsets = "offsets"
+
+// TrimRequest deletes the records before a position.
+type TrimRequest struct {
+	TopicRequest
+	// Range is one range or AllRanges.
+	Range int32 `json:"range"`
+	// To is latest, offset, time or offsets; see ResetRequest. An offset beyond the end of a range is refused.
+	To      string          `json:"to"`
+	Offset  int64           `json:"offset"`
+	Time    time.Time       `json:"time,omitzero"`
+	Offsets map[int32]int64 `json:"offsets,omitempty"`
+	// TopicID, if set, must be the id of the topic, so that offsets from a dry run don't apply to a new topic.
+	TopicID string `json:"topic_id,omitempty"`
+	DryRun  bool   `json:"dry_run"`
+}
+
+func (r TrimRequest) changes() []change {
+	return changeOf(topicResource(r.Topic, r.Range), fields{"to": r.To, "offset": r.Offset, "time": r.Time,
+		"offsets": r.Offsets, "dry_run": r.DryRun})
+}
+
+// Trimmed is the result of a TrimRequest.
+type Trimmed struct {
+	Topic   string         `json:"topic"`
+	TopicID string         `json:"topic_id"`
+	DryRun  bool           `json:"dry_run"`
+	Ranges  []TrimmedRange `json:"ranges"`
+	// Unread has the number of deleted offsets that each group had not read.
+	Unread map[string]int64 `json:"unread_by_group"`
+}
+
+// TrimmedRange has the log start of a range before and after a trim.
+type TrimmedRange struct {
+	Range  int32 `json:"range"`
+	Before int64 `json:"start_before"`
+	After  int64 `json:"start_after"`
+	// Error says why the range may not be trimmed.
+	Error string `json:"error,omitempty"`
+}
+
+func (t *Trimmed) incomplete() error {
+	for _, r := range t.Ranges {
+		if r.Error != "" {
+			return errors.New(r.Error)
+		}
+	}
+	return nil
+}
+
+// LocalTrimRequest asks the leader of some ranges to move their log starts.
+type LocalTrimRequest struct {
+	TopicRequest
+	TopicID string          `json:"topic_id"`
+	Offsets map[int32]int64 `json:"offsets"`
+}
+
+func (r LocalTrimRequest) changes() []change {
+	return changeOf("Topic:"+r.Topic, fields{"offsets": r.Offsets})
+}
