@@ -29,7 +29,7 @@ func (c *conn) noteNewerSoftware(request []byte) {
 func (c *conn) countProduced(part *producePart, err error) {
 	c.server.topics.produced(part, err)
 	if err == nil {
-		c.traffic.Produced(part.r.Topic, int64(part.records), int64(part.bytes), time.Now())
+		c.traffic.Produced(part.r, int64(part.records), int64(part.bytes), time.Now())
 	}
 }
 
@@ -40,7 +40,7 @@ func (c *conn) countFetched(reads []rangeRead) {
 	for i, r := range reads {
 		// Of the ranges without records, only the first of each topic is noted.
 		if !r.failed && (r.bytes > 0 || i == 0 || reads[i-1].failed || reads[i-1].r.Topic != r.r.Topic) {
-			c.traffic.Fetched(r.r.Topic, int64(r.bytes), now)
+			c.traffic.Fetched(r.r, int64(r.bytes), now)
 		}
 	}
 }

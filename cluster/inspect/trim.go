@@ -15,6 +15,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -173,8 +174,7 @@ func trimLocal(ctx context.Context, n *cluster.Node, req adminapi.LocalTrimReque
 	work.SetLimit(32)
 	for i, index := range slices.Sorted(maps.Keys(req.Offsets)) {
 		work.Go(func() error {
-			start, err := n.Engine().DeleteRecords(ctx, vtop.Range{Topic: t.ID, Index: index},
-				vtop.Offset(max(0, req.Offsets[index])))
+			start, err := trimRange(ctx, n, vtop.Range{Topic: t.ID, Index: index}, vtop.Offset(max(0, req.Offsets[index])))
 			out.Ranges[i] = adminapi.TrimmedRange{Range: index, Before: adminapi.Unknown, After: int64(start)}
 			if err != nil {
 				out.Ranges[i].Error = err.Error()
@@ -183,6 +183,19 @@ func trimLocal(ctx context.Context, n *cluster.Node, req adminapi.LocalTrimReque
 		})
 	}
 	return out, work.Wait()
+}
+
+// trimRange also seals the open segment if the new log start is in it or at its end. Otherwise the space would stay in
+// use until that segment is full or old, and a later trim could not free it either.
+func trimRange(ctx context.Context, n *cluster.Node, r vtop.Range, before vtop.Offset) (vtop.Offset, error) {
+	segments, _ := n.Segments(r) // DeleteRecords reports a missing replica
+	if last := len(segments) - 1; last >= 0 && segments[last].State == storage.SegmentTail &&
+		segments[last].Base < before {
+		limited, cancel := context.WithTimeout(ctx, changeTimeout/4)
+		_, _, _, _ = n.SealTail(limited, r, 0) // the records can be deleted without it
+		cancel()
+	}
+	return n.Engine().DeleteRecords(ctx, r, before)
 }
 
 // unreadAfter counts for each group the offsets that a trim deletes although the group has not read them.

@@ -35,7 +35,7 @@ func (a *Admin) getTopicWithUsage(ctx context.Context, n *cluster.Node,
 	out, err := p.getTopic(ctx, req)
 	if usages := <-locals; err == nil {
 		t, _ := p.state.TopicByName(req.Topic)
-		out.Usage, out.RangeSizes = usageOf(p.state, t, usages)
+		out.Usage, out.RangeUsage = usageOf(p.state, t, usages)
 	}
 	return out, err
 }
@@ -54,33 +54,27 @@ func (a *Admin) usages(ctx context.Context, n *cluster.Node, topic string) map[v
 }
 
 func (a *Admin) localUsage(_ context.Context, n *cluster.Node, req adminapi.OfTopic) (*adminapi.LocalUsage, error) {
-	state, topics := n.State(), map[vtop.TopicID]adminapi.LocalTopicUsage{}
+	state := n.State()
+	out := &adminapi.LocalUsage{Node: string(n.Self()), Topics: map[string][]adminapi.LocalReplicaUsage{}}
+	var rates map[vtop.Range]traffic.Rates
 	if table := a.traffic.Load(); table != nil {
-		for id, rates := range table.TopicRates(time.Now()) {
-			topics[id] = adminapi.LocalTopicUsage{Rates: roundRates(rates)}
-		}
+		rates = table.RangeRates(time.Now())
 	}
 	for _, info := range n.Replicas() {
 		r, ok := state.Range(info.Range)
 		if !ok || info.End < 0 { // the replica is still opening
 			continue
 		}
-		if own, ok := r.On(n.Self()); !ok || own.ID != info.ReplicaID {
+		t, _ := state.Topic(r.ID.Topic)
+		if own, ok := r.On(n.Self()); !ok || own.ID != info.ReplicaID || req.Topic != "" && t.Name != req.Topic {
 			continue
 		}
-		replica := adminapi.LocalReplicaUsage{Range: r.ID.Index, Bytes: info.Bytes, End: adminapi.Unknown}
+		replica := adminapi.LocalReplicaUsage{Range: r.ID.Index, Bytes: info.Bytes, End: adminapi.Unknown,
+			Rates: roundRates(rates[r.ID])}
 		if end, ok := leaderEnd(n, r); ok {
 			replica.End = int64(end)
 		}
-		usage := topics[r.ID.Topic]
-		usage.Replicas = append(usage.Replicas, replica)
-		topics[r.ID.Topic] = usage
-	}
-	out := &adminapi.LocalUsage{Node: string(n.Self()), Topics: map[string]adminapi.LocalTopicUsage{}}
-	for id, usage := range topics {
-		if t, ok := state.Topic(id); ok && (req.Topic == "" || t.Name == req.Topic) {
-			out.Topics[id.String()] = usage
-		}
+		out.Topics[t.ID.String()] = append(out.Topics[t.ID.String()], replica)
 	}
 	return out, nil
 }
@@ -101,20 +95,20 @@ func roundRates(r traffic.Rates) adminapi.Rates {
 
 // usageOf adds up the reports of the nodes. A range has the bytes of its leader, or else of its largest replica.
 func usageOf(state *fsm.State, t *fsm.Topic,
-	locals map[vtop.NodeName]*adminapi.LocalUsage) (*adminapi.Usage, []adminapi.RangeSize) {
+	locals map[vtop.NodeName]*adminapi.LocalUsage) (*adminapi.Usage, []adminapi.RangeUsage) {
 	out := &adminapi.Usage{Compacted: topicconfig.Parse(t.Config).Compact}
 	reports := map[int32][]adminapi.LocalReplicaUsage{}
 	for _, l := range locals {
-		usage := l.Topics[t.ID.String()]
-		out.Rates.Add(usage.Rates)
-		for _, replica := range usage.Replicas {
+		for _, replica := range l.Topics[t.ID.String()] {
 			reports[replica.Range] = append(reports[replica.Range], replica)
 		}
 	}
-	var ranges []adminapi.RangeSize
+	var ranges []adminapi.RangeUsage
 	for r := range state.RangesOfTopic(t.ID) {
 		size := adminapi.Size{Bytes: adminapi.Unknown, Records: adminapi.Unknown}
+		var rates adminapi.Rates
 		for _, replica := range reports[r.ID.Index] {
+			rates.Add(replica.Rates)
 			size.DiskBytes += replica.Bytes
 			if replica.End != adminapi.Unknown {
 				size.Bytes, size.Records = replica.Bytes, max(0, replica.End-int64(r.LogStart))
@@ -127,7 +121,8 @@ func usageOf(state *fsm.State, t *fsm.Topic,
 				out.Silent = append(out.Silent, string(replica.Node))
 			}
 		}
-		ranges = append(ranges, adminapi.RangeSize{Range: r.ID.Index, Size: size})
+		ranges = append(ranges, adminapi.RangeUsage{Range: r.ID.Index, Size: size, Rates: rates})
+		out.Rates.Add(rates)
 		out.Size = adminapi.Size{Bytes: sumKnown(out.Bytes, size.Bytes), DiskBytes: out.DiskBytes + size.DiskBytes,
 			Records: sumKnown(out.Records, size.Records)}
 	}

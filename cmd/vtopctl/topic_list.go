@@ -91,7 +91,7 @@ func drawSilent(w io.Writer, nodes []string) {
 	}
 }
 
-// drawUsage prints the totals of a topic, and the size of each range.
+// drawUsage prints the totals of a topic, and those of each range.
 func drawUsage(w io.Writer, t *adminapi.TopicDetail) {
 	u := t.Usage
 	fmt.Fprintf(w, "size %s (%s on all disks), %s records\n", size(u.Bytes), size(u.DiskBytes),
@@ -100,21 +100,23 @@ func drawUsage(w io.Writer, t *adminapi.TopicDetail) {
 		bytesPerSecond(u.ProducedBytes), recordsPerSecond(u.ProducedRecords), bytesPerSecond(u.FetchedBytes), t.Name)
 	drawSilent(w, u.Silent)
 	fmt.Fprintln(w)
-	table(w, "RANGE BYTES RECORDS", t.RangeSizes, func(r adminapi.RangeSize) row {
-		return row{rangeName(t.Name, r.Range), size(r.Bytes), recordCount(r.Records, u.Compacted)}
+	table(w, "RANGE BYTES RECORDS RECORDS-IN IN OUT", t.RangeUsage, func(r adminapi.RangeUsage) row {
+		return row{rangeName(t.Name, r.Range), size(r.Bytes), recordCount(r.Records, u.Compacted),
+			recordsPerSecond(r.ProducedRecords), bytesPerSecond(r.ProducedBytes), bytesPerSecond(r.FetchedBytes)}
 	})
 }
 
-// sortRanges orders the ranges of a topic by bytes or records, in both of its tables.
+// sortRanges orders the ranges of a topic in both of its tables.
 func sortRanges(t *adminapi.TopicDetail, order string) {
 	value, place := topicOrders[order], map[int32]int{}
 	if value == nil {
 		return
 	}
-	slices.SortStableFunc(t.RangeSizes, func(a, b adminapi.RangeSize) int {
-		return cmp.Compare(value(&adminapi.Usage{Size: b.Size}), value(&adminapi.Usage{Size: a.Size}))
+	slices.SortStableFunc(t.RangeUsage, func(a, b adminapi.RangeUsage) int {
+		return cmp.Compare(value(&adminapi.Usage{Size: b.Size, Rates: b.Rates}),
+			value(&adminapi.Usage{Size: a.Size, Rates: a.Rates}))
 	})
-	for i, r := range t.RangeSizes {
+	for i, r := range t.RangeUsage {
 		place[r.Range] = i
 	}
 	slices.SortStableFunc(t.Leases, func(a, b adminapi.Lease) int { return place[a.Range] - place[b.Range] })

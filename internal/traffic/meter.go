@@ -2,9 +2,7 @@ package traffic
 
 import "time"
 
-// Window is the time over which rates are averaged.
-const Window = windowSeconds * time.Second
-
+// windowSeconds is the time over which rates are averaged.
 const windowSeconds = 10
 
 // Counts is an amount of traffic. Bytes are those of record batches, after compression.
@@ -23,51 +21,31 @@ type Rates struct{ ProducedRecords, ProducedBytes, FetchedBytes float64 }
 // process.
 type meter struct {
 	seconds [windowSeconds + 1]Counts
-	// first and last are the times of the first and the last traffic. used is false before that.
+	// first and last are the times of the first and the last traffic.
 	first, last time.Duration
-	used        bool
 }
 
 func secondOf(at time.Duration) int64 { return int64(at / time.Second) }
 
 func (m *meter) slot(second int64) *Counts { return &m.seconds[second%int64(len(m.seconds))] }
 
-// advance empties the slots of the seconds that have begun since the last traffic.
-func (m *meter) advance(now time.Duration) {
-	if !m.used {
-		m.first, m.last, m.used = now, now, true
-	}
+// add first empties the slots of the seconds that have begun since the last traffic.
+func (m *meter) add(now time.Duration, c Counts) {
 	for s := max(secondOf(m.last)+1, secondOf(now)-windowSeconds); s <= secondOf(now); s++ {
 		*m.slot(s) = Counts{}
 	}
 	m.last = max(m.last, now)
-}
-
-func (m *meter) add(now time.Duration, c Counts) {
-	m.advance(now)
 	m.slot(secondOf(m.last)).add(c)
 }
 
-// merge adds the traffic of another meter.
-func (m *meter) merge(other *meter) {
-	if !other.used {
-		return
-	}
-	m.advance(other.last)
-	m.first = min(m.first, other.first)
-	for s := max(0, secondOf(m.last)-windowSeconds); s <= secondOf(other.last); s++ {
-		m.slot(s).add(*other.slot(s))
-	}
-}
-
-// rates averages over the window, or over the time since the first traffic if that is shorter.
-func (m *meter) rates(now time.Duration) Rates {
+// rates averages over the window, or over the time since began if that is shorter.
+func (m *meter) rates(began, now time.Duration) Rates {
 	var sum Counts
 	now = max(now, m.last)
 	oldest := max(0, secondOf(now)-windowSeconds)
 	for s := oldest; s <= secondOf(m.last); s++ {
 		sum.add(*m.slot(s))
 	}
-	span := max(now-max(m.first, time.Duration(oldest)*time.Second), time.Second).Seconds()
+	span := max(now-max(began, time.Duration(oldest)*time.Second), time.Second).Seconds()
 	return Rates{float64(sum.ProducedRecords) / span, float64(sum.ProducedBytes) / span, float64(sum.FetchedBytes) / span}
 }

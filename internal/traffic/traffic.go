@@ -1,8 +1,8 @@
 // Package traffic records who is connected to a Kafka port, and how much each connection writes to and reads from each
 // topic. The Kafka server fills the table, and the admin API reads it.
 //
-// Each connection has its own lock, which only a reader of the table competes for. Counting a batch allocates nothing
-// after the connection's first batch for that topic.
+// Each connection and each range has its own lock. Counting a batch allocates nothing, except for the first batch of a
+// range, and the first of a connection for a topic.
 package traffic
 
 import (
@@ -16,7 +16,7 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// Limits (I13). Traffic beyond the limits on topics still counts for the topic, but not for the connection.
+// Limits (I13). Traffic beyond the limits on topics still counts for the range, but not for the connection.
 const (
 	maxTopicsPerConn = 1000
 	// maxTopics is for all open connections together. One takes about 400 bytes.
@@ -41,13 +41,11 @@ type Identity struct {
 // Table holds the connections of one server. The zero value is ready for use.
 type Table struct {
 	topics atomic.Int64
+	ranges rangeMeters
 
 	mu     sync.Mutex
 	open   map[*Conn]struct{}
 	closed []Connection // oldest first
-	// others has the recent traffic that no open connection holds. prunedAt is when idle topics were last removed.
-	others   map[vtop.TopicID]*meter
-	prunedAt time.Duration
 }
 
 // Conn counts for one connection.
@@ -77,7 +75,7 @@ func (t *Table) Open(host string, now time.Time) *Conn {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.open == nil {
-		t.open, t.others = map[*Conn]struct{}{}, map[vtop.TopicID]*meter{}
+		t.open = map[*Conn]struct{}{}
 	}
 	t.open[c] = struct{}{}
 	return c
@@ -104,59 +102,44 @@ func (c *Conn) SetSoftware(name, version string) {
 func clip(text string) string { return text[:min(len(text), maxText)] }
 
 // Produced counts an accepted batch.
-func (c *Conn) Produced(topic vtop.TopicID, records, bytes int64, now time.Time) {
-	c.count(topic, Counts{ProducedRecords: records, ProducedBytes: bytes}, true, now)
+func (c *Conn) Produced(r vtop.Range, records, bytes int64, now time.Time) {
+	c.count(r, Counts{ProducedRecords: records, ProducedBytes: bytes}, true, now)
 }
 
 // Fetched counts a read of a range, even if it found no records.
-func (c *Conn) Fetched(topic vtop.TopicID, bytes int64, now time.Time) {
-	c.count(topic, Counts{FetchedBytes: bytes}, false, now)
+func (c *Conn) Fetched(r vtop.Range, bytes int64, now time.Time) {
+	c.count(r, Counts{FetchedBytes: bytes}, false, now)
 }
 
-func (c *Conn) count(topic vtop.TopicID, n Counts, write bool, now time.Time) {
+func (c *Conn) count(r vtop.Range, n Counts, write bool, now time.Time) {
 	at := now.Sub(processStart)
+	if n != (Counts{}) {
+		c.table.ranges.add(r, at, n)
+	}
 	c.mu.Lock()
-	u := c.topics[topic]
-	if u == nil && len(c.topics) < maxTopicsPerConn && c.table.topics.Load() < maxTopics {
-		u = new(use)
-		c.topics[topic] = u
+	defer c.mu.Unlock()
+	u := c.topics[r.Topic]
+	if u == nil {
+		if len(c.topics) >= maxTopicsPerConn || c.table.topics.Load() >= maxTopics {
+			c.omitted = true
+			return
+		}
+		u = &use{meter: meter{first: at, last: at}}
+		c.topics[r.Topic] = u
 		c.table.topics.Add(1)
 	}
-	if c.omitted = c.omitted || u == nil; u != nil {
-		u.add(at, n)
-		u.total.add(n)
-		u.writes, u.reads = u.writes || write, u.reads || !write
-	}
-	c.mu.Unlock()
-	if u == nil && n != (Counts{}) {
-		c.table.mu.Lock()
-		defer c.table.mu.Unlock()
-		c.table.otherLocked(topic, at).add(at, n)
-	}
+	u.add(at, n)
+	u.total.add(n)
+	u.writes, u.reads = u.writes || write, u.reads || !write
 }
 
-// otherLocked returns a topic's meter in Table.others.
-func (t *Table) otherLocked(topic vtop.TopicID, now time.Duration) *meter {
-	if now-t.prunedAt > Window {
-		t.prunedAt = now
-		maps.DeleteFunc(t.others, func(_ vtop.TopicID, m *meter) bool { return now-m.last > 2*Window })
-	}
-	if t.others[topic] == nil {
-		t.others[topic] = new(meter)
-	}
-	return t.others[topic]
-}
-
-// Close removes the connection. Its traffic still counts for the rates of the topics. No other method may be running.
+// Close removes the connection. No other method may be running.
 func (c *Conn) Close(now time.Time) {
 	last, t := c.describe(now), c.table
 	t.topics.Add(-int64(len(c.topics)))
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.open, c)
-	for topic, u := range c.topics {
-		t.otherLocked(topic, now.Sub(processStart)).merge(&u.meter)
-	}
 	if len(last.Topics) == 0 {
 		return
 	}
@@ -194,7 +177,8 @@ func (c *Conn) describe(now time.Time) Connection {
 	out := Connection{Identity: c.who, Opened: c.opened, TopicsOmitted: c.omitted,
 		Active: now.Add(time.Duration(c.activeAt.Load()) - now.Sub(processStart))}
 	for topic, u := range c.topics {
-		out.Topics = append(out.Topics, TopicUse{topic, u.writes, u.reads, u.total, u.rates(now.Sub(processStart))})
+		out.Topics = append(out.Topics, TopicUse{topic, u.writes, u.reads, u.total,
+			u.rates(u.first, now.Sub(processStart))})
 	}
 	return out
 }
@@ -211,35 +195,6 @@ func (t *Table) Connections(closed bool, now time.Time) (out []Connection) {
 	t.mu.Unlock()
 	for _, c := range open {
 		out = append(out, c.describe(now))
-	}
-	return out
-}
-
-// TopicRates returns the rates of the topics with recent traffic.
-func (t *Table) TopicRates(now time.Time) map[vtop.TopicID]Rates {
-	sums := map[vtop.TopicID]*meter{}
-	merge := func(topic vtop.TopicID, m *meter) {
-		if sums[topic] == nil {
-			sums[topic] = new(meter)
-		}
-		sums[topic].merge(m)
-	}
-	t.mu.Lock()
-	open := slices.Collect(maps.Keys(t.open))
-	for topic, m := range t.others {
-		merge(topic, m)
-	}
-	t.mu.Unlock()
-	for _, c := range open {
-		c.mu.Lock()
-		for topic, u := range c.topics {
-			merge(topic, &u.meter)
-		}
-		c.mu.Unlock()
-	}
-	out := map[vtop.TopicID]Rates{}
-	for topic, m := range sums {
-		out[topic] = m.rates(now.Sub(processStart))
 	}
 	return out
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-var orders = vtop.TopicID{1}
+var orders = vtop.Range{Topic: vtop.TopicID{1}}
 
 func at(seconds float64) time.Time {
 	return processStart.Add(time.Duration(seconds * float64(time.Second)))
@@ -24,15 +24,15 @@ func TestRates_AverageTheLastSecondsOfOpenAndClosedConnections(t *testing.T) {
 		brief := table.Open("b", now)
 		brief.Fetched(orders, 50, now)
 		brief.Close(now)
-		if r := table.TopicRates(now)[orders]; tenth > 30 &&
+		if r := table.RangeRates(now)[orders]; tenth > 30 &&
 			(math.Abs(r.ProducedRecords-100) > 5 || math.Abs(r.FetchedBytes-500) > 25) {
 			t.Fatalf("after %d tenths of a second: %+v, want 100 records and 500 bytes", tenth, r)
 		}
 	}
-	if r := table.TopicRates(at(65))[orders]; r.ProducedRecords != 50 {
+	if r := table.RangeRates(at(65))[orders]; r.ProducedRecords != 50 {
 		t.Errorf("half a window after the end: %+v", r)
 	}
-	if r := table.TopicRates(at(72))[orders]; r != (Rates{}) {
+	if r := table.RangeRates(at(72))[orders]; r != (Rates{}) {
 		t.Errorf("a window after the end: %+v", r)
 	}
 	open := table.Connections(false, at(72))
@@ -48,24 +48,24 @@ func TestTable_IsBounded(t *testing.T) {
 	var table Table
 	wide := table.Open("a", at(0))
 	for i := range 2 * maxTopicsPerConn {
-		wide.Produced(vtop.TopicID{byte(i), byte(i >> 8)}, 1, 1, at(0))
+		wide.Produced(vtop.Range{Topic: vtop.TopicID{byte(i), byte(i >> 8), 1}}, 1, 1, at(0))
 	}
 	if c := table.Connections(false, at(0))[0]; len(c.Topics) != maxTopicsPerConn || !c.TopicsOmitted {
 		t.Errorf("%d topics are listed, omitted: %t", len(c.Topics), c.TopicsOmitted)
 	}
-	if n := len(table.TopicRates(at(0))); n != 2*maxTopicsPerConn {
+	if n := len(table.RangeRates(at(0))); n != 2*maxTopicsPerConn {
 		t.Errorf("%d topics have a rate", n)
 	}
 	wide.Close(at(0))
 	for range 2 * maxClosed {
-		c := table.Open("a", at(100))
-		c.Produced(orders, 1, 1, at(100))
-		c.Close(at(100))
+		c := table.Open("a", at(1000))
+		c.Produced(orders, 1, 1, at(1000))
+		c.Close(at(1000))
 	}
-	if len(table.closed) != maxClosed || len(table.others) != 1 ||
+	if len(table.closed) != maxClosed || len(table.ranges.byRange) != 1 ||
 		len(table.open) != 0 || table.topics.Load() != 0 {
-		t.Errorf("%d closed, %d other topics, %d open with %d topics", len(table.closed),
-			len(table.others), len(table.open), table.topics.Load())
+		t.Errorf("%d closed, %d ranges, %d open with %d topics", len(table.closed),
+			len(table.ranges.byRange), len(table.open), table.topics.Load())
 	}
 }
 
@@ -91,10 +91,10 @@ func TestTable_CanBeReadWhileConnectionsCount(t *testing.T) {
 			c.Close(at(0))
 		})
 		all.Go(func() { table.Connections(true, at(0)) })
-		all.Go(func() { table.TopicRates(at(0)) })
+		all.Go(func() { table.RangeRates(at(0)) })
 	}
 	all.Wait()
-	if r := table.TopicRates(at(0))[orders]; r.ProducedRecords != 8 {
+	if r := table.RangeRates(at(0))[orders]; r.ProducedRecords != 8 {
 		t.Errorf("%+v", r)
 	}
 }

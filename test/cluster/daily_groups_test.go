@@ -119,12 +119,15 @@ func (d daily) topicsAndClients() {
 		u.DiskBytes < 2*u.Bytes || u.ProducedBytes <= 0 || u.ProducedRecords <= 0 {
 		d.t.Errorf("the largest topic is %s with %+v", u.Name, u.Usage)
 	}
-	d.want(0, `(?s)size 5.7 MiB .*busy/1 +5.7 MiB +12\nbusy/0 +0 B +0\n`, "", "topic describe busy --sort records")
+	d.want(0, `(?s)size 5.7 MiB .*busy/1 +5.7 MiB +12 +[\d.]+/s +[\d.]+ [KM]iB/s [^\n]*\nbusy/0 +0 B +0 +0/s`, "",
+		"topic describe busy --sort rate")
 	d.eventually(`vtopctl +`+d.user+` .* busy +- +\S+ \w+/s`, "client list --topic busy")
 	d.want(0, `"app\\x1b\[2J" +`+d.user+` +127.0.0.1 +shop 1.2 +\d+ +busy +\S+ \w+/s +-\n`, "",
 		"client list --user "+d.user)
 	reader.interrupt(0)
 	writer.Close()
+	d.want(0, "deleted 12 records", "", "topic trim busy --before end")
+	d.eventually(`size 0 B \(0 B on all disks\), 0 records`, "topic describe busy")
 	d.eventually("no such client", "client list --topic busy")
 	d.want(0, `"produced_records": 12,`, "", "client list --topic busy --recent -o json")
 }

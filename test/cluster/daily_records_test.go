@@ -41,6 +41,8 @@ func (d daily) produce() {
 	}
 	d.want(0, `(?s)apple +3  \[from=file\].*pear +\(tombstone\).*"\\xff\\r\\n".* b\n\z`, "", "topic consume text")
 
+	d.want(0, `(?s)\Aa\n\n3\n\n\n.\r\n\nb\n\z`, "", "topic consume text -o raw")
+
 	d.topic("large", 2, "--config", "max.message.bytes=8MB")
 	line := strings.Repeat("long", 1<<20) + "\n"
 	d.want(0, "large/1 at offset 0", line, "topic produce large --partition 1")
@@ -122,12 +124,13 @@ func (d daily) compactedRanges() {
 	d.values("2 4", "state --group state --follow --until 5")
 	d.want(0, "total lag 1", "", "group describe state")
 	d.want(0, `state +1 +3 .* <=6 `, "", "topic list")
+	d.want(1, "each one needs a key", "a\n", "topic produce state")
 	d.want(3, "compacted", "", "topic trim state --before end")
 }
 
 // copyMillion pipes topic consume into topic produce, and compares both topics with another client.
 func (d daily) copyMillion() {
-	const maxMemory = 160 << 20 // the records take 190 MB as JSON lines, and more once they are decoded
+	const maxMemory = 128 << 20 // the records take 190 MB as JSON lines, and more once they are decoded
 	total := 1_000_000
 	if testing.Short() {
 		total = 50_000

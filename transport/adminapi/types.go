@@ -191,9 +191,9 @@ type TopicDetail struct {
 	Changing []ChangingRange `json:"changing"`
 	// Compaction has one entry per range if the topic is compacted.
 	Compaction []Compaction `json:"compaction,omitempty"`
-	// Usage and RangeSizes are set by GetTopic only.
+	// Usage and RangeUsage are set by GetTopic only.
 	*Usage
-	RangeSizes []RangeSize `json:"range_sizes,omitempty"`
+	RangeUsage []RangeUsage `json:"range_usage,omitempty"`
 }
 
 // Compaction describes the sealed segments of a compacted range. Sizes are those of one replica.

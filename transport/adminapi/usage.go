@@ -41,29 +41,26 @@ type TopicUsage struct {
 	*Usage
 }
 
-// RangeSize is the size of one range.
-type RangeSize struct {
+// RangeUsage is the size and the traffic of one range.
+type RangeUsage struct {
 	Range int32 `json:"range"`
 	Size
-}
-
-// LocalUsage is one node's part of the usage, by topic id.
-type LocalUsage struct {
-	Node   string                     `json:"node"`
-	Topics map[string]LocalTopicUsage `json:"topics"`
-}
-
-// LocalTopicUsage is one node's part of the usage of a topic.
-type LocalTopicUsage struct {
 	Rates
-	Replicas []LocalReplicaUsage `json:"replicas"`
 }
 
-// LocalReplicaUsage is the size of one replica. End is the high watermark, and Unknown unless the node is the leader.
+// LocalUsage is one node's part of the usage.
+type LocalUsage struct {
+	Node string `json:"node"`
+	// Topics has the node's replicas by topic id.
+	Topics map[string][]LocalReplicaUsage `json:"topics"`
+}
+
+// LocalReplicaUsage describes one replica. End is the high watermark, and Unknown unless the node is the leader.
 type LocalReplicaUsage struct {
 	Range int32 `json:"range"`
 	Bytes int64 `json:"bytes"`
 	End   int64 `json:"end"`
+	Rates Rates `json:"rates,omitzero"`
 }
 
 // ClientsRequest selects clients.

@@ -168,6 +168,16 @@ func final(err error) bool {
 	return errors.As(err, &refusal) && !refusal.Retriable
 }
 
+// likelyCauses explains the refusals whose own text does not say what to change.
+var likelyCauses = map[error]string{
+	kerr.InvalidRecord: "a record was refused; in a compacted topic, each one needs a key",
+	kerr.InvalidTimestamp: "a timestamp is outside the topic's message.timestamp.before.max.ms or " +
+		"message.timestamp.after.max.ms",
+	kerr.MessageTooLarge: "a batch is above the topic's max.message.bytes, which the login must be allowed to read " +
+		"(DescribeConfigs)",
+	kerr.InconsistentGroupProtocol: "its members use another assignor; read without joining it",
+}
+
 // explain gives an error of the Kafka client its kind. action says what was tried, such as "read topic orders".
 func explain(err error, action string) error {
 	var certificate *tls.CertificateVerificationError
@@ -176,13 +186,20 @@ func explain(err error, action string) error {
 	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.GroupAuthorizationFailed),
 		errors.Is(err, kerr.ClusterAuthorizationFailed):
 		return fmt.Errorf("%w to %s: the ACLs refuse it", ErrDenied, action)
+	case errors.Is(err, kerr.IllegalSaslState):
+		return fmt.Errorf("%w: the port has no logins with a password or a token; connect without one", ErrLogin)
 	case errors.Is(err, kerr.SaslAuthenticationFailed), errors.Is(err, kerr.UnsupportedSaslMechanism),
-		errors.Is(err, kerr.IllegalSaslState), errors.As(err, &certificate),
+		errors.As(err, &certificate),
 		errors.As(err, &network) && network.Op == "remote error": // a TLS alert
 		return fmt.Errorf("%w: %w", ErrLogin, err)
 	case errors.Is(err, kerr.InvalidTopicException):
-		return fmt.Errorf("%w: can't %s: a topic name has 1 to 249 letters, digits, dots, dashes and underscores",
-			ErrInput, action)
+		return fmt.Errorf("%w: can't %s: the topic is internal, or its name is not 1 to 249 letters, digits, dots, dashes "+
+			"and underscores", ErrInput, action)
+	}
+	for refusal, cause := range likelyCauses {
+		if errors.Is(err, refusal) {
+			return fmt.Errorf("can't %s: %s (%w)", action, cause, err)
+		}
 	}
 	return fmt.Errorf("can't %s: %w", action, err)
 }
