@@ -77,7 +77,7 @@ func (p *picture) describeGroup(g *fsm.Group, members []group.ConsumerMemberDesc
 		Group: g.ID, Kind: g.Kind.String(), State: cmp.Or(local.State, stateUnknown), Epoch: g.Epoch,
 		Members: g.Members, Offsets: g.Offsets, EmptySince: timeOf(g.EmptySince),
 		Coordinator: string(c.Holder), Slot: int32(g.Slot), CoordinatorEpoch: int32(c.Epoch),
-		Lag: &lag, NeverRead: neverRead(g), Rebalance: local.Rebalance,
+		Lag: lag, LagKnown: lag != adminapi.Unknown, NeverRead: neverRead(g), Rebalance: local.Rebalance,
 	}, offsets
 }
 

@@ -28,9 +28,12 @@ func groupListCommand(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			for i, g := range groups {
+				groups[i].Lag = totalLag(g)
+			}
 			slices.SortFunc(groups, func(a, b adminapi.Group) int {
-				if order == "lag" && totalLag(a) != totalLag(b) {
-					return cmp.Compare(totalLag(b), totalLag(a))
+				if order == "lag" && a.Lag != b.Lag {
+					return cmp.Compare(b.Lag, a.Lag)
 				}
 				return strings.Compare(a.Group, b.Group)
 			})
@@ -41,16 +44,17 @@ func groupListCommand(o *options) *cobra.Command {
 	return cmd
 }
 
+// totalLag does not take the missing field of an older node for 0.
 func totalLag(g adminapi.Group) int64 {
-	if g.Lag == nil {
+	if !g.LagKnown {
 		return adminapi.Unknown
 	}
-	return *g.Lag
+	return g.Lag
 }
 
 func drawGroups(w io.Writer, groups []adminapi.Group) {
 	table(w, "GROUP KIND STATE EPOCH MEMBERS OFFSETS COORDINATOR LAG", groups, func(g adminapi.Group) row {
-		return row{g.Group, g.Kind, g.State, g.Epoch, g.Members, g.Offsets, g.Coordinator, totalLag(g)}
+		return row{g.Group, g.Kind, g.State, g.Epoch, g.Members, g.Offsets, g.Coordinator, g.Lag}
 	})
 }
 
@@ -64,7 +68,12 @@ also lists the records that retention or a trim deleted before the group had rea
 ` + lagHelp,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return show(o, cmd, adminapi.GetGroup, adminapi.GroupRequest{ID: args[0]}, drawGroup)
+			g, err := call(o, cmd, adminapi.GetGroup, adminapi.GroupRequest{ID: args[0]})
+			if err != nil {
+				return err
+			}
+			g.Lag = totalLag(g.Group)
+			return o.print(cmd, g, func(w io.Writer) { drawGroup(w, g) })
 		},
 	}
 }
@@ -73,7 +82,7 @@ func drawGroup(w io.Writer, g *adminapi.GroupDetail) {
 	fmt.Fprintf(w, "group %s (%s), %s, epoch %d, assignor %s\n", plain.Text(g.Group.Group), plain.Text(g.Kind),
 		g.State, g.Epoch, orDash(plain.Text(g.Protocol)))
 	fmt.Fprintf(w, "coordinator %s, slot %d, epoch %d\n", orDash(g.Coordinator), g.Slot, g.CoordinatorEpoch)
-	fmt.Fprintf(w, "total lag %s\n", number(totalLag(g.Group)))
+	fmt.Fprintf(w, "total lag %s\n", number(g.Lag))
 	if g.Members == 0 {
 		fmt.Fprintf(w, "empty since %s\n", moment(g.EmptySince))
 	}

@@ -174,7 +174,8 @@ func (d daily) copyMillion() {
 	for i, b := range both {
 		b.ends(0)
 		peak := peaks[i]()
-		d.t.Logf("%v: %d records in %s, with at most %d MiB", b.cmd.Args[3:], total, time.Since(began), peak>>20)
+		d.t.Logf("%v: %d records in %s, with %s of CPU time and at most %d MiB", b.cmd.Args[3:], total, time.Since(began),
+			b.cmd.ProcessState.UserTime()+b.cmd.ProcessState.SystemTime(), peak>>20)
 		if peak == 0 || peak > maxMemory {
 			d.t.Errorf("it used %d bytes", peak)
 		}

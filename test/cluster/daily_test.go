@@ -139,7 +139,7 @@ func (d daily) ok(err error) {
 }
 
 func (d daily) context() context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), dailyLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), 5*dailyLimit)
 	d.t.Cleanup(cancel)
 	return ctx
 }

@@ -24,8 +24,10 @@ type Group struct {
 	CoordinatorEpoch int32  `json:"coordinator_epoch"`
 	// EmptySince is when the last member left.
 	EmptySince time.Time `json:"empty_since,omitzero"`
-	// Lag is the sum of GroupOffset.Lag over all ranges, or Unknown if one of them is. Older nodes omit it.
-	Lag *int64 `json:"lag,omitempty"`
+	// Lag is the sum of GroupOffset.Lag over all ranges, or Unknown if one of them is. LagKnown is false then, and also
+	// in the response of an older node, which has no Lag.
+	Lag      int64 `json:"lag"`
+	LagKnown bool  `json:"lag_known"`
 	// NeverRead counts the offsets that were deleted before the group had read them.
 	NeverRead int64 `json:"never_read"`
 	// Rebalance is nil unless the coordinator reports one.
