@@ -213,7 +213,9 @@ func overAdmin(n *harness.Node, group string) (map[int32]int64, error) {
 	}
 	out := map[int32]int64{}
 	for _, o := range detail.CommittedDetail {
-		out[o.Range] = o.Offset
+		if !o.CommittedAt.IsZero() { // otherwise the range is only assigned
+			out[o.Range] = o.Offset
+		}
 	}
 	return out, nil
 }
