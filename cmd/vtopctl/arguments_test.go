@@ -113,6 +113,7 @@ func checkDrawn[T any](t *testing.T, draw func(io.Writer, T)) {
 func TestOutput_ClientTextNeverControlsTheTerminal(t *testing.T) {
 	checkDrawn(t, drawGroups)
 	checkDrawn(t, drawGroup)
+	checkDrawn(t, func(w io.Writer, c []adminapi.KafkaClient) { drawClients(w, c, time.Now()) })
 	checkDrawn(t, drawACLs)
 	checkDrawn(t, drawDeletedUser)
 	checkDrawn(t, func(w io.Writer, s *adminapi.Status) { drawStatus(w, s, nil, true) })

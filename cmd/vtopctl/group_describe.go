@@ -88,7 +88,7 @@ func drawGroup(w io.Writer, g *adminapi.GroupDetail) {
 	}
 	for _, f := range g.Forecasts {
 		fmt.Fprintf(w, "will lose unread records of %s in about %s (%s): %s\n", f.Topic, seconds(f.LeftMS), f.Setting,
-			f.Reason)
+			plain.Line(f.Reason))
 	}
 	if g.Rebalance != nil {
 		drawRebalance(w, g.Rebalance)
