@@ -15,6 +15,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/controller"
 	"github.com/vtop-log/vtop/cluster/group"
+	"github.com/vtop-log/vtop/cluster/internal/rollback"
 	"github.com/vtop-log/vtop/cluster/liveness"
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/cluster/repair"
@@ -33,6 +34,7 @@ type Node struct {
 	log     hclog.Logger
 	machine *fsm.Machine
 	store   *storage.Store
+	keeper  *rollback.Keeper
 	who     *meta.Who
 	mux     *transport.Mux
 	client  *transport.Client
@@ -133,6 +135,9 @@ func (n *Node) openStore() (err error) {
 	if err != nil {
 		return fmt.Errorf("open store: %w", err)
 	}
+	if n.keeper, err = rollback.Open(n.cfg.FS, filepath.Join(n.cfg.DataDir, "store"), n.log); err != nil {
+		return fmt.Errorf("open store: %w", err)
+	}
 	id := n.store.Identity()
 	if _, err := n.cfg.FS.Stat(filepath.Join(n.cfg.DataDir, "raft", "raft.db")); err == nil && id.Incarnation == 1 {
 		n.log.Warn("the data directory has metadata but no records: store/ is gone, so the node joins as a new disk", "dir",
@@ -165,7 +170,7 @@ func (n *Node) openMeta() (err error) {
 		Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, BootstrapWait: n.cfg.BootstrapWait, Rack: n.cfg.Rack,
 		Version:          n.cfg.Version,
 		HeartbeatTimeout: n.cfg.RaftHeartbeat, HealAfter: n.cfg.HealAfter,
-		Machine: n.machine, Peers: n.client, Raft: n.mux.Raft(), Log: n.cfg.Log,
+		Keeper: n.keeper, Machine: n.machine, Peers: n.client, Raft: n.mux.Raft(), Log: n.cfg.Log,
 	})
 	if err != nil {
 		return fmt.Errorf("metadata: %w", err)
@@ -174,7 +179,7 @@ func (n *Node) openMeta() (err error) {
 		Self: n.cfg.Name, Incarnation: func() vtop.Incarnation { return n.who.Self().Incarnation }, Machine: n.machine,
 		Store:   n.store,
 		Network: n.peers(), Propose: n.meta.Propose, CaughtUp: func() bool { return n.joined.Load() && n.meta.CaughtUp() },
-		CatchUp:    n.meta.CatchUp,
+		CatchUp: n.meta.CatchUp, Diverged: n.keeper.KeepRecords,
 		RepairHold: n.cfg.RepairHold, DiskFull: func(node vtop.NodeName) bool { return n.Verdict(node).Health.NoSpace },
 		RepairRate: n.cfg.RepairRate, Now: func() time.Time { return n.clock.Now() },
 		Expiry: func() (wallclock.Reading, error) { return n.clock.Expiry() }, Log: n.cfg.Log,
@@ -355,6 +360,9 @@ func (n *Node) closeParts(ctx context.Context) error {
 
 // Engine returns the replica engine. Its methods return vtop.ErrNotReady until the node has caught up.
 func (n *Node) Engine() *replica.Engine { return n.engine }
+
+// SetAside lists the committed data that the cluster has lost, and that this node has kept.
+func (n *Node) SetAside() []rollback.Kept { return n.keeper.List() }
 
 // Meta returns this node's part of the Raft group and of gossip. The node closes it.
 func (n *Node) Meta() *meta.Meta { return n.meta }

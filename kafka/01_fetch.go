@@ -90,7 +90,7 @@ func (c *conn) answerFetch(f *frame) error {
 		return err
 	}
 	w := &fetch{conn: c, frame: f, req: req.(*kmsg.FetchRequest), quota: c.fetchLimit(f), ranges: c.fetchRanges[:0],
-		reads: c.fetchReads[:0], memory: claim{budget: c.server.responses}}
+		reads: c.fetchReads[:0], memory: claim{budget: c.server.responses, client: c.ip}}
 	defer w.memory.release()
 	w.near.rack = w.req.Rack
 	defer w.keepRanges()

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/vtop-log/vtop/internal/traffic"
 )
 
 // budget bounds the bytes that all connections hold together (I13). No client can keep them from the others:
@@ -36,6 +38,9 @@ type budget struct {
 	lastTurn [standings]uint64
 	exposed  list.List // of *claim, oldest first
 	recheck  *time.Timer
+	// lastLong is the latest long wait, as it was at lastLongAt.
+	lastLong   traffic.MemoryWait
+	lastLongAt time.Time
 }
 
 // newBudget returns a budget for memory that only closing a connection can free.
@@ -66,6 +71,7 @@ const (
 // not be copied after its first use.
 type claim struct {
 	budget *budget
+	client string // its address, for the status
 	// The other fields are written under budget.mu.
 	bytes    int64
 	place    *list.Element // in budget.exposed, or nil
@@ -79,6 +85,7 @@ type waiter struct {
 	take, need int64
 	turn       uint64
 	granted    chan struct{}
+	since      time.Time
 }
 
 // acquire waits until n more bytes are free, and takes them. It returns the cause of ctx if that ends first.
@@ -102,13 +109,18 @@ func (c *claim) acquirePart(ctx context.Context, take, need int64, rank standing
 		return nil
 	}
 	b.lastTurn[rank] = max(b.lastTurn[rank], b.turn) + 1
-	w := &waiter{c, take, need, b.lastTurn[rank], make(chan struct{})}
+	w := &waiter{c, take, need, b.lastTurn[rank], make(chan struct{}), time.Now()}
 	at, _ := slices.BinarySearchFunc(b.waiting, w, func(a, b *waiter) int { return cmp.Compare(a.turn, b.turn) })
 	b.waiting = slices.Insert(b.waiting, at, w)
 	b.settleLocked()
 	b.mu.Unlock()
 	select {
 	case <-w.granted:
+		if now := time.Now(); now.Sub(w.since) >= longWait {
+			b.mu.Lock()
+			defer b.mu.Unlock()
+			b.noteWaitLocked(w, now)
+		}
 		return nil
 	case <-ctx.Done():
 	}

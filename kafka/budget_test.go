@@ -94,3 +94,28 @@ func TestBudget_RecallsNothingWhileNoClaimWaits(t *testing.T) {
 		w.want(t, time.Hour, "a")
 	})
 }
+
+func TestBudget_ReportsALongWaitAndWhoHoldsTheMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &Server{requests: newBudget(100), work: newBudget(100), responses: newFetchBudget(100)}
+		slow := &claim{budget: s.responses, client: "slow"}
+		slow.resize(100)
+		slow.expose(func() {})
+		waiting := &claim{budget: s.responses, client: "waiting"}
+		go waiting.acquire(t.Context(), 1, unproven)
+		var got []int
+		for _, step := range []func(){func() { time.Sleep(time.Second) }, func() { time.Sleep(2 * time.Second) },
+			slow.release, func() { time.Sleep(time.Minute) }} {
+			step()
+			synctest.Wait()
+			waits := s.MemoryWaits()
+			if got = append(got, len(waits)); len(waits) > 0 &&
+				(waits[0].Client != "waiting" || waits[0].Holder != "slow" || !waits[0].Responses) {
+				t.Errorf("got %+v", waits[0])
+			}
+		}
+		if !slices.Equal(got, []int{0, 1, 1, 0}) {
+			t.Errorf("waits after 1 s, after 3 s, just after the end, and a minute later: %v", got)
+		}
+	})
+}

@@ -144,6 +144,7 @@ func (c *conn) identify(key kmsg.Key, version int16) (*frame, error) {
 	}
 	f := &frame{conn: c, api: a, version: version}
 	f.memory.budget, f.work.budget = c.server.requests, c.server.work
+	f.memory.client, f.work.client = c.ip, c.ip
 	if version < a.min || version > a.max {
 		if key != kmsg.ApiVersions {
 			return nil, fmt.Errorf("%w: %s version %d: must be %d to %d", errUnserved, a.name, version, a.min, a.max)

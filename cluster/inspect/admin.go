@@ -37,6 +37,7 @@ type Admin struct {
 	differing atomic.Pointer[[]adminapi.Problem]
 	// connections is nil until the Kafka server exists.
 	connections atomic.Pointer[connectionLimit]
+	memoryWaits atomic.Pointer[func() []traffic.MemoryWait]
 	kafkaOpen   atomic.Pointer[func() bool]
 	// traffic is nil until the Kafka server exists.
 	traffic atomic.Pointer[traffic.Table]

@@ -14,6 +14,7 @@ import (
 var urgency = []string{
 	kindFullDisk, kindNoRaftLeader, kindCertRefused, kindNetworkCut, kindDiskStalled, kindNodeDown, kindNodePending,
 	kindNodeUnfit, kindReplicaLost, kindQuarantined, kindFailed, kindNoMajority, kindUnavailable, kindUnreadable,
+	kindSetAside,
 	kindDamaged, kindMetadataDiffers, kindCertExpired, kindNoCoordinator, kindUnderReplicated,
 }
 

@@ -32,7 +32,9 @@ const openingGrace = 5 * time.Second
 // localProblems returns the problems that only this node sees.
 func (a *Admin) localProblems(n *cluster.Node, state *fsm.State) []adminapi.Problem {
 	out := append(a.CertificateProblems(time.Now()), a.connectionProblems()...)
+	out = append(out, a.memoryProblems()...)
 	out = append(out, listenerProblems(n, state)...)
+	out = append(out, setAsideProblems(state, n.SetAside())...)
 	if doubt := n.ClockDoubt(); doubt != nil {
 		out = append(out, clockProblem(doubt))
 	}

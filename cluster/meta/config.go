@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/rollback"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport"
@@ -92,6 +93,9 @@ type Config struct {
 	// TrailingLogs is the number of log entries that are kept after a snapshot; default 10240. SnapshotThreshold
 	// is the number of entries after which a snapshot is taken; default 8192.
 	TrailingLogs, SnapshotThreshold uint64
+
+	// Keeper receives the entries that the history of another leader replaces. Optional.
+	Keeper *rollback.Keeper
 
 	Machine *fsm.Machine
 	// Peers carries the calls to other nodes, and Raft the connections of the Raft server.

@@ -68,7 +68,8 @@ func (m *Meta) raftConfig() *raft.Config {
 // voters. All founders write the same first entry, so any majority of them can continue without the others.
 func (m *Meta) startRaft(founders []member) (*server, error) {
 	log := &checkedLog{LogStore: m.db().log, damaged: m.damagedWhileRunning, closed: m.ctx.Done()}
-	cache, err := raft.NewLogCache(logCacheEntries, log)
+	kept := newKeptLog(log, m)
+	cache, err := raft.NewLogCache(logCacheEntries, kept)
 	if err != nil {
 		return nil, err
 	}
@@ -79,6 +80,7 @@ func (m *Meta) startRaft(founders []member) (*server, error) {
 	})
 	idle := newIdleLog(cache)
 	seen := newWitness(trans, m.book, idle)
+	seen.beforeSnapshot = kept.beforeSnapshot
 	s := &server{trans: trans, witness: seen, snapshots: m.db().snapshots, machine: format1.NewMachine(m.machine, m.log)}
 	conf := m.raftConfig()
 	stable := &stableStore{StableStore: m.db().votes, log: m.log, closed: m.ctx.Done(), fatal: func(err error) {

@@ -19,6 +19,8 @@ type witness struct {
 	idle *idleLog
 	in   chan raft.RPC
 	done chan struct{}
+	// beforeSnapshot is called before Raft receives a snapshot.
+	beforeSnapshot func()
 
 	unreachable unreachable
 	acks        leaderAcks
@@ -78,6 +80,8 @@ func (w *witness) receive(r *raft.Raft) {
 		switch req := rpc.Command.(type) {
 		case *raft.AppendEntriesRequest:
 			w.book.progress(string(req.ID), req.LeaderCommitIndex, req.Term)
+		case *raft.InstallSnapshotRequest:
+			w.beforeSnapshot()
 		case *raft.RequestVoteRequest, *raft.RequestPreVoteRequest:
 			if len(r.GetConfiguration().Configuration().Servers) == 0 {
 				rpc.Respond(nil, errEmptyServer)

@@ -41,6 +41,10 @@ type Config struct {
 	CatchUp func(ctx context.Context) error
 	// DiskFull reports whether the data disk of another node is nearly full. Default: always false.
 	DiskFull func(vtop.NodeName) bool
+	// Diverged is called before a log is truncated or quarantined, with the first offset that the epoch table
+	// contradicts, and the offset below which the replica knows its records to be committed. After an error, the log is
+	// not truncated. Optional.
+	Diverged func(r vtop.Range, log *storage.Log, from, known vtop.Offset) error
 	// RepairRate limits the repair jobs that this node requests, in bytes per second. With 0, the rate adapts to the
 	// client load.
 	RepairRate int64

@@ -159,8 +159,14 @@ func (s *slot) reconcile(ctx context.Context, st *fsm.State, rg *fsm.Range, log 
 	}
 	end, _, runs := log.Position()
 	d := protocol.Reconcile(s.engine.viewOf(st, rg), known, runs, end)
+	var unsaved error
+	if diverged := s.engine.cfg.Diverged; diverged != nil && d.Action != protocol.Keep {
+		unsaved = diverged(s.r, log, d.At, known)
+	}
 	if d.Action == protocol.Quarantine {
-		return s.quarantine(d.Why)
+		return s.quarantine(d.Why) // nothing is deleted, so unsaved does not matter
+	} else if unsaved != nil {
+		return unsaved
 	}
 	cut, err := log.Reconcile(ctx, rg.Lease.Epoch, rg.Epochs, known)
 	if err != nil {

@@ -14,7 +14,8 @@ import (
 )
 
 func segmentCommand(o *options) *cobra.Command {
-	return parentCommand("segment", "List and verify segment files", segmentListCommand(o), segmentVerifyCommand(o))
+	return parentCommand("segment", "List, verify and export segment files", segmentListCommand(o),
+		segmentVerifyCommand(o), segmentExportCommand())
 }
 
 func segmentListCommand(o *options) *cobra.Command {

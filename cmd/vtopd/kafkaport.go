@@ -22,6 +22,7 @@ func (d *daemon) serveKafka(ctx context.Context) error {
 	d.kafka.Store(server)
 	d.operators.WatchTraffic(server.Traffic())
 	d.operators.WatchConnections(server.Connections, d.cfg.kafka.MaxConnections, d.limitOrigin)
+	d.operators.WatchMemory(server.MemoryWaits)
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	refused, admitted := d.node.Meta().Admission()

@@ -20,13 +20,14 @@ const TempSuffix = ".tmp"
 // after the rename, or the old file could reappear after the caller has acted on the new one. A failed sync ends the
 // attempt (see File.Sync), and the next attempt writes a new file.
 func WriteFileAtomic(fsys FS, name string, data []byte) error {
-	return replaceFile(fsys, name, func(f File) error {
+	return WriteAtomic(fsys, name, func(f File) error {
 		_, err := f.WriteAt(data, 0)
 		return err
 	})
 }
 
-func replaceFile(fsys FS, name string, write func(File) error) error {
+// WriteAtomic is like WriteFileAtomic for content that a function writes.
+func WriteAtomic(fsys FS, name string, write func(File) error) error {
 	tmp := name + TempSuffix
 	err := writeSynced(fsys, tmp, write)
 	if err == nil {
@@ -46,7 +47,7 @@ func replaceFile(fsys FS, name string, write func(File) error) error {
 // CopyAtomic is like WriteFileAtomic, but writes the first size bytes of an open file. That may be the file being
 // replaced.
 func CopyAtomic(fsys FS, name string, from File, size int64) error {
-	return replaceFile(fsys, name, func(to File) error { return Copy(to, from, size) })
+	return WriteAtomic(fsys, name, func(to File) error { return Copy(to, from, size) })
 }
 
 // Copy copies the first size bytes of a file, or all of it if it is shorter. It does not sync.

@@ -1,0 +1,104 @@
+//go:build cluster
+
+package cluster
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/vtop-log/vtop/test/harness"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+func produceMarked(t *testing.T, c *harness.Cluster, mark string, count int) {
+	t.Helper()
+	client, err := kgo.NewClient(harness.ClientOptions(c.Bootstrap())...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	ctx, cancel := harness.WithLimit(t.Context(), 2*time.Minute)
+	defer cancel()
+	var all []*kgo.Record
+	for i := range count {
+		all = append(all, &kgo.Record{Topic: "orders", Value: fmt.Append(nil, mark, i)})
+	}
+	if err := client.ProduceSync(ctx, all...).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Two nodes acknowledge 2,000 records while the third is down. One of them is set back to before that, without a mark,
+// and continues with the third. The last good copy returns afterwards.
+func TestSetAside_TheLastCopyOfCommittedRecordsIsKeptAndExported(t *testing.T) {
+	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
+	createTopic(t, c, "orders", 1, 3)
+	produceMarked(t, c, "early-", 100)
+	c.WaitCaughtUp("orders", time.Minute)
+	good, _ := c.Holder("orders", 0)
+	restored := follower(t, c, "orders")
+	away := c.Nodes[3-good.Index-restored.Index]
+	away.Kill()
+	awaitFloor := func(floor int64) {
+		c.Eventually(time.Minute, "the floor", func() error {
+			if _, lease := c.Holder("orders", 0); lease.Floor < floor {
+				return fmt.Errorf("it is %d", lease.Floor)
+			}
+			return nil
+		})
+	}
+	awaitFloor(100)
+	saved := restored.Dir + "-saved"
+	restored.Pause()
+	copyDir(t, restored.Dir, saved)
+	restored.Resume()
+	produceMarked(t, c, "lost-", 2000)
+	awaitFloor(2100)
+	good.Kill()
+	restored.Kill()
+	removeAll(t, restored.Dir)
+	copyDir(t, saved, restored.Dir)
+	restored.Start()
+	away.Start()
+	c.WaitReady()
+	produceMarked(t, c, "later-", 10)
+	good.Start()
+
+	setAside := func(p adminapi.Problem) bool {
+		return p.Kind == "committed_set_aside" && p.Subject == "orders/0 on "+good.Name
+	}
+	statusNames(t, away, "the records that were set aside", func(s *adminapi.Status) error {
+		if i := slices.IndexFunc(s.Problems, setAside); i < 0 || !strings.Contains(s.Problems[i].Message, "100 to 2099") {
+			return fmt.Errorf("the problems are %+v", s.Problems)
+		}
+		return nil
+	})
+	files, _ := filepath.Glob(filepath.Join(good.Dir, "store", "aside", "committed-records-*"))
+	entries, _ := filepath.Glob(filepath.Join(good.Dir, "store", "aside", "*-raft-*"))
+	out, errOut, code := good.Ctl(append([]string{"segment", "export"}, files...)...)
+	if code != 0 || strings.Count(out, "\n") != 2000 || strings.Count(out, `"value":"lost-`) != 2000 || len(entries) == 0 {
+		t.Fatalf("export: exit %d, %d lines: %s; Raft entries: %v", code, strings.Count(out, "\n"), errOut, entries)
+	}
+	again := good.CtlCommand("topic", "produce", "orders")
+	again.Stdin = strings.NewReader(out)
+	if out, err := again.CombinedOutput(); err != nil {
+		t.Fatalf("topic produce: %v: %s", err, out)
+	}
+	awaitFloor(2110)
+	if err := os.Remove(files[0]); err != nil {
+		t.Fatal(err)
+	}
+	statusNames(t, away, "no such problem", func(s *adminapi.Status) error {
+		if slices.ContainsFunc(s.Problems, setAside) {
+			return fmt.Errorf("the problems are %+v", s.Problems)
+		}
+		return nil
+	})
+}
