@@ -39,9 +39,9 @@ quick: fmt vet tidy ## run before every commit: format, vet and the short tests 
 test: ## run the unit, property and protocol tests of all packages (no root, loopback only)
 	@./tools/test.sh -timeout 20m
 
-# The rules of format 1 are left out: they start no goroutine, and their tests are slow under the detector.
+# The rules of format 1 and the checks of wording are left out: they start no goroutine, and are slow under the detector.
 race: ## run the short tests with the race detector
-	$(GO) test -race -short -timeout 30m $$($(GO) list ./... | grep -v '/internal/format1$$')
+	CGO_ENABLED=1 $(GO) test -race -short -skip '^TestWords_' -timeout 30m $$($(GO) list ./... | grep -v '/internal/format1$$')
 
 check: fmt vet lint generated tidy ## check format, vet, lint, generated files and go.mod (needs protoc)
 
