@@ -150,6 +150,9 @@ func (n *Node) openStore() (err error) {
 func (n *Node) openPeerPlane() (err error) {
 	opt := transport.Options{Self: n.who.Self, TLS: n.cfg.TLS, Log: n.cfg.Log, Admit: n.admit,
 		AllowTransfer: n.allowTransfer, Heard: n.heard, Refused: n.auditRefusal}
+	if files := n.cfg.OpenFiles; files > 0 && files < 512 { // few files: silent connections must not take them all
+		opt.MaxPending = max(files/2, 16)
+	}
 	if n.mux, err = transport.Listen(n.cfg.PeerBind, opt); err != nil {
 		return fmt.Errorf("peer port: %w", err)
 	}

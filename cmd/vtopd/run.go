@@ -139,7 +139,9 @@ func (d *daemon) openAdmin() error {
 	}
 	handler := d.operators.Handler(hosts, promhttp.HandlerFor(d.registry, promhttp.HandlerOpts{}), profiles())
 	var err error
-	d.admin, err = adminapi.Listen(c.adminAddr, d.tls, handler, d.log.Named("admin"))
+	if d.admin, err = adminapi.Listen(c.adminAddr, d.tls, handler, d.log.Named("admin")); err == nil && c.OpenFiles > 0 {
+		d.admin.LimitConnections(max(c.OpenFiles/2, 16)) // a sixteenth of the limit on open files: see fitFiles
+	}
 	return err
 }
 

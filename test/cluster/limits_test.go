@@ -14,7 +14,7 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// A node with ulimit -n 1024 has more written ranges than that, and then more clients.
+// A node with ulimit -n 1024 has more written ranges than that, and then more connections on each port.
 func TestLimits_FilesAndConnectionsFollowFromUlimit(t *testing.T) {
 	const ranges = 1074
 	c := harness.Start(t, harness.Options{Nodes: 1, Wrap: func(*harness.Node) []string {
@@ -38,6 +38,8 @@ func TestLimits_FilesAndConnectionsFollowFromUlimit(t *testing.T) {
 	writeAll()
 	for range 1100 {
 		_, _ = harness.DialRaw(t, n.Kafka).Ask(kmsg.NewPtrApiVersionsRequest(), 0) // the last ones are refused
+		harness.DialRaw(t, n.Admin)
+		harness.DialRaw(t, n.Peer)
 	}
 	writeAll()
 	c.Eventually(time.Minute, "the status names the limit", func() error {

@@ -2,6 +2,7 @@ package adminapi
 
 import (
 	"cmp"
+	"container/list"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -137,6 +138,7 @@ func writeJSON(w http.ResponseWriter, status int, v any) {
 
 // Listener is an open admin port.
 type Listener struct {
+	conns     *connLimit
 	ln        net.Listener
 	srv       *http.Server
 	strangers *loglimit.ByAddress // for log lines that remote hosts cause
@@ -151,9 +153,10 @@ func Listen(addr string, id *tlsid.Identity, s *Server, log hclog.Logger) (*List
 		return nil, fmt.Errorf("admin port: %w", err)
 	}
 	l := &Listener{ln: ln, strangers: loglimit.New(log), done: make(chan error, 1)}
+	l.conns = &connLimit{limit: defaultConnections, open: map[net.Conn]*list.Element{}}
 	l.srv = &http.Server{
 		Handler:           s,
-		ConnState:         s.auditHandshake,
+		ConnState:         func(c net.Conn, to http.ConnState) { l.conns.changed(c, to); s.auditHandshake(c, to) },
 		ReadHeaderTimeout: headerTime,
 		ReadTimeout:       2 * maxCallTime,
 		WriteTimeout:      2 * maxCallTime,
