@@ -93,14 +93,11 @@ func parseJSON(line []byte) (r *Record, err error) {
 	if !utf8.Valid(line) {
 		return nil, errors.New("the line is not UTF-8 (binary data belongs in key_base64 and value_base64)")
 	}
-	var in jsonRecord
-	dec := json.NewDecoder(bytes.NewReader(line))
-	dec.DisallowUnknownFields()
-	if err := dec.Decode(&in); err != nil {
-		return nil, err
-	}
-	if len(bytes.TrimSpace(line[dec.InputOffset():])) > 0 {
-		return nil, errors.New("more text follows the object")
+	in, ok := decodePrinted(line)
+	if !ok {
+		if in, err = decodeAny(line); err != nil {
+			return nil, err
+		}
 	}
 	r = &Record{Topic: in.Topic, Partition: AnyRange, Offset: -1}
 	if r.Key, r.Value, err = in.decode(); err != nil {
@@ -130,6 +127,18 @@ func parseJSON(line []byte) (r *Record, err error) {
 		r.Timestamp = time.UnixMilli(*ms)
 	}
 	return r, nil
+}
+
+func decodeAny(line []byte) (in jsonRecord, _ error) {
+	dec := json.NewDecoder(bytes.NewReader(line))
+	dec.DisallowUnknownFields()
+	if err := dec.Decode(&in); err != nil {
+		return in, err
+	}
+	if len(bytes.TrimSpace(line[dec.InputOffset():])) > 0 {
+		return in, errors.New("more text follows the object")
+	}
+	return in, nil
 }
 
 func (p *jsonPair) decode() (key, value []byte, err error) {

@@ -34,6 +34,9 @@ func TestJSON_EveryRecordIsReadBackAndSafeToPrint(t *testing.T) {
 		if back, err := ParseJSON(line); err != nil || !reflect.DeepEqual(back, r) || !json.Valid(line) {
 			t.Fatalf("%s is read as %+v, %v", line, back, err)
 		}
+		if _, fast := decodePrinted(line); !fast {
+			t.Fatalf("%s is left to encoding/json", line)
+		}
 		if bytes.ContainsFunc(line, func(c rune) bool { return !strconv.IsPrint(c) }) {
 			t.Fatalf("%q is not safe to print", line)
 		}
@@ -42,8 +45,15 @@ func TestJSON_EveryRecordIsReadBackAndSafeToPrint(t *testing.T) {
 
 func FuzzParseJSON(f *testing.F) {
 	f.Add([]byte(`{"key":"\u001b","value":{"a":1},"headers":[{"key_base64":"/w==","value":null}],"timestamp":5}`))
+	f.Add(AppendJSON(nil, &Record{Topic: "t", Offset: 10, Timestamp: time.UnixMilli(-1), Key: []byte("\x1b\"é"),
+		Value: []byte{0xff}, Headers: []Header{{Key: "a"}, {Key: "\xfe", Value: []byte{}}}}))
 	f.Fuzz(func(t *testing.T, line []byte) {
 		r, err := ParseJSON(line)
+		// A leading blank leaves the line to encoding/json.
+		if slow, slowErr := ParseJSON(append([]byte(" "), line...)); (err == nil) != (slowErr == nil) ||
+			!reflect.DeepEqual(r, slow) {
+			t.Fatalf("read as %+v, %v, but by encoding/json as %+v, %v", r, err, slow, slowErr)
+		}
 		if err != nil {
 			return
 		}
