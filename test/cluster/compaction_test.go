@@ -79,14 +79,14 @@ func (c *compacted) compact() {
 	})
 }
 
-// verify waits until a consumer gets exactly one record per key, with or without the tombstones. The last record of
-// the range always stays.
+// verify waits until a consumer gets exactly one record per key, with or without the tombstones. A tombstone at the
+// end of the range stays, but only until a pass has seen the marker that ReadCompacted writes after it.
 func (c *compacted) verify(tombstones bool) (read []*kgo.Record) {
 	c.t.Helper()
 	keys := map[string]bool{}
 	for _, a := range c.acks {
 		key, deleted := harness.KeyOf(a.ID)
-		if keys[key] = true; deleted && !tombstones && a.Offset != c.last.Offset {
+		if keys[key] = true; deleted && !tombstones {
 			delete(keys, key)
 		}
 	}
@@ -96,8 +96,12 @@ func (c *compacted) verify(tombstones bool) (read []*kgo.Record) {
 		if err = harness.CheckLatest(c.acks, read); !errors.Is(err, harness.ErrStaleValue) || tombstones {
 			c.ok(err)
 		}
-		if len(read) != len(keys) {
-			return fmt.Errorf("read %d of %d records, want %d", len(read), len(c.acks), len(keys))
+		want := len(keys)
+		if n := len(read); !tombstones && n > 0 && read[n-1].Offset == c.last.Offset && read[n-1].Value == nil {
+			want++
+		}
+		if len(read) != want {
+			return fmt.Errorf("read %d of %d records, want %d", len(read), len(c.acks), want)
 		}
 		return err
 	})
