@@ -77,7 +77,7 @@ func (c *leadCall) run() error {
 			return err
 		}
 	}
-	if err := l.admitLocked(len(c.batch)); err != nil {
+	if err := l.admitLocked(len(c.batch), false); err != nil {
 		return err
 	}
 	if tail := l.segs.tail(); tail.size > 0 && tail.size+int64(len(c.batch)) > l.segLimit {
@@ -138,9 +138,21 @@ func (l *Log) writableLocked(e vtop.Epoch) error {
 	return nil
 }
 
+// FollowIntoReserve sets whether AppendFollow may use half of the disk's reserve. It is for records that must be
+// committed before their segment can be deleted.
+func (l *Log) FollowIntoReserve(allowed bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.intoReserve = allowed
+}
+
 // admitLocked checks the free disk space and reserves n bytes in the write buffer (I13).
-func (l *Log) admitLocked(n int) error {
-	if err := l.store.Admits(); err != nil {
+func (l *Log) admitLocked(n int, intoReserve bool) error {
+	reserve := l.store.reserve.Load()
+	if intoReserve {
+		reserve /= 2
+	}
+	if err := l.store.checkSpaceAbove(reserve, 0); err != nil {
 		return err
 	}
 	if err := l.buffer.admit(n, &l.store.opt); err != nil {
@@ -239,7 +251,7 @@ func (l *Log) followLocked(e vtop.Epoch, segmentBase vtop.Offset, batches []byte
 		if skip {
 			continue
 		}
-		if err := l.admitLocked(len(b)); err != nil {
+		if err := l.admitLocked(len(b), l.intoReserve); err != nil {
 			return err
 		}
 		if err := l.boundaryLocked(segmentBase); err != nil {

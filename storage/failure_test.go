@@ -115,6 +115,18 @@ func TestLog_DiskFull(t *testing.T) {
 	wantErr(t, err, vtop.ErrNoSpace)
 	_, err = l.AppendFollow(2, vtop.FenceFollow, l.tailBase(), stamped(plainBatch(1, 10, 2), l.End(), 2))
 	wantErr(t, err, vtop.ErrNoSpace)
+	// Case: FollowIntoReserve opens half of the reserve, and only to a follower.
+	l.FollowIntoReserve(true)
+	_, reserve := s.Space()
+	for _, free := range []uint64{reserve / 4, reserve * 3 / 4} {
+		s.free.Store(free)
+		_, _, err = l.AppendLead(2, plainBatch(1, 10, 2))
+		wantErr(t, err, vtop.ErrNoSpace)
+		_, err = l.AppendFollow(2, vtop.FenceFollow, l.tailBase(), stamped(plainBatch(1, 10, 2), l.End(), 2))
+		if (err == nil) != (free > reserve/2) {
+			t.Fatalf("AppendFollow with %d bytes free and a reserve of %d: %v", free, reserve, err)
+		}
+	}
 	ok(t, s.Promise([]Promise{{l.Range(), 1, 3}})[0])
 	fsys.SetCapacity(1 << 30)
 	ok(t, s.Probe(context.Background()))

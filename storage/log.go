@@ -60,6 +60,8 @@ type Log struct {
 	runs      epochRuns
 	producers *producers.Table
 	segLimit  int64
+	// intoReserve: see FollowIntoReserve.
+	intoReserve bool
 	// tailSince is the time at which Roll first found the tail non-empty. The tail's age counts from then.
 	tailSince time.Time
 	// computed caches the most recently computed manifest until its segment is sealed.

@@ -30,6 +30,8 @@ type Admin struct {
 	began  time.Time
 	node   atomic.Pointer[cluster.Node]
 	status atomic.Pointer[string]
+	// noRoomToStart is set while the status is that the disk is too full to start.
+	noRoomToStart atomic.Pointer[adminapi.LocalFullDisk]
 	// hashing is held while the metadata is hashed.
 	hashing sync.Mutex
 	// hashTook is the duration of the last hash. differing holds the problems that WatchStates found.
@@ -59,7 +61,10 @@ func New(id *tlsid.Identity, trail *audit.Trail, log hclog.Logger) *Admin {
 }
 
 // SetStatus sets the reason why no node is attached yet.
-func (a *Admin) SetStatus(why string) { a.status.Store(&why) }
+func (a *Admin) SetStatus(why string) {
+	a.status.Store(&why)
+	a.noRoomToStart.Store(nil)
+}
 
 // Attach sets the node.
 func (a *Admin) Attach(n *cluster.Node) { a.node.Store(n) }
@@ -69,7 +74,11 @@ func (a *Admin) attached() (*cluster.Node, error) {
 	if n := a.node.Load(); n != nil {
 		return n, nil
 	}
-	return nil, adminapi.Errorf(adminapi.CodeNotReady, "%s", *a.status.Load())
+	err := adminapi.Errorf(adminapi.CodeNotReady, "%s", *a.status.Load())
+	if a.noRoomToStart.Load() != nil {
+		return nil, err.WithHint("%s", startHint)
+	}
+	return nil, err
 }
 
 // ready returns the node once it has caught up with the metadata.
@@ -79,7 +88,11 @@ func (a *Admin) ready() (*cluster.Node, error) {
 		return nil, err
 	}
 	if err := n.Ready(); err != nil {
-		return nil, adminapi.Errorf(adminapi.CodeNotReady, "%v", err).WithHint("retry shortly, or use another node")
+		hint := "retry shortly, or use another node"
+		if _, full := n.FullDisk(); full {
+			hint += ". The disk of this node is full: vtopctl status says which nodes need how much space"
+		}
+		return nil, adminapi.Errorf(adminapi.CodeNotReady, "%v", err).WithHint("%s", hint)
 	}
 	return n, nil
 }
@@ -120,16 +133,22 @@ func (a *Admin) serveReadyz(w http.ResponseWriter, _ *http.Request) {
 
 // clientOf returns a client for the admin port of a node.
 func (a *Admin) clientOf(state *fsm.State, name vtop.NodeName) (*adminapi.Client, error) {
-	node, ok := state.Node(name)
-	if !ok || node.Addresses.Admin == "" {
+	var address string
+	if node, ok := state.Node(name); ok {
+		address = node.Addresses.Admin
+	} else if n := a.node.Load(); n != nil && n.Ready() != nil { // it may not have applied any metadata yet
+		known, _ := n.Meta().NodeAddress(name)
+		address = known.Admin
+	}
+	if address == "" {
 		return nil, errors.New("no admin address is known")
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	c := a.clients[node.Addresses.Admin]
+	c := a.clients[address]
 	if c == nil {
-		c = adminapi.NewClient(node.Addresses.Admin, a.tls)
-		a.clients[node.Addresses.Admin] = c
+		c = adminapi.NewClient(address, a.tls)
+		a.clients[address] = c
 	}
 	return c, nil
 }

@@ -140,6 +140,9 @@ func (p *picture) causeOf(group []adminapi.Problem) *cause {
 	case kindFullDisk:
 		c.nodes, c.brief = []vtop.NodeName{node}, fmt.Sprintf("the disk of %s is full", node)
 		c.Message, c.action = c.brief+": "+first.Message, "delete topics or add space"
+		if p.unstarted[node] != nil {
+			c.action = "free disk space there"
+		}
 	case kindDiskStalled:
 		c.nodes, c.brief = []vtop.NodeName{node}, fmt.Sprintf("the disk of %s does not complete writes", node)
 		c.action = "check the disk and the kernel log"
@@ -299,6 +302,13 @@ func notReadySummary(n operable, s *adminapi.Status) string {
 	}
 	short := raftShortfall(n, func(name vtop.NodeName) bool { return name == n.Self() })
 	if s.RaftLeader == "" && short.count > 0 && len(short.from) > 0 {
+		full := slices.DeleteFunc(slices.Clone(short.from), func(name vtop.NodeName) bool {
+			return !slices.ContainsFunc(s.Problems, func(p adminapi.Problem) bool { return p.Node == string(name) })
+		})
+		if need := short.count - (len(short.from) - len(full)); need > 0 {
+			return fmt.Sprintf("Availability is unknown: %s is waiting for a Raft majority. Free disk space on %s",
+				n.Self(), shortfall{need, full})
+		}
 		return fmt.Sprintf("Availability is unknown: %s is waiting for a Raft majority. Check that it can reach vtopd on %s",
 			n.Self(), short)
 	}

@@ -53,6 +53,16 @@ func (w *world) withSlowHolder() *picture {
 	return p
 }
 
+func (w *world) withFullDisks(nodes ...vtop.NodeName) *picture {
+	p := w.without()
+	for _, name := range nodes {
+		p.locals[name].FullDisk = &adminapi.LocalFullDisk{Path: "/data", NeededBytes: 64 << 20}
+		p.locals[name].LargestTopics = []adminapi.LocalTopicSize{
+			{Topic: "lines", Bytes: 3 << 30}, {Topic: "logs", Bytes: 1 << 10}}
+	}
+	return p
+}
+
 // loseAndRebuild marks the replicas of n3 in some ranges lost, and rebuilds the first of them.
 func (w *world) loseAndRebuild(ids []vtop.Range, rebuilt int) {
 	n, _ := w.state.Node("n3")
@@ -290,6 +300,31 @@ var situations = map[string]struct {
 		},
 		"lines/0 takes no writes: it needs disk space. Delete topics or add space on n1", "disk_full",
 		[]string{"/data needs 40 MiB more", "reads continue", "resume without a restart"},
+	},
+	"all disks are full": {
+		func(w *world) *picture { return w.withFullDisks("n1", "n2", "n3") },
+		"lines/0 takes no writes: it needs disk space on 2 of n1, n2 and n3. Delete topics, or add space on 2 of n1, n2 " +
+			"and n3", "disk_full disk_full disk_full",
+		[]string{"Largest topics there: lines (3.0 GiB), logs (1.0 KiB)", "retention.bytes"},
+	},
+	"only the leader has space": {
+		func(w *world) *picture { return w.withFullDisks("n2", "n3") },
+		"lines/0 takes no writes: it needs disk space on n2 or n3. Delete topics, or add space on n2 or n3",
+		"disk_full disk_full", nil,
+	},
+	"a node has just restarted on a full disk, and still counts as alive": {
+		func(w *world) *picture {
+			p := w.without()
+			n, _ := w.state.Node("n3")
+			delete(p.locals, "n3")
+			p.add(n, 0, &adminapi.Local{UptimeMS: 500, Reason: "free 8.0 MiB", FullDisk: &adminapi.LocalFullDisk{}})
+			if got := p.nodes()[2]; got.Alive || got.Starting || got.DiskState != "full" || !p.heal().Gone[0].DiskFull {
+				w.t.Errorf("n3 is listed as %+v, and for healing as %+v", got, p.heal().Gone)
+			}
+			return p
+		},
+		"All ranges take writes. Degraded: the disk of n3 is full. Free disk space there", "disk_full",
+		[]string{"free 8.0 MiB", "starts by itself", "lines/0 has 2 of 3"},
 	},
 }
 

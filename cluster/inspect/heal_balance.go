@@ -44,7 +44,7 @@ func (p *picture) heal() *adminapi.HealStatus {
 	stuck := map[string]adminapi.Reason{}
 	for _, name := range slices.DeleteFunc(members(p.state), p.alive) {
 		gone := adminapi.GoneNode{Node: string(name), GoneMS: adminapi.Unknown, LeftMS: after,
-			Replicas: count(p.state.RangesOf(name))}
+			Replicas: count(p.state.RangesOf(name)), DiskFull: p.fullDisk(name) != nil}
 		if v, ok := p.verdict(name); ok {
 			gone.GoneMS, gone.LeftMS = v.SilentMS, max(0, after-v.SilentMS)
 		}

@@ -22,7 +22,7 @@ func (a *Admin) local(_ context.Context, req adminapi.LocalRequest) (*adminapi.L
 	uptime := time.Since(a.began).Milliseconds()
 	n, err := a.attached()
 	if err != nil {
-		return &adminapi.Local{UptimeMS: uptime, Reason: err.Error()}, nil
+		return &adminapi.Local{UptimeMS: uptime, Reason: err.Error(), FullDisk: a.noRoomToStart.Load()}, nil
 	}
 	self := n.Identity()
 	_, knowsLeader := n.Meta().LeaderName()
@@ -43,6 +43,7 @@ func (a *Admin) local(_ context.Context, req adminapi.LocalRequest) (*adminapi.L
 	if d, full := n.FullDisk(); full {
 		out.FullDisk = &adminapi.LocalFullDisk{Path: d.Path, FreeBytes: d.Free, NeededBytes: d.Reserve,
 			RaftBytes: d.RaftReserve}
+		out.LargestTopics = largestTopics(n.State(), n.Replicas())
 	}
 	state := n.State()
 	for node := range state.Nodes() {

@@ -41,6 +41,9 @@ func (p *picture) nodes() []adminapi.Node {
 		if v, ok := p.verdict(n.Name); ok {
 			node.LastSeenMS, node.DiskState, node.FreeBytes = v.SilentMS, diskState(v), v.FreeBytes
 		}
+		if l := p.fullDisk(n.Name); l != nil && (node.DiskState == "ok" || node.DiskState == "unknown") {
+			node.DiskState, node.FreeBytes = "full", int64(l.FullDisk.FreeBytes)
+		}
 		node.Alive, node.Condition = p.alive(n.Name), p.condition(n.Name)
 		if up, ok := p.uptimes[n.Name]; ok {
 			node.UptimeMS, node.Starting = up.Milliseconds(), node.Condition == adminapi.NodeStarting
@@ -68,6 +71,9 @@ func (p *picture) verdict(name vtop.NodeName) (adminapi.LocalVerdict, bool) {
 // alive returns the verdict on a node. Without one, it reports whether the node responded to the survey, or is
 // only too slow for that: a Raft voter receives its heartbeats.
 func (p *picture) alive(name vtop.NodeName) bool {
+	if p.unstarted[name] != nil { // a new Raft leader assumes that a node is alive until its heartbeat is overdue
+		return false
+	}
 	v, judged := p.verdict(name)
 	return v.Alive || !judged && (p.locals[name] != nil || p.unreachable[name] && len(p.reachOf(name).receivedBy) > 0)
 }

@@ -54,7 +54,7 @@ func (p *picture) remedy(s shortfall) string {
 	for _, name := range s.from {
 		switch {
 		case p.noSpace(name):
-			return fmt.Sprintf("free disk space on %s", name)
+			return "free disk space on " + p.fullAmong(s).String()
 		case len(p.reachOf(name).missedBy) > 0:
 			return "repair the network between the nodes"
 		case p.claimed(name):
@@ -106,7 +106,9 @@ func (p *picture) outageOf(r *fsm.Range) *outage {
 				o.nodes = append(o.nodes, v.Node)
 			}
 		}
-	case p.noSpace(holder) && state == "serving":
+	case short.count > 0 && len(p.fullAmong(short).from) == len(short.from):
+		o.needs, o.action, o.nodes = "disk space on "+short.String(), p.freeSpace(short), short.from
+	case short.count <= 0 && p.noSpace(holder) && state == "serving":
 		o.needs, o.action = "disk space", fmt.Sprintf("delete topics or add space on %s", holder)
 	case short.count > 0 && p.connecting(r) >= short.count:
 		o.needs, o.action, o.transient = takeOver, checkAgain, true
@@ -236,10 +238,9 @@ func (p *picture) whyNoRaftLeader() (reason, action string) {
 		}
 		return fmt.Sprintf("Raft has no majority without %s", short), p.remedy(short)
 	}
-	for _, name := range raftVoters(p.node) {
-		if p.noSpace(name) {
-			return "Raft has no leader", fmt.Sprintf("free disk space on %s", name)
-		}
+	if full := raftShortfall(p.node, func(n vtop.NodeName) bool { return !p.noSpace(n) }); len(full.from) > 0 {
+		full.count = max(full.count, 1)
+		return "Raft has no leader", "free disk space on " + full.String()
 	}
 	return "Raft is electing a leader", checkAgain
 }

@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dustin/go-humanize"
-
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/fsm"
@@ -57,10 +55,8 @@ func (a *Admin) getStatus(ctx context.Context, _ adminapi.None) (*adminapi.Statu
 	}
 	if err := n.Ready(); err != nil {
 		s.Ready, s.Reason, s.Health = false, strings.TrimPrefix(err.Error(), vtop.ErrNotReady.Error()+": "), "unavailable"
-		if local, err := a.local(ctx, adminapi.LocalRequest{}); err == nil && local.FullDisk != nil {
-			s.Problems = append(s.Problems, fullDiskProblem(string(n.Self()), local.FullDisk))
-		}
-		s.Summary = notReadySummary(n, s)
+		s.Problems = append(s.Problems, a.fullVoters(ctx, startingNode{n})...)
+		s.Summary = notReadySummary(startingNode{n}, s)
 		return s, nil
 	}
 	p := a.look(ctx, n, adminapi.LocalRequest{Leases: true, Readers: true})
@@ -184,8 +180,8 @@ func (p *picture) checkNodes(s *adminapi.Status) {
 			problem.Hint = "check the disk and the kernel log; the node gets no leases until its disk responds"
 			s.StalledDisks = append(s.StalledDisks,
 				adminapi.StalledDisk{Node: n.Name, StalledMS: v.DiskStalledMS, Reason: problem.Message})
-		case local != nil && local.FullDisk != nil:
-			problem = fullDiskProblem(n.Name, local.FullDisk)
+		case p.fullDisk(name) != nil:
+			problem = fullDiskProblem(n.Name, p.fullDisk(name))
 		case n.Starting, !n.Alive && p.claimed(name): // checkClaims has one problem for the node and the claim
 			continue
 		case judged && v.NoSpace:
@@ -400,27 +396,4 @@ func (p *picture) checkRepairs(s *adminapi.Status) {
 			Hint:    "vtopctl heal resume",
 		})
 	}
-}
-
-const fullDiskHint = "delete topics (vtopctl topic delete) or other files, or add space; writes then resume " +
-	"without a restart"
-
-func fullDiskProblem(node string, d *adminapi.LocalFullDisk) adminapi.Problem {
-	missing := "more space" // the reserve is free, but buffered records or the Raft log do not fit
-	if d.FreeBytes < d.NeededBytes {
-		missing = humanize.IBytes(d.NeededBytes-d.FreeBytes) + " more"
-	}
-	message := fmt.Sprintf("%s needs %s (%s free, %s reserve). Until then the node accepts no records; reads continue",
-		d.Path, missing, humanize.IBytes(d.FreeBytes), humanize.IBytes(d.NeededBytes))
-	if d.RaftBytes > 0 {
-		message += fmt.Sprintf(", and %s are set aside for deleting topics and moving leases",
-			humanize.IBytes(uint64(d.RaftBytes)))
-	}
-	return adminapi.Problem{Kind: kindFullDisk, Subject: node, Node: node, Message: message, Hint: fullDiskHint}
-}
-
-// noSpace reports whether the free space of a node is below its reserve.
-func (p *picture) noSpace(name vtop.NodeName) bool {
-	l := p.locals[name]
-	return l != nil && l.FullDisk != nil && l.FullDisk.FreeBytes < l.FullDisk.NeededBytes
 }

@@ -40,6 +40,8 @@ type picture struct {
 	locals map[vtop.NodeName]*adminapi.Local
 	// others describe the processes that answered instead of a node.
 	others map[vtop.NodeName]string
+	// unstarted are the responses of the processes that cannot open their data directory, because the disk is full.
+	unstarted map[vtop.NodeName]*adminapi.Local
 	// uptimes are those of nodes that answered, and of processes that have not opened their disk yet.
 	uptimes map[vtop.NodeName]time.Duration
 	// refusals are the failed queries in which one side rejected the other's certificate.
@@ -54,7 +56,7 @@ func newPicture(n operable) *picture {
 	return &picture{node: n, state: n.State(), ranges: map[vtop.NodeName]map[vtop.Range]*adminapi.LocalRange{},
 		locals: map[vtop.NodeName]*adminapi.Local{}, others: map[vtop.NodeName]string{},
 		uptimes: map[vtop.NodeName]time.Duration{}, unreachable: map[vtop.NodeName]bool{},
-		reaches: map[vtop.NodeName]reach{}}
+		reaches: map[vtop.NodeName]reach{}, unstarted: map[vtop.NodeName]*adminapi.Local{}}
 }
 
 // look queries every node that has not been removed for its local state.
@@ -85,6 +87,9 @@ func (p *picture) add(node *fsm.Node, generation vtop.Generation, l *adminapi.Lo
 	uptime, theirs := time.Duration(l.UptimeMS)*time.Millisecond, vtop.Generation(l.Generation)
 	switch {
 	case l.Node == "":
+		if l.FullDisk != nil {
+			p.unstarted[node.Name] = l
+		}
 		p.uptimes[node.Name] = uptime
 		p.others[node.Name] = fmt.Sprintf("started %s ago and is not serving yet: %s", roughly(uptime), l.Reason)
 	case l.Node != string(node.Name):
@@ -108,7 +113,7 @@ func (p *picture) add(node *fsm.Node, generation vtop.Generation, l *adminapi.Lo
 // starting reports whether the process of a node has just started.
 func (p *picture) starting(name vtop.NodeName) bool {
 	uptime, ok := p.uptimes[name]
-	return ok && uptime < startTime
+	return ok && uptime < startTime && p.unstarted[name] == nil
 }
 
 // reportedRanges returns the replicas that a node has reported. Those that it has only summarized have no offsets and

@@ -302,6 +302,14 @@ func (m *Meta) RaftServers() []RaftServer {
 	return out
 }
 
+// StoredVoters returns the voters that were in the data directory at the start. They are known before Raft runs.
+func (m *Meta) StoredVoters() (out []RaftServer) {
+	for _, srv := range m.db().found.voters {
+		out = append(out, raftServer(srv))
+	}
+	return out
+}
+
 // raftServer describes a member with the address that it had when it was added.
 func raftServer(srv raft.Server) RaftServer {
 	at, _ := targetOf(srv.Address)

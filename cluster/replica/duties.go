@@ -148,6 +148,7 @@ func (e *Engine) replicaDuties(ctx context.Context, s *slot) alarm {
 	e.closeCatalogued(st, s.r, log)
 	s.publish(st, log)
 	next := alarm{busy: e.Compactor.Follow(st, rg)}
+	next.busy = e.watchLimit(st, rg, s, log) || next.busy
 	if ld != nil {
 		next = next.or(e.leaderDuties(ctx, st, rg, ld))
 		next.busy = next.busy || ld.busy() || !onTarget(rg)

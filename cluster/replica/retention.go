@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,11 +17,14 @@ import (
 )
 
 // retain applies retention by time and by size: it moves the log start past the oldest catalogued segments. A segment's
-// age counts from when it was sealed. Retention by size keeps at least the configured bytes. Nothing expires by time
-// while the clock is not trusted. Segments that a running repair has yet to copy are kept; the metadata checks that
-// again, because a repair may begin at any moment. The result says when to call retain again.
+// age counts from when it was sealed. Retention by size keeps at least the configured bytes, with the exception that
+// limitWatch describes. Nothing expires by time while the clock is not trusted.
+//
+// Segments that a running repair has yet to copy are kept; the metadata checks that again, because a repair may begin
+// at any moment. The result says when to call retain again.
 func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *leadership, cfg topicconfig.Config,
 	hold hold) (next alarm) {
+	oversize := ld.slot.limit.oversize(cfg, e.lacksSpace(rg))
 	last, ok := st.LastSegment(ld.r) // seal times never decrease along a range
 	if !ok {
 		return next
@@ -32,7 +36,7 @@ func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *l
 			continue
 		}
 		old := doubt == nil && cfg.RetentionTime >= 0 && clock.Now.Sub(time.UnixMilli(seg.SealedAt)) > cfg.RetentionTime
-		many := cfg.RetentionBytes >= 0 && left-seg.Bytes >= cfg.RetentionBytes
+		many := cfg.RetentionBytes >= 0 && (left-seg.Bytes >= cfg.RetentionBytes || seg.Bytes > oversize)
 		next.busy = next.busy || old || many
 		if cfg.RetentionTime >= 0 {
 			next.expiry = time.UnixMilli(seg.SealedAt).Add(cfg.RetentionTime)
@@ -77,6 +81,67 @@ func (e *Engine) fullDisk(rg *fsm.Range) string {
 		}
 	}
 	return ""
+}
+
+// watchLimit runs on every replica, so that the next leader knows of a lowered limit too. It reports whether the log
+// has a segment that is deleted for that reason.
+//
+// Only a committed segment can be deleted, and full followers may lack its last records. They then take them from the
+// reserve of their disks.
+func (e *Engine) watchLimit(st *fsm.State, rg *fsm.Range, s *slot, log *storage.Log) (deleting bool) {
+	if topic, ok := st.Topic(rg.ID.Topic); ok {
+		oversize := s.limit.oversize(topicconfig.Parse(topic.Config), e.lacksSpace(rg))
+		deleting = oversize < math.MaxInt64 &&
+			slices.ContainsFunc(log.Segments(), func(seg storage.SegmentInfo) bool { return seg.Bytes > oversize })
+	}
+	log.FollowIntoReserve(deleting)
+	return deleting
+}
+
+// lacksSpace reports whether full disks would keep a range from taking writes while this node leads it.
+func (e *Engine) lacksSpace(rg *fsm.Range) bool {
+	if e.store.Admits() != nil {
+		return true
+	}
+	voters, full := 0, 0
+	for _, rep := range rg.Replicas {
+		if rep.Role == fsm.Learner {
+			continue
+		}
+		if voters++; rep.Node != e.self && e.cfg.DiskFull(rep.Node) {
+			full++
+		}
+	}
+	return voters-full <= voters/2
+}
+
+// limitWatch detects that an operator lowers retention.bytes while full disks keep the range from taking writes.
+//
+// A segment is normally deleted only when the later ones hold the configured bytes. A range that takes no writes never
+// gets there, so a segment that grew under the old limit would keep the disks full. It is deleted entirely instead,
+// although it has the newest records. A full disk alone, or a lower limit alone, never has this effect.
+type limitWatch struct {
+	mu sync.Mutex
+	// last is the limit at the previous call, if known is set.
+	last           int64
+	known, lowered bool
+}
+
+// oversize returns the size above which a segment is deleted regardless of the bytes that remain.
+func (w *limitWatch) oversize(cfg topicconfig.Config, lacksSpace bool) int64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	limit := cfg.RetentionBytes
+	if limit < 0 {
+		limit = math.MaxInt64
+	}
+	w.lowered = lacksSpace && w.known && (limit < w.last || w.lowered && limit == w.last)
+	w.last, w.known = limit, true
+	// The new limit itself allows a range twice its size, and a segment of one batch.
+	if allowed := max(limit, cfg.RollBytes(), int64(cfg.MaxMessageBytes)); w.lowered && allowed < math.MaxInt64/2 {
+		return 2 * allowed
+	}
+	return math.MaxInt64
 }
 
 // hold describes which records retention keeps for the repairs of a range.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/topicconfig"
 )
 
 // repairing creates a repair job in its copying step. The destination does nothing; the test reports the progress.
@@ -133,4 +134,31 @@ func TestRepairWatch_CountsAcrossFailovers(t *testing.T) {
 	report(4)
 	look("it has moved", 2*minStall, late, true)
 	look("it has moved under this leader", 4*minStall, late, true)
+}
+
+// Retention keeps less than retention.bytes only if the limit is lowered while the range lacks space.
+func TestLimitWatch_NeedsALowerLimitOnFullDisks(t *testing.T) {
+	const none = math.MaxInt64
+	var w limitWatch
+	for _, step := range []struct {
+		what, limit string
+		full        bool
+		want        int64
+	}{
+		{"a new leader on a full disk", "90000000", true, none},
+		{"a lower limit with space", "80000000", false, none},
+		{"the disks fill up afterwards", "80000000", true, none},
+		{"a lower limit on full disks", "5000000", true, 10000000},
+		{"the next round, after the seal", "5000000", true, 10000000},
+		{"a higher limit", "6000000", true, none},
+		{"no limit", "-1", true, none},
+		{"a first limit", "4000000", true, 8000000},
+		{"space is free", "4000000", false, none},
+		{"the disks fill up again", "4000000", true, none},
+	} {
+		cfg := topicconfig.Parse(map[string]string{"retention.bytes": step.limit})
+		if got := w.oversize(cfg, step.full); got != step.want {
+			t.Errorf("%s: segments above %d bytes are deleted, want %d", step.what, got, step.want)
+		}
+	}
 }

@@ -24,6 +24,7 @@ type slot struct {
 	slow iolock.Mutex
 	// switching is held while a compacted segment becomes part of the log.
 	switching iolock.Mutex
+	limit     limitWatch
 
 	leading   atomic.Pointer[leadership]
 	following atomic.Pointer[link]

@@ -114,7 +114,11 @@ func drawHeal(w io.Writer, s *adminapi.HealStatus) {
 		if s.Paused {
 			due = "paused"
 		}
-		fmt.Fprintf(w, "  %s is gone for %s with %d replicas: %s\n", g.Node, milliseconds(g.GoneMS), g.Replicas, due)
+		state := "is gone"
+		if g.DiskFull {
+			state = "has a full disk, and is out of service"
+		}
+		fmt.Fprintf(w, "  %s %s for %s with %d replicas: %s\n", g.Node, state, milliseconds(g.GoneMS), g.Replicas, due)
 	}
 	drawReasons(w, "can't be healed:", s.Stuck)
 	if len(s.Repairs) > 0 {

@@ -158,14 +158,10 @@ func profiles() http.Handler {
 
 // serve tests the disk, then starts the node and the Kafka server. It returns when ctx ends or after a fatal error.
 func (d *daemon) serve(ctx context.Context) error {
-	if err := d.awaitDisk(ctx); err != nil {
-		return err
-	}
-	var err error
 	cfg := d.nodeConfig()
 	names := loadRangeNames(cfg.DataDir)
 	vtop.NameRanges(names.name)
-	if d.node, err = cluster.Start(cfg); err != nil {
+	if err := d.startNode(ctx, cfg); err != nil || d.node == nil {
 		return err
 	}
 	d.operators.Attach(d.node)
@@ -183,34 +179,55 @@ func (d *daemon) serve(ctx context.Context) error {
 	watch.Go(func() { d.keepStartReserve(ctx) })
 	defer watch.Wait()
 	defer stop()
-	return d.serveKafka(ctx)
+	err := d.serveKafka(ctx)
+	if isDiskFull(err) {
+		why, _ := noRoomToStart(cfg.DataDir)
+		return fmt.Errorf("%s: %w", why, err)
+	}
+	return err
 }
 
-// awaitDisk writes and fsyncs a test file before the data directory is used. It retries until that succeeds;
-// meanwhile only the admin port is open, and reports the error.
-func (d *daemon) awaitDisk(ctx context.Context) error {
-	testWrite := func() error {
-		if err := os.MkdirAll(d.cfg.DataDir, 0o750); err != nil {
-			return err
-		}
-		probe := filepath.Join(d.cfg.DataDir, "probe")
-		return errors.Join(vfs.WriteFileAtomic(vfs.OS(), probe, []byte("vtop proves its disk\n")), os.Remove(probe))
-	}
-	if err := releaseStartReserve(d.cfg.DataDir); err != nil {
-		d.log.Warn("failed to release the disk space reserved for startup", "error", err)
-	}
+// startNode tests the disk and starts the node. It retries while the test fails or the disk is full; meanwhile only the
+// admin port is open, and reports the reason. If ctx ends first, it returns nil and the daemon has no node.
+func (d *daemon) startNode(ctx context.Context, cfg cluster.Config) error {
+	dir := cfg.DataDir
 	for pause := time.Second; ; pause = min(2*pause, 30*time.Second) {
-		err := testWrite()
-		if err == nil {
-			return nil
+		if err := releaseStartReserve(dir); err != nil {
+			d.log.Warn("failed to release the disk space reserved for startup", "error", err)
 		}
-		d.operators.SetStatus(fmt.Sprintf("data directory %s can't be written: %v", d.cfg.DataDir, err))
-		d.log.Error("data directory can't be written and synced; waiting for the disk", "dir", d.cfg.DataDir, "error", err,
-			"retry", pause)
+		err := testWrite(dir)
+		if err == nil {
+			d.operators.SetStatus("starting")
+			if d.node, err = cluster.Start(cfg); !isDiskFull(err) {
+				return err
+			}
+		}
+		if isDiskFull(err) {
+			pause = min(pause, fullDiskRetry)
+			why, free := noRoomToStart(dir)
+			d.operators.SetNoRoomToStart(why, dir, free, startReserve)
+			d.log.Error("the disk is full; waiting for space", "dir", dir, "reason", why, "error", err, "retry", pause)
+		} else {
+			d.operators.SetStatus(fmt.Sprintf("data directory %s can't be written: %v", dir, err))
+			d.log.Error("data directory can't be written and synced; waiting for the disk", "dir", dir, "error", err,
+				"retry", pause)
+		}
 		if wait.Sleep(ctx, pause) != nil {
 			return nil
 		}
 	}
+}
+
+// testWrite writes and fsyncs a file in the data directory.
+func testWrite(dir string) error {
+	if err := os.MkdirAll(dir, 0o750); err != nil {
+		return err
+	}
+	probe := filepath.Join(dir, "probe")
+	if err := vfs.WriteFileAtomic(vfs.OS(), probe, []byte("vtop proves its disk\n")); err != nil {
+		return err
+	}
+	return os.Remove(probe)
 }
 
 // nodeConfig adds what the node needs in addition to the operator's settings.

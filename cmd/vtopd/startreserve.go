@@ -3,10 +3,16 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
 	"time"
+
+	"github.com/dustin/go-humanize"
 
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/wait"
@@ -20,7 +26,33 @@ const (
 	startReserve     = 8 << 20
 	// startReserveEvery is how often the node checks whether the file fits on the disk.
 	startReserveEvery = 10 * time.Second
+	// fullDiskRetry is the longest pause between two attempts to start on a full disk.
+	fullDiskRetry = 4 * time.Second
 )
+
+// isDiskFull also looks at the text, because bbolt and Raft do not wrap all their errors.
+func isDiskFull(err error) bool {
+	return err != nil && slices.ContainsFunc([]syscall.Errno{syscall.ENOSPC, syscall.EDQUOT},
+		func(full syscall.Errno) bool {
+			return errors.Is(err, full) || strings.Contains(err.Error(), full.Error())
+		})
+}
+
+// noRoomToStart says how much space to free and where, after a write has failed on a full disk.
+func noRoomToStart(dir string) (why string, free uint64) {
+	free, _, err := vfs.OS().Free(dir)
+	for at := dir; err != nil && at != filepath.Dir(at); { // a new node may have failed to create its directory
+		at = filepath.Dir(at)
+		free, _, err = vfs.OS().Free(at)
+	}
+	if free >= startReserve {
+		return fmt.Sprintf("vtopd cannot start: the file system of %s has %s free, but reports no space: check its "+
+			"inodes (df -i) and quotas", dir, humanize.IBytes(free)), free
+	}
+	return fmt.Sprintf("vtopd cannot start on a full disk: free %s (%d bytes) on the file system of %s, so that df "+
+		"shows %s available", humanize.IBytes(startReserve-free), startReserve-free, dir,
+		humanize.IBytes(startReserve)), free
+}
 
 // releaseStartReserve deletes the file if less than startReserve bytes are free.
 func releaseStartReserve(dir string) error {

@@ -41,6 +41,8 @@ type GoneNode struct {
 	GoneMS   int64 `json:"gone_ms"`
 	LeftMS   int64 `json:"left_ms"`
 	Replicas int   `json:"replicas"`
+	// DiskFull: vtopd runs there, but cannot serve because its disk is full.
+	DiskFull bool `json:"disk_full,omitempty"`
 }
 
 // BalanceStatus describes the load of each node, and the moves that will even it out.

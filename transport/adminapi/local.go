@@ -18,7 +18,8 @@ const AllTopics = "*"
 // Local is the state that only one node knows. Nodes request it from each other, so that any node can report on the
 // cluster. It is not a stable interface for scripts.
 type Local struct {
-	// Node is empty while the process has not opened its data directory; then only UptimeMS and Reason are set.
+	// Node is empty while the process has not opened its data directory; then only UptimeMS, Reason and
+	// FullDisk are set.
 	Node string `json:"node"`
 	// StorageID and Generation identify the node's disk and its cluster generation.
 	StorageID  string `json:"storage_id"`
@@ -49,6 +50,8 @@ type Local struct {
 	Drills *LocalDrills `json:"drills,omitempty"`
 	// FullDisk is set while this node accepts no records because there is no space.
 	FullDisk *LocalFullDisk `json:"full_disk,omitempty"`
+	// LargestTopics use the most space on this node, the largest first. It is set only with FullDisk.
+	LargestTopics []LocalTopicSize `json:"largest_topics,omitempty"`
 	// ClusterProblems are those that this node found as the Raft leader, and that belong to no single node.
 	ClusterProblems []Problem `json:"cluster_problems,omitempty"`
 	// Forecasts are for the ranges that this node leads, and Rebalances are the long ones among the groups that it
@@ -62,11 +65,18 @@ type Local struct {
 // LocalFullDisk is a data disk without room for records.
 type LocalFullDisk struct {
 	Path string `json:"path"`
-	// FreeBytes are left on the disk, NeededBytes have to be free before records are accepted.
+	// FreeBytes are left on the disk, NeededBytes have to be free before records are accepted, or before
+	// a process starts that has not opened its data directory.
 	FreeBytes   uint64 `json:"free_bytes"`
 	NeededBytes uint64 `json:"needed_bytes"`
 	// RaftBytes is how much Raft's log can still take on this disk.
 	RaftBytes int64 `json:"raft_bytes"`
+}
+
+// LocalTopicSize is the size of a topic's replicas on one node.
+type LocalTopicSize struct {
+	Topic string `json:"topic"`
+	Bytes int64  `json:"bytes"`
 }
 
 // LocalVerdict is the node's view of another node's health.
