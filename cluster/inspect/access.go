@@ -29,12 +29,16 @@ func currentAccess(ctx context.Context, n *cluster.Node) (*fsm.Access, error) {
 	}
 }
 
-func changeAccess(ctx context.Context, n *cluster.Node, cmd fsm.Command) error {
-	out, err := n.ChangeAccess(ctx, cmd)
+// changeAccess returns the nodes that have not confirmed the change, or nil if all have.
+func changeAccess(ctx context.Context, n *cluster.Node, cmd fsm.Command) (*adminapi.Unconfirmed, error) {
+	out, nodes, err := n.ConfirmAccess(ctx, cmd)
 	for _, item := range out.Items {
 		err = cmp.Or(err, item.Err())
 	}
-	return refusal(err)
+	if err != nil || len(nodes) == 0 {
+		return nil, refusal(err)
+	}
+	return &adminapi.Unconfirmed{Nodes: nodeNames(nodes), LeaseMS: n.LeaseTime().Milliseconds()}, nil
 }
 
 func listUsers(_ context.Context, n *cluster.Node, _ adminapi.None) ([]adminapi.User, error) {
@@ -47,10 +51,11 @@ func describeUser(u *fsm.User) adminapi.User {
 }
 
 // userDetail adds the ACLs that name a user, who need not exist.
-func userDetail(access *fsm.Access, u *fsm.User) *adminapi.UserDetail {
+func userDetail(access *fsm.Access, u *fsm.User, unconfirmed *adminapi.Unconfirmed) *adminapi.UserDetail {
 	own := access.ACLs().Matching(acl.Filter{Type: acl.AnyResource, Pattern: acl.AnyPattern, Operation: acl.AnyOperation,
 		Permission: acl.AnyPermission, Principal: new(acl.UserPrefix + u.Name)})
-	return &adminapi.UserDetail{User: describeUser(u), ACLs: adminapi.ACLsOf(own), Mode: access.Mode().String()}
+	return &adminapi.UserDetail{User: describeUser(u), ACLs: adminapi.ACLsOf(own), Mode: access.Mode().String(),
+		Unconfirmed: unconfirmed}
 }
 
 func createUser(ctx context.Context, n *cluster.Node, req adminapi.CreateUserRequest) (*adminapi.UserDetail, error) {
@@ -63,17 +68,19 @@ func createUser(ctx context.Context, n *cluster.Node, req adminapi.CreateUserReq
 			WithHint("vtopctl user password changes its password")
 	}
 	user := &fsm.User{Name: req.Name, Credentials: req.Credentials}
-	if err := replaceCredentials(ctx, n, user, true); err != nil {
+	unconfirmed, err := replaceCredentials(ctx, n, user, true)
+	if err != nil {
 		return nil, err
 	}
 	// The ACLs come second, so that a refused user leaves no permissions behind.
 	if req.Admin {
-		if err := changeAccess(ctx, n, &fsm.AlterACLs{Add: allowEverything(acl.UserPrefix + req.Name)}); err != nil {
+		unconfirmed, err = changeAccess(ctx, n, &fsm.AlterACLs{Add: allowEverything(acl.UserPrefix + req.Name)})
+		if err != nil {
 			return nil, adminapi.Errorf(adminapi.CodeUnavailable, "user %q was created, but adding its ACLs failed: %v",
 				req.Name, err).WithHint("delete the user and create it again")
 		}
 	}
-	return userDetail(n.State().Access(), user), nil
+	return userDetail(n.State().Access(), user, unconfirmed), nil
 }
 
 func allowEverything(principal string) []acl.Entry {
@@ -89,7 +96,7 @@ func allowEverything(principal string) []acl.Entry {
 }
 
 // replaceCredentials deletes all other credentials of the user, so that no mechanism keeps an old password.
-func replaceCredentials(ctx context.Context, n *cluster.Node, u *fsm.User, isNew bool) error {
+func replaceCredentials(ctx context.Context, n *cluster.Node, u *fsm.User, isNew bool) (*adminapi.Unconfirmed, error) {
 	change := fsm.UserChange{Name: u.Name, Delete: credential.Mechanisms, Set: u.Credentials,
 		MustBeNew: isNew, MustExist: !isNew && len(u.Credentials) > 0}
 	return changeAccess(ctx, n, &fsm.AlterUsers{Items: []fsm.UserChange{change}})
@@ -113,10 +120,11 @@ func alterUser(ctx context.Context, n *cluster.Node, u *fsm.User) (*adminapi.Use
 		return nil, adminapi.Errorf(adminapi.CodeNotFound, "user %q not found", u.Name).
 			WithHint("vtopctl user list shows the users")
 	}
-	if err := replaceCredentials(ctx, n, u, false); err != nil {
+	unconfirmed, err := replaceCredentials(ctx, n, u, false)
+	if err != nil {
 		return nil, err
 	}
-	return userDetail(n.State().Access(), u), nil
+	return userDetail(n.State().Access(), u, unconfirmed), nil
 }
 
 func listACLs(_ context.Context, n *cluster.Node, _ adminapi.None) ([]adminapi.ACL, error) {
@@ -150,7 +158,8 @@ func alterACLs(ctx context.Context, n *cluster.Node, req adminapi.ACLsRequest,
 			return nil, err
 		}
 	}
-	if err := changeAccess(ctx, n, cmd); err != nil {
+	unconfirmed, err := changeAccess(ctx, n, cmd)
+	if err != nil {
 		return nil, err
 	}
 	changed := acl.NewSet()
@@ -159,7 +168,8 @@ func alterACLs(ctx context.Context, n *cluster.Node, req adminapi.ACLsRequest,
 			changed.Add(e)
 		}
 	}
-	return &adminapi.ACLChange{Changed: adminapi.ACLsOf(slices.Collect(changed.All())), Mode: before.Mode().String()}, nil
+	return &adminapi.ACLChange{Changed: adminapi.ACLsOf(slices.Collect(changed.All())), Mode: before.Mode().String(),
+		Unconfirmed: unconfirmed}, nil
 }
 
 func getACLStatus(_ context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.ACLStatus, error) {
@@ -183,8 +193,11 @@ func setACLMode(ctx context.Context, n *cluster.Node, req adminapi.ACLModeReques
 		return nil, adminapi.Errorf(adminapi.CodeConflict, "the ACL mode is %s, not %s", access.Mode(), req.From).
 			WithHint("it changed in the meantime: check vtopctl acl status before you retry")
 	}
-	if err := changeAccess(ctx, n, &fsm.SetACLMode{Mode: mode}); err != nil {
+	unconfirmed, err := changeAccess(ctx, n, &fsm.SetACLMode{Mode: mode})
+	if err != nil {
 		return nil, err
 	}
-	return aclStatus(n.State().Access()), nil
+	out := aclStatus(n.State().Access())
+	out.Unconfirmed = unconfirmed
+	return out, nil
 }

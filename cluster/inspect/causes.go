@@ -258,12 +258,18 @@ func (p *picture) summary(s *adminapi.Status, outages []*outage, found causes) s
 	if blocked == 1 {
 		impact = outages[0].ranges[0] + " takes no writes"
 	}
+	isolation, isolated := p.isolation()
 	switch {
-	case s.RaftLeader == "" && (p.nodeWithRaftLeader() != "" ||
+	case s.RaftLeader == "" && (p.mayBeOutdated() ||
 		raftShortfall(p.node, func(n vtop.NodeName) bool { return p.unreachable[n] }).count <= 0):
 		// Other nodes have a Raft leader, or may have one on their side of the network. The leases may have moved.
 		reason, action := p.whyNoRaftLeader()
 		return withAction("Availability is unknown: "+reason, action)
+	case isolated && len(outages) > 0:
+		if isolation.node != p.node.Self() {
+			return fmt.Sprintf("Availability is unknown: the Raft leader %s. Repair the network between the nodes", isolation)
+		}
+		return withAction("Availability is unknown: "+isolation.String(), askElsewhere)
 	case s.RaftLeader == "":
 		if blocked == 0 {
 			impact = fmt.Sprintf("Writes stop within %s", p.node.LeaseTime())

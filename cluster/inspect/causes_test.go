@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -42,6 +43,9 @@ func (w *world) without(down ...vtop.NodeName) *picture {
 
 const slowHolder = "Availability of 1 range is unknown: it needs n3, which is alive but did not answer this query " +
 	"in time. Check again, or check the load and the admin address of n3"
+
+const isolatedLeader = "Availability is unknown: n1 is cut off from n2 and n3. Check the network, and ask another " +
+	"node with --endpoint"
 
 // withSlowHolder returns a picture in which n3 leads a range and sends heartbeats, but has not answered.
 func (w *world) withSlowHolder() *picture {
@@ -292,6 +296,33 @@ var situations = map[string]struct {
 		"Availability is unknown: n1 is cut off from the Raft leader. Ask n2 with --endpoint",
 		"no_raft_leader network_cut", nil,
 	},
+	"the responding node is isolated, and has not noticed that it no longer leads Raft": {
+		func(w *world) *picture {
+			p := w.without("n2", "n3")
+			p.unreachable["n2"], p.unreachable["n3"] = true, true
+			return p
+		},
+		isolatedLeader, "node_down", []string{"the state of lines/0 is unknown"},
+	},
+	"the Raft leader reaches all nodes, but none reaches it": {
+		func(w *world) *picture {
+			p := w.without("n2", "n3")
+			p.locals["n2"], p.locals["n3"] = w.answer("n2", time.Hour), w.answer("n3", time.Hour)
+			return p
+		},
+		isolatedLeader, "network_cut", []string{"the state of lines/0 is unknown"},
+	},
+	"no node reaches the Raft leader, which is another node": {
+		func(w *world) *picture {
+			p := w.without()
+			p.raftLeader = p.locals["n2"]
+			p.raftLeader.Verdicts = []adminapi.LocalVerdict{
+				{Node: "n1", SilentMS: 9000}, {Node: "n2", Alive: true}, {Node: "n3", SilentMS: 9000}, {Node: "n4", Alive: true}}
+			return p
+		},
+		"Availability is unknown: the Raft leader n2 is cut off from n1 and n3. Repair the network between the nodes",
+		"network_cut", nil,
+	},
 	"the disk of a leader is full": {
 		func(w *world) *picture {
 			p := w.without()
@@ -336,6 +367,10 @@ func TestStatus_Situations(t *testing.T) {
 			unavailable := strings.Contains(c.summary, "no writes") || strings.Contains(c.summary, "is unknown")
 			if s.Summary != c.summary || (s.Health == "unavailable") != unavailable {
 				t.Errorf("health %s, first line:\n got %s\nwant %s", s.Health, s.Summary, c.summary)
+			}
+			if all := fmt.Sprint(s.Causes, s.Problems); strings.Contains(c.summary, "is unknown") &&
+				(strings.Contains(all, "no writes") || s.Counts.RangesUnknown != s.Counts.Ranges-s.Counts.RangesServing) {
+				t.Errorf("the availability is unknown, but the status has %+v and %s", s.Counts, all)
 			}
 			var kinds []string
 			for _, cause := range s.Causes {

@@ -83,6 +83,18 @@ const takeOver, checkAgain = "a new leader to take over", "check again in a few 
 
 // outageOf returns why a range takes no writes, or nil if it takes them.
 func (p *picture) outageOf(r *fsm.Range) *outage {
+	o := p.apparentOutage(r)
+	if o == nil || !p.mayBeOutdated() {
+		return o
+	}
+	return &outage{needs: "a check from a node that is not cut off", action: askElsewhere, nodes: members(p.state),
+		unknown: true, ranges: o.ranges}
+}
+
+const askElsewhere = "check the network, and ask another node with --endpoint"
+
+// apparentOutage is outageOf for a picture that can be trusted.
+func (p *picture) apparentOutage(r *fsm.Range) *outage {
 	holder := r.Lease.Holder
 	state, _ := p.stateOf(r, p.leader(r))
 	short := p.rangeShortfall(r)

@@ -56,6 +56,44 @@ func (p *picture) cutBetween(a, b vtop.NodeName) bool {
 	return slices.Contains(p.reachOf(a).missedBy, string(b)) || slices.Contains(p.reachOf(b).missedBy, string(a))
 }
 
+// isolation describes a node that is cut off from a majority of the Raft voters, which may all be running.
+type isolation struct {
+	node vtop.NodeName
+	from []vtop.NodeName
+}
+
+func (i isolation) String() string {
+	return fmt.Sprintf("%s is cut off from %s", i.node, allOf(nodeNames(i.from)))
+}
+
+// isolation reports whether the responding node or the Raft leader is isolated. The picture rests on the metadata of
+// the first and the verdicts of the second, so it then cannot show that a range takes no writes (I12).
+func (p *picture) isolation() (isolation, bool) {
+	if p.isolated == nil {
+		p.isolated = &isolation{}
+		self, voters := p.node.Self(), raftVoters(p.node)
+		witnesses := []vtop.NodeName{self}
+		if p.raftLeader != nil {
+			witnesses = append(witnesses, vtop.NodeName(p.raftLeader.Node))
+		}
+		for _, node := range witnesses {
+			from := slices.DeleteFunc(slices.Clone(voters), func(voter vtop.NodeName) bool {
+				return voter == node || !p.cutBetween(node, voter) && (node != self || !p.unreachable[voter])
+			})
+			if len(voters) > 1 && len(from) > len(voters)/2 {
+				p.isolated = &isolation{node, from}
+			}
+		}
+	}
+	return *p.isolated, p.isolated.node != ""
+}
+
+// mayBeOutdated reports whether the cluster may work although the picture shows that it does not.
+func (p *picture) mayBeOutdated() bool {
+	_, isolated := p.isolation()
+	return isolated || p.nodeWithRaftLeader() != ""
+}
+
 // cutNodes returns the running nodes that some Raft voter receives no heartbeats from, the most isolated node first.
 func (p *picture) cutNodes() []vtop.NodeName {
 	missed := func(name vtop.NodeName) int { return len(p.reachOf(name).missedBy) }

@@ -77,8 +77,10 @@ func (p *picture) describe(s *adminapi.Status, copies []meta.Copy) {
 	p.checkClaims(s)
 	p.checkGossip(s)
 	outages := p.checkRanges(s)
-	p.checkCopies(s)
-	p.checkSlots(s)
+	if !p.mayBeOutdated() {
+		p.checkCopies(s)
+		p.checkSlots(s)
+	}
 	p.checkRepairs(s)
 	p.checkRebalances(s)
 	p.checkForecasts(s)
@@ -276,6 +278,8 @@ func (p *picture) checkRanges(s *adminapi.Status) []*outage {
 			case o == nil:
 				s.Counts.RangesServing++
 				continue
+			case o.unknown:
+				s.Counts.RangesUnknown++
 			case o.transient:
 				s.Counts.RangesPromoting++
 			default:
@@ -290,7 +294,15 @@ func (p *picture) checkRanges(s *adminapi.Status) []*outage {
 		s.Problems = append(s.Problems, adminapi.Problem{Kind: kindUnavailable, Subject: counted(more, "more range"),
 			Message: "not listed here", Hint: "see vtopctl lease list --unavailable"})
 	}
-	return groupOutages(outages)
+	s.Counts.RangesUnavailable += s.Counts.RangesUnknown
+	outages = groupOutages(outages)
+	for _, o := range outages {
+		if o.unknown {
+			s.Problems = append(s.Problems, adminapi.Problem{Kind: kindUnavailable, Subject: counted(len(o.ranges), "range"),
+				Message: o.String(), Hint: o.action})
+		}
+	}
+	return outages
 }
 
 func (p *picture) rangeProblems(r *fsm.Range, o *outage) (out []adminapi.Problem) {

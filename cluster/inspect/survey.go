@@ -50,6 +50,8 @@ type picture struct {
 	unreachable map[vtop.NodeName]bool
 	// reaches caches the results of picture.reachOf.
 	reaches map[vtop.NodeName]reach
+	// isolated caches the result of picture.isolation.
+	isolated *isolation
 }
 
 func newPicture(n operable) *picture {

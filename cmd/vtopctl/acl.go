@@ -77,7 +77,7 @@ repeat the other flags for each name.`,
 				warnf(cmd, "%s", warning)
 			}
 			req := adminapi.ACLsRequest{ACLs: adminapi.ACLsOf(entries)}
-			return show(o, cmd, adminapi.AddACLs, req, func(w io.Writer, c *adminapi.ACLChange) {
+			return changeAccess(o, cmd, adminapi.AddACLs, req, func(w io.Writer, c *adminapi.ACLChange) {
 				drawACLChange(w, c, "added", "these ACLs already exist")
 				fmt.Fprint(w, notEnforcedText(c.Mode))
 			})
@@ -148,7 +148,7 @@ A resource's name is literal, unless you set --resource-pattern-type. The exit c
 					return err
 				}
 			}
-			return show(o, cmd, adminapi.RemoveACLs, adminapi.ACLsRequest{ACLs: acls},
+			return changeAccess(o, cmd, adminapi.RemoveACLs, adminapi.ACLsRequest{ACLs: acls},
 				func(w io.Writer, c *adminapi.ACLChange) {
 					drawACLChange(w, c, "removed", "these ACLs are already gone")
 				})

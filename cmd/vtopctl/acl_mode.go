@@ -71,7 +71,7 @@ func aclRelaxCommand(o *options, name string, to acl.Mode, short string) *cobra.
 				}
 				req.From = s.Mode
 			}
-			return show(o, cmd, adminapi.SetACLMode, req, func(w io.Writer, s *adminapi.ACLStatus) {
+			return changeAccess(o, cmd, adminapi.SetACLMode, req, func(w io.Writer, s *adminapi.ACLStatus) {
 				drawACLStatus(w, s)
 				if to == acl.DryRun {
 					fmt.Fprintln(w, "\nLet your clients work. Then vtopctl acl status lists the requests that would be refused.")
@@ -135,7 +135,8 @@ exists, if the ACLs would refuse requests that the dry run has recorded, or if a
 					return err
 				}
 			}
-			return show(o, cmd, adminapi.SetACLMode, adminapi.ACLModeRequest{Mode: acl.Enforce.String()}, drawACLStatus)
+			return changeAccess(o, cmd, adminapi.SetACLMode, adminapi.ACLModeRequest{Mode: acl.Enforce.String()},
+				drawACLStatus)
 		},
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask for confirmation")

@@ -79,14 +79,17 @@ func probeUnreachable(ctx context.Context, o *options, nodes []adminapi.Node) []
 
 // statusError returns nil if every range is known to take writes.
 func statusError(s *adminapi.Status) error {
+	c := s.Counts
+	blocked := c.Ranges - c.RangesServing - c.RangesUnknown
 	switch {
 	case s.ClusterID == "":
 		return exitf(exitFailed, "node %s is in no cluster yet", s.Node)
 	case !s.Ready:
 		return exitf(exitFailed, "node %s is not ready: it does not know the state of the cluster", s.Node)
+	case s.Health == "unavailable" && blocked == 0:
+		return exitf(exitFailed, "node %s does not know the state of %d of %d ranges", s.Node, c.RangesUnknown, c.Ranges)
 	case s.Health == "unavailable":
-		return exitf(exitFailed, "%d of %d ranges take no writes", s.Counts.Ranges-s.Counts.RangesServing,
-			s.Counts.Ranges)
+		return exitf(exitFailed, "%d of %d ranges take no writes", blocked, c.Ranges)
 	}
 	return nil
 }
@@ -193,8 +196,12 @@ func problemsText(problems []adminapi.Problem) string {
 func totalsText(s *adminapi.Status, all bool) string {
 	c := s.Counts
 	text := fmt.Sprintf("health  %s, %d of %d nodes alive\n", s.Health, c.NodesAlive, c.Nodes)
-	text += fmt.Sprintf("ranges  %d in %s: %d serving, %d promoting, %d unavailable\n", c.Ranges,
-		english.Plural(c.Topics, "topic", ""), c.RangesServing, c.RangesPromoting, c.RangesUnavailable)
+	text += fmt.Sprintf("ranges  %d in %s: %d serving, %d promoting, %d unavailable", c.Ranges,
+		english.Plural(c.Topics, "topic", ""), c.RangesServing, c.RangesPromoting, c.RangesUnavailable-c.RangesUnknown)
+	if c.RangesUnknown > 0 {
+		text += fmt.Sprintf(", %d unknown", c.RangesUnknown)
+	}
+	text += "\n"
 	text += fmt.Sprintf("raft    leader %s, applied index %d on %s\n", cmp.Or(s.RaftLeader, "unknown"), s.AppliedIndex,
 		s.Node)
 	text += fmt.Sprintf("cluster %s, generation %s, feature level %d\n", s.ClusterID, vtop.Generation(s.Generation),

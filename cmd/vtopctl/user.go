@@ -44,7 +44,7 @@ func userCreateCommand(o *options) *cobra.Command {
 			if req.PasswordRequest, err = source.request(cmd, args[0]); err != nil {
 				return err
 			}
-			return show(o, cmd, adminapi.CreateUser, req, func(w io.Writer, u *adminapi.UserDetail) {
+			return changeAccess(o, cmd, adminapi.CreateUser, req, func(w io.Writer, u *adminapi.UserDetail) {
 				fmt.Fprintf(w, "user %s created\n", plain.Text(u.Name))
 				if len(u.ACLs) > 0 {
 					fmt.Fprintln(w, "\nThese ACLs apply to it:")
@@ -71,7 +71,7 @@ func userPasswordCommand(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return show(o, cmd, adminapi.SetPassword, req, func(w io.Writer, u *adminapi.UserDetail) {
+			return changeAccess(o, cmd, adminapi.SetPassword, req, func(w io.Writer, u *adminapi.UserDetail) {
 				fmt.Fprintf(w, "password of user %s changed\n", plain.Text(u.Name))
 			})
 		},
@@ -86,7 +86,7 @@ func userDeleteCommand(o *options) *cobra.Command {
 		Short: "Delete a user, but not its ACLs",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return show(o, cmd, adminapi.DeleteUser, adminapi.UserRequest{Name: args[0]}, drawDeletedUser)
+			return changeAccess(o, cmd, adminapi.DeleteUser, adminapi.UserRequest{Name: args[0]}, drawDeletedUser)
 		},
 	}
 }

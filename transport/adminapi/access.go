@@ -23,6 +23,15 @@ type UserDetail struct {
 	ACLs []ACL `json:"acls"`
 	// Mode is the cluster's ACL mode.
 	Mode string `json:"acl_mode"`
+	Unconfirmed *Unconfirmed `json:"unconfirmed,omitempty"`
+}
+
+// Unconfirmed is part of the response to a change of users, ACLs or the ACL mode, if some nodes have not confirmed it.
+// The change is committed, and these nodes apply it as soon as they reach the cluster.
+type Unconfirmed struct {
+	Nodes []string `json:"nodes"`
+	// LeaseMS is how long such a node may still use the old users and ACLs.
+	LeaseMS int64 `json:"lease_ms"`
 }
 
 // UserRequest names a user. The name is a query parameter, since it may be "..".
@@ -125,6 +134,7 @@ type ACLChange struct {
 	// Changed omits the ACLs of the request that already existed, or that were already gone.
 	Changed []ACL  `json:"changed"`
 	Mode    string `json:"acl_mode"`
+	Unconfirmed *Unconfirmed `json:"unconfirmed,omitempty"`
 }
 
 // ACLStatus says whether ACLs are enforced.
@@ -133,6 +143,7 @@ type ACLStatus struct {
 	Mode  string `json:"acl_mode"`
 	ACLs  int    `json:"acls"`
 	Users int    `json:"users"`
+	Unconfirmed *Unconfirmed `json:"unconfirmed,omitempty"`
 }
 
 // ACLModeRequest sets the ACL mode.

@@ -93,6 +93,8 @@ type Counts struct {
 	RangesServing     int `json:"ranges_serving"`
 	RangesPromoting   int `json:"ranges_promoting"`
 	RangesUnavailable int `json:"ranges_unavailable"`
+	// RangesUnknown is the part of RangesUnavailable that may take writes: the responding node cannot know.
+	RangesUnknown int `json:"ranges_unknown,omitempty"`
 }
 
 // Values of Node.Condition.
