@@ -1,9 +1,11 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/placement"
@@ -16,14 +18,51 @@ type evenShares struct {
 	disks []placement.Disk
 }
 
+// Balancing says when the Raft leader can start the next move.
+type Balancing struct {
+	// Blocked is the reason why no move starts, if time alone does not end it. The other fields are then empty.
+	Blocked string
+	// Next is the time until the next round that can start a move. Retrying: that round is not the very next one,
+	// because the planned ranges were moved or tried recently.
+	Next     time.Duration
+	Retrying bool
+	// Settling has the nodes that have not been fit for HomeAfter, and the time until a round can give them replicas.
+	Settling  map[vtop.NodeName]time.Duration
+	HomeAfter time.Duration
+}
+
+// balancing explains the conditions of balanceReplicas.
+func (h *targeter) balancing() Balancing {
+	c := h.c
+	if node := h.unsteady(); node != "" {
+		return Balancing{Blocked: fmt.Sprintf("%s holds replicas, and is down or draining; see vtopctl status", node)}
+	}
+	if h.running >= c.cfg.MaxHeals {
+		return Balancing{Blocked: fmt.Sprintf("at most %d replicas move at a time", c.cfg.MaxHeals)}
+	}
+	roundAfter := func(at time.Duration) time.Duration {
+		rounds := max(1, (at-c.spread+c.cfg.BalanceEvery-1)/max(c.cfg.BalanceEvery, 1))
+		return max(0, c.spread+rounds*c.cfg.BalanceEvery-h.now)
+	}
+	out := Balancing{Next: roundAfter(c.retry), Retrying: c.retry > h.now, HomeAfter: c.cfg.HomeAfter,
+		Settling: map[vtop.NodeName]time.Duration{}}
+	for node, since := range c.fitSince {
+		if at := since + c.cfg.HomeAfter; at > c.spread {
+			out.Settling[node] = roundAfter(at)
+		}
+	}
+	return out
+}
+
 // balanceReplicas moves a few replicas to nodes that have less than their share. It is only called if no range
 // needs a repair.
 func (h *targeter) balanceReplicas(ctx context.Context) {
 	c := h.c
-	if h.now-c.spread < c.cfg.BalanceEvery || h.running >= c.cfg.MaxHeals || h.state.Balance().Paused || !h.steady() {
+	if h.now-c.spread < c.cfg.BalanceEvery || h.running >= c.cfg.MaxHeals || h.state.Balance().Paused ||
+		h.unsteady() != "" {
 		return
 	}
-	c.spread = h.now
+	c.spread, c.retry = h.now, 0
 	var disks []placement.Disk
 	for n := range h.state.Nodes() {
 		if h.fit(n.Name) {
@@ -40,7 +79,8 @@ func (h *targeter) balanceReplicas(ctx context.Context) {
 	}
 	var aims []aim
 	for _, m := range moves {
-		if h.now < c.again[subject{m.Range, m.To}].due {
+		if due := c.again[subject{m.Range, m.To}].due; h.now < due {
+			c.retry = min(cmp.Or(c.retry, due), due)
 			continue // a recent attempt failed
 		}
 		r, _ := h.state.Range(m.Range)
@@ -50,28 +90,31 @@ func (h *targeter) balanceReplicas(ctx context.Context) {
 		}
 		aims = append(aims, aim{r: r, node: m.To, target: m.Target, origin: fsm.OriginBalance, reason: reason})
 	}
+	if len(aims) > 0 {
+		c.retry = 0
+	}
 	h.propose(ctx, aims)
 }
 
-// steady reports whether all nodes that are in a target are active and alive. Balancing waits for a node that
+// unsteady returns a node that is in a target but is not active and alive, or "". Balancing waits for a node that
 // restarts.
-func (h *targeter) steady() bool {
+func (h *targeter) unsteady() vtop.NodeName {
 	steady, all := map[vtop.NodeName]bool{}, true
 	for n := range h.state.Nodes() {
 		steady[n.Name] = h.fit(n.Name)
-		all = all && steady[n.Name]
+		all = all && (steady[n.Name] || n.State == fsm.NodeGone) // a removed node in a target needs a repair
 	}
 	if all {
-		return true
+		return ""
 	}
 	for r := range h.state.Ranges() {
 		for _, node := range r.Target {
 			if !steady[node] {
-				return false
+				return node
 			}
 		}
 	}
-	return true
+	return ""
 }
 
 // Moves returns the next moves, at most limit, that give the nodes equal shares. Ranges whose replicas are

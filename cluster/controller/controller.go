@@ -108,6 +108,8 @@ type Controller struct {
 	healed, spread time.Duration
 	again          map[subject]again
 	even           evenShares
+	// retry is the earliest time for the moves of the last balancing round, if it had to postpone all of them.
+	retry time.Duration
 
 	mu      sync.Mutex
 	stuck   map[vtop.Range]string

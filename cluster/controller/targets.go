@@ -28,6 +28,8 @@ type Healing struct {
 	Running, Limit int
 	// Stuck has the reasons why ranges that need a replica on another node don't get one.
 	Stuck map[vtop.Range]string
+	// Balancing says when the next move can start.
+	Balancing Balancing
 }
 
 // Healing returns the result of the last round. It is empty if this node is not the Raft leader.
@@ -38,6 +40,8 @@ func (c *Controller) Healing() Healing {
 	out.Stuck = maps.Clone(out.Stuck)
 	if c.cfg.HealAfter > 0 {
 		out.Limit = c.cfg.MaxHeals // also before the first round
+	} else {
+		out.Balancing.Blocked = "--heal-after is 0 on the Raft leader, which turns off healing and balancing"
 	}
 	return out
 }
@@ -114,12 +118,14 @@ func (c *Controller) retarget(ctx context.Context) {
 		}
 	}
 	h.propose(ctx, aims)
+	balancing := Balancing{Blocked: "repairs come first; see vtopctl heal status"}
 	if len(needed)+len(h.stuck) == 0 {
 		h.balanceReplicas(ctx)
+		balancing = h.balancing()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.healing = Healing{Running: h.running + len(aims), Stuck: h.stuck}
+	c.healing = Healing{Running: h.running + len(aims), Stuck: h.stuck, Balancing: balancing}
 }
 
 func (c *Controller) newTargeter(now time.Duration) *targeter {

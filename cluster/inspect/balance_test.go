@@ -2,9 +2,12 @@ package inspect
 
 import (
 	"testing"
+	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/controller"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 func TestBalance(t *testing.T) {
@@ -27,6 +30,22 @@ func TestBalance(t *testing.T) {
 	b := w.look().balance()
 	if len(b.Moves) != 3 || b.Moves[0].To != "n4" || b.Moves[0].Range != "more/0" || len(b.Moves[0].Target) != 3 {
 		t.Fatalf("moves %+v, want three to n4", b.Moves)
+	}
+	for reason, c := range map[string]struct {
+		leader controller.Balancing
+		leftMS int64
+	}{
+		"n4 gets replicas once the Raft leader has seen it healthy for 30s": {controller.Balancing{Next: time.Second,
+			HomeAfter: 30 * time.Second, Settling: map[vtop.NodeName]time.Duration{"n4": 21 * time.Second}}, 21000},
+		"moves start in rounds, a few at a time": {controller.Balancing{Next: time.Second,
+			Settling: map[vtop.NodeName]time.Duration{"n2": 21 * time.Second}}, 1000},
+		"repairs come first": {controller.Balancing{Blocked: "repairs come first"}, adminapi.Unknown},
+	} {
+		p := w.look()
+		p.raftLeader.Healing = &adminapi.LocalHealing{Balancing: localBalancing(c.leader)}
+		if got := p.balance().Waiting; got == nil || *got != (adminapi.BalanceWait{Reason: reason, LeftMS: c.leftMS}) {
+			t.Errorf("got %+v, want %d ms and %q", got, c.leftMS, reason)
+		}
 	}
 	w.down["n4"] = true
 	w.apply(&fsm.SetBalance{Paused: true, Why: "at night"})

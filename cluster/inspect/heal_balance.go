@@ -1,7 +1,9 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -114,5 +116,39 @@ func (p *picture) balance() *adminapi.BalanceStatus {
 			Bytes: m.Bytes, Target: nodeNames(m.Target)}
 		out.Moves = append(out.Moves, move)
 	}
+	if len(out.Moves) > 0 && !out.Paused {
+		out.Waiting = p.whyNoMove(out.Moves)
+	}
 	return out
+}
+
+func localBalancing(b controller.Balancing) *adminapi.LocalBalancing {
+	out := &adminapi.LocalBalancing{Blocked: b.Blocked, NextMS: b.Next.Milliseconds(), Retrying: b.Retrying,
+		HomeAfterMS: b.HomeAfter.Milliseconds(), SettlingMS: map[string]int64{}}
+	for node, left := range b.Settling {
+		out.SettlingMS[string(node)] = left.Milliseconds()
+	}
+	return out
+}
+
+// whyNoMove returns what the earliest of the planned moves waits for.
+func (p *picture) whyNoMove(moves []adminapi.BalanceMove) *adminapi.BalanceWait {
+	if p.raftLeader == nil || p.raftLeader.Healing == nil || p.raftLeader.Healing.Balancing == nil {
+		return &adminapi.BalanceWait{Reason: "the Raft leader starts them, and has not said when", LeftMS: adminapi.Unknown}
+	}
+	b := p.raftLeader.Healing.Balancing
+	to := slices.MinFunc(moves, func(x, y adminapi.BalanceMove) int {
+		return cmp.Compare(b.SettlingMS[x.To], b.SettlingMS[y.To])
+	}).To
+	switch left, settling := b.SettlingMS[to]; {
+	case b.Blocked != "":
+		return &adminapi.BalanceWait{Reason: b.Blocked, LeftMS: adminapi.Unknown}
+	case settling && left >= b.NextMS:
+		return &adminapi.BalanceWait{LeftMS: left, Reason: fmt.Sprintf(
+			"%s gets replicas once the Raft leader has seen it healthy for %s", to,
+			time.Duration(b.HomeAfterMS)*time.Millisecond)}
+	case b.Retrying:
+		return &adminapi.BalanceWait{Reason: "these ranges were moved or tried a short time ago", LeftMS: b.NextMS}
+	}
+	return &adminapi.BalanceWait{Reason: "moves start in rounds, a few at a time", LeftMS: b.NextMS}
 }

@@ -51,7 +51,8 @@ func (a *Admin) local(_ context.Context, req adminapi.LocalRequest) (*adminapi.L
 	}
 	if out.RaftLeader {
 		h := n.Healing()
-		out.Healing = &adminapi.LocalHealing{Limit: h.Limit, Stuck: adminapi.GroupRanges(h.Stuck)}
+		out.Healing = &adminapi.LocalHealing{Limit: h.Limit, Stuck: adminapi.GroupRanges(h.Stuck),
+			Balancing: localBalancing(h.Balancing)}
 		if found := a.differing.Load(); found != nil {
 			out.ClusterProblems = *found
 		}

@@ -48,6 +48,8 @@ type Move struct {
 // A move must also gain at least a quarter of what it copies, and differences of less than a tenth of the mean
 // are ignored. So ranges that grow don't move back and forth.
 //
+// A node that gets a replica becomes its preferred leader only until it has its share of those.
+//
 // A range never has its replicas in fewer racks than before. A range with a replica on a node that is not among
 // the disks does not move.
 func Spread(disks []Disk, ranges []Holding, limit int) []Move {
@@ -167,19 +169,26 @@ func (s *spread) best(from, to *load, m measure) *Holding {
 	apart := [2]int64{from.sum[byBytes] - to.sum[byBytes], from.sum[byCount] - to.sum[byCount]}
 	ideal := max(apart[byBytes], 0) / max(apart[byCount], 2)
 	keepsEven := s.keepsEven(from, to)
+	// Among equally good ranges, prefer one that also brings the first places closer to their shares.
+	givesFirst := from.first > to.first+1 && s.lacksFirst(to)
+	misfit := func(r *Holding) bool { return (r.Target[0] == from.Name) != givesFirst }
 	var best *Holding
 	for _, r := range from.ranges {
 		size := [2]int64{r.Bytes, 1}
 		switch {
 		case r.Fixed, size[m] == 0, slices.Contains(r.Target, to.Name), 4*apart[m] < 5*size[m],
 			apart[byBytes] < r.Bytes && !keepsEven(r):
-		case best != nil && distance(r.Bytes, ideal) >= distance(best.Bytes, ideal):
+		case best != nil && cmp.Or(cmp.Compare(distance(r.Bytes, ideal), distance(best.Bytes, ideal)),
+			order(misfit(r), misfit(best))) >= 0:
 		case s.racks(swapped(r.Target, from.Name, to.Name)) >= s.racks(r.Target):
 			best = r
 		}
 	}
 	return best
 }
+
+// lacksFirst reports whether a node is the preferred leader of less than its share of the ranges.
+func (s *spread) lacksFirst(l *load) bool { return l.first*int64(len(s.loads)) < int64(len(s.ranges)) }
 
 func distance(a, b int64) int64 { return max(a-b, b-a) }
 
@@ -222,10 +231,24 @@ func swapped(target []vtop.NodeName, a, b vtop.NodeName) []vtop.NodeName {
 func (s *spread) move(r *Holding, from, to *load) Move {
 	m := Move{Range: r.Range, From: from.Name, To: to.Name, Bytes: r.Bytes, Old: r.Target,
 		Target: swapped(r.Target, from.Name, to.Name)}
+	if m.Target[0] == to.Name {
+		from.first--
+		if !s.lacksFirst(to) {
+			m.Target = swapped(m.Target, to.Name, s.fewestFirst(m.Target))
+		}
+		s.byName[m.Target[0]].first++
+	}
 	from.add(r, -1)
 	to.add(r, 1)
 	r.Fixed = true
 	return m
+}
+
+// fewestFirst returns the node of a target that has the fewest first places. A full node cannot lead.
+func (s *spread) fewestFirst(target []vtop.NodeName) vtop.NodeName {
+	return slices.MinFunc(target, func(a, b vtop.NodeName) int {
+		return cmp.Or(order(s.byName[a].Full, s.byName[b].Full), cmp.Compare(s.byName[a].first, s.byName[b].first))
+	})
 }
 
 // firstPlaces moves the first place of ranges from a node with many to a node with few. The two nodes need not

@@ -205,3 +205,28 @@ func TestSpread_StopsThoughSizesChange(t *testing.T) {
 		}
 	})
 }
+
+// While nodes join, no node is the preferred leader of much more than the share before they joined. With ranges of
+// equal size, the new nodes stay near the new share. Otherwise one node may give away most of its ranges, and the
+// others have to lead them until the first places are balanced.
+func TestSpread_FirstPlacesDoNotOvershoot(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		ranges, nodes := 3*rapid.IntRange(1, 40).Draw(t, "ranges"), rapid.IntRange(4, 6).Draw(t, "nodes")
+		most := rapid.SampledFrom([]int{0, 1, 1 << 30}).Draw(t, "largest")
+		b := grown(ranges, nodes, false, func(int) int64 { return int64(rapid.IntRange(0, most).Draw(t, "bytes")) })
+		for moves := Spread(b.disks, b.ranges, 8); len(moves) > 0; moves = Spread(b.disks, b.ranges, 8) {
+			for _, m := range moves {
+				b.ranges[m.Range.Index].Target = m.Target
+			}
+			for i, d := range b.disks {
+				share := int64(ranges / nodes)
+				if i < 3 || most > 0 {
+					share = int64(ranges / 3)
+				}
+				if _, _, first := b.held(d.Name); first > share+max(2, share/4) {
+					t.Fatalf("%s is first in %d of %d ranges, and its share is %d", d.Name, first, ranges, share)
+				}
+			}
+		}
+	})
+}

@@ -59,6 +59,13 @@ func drawBalance(w io.Writer, s *adminapi.BalanceStatus) {
 		fmt.Fprintf(w, "balancing: %d replicas are on their way; %d more moves are planned (vtopctl balance --dry-run "+
 			"lists them)\n", len(s.Repairs), len(s.Moves))
 	}
+	switch next := s.Waiting; {
+	case next == nil:
+	case next.LeftMS == adminapi.Unknown:
+		fmt.Fprintf(w, "the planned moves wait: %s\n", next.Reason)
+	default:
+		fmt.Fprintf(w, "the next move starts in about %d s: %s\n", max(1, (next.LeftMS+999)/1000), next.Reason)
+	}
 	table(w, "NODE SEALED REPLICAS LEADS", s.Nodes, func(n adminapi.BalanceNode) row {
 		return row{n.Node, size(n.Bytes), n.Replicas, n.First}
 	})

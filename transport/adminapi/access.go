@@ -22,7 +22,7 @@ type UserDetail struct {
 	User
 	ACLs []ACL `json:"acls"`
 	// Mode is the cluster's ACL mode.
-	Mode string `json:"acl_mode"`
+	Mode        string       `json:"acl_mode"`
 	Unconfirmed *Unconfirmed `json:"unconfirmed,omitempty"`
 }
 
@@ -132,17 +132,17 @@ func (req *ACLsRequest) check() error {
 // ACLChange is the result of adding or removing ACLs.
 type ACLChange struct {
 	// Changed omits the ACLs of the request that already existed, or that were already gone.
-	Changed []ACL  `json:"changed"`
-	Mode    string `json:"acl_mode"`
+	Changed     []ACL        `json:"changed"`
+	Mode        string       `json:"acl_mode"`
 	Unconfirmed *Unconfirmed `json:"unconfirmed,omitempty"`
 }
 
 // ACLStatus says whether ACLs are enforced.
 type ACLStatus struct {
 	// Mode is off, dry-run or enforce.
-	Mode  string `json:"acl_mode"`
-	ACLs  int    `json:"acls"`
-	Users int    `json:"users"`
+	Mode        string       `json:"acl_mode"`
+	ACLs        int          `json:"acls"`
+	Users       int          `json:"users"`
 	Unconfirmed *Unconfirmed `json:"unconfirmed,omitempty"`
 }
 

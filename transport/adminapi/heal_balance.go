@@ -54,6 +54,15 @@ type BalanceStatus struct {
 	Moves []BalanceMove `json:"moves"`
 	// Repairs are the moves under way.
 	Repairs []Repair `json:"repairs"`
+	// Waiting says why the planned moves have not started. It is missing if there are none, or during a pause.
+	Waiting *BalanceWait `json:"waiting,omitempty"`
+}
+
+// BalanceWait is the reason why no planned move starts yet.
+type BalanceWait struct {
+	Reason string `json:"reason"`
+	// LeftMS is roughly the time until the next move starts, or -1 if that depends on something else.
+	LeftMS int64 `json:"left_ms"`
 }
 
 // BalanceNode is the load that is assigned to a node.

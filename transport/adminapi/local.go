@@ -109,6 +109,20 @@ type LocalGossipFault struct {
 type LocalHealing struct {
 	Limit int                 `json:"limit"`
 	Stuck RangeGroups[string] `json:"stuck"`
+	// Balancing is missing in the response of an older vtopd.
+	Balancing *LocalBalancing `json:"balancing,omitempty"`
+}
+
+// LocalBalancing says when the Raft leader can start the next move.
+type LocalBalancing struct {
+	// Blocked is a reason that time alone does not end.
+	Blocked string `json:"blocked,omitempty"`
+	// NextMS is the time until the next round. Retrying: that is later than usual, because of recent attempts.
+	NextMS   int64 `json:"next_ms"`
+	Retrying bool  `json:"retrying,omitempty"`
+	// SettlingMS has the time until a node can get replicas, if it has not been healthy for HomeAfterMS.
+	SettlingMS  map[string]int64 `json:"settling_ms,omitempty"`
+	HomeAfterMS int64            `json:"home_after_ms"`
 }
 
 // RangeGroups has a value for each of many ranges. It stores each distinct value once, so that a range takes only a
