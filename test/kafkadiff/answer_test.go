@@ -170,18 +170,21 @@ func (s *side) addBatches(a answer, path string, index int32, batches []batch.Ba
 }
 
 // differing returns the paths whose values differ. Error codes come first, because they often explain the others.
+// The headers of batches come last, because the records say more.
 func differing(x, y answer) (paths []string) {
 	all := maps.Clone(x)
 	maps.Copy(all, y)
-	var others []string
+	var others, headers []string
 	for _, path := range slices.Sorted(maps.Keys(all)) {
 		switch {
 		case x.get(path) == y.get(path):
 		case strings.HasSuffix(path, "ErrorCode"), path == "Connection":
 			paths = append(paths, path)
+		case strings.HasSuffix(path, "Batches"):
+			headers = append(headers, path)
 		default:
 			others = append(others, path)
 		}
 	}
-	return append(paths, others...)
+	return slices.Concat(paths, others, headers)
 }

@@ -45,7 +45,7 @@ func TestSeeds(t *testing.T) {
 		t.Run(fmt.Sprintf("%d to %d", from, from+n-1), func(t *testing.T) {
 			p := pair{startKafka(t), startVtop(t, "")}
 			checkVersions(t, p.vtop)
-			runs := runSeeds(t, p, from, n)
+			runs := mustRun(t, p, scriptsOf(from, n))
 			all = append(all, runs...)
 			for _, text := range explain(t, p, from, runs) {
 				t.Error(text)
@@ -67,11 +67,14 @@ func TestSeeds(t *testing.T) {
 	t.Logf("%d seeds, %d of their %d steps compared, %s", len(all), steps, planned, time.Since(start).Round(time.Second))
 }
 
-func runSeeds(t *testing.T, p pair, first, count int) []*run {
-	var scripts []script
-	for seed := first; seed < first+count; seed++ {
+func scriptsOf(firstSeed, count int) (scripts []script) {
+	for seed := firstSeed; seed < firstSeed+count; seed++ {
 		scripts = append(scripts, generate(uint64(seed)))
 	}
+	return scripts
+}
+
+func mustRun(t *testing.T, p pair, scripts []script) []*run {
 	runs, err := p.runAll(scripts)
 	if err != nil {
 		t.Fatal(err)

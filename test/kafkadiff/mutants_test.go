@@ -20,24 +20,26 @@ var bugs = []struct {
 	edit mutants.Edit
 	// class is the start of the class of a difference that the bug must cause within mutantRuns seeds.
 	class string
+	// needsRestart is set if the bug shows only after a restart. The other scripts run without theirs, which is faster.
+	needsRestart bool
 }{
 	{"an epoch without records has no end", mutants.Edit{File: "cluster/replica/read.go",
 		Old: "	if !ok {\n		return vtop.EpochOffset{Epoch: -1, Offset: -1}\n	}\n	return rg.Epochs.End(",
 		New: "	if !ok || len(rg.Epochs) > 0 && epoch < rg.Epochs[0].Epoch {\n" +
 			"		return vtop.EpochOffset{Epoch: -1, Offset: -1}\n	}\n	return rg.Epochs.End(",
-	}, "epochEnd Topics.Partitions.EndOffset"},
+	}, "epochEnd Topics.Partitions.EndOffset", true},
 	{"the greatest timestamp of a header is believed", mutants.Edit{File: "kafka/produce_batch.go",
 		Old: "b.SetMaxTimestamp(latest)", New: "_ = latest",
-	}, "seek Topics.Partitions."},
+	}, "seek Topics.Partitions.", false},
 	{"records are not validated", mutants.Edit{File: "kafka/produce_batch.go",
 		Old: "if rules.ChecksRecords() {", New: "if rules.Keyed {",
-	}, "produce Topics.Partitions.ErrorCode INVALID_RECORD NONE"},
+	}, "produce Topics.Partitions.ErrorCode INVALID_RECORD NONE", false},
 	{"compaction removes the last record", mutants.Edit{File: "storage/compact/plan.go",
 		Old: "p.Horizon = min(m.End, l.lastOffset())", New: "p.Horizon = m.End",
-	}, "compaction Range.Records"},
+	}, "compaction Range.Records", false},
 	{"DeleteRecords ignores the cleanup policy", mutants.Edit{File: "kafka/21_delete_records.go",
 		Old: "!cfg.Compact || cfg.Delete {", New: "!cfg.Compact || true {",
-	}, "deleteRecords Topics.Partitions.ErrorCode POLICY_VIOLATION NONE"},
+	}, "deleteRecords Topics.Partitions.ErrorCode POLICY_VIOLATION NONE", false},
 }
 
 const mutantRuns = 150
@@ -64,10 +66,21 @@ func TestMutants_AreFound(t *testing.T) {
 		t.Run(bug.name, func(t *testing.T) {
 			bin := buildWith(t, bug.edit)
 			p := pair{startKafka(t), startVtop(t, bin)}
-			found := slices.DeleteFunc(runSeeds(t, p, 1, mutantRuns), func(r *run) bool {
-				return r.found == nil || !strings.HasPrefix(r.found.class(), bug.class)
-			})
-			if len(found) == 0 {
+			scripts := scriptsOf(1, mutantRuns)
+			for i := range scripts {
+				scripts[i] = slices.DeleteFunc(scripts[i],
+					func(st step) bool { return st.name() == "restart" && !bug.needsRestart })
+			}
+			var found []*run
+			others := map[string]int{}
+			for _, r := range mustRun(t, p, scripts) {
+				if r.found != nil && strings.HasPrefix(r.found.class(), bug.class) {
+					found = append(found, r)
+				} else if r.found != nil {
+					others[r.found.class()]++
+				}
+			}
+			if t.Logf("other differences: %v", others); len(found) == 0 {
 				t.Fatalf("none of %d seeds has a difference in %s", mutantRuns, bug.class)
 			}
 			t.Logf("found by %d of %d seeds:\n%s", len(found), mutantRuns, shrunk(t, p, []*run{shortest(found)})[0].report())
