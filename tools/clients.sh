@@ -3,22 +3,25 @@
 # (or to VTOP_CLIENTS_DOC). The arguments select parts; the default is all except apache and same:
 #   vtop     all clients against vtop
 #   secure   the same with TLS, SCRAM and ACLs
+#   paused   all clients as consumers that miss a failover and retention
+#   old      the releases of 2024 against vtop, with the tests of vtop and paused
 #   migrate  all clients in a group that changes its protocol
 #   tools    Kafka's command-line tools
 #   franz    franz-go's own tests
 #   kfake    all clients against franz-go's fake broker
 #   apache   all clients against Apache Kafka; needs more memory and time
 #   same     the TestSame_ tests against Apache Kafka; "make cluster-test" runs them against vtop
+# The page keeps the sections for which VTOP_CLIENTS_OUT (bin/clients) has no results.
 # Dependencies are downloaded once into VTOP_TEST_CACHE, by default under the user's cache directory. A missing
 # runtime is noted in the table. With VTOP_CLIENTS_STRICT=1, it fails the run.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 export VTOP_BIN=${VTOP_BIN:-$PWD/bin}
-[ $# -gt 0 ] || set -- vtop secure migrate tools franz kfake
+[ $# -gt 0 ] || set -- vtop secure paused old migrate tools franz kfake
 export VTOP_CLIENTS_OUT=${VTOP_CLIENTS_OUT:-$PWD/bin/clients}
 export VTOP_CLIENTS_DOC=${VTOP_CLIENTS_DOC:-$PWD/docs/clients.md}
 mkdir -p "$VTOP_CLIENTS_OUT"
-(cd test/clients/programs/go && go vet ./...) || exit 1
+(cd test/clients/programs/go && go vet ./... && go vet -modfile=old.mod -tags old ./...) || exit 1
 # Build once, so that all parts run the same code even if the working tree changes.
 go test -c -tags cluster -o "$VTOP_CLIENTS_OUT/clients.test" ./test/clients || exit 1
 run() { # TIMEOUT TEST
@@ -33,8 +36,8 @@ for part in "$@"; do
     tools) test=TestTools_Vtop ;;
     same) test='TestApache_.*' ;;
     franz) test=TestFranzGo_OwnTests ;;
-    vtop | secure | kfake | apache) test=TestClients_${part^} ;;
-    *) echo "clients: unknown part $part: want vtop, secure, migrate, tools, franz, kfake, apache or same" >&2; exit 2 ;;
+    vtop | secure | paused | old | kfake | apache) test=TestClients_${part^} ;;
+    *) echo "clients: unknown part $part: want vtop, secure, paused, old, migrate, tools, franz, kfake, apache or same" >&2; exit 2 ;;
   esac
   began=$SECONDS
   if ! run 60m "$test"; then

@@ -18,7 +18,7 @@ import (
 // controller nodes, with default settings except those that three nodes require.
 func TestClients_Apache(t *testing.T) {
 	a := &apache{external.StartApache(t, 3)}
-	matrix(t, "apache", allFeatures(), []target{a}, func(_ *testing.T, lane target) target { return lane })
+	matrix(t, "apache", allClients(), allFeatures(), []target{a}, func(_ *testing.T, lane target) target { return lane })
 }
 
 type apache struct{ *external.Apache }

@@ -7,8 +7,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"sync"
-
-	"github.com/vtop-log/vtop/test/external"
 )
 
 // client is one row of the table.
@@ -34,47 +32,48 @@ func (c *client) prepared() error {
 // allClients are the rows, in the order of the table.
 func allClients() []*client {
 	return []*client{
-		{name: "kcat", prepare: kcat(false), madeByProducing: true},
-		{name: "kcat, newest librdkafka", prepare: kcat(true), madeByProducing: true},
-		{name: "confluent-kafka", prepare: python("confluent.py")},
-		{name: "kafka-python", prepare: python("kafkapython.py")},
-		{name: "franz-go", prepare: golang("franz")},
-		{name: "sarama", prepare: golang("sarama")},
-		{name: "kafka-go", prepare: golang("kafkago")},
+		{name: "kcat", prepare: kcat(nil), madeByProducing: true},
+		{name: "kcat, newest librdkafka", prepare: kcat(newest), madeByProducing: true},
+		{name: "confluent-kafka", prepare: python(newest, "confluent.py")},
+		{name: "kafka-python", prepare: python(newest, "kafkapython.py")},
+		{name: "franz-go", prepare: golang(newest, "franz")},
+		{name: "sarama", prepare: golang(newest, "sarama")},
+		{name: "kafka-go", prepare: golang(newest, "kafkago")},
 		{name: "kafkajs", prepare: kafkajs},
-		{name: "Java client", prepare: java},
-		{name: "Kafka console tools", prepare: console},
+		{name: "Java client", prepare: java(newest)},
+		{name: "Kafka console tools", prepare: console(newest)},
 	}
 }
 
-func golang(program string) func(*client) error {
+func golang(r *release, program string) func(*client) error {
 	return func(c *client) error {
-		dir, err := goPrograms()
+		dir, err := r.goPrograms()
 		c.argv = []string{filepath.Join(dir, program)}
 		return err
 	}
 }
 
-func kcat(newest bool) func(*client) error {
+// kcat runs Debian's kcat with the librdkafka of a release, or with its own if r is nil.
+func kcat(r *release) func(*client) error {
 	return func(c *client) error {
 		if _, err := exec.LookPath("kcat"); err != nil {
 			return errors.New("kcat is not installed")
 		}
-		if err := golang("kcat")(c); err != nil || !newest {
+		if err := golang(newest, "kcat")(c); err != nil || r == nil {
 			return err
 		}
-		dir, err := newestLibrdkafka()
+		dir, err := r.librdkafka()
 		c.env = []string{"VTOP_LIBRDKAFKA=" + dir}
 		return err
 	}
 }
 
-func python(program string) func(*client) error {
+func python(r *release, program string) func(*client) error {
 	return func(c *client) error {
 		if _, err := exec.LookPath("python3"); err != nil {
 			return errors.New("python3 is not installed")
 		}
-		packages, err := pythonPackages()
+		packages, err := r.pythonPackages()
 		c.argv, c.env = []string{"python3", programs("python", program)},
 			[]string{"PYTHONPATH=" + packages, "PYTHONDONTWRITEBYTECODE=1"}
 		return err
@@ -94,21 +93,25 @@ func kafkajs(c *client) error {
 // jvm keeps the JVMs of the tests small and quick to start.
 var jvm = []string{"java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"}
 
-func java(c *client) error {
-	jars, err := external.KafkaJars()
-	if err != nil {
+func java(r *release) func(*client) error {
+	return func(c *client) error {
+		jars, err := r.jars()
+		if err != nil {
+			return err
+		}
+		classes, err := r.javaProgram()
+		c.argv = append(append([]string{}, jvm...), "-cp", classes+":"+filepath.Join(jars, "*"), "Program")
 		return err
 	}
-	classes, err := javaProgram()
-	c.argv = append(append([]string{}, jvm...), "-cp", classes+":"+filepath.Join(jars, "*"), "Program")
-	return err
 }
 
-func console(c *client) error {
-	jars, err := external.KafkaJars()
-	if err != nil {
-		return err
+func console(r *release) func(*client) error {
+	return func(c *client) error {
+		jars, err := r.jars()
+		if err != nil {
+			return err
+		}
+		c.env = []string{"VTOP_KAFKA_JARS=" + jars}
+		return golang(newest, "console")(c)
 	}
-	c.env = []string{"VTOP_KAFKA_JARS=" + jars}
-	return golang("console")(c)
 }

@@ -20,20 +20,23 @@ import (
 const lanes = 2
 
 // Tests every feature with every client, against three vtopd processes.
-func TestClients_Vtop(t *testing.T) {
+func TestClients_Vtop(t *testing.T) { plainMatrix(t, "vtop", allClients(), allFeatures()) }
+
+// plainMatrix runs a matrix with a plaintext cluster of three nodes in each lane.
+func plainMatrix(t *testing.T, name string, clients []*client, features []feature) {
 	var clusters []target
 	for range lanes {
 		clusters = append(clusters, vtop{harness.Start(t, harness.Options{Nodes: 3, Flags: []string{"--log-level", "info"}})})
 	}
-	matrix(t, "vtop", allFeatures(), clusters, func(_ *testing.T, lane target) target { return lane })
+	matrix(t, name, clients, features, clusters, func(_ *testing.T, lane target) target { return lane })
 }
 
 // matrix tests every feature with every client and saves the results. Each client has a lane to itself and runs the
 // features in order, against the server that open returns. Features that mostly wait run at the end, together in the
-// first lane. The regular expressions VTOP_CLIENTS and VTOP_FEATURES select a subset, whose results are not saved.
-func matrix(t *testing.T, name string, all []feature, free []target,
+// first lane. The regular expressions VTOP_CLIENTS and VTOP_FEATURES select a subset.
+func matrix(t *testing.T, name string, everyone []*client, all []feature, free []target,
 	open func(t *testing.T, lane target) target) {
-	clients, features := chosen(t, all)
+	clients, features := chosen(t, everyone, all)
 	first, pool := free[0], make(chan target, len(free))
 	for _, lane := range free {
 		pool <- lane
@@ -130,11 +133,11 @@ func (x *cell) try(f feature) error {
 	return f.run(x)
 }
 
-func chosen(t *testing.T, all []feature) ([]*client, []feature) {
+func chosen(t *testing.T, everyone []*client, all []feature) ([]*client, []feature) {
 	t.Helper()
 	desired := func(env string) *regexp.Regexp { return regexp.MustCompile("(?i)" + os.Getenv(env)) }
 	var clients []*client
-	for _, c := range allClients() {
+	for _, c := range everyone {
 		if desired("VTOP_CLIENTS").MatchString(c.name) {
 			clients = append(clients, c)
 		}

@@ -20,6 +20,9 @@
 // runs a member until stop; it starts at the beginning if no offset is committed, and commits the records that it has
 // read. stop ends a command gracefully: flush, commit, leave. Closing standard input stops all commands.
 //
+// With "reset_to_end":true, a consumer that has lost its position continues at the end, as most libraries do by
+// default. consume still begins at the start, and ignores the field if its library cannot separate the two.
+//
 // The program responds with events:
 //
 //	{"id":3,"records":[[range,offset,"value"],…]}   records that the application received

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -35,48 +36,69 @@ func moduleVersion(path string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// Writes VTOP_CLIENTS_DOC, docs/clients.md, from the results in VTOP_CLIENTS_OUT.
+// section is a part of the page. It begins with a heading, and shows the results that were saved under some names.
+type section struct {
+	heading string // or its start
+	results []string
+	write   func(b *strings.Builder, cells ...[]result) error
+}
+
+func sections() []section {
+	out := []section{
+		{"## Versions", []string{"vtop"}, writeResults},
+		{"## With TLS", []string{"secure"}, writeSecure},
+		{"## Consumers that were away", []string{"paused"}, writePaused},
+		{"## Releases of 2024", []string{"old"}, writeOld},
+		{"## Settings", nil, func(b *strings.Builder, _ ...[]result) error { b.WriteString(docSettings); return nil }},
+	}
+	for _, s := range servers() {
+		out = append(out, section{"## Against " + strings.Split(s.what, ",")[0], []string{"vtop", s.name},
+			func(b *strings.Builder, cells ...[]result) error {
+				return errors.Join(writeDifferences(b, s.name, s.what, cells[0], cells[1])...)
+			}})
+	}
+	return append(out, section{"## Kafka's command-line tools", []string{"vtop-tools"}, writeTools},
+		section{"## franz-go's own tests", []string{"franz-go"}, writeFranz})
+}
+
+// Writes VTOP_CLIENTS_DOC, docs/clients.md, from the results in VTOP_CLIENTS_OUT. A section without results there keeps
+// its text.
 func TestDocument(t *testing.T) {
 	dir, path := os.Getenv("VTOP_CLIENTS_OUT"), os.Getenv("VTOP_CLIENTS_DOC")
 	if dir == "" || path == "" {
 		t.Skip("needs VTOP_CLIENTS_OUT and VTOP_CLIENTS_DOC; make clients sets them")
 	}
-	ours, err := load(dir, "vtop")
-	if err != nil {
+	page, err := os.ReadFile(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		t.Fatal(err)
 	}
 	var b strings.Builder
 	b.WriteString(docHead)
-	writeVersions(&b, ours)
-	b.WriteString("\n## Results\n")
-	writeTable(&b, allFeatures(), ours)
-	b.WriteString("\n## Features\n")
-	writeFeatures(&b, allFeatures())
-	if err := writeSecure(&b, dir); err != nil {
-		t.Fatal(err)
-	}
-	b.WriteString(docSettings)
-	for _, s := range servers() {
-		theirs, err := load(dir, s.name)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
-		if err != nil {
+	for _, s := range sections() {
+		switch cells, err := load(dir, s.results); {
+		case errors.Is(err, fs.ErrNotExist):
+			b.WriteString(textOf(string(page), s.heading))
+		case err != nil:
 			t.Fatal(err)
+		default:
+			if err := s.write(&b, cells...); err != nil {
+				t.Error(err)
+			}
 		}
-		for _, why := range writeDifferences(&b, s.name, s.what, ours, theirs) {
-			t.Error(why)
-		}
-	}
-	if err := writeTools(&b, dir); err != nil {
-		t.Fatal(err)
-	}
-	if err := writeFranz(&b, dir); err != nil {
-		t.Fatal(err)
 	}
 	if err := os.WriteFile(path, []byte(b.String()), 0o644); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// textOf returns a section of a page with the empty line before it, or nothing.
+func textOf(page, heading string) string {
+	_, rest, found := strings.Cut(page, "\n"+heading)
+	if !found {
+		return ""
+	}
+	text, _, _ := strings.Cut(rest, "\n## ")
+	return "\n" + heading + text
 }
 
 const docHead = `# Clients
@@ -84,7 +106,22 @@ const docHead = `# Clients
 This page shows which features work with which Kafka clients. Each client runs with its own library and runtime
 against three vtopd processes. ` + "`make clients`" + ` runs the tests and generates this page. A failed test is retried
 once, and the page lists every test that needed the retry. The programs and the driver are in test/clients.
+`
 
+const docPaused = `
+## Consumers that were away
+
+A consumer must keep its position when it has missed a leader change, even if no record of its last epoch is left. These
+tests set ` + "`auto.offset.reset=latest`" + ` or its equivalent, so a consumer that gives up its position misses the records. Without
+a group, franz-go, kafkajs and the console consumer have no such setting apart from the position at which they start.
+`
+
+const docOld = `
+## Releases of 2024
+
+The same tests, without TLS, with the release of each client that was the newest at the end of 2024. For kafkajs, that is
+the release above. sarama's static member sets ` + "`Version`" + ` to 2.3, because the default is too low for it.
+kafka-python's producer retries 600 times, 100 ms apart, because its default is not to retry.
 `
 
 const docSecure = `
@@ -116,24 +153,58 @@ The libraries use their default settings, with these exceptions:
   test writes.
 `
 
-func load(dir, server string) ([]result, error) {
-	b, err := os.ReadFile(filepath.Join(dir, server+".json"))
-	if err != nil {
-		return nil, err
+func load(dir string, names []string) ([][]result, error) {
+	out := make([][]result, len(names))
+	for i, name := range names {
+		b, err := os.ReadFile(filepath.Join(dir, name+".json"))
+		if err != nil {
+			return nil, err
+		}
+		if err := json.Unmarshal(b, &out[i]); err != nil {
+			return nil, err
+		}
 	}
-	var out []result
-	return out, json.Unmarshal(b, &out)
+	return out, nil
 }
 
-func writeVersions(b *strings.Builder, cells []result) {
+func writeResults(b *strings.Builder, cells ...[]result) error {
+	b.WriteString("\n## Versions and results\n")
+	writeVersions(b, allClients(), cells[0])
+	writeTable(b, allClients(), allFeatures(), cells[0])
+	writeFeatures(b, allFeatures())
+	return nil
+}
+
+func writePaused(b *strings.Builder, cells ...[]result) error {
+	b.WriteString(docPaused)
+	writeTable(b, allClients(), pausedFeatures(), cells[0])
+	writeFeatures(b, pausedFeatures())
+	return nil
+}
+
+func writeOld(b *strings.Builder, cells ...[]result) error {
+	b.WriteString(docOld)
+	writeVersions(b, oldClients(), cells[0])
+	writeTable(b, oldClients(), oldFeatures(), cells[0])
+	var reasons []string
+	for _, c := range cells[0] {
+		if why := explained("old", c.Client, c.Feature, c.Detail); why != "" && !slices.Contains(reasons, why) {
+			reasons = append(reasons, why)
+			fmt.Fprintf(b, "\n%s.\n", why)
+		}
+	}
+	return nil
+}
+
+func writeVersions(b *strings.Builder, clients []*client, cells []result) {
 	versions := map[string]string{}
 	for _, c := range cells {
 		if c.Version != "" {
 			versions[c.Client] = c.Version
 		}
 	}
-	b.WriteString("| client | version |\n| --- | --- |\n")
-	for _, c := range allClients() {
+	b.WriteString("\n| client | version |\n| --- | --- |\n")
+	for _, c := range clients {
 		v := versions[c.name]
 		if v == "" {
 			v = "did not run"
@@ -152,16 +223,16 @@ func find(cells []result, client, feature string) (result, bool) {
 }
 
 // writeTable writes one row per feature. Every result other than a plain yes gets a footnote.
-func writeTable(b *strings.Builder, features []feature, cells []result) {
+func writeTable(b *strings.Builder, clients []*client, features []feature, cells []result) {
 	b.WriteString("\n| feature |")
-	for _, c := range allClients() {
+	for _, c := range clients {
 		fmt.Fprintf(b, " %s |", c.name)
 	}
-	b.WriteString("\n| --- |" + strings.Repeat(" --- |", len(allClients())) + "\n")
+	b.WriteString("\n| --- |" + strings.Repeat(" --- |", len(clients)) + "\n")
 	var notes []string
 	for _, f := range features {
 		fmt.Fprintf(b, "| %s |", f.name)
-		for _, c := range allClients() {
+		for _, c := range clients {
 			r, _ := find(cells, c.name, f.name)
 			fmt.Fprintf(b, " %s |", mark(r, &notes))
 		}
@@ -177,15 +248,11 @@ func writeTable(b *strings.Builder, features []feature, cells []result) {
 }
 
 // writeSecure writes the table for SCRAM over TLS.
-func writeSecure(b *strings.Builder, dir string) error {
-	cells, err := load(dir, "secure")
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
+func writeSecure(b *strings.Builder, cells ...[]result) error {
 	b.WriteString(docSecure)
-	writeTable(b, secureFeatures(), cells)
+	writeTable(b, allClients(), secureFeatures(), cells[0])
 	writeFeatures(b, refusalFeatures())
-	return err
+	return nil
 }
 
 // writeOnce lists the cells that passed only on the retry.
@@ -220,7 +287,7 @@ func mark(r result, notes *[]string) string {
 
 // oneLine shortens s to one line, and replaces addresses and topic names, which differ between runs.
 func oneLine(s string) string {
-	return external.TableCell(regexp.MustCompile(`(vtop|secure|kfake|apache)-\d{3}`).ReplaceAllString(s, "TOPIC"))
+	return external.TableCell(regexp.MustCompile(`(vtop|secure|paused|old|kfake|apache)-\d{3}`).ReplaceAllString(s, "TOPIC"))
 }
 
 func writeFeatures(b *strings.Builder, features []feature) {
@@ -261,15 +328,11 @@ func writeDifferences(b *strings.Builder, server, what string, ours, theirs []re
 }
 
 // writeTools writes the table of Kafka's command-line tools.
-func writeTools(b *strings.Builder, dir string) error {
-	cells, err := load(dir, "vtop-tools")
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
+func writeTools(b *strings.Builder, cells ...[]result) error {
 	b.WriteString("\n## Kafka's command-line tools\n\nThe tools have the same version as the Java client. They " +
 		"log in with SCRAM over TLS, as a user whose ACLs allow\neverything. The commands and their expected results are " +
 		"in test/clients/tool*_test.go.\n\n| tool | result |\n| --- | --- |\n")
-	for _, c := range cells {
+	for _, c := range cells[0] {
 		word := "yes"
 		if c.Outcome != ok {
 			word = "**no**: " + oneLine(c.Detail)
@@ -278,19 +341,15 @@ func writeTools(b *strings.Builder, dir string) error {
 		}
 		fmt.Fprintf(b, "| %s | %s |\n", c.Feature, word)
 	}
-	return err
+	return nil
 }
 
 // writeFranz counts franz-go's own tests, and lists those that did not pass.
-func writeFranz(b *strings.Builder, dir string) error {
-	cells, err := load(dir, "franz-go")
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
+func writeFranz(b *strings.Builder, cells ...[]result) error {
 	b.WriteString("\n## franz-go's own tests\n\n")
 	passed := 0
 	var rest []string
-	for _, c := range cells {
+	for _, c := range cells[0] {
 		switch c.Outcome {
 		case ok:
 			passed++
@@ -306,12 +365,17 @@ func writeFranz(b *strings.Builder, dir string) error {
 	for _, s := range franzSkips {
 		fmt.Fprintf(b, "- Left out: %s %s.\n", strings.ReplaceAll(s.tests, "|", ", "), s.why)
 	}
-	return err
+	return nil
 }
 
-// differences explains results that differ from vtop's. cells is a regular expression for server/client/feature, and
-// failure is one for the error message. Both must match.
+// differences explains the failures of other servers and of old clients. cells is a regular expression for
+// server/client/feature, and failure is one for the error message. Both must match.
 var differences = []struct{ cells, failure, why string }{
+	{`old/sarama/(lease transfer|holder killed)`, `out of order sequence number|message out of sequence`,
+		"The idempotent producer of sarama 1.44 sends batches out of sequence when it retries after a leader change. " +
+			"Upgrade sarama"},
+	{`old/franz-go/coordinator killed`, `commit: unable to dial`,
+		"franz-go 1.18 returns the error of a commit to the application if it cannot connect to the dead coordinator"},
 	{`kfake/kcat/(gzip|snappy|lz4)`, `is stored with codec 0`,
 		"librdkafka up to 2.0 silently disables all codecs except zstd unless the server supports Produce " +
 			"version 0. vtop advertises version 0"},

@@ -15,7 +15,7 @@ import (
 // The same scenarios against franz-go's fake broker, in this process. Each scenario gets a new cluster, because kfake
 // may permanently lose its controller when a node is removed.
 func TestClients_Kfake(t *testing.T) {
-	matrix(t, "kfake", allFeatures(), make([]target, lanes), func(t *testing.T, _ target) target {
+	matrix(t, "kfake", allClients(), allFeatures(), make([]target, lanes), func(t *testing.T, _ target) target {
 		c, err := kfake.NewCluster(kfake.NumBrokers(3), kfake.AllowAutoTopicCreation(), kfake.DefaultNumPartitions(1),
 			kfake.ListenFn(listenHangingUp))
 		if err != nil {

@@ -148,7 +148,7 @@ func TestGroups_CoordinatorKilled(t *testing.T) {
 // A classic member of each client keeps reading and committing while the group is converted both ways.
 func TestGroups_EveryClientMigrates(t *testing.T) {
 	open := onVtop(t)
-	clients, _ := chosen(t, allFeatures())
+	clients, _ := chosen(t, allClients(), allFeatures())
 	for _, c := range clients {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"github.com/vtop-log/vtop/test/external"
@@ -19,22 +20,72 @@ func programs(elem ...string) string {
 	return filepath.Join(append([]string{dir, "programs"}, elem...)...)
 }
 
-// goPrograms builds the Go programs on every run, and relies on the build cache for speed.
-var goPrograms = sync.OnceValues(func() (string, error) {
+// release is one set of versions of the libraries. Its functions download or build something once, and return its
+// directory.
+type release struct {
+	goPrograms, pythonPackages, jars, javaProgram func() (string, error)
+	// librdkafka has the librdkafka.so.1 that the confluent-kafka wheel brings.
+	librdkafka func() (string, error)
+}
+
+var (
+	newest = newRelease("go", nil, "requirements.txt", external.KafkaJars)
+	older  = newRelease("go-old", []string{"-modfile=old.mod", "-tags=old"}, "requirements-old.txt", oldJars)
+)
+
+func newRelease(goDir string, goFlags []string, requirements string, jars func() (string, error)) *release {
+	pins := programs("python", requirements)
+	r := &release{jars: sync.OnceValues(jars)}
+	r.goPrograms = sync.OnceValues(func() (string, error) { return buildGo(goDir, goFlags) })
+	r.pythonPackages = sync.OnceValues(func() (string, error) { return external.PythonPackages(pins) })
+	r.javaProgram = sync.OnceValues(func() (string, error) {
+		jars, err := r.jars()
+		if err != nil {
+			return "", err
+		}
+		return external.Classes(jars, programs("java", "Program.java"))
+	})
+	r.librdkafka = sync.OnceValues(func() (string, error) {
+		packages, err := r.pythonPackages()
+		if err != nil {
+			return "", err
+		}
+		return linkLibrdkafka(packages, pins)
+	})
+	return r
+}
+
+// buildGo builds the Go programs on every run, and relies on the build cache for speed.
+func buildGo(name string, flags []string) (string, error) {
 	base, err := external.CacheDir()
 	if err != nil {
 		return "", err
 	}
-	dir := filepath.Join(base, "go")
+	dir := filepath.Join(base, name)
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return "", err
 	}
-	return dir, external.Download(programs("go"), "go", "build", "-o", dir+"/", "./...")
-})
+	return dir, external.Download(programs("go"), "go", slices.Concat([]string{"build"}, flags,
+		[]string{"-o", dir + "/", "./..."})...)
+}
 
-var pythonPackages = sync.OnceValues(func() (string, error) {
-	return external.PythonPackages(programs("python", "requirements.txt"))
-})
+func oldJars() (string, error) {
+	pom, err := os.ReadFile(programs("java", "old.xml"))
+	if err != nil {
+		return "", err
+	}
+	return external.Jars(pom)
+}
+
+func linkLibrdkafka(packages, pins string) (string, error) {
+	found, err := filepath.Glob(filepath.Join(packages, "confluent_kafka.libs", "librdkafka-*.so.1"))
+	if err != nil || len(found) != 1 {
+		return "", fmt.Errorf("%d librdkafka in the wheel of confluent-kafka: %w", len(found), err)
+	}
+	return external.Cached("librdkafka", []string{pins}, func(dir string) error {
+		return os.Symlink(found[0], filepath.Join(dir, "librdkafka.so.1"))
+	})
+}
 
 var nodeModules = sync.OnceValues(func() (string, error) {
 	pins := []string{programs("node", "package.json"), programs("node", "package-lock.json")}
@@ -51,27 +102,4 @@ var nodeModules = sync.OnceValues(func() (string, error) {
 		return external.Download(dir, "npm", "ci", "--no-audit", "--no-fund", "--ignore-scripts")
 	})
 	return filepath.Join(dir, "node_modules"), err
-})
-
-var javaProgram = sync.OnceValues(func() (string, error) {
-	jars, err := external.KafkaJars()
-	if err != nil {
-		return "", err
-	}
-	return external.Classes(jars, programs("java", "Program.java"))
-})
-
-// newestLibrdkafka is a directory with the librdkafka.so.1 that the confluent-kafka wheel brings.
-var newestLibrdkafka = sync.OnceValues(func() (string, error) {
-	packages, err := pythonPackages()
-	if err != nil {
-		return "", err
-	}
-	found, err := filepath.Glob(filepath.Join(packages, "confluent_kafka.libs", "librdkafka-*.so.1"))
-	if err != nil || len(found) != 1 {
-		return "", fmt.Errorf("%d librdkafka in the wheel of confluent-kafka: %w", len(found), err)
-	}
-	return external.Cached("librdkafka", []string{programs("python", "requirements.txt")}, func(dir string) error {
-		return os.Symlink(found[0], filepath.Join(dir, "librdkafka.so.1"))
-	})
 })

@@ -35,6 +35,7 @@ type command struct {
 	Group      string `json:"group,omitempty"`
 	Instance   string `json:"instance,omitempty"`
 	Protocol   string `json:"protocol,omitempty"`
+	ResetToEnd bool   `json:"reset_to_end,omitempty"`
 }
 
 // event is one line from a program.
@@ -249,9 +250,12 @@ func (p *process) kill() {
 	p.mu.Lock()
 	p.killed = true
 	p.mu.Unlock()
-	_ = syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL)
+	_ = p.signal(syscall.SIGKILL)
 	<-p.ended
 }
+
+// signal sends a signal to the program and its children.
+func (p *process) signal(sig syscall.Signal) error { return syscall.Kill(-p.cmd.Process.Pid, sig) }
 
 // quit stops the program gracefully.
 func (p *process) quit() error {

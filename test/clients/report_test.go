@@ -4,6 +4,8 @@ package clients
 
 import (
 	"encoding/json"
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -46,11 +48,25 @@ func (r *results) add(c result) {
 	r.cells = append(r.cells, c)
 }
 
-// keep writes the results to the directory VTOP_CLIENTS_OUT, if it is set and the run was complete.
+// keep writes the results to the directory VTOP_CLIENTS_OUT, if it is set. The results of a subset only replace
+// those that a complete run has saved.
 func (r *results) keep(complete bool) error {
 	dir := os.Getenv("VTOP_CLIENTS_OUT")
-	if dir == "" || !complete {
+	if dir == "" {
 		return nil
+	}
+	if !complete {
+		saved, err := load(dir, []string{r.server})
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		for _, c := range saved[0] {
+			if _, again := find(r.cells, c.Client, c.Feature); !again {
+				r.cells = append(r.cells, c)
+			}
+		}
 	}
 	slices.SortStableFunc(r.cells, func(a, b result) int { return placeOf(a) - placeOf(b) })
 	b, err := json.MarshalIndent(r.cells, "", " ")
@@ -65,7 +81,7 @@ func (r *results) keep(complete bool) error {
 
 // placeOf returns the position of a cell in the table. Cells outside the table keep their order.
 func placeOf(r result) int {
-	features := secureFeatures()
+	features := append(secureFeatures(), pausedFeatures()...)
 	c := slices.IndexFunc(allClients(), func(c *client) bool { return c.name == r.Client })
 	f := slices.IndexFunc(features, func(f feature) bool { return f.name == r.Feature })
 	if f < 0 {

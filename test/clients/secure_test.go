@@ -32,7 +32,7 @@ func TestClients_Secure(t *testing.T) {
 			"--group", "secure-", "--group", "kafkajs-", "--group", "console-consumer-", "--group", "none")
 		clusters = append(clusters, v)
 	}
-	matrix(t, "secure", secureFeatures(), clusters, func(_ *testing.T, lane target) target { return lane })
+	matrix(t, "secure", allClients(), secureFeatures(), clusters, func(_ *testing.T, lane target) target { return lane })
 }
 
 const (

@@ -151,8 +151,8 @@ public final class Program {
     return acked.get();
   }
 
-  private static KafkaConsumer<byte[], byte[]> consumer(Properties p) {
-    p.put("auto.offset.reset", "earliest");
+  private static KafkaConsumer<byte[], byte[]> consumer(JsonNode command, Properties p) {
+    p.put("auto.offset.reset", command.path("reset_to_end").asBoolean(false) ? "latest" : "earliest");
     p.put("enable.auto.commit", "false");
     return new KafkaConsumer<>(p, new ByteArrayDeserializer(), new ByteArrayDeserializer());
   }
@@ -173,9 +173,10 @@ public final class Program {
 
   private static void consume(JsonNode command, Stop stop) {
     int count = command.path("count").asInt(0);
-    try (KafkaConsumer<byte[], byte[]> consumer = consumer(config())) {
+    try (KafkaConsumer<byte[], byte[]> consumer = consumer(command, config())) {
       consumer.assign(consumer.partitionsFor(text(command, "topic")).stream()
           .map(i -> new TopicPartition(i.topic(), i.partition())).toList());
+      consumer.seekToBeginning(consumer.assignment());
       for (int n = 0; !stop.asked && (count == 0 || n < count); ) {
         n += poll(command, consumer);
       }
@@ -193,7 +194,7 @@ public final class Program {
     if (!text(command, "instance").isEmpty()) {
       p.put("group.instance.id", text(command, "instance"));
     }
-    try (KafkaConsumer<byte[], byte[]> consumer = consumer(p)) {
+    try (KafkaConsumer<byte[], byte[]> consumer = consumer(command, p)) {
       consumer.subscribe(List.of(text(command, "topic")));
       while (!stop.asked) {
         if (poll(command, consumer) == 0) {

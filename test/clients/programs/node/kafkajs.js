@@ -85,7 +85,7 @@ async function run(command, stop, config, { on, each }) {
   })
   on(consumer)
   await consumer.connect()
-  await consumer.subscribe({ topics: [command.topic], fromBeginning: true })
+  await consumer.subscribe({ topics: [command.topic], fromBeginning: !(command.op === 'group' && command.reset_to_end) })
   await consumer.run({
     autoCommit: false,
     eachBatch: async context => {

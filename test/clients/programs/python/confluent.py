@@ -47,7 +47,7 @@ class Client:
     def consume(self, command, stop, out):
         consumer = Consumer({
             **self.common, "group.id": "none", "enable.auto.commit": False,
-            "auto.offset.reset": "earliest", "error_cb": out.warn,
+            "auto.offset.reset": program.reset_policy(command), "error_cb": out.warn,
         })
         topic = consumer.list_topics(command["topic"], timeout=60).topics[command["topic"]]
         consumer.assign([TopicPartition(command["topic"], r, confluent_kafka.OFFSET_BEGINNING) for r in topic.partitions])
@@ -59,7 +59,7 @@ class Client:
     def group(self, command, stop, out):
         config = {
             **self.common, "group.id": command["group"], "enable.auto.commit": False,
-            "auto.offset.reset": "earliest", "error_cb": out.warn,
+            "auto.offset.reset": program.reset_policy(command), "error_cb": out.warn,
         }
         if command.get("protocol") == "consumer":
             config["group.protocol"] = "consumer"

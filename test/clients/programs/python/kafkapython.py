@@ -11,6 +11,15 @@ from kafka.errors import CommitFailedError, RebalanceInProgressError
 import program
 
 
+def setting(kind, name, value, feature):
+    """The keyword argument for a setting that old releases lack."""
+    if name in kind.DEFAULT_CONFIG:
+        return {name: value}
+    if value:
+        raise program.Unsupported("this release has no " + feature)
+    return {}
+
+
 class Client:
     def __init__(self, seeds):
         self.common = {"bootstrap_servers": seeds.split(",")}
@@ -26,8 +35,9 @@ class Client:
 
     def produce(self, command, stop, out):
         producer = KafkaProducer(
-            **self.common, acks="all", compression_type=command.get("codec") or None,
-            enable_idempotence=command.get("idempotent", False), linger_ms=5)
+            **self.common, acks="all", compression_type=command.get("codec") or None, linger_ms=5,
+            retries=KafkaProducer.DEFAULT_CONFIG["retries"] or 600,  # old releases don't retry by default
+            **setting(KafkaProducer, "enable_idempotence", command.get("idempotent", False), "idempotent producer"))
         futures = [producer.send(command["topic"], value=value) for value in program.values(command, stop)]
         producer.flush()
         for future in futures:
@@ -36,9 +46,10 @@ class Client:
         return len(futures)
 
     def consume(self, command, stop, out):
-        consumer = KafkaConsumer(**self.common, group_id=None, auto_offset_reset="earliest")
+        consumer = KafkaConsumer(**self.common, group_id=None, auto_offset_reset=program.reset_policy(command))
         ranges = consumer.partitions_for_topic(command["topic"])
         consumer.assign([TopicPartition(command["topic"], r) for r in ranges])
+        consumer.seek_to_beginning()
         n, count = 0, command.get("count", 0)
         while not stop.asked() and not (count and n >= count):
             n += self._poll(consumer, out)
@@ -48,9 +59,9 @@ class Client:
         if command.get("protocol") == "consumer":
             raise program.Unsupported("it speaks the classic protocol only")
         consumer = KafkaConsumer(
-            command["topic"], **self.common, group_id=command["group"], auto_offset_reset="earliest",
+            command["topic"], **self.common, group_id=command["group"], auto_offset_reset=program.reset_policy(command),
             enable_auto_commit=False, session_timeout_ms=6000, heartbeat_interval_ms=1000,
-            group_instance_id=command.get("instance") or None)
+            **setting(KafkaConsumer, "group_instance_id", command.get("instance") or None, "static members"))
         while not stop.asked():
             if not self._poll(consumer, out):
                 continue

@@ -48,6 +48,11 @@ class Out:
         self.write(warn=str(text))
 
 
+def reset_policy(command):
+    """The value of auto.offset.reset."""
+    return "latest" if command.get("reset_to_end") else "earliest"
+
+
 def values(command, stop):
     """Yield the values of a produce command at its pace until its count is reached or stop is asked."""
     started, n = time.monotonic(), 0

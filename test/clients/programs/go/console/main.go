@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -35,10 +36,29 @@ func version() string {
 	return strings.TrimSuffix(strings.TrimPrefix(filepath.Base(found[0]), "kafka-tools-"), ".jar")
 }
 
+// namesInKafka3 has the names that differ in the tools of Kafka 3, for each class.
+var namesInKafka3 = map[string]map[string]string{
+	producerClass: {producerClass: "kafka.tools.ConsoleProducer", "--command-config": "--producer.config",
+		"--command-property": "--producer-property"},
+	consumerClass: {"--command-config": "--consumer.config", "--command-property": "--consumer-property",
+		"--formatter-property": "--property"},
+}
+
+const (
+	producerClass = "org.apache.kafka.tools.ConsoleProducer"
+	consumerClass = "org.apache.kafka.tools.consumer.ConsoleConsumer"
+)
+
 func (c console) java(class string, args ...string) []string {
-	return append([]string{"java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
+	line := append([]string{"java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
 		"-cp", filepath.Join(jars(), "*"), class, "--bootstrap-server", c.seeds,
 		"--command-config", os.Getenv("VTOP_JAVA_CONFIG")}, args...)
+	if strings.HasPrefix(version(), "3.") {
+		for i, word := range line {
+			line[i] = cmp.Or(namesInKafka3[class][word], word)
+		}
+	}
+	return line
 }
 
 func (c console) create(cmd program.Command) []string {
@@ -52,22 +72,26 @@ func (c console) produce(cmd program.Command) []string {
 		codec = "none"
 	}
 	// The tool defaults to three retries, 100 ms apart. Restore the Java producer's default for this one setting.
-	return c.java("org.apache.kafka.tools.ConsoleProducer", "--topic", cmd.Topic, "--compression-codec", codec,
+	return c.java(producerClass, "--topic", cmd.Topic, "--compression-codec", codec,
 		"--message-send-max-retries", "2147483647",
 		"--command-property", "acks=all", "--command-property", "linger.ms=5",
 		"--command-property", "enable.idempotence="+strconv.FormatBool(cmd.Idempotent))
 }
 
 func (c console) consumer(args ...string) []string {
-	return c.java("org.apache.kafka.tools.consumer.ConsoleConsumer", append([]string{
-		"--formatter-property", "print.partition=true", "--formatter-property", "print.offset=true", "--from-beginning"},
-		args...)...)
+	return c.java(consumerClass, append([]string{
+		"--formatter-property", "print.partition=true", "--formatter-property", "print.offset=true"}, args...)...)
 }
 
-func (c console) consume(cmd program.Command) []string { return c.consumer("--topic", cmd.Topic) }
+func (c console) consume(cmd program.Command) []string {
+	return c.consumer("--topic", cmd.Topic, "--from-beginning")
+}
 
 func (c console) group(cmd program.Command) ([]string, error) {
 	args := []string{"--topic", cmd.Topic, "--group", cmd.Group, "--command-property", "auto.commit.interval.ms=100"}
+	if !cmd.ResetToEnd {
+		args = append(args, "--from-beginning")
+	}
 	if cmd.Protocol == "consumer" {
 		args = append(args, "--command-property", "group.protocol=consumer")
 	} else {

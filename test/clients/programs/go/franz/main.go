@@ -116,9 +116,16 @@ func (c client) Group(ctx context.Context, cmd program.Command, out *program.Out
 		kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
 	}
 	if cmd.Protocol == "consumer" {
-		opts = append(opts, kgo.ServerSideBalancer())
+		protocol, err := newProtocol()
+		if err != nil {
+			return err
+		}
+		opts = append(opts, protocol)
 	} else {
 		opts = append(opts, kgo.SessionTimeout(6*time.Second), kgo.HeartbeatInterval(time.Second))
+	}
+	if cmd.ResetToEnd {
+		opts = append(opts, kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
 	}
 	if cmd.Instance != "" {
 		opts = append(opts, kgo.InstanceID(cmd.Instance))

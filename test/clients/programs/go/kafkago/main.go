@@ -141,6 +141,9 @@ func (c client) Group(ctx context.Context, cmd program.Command, out *program.Out
 	}
 	cfg := c.reader(cmd.Topic)
 	cfg.GroupID, cfg.StartOffset = cmd.Group, kafka.FirstOffset
+	if cmd.ResetToEnd {
+		cfg.StartOffset = kafka.LastOffset
+	}
 	cfg.SessionTimeout, cfg.HeartbeatInterval = 6*time.Second, time.Second
 	// Commit periodically. A synchronous commit retries on the connection to the dead coordinator, and then fails.
 	cfg.CommitInterval = 100 * time.Millisecond

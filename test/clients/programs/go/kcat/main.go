@@ -66,7 +66,10 @@ func (k kcat) consume(cmd program.Command) []string {
 }
 
 func (k kcat) group(cmd program.Command) ([]string, error) {
-	line := k.line("-u", "-f", format, "-X", "auto.offset.reset=earliest", "-X", "auto.commit.interval.ms=100")
+	line := k.line("-u", "-f", format, "-X", "auto.commit.interval.ms=100")
+	if !cmd.ResetToEnd {
+		line = append(line, "-X", "auto.offset.reset=earliest")
+	}
 	if cmd.Protocol == "consumer" {
 		if strings.Contains(version(), "librdkafka 2.0.") {
 			return nil, program.Unsupported("librdkafka has it since 2.4")

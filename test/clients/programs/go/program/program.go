@@ -31,6 +31,7 @@ type Command struct {
 	Group      string `json:"group"`
 	Instance   string `json:"instance"`
 	Protocol   string `json:"protocol"`
+	ResetToEnd bool   `json:"reset_to_end"`
 }
 
 // Record is a record as an application got it: range, offset and value.

@@ -162,12 +162,17 @@ func (c client) Group(ctx context.Context, cmd program.Command, out *program.Out
 		return program.Unsupported("its ConsumerGroup speaks the classic protocol only")
 	}
 	cfg := config()
-	cfg.Consumer.Offsets.Initial = sarama.OffsetOldest
+	if !cmd.ResetToEnd {
+		cfg.Consumer.Offsets.Initial = sarama.OffsetOldest
+	}
 	// Commit does not retry, so auto-commit has to.
 	cfg.Consumer.Offsets.AutoCommit.Interval = 100 * time.Millisecond
 	cfg.Consumer.Group.Session.Timeout = 6 * time.Second
 	cfg.Consumer.Group.Heartbeat.Interval = time.Second
 	cfg.Consumer.Group.InstanceId = cmd.Instance
+	if cmd.Instance != "" && !cfg.Version.IsAtLeast(sarama.V2_3_0_0) {
+		cfg.Version = sarama.V2_3_0_0 // the default of old releases is too low for static members
+	}
 	cfg.Consumer.Return.Errors = true
 	group, err := sarama.NewConsumerGroup(c.seeds, cmd.Group, cfg)
 	if err != nil {
