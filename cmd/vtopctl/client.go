@@ -45,6 +45,8 @@ of their software themselves. Rates are averages over ten seconds; -o json also 
 				drawClients(w, found.Clients, time.Now())
 				if len(found.Clients) == 0 && !req.Recent {
 					fmt.Fprintln(w, "no such client is connected; --recent adds those that have disconnected")
+				} else if !req.Recent {
+					fmt.Fprintln(cmd.ErrOrStderr(), "note: --recent adds the clients that have disconnected")
 				}
 			})
 		},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -84,9 +85,15 @@ Write it with a time zone (RFC 3339), as @ and milliseconds since 1970, or relat
 	return cmd
 }
 
+// namedEnds has the words for the two ends of a range, in every command.
+var namedEnds = map[string]string{
+	"start": adminapi.ToEarliest, "beginning": adminapi.ToEarliest, "earliest": adminapi.ToEarliest,
+	"oldest": adminapi.ToEarliest, "end": adminapi.ToLatest, "latest": adminapi.ToLatest, "newest": adminapi.ToLatest,
+}
+
 // resetTo parses the value of --to. Relative times count back from now.
 func resetTo(req *adminapi.ResetRequest, to string, now time.Time) error {
-	if end, err := input.Choice(to, adminapi.ToEarliest, adminapi.ToLatest); err == nil {
+	if end, ok := namedEnds[strings.ToLower(input.Clean(to))]; ok {
 		req.To = end
 		return nil
 	}

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -26,6 +27,7 @@ func TestResetTo(t *testing.T) {
 		{"-1w", adminapi.ResetRequest{To: adminapi.ToTime, Time: now.AddDate(0, 0, -7)}},
 		{"-60d12h", adminapi.ResetRequest{To: adminapi.ToTime, Time: now.Add(-1452 * time.Hour)}},
 		{"@1771056000000", adminapi.ResetRequest{To: adminapi.ToTime, Time: now}},
+		{"end", adminapi.ResetRequest{To: adminapi.ToLatest}},
 		{" Latest", adminapi.ResetRequest{To: adminapi.ToLatest}},
 		{to: ""},
 		{to: "-"},
@@ -44,6 +46,14 @@ func TestResetTo(t *testing.T) {
 		err := resetTo(&got, row.to, now)
 		if (err == nil) != (row.want.To != "") || got != row.want {
 			t.Errorf("--to %q: %+v, %v, want %+v", row.to, got, err, row.want)
+		}
+	}
+}
+
+func TestPosition_ATypographicMinusCountsFromTheEnd(t *testing.T) {
+	for _, text := range []string{"-2", "−2", "–2"} {
+		if got, err := position("from", text, time.Now()); err != nil || got != records.BeforeEnd(2) {
+			t.Errorf("%q: got %+v, %v", text, got, err)
 		}
 	}
 }

@@ -80,7 +80,7 @@ func topicDescribeCommand(o *options) *cobra.Command {
 			return o.print(cmd, t, func(w io.Writer) { drawTopic(w, t) })
 		},
 	}
-	addSort(cmd, &order, "range", "bytes", "records", "rate", "in", "out", "records-in")
+	addSort(cmd, &order, "range", "bytes", "size", "records", "rate", "in", "out", "records-in")
 	return cmd
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
 	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 const consumeHelp = `Prints the records of a topic, or searches them. By default it reads from the start to the present end.
@@ -225,19 +226,23 @@ func cutSpan(text string, now time.Time) (from, until string, ok bool) {
 
 // position reads the value of --from or --until.
 func position(flag, text string, now time.Time) (records.Position, error) {
-	switch text = input.Clean(text); strings.ToLower(text) {
-	case "", "start", "beginning", "earliest", "oldest":
+	text = input.Clean(text)
+	switch end := namedEnds[strings.ToLower(text)]; {
+	case text == "" || end == adminapi.ToEarliest:
 		return records.Position{}, nil
-	case "end", "latest", "newest":
+	case end == adminapi.ToLatest:
 		return records.BeforeEnd(0), nil
 	}
 	if strings.HasPrefix(text, "+") {
 		return records.Position{}, usagef("--%s %s: want an offset without a sign, or -N for N before the end", flag, text)
 	}
-	if n, err := input.Int(text); err == nil && strings.HasPrefix(text, "-") {
+	if n, err := input.Int(text); err == nil && (n < 0 || strings.HasPrefix(text, "-")) {
 		return records.BeforeEnd(max(0, -n)), nil
 	} else if err == nil {
 		return records.AtOffset(n), nil
+	}
+	if strings.HasPrefix(text, "s@") { // as in kcat
+		text = text[1:]
 	}
 	at, err := input.Time(text, now)
 	if bare, ok := strings.CutPrefix(text, "@"); ok && err != nil {

@@ -21,6 +21,7 @@ averages over ten seconds. A question mark means that a node did not respond.`
 // topicOrders has the values by which topics can be sorted, the largest first.
 var topicOrders = map[string]func(*adminapi.Usage) float64{
 	"bytes":   func(u *adminapi.Usage) float64 { return float64(u.Bytes) },
+	"size":    func(u *adminapi.Usage) float64 { return float64(u.Bytes) },
 	"records": func(u *adminapi.Usage) float64 { return float64(u.Records) },
 	"rate":    func(u *adminapi.Usage) float64 { return u.ProducedBytes + u.FetchedBytes },
 	"in":      func(u *adminapi.Usage) float64 { return u.ProducedBytes },
@@ -56,7 +57,7 @@ func topicListCommand(o *options) *cobra.Command {
 			return o.print(cmd, topics, func(w io.Writer) { drawTopics(w, topics) })
 		},
 	}
-	addSort(cmd, &order, "name", "bytes", "records", "rate", "in", "out", "records-in")
+	addSort(cmd, &order, "name", "bytes", "size", "records", "rate", "in", "out", "records-in")
 	return cmd
 }
 
@@ -96,7 +97,7 @@ func drawUsage(w io.Writer, t *adminapi.TopicDetail) {
 	u := t.Usage
 	fmt.Fprintf(w, "size %s (%s on all disks), %s records\n", size(u.Bytes), size(u.DiskBytes),
 		recordCount(u.Records, u.Compacted))
-	fmt.Fprintf(w, "in %s (records: %s), out %s; vtopctl client list --topic %s shows the clients\n",
+	fmt.Fprintf(w, "in %s (records: %s), out %s; vtopctl client list --recent --topic %s shows the clients\n",
 		bytesPerSecond(u.ProducedBytes), recordsPerSecond(u.ProducedRecords), bytesPerSecond(u.FetchedBytes), t.Name)
 	drawSilent(w, u.Silent)
 	fmt.Fprintln(w)

@@ -124,7 +124,7 @@ func NewTextReader(r io.Reader) io.Reader {
 	}
 	head, _ := buffered.Peek(4) // a shorter stream has a shorter head
 	if wide := markedEncoding(head); wide != nil {
-		return wide.NewDecoder().Reader(buffered)
+		return &losslessReader{from: wide.NewDecoder().Reader(buffered)}
 	}
 	if bytes.HasPrefix(head, []byte(utf8Mark)) {
 		_, _ = buffered.Discard(len(utf8Mark)) // these bytes are buffered
@@ -135,3 +135,21 @@ func NewTextReader(r io.Reader) io.Reader {
 type failedReader struct{ err error }
 
 func (r failedReader) Read([]byte) (int, error) { return 0, r.err }
+
+var errNotText = errors.New("the input begins with a byte order mark of UTF-16 or UTF-32, but is not such text: " +
+	"if it is binary, add --format raw or --delimiter")
+
+// losslessReader fails at the first character that a decoder has replaced.
+type losslessReader struct {
+	from io.Reader
+	tail []byte // the end of the last read, which may be a part of such a character
+}
+
+func (r *losslessReader) Read(p []byte) (int, error) {
+	n, err := r.from.Read(p)
+	if r.tail = append(r.tail, p[:n]...); bytes.Contains(r.tail, []byte("\uFFFD")) {
+		return 0, errNotText
+	}
+	r.tail = append(r.tail[:0], r.tail[max(len(r.tail)-2, 0):]...)
+	return n, err
+}

@@ -1,7 +1,9 @@
 package input
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"math"
 	"math/rand/v2"
@@ -45,7 +47,8 @@ func TestSize(t *testing.T) {
 
 func TestRate(t *testing.T) {
 	check(t, Rate, map[string]int64{"50MB/s": 5e7, "50 MiB/S": 50 << 20, "50MB": 5e7, "50MBps": 5e7, "1 MB / sec": 1e6,
-		"0": 0}, map[string]string{"400Mbps": "bits", "1Gbit/s": "bits", "1,5MB/s": "comma", "5MB/min": "per second"})
+		"0": 0}, map[string]string{"400Mbps": "bits", "1Gbit/s": "bits", "1,5MB/s": "comma", "5MB/min": "per second",
+		"400Mb/s": "bits"})
 }
 
 func TestInt(t *testing.T) {
@@ -201,4 +204,20 @@ func FuzzValues(f *testing.F) {
 		_, _ = Settings([]string{text})
 		_ = CheckPrincipal(Principal(text))
 	})
+}
+
+func TestSettings_KeywordsAsTyped(t *testing.T) {
+	got, err := Settings([]string{"compression.type=ZSTD", "cleanup.policy=[Compact, delete]", "preallocate=yes",
+		"message.timestamp.type=logappendtime"})
+	want := map[string]string{"compression.type": "zstd", "cleanup.policy": "compact,delete", "preallocate": "true",
+		"message.timestamp.type": "LogAppendTime"}
+	if err != nil || !maps.Equal(got, want) {
+		t.Errorf("got %v (%v), want %v", got, err, want)
+	}
+}
+
+func TestNewTextReader_RefusesBinaryDataThatBeginsLikeUTF16(t *testing.T) {
+	if got, err := io.ReadAll(NewTextReader(strings.NewReader("\xff\xfe\x01\x02\x03"))); !errors.Is(err, errNotText) {
+		t.Errorf("got %q and the error %v", got, err)
+	}
 }

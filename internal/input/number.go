@@ -103,7 +103,9 @@ func Size(text string) (int64, error) {
 
 var (
 	perSecond = regexp.MustCompile(`(?i)( ?/ ?(s|sec|second)| per second)$`)
-	bitsUnit  = regexp.MustCompile(`((?i:bits?)|b(?i:ps))$`)
+	// bitsPerSecond matches the speed of a link as ethtool prints it: 1000Mb/s.
+	bitsPerSecond = regexp.MustCompile(`[KMGT]b ?/ ?s$`)
+	bitsUnit      = regexp.MustCompile(`((?i:bits?)|b(?i:ps))$`)
 )
 
 // Rate reads bytes per second: a size, with or without "/s".
@@ -111,6 +113,8 @@ func Rate(text string) (int64, error) {
 	size := perSecond.ReplaceAllString(normalize(text), "")
 	if strings.HasSuffix(size, "Bps") {
 		size = strings.TrimSuffix(size, "ps")
+	} else if bitsPerSecond.MatchString(normalize(text)) {
+		size += "it"
 	}
 	n, err := byteCount(size, "50MB/s or 50MiB/s, in bytes per second")
 	if err != nil {

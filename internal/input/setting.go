@@ -39,9 +39,9 @@ func Settings(args []string) (map[string]string, error) {
 func settingValue(name, text string) (string, error) {
 	if !strings.HasSuffix(name, ".ms") && !strings.HasSuffix(name, ".bytes") {
 		if inner, ok := strings.CutPrefix(text, "["); ok && strings.HasSuffix(inner, "]") {
-			return strings.TrimSuffix(inner, "]"), nil // a list as in kafka-configs
+			text = strings.Join(List(strings.TrimSuffix(inner, "]")), ",") // a list as in kafka-configs
 		}
-		return text, nil
+		return keyword(name, text), nil
 	}
 	n, err := Int(text)
 	switch {
@@ -56,4 +56,21 @@ func settingValue(name, text string) (string, error) {
 		n = d.Milliseconds()
 	}
 	return strconv.FormatInt(n, 10), err
+}
+
+// keyword returns the value of a setting with fixed words as Kafka spells it. It leaves all other text as it is.
+func keyword(name, text string) string {
+	switch {
+	case name == "cleanup.policy" || name == "compression.type":
+		return strings.ToLower(text)
+	case name == "message.timestamp.type":
+		if word, err := Choice(text, "CreateTime", "LogAppendTime"); err == nil {
+			return word
+		}
+	case name == "preallocate" || name == "vtop.validate.records" || strings.HasSuffix(name, "able"):
+		if on, err := Bool(text); err == nil {
+			return strconv.FormatBool(on)
+		}
+	}
+	return text
 }
