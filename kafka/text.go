@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/plain"
 )
 
 // Strings in the protocol are UTF-8, and some clients fail on a response with anything else. But other clients send
@@ -24,7 +25,7 @@ func validText(s string) string {
 	if utf8.ValidString(s) {
 		return s
 	}
-	s = string([]rune(s))
+	s = plain.Valid(s)
 	return strings.ToValidUTF8(s[:min(len(s), math.MaxInt16)], "")
 }
 

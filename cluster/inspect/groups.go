@@ -11,6 +11,7 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -32,7 +33,8 @@ func (a *Admin) listGroups(ctx context.Context, n *cluster.Node, _ adminapi.None
 	return out, nil
 }
 
-// groupStates has the reports of coordinators by group id. A coordinator that does not respond has no entry.
+// groupStates has the reports of coordinators by group id, as JSON shows it. A coordinator that does not respond has no
+// entry.
 type groupStates map[vtop.NodeName]map[string]adminapi.LocalGroup
 
 // lookAtGroups asks all nodes and some coordinators at the same time.
@@ -46,7 +48,7 @@ func (a *Admin) lookAtGroups(ctx context.Context, n *cluster.Node, req adminapi.
 	for name, groups := range listed {
 		out[name] = map[string]adminapi.LocalGroup{}
 		for _, g := range groups {
-			out[name][g.Group] = g
+			out[name][plain.Valid(g.Group)] = g
 		}
 	}
 	return <-looked, out
@@ -71,7 +73,7 @@ func localGroups(_ context.Context, n *cluster.Node, _ adminapi.None) ([]adminap
 func (p *picture) describeGroup(g *fsm.Group, members []group.ConsumerMemberDescription,
 	states groupStates) (adminapi.Group, []adminapi.GroupOffset) {
 	c := p.state.Coordinator(g.Slot)
-	local := states[c.Holder][g.ID]
+	local := states[c.Holder][plain.Valid(g.ID)]
 	offsets, lag := p.groupOffsets(positionsOf(p.state, g.ID, members))
 	return adminapi.Group{
 		Group: g.ID, Kind: g.Kind.String(), State: cmp.Or(local.State, stateUnknown), Epoch: g.Epoch,
@@ -162,9 +164,11 @@ func (a *Admin) coordinatorOf(n *cluster.Node, id, at string) (*group.Coordinato
 // deleteGroup returns once the group has been removed from the metadata.
 func (a *Admin) deleteGroup(ctx context.Context, n *cluster.Node,
 	req adminapi.GroupRequest) (none adminapi.None, _ error) {
-	if _, err := groupNamed(n.State(), req.ID); err != nil {
+	g, err := groupNamed(n.State(), req.ID)
+	if err != nil {
 		return none, err
 	}
+	req.ID = g.ID
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	here, there, holder, err := a.coordinatorOf(n, req.ID, req.At)

@@ -3,10 +3,13 @@ package inspect
 import (
 	"iter"
 	"slices"
+	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -34,6 +37,17 @@ func noNode(name string) error {
 
 func groupNamed(state *fsm.State, id string) (*fsm.Group, error) {
 	g, ok := state.Group(id)
+	if !ok && utf8.ValidString(id) && strings.ContainsRune(id, utf8.RuneError) { // an id as JSON has shown it
+		for other := range state.Groups() {
+			if plain.Valid(other.ID) != id {
+				continue
+			} else if ok {
+				return nil, adminapi.Errorf(adminapi.CodeConflict, "%q may be the group %q or %q", id, g.ID, other.ID).
+					WithHint("these ids are not UTF-8: use a Kafka client that sends the exact bytes")
+			}
+			g, ok = other, true
+		}
+	}
 	if !ok {
 		return nil, adminapi.Errorf(adminapi.CodeNotFound, "group %q not found", id).
 			WithHint("vtopctl group list shows the groups")

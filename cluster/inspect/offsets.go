@@ -16,6 +16,9 @@ import (
 // resetOffsets changes all offsets or none, and returns once they are committed to the metadata.
 func (a *Admin) resetOffsets(ctx context.Context, n *cluster.Node,
 	req adminapi.ResetRequest) ([]adminapi.OffsetReset, error) {
+	if g, err := groupNamed(n.State(), req.Group); err == nil { // the plan reports an error
+		req.Group = g.ID
+	}
 	p := a.look(ctx, n, adminapi.LocalRequest{Topics: req.Topic})
 	resets, offsets, err := p.resets(req, func(ranges []*fsm.Range) map[vtop.Range]int64 {
 		return a.timesOf(ctx, ranges, req.Time)

@@ -97,3 +97,11 @@ func JSON(encoded []byte) []byte {
 	}
 	return append(out, encoded[copied:]...)
 }
+
+// Valid replaces each byte that is not UTF-8 with U+FFFD, as JSON and Kafka's protocol show it.
+func Valid(s string) string {
+	if utf8.ValidString(s) {
+		return s
+	}
+	return string([]rune(s))
+}
