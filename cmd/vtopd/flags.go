@@ -169,6 +169,7 @@ func merge(f *pflag.FlagSet, c *config, environ func(string) (string, bool)) err
 	if err != nil {
 		return err
 	}
+	c.listenerSettings = append([]string{}, splitListenerSettings(strings.Join(c.listenerSettings, ","))...)
 	return c.useFormerSettings(given, os.Stderr)
 }
 

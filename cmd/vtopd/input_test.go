@@ -19,6 +19,7 @@ import (
 
 // typed has for each type of flag a clean value, and forms that must give the same settings.
 var typed = map[string][]string{
+	"stringArray": {"1:a=b,c,2:d=e", " 1:a=b,c , 2:d=e ", "“1:a=b,c,2:d=e”"},
 	"string":      {"x1", "x1 ", "\u00a0x1\r", `"x1"`, "“x1”"},
 	"stringSlice": {"a,b", "a, b ", "a,b,\r", `["a", "b"]`},
 	"bool":        {"false", "No", "off\r"},

@@ -75,7 +75,7 @@ func (c *config) listeners() ([]*listener, error) {
 		}
 		all = append(all, l)
 	}
-	for _, setting := range splitListenerSettings(strings.Join(c.listenerSettings, ",")) {
+	for _, setting := range c.listenerSettings {
 		if err := applyListenerSetting(all, setting); err != nil {
 			return nil, fmt.Errorf("--kafka-listener-settings %q: %w", setting, err)
 		}

@@ -65,7 +65,7 @@ func FuzzListenerSettings(f *testing.F) {
 	f.Add("2:kafka-sasl-mechanisms=PLAIN,SCRAM-SHA-256, 1:kafka-tls-cert=")
 	f.Fuzz(func(t *testing.T, text string) {
 		c := defaults()
-		c.kafkaAddr, c.listenerSettings = "a:1,a:2", []string{text}
+		c.kafkaAddr, c.listenerSettings = "a:1,a:2", splitListenerSettings(text)
 		if all, err := c.listeners(); err == nil && (all[0].kafkaAddr != "a:1" || all[1].DataDir != c.DataDir) {
 			t.Errorf("%q changed a setting that listeners share", text)
 		}
