@@ -114,7 +114,7 @@ func (c *call) auditLeave(id string, leavers []group.Leaver, errs []error, err e
 
 // isSender relies on the id of a member beginning with its instance id, or with the start of its client id.
 func (c *call) isSender(l group.Leaver) bool {
-	client := c.frame.client
+	client := validText(c.frame.client)
 	return l.MemberID != "" && c.frame.conn.groups.byConsumer() &&
 		(l.InstanceID != nil || strings.HasPrefix(l.MemberID, client[:min(len(client), 64)]))
 }

@@ -174,6 +174,9 @@ func (s *Server) quotaOf(client *quotaClient, kind quotaKind) (int64, *bucket) {
 		return 0, nil
 	}
 	q, ok := s.node.State().QuotaOf(client.user, client.id, quotaRates[kind])
+	if shown := validText(client.id); shown != client.id && q.Entity.Client.Match != fsm.QuotaExact {
+		q, ok = s.node.State().QuotaOf(client.user, shown, quotaRates[kind]) // operators see only that name
+	}
 	if !ok {
 		q = fsm.ClientQuota{Produce: s.cfg.ProduceQuota, Fetch: s.cfg.FetchQuota}
 	}

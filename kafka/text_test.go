@@ -84,6 +84,17 @@ func TestText_AToolDeletesWhatItWasShown(t *testing.T) {
 	}
 }
 
+func TestText_AQuotaForTheShownNameApplies(t *testing.T) {
+	c := newFakeCluster(t, 1, nil)
+	c.mustApply(&fsm.AlterClientQuotas{Items: []fsm.QuotaChange{{Entity: ofClient(shown), SetFetch: true, Fetch: 7}}})
+	s := c.nodes[0].server
+	f := &frame{}
+	s.firstPortConn(nullConn{}, "192.0.2.1").identifyClient(f, []byte(latin1))
+	if rate, _ := s.quotaOf(f.quota, quotaFetch); rate != 7 {
+		t.Errorf("the rate is %d, want 7", rate)
+	}
+}
+
 func TestText_CleaningLeavesSharedMemoryAlone(t *testing.T) {
 	name, names := latin1, []string{latin1}
 	resp := &kmsg.ConsumerGroupDescribeResponse{Groups: []kmsg.ConsumerGroupDescribeResponseGroup{{

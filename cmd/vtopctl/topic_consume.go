@@ -163,6 +163,10 @@ func (f *consumeFlags) parsePositions(cmd *cobra.Command, now time.Time) (err er
 	if starts > 1 {
 		return usagef("--from, --offset and --last each say where to start: choose one")
 	}
+	if starts > 0 && f.query.Group != "" && !cmd.Flags().Changed("last") {
+		fmt.Fprintln(cmd.ErrOrStderr(), "note: the group's committed offsets come first, so this start applies only to "+
+			"ranges without one; 'vtopctl group offsets reset' moves them")
+	}
 	fromFlag, untilFlag := "from", "until"
 	if f.offset != "" {
 		fromFlag, f.from = "offset", f.offset

@@ -128,6 +128,9 @@ func (c *config) checkListeners(refuse refuser) {
 		if err := checkAddress("kafka", l.kafkaAddr, l.Advertise.Kafka); err != nil {
 			refuse("%w", err)
 		}
+		if slices.Contains([]string{c.PeerBind, c.GossipBind, c.adminAddr}, l.kafkaAddr) {
+			refuse("--kafka-addr %s is also the address of the peer, gossip or admin port: choose another", l.kafkaAddr)
+		}
 		if !l.differs && commonChecked {
 			continue
 		}

@@ -48,6 +48,7 @@ func TestListeners_RefusedSettings(t *testing.T) {
 	const two = "--kafka-addr 127.0.0.1:1,127.0.0.1:2 "
 	for args, want := range map[string]string{
 		two + "--kafka-advertise a:1":                                   "one for each listener",
+		two + "--peer-addr 127.0.0.1:2":                                 "also the address",
 		two + "--kafka-advertise a:1,a:1":                               "the same address",
 		"--kafka-addr 127.0.0.1:1,0.0.0.0:2":                            "--kafka-advertise",
 		two + "--kafka-listener-settings 3:kafka-max-reauth=1h":         "there is no listener 3",

@@ -83,7 +83,7 @@ func (l *lines) Next() (*Record, error) {
 		if l.Format == Auto {
 			l.Format = detect(line)
 		}
-		if l.Format == JSON && len(bytes.TrimSpace(line)) == 0 {
+		if l.Format == JSON && len(bytes.TrimSpace(line)) == 0 || len(l.KeySeparator) > 0 && len(line) == 0 {
 			continue
 		}
 		r, err := l.parse(line)
