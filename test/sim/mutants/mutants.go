@@ -199,7 +199,7 @@ var Upgrades = []Elsewhere{
 		"type SetHeal struct {\n\tBy string `cbor:\"9,keyasint,omitempty\"`\n",
 	}}},
 	{"a changed rule without a feature", "fsm", "TestReleases_LogsReplayToTheirStateHashes", []Edit{{
-		"fsm/cmd_register_node.go", "n.Identity, n.RegisteredAt, n.Pending = c.Identity, c.At, nil",
+		"fsm/cmd_register_node.go", "n.Identity, n.RegisteredAt, n.Pending, n.SilentSince = c.Identity, c.At, nil, 0",
 		"n.Identity, n.RegisteredAt = c.Identity, c.At",
 	}}},
 	{"a new file version below its feature level", "storage", "TestSetLevel_KeepsTheOldIdentityUntilItsLevel", []Edit{{
