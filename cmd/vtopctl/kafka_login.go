@@ -293,5 +293,5 @@ func (k *kafkaLogin) connectionHint() string {
 	if k.user+k.tokenFile+k.cert == "" {
 		hint += "; a port that requires a login needs --kafka-user, --kafka-token-file or --kafka-tls-cert"
 	}
-	return hint
+	return hint + "; --bootstrap selects another listener"
 }
