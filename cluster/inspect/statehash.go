@@ -184,7 +184,8 @@ func differences(h *adminapi.StateHashes) []adminapi.Problem {
 		Kind: kindMetadataDiffers, Subject: strings.Join(differ, ", "),
 		Message: fmt.Sprintf("its metadata differs from that of %s at index %d", strings.Join(same, ", "), h.Index),
 		Hint: "stop vtopd there, move raft/ in its data directory away, and start it again: it gets the metadata from " +
-			"the other nodes, and its records stay",
+			"the other nodes, and its records stay. If disks were restored from copies, run 'vtopd mark-restored' there " +
+			"instead, because its records may differ too",
 	}
 	if 2*len(same) <= len(h.Nodes) {
 		p.Subject = "metadata"

@@ -41,7 +41,7 @@ type Config struct {
 	CatchUp func(ctx context.Context) error
 	// DiskFull reports whether the data disk of another node is nearly full. Default: always false.
 	DiskFull func(vtop.NodeName) bool
-	// Diverged is called before a log is truncated or quarantined, with the first offset that the epoch table
+	// Diverged is called before a log is truncated, quarantined or set aside, with the first offset that the metadata
 	// contradicts, and the offset below which the replica knows its records to be committed. After an error, the log is
 	// not truncated. Optional.
 	Diverged func(r vtop.Range, log *storage.Log, from, known vtop.Offset) error

@@ -55,6 +55,17 @@ func (e *Engine) settle(r vtop.Range) {
 	e.Compactor.Follow(st, rg)
 }
 
+// reportForgotten calls Config.Diverged for a log whose topic the metadata has never had.
+func (e *Engine) reportForgotten(r vtop.Range, st *fsm.State) {
+	log := e.store.Get(r)
+	if _, known := st.Topic(r.Topic); known || log == nil || e.cfg.Diverged == nil {
+		return
+	}
+	if err := e.cfg.Diverged(r, log, log.Start(), 0); err != nil { // the directory is kept in any case
+		e.log.Warn("failed to copy the records of a topic that the metadata lacks", "range", e.name(r), "error", err)
+	}
+}
+
 // clear removes a replica that the metadata no longer lists on this node. It deletes the files only if the topic has a
 // tombstone (E4). Otherwise it moves them out of the way and keeps them (storage.Store.SetAside).
 func (e *Engine) clear(s *slot, st *fsm.State) {
@@ -77,6 +88,7 @@ func (e *Engine) clear(s *slot, st *fsm.State) {
 		if st.Deleted(s.r.Topic) {
 			err = e.store.Delete(s.r)
 		} else {
+			e.reportForgotten(s.r, st)
 			err = e.store.SetAside(s.r, "the metadata lists no replica of the range on this node")
 		}
 		if err != nil {

@@ -25,8 +25,9 @@ func segmentExportCommand() *cobra.Command {
 		Short: "Print the records of segment files as JSON lines",
 		Long: `Print the records of segment files as JSON lines, which 'vtopctl topic produce' reads. It needs no node.
 
-Use it for records that a node has set aside. It stops at the first damaged batch, after the records before it.`,
-		Example: "  vtopctl segment export /var/lib/vtop/store/aside/committed-records-*.log > lost.jsonl",
+Use it for records that a node has set aside. The field topic has the topic's id. The command stops at the first
+damaged batch, after the records before it.`,
+		Example: "  vtopctl segment export FILE > lost.jsonl    # FILE is in the hint of 'vtopctl status'",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, paths []string) error {
 			out := bufio.NewWriter(cmd.OutOrStdout())
@@ -47,6 +48,7 @@ func exportSegment(out io.Writer, path string) error {
 	}
 	defer file.Close()
 	var line []byte
+	topic, index := rangeOfFile(path)
 	for in, at := bufio.NewReader(file), 0; ; {
 		b, err := readBatch(in)
 		if errors.Is(err, io.EOF) {
@@ -54,7 +56,7 @@ func exportSegment(out io.Writer, path string) error {
 		}
 		var read kgo.FetchPartition
 		if err == nil {
-			read, _ = kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Partition: rangeOfFile(path)},
+			read, _ = kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{},
 				&kmsg.FetchResponseTopicPartition{RecordBatches: b}, kgo.DefaultDecompressor(), nil)
 			err = read.Err
 		}
@@ -62,6 +64,7 @@ func exportSegment(out io.Writer, path string) error {
 			return fmt.Errorf("%s: no valid batch at byte %d: %w", path, at, err)
 		}
 		for _, r := range read.Records {
+			r.Topic, r.Partition = topic, index
 			line = append(records.AppendJSON(line[:0], r), '\n')
 			if _, err := out.Write(line); err != nil {
 				return err
@@ -72,17 +75,17 @@ func exportSegment(out io.Writer, path string) error {
 }
 
 // rangeInPath matches the topic id and the range, in the name of a file or of its directory.
-var rangeInPath = regexp.MustCompile(`[0-9a-f-]{36}-(\d+)(\.log|(\.\d+)?/[^/]+)$`)
+var rangeInPath = regexp.MustCompile(`([0-9a-f-]{36})-(\d+)(\.log|(\.\d+)?/[^/]+)$`)
 
-// rangeOfFile returns the index of the range that a file belongs to, or 0 if its path does not say.
-func rangeOfFile(path string) int32 {
+// rangeOfFile returns the topic id and the index of the range that a file belongs to, if its path says.
+func rangeOfFile(path string) (topic string, index int32) {
 	path, _ = filepath.Abs(path)
 	m := rangeInPath.FindStringSubmatch(path)
 	if m == nil {
-		return 0
+		return "unknown", 0
 	}
-	index, _ := strconv.ParseInt(m[1], 10, 32)
-	return int32(index)
+	n, _ := strconv.ParseInt(m[2], 10, 32)
+	return m[1], int32(n)
 }
 
 // readBatch returns the next batch. It returns io.EOF at the end, and at the zeros after the last batch of a tail.

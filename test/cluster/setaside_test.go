@@ -17,7 +17,7 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-func produceMarked(t *testing.T, c *harness.Cluster, mark string, count int) {
+func produceMarked(t *testing.T, c *harness.Cluster, topic, mark string, count int) {
 	t.Helper()
 	client, err := kgo.NewClient(harness.ClientOptions(c.Bootstrap())...)
 	if err != nil {
@@ -28,7 +28,7 @@ func produceMarked(t *testing.T, c *harness.Cluster, mark string, count int) {
 	defer cancel()
 	var all []*kgo.Record
 	for i := range count {
-		all = append(all, &kgo.Record{Topic: "orders", Value: fmt.Append(nil, mark, i)})
+		all = append(all, &kgo.Record{Topic: topic, Value: fmt.Append(nil, mark, i)})
 	}
 	if err := client.ProduceSync(ctx, all...).FirstErr(); err != nil {
 		t.Fatal(err)
@@ -40,27 +40,30 @@ func produceMarked(t *testing.T, c *harness.Cluster, mark string, count int) {
 func TestSetAside_TheLastCopyOfCommittedRecordsIsKeptAndExported(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
 	createTopic(t, c, "orders", 1, 3)
-	produceMarked(t, c, "early-", 100)
+	produceMarked(t, c, "orders", "early-", 100)
 	c.WaitCaughtUp("orders", time.Minute)
 	good, _ := c.Holder("orders", 0)
 	restored := follower(t, c, "orders")
 	away := c.Nodes[3-good.Index-restored.Index]
 	away.Kill()
-	awaitFloor := func(floor int64) {
+	awaitFloor := func(topic string, floor int64) {
 		c.Eventually(time.Minute, "the floor", func() error {
-			if _, lease := c.Holder("orders", 0); lease.Floor < floor {
+			if _, lease := c.Holder(topic, 0); lease.Floor < floor {
 				return fmt.Errorf("it is %d", lease.Floor)
 			}
 			return nil
 		})
 	}
-	awaitFloor(100)
+	awaitFloor("orders", 100)
 	saved := restored.Dir + "-saved"
 	restored.Pause()
 	copyDir(t, restored.Dir, saved)
 	restored.Resume()
-	produceMarked(t, c, "lost-", 2000)
-	awaitFloor(2100)
+	createTopic(t, c, "forgotten", 1, 3)
+	produceMarked(t, c, "forgotten", "gone-", 7)
+	produceMarked(t, c, "orders", "lost-", 2000)
+	awaitFloor("forgotten", 7)
+	awaitFloor("orders", 2100)
 	good.Kill()
 	restored.Kill()
 	removeAll(t, restored.Dir)
@@ -68,19 +71,20 @@ func TestSetAside_TheLastCopyOfCommittedRecordsIsKeptAndExported(t *testing.T) {
 	restored.Start()
 	away.Start()
 	c.WaitReady()
-	produceMarked(t, c, "later-", 10)
+	produceMarked(t, c, "orders", "later-", 10)
 	good.Start()
 
 	setAside := func(p adminapi.Problem) bool {
 		return p.Kind == "committed_set_aside" && p.Subject == "orders/0 on "+good.Name
 	}
 	statusNames(t, away, "the records that were set aside", func(s *adminapi.Status) error {
-		if i := slices.IndexFunc(s.Problems, setAside); i < 0 || !strings.Contains(s.Problems[i].Message, "100 to 2099") {
+		if i := slices.IndexFunc(s.Problems, setAside); i < 0 || !strings.Contains(s.Problems[i].Message, "100 to 2099") ||
+			!strings.Contains(fmt.Sprint(s.Problems), "offsets 0 to 6 ") {
 			return fmt.Errorf("the problems are %+v", s.Problems)
 		}
 		return nil
 	})
-	files, _ := filepath.Glob(filepath.Join(good.Dir, "store", "aside", "committed-records-*"))
+	files, _ := filepath.Glob(filepath.Join(good.Dir, "store", "aside", "committed-records-100-*"))
 	entries, _ := filepath.Glob(filepath.Join(good.Dir, "store", "aside", "*-raft-*"))
 	out, errOut, code := good.Ctl(append([]string{"segment", "export"}, files...)...)
 	if code != 0 || strings.Count(out, "\n") != 2000 || strings.Count(out, `"value":"lost-`) != 2000 || len(entries) == 0 {
@@ -91,7 +95,12 @@ func TestSetAside_TheLastCopyOfCommittedRecordsIsKeptAndExported(t *testing.T) {
 	if out, err := again.CombinedOutput(); err != nil {
 		t.Fatalf("topic produce: %v: %s", err, out)
 	}
-	awaitFloor(2110)
+	if last := c.MustCtl("topic", "consume", "orders", "--from", "2109", "-o", "raw"); last != "lost-1999\n" {
+		t.Errorf("the last record is %q", last)
+	}
+	if text, _ := os.ReadFile(entries[0]); !strings.Contains(string(text), `"Name":"forgotten"`) {
+		t.Errorf("%s does not name the lost topic", entries[0])
+	}
 	if err := os.Remove(files[0]); err != nil {
 		t.Fatal(err)
 	}

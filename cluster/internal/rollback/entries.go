@@ -28,7 +28,9 @@ type entry struct {
 	Term  uint64 `json:"term"`
 	// Command names the command, or the type of an entry that has none.
 	Command string `json:"command"`
-	Data    []byte `json:"data"`
+	// Fields is the command for people, and Data as it was stored.
+	Fields fsm.Command `json:"fields,omitempty"`
+	Data   []byte      `json:"data"`
 }
 
 // KeepEntries copies the entries that Raft is about to replace by those of another leader. committed is the highest
@@ -44,7 +46,7 @@ func (k *Keeper) KeepEntries(log raft.LogStore, first, last, committed uint64) e
 	}
 	err := k.write(fmt.Sprintf("%s-%d-%d%s", prefix, first, last, entriesSuffix), func(emit func([]byte) error) error {
 		return k.NoteEntries(log, first, last, func(l *raft.Log) error {
-			line, err := json.Marshal(entry{l.Index, l.Term, commandOf(l), l.Data})
+			line, err := json.Marshal(entryOf(l))
 			return cmp.Or(err, emit(append(line, '\n')))
 		})
 	})
@@ -79,11 +81,12 @@ func (k *Keeper) NoteEntries(log raft.LogStore, first, last uint64, visit func(*
 	return nil
 }
 
-func commandOf(l *raft.Log) string {
+func entryOf(l *raft.Log) entry {
+	e := entry{Index: l.Index, Term: l.Term, Command: l.Type.String(), Data: l.Data}
 	if cmd, err := fsm.Decode(l.Data); l.Type == raft.LogCommand && err == nil {
-		return fsm.OpOf(cmd).String()
+		e.Command, e.Fields = fsm.OpOf(cmd).String(), cmd
 	}
-	return l.Type.String()
+	return e
 }
 
 // dropUndecided deletes all but the files with the highest indexes. It deletes none while there is evidence of a loss.
@@ -112,7 +115,7 @@ func (k *Keeper) readFloors(name string) error {
 	}
 	defer f.Close()
 	for lines := json.NewDecoder(bufio.NewReader(io.NewSectionReader(f, 0, size))); ; {
-		var e entry
+		var e struct{ Data []byte }
 		if err := lines.Decode(&e); errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {
