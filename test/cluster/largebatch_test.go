@@ -29,8 +29,8 @@ func batchOf(size int) batch.Batch {
 func TestLimits_TheLargestBatchIsReplicatedAndRead(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Flags: steady})
 	createTopic(t, c, "large", 1, 3, "--config", "max.message.bytes=100000000")
+	late := follower(t, c, "large") // this moves the lease
 	holder, _ := c.Holder("large", 0)
-	late := follower(t, c, "large")
 	late.Kill()
 	produce := func(b batch.Batch) int16 {
 		req := harness.ProduceRequest("large", 0, -1, 1)

@@ -42,9 +42,8 @@ func TestSetAside_TheLastCopyOfCommittedRecordsIsKeptAndExported(t *testing.T) {
 	createTopic(t, c, "orders", 1, 3)
 	produceMarked(t, c, "orders", "early-", 100)
 	c.WaitCaughtUp("orders", time.Minute)
-	good, _ := c.Holder("orders", 0)
-	restored := follower(t, c, "orders")
-	away := c.Nodes[3-good.Index-restored.Index]
+	good, _ := c.PlaceHolder("orders", true) // on the Raft leader, so that the lost history has no election
+	restored, away := c.Nodes[(good.Index+1)%3], c.Nodes[(good.Index+2)%3]
 	away.Kill()
 	awaitFloor := func(topic string, floor int64) {
 		c.Eventually(time.Minute, "the floor", func() error {
