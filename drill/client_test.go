@@ -25,7 +25,9 @@ func TestRun_UnansweredMetadataRequestsFailNoRecord(t *testing.T) {
 			return nil, errors.New("the node was killed"), refused.Load() && unanswered.Add(1) <= 40
 		})
 	}
-	_, r := drillUntil(t, "leader-transfer", edit, func(*fakeAdmin, *Report) bool { return unanswered.Load() > 40 })
+	_, r := drillUntil(t, "leader-transfer", edit, func(_ *fakeAdmin, r *Report) bool {
+		return unanswered.Load() > 40 && len(r.Faults) > 0
+	})
 	if !r.Held() || r.Load.GivenUp > 0 || unanswered.Load() <= 40 {
 		t.Errorf("passed %v: %s; %d metadata requests, load %+v, notes %v", r.Held(), r.Verdict(), unanswered.Load(), r.Load,
 			r.Notes)
