@@ -153,9 +153,28 @@ func (w *world) checkKeyed(leases []harness.Lease, checks *[]string) error {
 	return nil
 }
 
-// compareOnDisk checks K5. It retries, because retention or compaction may remove a segment meanwhile.
+// compareOnDisk checks K5. It retries, because retention or compaction may remove a segment meanwhile, and a
+// reassignment that was still running may remove a replica.
 func (w *world) compareOnDisk(leases []harness.Lease) error {
-	return harness.Within(waitLimit, func() error { return w.c.CompareReplicas(leases) })
+	return harness.Within(waitLimit, func() error {
+		err := w.c.CompareReplicas(leases)
+		if err != nil {
+			leases = w.withoutRemovedReplicas(leases)
+		}
+		return err
+	})
+}
+
+func (w *world) withoutRemovedReplicas(leases []harness.Lease) []harness.Lease {
+	leases = slices.Clone(leases)
+	for i, l := range leases {
+		if now, err := w.lease(l.Topic, l.Range); err == nil {
+			leases[i].Replicas = slices.DeleteFunc(slices.Clone(l.Replicas), func(old harness.Replica) bool {
+				return !slices.ContainsFunc(now.Replicas, func(r harness.Replica) bool { return r.Node == old.Node })
+			})
+		}
+	}
+	return leases
 }
 
 // checkHistories checks that the operations on topic exact since the last check are linearizable.
