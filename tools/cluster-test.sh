@@ -11,7 +11,7 @@ status=0
 again=()
 [ $# -gt 0 ] || mapfile -t pkgs < <(go list -tags cluster ./test/...)
 for pkg in "${@:-${pkgs[@]}}"; do
-  if go test -tags cluster -count=1 -timeout 40m -v "$pkg" 2>&1 | tee "$log" | grep -E '^(=== RUN|--- |ok|FAIL|panic|\?)|^    --- |_test\.go:' ; [ "${PIPESTATUS[0]}" -eq 0 ]; then
+  if go test -tags cluster -count=1 -timeout 60m -v "$pkg" 2>&1 | tee "$log" | grep -E '^(=== RUN|--- |ok|FAIL|panic|\?)|^    --- |_test\.go:' ; [ "${PIPESTATUS[0]}" -eq 0 ]; then
     continue
   fi
   failed=$(grep -E '^--- FAIL: ' "$log" | awk '{print $3}' | sort -u)

@@ -225,6 +225,15 @@ func (c *storedCluster) waitForSnapshot(n *harness.Node) {
 func (c *storedCluster) killWithDifferentLogs(ledger *harness.Ledger) (ahead *harness.Node) {
 	behind := c.Nodes[(c.RaftLeader().Index+1)%3]
 	behind.Kill()
+	c.Eventually(storedLimit, "no replica can be placed on "+behind.Name, func() error {
+		for _, n := range c.Running() {
+			resp, err := harness.DialRaw(c.t, n.Kafka).Ask(&kmsg.MetadataRequest{Version: 1}, storedLimit)
+			if err != nil || len(resp.(*kmsg.MetadataResponse).Brokers) != 2 {
+				return fmt.Errorf("%s still lists it (%v)", n.Name, err)
+			}
+		}
+		return nil
+	})
 	c.createTopic("committed-late", 1, 2)
 	ledger.WaitMore(200, storedLimit)
 	ahead = c.RaftLeader()
