@@ -63,7 +63,7 @@ func (k *kafkaLogin) bind(cmd *cobra.Command) {
 	f.StringVar(&k.user, "kafka-user", "", "log in to the Kafka ports as this user")
 	f.StringVar(&k.passwordFile, "kafka-password-file", "", "file with the password of --kafka-user")
 	f.StringVar(&k.tokenFile, "kafka-token-file", "", "log in to the Kafka ports with the OAuth token in this file")
-	f.Var(input.ChoiceFlag(&k.mechanism, mechanisms...), "kafka-sasl-mechanism",
+	f.Var(input.TextFlag(&k.mechanism), "kafka-sasl-mechanism",
 		strings.Join(mechanisms, ", ")+" (default: one that the nodes offer)")
 	cmd.PersistentFlags().AddFlagSet(f)
 	completeWords(cmd, "kafka-sasl-mechanism", mechanisms...)
@@ -139,6 +139,11 @@ func (k *kafkaLogin) tlsConfig() (*tls.Config, error) {
 // mechanisms returns the SASL mechanisms to try. PLAIN sends the password itself, so without TLS it must be asked for.
 func (k *kafkaLogin) mechanisms(cmd *cobra.Command) (out []sasl.Mechanism, _ error) {
 	hasToken := k.tokenFile != "" || os.Getenv(tokenVariable) != ""
+	if known, err := input.Choice(k.mechanism, mechanisms...); err == nil {
+		k.mechanism = known
+	} else if k.mechanism != "" && (k.user != "" || hasToken) {
+		return nil, usagef("--kafka-sasl-mechanism: %w", err)
+	}
 	switch {
 	case k.mechanism == mechanismOAuth && !hasToken:
 		return nil, usagef("%s needs --kafka-token-file or %s", mechanismOAuth, tokenVariable)
@@ -149,7 +154,8 @@ func (k *kafkaLogin) mechanisms(cmd *cobra.Command) (out []sasl.Mechanism, _ err
 	case k.user == "" && k.passwordFile != "":
 		return nil, usagef("--kafka-user and --kafka-password-file go together")
 	case k.user == "" && k.mechanism != "":
-		return nil, usagef("--kafka-sasl-mechanism %s needs --kafka-user", k.mechanism)
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning: --kafka-sasl-mechanism has no effect without --kafka-user")
+		return nil, nil
 	case k.user == "":
 		return nil, nil
 	}
