@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/vtop-log/vtop/test/harness"
@@ -61,6 +62,11 @@ func powerAll(b *injection) error {
 	const cuts = 6
 	b.inject("power of all nodes cut %d times", cuts)
 	for range cuts {
+		// An fsync that overlaps the shutdown of ext4 can succeed although its data is lost. So, as in a real power cut,
+		// no process may see its result. The signal does not wait, and the cut still hits the writes in progress.
+		for _, n := range b.w.c.Running() {
+			n.Signal(syscall.SIGKILL)
+		}
 		var cut sync.WaitGroup
 		for _, d := range b.w.disks {
 			cut.Go(d.PowerCut)
