@@ -98,6 +98,9 @@ func (b Batch) Magic() int8 { return int8(b[offMagic]) }
 // CRC is the checksum in the header. Check compares it with the data.
 func (b Batch) CRC() uint32 { return binary.BigEndian.Uint32(b[offCRC:]) }
 
+// ComputeCRC returns the checksum that the header must have.
+func (b Batch) ComputeCRC() uint32 { return crc32.Checksum(b[offAttributes:], castagnoli) }
+
 // Attributes returns the attribute bits.
 func (b Batch) Attributes() uint16 { return binary.BigEndian.Uint16(b[offAttributes:]) }
 
@@ -120,7 +123,7 @@ func (b Batch) SetAppendTime(ms int64) {
 // SetMaxTimestamp corrects MaxTimestamp. It computes the CRC again, so the batch must have passed Check before.
 func (b Batch) SetMaxTimestamp(ms int64) {
 	binary.BigEndian.PutUint64(b[offMaxTimestamp:], uint64(ms))
-	binary.BigEndian.PutUint32(b[offCRC:], crc32.Checksum(b[offAttributes:], castagnoli))
+	binary.BigEndian.PutUint32(b[offCRC:], b.ComputeCRC())
 }
 
 // BaseTimestamp is the producer's time of the first record, in milliseconds.

@@ -2,7 +2,6 @@ package batch
 
 import (
 	"encoding/binary"
-	"hash/crc32"
 
 	"github.com/vtop-log/vtop"
 )
@@ -61,7 +60,7 @@ func Build(spec Spec) Batch {
 // Reseal computes the length and the CRC32C again, after the batch was edited.
 func (b Batch) Reseal() {
 	binary.BigEndian.PutUint32(b[offLength:], uint32(len(b)-LengthEnd))
-	binary.BigEndian.PutUint32(b[offCRC:], crc32.Checksum(b[offAttributes:], castagnoli))
+	binary.BigEndian.PutUint32(b[offCRC:], b.ComputeCRC())
 }
 
 func appendRecord(out []byte, r Record, timeDelta, offsetDelta int64) []byte {

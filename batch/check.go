@@ -2,7 +2,6 @@ package batch
 
 import (
 	"fmt"
-	"hash/crc32"
 
 	"github.com/vtop-log/vtop"
 )
@@ -32,7 +31,7 @@ func (b Batch) CheckStored() error {
 	if b.Magic() != Magic {
 		return fmt.Errorf("%w: magic is %d, must be %d", vtop.ErrUnsupportedBatch, b.Magic(), Magic)
 	}
-	if sum := crc32.Checksum(b[offAttributes:], castagnoli); sum != b.CRC() {
+	if sum := b.ComputeCRC(); sum != b.CRC() {
 		return fmt.Errorf("%w: CRC32C is %08x, but the header has %08x", vtop.ErrCorruptBatch, sum, b.CRC())
 	}
 	if err := b.checkCount(); err != nil {

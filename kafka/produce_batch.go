@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"math"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -84,7 +83,7 @@ func singleBatch(records []byte, version int16, limit int) (batch.Batch, error) 
 		return nil, fmt.Errorf("%w: it has %d bytes, at most %d are allowed", vtop.ErrBatchTooLarge, len(b), limit)
 	}
 	if err := b.Check(); err != nil {
-		if hasRightCRC(b) {
+		if b.ComputeCRC() == b.CRC() { // the batch has arrived as the producer made it
 			err = refuse(kerr.InvalidRecord, err.Error()) // clients would retry CORRUPT_MESSAGE
 		}
 		return nil, err
@@ -97,12 +96,6 @@ func singleBatch(records []byte, version int16, limit int) (batch.Batch, error) 
 
 // zstdVersion is the first version of Produce that may carry zstd.
 const zstdVersion = 7
-
-// hasRightCRC reports whether the batch has arrived as the producer made it.
-func hasRightCRC(b batch.Batch) bool {
-	const attributes = 21 // the first field that the CRC covers
-	return crc32.Checksum(b[attributes:], crc32.MakeTable(crc32.Castagnoli)) == b.CRC()
-}
 
 // checkExpanded refuses a batch whose records, with size bytes, are too large for what the topic does with them.
 func checkExpanded(b batch.Batch, size int64, rules topicconfig.Produce) error {
