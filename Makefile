@@ -64,7 +64,7 @@ tidy:
 
 # The overlay makes the Go runtime deterministic, so that a seed repeats a run exactly. If the overlay does not match the
 # installed Go version, the simulation uses the normal runtime.
-sim: ## simulate clusters in virtual time: RUNS=1000, starting at SEED=1 (docs/testing.md)
+sim: ## simulate clusters in virtual time: RUNS=1000, starting at SEED=1 (docs/internals/testing.md)
 	@overlay=$$($(GO) run ./test/sim/overlay bin/sim) && overlay="-overlay $$overlay" || overlay=; \
 	$(GO) test $$overlay -c -o bin/sim/sim.test ./test/sim && cd test/sim && \
 	VTOP_SIM_SEED=$(or $(SEED),1) VTOP_SIM_RUNS=$(or $(RUNS),1000) VTOP_SIM_FRESH=1 GOMAXPROCS=1 GOGC=off GOMEMLIMIT=3GiB \
@@ -92,7 +92,7 @@ upgrade-test: build ## test stored data, upgrades and interfaces against every r
 
 CHAOS = VTOP_BIN=$(CURDIR)/bin VTOP_CHAOS_SEED=$(SEED) VTOP_CHAOS_FAULTS=$(FAULTS) VTOP_CHAOS_MIXED=$(MIXED)
 
-chaos: build ## inject every fault into clusters under load: SEED, RUNS=2, FAULTS=a,b, MIXED=1 (docs/chaos.md)
+chaos: build ## inject every fault into clusters under load: SEED, RUNS=2, FAULTS=a,b, MIXED=1 (docs/internals/testing.md)
 	$(CHAOS) VTOP_CHAOS_RUNS=$(or $(RUNS),2) $(GO) test -tags cluster -count=1 -timeout 90m -v ./test/chaos
 
 chaos-mixed: build ## a short chaos run with half of the nodes on the latest release
@@ -101,7 +101,7 @@ chaos-mixed: build ## a short chaos run with half of the nodes on the latest rel
 chaos-long: build ## repeat chaos on new clusters for MINUTES=60, starting at SEED
 	$(CHAOS) VTOP_CHAOS_MINUTES=$(or $(MINUTES),60) $(GO) test -tags cluster -count=1 -timeout 0 -v -run '^TestChaos$$' ./test/chaos
 
-clients: build ## test Kafka clients and write docs/clients.md: PARTS="vtop secure paused old migrate tools franz kfake", also apache
+clients: build ## test Kafka clients and write test/clients/README.md: PARTS="vtop secure paused old migrate tools franz kfake", also apache
 	./tools/clients.sh $(PARTS)
 
 kafka-diff: build ## compare vtop with Apache Kafka on generated scripts: RUNS=1000, starting at SEED=1 (needs Java and Maven)
@@ -114,8 +114,8 @@ kafka-diff-short: build ## the same with a few seeds
 kafka-diff-mutants: ## insert known bugs and check that the comparison with Kafka finds each one
 	VTOP_DIFF_MUTANTS=all $(GO) test -tags cluster -count=1 -timeout 60m -v -run AreFound ./test/kafkadiff
 
-ecosystem: build ## test Kafka Streams, Connect, Flink and other programs, and write docs/ecosystem.md
-	VTOP_BIN=$(CURDIR)/bin VTOP_ECOSYSTEM_DOC=$(CURDIR)/docs/ecosystem.md \
+ecosystem: build ## test Kafka Streams, Connect, Flink and other programs, and write test/ecosystem/README.md
+	VTOP_BIN=$(CURDIR)/bin VTOP_ECOSYSTEM_DOC=$(CURDIR)/test/ecosystem/README.md \
 	$(GO) test -tags cluster -count=1 -timeout 90m -v ./test/ecosystem
 
 ecosystem-short: build ## test only Kafka Streams and Connect (needs Java and Maven)

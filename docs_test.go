@@ -19,14 +19,15 @@ func grep(t *testing.T, args ...string) []string {
 	return strings.Split(strings.TrimSpace(string(out)), "\n")
 }
 
-// faultGroups has the minimum number of faults in each group of docs/faults.md, so that a deleted row is noticed.
+// faultGroups has the minimum number of faults in each group of docs/internals/faults.md, so that a deleted row is
+// noticed.
 var faultGroups = map[byte]int{'A': 9, 'B': 8, 'C': 6, 'D': 6, 'E': 15, 'F': 7, 'G': 7, 'H': 6, 'M': 9, 'J': 6, 'S': 6,
 	'L': 4}
 
 // testFile is the package and the build constraint of a test file.
 type testFile struct{ pkg, constraint string }
 
-// testsByName finds the tests of the repository, named as docs/faults.md names them: "package: TestName".
+// testsByName finds the tests of the repository, named as docs/internals/faults.md names them: "package: TestName".
 func testsByName(t *testing.T) map[string]testFile {
 	t.Helper()
 	constraints := map[string]string{}
@@ -73,10 +74,10 @@ func chaosFaults(t *testing.T) map[string]bool {
 	return found
 }
 
-// Every fault in docs/faults.md must name a test, every such test must exist and be run by a Makefile target, and
-// every fault that a comment refers to must be listed.
+// Every fault in docs/internals/faults.md must name a test, every such test must exist and be run by a Makefile target,
+// and every fault that a comment refers to must be listed.
 func TestDocs_FaultsAreNamedByTestsThatExist(t *testing.T) {
-	page, err := os.ReadFile("docs/faults.md")
+	page, err := os.ReadFile("docs/internals/faults.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,11 +99,11 @@ func TestDocs_FaultsAreNamedByTestsThatExist(t *testing.T) {
 			file, ok := exists[pkg+": "+m[2]]
 			switch target := file.target(); {
 			case m[3] != "" && !chaos[m[3]]:
-				t.Errorf("docs/faults.md names fault %s of %s: %s, which does not exist", m[3], pkg, m[2])
+				t.Errorf("docs/internals/faults.md names fault %s of %s: %s, which does not exist", m[3], pkg, m[2])
 			case !ok:
-				t.Errorf("docs/faults.md names %s: %s, which does not exist", pkg, m[2])
+				t.Errorf("docs/internals/faults.md names %s: %s, which does not exist", pkg, m[2])
 			case target == "" || !strings.Contains(string(makefile), "\n"+target+":"):
-				t.Errorf("docs/faults.md names %s: %s, which no target of the Makefile runs (built for %q)", pkg, m[2],
+				t.Errorf("docs/internals/faults.md names %s: %s, which no target of the Makefile runs (built for %q)", pkg, m[2],
 					file.constraint)
 			case !strings.HasPrefix(m[2], "Benchmark"): // a benchmark checks nothing
 				tests++
@@ -110,17 +111,17 @@ func TestDocs_FaultsAreNamedByTestsThatExist(t *testing.T) {
 		}
 		if m := row.FindStringSubmatch(line); m != nil {
 			if faults[m[1]] {
-				t.Errorf("docs/faults.md has %s twice", m[1])
+				t.Errorf("docs/internals/faults.md has %s twice", m[1])
 			}
 			if faults[m[1]] = true; tests == 0 {
-				t.Errorf("docs/faults.md names no test for %s", m[1])
+				t.Errorf("docs/internals/faults.md names no test for %s", m[1])
 			}
 		}
 	}
 	for group, count := range faultGroups {
 		for n := range count {
 			if id := fmt.Sprintf("%c%d", group, n+1); !faults[id] {
-				t.Errorf("docs/faults.md has no row for %s", id)
+				t.Errorf("docs/internals/faults.md has no row for %s", id)
 			}
 		}
 	}
@@ -131,7 +132,7 @@ func TestDocs_FaultsAreNamedByTestsThatExist(t *testing.T) {
 		}
 		for _, m := range reference.FindAllStringSubmatch(line, -1) {
 			if !faults[m[1]] {
-				t.Errorf("%s names fault %s, which docs/faults.md does not have", strings.TrimSpace(line), m[1])
+				t.Errorf("%s names fault %s, which docs/internals/faults.md does not have", strings.TrimSpace(line), m[1])
 			}
 		}
 	}

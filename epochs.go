@@ -13,8 +13,9 @@ type EpochStart struct {
 // the last entry owns all offsets above its start.
 //
 // It decides which records are valid (I8): a record of epoch e at offset o is valid if, and only if, e owns o. It
-// replaces Raft's no-op entry and log matching; docs/protocol.md proves this. The idea is that of Kafka's leader epoch
-// cache (KIP-101, KIP-279), but here the nodes agree on one table, instead of each replica keeping its own.
+// replaces Raft's no-op entry and log matching; docs/internals/protocol.md proves this. The idea is that of Kafka's
+// leader epoch cache (KIP-101, KIP-279), but here the nodes agree on one table, instead of each replica keeping its
+// own.
 //
 // A table is never changed: With and Trim return a new one.
 type EpochTable []EpochStart

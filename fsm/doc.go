@@ -4,7 +4,7 @@
 // Raft's log contains Commands. Applying one to a State gives the next State and an Outcome. A published State is
 // immutable: readers take a pointer and use it without locks. Machine connects this to hashicorp/raft (only fsm.go and
 // snapshot.go import that library) and maintains the LeaseView. The LeaseView is the only place where a fence is
-// checked and its effect takes place in the same critical section (I3, see docs/leases.md).
+// checked and its effect takes place in the same critical section (I3, see docs/internals/protocol.md).
 //
 // Apply is pure: it uses no clock, randomness, map order or I/O. All times come from the proposer. Most are for
 // display only; retention uses seal times, and the expiry of offsets uses those of consumer groups. A refusal is a

@@ -8,7 +8,7 @@ import (
 )
 
 // Check checks the whole state and returns the first violated invariant, or nil. The numbers are those of
-// docs/protocol.md. Tests call it after every command; Load calls it on the state that it has read.
+// docs/internals/protocol.md. Tests call it after every command; Load calls it on the state that it has read.
 func (s *State) Check() error {
 	for _, check := range []func() error{s.checkNodes, s.checkTopics, s.checkRanges, s.checkCatalogue, s.checkRepairs,
 		s.checkIndexes, s.checkGroups, s.checkGroupLog, s.checkGroupConfigs, s.checkQuotas, s.checkAccess} {

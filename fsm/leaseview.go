@@ -9,7 +9,8 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// LeaseView checks a fence and runs its effect in one critical section (I3). docs/leases.md gives the reasons.
+// LeaseView checks a fence and runs its effect in one critical section (I3). docs/internals/protocol.md gives the
+// reasons.
 //
 // Every range of the applied state has a cell with a read-write lock. The apply goroutine takes it for writing when it
 // changes the range's lease or starts it. Hold takes it for reading, checks the lease, runs its function and releases

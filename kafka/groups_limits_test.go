@@ -12,7 +12,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// The numbers are those of docs/groups.md.
+// The numbers are those of docs/guarantees.md.
 func TestGroups_TheGroupAfterTheLastOneGetsAFittingAnswer(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	offsets := []fsm.GroupOffset{{Range: c.topic("t", 1)[0]}}

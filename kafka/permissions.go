@@ -7,7 +7,7 @@ import (
 )
 
 // permissions says which operation each API needs on each type of resource that its requests name. The rows are those
-// of Apache Kafka, and docs/security.md lists them. An API without a row cannot be served: see serve.
+// of Apache Kafka, and docs/reference.md lists them. An API without a row cannot be served: see serve.
 var permissions = map[kmsg.Key]needs{
 	kmsg.Produce:              {topic: acl.Write, transaction: acl.Write},
 	kmsg.Fetch:                {topic: acl.Read},

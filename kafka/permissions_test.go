@@ -16,7 +16,7 @@ import (
 )
 
 // This file sends every version of every API that ApiVersions lists, and compares the responses with the table in
-// docs/security.md. It does not read the server's own table.
+// docs/reference.md. It does not read the server's own table.
 
 // documented is one row of that table.
 type documented struct {
@@ -27,7 +27,7 @@ type documented struct {
 }
 
 func documentedPermissions(t *testing.T) (rows []documented) {
-	page, err := os.ReadFile("../docs/security.md")
+	page, err := os.ReadFile("../docs/reference.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -181,7 +181,7 @@ func TestPermissions_EveryAPIAndVersionMatchesTheTable(t *testing.T) {
 			}
 		}
 		if !found {
-			t.Errorf("%s has no row in docs/security.md", a.name)
+			t.Errorf("%s has no row in docs/reference.md", a.name)
 		}
 	}
 }

@@ -46,11 +46,11 @@ func TestApis_VersionsMatchOneKafkaRelease(t *testing.T) {
 	}
 }
 
-var update = flag.Bool("update", false, "regenerate the table in docs/kafka.md")
+var update = flag.Bool("update", false, "regenerate the table in docs/reference.md")
 
-// docs/kafka.md must list the supported versions.
+// docs/reference.md must list the supported versions.
 func TestDocs_Versions(t *testing.T) {
-	const page, begin, end = "../docs/kafka.md", "-update -->\n", "<!-- end -->"
+	const page, begin, end = "../docs/reference.md", "-update -->\n", "<!-- end -->"
 	raw, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 )
 
 // checkpoint is the content of the file `checkpoint`: what recovery would learn by reading a replica's unsealed
-// segments up to one offset. docs/format.md lists the fields.
+// segments up to one offset. docs/internals/format.md lists the fields.
 type checkpoint struct {
 	key journal.Key
 	// producers is the encoded producer state at the end of the last prefix.

@@ -23,8 +23,8 @@
 //   - The incarnation counts how often the data directory has been opened.
 //   - To set a replica aside is to move its directory to aside/, where it is kept but no longer used.
 //
-// Labels such as I3 refer to the invariants in docs/protocol.md; those with other letters, such as E7, to
-// docs/faults.md.
+// Labels such as I3 refer to the invariants in docs/internals/protocol.md; those with other letters, such as E7, to
+// docs/internals/faults.md.
 //
 // # Repair
 //
@@ -52,5 +52,5 @@
 // it writes or syncs.
 //
 // The package knows nothing about the state machine, the network or majorities. It reports damage but never starts a
-// repair. See docs/format.md for the file formats and docs/assumptions.md for what vtop assumes about disks.
+// repair. See docs/internals/format.md for the file formats and docs/guarantees.md for what vtop assumes about disks.
 package storage

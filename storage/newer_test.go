@@ -98,7 +98,7 @@ func TestOpen_RefusesANewerJournalEntry(t *testing.T) {
 	fsys, paths := everyKind(t)
 	data, err := vfs.ReadFile(fsys, paths[journal.FileName], codec.MaxFile)
 	ok(t, err)
-	frame := data[40:] // docs/format.md has the layout
+	frame := data[40:] // docs/internals/format.md has the layout
 	body := frame[12:][:binary.BigEndian.Uint32(frame[4:])]
 	body[8] = 200
 	binary.BigEndian.PutUint32(frame[8:], codec.Checksum(body))

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs real Kafka clients against vtop and against another Kafka server, and writes the results to docs/clients.md
+# Runs real Kafka clients against vtop and against another Kafka server, and writes the results to test/clients/README.md
 # (or to VTOP_CLIENTS_DOC). The arguments select parts; the default is all except apache and same:
 #   vtop     all clients against vtop
 #   secure   the same with TLS, SCRAM and ACLs
@@ -19,7 +19,7 @@ cd "$(dirname "$0")/.."
 export VTOP_BIN=${VTOP_BIN:-$PWD/bin}
 [ $# -gt 0 ] || set -- vtop secure paused old migrate tools franz kfake
 export VTOP_CLIENTS_OUT=${VTOP_CLIENTS_OUT:-$PWD/bin/clients}
-export VTOP_CLIENTS_DOC=${VTOP_CLIENTS_DOC:-$PWD/docs/clients.md}
+export VTOP_CLIENTS_DOC=${VTOP_CLIENTS_DOC:-$PWD/test/clients/README.md}
 mkdir -p "$VTOP_CLIENTS_OUT"
 (cd test/clients/programs/go && go vet ./... && go vet -modfile=old.mod -tags old ./...) || exit 1
 # Build once, so that all parts run the same code even if the working tree changes.

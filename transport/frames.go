@@ -11,7 +11,7 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// FrameType is the first byte of a frame. Numbers are never reused; docs/format.md describes each body.
+// FrameType is the first byte of a frame. Numbers are never reused; docs/internals/format.md describes each body.
 type FrameType uint8
 
 // Frames of a stream. The leader of a range assigns a handle in its Follow frame. A connection can carry both

@@ -14,7 +14,7 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// TestFrames_Golden checks the encoding that docs/format.md documents.
+// TestFrames_Golden checks the encoding that docs/internals/format.md documents.
 func TestFrames_Golden(t *testing.T) {
 	for _, row := range []struct {
 		name string

@@ -12,8 +12,8 @@ import (
 // Self is the identity of this node. It is sent with every call and connection.
 type Self struct {
 	Name vtop.NodeName
-	// Cluster is zero until the node belongs to a cluster. It is stored durably before Raft starts. Without it, Raft and
-	// stream connections are refused.
+	// Cluster is zero until the node belongs to a cluster. It is stored durably before Raft starts. Without it, Raft
+	// and stream connections are refused.
 	Cluster vtop.ClusterID
 	// Generation counts recoveries from a lost metadata quorum. Nodes of different generations refuse each other.
 	Generation uint64
@@ -37,8 +37,8 @@ type Target struct {
 	Name vtop.NodeName
 	// Addr is host:port of the peer port.
 	Addr string
-	// Server is the Raft server id that a Raft connection is for. Other servers refuse the connection. So a node that has
-	// lost its raft.db never votes or acknowledges as the server that it was before (I10).
+	// Server is the Raft server id that a Raft connection is for. Other servers refuse the connection. So a node that
+	// has lost its raft.db never votes or acknowledges as the server that it was before (I10).
 	Server string
 }
 
@@ -87,7 +87,7 @@ func sameGeneration(self Self, from Caller) error {
 	return &PeerError{
 		Code: peerpb.Code_CODE_WRONG_GENERATION, Generation: vtop.Generation(from.Generation),
 		Message: fmt.Sprintf("%s: node %q at %s has generation %s of cluster %s, node %q has generation %s: the metadata "+
-			"was recovered without one of them, see 'Most metadata voters are lost' in docs/operations.md",
+			"was recovered without one of them, see 'Most metadata voters are lost' in docs/troubleshooting.md",
 			ErrWrongGeneration, from.Name, from.Addr, vtop.Generation(from.Generation), self.Cluster, self.Name,
 			vtop.Generation(self.Generation)),
 	}

@@ -1,5 +1,5 @@
 // Package compaction keeps the replicas of compacted ranges small and identical. The function itself and the planning
-// of passes are in storage/compact; docs/protocol.md explains why no record is lost.
+// of passes are in storage/compact; docs/internals/protocol.md explains why no record is lost.
 //
 // A pass over a range consists of one or more rounds. In each round:
 //

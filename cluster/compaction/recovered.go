@@ -13,7 +13,7 @@ import (
 
 // After 'vtopd recover', a log can have the outputs of rounds that the metadata has lost. Their inputs are deleted, so
 // the log cannot return to the catalogue's segments. Either the catalogue adopts the outputs, or the replica is
-// replaced (docs/protocol.md, section 13).
+// replaced (docs/internals/protocol.md, section 13).
 
 // resolveLostRounds returns nil if the log has no outputs of lost rounds. local must have been read before u.st, or a
 // segment that a repair has just installed could look like such an output.

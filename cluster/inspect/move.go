@@ -109,7 +109,7 @@ func (p *picture) getDrain(_ context.Context, req adminapi.NodeRequest) (*admina
 }
 
 // removeNode refuses to remove a node that still has a lease or a voter, so a removal never destroys the last
-// copy of a range (L4 in docs/faults.md).
+// copy of a range (L4 in docs/internals/faults.md).
 func (p *picture) removeNode(ctx context.Context, req adminapi.NodeRequest) (*adminapi.RemoveResult, error) {
 	n, err := nodeNamed(p.state, req.Node)
 	if err != nil {

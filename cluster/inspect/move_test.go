@@ -93,7 +93,7 @@ func TestDrain(t *testing.T) {
 	}
 }
 
-// A removal never destroys a replica (L4 in docs/faults.md).
+// A removal never destroys a replica (L4 in docs/internals/faults.md).
 func TestRemove_NeverTakesACopy(t *testing.T) {
 	w, ctx := newWorld(t), context.Background()
 	w.apply(&fsm.CreateTopic{ID: uuid(2), Name: "single", Ranges: [][]vtop.NodeName{{"n3"}}})

@@ -107,7 +107,7 @@ func TestRoutes_OnlyHealthChecksNeedNoCertificate(t *testing.T) {
 	}
 }
 
-// Every call of the admin port is made with every role, and the results are the table in docs/security.md.
+// Every call of the admin port is made with every role, and the results are the table in docs/reference.md.
 func TestRoutes_RolesAreAsDocumented(t *testing.T) {
 	words := map[bool]string{true: "yes", false: "no"}
 	var rows []string
@@ -128,11 +128,11 @@ func TestRoutes_RolesAreAsDocumented(t *testing.T) {
 	})
 	want := "<!-- roles -->\n| call | viewer | admin | node |\n| --- | --- | --- | --- |\n" + strings.Join(rows, "") +
 		"<!-- end -->\n"
-	page, err := os.ReadFile("../../docs/security.md")
+	page, err := os.ReadFile("../../docs/reference.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !strings.Contains(string(page), want) {
-		t.Errorf("docs/security.md does not match the admin port. If the change is intended, use this table:\n%s", want)
+		t.Errorf("docs/reference.md does not match the admin port. If the change is intended, use this table:\n%s", want)
 	}
 }

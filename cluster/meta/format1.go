@@ -12,7 +12,7 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// A cluster that was migrated from data format 1 has two more duties (docs/format.md):
+// A cluster that was migrated from data format 1 has two more duties (docs/internals/format.md):
 //
 //   - It keeps nodes of release 991e954 out. Their Raft would accept this node's messages and votes, but they can't
 //     apply its commands.

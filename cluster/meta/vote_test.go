@@ -95,7 +95,7 @@ func TestVote_RestoredDiskMeetsANodeThatHasJustStarted(t *testing.T) {
 	w.joined("c")
 	w.until("b knows of the second start of c",
 		func() bool { n, ok := w.box("b").fsm.State().Node("c"); return ok && n.Incarnation == 2 })
-	time.Sleep(2 * houseEvery) // what b learned in its last second may be forgotten: see docs/assumptions.md
+	time.Sleep(2 * houseEvery) // what b learned in its last second may be forgotten: see docs/guarantees.md
 	w.box("b").kill()
 	if _, err := w.createTopic(w.box("a"), "t"); err != nil {
 		t.Fatal(err)

@@ -186,7 +186,7 @@ func TestExplore_PromiseOrBarrierIsEnough(t *testing.T) {
 
 // TestExplore_UndetectableRollback shows a limit of the protocol. If a disk is set back and loses only records that
 // it acknowledged after the last report, the metadata can't detect the loss, and a majority may lack a committed
-// record. Only the leader of the epoch can detect it (see Leading.Resume). docs/assumptions.md says what operators
+// record. Only the leader of the epoch can detect it (see Leading.Resume). docs/guarantees.md says what operators
 // should do.
 func TestExplore_UndetectableRollback(t *testing.T) {
 	lim := inRevert
@@ -197,5 +197,5 @@ func TestExplore_UndetectableRollback(t *testing.T) {
 			return
 		}
 	}
-	t.Fatal("4000 walks found no loss: then docs/assumptions.md promises too little")
+	t.Fatal("4000 walks found no loss: then docs/guarantees.md promises too little")
 }

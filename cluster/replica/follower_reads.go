@@ -22,8 +22,8 @@ const (
 	permitTimeout = time.Second
 )
 
-// FollowerReads lets consumers read from a follower (docs/protocol.md, section 10). This file has the follower's side,
-// and readers.go the leader's.
+// FollowerReads lets consumers read from a follower (docs/internals/protocol.md, section 10). This file has the
+// follower's side, and readers.go the leader's.
 type FollowerReads struct {
 	*env
 	compactor *compaction.Compactor

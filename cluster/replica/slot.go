@@ -197,7 +197,7 @@ func (s *slot) quarantine(why string) error {
 	s.becomeLocked(RoleLost, "quarantined: "+why)
 	s.mu.Unlock()
 	if changed {
-		s.engine.log.Error("log contradicts the metadata: quarantined, nothing was truncated; see docs/operations.md",
+		s.engine.log.Error("log contradicts the metadata: quarantined, nothing was truncated; see docs/troubleshooting.md",
 			"range",
 			s.engine.name(s.r), "reason", why)
 	}

@@ -23,7 +23,7 @@ import (
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
-// Exit codes of vtopctl, documented in docs/operations.md.
+// Exit codes of vtopctl, documented in docs/reference.md.
 const (
 	exitOK          = 0
 	exitFailed      = 1 // the operation failed, or a check did not pass

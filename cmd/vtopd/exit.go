@@ -1,6 +1,6 @@
 package main
 
-// Exit codes of vtopd, documented in docs/operations.md. A supervisor restarts the process on all but exitUsage.
+// Exit codes of vtopd, documented in docs/reference.md. A supervisor restarts the process on all but exitUsage.
 // A crash ends the process with a signal instead: see abortOnCrash.
 const (
 	exitOK     = 0

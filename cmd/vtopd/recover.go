@@ -46,7 +46,7 @@ voter, with the data on its disk. Stop the node first, and pass the settings tha
   vtopd recover /mnt/n2 /mnt/n3                                find the best data directory to recover from
 
 Then start this node as usual. Nodes with empty data directories can join, under old or new names, and receive replicas.
-A lost node that returns with its old data is refused. docs/operations.md lists the steps.
+A lost node that returns with its old data is refused. docs/troubleshooting.md lists the steps.
 
 Exit codes: 0 recovered, plan shown or nothing to recover, 1 failed and nothing was changed, 2 usage error.`,
 		Args: cobra.ArbitraryArgs,

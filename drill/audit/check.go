@@ -2,7 +2,7 @@ package audit
 
 import "fmt"
 
-// The names of the checks, as in docs/faults.md. K5 compares replicas, which this package cannot see.
+// The names of the checks, as in docs/internals/faults.md. K5 compares replicas, which this package cannot see.
 const (
 	K1 = "K1"
 	K2 = "K2"

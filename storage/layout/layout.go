@@ -1,4 +1,5 @@
-// Package layout names the files and directories of a data directory. docs/format.md describes their contents.
+// Package layout names the files and directories of a data directory. docs/internals/format.md describes their
+// contents.
 package layout
 
 import (

@@ -1,6 +1,6 @@
 // Package clients runs real Kafka clients, each with its own library and runtime, against real vtopd processes, and
-// writes the result for each client and feature to docs/clients.md (make clients). The same scenarios run against
-// other Kafka servers, so that differences are found and explained.
+// writes the result for each client and feature to test/clients/README.md (make clients). The same scenarios run
+// against other Kafka servers, so that differences are found and explained.
 //
 // A client is a small program under programs/. The driver, which is the tests of this package, starts it with the
 // bootstrap servers as its argument. They exchange one JSON object per line. The program first prints:

@@ -61,8 +61,8 @@ func sections() []section {
 		section{"## franz-go's own tests", []string{"franz-go"}, writeFranz})
 }
 
-// Writes VTOP_CLIENTS_DOC, docs/clients.md, from the results in VTOP_CLIENTS_OUT. A section without results there keeps
-// its text.
+// Writes VTOP_CLIENTS_DOC, test/clients/README.md, from the results in VTOP_CLIENTS_OUT. A section without results
+// there keeps its text.
 func TestDocument(t *testing.T) {
 	dir, path := os.Getenv("VTOP_CLIENTS_OUT"), os.Getenv("VTOP_CLIENTS_DOC")
 	if dir == "" || path == "" {

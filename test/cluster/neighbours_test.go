@@ -26,7 +26,7 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// The figures of docs/operations.md, for the default settings.
+// The figures of docs/install.md, for the default settings.
 const (
 	memoryCap      = 1 << 30
 	budgetMemory   = 2 * (128 + 128 + 64) << 20 // the garbage collector can double the budgets

@@ -1,6 +1,6 @@
 // Package kafkadiff is the differential tester: Apache Kafka supplies the expected values. From a seed, it generates a
 // script of ordinary actions, runs each step against vtop and against Kafka, and compares every field of the answers.
-// It shrinks a script that shows a difference, and prints it. See docs/testing.md.
+// It shrinks a script that shows a difference, and prints it. See docs/internals/testing.md.
 //
 // The files, in the order in which to read them:
 //

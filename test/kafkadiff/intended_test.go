@@ -14,8 +14,8 @@ import (
 // intended is a difference between Kafka and vtop that is not a bug. The texts are a row in docs/kafka.md.
 type intended struct {
 	when, kafka, vtop string
-	// matches recognizes the difference, and nothing else. It is nil if no script can cause the difference. A match of an
-	// error code also covers the other fields of the part that has that code.
+	// matches recognizes the difference, and nothing else. It is nil if no script can cause the difference. A match of
+	// an error code also covers the other fields of the part that has that code.
 	matches func(d *difference) bool
 	// diverges reports whether the servers have different states afterwards, which ends the script.
 	diverges func(d *difference) bool

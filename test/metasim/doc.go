@@ -6,5 +6,5 @@
 // A run executes a plan of steps derived from the seed. After every applied entry and every election, it checks that
 // no acknowledged command is lost, that state machines are equal at the same index, that a term has one leader, and
 // that an epoch has one grant. At the end it undoes all faults and expects a leader, every node, and every
-// acknowledged command. docs/testing.md explains how to run it and which plans are allowed.
+// acknowledged command. docs/internals/testing.md explains how to run it and which plans are allowed.
 package metasim

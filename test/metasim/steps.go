@@ -22,7 +22,7 @@ const (
 	// writtenTime is how long a node takes to persist its knowledge of other nodes' disks.
 	writtenTime = 12 * time.Second
 	// lateTime is how much later than the other nodes the witness may start after a power cut. It is just under
-	// the three seconds that docs/assumptions.md promises.
+	// the three seconds that docs/guarantees.md promises.
 	lateTime = 2900 * time.Millisecond
 )
 

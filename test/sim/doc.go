@@ -7,5 +7,5 @@
 // (disk.go), and the metadata log (ledger.go), which replaces hashicorp/raft.
 //
 // The oracle checks every response to a client and every metadata change during the run, and compares all replicas at
-// the end. docs/testing.md describes the checks, how exactly a seed reproduces a run, and how to repeat one.
+// the end. docs/internals/testing.md describes the checks, how exactly a seed reproduces a run, and how to repeat one.
 package sim

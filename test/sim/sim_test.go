@@ -133,7 +133,8 @@ func TestRuns(t *testing.T) {
 }
 
 // TestRuns_RepeatWithTheSameSeed measures how exactly a seed reproduces a run. It runs some seeds twice and compares
-// the hashes of the traces. It does not require them to be equal; docs/testing.md explains why they can differ.
+// the hashes of the traces. It does not require them to be equal; docs/internals/testing.md explains why they can
+// differ.
 func TestRuns_RepeatWithTheSameSeed(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	first, seeds := envInt("VTOP_SIM_SEED", 1), envInt("VTOP_SIM_TWICE", 5)

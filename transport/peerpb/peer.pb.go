@@ -5,7 +5,7 @@
 // source: transport/peerpb/peer.proto
 
 // Package vtop.peer.v1 defines the messages between nodes on the peer port. Record batches and the frequent frames
-// of a replication stream don't use protobuf; see docs/format.md.
+// of a replication stream don't use protobuf; see docs/internals/format.md.
 //
 // Field numbers are never reused. Ids are 16 raw bytes; any other length is refused. The caller's name, cluster and
 // generation are in the request headers, not in the messages.
@@ -1078,8 +1078,8 @@ type KnownNode struct {
 	Incarnation uint64                 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	State       string                 `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
 	Addresses   *Addresses             `protobuf:"bytes,6,opt,name=addresses,proto3" json:"addresses,omitempty"`
-	// raft_index is the highest committed entry that this Raft server is known to have stored, raft_term the highest term that it is
-	// known to have been in. Both are 0 if the answering node does not know.
+	// raft_index is the highest committed entry that this Raft server is known to have stored, raft_term the highest
+	// term that it is known to have been in. Both are 0 if the answering node does not know.
 	RaftIndex uint64 `protobuf:"varint,8,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
 	RaftTerm  uint64 `protobuf:"varint,9,opt,name=raft_term,json=raftTerm,proto3" json:"raft_term,omitempty"`
 	// boot_nonce belongs to the start with that incarnation.

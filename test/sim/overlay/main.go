@@ -6,7 +6,7 @@
 // global generator. The wall clock no longer preempts goroutines or switches mutexes to starvation mode.
 //
 // The command prints the path of the list. It fails if the patches don't fit the installed Go. The simulation then
-// runs on the normal runtime, where a seed reproduces a run less exactly (docs/testing.md).
+// runs on the normal runtime, where a seed reproduces a run less exactly (docs/internals/testing.md).
 package main
 
 import (
