@@ -29,6 +29,8 @@ func (c *AlterTopicConfig) check(s *shape) {
 	s.configChange(c.Set, c.Delete)
 }
 
+func (c *AlterTopicConfig) repeatable() bool { return c.Expected == 0 }
+
 func (c *AlterTopicConfig) apply(t *tx) Outcome {
 	old, refusal := t.topic(c.Topic)
 	if refusal != nil {

@@ -11,55 +11,101 @@ import (
 // Op is the number of a command on the wire. Numbers are only ever appended, never reused.
 type Op uint16
 
-// commands is the table of all commands by op, with the feature that added each one. Each struct documents its
-// own contract. The table is never written to.
+// commands is the table of all commands by op. Each struct documents its own contract. The rows have no field names,
+// so a row that omits a column does not compile. The table is never written to.
 var commands = map[Op]commandType{
-	1:  {reflect.TypeFor[BootstrapCluster](), feature.Base},
-	2:  {reflect.TypeFor[RegisterNode](), feature.Base},
-	3:  {reflect.TypeFor[AdmitPending](), feature.Base},
-	4:  {reflect.TypeFor[UpdateNode](), feature.Base},
-	5:  {reflect.TypeFor[CreateTopic](), feature.Base},
-	6:  {reflect.TypeFor[DeleteTopic](), feature.Base},
-	7:  {reflect.TypeFor[CreateRanges](), feature.Base},
-	8:  {reflect.TypeFor[AlterTopicConfig](), feature.Base},
-	9:  {reflect.TypeFor[GrantLeases](), feature.Base},
-	10: {reflect.TypeFor[StartEpochs](), feature.Base},
-	11: {reflect.TypeFor[ReleaseLeases](), feature.Base},
-	12: {reflect.TypeFor[ReportFloors](), feature.Base},
-	13: {reflect.TypeFor[MoveLogStart](), feature.Base},
-	14: {reflect.TypeFor[RegisterSegment](), feature.Base},
-	15: {reflect.TypeFor[ChangeReplicas](), feature.Base},
-	16: {reflect.TypeFor[MarkReplicasLost](), feature.Base},
-	17: {reflect.TypeFor[AllocateProducerIDs](), feature.Base},
-	18: {reflect.TypeFor[SetFeatureLevel](), feature.Base},
-	19: {reflect.TypeFor[FillHoles](), feature.Base},
-	20: {reflect.TypeFor[UpdateRepairs](), feature.Base},
-	21: {reflect.TypeFor[CancelRepairs](), feature.Base},
-	22: {reflect.TypeFor[SetHeal](), feature.Base},
-	23: {reflect.TypeFor[RemoveNode](), feature.Base},
-	24: {reflect.TypeFor[RecoverRange](), feature.Base},
-	25: {reflect.TypeFor[GrantCoordinators](), feature.Base},
-	26: {reflect.TypeFor[ReleaseCoordinators](), feature.Base},
-	27: {reflect.TypeFor[UpdateGroups](), feature.Base},
-	28: {reflect.TypeFor[SetTargets](), feature.Base},
-	29: {reflect.TypeFor[AlterClientQuotas](), feature.Base},
-	30: {reflect.TypeFor[DropClaim](), feature.Base},
-	31: {reflect.TypeFor[LimitSealTimes](), feature.Base},
-	32: {reflect.TypeFor[SetBalance](), feature.Base},
-	33: {reflect.TypeFor[CompactSegments](), feature.Base},
-	34: {reflect.TypeFor[AlterGroupConfig](), feature.Base},
-	35: {reflect.TypeFor[AdoptSegment](), feature.Base},
-	36: {reflect.TypeFor[AlterUsers](), feature.Base},
-	37: {reflect.TypeFor[AlterACLs](), feature.Base},
-	38: {reflect.TypeFor[SetACLMode](), feature.Base},
-	39: {reflect.TypeFor[ShowOffsetsTopic](), feature.ShownOffsetsTopic},
+	1:  {reflect.TypeFor[BootstrapCluster](), feature.Base, repeatHarmless, usesReserve},
+	2:  {reflect.TypeFor[RegisterNode](), feature.Base, repeatHarmless, usesReserve},
+	3:  {reflect.TypeFor[AdmitPending](), feature.Base, repeatHarmless, usesReserve},
+	4:  {reflect.TypeFor[UpdateNode](), feature.Base, repeatHarmless, usesReserve},
+	5:  {reflect.TypeFor[CreateTopic](), feature.Base, repeatHarmless, waitsForSpace},
+	6:  {reflect.TypeFor[DeleteTopic](), feature.Base, repeatHarmless, usesReserve},
+	7:  {reflect.TypeFor[CreateRanges](), feature.Base, repeatRefused, waitsForSpace},
+	8:  {reflect.TypeFor[AlterTopicConfig](), feature.Base, repeatDepends, usesReserve},
+	9:  {reflect.TypeFor[GrantLeases](), feature.Base, repeatRefused, usesReserve},
+	10: {reflect.TypeFor[StartEpochs](), feature.Base, repeatHarmless, usesReserve},
+	11: {reflect.TypeFor[ReleaseLeases](), feature.Base, repeatHarmless, usesReserve},
+	12: {reflect.TypeFor[ReportFloors](), feature.Base, repeatHarmless, waitsForSpace},
+	13: {reflect.TypeFor[MoveLogStart](), feature.Base, repeatHarmless, usesReserve},
+	14: {reflect.TypeFor[RegisterSegment](), feature.Base, repeatHarmless, usesReserve},
+	15: {reflect.TypeFor[ChangeReplicas](), feature.Base, repeatRefused, usesReserve},
+	16: {reflect.TypeFor[MarkReplicasLost](), feature.Base, repeatHarmless, usesReserve},
+	17: {reflect.TypeFor[AllocateProducerIDs](), feature.Base, repeatWasteful, waitsForSpace},
+	18: {reflect.TypeFor[SetFeatureLevel](), feature.Base, repeatHarmless, usesReserve},
+	19: {reflect.TypeFor[FillHoles](), feature.Base, repeatHarmless, waitsForSpace},
+	20: {reflect.TypeFor[UpdateRepairs](), feature.Base, repeatHarmless, usesReserve},
+	21: {reflect.TypeFor[CancelRepairs](), feature.Base, repeatHarmless, usesReserve},
+	22: {reflect.TypeFor[SetHeal](), feature.Base, repeatHarmless, usesReserve},
+	23: {reflect.TypeFor[RemoveNode](), feature.Base, repeatHarmless, usesReserve},
+	24: {reflect.TypeFor[RecoverRange](), feature.Base, repeatHarmless, usesReserve},
+	25: {reflect.TypeFor[GrantCoordinators](), feature.Base, repeatRefused, usesReserve},
+	26: {reflect.TypeFor[ReleaseCoordinators](), feature.Base, repeatHarmless, usesReserve},
+	27: {reflect.TypeFor[UpdateGroups](), feature.Base, repeatRefused, waitsForSpace},
+	28: {reflect.TypeFor[SetTargets](), feature.Base, repeatHarmless, waitsForSpace},
+	29: {reflect.TypeFor[AlterClientQuotas](), feature.Base, repeatHarmless, usesReserve},
+	30: {reflect.TypeFor[DropClaim](), feature.Base, repeatHarmless, usesReserve},
+	31: {reflect.TypeFor[LimitSealTimes](), feature.Base, repeatHarmless, usesReserve},
+	32: {reflect.TypeFor[SetBalance](), feature.Base, repeatHarmless, usesReserve},
+	33: {reflect.TypeFor[CompactSegments](), feature.Base, repeatHarmless, usesReserve},
+	34: {reflect.TypeFor[AlterGroupConfig](), feature.Base, repeatHarmless, usesReserve},
+	35: {reflect.TypeFor[AdoptSegment](), feature.Base, repeatHarmless, usesReserve},
+	36: {reflect.TypeFor[AlterUsers](), feature.Base, repeatHarmless, usesReserve},
+	37: {reflect.TypeFor[AlterACLs](), feature.Base, repeatHarmless, usesReserve},
+	38: {reflect.TypeFor[SetACLMode](), feature.Base, repeatHarmless, usesReserve},
+	39: {reflect.TypeFor[ShowOffsetsTopic](), feature.ShownOffsetsTopic, repeatHarmless, usesReserve},
 }
 
 // commandType is one row of the table of commands.
 type commandType struct {
-	typ   reflect.Type
-	since feature.Feature
+	typ reflect.Type
+	// since is the feature that added the command.
+	since   feature.Feature
+	repeat  repeatRule
+	reserve reserveRule
 }
+
+// repeatRule says what happens when a command that took effect is applied again. That decides whether it may be
+// proposed again after an unknown outcome. TestCommands_AppliedTwice compares each rule with the state machine.
+type repeatRule uint8
+
+const (
+	// repeatHarmless: the second copy succeeds and changes nothing.
+	repeatHarmless repeatRule = iota + 1
+	// repeatWasteful: the second copy succeeds with a new result. The result of the first copy stays unused.
+	repeatWasteful
+	// repeatRefused: the second copy can be refused, so the proposer would report a refusal for a command that took
+	// effect.
+	repeatRefused
+	// repeatDepends: the command is a conditionalRepeat.
+	repeatDepends
+)
+
+// conditionalRepeat is a command whose fields decide between repeatHarmless (true) and repeatRefused (false).
+type conditionalRepeat interface{ repeatable() bool }
+
+// reserveRule says whether a command may be proposed while Raft's log has only its reserved disk space left.
+type reserveRule uint8
+
+const (
+	// usesReserve: the command frees space, keeps nodes and ranges available, or is small and rare.
+	usesReserve reserveRule = iota + 1
+	// waitsForSpace: the command is frequent or leads to more data, and the cluster stays available without it.
+	waitsForSpace
+)
+
+// Repeatable reports whether a command may be proposed again when the outcome of its proposal is unknown. If it may
+// not, the proposer has to read the state to learn whether the command took effect.
+func Repeatable(cmd Command) bool {
+	rule := commands[OpOf(cmd)].repeat
+	if rule == repeatDepends {
+		return cmd.(conditionalRepeat).repeatable()
+	}
+	return rule == repeatHarmless || rule == repeatWasteful
+}
+
+// MayUseReserve reports whether a command may be proposed when the disk of the Raft leader is full, and most of the
+// space that is reserved for Raft's log is used.
+func MayUseReserve(cmd Command) bool { return commands[OpOf(cmd)].reserve == usesReserve }
 
 // OpOf returns the number of a command on the wire.
 func OpOf(cmd Command) Op {

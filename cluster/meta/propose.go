@@ -36,7 +36,7 @@ var errNotProposed = errors.New("not proposed")
 //   - vtop.ErrOverloaded, vtop.ErrClosed: the command was not proposed.
 //
 // Propose retries until ctx ends, or for 30 s if ctx has no deadline. It retries only if the command was
-// certainly not proposed, or if it is harmless to apply the command twice.
+// certainly not proposed, or if it is harmless to apply the command twice (fsm.Repeatable).
 func (m *Meta) Propose(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
 	raw, err := fsm.Encode(cmd)
 	if err != nil {
@@ -71,25 +71,13 @@ func (m *Meta) proposeUntil(ctx context.Context, cmd fsm.Command, raw []byte) (f
 			return out, fmt.Errorf("%s: %w", fsm.OpOf(cmd), vtop.ErrClosed)
 		}
 		unknown = unknown || !errors.Is(err, errNotProposed)
-		if unknown && !repeatable(cmd) || m.ctx.Err() != nil || pause.Sleep(ctx) != nil {
+		if unknown && !fsm.Repeatable(cmd) || m.ctx.Err() != nil || pause.Sleep(ctx) != nil {
 			if unknown {
 				return out, fmt.Errorf("%s: %w: %w", fsm.OpOf(cmd), vtop.ErrTimeout, err)
 			}
 			return out, fmt.Errorf("%s: %w: %w", fsm.OpOf(cmd), vtop.ErrNotReady, err)
 		}
 	}
-}
-
-// repeatable reports whether the command can be applied twice, with the same outcome and without a further
-// effect. The contract of each command says so.
-func repeatable(cmd fsm.Command) bool {
-	switch c := cmd.(type) {
-	case *fsm.GrantLeases, *fsm.ChangeReplicas, *fsm.CreateRanges, *fsm.GrantCoordinators, *fsm.UpdateGroups:
-		return false
-	case *fsm.AlterTopicConfig:
-		return c.Expected == 0
-	}
-	return true
 }
 
 func (m *Meta) proposeOnce(ctx context.Context, cmd fsm.Command, raw []byte) (fsm.Outcome, error) {

@@ -78,17 +78,12 @@ var errRaftReserve = errors.New("the disk of the Raft leader is full")
 // move leases may use the complete reserve.
 func (m *Meta) hasRoomFor(cmd fsm.Command) error {
 	room := &m.db().room
-	if !room.low() {
+	if !room.low() || fsm.MayUseReserve(cmd) {
 		return nil
 	}
-	switch cmd.(type) {
-	case *fsm.ReportFloors, *fsm.UpdateGroups, *fsm.CreateTopic, *fsm.CreateRanges, *fsm.SetTargets, *fsm.FillHoles,
-		*fsm.AllocateProducerIDs:
-		return fmt.Errorf("%w: %w: the last %d bytes for Raft's log are reserved for deletions and lease changes: "+
-			"delete topics or free space in %s",
-			errNotProposed, errRaftReserve, room.left.Load(), m.db().dir)
-	}
-	return nil
+	return fmt.Errorf("%w: %w: the last %d bytes for Raft's log are reserved for deletions and lease changes: "+
+		"delete topics or free space in %s",
+		errNotProposed, errRaftReserve, room.left.Load(), m.db().dir)
 }
 
 // LogReserve returns how many bytes Raft's log can still use on a full disk. full is false if the disk has space.

@@ -250,22 +250,13 @@ func (g *ledger) propose(ctx context.Context, p *process, cmd fsm.Command) (fsm.
 		if p.dead.Load() {
 			return out, fmt.Errorf("%s: %w", fsm.OpOf(cmd), vtop.ErrClosed)
 		}
-		if unknown && !repeatable(cmd) || simnet.Sleep(ctx, pause) != nil {
+		if unknown && !fsm.Repeatable(cmd) || simnet.Sleep(ctx, pause) != nil {
 			if unknown {
 				return out, fmt.Errorf("%s: %w: %w", fsm.OpOf(cmd), vtop.ErrTimeout, err)
 			}
 			return out, fmt.Errorf("%s: %w: %w", fsm.OpOf(cmd), vtop.ErrNotReady, err)
 		}
 	}
-}
-
-// repeatable reports whether a command is idempotent; see cluster/meta.
-func repeatable(cmd fsm.Command) bool {
-	switch cmd.(type) {
-	case *fsm.GrantLeases, *fsm.ChangeReplicas, *fsm.CreateRanges, *fsm.GrantCoordinators, *fsm.UpdateGroups:
-		return false
-	}
-	return true
 }
 
 func (g *ledger) proposeOnce(ctx context.Context, p *process, raw []byte) (fsm.Outcome, error) {
