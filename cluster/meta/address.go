@@ -76,7 +76,7 @@ func (cs *candidates) take() map[candidateKey]candidate {
 
 // consider queues an address for a check, unless it is already known.
 func (m *Meta) consider(c candidate, byGossip bool) {
-	if c.name == "" || c.server == "" || c.addr == "" || c.server == m.db().serverID {
+	if c.name == "" || c.server == "" || c.addr == "" || c.server == m.db().ServerID {
 		return
 	}
 	if p, ok := m.lookup(c.server); !ok || p.Addresses.Peer != c.addr {
@@ -88,7 +88,7 @@ func (m *Meta) consider(c candidate, byGossip bool) {
 // this node.
 func (m *Meta) heard(n *peerpb.NodeInfo, at string) {
 	p, ok := peerFrom(n)
-	if !ok || p.ServerID == string(m.db().serverID) || p.Incarnation == 0 {
+	if !ok || p.ServerID == string(m.db().ServerID) || p.Incarnation == 0 {
 		return
 	}
 	id := raft.ServerID(p.ServerID)

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport"
@@ -111,7 +112,7 @@ func (k *simNode) start() {
 	}
 	m.machine = m.cfg.Machine
 	m.setStatus("")
-	m.stores.Store(&stores{serverID: raft.ServerID(k.server)})
+	m.stores.Store(&raftdb.DB{ServerID: raft.ServerID(k.server)})
 	m.ctx, m.cancel = context.WithCancelCause(context.Background())
 	var err error
 	if m.cluster, err = openClusterStore(k.fs, "/meta"); err != nil {

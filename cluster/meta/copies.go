@@ -84,7 +84,7 @@ func (m *Meta) copyOf(ctx context.Context, n *peerpb.NodeInfo) string {
 		return ""
 	case storage != m.cfg.Who.Self().Storage:
 		original = m.originalFor(ctx, n, storage)
-	case m.server.Load() != nil && (m.Joined() || n.GetServerId() == string(m.db().serverID)):
+	case m.server.Load() != nil && (m.Joined() || n.GetServerId() == string(m.db().ServerID)):
 		// Until this process is registered, it objects only to a second Raft server with its id. The leader may still find
 		// that this process is the copy, and then both would be refused.
 		original = m.cfg.Addresses.Peer

@@ -2,13 +2,12 @@ package meta
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
 
-	"github.com/hashicorp/raft"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 )
 
 // flipWord flips one bit of a word's first letter everywhere in a file, also in old copies of the page.
@@ -45,10 +44,10 @@ func TestMeta_FlippedBitInALogEntryIsNotApplied(t *testing.T) {
 				victim = w.box("b")
 			}
 			w.until("all topics at the victim", func() bool { return victim.fsm.State().TopicCount() == 20 })
-			server := victim.meta.db().serverID
+			server := victim.meta.db().ServerID
 			victim.kill()
 			if flips {
-				flipWord(t, filepath.Join(victim.disk.dir, "raft", raftDBName), "orders-07")
+				flipWord(t, filepath.Join(victim.disk.dir, "raft", raftdb.FileName), "orders-07")
 			}
 			victim.start()
 			w.joined(string(victim.name))
@@ -60,7 +59,7 @@ func TestMeta_FlippedBitInALogEntryIsNotApplied(t *testing.T) {
 				}
 				return s.Index() == l.Index()
 			})
-			if again := victim.meta.db().serverID; (again == server) == flips {
+			if again := victim.meta.db().ServerID; (again == server) == flips {
 				t.Errorf("raft server %s became %s; damaged: %v", server, again, flips)
 			}
 			w.wantVoters("a b c")
@@ -80,7 +79,7 @@ func TestMeta_DamagedNodeWaitsForAMajorityOfOthers(t *testing.T) {
 	for _, b := range w.boxes {
 		b.kill()
 	}
-	file := filepath.Join(victim.disk.dir, "raft", raftDBName)
+	file := filepath.Join(victim.disk.dir, "raft", raftdb.FileName)
 	flipWord(t, file, "orders-07")
 	victim.start()
 	w.box("b").start()
@@ -99,48 +98,5 @@ func TestMeta_DamagedNodeWaitsForAMajorityOfOthers(t *testing.T) {
 	w.wantVoters("a b c")
 	if _, ok := victim.fsm.State().TopicByName("orders-07"); !ok {
 		t.Error("the topic is not there")
-	}
-}
-
-// If an entry is found to be damaged while Raft is running, the reading goroutine ends and the node stops without
-// a panic. An entry that was changed on its way from the leader is refused.
-func TestCheckedLog_NeverReturnsADamagedEntry(t *testing.T) {
-	inner := raft.NewInmemStore()
-	closed := make(chan struct{})
-	var reported error
-	log := &checkedLog{LogStore: inner, closed: closed, damaged: func(err error) { reported = err; close(closed) }}
-	if err := log.StoreLog(&raft.Log{Index: 1, Term: 1, Data: []byte("orders")}); err != nil {
-		t.Fatal(err)
-	}
-	var good raft.Log
-	if err := log.GetLog(1, &good); err != nil || string(good.Data) != "orders" {
-		t.Fatalf("%q %v", good.Data, err)
-	}
-	for name, change := range map[string]func(*raft.Log){
-		"data":  func(l *raft.Log) { l.Data = []byte("orderr") },
-		"term":  func(l *raft.Log) { l.Term = 2 },
-		"type":  func(l *raft.Log) { l.Type = raft.LogNoop },
-		"index": func(l *raft.Log) { l.Index = 2 },
-	} {
-		bad := good
-		change(&bad)
-		if err := log.StoreLog(&bad); !errors.Is(err, errChecksum) {
-			t.Errorf("an entry with a changed %s is stored: %v", name, err)
-		}
-	}
-	rotten := good
-	rotten.Data = []byte("orderr")
-	if err := inner.StoreLog(&rotten); err != nil {
-		t.Fatal(err)
-	}
-	ended := make(chan bool)
-	go func() {
-		returned := false
-		defer func() { ended <- returned }()
-		_ = log.GetLog(1, new(raft.Log))
-		returned = true
-	}()
-	if <-ended || !errors.Is(reported, errChecksum) {
-		t.Errorf("a damaged entry is read; reported: %v", reported)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 	"github.com/vtop-log/vtop/wait"
@@ -26,11 +27,11 @@ func (m *Meta) checkDisk() error {
 		return err
 	case marked:
 		return m.refuseCopy(original)
-	case !m.db().hasState.Load() && m.cfg.HoldsData:
+	case !m.db().HasState.Load() && m.cfg.HoldsData:
 		return m.refuseIfCopy()
-	case !m.db().hasState.Load():
+	case !m.db().HasState.Load():
 		return nil
-	case m.db().damage == nil && !m.isRestored():
+	case m.db().Damage == nil && !m.isRestored():
 		if err := m.askAboutDisk(); err != nil || !m.isRestored() {
 			return err
 		}
@@ -42,13 +43,13 @@ func (m *Meta) checkDisk() error {
 // marks it. Waiting for a majority costs no availability, because no leader can be elected without one. If no leader
 // answers, it waits up to RestoredWait longer for the remaining voters, which can delay an election.
 func (m *Meta) askAboutDisk() error {
-	disk := m.db().found
+	disk := m.db().Found
 	m.setStatus("asking the other Raft voters whether this node's disk is up to date")
 	pause, log := wait.Backoff{Min: 50 * time.Millisecond, Max: 500 * time.Millisecond}, &repeatLog{log: m.log}
 	var deadline time.Time // for the remaining voters; zero while there is no quorum
 	for {
 		asked := time.Now()
-		v := judgeDisk(m.cfg.Who.Self(), m.cfg.Boot, disk, m.seek(m.ctx, disk.voters...))
+		v := judgeDisk(m.cfg.Who.Self(), m.cfg.Boot, disk, m.seek(m.ctx, disk.Voters...))
 		switch {
 		case m.ctx.Err() != nil: // the answers are not complete
 			return context.Cause(m.ctx)
@@ -93,7 +94,7 @@ type diskVerdict struct {
 func (v diskVerdict) quorum() bool { return v.majority || v.led }
 
 // judgeDisk compares the disk at this start of the node with the answers of the other nodes.
-func judgeDisk(self transport.Self, boot vtop.UUID, disk raftDisk, answers []answer) diskVerdict {
+func judgeDisk(self transport.Self, boot vtop.UUID, disk raftdb.Contents, answers []answer) diskVerdict {
 	v := diskVerdict{original: originalOf(answers)}
 	heard := map[string]bool{self.ServerID: true}
 	for _, a := range answers {
@@ -105,23 +106,23 @@ func judgeDisk(self transport.Self, boot vtop.UUID, disk raftDisk, answers []ans
 			v.led = true
 		}
 		for _, k := range a.resp.GetKnown() {
-			if why := disk.olderThan(self, boot, k); why != "" {
+			if why := olderThan(disk, self, boot, k); why != "" {
 				v.forgot = fmt.Sprintf("%s, according to node %q", why, a.name())
 			}
 		}
 	}
-	for _, srv := range disk.voters {
+	for _, srv := range disk.Voters {
 		if !heard[string(srv.ID)] {
-			v.silent = append(v.silent, string(serverName(srv.ID)))
+			v.silent = append(v.silent, string(raftdb.ServerName(srv.ID)))
 		}
 	}
-	v.majority = len(disk.voters)-len(v.silent) > len(disk.voters)/2 || len(disk.voters) == 0
+	v.majority = len(disk.Voters)-len(v.silent) > len(disk.Voters)/2 || len(disk.Voters) == 0
 	return v
 }
 
 // olderThan describes what is missing on the disk, if another node knows a later state of this data directory;
 // otherwise it returns "".
-func (d raftDisk) olderThan(self transport.Self, boot vtop.UUID, k *peerpb.KnownNode) string {
+func olderThan(d raftdb.Contents, self transport.Self, boot vtop.UUID, k *peerpb.KnownNode) string {
 	// an unreadable id is zero, which matches no node
 	storage, _ := transport.UUIDFrom("known.storage_id", k.GetStorageId())
 	started := vtop.Incarnation(k.GetIncarnation())
@@ -134,10 +135,10 @@ func (d raftDisk) olderThan(self transport.Self, boot vtop.UUID, k *peerpb.Known
 			started)
 	case k.GetServerId() != self.ServerID:
 		return ""
-	case k.GetRaftIndex() > d.index:
-		return fmt.Sprintf("the Raft log ends at entry %d, but it had already stored entry %d", d.index, k.GetRaftIndex())
-	case k.GetRaftTerm() > d.term:
-		return fmt.Sprintf("the Raft term is %d, but it had already reached term %d", d.term, k.GetRaftTerm())
+	case k.GetRaftIndex() > d.Index:
+		return fmt.Sprintf("the Raft log ends at entry %d, but it had already stored entry %d", d.Index, k.GetRaftIndex())
+	case k.GetRaftTerm() > d.Term:
+		return fmt.Sprintf("the Raft term is %d, but it had already reached term %d", d.Term, k.GetRaftTerm())
 	}
 	return ""
 }

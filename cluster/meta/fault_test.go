@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/transporttest"
 )
@@ -23,9 +24,9 @@ import (
 // snapshotFiles returns the files with this name in all snapshots of a Raft directory, the oldest first.
 func snapshotFiles(t *testing.T, raftDir, name string) []string {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(raftDir, snapshotsName, "*", name))
-	if err != nil || len(files) != snapshotsKept {
-		t.Fatalf("%d snapshots have a %s, want %d (%v)", len(files), name, snapshotsKept, err)
+	files, err := filepath.Glob(filepath.Join(raftDir, raftdb.SnapshotsName, "*", name))
+	if err != nil || len(files) != raftdb.SnapshotsKept {
+		t.Fatalf("%d snapshots have a %s, want %d (%v)", len(files), name, raftdb.SnapshotsKept, err)
 	}
 	return files
 }
@@ -48,7 +49,7 @@ func flipMiddle(t *testing.T, file string) {
 func TestMeta_DamagedSnapshots(t *testing.T) {
 	const topics = 40
 	newest := func(name string, damage func(*testing.T, string)) func(*testing.T, string) {
-		return func(t *testing.T, dir string) { damage(t, snapshotFiles(t, dir, name)[snapshotsKept-1]) }
+		return func(t *testing.T, dir string) { damage(t, snapshotFiles(t, dir, name)[raftdb.SnapshotsKept-1]) }
 	}
 	empty := func(t *testing.T, file string) {
 		if err := os.Truncate(file, 0); err != nil {
@@ -70,7 +71,9 @@ func TestMeta_DamagedSnapshots(t *testing.T) {
 				flipMiddle(t, file)
 			}
 		}, true},
-		{"all are missing", 1, func(t *testing.T, dir string) { removeAll(t, filepath.Join(dir, snapshotsName)) }, true},
+		{"all are missing", 1, func(t *testing.T, dir string) {
+			removeAll(t, filepath.Join(dir, raftdb.SnapshotsName))
+		}, true},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			w := newWorld(t, 1, "a")
@@ -136,7 +139,7 @@ func TestMeta_DivergentEntriesAndACompactedLogConverge(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if last, err := old.meta.db().bolt.LastIndex(); err != nil || last <= old.fsm.Applied() {
+	if last, err := old.meta.db().Bolt.LastIndex(); err != nil || last <= old.fsm.Applied() {
 		t.Fatalf("the test shows nothing: the old leader's log ends at %d (%v), applied %d", last, err, old.fsm.Applied())
 	}
 	for _, b := range w.boxes {
@@ -288,7 +291,8 @@ func TestMeta_OrderlyStopWithManyRangesTakesASnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.stop()
-	if files, err := filepath.Glob(filepath.Join(a.disk.dir, "raft", snapshotsName, "*", "state.bin")); len(files) != 1 {
+	pattern := filepath.Join(a.disk.dir, "raft", raftdb.SnapshotsName, "*", "state.bin")
+	if files, err := filepath.Glob(pattern); len(files) != 1 {
 		t.Fatalf("%d snapshots, want 1 (%v)", len(files), err)
 	}
 	a.start()

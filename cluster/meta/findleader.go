@@ -24,7 +24,7 @@ func (m *Meta) findLeader(ctx context.Context) *peerpb.LeaderHint {
 	if hint == nil {
 		hint = m.askForLeader(ctx)
 	}
-	if hint == nil || hint.GetServerId() == string(m.db().serverID) {
+	if hint == nil || hint.GetServerId() == string(m.db().ServerID) {
 		return nil
 	}
 	return hint
@@ -66,7 +66,7 @@ func (m *Meta) askVoters(ctx context.Context, s *server) *peerpb.LeaderHint {
 	var first *peerpb.LeaderHint
 	for range asked {
 		hint := <-hints
-		if first == nil && hint.GetPeerAddr() != "" && hint.GetServerId() != string(m.db().serverID) {
+		if first == nil && hint.GetPeerAddr() != "" && hint.GetServerId() != string(m.db().ServerID) {
 			first = hint
 			cancel() // the other answers are not needed
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop/cluster/internal/format1"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
@@ -27,7 +28,7 @@ func (m *Meta) refuseOld(ctx context.Context, addr string, resp *peerpb.Identify
 	err := format1.CheckPeer(ctx, m.cfg.Peers, addr, resp)
 	switch {
 	case err == nil:
-	case m.db().hasState.Load() || m.Joined():
+	case m.db().HasState.Load() || m.Joined():
 		if !m.oldPeer.Swap(true) {
 			m.log.Error("refusing a node of an old release", "error", err)
 		}
@@ -74,7 +75,7 @@ func (c *acceptedConn) refuseOld() error {
 	}
 	m := c.layer.m
 	if address, err := m.ServerAddr(raft.ServerID(c.from.ServerID)); err == nil {
-		to, _ := targetOf(address)
+		to, _ := raftdb.TargetOf(address)
 		if err := m.refuseOldServer(m.ctx, to); err != nil {
 			return err
 		}
@@ -85,8 +86,8 @@ func (c *acceptedConn) refuseOld() error {
 
 // lastFormat1 returns the index before the first command of format 2, or 0 if the log has no command of format 1.
 func (m *Meta) lastFormat1() (found uint64) {
-	log := m.db().bolt
-	_ = guard(func() error { // Raft reports a damaged log
+	log := m.db().Bolt
+	_ = raftdb.Guard(func() error { // Raft reports a damaged log
 		first, _ := log.FirstIndex()
 		last, _ := log.LastIndex()
 		for index := max(first, 1); index <= last; index++ {

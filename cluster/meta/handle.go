@@ -65,7 +65,7 @@ func (m *Meta) handleIdentify(ctx context.Context, _ transport.Caller,
 }
 
 func (m *Meta) empty(st clusterState) bool {
-	return st.Cluster == "" && !m.cfg.HoldsData && m.cfg.Cluster.IsZero() && !m.db().hasState.Load()
+	return st.Cluster == "" && !m.cfg.HoldsData && m.cfg.Cluster.IsZero() && !m.db().HasState.Load()
 }
 
 func knownNode(n *fsm.Node) *peerpb.KnownNode {

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 	"github.com/vtop-log/vtop/wait"
@@ -53,7 +54,7 @@ func (m *Meta) hintLoop(s *server) {
 			switch _, id := s.raft.LeaderWithID(); {
 			case id == "":
 				m.electEarly(s, id)
-			case serverName(id) != name || id == m.db().serverID: // the hint is not about a leader that we follow
+			case raftdb.ServerName(id) != name || id == m.db().ServerID: // the hint is not about a leader that we follow
 			case m.stillLeads(id):
 				m.log.Info("lost a connection to the Raft leader, but it still leads: no election", "leader", name)
 			default:
@@ -129,8 +130,8 @@ func (m *Meta) poll(s *server, skip []raft.ServerID) (c chances, late []raft.Ser
 		return chances{busy: true}, nil
 	}
 	servers := s.configuration()
-	voters := votersOf(servers)
-	self := slices.IndexFunc(voters, func(v raft.Server) bool { return v.ID == m.db().serverID })
+	voters := raftdb.VotersOf(servers)
+	self := slices.IndexFunc(voters, func(v raft.Server) bool { return v.ID == m.db().ServerID })
 	if self < 0 {
 		return chances{}, nil
 	}

@@ -67,7 +67,7 @@ func TestMeta_DeadWinnerCausesAnElectionBeforeRaftsTimeout(t *testing.T) {
 	winner := w.leader()
 	followers, term := w.disableTimeouts(winner), winner.meta.Term()+1
 	vote := &raft.RequestVoteRequest{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(winner.meta.db().serverID),
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(winner.meta.db().ServerID),
 			Addr: []byte(winner.peer)},
 		Term: term, LastLogTerm: term, LeadershipTransfer: true,
 	}
@@ -131,7 +131,7 @@ func TestMeta_NoEarlyElectionWhileAnotherRuns(t *testing.T) {
 	w, cables := newCabledWorld(t, nil)
 	w.startVoters("a", "b", "c")
 	old := w.leader()
-	followers, id := w.disableTimeouts(old), old.meta.db().serverID
+	followers, id := w.disableTimeouts(old), old.meta.db().ServerID
 	candidate, other := followers[0].meta.server.Load(), followers[1].meta
 	cables[followers[0].name].sever()
 	candidate.witness.startElection(time.Minute)
@@ -153,7 +153,7 @@ func TestMeta_FollowerThatAloneLostTheLeaderStartsNoElection(t *testing.T) {
 	m := victim.meta
 	w.disableTimeouts(leader)
 	cables[victim.name].deafen()
-	s, id := m.server.Load(), leader.meta.db().serverID
+	s, id := m.server.Load(), leader.meta.db().ServerID
 	w.untilPollIsBusy(m, id)
 	if m.electEarly(s, id) {
 		t.Fatal("the victim started an election without a pre-vote")

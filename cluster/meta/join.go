@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/transport"
@@ -222,7 +223,7 @@ func registration(from transport.Caller, req *peerpb.JoinRequest) (*fsm.Register
 	if n.GetName() != string(from.Name) {
 		return nil, fmt.Errorf("%w: node %q asks to register node %q", transport.ErrNotAllowed, from.Name, n.GetName())
 	}
-	if owner := serverName(raft.ServerID(n.GetServerId())); string(owner) != n.GetName() {
+	if owner := raftdb.ServerName(raft.ServerID(n.GetServerId())); string(owner) != n.GetName() {
 		return nil, fmt.Errorf("%w: raft server %q does not belong to node %q", transport.ErrInvalid, n.GetServerId(),
 			n.GetName())
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
@@ -152,7 +153,7 @@ func (m *Meta) LeaderName() (vtop.NodeName, bool) {
 		return "", false
 	}
 	_, id := s.raft.LeaderWithID()
-	name := serverName(id)
+	name := raftdb.ServerName(id)
 	return name, name != ""
 }
 
@@ -166,8 +167,8 @@ func (m *Meta) leaderHint() *peerpb.LeaderHint {
 	if id == "" {
 		return nil
 	}
-	hint := &peerpb.LeaderHint{Name: string(serverName(id)), ServerId: string(id), PeerAddr: m.cfg.Addresses.Peer}
-	if id != m.db().serverID {
+	hint := &peerpb.LeaderHint{Name: string(raftdb.ServerName(id)), ServerId: string(id), PeerAddr: m.cfg.Addresses.Peer}
+	if id != m.db().ServerID {
 		p, ok := m.lookup(id)
 		if !ok {
 			return nil
@@ -204,7 +205,7 @@ func (m *Meta) TransferLeadership(ctx context.Context) error {
 	if err != nil && s.raft.State() == raft.Leader {
 		return fmt.Errorf("transfer the raft leadership to %q: %w", target.ID, err)
 	}
-	m.log.Info("transferred the Raft leadership", "to", serverName(target.ID))
+	m.log.Info("transferred the Raft leadership", "to", raftdb.ServerName(target.ID))
 	return nil
 }
 
@@ -229,12 +230,12 @@ func (m *Meta) transferTarget(ctx context.Context, s *server) (raft.Server, erro
 // otherVoters returns the voters of the latest Raft configuration, without this server.
 func (m *Meta) otherVoters(s *server) []raft.Server {
 	servers := s.configuration()
-	return slices.DeleteFunc(votersOf(servers), func(srv raft.Server) bool { return srv.ID == m.db().serverID })
+	return slices.DeleteFunc(raftdb.VotersOf(servers), func(srv raft.Server) bool { return srv.ID == m.db().ServerID })
 }
 
 // probe asks a Raft server whether it is alive and which index it has applied.
 func (m *Meta) probe(ctx context.Context, id raft.ServerID) probeResult {
-	if id == m.db().serverID {
+	if id == m.db().ServerID {
 		return probeResult{alive: true, storage: m.cfg.Who.Self().Storage, applied: m.machine.Applied()}
 	}
 	p, ok := m.lookup(id)

@@ -2,15 +2,13 @@ package meta
 
 import (
 	"context"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"path/filepath"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -71,29 +69,8 @@ func FindNewer(raftDir, stateDir string) error {
 			return refuse(path, feature.NewerFormat(head.Version, file.version))
 		}
 	}
-	snapshots, _ := os.ReadDir(filepath.Join(raftDir, snapshotsName))
-	for _, snapshot := range snapshots {
-		path := filepath.Join(raftDir, snapshotsName, snapshot.Name(), "state.bin")
-		if err := findNewerState(path); err != nil {
-			return refuse(path, err)
-		}
+	if path, err := raftdb.CheckStates(raftDir, fsm.FindNewer); err != nil {
+		return refuse(path, err)
 	}
 	return nil
-}
-
-// findNewerState skips the header of a snapshot's file, and examines the state.
-func findNewerState(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil
-	}
-	defer f.Close()
-	var length uint32
-	if binary.Read(f, binary.BigEndian, &length) != nil {
-		return nil
-	}
-	if _, err := f.Seek(int64(length), io.SeekCurrent); err != nil {
-		return nil
-	}
-	return fsm.FindNewer(f)
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 )
 
 // These tests run the real hashicorp/raft where it does less than its API suggests.
@@ -67,7 +69,7 @@ func TestChange_NeedsTheConfigurationThatItWasDecidedFor(t *testing.T) {
 	w := newCluster(t, "a")
 	a := w.box("a")
 	add := func(id raft.ServerID) change {
-		return change{kind: addNonvoter, server: id, addr: serverAddress(id, a.peer)}
+		return change{kind: addNonvoter, server: id, addr: raftdb.ServerAddress(id, a.peer)}
 	}
 	for _, stage := range []struct {
 		name    raft.ServerID

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/wait"
@@ -59,7 +60,7 @@ type Meta struct {
 	hadState bool
 
 	// Written by the run loop.
-	stores atomic.Pointer[stores]
+	stores atomic.Pointer[raftdb.DB]
 	server atomic.Pointer[server]
 	gossip atomic.Pointer[gossip]
 	// restored is the reason why the disk is an old copy; nil if it is not.
@@ -78,6 +79,12 @@ type Meta struct {
 	// reportedLeader is the leader that the voters named when they were last asked.
 	reportedLeader reportedLeader
 }
+
+// ErrBadRaftDB: raft.db or a snapshot does not have the contents that Raft wrote.
+var ErrBadRaftDB = raftdb.ErrDamaged
+
+// ErrRaftDBLocked: another process has raft.db open.
+var ErrRaftDBLocked = raftdb.ErrLocked
 
 // maxProposals limits the proposals in flight from this node. More are refused with vtop.ErrOverloaded.
 const maxProposals = 1024
@@ -127,7 +134,7 @@ func (m *Meta) openState() (err error) {
 	m.stores.Store(st)
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, st.close())
+			err = errors.Join(err, st.Close())
 		}
 	}()
 	if m.cluster, err = openClusterStore(m.cfg.FS, m.cfg.StateDir); err != nil {
@@ -143,7 +150,7 @@ func (m *Meta) openState() (err error) {
 	if _, err = m.nodeMeta().encode(); err != nil {
 		return err
 	}
-	m.cfg.Who.update(func(s *transport.Self) { s.ServerID = string(m.db().serverID) })
+	m.cfg.Who.update(func(s *transport.Self) { s.ServerID = string(m.db().ServerID) })
 	return m.checkCluster()
 }
 
@@ -161,7 +168,7 @@ func (m *Meta) checkCluster() error {
 			"restore the directories that belong together",
 			m.cfg.Cluster, m.cfg.StateDir, known)
 	}
-	if m.db().hasState.Load() && m.cluster.get().Cluster == "" {
+	if m.db().HasState.Load() && m.cluster.get().Cluster == "" {
 		return fmt.Errorf("%s has Raft state, but its cluster is unknown: restore %s/%s, or remove %s",
 			m.cfg.RaftDir, m.cfg.StateDir, clusterFile, m.cfg.RaftDir)
 	}
@@ -205,7 +212,7 @@ func (m *Meta) close(ctx context.Context) error {
 	if errors.Is(err, errStopping) {
 		return err
 	}
-	return errors.Join(err, m.db().close())
+	return errors.Join(err, m.db().Close())
 }
 
 // Fatal returns an error if the node can't continue, for example because it belongs to another cluster. The
@@ -254,20 +261,20 @@ func (m *Meta) ReplicasLost() string {
 
 // LogStall returns how long the present write of Raft's log has taken; 0 if no write is running. The disk watchdog
 // needs it, because Raft itself remains the leader if its disk hangs.
-func (m *Meta) LogStall() time.Duration { return m.db().log.stall() }
+func (m *Meta) LogStall() time.Duration { return m.db().Log.Stall() }
 
 // Stats returns statistics of Raft and of this package as text.
 func (m *Meta) Stats() map[string]string {
-	out := map[string]string{"status": m.Status(), "server_id": string(m.db().serverID)}
+	out := map[string]string{"status": m.Status(), "server_id": string(m.db().ServerID)}
 	if s := m.server.Load(); s != nil {
 		maps.Copy(out, s.raft.Stats())
 	}
-	st := m.db().log
-	out["log_bytes_stored"] = fmt.Sprint(st.bytes.Load())
-	out["log_writes"] = fmt.Sprint(st.writes.Load())
-	out["log_write_failures"] = fmt.Sprint(st.failed.Load())
-	out["log_last_write"] = time.Duration(st.last.Load()).String()
-	out["log_stall"] = st.stall().String()
+	st := m.db().Log
+	out["log_bytes_stored"] = fmt.Sprint(st.Bytes.Load())
+	out["log_writes"] = fmt.Sprint(st.Writes.Load())
+	out["log_write_failures"] = fmt.Sprint(st.Failed.Load())
+	out["log_last_write"] = time.Duration(st.LastWrite.Load()).String()
+	out["log_stall"] = st.Stall().String()
 	if g := m.gossip.Load(); g != nil {
 		out["gossip_members"] = fmt.Sprint(g.list.NumMembers())
 		out["gossip_events_dropped"] = fmt.Sprint(g.dropped.Load())
@@ -304,7 +311,7 @@ func (m *Meta) RaftServers() []RaftServer {
 
 // StoredVoters returns the voters that were in the data directory at the start. They are known before Raft runs.
 func (m *Meta) StoredVoters() (out []RaftServer) {
-	for _, srv := range m.db().found.voters {
+	for _, srv := range m.db().Found.Voters {
 		out = append(out, raftServer(srv))
 	}
 	return out
@@ -312,8 +319,8 @@ func (m *Meta) StoredVoters() (out []RaftServer) {
 
 // raftServer describes a member with the address that it had when it was added.
 func raftServer(srv raft.Server) RaftServer {
-	at, _ := targetOf(srv.Address)
-	return RaftServer{Name: serverName(srv.ID), ServerID: string(srv.ID), Voter: srv.Suffrage == raft.Voter,
+	at, _ := raftdb.TargetOf(srv.Address)
+	return RaftServer{Name: raftdb.ServerName(srv.ID), ServerID: string(srv.ID), Voter: srv.Suffrage == raft.Voter,
 		Address: at.Addr}
 }
 
@@ -339,7 +346,7 @@ func (m *Meta) NodeAddress(name vtop.NodeName) (fsm.Addresses, bool) {
 }
 
 // db returns the open stores. They are replaced only before Raft starts.
-func (m *Meta) db() *stores { return m.stores.Load() }
+func (m *Meta) db() *raftdb.DB { return m.stores.Load() }
 
 func (m *Meta) name() vtop.NodeName { return m.cfg.Who.Self().Name }
 
@@ -347,6 +354,6 @@ func (m *Meta) nodeMeta() nodeMeta {
 	self := m.cfg.Who.Self()
 	return nodeMeta{
 		Name: self.Name, Storage: self.Storage, Incarnation: self.Incarnation,
-		ServerID: string(m.db().serverID), Peer: m.cfg.Addresses.Peer,
+		ServerID: string(m.db().ServerID), Peer: m.cfg.Addresses.Peer,
 	}
 }

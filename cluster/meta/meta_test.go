@@ -303,7 +303,7 @@ func TestMeta_LogIsBoundedInBytes(t *testing.T) {
 	s := a.meta.server.Load()
 	w.until("a snapshot for the bytes alone", func() bool { return s.raft.Stats()["last_snapshot_index"] != "0" })
 	cut := func() bool {
-		first, err := a.meta.db().bolt.FirstIndex()
+		first, err := a.meta.db().Bolt.FirstIndex()
 		return err == nil && first > 1
 	}
 	// If the snapshot was taken early, there was nothing to delete yet. The next one is taken after the same

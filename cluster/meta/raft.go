@@ -4,17 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/format1"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 )
 
 const (
 	raftMaxPool = 3
+	// logCacheEntries is the number of recent Raft entries in memory, so that replication does not have to read
+	// them from disk.
+	logCacheEntries = 512
 	// raftIOTimeout limits one Raft RPC, including the time to connect.
 	raftIOTimeout    = 5 * time.Second
 	commitTimeout    = 10 * time.Millisecond
@@ -26,9 +29,6 @@ const (
 	// stopTimeout limits the wait for Raft's goroutines in Close. If the disk hangs, they never return.
 	stopTimeout = 5 * time.Second
 )
-
-// currentTermKey is the key under which Raft keeps its term.
-var currentTermKey = []byte("CurrentTerm")
 
 // errStopping: Raft did not stop in time.
 var errStopping = errors.New("raft did not stop in time: its disk may hang")
@@ -49,7 +49,7 @@ func (m *Meta) leaderLease() time.Duration { return m.cfg.HeartbeatTimeout / 2 }
 
 func (m *Meta) raftConfig() *raft.Config {
 	c := raft.DefaultConfig()
-	c.LocalID = m.db().serverID
+	c.LocalID = m.db().ServerID
 	c.HeartbeatTimeout, c.ElectionTimeout = m.cfg.HeartbeatTimeout, m.cfg.HeartbeatTimeout
 	c.LeaderLeaseTimeout = m.leaderLease()
 	c.CommitTimeout = commitTimeout
@@ -67,7 +67,7 @@ func (m *Meta) raftConfig() *raft.Config {
 // startRaft starts the Raft server. If founders is set and the log is empty, it bootstraps Raft with them as
 // voters. All founders write the same first entry, so any majority of them can continue without the others.
 func (m *Meta) startRaft(founders []member) (*server, error) {
-	log := &checkedLog{LogStore: m.db().log, damaged: m.damagedWhileRunning, closed: m.ctx.Done()}
+	log := &raftdb.CheckedLog{LogStore: m.db().Log, Damaged: m.damagedWhileRunning, Closed: m.ctx.Done()}
 	kept := newKeptLog(log, m)
 	cache, err := raft.NewLogCache(logCacheEntries, kept)
 	if err != nil {
@@ -81,18 +81,18 @@ func (m *Meta) startRaft(founders []member) (*server, error) {
 	idle := newIdleLog(cache)
 	seen := newWitness(trans, m.book, idle)
 	seen.beforeSnapshot = kept.beforeSnapshot
-	s := &server{trans: trans, witness: seen, snapshots: m.db().snapshots, machine: format1.NewMachine(m.machine, m.log)}
+	s := &server{trans: trans, witness: seen, snapshots: m.db().Snapshots, machine: format1.NewMachine(m.machine, m.log)}
 	conf := m.raftConfig()
-	stable := &stableStore{StableStore: m.db().votes, log: m.log, closed: m.ctx.Done(), fatal: func(err error) {
-		m.Fail(fmt.Errorf("%s: store Raft's term: %w", m.db().path(), err))
+	stable := &stableStore{StableStore: m.db().Votes, log: m.log, closed: m.ctx.Done(), fatal: func(err error) {
+		m.Fail(fmt.Errorf("%s: store Raft's term: %w", m.db().Path(), err))
 	}}
-	err = guard(func() (err error) {
+	err = raftdb.Guard(func() (err error) {
 		if len(founders) > 0 {
-			if err := m.db().bootstrap(founders); err != nil {
+			if err := m.db().Bootstrap(foundingServers(founders)); err != nil {
 				return fmt.Errorf("bootstrap raft: %w", err)
 			}
 		}
-		s.raft, err = raft.NewRaft(conf, s.machine, idle, stable, m.db().snapshots, seen)
+		s.raft, err = raft.NewRaft(conf, s.machine, idle, stable, m.db().Snapshots, seen)
 		return err
 	})
 	if err != nil {
@@ -113,27 +113,6 @@ func (m *Meta) startRaft(founders []member) (*server, error) {
 	return s, nil
 }
 
-// bootstrap writes the first log entry, which is the configuration with the founders, if the log is empty. It
-// does the same as raft.BootstrapCluster, but can be repeated after a crash. It is safe on every founder, because
-// the entry at index 1 in term 1 is the same on all of them, and none of them gets another one.
-func (s *stores) bootstrap(founders []member) error {
-	if s.found.index > 0 {
-		return nil
-	}
-	if s.found.term == 0 {
-		if err := s.votes.SetUint64(currentTermKey, 1); err != nil {
-			return err
-		}
-	}
-	config := raft.Configuration{Servers: foundingServers(founders)}
-	s.hasState.Store(true)
-	first := &raft.Log{
-		Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(config), AppendedAt: time.Unix(0, 0),
-	}
-	first.Extensions = entrySum(first)
-	return s.bolt.StoreLog(first)
-}
-
 func foundingServers(founders []member) []raft.Server {
 	out := make([]raft.Server, 0, len(founders))
 	for _, f := range founders {
@@ -142,7 +121,7 @@ func foundingServers(founders []member) []raft.Server {
 			suffrage = raft.Nonvoter
 		}
 		out = append(out, raft.Server{Suffrage: suffrage, ID: raft.ServerID(f.ServerID),
-			Address: serverAddress(raft.ServerID(f.ServerID), f.Peer)})
+			Address: raftdb.ServerAddress(raft.ServerID(f.ServerID), f.Peer)})
 	}
 	return out
 }
@@ -166,11 +145,6 @@ func (s *server) stop() error {
 // configuration returns the members of the latest Raft configuration. It does not block.
 func (s *server) configuration() []raft.Server {
 	return s.raft.GetConfiguration().Configuration().Servers
-}
-
-// votersOf returns the voters among servers, in a new slice.
-func votersOf(servers []raft.Server) []raft.Server {
-	return slices.DeleteFunc(slices.Clone(servers), func(s raft.Server) bool { return s.Suffrage != raft.Voter })
 }
 
 // await waits for a Raft future until ctx ends. The future of a leader whose disk hangs never returns; its

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
 )
@@ -60,7 +61,7 @@ func (l *layer) Addr() net.Addr { return textAddr(l.m.cfg.Addresses.Peer) }
 // Dial implements raft.StreamLayer. It refuses an address without a server id, because another server may have
 // taken over the address.
 func (l *layer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	to, ok := targetOf(address)
+	to, ok := raftdb.TargetOf(address)
 	if !ok {
 		return nil, fmt.Errorf("dial %s: the address has no Raft server id", address)
 	}
@@ -131,27 +132,14 @@ type textAddr string
 func (textAddr) Network() string  { return "tcp" }
 func (a textAddr) String() string { return string(a) }
 
-// serverAddress returns the address under which Raft stores and dials a server. It includes the server id, so
-// that no other server answers. Raft also requires unique addresses, although two servers may have had the same
-// host and port at different times.
-func serverAddress(id raft.ServerID, addr string) raft.ServerAddress {
-	return raft.ServerAddress(string(id) + "@" + addr)
-}
-
-// targetOf is the reverse of serverAddress.
-func targetOf(address raft.ServerAddress) (transport.Target, bool) {
-	id, addr, ok := cutLast(string(address), '@')
-	return transport.Target{Name: serverName(raft.ServerID(id)), Addr: addr, Server: id}, ok
-}
-
 // ServerAddr implements raft.ServerAddressProvider. It prefers the latest known address, because the one in
 // Raft's configuration dates from when the server was added.
 func (m *Meta) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
-	if id == m.db().serverID {
+	if id == m.db().ServerID {
 		return raft.ServerAddress(m.cfg.Addresses.Peer), nil
 	}
 	if p, ok := m.lookup(id); ok {
-		return serverAddress(id, p.Addresses.Peer), nil
+		return raftdb.ServerAddress(id, p.Addresses.Peer), nil
 	}
 	if s := m.server.Load(); s != nil {
 		servers := s.configuration()
@@ -167,7 +155,7 @@ func (m *Meta) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 // lookup returns the newest known data about a Raft server, from the state machine or from its own answers.
 func (m *Meta) lookup(id raft.ServerID) (peer, bool) {
 	heard, ok := m.book.byServer(string(id))
-	node, known := m.machine.State().Node(serverName(id))
+	node, known := m.machine.State().Node(raftdb.ServerName(id))
 	if known && node.RaftID == string(id) && (!ok || node.Incarnation > heard.Incarnation) {
 		return peerOf(node), true
 	}

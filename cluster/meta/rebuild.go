@@ -6,20 +6,19 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
 // openOrWait opens the Raft directory. If its contents are damaged, the node starts without them: see rebuild.
-func (m *Meta) openOrWait() (*stores, error) {
-	st, err := openStores(m.cfg.RaftDir, m.name(), m.log)
-	if !errors.Is(err, ErrBadRaftDB) {
+func (m *Meta) openOrWait() (*raftdb.DB, error) {
+	st, err := raftdb.Open(m.cfg.RaftDir, m.name(), m.log)
+	if !errors.Is(err, raftdb.ErrDamaged) {
 		return st, err
 	}
 	m.log.Error("this node's metadata is damaged: not taking part in Raft until it is rebuilt", "error", err)
-	st = &stores{dir: m.cfg.RaftDir, log: newTimedStore(nil), damage: err}
-	st.hasState.Store(true)
-	return st, nil
+	return raftdb.Unusable(m.cfg.RaftDir, err), nil
 }
 
 // rebuild replaces damaged or old Raft state. raft.db is moved away, and the node joins as a new Raft server,
@@ -27,7 +26,7 @@ func (m *Meta) openOrWait() (*stores, error) {
 // commit without it, because until then its files may be the last copy.
 func (m *Meta) rebuild() error {
 	reason := m.ReplicasLost()
-	if damage := m.db().damage; damage != nil {
+	if damage := m.db().Damage; damage != nil {
 		reason = damage.Error()
 	}
 	err := m.retry(func(log *repeatLog) (bool, error) {
@@ -63,31 +62,31 @@ func (m *Meta) othersCommit() bool {
 
 // renewStores moves the old raft.db away and creates a new one with a new server id. Raft must not be running.
 func (m *Meta) renewStores() error {
-	if err := m.db().close(); err != nil {
+	if err := m.db().Close(); err != nil {
 		return err
 	}
-	aside, err := setAside(m.cfg.RaftDir, time.Now())
+	aside, err := raftdb.SetAside(m.cfg.RaftDir, time.Now())
 	if err != nil {
 		return err
 	}
-	st, err := openStores(m.cfg.RaftDir, m.name(), m.log)
+	st, err := raftdb.Open(m.cfg.RaftDir, m.name(), m.log)
 	if err != nil {
 		return err
 	}
 	m.stores.Store(st)
-	m.cfg.Who.update(func(s *transport.Self) { s.ServerID = string(st.serverID) })
-	m.log.Warn("moved the old raft.db away", "to", aside, "new_server_id", string(st.serverID))
+	m.cfg.Who.update(func(s *transport.Self) { s.ServerID = string(st.ServerID) })
+	m.log.Warn("moved the old raft.db away", "to", aside, "new_server_id", string(st.ServerID))
 	return nil
 }
 
 // notStarted returns the error for Raft state that has valid checksums, but was refused by Raft or the state
 // machine.
 func (m *Meta) notStarted(cause error) error {
-	err := damagedDB(m.db().path(), cause)
-	if errors.Is(err, ErrBadRaftDB) {
+	err := raftdb.DamageError(m.db().Path(), cause)
+	if errors.Is(err, raftdb.ErrDamaged) {
 		err = fmt.Errorf("%w: if a majority of the other Raft voters is running, remove the directory %s and restart: "+
 			"this node then gets the metadata from them and keeps its segments",
-			err, m.db().dir)
+			err, m.db().Dir)
 	}
 	return err
 }
@@ -95,5 +94,5 @@ func (m *Meta) notStarted(cause error) error {
 // damagedWhileRunning stops the node. Its next start verifies the complete raft.db and rebuilds it.
 func (m *Meta) damagedWhileRunning(err error) {
 	m.Fail(fmt.Errorf("%w: restart this node: it will get the metadata from the other nodes",
-		damagedDB(m.db().path(), err)))
+		raftdb.DamageError(m.db().Path(), err)))
 }

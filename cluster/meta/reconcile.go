@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -116,7 +117,7 @@ func (v view) mayLose(s raft.Server) bool {
 	if s.Suffrage != raft.Voter {
 		return true
 	}
-	voters, live := votersOf(v.servers), 0
+	voters, live := raftdb.VotersOf(v.servers), 0
 	for _, o := range voters {
 		if o.ID != s.ID && v.alive(o.ID) {
 			live++
@@ -129,7 +130,7 @@ func (v view) mayLose(s raft.Server) bool {
 // whose node never registered belongs to a founder that has not started yet, and is kept.
 func (v view) stale() change {
 	for _, s := range v.servers {
-		owner, known := v.byName(serverName(s.ID))
+		owner, known := v.byName(raftdb.ServerName(s.ID))
 		if !known || owner.server == s.ID && !owner.gone || !v.mayLose(s) {
 			continue
 		}
@@ -149,7 +150,7 @@ func (v view) missing() change {
 			continue
 		}
 		if !slices.ContainsFunc(v.servers, func(s raft.Server) bool { return s.ID == n.server }) {
-			return change{addNonvoter, n.server, serverAddress(n.server, n.addr), "the node registered"}
+			return change{addNonvoter, n.server, raftdb.ServerAddress(n.server, n.addr), "the node registered"}
 		}
 	}
 	return change{}
@@ -159,14 +160,14 @@ func (v view) missing() change {
 // makes the number of voters even, and then the old voter loses its own. The other order would leave two of three
 // voters in between, and if one of those lost its disk, the third could not restore the quorum by returning.
 func (v view) longGone() change {
-	voters, ready := votersOf(v.servers), v.ready()
+	voters, ready := raftdb.VotersOf(v.servers), v.ready()
 	for _, s := range voters {
 		switch why := v.overdue(s.ID); {
 		case why == "" || !v.mayLose(s):
 		case len(voters)%2 == 0:
 			return change{demoteVoter, s.ID, "", "the node " + why + ", and enough other nodes vote"}
 		case len(ready) > 0:
-			return change{addVoter, ready[0].ID, ready[0].Address, fmt.Sprintf("node %s %s", serverName(s.ID), why)}
+			return change{addVoter, ready[0].ID, ready[0].Address, fmt.Sprintf("node %s %s", raftdb.ServerName(s.ID), why)}
 		}
 	}
 	return change{}
@@ -187,7 +188,7 @@ func (v view) overdue(id raft.ServerID) string {
 
 // surplus demotes a sixth voter. There is one if a node returned while its vote was being moved.
 func (v view) surplus() change {
-	voters := votersOf(v.servers)
+	voters := raftdb.VotersOf(v.servers)
 	if i := slices.IndexFunc(voters, v.mayLose); i >= 0 && len(voters) > maxVoters {
 		return change{demoteVoter, voters[i].ID, "", fmt.Sprintf("there are more than %d voters", maxVoters)}
 	}
@@ -207,7 +208,7 @@ func (v view) ready() (out []raft.Server) {
 
 // promotion gives a vote to a node that has caught up. The target is an odd number of at most five voters.
 func (v view) promotion() change {
-	ready, voters := v.ready(), len(votersOf(v.servers))
+	ready, voters := v.ready(), len(raftdb.VotersOf(v.servers))
 	target := min(voters+len(ready), maxVoters)
 	if target%2 == 0 {
 		target--
@@ -343,7 +344,7 @@ func (m *Meta) look(w *watcher) {
 }
 
 func (m *Meta) view(w *watcher, servers []raft.Server) view {
-	v := view{self: m.db().serverID, servers: servers, patience: min(m.cfg.HealAfter, voteAway)}
+	v := view{self: m.db().ServerID, servers: servers, patience: min(m.cfg.HealAfter, voteAway)}
 	now, st := time.Now(), m.machine.State()
 	for n := range st.Nodes() {
 		id := raft.ServerID(n.RaftID)

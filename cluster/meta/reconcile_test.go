@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 )
 
 // servers parses "a1 b1 -c1": Raft servers with name and number of the server; a minus means without a vote.
@@ -123,27 +124,27 @@ func TestView_DecideConverges(t *testing.T) {
 				t.Fatalf("servers %q, nodes %q: no end, last %s %s", servers, nodes, c.kind, c.server)
 			}
 			before := liveVoters(v)
-			quorumBefore := before >= len(votersOf(v.servers))/2+1
+			quorumBefore := before >= len(raftdb.VotersOf(v.servers))/2+1
 			v.servers = applyChange(v.servers, c)
 			if _, ok := serverOf(v.servers, "a/1"); !ok {
 				t.Fatalf("servers %q, nodes %q: the leader is removed", servers, nodes)
 			}
-			if c.kind == demoteVoter && len(votersOf(v.servers)) < 3 {
+			if c.kind == demoteVoter && len(raftdb.VotersOf(v.servers)) < 3 {
 				t.Fatalf("servers %q, nodes %q: demoting %s leaves fewer than three voters", servers, nodes, c.server)
 			}
-			if quorumBefore && liveVoters(v) < len(votersOf(v.servers))/2+1 {
+			if quorumBefore && liveVoters(v) < len(raftdb.VotersOf(v.servers))/2+1 {
 				t.Fatalf("servers %q, nodes %q: %s %s leaves %d of %d voters alive", servers, nodes, c.kind, c.server,
-					liveVoters(v), len(votersOf(v.servers)))
+					liveVoters(v), len(raftdb.VotersOf(v.servers)))
 			}
 		}
-		if len(votersOf(v.servers)) > maxVoters {
-			t.Fatalf("servers %q, nodes %q: %d voters", servers, nodes, len(votersOf(v.servers)))
+		if len(raftdb.VotersOf(v.servers)) > maxVoters {
+			t.Fatalf("servers %q, nodes %q: %d voters", servers, nodes, len(raftdb.VotersOf(v.servers)))
 		}
 	}
 }
 
 func liveVoters(v view) (n int) {
-	for _, s := range votersOf(v.servers) {
+	for _, s := range raftdb.VotersOf(v.servers) {
 		if v.alive(s.ID) {
 			n++
 		}

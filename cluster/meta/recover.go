@@ -12,11 +12,10 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
-	"go.etcd.io/bbolt"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/format1"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport"
@@ -97,44 +96,25 @@ func (r *Remains) findCluster() error {
 
 // read restores the snapshot and replays the log.
 func (r *Remains) read() error {
-	path := filepath.Join(r.raftDir, raftDBName)
-	if _, err := os.Stat(path); err != nil {
+	db, err := raftdb.OpenStopped(r.raftDir)
+	if err != nil {
 		return err
 	}
-	options := &bbolt.Options{Timeout: boltTimeout, ReadOnly: true}
-	if err := checkBolt(path, options); err != nil {
-		return err
-	}
-	bolt, err := raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: options})
-	if err != nil {
-		return boltError(path, err)
-	}
-	defer bolt.Close()
-	votes, err := openVoteRecord(bolt)
-	if err != nil {
-		return fmt.Errorf("%s: %w", path, err)
-	}
-	id, err := votes.Get([]byte(serverIDKey))
-	if err != nil {
-		return fmt.Errorf("%s: Raft server id: %w", path, err)
-	}
-	r.serverID, r.Node = string(id), serverName(raft.ServerID(id))
-	if r.term, err = votes.GetUint64(currentTermKey); err != nil {
-		return fmt.Errorf("%s: Raft term: %w", path, err)
-	}
+	defer db.Close()
+	r.serverID, r.Node, r.term = string(db.ServerID), raftdb.ServerName(db.ServerID), db.Term
 	machine := fsm.New(fsm.Options{Log: r.log})
 	both := format1.NewMachine(machine, r.log)
 	var servers raft.Configuration
-	err = guard(func() error {
+	err = raftdb.Guard(func() error {
 		if servers, err = r.restore(both); err != nil {
 			return err
 		}
-		return r.replay(both, bolt, &servers)
+		return r.replay(both, db, &servers)
 	})
 	if err != nil {
 		return err
 	}
-	for _, s := range votersOf(servers.Servers) {
+	for _, s := range raftdb.VotersOf(servers.Servers) {
 		r.Voters = append(r.Voters, raftServer(s))
 	}
 	r.State = machine.State()
@@ -143,7 +123,7 @@ func (r *Remains) read() error {
 
 // restore loads the newest readable snapshot, if there is one.
 func (r *Remains) restore(machine raft.FSM) (servers raft.Configuration, err error) {
-	store, err := openSnapshots(r.raftDir, r.log)
+	store, err := raftdb.OpenSnapshots(r.raftDir, r.log)
 	if err != nil {
 		return servers, err
 	}
@@ -172,7 +152,7 @@ func (r *Remains) replay(machine raft.FSM, log raft.LogStore, servers *raft.Conf
 	}
 	for i := r.LastIndex + 1; i <= last; i++ {
 		var entry raft.Log
-		if err := readEntry(log, i, &entry); err != nil {
+		if err := raftdb.ReadEntry(log, i, &entry); err != nil {
 			r.Damage = fmt.Errorf("entry %d of %d: %w", i, last, err)
 			return nil
 		}
@@ -245,26 +225,26 @@ func (r *Remains) at(step string) error {
 }
 
 func (r *Remains) write(dir string, build func(serverID string) (*fsm.State, error)) (err error) {
-	s, err := openStores(dir, r.Node, r.log)
+	s, err := raftdb.Open(dir, r.Node, r.log)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, s.close(), vfs.OS().SyncDir(dir), vfs.OS().SyncDir(r.raftDir)) }()
+	defer func() { err = errors.Join(err, s.Close(), vfs.OS().SyncDir(dir), vfs.OS().SyncDir(r.raftDir)) }()
 	if err := r.at("write"); err != nil {
 		return err
 	}
-	state, err := build(string(s.serverID))
+	state, err := build(string(s.ServerID))
 	if err != nil {
 		return err
 	}
 	term := max(r.term, r.LastTerm)
-	if err := s.votes.SetUint64(currentTermKey, term); err != nil {
+	if err := s.Votes.SetUint64(raftdb.CurrentTermKey, term); err != nil {
 		return err
 	}
-	servers := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: s.serverID,
-		Address: serverAddress(s.serverID, r.address())}}}
+	servers := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: s.ServerID,
+		Address: raftdb.ServerAddress(s.ServerID, r.address())}}}
 	_, trans := raft.NewInmemTransport("")
-	sink, err := s.snapshots.Create(1, state.Index(), term, servers, state.Index(), trans)
+	sink, err := s.Snapshots.Create(1, state.Index(), term, servers, state.Index(), trans)
 	if err != nil {
 		return err
 	}
@@ -338,7 +318,7 @@ func finishRecovery(raftDir, stateDir string, at func(step string) error) error 
 	if err := vfs.MkdirAllSync(vfs.OS(), before); err != nil {
 		return err
 	}
-	for _, name := range []string{raftDBName, snapshotsName} {
+	for _, name := range []string{raftdb.FileName, raftdb.SnapshotsName} {
 		if err := swap(filepath.Join(raftDir, name), filepath.Join(fresh, name), filepath.Join(before, name),
 			at); err != nil {
 			return fmt.Errorf("put %s of generation %s in place: %w", name, generation, err)

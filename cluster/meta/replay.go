@@ -9,22 +9,16 @@ import (
 	"hash"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
-	"go.etcd.io/bbolt"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/format1"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/fsm"
 )
-
-// copyAttempts limits the attempts to copy the Raft files of a running node.
-const copyAttempts = 20
 
 // Replay is the result of applying a node's Raft log with this build.
 type Replay struct {
@@ -44,57 +38,29 @@ func ReplayLog(raftDir string, until uint64) (*Replay, error) {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	for attempt := 1; ; attempt++ {
-		if err = copyRaftFiles(raftDir, dir); err == nil {
-			break
-		} else if attempt == copyAttempts {
-			return nil, fmt.Errorf("copy the metadata in %s: %w", raftDir, err)
-		}
-		time.Sleep(50 * time.Millisecond)
+	if err := raftdb.CopyLive(raftDir, dir); err != nil {
+		return nil, fmt.Errorf("copy the metadata in %s: %w", raftDir, err)
 	}
-	log, err := raftboltdb.New(raftboltdb.Options{Path: filepath.Join(dir, raftDBName),
-		BoltOptions: &bbolt.Options{ReadOnly: true}})
+	log, err := raftdb.OpenCopy(dir)
 	if err != nil {
 		return nil, err
 	}
 	defer log.Close()
-	snapshots, err := openSnapshots(dir, hclog.NewNullLogger())
+	snapshots, err := raftdb.OpenSnapshots(dir, hclog.NewNullLogger())
 	if err != nil {
 		return nil, err
 	}
-	r := new(Replay)
-	if r.Node, err = ownerOf(log); err != nil {
-		return nil, err
-	}
+	r := &Replay{Node: raftdb.ServerName(log.ServerID)}
 	return r, r.run(log, snapshots, until)
 }
 
-// copyRaftFiles copies the log first. Raft trims the log only after a snapshot, so the two leave no gap.
-func copyRaftFiles(from, to string) error {
-	if err := copyLiveBolt(filepath.Join(from, raftDBName), filepath.Join(to, raftDBName)); err != nil {
-		return fmt.Errorf("%s: %w", raftDBName, err)
-	}
-	from, to = filepath.Join(from, snapshotsName), filepath.Join(to, snapshotsName)
-	if err := os.RemoveAll(to); err != nil {
-		return err
-	}
-	return os.CopyFS(to, os.DirFS(from))
-}
+// InUse reports whether a process has the Raft log in raftDir open. A node that starts meanwhile waits for the lock.
+func InUse(raftDir string) bool { return raftdb.InUse(raftDir) }
 
 // NodeOfServer returns the node that a Raft server id belongs to.
-func NodeOfServer(id string) vtop.NodeName { return serverName(raft.ServerID(id)) }
+func NodeOfServer(id string) vtop.NodeName { return raftdb.ServerName(raft.ServerID(id)) }
 
-// ownerOf returns the node that a raft.db belongs to.
-func ownerOf(log *raftboltdb.BoltStore) (vtop.NodeName, error) {
-	votes, err := openVoteRecord(log)
-	if err != nil {
-		return "", err
-	}
-	id, err := votes.Get([]byte(serverIDKey))
-	return NodeOfServer(string(id)), err
-}
-
-func (r *Replay) run(log raft.LogStore, store snapshotStore, until uint64) error {
+func (r *Replay) run(log raft.LogStore, store raftdb.SnapshotStore, until uint64) error {
 	first, errFirst := log.FirstIndex()
 	last, errLast := log.LastIndex()
 	snapshots, errList := store.List()
@@ -129,7 +95,7 @@ func (r *Replay) run(log raft.LogStore, store snapshotStore, until uint64) error
 
 // restoreAndCompare checks that the machine has the snapshot's state, if it has reached its index. It then restores
 // the snapshot, and checks that this build would write the same bytes for it.
-func restoreAndCompare(machine raft.FSM, store snapshotStore, snapshot *raft.SnapshotMeta, reached bool) error {
+func restoreAndCompare(machine raft.FSM, store raftdb.SnapshotStore, snapshot *raft.SnapshotMeta, reached bool) error {
 	replayed, err := hashOf(machine)
 	if err != nil {
 		return err
@@ -190,7 +156,7 @@ func applyEntries(machine raft.FSM, log raft.LogStore, first, last uint64) (err 
 	}()
 	for i := first; i <= last; i++ {
 		var entry raft.Log
-		if err := readEntry(log, i, &entry); err != nil {
+		if err := raftdb.ReadEntry(log, i, &entry); err != nil {
 			return fmt.Errorf("entry %d of the Raft log: %w", i, err)
 		}
 		machine.Apply(&entry)

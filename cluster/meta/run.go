@@ -37,7 +37,7 @@ func (m *Meta) bringUp() error {
 	if err := m.checkDisk(); err != nil {
 		return err
 	}
-	m.hadState = m.db().hasState.Load()
+	m.hadState = m.db().HasState.Load()
 	if err := m.start(st); err != nil {
 		return err
 	}
@@ -150,15 +150,15 @@ func (m *Meta) housekeeping(s *server) {
 		}
 		converted = converted || m.dropFormat1(s)
 		m.boundTrailing(s)
-		m.db().refill(m.log)
+		m.db().RefillReserve(m.log)
 		// A leader with a low reserve refuses most commands (hasRoomFor), which another voter may be able to accept.
-		if m.db().room.low() && m.IsLeader() && time.Since(transferred) >= fullTransferGap {
+		if m.db().Reserve.Low() && m.IsLeader() && time.Since(transferred) >= fullTransferGap {
 			transferred = time.Now()
 			if err := m.TransferLeadership(m.ctx); err != nil {
 				m.log.Warn("the disk is full, but transferring the Raft leadership failed", "error", err)
 			}
 		}
-		if stored := m.db().log.bytes.Load(); stored-marked >= m.cfg.SnapshotBytes {
+		if stored := m.db().Log.Bytes.Load(); stored-marked >= m.cfg.SnapshotBytes {
 			if m.snapshot(m.ctx, s) {
 				marked = stored
 			}
@@ -194,7 +194,7 @@ func (m *Meta) snapshot(ctx context.Context, s *server) bool {
 
 // boundTrailing keeps fewer entries after a snapshot if entries are large.
 func (m *Meta) boundTrailing(s *server) {
-	entries, bytes := m.db().log.entries.Load(), m.db().log.bytes.Load()
+	entries, bytes := m.db().Log.Entries.Load(), m.db().Log.Bytes.Load()
 	if entries == 0 {
 		return
 	}

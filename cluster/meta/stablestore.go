@@ -1,13 +1,13 @@
 package meta
 
 import (
-	"errors"
 	"runtime"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 )
 
 // roomPause is the time between two attempts to store a term or a vote on a full disk.
@@ -46,7 +46,7 @@ func (s *stableStore) keep(write func() error) {
 			return
 		case err == nil:
 			return
-		case !noRoom(err):
+		case !raftdb.NoRoom(err):
 			s.fatal(err)
 			<-s.closed
 			runtime.Goexit()
@@ -60,9 +60,4 @@ func (s *stableStore) keep(write func() error) {
 		case <-time.After(roomPause):
 		}
 	}
-}
-
-// noRoom reports whether a write failed only because the disk is full. Then nothing is damaged.
-func noRoom(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }

@@ -3,7 +3,6 @@ package meta
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -11,6 +10,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 )
 
 // brokenStable returns err while it is set.
@@ -48,7 +49,7 @@ func keepTerm(t *testing.T, cause error, heals bool) {
 	returned, ended := false, make(chan struct{})
 	go func() {
 		defer close(ended)
-		if err := s.SetUint64(currentTermKey, 7); err != nil {
+		if err := s.SetUint64(raftdb.CurrentTermKey, 7); err != nil {
 			t.Errorf("Raft got an error: %v", err)
 		}
 		returned = true
@@ -64,16 +65,7 @@ func keepTerm(t *testing.T, cause error, heals bool) {
 		inner.err.Store(nil)
 	}
 	<-ended
-	if kept, _ := inner.GetUint64(currentTermKey); returned != (heals && waits) || returned != (kept == 7) {
+	if kept, _ := inner.GetUint64(raftdb.CurrentTermKey); returned != (heals && waits) || returned != (kept == 7) {
 		t.Errorf("returned %v with term %d kept", returned, kept)
-	}
-}
-
-// E9: if the disk is full, the start fails with this reason, and the message does not advise to remove undamaged
-// files.
-func TestStores_FullDiskIsNotDamage(t *testing.T) {
-	err := damagedDB("/data/raft/raft.db", fmt.Errorf("write: %w", syscall.ENOSPC))
-	if errors.Is(err, ErrBadRaftDB) || !errors.Is(err, syscall.ENOSPC) || strings.Contains(err.Error(), "remove") {
-		t.Error(err)
 	}
 }

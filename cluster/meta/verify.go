@@ -6,6 +6,8 @@ import (
 	"sync"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 )
 
 // VerifyLeader returns nil if a majority of the voters has answered a request that this node sent as Raft leader after
@@ -26,8 +28,8 @@ func (m *Meta) VerifyLeader(ctx context.Context) error {
 		return fmt.Errorf("verify raft leadership: %w", err)
 	}
 	for {
-		voters := votersOf(s.configuration())
-		got, more := acks.count(voters, m.db().serverID, asked)
+		voters := raftdb.VotersOf(s.configuration())
+		got, more := acks.count(voters, m.db().ServerID, asked)
 		switch {
 		case s.raft.State() != raft.Leader || s.raft.CurrentTerm() != asked.term:
 			return fmt.Errorf("verify raft leadership: %w", raft.ErrLeadershipLost)

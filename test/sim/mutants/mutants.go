@@ -147,8 +147,8 @@ var Metadata = []Mutant{
 		{"transport/hello.go", `h.GetToServer() != "" && h.GetToServer() != self.ServerID`, `h.GetToServer() == "none"`},
 	}},
 	{"Raft runs before other nodes were asked about the disk", 150, []Edit{{
-		"cluster/meta/diskcheck.go", "	disk := m.db().found\n",
-		"	if m.ctx != nil {\n		return nil\n	}\n	disk := m.db().found\n",
+		"cluster/meta/diskcheck.go", "	disk := m.db().Found\n",
+		"	if m.ctx != nil {\n		return nil\n	}\n	disk := m.db().Found\n",
 	}}},
 	{"Raft forgets its vote", 30, []Edit{{
 		"cluster/meta/stablestore.go", "	s.keep(func() error { return s.StableStore.SetUint64(key, val) })\n",

@@ -1,4 +1,4 @@
-package meta
+package raftdb
 
 import (
 	"encoding/binary"
@@ -15,14 +15,14 @@ var errChecksum = errors.New("checksum does not match")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// checkedLog adds a checksum to every entry of Raft's log when the leader stores it, and verifies it whenever an
+// CheckedLog adds a checksum to every entry of Raft's log when the leader stores it, and verifies it whenever an
 // entry is stored or read. So an entry that was changed by a disk or a network is neither applied nor sent (I9).
 // The checksum is in the field Extensions, which Raft replicates with the entry.
-type checkedLog struct {
+type CheckedLog struct {
 	raft.LogStore
-	// damaged is called for an entry that can't be read. The node must then stop, because Raft would panic.
-	damaged func(error)
-	closed  <-chan struct{}
+	// Damaged is called for an entry that can't be read. The node must then stop, because Raft would panic.
+	Damaged func(error)
+	Closed  <-chan struct{}
 }
 
 // entrySum returns the checksum of an entry: CRC32C of index, term, type and data.
@@ -45,11 +45,11 @@ func verifyEntry(l *raft.Log, index uint64) error {
 }
 
 // StoreLog implements raft.LogStore.
-func (c *checkedLog) StoreLog(l *raft.Log) error { return c.StoreLogs([]*raft.Log{l}) }
+func (c *CheckedLog) StoreLog(l *raft.Log) error { return c.StoreLogs([]*raft.Log{l}) }
 
 // StoreLogs implements raft.LogStore. An entry without a checksum was just created by this node as the leader. On
 // a follower every entry has one, because a leader always sends it.
-func (c *checkedLog) StoreLogs(logs []*raft.Log) error {
+func (c *CheckedLog) StoreLogs(logs []*raft.Log) error {
 	for _, l := range logs {
 		if len(l.Extensions) == 0 {
 			l.Extensions = entrySum(l)
@@ -57,20 +57,21 @@ func (c *checkedLog) StoreLogs(logs []*raft.Log) error {
 			return fmt.Errorf("refused an entry from the Raft leader: %w", err)
 		}
 	}
-	return c.keep(func() error { return c.LogStore.StoreLogs(logs) })
+	return c.stopIfDamaged(func() error { return c.LogStore.StoreLogs(logs) })
 }
 
 // GetLog implements raft.LogStore.
-func (c *checkedLog) GetLog(index uint64, l *raft.Log) error {
-	return c.keep(func() error { return readEntry(c.LogStore, index, l) })
+func (c *CheckedLog) GetLog(index uint64, l *raft.Log) error {
+	return c.stopIfDamaged(func() error { return ReadEntry(c.LogStore, index, l) })
 }
 
 // DeleteRange implements raft.LogStore.
-func (c *checkedLog) DeleteRange(first, last uint64) error {
-	return c.keep(func() error { return c.LogStore.DeleteRange(first, last) })
+func (c *CheckedLog) DeleteRange(first, last uint64) error {
+	return c.stopIfDamaged(func() error { return c.LogStore.DeleteRange(first, last) })
 }
 
-func readEntry(from raft.LogStore, index uint64, l *raft.Log) error {
+// ReadEntry reads an entry and verifies its checksum.
+func ReadEntry(from raft.LogStore, index uint64, l *raft.Log) error {
 	err := from.GetLog(index, l)
 	if errors.Is(err, raft.ErrLogNotFound) {
 		return err
@@ -84,15 +85,15 @@ func readEntry(from raft.LogStore, index uint64, l *raft.Log) error {
 	return nil
 }
 
-// keep runs one operation. If it finds damaged data, it reports this, and ends the calling goroutine of Raft when
-// the node closes.
-func (c *checkedLog) keep(do func() error) error {
-	err := guard(do)
+// stopIfDamaged runs one operation. If it finds damaged data, it reports this, and ends the calling goroutine of Raft
+// when the node closes.
+func (c *CheckedLog) stopIfDamaged(do func() error) error {
+	err := Guard(do)
 	if !errors.Is(err, errDamagedPage) {
 		return err
 	}
-	c.damaged(err)
-	<-c.closed
+	c.Damaged(err)
+	<-c.Closed
 	runtime.Goexit()
 	return nil
 }

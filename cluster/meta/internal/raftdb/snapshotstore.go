@@ -1,4 +1,4 @@
-package meta
+package raftdb
 
 import (
 	"bytes"
@@ -14,26 +14,27 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// snapshotStore is Raft's file store with an additional header. The file store verifies the checksum of a
+// SnapshotStore is Raft's file store with an additional header. The file store verifies the checksum of a
 // snapshot's state whenever the snapshot is opened. But it reads index, term and Raft configuration from a JSON
 // file without a checksum. So these are also written in front of the state, and Open compares them.
 //
 //	4 bytes   length of the rest of the header, big endian
 //	n bytes   index, term and index of the configuration, 8 bytes each, big endian; then the configuration as Raft
 //	          encodes it
-type snapshotStore struct {
+type SnapshotStore struct {
 	*raft.FileSnapshotStore
 	dir string
 }
 
 const maxSnapshotHeader = 1 << 20
 
-func openSnapshots(dir string, log hclog.Logger) (snapshotStore, error) {
-	files, err := raft.NewFileSnapshotStoreWithLogger(dir, snapshotsKept, log.Named("snapshot"))
+// OpenSnapshots opens or creates dir/snapshots.
+func OpenSnapshots(dir string, log hclog.Logger) (SnapshotStore, error) {
+	files, err := raft.NewFileSnapshotStoreWithLogger(dir, SnapshotsKept, log.Named("snapshot"))
 	if err != nil {
-		return snapshotStore{}, fmt.Errorf("open Raft snapshots in %s: %w", dir, err)
+		return SnapshotStore{}, fmt.Errorf("open Raft snapshots in %s: %w", dir, err)
 	}
-	return snapshotStore{FileSnapshotStore: files, dir: filepath.Join(dir, snapshotsName)}, nil
+	return SnapshotStore{FileSnapshotStore: files, dir: filepath.Join(dir, SnapshotsName)}, nil
 }
 
 func snapshotHeader(index, term, configurationIndex uint64, c raft.Configuration) []byte {
@@ -46,7 +47,7 @@ func snapshotHeader(index, term, configurationIndex uint64, c raft.Configuration
 }
 
 // Create implements raft.SnapshotStore.
-func (s snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, c raft.Configuration,
+func (s SnapshotStore) Create(version raft.SnapshotVersion, index, term uint64, c raft.Configuration,
 	configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
 	sink, err := s.FileSnapshotStore.Create(version, index, term, c, configurationIndex, trans)
 	if err != nil {
@@ -59,7 +60,7 @@ func (s snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, 
 }
 
 // Open implements raft.SnapshotStore. The reader returns only the state, without the header.
-func (s snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+func (s SnapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, source, err := s.FileSnapshotStore.Open(id)
 	if err != nil {
 		return nil, nil, fmt.Errorf("snapshot %s: %w", id, err)
@@ -101,7 +102,7 @@ func checkHeader(meta *raft.SnapshotMeta, id string, source io.Reader) (int64, e
 
 // verify opens every snapshot. It returns the newest readable one, with index 0 if none is readable. bad are the
 // names of the unreadable ones, and lost is their highest index.
-func (s snapshotStore) verify() (newest raft.SnapshotMeta, bad []string, lost uint64, err error) {
+func (s SnapshotStore) verify() (newest raft.SnapshotMeta, bad []string, lost uint64, err error) {
 	entries, err := os.ReadDir(s.dir)
 	if err != nil {
 		return newest, nil, 0, err
@@ -129,4 +130,34 @@ func (s snapshotStore) verify() (newest raft.SnapshotMeta, bad []string, lost ui
 	return newest, bad, lost, nil
 }
 
-var _ raft.SnapshotStore = snapshotStore{}
+// CheckStates passes the state of each snapshot in a Raft directory to check, without verifying it. It returns the
+// first error of check, and the file that caused it. Files that can't be read are skipped.
+func CheckStates(dir string, check func(io.Reader) error) (path string, err error) {
+	snapshots, _ := os.ReadDir(filepath.Join(dir, SnapshotsName))
+	for _, snapshot := range snapshots {
+		path := filepath.Join(dir, SnapshotsName, snapshot.Name(), "state.bin")
+		if err := checkStateFile(path, check); err != nil {
+			return path, err
+		}
+	}
+	return "", nil
+}
+
+// checkStateFile skips the header of a snapshot's file, and passes the rest to check.
+func checkStateFile(path string, check func(io.Reader) error) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	var length uint32
+	if binary.Read(f, binary.BigEndian, &length) != nil {
+		return nil
+	}
+	if _, err := f.Seek(int64(length), io.SeekCurrent); err != nil {
+		return nil
+	}
+	return check(f)
+}
+
+var _ raft.SnapshotStore = SnapshotStore{}

@@ -1,4 +1,4 @@
-package meta
+package raftdb
 
 import (
 	"fmt"
@@ -14,25 +14,25 @@ import (
 )
 
 // contentsOf returns everything that Raft reads from its stores.
-func contentsOf(t *testing.T, s *stores) string {
+func contentsOf(t *testing.T, s *DB) string {
 	t.Helper()
 	out := new(strings.Builder)
-	first, _ := s.bolt.FirstIndex()
-	last, _ := s.bolt.LastIndex()
-	fmt.Fprintln(out, s.serverID, first, last, *s.votes.values.Load())
+	first, _ := s.Bolt.FirstIndex()
+	last, _ := s.Bolt.LastIndex()
+	fmt.Fprintln(out, s.ServerID, first, last, *s.Votes.values.Load())
 	for i := first; i <= last; i++ {
 		var l raft.Log
-		if err := readEntry(s.bolt, i, &l); err != nil {
+		if err := ReadEntry(s.Bolt, i, &l); err != nil {
 			t.Fatal(err)
 		}
 		fmt.Fprintln(out, l.Index, l.Term, l.Type, string(l.Data))
 	}
-	metas, err := s.snapshots.List()
+	metas, err := s.Snapshots.List()
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, meta := range metas {
-		opened, source, err := s.snapshots.Open(meta.ID)
+		opened, source, err := s.Snapshots.Open(meta.ID)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -49,12 +49,12 @@ func contentsOf(t *testing.T, s *stores) string {
 func writeRaftState(t *testing.T, dir string) {
 	t.Helper()
 	s := mustOpen(t, dir)
-	for _, key := range [][]byte{currentTermKey, []byte("LastVoteTerm")} {
-		if err := s.votes.SetUint64(key, 3); err != nil {
+	for _, key := range [][]byte{CurrentTermKey, []byte("LastVoteTerm")} {
+		if err := s.Votes.SetUint64(key, 3); err != nil {
 			t.Fatal(err)
 		}
 	}
-	log := &checkedLog{LogStore: s.log, damaged: func(err error) { t.Error(err) }}
+	log := &CheckedLog{LogStore: s.Log, Damaged: func(err error) { t.Error(err) }}
 	for i := uint64(1); i <= 300; i += 30 {
 		var batch []*raft.Log
 		for j := i; j < i+30; j++ {
@@ -66,7 +66,7 @@ func writeRaftState(t *testing.T, dir string) {
 	}
 	conf := raft.Configuration{Servers: []raft.Server{{ID: "a/1", Address: "a:1"}, {ID: "b/2", Address: "b:2"}}}
 	_, trans := raft.NewInmemTransport("a:1")
-	sink, err := s.snapshots.Create(1, 250, 3, conf, 1, trans)
+	sink, err := s.Snapshots.Create(1, 250, 3, conf, 1, trans)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,7 +79,7 @@ func writeRaftState(t *testing.T, dir string) {
 	if err := log.DeleteRange(1, 100); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.close(); err != nil {
+	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -91,11 +91,11 @@ func TestStores_AnyFlippedBitIsNoticedOrHarmless(t *testing.T) {
 	writeRaftState(t, good)
 	s := mustOpen(t, good)
 	want := contentsOf(t, s)
-	if err := s.close(); err != nil {
+	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
 	var files []string
-	for _, pattern := range []string{raftDBName, snapshotsName + "/*/meta.json", snapshotsName + "/*/state.bin"} {
+	for _, pattern := range []string{FileName, SnapshotsName + "/*/meta.json", SnapshotsName + "/*/state.bin"} {
 		found, err := filepath.Glob(filepath.Join(good, pattern))
 		if err != nil || len(found) == 0 {
 			t.Fatalf("no %s (%v)", pattern, err)
@@ -129,7 +129,7 @@ func TestStores_AnyFlippedBitIsNoticedOrHarmless(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, name), raw, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		s, err := openStores(dir, "a", hclog.NewNullLogger())
+		s, err := Open(dir, "a", hclog.NewNullLogger())
 		if err != nil {
 			noticed++
 			continue
@@ -137,7 +137,7 @@ func TestStores_AnyFlippedBitIsNoticedOrHarmless(t *testing.T) {
 		if got := contentsOf(t, s); got != want {
 			t.Errorf("bit %d of byte %d of %s is flipped, and the server reads something else", bit, at, name)
 		}
-		if err := s.close(); err != nil {
+		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}
 		_ = os.RemoveAll(dir)

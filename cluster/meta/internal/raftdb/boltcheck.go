@@ -1,4 +1,4 @@
-package meta
+package raftdb
 
 import (
 	"bytes"
@@ -14,7 +14,7 @@ import (
 // bbolt has checksums only in its two meta pages. It trusts all other pages. If one is damaged, bbolt may return
 // less than was stored, or crash the process on its own goroutine. boltFile reads the tree of pages and checks
 // everything that follows from other data: the number of a page, its length, and where each key starts. The
-// values have checksums of this package: entrySum and voteRecord.
+// values have checksums of this package: entrySum and VoteRecord.
 //
 //	page     number u64, kind u16, elements u16, further pages u32; elements of 16 bytes; then keys and values without
 //	         gaps

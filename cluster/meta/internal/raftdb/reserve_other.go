@@ -1,6 +1,6 @@
 //go:build !linux
 
-package meta
+package raftdb
 
 import "os"
 

@@ -1,10 +1,12 @@
-package meta
+package raftdb
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -12,9 +14,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-func mustOpen(t *testing.T, dir string) *stores {
+func mustOpen(t *testing.T, dir string) *DB {
 	t.Helper()
-	s, err := openStores(dir, "a", hclog.NewNullLogger())
+	s, err := Open(dir, "a", hclog.NewNullLogger())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -24,40 +26,40 @@ func mustOpen(t *testing.T, dir string) *stores {
 func TestStores_ServerIDLivesInRaftDB(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "raft")
 	s := mustOpen(t, dir)
-	id := s.serverID
-	if serverName(id) != "a" {
+	id := s.ServerID
+	if ServerName(id) != "a" {
 		t.Fatalf("server id %q does not name its node", id)
 	}
 	// Case: a second process gets an error after a short time.
-	if _, err := openStores(dir, "a", hclog.NewNullLogger()); !errors.Is(err, ErrRaftDBLocked) {
+	if _, err := Open(dir, "a", hclog.NewNullLogger()); !errors.Is(err, ErrLocked) {
 		t.Fatalf("second open: %v", err)
 	}
-	if err := s.close(); err != nil {
+	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if s = mustOpen(t, dir); s.serverID != id {
-		t.Fatalf("server id %q became %q", id, s.serverID)
+	if s = mustOpen(t, dir); s.ServerID != id {
+		t.Fatalf("server id %q became %q", id, s.ServerID)
 	}
-	if err := s.close(); err != nil {
+	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
 	// Case: the directory of another node is refused, and the error has both names.
-	if _, err := openStores(dir, "b", hclog.NewNullLogger()); err == nil || !contains(err.Error(), `"a"`) ||
-		!contains(err.Error(), `"b"`) {
+	if _, err := Open(dir, "b", hclog.NewNullLogger()); err == nil || !strings.Contains(err.Error(), `"a"`) ||
+		!strings.Contains(err.Error(), `"b"`) {
 		t.Fatalf("open by another name: %v", err)
 	}
 	// Case: after the files were moved away, the node has a new server id.
-	aside, err := setAside(dir, time.Unix(1, 2))
+	aside, err := SetAside(dir, time.Unix(1, 2))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := os.Stat(filepath.Join(aside, raftDBName)); err != nil {
+	if _, err := os.Stat(filepath.Join(aside, FileName)); err != nil {
 		t.Fatal(err)
 	}
-	if s = mustOpen(t, dir); s.serverID == id || s.hasState.Load() {
-		t.Fatalf("after raft.db was set aside: %q", s.serverID)
+	if s = mustOpen(t, dir); s.ServerID == id || s.HasState.Load() {
+		t.Fatalf("after raft.db was set aside: %q", s.ServerID)
 	}
-	if err := s.close(); err != nil {
+	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -80,15 +82,15 @@ func TestStores_DamagedRaftDB(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "raft")
 			s := mustOpen(t, dir)
 			for i := uint64(1); i < 2000; i++ {
-				if err := s.log.StoreLog(&raft.Log{Index: i, Term: 1, Data: make([]byte, 200)}); err != nil {
+				if err := s.Log.StoreLog(&raft.Log{Index: i, Term: 1, Data: make([]byte, 200)}); err != nil {
 					t.Fatal(err)
 				}
 				if i == 20 {
-					s.bolt.Close() // the rest in one file of many pages, without a sync each
+					s.Bolt.Close() // the rest in one file of many pages, without a sync each
 					break
 				}
 			}
-			path := filepath.Join(dir, raftDBName)
+			path := filepath.Join(dir, FileName)
 			raw, err := os.ReadFile(path)
 			if err != nil {
 				t.Fatal(err)
@@ -96,16 +98,16 @@ func TestStores_DamagedRaftDB(t *testing.T) {
 			if err := os.WriteFile(path, c.damage(raw), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			s, err = openStores(dir, "a", hclog.NewNullLogger())
+			s, err = Open(dir, "a", hclog.NewNullLogger())
 			if err == nil {
-				_ = s.close()
+				_ = s.Close()
 				t.Fatal("a damaged raft.db opened")
 			}
-			if !errors.Is(err, ErrBadRaftDB) {
+			if !errors.Is(err, ErrDamaged) {
 				t.Fatalf("not reported as damaged: %v", err)
 			}
 			if text := err.Error(); strings.Contains(text, "\n") || strings.Contains(text, "goroutine") ||
-				!contains(text, path) {
+				!strings.Contains(text, path) {
 				t.Fatalf("not one line that names the file: %s", text)
 			}
 		})
@@ -122,23 +124,23 @@ func fill(b []byte, from, to int) []byte {
 // The first entry is the same on all founders, and writing it can be repeated after a crash between its two
 // steps.
 func TestStores_BootstrapIsRepeatable(t *testing.T) {
-	founders := []member{{Name: "a", ServerID: "a/1", Peer: "x:1"}, {Name: "b", ServerID: "b/1", Peer: "x:2"}}
+	founders := []raft.Server{{ID: "a/1", Address: "a/1@x:1"}, {ID: "b/1", Address: "b/1@x:2"}}
 	s := mustOpen(t, filepath.Join(t.TempDir(), "raft"))
-	defer s.close()
-	if err := s.votes.SetUint64(currentTermKey, 1); err != nil { // the crash came here
+	defer s.Close()
+	if err := s.Votes.SetUint64(CurrentTermKey, 1); err != nil { // the crash came here
 		t.Fatal(err)
 	}
 	for range 2 {
-		if err := s.bootstrap(founders); err != nil {
+		if err := s.Bootstrap(founders); err != nil {
 			t.Fatal(err)
 		}
 	}
-	last, err := s.bolt.LastIndex()
+	last, err := s.Bolt.LastIndex()
 	if err != nil || last != 1 {
 		t.Fatalf("last index %d, %v", last, err)
 	}
 	var entry raft.Log
-	if err := s.bolt.GetLog(1, &entry); err != nil || entry.Term != 1 || entry.Type != raft.LogConfiguration {
+	if err := s.Bolt.GetLog(1, &entry); err != nil || entry.Term != 1 || entry.Type != raft.LogConfiguration {
 		t.Fatalf("%+v %v", entry, err)
 	}
 	if got := raft.DecodeConfiguration(entry.Data); len(got.Servers) != 2 || got.Servers[1].ID != "b/1" {
@@ -156,20 +158,29 @@ func (s slowLog) StoreLogs([]*raft.Log) error { <-s.gate; return nil }
 // A disk that hangs under Raft is visible while it hangs.
 func TestTimedStore_ShowsAStall(t *testing.T) {
 	gate := make(chan struct{})
-	s := newTimedStore(slowLog{gate: gate})
-	if s.stall() != 0 {
+	s := newTimedLog(slowLog{gate: gate})
+	if s.Stall() != 0 {
 		t.Fatal("stalls before anything is written")
 	}
 	done := make(chan error)
 	go func() { done <- s.StoreLog(&raft.Log{Data: make([]byte, 10)}) }()
-	for s.stall() == 0 {
+	for s.Stall() == 0 {
 		time.Sleep(time.Millisecond)
 	}
 	close(gate)
-	if err := <-done; err != nil || s.stall() != 0 {
-		t.Fatalf("after the write: %v, stall %s", err, s.stall())
+	if err := <-done; err != nil || s.Stall() != 0 {
+		t.Fatalf("after the write: %v, stall %s", err, s.Stall())
 	}
-	if s.bytes.Load() != 10+entryOverhead || s.entries.Load() != 1 {
-		t.Fatalf("counted %d bytes, %d entries", s.bytes.Load(), s.entries.Load())
+	if s.Bytes.Load() != 10+entryOverhead || s.Entries.Load() != 1 {
+		t.Fatalf("counted %d bytes, %d entries", s.Bytes.Load(), s.Entries.Load())
+	}
+}
+
+// E9: if the disk is full, the start fails with this reason, and the message does not advise to remove undamaged
+// files.
+func TestStores_FullDiskIsNotDamage(t *testing.T) {
+	err := DamageError("/data/raft/raft.db", fmt.Errorf("write: %w", syscall.ENOSPC))
+	if errors.Is(err, ErrDamaged) || !errors.Is(err, syscall.ENOSPC) || strings.Contains(err.Error(), "remove") {
+		t.Error(err)
 	}
 }

@@ -1,4 +1,4 @@
-package meta
+package raftdb
 
 import (
 	"crypto/rand"
@@ -22,112 +22,123 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
-// ErrBadRaftDB: raft.db or a snapshot does not have the contents that Raft wrote.
-var ErrBadRaftDB = errors.New("raft.db is damaged")
+// ErrDamaged: raft.db or a snapshot does not have the contents that Raft wrote.
+var ErrDamaged = errors.New("raft.db is damaged")
 
 // errDamagedPage: data in raft.db can't be read, or was changed.
 var errDamagedPage = errors.New("unreadable")
 
-// ErrRaftDBLocked: another process has raft.db open.
-var ErrRaftDBLocked = errors.New("raft.db is in use by another process")
+// ErrLocked: another process has raft.db open.
+var ErrLocked = errors.New("raft.db is in use by another process")
+
+// The names in a Raft directory.
+const (
+	FileName      = "raft.db"
+	SnapshotsName = "snapshots"
+)
 
 const (
-	raftDBName    = "raft.db"
-	snapshotsName = "snapshots"
-	asidePrefix   = "aside-"
+	asidePrefix = "aside-"
 	// boltTimeout limits the wait for the lock on raft.db. Otherwise a second process would wait indefinitely.
 	boltTimeout = time.Second
-	// logCacheEntries is the number of recent Raft entries in memory, so that replication does not have to read
-	// them from disk.
-	logCacheEntries = 512
-	// snapshotsKept is the number of snapshots on disk.
-	snapshotsKept = 2
+	// SnapshotsKept is the number of snapshots on disk.
+	SnapshotsKept = 2
 	serverIDKey   = "vtop-server-id"
 )
 
-// stores has the durable state of a Raft server. It is opened before the node knows its cluster, because the
+// CurrentTermKey is the key under which Raft keeps its term.
+var CurrentTermKey = []byte("CurrentTerm")
+
+// DB has the durable state of a Raft server. It is opened before the node knows its cluster, because the
 // server id is stored in raft.db and is part of a pledge.
-type stores struct {
-	dir       string
-	bolt      *raftboltdb.BoltStore
-	log       *timedStore
-	votes     *voteRecord
-	snapshots snapshotStore
-	serverID  raft.ServerID
-	// found is the state on the disk when it was opened.
-	found raftDisk
-	room  reserve
-	// damage is set if the state can't be used; see rebuild. Then only dir, log and hasState are set.
-	damage error
-	// hasState: Raft has written something here before.
-	hasState atomic.Bool
+type DB struct {
+	Dir       string
+	Bolt      *raftboltdb.BoltStore
+	Log       *TimedLog
+	Votes     *VoteRecord
+	Snapshots SnapshotStore
+	ServerID  raft.ServerID
+	// Found is the state on the disk when it was opened.
+	Found   Contents
+	Reserve Reserve
+	// Damage is set if the state can't be used. Then only Dir, Log and HasState are set.
+	Damage error
+	// HasState: Raft has written something here before.
+	HasState atomic.Bool
 }
 
-// openStores opens or creates dir/raft.db and dir/snapshots. The server id is "name/random". It includes the node
+// Open opens or creates dir/raft.db and dir/snapshots. The server id is "name/random". It includes the node
 // name, so that the Raft configuration shows which node a server belongs to, even if the node is not registered.
-func openStores(dir string, name vtop.NodeName, log hclog.Logger) (*stores, error) {
+func Open(dir string, name vtop.NodeName, log hclog.Logger) (*DB, error) {
 	if err := vfs.MkdirAllSync(vfs.OS(), dir); err != nil {
 		return nil, fmt.Errorf("raft directory: %w", err)
 	}
-	bolt, err := openBolt(filepath.Join(dir, raftDBName))
+	bolt, err := openBolt(filepath.Join(dir, FileName))
 	if err != nil {
 		return nil, err
 	}
-	s := &stores{dir: dir, bolt: bolt, log: newTimedStore(bolt), room: reserve{path: filepath.Join(dir, raftDBName)}}
-	s.refill(log)
+	s := &DB{Dir: dir, Bolt: bolt, Log: newTimedLog(bolt), Reserve: Reserve{path: filepath.Join(dir, FileName)}}
+	s.RefillReserve(log)
 	if err := s.init(name, log); err != nil {
 		return nil, errors.Join(err, bolt.Close())
 	}
 	return s, nil
 }
 
-func (s *stores) init(name vtop.NodeName, log hclog.Logger) error {
-	if err := vfs.OS().SyncDir(s.dir); err != nil {
+// Unusable represents the files in dir after Open has found them damaged.
+func Unusable(dir string, damage error) *DB {
+	s := &DB{Dir: dir, Log: newTimedLog(nil), Damage: damage}
+	s.HasState.Store(true)
+	return s
+}
+
+func (s *DB) init(name vtop.NodeName, log hclog.Logger) error {
+	if err := vfs.OS().SyncDir(s.Dir); err != nil {
 		return fmt.Errorf("raft directory: %w", err)
 	}
-	snaps, err := openSnapshots(s.dir, log)
+	snaps, err := OpenSnapshots(s.Dir, log)
 	if err != nil {
 		return err
 	}
-	s.snapshots = snaps
-	if s.votes, err = openVoteRecord(s.bolt); err != nil {
-		return damagedDB(s.path(), err)
+	s.Snapshots = snaps
+	if s.Votes, err = openVoteRecord(s.Bolt); err != nil {
+		return DamageError(s.Path(), err)
 	}
-	if err := guard(func() error { return s.checkState(log) }); err != nil {
-		return damagedDB(s.path(), err)
+	if err := Guard(func() error { return s.checkState(log) }); err != nil {
+		return DamageError(s.Path(), err)
 	}
-	s.hasState.Store(s.found.index > 0 || s.found.term > 0)
-	if s.serverID, err = s.loadServerID(name); err != nil {
+	s.HasState.Store(s.Found.Index > 0 || s.Found.Term > 0)
+	if s.ServerID, err = s.loadServerID(name); err != nil {
 		return err
 	}
-	if owner := serverName(s.serverID); owner != name {
+	if owner := ServerName(s.ServerID); owner != name {
 		return fmt.Errorf("raft directory %s belongs to node %q, but this node has the name %q: use the old name or "+
 			"another data directory",
-			s.dir, owner, name)
+			s.Dir, owner, name)
 	}
 	return nil
 }
 
-// raftDisk is what a Raft server has on its disk: the end of its log, its term, and the voters in its newest
+// Contents is what a Raft server has on its disk: the end of its log, its term, and the voters in its newest
 // configuration.
-type raftDisk struct {
-	index, term uint64
-	voters      []raft.Server
+type Contents struct {
+	Index, Term uint64
+	Voters      []raft.Server
 }
 
 // checkState verifies all of Raft's files before Raft runs: that every entry and snapshot is intact, and that
-// none is missing. It sets s.found. A damaged snapshot is moved away if an older one and the log replace it, so
+// none is missing. It sets s.Found. A damaged snapshot is moved away if an older one and the log replace it, so
 // that it is never sent to another node.
-func (s *stores) checkState(log hclog.Logger) error {
-	snapshot, bad, lost, err := s.snapshots.verify()
+func (s *DB) checkState(log hclog.Logger) error {
+	snapshot, bad, lost, err := s.Snapshots.verify()
 	if err != nil {
 		return err
 	}
-	first, err := s.bolt.FirstIndex()
+	first, err := s.Bolt.FirstIndex()
 	if err != nil {
 		return err
 	}
-	last, err := s.bolt.LastIndex()
+	last, err := s.Bolt.LastIndex()
 	if err != nil {
 		return err
 	}
@@ -143,7 +154,7 @@ func (s *stores) checkState(log hclog.Logger) error {
 	var gapEnd uint64
 	for i := first; i > 0 && i <= last; i++ {
 		var entry raft.Log
-		if err := readEntry(s.bolt, i, &entry); errors.Is(err, raft.ErrLogNotFound) && i <= snapshot.Index {
+		if err := ReadEntry(s.Bolt, i, &entry); errors.Is(err, raft.ErrLogNotFound) && i <= snapshot.Index {
 			gapEnd = i
 		} else if err != nil {
 			return err
@@ -154,90 +165,76 @@ func (s *stores) checkState(log hclog.Logger) error {
 	}
 	// Raft keeps the end of the old log when it installs a snapshot from the leader. Nothing needs those entries.
 	if gapEnd > 0 {
-		if err := s.bolt.DeleteRange(first, gapEnd); err != nil {
+		if err := s.Bolt.DeleteRange(first, gapEnd); err != nil {
 			log.Warn("failed to delete the log entries that a snapshot has replaced", "error", err)
 		}
 	}
-	s.found.index = max(snapshot.Index, last)
-	s.found.voters = votersOf(servers)
-	if s.found.term, err = s.votes.GetUint64(currentTermKey); err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
+	s.Found.Index = max(snapshot.Index, last)
+	s.Found.Voters = VotersOf(servers)
+	if s.Found.Term, err = s.Votes.GetUint64(CurrentTermKey); err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
 		return err
 	}
 	return s.setSnapshotsAside(bad, log)
 }
 
-func (s *stores) setSnapshotsAside(names []string, log hclog.Logger) error {
+func (s *DB) setSnapshotsAside(names []string, log hclog.Logger) error {
 	if len(names) == 0 {
 		return nil
 	}
-	aside, err := makeAside(s.dir, time.Now())
+	aside, err := makeAside(s.Dir, time.Now())
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
 		log.Warn("moved a damaged snapshot away; an older snapshot and the log have the same state",
 			"snapshot", name, "to", aside)
-		if err := os.Rename(filepath.Join(s.snapshots.dir, name), filepath.Join(aside, name)); err != nil {
+		if err := os.Rename(filepath.Join(s.Snapshots.dir, name), filepath.Join(aside, name)); err != nil {
 			return err
 		}
 	}
-	return vfs.OS().SyncDir(s.snapshots.dir)
+	return vfs.OS().SyncDir(s.Snapshots.dir)
 }
 
-func (s *stores) loadServerID(name vtop.NodeName) (raft.ServerID, error) {
-	id, err := s.votes.Get([]byte(serverIDKey))
+func (s *DB) loadServerID(name vtop.NodeName) (raft.ServerID, error) {
+	id, err := s.Votes.Get([]byte(serverIDKey))
 	switch {
 	case err == nil && len(id) > 0:
 		return raft.ServerID(id), nil
 	case err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound):
-		return "", damagedDB(s.path(), err)
-	case s.hasState.Load():
-		return "", damagedDB(s.path(), errors.New("it holds Raft state but no server id"))
+		return "", DamageError(s.Path(), err)
+	case s.HasState.Load():
+		return "", DamageError(s.Path(), errors.New("it holds Raft state but no server id"))
 	}
 	var raw [8]byte
 	_, _ = rand.Read(raw[:]) // it never fails
 	fresh := string(name) + "/" + hex.EncodeToString(raw[:])
-	if err := s.votes.Set([]byte(serverIDKey), []byte(fresh)); err != nil {
+	if err := s.Votes.Set([]byte(serverIDKey), []byte(fresh)); err != nil {
 		return "", fmt.Errorf("store the Raft server id: %w", err)
 	}
 	return raft.ServerID(fresh), nil
 }
 
-// serverName returns the node name in a server id; empty if the id does not have the format of openStores.
-func serverName(id raft.ServerID) vtop.NodeName {
-	name, _, ok := cutLast(string(id), '/')
-	if !ok {
-		return ""
-	}
-	return vtop.NodeName(name)
-}
+// Path returns the path of raft.db.
+func (s *DB) Path() string { return filepath.Join(s.Dir, FileName) }
 
-func cutLast(s string, sep byte) (before, after string, ok bool) {
-	if i := strings.LastIndexByte(s, sep); i >= 0 {
-		return s[:i], s[i+1:], true
-	}
-	return s, "", false
-}
-
-func (s *stores) path() string { return filepath.Join(s.dir, raftDBName) }
-
-func (s *stores) close() error {
-	if s.damage != nil {
+// Close closes raft.db.
+func (s *DB) Close() error {
+	if s.Damage != nil {
 		return nil
 	}
-	return s.bolt.Close()
+	return s.Bolt.Close()
 }
 
-// setAside durably moves raft.db and the snapshots into a new subdirectory, where an operator can examine them.
-// The stores must be closed. The next openStores creates a new server.
-func setAside(dir string, now time.Time) (string, error) {
+// SetAside durably moves raft.db and the snapshots into a new subdirectory, where an operator can examine them.
+// The DB must be closed. The next Open creates a new server.
+func SetAside(dir string, now time.Time) (string, error) {
 	aside, err := makeAside(dir, now)
 	if err != nil {
 		return "", err
 	}
 	// raft.db is moved first. After a crash, the next attempt moves the snapshots; but a raft.db without its snapshots
 	// would count as damaged.
-	for _, name := range []string{raftDBName, snapshotsName} {
+	for _, name := range []string{FileName, SnapshotsName} {
 		err := os.Rename(filepath.Join(dir, name), filepath.Join(aside, name))
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return "", fmt.Errorf("move %s away: %w", name, err)
@@ -264,7 +261,7 @@ func openBolt(path string) (*raftboltdb.BoltStore, error) {
 		return nil, err
 	}
 	var store *raftboltdb.BoltStore
-	err := guard(func() (err error) {
+	err := Guard(func() (err error) {
 		store, err = raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: options()})
 		return err
 	})
@@ -283,7 +280,7 @@ func checkBolt(path string, options *bbolt.Options) error {
 	if info, err := os.Stat(path); errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0 {
 		return nil
 	}
-	err := guard(func() error {
+	err := Guard(func() error {
 		db, err := bbolt.Open(path, 0o600, options)
 		if err != nil {
 			return err
@@ -297,9 +294,9 @@ func checkBolt(path string, options *bbolt.Options) error {
 	return nil
 }
 
-// guard converts a panic into an error without a stack trace. bbolt panics on damaged pages, and the process gets
+// Guard converts a panic into an error without a stack trace. bbolt panics on damaged pages, and the process gets
 // a page fault beyond the end of a file that is too short.
-func guard(fn func() error) (err error) {
+func Guard(fn func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if r := recover(); r != nil {
@@ -312,17 +309,39 @@ func guard(fn func() error) (err error) {
 func boltError(path string, err error) error {
 	switch {
 	case errors.Is(err, bbolterrors.ErrTimeout):
-		return fmt.Errorf("%s: %w", path, ErrRaftDBLocked)
+		return fmt.Errorf("%s: %w", path, ErrLocked)
 	case errors.Is(err, os.ErrPermission):
 		return err
 	}
-	return damagedDB(path, err)
+	return DamageError(path, err)
 }
 
-func damagedDB(path string, cause error) error {
-	if noRoom(cause) {
+// DamageError returns an error of one line that matches ErrDamaged, unless the cause is a full disk.
+func DamageError(path string, cause error) error {
+	if NoRoom(cause) {
 		return fmt.Errorf("%s: %w: the file is not damaged; free space and restart", path, cause)
 	}
 	text, _, _ := strings.Cut(cause.Error(), "\n")
-	return fmt.Errorf("%s: %w (%s)", path, ErrBadRaftDB, text)
+	return fmt.Errorf("%s: %w (%s)", path, ErrDamaged, text)
+}
+
+// Bootstrap writes the first log entry, which is the configuration with the founders, if the log is empty. It
+// does the same as raft.BootstrapCluster, but can be repeated after a crash. It is safe on every founder, because
+// the entry at index 1 in term 1 is the same on all of them, and none of them gets another one.
+func (s *DB) Bootstrap(founders []raft.Server) error {
+	if s.Found.Index > 0 {
+		return nil
+	}
+	if s.Found.Term == 0 {
+		if err := s.Votes.SetUint64(CurrentTermKey, 1); err != nil {
+			return err
+		}
+	}
+	config := raft.Configuration{Servers: founders}
+	s.HasState.Store(true)
+	first := &raft.Log{
+		Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(config), AppendedAt: time.Unix(0, 0),
+	}
+	first.Extensions = entrySum(first)
+	return s.Bolt.StoreLog(first)
 }

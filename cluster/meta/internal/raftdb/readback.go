@@ -1,4 +1,4 @@
-package meta
+package raftdb
 
 import (
 	"errors"

@@ -1,12 +1,39 @@
-package meta
+package raftdb
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
+
+// copyAttempts limits the attempts to copy the Raft files of a running node.
+const copyAttempts = 20
+
+// CopyLive copies the files of a Raft server that may be running.
+func CopyLive(from, to string) error {
+	for attempt := 1; ; attempt++ {
+		if err := copyRaftFiles(from, to); err == nil || attempt == copyAttempts {
+			return err
+		}
+		time.Sleep(50 * time.Millisecond)
+	}
+}
+
+// copyRaftFiles copies the log first. Raft trims the log only after a snapshot, so the two leave no gap.
+func copyRaftFiles(from, to string) error {
+	if err := copyLiveBolt(filepath.Join(from, FileName), filepath.Join(to, FileName)); err != nil {
+		return fmt.Errorf("%s: %w", FileName, err)
+	}
+	from, to = filepath.Join(from, SnapshotsName), filepath.Join(to, SnapshotsName)
+	if err := os.RemoveAll(to); err != nil {
+		return err
+	}
+	return os.CopyFS(to, os.DirFS(from))
+}
 
 // copyLiveBolt copies the pages in use of a bbolt file that another process may be writing. That process holds the
 // file's lock, so bbolt cannot open it.
@@ -26,7 +53,7 @@ func copyLiveBolt(from, to string) (err error) {
 	}
 	defer func() { err = errors.Join(err, target.Close()) }()
 	b := &boltFile{file: teeAt{source, target}, pageSize: os.Getpagesize(), seen: map[uint64]bool{}}
-	return guard(func() error {
+	return Guard(func() error {
 		root, err := b.metas()
 		if err != nil {
 			return err
@@ -49,7 +76,7 @@ func (t teeAt) ReadAt(b []byte, off int64) (int, error) {
 
 // InUse reports whether a process has the Raft log in raftDir open. A node that starts meanwhile waits for the lock.
 func InUse(raftDir string) bool {
-	f, err := os.Open(filepath.Join(raftDir, raftDBName))
+	f, err := os.Open(filepath.Join(raftDir, FileName))
 	if err != nil {
 		return false
 	}

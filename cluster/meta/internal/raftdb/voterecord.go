@@ -1,4 +1,4 @@
-package meta
+package raftdb
 
 import (
 	"encoding/binary"
@@ -17,10 +17,10 @@ import (
 // voteRecordKey is the key of the vote record in raft.db.
 const voteRecordKey = "vtop-vote-record"
 
-// voteRecord has what a Raft server must never forget, apart from its log: its id, its term, and its vote in that
+// VoteRecord has what a Raft server must never forget, apart from its log: its id, its term, and its vote in that
 // term. They are stored as one value with one checksum, so that a changed or missing term can't make the server
 // vote twice. It implements raft.StableStore.
-type voteRecord struct {
+type VoteRecord struct {
 	bolt *raftboltdb.BoltStore
 	// writing is held during a write. Readers get the last durable values.
 	writing sync.Mutex
@@ -28,8 +28,8 @@ type voteRecord struct {
 }
 
 // openVoteRecord reads the record. A new raft.db has none.
-func openVoteRecord(bolt *raftboltdb.BoltStore) (*voteRecord, error) {
-	r := &voteRecord{bolt: bolt}
+func openVoteRecord(bolt *raftboltdb.BoltStore) (*VoteRecord, error) {
+	r := &VoteRecord{bolt: bolt}
 	values := map[string][]byte{}
 	raw, err := bolt.Get([]byte(voteRecordKey))
 	switch {
@@ -48,7 +48,7 @@ func openVoteRecord(bolt *raftboltdb.BoltStore) (*voteRecord, error) {
 }
 
 // Set implements raft.StableStore.
-func (r *voteRecord) Set(key, val []byte) error {
+func (r *VoteRecord) Set(key, val []byte) error {
 	r.writing.Lock()
 	defer r.writing.Unlock()
 	values := maps.Clone(*r.values.Load())
@@ -58,7 +58,7 @@ func (r *voteRecord) Set(key, val []byte) error {
 		return err
 	}
 	raw := binary.BigEndian.AppendUint32(nil, crc32.Checksum(body, castagnoli))
-	if err := guard(func() error { return r.bolt.Set([]byte(voteRecordKey), append(raw, body...)) }); err != nil {
+	if err := Guard(func() error { return r.bolt.Set([]byte(voteRecordKey), append(raw, body...)) }); err != nil {
 		return err
 	}
 	r.values.Store(&values)
@@ -66,7 +66,7 @@ func (r *voteRecord) Set(key, val []byte) error {
 }
 
 // Get implements raft.StableStore.
-func (r *voteRecord) Get(key []byte) ([]byte, error) {
+func (r *VoteRecord) Get(key []byte) ([]byte, error) {
 	val, ok := (*r.values.Load())[string(key)]
 	if !ok {
 		return nil, raftboltdb.ErrKeyNotFound
@@ -75,12 +75,12 @@ func (r *voteRecord) Get(key []byte) ([]byte, error) {
 }
 
 // SetUint64 implements raft.StableStore.
-func (r *voteRecord) SetUint64(key []byte, val uint64) error {
+func (r *VoteRecord) SetUint64(key []byte, val uint64) error {
 	return r.Set(key, binary.BigEndian.AppendUint64(nil, val))
 }
 
 // GetUint64 implements raft.StableStore.
-func (r *voteRecord) GetUint64(key []byte) (uint64, error) {
+func (r *VoteRecord) GetUint64(key []byte) (uint64, error) {
 	val, err := r.Get(key)
 	if err != nil {
 		return 0, err
@@ -91,4 +91,4 @@ func (r *voteRecord) GetUint64(key []byte) (uint64, error) {
 	return binary.BigEndian.Uint64(val), nil
 }
 
-var _ raft.StableStore = (*voteRecord)(nil)
+var _ raft.StableStore = (*VoteRecord)(nil)

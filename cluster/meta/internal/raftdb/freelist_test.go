@@ -1,4 +1,4 @@
-package meta
+package raftdb
 
 import (
 	"path/filepath"
@@ -12,7 +12,7 @@ import (
 func TestStores_FreePagesAreNotWrittenByEachCommit(t *testing.T) {
 	const burst, entry = 400, 64 << 10
 	s := mustOpen(t, filepath.Join(t.TempDir(), "raft"))
-	defer s.close()
+	defer s.Close()
 	next := uint64(1)
 	store := func(size int, logs int) {
 		batch := make([]*raft.Log, 0, logs)
@@ -20,12 +20,12 @@ func TestStores_FreePagesAreNotWrittenByEachCommit(t *testing.T) {
 			batch = append(batch, &raft.Log{Index: next, Term: 1, Data: make([]byte, size)})
 			next++
 		}
-		if err := s.log.StoreLogs(batch); err != nil {
+		if err := s.Log.StoreLogs(batch); err != nil {
 			t.Fatal(err)
 		}
 	}
 	allocated := func() int64 {
-		stats := s.bolt.Stats()
+		stats := s.Bolt.Stats()
 		return stats.TxStats.GetPageAlloc()
 	}
 	// perCommit returns how many bytes of pages a small commit writes.
@@ -43,11 +43,11 @@ func TestStores_FreePagesAreNotWrittenByEachCommit(t *testing.T) {
 	for range burst / 20 {
 		store(entry, 20)
 	}
-	if err := s.log.DeleteRange(first, next-1); err != nil {
+	if err := s.Log.DeleteRange(first, next-1); err != nil {
 		t.Fatal(err)
 	}
 	store(100, 1) // what a commit freed, the next one may use
-	free := s.bolt.Stats().FreePageN
+	free := s.Bolt.Stats().FreePageN
 	if free < burst*entry/(2*4096) {
 		t.Fatalf("%d free pages after entries of %d bytes were deleted: nothing was tested", free, burst*entry)
 	}

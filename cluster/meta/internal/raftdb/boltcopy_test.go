@@ -1,4 +1,4 @@
-package meta
+package raftdb
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 
 // Every copy that succeeds next to a real writer has all entries that were stored before it began.
 func TestCopyLiveBolt_IsCompleteNextToAWriter(t *testing.T) {
-	live, copied := filepath.Join(t.TempDir(), raftDBName), filepath.Join(t.TempDir(), raftDBName)
+	live, copied := filepath.Join(t.TempDir(), FileName), filepath.Join(t.TempDir(), FileName)
 	store, err := openBolt(live)
 	if err != nil {
 		t.Fatal(err)
@@ -26,7 +26,7 @@ func TestCopyLiveBolt_IsCompleteNextToAWriter(t *testing.T) {
 		for i := range entries {
 			entries[i] = &raft.Log{Index: stored.Load() + uint64(i) + 1, Term: 1, Data: make([]byte, 200)}
 		}
-		if err := (&checkedLog{LogStore: store}).StoreLogs(entries); err != nil {
+		if err := (&CheckedLog{LogStore: store}).StoreLogs(entries); err != nil {
 			t.Error(err)
 		}
 		stored.Add(uint64(n))
@@ -66,7 +66,7 @@ func wantEntries(t *testing.T, path string, last uint64) {
 	}
 	defer store.Close()
 	for i := uint64(1); i <= last; i++ {
-		if err := readEntry(store, i, new(raft.Log)); err != nil {
+		if err := ReadEntry(store, i, new(raft.Log)); err != nil {
 			t.Fatalf("entry %d of %d: %v", i, last, err)
 		}
 	}

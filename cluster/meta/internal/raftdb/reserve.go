@@ -1,0 +1,72 @@
+package raftdb
+
+import (
+	"errors"
+	"os"
+	"sync/atomic"
+	"syscall"
+
+	"github.com/hashicorp/go-hclog"
+)
+
+const (
+	// ReserveSize is the disk space that raft.db reserves. If other files fill the disk, topics can still be
+	// deleted and leases moved.
+	ReserveSize = 16 << 20
+	// ReserveLow: if less than this is left, only commands are accepted that free space or keep ranges
+	// available.
+	ReserveLow = ReserveSize / 2
+)
+
+// Reserve is the disk space that raft.db owns but does not use yet: bbolt's free pages, and blocks that were
+// allocated after the last page. It is needed because bbolt extends its file without allocating blocks.
+type Reserve struct {
+	path string
+	// Left is the size of the reserve in bytes.
+	Left atomic.Int64
+	// Full: the disk had no space to refill it.
+	Full atomic.Bool
+}
+
+// Low reports whether the disk is full and most of the reserve is used.
+func (r *Reserve) Low() bool { return r.Full.Load() && r.Left.Load() < ReserveLow }
+
+// refill allocates blocks after the last page of raft.db, as far as the disk has space. freeBytes is the size of
+// bbolt's free pages.
+func (r *Reserve) refill(freeBytes int64, log hclog.Logger) {
+	f, err := os.OpenFile(r.path, os.O_RDWR, 0)
+	if err != nil {
+		log.Warn("failed to reserve disk space for raft.db", "error", err)
+		return
+	}
+	defer f.Close()
+	db := boltFile{file: f, pageSize: os.Getpagesize()}
+	if _, err := db.metas(); err != nil {
+		return // the file is being written; the next attempt is in a second
+	}
+	end := int64(db.pages) * int64(db.pageSize)
+	left := func() int64 { return max(0, allocated(f)-end) + freeBytes }
+	err = nil
+	if left() < ReserveSize {
+		err = allocate(f, end, ReserveSize)
+	}
+	r.Left.Store(left())
+	if full := NoRoom(err); full != r.Full.Swap(full) {
+		if full {
+			log.Error("the disk is full: raft.db is using its reserved space", "path", r.path, "left", left())
+		} else {
+			log.Info("the disk has space again: raft.db has its reserve", "path", r.path)
+		}
+	}
+}
+
+// RefillReserve refills the reserve of raft.db.
+func (s *DB) RefillReserve(log hclog.Logger) {
+	stats := s.Bolt.Stats()
+	s.Reserve.refill(int64(stats.FreePageN)*int64(os.Getpagesize()), log)
+}
+
+// NoRoom reports whether a write failed only because the disk is full. Then nothing is damaged.
+func NoRoom(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}
