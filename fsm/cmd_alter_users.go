@@ -14,7 +14,8 @@ import (
 //	precondition  per item: MustBeNew, MustExist
 //	effect        per item: a user exists as long as it has a credential. Its ACLs and quotas are not changed
 //	refused       per item: CodeLimit (MaxUsers), CodeConflict (precondition)
-//	a repeat      changes nothing
+//	a repeat      changes nothing. It is refused with CodeConflict if the first one broke a precondition, for example by
+//	              deleting a user that must exist
 type AlterUsers struct {
 	Items []UserChange `cbor:"1,keyasint,omitempty"`
 }
@@ -43,6 +44,13 @@ func (c *AlterUsers) check(s *shape) {
 			s.must(slices.Contains(credential.Mechanisms, m), "unknown %s", m)
 		}
 	}
+}
+
+func (c *AlterUsers) repeatable() bool {
+	if len(c.Items) == 1 && len(c.Items[0].Set) > 0 {
+		return true // the user then exists with these credentials, which meets either precondition
+	}
+	return !slices.ContainsFunc(c.Items, func(e UserChange) bool { return e.MustBeNew || e.MustExist })
 }
 
 func (c *AlterUsers) apply(t *tx) Outcome {

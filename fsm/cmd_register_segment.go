@@ -13,7 +13,8 @@ import "github.com/vtop-log/vtop"
 //	              log start is not added, but CatalogueEnd moves. SealedAt is at least that of the previous segment, so
 //	              that seal times never decrease along a range, whichever node's clock they are from
 //	refused       CodeUnknownRange; CodeStaleEpoch; CodeNotStarted; CodeStaleConfig; CodeGap
-//	a repeat      with the same base, end, size and root as the last entry changes nothing and succeeds
+//	a repeat      with the same base, end, size and root as the last entry changes nothing and succeeds. For a
+//	              segment that ends at or below the log start, it is refused with CodeGap
 type RegisterSegment struct {
 	Range  vtop.Range  `cbor:"1,keyasint,omitempty"`
 	Epoch  vtop.Epoch  `cbor:"2,keyasint,omitempty"`

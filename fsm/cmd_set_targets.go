@@ -23,7 +23,7 @@ import (
 //	              draining, or healing or balancing is paused); CodeNoSource (nothing to copy from); CodeLimit
 //	              (MaxActiveRepairs)
 //	a repeat      changes nothing while the jobs are active; after that, it starts a new job for each replica that is
-//	              still missing
+//	              still missing. With Expected, it is refused with CodeStaleTarget if the first one changed the target
 type SetTargets struct {
 	Items []RangeTarget `cbor:"1,keyasint,omitempty"`
 	// At is for display only: Unix milliseconds by the proposer's clock.

@@ -27,29 +27,29 @@ var commands = map[Op]commandType{
 	11: {reflect.TypeFor[ReleaseLeases](), feature.Base, repeatHarmless, usesReserve},
 	12: {reflect.TypeFor[ReportFloors](), feature.Base, repeatHarmless, waitsForSpace},
 	13: {reflect.TypeFor[MoveLogStart](), feature.Base, repeatHarmless, usesReserve},
-	14: {reflect.TypeFor[RegisterSegment](), feature.Base, repeatHarmless, usesReserve},
+	14: {reflect.TypeFor[RegisterSegment](), feature.Base, repeatOutdated, usesReserve},
 	15: {reflect.TypeFor[ChangeReplicas](), feature.Base, repeatRefused, usesReserve},
 	16: {reflect.TypeFor[MarkReplicasLost](), feature.Base, repeatHarmless, usesReserve},
 	17: {reflect.TypeFor[AllocateProducerIDs](), feature.Base, repeatWasteful, waitsForSpace},
 	18: {reflect.TypeFor[SetFeatureLevel](), feature.Base, repeatHarmless, usesReserve},
 	19: {reflect.TypeFor[FillHoles](), feature.Base, repeatHarmless, waitsForSpace},
-	20: {reflect.TypeFor[UpdateRepairs](), feature.Base, repeatHarmless, usesReserve},
+	20: {reflect.TypeFor[UpdateRepairs](), feature.Base, repeatOutdated, usesReserve},
 	21: {reflect.TypeFor[CancelRepairs](), feature.Base, repeatHarmless, usesReserve},
 	22: {reflect.TypeFor[SetHeal](), feature.Base, repeatHarmless, usesReserve},
 	23: {reflect.TypeFor[RemoveNode](), feature.Base, repeatHarmless, usesReserve},
-	24: {reflect.TypeFor[RecoverRange](), feature.Base, repeatHarmless, usesReserve},
+	24: {reflect.TypeFor[RecoverRange](), feature.Base, repeatRefused, usesReserve},
 	25: {reflect.TypeFor[GrantCoordinators](), feature.Base, repeatRefused, usesReserve},
 	26: {reflect.TypeFor[ReleaseCoordinators](), feature.Base, repeatHarmless, usesReserve},
 	27: {reflect.TypeFor[UpdateGroups](), feature.Base, repeatRefused, waitsForSpace},
-	28: {reflect.TypeFor[SetTargets](), feature.Base, repeatHarmless, waitsForSpace},
+	28: {reflect.TypeFor[SetTargets](), feature.Base, repeatOutdated, waitsForSpace},
 	29: {reflect.TypeFor[AlterClientQuotas](), feature.Base, repeatHarmless, usesReserve},
 	30: {reflect.TypeFor[DropClaim](), feature.Base, repeatHarmless, usesReserve},
 	31: {reflect.TypeFor[LimitSealTimes](), feature.Base, repeatHarmless, usesReserve},
 	32: {reflect.TypeFor[SetBalance](), feature.Base, repeatHarmless, usesReserve},
-	33: {reflect.TypeFor[CompactSegments](), feature.Base, repeatHarmless, usesReserve},
+	33: {reflect.TypeFor[CompactSegments](), feature.Base, repeatRefused, usesReserve},
 	34: {reflect.TypeFor[AlterGroupConfig](), feature.Base, repeatHarmless, usesReserve},
-	35: {reflect.TypeFor[AdoptSegment](), feature.Base, repeatHarmless, usesReserve},
-	36: {reflect.TypeFor[AlterUsers](), feature.Base, repeatHarmless, usesReserve},
+	35: {reflect.TypeFor[AdoptSegment](), feature.Base, repeatRefused, usesReserve},
+	36: {reflect.TypeFor[AlterUsers](), feature.Base, repeatDepends, usesReserve},
 	37: {reflect.TypeFor[AlterACLs](), feature.Base, repeatHarmless, usesReserve},
 	38: {reflect.TypeFor[SetACLMode](), feature.Base, repeatHarmless, usesReserve},
 	39: {reflect.TypeFor[ShowOffsetsTopic](), feature.ShownOffsetsTopic, repeatHarmless, usesReserve},
@@ -73,6 +73,9 @@ const (
 	repeatHarmless repeatRule = iota + 1
 	// repeatWasteful: the second copy succeeds with a new result. The result of the first copy stays unused.
 	repeatWasteful
+	// repeatOutdated: the second copy changes nothing, but can be refused as outdated. Every proposer of the command
+	// then continues from the applied state, where it finds the effect of the first copy.
+	repeatOutdated
 	// repeatRefused: the second copy can be refused, so the proposer would report a refusal for a command that took
 	// effect.
 	repeatRefused
@@ -100,7 +103,7 @@ func Repeatable(cmd Command) bool {
 	if rule == repeatDepends {
 		return cmd.(conditionalRepeat).repeatable()
 	}
-	return rule == repeatHarmless || rule == repeatWasteful
+	return rule == repeatHarmless || rule == repeatWasteful || rule == repeatOutdated
 }
 
 // MayUseReserve reports whether a command may be proposed when the disk of the Raft leader is full, and most of the

@@ -1,10 +1,127 @@
 package fsm
 
-import "testing"
+import (
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"testing"
 
-// A command with an unknown outcome is proposed again only if the outcome of the second entry is the same as that
-// of the first. A repeated grant would be refused as outdated although the first one succeeded. The same is true
-// for changes of consumer groups; their coordinator repeats them itself with a new sequence number.
+	"github.com/vtop-log/vtop/credential"
+)
+
+// repeatCheck applies commands twice, and compares the second result with the table of commands.
+type repeatCheck struct {
+	t *testing.T
+	// accepted counts the commands that took effect, refused those whose second copy was then refused.
+	accepted, refused map[Op]int
+	reported          map[Op]bool
+}
+
+func firstRefusal(out Outcome) *Refusal {
+	for _, item := range out.Items {
+		if item.Refusal != nil {
+			return item.Refusal
+		}
+	}
+	return out.Refusal
+}
+
+// isOutdated reports whether the refusal is one after which the proposers of the command read the state again.
+func isOutdated(op Op, r *Refusal) bool {
+	return commands[op].repeat == repeatOutdated &&
+		slices.Contains([]Code{CodeStaleTarget, CodeStaleStep, CodeRepairEnded, CodeGap}, r.Code)
+}
+
+// apply returns the state after one copy of the command. Both copies get the same index, so that the states are equal
+// if only the index of the last change would differ.
+func (c *repeatCheck) apply(s *State, cmd Command) *State {
+	op, index := OpOf(cmd), s.Index()+1
+	once, first := s.Apply(index, cmd)
+	if firstRefusal(first[0]) != nil {
+		return once
+	}
+	twice, second := once.Apply(index, cmd)
+	refusal := firstRefusal(second[0])
+	c.accepted[op]++
+	if refusal != nil {
+		c.refused[op]++
+	}
+	switch {
+	case refusal != nil && Repeatable(cmd) && !isOutdated(op, refusal):
+		c.errorf(op, "is proposed again, but the second copy of %+v is %v", cmd, refusal)
+	case commands[op].repeat == repeatWasteful:
+		if reflect.DeepEqual(first, second) {
+			c.errorf(op, "should have a new result, but both copies return %+v", first)
+		}
+	case once.Hash() != twice.Hash():
+		c.errorf(op, "changes the state again: %+v", cmd)
+	}
+	return once
+}
+
+// errorf reports the first error of each command.
+func (c *repeatCheck) errorf(op Op, format string, args ...any) {
+	if !c.reported[op] {
+		c.reported[op] = true
+		c.t.Errorf("%s %s", op, fmt.Sprintf(format, args...))
+	}
+}
+
+// rareCommands take effect in newWorld, in this order. The random walks seldom or never reach these cases.
+func rareCommands(w *world) []Command {
+	alice := setCredential("alice", credential.SHA256, 1)
+	created, changed := alice, setCredential("alice", credential.SHA512, 2)
+	created.MustBeNew, changed.MustExist = true, true
+	deleted := UserChange{Name: "alice", Delete: credential.Mechanisms, MustExist: true}
+	var cmds []Command
+	for n := range w.s.Nodes() {
+		upgraded := identityOf(n.Name, 0, 2)
+		upgraded.MaxLevel = LevelMax
+		cmds = append(cmds, &RegisterNode{Name: n.Name, Identity: upgraded})
+	}
+	return append(cmds,
+		&SetFeatureLevel{Level: LevelMax},
+		&ShowOffsetsTopic{},
+		&AlterTopicConfig{Topic: r0.Topic, Expected: 1, Set: map[string]string{"k": "v"}},
+		&AlterUsers{Items: []UserChange{created}},
+		&AlterUsers{Items: []UserChange{changed}},
+		&AlterUsers{Items: []UserChange{deleted}},
+		&AlterUsers{Items: []UserChange{created, changed}},
+	)
+}
+
+// A command is proposed again after an unknown outcome only if its proposer would not report a refusal for a command
+// that took effect. No second copy changes the state, unless its row says so.
+func TestCommands_AppliedTwice(t *testing.T) {
+	c := &repeatCheck{t: t, accepted: map[Op]int{}, refused: map[Op]int{}, reported: map[Op]bool{}}
+	for seed := range uint64(10) {
+		rng, s := rand.New(rand.NewPCG(seed, 1)), NewState()
+		for i := range 600 {
+			if i%100 == 99 {
+				s = allowingAdoption(s)
+			}
+			s = c.apply(s, randomCommand(s, rng.IntN))
+		}
+	}
+	w := newWorld(t)
+	for _, cmd := range rareCommands(w) {
+		c.apply(w.s, cmd)
+		w.ok(cmd)
+	}
+	for op, row := range commands {
+		switch {
+		case c.accepted[op] == 0:
+			t.Errorf("%s never took effect: add it to randomCommand or rareCommands", op)
+		case row.repeat < repeatHarmless || row.repeat > repeatDepends || row.reserve == 0:
+			t.Errorf("%s: the row has no valid rule for repeats or for the reserve", op)
+		case row.repeat != repeatHarmless && row.repeat != repeatWasteful && c.refused[op] == 0:
+			t.Errorf("%s: none of %d second copies was refused, although its row says so", op, c.accepted[op])
+		}
+	}
+}
+
+// The fields of some commands decide whether they are proposed again.
 func TestRepeatable(t *testing.T) {
 	for _, c := range []struct {
 		cmd  Command
@@ -15,6 +132,9 @@ func TestRepeatable(t *testing.T) {
 		{&UpdateGroups{}, false},
 		{&ChangeReplicas{}, false},
 		{&CreateRanges{}, false},
+		{&RecoverRange{}, false},
+		{&AlterUsers{Items: []UserChange{{MustExist: true}}}, false},
+		{&AlterUsers{Items: []UserChange{{MustExist: true, Set: make([]credential.Credential, 1)}}}, true},
 		{&AlterTopicConfig{Expected: 3}, false},
 		{&AlterTopicConfig{}, true},
 		{&ReleaseCoordinators{}, true},
