@@ -44,6 +44,19 @@ func (u *User) Credential(m credential.Mechanism) (credential.Credential, bool) 
 	return u.Credentials[i], true
 }
 
+const recordUser, recordACL = 15, 16
+
+var accessDomain = domain{
+	create: func(s *State) { s.access = newAccess() },
+	fork:   func(from, to *State) { to.access = from.access }, // changeAccess copies it
+	check:  (*State).checkAccess,
+	records: []recordKind{
+		newRecordKind(recordUser, func(s *State) iter.Seq[*User] { return s.access.Users() }, (*State).loadUser),
+		newRecordKind(recordACL, func(s *State) iter.Seq[*acl.Entry] { return pointers(s.access.acls.All()) },
+			(*State).loadACL),
+	},
+}
+
 func newAccess() *Access {
 	return &Access{users: newTree(func(a, b *User) bool { return a.Name < b.Name }), acls: acl.NewSet()}
 }

@@ -27,7 +27,7 @@ func (c *AlterGroupConfig) Result(s *State) map[string]string {
 }
 
 func (c *AlterGroupConfig) apply(t *tx) (out Outcome) {
-	switch config, configs := c.Result(t.s), t.s.groups.configs; {
+	switch config, configs := c.Result(t.s), t.s.groupConfigs; {
 	case len(config) == 0:
 		configs.Delete(c.Group)
 	case len(config) > MaxConfigKeys:

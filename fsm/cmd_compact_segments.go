@@ -92,20 +92,3 @@ func (c *CompactSegments) fits(s *State, r *Range) *Refusal {
 	}
 	return nil
 }
-
-// SegmentsIn returns the catalogue entries that have offsets in [from, to).
-func (s *State) SegmentsIn(id vtop.Range, from, to vtop.Offset) (in []*Segment) {
-	if from >= to {
-		return nil
-	}
-	if first, ok := s.SegmentAt(id, from); ok {
-		from = first.Base
-	}
-	for seg := range s.CatalogueFrom(id, from) {
-		if seg.Base >= to {
-			break
-		}
-		in = append(in, seg)
-	}
-	return in
-}

@@ -16,7 +16,6 @@ import (
 	"github.com/fxamacker/cbor/v2"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/acl"
 )
 
 // fields is a struct as it is encoded: its values by key.
@@ -33,14 +32,10 @@ func marshal(t *testing.T, v any) []byte {
 
 // encodedTypes returns the types of all commands, all records, and the outcome.
 func encodedTypes(t *testing.T) (types []reflect.Type) {
-	records := []any{clusterRecord{}, Node{}, Topic{}, Range{}, Segment{}, Tombstone{}, RepairJob{}, Coordinator{},
-		Group{}, groupMember{}, groupOffset{}, ClientQuota{}, GroupLogEntry{}, groupConfigRecord{}, User{}, acl.Entry{}}
-	if len(records) != len(loaders)-1 {
-		t.Fatalf("%d types for %d kinds of records: add the new one here", len(records), len(loaders)-1)
+	for _, kind := range recordKinds {
+		types = append(types, kind.typ)
 	}
-	for _, v := range append(records, Outcome{}) {
-		types = append(types, reflect.TypeOf(v))
-	}
+	types = append(types, reflect.TypeFor[Outcome]())
 	for _, cmd := range samples() {
 		types = append(types, reflect.TypeOf(cmd).Elem())
 	}

@@ -29,7 +29,7 @@ func (s *State) checkGroups() error {
 	if s.groups.bytes != total || total > MaxGroupState || s.groups.all.Len() > MaxGroups {
 		return fmt.Errorf("I13: %d groups take %d bytes, but the counter is %d", s.groups.all.Len(), total, s.groups.bytes)
 	}
-	return nil
+	return s.checkGroupLog()
 }
 
 func (s *State) checkCoordinator(slot Slot, c *Coordinator) error {

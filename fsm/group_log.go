@@ -190,3 +190,18 @@ func (s *State) checkGroupLog() error {
 	}
 	return nil
 }
+
+func (s *State) loadGroupLogEntry(e *GroupLogEntry) error {
+	// Share the names, as the state that was saved did.
+	if g, ok := s.Group(e.Group); ok {
+		e.Group = g.ID
+	}
+	if t, ok := s.TopicByName(e.Topic); ok {
+		e.Topic = t.Name
+	}
+	e.slot = GroupSlot(e.Group)
+	if s.groups.log.put(e) {
+		return fmt.Errorf("duplicate key %+v in the group log", e.GroupLogKey)
+	}
+	return nil
+}

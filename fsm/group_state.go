@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"fmt"
 	"iter"
 	"slices"
 
@@ -22,8 +23,25 @@ type groupTables struct {
 	// bytes is the size of all groups with their members and offsets, at most MaxGroupState.
 	bytes int64
 
-	log     groupLog
-	configs *btree.Map[string, map[string]string]
+	log groupLog
+}
+
+const recordCoordinator, recordGroup, recordMember, recordOffset, recordGroupLog = 8, 9, 10, 11, 13
+
+var groupDomain = domain{
+	create: func(s *State) { s.groups = newGroupTables() },
+	fork:   func(from, to *State) { to.groups = from.groups.fork() },
+	check:  (*State).checkGroups,
+	records: []recordKind{
+		newRecordKind(recordCoordinator, (*State).everGranted, (*State).loadCoordinator),
+		newRecordKind(recordGroup, (*State).Groups, (*State).loadGroup),
+		newRecordKind(recordMember, func(s *State) iter.Seq[*groupMember] { return pointers(all(s.groups.members)) },
+			(*State).loadMember),
+		newRecordKind(recordOffset, func(s *State) iter.Seq[*groupOffset] { return all(s.groups.offsets) },
+			(*State).loadOffset),
+		newRecordKind(recordGroupLog, func(s *State) iter.Seq[*GroupLogEntry] { return all(s.groups.log.byPosition) },
+			(*State).loadGroupLogEntry),
+	},
 }
 
 type groupMember struct {
@@ -38,7 +56,7 @@ type groupOffset struct {
 
 func newGroupTables() groupTables {
 	g := groupTables{
-		log: newGroupLog(), configs: new(btree.Map[string, map[string]string]),
+		log: newGroupLog(),
 		all: newTree(func(a, b *Group) bool { return cmp.Or(cmp.Compare(a.Slot, b.Slot), cmp.Compare(a.ID, b.ID)) < 0 }),
 		members: newTree(func(a, b groupMember) bool {
 			return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.ID, b.ID)) < 0
@@ -60,7 +78,7 @@ func (g *groupTables) fork() groupTables {
 	return groupTables{
 		coordinators: g.coordinators, all: g.all.Copy(), members: g.members.Copy(), offsets: g.offsets.Copy(),
 		byRange: g.byRange.Copy(),
-		bytes:   g.bytes, log: g.log.fork(), configs: g.configs.Copy(),
+		bytes:   g.bytes, log: g.log.fork(),
 	}
 }
 
@@ -152,3 +170,67 @@ func (s *State) OffsetsOf(topic vtop.TopicID) iter.Seq2[string, *GroupOffset] {
 
 // OffsetCount is the number of committed offsets of all groups.
 func (s *State) OffsetCount() int { return s.groups.offsets.Len() }
+
+// everGranted iterates over the slots that were granted at least once. Only these are saved.
+func (s *State) everGranted() iter.Seq[*Coordinator] {
+	return func(yield func(*Coordinator) bool) {
+		for c := range s.Coordinators() {
+			if c.Epoch != vtop.NoEpoch && !yield(c) {
+				return
+			}
+		}
+	}
+}
+
+func (s *State) loadCoordinator(c *Coordinator) error {
+	if c.Slot < 0 || c.Slot >= GroupSlots {
+		return fmt.Errorf("coordinator slot %d: must be 0 to %d", c.Slot, GroupSlots-1)
+	}
+	if s.Coordinator(c.Slot).Epoch != vtop.NoEpoch {
+		return fmt.Errorf("duplicate coordinator slot %d", c.Slot)
+	}
+	s.groups.coordinators[c.Slot] = c
+	return nil
+}
+
+func (s *State) loadGroup(g *Group) error {
+	g.Slot, g.Bytes = GroupSlot(g.ID), g.GroupHeader.bytes(g.ID)
+	s.groups.bytes += g.Bytes
+	if _, twice := s.groups.all.Set(g); twice {
+		return fmt.Errorf("duplicate group %q", g.ID)
+	}
+	return nil
+}
+
+// loadMember adds a member to its group. The group is not published yet, so it may be changed.
+func (s *State) loadMember(m *groupMember) error {
+	g, ok := s.Group(m.Group)
+	if !ok {
+		return fmt.Errorf("member of unknown group %q", m.Group)
+	}
+	if m.GroupMember == nil {
+		return fmt.Errorf("empty member of group %q", g.ID)
+	}
+	g.Members++
+	g.Bytes += m.bytes()
+	s.groups.bytes += m.bytes()
+	if _, twice := s.groups.members.Set(groupMember{g.ID, m.GroupMember}); twice {
+		return fmt.Errorf("duplicate member %q of group %q", m.ID, g.ID)
+	}
+	return nil
+}
+
+func (s *State) loadOffset(o *groupOffset) error {
+	g, ok := s.Group(o.Group)
+	if !ok {
+		return fmt.Errorf("offset of unknown group %q", o.Group)
+	}
+	o.Group = g.ID // share the name, as the state that was saved did
+	g.Offsets++
+	s.groups.bytes += o.bytes()
+	if _, twice := s.groups.offsets.Set(o); twice {
+		return fmt.Errorf("duplicate offset of group %q for range %s", g.ID, o.Range)
+	}
+	s.groups.byRange.Set(o)
+	return nil
+}

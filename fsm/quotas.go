@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"fmt"
 	"iter"
 	"strings"
 
@@ -45,6 +46,18 @@ const (
 	// MaxQuota is the highest rate, in bytes a second.
 	MaxQuota = 1 << 50
 )
+
+const recordQuota = 12
+
+var quotaDomain = domain{
+	create: func(s *State) { s.quotas = newTree(quotaLess) },
+	fork:   func(from, to *State) { to.quotas = from.quotas.Copy() },
+	check:  (*State).checkQuotas,
+	records: []recordKind{
+		newRecordKind(recordQuota, func(s *State) iter.Seq[*ClientQuota] { return pointers(s.ClientQuotas()) },
+			(*State).loadQuota),
+	},
+}
 
 func (n QuotaName) compare(o QuotaName) int {
 	if n.Match != o.Match {
@@ -93,6 +106,13 @@ func (s *shape) quota(q ClientQuota) {
 	for _, n := range []int64{q.Produce, q.Fetch} {
 		s.must(n >= 0 && n <= MaxQuota, "rate %d: want 0 to %d", n, int64(MaxQuota))
 	}
+}
+
+func (s *State) loadQuota(q *ClientQuota) error {
+	if _, twice := s.quotas.Set(*q); twice {
+		return fmt.Errorf("duplicate quota of %+v", q.Entity)
+	}
+	return nil
 }
 
 func (s *State) checkQuotas() error {

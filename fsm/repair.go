@@ -1,10 +1,6 @@
 package fsm
 
-import (
-	"iter"
-
-	"github.com/vtop-log/vtop"
-)
+import "github.com/vtop-log/vtop"
 
 // RepairID identifies a repair job. Ids are assigned from 1 and never reused; 0 means none.
 type RepairID uint64
@@ -211,57 +207,4 @@ func (j *RepairJob) Keeps() bool { return j.Active() && j.Step >= RepairSealing 
 func (j *RepairJob) clone() *RepairJob {
 	c := *j
 	return &c
-}
-
-// Heal returns whether healing is paused.
-func (s *State) Heal() Pause { return s.cluster.Heal }
-
-// Balance returns whether the balancing of replicas and leases is paused.
-func (s *State) Balance() Pause { return s.cluster.Balance }
-
-// Repair finds a repair job. It may be active, or one of the MaxEndedRepairs jobs that ended last.
-func (s *State) Repair(id RepairID) (*RepairJob, bool) { return s.repairs.Get(&RepairJob{ID: id}) }
-
-// Repairs iterates over all repair jobs by id, including ended ones.
-func (s *State) Repairs() iter.Seq[*RepairJob] { return all(s.repairs) }
-
-// ActiveRepairCount is the number of jobs that have not ended.
-func (s *State) ActiveRepairCount() int { return s.repairing.Len() }
-
-// ActiveRepair finds the active job that repairs a range on a node; there is at most one.
-func (s *State) ActiveRepair(r vtop.Range, destination vtop.NodeName) (job *RepairJob, ok bool) {
-	s.repairing.Ascend(rangeRepair{r: r, node: destination}, func(k rangeRepair) bool {
-		if k.r == r && k.node == destination {
-			job, ok = s.Repair(k.id)
-		}
-		return false
-	})
-	return job, ok
-}
-
-// ActiveRepairs iterates over the active jobs of a range by destination.
-func (s *State) ActiveRepairs(r vtop.Range) iter.Seq[*RepairJob] {
-	return func(yield func(*RepairJob) bool) {
-		s.repairing.Ascend(rangeRepair{r: r}, func(k rangeRepair) bool {
-			if k.r != r {
-				return false
-			}
-			job, ok := s.Repair(k.id)
-			return !ok || yield(job)
-		})
-	}
-}
-
-// RepairsTo iterates over the active jobs with the node as destination, oldest first. It uses an index, so its cost
-// depends only on the number of these jobs.
-func (s *State) RepairsTo(node vtop.NodeName) iter.Seq[*RepairJob] {
-	return func(yield func(*RepairJob) bool) {
-		s.repairsTo.Ascend(nodeRepair{node: node}, func(k nodeRepair) bool {
-			if k.node != node {
-				return false
-			}
-			job, ok := s.Repair(k.id)
-			return !ok || yield(job)
-		})
-	}
 }

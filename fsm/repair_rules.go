@@ -90,20 +90,6 @@ func (t *tx) beginRepair(job RepairJob) RepairID {
 	return job.ID
 }
 
-// setRepair stores a job and updates the indexes.
-func (s *State) setRepair(j *RepairJob) {
-	s.repairs.Set(j)
-	byRange, byNode := rangeRepair{j.Range, j.Destination, j.ID}, nodeRepair{j.Destination, j.ID}
-	if j.Active() {
-		s.repairing.Set(byRange)
-		s.repairsTo.Set(byNode)
-		return
-	}
-	s.repairing.Delete(byRange)
-	s.repairsTo.Delete(byNode)
-	s.ended.Set(endedRepair{j.Ended, j.ID})
-}
-
 // putRepair stores a job. If more than MaxEndedRepairs have ended, it removes those that ended first.
 func (t *tx) putRepair(j *RepairJob) {
 	t.s.setRepair(j)

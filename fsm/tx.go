@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"maps"
-	"math"
 	"slices"
 
 	"github.com/vtop-log/vtop"
@@ -60,69 +59,4 @@ func (t *tx) change() Change {
 	slices.SortFunc(ranges, vtop.Range.Compare)
 	return Change{Index: t.s.index, Ranges: ranges, Topics: t.topics, Nodes: t.nodes, Repairs: t.repairs,
 		Coordinators: slices.Sorted(maps.Keys(t.slots)), Groups: slices.Sorted(maps.Keys(t.groups)), FloorsOnly: !t.others}
-}
-
-func (t *tx) putTopic(topic *Topic) {
-	t.s.topics.Set(topic)
-	t.topics = true
-}
-
-func (t *tx) putNode(n *Node) {
-	t.s.nodes.Set(n)
-	t.nodes, t.s.routingIndex = true, t.index
-}
-
-// putRange stores a range. It updates the index from nodes to replicas and the repair jobs of the range.
-func (t *tx) putRange(r *Range) {
-	old, had := t.s.setRange(r)
-	t.ranges[r.ID] = struct{}{}
-	if !had || !sameRouting(old, r) {
-		t.s.topicRouting.Set(topicRouting{r.ID.Topic, t.index})
-	}
-	if had {
-		if sameReplicas(old, r) {
-			return
-		}
-		for _, rep := range old.Replicas {
-			if _, still := r.Replica(rep.ID); !still {
-				t.s.held.Delete(nodeReplica{rep.Node, r.ID, rep.ID})
-			}
-		}
-	}
-	for _, rep := range r.Replicas {
-		t.s.held.Set(nodeReplica{rep.Node, r.ID, rep.ID})
-	}
-	if had {
-		t.repairsFollow(r)
-	}
-}
-
-// sameReplicas reports whether both have the same slice of replicas. A changed list is always a new slice.
-func sameReplicas(a, b *Range) bool {
-	return len(a.Replicas) == len(b.Replicas) && &a.Replicas[0] == &b.Replicas[0]
-}
-
-func sameRouting(a, b *Range) bool {
-	return a.Lease == b.Lease && a.LastEpoch == b.LastEpoch && sameReplicas(a, b) && slices.Equal(a.Target, b.Target)
-}
-
-func (t *tx) deleteRange(r *Range) {
-	t.s.ranges.Delete(keyedRange{id: r.ID})
-	t.s.topicRouting.Delete(topicRouting{topic: r.ID.Topic})
-	t.s.routingIndex = t.index
-	t.ranges[r.ID] = struct{}{}
-	for _, rep := range r.Replicas {
-		t.s.held.Delete(nodeReplica{rep.Node, r.ID, rep.ID})
-	}
-	t.dropSegments(r.ID, math.MaxInt64)
-	t.repairsOfDeleted(r.ID)
-}
-
-// dropSegments removes the catalogue entries of a range that end at or below start.
-func (t *tx) dropSegments(id vtop.Range, start vtop.Offset) {
-	for _, seg := range t.s.SegmentsIn(id, 0, start) {
-		if seg.End <= start {
-			t.s.segments.Delete(seg)
-		}
-	}
 }

@@ -1,0 +1,153 @@
+package fsm
+
+import (
+	"fmt"
+	"iter"
+
+	"github.com/tidwall/btree"
+
+	"github.com/vtop-log/vtop"
+)
+
+// Topic is one topic. If it is deleted and created again, the new topic has another id.
+type Topic struct {
+	ID   vtop.TopicID `cbor:"1,keyasint,omitempty"`
+	Name string       `cbor:"2,keyasint,omitempty"`
+	// Config has the values that were set explicitly. Readers add the defaults.
+	Config map[string]string `cbor:"3,keyasint,omitempty"`
+	// ConfigVersion rises with each change of Config, from 1.
+	ConfigVersion uint64 `cbor:"4,keyasint,omitempty"`
+	// Ranges is the number of ranges, 1 or more.
+	Ranges int32 `cbor:"5,keyasint,omitempty"`
+	// CreatedAt is for display only: Unix milliseconds by the proposer's clock.
+	CreatedAt int64 `cbor:"6,keyasint,omitempty"`
+}
+
+// Tombstone remains of a deleted topic. It proves that the topic's directories may be deleted.
+type Tombstone struct {
+	Topic vtop.TopicID `cbor:"1,keyasint,omitempty"`
+	Name  string       `cbor:"2,keyasint,omitempty"`
+	// Index is the Raft index of the deletion. DeletedAt is for display only: Unix milliseconds.
+	Index     uint64 `cbor:"3,keyasint,omitempty"`
+	DeletedAt int64  `cbor:"4,keyasint,omitempty"`
+}
+
+// topicTables is the part of a State for topics.
+type topicTables struct {
+	topics     *btree.BTreeG[*Topic]
+	names      *btree.Map[string, vtop.TopicID]
+	tombstones *btree.BTreeG[*Tombstone]
+	// tombstonesByIndex orders the tombstones by index, so that the oldest can be removed first.
+	tombstonesByIndex *btree.Map[uint64, vtop.TopicID]
+}
+
+const recordTopic, recordTombstone = 3, 6
+
+var topicDomain = domain{
+	create: func(s *State) {
+		s.topicTables = topicTables{
+			topics:            newTree(func(a, b *Topic) bool { return compareUUID(a.ID, b.ID) < 0 }),
+			names:             new(btree.Map[string, vtop.TopicID]),
+			tombstones:        newTree(func(a, b *Tombstone) bool { return compareUUID(a.Topic, b.Topic) < 0 }),
+			tombstonesByIndex: new(btree.Map[uint64, vtop.TopicID]),
+		}
+	},
+	fork: func(from, to *State) {
+		to.topicTables = topicTables{
+			from.topics.Copy(), from.names.Copy(), from.tombstones.Copy(), from.tombstonesByIndex.Copy(),
+		}
+	},
+	check: (*State).checkTopics,
+	records: []recordKind{
+		newRecordKind(recordTopic, func(s *State) iter.Seq[*Topic] { return all(s.topics) }, (*State).loadTopic),
+		newRecordKind(recordTombstone, (*State).Tombstones, (*State).loadTombstone),
+	},
+}
+
+// Topic finds a topic by its id.
+func (s *State) Topic(id vtop.TopicID) (*Topic, bool) { return s.topics.Get(&Topic{ID: id}) }
+
+// TopicByName finds a topic by its name.
+func (s *State) TopicByName(name string) (*Topic, bool) {
+	id, ok := s.names.Get(name)
+	if !ok {
+		return nil, false
+	}
+	return s.Topic(id)
+}
+
+// Topics iterates over the topics by name.
+func (s *State) Topics() iter.Seq[*Topic] {
+	return func(yield func(*Topic) bool) {
+		s.names.Scan(func(_ string, id vtop.TopicID) bool {
+			t, ok := s.Topic(id)
+			return !ok || yield(t)
+		})
+	}
+}
+
+// TopicCount is the number of topics.
+func (s *State) TopicCount() int { return s.topics.Len() }
+
+// Deleted reports whether the topic with that id was deleted. Only then may its directories be deleted. If a topic
+// neither exists nor was deleted, it is unknown, and nodes set its data aside.
+func (s *State) Deleted(id vtop.TopicID) bool {
+	_, ok := s.tombstones.Get(&Tombstone{Topic: id})
+	return ok
+}
+
+// Tombstones iterates over the deleted topics by id.
+func (s *State) Tombstones() iter.Seq[*Tombstone] { return all(s.tombstones) }
+
+func (t *tx) putTopic(topic *Topic) {
+	t.s.topics.Set(topic)
+	t.topics = true
+}
+
+func (s *State) loadTopic(t *Topic) error {
+	_, twice := s.topics.Set(t)
+	if _, named := s.names.Set(t.Name, t.ID); twice || named {
+		return fmt.Errorf("duplicate topic %q (%s)", t.Name, t.ID)
+	}
+	return nil
+}
+
+func (s *State) loadTombstone(t *Tombstone) error {
+	_, twice := s.tombstones.Set(t)
+	if _, same := s.tombstonesByIndex.Set(t.Index, t.Topic); twice || same {
+		return fmt.Errorf("duplicate tombstone %s (index %d)", t.Topic, t.Index)
+	}
+	return nil
+}
+
+func (s *State) checkTopics() error {
+	total := 0
+	for t := range all(s.topics) {
+		if id, ok := s.names.Get(t.Name); !ok || id != t.ID {
+			return fmt.Errorf("topic %q (%s): the index by name has %s", t.Name, t.ID, id)
+		}
+		if s.Deleted(t.ID) {
+			return fmt.Errorf("topic %q (%s) exists, but has a tombstone", t.Name, t.ID)
+		}
+		n := int32(0)
+		for r := range s.RangesOfTopic(t.ID) {
+			if r.ID.Index != n {
+				return fmt.Errorf("topic %q: found range %d, expected range %d", t.Name, r.ID.Index, n)
+			}
+			n++
+		}
+		if n != t.Ranges || n == 0 || t.ConfigVersion == 0 {
+			return fmt.Errorf("topic %q: %d ranges found, %d recorded, configuration version %d", t.Name, n, t.Ranges,
+				t.ConfigVersion)
+		}
+		total += int(n)
+	}
+	if total != s.ranges.Len() || s.names.Len() != s.topics.Len() {
+		return fmt.Errorf("%d ranges exist, topics have %d; %d names exist for %d topics", s.ranges.Len(), total,
+			s.names.Len(), s.topics.Len())
+	}
+	if s.tombstones.Len() != s.tombstonesByIndex.Len() || s.tombstones.Len() > MaxTombstones {
+		return fmt.Errorf("%d tombstones exist, %d in the index by age", s.tombstones.Len(), s.tombstonesByIndex.Len())
+	}
+	return nil
+}
