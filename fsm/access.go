@@ -77,12 +77,12 @@ func (a *Access) User(name string) (*User, bool) { return a.users.Get(&User{Name
 func (a *Access) Users() iter.Seq[*User] { return all(a.users) }
 
 // changeAccess replaces the state's Access with a copy, and returns that copy.
-func (t *tx) changeAccess() *Access {
-	a := t.s.access
+func (d *draft) changeAccess() *Access {
+	a := d.s.access
 	a.cloneMu.Lock()
 	defer a.cloneMu.Unlock()
-	t.s.access = &Access{mode: a.mode, users: a.users.Copy(), acls: a.acls.Clone()}
-	return t.s.access
+	d.s.access = &Access{mode: a.mode, users: a.users.Copy(), acls: a.acls.Clone()}
+	return d.s.access
 }
 
 func (s *State) loadUser(u *User) error {

@@ -99,10 +99,10 @@ func (s *State) LastSegment(id vtop.Range) (last *Segment, ok bool) {
 }
 
 // dropSegments removes the catalogue entries of a range that end at or below start.
-func (t *tx) dropSegments(id vtop.Range, start vtop.Offset) {
-	for _, seg := range t.s.SegmentsIn(id, 0, start) {
+func (d *draft) dropSegments(id vtop.Range, start vtop.Offset) {
+	for _, seg := range d.s.SegmentsIn(id, 0, start) {
 		if seg.End <= start {
-			t.s.segments.Delete(seg)
+			d.s.segments.Delete(seg)
 		}
 	}
 }

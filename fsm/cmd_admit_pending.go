@@ -30,13 +30,13 @@ func (c *AdmitPending) check(s *shape) {
 	s.text("reason", c.Reason)
 }
 
-func (c *AdmitPending) apply(t *tx) Outcome {
-	refusal := c.admit(t)
-	return Outcome{Refusal: refusal, Registration: t.registration(c.Name)}
+func (c *AdmitPending) apply(d *draft) Outcome {
+	refusal := c.admit(d)
+	return Outcome{Refusal: refusal, Registration: d.registration(c.Name)}
 }
 
-func (c *AdmitPending) admit(t *tx) *Refusal {
-	old, known := t.s.Node(c.Name)
+func (c *AdmitPending) admit(d *draft) *Refusal {
+	old, known := d.s.Node(c.Name)
 	if !known {
 		return refusef(CodeUnknownNode, "admit: no node %q is registered", c.Name)
 	}
@@ -47,12 +47,12 @@ func (c *AdmitPending) admit(t *tx) *Refusal {
 		return refusef(CodeConflict, "admit: data directory %s does not claim the name %q", c.Storage, c.Name)
 	}
 	id := old.Pending.Identity
-	if r := t.identityTaken(c.Name, id); r != nil {
+	if r := d.identityTaken(c.Name, id); r != nil {
 		return r
 	}
-	if r := t.refuseLoss(c.Name); r != nil && !c.AcceptLoss {
+	if r := d.refuseLoss(c.Name); r != nil && !c.AcceptLoss {
 		return r
 	}
-	t.replaceOwner(old, id, "replaced: "+c.Reason, c.At)
+	d.replaceOwner(old, id, "replaced: "+c.Reason, c.At)
 	return nil
 }

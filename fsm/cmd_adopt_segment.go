@@ -35,20 +35,20 @@ func (c *AdoptSegment) check(s *shape) {
 	s.must(c.Root != [32]byte{}, "root hash is zero")
 }
 
-func (c *AdoptSegment) apply(t *tx) Outcome {
-	old, refusal := t.rangeOf(c.Range)
+func (c *AdoptSegment) apply(d *draft) Outcome {
+	old, refusal := d.rangeOf(c.Range)
 	if refusal == nil {
-		refusal = c.fits(t.s, old)
+		refusal = c.fits(d.s, old)
 	}
 	if refusal != nil {
 		return Outcome{Refusal: refusal}
 	}
 	seg := &Segment{Range: c.Range, Base: c.Base, End: c.End, Bytes: c.Bytes, Root: c.Root, Generation: c.Generation,
-		Epoch: old.LastEpoch, SealedAt: c.sealTime(t.s)}
-	for _, replaced := range t.s.SegmentsIn(c.Range, c.Base, c.End) {
-		t.s.segments.Delete(replaced)
+		Epoch: old.LastEpoch, SealedAt: c.sealTime(d.s)}
+	for _, replaced := range d.s.SegmentsIn(c.Range, c.Base, c.End) {
+		d.s.segments.Delete(replaced)
 	}
-	t.s.segments.Set(seg)
+	d.s.segments.Set(seg)
 	r := old.clone()
 	r.CatalogueEnd, r.Floor, r.LogEnd = max(r.CatalogueEnd, c.End), max(r.Floor, c.End), max(r.LogEnd, c.End)
 	r.Compaction.Rounds++
@@ -56,7 +56,7 @@ func (c *AdoptSegment) apply(t *tx) Outcome {
 		// I2: the inputs of the last known round may be several rounds behind now, and must not be served.
 		r.Compaction.End, r.Compaction.Last = max(r.Compaction.End, c.End), CompactionRound{}
 	}
-	t.putRange(r)
+	d.putRange(r)
 	return Outcome{}
 }
 

@@ -28,15 +28,15 @@ func (c *AllocateProducerIDs) check(s *shape) {
 	s.atMost("producer ids", int(c.Count), MaxProducerBlock)
 }
 
-func (c *AllocateProducerIDs) apply(t *tx) Outcome {
-	if _, refusal := t.node(c.Node, c.Incarnation); refusal != nil {
+func (c *AllocateProducerIDs) apply(d *draft) Outcome {
+	if _, refusal := d.node(c.Node, c.Incarnation); refusal != nil {
 		return Outcome{Refusal: refusal}
 	}
-	first := t.s.nextProducerID
+	first := d.s.nextProducerID
 	if first > math.MaxInt64-int64(c.Count) {
 		return Outcome{Refusal: refusef(CodeLimit, "cannot allocate %d producer ids: %d is the next free one", c.Count,
 			first)}
 	}
-	t.s.nextProducerID += int64(c.Count)
+	d.s.nextProducerID += int64(c.Count)
 	return Outcome{ProducerIDs: ProducerBlock{First: first, Count: c.Count}}
 }

@@ -36,9 +36,9 @@ func (c *AlterACLs) checkValues(level Level) error {
 	return nil
 }
 
-func (c *AlterACLs) apply(t *tx) Outcome {
-	before := t.s.access
-	set := t.changeAccess().acls
+func (c *AlterACLs) apply(d *draft) Outcome {
+	before := d.s.access
+	set := d.changeAccess().acls
 	for _, e := range c.Remove {
 		set.Remove(e)
 	}
@@ -46,7 +46,7 @@ func (c *AlterACLs) apply(t *tx) Outcome {
 		set.Add(e)
 	}
 	if set.Len() > MaxACLs {
-		t.s.access = before
+		d.s.access = before
 		return Outcome{Refusal: refusef(CodeLimit, "%d ACLs would exist, at most %d: remove some, or use prefixes",
 			set.Len(), MaxACLs)}
 	}

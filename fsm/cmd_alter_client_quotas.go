@@ -31,12 +31,12 @@ func (c *AlterClientQuotas) check(s *shape) {
 	}
 }
 
-func (c *AlterClientQuotas) apply(t *tx) Outcome {
-	return eachItem(c.Items, func(e QuotaChange) Item { return Item{Refusal: e.apply(t)} })
+func (c *AlterClientQuotas) apply(d *draft) Outcome {
+	return eachItem(c.Items, func(e QuotaChange) Item { return Item{Refusal: e.apply(d)} })
 }
 
-func (e QuotaChange) apply(t *tx) *Refusal {
-	q, had := t.s.quotas.Get(ClientQuota{Entity: e.Entity})
+func (e QuotaChange) apply(d *draft) *Refusal {
+	q, had := d.s.quotas.Get(ClientQuota{Entity: e.Entity})
 	q.Entity = e.Entity
 	if e.SetProduce {
 		q.Produce = e.Produce
@@ -46,12 +46,12 @@ func (e QuotaChange) apply(t *tx) *Refusal {
 	}
 	switch {
 	case q.Produce == 0 && q.Fetch == 0:
-		t.s.quotas.Delete(q)
+		d.s.quotas.Delete(q)
 		return nil
-	case !had && t.s.quotas.Len() >= MaxClientQuotas:
+	case !had && d.s.quotas.Len() >= MaxClientQuotas:
 		return refusef(CodeLimit, "%d quotas exist, at most %d: remove some, or use a default quota",
-			t.s.quotas.Len(), MaxClientQuotas)
+			d.s.quotas.Len(), MaxClientQuotas)
 	}
-	t.s.quotas.Set(q)
+	d.s.quotas.Set(q)
 	return nil
 }

@@ -26,13 +26,13 @@ func (c *AlterGroupConfig) Result(s *State) map[string]string {
 	return changedConfig(s.GroupConfig(c.Group), c.Set, c.Delete)
 }
 
-func (c *AlterGroupConfig) apply(t *tx) (out Outcome) {
-	switch config, configs := c.Result(t.s), t.s.groupConfigs; {
+func (c *AlterGroupConfig) apply(d *draft) (out Outcome) {
+	switch config, configs := c.Result(d.s), d.s.groupConfigs; {
 	case len(config) == 0:
 		configs.Delete(c.Group)
 	case len(config) > MaxConfigKeys:
 		out.Refusal = refusef(CodeLimit, "group %q would have %d settings, at most %d", c.Group, len(config), MaxConfigKeys)
-	case t.s.GroupConfig(c.Group) == nil && configs.Len() >= MaxGroupConfigs:
+	case d.s.GroupConfig(c.Group) == nil && configs.Len() >= MaxGroupConfigs:
 		out.Refusal = refusef(CodeLimit, "%d groups have settings, at most %d: delete those of unused groups",
 			configs.Len(), MaxGroupConfigs)
 	default:

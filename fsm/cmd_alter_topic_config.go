@@ -31,8 +31,8 @@ func (c *AlterTopicConfig) check(s *shape) {
 
 func (c *AlterTopicConfig) repeatable() bool { return c.Expected == 0 }
 
-func (c *AlterTopicConfig) apply(t *tx) Outcome {
-	old, refusal := t.topic(c.Topic)
+func (c *AlterTopicConfig) apply(d *draft) Outcome {
+	old, refusal := d.topic(c.Topic)
 	if refusal != nil {
 		return Outcome{Refusal: refusal}
 	}
@@ -51,9 +51,9 @@ func (c *AlterTopicConfig) apply(t *tx) Outcome {
 	topic := *old
 	topic.Config = config
 	topic.ConfigVersion++
-	t.putTopic(&topic)
-	for r := range t.s.RangesOfTopic(topic.ID) {
-		t.ranges[r.ID] = struct{}{}
+	d.putTopic(&topic)
+	for r := range d.s.RangesOfTopic(topic.ID) {
+		d.ranges[r.ID] = struct{}{}
 	}
 	return Outcome{ConfigVersion: topic.ConfigVersion}
 }

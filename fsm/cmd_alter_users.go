@@ -53,8 +53,8 @@ func (c *AlterUsers) repeatable() bool {
 	return !slices.ContainsFunc(c.Items, func(e UserChange) bool { return e.MustBeNew || e.MustExist })
 }
 
-func (c *AlterUsers) apply(t *tx) Outcome {
-	a := t.changeAccess()
+func (c *AlterUsers) apply(d *draft) Outcome {
+	a := d.changeAccess()
 	return eachItem(c.Items, func(e UserChange) Item { return Item{Refusal: e.apply(a)} })
 }
 

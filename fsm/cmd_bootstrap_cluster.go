@@ -23,17 +23,17 @@ func (c *BootstrapCluster) check(s *shape) {
 	s.must(c.Level > 0, "feature level is 0")
 }
 
-func (c *BootstrapCluster) apply(t *tx) Outcome {
-	switch t.s.cluster.ID {
+func (c *BootstrapCluster) apply(d *draft) Outcome {
+	switch d.s.cluster.ID {
 	case c.ID:
 		return Outcome{}
 	case vtop.ClusterID{}:
 	default:
 		return Outcome{Refusal: refusef(CodeOtherCluster, "cannot bootstrap cluster %s: this node belongs to cluster %s",
-			c.ID, t.s.cluster.ID)}
+			c.ID, d.s.cluster.ID)}
 	}
-	t.understands(c.Level)
-	t.s.cluster = Cluster{ID: c.ID, Level: c.Level, Generation: 1, CreatedAt: c.At}
-	t.nodes = true
+	d.understands(c.Level)
+	d.s.cluster = Cluster{ID: c.ID, Level: c.Level, Generation: 1, CreatedAt: c.At}
+	d.nodes = true
 	return Outcome{}
 }

@@ -33,32 +33,32 @@ func (c *CancelRepairs) check(s *shape) {
 	s.text("reason", c.Reason)
 }
 
-func (c *CancelRepairs) apply(t *tx) Outcome {
+func (c *CancelRepairs) apply(d *draft) Outcome {
 	return eachItem(c.IDs, func(id RepairID) Item {
 		item := Item{Repair: id}
-		if job, ok := t.s.Repair(id); ok {
+		if job, ok := d.s.Repair(id); ok {
 			item.Range = job.Range
 			if job.Step == RepairCancelled {
 				return item
 			}
 		}
-		job, refusal := t.activeRepair(id)
+		job, refusal := d.activeRepair(id)
 		if refusal != nil {
 			item.Refusal = refusal
 			return item
 		}
 		job = job.clone()
 		job.Cause, job.UpdatedAt = c.Reason, c.At
-		t.takeBack(job)
-		t.endRepair(job, RepairCancelled)
+		d.takeBack(job)
+		d.endRepair(job, RepairCancelled)
 		return item
 	})
 }
 
 // takeBack undoes the job's change to the target of its range. It does nothing if the target has changed since, or if
 // the destination already votes.
-func (t *tx) takeBack(job *RepairJob) {
-	old, ok := t.s.Range(job.Range)
+func (d *draft) takeBack(job *RepairJob) {
+	old, ok := d.s.Range(job.Range)
 	if !ok || job.Holes || job.Replace == job.Destination {
 		return
 	}
@@ -70,7 +70,7 @@ func (t *tx) takeBack(job *RepairJob) {
 	r.Target, r.TargetReason = slices.Clone(old.Target), Clip(fmt.Sprintf("repair %d ended: %s", job.ID, job.Cause))
 	if _, there := old.On(job.Replace); there && !slices.Contains(old.Target, job.Replace) {
 		r.Target[at] = job.Replace
-		t.putRange(r)
+		d.putRange(r)
 		return
 	}
 	if len(r.Target) == 1 {
@@ -80,5 +80,5 @@ func (t *tx) takeBack(job *RepairJob) {
 	if job.RaisedFactor {
 		r.Factor = max(r.Factor-1, 1)
 	}
-	t.putRange(r)
+	d.putRange(r)
 }

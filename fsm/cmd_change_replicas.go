@@ -75,8 +75,8 @@ func (c *ChangeReplicas) check(s *shape) {
 	s.offset("settle mark", c.SettleMark)
 }
 
-func (c *ChangeReplicas) apply(t *tx) Outcome {
-	old, refusal := t.leading(c.Range, c.Epoch, c.Config)
+func (c *ChangeReplicas) apply(d *draft) Outcome {
+	old, refusal := d.leading(c.Range, c.Epoch, c.Config)
 	if refusal != nil {
 		return Outcome{Refusal: refusal}
 	}
@@ -85,13 +85,13 @@ func (c *ChangeReplicas) apply(t *tx) Outcome {
 	var out Outcome
 	switch c.Change {
 	case AddLearner:
-		out.ReplicaID, refusal = c.addLearner(t, r)
+		out.ReplicaID, refusal = c.addLearner(d, r)
 	case PromoteLearner:
-		refusal = c.promote(t, r)
+		refusal = c.promote(d, r)
 	case RemoveVoter:
-		refusal = c.removeVoter(t, r)
+		refusal = c.removeVoter(d, r)
 	case RemoveLearner:
-		refusal = c.removeLearner(t, r)
+		refusal = c.removeLearner(d, r)
 	}
 	if refusal != nil {
 		return Outcome{Refusal: refusal}
@@ -103,14 +103,14 @@ func (c *ChangeReplicas) apply(t *tx) Outcome {
 		// A leader promotes only a learner that has acknowledged the high watermark, which is at or above the floor.
 		r.noteAcked(ReplicaEnd{c.ReplicaID, r.Floor})
 	}
-	t.putRange(r)
+	d.putRange(r)
 	out.ConfigVersion = r.ConfigVersion
 	return out
 }
 
-func (c *ChangeReplicas) addLearner(t *tx, r *Range) (vtop.ReplicaID, *Refusal) {
-	name := t.s.RangeName(r.ID)
-	if refusal := t.takesReplica(c.Node); refusal != nil {
+func (c *ChangeReplicas) addLearner(d *draft, r *Range) (vtop.ReplicaID, *Refusal) {
+	name := d.s.RangeName(r.ID)
+	if refusal := d.takesReplica(c.Node); refusal != nil {
 		return 0, refusal
 	}
 	if rep, ok := r.On(c.Node); ok {
@@ -119,66 +119,66 @@ func (c *ChangeReplicas) addLearner(t *tx, r *Range) (vtop.ReplicaID, *Refusal) 
 	if len(r.Replicas) >= MaxReplicas {
 		return 0, refusef(CodeLimit, "%s has %d replicas, at most %d", name, len(r.Replicas), MaxReplicas)
 	}
-	t.s.lastReplica++
-	r.Replicas = append(r.Replicas, Replica{Replica: vtop.Replica{Node: c.Node, ID: t.s.lastReplica}, Role: Learner})
-	return t.s.lastReplica, nil
+	d.s.lastReplica++
+	r.Replicas = append(r.Replicas, Replica{Replica: vtop.Replica{Node: c.Node, ID: d.s.lastReplica}, Role: Learner})
+	return d.s.lastReplica, nil
 }
 
-func (c *ChangeReplicas) promote(t *tx, r *Range) *Refusal {
-	i, refusal := c.find(t, r, Learner)
+func (c *ChangeReplicas) promote(d *draft, r *Range) *Refusal {
+	i, refusal := c.find(d, r, Learner)
 	if refusal != nil {
 		return refusal
 	}
 	if lost := r.Replicas[i].Lost; lost != "" {
-		return refusef(CodeReplicaLost, "learner %d of %s may have lost data: %s", c.ReplicaID, t.s.RangeName(r.ID), lost)
+		return refusef(CodeReplicaLost, "learner %d of %s may have lost data: %s", c.ReplicaID, d.s.RangeName(r.ID), lost)
 	}
 	for _, v := range r.Voters() {
 		if v.Lost != "" {
 			return refusef(CodeLostFirst, "remove the lost voter %d on %q of %s before learner %d becomes a voter", v.ID, v.Node,
-				t.s.RangeName(r.ID), c.ReplicaID)
+				d.s.RangeName(r.ID), c.ReplicaID)
 		}
 	}
-	if refusal := c.settled(t, r); refusal != nil {
+	if refusal := c.settled(d, r); refusal != nil {
 		return refusal
 	}
 	r.Replicas[i].Role = Voter
 	return nil
 }
 
-func (c *ChangeReplicas) removeVoter(t *tx, r *Range) *Refusal {
-	if i, refusal := c.find(t, r, Voter); refusal != nil {
+func (c *ChangeReplicas) removeVoter(d *draft, r *Range) *Refusal {
+	if i, refusal := c.find(d, r, Voter); refusal != nil {
 		return refusal
 	} else if rep := r.Replicas[i]; rep.Node == r.Lease.Holder && rep.CanVote() {
 		return refusef(CodeRemovesLeader, "replica %d on %q leads %s: move the lease first", rep.ID, rep.Node,
-			t.s.RangeName(r.ID))
+			d.s.RangeName(r.ID))
 	}
-	if refusal := c.settled(t, r); refusal != nil {
+	if refusal := c.settled(d, r); refusal != nil {
 		return refusal
 	}
-	if refusal := c.remove(t, r, Voter); refusal != nil {
+	if refusal := c.remove(d, r, Voter); refusal != nil {
 		return refusal
 	}
 	voters, able := r.Voters(), r.AbleVoters()
 	if able <= len(voters)/2 {
 		return refusef(CodeNoMajority, "cannot remove replica %d: only %d of the remaining %d voters of %s could vote",
-			c.ReplicaID, able, len(voters), t.s.RangeName(r.ID))
+			c.ReplicaID, able, len(voters), d.s.RangeName(r.ID))
 	}
 	return nil
 }
 
 // removeLearner does not remove the learner of an active repair job: cancel the job instead.
-func (c *ChangeReplicas) removeLearner(t *tx, r *Range) *Refusal {
+func (c *ChangeReplicas) removeLearner(d *draft, r *Range) *Refusal {
 	if rep, ok := r.Replica(c.ReplicaID); ok && rep.Lost == "" {
-		if job, ok := t.s.ActiveRepair(r.ID, rep.Node); ok && job.Replica == rep.ID {
+		if job, ok := d.s.ActiveRepair(r.ID, rep.Node); ok && job.Replica == rep.ID {
 			return refusef(CodeConflict, "learner %d of %s on %q belongs to repair %d, which is %s: cancel the repair instead",
-				rep.ID, t.s.RangeName(r.ID), rep.Node, job.ID, job.Step)
+				rep.ID, d.s.RangeName(r.ID), rep.Node, job.ID, job.Step)
 		}
 	}
-	return c.remove(t, r, Learner)
+	return c.remove(d, r, Learner)
 }
 
-func (c *ChangeReplicas) remove(t *tx, r *Range, role Role) *Refusal {
-	i, refusal := c.find(t, r, role)
+func (c *ChangeReplicas) remove(d *draft, r *Range, role Role) *Refusal {
+	i, refusal := c.find(d, r, role)
 	if refusal != nil {
 		return refusal
 	}
@@ -186,32 +186,32 @@ func (c *ChangeReplicas) remove(t *tx, r *Range, role Role) *Refusal {
 	return nil
 }
 
-func (c *ChangeReplicas) find(t *tx, r *Range, role Role) (int, *Refusal) {
+func (c *ChangeReplicas) find(d *draft, r *Range, role Role) (int, *Refusal) {
 	for i, rep := range r.Replicas {
 		switch {
 		case rep.ID != c.ReplicaID:
 		case rep.Role != role:
-			return 0, refusef(CodeConflict, "%s: replica %d of %s is a %s", c.Change, rep.ID, t.s.RangeName(r.ID), rep.Role)
+			return 0, refusef(CodeConflict, "%s: replica %d of %s is a %s", c.Change, rep.ID, d.s.RangeName(r.ID), rep.Role)
 		default:
 			return i, nil
 		}
 	}
-	return 0, refusef(CodeUnknownReplica, "%s: %s has no replica %d", c.Change, t.s.RangeName(r.ID), c.ReplicaID)
+	return 0, refusef(CodeUnknownReplica, "%s: %s has no replica %d", c.Change, d.s.RangeName(r.ID), c.ReplicaID)
 }
 
 // settled refuses a change of voters while the last one has not settled. Majorities of the voters before the last
 // change and after the next one need not overlap. So a majority of the present voters must first have everything that
 // was written before the last change.
-func (c *ChangeReplicas) settled(t *tx, r *Range) *Refusal {
+func (c *ChangeReplicas) settled(d *draft, r *Range) *Refusal {
 	if !r.Settled() {
 		return refusef(CodeNotSettled,
 			"the last change of the voters of %s has not settled: a majority must reach offset %d, and is known to be at %d "+
-				"(configuration version %d)", t.s.RangeName(r.ID), r.SettleMark, r.QuorumPosition, r.ConfigVersion)
+				"(configuration version %d)", d.s.RangeName(r.ID), r.SettleMark, r.QuorumPosition, r.ConfigVersion)
 	}
 	if last, _ := r.Epochs.Last(); c.SettleMark < max(r.Floor, last.Start) {
 		return refusef(CodeInvalid,
 			"settle mark %d of %s is below the floor %d or the start %d of the epoch: it must be the leader's log end",
-			c.SettleMark, t.s.RangeName(r.ID), r.Floor, last.Start)
+			c.SettleMark, d.s.RangeName(r.ID), r.Floor, last.Start)
 	}
 	return nil
 }

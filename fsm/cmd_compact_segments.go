@@ -47,10 +47,10 @@ func (c *CompactSegments) check(s *shape) {
 	s.atMost("inputs", inputs, MaxCompactionInputs)
 }
 
-func (c *CompactSegments) apply(t *tx) Outcome {
-	old, refusal := t.leading(c.Range, c.Epoch, c.Config)
+func (c *CompactSegments) apply(d *draft) Outcome {
+	old, refusal := d.leading(c.Range, c.Epoch, c.Config)
 	if refusal == nil {
-		refusal = c.fits(t.s, old)
+		refusal = c.fits(d.s, old)
 	}
 	if refusal != nil {
 		return Outcome{Refusal: refusal}
@@ -59,17 +59,17 @@ func (c *CompactSegments) apply(t *tx) Outcome {
 	r.Compaction.Rounds, r.Compaction.Progress = c.Number, c.Progress
 	for _, step := range c.Round.Steps {
 		out := &Segment{Range: c.Range, Base: step.Base, End: step.End, Bytes: step.Bytes, Root: step.Root}
-		for _, in := range t.s.SegmentsIn(c.Range, step.Base, step.End) {
+		for _, in := range d.s.SegmentsIn(c.Range, step.Base, step.End) {
 			out.Generation, out.Epoch, out.SealedAt = max(out.Generation, in.Generation+1), in.Epoch, in.SealedAt
 			r.Compaction.SavedBytes += in.Bytes
-			t.s.segments.Delete(in)
+			d.s.segments.Delete(in)
 		}
-		t.s.segments.Set(out)
+		d.s.segments.Set(out)
 		r.Compaction.SavedBytes -= out.Bytes
 		r.Compaction.End, r.Compaction.Last = max(r.Compaction.End, out.End), c.Round
 		r.Compaction.Recovered = false
 	}
-	t.putRange(r)
+	d.putRange(r)
 	return Outcome{}
 }
 

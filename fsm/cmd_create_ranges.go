@@ -24,8 +24,8 @@ func (c *CreateRanges) check(s *shape) {
 	s.placement(c.Ranges)
 }
 
-func (c *CreateRanges) apply(t *tx) Outcome {
-	old, refusal := t.topic(c.Topic)
+func (c *CreateRanges) apply(d *draft) Outcome {
+	old, refusal := d.topic(c.Topic)
 	if refusal != nil {
 		return Outcome{Refusal: refusal}
 	}
@@ -37,13 +37,13 @@ func (c *CreateRanges) apply(t *tx) Outcome {
 		return Outcome{Refusal: refusef(CodeLimit, "topic %q would have %d ranges, at most %d", old.Name, n,
 			MaxRangesPerTopic)}
 	}
-	if r := t.admitsPlacement(c.Ranges); r != nil {
+	if r := d.admitsPlacement(c.Ranges); r != nil {
 		return Outcome{Refusal: r}
 	}
 	topic := *old
 	topic.Ranges += int32(len(c.Ranges))
-	t.putTopic(&topic)
-	first, _ := t.s.Range(vtop.Range{Topic: c.Topic})
-	t.addRanges(c.Topic, old.Ranges, first.Factor, c.Ranges)
+	d.putTopic(&topic)
+	first, _ := d.s.Range(vtop.Range{Topic: c.Topic})
+	d.addRanges(c.Topic, old.Ranges, first.Factor, c.Ranges)
 	return Outcome{}
 }

@@ -38,28 +38,28 @@ func (c *CreateTopic) check(s *shape) {
 	s.atMost("replication factor", int(c.Factor), MaxReplicas)
 }
 
-func (c *CreateTopic) apply(t *tx) Outcome {
-	if old, ok := t.s.TopicByName(c.Name); ok {
+func (c *CreateTopic) apply(d *draft) Outcome {
+	if old, ok := d.s.TopicByName(c.Name); ok {
 		if old.ID == c.ID {
 			return Outcome{}
 		}
 		return Outcome{Refusal: refusef(CodeTopicExists, "topic %q already exists with id %s", c.Name, old.ID)}
 	}
-	if _, ok := t.s.Topic(c.ID); ok || t.s.Deleted(c.ID) {
+	if _, ok := d.s.Topic(c.ID); ok || d.s.Deleted(c.ID) {
 		return Outcome{Refusal: refusef(CodeConflict, "topic id %s was used before: choose a new one", c.ID)}
 	}
-	if t.s.topics.Len() >= MaxTopics {
+	if d.s.topics.Len() >= MaxTopics {
 		return Outcome{Refusal: refusef(CodeLimit, "cannot create topic %q: %d topics exist, at most %d", c.Name,
-			t.s.topics.Len(), MaxTopics)}
+			d.s.topics.Len(), MaxTopics)}
 	}
-	if r := t.admitsPlacement(c.Ranges); r != nil {
+	if r := d.admitsPlacement(c.Ranges); r != nil {
 		return Outcome{Refusal: r}
 	}
 	topic := &Topic{
 		ID: c.ID, Name: c.Name, Config: maps.Clone(c.Config), ConfigVersion: 1, Ranges: int32(len(c.Ranges)), CreatedAt: c.At,
 	}
-	t.putTopic(topic)
-	t.s.names.Set(c.Name, c.ID)
-	t.addRanges(c.ID, 0, c.Factor, c.Ranges)
+	d.putTopic(topic)
+	d.s.names.Set(c.Name, c.ID)
+	d.addRanges(c.ID, 0, c.Factor, c.Ranges)
 	return Outcome{}
 }

@@ -27,32 +27,32 @@ func (c *DeleteTopic) check(s *shape) {
 	s.uuid("topic id", c.ID)
 }
 
-func (c *DeleteTopic) apply(t *tx) Outcome {
-	topic, ok := t.s.Topic(c.ID)
+func (c *DeleteTopic) apply(d *draft) Outcome {
+	topic, ok := d.s.Topic(c.ID)
 	if !ok {
-		if t.s.Deleted(c.ID) {
+		if d.s.Deleted(c.ID) {
 			return Outcome{}
 		}
 		return Outcome{Refusal: refusef(CodeUnknownRange, "cannot delete topic: no topic has id %s", c.ID)}
 	}
-	for _, r := range slices.Collect(t.s.RangesOfTopic(c.ID)) {
-		t.s.firstEpoch = max(t.s.firstEpoch, r.LastEpoch)
-		t.deleteRange(r)
+	for _, r := range slices.Collect(d.s.RangesOfTopic(c.ID)) {
+		d.s.firstEpoch = max(d.s.firstEpoch, r.LastEpoch)
+		d.deleteRange(r)
 	}
-	t.dropOffsetsOf(c.ID, c.At)
-	t.s.topics.Delete(topic)
-	t.s.names.Delete(topic.Name)
-	t.topics = true
-	t.addTombstone(&Tombstone{Topic: c.ID, Name: topic.Name, Index: t.index, DeletedAt: c.At})
+	d.dropOffsetsOf(c.ID, c.At)
+	d.s.topics.Delete(topic)
+	d.s.names.Delete(topic.Name)
+	d.topics = true
+	d.addTombstone(&Tombstone{Topic: c.ID, Name: topic.Name, Index: d.index, DeletedAt: c.At})
 	return Outcome{}
 }
 
 // addTombstone adds a tombstone, and removes the oldest ones above the limit.
-func (t *tx) addTombstone(stone *Tombstone) {
-	t.s.tombstones.Set(stone)
-	t.s.tombstonesByIndex.Set(stone.Index, stone.Topic)
-	for t.s.tombstonesByIndex.Len() > MaxTombstones {
-		_, id, _ := t.s.tombstonesByIndex.PopMin()
-		t.s.tombstones.Delete(&Tombstone{Topic: id})
+func (d *draft) addTombstone(stone *Tombstone) {
+	d.s.tombstones.Set(stone)
+	d.s.tombstonesByIndex.Set(stone.Index, stone.Topic)
+	for d.s.tombstonesByIndex.Len() > MaxTombstones {
+		_, id, _ := d.s.tombstonesByIndex.PopMin()
+		d.s.tombstones.Delete(&Tombstone{Topic: id})
 	}
 }

@@ -22,8 +22,8 @@ func (c *DropClaim) check(s *shape) {
 	s.uuid("storage id", c.Storage)
 }
 
-func (c *DropClaim) apply(t *tx) Outcome {
-	old, known := t.s.Node(c.Name)
+func (c *DropClaim) apply(d *draft) Outcome {
+	old, known := d.s.Node(c.Name)
 	if !known {
 		return Outcome{Refusal: refusef(CodeUnknownNode, "cannot drop the claim: no node %q is registered", c.Name)}
 	}
@@ -32,6 +32,6 @@ func (c *DropClaim) apply(t *tx) Outcome {
 	}
 	n := *old
 	n.Pending = nil
-	t.putNode(&n)
+	d.putNode(&n)
 	return Outcome{}
 }

@@ -35,33 +35,33 @@ func (c *FillHoles) check(s *shape) {
 	s.transfer(c.Transfer)
 }
 
-func (c *FillHoles) apply(t *tx) Outcome {
+func (c *FillHoles) apply(d *draft) Outcome {
 	return eachItem(c.Items, func(e NodeRange) Item {
-		if job, ok := t.s.ActiveRepair(e.Range, e.Node); ok {
+		if job, ok := d.s.ActiveRepair(e.Range, e.Node); ok {
 			return Item{Range: e.Range, Repair: job.ID, Existing: true}
 		}
-		replica, refusal := c.admit(t, e)
+		replica, refusal := c.admit(d, e)
 		if refusal != nil {
 			return Item{Range: e.Range, Refusal: refusal}
 		}
 		job := RepairJob{Range: e.Range, Destination: e.Node, Holes: true, Replica: replica, Transfer: c.Transfer,
 			CreatedAt: c.At}
-		return Item{Range: e.Range, Repair: t.beginRepair(job)}
+		return Item{Range: e.Range, Repair: d.beginRepair(job)}
 	})
 }
 
-func (c *FillHoles) admit(t *tx, e NodeRange) (vtop.ReplicaID, *Refusal) {
-	r, refusal := t.rangeOf(e.Range)
+func (c *FillHoles) admit(d *draft, e NodeRange) (vtop.ReplicaID, *Refusal) {
+	r, refusal := d.rangeOf(e.Range)
 	if refusal != nil {
 		return 0, refusal
 	}
 	rep, votes := r.VoterOn(e.Node)
 	if !votes {
 		return 0, refusef(CodeUnknownReplica,
-			"node %q has no voter of %s that can vote: rebuild the whole replica instead", e.Node, t.s.RangeName(r.ID))
+			"node %q has no voter of %s that can vote: rebuild the whole replica instead", e.Node, d.s.RangeName(r.ID))
 	}
-	if refusal := c.Transfer.admit(t, r, 1); refusal != nil {
+	if refusal := c.Transfer.admit(d, r, 1); refusal != nil {
 		return 0, refusal
 	}
-	return rep.ID, t.sourceFor(r, e.Node)
+	return rep.ID, d.sourceFor(r, e.Node)
 }

@@ -45,20 +45,20 @@ func (c *GrantCoordinators) check(s *shape) {
 	}
 }
 
-func (c *GrantCoordinators) apply(t *tx) Outcome {
+func (c *GrantCoordinators) apply(d *draft) Outcome {
 	return eachItem(c.Items, func(g CoordinatorGrant) Item {
-		epoch, refusal := g.apply(t, c.At)
+		epoch, refusal := g.apply(d, c.At)
 		return Item{Slot: g.Slot, Epoch: epoch, Refusal: refusal}
 	})
 }
 
-func (g CoordinatorGrant) apply(t *tx, at int64) (vtop.Epoch, *Refusal) {
-	old := t.s.Coordinator(g.Slot)
+func (g CoordinatorGrant) apply(d *draft, at int64) (vtop.Epoch, *Refusal) {
+	old := d.s.Coordinator(g.Slot)
 	if old.Epoch != g.Expected {
 		return vtop.NoEpoch, refusef(CodeStaleEpoch, "grant of coordinator slot %d expects last epoch %d, but it is %d",
 			g.Slot, g.Expected, old.Epoch)
 	}
-	n, refusal := t.node(g.Holder, g.Incarnation)
+	n, refusal := d.node(g.Holder, g.Incarnation)
 	if refusal != nil {
 		return vtop.NoEpoch, refusal
 	}
@@ -68,9 +68,9 @@ func (g CoordinatorGrant) apply(t *tx, at int64) (vtop.Epoch, *Refusal) {
 	if old.Epoch == math.MaxInt32 {
 		return vtop.NoEpoch, refusef(CodeLimit, "grant of coordinator slot %d: no epoch exists above %d", g.Slot, old.Epoch)
 	}
-	t.putCoordinator(&Coordinator{
+	d.putCoordinator(&Coordinator{
 		Slot: g.Slot, Holder: g.Holder, Incarnation: g.Incarnation, Epoch: old.Epoch + 1,
-		GrantIndex: t.index, GrantedAt: at, GrantReason: g.Reason,
+		GrantIndex: d.index, GrantedAt: at, GrantReason: g.Reason,
 	})
 	return old.Epoch + 1, nil
 }

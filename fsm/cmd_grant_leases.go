@@ -48,57 +48,57 @@ func (c *GrantLeases) check(s *shape) {
 	}
 }
 
-func (c *GrantLeases) apply(t *tx) Outcome {
+func (c *GrantLeases) apply(d *draft) Outcome {
 	return eachItem(c.Items, func(g Grant) Item {
-		epoch, refusal := g.apply(t, c.At)
+		epoch, refusal := g.apply(d, c.At)
 		return Item{Range: g.Range, Epoch: epoch, Refusal: refusal}
 	})
 }
 
-func (g Grant) apply(t *tx, at int64) (vtop.Epoch, *Refusal) {
-	old, refusal := t.rangeOf(g.Range)
+func (g Grant) apply(d *draft, at int64) (vtop.Epoch, *Refusal) {
+	old, refusal := d.rangeOf(g.Range)
 	if refusal != nil {
 		return vtop.NoEpoch, refusal
 	}
 	if old.LastEpoch != g.Expected {
 		return vtop.NoEpoch, refusef(CodeStaleEpoch, "grant of %s expects last epoch %d, but it is %d",
-			t.s.RangeName(g.Range), g.Expected, old.LastEpoch)
+			d.s.RangeName(g.Range), g.Expected, old.LastEpoch)
 	}
-	if refusal := g.holderFits(t, old); refusal != nil {
+	if refusal := g.holderFits(d, old); refusal != nil {
 		return vtop.NoEpoch, refusal
 	}
 	last := max(old.LastEpoch, g.Minimum-1)
 	if last == math.MaxInt32 {
-		return vtop.NoEpoch, refusef(CodeLimit, "grant of %s: no epoch exists above %d", t.s.RangeName(g.Range), last)
+		return vtop.NoEpoch, refusef(CodeLimit, "grant of %s: no epoch exists above %d", d.s.RangeName(g.Range), last)
 	}
 	r := old.clone()
 	r.LastEpoch = last + 1
 	r.Lease = vtop.Lease{Range: g.Range, Holder: g.Holder, Incarnation: g.Incarnation, Epoch: r.LastEpoch}
-	r.Started, r.GrantIndex, r.GrantedAt, r.GrantReason = false, t.index, at, g.Reason
+	r.Started, r.GrantIndex, r.GrantedAt, r.GrantReason = false, d.index, at, g.Reason
 	r.QuorumPosition = NoOffset
-	r.note(t, LeaseGranted, g.Reason, at)
-	t.putRange(r)
+	r.note(d, LeaseGranted, g.Reason, at)
+	d.putRange(r)
 	return r.LastEpoch, nil
 }
 
 // holderFits refuses a holder that has no voter that can vote, or whose registered incarnation is another one.
-func (g Grant) holderFits(t *tx, r *Range) *Refusal {
-	n, refusal := t.node(g.Holder, g.Incarnation)
+func (g Grant) holderFits(d *draft, r *Range) *Refusal {
+	n, refusal := d.node(g.Holder, g.Incarnation)
 	if refusal != nil {
 		return refusal
 	}
 	if n.State == NodeGone {
-		return refusef(CodeNodeGone, "grant of %s: node %q was removed", t.s.RangeName(g.Range), g.Holder)
+		return refusef(CodeNodeGone, "grant of %s: node %q was removed", d.s.RangeName(g.Range), g.Holder)
 	}
 	if _, ok := r.VoterOn(g.Holder); ok {
 		return nil
 	}
 	for _, rep := range r.Replicas {
 		if rep.Node == g.Holder && rep.Lost != "" {
-			return refusef(CodeReplicaLost, "grant of %s: replica %d on %q may have lost data: %s", t.s.RangeName(g.Range),
+			return refusef(CodeReplicaLost, "grant of %s: replica %d on %q may have lost data: %s", d.s.RangeName(g.Range),
 				rep.ID, g.Holder, rep.Lost)
 		}
 	}
-	return refusef(CodeNotVoter, "grant of %s: node %q has no voting replica of the range", t.s.RangeName(g.Range),
+	return refusef(CodeNotVoter, "grant of %s: node %q has no voting replica of the range", d.s.RangeName(g.Range),
 		g.Holder)
 }

@@ -28,16 +28,16 @@ func (c *LimitSealTimes) check(s *shape) {
 	s.must(c.Latest > 0, "latest seal time is %d ms: must be more than 0", c.Latest)
 }
 
-func (c *LimitSealTimes) apply(t *tx) Outcome {
-	if _, refusal := t.leading(c.Range, c.Epoch, 0); refusal != nil {
+func (c *LimitSealTimes) apply(d *draft) Outcome {
+	if _, refusal := d.leading(c.Range, c.Epoch, 0); refusal != nil {
 		return Outcome{Refusal: refusal}
 	}
-	for _, seg := range slices.Collect(t.s.Catalogue(c.Range)) {
+	for _, seg := range slices.Collect(d.s.Catalogue(c.Range)) {
 		if seg.SealedAt > c.Latest {
 			limited := *seg
 			limited.SealedAt = c.Latest
-			t.s.segments.Set(&limited)
-			t.ranges[c.Range] = struct{}{}
+			d.s.segments.Set(&limited)
+			d.ranges[c.Range] = struct{}{}
 		}
 	}
 	return Outcome{}

@@ -43,8 +43,8 @@ func (c *MarkReplicasLost) check(s *shape) {
 	}
 }
 
-func (c *MarkReplicasLost) apply(t *tx) Outcome {
-	n, refusal := t.node(c.Node, c.Incarnation)
+func (c *MarkReplicasLost) apply(d *draft) Outcome {
+	n, refusal := d.node(c.Node, c.Incarnation)
 	if refusal == nil && n.Storage != c.Storage {
 		refusal = refusef(CodeStaleIncarnation, "cannot mark replicas of node %q as lost: its data directory is %s, not %s",
 			c.Node, n.Storage, c.Storage)
@@ -53,19 +53,19 @@ func (c *MarkReplicasLost) apply(t *tx) Outcome {
 		return Outcome{Refusal: refusal}
 	}
 	return eachItem(c.Items, func(l LostReplica) Item {
-		return Item{Range: l.Range, Refusal: c.lose(t, l)}
+		return Item{Range: l.Range, Refusal: c.lose(d, l)}
 	})
 }
 
-func (c *MarkReplicasLost) lose(t *tx, l LostReplica) *Refusal {
-	r, refusal := t.rangeOf(l.Range)
+func (c *MarkReplicasLost) lose(d *draft, l LostReplica) *Refusal {
+	r, refusal := d.rangeOf(l.Range)
 	if refusal != nil {
 		return refusal
 	}
 	rep, ok := r.Replica(l.ReplicaID)
 	if !ok || rep.Node != c.Node {
-		return refusef(CodeUnknownReplica, "%s has no replica %d on node %q", t.s.RangeName(l.Range), l.ReplicaID, c.Node)
+		return refusef(CodeUnknownReplica, "%s has no replica %d on node %q", d.s.RangeName(l.Range), l.ReplicaID, c.Node)
 	}
-	t.lose(r, rep, c.Reason, c.At)
+	d.lose(r, rep, c.Reason, c.At)
 	return nil
 }

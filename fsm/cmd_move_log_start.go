@@ -38,39 +38,39 @@ func (c *MoveLogStart) check(s *shape) {
 	s.must(c.Retention || c.Overtakes == "", "only retention waits for repairs")
 }
 
-func (c *MoveLogStart) apply(t *tx) Outcome {
-	old, refusal := t.leading(c.Range, c.Epoch, 0)
+func (c *MoveLogStart) apply(d *draft) Outcome {
+	old, refusal := d.leading(c.Range, c.Epoch, 0)
 	if refusal != nil {
 		return Outcome{Refusal: refusal}
 	}
 	if c.Start > old.Floor {
 		return Outcome{Refusal: refusef(CodeAboveFloor,
 			"cannot move the log start of %s to %d: only records below the floor %d are known to be committed",
-			t.s.RangeName(c.Range), c.Start, old.Floor)}
+			d.s.RangeName(c.Range), c.Start, old.Floor)}
 	}
 	if c.Start <= old.LogStart {
 		return Outcome{}
 	}
-	if refusal := c.passRepairs(t); refusal != nil {
+	if refusal := c.passRepairs(d); refusal != nil {
 		return Outcome{Refusal: refusal}
 	}
 	r := old.clone()
 	r.LogStart = c.Start
 	r.Epochs = r.Epochs.Trim(c.Start)
-	t.putRange(r)
-	t.dropSegments(c.Range, c.Start)
-	if feature.Enabled(feature.UnreadRecords, t.s.cluster.Level) {
-		t.noteUnread(c, old.LogStart)
+	d.putRange(r)
+	d.dropSegments(c.Range, c.Start)
+	if feature.Enabled(feature.UnreadRecords, d.s.cluster.Level) {
+		d.noteUnread(c, old.LogStart)
 	}
 	return Outcome{}
 }
 
 // passRepairs refuses retention where a repair still copies, or notes on the repair why retention did not wait.
-func (c *MoveLogStart) passRepairs(t *tx) *Refusal {
+func (c *MoveLogStart) passRepairs(d *draft) *Refusal {
 	if !c.Retention {
 		return nil
 	}
-	for _, job := range slices.Collect(t.s.ActiveRepairs(c.Range)) {
+	for _, job := range slices.Collect(d.s.ActiveRepairs(c.Range)) {
 		if !job.Keeps() || job.CopiedTo >= c.Start {
 			continue
 		}
@@ -81,7 +81,7 @@ func (c *MoveLogStart) passRepairs(t *tx) *Refusal {
 		}
 		job = job.clone()
 		job.Overtaken = c.Overtakes
-		t.putRepair(job)
+		d.putRepair(job)
 	}
 	return nil
 }

@@ -73,44 +73,44 @@ func (c *RecoverRange) check(s *shape) {
 	s.text("reason", c.Reason)
 }
 
-func (c *RecoverRange) apply(t *tx) Outcome {
-	old, refusal := t.rangeOf(c.Range)
+func (c *RecoverRange) apply(d *draft) Outcome {
+	old, refusal := d.rangeOf(c.Range)
 	if refusal == nil {
-		refusal = c.fits(t, old)
+		refusal = c.fits(d, old)
 	}
 	if refusal != nil {
 		return Outcome{Refusal: refusal}
 	}
 	r := old.clone()
 	if c.Empty != "" {
-		c.startEmpty(t, r)
+		c.startEmpty(d, r)
 		return Outcome{ConfigVersion: r.ConfigVersion, ReplicaID: r.Replicas[0].ID}
 	}
-	c.keepOne(t, r)
+	c.keepOne(d, r)
 	if r.Lease.Holder != "" {
-		r.endLease(t, LeaseRevoked, "recovered from a lost majority: "+c.Reason, c.At)
+		r.endLease(d, LeaseRevoked, "recovered from a lost majority: "+c.Reason, c.At)
 	}
 	r.LostOffsets = appendCapped(r.LostOffsets, LostOffsets{
 		From: c.From, To: c.To, Epoch: old.LastEpoch, Kept: r.Replicas[0].Replica, Floor: old.Floor, Reason: c.Reason,
-		Index: t.index, At: c.At,
+		Index: d.index, At: c.At,
 	}, MaxLostOffsets)
 	r.Floor = min(old.Floor, c.From)
 	r.LogEnd = c.From
 	r.noteAcked()
 	r.SettleMark = c.From // replaced by the start of the next epoch, before voters can change
 	r.ConfigVersion++
-	r.CatalogueEnd = min(old.CatalogueEnd, t.cutCatalogue(r.ID, c.From))
+	r.CatalogueEnd = min(old.CatalogueEnd, d.cutCatalogue(r.ID, c.From))
 	if old.Compacted() {
-		r.CatalogueEnd = min(r.CatalogueEnd, t.cutCatalogue(r.ID, 0))
+		r.CatalogueEnd = min(r.CatalogueEnd, d.cutCatalogue(r.ID, 0))
 	}
 	r.Compaction = Compaction{Rounds: old.Compaction.Rounds, SavedBytes: old.Compaction.SavedBytes,
 		Recovered: old.Compaction.Recovered}
-	t.putRange(r)
+	d.putRange(r)
 	return Outcome{ConfigVersion: r.ConfigVersion}
 }
 
-func (c *RecoverRange) fits(t *tx, r *Range) *Refusal {
-	name := t.s.RangeName(r.ID)
+func (c *RecoverRange) fits(d *draft, r *Range) *Refusal {
+	name := d.s.RangeName(r.ID)
 	if c.Config != r.ConfigVersion {
 		return refusef(CodeStaleConfig, "%s is at configuration version %d, not %d", name, r.ConfigVersion, c.Config)
 	}
@@ -120,7 +120,7 @@ func (c *RecoverRange) fits(t *tx, r *Range) *Refusal {
 	rep, ok := r.Replica(c.Keep)
 	switch {
 	case c.Empty != "" && c.To >= max(r.Floor, r.LogEnd):
-		return t.takesReplica(c.Empty)
+		return d.takesReplica(c.Empty)
 	case c.Empty != "":
 		return refusef(CodeConflict,
 			"cannot recover %s: it has records up to offset %d, above the start %d of the empty replica",
@@ -140,34 +140,34 @@ func (c *RecoverRange) fits(t *tx, r *Range) *Refusal {
 }
 
 // startEmpty gives a range one new, empty replica that begins at To. r is not published yet.
-func (c *RecoverRange) startEmpty(t *tx, r *Range) {
-	t.s.lastReplica++
-	fresh := Replica{Replica: vtop.Replica{Node: c.Empty, ID: t.s.lastReplica}, Role: Voter}
+func (c *RecoverRange) startEmpty(d *draft, r *Range) {
+	d.s.lastReplica++
+	fresh := Replica{Replica: vtop.Replica{Node: c.Empty, ID: d.s.lastReplica}, Role: Voter}
 	for _, rep := range r.Replicas {
 		if rep.Lost == "" {
 			r.Losses = appendCapped(r.Losses,
-				Loss{Replica: rep.Replica, Reason: "given up: " + c.Reason, Index: t.index, At: c.At}, MaxLosses)
+				Loss{Replica: rep.Replica, Reason: "given up: " + c.Reason, Index: d.index, At: c.At}, MaxLosses)
 		}
 	}
 	r.Replicas = []Replica{fresh}
 	r.targetWith(c.Empty)
 	if r.Lease.Holder != "" {
-		r.endLease(t, LeaseRevoked, "given up: "+c.Reason, c.At)
+		r.endLease(d, LeaseRevoked, "given up: "+c.Reason, c.At)
 	}
 	r.LostOffsets = appendCapped(r.LostOffsets, LostOffsets{
-		From: r.LogStart, To: c.To, Epoch: r.LastEpoch, Kept: fresh.Replica, Floor: r.Floor, Reason: c.Reason, Index: t.index,
+		From: r.LogStart, To: c.To, Epoch: r.LastEpoch, Kept: fresh.Replica, Floor: r.Floor, Reason: c.Reason, Index: d.index,
 		At: c.At,
 	}, MaxLostOffsets)
 	r.LogStart, r.Floor, r.LogEnd, r.SettleMark = c.To, c.To, c.To, c.To
 	r.Epochs, r.Acked = r.Epochs.Trim(c.To), nil
 	r.ConfigVersion++
-	t.dropSegments(r.ID, c.To)
-	t.putRange(r)
+	d.dropSegments(r.ID, c.To)
+	d.putRange(r)
 }
 
 // keepOne makes the kept replica the only voter of a range that is not published yet. Other replicas are recorded as
 // lost, unless they already were. Learners on other nodes stay if no offset is lost.
-func (c *RecoverRange) keepOne(t *tx, r *Range) {
+func (c *RecoverRange) keepOne(d *draft, r *Range) {
 	kept, _ := r.Replica(c.Keep)
 	var learners []Replica
 	for _, rep := range r.Replicas {
@@ -177,7 +177,7 @@ func (c *RecoverRange) keepOne(t *tx, r *Range) {
 			learners = append(learners, rep)
 		case rep.Lost == "":
 			reason := fmt.Sprintf("recovered from replica %d on %q: %s", kept.ID, kept.Node, c.Reason)
-			r.Losses = appendCapped(r.Losses, Loss{Replica: rep.Replica, Reason: reason, Index: t.index, At: c.At}, MaxLosses)
+			r.Losses = appendCapped(r.Losses, Loss{Replica: rep.Replica, Reason: reason, Index: d.index, At: c.At}, MaxLosses)
 		}
 	}
 	kept.Role, kept.Lost = Voter, "" // it has every record that the range still has to have
@@ -195,11 +195,11 @@ func (r *Range) targetWith(node vtop.NodeName) {
 
 // cutCatalogue removes the catalogue entries of a range that end above end. It returns the base of the first one
 // removed, or the highest possible offset if there was none.
-func (t *tx) cutCatalogue(id vtop.Range, end vtop.Offset) vtop.Offset {
+func (d *draft) cutCatalogue(id vtop.Range, end vtop.Offset) vtop.Offset {
 	first := vtop.Offset(math.MaxInt64)
-	for _, seg := range t.s.SegmentsIn(id, end, math.MaxInt64) {
+	for _, seg := range d.s.SegmentsIn(id, end, math.MaxInt64) {
 		first = min(first, seg.Base)
-		t.s.segments.Delete(seg)
+		d.s.segments.Delete(seg)
 	}
 	return first
 }

@@ -54,56 +54,56 @@ func (c *RegisterNode) check(s *shape) {
 	s.text("reason", c.ReplicasLost)
 }
 
-func (c *RegisterNode) apply(t *tx) Outcome {
-	old, known := t.s.Node(c.Name)
-	refusal := t.identityTaken(c.Name, c.Identity)
+func (c *RegisterNode) apply(d *draft) Outcome {
+	old, known := d.s.Node(c.Name)
+	refusal := d.identityTaken(c.Name, c.Identity)
 	switch {
 	case refusal != nil:
 	case !known:
-		refusal = c.add(t)
+		refusal = c.add(d)
 	case old.State == NodeGone && old.Storage == c.Storage:
 		refusal = refusef(CodeNodeGone,
 			"node %q was removed from the cluster: start it with an empty data directory, or make it active first", c.Name)
 	case old.State == NodeGone:
-		t.replaceOwner(old, c.Identity, "the node was removed, and another one has taken its name", c.At)
+		d.replaceOwner(old, c.Identity, "the node was removed, and another one has taken its name", c.At)
 	case old.Storage != c.Storage:
-		refusal = c.claim(t, old)
+		refusal = c.claim(d, old)
 	case c.Incarnation == old.Incarnation && c.BootNonce == old.BootNonce:
 	case c.Incarnation > old.Incarnation:
-		c.advance(t, old)
+		c.advance(d, old)
 	default:
-		refusal = c.copied(t, old)
+		refusal = c.copied(d, old)
 	}
-	return Outcome{Refusal: refusal, Registration: t.registration(c.Name)}
+	return Outcome{Refusal: refusal, Registration: d.registration(c.Name)}
 }
 
 // add registers a new name.
-func (c *RegisterNode) add(t *tx) *Refusal {
-	if t.s.nodes.Len() >= MaxNodes {
-		return refusef(CodeLimit, "cannot register node %q: %d nodes are registered, at most %d", c.Name, t.s.nodes.Len(),
+func (c *RegisterNode) add(d *draft) *Refusal {
+	if d.s.nodes.Len() >= MaxNodes {
+		return refusef(CodeLimit, "cannot register node %q: %d nodes are registered, at most %d", c.Name, d.s.nodes.Len(),
 			MaxNodes)
 	}
-	t.s.lastBroker++
-	t.putNode(&Node{
-		Name: c.Name, Broker: t.s.lastBroker, Identity: c.Identity, State: NodeActive, RegisteredAt: c.At,
+	d.s.lastBroker++
+	d.putNode(&Node{
+		Name: c.Name, Broker: d.s.lastBroker, Identity: c.Identity, State: NodeActive, RegisteredAt: c.At,
 	})
 	return nil
 }
 
 // advance registers the next start of the data directory that owns the name.
-func (c *RegisterNode) advance(t *tx, old *Node) {
+func (c *RegisterNode) advance(d *draft, old *Node) {
 	n := *old
 	n.Identity, n.RegisteredAt, n.Pending, n.SilentSince = c.Identity, c.At, nil, 0
-	t.putNode(&n)
+	d.putNode(&n)
 	if c.ReplicasLost != "" {
-		t.loseAll(c.Name, c.ReplicasLost, c.At)
+		d.loseAll(c.Name, c.ReplicasLost, c.At)
 	}
 }
 
 // claim records that another data directory asks for the name. A name has at most one claim. The claim of a process
 // that is gone is replaced by one of a running process. Otherwise a node whose disk does not survive a restart would
 // be locked out by the claims of its earlier disks.
-func (c *RegisterNode) claim(t *tx, old *Node) *Refusal {
+func (c *RegisterNode) claim(d *draft, old *Node) *Refusal {
 	if c.HolderAlive {
 		return refusef(CodeNameTaken, "node name %q is in use by a running process with data directory %s (peer address "+
 			"%s); choose another name for the node with data directory %s (%s)",
@@ -123,7 +123,7 @@ func (c *RegisterNode) claim(t *tx, old *Node) *Refusal {
 	if p := old.Pending; p != nil && p.Storage == c.Storage {
 		n.Pending.ClaimedAt = p.ClaimedAt // a claimant repeats its request while it waits
 	}
-	t.putNode(&n)
+	d.putNode(&n)
 	return c.pending(old)
 }
 
@@ -133,7 +133,7 @@ func (c *RegisterNode) pending(old *Node) *Refusal {
 }
 
 // copied refuses a start whose incarnation is not above the registered one.
-func (c *RegisterNode) copied(t *tx, old *Node) *Refusal {
+func (c *RegisterNode) copied(d *draft, old *Node) *Refusal {
 	if c.HolderAlive {
 		return refusef(CodeNameTaken, "node name %q is in use by a running process with the same data directory %s, "+
 			"incarnation %d (peer address %s); the node with incarnation %d (%s) is a copy",
@@ -144,7 +144,7 @@ func (c *RegisterNode) copied(t *tx, old *Node) *Refusal {
 			c.Name, c.Incarnation, c.Expected, old.Incarnation)
 	}
 	reason := fmt.Sprintf("restored from an old copy: incarnation %d started after %d", c.Incarnation, old.Incarnation)
-	t.loseAll(c.Name, reason, c.At)
+	d.loseAll(c.Name, reason, c.At)
 	return refusef(CodeRestoredCopy, "node %q was %s; its replicas are marked lost: use an incarnation above %d", c.Name,
 		reason, old.Incarnation)
 }

@@ -39,19 +39,19 @@ func (c *RegisterSegment) check(s *shape) {
 	s.must(c.Root != [32]byte{}, "root hash is zero")
 }
 
-func (c *RegisterSegment) apply(t *tx) Outcome {
-	old, refusal := t.leading(c.Range, c.Epoch, c.Config)
+func (c *RegisterSegment) apply(d *draft) Outcome {
+	old, refusal := d.leading(c.Range, c.Epoch, c.Config)
 	if refusal != nil {
 		return Outcome{Refusal: refusal}
 	}
-	last, ok := t.s.LastSegment(c.Range)
+	last, ok := d.s.LastSegment(c.Range)
 	if ok && last.Base == c.Base && last.End == c.End && last.Bytes == c.Bytes && last.Root == c.Root {
 		return Outcome{}
 	}
 	if c.Base < old.CatalogueEnd || c.Base > max(old.CatalogueEnd, old.LogStart) {
 		return Outcome{Refusal: refusef(CodeGap,
 			"segment [%d, %d) of %s does not follow the catalogue, which ends at %d (log start %d)",
-			c.Base, c.End, t.s.RangeName(c.Range), old.CatalogueEnd, old.LogStart)}
+			c.Base, c.End, d.s.RangeName(c.Range), old.CatalogueEnd, old.LogStart)}
 	}
 	r := old.clone()
 	r.CatalogueEnd = c.End
@@ -60,14 +60,14 @@ func (c *RegisterSegment) apply(t *tx) Outcome {
 	if c.Generation > 0 {
 		r.Compaction.End = c.End
 	}
-	t.putRange(r)
+	d.putRange(r)
 	if c.End > r.LogStart {
 		seg := &Segment{Range: c.Range, Base: c.Base, End: c.End, Bytes: c.Bytes, Root: c.Root, Epoch: c.Epoch,
 			SealedAt: c.SealedAt, Generation: c.Generation}
 		if last != nil {
 			seg.SealedAt = max(seg.SealedAt, last.SealedAt)
 		}
-		t.s.segments.Set(seg)
+		d.s.segments.Set(seg)
 	}
 	return Outcome{}
 }

@@ -20,11 +20,11 @@ func (c *ReleaseCoordinators) check(s *shape) {
 	s.must(c.Incarnation > 0, "incarnation is 0")
 }
 
-func (c *ReleaseCoordinators) apply(t *tx) (out Outcome) {
-	for held := range t.s.Coordinators() {
+func (c *ReleaseCoordinators) apply(d *draft) (out Outcome) {
+	for held := range d.s.Coordinators() {
 		if held.HeldBy(c.Node, c.Incarnation) {
 			out.Items = append(out.Items, Item{Slot: held.Slot, Epoch: held.Epoch})
-			t.putCoordinator(&Coordinator{Slot: held.Slot, Epoch: held.Epoch})
+			d.putCoordinator(&Coordinator{Slot: held.Slot, Epoch: held.Epoch})
 		}
 	}
 	return out

@@ -33,25 +33,25 @@ func (c *ReleaseLeases) check(s *shape) {
 	}
 }
 
-func (c *ReleaseLeases) apply(t *tx) Outcome {
+func (c *ReleaseLeases) apply(d *draft) Outcome {
 	return eachItem(c.Items, func(e Release) Item {
-		return Item{Range: e.Range, Epoch: e.Epoch, Refusal: e.apply(t, c.At)}
+		return Item{Range: e.Range, Epoch: e.Epoch, Refusal: e.apply(d, c.At)}
 	})
 }
 
-func (e Release) apply(t *tx, at int64) *Refusal {
-	old, refusal := t.rangeOf(e.Range)
+func (e Release) apply(d *draft, at int64) *Refusal {
+	old, refusal := d.rangeOf(e.Range)
 	if refusal != nil {
 		return refusal
 	}
 	if old.Lease.Holder == "" && old.LastEpoch == e.Epoch {
 		return nil
 	}
-	if _, refusal := t.leased(e.Range, e.Epoch); refusal != nil {
+	if _, refusal := d.leased(e.Range, e.Epoch); refusal != nil {
 		return refusal
 	}
 	r := old.clone()
-	r.endLease(t, LeaseReleased, e.Reason, at)
-	t.putRange(r)
+	r.endLease(d, LeaseReleased, e.Reason, at)
+	d.putRange(r)
 	return nil
 }

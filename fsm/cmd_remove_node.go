@@ -29,41 +29,41 @@ func (c *RemoveNode) check(s *shape) {
 	s.node(c.Name)
 }
 
-func (c *RemoveNode) apply(t *tx) Outcome {
-	old, refusal := t.node(c.Name, c.Incarnation)
+func (c *RemoveNode) apply(d *draft) Outcome {
+	old, refusal := d.node(c.Name, c.Incarnation)
 	if refusal != nil {
 		return Outcome{Refusal: refusal}
 	}
 	if old.State == NodeGone {
 		return Outcome{}
 	}
-	if refusal := t.inUse(c.Name); refusal != nil {
+	if refusal := d.inUse(c.Name); refusal != nil {
 		return Outcome{Refusal: refusal}
 	}
-	t.endRepairsTo(c.Name)
-	t.endCoordinators(c.Name)
-	for _, r := range slices.Collect(t.s.RangesOf(c.Name)) {
+	d.endRepairsTo(c.Name)
+	d.endCoordinators(c.Name)
+	for _, r := range slices.Collect(d.s.RangesOf(c.Name)) {
 		for _, rep := range r.Replicas {
 			if rep.Node == c.Name {
-				t.dropLearner(r.ID, rep.ID)
+				d.dropLearner(r.ID, rep.ID)
 			}
 		}
 	}
 	n := *old
 	n.State, n.Pending = NodeGone, nil
-	t.putNode(&n)
+	d.putNode(&n)
 	return Outcome{}
 }
 
 // inUse refuses to remove a node that has voters or leases.
-func (t *tx) inUse(node vtop.NodeName) *Refusal {
+func (d *draft) inUse(node vtop.NodeName) *Refusal {
 	var voters, leases []string
-	for r := range t.s.RangesOf(node) {
+	for r := range d.s.RangesOf(node) {
 		if slices.ContainsFunc(r.Replicas, func(rep Replica) bool { return rep.Node == node && rep.Role == Voter }) {
-			voters = append(voters, t.s.RangeName(r.ID))
+			voters = append(voters, d.s.RangeName(r.ID))
 		}
 		if r.Lease.Holder == node {
-			leases = append(leases, t.s.RangeName(r.ID))
+			leases = append(leases, d.s.RangeName(r.ID))
 		}
 	}
 	if len(voters) == 0 && len(leases) == 0 {

@@ -70,14 +70,14 @@ func (s *shape) acked(f FloorReport) {
 	}
 }
 
-func (c *ReportFloors) apply(t *tx) Outcome {
+func (c *ReportFloors) apply(d *draft) Outcome {
 	return eachItem(c.Items, func(f FloorReport) Item {
-		return Item{Range: f.Range, Epoch: f.Epoch, Refusal: f.apply(t)}
+		return Item{Range: f.Range, Epoch: f.Epoch, Refusal: f.apply(d)}
 	})
 }
 
-func (f FloorReport) apply(t *tx) *Refusal {
-	old, refusal := t.leading(f.Range, f.Epoch, f.Config)
+func (f FloorReport) apply(d *draft) *Refusal {
+	old, refusal := d.leading(f.Range, f.Epoch, f.Config)
 	if refusal != nil {
 		return refusal
 	}
@@ -88,7 +88,7 @@ func (f FloorReport) apply(t *tx) *Refusal {
 	r.noteAcked(f.Acked...)
 	if r.Floor != old.Floor || r.QuorumPosition != old.QuorumPosition || r.LogEnd != old.LogEnd ||
 		!slices.Equal(r.Acked, old.Acked) {
-		t.putRange(r)
+		d.putRange(r)
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ type SetACLMode struct {
 
 func (c *SetACLMode) check(s *shape) { s.aclMode(c.Mode) }
 
-func (c *SetACLMode) apply(t *tx) Outcome {
-	t.changeAccess().mode = c.Mode
+func (c *SetACLMode) apply(d *draft) Outcome {
+	d.changeAccess().mode = c.Mode
 	return Outcome{}
 }

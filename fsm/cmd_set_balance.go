@@ -20,8 +20,8 @@ func (c *SetBalance) check(s *shape) {
 	s.text("why", c.Why)
 }
 
-func (c *SetBalance) apply(t *tx) Outcome {
-	t.s.cluster.Balance = Pause{Paused: c.Paused, Why: c.Why, Index: t.index, At: c.At}
-	t.nodes = true
+func (c *SetBalance) apply(d *draft) Outcome {
+	d.s.cluster.Balance = Pause{Paused: c.Paused, Why: c.Why, Index: d.index, At: c.At}
+	d.nodes = true
 	return Outcome{}
 }

@@ -16,22 +16,22 @@ func (c *SetFeatureLevel) check(s *shape) {
 	s.must(c.Level > 0, "feature level is 0")
 }
 
-func (c *SetFeatureLevel) apply(t *tx) Outcome {
-	if c.Level < t.s.cluster.Level {
+func (c *SetFeatureLevel) apply(d *draft) Outcome {
+	if c.Level < d.s.cluster.Level {
 		return Outcome{Refusal: refusef(CodeConflict,
-			"cannot set feature level %d: the cluster is at %d, and the level cannot be lowered", c.Level, t.s.cluster.Level)}
+			"cannot set feature level %d: the cluster is at %d, and the level cannot be lowered", c.Level, d.s.cluster.Level)}
 	}
-	for n := range t.s.Nodes() {
+	for n := range d.s.Nodes() {
 		if n.State != NodeGone && n.MaxLevel < c.Level {
 			return Outcome{Refusal: refusef(CodeConflict,
 				"cannot set feature level %d: node %q (version %s) understands levels up to %d; upgrade it first",
 				c.Level, n.Name, n.Version, n.MaxLevel)}
 		}
 	}
-	t.understands(c.Level)
-	if c.Level != t.s.cluster.Level {
-		t.s.cluster.Level = c.Level
-		t.nodes = true
+	d.understands(c.Level)
+	if c.Level != d.s.cluster.Level {
+		d.s.cluster.Level = c.Level
+		d.nodes = true
 	}
 	return Outcome{}
 }

@@ -20,8 +20,8 @@ func (c *SetHeal) check(s *shape) {
 	s.text("why", c.Why)
 }
 
-func (c *SetHeal) apply(t *tx) Outcome {
-	t.s.cluster.Heal = Pause{Paused: c.Paused, Why: c.Why, Index: t.index, At: c.At}
-	t.nodes = true
+func (c *SetHeal) apply(d *draft) Outcome {
+	d.s.cluster.Heal = Pause{Paused: c.Paused, Why: c.Why, Index: d.index, At: c.At}
+	d.nodes = true
 	return Outcome{}
 }

@@ -64,23 +64,23 @@ func (s *shape) target(nodes []vtop.NodeName) {
 	}
 }
 
-func (c *SetTargets) apply(t *tx) Outcome {
+func (c *SetTargets) apply(d *draft) Outcome {
 	return eachItem(c.Items, func(e RangeTarget) Item {
-		return Item{Range: e.Range, Refusal: e.apply(t, c.At)}
+		return Item{Range: e.Range, Refusal: e.apply(d, c.At)}
 	})
 }
 
-func (e RangeTarget) apply(t *tx, at int64) *Refusal {
-	old, refusal := t.rangeOf(e.Range)
+func (e RangeTarget) apply(d *draft, at int64) *Refusal {
+	old, refusal := d.rangeOf(e.Range)
 	if refusal != nil {
 		return refusal
 	}
 	if len(e.Expected) > 0 && !slices.Equal(e.Expected, old.Target) {
-		return refusef(CodeStaleTarget, "the target of %s has changed: it is %v, expected %v", t.s.RangeName(e.Range),
+		return refusef(CodeStaleTarget, "the target of %s has changed: it is %v, expected %v", d.s.RangeName(e.Range),
 			old.Target, e.Expected)
 	}
-	missing := t.missing(old, e.Nodes)
-	if refusal := e.admit(t, old, missing); refusal != nil {
+	missing := d.missing(old, e.Nodes)
+	if refusal := e.admit(d, old, missing); refusal != nil {
 		return refusal
 	}
 	r := old.clone()
@@ -90,69 +90,69 @@ func (e RangeTarget) apply(t *tx, at int64) *Refusal {
 	if e.Factor > 0 {
 		r.Factor = e.Factor
 	}
-	t.putRange(r)
-	t.repairs = true
-	t.repairsFollow(r)
-	t.replacedFollow(r.ID)
+	d.putRange(r)
+	d.repairs = true
+	d.repairsFollow(r)
+	d.replacedFollow(r.ID)
 	rise := r.Factor - old.Factor
 	for _, node := range missing {
-		job := RepairJob{Range: r.ID, Destination: node, Replace: t.replacedBy(old, r.Target, node), Transfer: e.Transfer,
+		job := RepairJob{Range: r.ID, Destination: node, Replace: d.replacedBy(old, r.Target, node), Transfer: e.Transfer,
 			CreatedAt: at}
 		if job.Replace == "" && rise > 0 {
 			job.RaisedFactor = true
 			rise--
 		}
-		t.beginRepair(job)
+		d.beginRepair(job)
 	}
 	return nil
 }
 
 // missing returns the nodes of a target that have neither a voter that can vote nor a repair job. It omits nodes that
 // were removed from the cluster: the Raft leader replaces them in the target.
-func (t *tx) missing(r *Range, target []vtop.NodeName) (missing []vtop.NodeName) {
+func (d *draft) missing(r *Range, target []vtop.NodeName) (missing []vtop.NodeName) {
 	for _, node := range target {
-		n, known := t.s.Node(node)
+		n, known := d.s.Node(node)
 		_, votes := r.VoterOn(node)
-		if _, coming := t.s.ActiveRepair(r.ID, node); !votes && !coming && (!known || n.State != NodeGone) {
+		if _, coming := d.s.ActiveRepair(r.ID, node); !votes && !coming && (!known || n.State != NodeGone) {
 			missing = append(missing, node)
 		}
 	}
 	return missing
 }
 
-func (e RangeTarget) admit(t *tx, r *Range, missing []vtop.NodeName) *Refusal {
+func (e RangeTarget) admit(d *draft, r *Range, missing []vtop.NodeName) *Refusal {
 	for _, node := range e.Nodes {
 		if slices.Contains(r.Target, node) {
 			continue
 		}
-		if refusal := t.s.TakesNewReplica(node); refusal != nil {
+		if refusal := d.s.TakesNewReplica(node); refusal != nil {
 			return refusal
 		}
 	}
 	if len(missing) == 0 {
 		return nil
 	}
-	if refusal := e.Transfer.admit(t, r, len(missing)); refusal != nil {
+	if refusal := e.Transfer.admit(d, r, len(missing)); refusal != nil {
 		return refusal
 	}
-	return t.sourceFor(r, missing[0])
+	return d.sourceFor(r, missing[0])
 }
 
 // admit reports whether that number of additional jobs may start.
-func (q Transfer) admit(t *tx, r *Range, jobs int) *Refusal {
-	name := t.s.RangeName(r.ID)
-	if heal := t.s.cluster.Heal; heal.Paused && q.Origin == OriginHeal {
+func (q Transfer) admit(d *draft, r *Range, jobs int) *Refusal {
+	name := d.s.RangeName(r.ID)
+	if heal := d.s.cluster.Heal; heal.Paused && q.Origin == OriginHeal {
 		return refusef(CodeConflict, "cannot repair %s: healing is paused: %s", name, heal.Why)
 	}
-	if balance := t.s.cluster.Balance; balance.Paused && q.Origin == OriginBalance {
+	if balance := d.s.cluster.Balance; balance.Paused && q.Origin == OriginBalance {
 		return refusef(CodeConflict, "cannot move %s: balancing is paused: %s", name, balance.Why)
 	}
 	for _, source := range q.Sources {
-		if _, refusal := t.node(source, 0); refusal != nil {
+		if _, refusal := d.node(source, 0); refusal != nil {
 			return refusal
 		}
 	}
-	if n := t.s.ActiveRepairCount(); n+jobs > MaxActiveRepairs {
+	if n := d.s.ActiveRepairCount(); n+jobs > MaxActiveRepairs {
 		return refusef(CodeLimit, "cannot repair %s: %d repairs are active, at most %d: try again when some have ended", name,
 			n, MaxActiveRepairs)
 	}
@@ -160,22 +160,22 @@ func (q Transfer) admit(t *tx, r *Range, jobs int) *Refusal {
 }
 
 // sourceFor refuses a repair if no replica on another node can vote.
-func (t *tx) sourceFor(r *Range, node vtop.NodeName) *Refusal {
+func (d *draft) sourceFor(r *Range, node vtop.NodeName) *Refusal {
 	for _, rep := range r.Replicas {
 		if rep.CanVote() && rep.Node != node {
 			return nil
 		}
 	}
 	return refusef(CodeNoSource, "cannot repair %s: no node other than %q has a replica that can vote",
-		t.s.RangeName(r.ID), node)
+		d.s.RangeName(r.ID), node)
 }
 
 // replacedBy returns the node whose voter the new replica will replace: node itself if its own voter is lost,
 // otherwise a node that has left the target and that no other job replaces. No decision depends on it. It is displayed
 // to operators, and CancelRepairs uses it to restore the target.
-func (t *tx) replacedBy(r *Range, target []vtop.NodeName, node vtop.NodeName) vtop.NodeName {
+func (d *draft) replacedBy(r *Range, target []vtop.NodeName, node vtop.NodeName) vtop.NodeName {
 	taken := map[vtop.NodeName]bool{}
-	for job := range t.s.ActiveRepairs(r.ID) {
+	for job := range d.s.ActiveRepairs(r.ID) {
 		taken[job.Replace] = true
 	}
 	var found vtop.NodeName
@@ -192,16 +192,16 @@ func (t *tx) replacedBy(r *Range, target []vtop.NodeName, node vtop.NodeName) vt
 
 // replacedFollow updates the jobs that continue after the target has changed: the node that a job was replacing may be
 // in the target again, while another one leaves instead.
-func (t *tx) replacedFollow(id vtop.Range) {
-	r, _ := t.s.Range(id)
-	for _, old := range slices.Collect(t.s.ActiveRepairs(id)) {
+func (d *draft) replacedFollow(id vtop.Range) {
+	r, _ := d.s.Range(id)
+	for _, old := range slices.Collect(d.s.ActiveRepairs(id)) {
 		if old.Holes || old.Replace == old.Destination || old.Replace != "" && !slices.Contains(r.Target, old.Replace) {
 			continue
 		}
-		if replaced := t.replacedBy(r, r.Target, old.Destination); replaced != old.Replace {
+		if replaced := d.replacedBy(r, r.Target, old.Destination); replaced != old.Replace {
 			job := old.clone()
 			job.Replace = replaced
-			t.putRepair(job)
+			d.putRepair(job)
 		}
 	}
 }

@@ -13,8 +13,8 @@ type ShowOffsetsTopic struct{}
 
 func (*ShowOffsetsTopic) check(*shape) {}
 
-func (*ShowOffsetsTopic) apply(t *tx) Outcome {
-	t.s.cluster.OffsetsShown = true
+func (*ShowOffsetsTopic) apply(d *draft) Outcome {
+	d.s.cluster.OffsetsShown = true
 	return Outcome{}
 }
 

@@ -41,18 +41,18 @@ func (c *StartEpochs) check(s *shape) {
 	}
 }
 
-func (c *StartEpochs) apply(t *tx) Outcome {
+func (c *StartEpochs) apply(d *draft) Outcome {
 	return eachItem(c.Items, func(e EpochStart) Item {
-		return Item{Range: e.Range, Epoch: e.Epoch, Refusal: e.apply(t, c.At)}
+		return Item{Range: e.Range, Epoch: e.Epoch, Refusal: e.apply(d, c.At)}
 	})
 }
 
-func (e EpochStart) apply(t *tx, at int64) *Refusal {
-	old, refusal := t.leased(e.Range, e.Epoch)
+func (e EpochStart) apply(d *draft, at int64) *Refusal {
+	old, refusal := d.leased(e.Range, e.Epoch)
 	if refusal != nil {
 		return refusal
 	}
-	if _, refusal := t.node(old.Lease.Holder, old.Lease.Incarnation); refusal != nil {
+	if _, refusal := d.node(old.Lease.Holder, old.Lease.Incarnation); refusal != nil {
 		return refusal
 	}
 	if old.Started {
@@ -60,19 +60,19 @@ func (e EpochStart) apply(t *tx, at int64) *Refusal {
 			return nil
 		}
 		return refusef(CodeConflict, "cannot start epoch %d of %s at offset %d: it has already started at another offset",
-			e.Epoch, t.s.RangeName(e.Range), e.Start)
+			e.Epoch, d.s.RangeName(e.Range), e.Start)
 	}
 	if e.Start < old.Floor {
 		return refusef(CodeBelowFloor,
 			"cannot start epoch %d of %s at offset %d: records below the floor %d are committed (I8)", e.Epoch,
-			t.s.RangeName(e.Range), e.Start, old.Floor)
+			d.s.RangeName(e.Range), e.Start, old.Floor)
 	}
 	table, err := old.Epochs.With(e.Epoch, e.Start)
 	if err != nil {
-		return refusef(CodeConflict, "%s: %v", t.s.RangeName(e.Range), err)
+		return refusef(CodeConflict, "%s: %v", d.s.RangeName(e.Range), err)
 	}
 	if table = table.Trim(old.LogStart); len(table) > MaxEpochs {
-		return refusef(CodeLimit, "epoch table of %s would have %d entries, at most %d", t.s.RangeName(e.Range), len(table),
+		return refusef(CodeLimit, "epoch table of %s would have %d entries, at most %d", d.s.RangeName(e.Range), len(table),
 			MaxEpochs)
 	}
 	r := old.clone()
@@ -81,8 +81,8 @@ func (e EpochStart) apply(t *tx, at int64) *Refusal {
 	r.SettleMark = e.Start // the quorum position has been unknown since the grant
 	r.LogEnd = e.Start
 	r.noteAcked()
-	r.note(t, LeaseStarted, fmt.Sprintf(startedFrom, e.Start), at)
-	t.putRange(r)
+	r.note(d, LeaseStarted, fmt.Sprintf(startedFrom, e.Start), at)
+	d.putRange(r)
 	return nil
 }
 

@@ -72,23 +72,23 @@ func (i *GroupItem) Size() int {
 	return len(b)
 }
 
-func (c *UpdateGroups) apply(t *tx) Outcome {
-	if _, refusal := t.node(c.Node, c.Incarnation); refusal != nil {
+func (c *UpdateGroups) apply(d *draft) Outcome {
+	if _, refusal := d.node(c.Node, c.Incarnation); refusal != nil {
 		return Outcome{Refusal: refusal}
 	}
-	before := t.s.groups.coordinators
+	before := d.s.groups.coordinators
 	out := Outcome{Items: make([]Item, len(c.Items))}
 	for n := range c.Items {
 		i := &c.Items[n]
 		slot := GroupSlot(i.Group)
 		refusal := c.fence(before[slot], i)
 		if refusal == nil {
-			refusal = t.updateGroup(i, c.At)
+			refusal = d.updateGroup(i, c.At)
 		}
-		if refusal == nil && t.s.Coordinator(slot).Sequence != c.Sequence {
+		if refusal == nil && d.s.Coordinator(slot).Sequence != c.Sequence {
 			held := *before[slot]
 			held.Sequence = c.Sequence
-			t.s.groups.coordinators[slot] = &held
+			d.s.groups.coordinators[slot] = &held
 		}
 		out.Items[n] = Item{Group: i.Group, Slot: slot, Epoch: i.Epoch, Refusal: refusal}
 	}

@@ -40,22 +40,22 @@ func (c *UpdateNode) check(s *shape) {
 	s.must(c.State <= NodeGone, "node state %d", c.State)
 }
 
-func (c *UpdateNode) apply(t *tx) Outcome {
-	old, refusal := t.node(c.Name, c.Incarnation)
+func (c *UpdateNode) apply(d *draft) Outcome {
+	old, refusal := d.node(c.Name, c.Incarnation)
 	if refusal != nil {
 		return Outcome{Refusal: refusal}
 	}
 	if c.State == NodeGone && old.State != NodeGone {
-		for r := range t.s.RangesOf(c.Name) {
+		for r := range d.s.RangesOf(c.Name) {
 			return Outcome{Refusal: refusef(CodeConflict,
 				"cannot remove node %q: it still has a replica of %s; move its replicas first",
-				c.Name, t.s.RangeName(r.ID))}
+				c.Name, d.s.RangeName(r.ID))}
 		}
-		t.endRepairsTo(c.Name)
-		t.endCoordinators(c.Name)
+		d.endRepairsTo(c.Name)
+		d.endCoordinators(c.Name)
 	}
 	if old.State == NodeGone && c.State != 0 && c.State != NodeGone {
-		if refusal := t.identityTaken(c.Name, old.Identity); refusal != nil {
+		if refusal := d.identityTaken(c.Name, old.Identity); refusal != nil {
 			return Outcome{Refusal: refusal}
 		}
 	}
@@ -75,6 +75,6 @@ func (c *UpdateNode) apply(t *tx) Outcome {
 	if c.MoreKafka != nil {
 		n.MoreKafka = *c.MoreKafka
 	}
-	t.putNode(&n)
+	d.putNode(&n)
 	return Outcome{}
 }

@@ -52,14 +52,14 @@ func (c *UpdateRepairs) check(s *shape) {
 	}
 }
 
-func (c *UpdateRepairs) apply(t *tx) Outcome {
-	if _, refusal := t.node(c.Node, c.Incarnation); refusal != nil {
+func (c *UpdateRepairs) apply(d *draft) Outcome {
+	if _, refusal := d.node(c.Node, c.Incarnation); refusal != nil {
 		return Outcome{Refusal: refusal}
 	}
 	return eachItem(c.Items, func(u RepairUpdate) Item {
-		job, refusal := t.activeRepair(u.ID)
+		job, refusal := d.activeRepair(u.ID)
 		if refusal == nil {
-			refusal = c.update(t, job, u)
+			refusal = c.update(d, job, u)
 		}
 		item := Item{Repair: u.ID, Refusal: refusal}
 		if job != nil {
@@ -69,7 +69,7 @@ func (c *UpdateRepairs) apply(t *tx) Outcome {
 	})
 }
 
-func (c *UpdateRepairs) update(t *tx, old *RepairJob, u RepairUpdate) *Refusal {
+func (c *UpdateRepairs) update(d *draft, old *RepairJob, u RepairUpdate) *Refusal {
 	if old.Destination != c.Node {
 		return refusef(CodeConflict, "node %q cannot update repair %d: its destination is node %q", c.Node, u.ID,
 			old.Destination)
@@ -87,16 +87,16 @@ func (c *UpdateRepairs) update(t *tx, old *RepairJob, u RepairUpdate) *Refusal {
 	if again && old.Attempts >= MaxRepairAttempts {
 		return refusef(CodeLimit, "repair %d has started %d times, at most %d", u.ID, old.Attempts, MaxRepairAttempts)
 	}
-	if refusal := u.fits(t, old); refusal != nil {
+	if refusal := u.fits(d, old); refusal != nil {
 		return refusal
 	}
 	job := old.clone()
 	job.RepairProgress, job.UpdatedAt = u.Progress, c.At
 	if !u.Step.Active() {
 		if u.Step == RepairFailed {
-			t.takeBack(job)
+			d.takeBack(job)
 		}
-		t.endRepair(job, u.Step)
+		d.endRepair(job, u.Step)
 		return nil
 	}
 	if u.Step != old.Step {
@@ -106,13 +106,13 @@ func (c *UpdateRepairs) update(t *tx, old *RepairJob, u RepairUpdate) *Refusal {
 	if again {
 		job.Attempts++
 	}
-	t.putRepair(job)
+	d.putRepair(job)
 	return nil
 }
 
 // fits refuses an update that contradicts the metadata about the replica (I12).
-func (u RepairUpdate) fits(t *tx, job *RepairJob) *Refusal {
-	r, refusal := t.rangeOf(job.Range)
+func (u RepairUpdate) fits(d *draft, job *RepairJob) *Refusal {
+	r, refusal := d.rangeOf(job.Range)
 	if refusal != nil {
 		return refusal
 	}

@@ -136,7 +136,7 @@ type Command interface {
 	check(s *shape)
 	// apply checks the command against the state and then changes the state. A refused command or item changes nothing.
 	// It is called only after Check has passed.
-	apply(tx *tx) Outcome
+	apply(d *draft) Outcome
 }
 
 // Check checks the form of a command alone: limits and missing fields. It returns a *Refusal with CodeInvalid or

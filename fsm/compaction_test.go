@@ -101,7 +101,7 @@ func TestAdoptSegment_RestoresOnlyWhatARecoveryCanHaveLost(t *testing.T) {
 
 // allowingAdoption returns a state in which all ranges accept AdoptSegment, as they do after a recovery.
 func allowingAdoption(s *State) *State {
-	r := recovering{tx: begin(s)}
+	r := recovering{draft: newDraft(s)}
 	r.index = s.Index()
 	for rg := range s.Ranges() {
 		r.allowAdoption(rg.ID)

@@ -18,7 +18,7 @@ func (m *Machine) Apply(entry *raft.Log) any {
 // and nothing of the batch is published.
 func (m *Machine) ApplyBatch(entries []*raft.Log) []any {
 	defer m.stop()
-	t := begin(m.State())
+	d := newDraft(m.State())
 	answers := make([]any, len(entries))
 	applied := 0
 	for i, entry := range entries {
@@ -29,12 +29,12 @@ func (m *Machine) ApplyBatch(entries []*raft.Log) []any {
 		if err != nil {
 			panic(&Fault{Index: entry.Index, Err: err})
 		}
-		t.s = m.moments.before(entry.Index, t.s)
-		answers[i] = t.run(entry.Index, cmd)
+		d.s = m.moments.before(entry.Index, d.s)
+		answers[i] = d.run(entry.Index, cmd)
 		applied++
 	}
 	if applied > 0 {
-		m.publish(t.s, t.change())
+		m.publish(d.s, d.change())
 	}
 	return answers
 }

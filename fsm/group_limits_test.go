@@ -41,7 +41,7 @@ func TestUpdateGroups_Limits(t *testing.T) {
 		"a deletion":          {GroupItem{Group: "g", Delete: true}, true},
 	} {
 		c.item.Epoch = 1
-		if refusal := begin(full).updateGroup(&c.item, 1); (refusal == nil) != c.ok {
+		if refusal := newDraft(full).updateGroup(&c.item, 1); (refusal == nil) != c.ok {
 			t.Errorf("%s in a full state: %v", name, refusal)
 		}
 	}
@@ -55,11 +55,11 @@ func TestUpdateGroups_NumberOfGroups(t *testing.T) {
 		s.groups.all.Set(&Group{ID: id, Slot: GroupSlot(id)})
 	}
 	one := GroupItem{Group: "one more", Epoch: 1, Header: &GroupHeader{Kind: GroupClassic}}
-	if refusal := begin(s).updateGroup(&one, 1); refusal == nil || refusal.Code != CodeLimit {
+	if refusal := newDraft(s).updateGroup(&one, 1); refusal == nil || refusal.Code != CodeLimit {
 		t.Errorf("one more group: %v", refusal)
 	}
 	one.Group = "g7"
-	if refusal := begin(s).updateGroup(&one, 1); refusal != nil {
+	if refusal := newDraft(s).updateGroup(&one, 1); refusal != nil {
 		t.Errorf("an existing group: %v", refusal)
 	}
 }

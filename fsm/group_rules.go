@@ -190,19 +190,19 @@ func (s *State) groupWithin(c *groupChange, i *GroupItem) *Refusal {
 }
 
 // updateGroup applies an item to its group.
-func (t *tx) updateGroup(i *GroupItem, at int64) *Refusal {
+func (d *draft) updateGroup(i *GroupItem, at int64) *Refusal {
 	if i.Delete {
-		t.deleteGroup(i.Group, at)
+		d.deleteGroup(i.Group, at)
 		return nil
 	}
-	c, refusal := t.s.groupWith(i)
+	c, refusal := d.s.groupWith(i)
 	if refusal != nil {
 		return refusal
 	}
-	old, ok := t.s.Group(i.Group)
+	old, ok := d.s.Group(i.Group)
 	if c.header {
-		c.group.UpdatedAt, c.group.Index = at, t.index
-		t.s.groups.log.append(GroupLogEntry{GroupLogKey: GroupLogKey{Group: c.group.ID}, At: at})
+		c.group.UpdatedAt, c.group.Index = at, d.index
+		d.s.groups.log.append(GroupLogEntry{GroupLogKey: GroupLogKey{Group: c.group.ID}, At: at})
 		switch {
 		case c.group.Members > 0:
 			c.group.EmptySince = 0
@@ -216,99 +216,99 @@ func (t *tx) updateGroup(i *GroupItem, at int64) *Refusal {
 		c.group.CreatedAt = at
 	}
 	if c.header || c.group.Offsets != old.Offsets {
-		t.s.groups.all.Set(&c.group)
+		d.s.groups.all.Set(&c.group)
 	}
-	t.s.groups.bytes += c.grown
+	d.s.groups.bytes += c.grown
 	for _, id := range i.RemoveMembers {
-		t.s.groups.members.Delete(groupMember{i.Group, &GroupMember{ID: id}})
+		d.s.groups.members.Delete(groupMember{i.Group, &GroupMember{ID: id}})
 	}
 	for _, m := range i.PutMembers { // m is a copy, so that it does not keep the whole list in memory
-		t.s.groups.members.Set(groupMember{c.group.ID, &m})
+		d.s.groups.members.Set(groupMember{c.group.ID, &m})
 	}
 	for _, r := range i.DropOffsets {
-		t.dropOffset(&groupOffset{Group: i.Group, GroupOffset: GroupOffset{Range: r}}, at)
+		d.dropOffset(&groupOffset{Group: i.Group, GroupOffset: GroupOffset{Range: r}}, at)
 	}
 	for _, o := range i.PutOffsets {
-		if t.s.readable(o.Range) {
+		if d.s.readable(o.Range) {
 			o.CommittedAt = at
 			put := &groupOffset{Group: c.group.ID, GroupOffset: o}
-			t.s.groups.offsets.Set(put)
-			t.s.groups.byRange.Set(put)
-			t.s.groups.log.append(GroupLogEntry{GroupLogKey: t.s.logKey(put), At: at})
+			d.s.groups.offsets.Set(put)
+			d.s.groups.byRange.Set(put)
+			d.s.groups.log.append(GroupLogEntry{GroupLogKey: d.s.logKey(put), At: at})
 		}
 	}
-	t.touchGroup(c.group.ID)
+	d.touchGroup(c.group.ID)
 	return nil
 }
 
 // deleteGroup removes a group with its members and offsets, if it exists.
-func (t *tx) deleteGroup(id string, at int64) {
-	old, ok := t.s.Group(id)
+func (d *draft) deleteGroup(id string, at int64) {
+	old, ok := d.s.Group(id)
 	if !ok {
 		return
 	}
-	t.s.groups.all.Delete(old)
-	t.s.groups.bytes -= old.Bytes
-	for _, m := range slices.Collect(t.s.Members(id)) {
-		t.s.groups.members.Delete(groupMember{id, m})
+	d.s.groups.all.Delete(old)
+	d.s.groups.bytes -= old.Bytes
+	for _, m := range slices.Collect(d.s.Members(id)) {
+		d.s.groups.members.Delete(groupMember{id, m})
 	}
-	for _, o := range slices.Collect(t.s.Offsets(id)) {
-		t.s.groups.bytes -= o.bytes()
-		t.dropOffset(&groupOffset{Group: id, GroupOffset: *o}, at)
+	for _, o := range slices.Collect(d.s.Offsets(id)) {
+		d.s.groups.bytes -= o.bytes()
+		d.dropOffset(&groupOffset{Group: id, GroupOffset: *o}, at)
 	}
-	t.s.groups.log.append(GroupLogEntry{GroupLogKey: GroupLogKey{Group: id}, At: at, Deleted: true})
-	t.touchGroup(id)
+	d.s.groups.log.append(GroupLogEntry{GroupLogKey: GroupLogKey{Group: id}, At: at, Deleted: true})
+	d.touchGroup(id)
 }
 
-func (t *tx) dropOffset(o *groupOffset, at int64) {
-	if _, existed := t.s.groups.offsets.Delete(o); existed {
-		t.s.groups.byRange.Delete(o)
-		t.s.groups.log.append(GroupLogEntry{GroupLogKey: t.s.logKey(o), At: at, Deleted: true})
+func (d *draft) dropOffset(o *groupOffset, at int64) {
+	if _, existed := d.s.groups.offsets.Delete(o); existed {
+		d.s.groups.byRange.Delete(o)
+		d.s.groups.log.append(GroupLogEntry{GroupLogKey: d.s.logKey(o), At: at, Deleted: true})
 	}
 }
 
 // dropOffsetsOf removes the committed offsets of a deleted topic.
-func (t *tx) dropOffsetsOf(topic vtop.TopicID, at int64) {
+func (d *draft) dropOffsetsOf(topic vtop.TopicID, at int64) {
 	var gone []*groupOffset
-	for group, o := range t.s.OffsetsOf(topic) {
+	for group, o := range d.s.OffsetsOf(topic) {
 		gone = append(gone, &groupOffset{Group: group, GroupOffset: *o})
 	}
 	counts := make(map[string]int)
 	for _, o := range gone {
-		t.dropOffset(o, at)
-		t.s.groups.bytes -= o.bytes()
+		d.dropOffset(o, at)
+		d.s.groups.bytes -= o.bytes()
 		counts[o.Group]++
 	}
 	for id, n := range counts { // the map order does not matter: each group is changed independently
-		old, _ := t.s.Group(id)
+		old, _ := d.s.Group(id)
 		g := *old
 		g.Offsets -= n
-		t.s.groups.all.Set(&g)
-		t.touchGroup(id)
+		d.s.groups.all.Set(&g)
+		d.touchGroup(id)
 	}
 }
 
 // touchGroup records that a group has changed.
-func (t *tx) touchGroup(id string) {
-	if t.groups == nil {
-		t.groups = make(map[string]struct{})
+func (d *draft) touchGroup(id string) {
+	if d.groups == nil {
+		d.groups = make(map[string]struct{})
 	}
-	t.groups[id] = struct{}{}
+	d.groups[id] = struct{}{}
 }
 
 // putCoordinator replaces the lease of a slot.
-func (t *tx) putCoordinator(c *Coordinator) {
-	t.s.groups.coordinators[c.Slot] = c
-	t.s.topicRouting.Set(topicRouting{OffsetsTopic.ID, t.index})
-	if t.slots == nil {
-		t.slots = make(map[Slot]struct{})
+func (d *draft) putCoordinator(c *Coordinator) {
+	d.s.groups.coordinators[c.Slot] = c
+	d.s.topicRouting.Set(topicRouting{OffsetsTopic.ID, d.index})
+	if d.slots == nil {
+		d.slots = make(map[Slot]struct{})
 	}
-	t.slots[c.Slot] = struct{}{}
+	d.slots[c.Slot] = struct{}{}
 }
 
 // endCoordinators releases the slots of a node that is gone, or whose name now belongs to another data directory.
-func (t *tx) endCoordinators(node vtop.NodeName) {
-	for held := range t.s.CoordinatorsOf(node) {
-		t.putCoordinator(&Coordinator{Slot: held.Slot, Epoch: held.Epoch})
+func (d *draft) endCoordinators(node vtop.NodeName) {
+	for held := range d.s.CoordinatorsOf(node) {
+		d.putCoordinator(&Coordinator{Slot: held.Slot, Epoch: held.Epoch})
 	}
 }

@@ -35,17 +35,17 @@ type UnreadTotal struct {
 
 // noteUnread adds a span to each group that has committed an offset below the new log start of a range. from is the old
 // log start. A group without an offset for the range has no position, so it misses nothing.
-func (t *tx) noteUnread(c *MoveLogStart, from vtop.Offset) {
-	topic, _ := t.s.Topic(c.Range.Topic)
-	t.s.groups.byRange.Ascend(&groupOffset{GroupOffset: GroupOffset{Range: c.Range}}, func(o *groupOffset) bool {
+func (d *draft) noteUnread(c *MoveLogStart, from vtop.Offset) {
+	topic, _ := d.s.Topic(c.Range.Topic)
+	d.s.groups.byRange.Ascend(&groupOffset{GroupOffset: GroupOffset{Range: c.Range}}, func(o *groupOffset) bool {
 		if o.Range != c.Range {
 			return false
 		}
 		if o.Offset >= 0 && o.Offset < c.Start {
-			old, _ := t.s.Group(o.Group)
-			t.s.groups.all.Set(old.withUnread(UnreadSpan{Topic: topic.Name, Index: c.Range.Index, From: max(from, o.Offset),
+			old, _ := d.s.Group(o.Group)
+			d.s.groups.all.Set(old.withUnread(UnreadSpan{Topic: topic.Name, Index: c.Range.Index, From: max(from, o.Offset),
 				To: c.Start, Retention: c.Retention, FirstAt: c.At, LastAt: c.At}))
-			t.touchGroup(o.Group)
+			d.touchGroup(o.Group)
 		}
 		return true
 	})

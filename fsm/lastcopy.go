@@ -47,14 +47,14 @@ func (r *Range) lastCopyOn(node vtop.NodeName, offline ...vtop.NodeName) (others
 }
 
 // refuseLoss refuses to give up the node's copies if ranges would lose records.
-func (t *tx) refuseLoss(node vtop.NodeName) *Refusal {
-	copies := t.s.LastCopies(node)
+func (d *draft) refuseLoss(node vtop.NodeName) *Refusal {
+	copies := d.s.LastCopies(node)
 	if len(copies) == 0 {
 		return nil
 	}
 	var names []string
 	for _, c := range copies {
-		names = append(names, fmt.Sprintf("%s [%d, %d)", t.s.RangeName(c.Range), c.From, c.To))
+		names = append(names, fmt.Sprintf("%s [%d, %d)", d.s.RangeName(c.Range), c.From, c.To))
 	}
 	return refusef(CodeLastCopy, "the registered data directory of node %q may have the last copy of %s: bring it back, "+
 		"or accept the loss", node, someOf(names))

@@ -109,8 +109,8 @@ func findLaterFields(typ reflect.Type, found map[reflect.Type]bool) bool {
 
 // understands stops the node if the cluster moves to a feature level that this build does not know. From then on, the
 // log may contain commands that the node cannot read.
-func (t *tx) understands(level Level) {
+func (d *draft) understands(level Level) {
 	if level > LevelMax {
-		panic(&Fault{Index: t.index, Err: fmt.Errorf("the cluster %w", feature.NewerLevel(level))})
+		panic(&Fault{Index: d.index, Err: fmt.Errorf("the cluster %w", feature.NewerLevel(level))})
 	}
 }

@@ -117,13 +117,13 @@ func (m *Machine) Observe(fn func(Change)) {
 // ApplyCommands applies commands as if Raft had committed them one by one from index on. Tests of other packages use
 // it; the code is the same as for Raft's entries. It must not be called concurrently.
 func (m *Machine) ApplyCommands(index uint64, cmds ...Command) []Outcome {
-	t := begin(m.State())
+	d := newDraft(m.State())
 	outs := make([]Outcome, len(cmds))
 	for i, cmd := range cmds {
-		t.s = m.moments.before(index+uint64(i), t.s)
-		outs[i] = t.run(index+uint64(i), cmd)
+		d.s = m.moments.before(index+uint64(i), d.s)
+		outs[i] = d.run(index+uint64(i), cmd)
 	}
-	m.publish(t.s, t.change())
+	m.publish(d.s, d.change())
 	return outs
 }
 

@@ -117,9 +117,9 @@ func (s *State) Nodes() iter.Seq[*Node] { return all(s.nodes) }
 // NodeCount is the number of nodes ever registered, including those that are gone.
 func (s *State) NodeCount() int { return s.nodes.Len() }
 
-func (t *tx) putNode(n *Node) {
-	t.s.nodes.Set(n)
-	t.nodes, t.s.routingIndex = true, t.index
+func (d *draft) putNode(n *Node) {
+	d.s.nodes.Set(n)
+	d.nodes, d.s.routingIndex = true, d.index
 }
 
 func (s *State) loadNode(n *Node) error {

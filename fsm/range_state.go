@@ -141,11 +141,11 @@ func (s *State) setRange(r *Range) (old *Range, had bool) {
 }
 
 // putRange stores a range. It updates the index from nodes to replicas and the repair jobs of the range.
-func (t *tx) putRange(r *Range) {
-	old, had := t.s.setRange(r)
-	t.ranges[r.ID] = struct{}{}
+func (d *draft) putRange(r *Range) {
+	old, had := d.s.setRange(r)
+	d.ranges[r.ID] = struct{}{}
 	if !had || !sameRouting(old, r) {
-		t.s.topicRouting.Set(topicRouting{r.ID.Topic, t.index})
+		d.s.topicRouting.Set(topicRouting{r.ID.Topic, d.index})
 	}
 	if had {
 		if sameReplicas(old, r) {
@@ -153,15 +153,15 @@ func (t *tx) putRange(r *Range) {
 		}
 		for _, rep := range old.Replicas {
 			if _, still := r.Replica(rep.ID); !still {
-				t.s.held.Delete(nodeReplica{rep.Node, r.ID, rep.ID})
+				d.s.held.Delete(nodeReplica{rep.Node, r.ID, rep.ID})
 			}
 		}
 	}
 	for _, rep := range r.Replicas {
-		t.s.held.Set(nodeReplica{rep.Node, r.ID, rep.ID})
+		d.s.held.Set(nodeReplica{rep.Node, r.ID, rep.ID})
 	}
 	if had {
-		t.repairsFollow(r)
+		d.repairsFollow(r)
 	}
 }
 
@@ -174,16 +174,16 @@ func sameRouting(a, b *Range) bool {
 	return a.Lease == b.Lease && a.LastEpoch == b.LastEpoch && sameReplicas(a, b) && slices.Equal(a.Target, b.Target)
 }
 
-func (t *tx) deleteRange(r *Range) {
-	t.s.ranges.Delete(keyedRange{id: r.ID})
-	t.s.topicRouting.Delete(topicRouting{topic: r.ID.Topic})
-	t.s.routingIndex = t.index
-	t.ranges[r.ID] = struct{}{}
+func (d *draft) deleteRange(r *Range) {
+	d.s.ranges.Delete(keyedRange{id: r.ID})
+	d.s.topicRouting.Delete(topicRouting{topic: r.ID.Topic})
+	d.s.routingIndex = d.index
+	d.ranges[r.ID] = struct{}{}
 	for _, rep := range r.Replicas {
-		t.s.held.Delete(nodeReplica{rep.Node, r.ID, rep.ID})
+		d.s.held.Delete(nodeReplica{rep.Node, r.ID, rep.ID})
 	}
-	t.dropSegments(r.ID, math.MaxInt64)
-	t.repairsOfDeleted(r.ID)
+	d.dropSegments(r.ID, math.MaxInt64)
+	d.repairsOfDeleted(r.ID)
 }
 
 func (s *State) loadRange(r *Range) error {

@@ -114,13 +114,13 @@ func (s *State) Recover(index uint64, from Survivor) (*State, []RangeRecovery, e
 	if err := s.canRecover(index, from); err != nil {
 		return nil, nil, err
 	}
-	t := begin(s)
-	t.index, t.s.index = index, index
-	r := recovering{tx: t, from: from,
+	d := newDraft(s)
+	d.index, d.s.index = index, index
+	r := recovering{draft: d, from: from,
 		reason: fmt.Sprintf("the metadata was recovered from %q without this node", from.Node)}
 	lost := r.loseNodes()
 	var fates []RangeRecovery
-	for _, rg := range slices.Collect(t.s.Ranges()) {
+	for _, rg := range slices.Collect(d.s.Ranges()) {
 		fates = append(fates, r.rangeOf(rg.ID))
 	}
 	if err := r.skipNumbers(); err != nil {
@@ -136,9 +136,9 @@ func (s *State) Recover(index uint64, from Survivor) (*State, []RangeRecovery, e
 			note.Unavailable++
 		}
 	}
-	t.s.cluster.Generation = uint64(note.Generation)
-	t.s.recoveries = appendCapped(t.s.recoveries, note, MaxRecoveries)
-	return t.s, fates, t.s.Check()
+	d.s.cluster.Generation = uint64(note.Generation)
+	d.s.recoveries = appendCapped(d.s.recoveries, note, MaxRecoveries)
+	return d.s, fates, d.s.Check()
 }
 
 func (s *State) canRecover(index uint64, from Survivor) error {
@@ -165,7 +165,7 @@ func (s *State) canRecover(index uint64, from Survivor) error {
 
 // recovering is one run of Recover.
 type recovering struct {
-	*tx
+	*draft
 	from   Survivor
 	reason string
 }
@@ -261,7 +261,7 @@ func (r recovering) continueFrom(rg *Range, here Replica, end vtop.Offset) *Refu
 		To:     max(end, rg.Floor, rg.LogEnd),
 		Reason: "most metadata voters were lost", At: r.from.At,
 	}
-	if refusal := cmd.apply(r.tx).Refusal; refusal != nil {
+	if refusal := cmd.apply(r.draft).Refusal; refusal != nil {
 		return refusal
 	}
 	now, _ := r.s.Range(rg.ID)
@@ -291,7 +291,7 @@ func (r recovering) endLeaseOf(id vtop.Range) {
 		return
 	}
 	rg := old.clone()
-	rg.endLease(r.tx, LeaseRevoked, "the metadata was recovered", r.from.At)
+	rg.endLease(r.draft, LeaseRevoked, "the metadata was recovered", r.from.At)
 	r.putRange(rg)
 }
 

@@ -66,8 +66,8 @@ func (s *shape) repairEnds(step RepairStep, p RepairProgress) {
 	}
 }
 
-func (t *tx) activeRepair(id RepairID) (*RepairJob, *Refusal) {
-	job, ok := t.s.Repair(id)
+func (d *draft) activeRepair(id RepairID) (*RepairJob, *Refusal) {
+	job, ok := d.s.Repair(id)
 	if !ok {
 		return nil, refusef(CodeUnknownRepair, "repair %d does not exist, or ended long ago", id)
 	}
@@ -78,32 +78,32 @@ func (t *tx) activeRepair(id RepairID) (*RepairJob, *Refusal) {
 }
 
 // beginRepair adds a new job. If the destination already has a learner, the job uses it.
-func (t *tx) beginRepair(job RepairJob) RepairID {
-	t.s.lastRepair++
-	job.ID, job.Name, job.Created, job.UpdatedAt = t.s.lastRepair, t.s.RangeName(job.Range), t.index, job.CreatedAt
+func (d *draft) beginRepair(job RepairJob) RepairID {
+	d.s.lastRepair++
+	job.ID, job.Name, job.Created, job.UpdatedAt = d.s.lastRepair, d.s.RangeName(job.Range), d.index, job.CreatedAt
 	job.Step, job.StepVersion, job.Attempts, job.RepairProgress = RepairQueued, 1, 1, NewRepairProgress()
-	if r, ok := t.s.Range(job.Range); ok && job.Replica == 0 {
+	if r, ok := d.s.Range(job.Range); ok && job.Replica == 0 {
 		rep, _ := r.On(job.Destination)
 		job.Replica = rep.ID
 	}
-	t.putRepair(&job)
+	d.putRepair(&job)
 	return job.ID
 }
 
 // putRepair stores a job. If more than MaxEndedRepairs have ended, it removes those that ended first.
-func (t *tx) putRepair(j *RepairJob) {
-	t.s.setRepair(j)
-	t.repairs = true
-	for t.s.ended.Len() > MaxEndedRepairs {
-		oldest, _ := t.s.ended.PopMin()
-		t.s.repairs.Delete(&RepairJob{ID: oldest.id})
+func (d *draft) putRepair(j *RepairJob) {
+	d.s.setRepair(j)
+	d.repairs = true
+	for d.s.ended.Len() > MaxEndedRepairs {
+		oldest, _ := d.s.ended.PopMin()
+		d.s.repairs.Delete(&RepairJob{ID: oldest.id})
 	}
 }
 
 // endRepair ends a job and clears the fields that only active jobs have. Unless the job is done, the learner that it
 // created is removed. j is not published yet.
-func (t *tx) endRepair(j *RepairJob, step RepairStep) {
-	j.Step, j.Ended = step, t.index
+func (d *draft) endRepair(j *RepairJob, step RepairStep) {
+	j.Step, j.Ended = step, d.index
 	j.StepVersion++
 	j.BytesPerSecond, j.Waiting = 0, ""
 	switch {
@@ -112,15 +112,15 @@ func (t *tx) endRepair(j *RepairJob, step RepairStep) {
 	case step == RepairFailed && j.Outcome == OutcomeNone:
 		j.Outcome = OutcomeFailed
 	}
-	t.putRepair(j)
+	d.putRepair(j)
 	if step != RepairDone && j.Replica != 0 && !j.Holes {
-		t.dropLearner(j.Range, j.Replica)
+		d.dropLearner(j.Range, j.Replica)
 	}
 }
 
 // dropLearner removes a replica if it is a learner. Learners do not count, so no quorum changes.
-func (t *tx) dropLearner(id vtop.Range, replica vtop.ReplicaID) {
-	old, ok := t.s.Range(id)
+func (d *draft) dropLearner(id vtop.Range, replica vtop.ReplicaID) {
+	old, ok := d.s.Range(id)
 	if !ok {
 		return
 	}
@@ -132,52 +132,52 @@ func (t *tx) dropLearner(id vtop.Range, replica vtop.ReplicaID) {
 	r.Replicas = slices.Delete(slices.Clone(old.Replicas), i, i+1)
 	r.ConfigVersion++
 	r.QuorumPosition = NoOffset
-	t.putRange(r)
+	d.putRange(r)
 }
 
 // repairsFollow updates the jobs of a range whose target or replicas have changed. A job is cancelled if its
 // destination is no longer in the target. It fails if its replica was removed. It starts again if its replica was
 // marked lost.
-func (t *tx) repairsFollow(r *Range) {
-	for _, old := range slices.Collect(t.s.ActiveRepairs(r.ID)) {
-		if old, _ = t.s.Repair(old.ID); !old.Active() {
+func (d *draft) repairsFollow(r *Range) {
+	for _, old := range slices.Collect(d.s.ActiveRepairs(r.ID)) {
+		if old, _ = d.s.Repair(old.ID); !old.Active() {
 			continue // it has ended together with the previous job, because its learner was removed
 		}
-		r, _ = t.s.Range(r.ID)
+		r, _ = d.s.Range(r.ID)
 		job := old.clone()
 		rep, there := r.Replica(old.Replica)
 		switch {
 		case !job.Holes && !slices.Contains(r.Target, job.Destination):
 			job.Cause = Clip(fmt.Sprintf("node %s is no longer in the target of %s: %s", job.Destination, job.Name,
 				r.TargetReason))
-			t.endRepair(job, RepairCancelled)
+			d.endRepair(job, RepairCancelled)
 		case job.Replica == 0:
 			if rep, ok := r.On(job.Destination); ok {
 				job.Replica = rep.ID
-				t.putRepair(job)
+				d.putRepair(job)
 			}
 		case there && rep.Lost == "":
 		case !there:
-			t.failRepair(job, "replica %d on %q was removed from the range", job.Replica, job.Destination)
+			d.failRepair(job, "replica %d on %q was removed from the range", job.Replica, job.Destination)
 		case job.Holes:
-			t.failRepair(job, "replica %d on %q may have lost data, so it must be rebuilt: %s", rep.ID, rep.Node, rep.Lost)
+			d.failRepair(job, "replica %d on %q may have lost data, so it must be rebuilt: %s", rep.ID, rep.Node, rep.Lost)
 		case job.Attempts >= MaxRepairAttempts:
-			t.failRepair(job, "started %d times; replica %d on %q may have lost data: %s", job.Attempts, rep.ID, rep.Node,
+			d.failRepair(job, "started %d times; replica %d on %q may have lost data: %s", job.Attempts, rep.ID, rep.Node,
 				rep.Lost)
 		default:
-			t.restartRepair(job, rep)
+			d.restartRepair(job, rep)
 		}
 	}
 }
 
-func (t *tx) failRepair(job *RepairJob, format string, args ...any) {
+func (d *draft) failRepair(job *RepairJob, format string, args ...any) {
 	job.Cause = Clip(fmt.Sprintf(format, args...))
-	t.endRepair(job, RepairFailed)
+	d.endRepair(job, RepairFailed)
 }
 
 // restartRepair starts a job again from the first step, because the replica with the copied data was marked lost. job
 // is not published yet.
-func (t *tx) restartRepair(job *RepairJob, lost Replica) {
+func (d *draft) restartRepair(job *RepairJob, lost Replica) {
 	dropped := job.DroppedSources
 	job.RepairProgress, job.Replica = NewRepairProgress(), 0
 	job.DroppedSources = dropped
@@ -185,22 +185,22 @@ func (t *tx) restartRepair(job *RepairJob, lost Replica) {
 	job.Step = RepairQueued
 	job.StepVersion++
 	job.Attempts++
-	t.putRepair(job)
+	d.putRepair(job)
 }
 
 // repairsOfDeleted cancels the jobs of a deleted range.
-func (t *tx) repairsOfDeleted(id vtop.Range) {
-	for _, old := range slices.Collect(t.s.ActiveRepairs(id)) {
+func (d *draft) repairsOfDeleted(id vtop.Range) {
+	for _, old := range slices.Collect(d.s.ActiveRepairs(id)) {
 		job := old.clone()
 		job.Cause = "the topic was deleted"
-		t.endRepair(job, RepairCancelled)
+		d.endRepair(job, RepairCancelled)
 	}
 }
 
 // endRepairsTo fails the jobs to a node that will be gone.
-func (t *tx) endRepairsTo(node vtop.NodeName) {
-	for _, old := range slices.Collect(t.s.RepairsTo(node)) {
-		t.failRepair(old.clone(), "node %q was removed from the cluster", node)
+func (d *draft) endRepairsTo(node vtop.NodeName) {
+	for _, old := range slices.Collect(d.s.RepairsTo(node)) {
+		d.failRepair(old.clone(), "node %q was removed from the cluster", node)
 	}
 }
 

@@ -10,8 +10,8 @@ import (
 // Rules that several commands share.
 
 // node finds a node. If incarnation is not 0, it must be the registered one.
-func (t *tx) node(name vtop.NodeName, incarnation vtop.Incarnation) (*Node, *Refusal) {
-	n, ok := t.s.Node(name)
+func (d *draft) node(name vtop.NodeName, incarnation vtop.Incarnation) (*Node, *Refusal) {
+	n, ok := d.s.Node(name)
 	if !ok {
 		return nil, refusef(CodeUnknownNode, "node %q is not registered", name)
 	}
@@ -22,34 +22,34 @@ func (t *tx) node(name vtop.NodeName, incarnation vtop.Incarnation) (*Node, *Ref
 	return n, nil
 }
 
-func (t *tx) topic(id vtop.TopicID) (*Topic, *Refusal) {
-	topic, ok := t.s.Topic(id)
+func (d *draft) topic(id vtop.TopicID) (*Topic, *Refusal) {
+	topic, ok := d.s.Topic(id)
 	if !ok {
 		return nil, refusef(CodeUnknownRange, "no topic has id %s", id)
 	}
 	return topic, nil
 }
 
-func (t *tx) rangeOf(id vtop.Range) (*Range, *Refusal) {
-	r, ok := t.s.Range(id)
+func (d *draft) rangeOf(id vtop.Range) (*Range, *Refusal) {
+	r, ok := d.s.Range(id)
 	if !ok {
-		return nil, refusef(CodeUnknownRange, "range %s does not exist", t.s.RangeName(id))
+		return nil, refusef(CodeUnknownRange, "range %s does not exist", d.s.RangeName(id))
 	}
 	return r, nil
 }
 
 // leased finds a range, whose lease must have the given epoch.
-func (t *tx) leased(id vtop.Range, e vtop.Epoch) (*Range, *Refusal) {
-	r, refusal := t.rangeOf(id)
+func (d *draft) leased(id vtop.Range, e vtop.Epoch) (*Range, *Refusal) {
+	r, refusal := d.rangeOf(id)
 	if refusal != nil {
 		return nil, refusal
 	}
 	if r.Lease.Holder == "" {
 		return nil, refusef(CodeStaleEpoch, "%s has no lease: the command names epoch %d, the last one was %d",
-			t.s.RangeName(id), e, r.LastEpoch)
+			d.s.RangeName(id), e, r.LastEpoch)
 	}
 	if r.Lease.Epoch != e {
-		return nil, refusef(CodeStaleEpoch, "the lease of %s has epoch %d (held by %q), not epoch %d", t.s.RangeName(id),
+		return nil, refusef(CodeStaleEpoch, "the lease of %s has epoch %d (held by %q), not epoch %d", d.s.RangeName(id),
 			r.Lease.Epoch, r.Lease.Holder, e)
 	}
 	return r, nil
@@ -57,24 +57,24 @@ func (t *tx) leased(id vtop.Range, e vtop.Epoch) (*Range, *Refusal) {
 
 // leading finds a range, whose lease must have the given epoch and have started. If config is not 0, it must be the
 // range's configuration version.
-func (t *tx) leading(id vtop.Range, e vtop.Epoch, config uint64) (*Range, *Refusal) {
-	r, refusal := t.leased(id, e)
+func (d *draft) leading(id vtop.Range, e vtop.Epoch, config uint64) (*Range, *Refusal) {
+	r, refusal := d.leased(id, e)
 	if refusal != nil {
 		return nil, refusal
 	}
 	if !r.Started {
-		return nil, refusef(CodeNotStarted, "epoch %d of %s has not started", e, t.s.RangeName(id))
+		return nil, refusef(CodeNotStarted, "epoch %d of %s has not started", e, d.s.RangeName(id))
 	}
 	if config != 0 && config != r.ConfigVersion {
-		return nil, refusef(CodeStaleConfig, "%s is at configuration version %d, not %d", t.s.RangeName(id), r.ConfigVersion,
+		return nil, refusef(CodeStaleConfig, "%s is at configuration version %d, not %d", d.s.RangeName(id), r.ConfigVersion,
 			config)
 	}
 	return r, nil
 }
 
 // takesReplica refuses a node that cannot get a replica.
-func (t *tx) takesReplica(name vtop.NodeName) *Refusal {
-	n, refusal := t.node(name, 0)
+func (d *draft) takesReplica(name vtop.NodeName) *Refusal {
+	n, refusal := d.node(name, 0)
 	if refusal != nil {
 		return refusal
 	}
@@ -86,7 +86,7 @@ func (t *tx) takesReplica(name vtop.NodeName) *Refusal {
 
 // TakesNewReplica refuses a node that may not get a new replica: one that is unknown, removed or draining.
 func (s *State) TakesNewReplica(name vtop.NodeName) *Refusal {
-	t := &tx{s: s}
+	t := &draft{s: s}
 	if refusal := t.takesReplica(name); refusal != nil {
 		return refusal
 	}
@@ -97,13 +97,13 @@ func (s *State) TakesNewReplica(name vtop.NodeName) *Refusal {
 }
 
 // admitsPlacement checks all nodes of a placement before anything is changed.
-func (t *tx) admitsPlacement(ranges [][]vtop.NodeName) *Refusal {
-	if n := t.s.ranges.Len() + len(ranges); n > MaxRanges {
+func (d *draft) admitsPlacement(ranges [][]vtop.NodeName) *Refusal {
+	if n := d.s.ranges.Len() + len(ranges); n > MaxRanges {
 		return refusef(CodeLimit, "cannot create %d ranges: there would be %d, at most %d", len(ranges), n, MaxRanges)
 	}
 	for _, nodes := range ranges {
 		for _, name := range nodes {
-			if refusal := t.takesReplica(name); refusal != nil {
+			if refusal := d.takesReplica(name); refusal != nil {
 				return refusal
 			}
 		}
@@ -112,18 +112,18 @@ func (t *tx) admitsPlacement(ranges [][]vtop.NodeName) *Refusal {
 }
 
 // addRanges creates ranges from index first on, and assigns the ids of their replicas.
-func (t *tx) addRanges(topic vtop.TopicID, first, factor int32, ranges [][]vtop.NodeName) {
+func (d *draft) addRanges(topic vtop.TopicID, first, factor int32, ranges [][]vtop.NodeName) {
 	for i, nodes := range ranges {
 		r := &Range{
 			ID:     vtop.Range{Topic: topic, Index: first + int32(i)},
-			Target: slices.Clone(nodes), Factor: max(factor, int32(len(nodes))), ConfigVersion: 1, LastEpoch: t.s.firstEpoch,
+			Target: slices.Clone(nodes), Factor: max(factor, int32(len(nodes))), ConfigVersion: 1, LastEpoch: d.s.firstEpoch,
 			QuorumPosition: NoOffset,
 		}
 		for _, n := range nodes {
-			t.s.lastReplica++
-			r.Replicas = append(r.Replicas, Replica{Replica: vtop.Replica{Node: n, ID: t.s.lastReplica}, Role: Voter})
+			d.s.lastReplica++
+			r.Replicas = append(r.Replicas, Replica{Replica: vtop.Replica{Node: n, ID: d.s.lastReplica}, Role: Voter})
 		}
-		t.putRange(r)
+		d.putRange(r)
 	}
 }
 
@@ -139,8 +139,8 @@ func changedConfig(old, set map[string]string, deleted []string) map[string]stri
 }
 
 // identityTaken refuses a data directory or a Raft id that is registered under another name.
-func (t *tx) identityTaken(name vtop.NodeName, id Identity) *Refusal {
-	for n := range t.s.Nodes() {
+func (d *draft) identityTaken(name vtop.NodeName, id Identity) *Refusal {
+	for n := range d.s.Nodes() {
 		if n.Name == name || n.State == NodeGone {
 			continue
 		}
@@ -156,8 +156,8 @@ func (t *tx) identityTaken(name vtop.NodeName, id Identity) *Refusal {
 	return nil
 }
 
-func (t *tx) registration(name vtop.NodeName) Registration {
-	n, ok := t.s.Node(name)
+func (d *draft) registration(name vtop.NodeName) Registration {
+	n, ok := d.s.Node(name)
 	if !ok {
 		return Registration{}
 	}
@@ -165,22 +165,22 @@ func (t *tx) registration(name vtop.NodeName) Registration {
 }
 
 // replaceOwner gives a name to another data directory. All replicas of the old one are marked lost.
-func (t *tx) replaceOwner(old *Node, id Identity, reason string, at int64) {
+func (d *draft) replaceOwner(old *Node, id Identity, reason string, at int64) {
 	n := *old
 	n.Identity, n.State, n.Pending, n.RegisteredAt = id, NodeActive, nil, at
 	n.SilentSince, n.MoreKafka = 0, ""
-	t.putNode(&n)
-	t.loseAll(n.Name, reason, at)
-	t.endCoordinators(n.Name)
+	d.putNode(&n)
+	d.loseAll(n.Name, reason, at)
+	d.endCoordinators(n.Name)
 }
 
 // loseAll marks every replica of a node lost.
-func (t *tx) loseAll(node vtop.NodeName, reason string, at int64) {
-	for _, r := range slices.Collect(t.s.RangesOf(node)) {
+func (d *draft) loseAll(node vtop.NodeName, reason string, at int64) {
+	for _, r := range slices.Collect(d.s.RangesOf(node)) {
 		for _, rep := range r.Replicas {
 			if rep.Node == node {
-				t.lose(r, rep, reason, at)
-				r, _ = t.s.Range(r.ID)
+				d.lose(r, rep, reason, at)
+				r, _ = d.s.Range(r.ID)
 			}
 		}
 	}
@@ -188,7 +188,7 @@ func (t *tx) loseAll(node vtop.NodeName, reason string, at int64) {
 
 // lose marks one replica lost, unless it already is. The configuration version rises, so that every leader counts the
 // quorum again. A lease that depends on the replica ends (I10).
-func (t *tx) lose(old *Range, rep Replica, reason string, at int64) {
+func (d *draft) lose(old *Range, rep Replica, reason string, at int64) {
 	if rep.Lost != "" {
 		return
 	}
@@ -198,26 +198,26 @@ func (t *tx) lose(old *Range, rep Replica, reason string, at int64) {
 	r.Replicas[i].Lost = reason
 	r.ConfigVersion++
 	r.QuorumPosition = NoOffset
-	r.Losses = appendCapped(r.Losses, Loss{Replica: rep.Replica, Reason: reason, Index: t.index, At: at}, MaxLosses)
+	r.Losses = appendCapped(r.Losses, Loss{Replica: rep.Replica, Reason: reason, Index: d.index, At: at}, MaxLosses)
 	if rep.Role == Voter && r.Lease.Holder == rep.Node {
-		r.endLease(t, LeaseRevoked, reason, at)
+		r.endLease(d, LeaseRevoked, reason, at)
 	}
-	t.putRange(r)
+	d.putRange(r)
 }
 
 // endLease ends the lease of a range that is not published yet. LastEpoch stays, so the epoch is never used again.
-func (r *Range) endLease(t *tx, event LeaseEvent, reason string, at int64) {
-	r.note(t, event, reason, at)
+func (r *Range) endLease(d *draft, event LeaseEvent, reason string, at int64) {
+	r.note(d, event, reason, at)
 	r.Lease, r.Started = vtop.Lease{}, false
 	r.GrantIndex, r.GrantedAt, r.GrantReason = 0, 0, ""
 	r.QuorumPosition = NoOffset
 }
 
 // note adds an event of the present lease to the range's history.
-func (r *Range) note(t *tx, event LeaseEvent, reason string, at int64) {
+func (r *Range) note(d *draft, event LeaseEvent, reason string, at int64) {
 	r.Changes = appendCapped(r.Changes, LeaseChange{
 		Event: event, Epoch: r.Lease.Epoch, Holder: r.Lease.Holder, Incarnation: r.Lease.Incarnation,
-		Reason: reason, Index: t.index, At: at,
+		Reason: reason, Index: d.index, At: at,
 	}, MaxLeaseChanges)
 }
 

@@ -99,9 +99,9 @@ func (s *State) Deleted(id vtop.TopicID) bool {
 // Tombstones iterates over the deleted topics by id.
 func (s *State) Tombstones() iter.Seq[*Tombstone] { return all(s.tombstones) }
 
-func (t *tx) putTopic(topic *Topic) {
-	t.s.topics.Set(topic)
-	t.topics = true
+func (d *draft) putTopic(topic *Topic) {
+	d.s.topics.Set(topic)
+	d.topics = true
 }
 
 func (s *State) loadTopic(t *Topic) error {

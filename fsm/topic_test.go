@@ -65,12 +65,12 @@ func TestDeleteTopic_EpochsOfANewTopicBeginAbove(t *testing.T) {
 }
 
 func TestDeleteTopic_TombstonesAreBounded(t *testing.T) {
-	tx := begin(NewState())
+	d := newDraft(NewState())
 	for i := range uint64(MaxTombstones + 3) {
-		tx.addTombstone(&Tombstone{Topic: uuid(i), Index: i + 1})
+		d.addTombstone(&Tombstone{Topic: uuid(i), Index: i + 1})
 	}
-	if tx.s.Deleted(uuid(2)) || !tx.s.Deleted(uuid(3)) || tx.s.tombstones.Len() != MaxTombstones {
-		t.Errorf("%d tombstones; the oldest are to be forgotten", tx.s.tombstones.Len())
+	if d.s.Deleted(uuid(2)) || !d.s.Deleted(uuid(3)) || d.s.tombstones.Len() != MaxTombstones {
+		t.Errorf("%d tombstones; the oldest are to be forgotten", d.s.tombstones.Len())
 	}
 }
 

@@ -108,7 +108,7 @@ var All = []Mutant{
 		"epochs.go", "for keep > 0 && t[keep-1].Start >= start {", "for keep > 0 && t[keep-1].Start > start+1000 {",
 	}}},
 	{"a wiped replica votes", 100, []Edit{
-		{"fsm/rules.go", "	t.loseAll(n.Name, reason, at)\n	t.endCoordinators(n.Name)\n", "	t.endCoordinators(n.Name)\n"},
+		{"fsm/rules.go", "	d.loseAll(n.Name, reason, at)\n	d.endCoordinators(n.Name)\n", "	d.endCoordinators(n.Name)\n"},
 		{"cluster/protocol/forgot.go", "return end < acked && acked > logStart", "return end < 0 && acked > logStart"},
 	}},
 	{"believe what comes from a source", 600, []Edit{{
