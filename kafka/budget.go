@@ -20,6 +20,8 @@ import (
 //     younger ones are recalled too.
 //  4. The oldest exposed claims are spared, up to a share of the budget. So slow clients still finish, one after
 //     another.
+//  5. The time that an exposed claim waits for more bytes is not its client's fault, and is taken off its age. Waiting
+//     claims are recalled one at a time, and only when no other exposed claim can make room.
 type budget struct {
 	size     int64
 	patience time.Duration
@@ -78,6 +80,7 @@ type claim struct {
 	since    time.Time
 	recall   func()
 	recalled bool
+	waits    bool // it is in budget.waiting
 }
 
 type waiter struct {
@@ -111,7 +114,7 @@ func (c *claim) acquirePart(ctx context.Context, take, need int64, rank standing
 	b.lastTurn[rank] = max(b.lastTurn[rank], b.turn) + 1
 	w := &waiter{c, take, need, b.lastTurn[rank], make(chan struct{}), time.Now()}
 	at, _ := slices.BinarySearchFunc(b.waiting, w, func(a, b *waiter) int { return cmp.Compare(a.turn, b.turn) })
-	b.waiting = slices.Insert(b.waiting, at, w)
+	b.waiting, c.waits = slices.Insert(b.waiting, at, w), true
 	b.settleLocked()
 	b.mu.Unlock()
 	select {
@@ -127,6 +130,7 @@ func (c *claim) acquirePart(ctx context.Context, take, need int64, rank standing
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.waiting = slices.DeleteFunc(b.waiting, func(other *waiter) bool { return other == w })
+	c.waits = false
 	b.settleLocked()
 	return context.Cause(ctx)
 }
@@ -212,6 +216,7 @@ func (b *budget) grantLocked() {
 			b.turn = max(b.turn, w.turn)
 		}
 		w.claim.addLocked(w.take)
+		w.claim.waits, w.claim.since = false, w.claim.since.Add(time.Since(w.since))
 		close(w.granted)
 		return true
 	})
@@ -219,17 +224,30 @@ func (b *budget) grantLocked() {
 
 func (b *budget) recallLocked(now time.Time) {
 	overdrawn, spared := b.used.Load()-b.size, int64(0)
+	var oldestWaiting *claim
+	roomComes := false
 	for e := b.exposed.Front(); e != nil; e = e.Next() {
 		c := e.Value.(*claim)
 		switch age := now.Sub(c.since); {
 		case c.recalled:
-			overdrawn -= c.bytes
+			overdrawn, roomComes = overdrawn-c.bytes, true
 		case b.spared > 0 && age < maxSpared && (spared == 0 || spared+c.bytes <= b.spared):
 			spared += c.bytes
-		case overdrawn > 0 || len(b.waiting) > 0 && age >= b.patience:
-			overdrawn -= c.bytes
-			c.recalled = true
-			c.recall()
+		case overdrawn > 0 || len(b.waiting) > 0 && age >= b.patience && !c.waits:
+			overdrawn, roomComes = overdrawn-c.bytes, true
+			c.recallLocked()
+		case !c.waits:
+			roomComes = true // it ends soon, or is recalled
+		case oldestWaiting == nil && age >= b.patience:
+			oldestWaiting = c
 		}
 	}
+	if oldestWaiting != nil && !roomComes {
+		oldestWaiting.recallLocked()
+	}
+}
+
+func (c *claim) recallLocked() {
+	c.recalled = true
+	c.recall()
 }

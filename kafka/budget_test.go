@@ -119,3 +119,21 @@ func TestBudget_ReportsALongWaitAndWhoHoldsTheMemory(t *testing.T) {
 		}
 	})
 }
+
+func TestBudget_DoesNotBlameAClientForItsWait(t *testing.T) {
+	inBudgetWorld(t, func(w *budgetWorld) {
+		exposed := func(name string, n int64) *claim {
+			c := w.ask(name, n, n, unproven)
+			c.expose(func() { w.events = append(w.events, "recall "+name) })
+			return c
+		}
+		exposed("spared", 40)
+		stopped, healthy := exposed("stopped", 30), exposed("healthy", 10)
+		go healthy.acquire(w.ctx, 10, unproven)
+		w.want(t, 2*w.patience, "spared", "stopped", "healthy", "recall stopped")
+		stopped.release()
+		w.ask("waits", 30, 30, unproven)
+		w.want(t, w.patience/2)
+		w.want(t, w.patience, "recall healthy")
+	})
+}
