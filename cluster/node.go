@@ -173,7 +173,8 @@ func (n *Node) openMeta() (err error) {
 		Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, BootstrapWait: n.cfg.BootstrapWait, Rack: n.cfg.Rack,
 		Version:          n.cfg.Version,
 		HeartbeatTimeout: n.cfg.RaftHeartbeat, HealAfter: n.cfg.HealAfter,
-		Keeper: n.keeper, Machine: n.machine, Peers: n.client, Raft: n.mux.Raft(), Log: n.cfg.Log,
+		Level: fsm.Level(id.Level), Keeper: n.keeper,
+		Machine: n.machine, Peers: n.client, Raft: n.mux.Raft(), Log: n.cfg.Log,
 	})
 	if err != nil {
 		return fmt.Errorf("metadata: %w", err)
@@ -216,6 +217,14 @@ func KeepsGossipKey(dataDir string) bool { return meta.KeepsGossipKey(vfs.OS(), 
 func (n *Node) join() {
 	if n.meta.WaitJoined(n.ctx) != nil {
 		return // the node is closing, or Fatal has the reason
+	}
+	if err := n.keeper.KeepForkedRecords(func() (*fsm.State, error) {
+		err := n.meta.WaitCaughtUp(n.ctx)
+		return n.State(), err
+	}, n.store); n.ctx.Err() != nil {
+		return
+	} else if err != nil {
+		n.log.Error("failed to copy the records that the cluster has lost; the old replicas are kept", "error", err)
 	}
 	self := n.who.Self()
 	if err := errors.Join(n.startGroups(self.Name, self.Incarnation), n.startRepairs()); err != nil {

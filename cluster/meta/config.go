@@ -96,6 +96,8 @@ type Config struct {
 
 	// Keeper receives the entries that the history of another leader replaces. Optional.
 	Keeper *rollback.Keeper
+	// Level is the feature level that the data directory has recorded, or 0.
+	Level fsm.Level
 
 	Machine *fsm.Machine
 	// Peers carries the calls to other nodes, and Raft the connections of the Raft server.

@@ -49,14 +49,23 @@ func (m *Meta) askAboutDisk() error {
 	var deadline time.Time // for the remaining voters; zero while there is no quorum
 	for {
 		asked := time.Now()
-		v := judgeDisk(m.cfg.Who.Self(), m.cfg.Boot, disk, m.seek(m.ctx, disk.Voters...))
+		answers := m.seek(m.ctx, disk.Voters...)
+		m.compareLogs(answers)
+		v := judgeDisk(m.cfg.Who.Self(), m.cfg.Boot, disk, answers)
 		switch {
 		case m.ctx.Err() != nil: // the answers are not complete
 			return context.Cause(m.ctx)
 		case v.original != "":
 			return m.refuseCopy(v.original)
+		case v.leaderForkAt > 0:
+			return m.leaveFork(v.leaderForkAt)
 		case v.forgot != "":
 			return m.noteRestored(v.forgot)
+		case len(v.forked) > 0 && !v.led && !v.agreed:
+			deadline = time.Time{}
+			m.waitFor(log, "other nodes have another history than this one: waiting until a majority has the same one",
+				"other_history", strings.Join(v.forked, ", "), "remedy", "start all nodes; if no majority agrees, "+
+					"run 'vtopd recover' on the node whose history you want to keep")
 		case v.majority && (v.led || len(v.silent) == 0):
 			return nil
 		case !v.quorum():
@@ -87,6 +96,11 @@ type diskVerdict struct {
 	silent []string
 	// majority: a majority of the voters has answered, including this node. led: the Raft leader has answered.
 	majority, led bool
+	// forked are the nodes whose Raft log has another history. If one of them is the Raft leader, leaderForkAt is the
+	// first entry that differs. agreed: a majority of the voters has this node's history.
+	forked       []string
+	leaderForkAt uint64
+	agreed       bool
 }
 
 // quorum reports whether enough nodes have answered for an election: a majority of the voters that this disk
@@ -97,13 +111,19 @@ func (v diskVerdict) quorum() bool { return v.majority || v.led }
 func judgeDisk(self transport.Self, boot vtop.UUID, disk raftdb.Contents, answers []answer) diskVerdict {
 	v := diskVerdict{original: originalOf(answers)}
 	heard := map[string]bool{self.ServerID: true}
+	same := map[string]bool{self.ServerID: true}
 	for _, a := range answers {
 		if a.resp == nil {
 			continue
 		}
 		heard[a.resp.GetNode().GetServerId()] = true
 		if a.resp.GetCaughtUp() && a.resp.GetLeader().GetName() == string(a.name()) {
-			v.led = true
+			v.led, v.leaderForkAt = true, max(v.leaderForkAt, a.forkAt)
+		}
+		if a.forkAt > 0 {
+			v.forked = append(v.forked, string(a.name()))
+		} else if a.sameLog {
+			same[a.resp.GetNode().GetServerId()] = true
 		}
 		for _, k := range a.resp.GetKnown() {
 			if why := olderThan(disk, self, boot, k); why != "" {
@@ -111,12 +131,17 @@ func judgeDisk(self transport.Self, boot vtop.UUID, disk raftdb.Contents, answer
 			}
 		}
 	}
+	agree := 0
 	for _, srv := range disk.Voters {
+		if same[string(srv.ID)] {
+			agree++
+		}
 		if !heard[string(srv.ID)] {
 			v.silent = append(v.silent, string(raftdb.ServerName(srv.ID)))
 		}
 	}
 	v.majority = len(disk.Voters)-len(v.silent) > len(disk.Voters)/2 || len(disk.Voters) == 0
+	v.agreed = agree > len(disk.Voters)/2
 	return v
 }
 

@@ -41,6 +41,7 @@ func (m *Meta) handleIdentify(ctx context.Context, _ transport.Caller,
 		Node: m.nodeInfo(), Generation: st.Generation, Leader: m.leaderHint(),
 		Join: m.cfg.Join, BootstrapExpect: uint32(m.cfg.BootstrapExpect),
 		CaughtUp: m.CaughtUp(), AppliedIndex: m.machine.Applied(), Empty: m.empty(st), CopyOf: copyOf,
+		Excerpt: m.excerptFor(req),
 	}
 	if s := m.server.Load(); s != nil {
 		last := s.lastEntry()

@@ -29,6 +29,10 @@ type answer struct {
 	self bool
 	resp *peerpb.IdentifyResponse
 	err  error
+	// forkAt is the index from which the node's Raft log has another history than this node's, or 0. sameLog: the logs
+	// were compared, and have one history. See compareLogs.
+	forkAt  uint64
+	sameLog bool
 }
 
 func (a answer) name() vtop.NodeName { return vtop.NodeName(a.resp.GetNode().GetName()) }

@@ -32,6 +32,8 @@ const (
 	LargeBatches
 	// ShownOffsetsTopic is the command ShowOffsetsTopic.
 	ShownOffsetsTopic
+	// LogComparison is the excerpt of Raft's log in Identify, and the files forked-raft-* in store/aside.
+	LogComparison
 )
 
 // The levels of this build.
@@ -57,6 +59,7 @@ var table = [...]struct {
 	UnreadRecords:     {3, "unread-records", "a group's description lists the records that were deleted unread"},
 	LargeBatches:      {3, "large-batches", "a batch may have 64 MiB instead of 16 MiB"},
 	ShownOffsetsTopic: {3, "shown-offsets-topic", "the first search for a coordinator lists __consumer_offsets"},
+	LogComparison:     {3, "log-comparison", "a starting node finds out if the others have another history than it has"},
 }
 
 // All returns the features, ordered by level.

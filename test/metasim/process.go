@@ -89,7 +89,7 @@ func (w *world) startProcess(id string, name vtop.NodeName, addr, dir string) (_
 		RaftDir: filepath.Join(dir, "raft"), StateDir: filepath.Join(dir, "meta"),
 		Addresses: fsm.Addresses{Peer: addr, Kafka: addr, Admin: addr}, Join: w.join, BootstrapExpect: len(w.join),
 		HealAfter: healAfter, TrailingLogs: w.plan.trailing, SnapshotThreshold: w.plan.threshold,
-		Machine: p.machine, Peers: p.client, Raft: p.mux.Raft(), Log: log,
+		Level: fsm.LevelMax, Machine: p.machine, Peers: p.client, Raft: p.mux.Raft(), Log: log,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("metadata: %w", err)

@@ -846,7 +846,11 @@ type IdentifyRequest struct {
 	// node is the caller. It lets two nodes with the same name detect the conflict before they join a cluster.
 	Node *NodeInfo `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// names asks what the answering node knows of these nodes, from its applied state and from its disk.
-	Names         []string `protobuf:"bytes,2,rep,name=names,proto3" json:"names,omitempty"`
+	Names []string `protobuf:"bytes,2,rep,name=names,proto3" json:"names,omitempty"`
+	// excerpt_count asks for up to so many entries of Raft's log, which end at index excerpt_last or earlier. Since feature
+	// level 3.
+	ExcerptCount  uint64 `protobuf:"varint,3,opt,name=excerpt_count,json=excerptCount,proto3" json:"excerpt_count,omitempty"`
+	ExcerptLast   uint64 `protobuf:"varint,4,opt,name=excerpt_last,json=excerptLast,proto3" json:"excerpt_last,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -895,6 +899,20 @@ func (x *IdentifyRequest) GetNames() []string {
 	return nil
 }
 
+func (x *IdentifyRequest) GetExcerptCount() uint64 {
+	if x != nil {
+		return x.ExcerptCount
+	}
+	return 0
+}
+
+func (x *IdentifyRequest) GetExcerptLast() uint64 {
+	if x != nil {
+		return x.ExcerptLast
+	}
+	return 0
+}
+
 type IdentifyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  *NodeInfo              `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -922,8 +940,10 @@ type IdentifyResponse struct {
 	Candidate bool `protobuf:"varint,14,opt,name=candidate,proto3" json:"candidate,omitempty"`
 	// last_log_term and last_log_index describe the last entry of the node's Raft log. They are 0 if its Raft server is
 	// not running yet.
-	LastLogTerm   uint64 `protobuf:"varint,15,opt,name=last_log_term,json=lastLogTerm,proto3" json:"last_log_term,omitempty"`
-	LastLogIndex  uint64 `protobuf:"varint,16,opt,name=last_log_index,json=lastLogIndex,proto3" json:"last_log_index,omitempty"`
+	LastLogTerm  uint64 `protobuf:"varint,15,opt,name=last_log_term,json=lastLogTerm,proto3" json:"last_log_term,omitempty"`
+	LastLogIndex uint64 `protobuf:"varint,16,opt,name=last_log_index,json=lastLogIndex,proto3" json:"last_log_index,omitempty"`
+	// excerpt is absent if the request asked for none, or if the node does not trust its own log.
+	Excerpt       *LogExcerpt `protobuf:"bytes,17,opt,name=excerpt,proto3" json:"excerpt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1070,6 +1090,159 @@ func (x *IdentifyResponse) GetLastLogIndex() uint64 {
 	return 0
 }
 
+func (x *IdentifyResponse) GetExcerpt() *LogExcerpt {
+	if x != nil {
+		return x.Excerpt
+	}
+	return nil
+}
+
+// LogExcerpt describes consecutive entries of Raft's log, so that two nodes can compare their histories.
+type LogExcerpt struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	First         uint64                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	Terms         []uint64               `protobuf:"varint,2,rep,packed,name=terms,proto3" json:"terms,omitempty"`
+	Checksums     []uint32               `protobuf:"fixed32,3,rep,packed,name=checksums,proto3" json:"checksums,omitempty"`
+	Grants        []*LoggedGrant         `protobuf:"bytes,4,rep,name=grants,proto3" json:"grants,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LogExcerpt) Reset() {
+	*x = LogExcerpt{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LogExcerpt) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LogExcerpt) ProtoMessage() {}
+
+func (x *LogExcerpt) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LogExcerpt.ProtoReflect.Descriptor instead.
+func (*LogExcerpt) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *LogExcerpt) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *LogExcerpt) GetTerms() []uint64 {
+	if x != nil {
+		return x.Terms
+	}
+	return nil
+}
+
+func (x *LogExcerpt) GetChecksums() []uint32 {
+	if x != nil {
+		return x.Checksums
+	}
+	return nil
+}
+
+func (x *LogExcerpt) GetGrants() []*LoggedGrant {
+	if x != nil {
+		return x.Grants
+	}
+	return nil
+}
+
+// LoggedGrant is the entry of Raft's log that granted an epoch which then started.
+type LoggedGrant struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	TopicId       []byte                 `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	RangeIndex    int32                  `protobuf:"varint,2,opt,name=range_index,json=rangeIndex,proto3" json:"range_index,omitempty"`
+	Epoch         int32                  `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Index         uint64                 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
+	Checksum      uint32                 `protobuf:"fixed32,5,opt,name=checksum,proto3" json:"checksum,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LoggedGrant) Reset() {
+	*x = LoggedGrant{}
+	mi := &file_transport_peerpb_peer_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LoggedGrant) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LoggedGrant) ProtoMessage() {}
+
+func (x *LoggedGrant) ProtoReflect() protoreflect.Message {
+	mi := &file_transport_peerpb_peer_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LoggedGrant.ProtoReflect.Descriptor instead.
+func (*LoggedGrant) Descriptor() ([]byte, []int) {
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *LoggedGrant) GetTopicId() []byte {
+	if x != nil {
+		return x.TopicId
+	}
+	return nil
+}
+
+func (x *LoggedGrant) GetRangeIndex() int32 {
+	if x != nil {
+		return x.RangeIndex
+	}
+	return 0
+}
+
+func (x *LoggedGrant) GetEpoch() int32 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *LoggedGrant) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *LoggedGrant) GetChecksum() uint32 {
+	if x != nil {
+		return x.Checksum
+	}
+	return 0
+}
+
 type KnownNode struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Name        string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1078,8 +1251,8 @@ type KnownNode struct {
 	Incarnation uint64                 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	State       string                 `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
 	Addresses   *Addresses             `protobuf:"bytes,6,opt,name=addresses,proto3" json:"addresses,omitempty"`
-	// raft_index is the highest committed entry that this Raft server is known to have stored, raft_term the highest
-	// term that it is known to have been in. Both are 0 if the answering node does not know.
+	// raft_index is the highest committed entry that this Raft server is known to have stored, raft_term the highest term that it is
+	// known to have been in. Both are 0 if the answering node does not know.
 	RaftIndex uint64 `protobuf:"varint,8,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
 	RaftTerm  uint64 `protobuf:"varint,9,opt,name=raft_term,json=raftTerm,proto3" json:"raft_term,omitempty"`
 	// boot_nonce belongs to the start with that incarnation.
@@ -1090,7 +1263,7 @@ type KnownNode struct {
 
 func (x *KnownNode) Reset() {
 	*x = KnownNode{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[11]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1102,7 +1275,7 @@ func (x *KnownNode) String() string {
 func (*KnownNode) ProtoMessage() {}
 
 func (x *KnownNode) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[11]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1115,7 +1288,7 @@ func (x *KnownNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownNode.ProtoReflect.Descriptor instead.
 func (*KnownNode) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{11}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *KnownNode) GetName() string {
@@ -1195,7 +1368,7 @@ type PledgeRequest struct {
 
 func (x *PledgeRequest) Reset() {
 	*x = PledgeRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[12]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1207,7 +1380,7 @@ func (x *PledgeRequest) String() string {
 func (*PledgeRequest) ProtoMessage() {}
 
 func (x *PledgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[12]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1220,7 +1393,7 @@ func (x *PledgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PledgeRequest.ProtoReflect.Descriptor instead.
 func (*PledgeRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{12}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PledgeRequest) GetClusterId() []byte {
@@ -1265,7 +1438,7 @@ type PledgeResponse struct {
 
 func (x *PledgeResponse) Reset() {
 	*x = PledgeResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[13]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1277,7 +1450,7 @@ func (x *PledgeResponse) String() string {
 func (*PledgeResponse) ProtoMessage() {}
 
 func (x *PledgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[13]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1290,7 +1463,7 @@ func (x *PledgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PledgeResponse.ProtoReflect.Descriptor instead.
 func (*PledgeResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{13}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PledgeResponse) GetGranted() bool {
@@ -1335,7 +1508,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[14]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1347,7 +1520,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[14]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1360,7 +1533,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{14}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *JoinRequest) GetNode() *NodeInfo {
@@ -1409,7 +1582,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[15]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1421,7 +1594,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[15]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1434,7 +1607,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{15}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *JoinResponse) GetOutcome() JoinOutcome {
@@ -1509,7 +1682,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[16]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1521,7 +1694,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[16]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1534,7 +1707,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{16}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ProposeRequest) GetCommand() []byte {
@@ -1554,7 +1727,7 @@ type ProposeResponse struct {
 
 func (x *ProposeResponse) Reset() {
 	*x = ProposeResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[17]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1566,7 +1739,7 @@ func (x *ProposeResponse) String() string {
 func (*ProposeResponse) ProtoMessage() {}
 
 func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[17]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1579,7 +1752,7 @@ func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeResponse.ProtoReflect.Descriptor instead.
 func (*ProposeResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{17}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ProposeResponse) GetOutcome() []byte {
@@ -1604,7 +1777,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[18]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1616,7 +1789,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[18]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1629,7 +1802,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{18}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{20}
 }
 
 type ReadIndexResponse struct {
@@ -1643,7 +1816,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[19]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1655,7 +1828,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[19]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1668,7 +1841,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{19}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReadIndexResponse) GetIndex() uint64 {
@@ -1701,7 +1874,7 @@ type WaitAppliedRequest struct {
 
 func (x *WaitAppliedRequest) Reset() {
 	*x = WaitAppliedRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[20]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1713,7 +1886,7 @@ func (x *WaitAppliedRequest) String() string {
 func (*WaitAppliedRequest) ProtoMessage() {}
 
 func (x *WaitAppliedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[20]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1726,7 +1899,7 @@ func (x *WaitAppliedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitAppliedRequest.ProtoReflect.Descriptor instead.
 func (*WaitAppliedRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{20}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WaitAppliedRequest) GetIndex() uint64 {
@@ -1744,7 +1917,7 @@ type WaitAppliedResponse struct {
 
 func (x *WaitAppliedResponse) Reset() {
 	*x = WaitAppliedResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[21]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1756,7 +1929,7 @@ func (x *WaitAppliedResponse) String() string {
 func (*WaitAppliedResponse) ProtoMessage() {}
 
 func (x *WaitAppliedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[21]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1769,7 +1942,7 @@ func (x *WaitAppliedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitAppliedResponse.ProtoReflect.Descriptor instead.
 func (*WaitAppliedResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{21}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{23}
 }
 
 type AppendAuditRequest struct {
@@ -1782,7 +1955,7 @@ type AppendAuditRequest struct {
 
 func (x *AppendAuditRequest) Reset() {
 	*x = AppendAuditRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[22]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1794,7 +1967,7 @@ func (x *AppendAuditRequest) String() string {
 func (*AppendAuditRequest) ProtoMessage() {}
 
 func (x *AppendAuditRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[22]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1807,7 +1980,7 @@ func (x *AppendAuditRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendAuditRequest.ProtoReflect.Descriptor instead.
 func (*AppendAuditRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{22}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *AppendAuditRequest) GetBatch() []byte {
@@ -1825,7 +1998,7 @@ type AppendAuditResponse struct {
 
 func (x *AppendAuditResponse) Reset() {
 	*x = AppendAuditResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[23]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1837,7 +2010,7 @@ func (x *AppendAuditResponse) String() string {
 func (*AppendAuditResponse) ProtoMessage() {}
 
 func (x *AppendAuditResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[23]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1850,7 +2023,7 @@ func (x *AppendAuditResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendAuditResponse.ProtoReflect.Descriptor instead.
 func (*AppendAuditResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{23}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{25}
 }
 
 type FenceRequest struct {
@@ -1864,7 +2037,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[24]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1876,7 +2049,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[24]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1889,7 +2062,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{24}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *FenceRequest) GetGrantIndex() uint64 {
@@ -1917,7 +2090,7 @@ type FenceItem struct {
 
 func (x *FenceItem) Reset() {
 	*x = FenceItem{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[25]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1929,7 +2102,7 @@ func (x *FenceItem) String() string {
 func (*FenceItem) ProtoMessage() {}
 
 func (x *FenceItem) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[25]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1942,7 +2115,7 @@ func (x *FenceItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceItem.ProtoReflect.Descriptor instead.
 func (*FenceItem) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{25}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FenceItem) GetRange() *Range {
@@ -1976,7 +2149,7 @@ type FenceResponse struct {
 
 func (x *FenceResponse) Reset() {
 	*x = FenceResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[26]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1988,7 +2161,7 @@ func (x *FenceResponse) String() string {
 func (*FenceResponse) ProtoMessage() {}
 
 func (x *FenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[26]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2001,7 +2174,7 @@ func (x *FenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceResponse.ProtoReflect.Descriptor instead.
 func (*FenceResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{26}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *FenceResponse) GetResults() []*FenceResult {
@@ -2030,7 +2203,7 @@ type FenceResult struct {
 
 func (x *FenceResult) Reset() {
 	*x = FenceResult{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[27]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2042,7 +2215,7 @@ func (x *FenceResult) String() string {
 func (*FenceResult) ProtoMessage() {}
 
 func (x *FenceResult) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[27]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2055,7 +2228,7 @@ func (x *FenceResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceResult.ProtoReflect.Descriptor instead.
 func (*FenceResult) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{27}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *FenceResult) GetCode() Code {
@@ -2123,7 +2296,7 @@ type LogEndsRequest struct {
 
 func (x *LogEndsRequest) Reset() {
 	*x = LogEndsRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[28]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2135,7 +2308,7 @@ func (x *LogEndsRequest) String() string {
 func (*LogEndsRequest) ProtoMessage() {}
 
 func (x *LogEndsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[28]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2148,7 +2321,7 @@ func (x *LogEndsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndsRequest.ProtoReflect.Descriptor instead.
 func (*LogEndsRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{28}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LogEndsRequest) GetItems() []*LogEndsItem {
@@ -2169,7 +2342,7 @@ type LogEndsItem struct {
 
 func (x *LogEndsItem) Reset() {
 	*x = LogEndsItem{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[29]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2181,7 +2354,7 @@ func (x *LogEndsItem) String() string {
 func (*LogEndsItem) ProtoMessage() {}
 
 func (x *LogEndsItem) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[29]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2194,7 +2367,7 @@ func (x *LogEndsItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndsItem.ProtoReflect.Descriptor instead.
 func (*LogEndsItem) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{29}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LogEndsItem) GetRange() *Range {
@@ -2220,7 +2393,7 @@ type LogEndsResponse struct {
 
 func (x *LogEndsResponse) Reset() {
 	*x = LogEndsResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2232,7 +2405,7 @@ func (x *LogEndsResponse) String() string {
 func (*LogEndsResponse) ProtoMessage() {}
 
 func (x *LogEndsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[30]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2245,7 +2418,7 @@ func (x *LogEndsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndsResponse.ProtoReflect.Descriptor instead.
 func (*LogEndsResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{30}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LogEndsResponse) GetResults() []*LogEndsResult {
@@ -2274,7 +2447,7 @@ type LogEndsResult struct {
 
 func (x *LogEndsResult) Reset() {
 	*x = LogEndsResult{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2286,7 +2459,7 @@ func (x *LogEndsResult) String() string {
 func (*LogEndsResult) ProtoMessage() {}
 
 func (x *LogEndsResult) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[31]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2299,7 +2472,7 @@ func (x *LogEndsResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogEndsResult.ProtoReflect.Descriptor instead.
 func (*LogEndsResult) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{31}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *LogEndsResult) GetCode() Code {
@@ -2385,7 +2558,7 @@ type PrepareCompactionRequest struct {
 
 func (x *PrepareCompactionRequest) Reset() {
 	*x = PrepareCompactionRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[32]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2397,7 +2570,7 @@ func (x *PrepareCompactionRequest) String() string {
 func (*PrepareCompactionRequest) ProtoMessage() {}
 
 func (x *PrepareCompactionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[32]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2410,7 +2583,7 @@ func (x *PrepareCompactionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareCompactionRequest.ProtoReflect.Descriptor instead.
 func (*PrepareCompactionRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{32}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PrepareCompactionRequest) GetCommand() []byte {
@@ -2444,7 +2617,7 @@ type PrepareCompactionResponse struct {
 
 func (x *PrepareCompactionResponse) Reset() {
 	*x = PrepareCompactionResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[33]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2456,7 +2629,7 @@ func (x *PrepareCompactionResponse) String() string {
 func (*PrepareCompactionResponse) ProtoMessage() {}
 
 func (x *PrepareCompactionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[33]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2469,7 +2642,7 @@ func (x *PrepareCompactionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareCompactionResponse.ProtoReflect.Descriptor instead.
 func (*PrepareCompactionResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{33}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *PrepareCompactionResponse) GetReady() bool {
@@ -2488,7 +2661,7 @@ type WatermarksRequest struct {
 
 func (x *WatermarksRequest) Reset() {
 	*x = WatermarksRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[34]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2500,7 +2673,7 @@ func (x *WatermarksRequest) String() string {
 func (*WatermarksRequest) ProtoMessage() {}
 
 func (x *WatermarksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[34]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2513,7 +2686,7 @@ func (x *WatermarksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatermarksRequest.ProtoReflect.Descriptor instead.
 func (*WatermarksRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{34}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *WatermarksRequest) GetItems() []*WatermarksItem {
@@ -2537,7 +2710,7 @@ type WatermarksItem struct {
 
 func (x *WatermarksItem) Reset() {
 	*x = WatermarksItem{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[35]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2549,7 +2722,7 @@ func (x *WatermarksItem) String() string {
 func (*WatermarksItem) ProtoMessage() {}
 
 func (x *WatermarksItem) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[35]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2562,7 +2735,7 @@ func (x *WatermarksItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatermarksItem.ProtoReflect.Descriptor instead.
 func (*WatermarksItem) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{35}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *WatermarksItem) GetRange() *Range {
@@ -2602,7 +2775,7 @@ type WatermarksResponse struct {
 
 func (x *WatermarksResponse) Reset() {
 	*x = WatermarksResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[36]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2614,7 +2787,7 @@ func (x *WatermarksResponse) String() string {
 func (*WatermarksResponse) ProtoMessage() {}
 
 func (x *WatermarksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[36]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2627,7 +2800,7 @@ func (x *WatermarksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatermarksResponse.ProtoReflect.Descriptor instead.
 func (*WatermarksResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{36}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *WatermarksResponse) GetResults() []*WatermarksResult {
@@ -2649,7 +2822,7 @@ type WatermarksResult struct {
 
 func (x *WatermarksResult) Reset() {
 	*x = WatermarksResult{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[37]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2661,7 +2834,7 @@ func (x *WatermarksResult) String() string {
 func (*WatermarksResult) ProtoMessage() {}
 
 func (x *WatermarksResult) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[37]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2674,7 +2847,7 @@ func (x *WatermarksResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatermarksResult.ProtoReflect.Descriptor instead.
 func (*WatermarksResult) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{37}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *WatermarksResult) GetPermitted() bool {
@@ -2714,7 +2887,7 @@ type ReadLogRequest struct {
 
 func (x *ReadLogRequest) Reset() {
 	*x = ReadLogRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[38]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2726,7 +2899,7 @@ func (x *ReadLogRequest) String() string {
 func (*ReadLogRequest) ProtoMessage() {}
 
 func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[38]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2739,7 +2912,7 @@ func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{38}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ReadLogRequest) GetRange() *Range {
@@ -2798,7 +2971,7 @@ type ReadLogResponse struct {
 
 func (x *ReadLogResponse) Reset() {
 	*x = ReadLogResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[39]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2810,7 +2983,7 @@ func (x *ReadLogResponse) String() string {
 func (*ReadLogResponse) ProtoMessage() {}
 
 func (x *ReadLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[39]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2823,7 +2996,7 @@ func (x *ReadLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogResponse.ProtoReflect.Descriptor instead.
 func (*ReadLogResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{39}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ReadLogResponse) GetSegmentBase() int64 {
@@ -2866,7 +3039,7 @@ type TransferLeaseRequest struct {
 
 func (x *TransferLeaseRequest) Reset() {
 	*x = TransferLeaseRequest{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[40]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2878,7 +3051,7 @@ func (x *TransferLeaseRequest) String() string {
 func (*TransferLeaseRequest) ProtoMessage() {}
 
 func (x *TransferLeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[40]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2891,7 +3064,7 @@ func (x *TransferLeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaseRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaseRequest) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{40}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *TransferLeaseRequest) GetRange() *Range {
@@ -2925,7 +3098,7 @@ type TransferLeaseResponse struct {
 
 func (x *TransferLeaseResponse) Reset() {
 	*x = TransferLeaseResponse{}
-	mi := &file_transport_peerpb_peer_proto_msgTypes[41]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2937,7 +3110,7 @@ func (x *TransferLeaseResponse) String() string {
 func (*TransferLeaseResponse) ProtoMessage() {}
 
 func (x *TransferLeaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transport_peerpb_peer_proto_msgTypes[41]
+	mi := &file_transport_peerpb_peer_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2950,7 +3123,7 @@ func (x *TransferLeaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaseResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaseResponse) Descriptor() ([]byte, []int) {
-	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{41}
+	return file_transport_peerpb_peer_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *TransferLeaseResponse) GetHolder() string {
@@ -3020,10 +3193,12 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\n" +
 	"storage_id\x18\x02 \x01(\fR\tstorageId\x12\x1b\n" +
 	"\tserver_id\x18\x03 \x01(\tR\bserverId\x12\x1b\n" +
-	"\tpeer_addr\x18\x04 \x01(\tR\bpeerAddr\"S\n" +
+	"\tpeer_addr\x18\x04 \x01(\tR\bpeerAddr\"\x9b\x01\n" +
 	"\x0fIdentifyRequest\x12*\n" +
 	"\x04node\x18\x01 \x01(\v2\x16.vtop.peer.v1.NodeInfoR\x04node\x12\x14\n" +
-	"\x05names\x18\x02 \x03(\tR\x05names\"\xd0\x04\n" +
+	"\x05names\x18\x02 \x03(\tR\x05names\x12#\n" +
+	"\rexcerpt_count\x18\x03 \x01(\x04R\fexcerptCount\x12!\n" +
+	"\fexcerpt_last\x18\x04 \x01(\x04R\vexcerptLast\"\x84\x05\n" +
 	"\x10IdentifyResponse\x12*\n" +
 	"\x04node\x18\x01 \x01(\v2\x16.vtop.peer.v1.NodeInfoR\x04node\x12\x1d\n" +
 	"\n" +
@@ -3044,7 +3219,21 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x0eleader_contact\x18\r \x01(\bR\rleaderContact\x12\x1c\n" +
 	"\tcandidate\x18\x0e \x01(\bR\tcandidate\x12\"\n" +
 	"\rlast_log_term\x18\x0f \x01(\x04R\vlastLogTerm\x12$\n" +
-	"\x0elast_log_index\x18\x10 \x01(\x04R\flastLogIndex\"\xab\x02\n" +
+	"\x0elast_log_index\x18\x10 \x01(\x04R\flastLogIndex\x122\n" +
+	"\aexcerpt\x18\x11 \x01(\v2\x18.vtop.peer.v1.LogExcerptR\aexcerpt\"\x89\x01\n" +
+	"\n" +
+	"LogExcerpt\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
+	"\x05terms\x18\x02 \x03(\x04R\x05terms\x12\x1c\n" +
+	"\tchecksums\x18\x03 \x03(\aR\tchecksums\x121\n" +
+	"\x06grants\x18\x04 \x03(\v2\x19.vtop.peer.v1.LoggedGrantR\x06grants\"\x91\x01\n" +
+	"\vLoggedGrant\x12\x19\n" +
+	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1f\n" +
+	"\vrange_index\x18\x02 \x01(\x05R\n" +
+	"rangeIndex\x12\x14\n" +
+	"\x05epoch\x18\x03 \x01(\x05R\x05epoch\x12\x14\n" +
+	"\x05index\x18\x04 \x01(\x04R\x05index\x12\x1a\n" +
+	"\bchecksum\x18\x05 \x01(\aR\bchecksum\"\xab\x02\n" +
 	"\tKnownNode\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -3263,7 +3452,7 @@ func file_transport_peerpb_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_transport_peerpb_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_transport_peerpb_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_transport_peerpb_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_transport_peerpb_peer_proto_goTypes = []any{
 	(Code)(0),                         // 0: vtop.peer.v1.Code
 	(JoinOutcome)(0),                  // 1: vtop.peer.v1.JoinOutcome
@@ -3278,37 +3467,39 @@ var file_transport_peerpb_peer_proto_goTypes = []any{
 	(*PledgeMember)(nil),              // 10: vtop.peer.v1.PledgeMember
 	(*IdentifyRequest)(nil),           // 11: vtop.peer.v1.IdentifyRequest
 	(*IdentifyResponse)(nil),          // 12: vtop.peer.v1.IdentifyResponse
-	(*KnownNode)(nil),                 // 13: vtop.peer.v1.KnownNode
-	(*PledgeRequest)(nil),             // 14: vtop.peer.v1.PledgeRequest
-	(*PledgeResponse)(nil),            // 15: vtop.peer.v1.PledgeResponse
-	(*JoinRequest)(nil),               // 16: vtop.peer.v1.JoinRequest
-	(*JoinResponse)(nil),              // 17: vtop.peer.v1.JoinResponse
-	(*ProposeRequest)(nil),            // 18: vtop.peer.v1.ProposeRequest
-	(*ProposeResponse)(nil),           // 19: vtop.peer.v1.ProposeResponse
-	(*ReadIndexRequest)(nil),          // 20: vtop.peer.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),         // 21: vtop.peer.v1.ReadIndexResponse
-	(*WaitAppliedRequest)(nil),        // 22: vtop.peer.v1.WaitAppliedRequest
-	(*WaitAppliedResponse)(nil),       // 23: vtop.peer.v1.WaitAppliedResponse
-	(*AppendAuditRequest)(nil),        // 24: vtop.peer.v1.AppendAuditRequest
-	(*AppendAuditResponse)(nil),       // 25: vtop.peer.v1.AppendAuditResponse
-	(*FenceRequest)(nil),              // 26: vtop.peer.v1.FenceRequest
-	(*FenceItem)(nil),                 // 27: vtop.peer.v1.FenceItem
-	(*FenceResponse)(nil),             // 28: vtop.peer.v1.FenceResponse
-	(*FenceResult)(nil),               // 29: vtop.peer.v1.FenceResult
-	(*LogEndsRequest)(nil),            // 30: vtop.peer.v1.LogEndsRequest
-	(*LogEndsItem)(nil),               // 31: vtop.peer.v1.LogEndsItem
-	(*LogEndsResponse)(nil),           // 32: vtop.peer.v1.LogEndsResponse
-	(*LogEndsResult)(nil),             // 33: vtop.peer.v1.LogEndsResult
-	(*PrepareCompactionRequest)(nil),  // 34: vtop.peer.v1.PrepareCompactionRequest
-	(*PrepareCompactionResponse)(nil), // 35: vtop.peer.v1.PrepareCompactionResponse
-	(*WatermarksRequest)(nil),         // 36: vtop.peer.v1.WatermarksRequest
-	(*WatermarksItem)(nil),            // 37: vtop.peer.v1.WatermarksItem
-	(*WatermarksResponse)(nil),        // 38: vtop.peer.v1.WatermarksResponse
-	(*WatermarksResult)(nil),          // 39: vtop.peer.v1.WatermarksResult
-	(*ReadLogRequest)(nil),            // 40: vtop.peer.v1.ReadLogRequest
-	(*ReadLogResponse)(nil),           // 41: vtop.peer.v1.ReadLogResponse
-	(*TransferLeaseRequest)(nil),      // 42: vtop.peer.v1.TransferLeaseRequest
-	(*TransferLeaseResponse)(nil),     // 43: vtop.peer.v1.TransferLeaseResponse
+	(*LogExcerpt)(nil),                // 13: vtop.peer.v1.LogExcerpt
+	(*LoggedGrant)(nil),               // 14: vtop.peer.v1.LoggedGrant
+	(*KnownNode)(nil),                 // 15: vtop.peer.v1.KnownNode
+	(*PledgeRequest)(nil),             // 16: vtop.peer.v1.PledgeRequest
+	(*PledgeResponse)(nil),            // 17: vtop.peer.v1.PledgeResponse
+	(*JoinRequest)(nil),               // 18: vtop.peer.v1.JoinRequest
+	(*JoinResponse)(nil),              // 19: vtop.peer.v1.JoinResponse
+	(*ProposeRequest)(nil),            // 20: vtop.peer.v1.ProposeRequest
+	(*ProposeResponse)(nil),           // 21: vtop.peer.v1.ProposeResponse
+	(*ReadIndexRequest)(nil),          // 22: vtop.peer.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),         // 23: vtop.peer.v1.ReadIndexResponse
+	(*WaitAppliedRequest)(nil),        // 24: vtop.peer.v1.WaitAppliedRequest
+	(*WaitAppliedResponse)(nil),       // 25: vtop.peer.v1.WaitAppliedResponse
+	(*AppendAuditRequest)(nil),        // 26: vtop.peer.v1.AppendAuditRequest
+	(*AppendAuditResponse)(nil),       // 27: vtop.peer.v1.AppendAuditResponse
+	(*FenceRequest)(nil),              // 28: vtop.peer.v1.FenceRequest
+	(*FenceItem)(nil),                 // 29: vtop.peer.v1.FenceItem
+	(*FenceResponse)(nil),             // 30: vtop.peer.v1.FenceResponse
+	(*FenceResult)(nil),               // 31: vtop.peer.v1.FenceResult
+	(*LogEndsRequest)(nil),            // 32: vtop.peer.v1.LogEndsRequest
+	(*LogEndsItem)(nil),               // 33: vtop.peer.v1.LogEndsItem
+	(*LogEndsResponse)(nil),           // 34: vtop.peer.v1.LogEndsResponse
+	(*LogEndsResult)(nil),             // 35: vtop.peer.v1.LogEndsResult
+	(*PrepareCompactionRequest)(nil),  // 36: vtop.peer.v1.PrepareCompactionRequest
+	(*PrepareCompactionResponse)(nil), // 37: vtop.peer.v1.PrepareCompactionResponse
+	(*WatermarksRequest)(nil),         // 38: vtop.peer.v1.WatermarksRequest
+	(*WatermarksItem)(nil),            // 39: vtop.peer.v1.WatermarksItem
+	(*WatermarksResponse)(nil),        // 40: vtop.peer.v1.WatermarksResponse
+	(*WatermarksResult)(nil),          // 41: vtop.peer.v1.WatermarksResult
+	(*ReadLogRequest)(nil),            // 42: vtop.peer.v1.ReadLogRequest
+	(*ReadLogResponse)(nil),           // 43: vtop.peer.v1.ReadLogResponse
+	(*TransferLeaseRequest)(nil),      // 44: vtop.peer.v1.TransferLeaseRequest
+	(*TransferLeaseResponse)(nil),     // 45: vtop.peer.v1.TransferLeaseResponse
 }
 var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	0,  // 0: vtop.peer.v1.ErrorDetail.code:type_name -> vtop.peer.v1.Code
@@ -3320,61 +3511,63 @@ var file_transport_peerpb_peer_proto_depIdxs = []int32{
 	8,  // 6: vtop.peer.v1.IdentifyResponse.node:type_name -> vtop.peer.v1.NodeInfo
 	9,  // 7: vtop.peer.v1.IdentifyResponse.pledge:type_name -> vtop.peer.v1.PledgeState
 	4,  // 8: vtop.peer.v1.IdentifyResponse.leader:type_name -> vtop.peer.v1.LeaderHint
-	13, // 9: vtop.peer.v1.IdentifyResponse.known:type_name -> vtop.peer.v1.KnownNode
-	7,  // 10: vtop.peer.v1.KnownNode.addresses:type_name -> vtop.peer.v1.Addresses
-	10, // 11: vtop.peer.v1.PledgeRequest.coordinator:type_name -> vtop.peer.v1.PledgeMember
-	10, // 12: vtop.peer.v1.PledgeRequest.members:type_name -> vtop.peer.v1.PledgeMember
-	9,  // 13: vtop.peer.v1.PledgeResponse.pledge:type_name -> vtop.peer.v1.PledgeState
-	8,  // 14: vtop.peer.v1.PledgeResponse.node:type_name -> vtop.peer.v1.NodeInfo
-	8,  // 15: vtop.peer.v1.JoinRequest.node:type_name -> vtop.peer.v1.NodeInfo
-	1,  // 16: vtop.peer.v1.JoinResponse.outcome:type_name -> vtop.peer.v1.JoinOutcome
-	4,  // 17: vtop.peer.v1.JoinResponse.leader:type_name -> vtop.peer.v1.LeaderHint
-	4,  // 18: vtop.peer.v1.ReadIndexResponse.leader:type_name -> vtop.peer.v1.LeaderHint
-	27, // 19: vtop.peer.v1.FenceRequest.items:type_name -> vtop.peer.v1.FenceItem
-	5,  // 20: vtop.peer.v1.FenceItem.range:type_name -> vtop.peer.v1.Range
-	29, // 21: vtop.peer.v1.FenceResponse.results:type_name -> vtop.peer.v1.FenceResult
-	0,  // 22: vtop.peer.v1.FenceResult.code:type_name -> vtop.peer.v1.Code
-	6,  // 23: vtop.peer.v1.FenceResult.runs:type_name -> vtop.peer.v1.EpochRun
-	31, // 24: vtop.peer.v1.LogEndsRequest.items:type_name -> vtop.peer.v1.LogEndsItem
-	5,  // 25: vtop.peer.v1.LogEndsItem.range:type_name -> vtop.peer.v1.Range
-	33, // 26: vtop.peer.v1.LogEndsResponse.results:type_name -> vtop.peer.v1.LogEndsResult
-	0,  // 27: vtop.peer.v1.LogEndsResult.code:type_name -> vtop.peer.v1.Code
-	37, // 28: vtop.peer.v1.WatermarksRequest.items:type_name -> vtop.peer.v1.WatermarksItem
-	5,  // 29: vtop.peer.v1.WatermarksItem.range:type_name -> vtop.peer.v1.Range
-	39, // 30: vtop.peer.v1.WatermarksResponse.results:type_name -> vtop.peer.v1.WatermarksResult
-	5,  // 31: vtop.peer.v1.ReadLogRequest.range:type_name -> vtop.peer.v1.Range
-	5,  // 32: vtop.peer.v1.TransferLeaseRequest.range:type_name -> vtop.peer.v1.Range
-	11, // 33: vtop.peer.v1.PeerService.Identify:input_type -> vtop.peer.v1.IdentifyRequest
-	14, // 34: vtop.peer.v1.PeerService.Pledge:input_type -> vtop.peer.v1.PledgeRequest
-	16, // 35: vtop.peer.v1.PeerService.Join:input_type -> vtop.peer.v1.JoinRequest
-	18, // 36: vtop.peer.v1.PeerService.Propose:input_type -> vtop.peer.v1.ProposeRequest
-	20, // 37: vtop.peer.v1.PeerService.ReadIndex:input_type -> vtop.peer.v1.ReadIndexRequest
-	26, // 38: vtop.peer.v1.PeerService.Fence:input_type -> vtop.peer.v1.FenceRequest
-	30, // 39: vtop.peer.v1.PeerService.LogEnds:input_type -> vtop.peer.v1.LogEndsRequest
-	36, // 40: vtop.peer.v1.PeerService.Watermarks:input_type -> vtop.peer.v1.WatermarksRequest
-	40, // 41: vtop.peer.v1.PeerService.ReadLog:input_type -> vtop.peer.v1.ReadLogRequest
-	34, // 42: vtop.peer.v1.PeerService.PrepareCompaction:input_type -> vtop.peer.v1.PrepareCompactionRequest
-	42, // 43: vtop.peer.v1.PeerService.TransferLease:input_type -> vtop.peer.v1.TransferLeaseRequest
-	22, // 44: vtop.peer.v1.PeerService.WaitApplied:input_type -> vtop.peer.v1.WaitAppliedRequest
-	24, // 45: vtop.peer.v1.PeerService.AppendAudit:input_type -> vtop.peer.v1.AppendAuditRequest
-	12, // 46: vtop.peer.v1.PeerService.Identify:output_type -> vtop.peer.v1.IdentifyResponse
-	15, // 47: vtop.peer.v1.PeerService.Pledge:output_type -> vtop.peer.v1.PledgeResponse
-	17, // 48: vtop.peer.v1.PeerService.Join:output_type -> vtop.peer.v1.JoinResponse
-	19, // 49: vtop.peer.v1.PeerService.Propose:output_type -> vtop.peer.v1.ProposeResponse
-	21, // 50: vtop.peer.v1.PeerService.ReadIndex:output_type -> vtop.peer.v1.ReadIndexResponse
-	28, // 51: vtop.peer.v1.PeerService.Fence:output_type -> vtop.peer.v1.FenceResponse
-	32, // 52: vtop.peer.v1.PeerService.LogEnds:output_type -> vtop.peer.v1.LogEndsResponse
-	38, // 53: vtop.peer.v1.PeerService.Watermarks:output_type -> vtop.peer.v1.WatermarksResponse
-	41, // 54: vtop.peer.v1.PeerService.ReadLog:output_type -> vtop.peer.v1.ReadLogResponse
-	35, // 55: vtop.peer.v1.PeerService.PrepareCompaction:output_type -> vtop.peer.v1.PrepareCompactionResponse
-	43, // 56: vtop.peer.v1.PeerService.TransferLease:output_type -> vtop.peer.v1.TransferLeaseResponse
-	23, // 57: vtop.peer.v1.PeerService.WaitApplied:output_type -> vtop.peer.v1.WaitAppliedResponse
-	25, // 58: vtop.peer.v1.PeerService.AppendAudit:output_type -> vtop.peer.v1.AppendAuditResponse
-	46, // [46:59] is the sub-list for method output_type
-	33, // [33:46] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	15, // 9: vtop.peer.v1.IdentifyResponse.known:type_name -> vtop.peer.v1.KnownNode
+	13, // 10: vtop.peer.v1.IdentifyResponse.excerpt:type_name -> vtop.peer.v1.LogExcerpt
+	14, // 11: vtop.peer.v1.LogExcerpt.grants:type_name -> vtop.peer.v1.LoggedGrant
+	7,  // 12: vtop.peer.v1.KnownNode.addresses:type_name -> vtop.peer.v1.Addresses
+	10, // 13: vtop.peer.v1.PledgeRequest.coordinator:type_name -> vtop.peer.v1.PledgeMember
+	10, // 14: vtop.peer.v1.PledgeRequest.members:type_name -> vtop.peer.v1.PledgeMember
+	9,  // 15: vtop.peer.v1.PledgeResponse.pledge:type_name -> vtop.peer.v1.PledgeState
+	8,  // 16: vtop.peer.v1.PledgeResponse.node:type_name -> vtop.peer.v1.NodeInfo
+	8,  // 17: vtop.peer.v1.JoinRequest.node:type_name -> vtop.peer.v1.NodeInfo
+	1,  // 18: vtop.peer.v1.JoinResponse.outcome:type_name -> vtop.peer.v1.JoinOutcome
+	4,  // 19: vtop.peer.v1.JoinResponse.leader:type_name -> vtop.peer.v1.LeaderHint
+	4,  // 20: vtop.peer.v1.ReadIndexResponse.leader:type_name -> vtop.peer.v1.LeaderHint
+	29, // 21: vtop.peer.v1.FenceRequest.items:type_name -> vtop.peer.v1.FenceItem
+	5,  // 22: vtop.peer.v1.FenceItem.range:type_name -> vtop.peer.v1.Range
+	31, // 23: vtop.peer.v1.FenceResponse.results:type_name -> vtop.peer.v1.FenceResult
+	0,  // 24: vtop.peer.v1.FenceResult.code:type_name -> vtop.peer.v1.Code
+	6,  // 25: vtop.peer.v1.FenceResult.runs:type_name -> vtop.peer.v1.EpochRun
+	33, // 26: vtop.peer.v1.LogEndsRequest.items:type_name -> vtop.peer.v1.LogEndsItem
+	5,  // 27: vtop.peer.v1.LogEndsItem.range:type_name -> vtop.peer.v1.Range
+	35, // 28: vtop.peer.v1.LogEndsResponse.results:type_name -> vtop.peer.v1.LogEndsResult
+	0,  // 29: vtop.peer.v1.LogEndsResult.code:type_name -> vtop.peer.v1.Code
+	39, // 30: vtop.peer.v1.WatermarksRequest.items:type_name -> vtop.peer.v1.WatermarksItem
+	5,  // 31: vtop.peer.v1.WatermarksItem.range:type_name -> vtop.peer.v1.Range
+	41, // 32: vtop.peer.v1.WatermarksResponse.results:type_name -> vtop.peer.v1.WatermarksResult
+	5,  // 33: vtop.peer.v1.ReadLogRequest.range:type_name -> vtop.peer.v1.Range
+	5,  // 34: vtop.peer.v1.TransferLeaseRequest.range:type_name -> vtop.peer.v1.Range
+	11, // 35: vtop.peer.v1.PeerService.Identify:input_type -> vtop.peer.v1.IdentifyRequest
+	16, // 36: vtop.peer.v1.PeerService.Pledge:input_type -> vtop.peer.v1.PledgeRequest
+	18, // 37: vtop.peer.v1.PeerService.Join:input_type -> vtop.peer.v1.JoinRequest
+	20, // 38: vtop.peer.v1.PeerService.Propose:input_type -> vtop.peer.v1.ProposeRequest
+	22, // 39: vtop.peer.v1.PeerService.ReadIndex:input_type -> vtop.peer.v1.ReadIndexRequest
+	28, // 40: vtop.peer.v1.PeerService.Fence:input_type -> vtop.peer.v1.FenceRequest
+	32, // 41: vtop.peer.v1.PeerService.LogEnds:input_type -> vtop.peer.v1.LogEndsRequest
+	38, // 42: vtop.peer.v1.PeerService.Watermarks:input_type -> vtop.peer.v1.WatermarksRequest
+	42, // 43: vtop.peer.v1.PeerService.ReadLog:input_type -> vtop.peer.v1.ReadLogRequest
+	36, // 44: vtop.peer.v1.PeerService.PrepareCompaction:input_type -> vtop.peer.v1.PrepareCompactionRequest
+	44, // 45: vtop.peer.v1.PeerService.TransferLease:input_type -> vtop.peer.v1.TransferLeaseRequest
+	24, // 46: vtop.peer.v1.PeerService.WaitApplied:input_type -> vtop.peer.v1.WaitAppliedRequest
+	26, // 47: vtop.peer.v1.PeerService.AppendAudit:input_type -> vtop.peer.v1.AppendAuditRequest
+	12, // 48: vtop.peer.v1.PeerService.Identify:output_type -> vtop.peer.v1.IdentifyResponse
+	17, // 49: vtop.peer.v1.PeerService.Pledge:output_type -> vtop.peer.v1.PledgeResponse
+	19, // 50: vtop.peer.v1.PeerService.Join:output_type -> vtop.peer.v1.JoinResponse
+	21, // 51: vtop.peer.v1.PeerService.Propose:output_type -> vtop.peer.v1.ProposeResponse
+	23, // 52: vtop.peer.v1.PeerService.ReadIndex:output_type -> vtop.peer.v1.ReadIndexResponse
+	30, // 53: vtop.peer.v1.PeerService.Fence:output_type -> vtop.peer.v1.FenceResponse
+	34, // 54: vtop.peer.v1.PeerService.LogEnds:output_type -> vtop.peer.v1.LogEndsResponse
+	40, // 55: vtop.peer.v1.PeerService.Watermarks:output_type -> vtop.peer.v1.WatermarksResponse
+	43, // 56: vtop.peer.v1.PeerService.ReadLog:output_type -> vtop.peer.v1.ReadLogResponse
+	37, // 57: vtop.peer.v1.PeerService.PrepareCompaction:output_type -> vtop.peer.v1.PrepareCompactionResponse
+	45, // 58: vtop.peer.v1.PeerService.TransferLease:output_type -> vtop.peer.v1.TransferLeaseResponse
+	25, // 59: vtop.peer.v1.PeerService.WaitApplied:output_type -> vtop.peer.v1.WaitAppliedResponse
+	27, // 60: vtop.peer.v1.PeerService.AppendAudit:output_type -> vtop.peer.v1.AppendAuditResponse
+	48, // [48:61] is the sub-list for method output_type
+	35, // [35:48] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_transport_peerpb_peer_proto_init() }
@@ -3388,7 +3581,7 @@ func file_transport_peerpb_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_transport_peerpb_peer_proto_rawDesc), len(file_transport_peerpb_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   42,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

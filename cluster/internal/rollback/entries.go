@@ -44,12 +44,7 @@ func (k *Keeper) KeepEntries(log raft.LogStore, first, last, committed uint64) e
 		k.log.Error("the Raft group has lost committed entries that this node still has; setting them aside",
 			"first", first, "last", last, "dir", k.dir)
 	}
-	err := k.write(fmt.Sprintf("%s-%d-%d%s", prefix, first, last, entriesSuffix), func(emit func([]byte) error) error {
-		return k.NoteEntries(log, first, last, func(l *raft.Log) error {
-			line, err := json.Marshal(entryOf(l))
-			return cmp.Or(err, emit(append(line, '\n')))
-		})
-	})
+	err := k.writeEntries(prefix, log, first, last)
 	if prefix == committedPrefix {
 		return err
 	}
@@ -58,6 +53,15 @@ func (k *Keeper) KeepEntries(log raft.LogStore, first, last, committed uint64) e
 		return k.NoteEntries(log, first, last, nil)
 	}
 	return nil
+}
+
+func (k *Keeper) writeEntries(prefix string, log raft.LogStore, first, last uint64) error {
+	return k.write(fmt.Sprintf("%s-%d-%d%s", prefix, first, last, entriesSuffix), func(emit func([]byte) error) error {
+		return k.NoteEntries(log, first, last, func(l *raft.Log) error {
+			line, err := json.Marshal(entryOf(l))
+			return cmp.Or(err, emit(append(line, '\n')))
+		})
+	})
 }
 
 // NoteEntries remembers the floors in a part of Raft's log, and passes each entry to visit, unless that is nil.
@@ -70,7 +74,8 @@ func (k *Keeper) NoteEntries(log raft.LogStore, first, last uint64, visit func(*
 			return err
 		}
 		if l.Type == raft.LogCommand {
-			k.noteCommand(l.Data)
+			cmd, _ := fsm.Decode(l.Data) // other entries prove nothing
+			k.noteCommand(cmd)
 		}
 		if visit != nil {
 			if err := visit(&l); err != nil {
@@ -108,7 +113,8 @@ func (k *Keeper) dropUndecided() error {
 	return err
 }
 
-func (k *Keeper) readFloors(name string) error {
+// readCommands passes the commands in a file with Raft entries to visit, and nil for every other entry.
+func (k *Keeper) readCommands(name string, visit func(fsm.Command)) error {
 	f, size, err := vfs.OpenSized(k.fs, filepath.Join(k.dir, name))
 	if err != nil {
 		return err
@@ -121,6 +127,7 @@ func (k *Keeper) readFloors(name string) error {
 		} else if err != nil {
 			return err
 		}
-		k.noteCommand(e.Data)
+		cmd, _ := fsm.Decode(e.Data)
+		visit(cmd)
 	}
 }

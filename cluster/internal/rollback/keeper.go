@@ -28,6 +28,8 @@ const (
 	recordsPrefix, recordsSuffix = "committed-records", ".log"
 	// committedPrefix is for Raft entries that were known to be committed, and undecidedPrefix for all others.
 	committedPrefix, undecidedPrefix, entriesSuffix = "committed-raft", "replaced-raft", ".jsonl"
+	// forkedPrefix is for the entries of KeepFork, until their records are kept too.
+	forkedPrefix = "forked-raft"
 )
 
 // Kept is one file with committed data.
@@ -65,12 +67,9 @@ func Open(fsys vfs.FS, storeDir string, log hclog.Logger) (*Keeper, error) {
 		return nil, err
 	}
 	for _, name := range names {
-		if kept, ok := parseName(name); ok {
-			kept.Path = filepath.Join(k.dir, name)
-			k.kept = append(k.kept, kept)
-		}
+		k.list(name)
 		if strings.HasSuffix(name, entriesSuffix) {
-			if err := k.readFloors(name); err != nil {
+			if err := k.readCommands(name, k.noteCommand); err != nil {
 				log.Warn("failed to read Raft entries that were set aside", "file", name, "error", err)
 			}
 		}
@@ -124,13 +123,18 @@ func (k *Keeper) write(name string, fill func(emit func([]byte) error) error) er
 	if err != nil {
 		return fmt.Errorf("set data aside before truncating it: %w", err)
 	}
+	k.list(name)
+	return nil
+}
+
+// list adds a file to those that List returns, if it has committed data.
+func (k *Keeper) list(name string) {
 	if kept, ok := parseName(name); ok {
-		kept.Path = path
+		kept.Path = filepath.Join(k.dir, name)
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		if !slices.Contains(k.kept, kept) {
 			k.kept = append(k.kept, kept)
 		}
 	}
-	return nil
 }

@@ -67,9 +67,8 @@ func (k *Keeper) NoteState(state *fsm.State) {
 	}
 }
 
-// noteCommand remembers the floors that an encoded command reports.
-func (k *Keeper) noteCommand(encoded []byte) {
-	cmd, _ := fsm.Decode(encoded) // other entries prove nothing
+// noteCommand remembers the floors that a command reports.
+func (k *Keeper) noteCommand(cmd fsm.Command) {
 	if report, ok := cmd.(*fsm.ReportFloors); ok {
 		for _, item := range report.Items {
 			k.noteFloor(item.Range, floor{item.Epoch, item.Floor})

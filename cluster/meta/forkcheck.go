@@ -1,0 +1,89 @@
+package meta
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/rollback"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
+	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/transport"
+	"github.com/vtop-log/vtop/transport/peerpb"
+)
+
+// compareLogs sets forkAt and sameLog in the answers. It runs before this node's Raft server starts.
+func (m *Meta) compareLogs(answers []answer) {
+	if !feature.Enabled(feature.LogComparison, m.cfg.Level) {
+		return
+	}
+	inParallel(len(answers), func(i int) {
+		a := &answers[i]
+		if a.resp == nil || a.cluster() != m.cfg.Who.Self().Cluster.String() {
+			return
+		}
+		compared := false
+		err := raftdb.Guard(func() (err error) {
+			a.forkAt, err = rollback.FindFork(m.db().Log, func(last, count uint64) (rollback.Excerpt, error) {
+				e, err := m.askForExcerpt(a.addr, last, count)
+				compared = e != nil
+				return excerptFrom(e), err
+			})
+			return err
+		})
+		if a.sameLog = compared && a.forkAt == 0; err != nil {
+			a.resp, a.err = nil, err // ask again
+		}
+	})
+}
+
+func (m *Meta) askForExcerpt(addr string, last, count uint64) (*peerpb.LogExcerpt, error) {
+	ctx, cancel := context.WithTimeout(m.ctx, joinTimeout)
+	defer cancel()
+	resp, err := transport.Identify.CallAt(ctx, m.cfg.Peers, transport.Target{Addr: addr},
+		&peerpb.IdentifyRequest{ExcerptLast: last, ExcerptCount: count})
+	return resp.GetExcerpt(), err
+}
+
+// excerptFor returns the entries that a request asks for. It is nil if this node's log is damaged or an old copy.
+func (m *Meta) excerptFor(req *peerpb.IdentifyRequest) *peerpb.LogExcerpt {
+	db := m.db()
+	if req.GetExcerptCount() == 0 || db.Damage != nil || m.isRestored() && !m.Joined() {
+		return nil
+	}
+	var e rollback.Excerpt
+	if err := raftdb.Guard(func() (err error) {
+		e, err = rollback.ReadExcerpt(db.Log, req.GetExcerptLast(), req.GetExcerptCount())
+		return err
+	}); err != nil {
+		m.log.Warn("failed to read Raft's log for another node", "error", err)
+		return nil
+	}
+	out := &peerpb.LogExcerpt{First: e.First, Terms: e.Terms, Checksums: e.Sums}
+	for _, g := range e.Grants {
+		out.Grants = append(out.Grants, &peerpb.LoggedGrant{TopicId: transport.UUIDBytes(g.Range.Topic),
+			RangeIndex: g.Range.Index, Epoch: int32(g.Epoch), Index: g.Index, Checksum: g.Sum})
+	}
+	return out
+}
+
+func excerptFrom(e *peerpb.LogExcerpt) rollback.Excerpt {
+	out := rollback.Excerpt{First: e.GetFirst(), Terms: e.GetTerms(), Sums: e.GetChecksums()}
+	for _, g := range e.GetGrants() {
+		topic, _ := transport.UUIDFrom("topic_id", g.GetTopicId()) // an unreadable id is zero, which matches no topic
+		out.Grants = append(out.Grants, rollback.Grant{Range: vtop.Range{Topic: topic, Index: g.GetRangeIndex()},
+			Epoch: vtop.Epoch(g.GetEpoch()), Index: g.GetIndex(), Sum: g.GetChecksum()})
+	}
+	return out
+}
+
+// leaveFork gives up this node's history for that of the Raft leader. The entries and records of that history are kept.
+func (m *Meta) leaveFork(at uint64) error {
+	if k := m.cfg.Keeper; k != nil {
+		if err := k.KeepFork(m.db().Log, at); err != nil {
+			return err
+		}
+	}
+	return m.noteRestored(fmt.Sprintf("the Raft leader has another history from entry %d on, probably because a "+
+		"majority ran on old copies of its disks", at))
+}
