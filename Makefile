@@ -6,7 +6,7 @@ FUZZTIME    ?= 60s
 STATICCHECK := $(GO) tool -modfile=tools/go.mod staticcheck
 
 .PHONY: kafka-diff kafka-diff-short kafka-diff-mutants
-.PHONY: help install static package package-test quick ecosystem ecosystem-short upgrade-test
+.PHONY: help docs install static package package-test quick ecosystem ecosystem-short upgrade-test
 .PHONY: build test race check fmt vet lint generated tidy sim metasim sim-mutants fuzz cluster-test repair-test chaos chaos-mixed chaos-long clients bench clean
 
 # Without cgo, as in the packages: see cmd/vtopd/timerslack_linux.go.
@@ -59,6 +59,13 @@ lint:
 generated:
 	./tools/generate.sh --check
 
+# One package at a time, because several write to the same page.
+docs: ## regenerate the tables in the docs, and the sample configuration
+	VTOP_UPDATE_DOCS=1 $(GO) test -count=1 -p 1 -run '^TestDocs_|^TestRoutes_RolesAreAsDocumented$$' \
+		. ./cluster/inspect/... ./cmd/vtopd ./kafka ./topicconfig
+	$(GO) test -count=1 -run '^TestSample_IsUpToDate$$' ./cmd/vtopd -update
+	$(GO) test -count=1 -tags cluster -run '^TestDocs_' ./test/kafkadiff -update
+
 tidy:
 	$(GO) mod tidy -diff
 
@@ -101,7 +108,7 @@ chaos-mixed: build ## a short chaos run with half of the nodes on the latest rel
 chaos-long: build ## repeat chaos on new clusters for MINUTES=60, starting at SEED
 	$(CHAOS) VTOP_CHAOS_MINUTES=$(or $(MINUTES),60) $(GO) test -tags cluster -count=1 -timeout 0 -v -run '^TestChaos$$' ./test/chaos
 
-clients: build ## test Kafka clients and write test/clients/README.md: PARTS="vtop secure paused old migrate tools franz kfake", also apache
+clients: build ## test Kafka clients and write the results into the docs: PARTS="vtop secure paused old migrate tools franz kfake", also apache
 	./tools/clients.sh $(PARTS)
 
 kafka-diff: build ## compare vtop with Apache Kafka on generated scripts: RUNS=1000, starting at SEED=1 (needs Java and Maven)
@@ -114,9 +121,10 @@ kafka-diff-short: build ## the same with a few seeds
 kafka-diff-mutants: ## insert known bugs and check that the comparison with Kafka finds each one
 	VTOP_DIFF_MUTANTS=all $(GO) test -tags cluster -count=1 -timeout 60m -v -run AreFound ./test/kafkadiff
 
-ecosystem: build ## test Kafka Streams, Connect, Flink and other programs, and write test/ecosystem/README.md
+ecosystem: build ## test Kafka Streams, Connect, Flink and other programs, and write the results into the docs
 	VTOP_BIN=$(CURDIR)/bin VTOP_ECOSYSTEM_DOC=$(CURDIR)/test/ecosystem/README.md \
-	$(GO) test -tags cluster -count=1 -timeout 90m -v ./test/ecosystem
+	$(GO) test -tags cluster -count=1 -timeout 90m -v ./test/ecosystem; status=$$?; \
+	VTOP_UPDATE_DOCS=1 $(GO) test -count=1 -run '^TestDocs_Clients$$' . && exit $$status
 
 ecosystem-short: build ## test only Kafka Streams and Connect (needs Java and Maven)
 	GOFLAGS="$$($(GO) env GOFLAGS) -short" ./tools/cluster-test.sh ./test/ecosystem

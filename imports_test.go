@@ -29,6 +29,7 @@ var layers = []struct {
 	{"topicconfig", []string{""}, "a topic's configuration is values and their checks"},
 	{featureTable, nil, "the table of feature levels is below everything that has a format, so all may import it"},
 	{"internal/input", nil, "all that reads what people type or save uses one set of parsers"},
+	{"internal/doctest", nil, "tests of any package compare the docs with its tables"},
 	{"internal/plain", nil, "all that prints a client's text uses one filter"},
 	{"internal/traffic", []string{""}, "the Kafka API counts what clients do, and the admin API reads it"},
 	{"loglimit", nil, "log lines that remote hosts cause: every port uses it"},

@@ -16,7 +16,7 @@ import (
 )
 
 // This file sends every version of every API that ApiVersions lists, and compares the responses with the table in
-// docs/reference.md. It does not read the server's own table.
+// docs/reference.md. So it finds a handler that does not check what its row in permissions.go says.
 
 // documented is one row of that table.
 type documented struct {

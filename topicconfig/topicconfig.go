@@ -254,7 +254,7 @@ const (
 
 // RollBytes is the size at which a segment is closed: segment.bytes, or retention.bytes if that is less. Retention
 // deletes only whole segments, so a larger segment would keep far more data than requested. This way a range has less
-// than twice retention.bytes plus one batch.
+// than twice retention.bytes plus one batch, unless that limit is below leastRollBytes.
 func (c Config) RollBytes() int64 {
 	if c.RetentionBytes < 0 {
 		return c.SegmentBytes

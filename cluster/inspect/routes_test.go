@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -20,6 +19,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop/audit"
+	"github.com/vtop-log/vtop/internal/doctest"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
@@ -110,7 +110,7 @@ func TestRoutes_OnlyHealthChecksNeedNoCertificate(t *testing.T) {
 // Every call of the admin port is made with every role, and the results are the table in docs/reference.md.
 func TestRoutes_RolesAreAsDocumented(t *testing.T) {
 	words := map[bool]string{true: "yes", false: "no"}
-	var rows []string
+	var rows [][]string
 	for _, c := range New(nil, nil, hclog.NewNullLogger()).Handler(nil, http.NotFoundHandler(), http.NotFoundHandler()).
 		Calls() {
 		if served(t, c, "") || served(t, c, "guest") {
@@ -120,19 +120,20 @@ func TestRoutes_RolesAreAsDocumented(t *testing.T) {
 		if viewer && c.Method != "" && c.Method != http.MethodGet {
 			t.Errorf("a viewer may make the change %v", c)
 		}
-		rows = append(rows, fmt.Sprintf("| `%s` | %s | %s | %s |\n", strings.TrimSpace(c.Method+" "+c.Path), words[viewer],
-			words[served(t, c, "operator")], words[served(t, c, "node")]))
+		rows = append(rows, []string{"`" + strings.TrimSpace(c.Method+" "+c.Path) + "`", words[viewer],
+			words[served(t, c, "operator")], words[served(t, c, "node")]})
 	}
-	slices.SortFunc(rows, func(a, b string) int {
-		return cmp.Or(cmp.Compare(pathInRow.FindString(a), pathInRow.FindString(b)), cmp.Compare(a, b))
+	slices.SortFunc(rows, func(a, b []string) int {
+		return cmp.Or(slices.Compare(b[1:], a[1:]), cmp.Compare(pathInRow.FindString(a[0]), pathInRow.FindString(b[0])),
+			cmp.Compare(a[0], b[0]))
 	})
-	want := "<!-- roles -->\n| call | viewer | admin | node |\n| --- | --- | --- | --- |\n" + strings.Join(rows, "") +
-		"<!-- end -->\n"
-	page, err := os.ReadFile("../../docs/reference.md")
-	if err != nil {
-		t.Fatal(err)
+	table := [][]string{{"calls", "viewer", "admin", "node"}}
+	for _, row := range rows { // calls with the same roles share a row, four at most
+		if last := table[len(table)-1]; slices.Equal(last[1:], row[1:]) && strings.Count(last[0], ", ") < 3 {
+			last[0] += ", " + row[0]
+		} else {
+			table = append(table, row)
+		}
 	}
-	if !strings.Contains(string(page), want) {
-		t.Errorf("docs/reference.md does not match the admin port. If the change is intended, use this table:\n%s", want)
-	}
+	doctest.Table(t, doctest.Reference, "roles", table)
 }

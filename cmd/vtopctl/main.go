@@ -23,13 +23,13 @@ import (
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
-// Exit codes of vtopctl, documented in docs/reference.md.
+// Exit codes of vtopctl. Their comments are the table in docs/reference.md.
 const (
-	exitOK          = 0
-	exitFailed      = 1 // the operation failed, or a check did not pass
-	exitUsage       = 2 // wrong usage, or no node could be reached
-	exitRefused     = 3 // refused, or a segment is damaged
-	exitInterrupted = 130
+	exitOK          = 0   // success
+	exitFailed      = 1   // the operation failed, or a check did not pass
+	exitUsage       = 2   // wrong usage, or no node could be reached
+	exitRefused     = 3   // the request, a login or a certificate was refused, or a segment is damaged
+	exitInterrupted = 130 // interrupted; an operation that has started continues in the cluster
 	defaultPort     = "9642"
 	defaultEndpoint = "127.0.0.1:" + defaultPort
 )

@@ -1,11 +1,12 @@
 package main
 
-// Exit codes of vtopd, documented in docs/reference.md. A supervisor restarts the process on all but exitUsage.
-// A crash ends the process with a signal instead: see abortOnCrash.
+// Exit codes of vtopd. Their comments are the table in docs/reference.md. A supervisor restarts the process on all but
+// exitUsage. A crash ends the process with a signal instead: see abortOnCrash.
 const (
-	exitOK     = 0
+	exitOK     = 0 // stopped on request
 	exitFailed = 1 // could not start or continue; the last log line has the reason
-	// the settings are invalid, or the data directory's identity is damaged; a restart would not help
+	// a restart won't help: invalid settings, a build older than the cluster's feature level, a damaged
+	// `store/identity`, or a disk from before a recovery of the metadata
 	exitUsage     = 2
-	exitDiskStall = 5 // the disk watchdog ended the process: the disk hung past --disk-stall-limit
+	exitDiskStall = 5 // the disk hung for longer than `--disk-stall-limit`
 )

@@ -61,7 +61,7 @@ var intendedDifferences = []intended{
 		kafka: "supports transactions", vtop: "TRANSACTIONAL_ID_AUTHORIZATION_FAILED, which clients don't retry"},
 
 	// Fetch, ListOffsets and OffsetForLeaderEpoch
-	{when: "A fetch asks for a session", kafka: "opens one", vtop: "returns [session id 0](#fetch-sessions)",
+	{when: "A fetch asks for a session", kafka: "opens one", vtop: "returns [session id 0](#requests)",
 		matches: func(d *difference) bool {
 			f, _ := d.step.action.(fetch)
 			return f.Session && d.path == "SessionID" && d.vtop == "0"
@@ -114,7 +114,7 @@ var intendedDifferences = []intended{
 				(strings.HasSuffix(d.path, "].Source") || strings.Contains(d.path, ".ConfigSynonyms["))
 		}},
 	{when: "`min.insync.replicas` exceeds the majority of the replicas, or `unclean.leader.election.enable` is true",
-		kafka: "accepts it", vtop: "INVALID_CONFIG: [`acks=all`](#what-acks-promises) always means a majority",
+		kafka: "accepts it", vtop: "INVALID_CONFIG: [`acks=all`](guarantees.md#the-promises) always means a majority",
 		matches: func(d *difference) bool {
 			set := d.setting()
 			n, _ := strconv.Atoi(strings.TrimSpace(set.value))

@@ -1,0 +1,153 @@
+package vtop_test
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/vtop-log/vtop/internal/doctest"
+)
+
+// tablesOf returns the tables in the section of a page whose heading starts with title. Each has its header first.
+func tablesOf(t *testing.T, page, title string) (tables [][][]string) {
+	t.Helper()
+	_, section, _ := strings.Cut(doctest.Read(t, page), "# "+title)
+	section, _, _ = strings.Cut(section, "\n## ")
+	for _, text := range regexp.MustCompile(`(?m)(^\|.*\n)+`).FindAllString(section, -1) {
+		var rows [][]string
+		for line := range strings.Lines(text) {
+			if !strings.HasPrefix(line, "| ---") {
+				rows = append(rows, strings.Split(strings.TrimSuffix(line[2:], " |\n"), " | "))
+			}
+		}
+		tables = append(tables, rows)
+	}
+	if len(tables) == 0 {
+		t.Fatalf("%s has no table under the heading %q", page, title)
+	}
+	return tables
+}
+
+func TestDocs_ReadmeRepeatsTheFigures(t *testing.T) {
+	measured := tablesOf(t, "docs/performance.md", "Figures")[0]
+	for _, row := range tablesOf(t, "README.md", "Figures")[0] {
+		if !slices.ContainsFunc(measured, func(m []string) bool { return slices.Equal(m[:2], row) }) {
+			t.Errorf("README.md has the figure %q, which is not a row of docs/performance.md", row)
+		}
+	}
+}
+
+// A test cannot read the picture. So it has the picture's figures here, and notices another picture by its hash.
+func TestDocs_PictureShowsTheFigures(t *testing.T) {
+	const hash, typical, longest = "8982730c853619b9", "777 ms", "1.5 s"
+	if got := fmt.Sprintf("%.8x", sha256.Sum256([]byte(doctest.Read(t, "docs/drill-report.png")))); got != hash {
+		t.Errorf("the picture has the hash %s, want %s: copy its new figures into this test and the docs", got, hash)
+	}
+	for _, want := range []string{"| median " + typical + ", longest " + longest + " |",
+		"a typical pause of " + typical + " and a longest of " + longest + "](docs/drill-report.png)"} {
+		if !strings.Contains(doctest.Read(t, "README.md"), want) {
+			t.Errorf("README.md lacks the picture's figures: %q", want)
+		}
+	}
+}
+
+func TestDocs_FiguresNameTheirBenchmarks(t *testing.T) {
+	tests := testsByName(t)
+	for _, row := range tablesOf(t, "docs/performance.md", "Figures")[0][1:] {
+		name := strings.Trim(row[len(row)-1], "`")
+		if _, ok := tests["test/bench: Benchmark"+name]; !ok && !strings.HasPrefix(name, "vtopctl ") {
+			t.Errorf("the figure %q names %q, which is not a benchmark of test/bench", row[0], name)
+		}
+	}
+}
+
+func TestDocs_ExitCodes(t *testing.T) {
+	for program, path := range map[string]string{"vtopd": "cmd/vtopd/exit.go", "vtopctl": "cmd/vtopctl/main.go"} {
+		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments)
+		if err != nil {
+			t.Fatal(err)
+		}
+		rows := [][]string{{"`" + program + "`", "meaning"}}
+		for node := range ast.Preorder(file) {
+			if spec, ok := node.(*ast.ValueSpec); ok && strings.HasPrefix(spec.Names[0].Name, "exit") {
+				meaning := strings.Fields(cmp.Or(spec.Comment.Text(), spec.Doc.Text()))
+				rows = append(rows, []string{spec.Values[0].(*ast.BasicLit).Value, strings.Join(meaning, " ")})
+			}
+		}
+		doctest.Table(t, doctest.Reference, program+" exit codes", rows)
+	}
+}
+
+// The page must explain every kind of problem, and quote only first lines that the status can have.
+func TestDocs_TroubleshootingMatchesTheStatus(t *testing.T) {
+	const page = "docs/troubleshooting.md"
+	source := strings.Join(grep(t, "-h", `"`, "--", "cluster/inspect/*.go", ":!*_test.go"), "\n")
+	kinds := fmt.Sprint(tablesOf(t, page, "By the kind"))
+	for _, m := range regexp.MustCompile(`\b(?:[kK]ind[A-Z]\w* += |Kind: )"([a-z_]+)"`).FindAllStringSubmatch(source, -1) {
+		if !strings.Contains(kinds, "`"+m[1]+"`") {
+			t.Errorf("%s does not explain the problem %s", page, m[1])
+		}
+	}
+	for _, row := range tablesOf(t, page, "By the first line")[0] {
+		for _, quote := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(row[0], -1) {
+			if !strings.Contains(source, quote[1]) {
+				t.Errorf("%s quotes %q, which is not a text of cluster/inspect", page, quote[1])
+			}
+		}
+	}
+}
+
+// The table of clients and programs sums up the reports that "make clients" and "make ecosystem" write.
+func TestDocs_Clients(t *testing.T) {
+	const report = "test/clients/README.md"
+	current, old := tablesOf(t, report, "Versions"), tablesOf(t, report, "Releases of 2024")
+	results := slices.Concat(current[1:], tablesOf(t, report, "With TLS"), tablesOf(t, report, "Consumers that"))
+	rows := [][]string{{"client or program", "version", "result", "its release of 2024"}}
+	for _, client := range current[0][1:] {
+		earlier := "–"
+		if i := slices.IndexFunc(old[0], func(row []string) bool { return row[0] == client[0] }); i >= 0 {
+			earlier = old[0][i][1] + ": " + summary(client[0], old[1:])
+		}
+		rows = append(rows, []string{client[0], client[1], summary(client[0], results), earlier})
+	}
+	for _, program := range tablesOf(t, "test/ecosystem/README.md", "Ecosystem")[0][1:] {
+		result, _, _ := strings.Cut(program[3], ":")
+		rows = append(rows, []string{program[0], program[1], strings.Replace(result, "**works**", "works", 1), "–"})
+	}
+	doctest.Table(t, "docs/kafka.md", "clients", rows)
+}
+
+// summary describes a client's column in tables that have one row for each feature.
+func summary(client string, tables [][][]string) string {
+	features := map[string][]string{} // by result, without its footnote
+	for _, table := range tables {
+		column := slices.Index(table[0], client)
+		for _, row := range table[1:] {
+			result, _, _ := strings.Cut(row[column], " (")
+			feature := row[0]
+			if result == "–" && strings.HasPrefix(feature, "KIP-848") {
+				feature = "KIP-848"
+			}
+			if !slices.Contains(features[result], feature) {
+				features[result] = append(features[result], feature)
+			}
+		}
+	}
+	var parts []string
+	if len(features["**no**"])+len(features["did not run"]) == 0 {
+		parts = []string{"works"}
+	}
+	for _, kind := range [][2]string{{"**no**", "**fails**"}, {"did not run", "did not run"}, {"–", "the client lacks"}} {
+		if list := features[kind[0]]; len(list) > 0 {
+			parts = append(parts, kind[1]+": "+strings.Join(list, ", "))
+		}
+	}
+	return strings.Join(parts, "; ")
+}
