@@ -8,6 +8,8 @@ import (
 
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/credential"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -36,18 +38,18 @@ func changeAccess(ctx context.Context, n *cluster.Node, cmd fsm.Command) (*admin
 		err = cmp.Or(err, item.Err())
 	}
 	if err != nil || len(nodes) == 0 {
-		return nil, refusal(err)
+		return nil, lookup.Refusal(err)
 	}
-	return &adminapi.Unconfirmed{Nodes: nodeNames(nodes), LeaseMS: n.LeaseTime().Milliseconds()}, nil
+	return &adminapi.Unconfirmed{Nodes: lookup.NodeNames(nodes), LeaseMS: n.LeaseTime().Milliseconds()}, nil
 }
 
 func listUsers(_ context.Context, n *cluster.Node, _ adminapi.None) ([]adminapi.User, error) {
-	return convert(slices.Collect(n.State().Access().Users()), describeUser), nil
+	return lookup.Convert(slices.Collect(n.State().Access().Users()), describeUser), nil
 }
 
 func describeUser(u *fsm.User) adminapi.User {
 	return adminapi.User{Name: u.Name,
-		Mechanisms: convert(u.Credentials, func(c credential.Credential) string { return c.Mechanism.String() })}
+		Mechanisms: lookup.Convert(u.Credentials, func(c credential.Credential) string { return c.Mechanism.String() })}
 }
 
 // userDetail adds the ACLs that name a user, who need not exist.
@@ -84,7 +86,7 @@ func createUser(ctx context.Context, n *cluster.Node, req adminapi.CreateUserReq
 }
 
 func allowEverything(principal string) []acl.Entry {
-	return convert([]acl.ResourceType{acl.Topic, acl.Group, acl.Cluster, acl.TransactionalID},
+	return lookup.Convert([]acl.ResourceType{acl.Topic, acl.Group, acl.Cluster, acl.TransactionalID},
 		func(t acl.ResourceType) acl.Entry {
 			e := acl.Entry{Type: t, Pattern: acl.Literal, Name: acl.Wildcard, Principal: principal, Host: acl.Wildcard,
 				Operation: acl.All, Permission: acl.Allow}
@@ -173,11 +175,7 @@ func alterACLs(ctx context.Context, n *cluster.Node, req adminapi.ACLsRequest,
 }
 
 func getACLStatus(_ context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.ACLStatus, error) {
-	return aclStatus(n.State().Access()), nil
-}
-
-func aclStatus(access *fsm.Access) *adminapi.ACLStatus {
-	return &adminapi.ACLStatus{Mode: access.Mode().String(), ACLs: access.ACLs().Len(), Users: count(access.Users())}
+	return diagnosis.AclStatus(n.State().Access()), nil
 }
 
 func setACLMode(ctx context.Context, n *cluster.Node, req adminapi.ACLModeRequest) (*adminapi.ACLStatus, error) {
@@ -197,7 +195,7 @@ func setACLMode(ctx context.Context, n *cluster.Node, req adminapi.ACLModeReques
 	if err != nil {
 		return nil, err
 	}
-	out := aclStatus(n.State().Access())
+	out := diagnosis.AclStatus(n.State().Access())
 	out.Unconfirmed = unconfirmed
 	return out, nil
 }

@@ -12,7 +12,7 @@ import (
 
 func TestBalance(t *testing.T) {
 	w := newWorld(t)
-	if b := w.look().balance(); len(b.Nodes) != 4 || b.Nodes[0].Bytes != 8000 || b.Nodes[0].First != 1 ||
+	if b := w.survey().Balance(); len(b.Nodes) != 4 || b.Nodes[0].Bytes != 8000 || b.Nodes[0].First != 1 ||
 		b.Nodes[3].Replicas != 0 || len(b.Moves) != 0 {
 		t.Fatalf("one replica more or less is no difference that a move would end: %+v", b)
 	}
@@ -27,7 +27,7 @@ func TestBalance(t *testing.T) {
 	w.apply(more)
 	w.apply(grants)
 	w.apply(starts)
-	b := w.look().balance()
+	b := w.survey().Balance()
 	if len(b.Moves) != 3 || b.Moves[0].To != "n4" || b.Moves[0].Range != "more/0" || len(b.Moves[0].Target) != 3 {
 		t.Fatalf("moves %+v, want three to n4", b.Moves)
 	}
@@ -41,15 +41,15 @@ func TestBalance(t *testing.T) {
 			Settling: map[vtop.NodeName]time.Duration{"n2": 21 * time.Second}}, 1000},
 		"repairs come first": {controller.Balancing{Blocked: "repairs come first"}, adminapi.Unknown},
 	} {
-		p := w.look()
-		p.raftLeader.Healing = &adminapi.LocalHealing{Balancing: localBalancing(c.leader)}
-		if got := p.balance().Waiting; got == nil || *got != (adminapi.BalanceWait{Reason: reason, LeftMS: c.leftMS}) {
+		p := w.survey()
+		p.RaftLeader.Healing = &adminapi.LocalHealing{Balancing: localBalancing(c.leader)}
+		if got := p.Balance().Waiting; got == nil || *got != (adminapi.BalanceWait{Reason: reason, LeftMS: c.leftMS}) {
 			t.Errorf("got %+v, want %d ms and %q", got, c.leftMS, reason)
 		}
 	}
 	w.down["n4"] = true
 	w.apply(&fsm.SetBalance{Paused: true, Why: "at night"})
-	if b = w.look().balance(); len(b.Nodes) != 3 || !b.Paused || b.Why != "at night" {
+	if b = w.survey().Balance(); len(b.Nodes) != 3 || !b.Paused || b.Why != "at night" {
 		t.Fatalf("got %+v", b)
 	}
 }

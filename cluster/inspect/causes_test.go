@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/planner"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -27,14 +29,14 @@ func (w *world) addTopic(name string, ranges int, nodes ...vtop.NodeName) (ids [
 	return ids
 }
 
-// without stops some nodes and returns the picture. Running holders lead the ranges that addTopic created.
-func (w *world) without(down ...vtop.NodeName) *picture {
+// without stops some nodes and returns the survey. Running holders lead the ranges that addTopic created.
+func (w *world) without(down ...vtop.NodeName) *planner.Planner {
 	for _, name := range down {
 		w.down[name] = true
 	}
-	p := w.look()
+	p := w.survey()
 	for r := range w.state.Ranges() {
-		if held := p.ranges[r.Lease.Holder]; held != nil && r.ID != lines {
+		if held := p.Ranges[r.Lease.Holder]; held != nil && r.ID != lines {
 			held[r.ID] = &adminapi.LocalRange{Role: "leading", Epoch: 1, TimeLeftMS: 5000}
 		}
 	}
@@ -47,21 +49,21 @@ const slowHolder = "Availability of 1 range is unknown: it needs n3, which is al
 const isolatedLeader = "Availability is unknown: n1 is cut off from n2 and n3. Check the network, and ask another " +
 	"node with --endpoint"
 
-// withSlowHolder returns a picture in which n3 leads a range and sends heartbeats, but has not answered.
-func (w *world) withSlowHolder() *picture {
+// withSlowHolder returns a survey in which n3 leads a range and sends heartbeats, but has not answered.
+func (w *world) withSlowHolder() *planner.Planner {
 	w.addTopic("orders", 1, "n3", "n1", "n2")
 	p := w.without()
-	delete(p.locals, "n3")
-	delete(p.ranges, "n3")
-	p.unreachable["n3"] = true
+	delete(p.Locals, "n3")
+	delete(p.Ranges, "n3")
+	p.Unreachable["n3"] = true
 	return p
 }
 
-func (w *world) withFullDisks(nodes ...vtop.NodeName) *picture {
+func (w *world) withFullDisks(nodes ...vtop.NodeName) *planner.Planner {
 	p := w.without()
 	for _, name := range nodes {
-		p.locals[name].FullDisk = &adminapi.LocalFullDisk{Path: "/data", NeededBytes: 64 << 20}
-		p.locals[name].LargestTopics = []adminapi.LocalTopicSize{
+		p.Locals[name].FullDisk = &adminapi.LocalFullDisk{Path: "/data", NeededBytes: 64 << 20}
+		p.Locals[name].LargestTopics = []adminapi.LocalTopicSize{
 			{Topic: "lines", Bytes: 3 << 30}, {Topic: "logs", Bytes: 1 << 10}}
 	}
 	return p
@@ -100,20 +102,20 @@ func (w *world) loseAndRebuild(ids []vtop.Range, rebuilt int) {
 
 // situations are checked for the first line, the kinds of all root causes in order, and texts of the first cause.
 var situations = map[string]struct {
-	build          func(*world) *picture
+	build          func(*world) *planner.Planner
 	summary, kinds string
 	texts          []string
 }{
 	"healthy": {
-		func(w *world) *picture { return w.without() },
+		func(w *world) *planner.Planner { return w.without() },
 		"All ranges take writes. No problems", "", nil,
 	},
 	"one node is down": {
-		func(w *world) *picture { return w.without("n3") },
+		func(w *world) *planner.Planner { return w.without("n3") },
 		"All ranges take writes. Degraded: n3 is down. Start n3", "node_down", []string{"lines/0 has 2 of 3"},
 	},
 	"two of three replicas are away": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			w.addTopic("orders", 50, "n2", "n4", "n1")
 			return w.without("n2", "n4")
 		},
@@ -121,7 +123,7 @@ var situations = map[string]struct {
 		[]string{"n2 and n4 are down", "orders/0, orders/1, orders/2 and 47 more take no writes"},
 	},
 	"ranges need different nodes": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			w.addTopic("audit", 1, "n2", "n4")
 			w.addTopic("orders", 5, "n4")
 			return w.without("n2", "n4")
@@ -130,7 +132,7 @@ var situations = map[string]struct {
 		[]string{"audit/0 takes no writes: it needs n2 and n4"},
 	},
 	"Raft has no majority": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			w.noRaft = true
 			return w.without("n2", "n3")
 		},
@@ -138,49 +140,49 @@ var situations = map[string]struct {
 		[]string{"vtopd recover"},
 	},
 	"one Raft voter has lost its data, and another is down": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			w.noRaft = true
 			p := w.without("n3")
-			p.locals["n2"].RaftServerID = "n2/new"
+			p.Locals["n2"].RaftServerID = "n2/new"
 			return p
 		},
 		"Writes stop within 10s: Raft has no majority without n3. Start n3", "no_raft_leader node_down", nil,
 	},
 	"only this node has lost the Raft leader": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			w.noRaft = true
 			p := w.without()
-			p.locals["n3"].RaftLeaderContact = true
-			p.ranges["n1"][lines].TimeLeftMS = 0
+			p.Locals["n3"].RaftLeaderContact = true
+			p.Ranges["n1"][lines].TimeLeftMS = 0
 			return p
 		},
 		"Availability is unknown: n1 is cut off from the Raft leader. Ask n3 with --endpoint", "no_raft_leader", nil,
 	},
 	"Raft holds an election": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			w.noRaft = true
 			return w.without()
 		},
 		"Writes stop within 10s: Raft is electing a leader. Check again in a few seconds", "no_raft_leader", nil,
 	},
 	"a node restarts": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			p := w.without("n3")
-			p.locals["n3"], p.uptimes["n3"] = w.answer("n3", 0), 3*time.Second
+			p.Locals["n3"], p.Uptimes["n3"] = w.answer("n3", 0), 3*time.Second
 			return p
 		},
 		"All ranges take writes. No problems", "", nil,
 	},
 	"a node that is needed is already starting": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			p := w.without("n2", "n3")
-			p.uptimes["n3"] = 3 * time.Second
+			p.Uptimes["n3"] = 3 * time.Second
 			return p
 		},
 		"lines/0 takes no writes: it needs n2 or n3. Wait for n3 to catch up", "node_down", nil,
 	},
 	"a node lost its files": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			w.loseAndRebuild(w.addTopic("orders", 153, "n1", "n2", "n3"), 40)
 			return w.without()
 		},
@@ -188,7 +190,7 @@ var situations = map[string]struct {
 		"replica_lost", []string{"113 of 154 ranges"},
 	},
 	"a rebuild is paused": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			w.lose("n3")
 			w.apply(&fsm.SetHeal{Paused: true, Why: "maintenance", At: 1})
 			return w.without()
@@ -197,7 +199,7 @@ var situations = map[string]struct {
 		"replica_lost heal_paused", nil,
 	},
 	"two of three replicas are lost": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			w.lose("n2")
 			w.lose("n3")
 			return w.without()
@@ -206,14 +208,14 @@ var situations = map[string]struct {
 		"replica_lost replica_lost", []string{"cannot be rebuilt without a majority"},
 	},
 	"one of two replicas is lost, and the other is only stopped": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			w.loseAndRebuild(w.addTopic("orders", 1, "n4", "n3"), 0)
 			return w.without("n4")
 		},
 		"orders/0 takes no writes: it needs n4. Start n4", "node_down replica_lost", nil,
 	},
 	"one of two replicas is lost, and the other is running": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			w.loseAndRebuild(w.addTopic("orders", 5, "n1", "n2", "n3"), 5)
 			w.loseAndRebuild(w.addTopic("audit", 1, "n4", "n3"), 0)
 			return w.without()
@@ -222,101 +224,101 @@ var situations = map[string]struct {
 		"replica_lost", []string{"1 range on n3", "5 more already rebuilt"},
 	},
 	"a leader has no followers although all nodes are alive": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			w.flows["n2"], w.flows["n3"] = "connecting", "refused"
 			return w.without()
 		},
 		"lines/0 takes no writes: it needs n2 or n3. Check the vtopd log on n2 and n3", "range_unavailable", nil,
 	},
 	"a new leader waits for the first answer of a follower": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			w.flows["n2"], w.flows["n3"] = "asked to follow", "refused"
 			return w.without()
 		},
 		"lines/0 takes no writes: it needs a new leader to take over. Check again in a few seconds", "range_unavailable", nil,
 	},
 	"the network between two nodes is cut": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			p := w.without("n3")
-			p.locals["n2"].Verdicts = []adminapi.LocalVerdict{{Node: "n3", Alive: true, Incarnation: 1}}
+			p.Locals["n2"].Verdicts = []adminapi.LocalVerdict{{Node: "n3", Alive: true, Incarnation: 1}}
 			return p
 		},
 		"All ranges take writes. Degraded: n3 cannot reach n1. Repair the network between the nodes", "network_cut",
 		[]string{"n3 reaches n2 but not n1", "n3:9640"},
 	},
 	"a node responds only on its admin port": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			p := w.without("n3")
-			p.locals["n3"], p.locals["n2"].Verdicts = w.answer("n3", time.Hour), p.locals["n1"].Verdicts
+			p.Locals["n3"], p.Locals["n2"].Verdicts = w.answer("n3", time.Hour), p.Locals["n1"].Verdicts
 			return p
 		},
 		"All ranges take writes. Degraded: n3 cannot reach n1 or n2. Repair the network between the nodes", "network_cut",
 		[]string{"n3 is running but cannot reach n1 or n2"},
 	},
 	"a holder answers too late": {
-		func(w *world) *picture { return w.withSlowHolder() }, slowHolder, "range_unavailable",
+		func(w *world) *planner.Planner { return w.withSlowHolder() }, slowHolder, "range_unavailable",
 		[]string{"the state of orders/0 is unknown"},
 	},
 	"a holder answers too late, and the verdicts of the Raft leader are missing": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			p := w.withSlowHolder()
-			p.raftLeader, p.locals["n2"].Verdicts = nil, []adminapi.LocalVerdict{{Node: "n3", Alive: true, Incarnation: 1}}
+			p.RaftLeader, p.Locals["n2"].Verdicts = nil, []adminapi.LocalVerdict{{Node: "n3", Alive: true, Incarnation: 1}}
 			return p
 		},
 		slowHolder, "range_unavailable", nil,
 	},
 	"a machine is silent": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			p := w.without("n3")
-			p.unreachable["n3"] = true
+			p.Unreachable["n3"] = true
 			return p
 		},
 		"All ranges take writes. Degraded: n3 is unreachable. Check the network and that machine", "node_down",
 		[]string{"n3 is unreachable from n1, which reaches n2 and n4"},
 	},
 	"the responding node is isolated": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			w.noRaft = true
 			p := w.without("n2", "n3")
-			p.unreachable["n2"], p.unreachable["n3"] = true, true
+			p.Unreachable["n2"], p.Unreachable["n3"] = true, true
 			return p
 		},
 		"Availability is unknown: n1 reaches no Raft majority without n2 or n3. Check the network and those machines",
 		"no_raft_leader node_down", nil,
 	},
 	"the responding node is cut off from the Raft leader": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			w.noRaft = true
 			p := w.without()
-			p.raftLeader = p.locals["n2"]
-			p.raftLeader.Verdicts = []adminapi.LocalVerdict{{Node: "n1", SilentMS: 9000}}
-			p.locals["n3"].Verdicts = p.raftLeader.Verdicts
+			p.RaftLeader = p.Locals["n2"]
+			p.RaftLeader.Verdicts = []adminapi.LocalVerdict{{Node: "n1", SilentMS: 9000}}
+			p.Locals["n3"].Verdicts = p.RaftLeader.Verdicts
 			return p
 		},
 		"Availability is unknown: n1 is cut off from the Raft leader. Ask n2 with --endpoint",
 		"no_raft_leader network_cut", nil,
 	},
 	"the responding node is isolated, and has not noticed that it no longer leads Raft": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			p := w.without("n2", "n3")
-			p.unreachable["n2"], p.unreachable["n3"] = true, true
+			p.Unreachable["n2"], p.Unreachable["n3"] = true, true
 			return p
 		},
 		isolatedLeader, "node_down", []string{"the state of lines/0 is unknown"},
 	},
 	"the Raft leader reaches all nodes, but none reaches it": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			p := w.without("n2", "n3")
-			p.locals["n2"], p.locals["n3"] = w.answer("n2", time.Hour), w.answer("n3", time.Hour)
+			p.Locals["n2"], p.Locals["n3"] = w.answer("n2", time.Hour), w.answer("n3", time.Hour)
 			return p
 		},
 		isolatedLeader, "network_cut", []string{"the state of lines/0 is unknown"},
 	},
 	"no node reaches the Raft leader, which is another node": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			p := w.without()
-			p.raftLeader = p.locals["n2"]
-			p.raftLeader.Verdicts = []adminapi.LocalVerdict{
+			p.RaftLeader = p.Locals["n2"]
+			p.RaftLeader.Verdicts = []adminapi.LocalVerdict{
 				{Node: "n1", SilentMS: 9000}, {Node: "n2", Alive: true}, {Node: "n3", SilentMS: 9000}, {Node: "n4", Alive: true}}
 			return p
 		},
@@ -324,33 +326,33 @@ var situations = map[string]struct {
 		"network_cut", nil,
 	},
 	"the disk of a leader is full": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			p := w.without()
-			p.locals["n1"].FullDisk = &adminapi.LocalFullDisk{Path: "/data", FreeBytes: 24 << 20, NeededBytes: 64 << 20}
+			p.Locals["n1"].FullDisk = &adminapi.LocalFullDisk{Path: "/data", FreeBytes: 24 << 20, NeededBytes: 64 << 20}
 			return p
 		},
 		"lines/0 takes no writes: it needs disk space. Delete topics or add space on n1", "disk_full",
 		[]string{"/data needs 40 MiB more", "reads continue", "resume without a restart"},
 	},
 	"all disks are full": {
-		func(w *world) *picture { return w.withFullDisks("n1", "n2", "n3") },
+		func(w *world) *planner.Planner { return w.withFullDisks("n1", "n2", "n3") },
 		"lines/0 takes no writes: it needs disk space on 2 of n1, n2 and n3. Delete topics, or add space on 2 of n1, n2 " +
 			"and n3", "disk_full disk_full disk_full",
 		[]string{"Largest topics there: lines (3.0 GiB), logs (1.0 KiB)", "retention.bytes"},
 	},
 	"only the leader has space": {
-		func(w *world) *picture { return w.withFullDisks("n2", "n3") },
+		func(w *world) *planner.Planner { return w.withFullDisks("n2", "n3") },
 		"lines/0 takes no writes: it needs disk space on n2 or n3. Delete topics, or add space on n2 or n3",
 		"disk_full disk_full", nil,
 	},
 	"a node has just restarted on a full disk, and still counts as alive": {
-		func(w *world) *picture {
+		func(w *world) *planner.Planner {
 			p := w.without()
 			n, _ := w.state.Node("n3")
-			delete(p.locals, "n3")
-			p.add(n, 0, &adminapi.Local{UptimeMS: 500, Reason: "free 8.0 MiB", FullDisk: &adminapi.LocalFullDisk{}})
-			if got := p.nodes()[2]; got.Alive || got.Starting || got.DiskState != "full" || !p.heal().Gone[0].DiskFull {
-				w.t.Errorf("n3 is listed as %+v, and for healing as %+v", got, p.heal().Gone)
+			delete(p.Locals, "n3")
+			p.Add(n, 0, &adminapi.Local{UptimeMS: 500, Reason: "free 8.0 MiB", FullDisk: &adminapi.LocalFullDisk{}})
+			if got := p.Nodes()[2]; got.Alive || got.Starting || got.DiskState != "full" || !p.Heal().Gone[0].DiskFull {
+				w.t.Errorf("n3 is listed as %+v, and for healing as %+v", got, p.Heal().Gone)
 			}
 			return p
 		},
@@ -391,7 +393,7 @@ func TestStatus_Situations(t *testing.T) {
 
 func TestStatus_NodeThatStartedAloneNamesTheOtherVoters(t *testing.T) {
 	const want = "Availability is unknown: n1 is waiting for a Raft majority. Check that it can reach vtopd on n2 or n3"
-	if got := notReadySummary(newWorld(t), &adminapi.Status{ClusterID: "7f0c"}); got != want {
+	if got := diagnosis.NotReadySummary(newWorld(t), &adminapi.Status{ClusterID: "7f0c"}); got != want {
 		t.Errorf("got %s", got)
 	}
 }

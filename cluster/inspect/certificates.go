@@ -1,22 +1,15 @@
 package inspect
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/phrase"
 	"github.com/vtop-log/vtop/transport/adminapi"
-)
-
-// Kinds of problems with certificates.
-const (
-	kindCertEnding  = "certificate_ending"
-	kindCertExpired = "certificate_expired"
-	kindCertNotUsed = "certificate_not_used"
-	kindCertRefused = "certificate_refused"
 )
 
 // A certificate is reported when a fifth of its lifetime is left, but no earlier than fourteen days before it
@@ -68,41 +61,22 @@ func certificateProblem(cert Certificate, now time.Time) (adminapi.Problem, bool
 	err := cert.ReloadErr()
 	switch {
 	case left <= 0:
-		p := adminapi.Problem{Kind: kindCertExpired, Hint: renew,
+		p := adminapi.Problem{Kind: kind.CertExpired, Hint: renew,
 			Message: fmt.Sprintf("the certificate expired at %s: new connections fail, existing ones continue", when)}
 		if err != nil {
 			p.Message += fmt.Sprintf("; the files on disk cannot be loaded: %v", err)
 		}
 		return p, true
 	case err != nil:
-		return adminapi.Problem{Kind: kindCertNotUsed,
+		return adminapi.Problem{Kind: kind.CertNotUsed,
 			Message: fmt.Sprintf(
 				"the files on disk cannot be loaded; the previous certificate stays in use until %s: %v", when, err),
 			Hint: "install a matching certificate and key; the files are checked on each new connection"}, true
 	case left <= notice:
-		return adminapi.Problem{Kind: kindCertEnding,
-			Message: fmt.Sprintf("the certificate expires at %s, in %s", when, roughly(left)), Hint: renew}, true
+		return adminapi.Problem{Kind: kind.CertEnding,
+			Message: fmt.Sprintf("the certificate expires at %s, in %s", when, phrase.Roughly(left)), Hint: renew}, true
 	}
 	return adminapi.Problem{}, false
-}
-
-// refusedProblem returns a problem if a call to a node failed because one side rejected the other's
-// certificate.
-func refusedProblem(node vtop.NodeName, err error) (adminapi.Problem, bool) {
-	var e *adminapi.Error
-	if !errors.As(err, &e) || e.Code != adminapi.CodeCertificate {
-		return adminapi.Problem{}, false
-	}
-	return adminapi.Problem{Kind: kindCertRefused, Subject: string(node), Node: string(node),
-		Message: e.Message, Hint: e.Hint}, true
-}
-
-// roughly formats a duration in days, or rounded to seconds.
-func roughly(d time.Duration) string {
-	if days := d / (24 * time.Hour); days >= 2 {
-		return fmt.Sprintf("%d days", days)
-	}
-	return d.Round(time.Second).String()
 }
 
 // CertificateMetrics returns the metrics for the certificate of the peer and admin ports.
@@ -114,6 +88,6 @@ func CertificateMetrics(cert Certificate) []prometheus.Collector {
 		gauge("tls_certificate_expiry_seconds", "Unix time at which the peer and admin certificate expires.",
 			func() float64 { return float64(cert.NotAfter().Unix()) }),
 		gauge("tls_reload_failing", "1 while the certificate files cannot be loaded and the previous ones are in use.",
-			func() float64 { return truth(cert.ReloadErr() != nil) }),
+			func() float64 { return lookup.Truth(cert.ReloadErr() != nil) }),
 	}
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -17,8 +19,10 @@ type fakeCert struct {
 }
 
 func (c fakeCert) NotBefore() time.Time { return c.from }
-func (c fakeCert) NotAfter() time.Time  { return c.to }
-func (c fakeCert) ReloadErr() error     { return c.err }
+
+func (c fakeCert) NotAfter() time.Time { return c.to }
+
+func (c fakeCert) ReloadErr() error { return c.err }
 
 // S3: only certificates that expire soon, expired certificates and files that cannot be loaded are reported.
 func TestCertificates_AreReportedInTime(t *testing.T) {
@@ -33,12 +37,12 @@ func TestCertificates_AreReportedInTime(t *testing.T) {
 	}{
 		{"a year, fresh", 365 * day, 0, nil, "", ""},
 		{"a year, fifteen days left", 365 * day, 350 * day, nil, "", ""},
-		{"a year, fourteen days left", 365 * day, 351 * day, nil, kindCertEnding, "in 14 days"},
+		{"a year, fourteen days left", 365 * day, 351 * day, nil, kind.CertEnding, "in 14 days"},
 		{"a day, renewed each two thirds", day, 16 * time.Hour, nil, "", ""},
-		{"a day, renewal is late", day, 20 * time.Hour, nil, kindCertEnding, "in 4h0m0s"},
-		{"ended", day, day, nil, kindCertExpired, "expired at 2030-01-02T00:00:00Z"},
-		{"ended, and the new files are wrong", day, 2 * day, bad, kindCertExpired, "the key is another one"},
-		{"half replaced", 365 * day, 0, bad, kindCertNotUsed, "until 2031-01-01T00:00:00Z: the key is another one"},
+		{"a day, renewal is late", day, 20 * time.Hour, nil, kind.CertEnding, "in 4h0m0s"},
+		{"ended", day, day, nil, kind.CertExpired, "expired at 2030-01-02T00:00:00Z"},
+		{"ended, and the new files are wrong", day, 2 * day, bad, kind.CertExpired, "the key is another one"},
+		{"half replaced", 365 * day, 0, bad, kind.CertNotUsed, "until 2031-01-01T00:00:00Z: the key is another one"},
 	} {
 		f := New(nil, nil, hclog.NewNullLogger())
 		f.AddCertificate("Kafka port", fakeCert{t0, t0.Add(c.valid), c.err})
@@ -59,11 +63,11 @@ func TestCertificates_AreReportedInTime(t *testing.T) {
 // A rejected certificate is reported with the name of the node. A node that does not respond is not a
 // certificate problem.
 func TestCertificates_RefusalsAreReported(t *testing.T) {
-	p, ok := refusedProblem("n3", adminapi.Errorf(adminapi.CodeCertificate, "it has expired").WithHint("renew"))
-	if !ok || p.Kind != kindCertRefused || p.Subject != "n3" || p.Message != "it has expired" || p.Hint != "renew" {
+	p, ok := survey.RefusedProblem("n3", adminapi.Errorf(adminapi.CodeCertificate, "it has expired").WithHint("renew"))
+	if !ok || p.Kind != kind.CertRefused || p.Subject != "n3" || p.Message != "it has expired" || p.Hint != "renew" {
 		t.Errorf("%v %+v", ok, p)
 	}
-	if p, ok := refusedProblem("n3", adminapi.Errorf(adminapi.CodeUnreachable, "connection refused")); ok {
+	if p, ok := survey.RefusedProblem("n3", adminapi.Errorf(adminapi.CodeUnreachable, "connection refused")); ok {
 		t.Errorf("%+v", p)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/internal/traffic"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -16,11 +17,11 @@ func (a *Admin) listClients(ctx context.Context, n *cluster.Node,
 	req adminapi.ClientsRequest) (*adminapi.Clients, error) {
 	if req.Topic != "" {
 		if _, ok := n.State().ReadableTopicByName(req.Topic); !ok {
-			_, err := topicNamed(n.State(), req.Topic)
+			_, err := lookup.TopicNamed(n.State(), req.Topic)
 			return nil, err
 		}
 	}
-	nodes := members(n.State())
+	nodes := lookup.Members(n.State())
 	locals, _ := callNodes(ctx, a, nodes, 2*askTimeout, adminapi.ListLocalClients, whenReady(a, a.localClients), req)
 	out, all := &adminapi.Clients{Node: string(n.Self()), Silent: []string{}}, clientSet{}
 	for _, name := range nodes {
@@ -111,7 +112,7 @@ func (s clientSet) list(topic string) []adminapi.KafkaClient {
 			continue
 		}
 		c := sum.KafkaClient
-		c.Topics = convert(slices.Sorted(maps.Keys(sum.topics)), func(name string) adminapi.ClientTopic {
+		c.Topics = lookup.Convert(slices.Sorted(maps.Keys(sum.topics)), func(name string) adminapi.ClientTopic {
 			return sum.topics[name]
 		})
 		out = append(out, c)

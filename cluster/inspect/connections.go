@@ -3,10 +3,9 @@ package inspect
 import (
 	"fmt"
 
+	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
-
-const kindConnections = "connections_near_limit"
 
 // connectionLimit describes the Kafka port of this node.
 type connectionLimit struct {
@@ -31,7 +30,7 @@ func (a *Admin) connectionProblems() []adminapi.Problem {
 		return nil
 	}
 	return []adminapi.Problem{{
-		Kind: kindConnections, Subject: "Kafka port",
+		Kind: kind.Connections, Subject: "Kafka port",
 		Message: fmt.Sprintf("%d of %d connections are open; the maximum follows from %s", open, c.limit, c.origin),
 		Hint: "further clients are refused: raise that limit and restart the node, or restrict a client that leaks " +
 			"connections with --kafka-max-connections-per-ip",

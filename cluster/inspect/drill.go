@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -34,7 +35,7 @@ func (a *Admin) runDrill(_ context.Context, n *cluster.Node, req adminapi.DrillR
 	}
 	wipe := func() error { return nil }
 	if req.Fault == adminapi.DrillWipe {
-		_, r, err := rangeNamed(n.State(), adminapi.RangeRequest{Topic: req.Topic, Range: req.Range})
+		_, r, err := lookup.RangeNamed(n.State(), adminapi.RangeRequest{Topic: req.Topic, Range: req.Range})
 		if err != nil {
 			return nil, err
 		}

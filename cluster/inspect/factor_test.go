@@ -13,15 +13,15 @@ import (
 func TestSetFactor(t *testing.T) {
 	w, ctx := newWorld(t), context.Background()
 	topic := must2(w.state.TopicByName("lines"))
-	if got := w.look().changing(topic); len(got) != 0 {
+	if got := w.survey().Changing(topic); len(got) != 0 {
 		t.Fatalf("a topic with all its replicas is changing: %+v", got)
 	}
-	must(t, w.look().setFactor(ctx, "lines", 4))
+	must(t, w.survey().SetFactor(ctx, "lines", 4))
 	if w.rng().Factor != 4 || w.target() != "[n1 n2 n3]" {
 		t.Fatalf("factor %d, target %s", w.rng().Factor, w.target())
 	}
 	w.apply(&fsm.SetHeal{Paused: true, Why: "moving racks"})
-	got := w.look().changing(topic)
+	got := w.survey().Changing(topic)
 	if len(got) != 1 || got[0].Range != "lines/0" || got[0].ReplicationFactor != 4 || len(got[0].Replicas) != 3 ||
 		!strings.Contains(got[0].Reason, "moving racks") {
 		t.Fatalf("changing %+v", got)
@@ -30,7 +30,7 @@ func TestSetFactor(t *testing.T) {
 	w.apply(&fsm.SetTargets{Items: []fsm.RangeTarget{{
 		Range: lines, Nodes: []vtop.NodeName{"n1", "n2", "n3", "n4"}, Transfer: fsm.Transfer{Origin: fsm.OriginOperator},
 	}}})
-	if got = w.look().changing(topic); len(got) != 1 || got[0].Reason != "repair 1 is queued" {
+	if got = w.survey().Changing(topic); len(got) != 1 || got[0].Reason != "repair 1 is queued" {
 		t.Fatalf("changing %+v", got)
 	}
 }
@@ -52,12 +52,12 @@ func TestSetFactor_Refusals(t *testing.T) {
 		{"an unknown topic", "none", 3, adminapi.CodeNotFound},
 		{"fewer replicas than min.insync.replicas allows", "careful", 1, adminapi.CodeConflict},
 	} {
-		if err := w.look().setFactor(ctx, row.topic, row.factor); codeOf(err) != row.want {
+		if err := w.survey().SetFactor(ctx, row.topic, row.factor); codeOf(err) != row.want {
 			t.Errorf("%s: %v", row.name, err)
 		}
 	}
 	w.apply(&fsm.UpdateNode{Name: "n4", State: fsm.NodeDraining})
-	wantRefusal(t, w.look().setFactor(ctx, "lines", 4), adminapi.CodeConflict)
+	wantRefusal(t, w.survey().SetFactor(ctx, "lines", 4), adminapi.CodeConflict)
 	if w.rng().Factor != 3 {
 		t.Fatalf("factor %d", w.rng().Factor)
 	}
@@ -69,7 +69,7 @@ func TestChanging_NamesTheNodeOfTheTargetThatIsDown(t *testing.T) {
 		Range: lines, Nodes: []vtop.NodeName{"n1", "n2"}, Factor: 2, Transfer: fsm.Transfer{Origin: fsm.OriginOperator},
 	}}})
 	w.down["n2"] = true
-	got := w.look().changing(must2(w.state.TopicByName("lines")))
+	got := w.survey().Changing(must2(w.state.TopicByName("lines")))
 	if len(got) != 1 || got[0].Reason != "n2 is in the target but is not alive" {
 		t.Fatalf("changing %+v", got)
 	}

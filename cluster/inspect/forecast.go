@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/phrase"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -127,7 +128,7 @@ func (r *reader) whyAtRisk(g *fsm.Group, o *fsm.GroupOffset, e expiry, now time.
 	stopped := g.EmptySince > g.CreatedAt && o.CommittedAt <= g.EmptySince
 	switch {
 	case g.Members > 0 && now.Sub(r.waitingSince) >= stallTime:
-		return fmt.Sprintf("its members have committed no new offset for %s", roughly(now.Sub(r.waitingSince)))
+		return fmt.Sprintf("its members have committed no new offset for %s", phrase.Roughly(now.Sub(r.waitingSince)))
 	case g.Members == 0 && (stopped ||
 		now.Sub(r.movedAt) > checkpointTime && now.Sub(time.UnixMilli(o.CommittedAt)) > commitTime):
 		return "it has no members"
@@ -135,15 +136,4 @@ func (r *reader) whyAtRisk(g *fsm.Group, o *fsm.GroupOffset, e expiry, now time.
 		return "it does not catch up"
 	}
 	return ""
-}
-
-// inAbout rounds a forecast: "in about 3 h".
-func inAbout(d time.Duration) string {
-	switch {
-	case d >= 90*time.Minute:
-		return fmt.Sprintf("in about %d h", d.Round(time.Hour)/time.Hour)
-	case d >= 90*time.Second:
-		return fmt.Sprintf("in about %d min", d.Round(time.Minute)/time.Minute)
-	}
-	return fmt.Sprintf("in about %d s", max(1, d.Round(time.Second)/time.Second))
 }

@@ -85,11 +85,11 @@ func TestReader_IsAtRiskOnlyIfItDoesNotKeepUp(t *testing.T) {
 
 func TestStatus_NamesEachGroupThatSuffers(t *testing.T) {
 	w := newWorld(t)
-	p := w.look()
-	p.locals["n1"].Forecasts = []adminapi.Forecast{{Group: "billing", Topic: "orders", LeftMS: 5 * 3600_000, Lag: 1}}
-	p.locals["n2"].Forecasts = []adminapi.Forecast{{Group: "billing", Topic: "orders", LeftMS: 3 * 3600_000, Lag: 2},
+	p := w.survey()
+	p.Locals["n1"].Forecasts = []adminapi.Forecast{{Group: "billing", Topic: "orders", LeftMS: 5 * 3600_000, Lag: 1}}
+	p.Locals["n2"].Forecasts = []adminapi.Forecast{{Group: "billing", Topic: "orders", LeftMS: 3 * 3600_000, Lag: 2},
 		{Group: "a\x1b[2J; b", Topic: "orders", LeftMS: 1000}}
-	p.locals["n2"].Rebalances = []adminapi.LocalGroup{{Group: "audit", Rebalance: &adminapi.Rebalance{LastedMS: 70_000,
+	p.Locals["n2"].Rebalances = []adminapi.LocalGroup{{Group: "audit", Rebalance: &adminapi.Rebalance{LastedMS: 70_000,
 		WaitsFor: []adminapi.AwaitedMember{{ClientID: "app-7", ClientHost: "/10.0.0.7", Step: "join again"}}}}}
 	var text string
 	for _, c := range w.status(p).Causes {

@@ -34,16 +34,16 @@ func TestStatus_BlockedGossipPort(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
 			w.down[c.down] = true
-			p := w.look()
+			p := w.survey()
 			for path, protocols := range c.faults {
 				from, to, _ := strings.Cut(path, " ")
-				local := p.locals[vtop.NodeName(from)]
+				local := p.Locals[vtop.NodeName(from)]
 				local.GossipFaults = append(local.GossipFaults, adminapi.LocalGossipFault{
 					Node: to, Address: to + ":9641", UDP: protocols&udp != 0, TCP: protocols&tcp != 0, Reason: "no answer",
 				})
 			}
 			s := &adminapi.Status{}
-			p.checkGossip(s)
+			p.CheckGossip(s)
 			if len(s.Problems) != len(c.want) {
 				t.Fatalf("problems %+v, want %q", s.Problems, c.want)
 			}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -27,7 +28,7 @@ func (a *Admin) stepGossipKey(_ context.Context, req adminapi.GossipKey) (*admin
 			WithHint("generate a key with openssl rand -base64 32")
 	}
 	if err != nil {
-		return nil, refusal(err)
+		return nil, lookup.Refusal(err)
 	}
 	return &adminapi.GossipKeyState{Node: string(n.Self()), Step: req.Step}, nil
 }
@@ -37,7 +38,7 @@ func (a *Admin) rotateGossipKey(ctx context.Context, n *cluster.Node,
 	if _, err := a.stepGossipKey(ctx, adminapi.GossipKey{Key: req.Key, Step: string(meta.KeyAdd)}); err != nil {
 		return nil, err // the key is invalid, or gossip is not encrypted: the other nodes would fail too
 	}
-	return rotateKey(ctx, members(n.State()), func(ctx context.Context, name vtop.NodeName, step string) error {
+	return rotateKey(ctx, lookup.Members(n.State()), func(ctx context.Context, name vtop.NodeName, step string) error {
 		_, err := callNode(ctx, a, name, adminapi.StepGossipKey, a.stepGossipKey,
 			adminapi.GossipKey{Key: req.Key, Step: step})
 		return err

@@ -1,7 +1,6 @@
 package inspect
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -10,41 +9,36 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/group"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// stateUnknown is the state of a group whose coordinator does not respond.
-const stateUnknown = "unknown"
-
 // listGroups gets the state of each group from its coordinator, the ends of the ranges from their leaders, and
 // everything else from the metadata.
 func (a *Admin) listGroups(ctx context.Context, n *cluster.Node, _ adminapi.None) ([]adminapi.Group, error) {
 	state := n.State()
-	holders := convert(slices.Collect(state.Coordinators()), func(c *fsm.Coordinator) vtop.NodeName { return c.Holder })
-	topics := topicsRead(state, slices.Collect(state.Groups())...)
+	holders := lookup.Convert(slices.Collect(state.Coordinators()), func(c *fsm.Coordinator) vtop.NodeName { return c.Holder })
+	topics := survey.TopicsRead(state, slices.Collect(state.Groups())...)
 	p, states := a.lookAtGroups(ctx, n, adminapi.LocalRequest{Topics: topics}, holders...)
 	var out []adminapi.Group
-	for g := range p.state.Groups() {
-		described, _ := p.describeGroup(g, group.StoredMembers(p.state, g.ID), states)
+	for g := range p.State.Groups() {
+		described, _ := p.DescribeGroup(g, group.StoredMembers(p.State, g.ID), states)
 		out = append(out, described)
 	}
 	return out, nil
 }
 
-// groupStates has the reports of coordinators by group id, as JSON shows it. A coordinator that does not respond has no
-// entry.
-type groupStates map[vtop.NodeName]map[string]adminapi.LocalGroup
-
 // lookAtGroups asks all nodes and some coordinators at the same time.
 func (a *Admin) lookAtGroups(ctx context.Context, n *cluster.Node, req adminapi.LocalRequest,
-	coordinators ...vtop.NodeName) (*picture, groupStates) {
-	looked := make(chan *picture, 1)
-	go func() { looked <- a.look(ctx, n, req) }()
+	coordinators ...vtop.NodeName) (*survey.Survey, survey.GroupStates) {
+	looked := make(chan *survey.Survey, 1)
+	go func() { looked <- a.survey(ctx, n, req) }()
 	listed, _ := callNodes(ctx, a, coordinators, askTimeout, adminapi.ListLocalGroups, whenReady(a, localGroups),
 		adminapi.None{})
-	out := groupStates{}
+	out := survey.GroupStates{}
 	for name, groups := range listed {
 		out[name] = map[string]adminapi.LocalGroup{}
 		for _, g := range groups {
@@ -61,7 +55,7 @@ func localGroups(_ context.Context, n *cluster.Node, _ adminapi.None) ([]adminap
 	}
 	listed, err := groups.List()
 	rebalances, now := groups.Rebalances(), time.Now()
-	return convert(listed, func(l group.Listed) adminapi.LocalGroup {
+	return lookup.Convert(listed, func(l group.Listed) adminapi.LocalGroup {
 		out := adminapi.LocalGroup{Group: l.ID, State: l.State}
 		if r, ok := rebalances[l.ID]; ok {
 			out.Rebalance = describeRebalance(r, now)
@@ -70,53 +64,20 @@ func localGroups(_ context.Context, n *cluster.Node, _ adminapi.None) ([]adminap
 	}), groupRefusal(err)
 }
 
-func (p *picture) describeGroup(g *fsm.Group, members []group.ConsumerMemberDescription,
-	states groupStates) (adminapi.Group, []adminapi.GroupOffset) {
-	c := p.state.Coordinator(g.Slot)
-	local := states[c.Holder][plain.Valid(g.ID)]
-	offsets, lag := p.groupOffsets(positionsOf(p.state, g.ID, members))
-	return adminapi.Group{
-		Group: g.ID, Kind: g.Kind.String(), State: cmp.Or(local.State, stateUnknown), Epoch: g.Epoch,
-		Members: g.Members, Offsets: g.Offsets, EmptySince: timeOf(g.EmptySince),
-		Coordinator: string(c.Holder), Slot: int32(g.Slot), CoordinatorEpoch: int32(c.Epoch),
-		Lag: lag, LagKnown: lag != adminapi.Unknown, NeverRead: neverRead(g), Rebalance: local.Rebalance,
-	}, offsets
-}
-
 func (a *Admin) getGroup(ctx context.Context, n *cluster.Node,
 	req adminapi.GroupRequest) (*adminapi.GroupDetail, error) {
 	state := n.State()
-	g, err := groupNamed(state, req.ID)
+	g, err := lookup.GroupNamed(state, req.ID)
 	if err != nil {
 		return nil, err
 	}
-	p, states := a.lookAtGroups(ctx, n, adminapi.LocalRequest{Topics: topicsRead(state, g), Readers: true},
+	p, states := a.lookAtGroups(ctx, n, adminapi.LocalRequest{Topics: survey.TopicsRead(state, g), Readers: true},
 		state.Coordinator(g.Slot).Holder)
-	if g, err = groupNamed(p.state, req.ID); err != nil {
+	if g, err = lookup.GroupNamed(p.State, req.ID); err != nil {
 		return nil, err
 	}
-	return p.group(g, states), nil
+	return p.Group(g, states), nil
 }
-
-func (p *picture) group(g *fsm.Group, states groupStates) *adminapi.GroupDetail {
-	members := group.StoredMembers(p.state, g.ID)
-	out := &adminapi.GroupDetail{
-		AssignmentEpoch: g.AssignmentEpoch, Protocol: g.Protocol, MembersDetail: []adminapi.GroupMember{},
-		Unread:    describeUnread(g),
-		Forecasts: slices.DeleteFunc(p.forecasts(), func(f adminapi.Forecast) bool { return f.Group != g.ID }),
-	}
-	out.Group, out.CommittedDetail = p.describeGroup(g, members, states)
-	for _, m := range members {
-		out.MembersDetail = append(out.MembersDetail, adminapi.GroupMember{
-			ID: m.ID, InstanceID: m.InstanceID, ClientID: m.ClientID, ClientHost: m.ClientHost, Rack: m.Rack, Epoch: m.Epoch,
-			RebalanceMS: m.Rebalance.Milliseconds(), Topics: m.Topics, Regex: m.Regex,
-			Assigned: p.rangeNames(m.Assigned), Revoking: p.rangeNames(m.Revoking), Target: p.rangeNames(m.Target),
-		})
-	}
-	return out
-}
-
-func (p *picture) rangeNames(ranges []vtop.Range) []string { return convert(ranges, p.state.RangeName) }
 
 // groupRefusal converts an error of a coordinator into an API error.
 func groupRefusal(err error) error {
@@ -135,7 +96,7 @@ func groupRefusal(err error) error {
 	case errors.Is(err, group.ErrInvalidGroup):
 		return adminapi.Errorf(adminapi.CodeInvalid, "%v", err)
 	}
-	return refusal(err)
+	return lookup.Refusal(err)
 }
 
 // coordinatorOf returns the local coordinator if this node coordinates the group. Otherwise it returns a client
@@ -164,7 +125,7 @@ func (a *Admin) coordinatorOf(n *cluster.Node, id, at string) (*group.Coordinato
 // deleteGroup returns once the group has been removed from the metadata.
 func (a *Admin) deleteGroup(ctx context.Context, n *cluster.Node,
 	req adminapi.GroupRequest) (none adminapi.None, _ error) {
-	g, err := groupNamed(n.State(), req.ID)
+	g, err := lookup.GroupNamed(n.State(), req.ID)
 	if err != nil {
 		return none, err
 	}

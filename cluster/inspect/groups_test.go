@@ -8,6 +8,8 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/group"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -39,22 +41,22 @@ func (w *world) withGroup(id string, members int, offset vtop.Offset) {
 		At: 60_000})
 }
 
-func (w *world) group(id string, states groupStates) *adminapi.GroupDetail {
+func (w *world) group(id string, states survey.GroupStates) *adminapi.GroupDetail {
 	w.t.Helper()
-	g, err := groupNamed(w.state, id)
+	g, err := lookup.GroupNamed(w.state, id)
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	return w.look().group(g, states)
+	return w.survey().Group(g, states)
 }
 
 func TestGroup_Described(t *testing.T) {
 	w := newWorld(t)
 	w.withGroup("g", 2, 90)
-	p := w.look()
-	p.ranges["n1"][lines].HighWatermark = 100
+	p := w.survey()
+	p.Ranges["n1"][lines].HighWatermark = 100
 	g, _ := w.state.Group("g")
-	d := p.group(g, groupStates{"n2": {"g": {State: "Stable"}}})
+	d := p.Group(g, survey.GroupStates{"n2": {"g": {State: "Stable"}}})
 	if d.State != "Stable" || d.Kind != "classic" || d.Epoch != 3 || d.Coordinator != "n2" ||
 		d.Slot != int32(fsm.GroupSlot("g")) || d.CoordinatorEpoch != 1 || !d.EmptySince.IsZero() {
 		t.Errorf("the group is %+v", d.Group)
@@ -77,7 +79,7 @@ func TestGroup_UnknownIsNotZero(t *testing.T) {
 	w.withGroup("g", 0, 90)
 	w.down["n1"], w.noRaft = true, true
 	d := w.group("g", nil)
-	if d.State != stateUnknown || d.EmptySince != time.UnixMilli(60_000).UTC() {
+	if d.State != survey.StateUnknown || d.EmptySince != time.UnixMilli(60_000).UTC() {
 		t.Errorf("the group is %+v", d.Group)
 	}
 	if o := d.CommittedDetail[0]; o.HighWatermark != adminapi.Unknown || o.Lag != adminapi.Unknown || o.Offset != 90 {
@@ -89,8 +91,8 @@ func TestResets(t *testing.T) {
 	w := newWorld(t)
 	w.withGroup("g", 0, 90)
 	w.withGroup("busy", 1, 90)
-	p := w.look()
-	p.ranges["n1"][lines].HighWatermark, p.ranges["n1"][lines].LogStart = 100, 20
+	p := w.survey()
+	p.Ranges["n1"][lines].HighWatermark, p.Ranges["n1"][lines].LogStart = 100, 20
 	asked := 0
 	answer := map[vtop.Range]int64{lines: 70}
 	times := func([]*fsm.Range) map[vtop.Range]int64 { asked++; return answer }
@@ -129,7 +131,7 @@ func TestResets(t *testing.T) {
 			row.req.Topic = "lines"
 		}
 		before := asked
-		resets, offsets, err := p.resets(row.req, times)
+		resets, offsets, err := p.Resets(row.req, times)
 		if want := row.req.To == adminapi.ToTime && row.code == ""; (asked > before) != want {
 			t.Errorf("%s: the leaders were asked for a time %d times, want %t", row.name, asked-before, want)
 		}
@@ -150,14 +152,14 @@ func TestResets(t *testing.T) {
 	answer = nil
 	var refused *adminapi.Error
 	byTime := adminapi.ResetRequest{Group: "g", Topic: "lines", To: adminapi.ToTime, Time: time.UnixMilli(5000)}
-	if _, _, err := p.resets(byTime, times); !errors.As(err, &refused) || refused.Code != adminapi.CodeUnavailable {
+	if _, _, err := p.Resets(byTime, times); !errors.As(err, &refused) || refused.Code != adminapi.CodeUnavailable {
 		t.Errorf("without the leader's answer: %v", err)
 	}
 	// Case: the reset fails if the end offset is unknown.
 	w.down["n1"], w.noRaft = true, true
 	before := asked
 	for _, req := range []adminapi.ResetRequest{{Group: "g", Topic: "lines", To: adminapi.ToEarliest}, byTime} {
-		if _, _, err := w.look().resets(req, times); !errors.As(err, &refused) || refused.Code != adminapi.CodeUnavailable ||
+		if _, _, err := w.survey().Resets(req, times); !errors.As(err, &refused) || refused.Code != adminapi.CodeUnavailable ||
 			asked != before {
 			t.Errorf("without a leader: %v, asked %d times", err, asked-before)
 		}

@@ -30,11 +30,11 @@ func TestReplace_DoesNotRelyOnAnOfflineVoter(t *testing.T) {
 	w.claim("n2")
 	wantText(t, w.status(w.without("n2", "n3")).PendingNodes, "bring n3 back")
 	req := adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n2"}
-	_, err := w.look().replaceNode(t.Context(), req)
+	_, err := w.survey().ReplaceNode(t.Context(), req)
 	wantRefusal(t, err, adminapi.CodeConflict)
 	wantText(t, err, "lines/0 [0, 100)")
 	req.AcceptDataLoss = true
-	_, err = w.look().replaceNode(t.Context(), req)
+	_, err = w.survey().ReplaceNode(t.Context(), req)
 	must(t, err)
 }
 
@@ -43,13 +43,13 @@ func TestRecover_PointsToALostReplicaWithMoreRecords(t *testing.T) {
 	w.lose("n1")
 	w.apply(&fsm.GrantLeases{Items: []fsm.Grant{{Range: lines, Holder: "n3", Incarnation: 1, Expected: 1}}})
 	w.ends["n3"], w.lostFiles = 90, "n1"
-	plan, err := w.without("n2").recoverRange(t.Context(),
+	plan, err := w.without("n2").RecoverRange(t.Context(),
 		adminapi.RecoverRequest{RangeRequest: linesRange, From: "n3", DryRun: true})
 	must(t, err)
 	wantText(t, plan.Warnings, "--from n1 loses less")
 
 	// Case: the advice can be followed, although n3 is alive and holds a lease that it cannot start.
-	plan, err = w.look().recoverRange(t.Context(),
+	plan, err = w.survey().RecoverRange(t.Context(),
 		adminapi.RecoverRequest{RangeRequest: linesRange, From: "n1", AcceptDataLoss: true})
 	must(t, err)
 	if !plan.Applied || len(plan.Lost) != 0 {
@@ -62,7 +62,7 @@ func TestRecover_WarnsOfRecordsAboveTheFloor(t *testing.T) {
 	w := newWorld(t)
 	w.lose("n1")
 	w.lose("n2")
-	plan, err := w.look().recoverRange(t.Context(),
+	plan, err := w.survey().RecoverRange(t.Context(),
 		adminapi.RecoverRequest{RangeRequest: linesRange, From: "n3", DryRun: true})
 	must(t, err)
 	wantText(t, plan.Warnings, "may have acknowledged records from offset 100")

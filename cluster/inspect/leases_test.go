@@ -7,6 +7,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/controller"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -25,7 +26,7 @@ func TestChanges_ShowEveryStartThatIsKnown(t *testing.T) {
 		t.Fatalf("the table is %v: nothing is shown", w.rng().Epochs)
 	}
 	want := map[int32]int64{1: 0, 2: 100, 3: 100, 4: adminapi.Unknown}
-	for _, c := range changesOf(w.rng()) {
+	for _, c := range diagnosis.ChangesOf(w.rng()) {
 		if c.Start != want[c.Epoch] {
 			t.Errorf("%+v, want start %d", c, want[c.Epoch])
 		}

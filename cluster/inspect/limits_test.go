@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -21,8 +22,8 @@ func TestStatus_NamesALimitBeforeItIsReached(t *testing.T) {
 		}
 		w.apply(cmd)
 		got := ""
-		for _, p := range w.status(w.look()).Problems {
-			if p.Kind == kindLimit {
+		for _, p := range w.status(w.survey()).Problems {
+			if p.Kind == kind.Limit {
 				got += p.Message
 			}
 		}

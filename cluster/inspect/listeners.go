@@ -4,13 +4,10 @@ import (
 	"fmt"
 
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/phrase"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/adminapi"
-)
-
-const (
-	kindListenerClosed  = "listener_closed"
-	kindListenersDiffer = "listeners_differ"
 )
 
 // WatchKafkaPort makes /readyz fail while open returns false.
@@ -25,7 +22,7 @@ func (a *Admin) kafkaPortClosed() bool {
 func listenerProblems(n *cluster.Node, state *fsm.State) []adminapi.Problem {
 	if err := n.ListenersRefused(); err != nil {
 		return []adminapi.Problem{{
-			Kind: kindListenerClosed, Subject: "Kafka port", Message: "only the first listener is open: " + err.Error(),
+			Kind: kind.ListenerClosed, Subject: "Kafka port", Message: "only the first listener is open: " + err.Error(),
 			Hint: "run 'vtopctl upgrade status'",
 		}}
 	}
@@ -41,9 +38,9 @@ func missingListeners(self *fsm.Node, state *fsm.State) []adminapi.Problem {
 	for other := range state.Nodes() {
 		if want := len(other.KafkaAddresses()); want > have && other.State != fsm.NodeGone {
 			return []adminapi.Problem{{
-				Kind: kindListenersDiffer, Subject: "Kafka port",
+				Kind: kind.ListenersDiffer, Subject: "Kafka port",
 				Message: fmt.Sprintf("this node has %s, but %s has %d: clients of listener %d cannot use the ranges and "+
-					"groups that this node leads", counted(have, "listener"), other.Name, want, have+1),
+					"groups that this node leads", phrase.Counted(have, "listener"), other.Name, want, have+1),
 				Hint: "give every node the same number of addresses in --kafka-addr, in the same order",
 			}}
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
@@ -31,7 +32,7 @@ func (a *Admin) local(_ context.Context, req adminapi.LocalRequest) (*adminapi.L
 		RaftServerID:      self.ServerID,
 		RaftLeader:        n.Meta().IsLeader(),
 		RaftLeaderContact: knowsLeader && n.Meta().HasLeaderContact(),
-		GossipFaults:      convert(n.Meta().GossipFaults(), localGossipFault),
+		GossipFaults:      lookup.Convert(n.Meta().GossipFaults(), localGossipFault),
 		Stuck:             adminapi.GroupRanges(n.Stuck()),
 	}
 	if err := n.Ready(); err != nil {
@@ -164,7 +165,7 @@ func localRange(n *cluster.Node, r *fsm.Range, timeLeft time.Duration) (adminapi
 
 func (a *Admin) listSegments(ctx context.Context, n *cluster.Node,
 	req adminapi.SegmentsRequest) ([]adminapi.Segment, error) {
-	_, r, err := rangeNamed(n.State(), req.RangeRequest)
+	_, r, err := lookup.RangeNamed(n.State(), req.RangeRequest)
 	if err != nil {
 		return nil, err
 	}
@@ -173,7 +174,7 @@ func (a *Admin) listSegments(ctx context.Context, n *cluster.Node,
 		return nil, adminapi.Errorf(adminapi.CodeUnavailable, "%s/%d currently has no leader", req.Topic, req.Range).
 			WithHint("choose a replica with --node NODE")
 	}
-	if _, err := nodeNamed(n.State(), string(node)); err != nil {
+	if _, err := lookup.NodeNamed(n.State(), string(node)); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
@@ -182,7 +183,7 @@ func (a *Admin) listSegments(ctx context.Context, n *cluster.Node,
 }
 
 func localSegments(_ context.Context, n *cluster.Node, req adminapi.RangeRequest) ([]adminapi.Segment, error) {
-	_, r, err := rangeNamed(n.State(), req)
+	_, r, err := lookup.RangeNamed(n.State(), req)
 	if err != nil {
 		return nil, err
 	}

@@ -8,22 +8,12 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/phrase"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport/adminapi"
-)
-
-// Kinds of problems that only one node sees. The status appends the node to their subjects.
-const (
-	kindClock           = "clock_differs"
-	kindJournal         = "journal_failing"
-	kindCompactionStuck = "compaction_stuck"
-	kindOpening         = "replicas_opening"
-	// These have a range as the subject. A damaged replica has a bad sealed segment; the others are unusable.
-	kindDamaged     = "segment_damaged"
-	kindQuarantined = "quarantined"
-	kindFailed      = "replica_failed"
 )
 
 // openingGrace is how long after its start a node may take to open all its replicas.
@@ -40,7 +30,7 @@ func (a *Admin) localProblems(n *cluster.Node, state *fsm.State) []adminapi.Prob
 	}
 	if err := n.JournalFailure(); err != nil {
 		out = append(out, adminapi.Problem{
-			Kind: kindJournal, Subject: "write journal", Message: err.Error() + "; small writes may be slower",
+			Kind: kind.Journal, Subject: "write journal", Message: err.Error() + "; small writes may be slower",
 			Hint: "check the disk of --journal-dir, or stop the node with SIGTERM and start it with a directory that works",
 		})
 	}
@@ -58,13 +48,13 @@ func (a *Admin) localProblems(n *cluster.Node, state *fsm.State) []adminapi.Prob
 // clockProblem describes a wall clock that differs from the clocks of the Raft voters.
 func clockProblem(doubt *wallclock.DiffersError) adminapi.Problem {
 	p := adminapi.Problem{
-		Kind: kindClock, Subject: "clock",
+		Kind: kind.Clock, Subject: "clock",
 		Message: doubt.Error() + ": time-based retention of records and committed offsets is suspended on this node",
 		Hint: "check the time synchronisation of the node (timedatectl, chronyc tracking); retention resumes once " +
 			"the clocks agree",
 	}
 	if doubt.Set != 0 {
-		p.Hint += fmt.Sprintf("; if the new time is right, restart vtopd, or wait %s", roughly(doubt.Left))
+		p.Hint += fmt.Sprintf("; if the new time is right, restart vtopd, or wait %s", phrase.Roughly(doubt.Left))
 	}
 	return p
 }
@@ -72,7 +62,7 @@ func clockProblem(doubt *wallclock.DiffersError) adminapi.Problem {
 // compactionProblems describes the ranges whose compaction keeps failing on this node.
 func compactionProblems(state *fsm.State, stuck map[vtop.Range]error) (out []adminapi.Problem) {
 	for r, err := range stuck {
-		out = append(out, adminapi.Problem{Kind: kindCompactionStuck, Subject: state.RangeName(r),
+		out = append(out, adminapi.Problem{Kind: kind.CompactionStuck, Subject: state.RangeName(r),
 			Message: "compaction keeps failing: " + err.Error(),
 			Hint: "it is retried automatically, and the replica grows meanwhile; check the free space and the logs of " +
 				"the range's nodes"})
@@ -93,7 +83,7 @@ func openingProblems(state *fsm.State, replicas []storage.ReplicaInfo, uptime ti
 		return nil
 	}
 	return []adminapi.Problem{{
-		Kind: kindOpening, Subject: counted(len(opening), "replica"),
+		Kind: kind.Opening, Subject: phrase.Counted(len(opening), "replica"),
 		Message: "still opening since the node started; the first is " + state.RangeName(opening[0]),
 		Hint:    "a replica cannot vote until it is open. If the number does not fall, check the disk and the kernel log",
 	}}
@@ -104,15 +94,15 @@ func problemOf(state *fsm.State, info storage.ReplicaInfo) (adminapi.Problem, bo
 	problem := adminapi.Problem{Message: info.Reason}
 	switch info.State {
 	case storage.StateQuarantined:
-		problem.Kind = kindQuarantined
+		problem.Kind = kind.Quarantined
 		problem.Hint = "the replica was not modified and serves nothing: keep its directory, and compare it with " +
 			"the other replicas"
 	case storage.StateHoles:
-		problem.Kind = kindDamaged
+		problem.Kind = kind.Damaged
 		problem.Hint = "the replica keeps its vote, but does not serve that segment until a repair has copied it " +
 			"from another replica. If all replicas are damaged, restore the file from a backup and run vtopctl scrub"
 	case storage.StateFailed:
-		problem.Kind = kindFailed
+		problem.Kind = kind.Failed
 		problem.Hint = "the replica is reopened automatically with backoff, and then catches up; check the disk " +
 			"and the kernel log of its node"
 	default:

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/phrase"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/internal/traffic"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
-
-const kindMemoryWait = "clients_wait_for_memory"
 
 // WatchMemory makes the status report the long waits for memory that waits returns.
 func (a *Admin) WatchMemory(waits func() []traffic.MemoryWait) { a.memoryWaits.Store(&waits) }
@@ -24,9 +24,9 @@ func (a *Admin) memoryProblems() (out []adminapi.Problem) {
 		if w.Responses {
 			subject, flag = "readers", "--kafka-response-memory"
 		}
-		p := adminapi.Problem{Kind: kindMemoryWait, Subject: subject,
+		p := adminapi.Problem{Kind: kind.MemoryWait, Subject: subject,
 			Message: fmt.Sprintf("a client at %s has waited %s for memory, with %s in line", w.Client,
-				w.Waited.Round(time.Second), counted(max(w.Waiting, 1), "request")),
+				w.Waited.Round(time.Second), phrase.Counted(max(w.Waiting, 1), "request")),
 			Hint: fmt.Sprintf("find the busiest clients with 'vtopctl client list' and give them a quota, or raise %s "+
 				"above %s and restart the node", flag, input.FormatSize(w.Limit))}
 		if w.Holder != "" {

@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -42,7 +43,7 @@ func (c *Collector) Describe(ch chan<- *prometheus.Desc) { prometheus.DescribeBy
 // Collect implements prometheus.Collector.
 func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	out := scrape(ch)
-	out.gauge("ready", truth(c.node.Ready() == nil), "1 if the node has joined and caught up with the metadata.")
+	out.gauge("ready", lookup.Truth(c.node.Ready() == nil), "1 if the node has joined and caught up with the metadata.")
 	if c.node.Ready() == nil {
 		m := c.node.Engine().Metrics()
 		for role, n := range map[string]int{"leading": m.Leading, "following": m.Following, "promoting": m.Promoting,
@@ -68,15 +69,15 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	c.collectGroups(out)
 	stalled, failing := c.node.Disk()
 	out.gauge("disk_stalled_seconds", stalled.Seconds(), "Age of the oldest unfinished disk write.")
-	out.gauge("disk_failing", truth(failing), "1 if the last test write to the disk failed.")
+	out.gauge("disk_failing", lookup.Truth(failing), "1 if the last test write to the disk failed.")
 	free, reserve := c.node.DiskSpace()
 	out.gauge("disk_free_bytes", float64(free), "Free space on the data disk.")
 	out.gauge("disk_reserve_bytes", float64(reserve), "The node rejects records when less than this is free.")
-	out.gauge("clock_differs", truth(c.node.ClockDoubt() != nil),
+	out.gauge("clock_differs", lookup.Truth(c.node.ClockDoubt() != nil),
 		"1 while time-based retention is suspended because the Raft voters do not confirm the wall clock.")
 	out.gauge("lease_time_left_seconds", max(0, c.node.TimeLeft().Seconds()),
 		"Time until the leases of this node expire unless the Raft leader renews them.")
-	out.gauge("raft_leader", truth(c.node.Meta().IsLeader()), "1 if this node is the Raft leader.")
+	out.gauge("raft_leader", lookup.Truth(c.node.Meta().IsLeader()), "1 if this node is the Raft leader.")
 	for name, text := range c.node.Meta().Stats() {
 		if v, err := strconv.ParseFloat(text, 64); err == nil {
 			out <- prometheus.MustNewConstMetric(descRaft, prometheus.GaugeValue, v, name)
@@ -112,13 +113,6 @@ func (c *Collector) collectState(state *fsm.State, out scrape) {
 	out.gauge("nodes_pending", float64(pending),
 		"Unregistered data directories that claim the name of a registered node.")
 	out.gauge("metadata_applied_index", float64(state.Index()), "Raft index of the applied state.")
-}
-
-func truth(b bool) float64 {
-	if b {
-		return 1
-	}
-	return 0
 }
 
 // collectGroups collects the metrics of this node's group coordinator.

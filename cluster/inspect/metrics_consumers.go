@@ -10,6 +10,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/group"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -107,10 +108,10 @@ type consumedTopic struct{ members, lag int64 }
 
 func consumedTopics(state *fsm.State, groupID string) map[vtop.TopicID]consumedTopic {
 	topics, members := map[vtop.TopicID]consumedTopic{}, group.StoredMembers(state, groupID)
-	for _, p := range positionsOf(state, groupID, members) {
+	for _, p := range survey.PositionsOf(state, groupID, members) {
 		if r, ok := state.Range(p.Range); ok {
 			// The floor trails the high watermark, so a fast consumer can be ahead of it.
-			lag := lagOf(int64(p.Offset), int64(r.LogStart), int64(r.Floor))
+			lag := survey.LagOf(int64(p.Offset), int64(r.LogStart), int64(r.Floor))
 			topics[r.ID.Topic] = consumedTopic{lag: topics[r.ID.Topic].lag + lag}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -28,16 +29,16 @@ func TestSafeToStop_FromTheState(t *testing.T) {
 		{"another follower is behind the floor", func(w *world) { w.ends["n3"] = 99 }, "n2", false, "lines/0"},
 		{"another follower does not follow", func(w *world) { w.flows["n3"] = "connecting" }, "n2", false, "lines/0"},
 		{"another replica is lost", func(w *world) { w.lose("n3") }, "n2", false, "lines/0"},
-		{"another replica is damaged", problem("n3", kindDamaged), "n2", false, "lines/0"},
-		{"the leader is damaged", problem("n1", kindDamaged), "n2", false, "lines/0"},
-		{"another replica has failed", problem("n3", kindFailed), "n2", false, "lines/0"},
-		{"the damaged one itself", problem("n3", kindDamaged), "n3", true, ""},
+		{"another replica is damaged", problem("n3", kind.Damaged), "n2", false, "lines/0"},
+		{"the leader is damaged", problem("n1", kind.Damaged), "n2", false, "lines/0"},
+		{"another replica has failed", problem("n3", kind.Failed), "n2", false, "lines/0"},
+		{"the damaged one itself", problem("n3", kind.Damaged), "n3", true, ""},
 		{"no Raft leader is known", func(w *world) { w.noRaft = true }, "n2", false, "metadata"},
 		{"the leader does not answer", func(w *world) { w.down["n1"], w.noRaft = true, true }, "n2", false, "lines/0"},
 	} {
 		w := newWorld(t)
 		row.set(w)
-		got, err := w.look().getSafeToStop(t.Context(), onNode(row.node))
+		got, err := w.survey().GetSafeToStop(t.Context(), onNode(row.node))
 		must(t, err)
 		subjects := ""
 		for _, r := range append(got.Reasons, got.Unknown...) {
@@ -47,18 +48,18 @@ func TestSafeToStop_FromTheState(t *testing.T) {
 			t.Errorf("%s: %+v", row.name, got)
 		}
 	}
-	_, err := newWorld(t).look().getSafeToStop(t.Context(), onNode("n9"))
+	_, err := newWorld(t).survey().GetSafeToStop(t.Context(), onNode("n9"))
 	wantRefusal(t, err, adminapi.CodeNotFound)
 }
 
 func TestDrain(t *testing.T) {
 	w, ctx := newWorld(t), context.Background()
-	got, err := w.look().drainNode(ctx, adminapi.DrainRequest{NodeRequest: onNode("n1"), DryRun: true})
+	got, err := w.survey().DrainNode(ctx, adminapi.DrainRequest{NodeRequest: onNode("n1"), DryRun: true})
 	must(t, err)
 	if got.State != "active" || got.LeasesLeft != 1 || got.ReplicasLeft != 1 || len(got.Stuck) != 0 || got.Done {
 		t.Fatalf("dry run: %+v", got)
 	}
-	got, err = w.look().drainNode(ctx, adminapi.DrainRequest{NodeRequest: onNode("n1")})
+	got, err = w.survey().DrainNode(ctx, adminapi.DrainRequest{NodeRequest: onNode("n1")})
 	must(t, err)
 	if got.State != "draining" || got.Done {
 		t.Fatalf("got %+v", got)
@@ -68,25 +69,25 @@ func TestDrain(t *testing.T) {
 		Range: lines, Nodes: []vtop.NodeName{"n4", "n2", "n3"},
 		Transfer: fsm.Transfer{Origin: fsm.OriginDrain, Reason: "drain"},
 	}}})
-	got, err = w.look().getDrain(ctx, onNode("n1"))
+	got, err = w.survey().GetDrain(ctx, onNode("n1"))
 	must(t, err)
 	if len(got.Repairs) != 1 {
 		t.Fatalf("got %+v", got)
 	}
-	got, err = w.look().drainNode(ctx, adminapi.DrainRequest{NodeRequest: onNode("n1"), Cancel: true})
+	got, err = w.survey().DrainNode(ctx, adminapi.DrainRequest{NodeRequest: onNode("n1"), Cancel: true})
 	must(t, err)
 	if got.State != "active" || w.state.ActiveRepairCount() != 0 || w.target() != "[n1 n2 n3]" {
 		t.Fatalf("cancelled: %+v, %d repairs, target %s", got, w.state.ActiveRepairCount(), w.target())
 	}
 	// Case: with three nodes and three replicas, the missing destination is reported immediately (L1).
 	w.down["n4"] = true
-	got, err = w.look().drainNode(ctx, adminapi.DrainRequest{NodeRequest: onNode("n2")})
+	got, err = w.survey().DrainNode(ctx, adminapi.DrainRequest{NodeRequest: onNode("n2")})
 	must(t, err)
 	if len(got.Stuck) != 1 || got.Stuck[0].Subject != "lines/0" || !strings.Contains(got.Stuck[0].Message, "(n1, n3)") ||
 		got.Stuck[0].Hint == "" {
 		t.Fatalf("got %+v", got.Stuck)
 	}
-	got, err = w.look().drainNode(ctx, adminapi.DrainRequest{NodeRequest: onNode("n4")})
+	got, err = w.survey().DrainNode(ctx, adminapi.DrainRequest{NodeRequest: onNode("n4")})
 	must(t, err)
 	if !got.Done {
 		t.Fatalf("an empty node: %+v", got)
@@ -97,7 +98,7 @@ func TestDrain(t *testing.T) {
 func TestRemove_NeverTakesACopy(t *testing.T) {
 	w, ctx := newWorld(t), context.Background()
 	w.apply(&fsm.CreateTopic{ID: uuid(2), Name: "single", Ranges: [][]vtop.NodeName{{"n3"}}})
-	got, err := w.look().removeNode(ctx, onNode("n3"))
+	got, err := w.survey().RemoveNode(ctx, onNode("n3"))
 	must(t, err)
 	if got.Removed || len(got.Left) != 2 {
 		t.Fatalf("got %+v", got)
@@ -107,26 +108,26 @@ func TestRemove_NeverTakesACopy(t *testing.T) {
 			t.Errorf("left %+v", l)
 		}
 	}
-	_, err = w.look().removeNode(ctx, onNode("n4"))
+	_, err = w.survey().RemoveNode(ctx, onNode("n4"))
 	wantRefusal(t, err, adminapi.CodeConflict) // alive and active
 	w.apply(&fsm.UpdateNode{Name: "n4", State: fsm.NodeDraining})
-	got, err = w.look().removeNode(ctx, onNode("n4"))
+	got, err = w.survey().RemoveNode(ctx, onNode("n4"))
 	must(t, err)
 	if n, _ := w.state.Node("n4"); !got.Removed || n.State != fsm.NodeGone {
 		t.Fatalf("got %+v, node is %s", got, n.State)
 	}
-	_, err = w.look().removeNode(ctx, onNode("n9"))
+	_, err = w.survey().RemoveNode(ctx, onNode("n9"))
 	wantRefusal(t, err, adminapi.CodeNotFound)
 }
 
 func TestReplace_ByAnotherNode(t *testing.T) {
 	w, ctx := newWorld(t), context.Background()
-	got, err := w.look().replaceNode(ctx, adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n4", DryRun: true})
+	got, err := w.survey().ReplaceNode(ctx, adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n4", DryRun: true})
 	must(t, err)
 	if len(got.Repairs) != 1 || got.Repairs[0].Outcome != adminapi.OutcomePlanned || w.state.ActiveRepairCount() != 0 {
 		t.Fatalf("dry run: %+v", got)
 	}
-	got, err = w.look().replaceNode(ctx, adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n4"})
+	got, err = w.survey().ReplaceNode(ctx, adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n4"})
 	must(t, err)
 	j, ok := w.state.ActiveRepair(lines, "n4")
 	if n, _ := w.state.Node("n2"); !ok || j.Replace != "n2" || j.Origin != fsm.OriginReplace ||
@@ -135,7 +136,7 @@ func TestReplace_ByAnotherNode(t *testing.T) {
 	}
 	// Case: the new node has a replica of the range already. That of n2 moves to the node that has none.
 	w = newWorld(t)
-	got, err = w.look().replaceNode(ctx, adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n3"})
+	got, err = w.survey().ReplaceNode(ctx, adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n3"})
 	must(t, err)
 	if len(got.Repairs) != 1 || got.Repairs[0].Destination != "n4" || got.Repairs[0].Outcome != "" ||
 		!slices.Equal(w.rng().Target, []vtop.NodeName{"n1", "n4", "n3"}) {
@@ -144,7 +145,7 @@ func TestReplace_ByAnotherNode(t *testing.T) {
 	// Case: there is no such node.
 	w = newWorld(t)
 	w.down["n4"] = true
-	got, err = w.look().replaceNode(ctx, adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n3", DryRun: true})
+	got, err = w.survey().ReplaceNode(ctx, adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n3", DryRun: true})
 	must(t, err)
 	if len(got.Repairs) != 1 || got.Repairs[0].Outcome != adminapi.OutcomeRefused ||
 		!strings.Contains(got.Repairs[0].Cause, "n3 already has a replica, and no other node can replace n2") {
@@ -154,29 +155,29 @@ func TestReplace_ByAnotherNode(t *testing.T) {
 	w = newWorld(t)
 	w.apply(&fsm.SetTargets{Items: []fsm.RangeTarget{{Range: lines, Nodes: w.rng().Target, Factor: 2,
 		Transfer: fsm.Transfer{Origin: fsm.OriginOperator}}}})
-	got, err = w.look().replaceNode(ctx, adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n3"})
+	got, err = w.survey().ReplaceNode(ctx, adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n3"})
 	must(t, err)
 	if n, _ := w.state.Node("n2"); len(got.Repairs) != 0 || n.State != fsm.NodeDraining {
 		t.Fatalf("got %+v, n2 is %s", got, n.State)
 	}
-	_, err = w.look().replaceNode(ctx, adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n9"})
+	_, err = w.survey().ReplaceNode(ctx, adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n9"})
 	wantRefusal(t, err, adminapi.CodeNotFound)
 }
 
 func TestReplace_ByAPendingClaim(t *testing.T) {
 	w, ctx := newWorld(t), context.Background()
-	_, err := w.look().replaceNode(ctx, adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n2"})
+	_, err := w.survey().ReplaceNode(ctx, adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n2"})
 	wantRefusal(t, err, adminapi.CodeConflict) // nobody claims it
 	old, _ := w.state.Node("n2")
 	id := old.Identity
 	id.Storage, id.RaftID, id.BootNonce = uuid(900), "raft-other", uuid(901)
 	_, _ = w.propose(&fsm.RegisterNode{Name: "n2", Identity: id}) // refused, and noted
-	_, err = w.look().replaceNode(ctx, adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n2"})
+	_, err = w.survey().ReplaceNode(ctx, adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n2"})
 	wantRefusal(t, err, adminapi.CodeConflict) // its owner is alive
 	w.down["n2"] = true
-	p := w.look()
-	p.locals["n2"] = &adminapi.Local{Node: "n2"} // the claimant answers at the old address
-	plan, err := p.replaceNode(ctx, adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n2", DryRun: true})
+	p := w.survey()
+	p.Locals["n2"] = &adminapi.Local{Node: "n2"} // the claimant answers at the old address
+	plan, err := p.ReplaceNode(ctx, adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n2", DryRun: true})
 	must(t, err)
 	if len(plan.Repairs) != 1 || plan.Repairs[0].Outcome != adminapi.OutcomePlanned || w.state.ActiveRepairCount() != 0 {
 		t.Fatalf("dry run: %+v", plan)
@@ -184,7 +185,7 @@ func TestReplace_ByAPendingClaim(t *testing.T) {
 	// The lost replicas are rebuilt immediately although healing is paused, because the operator waits for the
 	// node to be healthy.
 	w.apply(&fsm.SetHeal{Paused: true, Why: "test"})
-	got, err := p.replaceNode(ctx, adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n2"})
+	got, err := p.ReplaceNode(ctx, adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n2"})
 	must(t, err)
 	if n, _ := w.state.Node("n2"); !got.Admitted || n.Storage != uuid(900) {
 		t.Fatalf("got %+v, storage %s", got, n.Storage)
@@ -193,7 +194,7 @@ func TestReplace_ByAPendingClaim(t *testing.T) {
 		t.Fatalf("I12: admitted, and nothing is rebuilt: %+v", got)
 	}
 	// Case: the command is repeated while the replicas are rebuilt.
-	again, err := w.look().replaceNode(ctx, adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n2"})
+	again, err := w.survey().ReplaceNode(ctx, adminapi.ReplaceRequest{NodeRequest: onNode("n2"), With: "n2"})
 	must(t, err)
 	if len(again.Repairs) != 1 || again.Repairs[0].ID != got.Repairs[0].ID {
 		t.Fatalf("repeated: %+v, want the repair that is under way: %+v", again, got)
@@ -203,45 +204,45 @@ func TestReplace_ByAPendingClaim(t *testing.T) {
 func TestHeal(t *testing.T) {
 	w := newWorld(t)
 	w.down["n3"], w.silent = true, 2*time.Minute
-	h := w.look().heal()
+	h := w.survey().Heal()
 	if len(h.Gone) != 1 || h.Gone[0].Node != "n3" || h.Gone[0].LeftMS != (8*time.Minute).Milliseconds() ||
 		h.Gone[0].Replicas != 1 || len(h.Stuck) != 0 {
 		t.Fatalf("got %+v", h)
 	}
 	w.down["n4"], w.silent = true, time.Hour
-	if h = w.look().heal(); len(h.Stuck) != 1 || h.Stuck[0].Subject != "lines/0" {
+	if h = w.survey().Heal(); len(h.Stuck) != 1 || h.Stuck[0].Subject != "lines/0" {
 		t.Fatalf("got %+v", h)
 	}
 	if h.Limit != adminapi.Unknown {
 		t.Fatalf("I12: the limit is unknown, but is shown as %d", h.Limit)
 	}
 	// Case: the Raft leader's reason for a range replaces the local one, and the hint is kept.
-	p := w.look()
-	p.raftLeader.Healing = &adminapi.LocalHealing{Limit: 8,
+	p := w.survey()
+	p.RaftLeader.Healing = &adminapi.LocalHealing{Limit: 8,
 		Stuck: adminapi.GroupRanges(map[vtop.Range]string{lines: "n3 was removed; no node can take it"})}
-	if h = p.heal(); h.Limit != 8 || len(h.Stuck) != 1 || h.Stuck[0].Message != "n3 was removed; no node can take it" ||
+	if h = p.Heal(); h.Limit != 8 || len(h.Stuck) != 1 || h.Stuck[0].Message != "n3 was removed; no node can take it" ||
 		h.Stuck[0].Hint == "" {
 		t.Fatalf("got %+v", h)
 	}
 	w.apply(&fsm.SetHeal{Paused: true, Why: "moving racks"})
-	p = w.look()
+	p = w.survey()
 	s := &adminapi.Status{}
-	p.checkRepairs(s)
-	if h = p.heal(); !h.Paused || h.Why != "moving racks" || len(s.Problems) != 1 || s.Problems[0].Kind != "heal_paused" {
+	p.CheckRepairs(s)
+	if h = p.Heal(); !h.Paused || h.Why != "moving racks" || len(s.Problems) != 1 || s.Problems[0].Kind != "heal_paused" {
 		t.Fatalf("got %+v, %+v", h, s.Problems)
 	}
 }
 
 func TestRecover(t *testing.T) {
 	w, ctx := newWorld(t), context.Background()
-	_, err := w.look().recoverRange(ctx, adminapi.RecoverRequest{RangeRequest: linesRange, From: "n3", DryRun: true})
+	_, err := w.survey().RecoverRange(ctx, adminapi.RecoverRequest{RangeRequest: linesRange, From: "n3", DryRun: true})
 	wantRefusal(t, err, adminapi.CodeConflict) // it has its majority
 	w.down["n1"], w.down["n2"] = true, true
 	w.noRaft = false
 	w.ends["n3"] = 90
-	_, err = w.look().recoverRange(ctx, adminapi.RecoverRequest{RangeRequest: linesRange, From: "n4", DryRun: true})
+	_, err = w.survey().RecoverRange(ctx, adminapi.RecoverRequest{RangeRequest: linesRange, From: "n4", DryRun: true})
 	wantRefusal(t, err, adminapi.CodeNotFound)
-	plan, err := w.look().recoverRange(ctx, adminapi.RecoverRequest{RangeRequest: linesRange, From: "n3", DryRun: true})
+	plan, err := w.survey().RecoverRange(ctx, adminapi.RecoverRequest{RangeRequest: linesRange, From: "n3", DryRun: true})
 	must(t, err)
 	if plan.Applied || plan.KeepEnd != 90 || len(plan.Lost) != 1 ||
 		plan.Lost[0] != (adminapi.LostOffsets{From: 90, To: 100, Promised: true}) || len(plan.Warnings) != 2 {
@@ -252,15 +253,15 @@ func TestRecover(t *testing.T) {
 	}
 	do := adminapi.RecoverRequest{RangeRequest: linesRange, From: "n3", AcceptDataLoss: true,
 		ConfigVersion: plan.ConfigVersion + 1}
-	_, err = w.look().recoverRange(ctx, do)
+	_, err = w.survey().RecoverRange(ctx, do)
 	wantRefusal(t, err, adminapi.CodeConflict) // another plan was agreed to
 	do.ConfigVersion = plan.ConfigVersion
-	_, err = w.look().recoverRange(ctx, do)
+	_, err = w.survey().RecoverRange(ctx, do)
 	wantRefusal(t, err, adminapi.CodeConflict) // the time of the holder's last heartbeat is unknown
-	p := w.look()
-	p.raftLeader = &adminapi.Local{Verdicts: []adminapi.LocalVerdict{
+	p := w.survey()
+	p.RaftLeader = &adminapi.Local{Verdicts: []adminapi.LocalVerdict{
 		{Node: "n1", SilentMS: 60_000}, {Node: "n3", Alive: true}}}
-	plan, err = p.recoverRange(ctx, do)
+	plan, err = p.RecoverRange(ctx, do)
 	must(t, err)
 	r := w.rng()
 	if !plan.Applied || plan.Epoch != 2 || r.Floor != 90 || len(r.Replicas) != 1 || r.Replicas[0].Node != "n3" ||
@@ -281,8 +282,8 @@ func TestRecover_ReportsDamagedSegments(t *testing.T) {
 	w.ends["n2"], w.ends["n3"] = 90, 100
 	w.lose("n1")
 	w.lose("n2")
-	w.problems["n3"] = []adminapi.Problem{{Kind: kindDamaged, Subject: "lines/0", Message: "segment 0: chunk 0"}}
-	plan, err := w.look().recoverRange(ctx, adminapi.RecoverRequest{RangeRequest: linesRange, From: "n3", DryRun: true})
+	w.problems["n3"] = []adminapi.Problem{{Kind: kind.Damaged, Subject: "lines/0", Message: "segment 0: chunk 0"}}
+	plan, err := w.survey().RecoverRange(ctx, adminapi.RecoverRequest{RangeRequest: linesRange, From: "n3", DryRun: true})
 	must(t, err)
 	warned := slices.ContainsFunc(plan.Warnings, func(r adminapi.Reason) bool {
 		return r.Subject == "n3" && strings.Contains(r.Message, "chunk 0") && r.Hint != ""

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -13,12 +14,12 @@ func TestStatus_NodeThatAnswersIsNotDown(t *testing.T) {
 	for _, answers := range []bool{false, true} {
 		w := newWorld(t)
 		w.down["n3"] = true
-		p := w.look()
+		p := w.survey()
 		if answers {
-			p.locals["n3"] = &adminapi.Local{Node: "n3"}
+			p.Locals["n3"] = &adminapi.Local{Node: "n3"}
 		}
 		s := &adminapi.Status{Nodes: []adminapi.Node{{Name: "n3", State: "active", PeerAddr: "n3:9640"}}}
-		p.checkNodes(s)
+		p.CheckNodes(s)
 		want, words := "node_down", "start vtopd"
 		if answers {
 			want, words = "node_unfit", "n3:9640"
@@ -33,16 +34,16 @@ func TestStatus_NodeThatAnswersIsNotDown(t *testing.T) {
 // A full disk is listed with its path and before its symptoms, even without a Raft leader.
 func TestStatus_FullDisksComeFirst(t *testing.T) {
 	w := newWorld(t)
-	p := w.look()
-	p.raftLeader = nil
-	p.locals["n3"] = &adminapi.Local{Node: "n3",
+	p := w.survey()
+	p.RaftLeader = nil
+	p.Locals["n3"] = &adminapi.Local{Node: "n3",
 		FullDisk: &adminapi.LocalFullDisk{Path: "/data/n3", NeededBytes: 64 << 20, RaftBytes: 16 << 20}}
 	s := &adminapi.Status{
 		Nodes:    []adminapi.Node{{Name: "n3", State: "active", Alive: true}},
 		Problems: []adminapi.Problem{{Kind: "no_raft_leader"}},
 	}
-	p.checkNodes(s)
-	sortProblems(s.Problems)
+	p.CheckNodes(s)
+	diagnosis.SortProblems(s.Problems)
 	if len(s.Problems) != 2 || s.Problems[0].Kind != "disk_full" ||
 		s.Problems[0].Message != "/data/n3 needs 64 MiB more (0 B free, 64 MiB reserve). Until then the node accepts "+
 			"no records; reads continue, and 16 MiB are set aside for deleting topics and moving leases" {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -48,7 +49,7 @@ func alterQuota(ctx context.Context, n *cluster.Node, req adminapi.QuotaRequest)
 	defer cancel()
 	if change.Produce == 0 && change.Fetch == 0 {
 		if err := n.Meta().CatchUp(ctx); err != nil {
-			return nil, refusal(err)
+			return nil, lookup.Refusal(err)
 		}
 		if q := quotaFor(n.State(), change.Entity); !(change.SetProduce && q.Produce > 0 || change.SetFetch && q.Fetch > 0) {
 			return nil, adminapi.Errorf(adminapi.CodeNotFound, "quota not found").WithHint("vtopctl quota list shows them")
@@ -59,7 +60,7 @@ func alterQuota(ctx context.Context, n *cluster.Node, req adminapi.QuotaRequest)
 		err = items[0].Err()
 	}
 	if err != nil {
-		return nil, refusal(err)
+		return nil, lookup.Refusal(err)
 	}
 	return new(describeQuota(quotaFor(n.State(), change.Entity))), nil
 }

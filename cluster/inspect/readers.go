@@ -3,26 +3,20 @@ package inspect
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )
 
-const (
-	kindUnreadExpiring = "unread_records_expiring"
-	readersEvery       = 10 * time.Second
-)
+const readersEvery = 10 * time.Second
 
 // readerWatch follows the committed offsets in the ranges that this node leads. It has one entry for each of them.
 type readerWatch struct {
@@ -73,7 +67,7 @@ func (a *Admin) forecasts(maxAge time.Duration) []adminapi.Forecast {
 			}
 		}
 	}
-	w.found, w.lookedAt = mergeForecasts(found), now
+	w.found, w.lookedAt = survey.MergeForecasts(found), now
 	return w.found
 }
 
@@ -100,7 +94,7 @@ func (w *watchedRange) observe(offsets map[string]*fsm.GroupOffset, start, end v
 	w.readers = make(map[string]*reader, len(offsets))
 	for id, o := range offsets {
 		w.readers[id] = cmp.Or(before[id], new(reader))
-		w.readers[id].observe(o.Offset, lagOf(int64(o.Offset), int64(start), int64(end)), now)
+		w.readers[id].observe(o.Offset, survey.LagOf(int64(o.Offset), int64(start), int64(end)), now)
 	}
 }
 
@@ -146,66 +140,4 @@ func retainedOf(n *cluster.Node, state *fsm.State, t *fsm.Topic, r *fsm.Range, n
 		return opened.Add(log.config.RollAge())
 	}
 	return log
-}
-
-// mergeForecasts keeps the earliest forecast for each group and topic, with the lag of all of them.
-func mergeForecasts(all []adminapi.Forecast) []adminapi.Forecast {
-	merged := map[[2]string]adminapi.Forecast{}
-	for _, f := range all {
-		key := [2]string{f.Group, f.Topic}
-		other, ok := merged[key]
-		lag := f.Lag + other.Lag
-		if ok && other.LeftMS <= f.LeftMS {
-			f = other
-		}
-		f.Lag = lag
-		merged[key] = f
-	}
-	out := slices.SortedFunc(maps.Values(merged), func(a, b adminapi.Forecast) int {
-		return cmp.Or(cmp.Compare(a.LeftMS, b.LeftMS), cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic))
-	})
-	return out[:min(len(out), maxListed)]
-}
-
-// forecasts merges those of all nodes.
-func (p *picture) forecasts() []adminapi.Forecast {
-	var all []adminapi.Forecast
-	for _, name := range slices.Sorted(maps.Keys(p.locals)) {
-		all = append(all, p.locals[name].Forecasts...)
-	}
-	return mergeForecasts(all)
-}
-
-// checkForecasts reports the groups that will lose unread records.
-func (p *picture) checkForecasts(s *adminapi.Status) {
-	for _, f := range p.forecasts() {
-		s.Problems = append(s.Problems, adminapi.Problem{Kind: kindUnreadExpiring, Subject: plain.Text(f.Group),
-			Message: fmt.Sprintf("group %s will lose unread records of %s %s: it is %s behind, and %s", plain.Text(f.Group),
-				f.Topic, inAbout(time.Duration(f.LeftMS)*time.Millisecond), counted(int(f.Lag), "record"), f.Reason),
-			Hint: fmt.Sprintf("start or speed up its consumers, or keep the records longer with vtopctl topic alter %s "+
-				"--config %s=VALUE. If the group is no longer needed, run vtopctl group delete %s", f.Topic, f.Setting,
-				groupArgument(f.Group)),
-		})
-	}
-}
-
-// describeUnread returns the spans that a group never read, the newest first.
-func describeUnread(g *fsm.Group) (spans []adminapi.UnreadSpan) {
-	spans = convert(g.Unread, func(u fsm.UnreadSpan) adminapi.UnreadSpan {
-		out := adminapi.UnreadSpan{Topic: u.Topic, Range: u.Index, From: int64(u.From), To: int64(u.To),
-			Cause: adminapi.CauseTrim, FirstAt: timeOf(u.FirstAt), LastAt: timeOf(u.LastAt)}
-		if u.Retention {
-			out.Cause = adminapi.CauseRetention
-		}
-		return out
-	})
-	slices.Reverse(spans)
-	return spans
-}
-
-func neverRead(g *fsm.Group) (total int64) {
-	for _, u := range g.UnreadTotals {
-		total += u.Records
-	}
-	return total
 }

@@ -13,6 +13,8 @@ import (
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -46,7 +48,7 @@ func aclRefusals(node vtop.NodeName, recent audit.Refusals) *adminapi.LocalRefus
 }
 
 func (a *Admin) listRefusals(ctx context.Context, n *cluster.Node, req adminapi.None) (*adminapi.Refusals, error) {
-	locals, errs := callNodes(ctx, a, members(n.State()), refusalsTimeout, adminapi.ListLocalRefusals,
+	locals, errs := callNodes(ctx, a, lookup.Members(n.State()), refusalsTimeout, adminapi.ListLocalRefusals,
 		a.localRefusals, req)
 	return remainingRefusals(n.State().Access(), locals, errs), nil
 }
@@ -54,7 +56,7 @@ func (a *Admin) listRefusals(ctx context.Context, n *cluster.Node, req adminapi.
 // remainingRefusals sums the refusals of all nodes, and omits those that the ACLs allow by now.
 func remainingRefusals(access *fsm.Access, locals map[vtop.NodeName]*adminapi.LocalRefusals,
 	errs map[vtop.NodeName]error) *adminapi.Refusals {
-	out := &adminapi.Refusals{ACLStatus: *aclStatus(access), Refusals: []adminapi.Refusal{},
+	out := &adminapi.Refusals{ACLStatus: *diagnosis.AclStatus(access), Refusals: []adminapi.Refusal{},
 		Unknown: []adminapi.Reason{}}
 	for name, err := range errs {
 		out.Unknown = append(out.Unknown, adminapi.Reason{Subject: string(name), Message: "did not answer: " + err.Error()})

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -30,7 +32,7 @@ func TestSubmitRepairs_NewReplica(t *testing.T) {
 	req.Replaces, req.SealTail, req.MaxRate, req.Sources = "n3", true, 5000, []string{"n2"}
 	// Case: a dry run says what would be copied, and starts nothing.
 	req.DryRun = true
-	plan, err := w.look().submitRepairs(ctx, req)
+	plan, err := w.survey().SubmitRepairs(ctx, req)
 	must(t, err)
 	if p := plan[0]; p.Outcome != adminapi.OutcomePlanned || p.ID != 0 || p.Segments != 1 || p.BytesTotal != 8000 ||
 		p.SealedEnd != 80 || fmt.Sprint(p.Sources) != "[n2]" {
@@ -40,7 +42,7 @@ func TestSubmitRepairs_NewReplica(t *testing.T) {
 		t.Fatal("a dry run started a repair")
 	}
 	req.DryRun = false
-	first, err := w.look().submitRepairs(ctx, req)
+	first, err := w.survey().SubmitRepairs(ctx, req)
 	must(t, err)
 	j, ok := w.state.Repair(fsm.RepairID(first[0].ID))
 	if !ok || j.Destination != "n4" || j.Replace != "n3" || !j.SealTail || j.MaxRate != 5000 || j.Sources[0] != "n2" ||
@@ -55,14 +57,14 @@ func TestSubmitRepairs_NewReplica(t *testing.T) {
 		t.Fatalf("target %s, factor %d", w.target(), w.rng().Factor)
 	}
 	// Case: a repeated request returns the same job.
-	again, err := w.look().submitRepairs(ctx, repairOf("n4"))
+	again, err := w.survey().SubmitRepairs(ctx, repairOf("n4"))
 	must(t, err)
 	if again[0].ID != first[0].ID || w.state.ActiveRepairCount() != 1 {
 		t.Fatalf("submitted twice: %d and %d", first[0].ID, again[0].ID)
 	}
 	// Case: the job reports that it waits because its destination is down.
 	w.down["n4"] = true
-	r := describeRepair(j, w.look().alive)
+	r := survey.DescribeRepair(j, w.survey().Alive)
 	if !strings.Contains(r.Waiting, "n4 is not alive") {
 		t.Fatalf("waiting %q", r.Waiting)
 	}
@@ -70,7 +72,7 @@ func TestSubmitRepairs_NewReplica(t *testing.T) {
 
 func TestSubmitRepairs_NothingToRepair(t *testing.T) {
 	w, ctx := newWorld(t), context.Background()
-	got, err := w.look().submitRepairs(ctx, repairOf("n2"))
+	got, err := w.survey().SubmitRepairs(ctx, repairOf("n2"))
 	must(t, err)
 	if r := got[0]; r.Outcome != adminapi.OutcomeNothingToRepair || r.ID != 0 || !r.Voter || r.LogEnd != 100 ||
 		r.Floor != 100 || r.Gap != 0 {
@@ -78,7 +80,7 @@ func TestSubmitRepairs_NothingToRepair(t *testing.T) {
 	}
 	// Case: a voter that is behind is reported with its lag.
 	w.ends["n2"] = 40
-	got, err = w.look().submitRepairs(ctx, repairOf("n2"))
+	got, err = w.survey().SubmitRepairs(ctx, repairOf("n2"))
 	must(t, err)
 	if r := got[0]; r.Gap != 60 || !strings.Contains(r.Cause, "60 behind the floor") {
 		t.Fatalf("got %+v", r)
@@ -86,11 +88,11 @@ func TestSubmitRepairs_NothingToRepair(t *testing.T) {
 	// Case: a request to replace another voter is not "nothing to repair".
 	req := repairOf("n2")
 	req.Replaces = "n3"
-	_, err = w.look().submitRepairs(ctx, req)
+	_, err = w.survey().SubmitRepairs(ctx, req)
 	wantRefusal(t, err, adminapi.CodeConflict)
 	// Case: the health of the replica is unknown (I12).
 	w.down["n2"] = true
-	_, err = w.look().submitRepairs(ctx, repairOf("n2"))
+	_, err = w.survey().SubmitRepairs(ctx, repairOf("n2"))
 	wantRefusal(t, err, adminapi.CodeUnavailable)
 	if w.state.ActiveRepairCount() != 0 {
 		t.Fatal("something was started")
@@ -102,16 +104,16 @@ func TestSubmitRepairs_JoinsOnlyAMatchingJob(t *testing.T) {
 	w, ctx := newWorld(t), context.Background()
 	req := repairOf("n4")
 	req.Replaces, req.MaxRate = "n2", 1<<20
-	first, err := w.look().submitRepairs(ctx, req)
+	first, err := w.survey().SubmitRepairs(ctx, req)
 	must(t, err)
 	for _, same := range []adminapi.RepairRequest{req, repairOf("n4")} {
-		got, err := w.look().submitRepairs(ctx, same)
+		got, err := w.survey().SubmitRepairs(ctx, same)
 		must(t, err)
 		if got[0].ID != first[0].ID {
 			t.Fatalf("%+v is repair %d, the first was %d", same, got[0].ID, first[0].ID)
 		}
 		same.DryRun = true
-		got, err = w.look().submitRepairs(ctx, same)
+		got, err = w.survey().SubmitRepairs(ctx, same)
 		must(t, err)
 		if got[0].Outcome != adminapi.OutcomePlanned || !strings.Contains(got[0].Reason, "under way") {
 			t.Fatalf("dry run: %+v", got[0])
@@ -125,7 +127,7 @@ func TestSubmitRepairs_JoinsOnlyAMatchingJob(t *testing.T) {
 	} {
 		other := req
 		change(&other)
-		_, err := w.look().submitRepairs(ctx, other)
+		_, err := w.survey().SubmitRepairs(ctx, other)
 		if wantRefusal(t, err, adminapi.CodeConflict); !strings.Contains(err.Error(), "repair 1 ") {
 			t.Errorf("%s: %v", what, err)
 		}
@@ -139,10 +141,10 @@ func TestSubmitRepairs_Refusals(t *testing.T) {
 	w, ctx := newWorld(t), context.Background()
 	ask := func(req adminapi.RepairRequest) error {
 		t.Helper()
-		_, err := w.look().submitRepairs(ctx, req)
+		_, err := w.survey().SubmitRepairs(ctx, req)
 		dry := req
 		dry.DryRun = true
-		_, dryErr := w.look().submitRepairs(ctx, dry)
+		_, dryErr := w.survey().SubmitRepairs(ctx, dry)
 		if codeOf(err) != codeOf(dryErr) {
 			t.Errorf("the dry run says %v, the repair %v", dryErr, err)
 		}
@@ -179,7 +181,7 @@ func TestSubmitRepairs_OneReplicaMore(t *testing.T) {
 	w, ctx := newWorld(t), context.Background()
 	req := repairOf("n4")
 	req.Add = true
-	got, err := w.look().submitRepairs(ctx, req)
+	got, err := w.survey().SubmitRepairs(ctx, req)
 	must(t, err)
 	if w.target() != "[n1 n2 n3 n4]" || w.rng().Factor != 4 || got[0].Warning != "" {
 		t.Fatalf("target %s, factor %d, warning %q", w.target(), w.rng().Factor, got[0].Warning)
@@ -200,13 +202,13 @@ func TestSubmitRepairs_FullRangeGrowsWithAWarning(t *testing.T) {
 	}{{true, "[n1 n2 n3]"}, {false, "[n1 n2 n3 n4]"}} {
 		req := repairOf("n4")
 		req.DryRun = want.dryRun
-		got, err := w.look().submitRepairs(ctx, req)
+		got, err := w.survey().SubmitRepairs(ctx, req)
 		must(t, err)
 		if w.target() != want.target || !strings.Contains(got[0].Warning, "vtopctl topic alter lines --replicas 3") {
 			t.Fatalf("dry run %t: target %s, warning %q", want.dryRun, w.target(), got[0].Warning)
 		}
 	}
-	must(t, w.look().setFactor(ctx, "lines", 3))
+	must(t, w.survey().SetFactor(ctx, "lines", 3))
 	if w.rng().Factor != 3 {
 		t.Fatalf("after the undo: factor %d", w.rng().Factor)
 	}
@@ -215,7 +217,7 @@ func TestSubmitRepairs_FullRangeGrowsWithAWarning(t *testing.T) {
 func TestSubmitRepairs_NewNodeTakesThePlaceOfALostReplica(t *testing.T) {
 	w := newWorld(t)
 	w.lose("n3")
-	got, err := w.look().submitRepairs(context.Background(), repairOf("n4"))
+	got, err := w.survey().SubmitRepairs(context.Background(), repairOf("n4"))
 	must(t, err)
 	if w.target() != "[n1 n2 n4]" || w.rng().Factor != 3 || !strings.Contains(got[0].Warning, "--node n3 --replace n4") {
 		t.Fatalf("target %s, factor %d, warning %q", w.target(), w.rng().Factor, got[0].Warning)
@@ -230,10 +232,10 @@ func TestSubmitRepairs_ConcurrentRequestsBothApply(t *testing.T) {
 		Addresses: fsm.Addresses{Peer: "n5:9640"}, MaxLevel: fsm.LevelFirst,
 	}})
 	w.meanwhile = func() {
-		_, err := w.look().submitRepairs(ctx, moveTo("n5", "n3"))
+		_, err := w.survey().SubmitRepairs(ctx, moveTo("n5", "n3"))
 		must(t, err)
 	}
-	_, err := w.look().submitRepairs(ctx, moveTo("n4", "n2"))
+	_, err := w.survey().SubmitRepairs(ctx, moveTo("n4", "n2"))
 	must(t, err)
 	if w.target() != "[n1 n4 n5]" || w.state.ActiveRepairCount() != 2 {
 		t.Fatalf("target %s, %d repairs", w.target(), w.state.ActiveRepairCount())
@@ -243,13 +245,13 @@ func TestSubmitRepairs_ConcurrentRequestsBothApply(t *testing.T) {
 func TestSubmitRepairs_LostDamagedAndAll(t *testing.T) {
 	w, ctx := newWorld(t), context.Background()
 	all := adminapi.RepairRequest{Destination: "n3", All: true}
-	got, err := w.look().submitRepairs(ctx, all)
+	got, err := w.survey().SubmitRepairs(ctx, all)
 	if err != nil || len(got) != 0 {
 		t.Fatalf("all of a healthy node: %+v, %v", got, err)
 	}
 	// Case: one damaged segment is replaced by itself.
-	w.problems["n3"] = []adminapi.Problem{{Kind: kindDamaged, Subject: "lines/0", Message: "segment 0: chunk 0"}}
-	got, err = w.look().submitRepairs(ctx, all)
+	w.problems["n3"] = []adminapi.Problem{{Kind: kind.Damaged, Subject: "lines/0", Message: "segment 0: chunk 0"}}
+	got, err = w.survey().SubmitRepairs(ctx, all)
 	must(t, err)
 	if len(got) != 1 || !got[0].InPlace || !strings.Contains(got[0].Reason, "chunk 0") {
 		t.Fatalf("got %+v", got)
@@ -259,13 +261,13 @@ func TestSubmitRepairs_LostDamagedAndAll(t *testing.T) {
 	// Case: a lost replica is rebuilt from scratch.
 	w.problems["n3"] = nil
 	w.lose("n3")
-	got, err = w.look().submitRepairs(ctx, all)
+	got, err = w.survey().SubmitRepairs(ctx, all)
 	must(t, err)
 	if len(got) != 1 || got[0].InPlace || got[0].ID == 0 {
 		t.Fatalf("got %+v", got)
 	}
 	w.down["n3"] = true
-	_, err = w.look().submitRepairs(ctx, all)
+	_, err = w.survey().SubmitRepairs(ctx, all)
 	wantRefusal(t, err, adminapi.CodeUnavailable)
 }
 
@@ -274,21 +276,21 @@ func TestDescribeRepair_EndsWithWhatWasReadBack(t *testing.T) {
 		RepairProgress: fsm.NewRepairProgress()}
 	j.BytesTotal, j.BytesDone, j.BytesPerSecond, j.ActiveSources = 3000, 1000, 500, []vtop.NodeName{"n1"}
 	up := func(vtop.NodeName) bool { return true }
-	if r := describeRepair(j, up); r.ETAMS != 4000 || r.Bytes != 3000 || r.Attempts != 1 || r.LogEnd != -1 ||
+	if r := survey.DescribeRepair(j, up); r.ETAMS != 4000 || r.Bytes != 3000 || r.Attempts != 1 || r.LogEnd != -1 ||
 		r.Floor != -1 || r.Gap != -1 {
 		t.Errorf("under way: %+v", r)
 	}
 	// An error that the job has recovered from is no longer reported.
 	j.LastError, j.Waiting = "chunk 3 of segment 0", "pausing"
-	if r := describeRepair(j, up); r.LastError == "" {
+	if r := survey.DescribeRepair(j, up); r.LastError == "" {
 		t.Errorf("while it waits: %+v", r)
 	}
 	j.Waiting = ""
-	if r := describeRepair(j, up); r.LastError != "" {
+	if r := survey.DescribeRepair(j, up); r.LastError != "" {
 		t.Errorf("while it goes on: %+v", r)
 	}
 	j.Step, j.Outcome, j.Gap, j.LogEnd, j.Floor, j.Cause = fsm.RepairDone, fsm.OutcomeGap, 7, 93, 100, "retention"
-	if r := describeRepair(j, up); r.Gap != 7 || r.Outcome != adminapi.OutcomeGap || r.Bytes != 1000 || !r.Ended() ||
+	if r := survey.DescribeRepair(j, up); r.Gap != 7 || r.Outcome != adminapi.OutcomeGap || r.Bytes != 1000 || !r.Ended() ||
 		r.ETAMS != -1 {
 		t.Errorf("ended: %+v", r)
 	}
@@ -348,13 +350,13 @@ func TestSeal(t *testing.T) {
 
 func TestReplicas_ShowWhatARepairDoes(t *testing.T) {
 	w, ctx := newWorld(t), context.Background()
-	_, err := w.look().submitRepairs(ctx, moveTo("n4", "n3"))
+	_, err := w.survey().SubmitRepairs(ctx, moveTo("n4", "n3"))
 	must(t, err)
-	w.problems["n2"] = []adminapi.Problem{{Kind: kindDamaged, Subject: "lines/0", Message: "segment 0"}}
+	w.problems["n2"] = []adminapi.Problem{{Kind: kind.Damaged, Subject: "lines/0", Message: "segment 0"}}
 	w.lose("n3")
 	states := map[string]string{}
-	p := w.look()
-	for _, r := range p.lease(must2(w.state.TopicByName("lines")), w.rng()).Replicas {
+	p := w.survey()
+	for _, r := range p.Lease(must2(w.state.TopicByName("lines")), w.rng()).Replicas {
 		states[r.Node] = r.Role + " " + r.State
 	}
 	if want := "map[n1:voter leading n2:voter damaged n3:voter lost n4:learner receiving]"; fmt.Sprint(states) != want {

@@ -4,18 +4,17 @@ import (
 	"fmt"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
 	"github.com/vtop-log/vtop/cluster/internal/rollback"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-const kindSetAside = "committed_set_aside"
-
 // setAsideProblems describes the committed data that the cluster has lost, and that this node has kept.
 func setAsideProblems(state *fsm.State, files []rollback.Kept) (out []adminapi.Problem) {
 	const cause = ", probably because a majority ran on old copies of its disks"
 	for _, f := range files {
-		p := adminapi.Problem{Kind: kindSetAside, Subject: "metadata",
+		p := adminapi.Problem{Kind: kind.SetAside, Subject: "metadata",
 			Message: fmt.Sprintf("the cluster has lost the committed Raft entries %d to %d%s", f.First, f.Last, cause),
 			Hint: fmt.Sprintf("%s on that node lists them: repeat the changes of topics, users and ACLs, then delete "+
 				"the file", f.Path)}

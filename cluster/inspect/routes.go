@@ -6,6 +6,8 @@ import (
 	"net/http"
 
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/planner"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -46,15 +48,15 @@ func (a *Admin) handleTopics(mux *adminapi.Server) {
 	adminapi.ListTopics.Handle(mux, whenReady(a, listTopics))
 	adminapi.GetTopic.Handle(mux, whenReady(a, a.getTopicWithUsage))
 	adminapi.CreateTopic.Handle(mux, whenReady(a, a.createTopic))
-	adminapi.AlterTopic.Handle(mux, surveying(a, ofTopic, (*picture).alterTopic))
+	adminapi.AlterTopic.Handle(mux, planning(a, ofTopic, (*planner.Planner).AlterTopic))
 	adminapi.ConfigureTopic.Handle(mux, whenReady(a, configureTopic))
 	adminapi.DeleteTopic.Handle(mux, whenReady(a, deleteTopic))
 	adminapi.AddRanges.Handle(mux, whenReady(a, addRanges))
 	adminapi.TrimTopic.Handle(mux, whenReady(a, a.trimTopic))
 	adminapi.TrimLocal.Handle(mux, whenReady(a, trimLocal))
-	adminapi.ListLeases.Handle(mux, surveying(a, ofTopic, (*picture).listLeases))
-	adminapi.GetLease.Handle(mux, surveying(a, ofTopic, (*picture).getLease))
-	adminapi.GetTopicLeases.Handle(mux, surveying(a, ofTopic, (*picture).getTopicLeases))
+	adminapi.ListLeases.Handle(mux, diagnosing(a, ofTopic, diagnosis.Diagnosis.ListLeases))
+	adminapi.GetLease.Handle(mux, diagnosing(a, ofTopic, diagnosis.Diagnosis.GetLease))
+	adminapi.GetTopicLeases.Handle(mux, diagnosing(a, ofTopic, diagnosis.Diagnosis.GetTopicLeases))
 	adminapi.TransferLease.Handle(mux, whenReady(a, a.transferLease))
 	adminapi.ListSegments.Handle(mux, whenReady(a, a.listSegments))
 	adminapi.ListLocalSegments.Handle(mux, whenReady(a, localSegments))
@@ -70,12 +72,12 @@ func (a *Admin) handleClients(mux *adminapi.Server) {
 }
 
 func (a *Admin) handleNodes(mux *adminapi.Server) {
-	adminapi.ListNodes.Handle(mux, surveying(a, noRanges, (*picture).listNodes))
-	adminapi.GetDrain.Handle(mux, surveying(a, noRanges, (*picture).getDrain))
-	adminapi.DrainNode.Handle(mux, surveying(a, noRanges, (*picture).drainNode))
-	adminapi.RemoveNode.Handle(mux, surveying(a, noRanges, (*picture).removeNode))
-	adminapi.ReplaceNode.Handle(mux, surveying(a, allRanges, (*picture).replaceNode))
-	adminapi.GetSafeToStop.Handle(mux, surveying(a, allRanges, (*picture).getSafeToStop))
+	adminapi.ListNodes.Handle(mux, diagnosing(a, noRanges, diagnosis.Diagnosis.ListNodes))
+	adminapi.GetDrain.Handle(mux, diagnosing(a, noRanges, diagnosis.Diagnosis.GetDrain))
+	adminapi.DrainNode.Handle(mux, planning(a, noRanges, (*planner.Planner).DrainNode))
+	adminapi.RemoveNode.Handle(mux, planning(a, noRanges, (*planner.Planner).RemoveNode))
+	adminapi.ReplaceNode.Handle(mux, planning(a, allRanges, (*planner.Planner).ReplaceNode))
+	adminapi.GetSafeToStop.Handle(mux, diagnosing(a, allRanges, diagnosis.Diagnosis.GetSafeToStop))
 }
 
 func (a *Admin) handleRepairs(mux *adminapi.Server) {
@@ -83,18 +85,18 @@ func (a *Admin) handleRepairs(mux *adminapi.Server) {
 		func(ctx context.Context, n *cluster.Node, req adminapi.SealRequest) (*adminapi.SealResult, error) {
 			return seal(ctx, n, req)
 		}))
-	adminapi.RecoverRange.Handle(mux, surveying(a, ofTopic, (*picture).recoverRange))
-	adminapi.SubmitRepairs.Handle(mux, surveying(a, ofTopic, (*picture).submitRepairs))
+	adminapi.RecoverRange.Handle(mux, planning(a, ofTopic, (*planner.Planner).RecoverRange))
+	adminapi.SubmitRepairs.Handle(mux, planning(a, ofTopic, (*planner.Planner).SubmitRepairs))
 	adminapi.ListRepairs.Handle(mux, whenReady(a, listRepairs))
 	adminapi.GetRepair.Handle(mux, whenReady(a, getRepair))
 	adminapi.CancelRepair.Handle(mux, whenReady(a, cancelRepair))
 	adminapi.ListPins.Handle(mux, func(context.Context, adminapi.None) ([]adminapi.Pin, error) { return nil, nil })
-	adminapi.GetHeal.Handle(mux, surveying(a, noRanges, (*picture).getHeal))
-	adminapi.PauseHeal.Handle(mux, surveying(a, noRanges, (*picture).pauseHeal))
-	adminapi.ResumeHeal.Handle(mux, surveying(a, noRanges, (*picture).resumeHeal))
-	adminapi.GetBalance.Handle(mux, surveying(a, noRanges, (*picture).getBalance))
-	adminapi.PauseBalance.Handle(mux, surveying(a, noRanges, (*picture).pauseBalance))
-	adminapi.ResumeBalance.Handle(mux, surveying(a, noRanges, (*picture).resumeBalance))
+	adminapi.GetHeal.Handle(mux, diagnosing(a, noRanges, diagnosis.Diagnosis.GetHeal))
+	adminapi.PauseHeal.Handle(mux, planning(a, noRanges, (*planner.Planner).PauseHeal))
+	adminapi.ResumeHeal.Handle(mux, planning(a, noRanges, (*planner.Planner).ResumeHeal))
+	adminapi.GetBalance.Handle(mux, diagnosing(a, noRanges, diagnosis.Diagnosis.GetBalance))
+	adminapi.PauseBalance.Handle(mux, planning(a, noRanges, (*planner.Planner).PauseBalance))
+	adminapi.ResumeBalance.Handle(mux, planning(a, noRanges, (*planner.Planner).ResumeBalance))
 	adminapi.ScrubRanges.Handle(mux, a.scrub)
 	adminapi.ScrubLocal.Handle(mux, a.scrubLocal)
 }
@@ -135,11 +137,19 @@ func whenReady[Req, Resp any](a *Admin,
 	}
 }
 
-// surveying wraps a handler that needs the local state of all nodes. topicOf returns LocalRequest.Topics.
-func surveying[Req, Resp any](a *Admin, topicOf func(Req) string,
-	answer func(*picture, context.Context, Req) (Resp, error)) func(context.Context, Req) (Resp, error) {
+// diagnosing wraps a handler that reads the local state of all nodes. topicOf returns LocalRequest.Topics.
+func diagnosing[Req, Resp any](a *Admin, topicOf func(Req) string,
+	answer func(diagnosis.Diagnosis, context.Context, Req) (Resp, error)) func(context.Context, Req) (Resp, error) {
 	return whenReady(a, func(ctx context.Context, n *cluster.Node, req Req) (Resp, error) {
-		p := a.look(ctx, n, adminapi.LocalRequest{Topics: topicOf(req)})
+		return answer(a.diagnose(ctx, n, adminapi.LocalRequest{Topics: topicOf(req)}), ctx, req)
+	})
+}
+
+// planning is diagnosing for a handler that changes the cluster.
+func planning[Req, Resp any](a *Admin, topicOf func(Req) string,
+	answer func(*planner.Planner, context.Context, Req) (Resp, error)) func(context.Context, Req) (Resp, error) {
+	return whenReady(a, func(ctx context.Context, n *cluster.Node, req Req) (Resp, error) {
+		p := a.plan(ctx, n, adminapi.LocalRequest{Topics: topicOf(req)})
 		ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 		defer cancel()
 		return answer(p, ctx, req)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -23,7 +24,7 @@ func (a *Admin) scrub(ctx context.Context, req adminapi.ScrubRequest, found func
 	if err != nil {
 		return err
 	}
-	ranges, err := rangesNamed(n.State(), req.Topic, req.Range)
+	ranges, err := lookup.RangesNamed(n.State(), req.Topic, req.Range)
 	if err != nil {
 		return err
 	}
@@ -78,7 +79,7 @@ func scrubNode(ctx context.Context, state *fsm.State, node *fsm.Node, ranges []*
 		why = err.Error()
 	}
 	for _, r := range ranges {
-		rep, ok := replicaOn(r, node.Name)
+		rep, ok := lookup.ReplicaOn(r, node.Name)
 		if !ok {
 			continue
 		}
@@ -110,7 +111,7 @@ func (a *Admin) scrubLocal(ctx context.Context, req adminapi.ScrubRequest,
 	if err != nil {
 		return err
 	}
-	ranges, err := rangesNamed(n.State(), req.Topic, req.Range)
+	ranges, err := lookup.RangesNamed(n.State(), req.Topic, req.Range)
 	if err != nil {
 		return err
 	}

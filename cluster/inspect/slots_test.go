@@ -18,7 +18,7 @@ func TestStatus_CoordinatorSlots(t *testing.T) {
 	problem := func() string {
 		t.Helper()
 		s := &adminapi.Status{}
-		if w.look().checkSlots(s); len(s.Problems) == 0 {
+		if w.survey().CheckSlots(s); len(s.Problems) == 0 {
 			return ""
 		}
 		return s.Problems[0].Kind + ": " + s.Problems[0].Message
@@ -44,7 +44,7 @@ func TestStatus_CoordinatorSlots(t *testing.T) {
 		t.Errorf("living nodes hold all: %q", got)
 	}
 	held := map[string]int{}
-	for _, n := range w.look().nodes() {
+	for _, n := range w.survey().Nodes() {
 		held[n.Name] = n.CoordinatorSlots
 	}
 	if held["n1"] != 0 || held["n2"] != 32 || held["n3"] != 32 {

@@ -12,6 +12,8 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -54,7 +56,7 @@ func (a *Admin) hashState(ctx context.Context, req adminapi.StateHashRequest) (*
 }
 
 func (a *Admin) compareStates(ctx context.Context, n *cluster.Node, _ adminapi.None) (*adminapi.StateHashes, error) {
-	return compareStates(ctx, members(n.State()),
+	return compareStates(ctx, lookup.Members(n.State()),
 		func(ctx context.Context, name vtop.NodeName, index uint64) (*adminapi.StateHash, error) {
 			return callNode(ctx, a, name, adminapi.HashState, a.hashState,
 				adminapi.StateHashRequest{Index: index, WaitMS: stateWait.Milliseconds()})
@@ -87,13 +89,13 @@ func compareStates(ctx context.Context, names []vtop.NodeName,
 		names, index = slices.Collect(maps.Keys(hashes)), slices.Max(indexes)+ahead
 		ahead *= stateGrowth
 	}
-	return judgeStates(slices.SortedFunc(maps.Values(answers), func(a, b adminapi.StateHash) int {
+	return findDifferences(slices.SortedFunc(maps.Values(answers), func(a, b adminapi.StateHash) int {
 		return cmp.Compare(a.Node, b.Node)
 	}))
 }
 
-// judgeStates takes the most common index, and compares the nodes at that index with the most common hash.
-func judgeStates(answers []adminapi.StateHash) *adminapi.StateHashes {
+// findDifferences takes the most common index, and compares the nodes at that index with the most common hash.
+func findDifferences(answers []adminapi.StateHash) *adminapi.StateHashes {
 	out := &adminapi.StateHashes{Index: adminapi.Unknown, Verdict: adminapi.StateSame, Nodes: answers}
 	if at := most(answers, func(a adminapi.StateHash) any { return a.Index }); at != nil {
 		out.Index = at.Index
@@ -181,7 +183,7 @@ func differences(h *adminapi.StateHashes) []adminapi.Problem {
 		}
 	}
 	p := adminapi.Problem{
-		Kind: kindMetadataDiffers, Subject: strings.Join(differ, ", "),
+		Kind: kind.MetadataDiffers, Subject: strings.Join(differ, ", "),
 		Message: fmt.Sprintf("its metadata differs from that of %s at index %d", strings.Join(same, ", "), h.Index),
 		Hint: "stop vtopd there, move raft/ in its data directory away, and start it again: it gets the metadata from " +
 			"the other nodes, and its records stay. If disks were restored from copies, run 'vtopd mark-restored' there " +

@@ -24,7 +24,7 @@ func TestDifferences_NamesTheMinority(t *testing.T) {
 			answers = append(answers, adminapi.StateHash{Node: "n" + string(rune('1'+i)), Index: 7, Hash: string(hash),
 				Version: "v1"})
 		}
-		found := differences(judgeStates(answers))
+		found := differences(findDifferences(answers))
 		if c.subject == "" {
 			if len(found) != 0 {
 				t.Errorf("%s: %+v, want no problem", c.hashes, found)

@@ -7,13 +7,15 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/planner"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// status is what vtopctl status gets from a picture of w.
-func (w *world) status(p *picture, copies ...meta.Copy) *adminapi.Status {
+// status is what vtopctl status gets from a survey of w.
+func (w *world) status(p *planner.Planner, copies ...meta.Copy) *adminapi.Status {
 	leader, known := w.RaftLeader()
 	if !known {
 		leader = ""
@@ -25,23 +27,23 @@ func (w *world) status(p *picture, copies ...meta.Copy) *adminapi.Status {
 			grants.Items = append(grants.Items, fsm.CoordinatorGrant{Slot: slot, Holder: "n1", Incarnation: 1, Reason: "test"})
 		}
 		w.apply(grants)
-		p.state = w.state
+		p.State = w.state
 	}
-	if w.summarize(p); p.damagedTopics() == "" {
-		for name, l := range p.locals {
-			p.ranges[name] = reportedRanges(p.state, l)
+	if w.summarize(p); p.DamagedTopics() == "" {
+		for name, l := range p.Locals {
+			p.Ranges[name] = survey.ReportedRanges(p.State, l)
 		}
 	}
-	p.describe(s, copies)
+	p.FillStatus(s, copies)
 	return s
 }
 
 // summarize adds the summaries that the nodes would send for their replicas.
-func (w *world) summarize(p *picture) {
-	for name, l := range p.locals {
+func (w *world) summarize(p *planner.Planner) {
+	for name, l := range p.Locals {
 		leases := map[vtop.Range]adminapi.LocalLease{}
-		for r := range p.state.LeasesOf(name) {
-			if own := p.ranges[name][r.ID]; own != nil {
+		for r := range p.State.LeasesOf(name) {
+			if own := p.Ranges[name][r.ID]; own != nil {
 				leases[r.ID] = summarize(r, own)
 			}
 		}
@@ -51,11 +53,11 @@ func (w *world) summarize(p *picture) {
 
 func TestStatus_StaysSmallInALargeOutage(t *testing.T) {
 	w := newWorld(t)
-	w.addTopic("orders", 2*maxListed, "n1", "n2", "n4")
+	w.addTopic("orders", 2*survey.MaxListed, "n1", "n2", "n4")
 	p := w.without("n2", "n4")
 	s := w.status(p)
-	if s.Counts.RangesUnavailable != 2*maxListed || len(s.Problems) > maxListed+10 || len(p.locals["n1"].Leases) != 1 {
-		t.Errorf("%+v with %d problems from %d groups", s.Counts, len(s.Problems), len(p.locals["n1"].Leases))
+	if s.Counts.RangesUnavailable != 2*survey.MaxListed || len(s.Problems) > survey.MaxListed+10 || len(p.Locals["n1"].Leases) != 1 {
+		t.Errorf("%+v with %d problems from %d groups", s.Counts, len(s.Problems), len(p.Locals["n1"].Leases))
 	}
 }
 
@@ -94,20 +96,20 @@ func TestSurvey_OnlyTheRegisteredDiskCountsAsTheNode(t *testing.T) {
 			"started 1m0s ago and is not serving yet"},
 	} {
 		w := newWorld(t)
-		s := newPicture(w)
+		s := survey.New(w)
 		l := w.answer("n2", time.Minute)
 		c.change(l)
 		n, _ := w.state.Node("n2")
-		s.add(n, vtop.Generation(w.state.Cluster().Generation), l)
-		if (s.locals["n2"] != nil) != (c.other == "") || !strings.Contains(s.others["n2"], c.other) {
-			t.Errorf("%s: counted %t, other process %q, want %q", name, s.locals["n2"] != nil, s.others["n2"], c.other)
+		s.Add(n, vtop.Generation(w.state.Cluster().Generation), l)
+		if (s.Locals["n2"] != nil) != (c.other == "") || !strings.Contains(s.OtherProcesses["n2"], c.other) {
+			t.Errorf("%s: counted %t, other process %q, want %q", name, s.Locals["n2"] != nil, s.OtherProcesses["n2"], c.other)
 		}
 		if c.other == "" {
 			continue
 		}
 		w.down["n2"] = true
-		p := w.look()
-		p.others = s.others
+		p := w.survey()
+		p.OtherProcesses = s.OtherProcesses
 		if kinds, text := about(w.status(p), "n2"); !slices.Equal(kinds, []string{"node_unfit"}) ||
 			!strings.Contains(text, c.other) {
 			t.Errorf("%s: status reports %v: %s", name, kinds, text)
@@ -124,10 +126,10 @@ func TestStatus_EmptiedDiskIsOneProblem(t *testing.T) {
 		id := old.Identity
 		id.Storage, id.RaftID, id.BootNonce, id.Addresses.Peer = uuid(900), "raft-other", uuid(901), "n2:9999"
 		_, _ = w.propose(&fsm.RegisterNode{Name: "n2", Identity: id}) // refused, and noted
-		look := func() *picture {
-			p := w.look()
+		look := func() *planner.Planner {
+			p := w.survey()
 			if !judged { // no Raft leader
-				p.raftLeader = nil
+				p.RaftLeader = nil
 			}
 			return p
 		}
@@ -137,7 +139,7 @@ func TestStatus_EmptiedDiskIsOneProblem(t *testing.T) {
 		}
 		w.down["n2"] = true
 		p := look()
-		p.others["n2"] = "vtopd is running there with an unregistered data directory"
+		p.OtherProcesses["n2"] = "vtopd is running there with an unregistered data directory"
 		s := w.status(p)
 		if kinds, text := about(s, "n2"); !slices.Equal(kinds, []string{"node_pending"}) ||
 			!strings.Contains(text, "its registered disk is offline") || !strings.Contains(text, "n2:9999") ||
@@ -155,11 +157,11 @@ func TestStatus_StartingNodeIsNoProblem(t *testing.T) {
 	w := newWorld(t)
 	w.down["n3"] = true
 	for _, up := range []time.Duration{3 * time.Second, time.Minute} {
-		p := w.look()
-		p.uptimes["n3"] = up
-		p.others["n3"] = "started some time ago and is not serving yet"
+		p := w.survey()
+		p.Uptimes["n3"] = up
+		p.OtherProcesses["n3"] = "started some time ago and is not serving yet"
 		s := w.status(p)
-		young := up < startTime
+		young := up < survey.StartTime
 		if n := s.Nodes[2]; n.Starting != young || n.UptimeMS != up.Milliseconds() || (s.Health == "ok") != young {
 			t.Errorf("started %s ago: %+v, health %s: %+v", up, n, s.Health, s.Problems)
 		}
@@ -172,7 +174,7 @@ func TestStatus_CopiedDiskOutlivesTheOriginal(t *testing.T) {
 	c := meta.Copy{Name: "n2", Original: "n2:9640", Copy: "n2:7777"}
 	for _, down := range []bool{false, true} {
 		w.down["n2"] = down
-		s := w.status(w.look(), c)
+		s := w.status(w.survey(), c)
 		_, text := about(s, "n2")
 		want := "the node itself runs at n2:9640"
 		if down {
@@ -187,7 +189,7 @@ func TestStatus_CopiedDiskOutlivesTheOriginal(t *testing.T) {
 // A range with only one replica left, as after a recovery of the metadata, is not healthy.
 func TestStatus_MissingReplicasAreReported(t *testing.T) {
 	w := newWorld(t)
-	if s := w.status(w.look()); s.Health != "ok" {
+	if s := w.status(w.survey()); s.Health != "ok" {
 		t.Fatalf("a healthy cluster is %s: %+v", s.Health, s.Problems)
 	}
 	r := w.rng()
@@ -195,7 +197,7 @@ func TestStatus_MissingReplicasAreReported(t *testing.T) {
 		To: 100, Reason: "two disks are gone"})
 	w.apply(&fsm.GrantLeases{Items: []fsm.Grant{{Range: lines, Holder: "n1", Incarnation: 1, Expected: r.LastEpoch}}})
 	w.apply(&fsm.StartEpochs{Items: []fsm.EpochStart{{Range: lines, Epoch: w.rng().LastEpoch, Start: 100}}})
-	s := w.status(w.look())
+	s := w.status(w.survey())
 	if kinds, text := about(s, "replicas"); s.Health != "degraded" || s.Counts.RangesServing != 1 ||
 		!slices.Equal(kinds, []string{"under_replicated"}) || !strings.Contains(text, "lines/0 has 1 of 3") {
 		t.Errorf("health %s, %+v: %+v", s.Health, s.Counts, s.Problems)
@@ -223,7 +225,7 @@ func TestStatus_RangeWithoutAMajority(t *testing.T) {
 		for _, n := range c.down {
 			w.down[n] = true
 		}
-		s := w.status(w.look())
+		s := w.status(w.survey())
 		kinds, text := about(s, "lines/0")
 		found := slices.Contains(kinds, "range_no_majority")
 		if found != (c.want != "") || !strings.Contains(text, c.want) || found != (s.Counts.RangesUnavailable == 1) ||

@@ -6,15 +6,16 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/planner"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/topicconfig"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -22,7 +23,7 @@ import (
 
 // addRanges succeeds without a change if the topic has that number of ranges, so that it can be repeated.
 func addRanges(ctx context.Context, n *cluster.Node, req adminapi.AddRangesRequest) (*adminapi.Topic, error) {
-	t, err := topicNamed(n.State(), req.Topic)
+	t, err := lookup.TopicNamed(n.State(), req.Topic)
 	switch {
 	case err != nil:
 		return nil, err
@@ -39,48 +40,48 @@ func addRanges(ctx context.Context, n *cluster.Node, req adminapi.AddRangesReque
 	if few := new(placement.TooFewNodesError); errors.As(err, &few) {
 		return nil, adminapi.Errorf(adminapi.CodeUnavailable, "%v", err)
 	} else if err != nil {
-		return nil, refusal(err)
+		return nil, lookup.Refusal(err)
 	}
-	out := describeTopic(n.State(), t)
+	out := diagnosis.DescribeTopic(n.State(), t)
 	out.Ranges = req.Ranges
 	return &out, nil
 }
 
 // trimTopic checks all ranges before it changes any. The leaders then trim their ranges independently.
 func (a *Admin) trimTopic(ctx context.Context, n *cluster.Node, req adminapi.TrimRequest) (*adminapi.Trimmed, error) {
-	p := a.look(ctx, n, adminapi.LocalRequest{Topics: req.Topic})
-	t, err := trimmable(p.state, req.Topic, req.TopicID)
+	p := a.plan(ctx, n, adminapi.LocalRequest{Topics: req.Topic})
+	t, err := trimmable(p.State, req.Topic, req.TopicID)
 	if err != nil {
 		return nil, err
 	}
-	ranges, err := rangesNamed(p.state, t.Name, req.Range)
+	ranges, err := lookup.RangesNamed(p.State, t.Name, req.Range)
 	if err != nil {
 		return nil, err
 	}
 	if req.To == adminapi.ToTime && req.Time.UnixMilli() >= 0 {
 		req.To, req.Offsets = adminapi.ToOffsets, map[int32]int64{}
 		at := a.timesOf(ctx, ranges, req.Time)
-		p = a.look(ctx, n, adminapi.LocalRequest{Topics: req.Topic}) // an end that was found may be a later one
+		p = a.plan(ctx, n, adminapi.LocalRequest{Topics: req.Topic}) // an end that was found may be a later one
 		for _, r := range ranges {
 			offset, ok := at[r.ID]
 			if !ok {
-				return nil, noLeaderToTrim(p.state, r)
+				return nil, planner.NoLeaderToTrim(p.State, r)
 			}
 			req.Offsets[r.ID.Index] = offset
 		}
 	}
-	out, err := p.planTrim(t, ranges, req)
+	out, err := p.PlanTrim(t, ranges, req)
 	if err == nil && !req.DryRun {
-		a.trimOnLeaders(ctx, p.state, t, out)
+		a.trimOnLeaders(ctx, p.State, t, out)
 	}
 	if err == nil {
-		out.Unread = unreadAfter(p.state, t, out.Ranges)
+		out.Unread = unreadAfter(p.State, t, out.Ranges)
 	}
 	return out, err
 }
 
 func trimmable(state *fsm.State, name, id string) (*fsm.Topic, error) {
-	t, err := topicNamed(state, name)
+	t, err := lookup.TopicNamed(state, name)
 	if err != nil {
 		return nil, err
 	}
@@ -93,42 +94,6 @@ func trimmable(state *fsm.State, name, id string) (*fsm.Topic, error) {
 			WithHint("to trim it anyway, first run vtopctl topic alter %s --config cleanup.policy=compact,delete", name)
 	}
 	return t, nil
-}
-
-func noLeaderToTrim(state *fsm.State, r *fsm.Range) error {
-	return adminapi.Errorf(adminapi.CodeUnavailable, "%s has no leader that responds", state.RangeName(r.ID)).
-		WithHint("nothing was changed; retry, or see vtopctl lease show %s", state.RangeName(r.ID))
-}
-
-func (p *picture) planTrim(t *fsm.Topic, ranges []*fsm.Range, req adminapi.TrimRequest) (*adminapi.Trimmed, error) {
-	out := &adminapi.Trimmed{Topic: t.Name, TopicID: t.ID.String(), DryRun: req.DryRun}
-	for _, r := range ranges {
-		start, end := p.bounds(r.ID)
-		to := req.Offset
-		switch req.To {
-		case adminapi.ToOffset:
-		case adminapi.ToLatest:
-			to = end
-		case adminapi.ToOffsets:
-			to = req.Offsets[r.ID.Index]
-		default:
-			return nil, adminapi.Errorf(adminapi.CodeInvalid, "invalid target %q: expected %s, %s, %s or a %s from 1970",
-				req.To, adminapi.ToLatest, adminapi.ToOffset, adminapi.ToOffsets, adminapi.ToTime)
-		}
-		if end == adminapi.Unknown {
-			return nil, noLeaderToTrim(p.state, r)
-		}
-		if to < 0 || to > end {
-			err := adminapi.Errorf(adminapi.CodeInvalid, "offset %d is not in %s, which ends at offset %d: nothing was changed",
-				to, p.state.RangeName(r.ID), end)
-			if at, ok := input.LooksLikeTime(to, time.Now()); ok {
-				return nil, err.WithHint("for the time %s, write @%d", at.UTC().Format(time.RFC3339), to)
-			}
-			return nil, err.WithHint("each range has its own offsets: name one range, or use a time or end")
-		}
-		out.Ranges = append(out.Ranges, adminapi.TrimmedRange{Range: r.ID.Index, Before: start, After: max(start, to)})
-	}
-	return out, nil
 }
 
 // trimOnLeaders carries out a plan, and puts the outcomes into it.

@@ -5,14 +5,16 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/planner"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 // damageAt reports a damaged segment of 10 records in a node's replica of lines/0.
-func damageAt(p *picture, node vtop.NodeName, base int64) {
-	own := p.ranges[node][lines]
+func damageAt(p *planner.Planner, node vtop.NodeName, base int64) {
+	own := p.Ranges[node][lines]
 	own.LogEnd, own.Holes = 100, []adminapi.LocalHole{{Base: base, End: base + 10}}
-	p.locals[node].Problems = []adminapi.Problem{{Kind: kindDamaged, Subject: "lines/0", Message: "a bad chunk"}}
+	p.Locals[node].Problems = []adminapi.Problem{{Kind: kind.Damaged, Subject: "lines/0", Message: "a bad chunk"}}
 }
 
 func TestStatus_ConsumersAreStuckOnlyWithoutAnIntactCopy(t *testing.T) {
@@ -28,7 +30,7 @@ func TestStatus_ConsumersAreStuckOnlyWithoutAnIntactCopy(t *testing.T) {
 	if s := w.status(p); !strings.HasPrefix(s.Summary, "Consumers of lines/0 are stuck") || len(s.Causes) != 1 {
 		t.Errorf("no node has the segment: %s: %+v", s.Summary, s.Causes)
 	}
-	for _, rep := range p.replicas(w.rng(), p.leader(w.rng()), 100) {
+	for _, rep := range p.Replicas(w.rng(), p.LeaderReport(w.rng()), 100) {
 		if rep.State != "damaged" {
 			t.Errorf("the replica on %s is %s, want damaged", rep.Node, rep.State)
 		}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -18,18 +19,18 @@ func problem(node vtop.NodeName, kind string) func(*world) {
 
 // I12: a voter is not healthy if its own node reports it as unusable.
 func TestSubmitRepairs_ReportsAnUnusableVoter(t *testing.T) {
-	for _, kind := range []string{kindFailed, kindQuarantined} {
+	for _, kind := range []string{kind.Failed, kind.Quarantined} {
 		w := newWorld(t)
 		problem("n2", kind)(w)
-		_, err := w.look().submitRepairs(context.Background(), repairOf("n2"))
+		_, err := w.survey().SubmitRepairs(context.Background(), repairOf("n2"))
 		if wantRefusal(t, err, adminapi.CodeConflict); !strings.Contains(err.Error(), "what is wrong") {
 			t.Errorf("%s: %v", kind, err)
 		}
 	}
 	for _, role := range []string{"idle", "failed", "lost"} {
-		p := newWorld(t).look()
-		p.ranges["n2"][lines].Role, p.ranges["n2"][lines].Reason = role, "no space left"
-		_, err := p.submitRepairs(context.Background(), repairOf("n2"))
+		p := newWorld(t).survey()
+		p.Ranges["n2"][lines].Role, p.Ranges["n2"][lines].Reason = role, "no space left"
+		_, err := p.SubmitRepairs(context.Background(), repairOf("n2"))
 		if wantRefusal(t, err, adminapi.CodeConflict); !strings.Contains(err.Error(), role+": no space left") {
 			t.Errorf("%s: %v", role, err)
 		}
@@ -39,8 +40,8 @@ func TestSubmitRepairs_ReportsAnUnusableVoter(t *testing.T) {
 // A repair of all replicas of a node reports an unusable replica instead of skipping it as healthy (I12).
 func TestSubmitRepairs_AllReportsUnusableReplicas(t *testing.T) {
 	w := newWorld(t)
-	problem("n3", kindFailed)(w)
-	got, err := w.look().submitRepairs(context.Background(), adminapi.RepairRequest{Destination: "n3", All: true})
+	problem("n3", kind.Failed)(w)
+	got, err := w.survey().SubmitRepairs(context.Background(), adminapi.RepairRequest{Destination: "n3", All: true})
 	must(t, err)
 	if len(got) != 1 || got[0].Outcome != adminapi.OutcomeRefused || !strings.Contains(got[0].Cause, "what is wrong") {
 		t.Errorf("got %+v", got)
@@ -50,8 +51,8 @@ func TestSubmitRepairs_AllReportsUnusableReplicas(t *testing.T) {
 // A node reports a problem for each state in which a replica cannot serve all of its records.
 func TestProblemOf_EveryStateThatIsNotServed(t *testing.T) {
 	for state, kind := range map[storage.State]string{
-		storage.StateHealthy: "", storage.StateQuarantined: kindQuarantined, storage.StateHoles: kindDamaged,
-		storage.StateFailed: kindFailed,
+		storage.StateHealthy: "", storage.StateQuarantined: kind.Quarantined, storage.StateHoles: kind.Damaged,
+		storage.StateFailed: kind.Failed,
 	} {
 		got, ok := problemOf(newWorld(t).state, storage.ReplicaInfo{Range: lines, State: state, Reason: "why"})
 		if ok != (kind != "") || got.Kind != kind || ok &&

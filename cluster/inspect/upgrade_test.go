@@ -7,6 +7,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -33,7 +34,7 @@ func TestDescribeUpgrade_NamesTheNextStep(t *testing.T) {
 		for i := range c.builds {
 			c.builds[i].Node = vtop.NodeName(rune('a' + i))
 		}
-		u := describeUpgrade(c.level, c.builds)
+		u := diagnosis.DescribeUpgrade(c.level, c.builds)
 		if u.State != c.state || !strings.Contains(u.NextStep, c.step) || u.Target != c.target ||
 			(len(u.Pending) > 0) != (c.level < fsm.LevelMax) {
 			t.Errorf("%s: got %+v, want state %s, target %d and the step %q", name, u, c.state, c.target, c.step)

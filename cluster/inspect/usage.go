@@ -8,6 +8,8 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/traffic"
 	"github.com/vtop-log/vtop/topicconfig"
@@ -21,7 +23,7 @@ func (a *Admin) listUsage(ctx context.Context, n *cluster.Node, _ adminapi.None)
 	state, locals := n.State(), a.usages(ctx, n, "")
 	for t := range state.Topics() {
 		usage, _ := usageOf(state, t, locals)
-		out = append(out, adminapi.TopicUsage{Topic: describeTopic(state, t), Usage: usage})
+		out = append(out, adminapi.TopicUsage{Topic: diagnosis.DescribeTopic(state, t), Usage: usage})
 	}
 	return out, nil
 }
@@ -31,11 +33,11 @@ func (a *Admin) getTopicWithUsage(ctx context.Context, n *cluster.Node,
 	req adminapi.TopicRequest) (*adminapi.TopicDetail, error) {
 	locals := make(chan map[vtop.NodeName]*adminapi.LocalUsage, 1)
 	go func() { locals <- a.usages(ctx, n, req.Topic) }()
-	p := a.look(ctx, n, adminapi.LocalRequest{Topics: req.Topic})
-	out, err := p.getTopic(ctx, req)
+	p := a.diagnose(ctx, n, adminapi.LocalRequest{Topics: req.Topic})
+	out, err := p.GetTopic(ctx, req)
 	if usages := <-locals; err == nil {
-		t, _ := p.state.TopicByName(req.Topic)
-		out.Usage, out.RangeUsage = usageOf(p.state, t, usages)
+		t, _ := p.State.TopicByName(req.Topic)
+		out.Usage, out.RangeUsage = usageOf(p.State, t, usages)
 	}
 	return out, err
 }
@@ -43,7 +45,7 @@ func (a *Admin) getTopicWithUsage(ctx context.Context, n *cluster.Node,
 // usages asks all nodes about one topic, or about all if topic is empty.
 func (a *Admin) usages(ctx context.Context, n *cluster.Node, topic string) map[vtop.NodeName]*adminapi.LocalUsage {
 	limit := askTimeout + detailTime*time.Duration(n.State().RangeCount())
-	locals, _ := callNodes(ctx, a, members(n.State()), limit, adminapi.GetLocalUsage, whenReady(a, a.localUsage),
+	locals, _ := callNodes(ctx, a, lookup.Members(n.State()), limit, adminapi.GetLocalUsage, whenReady(a, a.localUsage),
 		adminapi.OfTopic{Topic: topic})
 	for name, l := range locals {
 		if l.Node != string(name) {
@@ -123,17 +125,9 @@ func usageOf(state *fsm.State, t *fsm.Topic,
 		}
 		ranges = append(ranges, adminapi.RangeUsage{Range: r.ID.Index, Size: size, Rates: rates})
 		out.Rates.Add(rates)
-		out.Size = adminapi.Size{Bytes: sumKnown(out.Bytes, size.Bytes), DiskBytes: out.DiskBytes + size.DiskBytes,
-			Records: sumKnown(out.Records, size.Records)}
+		out.Size = adminapi.Size{Bytes: lookup.SumKnown(out.Bytes, size.Bytes), DiskBytes: out.DiskBytes + size.DiskBytes,
+			Records: lookup.SumKnown(out.Records, size.Records)}
 	}
 	slices.Sort(out.Silent)
 	return out, ranges
-}
-
-// sumKnown returns adminapi.Unknown if a part is unknown (I12).
-func sumKnown(a, b int64) int64 {
-	if a == adminapi.Unknown || b == adminapi.Unknown {
-		return adminapi.Unknown
-	}
-	return a + b
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/planner"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -127,23 +129,23 @@ func (w *world) lose(node vtop.NodeName) {
 	})
 }
 
-// look returns the picture that an Admin on n1 would collect.
-func (w *world) look() *picture {
-	p := newPicture(w)
+// survey returns the survey that an Admin on n1 would collect.
+func (w *world) survey() *planner.Planner {
+	p := planner.New(w, survey.New(w))
 	for n := range w.state.Nodes() {
 		if w.down[n.Name] || n.State == fsm.NodeGone {
 			continue
 		}
-		p.locals[n.Name] = &adminapi.Local{Node: string(n.Name), Problems: w.problems[n.Name]}
-		p.ranges[n.Name] = map[vtop.Range]*adminapi.LocalRange{}
+		p.Locals[n.Name] = &adminapi.Local{Node: string(n.Name), Problems: w.problems[n.Name]}
+		p.Ranges[n.Name] = map[vtop.Range]*adminapi.LocalRange{}
 		if id := w.replica(n.Name); id != 0 {
-			p.ranges[n.Name][lines] = &adminapi.LocalRange{
+			p.Ranges[n.Name][lines] = &adminapi.LocalRange{
 				ReplicaID: uint64(id), Role: "following", Epoch: int32(w.rng().Lease.Epoch), LogEnd: w.ends[n.Name],
 				DurableEnd: w.ends[n.Name], TimeLeftMS: -1,
 			}
 		}
 	}
-	if leader := p.ranges[w.rng().Lease.Holder][lines]; leader != nil {
+	if leader := p.Ranges[w.rng().Lease.Holder][lines]; leader != nil {
 		leader.Role, leader.TimeLeftMS = "leading", 5000
 		for _, rep := range w.rng().Replicas {
 			if rep.Node == w.rng().Lease.Holder {
@@ -161,14 +163,14 @@ func (w *world) look() *picture {
 				adminapi.LocalReplica{ReplicaID: uint64(rep.ID), State: state, DurableEnd: w.ends[rep.Node], Reason: reason})
 		}
 	}
-	if !w.noRaft && p.locals["n1"] != nil {
-		p.raftLeader = p.locals["n1"]
+	if !w.noRaft && p.Locals["n1"] != nil {
+		p.RaftLeader = p.Locals["n1"]
 		for n := range w.state.Nodes() {
 			v := adminapi.LocalVerdict{Node: string(n.Name), Alive: !w.down[n.Name]}
 			if !v.Alive {
 				v.Reason, v.SilentMS = "silent for 1h", w.silent.Milliseconds()
 			}
-			p.raftLeader.Verdicts = append(p.raftLeader.Verdicts, v)
+			p.RaftLeader.Verdicts = append(p.RaftLeader.Verdicts, v)
 		}
 	}
 	return p
@@ -177,11 +179,15 @@ func (w *world) look() *picture {
 // The following methods implement operable.
 
 func (w *world) Self() vtop.NodeName { return "n1" }
-func (w *world) State() *fsm.State   { return w.state }
+
+func (w *world) State() *fsm.State { return w.state }
+
 func (w *world) RaftLeader() (vtop.NodeName, bool) {
 	return "n1", !w.noRaft
 }
+
 func (w *world) HealAfter() time.Duration { return 10 * time.Minute }
+
 func (w *world) LeaseTime() time.Duration { return 10 * time.Second }
 
 func (w *world) RaftServers() (out []meta.RaftServer) {

@@ -1,4 +1,4 @@
-package inspect
+package survey
 
 import (
 	"cmp"
@@ -7,13 +7,14 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/group"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// lagOf returns the number of offsets that a group can still read in a range. Deleted records are no lag, and without a
+// LagOf returns the number of offsets that a group can still read in a range. Deleted records are no lag, and without a
 // committed offset, which is then negative, the whole log is.
-func lagOf(committed, start, end int64) int64 { return max(0, end-max(committed, start)) }
+func LagOf(committed, start, end int64) int64 { return max(0, end-max(committed, start)) }
 
 // position is a range that a group reads.
 type position struct {
@@ -22,9 +23,9 @@ type position struct {
 	member string
 }
 
-// positionsOf returns the ranges for which a group has committed an offset or that it has assigned to a member, by
+// PositionsOf returns the ranges for which a group has committed an offset or that it has assigned to a member, by
 // topic name and index.
-func positionsOf(state *fsm.State, id string, members []group.ConsumerMemberDescription) []position {
+func PositionsOf(state *fsm.State, id string, members []group.ConsumerMemberDescription) []position {
 	found := map[vtop.Range]position{}
 	for o := range state.Offsets(id) {
 		found[o.Range] = position{GroupOffset: *o}
@@ -57,43 +58,43 @@ func positionsOf(state *fsm.State, id string, members []group.ConsumerMemberDesc
 	})
 }
 
-// topicsRead returns LocalRequest.Topics for the topics that some groups read.
-func topicsRead(state *fsm.State, groups ...*fsm.Group) string {
+// TopicsRead returns LocalRequest.Topics for the topics that some groups read.
+func TopicsRead(state *fsm.State, groups ...*fsm.Group) string {
 	topics := map[vtop.TopicID]bool{}
 	for _, g := range groups {
-		for _, p := range positionsOf(state, g.ID, group.StoredMembers(state, g.ID)) {
+		for _, p := range PositionsOf(state, g.ID, group.StoredMembers(state, g.ID)) {
 			topics[p.Range.Topic] = true
 		}
 	}
-	return topicList(state, topics)
+	return lookup.TopicList(state, topics)
 }
 
-// bounds returns the log start and the high watermark of a range. The latter is unknown unless its leader has answered.
-func (p *picture) bounds(id vtop.Range) (start, end int64) {
+// Bounds returns the log start and the high watermark of a range. The latter is unknown unless its leader has answered.
+func (sv *Survey) Bounds(id vtop.Range) (start, end int64) {
 	if id.Topic == fsm.OffsetsTopic.ID {
-		return 0, int64(p.state.GroupLogEnd(fsm.Slot(id.Index)))
+		return 0, int64(sv.State.GroupLogEnd(fsm.Slot(id.Index)))
 	}
-	r, ok := p.state.Range(id)
+	r, ok := sv.State.Range(id)
 	if !ok {
 		return adminapi.Unknown, adminapi.Unknown
 	}
-	if leader := p.leader(r); leader != nil && leader.Role == "leading" {
+	if leader := sv.LeaderReport(r); leader != nil && leader.Role == "leading" {
 		return max(int64(r.LogStart), leader.LogStart), leader.HighWatermark
 	}
 	return int64(r.LogStart), adminapi.Unknown
 }
 
 // groupOffsets describes the positions of a group, and adds up their lag.
-func (p *picture) groupOffsets(positions []position) (out []adminapi.GroupOffset, total int64) {
+func (sv *Survey) groupOffsets(positions []position) (out []adminapi.GroupOffset, total int64) {
 	out = []adminapi.GroupOffset{}
 	for _, at := range positions {
-		t, _ := p.state.ReadableTopic(at.Range.Topic)
+		t, _ := sv.State.ReadableTopic(at.Range.Topic)
 		o := adminapi.GroupOffset{Topic: t.Name, Range: at.Range.Index, Offset: int64(at.Offset), Metadata: at.Metadata,
-			LeaderEpoch: int32(at.LeaderEpoch), Member: at.member, CommittedAt: timeOf(at.CommittedAt), Lag: adminapi.Unknown}
-		if o.LogStart, o.HighWatermark = p.bounds(at.Range); o.HighWatermark != adminapi.Unknown {
-			o.Lag = lagOf(o.Offset, o.LogStart, o.HighWatermark)
+			LeaderEpoch: int32(at.LeaderEpoch), Member: at.member, CommittedAt: lookup.TimeOf(at.CommittedAt), Lag: adminapi.Unknown}
+		if o.LogStart, o.HighWatermark = sv.Bounds(at.Range); o.HighWatermark != adminapi.Unknown {
+			o.Lag = LagOf(o.Offset, o.LogStart, o.HighWatermark)
 		}
-		out, total = append(out, o), sumKnown(total, o.Lag)
+		out, total = append(out, o), lookup.SumKnown(total, o.Lag)
 	}
 	return out, total
 }

@@ -1,4 +1,4 @@
-package inspect
+package planner
 
 import (
 	"context"
@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -54,29 +56,29 @@ func (w request) target(r *fsm.Range, name string) (fsm.RangeTarget, error) {
 		out.Nodes = append(out.Nodes, w.node)
 	default:
 		return out, adminapi.Errorf(adminapi.CodeConflict, "%s has its %d replicas assigned to %s, not to %s", name,
-			len(r.Target), strings.Join(nodeNames(r.Target), ", "), w.node).
+			len(r.Target), strings.Join(lookup.NodeNames(r.Target), ", "), w.node).
 			WithHint("use --replace NODE to move a replica, or --add to add one")
 	}
 	return out, nil
 }
 
-// submitRepairs repairs one range, or all ranges of a node. For one range, a refusal is returned as an error.
+// SubmitRepairs repairs one range, or all ranges of a node. For one range, a refusal is returned as an error.
 // For a node, each repair has its own result.
-func (p *picture) submitRepairs(ctx context.Context, req adminapi.RepairRequest) ([]adminapi.Repair, error) {
-	dest, ok := p.state.Node(vtop.NodeName(req.Destination))
+func (p *Planner) SubmitRepairs(ctx context.Context, req adminapi.RepairRequest) ([]adminapi.Repair, error) {
+	dest, ok := p.State.Node(vtop.NodeName(req.Destination))
 	if !ok || dest.State == fsm.NodeGone {
-		return nil, noNode(req.Destination)
+		return nil, lookup.NoNode(req.Destination)
 	}
 	var requests []request
 	if req.All {
-		if p.locals[dest.Name] == nil {
+		if p.Locals[dest.Name] == nil {
 			return nil, adminapi.Errorf(adminapi.CodeUnavailable,
 				"node %s does not respond: it is not known which of its replicas need a repair", dest.Name).
 				WithHint("start vtopd there; or move its replicas: vtopctl repair TOPIC/N --node OTHER --replace %s", dest.Name)
 		}
 		requests = p.requestsOf(dest.Name, req)
 	} else {
-		_, r, err := rangeNamed(p.state, adminapi.RangeRequest{Topic: req.Topic, Range: req.Range})
+		_, r, err := lookup.RangeNamed(p.State, adminapi.RangeRequest{Topic: req.Topic, Range: req.Range})
 		if err != nil {
 			return nil, err
 		}
@@ -94,10 +96,10 @@ func (p *picture) submitRepairs(ctx context.Context, req adminapi.RepairRequest)
 }
 
 // requestsOf returns the repairs of all replicas of a node that need one.
-func (p *picture) requestsOf(dest vtop.NodeName, req adminapi.RepairRequest) []request {
+func (p *Planner) requestsOf(dest vtop.NodeName, req adminapi.RepairRequest) []request {
 	var out []request
-	for r := range p.state.RangesOf(dest) {
-		if _, votes := r.VoterOn(dest); votes && p.damage(dest, r) == "" && p.whyUnusable(dest, r) == "" {
+	for r := range p.State.RangesOf(dest) {
+		if _, votes := r.VoterOn(dest); votes && p.Damage(dest, r) == "" && p.WhyUnusable(dest, r) == "" {
 			continue
 		}
 		out = append(out, p.request(r, req))
@@ -106,8 +108,8 @@ func (p *picture) requestsOf(dest vtop.NodeName, req adminapi.RepairRequest) []r
 }
 
 // request finds out what the replica of a range on the destination needs.
-func (p *picture) request(r *fsm.Range, req adminapi.RepairRequest) request {
-	name := p.state.RangeName(r.ID)
+func (p *Planner) request(r *fsm.Range, req adminapi.RepairRequest) request {
+	name := p.State.RangeName(r.ID)
 	w := request{
 		r: r, node: vtop.NodeName(req.Destination), replaces: vtop.NodeName(req.Replaces), add: req.Add,
 		by: fsm.Transfer{
@@ -118,7 +120,7 @@ func (p *picture) request(r *fsm.Range, req adminapi.RepairRequest) request {
 	for _, s := range req.Sources {
 		w.by.Sources = append(w.by.Sources, vtop.NodeName(s))
 	}
-	if job, ok := p.state.ActiveRepair(r.ID, w.node); ok {
+	if job, ok := p.State.ActiveRepair(r.ID, w.node); ok {
 		w.err = joins(job, w, name)
 		return w
 	}
@@ -126,9 +128,9 @@ func (p *picture) request(r *fsm.Range, req adminapi.RepairRequest) request {
 		return w
 	}
 	rep, votes := r.VoterOn(w.node)
-	damage, unusable := p.damage(w.node, r), p.whyUnusable(w.node, r)
+	damage, unusable := p.Damage(w.node, r), p.WhyUnusable(w.node, r)
 	switch {
-	case votes && p.answers(r, rep) == nil:
+	case votes && p.OwnReport(r, rep) == nil:
 		w.err = adminapi.Errorf(adminapi.CodeUnavailable,
 			"replica %d of %s on %s is a voter but does not respond: it is not known whether it needs a repair", rep.ID, name,
 			rep.Node).
@@ -145,7 +147,7 @@ func (p *picture) request(r *fsm.Range, req adminapi.RepairRequest) request {
 	case votes:
 		w.nothing = fmt.Sprintf("replica %d of %s on %s is a healthy voter: nothing to repair", rep.ID, name, rep.Node)
 	case p.empty(r):
-		w.err = neverWritten(name)
+		w.err = NeverWritten(name)
 	case !req.All && !w.add && w.replaces == "":
 		w.makeRoom(req.Topic, name)
 	}
@@ -169,7 +171,7 @@ func (w *request) makeRoom(topic, name string) {
 	w.add = true
 	w.warning = fmt.Sprintf("%s has its %d replicas on %s, so this repair adds one on %s, as with --add. To undo it, "+
 		"run vtopctl repair cancel ID while it runs, or vtopctl topic alter %s --replicas %d afterwards",
-		name, len(r.Target), strings.Join(nodeNames(r.Target), ", "), w.node, topic, r.Factor)
+		name, len(r.Target), strings.Join(lookup.NodeNames(r.Target), ", "), w.node, topic, r.Factor)
 }
 
 // joins returns nil if a running repair matches the request. Options that the request does not set are ignored.
@@ -185,7 +187,7 @@ func joins(job *fsm.RepairJob, w request, name string) error {
 	if q.MaxRate != 0 && q.MaxRate != job.MaxRate {
 		other = append(other, fmt.Sprintf("--max-rate %d bytes a second (it has %d)", q.MaxRate, job.MaxRate))
 	}
-	if len(q.Sources) > 0 && !sameNodes(q.Sources, job.Sources) {
+	if len(q.Sources) > 0 && !lookup.SameNodes(q.Sources, job.Sources) {
 		other = append(other, fmt.Sprintf("--source %v (it has %v)", q.Sources, job.Sources))
 	}
 	if len(other) == 0 {
@@ -198,9 +200,9 @@ func joins(job *fsm.RepairJob, w request, name string) error {
 }
 
 // sourcesVote refuses sources without a voter: the repair would wait for them permanently.
-func (p *picture) sourcesVote(r *fsm.Range, sources []vtop.NodeName, name string) error {
+func (p *Planner) sourcesVote(r *fsm.Range, sources []vtop.NodeName, name string) error {
 	for _, node := range sources {
-		_, known := p.state.Node(node)
+		_, known := p.State.Node(node)
 		if _, votes := r.VoterOn(node); known && !votes {
 			return adminapi.Errorf(adminapi.CodeConflict, "--source %s: that node has no voter of %s to copy from", node, name).
 				WithHint("vtopctl lease show %s lists its replicas; without --source all voters are sources", name)
@@ -210,19 +212,19 @@ func (p *picture) sourcesVote(r *fsm.Range, sources []vtop.NodeName, name string
 }
 
 // empty reports whether a range has no record and never had one, as far as is known.
-func (p *picture) empty(r *fsm.Range) bool {
+func (p *Planner) empty(r *fsm.Range) bool {
 	if !r.EverStarted() {
 		return true
 	}
-	leader := p.leader(r)
+	leader := p.LeaderReport(r)
 	return r.Floor == 0 && r.CatalogueEnd == 0 && r.LogEnd <= 0 && leader != nil && leader.LogEnd == 0
 }
 
 // carryOut proposes the requests that need a change. For each request it returns the repair, and an error if it
 // was refused.
-func (p *picture) carryOut(ctx context.Context, requests []request) ([]adminapi.Repair, []error, error) {
+func (p *Planner) carryOut(ctx context.Context, requests []request) ([]adminapi.Repair, []error, error) {
 	repairs, errs := make([]adminapi.Repair, len(requests)), make([]error, len(requests))
-	before := p.state
+	before := p.State
 	var moves []change
 	for i, w := range requests {
 		end := func(err error) {
@@ -239,7 +241,7 @@ func (p *picture) carryOut(ctx context.Context, requests []request) ([]adminapi.
 			out, err := p.propose(ctx, &fsm.FillHoles{Items: []fsm.NodeRange{{Range: w.r.ID, Node: w.node}}, Transfer: w.by,
 				At: time.Now().UnixMilli()})
 			if err != nil {
-				return nil, nil, refusal(err)
+				return nil, nil, lookup.Refusal(err)
 			}
 			end(out.Items[0].Err())
 		default:
@@ -262,16 +264,16 @@ type change struct {
 }
 
 // setTargets proposes the changes, and retries those that conflict with a concurrent change.
-func (p *picture) setTargets(ctx context.Context, changes []change) error {
+func (p *Planner) setTargets(ctx context.Context, changes []change) error {
 	for try := 0; len(changes) > 0; try++ {
 		var ask []fsm.RangeTarget
 		var asked []change
 		for _, c := range changes {
-			r, ok := p.state.Range(c.r)
+			r, ok := p.State.Range(c.r)
 			if !ok {
-				return refusal(fmt.Errorf("%w: %s", vtop.ErrUnknownRange, c.r))
+				return lookup.Refusal(fmt.Errorf("%w: %s", vtop.ErrUnknownRange, c.r))
 			}
-			target, err := c.make(r, p.state.RangeName(r.ID))
+			target, err := c.make(r, p.State.RangeName(r.ID))
 			if err != nil {
 				c.end(err)
 				continue
@@ -283,9 +285,9 @@ func (p *picture) setTargets(ctx context.Context, changes []change) error {
 			return nil
 		}
 		items, err := p.node.SetTargets(ctx, ask)
-		p.state = p.node.State()
+		p.State = p.node.State()
 		if err != nil {
-			return refusal(err)
+			return lookup.Refusal(err)
 		}
 		changes = nil
 		for i, item := range items {
@@ -300,7 +302,7 @@ func (p *picture) setTargets(ctx context.Context, changes []change) error {
 }
 
 // submitted returns the result of a proposed request. before is the metadata before the proposal.
-func (p *picture) submitted(before *fsm.State, w request, err error) (adminapi.Repair, error) {
+func (p *Planner) submitted(before *fsm.State, w request, err error) (adminapi.Repair, error) {
 	var r *fsm.Refusal
 	if errors.As(err, &r) {
 		err = repairRefusal(r)
@@ -310,11 +312,11 @@ func (p *picture) submitted(before *fsm.State, w request, err error) (adminapi.R
 		out.Step, out.Outcome, out.Cause = adminapi.StepFailed, adminapi.OutcomeRefused, err.Error()
 		return out, err
 	}
-	j, ok := p.state.ActiveRepair(w.r.ID, w.node)
+	j, ok := p.State.ActiveRepair(w.r.ID, w.node)
 	_, joins := before.ActiveRepair(w.r.ID, w.node)
 	switch {
 	case p.dryRun && joins:
-		out := describeRepair(j, p.alive)
+		out := survey.DescribeRepair(j, p.Alive)
 		out.Outcome = adminapi.OutcomePlanned
 		out.Reason = fmt.Sprintf("repair %d is already under way, and this request would join it; %s", j.ID, out.Reason)
 		return out, nil
@@ -323,20 +325,20 @@ func (p *picture) submitted(before *fsm.State, w request, err error) (adminapi.R
 	case !ok: // it has already ended
 		return p.lastRepair(w), nil
 	}
-	return describeRepair(j, p.alive), nil
+	return survey.DescribeRepair(j, p.Alive), nil
 }
 
 // lastRepair returns the newest repair of a range on a node. No repair exists if the node just keeps a replica
 // that was about to be removed.
-func (p *picture) lastRepair(w request) adminapi.Repair {
+func (p *Planner) lastRepair(w request) adminapi.Repair {
 	out := p.blank(w)
 	if _, votes := w.r.VoterOn(w.node); votes {
 		w.nothing = "the node keeps its replica"
 		out = p.alreadyHealthy(w)
 	}
-	for j := range p.state.Repairs() {
+	for j := range p.State.Repairs() {
 		if j.Range == w.r.ID && j.Destination == w.node {
-			out = describeRepair(j, p.alive)
+			out = survey.DescribeRepair(j, p.Alive)
 		}
 	}
 	return out
@@ -359,26 +361,26 @@ func repairRefusal(r *fsm.Refusal) error {
 	case fsm.CodeLimit:
 		return adminapi.Errorf(adminapi.CodeUnavailable, "%s", r.Message).WithHint("vtopctl repair list shows them")
 	}
-	return refusal(r)
+	return lookup.Refusal(r)
 }
 
-func (p *picture) blank(w request) adminapi.Repair {
-	out := describeRepair(&fsm.RepairJob{
+func (p *Planner) blank(w request) adminapi.Repair {
+	out := survey.DescribeRepair(&fsm.RepairJob{
 		Range: w.r.ID, Destination: w.node, Replace: w.replaces, Holes: w.holes, Transfer: w.by,
-		Name: p.state.RangeName(w.r.ID), Attempts: 1, RepairProgress: fsm.NewRepairProgress(),
-	}, p.alive)
+		Name: p.State.RangeName(w.r.ID), Attempts: 1, RepairProgress: fsm.NewRepairProgress(),
+	}, p.Alive)
 	out.Step = ""
 	return out
 }
 
 // alreadyHealthy describes a request for which nothing had to be done, with the position that the replica reports.
-func (p *picture) alreadyHealthy(w request) adminapi.Repair {
+func (p *Planner) alreadyHealthy(w request) adminapi.Repair {
 	out := p.blank(w)
 	out.Step, out.Outcome, out.Cause = adminapi.StepDone, adminapi.OutcomeNothingToRepair, w.nothing
 	out.SealedEnd, out.Floor = int64(w.r.CatalogueEnd), int64(w.r.Floor)
 	if rep, ok := w.r.VoterOn(w.node); ok {
 		out.ReplicaID, out.Voter = uint64(rep.ID), true
-		if own := p.answers(w.r, rep); own != nil {
+		if own := p.OwnReport(w.r, rep); own != nil {
 			out.LogEnd, out.Gap = own.DurableEnd, max(0, out.Floor-own.DurableEnd)
 		}
 	}
@@ -390,10 +392,10 @@ func (p *picture) alreadyHealthy(w request) adminapi.Repair {
 
 // plan describes what a repair would do. It names all sealed segments: only the destination knows which of them it
 // still has.
-func (p *picture) plan(w request) adminapi.Repair {
+func (p *Planner) plan(w request) adminapi.Repair {
 	out := p.blank(w)
 	out.Outcome, out.SealedEnd = adminapi.OutcomePlanned, int64(max(w.r.CatalogueEnd, w.r.LogStart))
-	for seg := range p.state.Catalogue(w.r.ID) {
+	for seg := range p.State.Catalogue(w.r.ID) {
 		if seg.End > w.r.LogStart && !w.holes {
 			out.Segments++
 			out.Bytes += seg.Bytes
@@ -402,7 +404,7 @@ func (p *picture) plan(w request) adminapi.Repair {
 	out.BytesTotal = out.Bytes
 	for _, rep := range w.r.Replicas {
 		allowed := len(w.by.Sources) == 0 || slices.Contains(w.by.Sources, rep.Node)
-		if allowed && rep.CanVote() && rep.Node != w.node && p.answers(w.r, rep) != nil {
+		if allowed && rep.CanVote() && rep.Node != w.node && p.OwnReport(w.r, rep) != nil {
 			out.Sources = append(out.Sources, string(rep.Node))
 		}
 	}
@@ -414,4 +416,10 @@ func (p *picture) plan(w request) adminapi.Repair {
 		out.Waiting = "no node with a healthy replica responds"
 	}
 	return out
+}
+
+func NeverWritten(name string) error {
+	return adminapi.Errorf(adminapi.CodeNeverWritten,
+		"%s was never written: there is no record to seal or to repair from", name).
+		WithHint("produce to the range before repairing from it")
 }

@@ -1,55 +1,25 @@
-package inspect
+package planner
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/phrase"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// sites returns the nodes that may receive replicas, and the racks of all nodes.
-func (p *picture) sites() ([]placement.Site, map[vtop.NodeName]string) {
-	var out []placement.Site
-	racks := map[vtop.NodeName]string{}
-	for n := range p.state.Nodes() {
-		racks[n.Name] = n.Rack
-		if n.State != fsm.NodeActive || !p.alive(n.Name) {
-			continue
-		}
-		out = append(out, placement.Site{Name: n.Name, Rack: n.Rack, Replicas: count(p.state.RangesOf(n.Name))})
-	}
-	return out, racks
-}
-
-// whyUnmovable returns a reason for each replica of a node that no other node can take.
-func (p *picture) whyUnmovable(node vtop.NodeName) []adminapi.Reason {
-	out := []adminapi.Reason{}
-	sites, racks := p.sites()
-	for r := range p.state.RangesOf(node) {
-		if !slices.Contains(r.Target, node) || len(r.Target) > int(r.Factor) {
-			continue // the replica is removed without a replacement
-		}
-		if _, why := placement.Home(sites, racks, r.Target, node); why != "" {
-			out = append(out, adminapi.Reason{
-				Subject: p.state.RangeName(r.ID), Message: why,
-				Hint: "add a node, start a node that is down, or delete the topic if it is not needed",
-			})
-		}
-	}
-	return out
-}
-
-// drainNode marks a node as draining, or as active again. The Raft leader moves the leases and replicas of a draining
+// DrainNode marks a node as draining, or as active again. The Raft leader moves the leases and replicas of a draining
 // node.
-func (p *picture) drainNode(ctx context.Context, req adminapi.DrainRequest) (*adminapi.DrainResult, error) {
-	n, err := nodeNamed(p.state, req.Node)
+func (p *Planner) DrainNode(ctx context.Context, req adminapi.DrainRequest) (*adminapi.DrainResult, error) {
+	n, err := lookup.NodeNamed(p.State, req.Node)
 	switch {
 	case err != nil:
 		return nil, err
@@ -57,7 +27,7 @@ func (p *picture) drainNode(ctx context.Context, req adminapi.DrainRequest) (*ad
 		return nil, adminapi.Errorf(adminapi.CodeConflict, "node %s was removed", n.Name).
 			WithHint("start vtopd with a new name and an empty directory")
 	case n.State == fsm.NodeGone || req.DryRun:
-		return p.getDrain(ctx, req.NodeRequest)
+		return p.GetDrain(ctx, req.NodeRequest)
 	}
 	state := fsm.NodeDraining
 	if req.Cancel {
@@ -65,7 +35,7 @@ func (p *picture) drainNode(ctx context.Context, req adminapi.DrainRequest) (*ad
 	}
 	if n.State != state {
 		if _, err := p.propose(ctx, &fsm.UpdateNode{Name: n.Name, State: state}); err != nil {
-			return nil, refusal(err)
+			return nil, lookup.Refusal(err)
 		}
 	}
 	if req.Cancel {
@@ -73,52 +43,32 @@ func (p *picture) drainNode(ctx context.Context, req adminapi.DrainRequest) (*ad
 			return nil, err
 		}
 	}
-	return p.getDrain(ctx, req.NodeRequest)
+	return p.GetDrain(ctx, req.NodeRequest)
 }
 
 // stopDrain cancels the repairs that the drain of a node started. Other repairs continue.
-func (p *picture) stopDrain(ctx context.Context, node vtop.NodeName) error {
-	jobs := p.running(func(j *fsm.RepairJob) bool { return j.Origin == fsm.OriginDrain && j.Replace == node })
-	ids := convert(jobs, func(j adminapi.Repair) fsm.RepairID { return fsm.RepairID(j.ID) })
+func (p *Planner) stopDrain(ctx context.Context, node vtop.NodeName) error {
+	jobs := p.ActiveRepairs(func(j *fsm.RepairJob) bool { return j.Origin == fsm.OriginDrain && j.Replace == node })
+	ids := lookup.Convert(jobs, func(j adminapi.Repair) fsm.RepairID { return fsm.RepairID(j.ID) })
 	if len(ids) == 0 {
 		return nil
 	}
 	_, err := p.propose(ctx, &fsm.CancelRepairs{IDs: ids, Reason: fmt.Sprintf("the drain of %s was cancelled", node),
 		At: time.Now().UnixMilli()})
-	return refusal(err)
+	return lookup.Refusal(err)
 }
 
-func (p *picture) getDrain(_ context.Context, req adminapi.NodeRequest) (*adminapi.DrainResult, error) {
-	n, err := nodeNamed(p.state, req.Node)
-	if err != nil {
-		return nil, err
-	}
-	name := n.Name
-	out := &adminapi.DrainResult{Node: req.Node, State: n.State.String(), Repairs: []uint64{}, Stuck: p.whyUnmovable(name)}
-	out.LeasesLeft = count(p.state.LeasesOf(name))
-	for r := range p.state.RangesOf(name) {
-		out.ReplicasLeft++
-		for j := range p.state.ActiveRepairs(r.ID) {
-			if j.Replace == name {
-				out.Repairs = append(out.Repairs, uint64(j.ID))
-			}
-		}
-	}
-	out.Done = n.State != fsm.NodeActive && out.LeasesLeft == 0 && out.ReplicasLeft == 0
-	return out, nil
-}
-
-// removeNode refuses to remove a node that still has a lease or a voter, so a removal never destroys the last
+// RemoveNode refuses to remove a node that still has a lease or a voter, so a removal never destroys the last
 // copy of a range (L4 in docs/internals/faults.md).
-func (p *picture) removeNode(ctx context.Context, req adminapi.NodeRequest) (*adminapi.RemoveResult, error) {
-	n, err := nodeNamed(p.state, req.Node)
+func (p *Planner) RemoveNode(ctx context.Context, req adminapi.NodeRequest) (*adminapi.RemoveResult, error) {
+	n, err := lookup.NodeNamed(p.State, req.Node)
 	if err != nil {
 		return nil, err
 	}
 	name := n.Name
 	removal := &fsm.RemoveNode{Name: name}
 	_, err = p.trial(true).propose(ctx, removal)
-	if err == nil && n.State == fsm.NodeActive && p.alive(name) {
+	if err == nil && n.State == fsm.NodeActive && p.Alive(name) {
 		return nil, adminapi.Errorf(adminapi.CodeConflict,
 			"node %s is alive and active: it could receive replicas during the removal", name).
 			WithHint("vtopctl node drain %s first, then stop it, then remove it", name)
@@ -127,10 +77,10 @@ func (p *picture) removeNode(ctx context.Context, req adminapi.NodeRequest) (*ad
 		_, err = p.propose(ctx, removal)
 	}
 	if errors.Is(err, &fsm.Refusal{Code: fsm.CodeInUse}) {
-		return &adminapi.RemoveResult{Node: req.Node, Left: leftOn(p.state, name)}, nil
+		return &adminapi.RemoveResult{Node: req.Node, Left: leftOn(p.State, name)}, nil
 	}
 	if err != nil {
-		return nil, refusal(err)
+		return nil, lookup.Refusal(err)
 	}
 	return &adminapi.RemoveResult{Node: req.Node, Removed: true, Left: []adminapi.Reason{}}, nil
 }
@@ -162,10 +112,10 @@ func leftOn(state *fsm.State, node vtop.NodeName) []adminapi.Reason {
 	return out
 }
 
-func (p *picture) replaceNode(ctx context.Context, req adminapi.ReplaceRequest) (*adminapi.ReplaceResult, error) {
+func (p *Planner) ReplaceNode(ctx context.Context, req adminapi.ReplaceRequest) (*adminapi.ReplaceResult, error) {
 	p = p.trial(req.DryRun)
 	node, with := vtop.NodeName(req.Node), vtop.NodeName(req.With)
-	old, err := nodeNamed(p.state, req.Node)
+	old, err := lookup.NodeNamed(p.State, req.Node)
 	if err != nil {
 		return nil, err
 	}
@@ -173,20 +123,20 @@ func (p *picture) replaceNode(ctx context.Context, req adminapi.ReplaceRequest) 
 	if node == with {
 		out.Admitted = true
 		if old.Pending == nil { // the command is a retry
-			out.Repairs = p.running(func(j *fsm.RepairJob) bool {
+			out.Repairs = p.ActiveRepairs(func(j *fsm.RepairJob) bool {
 				return j.Destination == node && j.Origin == fsm.OriginReplace
 			})
 			if len(out.Repairs) > 0 {
 				return out, nil
 			}
 		}
-		out.LastCopies = p.lastCopies(node)
+		out.LastCopies = p.LastCopies(node)
 		if err := p.admit(ctx, old, req); err != nil {
 			return out, err
 		}
 		return out, p.rebuild(ctx, node, out)
 	}
-	if refused := p.state.TakesNewReplica(with); refused != nil {
+	if refused := p.State.TakesNewReplica(with); refused != nil {
 		return nil, repairRefusal(refused)
 	}
 	if out.Repairs, _, err = p.carryOut(ctx, p.takeovers(node, with)); err != nil {
@@ -196,26 +146,26 @@ func (p *picture) replaceNode(ctx context.Context, req adminapi.ReplaceRequest) 
 		// Start the repairs first, so that the drain sees them and does not move the same replicas again.
 		_, err = p.propose(ctx, &fsm.UpdateNode{Name: node, State: fsm.NodeDraining})
 	}
-	return out, refusal(err)
+	return out, lookup.Refusal(err)
 }
 
 // admit registers the data directory that claims the name of a node.
-func (p *picture) admit(ctx context.Context, old *fsm.Node, req adminapi.ReplaceRequest) error {
+func (p *Planner) admit(ctx context.Context, old *fsm.Node, req adminapi.ReplaceRequest) error {
 	if old.Pending == nil {
 		return adminapi.Errorf(adminapi.CodeConflict, "no other data directory claims the name %s", old.Name).
 			WithHint("start vtopd on the new machine under that name, and look for it in vtopctl status; or name another "+
 				"node: vtopctl node replace %s NEW", old.Name)
 	}
-	if p.alive(old.Name) { // the Raft leader decides, because the new process responds at the node's address
+	if p.Alive(old.Name) { // the Raft leader decides, because the new process responds at the node's address
 		return adminapi.Errorf(adminapi.CodeConflict, "node %s is still alive, with storage %s", old.Name,
 			old.Storage).
 			WithHint("stop it first if you want to replace it")
 	}
-	if copies, offline := p.lastCopiesWhileOffline(old.Name); len(offline) > 0 && !req.AcceptDataLoss {
+	if copies, offline := p.LastCopiesWhileOffline(old.Name); len(offline) > 0 && !req.AcceptDataLoss {
 		return adminapi.Errorf(adminapi.CodeConflict, "without %s, the registered disk of %s may have the last copy of "+
-			"some records in %s", allOf(offline), old.Name, describeCopies(copies)).
+			"some records in %s", phrase.AllOf(offline), old.Name, diagnosis.DescribeCopies(copies)).
 			WithHint("bring %s back first, or start %s with its old disk; otherwise add --accept-data-loss",
-				allOf(offline), old.Name)
+				phrase.AllOf(offline), old.Name)
 	}
 	_, err := p.propose(ctx, &fsm.AdmitPending{
 		Name: old.Name, Storage: old.Pending.Storage, AcceptLoss: req.AcceptDataLoss,
@@ -226,57 +176,19 @@ func (p *picture) admit(ctx context.Context, old *fsm.Node, req adminapi.Replace
 		return adminapi.Errorf(adminapi.CodeConflict, "%s", refused.Message).
 			WithHint("start %s with its old disk if that is still possible; otherwise add --accept-data-loss", old.Name)
 	}
-	return refusal(err)
-}
-
-// lastCopiesWhileOffline returns the last copies on a node if the offline nodes never return, and the offline nodes
-// that have voters of those ranges.
-func (p *picture) lastCopiesWhileOffline(node vtop.NodeName) (copies []adminapi.LastCopy, needed []string) {
-	offline := slices.DeleteFunc(members(p.state), func(n vtop.NodeName) bool {
-		return n == node || p.alive(n) || p.present(n) && !p.claimed(n)
-	})
-	for _, c := range p.state.LastCopies(node, offline...) {
-		r, _ := p.state.Range(c.Range)
-		for _, v := range r.Voters() {
-			if v.CanVote() && slices.Contains(offline, v.Node) {
-				needed = append(needed, string(v.Node))
-			}
-		}
-	}
-	slices.Sort(needed)
-	return p.lastCopies(node, offline...), slices.Compact(needed)
-}
-
-func (p *picture) lastCopies(node vtop.NodeName, offline ...vtop.NodeName) (out []adminapi.LastCopy) {
-	for _, c := range p.state.LastCopies(node, offline...) {
-		out = append(out, adminapi.LastCopy{Range: p.state.RangeName(c.Range), From: int64(c.From), To: int64(c.To)})
-	}
-	return out
-}
-
-// describeCopies names the ranges with their offsets.
-func describeCopies(copies []adminapi.LastCopy) string {
-	const most = 20
-	var names []string
-	for _, c := range copies[:min(len(copies), most)] {
-		names = append(names, fmt.Sprintf("%s [%d, %d)", c.Range, c.From, c.To))
-	}
-	if more := len(copies) - most; more > 0 {
-		names = append(names, fmt.Sprintf("%d more ranges", more))
-	}
-	return strings.Join(names, ", ")
+	return lookup.Refusal(err)
 }
 
 // rebuild starts repairs for all replicas that the node lost with its old disk. They run even if healing is
 // paused, because an operator requested them.
-func (p *picture) rebuild(ctx context.Context, node vtop.NodeName, out *adminapi.ReplaceResult) (err error) {
+func (p *Planner) rebuild(ctx context.Context, node vtop.NodeName, out *adminapi.ReplaceResult) (err error) {
 	given := map[string]bool{} // these ranges have no majority left to copy from
 	for _, c := range out.LastCopies {
 		given[c.Range] = true
 	}
 	var requests []request
-	for r := range p.state.RangesOf(node) {
-		if given[p.state.RangeName(r.ID)] ||
+	for r := range p.State.RangesOf(node) {
+		if given[p.State.RangeName(r.ID)] ||
 			!slices.ContainsFunc(r.Voters(), func(rep fsm.Replica) bool { return rep.Node == node }) {
 			continue
 		}
@@ -285,14 +197,14 @@ func (p *picture) rebuild(ctx context.Context, node vtop.NodeName, out *adminapi
 		}})
 	}
 	out.Repairs, _, err = p.carryOut(ctx, requests)
-	return refusal(err)
+	return lookup.Refusal(err)
 }
 
 // takeovers returns the requests that move every replica from one node to another. If the other node already
 // has a replica of a range, a third node is chosen.
-func (p *picture) takeovers(node, with vtop.NodeName) (out []request) {
-	sites, racks := p.sites()
-	for r := range p.state.RangesOf(node) {
+func (p *Planner) takeovers(node, with vtop.NodeName) (out []request) {
+	sites, racks := p.Sites()
+	for r := range p.State.RangesOf(node) {
 		has := slices.Contains(r.Target, with)
 		if !slices.Contains(r.Target, node) || has && len(r.Target) > int(r.Factor) {
 			continue // the drain removes this replica without a replacement

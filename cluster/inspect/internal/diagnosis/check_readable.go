@@ -1,4 +1,4 @@
-package inspect
+package diagnosis
 
 import (
 	"fmt"
@@ -6,42 +6,27 @@ import (
 	"strings"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/phrase"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-const kindUnreadable = "range_unreadable"
-
-// damagedTopics lists the topics with a damaged leader, for which checkReadable needs the details of all replicas.
-func (p *picture) damagedTopics() string {
-	topics := map[vtop.TopicID]bool{}
-	for _, l := range p.locals {
-		for i, group := range l.Leases {
-			if !group.Value.Damaged {
-				continue
-			}
-			for r := range l.Leases[i : i+1].ByRange() {
-				topics[r.Topic] = true
-			}
-		}
-	}
-	return topicList(p.state, topics)
-}
-
 // checkReadable reports the first damaged segment of a range's leader that no running node can replace.
-func (p *picture) checkReadable(s *adminapi.Status, r *fsm.Range) {
-	leader := p.leader(r)
+func (d Diagnosis) checkReadable(s *adminapi.Status, r *fsm.Range) {
+	leader := d.LeaderReport(r)
 	if leader == nil {
 		return
 	}
 	for _, hole := range leader.Holes {
 		offset := max(hole.Base, leader.LogStart)
-		intact := func(rep fsm.Replica) bool { return rep.Lost == "" && canRead(p.answers(r, rep), offset) }
+		intact := func(rep fsm.Replica) bool { return rep.Lost == "" && canRead(d.OwnReport(r, rep), offset) }
 		if offset >= hole.End || slices.ContainsFunc(r.Replicas, intact) {
 			continue
 		}
 		s.Problems = append(s.Problems, adminapi.Problem{
-			Kind: kindUnreadable, Subject: p.state.RangeName(r.ID), Hint: p.unreadableHint(r),
+			Kind: kind.Unreadable, Subject: d.State.RangeName(r.ID), Hint: d.unreadableHint(r),
 			Message: fmt.Sprintf("consumers are stuck at offset %d: no running node has an intact copy of that segment", offset),
 		})
 		return
@@ -54,15 +39,15 @@ func canRead(own *adminapi.LocalRange, offset int64) bool {
 		!slices.ContainsFunc(own.Holes, func(h adminapi.LocalHole) bool { return h.Base <= offset && offset < h.End })
 }
 
-func (p *picture) unreadableHint(r *fsm.Range) string {
+func (d Diagnosis) unreadableHint(r *fsm.Range) string {
 	var absent []vtop.NodeName
 	for _, v := range r.Voters() {
-		if v.CanVote() && p.answers(r, v) == nil {
+		if v.CanVote() && d.OwnReport(r, v) == nil {
 			absent = append(absent, v.Node)
 		}
 	}
 	if len(absent) > 0 {
-		return fmt.Sprintf("bring back %s, which may have an intact copy", anyOf(nodeNames(absent)))
+		return fmt.Sprintf("bring back %s, which may have an intact copy", phrase.AnyOf(lookup.NodeNames(absent)))
 	}
 	return "run vtopctl scrub, which rebuilds manifests; if the segment stays bad, restore its file from a backup and " +
 		"scrub again"
@@ -72,12 +57,12 @@ func (p *picture) unreadableHint(r *fsm.Range) string {
 func withoutUnreadableSymptoms(problems []adminapi.Problem) []adminapi.Problem {
 	unreadable := map[string]bool{}
 	for _, problem := range problems {
-		if problem.Kind == kindUnreadable {
+		if problem.Kind == kind.Unreadable {
 			unreadable[problem.Subject] = true
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(problems), func(problem adminapi.Problem) bool {
-		return slices.Contains([]string{kindDamaged, kindRepairStuck, kindCompactionStuck}, problem.Kind) &&
+		return slices.Contains([]string{kind.Damaged, kind.RepairStuck, kind.CompactionStuck}, problem.Kind) &&
 			slices.ContainsFunc(strings.Fields(problem.Subject), func(word string) bool { return unreadable[word] })
 	})
 }

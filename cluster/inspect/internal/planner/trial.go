@@ -1,4 +1,4 @@
-package inspect
+package planner
 
 import (
 	"context"
@@ -9,17 +9,8 @@ import (
 // trial replaces the node in a dry run. It applies proposals to a private copy of the metadata, so the real
 // state machine decides what would be refused and what would result.
 type trial struct {
-	operable
+	Node
 	state *fsm.State
-}
-
-// trial returns a copy of the picture. If dryRun is set, its proposals do not reach the cluster.
-func (p *picture) trial(dryRun bool) *picture {
-	out := *p
-	if dryRun {
-		out.node, out.dryRun = &trial{p.node, p.state}, true
-	}
-	return &out
 }
 
 func (t *trial) State() *fsm.State { return t.state }
@@ -38,9 +29,12 @@ func (t *trial) SetTargets(ctx context.Context, targets []fsm.RangeTarget) ([]fs
 	return out.Items, err
 }
 
-// propose commits a command and updates the picture to the resulting metadata.
-func (p *picture) propose(ctx context.Context, cmd fsm.Command) (fsm.Outcome, error) {
-	out, err := p.node.Propose(ctx, cmd)
-	p.state = p.node.State()
-	return out, err
+// trial returns a copy of the planner. If dryRun is set, its proposals do not reach the cluster.
+func (p *Planner) trial(dryRun bool) *Planner {
+	out, facts := *p, *p.Survey
+	out.Survey = &facts
+	if dryRun {
+		out.node, out.dryRun = &trial{p.node, p.State}, true
+	}
+	return &out
 }

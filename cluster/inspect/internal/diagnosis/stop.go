@@ -1,23 +1,25 @@
-package inspect
+package diagnosis
 
 import (
 	"context"
 	"fmt"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
 	"github.com/vtop-log/vtop/cluster/placement"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-func (p *picture) getSafeToStop(_ context.Context, req adminapi.NodeRequest) (*adminapi.SafeToStop, error) {
+func (d Diagnosis) GetSafeToStop(_ context.Context, req adminapi.NodeRequest) (*adminapi.SafeToStop, error) {
 	name := vtop.NodeName(req.Node)
-	if n, ok := p.state.Node(name); !ok || n.State == fsm.NodeGone {
-		return nil, noNode(req.Node)
+	if n, ok := d.State.Node(name); !ok || n.State == fsm.NodeGone {
+		return nil, lookup.NoNode(req.Node)
 	}
-	quorums := []placement.Quorum{p.metadataQuorum()}
-	for r := range p.state.RangesOf(name) {
-		quorums = append(quorums, p.quorumOf(r))
+	quorums := []placement.Quorum{d.metadataQuorum()}
+	for r := range d.State.RangesOf(name) {
+		quorums = append(quorums, d.quorumOf(r))
 	}
 	reasons, unknown := placement.SafeToStop(name, quorums)
 	out := &adminapi.SafeToStop{
@@ -25,7 +27,7 @@ func (p *picture) getSafeToStop(_ context.Context, req adminapi.NodeRequest) (*a
 		Reasons: obstacles(reasons, "bring the other voters back, or wait until they have caught up"),
 		Unknown: obstacles(unknown, "retry; vtopctl status shows which nodes do not respond"),
 	}
-	if _, ok := p.node.RaftLeader(); !ok {
+	if _, ok := d.Node.RaftLeader(); !ok {
 		out.Safe = false
 		out.Unknown = append(out.Unknown,
 			adminapi.Reason{Subject: "metadata", Message: "no Raft leader is known",
@@ -35,24 +37,24 @@ func (p *picture) getSafeToStop(_ context.Context, req adminapi.NodeRequest) (*a
 }
 
 func obstacles(in []placement.Obstacle, hint string) []adminapi.Reason {
-	return convert(in, func(o placement.Obstacle) adminapi.Reason {
+	return lookup.Convert(in, func(o placement.Obstacle) adminapi.Reason {
 		return adminapi.Reason{Subject: o.Subject, Message: o.Message, Hint: hint}
 	})
 }
 
 // metadataQuorum returns the Raft voters. A voter is fit if the Raft leader considers it alive and it responded
 // to the survey.
-func (p *picture) metadataQuorum() placement.Quorum {
+func (d Diagnosis) metadataQuorum() placement.Quorum {
 	q := placement.Quorum{Subject: "metadata"}
-	for _, s := range p.node.RaftServers() {
+	for _, s := range d.Node.RaftServers() {
 		if !s.Voter {
 			continue
 		}
 		m := placement.Member{Node: s.Name}
-		switch v, judged := p.verdict(s.Name); {
+		switch v, judged := d.Verdict(s.Name); {
 		case judged && !v.Alive:
 			m.Why = v.Reason
-		case p.locals[s.Name] == nil:
+		case d.Locals[s.Name] == nil:
 			m.Unknown, m.Why = true, "does not respond"
 		default:
 			m.Fit = true
@@ -63,11 +65,11 @@ func (p *picture) metadataQuorum() placement.Quorum {
 }
 
 // quorumOf returns the voters of a range, as its leader sees them.
-func (p *picture) quorumOf(r *fsm.Range) placement.Quorum {
-	q := placement.Quorum{Subject: p.state.RangeName(r.ID)}
-	leader := p.leader(r)
+func (d Diagnosis) quorumOf(r *fsm.Range) placement.Quorum {
+	q := placement.Quorum{Subject: d.State.RangeName(r.ID)}
+	leader := d.LeaderReport(r)
 	for _, rep := range r.Voters() {
-		q.Voters = append(q.Voters, p.voter(r, rep, leader))
+		q.Voters = append(q.Voters, d.voter(r, rep, leader))
 	}
 	return q
 }
@@ -75,11 +77,11 @@ func (p *picture) quorumOf(r *fsm.Range) placement.Quorum {
 // voter decides whether a voter is fit. It must be able to vote, be alive, have no known damage, and follow the
 // leader with all records up to the floor on disk. The floor is about a second old, so a follower of a busy
 // leader is fit, but a follower that has just come back is not.
-func (p *picture) voter(r *fsm.Range, rep fsm.Replica, leader *adminapi.LocalRange) placement.Member {
+func (d Diagnosis) voter(r *fsm.Range, rep fsm.Replica, leader *adminapi.LocalRange) placement.Member {
 	m := placement.Member{Node: rep.Node}
-	verdict, judged := p.verdict(rep.Node)
-	damage, unusable := p.damage(rep.Node, r), p.whyUnusable(rep.Node, r)
-	f, reported := follower(leader, rep)
+	verdict, judged := d.Verdict(rep.Node)
+	damage, unusable := d.Damage(rep.Node, r), d.WhyUnusable(rep.Node, r)
+	f, reported := survey.Follower(leader, rep)
 	switch {
 	case rep.Lost != "":
 		m.Why = "lost: " + rep.Lost

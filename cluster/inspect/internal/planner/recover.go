@@ -1,4 +1,4 @@
-package inspect
+package planner
 
 import (
 	"cmp"
@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-func (p *picture) recoverRange(ctx context.Context, req adminapi.RecoverRequest) (*adminapi.RecoverPlan, error) {
-	_, r, err := rangeNamed(p.state, req.RangeRequest)
+func (p *Planner) RecoverRange(ctx context.Context, req adminapi.RecoverRequest) (*adminapi.RecoverPlan, error) {
+	_, r, err := lookup.RangeNamed(p.State, req.RangeRequest)
 	if err != nil {
 		return nil, err
 	}
@@ -37,11 +38,11 @@ func (p *picture) recoverRange(ctx context.Context, req adminapi.RecoverRequest)
 }
 
 // carryOutPlan proposes a recovery under the configuration version of the plan that the operator has seen.
-func (p *picture) carryOutPlan(ctx context.Context, req adminapi.RecoverRequest, plan *adminapi.RecoverPlan,
+func (p *Planner) carryOutPlan(ctx context.Context, req adminapi.RecoverRequest, plan *adminapi.RecoverPlan,
 	cmd fsm.RecoverRange) (*adminapi.RecoverPlan, error) {
 	cmd.Config, cmd.At = cmp.Or(req.ConfigVersion, plan.ConfigVersion), time.Now().UnixMilli()
 	if _, err := p.trial(req.DryRun).propose(ctx, &cmd); err != nil {
-		return nil, refusal(err)
+		return nil, lookup.Refusal(err)
 	}
 	if !req.DryRun {
 		plan.Applied, plan.Epoch = true, int32(cmd.Epoch)+1 // the epoch of the next grant
@@ -50,9 +51,9 @@ func (p *picture) carryOutPlan(ctx context.Context, req adminapi.RecoverRequest,
 }
 
 // startEmpty restarts a range with an empty replica after all of its replicas were lost.
-func (p *picture) startEmpty(ctx context.Context, r *fsm.Range,
+func (p *Planner) startEmpty(ctx context.Context, r *fsm.Range,
 	req adminapi.RecoverRequest) (*adminapi.RecoverPlan, error) {
-	name := p.state.RangeName(r.ID)
+	name := p.State.RangeName(r.ID)
 	for _, rep := range r.Replicas {
 		if rep.Lost == "" {
 			return nil, adminapi.Errorf(adminapi.CodeConflict,
@@ -81,9 +82,9 @@ func (p *picture) startEmpty(ctx context.Context, r *fsm.Range,
 
 // kept returns the replica to recover from. It fails if that replica is unsuitable, or if the range still has a
 // majority.
-func (p *picture) kept(r *fsm.Range, from vtop.NodeName) (fsm.Replica, error) {
-	name := p.state.RangeName(r.ID)
-	rep, ok := replicaOn(r, from) // a lost replica qualifies too: its files may still exist
+func (p *Planner) kept(r *fsm.Range, from vtop.NodeName) (fsm.Replica, error) {
+	name := p.State.RangeName(r.ID)
+	rep, ok := lookup.ReplicaOn(r, from) // a lost replica qualifies too: its files may still exist
 	if !ok {
 		return rep, adminapi.Errorf(adminapi.CodeNotFound, "node %s has no replica of %s", from, name).
 			WithHint("vtopctl lease show %s lists them", name)
@@ -95,7 +96,7 @@ func (p *picture) kept(r *fsm.Range, from vtop.NodeName) (fsm.Replica, error) {
 	}
 	voters, fit := r.Voters(), 0
 	for _, v := range voters {
-		if v.CanVote() && p.answers(r, v) != nil {
+		if v.CanVote() && p.OwnReport(r, v) != nil {
 			fit++
 		}
 	}
@@ -110,19 +111,19 @@ func (p *picture) kept(r *fsm.Range, from vtop.NodeName) (fsm.Replica, error) {
 
 // mayRecover checks that the last holder has stopped serving. A holder that is cut off stops when its lease
 // expires.
-func (p *picture) mayRecover(r *fsm.Range, rep fsm.Replica) error {
+func (p *Planner) mayRecover(r *fsm.Range, rep fsm.Replica) error {
 	holder := r.Lease.Holder
 	if holder == "" || holder == rep.Node {
 		return nil
 	}
-	if !r.Started && p.alive(holder) {
+	if !r.Started && p.Alive(holder) {
 		return nil // it has not served in its epoch, and cannot start without a majority
 	}
-	v, judged := p.verdict(holder)
+	v, judged := p.Verdict(holder)
 	if limit := p.node.LeaseTime(); !judged || time.Duration(v.SilentMS)*time.Millisecond < limit {
 		return adminapi.Errorf(adminapi.CodeConflict,
 			"%s holds the lease of %s, and is not known to have been silent for the lease time (%s)", holder,
-			p.state.RangeName(r.ID), limit).
+			p.State.RangeName(r.ID), limit).
 			WithHint("wait for %s, then try again: until then it may still serve reads", limit)
 	}
 	return nil
@@ -130,9 +131,9 @@ func (p *picture) mayRecover(r *fsm.Range, rep fsm.Replica) error {
 
 // recoverPlan determines which offsets are kept and which are lost. to is above every offset that any replica
 // is known to have had.
-func (p *picture) recoverPlan(ctx context.Context, r *fsm.Range,
+func (p *Planner) recoverPlan(ctx context.Context, r *fsm.Range,
 	rep fsm.Replica) (plan *adminapi.RecoverPlan, to vtop.Offset, err error) {
-	name := p.state.RangeName(r.ID)
+	name := p.State.RangeName(r.ID)
 	plan = &adminapi.RecoverPlan{
 		Range: name, From: string(rep.Node), ReplicaID: uint64(rep.ID), ConfigVersion: r.ConfigVersion, Floor: int64(r.Floor),
 		LogStart: int64(r.LogStart),
@@ -173,9 +174,9 @@ func (p *picture) recoverPlan(ctx context.Context, r *fsm.Range,
 }
 
 // recoverVoter adds one voter to the plan and returns its log end. Missing information becomes a warning.
-func (p *picture) recoverVoter(ctx context.Context, r *fsm.Range, v fsm.Replica, plan *adminapi.RecoverPlan,
+func (p *Planner) recoverVoter(ctx context.Context, r *fsm.Range, v fsm.Replica, plan *adminapi.RecoverPlan,
 	kept vtop.Offset) vtop.Offset {
-	out := adminapi.RecoverVoter{Node: string(v.Node), ReplicaID: uint64(v.ID), Alive: p.answers(r, v) != nil,
+	out := adminapi.RecoverVoter{Node: string(v.Node), ReplicaID: uint64(v.ID), Alive: p.OwnReport(r, v) != nil,
 		State: "unknown", LogEnd: adminapi.Unknown, Reason: v.Lost}
 	warn := func(message, hint string) {
 		plan.Warnings = append(plan.Warnings, adminapi.Reason{Subject: string(v.Node), Message: message, Hint: hint})
@@ -184,7 +185,7 @@ func (p *picture) recoverVoter(ctx context.Context, r *fsm.Range, v fsm.Replica,
 	switch {
 	case v.Lost != "":
 		out.State = "lost"
-		if p.locals[v.Node] == nil {
+		if p.Locals[v.Node] == nil {
 			break
 		}
 		out.Alive = true
@@ -197,7 +198,7 @@ func (p *picture) recoverVoter(ctx context.Context, r *fsm.Range, v fsm.Replica,
 		warn("it does not respond, and may have records that no other replica has",
 			"if its disk may still be usable, start that node instead")
 	default:
-		out.State = p.answers(r, v).Role
+		out.State = p.OwnReport(r, v).Role
 		if end, last, err = p.node.LogEnd(ctx, v.Node, r.ID, v.ID); err != nil {
 			out.Reason = err.Error()
 			warn("its log end is unknown: "+err.Error(), "ask again")
@@ -205,7 +206,7 @@ func (p *picture) recoverVoter(ctx context.Context, r *fsm.Range, v fsm.Replica,
 		}
 		end = r.ProvenEnd(end, last)
 		out.LogEnd = int64(end)
-		if hole := p.damage(v.Node, r); hole != "" { // the damage is below the log end, so the offsets do not show it
+		if hole := p.Damage(v.Node, r); hole != "" { // the damage is below the log end, so the offsets do not show it
 			out.State, out.Reason = "damaged", hole
 			warn("a sealed segment is damaged and cannot be read: "+hole,
 				"only a healthy voter can restore those records, and the recovery removes the other voters")

@@ -1,10 +1,8 @@
-package inspect
+package lookup
 
 import (
-	"iter"
 	"slices"
 	"strings"
-	"time"
 	"unicode/utf8"
 
 	"github.com/vtop-log/vtop"
@@ -13,8 +11,8 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
-// members returns the nodes that have not been removed.
-func members(state *fsm.State) (names []vtop.NodeName) {
+// Members returns the nodes that have not been removed.
+func Members(state *fsm.State) (names []vtop.NodeName) {
 	for node := range state.Nodes() {
 		if node.State != fsm.NodeGone {
 			names = append(names, node.Name)
@@ -23,19 +21,19 @@ func members(state *fsm.State) (names []vtop.NodeName) {
 	return names
 }
 
-func nodeNamed(state *fsm.State, name string) (*fsm.Node, error) {
+func NodeNamed(state *fsm.State, name string) (*fsm.Node, error) {
 	n, ok := state.Node(vtop.NodeName(name))
 	if !ok {
-		return nil, noNode(name)
+		return nil, NoNode(name)
 	}
 	return n, nil
 }
 
-func noNode(name string) error {
+func NoNode(name string) error {
 	return adminapi.Errorf(adminapi.CodeNotFound, "node %q not found", name).WithHint("vtopctl node list shows the nodes")
 }
 
-func groupNamed(state *fsm.State, id string) (*fsm.Group, error) {
+func GroupNamed(state *fsm.State, id string) (*fsm.Group, error) {
 	g, ok := state.Group(id)
 	if !ok && utf8.ValidString(id) && strings.ContainsRune(id, utf8.RuneError) { // an id as JSON has shown it
 		for other := range state.Groups() {
@@ -55,7 +53,7 @@ func groupNamed(state *fsm.State, id string) (*fsm.Group, error) {
 	return g, nil
 }
 
-func topicNamed(state *fsm.State, name string) (*fsm.Topic, error) {
+func TopicNamed(state *fsm.State, name string) (*fsm.Topic, error) {
 	t, ok := state.TopicByName(name)
 	if !ok {
 		return nil, adminapi.Errorf(adminapi.CodeNotFound, "topic %q not found", name).
@@ -64,8 +62,8 @@ func topicNamed(state *fsm.State, name string) (*fsm.Topic, error) {
 	return t, nil
 }
 
-func rangeNamed(state *fsm.State, req adminapi.RangeRequest) (*fsm.Topic, *fsm.Range, error) {
-	t, err := topicNamed(state, req.Topic)
+func RangeNamed(state *fsm.State, req adminapi.RangeRequest) (*fsm.Topic, *fsm.Range, error) {
+	t, err := TopicNamed(state, req.Topic)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -77,25 +75,25 @@ func rangeNamed(state *fsm.State, req adminapi.RangeRequest) (*fsm.Topic, *fsm.R
 	return t, r, nil
 }
 
-// rangesNamed returns one range, all ranges of a topic if index is adminapi.AllRanges, or those of all topics if topic
+// RangesNamed returns one range, all ranges of a topic if index is adminapi.AllRanges, or those of all topics if topic
 // is empty.
-func rangesNamed(state *fsm.State, topic string, index int32) ([]*fsm.Range, error) {
+func RangesNamed(state *fsm.State, topic string, index int32) ([]*fsm.Range, error) {
 	switch {
 	case topic == "":
 		return slices.Collect(state.Ranges()), nil
 	case index != adminapi.AllRanges:
-		_, r, err := rangeNamed(state, adminapi.RangeRequest{Topic: topic, Range: index})
+		_, r, err := RangeNamed(state, adminapi.RangeRequest{Topic: topic, Range: index})
 		return []*fsm.Range{r}, err
 	}
-	t, err := topicNamed(state, topic)
+	t, err := TopicNamed(state, topic)
 	if err != nil {
 		return nil, err
 	}
 	return slices.Collect(state.RangesOfTopic(t.ID)), nil
 }
 
-// replicaOn returns the node's replica of a range. It prefers a replica that is not lost.
-func replicaOn(r *fsm.Range, node vtop.NodeName) (rep fsm.Replica, ok bool) {
+// ReplicaOn returns the node's replica of a range. It prefers a replica that is not lost.
+func ReplicaOn(r *fsm.Range, node vtop.NodeName) (rep fsm.Replica, ok bool) {
 	for _, x := range r.Replicas {
 		if x.Node == node && (!ok || rep.Lost != "") {
 			rep, ok = x, true
@@ -104,30 +102,16 @@ func replicaOn(r *fsm.Range, node vtop.NodeName) (rep fsm.Replica, ok bool) {
 	return rep, ok
 }
 
-// convert applies f to each item. The result is never nil, so that JSON has an empty list instead of null.
-func convert[From, To any](items []From, f func(From) To) []To {
-	out := make([]To, len(items))
-	for i, item := range items {
-		out[i] = f(item)
+// TopicList returns LocalRequest.Topics for a set of topics.
+func TopicList(state *fsm.State, ids map[vtop.TopicID]bool) string {
+	if len(ids) > 20 { // the names must fit in a URL
+		return adminapi.AllTopics
 	}
-	return out
-}
-
-func nodeNames(nodes []vtop.NodeName) []string {
-	return convert(nodes, func(n vtop.NodeName) string { return string(n) })
-}
-
-// timeOf converts Unix milliseconds. 0 means that there is no time.
-func timeOf(ms int64) time.Time {
-	if ms == 0 {
-		return time.Time{}
+	var names []string
+	for id := range ids {
+		if t, ok := state.Topic(id); ok {
+			names = append(names, t.Name)
+		}
 	}
-	return time.UnixMilli(ms).UTC()
-}
-
-func count[T any](all iter.Seq[T]) (n int) {
-	for range all {
-		n++
-	}
-	return n
+	return strings.Join(names, ",")
 }

@@ -1,14 +1,14 @@
-package inspect
+package diagnosis
 
 import (
 	"fmt"
 
+	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
-
-const kindLimit = "limit_near"
 
 // usage is how much of one limit of the metadata is used.
 type usage struct {
@@ -18,15 +18,8 @@ type usage struct {
 	refused, hint string
 }
 
-const (
-	deleteGroups = "delete unused groups with 'vtopctl group delete', or lower --offsets-retention. " +
-		"'vtopctl group list' shows whether a client creates a new group at each start"
-	deleteTopics = "delete unused topics with 'vtopctl topic delete'"
-	splitGroup   = "divide its topics among several groups"
-)
-
 func usages(state *fsm.State) []usage {
-	users, quotas, configs := count(state.Access().Users()), count(state.ClientQuotas()), 0
+	users, quotas, configs := lookup.Count(state.Access().Users()), lookup.Count(state.ClientQuotas()), 0
 	for range state.GroupConfigs() {
 		configs++
 	}
@@ -70,7 +63,14 @@ func limitProblems(state *fsm.State) (out []adminapi.Problem) {
 		if u.used >= u.limit {
 			message = fmt.Sprintf("all %d %s are in use, so %s are refused", u.limit, u.unit, u.refused)
 		}
-		out = append(out, adminapi.Problem{Kind: kindLimit, Subject: u.subject, Message: message, Hint: u.hint})
+		out = append(out, adminapi.Problem{Kind: kind.Limit, Subject: u.subject, Message: message, Hint: u.hint})
 	}
 	return out
 }
+
+const (
+	deleteGroups = "delete unused groups with 'vtopctl group delete', or lower --offsets-retention. " +
+		"'vtopctl group list' shows whether a client creates a new group at each start"
+	deleteTopics = "delete unused topics with 'vtopctl topic delete'"
+	splitGroup   = "divide its topics among several groups"
+)

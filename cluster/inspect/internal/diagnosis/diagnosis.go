@@ -1,0 +1,6 @@
+package diagnosis
+
+import "github.com/vtop-log/vtop/cluster/inspect/internal/survey"
+
+// Diagnosis explains one survey.
+type Diagnosis struct{ *survey.Survey }

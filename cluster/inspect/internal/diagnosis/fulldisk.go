@@ -1,0 +1,63 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+const (
+	fullDiskHint = "delete topics (vtopctl topic delete) or other files, or add space; writes then resume " +
+		"without a restart. Lowering a topic's retention.bytes also frees space, but can delete all its records"
+	StartHint = "enlarge that file system, or delete other files from it, but none in the data directory. The node " +
+		"then starts by itself. Topics can be deleted once a majority of the nodes has started"
+)
+
+// FullDiskProblem describes a response that has a FullDisk.
+func FullDiskProblem(node string, l *adminapi.Local) adminapi.Problem {
+	out, d := adminapi.Problem{Kind: kind.FullDisk, Subject: node, Node: node, Hint: fullDiskHint}, l.FullDisk
+	if l.Node == "" {
+		out.Message, out.Hint = l.Reason, StartHint
+		return out
+	}
+	missing := "more space" // the reserve is free, but buffered records or the Raft log do not fit
+	if d.FreeBytes < d.NeededBytes {
+		missing = humanize.IBytes(d.NeededBytes-d.FreeBytes) + " more"
+	}
+	out.Message = fmt.Sprintf("%s needs %s (%s free, %s reserve). Until then the node accepts no records; reads continue",
+		d.Path, missing, humanize.IBytes(d.FreeBytes), humanize.IBytes(d.NeededBytes))
+	if d.RaftBytes > 0 {
+		out.Message += fmt.Sprintf(", and %s are set aside for deleting topics and moving leases",
+			humanize.IBytes(uint64(d.RaftBytes)))
+	}
+	if len(l.LargestTopics) > 0 {
+		out.Message += ". Largest topics there: " + strings.Join(lookup.Convert(l.LargestTopics,
+			func(t adminapi.LocalTopicSize) string {
+				return fmt.Sprintf("%s (%s)", t.Topic, humanize.IBytes(uint64(t.Bytes)))
+			}), ", ")
+	}
+	return out
+}
+
+// fullAmong narrows a shortfall to the nodes that have no space.
+func (d Diagnosis) fullAmong(s shortfall) shortfall {
+	full := slices.DeleteFunc(slices.Clone(s.from), func(name vtop.NodeName) bool { return !d.NoSpace(name) })
+	return shortfall{min(s.count, len(full)), full}
+}
+
+// freeSpace returns the action for a shortfall of full nodes. A deleted topic frees nothing on a node that cannot
+// start.
+func (d Diagnosis) freeSpace(s shortfall) string {
+	started := slices.DeleteFunc(slices.Clone(s.from), func(name vtop.NodeName) bool { return d.Unstarted[name] != nil })
+	if len(started) < s.count {
+		return "free disk space on " + s.String()
+	}
+	return "delete topics, or add space on " + s.String()
+}

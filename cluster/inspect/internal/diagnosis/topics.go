@@ -1,0 +1,100 @@
+package diagnosis
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/compaction"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
+	"github.com/vtop-log/vtop/cluster/inspect/internal/survey"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/topicconfig"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+func DescribeTopic(state *fsm.State, t *fsm.Topic) adminapi.Topic {
+	out := adminapi.Topic{Name: t.Name, ID: t.ID.String(), Ranges: int(t.Ranges), Config: map[string]string{}}
+	maps.Copy(out.Config, t.Config)
+	if r, ok := state.Range(vtop.Range{Topic: t.ID}); ok {
+		out.Replicas, out.ReplicationFactor = len(r.Voters()), int(r.Factor)
+	}
+	return out
+}
+
+func (d Diagnosis) GetTopic(_ context.Context, req adminapi.TopicRequest) (*adminapi.TopicDetail, error) {
+	t, err := lookup.TopicNamed(d.State, req.Topic)
+	if err != nil {
+		return nil, err
+	}
+	return &adminapi.TopicDetail{Topic: DescribeTopic(d.State, t), Leases: d.leasesOf(t), Changing: d.Changing(t),
+		Compaction: describeCompaction(d.State, t, time.Now())}, nil
+}
+
+// describeCompaction runs the same planner as the leaders of a topic's ranges. It returns nil unless the topic is
+// compacted.
+func describeCompaction(state *fsm.State, t *fsm.Topic, now time.Time) (out []adminapi.Compaction) {
+	cfg := topicconfig.Parse(t.Config)
+	if !cfg.Compact {
+		return nil
+	}
+	for rg := range state.RangesOfTopic(t.ID) {
+		plan := compaction.LogOf(state, rg, cfg).Plan(now.UnixMilli())
+		c := adminapi.Compaction{Range: state.RangeName(rg.ID), CompactedTo: int64(rg.Compaction.Progress.Clean),
+			CompactedBytes: plan.CleanBytes, DirtyBytes: plan.DirtyBytes, SavedBytes: max(rg.Compaction.SavedBytes, 0),
+			Due: plan.Due, Reason: plan.Reason}
+		if plan.Reason != "" {
+			c.NextPass = new(time.UnixMilli(plan.At).UTC())
+		}
+		out = append(out, c)
+	}
+	return out
+}
+
+// Changing lists the ranges of a topic whose replicas differ from their target.
+func (d Diagnosis) Changing(t *fsm.Topic) []adminapi.ChangingRange {
+	out := []adminapi.ChangingRange{}
+	stuck := d.Heal().Stuck
+	for r := range d.State.RangesOfTopic(t.ID) {
+		var have []vtop.NodeName
+		for _, rep := range r.Replicas {
+			if rep.CanVote() {
+				have = append(have, rep.Node)
+			}
+		}
+		if len(r.Target) == int(r.Factor) && len(r.Replicas) == len(r.Target) && lookup.SameNodes(have, r.Target) {
+			continue
+		}
+		out = append(out, adminapi.ChangingRange{
+			Range: d.State.RangeName(r.ID), ReplicationFactor: int(r.Factor),
+			Replicas: lookup.NodeNames(have), Target: lookup.NodeNames(r.Target), Reason: d.whyChanging(r, stuck),
+		})
+	}
+	return out
+}
+
+// whyChanging says how far the replicas of a range are from its target, or why nothing happens.
+func (d Diagnosis) whyChanging(r *fsm.Range, stuck []adminapi.Reason) string {
+	for j := range d.State.ActiveRepairs(r.ID) {
+		return survey.RepairReason(j)
+	}
+	name := d.State.RangeName(r.ID)
+	if i := slices.IndexFunc(stuck, func(s adminapi.Reason) bool { return s.Subject == name }); i >= 0 {
+		return stuck[i].Message
+	}
+	if nodes := d.ActiveNodes(); nodes < int(r.Factor) {
+		return fmt.Sprintf("the cluster has %d nodes", nodes)
+	}
+	if h := d.State.Heal(); h.Paused && len(r.Target) < int(r.Factor) {
+		return fmt.Sprintf("healing is paused: %s", h.Why)
+	}
+	for _, node := range r.Target {
+		if len(r.Target) == int(r.Factor) && !d.Alive(node) {
+			return fmt.Sprintf("%s is in the target but is not alive", node)
+		}
+	}
+	return "waiting for other repairs to finish"
+}

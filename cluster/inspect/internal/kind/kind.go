@@ -1,0 +1,52 @@
+// Package kind names the kinds of problems in the status. Scripts rely on these names.
+package kind
+
+// Problems of the metadata and of nodes.
+const (
+	NoRaftLeader    = "no_raft_leader"
+	MetadataDiffers = "metadata_differs"
+	Limit           = "limit_near"
+	NetworkCut      = "network_cut"
+	GossipBlocked   = "gossip_blocked"
+	FullDisk        = "disk_full"
+	DiskStalled     = "disk_stalled"
+	CopiedDisk      = "copied_disk"
+	NodeDown        = "node_down"
+	NodePending     = "node_pending"
+	NodeUnfit       = "node_unfit"
+	CertRefused     = "certificate_refused"
+)
+
+// Problems of ranges and groups.
+const (
+	ReplicaLost     = "replica_lost"
+	NoMajority      = "range_no_majority"
+	Unavailable     = "range_unavailable"
+	Unreadable      = "range_unreadable"
+	UnderReplicated = "under_replicated"
+	HealPaused      = "heal_paused"
+	RepairStuck     = "repair_stuck"
+	NoCoordinator   = "no_coordinator"
+	Rebalancing     = "group_rebalancing"
+	UnreadExpiring  = "unread_records_expiring"
+)
+
+// Problems that only one node sees. The status appends the node to their subjects.
+const (
+	CertEnding      = "certificate_ending"
+	CertExpired     = "certificate_expired"
+	CertNotUsed     = "certificate_not_used"
+	Clock           = "clock_differs"
+	Connections     = "connections_near_limit"
+	MemoryWait      = "clients_wait_for_memory"
+	ListenerClosed  = "listener_closed"
+	ListenersDiffer = "listeners_differ"
+	Journal         = "journal_failing"
+	CompactionStuck = "compaction_stuck"
+	Opening         = "replicas_opening"
+	SetAside        = "committed_set_aside"
+	// These have a range as the subject. A damaged replica has a bad sealed segment; the others are unusable.
+	Damaged     = "segment_damaged"
+	Quarantined = "quarantined"
+	Failed      = "replica_failed"
+)
