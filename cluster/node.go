@@ -242,14 +242,22 @@ func (n *Node) Fatal() <-chan error { return n.meta.Fatal() }
 // Ready returns nil once the node has joined, caught up with the metadata and can serve. Otherwise the error says
 // what it is waiting for.
 func (n *Node) Ready() error {
+	if why := n.WhyNotReady(); why != nil {
+		return fmt.Errorf("%w: %w", vtop.ErrNotReady, why)
+	}
+	return nil
+}
+
+// WhyNotReady returns only the cause in the error of Ready, or nil.
+func (n *Node) WhyNotReady() error {
 	if err := n.removal.Load(); err != nil {
-		return fmt.Errorf("%w: %w", vtop.ErrNotReady, *err)
+		return *err
 	}
 	if !n.joined.Load() {
-		return fmt.Errorf("%w: %s", vtop.ErrNotReady, n.meta.Status())
+		return errors.New(n.meta.Status())
 	}
 	if !n.engine.Active() {
-		return fmt.Errorf("%w: catching up with the metadata", vtop.ErrNotReady)
+		return errors.New("catching up with the metadata")
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ func (n *Node) handleTransferLease(ctx context.Context, _ transport.Caller,
 	epoch, err := n.control.Transfer(ctx, r, vtop.NodeName(req.GetTo()), vtop.Epoch(req.GetExpectedEpoch()))
 	var refused *controller.TransferError
 	if errors.As(err, &refused) {
-		return nil, fmt.Errorf("%w: %w", transport.ErrInvalid, err)
+		return nil, transport.ErrorOf(peerpb.Code_CODE_INVALID, err.Error())
 	}
 	if err != nil {
 		return nil, err

@@ -186,7 +186,8 @@ var situations = map[string]struct {
 			w.loseAndRebuild(w.addTopic("orders", 153, "n1", "n2", "n3"), 40)
 			return w.without()
 		},
-		"All ranges take writes. Degraded: 153 ranges on n3: files are gone; rebuilding, 40 done. No action is needed",
+		"All ranges take writes. Degraded: 153 ranges on n3: files are gone or incomplete; rebuilding, 40 done. " +
+			"No action is needed",
 		"replica_lost", []string{"113 of 154 ranges"},
 	},
 	"a rebuild is paused": {
@@ -195,7 +196,8 @@ var situations = map[string]struct {
 			w.apply(&fsm.SetHeal{Paused: true, Why: "maintenance", At: 1})
 			return w.without()
 		},
-		"All ranges take writes. Degraded: 1 range on n3: files are gone; healing is paused. Run vtopctl heal resume",
+		"All ranges take writes. Degraded: 1 range on n3: files are gone or incomplete; healing is paused. " +
+			"Run vtopctl heal resume",
 		"replica_lost heal_paused", nil,
 	},
 	"two of three replicas are lost": {

@@ -5,7 +5,10 @@
 // Admin serves the admin port. It is created before the node, so that a node that cannot write to its disk can
 // still report that.
 //
-// The status is built in steps: survey.go queries all nodes, status.go lists every problem, outage.go decides
-// what each range needs to take writes, and causes.go condenses the result into root causes and a one-line
-// summary.
+// This package has the routes, the calls to other nodes, and what a node reports about itself (local*.go). Three
+// packages below it work on those reports, and each uses only the ones before it:
+//
+//   - internal/survey has the facts.
+//   - internal/diagnosis explains them: the status, and why a range takes no writes.
+//   - internal/planner changes the cluster: repairs, drains and recoveries.
 package inspect

@@ -20,7 +20,8 @@ import (
 // everything else from the metadata.
 func (a *Admin) listGroups(ctx context.Context, n *cluster.Node, _ adminapi.None) ([]adminapi.Group, error) {
 	state := n.State()
-	holders := lookup.Convert(slices.Collect(state.Coordinators()), func(c *fsm.Coordinator) vtop.NodeName { return c.Holder })
+	holders := lookup.Convert(slices.Collect(state.Coordinators()),
+		func(c *fsm.Coordinator) vtop.NodeName { return c.Holder })
 	topics := survey.TopicsRead(state, slices.Collect(state.Groups())...)
 	p, states := a.lookAtGroups(ctx, n, adminapi.LocalRequest{Topics: topics}, holders...)
 	var out []adminapi.Group

@@ -159,7 +159,8 @@ func TestResets(t *testing.T) {
 	w.down["n1"], w.noRaft = true, true
 	before := asked
 	for _, req := range []adminapi.ResetRequest{{Group: "g", Topic: "lines", To: adminapi.ToEarliest}, byTime} {
-		if _, _, err := w.survey().Resets(req, times); !errors.As(err, &refused) || refused.Code != adminapi.CodeUnavailable ||
+		if _, _, err := w.survey().Resets(req, times); !errors.As(err, &refused) ||
+			refused.Code != adminapi.CodeUnavailable ||
 			asked != before {
 			t.Errorf("without a leader: %v, asked %d times", err, asked-before)
 		}

@@ -3,7 +3,6 @@ package inspect
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -32,7 +31,7 @@ func (a *Admin) transferLease(ctx context.Context, n *cluster.Node,
 		if now, ok := n.State().Range(r.ID); ok && (now.LastEpoch > epoch || now.Lease.Epoch == epoch && now.Started) {
 			detail, err := a.diagnose(ctx, n, adminapi.LocalRequest{Topics: req.Topic}).GetLease(ctx, req.RangeRequest)
 			if err == nil && (detail.State == "serving" || now.LastEpoch > epoch) {
-				return detail, nil
+				return transferred(req, epoch, detail)
 			}
 		}
 		if wait.Sleep(ctx, 10*time.Millisecond) != nil {
@@ -41,6 +40,16 @@ func (a *Admin) transferLease(ctx context.Context, n *cluster.Node,
 				WithHint("vtopctl lease show %s/%d shows the reason", req.Topic, req.Range)
 		}
 	}
+}
+
+// transferred returns the result of a transfer that was granted under an epoch.
+func transferred(req adminapi.TransferRequest, epoch vtop.Epoch, now *adminapi.LeaseDetail) (*adminapi.LeaseDetail,
+	error) {
+	if now.Holder == req.To {
+		return now, nil
+	}
+	return nil, adminapi.Errorf(adminapi.CodeConflict, "%s got the lease under epoch %d, but has lost it again", req.To,
+		epoch).WithHint("vtopctl lease show %s/%d shows the reason", req.Topic, req.Range)
 }
 
 // transferRefusal explains why a lease did not move. The text is the same on the Raft leader and on a node that
@@ -53,7 +62,7 @@ func transferRefusal(err error, name string) error {
 	case errors.As(err, &refused):
 		text = refused.Error()
 	case errors.As(err, &peer) && errors.Is(peer, transport.ErrInvalid):
-		text = strings.TrimPrefix(peer.Message, transport.ErrInvalid.Error()+": ")
+		text = peer.Message
 	default:
 		return lookup.Refusal(err)
 	}

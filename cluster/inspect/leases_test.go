@@ -36,8 +36,7 @@ func TestChanges_ShowEveryStartThatIsKnown(t *testing.T) {
 // The text is the same on the Raft leader and on a node that forwarded the request.
 func TestTransferRefusal_SaysWhyAndNothingElse(t *testing.T) {
 	refused := &controller.TransferError{Range: "lines/0", To: "n4", Reason: "it votes nowhere"}
-	remote := transport.ErrorOf(transport.CodeOf(transport.ErrInvalid),
-		fmt.Errorf("%w: %w", transport.ErrInvalid, refused).Error())
+	remote := transport.ErrorOf(transport.CodeOf(transport.ErrInvalid), refused.Error())
 	for _, err := range []error{refused, fmt.Errorf("transfer lease to node \"n1\": %w", remote)} {
 		err = transferRefusal(err, "lines/0")
 		wantRefusal(t, err, adminapi.CodeConflict)
@@ -48,4 +47,13 @@ func TestTransferRefusal_SaysWhyAndNothingElse(t *testing.T) {
 			t.Errorf("hint %q", hint)
 		}
 	}
+}
+
+func TestTransfer_FailsIfAnotherNodeHoldsTheLeaseAfterwards(t *testing.T) {
+	now, err := newWorld(t).survey().GetLease(t.Context(), linesRange)
+	must(t, err)
+	_, err = transferred(adminapi.TransferRequest{RangeRequest: linesRange, To: "n1"}, 1, now)
+	must(t, err)
+	_, err = transferred(adminapi.TransferRequest{RangeRequest: linesRange, To: "n2"}, 1, now)
+	wantRefusal(t, err, adminapi.CodeConflict)
 }

@@ -47,7 +47,8 @@ func (a *Admin) resetOffsets(ctx context.Context, n *cluster.Node,
 // timesOf asks the leaders of ranges of one topic for the offsets at a time. A range has no entry if its leader
 // returns no offset for it.
 func (a *Admin) timesOf(ctx context.Context, ranges []*fsm.Range, at time.Time) map[vtop.Range]int64 {
-	topic, holders := ranges[0].ID.Topic, lookup.Convert(ranges, func(r *fsm.Range) vtop.NodeName { return r.Lease.Holder })
+	topic, holders := ranges[0].ID.Topic, lookup.Convert(ranges,
+		func(r *fsm.Range) vtop.NodeName { return r.Lease.Holder })
 	found, _ := callNodes(ctx, a, holders, changeTimeout, adminapi.ListLocalOffsets, whenReady(a, a.localOffsets),
 		adminapi.LocalOffsetsRequest{TopicID: topic.String(), At: at.UnixMilli()})
 	out := map[vtop.Range]int64{}

@@ -290,7 +290,8 @@ func TestDescribeRepair_EndsWithWhatWasReadBack(t *testing.T) {
 		t.Errorf("while it goes on: %+v", r)
 	}
 	j.Step, j.Outcome, j.Gap, j.LogEnd, j.Floor, j.Cause = fsm.RepairDone, fsm.OutcomeGap, 7, 93, 100, "retention"
-	if r := survey.DescribeRepair(j, up); r.Gap != 7 || r.Outcome != adminapi.OutcomeGap || r.Bytes != 1000 || !r.Ended() ||
+	if r := survey.DescribeRepair(j, up); r.Gap != 7 || r.Outcome != adminapi.OutcomeGap || r.Bytes != 1000 ||
+		!r.Ended() ||
 		r.ETAMS != -1 {
 		t.Errorf("ended: %+v", r)
 	}

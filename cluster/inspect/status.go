@@ -2,9 +2,7 @@ package inspect
 
 import (
 	"context"
-	"strings"
 
-	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/diagnosis"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -23,14 +21,15 @@ func (a *Admin) getStatus(ctx context.Context, _ adminapi.None) (*adminapi.Statu
 		Generation: c.Generation, FeatureLevel: uint32(c.Level), Version: n.Version(), Node: string(n.Self()),
 		Ready: true, RaftLeader: string(leader), RaftTerm: n.RaftTerm(), AppliedIndex: state.Index(), Health: "ok",
 		Problems: []adminapi.Problem{}, Nodes: []adminapi.Node{}, PendingNodes: []adminapi.PendingNode{},
-		LostReplicas: []adminapi.LostReplica{}, StalledDisks: []adminapi.StalledDisk{}, Recoveries: diagnosis.Recoveries(state),
-		Causes: []adminapi.Cause{},
+		LostReplicas: []adminapi.LostReplica{}, StalledDisks: []adminapi.StalledDisk{},
+		Recoveries: diagnosis.Recoveries(state),
+		Causes:     []adminapi.Cause{},
 	}
 	if id, ok := n.Meta().ClusterID(); ok {
 		s.ClusterID = id.String()
 	}
-	if err := n.Ready(); err != nil {
-		s.Ready, s.Reason, s.Health = false, strings.TrimPrefix(err.Error(), vtop.ErrNotReady.Error()+": "), "unavailable"
+	if err := n.WhyNotReady(); err != nil {
+		s.Ready, s.Reason, s.Health = false, err.Error(), "unavailable"
 		s.Problems = append(s.Problems, a.fullVoters(ctx, startingNode{n})...)
 		s.Summary = diagnosis.NotReadySummary(startingNode{n}, s)
 		return s, nil

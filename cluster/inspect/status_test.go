@@ -56,7 +56,8 @@ func TestStatus_StaysSmallInALargeOutage(t *testing.T) {
 	w.addTopic("orders", 2*survey.MaxListed, "n1", "n2", "n4")
 	p := w.without("n2", "n4")
 	s := w.status(p)
-	if s.Counts.RangesUnavailable != 2*survey.MaxListed || len(s.Problems) > survey.MaxListed+10 || len(p.Locals["n1"].Leases) != 1 {
+	if s.Counts.RangesUnavailable != 2*survey.MaxListed || len(s.Problems) > survey.MaxListed+10 ||
+		len(p.Locals["n1"].Leases) != 1 {
 		t.Errorf("%+v with %d problems from %d groups", s.Counts, len(s.Problems), len(p.Locals["n1"].Leases))
 	}
 }

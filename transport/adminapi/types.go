@@ -73,15 +73,15 @@ type Cause struct {
 
 // Problem is one thing an operator should know.
 type Problem struct {
-	// Kind is a fixed word: node_down, node_unfit, node_pending, replica_lost, disk_stalled, disk_full, range_unavailable,
-	// under_replicated,
-	// quarantined, certificate_expiring, replica_damaged, repair_stuck, heal_paused, …
+	// Kind is a fixed word, such as node_down, disk_full or range_unavailable.
 	Kind    string `json:"kind"`
 	Subject string `json:"subject"`
 	Message string `json:"message"`
 	Hint    string `json:"hint,omitempty"`
 	// Node is set if the problem is on one node.
 	Node string `json:"node,omitempty"`
+	// Range is set if the problem is one of a replica or a repair, whose subject names more than the range.
+	Range string `json:"range,omitempty"`
 }
 
 // Counts are totals over the cluster.

@@ -2,7 +2,6 @@ package diagnosis
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 
 	"github.com/vtop-log/vtop"
@@ -170,7 +169,8 @@ func (d Diagnosis) explainAbsent(c *cause, group []adminapi.Problem) {
 		c.nodes = append(c.nodes, vtop.NodeName(problem.Node))
 	}
 	condition := d.Condition(c.nodes[0])
-	c.brief = fmt.Sprintf("%s %s %s", phrase.AllOf(lookup.NodeNames(c.nodes)), phrase.Plural(len(group), "is", "are"), condition)
+	c.brief = fmt.Sprintf("%s %s %s", phrase.AllOf(lookup.NodeNames(c.nodes)), phrase.Plural(len(group), "is", "are"),
+		condition)
 	c.action = d.remedy(shortfall{len(c.nodes), c.nodes})
 	c.Message = c.brief + ": vtopd is not running"
 	if condition == adminapi.NodeUnreachable {
@@ -188,16 +188,9 @@ func (d Diagnosis) reachedFromHere() string {
 	return phrase.SomeOf(lookup.NodeNames(reached))
 }
 
-// filesGone matches the reasons for a lost replica that mean that none of its files is left. It only affects wording.
-var filesGone = regexp.MustCompile(`directory.* (is missing|is gone)`)
-
 // explainLost describes the lost replicas of one node, and how far their rebuild is.
 func (d Diagnosis) explainLost(c *cause, group []adminapi.Problem) {
 	first, node := group[0], vtop.NodeName(group[0].Node)
-	what := "files are gone or incomplete"
-	if filesGone.MatchString(first.Message) {
-		what = "files are gone"
-	}
 	b := d.rebuildOn(node)
 	rebuilding := fmt.Sprintf("rebuilding, %d done", b.done)
 	progress := rebuilding
@@ -217,7 +210,7 @@ func (d Diagnosis) explainLost(c *cause, group []adminapi.Problem) {
 		b.total -= b.done
 		progress += fmt.Sprintf(" (%d more already rebuilt)", b.done)
 	}
-	c.Message = fmt.Sprintf("%s on %s: %s; %s", phrase.Counted(b.total, "range"), node, what, progress)
+	c.Message = fmt.Sprintf("%s on %s: files are gone or incomplete; %s", phrase.Counted(b.total, "range"), node, progress)
 	c.nodes, c.brief = []vtop.NodeName{node}, c.Message
 	c.Symptoms = []string{phrase.Plural(len(group), "", "for example, ") + first.Subject + ": " + first.Message}
 }

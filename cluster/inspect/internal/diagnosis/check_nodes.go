@@ -148,7 +148,8 @@ func (d Diagnosis) CheckNetwork(s *adminapi.Status) {
 		if len(r.ReceivedBy) == 0 {
 			parts = append(parts, fmt.Sprintf("%s is running but cannot reach %s", name, phrase.AnyOf(r.MissedBy)))
 		} else {
-			parts = append(parts, fmt.Sprintf("%s reaches %s but not %s", name, phrase.AllOf(r.ReceivedBy), phrase.AnyOf(r.MissedBy)))
+			parts = append(parts, fmt.Sprintf("%s reaches %s but not %s", name, phrase.AllOf(r.ReceivedBy),
+				phrase.AnyOf(r.MissedBy)))
 		}
 	}
 	worst, _ := d.State.Node(cut[0])

@@ -46,7 +46,8 @@ func (d Diagnosis) CheckRanges(s *adminapi.Status) []*outage {
 	outages = groupOutages(outages)
 	for _, o := range outages {
 		if o.unknown {
-			s.Problems = append(s.Problems, adminapi.Problem{Kind: kind.Unavailable, Subject: phrase.Counted(len(o.ranges), "range"),
+			s.Problems = append(s.Problems, adminapi.Problem{Kind: kind.Unavailable,
+				Subject: phrase.Counted(len(o.ranges), "range"),
 				Message: o.String(), Hint: o.action})
 		}
 	}
@@ -81,7 +82,7 @@ func (d Diagnosis) checkLost(s *adminapi.Status, t *fsm.Topic, r *fsm.Range) {
 		s.LostReplicas = append(s.LostReplicas,
 			adminapi.LostReplica{Topic: t.Name, Range: r.ID.Index, Node: node, ReplicaID: uint64(rep.ID), Reason: rep.Lost})
 		s.Problems = append(s.Problems, adminapi.Problem{
-			Kind: kind.ReplicaLost, Subject: name + " on " + node, Node: node, Message: rep.Lost,
+			Kind: kind.ReplicaLost, Subject: name + " on " + node, Node: node, Range: name, Message: rep.Lost,
 			Hint: fmt.Sprintf("the replica no longer votes, and is rebuilt automatically if its node is alive; otherwise run "+
 				"vtopctl repair %s --node OTHER --replace %s", name, node),
 		})
@@ -122,7 +123,7 @@ func (d Diagnosis) CheckRepairs(s *adminapi.Status) {
 		if r.Waiting != "" {
 			s.Problems = append(s.Problems, adminapi.Problem{
 				Kind: kind.RepairStuck, Subject: fmt.Sprintf("repair %d of %s on %s", r.ID, r.Range, r.Destination),
-				Node: r.Destination, Message: r.Waiting,
+				Node: r.Destination, Range: r.Range, Message: r.Waiting,
 				Hint: fmt.Sprintf("see vtopctl repair status %d, or stop it with vtopctl repair cancel %d", r.ID, r.ID),
 			})
 		}

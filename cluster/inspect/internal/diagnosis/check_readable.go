@@ -3,7 +3,6 @@ package diagnosis
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
@@ -63,6 +62,6 @@ func withoutUnreadableSymptoms(problems []adminapi.Problem) []adminapi.Problem {
 	}
 	return slices.DeleteFunc(slices.Clone(problems), func(problem adminapi.Problem) bool {
 		return slices.Contains([]string{kind.Damaged, kind.RepairStuck, kind.CompactionStuck}, problem.Kind) &&
-			slices.ContainsFunc(strings.Fields(problem.Subject), func(word string) bool { return unreadable[word] })
+			unreadable[problem.Range]
 	})
 }

@@ -228,7 +228,8 @@ func (o *outage) String() string {
 	if o.unknown {
 		return fmt.Sprintf("the state of %s is unknown: %s", phrase.SomeOf(o.ranges), o.reason())
 	}
-	return fmt.Sprintf("%s %s no writes: %s", phrase.SomeOf(o.ranges), phrase.Plural(len(o.ranges), "takes", "take"), o.reason())
+	return fmt.Sprintf("%s %s no writes: %s", phrase.SomeOf(o.ranges), phrase.Plural(len(o.ranges), "takes", "take"),
+		o.reason())
 }
 
 const seeRecover = "see vtopd recover --help"

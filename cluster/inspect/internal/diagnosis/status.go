@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vtop-log/vtop/cluster/inspect/internal/kind"
 	"github.com/vtop-log/vtop/cluster/inspect/internal/lookup"
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/fsm"
@@ -52,6 +53,9 @@ func (d Diagnosis) FillStatus(s *adminapi.Status, copies []meta.Copy) {
 func (d Diagnosis) addReported(s *adminapi.Status) {
 	for _, name := range slices.Sorted(maps.Keys(d.Locals)) {
 		for _, problem := range d.Locals[name].Problems {
+			if kind.OfReplica(problem.Kind) {
+				problem.Range = problem.Subject
+			}
 			problem.Subject, problem.Node = fmt.Sprintf("%s on %s", problem.Subject, name), string(name)
 			s.Problems = append(s.Problems, problem)
 		}
@@ -74,5 +78,6 @@ func Recoveries(st *fsm.State) []adminapi.Recovery {
 }
 
 func AclStatus(access *fsm.Access) *adminapi.ACLStatus {
-	return &adminapi.ACLStatus{Mode: access.Mode().String(), ACLs: access.ACLs().Len(), Users: lookup.Count(access.Users())}
+	return &adminapi.ACLStatus{Mode: access.Mode().String(), ACLs: access.ACLs().Len(),
+		Users: lookup.Count(access.Users())}
 }

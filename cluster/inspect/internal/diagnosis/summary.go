@@ -38,13 +38,15 @@ func (d Diagnosis) summary(s *adminapi.Status, outages []*outage, found causes) 
 		return phrase.WithAction(impact+": "+reason, action)
 	case len(outages) > 0 && outages[0].unknown:
 		o := outages[0]
-		return phrase.WithAction(fmt.Sprintf("Availability of %s is unknown: %s", phrase.Counted(len(o.ranges), "range"), o.reason()),
+		return phrase.WithAction(fmt.Sprintf("Availability of %s is unknown: %s", phrase.Counted(len(o.ranges), "range"),
+			o.reason()),
 			o.action)
 	case len(outages) == 1:
 		return phrase.WithAction(impact+": "+outages[0].reason(), outages[0].action)
 	case len(outages) > 1:
 		o, n := outages[0], len(outages[0].ranges)
-		return phrase.WithAction(fmt.Sprintf("%s: %d of them %s %s", impact, n, phrase.Plural(n, "needs", "need"), o.needs), o.action)
+		return phrase.WithAction(fmt.Sprintf("%s: %d of them %s %s", impact, n, phrase.Plural(n, "needs", "need"), o.needs),
+			o.action)
 	}
 	for _, problem := range s.Problems {
 		if problem.Kind == kind.Unreadable {

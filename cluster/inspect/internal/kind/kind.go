@@ -45,8 +45,13 @@ const (
 	CompactionStuck = "compaction_stuck"
 	Opening         = "replicas_opening"
 	SetAside        = "committed_set_aside"
-	// These have a range as the subject. A damaged replica has a bad sealed segment; the others are unusable.
+	// A damaged replica has a bad sealed segment; the others are unusable.
 	Damaged     = "segment_damaged"
 	Quarantined = "quarantined"
 	Failed      = "replica_failed"
 )
+
+// OfReplica reports whether a node reports such a problem with a range as its subject.
+func OfReplica(kind string) bool {
+	return kind == Damaged || kind == Quarantined || kind == Failed || kind == CompactionStuck
+}

@@ -90,7 +90,8 @@ func (sv *Survey) groupOffsets(positions []position) (out []adminapi.GroupOffset
 	for _, at := range positions {
 		t, _ := sv.State.ReadableTopic(at.Range.Topic)
 		o := adminapi.GroupOffset{Topic: t.Name, Range: at.Range.Index, Offset: int64(at.Offset), Metadata: at.Metadata,
-			LeaderEpoch: int32(at.LeaderEpoch), Member: at.member, CommittedAt: lookup.TimeOf(at.CommittedAt), Lag: adminapi.Unknown}
+			LeaderEpoch: int32(at.LeaderEpoch), Member: at.member, CommittedAt: lookup.TimeOf(at.CommittedAt),
+			Lag: adminapi.Unknown}
 		if o.LogStart, o.HighWatermark = sv.Bounds(at.Range); o.HighWatermark != adminapi.Unknown {
 			o.Lag = LagOf(o.Offset, o.LogStart, o.HighWatermark)
 		}

@@ -65,8 +65,7 @@ func FromAnswers(n Node, state *fsm.State, locals map[vtop.NodeName]*adminapi.Lo
 	errs map[vtop.NodeName]error) *Survey {
 	out := New(n)
 	for name, err := range errs {
-		// An adminapi.Error keeps only the text of the network error.
-		out.Unreachable[name] = !strings.Contains(err.Error(), syscall.ECONNREFUSED.Error())
+		out.Unreachable[name] = !errors.Is(err, syscall.ECONNREFUSED)
 	}
 	for node := range state.Nodes() {
 		if local := locals[node.Name]; local != nil {
@@ -87,7 +86,8 @@ func (sv *Survey) Add(node *fsm.Node, generation vtop.Generation, l *adminapi.Lo
 			sv.Unstarted[node.Name] = l
 		}
 		sv.Uptimes[node.Name] = uptime
-		sv.OtherProcesses[node.Name] = fmt.Sprintf("started %s ago and is not serving yet: %s", phrase.Roughly(uptime), l.Reason)
+		sv.OtherProcesses[node.Name] = fmt.Sprintf("started %s ago and is not serving yet: %s", phrase.Roughly(uptime),
+			l.Reason)
 	case l.Node != string(node.Name):
 		sv.OtherProcesses[node.Name] = fmt.Sprintf("its admin address %s is in use by node %s", node.Addresses.Admin, l.Node)
 	case l.StorageID == "": // every later release reports it
@@ -95,8 +95,8 @@ func (sv *Survey) Add(node *fsm.Node, generation vtop.Generation, l *adminapi.Lo
 	case l.StorageID != node.Storage.String():
 		sv.OtherProcesses[node.Name] = "vtopd is running there with an unregistered data directory"
 	case theirs != generation && theirs != 0: // a node that has just started does not know its generation yet
-		sv.OtherProcesses[node.Name] = fmt.Sprintf("vtopd runs there with metadata of generation %s, the cluster has generation %s",
-			theirs, generation)
+		sv.OtherProcesses[node.Name] = fmt.Sprintf(
+			"vtopd runs there with metadata of generation %s, the cluster has generation %s", theirs, generation)
 	default:
 		sv.Locals[node.Name], sv.Uptimes[node.Name] = l, uptime
 		sv.Ranges[node.Name] = ReportedRanges(sv.State, l)
