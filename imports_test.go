@@ -14,7 +14,7 @@ const module = "github.com/vtop-log/vtop"
 const featureTable = "internal/feature"
 
 // everywhere lists the packages that all others may import.
-var everywhere = []string{featureTable, "internal/input", "internal/plain"}
+var everywhere = []string{featureTable, "internal/input", "internal/parallel", "internal/plain"}
 
 // layers lists for each package all packages of this module that it may import. A prefix ending in "/..." includes the
 // packages below it. All other imports are forbidden: packages import only lower layers, never siblings, and nothing
@@ -30,6 +30,7 @@ var layers = []struct {
 	{featureTable, nil, "the table of feature levels is below everything that has a format, so all may import it"},
 	{"internal/input", nil, "all that reads what people type or save uses one set of parsers"},
 	{"internal/doctest", nil, "tests of any package compare the docs with its tables"},
+	{"internal/parallel", nil, "all loops with a limited number of goroutines use one function"},
 	{"internal/plain", nil, "all that prints a client's text uses one filter"},
 	{"internal/traffic", []string{""}, "the Kafka API counts what clients do, and the admin API reads it"},
 	{"loglimit", nil, "log lines that remote hosts cause: every port uses it"},

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
 )
@@ -62,7 +63,7 @@ func (s *Store) createAll(metas []replicaMeta) ([]*Log, error) {
 	// All replicas finish one step before the next begins. They share blocks of the file system, which the first sync
 	// then writes for all of them.
 	for _, step := range []func(replicaMeta) error{s.buildNewDir, s.syncNewDir, s.renameNewDir} {
-		inParallel(len(metas), createParallel, func(i int) {
+		parallel.For(len(metas), createParallel, func(i int) {
 			if !made[i] {
 				return
 			}

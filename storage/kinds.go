@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/storage/codec"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/manifest"
@@ -86,6 +87,6 @@ func eachReplicaDir(fsys vfs.FS, dir string, visit func(dir string) error) error
 		}
 	}
 	errs := make([]error, len(dirs))
-	inParallel(len(dirs), openParallel, func(i int) { errs[i] = visit(dirs[i]) })
+	parallel.For(len(dirs), openParallel, func(i int) { errs[i] = visit(dirs[i]) })
 	return cmp.Or(errs...)
 }

@@ -6,11 +6,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/storage/iolock"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
@@ -75,7 +74,7 @@ func (s *Store) unopenedRanges() []vtop.Range {
 // openAll recovers the replicas that are not open yet, unless the store is closed first.
 func (s *Store) openAll() {
 	ranges, began := s.unopenedRanges(), time.Now()
-	inParallel(len(ranges), openParallel, func(i int) { s.Get(ranges[i]) })
+	parallel.For(len(ranges), openParallel, func(i int) { s.Get(ranges[i]) })
 	if len(ranges) > 0 && !s.isClosed() {
 		s.log.Info("opened all replicas", "replicas", len(ranges), "took", time.Since(began),
 			"after_orderly_stop", s.previous == trustSyncs)
@@ -133,18 +132,4 @@ func (s *Store) compareWithJournal(l *Log, keys []journal.Key) {
 	if err := s.journal.Write(entries...); err != nil {
 		l.log.Error("failed to record the result of recovery; the next journal write includes it", "error", err)
 	}
-}
-
-// inParallel calls fn for 0 to n-1 on a limited number of goroutines, and waits for all calls.
-func inParallel(n, goroutines int, fn func(i int)) {
-	var next atomic.Int64
-	var wait sync.WaitGroup
-	for range min(n, goroutines) {
-		wait.Go(func() {
-			for i := int(next.Add(1)); i <= n; i = int(next.Add(1)) {
-				fn(i - 1)
-			}
-		})
-	}
-	wait.Wait()
 }

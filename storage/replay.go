@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -92,7 +93,7 @@ func (s *Store) replayAll() {
 	blocks := s.unreplayed
 	ranges := slices.Collect(maps.Keys(blocks))
 	plans, errs := make([]replayPlan, len(ranges)), make([]error, len(ranges))
-	inParallel(len(ranges), openParallel, func(i int) {
+	parallel.For(len(ranges), openParallel, func(i int) {
 		plans[i], errs[i] = s.rangeDir(ranges[i]).replay(blocks[ranges[i]])
 	})
 	if err := s.raiseMarks(plans...); err != nil {
@@ -105,7 +106,7 @@ func (s *Store) replayAll() {
 	if errors.Join(errs...) != nil {
 		// The journal must be kept, so the next start may replay it again. Make the replayed blocks stale, because their
 		// records may be truncated before then (I2).
-		inParallel(len(ranges), openParallel, func(i int) {
+		parallel.For(len(ranges), openParallel, func(i int) {
 			if errs[i] != nil {
 				return
 			}

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"sync/atomic"
 
+	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/storage/codec"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -14,7 +15,7 @@ import (
 // are known to be synced. The mark saves the next start two syncs for each replica. It is a copy of the identity, so it
 // expires when that start increments the incarnation.
 func (s *Store) prepareNextStart(logs []*Log) {
-	inParallel(len(logs), openParallel, func(i int) {
+	parallel.For(len(logs), openParallel, func(i int) {
 		logs[i].checkpoints.take(true)
 		logs[i].checkpoints.save()
 	})

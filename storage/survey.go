@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -103,7 +104,7 @@ func (s *Store) surveyReplicas() ([]SurveyedReplica, error) {
 		return nil, err
 	}
 	out := make([]SurveyedReplica, len(ranges))
-	inParallel(len(ranges), openParallel, func(i int) {
+	parallel.For(len(ranges), openParallel, func(i int) {
 		l := s.newLog(ranges[i], 0)
 		l.open(trustNothing)
 		out[i] = SurveyedReplica{l.Info(), l.Runs()}

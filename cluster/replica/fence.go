@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/protocol"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
@@ -95,7 +95,7 @@ func (e *Engine) promise(ctx context.Context, grant uint64, asks []protocol.Ask)
 	}
 	answers := make([]promised, len(asks))
 	logs := make([]*storage.Log, len(asks))
-	each(len(asks), func(i int) { logs[i], answers[i] = e.prepare(ctx, asks[i]) })
+	parallel.For(len(asks), fenceParallel, func(i int) { logs[i], answers[i] = e.prepare(ctx, asks[i]) })
 	var batch []storage.Promise
 	var at []int
 	for i, log := range logs {
@@ -111,7 +111,7 @@ func (e *Engine) promise(ctx context.Context, grant uint64, asks []protocol.Ask)
 			answers[i] = refusal(asks[i], logs[i], err)
 		}
 	}
-	each(len(asks), func(i int) {
+	parallel.For(len(asks), fenceParallel, func(i int) {
 		if answers[i].err == nil {
 			answers[i] = e.position(ctx, asks[i], logs[i])
 		}
@@ -199,24 +199,6 @@ func (e *Engine) position(ctx context.Context, ask protocol.Ask, log *storage.Lo
 	}
 	return promised{end: durable, logEnd: end, start: log.Start(), runs: runs, committed: committed,
 		epoch: ask.Lease.Epoch}
-}
-
-// each calls fn for 0 to n-1, at most fenceParallel at a time, and waits for all calls.
-func each(n int, fn func(int)) {
-	if n == 1 {
-		fn(0)
-		return
-	}
-	var wg sync.WaitGroup
-	room := make(chan struct{}, fenceParallel)
-	for i := range n {
-		room <- struct{}{}
-		wg.Go(func() {
-			fn(i)
-			<-room
-		})
-	}
-	wg.Wait()
 }
 
 // LogEnds returns the positions of this node's replicas. It changes nothing.
