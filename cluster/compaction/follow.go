@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/segsource"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport"
@@ -216,7 +217,8 @@ func (u *update) switchTo(outdated []*fsm.Segment) error {
 			return fmt.Errorf("segment %d has generation %d, but the catalogue has generation %d: metadata was lost",
 				have.Base, have.Generation, seg.Generation)
 		}
-		if err := u.copyIfMissing(seg.Base, seg.Root, seg.Bytes); err != nil {
+		want := segsource.Segment{Range: u.id, Base: seg.Base, End: seg.End, Bytes: seg.Bytes, Root: seg.Root}
+		if err := u.copyIfMissing(want); err != nil {
 			return err
 		}
 		replaced := bytesWithin(u.log, seg)
@@ -256,7 +258,8 @@ func (u *update) prepare(cmd *fsm.CompactSegments) error {
 	}
 	u.compute(cmd.Number, cmd.Round)
 	for _, step := range cmd.Round.Steps {
-		if err := u.copyIfMissing(step.Base, step.Root, step.Bytes); err != nil {
+		want := segsource.Segment{Range: u.id, Base: step.Base, End: step.End, Bytes: step.Bytes, Root: step.Root}
+		if err := u.copyIfMissing(want); err != nil {
 			return err
 		}
 	}

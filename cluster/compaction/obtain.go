@@ -1,7 +1,6 @@
 package compaction
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -9,12 +8,11 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/segsource"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/compact"
-	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/staging"
-	"github.com/vtop-log/vtop/transport"
 )
 
 // fetchTime limits one request for a manifest or a chunk.
@@ -91,8 +89,8 @@ func rootsOf(refs []staging.Ref) (roots [][32]byte) {
 }
 
 // copyIfMissing stores a segment from the first replica that has it.
-func (u *update) copyIfMissing(base vtop.Offset, root [32]byte, size int64) error {
-	if u.stored[root] {
+func (u *update) copyIfMissing(seg segsource.Segment) error {
+	if u.stored[seg.Root] {
 		return nil
 	}
 	if err := u.c.copies.Acquire(u.c.ctx, 1); err != nil {
@@ -101,15 +99,15 @@ func (u *update) copyIfMissing(base vtop.Offset, root [32]byte, size int64) erro
 	defer u.c.copies.Release(1)
 	var reasons []string
 	for _, node := range u.sources() {
-		err := u.copyFrom(node, transport.SegmentRef{Range: u.id, Base: base, Root: root, Size: size})
+		err := u.copyFrom(segsource.Peer{Peers: u.c.cfg.Peers, Node: node, Timeout: fetchTime}, seg)
 		if err == nil {
-			u.source, u.stored[root] = node, true
+			u.source, u.stored[seg.Root] = node, true
 			u.c.copied.Add(1)
 			return nil
 		}
 		reasons = append(reasons, fmt.Sprintf("; node %q: %v", node, err))
 	}
-	return fmt.Errorf("cannot copy segment %d from any other replica%s", base, strings.Join(reasons, ""))
+	return fmt.Errorf("cannot copy segment %d from any other replica%s", seg.Base, strings.Join(reasons, ""))
 }
 
 // sources returns the other nodes with a replica. Those that are most likely to answer come first.
@@ -126,36 +124,16 @@ func (u *update) sources() (out []vtop.NodeName) {
 	return out
 }
 
-// copyFrom fetches a segment chunk by chunk. The store verifies it against the root (I9).
-func (u *update) copyFrom(node vtop.NodeName, seg transport.SegmentRef) error {
-	ctx, cancel := context.WithTimeout(u.c.ctx, fetchTime)
-	defer cancel()
-	encoded, err := u.c.cfg.Peers.FetchManifest(ctx, node, seg, manifest.MaxEncodedSize)
+// copyFrom stores a segment from one source. The store verifies it against the root (I9).
+func (u *update) copyFrom(from segsource.Source, seg segsource.Segment) error {
+	ctx := u.c.ctx
+	encoded, err := from.Manifest(ctx, seg)
 	if err != nil {
 		return err
 	}
+	pace := func(bytes, pressure int) error { return u.c.pace.take(ctx, bytes, pressure) }
 	_, err = u.log.Compactor().Receive(seg.Root, encoded, func(w io.Writer) error {
-		buf := make([]byte, min(seg.Size, manifest.ChunkSize))
-		for at := int64(0); at < seg.Size; at += manifest.ChunkSize {
-			chunk := buf[:min(seg.Size-at, manifest.ChunkSize)]
-			if err := u.fetch(node, seg, at, chunk); err != nil {
-				return err
-			}
-			if _, err := w.Write(chunk); err != nil {
-				return err
-			}
-		}
-		return nil
+		return segsource.Copy(ctx, w, from, seg, pace)
 	})
 	return err
-}
-
-func (u *update) fetch(node vtop.NodeName, seg transport.SegmentRef, at int64, chunk []byte) error {
-	ctx, cancel := context.WithTimeout(u.c.ctx, fetchTime)
-	defer cancel()
-	got, err := u.c.cfg.Peers.FetchRange(ctx, node, seg, at, chunk)
-	if err != nil {
-		return err
-	}
-	return u.c.pace.take(u.c.ctx, len(chunk), got.Pressure)
 }

@@ -3,13 +3,12 @@ package repair
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/segsource"
 	"github.com/vtop-log/vtop/storage/manifest"
-	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -195,32 +194,15 @@ func (x *transfer) putLocked(src *source, it item) {
 	}
 }
 
-// ref builds the reference with which a segment is requested from a source.
-func (x *transfer) ref(src *source, seg transport.SealedSegment) transport.SegmentRef {
-	return transport.SegmentRef{
-		Range: x.t.rng, Base: seg.Base, Root: seg.Root, Size: seg.Bytes, Replica: src.replica, Epoch: x.epoch,
-	}
+// segment describes a segment of the job's range to a source.
+func (x *transfer) segment(in *incoming) segsource.Segment {
+	return segsource.Segment{Range: x.t.rng, Base: in.Base, End: in.End, Bytes: in.Bytes, Root: in.Root}
 }
-
-// manifestLimit is the largest manifest in bytes that a segment can have.
-func manifestLimit(seg transport.SealedSegment) int {
-	chunks := (seg.Bytes + chunkSize - 1) / chunkSize
-	runs := min(seg.Bytes/minBatch, int64(seg.End-seg.Base))
-	return int(min(manifestFrame+32*chunks+12*runs+manifest.MaxProducersSize, manifest.MaxEncodedSize))
-}
-
-const (
-	minBatch      = 61
-	manifestFrame = 128
-)
 
 // open fetches a segment's manifest and starts staging the segment. Area.Begin compares the manifest's root hash with
 // the catalogue's.
 func (x *transfer) open(ctx context.Context, src *source, in *incoming) (used int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, chunkTimeout)
-	defer cancel()
-	encoded, err := x.r.cfg.Peers.FetchManifest(ctx, src.node, x.ref(src, in.SealedSegment),
-		manifestLimit(in.SealedSegment))
+	encoded, err := src.segments.Manifest(ctx, x.segment(in))
 	if err != nil {
 		return 0, err
 	}
@@ -261,9 +243,11 @@ func (x *transfer) fetch(ctx context.Context, src *source, it item) (used int, e
 	}
 	defer x.r.buffers.put(buf)
 	pos, n := it.m.ChunkRange(chunk)
-	if err := x.read(ctx, src, in, pos, buf[:n]); err != nil {
+	pressure, err := src.segments.Read(ctx, x.segment(in), pos, buf[:n])
+	if err != nil {
 		return n, err
 	}
+	src.budget.Observe(pressure)
 	err = x.area.WriteChunk(in.Base, chunk, buf[:n])
 	if errors.Is(err, vtop.ErrDamaged) {
 		x.drop(src, in.SealedSegment, chunk, err)
@@ -286,27 +270,6 @@ func (x *transfer) fetch(ctx context.Context, src *source, it item) (used int, e
 	x.t.used[src.node] = true
 	x.moved = time.Now()
 	return n, nil
-}
-
-// read fills buf from a source. If the connection breaks midway, it asks the same source for the rest. A chunk never
-// mixes data from two sources, so the source of a bad chunk is always known.
-func (x *transfer) read(ctx context.Context, src *source, in *incoming, pos int64, buf []byte) error {
-	ctx, cancel := context.WithTimeout(ctx, chunkTimeout)
-	defer cancel()
-	for got := 0; ; {
-		out, err := x.r.cfg.Peers.FetchRange(ctx, src.node, x.ref(src, in.SealedSegment), pos+int64(got), buf[got:])
-		if err == nil && out.Bytes != len(buf)-got {
-			err = fmt.Errorf("%w: %d bytes, want %d", transport.ErrInvalid, out.Bytes, len(buf)-got)
-		}
-		if err == nil {
-			src.budget.Observe(out.Pressure)
-			return nil
-		}
-		if !errors.Is(err, transport.ErrCut) || out.Bytes <= 0 || ctx.Err() != nil {
-			return err
-		}
-		got += out.Bytes
-	}
 }
 
 // finish makes a segment durable once it has all its chunks.

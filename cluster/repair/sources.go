@@ -10,6 +10,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/budget"
+	"github.com/vtop-log/vtop/cluster/internal/segsource"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
@@ -18,10 +19,11 @@ import (
 
 // source is one node that a transfer fetches from. Its mutable fields are guarded by transfer.mu.
 type source struct {
-	node    vtop.NodeName
-	replica vtop.ReplicaID
-	budget  *budget.Budget
-	cancel  context.CancelCauseFunc
+	node     vtop.NodeName
+	replica  vtop.ReplicaID
+	segments segsource.Source
+	budget   *budget.Budget
+	cancel   context.CancelCauseFunc
 
 	// retry is the backoff after failed requests, and lastErr the last of their errors.
 	retry   wait.Retry
@@ -75,6 +77,8 @@ func (x *transfer) refresh(ctx context.Context, s jobState) {
 			continue
 		}
 		src := &source{node: name, replica: replica, budget: x.r.budgets.acquire(name)}
+		src.segments = segsource.Peer{Peers: x.r.cfg.Peers, Node: name, Replica: replica, Epoch: x.epoch,
+			Timeout: chunkTimeout}
 		var sctx context.Context
 		sctx, src.cancel = context.WithCancelCause(ctx)
 		x.sources[name] = src
