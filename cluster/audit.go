@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,11 +36,15 @@ func (p *auditProducer) append(ctx context.Context, records []audit.Record) erro
 	if err := p.prepare(ctx); err != nil {
 		return err
 	}
-	spec := batch.Spec{Producer: p.producer}
-	for _, r := range records {
-		spec.Records = append(spec.Records, batch.Record{Timestamp: r.Time.UnixMilli(), Value: r.Value})
+	r, err := p.node.auditRange()
+	if err != nil {
+		return err
 	}
-	switch err := p.node.sendAudit(ctx, batch.Build(spec)); {
+	spec := batch.Spec{Producer: p.producer}
+	for _, rec := range records {
+		spec.Records = append(spec.Records, batch.Record{Timestamp: rec.Time.UnixMilli(), Value: rec.Value})
+	}
+	switch err := p.node.appendThroughLeader(ctx, r, batch.Build(spec), p.node.forwardAudit); {
 	case errors.Is(err, vtop.ErrOutOfOrderSequence): // an operator has deleted the topic, or recovered it with losses
 		p.producer = nil
 		return err
@@ -73,61 +76,29 @@ func (p *auditProducer) prepare(ctx context.Context) error {
 	return nil
 }
 
-func (n *Node) auditRange() (*fsm.Range, error) {
-	state := n.State()
-	if t, ok := state.TopicByName(audit.Topic); ok {
-		if r, ok := state.Range(vtop.Range{Topic: t.ID}); ok {
-			return r, nil
-		}
+func (n *Node) auditRange() (vtop.Range, error) {
+	t, ok := n.State().TopicByName(audit.Topic)
+	if !ok {
+		return vtop.Range{}, fmt.Errorf("%w: %s/0", vtop.ErrUnknownRange, audit.Topic)
 	}
-	return nil, fmt.Errorf("%w: %s/0", vtop.ErrUnknownRange, audit.Topic)
+	return vtop.Range{Topic: t.ID}, nil
 }
 
-// sendAudit appends a batch through the range's leader.
-func (n *Node) sendAudit(ctx context.Context, b batch.Batch) error {
-	r, err := n.auditRange()
-	switch {
-	case err != nil:
-		return err
-	case r.Lease.Holder == "":
-		return fmt.Errorf("%w: range %s has no leader", vtop.ErrNotReady, r.ID)
-	case r.Lease.Holder == n.cfg.Name:
-		return n.appendAudit(ctx, b)
-	}
-	_, err = transport.AppendAudit.Call(ctx, n.peers(), r.Lease.Holder, &peerpb.AppendAuditRequest{Batch: b})
+// forwardAudit is the forwardFunc of the audit topic. The call names no range, because the leader finds it by name.
+func (n *Node) forwardAudit(ctx context.Context, leader vtop.NodeName, _ vtop.Range, b batch.Batch) error {
+	_, err := transport.AppendAudit.Call(ctx, n.peers(), leader, &peerpb.AppendAuditRequest{Batch: b})
 	return err
 }
 
 func (n *Node) handleAppendAudit(ctx context.Context, _ transport.Caller,
 	req *peerpb.AppendAuditRequest) (*peerpb.AppendAuditResponse, error) {
-	b, rest, err := batch.Parse(req.GetBatch(), transport.MaxControl)
+	b, err := parseForwarded(req.GetBatch())
 	if err != nil {
 		return nil, err
 	}
-	if len(rest) > 0 {
-		return nil, fmt.Errorf("%w: %d bytes follow the batch, want none", transport.ErrInvalid, len(rest))
-	}
-	if err := b.Check(); err != nil {
-		return nil, err
-	}
-	return &peerpb.AppendAuditResponse{}, n.appendAudit(ctx, b)
-}
-
-// appendAudit appends a valid batch on the leader, and waits until a majority has it on disk.
-func (n *Node) appendAudit(ctx context.Context, b batch.Batch) error {
 	r, err := n.auditRange()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	done := make(chan error, 1)
-	n.engine.Append(ctx, r.ID, vtop.AnyEpoch, b, -1, func(result vtop.AppendResult) { done <- result.Err })
-	select {
-	case err := <-done:
-		if errors.Is(err, vtop.ErrOutOfOrderSequence) { // a leader that was replaced lacks the latest batches
-			return cmp.Or(n.engine.Confirm(ctx, []vtop.Range{r.ID})[0], err)
-		}
-		return err
-	case <-ctx.Done():
-		return fmt.Errorf("%w: append to %s: %w", vtop.ErrTimeout, r.ID, context.Cause(ctx))
-	}
+	return &peerpb.AppendAuditResponse{}, n.appendAsLeader(ctx, r, b)
 }

@@ -1,0 +1,54 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/wait"
+)
+
+// Every node can append to a range that only one node has, and a retry adds no duplicate.
+func TestNode_AppendsThroughTheLeaderOfAnyRange(t *testing.T) {
+	nodes := startNodes(t, 3)
+	leader := nodes[1]
+	await(t, leader, "all nodes register", func(s *fsm.State) bool { return s.NodeCount() == len(nodes) })
+	r := vtop.Range{Topic: vtop.NewUUID(), Index: 1}
+	create := &fsm.CreateTopic{ID: r.Topic, Name: "orders", Ranges: [][]vtop.NodeName{{"n1"}, {leader.Self()}}}
+	if err := leader.propose(t.Context(), create); err != nil {
+		t.Fatal(err)
+	}
+	forward := func(ctx context.Context, to vtop.NodeName, r vtop.Range, b batch.Batch) error {
+		if to != leader.Self() {
+			t.Errorf("forwarded to %s, want %s", to, leader.Self())
+		}
+		b, err := parseForwarded(b)
+		if err != nil {
+			return err
+		}
+		return leader.appendAsLeader(ctx, r, b)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	for i, n := range nodes {
+		spec := batch.Spec{Producer: &batch.Producer{ID: 1, Sequence: int32(i)}, Records: []batch.Record{{Timestamp: 1}}}
+		for acknowledged := 0; acknowledged < 2; {
+			if err := n.appendThroughLeader(ctx, r, batch.Build(spec), forward); err == nil {
+				acknowledged++
+			} else if wait.Sleep(ctx, 20*time.Millisecond) != nil {
+				t.Fatalf("append on %s: %v", n.Self(), err)
+			}
+		}
+	}
+	if end := leader.store.Get(r).End(); end != 3 {
+		t.Errorf("the log ends at %d, want 3", end)
+	}
+	r.Index++
+	if err := leader.appendThroughLeader(ctx, r, nil, forward); !errors.Is(err, vtop.ErrUnknownRange) {
+		t.Errorf("append to a range that does not exist: %v", err)
+	}
+}
