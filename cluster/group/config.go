@@ -9,12 +9,18 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/coord"
 	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
 )
 
 // Config configures a Coordinator. Defaults are in parentheses and are used for zero values.
 type Config struct {
+	// Slots are the slot leases and the proposer that the coordinators of a node share. They replace Self, Incarnation,
+	// Machine, Clock, Propose, Fresh, CaughtUp, Alive, Now, GrantWait and CommitTimeout. If Slots is nil, the Coordinator
+	// starts its own from those fields.
+	Slots *coord.Slots
+
 	// Self and Incarnation identify this process. It serves the slots whose leases name exactly this process
 	// (I5).
 	Self        vtop.NodeName
@@ -60,20 +66,8 @@ type Config struct {
 const (
 	// maxMemory limits the total size of subscriptions and assignments of all groups in memory.
 	maxMemory = 256 << 20
-	// maxGather is the longest time that a change waits for others. Each consumer that commits adds gatherEach to
-	// it.
-	maxGather  = 50 * time.Millisecond
-	gatherEach = time.Millisecond
-	// maxQueued and maxQueuedBytes limit the changes that wait to be proposed.
-	maxQueued      = 50_000
-	maxQueuedBytes = 64 << 20
-	// maxBatch is the maximum number of changes in a command; fsm.MaxGroupBatch limits its size.
-	maxBatch = 5000
 	// maxItemOffsets is the maximum number of offsets in an item. Longer commits are split.
 	maxItemOffsets = 2000
-	// proposeTime limits an attempt to propose. proposePause is the time between two attempts.
-	proposeTime  = 5 * time.Second
-	proposePause = 50 * time.Millisecond
 	// lateTimer is the delay of a timer that proves that this process was paused, and could not receive
 	// heartbeats.
 	lateTimer = time.Second
@@ -84,14 +78,17 @@ const (
 )
 
 func (c *Config) complete() error {
+	if c.Slots != nil {
+		s := c.Slots.Config()
+		c.Self, c.Incarnation, c.Machine, c.Clock, c.Now = s.Self, s.Incarnation, s.Machine, s.Clock, s.Now
+		c.Propose, c.CaughtUp, c.Alive = s.Propose, s.CaughtUp, s.Alive
+	}
 	c.LeaseTime = cmp.Or(c.LeaseTime, 10*time.Second)
 	c.Retention = cmp.Or(c.Retention, 7*24*time.Hour)
 	if c.Retention > 0 {
 		c.Sweep = cmp.Or(c.Sweep, min(max(c.Retention/10, sweepPause), maxSweep))
 	}
 	c.Sweep = cmp.Or(c.Sweep, maxSweep)
-	c.GrantWait = cmp.Or(c.GrantWait, time.Second)
-	c.CommitTimeout = cmp.Or(c.CommitTimeout, 5*time.Second)
 	c.Limits = cmp.Or(c.Limits, DefaultLimits())
 	if c.Now == nil {
 		c.Now = time.Now

@@ -113,7 +113,7 @@ func (g *classicGroup) subscribes(topic string) bool {
 }
 
 // counters are counted since the process started.
-type counters struct{ entries, changes, commits, expired, generations atomic.Uint64 }
+type counters struct{ commits, expired, generations atomic.Uint64 }
 
 // Stats are statistics of a coordinator. Counters start at 0 when the process starts.
 type Stats struct {
@@ -130,8 +130,7 @@ type Stats struct {
 // Stats returns the present figures.
 func (c *Coordinator) Stats() Stats {
 	s := Stats{
-		MemberBytes: c.bytes.Load(), Entries: c.counts.entries.Load(), Changes: c.counts.changes.Load(),
-		Commits: c.counts.commits.Load(),
+		MemberBytes: c.bytes.Load(), Commits: c.counts.commits.Load(),
 		Expired: c.counts.expired.Load(), Generations: c.counts.generations.Load(),
 	}
 	for l := range c.cfg.Machine.State().CoordinatorsOf(c.cfg.Self) {
@@ -142,8 +141,6 @@ func (c *Coordinator) Stats() Stats {
 	c.mu.Lock()
 	s.Groups = len(c.groups)
 	c.mu.Unlock()
-	c.proposer.mu.Lock()
-	s.Waiting = len(c.proposer.queue)
-	c.proposer.mu.Unlock()
+	s.Waiting, s.Entries, s.Changes = c.slots.Proposer.Stats()
 	return s
 }

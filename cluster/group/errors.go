@@ -1,17 +1,23 @@
 package group
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+
+	"github.com/vtop-log/vtop/cluster/internal/coord"
+	"github.com/vtop-log/vtop/fsm"
+)
 
 // The errors of this package. They are wrapped with details; package kafka maps them to error codes. After one of
 // the first three the client retries, possibly with another coordinator.
 var (
 	// ErrNotCoordinator: another process coordinates the group. Find the coordinator again.
-	ErrNotCoordinator = errors.New("not the coordinator of this group")
+	ErrNotCoordinator = coord.ErrNotCoordinator
 	// ErrLoading: this node coordinates the group, but can't answer yet. Retry here.
-	ErrLoading = errors.New("coordinator is loading the group")
+	ErrLoading = coord.ErrLoading
 	// ErrNotAvailable: the group has no coordinator at present, or the coordinator can't reach the metadata
 	// quorum or is overloaded.
-	ErrNotAvailable = errors.New("group coordinator is not available")
+	ErrNotAvailable = coord.ErrNotAvailable
 
 	// ErrInvalidGroup: the group id is empty or too long.
 	ErrInvalidGroup = errors.New("invalid group id")
@@ -60,3 +66,17 @@ var (
 	// ErrInvalidRegex: the regular expression of the subscription is invalid.
 	ErrInvalidRegex = errors.New("invalid regular expression")
 )
+
+// translate converts a refusal of the state machine to an error of this package.
+func translate(err error) error {
+	var r *fsm.Refusal
+	switch {
+	case !errors.As(err, &r):
+		return err
+	case coord.LeaseLost(r):
+		return fmt.Errorf("%w: %w", ErrNotCoordinator, err)
+	case r.Code == fsm.CodeLimit:
+		return fmt.Errorf("%w: %w", ErrGroupFull, err)
+	}
+	return fmt.Errorf("%w: %w", ErrNotAvailable, err)
+}

@@ -2,36 +2,9 @@ package group
 
 import (
 	"context"
-	"fmt"
-	"time"
 
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/wait"
 )
-
-// freshRetry is the pause before the metadata quorum is asked again.
-const freshRetry = 50 * time.Millisecond
-
-// catchUp returns nil when everything that was committed before the call is applied, and ErrNotAvailable after
-// CommitTimeout. Reads of offsets need this. A coordinator that was replaced may not know it for up to the lease
-// time, and would return older offsets than its successor has acknowledged.
-func (c *Coordinator) catchUp(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.CommitTimeout)
-	defer cancel()
-	defer context.AfterFunc(c.ctx, cancel)()
-	for {
-		err := c.cfg.Fresh(ctx)
-		if err == nil {
-			return nil
-		}
-		if wait.Sleep(ctx, freshRetry) != nil {
-			if c.ctx.Err() != nil {
-				return context.Cause(c.ctx)
-			}
-			return fmt.Errorf("%w: the metadata quorum does not answer: %w", ErrNotAvailable, err)
-		}
-	}
-}
 
 // Reading reads the offsets of groups for one request. It is not safe for concurrent use.
 type Reading struct {
@@ -51,16 +24,16 @@ func (r *Reading) Offsets(ctx context.Context, id string, member *string, epoch 
 		return nil, err
 	}
 	slot := fsm.GroupSlot(id)
-	if _, err := r.c.awaits(ctx, slot); err != nil {
+	if _, err := r.c.slots.Await(ctx, slot); err != nil {
 		return nil, err
 	}
 	if !r.fresh {
-		if err := r.c.catchUp(ctx); err != nil {
+		if err := r.c.slots.CatchUp(ctx); err != nil {
 			return nil, err
 		}
 		r.fresh = true
 	}
-	if _, err := r.c.serves(slot); err != nil { // check again with the newest state
+	if _, err := r.c.slots.Serves(slot); err != nil { // check again with the newest state
 		return nil, err
 	}
 	st := r.c.cfg.Machine.State()

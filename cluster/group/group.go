@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/coord"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -110,7 +111,7 @@ func (c *Coordinator) enter(ctx context.Context, id string, create bool) (*group
 	if err := checkID(id); err != nil {
 		return nil, view{}, err
 	}
-	epoch, err := c.awaits(ctx, fsm.GroupSlot(id))
+	epoch, err := c.slots.Await(ctx, fsm.GroupSlot(id))
 	if err != nil {
 		return nil, view{}, err
 	}
@@ -141,23 +142,7 @@ func (c *Coordinator) update(ctx context.Context, id string, create bool,
 	g.holdLocked(func(err error) { done <- err })
 	g.scheduleLocked()
 	g.mu.Unlock()
-	return c.settled(ctx, done)
-}
-
-// settled waits until a change is applied, at most for CommitTimeout.
-func (c *Coordinator) settled(ctx context.Context, done <-chan error) error {
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.CommitTimeout)
-	defer cancel()
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-	}
-	if err := context.Cause(ctx); !errors.Is(err, context.DeadlineExceeded) {
-		return err
-	}
-	return fmt.Errorf("%w: %w: the metadata quorum has not committed the change within %s",
-		ErrNotAvailable, vtop.ErrTimeout, c.cfg.CommitTimeout)
+	return c.slots.AwaitResult(ctx, done)
 }
 
 // loadLocked loads the group from the applied state. A group that does not exist starts empty.
@@ -194,12 +179,38 @@ func (g *group) emptyToClassic(v view) {
 // queueLocked passes an item with a header or members to the proposer. If that fails, the group is dropped.
 func (g *group) queueLocked(item *fsm.GroupItem) {
 	item.Group, item.Epoch = g.id, g.epoch
-	ch := &change{group: g, item: *item, membership: true, urgent: true, done: g.itemDone}
-	if err := g.c.proposer.add(ch); err != nil {
+	if err := g.propose(&coord.Change{Item: *item, Ordered: true, Urgent: true}, g.itemDone); err != nil {
 		g.dropLocked(translate(err))
 		return
 	}
 	g.queued++
+}
+
+// propose queues a change of this group. done receives its result as an error of this package.
+func (g *group) propose(ch *coord.Change, done func(error)) error {
+	ch.Owner = g
+	ch.Done = func(err error) {
+		if r, ok := errors.AsType[*fsm.Refusal](err); ok && r.Code == fsm.CodeLimit && g.clusterFull() {
+			done(fmt.Errorf("%w: %s", ErrNoRoom, r.Message))
+			return
+		}
+		done(translate(err))
+	}
+	return g.c.slots.Proposer.Add(ch)
+}
+
+// clusterFull reports whether a limit of all groups together explains that a change of this group was refused.
+func (g *group) clusterFull() bool {
+	state := g.c.cfg.Machine.State()
+	_, exists := state.Group(g.id)
+	return !exists || state.GroupBytes() > fsm.MaxGroupState-fsm.MaxGroupState/16 // no change adds more than a 16th
+}
+
+// Dropped implements coord.Owner.
+func (g *group) Dropped() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.gone != nil
 }
 
 // itemDone receives the result of the oldest queued item.
@@ -301,7 +312,7 @@ func (g *group) onTimer() {
 	}
 	late := v.now.Sub(g.timerAt) > lateTimer
 	g.timerAt = time.Time{}
-	if epoch, err := g.c.serves(g.slot); err != nil || epoch != g.epoch {
+	if epoch, err := g.c.slots.Serves(g.slot); err != nil || epoch != g.epoch {
 		g.muted = true
 		g.setTimerLocked(v.now.Add(mutedPause))
 		return

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/coord"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -34,16 +35,16 @@ func (c *Coordinator) Commit(ctx context.Context, r Commit) ([]error, error) {
 		g.mu.Unlock()
 		return errs, err
 	}
-	c.proposer.committing(r.Group, r.MemberID, v.now)
+	c.slots.Proposer.Committing(r.Group, r.MemberID, v.now)
 	done := make(chan error, len(items))
 	for i, item := range items {
-		ch := &change{group: g, item: *item, membership: item.Header != nil, done: func(err error) { done <- err }}
-		if ch.membership {
+		ch, report := &coord.Change{Item: *item, Ordered: item.Header != nil}, func(err error) { done <- err }
+		if ch.Ordered {
 			g.queued++ // itemDone counts it off
-			ch.done = func(err error) { g.itemDone(err); done <- err }
+			report = func(err error) { g.itemDone(err); done <- err }
 		}
-		if err = c.proposer.add(ch); err != nil {
-			if ch.membership {
+		if err = g.propose(ch, report); err != nil {
+			if ch.Ordered {
 				g.queued--
 				g.dropLocked(translate(err))
 			}
@@ -54,7 +55,7 @@ func (c *Coordinator) Commit(ctx context.Context, r Commit) ([]error, error) {
 	g.scheduleLocked()
 	g.mu.Unlock()
 	for range items {
-		err = errors.Join(err, c.settled(ctx, done))
+		err = errors.Join(err, c.slots.AwaitResult(ctx, done))
 	}
 	if err != nil {
 		return nil, translate(err)
@@ -172,7 +173,7 @@ func (g *group) subscribes(topic string) bool {
 
 // sweep deletes expired offsets in all slots, and drops unused groups from memory.
 func (c *Coordinator) sweep() {
-	for slot, epoch := range c.held {
+	for slot, epoch := range c.loaded {
 		c.unswept[slot] = epoch != vtop.NoEpoch
 	}
 	c.expire()
@@ -193,7 +194,7 @@ func (c *Coordinator) expire() {
 	}
 	st := c.cfg.Machine.State()
 	for slot := range fsm.Slot(fsm.GroupSlots) {
-		if _, err := c.serves(slot); err != nil || !c.unswept[slot] {
+		if _, err := c.slots.Serves(slot); err != nil || !c.unswept[slot] {
 			continue
 		}
 		c.unswept[slot] = false
@@ -225,7 +226,7 @@ func (c *Coordinator) needsSweep(st *fsm.State, g *fsm.Group, now time.Time) boo
 // sweepGroup checks one group. It does not wait for the proposer. If an item is refused, the next sweep tries
 // again.
 func (c *Coordinator) sweepGroup(id string, now time.Time) {
-	epoch, err := c.serves(fsm.GroupSlot(id))
+	epoch, err := c.slots.Serves(fsm.GroupSlot(id))
 	if err != nil {
 		return
 	}

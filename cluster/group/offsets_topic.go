@@ -21,7 +21,7 @@ type OffsetsRange struct {
 // OffsetsRange returns a range of fsm.OffsetsTopic. Its leader is the coordinator of the slot with the same number.
 // Errors: vtop.ErrNotLeader, vtop.ErrEpochFenced, vtop.ErrEpochUnknown.
 func (c *Coordinator) OffsetsRange(slot fsm.Slot, clientEpoch vtop.Epoch) (OffsetsRange, error) {
-	epoch, err := c.serves(slot)
+	epoch, err := c.slots.Serves(slot)
 	switch {
 	case err != nil:
 		return OffsetsRange{}, fmt.Errorf("%w: %w", vtop.ErrNotLeader, err)
