@@ -90,7 +90,8 @@ func TestDocs_TroubleshootingMatchesTheStatus(t *testing.T) {
 	const page = "docs/troubleshooting.md"
 	source := strings.Join(grep(t, "-h", `"`, "--", "cluster/inspect/*.go", ":!*_test.go"), "\n")
 	kinds := fmt.Sprint(tablesOf(t, page, "By the kind"))
-	for _, m := range regexp.MustCompile(`\b(?:[kK]ind[A-Z]\w* += |Kind: )"([a-z_]+)"`).FindAllStringSubmatch(source, -1) {
+	for _, constant := range grep(t, "-h", ` = "`, "--", "cluster/inspect/internal/kind/kind.go") {
+		m := strings.Split(constant, `"`)
 		if !strings.Contains(kinds, "`"+m[1]+"`") {
 			t.Errorf("%s does not explain the problem %s", page, m[1])
 		}
