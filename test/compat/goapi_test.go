@@ -49,7 +49,8 @@ func (b *build) goAPI(t *testing.T) string {
 		return b.api
 	}
 	write := func(dir string) error {
-		return external.Run(b.source, "env", "CGO_ENABLED=0", "GOFLAGS=-tags=cluster -buildvcs=false", apidiff(t), "-m",
+		return external.Run(b.source, "env", "CGO_ENABLED=0", external.GoFlags("-tags=cluster", "-buildvcs=false"),
+			apidiff(t), "-m",
 			"-w", filepath.Join(dir, "api"), module)
 	}
 	dir, err := b.owner.TempDir(), error(nil)

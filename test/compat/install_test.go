@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vtop-log/vtop/test/external"
 	"github.com/vtop-log/vtop/test/harness"
 )
 
@@ -50,7 +51,7 @@ func TestInstall_AtAVersionFromGit(t *testing.T) {
 	mustRun(t, repo, nil, "go", "list", "-deps", "./cmd/...")
 	cache := mustRun(t, repo, nil, "go", "env", "GOMODCACHE")
 	env := append([]string{
-		"GOBIN=" + bin, "GOMODCACHE=" + t.TempDir(), "GOFLAGS=-modcacherw -trimpath", "GOSUMDB=off",
+		"GOBIN=" + bin, "GOMODCACHE=" + t.TempDir(), external.GoFlags("-modcacherw", "-trimpath"), "GOSUMDB=off",
 		"GOPROXY=file://" + cache + "/cache/download," + mustRun(t, repo, nil, "go", "env", "GOPROXY"),
 		"GONOPROXY=" + module, "GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://" + repo + ".insteadOf",
 		"GIT_CONFIG_VALUE_0=https://" + module,

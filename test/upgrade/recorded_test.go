@@ -69,7 +69,7 @@ func recordLogs(t *testing.T, r release.Release) []byte {
 		if err := os.WriteFile(overlay, []byte(text), 0o600); err != nil {
 			return err
 		}
-		return external.Run(source, "env", "VTOP_RECORD="+filepath.Join(dir, "logs"), "GOFLAGS=-buildvcs=false",
+		return external.Run(source, "env", "VTOP_RECORD="+filepath.Join(dir, "logs"), external.GoFlags("-buildvcs=false"),
 			"go", "test", "-overlay", overlay, "-vet=off", "-count=1", "-run", "^TestRecord$", "./fsm")
 	})
 	if err != nil {

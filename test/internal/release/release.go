@@ -72,8 +72,8 @@ func (r Release) Binaries(t testing.TB) string {
 	t.Helper()
 	source := r.Source(t)
 	dir, err := external.Cached(fmt.Sprintf("release-%s-%s", r.Commit, runtime.Version()), nil, func(dir string) error {
-		return external.Download(source, "env", "CGO_ENABLED=0", "GOFLAGS=-buildvcs=false", "go", "build", "-o", dir+"/",
-			"./cmd/vtopd", "./cmd/vtopctl")
+		return external.Download(source, "env", "CGO_ENABLED=0", external.GoFlags("-buildvcs=false"), "go", "build", "-o",
+			dir+"/", "./cmd/vtopd", "./cmd/vtopctl")
 	})
 	if err != nil {
 		t.Fatalf("build release %s: %v", r, err)
