@@ -15,41 +15,122 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-func (n *Node) startLiveness() {
-	n.receive = liveness.NewReceiver(liveness.ReceiverConfig{
-		Tracker:  n.tracker,
-		Address:  n.peerAddress,
-		Evidence: func(vtop.NodeName) { n.control.Wake() },
-		Time:     n.clock.Report,
-		Log:      n.cfg.Log.Named("liveness"),
-	})
-	n.control = controller.Start(controller.Config{
-		Self: n.cfg.Name, Machine: n.machine, Quorum: n.meta, Tracker: n.tracker, Receiver: n.receive,
-		SelfHealth: n.health, LogEnds: n.logEnds, Extend: n.extend,
-		Interval: beatInterval, LogEndTimeout: logEndTimeout, PromotionDeadline: promotionDeadline,
-		BalanceEvery: balanceEvery, HomeAfter: homeAfter, HealAfter: n.cfg.HealAfter, RepairRate: n.cfg.RepairRate,
-		Clock: monotonic, Expiry: n.clock.Expiry, Log: n.cfg.Log.Named("controller"),
-	})
-	n.mux.HandleStream(transport.Heartbeat, n.receive.Serve)
+// hasHeartbeatMajority reports whether this node is a Raft voter, and gets heartbeats from a majority, counting itself.
+func (c *Core) hasHeartbeatMajority() bool {
+	voters, recent := c.env.Voters(), 0
+	for _, name := range voters {
+		if name == c.cfg.Name || c.tracker.Verdict(name).SilentFor <= c.cfg.NodeTimeout {
+			recent++
+		}
+	}
+	return recent > len(voters)/2 && slices.Contains(voters, c.cfg.Name)
 }
 
-func (n *Node) startSender() *liveness.Sender {
-	return liveness.StartSender(liveness.SenderConfig{
-		Interval:   beatInterval,
-		AckTimeout: 2 * n.cfg.NodeTimeout,
-		Leads:      n.meta.IsLeader,
-		Voters:     n.otherVoters,
-		Dial: func(ctx context.Context, to transport.Target) (*transport.Stream, error) {
-			ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-			defer cancel()
-			stream, err := n.client.DialStream(ctx, to, transport.Heartbeat)
-			n.noteRemoval(err)
-			return stream, err
-		},
-		Beat: n.beat, Extend: n.extend, Time: n.clock.Heard, Gone: n.meta.HintLeaderDead, Clock: monotonic,
-		Log: n.cfg.Log.Named("liveness"),
-	})
+func (c *Core) otherVoters() []transport.Target {
+	var out []transport.Target
+	for _, name := range c.env.Voters() {
+		if addr, ok := c.env.Address(name); ok && name != c.cfg.Name {
+			out = append(out, transport.Target{Name: name, Addr: addr})
+		}
+	}
+	return out
 }
+
+// extend renews the deadline until which this process may lead. The new deadline is LeaseTime after sending the
+// heartbeat that the verified Raft leader acknowledged (I7).
+func (c *Core) extend(sent time.Duration) {
+	if stalled, _ := c.env.Disk(); stalled > diskStallSuspect {
+		return // see stepAside
+	}
+	c.machine.Leases().SetDeadline(sent + c.cfg.LeaseTime)
+}
+
+// health returns the status that this node reports in its heartbeats.
+func (c *Core) health() liveness.Health {
+	stalled, failing := c.env.Disk()
+	return liveness.Health{
+		Incarnation: c.env.Self().Incarnation,
+		FreeBytes:   c.env.FreeBytes(),
+		DiskStalled: stalled,
+		DiskFailing: failing,
+		NoSpace:     errors.Is(c.store.Admits(), vtop.ErrNoSpace),
+		Leaving:     c.leaving.Load(),
+		Applied:     c.machine.Applied(),
+	}
+}
+
+func (c *Core) beat() *peerpb.Beat {
+	h := c.health()
+	return &peerpb.Beat{
+		FreeBytes:     h.FreeBytes,
+		DiskOk:        !h.DiskFailing,
+		DiskStalledMs: uint32(min(h.DiskStalled, time.Hour) / time.Millisecond),
+		NoSpace:       h.NoSpace,
+		Draining:      h.Leaving,
+		AppliedIndex:  h.Applied,
+	}
+}
+
+// Alive reports whether this node considers another node to be running. A Raft voter decides from the heartbeats that
+// it receives. A non-voter receives none and assumes that the others are alive.
+//
+// If this node's own lease deadline has passed, it is partitioned or has just started, so missing heartbeats prove
+// nothing. It then reports every node but itself as alive: it leads nothing, and its clients must still be able to
+// discover the others. For the same reason, a voter without heartbeats from a majority judges no other node.
+func (c *Core) Alive(name vtop.NodeName) bool {
+	if c.TimeLeft() <= 0 {
+		return name != c.cfg.Name
+	}
+	return believedAlive(c.tracker.Verdict(name), name == c.cfg.Name, c.hasHeartbeatMajority)
+}
+
+// Ping makes one empty call to a node, and returns nil if that node is serving.
+func (c *Core) Ping(ctx context.Context, name vtop.NodeName) error {
+	_, err := c.askLogEnds(ctx, name, &peerpb.LogEndsRequest{})
+	return err
+}
+
+// believedAlive trusts a negative verdict about another node only if heartbeats from a majority arrive.
+func believedAlive(v liveness.Verdict, self bool, hasHeartbeatMajority func() bool) bool {
+	return v.Alive || !self && !hasHeartbeatMajority()
+}
+
+func (c *Core) logEnds(ctx context.Context, node vtop.NodeName, asks []controller.Ask) ([]controller.LogEnd, error) {
+	req := &peerpb.LogEndsRequest{}
+	for _, a := range asks {
+		req.Items = append(req.Items, &peerpb.LogEndsItem{Range: transport.RangeTo(a.Range), ReplicaId: uint64(a.Replica)})
+	}
+	resp, err := c.askLogEnds(ctx, node, req)
+	if err != nil {
+		return nil, err
+	}
+	var out []controller.LogEnd
+	for i, r := range resp.GetResults() {
+		if r.GetCode() != peerpb.Code_CODE_UNSPECIFIED {
+			continue
+		}
+		out = append(out, controller.LogEnd{
+			Range: asks[i].Range, End: vtop.Offset(r.GetDurableEnd()),
+			LastEpoch: vtop.Epoch(r.GetLastEpoch()), Promised: vtop.Epoch(r.GetPromised()),
+			Damaged: r.GetState() == replica.StateDamaged,
+		})
+	}
+	return out, nil
+}
+
+func (c *Core) askLogEnds(ctx context.Context, node vtop.NodeName,
+	req *peerpb.LogEndsRequest) (*peerpb.LogEndsResponse, error) {
+	if node == c.cfg.Name {
+		return c.engine.LogEnds(ctx, transport.Caller{Self: c.env.Self()}, req)
+	}
+	return transport.LogEnds.Call(ctx, c.env.Network, node, req)
+}
+
+// Verdict returns this node's view of another node, based on the heartbeats that it receives as a Raft voter.
+func (c *Core) Verdict(name vtop.NodeName) liveness.Verdict { return c.tracker.Verdict(name) }
+
+// TimeLeft returns how much longer this process may lead without another response from the metadata quorum.
+func (c *Core) TimeLeft() time.Duration { return c.machine.Leases().Deadline() - c.env.Clock() }
 
 // unreachableLimit is how long a Raft leader waits for heartbeats from a majority before it transfers the leadership.
 // A restarted voter sends its first heartbeat well within this time.
@@ -75,128 +156,4 @@ func (n *Node) resignIfUnreachable() {
 		}
 		lastMajority = monotonic()
 	}
-}
-
-// hasHeartbeatMajority reports whether this node is a Raft voter, and gets heartbeats from a majority, counting itself.
-func (n *Node) hasHeartbeatMajority() bool {
-	voters, recent := n.voterNames(), 0
-	for _, name := range voters {
-		if name == n.cfg.Name || n.tracker.Verdict(name).SilentFor <= n.cfg.NodeTimeout {
-			recent++
-		}
-	}
-	return recent > len(voters)/2 && slices.Contains(voters, n.cfg.Name)
-}
-
-func (n *Node) otherVoters() []transport.Target {
-	var out []transport.Target
-	for _, name := range n.voterNames() {
-		if to, err := n.target(name); err == nil && name != n.cfg.Name {
-			out = append(out, to)
-		}
-	}
-	return out
-}
-
-func (n *Node) peerAddress(node vtop.NodeName) (string, bool) {
-	a, ok := n.meta.NodeAddress(node)
-	return a.Peer, ok && a.Peer != ""
-}
-
-// extend renews the deadline until which this process may lead. The new deadline is LeaseTime after sending the
-// heartbeat that the verified Raft leader acknowledged (I7).
-func (n *Node) extend(sent time.Duration) {
-	if n.disk.Stalled() > diskStallSuspect {
-		return // see stepAside
-	}
-	n.machine.Leases().SetDeadline(sent + n.cfg.LeaseTime)
-}
-
-// health returns the status that this node reports in its heartbeats.
-func (n *Node) health() liveness.Health {
-	return liveness.Health{
-		Incarnation: n.who.Self().Incarnation,
-		FreeBytes:   n.freeBytes(),
-		DiskStalled: n.disk.Stalled(),
-		DiskFailing: n.disk.Failing(),
-		NoSpace:     errors.Is(n.store.Admits(), vtop.ErrNoSpace),
-		Leaving:     n.leaving.Load(),
-		Applied:     n.machine.Applied(),
-	}
-}
-
-// freeBytes returns the free space on the data disk, or 0 if it is unknown.
-func (n *Node) freeBytes() uint64 {
-	free, _, err := n.cfg.FS.Free(n.cfg.DataDir)
-	if err != nil {
-		return 0
-	}
-	return free
-}
-
-func (n *Node) beat() *peerpb.Beat {
-	h := n.health()
-	return &peerpb.Beat{
-		FreeBytes:     h.FreeBytes,
-		DiskOk:        !h.DiskFailing,
-		DiskStalledMs: uint32(min(h.DiskStalled, time.Hour) / time.Millisecond),
-		NoSpace:       h.NoSpace,
-		Draining:      h.Leaving,
-		AppliedIndex:  h.Applied,
-	}
-}
-
-// Alive reports whether this node considers another node to be running. A Raft voter decides from the heartbeats that
-// it receives. A non-voter receives none and assumes that the others are alive.
-//
-// If this node's own lease deadline has passed, it is partitioned or has just started, so missing heartbeats prove
-// nothing. It then reports every node but itself as alive: it leads nothing, and its clients must still be able to
-// discover the others. For the same reason, a voter without heartbeats from a majority judges no other node.
-func (n *Node) Alive(name vtop.NodeName) bool {
-	if n.TimeLeft() <= 0 {
-		return name != n.cfg.Name
-	}
-	return believedAlive(n.tracker.Verdict(name), name == n.cfg.Name, n.hasHeartbeatMajority)
-}
-
-// Ping makes one empty call to a node, and returns nil if that node is serving.
-func (n *Node) Ping(ctx context.Context, name vtop.NodeName) error {
-	_, err := n.askLogEnds(ctx, name, &peerpb.LogEndsRequest{})
-	return err
-}
-
-// believedAlive trusts a negative verdict about another node only if heartbeats from a majority arrive.
-func believedAlive(v liveness.Verdict, self bool, hasHeartbeatMajority func() bool) bool {
-	return v.Alive || !self && !hasHeartbeatMajority()
-}
-
-func (n *Node) logEnds(ctx context.Context, node vtop.NodeName, asks []controller.Ask) ([]controller.LogEnd, error) {
-	req := &peerpb.LogEndsRequest{}
-	for _, a := range asks {
-		req.Items = append(req.Items, &peerpb.LogEndsItem{Range: transport.RangeTo(a.Range), ReplicaId: uint64(a.Replica)})
-	}
-	resp, err := n.askLogEnds(ctx, node, req)
-	if err != nil {
-		return nil, err
-	}
-	var out []controller.LogEnd
-	for i, r := range resp.GetResults() {
-		if r.GetCode() != peerpb.Code_CODE_UNSPECIFIED {
-			continue
-		}
-		out = append(out, controller.LogEnd{
-			Range: asks[i].Range, End: vtop.Offset(r.GetDurableEnd()),
-			LastEpoch: vtop.Epoch(r.GetLastEpoch()), Promised: vtop.Epoch(r.GetPromised()),
-			Damaged: r.GetState() == replica.StateDamaged,
-		})
-	}
-	return out, nil
-}
-
-func (n *Node) askLogEnds(ctx context.Context, node vtop.NodeName,
-	req *peerpb.LogEndsRequest) (*peerpb.LogEndsResponse, error) {
-	if node == n.cfg.Name {
-		return n.engine.LogEnds(ctx, transport.Caller{Self: n.who.Self()}, req)
-	}
-	return transport.LogEnds.Call(ctx, n.peers(), node, req)
 }

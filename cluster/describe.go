@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/meta"
+	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/producers"
 )
 
@@ -100,4 +102,34 @@ func (n *Node) Producers(r vtop.Range, limit int) ([]Producer, error) {
 		return nil, fmt.Errorf("this node has no replica of range %s: %w", r, vtop.ErrUnknownRange)
 	}
 	return log.Producers(limit), nil
+}
+
+// Version is the build's version.
+func (n *Node) Version() string { return n.cfg.Version }
+
+// RaftTerm is the term this node is in; it rises with each Raft election.
+func (n *Node) RaftTerm() uint64 { return n.meta.Term() }
+
+// RaftServers are the members of the Raft group.
+func (n *Node) RaftServers() []meta.RaftServer { return n.meta.RaftServers() }
+
+// Replicas describes the replicas on this node's disk.
+func (n *Node) Replicas() []storage.ReplicaInfo { return n.Engine().Replicas() }
+
+// Segments lists the segments of this node's replica of a range; vtop.ErrUnknownRange if it has none.
+func (n *Node) Segments(r vtop.Range) ([]storage.SegmentInfo, error) {
+	log := n.store.Get(r)
+	if log == nil {
+		return nil, fmt.Errorf("this node has no replica of range %s: %w", r, vtop.ErrUnknownRange)
+	}
+	return log.Segments(), nil
+}
+
+// TailSince returns when the open segment of this node's replica got its first record, as far as this process knows. It
+// is zero if that segment is empty, or if the node has no replica.
+func (n *Node) TailSince(r vtop.Range) time.Time {
+	if log := n.store.Get(r); log != nil {
+		return log.TailSince()
+	}
+	return time.Time{}
 }

@@ -6,10 +6,16 @@
 //	store       the node's segments
 //	mux         the peer port
 //	meta        Raft, gossip, bootstrap and joining (cluster/meta)
+//	disk        the disk watchdog (cluster/liveness)
+//
+// and then its Core, which the simulation runs too:
+//
 //	engine      promotion, leading, following (cluster/replica)
-//	runner      repairs that copy data to this node (cluster/repair)
-//	liveness    heartbeats, failure detection, the disk watchdog (cluster/liveness)
 //	controller  on the Raft leader: lease grants and transfers, balancing, healing (cluster/controller)
+//	slots       the leases of coordinator slots, and their proposer (cluster/internal/coord)
+//	groups      consumer groups (cluster/group)
+//	runner      repairs that copy data to this node (cluster/repair)
+//	sender      heartbeats; the tracker detects failures from those of other nodes (cluster/liveness)
 //
 // The Kafka API and the admin API are built on a Node. This package knows neither protocol.
 package cluster

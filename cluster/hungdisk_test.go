@@ -11,8 +11,8 @@ import (
 // metadata quorum can renew the lease only until the next disk check.
 func TestNode_StepAsideEndsTheDeadline(t *testing.T) {
 	now := time.Duration(time.Hour)
-	n := &Node{engine: startNodes(t, 1)[0].engine,
-		machine: fsm.New(fsm.Options{Clock: func() time.Duration { return now }})}
+	n := &Node{Core: Core{engine: startNodes(t, 1)[0].engine,
+		machine: fsm.New(fsm.Options{Clock: func() time.Duration { return now }})}}
 	n.machine.Leases().SetIdentity("a", 1)
 	n.machine.Leases().SetDeadline(now + time.Minute)
 	n.stepAside()

@@ -9,18 +9,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster/controller"
-	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/cluster/internal/rollback"
 	"github.com/vtop-log/vtop/cluster/liveness"
 	"github.com/vtop-log/vtop/cluster/meta"
-	"github.com/vtop-log/vtop/cluster/repair"
-	"github.com/vtop-log/vtop/cluster/replica"
-	"github.com/vtop-log/vtop/cluster/wallclock"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -30,38 +24,21 @@ import (
 
 // Node contains all parts of one vtopd except the Kafka API and the admin API. It is safe for concurrent use.
 type Node struct {
-	cfg     Config
-	log     hclog.Logger
-	machine *fsm.Machine
-	store   *storage.Store
-	keeper  *rollback.Keeper
-	who     *meta.Who
-	mux     *transport.Mux
-	client  *transport.Client
-	meta    *meta.Meta
-	tracker *liveness.Tracker
-	receive *liveness.Receiver
-	disk    *liveness.Disk
-	clock   *wallclock.Clock
-	control *controller.Controller
-	engine  *replica.Engine
+	Core
+	keeper *rollback.Keeper
+	who    *meta.Who
+	client *transport.Client
+	meta   *meta.Meta
+	disk   *liveness.Disk
 
-	// joined is set once the node is a member of its cluster and its incarnation is final. The same step sets the
-	// next three fields.
-	joined atomic.Bool
-	sender atomic.Pointer[liveness.Sender]
-	runner atomic.Pointer[repair.Runner]
-	groups atomic.Pointer[group.Coordinator]
-
-	// opened is set after meta and engine; the peer port accepts connections before that.
+	// opened is set after meta and the core; the peer port accepts connections before that.
 	opened       atomic.Bool
 	nodesChanged wait.Signal
 	levelChanged wait.Signal
 	// removal is set once a peer reports that this node was removed from the cluster.
 	removal atomic.Pointer[error]
 
-	leaving atomic.Bool
-	ids     producerIDs
+	ids producerIDs
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -85,7 +62,7 @@ func Start(cfg Config) (_ *Node, err error) {
 	if err := cfg.Groups.CheckLease(cfg.LeaseTime); err != nil {
 		return nil, err
 	}
-	n := &Node{cfg: cfg, log: cfg.Log, nodesChanged: wait.NewSignal(), levelChanged: wait.NewSignal()}
+	n := &Node{Core: Core{cfg: cfg, log: cfg.Log}, nodesChanged: wait.NewSignal(), levelChanged: wait.NewSignal()}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	defer func() {
 		if err != nil {
@@ -108,16 +85,15 @@ func Start(cfg Config) (_ *Node, err error) {
 	if err := n.openMeta(); err != nil {
 		return nil, err
 	}
-	n.tracker = liveness.NewTracker(liveness.Limits{Silence: cfg.NodeTimeout, DiskStall: diskStallSuspect,
-		Behind: cfg.LeaseTime}, monotonic)
 	n.disk = liveness.StartDisk(liveness.DiskConfig{
 		Probe: n.store.Probe, InFlight: n.meta.LogStall, Interval: probeInterval, Limit: cfg.DiskStallLimit,
 		OnStall: n.endHung, Clock: monotonic, Log: cfg.Log.Named("disk"),
 	})
-	n.clock = wallclock.New(wallclock.Config{Self: cfg.Name, Voters: n.voterNames, Wall: time.Now, Monotonic: monotonic})
-	n.startLiveness()
+	if err := n.startCore(); err != nil {
+		return nil, err
+	}
 	n.wg.Go(n.recheckPeers)
-	n.wg.Go(n.join)
+	n.wg.Go(n.joinWhenRegistered)
 	n.wg.Go(n.scrub)
 	n.wg.Go(n.watchDisk)
 	n.wg.Go(n.resignIfUnreachable)
@@ -179,22 +155,23 @@ func (n *Node) openMeta() (err error) {
 	if err != nil {
 		return fmt.Errorf("metadata: %w", err)
 	}
-	n.engine, err = replica.New(replica.Config{
-		Self: n.cfg.Name, Incarnation: func() vtop.Incarnation { return n.who.Self().Incarnation }, Machine: n.machine,
-		Store:   n.store,
-		Network: n.peers(), Propose: n.meta.Propose, CaughtUp: func() bool { return n.joined.Load() && n.meta.CaughtUp() },
-		CatchUp: n.meta.CatchUp, Diverged: n.keeper.KeepRecords,
-		RepairHold: n.cfg.RepairHold, DiskFull: func(node vtop.NodeName) bool { return n.Verdict(node).Health.NoSpace },
-		RepairRate: n.cfg.RepairRate, Now: func() time.Time { return n.clock.Now() },
-		Expiry: func() (wallclock.Reading, error) { return n.clock.Expiry() }, Log: n.cfg.Log,
-	})
-	if err != nil {
+	return nil
+}
+
+// startCore starts the core on Raft and the peer port, and adds the other handlers of that port.
+func (n *Node) startCore() error {
+	if err := n.start(Env{
+		Self: n.who.Self, Clock: monotonic,
+		Quorum: n.meta, Voters: n.voterNames, CaughtUp: n.meta.CaughtUp, CatchUp: n.meta.CatchUp,
+		VoterGone: n.meta.HintLeaderDead,
+		Network:   n.peers(), Address: n.peerAddress, DialHeartbeat: n.dialHeartbeat,
+		Disk: n.Disk, FreeBytes: n.freeBytes, Diverged: n.keeper.KeepRecords,
+	}); err != nil {
 		return err
 	}
 	n.opened.Store(true)
 	n.machine.Observe(n.observeNodes)
 	n.meta.Serve(n.mux)
-	n.engine.Serve(n.mux)
 	transport.TransferLease.Handle(n.mux, n.handleTransferLease)
 	transport.WaitApplied.Handle(n.mux, n.handleWaitApplied)
 	transport.AppendAudit.Handle(n.mux, n.handleAppendAudit)
@@ -213,8 +190,8 @@ func MarkRestored(dataDir, reason string) error {
 // use if none is configured.
 func KeepsGossipKey(dataDir string) bool { return meta.KeepsGossipKey(vfs.OS(), stateDir(dataDir)) }
 
-// join waits until the node is registered in a cluster, and then starts the parts that need its incarnation.
-func (n *Node) join() {
+// joinWhenRegistered waits until the node is in a cluster, and then starts the parts that need its incarnation.
+func (n *Node) joinWhenRegistered() {
 	if n.meta.WaitJoined(n.ctx) != nil {
 		return // the node is closing, or Fatal has the reason
 	}
@@ -226,13 +203,11 @@ func (n *Node) join() {
 	} else if err != nil {
 		n.log.Error("failed to copy the records that the cluster has lost; the old replicas are kept", "error", err)
 	}
-	self := n.who.Self()
-	if err := errors.Join(n.startGroups(self.Name, self.Incarnation), n.startRepairs()); err != nil {
+	if err := n.Join(); err != nil {
 		n.meta.Fail(err)
 		return
 	}
-	n.joined.Store(true)
-	n.sender.Store(n.startSender())
+	self := n.who.Self()
 	n.log.Info("joined", "cluster", self.Cluster, "node", self.Name, "incarnation", self.Incarnation)
 }
 
@@ -284,46 +259,6 @@ func (n *Node) Close(ctx context.Context) error {
 	return n.closeParts(ctx)
 }
 
-// TransferAll announces in the heartbeats that the node is leaving, and waits until other nodes have taken its leases
-// and coordinator slots. It waits at most four seconds or until ctx ends, and the node keeps serving meanwhile. If
-// nothing is left to transfer, it returns immediately.
-func (n *Node) TransferAll(ctx context.Context) {
-	n.leaving.Store(true)
-	if s := n.sender.Load(); s != nil {
-		s.Now()
-	}
-	n.control.Wake()
-	ctx, cancel := context.WithTimeout(ctx, 4*time.Second)
-	defer cancel()
-	for n.leasesToTransfer(1)+n.slotsToTransfer() > 0 {
-		if wait.Sleep(ctx, 10*time.Millisecond) != nil {
-			n.log.Warn("stopping before all leases were transferred", "leases", n.leasesToTransfer(fsm.MaxRanges),
-				"coordinators", n.slotsToTransfer())
-			return
-		}
-	}
-}
-
-// leasesToTransfer counts the leases of this process that another voter could take, up to limit.
-func (n *Node) leasesToTransfer(limit int) int {
-	self, count := n.who.Self(), 0
-	for r := range n.State().LeasesOf(self.Name) {
-		if count == limit {
-			break
-		}
-		if !r.Lease.HeldBy(self.Name, self.Incarnation) {
-			continue
-		}
-		for _, rep := range r.Voters() {
-			if rep.Node != self.Name && rep.CanVote() && n.Alive(rep.Node) {
-				count++
-				break
-			}
-		}
-	}
-	return count
-}
-
 // endHung closes all peer connections without waiting, and then ends the process. A thread stuck in disk I/O can keep
 // the process and its sockets alive in the kernel. Closing the sockets first lets other nodes detect the failure
 // immediately.
@@ -341,25 +276,9 @@ func (n *Node) endHung(stalled time.Duration) {
 
 // closeParts closes the parts in reverse start order. Each part waits for its own goroutines.
 func (n *Node) closeParts(ctx context.Context) error {
-	var errs []error
 	n.cancel()
 	n.wg.Wait()
-	if r := n.runner.Load(); r != nil {
-		r.Close()
-	}
-	if g := n.groups.Load(); g != nil {
-		g.Close()
-	}
-	if n.engine != nil {
-		errs = append(errs, n.engine.Close(ctx))
-	}
-	if n.control != nil {
-		n.control.Close()
-	}
-	n.releaseSlots(ctx) // after the controller has stopped, or it would grant them again
-	if s := n.sender.Load(); s != nil {
-		s.Close()
-	}
+	errs := []error{n.Stop(ctx)}
 	if n.meta != nil {
 		errs = append(errs, n.meta.Close(ctx))
 	}
@@ -377,9 +296,6 @@ func (n *Node) closeParts(ctx context.Context) error {
 	}
 	return errors.Join(errs...)
 }
-
-// Engine returns the replica engine. Its methods return vtop.ErrNotReady until the node has caught up.
-func (n *Node) Engine() *replica.Engine { return n.engine }
 
 // SetAside lists the committed data that the cluster has lost, and that this node has kept.
 func (n *Node) SetAside() []rollback.Kept { return n.keeper.List() }

@@ -2,14 +2,17 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster/controller"
 	"github.com/vtop-log/vtop/transport"
-	"github.com/vtop-log/vtop/transport/peerpb"
 )
+
+func (n *Node) peerAddress(node vtop.NodeName) (string, bool) {
+	a, ok := n.meta.NodeAddress(node)
+	return a.Peer, ok && a.Peer != ""
+}
 
 // target looks up a node's peer address.
 func (n *Node) target(node vtop.NodeName) (transport.Target, error) {
@@ -25,23 +28,11 @@ func (n *Node) peers() transport.Nodes {
 	return transport.Nodes{Client: n.client, Target: n.target}
 }
 
-// handleTransferLease answers an operator's request that another node forwards to the Raft leader.
-func (n *Node) handleTransferLease(ctx context.Context, _ transport.Caller,
-	req *peerpb.TransferLeaseRequest) (*peerpb.TransferLeaseResponse, error) {
-	r, err := transport.RangeFrom(req.GetRange())
-	if err != nil {
-		return nil, err
-	}
-	if !n.meta.IsLeader() {
-		return nil, transport.NotRaftLeader(n.cfg.Name, nil)
-	}
-	epoch, err := n.control.Transfer(ctx, r, vtop.NodeName(req.GetTo()), vtop.Epoch(req.GetExpectedEpoch()))
-	var refused *controller.TransferError
-	if errors.As(err, &refused) {
-		return nil, transport.ErrorOf(peerpb.Code_CODE_INVALID, err.Error())
-	}
-	if err != nil {
-		return nil, err
-	}
-	return &peerpb.TransferLeaseResponse{Holder: req.GetTo(), Epoch: int32(epoch)}, nil
+// dialHeartbeat opens a heartbeat stream. The refusal of a voter is how a node learns that it was removed.
+func (n *Node) dialHeartbeat(ctx context.Context, to transport.Target) (*transport.Stream, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	stream, err := n.client.DialStream(ctx, to, transport.Heartbeat)
+	n.noteRemoval(err)
+	return stream, err
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/controller"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
@@ -63,19 +62,6 @@ func (n *Node) SealTail(ctx context.Context, r vtop.Range,
 	return rg.Lease.Holder, epoch, resp, err
 }
 
-// Scrub verifies the sealed segments of this node's replica against the catalogue. It returns vtop.ErrUnknownRange if
-// this node has no replica of the range.
-func (n *Node) Scrub(ctx context.Context, r vtop.Range, bytesPerSecond int64, report func(storage.Verdict)) error {
-	want := func(local storage.SegmentInfo) (root [32]byte, known bool) {
-		seg, ok := n.State().Segment(r, local.Base)
-		if !ok || seg.Generation != local.Generation { // compaction is about to replace it
-			return root, false
-		}
-		return seg.Root, true
-	}
-	return n.store.Scrub(ctx, r, bytesPerSecond, want, report)
-}
-
 // LogEnd asks a node for the durable end of its replica, and the last epoch in it. It changes nothing.
 func (n *Node) LogEnd(ctx context.Context, node vtop.NodeName, r vtop.Range,
 	id vtop.ReplicaID) (end vtop.Offset, last vtop.Epoch, err error) {
@@ -92,5 +78,5 @@ func (n *Node) LogEnd(ctx context.Context, node vtop.NodeName, r vtop.Range,
 // HealAfter returns how long a node may be down before its replicas are rebuilt elsewhere.
 func (n *Node) HealAfter() time.Duration { return n.cfg.HealAfter }
 
-// LeaseTime returns how long a leader may keep serving without the metadata quorum.
-func (n *Node) LeaseTime() time.Duration { return n.cfg.LeaseTime }
+// Healing reports what the controller is doing about missing replicas. It is only meaningful on the Raft leader.
+func (n *Node) Healing() controller.Healing { return n.control.Healing() }

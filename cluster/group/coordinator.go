@@ -106,7 +106,7 @@ func (c *Coordinator) run() {
 		case <-c.wake:
 			c.slots.Reconcile(&c.loaded, c.dropSlot, c.loadSlot)
 			if c.topicsMoved.Swap(false) {
-				c.lookAtTopics()
+				c.topicsChanged()
 			}
 		case <-sweep.C:
 			c.sweep()
@@ -152,8 +152,8 @@ func (c *Coordinator) loadSlot(st *fsm.State, slot fsm.Slot, epoch vtop.Epoch) {
 	c.log.Debug("coordinator slot loaded", "slot", slot, "epoch", epoch, "groups", loaded)
 }
 
-// lookAtTopics notifies the consumer groups that topics have changed.
-func (c *Coordinator) lookAtTopics() {
+// topicsChanged notifies the consumer groups that topics have changed.
+func (c *Coordinator) topicsChanged() {
 	for _, g := range c.inMemory() {
 		g.mu.Lock()
 		if g.gone == nil && g.consumer != nil {

@@ -97,10 +97,7 @@ func (c *client) produce(ctx context.Context, r vtop.Range, b batch.Batch, acks 
 		return 0, vtop.ErrNotLeader
 	}
 	return ask(ctx, c, lease.Holder, func(ctx context.Context, q *process) (vtop.Offset, error) {
-		e, err := q.replicas()
-		if err != nil {
-			return 0, err
-		}
+		e := q.engine()
 		answer := make(chan vtop.AppendResult, 1)
 		last := vtop.Offset(b.LastOffsetDelta())
 		e.Append(ctx, r, vtop.AnyEpoch, b, acks, func(res vtop.AppendResult) {
@@ -230,10 +227,7 @@ func (c *reader) step(ctx context.Context) {
 	spec := vtop.FetchSpec{Offset: c.at, MaxBytes: 2048, AtLeastOne: true, ClientEpoch: lease.Epoch,
 		LastFetchedEpoch: c.last}
 	res, err := ask(ctx, c.client, lease.Holder, func(_ context.Context, q *process) (vtop.FetchResult, error) {
-		e, err := q.replicas()
-		if err != nil {
-			return vtop.FetchResult{}, err
-		}
+		e := q.engine()
 		return e.Fetch(c.r, spec, nil)
 	})
 	switch {
@@ -253,10 +247,7 @@ func (c *reader) step(ctx context.Context) {
 // askEnd asks for the end offset, as ListOffsets does.
 func (c *reader) askEnd(ctx context.Context, lease vtop.Lease) {
 	end, err := ask(ctx, c.client, lease.Holder, func(_ context.Context, q *process) (vtop.Offset, error) {
-		e, err := q.replicas()
-		if err != nil {
-			return 0, err
-		}
+		e := q.engine()
 		at, err := e.EndOffset(c.r, lease.Epoch)
 		return at.Offset, err
 	})

@@ -170,7 +170,7 @@ func (w *world) moveLease(ctx context.Context, e event) {
 		w.faults.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 			defer cancel()
-			epoch, err := p.control.Transfer(ctx, w.r(e.n%w.plan.ranges), w.hosts[e.host].name, 0)
+			epoch, err := p.core.Load().Controller().Transfer(ctx, w.r(e.n%w.plan.ranges), w.hosts[e.host].name, 0)
 			w.trace.note("transfer: epoch %d, %v", epoch, err)
 		})
 	})
@@ -308,7 +308,7 @@ func (w *world) readAll(rg *fsm.Range) (out map[vtop.Offset]string, ok bool) {
 	leader := w.process(rg.Lease.Holder)
 	c := &reader{client: newClient(w, "last"), r: rg.ID, at: rg.LogStart, last: -1}
 	for c.at < rg.Floor {
-		res, err := leader.engine.Load().Fetch(rg.ID, vtop.FetchSpec{Offset: c.at, MaxBytes: 1 << 16, AtLeastOne: true,
+		res, err := leader.engine().Fetch(rg.ID, vtop.FetchSpec{Offset: c.at, MaxBytes: 1 << 16, AtLeastOne: true,
 			ClientEpoch: -1, LastFetchedEpoch: -1}, nil)
 		if errors.Is(err, vtop.ErrNotLeader) || errors.Is(err, vtop.ErrNotReady) {
 			return nil, false

@@ -49,7 +49,7 @@ type oracle struct {
 
 // counts measure the activity of a run, to detect runs that test nothing.
 type counts struct {
-	acked, read, grants, repairs, seals, cuts, kills, lost, compactions int
+	acked, read, grants, repairs, seals, cuts, kills, lost, compactions, commits int
 }
 
 func newOracle(w *world) *oracle {
@@ -80,6 +80,14 @@ func (o *oracle) failed() []string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return append([]string(nil), o.failures...)
+}
+
+// committed records that the commit of an offset was acknowledged to a consumer.
+func (o *oracle) committed(group string, offset vtop.Offset) {
+	o.world.trace.mix(group, int64(offset))
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.counts.commits++
 }
 
 // saw records a value that a reader received, or that was acknowledged to a producer.
@@ -320,5 +328,5 @@ func (o *oracle) add(fn func(*counts)) {
 func (c *counts) plus(d counts) {
 	c.acked, c.read, c.grants, c.repairs = c.acked+d.acked, c.read+d.read, c.grants+d.grants, c.repairs+d.repairs
 	c.seals, c.cuts, c.kills, c.lost = c.seals+d.seals, c.cuts+d.cuts, c.kills+d.kills, c.lost+d.lost
-	c.compactions += d.compactions
+	c.compactions, c.commits = c.compactions+d.compactions, c.commits+d.commits
 }

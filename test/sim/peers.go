@@ -3,13 +3,11 @@ package sim
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster/controller"
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
@@ -26,20 +24,10 @@ func (w peers) Dial(ctx context.Context, to vtop.NodeName) (*transport.Stream, e
 	return w.p.dialer.DialStream(ctx, transport.Target{Name: to, Addr: string(to)}, transport.Replication)
 }
 
-func (p *process) replicas() (*replica.Engine, error) {
-	if e := p.engine.Load(); e != nil {
-		return e, nil
-	}
-	return nil, fmt.Errorf("%w: node %q has not joined yet", vtop.ErrNotReady, p.host.name)
-}
-
 // Invoke implements transport.Peers. The messages are copied, as on a network.
 func (w peers) Invoke(ctx context.Context, to vtop.NodeName, m *transport.Method, req any) (any, error) {
 	from := transport.Caller{Self: w.p.self(), Addr: w.p.name()}
 	return exchange(ctx, w.p, to, func(ctx context.Context, q *process) (any, error) {
-		if _, err := q.replicas(); err != nil {
-			return nil, err
-		}
 		req := proto.Clone(req.(proto.Message))
 		resp, err := q.mux.Answer(ctx, from, m, req)
 		if err != nil {
@@ -82,11 +70,7 @@ type opener func(*replica.Source, context.Context, transport.Caller, transport.S
 // open reads at most n bytes of what another process opens.
 func (w peers) open(ctx context.Context, q *process, seg transport.SegmentRef, off int64, n int,
 	open opener) ([]byte, error) {
-	e, err := q.replicas()
-	if err != nil {
-		return nil, err
-	}
-	s, err := open(e.Source, ctx, transport.Caller{Self: w.p.self(), Addr: w.p.name()}, seg)
+	s, err := open(q.engine().Source, ctx, transport.Caller{Self: w.p.self(), Addr: w.p.name()}, seg)
 	if err != nil {
 		return nil, err
 	}
@@ -96,32 +80,6 @@ func (w peers) open(ctx context.Context, q *process, seg transport.SegmentRef, o
 	out := make([]byte, min(int64(n), max(0, s.Size-off)))
 	if _, err := s.Bytes.ReadAt(out, off); err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
-	}
-	return out, nil
-}
-
-// logEnds queries the log ends that the controller needs before it grants a lease.
-func (p *process) logEnds(ctx context.Context, node vtop.NodeName, asks []controller.Ask) ([]controller.LogEnd, error) {
-	req := &peerpb.LogEndsRequest{}
-	for _, a := range asks {
-		req.Items = append(req.Items, &peerpb.LogEndsItem{Range: transport.RangeTo(a.Range), ReplicaId: uint64(a.Replica)})
-	}
-	resp, err := transport.LogEnds.Call(ctx, peers{p}, node, req)
-	if err != nil {
-		return nil, err
-	}
-	if len(resp.GetResults()) != len(asks) {
-		return nil, errors.New("log ends: the number of results differs from the number of requests")
-	}
-	var out []controller.LogEnd
-	for i, r := range resp.GetResults() {
-		if r.GetCode() != peerpb.Code_CODE_UNSPECIFIED {
-			continue
-		}
-		out = append(out, controller.LogEnd{
-			Range: asks[i].Range, End: vtop.Offset(r.GetDurableEnd()), LastEpoch: vtop.Epoch(r.GetLastEpoch()),
-			Promised: vtop.Epoch(r.GetPromised()), Damaged: r.GetState() == replica.StateDamaged,
-		})
 	}
 	return out, nil
 }

@@ -12,37 +12,24 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster/controller"
-	"github.com/vtop-log/vtop/cluster/liveness"
-	"github.com/vtop-log/vtop/cluster/repair"
+	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/test/simnet"
 	"github.com/vtop-log/vtop/transport"
-	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// Timing of the simulated cluster: like cluster.Config and its constants, but shorter and with fewer heartbeats.
-const (
-	beatInterval      = 400 * time.Millisecond
-	nodeTimeout       = 2 * time.Second
-	leaseTime         = 4 * time.Second
-	promotionDeadline = 4 * time.Second
-	healAfter         = 8 * time.Second
-)
-
-// process is one start of vtopd on a host. It has the components of cluster.Node, wired the same way.
+// process is one start of vtopd on a host. It runs the cluster.Core of a real node.
 type process struct {
 	host *host
 	disk *disk
 	log  hclog.Logger
 
-	ctx     context.Context
-	cancel  context.CancelFunc
-	dead    atomic.Bool // it can no longer affect other processes
-	goal    atomic.Int64
-	leaving atomic.Bool
+	ctx    context.Context
+	cancel context.CancelFunc
+	dead   atomic.Bool // it can no longer affect other processes
+	goal   atomic.Int64
 
 	id       storage.Identity
 	serverID string
@@ -51,13 +38,8 @@ type process struct {
 	store    *storage.Store
 	mux      *transport.Mux
 	dialer   *transport.Dialer
-	tracker  *liveness.Tracker
-	receive  *liveness.Receiver
-	control  *controller.Controller
-
-	engine atomic.Pointer[replica.Engine]
-	runner atomic.Pointer[repair.Runner]
-	sender atomic.Pointer[liveness.Sender]
+	// core is nil until the process listens.
+	core atomic.Pointer[cluster.Core]
 
 	mu      sync.Mutex
 	closing bool
@@ -145,88 +127,70 @@ func (h *host) open() *process {
 	if err == nil {
 		p.dialer, err = transport.NewDialer(opt)
 	}
+	if err == nil {
+		err = p.startCore()
+	}
 	if err != nil {
 		w.oracle.fail("start %s: %v", h.name, err)
 		return nil
 	}
-	p.tracker = liveness.NewTracker(liveness.Limits{Silence: nodeTimeout, DiskStall: time.Second, Behind: leaseTime},
-		w.clock)
-	p.startControl()
 	p.disk.with(func() { p.disk.live = true })
 	return p
 }
 
 func (p *process) damaged(d storage.Damage) {
 	p.host.world.trace.note("%s: damage: %+v", p.name(), d)
-	if e := p.engine.Load(); e != nil {
-		e.Damaged(d)
+	if core := p.core.Load(); core != nil {
+		core.Engine().Damaged(d)
 	}
 }
 
-func (p *process) startControl() {
+// startCore starts the core on the simulated metadata and network. Compared with a real node, it has shorter timeouts
+// and fewer heartbeats, and no disk watchdog.
+func (p *process) startCore() error {
 	w := p.host.world
-	p.receive = liveness.NewReceiver(liveness.ReceiverConfig{
-		Tracker: p.tracker, Address: func(n vtop.NodeName) (string, bool) { return string(n), true },
-		Evidence: func(vtop.NodeName) { p.control.Wake() }, Log: p.log, Dialer: p,
+	cfg := cluster.Config{
+		Name: p.host.name, NodeTimeout: 2 * time.Second, LeaseTime: 4 * time.Second, HealAfter: 8 * time.Second, Log: p.log,
+	}
+	core, err := cluster.StartCore(cfg, p.machine, p.store, p.mux, cluster.Env{
+		Self: p.self, Clock: w.clock,
+		Quorum: quorum{p}, Voters: w.names, CaughtUp: p.caughtUp, CatchUp: p.readMetadata, VoterGone: func(vtop.NodeName) {},
+		Network: peers{p}, Address: func(n vtop.NodeName) (string, bool) { return string(n), true }, Dialer: p,
+		DialHeartbeat: func(ctx context.Context, to transport.Target) (*transport.Stream, error) {
+			ctx, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			return p.dialer.DialStream(ctx, to, transport.Heartbeat)
+		},
+		Disk: func() (time.Duration, bool) { return 0, false }, FreeBytes: func() uint64 { return 0 },
+		Tuning: cluster.Tuning{
+			BeatInterval: 400 * time.Millisecond, PromotionDeadline: 4 * time.Second, BalanceEvery: 5 * time.Second,
+			HomeAfter: 6 * time.Second, TargetInterval: 2 * time.Second, RepairChunks: 4,
+		},
 	})
-	p.control = controller.Start(controller.Config{
-		Self: p.host.name, Machine: p.machine, Quorum: quorum{p}, Tracker: p.tracker, Receiver: p.receive,
-		SelfHealth: p.health,
-		LogEnds:    p.logEnds, Extend: p.extend, Interval: beatInterval, LogEndTimeout: 200 * time.Millisecond,
-		PromotionDeadline: promotionDeadline, BalanceEvery: 5 * time.Second, HomeAfter: 6 * time.Second, HealAfter: healAfter,
-		Clock: w.clock, Log: p.log.Named("controller"),
-	})
-	p.mux.HandleStream(transport.Heartbeat, p.receive.Serve)
+	if err == nil {
+		p.core.Store(core)
+	}
+	return err
 }
 
-// join registers this incarnation, then starts the components that depend on the registration.
+func (p *process) engine() *replica.Engine { return p.core.Load().Engine() }
+
+// join registers this incarnation, then starts the parts that depend on the registration.
 func (p *process) join(ctx context.Context) {
 	for !p.register(ctx) {
 		if simnet.Sleep(ctx, 200*time.Millisecond) != nil {
 			return
 		}
 	}
+	p.mu.Lock() // so that close cannot stop the core meanwhile
+	defer p.mu.Unlock()
+	if p.closing {
+		return
+	}
 	p.machine.Leases().SetIdentity(p.host.name, p.id.Incarnation)
-	engine, err := replica.New(replica.Config{
-		Self: p.host.name, Incarnation: func() vtop.Incarnation { return p.id.Incarnation }, Machine: p.machine,
-		Store:   p.store,
-		Network: peers{p}, Propose: p.propose,
-		CaughtUp: p.caughtUp, CatchUp: p.readMetadata, TargetInterval: 2 * time.Second, Log: p.log,
-	})
-	if err != nil {
-		p.host.world.oracle.fail("engine of %s: %v", p.name(), err)
-		return
+	if err := p.core.Load().Join(); err != nil {
+		p.host.world.oracle.fail("join of %s: %v", p.name(), err)
 	}
-	runner, err := repair.New(repair.Config{
-		Self: p.host.name, Incarnation: p.id.Incarnation, Machine: p.machine, Store: p.store, Peers: peers{p},
-		Propose:  p.propose,
-		CaughtUp: p.caughtUp, Alive: p.alive, Wake: engine.WakeRange, Pressure: engine.Pressure.Level,
-		Log: p.log, Chunks: 4,
-		Follows: func(r vtop.Range) repair.Following {
-			d, err := engine.Describe(r)
-			if err != nil {
-				return repair.Following{HighWatermark: fsm.NoOffset, Why: err.Error()}
-			}
-			return repair.Following{HighWatermark: d.HighWatermark, Why: d.Why}
-		},
-	})
-	if err != nil {
-		p.host.world.oracle.fail("runner of %s: %v", p.name(), err)
-		return
-	}
-	engine.Serve(p.mux)
-	p.engine.Store(engine)
-	p.runner.Store(runner)
-	p.sender.Store(liveness.StartSender(liveness.SenderConfig{
-		Interval: beatInterval, AckTimeout: 2 * nodeTimeout, Voters: p.others, Beat: p.beat, Extend: p.extend,
-		Gone: func(vtop.NodeName) {}, Leads: quorum{p}.IsLeader,
-		Clock: p.host.world.clock, Log: p.log,
-		Dial: func(ctx context.Context, to transport.Target) (*transport.Stream, error) {
-			ctx, cancel := context.WithTimeout(ctx, time.Second)
-			defer cancel()
-			return p.dialer.DialStream(ctx, to, transport.Heartbeat)
-		},
-	}))
 }
 
 func (p *process) register(ctx context.Context) bool {
@@ -281,33 +245,6 @@ func (p *process) propose(ctx context.Context, cmd fsm.Command) (fsm.Outcome, er
 	return p.host.world.ledger.propose(ctx, p, cmd)
 }
 
-func (p *process) extend(sent time.Duration) { p.machine.Leases().SetDeadline(sent + leaseTime) }
-
-func (p *process) health() liveness.Health {
-	return liveness.Health{Storage: p.id.Storage, Incarnation: p.id.Incarnation, Leaving: p.leaving.Load(),
-		Applied: p.machine.Applied()}
-}
-
-func (p *process) beat() *peerpb.Beat {
-	return &peerpb.Beat{DiskOk: true, Draining: p.leaving.Load(), AppliedIndex: p.machine.Applied()}
-}
-
-func (p *process) others() (out []transport.Target) {
-	for _, h := range p.host.world.hosts {
-		if h != p.host {
-			out = append(out, transport.Target{Name: h.name, Addr: string(h.name)})
-		}
-	}
-	return out
-}
-
-func (p *process) alive(name vtop.NodeName) bool {
-	if p.machine.Leases().Deadline() <= p.host.world.clock() {
-		return name != p.host.name
-	}
-	return p.tracker.Verdict(name).Alive
-}
-
 // quorum is the controller's interface to the metadata group.
 type quorum struct{ p *process }
 
@@ -333,12 +270,7 @@ func (h *host) stop() {
 	if p == nil {
 		return
 	}
-	p.leaving.Store(true)
-	if s := p.sender.Load(); s != nil {
-		s.Now()
-	}
-	p.control.Wake()
-	_ = simnet.Sleep(p.ctx, 2*time.Second) // whatever happens meanwhile
+	p.core.Load().TransferAll(p.ctx)
 	if h.running() != p {
 		return // another fault killed it
 	}
@@ -382,17 +314,7 @@ func (p *process) close(ctx context.Context) {
 		p.cancel()
 		p.wg.Wait()
 	}
-	if r := p.runner.Load(); r != nil {
-		r.Close()
-	}
-	var err error
-	if e := p.engine.Load(); e != nil {
-		err = e.Close(ctx)
-	}
-	p.control.Close()
-	if s := p.sender.Load(); s != nil {
-		s.Close()
-	}
+	err := p.core.Load().Stop(ctx)
 	p.cancel()
 	p.wg.Wait()
 	_ = errors.Join(err, p.mux.Close(), p.dialer.Close()) // errors no longer matter

@@ -114,6 +114,14 @@ func (w *world) host(name vtop.NodeName) *host {
 	return nil
 }
 
+// names returns the names of all hosts. Each is a voter of the metadata.
+func (w *world) names() (names []vtop.NodeName) {
+	for _, h := range w.hosts {
+		names = append(names, h.name)
+	}
+	return names
+}
+
 func (w *world) r(i int) vtop.Range { return vtop.Range{Topic: w.topic, Index: int32(i)} }
 
 func (w *world) run(scenario func(context.Context)) {
@@ -188,6 +196,8 @@ func (w *world) runPlan(ctx context.Context) {
 			clients.Go(func() { c.run(work) })
 		}
 	}
+	consumer := &consumer{client: newClient(w, "g0"), acked: fsm.NoOffset}
+	clients.Go(func() { consumer.run(work) })
 	for _, e := range w.plan.events {
 		_ = simnet.Sleep(ctx, e.after) // ctx outlives it
 		w.inject(ctx, e)
@@ -215,6 +225,7 @@ func (w *world) runPlan(ctx context.Context) {
 		p.last(end)
 		cancel()
 	}
+	consumer.last(ctx)
 	w.await(ctx, "the last records to be everywhere", time.Minute, func() bool { last = w.missing(); return last == "" })
 	if w.plan.compacted {
 		w.finishCompaction(ctx)

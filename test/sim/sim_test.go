@@ -87,7 +87,7 @@ func runInChild(t *testing.T, seed int) (c counts) {
 	}
 	if _, after, ok := strings.Cut(string(out), countsMark); ok {
 		if _, err := fmt.Sscan(after, &c.acked, &c.read, &c.grants, &c.repairs, &c.seals, &c.cuts, &c.kills,
-			&c.lost, &c.compactions); err != nil {
+			&c.lost, &c.compactions, &c.commits); err != nil {
 			t.Errorf("seed %d: %v", seed, err)
 		}
 	}
@@ -124,11 +124,14 @@ func TestRuns(t *testing.T) {
 	}
 	t.Logf("%d runs in %s: %+v", ran, time.Since(began).Round(time.Millisecond), total)
 	if runs == 1 {
-		fmt.Printf("%s %d %d %d %d %d %d %d %d %d\n", countsMark, total.acked, total.read, total.grants, total.repairs,
-			total.seals, total.cuts, total.kills, total.lost, total.compactions)
+		fmt.Printf("%s %d %d %d %d %d %d %d %d %d %d\n", countsMark, total.acked, total.read, total.grants, total.repairs,
+			total.seals, total.cuts, total.kills, total.lost, total.compactions, total.commits)
 	}
 	if total.acked < 5*ran && !t.Failed() && runs > 1 {
 		t.Fatalf("only %d records were acknowledged in %d runs: too few to test anything", total.acked, ran)
+	}
+	if total.commits < 5*ran && !t.Failed() && runs > 1 {
+		t.Fatalf("only %d offsets were committed in %d runs: too few to test anything", total.commits, ran)
 	}
 }
 

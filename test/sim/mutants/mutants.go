@@ -137,6 +137,9 @@ var All = []Mutant{
 	{"compaction drops the producer state", 200, []Edit{{
 		"storage/install.go", "= m.End, m.End, n.state, time.Time{}", "= m.End, m.End, l.producers, time.Time{}",
 	}}},
+	{"answer a commit before it is stored", 60, []Edit{{
+		"cluster/group/offsets.go", "errors.Join(err, c.slots.AwaitResult(ctx, done))", "errors.Join(err, ctx.Err())",
+	}}},
 }
 
 // Metadata lists the mutants that the metadata simulation must find.

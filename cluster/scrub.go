@@ -1,12 +1,10 @@
 package cluster
 
 import (
+	"context"
 	"time"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster/controller"
-	"github.com/vtop-log/vtop/cluster/repair"
-	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -19,39 +17,6 @@ const (
 	scrubCalm  = 40
 	scrubPause = time.Second
 )
-
-// startRepairs starts the runner for repairs whose destination is this node.
-func (n *Node) startRepairs() error {
-	self := n.who.Self()
-	runner, err := repair.New(repair.Config{
-		Self: self.Name, Incarnation: self.Incarnation, Machine: n.machine, Store: n.store,
-		Peers:   n.peers(),
-		Propose: n.meta.Propose, CaughtUp: n.meta.CaughtUp,
-		Follows: func(r vtop.Range) repair.Following { return follows(n.engine, r) },
-		Wake:    n.engine.WakeRange, Alive: n.Alive, Pressure: n.engine.Pressure.Level, Log: n.cfg.Log,
-	})
-	if err != nil {
-		return err
-	}
-	n.runner.Store(runner)
-	return nil
-}
-
-// follows returns the replication progress of this node's replica of a range.
-func follows(e *replica.Engine, r vtop.Range) repair.Following {
-	d, err := e.Describe(r)
-	if err != nil {
-		return repair.Following{HighWatermark: -1, Why: err.Error()}
-	}
-	return repair.Following{HighWatermark: d.HighWatermark, Why: d.Why}
-}
-
-// onDamage forwards damage reports to the engine. The engine discovers earlier damage itself when it starts.
-func (n *Node) onDamage(d storage.Damage) {
-	if n.opened.Load() {
-		n.engine.Damaged(d)
-	}
-}
 
 // scrub periodically verifies this node's sealed segments at a limited rate (L3). A corrupt segment becomes a hole
 // and is fetched again.
@@ -90,5 +55,15 @@ func (n *Node) scrub() {
 	}
 }
 
-// Healing reports what the controller is doing about missing replicas. It is only meaningful on the Raft leader.
-func (n *Node) Healing() controller.Healing { return n.control.Healing() }
+// Scrub verifies the sealed segments of this node's replica against the catalogue. It returns vtop.ErrUnknownRange if
+// this node has no replica of the range.
+func (n *Node) Scrub(ctx context.Context, r vtop.Range, bytesPerSecond int64, report func(storage.Verdict)) error {
+	want := func(local storage.SegmentInfo) (root [32]byte, known bool) {
+		seg, ok := n.State().Segment(r, local.Base)
+		if !ok || seg.Generation != local.Generation { // compaction is about to replace it
+			return root, false
+		}
+		return seg.Root, true
+	}
+	return n.store.Scrub(ctx, r, bytesPerSecond, want, report)
+}

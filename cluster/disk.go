@@ -1,0 +1,53 @@
+package cluster
+
+import (
+	"time"
+
+	"github.com/vtop-log/vtop/storage"
+)
+
+// Disk returns the disk watchdog's current findings.
+func (n *Node) Disk() (stalled time.Duration, failing bool) {
+	return n.disk.Stalled(), n.disk.Failing()
+}
+
+// DiskSpace returns the free bytes of the data disk, and the reserve below which the node rejects records.
+func (n *Node) DiskSpace() (free, reserve uint64) { return n.store.Space() }
+
+// JournalFailure returns the reason why Config.JournalDir is unusable, or nil.
+func (n *Node) JournalFailure() error { return n.store.JournalFailure() }
+
+// FullDisk describes a data disk that is too full to accept records.
+type FullDisk struct {
+	Path string
+	// Free is the free space. Reserve is the amount that must be free for records to be accepted.
+	Free, Reserve uint64
+	// RaftReserve is the space left for the Raft log, which deletions and lease changes need.
+	RaftReserve int64
+}
+
+// FullDisk returns false while the data disk has room.
+func (n *Node) FullDisk() (FullDisk, bool) {
+	free, reserve := n.store.Space()
+	left, full := n.meta.LogReserve()
+	if n.store.Admits() == nil && !full {
+		return FullDisk{}, false
+	}
+	return FullDisk{Path: n.cfg.DataDir, Free: free, Reserve: reserve, RaftReserve: left}, true
+}
+
+// freeBytes returns the free space on the data disk, or 0 if it is unknown.
+func (n *Node) freeBytes() uint64 {
+	free, _, err := n.cfg.FS.Free(n.cfg.DataDir)
+	if err != nil {
+		return 0
+	}
+	return free
+}
+
+// onDamage forwards damage reports to the engine. The engine discovers earlier damage itself when it starts.
+func (n *Node) onDamage(d storage.Damage) {
+	if n.opened.Load() {
+		n.engine.Damaged(d)
+	}
+}

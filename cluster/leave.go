@@ -1,0 +1,98 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/wait"
+)
+
+// releaseTimeout limits a stopping node's final proposal, which cannot succeed without a metadata quorum.
+const releaseTimeout = time.Second
+
+// TransferAll announces in the heartbeats that the node is leaving, and waits until other nodes have taken its leases
+// and coordinator slots. It waits at most four seconds or until ctx ends, and the node keeps serving meanwhile. If
+// nothing is left to transfer, it returns immediately.
+func (c *Core) TransferAll(ctx context.Context) {
+	c.leaving.Store(true)
+	if s := c.sender.Load(); s != nil {
+		s.Now()
+	}
+	c.control.Wake()
+	ctx, cancel := context.WithTimeout(ctx, 4*time.Second)
+	defer cancel()
+	for c.leasesToTransfer(1)+c.slotsToTransfer() > 0 {
+		if wait.Sleep(ctx, 10*time.Millisecond) != nil {
+			c.log.Warn("stopping before all leases were transferred", "leases", c.leasesToTransfer(fsm.MaxRanges),
+				"coordinators", c.slotsToTransfer())
+			return
+		}
+	}
+}
+
+// leasesToTransfer counts the leases of this process that another voter could take, up to limit.
+func (c *Core) leasesToTransfer(limit int) int {
+	self, count := c.env.Self(), 0
+	for r := range c.machine.State().LeasesOf(self.Name) {
+		if count == limit {
+			break
+		}
+		if !r.Lease.HeldBy(self.Name, self.Incarnation) {
+			continue
+		}
+		for _, rep := range r.Voters() {
+			if rep.Node != self.Name && rep.CanVote() && c.Alive(rep.Node) {
+				count++
+				break
+			}
+		}
+	}
+	return count
+}
+
+// slotsHeld counts the coordinator slots of this process.
+func (c *Core) slotsHeld() (held int) {
+	self := c.env.Self()
+	for lease := range c.machine.State().CoordinatorsOf(self.Name) {
+		if lease.HeldBy(self.Name, self.Incarnation) {
+			held++
+		}
+	}
+	return held
+}
+
+// slotsToTransfer counts the coordinator slots of this process that another node could take.
+func (c *Core) slotsToTransfer() int {
+	held := c.slotsHeld()
+	if held == 0 {
+		return 0
+	}
+	for other := range c.machine.State().Nodes() {
+		if other.Name != c.cfg.Name && other.State == fsm.NodeActive && c.Alive(other.Name) {
+			return held
+		}
+	}
+	return 0
+}
+
+// releaseSlots releases the coordinator slots that were not transferred, so that the next Raft leader can reassign
+// them without waiting for this node to time out.
+func (c *Core) releaseSlots(ctx context.Context) {
+	if !c.joined.Load() {
+		return // never joined
+	}
+	held := c.slotsHeld()
+	if held == 0 {
+		return
+	}
+	self := c.env.Self()
+	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
+	defer cancel()
+	out, err := c.env.Quorum.Propose(ctx, &fsm.ReleaseCoordinators{Node: self.Name, Incarnation: self.Incarnation})
+	if err = cmp.Or(err, out.Err()); err != nil {
+		c.log.Warn("failed to release coordinator slots; they will move when this node times out", "slots", held, "error",
+			err)
+	}
+}
