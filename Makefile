@@ -4,6 +4,8 @@ GO          ?= go
 PREFIX      ?= /usr/local
 FUZZTIME    ?= 60s
 STATICCHECK := $(GO) tool -modfile=tools/go.mod staticcheck
+# SHORT=1 selects the short form of race, cluster-test and repair-test.
+SHORTEN      = $(if $(SHORT),GOFLAGS="$$($(GO) env GOFLAGS) -short")
 
 .PHONY: kafka-diff kafka-diff-short kafka-diff-mutants
 .PHONY: help docs install static package package-test quick ecosystem ecosystem-short upgrade-test
@@ -40,8 +42,17 @@ test: ## run the unit, property and protocol tests of all packages (no root, loo
 	@./tools/test.sh -timeout 20m
 
 # The rules of format 1 and the checks of wording are left out: they start no goroutine, and are slow under the detector.
+# The short form also leaves out the other pure packages, and the tests that spend their time in one goroutine.
+NO_RACE       = internal/format1
+NO_RACE_TESTS = Words_
+ifdef SHORT
+NO_RACE       := $(NO_RACE)|vtop|acl|batch|input|migrate|protocol|placement|compact|manifest|cmd/vtopctl|test/.*
+NO_RACE_TESTS := $(NO_RACE_TESTS)|CrashSweep_|Hostile_|HostileLogin_Ten|RepeatedElements_|FetchEncoder_|State_|Commands_
+endif
+
 race: ## run the short tests with the race detector
-	CGO_ENABLED=1 $(GO) test -race -short -skip '^TestWords_' -timeout 30m $$($(GO) list ./... | grep -v '/internal/format1$$')
+	CGO_ENABLED=1 $(GO) test -race -short -skip '^Test($(NO_RACE_TESTS))' -timeout 30m \
+	$$($(GO) list ./... | grep -vE '/($(NO_RACE))$$')
 
 check: fmt vet lint generated tidy ## check format, vet, lint, generated files and go.mod (needs protoc)
 
@@ -49,12 +60,10 @@ fmt:
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "gofmt needed:"; echo "$$out"; exit 1; fi
 
 vet:
-	$(GO) vet ./...
-	$(GO) vet -tags cluster ./test/...
+	$(GO) vet -tags cluster ./...
 
 lint:
-	$(STATICCHECK) ./...
-	$(STATICCHECK) -tags cluster ./test/...
+	GOGC=400 $(STATICCHECK) -tags cluster ./...
 
 generated:
 	./tools/generate.sh --check
@@ -88,11 +97,11 @@ fuzz: ## fuzz every decoder for FUZZTIME=60s
 	./tools/fuzz.sh $(FUZZTIME)
 
 cluster-test: build ## test real processes, clients and disks; skipped tests print the reason
-	./tools/cluster-test.sh ./test/bench ./test/cluster
-	GOFLAGS="$$GOFLAGS -run=^TestSame_|^TestGroups_CoordinatorKilled" ./tools/cluster-test.sh ./test/clients
+	$(SHORTEN) ./tools/cluster-test.sh ./test/bench ./test/cluster
+	GOFLAGS="$$($(GO) env GOFLAGS) -run=^TestSame_|^TestGroups_CoordinatorKilled" ./tools/cluster-test.sh ./test/clients
 
 repair-test: build ## test seal, repair, drain and healing with real processes
-	./tools/cluster-test.sh ./test/repair
+	$(SHORTEN) ./tools/cluster-test.sh ./test/repair
 
 upgrade-test: build ## test stored data, upgrades and interfaces against every release (needs the Git history)
 	./tools/cluster-test.sh ./test/upgrade ./test/compat

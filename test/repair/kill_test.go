@@ -17,6 +17,9 @@ import (
 func kills(t *testing.T) (n int, seed uint64) {
 	t.Helper()
 	n, seed = 4, 20_240_601
+	if testing.Short() {
+		n = 2
+	}
 	for name, set := range map[string]func(uint64){"VTOP_KILLS": func(v uint64) { n = int(v) },
 		"VTOP_SEED": func(v uint64) { seed = v }} {
 		if text := os.Getenv(name); text != "" {

@@ -30,7 +30,11 @@ func TestRetention_FiftyRepairsReachTheSealedEnd(t *testing.T) {
 		harness.LedgerOptions{Ranges: manyRanges, Size: 4096, InFlight: 256, PerSecond: harness.Unbounded})
 	ledger.WaitMore(4*manyRanges*mib/4096, 60*time.Second)
 	began, copied := time.Now(), int64(0)
-	for round := range manyRepairs / manyRanges {
+	repairs := manyRepairs
+	if testing.Short() {
+		repairs = 3 * manyRanges
+	}
+	for round := range repairs / manyRanges {
 		var runs []*harness.RepairRun
 		for i := range int32(manyRanges) {
 			dest, has := without(t, c, i), replicasOf(t, c, i)
@@ -49,7 +53,7 @@ func TestRetention_FiftyRepairsReachTheSealedEnd(t *testing.T) {
 			copied += job.Bytes
 		}
 	}
-	t.Logf("%d repairs in %s, %d MiB copied, %d records written meanwhile", manyRepairs, time.Since(began).
+	t.Logf("%d repairs in %s, %d MiB copied, %d records written meanwhile", repairs, time.Since(began).
 		Round(time.Second), copied/mib, ledger.Count())
 	acks := ledger.Stop(60 * time.Second)
 	leases := waitRetentionIdle(t, c)
