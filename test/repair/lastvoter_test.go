@@ -129,7 +129,7 @@ func TestRecover_GroupPositionBeyondTheEnd(t *testing.T) {
 	if plan.KeepEnd >= position {
 		t.Fatalf("kept up to %d, the group is at %d: nothing to test", plan.KeepEnd, position)
 	}
-	fresh := fill(t, c, 1, mib/2, 1024, after(lost)) // beyond the position again
+	fresh := fill(t, c, 1, int(position-plan.KeepEnd)*1024+mib/4, 1024, after(lost)) // beyond the position again
 	if last := fresh[len(fresh)-1].Offset; last <= position {
 		t.Fatalf("the log ends at %d, the group is at %d: nothing to test", last, position)
 	}

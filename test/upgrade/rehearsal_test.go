@@ -98,7 +98,7 @@ func withChangedRule(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const apply = "func (c *SetBalance) apply(t *tx) Outcome {\n"
+	const apply = "func (c *SetBalance) apply(t *draft) Outcome {\n"
 	dir, source := t.TempDir(), string(mustRead(t, file))
 	if !strings.Contains(source, apply) {
 		t.Fatalf("%s lacks %q", file, apply)
