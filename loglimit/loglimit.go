@@ -1,5 +1,9 @@
-// Package loglimit prevents remote hosts from filling the log. An attacker can open thousands of connections per
-// second, but only the first refused one is worth a log line.
+// Package loglimit has the filters that keep repeated lines from filling the log:
+//
+//   - ByAddress is for lines that remote hosts cause. An attacker can open thousands of connections per second, but
+//     only the first refused one is worth a log line.
+//   - Repeats is for a loop that retries, and warns after each attempt.
+//   - Collapse is the output of the complete log. It counts the duplicates that remain, and those of libraries.
 package loglimit
 
 import (

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/parallel"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
@@ -117,7 +118,7 @@ func peerFrom(n *peerpb.NodeInfo) (peer, bool) {
 func (m *Meta) checkCandidates() {
 	for m.candidates.more.Wait(m.ctx) {
 		found := slices.Collect(maps.Values(m.candidates.take()))
-		inParallel(len(found), func(i int) { m.check(m.ctx, found[i]) })
+		parallel.Each(len(found), func(i int) { m.check(m.ctx, found[i]) })
 		if wait.Sleep(m.ctx, candidatePause) != nil {
 			return
 		}

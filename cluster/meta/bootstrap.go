@@ -10,6 +10,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/loglimit"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
@@ -39,7 +40,7 @@ import (
 
 // findCluster returns when the node belongs to a cluster.
 func (m *Meta) findCluster() (clusterState, error) {
-	err := m.retry(func(log *repeatLog) (bool, error) {
+	err := m.retry(func(log *loglimit.Repeats) (bool, error) {
 		if m.cluster.get().Cluster != "" {
 			return true, nil
 		}
@@ -51,7 +52,7 @@ func (m *Meta) findCluster() (clusterState, error) {
 
 // bootstrapStep evaluates one round of answers, and takes at most one step. An error comes from the node's own
 // disk.
-func (m *Meta) bootstrapStep(answers []answer, log *repeatLog) error {
+func (m *Meta) bootstrapStep(answers []answer, log *loglimit.Repeats) error {
 	st := m.cluster.get()
 	if st.Pledge != nil {
 		settled, err := m.settlePledge(st.Pledge, answers)
@@ -133,7 +134,7 @@ func (m *Meta) settlePledge(p *bootstrap, answers []answer) (settled bool, err e
 // joinFound joins the only cluster that answered. A founder joins immediately, because the cluster needs it for a
 // majority. Other nodes wait until a member has caught up with a leader. Otherwise they could join a cluster that
 // never gets a majority, because its founders lost their disks.
-func (m *Meta) joinFound(st clusterState, clusters map[string][]string, answers []answer, log *repeatLog) error {
+func (m *Meta) joinFound(st clusterState, clusters map[string][]string, answers []answer, log *loglimit.Repeats) error {
 	var id string
 	for id = range clusters {
 	}
@@ -176,7 +177,7 @@ func bootstrapOf(cluster string, answers []answer) *bootstrap {
 }
 
 // found does the work of the coordinator, if this node is the coordinator: the node with the lowest name.
-func (m *Meta) found(st clusterState, answers []answer, log *repeatLog) error {
+func (m *Meta) found(st clusterState, answers []answer, log *loglimit.Repeats) error {
 	members, joined, reason := m.gather(answers)
 	if reason != "" {
 		m.waitFor(log, "cluster is not bootstrapped yet: "+reason)
@@ -294,7 +295,7 @@ func choose(all []member, joined []vtop.NodeName, self vtop.NodeName, expect int
 
 // collect asks every member for its pledge, in the order of names. If there are two coordinators, the second one
 // is refused by the first common member and gives up.
-func (m *Meta) collect(b *bootstrap, log *repeatLog) bool {
+func (m *Meta) collect(b *bootstrap, log *loglimit.Repeats) bool {
 	state := b.pb()
 	coordinator, _ := b.member(b.Coordinator)
 	req := &peerpb.PledgeRequest{ClusterId: state.GetClusterId(), Coordinator: coordinator.pb(),

@@ -15,6 +15,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/loglimit"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
@@ -233,7 +234,7 @@ func (k *simNode) step() {
 		if m.markSelf(answers); k.meta != m {
 			return // lost power meanwhile
 		}
-		if err := m.bootstrapStep(answers, &repeatLog{log: m.log}); err != nil {
+		if err := m.bootstrapStep(answers, loglimit.NewRepeats(m.log)); err != nil {
 			if !errors.Is(err, vtop.ErrStorage) && !errors.Is(err, errPledged) {
 				k.n.fail("%s: %v", k.name, err)
 			}

@@ -43,7 +43,7 @@ func (m *Meta) judgeClaims(w *watcher) {
 		}
 		offline := slices.Collect(maps.Keys(w.since))
 		if copies := m.machine.State().LastCopies(n.Name, offline...); len(copies) > 0 {
-			w.lastCopies.warn("not replacing the owner of a node name: its disk may have the last copy of some records", "node",
+			w.lastCopies.Warn("not replacing the owner of a node name: its disk may have the last copy of some records", "node",
 				string(n.Name),
 				"range", m.machine.State().RangeName(copies[0].Range), "ranges", len(copies), "next_step",
 				fmt.Sprintf("vtopctl node replace %s %s --dry-run", n.Name, n.Name))

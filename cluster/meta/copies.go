@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/loglimit"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
@@ -150,7 +151,7 @@ func (m *Meta) refuseCopy(original string) error {
 	if err := writeMark(m.cfg.FS, m.cfg.StateDir, copiedFile, original); err != nil {
 		return err
 	}
-	return m.retry(func(log *repeatLog) (bool, error) {
+	return m.retry(func(log *loglimit.Repeats) (bool, error) {
 		m.waitFor(log, "refused: this data directory is a copy, and the original is in use: stop this node; to add a node, "+
 			"start it with an empty data directory and another --node-id",
 			"original_at", original, "this_node_at", m.cfg.Addresses.Peer, "if_the_original_is_lost",

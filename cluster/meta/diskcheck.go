@@ -8,6 +8,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
+	"github.com/vtop-log/vtop/loglimit"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 	"github.com/vtop-log/vtop/wait"
@@ -45,7 +46,7 @@ func (m *Meta) checkDisk() error {
 func (m *Meta) askAboutDisk() error {
 	disk := m.db().Found
 	m.setStatus("asking the other Raft voters whether this node's disk is up to date")
-	pause, log := wait.Backoff{Min: 50 * time.Millisecond, Max: 500 * time.Millisecond}, &repeatLog{log: m.log}
+	pause, log := wait.Backoff{Min: 50 * time.Millisecond, Max: 500 * time.Millisecond}, loglimit.NewRepeats(m.log)
 	var deadline time.Time // for the remaining voters; zero while there is no quorum
 	for {
 		asked := time.Now()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/parallel"
 	"github.com/vtop-log/vtop/cluster/internal/rollback"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/internal/feature"
@@ -17,7 +18,7 @@ func (m *Meta) compareLogs(answers []answer) {
 	if !feature.Enabled(feature.LogComparison, m.cfg.Level) {
 		return
 	}
-	inParallel(len(answers), func(i int) {
+	parallel.Each(len(answers), func(i int) {
 		a := &answers[i]
 		if a.resp == nil || a.cluster() != m.cfg.Who.Self().Cluster.String() {
 			return

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vtop-log/vtop/loglimit"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -81,7 +82,7 @@ func (m *Meta) runGossip(run *gossipRun, ip string, port int) error {
 // followGossipAddress keeps gossip at an address of the host until the node closes. A failed lookup changes nothing.
 func (m *Meta) followGossipAddress(run *gossipRun, host string, port int) {
 	defer run.loops.Wait()
-	log := &repeatLog{log: m.log}
+	log := loglimit.NewRepeats(m.log)
 	every := lookupEvery * cmp.Or(m.cfg.GossipProbe, time.Second)
 	for wait.Sleep(m.ctx, wait.UntilTick(every)) == nil {
 		ips, err := m.lookupOwn(host)
@@ -89,7 +90,7 @@ func (m *Meta) followGossipAddress(run *gossipRun, host string, port int) {
 			continue
 		}
 		if err := m.moveGossip(run, ips[0], port); err != nil {
-			log.warn("failed to start gossip at a new address: retrying", "name", host, "address", ips[0], "error", err)
+			log.Warn("failed to start gossip at a new address: retrying", "name", host, "address", ips[0], "error", err)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/parallel"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -64,7 +65,7 @@ func (m *Meta) checkGossip(ctx context.Context, g *gossip) {
 		peers := m.gossipSeeds()
 		names := slices.Sorted(maps.Keys(peers))
 		results := make([]gossipCheck, len(names))
-		inParallel(len(names), func(i int) {
+		parallel.Each(len(names), func(i int) {
 			results[i] = m.checkGossipPort(g, names[i], peers[names[i]], checks[names[i]])
 		})
 		checks = map[vtop.NodeName]gossipCheck{}

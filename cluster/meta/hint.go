@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/parallel"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
@@ -138,7 +139,7 @@ func (m *Meta) poll(s *server, skip []raft.ServerID) (c chances, late []raft.Ser
 	ctx, cancel := context.WithTimeout(m.ctx, pollTimeout)
 	defer cancel()
 	answers, timedOut := make([]probeResult, len(voters)), make([]bool, len(voters))
-	inParallel(len(voters), func(i int) {
+	parallel.Each(len(voters), func(i int) {
 		if i != self && !slices.Contains(skip, voters[i].ID) {
 			answers[i] = m.probe(ctx, voters[i].ID)
 			timedOut[i] = !answers[i].alive && ctx.Err() != nil
@@ -214,7 +215,7 @@ func (m *Meta) OthersFormMajority() bool {
 	voters := len(others) + 1
 	majority := int32(voters/2 + 1)
 	var count atomic.Int32
-	inParallel(len(others), func(i int) {
+	parallel.Each(len(others), func(i int) {
 		if m.probe(ctx, others[i].ID).alive && count.Add(1) == majority {
 			cancel()
 		}

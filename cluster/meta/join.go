@@ -13,6 +13,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/loglimit"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
@@ -31,7 +32,7 @@ var errRestart = errors.New("restart this node")
 
 // register asks the Raft leader to register this start of the node until it succeeds.
 func (m *Meta) register() error {
-	return m.retry(func(log *repeatLog) (bool, error) {
+	return m.retry(func(log *loglimit.Repeats) (bool, error) {
 		resp, err := m.joinAnywhere()
 		if err != nil {
 			m.waitFor(log, "waiting to be registered with the cluster", "reason", err.Error())
@@ -41,7 +42,7 @@ func (m *Meta) register() error {
 	})
 }
 
-func (m *Meta) joinAnswer(resp *peerpb.JoinResponse, log *repeatLog) (done bool, err error) {
+func (m *Meta) joinAnswer(resp *peerpb.JoinResponse, log *loglimit.Repeats) (done bool, err error) {
 	self := m.cfg.Who.Self()
 	if level := fsm.Level(resp.GetFeatureLevel()); level > fsm.LevelMax {
 		return true, fmt.Errorf("the cluster %w; upgrade this node", feature.NewerLevel(level))

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/parallel"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
@@ -214,7 +215,7 @@ func (m *Meta) TransferLeadership(ctx context.Context) error {
 func (m *Meta) transferTarget(ctx context.Context, s *server) (raft.Server, error) {
 	servers := m.otherVoters(s)
 	results := make([]probeResult, len(servers))
-	inParallel(len(servers), func(i int) { results[i] = m.probe(ctx, servers[i].ID) })
+	parallel.Each(len(servers), func(i int) { results[i] = m.probe(ctx, servers[i].ID) })
 	best := -1
 	for i, r := range results {
 		if r.alive && (best < 0 || r.applied > results[best].applied) {

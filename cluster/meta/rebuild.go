@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
+	"github.com/vtop-log/vtop/loglimit"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
@@ -29,7 +30,7 @@ func (m *Meta) rebuild() error {
 	if damage := m.db().Damage; damage != nil {
 		reason = damage.Error()
 	}
-	err := m.retry(func(log *repeatLog) (bool, error) {
+	err := m.retry(func(log *loglimit.Repeats) (bool, error) {
 		if m.othersCommit() {
 			return true, m.refuseIfCopy() // the leader knows the registered address of this node
 		}

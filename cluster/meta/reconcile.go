@@ -10,8 +10,10 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/parallel"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/loglimit"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -228,7 +230,7 @@ type watcher struct {
 	// claims is when a claimant was first found not to answer, by its data directory.
 	claims map[vtop.StorageID]time.Time
 	// lastCopies logs why a claimant is not admitted yet.
-	lastCopies *repeatLog
+	lastCopies *loglimit.Repeats
 	health     map[raft.ServerID]probeResult
 	// applied is the index that this node had applied at the last check. A node that has reached it by now keeps
 	// up.
@@ -264,7 +266,7 @@ func (m *Meta) reconcileLoop(s *server) {
 		if w.term != term {
 			w = watcher{term: term, looks: map[raft.ServerID]int{}, since: map[vtop.NodeName]absence{},
 				claims:     map[vtop.StorageID]time.Time{},
-				lastCopies: &repeatLog{log: m.log}}
+				lastCopies: loglimit.NewRepeats(m.log)}
 		}
 		for last := noChange; m.ctx.Err() == nil; {
 			// look is slow if a node does not answer. Skip it between adding a new voter and demoting the old one.
@@ -327,7 +329,7 @@ func (c change) propose(r *raft.Raft, index uint64) raft.Future {
 func (m *Meta) look(w *watcher) {
 	nodes := slices.Collect(m.machine.State().Nodes())
 	results := make([]probeResult, len(nodes))
-	inParallel(len(nodes), func(i int) { results[i] = m.probe(m.ctx, raft.ServerID(nodes[i].RaftID)) })
+	parallel.Each(len(nodes), func(i int) { results[i] = m.probe(m.ctx, raft.ServerID(nodes[i].RaftID)) })
 	w.health = map[raft.ServerID]probeResult{}
 	for i, n := range nodes {
 		w.health[raft.ServerID(n.RaftID)] = results[i]

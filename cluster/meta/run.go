@@ -10,6 +10,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/loglimit"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -87,7 +88,7 @@ func (m *Meta) gossipSeeds() map[vtop.NodeName]string {
 }
 
 func (m *Meta) hearGossip(ctx context.Context, g *gossip) {
-	log := &repeatLog{log: m.log}
+	log := loglimit.NewRepeats(m.log)
 	for {
 		select {
 		case <-ctx.Done():
@@ -95,7 +96,7 @@ func (m *Meta) hearGossip(ctx context.Context, g *gossip) {
 		case e := <-g.events:
 			if e.conflict {
 				if e.alive {
-					log.warn("another node uses this node's name, with another data directory or with a copy of this one",
+					log.Warn("another node uses this node's name, with another data directory or with a copy of this one",
 						"name", string(e.meta.Name), "theirs", e.meta.Storage.String(), "at", e.addr,
 						"ours", g.self.Storage.String())
 				}

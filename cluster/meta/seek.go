@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/parallel"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
@@ -15,9 +16,8 @@ import (
 const (
 	// askTimeout limits one request to one peer.
 	askTimeout = 1500 * time.Millisecond
-	// maxParallelAsks limits the requests in flight, and maxTargets the peers in one round.
-	maxParallelAsks = 16
-	maxTargets      = 128
+	// maxTargets limits the peers in one round.
+	maxTargets = 128
 )
 
 // answer is the result of an Identify request to one address.
@@ -92,7 +92,7 @@ func (m *Meta) targets(servers []raft.Server) []answer {
 // node's address.
 func (m *Meta) seek(ctx context.Context, servers ...raft.Server) []answer {
 	out := m.targets(servers)
-	inParallel(len(out), func(i int) {
+	parallel.Each(len(out), func(i int) {
 		if a := &out[i]; !a.self {
 			a.resp, a.err = m.ask(ctx, transport.Target{Addr: a.addr})
 		}

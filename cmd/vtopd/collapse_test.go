@@ -14,6 +14,9 @@ import (
 	"github.com/vtop-log/vtop/audit"
 )
 
+// The limits of loglimit.Collapse. It is tested here because it reads the lines that this program's logger formats.
+const collapseFor, collapseGrace, collapseLines = time.Minute, 10 * time.Second, 1000
+
 // logged runs a scenario against a node's logger, and returns the lines without timestamps.
 func logged(t *testing.T, format string, story func(log hclog.Logger, pass func(time.Duration), done func())) []string {
 	t.Helper()

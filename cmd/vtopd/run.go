@@ -27,6 +27,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/kafka"
+	"github.com/vtop-log/vtop/loglimit"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport/adminapi"
 	"github.com/vtop-log/vtop/transport/tlsid"
@@ -79,8 +80,8 @@ func run(ctx context.Context, c config) error {
 
 // loggerTo creates the logger of the process. Call flush before exiting, to write the counts of suppressed lines.
 func loggerTo(out io.Writer, c config, now func() time.Time) (log hclog.Logger, flush func()) {
-	sink := newCollapse(plain.Writer{Out: out, JSON: c.logFormat == "json"}, c.logFormat == "json", now)
-	return newLogger(sink, hclog.LevelFromString(c.logLevel), c), sink.flush
+	sink := loglimit.NewCollapse(plain.Writer{Out: out, JSON: c.logFormat == "json"}, c.logFormat == "json", now)
+	return newLogger(sink, hclog.LevelFromString(c.logLevel), c), sink.Flush
 }
 
 // auditLoggerTo creates the logger of the audit trail. It ignores --log-level, and does not suppress repeated lines.

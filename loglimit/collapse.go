@@ -1,4 +1,4 @@
-package main
+package loglimit
 
 import (
 	"bytes"
@@ -21,11 +21,11 @@ const (
 	collapseLines = 1000
 )
 
-// collapse is the output of a node's log. It counts a line instead of writing it if a line with the same message and
+// Collapse is the output of a node's log. It counts a line instead of writing it if a line with the same message and
 // fields was written less than a minute ago. After that minute, the count is written with the next duplicate, or
-// before the next other line. Debug lines are suppressed only if they match noisyMessage. It is safe for concurrent
-// use.
-type collapse struct {
+// before the next other line. Debug lines are suppressed only if they are among the lines that Raft repeats. It is
+// safe for concurrent use.
+type Collapse struct {
 	out  io.Writer
 	json bool
 	now  func() time.Time
@@ -45,15 +45,16 @@ type loggedLine struct {
 	times int
 }
 
-func newCollapse(out io.Writer, json bool, now func() time.Time) *collapse {
-	return &collapse{out: out, json: json, now: now, recent: map[string]*loggedLine{}}
+// NewCollapse returns a Collapse that writes to out. json says whether the lines are JSON. Call Flush at the end.
+func NewCollapse(out io.Writer, json bool, now func() time.Time) *Collapse {
+	return &Collapse{out: out, json: json, now: now, recent: map[string]*loggedLine{}}
 }
 
 // Write implements io.Writer, for output that has no level.
-func (c *collapse) Write(p []byte) (int, error) { return c.LevelWrite(hclog.NoLevel, p) }
+func (c *Collapse) Write(p []byte) (int, error) { return c.LevelWrite(hclog.NoLevel, p) }
 
 // LevelWrite implements hclog.LevelWriter: p is one line.
-func (c *collapse) LevelWrite(level hclog.Level, p []byte) (int, error) {
+func (c *Collapse) LevelWrite(level hclog.Level, p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.now()
@@ -84,15 +85,15 @@ func (c *collapse) LevelWrite(level hclog.Level, p []byte) (int, error) {
 	return len(p), nil
 }
 
-// flush writes the counts of all suppressed lines.
-func (c *collapse) flush() {
+// Flush writes the counts of all suppressed lines.
+func (c *Collapse) Flush() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.forgetLocked(c.now(), 0)
 }
 
 // forgetLocked removes expired lines, and the oldest lines above the limit. It writes their repeat counts.
-func (c *collapse) forgetLocked(now time.Time, limit int) {
+func (c *Collapse) forgetLocked(now time.Time, limit int) {
 	for len(c.order) > 0 && (len(c.order) > limit || now.Sub(c.order[0].at) >= collapseFor+collapseGrace) {
 		s := c.order[0]
 		c.order = c.order[1:]
@@ -116,7 +117,7 @@ var (
 )
 
 // words returns the text that duplicates of a line have in common: usually the line without its timestamp.
-func (c *collapse) words(p []byte) (words string, noisy bool) {
+func (c *Collapse) words(p []byte) (words string, noisy bool) {
 	if bytes.Contains(p, []byte("failed to ")) { // much faster than the regular expression
 		if m := noisyMessage.FindSubmatch(p); m != nil {
 			return string(m[1]) + string(peerField.Find(p)), true
@@ -132,7 +133,7 @@ func (c *collapse) words(p []byte) (words string, noisy bool) {
 }
 
 // counted adds the repeat count to a line.
-func (c *collapse) counted(p []byte, times int) []byte {
+func (c *Collapse) counted(p []byte, times int) []byte {
 	line := bytes.TrimSuffix(p, []byte("\n"))
 	if c.json {
 		return fmt.Appendf(nil, "%s,\"repeated\":%d}\n", bytes.TrimSuffix(line, []byte("}")), times)
