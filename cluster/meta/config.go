@@ -15,6 +15,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/rollback"
+	"github.com/vtop-log/vtop/cluster/meta/internal/gossip"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport"
@@ -143,7 +144,7 @@ func (c *Config) complete() error {
 	case c.BootstrapExpect > 1 && len(c.Join) == 0:
 		return fmt.Errorf("--bootstrap-expect %d needs --join with the peer addresses of the nodes", c.BootstrapExpect)
 	}
-	if _, _, err := splitHostPort(c.Addresses.Peer); err != nil {
+	if _, _, err := gossip.SplitHostPort(c.Addresses.Peer); err != nil {
 		return fmt.Errorf("peer address: %w", err)
 	}
 	if err := c.completeJoin(); err != nil {
@@ -161,7 +162,7 @@ func (c *Config) completeJoin() error {
 		if _, _, err := net.SplitHostPort(a); err != nil {
 			a = net.JoinHostPort(strings.Trim(a, "[]"), defaultPeerPort)
 		}
-		if _, _, err := splitHostPort(a); err != nil {
+		if _, _, err := gossip.SplitHostPort(a); err != nil {
 			return fmt.Errorf("join: %w", err)
 		}
 		if !slices.Contains(join, a) {

@@ -16,7 +16,7 @@
 //
 // Raft servers are identified by id, not by address. The id is created together with raft.db and stored in it, so a
 // node that lost its raft.db is a new server. The addresses of servers are stored in the book (book.go). An address is
-// stored only after the server has answered there (address.go). Gossip only suggests addresses (gossip.go).
+// stored only after the server has answered there (address.go). Gossip only suggests addresses (package gossip).
 //
 // The package does not end the process. Fatal returns an error after which the process must exit, and LogStall shows
 // whether the disk of Raft's log hangs.

@@ -1,13 +1,11 @@
 package meta
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -208,25 +206,6 @@ func TestMeta_StuckLeadershipTransferTimesOut(t *testing.T) {
 			t.Fatal("a stuck leadership transfer did not time out")
 		}
 	})
-}
-
-// After a long partition, no node has any other in its list of members. So nodes must never stop calling the
-// seeds (H3).
-func TestGossip_NeverStopsCallingSeeds(t *testing.T) {
-	here, there := transporttest.FreeAddr(t), transporttest.FreeAddr(t)
-	a := startTestGossip(t, "a", here)
-	ctx, cancel := context.WithCancel(t.Context())
-	var asked atomic.Int64
-	var done sync.WaitGroup
-	done.Go(func() {
-		a.rejoin(ctx, func() map[vtop.NodeName]string { asked.Add(1); return map[vtop.NodeName]string{"b": there} })
-	})
-	defer done.Wait()
-	defer cancel()
-	w := &world{t: t}
-	w.until("the seed to be called in vain", func() bool { return asked.Load() >= 2 })
-	b := startTestGossip(t, "b", there) // it has no seeds to call
-	w.until("both to know each other", func() bool { return len(a.members()) == 2 && len(b.members()) == 2 })
 }
 
 // Nodes are killed around the time of their snapshots, while topics are created through all of them (E5, M4). In

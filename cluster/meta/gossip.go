@@ -1,276 +1,134 @@
 package meta
 
 import (
-	"cmp"
-	"context"
+	"encoding/base64"
 	"fmt"
-	"maps"
-	"net"
-	"slices"
-	"strconv"
-	"sync"
-	"sync/atomic"
-	"time"
+	"path/filepath"
 
-	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/memberlist"
+	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/meta/internal/gossip"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/wait"
+	"github.com/vtop-log/vtop/storage/vfs"
+	"github.com/vtop-log/vtop/transport"
 )
 
-const (
-	// gossipQueue limits the events that wait for the loop. More are dropped and counted; the next push/pull
-	// repeats their contents.
-	gossipQueue = 256
-	// gossipRejoinMin and gossipRejoinMax are the pauses between attempts to reach nodes that are missing in
-	// gossip. The node never stops trying, because after a long partition no other node may be trying any more.
-	gossipRejoinMin = time.Second
-	gossipRejoinMax = 30 * time.Second
-	gossipLeave     = 500 * time.Millisecond
-	// maxGossipMembers limits the members in gossip, and those that join within a minute. A restarted node is
-	// listed twice for a while.
-	maxGossipMembers = 2 * fsm.MaxNodes
-)
-
-// gossip runs memberlist for this node. The label is the cluster id, so that two clusters never merge. The member
-// name is unique for each start of each data directory. Otherwise memberlist would refuse a node with a new
-// address for as long as it remembers the name, and would not report two nodes with the same name. The real node
-// names are in the metadata of the members.
-type gossip struct {
-	list *memberlist.Memberlist
-	log  hclog.Logger
-	// lines receives memberlist's log.
-	lines *gossipLog
-	self  nodeMeta
-	meta  []byte
-
-	events  chan gossipEvent
-	dropped atomic.Uint64
-
-	mu sync.Mutex
-	// alive are the members that memberlist has reported, by member name. memberlist's own list can't be used,
-	// because memberlist modifies the nodes that it returns.
-	alive map[string]nodeMeta
-	// fresh is the number of members that joined since minute.
-	fresh  int
-	minute time.Time
-}
-
-type gossipEvent struct {
-	meta  nodeMeta
-	addr  string
-	alive bool
-	// conflict: another data directory uses this node's name.
-	conflict bool
-}
-
-type gossipConfig struct {
-	cluster       vtop.ClusterID
-	self          nodeMeta
-	bind, adv     string
-	keys          *memberlist.Keyring // nil: not encrypted
-	probeInterval time.Duration
-	log           hclog.Logger
-	// transport replaces the sockets in tests.
-	transport memberlist.Transport
-}
-
-func startGossip(cfg gossipConfig) (*gossip, error) {
-	raw, err := cfg.self.encode()
-	if err != nil {
-		return nil, err
+// startGossip starts gossip if it is enabled. The caller holds startMu.
+func (m *Meta) startGossip() error {
+	if m.cfg.GossipBind == "" || m.cfg.Addresses.Gossip == "" {
+		return nil
 	}
-	g := &gossip{log: cfg.log, lines: newGossipLog(cfg.log), self: cfg.self, meta: raw,
-		events: make(chan gossipEvent, gossipQueue), alive: map[string]nodeMeta{}}
-	mc := memberlist.DefaultLANConfig()
-	mc.Name = cfg.self.member()
-	mc.Label = cfg.cluster.String()
-	mc.Keyring = cfg.keys
-	mc.Delegate, mc.Events, mc.Conflict, mc.Alive = g, g, g, g
-	mc.Transport = cfg.transport
-	mc.Logger = g.lines.standard()
-	mc.LogOutput = nil
-	mc.DeadNodeReclaimTime = time.Millisecond // a member may return with another address: see followGossipAddress
-	mc.TCPTimeout = gossipTCPTimeout
-	mc.EnableCompression = false // the messages are short, and compressing one allocates a table of 64 KiB
-	if cfg.probeInterval > 0 {
-		mc.ProbeInterval, mc.ProbeTimeout = cfg.probeInterval, cfg.probeInterval/2
-	}
-	if err := setGossipAddress(mc, cfg.bind, cfg.adv); err != nil {
-		return nil, err
-	}
-	if g.list, err = memberlist.Create(mc); err != nil {
-		g.lines.counts.Close()
-		return nil, fmt.Errorf("gossip on %s: %w", cfg.bind, err)
-	}
-	return g, nil
-}
-
-func setGossipAddress(mc *memberlist.Config, bind, adv string) (err error) {
-	if mc.BindAddr, mc.BindPort, err = resolve(bind, "0.0.0.0"); err != nil {
-		return fmt.Errorf("gossip address: %w", err)
-	}
-	if adv == "" {
-		mc.AdvertisePort = mc.BindPort
-	} else if mc.AdvertiseAddr, mc.AdvertisePort, err = resolve(adv, ""); err != nil {
-		return fmt.Errorf("advertised gossip address: %w", err)
-	}
-	return nil
-}
-
-func splitHostPort(addr string) (string, int, error) {
-	host, text, err := net.SplitHostPort(addr)
-	if err != nil {
-		return "", 0, err
-	}
-	port, err := strconv.ParseUint(text, 10, 16)
-	if err != nil {
-		return "", 0, fmt.Errorf("%q: port: %w", addr, err)
-	}
-	return host, int(port), nil
-}
-
-// resolve returns the IP address and the port of host:port. An empty host means defaultHost.
-func resolve(addr, defaultHost string) (ip string, port int, err error) {
-	host, port, err := splitHostPort(addr)
-	if err != nil {
-		return "", 0, err
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
-	defer cancel()
-	ips, err := net.DefaultResolver.LookupHost(ctx, cmp.Or(host, defaultHost))
-	if err != nil {
-		return "", 0, err
-	}
-	return ips[0], port, nil
-}
-
-// offer stores whether a member is alive, and passes an event to the loop. It never blocks, because memberlist
-// holds its lock during the call.
-func (g *gossip) offer(n *memberlist.Node, alive bool) {
-	m, err := decodeNodeMeta(n.Meta)
-	if err != nil {
-		return
-	}
-	g.mu.Lock()
-	if alive {
-		g.alive[n.Name] = m
-	} else {
-		delete(g.alive, n.Name)
-	}
-	g.mu.Unlock()
-	conflict := m.Name == g.self.Name && m.Storage != g.self.Storage
-	if m.Name != g.self.Name || conflict {
-		g.send(gossipEvent{meta: m, addr: n.Address(), alive: alive, conflict: conflict})
-	}
-}
-
-func (g *gossip) send(e gossipEvent) {
-	select {
-	case g.events <- e:
-	default:
-		g.dropped.Add(1)
-	}
-}
-
-// NodeMeta implements memberlist.Delegate.
-func (g *gossip) NodeMeta(int) []byte { return g.meta }
-
-// NotifyMsg implements memberlist.Delegate. vtop sends no messages over gossip.
-func (g *gossip) NotifyMsg([]byte) {}
-
-// GetBroadcasts implements memberlist.Delegate.
-func (g *gossip) GetBroadcasts(int, int) [][]byte { return nil }
-
-// LocalState implements memberlist.Delegate.
-func (g *gossip) LocalState(bool) []byte { return nil }
-
-// MergeRemoteState implements memberlist.Delegate.
-func (g *gossip) MergeRemoteState([]byte, bool) {}
-
-// NotifyJoin implements memberlist.EventDelegate.
-func (g *gossip) NotifyJoin(n *memberlist.Node) { g.offer(n, true) }
-
-// NotifyLeave implements memberlist.EventDelegate.
-func (g *gossip) NotifyLeave(n *memberlist.Node) { g.offer(n, false) }
-
-// NotifyUpdate implements memberlist.EventDelegate.
-func (g *gossip) NotifyUpdate(n *memberlist.Node) { g.offer(n, true) }
-
-// NotifyConflict implements memberlist.ConflictDelegate. Two processes have the same data directory and
-// incarnation, so the directory was copied while it was in use.
-func (g *gossip) NotifyConflict(existing, other *memberlist.Node) {
-	if m, err := decodeNodeMeta(other.Meta); err == nil {
-		g.send(gossipEvent{meta: m, addr: other.Address() + " and " + existing.Address(), alive: true, conflict: true})
-	}
-}
-
-// NotifyAlive implements memberlist.AliveDelegate. It refuses members without valid metadata, and more members
-// than a cluster can have: if gossip is not encrypted, anyone can invent members.
-func (g *gossip) NotifyAlive(n *memberlist.Node) error {
-	m, err := decodeNodeMeta(n.Meta)
+	g, err := gossip.Start(m.ctx, gossip.Config{
+		Cluster: m.cfg.Who.Self().Cluster, Self: m.nodeMeta, Bind: m.cfg.GossipBind, Advertise: m.cfg.Addresses.Gossip,
+		Keys: m.gossipKeys, Probe: m.cfg.GossipProbe, Seeds: m.gossipSeeds, Running: m.runsGossip, Seen: m.seenInGossip,
+		LookupHost: m.cfg.lookupHost, Log: m.log,
+	})
 	if err != nil {
 		return err
 	}
-	if n.Name != m.member() {
-		return fmt.Errorf("gossip: member %q describes itself as %q", n.Name, m.member())
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if _, known := g.alive[n.Name]; known || m == g.self {
-		return nil
-	}
-	if now := time.Now(); now.Sub(g.minute) >= time.Minute {
-		g.minute, g.fresh = now, 0
-	}
-	if g.fresh >= maxGossipMembers || len(g.alive) >= maxGossipMembers {
-		return fmt.Errorf("gossip: too many members: %d, of which %d joined in the last minute; at most %d of each",
-			len(g.alive), g.fresh, maxGossipMembers)
-	}
-	g.fresh++
+	m.gossip.Store(g)
+	m.group.Go(g.Run)
 	return nil
 }
 
-// members returns the members that are alive, including this node.
-func (g *gossip) members() []nodeMeta {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return slices.Collect(maps.Values(g.alive))
+// gossipSeeds returns the gossip addresses of all other known nodes.
+func (m *Meta) gossipSeeds() map[vtop.NodeName]string {
+	out := map[vtop.NodeName]string{}
+	for _, p := range m.book.list() {
+		if p.Name != m.name() && p.Addresses.Gossip != "" {
+			out[p.Name] = p.Addresses.Gossip
+		}
+	}
+	for n := range m.machine.State().Nodes() {
+		if n.Name == m.name() || n.State == fsm.NodeGone {
+			delete(out, n.Name)
+		} else if a, ok := m.NodeAddress(n.Name); ok && a.Gossip != "" {
+			out[n.Name] = a.Gossip
+		}
+	}
+	return out
 }
 
-// rejoin contacts the nodes that are missing in gossip, until ctx ends.
-func (g *gossip) rejoin(ctx context.Context, seeds func() map[vtop.NodeName]string) {
-	pause := wait.Backoff{Min: gossipRejoinMin, Max: gossipRejoinMax}
-	for {
-		missing := seeds()
-		for _, m := range g.members() {
-			delete(missing, m.Name)
-		}
-		next := gossipRejoinMax
-		if len(missing) > 0 {
-			n, err := g.list.Join(slices.Collect(maps.Values(missing)))
-			if n > 0 {
-				pause.Reset()
-			} else if err != nil {
-				g.log.Debug("failed to reach nodes by gossip", "nodes", missing, "error", err)
-			}
-			next = pause.Next()
-		}
-		if wait.Sleep(ctx, next) != nil {
-			return
-		}
+// runsGossip reports whether a node answers on its peer port, and has already started gossip.
+func (m *Meta) runsGossip(name vtop.NodeName) bool {
+	at, ok := m.NodeAddress(name)
+	if !ok {
+		return false
+	}
+	resp, err := m.identify(m.ctx, transport.Target{Name: name, Addr: at.Peer})
+	return err == nil && resp.GetCaughtUp()
+}
+
+func (m *Meta) nodeMeta() gossip.NodeMeta {
+	self := m.cfg.Who.Self()
+	return gossip.NodeMeta{
+		Name: self.Name, Storage: self.Storage, Incarnation: self.Incarnation,
+		ServerID: string(m.db().ServerID), Peer: m.cfg.Addresses.Peer,
 	}
 }
 
-// close leaves gossip and stops it. It waits at most a second.
-func (g *gossip) close() {
-	if err := g.list.Leave(gossipLeave); err != nil {
-		g.log.Debug("failed to leave gossip", "error", err)
+// seenInGossip has the address of a member checked, if the member is in the Raft configuration.
+func (m *Meta) seenInGossip(n gossip.NodeMeta) {
+	if id := raft.ServerID(n.ServerID); m.isMember(id) {
+		m.consider(candidate{name: n.Name, server: id, addr: n.Peer}, true)
 	}
-	if err := g.list.Shutdown(); err != nil {
-		g.log.Debug("failed to stop gossip", "error", err)
+}
+
+// GossipFault is a gossip port that does not answer this node, although the peer port of the same node does.
+type GossipFault struct {
+	Node    vtop.NodeName
+	Address string
+	// UDP and TCP say which of the two fail.
+	UDP, TCP bool
+	// Reason is the last error.
+	Reason string
+}
+
+// GossipFaults returns the gossip ports that this node can't reach, sorted by node name.
+func (m *Meta) GossipFaults() (out []GossipFault) {
+	if g := m.gossip.Load(); g != nil {
+		for _, f := range g.Faults() {
+			out = append(out, GossipFault(f))
+		}
 	}
-	g.lines.counts.Close()
+	return out
+}
+
+// ErrGossipKey: this node can't use the key or take this step. Nothing has changed.
+var ErrGossipKey = gossip.ErrKey
+
+// KeyStep is one step of a rotation of the gossip key. All nodes take a step before any node takes the next one,
+// so that all nodes can always read each other's messages. Each step can be repeated.
+type KeyStep string
+
+// The steps, in their order.
+const (
+	// KeyAdd makes a node accept the new key.
+	KeyAdd = KeyStep(gossip.KeyAdd)
+	// KeyUse makes it encrypt with the new key.
+	KeyUse = KeyStep(gossip.KeyUse)
+	// KeyRetire makes it accept only the new key.
+	KeyRetire = KeyStep(gossip.KeyRetire)
+)
+
+// KeepsGossipKey reports whether the state directory has the gossip key of a rotation. The node then needs no
+// --gossip-key.
+func KeepsGossipKey(fsys vfs.FS, stateDir string) bool {
+	_, err := fsys.Stat(filepath.Join(stateDir, gossip.KeysFile))
+	return err == nil
+}
+
+// ChangeGossipKey takes one step of a rotation of the gossip key. The key is in base64. An error that matches
+// ErrGossipKey explains why the step is not possible.
+func (m *Meta) ChangeGossipKey(step KeyStep, key string) error {
+	raw, err := base64.StdEncoding.DecodeString(key)
+	if err != nil {
+		return fmt.Errorf("%w: want base64: %w", ErrGossipKey, err)
+	}
+	if err := m.gossipKeys.Change(gossip.KeyStep(step), raw); err != nil {
+		return err
+	}
+	m.log.Info("gossip key changed", "step", string(step), "key_sha256", gossip.Fingerprint(raw))
+	return nil
 }

@@ -1,139 +1,39 @@
 package meta
 
 import (
-	"bytes"
-	"fmt"
-	"io"
-	"net"
-	"strings"
-	"sync"
+	"context"
+	"errors"
+	"sync/atomic"
 	"testing"
-	"time"
-
-	"github.com/hashicorp/go-hclog"
-
-	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/transport/transporttest"
 )
 
-// startTestGossip runs the gossip of a node until the test ends.
-func startTestGossip(t *testing.T, name vtop.NodeName, addr string) *gossip {
-	t.Helper()
-	g, err := startGossip(gossipConfig{
-		cluster: vtop.ClusterID{1}, self: nodeMeta{Name: name, Storage: vtop.StorageID{name[0]}, Incarnation: 1,
-			ServerID: "s", Peer: "127.0.0.1:1"},
-		bind: addr, probeInterval: 100 * time.Millisecond, log: hclog.NewNullLogger(),
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(g.close)
-	return g
-}
-
-// The list of members is read while nodes update their metadata. memberlist modifies the objects that it returns.
-// The race detector would report unsafe access.
-func TestGossip_MembersDuringUpdates(t *testing.T) {
-	there := transporttest.FreeAddr(t)
-	a, b := startTestGossip(t, "a", there), startTestGossip(t, "b", transporttest.FreeAddr(t))
-	if _, err := b.list.Join([]string{there}); err != nil {
-		t.Fatal(err)
-	}
-	w := &world{t: t}
-	w.until("both to know each other", func() bool { return len(a.members()) == 2 && len(b.members()) == 2 })
-	stop := make(chan struct{})
-	var reader sync.WaitGroup
-	reader.Go(func() {
-		for {
-			select {
-			case <-stop:
-				return
-			default:
+// A node starts before the name service knows its new address. It listens on 127.0.0.1, and nothing listens on its old
+// address.
+func TestGossip_FollowsTheNodesOwnName(t *testing.T) {
+	for name, old := range map[string][]string{"the name has the old address": {"127.0.0.2"}, "it has none": nil} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 2, "a", "b")
+			a, b := w.box("a"), w.box("b")
+			var updated atomic.Bool
+			w.gossip, w.tune = true, func(cfg *Config) {
+				cfg.lookupHost = func(context.Context, string) ([]string, error) {
+					switch {
+					case updated.Load() || cfg.Who.Self().Name != "a":
+						return []string{"127.0.0.1"}, nil
+					case old == nil:
+						return nil, errors.New("no such host")
+					}
+					return old, nil
+				}
 			}
-			a.members()
-		}
-	})
-	for range 5 {
-		if err := b.list.UpdateNode(time.Minute); err != nil { // returns after the update was broadcast
-			t.Error(err)
-		}
-	}
-	close(stop)
-	reader.Wait()
-}
-
-// A host that sends invalid data to the gossip port, from a thousand different ports, causes only one log line
-// for each kind of error, with the number of errors.
-func TestGossip_GarbageIsCountedByAddress(t *testing.T) {
-	var out lockedBuffer
-	addr := transporttest.FreeAddr(t)
-	g, err := startGossip(gossipConfig{
-		cluster: vtop.ClusterID{1}, self: nodeMeta{Name: "a", Incarnation: 1, ServerID: "s", Peer: "127.0.0.1:1"},
-		bind: addr, log: hclog.New(&hclog.LoggerOptions{Output: &out, Level: hclog.Info}),
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	garbage := []byte("GET / HTTP/1.1\r\n\r\n")
-	const each = 1000
-	for range each {
-		conn, err := net.Dial("udp", addr)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := conn.Write(garbage); err != nil {
-			t.Fatal(err)
-		}
-		_ = conn.Close()
-		if conn, err = net.Dial("tcp", addr); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := conn.Write(garbage); err != nil {
-			t.Fatal(err)
-		}
-		_, _ = io.Copy(io.Discard, conn) // until it was refused
-		_ = conn.Close()
-	}
-	g.close()
-	text := out.String()
-	if lines := strings.Count(text, "\n"); lines < 2 || lines > 8 {
-		t.Errorf("%d lines for %d connections and as many packets, want 2 to 8:\n%s", lines, each,
-			text[:min(len(text), 4000)])
-	}
-	if !strings.Contains(text, fmt.Sprintf("repeated=%d", each-1)) {
-		t.Errorf("the connections are not counted:\n%s", text[:min(len(text), 4000)])
-	}
-}
-
-type lockedBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *lockedBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *lockedBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
-}
-
-// Text that was chosen by a stranger is not part of a line's kind.
-func TestGossipLog_Kind(t *testing.T) {
-	for text, want := range map[string]string{
-		"failed to receive: EOF from=1.2.3.4:5":                            "failed to receive",
-		"ignoring alive message for 'x y z': gossip: meta of 0 bytes":      "ignoring alive message for",
-		"Got ping for unexpected node abc from=1.2.3.4:5":                  "Got ping for unexpected",
-		"Suspect n1/76746f70/3 has failed, no acks received":               "Suspect",
-		"Push/Pull with n1/76746f70/3 failed: EOF":                         "Push/Pull with",
-		"Marking n1/76746f70/3 as failed, suspect timeout reached (1 peer": "Marking",
-	} {
-		if got := kindOfLine(text); got != want {
-			t.Errorf("%q is of kind %q, want %q", text, got, want)
-		}
+			w.startAll("a", "b")
+			w.joined("a", "b")
+			faults := func() int { return len(a.meta.GossipFaults()) + len(b.meta.GossipFaults()) }
+			w.until("a fault to be reported", func() bool { return faults() > 0 })
+			updated.Store(true)
+			w.until("both nodes to gossip without faults", func() bool {
+				return faults() == 0 && a.meta.Stats()["gossip_members"] == "2" && b.meta.Stats()["gossip_members"] == "2"
+			})
+		})
 	}
 }

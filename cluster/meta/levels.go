@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/meta/internal/gossip"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/feature"
@@ -61,7 +62,7 @@ func FindNewer(raftDir, stateDir string) error {
 	for _, file := range []struct {
 		name    string
 		version uint32
-	}{{clusterFile, clusterVersion}, {bookFile, bookVersion}, {keysFile, keysVersion}} {
+	}{{clusterFile, clusterVersion}, {bookFile, bookVersion}, {gossip.KeysFile, gossip.KeysVersion}} {
 		var head struct{ Version uint32 }
 		path := filepath.Join(stateDir, file.name)
 		if raw, err := vfs.ReadFile(vfs.OS(), path, maxBook); err == nil && json.Unmarshal(raw, &head) == nil &&

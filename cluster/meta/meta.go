@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/meta/internal/gossip"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
@@ -32,18 +33,16 @@ type Meta struct {
 	book    *book
 	// candidates are reported addresses of peers that were not checked yet.
 	candidates *candidates
-	gossipKeys *gossipKeys
-	// gossipFaults are the results of the last round of checkGossip.
-	gossipFaults atomic.Pointer[[]GossipFault]
-	ctx          context.Context
-	cancel       context.CancelCauseFunc
-	group        sync.WaitGroup      // Close waits for it
-	proposals    *semaphore.Weighted // in flight
-	nudge        wait.Signal         // has reconcileLoop look immediately
-	fatal        chan error
-	hints        chan vtop.NodeName
-	copies       copies
-	lastCall     atomic.Pointer[foreignCall]
+	gossipKeys *gossip.Keys
+	ctx        context.Context
+	cancel     context.CancelCauseFunc
+	group      sync.WaitGroup      // Close waits for it
+	proposals  *semaphore.Weighted // in flight
+	nudge      wait.Signal         // has reconcileLoop look immediately
+	fatal      chan error
+	hints      chan vtop.NodeName
+	copies     copies
+	lastCall   atomic.Pointer[foreignCall]
 	// oldPeer is set once a node of release 991e954 was reported in the log.
 	oldPeer atomic.Bool
 	// calling: a node is being asked why it has another Raft server id than expected.
@@ -62,7 +61,7 @@ type Meta struct {
 	// Written by the run loop.
 	stores atomic.Pointer[raftdb.DB]
 	server atomic.Pointer[server]
-	gossip atomic.Pointer[gossip]
+	gossip atomic.Pointer[gossip.Service]
 	// restored is the reason why the disk is an old copy; nil if it is not.
 	restored atomic.Pointer[string]
 	// readyTerm is the term in which this node leads and has applied its barrier; 0 if it does not lead.
@@ -144,10 +143,10 @@ func (m *Meta) openState() (err error) {
 		m.log.Warn("failed to read the known peers", "error", err)
 		err = nil
 	}
-	if m.gossipKeys, err = openGossipKeys(m.cfg.FS, m.cfg.StateDir, m.cfg.gossipKey, m.log); err != nil {
+	if m.gossipKeys, err = gossip.OpenKeys(m.cfg.FS, m.cfg.StateDir, m.cfg.gossipKey, m.log); err != nil {
 		return err
 	}
-	if _, err = m.nodeMeta().encode(); err != nil {
+	if _, err = m.nodeMeta().Encode(); err != nil {
 		return err
 	}
 	m.cfg.Who.update(func(s *transport.Self) { s.ServerID = string(m.db().ServerID) })
@@ -194,10 +193,10 @@ func (m *Meta) close(ctx context.Context) error {
 	}
 	m.cancel(vtop.ErrClosed)
 	m.startMu.Lock() // nothing is started after this, because the context has ended
-	g, s := m.gossip.Swap(nil), m.server.Load()
+	g, s := m.gossip.Load(), m.server.Load()
 	m.startMu.Unlock()
 	if g != nil {
-		g.close()
+		g.Close()
 	}
 	var err error
 	if s != nil {
@@ -276,8 +275,9 @@ func (m *Meta) Stats() map[string]string {
 	out["log_last_write"] = time.Duration(st.LastWrite.Load()).String()
 	out["log_stall"] = st.Stall().String()
 	if g := m.gossip.Load(); g != nil {
-		out["gossip_members"] = fmt.Sprint(g.list.NumMembers())
-		out["gossip_events_dropped"] = fmt.Sprint(g.dropped.Load())
+		if members, dropped, ok := g.Stats(); ok {
+			out["gossip_members"], out["gossip_events_dropped"] = fmt.Sprint(members), fmt.Sprint(dropped)
+		}
 	}
 	return out
 }
@@ -349,11 +349,3 @@ func (m *Meta) NodeAddress(name vtop.NodeName) (fsm.Addresses, bool) {
 func (m *Meta) db() *raftdb.DB { return m.stores.Load() }
 
 func (m *Meta) name() vtop.NodeName { return m.cfg.Who.Self().Name }
-
-func (m *Meta) nodeMeta() nodeMeta {
-	self := m.cfg.Who.Self()
-	return nodeMeta{
-		Name: self.Name, Storage: self.Storage, Incarnation: self.Incarnation,
-		ServerID: string(m.db().ServerID), Peer: m.cfg.Addresses.Peer,
-	}
-}

@@ -199,7 +199,7 @@ func TestMeta_SixNodes(t *testing.T) {
 		voters, all := w.leader().members()
 		return len(voters) == 5 && len(all) == 5
 	})
-	w.until("gossip sees five nodes", func() bool { return w.leader().meta.gossip.Load().list.NumMembers() == 5 })
+	w.until("gossip sees five nodes", func() bool { return w.leader().meta.Stats()["gossip_members"] == "5" })
 }
 
 // A voter that is unreachable for long loses its vote to another node (H6: the live voters always remain a

@@ -10,7 +10,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/loglimit"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -67,46 +66,6 @@ func (m *Meta) start(st clusterState) error {
 	m.group.Go(m.catchUp)
 	m.group.Go(func() { m.housekeeping(s) })
 	return m.startGossip()
-}
-
-// gossipSeeds returns the gossip addresses of all other known nodes.
-func (m *Meta) gossipSeeds() map[vtop.NodeName]string {
-	out := map[vtop.NodeName]string{}
-	for _, p := range m.book.list() {
-		if p.Name != m.name() && p.Addresses.Gossip != "" {
-			out[p.Name] = p.Addresses.Gossip
-		}
-	}
-	for n := range m.machine.State().Nodes() {
-		if n.Name == m.name() || n.State == fsm.NodeGone {
-			delete(out, n.Name)
-		} else if a, ok := m.NodeAddress(n.Name); ok && a.Gossip != "" {
-			out[n.Name] = a.Gossip
-		}
-	}
-	return out
-}
-
-func (m *Meta) hearGossip(ctx context.Context, g *gossip) {
-	log := loglimit.NewRepeats(m.log)
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case e := <-g.events:
-			if e.conflict {
-				if e.alive {
-					log.Warn("another node uses this node's name, with another data directory or with a copy of this one",
-						"name", string(e.meta.Name), "theirs", e.meta.Storage.String(), "at", e.addr,
-						"ours", g.self.Storage.String())
-				}
-				continue
-			}
-			if id := raft.ServerID(e.meta.ServerID); e.alive && m.isMember(id) {
-				m.consider(candidate{name: e.meta.Name, server: id, addr: e.meta.Peer}, true)
-			}
-		}
-	}
 }
 
 // catchUp sets caughtUp when this node has applied what the Raft leader had applied after a barrier in its own

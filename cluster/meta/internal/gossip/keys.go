@@ -1,9 +1,8 @@
-package meta
+package gossip
 
 import (
 	"bytes"
 	"crypto/sha256"
-	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
@@ -20,16 +19,20 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
+// The file in the state directory that has the keys after a rotation, and the version of its format.
 const (
-	keysFile    = "gossip-keys.json"
-	keysVersion = 1
-	maxKeysFile = 64 << 10
-	// maxGossipKeys limits the keys that a node accepts at the same time. An unfinished rotation leaves two.
-	maxGossipKeys = 8
+	KeysFile    = "gossip-keys.json"
+	KeysVersion = 1
 )
 
-// ErrGossipKey: this node can't use the key or take this step. Nothing has changed.
-var ErrGossipKey = errors.New("gossip key")
+const (
+	maxKeysFile = 64 << 10
+	// maxKeys limits the keys that a node accepts at the same time. An unfinished rotation leaves two.
+	maxKeys = 8
+)
+
+// ErrKey: this node can't use the key or take this step. Nothing has changed.
+var ErrKey = errors.New("gossip key")
 
 // KeyStep is one step of a rotation of the gossip key. All nodes take a step before any node takes the next one,
 // so that all nodes can always read each other's messages. Each step can be repeated.
@@ -45,9 +48,9 @@ const (
 	KeyRetire KeyStep = "retire"
 )
 
-// gossipKeys has the keys that this node accepts; the first one is used to encrypt. After a rotation they are
+// Keys has the keys that this node accepts; the first one is used to encrypt. After a rotation they are
 // stored in StateDir, so that a restart does not return to the key of --gossip-key.
-type gossipKeys struct {
+type Keys struct {
 	fs   vfs.FS
 	path string
 	// configured is the SHA-256 of the last --gossip-key in the configuration.
@@ -65,11 +68,11 @@ type keysState struct {
 	Keys [][]byte `json:"keys"`
 }
 
-// openGossipKeys reads the stored keys of the last rotation. They are used if --gossip-key has not changed since
+// OpenKeys reads the stored keys of the last rotation. They are used if --gossip-key has not changed since
 // then, is one of them, or is missing. Any other --gossip-key is a decision of the operator to give all nodes a
 // new key with a restart.
-func openGossipKeys(fsys vfs.FS, dir string, configured []byte, log hclog.Logger) (*gossipKeys, error) {
-	k := &gossipKeys{fs: fsys, path: filepath.Join(dir, keysFile), configured: sha256Hex(configured)}
+func OpenKeys(fsys vfs.FS, dir string, configured []byte, log hclog.Logger) (*Keys, error) {
+	k := &Keys{fs: fsys, path: filepath.Join(dir, KeysFile), configured: sha256Hex(configured)}
 	keys := [][]byte{configured}
 	raw, err := vfs.ReadFile(fsys, k.path, maxKeysFile)
 	switch {
@@ -80,7 +83,7 @@ func openGossipKeys(fsys vfs.FS, dir string, configured []byte, log hclog.Logger
 		return nil, err
 	default:
 		var st keysState
-		if err := json.Unmarshal(raw, &st); err != nil || st.Version != keysVersion || len(st.Keys) == 0 {
+		if err := json.Unmarshal(raw, &st); err != nil || st.Version != KeysVersion || len(st.Keys) == 0 {
 			return nil, fmt.Errorf("%s: can't be read (version %d, %d keys, %v): remove it, and start with the --gossip-key "+
 				"that the other nodes use now",
 				k.path, st.Version, len(st.Keys), err)
@@ -100,28 +103,21 @@ func openGossipKeys(fsys vfs.FS, dir string, configured []byte, log hclog.Logger
 	return k, err
 }
 
-// KeepsGossipKey reports whether the state directory has the gossip key of a rotation. The node then needs no
-// --gossip-key.
-func KeepsGossipKey(fsys vfs.FS, stateDir string) bool {
-	_, err := fsys.Stat(filepath.Join(stateDir, keysFile))
-	return err == nil
-}
-
 func sha256Hex(b []byte) string {
 	sum := sha256.Sum256(b)
 	return hex.EncodeToString(sum[:])
 }
 
-// change takes one step of a rotation. The new keys are written to disk before they are used.
-func (k *gossipKeys) change(step KeyStep, key []byte) error {
+// Change takes one step of a rotation. The new keys are written to disk before they are used.
+func (k *Keys) Change(step KeyStep, key []byte) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.ring == nil {
 		return fmt.Errorf("%w: gossip is not encrypted on this node: set the same --gossip-key on every node, and restart "+
-			"them one after the other", ErrGossipKey)
+			"them one after the other", ErrKey)
 	}
 	if err := memberlist.ValidateKey(key); err != nil {
-		return fmt.Errorf("%w: %d bytes, want 16, 24 or 32", ErrGossipKey, len(key))
+		return fmt.Errorf("%w: %d bytes, want 16, 24 or 32", ErrKey, len(key))
 	}
 	old := k.ring.GetKeys()
 	others := slices.DeleteFunc(slices.Clone(old), func(o []byte) bool { return bytes.Equal(o, key) })
@@ -130,25 +126,34 @@ func (k *gossipKeys) change(step KeyStep, key []byte) error {
 	switch {
 	case step == KeyAdd && known:
 		return nil
-	case step == KeyAdd && len(old) >= maxGossipKeys:
-		return fmt.Errorf("%w: the node already accepts %d keys, at most %d", ErrGossipKey, len(old), maxGossipKeys)
+	case step == KeyAdd && len(old) >= maxKeys:
+		return fmt.Errorf("%w: the node already accepts %d keys, at most %d", ErrKey, len(old), maxKeys)
 	case step == KeyAdd:
 		next = append(others, key)
 	case !known:
-		return fmt.Errorf("%w: step %q needs a key that was added before", ErrGossipKey, step)
+		return fmt.Errorf("%w: step %q needs a key that was added before", ErrKey, step)
 	case step == KeyUse:
 		next = append(next, others...)
 	case step != KeyRetire:
-		return fmt.Errorf("%w: unknown step %q", ErrGossipKey, step)
+		return fmt.Errorf("%w: unknown step %q", ErrKey, step)
 	}
-	if err := writeJSON(k.fs, k.path, keysState{Version: keysVersion, Configured: k.configured, Keys: next}); err != nil {
+	if err := k.store(next); err != nil {
 		return fmt.Errorf("store the gossip keys: %w: %w", vtop.ErrStorage, err)
 	}
 	return k.install(old, next)
 }
 
+// store atomically replaces the file.
+func (k *Keys) store(keys [][]byte) error {
+	raw, err := json.MarshalIndent(keysState{Version: KeysVersion, Configured: k.configured, Keys: keys}, "", "  ")
+	if err != nil {
+		return err
+	}
+	return vfs.WriteFileAtomic(k.fs, k.path, append(raw, '\n'))
+}
+
 // install changes the keyring from old to next. memberlist may read the keyring at any time.
-func (k *gossipKeys) install(old, next [][]byte) error {
+func (k *Keys) install(old, next [][]byte) error {
 	for _, key := range next {
 		if err := k.ring.AddKey(key); err != nil {
 			return err
@@ -168,16 +173,5 @@ func (k *gossipKeys) install(old, next [][]byte) error {
 	return nil
 }
 
-// ChangeGossipKey takes one step of a rotation of the gossip key. The key is in base64. An error that matches
-// ErrGossipKey explains why the step is not possible.
-func (m *Meta) ChangeGossipKey(step KeyStep, key string) error {
-	raw, err := base64.StdEncoding.DecodeString(key)
-	if err != nil {
-		return fmt.Errorf("%w: want base64: %w", ErrGossipKey, err)
-	}
-	if err := m.gossipKeys.change(step, raw); err != nil {
-		return err
-	}
-	m.log.Info("gossip key changed", "step", string(step), "key_sha256", sha256Hex(raw)[:16])
-	return nil
-}
+// Fingerprint returns a text that identifies a key in logs, without revealing it.
+func Fingerprint(key []byte) string { return sha256Hex(key)[:16] }

@@ -1,4 +1,4 @@
-package meta
+package gossip
 
 import (
 	"encoding/binary"
@@ -9,7 +9,7 @@ import (
 	"github.com/vtop-log/vtop"
 )
 
-// nodeMeta is a node's description of itself in gossip. It is sufficient to find the node, but grants no rights.
+// NodeMeta is a node's description of itself in gossip. It is sufficient to find the node, but grants no rights.
 //
 //	byte     version (1)
 //	16 bytes storage id
@@ -17,7 +17,7 @@ import (
 //	3 times  length byte, then that many bytes: name, Raft server id, peer address
 //
 // memberlist panics if it exceeds 512 bytes, so the length is checked at the start of the node.
-type nodeMeta struct {
+type NodeMeta struct {
 	Name        vtop.NodeName
 	Storage     vtop.StorageID
 	Incarnation vtop.Incarnation
@@ -31,11 +31,12 @@ const (
 )
 
 // member returns the node's name in memberlist. It is different for each start of each data directory.
-func (m nodeMeta) member() string {
+func (m NodeMeta) member() string {
 	return fmt.Sprintf("%s/%s/%d", m.Name, m.Storage.String()[:8], m.Incarnation)
 }
 
-func (m nodeMeta) encode() ([]byte, error) {
+// Encode fails if the description is too long for memberlist.
+func (m NodeMeta) Encode() ([]byte, error) {
 	out := make([]byte, 0, nodeMetaFixed+3+len(m.Name)+len(m.ServerID)+len(m.Peer))
 	out = append(out, nodeMetaVersion)
 	out = append(out, m.Storage[:]...)
@@ -55,8 +56,8 @@ func (m nodeMeta) encode() ([]byte, error) {
 	return out, nil
 }
 
-func decodeNodeMeta(raw []byte) (nodeMeta, error) {
-	var m nodeMeta
+func decodeNodeMeta(raw []byte) (NodeMeta, error) {
+	var m NodeMeta
 	if len(raw) < nodeMetaFixed || len(raw) > memberlist.MetaMaxSize {
 		return m, fmt.Errorf("gossip: meta of %d bytes, want %d to %d", len(raw), nodeMetaFixed, memberlist.MetaMaxSize)
 	}
@@ -69,14 +70,14 @@ func decodeNodeMeta(raw []byte) (nodeMeta, error) {
 	var texts [3]string
 	for i := range texts {
 		if len(rest) < 1 || len(rest) < 1+int(rest[0]) {
-			return nodeMeta{}, fmt.Errorf("gossip: meta is cut short")
+			return NodeMeta{}, fmt.Errorf("gossip: meta is cut short")
 		}
 		texts[i] = string(rest[1 : 1+int(rest[0])])
 		rest = rest[1+int(rest[0]):]
 	}
 	m.Name, m.ServerID, m.Peer = vtop.NodeName(texts[0]), texts[1], texts[2]
 	if m.Name == "" {
-		return nodeMeta{}, fmt.Errorf("gossip: meta without a name")
+		return NodeMeta{}, fmt.Errorf("gossip: meta without a name")
 	}
 	return m, nil
 }

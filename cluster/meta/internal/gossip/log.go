@@ -1,4 +1,4 @@
-package meta
+package gossip
 
 import (
 	"log"
@@ -11,29 +11,29 @@ import (
 	"github.com/vtop-log/vtop/loglimit"
 )
 
-// gossipLog writes memberlist's lines to the log. Anyone who can reach the gossip port can cause most of them, so
+// listLog writes memberlist's lines to the log. Anyone who can reach the gossip port can cause most of them, so
 // they are counted by address and kind.
-type gossipLog struct {
+type listLog struct {
 	log    hclog.Logger
 	counts *loglimit.ByAddress
 }
 
-func newGossipLog(to hclog.Logger) *gossipLog {
-	return &gossipLog{log: to, counts: loglimit.New(to)}
+func newListLog(to hclog.Logger) *listLog {
+	return &listLog{log: to, counts: loglimit.New(to)}
 }
 
-func (g *gossipLog) standard() *log.Logger { return log.New(g, "", 0) }
+func (g *listLog) standard() *log.Logger { return log.New(g, "", 0) }
 
-var gossipLevels = map[string]hclog.Level{
+var logLevels = map[string]hclog.Level{
 	"[DEBUG]": hclog.Debug, "[INFO]": hclog.Info, "[WARN]": hclog.Warn, "[ERR]": hclog.Error, "[ERROR]": hclog.Error,
 }
 
 // Write implements io.Writer. Each call is one line, like "[ERR] memberlist: failed to receive: EOF
 // from=10.0.0.7:41234".
-func (g *gossipLog) Write(p []byte) (int, error) {
+func (g *listLog) Write(p []byte) (int, error) {
 	level, text := hclog.Info, strings.TrimSpace(string(p))
-	if word, rest, ok := strings.Cut(text, " "); ok && gossipLevels[word] != hclog.NoLevel {
-		level, text = gossipLevels[word], rest
+	if word, rest, ok := strings.Cut(text, " "); ok && logLevels[word] != hclog.NoLevel {
+		level, text = logLevels[word], rest
 	}
 	text = strings.TrimPrefix(text, "memberlist: ")
 	if level == hclog.Debug {

@@ -1,4 +1,4 @@
-package meta
+package gossip
 
 import (
 	"context"
@@ -100,12 +100,12 @@ func TestGossip_RecoversFromALongPartition(t *testing.T) {
 		ws := &gossipNet{nodes: map[string]*gossipEnd{}, cut: map[*gossipEnd]bool{}}
 		names := []vtop.NodeName{"a", "b", "c"}
 		seeds := map[vtop.NodeName]string{}
-		var all []*gossip
+		var all []*memberList
 		for i, name := range names {
 			addr := "127.0.0.1:" + strconv.Itoa(i+1)
 			seeds[name] = addr
-			g, err := startGossip(gossipConfig{
-				cluster: vtop.ClusterID{1}, self: nodeMeta{Name: name, Storage: vtop.StorageID{name[0]}, Incarnation: 1,
+			g, err := startList(listConfig{
+				cluster: vtop.ClusterID{1}, self: NodeMeta{Name: name, Storage: vtop.StorageID{name[0]}, Incarnation: 1,
 					ServerID: "s", Peer: "127.0.0.1:1"},
 				bind: addr, log: hclog.NewNullLogger(), transport: ws.add(i + 1),
 			})

@@ -1,4 +1,4 @@
-package meta
+package gossip
 
 import (
 	"bytes"
@@ -19,18 +19,18 @@ func TestGossipKeys_Rotation(t *testing.T) {
 		t.Fatal(err)
 	}
 	key := func(n byte) []byte { return bytes.Repeat([]byte{n}, 16) }
-	if err := (&gossipKeys{}).change(KeyAdd, key(2)); !errors.Is(err, ErrGossipKey) {
+	if err := (&Keys{}).Change(KeyAdd, key(2)); !errors.Is(err, ErrKey) {
 		t.Errorf("a key for gossip that is not encrypted: %v", err)
 	}
-	open := func(configured []byte) *gossipKeys {
+	open := func(configured []byte) *Keys {
 		t.Helper()
-		k, err := openGossipKeys(fsys, "/m", configured, hclog.NewNullLogger())
+		k, err := OpenKeys(fsys, "/m", configured, hclog.NewNullLogger())
 		if err != nil {
 			t.Fatal(err)
 		}
 		return k
 	}
-	holds := func(k *gossipKeys, want ...byte) {
+	holds := func(k *Keys, want ...byte) {
 		t.Helper()
 		var got []byte
 		for _, key := range k.ring.GetKeys() {
@@ -41,10 +41,10 @@ func TestGossipKeys_Rotation(t *testing.T) {
 		}
 	}
 	k := open(key(1))
-	if err := k.change(KeyUse, key(2)); !errors.Is(err, ErrGossipKey) {
+	if err := k.Change(KeyUse, key(2)); !errors.Is(err, ErrKey) {
 		t.Errorf("a key is used that was not added: %v", err)
 	}
-	if err := k.change(KeyAdd, []byte("short")); !errors.Is(err, ErrGossipKey) {
+	if err := k.Change(KeyAdd, []byte("short")); !errors.Is(err, ErrKey) {
 		t.Errorf("a short key: %v", err)
 	}
 	for _, s := range []struct {
@@ -52,13 +52,13 @@ func TestGossipKeys_Rotation(t *testing.T) {
 		want []byte
 	}{{KeyAdd, []byte{1, 2}}, {KeyUse, []byte{2, 1}}, {KeyRetire, []byte{2}}} {
 		for try := range 2 {
-			if err := k.change(s.step, key(2)); err != nil {
+			if err := k.Change(s.step, key(2)); err != nil {
 				t.Fatalf("%s, try %d: %v", s.step, try+1, err)
 			}
 			holds(k, s.want...)
 			k = open(nil) // the configuration has no key any more
 			holds(k, s.want...)
-			if err := k.change(s.step, key(2)); err != nil {
+			if err := k.Change(s.step, key(2)); err != nil {
 				t.Fatalf("%s, repeated without --gossip-key: %v", s.step, err)
 			}
 			k = open(key(1))
@@ -67,12 +67,12 @@ func TestGossipKeys_Rotation(t *testing.T) {
 	}
 	holds(open(key(2)), 2) // the configuration follows
 	holds(open(key(3)), 3) // the operator gives another key with a restart
-	for n := byte(10); n < 10+maxGossipKeys-1; n++ {
-		if err := k.change(KeyAdd, key(n)); err != nil {
+	for n := byte(10); n < 10+maxKeys-1; n++ {
+		if err := k.Change(KeyAdd, key(n)); err != nil {
 			t.Fatal(fmt.Errorf("key %d: %w", n, err))
 		}
 	}
-	if err := k.change(KeyAdd, key(99)); !errors.Is(err, ErrGossipKey) {
-		t.Errorf("more than %d keys: %v", maxGossipKeys, err)
+	if err := k.Change(KeyAdd, key(99)); !errors.Is(err, ErrKey) {
+		t.Errorf("more than %d keys: %v", maxKeys, err)
 	}
 }
