@@ -12,7 +12,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
-	"github.com/vtop-log/vtop/wait"
 )
 
 // hasHeartbeatMajority reports whether this node is a Raft voter, and gets heartbeats from a majority, counting itself.
@@ -40,7 +39,7 @@ func (c *Core) otherVoters() []transport.Target {
 // heartbeat that the verified Raft leader acknowledged (I7).
 func (c *Core) extend(sent time.Duration) {
 	if stalled, _ := c.env.Disk(); stalled > diskStallSuspect {
-		return // see stepAside
+		return // see stopLeadingRanges
 	}
 	c.machine.Leases().SetDeadline(sent + c.cfg.LeaseTime)
 }
@@ -131,29 +130,3 @@ func (c *Core) Verdict(name vtop.NodeName) liveness.Verdict { return c.tracker.V
 
 // TimeLeft returns how much longer this process may lead without another response from the metadata quorum.
 func (c *Core) TimeLeft() time.Duration { return c.machine.Leases().Deadline() - c.env.Clock() }
-
-// unreachableLimit is how long a Raft leader waits for heartbeats from a majority before it transfers the leadership.
-// A restarted voter sends its first heartbeat well within this time.
-const unreachableLimit = 10 * time.Second
-
-// resignIfUnreachable gives up the Raft leadership if other nodes can't connect to this one. Raft does not detect that,
-// because its leader opens all connections. But this node would get no heartbeats, and consider all other nodes dead.
-// It stays the leader if the others would need its vote, because they can't ask for it.
-func (n *Node) resignIfUnreachable() {
-	lastMajority := monotonic()
-	for wait.Sleep(n.ctx, wait.UntilTick(time.Second)) == nil {
-		if !n.meta.IsLeader() || n.hasHeartbeatMajority() {
-			lastMajority = monotonic()
-		}
-		if monotonic()-lastMajority < unreachableLimit {
-			continue
-		}
-		n.log.Warn("most Raft voters send no heartbeats to this leader: check that they can connect to its peer port")
-		if n.meta.OthersFormMajority() {
-			if err := n.meta.TransferLeadership(n.ctx); err != nil {
-				n.log.Warn("failed to transfer the Raft leadership", "error", err)
-			}
-		}
-		lastMajority = monotonic()
-	}
-}

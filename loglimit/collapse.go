@@ -107,9 +107,9 @@ func (c *Collapse) forgetLocked(now time.Time, limit int) {
 // stamp precedes the time in a JSON line. It can't occur inside a string, where quotes are escaped.
 var stamp = []byte(`"@timestamp":"`)
 
-// noisyMessage matches the messages that Raft logs several times per second while a peer is down, or at every start and
-// stop. They would hide the line that explains the cause. Their fields vary, so only the message and the peer
-// (peerField) decide whether two such lines are duplicates.
+// noisyMessage matches the messages that hashicorp/raft logs several times per second while a peer is down, or at
+// every start and stop. They would hide the line that explains the cause. Their fields vary, so only the message and
+// the peer (peerField) decide whether two such lines are duplicates.
 var (
 	noisyMessage = regexp.MustCompile(`(?:^\S+ \[\w+\] +\S+: |"@message":")failed to (appendEntries to|heartbeat to|` +
 		`make requestVote RPC|contact|decode incoming command|accept connection)`)

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftnode"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -60,7 +61,7 @@ func TestView_ReplacedWhateverTheClocksSay(t *testing.T) {
 			var seen watcher
 			want := func(what string, want bool) {
 				t.Helper()
-				seen.health = map[raft.ServerID]probeResult{}
+				seen.health = map[raft.ServerID]raftnode.ServerStatus{}
 				if b, _ := m.view(&seen, nil).byName("b"); b.alive || b.replaced != want {
 					t.Fatalf("%s: %+v, want replaced %t", what, b, want)
 				}

@@ -2,6 +2,7 @@ package meta
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/parallel"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
@@ -156,3 +158,48 @@ func (m *Meta) serverAt(ctx context.Context, c candidate) (peer, bool) {
 	p.Addresses.Peer = c.addr
 	return p, true
 }
+
+// ServerAddr implements raft.ServerAddressProvider. It prefers the latest known address, because the one in
+// Raft's configuration dates from when the server was added.
+func (m *Meta) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
+	if id == m.db().ServerID {
+		return raft.ServerAddress(m.cfg.Addresses.Peer), nil
+	}
+	if p, ok := m.lookup(id); ok {
+		return raftdb.ServerAddress(id, p.Addresses.Peer), nil
+	}
+	if s := m.server.Load(); s != nil {
+		servers := s.Servers()
+		for _, srv := range servers {
+			if srv.ID == id {
+				return srv.Address, nil
+			}
+		}
+	}
+	return "", fmt.Errorf("no address is known for raft server %q", id)
+}
+
+// lookup returns the newest known data about a Raft server, from the state machine or from its own answers.
+func (m *Meta) lookup(id raft.ServerID) (peer, bool) {
+	heard, ok := m.book.byServer(string(id))
+	node, known := m.machine.State().Node(raftdb.ServerName(id))
+	if known && node.RaftID == string(id) && (!ok || node.Incarnation > heard.Incarnation) {
+		return peerOf(node), true
+	}
+	return heard, ok
+}
+
+func peerOf(node *fsm.Node) peer {
+	return peer{
+		Name: node.Name, Storage: node.Storage.String(), ServerID: node.RaftID,
+		Incarnation: node.Incarnation, Registered: node.Incarnation, Boot: node.BootNonce.String(), Addresses: node.Addresses,
+	}
+}
+
+// targetOf returns where a Raft server can be called.
+func (m *Meta) targetOf(id raft.ServerID) (transport.Target, bool) {
+	p, ok := m.lookup(id)
+	return p.target(), ok
+}
+
+var _ raft.ServerAddressProvider = (*Meta)(nil)

@@ -13,6 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage/vfs"
@@ -187,9 +189,10 @@ func (b *book) sortedLocked() []peer {
 }
 
 // progress records that a Raft server has stored the committed entry at index, and has reached term.
-func (b *book) progress(id string, index, term uint64) {
+func (b *book) progress(server raft.ServerID, index, term uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	id := string(server)
 	p, ok := b.peers[id]
 	if !ok || p.RaftIndex >= index && p.RaftTerm >= term {
 		return
@@ -197,6 +200,14 @@ func (b *book) progress(id string, index, term uint64) {
 	p.RaftIndex, p.RaftTerm = max(p.RaftIndex, index), max(p.RaftTerm, term)
 	b.peers[id] = p
 	b.progressed = true
+}
+
+// highestProgress returns the highest index and the highest term of all peers.
+func (b *book) highestProgress() (index, term uint64) {
+	for _, p := range b.list() {
+		index, term = max(index, p.RaftIndex), max(term, p.RaftTerm)
+	}
+	return index, term
 }
 
 // save writes the file if anything has changed.

@@ -63,7 +63,7 @@ func TestClose_WhileItStarts(t *testing.T) {
 	if err := b.meta.Close(ctx); err != nil {
 		t.Errorf("close: %v", err)
 	}
-	if s := b.meta.server.Load(); s == nil || s.raft.State() != raft.Shutdown {
+	if s := b.meta.server.Load(); s == nil || s.Raft.State() != raft.Shutdown {
 		t.Errorf("Raft still runs after Close: %+v", s)
 	}
 	if udp, err := net.ListenPacket("udp", b.gossip); err != nil {

@@ -111,10 +111,7 @@ type Config struct {
 	lookupHost func(ctx context.Context, host string) ([]string, error)
 }
 
-const (
-	minTrailingLogs = 256
-	defaultPeerPort = "9640"
-)
+const defaultPeerPort = "9640"
 
 // complete sets the defaults and validates the configuration.
 func (c *Config) complete() error {

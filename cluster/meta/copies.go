@@ -160,3 +160,9 @@ func (m *Meta) refuseCopy(original string) error {
 		return false, nil
 	})
 }
+
+// superseded reports whether a later start of the caller's data directory is registered.
+func (m *Meta) superseded(c transport.Caller) bool {
+	node, ok := m.machine.State().Node(c.Name)
+	return ok && node.Storage == c.Storage && node.Incarnation > c.Incarnation
+}

@@ -8,7 +8,7 @@
 //     existing one.
 //  2. Ask the other nodes whether this disk may take part in Raft (diskcheck.go). If it is a copy, the node is refused
 //     (copies.go). If it is old or damaged, the node makes a new Raft server (rebuild.go).
-//  3. Start Raft (raft.go) on the files of package raftdb.
+//  3. Start Raft (package raftnode) on the files of package raftdb.
 //  4. Register this start of the node with the Raft leader (join.go), and catch up.
 //
 // From then on every node serves Propose and ReadIndex (propose.go) and answers other nodes (handle.go). The Raft

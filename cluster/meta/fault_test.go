@@ -7,11 +7,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
-	"time"
-
-	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
@@ -84,7 +79,7 @@ func TestMeta_DamagedSnapshots(t *testing.T) {
 					t.Fatal(err)
 				}
 				if i%10 == 5 { // the last few are only in the log
-					if err := a.meta.server.Load().raft.Snapshot().Error(); err != nil {
+					if err := a.meta.server.Load().Raft.Snapshot().Error(); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -121,7 +116,7 @@ func TestMeta_DivergentEntriesAndACompactedLogConverge(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		old.meta.server.Load().raft.Apply(raw, 0) // nobody waits for it
+		old.meta.server.Load().Raft.Apply(raw, 0) // nobody waits for it
 	}
 	var next *box
 	w.until("another leader", func() bool {
@@ -143,7 +138,7 @@ func TestMeta_DivergentEntriesAndACompactedLogConverge(t *testing.T) {
 	for _, b := range w.boxes {
 		if b != old {
 			w.until("all applied at "+string(b.name), func() bool { return b.fsm.State().TopicCount() == 20 })
-			if err := b.meta.server.Load().raft.Snapshot().Error(); err != nil {
+			if err := b.meta.server.Load().Raft.Snapshot().Error(); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -175,39 +170,6 @@ func TestMeta_NodeTakesTheFormerAddressOfAnother(t *testing.T) {
 	w.wantVoters("a b c")
 }
 
-// A leadership transfer may never end in Raft, which then refuses all proposals. The node reports this and stops
-// (M1).
-func TestMeta_StuckLeadershipTransferTimesOut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m := &Meta{log: hclog.NewNullLogger(), fatal: make(chan error, 1)}
-		refused := fmt.Errorf("apply: %w", raft.ErrLeadershipTransferInProgress)
-		given := func() error {
-			select {
-			case err := <-m.fatal:
-				return err
-			default:
-				return nil
-			}
-		}
-		m.noteTransfer(refused)
-		time.Sleep(transferLimit - time.Second)
-		m.noteTransfer(refused)
-		m.noteTransfer(nil) // this transfer has ended; the next one is timed separately
-		time.Sleep(time.Minute)
-		m.noteTransfer(refused)
-		time.Sleep(transferLimit)
-		m.noteTransfer(refused)
-		if err := given(); err != nil {
-			t.Fatalf("given up within the limit: %v", err)
-		}
-		time.Sleep(time.Second)
-		m.noteTransfer(refused)
-		if given() == nil {
-			t.Fatal("a stuck leadership transfer did not time out")
-		}
-	})
-}
-
 // Nodes are killed around the time of their snapshots, while topics are created through all of them (E5, M4). In
 // the end every acknowledged topic is on every node, and nodes that have applied the same index have the same
 // state.
@@ -224,7 +186,7 @@ func TestMeta_KillsAroundSnapshotsForgetNothing(t *testing.T) {
 	for round := range rounds {
 		victim, by := w.box(names[round%3]), w.box(names[(round+1)%3])
 		var snapshots sync.WaitGroup
-		snap := victim.meta.server.Load().raft
+		snap := victim.meta.server.Load().Raft
 		snapshots.Go(func() { _ = snap.Snapshot().Error() }) // it may end with the process
 		for i := range 5 {
 			name := fmt.Sprintf("t%d-%d", round, i)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop/cluster/internal/format1"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftnode"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
@@ -68,22 +69,6 @@ func (m *Meta) refuseOldServer(ctx context.Context, to transport.Target) error {
 	return nil
 }
 
-// refuseOld does the same for an accepted connection, before Raft reads its first message.
-func (c *acceptedConn) refuseOld() error {
-	if c.checked {
-		return nil
-	}
-	m := c.layer.m
-	if address, err := m.ServerAddr(raft.ServerID(c.from.ServerID)); err == nil {
-		to, _ := raftdb.TargetOf(address)
-		if err := m.refuseOldServer(m.ctx, to); err != nil {
-			return err
-		}
-	}
-	c.checked = true
-	return nil
-}
-
 // lastFormat1 returns the index before the first command of format 2, or 0 if the log has no command of format 1.
 func (m *Meta) lastFormat1() (found uint64) {
 	log := m.db().Bolt
@@ -107,19 +92,19 @@ func (m *Meta) lastFormat1() (found uint64) {
 
 // dropFormat1 takes a snapshot that replaces everything of format 1, and reports whether nothing of it is left. Only
 // housekeeping calls it, because it changes the number of trailing entries.
-func (m *Meta) dropFormat1(s *server) (done bool) {
+func (m *Meta) dropFormat1(s *raftnode.Node) (done bool) {
 	if !m.CaughtUp() { // afterwards the machine has applied a command of format 2: the registration of this node
 		return false
 	}
 	last := m.lastFormat1()
-	if last == 0 && !s.machine.Used() {
+	if last == 0 && !s.UsedFormat1() {
 		return true
 	}
-	usual := s.raft.ReloadableConfig()
+	usual := s.Raft.ReloadableConfig()
 	short := usual
-	short.TrailingLogs = min(usual.TrailingLogs, s.raft.LastIndex()-last)
-	done = s.raft.ReloadConfig(short) == nil && m.snapshot(m.ctx, s) && m.lastFormat1() == 0
-	if err := s.raft.ReloadConfig(usual); err != nil {
+	short.TrailingLogs = min(usual.TrailingLogs, s.Raft.LastIndex()-last)
+	done = s.Raft.ReloadConfig(short) == nil && s.Snapshot(m.ctx) && m.lastFormat1() == 0
+	if err := s.Raft.ReloadConfig(usual); err != nil {
 		m.log.Warn("failed to limit the trailing log entries", "error", err)
 	}
 	if done {

@@ -44,10 +44,10 @@ func (m *Meta) handleIdentify(ctx context.Context, _ transport.Caller,
 		Excerpt: m.excerptFor(req),
 	}
 	if s := m.server.Load(); s != nil {
-		last := s.lastEntry()
-		resp.LastLogTerm, resp.LastLogIndex = last.term, last.index
+		last := s.LastEntry()
+		resp.LastLogTerm, resp.LastLogIndex = last.Term, last.Index
 		// In this order, a server that wins between the two reads reports at least one of them as true.
-		resp.Candidate = s.raft.State() == raft.Candidate
+		resp.Candidate = s.Raft.State() == raft.Candidate
 		resp.LeaderContact = m.HasLeaderContact()
 	}
 	if id, err := vtop.ParseUUID(st.Cluster); err == nil {
@@ -160,7 +160,7 @@ func bootstrapFrom(cluster []byte, coordinator string, members []*peerpb.PledgeM
 func (m *Meta) handlePropose(ctx context.Context, _ transport.Caller,
 	req *peerpb.ProposeRequest) (*peerpb.ProposeResponse, error) {
 	s := m.server.Load()
-	if s == nil || s.raft.State() != raft.Leader {
+	if s == nil || s.Raft.State() != raft.Leader {
 		return nil, m.notLeader()
 	}
 	cmd, err := fsm.Decode(req.GetCommand())

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftnode"
 )
 
 // These tests run the real hashicorp/raft where it does less than its API suggests.
@@ -41,26 +42,10 @@ func TestVerifyLeader_NonVotersDoNotCount(t *testing.T) {
 		if leader.meta.VerifyLeader(ctx) == nil {
 			t.Fatal("the leadership was confirmed by one of three voters")
 		}
-		return leader.meta.server.Load().raft.VerifyLeader().Error() == nil
+		return leader.meta.server.Load().Raft.VerifyLeader().Error() == nil
 	}
 	// On a slow machine, the leader can step down before it is asked. That attempt shows nothing.
 	w.until("the library to count the non-voter", libraryConfirms)
-}
-
-func TestLeaderAcks_OnlyLaterRequestsOfTheTermCount(t *testing.T) {
-	var acks leaderAcks
-	voters := []raft.Server{{ID: "self"}, {ID: "other"}}
-	earlier, asked, later := acks.nextNumber(), acks.nextNumber(), acks.nextNumber()
-	for _, step := range []struct {
-		answered request
-		want     int
-	}{{request{1, later}, 1}, {request{2, earlier}, 1}, {request{1, later}, 1}, {request{2, later}, 2},
-		{request{2, earlier}, 2}, {request{3, later}, 1}} {
-		acks.add("other", step.answered)
-		if got, _ := acks.count(voters, "self", request{2, asked}); got != step.want {
-			t.Errorf("after the answer to %+v: %d voters, want %d", step.answered, got, step.want)
-		}
-	}
 }
 
 // A change that was decided for one configuration must not be applied to another. The index of the configuration is
@@ -77,7 +62,7 @@ func TestChange_NeedsTheConfigurationThatItWasDecidedFor(t *testing.T) {
 	}{
 		{"log", func() {}},
 		{"snapshot", func() {
-			if _, err := w.createTopic(a, "t"); err != nil || !a.meta.snapshot(t.Context(), a.meta.server.Load()) {
+			if _, err := w.createTopic(a, "t"); err != nil || !a.meta.server.Load().Snapshot(t.Context()) {
 				t.Fatalf("no snapshot: %v", err)
 			}
 		}},
@@ -85,22 +70,22 @@ func TestChange_NeedsTheConfigurationThatItWasDecidedFor(t *testing.T) {
 	} {
 		stage.prepare()
 		s := w.leader().meta.server.Load()
-		before := s.configuration()
-		index, err := s.configurationIndex(before)
+		before := s.Servers()
+		index, err := s.ConfigurationIndex(before)
 		if err != nil {
 			t.Fatalf("%s: %v", stage.name, err)
 		}
-		if got := s.raft.GetConfiguration().Index(); got != 0 {
-			t.Errorf("the library now reports the index %d: use it instead of configurationIndex", got)
+		if got := s.Raft.GetConfiguration().Index(); got != 0 {
+			t.Errorf("the library now reports the index %d: use it instead of ConfigurationIndex", got)
 		}
 		if err := add(stage.name).apply(s, before); err != nil {
 			t.Fatalf("%s: a change of the latest configuration: %v", stage.name, err)
 		}
-		if err := add("stale").apply(s, before); !errors.Is(err, errConfigurationChanged) {
+		if err := add("stale").apply(s, before); !errors.Is(err, raftnode.ErrConfigurationChanged) {
 			t.Errorf("%s: a change of the previous configuration: got %v", stage.name, err)
 		}
-		if add("stale").propose(s.raft, index).Error() == nil ||
-			slices.ContainsFunc(s.configuration(), func(s raft.Server) bool { return s.ID == "stale" }) {
+		if add("stale").propose(s.Raft, index).Error() == nil ||
+			slices.ContainsFunc(s.Servers(), func(s raft.Server) bool { return s.ID == "stale" }) {
 			t.Fatalf("%s: Raft accepted a change for the previous index %d", stage.name, index)
 		}
 	}

@@ -22,7 +22,7 @@ func TestMeta_GapBelowASnapshotIsNotDamage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := leader.meta.server.Load().raft.Snapshot().Error(); err != nil {
+	if err := leader.meta.server.Load().Raft.Snapshot().Error(); err != nil {
 		t.Fatal(err)
 	}
 	follower.start()

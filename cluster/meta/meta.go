@@ -17,6 +17,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/meta/internal/gossip"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftnode"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/wait"
@@ -40,7 +41,6 @@ type Meta struct {
 	proposals  *semaphore.Weighted // in flight
 	nudge      wait.Signal         // has reconcileLoop look immediately
 	fatal      chan error
-	hints      chan vtop.NodeName
 	copies     copies
 	lastCall   atomic.Pointer[foreignCall]
 	// oldPeer is set once a node of release 991e954 was reported in the log.
@@ -60,23 +60,17 @@ type Meta struct {
 
 	// Written by the run loop.
 	stores atomic.Pointer[raftdb.DB]
-	server atomic.Pointer[server]
+	server atomic.Pointer[raftnode.Node]
 	gossip atomic.Pointer[gossip.Service]
 	// restored is the reason why the disk is an old copy; nil if it is not.
 	restored atomic.Pointer[string]
 	// readyTerm is the term in which this node leads and has applied its barrier; 0 if it does not lead.
 	readyTerm atomic.Uint64
 	status    atomic.Pointer[string]
-	// transferring is when Raft started to refuse proposals because of a leadership transfer, in Unix
-	// nanoseconds; 0 if it accepts proposals.
-	transferring atomic.Int64
-	closeOnce    sync.Once
+	closeOnce sync.Once
 
 	// startMu is held while Raft and gossip are started, so that Close stops everything that was started.
 	startMu sync.Mutex
-
-	// reportedLeader is the leader that the voters named when they were last asked.
-	reportedLeader reportedLeader
 }
 
 // ErrBadRaftDB: raft.db or a snapshot does not have the contents that Raft wrote.
@@ -84,6 +78,10 @@ var ErrBadRaftDB = raftdb.ErrDamaged
 
 // ErrRaftDBLocked: another process has raft.db open.
 var ErrRaftDBLocked = raftdb.ErrLocked
+
+// snapshotAtStop is the number of ranges from which an orderly stop takes a snapshot. The next start loads it faster
+// than it would apply the grants and floors in the log.
+const snapshotAtStop = 1000
 
 // maxProposals limits the proposals in flight from this node. More are refused with vtop.ErrOverloaded.
 const maxProposals = 1024
@@ -97,7 +95,6 @@ func Open(ctx context.Context, cfg Config) (*Meta, error) {
 	m := &Meta{
 		cfg: cfg, log: cfg.Log.Named("meta"), machine: cfg.Machine, began: time.Now(),
 		proposals: semaphore.NewWeighted(maxProposals), nudge: wait.NewSignal(), fatal: make(chan error, 1),
-		hints:      make(chan vtop.NodeName, 8),
 		candidates: newCandidates(), joined: newLatch(), caughtUp: newLatch(),
 		refused: newLatch(),
 	}
@@ -183,13 +180,13 @@ func (m *Meta) Close(ctx context.Context) (err error) {
 }
 
 func (m *Meta) close(ctx context.Context) error {
-	if m.IsLeader() && len(m.otherVoters(m.server.Load())) > 0 {
+	if m.IsLeader() && len(m.server.Load().OtherVoters()) > 0 {
 		if err := m.TransferLeadership(ctx); err != nil {
 			m.log.Warn("failed to transfer the Raft leadership before the shutdown", "error", err)
 		}
 	}
 	if s := m.server.Load(); s != nil && m.machine.State().RangeCount() >= snapshotAtStop {
-		m.snapshot(ctx, s)
+		s.Snapshot(ctx)
 	}
 	m.cancel(vtop.ErrClosed)
 	m.startMu.Lock() // nothing is started after this, because the context has ended
@@ -200,7 +197,7 @@ func (m *Meta) close(ctx context.Context) error {
 	}
 	var err error
 	if s != nil {
-		err = s.stop()
+		err = s.Stop()
 	} else {
 		_ = m.cfg.Raft.Close()
 	}
@@ -208,7 +205,7 @@ func (m *Meta) close(ctx context.Context) error {
 	if e := m.book.save(); e != nil {
 		m.log.Warn("failed to store the known peers", "error", e)
 	}
-	if errors.Is(err, errStopping) {
+	if errors.Is(err, raftnode.ErrStopping) {
 		return err
 	}
 	return errors.Join(err, m.db().Close())
@@ -266,7 +263,7 @@ func (m *Meta) LogStall() time.Duration { return m.db().Log.Stall() }
 func (m *Meta) Stats() map[string]string {
 	out := map[string]string{"status": m.Status(), "server_id": string(m.db().ServerID)}
 	if s := m.server.Load(); s != nil {
-		maps.Copy(out, s.raft.Stats())
+		maps.Copy(out, s.Raft.Stats())
 	}
 	st := m.db().Log
 	out["log_bytes_stored"] = fmt.Sprint(st.Bytes.Load())
@@ -297,7 +294,7 @@ func (m *Meta) RaftServers() []RaftServer {
 	if s == nil {
 		return nil
 	}
-	servers := s.configuration()
+	servers := s.Servers()
 	out := make([]RaftServer, 0, len(servers))
 	for _, srv := range servers {
 		r := raftServer(srv)

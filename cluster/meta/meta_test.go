@@ -301,7 +301,7 @@ func TestMeta_LogIsBoundedInBytes(t *testing.T) {
 		propose(i)
 	}
 	s := a.meta.server.Load()
-	w.until("a snapshot for the bytes alone", func() bool { return s.raft.Stats()["last_snapshot_index"] != "0" })
+	w.until("a snapshot for the bytes alone", func() bool { return s.Raft.Stats()["last_snapshot_index"] != "0" })
 	cut := func() bool {
 		first, err := a.meta.db().Bolt.FirstIndex()
 		return err == nil && first > 1

@@ -9,18 +9,15 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftnode"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 	"github.com/vtop-log/vtop/wait"
 )
 
-const (
-	// proposeTimeout limits a proposal whose context has no deadline.
-	proposeTimeout = 30 * time.Second
-	// enqueueTimeout limits the wait for a place in Raft's queue.
-	enqueueTimeout = 2 * time.Second
-)
+// proposeTimeout limits a proposal whose context has no deadline.
+const proposeTimeout = 30 * time.Second
 
 // errNotProposed wraps errors after which the command was certainly not proposed.
 var errNotProposed = errors.New("not proposed")
@@ -85,10 +82,10 @@ func (m *Meta) proposeOnce(ctx context.Context, cmd fsm.Command, raw []byte) (fs
 	if s == nil {
 		return fsm.Outcome{}, fmt.Errorf("%w: raft is not running: %s", errNotProposed, m.Status())
 	}
-	if s.raft.State() == raft.Leader {
+	if s.Raft.State() == raft.Leader {
 		return m.proposeHere(ctx, s, cmd, raw)
 	}
-	hint := m.findLeader(ctx)
+	hint := s.FindLeader(ctx)
 	if hint == nil {
 		return fsm.Outcome{}, fmt.Errorf("%w: node %q does not know a raft leader", errNotProposed, m.name())
 	}
@@ -108,7 +105,7 @@ func (m *Meta) proposeOnce(ctx context.Context, cmd fsm.Command, raw []byte) (fs
 }
 
 // proposeHere checks a command, and proposes it with this node's own Raft server, which leads.
-func (m *Meta) proposeHere(ctx context.Context, s *server, cmd fsm.Command, raw []byte) (fsm.Outcome, error) {
+func (m *Meta) proposeHere(ctx context.Context, s *raftnode.Node, cmd fsm.Command, raw []byte) (fsm.Outcome, error) {
 	if err := m.machine.State().CheckProposal(cmd); err != nil {
 		if m.IsLeader() {
 			return fsm.Outcome{}, err
@@ -138,15 +135,8 @@ func classify(err error) error {
 }
 
 // apply proposes with this node's own Raft server, and waits until the command is applied here.
-func (m *Meta) apply(ctx context.Context, s *server, raw []byte) (fsm.Outcome, error) {
-	var future raft.ApplyFuture
-	err := await(ctx, func() error {
-		f := s.raft.Apply(raw, enqueueTimeout)
-		err := f.Error()
-		future = f
-		return err
-	})
-	m.noteTransfer(err)
+func (m *Meta) apply(ctx context.Context, s *raftnode.Node, raw []byte) (fsm.Outcome, error) {
+	future, err := s.Apply(ctx, raw)
 	switch {
 	case err == nil:
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEnqueueTimeout),
@@ -160,21 +150,4 @@ func (m *Meta) apply(ctx context.Context, s *server, raw []byte) (fsm.Outcome, e
 		return fsm.Outcome{}, fmt.Errorf("the state machine returned %T", future.Response())
 	}
 	return out, m.machine.WaitApplied(ctx, out.Index)
-}
-
-// transferLimit is how long a leadership transfer may make Raft refuse proposals. Raft ends this state only when
-// the message to the target returns, and in some cases it never does. Then only a restart helps.
-const transferLimit = 20 * time.Second
-
-// noteTransfer stops the node if a leadership transfer of Raft does not end.
-func (m *Meta) noteTransfer(err error) {
-	if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
-		m.transferring.Store(0)
-		return
-	}
-	now := time.Now().UnixNano()
-	if !m.transferring.CompareAndSwap(0, now) && now-m.transferring.Load() > int64(transferLimit) {
-		m.Fail(fmt.Errorf("raft has been transferring its leadership for more than %s and refuses proposals: "+
-			"restart this node", transferLimit))
-	}
 }

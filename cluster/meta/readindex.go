@@ -32,7 +32,10 @@ func (m *Meta) askReadIndex(ctx context.Context) (uint64, error) {
 	if m.IsLeader() {
 		return m.leaderReadIndex(ctx)
 	}
-	hint := m.findLeader(ctx)
+	var hint *peerpb.LeaderHint
+	if s := m.server.Load(); s != nil {
+		hint = s.FindLeader(ctx)
+	}
 	if hint == nil {
 		return 0, fmt.Errorf("%w: node %q knows of no raft leader", vtop.ErrNotReady, m.name())
 	}

@@ -3,7 +3,6 @@ package meta
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
@@ -78,22 +77,4 @@ func (m *Meta) renewStores() error {
 	m.cfg.Who.update(func(s *transport.Self) { s.ServerID = string(st.ServerID) })
 	m.log.Warn("moved the old raft.db away", "to", aside, "new_server_id", string(st.ServerID))
 	return nil
-}
-
-// notStarted returns the error for Raft state that has valid checksums, but was refused by Raft or the state
-// machine.
-func (m *Meta) notStarted(cause error) error {
-	err := raftdb.DamageError(m.db().Path(), cause)
-	if errors.Is(err, raftdb.ErrDamaged) {
-		err = fmt.Errorf("%w: if a majority of the other Raft voters is running, remove the directory %s and restart: "+
-			"this node then gets the metadata from them and keeps its segments",
-			err, m.db().Dir)
-	}
-	return err
-}
-
-// damagedWhileRunning stops the node. Its next start verifies the complete raft.db and rebuilds it.
-func (m *Meta) damagedWhileRunning(err error) {
-	m.Fail(fmt.Errorf("%w: restart this node: it will get the metadata from the other nodes",
-		raftdb.DamageError(m.db().Path(), err)))
 }

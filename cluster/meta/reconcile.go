@@ -12,6 +12,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/parallel"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftnode"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/loglimit"
 	"github.com/vtop-log/vtop/wait"
@@ -231,25 +232,14 @@ type watcher struct {
 	claims map[vtop.StorageID]time.Time
 	// lastCopies logs why a claimant is not admitted yet.
 	lastCopies *loglimit.Repeats
-	health     map[raft.ServerID]probeResult
+	health     map[raft.ServerID]raftnode.ServerStatus
 	// applied is the index that this node had applied at the last check. A node that has reached it by now keeps
 	// up.
 	applied uint64
 }
 
-type probeResult struct {
-	// alive: the Raft server answers, with the data directory storage. If a node lost its data but kept its
-	// raft.db, its Raft server is alive, but the node does not own its name.
-	alive         bool
-	storage       vtop.StorageID
-	applied       uint64
-	leaderContact bool
-	candidate     bool
-	last          logEntry
-}
-
 // reconcileLoop adapts the Raft configuration to the registered nodes while this node is the leader.
-func (m *Meta) reconcileLoop(s *server) {
+func (m *Meta) reconcileLoop(s *raftnode.Node) {
 	var w watcher
 	for {
 		select {
@@ -271,7 +261,7 @@ func (m *Meta) reconcileLoop(s *server) {
 		for last := noChange; m.ctx.Err() == nil; {
 			// look is slow if a node does not answer. Skip it between adding a new voter and demoting the old one.
 			if last != addVoter {
-				m.look(&w)
+				m.look(s, &w)
 			}
 			if last = m.reconcile(s, &w); last == noChange {
 				break
@@ -281,8 +271,8 @@ func (m *Meta) reconcileLoop(s *server) {
 }
 
 // reconcile makes at most one change, and returns its kind.
-func (m *Meta) reconcile(s *server, w *watcher) changeKind {
-	servers := s.configuration()
+func (m *Meta) reconcile(s *raftnode.Node, w *watcher) changeKind {
+	servers := s.Servers()
 	v := m.view(w, servers)
 	m.judgeClaims(w)
 	c := v.decide()
@@ -291,7 +281,7 @@ func (m *Meta) reconcile(s *server, w *watcher) changeKind {
 	}
 	ctx, cancel := context.WithTimeout(m.ctx, changeTimeout)
 	defer cancel()
-	err := await(ctx, func() error { return c.apply(s, servers) })
+	err := raftnode.Await(ctx, func() error { return c.apply(s, servers) })
 	if err != nil {
 		m.log.Warn("failed to change the Raft configuration", "change", c.kind.String(), "server", string(c.server),
 			"error", err)
@@ -303,12 +293,12 @@ func (m *Meta) reconcile(s *server, w *watcher) changeKind {
 }
 
 // apply proposes the change and waits for it. It fails if the configuration does not consist of servers any more.
-func (c change) apply(s *server, servers []raft.Server) error {
-	index, err := s.configurationIndex(servers)
+func (c change) apply(s *raftnode.Node, servers []raft.Server) error {
+	index, err := s.ConfigurationIndex(servers)
 	if err != nil {
 		return err
 	}
-	return c.propose(s.raft, index).Error()
+	return c.propose(s.Raft, index).Error()
 }
 
 // propose passes the change to Raft, which refuses it unless the latest configuration is the one at index.
@@ -326,18 +316,18 @@ func (c change) propose(r *raft.Raft, index uint64) raft.Future {
 }
 
 // look asks every registered node whether it is alive.
-func (m *Meta) look(w *watcher) {
+func (m *Meta) look(s *raftnode.Node, w *watcher) {
 	nodes := slices.Collect(m.machine.State().Nodes())
-	results := make([]probeResult, len(nodes))
-	parallel.Each(len(nodes), func(i int) { results[i] = m.probe(m.ctx, raft.ServerID(nodes[i].RaftID)) })
-	w.health = map[raft.ServerID]probeResult{}
+	results := make([]raftnode.ServerStatus, len(nodes))
+	parallel.Each(len(nodes), func(i int) { results[i] = s.Probe(m.ctx, raft.ServerID(nodes[i].RaftID)) })
+	w.health = map[raft.ServerID]raftnode.ServerStatus{}
 	for i, n := range nodes {
 		w.health[raft.ServerID(n.RaftID)] = results[i]
 	}
 	before := w.applied
 	w.applied = m.machine.Applied()
 	for id, h := range w.health {
-		if h.alive && before > 0 && h.applied >= before {
+		if h.Answers && before > 0 && h.Applied >= before {
 			w.looks[id]++
 		} else {
 			delete(w.looks, id)
@@ -352,9 +342,9 @@ func (m *Meta) view(w *watcher, servers []raft.Server) view {
 		id := raft.ServerID(n.RaftID)
 		nv := nodeView{
 			name: n.Name, server: id, addr: n.Addresses.Peer, gone: n.State == fsm.NodeGone,
-			alive: w.health[id].alive, steady: w.looks[id] >= steadyLooks,
+			alive: w.health[id].Answers, steady: w.looks[id] >= steadyLooks,
 		}
-		if nv.alive && w.health[id].storage == n.Storage {
+		if nv.alive && w.health[id].Storage == n.Storage {
 			delete(w.since, n.Name)
 		} else if _, missed := w.since[n.Name]; !missed {
 			w.since[n.Name] = newAbsence(st, n.Name, now)

@@ -2,13 +2,11 @@ package meta
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftnode"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/wait"
@@ -60,9 +58,9 @@ func (m *Meta) start(st clusterState) error {
 		return err
 	}
 	m.server.Store(s)
+	m.group.Go(s.Run)
 	m.group.Go(func() { m.watchLeadership(s) })
 	m.group.Go(func() { m.reconcileLoop(s) })
-	m.group.Go(func() { m.hintLoop(s) })
 	m.group.Go(m.catchUp)
 	m.group.Go(func() { m.housekeeping(s) })
 	return m.startGossip()
@@ -98,7 +96,7 @@ const (
 
 // housekeeping stores what is known about other nodes, limits the size of Raft's log, and searches for the other
 // nodes while there is no leader, because all addresses may have changed.
-func (m *Meta) housekeeping(s *server) {
+func (m *Meta) housekeeping(s *raftnode.Node) {
 	var marked uint64
 	var transferred time.Time
 	converted := false
@@ -109,7 +107,7 @@ func (m *Meta) housekeeping(s *server) {
 			m.log.Warn("failed to store the known peers", "error", err)
 		}
 		converted = converted || m.dropFormat1(s)
-		m.boundTrailing(s)
+		s.BoundTrailing()
 		m.db().RefillReserve(m.log)
 		// A leader with a low reserve refuses most commands (hasRoomFor), which another voter may be able to accept.
 		if m.db().Reserve.Low() && m.IsLeader() && time.Since(transferred) >= fullTransferGap {
@@ -119,7 +117,7 @@ func (m *Meta) housekeeping(s *server) {
 			}
 		}
 		if stored := m.db().Log.Bytes.Load(); stored-marked >= m.cfg.SnapshotBytes {
-			if m.snapshot(m.ctx, s) {
+			if s.Snapshot(m.ctx) {
 				marked = stored
 			}
 		}
@@ -138,34 +136,5 @@ func (m *Meta) rememberNodes() {
 		if n.Name != m.name() && n.State != fsm.NodeGone {
 			m.book.registered(peerOf(n))
 		}
-	}
-}
-
-func (m *Meta) snapshot(ctx context.Context, s *server) bool {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	err := await(ctx, func() error { return s.raft.Snapshot().Error() })
-	if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
-		m.log.Warn("failed to take a snapshot of the metadata", "error", err)
-		return false
-	}
-	return true
-}
-
-// boundTrailing keeps fewer entries after a snapshot if entries are large.
-func (m *Meta) boundTrailing(s *server) {
-	entries, bytes := m.db().Log.Entries.Load(), m.db().Log.Bytes.Load()
-	if entries == 0 {
-		return
-	}
-	fit := m.cfg.TrailingBytes / max(bytes/entries, 1)
-	want := min(m.cfg.TrailingLogs, max(fit, minTrailingLogs))
-	c := s.raft.ReloadableConfig()
-	if now := c.TrailingLogs; want > now-now/4 && want < now+now/4 {
-		return
-	}
-	c.TrailingLogs = want
-	if err := s.raft.ReloadConfig(c); err != nil {
-		m.log.Warn("failed to limit the trailing log entries", "error", err)
 	}
 }

@@ -36,7 +36,7 @@ func TestUnreachable_RaftDoesNotBackOffFromAStoppedNode(t *testing.T) {
 	if away == leader {
 		away = w.box("n2")
 	}
-	term := leader.meta.server.Load().raft.CurrentTerm
+	term := leader.meta.server.Load().Raft.CurrentTerm
 	firstTerm := term()
 	failed := &raftFailures{node: string(away.name)}
 	log.RegisterSink(failed)

@@ -145,7 +145,8 @@ var All = []Mutant{
 // Metadata lists the mutants that the metadata simulation must find.
 var Metadata = []Mutant{
 	{"an emptied Raft server votes under its old id", 60, []Edit{
-		{"cluster/meta/witness.go", "if len(r.GetConfiguration().Configuration().Servers) == 0 {",
+		{"cluster/meta/internal/raftnode/transport.go",
+			"if len(r.GetConfiguration().Configuration().Servers) == 0 {",
 			"if len(r.GetConfiguration().Configuration().Servers) < 0 {"},
 		{"transport/hello.go", `h.GetToServer() != "" && h.GetToServer() != self.ServerID`, `h.GetToServer() == "none"`},
 	}},
@@ -154,7 +155,8 @@ var Metadata = []Mutant{
 		"	if m.ctx != nil {\n		return nil\n	}\n	disk := m.db().Found\n",
 	}}},
 	{"Raft forgets its vote", 30, []Edit{{
-		"cluster/meta/stablestore.go", "	s.keep(func() error { return s.StableStore.SetUint64(key, val) })\n",
+		"cluster/meta/internal/raftnode/stablestore.go",
+		"	s.keep(func() error { return s.StableStore.SetUint64(key, val) })\n",
 		"	s.keep(func() error { return nil })\n",
 	}}},
 	{"Raft runs with an old log and an old term", 100, []Edit{{

@@ -1,4 +1,4 @@
-package meta
+package raftnode
 
 import (
 	"context"
@@ -13,14 +13,13 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
-	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
 )
 
 // layer implements raft.StreamLayer with the transport. The addresses that it dials start with the Raft server id
 // and an '@'. So if another server has taken over the address, it refuses the connection (I10).
 type layer struct {
-	m *Meta
+	node *Node
 
 	closed atomic.Bool
 
@@ -31,7 +30,7 @@ type layer struct {
 
 // Accept implements net.Listener.
 func (l *layer) Accept() (net.Conn, error) {
-	conn, from, err := l.m.cfg.Raft.Accept()
+	conn, from, err := l.node.cfg.Network.Accept()
 	if err != nil {
 		return nil, err
 	}
@@ -52,11 +51,11 @@ func (l *layer) count(from vtop.NodeName, by int) int {
 // Close implements net.Listener. It also closes all connections.
 func (l *layer) Close() error {
 	l.closed.Store(true)
-	return l.m.cfg.Raft.Close()
+	return l.node.cfg.Network.Close()
 }
 
 // Addr implements net.Listener. It returns the advertised address.
-func (l *layer) Addr() net.Addr { return textAddr(l.m.cfg.Addresses.Peer) }
+func (l *layer) Addr() net.Addr { return textAddr(l.node.cfg.Address) }
 
 // Dial implements raft.StreamLayer. It refuses an address without a server id, because another server may have
 // taken over the address.
@@ -65,14 +64,14 @@ func (l *layer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Con
 	if !ok {
 		return nil, fmt.Errorf("dial %s: the address has no Raft server id", address)
 	}
-	ctx, cancel := context.WithTimeout(l.m.ctx, timeout)
+	ctx, cancel := context.WithTimeout(l.node.ctx, timeout)
 	defer cancel()
-	if err := l.m.refuseOldServer(ctx, to); err != nil {
+	if err := l.node.cfg.CheckPeer(ctx, to); err != nil {
 		return nil, err
 	}
-	conn, err := l.m.cfg.Raft.Dial(ctx, to)
+	conn, err := l.node.cfg.Network.Dial(ctx, to)
 	if err != nil {
-		l.m.dialRefused(to, err)
+		l.node.cfg.DialFailed(to, err)
 	}
 	return conn, err
 }
@@ -83,7 +82,7 @@ type acceptedConn struct {
 	layer *layer
 	from  transport.Caller
 	once  sync.Once
-	// checked: the peer does not run an old release. Only Read uses it.
+	// checked: the peer has passed Config.CheckPeer. Only Read uses it.
 	checked bool
 }
 
@@ -94,20 +93,31 @@ var errSuperseded = errors.New("a later start of this data directory is register
 // example while that process was paused or unreachable. Otherwise there would be two Raft servers with the same
 // id.
 func (c *acceptedConn) Read(b []byte) (int, error) {
-	if err := c.refuseOld(); err != nil {
+	if err := c.checkPeer(); err != nil {
 		return 0, err
 	}
 	n, err := c.Conn.Read(b)
-	if c.layer.m.superseded(c.from) {
+	if c.layer.node.cfg.Superseded(c.from) {
 		_ = c.Close() // the returned error has the reason
 		return 0, fmt.Errorf("raft connection of node %q, incarnation %d: %w", c.from.Name, c.from.Incarnation, errSuperseded)
 	}
 	return n, err
 }
 
-func (m *Meta) superseded(c transport.Caller) bool {
-	node, ok := m.machine.State().Node(c.Name)
-	return ok && node.Storage == c.Storage && node.Incarnation > c.Incarnation
+// checkPeer calls Config.CheckPeer once, before Raft reads its first message.
+func (c *acceptedConn) checkPeer() error {
+	if c.checked {
+		return nil
+	}
+	n := c.layer.node
+	if address, err := n.cfg.Addresses.ServerAddr(raft.ServerID(c.from.ServerID)); err == nil {
+		to, _ := raftdb.TargetOf(address)
+		if err := n.cfg.CheckPeer(n.ctx, to); err != nil {
+			return err
+		}
+	}
+	c.checked = true
+	return nil
 }
 
 // Close implements net.Conn.
@@ -122,8 +132,11 @@ func (c *acceptedConn) Close() error {
 func (c *acceptedConn) ended() {
 	l := c.layer
 	last := l.count(c.from.Name, -1) == 0
-	if leader, _ := l.m.LeaderName(); last && leader == c.from.Name && !l.closed.Load() {
-		l.m.HintLeaderDead(leader)
+	if !last || !l.node.started.Load() || l.closed.Load() {
+		return
+	}
+	if leader := l.node.LeaderName(); leader == c.from.Name {
+		l.node.HintLeaderDead(leader)
 	}
 }
 
@@ -132,42 +145,4 @@ type textAddr string
 func (textAddr) Network() string  { return "tcp" }
 func (a textAddr) String() string { return string(a) }
 
-// ServerAddr implements raft.ServerAddressProvider. It prefers the latest known address, because the one in
-// Raft's configuration dates from when the server was added.
-func (m *Meta) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
-	if id == m.db().ServerID {
-		return raft.ServerAddress(m.cfg.Addresses.Peer), nil
-	}
-	if p, ok := m.lookup(id); ok {
-		return raftdb.ServerAddress(id, p.Addresses.Peer), nil
-	}
-	if s := m.server.Load(); s != nil {
-		servers := s.configuration()
-		for _, srv := range servers {
-			if srv.ID == id {
-				return srv.Address, nil
-			}
-		}
-	}
-	return "", fmt.Errorf("no address is known for raft server %q", id)
-}
-
-// lookup returns the newest known data about a Raft server, from the state machine or from its own answers.
-func (m *Meta) lookup(id raft.ServerID) (peer, bool) {
-	heard, ok := m.book.byServer(string(id))
-	node, known := m.machine.State().Node(raftdb.ServerName(id))
-	if known && node.RaftID == string(id) && (!ok || node.Incarnation > heard.Incarnation) {
-		return peerOf(node), true
-	}
-	return heard, ok
-}
-
-func peerOf(node *fsm.Node) peer {
-	return peer{
-		Name: node.Name, Storage: node.Storage.String(), ServerID: node.RaftID,
-		Incarnation: node.Incarnation, Registered: node.Incarnation, Boot: node.BootNonce.String(), Addresses: node.Addresses,
-	}
-}
-
 var _ raft.StreamLayer = (*layer)(nil)
-var _ raft.ServerAddressProvider = (*Meta)(nil)

@@ -5,17 +5,19 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/vtop-log/vtop/cluster/meta/internal/raftnode"
 )
 
 // disableTimeouts waits until the followers know the leader, and sets their Raft timeouts to an hour. Then only
-// electEarly can start an election.
+// ElectEarly can start an election.
 func (w *world) disableTimeouts(leader *box) (followers []*box) {
 	for _, b := range w.boxes {
 		if b == leader {
 			continue
 		}
 		w.until("all follow the leader", func() bool { name, _ := b.meta.LeaderName(); return name == leader.name })
-		r := b.meta.server.Load().raft
+		r := b.meta.server.Load().Raft
 		c := r.ReloadableConfig()
 		c.HeartbeatTimeout, c.ElectionTimeout = time.Hour, time.Hour
 		if err := r.ReloadConfig(c); err != nil {
@@ -48,8 +50,8 @@ func (w *world) untilPollIsBusy(m *Meta, leader raft.ServerID) {
 		if m.HasLeaderContact() {
 			return false
 		}
-		c, _ := m.poll(s, []raft.ServerID{leader})
-		return c.busy && s.raft.State() == raft.Follower
+		c, _ := s.Poll([]raft.ServerID{leader})
+		return c.Busy && s.Raft.State() == raft.Follower
 	})
 }
 
@@ -73,7 +75,9 @@ func TestMeta_DeadWinnerCausesAnElectionBeforeRaftsTimeout(t *testing.T) {
 	}
 	for _, b := range followers {
 		answer := make(chan raft.RPCResponse, 1)
-		b.meta.server.Load().witness.in <- raft.RPC{Command: vote, RespChan: answer}
+		if !b.meta.server.Load().Deliver(raft.RPC{Command: vote, RespChan: answer}, patience) {
+			t.Fatal("Raft did not take the vote request")
+		}
 		<-answer
 	}
 	winner.kill()
@@ -82,7 +86,7 @@ func TestMeta_DeadWinnerCausesAnElectionBeforeRaftsTimeout(t *testing.T) {
 
 func TestMeta_ElectionTimeoutIsResetWhenThereIsALeader(t *testing.T) {
 	w := newCluster(t, "a", "b", "c")
-	r := w.leader().meta.server.Load().raft
+	r := w.leader().meta.server.Load().Raft
 	c := r.ReloadableConfig()
 	c.ElectionTimeout = time.Hour
 	if err := r.ReloadConfig(c); err != nil {
@@ -95,35 +99,8 @@ func TestServer_LastEntry(t *testing.T) {
 	w := newCluster(t, "a", "b", "c")
 	s := w.leader().meta.server.Load()
 	w.until("the leader's last entry is of its term", func() bool {
-		return s.lastEntry() == logEntry{s.raft.CurrentTerm(), s.raft.LastIndex()}
+		return s.LastEntry() == raftnode.LogEntry{Term: s.Raft.CurrentTerm(), Index: s.Raft.LastIndex()}
 	})
-}
-
-func TestChancesOf(t *testing.T) {
-	dead, usual, longer := probeResult{}, probeResult{last: logEntry{2, 7}}, probeResult{last: logEntry{2, 8}}
-	deposed := probeResult{last: logEntry{1, 9}} // a former leader with entries that were never committed
-	for _, c := range []struct {
-		name    string
-		self    int
-		answers []probeResult
-		want    chances
-	}{
-		{"a dead voter has no turn", 1, []probeResult{dead, usual, usual}, chances{canWin: true}},
-		{"the second in line", 2, []probeResult{dead, usual, usual}, chances{canWin: true, rank: 1}},
-		{"the longest log goes first", 2, []probeResult{dead, usual, longer}, chances{canWin: true}},
-		{"a shorter log gets no vote", 1, []probeResult{dead, usual, longer}, chances{rank: 1}},
-		{"the term counts before the index", 1, []probeResult{dead, deposed, usual}, chances{rank: 1}},
-		{"a voter that is starting can't vote", 1, []probeResult{dead, usual, {alive: true}}, chances{}},
-		{"half is no majority", 0, []probeResult{usual, usual, dead, dead}, chances{}},
-		{"one candidate among five", 0, []probeResult{usual, usual, usual, dead, {last: usual.last, candidate: true}},
-			chances{busy: true, canWin: true}},
-		{"one still has a leader", 0, []probeResult{usual, usual, usual, dead, {last: usual.last, leaderContact: true}},
-			chances{busy: true, canWin: true}},
-	} {
-		if got := chancesOf(c.self, c.answers); got != c.want {
-			t.Errorf("%s: %+v, want %+v", c.name, got, c.want)
-		}
-	}
 }
 
 // One follower is a candidate whose vote requests are late. The other must not start an election in the same term.
@@ -134,12 +111,12 @@ func TestMeta_NoEarlyElectionWhileAnotherRuns(t *testing.T) {
 	followers, id := w.disableTimeouts(old), old.meta.db().ServerID
 	candidate, other := followers[0].meta.server.Load(), followers[1].meta
 	cables[followers[0].name].sever()
-	candidate.witness.startElection(time.Minute)
-	w.until("a candidate", func() bool { return candidate.raft.State() == raft.Candidate })
+	candidate.StartElection(time.Minute)
+	w.until("a candidate", func() bool { return candidate.Raft.State() == raft.Candidate })
 	old.kill()
 	s, term := other.server.Load(), other.Term()
 	w.untilPollIsBusy(other, id)
-	if other.electEarly(s, id) || other.Term() != term {
+	if s.ElectEarly(id) || other.Term() != term {
 		t.Fatal("a second election splits the vote")
 	}
 }
@@ -155,7 +132,7 @@ func TestMeta_FollowerThatAloneLostTheLeaderStartsNoElection(t *testing.T) {
 	cables[victim.name].deafen()
 	s, id := m.server.Load(), leader.meta.db().ServerID
 	w.untilPollIsBusy(m, id)
-	if m.electEarly(s, id) {
+	if s.ElectEarly(id) {
 		t.Fatal("the victim started an election without a pre-vote")
 	}
 }

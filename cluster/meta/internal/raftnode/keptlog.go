@@ -1,4 +1,4 @@
-package meta
+package raftnode
 
 import (
 	"github.com/hashicorp/raft"
@@ -7,18 +7,7 @@ import (
 // keptLog is Raft's log store. It shows a rollback.Keeper the entries that another leader's history replaces.
 type keptLog struct {
 	raft.LogStore
-	m *Meta
-	// reported is the highest committed index and reportedTerm the highest term that the book had before Raft started.
-	// What later leaders report is about their history.
-	reported, reportedTerm uint64
-}
-
-func newKeptLog(inner raft.LogStore, m *Meta) keptLog {
-	l := keptLog{LogStore: inner, m: m}
-	for _, p := range m.book.list() {
-		l.reported, l.reportedTerm = max(l.reported, p.RaftIndex), max(l.reportedTerm, p.RaftTerm)
-	}
-	return l
+	cfg *Config
 }
 
 // DeleteRange implements raft.LogStore. Raft deletes a prefix after a snapshot, and a suffix after a conflict.
@@ -27,7 +16,7 @@ func (l keptLog) DeleteRange(first, last uint64) error {
 	if err != nil {
 		return err
 	}
-	if k := l.m.cfg.Keeper; k != nil && first > oldest {
+	if k := l.cfg.Keeper; k != nil && first > oldest {
 		if err := k.KeepEntries(l.LogStore, first, last, l.knownCommitted(last)); err != nil {
 			return err
 		}
@@ -38,15 +27,15 @@ func (l keptLog) DeleteRange(first, last uint64) error {
 // beforeSnapshot is called before the leader's snapshot replaces the state. Raft then compares no entries, so a
 // conflict would go unnoticed.
 func (l keptLog) beforeSnapshot() {
-	k := l.m.cfg.Keeper
+	k := l.cfg.Keeper
 	if k == nil {
 		return
 	}
-	k.NoteState(l.m.machine.State())
+	k.NoteState(l.cfg.Machine.State())
 	first, _ := l.FirstIndex() // after an error, there is nothing to read
 	last, _ := l.LastIndex()
-	if err := k.NoteEntries(l.LogStore, max(first, l.m.machine.Applied()+1), last, nil); err != nil {
-		l.m.log.Warn("failed to read the floors in Raft's log", "error", err)
+	if err := k.NoteEntries(l.LogStore, max(first, l.cfg.Machine.Applied()+1), last, nil); err != nil {
+		l.cfg.Log.Warn("failed to read the floors in Raft's log", "error", err)
 	}
 }
 
@@ -54,8 +43,8 @@ func (l keptLog) beforeSnapshot() {
 func (l keptLog) knownCommitted(last uint64) uint64 {
 	// An entry of an earlier term may be one that the leader who reported the index never had.
 	var entry raft.Log
-	if index := min(l.reported, last); l.GetLog(index, &entry) == nil && entry.Term == l.reportedTerm {
-		return max(index, l.m.machine.Applied())
+	if index := min(l.cfg.ReportedIndex, last); l.GetLog(index, &entry) == nil && entry.Term == l.cfg.ReportedTerm {
+		return max(index, l.cfg.Machine.Applied())
 	}
-	return l.m.machine.Applied()
+	return l.cfg.Machine.Applied()
 }

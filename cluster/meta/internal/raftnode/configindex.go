@@ -1,4 +1,4 @@
-package meta
+package raftnode
 
 import (
 	"errors"
@@ -8,19 +8,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// errConfigurationChanged means that a decision was based on a Raft configuration that is not the latest one.
-var errConfigurationChanged = errors.New("the Raft configuration has changed meanwhile")
+// ErrConfigurationChanged means that a decision was based on a Raft configuration that is not the latest one.
+var ErrConfigurationChanged = errors.New("the Raft configuration has changed meanwhile")
 
-// configurationIndex returns the log index of the latest Raft configuration, which must consist of servers. With this
+// ConfigurationIndex returns the log index of the latest Raft configuration, which must consist of servers. With this
 // index, Raft refuses a change if another one came first. hashicorp/raft's GetConfiguration always reports the index 0,
 // which turns that check off.
-func (s *server) configurationIndex(servers []raft.Server) (uint64, error) {
-	latest, index, err := storedConfiguration(s.witness.idle, s.snapshots)
+func (n *Node) ConfigurationIndex(servers []raft.Server) (uint64, error) {
+	latest, index, err := storedConfiguration(n.trans.idle, n.cfg.DB.Snapshots)
 	if err != nil {
 		return 0, fmt.Errorf("find the index of the Raft configuration: %w", err)
 	}
 	if !slices.Equal(latest.Servers, servers) {
-		return 0, errConfigurationChanged
+		return 0, ErrConfigurationChanged
 	}
 	return index, nil
 }

@@ -1,37 +1,37 @@
-package meta
+package raftnode
 
 import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 )
 
+// verifyTimeout limits VerifyLeader.
+const verifyTimeout = 3 * time.Second
+
 // VerifyLeader returns nil if a majority of the voters has answered a request that this node sent as Raft leader after
 // the call. So no other node was the leader when the call began. It waits until ctx ends, but at most 3 s.
 //
 // hashicorp/raft's VerifyLeader proves less: it also counts non-voters, and answers to earlier requests. It only serves
 // to send the heartbeats immediately.
-func (m *Meta) VerifyLeader(ctx context.Context) error {
-	s := m.server.Load()
-	if s == nil {
-		return m.notLeader()
-	}
+func (n *Node) VerifyLeader(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 	defer cancel()
-	acks := &s.witness.acks
-	asked := request{term: s.raft.CurrentTerm(), number: acks.nextNumber()}
-	if err := await(ctx, func() error { return s.raft.VerifyLeader().Error() }); err != nil {
+	acks := &n.trans.acks
+	asked := request{term: n.Raft.CurrentTerm(), number: acks.nextNumber()}
+	if err := Await(ctx, func() error { return n.Raft.VerifyLeader().Error() }); err != nil {
 		return fmt.Errorf("verify raft leadership: %w", err)
 	}
 	for {
-		voters := raftdb.VotersOf(s.configuration())
-		got, more := acks.count(voters, m.db().ServerID, asked)
+		voters := raftdb.VotersOf(n.Servers())
+		got, more := acks.count(voters, n.id, asked)
 		switch {
-		case s.raft.State() != raft.Leader || s.raft.CurrentTerm() != asked.term:
+		case n.Raft.State() != raft.Leader || n.Raft.CurrentTerm() != asked.term:
 			return fmt.Errorf("verify raft leadership: %w", raft.ErrLeadershipLost)
 		case got > len(voters)/2:
 			return nil

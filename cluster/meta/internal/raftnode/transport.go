@@ -1,0 +1,95 @@
+package raftnode
+
+import (
+	"errors"
+
+	"github.com/hashicorp/raft"
+)
+
+// errEmptyServer refuses a vote request: see watchedTransport.receive.
+var errEmptyServer = errors.New("this Raft server is empty and can't vote until a leader has added it")
+
+// watchedTransport is Raft's transport. It records how far the other servers have got, for the admission of disks,
+// and their answers, for VerifyLeader. It also prevents a server without a Raft configuration from voting, because
+// hashicorp/raft would grant its vote to any candidate (I10).
+type watchedTransport struct {
+	*raft.NetworkTransport
+	// progress is Config.Progress.
+	progress func(id raft.ServerID, index, term uint64)
+	idle     *idleLog
+	in       chan raft.RPC
+	done     chan struct{}
+	// beforeSnapshot is called before Raft receives a snapshot.
+	beforeSnapshot func()
+
+	unreachable unreachable
+	acks        leaderAcks
+}
+
+// Consumer implements raft.Transport.
+func (t *watchedTransport) Consumer() <-chan raft.RPC { return t.in }
+
+// AppendEntries implements raft.Transport.
+func (t *watchedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest,
+	resp *raft.AppendEntriesResponse) error {
+	t.idle.delay(req, t.done)
+	sent := request{term: req.Term, number: t.acks.nextNumber()}
+	err := t.NetworkTransport.AppendEntries(id, target, req, resp)
+	if err != nil {
+		if !isHeartbeat(req) {
+			t.unreachable.awaitAnswer(id, req.Term)
+		}
+		return err
+	}
+	t.unreachable.answered(id)
+	if resp.Term == sent.term {
+		t.acks.add(id, sent)
+	}
+	stored := uint64(0)
+	if resp.Success {
+		stored = min(req.PrevLogEntry+uint64(len(req.Entries)), req.LeaderCommitIndex)
+	}
+	t.progress(id, stored, resp.Term)
+	return nil
+}
+
+// RequestVote implements raft.Transport. The answer to a pre-vote is not recorded, because the other server has
+// not stored its term.
+func (t *watchedTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest,
+	resp *raft.RequestVoteResponse) error {
+	err := t.NetworkTransport.RequestVote(id, target, req, resp)
+	if err == nil {
+		t.progress(id, 0, resp.Term)
+	}
+	return err
+}
+
+// receive passes requests to r until stop is called.
+func (t *watchedTransport) receive(r *raft.Raft) {
+	for {
+		var rpc raft.RPC
+		select {
+		case rpc = <-t.NetworkTransport.Consumer():
+		case <-t.done:
+			return
+		}
+		switch req := rpc.Command.(type) {
+		case *raft.AppendEntriesRequest:
+			t.progress(raft.ServerID(req.ID), req.LeaderCommitIndex, req.Term)
+		case *raft.InstallSnapshotRequest:
+			t.beforeSnapshot()
+		case *raft.RequestVoteRequest, *raft.RequestPreVoteRequest:
+			if len(r.GetConfiguration().Configuration().Servers) == 0 {
+				rpc.Respond(nil, errEmptyServer)
+				continue
+			}
+		}
+		select {
+		case t.in <- rpc:
+		case <-t.done:
+			return
+		}
+	}
+}
+
+func (t *watchedTransport) stop() { close(t.done) }
