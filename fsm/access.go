@@ -6,8 +6,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tidwall/btree"
-
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/credential"
 )
@@ -22,7 +20,7 @@ const (
 // decision that is based on an Access stays valid as long as State.Access returns the same pointer.
 type Access struct {
 	mode  acl.Mode
-	users *btree.BTreeG[*User]
+	users tree[*User]
 	acls  *acl.Set
 	// cloneMu has the same purpose as State.forkMu.
 	cloneMu sync.Mutex

@@ -3,8 +3,6 @@ package fsm
 import (
 	"fmt"
 	"iter"
-
-	"github.com/tidwall/btree"
 )
 
 // MaxGroupConfigs is the number of group ids that can have settings (I13).
@@ -18,7 +16,7 @@ type groupConfigRecord struct {
 const recordGroupConfig = 14
 
 var groupConfigDomain = domain{
-	create:  func(s *State) { s.groupConfigs = new(btree.Map[string, map[string]string]) },
+	create:  func(s *State) { s.groupConfigs = newTreeMap[string, map[string]string]() },
 	fork:    func(from, to *State) { to.groupConfigs = from.groupConfigs.Copy() },
 	check:   (*State).checkGroupConfigs,
 	records: []recordKind{newRecordKind(recordGroupConfig, (*State).groupConfigRecords, (*State).loadGroupConfig)},

@@ -7,8 +7,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"github.com/vtop-log/vtop"
 )
 
@@ -66,9 +64,9 @@ type GroupLogEntry struct {
 // groupLog orders the groups and committed offsets of each slot by their last change, like a log that is always
 // completely compacted. The newest entry of a slot is only ever replaced by a newer one, so no position is used twice.
 type groupLog struct {
-	byKey, byPosition *btree.BTreeG[*GroupLogEntry]
+	byKey, byPosition tree[*GroupLogEntry]
 	// deletions has the entries of deleted keys by position, and deleted their number.
-	deletions *btree.BTreeG[*GroupLogEntry]
+	deletions tree[*GroupLogEntry]
 	deleted   [GroupSlots]int32
 }
 

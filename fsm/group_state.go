@@ -6,8 +6,6 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"github.com/vtop-log/vtop"
 )
 
@@ -15,11 +13,11 @@ import (
 type groupTables struct {
 	coordinators [GroupSlots]*Coordinator
 	// all is ordered by slot and id, so that a coordinator finds its groups together.
-	all     *btree.BTreeG[*Group]
-	members *btree.BTreeG[groupMember]
-	offsets *btree.BTreeG[*groupOffset]
+	all     tree[*Group]
+	members tree[groupMember]
+	offsets tree[*groupOffset]
 	// byRange has the same offsets ordered by range, to find those of a deleted topic.
-	byRange *btree.BTreeG[*groupOffset]
+	byRange tree[*groupOffset]
 	// bytes is the size of all groups with their members and offsets, at most MaxGroupState.
 	bytes int64
 

@@ -8,17 +8,15 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/tidwall/btree"
-
 	"github.com/vtop-log/vtop"
 )
 
 // rangeTables is the part of a State for ranges.
 type rangeTables struct {
-	ranges *btree.BTreeG[keyedRange]
-	held   *btree.BTreeG[nodeReplica]
+	ranges tree[keyedRange]
+	held   tree[nodeReplica]
 	// topicRouting is not saved, so it may differ between nodes. No command may read it.
-	topicRouting *btree.BTreeG[topicRouting]
+	topicRouting tree[topicRouting]
 }
 
 const recordRange = 4

@@ -6,19 +6,17 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"github.com/vtop-log/vtop"
 )
 
 // repairTables is the part of a State for repair jobs.
 type repairTables struct {
-	repairs *btree.BTreeG[*RepairJob]
+	repairs tree[*RepairJob]
 	// repairing and repairsTo are indexes of the active jobs. ended orders the other jobs, so that the oldest can be
 	// removed first.
-	repairing *btree.BTreeG[rangeRepair]
-	repairsTo *btree.BTreeG[nodeRepair]
-	ended     *btree.BTreeG[endedRepair]
+	repairing tree[rangeRepair]
+	repairsTo tree[nodeRepair]
+	ended     tree[endedRepair]
 }
 
 const recordRepair = 7

@@ -2,10 +2,7 @@ package fsm
 
 import (
 	"fmt"
-	"iter"
 	"sync"
-
-	"github.com/tidwall/btree"
 
 	"github.com/vtop-log/vtop"
 )
@@ -22,14 +19,14 @@ type State struct {
 
 	// One field for each entry of domains.
 	clusterValues
-	nodes *btree.BTreeG[*Node]
+	nodes tree[*Node]
 	topicTables
 	rangeTables
-	segments *btree.BTreeG[*Segment]
+	segments tree[*Segment]
 	repairTables
 	groups       groupTables
-	groupConfigs *btree.Map[string, map[string]string]
-	quotas       *btree.BTreeG[ClientQuota]
+	groupConfigs treeMap[string, map[string]string]
+	quotas       tree[ClientQuota]
 	access       *Access
 
 	// forkMu is only for fork: copying a tree changes a mark in it that readers never use.
@@ -92,14 +89,6 @@ func (s *State) Index() uint64 { return s.index }
 // RoutingIndex rises when a node changes or a topic is deleted. The routing of a topic is unchanged as long as this
 // index and its TopicRoutingIndex are. Compare them only between states of one Machine.
 func (s *State) RoutingIndex() uint64 { return s.routingIndex }
-
-func all[T any](tree *btree.BTreeG[T]) iter.Seq[T] {
-	return func(yield func(T) bool) { tree.Scan(yield) }
-}
-
-func newTree[T any](less func(a, b T) bool) *btree.BTreeG[T] {
-	return btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})
-}
 
 func compareUUID(a, b vtop.UUID) int { return vtop.Range{Topic: a}.Compare(vtop.Range{Topic: b}) }
 

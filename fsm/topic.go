@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"iter"
 
-	"github.com/tidwall/btree"
-
 	"github.com/vtop-log/vtop"
 )
 
@@ -34,11 +32,11 @@ type Tombstone struct {
 
 // topicTables is the part of a State for topics.
 type topicTables struct {
-	topics     *btree.BTreeG[*Topic]
-	names      *btree.Map[string, vtop.TopicID]
-	tombstones *btree.BTreeG[*Tombstone]
+	topics     tree[*Topic]
+	names      treeMap[string, vtop.TopicID]
+	tombstones tree[*Tombstone]
 	// tombstonesByIndex orders the tombstones by index, so that the oldest can be removed first.
-	tombstonesByIndex *btree.Map[uint64, vtop.TopicID]
+	tombstonesByIndex treeMap[uint64, vtop.TopicID]
 }
 
 const recordTopic, recordTombstone = 3, 6
@@ -47,9 +45,9 @@ var topicDomain = domain{
 	create: func(s *State) {
 		s.topicTables = topicTables{
 			topics:            newTree(func(a, b *Topic) bool { return compareUUID(a.ID, b.ID) < 0 }),
-			names:             new(btree.Map[string, vtop.TopicID]),
+			names:             newTreeMap[string, vtop.TopicID](),
 			tombstones:        newTree(func(a, b *Tombstone) bool { return compareUUID(a.Topic, b.Topic) < 0 }),
-			tombstonesByIndex: new(btree.Map[uint64, vtop.TopicID]),
+			tombstonesByIndex: newTreeMap[uint64, vtop.TopicID](),
 		}
 	},
 	fork: func(from, to *State) {

@@ -24,9 +24,17 @@ type Machine struct {
 	next *fsm.Machine
 	log  hclog.Logger
 	// old is nil unless the last command or snapshot had format 1. Raft calls the machine from one goroutine.
-	old     *State
+	old     oldState
 	changes Changes
 	used    atomic.Bool
+}
+
+// oldState is a State. With a field of that type itself, every package that can reach a Machine would compile all
+// methods of the State's generic trees again.
+type oldState interface {
+	Apply(index uint64, command []byte) error
+	Convert() (*fsm.State, Changes, error)
+	Encode() ([]byte, error)
 }
 
 var _ raft.BatchingFSM = (*Machine)(nil)
@@ -81,7 +89,7 @@ func (m *Machine) applyOld(entries []*raft.Log) error {
 	return m.publish(m.old)
 }
 
-func (m *Machine) publish(old *State) error {
+func (m *Machine) publish(old oldState) error {
 	converted, changes, err := old.Convert()
 	if err != nil {
 		return err
