@@ -9,7 +9,7 @@ import (
 // build that change how packages are compiled. So both share the compiled libraries.
 func GoFlags(flags ...string) string {
 	for flag := range strings.FieldsSeq(os.Getenv("GOFLAGS")) {
-		if flag == "-trimpath" || strings.HasPrefix(flag, "-gcflags=") {
+		if flag == "-trimpath" || strings.HasPrefix(flag, "-gcflags=") || strings.HasPrefix(flag, "-toolexec=") {
 			flags = append(flags, flag)
 		}
 	}
