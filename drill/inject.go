@@ -37,7 +37,7 @@ func (r *runner) injectAll(ctx context.Context) {
 func (r *runner) round(timed, ctx context.Context, n int) (injected int, healed bool) {
 	targets, err := r.choose(timed, n)
 	if err != nil {
-		if timed.Err() == nil {
+		if timed.Err() == nil || n == 0 { // a drill without any fault must say why
 			r.note("skipped a fault: %v", err)
 		}
 		return 0, true

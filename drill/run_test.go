@@ -123,6 +123,15 @@ func TestRun_InjectsNothingWhereItIsNotSafe(t *testing.T) {
 	}
 }
 
+// By default, the patience is as long as the drill.
+func TestRun_SaysWhyNothingWasInjectedWhenTheTimeEnds(t *testing.T) {
+	_, r := drillUntil(t, "leader-kill", func(f *fakeAdmin, cfg *Config) { f.unsafe, cfg.Patience = true, time.Hour },
+		func(f *fakeAdmin, _ *Report) bool { return f.count("safe") > 1 })
+	if !slices.ContainsFunc(r.Notes, func(n string) bool { return strings.Contains(n, "orders/0: n3 is behind") }) {
+		t.Errorf("the notes lack the reason: %v", r.Notes)
+	}
+}
+
 func TestRun_InjectsSimultaneousFaultsOnRequest(t *testing.T) {
 	f, r := drillUntil(t, "leader-kill", func(_ *fakeAdmin, cfg *Config) { cfg.Parallel = 2 }, faults(2))
 	if f.most != 2 || !r.Held() {
