@@ -95,7 +95,8 @@ func drainVerdict(d *adminapi.DrainResult) error {
 	if d.Done || len(d.Stuck) == 0 {
 		return nil
 	}
-	return exitf(exitFailed, "%d replicas of %s have nowhere to go", len(d.Stuck), d.Node)
+	return exitf(exitFailed, "%d replicas of %s have nowhere to go; it takes no leases until you run vtopctl node drain "+
+		"%[2]s --cancel", len(d.Stuck), d.Node)
 }
 
 // awaitEmpty waits until a replaced node is empty.

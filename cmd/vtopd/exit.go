@@ -6,7 +6,7 @@ const (
 	exitOK     = 0 // stopped on request
 	exitFailed = 1 // could not start or continue; the last log line has the reason
 	// a restart won't help: invalid settings, a build older than the cluster's feature level, a damaged
-	// `store/identity`, or a disk from before a recovery of the metadata
+	// `store/identity`, a missing write journal, or a disk from before a recovery of the metadata
 	exitUsage     = 2
 	exitDiskStall = 5 // the disk hung for longer than `--disk-stall-limit`
 )
