@@ -209,9 +209,13 @@ func totalsText(s *adminapi.Status, all bool) string {
 	text += fmt.Sprintf("version %s on %s\n", orDash(s.Version), s.Node)
 	for i, r := range s.Recoveries {
 		if all || i == len(s.Recoveries)-1 {
-			text += wrapped("        ", fmt.Sprintf("recovered from %s at %s as generation %s, without %s: %d ranges may "+
+			without := ""
+			if len(r.Lost) > 0 {
+				without = ", without " + strings.Join(r.Lost, ", ")
+			}
+			text += wrapped("        ", fmt.Sprintf("recovered from %s at %s as generation %s%s: %d ranges may "+
 				"lack acknowledged records (vtopctl lease show TOPIC/N), %d had no usable replica",
-				r.Node, moment(r.At), r.Generation, strings.Join(r.Lost, ", "), r.Truncated, r.Unavailable))
+				r.Node, moment(r.At), r.Generation, without, r.Truncated, r.Unavailable))
 		}
 	}
 	return text + accessText(s.Access) + drillsText(s.Nodes, all)
