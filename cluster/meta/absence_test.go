@@ -58,15 +58,15 @@ func TestView_ReplacedWhateverTheClocksSay(t *testing.T) {
 				must(&fsm.UpdateRepairs{Node: "c", Incarnation: 1, At: at,
 					Items: []fsm.RepairUpdate{{ID: id, StepVersion: 1, Step: step, Progress: fsm.NewRepairProgress()}}})
 			}
-			var seen watcher
+			var seen leaderChecks
 			want := func(what string, want bool) {
 				t.Helper()
 				seen.health = map[raft.ServerID]raftnode.ServerStatus{}
-				if b, _ := m.view(&seen, nil).byName("b"); b.alive || b.replaced != want {
+				if b, _ := m.view(&seen, nil).byName("b"); b.answers || b.replaced != want {
 					t.Fatalf("%s: %+v, want replaced %t", what, b, want)
 				}
 			}
-			away := func() { seen = watcher{looks: map[raft.ServerID]int{}, since: map[vtop.NodeName]absence{}} }
+			away := func() { seen = leaderChecks{steady: map[raft.ServerID]int{}, since: map[vtop.NodeName]absence{}} }
 			cancel := func(id fsm.RepairID) { must(&fsm.CancelRepairs{IDs: []fsm.RepairID{id}, Reason: "test", At: at}) }
 
 			cancel(submit())

@@ -2,10 +2,12 @@ package meta
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -38,58 +40,67 @@ import (
 //
 // Every step can be repeated after a crash. The coordinator's own pledge is its record of the attempt.
 
+// bootstrapper finds this node's cluster, or bootstraps one with other empty nodes.
+type bootstrapper struct {
+	*process
+	addrs *addresses
+	// began is when the node started to listen for calls of an existing cluster. lastCall is the latest of them.
+	began    time.Time
+	lastCall atomic.Pointer[foreignCall]
+}
+
 // findCluster returns when the node belongs to a cluster.
-func (m *Meta) findCluster() (clusterState, error) {
-	err := m.retry(func(log *loglimit.Repeats) (bool, error) {
-		if m.cluster.get().Cluster != "" {
+func (bs *bootstrapper) findCluster() (clusterState, error) {
+	err := bs.retry(func(log *loglimit.Repeats) (bool, error) {
+		if bs.cluster.get().Cluster != "" {
 			return true, nil
 		}
-		err := m.bootstrapStep(m.seek(m.ctx), log)
-		return m.cluster.get().Cluster != "", err
+		err := bs.bootstrapStep(bs.addrs.identifyAll(bs.ctx), log)
+		return bs.cluster.get().Cluster != "", err
 	})
-	return m.cluster.get(), err
+	return bs.cluster.get(), err
 }
 
 // bootstrapStep evaluates one round of answers, and takes at most one step. An error comes from the node's own
 // disk.
-func (m *Meta) bootstrapStep(answers []answer, log *loglimit.Repeats) error {
-	st := m.cluster.get()
+func (bs *bootstrapper) bootstrapStep(answers []answer, log *loglimit.Repeats) error {
+	st := bs.cluster.get()
 	if st.Pledge != nil {
-		settled, err := m.settlePledge(st.Pledge, answers)
-		if settled || err != nil {
+		joined, err := bs.resolvePledge(st.Pledge, answers)
+		if joined || err != nil {
 			return err
 		}
-		st = m.cluster.get()
+		st = bs.cluster.get()
 	}
 	clusters := clustersOf(answers)
 	switch {
 	case len(clusters) > 1:
-		m.waitFor(log, "found more than one cluster and can't choose: use --join with addresses of only one", "clusters",
+		bs.waitFor(log, "found more than one cluster and can't choose: use --join with addresses of only one", "clusters",
 			describe(clusters))
 		return nil
 	case len(clusters) == 1:
-		return m.joinFound(st, clusters, answers, log)
-	case m.cfg.HoldsData:
-		m.waitFor(log, "waiting for the cluster of this data directory to answer", "asked", addressesOf(answers))
+		return bs.joinFound(st, clusters, answers, log)
+	case bs.cfg.HoldsData:
+		bs.waitFor(log, "waiting for the cluster of this data directory to answer", "asked", addressesOf(answers))
 		return nil
-	case m.calledRecently():
-		c := m.lastCall.Load().from
-		m.waitFor(log, "not bootstrapping a cluster, because an existing cluster is calling this address: this "+
+	case bs.calledRecently():
+		c := bs.lastCall.Load().from
+		bs.waitFor(log, "not bootstrapping a cluster, because an existing cluster is calling this address: this "+
 			"node's disk may have been emptied. Add a node of that cluster to --join to join it",
 			"cluster", c.Cluster.String(), "node", string(c.Name), "at", c.Addr)
 		return nil
-	case time.Since(m.began) < m.cfg.BootstrapWait:
-		m.setStatus("listening for nodes of an existing cluster before bootstrapping a new one")
+	case time.Since(bs.began) < bs.cfg.BootstrapWait:
+		bs.setStatus("listening for nodes of an existing cluster before bootstrapping a new one")
 		return nil
-	case m.cfg.BootstrapExpect == 0:
-		m.waitFor(log, "waiting for a cluster to join; --bootstrap-expect is not set, so none is bootstrapped", "asked",
+	case bs.cfg.BootstrapExpect == 0:
+		bs.waitFor(log, "waiting for a cluster to join; --bootstrap-expect is not set, so none is bootstrapped", "asked",
 			addressesOf(answers))
 		return nil
-	case st.Pledge != nil && st.Pledge.Coordinator != m.name():
-		m.waitFor(log, "waiting for the coordinator of the bootstrap to decide", "bootstrap", st.Pledge.String())
+	case st.Pledge != nil && st.Pledge.Coordinator != bs.name():
+		bs.waitFor(log, "waiting for the coordinator of the bootstrap to decide", "bootstrap", st.Pledge.String())
 		return nil
 	}
-	return m.found(st, answers, log)
+	return bs.coordinate(st, answers, log)
 }
 
 // foreignCall is a call from a node of a cluster, while this node belongs to none.
@@ -101,31 +112,32 @@ type foreignCall struct {
 // callerMemory is how long such a call prevents an empty node from bootstrapping a cluster.
 const callerMemory = time.Minute
 
-// Heard records that a node of a cluster has called this node, which belongs to none (transport.Options.Heard).
-func (m *Meta) Heard(from transport.Caller) { m.lastCall.Store(&foreignCall{from, time.Now()}) }
+func (bs *bootstrapper) recordCall(from transport.Caller) {
+	bs.lastCall.Store(&foreignCall{from, time.Now()})
+}
 
-func (m *Meta) calledRecently() bool {
-	c := m.lastCall.Load()
+func (bs *bootstrapper) calledRecently() bool {
+	c := bs.lastCall.Load()
 	return c != nil && time.Since(c.at) <= callerMemory
 }
 
-// settlePledge checks whether the bootstrap to which this node is pledged has become a cluster, or was given up
+// resolvePledge checks whether the bootstrap to which this node is pledged has become a cluster, or was given up
 // by its coordinator.
-func (m *Meta) settlePledge(p *bootstrap, answers []answer) (settled bool, err error) {
+func (bs *bootstrapper) resolvePledge(p *bootstrap, answers []answer) (joined bool, err error) {
 	for _, a := range answers {
-		if a.resp != nil && a.cluster() == p.Cluster && p.has(m.asMember()) {
-			_, err = m.cluster.join(p.Cluster, a.resp.GetGeneration(), p, m.asMember())
+		if a.resp != nil && a.cluster() == p.Cluster && p.has(bs.asMember()) {
+			_, err = bs.cluster.join(p.Cluster, a.resp.GetGeneration(), p, bs.asMember())
 			return true, err
 		}
 	}
 	for _, a := range answers {
-		if a.resp == nil || a.name() != p.Coordinator || p.Coordinator == m.name() || a.cluster() == p.Cluster {
+		if a.resp == nil || a.name() != p.Coordinator || p.Coordinator == bs.name() || a.cluster() == p.Cluster {
 			continue
 		}
 		theirs, _ := transport.UUIDFrom("pledge.cluster_id", a.resp.GetPledge().GetClusterId())
 		if theirs.String() != p.Cluster {
-			m.log.Info("pledge is void: its coordinator is not bootstrapping that cluster", "bootstrap", p.String())
-			return false, m.cluster.void(p.Cluster)
+			bs.log.Info("pledge is void: its coordinator is not bootstrapping that cluster", "bootstrap", p.String())
+			return false, bs.cluster.void(p.Cluster)
 		}
 	}
 	return false, nil
@@ -134,30 +146,31 @@ func (m *Meta) settlePledge(p *bootstrap, answers []answer) (settled bool, err e
 // joinFound joins the only cluster that answered. A founder joins immediately, because the cluster needs it for a
 // majority. Other nodes wait until a member has caught up with a leader. Otherwise they could join a cluster that
 // never gets a majority, because its founders lost their disks.
-func (m *Meta) joinFound(st clusterState, clusters map[string][]string, answers []answer, log *loglimit.Repeats) error {
+func (bs *bootstrapper) joinFound(st clusterState, clusters map[string][]string, answers []answer,
+	log *loglimit.Repeats) error {
 	var id string
 	for id = range clusters {
 	}
-	if st.Pledge != nil && st.Pledge.Coordinator == m.name() {
+	if st.Pledge != nil && st.Pledge.Coordinator == bs.name() {
 		// This node is the coordinator and has not decided yet. No other node can decide, so it gives up its attempt.
-		if err := m.cluster.void(st.Pledge.Cluster); err != nil {
+		if err := bs.cluster.void(st.Pledge.Cluster); err != nil {
 			return err
 		}
 	} else if st.Pledge != nil {
-		m.waitFor(log, "found a cluster, but this node is pledged to another bootstrap, whose coordinator does not answer",
+		bs.waitFor(log, "found a cluster, but this node is pledged to another bootstrap, whose coordinator does not answer",
 			"cluster", describe(clusters), "bootstrap", st.Pledge.String())
 		return nil
 	}
 	b := bootstrapOf(id, answers)
-	founder := b != nil && b.has(m.asMember())
+	founder := b != nil && b.has(bs.asMember())
 	for _, a := range answers {
 		if a.resp != nil && a.cluster() == id && (founder || a.resp.GetCaughtUp()) {
-			m.log.Info("found a cluster", "cluster", id, "at", a.addr, "node", a.name())
-			_, err := m.cluster.join(id, a.resp.GetGeneration(), b, m.asMember())
+			bs.log.Info("found a cluster", "cluster", id, "at", a.addr, "node", a.name())
+			_, err := bs.cluster.join(id, a.resp.GetGeneration(), b, bs.asMember())
 			return err
 		}
 	}
-	m.waitFor(log, "found a cluster, waiting until it has a leader", "cluster", describe(clusters))
+	bs.waitFor(log, "found a cluster, waiting until it has a leader", "cluster", describe(clusters))
 	return nil
 }
 
@@ -176,39 +189,39 @@ func bootstrapOf(cluster string, answers []answer) *bootstrap {
 	return nil
 }
 
-// found does the work of the coordinator, if this node is the coordinator: the node with the lowest name.
-func (m *Meta) found(st clusterState, answers []answer, log *loglimit.Repeats) error {
-	members, joined, reason := m.gather(answers)
+// coordinate does the work of the coordinator, if this node is the coordinator: the node with the lowest name.
+func (bs *bootstrapper) coordinate(st clusterState, answers []answer, log *loglimit.Repeats) error {
+	members, joined, reason := bs.emptyNodes(answers)
 	if reason != "" {
-		m.waitFor(log, "cluster is not bootstrapped yet: "+reason)
+		bs.waitFor(log, "cluster is not bootstrapped yet: "+reason)
 		return nil
 	}
-	if first := slices.Min(joined); first < m.name() {
-		m.waitFor(log, "waiting for the coordinator to bootstrap the cluster", "coordinator", string(first))
+	if first := slices.Min(joined); first < bs.name() {
+		bs.waitFor(log, "waiting for the coordinator to bootstrap the cluster", "coordinator", string(first))
 		return nil
 	}
-	members = choose(members, joined, m.name(), m.cfg.BootstrapExpect)
+	members = choose(members, joined, bs.name(), bs.cfg.BootstrapExpect)
 	attempt := st.Pledge
 	if attempt == nil || !slices.EqualFunc(attempt.Members, members, member.sameDisk) {
-		attempt = &bootstrap{Cluster: vtop.NewUUID().String(), Coordinator: m.name(), Members: members}
-		if _, err := m.cluster.pledge(attempt, m.asMember()); err != nil {
+		attempt = &bootstrap{Cluster: vtop.NewUUID().String(), Coordinator: bs.name(), Members: members}
+		if _, err := bs.cluster.pledge(attempt, bs.asMember()); err != nil {
 			return err
 		}
 	}
-	if !m.collect(attempt, log) {
+	if !bs.collectPledges(attempt, log) {
 		return nil
 	}
-	if _, err := m.cluster.decide(attempt.Cluster); err != nil {
+	if _, err := bs.cluster.decide(attempt.Cluster); err != nil {
 		return err
 	}
-	m.log.Info("cluster bootstrapped", "cluster", attempt.Cluster, "members", attempt.String())
+	bs.log.Info("cluster bootstrapped", "cluster", attempt.Cluster, "members", attempt.String())
 	return nil
 }
 
-// gather returns the empty nodes that answered, including this one, and the names of those at the addresses of
+// emptyNodes returns the empty nodes that answered, including this one, and the names of those at the addresses of
 // --join. reason explains why the cluster can't be bootstrapped now.
-func (m *Meta) gather(answers []answer) (members []member, joined []vtop.NodeName, reason string) {
-	self := m.asMember()
+func (bs *bootstrapper) emptyNodes(answers []answer) (members []member, joined []vtop.NodeName, reason string) {
+	self := bs.asMember()
 	byName := map[vtop.NodeName]member{self.Name: self}
 	var silent []string
 	for _, a := range answers {
@@ -221,7 +234,7 @@ func (m *Meta) gather(answers []answer) (members []member, joined []vtop.NodeNam
 		case a.resp == nil:
 		default:
 			other := a.member()
-			if why := m.whyUnfit(a, byName); why != "" {
+			if why := bs.whyUnfit(a, byName); why != "" {
 				if a.join {
 					return nil, nil, why
 				}
@@ -240,15 +253,15 @@ func (m *Meta) gather(answers []answer) (members []member, joined []vtop.NodeNam
 		joined = append(joined, self.Name)
 	}
 	members = slices.Collect(maps.Values(byName))
-	if len(members) < m.cfg.BootstrapExpect {
-		return nil, nil, fmt.Sprintf("found only %d of %d expected nodes: %s", len(members), m.cfg.BootstrapExpect,
+	if len(members) < bs.cfg.BootstrapExpect {
+		return nil, nil, fmt.Sprintf("found only %d of %d expected nodes: %s", len(members), bs.cfg.BootstrapExpect,
 			namesOf(members))
 	}
 	return members, joined, ""
 }
 
 // whyUnfit returns why a node that answered can't bootstrap a cluster together with this one, or "".
-func (m *Meta) whyUnfit(a answer, byName map[vtop.NodeName]member) string {
+func (bs *bootstrapper) whyUnfit(a answer, byName map[vtop.NodeName]member) string {
 	n, f := a.resp.GetNode(), a.member()
 	if known, ok := byName[f.Name]; ok && !known.sameDisk(f) {
 		return fmt.Sprintf("two nodes have the name %q: at %s (storage %s) and at %s (storage %s); use another --node-id "+
@@ -259,9 +272,9 @@ func (m *Meta) whyUnfit(a answer, byName map[vtop.NodeName]member) string {
 	case !a.resp.GetEmpty():
 		return fmt.Sprintf("node %q at %s has data of an unknown cluster: empty its data directory or remove it "+
 			"from --join", f.Name, a.addr)
-	case int(a.resp.GetBootstrapExpect()) != m.cfg.BootstrapExpect:
+	case int(a.resp.GetBootstrapExpect()) != bs.cfg.BootstrapExpect:
 		return fmt.Sprintf("node %q at %s has --bootstrap-expect %d, but this node has %d: use the same value",
-			f.Name, a.addr, a.resp.GetBootstrapExpect(), m.cfg.BootstrapExpect)
+			f.Name, a.addr, a.resp.GetBootstrapExpect(), bs.cfg.BootstrapExpect)
 	case fsm.Level(n.GetFeatureLevel()) != fsm.LevelMax:
 		return fmt.Sprintf("node %q at %s has feature level %d, but this node has %d: bootstrap with the same version",
 			f.Name, a.addr, n.GetFeatureLevel(), fsm.LevelMax)
@@ -293,42 +306,37 @@ func choose(all []member, joined []vtop.NodeName, self vtop.NodeName, expect int
 	return must
 }
 
-// collect asks every member for its pledge, in the order of names. If there are two coordinators, the second one
+// collectPledges asks every member for its pledge, in the order of names. If there are two coordinators, the second one
 // is refused by the first common member and gives up.
-func (m *Meta) collect(b *bootstrap, log *loglimit.Repeats) bool {
+func (bs *bootstrapper) collectPledges(b *bootstrap, log *loglimit.Repeats) bool {
 	state := b.pb()
 	coordinator, _ := b.member(b.Coordinator)
 	req := &peerpb.PledgeRequest{ClusterId: state.GetClusterId(), Coordinator: coordinator.pb(),
-		Members: state.GetMembers(), BootstrapExpect: uint32(m.cfg.BootstrapExpect)}
+		Members: state.GetMembers(), BootstrapExpect: uint32(bs.cfg.BootstrapExpect)}
 	for _, f := range b.Members {
-		if f.Name == m.name() {
+		if f.Name == bs.name() {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(m.ctx, askTimeout)
-		resp, err := transport.Pledge.CallAt(ctx, m.cfg.Peers, transport.Target{Name: f.Name, Addr: f.Peer}, req)
+		ctx, cancel := context.WithTimeout(bs.ctx, askTimeout)
+		resp, err := transport.Pledge.CallAt(ctx, bs.cfg.Peers, transport.Target{Name: f.Name, Addr: f.Peer}, req)
 		cancel()
 		switch {
 		case err != nil:
-			m.waitFor(log, "cluster is not bootstrapped yet: a member does not answer", "node", string(f.Name), "at", f.Peer,
+			bs.waitFor(log, "cluster is not bootstrapped yet: a member does not answer", "node", string(f.Name), "at", f.Peer,
 				"error", err.Error())
 			return false
 		case !resp.GetGranted():
-			m.waitFor(log, "cluster is not bootstrapped yet: a member refuses", "node", string(f.Name), "reason",
+			bs.waitFor(log, "cluster is not bootstrapped yet: a member refuses", "node", string(f.Name), "reason",
 				resp.GetReason())
-			if other := resp.GetPledge().GetCoordinator(); other != "" && vtop.NodeName(other) != m.name() {
-				if err := m.cluster.void(b.Cluster); err != nil {
-					m.log.Error("failed to give up this node's own pledge", "error", err)
+			if other := resp.GetPledge().GetCoordinator(); other != "" && vtop.NodeName(other) != bs.name() {
+				if err := bs.cluster.void(b.Cluster); err != nil {
+					bs.log.Error("failed to give up this node's own pledge", "error", err)
 				}
 			}
 			return false
 		}
 	}
 	return true
-}
-
-func (m *Meta) asMember() member {
-	self := m.cfg.Who.Self()
-	return member{Name: self.Name, Storage: self.Storage.String(), ServerID: self.ServerID, Peer: m.cfg.Addresses.Peer}
 }
 
 func (f member) pb() *peerpb.PledgeMember {
@@ -380,4 +388,73 @@ func namesOf(members []member) string {
 	}
 	slices.Sort(parts)
 	return strings.Join(parts, ", ")
+}
+
+// handlePledge returns only after a granted pledge is durable.
+func (bs *bootstrapper) handlePledge(_ context.Context, from transport.Caller,
+	req *peerpb.PledgeRequest) (*peerpb.PledgeResponse, error) {
+	b, err := bootstrapFrom(req.GetClusterId(), req.GetCoordinator().GetName(), req.GetMembers())
+	if err != nil {
+		return nil, err
+	}
+	if b.Coordinator != from.Name {
+		return nil, fmt.Errorf("%w: node %q asks for a pledge to node %q", transport.ErrNotAllowed, from.Name, b.Coordinator)
+	}
+	st := bs.cluster.get()
+	refuse := func(reason string) *peerpb.PledgeResponse {
+		return &peerpb.PledgeResponse{Reason: reason, Node: bs.nodeInfo(), Pledge: st.Pledge.pb()}
+	}
+	switch {
+	case st.Cluster == "" && !bs.isEmpty(st):
+		return refuse(fmt.Sprintf("node %q holds data of a cluster", bs.name())), nil
+	case int(req.GetBootstrapExpect()) != bs.cfg.BootstrapExpect:
+		return refuse(fmt.Sprintf("node %q expects %d nodes, node %q expects %d", bs.name(), bs.cfg.BootstrapExpect,
+			from.Name,
+			req.GetBootstrapExpect())), nil
+	}
+	st, err = bs.cluster.pledge(b, bs.asMember())
+	switch {
+	case errors.Is(err, errPledged):
+		return refuse(err.Error()), nil
+	case err != nil:
+		return nil, err
+	}
+	bs.log.Info("pledged to a bootstrap", "bootstrap", b.String())
+	return &peerpb.PledgeResponse{Granted: true, Pledge: st.Pledge.pb(), Node: bs.nodeInfo()}, nil
+}
+
+func (b *bootstrap) pb() *peerpb.PledgeState {
+	if b == nil {
+		return nil
+	}
+	out := &peerpb.PledgeState{Coordinator: string(b.Coordinator)}
+	if id, err := vtop.ParseUUID(b.Cluster); err == nil {
+		out.ClusterId = id[:]
+	}
+	for _, f := range b.Members {
+		out.Members = append(out.Members, f.pb())
+	}
+	return out
+}
+
+func bootstrapFrom(cluster []byte, coordinator string, members []*peerpb.PledgeMember) (*bootstrap, error) {
+	if len(members) > maxMembers {
+		return nil, fmt.Errorf("%w: bootstrap with %d members, at most %d", transport.ErrInvalid, len(members), maxMembers)
+	}
+	id, err := transport.UUIDFrom("cluster_id", cluster)
+	if err != nil {
+		return nil, err
+	}
+	b := &bootstrap{Cluster: id.String(), Coordinator: vtop.NodeName(coordinator)}
+	for _, p := range members {
+		f, err := memberFrom(p)
+		if err != nil {
+			return nil, err
+		}
+		b.Members = append(b.Members, f)
+	}
+	if err := b.validate(); err != nil || id.IsZero() {
+		return nil, fmt.Errorf("%w: %v (cluster id %s)", transport.ErrInvalid, err, id)
+	}
+	return b, nil
 }

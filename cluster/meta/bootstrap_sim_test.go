@@ -19,7 +19,6 @@ import (
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
-	"github.com/vtop-log/vtop/wait"
 )
 
 // bootstrapSim simulates the bootstrap of clusters from one seed. Nodes take one step at a time. Calls are lost
@@ -103,24 +102,19 @@ func (k *simNode) start() {
 	if k.join != nil {
 		join = k.join
 	}
-	m := &Meta{
-		cfg: Config{
-			Who: who, Boot: k.n.uuid(), FS: k.fs, Join: join, BootstrapExpect: k.n.expect,
-			Addresses: fsm.Addresses{Peer: k.addr}, Peers: wire{k.n, k, transport.Self{Name: k.name, Storage: k.storage}},
-			Machine: fsm.New(fsm.Options{}),
-		},
-		log: hclog.NewNullLogger(), nudge: wait.NewSignal(), candidates: newCandidates(), caughtUp: newLatch(),
-	}
-	m.machine = m.cfg.Machine
-	m.setStatus("")
+	m := newMeta(Config{
+		Who: who, Boot: k.n.uuid(), FS: k.fs, Join: join, BootstrapExpect: k.n.expect,
+		Addresses: fsm.Addresses{Peer: k.addr}, Peers: wire{k.n, k, transport.Self{Name: k.name, Storage: k.storage}},
+		Machine: fsm.New(fsm.Options{}), Log: hclog.NewNullLogger(),
+	})
 	m.stores.Store(&raftdb.DB{ServerID: raft.ServerID(k.server)})
 	m.ctx, m.cancel = context.WithCancelCause(context.Background())
 	var err error
 	if m.cluster, err = openClusterStore(k.fs, "/meta"); err != nil {
 		k.n.fail("%s does not open: %v", k.name, err)
 	}
-	if m.book, err = openBook(k.fs, "/meta"); err != nil {
-		k.n.fail("%s does not open its book: %v", k.name, err)
+	if m.addrs.known, err = openKnownPeers(k.fs, "/meta"); err != nil {
+		k.n.fail("%s does not open its known peers: %v", k.name, err)
 	}
 	who.update(func(s *transport.Self) { s.ServerID = k.server })
 	k.meta = m
@@ -197,7 +191,7 @@ func (w wire) Pledge(ctx context.Context, to transport.Target,
 	if err != nil {
 		return nil, err
 	}
-	resp, err := k.meta.handlePledge(ctx, transport.Caller{Self: w.self}, req)
+	resp, err := k.meta.bootstrapper.handlePledge(ctx, transport.Caller{Self: w.self}, req)
 	if err != nil {
 		w.n.say("%s loses power while it pledges: %v", k.name, err)
 		k.crash()
@@ -225,16 +219,16 @@ func (w wire) InvokeAt(ctx context.Context, to transport.Target, _ *transport.Me
 func (k *simNode) step() {
 	m := k.meta
 	if m.cluster.get().Cluster == "" {
-		answers := m.targets(nil)
+		answers := m.addrs.toIdentify(nil)
 		for i := range answers {
 			if !answers[i].self {
-				answers[i].resp, answers[i].err = m.ask(m.ctx, transport.Target{Addr: answers[i].addr})
+				answers[i].resp, answers[i].err = m.addrs.identifyAndRecord(m.ctx, transport.Target{Addr: answers[i].addr})
 			}
 		}
-		if m.markSelf(answers); k.meta != m {
+		if m.addrs.markSelf(answers); k.meta != m {
 			return // lost power meanwhile
 		}
-		if err := m.bootstrapStep(answers, loglimit.NewRepeats(m.log)); err != nil {
+		if err := m.bootstrapper.bootstrapStep(answers, loglimit.NewRepeats(m.log)); err != nil {
 			if !errors.Is(err, vtop.ErrStorage) && !errors.Is(err, errPledged) {
 				k.n.fail("%s: %v", k.name, err)
 			}
@@ -254,7 +248,7 @@ func (k *simNode) step() {
 			m.caughtUp.set() // its Raft leader answers
 		}
 	}
-	_ = m.book.save()
+	_ = m.addrs.known.save()
 }
 
 // act records that the node would now start Raft.

@@ -98,7 +98,7 @@ func TestBootstrap_EmptiedFoundersFindTheirCluster(t *testing.T) {
 		w.wantOneCluster() // a node that has learned the address of a survivor joins its cluster
 		for _, n := range []string{"a", "b", "c"} {
 			b := w.box(n)
-			if b.disk.cluster().IsZero() && (!contains(b.meta.Status(), "cluster") || !b.meta.calledRecently()) {
+			if b.disk.cluster().IsZero() && (!contains(b.meta.Status(), "cluster") || !b.meta.bootstrapper.calledRecently()) {
 				return false
 			}
 		}

@@ -116,7 +116,7 @@ func TestClusterStore_OnePledge(t *testing.T) {
 func TestBook_LastAnswerWins(t *testing.T) {
 	fs := vfs.NewCrashFS(1)
 	_ = fs.MkdirAll("/m")
-	b, err := openBook(fs, "/m")
+	b, err := openKnownPeers(fs, "/m")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +136,7 @@ func TestBook_LastAnswerWins(t *testing.T) {
 	if err := b.save(); err != nil {
 		t.Fatal(err)
 	}
-	if b, err = openBook(fs, "/m"); err != nil || len(b.list()) != 1 {
+	if b, err = openKnownPeers(fs, "/m"); err != nil || len(b.list()) != 1 {
 		t.Fatalf("after a restart: %v %v", b.list(), err)
 	}
 }
@@ -157,7 +157,7 @@ func TestConfig_Complete(t *testing.T) {
 // A node that lost store/ but kept raft/ counts its starts from 1 again. Its next restart must not look like a
 // rollback.
 func TestBook_NewDataDirectoryDoesNotInheritStarts(t *testing.T) {
-	b := &book{peers: map[string]peer{}}
+	b := &knownPeers{peers: map[string]peer{}}
 	p := peer{Name: "n1", ServerID: "n1/a", Storage: "old", Registered: 5, RaftIndex: 9}
 	p.Addresses.Peer = "n1:9640"
 	b.registered(p)

@@ -22,38 +22,38 @@ import (
 
 // refuseOld returns format1.ErrOldNode if the node that has answered at addr runs release 991e954. The error also
 // stops a node that has no Raft state, because that node would otherwise join the old one or bootstrap next to it.
-func (m *Meta) refuseOld(ctx context.Context, addr string, resp *peerpb.IdentifyResponse) error {
-	if resp.GetNode().GetVersion() == m.cfg.Version {
+func (as *addresses) refuseOld(ctx context.Context, addr string, resp *peerpb.IdentifyResponse) error {
+	if resp.GetNode().GetVersion() == as.cfg.Version {
 		return nil
 	}
-	err := format1.CheckPeer(ctx, m.cfg.Peers, addr, resp)
+	err := format1.CheckPeer(ctx, as.cfg.Peers, addr, resp)
 	switch {
 	case err == nil:
-	case m.db().HasState.Load() || m.Joined():
-		if !m.oldPeer.Swap(true) {
-			m.log.Error("refusing a node of an old release", "error", err)
+	case as.db().HasState.Load() || as.joined.isSet():
+		if !as.oldPeer.Swap(true) {
+			as.log.Error("refusing a node of an old release", "error", err)
 		}
-	case m.ctx.Err() == nil:
-		m.Fail(err)
-		m.cancel(err)
+	case as.ctx.Err() == nil:
+		as.fail(err)
+		as.cancel(err)
 	}
 	return err
 }
 
 // refuseOldAt is like refuseOld, but asks the node first. A node that does not answer is not refused.
-func (m *Meta) refuseOldAt(ctx context.Context, addr string) error {
-	if _, err := m.identify(ctx, transport.Target{Addr: addr}); errors.Is(err, format1.ErrOldNode) {
+func (as *addresses) refuseOldAt(ctx context.Context, addr string) error {
+	if _, err := as.identify(ctx, transport.Target{Addr: addr}); errors.Is(err, format1.ErrOldNode) {
 		return err
 	}
 	return nil
 }
 
 // refuseOldJoiner keeps a node of release 991e954 from registering.
-func (m *Meta) refuseOldJoiner(ctx context.Context, node *peerpb.NodeInfo) error {
-	if node.GetVersion() == m.cfg.Version {
+func (ad *admission) refuseOldJoiner(ctx context.Context, node *peerpb.NodeInfo) error {
+	if node.GetVersion() == ad.cfg.Version {
 		return nil
 	}
-	if err := m.refuseOldAt(ctx, node.GetAddresses().GetPeer()); err != nil {
+	if err := ad.addrs.refuseOldAt(ctx, node.GetAddresses().GetPeer()); err != nil {
 		return fmt.Errorf("%w: %w", transport.ErrNotAllowed, err)
 	}
 	return nil
@@ -61,17 +61,17 @@ func (m *Meta) refuseOldJoiner(ctx context.Context, node *peerpb.NodeInfo) error
 
 // refuseOldServer is called before a Raft connection is opened. It asks only servers that may run release 991e954:
 // those that have not registered since the migration, and unknown ones while the log has entries of format 1.
-func (m *Meta) refuseOldServer(ctx context.Context, to transport.Target) error {
-	node, known := m.machine.State().Node(to.Name)
-	if known && node.MaxLevel == format1.Level || !known && m.lastFormat1() > 0 {
-		return m.refuseOldAt(ctx, to.Addr)
+func (as *addresses) refuseOldServer(ctx context.Context, to transport.Target) error {
+	node, known := as.machine.State().Node(to.Name)
+	if known && node.MaxLevel == format1.Level || !known && as.lastFormat1() > 0 {
+		return as.refuseOldAt(ctx, to.Addr)
 	}
 	return nil
 }
 
 // lastFormat1 returns the index before the first command of format 2, or 0 if the log has no command of format 1.
-func (m *Meta) lastFormat1() (found uint64) {
-	log := m.db().Bolt
+func (pr *process) lastFormat1() (found uint64) {
+	log := pr.db().Bolt
 	_ = raftdb.Guard(func() error { // Raft reports a damaged log
 		first, _ := log.FirstIndex()
 		last, _ := log.LastIndex()

@@ -21,8 +21,8 @@ func (m *Meta) startGossip() error {
 	}
 	g, err := gossip.Start(m.ctx, gossip.Config{
 		Cluster: m.cfg.Who.Self().Cluster, Self: m.nodeMeta, Bind: m.cfg.GossipBind, Advertise: m.cfg.Addresses.Gossip,
-		Keys: m.gossipKeys, Probe: m.cfg.GossipProbe, Seeds: m.gossipSeeds, Running: m.runsGossip, Seen: m.seenInGossip,
-		LookupHost: m.cfg.lookupHost, Log: m.log,
+		Keys: m.gossipKeys, Probe: m.cfg.GossipProbe, LookupHost: m.cfg.lookupHost, Log: m.log,
+		Seeds: m.addrs.gossipSeeds, Running: m.addrs.runsGossip, Seen: m.addrs.seenInGossip,
 	})
 	if err != nil {
 		return err
@@ -33,17 +33,17 @@ func (m *Meta) startGossip() error {
 }
 
 // gossipSeeds returns the gossip addresses of all other known nodes.
-func (m *Meta) gossipSeeds() map[vtop.NodeName]string {
+func (as *addresses) gossipSeeds() map[vtop.NodeName]string {
 	out := map[vtop.NodeName]string{}
-	for _, p := range m.book.list() {
-		if p.Name != m.name() && p.Addresses.Gossip != "" {
+	for _, p := range as.known.list() {
+		if p.Name != as.name() && p.Addresses.Gossip != "" {
 			out[p.Name] = p.Addresses.Gossip
 		}
 	}
-	for n := range m.machine.State().Nodes() {
-		if n.Name == m.name() || n.State == fsm.NodeGone {
+	for n := range as.machine.State().Nodes() {
+		if n.Name == as.name() || n.State == fsm.NodeGone {
 			delete(out, n.Name)
-		} else if a, ok := m.NodeAddress(n.Name); ok && a.Gossip != "" {
+		} else if a, ok := as.ofNode(n.Name); ok && a.Gossip != "" {
 			out[n.Name] = a.Gossip
 		}
 	}
@@ -51,27 +51,27 @@ func (m *Meta) gossipSeeds() map[vtop.NodeName]string {
 }
 
 // runsGossip reports whether a node answers on its peer port, and has already started gossip.
-func (m *Meta) runsGossip(name vtop.NodeName) bool {
-	at, ok := m.NodeAddress(name)
+func (as *addresses) runsGossip(name vtop.NodeName) bool {
+	at, ok := as.ofNode(name)
 	if !ok {
 		return false
 	}
-	resp, err := m.identify(m.ctx, transport.Target{Name: name, Addr: at.Peer})
+	resp, err := as.identify(as.ctx, transport.Target{Name: name, Addr: at.Peer})
 	return err == nil && resp.GetCaughtUp()
 }
 
-func (m *Meta) nodeMeta() gossip.NodeMeta {
-	self := m.cfg.Who.Self()
+func (pr *process) nodeMeta() gossip.NodeMeta {
+	self := pr.cfg.Who.Self()
 	return gossip.NodeMeta{
 		Name: self.Name, Storage: self.Storage, Incarnation: self.Incarnation,
-		ServerID: string(m.db().ServerID), Peer: m.cfg.Addresses.Peer,
+		ServerID: string(pr.db().ServerID), Peer: pr.cfg.Addresses.Peer,
 	}
 }
 
 // seenInGossip has the address of a member checked, if the member is in the Raft configuration.
-func (m *Meta) seenInGossip(n gossip.NodeMeta) {
-	if id := raft.ServerID(n.ServerID); m.isMember(id) {
-		m.consider(candidate{name: n.Name, server: id, addr: n.Peer}, true)
+func (as *addresses) seenInGossip(n gossip.NodeMeta) {
+	if id := raft.ServerID(n.ServerID); as.isMember(id) {
+		as.queueCandidate(candidate{name: n.Name, server: id, addr: n.Peer}, true)
 	}
 }
 

@@ -158,7 +158,7 @@ func TestMeta_OtherCluster(t *testing.T) {
 	v.join, v.expect = w.join, 0
 	v.box("x").start()
 	v.joined("x")
-	_, err := v.box("x").meta.ask(context.Background(), target(w.box("a").peer))
+	_, err := v.box("x").meta.addrs.identifyAndRecord(context.Background(), target(w.box("a").peer))
 	if err == nil || !contains(err.Error(), w.box("a").disk.cluster().String()) ||
 		!contains(err.Error(), v.box("x").disk.cluster().String()) {
 		t.Fatalf("refusal should name both clusters: %v", err)

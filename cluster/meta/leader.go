@@ -51,7 +51,7 @@ func (m *Meta) updateReadyTerm(s *raftnode.Node) {
 	}
 	m.readyTerm.Store(term)
 	m.log.Info(LogLeading, "term", term)
-	m.nudge.Send()
+	m.reconcileNow.Send()
 }
 
 // writeClusterID writes the cluster id into the replicated state. It is the first command of a cluster.
@@ -104,19 +104,9 @@ func (m *Meta) LeaderName() (vtop.NodeName, bool) {
 	return name, name != ""
 }
 
-// leaderHint returns the leader with its address; nil if it is not known.
-func (m *Meta) leaderHint() *peerpb.LeaderHint {
-	if s := m.server.Load(); s != nil {
-		return s.LeaderHint()
-	}
-	return nil
-}
-
 func leaderTarget(hint *peerpb.LeaderHint) transport.Target {
 	return transport.Target{Name: vtop.NodeName(hint.GetName()), Addr: hint.GetPeerAddr()}
 }
-
-func (m *Meta) notLeader() error { return transport.NotRaftLeader(m.name(), m.leaderHint()) }
 
 // TransferLeadership transfers the Raft leadership to another voter that answers and has caught up. It waits
 // until ctx ends, but at most 3 s. After an error, the leadership may still move.

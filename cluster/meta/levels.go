@@ -17,19 +17,6 @@ import (
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
 
-// refuseIfTooOld returns the answer for a node that could not read the cluster's log, or nil. The leader decides this,
-// because a check in RegisterNode would be a rule that the builds of level 1 don't have.
-func (m *Meta) refuseIfTooOld(cmd *fsm.RegisterNode) *peerpb.JoinResponse {
-	level := m.machine.State().Cluster().Level
-	if cmd.MaxLevel >= level {
-		return nil
-	}
-	message := fmt.Sprintf("the cluster needs a newer vtopd: it is at feature level %d, and node %q (version %s) "+
-		"understands levels up to %d; upgrade that node", level, cmd.Name, cmd.Version, cmd.MaxLevel)
-	m.log.Warn("refused a node that is too old for the cluster", "node", cmd.Name, "reason", message)
-	return &peerpb.JoinResponse{Message: message, FeatureLevel: uint32(level), Leader: m.leaderHint()}
-}
-
 // RunningBuild asks the process of a registered node for its version and its highest feature level. The registration
 // may be out of date: a node that has just gone back to an older build has not registered yet.
 func (m *Meta) RunningBuild(ctx context.Context, node *fsm.Node) (version string, level fsm.Level, err error) {
@@ -62,10 +49,10 @@ func FindNewer(raftDir, stateDir string) error {
 	for _, file := range []struct {
 		name    string
 		version uint32
-	}{{clusterFile, clusterVersion}, {bookFile, bookVersion}, {gossip.KeysFile, gossip.KeysVersion}} {
+	}{{clusterFile, clusterVersion}, {peersFile, peersVersion}, {gossip.KeysFile, gossip.KeysVersion}} {
 		var head struct{ Version uint32 }
 		path := filepath.Join(stateDir, file.name)
-		if raw, err := vfs.ReadFile(vfs.OS(), path, maxBook); err == nil && json.Unmarshal(raw, &head) == nil &&
+		if raw, err := vfs.ReadFile(vfs.OS(), path, maxPeersFile); err == nil && json.Unmarshal(raw, &head) == nil &&
 			head.Version > file.version {
 			return refuse(path, feature.NewerFormat(head.Version, file.version))
 		}

@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/semaphore"
 
@@ -23,54 +21,27 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// Meta is one node's part of the metadata group. All methods may be called by many goroutines.
+// Meta is one node's part of the metadata group. It proposes commands, serves the read index and keeps the Raft voters
+// up to date. Its parts do the rest. All methods may be called by many goroutines.
 type Meta struct {
-	// Set once by Open.
-	cfg     Config
-	log     hclog.Logger
-	machine *fsm.Machine
-	// cluster stores which cluster the node belongs to.
-	cluster *clusterStore
-	book    *book
-	// candidates are reported addresses of peers that were not checked yet.
-	candidates *candidates
-	gossipKeys *gossip.Keys
-	ctx        context.Context
-	cancel     context.CancelCauseFunc
-	group      sync.WaitGroup      // Close waits for it
-	proposals  *semaphore.Weighted // in flight
-	nudge      wait.Signal         // has reconcileLoop look immediately
-	fatal      chan error
-	copies     copies
-	lastCall   atomic.Pointer[foreignCall]
-	// oldPeer is set once a node of release 991e954 was reported in the log.
-	oldPeer atomic.Bool
-	// calling: a node is being asked why it has another Raft server id than expected.
-	calling atomic.Bool
-	began   time.Time
+	*process
+	addrs        *addresses
+	bootstrapper *bootstrapper
+	admission    *admission
+
+	proposals *semaphore.Weighted // in flight
 	// barriers commits a Raft barrier while this node leads. reads asks the Raft leader for its read index.
-	barriers *shared[struct{}]
-	reads    *shared[uint64]
-
-	// Each latch is set once.
-	refused, joined, caughtUp *latch
-
-	// hadState: this start runs Raft with state that was already on the disk. Only the run loop uses it.
-	hadState bool
-
-	// Written by the run loop.
-	stores atomic.Pointer[raftdb.DB]
-	server atomic.Pointer[raftnode.Node]
-	gossip atomic.Pointer[gossip.Service]
-	// restored is the reason why the disk is an old copy; nil if it is not.
-	restored atomic.Pointer[string]
+	barriers *sharedCall[struct{}]
+	reads    *sharedCall[uint64]
 	// readyTerm is the term in which this node leads and has applied its barrier; 0 if it does not lead.
 	readyTerm atomic.Uint64
-	status    atomic.Pointer[string]
-	closeOnce sync.Once
+
+	gossipKeys *gossip.Keys
+	gossip     atomic.Pointer[gossip.Service]
 
 	// startMu is held while Raft and gossip are started, so that Close stops everything that was started.
-	startMu sync.Mutex
+	startMu   sync.Mutex
+	closeOnce sync.Once
 }
 
 // ErrBadRaftDB: raft.db or a snapshot does not have the contents that Raft wrote.
@@ -92,13 +63,7 @@ func Open(ctx context.Context, cfg Config) (*Meta, error) {
 	if err := cfg.complete(); err != nil {
 		return nil, err
 	}
-	m := &Meta{
-		cfg: cfg, log: cfg.Log.Named("meta"), machine: cfg.Machine, began: time.Now(),
-		proposals: semaphore.NewWeighted(maxProposals), nudge: wait.NewSignal(), fatal: make(chan error, 1),
-		candidates: newCandidates(), joined: newLatch(), caughtUp: newLatch(),
-		refused: newLatch(),
-	}
-	m.setStatus("starting")
+	m := newMeta(cfg)
 	if err := m.openState(); err != nil {
 		return nil, err
 	}
@@ -108,22 +73,35 @@ func Open(ctx context.Context, cfg Config) (*Meta, error) {
 			"join", n, "bootstrap_expect", m.cfg.BootstrapExpect)
 	}
 	m.ctx, m.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	m.barriers, m.reads = newShared(m.commitBarrier, barrierTimeout, 0), newShared(m.askReadIndex, readTimeout, readPause)
+	m.barriers = newSharedCall(m.commitBarrier, barrierTimeout, 0)
+	m.reads = newSharedCall(m.askReadIndex, readTimeout, readPause)
 	m.group.Go(func() { m.barriers.loop(m.ctx) })
 	m.group.Go(func() { m.reads.loop(m.ctx) })
 	m.group.Go(m.run)
-	m.group.Go(m.checkCandidates)
+	m.group.Go(m.addrs.checkCandidates)
 	return m, nil
+}
+
+// newMeta connects the parts. It opens and starts nothing.
+func newMeta(cfg Config) *Meta {
+	p := &process{cfg: cfg, log: cfg.Log.Named("meta"), machine: cfg.Machine, fatal: make(chan error, 1),
+		joined: newLatch(), caughtUp: newLatch(), reconcileNow: wait.NewSignal()}
+	p.setStatus("starting")
+	addrs := &addresses{process: p, candidates: newCandidates()}
+	m := &Meta{process: p, addrs: addrs, proposals: semaphore.NewWeighted(maxProposals)}
+	m.bootstrapper = &bootstrapper{process: p, addrs: addrs, began: time.Now()}
+	m.admission = &admission{process: p, addrs: addrs, leader: m, refused: newLatch()}
+	return m
 }
 
 func (m *Meta) openState() (err error) {
 	if err := finishRecovery(m.cfg.RaftDir, m.cfg.StateDir, func(string) error { return nil }); err != nil {
 		return fmt.Errorf("finish the recovery of the metadata: %w", err)
 	}
-	if err := m.readRestored(); err != nil {
+	if err := m.admission.readRestored(); err != nil {
 		return err
 	}
-	st, err := m.openOrWait()
+	st, err := m.admission.openRaftDir()
 	if err != nil {
 		return err
 	}
@@ -136,7 +114,7 @@ func (m *Meta) openState() (err error) {
 	if m.cluster, err = openClusterStore(m.cfg.FS, m.cfg.StateDir); err != nil {
 		return err
 	}
-	if m.book, err = openBook(m.cfg.FS, m.cfg.StateDir); err != nil {
+	if m.addrs.known, err = openKnownPeers(m.cfg.FS, m.cfg.StateDir); err != nil {
 		m.log.Warn("failed to read the known peers", "error", err)
 		err = nil
 	}
@@ -147,28 +125,7 @@ func (m *Meta) openState() (err error) {
 		return err
 	}
 	m.cfg.Who.update(func(s *transport.Self) { s.ServerID = string(m.db().ServerID) })
-	return m.checkCluster()
-}
-
-// checkCluster checks that the data directory and the state directory belong to the same cluster.
-func (m *Meta) checkCluster() error {
-	known := m.cluster.get().Cluster
-	switch {
-	case m.cfg.Cluster.IsZero():
-	case known == "":
-		if _, err := m.cluster.join(m.cfg.Cluster.String(), 1, nil, m.asMember()); err != nil {
-			return err
-		}
-	case known != m.cfg.Cluster.String():
-		return fmt.Errorf("the data directory belongs to cluster %s, but its metadata in %s belongs to cluster %s: "+
-			"restore the directories that belong together",
-			m.cfg.Cluster, m.cfg.StateDir, known)
-	}
-	if m.db().HasState.Load() && m.cluster.get().Cluster == "" {
-		return fmt.Errorf("%s has Raft state, but its cluster is unknown: restore %s/%s, or remove %s",
-			m.cfg.RaftDir, m.cfg.StateDir, clusterFile, m.cfg.RaftDir)
-	}
-	return nil
+	return m.admission.checkDirectories()
 }
 
 // Close transfers Raft leadership to another voter, leaves gossip, stops Raft and closes raft.db. It waits for the
@@ -202,7 +159,7 @@ func (m *Meta) close(ctx context.Context) error {
 		_ = m.cfg.Raft.Close()
 	}
 	m.group.Wait()
-	if e := m.book.save(); e != nil {
+	if e := m.addrs.known.save(); e != nil {
 		m.log.Warn("failed to store the known peers", "error", e)
 	}
 	if errors.Is(err, raftnode.ErrStopping) {
@@ -216,16 +173,7 @@ func (m *Meta) close(ctx context.Context) error {
 func (m *Meta) Fatal() <-chan error { return m.fatal }
 
 // Fail reports that the node can't continue: see Fatal.
-func (m *Meta) Fail(err error) {
-	m.setStatus(err.Error())
-	m.log.Error("the node can't continue", "error", err)
-	select {
-	case m.fatal <- err:
-	default:
-	}
-}
-
-func (m *Meta) setStatus(s string) { m.status.Store(&s) }
+func (m *Meta) Fail(err error) { m.fail(err) }
 
 // Status describes what the node is waiting for. It is "joined" after this start of the node was registered.
 func (m *Meta) Status() string { return *m.status.Load() }
@@ -241,19 +189,23 @@ func (m *Meta) WaitJoined(ctx context.Context) error { return waitClosed(ctx, m.
 
 // Admission returns two channels. refused is closed when the cluster answers that this node's name belongs to another
 // data directory. The node keeps asking, and admitted is closed when it is registered.
-func (m *Meta) Admission() (refused, admitted <-chan struct{}) { return m.refused.ch, m.joined.ch }
+func (m *Meta) Admission() (refused, admitted <-chan struct{}) {
+	return m.admission.refused.ch, m.joined.ch
+}
 
 // Joined reports whether this start of the node is registered.
 func (m *Meta) Joined() bool { return m.joined.isSet() }
 
 // ReplicasLost returns why this node's replicas may have lost records; empty if there is no reason. It can change
 // while the node joins: see Config.RaiseIncarnation.
-func (m *Meta) ReplicasLost() string {
-	if reason := m.restored.Load(); reason != nil {
-		return "the disk is an old copy: " + *reason
-	}
-	return ""
-}
+func (m *Meta) ReplicasLost() string { return m.admission.replicasLost() }
+
+// Copies returns the nodes that use a copy of another node's data directory and have contacted this node
+// recently.
+func (m *Meta) Copies() []Copy { return m.admission.copies.recent() }
+
+// Heard records that a node of a cluster has called this node, which belongs to none (transport.Options.Heard).
+func (m *Meta) Heard(from transport.Caller) { m.bootstrapper.recordCall(from) }
 
 // LogStall returns how long the present write of Raft's log has taken; 0 if no write is running. The disk watchdog
 // needs it, because Raft itself remains the leader if its disk hangs.
@@ -298,7 +250,7 @@ func (m *Meta) RaftServers() []RaftServer {
 	out := make([]RaftServer, 0, len(servers))
 	for _, srv := range servers {
 		r := raftServer(srv)
-		if p, ok := m.lookup(srv.ID); ok {
+		if p, ok := m.addrs.lookup(srv.ID); ok {
 			r.Address = p.Addresses.Peer
 		}
 		out = append(out, r)
@@ -321,28 +273,10 @@ func raftServer(srv raft.Server) RaftServer {
 		Address: at.Addr}
 }
 
-// isMember reports whether a server is in the latest Raft configuration.
-func (m *Meta) isMember(id raft.ServerID) bool {
-	return slices.ContainsFunc(m.RaftServers(), func(s RaftServer) bool { return s.ServerID == string(id) })
-}
-
 // NodeAddress returns the addresses at which a node last answered, or its registered ones.
-func (m *Meta) NodeAddress(name vtop.NodeName) (fsm.Addresses, bool) {
-	if name == m.name() {
-		return m.cfg.Addresses, true
-	}
-	node, ok := m.machine.State().Node(name)
-	if !ok {
-		p, heard := m.book.byName(name)
-		return p.Addresses, heard
-	}
-	if p, heard := m.book.byServer(node.RaftID); heard && p.Incarnation > node.Incarnation {
-		return mergeAddresses(p.Addresses, node.Addresses), true
-	}
-	return node.Addresses, true
+func (m *Meta) NodeAddress(name vtop.NodeName) (fsm.Addresses, bool) { return m.addrs.ofNode(name) }
+
+// ServerAddr implements raft.ServerAddressProvider with the latest known address of a server.
+func (m *Meta) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
+	return m.addrs.ServerAddr(id)
 }
-
-// db returns the open stores. They are replaced only before Raft starts.
-func (m *Meta) db() *raftdb.DB { return m.stores.Load() }
-
-func (m *Meta) name() vtop.NodeName { return m.cfg.Who.Self().Name }

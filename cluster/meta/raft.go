@@ -9,13 +9,15 @@ import (
 
 // startRaft starts the Raft server. If founders is set and the log is empty, it bootstraps Raft with them as voters.
 func (m *Meta) startRaft(founders []member) (*raftnode.Node, error) {
-	index, term := m.book.highestProgress()
+	index, term := m.addrs.known.highestProgress()
 	return raftnode.Start(m.ctx, raftnode.Config{
 		DB: m.db(), Machine: m.machine, Storage: m.cfg.Who.Self().Storage, Address: m.cfg.Addresses.Peer,
 		Founders: foundingServers(founders), HeartbeatTimeout: m.cfg.HeartbeatTimeout,
 		TrailingLogs: m.cfg.TrailingLogs, TrailingBytes: m.cfg.TrailingBytes, SnapshotThreshold: m.cfg.SnapshotThreshold,
-		Network: m.cfg.Raft, Calls: m.cfg.Peers, Addresses: m, Lookup: m.targetOf, Identify: m.ask,
-		CheckPeer: m.refuseOldServer, Superseded: m.superseded, DialFailed: m.dialRefused, Progress: m.book.progress,
+		Network: m.cfg.Raft, Calls: m.cfg.Peers,
+		Addresses: m.addrs, Lookup: m.addrs.targetOf, Identify: m.addrs.identifyAndRecord,
+		CheckPeer: m.addrs.refuseOldServer, Superseded: m.admission.superseded,
+		DialFailed: m.addrs.dialRefused, Progress: m.addrs.known.progress,
 		Keeper: m.cfg.Keeper, ReportedIndex: index, ReportedTerm: term, Fail: m.Fail, Log: m.log,
 	})
 }

@@ -13,7 +13,7 @@ import (
 func TestSharedReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var committed, requests atomic.Uint64
-		reads := newShared(func(context.Context) (uint64, error) {
+		reads := newSharedCall(func(context.Context) (uint64, error) {
 			requests.Add(1)
 			index := committed.Load()
 			time.Sleep(3 * time.Millisecond)
@@ -50,7 +50,7 @@ func TestSharedReads(t *testing.T) {
 // A single caller does not wait for others.
 func TestSharedReads_OneCallerIsAnsweredImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		reads := newShared(func(context.Context) (uint64, error) { return 7, nil }, readTimeout, readPause)
+		reads := newSharedCall(func(context.Context) (uint64, error) { return 7, nil }, readTimeout, readPause)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go reads.loop(ctx)

@@ -20,8 +20,8 @@ import (
 
 const (
 	changeTimeout = 5 * time.Second
-	// steadyLooks is how many checks in a row a node must be alive and caught up before it gets a vote.
-	steadyLooks = 2
+	// steadyChecks is how many checks in a row a node must answer and be caught up before it gets a vote.
+	steadyChecks = 2
 	// voteAway is how long a voter may be unreachable before its vote moves to another node, if that is less than
 	// Config.HealAfter. A restart takes less. Moving a vote is cheap, because it takes two log entries and copies
 	// no data. As long as a dead node has the vote, the next failure can stop the metadata. A node that returns
@@ -44,9 +44,9 @@ type nodeView struct {
 	server raft.ServerID
 	addr   string
 	gone   bool
-	// alive: the node answers, and has this server id.
-	alive bool
-	// steady: the node was alive and caught up at several checks in a row.
+	// answers: the node answers, and has this server id.
+	answers bool
+	// steady: the node answered and was caught up at several checks in a row.
 	steady bool
 	// away is how long the node has not answered.
 	away time.Duration
@@ -106,9 +106,9 @@ func (v view) byName(name vtop.NodeName) (nodeView, bool) {
 	return v.nodes[i], true
 }
 
-func (v view) alive(id raft.ServerID) bool {
+func (v view) answers(id raft.ServerID) bool {
 	n, ok := v.node(id)
-	return id == v.self || ok && n.alive
+	return id == v.self || ok && n.answers
 }
 
 // mayLose reports whether the vote of s may be removed. The remaining live voters must be a majority of both the
@@ -122,7 +122,7 @@ func (v view) mayLose(s raft.Server) bool {
 	}
 	voters, live := raftdb.VotersOf(v.servers), 0
 	for _, o := range voters {
-		if o.ID != s.ID && v.alive(o.ID) {
+		if o.ID != s.ID && v.answers(o.ID) {
 			live++
 		}
 	}
@@ -149,7 +149,7 @@ func (v view) stale() change {
 // missing finds registered nodes that are not in the Raft configuration.
 func (v view) missing() change {
 	for _, n := range v.nodes {
-		if n.gone || n.server == "" || !n.alive {
+		if n.gone || n.server == "" || !n.answers {
 			continue
 		}
 		if !slices.ContainsFunc(v.servers, func(s raft.Server) bool { return s.ID == n.server }) {
@@ -179,7 +179,7 @@ func (v view) longGone() change {
 // overdue returns why the vote of a server should move, or "".
 func (v view) overdue(id raft.ServerID) string {
 	switch n, ok := v.node(id); {
-	case !ok || n.alive:
+	case !ok || n.answers:
 		return ""
 	case n.away >= v.patience:
 		return fmt.Sprintf("has not answered for %s", n.away.Round(time.Second))
@@ -201,7 +201,7 @@ func (v view) surplus() change {
 // ready returns the non-voters that could vote, sorted by server id.
 func (v view) ready() (out []raft.Server) {
 	for _, s := range v.servers {
-		if n, ok := v.node(s.ID); ok && s.Suffrage != raft.Voter && n.alive && n.steady && !n.gone {
+		if n, ok := v.node(s.ID); ok && s.Suffrage != raft.Voter && n.answers && n.steady && !n.gone {
 			out = append(out, s)
 		}
 	}
@@ -223,11 +223,11 @@ func (v view) promotion() change {
 		fmt.Sprintf("the node has caught up, and there are only %d of %d voters", voters, target)}
 }
 
-// watcher has the results of earlier checks. Only reconcileLoop uses it, and each term starts with a new one.
-type watcher struct {
-	term  uint64
-	looks map[raft.ServerID]int
-	since map[vtop.NodeName]absence
+// leaderChecks has the results of earlier checks. Only reconcileLoop uses it, and each term starts with a new one.
+type leaderChecks struct {
+	term   uint64
+	steady map[raft.ServerID]int
+	since  map[vtop.NodeName]absence
 	// claims is when a claimant was first found not to answer, by its data directory.
 	claims map[vtop.StorageID]time.Time
 	// lastCopies logs why a claimant is not admitted yet.
@@ -240,28 +240,28 @@ type watcher struct {
 
 // reconcileLoop adapts the Raft configuration to the registered nodes while this node is the leader.
 func (m *Meta) reconcileLoop(s *raftnode.Node) {
-	var w watcher
+	var w leaderChecks
 	for {
 		select {
 		case <-m.ctx.Done():
 			return
 		case <-time.After(wait.UntilTick(m.cfg.ReconcileEvery)):
-		case <-m.nudge:
+		case <-m.reconcileNow:
 		}
 		term, ok := m.LeadingTerm()
 		if !ok {
-			w = watcher{}
+			w = leaderChecks{}
 			continue
 		}
 		if w.term != term {
-			w = watcher{term: term, looks: map[raft.ServerID]int{}, since: map[vtop.NodeName]absence{},
+			w = leaderChecks{term: term, steady: map[raft.ServerID]int{}, since: map[vtop.NodeName]absence{},
 				claims:     map[vtop.StorageID]time.Time{},
 				lastCopies: loglimit.NewRepeats(m.log)}
 		}
 		for last := noChange; m.ctx.Err() == nil; {
-			// look is slow if a node does not answer. Skip it between adding a new voter and demoting the old one.
+			// probeNodes is slow if a node does not answer. Skip it between adding a new voter and demoting the old one.
 			if last != addVoter {
-				m.look(s, &w)
+				m.probeNodes(s, &w)
 			}
 			if last = m.reconcile(s, &w); last == noChange {
 				break
@@ -271,10 +271,10 @@ func (m *Meta) reconcileLoop(s *raftnode.Node) {
 }
 
 // reconcile makes at most one change, and returns its kind.
-func (m *Meta) reconcile(s *raftnode.Node, w *watcher) changeKind {
+func (m *Meta) reconcile(s *raftnode.Node, w *leaderChecks) changeKind {
 	servers := s.Servers()
 	v := m.view(w, servers)
-	m.judgeClaims(w)
+	m.admission.decideClaims(w)
 	c := v.decide()
 	if c.kind == noChange || !m.IsLeader() {
 		return noChange
@@ -315,8 +315,8 @@ func (c change) propose(r *raft.Raft, index uint64) raft.Future {
 	}
 }
 
-// look asks every registered node whether it is alive.
-func (m *Meta) look(s *raftnode.Node, w *watcher) {
+// probeNodes asks every registered node for the status of its Raft server.
+func (m *Meta) probeNodes(s *raftnode.Node, w *leaderChecks) {
 	nodes := slices.Collect(m.machine.State().Nodes())
 	results := make([]raftnode.ServerStatus, len(nodes))
 	parallel.Each(len(nodes), func(i int) { results[i] = s.Probe(m.ctx, raft.ServerID(nodes[i].RaftID)) })
@@ -328,28 +328,28 @@ func (m *Meta) look(s *raftnode.Node, w *watcher) {
 	w.applied = m.machine.Applied()
 	for id, h := range w.health {
 		if h.Answers && before > 0 && h.Applied >= before {
-			w.looks[id]++
+			w.steady[id]++
 		} else {
-			delete(w.looks, id)
+			delete(w.steady, id)
 		}
 	}
 }
 
-func (m *Meta) view(w *watcher, servers []raft.Server) view {
+func (m *Meta) view(w *leaderChecks, servers []raft.Server) view {
 	v := view{self: m.db().ServerID, servers: servers, patience: min(m.cfg.HealAfter, voteAway)}
 	now, st := time.Now(), m.machine.State()
 	for n := range st.Nodes() {
 		id := raft.ServerID(n.RaftID)
 		nv := nodeView{
 			name: n.Name, server: id, addr: n.Addresses.Peer, gone: n.State == fsm.NodeGone,
-			alive: w.health[id].Answers, steady: w.looks[id] >= steadyLooks,
+			answers: w.health[id].Answers, steady: w.steady[id] >= steadyChecks,
 		}
-		if nv.alive && w.health[id].Storage == n.Storage {
+		if nv.answers && w.health[id].Storage == n.Storage {
 			delete(w.since, n.Name)
 		} else if _, missed := w.since[n.Name]; !missed {
 			w.since[n.Name] = newAbsence(st, n.Name, now)
 		}
-		if !nv.alive {
+		if !nv.answers {
 			nv.away = now.Sub(w.since[n.Name].at)
 			nv.replaced = w.since[n.Name].replaced(st, n.Name)
 		}

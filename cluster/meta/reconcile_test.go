@@ -30,19 +30,19 @@ func parseServers(text string) (out []raft.Server) {
 func parseNodes(text string) (out []nodeView) {
 	for _, f := range strings.Fields(text) {
 		n := nodeView{name: vtop.NodeName(f[:1]), server: raft.ServerID(f[:1] + "/" + f[1:2]), addr: f[:1] + ":1",
-			alive: true, steady: true}
+			answers: true, steady: true}
 		for _, mark := range f[2:] {
 			switch mark {
 			case '!':
-				n.alive, n.steady = false, false
+				n.answers, n.steady = false, false
 			case '?':
 				n.steady = false
 			case 'x':
 				n.gone = true
 			case '+':
-				n.alive, n.steady, n.away = false, false, time.Hour
+				n.answers, n.steady, n.away = false, false, time.Hour
 			case 'r':
-				n.alive, n.steady, n.replaced = false, false, true
+				n.answers, n.steady, n.replaced = false, false, true
 			case 'R':
 				n.replaced = true
 			case '>':
@@ -145,7 +145,7 @@ func TestView_DecideConverges(t *testing.T) {
 
 func liveVoters(v view) (n int) {
 	for _, s := range raftdb.VotersOf(v.servers) {
-		if v.alive(s.ID) {
+		if v.answers(s.ID) {
 			n++
 		}
 	}

@@ -18,7 +18,6 @@ import (
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage/vfs"
-	"github.com/vtop-log/vtop/transport"
 )
 
 // How 'vtopd recover' replaces the metadata of a stopped node. After a crash the node has either the old or the
@@ -310,7 +309,7 @@ func finishRecovery(raftDir, stateDir string, at func(step string) error) error 
 		return nil
 	}
 	// The known peers belong to the old generation, and so does a mark that the disk is an old copy.
-	for _, name := range []string{filepath.Join(stateDir, bookFile), filepath.Join(stateDir, restoredFile)} {
+	for _, name := range []string{filepath.Join(stateDir, peersFile), filepath.Join(stateDir, restoredFile)} {
 		if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -349,57 +348,6 @@ func swap(current, fresh, old string, at func(step string) error) error {
 		}
 	}
 	return nil
-}
-
-// dialRefused finds out why another Raft server answers at an address that this server called. There are two
-// possible reasons. The other node was recovered while this node was paused: then this node must stop, even if it
-// has joined, because both clusters would acknowledge records. Or the disk of the other node was emptied: then it
-// learns from this call that its cluster exists.
-func (m *Meta) dialRefused(to transport.Target, err error) {
-	if m.endIfRecovered(to, err) || !errors.Is(err, transport.ErrWrongNode) || !m.calling.CompareAndSwap(false, true) {
-		return
-	}
-	m.group.Go(func() {
-		defer m.calling.Store(false)
-		_, err := m.ask(m.ctx, transport.Target{Addr: to.Addr})
-		m.endIfRecovered(to, err)
-	})
-}
-
-func (m *Meta) endIfRecovered(peer transport.Target, err error) bool {
-	ours, theirs := vtop.Generation(m.cfg.Who.Self().Generation), transport.GenerationOf(err)
-	if theirs.Number() <= ours.Number() {
-		return false
-	}
-	m.endForRecovery(peer, ours, theirs)
-	return true
-}
-
-// checkGeneration stops a node that has not joined yet, if a peer refuses it because the cluster was recovered
-// without it. Otherwise the node and others like it could form a majority of the old Raft servers. A node that
-// has joined is not stopped by this, because the answer may come from a copy of a disk that was recovered only to
-// read it.
-func (m *Meta) checkGeneration(peer transport.Target, err error) {
-	ours, theirs := vtop.Generation(m.cfg.Who.Self().Generation), transport.GenerationOf(err)
-	if theirs.Number() >= ours.Number() && theirs != 0 && !m.joined.isSet() {
-		m.endForRecovery(peer, ours, theirs)
-	}
-}
-
-func (m *Meta) endForRecovery(peer transport.Target, ours, theirs vtop.Generation) {
-	if m.ctx.Err() != nil {
-		return
-	}
-	what := fmt.Sprintf("this node has generation %s of the cluster's metadata, but the cluster continues without it "+
-		"as generation %s. To join it again, move this data directory away and start with an empty one. If this disk was "+
-		"named as a survivor (--survivor), run 'vtopd recover --join-generation %s' here and start again",
-		ours, theirs, theirs)
-	if theirs.Number() == ours.Number() {
-		what = fmt.Sprintf("this node and the other one were recovered separately, as generations %s and %s, so there "+
-			"are two clusters now. Keep one of them, and start the nodes of the other with empty data directories", ours, theirs)
-	}
-	m.Fail(fmt.Errorf("%w: %s says: %s", transport.ErrWrongGeneration, peer, what))
-	m.cancel(transport.ErrWrongGeneration)
 }
 
 // FurthestFirst returns the indexes of found, sorted so that the first disk has every committed entry that any of

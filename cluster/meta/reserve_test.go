@@ -11,7 +11,7 @@ import (
 // I13: on a full disk, the second half of raft.db's reserve is only for commands that free space or keep ranges
 // available.
 func TestMeta_LowReserveIsForUrgentCommands(t *testing.T) {
-	m := &Meta{}
+	m := &Meta{process: &process{}}
 	m.stores.Store(&raftdb.DB{})
 	for _, c := range []struct {
 		what string

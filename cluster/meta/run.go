@@ -7,7 +7,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftnode"
-	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -20,7 +19,7 @@ func (m *Meta) run() {
 }
 
 func (m *Meta) bringUp() error {
-	st, err := m.findCluster()
+	st, err := m.bootstrapper.findCluster()
 	if err != nil {
 		return err
 	}
@@ -32,14 +31,14 @@ func (m *Meta) bringUp() error {
 		return fmt.Errorf("write cluster id %s into the data directory: %w", id, err)
 	}
 	m.cfg.Who.update(func(s *transport.Self) { s.Cluster, s.Generation = id, st.Generation })
-	if err := m.checkDisk(); err != nil {
+	if err := m.admission.checkDisk(); err != nil {
 		return err
 	}
-	m.hadState = m.db().HasState.Load()
+	m.admission.hadState = m.db().HasState.Load()
 	if err := m.start(st); err != nil {
 		return err
 	}
-	return m.register()
+	return m.admission.register()
 }
 
 // start starts Raft, gossip and their loops.
@@ -102,8 +101,8 @@ func (m *Meta) housekeeping(s *raftnode.Node) {
 	converted := false
 	led := time.Now()
 	for wait.Sleep(m.ctx, wait.UntilTick(houseEvery)) == nil {
-		m.rememberNodes()
-		if err := m.book.save(); err != nil {
+		m.addrs.rememberNodes()
+		if err := m.addrs.known.save(); err != nil {
 			m.log.Warn("failed to store the known peers", "error", err)
 		}
 		converted = converted || m.dropFormat1(s)
@@ -124,17 +123,7 @@ func (m *Meta) housekeeping(s *raftnode.Node) {
 		if _, ok := m.LeaderName(); ok {
 			led = time.Now()
 		} else if time.Since(led) > lostLeader {
-			m.seek(m.ctx)
-		}
-	}
-}
-
-// rememberNodes stores the registered incarnations of all nodes, so that checkDisk can read them before Raft
-// runs.
-func (m *Meta) rememberNodes() {
-	for n := range m.machine.State().Nodes() {
-		if n.Name != m.name() && n.State != fsm.NodeGone {
-			m.book.registered(peerOf(n))
+			m.addrs.identifyAll(m.ctx)
 		}
 	}
 }

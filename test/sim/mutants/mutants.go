@@ -151,8 +151,8 @@ var Metadata = []Mutant{
 		{"transport/hello.go", `h.GetToServer() != "" && h.GetToServer() != self.ServerID`, `h.GetToServer() == "none"`},
 	}},
 	{"Raft runs before other nodes were asked about the disk", 150, []Edit{{
-		"cluster/meta/diskcheck.go", "	disk := m.db().Found\n",
-		"	if m.ctx != nil {\n		return nil\n	}\n	disk := m.db().Found\n",
+		"cluster/meta/admission_disk.go", "	disk := ad.db().Found\n",
+		"	if ad.ctx != nil {\n		return nil\n	}\n	disk := ad.db().Found\n",
 	}}},
 	{"Raft forgets its vote", 30, []Edit{{
 		"cluster/meta/internal/raftnode/stablestore.go",
@@ -160,14 +160,14 @@ var Metadata = []Mutant{
 		"	s.keep(func() error { return nil })\n",
 	}}},
 	{"Raft runs with an old log and an old term", 100, []Edit{{
-		"cluster/meta/diskcheck.go", "	case k.GetServerId() != self.ServerID:\n", "	case k != nil:\n",
+		"cluster/meta/admission_disk.go", "	case k.GetServerId() != self.ServerID:\n", "	case k != nil:\n",
 	}}},
 	{"Raft runs on a copy next to the original", 200, []Edit{{
-		"cluster/meta/copies.go", "		if at := a.resp.GetCopyOf(); at != \"\" {\n",
+		"cluster/meta/admission_copies.go", "		if at := a.resp.GetCopyOf(); at != \"\" {\n",
 		"		if at := a.resp.GetCopyOf(); at == \"none\" {\n",
 	}}},
 	{"Raft runs before a majority of the voters was asked about the disk", 100, []Edit{{
-		"cluster/meta/diskcheck.go", "		case !v.quorum():\n", "		case m.ctx.Err() != nil:\n",
+		"cluster/meta/admission_disk.go", "		case !v.quorum():\n", "		case ad.ctx.Err() != nil:\n",
 	}}},
 }
 

@@ -3,7 +3,7 @@
 //
 //  1. A server without a configuration votes for any candidate. It is kept from voting (transport.go).
 //  2. A follower waits for one to two timeouts, even if the leader's process is known to be gone. It starts the
-//  election
+//     election
 //     early (earlyelection.go).
 //  3. On slow disks, each election ends the one before it. The timeout grows while elections fail (electiontimeout.go).
 //  4. The pause after a failed append grows to ten seconds, and nothing ends it. The failure is reported only when the

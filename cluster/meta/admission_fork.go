@@ -14,19 +14,19 @@ import (
 )
 
 // compareLogs sets forkAt and sameLog in the answers. It runs before this node's Raft server starts.
-func (m *Meta) compareLogs(answers []answer) {
-	if !feature.Enabled(feature.LogComparison, m.cfg.Level) {
+func (ad *admission) compareLogs(answers []answer) {
+	if !feature.Enabled(feature.LogComparison, ad.cfg.Level) {
 		return
 	}
 	parallel.Each(len(answers), func(i int) {
 		a := &answers[i]
-		if a.resp == nil || a.cluster() != m.cfg.Who.Self().Cluster.String() {
+		if a.resp == nil || a.cluster() != ad.cfg.Who.Self().Cluster.String() {
 			return
 		}
 		compared := false
 		err := raftdb.Guard(func() (err error) {
-			a.forkAt, err = rollback.FindFork(m.db().Log, func(last, count uint64) (rollback.Excerpt, error) {
-				e, err := m.askForExcerpt(a.addr, last, count)
+			a.forkAt, err = rollback.FindFork(ad.db().Log, func(last, count uint64) (rollback.Excerpt, error) {
+				e, err := ad.askForExcerpt(a.addr, last, count)
 				compared = e != nil
 				return excerptFrom(e), err
 			})
@@ -38,18 +38,18 @@ func (m *Meta) compareLogs(answers []answer) {
 	})
 }
 
-func (m *Meta) askForExcerpt(addr string, last, count uint64) (*peerpb.LogExcerpt, error) {
-	ctx, cancel := context.WithTimeout(m.ctx, joinTimeout)
+func (ad *admission) askForExcerpt(addr string, last, count uint64) (*peerpb.LogExcerpt, error) {
+	ctx, cancel := context.WithTimeout(ad.ctx, joinTimeout)
 	defer cancel()
-	resp, err := transport.Identify.CallAt(ctx, m.cfg.Peers, transport.Target{Addr: addr},
+	resp, err := transport.Identify.CallAt(ctx, ad.cfg.Peers, transport.Target{Addr: addr},
 		&peerpb.IdentifyRequest{ExcerptLast: last, ExcerptCount: count})
 	return resp.GetExcerpt(), err
 }
 
 // excerptFor returns the entries that a request asks for. It is nil if this node's log is damaged or an old copy.
-func (m *Meta) excerptFor(req *peerpb.IdentifyRequest) *peerpb.LogExcerpt {
-	db := m.db()
-	if req.GetExcerptCount() == 0 || db.Damage != nil || m.isRestored() && !m.Joined() {
+func (ad *admission) excerptFor(req *peerpb.IdentifyRequest) *peerpb.LogExcerpt {
+	db := ad.db()
+	if req.GetExcerptCount() == 0 || db.Damage != nil || ad.isRestored() && !ad.joined.isSet() {
 		return nil
 	}
 	var e rollback.Excerpt
@@ -57,7 +57,7 @@ func (m *Meta) excerptFor(req *peerpb.IdentifyRequest) *peerpb.LogExcerpt {
 		e, err = rollback.ReadExcerpt(db.Log, req.GetExcerptLast(), req.GetExcerptCount())
 		return err
 	}); err != nil {
-		m.log.Warn("failed to read Raft's log for another node", "error", err)
+		ad.log.Warn("failed to read Raft's log for another node", "error", err)
 		return nil
 	}
 	out := &peerpb.LogExcerpt{First: e.First, Terms: e.Terms, Checksums: e.Sums}
@@ -79,12 +79,12 @@ func excerptFrom(e *peerpb.LogExcerpt) rollback.Excerpt {
 }
 
 // leaveFork gives up this node's history for that of the Raft leader. The entries and records of that history are kept.
-func (m *Meta) leaveFork(at uint64) error {
-	if k := m.cfg.Keeper; k != nil {
-		if err := k.KeepFork(m.db().Log, at); err != nil {
+func (ad *admission) leaveFork(at uint64) error {
+	if k := ad.cfg.Keeper; k != nil {
+		if err := k.KeepFork(ad.db().Log, at); err != nil {
 			return err
 		}
 	}
-	return m.noteRestored(fmt.Sprintf("the Raft leader has another history from entry %d on, probably because a "+
+	return ad.noteRestored(fmt.Sprintf("the Raft leader has another history from entry %d on, probably because a "+
 		"majority ran on old copies of its disks", at))
 }

@@ -22,10 +22,10 @@ const (
 	maxMark = 4096
 )
 
-func (m *Meta) markPath(name string) string { return filepath.Join(m.cfg.StateDir, name) }
+func (ad *admission) markPath(name string) string { return filepath.Join(ad.cfg.StateDir, name) }
 
-func (m *Meta) readMark(name string) (text string, exists bool, err error) {
-	raw, err := vfs.ReadFile(m.cfg.FS, m.markPath(name), maxMark)
+func (ad *admission) readMark(name string) (text string, exists bool, err error) {
+	raw, err := vfs.ReadFile(ad.cfg.FS, ad.markPath(name), maxMark)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", false, nil
 	}
@@ -45,34 +45,42 @@ func MarkRestored(fsys vfs.FS, stateDir, reason string) error {
 }
 
 // noteRestored marks the disk as an old copy.
-func (m *Meta) noteRestored(reason string) error {
-	if m.isRestored() {
+func (ad *admission) noteRestored(reason string) error {
+	if ad.isRestored() {
 		return nil
 	}
-	m.log.Error("this disk is an old copy: the node will join as a new Raft server, and its replicas will be rebuilt",
+	ad.log.Error("this disk is an old copy: the node will join as a new Raft server, and its replicas will be rebuilt",
 		"reason", reason)
-	m.restored.Store(&reason)
-	return MarkRestored(m.cfg.FS, m.cfg.StateDir, reason)
+	ad.restored.Store(&reason)
+	return MarkRestored(ad.cfg.FS, ad.cfg.StateDir, reason)
 }
 
 // readRestored checks whether an earlier start or an operator has marked the disk as an old copy.
-func (m *Meta) readRestored() error {
-	reason, marked, err := m.readMark(restoredFile)
+func (ad *admission) readRestored() error {
+	reason, marked, err := ad.readMark(restoredFile)
 	if marked {
-		m.restored.Store(&reason)
+		ad.restored.Store(&reason)
 	}
 	return err
 }
 
-func (m *Meta) isRestored() bool { return m.restored.Load() != nil }
+func (ad *admission) isRestored() bool { return ad.restored.Load() != nil }
 
-// settleRestored removes the mark, because the cluster now knows that the replicas are lost.
-func (m *Meta) settleRestored() {
-	if !m.isRestored() {
+// replicasLost returns why this node's replicas may have lost records, or "".
+func (ad *admission) replicasLost() string {
+	if reason := ad.restored.Load(); reason != nil {
+		return "the disk is an old copy: " + *reason
+	}
+	return ""
+}
+
+// clearRestored removes the mark, because the cluster now knows that the replicas are lost.
+func (ad *admission) clearRestored() {
+	if !ad.isRestored() {
 		return
 	}
-	path := m.markPath(restoredFile)
-	if err := errors.Join(m.cfg.FS.Remove(path), m.cfg.FS.SyncDir(m.cfg.StateDir)); err != nil {
-		m.log.Warn("failed to remove a mark: the next start will rebuild all replicas again", "file", path, "error", err)
+	path := ad.markPath(restoredFile)
+	if err := errors.Join(ad.cfg.FS.Remove(path), ad.cfg.FS.SyncDir(ad.cfg.StateDir)); err != nil {
+		ad.log.Warn("failed to remove a mark: the next start will rebuild all replicas again", "file", path, "error", err)
 	}
 }

@@ -58,18 +58,17 @@ func (c *copies) seenAgain(addr string, storage vtop.StorageID) {
 	}
 }
 
-// Copies returns the nodes that use a copy of another node's data directory and have contacted this node
-// recently.
-func (m *Meta) Copies() []Copy {
-	m.copies.mu.Lock()
-	defer m.copies.mu.Unlock()
+// recent returns the copies that have sent a request within copyShown, and forgets the others.
+func (c *copies) recent() []Copy {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	var out []Copy
-	for addr, c := range m.copies.seen {
-		if time.Since(c.Seen) > copyShown {
-			delete(m.copies.seen, addr)
+	for addr, n := range c.seen {
+		if time.Since(n.Seen) > copyShown {
+			delete(c.seen, addr)
 			continue
 		}
-		out = append(out, c)
+		out = append(out, n)
 	}
 	slices.SortFunc(out, func(a, b Copy) int { return strings.Compare(a.Copy, b.Copy) })
 	return out
@@ -77,24 +76,24 @@ func (m *Meta) Copies() []Copy {
 
 // copyOf checks whether node n uses a copied data directory. It returns the peer address of the original, if that
 // is running, and otherwise "".
-func (m *Meta) copyOf(ctx context.Context, n *peerpb.NodeInfo) string {
+func (ad *admission) copyOf(ctx context.Context, n *peerpb.NodeInfo) string {
 	storage, err := transport.UUIDFrom("storage_id", n.GetStorageId())
 	at, original := n.GetAddresses().GetPeer(), ""
 	switch {
-	case err != nil || string(n.GetBootNonce()) == string(m.cfg.Boot[:]):
+	case err != nil || string(n.GetBootNonce()) == string(ad.cfg.Boot[:]):
 		return ""
-	case storage != m.cfg.Who.Self().Storage:
-		original = m.originalFor(ctx, n, storage)
-	case m.server.Load() != nil && (m.Joined() || n.GetServerId() == string(m.db().ServerID)):
+	case storage != ad.cfg.Who.Self().Storage:
+		original = ad.originalFor(ctx, n, storage)
+	case ad.server.Load() != nil && (ad.joined.isSet() || n.GetServerId() == string(ad.db().ServerID)):
 		// Until this process is registered, it objects only to a second Raft server with its id. The leader may still find
 		// that this process is the copy, and then both would be refused.
-		original = m.cfg.Addresses.Peer
+		original = ad.cfg.Addresses.Peer
 	} // otherwise this process may itself be the copy
 	if original != "" {
-		m.copies.note(Copy{Name: vtop.NodeName(n.GetName()), Original: original, Copy: at, Storage: storage,
+		ad.copies.note(Copy{Name: vtop.NodeName(n.GetName()), Original: original, Copy: at, Storage: storage,
 			Seen: time.Now()})
-	} else if node, ok := m.machine.State().Node(vtop.NodeName(n.GetName())); ok && node.Addresses.Peer != at {
-		m.copies.seenAgain(at, storage)
+	} else if node, ok := ad.machine.State().Node(vtop.NodeName(n.GetName())); ok && node.Addresses.Peer != at {
+		ad.copies.seenAgain(at, storage)
 	}
 	return original
 }
@@ -102,16 +101,16 @@ func (m *Meta) copyOf(ctx context.Context, n *peerpb.NodeInfo) string {
 // originalFor searches for another process with n's data directory, at two addresses. At the registered address,
 // any process with the directory is the original. At the address where the node last answered, it is the original
 // if its Raft server is running.
-func (m *Meta) originalFor(ctx context.Context, n *peerpb.NodeInfo, storage vtop.StorageID) string {
+func (ad *admission) originalFor(ctx context.Context, n *peerpb.NodeInfo, storage vtop.StorageID) string {
 	runs := func(addr string) *peerpb.NodeInfo {
-		if other := m.whoAnswers(ctx, addr); other.GetName() == n.GetName() &&
+		if other := ad.nodeAt(ctx, addr); other.GetName() == n.GetName() &&
 			string(other.GetStorageId()) == string(storage[:]) {
 			return other
 		}
 		return nil
 	}
 	at := n.GetAddresses().GetPeer()
-	node, ok := m.machine.State().Node(vtop.NodeName(n.GetName()))
+	node, ok := ad.machine.State().Node(vtop.NodeName(n.GetName()))
 	if ok && node.Storage == storage {
 		if node.Addresses.Peer == at {
 			return ""
@@ -120,7 +119,7 @@ func (m *Meta) originalFor(ctx context.Context, n *peerpb.NodeInfo, storage vtop
 			return node.Addresses.Peer
 		}
 	}
-	old, ok := m.book.byServer(n.GetServerId())
+	old, ok := ad.addrs.known.byServer(n.GetServerId())
 	if ok && old.Addresses.Peer != at && runs(old.Addresses.Peer).GetIncarnation() > 0 {
 		return old.Addresses.Peer
 	}
@@ -139,30 +138,24 @@ func originalOf(answers []answer) string {
 }
 
 // refuseIfCopy returns only if no other node knows an original of this data directory.
-func (m *Meta) refuseIfCopy() error {
-	if at := originalOf(m.seek(m.ctx)); at != "" {
-		return m.refuseCopy(at)
+func (ad *admission) refuseIfCopy() error {
+	if at := originalOf(ad.addrs.identifyAll(ad.ctx)); at != "" {
+		return ad.refuseCopy(at)
 	}
 	return nil
 }
 
 // refuseCopy keeps a node with a copied data directory out of the cluster. It returns when the node stops.
-func (m *Meta) refuseCopy(original string) error {
-	if err := writeMark(m.cfg.FS, m.cfg.StateDir, copiedFile, original); err != nil {
+func (ad *admission) refuseCopy(original string) error {
+	if err := writeMark(ad.cfg.FS, ad.cfg.StateDir, copiedFile, original); err != nil {
 		return err
 	}
-	return m.retry(func(log *loglimit.Repeats) (bool, error) {
-		m.waitFor(log, "refused: this data directory is a copy, and the original is in use: stop this node; to add a node, "+
+	return ad.retry(func(log *loglimit.Repeats) (bool, error) {
+		ad.waitFor(log, "refused: this data directory is a copy, and the original is in use: stop this node; to add a node, "+
 			"start it with an empty data directory and another --node-id",
-			"original_at", original, "this_node_at", m.cfg.Addresses.Peer, "if_the_original_is_lost",
-			"remove "+m.markPath(copiedFile)+" and start again")
-		m.seek(m.ctx) // so that the other nodes continue to report this one
+			"original_at", original, "this_node_at", ad.cfg.Addresses.Peer, "if_the_original_is_lost",
+			"remove "+ad.markPath(copiedFile)+" and start again")
+		ad.addrs.identifyAll(ad.ctx) // so that the other nodes continue to report this one
 		return false, nil
 	})
-}
-
-// superseded reports whether a later start of the caller's data directory is registered.
-func (m *Meta) superseded(c transport.Caller) bool {
-	node, ok := m.machine.State().Node(c.Name)
-	return ok && node.Storage == c.Storage && node.Incarnation > c.Incarnation
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
+	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/loglimit"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
@@ -16,71 +17,50 @@ import (
 
 // A Raft server that lost an entry or a vote can elect a second leader, or a leader that lacks committed metadata
 // (I10). Its own disk does not show that it was restored from a backup, set back to a snapshot, or copied from a
-// node that is still running. But the other nodes have stored how far every Raft server has got (book.go). So a
+// node that is still running. But the other nodes have stored how far every Raft server has got (knownpeers.go). So a
 // node asks them before its Raft server starts.
-
-// checkDisk returns when the Raft server may start. If the state on this disk is damaged or old, the server
-// starts as a new one without state.
-func (m *Meta) checkDisk() error {
-	original, marked, err := m.readMark(copiedFile)
-	switch {
-	case err != nil:
-		return err
-	case marked:
-		return m.refuseCopy(original)
-	case !m.db().HasState.Load() && m.cfg.HoldsData:
-		return m.refuseIfCopy()
-	case !m.db().HasState.Load():
-		return nil
-	case m.db().Damage == nil && !m.isRestored():
-		if err := m.askAboutDisk(); err != nil || !m.isRestored() {
-			return err
-		}
-	}
-	return m.rebuild()
-}
 
 // askAboutDisk asks the other nodes until a majority of the voters has answered. If the disk is an old copy, it
 // marks it. Waiting for a majority costs no availability, because no leader can be elected without one. If no leader
 // answers, it waits up to RestoredWait longer for the remaining voters, which can delay an election.
-func (m *Meta) askAboutDisk() error {
-	disk := m.db().Found
-	m.setStatus("asking the other Raft voters whether this node's disk is up to date")
-	pause, log := wait.Backoff{Min: 50 * time.Millisecond, Max: 500 * time.Millisecond}, loglimit.NewRepeats(m.log)
+func (ad *admission) askAboutDisk() error {
+	disk := ad.db().Found
+	ad.setStatus("asking the other Raft voters whether this node's disk is up to date")
+	pause, log := wait.Backoff{Min: 50 * time.Millisecond, Max: 500 * time.Millisecond}, loglimit.NewRepeats(ad.log)
 	var deadline time.Time // for the remaining voters; zero while there is no quorum
 	for {
 		asked := time.Now()
-		answers := m.seek(m.ctx, disk.Voters...)
-		m.compareLogs(answers)
-		v := judgeDisk(m.cfg.Who.Self(), m.cfg.Boot, disk, answers)
+		answers := ad.addrs.identifyAll(ad.ctx, disk.Voters...)
+		ad.compareLogs(answers)
+		v := compareDisk(ad.cfg.Who.Self(), ad.cfg.Boot, disk, answers)
 		switch {
-		case m.ctx.Err() != nil: // the answers are not complete
-			return context.Cause(m.ctx)
+		case ad.ctx.Err() != nil: // the answers are not complete
+			return context.Cause(ad.ctx)
 		case v.original != "":
-			return m.refuseCopy(v.original)
+			return ad.refuseCopy(v.original)
 		case v.leaderForkAt > 0:
-			return m.leaveFork(v.leaderForkAt)
+			return ad.leaveFork(v.leaderForkAt)
 		case v.forgot != "":
-			return m.noteRestored(v.forgot)
+			return ad.noteRestored(v.forgot)
 		case len(v.forked) > 0 && !v.led && !v.agreed:
 			deadline = time.Time{}
-			m.waitFor(log, "other nodes have another history than this one: waiting until a majority has the same one",
+			ad.waitFor(log, "other nodes have another history than this one: waiting until a majority has the same one",
 				"other_history", strings.Join(v.forked, ", "), "remedy", "start all nodes; if no majority agrees, "+
 					"run 'vtopd recover' on the node whose history you want to keep")
 		case v.majority && (v.led || len(v.silent) == 0):
 			return nil
 		case !v.quorum():
 			deadline = time.Time{}
-			m.waitFor(log, "waiting for a majority of the Raft voters: start more of them", "no_answer_from",
+			ad.waitFor(log, "waiting for a majority of the Raft voters: start more of them", "no_answer_from",
 				strings.Join(v.silent, ", "))
 		case deadline.IsZero():
-			deadline = time.Now().Add(m.cfg.RestoredWait)
-			m.log.Info("waiting for the remaining Raft voters to confirm that this node's disk is up to date",
-				"no_answer_from", strings.Join(v.silent, ", "), "limit", m.cfg.RestoredWait)
+			deadline = time.Now().Add(ad.cfg.RestoredWait)
+			ad.log.Info("waiting for the remaining Raft voters to confirm that this node's disk is up to date",
+				"no_answer_from", strings.Join(v.silent, ", "), "limit", ad.cfg.RestoredWait)
 		case asked.After(deadline): // so a voter that started just before the deadline has been asked
 			return nil
 		}
-		if err := pause.Sleep(m.ctx); err != nil {
+		if err := pause.Sleep(ad.ctx); err != nil {
 			return err
 		}
 	}
@@ -108,16 +88,16 @@ type diskVerdict struct {
 // knows, or the leader, because the voters may have changed while the node was down.
 func (v diskVerdict) quorum() bool { return v.majority || v.led }
 
-// judgeDisk compares the disk at this start of the node with the answers of the other nodes.
-func judgeDisk(self transport.Self, boot vtop.UUID, disk raftdb.Contents, answers []answer) diskVerdict {
+// compareDisk compares the disk at this start of the node with the answers of the other nodes.
+func compareDisk(self transport.Self, boot vtop.UUID, disk raftdb.Contents, answers []answer) diskVerdict {
 	v := diskVerdict{original: originalOf(answers)}
-	heard := map[string]bool{self.ServerID: true}
+	answered := map[string]bool{self.ServerID: true}
 	same := map[string]bool{self.ServerID: true}
 	for _, a := range answers {
 		if a.resp == nil {
 			continue
 		}
-		heard[a.resp.GetNode().GetServerId()] = true
+		answered[a.resp.GetNode().GetServerId()] = true
 		if a.resp.GetCaughtUp() && a.resp.GetLeader().GetName() == string(a.name()) {
 			v.led, v.leaderForkAt = true, max(v.leaderForkAt, a.forkAt)
 		}
@@ -137,7 +117,7 @@ func judgeDisk(self transport.Self, boot vtop.UUID, disk raftdb.Contents, answer
 		if same[string(srv.ID)] {
 			agree++
 		}
-		if !heard[string(srv.ID)] {
+		if !answered[string(srv.ID)] {
 			v.silent = append(v.silent, string(raftdb.ServerName(srv.ID)))
 		}
 	}
@@ -167,4 +147,35 @@ func olderThan(d raftdb.Contents, self transport.Self, boot vtop.UUID, k *peerpb
 		return fmt.Sprintf("the Raft term is %d, but it had already reached term %d", d.Term, k.GetRaftTerm())
 	}
 	return ""
+}
+
+// knownDisks returns what this node knows about the disks of the named nodes. Those nodes pass it to olderThan.
+func (ad *admission) knownDisks(names []string) (out []*peerpb.KnownNode) {
+	state := ad.machine.State()
+	for _, name := range names {
+		if node, ok := state.Node(vtop.NodeName(name)); ok {
+			out = append(out, knownNode(node))
+		}
+		for _, p := range ad.addrs.known.named(vtop.NodeName(name)) {
+			out = append(out, p.pb())
+		}
+	}
+	return out
+}
+
+func knownNode(n *fsm.Node) *peerpb.KnownNode {
+	return &peerpb.KnownNode{
+		Name: string(n.Name), StorageId: transport.UUIDBytes(n.Storage), ServerId: n.RaftID,
+		Incarnation: uint64(n.Incarnation), BootNonce: transport.UUIDBytes(n.BootNonce), State: n.State.String(),
+		Addresses: addressesTo(n.Addresses),
+	}
+}
+
+func (p peer) pb() *peerpb.KnownNode {
+	storage, _ := vtop.ParseUUID(p.Storage) // an invalid id is returned as zero, which never matches
+	boot, _ := vtop.ParseUUID(p.Boot)
+	return &peerpb.KnownNode{
+		Name: string(p.Name), StorageId: storage[:], ServerId: p.ServerID, Incarnation: uint64(p.Registered),
+		Addresses: addressesTo(p.Addresses), RaftIndex: p.RaftIndex, RaftTerm: p.RaftTerm, BootNonce: boot[:],
+	}
 }

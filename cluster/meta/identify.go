@@ -55,9 +55,9 @@ func (a answer) member() member {
 	return member{Name: a.name(), Storage: a.storage(), ServerID: n.GetServerId(), Peer: n.GetAddresses().GetPeer()}
 }
 
-// targets returns the addresses to ask: those of --join, of the pledge, of all known nodes, and of the given
+// toIdentify returns the addresses to ask: those of --join, of the pledge, of all known nodes, and of the given
 // servers.
-func (m *Meta) targets(servers []raft.Server) []answer {
+func (as *addresses) toIdentify(servers []raft.Server) []answer {
 	var out []answer
 	seen := map[string]bool{}
 	add := func(addr string, join bool) {
@@ -65,21 +65,21 @@ func (m *Meta) targets(servers []raft.Server) []answer {
 			return
 		}
 		seen[addr] = true
-		out = append(out, answer{addr: addr, join: join, self: addr == m.cfg.Addresses.Peer})
+		out = append(out, answer{addr: addr, join: join, self: addr == as.cfg.Addresses.Peer})
 	}
-	for _, a := range m.cfg.Join {
+	for _, a := range as.cfg.Join {
 		add(a, true)
 	}
-	seen[m.cfg.Addresses.Peer] = true
-	if p := m.cluster.get().Pledge; p != nil {
+	seen[as.cfg.Addresses.Peer] = true
+	if p := as.cluster.get().Pledge; p != nil {
 		for _, f := range p.Members {
 			add(f.Peer, false)
 		}
 	}
-	for n := range m.machine.State().Nodes() {
+	for n := range as.machine.State().Nodes() {
 		add(n.Addresses.Peer, false)
 	}
-	for _, p := range m.book.list() {
+	for _, p := range as.known.list() {
 		add(p.Addresses.Peer, false)
 	}
 	for _, srv := range servers {
@@ -88,68 +88,54 @@ func (m *Meta) targets(servers []raft.Server) []answer {
 	return out
 }
 
-// seek asks all known addresses which node is there, and stores what it learns. The requests also announce this
+// identifyAll asks all known addresses which node is there, and stores what it learns. The requests also announce this
 // node's address.
-func (m *Meta) seek(ctx context.Context, servers ...raft.Server) []answer {
-	out := m.targets(servers)
+func (as *addresses) identifyAll(ctx context.Context, servers ...raft.Server) []answer {
+	out := as.toIdentify(servers)
 	parallel.Each(len(out), func(i int) {
 		if a := &out[i]; !a.self {
-			a.resp, a.err = m.ask(ctx, transport.Target{Addr: a.addr})
+			a.resp, a.err = as.identifyAndRecord(ctx, transport.Target{Addr: a.addr})
 		}
 	})
-	m.markSelf(out)
+	as.markSelf(out)
 	return out
 }
 
 // markSelf marks the answers that came from this process itself.
-func (m *Meta) markSelf(out []answer) {
-	self := m.cfg.Who.Self()
+func (as *addresses) markSelf(out []answer) {
+	self := as.cfg.Who.Self()
 	for i := range out {
 		a := &out[i]
 		if a.resp != nil && a.name() == self.Name && a.storage() == self.Storage.String() &&
-			string(a.resp.GetNode().GetBootNonce()) == string(m.cfg.Boot[:]) {
+			string(a.resp.GetNode().GetBootNonce()) == string(as.cfg.Boot[:]) {
 			a.self, a.resp = true, nil
 		}
 	}
 }
 
-// ask sends an Identify request to a target, and stores what it learns from the answer.
-func (m *Meta) ask(ctx context.Context, to transport.Target) (*peerpb.IdentifyResponse, error) {
-	resp, err := m.identify(ctx, to)
+// identifyAndRecord sends an Identify request to a target, and stores what it learns from the answer.
+func (as *addresses) identifyAndRecord(ctx context.Context, to transport.Target) (*peerpb.IdentifyResponse, error) {
+	resp, err := as.identify(ctx, to)
 	if err == nil {
-		m.heard(resp.GetNode(), to.Addr)
+		as.recordReport(resp.GetNode(), to.Addr)
 	} else {
-		m.checkGeneration(to, err)
+		as.checkGeneration(to, err)
 	}
 	return resp, err
 }
 
-func (m *Meta) identify(ctx context.Context, to transport.Target) (*peerpb.IdentifyResponse, error) {
+func (as *addresses) identify(ctx context.Context, to transport.Target) (*peerpb.IdentifyResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	resp, err := transport.Identify.CallAt(ctx, m.cfg.Peers, to,
-		&peerpb.IdentifyRequest{Node: m.nodeInfo(), Names: []string{string(m.name())}})
+	resp, err := transport.Identify.CallAt(ctx, as.cfg.Peers, to,
+		&peerpb.IdentifyRequest{Node: as.nodeInfo(), Names: []string{string(as.name())}})
 	if err == nil {
-		err = m.refuseOld(ctx, to.Addr, resp)
+		err = as.refuseOld(ctx, to.Addr, resp)
 	}
 	if err != nil {
 		return nil, err
 	}
 	return resp, nil
-}
-
-func (m *Meta) nodeInfo() *peerpb.NodeInfo {
-	self := m.cfg.Who.Self()
-	started := self.Incarnation
-	if m.server.Load() == nil {
-		started = 0 // others must not store this incarnation yet, because the disk may be a copy: see checkDisk
-	}
-	return &peerpb.NodeInfo{
-		Name: string(self.Name), StorageId: transport.UUIDBytes(self.Storage), ServerId: self.ServerID,
-		Incarnation: uint64(started), BootNonce: transport.UUIDBytes(m.cfg.Boot),
-		Addresses: addressesTo(m.cfg.Addresses), Rack: m.cfg.Rack,
-		FeatureLevel: uint32(fsm.LevelMax), Version: m.cfg.Version,
-	}
 }
 
 func addressesTo(a fsm.Addresses) *peerpb.Addresses {

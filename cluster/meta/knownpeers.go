@@ -22,10 +22,10 @@ import (
 )
 
 const (
-	bookFile    = "peers.json"
-	bookVersion = 2
-	maxBook     = 1 << 20
-	maxEntries  = fsm.MaxNodes
+	peersFile    = "peers.json"
+	peersVersion = 2
+	maxPeersFile = 1 << 20
+	maxEntries   = fsm.MaxNodes
 )
 
 // peer is what this node knows about another Raft server: the addresses at which it answered, and its
@@ -49,10 +49,10 @@ func (p peer) target() transport.Target {
 	return transport.Target{Name: p.Name, Addr: p.Addresses.Peer}
 }
 
-// book stores the addresses at which other nodes have answered (address.go), and the progress of their Raft
-// servers (diskcheck.go). It is stored on disk, so that a restarted node finds its cluster without --join, and
+// knownPeers stores the addresses at which other nodes have answered (addresses.go), and the progress of their Raft
+// servers (admission_disk.go). It is stored on disk, so that a restarted node finds its cluster without --join, and
 // recognises an old disk of another node. Changes are written with a delay.
-type book struct {
+type knownPeers struct {
 	fs   vfs.FS
 	path string
 
@@ -69,42 +69,42 @@ type book struct {
 // that are this old.
 const progressEvery = 10 * time.Second
 
-type bookState struct {
+type peersState struct {
 	Version int    `json:"version"`
 	Peers   []peer `json:"peers"`
 }
 
-// openBook reads the file, if it exists. If the file can't be read, the book starts empty, because it only has
+// openKnownPeers reads the file, if it exists. If the file can't be read, the list starts empty, because it only has
 // hints.
-func openBook(fsys vfs.FS, dir string) (*book, error) {
-	b := &book{fs: fsys, path: filepath.Join(dir, bookFile), peers: map[string]peer{}}
-	raw, err := vfs.ReadFile(fsys, b.path, maxBook)
+func openKnownPeers(fsys vfs.FS, dir string) (*knownPeers, error) {
+	k := &knownPeers{fs: fsys, path: filepath.Join(dir, peersFile), peers: map[string]peer{}}
+	raw, err := vfs.ReadFile(fsys, k.path, maxPeersFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		return b, nil
+		return k, nil
 	}
 	if err != nil {
-		return b, err
+		return k, err
 	}
-	var st bookState
-	if err := json.Unmarshal(raw, &st); err != nil || st.Version != bookVersion {
-		return b, fmt.Errorf("%s: can't be read (version %d, %v); starting without known peers", b.path, st.Version, err)
+	var st peersState
+	if err := json.Unmarshal(raw, &st); err != nil || st.Version != peersVersion {
+		return k, fmt.Errorf("%s: can't be read (version %d, %v); starting without known peers", k.path, st.Version, err)
 	}
 	for _, p := range st.Peers {
-		b.learn(p)
+		k.learn(p)
 	}
-	b.dirty = false
-	return b, nil
+	k.dirty = false
+	return k, nil
 }
 
 // learn stores where a peer has answered, and reports whether anything has changed.
-func (b *book) learn(p peer) bool {
+func (k *knownPeers) learn(p peer) bool {
 	if p.Name == "" || p.ServerID == "" || p.Addresses.Peer == "" ||
 		len(p.Name) > maxTextLength || len(p.ServerID) > 2*maxTextLength || len(p.Addresses.Peer) > maxTextLength {
 		return false
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if old, known := b.peers[p.ServerID]; known {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if old, known := k.peers[p.ServerID]; known {
 		// Keep the old addresses where the new ones are empty.
 		p.Addresses = mergeAddresses(p.Addresses, old.Addresses)
 		if p.Storage == old.Storage && p.Registered <= old.Registered { // starts are counted per data directory
@@ -115,32 +115,32 @@ func (b *book) learn(p peer) bool {
 			return false
 		}
 	} else {
-		b.forgetLocked(p)
-		if len(b.peers) >= maxEntries {
+		k.forgetLocked(p)
+		if len(k.peers) >= maxEntries {
 			return false
 		}
 	}
-	b.peers[p.ServerID] = p
-	b.dirty = true
+	k.peers[p.ServerID] = p
+	k.dirty = true
 	return true
 }
 
 // registered records an incarnation that the cluster has registered. It keeps a known address, because the node
 // has answered there.
-func (b *book) registered(p peer) {
-	if old, ok := b.byServer(p.ServerID); ok {
+func (k *knownPeers) registered(p peer) {
+	if old, ok := k.byServer(p.ServerID); ok {
 		p.Addresses = old.Addresses
 	}
-	b.learn(p)
+	k.learn(p)
 }
 
 // forgetLocked removes the entries that p replaces: earlier starts of the same data directory, and other servers
 // with the same name and address.
-func (b *book) forgetLocked(p peer) {
-	for id, old := range b.peers {
+func (k *knownPeers) forgetLocked(p peer) {
+	for id, old := range k.peers {
 		if old.Name == p.Name && (old.Addresses.Peer == p.Addresses.Peer || old.Storage == p.Storage &&
 			old.Incarnation < p.Incarnation) {
-			delete(b.peers, id)
+			delete(k.peers, id)
 		}
 	}
 }
@@ -153,18 +153,18 @@ func mergeAddresses(news, old fsm.Addresses) fsm.Addresses {
 }
 
 // byServer returns the peer with this Raft server id.
-func (b *book) byServer(id string) (peer, bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	p, ok := b.peers[id]
+func (k *knownPeers) byServer(id string) (peer, bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	p, ok := k.peers[id]
 	return p, ok
 }
 
 // byName returns the peer with this name. If there are several, it returns the one with the highest incarnation.
-func (b *book) byName(name vtop.NodeName) (best peer, ok bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for _, p := range b.peers {
+func (k *knownPeers) byName(name vtop.NodeName) (best peer, ok bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, p := range k.peers {
 		if p.Name == name && (!ok || p.Incarnation > best.Incarnation) {
 			best, ok = p, true
 		}
@@ -173,58 +173,58 @@ func (b *book) byName(name vtop.NodeName) (best peer, ok bool) {
 }
 
 // named returns all peers with this name. A node that lost its Raft state has several entries.
-func (b *book) named(name vtop.NodeName) []peer {
-	return slices.DeleteFunc(b.list(), func(p peer) bool { return p.Name != name })
+func (k *knownPeers) named(name vtop.NodeName) []peer {
+	return slices.DeleteFunc(k.list(), func(p peer) bool { return p.Name != name })
 }
 
 // list returns all peers, sorted by server id.
-func (b *book) list() []peer {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.sortedLocked()
+func (k *knownPeers) list() []peer {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.sortedLocked()
 }
 
-func (b *book) sortedLocked() []peer {
-	return slices.SortedFunc(maps.Values(b.peers), func(x, y peer) int { return strings.Compare(x.ServerID, y.ServerID) })
+func (k *knownPeers) sortedLocked() []peer {
+	return slices.SortedFunc(maps.Values(k.peers), func(x, y peer) int { return strings.Compare(x.ServerID, y.ServerID) })
 }
 
 // progress records that a Raft server has stored the committed entry at index, and has reached term.
-func (b *book) progress(server raft.ServerID, index, term uint64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (k *knownPeers) progress(server raft.ServerID, index, term uint64) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	id := string(server)
-	p, ok := b.peers[id]
+	p, ok := k.peers[id]
 	if !ok || p.RaftIndex >= index && p.RaftTerm >= term {
 		return
 	}
 	p.RaftIndex, p.RaftTerm = max(p.RaftIndex, index), max(p.RaftTerm, term)
-	b.peers[id] = p
-	b.progressed = true
+	k.peers[id] = p
+	k.progressed = true
 }
 
 // highestProgress returns the highest index and the highest term of all peers.
-func (b *book) highestProgress() (index, term uint64) {
-	for _, p := range b.list() {
+func (k *knownPeers) highestProgress() (index, term uint64) {
+	for _, p := range k.list() {
 		index, term = max(index, p.RaftIndex), max(term, p.RaftTerm)
 	}
 	return index, term
 }
 
 // save writes the file if anything has changed.
-func (b *book) save() error {
-	b.mu.Lock()
-	if !b.dirty && !(b.progressed && time.Since(b.savedAt) >= progressEvery) {
-		b.mu.Unlock()
+func (k *knownPeers) save() error {
+	k.mu.Lock()
+	if !k.dirty && !(k.progressed && time.Since(k.savedAt) >= progressEvery) {
+		k.mu.Unlock()
 		return nil
 	}
-	st := bookState{Version: bookVersion, Peers: b.sortedLocked()}
-	b.dirty, b.progressed, b.savedAt = false, false, time.Now()
-	b.mu.Unlock()
-	err := writeJSON(b.fs, b.path, st)
+	st := peersState{Version: peersVersion, Peers: k.sortedLocked()}
+	k.dirty, k.progressed, k.savedAt = false, false, time.Now()
+	k.mu.Unlock()
+	err := writeJSON(k.fs, k.path, st)
 	if err != nil {
-		b.mu.Lock()
-		b.dirty = true
-		b.mu.Unlock()
+		k.mu.Lock()
+		k.dirty = true
+		k.mu.Unlock()
 	}
 	return err
 }

@@ -15,42 +15,42 @@ import (
 // restart takes.
 const claimAway = 10 * time.Second
 
-// judgeClaims decides about data directories that want to take over the name of another one. Only the Raft leader
+// decideClaims decides about data directories that want to take over the name of another one. Only the Raft leader
 // does this. A claimant that does not answer loses its claim after claimAway. A claimant that answers gets the
 // name when the owner has been away for HealAfter, by this leader's clock, unless the owner may have records that no
 // running node has.
-func (m *Meta) judgeClaims(w *watcher) {
+func (ad *admission) decideClaims(w *leaderChecks) {
 	silent := map[vtop.StorageID]time.Time{}
-	for n := range m.machine.State().Nodes() {
+	for n := range ad.machine.State().Nodes() {
 		claim := n.Pending
 		if claim == nil {
 			continue
 		}
-		if !m.answersAs(m.ctx, n.Name, claim.Addresses.Peer, claim.Storage, vtop.UUID{}) {
+		if !ad.answersAs(ad.ctx, n.Name, claim.Addresses.Peer, claim.Storage, vtop.UUID{}) {
 			since, known := w.claims[claim.Storage]
 			if !known {
 				since = time.Now()
 			}
 			silent[claim.Storage] = since
 			if time.Since(since) >= claimAway {
-				m.settleClaim(n, "the claimant does not answer", &fsm.DropClaim{Name: n.Name, Storage: claim.Storage})
+				ad.endClaim(n, "the claimant does not answer", &fsm.DropClaim{Name: n.Name, Storage: claim.Storage})
 			}
 			continue
 		}
 		owner := w.since[n.Name].at
-		if owner.IsZero() || time.Since(owner) < m.cfg.HealAfter {
+		if owner.IsZero() || time.Since(owner) < ad.cfg.HealAfter {
 			continue
 		}
 		offline := slices.Collect(maps.Keys(w.since))
-		if copies := m.machine.State().LastCopies(n.Name, offline...); len(copies) > 0 {
+		if copies := ad.machine.State().LastCopies(n.Name, offline...); len(copies) > 0 {
 			w.lastCopies.Warn("not replacing the owner of a node name: its disk may have the last copy of some records", "node",
 				string(n.Name),
-				"range", m.machine.State().RangeName(copies[0].Range), "ranges", len(copies), "next_step",
+				"range", ad.machine.State().RangeName(copies[0].Range), "ranges", len(copies), "next_step",
 				fmt.Sprintf("vtopctl node replace %s %s --dry-run", n.Name, n.Name))
 			continue
 		}
 		reason := fmt.Sprintf("the owner has not answered for %s", time.Since(owner).Round(time.Second))
-		if m.settleClaim(n, reason, &fsm.AdmitPending{Name: n.Name, Storage: claim.Storage, At: time.Now().UnixMilli(),
+		if ad.endClaim(n, reason, &fsm.AdmitPending{Name: n.Name, Storage: claim.Storage, At: time.Now().UnixMilli(),
 			Reason: reason}) {
 			delete(w.since, n.Name)
 		}
@@ -58,13 +58,13 @@ func (m *Meta) judgeClaims(w *watcher) {
 	w.claims = silent
 }
 
-// settleClaim proposes to accept or drop a claim to a node name, and reports whether that was applied.
-func (m *Meta) settleClaim(n *fsm.Node, reason string, cmd fsm.Command) bool {
-	ctx, cancel := context.WithTimeout(m.ctx, changeTimeout)
+// endClaim proposes to accept or drop a claim to a node name, and reports whether that was applied.
+func (ad *admission) endClaim(n *fsm.Node, reason string, cmd fsm.Command) bool {
+	ctx, cancel := context.WithTimeout(ad.ctx, changeTimeout)
 	defer cancel()
-	log := m.log.With("node", n.Name, "storage", n.Pending.Storage.String(), "command", fsm.OpOf(cmd).String(), "reason",
+	log := ad.log.With("node", n.Name, "storage", n.Pending.Storage.String(), "command", fsm.OpOf(cmd).String(), "reason",
 		reason)
-	out, err := m.Propose(ctx, cmd)
+	out, err := ad.leader.Propose(ctx, cmd)
 	if err == nil {
 		err = out.Err()
 	}

@@ -8,11 +8,11 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// shared runs an operation once for many callers. A caller waits for the next run and gets its result. It can't use a
-// run that has already started, because that run may miss entries that were committed before the call.
+// sharedCall runs an operation once for many callers. A caller waits for the next run and gets its result. It can't
+// use a run that has already started, because that run may miss entries that were committed before the call.
 //
 // There is no queue: a waiting caller adds no state and no work, and waits for at most two runs (I13).
-type shared[T any] struct {
+type sharedCall[T any] struct {
 	do func(context.Context) (T, error)
 	// timeout limits one run, and pause is the time between two runs.
 	timeout, pause time.Duration
@@ -28,13 +28,13 @@ type sharedRun[T any] struct {
 	err   error
 }
 
-func newShared[T any](do func(context.Context) (T, error), timeout, pause time.Duration) *shared[T] {
-	return &shared[T]{do: do, timeout: timeout, pause: pause, wake: wait.NewSignal(),
+func newSharedCall[T any](do func(context.Context) (T, error), timeout, pause time.Duration) *sharedCall[T] {
+	return &sharedCall[T]{do: do, timeout: timeout, pause: pause, wake: wait.NewSignal(),
 		next: &sharedRun[T]{done: make(chan struct{})}}
 }
 
 // get returns the result of the next run. owner is the context that was passed to loop.
-func (s *shared[T]) get(ctx, owner context.Context) (none T, _ error) {
+func (s *sharedCall[T]) get(ctx, owner context.Context) (none T, _ error) {
 	s.mu.Lock()
 	run := s.next
 	s.wake.Send()
@@ -46,7 +46,7 @@ func (s *shared[T]) get(ctx, owner context.Context) (none T, _ error) {
 }
 
 // loop runs the operation whenever callers are waiting, until ctx ends.
-func (s *shared[T]) loop(ctx context.Context) {
+func (s *sharedCall[T]) loop(ctx context.Context) {
 	for s.wake.Wait(ctx) {
 		s.mu.Lock()
 		run := s.next
