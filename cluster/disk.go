@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/storage"
+	"github.com/vtop-log/vtop/wait"
 )
 
 // Disk returns the disk watchdog's current findings.
@@ -50,4 +51,22 @@ func (n *Node) onDamage(d storage.Damage) {
 	if n.opened.Load() {
 		n.engine.Damaged(d)
 	}
+}
+
+// watchDisk stops leading ranges and disconnects from Raft while the disk hangs.
+func (n *Node) watchDisk() {
+	for wait.Sleep(n.ctx, wait.UntilTick(beatInterval)) == nil {
+		stalled := n.disk.Stalled()
+		if stalled > diskStallSuspect {
+			n.stopLeadingRanges()
+		}
+		n.meta.DisconnectIfHung(n.mux.Raft(), stalled)
+	}
+}
+
+// stopLeadingRanges is for a hung disk, and does not wait for the leases to move. This node cannot acknowledge
+// anything, so clients should start looking for the next leader.
+func (n *Node) stopLeadingRanges() {
+	n.machine.Leases().Expire()
+	n.engine.RefuseWaiting("the leader's disk is hung")
 }

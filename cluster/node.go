@@ -96,7 +96,7 @@ func Start(cfg Config) (_ *Node, err error) {
 	n.wg.Go(n.joinWhenRegistered)
 	n.wg.Go(n.scrub)
 	n.wg.Go(n.watchDisk)
-	n.wg.Go(n.resignIfUnreachable)
+	n.wg.Go(func() { n.meta.ResignIfUnreachable(n.ctx, n.hasHeartbeatMajority, monotonic) })
 	n.wg.Go(n.watchClock)
 	n.wg.Go(n.recordLevel)
 	return n, nil
@@ -263,7 +263,7 @@ func (n *Node) Close(ctx context.Context) error {
 // the process and its sockets alive in the kernel. Closing the sockets first lets other nodes detect the failure
 // immediately.
 func (n *Node) endHung(stalled time.Duration) {
-	n.mux.Raft().Suspend(errDiskHung)
+	n.mux.Raft().Suspend(meta.ErrDiskHung)
 	go func() { _ = n.mux.Close() }()
 	go func() { _ = n.client.Close() }()
 	if s := n.sender.Load(); s != nil {

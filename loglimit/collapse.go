@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"sync"
 	"time"
@@ -23,12 +22,13 @@ const (
 
 // Collapse is the output of a node's log. It counts a line instead of writing it if a line with the same message and
 // fields was written less than a minute ago. After that minute, the count is written with the next duplicate, or
-// before the next other line. Debug lines are suppressed only if they are among the lines that Raft repeats. It is
+// before the next other line. Debug lines are suppressed only if they are noisy: see NewCollapse. It is
 // safe for concurrent use.
 type Collapse struct {
-	out  io.Writer
-	json bool
-	now  func() time.Time
+	out   io.Writer
+	json  bool
+	now   func() time.Time
+	noisy func(line []byte) (key string, ok bool)
 
 	mu sync.Mutex
 	// recent indexes the lines of the last minute by their text. order has the same lines, oldest first.
@@ -45,9 +45,10 @@ type loggedLine struct {
 	times int
 }
 
-// NewCollapse returns a Collapse that writes to out. json says whether the lines are JSON. Call Flush at the end.
-func NewCollapse(out io.Writer, json bool, now func() time.Time) *Collapse {
-	return &Collapse{out: out, json: json, now: now, recent: map[string]*loggedLine{}}
+// NewCollapse returns a Collapse that writes to out. json says whether the lines are JSON. noisy recognises lines
+// that a library repeats with varying fields, and returns the key that duplicates share. Call Flush at the end.
+func NewCollapse(out io.Writer, json bool, now func() time.Time, noisy func(line []byte) (string, bool)) *Collapse {
+	return &Collapse{out: out, json: json, now: now, noisy: noisy, recent: map[string]*loggedLine{}}
 }
 
 // Write implements io.Writer, for output that has no level.
@@ -107,21 +108,10 @@ func (c *Collapse) forgetLocked(now time.Time, limit int) {
 // stamp precedes the time in a JSON line. It can't occur inside a string, where quotes are escaped.
 var stamp = []byte(`"@timestamp":"`)
 
-// noisyMessage matches the messages that hashicorp/raft logs several times per second while a peer is down, or at
-// every start and stop. They would hide the line that explains the cause. Their fields vary, so only the message and
-// the peer (peerField) decide whether two such lines are duplicates.
-var (
-	noisyMessage = regexp.MustCompile(`(?:^\S+ \[\w+\] +\S+: |"@message":")failed to (appendEntries to|heartbeat to|` +
-		`make requestVote RPC|contact|decode incoming command|accept connection)`)
-	peerField = regexp.MustCompile(`\b(?:peer|target|server-id)(?:=|":)(?:"[^"]*"|\{[^}]*\}|\S+)`)
-)
-
 // words returns the text that duplicates of a line have in common: usually the line without its timestamp.
 func (c *Collapse) words(p []byte) (words string, noisy bool) {
-	if bytes.Contains(p, []byte("failed to ")) { // much faster than the regular expression
-		if m := noisyMessage.FindSubmatch(p); m != nil {
-			return string(m[1]) + string(peerField.Find(p)), true
-		}
+	if key, noisy := c.noisy(p); noisy {
+		return key, true
 	}
 	if !c.json {
 		_, after, _ := bytes.Cut(p, []byte(" "))

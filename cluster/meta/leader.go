@@ -145,6 +145,21 @@ func (m *Meta) HasLeaderContact() bool {
 // returns as soon as they have. Only a leader may call it.
 func (m *Meta) OthersFormMajority() bool { return m.server.Load().OthersFormMajority() }
 
+// ResignIfUnreachable gives up the Raft leadership whenever most voters can't send heartbeats to this node. clock is
+// monotonic. It returns when ctx ends.
+func (m *Meta) ResignIfUnreachable(ctx context.Context, hasHeartbeatMajority func() bool, clock func() time.Duration) {
+	raftnode.ResignIfUnreachable(ctx, m, hasHeartbeatMajority, clock, m.cfg.Log)
+}
+
+// ErrDiskHung: this node is disconnected from Raft, so that another node can lead.
+var ErrDiskHung = raftnode.ErrDiskHung
+
+// DisconnectIfHung suspends Raft's connections with ErrDiskHung if the disk has stalled for too long, and otherwise
+// resumes them. Call it regularly.
+func (m *Meta) DisconnectIfHung(network *transport.RaftLayer, stalled time.Duration) {
+	raftnode.DisconnectIfHung(network, stalled, m.cfg.Log)
+}
+
 // barrier returns nil when everything that was committed before the call is applied here. This also proves that
 // this node was the leader. Callers that arrive while a barrier is in progress share the next one.
 func (m *Meta) barrier(ctx context.Context) error {

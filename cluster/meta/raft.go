@@ -22,6 +22,9 @@ func (m *Meta) startRaft(founders []member) (*raftnode.Node, error) {
 	})
 }
 
+// NoisyRaftLine recognises the log lines that Raft repeats while a peer is down: see loglimit.NewCollapse.
+func NoisyRaftLine(line []byte) (key string, noisy bool) { return raftnode.NoisyLine(line) }
+
 func foundingServers(founders []member) []raft.Server {
 	out := make([]raft.Server, 0, len(founders))
 	for _, f := range founders {

@@ -23,6 +23,7 @@ import (
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/inspect"
+	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/cmd/internal/cli"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/plain"
@@ -80,7 +81,8 @@ func run(ctx context.Context, c config) error {
 
 // loggerTo creates the logger of the process. Call flush before exiting, to write the counts of suppressed lines.
 func loggerTo(out io.Writer, c config, now func() time.Time) (log hclog.Logger, flush func()) {
-	sink := loglimit.NewCollapse(plain.Writer{Out: out, JSON: c.logFormat == "json"}, c.logFormat == "json", now)
+	isJSON := c.logFormat == "json"
+	sink := loglimit.NewCollapse(plain.Writer{Out: out, JSON: isJSON}, isJSON, now, meta.NoisyRaftLine)
 	return newLogger(sink, hclog.LevelFromString(c.logLevel), c), sink.Flush
 }
 

@@ -3,8 +3,7 @@
 //
 //  1. A server without a configuration votes for any candidate. It is kept from voting (transport.go).
 //  2. A follower waits for one to two timeouts, even if the leader's process is known to be gone. It starts the
-//     election
-//     early (earlyelection.go).
+//     election early (earlyelection.go).
 //  3. On slow disks, each election ends the one before it. The timeout grows while elections fail (electiontimeout.go).
 //  4. The pause after a failed append grows to ten seconds, and nothing ends it. The failure is reported only when the
 //     server is back (unreachable.go).
@@ -16,11 +15,7 @@
 //  10. GetConfiguration reports no index, so a change can't be made conditional. The index is read from the log
 //     (configindex.go).
 //  11. A leadership transfer may never end, and Raft refuses proposals meanwhile. The node then stops (transfer.go).
-//
-// Three more need parts of the program that can't import this package:
-//
-//  12. A leader that no other node can connect to keeps its role. It resigns (cluster/raftleader.go).
-//  13. A leader whose disk hangs keeps its role. It disconnects from Raft (cluster/raftleader.go).
-//  14. Raft logs several lines per second about a peer that is down. They are counted (noisyMessage in
-//     loglimit/collapse.go).
+//  12. A leader that no other node can connect to keeps its role. It resigns (unfitleader.go).
+//  13. A leader whose disk hangs keeps its role. It disconnects from Raft (unfitleader.go).
+//  14. Raft logs several lines per second about a peer that is down. They are counted as duplicates (noisylog.go).
 package raftnode
