@@ -14,6 +14,7 @@ import (
 // Whether a repair is replacing a node since it became unreachable depends only on what this leader has seen, and
 // not on the clocks of the nodes that write times into jobs.
 func TestView_ReplacedWhateverTheClocksSay(t *testing.T) {
+	t.Parallel()
 	for name, skew := range map[string]time.Duration{"behind": -24 * time.Hour, "ahead": 24 * time.Hour} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, 1, "a")

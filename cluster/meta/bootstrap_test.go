@@ -82,6 +82,7 @@ func TestBootstrap_NeverTwoLivingClusters(t *testing.T) {
 // All nodes of --join lose their disks while other nodes of their cluster are running. These call them, and no
 // second cluster is bootstrapped.
 func TestBootstrap_EmptiedFoundersFindTheirCluster(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 3, "a", "b", "c", "d", "e")
 	w.tune = func(c *Config) { c.BootstrapWait = 4 * c.HeartbeatTimeout }
 	w.startAll("a", "b", "c")
@@ -110,6 +111,7 @@ func TestBootstrap_EmptiedFoundersFindTheirCluster(t *testing.T) {
 
 // I10: empty nodes that an existing cluster calls don't bootstrap a second one, even if they can't reach the caller.
 func TestBootstrap_NodesThatAClusterCallsDoNotBootstrap(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 3, "a", "b", "c")
 	w.tune = func(c *Config) { c.BootstrapWait = 4 * c.HeartbeatTimeout }
 	caller := transport.Caller{Self: transport.Self{Name: "d", Cluster: vtop.ClusterID(randomUUID())}}

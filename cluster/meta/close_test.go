@@ -41,6 +41,7 @@ func whenClosed(l RaftNetwork) <-chan struct{} {
 // A node may be stopped while it starts Raft and gossip. Nothing may continue after Close has returned: Raft would
 // use a closed database, and gossip would announce that this node is alive.
 func TestClose_WhileItStarts(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 1, "a")
 	w.join, w.gossip = nil, true
 	starting := make(chan struct{})
@@ -75,6 +76,7 @@ func TestClose_WhileItStarts(t *testing.T) {
 
 // If the node is stopped just before that, neither is started, and Close does not wait for it.
 func TestClose_BeforeItStarts(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 1, "a")
 	w.join, w.gossip = nil, true
 	before := make(chan struct{})

@@ -108,6 +108,7 @@ func newCabledWorld(t *testing.T, tune func(*Config)) (*world, map[vtop.NodeName
 // a normal follower when it is connected again. Then the end of an old connection is no evidence that the leader
 // is dead, and causes no election.
 func TestMeta_CutOffVoterDoesNotRaiseTheTerm(t *testing.T) {
+	t.Parallel()
 	w, cables := newCabledWorld(t, nil)
 	w.startVoters("a", "b", "c")
 	leader, victim := w.leaderAndFollower()
@@ -134,6 +135,7 @@ func TestMeta_CutOffVoterDoesNotRaiseTheTerm(t *testing.T) {
 // evidence that the leader is dead, and would get all votes, but must first ask the leader (M6). So it starts no
 // election. It waits as long as any follower without a leader, and then asks for votes, which it does not get.
 func TestMeta_BrokenConnectionCausesNoElection(t *testing.T) {
+	t.Parallel()
 	w, cables := newCabledWorld(t, nil)
 	w.startVoters("a", "b", "c")
 	for range 3 {
@@ -158,6 +160,7 @@ func TestMeta_BrokenConnectionCausesNoElection(t *testing.T) {
 // become the leader, which is fine. No term ever has two leaders, and proposals of every node are accepted. The
 // voter sees the results of its own proposals when the others can connect again.
 func TestMeta_DeafVoterMakesNoSecondLeader(t *testing.T) {
+	t.Parallel()
 	for name, behind := range map[string]bool{"it may win an election": false, "it lacks an entry and wins none": true} {
 		t.Run(name, func(t *testing.T) { deafVoter(t, behind) })
 	}

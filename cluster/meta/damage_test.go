@@ -30,6 +30,7 @@ func flipWord(t *testing.T, file, word string) {
 // I9: one bit of a log entry flips in the raft.db of a stopped follower. The changed entry is never applied. The
 // node moves its raft.db away, and gets the metadata from the others as a new Raft server.
 func TestMeta_FlippedBitInALogEntryIsNotApplied(t *testing.T) {
+	t.Parallel()
 	for _, flips := range []bool{true, false} {
 		t.Run(fmt.Sprintf("flips %v", flips), func(t *testing.T) {
 			w := newCluster(t, "a", "b", "c")
@@ -70,6 +71,7 @@ func TestMeta_FlippedBitInALogEntryIsNotApplied(t *testing.T) {
 // If its metadata is damaged and the others have no majority, a node takes no part in Raft and keeps its files.
 // It waits, and rebuilds its metadata when the others can commit again.
 func TestMeta_DamagedNodeWaitsForAMajorityOfOthers(t *testing.T) {
+	t.Parallel()
 	w := newCluster(t, "a", "b", "c")
 	if _, err := w.createTopic(w.box("b"), "orders-07"); err != nil {
 		t.Fatal(err)

@@ -56,6 +56,7 @@ func (w *world) untilPollIsBusy(m *Meta, leader raft.ServerID) {
 }
 
 func TestMeta_DeadLeaderCausesAnElectionBeforeRaftsTimeout(t *testing.T) {
+	t.Parallel()
 	w := newCluster(t, "a", "b", "c")
 	old := w.leader()
 	followers, term := w.disableTimeouts(old), old.meta.Term()
@@ -65,6 +66,7 @@ func TestMeta_DeadLeaderCausesAnElectionBeforeRaftsTimeout(t *testing.T) {
 
 // The followers have voted in a new term, but the winner dies before its first message.
 func TestMeta_DeadWinnerCausesAnElectionBeforeRaftsTimeout(t *testing.T) {
+	t.Parallel()
 	w := newCluster(t, "a", "b", "c")
 	winner := w.leader()
 	followers, term := w.disableTimeouts(winner), winner.meta.Term()+1
@@ -85,6 +87,7 @@ func TestMeta_DeadWinnerCausesAnElectionBeforeRaftsTimeout(t *testing.T) {
 }
 
 func TestMeta_ElectionTimeoutIsResetWhenThereIsALeader(t *testing.T) {
+	t.Parallel()
 	w := newCluster(t, "a", "b", "c")
 	r := w.leader().meta.server.Load().Raft
 	c := r.ReloadableConfig()
@@ -96,6 +99,7 @@ func TestMeta_ElectionTimeoutIsResetWhenThereIsALeader(t *testing.T) {
 }
 
 func TestServer_LastEntry(t *testing.T) {
+	t.Parallel()
 	w := newCluster(t, "a", "b", "c")
 	s := w.leader().meta.server.Load()
 	w.until("the leader's last entry is of its term", func() bool {
@@ -105,6 +109,7 @@ func TestServer_LastEntry(t *testing.T) {
 
 // One follower is a candidate whose vote requests are late. The other must not start an election in the same term.
 func TestMeta_NoEarlyElectionWhileAnotherRuns(t *testing.T) {
+	t.Parallel()
 	w, cables := newCabledWorld(t, nil)
 	w.startVoters("a", "b", "c")
 	old := w.leader()
@@ -124,6 +129,7 @@ func TestMeta_NoEarlyElectionWhileAnotherRuns(t *testing.T) {
 // M6: to a follower whose connections with the leader are all reset, the leader's process seems to be gone. The other
 // follower still has contact with the leader.
 func TestMeta_FollowerThatAloneLostTheLeaderStartsNoElection(t *testing.T) {
+	t.Parallel()
 	w, cables := newCabledWorld(t, nil)
 	w.startVoters("a", "b", "c")
 	leader, victim := w.leaderAndFollower()
@@ -138,6 +144,7 @@ func TestMeta_FollowerThatAloneLostTheLeaderStartsNoElection(t *testing.T) {
 }
 
 func TestMeta_OthersFormMajority(t *testing.T) {
+	t.Parallel()
 	w := newCluster(t, "a", "b", "c")
 	leader, other := w.leaderAndFollower()
 	w.until("both others answer", leader.meta.OthersFormMajority)

@@ -40,6 +40,7 @@ func flipMiddle(t *testing.T, file string) {
 // without Raft for other nodes that have it. It never continues with incomplete metadata, because it would treat
 // missing objects as deleted.
 func TestMeta_DamagedSnapshots(t *testing.T) {
+	t.Parallel()
 	const topics = 40
 	newest := func(name string, damage func(*testing.T, string)) func(*testing.T, string) {
 		return func(t *testing.T, dir string) { damage(t, snapshotFiles(t, dir, name)[raftdb.SnapshotsKept-1]) }
@@ -106,6 +107,7 @@ func TestMeta_DamagedSnapshots(t *testing.T) {
 // beyond these entries. When the old leader is connected again, it gets a snapshot that contradicts its own
 // entries, and still reaches the same state (M2).
 func TestMeta_DivergentEntriesAndACompactedLogConverge(t *testing.T) {
+	t.Parallel()
 	w, cables := newCabledWorld(t, func(cfg *Config) { cfg.TrailingLogs = 1 })
 	w.startVoters("a", "b", "c")
 	old := w.leader()
@@ -157,6 +159,7 @@ func TestMeta_DivergentEntriesAndACompactedLogConverge(t *testing.T) {
 // Node b has a new address. Node a lost its raft.db and returns at the address that b had when the cluster was
 // bootstrapped. Raft would refuse a configuration in which two servers have the same address.
 func TestMeta_NodeTakesTheFormerAddressOfAnother(t *testing.T) {
+	t.Parallel()
 	w := newCluster(t, "a", "b", "c")
 	a, b := w.box("a"), w.box("b")
 	b.kill()
@@ -174,6 +177,7 @@ func TestMeta_NodeTakesTheFormerAddressOfAnother(t *testing.T) {
 // the end every acknowledged topic is on every node, and nodes that have applied the same index have the same
 // state.
 func TestMeta_KillsAroundSnapshotsForgetNothing(t *testing.T) {
+	t.Parallel()
 	rounds := 6
 	if testing.Short() {
 		rounds = 3
@@ -223,6 +227,7 @@ func TestMeta_KillsAroundSnapshotsForgetNothing(t *testing.T) {
 }
 
 func TestMeta_OrderlyStopWithManyRangesTakesASnapshot(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 1, "a")
 	w.startAll("a")
 	w.joined("a")

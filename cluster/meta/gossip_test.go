@@ -10,6 +10,7 @@ import (
 // A node starts before the name service knows its new address. It listens on 127.0.0.1, and nothing listens on its old
 // address.
 func TestGossip_FollowsTheNodesOwnName(t *testing.T) {
+	t.Parallel()
 	for name, old := range map[string][]string{"the name has the old address": {"127.0.0.2"}, "it has none": nil} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, 2, "a", "b")

@@ -14,6 +14,7 @@ import (
 // Only raft.db is lost. The node becomes a new Raft server that replaces the old one, and no vote is given twice
 // (I10).
 func TestMeta_WipedRaftDB(t *testing.T) {
+	t.Parallel()
 	w := newCluster(t, "a", "b", "c")
 	old := w.box("c").who.Self().ServerID
 	w.box("c").kill()
@@ -33,6 +34,7 @@ func TestMeta_WipedRaftDB(t *testing.T) {
 // The complete disk is lost. The old disk keeps the node's name as long as it may return. Then the new disk takes
 // over the name.
 func TestMeta_WipedDiskIsPending(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 3, "a", "b", "c")
 	w.heal = 1500 * time.Millisecond
 	w.startVoters("a", "b", "c")
@@ -56,6 +58,7 @@ func TestMeta_WipedDiskIsPending(t *testing.T) {
 
 // A voter that is offline may have lost its disk too. So the disk of another voter is not given up until it returns.
 func TestMeta_WipedDiskWaitsForOfflineVoters(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 3, "a", "b", "c")
 	w.heal = 1500 * time.Millisecond
 	w.startVoters("a", "b", "c")
@@ -94,6 +97,7 @@ func TestMeta_WipedDiskWaitsForOfflineVoters(t *testing.T) {
 
 // A second live node with the same name is refused, and the message has both nodes.
 func TestMeta_SecondNodeOfOneName(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 3, "a", "b", "c")
 	w.heal = 20 * time.Second // longer than a busy machine can delay the name's owner
 	w.startVoters("a", "b", "c")
@@ -123,6 +127,7 @@ func TestMeta_SecondNodeOfOneName(t *testing.T) {
 
 // A disk that was restored from an old copy has lost votes. Its raft.db is moved away before Raft runs (I10).
 func TestMeta_RestoredCopy(t *testing.T) {
+	t.Parallel()
 	w := newCluster(t, "a", "b", "c")
 	b := w.box("b")
 	b.kill()
@@ -148,6 +153,7 @@ func TestMeta_RestoredCopy(t *testing.T) {
 
 // Two clusters never merge, and the error has the ids of both (H2).
 func TestMeta_OtherCluster(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 1, "a")
 	w.startAll("a")
 	w.joined("a")

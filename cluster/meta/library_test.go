@@ -17,6 +17,7 @@ import (
 
 // The leader reaches only a non-voter, so the two other voters could elect another leader.
 func TestVerifyLeader_NonVotersDoNotCount(t *testing.T) {
+	t.Parallel()
 	w, cables := newCabledWorld(t, func(cfg *Config) { cfg.HeartbeatTimeout *= 2 })
 	w.startVoters("a", "b", "c")
 	cables["d"] = &cable{}
@@ -51,6 +52,7 @@ func TestVerifyLeader_NonVotersDoNotCount(t *testing.T) {
 // A change that was decided for one configuration must not be applied to another. The index of the configuration is
 // found in the log, in a snapshot, and after a restart.
 func TestChange_NeedsTheConfigurationThatItWasDecidedFor(t *testing.T) {
+	t.Parallel()
 	w := newCluster(t, "a")
 	a := w.box("a")
 	add := func(id raft.ServerID) change {

@@ -11,6 +11,7 @@ import (
 // A follower that receives a snapshot keeps the end of its old log, so its log has a gap that the snapshot covers. All
 // followers of a cluster can have one, for example after a migration, and then none of them could be rebuilt.
 func TestMeta_GapBelowASnapshotIsNotDamage(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 3, "a", "b", "c")
 	w.tune = func(cfg *Config) { cfg.TrailingLogs = 2 }
 	w.startVoters("a", "b", "c")

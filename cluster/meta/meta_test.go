@@ -22,6 +22,7 @@ import (
 func TestMain(m *testing.M) { transporttest.Main(m) }
 
 func TestMeta_OneNodeAlone(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 1, "a")
 	w.join = nil
 	w.startAll("a")
@@ -46,6 +47,7 @@ func TestMeta_OneNodeAlone(t *testing.T) {
 }
 
 func TestMeta_ThreeNodesAnyOrder(t *testing.T) {
+	t.Parallel()
 	for _, order := range [][]string{{"a", "b", "c"}, {"c", "b", "a"}, {"b", "c", "a"}} {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
 			w := newWorld(t, 3, "a", "b", "c")
@@ -58,6 +60,7 @@ func TestMeta_ThreeNodesAnyOrder(t *testing.T) {
 }
 
 func TestMeta_WaitsForEveryAddress(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 3, "a", "b", "c")
 	w.startAll("a", "b")
 	w.until("a names the address that does not answer", func() bool {
@@ -71,6 +74,7 @@ func TestMeta_WaitsForEveryAddress(t *testing.T) {
 }
 
 func TestMeta_ProposeFromEveryNode(t *testing.T) {
+	t.Parallel()
 	w := newCluster(t, "a", "b", "c")
 	for _, b := range w.boxes {
 		out, err := w.createTopic(b, "topic-"+string(b.name))
@@ -115,6 +119,7 @@ func TestMeta_ProposeFromEveryNode(t *testing.T) {
 }
 
 func TestMeta_RestartAll(t *testing.T) {
+	t.Parallel()
 	w := newCluster(t, "a", "b", "c")
 	if _, err := w.createTopic(w.box("b"), "kept"); err != nil {
 		t.Fatal(err)
@@ -132,6 +137,7 @@ func TestMeta_RestartAll(t *testing.T) {
 
 // All addresses change at the same time. Members are identified by ids, and their addresses are looked up.
 func TestMeta_AllAddressesChange(t *testing.T) {
+	t.Parallel()
 	w := newCluster(t, "a", "b", "c")
 	w.stopAll()
 	w.join = nil
@@ -154,6 +160,7 @@ func TestMeta_AllAddressesChange(t *testing.T) {
 }
 
 func TestMeta_OneAddressChanges(t *testing.T) {
+	t.Parallel()
 	w := newCluster(t, "a", "b", "c")
 	w.box("b").kill()
 	w.box("b").peer = transporttest.FreeAddr(t)
@@ -174,6 +181,7 @@ func TestMeta_OneAddressChanges(t *testing.T) {
 
 // Five of six nodes are voters. The sixth gets a vote when a voter has been removed.
 func TestMeta_SixNodes(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 3, "a", "b", "c", "d", "e", "f")
 	w.gossip = true
 	w.startAll("f", "e", "d", "c", "b", "a")
@@ -205,6 +213,7 @@ func TestMeta_SixNodes(t *testing.T) {
 // A voter that is unreachable for long loses its vote to another node (H6: the live voters always remain a
 // majority).
 func TestMeta_LongGoneVoterIsReplaced(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 3, "a", "b", "c", "d")
 	w.heal = 6 * time.Second // a voter that is only slow keeps its vote
 	w.startVoters("a", "b", "c")
@@ -225,6 +234,7 @@ func TestMeta_LongGoneVoterIsReplaced(t *testing.T) {
 }
 
 func TestMeta_TransferLeadership(t *testing.T) {
+	t.Parallel()
 	w := newCluster(t, "a", "b", "c")
 	leader := w.leader()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -282,6 +292,7 @@ func TestMeta_FailoverTimes(t *testing.T) {
 
 // The size of Raft's log is limited, and a node that joins after its beginning was deleted gets a snapshot.
 func TestMeta_LogIsBoundedInBytes(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, 1, "a", "b")
 	w.tune = func(c *Config) { c.SnapshotBytes, c.TrailingBytes, c.TrailingLogs = 64<<10, 64<<10, 300 }
 	w.startAll("a")
@@ -324,6 +335,7 @@ func TestMeta_LogIsBoundedInBytes(t *testing.T) {
 // Five nodes are started in any order with --bootstrap-expect 3, killed, wiped and started again. There are never
 // two clusters, and in the end all nodes are in one cluster with the same state.
 func TestMeta_BootstrapWithFaults(t *testing.T) {
+	t.Parallel()
 	rounds := uint64(3)
 	if testing.Short() {
 		rounds = 1

@@ -21,6 +21,7 @@ func (l oneConn) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) { ret
 // A process was paused, and its data directory was started again elsewhere. If both took part in Raft, two servers
 // would have one id (I10).
 func TestRaftConn_EarlierStartOfADirectoryIsRefused(t *testing.T) {
+	t.Parallel()
 	w := newCluster(t, "a", "b", "c")
 	a, b := w.box("a"), w.box("b")
 	earlier := b.who.Self()

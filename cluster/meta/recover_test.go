@@ -51,6 +51,7 @@ func lostCluster(t *testing.T) *world {
 // If the recovery is interrupted at any point, the node has either the old or the new metadata, and the next run
 // completes the recovery.
 func TestRecover_InterruptedAtEveryStep(t *testing.T) {
+	t.Parallel()
 	w := lostCluster(t)
 	c := w.box("c")
 	whole := c.disk
@@ -101,6 +102,7 @@ func TestRecover_InterruptedAtEveryStep(t *testing.T) {
 
 // A start of the node also completes a committed recovery.
 func TestRecover_StartFinishesIt(t *testing.T) {
+	t.Parallel()
 	w := lostCluster(t)
 	c := w.box("c")
 	r := c.disk.remains(t)
@@ -122,6 +124,7 @@ func TestRecover_StartFinishesIt(t *testing.T) {
 
 // A lost node that returns with its old disk is refused with the reason. With an empty disk it can join.
 func TestRecover_OldNodesAreRefused(t *testing.T) {
+	t.Parallel()
 	w := lostCluster(t)
 	a, b, c := w.box("a"), w.box("b"), w.box("c")
 	if _, err := recoverAlone(c.disk.remains(t)); err != nil {
@@ -155,6 +158,7 @@ func TestRecover_OldNodesAreRefused(t *testing.T) {
 
 // Another surviving disk joins the new generation as a new Raft server, and keeps its replicas.
 func TestRecover_AnotherSurvivorFollows(t *testing.T) {
+	t.Parallel()
 	w := lostCluster(t)
 	b, c := w.box("b"), w.box("c")
 	r := c.disk.remains(t)
@@ -196,6 +200,7 @@ func TestReadRemains_Refused(t *testing.T) {
 // old voters until the leader calls the third node and learns about the recovery. Otherwise both sides would
 // acknowledge records.
 func TestRecover_OldNodesThatRunEnd(t *testing.T) {
+	t.Parallel()
 	w := newCluster(t, "a", "b", "c")
 	c := w.box("c")
 	c.kill()

@@ -39,6 +39,7 @@ func TestMeta_LowReserveIsForUrgentCommands(t *testing.T) {
 
 // One full disk must not stop topic creation and offset commits in the entire cluster.
 func TestMeta_LeaderWithALowReserveTransfersLeadership(t *testing.T) {
+	t.Parallel()
 	w := newCluster(t, "n1", "n2", "n3")
 	full := w.leader()
 	room := &full.meta.db().Reserve

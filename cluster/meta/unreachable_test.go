@@ -28,6 +28,7 @@ func (f *raftFailures) Accept(_ string, _ hclog.Level, msg string, args ...any) 
 
 // Raft doubles its pause after each failed append, so the number of failures decides how long a returning node waits.
 func TestUnreachable_RaftDoesNotBackOffFromAStoppedNode(t *testing.T) {
+	t.Parallel()
 	log := hclog.NewInterceptLogger(&hclog.LoggerOptions{Output: io.Discard})
 	w := newWorld(t, 3, "n1", "n2", "n3")
 	w.tune = func(c *Config) { c.Log = log }

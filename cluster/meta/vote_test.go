@@ -17,6 +17,7 @@ import (
 // A node whose Raft state was deleted must not help to elect a leader that lacks committed metadata (I10). Only
 // "c" still has topic t: "a" was down when it was created, and "b" lost its raft.db.
 func TestVote_EmptiedServerElectsNobody(t *testing.T) {
+	t.Parallel()
 	w := newCluster(t, "a", "b", "c")
 	w.box("a").kill()
 	if _, err := w.createTopic(w.box("b"), "t"); err != nil {
@@ -59,6 +60,7 @@ func (w *world) knowTopic(name string) {
 // A disk was set back to a snapshot that was taken while its node was running. The counter of starts does not
 // show this, but the other node knows which entries the server had stored (I10).
 func TestVote_DiskRolledBackToARunningSnapshot(t *testing.T) {
+	t.Parallel()
 	w := newCluster(t, "a", "b", "c")
 	w.box("b").kill()
 	snapshot := w.box("c").copyDisk()
@@ -88,6 +90,7 @@ func TestVote_DiskRolledBackToARunningSnapshot(t *testing.T) {
 // A disk was restored from an old copy, and the only other running node has just restarted. It still knows from
 // its own disk that the restored one is old (I10).
 func TestVote_RestoredDiskMeetsANodeThatHasJustStarted(t *testing.T) {
+	t.Parallel()
 	w := newCluster(t, "a", "b", "c")
 	w.box("c").kill()
 	old := w.box("c").copyDisk()
@@ -113,6 +116,7 @@ func TestVote_RestoredDiskMeetsANodeThatHasJustStarted(t *testing.T) {
 // A copy of a running node's data directory is started at another address. It never takes part in Raft, the
 // original stays reachable, and every node reports both addresses.
 func TestVote_CopyOfARunningNode(t *testing.T) {
+	t.Parallel()
 	w := newCluster(t, "a", "b", "c")
 	b := w.box("b")
 	twin := &box{w: w, name: "b", peer: transporttest.FreeAddr(t), gossip: transporttest.FreeAddr(t), disk: b.copyDisk()}
@@ -155,6 +159,7 @@ func TestVote_CopyOfARunningNode(t *testing.T) {
 // The original did not answer when its copy started, so the copy runs Raft. As soon as the Raft leader finds
 // both, the copy stops, and its next start is refused.
 func TestVote_CopyFoundWhileItRunsRaft(t *testing.T) {
+	t.Parallel()
 	w := newCluster(t, "a", "b", "c")
 	b := w.box("b")
 	twin := &box{w: w, name: "b", peer: transporttest.FreeAddr(t), gossip: transporttest.FreeAddr(t), disk: b.copyDisk()}
@@ -197,6 +202,7 @@ func (s silentOriginal) InvokeAt(ctx context.Context, to transport.Target, m *tr
 
 // An operator restored a disk and marked it. The node joins once as a new Raft server with lost replicas.
 func TestVote_MarkedAsRestored(t *testing.T) {
+	t.Parallel()
 	w := newCluster(t, "a", "b", "c")
 	c := w.box("c")
 	server := c.who.Self().ServerID
