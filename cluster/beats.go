@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -13,17 +12,6 @@ import (
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
-
-// hasHeartbeatMajority reports whether this node is a Raft voter, and gets heartbeats from a majority, counting itself.
-func (c *Core) hasHeartbeatMajority() bool {
-	voters, recent := c.env.Voters(), 0
-	for _, name := range voters {
-		if name == c.cfg.Name || c.tracker.Verdict(name).SilentFor <= c.cfg.NodeTimeout {
-			recent++
-		}
-	}
-	return recent > len(voters)/2 && slices.Contains(voters, c.cfg.Name)
-}
 
 func (c *Core) otherVoters() []transport.Target {
 	var out []transport.Target
@@ -70,28 +58,13 @@ func (c *Core) beat() *peerpb.Beat {
 	}
 }
 
-// Alive reports whether this node considers another node to be running. A Raft voter decides from the heartbeats that
-// it receives. A non-voter receives none and assumes that the others are alive.
-//
-// If this node's own lease deadline has passed, it is partitioned or has just started, so missing heartbeats prove
-// nothing. It then reports every node but itself as alive: it leads nothing, and its clients must still be able to
-// discover the others. For the same reason, a voter without heartbeats from a majority judges no other node.
-func (c *Core) Alive(name vtop.NodeName) bool {
-	if c.TimeLeft() <= 0 {
-		return name != c.cfg.Name
-	}
-	return believedAlive(c.tracker.Verdict(name), name == c.cfg.Name, c.hasHeartbeatMajority)
-}
+// Alive reports whether this node considers a node to be running: see liveness.Belief.
+func (c *Core) Alive(name vtop.NodeName) bool { return c.belief.Alive(name) }
 
 // Ping makes one empty call to a node, and returns nil if that node is serving.
 func (c *Core) Ping(ctx context.Context, name vtop.NodeName) error {
 	_, err := c.askLogEnds(ctx, name, &peerpb.LogEndsRequest{})
 	return err
-}
-
-// believedAlive trusts a negative verdict about another node only if heartbeats from a majority arrive.
-func believedAlive(v liveness.Verdict, self bool, hasHeartbeatMajority func() bool) bool {
-	return v.Alive || !self && !hasHeartbeatMajority()
 }
 
 func (c *Core) logEnds(ctx context.Context, node vtop.NodeName, asks []controller.Ask) ([]controller.LogEnd, error) {

@@ -36,6 +36,7 @@ type Core struct {
 	env     Env
 	clock   *wallclock.Clock
 	tracker *liveness.Tracker
+	belief  liveness.Belief
 	engine  *replica.Engine
 	control *controller.Controller
 
@@ -111,6 +112,8 @@ func (c *Core) start(env Env) (err error) {
 	c.clock = wallclock.New(wallclock.Config{Self: c.cfg.Name, Voters: env.Voters, Wall: time.Now, Monotonic: env.Clock})
 	c.tracker = liveness.NewTracker(liveness.Limits{Silence: c.cfg.NodeTimeout, DiskStall: diskStallSuspect,
 		Behind: c.cfg.LeaseTime}, env.Clock)
+	c.belief = liveness.Belief{Self: c.cfg.Name, Tracker: c.tracker, Voters: env.Voters,
+		MayLead: func() bool { return c.TimeLeft() > 0 }}
 	c.engine, err = replica.New(replica.Config{
 		Self: c.cfg.Name, Incarnation: func() vtop.Incarnation { return env.Self().Incarnation },
 		Machine: c.machine, Store: c.store, Network: env.Network, Propose: env.Quorum.Propose,

@@ -96,7 +96,7 @@ func Start(cfg Config) (_ *Node, err error) {
 	n.wg.Go(n.joinWhenRegistered)
 	n.wg.Go(n.scrub)
 	n.wg.Go(n.watchDisk)
-	n.wg.Go(func() { n.meta.ResignIfUnreachable(n.ctx, n.hasHeartbeatMajority, monotonic) })
+	n.wg.Go(func() { n.meta.ResignIfUnreachable(n.ctx, n.belief.HasHeartbeatMajority, monotonic) })
 	n.wg.Go(n.watchClock)
 	n.wg.Go(n.recordLevel)
 	return n, nil

@@ -72,14 +72,22 @@ func (sv *Survey) Verdict(name vtop.NodeName) (adminapi.LocalVerdict, bool) {
 	return adminapi.LocalVerdict{}, false
 }
 
-// Alive returns the verdict on a node. Without one, it reports whether the node responded to the survey, or is
-// only too slow for that: a Raft voter receives its heartbeats.
+// Alive returns the Raft leader's verdict on a node (package liveness). Without one, it reports whether the node
+// responds.
 func (sv *Survey) Alive(name vtop.NodeName) bool {
 	if sv.Unstarted[name] != nil { // a new Raft leader assumes that a node is alive until its heartbeat is overdue
 		return false
 	}
-	v, judged := sv.Verdict(name)
-	return v.Alive || !judged && (sv.Locals[name] != nil || sv.Unreachable[name] && len(sv.ReachOf(name).ReceivedBy) > 0)
+	if v, ok := sv.Verdict(name); ok {
+		return v.Alive
+	}
+	return sv.responds(name)
+}
+
+// responds reports whether a node responded to the survey, or is only too slow for that: a Raft voter receives its
+// heartbeats.
+func (sv *Survey) responds(name vtop.NodeName) bool {
+	return sv.Locals[name] != nil || sv.Unreachable[name] && len(sv.ReachOf(name).ReceivedBy) > 0
 }
 
 func raftRole(servers map[vtop.NodeName]meta.RaftServer, name, leader vtop.NodeName) string {
