@@ -14,7 +14,7 @@ const module = "github.com/vtop-log/vtop"
 const featureTable = "internal/feature"
 
 // everywhere lists the packages that all others may import.
-var everywhere = []string{featureTable, "internal/input", "internal/parallel", "internal/plain"}
+var everywhere = []string{featureTable, "internal/diskreserve", "internal/input", "internal/parallel", "internal/plain"}
 
 // layers lists for each package all packages of this module that it may import. A prefix ending in "/..." includes the
 // packages below it. All other imports are forbidden: packages import only lower layers, never siblings, and nothing
@@ -28,6 +28,7 @@ var layers = []struct {
 	{"batch", []string{""}, "record batch bytes are below every store and protocol"},
 	{"topicconfig", []string{""}, "a topic's configuration is values and their checks"},
 	{featureTable, nil, "the table of feature levels is below everything that has a format, so all may import it"},
+	{"internal/diskreserve", nil, "the store, Raft and the daemon each keep one of the reserves of a disk"},
 	{"internal/input", nil, "all that reads what people type or save uses one set of parsers"},
 	{"internal/doctest", nil, "tests of any package compare the docs with its tables"},
 	{"internal/parallel", nil, "all loops with a limited number of goroutines use one function"},

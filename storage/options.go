@@ -82,8 +82,6 @@ const smallBatch = 16 << 20
 const (
 	defaultJournalBytes = 16 << 20
 	maxSegmentBytes     = 1 << 30
-	maxReserve          = 1 << 30
-	minReserve          = 64 << 20
 	// producerExpiry is how long an inactive producer is remembered, measured in batch timestamps. It must be the same
 	// on all nodes, like Options.MaxProducers.
 	producerExpiry = 7 * 24 * time.Hour

@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/diskreserve"
 	"github.com/vtop-log/vtop/storage/layout"
 )
 
@@ -49,7 +50,7 @@ func (s *Store) measureSpace() error {
 	}
 	reserve := s.opt.Reserve
 	if reserve == 0 {
-		reserve = max(min(total/20, maxReserve), minReserve)
+		reserve = diskreserve.Default(total)
 	}
 	before := s.free.Swap(free)
 	if s.reserve.Swap(reserve) == 0 {

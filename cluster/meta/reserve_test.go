@@ -6,6 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/diskreserve"
 )
 
 // I13: on a full disk, the second half of raft.db's reserve is only for commands that free space or keep ranges
@@ -21,8 +22,8 @@ func TestMeta_LowReserveIsForUrgentCommands(t *testing.T) {
 		want bool
 	}{
 		{"floors while there is room", false, 0, &fsm.ReportFloors{}, true},
-		{"floors with most of the reserve", true, raftdb.ReserveSize, &fsm.ReportFloors{}, true},
-		{"floors with a low reserve", true, raftdb.ReserveLow - 1, &fsm.ReportFloors{}, false},
+		{"floors with most of the reserve", true, diskreserve.RaftLog, &fsm.ReportFloors{}, true},
+		{"floors with a low reserve", true, diskreserve.RaftLogLow - 1, &fsm.ReportFloors{}, false},
 		{"group offsets with a low reserve", true, 1, &fsm.UpdateGroups{}, false},
 		{"a new topic with a low reserve", true, 1, &fsm.CreateTopic{}, false},
 		{"a deletion with a low reserve", true, 1, &fsm.DeleteTopic{}, true},

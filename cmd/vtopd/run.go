@@ -26,6 +26,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/cmd/internal/cli"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/diskreserve"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/kafka"
 	"github.com/vtop-log/vtop/loglimit"
@@ -183,7 +184,7 @@ func (d *daemon) serve(ctx context.Context) error {
 	defer watch.Wait()
 	defer stop()
 	err := d.serveKafka(ctx)
-	if isDiskFull(err) {
+	if diskreserve.MentionsFull(err) {
 		why, _ := noRoomToStart(cfg.DataDir)
 		return fmt.Errorf("%s: %w", why, err)
 	}
@@ -201,11 +202,11 @@ func (d *daemon) startNode(ctx context.Context, cfg cluster.Config) error {
 		err := testWrite(dir)
 		if err == nil {
 			d.operators.SetStatus("starting")
-			if d.node, err = cluster.Start(cfg); !isDiskFull(err) {
+			if d.node, err = cluster.Start(cfg); !diskreserve.MentionsFull(err) {
 				return err
 			}
 		}
-		if isDiskFull(err) {
+		if diskreserve.MentionsFull(err) {
 			pause = min(pause, fullDiskRetry)
 			why, free := noRoomToStart(dir)
 			d.operators.SetNoRoomToStart(why, dir, free, startReserve)

@@ -7,13 +7,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
-	"syscall"
 	"time"
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/vtop-log/vtop/internal/diskreserve"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -23,20 +21,12 @@ const (
 	// startup, so on a full disk it deletes this file first. It must be able to start, because only running nodes can
 	// delete topics.
 	startReserveName = "start-reserve"
-	startReserve     = 8 << 20
+	startReserve     = diskreserve.Start
 	// startReserveEvery is how often the node checks whether the file fits on the disk.
 	startReserveEvery = 10 * time.Second
 	// fullDiskRetry is the longest pause between two attempts to start on a full disk.
 	fullDiskRetry = 4 * time.Second
 )
-
-// isDiskFull also looks at the text, because bbolt and Raft do not wrap all their errors.
-func isDiskFull(err error) bool {
-	return err != nil && slices.ContainsFunc([]syscall.Errno{syscall.ENOSPC, syscall.EDQUOT},
-		func(full syscall.Errno) bool {
-			return errors.Is(err, full) || strings.Contains(err.Error(), full.Error())
-		})
-}
 
 // noRoomToStart says how much space to free and where, after a write has failed on a full disk.
 func noRoomToStart(dir string) (why string, free uint64) {

@@ -19,6 +19,7 @@ import (
 	bbolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/internal/diskreserve"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -318,7 +319,7 @@ func boltError(path string, err error) error {
 
 // DamageError returns an error of one line that matches ErrDamaged, unless the cause is a full disk.
 func DamageError(path string, cause error) error {
-	if NoRoom(cause) {
+	if diskreserve.IsFull(cause) {
 		return fmt.Errorf("%s: %w: the file is not damaged; free space and restart", path, cause)
 	}
 	text, _, _ := strings.Cut(cause.Error(), "\n")

@@ -1,21 +1,12 @@
 package raftdb
 
 import (
-	"errors"
 	"os"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/hashicorp/go-hclog"
-)
 
-const (
-	// ReserveSize is the disk space that raft.db reserves. If other files fill the disk, topics can still be
-	// deleted and leases moved.
-	ReserveSize = 16 << 20
-	// ReserveLow: if less than this is left, only commands are accepted that free space or keep ranges
-	// available.
-	ReserveLow = ReserveSize / 2
+	"github.com/vtop-log/vtop/internal/diskreserve"
 )
 
 // Reserve is the disk space that raft.db owns but does not use yet: bbolt's free pages, and blocks that were
@@ -29,7 +20,7 @@ type Reserve struct {
 }
 
 // Low reports whether the disk is full and most of the reserve is used.
-func (r *Reserve) Low() bool { return r.Full.Load() && r.Left.Load() < ReserveLow }
+func (r *Reserve) Low() bool { return r.Full.Load() && r.Left.Load() < diskreserve.RaftLogLow }
 
 // refill allocates blocks after the last page of raft.db, as far as the disk has space. freeBytes is the size of
 // bbolt's free pages.
@@ -47,11 +38,11 @@ func (r *Reserve) refill(freeBytes int64, log hclog.Logger) {
 	end := int64(db.pages) * int64(db.pageSize)
 	left := func() int64 { return max(0, allocated(f)-end) + freeBytes }
 	err = nil
-	if left() < ReserveSize {
-		err = allocate(f, end, ReserveSize)
+	if left() < diskreserve.RaftLog {
+		err = allocate(f, end, diskreserve.RaftLog)
 	}
 	r.Left.Store(left())
-	if full := NoRoom(err); full != r.Full.Swap(full) {
+	if full := diskreserve.IsFull(err); full != r.Full.Swap(full) {
 		if full {
 			log.Error("the disk is full: raft.db is using its reserved space", "path", r.path, "left", left())
 		} else {
@@ -64,9 +55,4 @@ func (r *Reserve) refill(freeBytes int64, log hclog.Logger) {
 func (s *DB) RefillReserve(log hclog.Logger) {
 	stats := s.Bolt.Stats()
 	s.Reserve.refill(int64(stats.FreePageN)*int64(os.Getpagesize()), log)
-}
-
-// NoRoom reports whether a write failed only because the disk is full. Then nothing is damaged.
-func NoRoom(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }

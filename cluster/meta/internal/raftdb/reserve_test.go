@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/vtop-log/vtop/internal/diskreserve"
 )
 
 // raft.db has its reserve from the start, and the reserve does not change the contents of the file.
@@ -20,8 +22,8 @@ func TestStores_OwnAReserve(t *testing.T) {
 	if allocated(f) == 0 {
 		t.Skip("did not run: this system does not say how much is allocated")
 	}
-	if left := s.Reserve.Left.Load(); left < ReserveSize {
-		t.Errorf("raft.db owns %d bytes that it does not use, want %d", left, ReserveSize)
+	if left := s.Reserve.Left.Load(); left < diskreserve.RaftLog {
+		t.Errorf("raft.db owns %d bytes that it does not use, want %d", left, diskreserve.RaftLog)
 	}
 	s.RefillReserve(hclog.NewNullLogger())
 	if err := s.Close(); err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
+	"github.com/vtop-log/vtop/internal/diskreserve"
 )
 
 // roomPause is the time between two attempts to store a term or a vote on a full disk.
@@ -46,7 +46,7 @@ func (s *stableStore) keep(write func() error) {
 			return
 		case err == nil:
 			return
-		case !raftdb.NoRoom(err):
+		case !diskreserve.IsFull(err):
 			s.fatal(err)
 			<-s.closed
 			runtime.Goexit()
