@@ -12,9 +12,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster/internal/parallel"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 	"github.com/vtop-log/vtop/wait"
@@ -133,7 +133,7 @@ func peerFrom(n *peerpb.NodeInfo) (peer, bool) {
 func (as *addresses) checkCandidates() {
 	for as.candidates.more.Wait(as.ctx) {
 		found := slices.Collect(maps.Values(as.candidates.take()))
-		parallel.Each(len(found), func(i int) { as.checkCandidate(as.ctx, found[i]) })
+		parallel.ForPeers(len(found), func(i int) { as.checkCandidate(as.ctx, found[i]) })
 		if wait.Sleep(as.ctx, candidatePause) != nil {
 			return
 		}

@@ -5,10 +5,10 @@ import (
 	"fmt"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster/internal/parallel"
 	"github.com/vtop-log/vtop/cluster/internal/rollback"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
@@ -18,7 +18,7 @@ func (ad *admission) compareLogs(answers []answer) {
 	if !feature.Enabled(feature.LogComparison, ad.cfg.Level) {
 		return
 	}
-	parallel.Each(len(answers), func(i int) {
+	parallel.ForPeers(len(answers), func(i int) {
 		a := &answers[i]
 		if a.resp == nil || a.cluster() != ad.cfg.Who.Self().Cluster.String() {
 			return

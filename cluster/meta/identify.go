@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster/internal/parallel"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
@@ -92,7 +92,7 @@ func (as *addresses) toIdentify(servers []raft.Server) []answer {
 // node's address.
 func (as *addresses) identifyAll(ctx context.Context, servers ...raft.Server) []answer {
 	out := as.toIdentify(servers)
-	parallel.Each(len(out), func(i int) {
+	parallel.ForPeers(len(out), func(i int) {
 		if a := &out[i]; !a.self {
 			a.resp, a.err = as.identifyAndRecord(ctx, transport.Target{Addr: a.addr})
 		}

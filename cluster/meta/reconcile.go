@@ -10,10 +10,10 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster/internal/parallel"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftnode"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/loglimit"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -319,7 +319,7 @@ func (c change) propose(r *raft.Raft, index uint64) raft.Future {
 func (m *Meta) probeNodes(s *raftnode.Node, w *leaderChecks) {
 	nodes := slices.Collect(m.machine.State().Nodes())
 	results := make([]raftnode.ServerStatus, len(nodes))
-	parallel.Each(len(nodes), func(i int) { results[i] = s.Probe(m.ctx, raft.ServerID(nodes[i].RaftID)) })
+	parallel.ForPeers(len(nodes), func(i int) { results[i] = s.Probe(m.ctx, raft.ServerID(nodes[i].RaftID)) })
 	w.health = map[raft.ServerID]raftnode.ServerStatus{}
 	for i, n := range nodes {
 		w.health[raft.ServerID(n.RaftID)] = results[i]

@@ -24,3 +24,9 @@ func For(n, limit int, fn func(i int)) {
 	}
 	workers.Wait()
 }
+
+// maxPeerCalls is the number of calls to other nodes that one loop has in flight (I13).
+const maxPeerCalls = 16
+
+// ForPeers is For with the limit for a loop that makes one call to each of n nodes.
+func ForPeers(n int, fn func(i int)) { For(n, maxPeerCalls, fn) }

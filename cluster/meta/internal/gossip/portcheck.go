@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster/internal/parallel"
+	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/wait"
 )
 
@@ -64,7 +64,7 @@ func (s *Service) checkPorts(ctx context.Context, g *memberList) {
 		peers := s.cfg.Seeds()
 		names := slices.Sorted(maps.Keys(peers))
 		results := make([]portCheck, len(names))
-		parallel.Each(len(names), func(i int) {
+		parallel.ForPeers(len(names), func(i int) {
 			results[i] = s.checkPort(g, names[i], peers[names[i]], checks[names[i]])
 		})
 		checks = map[vtop.NodeName]portCheck{}

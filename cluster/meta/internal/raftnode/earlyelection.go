@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster/internal/parallel"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
+	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 	"github.com/vtop-log/vtop/wait"
@@ -156,7 +156,7 @@ func (n *Node) Poll(skip []raft.ServerID) (c Chances, late []raft.ServerID) {
 	ctx, cancel := context.WithTimeout(n.ctx, pollTimeout)
 	defer cancel()
 	answers, timedOut := make([]ServerStatus, len(voters)), make([]bool, len(voters))
-	parallel.Each(len(voters), func(i int) {
+	parallel.ForPeers(len(voters), func(i int) {
 		if i != self && !slices.Contains(skip, voters[i].ID) {
 			answers[i] = n.Probe(ctx, voters[i].ID)
 			timedOut[i] = !answers[i].Answers && ctx.Err() != nil

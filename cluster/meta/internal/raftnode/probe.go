@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster/internal/parallel"
+	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/transport"
 )
 
@@ -55,7 +55,7 @@ func (n *Node) OthersFormMajority() bool {
 	voters := len(others) + 1
 	majority := int32(voters/2 + 1)
 	var count atomic.Int32
-	parallel.Each(len(others), func(i int) {
+	parallel.ForPeers(len(others), func(i int) {
 		if n.Probe(ctx, others[i].ID).Answers && count.Add(1) == majority {
 			cancel()
 		}

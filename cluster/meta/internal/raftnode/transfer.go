@@ -9,8 +9,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/vtop-log/vtop/cluster/internal/parallel"
 	"github.com/vtop-log/vtop/cluster/meta/internal/raftdb"
+	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/transport"
 )
 
@@ -46,7 +46,7 @@ func (n *Node) TransferLeadership(ctx context.Context) error {
 func (n *Node) transferTarget(ctx context.Context) (raft.Server, error) {
 	servers := n.OtherVoters()
 	results := make([]ServerStatus, len(servers))
-	parallel.Each(len(servers), func(i int) { results[i] = n.Probe(ctx, servers[i].ID) })
+	parallel.ForPeers(len(servers), func(i int) { results[i] = n.Probe(ctx, servers[i].ID) })
 	best := -1
 	for i, r := range results {
 		if r.Answers && (best < 0 || r.Applied > results[best].Applied) {
