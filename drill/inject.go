@@ -72,7 +72,7 @@ func (r *runner) choose(ctx context.Context, n int) ([]target, error) {
 	}
 	var targets []target
 	err := r.await(ctx, r.cfg.Patience, func(ctx context.Context) error {
-		w, err := r.look(ctx)
+		w, err := r.readCluster(ctx)
 		if err != nil {
 			return err
 		}
@@ -110,7 +110,7 @@ func (r *runner) safe(ctx context.Context, node string) error {
 	return fmt.Errorf("%s is not safe to stop", node)
 }
 
-func (r *runner) look(ctx context.Context) (*clusterView, error) {
+func (r *runner) readCluster(ctx context.Context) (*clusterView, error) {
 	nodes, err := r.admin.Nodes(ctx)
 	if err != nil {
 		return nil, err

@@ -101,8 +101,8 @@ func (s *connSet) add(raw net.Conn) *conn {
 	return c
 }
 
-// settle sets the use of c, which is no longer pending.
-func (s *connSet) settle(c *conn, k kind) {
+// setKind sets the use of c, which is no longer pending.
+func (s *connSet) setKind(c *conn, k kind) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c.kind = k

@@ -41,7 +41,7 @@ func (d *Dialer) DialStream(ctx context.Context, to Target, p Purpose) (*Stream,
 	if err != nil {
 		return nil, fmt.Errorf("stream to %s: %w", to, err)
 	}
-	d.conns.settle(c, kindStream)
+	d.conns.setKind(c, kindStream)
 	return newStream(c, peer), nil
 }
 

@@ -221,7 +221,7 @@ func (m *Mux) secure(c *conn) (string, error) {
 
 func (m *Mux) admitHTTP(c *conn, first []byte) error {
 	deadline(c, time.Time{})
-	m.conns.settle(c, kindHTTP)
+	m.conns.setKind(c, kindHTTP)
 	rc := &rpcConn{Conn: c, under: c, end: sync.OnceFunc(m.wg.Done)}
 	if len(first) > 0 {
 		rc.Conn = &prefixConn{Conn: c, prefix: first}
@@ -270,7 +270,7 @@ func (m *Mux) greet(c *conn, k kind) error {
 		return err
 	}
 	deadline(c, time.Time{})
-	m.conns.settle(c, k)
+	m.conns.setKind(c, k)
 	if k == kindRaft {
 		return m.raft.accepted.give(m.ctx, c)
 	}

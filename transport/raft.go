@@ -38,7 +38,7 @@ func (l *RaftLayer) Dial(ctx context.Context, to Target) (net.Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("raft connection to %s: %w", to, err)
 	}
-	l.dialer.conns.settle(c, kindRaft)
+	l.dialer.conns.setKind(c, kindRaft)
 	if reason := l.suspended.Load(); reason != nil { // Suspend may have missed this connection
 		return nil, errors.Join(*reason, c.Close())
 	}

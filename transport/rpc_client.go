@@ -132,7 +132,7 @@ func (c *Client) dialHost(ctx context.Context, _, host string) (net.Conn, error)
 	if err != nil {
 		return nil, err
 	}
-	c.conns.settle(conn, kindHTTP)
+	c.conns.setKind(conn, kindHTTP)
 	return conn, nil
 }
 

@@ -154,7 +154,7 @@ func (c *Controller) grant(ctx context.Context, state *fsm.State, need []needy) 
 		leases[r.Lease.Holder]++
 	}
 	for chunk := range slices.Chunk(need, grantChunk) {
-		nodes := c.nodes(c.look()) // many chunks take seconds, in which nodes may start or fail
+		nodes := c.nodes(c.nodeView()) // many chunks take seconds, in which nodes may start or fail
 		for i := range nodes {
 			nodes[i].Leases = leases[nodes[i].Name]
 		}

@@ -76,8 +76,8 @@ func (w *worklist) addAll() {
 	w.ranges = nil
 }
 
-// look returns a view without ranges.
-func (c *Controller) look() view {
+// nodeView returns a view without ranges.
+func (c *Controller) nodeView() view {
 	v := view{state: c.cfg.Machine.State(), verdicts: map[vtop.NodeName]liveness.Verdict{}}
 	for n := range v.state.Nodes() {
 		verdict := c.cfg.Tracker.Verdict(n.Name)
@@ -93,7 +93,7 @@ func (c *Controller) take(w *worklist) view {
 	listed := w.ranges
 	w.ranges = map[vtop.Range]struct{}{}
 	w.mu.Unlock()
-	v := c.look() // after taking the list, so that the state includes every change that was listed
+	v := c.nodeView() // after taking the list, so that the state includes every change that was listed
 	var conditions []condition
 	for n := range v.state.Nodes() {
 		verdict := v.verdicts[n.Name]

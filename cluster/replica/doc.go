@@ -5,7 +5,7 @@
 //
 // The Engine holds one slot for each range that has a replica on this node. When the state machine reports that a range
 // changed, the engine's loop updates the slot's role (roles.go). The loop never waits for a disk or for another node.
-// Disk work runs as a "slow step" in a small worker pool, one step per range at a time (settle.go, work.go). Periodic
+// Disk work runs as a "slow step" in a small worker pool, one step per range at a time (slowstep.go, work.go). Periodic
 // work, such as reporting floors and retention, is called "duties" (duties.go). It visits only the slots that
 // have changed or have work left (agenda.go).
 //

@@ -167,13 +167,13 @@ func (e *Engine) loop() {
 			e.updateRole(st, r)
 		}
 		e.promoter.wake.Send()
-		e.settleLater(ranges)
+		e.queueSlowSteps(ranges)
 	}
 }
 
-// settleLater queues the ranges for their slow step. If there are several, their missing directories are first created
-// together.
-func (e *Engine) settleLater(ranges []vtop.Range) {
+// queueSlowSteps queues the ranges for their slow step. If there are several, their missing directories are first
+// created together.
+func (e *Engine) queueSlowSteps(ranges []vtop.Range) {
 	var unopened []vtop.Range
 	for _, r := range ranges {
 		if s := e.slots.get(r, false); s != nil && s.opened() == nil && len(ranges) > 1 {
@@ -301,7 +301,7 @@ func (e *Engine) slowWorker() {
 		if !ok {
 			return
 		}
-		e.settle(r)
+		e.slowStep(r)
 		e.slow.done(r)
 	}
 }

@@ -43,7 +43,7 @@ func TestFence_LateRequestDoesNotQuarantineAFollower(t *testing.T) {
 	c.await("b to receive the record", func() bool { // the test acts as the slow step that got the lock first
 		st := b.machine.State()
 		rg, _ := st.Range(r)
-		b.engine.Receiver.settleFollow(t.Context(), s, st, rg, mine, s.opened(), nil)
+		b.engine.Receiver.answerFollow(t.Context(), s, st, rg, mine, s.opened(), nil)
 		return s.opened().End() == 1
 	})
 	unlock()

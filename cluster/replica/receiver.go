@@ -59,9 +59,9 @@ func (rc *Receiver) serve(ctx context.Context, stream *transport.Stream) {
 	<-written
 }
 
-// settleFollow accepts or refuses a parked Follow request. If the log is not usable, err is the reason. The caller
+// answerFollow accepts or refuses a parked Follow request. If the log is not usable, err is the reason. The caller
 // holds s.slow.
-func (rc *Receiver) settleFollow(ctx context.Context, s *slot, st *fsm.State, rg *fsm.Range, mine fsm.Replica,
+func (rc *Receiver) answerFollow(ctx context.Context, s *slot, st *fsm.State, rg *fsm.Range, mine fsm.Replica,
 	log *storage.Log, err error) {
 	f := s.takeParked()
 	if f == nil || f.gone() {

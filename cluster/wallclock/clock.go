@@ -103,14 +103,14 @@ func (c *Clock) Heard(voter vtop.NodeName, sent time.Duration, r Report) {
 	case took >= 0 && took <= maxRoundTrip:
 		c.peers[voter] = peer{r.Time.Add(-sent - took/2), sent + took/2 - r.Steady}
 	}
-	c.look()
+	c.compareLocked()
 }
 
 // Report returns what to send to other nodes.
 func (c *Clock) Report() Report {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	v := c.look()
+	v := c.compareLocked()
 	if !c.moved.IsZero() {
 		return Report{}
 	}
@@ -130,7 +130,7 @@ type Reading struct {
 func (c *Clock) Expiry() (Reading, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	v := c.look()
+	v := c.compareLocked()
 	if !v.agrees() {
 		return Reading{}, c.doubt(v)
 	}
@@ -179,9 +179,8 @@ func (v *view) agrees() bool { return v.near(v.zero) >= v.majority }
 
 func near(a, b time.Time) bool { return a.Sub(b).Abs() <= Tolerance }
 
-// look reads this node's clock, and compares it with its earlier state and with the clocks of the voters. c.mu is
-// held.
-func (c *Clock) look() *view {
+// compareLocked reads this node's clock, and compares it with its earlier state and with the clocks of the voters.
+func (c *Clock) compareLocked() *view {
 	voters := c.cfg.Voters()
 	v := &view{reading: c.read(), majority: len(voters)/2 + 1}
 	votes := slices.Contains(voters, c.cfg.Self)

@@ -18,7 +18,7 @@ type accessChange interface {
 // because the change is committed.
 func changeAccess[Req any, Resp accessChange](o *options, cmd *cobra.Command, route adminapi.Route[Req, Resp], req Req,
 	draw func(io.Writer, Resp)) error {
-	return judge(o, cmd, route, req, draw, func(resp Resp) error {
+	return showAndCheck(o, cmd, route, req, draw, func(resp Resp) error {
 		var u *adminapi.Unconfirmed
 		switch v := any(resp).(type) {
 		case *adminapi.UserDetail:

@@ -94,7 +94,7 @@ them for 24 hours, or until it restarts.
 In a dry run, the exit code is 1 if such requests remain or a node did not answer.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return judge(o, cmd, adminapi.ListRefusals, adminapi.None{}, func(w io.Writer, r *adminapi.Refusals) {
+			return showAndCheck(o, cmd, adminapi.ListRefusals, adminapi.None{}, func(w io.Writer, r *adminapi.Refusals) {
 				drawACLStatus(w, &r.ACLStatus)
 				if r.Mode != acl.Off.String() {
 					fmt.Fprintln(w)

@@ -34,11 +34,11 @@ func showCommand[Resp any](o *options, name, short string, route adminapi.Route[
 // show makes a call and prints the response.
 func show[Req, Resp any](o *options, cmd *cobra.Command, route adminapi.Route[Req, Resp], req Req,
 	draw func(io.Writer, Resp)) error {
-	return judge(o, cmd, route, req, draw, func(Resp) error { return nil })
+	return showAndCheck(o, cmd, route, req, draw, func(Resp) error { return nil })
 }
 
-// judge makes a call and prints the response. verdict then derives the exit code from the response.
-func judge[Req, Resp any](o *options, cmd *cobra.Command, route adminapi.Route[Req, Resp], req Req,
+// showAndCheck makes a call and prints the response. verdict then derives the exit code from the response.
+func showAndCheck[Req, Resp any](o *options, cmd *cobra.Command, route adminapi.Route[Req, Resp], req Req,
 	draw func(io.Writer, Resp), verdict func(Resp) error) error {
 	out, err := call(o, cmd, route, req)
 	if err != nil {

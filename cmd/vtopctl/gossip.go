@@ -38,7 +38,7 @@ Exit codes: 0 all nodes use only the new key, 1 the rotation is incomplete.`,
 				return usagef("--key-file: %w", err)
 			}
 			key := adminapi.GossipKey{Key: input.Clean(string(raw))}
-			return judge(o, cmd, adminapi.RotateGossipKey, key, drawRotation, func(r *adminapi.GossipRotation) error {
+			return showAndCheck(o, cmd, adminapi.RotateGossipKey, key, drawRotation, func(r *adminapi.GossipRotation) error {
 				if r.Done {
 					return nil
 				}

@@ -149,7 +149,7 @@ Exit codes: 0 removed, 2 usage error or no response, 3 refused.`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := adminapi.NodeRequest{Node: args[0]}
-			return notStarted(judge(o, cmd, adminapi.RemoveNode, req, drawRemoval, removalVerdict))
+			return notStarted(showAndCheck(o, cmd, adminapi.RemoveNode, req, drawRemoval, removalVerdict))
 		},
 	}
 }
@@ -249,7 +249,7 @@ Exit codes: 0 safe, 1 not safe (all reasons are listed), 2 usage error or no res
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := adminapi.NodeRequest{Node: args[0]}
-			return notStarted(judge(o, cmd, adminapi.GetSafeToStop, req, drawSafeToStop, stopVerdict))
+			return notStarted(showAndCheck(o, cmd, adminapi.GetSafeToStop, req, drawSafeToStop, stopVerdict))
 		},
 	}
 }
@@ -282,7 +282,7 @@ Exit codes: 0 all are the same, 1 some are unknown and none differs, 2 usage err
 		Example: "  vtopctl node hash\n  vtopctl node hash -o json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return judge(o, cmd, adminapi.CompareStates, adminapi.None{}, drawHashes, hashVerdict)
+			return showAndCheck(o, cmd, adminapi.CompareStates, adminapi.None{}, drawHashes, hashVerdict)
 		},
 	}
 }

@@ -43,7 +43,7 @@ Exit codes: 0 success, 1 topic not found or some ranges failed, 2 usage error or
 					return err
 				}
 			}
-			return judge(o, cmd, adminapi.TrimTopic, req, drawTrimmed, trimError)
+			return showAndCheck(o, cmd, adminapi.TrimTopic, req, drawTrimmed, trimError)
 		},
 	}
 	cmd.Flags().StringVar(&before, "before", "",

@@ -86,8 +86,8 @@ func resize(b []byte, size int64) []byte {
 	return append(b, make([]byte, size-int64(len(b)))...)
 }
 
-// settle makes the changes up to seq durable, along with the file's length at that point.
-func (i *inode) settle(seq uint64, size int64) {
+// makeDurable makes the changes up to seq durable, along with the file's length at that point.
+func (i *inode) makeDurable(seq uint64, size int64) {
 	n := 0
 	for ; n < len(i.changes) && i.changes[n].seq <= seq; n++ {
 		change := i.changes[n]

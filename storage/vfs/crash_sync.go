@@ -15,7 +15,7 @@ func (f *crashFile) sync(op Op) error {
 	f.fs.mu.Lock()
 	seq, size := f.ino.seq, int64(len(f.ino.data))
 	f.fs.mu.Unlock()
-	return f.syncing(op, func() { f.ino.settle(seq, size) })
+	return f.syncing(op, func() { f.ino.makeDurable(seq, size) })
 }
 
 // WriteOut makes nothing durable, but can fail like a sync.

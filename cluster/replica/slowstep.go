@@ -20,9 +20,9 @@ const reopenFirst, reopenLast = time.Second, 10 * time.Second
 // slowStepTime limits one slow step, so that a hung disk does not block a worker permanently.
 const slowStepTime = time.Minute
 
-// settle is the slow step: it does the disk work that brings one replica in line with the applied state. Each call
-// compares from scratch. A change during the call queues the range again.
-func (e *Engine) settle(r vtop.Range) {
+// slowStep does the disk work that brings one replica in line with the applied state. Each call compares from scratch.
+// A change during the call queues the range again.
+func (e *Engine) slowStep(r vtop.Range) {
 	if !e.caughtUp() || e.ctx.Err() != nil {
 		return
 	}
@@ -46,12 +46,12 @@ func (e *Engine) settle(r vtop.Range) {
 	s.applyAcceptedLoss(rg)
 	log, err := e.openSlow(s, st, rg, mine)
 	if err != nil {
-		e.Receiver.settleFollow(ctx, s, st, rg, mine, nil, err)
+		e.Receiver.answerFollow(ctx, s, st, rg, mine, nil, err)
 		return
 	}
 	e.followLogStart(s, rg, log)
 	e.closeCatalogued(st, r, log)
-	e.Receiver.settleFollow(ctx, s, st, rg, mine, log, nil)
+	e.Receiver.answerFollow(ctx, s, st, rg, mine, log, nil)
 	e.Compactor.Follow(st, rg)
 }
 
