@@ -222,3 +222,32 @@ func TestCoordinator_RefusedUpdateIsForgotten(t *testing.T) {
 		}
 	})
 }
+
+// The deletion would follow the commit, which is acknowledged.
+func TestSweep_KeepsAGroupWhoseCommitIsQueued(t *testing.T) {
+	w := newWorld(t, 1)
+	c := w.start("n1")
+	w.grant("g", "n1")
+	if err := w.commit(c, w.commitOf("g", 1)); err != nil {
+		t.Fatal(err)
+	}
+	w.set(func() {
+		w.before = func(fsm.Command) error {
+			w.before = nil
+			w.mu.Unlock()
+			defer w.mu.Lock()
+			c.sweepGroup("g", time.Now().Add(1000*time.Hour))
+			return nil
+		}
+	})
+	if err := w.commit(c, w.commitOf("g", 5)); err != nil {
+		t.Fatal(err)
+	}
+	w.grant("other", "n1")
+	if err := w.commit(c, w.commitOf("other", 1)); err != nil { // follows all that the sweep has queued
+		t.Fatal(err)
+	}
+	if got := w.offset("g", 0); got != 5 {
+		t.Errorf("offset %d, want 5", got)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/vtop-log/vtop"
@@ -25,6 +26,9 @@ type group struct {
 	id    string
 	slot  fsm.Slot
 	epoch vtop.Epoch
+
+	// committing is the number of items with offsets in the proposer's queue.
+	committing atomic.Int64
 
 	mu sync.Mutex
 	// Protected by mu.

@@ -38,16 +38,7 @@ func (c *Coordinator) Commit(ctx context.Context, r Commit) ([]error, error) {
 	c.slots.Proposer.Committing(r.Group, r.MemberID, v.now)
 	done := make(chan error, len(items))
 	for i, item := range items {
-		ch, report := &coord.Change{Item: *item, Ordered: item.Header != nil}, func(err error) { done <- err }
-		if ch.Ordered {
-			g.queued++ // itemDone counts it off
-			report = func(err error) { g.itemDone(err); done <- err }
-		}
-		if err = g.propose(ch, report); err != nil {
-			if ch.Ordered {
-				g.queued--
-				g.dropLocked(translate(err))
-			}
+		if err = g.queueOffsetsLocked(item, done); err != nil {
 			items = items[:i]
 			break
 		}
@@ -62,6 +53,29 @@ func (c *Coordinator) Commit(ctx context.Context, r Commit) ([]error, error) {
 	}
 	c.counts.commits.Add(1)
 	return errs, nil
+}
+
+// queueOffsetsLocked passes an item with offsets to the proposer. Unless that fails, done receives its result.
+func (g *group) queueOffsetsLocked(item *fsm.GroupItem, done chan<- error) error {
+	ch := &coord.Change{Item: *item, Ordered: item.Header != nil}
+	g.committing.Add(1)
+	err := g.propose(ch, func(err error) {
+		if ch.Ordered {
+			g.itemDone(err)
+		}
+		g.committing.Add(-1)
+		done <- err
+	})
+	if err != nil {
+		g.committing.Add(-1)
+	}
+	switch {
+	case ch.Ordered && err == nil:
+		g.queued++ // itemDone counts it off
+	case ch.Ordered:
+		g.dropLocked(translate(err))
+	}
+	return err
 }
 
 // commitItemsLocked checks a commit and converts it to items.
@@ -230,13 +244,15 @@ func (c *Coordinator) sweepGroup(id string, now time.Time) {
 	if err != nil {
 		return
 	}
-	g, v, err := c.lookup(id, epoch, false)
+	g, _, err := c.lookup(id, epoch, false)
 	if err != nil || g == nil {
 		return
 	}
 	defer g.mu.Unlock()
+	idle := g.idleLocked() // check first, so that the state has every commit that is no longer queued
+	v := c.view()
 	stored, ok := v.state.Group(id)
-	if !ok || !g.idleLocked() {
+	if !ok || !idle {
 		return
 	}
 	var old []vtop.Range
@@ -276,7 +292,8 @@ func (g *group) evict() {
 
 // idleLocked reports whether the group has no members, and the replicated state has all its changes.
 func (g *group) idleLocked() bool {
-	return g.queued == g.applied && g.memberCount() == 0 && (g.classic == nil || g.classic.idle())
+	return g.queued == g.applied && g.committing.Load() == 0 && g.memberCount() == 0 &&
+		(g.classic == nil || g.classic.idle())
 }
 
 func isNotFound(err error) bool { return errors.Is(err, ErrGroupNotFound) }
