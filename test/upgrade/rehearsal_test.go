@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -98,10 +99,10 @@ func withChangedRule(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const apply = "func (c *SetBalance) apply(t *draft) Outcome {\n"
 	dir, source := t.TempDir(), string(mustRead(t, file))
-	if !strings.Contains(source, apply) {
-		t.Fatalf("%s lacks %q", file, apply)
+	apply := regexp.MustCompile(`func \(c \*SetBalance\) apply\(.*\n`).FindString(source)
+	if apply == "" {
+		t.Fatalf("%s lacks the method SetBalance.apply", file)
 	}
 	err = errors.Join(os.WriteFile(dir+"/rule.go", []byte(strings.Replace(source, apply, apply+"c.At++\n", 1)), 0o600),
 		os.WriteFile(dir+"/overlay.json", fmt.Appendf(nil, `{"Replace": {%q: %q}}`, file, dir+"/rule.go"), 0o600))
