@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 )
 
+// This file has the names and numbers by which all packages refer to nodes, topics and ranges.
+
 // NodeName is the name that an operator has given to a node: one vtopd process and its data directory.
 type NodeName string
 
