@@ -300,7 +300,11 @@ func (f *fakeCluster) DrainNode(ctx context.Context, req adminapi.DrainRequest) 
 	if req.Cancel {
 		return &adminapi.DrainResult{Node: req.Node, State: "active", ReplicasLeft: 2}, nil
 	}
-	return f.DrainStatus(ctx, req.NodeRequest)
+	d, err := f.DrainStatus(ctx, req.NodeRequest)
+	if req.DryRun && err == nil {
+		d.State = "active"
+	}
+	return d, err
 }
 
 func (f *fakeCluster) DrainStatus(_ context.Context, req adminapi.NodeRequest) (*adminapi.DrainResult, error) {

@@ -95,8 +95,11 @@ func drainVerdict(d *adminapi.DrainResult) error {
 	if d.Done || len(d.Stuck) == 0 {
 		return nil
 	}
-	return exitf(exitFailed, "%d replicas of %s have nowhere to go; it takes no leases until you run vtopctl node drain "+
-		"%[2]s --cancel", len(d.Stuck), d.Node)
+	var stays string
+	if d.State == "draining" { // a dry run leaves the node active
+		stays = fmt.Sprintf("; it takes no leases until you run vtopctl node drain %s --cancel", d.Node)
+	}
+	return exitf(exitFailed, "%d replicas of %s have nowhere to go%s", len(d.Stuck), d.Node, stays)
 }
 
 // awaitEmpty waits until a replaced node is empty.
