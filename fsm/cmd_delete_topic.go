@@ -14,7 +14,8 @@ import (
 //	effect        removes the topic, its ranges, their segment catalogue, and the offsets that consumer groups have
 //	              committed for it; cancels its repair jobs. A tombstone with the topic id remains: nodes delete
 //	              directories only if they find one. Epochs of new topics begin above the highest one used here. The
-//	              lease view refuses its ranges from now on
+//	              lease view refuses its ranges from now on. Open transactions lose its ranges and their pending offsets
+//	              for it, and can still commit. Its due markers are removed
 //	refused       CodeUnknownRange
 //	a repeat      changes nothing and succeeds while the tombstone exists
 type DeleteTopic struct {
@@ -40,6 +41,7 @@ func (c *DeleteTopic) apply(d *draft) Outcome {
 		d.deleteRange(r)
 	}
 	d.dropOffsetsOf(c.ID, c.At)
+	d.dropTransactionsOf(c.ID)
 	d.s.topics.Delete(topic)
 	d.s.names.Delete(topic.Name)
 	d.topics = true

@@ -24,7 +24,8 @@ import (
 //	              with a higher epoch.
 //	              If the floor was above From, it falls to From; no other command lowers it. Catalogue entries that end
 //	              above From are removed, and the catalogue continues where the first of them began. [From, To) is added
-//	              to LostOffsets. The configuration version rises. Repair jobs whose replica was removed fail
+//	              to LostOffsets. The configuration version rises. Repair jobs whose replica was removed fail.
+//	              Open transactions with the range are aborted. If the floor falls, its earlier due markers are dropped
 //	refused       CodeUnknownRange; CodeStaleConfig; CodeStaleEpoch; CodeUnknownReplica; CodeBelowFloor (From is below
 //	              the log start: the replica has no record of the range); CodeConflict (the floor is above To: the range
 //	              still gets records, so measure again)
@@ -81,6 +82,7 @@ func (c *RecoverRange) apply(d *draft) Outcome {
 	if refusal != nil {
 		return Outcome{Refusal: refusal}
 	}
+	d.recoverTransactionsOn(c.Range, c.Empty == "" && c.From < old.Floor)
 	r := old.clone()
 	if c.Empty != "" {
 		c.startEmpty(d, r)

@@ -14,7 +14,7 @@ import (
 //	              voters are to change
 //	precondition  per item: Epoch is the lease's and has started; Config is the range's configuration version
 //	effect        per item: the floor, the quorum position and the offsets that each voter has acknowledged rise to the
-//	              reported values. A report never lowers them
+//	              reported values. A report never lowers them. The due markers up to Marked are removed
 //	refused       per item: CodeUnknownRange; CodeStaleEpoch; CodeNotStarted; CodeStaleConfig
 //	a repeat      changes nothing and succeeds
 type ReportFloors struct {
@@ -37,12 +37,15 @@ type FloorReport struct {
 	// Acked lists how far each voter has acknowledged the log under Epoch, by replica id. Voters that have acknowledged
 	// nothing may be omitted.
 	Acked []ReplicaEnd `cbor:"7,keyasint,omitempty"`
+	// Marked is the Index of a State whose due markers of the range are all in the log below Floor; 0 if unknown.
+	Marked uint64 `cbor:"8,keyasint,omitempty" since:"transactions"`
 }
 
 // Equal reports whether two reports have the same values.
 func (f FloorReport) Equal(o FloorReport) bool {
 	return f.Range == o.Range && f.Epoch == o.Epoch && f.Config == o.Config && f.Floor == o.Floor &&
-		f.QuorumPosition == o.QuorumPosition && f.LogEnd == o.LogEnd && slices.Equal(f.Acked, o.Acked)
+		f.QuorumPosition == o.QuorumPosition && f.LogEnd == o.LogEnd && slices.Equal(f.Acked, o.Acked) &&
+		f.Marked == o.Marked
 }
 
 func (c *ReportFloors) check(s *shape) {
@@ -80,6 +83,9 @@ func (f FloorReport) apply(d *draft) *Refusal {
 	old, refusal := d.leading(f.Range, f.Epoch, f.Config)
 	if refusal != nil {
 		return refusal
+	}
+	if f.Marked > 0 {
+		d.dropMarkers(f.Range, f.Marked)
 	}
 	r := old.clone()
 	r.Floor = max(r.Floor, f.Floor)

@@ -1,8 +1,13 @@
 package fsm
 
-import "github.com/vtop-log/vtop"
+import (
+	"fmt"
 
-// UpdateGroups stores what a coordinator has decided about consumer groups: their members and committed offsets.
+	"github.com/vtop-log/vtop"
+)
+
+// UpdateGroups stores what a coordinator has decided about consumer groups, their members and committed offsets, and
+// about transactions (TransactionChange).
 //
 //	op            27, since level 1
 //	proposed by   the coordinator, one command at a time, with the waiting changes of all groups of all its slots
@@ -14,8 +19,10 @@ import "github.com/vtop-log/vtop"
 //	              are ignored, because deleting a topic removes its offsets, too
 //	refused       CodeUnknownNode; CodeStaleIncarnation; per item: CodeStaleEpoch (another process holds the slot now);
 //	              CodeOvertaken (propose it again with a new sequence); CodeUnknownGroup; CodeConflict (the group's
-//	              epoch would fall); CodeLimit
-//	a repeat      changes nothing and succeeds with a new sequence; with the old one it is refused with CodeOvertaken
+//	              epoch would fall); CodeLimit; CodePendingOffsets (Delete); with Writer: CodeUnknownProducer,
+//	              CodeProducerFenced, CodeTransactionState
+//	a repeat      changes nothing and succeeds with a new sequence; with the old one it is refused with CodeOvertaken.
+//	              Only TransactionInit without a producer raises the epoch again
 //
 // The sequence makes it safe to repeat a proposal whose outcome is unknown. The first copy may still be on its way
 // through a former Raft leader, but it cannot take effect after a later command and restore an older offset.
@@ -45,6 +52,26 @@ type GroupItem struct {
 	// DropOffsets are removed if they exist. PutOffsets are added or replaced.
 	DropOffsets []vtop.Range  `cbor:"7,keyasint,omitempty"`
 	PutOffsets  []GroupOffset `cbor:"8,keyasint,omitempty"`
+	// Writer makes PutOffsets pending offsets of its transaction. Only Header may be set with them.
+	Writer *Writer `cbor:"9,keyasint,omitempty" since:"transactions"`
+	// Transaction makes this an item about a transactional id instead of a group. Only Epoch may be set with it.
+	Transaction *TransactionChange `cbor:"10,keyasint,omitempty" since:"transactions"`
+}
+
+// Slot returns the slot whose holder may propose the item.
+func (i *GroupItem) Slot() Slot {
+	if i.Transaction != nil {
+		return TransactionSlot(i.Transaction.ID)
+	}
+	return GroupSlot(i.Group)
+}
+
+// Subject names the group or the transactional id, for messages.
+func (i *GroupItem) Subject() string {
+	if i.Transaction != nil {
+		return fmt.Sprintf("transactional id %q", i.Transaction.ID)
+	}
+	return fmt.Sprintf("group %q", i.Group)
 }
 
 func (c *UpdateGroups) check(s *shape) {
@@ -80,9 +107,16 @@ func (c *UpdateGroups) apply(d *draft) Outcome {
 	out := Outcome{Items: make([]Item, len(c.Items))}
 	for n := range c.Items {
 		i := &c.Items[n]
-		slot := GroupSlot(i.Group)
+		slot := i.Slot()
+		var producer Producer
 		refusal := c.fence(before[slot], i)
-		if refusal == nil {
+		switch {
+		case refusal != nil:
+		case i.Transaction != nil:
+			producer, refusal = i.Transaction.apply(d, c.At)
+		case i.Writer != nil:
+			refusal = d.sendOffsets(i, c.At)
+		default:
 			refusal = d.updateGroup(i, c.At)
 		}
 		if refusal == nil && d.s.Coordinator(slot).Sequence != c.Sequence {
@@ -90,7 +124,7 @@ func (c *UpdateGroups) apply(d *draft) Outcome {
 			held.Sequence = c.Sequence
 			d.s.groups.coordinators[slot] = &held
 		}
-		out.Items[n] = Item{Group: i.Group, Slot: slot, Epoch: i.Epoch, Refusal: refusal}
+		out.Items[n] = Item{Group: i.Group, Slot: slot, Epoch: i.Epoch, Refusal: refusal, Producer: producer}
 	}
 	return out
 }
@@ -101,14 +135,14 @@ func (c *UpdateGroups) fence(held *Coordinator, i *GroupItem) *Refusal {
 	switch {
 	case held.Holder == "":
 		return refusef(CodeStaleEpoch,
-			"group %q: nobody holds coordinator slot %d; the command names epoch %d, the last one was %d", i.Group, held.Slot,
+			"%s: nobody holds coordinator slot %d; the command names epoch %d, the last one was %d", i.Subject(), held.Slot,
 			i.Epoch, held.Epoch)
 	case !held.HeldBy(c.Node, c.Incarnation) || held.Epoch != i.Epoch:
 		return refusef(CodeStaleEpoch,
-			"group %q: coordinator slot %d is held by %q (incarnation %d, epoch %d), not by %q (incarnation %d, epoch %d)",
-			i.Group, held.Slot, held.Holder, held.Incarnation, held.Epoch, c.Node, c.Incarnation, i.Epoch)
+			"%s: coordinator slot %d is held by %q (incarnation %d, epoch %d), not by %q (incarnation %d, epoch %d)",
+			i.Subject(), held.Slot, held.Holder, held.Incarnation, held.Epoch, c.Node, c.Incarnation, i.Epoch)
 	case c.Sequence <= held.Sequence:
-		return refusef(CodeOvertaken, "group %q: command %d of the coordinator arrived after its command %d", i.Group,
+		return refusef(CodeOvertaken, "%s: command %d of the coordinator arrived after its command %d", i.Subject(),
 			c.Sequence, held.Sequence)
 	}
 	return nil

@@ -117,7 +117,7 @@ func fill(v reflect.Value, random *rand.Rand, empty bool) {
 		v.SetString([]string{"", "", "a\xff"}[n])
 	case reflect.Bool:
 		v.SetBool(n == 2)
-	case reflect.Int, reflect.Int8, reflect.Int32, reflect.Int64:
+	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
 		v.SetInt([]int64{0, 0, -1}[n])
 	default:
 		v.SetUint([]uint64{0, 0, 200}[n])

@@ -53,6 +53,7 @@ var commands = map[Op]commandType{
 	37: {reflect.TypeFor[AlterACLs](), feature.Base, repeatHarmless, usesReserve},
 	38: {reflect.TypeFor[SetACLMode](), feature.Base, repeatHarmless, usesReserve},
 	39: {reflect.TypeFor[ShowOffsetsTopic](), feature.ShownOffsetsTopic, repeatHarmless, usesReserve},
+	40: {reflect.TypeFor[AddRanges](), feature.Transactions, repeatHarmless, waitsForSpace},
 }
 
 // commandType is one row of the table of commands.

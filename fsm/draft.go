@@ -18,9 +18,20 @@ type draft struct {
 	nodes   bool
 	repairs bool // repair jobs or targets have changed
 	others  bool // a command other than ReportFloors has run
-	// slots and groups are nil until one changes.
-	slots  map[Slot]struct{}
-	groups map[string]struct{}
+	// These are nil until one changes. markers has the ranges that got a due marker.
+	slots        map[Slot]struct{}
+	groups       map[string]struct{}
+	transactions map[string]struct{}
+	markers      map[vtop.Range]struct{}
+}
+
+// withKey adds a key to a set, which may be nil.
+func withKey[K comparable](set map[K]struct{}, key K) map[K]struct{} {
+	if set == nil {
+		set = make(map[K]struct{})
+	}
+	set[key] = struct{}{}
+	return set
 }
 
 func newDraft(s *State) *draft { return &draft{s: s.fork(), ranges: make(map[vtop.Range]struct{})} }
@@ -58,5 +69,7 @@ func (d *draft) change() Change {
 	}
 	slices.SortFunc(ranges, vtop.Range.Compare)
 	return Change{Index: d.s.index, Ranges: ranges, Topics: d.topics, Nodes: d.nodes, Repairs: d.repairs,
-		Coordinators: slices.Sorted(maps.Keys(d.slots)), Groups: slices.Sorted(maps.Keys(d.groups)), FloorsOnly: !d.others}
+		Coordinators: slices.Sorted(maps.Keys(d.slots)), Groups: slices.Sorted(maps.Keys(d.groups)), FloorsOnly: !d.others,
+		Transactions: slices.Sorted(maps.Keys(d.transactions)),
+		Markers:      slices.SortedFunc(maps.Keys(d.markers), vtop.Range.Compare)}
 }

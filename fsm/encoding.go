@@ -21,8 +21,9 @@ import (
 //	then records, in this order: the cluster, nodes by name, topics by id, ranges by id, segments by range and base,
 //	tombstones by id, repair jobs by id, coordinator slots, groups by slot and id, members by group and id, offsets by
 //	group and range, quotas by entity, the group log by slot and position, group settings by group, users by name,
-//	ACLs by principal:
-//	  1 byte    kind (1…16)
+//	ACLs by principal, transactional ids, due markers by range, producer id and number, pending offsets by
+//	transactional id, group and range:
+//	  1 byte    kind (1…19)
 //	  4 bytes   length of the body, big endian, at most MaxRecord
 //	  n bytes   body: the object in CBOR (codec.go, records.go)
 //	1 byte    0: end

@@ -79,6 +79,15 @@ func contents(s *State) []any {
 	for q := range s.ClientQuotas() {
 		out = append(out, q)
 	}
+	for txn := range s.Transactions() {
+		out = append(out, *txn)
+	}
+	for m := range s.allDueMarkers {
+		out = append(out, m)
+	}
+	for o := range all(s.txns.pending) {
+		out = append(out, *o)
+	}
 	for g := range s.Groups() {
 		out = append(out, *g)
 		for m := range s.Members(g.ID) {
@@ -280,7 +289,7 @@ func FuzzDecodeResult(f *testing.F) {
 // Nodes of different builds exchange codes: each code has a name and a fixed number, and matches the same error on the
 // other side.
 func TestRefusal_MatchesAcrossTheWire(t *testing.T) {
-	if CodeLastCopy != 36 || len(codeNames) != 37 {
+	if CodePendingOffsets != 40 || len(codeNames) != 41 {
 		t.Error("codes are only ever appended: extend this test with the new last one")
 	}
 	names := map[string]Code{}

@@ -22,6 +22,9 @@ func (s *State) checkGroups() error {
 		}
 		members, offsets, total = members+g.Members, offsets+g.Offsets, total+bytes
 	}
+	for o := range all(s.txns.pending) {
+		total += o.bytes()
+	}
 	if s.groups.members.Len() != members || s.groups.offsets.Len() != offsets || s.groups.byRange.Len() != offsets {
 		return fmt.Errorf("groups count %d members, %d exist; groups count %d offsets, %d exist, %d are in the index by "+
 			"range", members, s.groups.members.Len(), offsets, s.groups.offsets.Len(), s.groups.byRange.Len())
@@ -80,7 +83,8 @@ func (s *State) checkGroup(g *Group) (total int64, err error) {
 		offsets++
 		total += o.bytes()
 	}
-	if offsets != g.Offsets || members > MaxGroupMembers || bytes > MaxGroupBytes || offsets > MaxGroupOffsets {
+	// The commit of a transaction is never refused, so it can add the ranges of OffsetsTopic to all others.
+	if offsets != g.Offsets || members > MaxGroupMembers || bytes > MaxGroupBytes || offsets > MaxGroupOffsets+GroupSlots {
 		return 0, fmt.Errorf("I13: counts %d offsets, %d exist; %d members, %d bytes", g.Offsets, offsets, members, bytes)
 	}
 	return total, g.checkUnread()

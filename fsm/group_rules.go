@@ -10,12 +10,22 @@ import (
 
 // groupItem checks limits and duplicates.
 func (s *shape) groupItem(i *GroupItem) {
+	if i.Transaction != nil {
+		s.must(i.Group == "" && !i.Delete && i.Header == nil && i.Writer == nil && i.lists() == 0,
+			"transactional id %q: an item cannot change both it and a group", i.Transaction.ID)
+		s.epoch(i.Epoch)
+		s.transactionChange(i.Transaction)
+		return
+	}
 	s.must(i.Group != "", "group id is empty")
 	s.atMost("length of group id", len(i.Group), MaxGroupName)
 	s.epoch(i.Epoch)
+	if i.Writer != nil {
+		s.transactionalID(i.Writer.ID)
+		s.must(!i.Delete && i.lists() == len(i.PutOffsets), "group %q: a transaction can only add offsets", i.Group)
+	}
 	if i.Delete {
-		s.must(i.Header == nil && len(i.RemoveMembers)+len(i.PutMembers)+len(i.DropOffsets)+len(i.PutOffsets) == 0,
-			"group %q: an item cannot both delete and change the group", i.Group)
+		s.must(i.Header == nil && i.lists() == 0, "group %q: an item cannot both delete and change the group", i.Group)
 		return
 	}
 	if i.Header != nil {
@@ -44,6 +54,11 @@ func (s *shape) groupItem(i *GroupItem) {
 		s.must(addNew(ranges, i.PutOffsets[n].Range), "group %q: an item names range %s twice", i.Group,
 			i.PutOffsets[n].Range)
 	}
+}
+
+// lists returns the length of all lists of an item together.
+func (i *GroupItem) lists() int {
+	return len(i.RemoveMembers) + len(i.PutMembers) + len(i.DropOffsets) + len(i.PutOffsets)
 }
 
 func (s *shape) memberID(seen map[string]struct{}, id string) {
@@ -192,6 +207,9 @@ func (s *State) groupWithin(c *groupChange, i *GroupItem) *Refusal {
 // updateGroup applies an item to its group.
 func (d *draft) updateGroup(i *GroupItem, at int64) *Refusal {
 	if i.Delete {
+		if d.s.HasPendingOffsets(i.Group) {
+			return refusef(CodePendingOffsets, "cannot delete group %q: an open transaction has offsets for it", i.Group)
+		}
 		d.deleteGroup(i.Group, at)
 		return nil
 	}
@@ -230,15 +248,23 @@ func (d *draft) updateGroup(i *GroupItem, at int64) *Refusal {
 	}
 	for _, o := range i.PutOffsets {
 		if d.s.readable(o.Range) {
-			o.CommittedAt = at
-			put := &groupOffset{Group: c.group.ID, GroupOffset: o}
-			d.s.groups.offsets.Set(put)
-			d.s.groups.byRange.Set(put)
-			d.s.groups.log.append(GroupLogEntry{GroupLogKey: d.s.logKey(put), At: at})
+			d.putOffset(c.group.ID, o, at)
+		}
+		for _, older := range d.s.pendingAt(i.Group, o.Range) {
+			d.dropPending(older)
 		}
 	}
 	d.touchGroup(c.group.ID)
 	return nil
+}
+
+// putOffset stores a committed offset. The caller updates the counters.
+func (d *draft) putOffset(group string, o GroupOffset, at int64) {
+	o.CommittedAt = at
+	put := &groupOffset{Group: group, GroupOffset: o}
+	d.s.groups.offsets.Set(put)
+	d.s.groups.byRange.Set(put)
+	d.s.groups.log.append(GroupLogEntry{GroupLogKey: d.s.logKey(put), At: at})
 }
 
 // deleteGroup removes a group with its members and offsets, if it exists.
@@ -289,21 +315,13 @@ func (d *draft) dropOffsetsOf(topic vtop.TopicID, at int64) {
 }
 
 // touchGroup records that a group has changed.
-func (d *draft) touchGroup(id string) {
-	if d.groups == nil {
-		d.groups = make(map[string]struct{})
-	}
-	d.groups[id] = struct{}{}
-}
+func (d *draft) touchGroup(id string) { d.groups = withKey(d.groups, id) }
 
 // putCoordinator replaces the lease of a slot.
 func (d *draft) putCoordinator(c *Coordinator) {
 	d.s.groups.coordinators[c.Slot] = c
 	d.s.topicRouting.Set(topicRouting{OffsetsTopic.ID, d.index})
-	if d.slots == nil {
-		d.slots = make(map[Slot]struct{})
-	}
-	d.slots[c.Slot] = struct{}{}
+	d.slots = withKey(d.slots, c.Slot)
 }
 
 // endCoordinators releases the slots of a node that is gone, or whose name now belongs to another data directory.

@@ -18,7 +18,7 @@ type groupTables struct {
 	offsets tree[*groupOffset]
 	// byRange has the same offsets ordered by range, to find those of a deleted topic.
 	byRange tree[*groupOffset]
-	// bytes is the size of all groups with their members and offsets, at most MaxGroupState.
+	// bytes is the size of all groups with their members, offsets and pending offsets, at most MaxGroupState.
 	bytes int64
 
 	log groupLog

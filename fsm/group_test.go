@@ -24,10 +24,10 @@ func (w *world) grantSlotOf(group string, node vtop.NodeName) *GrantCoordinators
 
 // updateOf is the next command of the holder of the first item's slot. Epochs that are 0 are filled in.
 func (w *world) updateOf(items ...GroupItem) *UpdateGroups {
-	c := w.s.CoordinatorOf(items[0].Group)
+	c := w.s.Coordinator(items[0].Slot())
 	for i := range items {
 		if items[i].Epoch == 0 {
-			items[i].Epoch = w.s.CoordinatorOf(items[i].Group).Epoch
+			items[i].Epoch = w.s.Coordinator(items[i].Slot()).Epoch
 		}
 	}
 	return &UpdateGroups{Node: c.Holder, Incarnation: c.Incarnation, Sequence: c.Sequence + 1, Items: items, At: 6}

@@ -213,7 +213,8 @@ func TestLeaseView_ApplyWaitsForTheCellItChangesAndNoOther(t *testing.T) {
 		e1 := grantTo(t, m, r1, "n2")
 		step(t, m, &StartEpochs{Items: []EpochStart{{r1, e1, 0}}})
 		r, _ := m.State().Range(r0)
-		step(t, m, &ReportFloors{Items: []FloorReport{{r0, e, r.ConfigVersion, r.Floor + 1, r.Floor + 1, r.Floor + 1, nil}}})
+		step(t, m, &ReportFloors{Items: []FloorReport{{r0, e, r.ConfigVersion, r.Floor + 1, r.Floor + 1, r.Floor + 1,
+			nil, 0}}})
 	}
 	moved := make(chan struct{})
 	go func() {

@@ -55,6 +55,10 @@ type Change struct {
 	// write to them.
 	Coordinators []Slot
 	Groups       []string
+	// Transactions lists the transactional ids that changed or were removed. Markers lists the ranges that got a due
+	// marker, which alone does not put them in Ranges. Both are in order and shared: do not write to them.
+	Transactions []string
+	Markers      []vtop.Range
 	// Restored says that the State came from a snapshot, so anything may have changed. Ranges then lists only the ranges
 	// whose lease changed.
 	Restored bool

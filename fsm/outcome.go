@@ -85,6 +85,14 @@ const (
 	CodeOvertaken Code = 35
 	// CodeLastCopy: acknowledged records may be lost. An operator may accept that.
 	CodeLastCopy Code = 36
+	// CodeUnknownProducer: the transactional id does not exist, or has another producer id. Final for that producer.
+	CodeUnknownProducer Code = 37
+	// CodeProducerFenced: the transactional id has another producer epoch. Final for that epoch.
+	CodeProducerFenced Code = 38
+	// CodeTransactionState: no transaction is open, it has ended the other way, or the group was not added to it. Final.
+	CodeTransactionState Code = 39
+	// CodePendingOffsets: an open transaction has offsets for the group. Retry when it has ended.
+	CodePendingOffsets Code = 40
 )
 
 var codeNames = [...]string{
@@ -100,6 +108,8 @@ var codeNames = [...]string{
 	CodeStaleTarget: "stale target", CodeNoSource: "no source", CodeUnknownRepair: "unknown repair",
 	CodeRepairEnded: "repair ended", CodeStaleStep: "stale step", CodeInUse: "in use",
 	CodeUnknownGroup: "unknown group", CodeOvertaken: "overtaken", CodeLastCopy: "last copy",
+	CodeUnknownProducer: "unknown producer", CodeProducerFenced: "producer fenced",
+	CodeTransactionState: "transaction state", CodePendingOffsets: "pending offsets",
 }
 
 // String names the code.
@@ -197,6 +207,8 @@ type Item struct {
 	Slot    Slot     `cbor:"5,keyasint,omitempty"`
 	Group   string   `cbor:"6,keyasint,omitempty"`
 	Refusal *Refusal `cbor:"7,keyasint,omitempty"`
+	// Producer is the result of a TransactionChange.
+	Producer Producer `cbor:"8,keyasint,omitempty"`
 }
 
 // Err returns the refusal as an error, or nil.

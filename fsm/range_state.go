@@ -182,6 +182,7 @@ func (d *draft) deleteRange(r *Range) {
 	}
 	d.dropSegments(r.ID, math.MaxInt64)
 	d.repairsOfDeleted(r.ID)
+	d.dropMarkers(r.ID, math.MaxUint64)
 }
 
 func (s *State) loadRange(r *Range) error {

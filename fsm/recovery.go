@@ -61,6 +61,8 @@ type SurvivingReplica struct {
 	Promised   vtop.Epoch
 	// Unusable says why the range cannot continue from the replica; empty if it can.
 	Unusable string
+	// Commits lists the commit markers in the log. Only those of transactions that are open in the state are needed.
+	Commits []CommitMarker
 }
 
 // RangeFate is the effect of a recovery of the metadata on one range.
@@ -107,7 +109,8 @@ type RangeRecovery struct {
 // The generation rises, so that nodes of the old generation are refused. Nodes that are neither Node nor in Others
 // become gone, and their replicas are lost. All leases end. All counters skip ahead, so that no number is used twice.
 // A range without a majority continues from the survivor's replica if no other surviving node has one; the loss is
-// recorded as RecoverRange does.
+// recorded as RecoverRange does. Open transactions commit if Survivor.Committed says so, and abort otherwise. Every
+// transactional id gets a new producer id.
 //
 // index is the index of the new state. It must be higher than that of every entry that led to s.
 func (s *State) Recover(index uint64, from Survivor) (*State, []RangeRecovery, error) {
@@ -119,6 +122,7 @@ func (s *State) Recover(index uint64, from Survivor) (*State, []RangeRecovery, e
 	r := recovering{draft: d, from: from,
 		reason: fmt.Sprintf("the metadata was recovered from %q without this node", from.Node)}
 	lost := r.loseNodes()
+	r.endTransactions()
 	var fates []RangeRecovery
 	for _, rg := range slices.Collect(d.s.Ranges()) {
 		fates = append(fates, r.rangeOf(rg.ID))
@@ -126,6 +130,7 @@ func (s *State) Recover(index uint64, from Survivor) (*State, []RangeRecovery, e
 	if err := r.skipNumbers(); err != nil {
 		return nil, nil, err
 	}
+	r.replaceProducers()
 	r.keepNode()
 	note := Recovery{Generation: from.Generation, Node: from.Node, Lost: lost, Index: index, At: from.At}
 	for _, f := range fates {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/credential"
 )
 
@@ -83,6 +84,10 @@ func rareCommands(w *world) []Command {
 	return append(cmds,
 		&SetFeatureLevel{Level: LevelMax},
 		&ShowOffsetsTopic{},
+		&GrantCoordinators{Items: []CoordinatorGrant{{Slot: TransactionSlot("t"), Holder: "n1", Incarnation: 2}}},
+		&UpdateGroups{Node: "n1", Incarnation: 2, Sequence: 1, Items: []GroupItem{{Epoch: 1,
+			Transaction: &TransactionChange{Action: TransactionInit, Writer: Writer{ID: "t"}, TimeoutMS: 1}}}},
+		&AddRanges{Items: []RangeAddition{{ID: "t", Producer: Producer{ID: 1}, Ranges: []vtop.Range{r0}}}},
 		&AlterTopicConfig{Topic: r0.Topic, Expected: 1, Set: map[string]string{"k": "v"}},
 		&AlterUsers{Items: []UserChange{created}},
 		&AlterUsers{Items: []UserChange{changed}},

@@ -28,6 +28,7 @@ type State struct {
 	groupConfigs treeMap[string, map[string]string]
 	quotas       tree[ClientQuota]
 	access       *Access
+	txns         transactionTables
 
 	// forkMu is only for fork: copying a tree changes a mark in it that readers never use.
 	forkMu sync.Mutex
@@ -47,7 +48,7 @@ type domain struct {
 
 var domains = []domain{
 	clusterDomain, nodeDomain, topicDomain, rangeDomain, catalogueDomain, repairDomain, groupDomain, groupConfigDomain,
-	quotaDomain, accessDomain,
+	quotaDomain, accessDomain, transactionDomain,
 }
 
 // NewState returns an empty state.

@@ -57,3 +57,7 @@ func newTreeMap[K cmp.Ordered, V any]() treeMap[K, V] { return libraryMap[K, V]{
 type libraryMap[K cmp.Ordered, V any] struct{ *btree.Map[K, V] }
 
 func (m libraryMap[K, V]) Copy() treeMap[K, V] { return libraryMap[K, V]{m.Map.Copy()} }
+
+func values[K cmp.Ordered, V any](m treeMap[K, V]) iter.Seq[V] {
+	return func(yield func(V) bool) { m.Scan(func(_ K, v V) bool { return yield(v) }) }
+}

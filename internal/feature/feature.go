@@ -34,6 +34,9 @@ const (
 	ShownOffsetsTopic
 	// LogComparison is the excerpt of Raft's log in Identify, and the files forked-raft-* in store/aside.
 	LogComparison
+	// Transactions are transactional ids, due markers and pending offsets in the metadata, and transactional batches and
+	// markers in logs.
+	Transactions
 )
 
 // The levels of this build.
@@ -60,6 +63,7 @@ var table = [...]struct {
 	LargeBatches:      {3, "large-batches", "a batch may have 64 MiB instead of 16 MiB"},
 	ShownOffsetsTopic: {3, "shown-offsets-topic", "the first search for a coordinator lists __consumer_offsets"},
 	LogComparison:     {3, "log-comparison", "a starting node finds out if the others have another history than it has"},
+	Transactions:      {3, "transactions", "producers may use transactions"},
 }
 
 // All returns the features, ordered by level.

@@ -1,0 +1,82 @@
+package fsm
+
+// Pending offsets. An offset that is committed, with or without a transaction, removes the pending offsets of its group
+// and range that were sent before it. So a pending offset that still exists is always newer than the committed one.
+
+// sendOffsets applies an item whose offsets are part of a transaction.
+func (d *draft) sendOffsets(i *GroupItem, at int64) *Refusal {
+	w, slot := *i.Writer, GroupSlot(i.Group)
+	t, refusal := d.s.writing(w.ID, w.Producer)
+	if refusal != nil {
+		return refusal
+	}
+	if !w.Implicit && (t.Open == nil || !t.Open.HasSlot(slot)) {
+		return refusef(CodeTransactionState, "group %q was not added to a transaction of %q", i.Group, w.ID)
+	}
+	header := &GroupItem{Group: i.Group, Header: i.Header}
+	c, refusal := d.s.groupWith(header)
+	if refusal != nil {
+		return refusal
+	}
+	offsets := d.s.asPending(t.ID, c.group.ID, i.PutOffsets)
+	for _, o := range offsets {
+		c.grown += o.bytes()
+		if old, ok := d.s.txns.pending.Get(o); ok {
+			c.grown -= old.bytes()
+		}
+	}
+	if refusal := d.s.groupWithin(&c, header); refusal != nil {
+		return refusal
+	}
+	if refusal := d.updateGroup(header, at); refusal != nil {
+		return refusal
+	}
+	for _, o := range offsets {
+		d.s.setPending(o)
+	}
+	return d.extend(w, nil, 1<<slot, at) // never refused: the producer was checked, and no range is added
+}
+
+// asPending returns offsets as the newest pending ones. It omits those of ranges that do not exist.
+func (s *State) asPending(id, group string, offsets []GroupOffset) (pending []*PendingOffset) {
+	for _, o := range offsets {
+		if !s.readable(o.Range) {
+			continue
+		}
+		o.CommittedAt = 0
+		p := &PendingOffset{Transaction: id, Group: group, GroupOffset: o}
+		for _, other := range s.pendingAt(group, o.Range) {
+			if other.Transaction != id {
+				p.Order = max(p.Order, other.Order+1)
+			}
+		}
+		pending = append(pending, p)
+	}
+	return pending
+}
+
+// commitPending makes an offset that is no longer pending the committed one. It needs no more memory than before.
+func (d *draft) commitPending(o *PendingOffset, at int64) {
+	for _, other := range d.s.pendingAt(o.Group, o.Range) {
+		if other.Order < o.Order {
+			d.dropPending(other)
+		}
+	}
+	if old, ok := d.s.Offset(o.Group, o.Range); ok {
+		d.s.groups.bytes -= old.bytes()
+	} else {
+		was, _ := d.s.Group(o.Group)
+		g := *was
+		g.Offsets++
+		d.s.groups.all.Set(&g)
+	}
+	d.s.groups.bytes += o.bytes()
+	d.putOffset(o.Group, o.GroupOffset, at)
+}
+
+func (d *draft) dropPending(o *PendingOffset) {
+	d.s.txns.pending.Delete(o)
+	d.s.txns.pendingByGroup.Delete(o)
+	d.s.groups.bytes -= o.bytes()
+	d.touchGroup(o.Group)
+}
