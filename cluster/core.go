@@ -14,6 +14,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/controller"
 	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/cluster/internal/coord"
+	"github.com/vtop-log/vtop/cluster/internal/txn"
 	"github.com/vtop-log/vtop/cluster/liveness"
 	"github.com/vtop-log/vtop/cluster/repair"
 	"github.com/vtop-log/vtop/cluster/replica"
@@ -41,12 +42,13 @@ type Core struct {
 	control *controller.Controller
 
 	// joined is set once the node is a member of its cluster and its incarnation is final. The same step sets the
-	// next four fields.
-	joined atomic.Bool
-	sender atomic.Pointer[liveness.Sender]
-	runner atomic.Pointer[repair.Runner]
-	slots  atomic.Pointer[coord.Slots]
-	groups atomic.Pointer[group.Coordinator]
+	// next five fields.
+	joined       atomic.Bool
+	sender       atomic.Pointer[liveness.Sender]
+	runner       atomic.Pointer[repair.Runner]
+	slots        atomic.Pointer[coord.Slots]
+	groups       atomic.Pointer[group.Coordinator]
+	transactions atomic.Pointer[txn.Coordinator]
 
 	leaving atomic.Bool
 }
@@ -172,6 +174,9 @@ func (c *Core) startCoordinators() error {
 		Log: c.log.Named("group"),
 	})
 	c.slots.Store(slots)
+	c.transactions.Store(txn.Start(txn.Config{
+		Slots: slots, WaitApplied: c.waitAppliedOn, Expiry: c.clock.Expiry, Log: c.log.Named("txn"),
+	}))
 	groups, err := group.New(group.Config{
 		Slots: slots, LeaseTime: c.cfg.LeaseTime, Limits: c.cfg.Groups, Retention: c.cfg.OffsetRetention,
 		Expiry: c.clock.Expiry, Log: c.log,
@@ -211,6 +216,9 @@ func (c *Core) Stop(ctx context.Context) (err error) {
 	}
 	if g := c.groups.Load(); g != nil {
 		g.Close()
+	}
+	if t := c.transactions.Load(); t != nil {
+		t.Close()
 	}
 	if c.engine != nil {
 		err = c.engine.Close(ctx)

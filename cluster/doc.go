@@ -14,6 +14,7 @@
 //	controller  on the Raft leader: lease grants and transfers, balancing, healing (cluster/controller)
 //	slots       the leases of coordinator slots, and their proposer (cluster/internal/coord)
 //	groups      consumer groups (cluster/group)
+//	txn         transactions (cluster/internal/txn)
 //	runner      repairs that copy data to this node (cluster/repair)
 //	sender      heartbeats; the tracker detects failures from those of other nodes (cluster/liveness)
 //

@@ -23,6 +23,18 @@ type Commit struct {
 // return older ones afterwards. The first result has one error per offset, in the same order. The second result
 // applies to all offsets.
 func (c *Coordinator) Commit(ctx context.Context, r Commit) ([]error, error) {
+	return c.commit(ctx, r, nil)
+}
+
+// CommitIn is Commit within a transaction: the offsets are pending until it ends. A commit that names no member is
+// accepted even if the group has members, because older clients cannot name one. If the state machine refuses the
+// producer, the error wraps its *fsm.Refusal.
+func (c *Coordinator) CommitIn(ctx context.Context, w fsm.Writer, r Commit) ([]error, error) {
+	return c.commit(ctx, r, &w)
+}
+
+// commit stores offsets within the transaction of w, or without one if w is nil.
+func (c *Coordinator) commit(ctx context.Context, r Commit, w *fsm.Writer) ([]error, error) {
 	g, v, err := c.enter(ctx, r.Group, r.Generation < 0)
 	if isNotFound(err) {
 		return nil, fmt.Errorf("%w: %w", ErrIllegalGeneration, err)
@@ -30,12 +42,14 @@ func (c *Coordinator) Commit(ctx context.Context, r Commit) ([]error, error) {
 	if err != nil {
 		return nil, err
 	}
-	errs, items, err := g.commitItemsLocked(v, &r)
+	errs, items, err := g.commitItemsLocked(v, &r, w)
 	if err != nil || len(items) == 0 {
 		g.mu.Unlock()
 		return errs, err
 	}
-	c.slots.Proposer.Committing(r.Group, r.MemberID, v.now)
+	if w == nil {
+		c.slots.Proposer.Committing(r.Group, r.MemberID, v.now)
+	}
 	done := make(chan error, len(items))
 	for i, item := range items {
 		if err = g.queueOffsetsLocked(item, done); err != nil {
@@ -57,7 +71,7 @@ func (c *Coordinator) Commit(ctx context.Context, r Commit) ([]error, error) {
 
 // queueOffsetsLocked passes an item with offsets to the proposer. Unless that fails, done receives its result.
 func (g *group) queueOffsetsLocked(item *fsm.GroupItem, done chan<- error) error {
-	ch := &coord.Change{Item: *item, Ordered: item.Header != nil}
+	ch := &coord.Change{Item: *item, Ordered: item.Header != nil, Urgent: item.Writer != nil}
 	g.committing.Add(1)
 	err := g.propose(ch, func(err error) {
 		if ch.Ordered {
@@ -79,16 +93,22 @@ func (g *group) queueOffsetsLocked(item *fsm.GroupItem, done chan<- error) error
 }
 
 // commitItemsLocked checks a commit and converts it to items.
-func (g *group) commitItemsLocked(v view, r *Commit) (errs []error, items []*fsm.GroupItem, err error) {
-	if g.consumer == nil {
-		if err := g.classic.checkCommit(v.now, r.Claim); err != nil {
-			return nil, nil, err
-		}
+func (g *group) commitItemsLocked(v view, r *Commit, w *fsm.Writer) (errs []error, items []*fsm.GroupItem, err error) {
+	unchecked := w != nil && r.Generation < 0 && r.MemberID == "" && r.InstanceID == nil
+	switch {
+	case g.consumer != nil, unchecked:
+	case w != nil: // a producer cannot wait for the assignments, and is no sign of life of the member
+		_, err = g.classic.current(r.Claim)
+	default:
+		err = g.classic.checkCommit(v.now, r.Claim)
+	}
+	if err != nil {
+		return nil, nil, err
 	}
 	errs = make([]error, len(r.Offsets))
 	at := make(map[vtop.Range]int, len(r.Offsets))
 	for i := range r.Offsets {
-		if errs[i] = g.checkOffset(r, &r.Offsets[i]); errs[i] == nil {
+		if errs[i] = g.checkOffset(r, &r.Offsets[i], unchecked); errs[i] == nil {
 			at[r.Offsets[i].Range] = i // if a range is listed twice, the last offset counts
 		}
 	}
@@ -98,7 +118,7 @@ func (g *group) commitItemsLocked(v view, r *Commit) (errs []error, items []*fsm
 			continue
 		}
 		if item == nil || len(item.PutOffsets) == maxItemOffsets {
-			item = &fsm.GroupItem{Group: g.id, Epoch: g.epoch}
+			item = &fsm.GroupItem{Group: g.id, Epoch: g.epoch, Writer: w}
 			items = append(items, item)
 		}
 		o.LeaderEpoch = max(o.LeaderEpoch, vtop.NoEpoch)
@@ -112,21 +132,24 @@ func (g *group) commitItemsLocked(v view, r *Commit) (errs []error, items []*fsm
 	return errs, items, nil
 }
 
-func (g *group) checkOffset(r *Commit, o *fsm.GroupOffset) error {
+func (g *group) checkOffset(r *Commit, o *fsm.GroupOffset, anyMember bool) error {
 	switch {
 	case len(o.Metadata) > fsm.MaxOffsetMetadata:
 		return fmt.Errorf("%w: %d bytes, at most %d", ErrMetadataTooLarge, len(o.Metadata), fsm.MaxOffsetMetadata)
-	case g.consumer == nil || r.Generation < 0 && len(g.consumer.members) == 0:
+	case anyMember || g.consumer == nil || r.Generation < 0 && len(g.consumer.members) == 0:
 		return nil
 	}
 	return g.consumer.checkCommitOf(r.MemberID, r.InstanceID, r.Generation, o.Range)
 }
 
-// Delete deletes a group without members, and its offsets.
+// Delete deletes a group without members and pending offsets, and its offsets.
 func (c *Coordinator) Delete(ctx context.Context, id string) error {
 	return c.update(ctx, id, false, func(g *group, v view) (*fsm.GroupItem, error) {
 		if n := g.memberCount(); n > 0 {
 			return nil, fmt.Errorf("%w: %q has %d", ErrNotEmpty, id, n)
+		}
+		if v.state.HasPendingOffsets(id) {
+			return nil, fmt.Errorf("%w: an open transaction has offsets for %q", ErrNotEmpty, id)
 		}
 		if _, ok := v.state.Group(id); !ok && g.queued == g.applied {
 			return nil, fmt.Errorf("%w: %q", ErrGroupNotFound, id)
@@ -197,8 +220,8 @@ func (c *Coordinator) sweep() {
 }
 
 // expire deletes expired offsets, and groups without offsets (KIP-211). Offsets expire only if the group has no
-// members. Their age counts from when the last member left. For consumers that assign ranges themselves it counts
-// from the commit.
+// members and no pending offsets. Their age counts from when the last member left. For consumers that assign ranges
+// themselves it counts from the commit.
 //
 // It searches the unswept slots. A slot stays unswept while it can't be served, or this node's clock can't be trusted.
 func (c *Coordinator) expire() {
@@ -226,7 +249,7 @@ func (c *Coordinator) expire() {
 // needsSweep reports whether a group has anything to delete, without loading it. A group without offsets is kept for
 // one Sweep, so that a failover does not delete a group whose members have only just left.
 func (c *Coordinator) needsSweep(st *fsm.State, g *fsm.Group, now time.Time) bool {
-	if g.Members > 0 {
+	if g.Members > 0 || st.HasPendingOffsets(g.ID) {
 		return false
 	}
 	for o := range st.Offsets(g.ID) {
@@ -252,7 +275,7 @@ func (c *Coordinator) sweepGroup(id string, now time.Time) {
 	idle := g.idleLocked() // check first, so that the state has every commit that is no longer queued
 	v := c.view()
 	stored, ok := v.state.Group(id)
-	if !ok || !idle {
+	if !ok || !idle || v.state.HasPendingOffsets(id) {
 		return
 	}
 	var old []vtop.Range

@@ -43,9 +43,14 @@ type world struct {
 // newWorld creates nodes n1 … and a topic with 8 ranges. Use grant to grant slots.
 func newWorld(t *testing.T, nodes int) *world {
 	t.Helper()
+	return newWorldAt(t, nodes, fsm.LevelFirst)
+}
+
+func newWorldAt(t *testing.T, nodes int, level fsm.Level) *world {
+	t.Helper()
 	w := &world{t: t, machine: fsm.New(fsm.Options{}), limits: DefaultLimits(), topic: vtop.TopicID{1}}
 	w.limits.InitialDelay = 0
-	w.must(&fsm.BootstrapCluster{ID: vtop.UUID{9}, Level: fsm.LevelFirst})
+	w.must(&fsm.BootstrapCluster{ID: vtop.UUID{9}, Level: level})
 	var names []vtop.NodeName
 	for i := range nodes {
 		name := vtop.NodeName(fmt.Sprint("n", i+1))

@@ -40,6 +40,7 @@ type Proposer struct {
 
 // Change is an item that waits to be stored.
 type Change struct {
+	// Owner may be nil unless the change is ordered.
 	Owner Owner
 	Item  fsm.GroupItem
 	// Ordered says that later ordered changes of the owner depend on this one.
@@ -49,7 +50,9 @@ type Change struct {
 	// Done receives nil once the item is applied, a *fsm.Refusal, ErrNotCoordinator or ErrNotAvailable. It is called
 	// exactly once, from one goroutine and in the order of the owner's changes. It must not block.
 	Done func(error)
-	size int
+	// Result is set before Done receives nil.
+	Result fsm.Item
+	size   int
 }
 
 // Owner is a pointer to the object in a coordinator's memory that a change belongs to, such as a consumer group.
@@ -97,7 +100,7 @@ func (p *Proposer) Add(ch *Change) error {
 	ch.size = ch.Item.Size()
 	if ch.size > fsm.MaxGroupBatch {
 		return &fsm.Refusal{Code: fsm.CodeLimit,
-			Message: fmt.Sprintf("group %q: a change of %d bytes, at most %d", ch.Item.Group, ch.size, fsm.MaxGroupBatch)}
+			Message: fmt.Sprintf("%s: a change of %d bytes, at most %d", ch.Item.Subject(), ch.size, fsm.MaxGroupBatch)}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -251,7 +254,7 @@ func (p *Proposer) prune(batch []*Change, first bool) []*Change {
 	st := p.cfg.Machine.State()
 	out := batch[:0:0]
 	for _, ch := range batch {
-		l := st.CoordinatorOf(ch.Item.Group)
+		l := st.Coordinator(ch.Item.Slot())
 		switch {
 		case !l.HeldBy(p.cfg.Self, p.cfg.Incarnation) || l.Epoch != ch.Item.Epoch:
 			ch.Done(fmt.Errorf("%w: slot %d is held by %q under epoch %d", ErrNotCoordinator, l.Slot, l.Holder, l.Epoch))
@@ -297,6 +300,7 @@ func (p *Proposer) propose(batch []*Change) (again []*Change) {
 		switch {
 		case r == nil:
 			p.changes.Add(1)
+			ch.Result = out.Items[i]
 			ch.Done(nil)
 		case r.Code == fsm.CodeOvertaken: // a later command was applied first: propose it again
 			again = append(again, ch)

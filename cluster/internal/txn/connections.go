@@ -1,0 +1,72 @@
+package txn
+
+import (
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/fsm"
+)
+
+// connections recognizes a delayed ending of the first generation, which looks like the ending of the open transaction.
+// A client repeats a request only on a new connection, so the delayed copy arrives on an older one than the next
+// transaction's requests. This catches the usual case, but proves nothing: a proxy may open its connection late.
+type connections struct {
+	mu sync.Mutex
+	// newest is, by transactional id, when the newest connection that has added to a transaction was opened.
+	newest map[string]time.Time
+	held   [fsm.GroupSlots]hold
+}
+
+// hold says since when this process has a slot.
+type hold struct {
+	epoch vtop.Epoch
+	since time.Time
+}
+
+func (c *connections) used(id string, connected time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if connected.After(c.newest[id]) {
+		c.newest[id] = connected
+	}
+}
+
+// granted records that this process has got a slot.
+func (c *connections) granted(_ *fsm.State, slot fsm.Slot, epoch vtop.Epoch) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.sinceLocked(slot, epoch)
+}
+
+// sinceLocked returns when this process first saw that it holds a slot under an epoch.
+func (c *connections) sinceLocked(slot fsm.Slot, epoch vtop.Epoch) time.Time {
+	if c.held[slot].epoch < epoch {
+		c.held[slot] = hold{epoch, time.Now()}
+	}
+	return c.held[slot].since
+}
+
+// late reports whether a connection is too old to end the open transaction of an id. If an earlier holder of the slot
+// has opened the transaction, that is every connection from before the grant.
+func (c *connections) late(st *fsm.State, t *fsm.Transaction, connected time.Time) bool {
+	if t.Open == nil || t.Open.Implicit { // the epoch identifies an implicit transaction
+		return false
+	}
+	lease := st.Coordinator(fsm.TransactionSlot(t.ID))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return connected.Before(c.newest[t.ID]) ||
+		t.Open.Index < lease.GrantIndex && connected.Before(c.sinceLocked(lease.Slot, lease.Epoch))
+}
+
+// prune forgets the ids that no longer exist.
+func (c *connections) prune(st *fsm.State) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.newest, func(id string, _ time.Time) bool {
+		_, exists := st.Transaction(id)
+		return !exists
+	})
+}

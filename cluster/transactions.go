@@ -1,0 +1,35 @@
+package cluster
+
+import (
+	"context"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/cluster/internal/txn"
+	"github.com/vtop-log/vtop/transport"
+	"github.com/vtop-log/vtop/transport/peerpb"
+)
+
+// TransactionCoordinator serves transactional producers.
+type TransactionCoordinator = txn.Coordinator
+
+// The errors of a TransactionCoordinator, in addition to *fsm.Refusal and the coordinator errors of package group.
+var (
+	// ErrLeaderBehind: a range's leader may not know yet that the producer's last transaction has ended. Retry.
+	ErrLeaderBehind = txn.ErrLeaderBehind
+	// ErrLateEnding: the request may be a delayed copy of an earlier one. The client must repeat it on a new connection.
+	ErrLateEnding = txn.ErrLateEnding
+)
+
+// Transactions returns the transaction coordinator, or the error of Ready until the node has joined.
+func (n *Node) Transactions() (*TransactionCoordinator, error) {
+	if t := n.transactions.Load(); t != nil {
+		return t, nil
+	}
+	return nil, n.Ready()
+}
+
+// waitAppliedOn returns nil when another node has applied the entry with the given index.
+func (c *Core) waitAppliedOn(ctx context.Context, node vtop.NodeName, index uint64) error {
+	_, err := transport.WaitApplied.Call(ctx, c.env.Network, node, &peerpb.WaitAppliedRequest{Index: index})
+	return err
+}
