@@ -31,15 +31,9 @@ func runOffsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCo
 	state, unready := c.server.metadata()
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
-			r, err := c.findRange(state, unready, t.Topic, p.Partition)
-			if err != nil {
-				continue
+			if r, err := c.findRange(state, unready, t.Topic, p.Partition); err == nil {
+				commit.Offsets = append(commit.Offsets, offsetToCommit(r, p.Offset, p.LeaderEpoch, p.Metadata))
 			}
-			o := fsm.GroupOffset{Range: r, Offset: vtop.Offset(p.Offset), LeaderEpoch: vtop.Epoch(p.LeaderEpoch)}
-			if p.Metadata != nil {
-				o.Metadata = *p.Metadata
-			}
-			commit.Offsets = append(commit.Offsets, o)
 		}
 	}
 	var errs []error // one for each range that exists
@@ -64,4 +58,12 @@ func runOffsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCo
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}
+}
+
+func offsetToCommit(r vtop.Range, offset int64, leaderEpoch int32, metadata *string) fsm.GroupOffset {
+	o := fsm.GroupOffset{Range: r, Offset: vtop.Offset(offset), LeaderEpoch: vtop.Epoch(leaderEpoch)}
+	if metadata != nil {
+		o.Metadata = *metadata
+	}
+	return o
 }

@@ -21,7 +21,8 @@ import (
 //   - The response includes every commit that any node acknowledged earlier. To ensure that, the coordinator checks
 //     with the metadata quorum once per request. It waits up to 5 s for a quorum.
 //   - A group or range that is listed more than once is answered once.
-//   - vtop has no transactions, so every offset is stable.
+//   - With require_stable (v7), a range gets UNSTABLE_OFFSET_COMMIT while an open transaction may still change its
+//     offset (KIP-447).
 //   - vtop returns NOT_COORDINATOR where Kafka returns COORDINATOR_NOT_AVAILABLE. Every client then looks up the
 //     coordinator again, whereas the Java client treats the other code as fatal here.
 
@@ -30,7 +31,7 @@ func runOffsetFetch(c *call, req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetc
 	if req.Version >= 8 {
 		groups := distinctGroups(req.Groups)
 		for i := range groups {
-			resp.Groups = append(resp.Groups, c.fetchOffsets(read, &groups[i], groups[i].Topics == nil))
+			resp.Groups = append(resp.Groups, c.fetchOffsets(read, &groups[i], groups[i].Topics == nil, req.RequireStable))
 		}
 		c.reserveOffsets(resp.Groups...)
 		return
@@ -42,7 +43,7 @@ func runOffsetFetch(c *call, req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetc
 		rt.Topic, rt.Partitions = t.Topic, t.Partitions
 		one.Topics = append(one.Topics, rt)
 	}
-	found := c.fetchOffsets(read, &one, req.Topics == nil && req.Version >= 2)
+	found := c.fetchOffsets(read, &one, req.Topics == nil && req.Version >= 2, req.RequireStable)
 	c.reserveOffsets(found)
 	resp.ErrorCode = found.ErrorCode
 	for _, t := range found.Topics {
@@ -89,7 +90,7 @@ func (c *call) reserveOffsets(groups ...kmsg.OffsetFetchResponseGroup) {
 
 // fetchOffsets returns the offsets of one group: either all of them or the requested ones.
 func (c *call) fetchOffsets(read offsetReader, g *kmsg.OffsetFetchRequestGroup,
-	all bool) kmsg.OffsetFetchResponseGroup {
+	all, stable bool) kmsg.OffsetFetchResponseGroup {
 	rg := kmsg.NewOffsetFetchResponseGroup()
 	rg.Group = g.Group
 	state, err := read(g)
@@ -102,15 +103,38 @@ func (c *call) fetchOffsets(read offsetReader, g *kmsg.OffsetFetchRequestGroup,
 		rg.Topics = slices.DeleteFunc(allOffsets(state, g.Group), func(t kmsg.OffsetFetchResponseGroupTopic) bool {
 			return !c.frame.sees(acl.Topic, t.Topic)
 		})
-		return rg
-	case err != nil && c.frame.version >= 2:
-		return rg
+	case err == nil || c.frame.version < 2:
+		rg.Topics = c.namedOffsets(state, g, rg.ErrorCode)
 	}
+	if err == nil && stable && state.HasPendingOffsets(g.Group) {
+		c.hideUnstable(state, &rg)
+	}
+	return rg
+}
+
+var errUnstable = refuse(kerr.UnstableOffsetCommit, "an open transaction has an offset for this range")
+
+// hideUnstable replaces the offsets that an open transaction may still change with an error.
+func (c *call) hideUnstable(state *fsm.State, g *kmsg.OffsetFetchResponseGroup) {
+	for _, rt := range g.Topics {
+		t, ok := state.ReadableTopicByName(rt.Topic)
+		for i, p := range rt.Partitions {
+			if ok && p.ErrorCode == 0 && state.OffsetPending(g.Group, vtop.Range{Topic: t.ID, Index: p.Partition}) {
+				rt.Partitions[i] = offsetAt(nil, g.Group, rt.Topic, p.Partition)
+				rt.Partitions[i].ErrorCode = c.groupCode(errUnstable)
+			}
+		}
+	}
+}
+
+// namedOffsets returns the offsets that a request lists. groupCode is the error of the group, or 0.
+func (c *call) namedOffsets(state *fsm.State, g *kmsg.OffsetFetchRequestGroup,
+	groupCode int16) (out []kmsg.OffsetFetchResponseGroupTopic) {
 	for _, t := range distinctTopics(g.Topics) {
 		rt := kmsg.NewOffsetFetchResponseGroupTopic()
 		rt.Topic = t.Topic
-		from, code := state, rg.ErrorCode // v1 has no top-level error code
-		if err == nil && c.authorizeTopic(t.Topic) != nil {
+		from, code := state, groupCode // v1 has no top-level error code
+		if groupCode == 0 && c.authorizeTopic(t.Topic) != nil {
 			from, code = nil, c.groupCode(c.authorizeTopic(t.Topic))
 		}
 		for _, index := range distinct(t.Partitions) {
@@ -118,9 +142,9 @@ func (c *call) fetchOffsets(read offsetReader, g *kmsg.OffsetFetchRequestGroup,
 			rp.ErrorCode = code
 			rt.Partitions = append(rt.Partitions, rp)
 		}
-		rg.Topics = append(rg.Topics, rt)
+		out = append(out, rt)
 	}
-	return rg
+	return out
 }
 
 // offsetReader returns a state with the up-to-date offsets of a group.

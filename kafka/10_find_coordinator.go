@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
 )
 
 // FindCoordinator: v0-6
@@ -16,8 +17,9 @@ import (
 //     slot. If that node has just died, the request waits briefly for a successor, which saves the client a backoff.
 //     After that it gets COORDINATOR_NOT_AVAILABLE.
 //   - A request has one key up to v3, and several from v4.
-//   - Transactions get TRANSACTIONAL_ID_AUTHORIZATION_FAILED, as in InitProducerId; no client retries that code.
-//     Share groups (v6) get INVALID_REQUEST.
+//   - A transactional id has a slot like a group. Below the feature level of transactions, it gets
+//     TRANSACTIONAL_ID_AUTHORIZATION_FAILED, which no client retries.
+//   - Share groups (v6) get INVALID_REQUEST.
 
 const (
 	coordinatorOfGroup = 0
@@ -54,25 +56,22 @@ func (c *call) findCoordinator(ctx context.Context, kind int8, key string) kmsg.
 }
 
 func (c *call) coordinator(ctx context.Context, kind int8, key string) (broker, error) {
+	var name vtop.NodeName
+	var err error
 	switch kind {
 	case coordinatorOfGroup:
+		name, err = c.groupHolder(ctx, key)
 	case coordinatorOfTxn:
-		return broker{}, c.refuseTransaction(key)
+		name, err = c.transactionHolder(ctx, key)
 	default:
-		return broker{}, refusef(kerr.InvalidRequest, "coordinator type %d is not supported: only consumer groups (0) are",
-			kind)
+		err = refusef(kerr.InvalidRequest,
+			"coordinator type %d is not supported: only consumer groups (0) and transactions (1) are", kind)
 	}
-	groups, err := c.coordinatorFor(key)
 	if errors.Is(err, vtop.ErrNotReady) {
 		return broker{}, refuse(kerr.CoordinatorNotAvailable, err.Error())
 	} else if err != nil {
 		return broker{}, err
 	}
-	name, err := groups.Holder(ctx, key)
-	if err != nil {
-		return broker{}, err
-	}
-	groups.ShowOffsetsTopic(ctx)
 	v := c.frame.conn.view()
 	if n, ok := v.state.Node(name); ok {
 		if b, ok := v.broker(int32(n.Broker)); ok {
@@ -80,4 +79,27 @@ func (c *call) coordinator(ctx context.Context, kind int8, key string) (broker, 
 		}
 	}
 	return broker{}, refusef(kerr.CoordinatorNotAvailable, "coordinator %q has no address for clients", name)
+}
+
+func (c *call) groupHolder(ctx context.Context, id string) (vtop.NodeName, error) {
+	groups, err := c.coordinatorFor(id)
+	if err != nil {
+		return "", err
+	}
+	name, err := groups.Holder(ctx, id)
+	if err == nil {
+		groups.ShowOffsetsTopic(ctx)
+	}
+	return name, err
+}
+
+func (c *call) transactionHolder(ctx context.Context, id string) (vtop.NodeName, error) {
+	if err := c.frame.authorize(acl.TransactionalID, id); err != nil {
+		return "", err
+	}
+	coordinator, err := c.transactions()
+	if err != nil {
+		return "", c.firstContact(id, err)
+	}
+	return coordinator.Holder(ctx, id)
 }

@@ -5,6 +5,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/fsm"
+	levels "github.com/vtop-log/vtop/internal/feature"
 )
 
 // ApiVersions: v0-4
@@ -15,8 +16,8 @@ import (
 //   - The client software name of v3 is not validated.
 //   - From v3 the response lists features (KIP-584). metadata.version names the Kafka release whose API versions are
 //     served. group.version announces the new group protocol. vtop.level is the cluster's own feature level.
-//     Unsupported features, such as transaction.version and share.version, are omitted. No minimum is 0, because
-//     clients below v4 cannot read that.
+//     From the level of transactions, transaction.version announces their second generation (KIP-890). Unsupported
+//     features, such as share.version, are omitted. No minimum is 0, because clients below v4 cannot read that.
 
 func runApiVersions(c *call, req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersionsResponse) {
 	fillApiVersions(resp, c.server.apis)
@@ -41,6 +42,9 @@ const kafkaLevel = 27
 // supportedFeatures lists the features of a cluster in the given state.
 func supportedFeatures(state *fsm.State) []feature {
 	out := []feature{{"metadata.version", kafkaLevel, kafkaLevel, kafkaLevel}, {"group.version", 1, 1, 1}}
+	if levels.Enabled(levels.Transactions, state.Cluster().Level) {
+		out = append(out, feature{"transaction.version", 2, 2, 2})
+	}
 	if level := state.Cluster().Level; level > 0 {
 		out = append(out, feature{levelFeature, int16(fsm.LevelFirst), int16(fsm.LevelMax), int16(level)})
 	}

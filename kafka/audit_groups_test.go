@@ -16,7 +16,7 @@ import (
 
 // unaudited has the requests that make no administrative change, by the reason.
 var unaudited = map[string][]kmsg.Key{
-	"writes records": {kmsg.Produce, kmsg.InitProducerID},
+	"writes records": {kmsg.Produce, kmsg.InitProducerID, kmsg.AddPartitionsToTxn, kmsg.AddOffsetsToTxn, kmsg.EndTxn},
 	"reads records":  {kmsg.Fetch, kmsg.ListOffsets, kmsg.OffsetForLeaderEpoch},
 	"is part of a consumer's life in its group": {kmsg.FindCoordinator, kmsg.JoinGroup, kmsg.SyncGroup, kmsg.Heartbeat,
 		kmsg.ConsumerGroupHeartbeat, kmsg.OffsetFetch},

@@ -47,6 +47,8 @@ type Config struct {
 	AdminTimeout time.Duration
 	// MaxTimeout caps the timeouts that clients ask for.
 	MaxTimeout time.Duration
+	// MaxTransactionTimeout is the longest transaction.timeout.ms that a producer may have. 0 selects 1 hour.
+	MaxTransactionTimeout time.Duration
 
 	// TLS enables TLS on the first listener. nil means plaintext.
 	TLS *TLS
@@ -72,25 +74,26 @@ type Config struct {
 // DefaultConfig returns the shipped defaults.
 func DefaultConfig() Config {
 	return Config{
-		MaxProduceFrame:     100 << 20,
-		MaxFrame:            4 << 20,
-		RequestBytes:        128 << 20,
-		ResponseBytes:       64 << 20,
-		FetchBytes:          8 << 20,
-		MaxInFlight:         64,
-		MaxConnections:      4096,
-		MaxConnectionsPerIP: 0,
-		IdleTimeout:         10 * time.Minute,
-		FrameTimeout:        30 * time.Second,
-		WriteTimeout:        30 * time.Second,
-		LeaderWait:          time.Second,
-		AdminTimeout:        15 * time.Second,
-		MaxTimeout:          5 * time.Minute,
-		Logins:              Logins{Timeout: 10 * time.Second, FailureRate: auth.DefaultFailureRate},
-		AutoCreate:          true,
-		DefaultRanges:       1,
-		DefaultReplicas:     3,
-		MetricsMaxTopics:    1000,
+		MaxProduceFrame:       100 << 20,
+		MaxFrame:              4 << 20,
+		RequestBytes:          128 << 20,
+		ResponseBytes:         64 << 20,
+		FetchBytes:            8 << 20,
+		MaxInFlight:           64,
+		MaxConnections:        4096,
+		MaxConnectionsPerIP:   0,
+		IdleTimeout:           10 * time.Minute,
+		FrameTimeout:          30 * time.Second,
+		WriteTimeout:          30 * time.Second,
+		LeaderWait:            time.Second,
+		AdminTimeout:          15 * time.Second,
+		MaxTimeout:            5 * time.Minute,
+		MaxTransactionTimeout: defaultMaxTransactionTimeout,
+		Logins:                Logins{Timeout: 10 * time.Second, FailureRate: auth.DefaultFailureRate},
+		AutoCreate:            true,
+		DefaultRanges:         1,
+		DefaultReplicas:       3,
+		MetricsMaxTopics:      1000,
 	}
 }
 
@@ -114,7 +117,7 @@ func (c Config) Validate() error {
 		return fmt.Errorf("kafka: ProduceQuota %d, FetchQuota %d: must be 0 (no limit) to %d bytes per second",
 			c.ProduceQuota, c.FetchQuota, int64(fsm.MaxQuota))
 	case c.IdleTimeout <= 0 || c.FrameTimeout <= 0 || c.WriteTimeout <= 0 || c.AdminTimeout <= 0 || c.MaxTimeout <= 0 ||
-		c.LeaderWait < 0:
+		c.LeaderWait < 0 || c.MaxTransactionTimeout < 0:
 		return fmt.Errorf("kafka: timeouts must be above zero")
 	case c.MetricsMaxTopics < 0:
 		return fmt.Errorf("kafka: MetricsMaxTopics %d: must be 0 or more", c.MetricsMaxTopics)

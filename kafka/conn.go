@@ -21,6 +21,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/auth"
+	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/internal/traffic"
 	"github.com/vtop-log/vtop/wait"
 )
@@ -175,6 +176,9 @@ func (c *conn) logEnd(err error) {
 	case errors.Is(err, errHandshake):
 		c.server.metrics.badHandshakes.Inc()
 		c.server.remoteLog.Log(hclog.Info, c.nc.RemoteAddr().String(), "TLS handshake failed", "error", err)
+	case errors.Is(err, cluster.ErrLateEnding):
+		c.server.remoteLog.Log(hclog.Info, c.nc.RemoteAddr().String(),
+			"closed a connection whose request may be delayed; a waiting client will repeat it", "error", err)
 	case errors.Is(err, errFrame), errors.Is(err, errMalformed), errors.Is(err, errUnserved):
 		c.server.metrics.badFrames.Inc()
 		c.server.remoteLog.Log(hclog.Info, c.nc.RemoteAddr().String(), "closed a connection after an invalid request",

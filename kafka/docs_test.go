@@ -34,7 +34,7 @@ func TestDocs_Permissions(t *testing.T) {
 		case kmsg.InitProducerID:
 			rows = append(rows, []string{a.name, needsText(needs{cluster: n.cluster}) + ", or Write on Topic"})
 			continue
-		case kmsg.Produce, kmsg.FindCoordinator: // vtop has no transactions
+		case kmsg.Produce, kmsg.FindCoordinator: // the page explains the transactional id
 			n.transaction = 0
 		case kmsg.ListGroups, kmsg.ListTransactions: // the permission only filters the list
 			n = needs{}
@@ -48,7 +48,7 @@ func TestDocs_Permissions(t *testing.T) {
 
 func needsText(n needs) string {
 	var all []string
-	for _, resource := range []acl.ResourceType{acl.Group, acl.Topic, acl.TransactionalID, acl.Cluster} {
+	for _, resource := range []acl.ResourceType{acl.TransactionalID, acl.Group, acl.Topic, acl.Cluster} {
 		if op := n.on(resource); op != 0 {
 			all = append(all, fmt.Sprintf("%v on %v", op, resource))
 		}

@@ -41,6 +41,10 @@ var permissions = map[kmsg.Key]needs{
 	kmsg.ConsumerGroupDescribe:  {group: acl.Describe, topic: acl.Describe},
 	kmsg.DeleteGroups:           {group: acl.Delete},
 
+	kmsg.AddPartitionsToTxn:   {transaction: acl.Write, topic: acl.Write},
+	kmsg.AddOffsetsToTxn:      {transaction: acl.Write, group: acl.Read},
+	kmsg.TxnOffsetCommit:      {transaction: acl.Write, group: acl.Read, topic: acl.Read},
+	kmsg.EndTxn:               {transaction: acl.Write},
 	kmsg.DescribeTransactions: {transaction: acl.Describe},
 	kmsg.ListTransactions:     {transaction: acl.Describe},
 

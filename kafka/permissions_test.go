@@ -104,7 +104,7 @@ func sampleRequest(c *fakeCluster, key kmsg.Key, version int16, variant string) 
 	values := map[string]any{
 		"Topic": "t", "TopicNames": []string{"t"}, "SubscribedTopicNames": []string{"t"}, "TopicID": [16]byte(topic.ID),
 		"Group": "g", "Groups": []string{"g"}, "CoordinatorKey": "g", "CoordinatorKeys": []string{"g"},
-		"TransactionalIDs": []string{"x"}, "Partitions": []int32{0}, "Acks": int16(-1),
+		"TransactionalID": "x", "TransactionalIDs": []string{"x"}, "Partitions": []int32{0}, "Acks": int16(-1),
 		"Records": []byte(oneBatch("x", nil)), "ResourceName": "t", "ResourceType": kmsg.ConfigResourceTypeTopic,
 	}
 	switch variant {

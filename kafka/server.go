@@ -25,14 +25,16 @@ var errStopped = fmt.Errorf("kafka server: %w", vtop.ErrClosed)
 // for every goroutine.
 type Server struct {
 	// Set once.
-	cfg     Config
-	node    Node
-	levels  levelRaiser // nil if the Node is none
-	log     hclog.Logger
-	audit   *audit.Trail
-	metrics *serverMetrics
-	topics  *topicMetrics
-	apis    []api // apiTable. A handler that used that name would cause an initialization cycle.
+	cfg  Config
+	node Node
+	// levels and transactions are nil if the Node is none.
+	levels       levelRaiser
+	transactions transactionNode
+	log          hclog.Logger
+	audit        *audit.Trail
+	metrics      *serverMetrics
+	topics       *topicMetrics
+	apis         []api // apiTable. A handler that used that name would cause an initialization cycle.
 
 	pool      bufferPool
 	calls     sync.Pool // of *produceCall
@@ -75,6 +77,7 @@ func New(cfg Config, node Node, reg prometheus.Registerer, log hclog.Logger) (*S
 		perIP: map[string]int{}, topics: newTopicMetrics(cfg.MetricsMaxTopics, node.State),
 	}
 	s.levels, _ = node.(levelRaiser)
+	s.transactions, _ = node.(transactionNode)
 	if s.audit == nil {
 		s.audit = audit.New(log)
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/kafka"
@@ -54,7 +55,11 @@ func (c *config) checkClientPort(refuse refuser) {
 	if c.OffsetRetention == 0 {
 		refuse("--offsets-retention 0s: want a positive duration, or a negative one to keep offsets permanently")
 	}
+	if c.kafka.MaxTransactionTimeout < time.Millisecond {
+		refuse("--transaction-max-timeout %s: must be 1ms or more", c.kafka.MaxTransactionTimeout)
+	}
 	k := c.kafka
+	k.MaxTransactionTimeout = 0                     // reported above
 	k.Logins.MaxReauth, k.Logins.FailureRate = 0, 0 // checkLogins reports them
 	for flag, n := range map[string]int64{"--kafka-request-memory": k.RequestBytes,
 		"--kafka-response-memory": k.ResponseBytes, "--produce-quota": k.ProduceQuota, "--fetch-quota": k.FetchQuota} {

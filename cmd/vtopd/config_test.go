@@ -87,6 +87,7 @@ func TestLoad_RefusalsSayWhatToDo(t *testing.T) {
 		"requests that never fit": {[]string{"--kafka-max-request", "200MiB"}, nil,
 			"--kafka-request-memory"},
 		"offsets that are not kept at all": {[]string{"--offsets-retention", "0s"}, nil, "--offsets-retention"},
+		"no time for a transaction":        {[]string{"--transaction-max-timeout", "0s"}, nil, "--transaction-max-timeout"},
 		"no connections": {[]string{"--kafka-max-connections", "0"}, nil,
 			"--kafka-max-connections"},
 		"a quota that is too large": {[]string{"--produce-quota", "10EB"}, nil, "--produce-quota"},

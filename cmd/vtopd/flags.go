@@ -65,6 +65,8 @@ func bindFlags(f *pflag.FlagSet, c *config) {
 		"how long a stalled repair may keep retention from deleting segments")
 	f.Var(input.DurationFlag(&c.OffsetRetention), "offsets-retention",
 		"how long to keep the committed offsets of an empty consumer group (negative: permanently)")
+	f.Var(input.DurationFlag(&c.kafka.MaxTransactionTimeout), "transaction-max-timeout",
+		"longest transaction.timeout.ms that a producer may have; an open transaction holds read_committed readers back")
 	f.BoolVar(&c.allowDrills, "allow-drills", c.allowDrills,
 		"allow vtopctl drill to kill, pause and restart this node, and to wipe its replicas")
 	f.BoolVar(&c.supervised, "supervised", c.supervised,

@@ -14,9 +14,14 @@ import (
 // transaction's requests. This catches the usual case, but proves nothing: a proxy may open its connection late.
 type connections struct {
 	mu sync.Mutex
-	// newest is, by transactional id, when the newest connection that has added to a transaction was opened.
-	newest map[string]time.Time
+	// newest has, by transactional id, the newest connection over which its producer has added to a transaction.
+	newest map[string]connection
 	held   [fsm.GroupSlots]hold
+}
+
+type connection struct {
+	producer fsm.Producer
+	opened   time.Time
 }
 
 // hold says since when this process has a slot.
@@ -25,11 +30,11 @@ type hold struct {
 	since time.Time
 }
 
-func (c *connections) used(id string, connected time.Time) {
+func (c *connections) used(t *fsm.Transaction, connected time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if connected.After(c.newest[id]) {
-		c.newest[id] = connected
+	if known := c.newest[t.ID]; known.producer != t.Producer || connected.After(known.opened) {
+		c.newest[t.ID] = connection{t.Producer, connected}
 	}
 }
 
@@ -57,7 +62,8 @@ func (c *connections) late(st *fsm.State, t *fsm.Transaction, connected time.Tim
 	lease := st.Coordinator(fsm.TransactionSlot(t.ID))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return connected.Before(c.newest[t.ID]) ||
+	known := c.newest[t.ID]
+	return known.producer == t.Producer && connected.Before(known.opened) ||
 		t.Open.Index < lease.GrantIndex && connected.Before(c.sinceLocked(lease.Slot, lease.Epoch))
 }
 
@@ -65,7 +71,7 @@ func (c *connections) late(st *fsm.State, t *fsm.Transaction, connected time.Tim
 func (c *connections) prune(st *fsm.State) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	maps.DeleteFunc(c.newest, func(id string, _ time.Time) bool {
+	maps.DeleteFunc(c.newest, func(id string, _ connection) bool {
 		_, exists := st.Transaction(id)
 		return !exists
 	})

@@ -63,7 +63,7 @@ func Start(cfg Config) *Coordinator {
 	cfg.Retention = cmp.Or(cfg.Retention, 7*24*time.Hour)
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &Coordinator{cfg: cfg, slots: cfg.Slots, machine: cfg.Slots.Config().Machine, cancel: cancel,
-		moved: wait.NewSignal(), changed: wait.NewSignal(), connections: connections{newest: map[string]time.Time{}}}
+		moved: wait.NewSignal(), changed: wait.NewSignal(), connections: connections{newest: map[string]connection{}}}
 	c.machine.Observe(c.observe)
 	c.moved.Send()
 	c.changed.Send()
@@ -123,7 +123,7 @@ func (c *Coordinator) add(ctx context.Context, change *fsm.TransactionChange, co
 		return err
 	}
 	if t, ok := c.machine.State().Transaction(change.ID); ok && t.Producer == change.Producer {
-		c.connections.used(t.ID, connected)
+		c.connections.used(t, connected)
 	}
 	_, err = c.propose(ctx, epoch, change)
 	return err

@@ -272,6 +272,10 @@ func TestCoordinator_RefusesAnEndingOnAnOldConnection(t *testing.T) {
 		w.expect(w.add(w.n1, fenced, later()), errFenced)
 		w.expect(w.commit(w.n1, p, second), nil)
 
+		p = w.writer() // another client, whose connection is older
+		w.expect(w.add(w.n1, p, first), nil)
+		w.expect(w.commit(w.n1, p, first), nil)
+
 		w.expect(w.add(w.n1, p, second), nil)
 		w.grantSlot("n2")
 		w.expect(w.commit(w.n2, p, second), ErrLateEnding)

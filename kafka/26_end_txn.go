@@ -1,0 +1,49 @@
+package kafka
+
+import (
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/fsm"
+)
+
+// EndTxn: v0-5
+//
+//   - The response is sent after the decision and the transaction's offsets are in the metadata. The records become
+//     readable shortly afterwards. The next transaction may start immediately.
+//   - v5 raises the epoch, and returns the producer id and epoch to continue with (KIP-890).
+//   - A repeat of the last ending gets the same answer in any version, also after the producer id has changed.
+//   - Without an open transaction, an abort in v5 succeeds. Everything else gets INVALID_TXN_STATE.
+//   - After a timeout, a commit gets PRODUCER_FENCED, and an abort succeeds.
+//   - Before v5, a delayed request looks like the ending of the next transaction. So if the transaction has used a
+//     newer connection, or this node has become its coordinator after the connection was opened, the server closes the
+//     connection without a response. A client that is still waiting repeats the request on a new one.
+
+func runEndTxn(c *call, r kmsg.Request) (kmsg.Response, error) {
+	req := r.(*kmsg.EndTxnRequest)
+	next, err := c.endTransaction(req)
+	if errors.Is(err, cluster.ErrLateEnding) {
+		return nil, err
+	}
+	resp := req.ResponseKind().(*kmsg.EndTxnResponse)
+	resp.ProducerID, resp.ProducerEpoch = -1, -1
+	if resp.ErrorCode = c.transactionCode(err); err == nil {
+		resp.ProducerID, resp.ProducerEpoch = next.ID, next.Epoch
+	}
+	return resp, nil
+}
+
+func (c *call) endTransaction(req *kmsg.EndTxnRequest) (fsm.Producer, error) {
+	w := writerOf(req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Version >= 5)
+	if err := c.frame.authorize(acl.TransactionalID, w.ID); err != nil {
+		return fsm.Producer{}, err
+	}
+	coordinator, err := c.transactionsFor(w.ID)
+	if err != nil {
+		return fsm.Producer{}, err
+	}
+	return coordinator.End(c, w, req.Commit, c.frame.conn.opened)
+}
