@@ -43,7 +43,8 @@ func checkLevel(cmd Command, level Level) *Refusal {
 
 // checkFields returns an error for the first field in v that is set although it needs a higher level.
 func checkFields(v reflect.Value, level Level) error {
-	if !laterFields[v.Type()] {
+	fields, has := laterFields[v.Type()]
+	if !has {
 		return nil
 	}
 	switch v.Kind() {
@@ -58,9 +59,10 @@ func checkFields(v reflect.Value, level Level) error {
 			}
 		}
 	case reflect.Struct:
-		for field, value := range v.Fields() {
-			if since := featureOf(field); !feature.Enabled(since, level) && !value.IsZero() {
-				return feature.Require(since, level, v.Type().Name()+"."+field.Name)
+		for _, field := range fields {
+			value := v.Field(field.index)
+			if !feature.Enabled(field.since, level) && !value.IsZero() {
+				return feature.Require(field.since, level, v.Type().Name()+"."+field.name)
 			}
 			if err := checkFields(value, level); err != nil {
 				return err
@@ -83,27 +85,39 @@ func featureOf(field reflect.StructField) feature.Feature {
 	return f
 }
 
+// laterField is a field that a later feature has added, or whose type contains such a field.
+type laterField struct {
+	index int
+	name  string
+	since feature.Feature
+}
+
 // laterFields has the types in commands that contain a field of a later feature, so that checkFields skips all others.
-var laterFields = func() map[reflect.Type]bool {
-	found := map[reflect.Type]bool{}
+// For a struct, it lists the fields to look at.
+var laterFields = func() map[reflect.Type][]laterField {
+	found := map[reflect.Type][]laterField{}
 	for _, row := range commands {
 		findLaterFields(reflect.PointerTo(row.typ), found)
 	}
 	return found
 }()
 
-// findLaterFields records in found whether typ, and each type in it, contains a field of a later feature.
-func findLaterFields(typ reflect.Type, found map[reflect.Type]bool) bool {
-	has := false
+// findLaterFields adds typ, and each type in it, to found if it contains a field of a later feature.
+func findLaterFields(typ reflect.Type, found map[reflect.Type][]laterField) (has bool) {
+	var fields []laterField
 	switch typ.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
 		has = findLaterFields(typ.Elem(), found)
 	case reflect.Struct:
 		for field := range typ.Fields() {
-			has = findLaterFields(field.Type, found) || featureOf(field) != feature.Base || has
+			if since := featureOf(field); findLaterFields(field.Type, found) || since != feature.Base {
+				fields, has = append(fields, laterField{field.Index[0], field.Name, since}), true
+			}
 		}
 	}
-	found[typ] = has
+	if has {
+		found[typ] = fields
+	}
 	return has
 }
 
