@@ -7,10 +7,26 @@ import (
 )
 
 // Check validates everything about a complete batch that is possible without decompressing it: its length, format,
-// CRC32C, record count, attributes and producer fields. Every batch that is appended to a log must pass it. The error
+// CRC32C, record count, attributes and producer fields. It refuses transactional batches and markers. The error
 // wraps vtop.ErrCorruptBatch or vtop.ErrUnsupportedBatch and has the actual and the expected values. It allocates only
 // for errors.
 func (b Batch) Check() error {
+	switch err := b.CheckUncompacted(); {
+	case err != nil:
+		return err
+	case b.IsControl():
+		return fmt.Errorf("%w: only a range's leader writes control batches (attributes %#04x)", vtop.ErrUnsupportedBatch,
+			b.Attributes())
+	case b.IsTransactional():
+		return fmt.Errorf("%w: a transactional batch needs a transactional id (attributes %#04x)", vtop.ErrUnsupportedBatch,
+			b.Attributes())
+	}
+	return nil
+}
+
+// CheckUncompacted is like Check, but accepts transactional batches and markers. Every batch that is appended to a log
+// must pass it.
+func (b Batch) CheckUncompacted() error {
 	if err := b.CheckStored(); err != nil {
 		return err
 	}
@@ -20,7 +36,7 @@ func (b Batch) Check() error {
 	return nil
 }
 
-// CheckStored is Check for a batch that may have been compacted. Such a batch has fewer records than offsets, or none.
+// CheckStored is like CheckUncompacted, but accepts a compacted batch, which has fewer records than offsets, or none.
 func (b Batch) CheckStored() error {
 	if len(b) < HeaderSize {
 		return fmt.Errorf("%w: it has %d bytes, but the header alone needs %d", ErrTruncated, len(b), HeaderSize)
@@ -37,8 +53,11 @@ func (b Batch) CheckStored() error {
 	if err := b.checkCount(); err != nil {
 		return err
 	}
-	if err := b.checkAttributes(); err != nil {
-		return err
+	if b.IsControl() {
+		return b.checkMarker()
+	}
+	if b.Codec() > CodecZstd {
+		return fmt.Errorf("%w: unknown codec %d: must be 0 to %d", vtop.ErrUnsupportedBatch, b.Codec(), CodecZstd)
 	}
 	return b.checkProducer()
 }
@@ -61,23 +80,11 @@ func (b Batch) wrongCount() error {
 		b.LastOffsetDelta())
 }
 
-func (b Batch) checkAttributes() error {
-	switch attributes := b.Attributes(); {
-	case attributes&maskControl != 0:
-		return fmt.Errorf("%w: control batches are not supported (attributes %#04x)", vtop.ErrUnsupportedBatch, attributes)
-	case attributes&maskTransactional != 0:
-		return fmt.Errorf("%w: transactional batches are not supported (attributes %#04x)", vtop.ErrUnsupportedBatch,
-			attributes)
-	case b.Codec() > CodecZstd:
-		return fmt.Errorf("%w: unknown codec %d: must be 0 to %d", vtop.ErrUnsupportedBatch, b.Codec(), CodecZstd)
-	}
-	return nil
-}
-
-// checkProducer checks that an idempotent batch has an id, an epoch and a sequence number, none of them negative.
+// checkProducer checks that an idempotent batch has an id, an epoch and a sequence number, none of them negative. A
+// transactional batch must be idempotent.
 func (b Batch) checkProducer() error {
 	id, epoch, sequence := b.ProducerID(), b.ProducerEpoch(), b.BaseSequence()
-	if id == NoProducer || id >= 0 && epoch >= 0 && sequence >= 0 {
+	if id == NoProducer && !b.IsTransactional() || id >= 0 && epoch >= 0 && sequence >= 0 {
 		return nil
 	}
 	return fmt.Errorf("%w: invalid producer id %d, epoch %d or base sequence %d", vtop.ErrCorruptBatch, id, epoch,

@@ -21,13 +21,3 @@ func Next(b []byte) (first Batch, rest []byte, err error) {
 	}
 	return Parse(b, 0)
 }
-
-// IsTransactional reports whether the batch belongs to a transaction.
-//
-// Deprecated: use Attributes.
-func (b Batch) IsTransactional() bool { return b.Attributes()&maskTransactional != 0 }
-
-// IsControl reports whether the batch holds transaction markers instead of a client's records.
-//
-// Deprecated: use Attributes.
-func (b Batch) IsControl() bool { return b.Attributes()&maskControl != 0 }

@@ -9,6 +9,6 @@
 // (lanes.go). Records decompresses them all into memory. Compaction removes records with an Editor. The
 // batches of a compacted log still cover every offset, but an offset may have no record: see CheckStored.
 //
-// The format is documented in format.go. Batches of format 0 and 1, control batches and transactional batches are
-// refused with vtop.ErrUnsupportedBatch.
+// The format is documented in format.go. Batches of format 0 and 1 are refused with vtop.ErrUnsupportedBatch. So are
+// all control batches but the markers that end transactions (marker.go).
 package batch

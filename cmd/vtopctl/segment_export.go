@@ -106,5 +106,5 @@ func readBatch(in *bufio.Reader) (batch.Batch, error) {
 	if _, err := io.ReadFull(in, b); err != nil {
 		return nil, io.ErrUnexpectedEOF
 	}
-	return b, b.Check()
+	return b, b.CheckUncompacted()
 }
