@@ -29,13 +29,18 @@ var (
 	ErrCorruptBatch = errors.New("corrupt record batch")
 	// ErrBatchTooLarge: a record batch exceeds max.message.bytes. Final.
 	ErrBatchTooLarge = errors.New("record batch too large")
-	// ErrUnsupportedBatch: a record batch has a format that vtop does not support (magic below 2, control,
-	// transactional). Final.
+	// ErrUnsupportedBatch: a record batch has a format that vtop does not support (magic below 2), or that its sender
+	// may not write. Final.
 	ErrUnsupportedBatch = errors.New("unsupported record batch")
 	// ErrOutOfOrderSequence: the batch of an idempotent producer does not follow its previous one. Final for that batch.
 	ErrOutOfOrderSequence = errors.New("out of order sequence number")
 	// ErrStaleProducerEpoch: the same producer id has already written with a newer epoch. Final.
 	ErrStaleProducerEpoch = errors.New("producer epoch is too old")
+	// ErrNotInTransaction: the applied state has no open transaction with the batch's producer, epoch and range. Final
+	// once the node has caught up with the metadata.
+	ErrNotInTransaction = errors.New("the range is not part of an open transaction of this producer")
+	// ErrTransactionOpen: a producer has sent a batch outside of its open transaction. Final for that batch.
+	ErrTransactionOpen = errors.New("the producer has an open transaction")
 	// ErrNoSpace: the free space on the disk is below the reserve. Retry; writes continue when space is freed.
 	ErrNoSpace = errors.New("no space on the data disk")
 	// ErrStorage: a disk error ended this node's lease of the range. Retry at another node.

@@ -75,6 +75,8 @@ var codeTable = [...]codeRow{
 	{vtop.ErrOutOfOrderSequence, kerr.OutOfOrderSequenceNumber, kerr.OutOfOrderSequenceNumber,
 		kerr.OutOfOrderSequenceNumber},
 	{vtop.ErrStaleProducerEpoch, kerr.InvalidProducerEpoch, kerr.InvalidProducerEpoch, kerr.InvalidProducerEpoch},
+	{vtop.ErrNotInTransaction, kerr.InvalidTxnState, kerr.InvalidTxnState, kerr.InvalidTxnState},
+	{vtop.ErrTransactionOpen, kerr.InvalidTxnState, kerr.InvalidTxnState, kerr.InvalidTxnState},
 	{vtop.ErrNoSpace, kerr.KafkaStorageError, kerr.KafkaStorageError, kerr.KafkaStorageError},
 	{vtop.ErrDamaged, kerr.KafkaStorageError, kerr.KafkaStorageError, kerr.KafkaStorageError},
 	{vtop.ErrStorage, kerr.KafkaStorageError, kerr.KafkaStorageError, kerr.KafkaStorageError},

@@ -32,6 +32,7 @@ var sentinels = map[string]error{
 	"ErrStaleProducerEpoch": vtop.ErrStaleProducerEpoch, "ErrNoSpace": vtop.ErrNoSpace, "ErrStorage": vtop.ErrStorage,
 	"ErrDamaged": vtop.ErrDamaged, "ErrReplicaLost": vtop.ErrReplicaLost, "ErrOverloaded": vtop.ErrOverloaded,
 	"ErrTimeout": vtop.ErrTimeout, "ErrClosed": vtop.ErrClosed,
+	"ErrNotInTransaction": vtop.ErrNotInTransaction, "ErrTransactionOpen": vtop.ErrTransactionOpen,
 }
 
 // transient lists the temporary errors. A client that receives one must retry and keep its producer state (D2).

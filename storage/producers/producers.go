@@ -1,14 +1,12 @@
-// Package producers tracks the idempotent producers of a range.
+// Package producers tracks the idempotent producers of a range, and their open transactions.
 package producers
 
 import (
-	"encoding/binary"
 	"fmt"
 	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/storage/codec"
 )
 
 // lastBatches is how many batches are remembered per producer. It equals the in-flight limit of an idempotent client.
@@ -20,7 +18,7 @@ const expiryMinBatches = 1024
 
 // Limits bound the size of a table. They must be the same on all nodes.
 type Limits struct {
-	// Max is how many producers are remembered.
+	// Max is how many producers without an open span are remembered. Those with one are never evicted.
 	Max int
 	// Expiry is how long an inactive producer is remembered, measured in batch timestamps.
 	Expiry time.Duration
@@ -38,9 +36,11 @@ type Table struct {
 	limits Limits
 
 	byID map[int64]*producer
-	// The producers form a circular list, ordered by their last batches. ends is its sentinel, not a real producer:
-	// ends.newer is the oldest producer, and ends.older is the newest. The list points to ends, so never copy a Table.
-	ends producer
+	// Each producer is in one of two circular lists. open has those with an open span, ordered by its first offset. idle
+	// has the others, ordered by their last batches. The fields are sentinels, not real producers: idle.newer is the
+	// oldest producer, and idle.older is the newest. The lists point to them, so never copy a Table.
+	idle, open producer
+	openCount  int
 	// clock is the latest batch time seen, in ms; ticks counts idempotent batches.
 	clock int64
 	ticks uint64
@@ -53,6 +53,7 @@ type producer struct {
 	// count is the number of valid entries in last. The newest is last[count-1].
 	count int
 	last  [lastBatches]producedBatch
+	spanState
 	// clock and ticks are the table's values at this producer's last batch.
 	clock        int64
 	ticks        uint64
@@ -67,7 +68,8 @@ type producedBatch struct {
 // New returns an empty table.
 func New(limits Limits) *Table {
 	t := &Table{limits: limits, byID: map[int64]*producer{}}
-	t.ends.newer, t.ends.older = &t.ends, &t.ends
+	t.idle.newer, t.idle.older = &t.idle, &t.idle
+	t.open.newer, t.open.older, t.open.first = &t.open, &t.open, NoSpan
 	return t
 }
 
@@ -78,9 +80,15 @@ func (t *Table) Len() int { return len(t.byID) }
 // appended. An unknown producer may begin with any sequence number (D4).
 func (t *Table) Check(b batch.Batch) (*Duplicate, error) {
 	p := t.byID[b.ProducerID()]
-	if p == nil {
-		return nil, nil
+	if p != nil {
+		if dup, err := p.checkSequence(b); dup != nil || err != nil {
+			return dup, err
+		}
 	}
+	return nil, t.checkSpan(p, b)
+}
+
+func (p *producer) checkSequence(b batch.Batch) (*Duplicate, error) {
 	epoch, first, last := b.ProducerEpoch(), b.BaseSequence(), b.LastSequence()
 	if epoch < p.epoch {
 		return nil, fmt.Errorf("producer %d sent epoch %d, but has already written with epoch %d: %w", p.id, epoch, p.epoch,
@@ -98,29 +106,32 @@ func (t *Table) Check(b batch.Batch) (*Duplicate, error) {
 			return &Duplicate{Base: p.last[i].base, Last: p.last[i].last}, nil
 		}
 	}
-	if want := batch.AddSequence(p.last[p.count-1].lastSeq, 1); first != want {
+	if want := batch.AddSequence(p.lastSequence(), 1); first != want && !p.unsequenced {
 		return nil, fmt.Errorf("producer %d epoch %d sends sequence %d, want %d: %w", p.id, epoch, first, want,
 			vtop.ErrOutOfOrderSequence)
 	}
 	return nil, nil
 }
 
-// Add records a stamped batch. It validates nothing, because the batch is already in the log.
-func (t *Table) Add(b batch.Batch) {
+// Add is Apply without the result.
+func (t *Table) Add(b batch.Batch) { t.Apply(b) }
+
+// Apply records a stamped batch, and returns the span that it aborts, if any. It validates nothing, because the batch
+// is already in the log.
+func (t *Table) Apply(b batch.Batch) (abort Abort, aborted bool) {
 	id := b.ProducerID()
 	if id == batch.NoProducer {
-		return
+		return Abort{}, false
 	}
 	t.ticks++
+	if b.IsControl() {
+		return t.addMarker(b)
+	}
 	t.clock = max(t.clock, b.MaxTimestamp())
 	p := t.byID[id]
 	if p == nil {
-		p = &producer{id: id}
-		t.byID[id] = p
-	} else {
-		p.unlink()
+		p = t.insert(id)
 	}
-	t.pushNewest(p)
 	if p.epoch != b.ProducerEpoch() {
 		p.epoch, p.count = b.ProducerEpoch(), 0
 	}
@@ -129,16 +140,36 @@ func (t *Table) Add(b batch.Batch) {
 		p.count--
 	}
 	p.last[p.count] = producedBatch{b.BaseSequence(), b.LastSequence(), b.BaseOffset(), b.LastOffset()}
-	p.count++
-	p.clock, p.ticks = t.clock, t.ticks
-	t.evict()
+	p.count, p.unsequenced = p.count+1, false
+	if b.IsTransactional() && p.first == NoSpan {
+		p.first = b.BaseOffset()
+		p.unlink()
+		t.open.pushNewest(p)
+		t.openCount++
+	}
+	t.touch(p)
+	return Abort{}, false
 }
 
-func (t *Table) evict() {
-	for len(t.byID) > t.limits.Max || len(t.byID) > 0 && t.expired(t.ends.newer) {
-		p := t.ends.newer
+// insert adds an unknown producer.
+func (t *Table) insert(id int64) *producer {
+	p := &producer{id: id, spanState: noTransactions}
+	t.byID[id] = p
+	t.idle.pushNewest(p)
+	return p
+}
+
+// touch records that the last batch is from p, and evicts producers that have been idle for too long.
+func (t *Table) touch(p *producer) {
+	p.clock, p.ticks = t.clock, t.ticks
+	if p.first == NoSpan {
 		p.unlink()
-		delete(t.byID, p.id)
+		t.idle.pushNewest(p)
+	}
+	for idle := len(t.byID) - t.openCount; idle > t.limits.Max || idle > 0 && t.expired(t.idle.newer); idle-- {
+		oldest := t.idle.newer
+		oldest.unlink()
+		delete(t.byID, oldest.id)
 	}
 }
 
@@ -148,90 +179,55 @@ func (t *Table) expired(p *producer) bool {
 
 func (p *producer) unlink() { p.newer.older, p.older.newer = p.older, p.newer }
 
-func (t *Table) pushNewest(p *producer) {
-	p.older, p.newer = t.ends.older, &t.ends
-	p.older.newer, p.newer.older = p, p
-}
-
-// The encoding used in snapshots and manifests, oldest producer first, with field sizes in bytes:
-//
-//	8 clock, 8 ticks, 4 count, then for each producer:
-//	8 id, 2 epoch, 8 clock, 8 ticks, 1 batches, then for each batch: 4 first sequence, 4 last sequence, 8 base, 8 last
-const (
-	producerSize = 8 + 2 + 8 + 8 + 1
-	producedSize = 4 + 4 + 8 + 8
-)
-
-// Encode returns the canonical bytes of the state: equal tables give equal bytes.
-func (t *Table) Encode() []byte {
-	b := make([]byte, 0, 20+len(t.byID)*(producerSize+2*producedSize))
-	b = binary.BigEndian.AppendUint64(b, uint64(t.clock))
-	b = binary.BigEndian.AppendUint64(b, t.ticks)
-	b = binary.BigEndian.AppendUint32(b, uint32(len(t.byID)))
-	for p := t.ends.newer; p != &t.ends; p = p.newer {
-		b = binary.BigEndian.AppendUint64(b, uint64(p.id))
-		b = binary.BigEndian.AppendUint16(b, uint16(p.epoch))
-		b = binary.BigEndian.AppendUint64(b, uint64(p.clock))
-		b = binary.BigEndian.AppendUint64(b, p.ticks)
-		b = append(b, byte(p.count))
-		for _, last := range p.last[:p.count] {
-			b = binary.BigEndian.AppendUint32(b, uint32(last.firstSeq))
-			b = binary.BigEndian.AppendUint32(b, uint32(last.lastSeq))
-			b = binary.BigEndian.AppendUint64(b, uint64(last.base))
-			b = binary.BigEndian.AppendUint64(b, uint64(last.last))
-		}
-	}
-	return b
-}
-
-// Decode parses the output of Encode. Empty input is the empty state. It rejects input that Encode could not have
-// written, so that each state has one encoding.
-func Decode(limits Limits, data []byte) (*Table, error) {
-	t := New(limits)
-	if len(data) == 0 {
-		return t, nil
-	}
-	r := codec.Reader{Rest: data}
-	t.clock, t.ticks = int64(r.U64()), r.U64()
-	count := int64(r.U32())
-	if count*(producerSize+producedSize) > int64(len(r.Rest)) {
-		return nil, fmt.Errorf("producer state: %w: %d producers in %d bytes", vtop.ErrDamaged, count, len(data))
-	}
-	var ticks uint64
-	for range count {
-		p := &producer{id: int64(r.U64()), epoch: int16(r.U16()), clock: int64(r.U64()), ticks: r.U64(), count: int(r.U8())}
-		if p.count < 1 || p.count > lastBatches || t.byID[p.id] != nil || p.ticks <= ticks || p.ticks > t.ticks ||
-			p.clock > t.clock {
-			return nil, fmt.Errorf("producer state: %w: producer %d", vtop.ErrDamaged, p.id)
-		}
-		ticks = p.ticks
-		for i := range p.count {
-			p.last[i] = producedBatch{int32(r.U32()), int32(r.U32()), vtop.Offset(r.U64()), vtop.Offset(r.U64())}
-		}
-		t.byID[p.id] = p
-		t.pushNewest(p)
-	}
-	if err := r.Done(); err != nil {
-		return nil, fmt.Errorf("producer state: %w", err)
-	}
-	return t, nil
+// pushNewest appends next to the list whose sentinel is p.
+func (p *producer) pushNewest(next *producer) {
+	next.older, next.newer = p.older, p
+	next.older.newer, next.newer.older = next, next
 }
 
 // Info describes one idempotent producer.
 type Info struct {
 	ID    int64
 	Epoch int16
-	// LastSequence is the sequence number of its last record.
+	// LastSequence is the sequence number of its last record, or -1 if its epoch has only a marker.
 	LastSequence int32
 	// Clock is the highest batch timestamp in the range as of this producer's last batch, in Unix milliseconds.
 	Clock int64
+	// Open reports whether the producer has an open span, which then begins at First.
+	Open  bool
+	First vtop.Offset
+	// Marked reports whether the producer has a marker. The last one then has this number and outcome.
+	Marked, Committed bool
+	MarkerNumber      int32
 }
 
-// List returns up to limit producers, most recent writer first.
+func (p *producer) info() Info {
+	info := Info{ID: p.id, Epoch: p.epoch, LastSequence: p.lastSequence(), Clock: p.clock}
+	if p.first != NoSpan {
+		info.Open, info.First = true, p.first
+	}
+	if p.marker != noMarker {
+		info.Marked, info.Committed, info.MarkerNumber = true, p.committed, p.marker
+	}
+	return info
+}
+
+func (p *producer) lastSequence() int32 {
+	if p.count == 0 {
+		return -1
+	}
+	return p.last[p.count-1].lastSeq
+}
+
+// List returns up to limit producers: first those with an open span, oldest span first, and then the others, most
+// recent writer first.
 func (t *Table) List(limit int) []Info {
 	out := make([]Info, 0, max(min(limit, len(t.byID)), 0))
-	for p := t.ends.older; p != &t.ends && len(out) < limit; p = p.older {
-		out = append(out, Info{ID: p.id, Epoch: p.epoch, LastSequence: p.last[p.count-1].lastSeq, Clock: p.clock})
+	for p := t.open.newer; p != &t.open && len(out) < limit; p = p.newer {
+		out = append(out, p.info())
+	}
+	for p := t.idle.older; p != &t.idle && len(out) < limit; p = p.older {
+		out = append(out, p.info())
 	}
 	return out
 }
