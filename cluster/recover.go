@@ -120,6 +120,11 @@ func surviving(replicas []storage.SurveyedReplica) map[vtop.Range]fsm.SurvivingR
 		if rep.State != storage.StateHealthy && rep.State != storage.StateHoles {
 			s.Unusable = fmt.Sprintf("the replica is %s: %s", rep.State, rep.Reason)
 		}
+		for _, p := range rep.Producers {
+			if p.Committed {
+				s.Commits = append(s.Commits, fsm.CommitMarker{ProducerID: p.ID, Number: p.MarkerNumber})
+			}
+		}
 		out[rep.Range] = s
 	}
 	return out

@@ -19,16 +19,25 @@ import (
 // it. If an idempotent producer sent the batch before, nothing is appended and dup holds the original offsets.
 //
 // Errors: vtop.ErrFenced, ErrNoSpace, ErrOverloaded, ErrNotReady (an exclusive operation is running), ErrStorage,
-// ErrReplicaLost, ErrOutOfOrderSequence, ErrStaleProducerEpoch, ErrBatchTooLarge.
+// ErrReplicaLost, ErrOutOfOrderSequence, ErrStaleProducerEpoch, ErrTransactionOpen, ErrBatchTooLarge.
 func (l *Log) AppendLead(e vtop.Epoch, b batch.Batch) (base vtop.Offset, dup *producers.Duplicate, err error) {
+	return l.lead(e, b, nil)
+}
+
+// lead appends a client's batch. admit is set for a transactional one.
+func (l *Log) lead(e vtop.Epoch, b batch.Batch, admit Admit) (base vtop.Offset, dup *producers.Duplicate, err error) {
 	if err := l.store.checkLeadSize(len(b)); err != nil {
 		return 0, nil, fmt.Errorf("range %s: %w: %w", l.rng, vtop.ErrBatchTooLarge, err)
 	}
+	if b.IsControl() || b.IsTransactional() != (admit != nil) {
+		return 0, nil, fmt.Errorf("range %s: %w: unexpected attributes %#04x", l.rng, vtop.ErrUnsupportedBatch,
+			b.Attributes())
+	}
 	call := l.store.leadCalls.Get().(*leadCall)
-	call.log, call.epoch, call.batch, call.base = l, e, b, 0
+	call.log, call.epoch, call.batch, call.admit, call.base = l, e, b, admit, 0
 	err = l.store.opt.Fence.Hold(l.rng, e, vtop.FenceLead, call.fn)
 	base, dup = call.base, call.dup
-	call.log, call.batch, call.dup = nil, nil, nil
+	call.log, call.batch, call.admit, call.dup = nil, nil, nil, nil
 	l.store.leadCalls.Put(call)
 	return base, dup, err
 }
@@ -50,6 +59,7 @@ type leadCall struct {
 	log   *Log
 	epoch vtop.Epoch
 	batch batch.Batch
+	admit Admit
 	base  vtop.Offset
 	dup   *producers.Duplicate
 	fn    func() error
@@ -70,6 +80,11 @@ func (c *leadCall) run() error {
 	if err := l.leadableLocked(c.epoch); err != nil {
 		return err
 	}
+	if c.admit != nil {
+		if err := c.admit(Markers{l, c.epoch}); err != nil {
+			return err
+		}
+	}
 	if c.batch.ProducerID() != batch.NoProducer {
 		dup, err := l.producers.Check(c.batch)
 		if dup != nil || err != nil {
@@ -80,15 +95,20 @@ func (c *leadCall) run() error {
 	if err := l.admitLocked(len(c.batch), false); err != nil {
 		return err
 	}
-	if tail := l.segs.tail(); tail.size > 0 && tail.size+int64(len(c.batch)) > l.segLimit {
+	c.base = l.end
+	l.assignLocked(c.epoch, c.batch)
+	return nil
+}
+
+// assignLocked gives an admitted batch the next offsets and appends it, in a new segment if the tail is full.
+func (l *Log) assignLocked(e vtop.Epoch, b batch.Batch) {
+	if tail := l.segs.tail(); tail.size > 0 && tail.size+int64(len(b)) > l.segLimit || len(tail.aborts) >= maxAborts {
 		l.rollLocked()
 	}
-	c.base = l.end
-	c.batch.Stamp(l.end, c.epoch)
-	l.ledEpoch = c.epoch
-	l.putLocked(c.batch)
+	b.Stamp(l.end, e)
+	l.ledEpoch = e
+	l.putLocked(b)
 	l.flusher.wakeLocked()
-	return nil
 }
 
 // underLease checks that the lease allows this mode in epoch e, and then runs fn under mu. The lease cannot change
@@ -168,7 +188,7 @@ func (l *Log) putLocked(b batch.Batch) {
 	base, next := l.end, b.LastOffset()+1
 	tail.index.add(base, tail.size, b.MaxTimestamp())
 	l.runs.add(b.Epoch(), base)
-	l.producers.Add(b)
+	tail.track(l.producers, b)
 	tail.size += int64(len(b))
 	l.bytes += int64(len(b))
 	tail.end, l.end = next, next
@@ -178,7 +198,7 @@ func (l *Log) putLocked(b batch.Batch) {
 func (l *Log) rollLocked() {
 	tail := l.segs.tail()
 	tail.state = SegmentClosed
-	tail.snapshot = l.producers.Encode()
+	tail.snapshot, tail.firstOpen = l.producers.EncodeWith(tail.aborts), l.producers.FirstOpen()
 	l.flusher.closing = append(l.flusher.closing, tail)
 	l.segs = append(l.segs, l.newSegment(l.end))
 	l.tailSince = time.Time{}
@@ -220,7 +240,7 @@ func (l *Log) verifyBatches(e vtop.Epoch, batches []byte) error {
 		if err != nil {
 			return fmt.Errorf("range %s: batch at %d from a peer: %w", l.rng, next, err)
 		}
-		if err := b.Check(); err != nil {
+		if err := b.CheckUncompacted(); err != nil {
 			return fmt.Errorf("range %s: batch %d from a peer: %w", l.rng, b.BaseOffset(), err)
 		}
 		if b.BaseOffset() < 0 || next >= 0 && b.BaseOffset() != next {
@@ -251,7 +271,9 @@ func (l *Log) followLocked(e vtop.Epoch, segmentBase vtop.Offset, batches []byte
 		if skip {
 			continue
 		}
-		if err := l.admitLocked(len(b), l.intoReserve); err != nil {
+		if b.IsControl() {
+			l.buffer.force(len(b)) // see Markers.Write
+		} else if err := l.admitLocked(len(b), l.intoReserve); err != nil {
 			return err
 		}
 		if err := l.boundaryLocked(segmentBase); err != nil {

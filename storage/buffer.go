@@ -90,6 +90,12 @@ func (w *writeBuffer) admit(n int, opt *Options) error {
 	return nil
 }
 
+// force is like admit, but ignores the limits.
+func (w *writeBuffer) force(n int) {
+	w.bytes += int64(n)
+	w.all.Add(int64(n))
+}
+
 // giveBack releases a reservation of n bytes.
 func (w *writeBuffer) giveBack(n int64) {
 	w.bytes -= n

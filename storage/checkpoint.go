@@ -7,6 +7,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/storage/codec"
 	"github.com/vtop-log/vtop/storage/layout"
+	"github.com/vtop-log/vtop/storage/producers"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -48,14 +49,17 @@ func (c *checkpointer) take(final bool) {
 	if !c.steadyLocked() || grown < l.store.opt.CheckpointBytes || !periodic && !final {
 		return
 	}
-	state := checkpoint{key: l.key(), producers: l.producers.Encode()}
+	state := checkpoint{key: l.key()}
+	var aborts []producers.Abort // of the last prefix
 	for _, s := range l.segs.unsealed() {
 		s.checkpointed = s.size
 		if s.size > 0 {
 			state.prefixes = append(state.prefixes, prefix{base: s.base, end: s.end, size: s.size, index: s.index,
 				runs: l.runs.between(s.base, s.end)})
+			aborts = s.aborts
 		}
 	}
+	state.producers = l.producers.EncodeWith(aborts)
 	data := state.encode()
 	c.pending, c.end, c.size = data, l.end, max(int64(len(data)), 4<<10)
 }

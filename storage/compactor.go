@@ -28,7 +28,7 @@ type Compactor struct{ log *Log }
 func (l *Log) Compactor() Compactor { return Compactor{l} }
 
 // Scan adds the keys of sealed segments to a key map. It skips the segments that the map does not need. All data is
-// verified against its manifest (I9). Errors are those of Store.OpenSealed and of yield.
+// verified against its manifest (I9). Errors are those of Store.OpenSealed, Log.Aborted and yield.
 func (c Compactor) Scan(inputs []staging.Ref, keys *compact.Keys, yield compact.Yield) error {
 	for _, ref := range inputs {
 		if !keys.Needs(ref.Base, ref.End) {
@@ -46,7 +46,12 @@ func (c Compactor) Scan(inputs []staging.Ref, keys *compact.Keys, yield compact.
 }
 
 func (r *SealedReader) input() compact.Input {
-	return compact.Input{Base: r.info.Base, End: r.info.End, Size: r.info.Bytes, Data: r}
+	return compact.Input{Base: r.info.Base, End: r.info.End, Size: r.info.Bytes, Data: r, Spans: r}
+}
+
+// Aborted implements compact.Spans. Its errors are those of Log.Aborted.
+func (r *SealedReader) Aborted() ([]vtop.AbortedSpan, error) {
+	return r.log.abortedBetween(r.info.Base, r.info.End)
 }
 
 // Prepare compacts adjacent sealed segments into one prepared segment. It has the bounds and epochs of the inputs, the

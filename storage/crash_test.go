@@ -180,8 +180,11 @@ func checkCut(w *world, twins map[vtop.Range]*twin, cuts *rand.Rand) error {
 // sweepWith runs a random history and calls check before every call that changes the disk.
 func sweepWith(t *testing.T, seed uint64, check func(*world, map[vtop.Range]*twin, *rand.Rand) error,
 	opts ...func(*Options)) {
-	w := newWorld(t, vfs.NewCrashFS(seed), seed, opts...)
-	cuts := newRand(seed + 1000)
+	newWorld(t, vfs.NewCrashFS(seed), seed, opts...).sweep(seed, check)
+}
+
+func (w *world) sweep(seed uint64, check func(*world, map[vtop.Range]*twin, *rand.Rand) error) {
+	t, cuts := w.t, newRand(seed+1000)
 	var failed error
 	count := 0
 	w.fs.SetHook(func(op vfs.Op) error {

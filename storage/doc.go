@@ -32,6 +32,11 @@
 // area that receives them. Adopt then turns them into a replica atomically, or ReplaceSegment fills a hole with one.
 // Scrub searches for holes.
 //
+// # Transactions
+//
+// A span is the part of a log from a transaction's first batch to its marker. AppendTransactional and Mark write spans
+// under the append lock (markers.go). Stable and Aborted say which records a read_committed consumer gets (aborted.go).
+//
 // # Compaction
 //
 // A Compactor turns sealed segments into a prepared segment of the next generation, which is durable but not part of

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/vtop-log/vtop/storage/manifest"
+	"github.com/vtop-log/vtop/storage/producers"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -15,9 +16,10 @@ import (
 // dropped or when too many files are open.
 type handle struct {
 	file vfs.File
-	// index and manifest (without the producer state) are cached for a sealed segment on first use.
+	// index, manifest (without the producer state) and aborts are cached for a sealed segment on first use.
 	index    atomic.Pointer[index]
 	manifest atomic.Pointer[manifest.Manifest]
+	aborts   atomic.Pointer[[]producers.Abort]
 
 	// fileCache.mu guards the remaining fields.
 	users int

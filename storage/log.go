@@ -124,7 +124,7 @@ func (l *Log) LastEpoch() vtop.Epoch {
 	return l.runs.last()
 }
 
-// Producers lists up to limit idempotent producers, most recent writer first. It includes uncommitted records.
+// Producers lists up to limit idempotent producers, as producers.Table.List does. It includes uncommitted records.
 func (l *Log) Producers(limit int) []producers.Info {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -48,8 +48,10 @@ type recovery struct {
 	segs      segments
 	runs      epochRuns
 	producers *producers.Table
-	end       vtop.Offset
-	suspect   vtop.Offset
+	// aborts belongs to producers: it has those of the segment that ends there.
+	aborts  []producers.Abort
+	end     vtop.Offset
+	suspect vtop.Offset
 	// lost is the reason why the replica must no longer vote, or empty.
 	lost string
 }
@@ -352,11 +354,12 @@ func (r *recovery) walk(s *segment, f vfs.File, fileSize int64, limit vtop.Offse
 		}
 		s.index.add(b.BaseOffset(), pos, b.MaxTimestamp())
 		r.runs.add(b.Epoch(), b.BaseOffset())
-		r.producers.Add(b)
+		s.track(r.producers, b)
 		return nil
 	})
 	s.end, s.size = walked.End, from+walked.Size
 	s.durable, s.synced = s.size, s.size
+	s.firstOpen, r.aborts = r.producers.FirstOpen(), s.aborts
 	if errors.As(err, &bad) {
 		bad.Pos = s.size
 		return bad, nil
@@ -431,7 +434,7 @@ func countValidAfter(f io.ReaderAt, pos, end int64) (count int) {
 		if buf[i+16] != batch.Magic {
 			continue
 		}
-		if b, _, err := batch.Parse(buf[i:], 0); err == nil && b.Check() == nil {
+		if b, _, err := batch.Parse(buf[i:], 0); err == nil && b.CheckUncompacted() == nil {
 			count++
 			i += len(b) - 1
 		}

@@ -50,16 +50,17 @@ func (r *recovery) skipPrefix(s *segment, f vfs.File, fileSize int64, synced vto
 		return
 	}
 	var state *producers.Table
+	var aborts []producers.Abort
 	var err error
 	if i == len(c.prefixes)-1 {
-		state, err = producers.Decode(r.log.store.opt.producers(), c.producers)
+		state, aborts, err = producers.DecodeWith(r.log.store.opt.producers(), c.producers)
 	} else { // the segment was closed there
-		state, err = r.savedProducers(p.end)
+		state, aborts, err = r.savedProducers(p.end)
 	}
 	if state == nil || err != nil {
 		return
 	}
-	r.producers = state
+	r.producers, s.aborts = state, aborts
 	r.runs.addAll(p.runs)
 	s.end, s.size, s.index, s.checkpointed, s.skipped = p.end, p.size, p.index, p.size, p.size
 }

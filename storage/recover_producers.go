@@ -26,7 +26,7 @@ func (r *recovery) needProducers() error {
 			at = r.segs[from].base
 		}
 		var err error
-		if state, err = r.savedProducers(at); err != nil {
+		if state, r.aborts, err = r.savedProducers(at); err != nil {
 			return err
 		}
 		if state != nil {
@@ -67,7 +67,7 @@ func (r *recovery) keepSnapshot() {
 	if r.end == 0 {
 		return
 	}
-	state := r.producers.Encode()
+	state := r.producers.EncodeWith(r.aborts)
 	if have, err := l.readSnapshot(r.end); err == nil &&
 		(bytes.Equal(have, state) || len(have) == 0 && r.producers.Len() == 0) {
 		return
@@ -80,31 +80,32 @@ func (r *recovery) keepSnapshot() {
 
 // savedProducers returns the producer state at an offset, from the manifest of the segment that ends there or from a
 // snapshot. It returns nil if neither is valid.
-func (r *recovery) savedProducers(at vtop.Offset) (*producers.Table, error) {
+func (r *recovery) savedProducers(at vtop.Offset) (*producers.Table, []producers.Abort, error) {
 	l := r.log
 	if at == 0 {
-		return producers.New(l.store.opt.producers()), nil
+		return producers.New(l.store.opt.producers()), nil, nil
 	}
 	for _, m := range r.sealed {
 		if m.End == at {
-			if t, err := producers.Decode(l.store.opt.producers(), m.Producers); err == nil {
-				return t, nil
+			if t, aborts, err := producers.DecodeWith(l.store.opt.producers(), m.Producers); err == nil {
+				return t, aborts, nil
 			}
 		}
 	}
 	if !r.snapshots[at] {
-		return nil, nil
+		return nil, nil, nil
 	}
 	var t *producers.Table
+	var aborts []producers.Abort
 	state, err := l.readSnapshot(at)
 	if err == nil {
-		t, err = producers.Decode(l.store.opt.producers(), state)
+		t, aborts, err = producers.DecodeWith(l.store.opt.producers(), state)
 	}
 	if errors.Is(err, vtop.ErrDamaged) {
 		l.log.Warn("producer snapshot is damaged; rebuilding the state from the log", "offset", at, "error", err)
-		return nil, nil
+		return nil, nil, nil
 	}
-	return t, err
+	return t, aborts, err
 }
 
 // replay adds the batches of a segment to a producer state.
@@ -114,8 +115,11 @@ func (r *recovery) replay(s *segment, state *producers.Table) error {
 		return err
 	}
 	defer f.Close()
+	r.aborts = nil
 	_, err = manifest.Walk(f, s.size, s.base, func(_ int64, b batch.Batch) error {
-		state.Add(b)
+		if abort, ok := state.Apply(b); ok {
+			r.aborts = append(r.aborts, abort)
+		}
 		return nil
 	})
 	if errors.Is(err, vtop.ErrDamaged) {

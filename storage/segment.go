@@ -4,8 +4,10 @@ import (
 	"sort"
 
 	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/storage/layout"
 	"github.com/vtop-log/vtop/storage/manifest"
+	"github.com/vtop-log/vtop/storage/producers"
 )
 
 // segment is one file of batches. Unless noted otherwise, the log's mu guards its fields.
@@ -35,6 +37,13 @@ type segment struct {
 	gone bool
 	// snapshot is the encoded producer state at end. It is kept from closing until the flusher has written it.
 	snapshot []byte
+	// aborts has the spans whose abort marker is in the segment. It only grows, so a reader may keep it without the lock.
+	// A sealed segment has them in its manifest instead, and sealedAborts is their number.
+	aborts       []producers.Abort
+	sealedAborts int
+	// firstOpen is the first offset of the spans that are open at end, or producers.NoSpan. It is not set for the tail,
+	// and a hole may not know it.
+	firstOpen vtop.Offset
 	// index is set for the tail and for closed segments. A sealed segment's index is cached in its handle.
 	index *index
 	// checkpointed is the number of bytes that the last checkpoint describes. skipped is the number of bytes that
@@ -52,9 +61,11 @@ func (l *Log) newSegment(base vtop.Offset) *segment {
 
 // newSealed returns the segment that a manifest describes.
 func (l *Log) newSealed(m *manifest.Manifest) *segment {
+	spans := producers.Summarize(m.Producers)
 	return &segment{
 		base: m.Base, generation: m.Generation, path: l.file(m.Name(), layout.Log), end: m.End, size: m.Size,
 		durable: m.Size, root: m.Root, state: SegmentSealed, finished: true, exists: true,
+		sealedAborts: spans.Aborts, firstOpen: spans.FirstOpen,
 	}
 }
 
@@ -66,6 +77,13 @@ func (l *Log) newHole(base, end vtop.Offset, reason string) *segment {
 }
 
 func (s *segment) name() manifest.Name { return manifest.Name{Base: s.base, Generation: s.generation} }
+
+// track adds the segment's next batch to the producer state, and keeps the span that it aborts.
+func (s *segment) track(state *producers.Table, b batch.Batch) {
+	if abort, ok := state.Apply(b); ok {
+		s.aborts = append(s.aborts, abort)
+	}
+}
 
 // segments lists the segments of a log in order, without gaps.
 type segments []*segment

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"path/filepath"
 
 	"github.com/hashicorp/go-hclog"
@@ -13,6 +14,7 @@ import (
 	"github.com/vtop-log/vtop/internal/parallel"
 	"github.com/vtop-log/vtop/storage/journal"
 	"github.com/vtop-log/vtop/storage/layout"
+	"github.com/vtop-log/vtop/storage/producers"
 	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/storage/writejournal"
 )
@@ -28,6 +30,8 @@ type Survey struct {
 type SurveyedReplica struct {
 	ReplicaInfo
 	Runs []vtop.EpochRun
+	// Producers is the producer state at the log end.
+	Producers []producers.Info
 }
 
 // TakeSurvey reads the data directory of a stopped node, and holds its lock until Close. vfs.ErrLocked means that the
@@ -107,7 +111,7 @@ func (s *Store) surveyReplicas() ([]SurveyedReplica, error) {
 	parallel.For(len(ranges), openParallel, func(i int) {
 		l := s.newLog(ranges[i], 0)
 		l.open(trustNothing)
-		out[i] = SurveyedReplica{l.Info(), l.Runs()}
+		out[i] = SurveyedReplica{l.Info(), l.Runs(), l.Producers(math.MaxInt)}
 	})
 	return out, nil
 }

@@ -17,6 +17,7 @@ func TestTakeSurvey_MatchesOpen(t *testing.T) {
 		if seed%2 == 1 {
 			w.opts = append(w.opts, journaling, secondDisk)
 		}
+		w.transactions = seed%4 >= 2
 		w.open()
 		for range 40 {
 			w.do()
@@ -54,6 +55,9 @@ func TestTakeSurvey_MatchesOpen(t *testing.T) {
 			}
 			if _, _, runs := l.Position(); l.Info() != r.ReplicaInfo || !slices.Equal(runs, r.Runs) {
 				t.Errorf("seed %d:\nsurveyed %+v %v\nopened   %+v %v", seed, r.ReplicaInfo, r.Runs, l.Info(), runs)
+			}
+			if want := l.Producers(100); !slices.Equal(r.Producers, want) {
+				t.Errorf("seed %d: surveyed the producers %+v, opened %+v", seed, r.Producers, want)
 			}
 			found++
 		}

@@ -172,6 +172,11 @@ func (w *twin) checkLog(s *Store, l *Log, base vtop.Offset, runs []vtop.EpochRun
 	if want := w.producersAt(&s.opt, end); !bytes.Equal(producers, want) {
 		return fmt.Errorf("D5: %s: the producer state at %d does not match the log", l.rng, end)
 	}
+	if slices.ContainsFunc(w.log, batch.Batch.IsTransactional) {
+		if err := checkSpans(l, w.log, 1); err != nil {
+			return fmt.Errorf("%s: %w", l.rng, err)
+		}
+	}
 	for _, seg := range l.Segments() {
 		if root, ok := w.sealed[seg.Base]; ok && (seg.State != SegmentSealed || seg.Root != root) {
 			return fmt.Errorf("I9: %s: segment %d is %s with another root than it was sealed with", l.rng, seg.Base, seg.State)

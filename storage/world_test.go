@@ -20,6 +20,8 @@ type world struct {
 	rng  *rand.Rand
 	s    *Store
 	opts []func(*Options)
+	// transactions makes most batches transactional ones and markers.
+	transactions bool
 
 	// mu guards the twins, because a hook copies them from flusher goroutines.
 	mu          sync.Mutex
@@ -73,9 +75,12 @@ func (w *world) create(r vtop.Range) {
 }
 
 // randomBatch usually returns a small batch, and sometimes one larger than a chunk or a segment.
-func (w *world) randomBatch() batch.Batch {
+func (w *world) randomBatch(tw *twin) batch.Batch {
 	size := []int{5, 30, 200, 900, 6000}[w.rng.IntN(5)]
 	spec := records(1+w.rng.IntN(3), size, w.rng.Uint64N(1000))
+	if w.transactions && w.rng.IntN(5) > 0 {
+		return nextTransactional(tw.log, w.rng, spec)
+	}
 	if w.rng.IntN(2) == 0 {
 		spec.Producer = &batch.Producer{ID: int64(w.rng.IntN(3)), Sequence: int32(w.rng.IntN(100))}
 	}
@@ -138,10 +143,10 @@ func (w *world) do() {
 
 func (w *world) appendLead(tw *twin, l *Log) {
 	w.step = "lead"
-	b := w.randomBatch()
+	b := w.randomBatch(tw)
 	w.update(func() { tw.log = append(tw.log, stamped(b, tw.end(), tw.epoch)) })
-	base, dup, err := l.AppendLead(tw.epoch, b)
-	if dup != nil || errors.Is(err, vtop.ErrOutOfOrderSequence) {
+	base, dup, err := leadAny(l, tw.epoch, b)
+	if dup || errors.Is(err, vtop.ErrOutOfOrderSequence) {
 		w.update(func() { tw.log = tw.log[:len(tw.log)-1] })
 		return
 	}
@@ -166,7 +171,7 @@ func (w *world) appendFollow(tw *twin, l *Log) {
 	var sent []byte
 	w.update(func() {
 		for range 1 + w.rng.IntN(3) {
-			b := stamped(w.randomBatch(), tw.end(), tw.epoch)
+			b := stamped(w.randomBatch(tw), tw.end(), tw.epoch)
 			tw.log = append(tw.log, b)
 			sent = append(sent, b...)
 		}

@@ -101,6 +101,11 @@ func (p *pass) plan() bool {
 		return false
 	}
 	p.planned = LogOf(st, rg, cfg)
+	if first, open := p.log.OpenAt(rg.CatalogueEnd); open { // the catalogue lacks the outcome of the records from there on
+		p.planned.Segments = slices.DeleteFunc(p.planned.Segments, func(s compact.Segment) bool {
+			return s.End > first && s.Base >= p.planned.Progress.Clean
+		})
+	}
 	plan := p.planned.Plan(clock.Now.UnixMilli())
 	p.params = plan.Pass
 	if plan.Reason != "" {
@@ -237,7 +242,7 @@ func (p *pass) rewrite(st *fsm.State, keys *compact.Keys) (steps []fsm.Compactio
 			return nil, fmt.Errorf("rewrite segment %d: %w", inputs[0].Base, err)
 		}
 		p.reached = out.End
-		if result.Removed == 0 && len(inputs) == 1 {
+		if result.Removed == 0 && result.Committed == 0 && len(inputs) == 1 {
 			_ = files.Discard(out.Root) // the next update tries again
 			continue
 		}

@@ -10,6 +10,10 @@
 // The log is valid after every step, so an interrupted pass is simply planned again. A tombstone is removed only after
 // a complete pass has removed all older records of its key. The last record of a range is never removed.
 //
+// A pass covers only segments whose transactions have all ended. It removes the records of aborted ones, whose keys
+// don't count, and makes those of committed ones ordinary records. So a compacted segment has no span, and reads the
+// same with or without its markers. A marker has no key, is never stretched, and expires like a tombstone.
+//
 // A topic may have records from before it was compacted. Those without a key are kept, and so are batches that cannot
 // be decoded.
 package compact

@@ -14,6 +14,15 @@ type Input struct {
 	Base, End vtop.Offset
 	Size      int64
 	Data      io.ReaderAt
+	// Spans is needed only if the segment has transactional records.
+	Spans Spans
+}
+
+// Spans knows how the transactions of a segment have ended.
+type Spans interface {
+	// Aborted returns the aborted spans that overlap the segment, sorted by their first offsets. It fails if a span of the
+	// segment is still open.
+	Aborted() ([]vtop.AbortedSpan, error)
 }
 
 // Yield is called between batches, with the number of bytes that were read since the previous call. It may sleep to
@@ -28,8 +37,9 @@ const (
 
 // walk calls fn for each batch. It verifies checksums and offsets first, so that compaction never gives damaged data a
 // new checksum (I9). Damage is reported as vtop.ErrDamaged.
-func (in Input) walk(yield Yield, fn func(batch.Batch) error) error {
+func (in Input) walk(yield Yield, fn func(b batch.Batch, aborted bool) error) error {
 	var bytes, records int
+	outcomes := outcomes{spans: in.Spans}
 	found, err := manifest.Walk(in.Data, in.Size, in.Base, func(pos int64, b batch.Batch) error {
 		bytes, records = bytes+len(b), records+int(b.Count())
 		if yield != nil && (bytes >= yieldBytes || records >= yieldRecords || pos+int64(len(b)) == in.Size) {
@@ -38,7 +48,11 @@ func (in Input) walk(yield Yield, fn func(batch.Batch) error) error {
 			}
 			bytes, records = 0, 0
 		}
-		return fn(b)
+		aborted, err := outcomes.aborted(b)
+		if err != nil {
+			return err
+		}
+		return fn(b, aborted)
 	})
 	if err != nil {
 		return fmt.Errorf("segment %d: %w", in.Base, err)

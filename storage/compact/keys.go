@@ -16,7 +16,7 @@ const DefaultMaxKeys = 1_500_000
 type Pass struct {
 	// A record is removed if a later record between From and To, exclusive, has the same key.
 	From, To vtop.Offset
-	// Tombstones below the offset Horizon are removed. It is never above From.
+	// Tombstones and markers below the offset Horizon are removed. It is never above From.
 	Horizon vtop.Offset
 }
 
@@ -66,11 +66,13 @@ func (k *Keys) Scan(in Input, yield Yield) error {
 		return fmt.Errorf("cannot scan segment %d: the previous segment ended at offset %d", in.Base, k.scanned)
 	}
 	var editor batch.Editor
-	err := in.walk(yield, func(b batch.Batch) error {
+	err := in.walk(yield, func(b batch.Batch, aborted bool) error {
 		switch {
 		case b.BaseOffset() >= k.pass.To:
 			return errEndOfPass
-		case b.LastOffset() < k.pass.From:
+		case b.LastOffset() < k.pass.From, aborted:
+		case b.IsControl(): // it has no key, and expires like a tombstone
+			k.tombstoneEnd = b.LastOffset() + 1
 		case editor.Open(b) != nil:
 			k.unreadableEnd = b.LastOffset() + 1
 		default:

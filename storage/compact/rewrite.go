@@ -14,6 +14,8 @@ import (
 type Result struct {
 	// Bytes is its size, and Removed is the number of records that it no longer has.
 	Bytes, Removed int64
+	// Committed is the number of batches that were transactional, and stay as ordinary ones.
+	Committed int64
 }
 
 // Rewrite writes the surviving records of adjacent segments to w, as one segment. Its batches cover the same offsets
@@ -55,14 +57,20 @@ type rewriter struct {
 	held          batch.Batch
 }
 
-func (r *rewriter) add(b batch.Batch) error {
+func (r *rewriter) add(b batch.Batch, aborted bool) error {
 	if b.Epoch() != r.epoch {
 		r.cover(b.BaseOffset())
 	}
 	r.epoch, r.read = b.Epoch(), b.LastOffset()+1
-	if r.editor.Open(b) != nil { // copied unchanged: stretching could make its invalid offsets valid
+	switch {
+	case aborted, b.IsControl() && b.BaseOffset() < r.keys.pass.Horizon:
+		r.result.Removed += int64(b.Count())
+		return r.err
+	case b.IsControl(), r.editor.Open(b) != nil: // not stretched: that could make invalid offsets valid
 		r.cover(b.BaseOffset())
-		r.write(b)
+		r.held = append(r.held, b...)
+		r.commitHeld()
+		r.cover(r.read)
 		return r.err
 	}
 	base := b.BaseOffset()
@@ -74,8 +82,17 @@ func (r *rewriter) add(b batch.Batch) error {
 		r.result.Removed -= int64(kept.Count())
 		r.cover(kept.BaseOffset())
 		r.held = append(r.held, kept...)
+		r.commitHeld()
 	}
 	return r.err
+}
+
+// commitHeld makes the records of a committed transaction ordinary ones, so that they no longer depend on their marker.
+func (r *rewriter) commitHeld() {
+	if r.held.IsTransactional() && !r.held.IsControl() {
+		r.held.SetTransactional(false)
+		r.result.Committed++
+	}
 }
 
 // cover writes batches for all offsets below end.

@@ -108,7 +108,7 @@ func (w *world) seal(batches ...batch.Batch) []byte {
 
 func (w *world) inputs(segments []Segment) (out []Input) {
 	for _, s := range segments {
-		out = append(out, Input{s.Base, s.End, s.Bytes, bytes.NewReader(w.files[s.Base])})
+		out = append(out, Input{Base: s.Base, End: s.End, Size: s.Bytes, Data: bytes.NewReader(w.files[s.Base])})
 	}
 	return out
 }

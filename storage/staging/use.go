@@ -97,13 +97,16 @@ func (a *Area) checkProducers(first Ref, encoded []byte, limits producers.Limits
 		return fmt.Errorf("%w: %w", vtop.ErrStorage, err)
 	}
 	defer f.Close()
+	var aborts []producers.Abort
 	if _, err := manifest.Walk(f, m.Size, first.Base, func(_ int64, b batch.Batch) error {
-		state.Add(b)
+		if abort, ok := state.Apply(b); ok {
+			aborts = append(aborts, abort)
+		}
 		return nil
 	}); err != nil {
 		return fmt.Errorf("segment %d: %w", first.Base, err)
 	}
-	if !bytes.Equal(state.Encode(), m.Producers) && (state.Len() > 0 || len(m.Producers) > 0) {
+	if !bytes.Equal(state.EncodeWith(aborts), m.Producers) && (state.Len() > 0 || len(m.Producers) > 0) {
 		return fmt.Errorf("%w: the producer state at %d is inconsistent with the manifest of segment %d", vtop.ErrDamaged,
 			first.Base, first.Base)
 	}

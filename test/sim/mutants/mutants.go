@@ -124,8 +124,8 @@ var All = []Mutant{
 	}}},
 	{"recover without the producer state of the last sealed segment", 200, []Edit{{
 		"storage/recover_producers.go",
-		"			if t, err := producers.Decode(l.store.opt.producers(), m.Producers); err == nil {",
-		"			if t, err := producers.New(l.store.opt.producers()), error(nil); err == nil {",
+		"			if t, aborts, err := producers.DecodeWith(l.store.opt.producers(), m.Producers); err == nil {",
+		"			if t, aborts, err := producers.DecodeWith(l.store.opt.producers(), nil); err == nil {",
 	}}},
 	{"adopt without producer state", 200, []Edit{{
 		"storage/adopt.go", "	l.open(trustNothing)\n",

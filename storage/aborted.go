@@ -1,0 +1,145 @@
+package storage
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"sort"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/storage/producers"
+)
+
+// Stable returns the first offset of the oldest open span, or the log end if none is open. The log has the marker of
+// every transactional batch below it. It is below the log start if the beginning of an open span was deleted.
+func (l *Log) Stable() vtop.Offset {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return min(l.end, l.producers.FirstOpen())
+}
+
+// OpenAt returns the first offset of the spans that were open at the end of a closed or sealed segment. ok is false if
+// none was open, or if no healthy segment ends there.
+func (l *Log) OpenAt(end vtop.Offset) (first vtop.Offset, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := l.segs.at(end - 1)
+	return s.firstOpen, s.end == end && s.state != SegmentTail && s.hole == "" && s.firstOpen != producers.NoSpan
+}
+
+// Aborted returns the aborted spans that overlap the result of a Read below Stable, sorted by their first offsets. If
+// the result has no transactional batch, it takes no lock and does not allocate.
+//
+// The list is complete, or the call fails: with vtop.ErrDamaged if a marker may be in a hole, and with ErrNotReady if
+// the log was truncated, deleted or compacted since the read. The caller must then discard the batches.
+func (l *Log) Aborted(batches []byte) ([]vtop.AbortedSpan, error) {
+	var last batch.Batch
+	var records, markers bool
+	for rest := batches; len(rest) > 0; rest = rest[last.Size():] {
+		last = rest
+		markers = markers || last.IsControl()
+		records = records || last.IsTransactional() && !last.IsControl()
+	}
+	if !records && !markers {
+		return nil, nil
+	}
+	spans, err := l.abortedBetween(batch.Batch(batches).BaseOffset(), last.LastOffset()+1)
+	if !records {
+		err = nil // no record depends on the list; compaction keeps markers for longer than their spans
+	}
+	return spans, err
+}
+
+// abortedBetween returns the aborted spans that overlap the offsets from `from` to `to`, exclusive.
+func (l *Log) abortedBetween(from, to vtop.Offset) (spans []vtop.AbortedSpan, _ error) {
+	lists, err := l.abortLists(from, to)
+	if err != nil {
+		return nil, err
+	}
+	for _, list := range lists {
+		aborts, err := list.load(l)
+		if err != nil {
+			return nil, err
+		}
+		for _, a := range aborts[sort.Search(len(aborts), func(i int) bool { return aborts[i].Marker >= from }):] {
+			if a.First < to {
+				spans = append(spans, a.AbortedSpan)
+			}
+			if a.Stable >= to {
+				break
+			}
+		}
+	}
+	slices.SortFunc(spans, func(a, b vtop.AbortedSpan) int { return cmp.Compare(a.First, b.First) })
+	return spans, nil
+}
+
+// abortList has the aborts of one segment, or identifies the manifest that has them.
+type abortList struct {
+	aborts []producers.Abort
+	base   vtop.Offset
+	root   [32]byte
+}
+
+// abortLists returns the aborts of all segments in which a span can end that overlaps the offsets.
+//
+// Compaction goes from the oldest segment to the newest and leaves no transactional records, so a compacted segment
+// has no such span to report. If one is in the way, the records were read from a segment that is being replaced.
+func (l *Log) abortLists(from, to vtop.Offset) (lists []abortList, _ error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if stable := min(l.end, l.producers.FirstOpen()); from < l.segs.base() || to > stable {
+		return nil, fmt.Errorf("range %s: %w: need the transactions of offsets %d to %d, but the log has those of %d to %d",
+			l.rng, vtop.ErrNotReady, from, to-1, l.segs.base(), stable-1)
+	}
+	for _, s := range l.segs[l.segs.index(from):] {
+		switch {
+		case s.hole != "":
+			return nil, fmt.Errorf("range %s segment %d, which may abort records from offset %d: %w: %s", l.rng, s.base,
+				from, vtop.ErrDamaged, s.hole)
+		case s.generation > 0:
+			return nil, fmt.Errorf("range %s: %w: offset %d is being compacted", l.rng, vtop.ErrNotReady, from)
+		case len(s.aborts) > 0 || s.sealedAborts > 0:
+			lists = append(lists, abortList{s.aborts, s.base, s.root})
+		}
+		if min(s.end, s.firstOpen) >= to {
+			break
+		}
+	}
+	return lists, nil
+}
+
+// load returns the aborts. Those of a sealed segment are cached for as long as its file is open.
+func (list abortList) load(l *Log) ([]producers.Abort, error) {
+	if len(list.aborts) > 0 {
+		return list.aborts, nil
+	}
+	aborts, err := l.readAborts(list.base, list.root)
+	if errors.Is(err, ErrNoSegment) || errors.Is(err, ErrWrongRoot) {
+		return nil, fmt.Errorf("%w: %w", vtop.ErrNotReady, err)
+	}
+	return aborts, err
+}
+
+func (l *Log) readAborts(base vtop.Offset, root [32]byte) ([]producers.Abort, error) {
+	r, err := l.openSealed(base, root)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	if cached := r.handle.aborts.Load(); cached != nil {
+		return *cached, nil
+	}
+	m, err := r.readManifest()
+	if err != nil {
+		return nil, err
+	}
+	_, aborts, err := producers.DecodeWith(l.store.opt.producers(), m.Producers)
+	if err != nil {
+		return nil, r.damaged(err.Error())
+	}
+	r.handle.aborts.Store(&aborts)
+	return aborts, nil
+}
