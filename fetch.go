@@ -17,6 +17,8 @@ type FetchSpec struct {
 	// reports whether the client's log diverges (Diverging). An epoch above the leader's own is refused with
 	// ErrEpochUnknown.
 	LastFetchedEpoch Epoch
+	// Committed stops at the last stable offset, and lists the aborted transactions (read_committed).
+	Committed bool
 }
 
 // FetchResult is the result of a fetch.
@@ -29,7 +31,15 @@ type FetchResult struct {
 	// Diverging is set if the record before Offset with epoch LastFetchedEpoch is not in this log; then no records are
 	// returned. It has the largest epoch that is not above the client's, and the end of that epoch.
 	Diverging *EpochOffset
+	// Unstable is the number of offsets between the last stable offset and HighWatermark.
+	Unstable Offset
+	// Aborted has the aborted spans that overlap the batches, sorted by their first offsets, if FetchSpec.Committed is
+	// set.
+	Aborted []AbortedSpan
 }
+
+// LastStable returns the last stable offset, or -1 if HighWatermark is. No record below it is in an open transaction.
+func (r FetchResult) LastStable() Offset { return max(r.HighWatermark-r.Unstable, -1) }
 
 // EpochOffset is an offset and its leader epoch, each -1 if it does not exist.
 type EpochOffset struct {

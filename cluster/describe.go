@@ -94,7 +94,7 @@ func (n *Node) LogDir() LogDir {
 // Producer is one idempotent producer of a range.
 type Producer = producers.Info
 
-// Producers lists up to limit idempotent producers of the local replica, most recent writer first. It returns
+// Producers lists up to limit idempotent producers of the local replica, as producers.Table.List does. It returns
 // vtop.ErrUnknownRange if this node has no replica of the range.
 func (n *Node) Producers(r vtop.Range, limit int) ([]Producer, error) {
 	log := n.store.Get(r)

@@ -59,6 +59,8 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 		out.counter("replication_sent_bytes_total", m.SentBytes, "Bytes sent to followers.")
 		out.counter("log_cuts_total", m.Cuts, "Truncations of logs that diverged from the leader.")
 		out.counter("log_resets_total", m.Resets, "Logs restarted empty at the leader's log start.")
+		out.counter("transactions_orphaned_total", m.OrphanedSpans,
+			"Transactions aborted in a range because a recovery lost their outcome.")
 		out.counter("storage_failures_total", m.StorageFailures, "Writes and syncs that failed.")
 		out.counter("batches_refused_no_space_total", m.NoSpace,
 			"Batches refused because the disk is under its reserve.")

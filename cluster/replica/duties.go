@@ -40,11 +40,14 @@ func (e *Engine) Duties(ctx context.Context) error {
 	return err
 }
 
-// checkTimeouts fails the batches that have waited too long, and looks for stalled followers.
+// checkTimeouts fails the batches that have waited too long, retries markers, and looks for stalled followers.
 func (e *Engine) checkTimeouts(now time.Time) {
 	flows := map[*peer][]*flow{}
 	for ld := range e.activeLeaderships {
 		ld.expire(now)
+		if ld.markers.failed.Load() {
+			e.decided.add(ld.r)
+		}
 		for _, f := range *ld.flows.Load() {
 			flows[f.peer] = append(flows[f.peer], f)
 		}
@@ -104,7 +107,7 @@ func (l *leadership) floorReport() (item fsm.FloorReport, ok bool) {
 	}
 	end := l.log.End()
 	item = fsm.FloorReport{Range: l.r, Epoch: pos.Epoch, Config: pos.Version, Floor: pos.Floor,
-		QuorumPosition: min(pos.Quorum, end), LogEnd: end}
+		QuorumPosition: min(pos.Quorum, end), LogEnd: end, Marked: l.markers.below(pos.Floor)}
 	for _, k := range l.quorum.Marks() {
 		item.Acked = append(item.Acked, fsm.ReplicaEnd{ID: k.Replica, End: min(k.End, end)})
 	}
@@ -113,7 +116,7 @@ func (l *leadership) floorReport() (item fsm.FloorReport, ok bool) {
 
 // busy reports whether checkTimeouts or ReportFloors has work left for the leadership.
 func (l *leadership) busy() bool {
-	waiting := l.waiting() > 0
+	waiting := l.waiting() > 0 || l.markers.failed.Load()
 	_, unreported := l.floorReport()
 	return waiting || unreported || slices.ContainsFunc(*l.flows.Load(), (*flow).needsWatchdog)
 }

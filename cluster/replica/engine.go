@@ -43,6 +43,7 @@ type Engine struct {
 	cancel     context.CancelCauseFunc
 	dirty      *work       // ranges that changed in the metadata, for loop
 	unopened   *work       // ranges that may need a directory, for runCreation
+	decided    *work       // ranges that may have a new due marker, for runMarkers
 	targetsNow wait.Signal // a target, a repair job or a set of replicas has changed
 	admitting  atomic.Bool
 	metrics    metrics
@@ -55,7 +56,7 @@ func New(cfg Config) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &Engine{dirty: newWork(), unopened: newWork(), targetsNow: wait.NewSignal()}
+	e := &Engine{dirty: newWork(), unopened: newWork(), decided: newWork(), targetsNow: wait.NewSignal()}
 	e.env = &env{
 		cfg: cfg, self: cfg.Self, machine: cfg.Machine, store: cfg.Store, log: cfg.Log.Named("replica"),
 		slots: &slotTable{engine: e, slots: make(map[vtop.Range]*slot)}, watches: newWatches(), slow: newWork(),
@@ -74,6 +75,7 @@ func New(cfg Config) (*Engine, error) {
 	e.machine.Observe(e.observe)
 	e.goroutine(e.loop)
 	e.goroutine(e.runCreation)
+	e.goroutine(e.runMarkers)
 	e.goroutine(e.promoter.run)
 	e.goroutine(e.reporter.run)
 	e.goroutine(e.awaitCaughtUp)
@@ -97,6 +99,12 @@ func (e *Engine) observe(c fsm.Change) {
 		c.Ranges = slices.DeleteFunc(slices.Clone(c.Ranges), e.absorbFloor)
 	}
 	e.dirty.add(c.Ranges...)
+	e.decided.add(c.Markers...)
+	if c.Restored {
+		for _, s := range e.slots.all() {
+			e.decided.add(s.r)
+		}
+	}
 	if c.Restored || c.Nodes {
 		e.Wake()
 	}
@@ -243,6 +251,11 @@ func (e *Engine) ensureLeading(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.R
 	if err == nil {
 		ld, err = s.lead(rg, mine.ID, log, st.Index())
 	}
+	if err == nil {
+		if err = ld.markInherited(); err != nil {
+			ld.end(err)
+		}
+	}
 	if err != nil {
 		e.log.Error("cannot lead", "range", st.RangeName(s.r), "epoch", rg.Lease.Epoch, "error", err)
 		s.giveUp(rg.Lease.Epoch, err)
@@ -253,6 +266,7 @@ func (e *Engine) ensureLeading(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.R
 	s.becomeLocked(RoleLeading, "")
 	s.mu.Unlock()
 	s.leading.Store(ld)
+	e.decided.add(s.r) // runMarkers has ignored the decisions since markInherited
 	e.log.Info("leading", "range", st.RangeName(s.r), "epoch", ld.epoch, "start", ld.start, "high_watermark",
 		ld.highWatermark())
 	ld.applied(rg)

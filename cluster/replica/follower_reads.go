@@ -32,8 +32,8 @@ type FollowerReads struct {
 // Permit allows one fetch request to read one range from this follower. It has the leader's watermarks from after the
 // request arrived, so they are not below any that the client has seen (I7). The zero value allows nothing.
 type Permit struct {
-	link        *link
-	high, start vtop.Offset
+	link                *link
+	high, stable, start vtop.Offset
 }
 
 // Permits asks the leaders of the ranges for their watermarks, with one call per node. A range gets no permit if this
@@ -80,7 +80,8 @@ func (fr *FollowerReads) ask(ctx context.Context, leader vtop.NodeName, links []
 	granted := make(map[vtop.Range]Permit, len(links))
 	for i, res := range resp.Results {
 		if res.Permitted {
-			granted[links[i].r] = Permit{links[i], vtop.Offset(res.HighWatermark), vtop.Offset(res.LogStart)}
+			granted[links[i].r] = Permit{link: links[i], high: vtop.Offset(res.HighWatermark),
+				stable: vtop.Offset(res.HighWatermark - res.Unstable), start: vtop.Offset(res.LogStart)}
 		}
 	}
 	return granted
@@ -107,9 +108,11 @@ func (fr *FollowerReads) FetchFollower(p Permit, spec vtop.FetchSpec, dst []byte
 	if spec.Offset < p.start || spec.Offset > high || fr.diverging(f.r, spec, p.start, high) != nil {
 		return vtop.FetchResult{}, errAskLeader
 	}
-	limit, err := min(high, log.End()), errAskLeader
+	// The log is a prefix of the leader's, so its own stable offset is one that the leader has reached too.
+	limit, stable, err := min(high, log.End()), log.Stable(), errAskLeader
+	res := vtop.FetchResult{HighWatermark: high, LogStart: p.start, Unstable: high - lastStable(high, stable, p.stable)}
 	if spec.Offset >= limit || fr.compactor.Readable(log, spec.Offset) {
-		dst, err = readBelow(log, spec, limit, dst)
+		res.Dst, res.Aborted, err = readVisible(log, spec, limit, stable, dst)
 	}
 	if err != nil && !errors.Is(err, vtop.ErrOffsetOutOfRange) {
 		now := time.Now()
@@ -119,7 +122,7 @@ func (fr *FollowerReads) FetchFollower(p Permit, spec vtop.FetchSpec, dst []byte
 	if err != nil || !f.active.Load() {
 		return vtop.FetchResult{}, errAskLeader
 	}
-	return vtop.FetchResult{Dst: dst, HighWatermark: high, LogStart: p.start}, nil
+	return res, nil
 }
 
 // readable reports whether the replica may ask for a permit. After a failed read it does not ask for a while, which

@@ -42,6 +42,7 @@ type leadership struct {
 	// registering allows one goroutine at a time to compute root hashes and propose segments.
 	registering *semaphore.Weighted
 	repairs     repairWatch
+	markers     markerProgress
 
 	mu       sync.Mutex
 	ended    error

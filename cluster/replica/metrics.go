@@ -4,7 +4,7 @@ import "sync/atomic"
 
 // metrics count events since the engine started.
 type metrics struct {
-	appends, cuts, storageFailures, noSpace atomic.Uint64
+	appends, cuts, storageFailures, noSpace, orphanedSpans atomic.Uint64
 }
 
 // Metrics is a snapshot of the engine's counters and gauges.
@@ -19,6 +19,8 @@ type Metrics struct {
 	// counts failed writes and fsyncs. NoSpace counts batches refused because the disk was full. Rebuilds counts
 	// connections that were closed because a follower made no progress.
 	Cuts, Resets, StorageFailures, NoSpace, Rebuilds uint64
+	// OrphanedSpans counts the transactions that this node aborted in a range, because a recovery lost their outcome.
+	OrphanedSpans uint64
 	// UnderReplicated counts the ranges led by this node in which a voter is lost, does not follow, or has not
 	// acknowledged the high watermark.
 	UnderReplicated int
@@ -32,6 +34,7 @@ func (e *Engine) Metrics() Metrics {
 		Waiting: e.waiting(), Appends: e.metrics.appends.Load(), SentBytes: e.sender.sentBytes.Load(),
 		Cuts: e.metrics.cuts.Load(), Resets: e.Receiver.resets.Load(), Rebuilds: e.sender.rebuilds.Load(),
 		StorageFailures: e.metrics.storageFailures.Load(), NoSpace: e.metrics.noSpace.Load(),
+		OrphanedSpans: e.metrics.orphanedSpans.Load(),
 	}
 	roles := map[Role]int{}
 	for _, s := range e.slots.all() {

@@ -9,6 +9,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/storage"
+	"github.com/vtop-log/vtop/storage/producers"
 )
 
 func nothing() error { return nil }
@@ -76,6 +77,14 @@ func (e *env) notLeading(s *slot) error {
 // both cases the outcome is unknown, and the retry of an idempotent producer is deduplicated.
 func (e *Engine) Append(_ context.Context, r vtop.Range, clientEpoch vtop.Epoch, b batch.Batch, acks int16,
 	done func(vtop.AppendResult)) {
+	e.append(r, clientEpoch, acks, b, done, func(ld *leadership) (vtop.Offset, *producers.Duplicate, error) {
+		return ld.log.AppendLead(ld.epoch, b)
+	})
+}
+
+// append implements Append. put adds b to the log.
+func (e *Engine) append(r vtop.Range, clientEpoch vtop.Epoch, acks int16, b batch.Batch, done func(vtop.AppendResult),
+	put func(*leadership) (vtop.Offset, *producers.Duplicate, error)) {
 	refuse := func(err error) { done(vtop.AppendResult{Base: -1, LogStart: -1, Err: err}) }
 	s := e.slots.get(r, false)
 	if s == nil {
@@ -98,7 +107,7 @@ func (e *Engine) Append(_ context.Context, r vtop.Range, clientEpoch vtop.Epoch,
 		refuse(err)
 		return
 	}
-	base, dup, err := ld.log.AppendLead(ld.epoch, b)
+	base, dup, err := put(ld)
 	if err != nil {
 		refuse(e.appendRefused(err))
 		return
@@ -144,9 +153,11 @@ func (e *Engine) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.Fetc
 		return res, err
 	}
 	hw, start := ld.highWatermark(), ld.log.Start()
+	stable := ld.log.Stable()
 	res.LogStart = start
 	if hw >= ld.start {
 		res.HighWatermark = hw // below the epoch's start, hw may be lower than an earlier leader reported (I7)
+		res.Unstable = hw - lastStable(hw, stable, start)
 	}
 	outside := func(end vtop.Offset) error {
 		return fmt.Errorf("%w: offset %d is outside %d to %d of range %s", vtop.ErrOffsetOutOfRange, spec.Offset, start,
@@ -167,8 +178,23 @@ func (e *Engine) Fetch(r vtop.Range, spec vtop.FetchSpec, dst []byte) (vtop.Fetc
 	if spec.Offset < hw && !e.Compactor.Readable(ld.log, spec.Offset) {
 		return res, nil
 	}
-	res.Dst, err = readBelow(ld.log, spec, hw, dst)
+	res.Dst, res.Aborted, err = readVisible(ld.log, spec, hw, stable, dst)
 	return res, err
+}
+
+// readVisible appends the batches that the consumer may see to dst. stable is Log.Stable from after hw was loaded.
+func readVisible(log *storage.Log, spec vtop.FetchSpec, hw, stable vtop.Offset,
+	dst []byte) (out []byte, aborted []vtop.AbortedSpan, err error) {
+	if spec.Committed {
+		hw = min(hw, stable)
+	}
+	if out, err = readBelow(log, spec, hw, dst); err == nil && spec.Committed {
+		aborted, err = log.Aborted(out[len(dst):])
+	}
+	if err != nil {
+		return dst, nil, err
+	}
+	return out, aborted, nil
 }
 
 // readBelow appends the batches of a fetch that are below hw to dst, on a leader or a follower.
@@ -211,15 +237,20 @@ func (e *env) diverging(r vtop.Range, spec vtop.FetchSpec, start, end vtop.Offse
 // answer from the new leader's, even before the new leader has written a record (C1). The error is
 // vtop.ErrOffsetNotAvailable until the high watermark reaches the epoch's start (I7).
 func (e *Engine) EndOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error) {
+	_, at, err := e.end(r, clientEpoch)
+	return at, err
+}
+
+func (e *Engine) end(r vtop.Range, clientEpoch vtop.Epoch) (*leadership, vtop.EpochOffset, error) {
 	ld, err := e.serving(r, clientEpoch)
+	if err == nil && !ld.settled() {
+		err = fmt.Errorf("%w: range %s: high watermark %d, epoch %d started at %d", vtop.ErrOffsetNotAvailable, r,
+			ld.highWatermark(), ld.epoch, ld.start)
+	}
 	if err != nil {
-		return vtop.EpochOffset{Epoch: -1, Offset: -1}, err
+		return nil, vtop.EpochOffset{Epoch: -1, Offset: -1}, err
 	}
-	if !ld.settled() {
-		return vtop.EpochOffset{Epoch: -1, Offset: -1}, fmt.Errorf("%w: range %s: high watermark %d, epoch %d started at %d",
-			vtop.ErrOffsetNotAvailable, r, ld.highWatermark(), ld.epoch, ld.start)
-	}
-	return vtop.EpochOffset{Epoch: ld.epoch, Offset: ld.highWatermark()}, nil
+	return ld, vtop.EpochOffset{Epoch: ld.epoch, Offset: ld.highWatermark()}, nil
 }
 
 // StartOffset returns the log start and the epoch of that offset.

@@ -21,7 +21,7 @@ import (
 // limitWatch describes. Nothing expires by time while the clock is not trusted.
 //
 // Segments that a running repair has yet to copy are kept; the metadata checks that again, because a repair may begin
-// at any moment. The result says when to call retain again.
+// at any moment. So are segments from the oldest open transaction on. The result says when to call retain again.
 func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *leadership, cfg topicconfig.Config,
 	hold hold) (next alarm) {
 	oversize := ld.slot.limit.oversize(cfg, e.lacksSpace(rg))
@@ -31,6 +31,7 @@ func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *l
 	}
 	clock, doubt := e.cfg.Expiry()
 	start, left := rg.LogStart, bytesAbove(ld.log, rg.LogStart)
+	limit := min(rg.Floor, hold.until, ld.log.Stable())
 	for seg := range st.Catalogue(ld.r) {
 		if seg.Base < rg.LogStart && seg.End <= rg.LogStart {
 			continue
@@ -41,7 +42,7 @@ func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *l
 		if cfg.RetentionTime >= 0 {
 			next.expiry = time.UnixMilli(seg.SealedAt).Add(cfg.RetentionTime)
 		}
-		if !old && !many || seg.End > min(rg.Floor, hold.until) {
+		if !old && !many || seg.End > limit {
 			break
 		}
 		start, left = seg.End, left-seg.Bytes

@@ -2816,6 +2816,8 @@ type WatermarksResult struct {
 	Permitted     bool  `protobuf:"varint,1,opt,name=permitted,proto3" json:"permitted,omitempty"`
 	HighWatermark int64 `protobuf:"varint,2,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
 	LogStart      int64 `protobuf:"varint,3,opt,name=log_start,json=logStart,proto3" json:"log_start,omitempty"`
+	// unstable is the number of offsets between the last stable offset and high_watermark.
+	Unstable      int64 `protobuf:"varint,4,opt,name=unstable,proto3" json:"unstable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2867,6 +2869,13 @@ func (x *WatermarksResult) GetHighWatermark() int64 {
 func (x *WatermarksResult) GetLogStart() int64 {
 	if x != nil {
 		return x.LogStart
+	}
+	return 0
+}
+
+func (x *WatermarksResult) GetUnstable() int64 {
+	if x != nil {
+		return x.Unstable
 	}
 	return 0
 }
@@ -3355,11 +3364,12 @@ const file_transport_peerpb_peer_proto_rawDesc = "" +
 	"\x05epoch\x18\x03 \x01(\x05R\x05epoch\x12+\n" +
 	"\x11compaction_rounds\x18\x04 \x01(\x04R\x10compactionRounds\"N\n" +
 	"\x12WatermarksResponse\x128\n" +
-	"\aresults\x18\x01 \x03(\v2\x1e.vtop.peer.v1.WatermarksResultR\aresults\"t\n" +
+	"\aresults\x18\x01 \x03(\v2\x1e.vtop.peer.v1.WatermarksResultR\aresults\"\x90\x01\n" +
 	"\x10WatermarksResult\x12\x1c\n" +
 	"\tpermitted\x18\x01 \x01(\bR\tpermitted\x12%\n" +
 	"\x0ehigh_watermark\x18\x02 \x01(\x03R\rhighWatermark\x12\x1b\n" +
-	"\tlog_start\x18\x03 \x01(\x03R\blogStart\"\xb7\x01\n" +
+	"\tlog_start\x18\x03 \x01(\x03R\blogStart\x12\x1a\n" +
+	"\bunstable\x18\x04 \x01(\x03R\bunstable\"\xb7\x01\n" +
 	"\x0eReadLogRequest\x12)\n" +
 	"\x05range\x18\x01 \x01(\v2\x13.vtop.peer.v1.RangeR\x05range\x12\x1d\n" +
 	"\n" +

@@ -1,0 +1,75 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/storage"
+	"github.com/vtop-log/vtop/storage/producers"
+)
+
+// AppendTransactional is like Append for a batch of the transaction with the given transactional id. It always waits
+// for a majority, because a commit must not outlive its records.
+//
+// It fails with vtop.ErrNotInTransaction unless the applied state has an open transaction with the batch's producer id,
+// its epoch and the range. That state may be behind: the caller should catch up or call AddRanges, and try again.
+func (e *Engine) AppendTransactional(r vtop.Range, id string, b batch.Batch, done func(vtop.AppendResult)) {
+	e.append(r, vtop.AnyEpoch, -1, b, done, func(ld *leadership) (vtop.Offset, *producers.Duplicate, error) {
+		var marked bool
+		base, dup, err := ld.log.AppendTransactional(ld.epoch, b, func(w storage.Markers) (err error) {
+			marked, err = ld.admitTransactional(w, id, b)
+			return err
+		})
+		if marked {
+			ld.marked()
+		}
+		return base, dup, err
+	})
+}
+
+// admitTransactional runs under the append lock, and reports whether it wrote a marker.
+func (l *leadership) admitTransactional(w storage.Markers, id string, b batch.Batch) (marked bool, _ error) {
+	st, p := l.slot.engine.machine.State(), fsm.Producer{ID: b.ProducerID(), Epoch: b.ProducerEpoch()}
+	if !st.InTransaction(id, p, l.r) {
+		return false, fmt.Errorf("%w: range %s, transactional id %q, producer %d, epoch %d", vtop.ErrNotInTransaction,
+			st.RangeName(l.r), id, p.ID, p.Epoch)
+	}
+	// This includes the markers that writeDue has written. If the log has evicted the producer since, it has forgotten
+	// them, and the next leader would write them again inside the span that this batch opens.
+	for _, due := range st.DueMarkersOf(l.r, p.ID) {
+		marked = l.writeMarker(w, due) || marked
+	}
+	// An implicit transaction has its own epoch, so the log cannot have forgotten an earlier batch of it.
+	if t, _ := st.Transaction(id); t.Open.Implicit && b.BaseSequence() != 0 && !w.HasBatch(p.ID, p.Epoch) {
+		return marked, fmt.Errorf("producer %d begins epoch %d with sequence %d, want 0: %w", p.ID, p.Epoch,
+			b.BaseSequence(), vtop.ErrOutOfOrderSequence)
+	}
+	return marked, nil
+}
+
+// AddRanges adds ranges to the transaction of a producer that does not ask for that itself (KIP-890), and returns once
+// this node has applied the change. The error is an *fsm.Refusal, or the outcome is unknown.
+func (e *Engine) AddRanges(ctx context.Context, add fsm.RangeAddition) error {
+	out, err := e.propose(ctx, &fsm.AddRanges{Items: []fsm.RangeAddition{add}, At: e.cfg.Now().UnixMilli()})
+	for _, item := range out.Items {
+		err = errors.Join(err, item.Err())
+	}
+	return err
+}
+
+// StableOffset is like EndOffset, but returns the last stable offset.
+func (e *Engine) StableOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error) {
+	ld, at, err := e.end(r, clientEpoch)
+	if err == nil {
+		at.Offset = lastStable(at.Offset, ld.log.Stable(), ld.log.Start())
+	}
+	return at, err
+}
+
+// lastStable returns the last stable offset that clients see. Load high before stable, so that stable accounts for
+// every batch below high. DeleteRecords may have moved the log start into an open span.
+func lastStable(high, stable, start vtop.Offset) vtop.Offset { return min(high, max(stable, start)) }
