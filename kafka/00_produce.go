@@ -15,6 +15,7 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/audit"
+	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/topicconfig"
 )
@@ -42,7 +43,9 @@ import (
 //     returns NOT_LEADER_OR_FOLLOWER.
 //   - A sequence number or producer epoch error is returned only if this node still led the range after the request
 //     arrived (Node.Confirm). Otherwise the client gets NOT_LEADER_OR_FOLLOWER.
-//   - A request with a transactional id is rejected.
+//   - A transactional batch waits for a majority whatever acks says, and its range must be part of the open
+//     transaction of the request's transactional id. From v12 the request adds it (produce_transaction.go). A fenced
+//     producer gets INVALID_PRODUCER_EPOCH. Control batches are rejected.
 
 // produceCall is the state of one Produce request, from admission to response.
 type produceCall struct {
@@ -124,6 +127,12 @@ func (part *producePart) finish(result vtop.AppendResult) {
 	}
 }
 
+// reopen discards the result of a part that was not admitted, so that it can be tried again.
+func (part *producePart) reopen() {
+	part.call.pending.Add(1)
+	part.state.Store(partWaiting)
+}
+
 func (part *producePart) fail(err error) {
 	part.finish(vtop.AppendResult{Base: -1, LogStart: -1, Err: err})
 }
@@ -167,13 +176,14 @@ func (c *conn) admitProduce(f *frame) error {
 	case req.Acks < -1 || req.Acks > 1:
 		a.refuse = refusef(kerr.InvalidRequiredAcks, "invalid required acks: acks=%d: must be 0, 1 or -1", req.Acks)
 	case req.TransactionID != nil:
-		a.refuse = cmp.Or(f.authorize(acl.TransactionalID, *req.TransactionID), errTransactional)
+		a.refuse = cmp.Or(a.beginTransactional(*req.TransactionID), unready, overQuota)
 	default:
 		a.refuse = cmp.Or(unready, overQuota)
 	}
 	for i := range req.Topics {
 		a.topic(p, &req.Topics[i])
 	}
+	a.finishTransactional()
 	f.release()
 	req.Topics = nil // they point into the buffer that was just released
 	return nil
@@ -181,9 +191,6 @@ func (c *conn) admitProduce(f *frame) error {
 
 // exposeAdmission lets other clients recall the memory of a request whose batches take long to decompress.
 func (c *conn) exposeAdmission() { c.admitting.memory.expose(c.evict) }
-
-var errTransactional = refuse(kerr.TransactionalIDAuthorizationFailed,
-	"transactions are not supported: leave transactional.id unset")
 
 // admission is the state shared by all parts of one Produce request.
 type admission struct {
@@ -197,6 +204,8 @@ type admission struct {
 	refuse         error // if set, every part fails with this error
 	caughtUp       bool  // catchUp was called
 	catchUpErr     error // the Raft leader did not answer
+	// txn is set if the request has a transactional id.
+	txn *transactionalWrite
 }
 
 // catchUp brings the applied state up to date. It is called at most once for a request.
@@ -245,7 +254,7 @@ func (a *admission) find(ref topicRef, parts []kmsg.ProduceRequestTopicPartition
 	return topic, nil
 }
 
-// part validates one batch and admits it. After a temporary error it waits and retries.
+// part validates one batch and admits it.
 func (a *admission) part(part *producePart, r vtop.Range, records []byte, config map[string]string) {
 	part.r = r
 	node, rules := a.conn.server.node, topicconfig.ParseProduce(config)
@@ -262,19 +271,31 @@ func (a *admission) part(part *producePart, r vtop.Range, records []byte, config
 	if rules.AppendTime {
 		part.appended = now
 	}
-	for {
-		node.Append(a.conn.ctx, r, -1, b, a.acks, part.done)
+	if b.IsTransactional() {
+		a.transactionalPart(part, b)
+	} else {
+		_ = a.admit(part, b) // the part has the result
+	}
+}
+
+// admit passes a valid batch to the node. After a temporary error it waits and retries. If the batch is refused, admit
+// returns the error that is also the part's result.
+func (a *admission) admit(part *producePart, b batch.Batch) error {
+	for r := part.r; ; part.reopen() {
+		if b.IsTransactional() {
+			a.txn.node.AppendTransactional(r, a.txn.id, b, part.done)
+		} else {
+			a.conn.server.node.Append(a.conn.ctx, r, -1, b, a.acks, part.done)
+		}
 		if part.state.Load() != partDone || part.result.Err == nil || part.result.Base >= 0 {
-			return
+			return nil
 		}
 		// The batch was not admitted; otherwise the result would have a base offset. Only this goroutine uses the
 		// result until the request is queued.
 		if !a.waitFor(r, part.result.Err) {
 			part.result.Err = a.confirmed(r, part.result.Err)
-			return
+			return part.result.Err
 		}
-		part.call.pending.Add(1)
-		part.state.Store(partWaiting)
 	}
 }
 

@@ -45,7 +45,8 @@ import (
 //   - From v11, a client that names its rack reads from a replica in that rack (fetch_rack.go).
 //   - Every pass over the ranges authorizes them again. A request that waits gets no record that arrives after the
 //     client has lost its permission, and fails within recheckACLs.
-//   - vtop has no transactions. The last stable offset is the high watermark, and no aborted transactions are listed.
+//   - With read_committed, the batches end at the last stable offset. The response lists the aborted transactions that
+//     overlap them, sorted by their first offsets, and the client drops those records.
 
 // fetch is the state of one Fetch request in progress.
 type fetch struct {
@@ -293,6 +294,7 @@ func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *km
 		AtLeastOne:       w.bytes == 0,
 		ClientEpoch:      vtop.Epoch(p.CurrentLeaderEpoch), // -1 before v9
 		LastFetchedEpoch: vtop.Epoch(p.LastFetchedEpoch),   // -1 before v12
+		Committed:        e.committed,
 	}
 	if w.read[r] || w.small && w.behind {
 		spec.MaxBytes, spec.AtLeastOne = 0, false
@@ -317,7 +319,7 @@ func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *km
 	if n > 0 && batch.Batch(e.b[e.records:]).Count() == 0 {
 		w.gapBytes += n // readPastGaps returns such a batch only alone
 	}
-	w.noteAvailable(r, spec.Offset, e.b[e.records:], result.HighWatermark)
+	w.noteAvailable(r, spec.Offset, e.b[e.records:], visibleEnd(spec, result))
 	w.final = w.final || result.Diverging != nil || referred != nil
 	if referred != nil {
 		e.refer(int32(referred.Broker))
@@ -326,13 +328,23 @@ func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *km
 	if spec.Offset > result.HighWatermark && result.Diverging == nil {
 		result.HighWatermark = -1 // this leader is new, and the client may have seen a higher value (I7)
 	}
+	e.abort(result.Aborted)
 	e.close(0, result.HighWatermark, result.LogStart, fetchTail{diverging: result.Diverging})
+	e.lastStable(result.LastStable())
 	if n > 0 {
 		w.reads = append(w.reads, rangeRead{r: r, from: spec.Offset, at: e.records, bytes: n})
 	}
 }
 
-// noteAvailable compares the batches that were read from an offset with the high watermark.
+// visibleEnd returns the offset below which a consumer gets records, or -1 if it is not known.
+func visibleEnd(spec vtop.FetchSpec, result vtop.FetchResult) vtop.Offset {
+	if spec.Committed {
+		return result.LastStable()
+	}
+	return result.HighWatermark
+}
+
+// noteAvailable compares the batches that were read from an offset with visibleEnd.
 func (w *fetch) noteAvailable(r vtop.Range, from vtop.Offset, batches []byte, high vtop.Offset) {
 	if from >= high && len(batches) == 0 || w.read[r] {
 		return

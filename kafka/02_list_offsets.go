@@ -17,8 +17,8 @@ import (
 // ListOffsets: v0-10
 //
 //   - An ordinary timestamp returns the first record that is not older than it.
-//   - -1 returns the high watermark, also for read_committed, because vtop has no transactions. -2 returns the log
-//     start. -3 (v7) returns the record with the greatest timestamp.
+//   - -1 returns the high watermark. -2 returns the log start. -3 (v7) returns the record with the greatest timestamp.
+//   - With read_committed (v2), -1 returns the last stable offset, and a search finds no record at or above it.
 //   - vtop has no tiered storage, so -4 (v8, earliest local) returns the log start and -5 (v9, latest tiered) returns
 //     -1.
 //   - Any other special timestamp, or one that is too new for the request's version, gets UNSUPPORTED_VERSION.
@@ -53,7 +53,7 @@ func runListOffsets(c *call, req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffset
 			case err != nil:
 				rp.ErrorCode = c.readCode(err)
 			default:
-				c.listOffset(&rp, r, p, confirmed[r])
+				c.listOffset(&rp, r, p, req.IsolationLevel == 1, confirmed[r])
 			}
 			rt.Partitions = append(rt.Partitions, rp)
 		}
@@ -167,14 +167,32 @@ func hasTimestamp(version int16, timestamp int64) bool {
 	return timestamp >= 0 && version >= 1
 }
 
+// visibleOffset returns the high watermark, or the last stable offset if committed is set.
+func (c *call) visibleOffset(r vtop.Range, epoch vtop.Epoch, committed bool) (vtop.EpochOffset, error) {
+	if node := c.server.transactionalData; node != nil && committed && !isOffsetsRange(r) {
+		return node.StableOffset(r, epoch)
+	}
+	return c.node.EndOffset(r, epoch)
+}
+
+// visibleTime is like Node.OffsetForTime, but finds no record at or above visibleOffset.
+func (c *call) visibleTime(r vtop.Range, epoch vtop.Epoch, ts int64, committed bool) (vtop.TimeOffset, bool, error) {
+	at, found, err := c.node.OffsetForTime(r, epoch, ts)
+	if !found || !committed || err != nil {
+		return at, found, err
+	}
+	end, err := c.visibleOffset(r, epoch, committed)
+	return at, at.Offset < end.Offset, err
+}
+
 func (c *call) listOffset(rp *kmsg.ListOffsetsResponseTopicPartition, r vtop.Range,
-	p *kmsg.ListOffsetsRequestTopicPartition, confirmed error) {
+	p *kmsg.ListOffsetsRequestTopicPartition, committed bool, confirmed error) {
 	epoch, version := vtop.Epoch(p.CurrentLeaderEpoch), c.frame.version // the epoch is -1 before v4
 	var at vtop.EpochOffset
 	var err error
 	switch p.Timestamp {
 	case latestTimestamp:
-		at, err = c.node.EndOffset(r, epoch)
+		at, err = c.visibleOffset(r, epoch, committed)
 	case earliestTimestamp, earliestLocalTimestamp:
 		at, err = c.node.StartOffset(r, epoch)
 	case latestTieredTimestamp:
@@ -183,7 +201,7 @@ func (c *call) listOffset(rp *kmsg.ListOffsetsResponseTopicPartition, r vtop.Ran
 	default:
 		var found vtop.TimeOffset
 		var ok bool
-		if found, ok, err = c.node.OffsetForTime(r, epoch, p.Timestamp); err == nil && ok {
+		if found, ok, err = c.visibleTime(r, epoch, p.Timestamp, committed); err == nil && ok {
 			rp.Timestamp, at = found.Timestamp, vtop.EpochOffset{Epoch: found.Epoch, Offset: found.Offset}
 		} else {
 			at = vtop.EpochOffset{Epoch: -1, Offset: -1}

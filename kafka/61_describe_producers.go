@@ -11,9 +11,10 @@ import (
 
 // DescribeProducers: v0
 //
-//   - Returns the idempotent producers that the leader of each range knows, most recent first, up to maxProducers per
-//     response. Producers expire by age, so a stopped one stays listed for a while.
-//   - vtop has no transactions, so the coordinator epoch and the transaction start offset are -1.
+//   - Returns the idempotent producers that the leader of each range knows, up to maxProducers per response: first
+//     those with an open transaction, then the most recent. Producers expire by age, so a stopped one stays listed for
+//     a while.
+//   - The coordinator epoch is the number of the producer's last transaction that has ended in the range, or -1.
 //   - The timestamp is the greatest that the range had seen when the producer's last batch arrived.
 //   - As in Fetch, a node that is not the leader returns NOT_LEADER_OR_FOLLOWER.
 
@@ -59,6 +60,12 @@ func activeProducers(found []cluster.Producer) []kmsg.DescribeProducersResponseT
 		ap := kmsg.NewDescribeProducersResponseTopicPartitionActiveProducer()
 		ap.ProducerID, ap.ProducerEpoch, ap.LastSequence, ap.LastTimestamp = p.ID, int32(p.Epoch), p.LastSequence, p.Clock
 		ap.CoordinatorEpoch, ap.CurrentTxnStartOffset = -1, -1
+		if p.Marked {
+			ap.CoordinatorEpoch = p.MarkerNumber
+		}
+		if p.Open {
+			ap.CurrentTxnStartOffset = int64(p.First)
+		}
 		out = append(out, ap)
 	}
 	return out

@@ -15,7 +15,7 @@ import (
 //	throttle int32, [v7: error int16, session int32], topics
 //	  topic: name or [v13: id], partitions, [tags]
 //	    partition: index int32, error int16, high watermark int64, last stable int64, [v5: log start int64],
-//	               aborted: null or empty array, [v11: preferred replica int32], records: length and bytes,
+//	               aborted: null or an array, [v11: preferred replica int32], records: length and bytes,
 //	               [tags: diverging epoch, leader]
 //	[tags: addresses of the leaders named]
 //
@@ -26,6 +26,7 @@ type fetchEncoder struct {
 	committed bool
 
 	head    int // where the open partition begins
+	aborted int // where its list of aborted transactions begins
 	records int // where its records begin
 }
 
@@ -64,7 +65,8 @@ func (e *fetchEncoder) open(index int32) {
 	if e.version >= 5 {
 		e.int64(-1) // log start
 	}
-	switch { // aborted transactions
+	e.aborted = len(e.b)
+	switch {
 	case e.committed:
 		e.arrayLen(0)
 	case e.flexible:
@@ -90,6 +92,31 @@ func (e *fetchEncoder) refer(broker int32) {
 		length = lengthGuess
 	}
 	binary.BigEndian.PutUint32(e.b[e.records-length-4:], uint32(broker))
+}
+
+// abort lists aborted transactions in the open partition, which moves its records. It requires read_committed.
+func (e *fetchEncoder) abort(spans []vtop.AbortedSpan) {
+	if len(spans) == 0 {
+		return
+	}
+	list := encoder{version: e.version, flexible: e.flexible}
+	list.arrayLen(0)
+	empty := len(list.b)
+	list.b = slices.Grow(list.b[:0], 5+17*len(spans))
+	list.arrayLen(len(spans))
+	for _, span := range spans {
+		list.int64(span.ProducerID)
+		list.int64(int64(span.First))
+		list.noTags()
+	}
+	e.b = slices.Replace(e.b, e.aborted, e.aborted+empty, list.b...)
+	e.records += len(list.b) - empty
+}
+
+// lastStable corrects the last stable offset of the partition that was just closed. close sets it to the high
+// watermark.
+func (e *fetchEncoder) lastStable(o vtop.Offset) {
+	binary.BigEndian.PutUint64(e.b[e.head+14:], uint64(o))
 }
 
 // fetchTail holds the optional tagged fields of a partition.

@@ -14,7 +14,7 @@ type rangeReader func(spec vtop.FetchSpec, dst []byte) (vtop.FetchResult, error)
 // have none. Several clients stall on such batches: kafka-go cannot parse two empty ones in a row, and kafkajs does not
 // move past a response without records.
 //
-// If no record is left below the high watermark, the result is one batch that ends there, so that the client's position
+// If no record is left below visibleEnd, the result is one batch that ends there, so that the client's position
 // still reaches the end.
 func readPastGaps(spec vtop.FetchSpec, dst []byte, read rangeReader) (vtop.FetchResult, error) {
 	for {
@@ -26,7 +26,7 @@ func readPastGaps(spec vtop.FetchSpec, dst []byte, read rangeReader) (vtop.Fetch
 		if result.Dst = result.Dst[:len(dst)+size]; size > 0 {
 			return result, nil
 		}
-		if result.HighWatermark >= 0 && last.LastOffset()+1 >= result.HighWatermark {
+		if end := visibleEnd(spec, result); end >= 0 && last.LastOffset()+1 >= end {
 			if last.Count() == 0 {
 				return readFinalGap(spec, result, last, read)
 			}
@@ -59,7 +59,7 @@ func readFinalGap(spec vtop.FetchSpec, result vtop.FetchResult, gap batch.Batch,
 		}
 		b := batch.Batch(before.Dst[len(dst):])
 		b = b[:b.Size()]
-		if last-b.BaseOffset() >= batch.MaxOffsets {
+		if last-b.BaseOffset() >= batch.MaxOffsets || b.IsTransactional() { // a marker is never stretched
 			break
 		}
 		if b.Count() == 0 {

@@ -147,7 +147,8 @@ type Operations interface {
 	MetadataMembers() []cluster.MetadataMember
 	// LogDir describes this node's data directory and the replicas in it.
 	LogDir() cluster.LogDir
-	// Producers lists up to limit idempotent producers of the local replica, most recent first.
+	// Producers lists up to limit idempotent producers of the local replica: those with an open transaction, and
+	// then the most recent.
 	Producers(r vtop.Range, limit int) ([]cluster.Producer, error)
 
 	// AlterClientQuotas changes quotas. It returns one result for each change.

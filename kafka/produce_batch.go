@@ -82,7 +82,11 @@ func singleBatch(records []byte, version int16, limit int) (batch.Batch, error) 
 	case len(b) > limit:
 		return nil, fmt.Errorf("%w: it has %d bytes, at most %d are allowed", vtop.ErrBatchTooLarge, len(b), limit)
 	}
-	if err := b.Check(); err != nil {
+	check := batch.Batch.Check
+	if b.IsTransactional() && !b.IsControl() {
+		check = batch.Batch.CheckUncompacted
+	}
+	if err := check(b); err != nil {
 		if b.ComputeCRC() == b.CRC() { // the batch has arrived as the producer made it
 			err = refuse(kerr.InvalidRecord, err.Error()) // clients would retry CORRUPT_MESSAGE
 		}

@@ -27,14 +27,15 @@ type Server struct {
 	// Set once.
 	cfg  Config
 	node Node
-	// levels and transactions are nil if the Node is none.
-	levels       levelRaiser
-	transactions transactionNode
-	log          hclog.Logger
-	audit        *audit.Trail
-	metrics      *serverMetrics
-	topics       *topicMetrics
-	apis         []api // apiTable. A handler that used that name would cause an initialization cycle.
+	// levels, transactions and transactionalData are nil if the Node is none.
+	levels            levelRaiser
+	transactions      transactionNode
+	transactionalData transactionalData
+	log               hclog.Logger
+	audit             *audit.Trail
+	metrics           *serverMetrics
+	topics            *topicMetrics
+	apis              []api // apiTable. A handler that used that name would cause an initialization cycle.
 
 	pool      bufferPool
 	calls     sync.Pool // of *produceCall
@@ -78,6 +79,7 @@ func New(cfg Config, node Node, reg prometheus.Registerer, log hclog.Logger) (*S
 	}
 	s.levels, _ = node.(levelRaiser)
 	s.transactions, _ = node.(transactionNode)
+	s.transactionalData, _ = node.(transactionalData)
 	if s.audit == nil {
 		s.audit = audit.New(log)
 	}

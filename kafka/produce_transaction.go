@@ -1,0 +1,146 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/acl"
+	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/fsm"
+	levels "github.com/vtop-log/vtop/internal/feature"
+)
+
+// transactionalData is the part of a Node that writes and reads transactions; replica.Engine documents it. A Node
+// without it refuses transactional producers.
+type transactionalData interface {
+	AppendTransactional(r vtop.Range, id string, b batch.Batch, done func(vtop.AppendResult))
+	AddRanges(ctx context.Context, add fsm.RangeAddition) error
+	StableOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error)
+}
+
+const (
+	// abortableVersion is the first version of Produce whose clients know TRANSACTION_ABORTABLE.
+	abortableVersion = 11
+	// implicitVersion is the first version of Produce that adds its ranges to the transaction (KIP-890).
+	implicitVersion = 12
+)
+
+// transactionalWrite is the state of a Produce request with a transactional id.
+type transactionalWrite struct {
+	node transactionalData
+	id   string
+	// producer is that of the first transactional batch.
+	producer *fsm.Producer
+	// outside has the batches whose range was not part of the transaction in this node's state.
+	outside []outsideBatch
+}
+
+type outsideBatch struct {
+	part  *producePart
+	batch batch.Batch
+}
+
+// beginTransactional checks that the client may use a transactional id.
+func (a *admission) beginTransactional(id string) error {
+	if err := a.frame.authorize(acl.TransactionalID, id); err != nil {
+		return err
+	}
+	node := a.conn.server.transactionalData
+	if node == nil {
+		return refuse(kerr.TransactionalIDAuthorizationFailed, errNoTransactions.Error())
+	}
+	if !levels.Enabled(levels.Transactions, a.state.Cluster().Level) {
+		if a.catchUp(); a.catchUpErr != nil {
+			return a.catchUpErr
+		}
+		if err := levels.Require(levels.Transactions, a.state.Cluster().Level, "a transactional producer"); err != nil {
+			return refuse(kerr.TransactionalIDAuthorizationFailed, err.Error())
+		}
+	}
+	a.txn = &transactionalWrite{node: node, id: id}
+	return nil
+}
+
+// transactionalPart admits a transactional batch, or leaves it to finishTransactional.
+func (a *admission) transactionalPart(part *producePart, b batch.Batch) {
+	t, p := a.txn, fsm.Producer{ID: b.ProducerID(), Epoch: b.ProducerEpoch()}
+	if t == nil {
+		part.fail(refuse(kerr.TransactionalIDAuthorizationFailed, "the batch is transactional, but the request has no "+
+			"transactional id"))
+		return
+	}
+	if t.producer = cmp.Or(t.producer, &p); *t.producer != p {
+		part.fail(refusef(kerr.InvalidProducerIDMapping, "the request has batches of producer %d with epoch %d and of "+
+			"producer %d with epoch %d: a transaction has one", t.producer.ID, t.producer.Epoch, p.ID, p.Epoch))
+		return
+	}
+	if errors.Is(a.admit(part, b), vtop.ErrNotInTransaction) {
+		part.reopen()
+		t.outside = append(t.outside, outsideBatch{part, b})
+	}
+}
+
+// finishTransactional admits the batches that were outside of the transaction, after one Raft round for all of them.
+// Clients treat a refusal as fatal or abort the transaction, so it never comes from a state that may be behind.
+func (a *admission) finishTransactional() {
+	if a.txn == nil || len(a.txn.outside) == 0 {
+		return
+	}
+	err := a.joinTransaction()
+	for _, o := range a.txn.outside {
+		if err != nil {
+			o.part.fail(err)
+		} else if errors.Is(a.admit(o.part, o.batch), vtop.ErrNotInTransaction) {
+			o.part.result.Err = a.whyOutside(o.part.result.Err)
+		}
+	}
+}
+
+// joinTransaction adds the ranges to the transaction, or catches up if the client has done that itself.
+func (a *admission) joinTransaction() error {
+	t := a.txn
+	if a.frame.version < implicitVersion || t.id == "" || len(t.id) > fsm.MaxTransactionalID { // no such id exists
+		if !a.caughtUp {
+			a.catchUp()
+		}
+		return transactionError(a.catchUpErr)
+	}
+	add := fsm.RangeAddition{ID: t.id, Producer: *t.producer}
+	for _, o := range t.outside {
+		add.Ranges = append(add.Ranges, o.part.r)
+	}
+	ctx, cancel := context.WithDeadline(a.conn.ctx, a.roomBy)
+	defer cancel()
+	return transactionError(t.node.AddRanges(ctx, add))
+}
+
+// whyOutside returns the error for a batch that is not part of a transaction in an up-to-date state.
+func (a *admission) whyOutside(err error) error {
+	if refused := a.conn.server.node.State().CheckProducer(a.txn.id, *a.txn.producer); refused != nil {
+		return transactionError(refused)
+	}
+	if a.frame.version >= abortableVersion {
+		return refuse(kerr.TransactionAbortable, err.Error())
+	}
+	return err
+}
+
+// transactionError returns the error of Produce for one of the metadata, or nil for nil. No batch was appended, so
+// after any temporary error the client may simply retry.
+func transactionError(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, refusal(fsm.CodeProducerFenced)):
+		return refuse(kerr.InvalidProducerEpoch, err.Error())
+	case errors.Is(err, refusal(fsm.CodeUnknownProducer)):
+		return refuse(kerr.InvalidProducerIDMapping, err.Error())
+	case errors.Is(err, refusal(fsm.CodeLimit)), errors.Is(err, refusal(fsm.CodeInvalid)):
+		return refuse(kerr.TransactionAbortable, err.Error())
+	}
+	return refuse(kerr.NotEnoughReplicas, "cannot verify the transaction: "+err.Error())
+}
