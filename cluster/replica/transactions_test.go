@@ -375,6 +375,51 @@ func TestTransactions_OrphanedSpanIsAborted(t *testing.T) {
 	}
 }
 
+// A recovery of the range loses an abort marker that was no longer due. The producer opens its next transaction with
+// the same epoch before a leader starts. The commit of that transaction must not include the aborted span.
+func TestTransactions_RecoveryLosesAMarker(t *testing.T) {
+	c, r, a, b := txnCluster(t)
+	x := c.txnClient("x", false)
+	c.lead("b", r)
+	x.write(b, "x=aborted")
+	c.awaitSame("b", r)
+	c.stallFollower("b", "a")
+	x.abort()
+	c.awaitNoDueMarker("b")
+	c.kill("b")
+	c.kill("c")
+	rg := c.rangeOf(r)
+	kept, _ := rg.On("a")
+	c.mustPropose(&fsm.RecoverRange{Range: r, Keep: kept.ID, Config: rg.ConfigVersion, Epoch: rg.LastEpoch, From: 1, To: 2,
+		Reason: "test"})
+	x.add()
+	c.lead("a", r)
+	x.write(a, "x=committed")
+	x.commit()
+	c.wantCommitted(a.fetchLeader, 4, "x=committed")
+}
+
+// Transactions cost an append or a read_committed fetch without them no allocation.
+func TestTransactions_NoAllocationsWithoutThem(t *testing.T) {
+	c := newCluster(t, 1, 1)
+	r, a, b := c.r(0), c.nodes["a"], plain("x")
+	c.lead("a", r)
+	a.mustProduce(r, "x")
+	ctx, done, dst := t.Context(), func(vtop.AppendResult) {}, make([]byte, 0, 1<<20)
+	fetch := func(committed bool) float64 {
+		return testing.AllocsPerRun(100, func() {
+			_, _ = a.engine.Fetch(r, vtop.FetchSpec{MaxBytes: 100, ClientEpoch: -1, LastFetchedEpoch: -1,
+				Committed: committed}, dst)
+		})
+	}
+	if committed, uncommitted := fetch(true), fetch(false); committed > uncommitted {
+		t.Errorf("%v allocations with read_committed, %v without", committed, uncommitted)
+	}
+	if n := testing.AllocsPerRun(5000, func() { a.engine.Append(ctx, r, vtop.AnyEpoch, b, 0, done) }); n >= 1 {
+		t.Errorf("%v allocations for an append", n)
+	}
+}
+
 func (c *cluster) sealTail(leader *node) {
 	c.t.Helper()
 	if _, err := leader.engine.Source.SealTail(waiting(c.t), transport.Caller{}, c.sealRequest(c.r(0))); err != nil {
