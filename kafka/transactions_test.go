@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/cluster/group"
 	"github.com/vtop-log/vtop/fsm"
 )
 
@@ -38,8 +39,10 @@ func startRealNode(t *testing.T) *realNode {
 	peer.Close()
 	gossip.Close()
 	log := hclog.New(&hclog.LoggerOptions{Level: hclog.Error, Output: testWriter{t}})
+	limits := group.DefaultLimits()
+	limits.InitialDelay = 0
 	node, err := cluster.Start(cluster.Config{Name: "n1", DataDir: t.TempDir(), PeerBind: at.Peer, GossipBind: at.Gossip,
-		Advertise: at, BootstrapExpect: 1, DiskReserve: 1 << 20, DiskStallLimit: hangTimeout, Log: log})
+		Advertise: at, BootstrapExpect: 1, DiskReserve: 1 << 20, DiskStallLimit: hangTimeout, Groups: limits, Log: log})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,115 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kversion"
+)
+
+// clientRun has the settings of a client library. Its topics are name and name+"-out".
+type clientRun struct {
+	t    *testing.T
+	ctx  context.Context
+	name string
+	opts []kgo.Opt
+}
+
+func (r clientRun) must(err error) {
+	r.t.Helper()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func (r clientRun) client(opts ...kgo.Opt) *kgo.Client {
+	cl, err := kgo.NewClient(append(opts, r.opts...)...)
+	r.must(err)
+	r.t.Cleanup(cl.Close)
+	return cl
+}
+
+// write begins a transaction with one record.
+func (r clientRun) write(cl *kgo.Client, value string) {
+	r.t.Helper()
+	r.must(cl.BeginTransaction())
+	r.must(cl.ProduceSync(r.ctx, &kgo.Record{Topic: r.name, Value: []byte(value)}).FirstErr())
+}
+
+// expectCommitted reads a topic up to the last expected record.
+func (r clientRun) expectCommitted(topic string, want ...string) {
+	r.t.Helper()
+	cl := r.client(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	var got []string
+	for !slices.Contains(got, want[len(want)-1]) {
+		fetches := cl.PollFetches(r.ctx)
+		r.must(fetches.Err())
+		fetches.EachRecord(func(record *kgo.Record) { got = append(got, string(record.Value)) })
+	}
+	if !slices.Equal(got, want) {
+		r.t.Errorf("read %q from %s, want %q", got, topic, want)
+	}
+}
+
+func (r clientRun) commitAbortAndFence() {
+	old := r.client(kgo.TransactionalID(r.name))
+	for _, value := range []string{"a", "aborted", "b"} {
+		r.write(old, value)
+		r.must(old.EndTransaction(r.ctx, value != "aborted"))
+	}
+	r.write(old, "fenced")
+	next := r.client(kgo.TransactionalID(r.name))
+	r.write(next, "c")
+	if err := old.EndTransaction(r.ctx, kgo.TryCommit); !errors.Is(err, kerr.ProducerFenced) {
+		r.t.Errorf("the commit of a fenced producer: %v", err)
+	}
+	r.must(next.EndTransaction(r.ctx, kgo.TryCommit))
+	r.expectCommitted(r.name, "a", "b", "c")
+}
+
+// copyOne copies the group's next record in a transaction of a new process.
+func (r clientRun) copyOne(end kgo.TransactionEndTry) {
+	session, err := kgo.NewGroupTransactSession(append([]kgo.Opt{kgo.TransactionalID(r.name), kgo.ConsumerGroup(r.name),
+		kgo.ConsumeTopics(r.name), kgo.FetchIsolationLevel(kgo.ReadCommitted())}, r.opts...)...)
+	r.must(err)
+	defer session.Close()
+	fetches := session.PollRecords(r.ctx, 1)
+	r.must(fetches.Err())
+	r.must(session.Begin())
+	r.must(session.ProduceSync(r.ctx, &kgo.Record{Topic: r.name + "-out", Value: fetches.Records()[0].Value}).FirstErr())
+	if committed, err := session.End(r.ctx, end); err != nil || committed != bool(end) {
+		r.t.Fatalf("committed: %t, want %t: %v", committed, end, err)
+	}
+}
+
+func TestTransactions_WithAClientLibrary(t *testing.T) {
+	n := startRealNode(t)
+	// By default, the library sends a newer ApiVersions than is served, and so gets the features only on a later
+	// connection. It changes to the second generation after its first transaction.
+	for name, versions := range map[string]*kversion.Versions{
+		"first": kversion.V3_0_0(), "second": kversion.V4_1_0(), "default": kversion.Stable(),
+	} {
+		t.Run(name, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), hangTimeout)
+			defer cancel()
+			r := clientRun{t, ctx, name, []kgo.Opt{kgo.SeedBrokers(n.addr), kgo.MaxVersions(versions)}}
+			for _, topic := range []string{name, name + "-out"} {
+				_, err := n.CreateTopic(ctx, topic, 1, 1, nil)
+				r.must(err)
+			}
+			r.commitAbortAndFence()
+			txn, _ := n.State().Transaction(name)
+			if raised := txn.Last.Next != txn.Last.Producer; name != "default" && raised != (name == "second") {
+				t.Errorf("the ending %+v is not of the %s generation", txn.Last, name)
+			}
+			for _, end := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort, kgo.TryCommit, kgo.TryCommit} {
+				r.copyOne(end)
+			}
+			r.expectCommitted(name+"-out", "a", "b", "c")
+		})
+	}
+}
