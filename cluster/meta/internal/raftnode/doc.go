@@ -7,7 +7,7 @@
 //  3. On slow disks, each election ends the one before it. The timeout grows while elections fail (electiontimeout.go).
 //  4. The pause after a failed append grows to ten seconds, and nothing ends it. The failure is reported only when the
 //     server is back (unreachable.go).
-//  5. An idle leader sends its commit index every 10 ms. These messages are delayed (idlelog.go).
+//  5. A leader sends its commit index every millisecond. Those that repeat it are delayed (idlelog.go).
 //  6. The log after a snapshot is limited in entries. It is also limited in bytes (BoundTrailing in snapshot.go).
 //  7. Raft panics if it can't store its term or vote. The write waits for disk space instead (stablestore.go).
 //  8. A server whose port is blocked knows no leader. It asks the voters (findleader.go).

@@ -9,48 +9,64 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-const (
-	// idleAfter is the time without a new entry after which the Raft log counts as idle.
-	idleAfter = time.Second
-	// idleDelay is the longest delay of an empty append.
-	idleDelay = 600 * time.Millisecond
-)
+// idleDelay is the longest delay of an empty append.
+const idleDelay = 600 * time.Millisecond
 
-// idleLog is Raft's log store. It slows down the empty appends of an idle leader.
+// idleLog is Raft's log store. It holds back the empty appends that tell a follower nothing new.
 //
-// hashicorp/raft sends its commit index to each follower every commitTimeout, even if it has not changed. A longer
-// timeout would make followers apply every entry later. So these messages are delayed only while the log is idle, and
-// the next entry ends the delay. To Raft, this looks like a slow network. Heartbeats are never delayed.
+// hashicorp/raft sends its commit index to each follower every commitTimeout, even if it has not changed. That timeout
+// is short, because it is also the time that a follower waits to apply an entry. So once a follower knows that the
+// complete log is committed, the next message waits for the next entry. To Raft, this looks like a slow network.
+// Heartbeats are never delayed.
 type idleLog struct {
 	raft.LogStore
 
-	mu        sync.Mutex
-	lastWrite time.Time
+	mu sync.Mutex
+	// last is the index of the last entry whose write has begun.
+	last      uint64
 	nextWrite chan struct{} // closed when the next write begins
+	// informed has the followers that know that all entries up to last are committed, with the term in which they
+	// have confirmed it.
+	informed map[raft.ServerID]uint64
 }
 
 func newIdleLog(log raft.LogStore) *idleLog {
-	return &idleLog{LogStore: log, nextWrite: make(chan struct{})}
+	return &idleLog{LogStore: log, nextWrite: make(chan struct{}), informed: map[raft.ServerID]uint64{}}
 }
 
 // StoreLogs implements raft.LogStore. It releases delayed messages first, so that they travel during the write.
 func (l *idleLog) StoreLogs(entries []*raft.Log) error {
-	l.mu.Lock()
-	close(l.nextWrite)
-	l.lastWrite, l.nextWrite = time.Now(), make(chan struct{})
-	l.mu.Unlock()
+	if len(entries) > 0 {
+		l.mu.Lock()
+		close(l.nextWrite)
+		l.last, l.nextWrite = entries[len(entries)-1].Index, make(chan struct{})
+		clear(l.informed)
+		l.mu.Unlock()
+	}
 	return l.LogStore.StoreLogs(entries)
 }
 
-// delay blocks until the request should be sent, or until stop is closed.
-func (l *idleLog) delay(req *raft.AppendEntriesRequest, stop <-chan struct{}) {
-	if isHeartbeat(req) || len(req.Entries) > 0 || req.LeaderCommitIndex < req.PrevLogEntry {
-		return
-	}
+// commitsAll reports whether req says only that the complete log is committed. The caller holds mu.
+func (l *idleLog) commitsAll(req *raft.AppendEntriesRequest) bool {
+	return !isHeartbeat(req) && len(req.Entries) == 0 && req.PrevLogEntry == l.last && req.LeaderCommitIndex == l.last
+}
+
+// accepted records that a follower has accepted a request.
+func (l *idleLog) accepted(id raft.ServerID, req *raft.AppendEntriesRequest) {
 	l.mu.Lock()
-	idle, nextWrite := time.Since(l.lastWrite) >= idleAfter, l.nextWrite
+	defer l.mu.Unlock()
+	if l.commitsAll(req) {
+		l.informed[id] = req.Term
+	}
+}
+
+// delay blocks until the request should be sent, or until stop is closed.
+func (l *idleLog) delay(id raft.ServerID, req *raft.AppendEntriesRequest, stop <-chan struct{}) {
+	l.mu.Lock()
+	term, informed := l.informed[id]
+	repeat, nextWrite := informed && term == req.Term && l.commitsAll(req), l.nextWrite
 	l.mu.Unlock()
-	if !idle {
+	if !repeat {
 		return
 	}
 	select {

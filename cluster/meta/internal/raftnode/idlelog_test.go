@@ -10,28 +10,35 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-func TestIdleLog_DelaysOnlyEmptyAppendsOfAnIdleLeader(t *testing.T) {
+func TestIdleLog_DelaysOnlyWhatAFollowerKnows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		log, entries := newIdleLog(raft.NewInmemStore()), []*raft.Log{{Index: 8}}
-		expect := func(what string, req raft.AppendEntriesRequest, want time.Duration) {
-			began := time.Now()
-			if log.delay(&req, nil); time.Since(began) != want {
-				t.Errorf("%s: delayed by %s, want %s", what, time.Since(began), want)
-			}
-		}
-		empty := raft.AppendEntriesRequest{PrevLogEntry: 7, LeaderCommitIndex: 7}
-		expect("heartbeat", raft.AppendEntriesRequest{}, 0)
-		expect("entries", raft.AppendEntriesRequest{PrevLogEntry: 7, LeaderCommitIndex: 7, Entries: entries}, 0)
-		expect("uncommitted entry", raft.AppendEntriesRequest{PrevLogEntry: 7, LeaderCommitIndex: 6}, 0)
-		expect("idle", empty, wait.UntilTick(idleDelay))
-		time.AfterFunc(time.Millisecond, func() {
-			if err := log.StoreLogs(entries); err != nil {
+		log := newIdleLog(raft.NewInmemStore())
+		write := func(index uint64) {
+			if err := log.StoreLogs([]*raft.Log{{Index: index}}); err != nil {
 				t.Error(err)
 			}
-		})
-		expect("interrupted by a write", empty, time.Millisecond)
-		expect("after a write", empty, 0)
-		time.Sleep(idleAfter)
-		expect("idle again", empty, wait.UntilTick(idleDelay))
+		}
+		empty := func(term, last, commit uint64) raft.AppendEntriesRequest {
+			return raft.AppendEntriesRequest{Term: term, PrevLogEntry: last, LeaderCommitIndex: commit}
+		}
+		send := func(what string, id raft.ServerID, req raft.AppendEntriesRequest, want time.Duration) {
+			began := time.Now()
+			if log.delay(id, &req, nil); time.Since(began) != want {
+				t.Errorf("%s: delayed by %s, want %s", what, time.Since(began), want)
+			}
+			log.accepted(id, &req)
+		}
+		write(7)
+		send("uncommitted entry", "a", empty(1, 7, 6), 0)
+		send("still uncommitted", "a", empty(1, 7, 6), 0)
+		send("new commit index", "a", empty(1, 7, 7), 0)
+		send("repeat", "a", empty(1, 7, 7), wait.UntilTick(idleDelay))
+		send("heartbeat", "a", raft.AppendEntriesRequest{Term: 1}, 0)
+		send("other follower", "b", empty(1, 7, 7), 0)
+		send("new term", "b", empty(2, 7, 7), 0)
+		time.AfterFunc(time.Millisecond, func() { write(8) })
+		send("interrupted by a write", "a", empty(1, 7, 7), time.Millisecond)
+		send("while that entry is written", "a", empty(1, 7, 7), 0)
+		send("the next commit index", "a", empty(1, 8, 8), 0)
 	})
 }

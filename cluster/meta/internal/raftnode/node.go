@@ -24,8 +24,9 @@ const (
 	// them from disk.
 	logCacheEntries = 512
 	// raftIOTimeout limits one Raft RPC, including the time to connect.
-	raftIOTimeout    = 5 * time.Second
-	commitTimeout    = 10 * time.Millisecond
+	raftIOTimeout = 5 * time.Second
+	// commitTimeout is how long a follower waits to learn of a commit, at least. It is the lowest that Raft accepts.
+	commitTimeout    = time.Millisecond
 	maxAppendEntries = 256
 	snapshotInterval = 30 * time.Second
 	// enqueueTimeout limits the wait for a place in Raft's queue.

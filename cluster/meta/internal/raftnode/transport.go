@@ -32,7 +32,7 @@ func (t *watchedTransport) Consumer() <-chan raft.RPC { return t.in }
 // AppendEntries implements raft.Transport.
 func (t *watchedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) error {
-	t.idle.delay(req, t.done)
+	t.idle.delay(id, req, t.done)
 	sent := request{term: req.Term, number: t.acks.nextNumber()}
 	err := t.NetworkTransport.AppendEntries(id, target, req, resp)
 	if err != nil {
@@ -47,6 +47,7 @@ func (t *watchedTransport) AppendEntries(id raft.ServerID, target raft.ServerAdd
 	}
 	stored := uint64(0)
 	if resp.Success {
+		t.idle.accepted(id, req)
 		stored = min(req.PrevLogEntry+uint64(len(req.Entries)), req.LeaderCommitIndex)
 	}
 	t.progress(id, stored, resp.Term)
