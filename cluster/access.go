@@ -61,10 +61,3 @@ func (n *Node) ConfirmAccess(ctx context.Context, cmd fsm.Command) (out fsm.Outc
 	slices.Sort(unconfirmed)
 	return out, unconfirmed, nil
 }
-
-func (n *Node) handleWaitApplied(ctx context.Context, _ transport.Caller,
-	req *peerpb.WaitAppliedRequest) (*peerpb.WaitAppliedResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, accessWait)
-	defer cancel()
-	return &peerpb.WaitAppliedResponse{}, n.machine.WaitApplied(ctx, req.GetIndex())
-}

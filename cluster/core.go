@@ -128,6 +128,7 @@ func (c *Core) start(env Env) (err error) {
 		return err
 	}
 	c.engine.Serve(c.mux)
+	transport.WaitApplied.Handle(c.mux, c.handleWaitApplied)
 	c.startController()
 	return nil
 }
@@ -240,6 +241,14 @@ func (c *Core) Engine() *replica.Engine { return c.engine }
 func (c *Core) Groups() (*group.Coordinator, error) {
 	if g := c.groups.Load(); g != nil {
 		return g, nil
+	}
+	return nil, fmt.Errorf("%w: node %q has not joined yet", vtop.ErrNotReady, c.cfg.Name)
+}
+
+// Transactions returns the transaction coordinator, or vtop.ErrNotReady until the node has joined.
+func (c *Core) Transactions() (*TransactionCoordinator, error) {
+	if t := c.transactions.Load(); t != nil {
+		return t, nil
 	}
 	return nil, fmt.Errorf("%w: node %q has not joined yet", vtop.ErrNotReady, c.cfg.Name)
 }

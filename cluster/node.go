@@ -173,7 +173,6 @@ func (n *Node) startCore() error {
 	n.machine.Observe(n.observeNodes)
 	n.meta.Serve(n.mux)
 	transport.TransferLease.Handle(n.mux, n.handleTransferLease)
-	transport.WaitApplied.Handle(n.mux, n.handleWaitApplied)
 	transport.AppendAudit.Handle(n.mux, n.handleAppendAudit)
 	return nil
 }

@@ -33,3 +33,10 @@ func (c *Core) waitAppliedOn(ctx context.Context, node vtop.NodeName, index uint
 	_, err := transport.WaitApplied.Call(ctx, c.env.Network, node, &peerpb.WaitAppliedRequest{Index: index})
 	return err
 }
+
+func (c *Core) handleWaitApplied(ctx context.Context, _ transport.Caller,
+	req *peerpb.WaitAppliedRequest) (*peerpb.WaitAppliedResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, accessWait) // no caller waits longer
+	defer cancel()
+	return &peerpb.WaitAppliedResponse{}, c.machine.WaitApplied(ctx, req.GetIndex())
+}
