@@ -66,6 +66,9 @@ type OpenTransaction struct {
 	// Index is the Raft index of the opening. At is for display only: Unix milliseconds.
 	Index uint64 `cbor:"4,keyasint,omitempty"`
 	At    int64  `cbor:"5,keyasint,omitempty"`
+	// SharesEpoch says that an earlier transaction had the same producer epoch. For an implicit transaction, that is the
+	// case once, when its client changes from the first generation to the second.
+	SharesEpoch bool `cbor:"6,keyasint,omitempty"`
 }
 
 // Has reports whether a range is part of the transaction.

@@ -116,6 +116,9 @@ func (c *TransactionChange) end(d *draft, at int64) (Producer, *Refusal) {
 	case !c.Implicit && c.Number != t.Number:
 		return Producer{}, refusef(CodeConflict, "the ending is for transaction %d of %q, but %d is open", c.Number, c.ID,
 			t.Number)
+	case !c.Implicit && t.Open.Implicit && t.Open.SharesEpoch: // a late copy from before the client changed generations
+		return Producer{}, refusef(CodeConflict, "the ending is for an earlier transaction of %q: transaction %d needs "+
+			"EndTxn 5 or later", c.ID, t.Number)
 	}
 	t = d.end(t, decision{commit: commit, raise: c.Implicit || t.Open.Implicit}, at)
 	d.putTransaction(t, at)

@@ -76,6 +76,7 @@ func (d *draft) extend(w Writer, ranges []vtop.Range, slots uint64, at int64) *R
 		open = *old.Open
 	} else {
 		t.Number, t.Last = t.Number+1, Ending{}
+		open.SharesEpoch = old.Last.Producer == old.Producer
 	}
 	added, refusal := d.newRanges(t.ID, &open, ranges)
 	if refusal != nil {

@@ -127,6 +127,25 @@ func (c *client) raised() int {
 	return 0
 }
 
+func TestTransaction_LateEndingAfterAChangeOfGeneration(t *testing.T) {
+	for _, ending := range []func(*client) Command{(*client).commit, (*client).abort} {
+		w := txnWorld(t)
+		first := w.client("t", false)
+		w.ok(first.add(r0))
+		w.ok(ending(first))
+		second := &client{w, Writer{ID: "t", Producer: first.Producer, Implicit: true}}
+		w.ok(second.add(r1))
+		w.refused(ending(first), CodeConflict)
+		second.follow(second.commit())
+
+		// In an epoch of its own, the old request can only mean the open transaction. Flink commits that way.
+		w.ok(second.add(r1))
+		first.Producer = second.Producer
+		w.ok(first.commit())
+		w.expectMarkers(r1, "1/1 #2 commit", "1/2 #3 commit")
+	}
+}
+
 func TestTransaction_OneEntryDecidesRecordsAndOffsets(t *testing.T) {
 	eachGeneration(t, func(t *testing.T, w *world, c *client) {
 		if c.Producer != (Producer{ID: 1}) {

@@ -283,7 +283,7 @@ func (a *admission) part(part *producePart, r vtop.Range, records []byte, config
 func (a *admission) admit(part *producePart, b batch.Batch) error {
 	for r := part.r; ; part.reopen() {
 		if b.IsTransactional() {
-			a.txn.node.AppendTransactional(r, a.txn.id, b, part.done)
+			a.txn.node.AppendTransactional(r, a.txn.id, a.txn.implicitOnly, b, part.done)
 		} else {
 			a.conn.server.node.Append(a.conn.ctx, r, -1, b, a.acks, part.done)
 		}

@@ -17,7 +17,7 @@ import (
 // transactionalData is the part of a Node that writes and reads transactions; replica.Engine documents it. A Node
 // without it refuses transactional producers.
 type transactionalData interface {
-	AppendTransactional(r vtop.Range, id string, b batch.Batch, done func(vtop.AppendResult))
+	AppendTransactional(r vtop.Range, id string, implicitOnly bool, b batch.Batch, done func(vtop.AppendResult))
 	AddRanges(ctx context.Context, add fsm.RangeAddition) error
 	StableOffset(r vtop.Range, clientEpoch vtop.Epoch) (vtop.EpochOffset, error)
 }
@@ -33,6 +33,8 @@ const (
 type transactionalWrite struct {
 	node transactionalData
 	id   string
+	// implicitOnly is true for a request of the second generation until its ranges were added.
+	implicitOnly bool
 	// producer is that of the first transactional batch.
 	producer *fsm.Producer
 	// outside has the batches whose range was not part of the transaction in this node's state.
@@ -61,7 +63,7 @@ func (a *admission) beginTransactional(id string) error {
 			return refuse(kerr.TransactionalIDAuthorizationFailed, err.Error())
 		}
 	}
-	a.txn = &transactionalWrite{node: node, id: id}
+	a.txn = &transactionalWrite{node: node, id: id, implicitOnly: a.frame.version >= implicitVersion}
 	return nil
 }
 
@@ -91,6 +93,7 @@ func (a *admission) finishTransactional() {
 		return
 	}
 	err := a.joinTransaction()
+	a.txn.implicitOnly = false
 	for _, o := range a.txn.outside {
 		if err != nil {
 			o.part.fail(err)

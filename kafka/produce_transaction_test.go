@@ -67,7 +67,7 @@ func TestProduce_Transactions(t *testing.T) {
 	n := startRealNode(t)
 	for name, test := range map[string]func(t *testing.T, n *realNode, topic string){
 		"reads": testReadCommitted, "explicit": testExplicitProduce, "implicit": testImplicitProduce,
-		"waiting": testWaitingFetch,
+		"waiting": testWaitingFetch, "upgrade": testChangeOfGeneration,
 	} {
 		t.Run(name, func(t *testing.T) {
 			id, err := n.CreateTopic(t.Context(), name, 2, 1, nil)
@@ -163,6 +163,22 @@ func testImplicitProduce(t *testing.T, n *realNode, topic string) {
 	}
 	p.expect(p.end(5, false))
 	p.expectRead(12, topic, 0, "a/3/3")
+}
+
+// franz-go changes to the second generation between two transactions, and keeps its epoch.
+func testChangeOfGeneration(t *testing.T, n *realNode, topic string) {
+	p := n.producer(t, topic)
+	p.expect(p.add(3, topic, 0))
+	before := n.State().Index()
+	p.expect(p.produce(12, topic, 0, "a", 0))
+	if n.State().Index() == before {
+		t.Error("the leader has admitted the batch from its own state, in which the transaction may be an earlier one")
+	}
+	p.expect(p.end(3, true))
+	p.expect(p.produce(12, topic, 1, "b", 0))
+	p.expect(p.end(3, true), kerr.ConcurrentTransactions) // a late copy
+	p.expect(p.end(5, false))
+	p.expectRead(12, topic, 0, "a/4/4")
 }
 
 // A fetch that waits at the last stable offset returns when the transaction commits.

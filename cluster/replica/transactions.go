@@ -17,11 +17,15 @@ import (
 //
 // It fails with vtop.ErrNotInTransaction unless the applied state has an open transaction with the batch's producer id,
 // its epoch and the range. That state may be behind: the caller should catch up or call AddRanges, and try again.
-func (e *Engine) AppendTransactional(r vtop.Range, id string, b batch.Batch, done func(vtop.AppendResult)) {
+//
+// Set implicitOnly for a batch of the second generation until AddRanges has returned. A transaction of the first
+// generation then does not count: it may have ended, and the client may have changed generations within the epoch.
+func (e *Engine) AppendTransactional(r vtop.Range, id string, implicitOnly bool, b batch.Batch,
+	done func(vtop.AppendResult)) {
 	e.append(r, vtop.AnyEpoch, -1, b, done, func(ld *leadership) (vtop.Offset, *producers.Duplicate, error) {
 		var marked bool
 		base, dup, err := ld.log.AppendTransactional(ld.epoch, b, func(w storage.Markers) (err error) {
-			marked, err = ld.admitTransactional(w, id, b)
+			marked, err = ld.admitTransactional(w, id, implicitOnly, b)
 			return err
 		})
 		if marked {
@@ -32,9 +36,11 @@ func (e *Engine) AppendTransactional(r vtop.Range, id string, b batch.Batch, don
 }
 
 // admitTransactional runs under the append lock, and reports whether it wrote a marker.
-func (l *leadership) admitTransactional(w storage.Markers, id string, b batch.Batch) (marked bool, _ error) {
+func (l *leadership) admitTransactional(w storage.Markers, id string, implicitOnly bool,
+	b batch.Batch) (marked bool, _ error) {
 	st, p := l.slot.engine.machine.State(), fsm.Producer{ID: b.ProducerID(), Epoch: b.ProducerEpoch()}
-	if !st.InTransaction(id, p, l.r) {
+	t, _ := st.Transaction(id)
+	if !st.InTransaction(id, p, l.r) || implicitOnly && !t.Open.Implicit {
 		return false, fmt.Errorf("%w: range %s, transactional id %q, producer %d, epoch %d", vtop.ErrNotInTransaction,
 			st.RangeName(l.r), id, p.ID, p.Epoch)
 	}
@@ -43,8 +49,8 @@ func (l *leadership) admitTransactional(w storage.Markers, id string, b batch.Ba
 	for _, due := range st.DueMarkersOf(l.r, p.ID) {
 		marked = l.writeMarker(w, due) || marked
 	}
-	// An implicit transaction has its own epoch, so the log cannot have forgotten an earlier batch of it.
-	if t, _ := st.Transaction(id); t.Open.Implicit && b.BaseSequence() != 0 && !w.HasBatch(p.ID, p.Epoch) {
+	// If the transaction has its own epoch, the log cannot have forgotten an earlier batch of that epoch.
+	if t.Open.Implicit && !t.Open.SharesEpoch && b.BaseSequence() != 0 && !w.HasBatch(p.ID, p.Epoch) {
 		return marked, fmt.Errorf("producer %d begins epoch %d with sequence %d, want 0: %w", p.ID, p.Epoch,
 			b.BaseSequence(), vtop.ErrOutOfOrderSequence)
 	}

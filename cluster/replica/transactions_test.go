@@ -72,7 +72,7 @@ func (x *txnClient) next(records string) batch.Batch {
 
 func (x *txnClient) send(n *node, b batch.Batch) <-chan vtop.AppendResult {
 	answer := make(chan vtop.AppendResult, 2)
-	n.engine.AppendTransactional(x.c.r(0), x.id, b, func(res vtop.AppendResult) { answer <- res })
+	n.engine.AppendTransactional(x.c.r(0), x.id, false, b, func(res vtop.AppendResult) { answer <- res })
 	return answer
 }
 

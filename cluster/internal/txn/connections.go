@@ -56,7 +56,7 @@ func (c *connections) sinceLocked(slot fsm.Slot, epoch vtop.Epoch) time.Time {
 // late reports whether a connection is too old to end the open transaction of an id. If an earlier holder of the slot
 // has opened the transaction, that is every connection from before the grant.
 func (c *connections) late(st *fsm.State, t *fsm.Transaction, connected time.Time) bool {
-	if t.Open == nil || t.Open.Implicit { // the epoch identifies an implicit transaction
+	if t.Open == nil || t.Open.Implicit { // the state machine recognizes a late ending of an implicit transaction
 		return false
 	}
 	lease := st.Coordinator(fsm.TransactionSlot(t.ID))
