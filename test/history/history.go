@@ -2,6 +2,8 @@
 // There must be one order of all operations, each between its call and its response, in which every append got the
 // acknowledged offset, every read saw a committed prefix, and every query for the end offset returned the current
 // end. The porcupine library searches for that order.
+//
+// Transactions is a second checker, for the guarantees of transactions across ranges.
 package history
 
 import (
