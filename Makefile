@@ -9,7 +9,7 @@ SHORTEN      = $(if $(SHORT),GOFLAGS="$$($(GO) env GOFLAGS) -short")
 
 .PHONY: kafka-diff kafka-diff-short kafka-diff-mutants
 .PHONY: help docs install static package package-test quick ecosystem ecosystem-short upgrade-test
-.PHONY: build test race check fmt vet lint generated tidy sim metasim sim-mutants fuzz cluster-test repair-test chaos chaos-mixed chaos-long clients bench clean
+.PHONY: build test race check fmt vet lint generated tidy sim metasim sim-transactions sim-mutants fuzz cluster-test repair-test chaos chaos-mixed chaos-long clients bench clean
 
 # Without cgo, as in the packages: see cmd/vtopd/timerslack_linux.go.
 build: ## build bin/vtopd and bin/vtopctl
@@ -84,7 +84,11 @@ sim: ## simulate clusters in virtual time: RUNS=1000, starting at SEED=1 (docs/i
 	@overlay=$$($(GO) run ./test/sim/overlay bin/sim) && overlay="-overlay $$overlay" || overlay=; \
 	$(GO) test $$overlay -c -o bin/sim/sim.test ./test/sim && cd test/sim && \
 	VTOP_SIM_SEED=$(or $(SEED),1) VTOP_SIM_RUNS=$(or $(RUNS),1000) VTOP_SIM_FRESH=1 GOMAXPROCS=1 GOGC=off GOMEMLIMIT=3GiB \
-	../../bin/sim/sim.test -test.run '^TestRuns$$' -test.timeout 60m -test.v | grep -v '^=== '; exit $${PIPESTATUS[0]}
+	../../bin/sim/sim.test -test.run '^$(or $(SIM_TEST),TestRuns)$$' -test.timeout 60m -test.v | grep -v '^=== '; \
+	exit $${PIPESTATUS[0]}
+
+sim-transactions: ## the same with transactions: RUNS=300, starting at SEED=1
+	@$(MAKE) --no-print-directory sim SIM_TEST=TestTransactionRuns RUNS=$(or $(RUNS),300)
 
 metasim: ## simulate the Raft group on disks that lose data: RUNS=250, starting at SEED=1
 	VTOP_METASIM_SEED=$(or $(SEED),1) VTOP_METASIM_RUNS=$(or $(RUNS),250) GOMAXPROCS=1 \

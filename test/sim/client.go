@@ -11,6 +11,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/test/history"
 	"github.com/vtop-log/vtop/test/simnet"
 	"github.com/vtop-log/vtop/transport"
 )
@@ -303,7 +304,11 @@ func (c *reader) take(raw []byte) {
 			c.world.oracle.fail("K1: %s asked for %d of range %d and got a batch at %d", c.name, c.at, c.r.Index, b.BaseOffset())
 		}
 		_ = b.Records(1<<20, func(rec batch.Record) error { // Check has passed
-			if rec.Offset >= c.at {
+			switch value := string(rec.Value); {
+			case rec.Offset < c.at, b.IsControl():
+			case history.IsTransactional(value):
+				c.world.history.Stored(int(c.r.Index), history.Record{Offset: int64(rec.Offset), Value: value})
+			default:
 				c.world.oracle.saw(c.name, c.r, rec.Offset, textOf(rec), false)
 			}
 			return nil

@@ -14,6 +14,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/storage/producers"
+	"github.com/vtop-log/vtop/test/history"
 	"github.com/vtop-log/vtop/test/simnet"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
@@ -325,8 +326,12 @@ func (w *world) readAll(rg *fsm.Range) (out map[vtop.Offset]string, ok bool) {
 			if err != nil {
 				break // take has reported the error
 			}
-			// take has reported any error.
-			_ = b.Records(1<<20, func(rec batch.Record) error { out[rec.Offset] = textOf(rec); return nil })
+			_ = b.Records(1<<20, func(rec batch.Record) error { // take has reported any error
+				if !b.IsControl() && !history.IsTransactional(string(rec.Value)) {
+					out[rec.Offset] = textOf(rec)
+				}
+				return nil
+			})
 		}
 	}
 	return out, true

@@ -50,6 +50,8 @@ type oracle struct {
 // counts measure the activity of a run, to detect runs that test nothing.
 type counts struct {
 	acked, read, grants, repairs, seals, cuts, kills, lost, compactions, commits int
+	// transactions counts the committed ones, and readCommitted their records that readers got.
+	transactions, aborts, readCommitted int
 }
 
 func newOracle(w *world) *oracle {
@@ -329,4 +331,6 @@ func (c *counts) plus(d counts) {
 	c.acked, c.read, c.grants, c.repairs = c.acked+d.acked, c.read+d.read, c.grants+d.grants, c.repairs+d.repairs
 	c.seals, c.cuts, c.kills, c.lost = c.seals+d.seals, c.cuts+d.cuts, c.kills+d.kills, c.lost+d.lost
 	c.compactions, c.commits = c.compactions+d.compactions, c.commits+d.commits
+	c.transactions, c.aborts = c.transactions+d.transactions, c.aborts+d.aborts
+	c.readCommitted += d.readCommitted
 }

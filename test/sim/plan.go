@@ -16,6 +16,8 @@ type plan struct {
 	readers       int
 	compacted     bool
 	events        []event
+	// transactionalIDs is 0 in a run without transactions.
+	transactionalIDs int
 }
 
 // event is one fault. Its target is resolved when it is injected.

@@ -315,6 +315,9 @@ func (p *process) close(ctx context.Context) {
 		p.wg.Wait()
 	}
 	err := p.core.Load().Stop(ctx)
+	if n := p.engine().Metrics().OrphanedSpans; n > 0 {
+		p.host.world.oracle.fail("T1: %s has aborted %d spans that no transaction and no due marker covered", p.name(), n)
+	}
 	p.cancel()
 	p.wg.Wait()
 	_ = errors.Join(err, p.mux.Close(), p.dialer.Close()) // errors no longer matter

@@ -16,6 +16,7 @@ import (
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
+	"github.com/vtop-log/vtop/test/history"
 	"github.com/vtop-log/vtop/test/simnet"
 )
 
@@ -33,6 +34,8 @@ type world struct {
 	net    *simnet.Network
 	ledger *ledger
 	hosts  []*host
+	// history is nil in a run without transactions.
+	history *history.Transactions
 
 	cluster vtop.ClusterID
 	topic   vtop.TopicID
@@ -80,6 +83,9 @@ func newWorld(seed uint64, p *plan) *world {
 // execute runs a scenario and returns the result.
 func (w *world) execute(scenario func(context.Context)) Result {
 	w.run(scenario)
+	if w.history != nil {
+		w.reportTransactions()
+	}
 	return Result{
 		Seed: w.seed, Failures: w.oracle.failed(), Hash: w.trace.hash(), Events: w.trace.count, Took: time.Since(w.began),
 		Tail: w.trace.tail(traceLines), counts: w.oracle.counts,
@@ -180,21 +186,9 @@ func (w *world) runPlan(ctx context.Context) {
 	work, stop := context.WithCancel(ctx)
 	defer stop()
 	var clients sync.WaitGroup
-	var producers []*producer
-	for i := range w.plan.ranges {
-		for k := range 3 {
-			p := &producer{client: newClient(w, fmt.Sprintf("p%d%d", i, k)), r: w.r(i), id: int64(10*i + k + 1),
-				idempotent: k != 1}
-			if k == 2 {
-				p.retires = 1 + p.rng.Int32N(6)
-			}
-			producers = append(producers, p)
-			clients.Go(func() { p.run(work) })
-		}
-		for k := range w.plan.readers {
-			c := &reader{client: newClient(w, fmt.Sprintf("r%d%d", i, k)), r: w.r(i)}
-			clients.Go(func() { c.run(work) })
-		}
+	producers := w.startRecords(work, &clients)
+	if w.history != nil {
+		w.startTransactions(work, &clients)
 	}
 	consumer := &consumer{client: newClient(w, "g0"), acked: fsm.NoOffset}
 	clients.Go(func() { consumer.run(work) })
@@ -226,11 +220,38 @@ func (w *world) runPlan(ctx context.Context) {
 		cancel()
 	}
 	consumer.last(ctx)
+	w.finishTransactions(ctx)
 	w.await(ctx, "the last records to be everywhere", time.Minute, func() bool { last = w.missing(); return last == "" })
 	if w.plan.compacted {
 		w.finishCompaction(ctx)
 	}
 	w.compare(ctx)
+	if w.history != nil {
+		w.checkTransactions(ctx)
+	}
+}
+
+// startRecords starts the producers and readers that use no transactions. They run until ctx ends.
+func (w *world) startRecords(ctx context.Context, clients *sync.WaitGroup) (producers []*producer) {
+	for i := range w.plan.ranges {
+		for k := range 3 {
+			p := &producer{client: newClient(w, fmt.Sprintf("p%d%d", i, k)), r: w.r(i), id: int64(10*i + k + 1),
+				idempotent: k != 1}
+			if w.history != nil {
+				p.id += 1000 // above the ids that the cluster allocates
+			}
+			if k == 2 {
+				p.retires = 1 + p.rng.Int32N(6)
+			}
+			producers = append(producers, p)
+			clients.Go(func() { p.run(ctx) })
+		}
+		for k := range w.plan.readers {
+			c := &reader{client: newClient(w, fmt.Sprintf("r%d%d", i, k)), r: w.r(i)}
+			clients.Go(func() { c.run(ctx) })
+		}
+	}
+	return producers
 }
 
 // last resends an idempotent producer's newest batch. The response must be the same as before, regardless of leader

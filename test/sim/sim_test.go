@@ -16,7 +16,7 @@ import (
 
 // envInt reads a number from the environment. These variables configure the simulation:
 //   - VTOP_SIM_SEED is the first seed (default 1).
-//   - VTOP_SIM_RUNS is the number of runs (default 40, to keep `go test` quick; make sim runs more).
+//   - VTOP_SIM_RUNS is the number of runs (default 40, and 15 with transactions, to keep `go test` quick).
 //   - VTOP_SIM_BUDGET is the number of seconds after which no new run starts.
 //   - VTOP_SIM_FRESH gives each run its own process, so that earlier runs cannot affect it.
 //   - VTOP_SIM_TRACE prints the trace of each run.
@@ -33,8 +33,16 @@ func envInt(name string, otherwise int) int {
 // resumes.
 const stuckLimit = 5
 
+// scenario is one kind of run, with the make target that repeats it.
+type scenario struct {
+	run    func(seed uint64) Result
+	target string
+}
+
+var plain, transactional = scenario{Run, "sim"}, scenario{RunTransactions, "sim-transactions"}
+
 // runSeed executes one run in its own bubble.
-func runSeed(t *testing.T, seed uint64) (res Result) {
+func (s scenario) runSeed(t *testing.T, seed uint64) (res Result) {
 	t.Helper()
 	t.Run(fmt.Sprint(seed), func(t *testing.T) {
 		cryptotest.SetGlobalRandom(t, seed)
@@ -54,13 +62,13 @@ func runSeed(t *testing.T, seed uint64) (res Result) {
 			})
 		}
 		stuck.Store(look(stuckLimit))
-		synctest.Test(t, func(*testing.T) { res = Run(seed) })
+		synctest.Test(t, func(*testing.T) { res = s.run(seed) })
 		done.Store(true)
 		stuck.Load().Stop()
 		if len(res.Failures) > 0 {
 			t.Errorf("seed %d after %d events, %s of virtual time:\n%s\nend of the trace:\n%s\nrepeat it with: make "+
-				"sim SEED=%d RUNS=1",
-				seed, res.Events, res.Took.Round(time.Millisecond), strings.Join(res.Failures, "\n"), lastLines(res.Tail, 60), seed)
+				"%s SEED=%d RUNS=1", seed, res.Events, res.Took.Round(time.Millisecond), strings.Join(res.Failures, "\n"),
+				lastLines(res.Tail, 60), s.target, seed)
 		}
 	})
 	return res
@@ -77,7 +85,7 @@ const countsMark = "counts of the run:"
 // runInChild executes one run in a new process of this test binary.
 func runInChild(t *testing.T, seed int) (c counts) {
 	t.Helper()
-	run := exec.Command(os.Args[0], "-test.run", "^TestRuns$", "-test.v")
+	run := exec.Command(os.Args[0], "-test.run", "^"+t.Name()+"$", "-test.v")
 	run.Env = append(os.Environ(), fmt.Sprintf("VTOP_SIM_SEED=%d", seed), "VTOP_SIM_RUNS=1", "GOMAXPROCS=1", "GOGC=off",
 		"GOMEMLIMIT=3GiB")
 	out, err := run.CombinedOutput()
@@ -87,7 +95,7 @@ func runInChild(t *testing.T, seed int) (c counts) {
 	}
 	if _, after, ok := strings.Cut(string(out), countsMark); ok {
 		if _, err := fmt.Sscan(after, &c.acked, &c.read, &c.grants, &c.repairs, &c.seals, &c.cuts, &c.kills,
-			&c.lost, &c.compactions, &c.commits); err != nil {
+			&c.lost, &c.compactions, &c.commits, &c.transactions, &c.aborts, &c.readCommitted); err != nil {
 			t.Errorf("seed %d: %v", seed, err)
 		}
 	}
@@ -95,15 +103,24 @@ func runInChild(t *testing.T, seed int) (c counts) {
 }
 
 // TestRuns is the simulation: many short runs of a cluster, with consecutive seeds.
-func TestRuns(t *testing.T) {
+func TestRuns(t *testing.T) { plain.runSeeds(t, 40) }
+
+// TestTransactionRuns is the simulation with transactions.
+func TestTransactionRuns(t *testing.T) {
+	total, ran := transactional.runSeeds(t, 15)
+	if min(total.transactions, total.aborts, total.readCommitted) < 5*ran && !t.Failed() && ran > 1 {
+		t.Fatalf("%d runs have too few transactions to test anything: %+v", ran, total)
+	}
+}
+
+func (s scenario) runSeeds(t *testing.T, defaultRuns int) (total counts, ran int) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	first, runs := envInt("VTOP_SIM_SEED", 1), envInt("VTOP_SIM_RUNS", 40)
+	first, runs := envInt("VTOP_SIM_SEED", 1), envInt("VTOP_SIM_RUNS", defaultRuns)
 	if testing.Short() {
 		runs = min(runs, 10)
 	}
 	budget := time.Duration(envInt("VTOP_SIM_BUDGET", 1<<20)) * time.Second
-	began, ran := time.Now(), 0
-	var total counts
+	began := time.Now()
 	for seed := first; seed < first+runs && time.Since(began) < budget; seed++ {
 		ran++
 		if os.Getenv("VTOP_SIM_FRESH") != "" && runs > 1 {
@@ -113,7 +130,7 @@ func TestRuns(t *testing.T) {
 			}
 			continue
 		}
-		res := runSeed(t, uint64(seed))
+		res := s.runSeed(t, uint64(seed))
 		total.plus(res.counts)
 		if os.Getenv("VTOP_SIM_TRACE") != "" {
 			t.Logf("seed %d: hash %016x, %d events, %s\n%s", seed, res.Hash, res.Events, res.Took, res.Tail)
@@ -124,8 +141,8 @@ func TestRuns(t *testing.T) {
 	}
 	t.Logf("%d runs in %s: %+v", ran, time.Since(began).Round(time.Millisecond), total)
 	if runs == 1 {
-		fmt.Printf("%s %d %d %d %d %d %d %d %d %d %d\n", countsMark, total.acked, total.read, total.grants, total.repairs,
-			total.seals, total.cuts, total.kills, total.lost, total.compactions, total.commits)
+		fmt.Println(countsMark, total.acked, total.read, total.grants, total.repairs, total.seals, total.cuts, total.kills,
+			total.lost, total.compactions, total.commits, total.transactions, total.aborts, total.readCommitted)
 	}
 	if total.acked < 5*ran && !t.Failed() && runs > 1 {
 		t.Fatalf("only %d records were acknowledged in %d runs: too few to test anything", total.acked, ran)
@@ -133,6 +150,7 @@ func TestRuns(t *testing.T) {
 	if total.commits < 5*ran && !t.Failed() && runs > 1 {
 		t.Fatalf("only %d offsets were committed in %d runs: too few to test anything", total.commits, ran)
 	}
+	return total, ran
 }
 
 // TestRuns_RepeatWithTheSameSeed measures how exactly a seed reproduces a run. It runs some seeds twice and compares
@@ -143,7 +161,7 @@ func TestRuns_RepeatWithTheSameSeed(t *testing.T) {
 	first, seeds := envInt("VTOP_SIM_SEED", 1), envInt("VTOP_SIM_TWICE", 5)
 	same := 0
 	for seed := first; seed < first+seeds && !t.Failed(); seed++ {
-		a, b := runSeed(t, uint64(seed)), runSeed(t, uint64(seed))
+		a, b := plain.runSeed(t, uint64(seed)), plain.runSeed(t, uint64(seed))
 		if a.Hash == b.Hash {
 			same++
 			continue

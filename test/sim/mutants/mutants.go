@@ -142,6 +142,43 @@ var All = []Mutant{
 	}}},
 }
 
+// Transactions lists the mutants that the simulation with transactions must find.
+var Transactions = []Mutant{
+	{"admit a batch outside of its transaction", 20, []Edit{{
+		"cluster/replica/transactions.go", "	if !st.InTransaction(id, p, l.r) || implicitOnly && !t.Open.Implicit {\n",
+		"	if !st.InTransaction(id, p, l.r) && !implicitOnly {\n		return false, nil\n	}\n" +
+			"	if !st.InTransaction(id, p, l.r) || implicitOnly && !t.Open.Implicit {\n",
+	}}},
+	{"no marker at the start of an epoch", 60, []Edit{{
+		"cluster/replica/markers.go", "if l.log.Stable() == l.log.End() && !hasDueMarker(e.machine.State(), l.r) {",
+		"if l.log != nil {",
+	}}},
+	{"no marker before the next batch", 60, []Edit{{
+		"cluster/replica/transactions.go", "marked = l.writeMarker(w, due) || marked", "_ = due",
+	}}},
+	{"no confirmation that a leader knows the last ending", 30, []Edit{{
+		"cluster/internal/txn/coordinator.go", "return c.confirm(ctx, w.Producer, ranges)", "return nil",
+	}}},
+	{"a marker is dropped before it is committed", 100, []Edit{{
+		"cluster/replica/markers.go", "if scan.end <= floor {", "if scan.end >= 0 {",
+	}}},
+	{"a late ending counts for the next transaction", 30, []Edit{{
+		"cluster/internal/txn/coordinator.go", "c.connections.late(st, t, connected) {", "connected.IsZero() {",
+	}}},
+	{"a late ending counts after a change of generation", 100, []Edit{{
+		"fsm/transaction_rules.go", "open.SharesEpoch = old.Last.Producer == old.Producer", "",
+	}}},
+	{"a batch joins the last transaction after a change of generation", 60, []Edit{{
+		"cluster/replica/transactions.go", " || implicitOnly && !t.Open.Implicit {", " {",
+	}}},
+	{"read_committed reads up to the high watermark", 10, []Edit{{
+		"cluster/replica/read.go", "		hw = min(hw, stable)\n", "",
+	}}},
+	{"the offsets of an aborted transaction commit", 10, []Edit{{
+		"fsm/transaction_rules.go", "if d.dropPending(o); commit {", "if d.dropPending(o); o != nil {",
+	}}},
+}
+
 // Metadata lists the mutants that the metadata simulation must find.
 var Metadata = []Mutant{
 	{"an emptied Raft server votes under its old id", 60, []Edit{

@@ -16,7 +16,7 @@ const root = "../../.."
 
 // TestMutants_StillApply keeps the list in step with the code.
 func TestMutants_StillApply(t *testing.T) {
-	for _, m := range slices.Concat(All, Metadata) {
+	for _, m := range slices.Concat(All, Transactions, Metadata) {
 		if _, err := Overlay(root, t.TempDir(), m.Edits); err != nil {
 			t.Errorf("%s: %v", m.Name, err)
 		}
@@ -34,7 +34,7 @@ func TestMutants_StillApply(t *testing.T) {
 	}
 }
 
-var seedOf = regexp.MustCompile(`make sim SEED=(\d+)`)
+var seedOf = regexp.MustCompile(`make sim\S* SEED=(\d+)`)
 
 // TestMutants_AreFound builds the simulation, or the named test, with each mutant, and expects it to fail within the
 // listed number of runs. It takes minutes, so it runs only if VTOP_SIM_MUTANTS is "all" (make sim-mutants) or part of
@@ -47,7 +47,12 @@ func TestMutants_AreFound(t *testing.T) {
 	selected := func(name string) bool { return which == "all" || strings.Contains(name, which) }
 	for _, m := range All {
 		if selected(m.Name) {
-			t.Run(m.Name, func(t *testing.T) { findInSim(t, m) })
+			t.Run(m.Name, func(t *testing.T) { findInSim(t, m, "TestRuns") })
+		}
+	}
+	for _, m := range Transactions {
+		if selected("transactions: " + m.Name) {
+			t.Run(m.Name, func(t *testing.T) { findInSim(t, m, "TestTransactionRuns") })
 		}
 	}
 	for _, m := range Metadata {
@@ -81,8 +86,8 @@ func build(t *testing.T, name, pkg, test string, edits []Edit) *exec.Cmd {
 	return run
 }
 
-func findInSim(t *testing.T, m Mutant) {
-	run := build(t, m.Name, "test/sim", "TestRuns", m.Edits)
+func findInSim(t *testing.T, m Mutant, test string) {
+	run := build(t, m.Name, "test/sim", test, m.Edits)
 	run.Env = append(os.Environ(), "VTOP_SIM_SEED=1", fmt.Sprintf("VTOP_SIM_RUNS=%d", m.Runs), "VTOP_SIM_TRACE=")
 	began := time.Now()
 	out, err := run.CombinedOutput()
