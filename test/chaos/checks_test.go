@@ -88,8 +88,13 @@ func healthyLeases(leases []harness.Lease) error {
 
 // checkTopic reads a topic back and checks K1 to K5. For topic exact, it also checks linearizability.
 func (w *world) checkTopic(topic string, leases []harness.Lease, checks *[]string) error {
-	if topic == keyed {
+	switch {
+	case topic == keyed:
 		return w.checkKeyed(leases, checks)
+	case topic == accounts && w.load.transfers == nil:
+		return nil
+	case topic == accounts:
+		return errors.Join(w.load.transfers.check(checks), w.compareOnDisk(leases))
 	}
 	ends := map[int32]int64{}
 	for _, l := range leases {

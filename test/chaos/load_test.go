@@ -22,11 +22,13 @@ const (
 	plain = "plain" // a producer that is not idempotent
 	trim  = "trim"  // small segments and retention, so that segments are constantly sealed and deleted
 	keyed = "keyed" // one compacted range with small segments, so that passes run constantly
+	// accounts has transactions, and segments that close within seconds, so that spans cross them.
+	accounts = "accounts"
 
-	exactRanges, plainRanges, trimRanges = 3, 2, 1
+	exactRanges, plainRanges, trimRanges, accountRanges = 3, 2, 1, 2
 )
 
-var topics = []string{exact, plain, trim, keyed}
+var topics = []string{exact, plain, trim, keyed, accounts}
 
 // load holds the clients of a run.
 type load struct {
@@ -36,6 +38,7 @@ type load struct {
 	observers map[string]*audit.Observer
 	groups    []*harness.Members
 	histories []*history.History
+	transfers *transfers // nil in a run without transactions
 
 	mu   sync.Mutex
 	ends [exactRanges][]end // asked for since the last check
@@ -57,6 +60,7 @@ func (w *world) createTopics() {
 	w.createTopic(trim, trimRanges, map[string]*string{"segment.bytes": &mib, "retention.bytes": &keep})
 	w.createTopic(keyed, 1, map[string]*string{"segment.bytes": &mib, "segment.ms": new("2000"),
 		"cleanup.policy": new("compact"), "min.cleanable.dirty.ratio": new("0"), "delete.retention.ms": new("5000")})
+	w.createTopic(accounts, accountRanges, map[string]*string{"segment.ms": new("3000")})
 }
 
 func (w *world) startLoad() {
@@ -85,6 +89,7 @@ func (w *world) startLoad() {
 		harness.StartMembers(t, seeds, "classic", exact, 2),
 		harness.StartMembers(t, seeds, "consumer", exact, 1, kgo.ServerSideBalancer()),
 	}
+	l.transfers = w.startTransfers()
 }
 
 // SawRecords implements audit.Witness.
@@ -132,6 +137,15 @@ func (l *load) pause(limit time.Duration) (resume func(), err error) {
 	resume = func() {
 		for _, ledger := range paused {
 			ledger.Resume()
+		}
+		if l.transfers != nil {
+			l.transfers.paused.Store(false)
+		}
+	}
+	if l.transfers != nil { // first, because it needs more records of topic exact
+		if err := l.transfers.pause(); err != nil {
+			resume()
+			return nil, err
 		}
 	}
 	for _, topic := range topics {
@@ -230,6 +244,9 @@ func (l *load) silence(b *injection) time.Duration {
 
 // stop ends all clients.
 func (l *load) stop() {
+	if l.transfers != nil {
+		l.transfers.stop()
+	}
 	for _, ledger := range l.all() {
 		ledger.Stop(waitLimit)
 	}
