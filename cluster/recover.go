@@ -37,6 +37,8 @@ type Recovery struct {
 	Lost []vtop.NodeName
 	// Ranges describes the outcome for each range.
 	Ranges []fsm.RangeRecovery
+	// Committed and Aborted are the transactional ids with an open transaction, by how Apply ends it.
+	Committed, Aborted []string
 
 	survey *storage.Survey
 	from   fsm.Survivor
@@ -82,6 +84,13 @@ func PlanRecovery(dataDir string, others []vtop.NodeName, log hclog.Logger) (_ *
 		return nil, err
 	}
 	r.Ranges = ranges
+	for t := range r.Metadata.State.OpenTransactions() {
+		if r.from.Committed(t) {
+			r.Committed = append(r.Committed, t.ID)
+		} else {
+			r.Aborted = append(r.Aborted, t.ID)
+		}
+	}
 	r.Lost = next.Recoveries()[len(next.Recoveries())-1].Lost
 	return r, nil
 }

@@ -2,9 +2,11 @@ package cluster
 
 import (
 	"context"
+	"time"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/txn"
+	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/transport"
 	"github.com/vtop-log/vtop/transport/peerpb"
 )
@@ -26,6 +28,14 @@ func (n *Node) Transactions() (*TransactionCoordinator, error) {
 		return t, nil
 	}
 	return nil, n.Ready()
+}
+
+// AbortTransaction aborts the open transaction of t in all its ranges, and fences its producer. The error has
+// fsm.CodeConflict if that transaction has ended in the meantime.
+func (n *Node) AbortTransaction(ctx context.Context, t *fsm.Transaction) error {
+	_, err := n.Propose(ctx, &fsm.AbortTransaction{ID: t.ID, Producer: t.Producer, Number: t.Number,
+		At: time.Now().UnixMilli()})
+	return err
 }
 
 // waitAppliedOn returns nil when another node has applied the entry with the given index.

@@ -10,6 +10,7 @@ var promises = []struct{ name, text string }{
 	{audit.K4, "the idempotent producer's records appear once and in order"},
 	{audit.K5, "all replicas have the same committed data, byte for byte"},
 	{audit.K6, "each epoch has one leader, and epochs only increase"},
+	{audit.K7, "readers get all records of a committed transaction, and none of an aborted one"},
 }
 
 // maxBreaches is the number of breaches that the report lists per check.
@@ -30,10 +31,14 @@ type Check struct {
 	Unknown string `json:"unknown,omitempty"`
 }
 
-// checksOf returns the result of every check. The keys of both maps are check names.
+// checksOf returns the result of every check. The keys of both maps are check names. K7 is left out unless
+// coverage has it.
 func checksOf(breaches []audit.Breach, coverage map[string]coverage, unknown map[string]string) []Check {
 	out := make([]Check, 0, len(promises))
 	for _, p := range promises {
+		if _, ran := coverage[p.name]; p.name == audit.K7 && !ran {
+			continue
+		}
 		c := Check{Name: p.name, Promise: p.text, Looked: coverage[p.name].n, Of: coverage[p.name].of, Breaches: []string{},
 			Unknown: unknown[p.name]}
 		for _, b := range breaches {

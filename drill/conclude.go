@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -32,12 +33,13 @@ func (r *runner) conclude(ctx context.Context) {
 	observed, asked := r.observer.Counts()
 	read, starts, err := r.readBack(ctx)
 	if err != nil {
-		for _, k := range []string{audit.K1, audit.K2, audit.K4} {
+		for _, k := range []string{audit.K1, audit.K2, audit.K4, audit.K7} {
 			unknown[k] = "could not read all records back: " + err.Error()
 		}
 	} else {
 		breaches = append(breaches, audit.CheckLedger(r.topic, acks, read, starts)...)
 		breaches = append(breaches, r.observer.Check(read)...)
+		breaches = append(breaches, audit.CheckTransactions(r.ledger.Transactions(), read, !maps.Equal(starts, r.began))...)
 	}
 	r.history(ctx, unknown)
 	spans, held, epochs := r.leases.Outcome()
@@ -57,6 +59,9 @@ func (r *runner) conclude(ctx context.Context) {
 	seen[audit.K4] = coverage{int64(len(read)), "records read back"}
 	seen[audit.K5] = coverage{scrubbed, "segments compared"}
 	seen[audit.K6] = coverage{epochs, "epochs seen"}
+	if r.cfg.Transactions {
+		seen[audit.K7] = coverage{int64(len(r.ledger.Transactions())), "transactions"}
+	}
 	r.report.Checks = checksOf(breaches, seen, unknown)
 	r.report.Leases = spans
 	r.report.measure(acks, r.report.Started.Add(time.Duration(r.report.TookMS)*time.Millisecond))
@@ -126,12 +131,16 @@ func (r *runner) readBack(ctx context.Context) (read []audit.Read, starts map[in
 	if len(left) == 0 {
 		return nil, starts, nil
 	}
-	client, err := r.client(retryEOF, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{r.topic: from}))
+	client, err := r.consumer(from, kgo.KeepControlRecords()) // a range may end with the marker of a transaction
 	if err != nil {
 		return nil, nil, err
 	}
 	defer client.Close()
-	err = audit.ReadTo(ctx, client, left, func(rec *kgo.Record) { read = append(read, r.readOf(rec)) })
+	err = audit.ReadTo(ctx, client, left, func(rec *kgo.Record) {
+		if !rec.Attrs.IsControl() {
+			read = append(read, r.readOf(rec))
+		}
+	})
 	return read, starts, err
 }
 

@@ -78,6 +78,8 @@ type Config struct {
 	Ranges, Replicas int
 	// The drill writes PerSecond (500) records per second, of Size (256) bytes each.
 	PerSecond, Size int
+	// Transactions writes the records in transactions, aborts some, and reads only committed records.
+	Transactions bool
 	// Bootstrap lists Kafka addresses (those that the nodes advertise). Client adds client options, such as TLS.
 	Bootstrap []string
 	Client    []kgo.Opt

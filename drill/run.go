@@ -111,6 +111,35 @@ func (r *runner) client(more ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append(append(opts, more...), r.cfg.Client...)...)
 }
 
+// producer returns the client of the ledger.
+func (r *runner) producer(ctx context.Context) (*kgo.Client, error) {
+	opts := audit.ProducerOptions(r.topic, maxBuffered)
+	if !r.cfg.Transactions {
+		return r.client(opts...)
+	}
+	id := "vtop-drill-" + time.Now().UTC().Format("20060102-150405.000000")
+	client, err := r.client(append(opts, kgo.TransactionalID(id))...)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, endLimit)
+	defer cancel()
+	if _, _, err := client.ProducerID(ctx); err != nil {
+		client.Close()
+		return nil, adminapi.Errorf(adminapi.CodeConflict, "cannot use the transactional id %s: %v", id, err).
+			WithHint("transactions need a finalized upgrade (vtopctl upgrade finalize), and with ACLs Write on that id")
+	}
+	return client, nil
+}
+
+// consumer returns a client that reads the topic from the given offsets.
+func (r *runner) consumer(from map[int32]kgo.Offset, more ...kgo.Opt) (*kgo.Client, error) {
+	if r.cfg.Transactions {
+		more = append(more, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	}
+	return r.client(append(more, retryEOF, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{r.topic: from}))...)
+}
+
 // load starts the producer and the observer, and waits until the first records are acknowledged.
 func (r *runner) load(ctx context.Context) error {
 	r.enter("starting the load")
@@ -134,11 +163,11 @@ func (r *runner) load(ctx context.Context) error {
 	ends.Each(func(l kadm.ListedOffset) {
 		r.began[l.Partition], from[l.Partition] = l.Offset, kgo.NewOffset().At(l.Offset)
 	})
-	writes, err := r.client(audit.ProducerOptions(r.topic, maxBuffered)...)
+	writes, err := r.producer(ctx)
 	if err != nil {
 		return err
 	}
-	reads, err := r.client(retryEOF, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{r.topic: from}))
+	reads, err := r.consumer(from)
 	if err != nil {
 		writes.Close()
 		return err
@@ -147,7 +176,7 @@ func (r *runner) load(ctx context.Context) error {
 	r.leases = audit.NewLeases(r.report.Started)
 	r.observer = audit.StartObserver(reads, audit.ObserverConfig{Topic: r.topic})
 	r.ledger = audit.StartLedger(writes, audit.LedgerConfig{Run: r.run(), Ranges: int32(r.report.Ranges), Size: r.cfg.Size,
-		PerSecond: r.cfg.PerSecond, SkipWhenFull: true})
+		PerSecond: r.cfg.PerSecond, SkipWhenFull: true, Transactions: r.cfg.Transactions})
 	err = r.await(ctx, endLimit, func(context.Context) error {
 		if acked := r.ledger.Count(); acked < warmUp {
 			return fmt.Errorf("only %d of the first %d records were acknowledged", acked, warmUp)

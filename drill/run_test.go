@@ -256,3 +256,11 @@ func TestConfig_RejectsInvalidValues(t *testing.T) {
 		t.Errorf("defaults: %+v, %v", cfg, err)
 	}
 }
+
+func TestRun_WithTransactions(t *testing.T) {
+	_, r := drillUntil(t, "leader-transfer", func(_ *fakeAdmin, cfg *Config) { cfg.Transactions = true },
+		func(_ *fakeAdmin, r *Report) bool { return len(r.Faults) > 0 && r.Load.Sent > r.Load.Acked })
+	if !r.Held() || checkNamed(r, audit.K7).Looked < 5 || r.Load.Read != r.Load.Acked || r.Load.GivenUp > 0 {
+		t.Errorf("%s; load %+v, checks %+v", r.Verdict(), r.Load, r.Checks)
+	}
+}

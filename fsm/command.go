@@ -54,6 +54,7 @@ var commands = map[Op]commandType{
 	38: {reflect.TypeFor[SetACLMode](), feature.Base, repeatHarmless, usesReserve},
 	39: {reflect.TypeFor[ShowOffsetsTopic](), feature.ShownOffsetsTopic, repeatHarmless, usesReserve},
 	40: {reflect.TypeFor[AddRanges](), feature.Transactions, repeatHarmless, waitsForSpace},
+	41: {reflect.TypeFor[AbortTransaction](), feature.Transactions, repeatHarmless, usesReserve},
 }
 
 // commandType is one row of the table of commands.

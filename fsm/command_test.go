@@ -83,6 +83,7 @@ func samples() []Command {
 		&SetACLMode{Mode: acl.Enforce},
 		&ShowOffsetsTopic{},
 		&AddRanges{Items: []RangeAddition{{ID: "t", Producer: Producer{2, 3}, Ranges: []vtop.Range{rangeID(3, 1)}}}, At: 4},
+		&AbortTransaction{ID: "t", Producer: Producer{2, 3}, Number: 4, At: 5},
 	}
 }
 

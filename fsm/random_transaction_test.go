@@ -24,6 +24,9 @@ func randomTransactionCommand(s *State, choose chooser) Command {
 	group := fmt.Sprintf("g%d", choose(2))
 	change.Writer, change.Ranges, change.GroupSlots = w, []vtop.Range{pick(choose, ranges)}, 1<<GroupSlot(group)
 	item := GroupItem{Transaction: change}
+	if choose(20) == 0 {
+		return &AbortTransaction{ID: w.ID, Producer: w.Producer, Number: change.Number}
+	}
 	switch choose(6) {
 	case 0:
 		return &AddRanges{Items: []RangeAddition{{ID: w.ID, Producer: w.Producer, Ranges: change.Ranges}}}

@@ -88,6 +88,7 @@ func rareCommands(w *world) []Command {
 		&UpdateGroups{Node: "n1", Incarnation: 2, Sequence: 1, Items: []GroupItem{{Epoch: 1,
 			Transaction: &TransactionChange{Action: TransactionInit, Writer: Writer{ID: "t"}, TimeoutMS: 1}}}},
 		&AddRanges{Items: []RangeAddition{{ID: "t", Producer: Producer{ID: 1}, Ranges: []vtop.Range{r0}}}},
+		&AbortTransaction{ID: "t", Producer: Producer{ID: 1}, Number: 1},
 		&AlterTopicConfig{Topic: r0.Topic, Expected: 1, Set: map[string]string{"k": "v"}},
 		&AlterUsers{Items: []UserChange{created}},
 		&AlterUsers{Items: []UserChange{changed}},

@@ -54,6 +54,20 @@ type Transaction struct {
 	Index  uint64 `cbor:"9,keyasint,omitempty"`
 }
 
+// KafkaState returns Kafka's name for the state of an id. Its other states last only until the markers are written,
+// which no request waits for in vtop.
+func (t *Transaction) KafkaState() string {
+	switch {
+	case t.Open != nil:
+		return "Ongoing"
+	case t.Last == Ending{}:
+		return "Empty"
+	case t.Last.Commit:
+		return "CompleteCommit"
+	}
+	return "CompleteAbort"
+}
+
 // OpenTransaction is a transaction that has not been decided. State.PendingOffsetsOf returns its offsets.
 type OpenTransaction struct {
 	// Ranges are in order.

@@ -14,8 +14,8 @@ const (
 	// TransactionCommit and TransactionAbort are the client's EndTxn. A repeat gets the same result.
 	TransactionCommit
 	TransactionAbort
-	// TransactionForceAbort aborts transaction Number of Producer and raises the epoch, after a timeout or for an
-	// operator. It is refused with CodeConflict if that transaction is not open.
+	// TransactionForceAbort aborts transaction Number of Producer and raises the epoch, after a timeout. It is
+	// refused with CodeConflict if that transaction is not open.
 	TransactionForceAbort
 	// TransactionExpire removes an idle id. It is refused with CodeConflict if the id has changed after Index.
 	TransactionExpire

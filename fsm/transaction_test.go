@@ -572,3 +572,23 @@ func TestMachine_ReportsTransactionsAndMarkers(t *testing.T) {
 		t.Errorf("change %+v", seen)
 	}
 }
+
+func TestAbortTransaction_HitsOnlyTheTransactionThatItNames(t *testing.T) {
+	eachGeneration(t, func(t *testing.T, w *world, c *client) {
+		abort := func() Command { return &AbortTransaction{ID: c.ID, Producer: c.Producer, Number: w.txn(c.ID).Number} }
+		w.ok(c.add(r0))
+		late := abort()
+		c.follow(c.commit())
+		w.refused(late, CodeConflict)
+		w.ok(c.add(r1))
+		w.refused(late, CodeConflict)
+
+		c.send(r0, 5)
+		timely := abort()
+		w.ok(timely)
+		w.ok(timely)
+		w.expectMarkers(r1, fmt.Sprintf("1/%d #2 abort", c.raised()+1))
+		w.refused(c.commit(), CodeProducerFenced)
+		w.expectOffsets()
+	})
+}

@@ -14,13 +14,13 @@ import (
 	"github.com/vtop-log/vtop/wait"
 )
 
-// ListOffsets: v0-10
+// ListOffsets: v0-11
 //
 //   - An ordinary timestamp returns the first record that is not older than it.
 //   - -1 returns the high watermark. -2 returns the log start. -3 (v7) returns the record with the greatest timestamp.
 //   - With read_committed (v2), -1 returns the last stable offset, and a search finds no record at or above it.
-//   - vtop has no tiered storage, so -4 (v8, earliest local) returns the log start and -5 (v9, latest tiered) returns
-//     -1.
+//   - vtop has no tiered storage, so -4 (v8, earliest local) returns the log start. -5 (v9, latest tiered) and -6
+//     (v11, earliest pending upload) return -1.
 //   - Any other special timestamp, or one that is too new for the request's version, gets UNSUPPORTED_VERSION.
 //   - v0 is served only for -1 and -2, and returns at most one offset. Burrow 1.2 sends no other version.
 //   - If the request lists a range twice, both entries get INVALID_REQUEST.
@@ -150,6 +150,7 @@ const (
 	earliestTimestamp      = -2
 	earliestLocalTimestamp = -4
 	latestTieredTimestamp  = -5
+	pendingUploadTimestamp = -6
 )
 
 // hasTimestamp reports whether a version of the request can ask for a timestamp.
@@ -163,6 +164,8 @@ func hasTimestamp(version int16, timestamp int64) bool {
 		return version >= 8
 	case latestTieredTimestamp:
 		return version >= 9
+	case pendingUploadTimestamp:
+		return version >= 11
 	}
 	return timestamp >= 0 && version >= 1
 }
@@ -195,7 +198,7 @@ func (c *call) listOffset(rp *kmsg.ListOffsetsResponseTopicPartition, r vtop.Ran
 		at, err = c.visibleOffset(r, epoch, committed)
 	case earliestTimestamp, earliestLocalTimestamp:
 		at, err = c.node.StartOffset(r, epoch)
-	case latestTieredTimestamp:
+	case latestTieredTimestamp, pendingUploadTimestamp:
 		_, err = c.node.StartOffset(r, epoch) // called only for its leader checks
 		at = vtop.EpochOffset{Epoch: -1, Offset: -1}
 	default:

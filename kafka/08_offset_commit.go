@@ -12,7 +12,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// OffsetCommit: v2-9
+// OffsetCommit: v2-10
 //
 //   - The response is sent after the state machine has applied the offsets. From then on, no coordinator returns
 //     older ones.
@@ -21,6 +21,7 @@ import (
 //     with manual assignment sends no generation, and may commit while the group has no members.
 //   - A member of a group that does not exist gets GROUP_ID_NOT_FOUND, or ILLEGAL_GENERATION before v9.
 //   - A range that is unknown or forbidden gets its own error, whatever the coordinator says about the others.
+//   - v10 refers to topics by id. An unknown one gets UNKNOWN_TOPIC_ID.
 //   - Negative offsets are stored like others. kafkajs commits -1 or -2 to reset its position.
 //   - The retention time of v2-4 is ignored. The cluster's setting applies, and offsets expire only in groups without
 //     members.
@@ -29,9 +30,10 @@ func runOffsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCo
 	commit := group.Commit{Group: req.Group,
 		Claim: group.Claim{MemberID: req.MemberID, InstanceID: req.InstanceID, Generation: req.Generation}}
 	state, unready := c.server.metadata()
+	byID := req.Version >= 10
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
-			if r, err := c.findRange(state, unready, t.Topic, p.Partition); err == nil {
+			if r, err := c.findRangeOf(state, unready, topicRef{t.Topic, t.TopicID, byID}, p.Partition); err == nil {
 				commit.Offsets = append(commit.Offsets, offsetToCommit(r, p.Offset, p.LeaderEpoch, p.Metadata))
 			}
 		}
@@ -47,9 +49,9 @@ func runOffsetCommit(c *call, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCo
 		err = refuse(kerr.GroupIDNotFound, err.Error())
 	}
 	for _, t := range req.Topics {
-		rt := kmsg.OffsetCommitResponseTopic{Topic: t.Topic}
+		rt := kmsg.OffsetCommitResponseTopic{Topic: t.Topic, TopicID: t.TopicID}
 		for _, p := range t.Partitions {
-			_, rangeErr := c.findRange(state, unready, t.Topic, p.Partition)
+			_, rangeErr := c.findRangeOf(state, unready, topicRef{t.Topic, t.TopicID, byID}, p.Partition)
 			if refused == nil && err == nil && rangeErr == nil {
 				rangeErr, errs = errs[0], errs[1:]
 			}

@@ -13,11 +13,12 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// OffsetFetch: v1-9
+// OffsetFetch: v1-10
 //
 //   - A request has one group up to v7, and several from v8. A null topic list (from v2) returns all committed
 //     offsets.
 //   - A range that has no committed offset, or does not exist, gets offset -1 and no error.
+//   - v10 refers to topics by id. An unknown one gets UNKNOWN_TOPIC_ID.
 //   - The response includes every commit that any node acknowledged earlier. To ensure that, the coordinator checks
 //     with the metadata quorum once per request. It waits up to 5 s for a quorum.
 //   - A group or range that is listed more than once is answered once.
@@ -68,7 +69,7 @@ func distinctGroups(groups []kmsg.OffsetFetchRequestGroup) []kmsg.OffsetFetchReq
 }
 
 func distinctTopics(topics []kmsg.OffsetFetchRequestGroupTopic) []kmsg.OffsetFetchRequestGroupTopic {
-	return merged(topics, func(t *kmsg.OffsetFetchRequestGroupTopic) string { return t.Topic },
+	return merged(topics, func(t *kmsg.OffsetFetchRequestGroupTopic) string { return t.Topic + string(t.TopicID[:]) },
 		func(into, from *kmsg.OffsetFetchRequestGroupTopic) {
 			into.Partitions = append(into.Partitions, from.Partitions...)
 		})
@@ -132,19 +133,31 @@ func (c *call) namedOffsets(state *fsm.State, g *kmsg.OffsetFetchRequestGroup,
 	groupCode int16) (out []kmsg.OffsetFetchResponseGroupTopic) {
 	for _, t := range distinctTopics(g.Topics) {
 		rt := kmsg.NewOffsetFetchResponseGroupTopic()
-		rt.Topic = t.Topic
+		rt.Topic, rt.TopicID = t.Topic, t.TopicID
 		from, code := state, groupCode // v1 has no top-level error code
-		if groupCode == 0 && c.authorizeTopic(t.Topic) != nil {
-			from, code = nil, c.groupCode(c.authorizeTopic(t.Topic))
+		if groupCode == 0 {
+			var err error
+			if rt.Topic, err = c.authorizedName(state, topicRef{t.Topic, t.TopicID, c.frame.version >= 10}); err != nil {
+				from, code = nil, c.groupCode(err)
+			}
 		}
 		for _, index := range distinct(t.Partitions) {
-			rp := offsetAt(from, g.Group, t.Topic, index)
+			rp := offsetAt(from, g.Group, rt.Topic, index)
 			rp.ErrorCode = code
 			rt.Partitions = append(rt.Partitions, rp)
 		}
 		out = append(out, rt)
 	}
 	return out
+}
+
+// authorizedName returns the name of a topic, and an error if the client may not use it or its id is unknown.
+func (c *call) authorizedName(state *fsm.State, ref topicRef) (string, error) {
+	name, known := ref.nameIn(state)
+	if !known {
+		return "", ref.unknown()
+	}
+	return name, c.authorizeTopic(name)
 }
 
 // offsetReader returns a state with the up-to-date offsets of a group.
@@ -194,7 +207,7 @@ func allOffsets(state *fsm.State, id string) (out []kmsg.OffsetFetchResponseGrou
 			continue
 		}
 		if len(out) == 0 || out[len(out)-1].Topic != t.Name {
-			out = append(out, kmsg.OffsetFetchResponseGroupTopic{Topic: t.Name})
+			out = append(out, kmsg.OffsetFetchResponseGroupTopic{Topic: t.Name, TopicID: t.ID})
 		}
 		rt := &out[len(out)-1]
 		rt.Partitions = append(rt.Partitions, committed(o))

@@ -8,7 +8,7 @@ import (
 	levels "github.com/vtop-log/vtop/internal/feature"
 )
 
-// ApiVersions: v0-4
+// ApiVersions: v0-5
 //
 //   - A higher version gets a v0 response with UNSUPPORTED_VERSION and the full list. Clients start with their newest
 //     version and retry with one from the list, so the list must include key 18 itself.
@@ -18,13 +18,34 @@ import (
 //     served. group.version announces the new group protocol. vtop.level is the cluster's own feature level.
 //     From the level of transactions, transaction.version announces their second generation (KIP-890). Unsupported
 //     features, such as share.version, are omitted. No minimum is 0, because clients below v4 cannot read that.
+//   - In v5 the client may say which cluster and broker it expects (KIP-1242). If it has reached another one, it gets
+//     REBOOTSTRAP_REQUIRED. If it names only one of the two, it gets INVALID_REQUEST.
 
 func runApiVersions(c *call, req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersionsResponse) {
+	if req.Version >= 5 {
+		if resp.ErrorCode, _ = c.adminAnswer(c.checkRoute(req.ClusterID, req.NodeID)); resp.ErrorCode != 0 {
+			return
+		}
+	}
 	fillApiVersions(resp, c.server.apis)
 	if req.Version >= 3 {
 		c.fillFeatures(resp)
 		c.frame.conn.traffic.SetSoftware(req.ClientSoftwareName, req.ClientSoftwareVersion)
 	}
+}
+
+// checkRoute returns nil unless the client has expected another broker. A node that does not know its ids yet accepts.
+func (c *call) checkRoute(clusterID *string, brokerID int32) error {
+	state := c.node.State()
+	self, registered := state.Node(c.node.Self())
+	switch {
+	case (clusterID == nil) != (brokerID == -1):
+		return refuse(kerr.InvalidRequest, "set both the cluster id and the node id, or neither")
+	case clusterID == nil || !registered:
+	case *clusterID != state.Cluster().ID.String() || brokerID != int32(self.Broker):
+		return refuse(kerr.RebootstrapRequired, "the client has expected another cluster or node at this address")
+	}
+	return nil
 }
 
 // feature is a cluster feature, with the levels that the nodes support and the active level.
@@ -36,8 +57,8 @@ type feature struct {
 // levelFeature is the cluster's own feature level.
 const levelFeature = "vtop.level"
 
-// kafkaLevel is the metadata.version of Kafka 4.1 (4.1-IV1).
-const kafkaLevel = 27
+// kafkaLevel is the metadata.version of Kafka 4.4 (4.4-IV2).
+const kafkaLevel = 33
 
 // supportedFeatures lists the features of a cluster in the given state.
 func supportedFeatures(state *fsm.State) []feature {

@@ -60,7 +60,7 @@ func (c *call) initTransactional(id string, req *kmsg.InitProducerIDRequest) (no
 	if err := c.frame.authorize(acl.TransactionalID, id); err != nil {
 		return none, err
 	}
-	coordinator, err := c.transactionsFor(id)
+	coordinator, err := c.coordinatorOfProducer(id)
 	if err != nil {
 		return none, c.firstContact(id, err)
 	}

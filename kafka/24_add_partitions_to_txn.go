@@ -27,7 +27,7 @@ func runAddPartitionsToTxn(c *call, req *kmsg.AddPartitionsToTxnRequest, resp *k
 	if req.Version < 4 {
 		w := writerOf(req.TransactionalID, req.ProducerID, req.ProducerEpoch, false)
 		resp.Topics = c.addPartitions(w.ID, req.Topics, func(ranges []vtop.Range) error {
-			coordinator, err := c.transactionsFor(w.ID)
+			coordinator, err := c.coordinatorOfProducer(w.ID)
 			if err != nil {
 				return err
 			}

@@ -16,7 +16,7 @@ func (c *call) addOffsets(req *kmsg.AddOffsetsToTxnRequest) error {
 	if err := c.authorizeOffsets(w.ID, req.Group); err != nil {
 		return err
 	}
-	coordinator, err := c.transactionsFor(w.ID)
+	coordinator, err := c.coordinatorOfProducer(w.ID)
 	if err != nil {
 		return err
 	}

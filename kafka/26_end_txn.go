@@ -41,7 +41,7 @@ func (c *call) endTransaction(req *kmsg.EndTxnRequest) (fsm.Producer, error) {
 	if err := c.frame.authorize(acl.TransactionalID, w.ID); err != nil {
 		return fsm.Producer{}, err
 	}
-	coordinator, err := c.transactionsFor(w.ID)
+	coordinator, err := c.coordinatorOfProducer(w.ID)
 	if err != nil {
 		return fsm.Producer{}, err
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// DescribeLogDirs: v1-4
+// DescribeLogDirs: v1-5
 //
 //   - Returns this node's only data directory, with the size of each current replica of the requested topics. Null
 //     means all topics.
@@ -19,7 +19,7 @@ import (
 //     replica lacks, as far as this node knows.
 //   - A learner, which a repair or reassignment is still filling, is listed like any other replica.
 //   - If the disk hangs or fails, the directory gets KAFKA_STORAGE_ERROR.
-//   - v4 returns the total and free bytes of the file system.
+//   - v4 returns the total and free bytes of the file system. v5 says that the directory is not cordoned.
 
 func runDescribeLogDirs(c *call, req *kmsg.DescribeLogDirsRequest, resp *kmsg.DescribeLogDirsResponse) {
 	if err := c.frame.authorizeCluster(); err != nil {

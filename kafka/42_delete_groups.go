@@ -6,7 +6,7 @@ import (
 	"github.com/vtop-log/vtop/acl"
 )
 
-// DeleteGroups: v0-2
+// DeleteGroups: v0-3
 //
 //   - Deletes groups of either protocol with their offsets, each independently. The response is sent after the change
 //     is applied.
@@ -21,7 +21,7 @@ func runDeleteGroups(c *call, req *kmsg.DeleteGroupsRequest, resp *kmsg.DeleteGr
 			err = groups.Delete(c, id)
 			c.frame.changed(acl.Group, id, "", err)
 		}
-		rg.ErrorCode = c.groupCode(err)
+		rg.ErrorCode, rg.ErrorMessage = c.groupCode(err), text(err)
 		resp.Groups = append(resp.Groups, rg)
 	}
 }

@@ -28,7 +28,7 @@ func runDescribeTransactions(c *call, req *kmsg.DescribeTransactionsRequest, res
 		st.TransactionalID, st.ProducerID, st.ProducerEpoch, st.StartTimestamp = id, -1, -1, -1
 		state, t, err := find(id)
 		if st.ErrorCode = c.transactionCode(err); err == nil {
-			st.State, st.TimeoutMillis = transactionState(t), t.TimeoutMS
+			st.State, st.TimeoutMillis = t.KafkaState(), t.TimeoutMS
 			st.ProducerID, st.ProducerEpoch = t.Producer.ID, t.Producer.Epoch
 		}
 		if err == nil && t.Open != nil {

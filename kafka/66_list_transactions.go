@@ -73,7 +73,7 @@ func (c *call) listTransactions(req *kmsg.ListTransactionsRequest) ([]kmsg.ListT
 	c.reserve(size * encodingCost)
 	out := make([]kmsg.ListTransactionsResponseTransactionState, len(found))
 	for i, t := range found {
-		out[i].TransactionalID, out[i].ProducerID, out[i].TransactionState = t.ID, t.Producer.ID, transactionState(t)
+		out[i].TransactionalID, out[i].ProducerID, out[i].TransactionState = t.ID, t.Producer.ID, t.KafkaState()
 	}
 	return out, nil
 }
@@ -95,7 +95,7 @@ func (c *call) transactionFilter(req *kmsg.ListTransactionsRequest) (func(*fsm.T
 	slices.Sort(req.ProducerIDFilters)
 	now := c.node.Now().UnixMilli()
 	return func(t *fsm.Transaction) bool {
-		_, inState := slices.BinarySearch(req.StateFilters, transactionState(t))
+		_, inState := slices.BinarySearch(req.StateFilters, t.KafkaState())
 		_, ofProducer := slices.BinarySearch(req.ProducerIDFilters, t.Producer.ID)
 		return (inState || len(req.StateFilters) == 0) && (ofProducer || len(req.ProducerIDFilters) == 0) &&
 			(req.DurationFilterMillis < 0 || t.Open != nil && now-t.Open.At > req.DurationFilterMillis) &&

@@ -15,15 +15,16 @@ var apiTable = []api{
 		i32.below(15), i32, i32, i32.from(3), i8.from(4), i32.from(7), i32.from(7), // limits and session
 		array(str.below(13), uuid.from(13), array(i32, i32.from(9), i64, i32.from(12), i64.from(5), i32)),
 		array(str.below(13), uuid.from(13), i32s).from(7), str.from(11)), // forgotten topics, rack
-	serve(kmsg.ListOffsets, "ListOffsets", 0, 10, typed(runListOffsets),
+	serve(kmsg.ListOffsets, "ListOffsets", 0, 11, typed(runListOffsets),
 		i32, i8.from(2), array(str, array(i32, i32.from(4), i64, i32.below(1))), i32.from(10)),
 	serve(kmsg.Metadata, "Metadata", 0, 13, runMetadata,
 		nullArray(uuid.from(10), str.below(10), nullStr.from(10)), i8.from(4), i8.from(8).below(11), i8.from(8)),
-	serve(kmsg.OffsetCommit, "OffsetCommit", 2, 9, typed(runOffsetCommit),
-		str, i32, str, nullStr.from(7), i64.from(2).below(5), array(str, array(i32, i64, i32.from(6), nullStr))),
-	serve(kmsg.OffsetFetch, "OffsetFetch", 1, 9, typed(runOffsetFetch),
+	serve(kmsg.OffsetCommit, "OffsetCommit", 2, 10, typed(runOffsetCommit),
+		str, i32, str, nullStr.from(7), i64.from(2).below(5),
+		array(str.below(10), uuid.from(10), array(i32, i64, i32.from(6), nullStr))),
+	serve(kmsg.OffsetFetch, "OffsetFetch", 1, 10, typed(runOffsetFetch),
 		str.below(8), array(str, i32s).below(2), nullArray(str, i32s).from(2).below(8),
-		array(str, nullStr.from(9), i32.from(9), nullArray(str, i32s)).from(8), i8.from(7)),
+		array(str, nullStr.from(9), i32.from(9), nullArray(str.below(10), uuid.from(10), i32s)).from(8), i8.from(7)),
 	serve(kmsg.FindCoordinator, "FindCoordinator", 0, 6, typed(runFindCoordinator),
 		str.below(4), i8.from(1), strs.from(4)),
 	serve(kmsg.JoinGroup, "JoinGroup", 0, 9, typed(runJoinGroup),
@@ -40,8 +41,8 @@ var apiTable = []api{
 		strs.from(4), strs.from(5)),
 	serve(kmsg.SASLHandshake, "SaslHandshake", 0, 1, typed(runSASLHandshake),
 		str),
-	serve(kmsg.ApiVersions, "ApiVersions", 0, 4, typed(runApiVersions),
-		str.from(3), str.from(3)),
+	serve(kmsg.ApiVersions, "ApiVersions", 0, 5, typed(runApiVersions),
+		str.from(3), str.from(3), nullStr.from(5), i32.from(5)),
 	serve(kmsg.CreateTopics, "CreateTopics", 2, 7, typed(runCreateTopics),
 		array(str, i32, i16, array(i32, i32s), array(str, nullStr)), i32, i8.from(1)), // with assignment and configs
 	serve(kmsg.DeleteTopics, "DeleteTopics", 1, 6, typed(runDeleteTopics),
@@ -59,8 +60,11 @@ var apiTable = []api{
 		str, i64, i16, str),
 	serve(kmsg.EndTxn, "EndTxn", 0, 5, runEndTxn,
 		str, i64, i16, i8),
-	serve(kmsg.TxnOffsetCommit, "TxnOffsetCommit", 0, 5, typed(runTxnOffsetCommit),
-		str, str, i64, i16, i32.from(3), str.from(3), nullStr.from(3), array(str, array(i32, i64, i32.from(2), nullStr))),
+	serve(kmsg.WriteTxnMarkers, "WriteTxnMarkers", 1, 2, typed(runWriteTxnMarkers),
+		array(i64, i16, i8, array(str, i32s), i32, i8.from(2))),
+	serve(kmsg.TxnOffsetCommit, "TxnOffsetCommit", 0, 6, typed(runTxnOffsetCommit),
+		str, str, i64, i16, i32.from(3), str.from(3), nullStr.from(3),
+		array(str.below(6), uuid.from(6), array(i32, i64, i32.from(2), nullStr))),
 	serve(kmsg.DescribeACLs, "DescribeAcls", 1, 3, typed(runDescribeACLs),
 		i8, nullStr, i8.from(1), nullStr, nullStr, i8, i8),
 	serve(kmsg.CreateACLs, "CreateAcls", 1, 3, typed(runCreateACLs),
@@ -73,13 +77,13 @@ var apiTable = []api{
 		array(i8, str, array(str, nullStr)), i8),
 	serve(kmsg.AlterReplicaLogDirs, "AlterReplicaLogDirs", 1, 2, typed(runAlterReplicaLogDirs),
 		array(str, array(str, i32s))),
-	serve(kmsg.DescribeLogDirs, "DescribeLogDirs", 1, 4, typed(runDescribeLogDirs),
+	serve(kmsg.DescribeLogDirs, "DescribeLogDirs", 1, 5, typed(runDescribeLogDirs),
 		nullArray(str, i32s)),
 	serve(kmsg.SASLAuthenticate, "SaslAuthenticate", 0, 2, runSASLAuthenticate,
 		blob),
 	serve(kmsg.CreatePartitions, "CreatePartitions", 0, 3, typed(runCreatePartitions),
 		array(str, i32, nullArray(i32s)), i32, i8),
-	serve(kmsg.DeleteGroups, "DeleteGroups", 0, 2, typed(runDeleteGroups),
+	serve(kmsg.DeleteGroups, "DeleteGroups", 0, 3, typed(runDeleteGroups),
 		strs),
 	serve(kmsg.ElectLeaders, "ElectLeaders", 0, 2, typed(runElectLeaders),
 		i8.from(1), nullArray(str, i32s), i32),
@@ -125,7 +129,7 @@ var apiTable = []api{
 type api struct {
 	key  kmsg.Key
 	name string
-	// min and max are the supported versions. They match Kafka 4.1, because clients break on combinations that no
+	// min and max are the supported versions. They match Kafka 4.4, because clients break on combinations that no
 	// real Kafka has. A test checks every row.
 	min, max int16
 	// flexibleMin is the first version with compact lengths and tags.

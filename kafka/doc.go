@@ -13,5 +13,5 @@
 // batches.
 //
 // The only client state that outlives a connection is quota usage. The Node makes all decisions about leases,
-// replicas and groups. Transactions and fetch sessions are not supported.
+// replicas, groups and transactions. Fetch sessions are not supported.
 package kafka

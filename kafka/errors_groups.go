@@ -44,6 +44,7 @@ var groupTable = [...]struct {
 	{group.ErrUnsupportedAssignor, kerr.UnsupportedAssignor},
 	{group.ErrInvalidRegex, kerr.InvalidRegularExpression},
 
+	{errUnknownTopicID, kerr.UnknownTopicID},
 	{vtop.ErrUnknownRange, kerr.UnknownTopicOrPartition},
 	{vtop.ErrNotReady, kerr.NotCoordinator}, // a process that has just started coordinates no groups
 	{vtop.ErrOverloaded, kerr.CoordinatorNotAvailable},

@@ -28,7 +28,11 @@ func TestApiVersions_EveryVersionIsAnswered(t *testing.T) {
 		frame = binary.BigEndian.AppendUint32(frame, uint32(version)+1000)
 		frame = append(frame, 0xff, 0xff) // null client id
 		if version >= 3 {
-			frame = append(frame, 0, 2, 'x', 2, 'y', 0) // header tags, software name and version, tags
+			frame = append(frame, 0, 2, 'x', 2, 'y') // header tags, software name and version
+			if version >= 5 {
+				frame = append(frame, 0, 0xff, 0xff, 0xff, 0xff) // no cluster id and no node id
+			}
+			frame = append(frame, 0) // tags
 		}
 		binary.BigEndian.PutUint32(frame, uint32(len(frame)-4))
 		if _, err := conn.Write(frame); err != nil {
@@ -36,7 +40,7 @@ func TestApiVersions_EveryVersionIsAnswered(t *testing.T) {
 		}
 		corr, body := conn.frame(t)
 		resp := kmsg.NewPtrApiVersionsResponse()
-		newest := int16(4)
+		newest := int16(5)
 		if version <= newest {
 			resp.Version = version
 		}

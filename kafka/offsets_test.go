@@ -31,10 +31,10 @@ func TestListOffsets_SpecialTimes(t *testing.T) {
 		want  int64
 	}{
 		{"latest", -1, 0, 3}, {"earliest", -2, 0, 1}, {"greatest timestamp", -3, 7, 1}, {"earliest local", -4, 8, 1},
-		{"latest tiered", -5, 9, -1}, {"earliest pending upload", -6, 11, unsupported}, {"nonsense", -7, 11, unsupported},
+		{"latest tiered", -5, 9, -1}, {"earliest pending upload", -6, 11, -1}, {"nonsense", -7, 11, unsupported},
 		{"a time", 15, 1, 1},
 	} {
-		for version := int16(0); version <= 10; version++ {
+		for version := int16(0); version <= 11; version++ {
 			req := listOffsets(version, 0, tc.at)
 			req.Topics[0].Partitions[0].MaxNumOffsets = 1
 			got := conn.ask(t, req).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]

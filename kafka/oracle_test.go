@@ -72,14 +72,14 @@ func idempotentID(ctx context.Context, cl *kgo.Client) (int64, int16, error) {
 
 func TestOracle_SameAsKfake(t *testing.T) { runScenarios(t, scenarios) }
 
-// runScenarios compares vtop with kfake; both serve Kafka 4.1. It uses a current client, and one limited to Kafka
+// runScenarios compares vtop with kfake; both serve Kafka 4.4. It uses a current client, and one limited to Kafka
 // 2.4, which has no topic ids.
 func runScenarios(t *testing.T, list []scenario) {
-	for client, newest := range map[string]*kversion.Versions{"2.4": kversion.V2_4_0(), "4.1": kversion.V4_1_0()} {
+	for client, newest := range map[string]*kversion.Versions{"2.4": kversion.V2_4_0(), "4.4": kversion.V4_4_0()} {
 		for _, sc := range list {
 			t.Run(client+"/"+sc.name, func(t *testing.T) {
 				oracle, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.DefaultNumPartitions(1), kfake.AllowAutoTopicCreation(),
-					kfake.MaxVersions(kversion.V4_1_0()))
+					kfake.MaxVersions(kversion.V4_4_0()))
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -45,6 +45,7 @@ var permissions = map[kmsg.Key]needs{
 	kmsg.AddOffsetsToTxn:      {transaction: acl.Write, group: acl.Read},
 	kmsg.TxnOffsetCommit:      {transaction: acl.Write, group: acl.Read, topic: acl.Read},
 	kmsg.EndTxn:               {transaction: acl.Write},
+	kmsg.WriteTxnMarkers:      {cluster: acl.Alter, orCluster: acl.ClusterAction},
 	kmsg.DescribeTransactions: {transaction: acl.Describe},
 	kmsg.ListTransactions:     {transaction: acl.Describe},
 

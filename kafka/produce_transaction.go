@@ -64,6 +64,7 @@ func (a *admission) beginTransactional(id string) error {
 		}
 	}
 	a.txn = &transactionalWrite{node: node, id: id, implicitOnly: a.frame.version >= implicitVersion}
+	a.conn.traffic.SetTransactionalID(id)
 	return nil
 }
 

@@ -78,7 +78,11 @@ func eachRepetition(r repeater, visit func(what string, req kmsg.Request)) {
 		if a.parks() || a.isSASL() || strings.HasPrefix(a.name, "Delete") && r.name == "t" {
 			continue // the first have few elements, and the last would remove what the others need
 		}
-		for _, version := range []int16{a.min, a.max} {
+		versions := []int16{a.min, a.max}
+		if a.key == kmsg.OffsetFetch || a.key == kmsg.OffsetCommit || a.key == kmsg.TxnOffsetCommit {
+			versions = append(versions, a.max-1) // the last one with topic names
+		}
+		for _, version := range versions {
 			for at := 0; ; at++ {
 				req, r := a.newRequest(version), r
 				r.at = at

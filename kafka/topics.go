@@ -41,6 +41,17 @@ func (t topicRef) in(state *fsm.State) (*fsm.Topic, bool) {
 	return state.ReadableTopicByName(t.name)
 }
 
+// nameIn returns the name of the topic. known is false only for an unknown id.
+func (t topicRef) nameIn(state *fsm.State) (name string, known bool) {
+	if !t.byID {
+		return t.name, true
+	}
+	if found, ok := t.in(state); ok {
+		return found.Name, true
+	}
+	return "", false
+}
+
 // String returns the name or id that the client sent.
 func (t topicRef) String() string {
 	if t.byID {
@@ -89,6 +100,15 @@ func (c *call) findRange(state *fsm.State, unready error, topic string, index in
 		return vtop.Range{Topic: t.ID, Index: index}, nil
 	}
 	return vtop.Range{}, unlessUnready(unready, fmt.Errorf("%w: %s/%d", vtop.ErrUnknownRange, topic, index))
+}
+
+// findRangeOf is findRange for a request that may refer to the topic by its id.
+func (c *call) findRangeOf(state *fsm.State, unready error, ref topicRef, index int32) (vtop.Range, error) {
+	name, known := ref.nameIn(state)
+	if !known {
+		return vtop.Range{}, unlessUnready(unready, ref.unknown())
+	}
+	return c.findRange(state, unready, name, index)
 }
 
 // changeableTopic finds a topic that a client wants to change.

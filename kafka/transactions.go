@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -19,6 +20,7 @@ import (
 // transactionNode is a Node with a transaction coordinator: see cluster.Node.
 type transactionNode interface {
 	Transactions() (*cluster.TransactionCoordinator, error)
+	AbortTransaction(context.Context, *fsm.Transaction) error
 }
 
 // errNoTransactions: the cluster's feature level is too low, or the Node has no coordinator.
@@ -54,6 +56,12 @@ func (c *call) transactionsFor(id string) (*cluster.TransactionCoordinator, erro
 	return coordinator, err
 }
 
+// coordinatorOfProducer is transactionsFor for the requests of the id's producer. It notes the id for `vtopctl txn`.
+func (c *call) coordinatorOfProducer(id string) (*cluster.TransactionCoordinator, error) {
+	c.frame.conn.traffic.SetTransactionalID(id)
+	return c.transactionsFor(id)
+}
+
 // firstContact changes errNoTransactions for the requests with which a producer starts. Some clients retry them on all
 // other codes without end. The code is the same for a missing permission, so the log gives the reason.
 func (c *call) firstContact(id string, err error) error {
@@ -87,7 +95,6 @@ var transactionTable = [...]struct {
 	{group.ErrNoRoom, kerr.CoordinatorNotAvailable}, // the producer did nothing wrong
 	{group.ErrGroupFull, kerr.CoordinatorNotAvailable},
 	{refusal(fsm.CodeLimit), kerr.PolicyViolation},
-	{group.ErrStaleMemberEpoch, kerr.IllegalGeneration},
 	{errInternalTopic, kerr.InvalidTopicException},
 	{errNoTransactions, kerr.UnsupportedVersion},
 }
@@ -117,6 +124,8 @@ func knownCode(code *kerr.Error, key kmsg.Key, version int16) *kerr.Error {
 		return kerr.InvalidProducerEpoch
 	case code == kerr.InvalidTxnState && offsets && version >= 4:
 		return kerr.TransactionAbortable
+	case code == kerr.StaleMemberEpoch && version < 6:
+		return kerr.IllegalGeneration
 	case code == kerr.CoordinatorLoadInProgress && offsets && version < 2:
 		return kerr.CoordinatorNotAvailable
 	}
@@ -125,18 +134,4 @@ func knownCode(code *kerr.Error, key kmsg.Key, version int16) *kerr.Error {
 
 func writerOf(id string, producerID int64, epoch int16, implicit bool) fsm.Writer {
 	return fsm.Writer{ID: id, Producer: fsm.Producer{ID: producerID, Epoch: epoch}, Implicit: implicit}
-}
-
-// transactionState returns Kafka's name for the state of an id. Its other states last only until the markers are
-// written, which no request waits for in vtop.
-func transactionState(t *fsm.Transaction) string {
-	switch {
-	case t.Open != nil:
-		return "Ongoing"
-	case t.Last == fsm.Ending{}:
-		return "Empty"
-	case t.Last.Commit:
-		return "CompleteCommit"
-	}
-	return "CompleteAbort"
 }

@@ -88,8 +88,6 @@ func (r clientRun) copyOne(end kgo.TransactionEndTry) {
 
 func TestTransactions_WithAClientLibrary(t *testing.T) {
 	n := startRealNode(t)
-	// By default, the library sends a newer ApiVersions than is served, and so gets the features only on a later
-	// connection. It changes to the second generation after its first transaction.
 	for name, versions := range map[string]*kversion.Versions{
 		"first": kversion.V3_0_0(), "second": kversion.V4_1_0(), "default": kversion.Stable(),
 	} {
@@ -103,7 +101,7 @@ func TestTransactions_WithAClientLibrary(t *testing.T) {
 			}
 			r.commitAbortAndFence()
 			txn, _ := n.State().Transaction(name)
-			if raised := txn.Last.Next != txn.Last.Producer; name != "default" && raised != (name == "second") {
+			if raised := txn.Last.Next != txn.Last.Producer; raised != (name != "first") {
 				t.Errorf("the ending %+v is not of the %s generation", txn.Last, name)
 			}
 			for _, end := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort, kgo.TryCommit, kgo.TryCommit} {

@@ -159,7 +159,8 @@ func TestTransactions_Coordinator(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *realNode){
 		"first generation": testFirstGeneration, "second generation": testSecondGeneration, "fencing": testFencing,
 		"bad input": testBadTransactionRequests, "timeout": testTransactionTimeout, "late ending": testLateEnding,
-		"list": testListTransactions,
+		"list": testListTransactions, "abort by an operator": testWriteTxnMarkers, "topic ids": testOffsetsByTopicID,
+		"misrouted": testMisroutedClient,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, n) })
 	}
@@ -315,4 +316,78 @@ func testListTransactions(t *testing.T, n *realNode) {
 		}
 	}
 	p.expect(&request{Version: 2, TransactionalIDPattern: new("(")}, kerr.InvalidRegularExpression)
+}
+
+func testWriteTxnMarkers(t *testing.T, n *realNode) {
+	p := n.producer(t, "operator")
+	marker := func(epoch int16, commit bool, indexes ...int32) kmsg.Request {
+		return &kmsg.WriteTxnMarkersRequest{Version: 2, Markers: []kmsg.WriteTxnMarkersRequestMarker{{ProducerID: p.ID,
+			ProducerEpoch: epoch, Committed: commit,
+			Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: "t", Partitions: indexes}}}}}
+	}
+	p.expect(marker(0, false, 0), kerr.InvalidTxnState)
+	p.expect(p.add(3, "t", 0))
+	p.expect(p.offset(5, 7))
+	p.expect(marker(0, true, 0), kerr.InvalidRequest)
+	p.expect(marker(1, false, 0), kerr.InvalidProducerEpoch)
+	p.expect(marker(0, false, 0, 1), kerr.InvalidTxnState)
+	p.expect(marker(0, false, 9), kerr.UnknownTopicOrPartition)
+	p.expect(marker(0, false))
+	if state := p.describe().State; state != "Ongoing" {
+		t.Fatalf("after refused markers the transaction is %s", state)
+	}
+	p.expect(marker(0, false, 0))
+	p.expectOffsets(true, "-1/0 -1/0")
+	p.expect(p.end(3, true), kerr.ProducerFenced)
+	p.expect(p.end(3, false))
+}
+
+func testOffsetsByTopicID(t *testing.T, n *realNode) {
+	p := n.producer(t, "ids")
+	topic, _ := n.State().TopicByName("t")
+	fetch := func(id [16]byte, want ...*kerr.Error) kmsg.OffsetFetchResponseGroupTopic {
+		g := kmsg.OffsetFetchRequestGroup{Group: p.id, MemberEpoch: -1}
+		if id != [16]byte{} {
+			g.Topics = []kmsg.OffsetFetchRequestGroupTopic{{TopicID: id, Partitions: []int32{0}}}
+		}
+		req := &kmsg.OffsetFetchRequest{Version: 10, RequireStable: true, Groups: []kmsg.OffsetFetchRequestGroup{g}}
+		return p.expect(req, want...).(*kmsg.OffsetFetchResponse).Groups[0].Topics[0]
+	}
+	commit := &kmsg.OffsetCommitRequest{Version: 10, Group: p.id, Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{
+		{TopicID: [16]byte{9}, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 3}}}}}
+	pending := p.offset(6, 5)
+	pending.Topics[0].TopicID = [16]byte{9}
+	p.expect(commit, kerr.UnknownTopicID)
+	p.expect(pending, kerr.UnknownTopicID)
+	fetch([16]byte{9}, kerr.UnknownTopicID)
+
+	commit.Topics[0].TopicID, pending.Topics[0].TopicID = topic.ID, topic.ID
+	pending.MemberID, pending.Generation = "m", 1
+	p.expect(pending, kerr.GroupIDNotFound)
+	pending.MemberID, pending.Generation = "", -1
+	p.expect(commit)
+	if got := fetch([16]byte{}); got.TopicID != topic.ID || got.Partitions[0].Offset != 3 {
+		t.Errorf("all offsets: %+v", got)
+	}
+	p.expect(pending)
+	fetch(topic.ID, kerr.UnstableOffsetCommit)
+	p.expect(p.end(5, true))
+	if got := fetch(topic.ID); got.TopicID != topic.ID || got.Partitions[0].Offset != 5 {
+		t.Errorf("after the commit: %+v", got)
+	}
+}
+
+func testMisroutedClient(t *testing.T, n *realNode) {
+	p := n.connect(t, "")
+	found := p.expect(&kmsg.MetadataRequest{Version: 12}).(*kmsg.MetadataResponse)
+	expecting := func(cluster *string, node int32) kmsg.Request {
+		return &kmsg.ApiVersionsRequest{Version: 5, ClusterID: cluster, NodeID: node}
+	}
+	self := found.Brokers[0].NodeID
+	p.expect(expecting(nil, -1))
+	p.expect(expecting(found.ClusterID, self))
+	p.expect(expecting(found.ClusterID, self+1), kerr.RebootstrapRequired)
+	p.expect(expecting(new("another"), self), kerr.RebootstrapRequired)
+	p.expect(expecting(nil, self), kerr.InvalidRequest)
+	p.expect(expecting(found.ClusterID, -1), kerr.InvalidRequest)
 }

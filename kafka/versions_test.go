@@ -14,23 +14,23 @@ import (
 	"github.com/vtop-log/vtop/fsm"
 )
 
-// kafkaFloors are the minimum versions of Kafka 4.1 that are not 0 (KIP-896, KIP-724).
+// kafkaFloors are the minimum versions of Kafka 4.4 that are not 0 (KIP-896, KIP-724).
 var kafkaFloors = map[kmsg.Key]int16{kmsg.Produce: 3, kmsg.Fetch: 4, kmsg.ListOffsets: 1, 8: 2, 9: 1,
 	kmsg.CreateTopics: 2, kmsg.DeleteTopics: 1,
-	kmsg.OffsetForLeaderEpoch: 2, 29: 1, 30: 1, 31: 1, kmsg.DescribeConfigs: 1, 34: 1, 35: 1}
+	kmsg.OffsetForLeaderEpoch: 2, 27: 1, 29: 1, 30: 1, 31: 1, kmsg.DescribeConfigs: 1, 34: 1, 35: 1}
 
-// deviations lists the APIs whose versions differ from Kafka 4.1, with the reason.
+// deviations lists the APIs whose versions differ from Kafka 4.4, with the reason.
 var deviations = map[kmsg.Key]string{kmsg.ListOffsets: "Burrow 1.2, which Debian ships, sends only version 0"}
 
 // Clients infer the features of one API from the versions of another, so a combination that no Kafka release had
 // breaks them (J2).
 func TestApis_VersionsMatchOneKafkaRelease(t *testing.T) {
-	real := kversion.V4_1_0()
+	real := kversion.V4_4_0()
 	for _, a := range apiTable {
 		newest, ok := real.LookupMaxKeyVersion(a.key.Int16())
 		same := ok && a.max == newest && a.min == kafkaFloors[a.key]
 		if why := deviations[a.key]; same == (why != "") {
-			t.Errorf("%s is served in versions %d to %d, Kafka 4.1 has %d to %d; the reason given is %q", a.name, a.min, a.max,
+			t.Errorf("%s is served in versions %d to %d, Kafka 4.4 has %d to %d; the reason given is %q", a.name, a.min, a.max,
 				kafkaFloors[a.key], newest, why)
 		}
 	}
@@ -48,7 +48,7 @@ func TestApiVersions_Features(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	conn := dial(t, c.nodes[0])
 	var last int64
-	for version := int16(0); version <= 4; version++ {
+	for version := int16(0); version <= 5; version++ {
 		req := kmsg.NewPtrApiVersionsRequest()
 		req.Version, req.ClientSoftwareName, req.ClientSoftwareVersion = version, "x", "1"
 		resp := conn.ask(t, req).(*kmsg.ApiVersionsResponse)
@@ -64,7 +64,7 @@ func TestApiVersions_Features(t *testing.T) {
 		}
 		want := "map[]"
 		if version >= 3 {
-			want = fmt.Sprintf("map[group.version:1-1 at 1 metadata.version:27-27 at 27 vtop.level:1-%d at 1]", fsm.LevelMax)
+			want = fmt.Sprintf("map[group.version:1-1 at 1 metadata.version:33-33 at 33 vtop.level:1-%d at 1]", fsm.LevelMax)
 			if resp.FinalizedFeaturesEpoch < last || resp.FinalizedFeaturesEpoch < 1 {
 				t.Errorf("v%d: the features are of epoch %d, after %d", version, resp.FinalizedFeaturesEpoch, last)
 			}
@@ -75,13 +75,13 @@ func TestApiVersions_Features(t *testing.T) {
 		}
 	}
 	level := int16(0)
-	kversion.V4_1_0().EachFinalizedFeature(func(name string, at int16) {
+	kversion.V4_4_0().EachFinalizedFeature(func(name string, at int16) {
 		if name == "metadata.version" {
 			level = at
 		}
 	})
 	if level != kafkaLevel {
-		t.Errorf("metadata.version of Kafka 4.1 is %d, ours %d", level, kafkaLevel)
+		t.Errorf("metadata.version of Kafka 4.4 is %d, ours %d", level, kafkaLevel)
 	}
 }
 

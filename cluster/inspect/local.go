@@ -63,6 +63,9 @@ func (a *Admin) local(_ context.Context, req adminapi.LocalRequest) (*adminapi.L
 	if req.Readers {
 		out.Forecasts, out.Rebalances = a.forecasts(0), longRebalances(n)
 	}
+	if req.Producers {
+		out.Producers = a.localProducers()
+	}
 	return out, nil
 }
 

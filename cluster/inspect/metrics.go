@@ -69,6 +69,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 		c.collectCompaction(out)
 	}
 	c.collectGroups(out)
+	c.collectTransactions(c.node.State(), out)
 	stalled, failing := c.node.Disk()
 	out.gauge("disk_stalled_seconds", stalled.Seconds(), "Age of the oldest unfinished disk write.")
 	out.gauge("disk_failing", lookup.Truth(failing), "1 if the last test write to the disk failed.")

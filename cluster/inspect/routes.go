@@ -33,6 +33,10 @@ func (a *Admin) Handler(hosts []string, metrics, profiles http.Handler) *adminap
 	adminapi.ListLocalGroups.Handle(mux, whenReady(a, localGroups))
 	adminapi.ListLocalOffsets.Handle(mux, whenReady(a, a.localOffsets))
 
+	adminapi.ListTransactions.Handle(mux, whenReady(a, a.listTransactions))
+	adminapi.GetTransaction.Handle(mux, whenReady(a, a.getTransaction))
+	adminapi.AbortTransaction.Handle(mux, whenReady(a, a.abortTransaction))
+
 	adminapi.GetLocal.Handle(mux, a.local)
 	adminapi.CompareStates.Handle(mux, whenReady(a, a.compareStates))
 	adminapi.HashState.Handle(mux, a.hashState)

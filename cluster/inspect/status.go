@@ -34,9 +34,11 @@ func (a *Admin) getStatus(ctx context.Context, _ adminapi.None) (*adminapi.Statu
 		s.Summary = diagnosis.NotReadySummary(startingNode{n}, s)
 		return s, nil
 	}
-	p := a.diagnose(ctx, n, adminapi.LocalRequest{Leases: true, Readers: true})
-	if topics := p.DamagedTopics(); topics != "" {
-		p = a.diagnose(ctx, n, adminapi.LocalRequest{Leases: true, Readers: true, Topics: topics})
+	_, open := state.TransactionCount()
+	req := adminapi.LocalRequest{Leases: true, Readers: true, Producers: open > 0}
+	p := a.diagnose(ctx, n, req)
+	if req.Topics = p.DamagedTopics(); req.Topics != "" {
+		p = a.diagnose(ctx, n, req)
 	}
 	p.FillStatus(s, n.Meta().Copies())
 	return s, nil

@@ -88,6 +88,11 @@ func (o *options) complete(ctx context.Context, kind, prefix string) ([]string, 
 				names = append(names, g.Group)
 			}
 		}
+	case kind == "TRANSACTIONAL-ID":
+		found, _ := ask(ctx, o, askTime, adminapi.ListTransactions, adminapi.TransactionsRequest{All: true})
+		for _, t := range found {
+			names = append(names, t.ID)
+		}
 	case kind == "USER", kind == "PRINCIPAL":
 		users, _ := ask(ctx, o, askTime, adminapi.ListUsers, adminapi.None{})
 		for _, u := range users {

@@ -32,6 +32,7 @@ and produces and consumes continuously. At the end it reads all records again an
   K4  the idempotent producer's records appear exactly once and in order
   K5  all replicas have identical bytes below the floor (checked with seal and scrub)
   K6  each epoch has one leader, and epochs increase
+  K7  with --transactions: readers get all records of a committed transaction, and none of an aborted one
 
 The drill injects a fault only when all replicas of the topic vote and follow their leader. It takes a node down only if
 node safe-to-stop agrees. It injects one fault at a time, unless you set --parallel. After Ctrl-C it injects no more
@@ -78,6 +79,8 @@ func drillCommand(o *options) *cobra.Command {
 	flags.IntVar(&f.cfg.PerSecond, "rate", 0, "records to produce per second (default 500)")
 	flags.Var(input.SizeFlag(&f.cfg.Size), "record-size", "record size in bytes (default 256)")
 	flags.Lookup("record-size").DefValue = "0" // so that the help omits it
+	flags.BoolVar(&f.cfg.Transactions, "transactions", false,
+		"write in transactions, abort every fifth, and read with read_committed")
 	flags.StringVar(&f.html, "html", "",
 		"write the report and its timeline to this file, as a self-contained HTML page")
 	f.login.bind(cmd)

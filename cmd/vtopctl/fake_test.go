@@ -102,6 +102,9 @@ func (n *fakeNode) handler() *adminapi.Server {
 	adminapi.GetGroup.Handle(mux, n.Group)
 	adminapi.DeleteGroup.Handle(mux, n.DeleteGroup)
 	adminapi.ResetOffsets.Handle(mux, n.ResetOffsets)
+	adminapi.ListTransactions.Handle(mux, n.Transactions)
+	adminapi.GetTransaction.Handle(mux, n.Transaction)
+	adminapi.AbortTransaction.Handle(mux, n.Transaction)
 	adminapi.CompareStates.Handle(mux, n.StateHashes)
 	return mux
 }

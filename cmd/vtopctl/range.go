@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
@@ -111,6 +112,9 @@ func drawRecover(w io.Writer, p *adminapi.RecoverPlan) {
 	}
 	if len(p.Lost) == 0 {
 		fmt.Fprintln(w, "  lost: no known records")
+	}
+	for _, id := range p.Transactions {
+		fmt.Fprintf(w, "  aborted in all its ranges: the open transaction of %s\n", plain.Text(id))
 	}
 	table(w, "VOTER REPLICA ALIVE STATE LOG-END REASON", p.Voters, func(v adminapi.RecoverVoter) row {
 		return row{v.Node, v.ReplicaID, v.Alive, v.State, v.LogEnd, v.Reason}

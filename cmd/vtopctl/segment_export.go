@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -14,64 +15,157 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
 	"github.com/vtop-log/vtop/storage/manifest"
 )
 
-func segmentExportCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "export FILE...",
-		Short: "Print the records of segment files as JSON lines",
-		Long: `Print the records of segment files as JSON lines, which 'vtopctl topic produce' reads. It needs no node.
+const exportHelp = `Print the records of segment files as JSON lines, which 'vtopctl topic produce' reads. It needs no node.
 
 Use it for records that a node has set aside. The field topic has the topic's id. The command stops at the first
-damaged batch, after the records before it.`,
+damaged batch, after the records before it.
+
+A record of an aborted transaction has "transaction":"aborted". It has "transaction":"unknown" if the files don't have
+the end of its transaction, or are pipes: pass the following segments of the range too, in order. 'topic produce'
+refuses both kinds, and --committed leaves them out.`
+
+func segmentExportCommand() *cobra.Command {
+	var e export
+	cmd := &cobra.Command{
+		Use:     "export FILE...",
+		Short:   "Print the records of segment files as JSON lines",
+		Long:    exportHelp,
 		Example: "  vtopctl segment export FILE > lost.jsonl    # FILE is in the hint of 'vtopctl status'",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, paths []string) error {
-			out := bufio.NewWriter(cmd.OutOrStdout())
-			for _, path := range paths {
-				if err := exportSegment(out, path); err != nil {
-					return errors.Join(err, out.Flush())
-				}
+			e.out, e.outcomes = bufio.NewWriter(cmd.OutOrStdout()), findOutcomes(paths)
+			var err error
+			for i := 0; i < len(paths) && err == nil; i++ {
+				err = e.segment(i, paths[i])
 			}
-			return out.Flush()
+			if e.aborted+e.unknown > 0 {
+				fmt.Fprintf(cmd.ErrOrStderr(), "note: %s of aborted transactions, and %s whose transaction has no known end\n",
+					counted(e.aborted, "record"), counted(e.unknown, "record"))
+			}
+			return errors.Join(err, e.out.Flush())
 		},
 	}
+	cmd.Flags().BoolVar(&e.onlyCommitted, "committed", false,
+		"leave out the records of transactions that are not known to be committed")
+	return cmd
 }
 
-func exportSegment(out io.Writer, path string) error {
+// export is one run of the command.
+type export struct {
+	out           *bufio.Writer
+	onlyCommitted bool
+	outcomes      map[batchPlace]records.Outcome
+	// aborted and unknown count records.
+	aborted, unknown int64
+}
+
+// batchPlace is the number of a file among the arguments, and a byte in it.
+type batchPlace struct{ file, at int }
+
+// findOutcomes returns the outcome of each transactional batch whose marker is in the files. A marker counts only if
+// no offset between the two is missing, because it may otherwise end a later transaction. The export reports errors.
+func findOutcomes(paths []string) map[batchPlace]records.Outcome {
+	outcomes, open := map[batchPlace]records.Outcome{}, map[int64][]batchPlace{}
+	var next vtop.Offset
+	var previous string
+	for i, path := range paths {
+		if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
+			continue
+		}
+		if name := rangeName(rangeOfFile(path)); name != previous {
+			previous = name
+			clear(open)
+		}
+		_ = eachBatch(path, func(b batch.Batch, at int) error {
+			if b.BaseOffset() != next {
+				clear(open)
+			}
+			next = b.LastOffset() + 1
+			switch producer := b.ProducerID(); {
+			case b.IsControl():
+				outcome := records.Aborted
+				if b.Marker().Commit {
+					outcome = records.Committed
+				}
+				for _, place := range open[producer] {
+					outcomes[place] = outcome
+				}
+				delete(open, producer)
+			case b.IsTransactional():
+				open[producer] = append(open[producer], batchPlace{i, at})
+			}
+			return nil
+		})
+	}
+	return outcomes
+}
+
+// eachBatch visits the batches of a file, with the byte at which each begins.
+func eachBatch(path string, visit func(b batch.Batch, at int) error) error {
 	file, err := os.Open(path)
 	if err != nil {
 		return usagef("%w", err)
 	}
 	defer file.Close()
-	var line []byte
-	topic, index := rangeOfFile(path)
 	for in, at := bufio.NewReader(file), 0; ; {
 		b, err := readBatch(in)
 		if errors.Is(err, io.EOF) {
 			return nil
+		} else if err != nil {
+			return invalidBatch(path, at, err)
 		}
-		var read kgo.FetchPartition
-		if err == nil {
-			read, _ = kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{},
-				&kmsg.FetchResponseTopicPartition{RecordBatches: b}, kgo.DefaultDecompressor(), nil)
-			err = read.Err
-		}
-		if err != nil {
-			return fmt.Errorf("%s: no valid batch at byte %d: %w", path, at, err)
-		}
-		for _, r := range read.Records {
-			r.Topic, r.Partition = topic, index
-			line = append(records.AppendJSON(line[:0], r), '\n')
-			if _, err := out.Write(line); err != nil {
-				return err
-			}
+		if err := visit(b, at); err != nil {
+			return err
 		}
 		at += len(b)
 	}
+}
+
+func invalidBatch(path string, at int, err error) error {
+	return fmt.Errorf("%s: no valid batch at byte %d: %w", path, at, err)
+}
+
+func (e *export) segment(file int, path string) error {
+	var line []byte
+	topic, index := rangeOfFile(path)
+	return eachBatch(path, func(b batch.Batch, at int) error {
+		read, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{},
+			&kmsg.FetchResponseTopicPartition{RecordBatches: b}, kgo.DefaultDecompressor(), nil)
+		if read.Err != nil {
+			return invalidBatch(path, at, read.Err)
+		}
+		outcome := records.Committed
+		if b.IsTransactional() {
+			outcome = cmp.Or(e.outcomes[batchPlace{file, at}], records.Unknown)
+		}
+		switch outcome {
+		case records.Aborted:
+			e.aborted += int64(len(read.Records))
+		case records.Unknown:
+			e.unknown += int64(len(read.Records))
+		}
+		for _, r := range read.Records {
+			switch r.Topic, r.Partition = topic, index; {
+			case outcome == records.Committed:
+				line = records.AppendJSON(line[:0], r)
+			case e.onlyCommitted:
+				continue
+			default:
+				line = records.AppendUncommittedJSON(line[:0], r, outcome)
+			}
+			line = append(line, '\n')
+			if _, err := e.out.Write(line); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 // rangeInPath matches the topic id and the range, in the name of a file or of its directory.

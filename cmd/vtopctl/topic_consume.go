@@ -31,6 +31,9 @@ The records of one range are in order.
 --group joins a consumer group, starts at its offsets and commits what was read, so the group's other members will not
 get those records. With --no-commit it only shows what the group would read next, and changes nothing.
 
+Records of aborted transactions are skipped, and a range ends at the first record of an open transaction.
+--isolation-level read_uncommitted prints them all, as Kafka's consumers do by default.
+
 Formats (-o):
   table  one line for each record; binary data and control characters are escaped
   json   one object on each line, which topic produce reads back without loss
@@ -41,6 +44,8 @@ Formats (-o):
 Exit codes: 0 success, also without a match, after a closed pipe, and after Ctrl-C with --follow; 1 failed or not found;
 2 usage error or no response; 3 refused by a login or an ACL; 130 interrupted.`
 
+const readCommitted = "read_committed"
+
 type consumeFlags struct {
 	login                          kafkaLogin
 	query                          records.Query
@@ -48,11 +53,11 @@ type consumeFlags struct {
 	key, regex, text               string
 	headers                        []string
 	ignoreCase, fromBeginning      bool
-	format, delimiter              string
+	format, delimiter, isolation   string
 }
 
 func topicConsumeCommand(o *options) *cobra.Command {
-	f := &consumeFlags{format: "table"}
+	f := &consumeFlags{format: "table", isolation: readCommitted}
 	cmd := &cobra.Command{
 		Use: "consume TOPIC[/N]", Short: "Print, follow or search the records of a topic", Long: consumeHelp,
 		Example: `  vtopctl topic consume orders --last 10
@@ -79,6 +84,7 @@ func topicConsumeCommand(o *options) *cobra.Command {
 	addRangeFlag(cmd, "read only this range")
 	flags.StringVarP(&f.query.Group, "group", "g", "", "read as a member of this consumer group, and commit offsets")
 	flags.BoolVar(&f.query.Peek, "no-commit", false, "start at the offsets of --group, but don't join it or commit")
+	addChoice(cmd, &f.isolation, "isolation-level", "", "records of transactions", readCommitted, "read_uncommitted")
 	flags.StringVarP(&f.key, "key", "k", "", "only records with exactly this key")
 	flags.StringArrayVarP(&f.headers, "header", "H", nil,
 		"only records with this header, NAME or NAME=VALUE; may be repeated")
@@ -102,6 +108,7 @@ func (f *consumeFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 	if err := errors.Join(f.parsePositions(cmd, time.Now()), f.parseFilter(cmd), f.checkGroup()); err != nil {
 		return err
 	}
+	f.query.Committed = f.isolation == readCommitted
 	delimiter, err := separatorFlag(cmd, "delimiter", f.delimiter)
 	if err != nil {
 		return err

@@ -4,9 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -27,6 +29,10 @@ Formats of the input:
 
 The key chooses the range, as in Kafka's Java client. Records without a key all go to one range, so they keep their
 order. The command stops at the first line that it can't write, and says how many records it has written.
+
+With --transactional-id, the complete input is one transaction: read_committed readers get all of its records or none.
+It is committed at the end of the input, and aborted after an error or Ctrl-C. Use an id of your own, because any other
+producer with the same id is fenced.
 
 ` + kafkaLoginHelp + `
 
@@ -54,6 +60,7 @@ func topicProduceCommand(o *options) *cobra.Command {
   vtopctl topic produce orders --key order-17 --header source=manual --value '{"total": 5}'
   vtopctl topic produce prices --key-separator = --file prices.txt
   vtopctl topic produce prices --key apples --tombstone
+  vtopctl topic produce orders --file import.txt --transactional-id import-1
   vtopctl topic consume orders -o json | vtopctl topic produce orders-copy --create`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(o, cmd, args[0]) },
@@ -73,6 +80,10 @@ func topicProduceCommand(o *options) *cobra.Command {
 		"write records that topic consume printed to the ranges with the same numbers")
 	flags.BoolVar(&f.target.Create, "create", false, "create the topic with the cluster's defaults if it does not exist")
 	addChoice(cmd, &f.codec, "compression", "z", "compression", "none", "gzip", "snappy", "lz4", "zstd")
+	txn := &f.target.Transaction
+	flags.StringVar(&txn.ID, "transactional-id", "", "write all records in one transaction with this `id`")
+	flags.DurationVar(&txn.Timeout, "transaction-timeout", time.Minute, "time after which the cluster aborts it")
+	flags.BoolVar(&txn.Abort, "abort", false, "abort the transaction instead of committing it, to test readers")
 	f.login.bind(cmd)
 	return cmd
 }
@@ -153,6 +164,18 @@ func (f *produceFlags) parse(cmd *cobra.Command) (err error) {
 	case one:
 		f.in.Format = records.Raw
 	}
+	return f.checkTransaction(cmd)
+}
+
+func (f *produceFlags) checkTransaction(cmd *cobra.Command) error {
+	switch t, given := f.target.Transaction, cmd.Flags().Changed; {
+	case t.ID == "" && given("transactional-id"):
+		return usagef("--transactional-id is empty")
+	case t.ID == "" && (t.Abort || given("transaction-timeout")):
+		return usagef("--abort and --transaction-timeout need --transactional-id")
+	case t.Timeout < time.Second || t.Timeout.Milliseconds() > math.MaxInt32:
+		return usagef("--transaction-timeout %s: want 1s or more, up to the nodes' --transaction-max-timeout", t.Timeout)
+	}
 	return nil
 }
 
@@ -186,7 +209,15 @@ func drawProduced(w io.Writer, p records.Produced) {
 		fmt.Fprintf(w, "%s at offsets %d to %d\n", rangeName(p.Topic, p.Ranges[0].Range), p.Ranges[0].First,
 			p.Ranges[0].Last)
 	}
-	if p.Unconfirmed > 0 {
+	switch p.Transaction {
+	case records.Committed:
+		fmt.Fprintln(w, "the transaction is committed")
+	case records.Aborted:
+		fmt.Fprintln(w, "the transaction is aborted: read_committed readers get none of these records")
+	case records.Unknown:
+		fmt.Fprintln(w, "the commit was not confirmed: readers get all of these records or none; see vtopctl txn describe")
+	}
+	if p.Unconfirmed > 0 && p.Transaction == "" {
 		fmt.Fprintf(w, "not confirmed, but possibly written: %s\n", counted(p.Unconfirmed, "record"))
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/vtop-log/vtop/cluster/meta"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/tlsid"
 )
 
@@ -88,6 +89,9 @@ func (o *recoverOptions) run(ctx context.Context, out io.Writer, log hclog.Logge
 		return nil
 	}
 	drawFound(out, o.node.DataDir, r)
+	if ids, _ := m.State.TransactionCount(); ids > 0 {
+		drawTransactions(out, r, m.LastIndex)
+	}
 	var id *tlsid.Identity
 	if o.node.tls.Cert != "" {
 		if id, err = tlsid.Load(o.node.tls); err != nil {
@@ -184,6 +188,24 @@ func drawFound(out io.Writer, dir string, r *cluster.Recovery) {
 	if more := len(rows) - listedRanges; more > 0 {
 		fmt.Fprintf(out, "and %d more\n", more)
 	}
+}
+
+// drawTransactions prints the effect of a recovery on transactions.
+func drawTransactions(out io.Writer, r *cluster.Recovery, lastEntry uint64) {
+	fmt.Fprintf(out, "\ntransactions  %d open: %d commit, because this disk has a commit marker, and %d abort\n",
+		len(r.Committed)+len(r.Aborted), len(r.Committed), len(r.Aborted))
+	list := func(outcome string, ids []string) {
+		for _, id := range ids[:min(len(ids), listedRanges)] {
+			fmt.Fprintf(out, "  %-6s  %s\n", outcome, plain.Text(id))
+		}
+		if more := len(ids) - listedRanges; more > 0 {
+			fmt.Fprintf(out, "  %-6s  %d more\n", outcome, more)
+		}
+	}
+	list("commit", r.Committed)
+	list("abort", r.Aborted)
+	fmt.Fprintf(out, "WARNING: a transaction that was committed after entry %d can be visible in some ranges and aborted "+
+		"in others,\nand its offsets can be lost. All transactional producers are fenced: restart them.\n", lastEntry)
 }
 
 func written(m *meta.Remains) string {

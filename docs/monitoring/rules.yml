@@ -181,6 +181,25 @@ groups:
           summary: '{{ $labels.instance }} does not export some consumer groups, so their lag raises no alert.'
           description: 'Delete unused groups, or raise --metrics-max-group-series.'
 
+      # A node that lags behind still sees a transaction that has ended, so the lowest age counts.
+      - alert: VtopTransactionOpen
+        expr: min by (job) (vtop_transaction_oldest_open_seconds) > 300
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A transaction has held read_committed consumers back for over 5 minutes.'
+          description: '"vtopctl txn list" names it and its client. Restart that client, or run "vtopctl txn abort".'
+
+      # Orphans are aborted right after a node starts, often before the first scrape. So increase() would miss them.
+      - alert: VtopTransactionsOrphaned
+        expr: |
+          vtop_transactions_orphaned_total > 0
+            unless vtop_transactions_orphaned_total == vtop_transactions_orphaned_total offset 1h
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has aborted transactions whose outcome was lost.'
+          description: 'They may be committed in other ranges. Its log names the ranges. Without a recovery or a restore, this is a bug.'
+
       - alert: VtopRequestsRefused
         expr: sum by (job, result) (rate(vtop_audit_events_total{result=~"denied|unauthenticated"}[5m])) > 0.1
         for: 10m

@@ -378,6 +378,42 @@ tests:
               description: 'Delete unused groups, or raise --metrics-max-group-series.'
       - {alertname: VtopConsumerGroupsOmitted, eval_time: 50m, exp_alerts: []}
 
+  - name: VtopTransactionOpen
+    interval: 1m
+    input_series:
+      - series: vtop_transaction_oldest_open_seconds{job="vtop",instance="n1"}
+        values: 0+60x10 0x20
+      - series: vtop_transaction_oldest_open_seconds{job="vtop",instance="n2"}
+        values: 0+60x30
+    alert_rule_test:
+      - {alertname: VtopTransactionOpen, eval_time: 5m, exp_alerts: []}
+      - alertname: VtopTransactionOpen
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop}
+            exp_annotations:
+              summary: 'A transaction has held read_committed consumers back for over 5 minutes.'
+              description: '"vtopctl txn list" names it and its client. Restart that client, or run "vtopctl txn abort".'
+      - {alertname: VtopTransactionOpen, eval_time: 20m, exp_alerts: []}
+
+  - name: VtopTransactionsOrphaned
+    interval: 1m
+    input_series:
+      - series: vtop_transactions_orphaned_total{job="vtop",instance="n1"}
+        values: _x10 2x90
+      - series: vtop_transactions_orphaned_total{job="vtop",instance="n2"}
+        values: 0x100
+    alert_rule_test:
+      - {alertname: VtopTransactionsOrphaned, eval_time: 5m, exp_alerts: []}
+      - alertname: VtopTransactionsOrphaned
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: vtop, instance: n1}
+            exp_annotations:
+              summary: 'n1 has aborted transactions whose outcome was lost.'
+              description: 'They may be committed in other ranges. Its log names the ranges. Without a recovery or a restore, this is a bug.'
+      - {alertname: VtopTransactionsOrphaned, eval_time: 80m, exp_alerts: []}
+
   - name: VtopRequestsRefused
     interval: 1m
     input_series:

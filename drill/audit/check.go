@@ -10,11 +10,12 @@ const (
 	K4 = "K4"
 	K5 = "K5"
 	K6 = "K6"
+	K7 = "K7"
 )
 
 // Breach is one violation of a guarantee.
 type Breach struct {
-	// Check is K1 to K6.
+	// Check is K1 to K7.
 	Check string `json:"check"`
 	Text  string `json:"text"`
 }

@@ -73,6 +73,9 @@ type LedgerConfig struct {
 	First uint64
 	// SkipWhenFull skips and counts records while the client's buffer is full, instead of waiting.
 	SkipWhenFull bool
+	// Transactions writes in transactions, and aborts some. The client must have a transactional id. A record counts as
+	// acknowledged when its transaction is committed.
+	Transactions bool
 }
 
 // Ledger is a producer that remembers every acknowledged record. Values are Payloads with rising ids. Its methods are
@@ -80,8 +83,9 @@ type LedgerConfig struct {
 type Ledger struct {
 	client *kgo.Client
 	cfg    LedgerConfig
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
+	// cancel stops the writer, and abandon also ends the transaction that it is waiting for.
+	cancel, abandon context.CancelFunc
+	wg sync.WaitGroup
 
 	// turn is full while a record is given to the client, and from Pause to Resume. A channel serves its waiters in
 	// order, so a busy writer cannot starve Pause.
@@ -92,14 +96,20 @@ type Ledger struct {
 	acks    []Ack
 	given   []Attempt
 	skipped int
+	transactions []Transaction
 }
 
 // StartLedger writes to the default topic of client until Stop is called. Stop closes the client.
 func StartLedger(client *kgo.Client, cfg LedgerConfig) *Ledger {
-	ctx, cancel := context.WithCancel(context.Background())
+	patient, abandon := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(patient)
 	cfg.First = max(cfg.First, 1)
-	l := &Ledger{client: client, cfg: cfg, cancel: cancel, turn: make(chan struct{}, 1)}
-	l.wg.Go(func() { l.write(ctx) })
+	l := &Ledger{client: client, cfg: cfg, cancel: cancel, abandon: abandon, turn: make(chan struct{}, 1)}
+	if cfg.Transactions {
+		l.wg.Go(func() { l.writeTransactions(ctx, patient) })
+	} else {
+		l.wg.Go(func() { l.write(ctx) })
+	}
 	return l
 }
 
@@ -136,11 +146,16 @@ func (l *Ledger) takeTurn(ctx context.Context) error {
 	}
 }
 
-func (l *Ledger) produce(id uint64) {
+func (l *Ledger) record(id uint64) *kgo.Record {
 	rec := &kgo.Record{Value: Payload(id, l.cfg.Size), Partition: l.cfg.Base + int32(id%uint64(max(l.cfg.Ranges, 1)))}
 	if l.cfg.Run != "" {
 		rec.Headers = []kgo.RecordHeader{{Key: RunHeader, Value: []byte(l.cfg.Run)}}
 	}
+	return rec
+}
+
+func (l *Ledger) produce(id uint64) {
+	rec := l.record(id)
 	l.mu.Lock()
 	l.sent++
 	l.mu.Unlock()
@@ -219,6 +234,8 @@ func (l *Ledger) Resume() { <-l.turn }
 // Stop stops writing and waits until all records in flight have a response, or ctx ends. Then it closes the client.
 func (l *Ledger) Stop(ctx context.Context) error {
 	l.cancel()
+	defer l.abandon()
+	defer context.AfterFunc(ctx, l.abandon)()
 	err := l.client.Flush(ctx)
 	if err != nil {
 		l.client.Close() // unblocks the writer if it is waiting for buffer space

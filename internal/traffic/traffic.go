@@ -22,6 +22,8 @@ const (
 	// maxTopics is for all open connections together. One takes about 400 bytes.
 	maxTopics = 100_000
 	maxText   = 255
+	// maxTransactionalID is the longest id that can exist.
+	maxTransactionalID = 1024
 	// maxClosed connections with traffic are remembered, each with at most maxClosedTopics.
 	maxClosed       = 1000
 	maxClosedTopics = 16
@@ -60,6 +62,8 @@ type Conn struct {
 	who     Identity
 	topics  map[vtop.TopicID]*use
 	omitted bool
+	// transactionalID is the last one with which the connection has written.
+	transactionalID string
 }
 
 type use struct {
@@ -97,6 +101,15 @@ func (c *Conn) SetSoftware(name, version string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.who.Software, c.who.Version = strings.Clone(clip(name)), strings.Clone(clip(version))
+}
+
+// SetTransactionalID records the id of a transactional producer. It allocates only if the id has changed.
+func (c *Conn) SetTransactionalID(id string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if id != c.transactionalID && len(id) <= maxTransactionalID {
+		c.transactionalID = strings.Clone(id)
+	}
 }
 
 func clip(text string) string { return text[:min(len(text), maxText)] }
@@ -161,6 +174,8 @@ type Connection struct {
 	Topics         []TopicUse
 	// TopicsOmitted is true if the connection has used more topics than are listed.
 	TopicsOmitted bool
+	// TransactionalID is the last one that the connection has used as a producer, or empty.
+	TransactionalID string
 }
 
 // TopicUse is the traffic of one connection with one topic.
@@ -174,7 +189,7 @@ type TopicUse struct {
 func (c *Conn) describe(now time.Time) Connection {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	out := Connection{Identity: c.who, Opened: c.opened, TopicsOmitted: c.omitted,
+	out := Connection{Identity: c.who, Opened: c.opened, TopicsOmitted: c.omitted, TransactionalID: c.transactionalID,
 		Active: now.Add(time.Duration(c.activeAt.Load()) - now.Sub(processStart))}
 	for topic, u := range c.topics {
 		out.Topics = append(out.Topics, TopicUse{topic, u.writes, u.reads, u.total,

@@ -73,6 +73,7 @@ func TestConn_CountsWithoutAllocating(t *testing.T) {
 	c, now := new(Table).Open("a", at(0)), at(1)
 	if n := testing.AllocsPerRun(100, func() {
 		c.Request("User:a", "app", now)
+		c.SetTransactionalID("t")
 		c.Produced(orders, 1, 1, now)
 		c.Fetched(orders, 1, now)
 	}); n != 0 {

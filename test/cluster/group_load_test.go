@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/vtop-log/vtop/test/harness"
 )
@@ -27,7 +28,8 @@ func TestGroup_ThousandConsumers(t *testing.T) {
 	}
 	var clients []*kgo.Client
 	for range 10 {
-		cl, err := kgo.NewClient(harness.ClientOptions(c.Bootstrap())...)
+		byName := kgo.MaxVersions(kversion.V4_1_0()) // later versions commit by topic id
+		cl, err := kgo.NewClient(append(harness.ClientOptions(c.Bootstrap()), byName)...)
 		if err != nil {
 			t.Fatal(err)
 		}

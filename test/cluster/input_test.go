@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -41,7 +42,7 @@ func TestInput_MeansWhatWasTyped(t *testing.T) {
 	})
 	t.Run("a time as an offset", func(t *testing.T) {
 		reset := []string{"group", "offsets", "reset", "g", "orders/0", "--to"}
-		client, err := kgo.NewClient(kgo.SeedBrokers(n.Kafka))
+		client, err := kgo.NewClient(kgo.SeedBrokers(n.Kafka), kgo.MaxVersions(kversion.V4_1_0())) // commits by topic name
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -57,9 +57,9 @@ Apart from addresses, names, directories and data formats, the programs use thei
 const pageEnd = `
 ## What cannot run
 
-vtop has no transactions, so the exactly-once modes of Kafka Streams, Connect, MirrorMaker, Flink and Quix Streams are
-not available. Copying ACLs with MirrorMaker is not tested. Kafka Streams must use its default group protocol,
-because vtop does not serve the requests of the streams protocol (KIP-1071).
+The exactly-once modes of Kafka Streams, Connect, MirrorMaker, Flink and Quix Streams are not tested, and neither is
+copying ACLs with MirrorMaker. Kafka Streams must use its default group protocol, because vtop does not serve the
+requests of the streams protocol (KIP-1071).
 
 ## Run it yourself
 

@@ -29,10 +29,11 @@ func (c commit) run(s *side) answer {
 	if c.Metadata >= 0 {
 		p.Metadata = kmsg.StringPtr(strings.Repeat("m", c.Metadata))
 	}
-	name, _ := s.topic(c.target)
+	name, id := s.topic(c.target)
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Group = s.name(theGroup)
-	req.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: name, Partitions: []kmsg.OffsetCommitRequestTopicPartition{p}}}
+	req.Topics = []kmsg.OffsetCommitRequestTopic{
+		{Topic: name, TopicID: id, Partitions: []kmsg.OffsetCommitRequestTopicPartition{p}}}
 	if c.Member {
 		req.MemberID, req.Generation = "member", 3
 	}
@@ -60,9 +61,9 @@ func (f fetchOffsets) run(s *side) answer {
 	group := kmsg.NewOffsetFetchRequestGroup()
 	group.Group = s.name(theGroup)
 	req := &kmsg.OffsetFetchRequest{Group: group.Group, RequireStable: f.Stable}
-	if name, _ := s.topic(f.target); !f.All || s.step.version < 2 {
+	if name, id := s.topic(f.target); !f.All || s.step.version < 2 {
 		req.Topics = []kmsg.OffsetFetchRequestTopic{{Topic: name, Partitions: []int32{f.Range}}}
-		group.Topics = []kmsg.OffsetFetchRequestGroupTopic{{Topic: name, Partitions: []int32{f.Range}}}
+		group.Topics = []kmsg.OffsetFetchRequestGroupTopic{{Topic: name, TopicID: id, Partitions: []int32{f.Range}}}
 	}
 	req.Groups = []kmsg.OffsetFetchRequestGroup{group}
 	return s.ask(req)

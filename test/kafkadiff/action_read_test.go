@@ -133,7 +133,7 @@ type seek struct {
 
 func anySeek(r *rand.Rand, ranges int) action {
 	k := seek{target: anyTarget(r, ranges), Epoch: usualEpoch(r), Committed: chance(r, 30),
-		Special: sometimes[int64](r, 45, -1, -1, -2, -2, -3, -3, -3, -4, -5, -9)}
+		Special: sometimes[int64](r, 45, -1, -1, -2, -2, -3, -3, -3, -4, -5, -6, -9)}
 	if k.Special == 0 {
 		k.Time = r.Int64N(44)*250 - 250
 	}

@@ -57,8 +57,17 @@ var intendedDifferences = []intended{
 		diverges: func(d *difference) bool { return d.kafkaAnswer["Appended"] != d.vtopAnswer["Appended"] }},
 	{when: "A batch decompresses to more than [the limits](#validation-of-batches)",
 		kafka: "stores it", vtop: "MESSAGE_TOO_LARGE"},
-	{when: "A producer has a transactional id",
-		kafka: "supports transactions", vtop: "TRANSACTIONAL_ID_AUTHORIZATION_FAILED, which clients don't retry"},
+
+	// Transactions
+	{when: "A transactional producer sets a timeout above 15 minutes",
+		kafka: "INVALID_TRANSACTION_TIMEOUT by default",
+		vtop: "accepts up to 1 hour by default"},
+	{when: "A producer starts while its transactional id has an open transaction",
+		kafka: "CONCURRENT_TRANSACTIONS until the abort is complete",
+		vtop: "aborts it and answers immediately"},
+	{when: "WriteTxnMarkers comes from a client",
+		kafka: "writes the marker into the named partitions",
+		vtop: "aborts the complete transaction, and refuses a commit marker"},
 
 	// Fetch, ListOffsets and OffsetForLeaderEpoch
 	{when: "A fetch asks for a session", kafka: "opens one", vtop: "returns [session id 0](#requests)",

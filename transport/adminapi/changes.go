@@ -123,6 +123,10 @@ func (r ResetRequest) changes() []change {
 		"time": r.Time, "dry_run": r.DryRun})
 }
 
+func (r TransactionRequest) changes() []change {
+	return changeOf(acl.TransactionalID.String()+":"+r.ID, fields{"number": r.Number})
+}
+
 func (r UserRequest) changes() []change { return changeOf("User:"+r.Name, nil) }
 
 func (r PasswordRequest) changes() []change { return changeOf("User:"+r.Name, nil) }

@@ -10,6 +10,8 @@ type LocalRequest struct {
 	Leases bool `query:"leases"`
 	// Readers asks for Local.Forecasts and Local.Rebalances.
 	Readers bool `query:"readers"`
+	// Producers asks for Local.Producers.
+	Producers bool `query:"producers"`
 }
 
 // AllTopics is not a valid topic name.
@@ -58,6 +60,8 @@ type Local struct {
 	// coordinates. Both are set only if the request has Readers.
 	Forecasts  []Forecast   `json:"forecasts,omitempty"`
 	Rebalances []LocalGroup `json:"rebalances,omitempty"`
+	// Producers are the transactional producers that are connected to this node, or recently were.
+	Producers []LocalProducer `json:"producers,omitempty"`
 	// Deprecated: Pins is always empty. See ListPins.
 	Pins []Pin `json:"pins,omitempty"`
 }

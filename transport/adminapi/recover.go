@@ -40,6 +40,8 @@ type RecoverPlan struct {
 	KeepEnd  int64 `json:"keep_end"`
 	// Lost are offsets that were acknowledged, or may have been, and will be gone.
 	Lost []LostOffsets `json:"lost"`
+	// Transactions are the transactional ids whose open transaction includes the range. The recovery aborts them.
+	Transactions []string `json:"aborted_transactions,omitempty"`
 	// Voters lists the current voters and their reported state.
 	Voters []RecoverVoter `json:"voters"`
 	// Warnings lists checks that could not be made, and better choices for From.

@@ -91,6 +91,11 @@ var (
 	ListLocalGroups  = Route[None, []LocalGroup]{"GET", "/v1/local/groups", Viewers | Nodes}
 	ListLocalOffsets = Route[LocalOffsetsRequest, []LocalOffset]{"GET", "/v1/local/offsets", Viewers | Nodes}
 
+	ListTransactions = Route[TransactionsRequest, []Transaction]{"GET", "/v1/transactions", Viewers}
+	GetTransaction   = Route[TransactionRequest, *TransactionDetail]{"GET", "/v1/transaction", Viewers}
+	// AbortTransaction returns the transaction as it was before the abort, or CodeConflict if none is open.
+	AbortTransaction = Route[TransactionRequest, *TransactionDetail]{"DELETE", "/v1/transaction", Admins}
+
 	// The calls that change users and ACLs wait a few seconds for every live node to apply the change.
 	ListUsers   = Route[None, []User]{"GET", "/v1/users", Viewers}
 	CreateUser  = Route[CreateUserRequest, *UserDetail]{"POST", "/v1/users", Admins}

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -56,6 +57,16 @@ type Coordinator struct {
 	moved, changed wait.Signal
 
 	connections connections
+
+	commits, aborts, timeouts atomic.Uint64
+}
+
+// Stats counts the transactions that a Coordinator has ended. A client's repeated request counts again.
+type Stats struct{ Commits, Aborts, Timeouts uint64 }
+
+// Stats returns the counts since the start.
+func (c *Coordinator) Stats() Stats {
+	return Stats{c.commits.Load(), c.aborts.Load(), c.timeouts.Load()}
 }
 
 // Start starts the timers of a coordinator. Close stops them.
@@ -136,8 +147,9 @@ func (c *Coordinator) End(ctx context.Context, w fsm.Writer, commit bool, connec
 		return fsm.Producer{}, err
 	}
 	change := &fsm.TransactionChange{Action: fsm.TransactionAbort, Writer: w}
+	count := &c.aborts
 	if commit {
-		change.Action = fsm.TransactionCommit
+		change.Action, count = fsm.TransactionCommit, &c.commits
 	}
 	st := c.machine.State()
 	if t, ok := st.Transaction(w.ID); ok && !w.Implicit {
@@ -146,7 +158,11 @@ func (c *Coordinator) End(ctx context.Context, w fsm.Writer, commit bool, connec
 		}
 		change.Number = t.Number // so that it cannot end a transaction that opens after this check
 	}
-	return c.propose(ctx, epoch, change)
+	next, err := c.propose(ctx, epoch, change)
+	if err == nil {
+		count.Add(1)
+	}
+	return next, err
 }
 
 // Read returns a state with every change that was committed before the call. Use Serves to find out which of its ids

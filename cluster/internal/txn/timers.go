@@ -93,6 +93,7 @@ func (c *Coordinator) timeOut(old map[opening]*timer) map[opening]*timer {
 			Writer: fsm.Writer{ID: t.ID, Producer: t.Producer}}
 		if c.queue(abort, func(err error) {
 			if running.queued.Store(false); err == nil {
+				c.timeouts.Add(1)
 				c.cfg.Log.Info("aborted a transaction after its timeout", "transactional_id", t.ID, "timeout", timeout)
 			}
 		}) {

@@ -91,7 +91,7 @@ func (d Diagnosis) groupProblems(problems []adminapi.Problem) (groups [][]admina
 			key[1] = d.Condition(vtop.NodeName(problem.Node))
 		case kind.CertEnding: // certificates that were issued together expire together
 			key[1] = ""
-		case kind.Rebalancing, kind.UnreadExpiring: // each group needs its own action
+		case kind.Rebalancing, kind.UnreadExpiring, kind.TransactionOpen: // each needs its own action
 			key[1] = problem.Message
 		}
 		if _, ok := index[key]; !ok {
@@ -153,7 +153,7 @@ func (d Diagnosis) causeOf(group []adminapi.Problem) *cause {
 		c.action = "see below"
 	case kind.NodeUnfit, kind.CertRefused, kind.Quarantined, kind.Failed:
 		c.nodes = []vtop.NodeName{node}
-	case kind.UnderReplicated, kind.NoCoordinator, kind.Rebalancing, kind.UnreadExpiring:
+	case kind.UnderReplicated, kind.NoCoordinator, kind.Rebalancing, kind.UnreadExpiring, kind.TransactionOpen:
 		c.Message = first.Message
 	case kind.RepairStuck:
 		if len(group) > 1 {

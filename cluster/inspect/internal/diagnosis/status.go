@@ -30,6 +30,7 @@ func (d Diagnosis) FillStatus(s *adminapi.Status, copies []meta.Copy) {
 	d.CheckRepairs(s)
 	d.CheckRebalances(s)
 	d.CheckForecasts(s)
+	d.CheckTransactions(s, time.Now())
 	d.addReported(s)
 	s.Problems = append(s.Problems, limitProblems(d.State)...)
 	for _, c := range copies {

@@ -28,6 +28,7 @@ const (
 	RepairStuck     = "repair_stuck"
 	NoCoordinator   = "no_coordinator"
 	Rebalancing     = "group_rebalancing"
+	TransactionOpen = "transaction_open"
 	UnreadExpiring  = "unread_records_expiring"
 )
 

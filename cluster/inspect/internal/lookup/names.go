@@ -53,6 +53,27 @@ func GroupNamed(state *fsm.State, id string) (*fsm.Group, error) {
 	return g, nil
 }
 
+// TransactionNamed is like GroupNamed, for a transactional id.
+func TransactionNamed(state *fsm.State, id string) (*fsm.Transaction, error) {
+	t, ok := state.Transaction(id)
+	if !ok && utf8.ValidString(id) && strings.ContainsRune(id, utf8.RuneError) {
+		for other := range state.Transactions() {
+			if plain.Valid(other.ID) != id {
+				continue
+			} else if ok {
+				return nil, adminapi.Errorf(adminapi.CodeConflict, "%q may be the transactional id %q or %q", id, t.ID,
+					other.ID).WithHint("these ids are not UTF-8: pass the exact bytes")
+			}
+			t, ok = other, true
+		}
+	}
+	if !ok {
+		return nil, adminapi.Errorf(adminapi.CodeNotFound, "transactional id %q not found", id).
+			WithHint("vtopctl txn list --all shows the ids")
+	}
+	return t, nil
+}
+
 func TopicNamed(state *fsm.State, name string) (*fsm.Topic, error) {
 	t, ok := state.TopicByName(name)
 	if !ok {

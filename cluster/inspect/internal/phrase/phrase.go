@@ -52,10 +52,13 @@ func InAbout(d time.Duration) string {
 }
 
 // GroupArgument returns a group id for a suggested command, or a placeholder if a shell would not take it as it is.
-func GroupArgument(id string) string {
+func GroupArgument(id string) string { return Argument(id, "GROUP") }
+
+// Argument returns a client's text for a suggested command, or the placeholder if a shell would not take it as it is.
+func Argument(id, placeholder string) string {
 	const harmless = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-:/@"
 	if strings.Trim(id, harmless) != "" || strings.HasPrefix(id, "-") {
-		return "GROUP"
+		return placeholder
 	}
 	return id
 }

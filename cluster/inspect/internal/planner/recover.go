@@ -41,6 +41,14 @@ func (p *Planner) RecoverRange(ctx context.Context, req adminapi.RecoverRequest)
 func (p *Planner) carryOutPlan(ctx context.Context, req adminapi.RecoverRequest, plan *adminapi.RecoverPlan,
 	cmd fsm.RecoverRange) (*adminapi.RecoverPlan, error) {
 	cmd.Config, cmd.At = cmp.Or(req.ConfigVersion, plan.ConfigVersion), time.Now().UnixMilli()
+	for t := range p.State.OpenTransactionsOn(cmd.Range) {
+		plan.Transactions = append(plan.Transactions, t.ID)
+	}
+	if ids, _ := p.State.TransactionCount(); ids > 0 && len(plan.Lost) > 0 {
+		plan.Warnings = append(plan.Warnings, adminapi.Reason{Subject: plan.Range,
+			Message: "a committed transaction whose records or marker are lost here stays committed in its other ranges",
+			Hint:    "if transactional producers write to this range, compare it with the other ranges that they write to"})
+	}
 	if _, err := p.trial(req.DryRun).propose(ctx, &cmd); err != nil {
 		return nil, lookup.Refusal(err)
 	}

@@ -168,6 +168,8 @@ func final(err error) bool {
 	return errors.As(err, &refusal) && !refusal.Retriable
 }
 
+const fencedCause = "the transaction has timed out, or an operator or another producer with its id has aborted it"
+
 // likelyCauses explains the refusals whose own text does not say what to change.
 var likelyCauses = map[error]string{
 	kerr.InvalidRecord: "a record was refused; in a compacted topic, each one needs a key",
@@ -176,6 +178,10 @@ var likelyCauses = map[error]string{
 	kerr.MessageTooLarge: "a batch is above the topic's max.message.bytes, which the login must be allowed to read " +
 		"(DescribeConfigs)",
 	kerr.InconsistentGroupProtocol: "its members use another assignor; read without joining it",
+	kerr.InvalidTransactionTimeout: "the timeout is above the nodes' --transaction-max-timeout",
+	kerr.ProducerFenced:            fencedCause,
+	kerr.InvalidProducerEpoch:      fencedCause,
+	kerr.UnstableOffsetCommit:      "an open transaction has offsets of the group; see vtopctl txn list",
 }
 
 // explain gives an error of the Kafka client its kind. action says what was tried, such as "read topic orders".
@@ -186,6 +192,9 @@ func explain(err error, action string) error {
 	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.GroupAuthorizationFailed),
 		errors.Is(err, kerr.ClusterAuthorizationFailed):
 		return fmt.Errorf("%w to %s: the ACLs refuse it", ErrDenied, action)
+	case errors.Is(err, kerr.TransactionalIDAuthorizationFailed):
+		return fmt.Errorf("%w to %s: the ACLs refuse the transactional id, or the cluster gets transactions only after "+
+			"vtopctl upgrade finalize", ErrDenied, action)
 	case errors.Is(err, kerr.IllegalSaslState):
 		return fmt.Errorf("%w: the port has no logins with a password or a token; connect without one", ErrLogin)
 	case errors.Is(err, kerr.SaslAuthenticationFailed), errors.Is(err, kerr.UnsupportedSaslMechanism),
@@ -213,10 +222,23 @@ const (
 // offsetsAt returns for each range the offset of the first record at or after a time in milliseconds, or -1 if no such
 // record exists.
 func (s *session) offsetsAt(ctx context.Context, ranges []int32, at int64) (map[int32]int64, error) {
+	return s.offsetsWith(ctx, ranges, at, false)
+}
+
+// isolation returns the value of a request's isolation level.
+func isolation(committed bool) int8 {
+	if committed {
+		return 1
+	}
+	return 0
+}
+
+// offsetsWith is offsetsAt with an isolation level. With committed, the end is the last stable offset.
+func (s *session) offsetsWith(ctx context.Context, ranges []int32, at int64, committed bool) (map[int32]int64, error) {
 	found := map[int32]int64{}
 	return found, s.retry(ctx, func(ctx context.Context) error {
 		req, topic := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopic()
-		topic.Topic = s.topic
+		topic.Topic, req.IsolationLevel = s.topic, isolation(committed)
 		for _, index := range ranges {
 			if _, ok := found[index]; !ok {
 				p := kmsg.NewListOffsetsRequestTopicPartition()

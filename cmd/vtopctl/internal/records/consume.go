@@ -3,6 +3,7 @@ package records
 import (
 	"context"
 	"errors"
+	"fmt"
 )
 
 // Sink receives the records that Consume finds. A record is valid only during Write.
@@ -61,6 +62,7 @@ func Consume(ctx context.Context, cluster Cluster, q Query, sink Sink, observer 
 	}
 	c := &consumer{query: q, sink: sink, observer: observer}
 	c.scan = s.newScan(l, c.write, observer.note)
+	c.onlyCommitted = q.Committed
 	if q.Group != "" && !q.Peek {
 		err = c.readInGroup(ctx, cluster)
 	} else {
@@ -112,6 +114,12 @@ func (c *consumer) newRanges() (out []int32) {
 // firstSpans returns the spans of the query, which start at the group's offsets if it has any.
 func (c *consumer) firstSpans(ctx context.Context, ranges []int32) ([]span, error) {
 	spans, err := c.spans(ctx, ranges, &c.query)
+	for _, sp := range spans {
+		if sp.held {
+			c.note(fmt.Sprintf("%s/%d: an open transaction holds back the offsets from %d on; see vtopctl txn list",
+				c.topic, sp.index, sp.stable))
+		}
+	}
 	if err != nil || c.query.Group == "" {
 		return spans, err
 	}

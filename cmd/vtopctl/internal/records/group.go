@@ -179,7 +179,7 @@ func (m *member) commit(ctx context.Context) error {
 }
 
 // committed returns the offsets that a group has committed for some ranges.
-func (s *session) committed(ctx context.Context, group string, ranges []int32) (map[int32]int64, error) {
+func (s *scan) committed(ctx context.Context, group string, ranges []int32) (map[int32]int64, error) {
 	found := map[int32]int64{}
 	if len(ranges) == 0 {
 		return found, nil
@@ -187,7 +187,7 @@ func (s *session) committed(ctx context.Context, group string, ranges []int32) (
 	return found, s.retry(ctx, func(ctx context.Context) error {
 		req, topic := kmsg.NewPtrOffsetFetchRequest(), kmsg.NewOffsetFetchRequestTopic()
 		topic.Topic, topic.Partitions = s.topic, ranges
-		req.Group, req.Topics = group, append(req.Topics, topic)
+		req.Group, req.Topics, req.RequireStable = group, append(req.Topics, topic), s.onlyCommitted
 		resp, err := req.RequestWith(ctx, s)
 		if err == nil {
 			err = kerr.ErrorForCode(resp.ErrorCode)

@@ -3,6 +3,7 @@ package records
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -96,7 +97,8 @@ func (l *lines) Next() (*Record, error) {
 
 func detect(line []byte) Format {
 	if bytes.HasPrefix(line, []byte("{")) {
-		if r, err := ParseJSON(line); err == nil && r.Topic != "" && r.Offset >= 0 && r.Partition != AnyRange {
+		r, err := parseJSON(line)
+		if errors.Is(err, errUncommitted) || err == nil && r.Topic != "" && r.Offset >= 0 && r.Partition != AnyRange {
 			return JSON
 		}
 	}

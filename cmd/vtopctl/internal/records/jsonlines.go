@@ -33,6 +33,16 @@ func AppendJSON(dst []byte, r *Record) []byte {
 	return append(dst, "]}"...)
 }
 
+// AppendUncommittedJSON is AppendJSON for a record whose transaction is Aborted or Unknown. ParseJSON refuses such a
+// line, so that the record is not written again by accident.
+func AppendUncommittedJSON(dst []byte, r *Record, outcome Outcome) []byte {
+	dst = AppendJSON(dst, r)
+	return append(appendField(append(dst[:len(dst)-1], ','), "transaction", []byte(outcome)), '}')
+}
+
+// errUncommitted is the error for a line of AppendUncommittedJSON.
+var errUncommitted = errors.New("the record is not known to be committed")
+
 func appendField(dst []byte, name string, data []byte) []byte {
 	dst = append(append(dst, '"'), name...)
 	if data == nil {
@@ -77,13 +87,18 @@ type jsonRecord struct {
 	Offset    *int64     `json:"offset"`
 	Timestamp *int64     `json:"timestamp"`
 	Headers   []jsonPair `json:"headers"`
+	// Transaction is empty unless the record is not known to be committed.
+	Transaction Outcome `json:"transaction"`
 }
 
 // ParseJSON reads what AppendJSON writes. Only the value is required. The record has the range AnyRange and the offset
 // -1 if the object has none. An unknown field is an error, so that no other document is taken for a record.
 func ParseJSON(line []byte) (*Record, error) {
 	r, err := parseJSON(line)
-	if err != nil {
+	if errors.Is(err, errUncommitted) {
+		return nil, fmt.Errorf(`%w: %w; leave such records out with segment export --committed, or remove the field `+
+			`"transaction" to write this one`, ErrInput, err)
+	} else if err != nil {
 		return nil, fmt.Errorf(`%w: %w; want one object on each line, such as {"key":"k","value":"v"}`, ErrInput, err)
 	}
 	return r, nil
@@ -98,6 +113,13 @@ func parseJSON(line []byte) (r *Record, err error) {
 		if in, err = decodeAny(line); err != nil {
 			return nil, err
 		}
+	}
+	switch t := in.Transaction; {
+	case t == "":
+	case t != Aborted && t != Unknown || in.Topic == "" || in.Offset == nil || in.Range == nil:
+		return nil, errors.New(`unknown field "transaction"`)
+	default:
+		return nil, fmt.Errorf("%w: its transaction is %q", errUncommitted, in.Transaction)
 	}
 	r = &Record{Topic: in.Topic, Partition: AnyRange, Offset: -1}
 	if r.Key, r.Value, err = in.decode(); err != nil {

@@ -41,7 +41,7 @@ func (c *consumer) writeLast(ctx context.Context, spans []span) error {
 			sp.next, sp.stop = marks[len(marks)-n].offset, marks[len(marks)-1].offset+1
 			c.add(sp)
 		}
-		spans[i].next = sp.end
+		spans[i].next = sp.stable
 	}
 	slices.Reverse(order)
 	return c.writeInOrder(ctx, order)
@@ -65,7 +65,7 @@ func (c *consumer) searchBackwards(ctx context.Context, spans []span) (map[int32
 		var earlier int64
 		for i := range unread {
 			sp := unread[i]
-			if sp.stop = min(sp.stop, sp.end); len(found[sp.index]) < want && sp.stop > sp.start {
+			if sp.stop = min(sp.stop, sp.stable); len(found[sp.index]) < want && sp.stop > sp.start {
 				sp.next = max(sp.start, sp.stop-size)
 				unread[i].stop, earlier = sp.next, earlier+sp.next-sp.start
 				c.add(sp)

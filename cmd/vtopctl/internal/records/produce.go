@@ -40,6 +40,7 @@ type Target struct {
 	// Create creates the topic if it does not exist.
 	Create      bool
 	Compression kgo.CompressionCodec
+	Transaction Transaction
 }
 
 // Produced is the result of Produce.
@@ -51,6 +52,8 @@ type Produced struct {
 	Unconfirmed int64 `json:"unconfirmed"`
 	// Ranges lists the ranges that got records.
 	Ranges []Written `json:"ranges"`
+	// Transaction is the outcome of Target.Transaction, or empty without one.
+	Transaction Outcome `json:"transaction,omitempty"`
 }
 
 // Written describes the acknowledged records of one range. Records of other producers may be between them.
@@ -93,18 +96,23 @@ func Produce(ctx context.Context, cluster Cluster, target Target, source Source,
 	}
 	p := &producer{session: s, layout: l, target: target, limit: s.batchLimit(ctx, l),
 		ranges: make([]Written, len(l.leaders)), result: Produced{Topic: target.Topic, Ranges: []Written{}}}
-	p.client, err = cluster.client(kgo.DefaultProduceTopic(target.Topic), kgo.RecordPartitioner(partitioner{}),
+	p.client, err = cluster.client(append(target.Transaction.options(),
+		kgo.DefaultProduceTopic(target.Topic), kgo.RecordPartitioner(partitioner{}),
 		kgo.ProducerBatchMaxBytes(int32(p.limit)), kgo.ProducerBatchCompression(target.Compression),
 		kgo.MaxBufferedBytes(max(bufferedBytes, 2*p.limit)), kgo.MaxBufferedRecords(50_000),
-		kgo.StopProducerOnDataLossDetected())
+		kgo.StopProducerOnDataLossDetected())...)
 	if err != nil {
+		return Produced{}, err
+	}
+	defer p.client.Close()
+	if err := p.begin(ctx); err != nil {
 		return Produced{}, err
 	}
 	sent := make(chan error, 1)
 	go func() { sent <- errors.Join(p.send(source), p.client.Flush(context.Background())) }()
 	err = p.await(ctx, sent, observer)
 	result := p.summary()
-	p.client.Close()
+	result.Transaction, err = p.end(ctx, err)
 	return result, err
 }
 

@@ -28,6 +28,8 @@ type Query struct {
 	// Group joins a consumer group, starts at its offsets and commits new ones. With Peek, the read only starts at them.
 	Group string
 	Peek  bool
+	// Committed skips the records of aborted transactions, and reads no further than the first record of an open one.
+	Committed bool
 }
 
 // Position is a place in every range. The zero value is the start.
@@ -71,12 +73,20 @@ type span struct {
 	next, stop int64
 	// start and end are the bounds of the log as last seen.
 	start, end int64
+	// stable is end, or with Query.Committed the last stable offset, when the span was made.
+	stable int64
+	// held says that an open transaction has lowered stop.
+	held bool
 }
 
 // spans finds the offsets of a query in some ranges.
 func (s *session) spans(ctx context.Context, ranges []int32, q *Query) ([]span, error) {
 	// The ends come first: a record that is written during a lookup by time must not be skipped.
-	ends, err := s.offsetsAt(ctx, ranges, atEnd)
+	stable, err := s.offsetsWith(ctx, ranges, atEnd, q.Committed)
+	ends := stable
+	if err == nil && q.Committed {
+		ends, err = s.offsetsAt(ctx, ranges, atEnd)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -84,23 +94,24 @@ func (s *session) spans(ctx context.Context, ranges []int32, q *Query) ([]span, 
 	if err != nil {
 		return nil, err
 	}
-	from, err := s.locate(ctx, ranges, q.From, starts, ends)
+	from, err := s.locate(ctx, ranges, q.From, starts, stable, ends)
 	if err != nil {
 		return nil, err
 	}
-	until, err := s.locate(ctx, ranges, q.Until, starts, ends)
+	until, err := s.locate(ctx, ranges, q.Until, starts, stable, ends)
 	if err != nil {
 		return nil, err
 	}
 	var out []span
 	for _, i := range ranges {
-		sp := span{index: i, next: from[i], stop: until[i], start: starts[i], end: ends[i]}
+		sp := span{index: i, next: from[i], stop: until[i], start: starts[i], end: ends[i], stable: stable[i]}
 		future := q.Until.kind == byTime && sp.stop >= sp.end && q.Until.n > time.Now().UnixMilli()
 		if q.Until.kind == fromStart || future {
 			sp.stop = endless
 		}
 		if !q.Follow {
-			sp.stop = min(sp.stop, sp.end)
+			sp.held = min(sp.stop, sp.end) > sp.stable
+			sp.stop = min(sp.stop, sp.stable)
 		}
 		out = append(out, sp)
 	}
@@ -109,7 +120,7 @@ func (s *session) spans(ctx context.Context, ranges []int32, q *Query) ([]span, 
 
 // locate returns the offset of a position in each range. Only an exact offset can be outside of the log.
 func (s *session) locate(ctx context.Context, ranges []int32, p Position,
-	starts, ends map[int32]int64) (at map[int32]int64, err error) {
+	starts, stable, ends map[int32]int64) (at map[int32]int64, err error) {
 	at = map[int32]int64{}
 	if p.kind == byTime {
 		if at, err = s.offsetsAt(ctx, ranges, p.n); err != nil {
@@ -121,7 +132,7 @@ func (s *session) locate(ctx context.Context, ranges []int32, p Position,
 		case p.kind == fromStart:
 			at[i] = starts[i]
 		case p.kind == fromEnd:
-			at[i] = max(starts[i], ends[i]-p.n)
+			at[i] = max(starts[i], stable[i]-p.n)
 		case p.kind == byOffset:
 			at[i] = p.n
 		case at[i] < 0:

@@ -36,6 +36,8 @@ type scan struct {
 	// follow keeps retrying a range without a leader. stopAt, if positive, ends a range at that time in milliseconds.
 	follow bool
 	stopAt int64
+	// onlyCommitted is Query.Committed.
+	onlyCommitted bool
 
 	cursors map[int32]*cursor
 	// passed counts the offsets that the cursors have moved, and read the records among them.
@@ -198,6 +200,7 @@ func (s *scan) dispatch(ctx context.Context) error {
 func (s *scan) request(cursors map[int32]*cursor) *kmsg.FetchRequest {
 	req, topic := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopic()
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(fetchWait.Milliseconds()), 1, fetchBytes
+	req.IsolationLevel = isolation(s.onlyCommitted)
 	topic.Topic, topic.TopicID = s.topic, s.layout.id
 	indexes := slices.Sorted(maps.Keys(cursors))
 	s.rounds++
@@ -249,8 +252,11 @@ func (s *scan) receive(ctx context.Context, f fetched) error {
 
 // advance visits the records of one range in a response.
 func (s *scan) advance(c *cursor, p *kmsg.FetchResponseTopicPartition, sentAt time.Time) error {
-	got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: c.next, Topic: s.topic,
-		Partition: c.index}, p, s.decompressor, nil)
+	options := kgo.ProcessFetchPartitionOpts{Offset: c.next, Topic: s.topic, Partition: c.index}
+	if s.onlyCommitted {
+		options.IsolationLevel = kgo.ReadCommitted()
+	}
+	got, next := kgo.ProcessFetchPartition(options, p, s.decompressor, nil)
 	if c.reported {
 		s.note(fmt.Sprintf("%s/%d can be read again", s.topic, c.index))
 	}

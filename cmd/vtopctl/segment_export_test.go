@@ -1,0 +1,70 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
+)
+
+// segmentFile writes a batch for each word. "a1" is the record "a1" of producer a, "a+" and "a-" are its commit and
+// abort, and "plain" has no transaction.
+func segmentFile(t *testing.T, base vtop.Offset, words string) string {
+	var data []byte
+	for i, word := range strings.Fields(words) {
+		b := batch.Marker{ProducerID: int64(word[0]), Commit: word[1] == '+'}.Batch(1)
+		if word[1] != '+' && word[1] != '-' {
+			b = batch.Build(batch.Spec{Producer: &batch.Producer{ID: int64(word[0])},
+				Records: []batch.Record{{Value: []byte(word)}}})
+			b.SetTransactional(word != "plain")
+		}
+		b.Stamp(base+vtop.Offset(i), 1)
+		data = append(data, b...)
+	}
+	path := filepath.Join(t.TempDir(), "segment")
+	if err := os.WriteFile(path, data, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func TestSegmentExport_SaysWhichRecordsAreNotCommitted(t *testing.T) {
+	first := segmentFile(t, 0, "a1 b1 plain a- a2 b+ b2")
+	for want, args := range map[string][]string{
+		"a1aborted b1 plain a2unknown b2unknown ": {first},
+		"a1aborted b1 plain a2 b2aborted ":        {first, segmentFile(t, 7, "a+ b-")},
+		"a1aborted b1 plain a2unknown b2unknown a3 ": {first, segmentFile(t, 8, "a3 a+ b+")}, // offset 7 is missing
+		"b1 plain ": {"--committed", first},
+	} {
+		var out, notes strings.Builder
+		cmd := segmentExportCommand()
+		cmd.SetArgs(args)
+		cmd.SetOut(&out)
+		cmd.SetErr(&notes)
+		if err := cmd.Execute(); err != nil || !strings.Contains(notes.String(), "of aborted transactions") {
+			t.Fatal(err, notes.String())
+		}
+		got := ""
+		for line := range strings.Lines(out.String()) {
+			var r struct{ Value, Transaction string }
+			if err := json.Unmarshal([]byte(line), &r); err != nil {
+				t.Fatal(err)
+			}
+			got += r.Value + r.Transaction + " "
+			back, err := records.Input{Format: records.Auto}.Open(strings.NewReader(line)).Next()
+			if refused := errors.Is(err, records.ErrInput); refused != (r.Transaction != "") ||
+				!refused && string(back.Value) != r.Value {
+				t.Errorf("topic produce reads %s as %v, %v", line, back, err)
+			}
+		}
+		if got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
