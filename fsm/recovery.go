@@ -210,7 +210,9 @@ func (r recovering) rangeOf(id vtop.Range) RangeRecovery {
 	}
 	switch {
 	case able > len(old.Voters())/2:
-		out.Fate = FateComplete
+		if out.Fate = FateComplete; usable && !elsewhere {
+			r.adoptEpochs(id)
+		}
 	case elsewhere:
 		out.Fate = FateUndecided
 	case usable:
@@ -269,14 +271,19 @@ func (r recovering) continueFrom(rg *Range, here Replica, end vtop.Offset) *Refu
 	if refusal := cmd.apply(r.draft).Refusal; refusal != nil {
 		return refusal
 	}
-	now, _ := r.s.Range(rg.ID)
+	r.adoptEpochs(rg.ID)
+	return nil
+}
+
+// adoptEpochs completes the epoch table of a range whose only voter is the survivor's replica.
+func (r recovering) adoptEpochs(id vtop.Range) {
+	now, _ := r.s.Range(id)
 	next := now.clone()
-	next.Epochs = withEpochsOf(r.from.Replicas[rg.ID].Runs, now.Epochs)
+	next.Epochs = withEpochsOf(r.from.Replicas[id].Runs, now.Epochs)
 	if last, ok := next.Epochs.Last(); ok {
 		next.LastEpoch = max(next.LastEpoch, last.Epoch)
 	}
 	r.putRange(next)
-	return nil
 }
 
 // withEpochsOf adds epochs that the log has and the table lacks because metadata entries are damaged. Normally such

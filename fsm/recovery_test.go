@@ -125,6 +125,23 @@ func TestRecover_LogIsAheadOfTheMetadata(t *testing.T) {
 	}
 }
 
+// The same for a range with one replica, which needs no other voter.
+func TestRecover_OnlyReplicaIsAheadOfTheMetadata(t *testing.T) {
+	w := newWorld(t)
+	w.ok(&CreateTopic{ID: uuid(2), Name: "single", Ranges: [][]vtop.NodeName{{"n3"}}})
+	id := rangeID(2, 0)
+	only, _ := w.rng(id).On("n3")
+	next, _, err := w.s.Recover(w.s.Index()+1, Survivor{Node: "n3", Generation: second, RaftID: "raft-new",
+		Replicas: map[vtop.Range]SurvivingReplica{id: {ID: only.ID, End: 200, Runs: []vtop.EpochRun{{Epoch: 4}}}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, _ := next.Range(id)
+	if owner, _ := r.Epochs.At(150); owner != 4 || r.LastEpoch <= 4 || len(r.LostOffsets) > 0 {
+		t.Errorf("epoch table %v, last epoch %d, lost offsets %v", r.Epochs, r.LastEpoch, r.LostOffsets)
+	}
+}
+
 func TestRecover_RangesWithoutAUsableReplica(t *testing.T) {
 	w := newWorld(t)
 	w.lead("n1", 0)
