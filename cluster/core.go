@@ -84,6 +84,8 @@ type Env struct {
 	FreeBytes func() uint64
 	// Diverged is replica.Config.Diverged. Optional.
 	Diverged func(r vtop.Range, log *storage.Log, from, known vtop.Offset) error
+	// BeforeMarkers is replica.Config.BeforeMarkers. Optional.
+	BeforeMarkers func()
 
 	Tuning Tuning
 }
@@ -122,7 +124,7 @@ func (c *Core) start(env Env) (err error) {
 		CaughtUp: func() bool { return c.joined.Load() && env.CaughtUp() }, CatchUp: env.CatchUp, Diverged: env.Diverged,
 		DiskFull:   func(node vtop.NodeName) bool { return c.Verdict(node).Health.NoSpace },
 		RepairHold: c.cfg.RepairHold, RepairRate: c.cfg.RepairRate, TargetInterval: env.Tuning.TargetInterval,
-		Now: c.clock.Now, Expiry: c.clock.Expiry, Log: c.log,
+		Now: c.clock.Now, Expiry: c.clock.Expiry, BeforeMarkers: env.BeforeMarkers, Log: c.log,
 	})
 	if err != nil {
 		return err

@@ -51,7 +51,10 @@ type Config struct {
 	// SealStep lets tests inject events between the steps of a seal. The sealing goroutine calls it without holding a
 	// lock. Optional.
 	SealStep func(r vtop.Range, step SealStep)
-	Log      hclog.Logger
+	// BeforeMarkers lets tests delay the goroutine that writes the markers of applied decisions. That goroutine calls it
+	// without holding a lock. Optional.
+	BeforeMarkers func()
+	Log           hclog.Logger
 
 	// AckTimeout is how long an admitted batch may wait for a majority before it fails with vtop.ErrTimeout. Default 30
 	// s.

@@ -64,6 +64,9 @@ func (e *Engine) runMarkers() {
 		if !ok {
 			return
 		}
+		if e.cfg.BeforeMarkers != nil {
+			e.cfg.BeforeMarkers()
+		}
 		for _, r := range ranges {
 			if s := e.slots.get(r, false); s != nil {
 				if ld := s.leading.Load(); ld != nil && hasDueMarker(e.machine.State(), r) {

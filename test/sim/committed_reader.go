@@ -50,7 +50,11 @@ func (c *committedReader) fetch(ctx context.Context) error {
 	}
 	res, err := ask(ctx, c.client, from, func(ctx context.Context, q *process) (vtop.FetchResult, error) {
 		if from == lease.Holder {
-			return q.engine().Fetch(c.r, spec, nil)
+			res, err := q.engine().Fetch(c.r, spec, nil)
+			if err == nil {
+				q.checkMarkers(c.r, lease.Epoch)
+			}
+			return res, err
 		}
 		permit, ok := q.engine().FollowerReads.Permits(ctx, []vtop.Range{c.r})[c.r]
 		if !ok {

@@ -351,7 +351,7 @@ func (g *ledger) readIndex(ctx context.Context, p *process) (uint64, error) {
 	if err := g.verify(ctx, q); err != nil {
 		return 0, err
 	}
-	index := q.machine.Applied()
+	index := g.now().Index() // the leader may have applied less
 	if v.leader != p.host.name {
 		return index, g.world.net.Carry(ctx, string(v.leader), p.name())
 	}

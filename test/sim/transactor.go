@@ -139,9 +139,7 @@ func (p *transactor) transact(ctx context.Context) error {
 		return errCrashed
 	}
 	if !t.commit && p.rng.IntN(4) == 0 {
-		if err := p.leaveBatch(ctx, t); err != nil {
-			return err
-		}
+		return p.abortWithBatchLeft(ctx, t)
 	}
 	err := p.end(ctx, t)
 	if err == nil && t.commit {
@@ -206,9 +204,10 @@ func (p *transactor) write(ctx context.Context, t *transaction, amount int64) er
 	}
 }
 
-// leaveBatch sends a batch that the network holds back. The client then aborts. In the first generation, only a new
-// epoch keeps that batch out of the next transaction, so the client starts again.
-func (p *transactor) leaveBatch(ctx context.Context, t *transaction) error {
+// abortWithBatchLeft sends a batch that the network holds back, and aborts. In the first generation, the abort keeps
+// the epoch, so only admission stops that batch. Only a new epoch keeps it out of the next transaction, so the client
+// then starts again.
+func (p *transactor) abortWithBatchLeft(ctx context.Context, t *transaction) error {
 	r, b, _, err := p.prepare(ctx, t, 1)
 	if err != nil {
 		return err
@@ -217,10 +216,10 @@ func (p *transactor) leaveBatch(ctx context.Context, t *transaction) error {
 	p.hold(p.known[r].Holder, func(ctx context.Context, q *process) {
 		_, _ = q.produceIn(ctx, w, r, b) // nobody waits for the answer
 	})
-	if !p.implicit {
-		return errCrashed
+	if err := p.end(ctx, t); err != nil || p.implicit {
+		return err
 	}
-	return nil
+	return errCrashed
 }
 
 // hold delivers a request late, unless the process that it was sent to has ended.
