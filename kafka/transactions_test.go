@@ -7,6 +7,7 @@ import (
 	"net"
 	"reflect"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -23,6 +24,7 @@ import (
 type realNode struct {
 	*cluster.Node
 	addr string
+	stop func()
 }
 
 func listenLocally(t *testing.T) net.Listener {
@@ -33,7 +35,9 @@ func listenLocally(t *testing.T) net.Listener {
 	return l
 }
 
-func startRealNode(t *testing.T) *realNode {
+func startRealNode(t *testing.T) *realNode { return startRealNodeIn(t, t.TempDir()) }
+
+func startRealNodeIn(t *testing.T, dir string) *realNode {
 	api, peer, gossip := listenLocally(t), listenLocally(t), listenLocally(t)
 	at := fsm.Addresses{Kafka: api.Addr().String(), Peer: peer.Addr().String(), Gossip: gossip.Addr().String()}
 	peer.Close()
@@ -41,7 +45,7 @@ func startRealNode(t *testing.T) *realNode {
 	log := hclog.New(&hclog.LoggerOptions{Level: hclog.Error, Output: testWriter{t}})
 	limits := group.DefaultLimits()
 	limits.InitialDelay = 0
-	node, err := cluster.Start(cluster.Config{Name: "n1", DataDir: t.TempDir(), PeerBind: at.Peer, GossipBind: at.Gossip,
+	node, err := cluster.Start(cluster.Config{Name: "n1", DataDir: dir, PeerBind: at.Peer, GossipBind: at.Gossip,
 		Advertise: at, BootstrapExpect: 1, DiskReserve: 1 << 20, DiskStallLimit: hangTimeout, Groups: limits, Log: log})
 	if err != nil {
 		t.Fatal(err)
@@ -51,7 +55,8 @@ func startRealNode(t *testing.T) *realNode {
 		t.Fatal(err)
 	}
 	go server.Serve(api)
-	t.Cleanup(func() { server.Close(context.Background()); node.Close(context.Background()) })
+	stop := sync.OnceFunc(func() { server.Close(context.Background()); node.Close(context.Background()) })
+	t.Cleanup(stop)
 	ready := func(what string, done func() bool) {
 		for deadline := time.Now().Add(hangTimeout); !done(); time.Sleep(10 * time.Millisecond) {
 			if time.Now().After(deadline) {
@@ -60,15 +65,17 @@ func startRealNode(t *testing.T) *realNode {
 		}
 	}
 	ready("the node", func() bool { return node.Ready() == nil })
-	if _, err := node.CreateTopic(t.Context(), "t", 2, 1, nil); err != nil {
-		t.Fatal(err)
+	if _, exists := node.State().TopicByName("t"); !exists {
+		if _, err := node.CreateTopic(t.Context(), "t", 2, 1, nil); err != nil {
+			t.Fatal(err)
+		}
 	}
 	ready("leases and slots", func() bool {
 		state := node.State()
 		return len(slices.Collect(state.CoordinatorsOf("n1"))) == fsm.GroupSlots &&
 			!slices.ContainsFunc(slices.Collect(state.Ranges()), func(r *fsm.Range) bool { return !r.Started })
 	})
-	return &realNode{node, at.Kafka}
+	return &realNode{node, at.Kafka, stop}
 }
 
 // rawProducer sends the requests of a transactional producer. Its id is also the name of its group.
