@@ -9,6 +9,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/storage/manifest"
 	"github.com/vtop-log/vtop/storage/vfs"
 )
 
@@ -256,6 +257,29 @@ func TestLog_SealAndRetention(t *testing.T) {
 	wantErr(t, err, vtop.ErrDamaged)
 	if err := l.SetLogStart(101); err == nil {
 		t.Fatal("a log start above the log end was accepted")
+	}
+}
+
+// A replica does not know at which feature level the leader has computed a root.
+func TestLog_SealsWithOrWithoutAnIndex(t *testing.T) {
+	_, leader := newLogOn(t, vfs.NewCrashFS(1))
+	_, follower := newLogOn(t, vfs.NewCrashFS(1))
+	for _, l := range []*Log{leader, follower} {
+		for i := range 100 {
+			mustLead(t, l, 1, producerBatch(1, 0, int32(i), 1))
+		}
+		mustFlush(t, l)
+	}
+	for i, rootOf := range []func(vtop.Offset) ([32]byte, int64, error){leader.Root, leader.IndexedRoot} {
+		seg := leader.Closed()[i]
+		root, _, err := rootOf(seg.Base)
+		ok(t, err)
+		ok(t, follower.Seal(seg.Base, root))
+		m, err := follower.readManifest(manifest.Name{Base: seg.Base})
+		ok(t, err)
+		if m.Root != root || len(m.Index) != i {
+			t.Errorf("segment %d has root %x and index %v, want %x and %d entries", seg.Base, m.Root, m.Index, root, i)
+		}
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -61,11 +62,19 @@ func (ld *leader) seal(t testing.TB) {
 	t.Helper()
 	settle(t, ld.l)
 	for _, seg := range ld.l.Closed() {
-		root, size, err := ld.l.Root(seg.Base)
+		root, size, err := eitherRoot(ld.l, seg.Base)
 		ok(t, err)
 		ok(t, ld.l.Seal(seg.Base, root))
 		ld.all = append(ld.all, staging.Ref{Base: seg.Base, End: seg.End, Bytes: size, Root: root})
 	}
+}
+
+// eitherRoot gives every other segment of a log a manifest with an index.
+func eitherRoot(l *Log, base vtop.Offset) ([32]byte, int64, error) {
+	if slices.IndexFunc(l.Segments(), func(s SegmentInfo) bool { return s.Base == base })%2 == 0 {
+		return l.IndexedRoot(base)
+	}
+	return l.Root(base)
 }
 
 // settle waits until the flusher has finished everything.

@@ -83,51 +83,65 @@ func (l *Log) Closed() []SegmentInfo {
 
 // Root reads a closed segment and returns the root and size that its manifest will have. It is slow, but holds no
 // lock while it reads. It returns vtop.ErrNotReady if the segment is not closed and durable yet, or is truncated
-// meanwhile.
+// meanwhile. The manifest has no index, unless the segment is already sealed with one.
 func (l *Log) Root(base vtop.Offset) (root [32]byte, bytes int64, err error) {
-	m, err := l.compute(base)
+	m, sealed, err := l.compute(base)
+	if err != nil {
+		return root, 0, err
+	}
+	if !sealed {
+		m = m.WithoutIndex()
+	}
+	return m.Root, m.Size, nil
+}
+
+// IndexedRoot is Root for a manifest with an index. The cluster must be at feature level 3 or higher.
+func (l *Log) IndexedRoot(base vtop.Offset) (root [32]byte, bytes int64, err error) {
+	m, _, err := l.compute(base)
 	if err != nil {
 		return root, 0, err
 	}
 	return m.Root, m.Size, nil
 }
 
-// compute returns the manifest of a closed segment, reusing l.computed if possible.
-func (l *Log) compute(base vtop.Offset) (*manifest.Manifest, error) {
+// compute returns the stored manifest of a sealed segment, or the indexed manifest of a closed one. It reuses
+// l.computed if possible.
+func (l *Log) compute(base vtop.Offset) (m *manifest.Manifest, sealed bool, err error) {
 	l.mu.Lock()
 	plan, err := l.planSegmentLocked(base)
 	computed := l.computed
 	l.mu.Unlock()
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	if plan.sealed {
-		return l.readManifest(plan.seg.name())
+		m, err = l.readManifest(plan.seg.name())
+		return m, true, err
 	}
 	if computed != nil && computed.Base == base && computed.Size == plan.fileEnd {
-		return computed, nil
+		return computed, false, nil
 	}
 	state, err := l.readSnapshot(plan.limit)
 	if err != nil {
-		return nil, fmt.Errorf("range %s: producer state at %d: %w", l.rng, plan.limit, err)
+		return nil, false, fmt.Errorf("range %s: producer state at %d: %w", l.rng, plan.limit, err)
 	}
 	h, err := plan.open()
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	defer l.store.files.release(h)
-	m, err := manifest.Compute(h.file, plan.fileEnd, base, state)
+	m, err = manifest.ComputeIndexed(h.file, plan.fileEnd, base, state)
 	if err != nil {
-		return nil, plan.failed(err)
+		return nil, false, plan.failed(err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if plan.generation != l.generation {
-		return nil, fmt.Errorf("range %s: %w: the log was truncated while the segment was being hashed", l.rng,
-			vtop.ErrNotReady)
+		return nil, false, fmt.Errorf("range %s: %w: the log was truncated while the segment was being hashed",
+			l.rng, vtop.ErrNotReady)
 	}
 	l.computed = m
-	return m, nil
+	return m, false, nil
 }
 
 // planSegmentLocked plans a read of a segment that is closed on disk.
@@ -155,9 +169,12 @@ func (l *Log) planSegmentLocked(base vtop.Offset) (readPlan, error) {
 func (l *Log) Seal(base vtop.Offset, want [32]byte) error {
 	l.opMu.Lock()
 	defer l.opMu.Unlock()
-	m, err := l.compute(base)
+	m, sealed, err := l.compute(base)
 	if err != nil || m.Generation > 0 { // a compacted segment has replaced it since the caller read the catalogue
 		return err
+	}
+	if !sealed {
+		m = m.ForRoot(want)
 	}
 	l.mu.Lock()
 	plan, err := l.planSegmentLocked(base)

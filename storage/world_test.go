@@ -206,7 +206,7 @@ func (w *world) seal(tw *twin, l *Log) {
 	if len(closed) == 0 {
 		return
 	}
-	root, _, err := l.Root(closed[0].Base)
+	root, _, err := eitherRoot(l, closed[0].Base)
 	ok(w.t, err)
 	ok(w.t, l.Seal(closed[0].Base, root))
 	w.update(func() { tw.sealed[closed[0].Base] = root })

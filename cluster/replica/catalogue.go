@@ -6,6 +6,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/storage"
 )
 
@@ -65,11 +66,15 @@ func (l *leadership) register(ctx context.Context, st *fsm.State, rg *fsm.Range)
 	if recovered && !l.registerSealed(ctx, rg) {
 		return
 	}
+	rootOf := l.log.Root
+	if feature.Enabled(feature.ManifestIndex, st.Cluster().Level) {
+		rootOf = l.log.IndexedRoot
+	}
 	for _, seg := range l.log.Closed() {
 		if _, known := st.Segment(l.r, seg.Base); known || seg.End > l.highWatermark() || seg.Base < rg.CatalogueEnd {
 			continue
 		}
-		root, bytes, err := l.log.Root(seg.Base)
+		root, bytes, err := rootOf(seg.Base)
 		if err != nil {
 			e.log.Error("cannot compute the root of a segment", "range", st.RangeName(l.r), "base", seg.Base, "error", err)
 			return

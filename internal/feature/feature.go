@@ -37,6 +37,8 @@ const (
 	// Transactions are transactional ids, due markers and pending offsets in the metadata, and transactional batches and
 	// markers in logs.
 	Transactions
+	// ManifestIndex is version 3 of the manifest.
+	ManifestIndex
 )
 
 // The levels of this build.
@@ -64,6 +66,7 @@ var table = [...]struct {
 	ShownOffsetsTopic: {3, "shown-offsets-topic", "the first search for a coordinator lists __consumer_offsets"},
 	LogComparison:     {3, "log-comparison", "a starting node finds out if the others have another history than it has"},
 	Transactions:      {3, "transactions", "producers may use transactions"},
+	ManifestIndex:     {3, "manifest-index", "the manifest of a new segment has the offset and time of each chunk"},
 }
 
 // All returns the features, ordered by level.

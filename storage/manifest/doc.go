@@ -1,5 +1,5 @@
 // Package manifest describes a sealed segment: its offsets and epochs, the BLAKE3 hash of each chunk, the producer
-// state at its end, and a root hash over all of these.
+// state at its end, an index of the chunks, and a root hash over all of these.
 //
 // Compute reads a segment once, in bounded memory, checks its batches and returns its Manifest. The result depends
 // only on the log, so the same batches give the same root and an identical manifest file on every replica (I9).

@@ -16,7 +16,7 @@ import (
 //
 //	offset size field
 //	     0    8 magic            "vtopmani"
-//	     8    4 version          1, or 2 for a compacted segment
+//	     8    4 version          1; 2 for a compacted segment; 3 with an index
 //	    12    8 base             offset of the first record
 //	    20    8 end              offset after the last record
 //	    28    8 size             bytes of the segment
@@ -27,7 +27,8 @@ import (
 //	    52  12r runs             each: epoch 4, start 8; epochs and starts rise, the first start is base
 //	       32c chunks            each: hash of the chunk
 //	         p producers
-//	         4 generation        only in version 2; 1 or more
+//	         4 generation        from version 2, where it is 1 or more
+//	       24c index             only in version 3; each: offset 8, position 8, time 8
 //	        32 root              hash of all bytes before
 //	         4 CRC32C            Castagnoli, of all bytes before
 //
@@ -37,6 +38,8 @@ const (
 	magic            = "vtopmani"
 	version          = 1
 	versionCompacted = 2
+	versionIndexed   = 3
+	indexEntrySize   = 24
 	headerSize       = 52
 	runSize          = 12
 	hashSize         = 32
@@ -73,6 +76,8 @@ type Manifest struct {
 	Producers []byte
 	// Generation is 0 for a segment that was never compacted, and otherwise higher than that of all its inputs.
 	Generation uint32
+	// Index has one entry for each chunk. It is nil unless the manifest comes from ComputeIndexed.
+	Index []IndexEntry
 	// Root is the hash over all of the above. It identifies the segment in the catalogue.
 	Root Hash
 }
@@ -93,14 +98,17 @@ func (m *Manifest) appendBody(b []byte) []byte {
 		b = append(b, m.Chunks[i][:]...)
 	}
 	b = append(b, m.Producers...)
-	if m.Generation > 0 {
+	if m.version() >= versionCompacted {
 		b = binary.BigEndian.AppendUint32(b, m.Generation)
 	}
-	return b
+	return appendIndex(b, m.Index)
 }
 
 func (m *Manifest) version() uint32 {
-	if m.Generation > 0 {
+	switch {
+	case m.Index != nil:
+		return versionIndexed
+	case m.Generation > 0:
 		return versionCompacted
 	}
 	return version
@@ -108,7 +116,8 @@ func (m *Manifest) version() uint32 {
 
 // Encode returns the manifest file. The same manifest gives the same bytes.
 func (m *Manifest) Encode() []byte {
-	size := headerSize + runSize*len(m.Runs) + hashSize*len(m.Chunks) + len(m.Producers) + 4 + trailerSize
+	size := headerSize + runSize*len(m.Runs) + hashSize*len(m.Chunks) + len(m.Producers) + 4 +
+		indexEntrySize*len(m.Index) + trailerSize
 	b := m.appendBody(make([]byte, 0, size))
 	b = append(b, m.Root[:]...)
 	return binary.BigEndian.AppendUint32(b, codec.Checksum(b))
@@ -151,10 +160,14 @@ func Decode(data []byte) (*Manifest, error) {
 		rest = rest[copy(m.Chunks[i][:], rest):]
 	}
 	rest = rest[copy(m.Producers, rest):]
-	if len(rest) > trailerSize {
-		if m.Generation, rest = binary.BigEndian.Uint32(rest), rest[4:]; m.Generation == 0 {
-			return nil, fmt.Errorf("%w: manifest: a compacted segment has generation 0", vtop.ErrDamaged)
-		}
+	if counts.version >= versionCompacted {
+		m.Generation, rest = binary.BigEndian.Uint32(rest), rest[4:]
+	}
+	if counts.version == versionCompacted && m.Generation == 0 {
+		return nil, fmt.Errorf("%w: manifest: a compacted segment has generation 0", vtop.ErrDamaged)
+	}
+	if counts.version == versionIndexed {
+		m.Index, rest = decodeIndex(rest, len(m.Chunks))
 	}
 	copy(m.Root[:], rest)
 	if err := m.check(); err != nil {
@@ -166,7 +179,10 @@ func Decode(data []byte) (*Manifest, error) {
 	return m, nil
 }
 
-type frameCounts struct{ runs, chunks, producers int64 }
+type frameCounts struct {
+	version                 uint32
+	runs, chunks, producers int64
+}
 
 // checkFrame validates the header and the checksum, and checks the counts against the file size before they are used.
 func checkFrame(data []byte) (c frameCounts, err error) {
@@ -178,22 +194,26 @@ func checkFrame(data []byte) (c frameCounts, err error) {
 	}
 	v, body := binary.BigEndian.Uint32(data[8:]), data[:len(data)-4]
 	switch sum, stored := codec.Checksum(body), binary.BigEndian.Uint32(data[len(body):]); {
-	case v > versionCompacted && sum == stored:
-		return c, feature.NewerFormat(v, versionCompacted)
-	case v != version && v != versionCompacted:
-		return c, fmt.Errorf("unsupported format version %d, want %d or %d", v, version, versionCompacted)
+	case v > versionIndexed && sum == stored:
+		return c, feature.NewerFormat(v, versionIndexed)
+	case v < version || v > versionIndexed:
+		return c, fmt.Errorf("unsupported format version %d, want %d to %d", v, version, versionIndexed)
 	case sum != stored:
 		return c, fmt.Errorf("computed CRC32C %08x does not match stored CRC32C %08x", sum, stored)
 	}
 	if size := binary.BigEndian.Uint32(data[36:]); size != ChunkSize {
 		return c, fmt.Errorf("chunk size %d, want %d", size, ChunkSize)
 	}
+	c.version = v
 	c.runs = int64(binary.BigEndian.Uint32(data[40:]))
 	c.chunks = int64(binary.BigEndian.Uint32(data[44:]))
 	c.producers = int64(binary.BigEndian.Uint32(data[48:]))
 	want := headerSize + runSize*c.runs + hashSize*c.chunks + c.producers + trailerSize
-	if v == versionCompacted {
+	if v >= versionCompacted {
 		want += 4
+	}
+	if v == versionIndexed {
+		want += indexEntrySize * c.chunks
 	}
 	if int64(len(data)) != want {
 		return c, fmt.Errorf("the file has %d bytes, but its header implies %d", len(data), want)
@@ -222,5 +242,5 @@ func (m *Manifest) check() error {
 				run.Start, m.End)
 		}
 	}
-	return nil
+	return m.checkIndex()
 }

@@ -50,7 +50,7 @@ func TestDecode_Refusals(t *testing.T) {
 			b := bytes.Clone(data)
 			b[i] ^= 1 << bit
 			refused(fmt.Sprintf("bit %d of byte %d", bit, i), b)
-			if binary.BigEndian.Uint32(b[8:]) > versionCompacted {
+			if binary.BigEndian.Uint32(b[8:]) > versionIndexed {
 				if _, err := Decode(mend(b)); !errors.Is(err, feature.ErrNewer) || errors.Is(err, vtop.ErrDamaged) {
 					t.Errorf("bit %d of byte %d gives an intact file of a higher version: got %v", bit, i, err)
 				}

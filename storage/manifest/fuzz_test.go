@@ -16,6 +16,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add(compute(f, makeSegment(0, 10), 0).Encode())
 	f.Add(compute(f, makeSegment(9, 10, 20, 30, 40), 9).Encode())
 	f.Add(compute(f, makeSegment(9, 10), 9).Compacted(3, []byte("state")).Encode())
+	f.Add(computeIndexed(f, makeSegment(9, 10, 20), 9).Encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		for range 2 {
 			m, err := Decode(data)

@@ -29,16 +29,27 @@ func rootOf(body []byte) Hash { return hashOf(rootContext, body) }
 // Damage is reported as a *BadBatch or another vtop.ErrDamaged. Read errors are passed through. Memory use is limited
 // to one chunk plus the largest batch.
 func Compute(r io.ReaderAt, size int64, base vtop.Offset, producers []byte) (*Manifest, error) {
+	m, err := ComputeIndexed(r, size, base, producers)
+	if err != nil {
+		return nil, err
+	}
+	return m.WithoutIndex(), nil
+}
+
+// ComputeIndexed is Compute for a manifest with an index, which only builds of feature level 3 or higher can read.
+func ComputeIndexed(r io.ReaderAt, size int64, base vtop.Offset, producers []byte) (*Manifest, error) {
 	if size > MaxSegmentSize {
 		return nil, fmt.Errorf("segment at %d has %d bytes, want at most %d", base, size, int64(MaxSegmentSize))
 	}
 	m := &Manifest{Base: base, Size: size, Producers: producers}
 	w := &window{r: r, size: size, chunk: func(chunk []byte) { m.Chunks = append(m.Chunks, hashChunk(chunk)) }}
-	found, err := walk(w, base, nil)
+	index := newIndexer()
+	found, err := walk(w, base, index.add)
 	if err != nil {
 		return nil, fmt.Errorf("segment at %d: %w", base, err)
 	}
-	m.End, m.Runs = found.End, found.Runs
+	index.fill(int64(len(m.Chunks)), found.End, size)
+	m.End, m.Runs, m.Index = found.End, found.Runs, index.entries
 	if err := m.check(); err != nil {
 		return nil, fmt.Errorf("%w: segment at %d: %w", vtop.ErrDamaged, base, err)
 	}

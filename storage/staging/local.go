@@ -190,9 +190,12 @@ func (a *Area) computeOld(ctx context.Context, pacer *pace.Pacer, from localCopy
 		return nil, err
 	}
 	defer f.Close()
-	m, err := manifest.Compute(pacer.Reader(ctx, f), want.Bytes, want.Base, state)
+	m, err := manifest.ComputeIndexed(pacer.Reader(ctx, f), want.Bytes, want.Base, state)
 	if err == nil && from.name.Generation > 0 {
 		m = m.Compacted(from.name.Generation, state)
+	}
+	if err == nil {
+		m = m.ForRoot(want.Root)
 	}
 	if errors.Is(err, io.ErrUnexpectedEOF) || err == nil && m.Root != want.Root {
 		err = fmt.Errorf("%w: segment %d in %s has a different root", vtop.ErrDamaged, want.Base, from.dir)
