@@ -134,15 +134,19 @@ func makeTopic(b testing.TB, seeds []string, topic string, ranges int32) {
 	}
 }
 
+func pipelinedOptions(seeds []string, topic string) []kgo.Opt {
+	return []kgo.Opt{
+		kgo.SeedBrokers(seeds...), kgo.DefaultProduceTopic(topic), kgo.RequiredAcks(kgo.AllISRAcks()),
+		kgo.MaxBufferedRecords(1 << 18), kgo.MaxBufferedBytes(64 << 20), kgo.ProducerBatchMaxBytes(1_000_000),
+		kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.RecordPartitioner(kgo.UniformBytesPartitioner(256<<10, false, false, nil)),
+	}
+}
+
 // produce writes for a while as fast as a pipelined idempotent producer can, and counts what was acknowledged.
 func produce(b *testing.B, seeds []string, topic string, size int, maxBytes int64) rate {
 	b.Helper()
-	client, err := kgo.NewClient(
-		kgo.SeedBrokers(seeds...), kgo.DefaultProduceTopic(topic), kgo.RequiredAcks(kgo.AllISRAcks()),
-		kgo.MaxBufferedRecords(1<<18), kgo.MaxBufferedBytes(64<<20), kgo.ProducerBatchMaxBytes(1_000_000),
-		kgo.ProducerBatchCompression(kgo.NoCompression()),
-		kgo.RecordPartitioner(kgo.UniformBytesPartitioner(256<<10, false, false, nil)),
-	)
+	client, err := kgo.NewClient(pipelinedOptions(seeds, topic)...)
 	if err != nil {
 		b.Fatal(err)
 	}
