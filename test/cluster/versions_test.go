@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/test/external"
 	"github.com/vtop-log/vtop/test/harness"
 )
 
@@ -43,7 +44,8 @@ func nextBuild(t *testing.T) string {
 		t.Fatal(err)
 	}
 	out := filepath.Join(dir, "vtopd")
-	cmd := exec.Command("go", "build", "-overlay", write("overlay.json", overlay), "-o", out, "./cmd/vtopd")
+	cmd := exec.Command("go", "build", external.Unoptimized, "-overlay", write("overlay.json", overlay), "-o", out,
+		"./cmd/vtopd")
 	cmd.Dir = root
 	if text, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, text)

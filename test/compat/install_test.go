@@ -56,7 +56,8 @@ func TestInstall_AtAVersionFromGit(t *testing.T) {
 		"GONOPROXY=" + module, "GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://" + repo + ".insteadOf",
 		"GIT_CONFIG_VALUE_0=https://" + module,
 	}, gitEnv...)
-	mustRun(t, bin, env, "go", "install", module+"/cmd/vtopd@v0.99.0", module+"/cmd/vtopctl@v0.99.0")
+	mustRun(t, bin, env, "go", "install", external.Unoptimized, module+"/cmd/vtopd@v0.99.0",
+		module+"/cmd/vtopctl@v0.99.0")
 	for _, program := range []string{"vtopd", "vtopctl"} {
 		if got := mustRun(t, bin, nil, filepath.Join(bin, program), "--version"); got != program+" version v0.99.0" {
 			t.Errorf("got %q, want version v0.99.0", got)

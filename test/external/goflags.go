@@ -15,3 +15,7 @@ func GoFlags(flags ...string) string {
 	}
 	return "GOFLAGS=" + strings.Join(flags, " ")
 }
+
+// Unoptimized is a build flag for a test that must compile all of vtop again. It shortens that build, and leaves the
+// libraries to the build cache.
+const Unoptimized = "-gcflags=github.com/vtop-log/vtop/...=-N -l -dwarf=false"

@@ -107,8 +107,8 @@ func withChangedRule(t *testing.T) string {
 	err = errors.Join(os.WriteFile(dir+"/rule.go", []byte(strings.Replace(source, apply, apply+"c.At++\n", 1)), 0o600),
 		os.WriteFile(dir+"/overlay.json", fmt.Appendf(nil, `{"Replace": {%q: %q}}`, file, dir+"/rule.go"), 0o600))
 	if err == nil {
-		err = external.Run("../..", "env", "CGO_ENABLED=0", "go", "build", "-overlay", dir+"/overlay.json", "-o", dir,
-			"./cmd/vtopd")
+		err = external.Run("../..", "env", "CGO_ENABLED=0", "go", "build", external.Unoptimized, "-overlay",
+			dir+"/overlay.json", "-o", dir, "./cmd/vtopd")
 	}
 	if err != nil {
 		t.Fatal(err)
