@@ -12,7 +12,7 @@ import (
 // idleDelay is the longest delay of an empty append.
 const idleDelay = 600 * time.Millisecond
 
-// idleLog is Raft's log store. It holds back the empty appends that tell a follower nothing new.
+// idleLog is Raft's log store. It holds back the empty appends that have nothing new for a follower.
 //
 // hashicorp/raft sends its commit index to each follower every commitTimeout, even if it has not changed. That timeout
 // is short, because it is also the time that a follower waits to apply an entry. So once a follower knows that the
