@@ -22,7 +22,7 @@ func grep(t *testing.T, args ...string) []string {
 // faultGroups has the minimum number of faults in each group of docs/internals/faults.md, so that a deleted row is
 // noticed.
 var faultGroups = map[byte]int{'A': 9, 'B': 8, 'C': 6, 'D': 6, 'E': 15, 'F': 7, 'G': 7, 'H': 6, 'M': 9, 'J': 6, 'S': 6,
-	'L': 4}
+	'L': 4, 'X': 15}
 
 // testFile is the package and the build constraint of a test file.
 type testFile struct{ pkg, constraint string }
@@ -86,7 +86,7 @@ func TestDocs_FaultsAreNamedByTestsThatExist(t *testing.T) {
 		t.Fatal(err)
 	}
 	exists := testsByName(t)
-	row := regexp.MustCompile(`^\| ([A-HJLMS]\d+) \|`)
+	row := regexp.MustCompile(`^\| ([A-HJLMSX]\d+) \|`)
 	named := regexp.MustCompile("`(?:([a-z/]+): )?((?:Test|Fuzz|Benchmark)\\w+)(?:/([a-z-]+))?`")
 	chaos := chaosFaults(t)
 	faults := map[string]bool{}
@@ -125,8 +125,8 @@ func TestDocs_FaultsAreNamedByTestsThatExist(t *testing.T) {
 			}
 		}
 	}
-	reference := regexp.MustCompile(`\b([A-HJLMS]\d{1,2})\b`)
-	for _, line := range grep(t, "-E", `(//|"|#).*\b[A-HJLMS][0-9]{1,2}\b[,:)]`, "--", "*.go", "*.sh") {
+	reference := regexp.MustCompile(`\b([A-HJLMSX]\d{1,2})\b`)
+	for _, line := range grep(t, "-E", `(//|"|#).*\b[A-HJLMSX][0-9]{1,2}\b[,:)]`, "--", "*.go", "*.sh") {
 		if strings.Contains(line, ".pb.go:") || strings.Contains(line, "docs_test.go") {
 			continue
 		}
