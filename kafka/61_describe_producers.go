@@ -1,22 +1,25 @@
 package kafka
 
 import (
-	"cmp"
+	"errors"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster"
+	"github.com/vtop-log/vtop/fsm"
 )
 
 // DescribeProducers: v0
 //
-//   - Returns the idempotent producers that the leader of each range knows, up to maxProducers per response: first
-//     those with an open transaction, then the most recent. Producers expire by age, so a stopped one stays listed for
-//     a while.
+//   - Returns the idempotent producers that the local replica of each range knows, up to maxProducers per response:
+//     first those with an open transaction, then the most recent. Producers expire by age, so a stopped one stays
+//     listed for a while. __consumer_offsets has no producers.
 //   - The coordinator epoch is the number of the producer's last transaction that has ended in the range, or -1.
 //   - The timestamp is the greatest that the range had seen when the producer's last batch arrived.
-//   - As in Fetch, a node that is not the leader returns NOT_LEADER_OR_FOLLOWER.
+//   - As in Kafka, followers answer too: `kafka-transactions find-hanging --broker-id` fails otherwise. A node without a
+//     replica returns NOT_LEADER_OR_FOLLOWER.
 
 // maxProducers limits the producers in one response.
 const maxProducers = 10_000
@@ -31,16 +34,12 @@ func runDescribeProducers(c *call, req *kmsg.DescribeProducersRequest, resp *kms
 		for _, index := range req.Topics[i].Partitions {
 			rp := kmsg.NewDescribeProducersResponseTopicPartition()
 			rp.Partition = index
-			rg, err := rangeNamed(state, rt.Topic, index)
-			if err != nil {
-				err = unlessUnready(unready, err)
-			}
-			err = cmp.Or(c.authorizeTopic(rt.Topic), err)
+			r, err := c.findRange(state, unready, rt.Topic, index)
 			var found []cluster.Producer
-			if err == nil && !seen[rg.ID] {
-				seen[rg.ID] = true
-				if _, err = c.node.EndOffset(rg.ID, vtop.AnyEpoch); err == nil { // called only for its leader checks
-					found, err = c.node.Producers(rg.ID, left)
+			if err == nil && !seen[r] {
+				seen[r] = true
+				if err = unready; err == nil {
+					found, err = c.localProducers(state, r, left)
 				}
 			}
 			if err != nil {
@@ -52,6 +51,28 @@ func runDescribeProducers(c *call, req *kmsg.DescribeProducersRequest, resp *kms
 		}
 		resp.Topics = append(resp.Topics, rt)
 	}
+}
+
+func (c *call) localProducers(state *fsm.State, r vtop.Range, limit int) ([]cluster.Producer, error) {
+	if !showsReplica(state, r, c.node.Self()) {
+		return nil, fmt.Errorf("%w: this node has no replica of range %s", vtop.ErrNotLeader, r)
+	}
+	found, err := c.node.Producers(r, limit)
+	if errors.Is(err, vtop.ErrUnknownRange) {
+		return nil, nil // a range of __consumer_offsets, or a new replica that has no files yet
+	}
+	return found, err
+}
+
+// showsReplica reports whether Metadata lists a node among the replicas of a range.
+func showsReplica(state *fsm.State, r vtop.Range, node vtop.NodeName) (shown bool) {
+	if isOffsetsRange(r) {
+		return state.Coordinator(fsm.Slot(r.Index)).Holder == node
+	}
+	if rg, ok := state.Range(r); ok {
+		_, shown = rg.On(node)
+	}
+	return shown
 }
 
 func activeProducers(found []cluster.Producer) []kmsg.DescribeProducersResponseTopicPartitionActiveProducer {

@@ -341,15 +341,45 @@ func TestDescribeProducers(t *testing.T) {
 		p.CurrentTxnStartOffset != -1 || p.CoordinatorEpoch != -1 {
 		t.Errorf("%+v", p)
 	}
-	req := kmsg.NewPtrDescribeProducersRequest()
-	rt := kmsg.NewDescribeProducersRequestTopic()
-	rt.Topic, rt.Partitions = "t", []int32{0, 5}
-	req.Topics = append(req.Topics, rt)
-	resp := dial(t, c.nodes[1]).ask(t, req).(*kmsg.DescribeProducersResponse)
-	if a, b := resp.Topics[0].Partitions[0].ErrorCode,
-		resp.Topics[0].Partitions[1].ErrorCode; a != kerr.NotLeaderForPartition.Code ||
-		b != kerr.UnknownTopicOrPartition.Code {
-		t.Errorf("code %d from a follower, %d for an unknown range", a, b)
+}
+
+// "kafka-transactions find-hanging --broker-id" asks one node about all ranges that Metadata shows it as a replica of,
+// and fails on any error.
+func TestDescribeProducers_EveryReplicaAnswers(t *testing.T) {
+	c := newFakeCluster(t, 2, nil)
+	c.topic("t", 1)
+	leader, follower := c.nodes[0], c.nodes[1]
+	dial(t, leader).ask(t, produceRequest(9, -1, "t", 0, oneBatch("x", &batch.Producer{ID: 7})))
+	id, err := leader.CreateTopic(t.Context(), "single", 1, 1, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	single, _ := leader.State().Range(vtop.Range{Topic: id})
+	without := leader
+	if single.Replicas[0].Node == leader.name {
+		without = follower
+	}
+	coordinator, slot := c.coordinator("g"), int32(fsm.GroupSlot("g"))
+	for name, row := range map[string]struct {
+		node      *fakeNode
+		topic     string
+		index     int32
+		producers int
+		want      *kerr.Error
+	}{
+		"a follower":               {follower, "t", 0, 1, nil},
+		"an unknown range":         {follower, "t", 5, 0, kerr.UnknownTopicOrPartition},
+		"a node without a replica": {without, "single", 0, 0, kerr.NotLeaderForPartition},
+		"the holder of a slot":     {coordinator, fsm.OffsetsTopic.Name, slot, 0, nil},
+		"a node without that slot": {c.other(coordinator), fsm.OffsetsTopic.Name, slot, 0, kerr.NotLeaderForPartition},
+	} {
+		req := &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{
+			{Topic: row.topic, Partitions: []int32{row.index}}}}
+		got := dial(t, row.node).ask(t, req).(*kmsg.DescribeProducersResponse).Topics[0].Partitions[0]
+		wantCode(t, name, got.ErrorCode, row.want)
+		if len(got.ActiveProducers) != row.producers {
+			t.Errorf("%s: got %d producers, want %d", name, len(got.ActiveProducers), row.producers)
+		}
 	}
 }
 
