@@ -9,17 +9,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
 )
+
+// topicsByName lets a client send a commitRequest, which has no topic id.
+var topicsByName = kgo.MaxVersions(kversion.V4_1_0())
 
 func TestOffsetsTopic_AReaderFollowsTheCoordinator(t *testing.T) {
 	c := newFakeCluster(t, 3, nil)
 	c.topic("t", 1)
 	ctx, slot := testContext(t), fsm.GroupSlot("g")
 	cl := newClient(t, c.seeds(), kgo.RetryBackoffFn(shortBackoff), kgo.MetadataMinAge(20*time.Millisecond),
-		kgo.FetchMaxPartitionBytes(1), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{
+		topicsByName, kgo.FetchMaxPartitionBytes(1), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{
 			fsm.OffsetsTopic.Name: {int32(slot): kgo.NewOffset().AtStart()}}))
 	for n := int64(1); n <= 5; n++ {
 		if _, err := commitRequest("g", "", -1, "t", 100*n).RequestWith(ctx, cl); err != nil {
@@ -44,7 +48,8 @@ func TestOffsetsTopic_ReadsAreCheckedLikeOthers(t *testing.T) {
 	r := vtop.Range{Topic: fsm.OffsetsTopic.ID, Index: int32(fsm.GroupSlot("g"))}
 	wake := make(chan struct{}, 1)
 	defer leader.Watch([]vtop.Range{r}, wake)()
-	if _, err := commitRequest("g", "", -1, "t", 7).RequestWith(testContext(t), newClient(t, c.seeds())); err != nil {
+	cl := newClient(t, c.seeds(), topicsByName)
+	if _, err := commitRequest("g", "", -1, "t", 7).RequestWith(testContext(t), cl); err != nil {
 		t.Fatal(err)
 	}
 	if len(wake) == 0 {

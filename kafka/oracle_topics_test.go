@@ -115,7 +115,9 @@ var topicScenarios = []scenario{
 			}
 		}
 		for at := int64(-8); at < 0; at++ {
-			ask(at)
+			if at != pendingUploadTimestamp { // kfake lacks it, so test/kafkadiff compares it with Kafka
+				ask(at)
+			}
 		}
 		ask(15)
 		ask(31)

@@ -85,12 +85,17 @@ func (d *replicaDir) rebuildManifest(name manifest.Name) (*manifest.Manifest, er
 		return nil, err
 	}
 	defer f.Close()
-	return d.manifestOf(name, f, size)
+	m, err := d.manifestOf(name, f, size)
+	if err != nil {
+		return nil, err
+	}
+	return m.WithoutIndex(), nil // as in Compactor.Prepare
 }
 
-// manifestOf computes the manifest of a segment of any generation. It needs the producer snapshot at the segment's end.
+// manifestOf computes the indexed manifest of a segment of any generation. It needs the producer snapshot at the
+// segment's end.
 func (d *replicaDir) manifestOf(name manifest.Name, data io.ReaderAt, size int64) (*manifest.Manifest, error) {
-	m, err := manifest.Compute(data, size, name.Base, nil)
+	m, err := manifest.ComputeIndexed(data, size, name.Base, nil)
 	if err != nil {
 		return nil, err
 	}

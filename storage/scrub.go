@@ -145,7 +145,9 @@ func (c *scrubber) recheck(v *Verdict) bool {
 	m, err := l.readManifest(name)
 	rebuilt := err != nil
 	if rebuilt {
-		m, err = l.manifestOf(name, c.pacer.Reader(c.ctx, f), size)
+		if m, err = l.manifestOf(name, c.pacer.Reader(c.ctx, f), size); err == nil {
+			m = m.ForRoot(v.Want)
+		}
 	}
 	if err != nil || m.Root != v.Want || size != m.Size { // I9
 		return false

@@ -13,7 +13,7 @@ import (
 // chunks hold an offset or a time.
 type IndexEntry struct {
 	// Offset and Pos are the base offset and the byte position of the first batch that begins in this chunk or after it.
-	// If there is none, they are the segment's end and size.
+	// Without such a batch, they are the end and size of the segment.
 	Offset vtop.Offset
 	Pos    int64
 	// MaxTime is the latest time, in ms, of the batches that begin in this chunk or before it.
