@@ -111,6 +111,8 @@ func (c *TransactionChange) end(d *draft, at int64) (Producer, *Refusal) {
 	switch {
 	case refusal != nil:
 		return Producer{}, refusal
+	case !c.Implicit && t.Last.Next == c.Producer && t.Last.Commit == commit: // as in Kafka, a repeat
+		return t.Producer, nil
 	case t.Open == nil && !abortsNothing:
 		return Producer{}, refusef(CodeTransactionState, "transactional id %q has no open transaction", c.ID)
 	case !c.Implicit && c.Number != t.Number:

@@ -258,6 +258,21 @@ func TestTransaction_EndingWithoutAnOpenOne(t *testing.T) {
 	}
 }
 
+// A client of the first generation may end a transaction in which it has written nothing. As in Kafka, that counts as a
+// repeat, also if the last ending has raised the epoch.
+func TestTransaction_FirstGenerationRepeatsWithTheRaisedEpoch(t *testing.T) {
+	w := txnWorld(t)
+	c := w.client("t", true)
+	w.ok(c.add(r0))
+	c.follow(c.commit())
+	c.Implicit = false
+	w.refused(c.abort(), CodeTransactionState)
+	if c.follow(c.commit()); c.Producer != (Producer{1, 1}) {
+		t.Errorf("producer %+v", c.Producer)
+	}
+	w.expectMarkers(r0, "1/1 #1 commit")
+}
+
 func TestTransaction_ANewProducerFencesTheOldOne(t *testing.T) {
 	eachGeneration(t, func(t *testing.T, w *world, old *client) {
 		w.ok(old.add(r0))
