@@ -25,10 +25,10 @@ func runDescribeTransactions(c *call, req *kmsg.DescribeTransactionsRequest, res
 	find, size := c.transactionFinder(), 0
 	for _, id := range distinct(req.TransactionalIDs) {
 		st := kmsg.NewDescribeTransactionsResponseTransactionState()
-		st.TransactionalID, st.ProducerID, st.ProducerEpoch, st.StartTimestamp = id, -1, -1, -1
+		st.TransactionalID = id
 		state, t, err := find(id)
 		if st.ErrorCode = c.transactionCode(err); err == nil {
-			st.State, st.TimeoutMillis = t.KafkaState(), t.TimeoutMS
+			st.State, st.TimeoutMillis, st.StartTimestamp = t.KafkaState(), t.TimeoutMS, -1
 			st.ProducerID, st.ProducerEpoch = t.Producer.ID, t.Producer.Epoch
 		}
 		if err == nil && t.Open != nil {

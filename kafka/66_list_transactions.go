@@ -27,14 +27,14 @@ var transactionStates = []string{"Empty", "Ongoing", "PrepareCommit", "PrepareAb
 const maxIDPattern = 1024
 
 func runListTransactions(c *call, req *kmsg.ListTransactionsRequest, resp *kmsg.ListTransactionsResponse) {
-	for _, name := range req.StateFilters {
-		if !slices.Contains(transactionStates, name) {
-			resp.UnknownStateFilters = append(resp.UnknownStateFilters, name)
-		}
+	unknown := slices.DeleteFunc(slices.Clone(req.StateFilters),
+		func(name string) bool { return slices.Contains(transactionStates, name) })
+	found, err := c.listTransactions(req)
+	if errors.Is(err, errNoTransactions) {
+		err = nil
 	}
-	var err error
-	if resp.TransactionStates, err = c.listTransactions(req); !errors.Is(err, errNoTransactions) {
-		resp.ErrorCode = c.transactionCode(err)
+	if resp.ErrorCode = c.transactionCode(err); err == nil {
+		resp.TransactionStates, resp.UnknownStateFilters = found, unknown
 	}
 }
 

@@ -107,7 +107,10 @@ func (a *admission) finishTransactional() {
 // joinTransaction adds the ranges to the transaction, or catches up if the client has done that itself.
 func (a *admission) joinTransaction() error {
 	t := a.txn
-	if a.frame.version < implicitVersion || t.id == "" || len(t.id) > fsm.MaxTransactionalID { // no such id exists
+	if t.id == "" {
+		return refuse(kerr.InvalidRequest, "the transactional id is empty")
+	}
+	if a.frame.version < implicitVersion || len(t.id) > fsm.MaxTransactionalID { // no such id exists
 		if !a.caughtUp {
 			a.catchUp()
 		}

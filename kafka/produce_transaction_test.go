@@ -156,10 +156,11 @@ func testImplicitProduce(t *testing.T, n *realNode, topic string) {
 	p.expect(p.produce(12, topic, 1, "late", 0), kerr.InvalidProducerEpoch)
 	p.Epoch++
 	p.expect(p.produce(12, topic, 1, "gap", 0), kerr.OutOfOrderSequenceNumber)
-	for _, id := range []string{"", "unknown", strings.Repeat("x", 2000)} {
+	for id, want := range map[string]*kerr.Error{"": kerr.InvalidRequest, "unknown": kerr.InvalidProducerIDMapping,
+		strings.Repeat("x", 2000): kerr.InvalidProducerIDMapping} {
 		req := p.produce(12, topic, 0, "other id", 0)
 		req.TransactionID = &id
-		p.expect(req, kerr.InvalidProducerIDMapping)
+		p.expect(req, want)
 	}
 	p.expect(p.end(5, false))
 	p.expectRead(12, topic, 0, "a/3/3")

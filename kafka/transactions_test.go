@@ -262,7 +262,9 @@ func testBadTransactionRequests(t *testing.T, n *realNode) {
 			p.expect(req, code)
 		}
 	}
-	n.connect(t, "unknown").describe(kerr.TransactionalIDNotFound)
+	if st := n.connect(t, "unknown").describe(kerr.TransactionalIDNotFound); st.ProducerID != 0 || st.StartTimestamp != 0 {
+		t.Errorf("got %+v, want zeros like Kafka's", st)
+	}
 	if after, _ := n.State().Transaction("bad"); after != before {
 		t.Errorf("%+v became %+v", before, after)
 	}
@@ -322,7 +324,11 @@ func testListTransactions(t *testing.T, n *realNode) {
 			t.Errorf("%+v: got %q, want %q", row.req, got, row.want)
 		}
 	}
-	p.expect(&request{Version: 2, TransactionalIDPattern: new("(")}, kerr.InvalidRegularExpression)
+	resp := p.expect(&request{Version: 2, TransactionalIDPattern: new("("), StateFilters: []string{"Odd"}},
+		kerr.InvalidRegularExpression)
+	if unknown := resp.(*kmsg.ListTransactionsResponse).UnknownStateFilters; len(unknown) > 0 {
+		t.Errorf("a refusal lists the states %v", unknown)
+	}
 }
 
 func testWriteTxnMarkers(t *testing.T, n *realNode) {
