@@ -173,6 +173,8 @@ var Transactions = []Mutant{
 	}}},
 	{"read_committed reads up to the high watermark", 10, []Edit{{
 		"cluster/replica/read.go", "		hw = min(hw, stable)\n", "",
+	}, { // this call would refuse the read
+		"cluster/replica/read.go", "aborted, err = log.Aborted(", "aborted, _ = log.Aborted(",
 	}}},
 	{"the offsets of an aborted transaction commit", 10, []Edit{{
 		"fsm/transaction_rules.go", "if d.dropPending(o); commit {", "if d.dropPending(o); o != nil {",
