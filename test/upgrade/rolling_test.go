@@ -5,6 +5,8 @@ package upgrade
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -208,10 +210,20 @@ func TestRollingUpgrade_WithAWayBack(t *testing.T) {
 			ctl(t, n1, "upgrade finalize", 3, "upgrade it first")
 			o.restart(n2, "")
 
+			input := filepath.Join(t.TempDir(), "input")
+			if err := os.WriteFile(input, []byte("in-a-transaction\n"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			transact := "topic produce t1 --transactional-id import --file " + input
+			if !feature.Enabled(feature.Transactions, r.Level) {
+				ctl(t, n1, transact, 3, "upgrade finalize")
+			}
 			finalizeThroughKafka(t, o.c)
+			ctl(t, n1, transact, 0, "is committed")
 			ctl(t, n3, "upgrade finalize", 0, fmt.Sprint("the cluster is at feature level ", feature.Max))
 			ctl(t, n3, "upgrade status", 0, "the upgrade is complete")
 			o.restart(n1, "")
+			ctl(t, n1, "topic consume t1 --isolation-level read_committed", 0, "in-a-transaction")
 			wantNoWayBack(t, o, n3)
 			o.verify()
 		})
