@@ -40,7 +40,7 @@ type contender struct {
 // records over 3 ranges, and their offsets.
 func BenchmarkTransactions(b *testing.B) {
 	c := harness.Start(b, harness.Options{Nodes: 3})
-	ours, theirs := c.Bootstrap(), external.StartApache(b, 3).Seeds()
+	ours, theirs := c.Bootstrap(), external.StartApacheForSpeed(b, 3).Seeds()
 	for _, seeds := range [][]string{ours, theirs} {
 		makeTopic(b, seeds, "output", ranges)
 		makeTopic(b, seeds, "watched", ranges)

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -26,6 +27,8 @@ type Apache struct {
 	jars  string
 	nodes []*apacheNode
 	login []kgo.Opt
+	// jvm has flags that replace those of Java.
+	jvm []string
 }
 
 type apacheNode struct {
@@ -38,7 +41,16 @@ type apacheNode struct {
 // size requires and the given lines of server.properties. The test is skipped if Java or Maven is not installed.
 func StartApache(t testing.TB, nodes int, settings ...string) *Apache {
 	t.Helper()
-	return startApache(t, nodes, nil, settings...)
+	return (&Apache{t: t}).launch(nodes, settings...)
+}
+
+// StartApacheForSpeed is StartApache with the compiler, heap and collector that kafka-server-start.sh chooses. It is
+// slower to start, and faster once it is warm.
+func StartApacheForSpeed(t testing.TB, nodes int, settings ...string) *Apache {
+	t.Helper()
+	jvm := []string{"-Xms1G", "-Xmx1G", "-XX:TieredStopAtLevel=4", "-XX:-UseSerialGC", "-XX:+UseG1GC",
+		"-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35", "-XX:MaxInlineLevel=15"}
+	return (&Apache{t: t, jvm: jvm}).launch(nodes, settings...)
 }
 
 // StartApacheWithACLs starts one node with Kafka's StandardAuthorizer. The users log in with SASL/PLAIN, without TLS,
@@ -57,7 +69,7 @@ func StartApacheWithUsers(t testing.TB, password string, users []string, setting
 		jaas += fmt.Sprintf(" user_%s=%q", user, password)
 	}
 	login := []kgo.Opt{kgo.SASL(plain.Auth{User: users[0], Pass: password}.AsMechanism())}
-	return startApache(t, 1, login, append([]string{
+	return (&Apache{t: t, login: login}).launch(1, append([]string{
 		"listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
 		"inter.broker.listener.name=PLAINTEXT", "sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
 		"listener.name.plaintext.plain.sasl.jaas.config=" + jaas + ";",
@@ -66,7 +78,8 @@ func StartApacheWithUsers(t testing.TB, password string, users []string, setting
 	}, settings...)...)
 }
 
-func startApache(t testing.TB, nodes int, login []kgo.Opt, settings ...string) *Apache {
+func (a *Apache) launch(nodes int, settings ...string) *Apache {
+	t := a.t
 	t.Helper()
 	jars, err := KafkaJars()
 	if errors.Is(err, ErrNotInstalled) {
@@ -75,7 +88,7 @@ func startApache(t testing.TB, nodes int, login []kgo.Opt, settings ...string) *
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := &Apache{t: t, jars: jars, login: login}
+	a.jars = jars
 	for i := range nodes {
 		a.nodes = append(a.nodes, &apacheNode{id: i + 1, dir: t.TempDir(), kafka: transporttest.FreeAddr(t),
 			control: transporttest.FreeAddr(t)})
@@ -128,7 +141,8 @@ func (a *Apache) WithAdmin(limit time.Duration, fn func(ctx context.Context, adm
 }
 
 func (a *Apache) java(args ...string) *exec.Cmd {
-	return Java(filepath.Join(a.jars, "*"), append([]string{"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"}, args...)...)
+	quiet := []string{"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"}
+	return Java(filepath.Join(a.jars, "*"), slices.Concat(a.jvm, quiet, args)...)
 }
 
 func (n *apacheNode) config() string { return filepath.Join(n.dir, "server.properties") }
