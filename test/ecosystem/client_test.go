@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -67,26 +68,53 @@ func (c *client) write(rec *kgo.Record) {
 
 // ends returns the end offset of each range that has been written to.
 func (c *client) ends(topic string) (map[int32]int64, error) {
-	listed, err := c.admin.ListEndOffsets(c.r.t.Context(), topic)
+	return offsets(c.admin.ListEndOffsets(c.r.t.Context(), topic))
+}
+
+// offsets returns the positive offsets of a response about one topic.
+func offsets(listed kadm.ListedOffsets, err error) (map[int32]int64, error) {
 	ends := map[int32]int64{}
-	for index, o := range listed[topic] {
+	listed.Each(func(o kadm.ListedOffset) {
 		if o.Offset > 0 {
-			ends[index] = o.Offset
+			ends[o.Partition] = o.Offset
 		}
-	}
+	})
 	return ends, cmp.Or(err, listed.Error())
 }
 
-// read returns all records of a topic, each range in order.
+// read returns all records of a topic, each range in order. That includes markers, and aborted and open records.
 func (c *client) read(topic string, opts ...kgo.Opt) ([]*kgo.Record, error) {
+	ends, err := c.ends(topic)
+	if err != nil {
+		return nil, err
+	}
+	return c.readTo(topic, ends, opts...)
+}
+
+// readCommitted returns the records that a read_committed consumer gets.
+func (c *client) readCommitted(topic string) ([]*kgo.Record, error) {
+	ends, err := offsets(c.admin.ListCommittedOffsets(c.r.t.Context(), topic))
+	if err != nil {
+		return nil, err
+	}
+	records, err := c.readTo(topic, ends, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	return slices.DeleteFunc(records, isMarker), err
+}
+
+func isMarker(rec *kgo.Record) bool { return rec.Attrs.IsControl() }
+
+// isCommit reports whether a record is a marker whose key has version 0 and type 1.
+func isCommit(rec *kgo.Record) bool { return isMarker(rec) && string(rec.Key) == "\x00\x00\x00\x01" }
+
+func (c *client) readTo(topic string, ends map[int32]int64, opts ...kgo.Opt) ([]*kgo.Record, error) {
 	if err := c.refused.Load(); err != nil {
 		c.r.must(fmt.Errorf("write the input: %w", *err))
 	}
-	ends, err := c.ends(topic)
-	if err != nil || len(ends) == 0 {
-		return nil, err
+	if len(ends) == 0 {
+		return nil, nil
 	}
-	opts = append(opts, kgo.ConsumeTopics(topic), kgo.FetchMaxWait(200*time.Millisecond))
+	// A range may end with a marker.
+	opts = append(opts, kgo.ConsumeTopics(topic), kgo.FetchMaxWait(200*time.Millisecond), kgo.KeepControlRecords())
 	cl, err := kgo.NewClient(append(harness.ClientOptions(c.seeds), opts...)...)
 	if err != nil {
 		return nil, err
@@ -99,10 +127,15 @@ func (c *client) read(topic string, opts ...kgo.Opt) ([]*kgo.Record, error) {
 	return records, err
 }
 
-// holds returns nil if a topic has exactly the expected records.
+// holds returns nil if the committed records of a topic are exactly the expected ones. A wrong record ends the
+// scenario, even if a later read would not return it.
 func (c *client) holds(topic string, want []entry) error {
-	got, err := c.read(topic)
-	if err = cmp.Or(err, exactly(entries(got), want)); err != nil {
+	got, err := c.readCommitted(topic)
+	difference := exactly(entries(got), want)
+	if difference != nil && !errors.Is(difference, errIncomplete) {
+		c.r.must(fmt.Errorf("%s: %w", topic, difference))
+	}
+	if err = cmp.Or(err, difference); err != nil {
 		return fmt.Errorf("%s: %w", topic, err)
 	}
 	return nil

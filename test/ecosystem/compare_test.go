@@ -3,6 +3,7 @@
 package ecosystem
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
@@ -24,6 +25,8 @@ func generate(n int, one func(i int) entry) []entry {
 	return out
 }
 
+var errIncomplete = errors.New("records are missing")
+
 // exactly returns the first difference between got and want.
 func exactly(got, want []entry) error {
 	pending := map[string][]string{}
@@ -41,7 +44,7 @@ func exactly(got, want []entry) error {
 		pending[e.key] = next[1:]
 	}
 	if len(got) != len(want) {
-		return fmt.Errorf("got %d of %d records", len(got), len(want))
+		return fmt.Errorf("%w: got %d of %d", errIncomplete, len(got), len(want))
 	}
 	return nil
 }

@@ -26,6 +26,18 @@ var connect = program{
 	},
 }
 
+var connectExactlyOnce = program{
+	name: "Kafka Connect, exactly once", scenario: runConnectExactlyOnce,
+	done: "The file source copies a growing file to a topic, on one of two distributed workers. That worker is killed " +
+		"and replaced.",
+	settings: []setting{
+		{"exactly.once.source.support=enabled", exactlyOnceMode}, quickStart,
+		{"offset.flush.interval.ms=1000", "The length of a transaction, because the connector has " +
+			"`transaction.boundary=interval`. It is then open long enough for a kill."},
+		{"scheduled.rebalance.max.delay.ms=0", "The killed worker's task moves without the default wait of 5 min."},
+	},
+}
+
 var (
 	quickStart      = setting{"plugin.discovery=service_load", "A worker starts without scanning all classes."}
 	frequentOffsets = setting{"offset.flush.interval.ms=1000",
@@ -82,28 +94,43 @@ func (w worker) storedPosition(want int64) error {
 	return err
 }
 
-func runConnect(r *run) {
+func startTextWorker(r *run) worker {
 	const converter = ".converter=org.apache.kafka.connect.storage.StringConverter"
+	return startWorker(r, "key"+converter, "value"+converter)
+}
+
+// startFileCopy creates the input file and the topic "lines", and waits for two workers.
+func startFileCopy(r *run) (in *os.File, a, b worker) {
 	r.row.version = r.version(r.jars("connect"), "connect-runtime")
 	r.vtop.create(1, nil, "lines")
 	in, err := os.Create(r.path("in.txt"))
 	r.must(err)
-	defer in.Close()
-	a, b := startWorker(r, "key"+converter, "value"+converter), startWorker(r, "key"+converter, "value"+converter)
+	r.t.Cleanup(func() { _ = in.Close() })
+	a, b = startTextWorker(r), startTextWorker(r)
 	r.eventually("two workers", func() error { return cmp.Or(a.get("/health", new(any)), b.get("/health", new(any))) })
+	return in, a, b
+}
+
+func line(i int) entry { return entry{value: fmt.Sprint("line-", i)} }
+
+func writeLine(r *run, to io.Writer) func(i int) {
+	return func(i int) {
+		_, err := fmt.Fprintln(to, line(i).value)
+		r.must(err)
+	}
+}
+
+func runConnect(r *run) {
+	in, a, b := startFileCopy(r)
 	a.addConnector(r, "source", map[string]string{"connector.class": "FileStreamSource", "file": in.Name(),
 		"topic": "lines"})
 	b.addConnector(r, "sink", map[string]string{"connector.class": "FileStreamSink", "file": r.path("out.txt"),
 		"topics": "lines"})
 
-	line := func(i int) entry { return entry{value: fmt.Sprint("line-", i)} }
 	var copied atLeastOnce
 	var output []string
 	f := flow{
-		write: func(i int) {
-			_, err := fmt.Fprintln(in, line(i).value)
-			r.must(err)
-		},
+		write: writeLine(r, in),
 		check: func(n int) error {
 			text, err := os.ReadFile(r.path("out.txt"))
 			output = strings.Fields(string(text))
@@ -127,4 +154,28 @@ func runConnect(r *run) {
 		r.must(errors.New("the other worker started from the first line instead of the stored offset"))
 	}
 	r.found("%s; the other worker continued from the stored offset", copied)
+}
+
+func runConnectExactlyOnce(r *run) {
+	in, a, b := startFileCopy(r)
+	a.addConnector(r, "source", map[string]string{"connector.class": "FileStreamSource", "file": in.Name(),
+		"topic": "lines", "exactly.once.support": "required", "transaction.boundary": "interval"})
+	f := &faults{r: r, topic: "lines", flow: flow{
+		write: writeLine(r, in),
+		check: func(n int) error { return r.vtop.holds("lines", generate(n, line)) },
+	}}
+	f.killNodes()
+	f.killProgram(crash{
+		prepare: func() string {
+			if a.taskOwner(r, "source") == a {
+				a, b = b, a
+			}
+			return string(b)
+		},
+		restart: func() { b = startTextWorker(r) },
+	})
+	f.report("records")
+	size, err := in.Seek(0, io.SeekCurrent)
+	r.must(err)
+	r.eventually("stored offsets", func() error { return a.storedPosition(size) })
 }

@@ -21,10 +21,22 @@ type program struct {
 // setting is a group of key=value pairs, separated by spaces, and the reason for them.
 type setting struct{ pairs, why string }
 
+// Reasons that several programs share.
+const (
+	exactlyOnceMode = "Turns transactions on."
+	shortSession    = "The group waits less for the killed process. The default is 45 s."
+)
+
+var programs = []program{
+	streams, streamsExactlyOnce, connect, connectExactlyOnce, mirrorMaker, debezium,
+	flink, flinkExactlyOnce("INCREMENTING"), flinkExactlyOnce("POOLING"), spark,
+	spring, springExactlyOnce, quix, quixExactlyOnce, burrow, transactionsTool, copier,
+}
+
 // Runs one program at a time, each against a new cluster. If VTOP_ECOSYSTEM_DOC is set, the page is written to it.
 func TestEcosystem(t *testing.T) {
 	var rows []*row
-	for _, p := range []program{streams, connect, mirrorMaker, debezium, flink, spark, spring, quix, burrow} {
+	for _, p := range programs {
 		if testing.Short() && !p.short {
 			continue
 		}

@@ -32,7 +32,7 @@ func (r *row) result() string {
 const pageHead = `# Ecosystem
 
 This page shows which programs that build on Kafka work with vtop. ` + "`make ecosystem`" + ` runs them and generates the page.
-For client libraries and command-line tools, see [Clients](clients.md).
+For client libraries and command-line tools, see [Clients](../clients/README.md).
 
 Each program is an unmodified release from Maven Central, PyPI or Debian, and runs against three vtopd processes with
 default settings. In the middle of its input, the leader of a range that it uses is killed with kill -9. The result is
@@ -40,6 +40,11 @@ compared with the expected one record by record: before the kill, while the node
 No record may be missing, changed or out of order. Kafka Streams and Quix Streams may not repeat any. For the others,
 which deliver at least once, repetitions are counted: the producers of Connect and MirrorMaker are not idempotent by
 default, and a killed worker's task continues from its last stored offset.
+
+In an exactly-once mode, more is killed: the leader of an output range, the transaction's coordinator, the group's
+coordinator if the transactions commit offsets, and the program itself. Each kill must hit an open transaction, which
+the time of its marker proves. The input goes on until then, so its length differs between runs. The output is read with
+` + "`read_committed`" + `, and no record may be repeated. Reading it uncommitted must also show aborted records.
 
 | program | version | what was done | result |
 | --- | --- | --- | --- |
@@ -57,9 +62,8 @@ Apart from addresses, names, directories and data formats, the programs use thei
 const pageEnd = `
 ## What cannot run
 
-The exactly-once modes of Kafka Streams, Connect, MirrorMaker, Flink and Quix Streams are not tested, and neither is
-copying ACLs with MirrorMaker. Kafka Streams must use its default group protocol, because vtop does not serve the
-requests of the streams protocol (KIP-1071).
+Kafka Streams must use its default group protocol, because vtop does not serve the requests of the streams protocol
+(KIP-1071). MirrorMaker is not tested in its exactly-once mode, or with copying ACLs.
 
 ## Run it yourself
 

@@ -19,14 +19,28 @@ var quix = program{
 	done: "Counts records per key in its state store. The leader of the changelog is killed. The test sets " +
 		"`segment.ms=1000` on the changelog. When vtop has compacted it, the application is stopped, wiped and " +
 		"restored, and counts on.",
+	settings: []setting{quixFromStart, {"commit_interval=0.5", "Commits happen during the failover. The default is 5 s."}},
+}
+
+var quixExactlyOnce = program{
+	name: "Quix Streams, exactly once", scenario: runQuixExactlyOnce,
+	done: "The same application. It is killed when vtop has compacted the changelog, and restarts with a wiped state " +
+		"store. The new process has another transactional id, so the open transaction ends by its timeout of 60 s.",
 	settings: []setting{
-		{"auto_offset_reset=earliest", "The input starts before the application has joined."},
-		{"commit_interval=0.5", "Commits happen during the failover. The default is 5 s."},
+		{"processing_guarantee=exactly-once", exactlyOnceMode}, quixFromStart,
+		{"commit_interval=1", "The test is shorter. The default is 5 s."},
+		{"producer.connections.max.idle.ms=5000", "**Required.** Otherwise librdkafka 2.12 hangs when the node of the " +
+			"group's coordinator fails ([its issue 5511](https://github.com/confluentinc/librdkafka/issues/5511)). " +
+			"Closing an idle connection wakes it."},
 	},
 }
 
-func runQuix(r *run) {
-	const changelog = "changelog__counter--words--default"
+var quixFromStart = setting{"auto_offset_reset=earliest", "The input starts before the application has joined."}
+
+const quixChangelog = "changelog__counter--words--default"
+
+// startQuix starts the application. startWiped starts it again with an empty state directory.
+func startQuix(r *run) (f flow, startWiped func()) {
 	packages, err := external.PythonPackages("programs/quix/requirements.txt")
 	r.must(err)
 	script, err := filepath.Abs("programs/quix/app.py")
@@ -35,26 +49,42 @@ func runQuix(r *run) {
 	r.t.Setenv("PYTHONPATH", packages)
 	r.vtop.create(ranges, nil, "words", "counts")
 	args := append([]string{script}, r.settings("broker_address="+r.vtop.bootstrap(), "state_dir="+r.path("state"))...)
-	r.start("quix", exec.Command("python3", args...))
+	startWiped = func() {
+		r.must(os.RemoveAll(r.path("state")))
+		r.start("quix", exec.Command("python3", args...))
+	}
+	startWiped()
 	r.eventually("settings of the changelog", func() error {
 		altered, err := r.vtop.admin.AlterTopicConfigs(r.t.Context(),
-			[]kadm.AlterConfig{{Name: "segment.ms", Value: kadm.StringPtr("1000")}}, changelog)
+			[]kadm.AlterConfig{{Name: "segment.ms", Value: kadm.StringPtr("1000")}}, quixChangelog)
 		if err != nil {
 			return err
 		}
 		return altered[0].Err
 	})
-	f := flow{
+	return flow{
 		write: func(i int) { r.vtop.write(record("words", word(i), strconv.Itoa(i))) },
 		check: func(n int) error { return r.vtop.holds("counts", generate(n, wordCount)) },
-	}
-	r.throughFailover(changelog, 0, f)
+	}, startWiped
+}
 
-	r.vtop.waitCompacted(changelog)
+func runQuix(r *run) {
+	f, startWiped := startQuix(r)
+	r.throughFailover(quixChangelog, 0, f)
+
+	r.vtop.waitCompacted(quixChangelog)
 	r.stop("quix", syscall.SIGTERM)
-	r.must(os.RemoveAll(r.path("state")))
-	r.start("quix", exec.Command("python3", args...))
+	startWiped()
 	f.feed(inputs, inputs+moreInputs)
 	r.eventually("output after the wipe", func() error { return f.check(inputs + moreInputs) })
 	r.found("%d counts as expected, none repeated", inputs+moreInputs)
+}
+
+func runQuixExactlyOnce(r *run) {
+	counting, startWiped := startQuix(r)
+	f := &faults{r: r, flow: counting, topic: "counts", group: "counter"}
+	f.killNodes()
+	r.vtop.waitCompacted(quixChangelog)
+	f.killProgram(crash{prepare: named("quix"), restart: startWiped})
+	f.report("counts")
 }

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"github.com/vtop-log/vtop/test/external"
 	"github.com/vtop-log/vtop/test/harness"
 )
@@ -133,11 +135,15 @@ func (r *run) leader(topic string, index int32) (leader *harness.Node) {
 		p, ok := meta.Topics[topic].Partitions[index]
 		for _, b := range meta.Brokers {
 			if ok && b.NodeID == p.Leader {
-				leader = r.cluster.Nodes[slices.Index(r.vtop.seeds, fmt.Sprintf("%s:%d", b.Host, b.Port))]
+				leader = r.node(b)
 				return nil
 			}
 		}
 		return cmp.Or(err, errors.New("no leader"))
 	})
 	return leader
+}
+
+func (r *run) node(b kadm.BrokerDetail) *harness.Node {
+	return r.cluster.Nodes[slices.Index(r.vtop.seeds, fmt.Sprintf("%s:%d", b.Host, b.Port))]
 }

@@ -61,11 +61,16 @@ func (p *Process) Runs() bool {
 	}
 }
 
-// Stop sends a signal to the program and its children, and waits for the program to exit.
-func (p *Process) Stop(sig syscall.Signal) error {
+// Signal sends a signal to the program and its children, unless it has exited.
+func (p *Process) Signal(sig syscall.Signal) {
 	if p.Runs() {
 		_ = syscall.Kill(-p.pid, sig)
 	}
+}
+
+// Stop sends a signal, and waits for the program to exit.
+func (p *Process) Stop(sig syscall.Signal) error {
+	p.Signal(sig)
 	return harness.Within(4*time.Minute, func() error {
 		if p.Runs() {
 			return fmt.Errorf("process %d did not exit after signal %d", p.pid, sig)
