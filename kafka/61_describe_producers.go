@@ -18,8 +18,8 @@ import (
 //     listed for a while. __consumer_offsets has no producers.
 //   - The coordinator epoch is the number of the producer's last transaction that has ended in the range, or -1.
 //   - The timestamp is the greatest that the range had seen when the producer's last batch arrived.
-//   - As in Kafka, followers answer too: `kafka-transactions find-hanging --broker-id` fails otherwise. A node without a
-//     replica returns NOT_LEADER_OR_FOLLOWER.
+//   - As in Kafka, followers answer too: `kafka-transactions find-hanging --broker-id` fails otherwise. A node
+//     without a replica returns NOT_LEADER_OR_FOLLOWER.
 
 // maxProducers limits the producers in one response.
 const maxProducers = 10_000

@@ -121,7 +121,8 @@ func runTransactionsTool(r *run) {
 	r.row.version = r.version(r.kafkaJars(), "kafka-tools")
 	r.vtop.create(ranges, nil, "orders")
 	r.must(r.vtop.admin.FindGroupCoordinators(r.t.Context(), "any")["any"].Err) // adds __consumer_offsets to the topics
-	aborted, terminated, kept := openTransaction(r, "aborted"), openTransaction(r, "terminated"), openTransaction(r, "kept")
+	aborted, terminated := openTransaction(r, "aborted"), openTransaction(r, "terminated")
+	kept := openTransaction(r, "kept")
 	nodes := r.nodes()
 
 	prints(r, []cells{aborted.listed("Ongoing"), terminated.listed("Ongoing"), kept.listed("Ongoing")}, "list")
