@@ -19,8 +19,8 @@ import (
 //   - Without an open transaction, an abort in v5 succeeds. Everything else gets INVALID_TXN_STATE.
 //   - After a timeout, a commit gets PRODUCER_FENCED, and an abort succeeds.
 //   - Before v5, a delayed request looks like the ending of the next transaction. So if the transaction has used a
-//     newer connection, or this node has become its coordinator after the connection was opened, the server closes the
-//     connection without a response. A client that is still waiting repeats the request on a new one.
+//     newer connection, or the connection is from an earlier time of this node as the coordinator, the server
+//     closes the connection without a response. A client that is still waiting repeats the request on a new one.
 
 func runEndTxn(c *call, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.EndTxnRequest)

@@ -24,10 +24,10 @@ type connection struct {
 	opened   time.Time
 }
 
-// hold says since when this process has a slot.
+// hold has the epoch under which this process has a slot, or vtop.NoEpoch, and the time when its last hold ended.
 type hold struct {
 	epoch vtop.Epoch
-	since time.Time
+	lost  time.Time
 }
 
 func (c *connections) used(t *fsm.Transaction, connected time.Time) {
@@ -42,19 +42,19 @@ func (c *connections) used(t *fsm.Transaction, connected time.Time) {
 func (c *connections) granted(_ *fsm.State, slot fsm.Slot, epoch vtop.Epoch) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.sinceLocked(slot, epoch)
+	c.held[slot].epoch = epoch
 }
 
-// sinceLocked returns when this process first saw that it holds a slot under an epoch.
-func (c *connections) sinceLocked(slot fsm.Slot, epoch vtop.Epoch) time.Time {
-	if c.held[slot].epoch < epoch {
-		c.held[slot] = hold{epoch, time.Now()}
-	}
-	return c.held[slot].since
+// lost records that this process has lost a slot.
+func (c *connections) lost(slot fsm.Slot, _ vtop.Epoch) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.held[slot] = hold{vtop.NoEpoch, time.Now()}
 }
 
 // late reports whether a connection is too old to end the open transaction of an id. If an earlier holder of the slot
-// has opened the transaction, that is every connection from before the grant.
+// has opened the transaction, that is every connection from an earlier hold of this process, because a client sends an
+// ending only to a coordinator. Others must pass: kafkajs keeps one connection to each node, and repeats no ending.
 func (c *connections) late(st *fsm.State, t *fsm.Transaction, connected time.Time) bool {
 	if t.Open == nil || t.Open.Implicit { // the state machine recognizes a late ending of an implicit transaction
 		return false
@@ -62,9 +62,10 @@ func (c *connections) late(st *fsm.State, t *fsm.Transaction, connected time.Tim
 	lease := st.Coordinator(fsm.TransactionSlot(t.ID))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	known := c.newest[t.ID]
+	known, held := c.newest[t.ID], c.held[lease.Slot]
+	justLost := held.epoch != vtop.NoEpoch && held.epoch < lease.Epoch // lost has not been called yet
 	return known.producer == t.Producer && connected.Before(known.opened) ||
-		t.Open.Index < lease.GrantIndex && connected.Before(c.sinceLocked(lease.Slot, lease.Epoch))
+		t.Open.Index < lease.GrantIndex && (justLost || connected.Before(held.lost))
 }
 
 // prune forgets the ids that no longer exist.

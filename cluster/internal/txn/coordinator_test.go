@@ -277,9 +277,15 @@ func TestCoordinator_RefusesAnEndingOnAnOldConnection(t *testing.T) {
 		w.expect(w.commit(w.n1, p, first), nil)
 
 		w.expect(w.add(w.n1, p, second), nil)
-		w.grantSlot("n2")
-		w.expect(w.commit(w.n2, p, second), ErrLateEnding)
+		w.grantSlot("n2") // for the first time, so no client has sent it an earlier ending
+		w.expect(w.commit(w.n2, p, second), nil)
+
+		w.expect(w.add(w.n2, p, second), nil)
+		afterHold := later()
+		time.Sleep(time.Millisecond)
+		w.grantSlot("n1")
+		w.expect(w.commit(w.n1, p, second), ErrLateEnding)
 		w.expectAfter(0, 1, 1)
-		w.expect(w.commit(w.n2, p, later()), nil)
+		w.expect(w.commit(w.n1, p, afterHold), nil)
 	})
 }

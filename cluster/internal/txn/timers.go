@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/internal/coord"
 	"github.com/vtop-log/vtop/fsm"
 )
@@ -55,7 +54,7 @@ func (c *Coordinator) run(ctx context.Context) {
 	for {
 		select {
 		case <-c.moved:
-			c.slots.Reconcile(&loaded, func(fsm.Slot, vtop.Epoch) {}, c.connections.granted)
+			c.slots.Reconcile(&loaded, c.connections.lost, c.connections.granted)
 		case <-changed:
 			scan, changed = time.After(scanPause), nil
 		case <-scan:
