@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -16,10 +17,12 @@ import (
 type createTopic struct {
 	Ranges   int
 	Settings []setting
+	// Transactions says that the script needs their coordinator.
+	Transactions bool
 }
 
 func anyCreateTopic(r *rand.Rand, ranges int) action {
-	return createTopic{ranges, sometimes(r, 40, []setting{oneOf(r, effectiveSettings...)})}
+	return createTopic{Ranges: ranges, Settings: sometimes(r, 40, []setting{oneOf(r, effectiveSettings...)})}
 }
 
 func (c createTopic) run(s *side) answer {
@@ -32,6 +35,7 @@ func (c createTopic) run(s *side) answer {
 	for range c.Ranges {
 		s.ranges = append(s.ranges, &rangeState{edges: map[int64]bool{}})
 	}
+	s.transactions = c.Transactions
 	s.awaitLeader()
 	s.await("look up the topic", func() error {
 		meta, err := query[*kmsg.MetadataResponse](s, 12,
@@ -44,6 +48,9 @@ func (c createTopic) run(s *side) answer {
 	for range producersPerScript {
 		s.await("get a producer id", func() error {
 			id, err := query[*kmsg.InitProducerIDResponse](s, 4, kmsg.NewPtrInitProducerIDRequest())
+			if err == nil && id.ProducerID == 0 {
+				return errors.New("0 is also the id in some answers with an error")
+			}
 			if err != nil || id.ErrorCode == 0 {
 				s.producers = append(s.producers, id.ProducerID)
 				return err
@@ -181,7 +188,7 @@ func (s *side) awaitCompacted(except int64, noTombstones bool) {
 			c, err := s.readAll(int32(i))
 			records, undecodable := decode(c.batches, c.start)
 			seen := map[string]bool{}
-			for _, r := range records {
+			for _, r := range slices.DeleteFunc(records, isMarker) {
 				if r.Key != nil && r.Offset < c.end-except && (seen[string(r.Key)] || noTombstones && r.Value == nil) {
 					return fmt.Errorf("the record at offset %d, or an earlier one with its key, is left", r.Offset)
 				}

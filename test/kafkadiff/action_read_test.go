@@ -5,6 +5,7 @@ package kafkadiff
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -84,12 +85,41 @@ func (f fetch) run(s *side) answer {
 			}
 			batches := completeBatches(p.RecordBatches)
 			all = append(all, batches...)
+			path, sent := fmt.Sprintf("Range[%d].", p.Partition), endOf(batches)
 			batches = s.pastEdges(p.Partition, batches, int(min(asked.PartitionMaxBytes, req.MaxBytes)))
-			s.addBatches(a, fmt.Sprintf("Range[%d].", p.Partition), p.Partition, batches, asked.FetchOffset)
+			if f.Committed {
+				batches = slices.DeleteFunc(batches,
+					func(b batch.Batch) bool { return int64(b.BaseOffset()) >= max(sent, p.LastStableOffset) })
+				a[path+"Aborted"] = s.aborted(&p, batches)
+			}
+			s.addBatches(a, path, p.Partition, batches, asked.FetchOffset)
 		}
 	}
 	a["WithinLimit"] = fmt.Sprint(len(all) <= 1 || sizeOf(all) <= int(req.MaxBytes))
 	return a
+}
+
+// aborted returns the aborted transactions that a client needs for the batches; Kafka also lists others. For batches
+// that pastEdges has added to the response p, it fetches again.
+func (s *side) aborted(p *kmsg.FetchResponseTopicPartition, batches []batch.Batch) string {
+	list := p.AbortedTransactions
+	for at := endOf(completeBatches(p.RecordBatches)); at < endOf(batches); {
+		next, err := s.fetchFrom(p.Partition, at, 1)
+		if s.fail(err); err != nil || len(next.RecordBatches) == 0 {
+			break
+		}
+		list, at = append(list, next.AbortedTransactions...), endOf(completeBatches(next.RecordBatches))
+	}
+	var needed []string
+	for _, t := range list {
+		if slices.ContainsFunc(batches, func(b batch.Batch) bool {
+			return b.ProducerID() == t.ProducerID && int64(b.BaseOffset()) >= t.FirstOffset
+		}) {
+			needed = append(needed, fmt.Sprintf("%s from %d", s.producerName(t.ProducerID), t.FirstOffset))
+		}
+	}
+	slices.Sort(needed)
+	return fmt.Sprint(slices.Compact(needed))
 }
 
 // pastEdges maps segment boundaries. A fetch ends at the end of a segment, and each server has its own segments. So if
@@ -119,6 +149,10 @@ func (consume) run(s *side) answer {
 		c, path := s.contents(int32(i)), fmt.Sprintf("Range[%d].", i)
 		a[path+"Start"], a[path+"End"] = fmt.Sprint(c.start), fmt.Sprint(c.end)
 		s.addBatches(a, path, int32(i), c.batches, c.start)
+		if s.transactions {
+			records, stable := s.readCommitted(int32(i))
+			a[path+"Committed"], a[path+"LastStableOffset"] = records, fmt.Sprint(stable)
+		}
 	}
 	return a
 }

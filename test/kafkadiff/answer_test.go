@@ -29,6 +29,12 @@ func (a answer) get(path string) string {
 	return absent
 }
 
+// with adds the values of b.
+func (a answer) with(b answer) answer {
+	maps.Copy(a, b)
+	return a
+}
+
 // succeeded reports whether the answer has no error.
 func (a answer) succeeded() bool {
 	for path, value := range a {
@@ -43,7 +49,7 @@ var (
 	// notCompared are the fields that hold prose, or depend on the load.
 	notCompared = []string{"ErrorMessage", "Documentation", "ThrottleMillis", "UnknownTags"}
 	// keyFields identify the elements of a list, whose order then does not matter.
-	keyFields = []string{"Partition", "Topic", "Group", "Key", "Type"}
+	keyFields = []string{"Partition", "Topic", "Group", "Key", "Type", "TransactionalID", "ProducerID"}
 	// unordered are the other lists whose order has no meaning.
 	unordered = []string{"Resources", "ACLs", "MatchingACLs", "Entries"}
 )
@@ -65,7 +71,7 @@ func (s *side) addStruct(a answer, path string, v reflect.Value, index int32) {
 	}
 	for i := range v.NumField() {
 		switch name, field := v.Type().Field(i).Name, v.Field(i); {
-		case slices.Contains(notCompared, name), name == "RecordBatches": // see addBatches
+		case slices.Contains(notCompared, name), name == "RecordBatches", name == "AbortedTransactions": // see fetch
 		case field.Kind() == reflect.Struct:
 			s.addStruct(a, path+name+".", field, index)
 		case field.Kind() == reflect.Slice && field.Type().Elem().Kind() == reflect.Struct:
@@ -114,8 +120,10 @@ func (s *side) value(name string, v reflect.Value, index int32) string {
 		return codeName(int16(v.Int()))
 	case name == "LeaderEpoch", name == "Epoch":
 		return s.epochName(index, int32(v.Int()))
-	case name == "Timestamp", name == "LogAppendTime":
+	case strings.HasSuffix(name, "Timestamp"), name == "LogAppendTime":
 		return timeName(v.Int())
+	case name == "ProducerID":
+		return s.producerName(v.Int())
 	case name == "Port" && strings.HasSuffix(s.server.addr, fmt.Sprint(":", v.Int())):
 		return "the server's port"
 	case name == "TopicID" && v.Interface() == s.topicID && !v.IsZero():
@@ -155,6 +163,9 @@ func (s *side) addBatches(a answer, path string, index int32, batches []batch.Ba
 	}
 	records, err := decode(batches, from)
 	for _, r := range records {
+		if isMarker(r) {
+			r.Value = r.Value[:min(len(r.Value), 2)] // without the coordinator epoch, which describeProducers compares
+		}
 		fmt.Fprintf(&lines, "%d key=%s value=%s time=%s/%d codec=%d %s %s/%d", r.Offset, digest(r.Key), digest(r.Value),
 			timeName(r.Timestamp.UnixMilli()), r.Attrs.TimestampType(), r.Attrs.CompressionType(),
 			s.epochName(index, r.LeaderEpoch), s.producerName(r.ProducerID), r.ProducerEpoch)

@@ -4,13 +4,14 @@
 //
 // The files, in the order in which to read them:
 //
-//	script_test.go    the table of actions, and the generator
-//	action_*_test.go  one type for each action
-//	side_test.go      what a script knows about one server: its names, epochs, producers and logs
-//	answer_test.go    turns a response into fields that can be compared
-//	intended_test.go  the table of intended differences, which is also the list in docs/kafka.md
-//	run_test.go       runs many scripts at the same time, so that they share the restarts
-//	shrink_test.go    removes the steps that a difference does not need
+//	script_test.go              the table of actions, and the generator
+//	script_transaction_test.go  the same for scripts with transactions
+//	action_*_test.go            one type for each action
+//	side_test.go                what a script knows about one server: its names, epochs, producers and logs
+//	answer_test.go              turns a response into fields that can be compared
+//	intended_test.go            the table of intended differences, also the list in docs/kafka.md
+//	run_test.go                 runs many scripts at the same time, so that they share the restarts
+//	shrink_test.go              removes the steps that a difference does not need
 //
 // To add a request, write a type with a run method and a function that generates it, and add a row to kinds.
 package kafkadiff

@@ -41,8 +41,9 @@ var intendedDifferences = []intended{
 	{when: "A batch is refused",
 		kafka: "may add the log start and the indexes of the invalid records", vtop: "returns only the code and a message",
 		matches: func(d *difference) bool {
-			return is[produce](d) && !d.vtopAnswer.succeeded() && (d.field() == "Topics.Partitions.LogStartOffset" &&
-				d.vtop == "-1" || strings.Contains(d.path, ".ErrorRecords[") && d.vtop == absent)
+			return (is[produce](d) || is[write](d)) && !d.vtopAnswer.succeeded() &&
+				(d.field() == "Topics.Partitions.LogStartOffset" && d.vtop == "-1" ||
+					strings.Contains(d.path, ".ErrorRecords[") && d.vtop == absent)
 		}},
 	{when: "An idempotent producer repeats a stored batch",
 		kafka: "returns the batch's greatest timestamp as the append time",
@@ -61,13 +62,73 @@ var intendedDifferences = []intended{
 	// Transactions
 	{when: "A transactional producer sets a timeout above 15 minutes",
 		kafka: "INVALID_TRANSACTION_TIMEOUT by default",
-		vtop: "accepts up to 1 hour by default"},
+		vtop:  "accepts up to 1 hour by default"},
 	{when: "A producer starts while its transactional id has an open transaction",
 		kafka: "CONCURRENT_TRANSACTIONS until the abort is complete",
-		vtop: "aborts it and answers immediately"},
+		vtop:  "aborts it and answers immediately",
+		matches: func(d *difference) bool {
+			return d.path == "First.ErrorCode" && d.codes("CONCURRENT_TRANSACTIONS", "NONE")
+		}},
+	{when: "InitProducerId names an epoch that is not the current one",
+		kafka: "may abort the open transaction, or forget how the last one ended. After a restart, it also fences " +
+			"the previous epoch",
+		vtop: "changes nothing, because the request may be delayed", matches: staleInit, diverges: always},
+	{when: "EndTxn repeats the last ending in the other generation of the protocol, or aborts after a timeout",
+		kafka: "a fatal error, except in version 5 after a timeout", vtop: "succeeds", matches: repeatedEnding},
+	{when: "EndTxn 5 commits after a timeout", kafka: "INVALID_TXN_STATE", vtop: "PRODUCER_FENCED, as in older versions",
+		matches: func(d *difference) bool {
+			e, _ := d.step.action.(end)
+			return e.Commit && d.kafkaAnswer["Repeat"] == "true" && d.codes("INVALID_TXN_STATE", "PRODUCER_FENCED") &&
+				strings.HasPrefix(d.kafkaAnswer["Transaction"], "CompleteAbort")
+		}},
+	{when: "EndTxn 4 or older ends a transaction that the client has opened only by writing (KIP-890)",
+		kafka: "keeps the epoch, so that a delayed write can open the next transaction",
+		vtop: "raises the epoch. If an earlier transaction had the same epoch, the request may be its delayed ending, " +
+			"and gets CONCURRENT_TRANSACTIONS", matches: oldEndingOfImplicit, diverges: always},
+	{when: "EndTxn 4 or older comes over an older connection than other requests of the transaction, or over one " +
+		"from an earlier time of the node as its coordinator",
+		kafka: "ends the transaction",
+		vtop:  "[closes the connection](transactions.md#what-the-older-protocol-cannot-guarantee), and the client retries"},
+	{when: "A write is not part of an open transaction",
+		kafka: "INVALID_TXN_STATE or TRANSACTION_ABORTABLE; under load, not always the one for the request's version",
+		vtop:  "TRANSACTION_ABORTABLE from Produce 11 and TxnOffsetCommit 4 on", matches: codeOfTheVersion},
+	{when: "A write names a wrong transactional id, and its producer has already written to that partition in the " +
+		"open transaction", kafka: "stores it", vtop: "refuses it, like the first write",
+		matches: checksEveryWrite, diverges: always},
+	{when: "Produce 12 or TxnOffsetCommit 5, or a later version, has an invalid batch, member or metadata",
+		kafka: "still adds the partition or the group, which may open a transaction", vtop: "changes nothing",
+		matches: refusalAddsNothing, diverges: always},
+	{when: "A producer's first batch of a transaction of KIP-890 in a partition has a sequence above 0",
+		kafka: "stores it if the producer is new to the partition",
+		vtop:  "OUT_OF_ORDER_SEQUENCE_NUMBER, because an earlier batch is missing",
+		matches: func(d *difference) bool {
+			w, _ := d.step.action.(write)
+			return w.Mistake == "gap" && d.kafkaAnswer["FirstOfEpoch"] == "true" &&
+				d.codes("NONE", "OUT_OF_ORDER_SEQUENCE_NUMBER")
+		}, diverges: always},
+	{when: "A producer continues after its batch of another transaction or epoch was refused",
+		kafka: "may return OUT_OF_ORDER_SEQUENCE_NUMBER", vtop: "answers as without that batch",
+		matches: func(d *difference) bool {
+			w, _ := d.step.action.(write)
+			return d.kafkaAnswer["AfterStray"] == "true" && w.Mistake != "gap" && d.kafka == "OUT_OF_ORDER_SEQUENCE_NUMBER"
+		}, diverges: always},
+	{when: "A transactional id has no open transaction",
+		kafka: "describes it with the start time of the last one, and lists it for a filter by duration",
+		vtop:  "has no start time, and does not list it for such a filter", matches: idleID},
+	{when: "DescribeProducers",
+		kafka: "returns the coordinator's epoch, and the greatest timestamp of the producer's last batch",
+		vtop: "returns the number of the producer's last transaction, and the greatest timestamp that the range had " +
+			"seen at that batch", matches: otherProducerFields},
+	{when: "DeleteRecords or retention reaches an open transaction",
+		kafka:   "deletes its records, and may report a last stable offset below the log start",
+		vtop:    "retention stops there. After DeleteRecords, the last stable offset is at least the log start",
+		matches: stableBelowStart},
+	{when: "A `read_committed` response has no record of an aborted transaction",
+		kafka: "may still list that transaction", vtop: "may leave it out"},
+	{when: "AddPartitionsToTxn has version 4 or 5", kafka: "serves it for brokers", vtop: "INVALID_REQUEST"},
 	{when: "WriteTxnMarkers comes from a client",
 		kafka: "writes the marker into the named partitions",
-		vtop: "aborts the complete transaction, and refuses a commit marker"},
+		vtop:  "aborts the complete transaction, and refuses a commit marker"},
 
 	// Fetch, ListOffsets and OffsetForLeaderEpoch
 	{when: "A fetch asks for a session", kafka: "opens one", vtop: "returns [session id 0](#requests)",
@@ -215,6 +276,12 @@ func twoFaults(d *difference) bool {
 		return a.Acks == 2 && d.vtop == "INVALID_REQUIRED_ACKS" && d.kafka != "NONE" ||
 			d.codes("INVALID_TIMESTAMP", "INVALID_RECORD") &&
 				(keyless || d.hasFlaw(undecodable...) || d.hasFlaw("count too low", "append time set"))
+	case write:
+		return a.Mistake == "control batch" && d.vtop == "INVALID_RECORD" && d.kafka != "NONE"
+	case sendOffset:
+		return strings.HasSuffix(d.path, "ErrorCode") && d.kafka != "NONE" &&
+			(a.Metadata > 4096 && d.vtop == "OFFSET_METADATA_TOO_LARGE" ||
+				a.Member && slices.Contains([]string{"ILLEGAL_GENERATION", "UNKNOWN_MEMBER_ID", "GROUP_ID_NOT_FOUND"}, d.vtop))
 	case alterSetting:
 		return a.Absent && d.codes("INVALID_CONFIG", "UNKNOWN_TOPIC_OR_PARTITION")
 	case replaceSettings:

@@ -128,7 +128,7 @@ func checkVersions(t *testing.T, vtop *server) {
 		t.Fatal(err)
 	}
 	for _, served := range resp.(*kmsg.ApiVersionsResponse).ApiKeys {
-		for _, k := range kinds {
+		for _, k := range slices.Concat(kinds, transactionKinds) {
 			if int16(k.key) == served.ApiKey && k.newest != served.MaxVersion {
 				t.Errorf("vtop serves %s up to version %d, but kinds has %d", k.key.Name(), served.MaxVersion, k.newest)
 			}

@@ -40,6 +40,12 @@ var bugs = []struct {
 	{"DeleteRecords ignores the cleanup policy", mutants.Edit{File: "kafka/21_delete_records.go",
 		Old: "!cfg.Compact || cfg.Delete {", New: "!cfg.Compact || true {",
 	}, "deleteRecords Topics.Partitions.ErrorCode POLICY_VIOLATION NONE", false},
+	{"read_committed gets no list of aborted transactions", mutants.Edit{File: "kafka/01_fetch.go",
+		Old: "e.abort(result.Aborted)", New: "e.abort(nil)",
+	}, "end Range.Committed", false},
+	{"an abort commits the offsets", mutants.Edit{File: "fsm/transaction_rules.go",
+		Old: "if d.dropPending(o); commit {", New: "if d.dropPending(o); true {",
+	}, "end Topics.Partitions.", false},
 }
 
 const mutantRuns = 150

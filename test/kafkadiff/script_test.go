@@ -55,14 +55,18 @@ type step struct {
 // script begins with createTopic. Any of the other steps may be removed.
 type script []step
 
-// generate returns the script of a seed: up to three phases with a restart between them.
+// generate returns the script of a seed: up to three phases with a restart between them. Every third seed has
+// transactions.
 func generate(seed uint64) script {
 	r := rand.New(rand.NewPCG(seed, 0))
+	if seed%3 == 0 {
+		return generateTransactions(r)
+	}
 	ranges := oneOf(r, 1, 1, 2)
 	out := script{{action: anyCreateTopic(r, ranges), version: 2 + int16(r.IntN(6))}}
 	requests := func(n int, keys ...kmsg.Key) {
 		for range n {
-			out = append(out, anyRequest(r, ranges, keys))
+			out = append(out, anyRequest(r, ranges, kinds, keys))
 		}
 	}
 	do := func(a action) { out = append(out, step{action: a, version: -1}) }
@@ -88,20 +92,23 @@ func generate(seed uint64) script {
 	return out
 }
 
-// anyRequest returns a step with one of the given requests, or with any if keys is empty.
-func anyRequest(r *rand.Rand, ranges int, keys []kmsg.Key) step {
+// anyRequest returns a step with one of the given requests, or with any of the table if keys is empty.
+func anyRequest(r *rand.Rand, ranges int, table []kind, keys []kmsg.Key) step {
 	var urn []kind
-	for _, k := range kinds {
+	for _, k := range table {
 		if len(keys) == 0 || slices.Contains(keys, k.key) {
 			urn = append(urn, slices.Repeat([]kind{k}, k.weight)...)
 		}
 	}
 	k := oneOf(r, urn...)
-	version := k.newest
+	return step{version: k.anyVersion(r), action: k.generate(r, ranges), asGuest: chance(r, 12)}
+}
+
+func (k kind) anyVersion(r *rand.Rand) int16 {
 	if chance(r, 70) {
-		version = k.oldest + int16(r.IntN(int(k.newest-k.oldest)+1))
+		return k.oldest + int16(r.IntN(int(k.newest-k.oldest)+1))
 	}
-	return step{action: k.generate(r, ranges), version: version, asGuest: chance(r, 12)}
+	return k.newest
 }
 
 func chance(r *rand.Rand, percent int) bool { return r.IntN(100) < percent }

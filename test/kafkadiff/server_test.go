@@ -62,6 +62,8 @@ func startKafka(t *testing.T) *server {
 	a := external.StartApacheWithUsers(t, password, []string{admin, guest}, "log.dirs="+dataDir(t),
 		"log.retention.check.interval.ms=500", "log.initial.task.delay.ms=0", "log.cleaner.backoff.ms=200",
 		"log.cleaner.dedupe.buffer.size=2097152", "offsets.topic.num.partitions=1",
+		"transaction.state.log.num.partitions=1", "transaction.state.log.min.isr=1",
+		"transaction.abort.timed.out.transaction.cleanup.interval.ms=200",
 		"controller.quorum.append.linger.ms=1", "broker.heartbeat.interval.ms=500", "broker.session.timeout.ms=120000")
 	s := newServer(t, "Kafka", a.Seeds()[0], func(bool) error { return a.Restart(1) })
 	s.lags = true
@@ -140,6 +142,18 @@ func (s *server) ask(user string, req kmsg.Request) (kmsg.Response, error) {
 	return resp, nil
 }
 
+// askAlone is like ask, over a new connection.
+func (s *server) askAlone(user string, req kmsg.Request) (kmsg.Response, error) {
+	s.turns <- struct{}{}
+	defer func() { <-s.turns }()
+	raw, err := s.dial(user)
+	if err != nil {
+		return nil, err
+	}
+	defer raw.Conn.Close()
+	return raw.Ask(req, patience)
+}
+
 // connection returns an idle connection of the user, or a new one.
 func (s *server) connection(user string) (*harness.Raw, error) {
 	s.mu.Lock()
@@ -149,6 +163,10 @@ func (s *server) connection(user string) (*harness.Raw, error) {
 		return idle[0], nil
 	}
 	s.mu.Unlock()
+	return s.dial(user)
+}
+
+func (s *server) dial(user string) (*harness.Raw, error) {
 	raw := harness.DialRaw(s.t, s.addr)
 	if _, err := raw.Ask(&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"}, patience); err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -40,6 +41,13 @@ type side struct {
 	// deadline of a tombstone when it first sees it.
 	compactions      int
 	tombstonesExpire bool
+
+	transactions bool // the script has them
+	writers      [writersPerScript]identity
+	// hasAdded says that a writer has asked to add something to its open transaction, as the first generation does.
+	hasAdded [writersPerScript]bool
+	// lastEnded has the producer of the last transaction that its client or a timeout has ended.
+	lastEnded [writersPerScript]identity
 }
 
 // rangeState is what a side knows about one range.
@@ -47,6 +55,9 @@ type rangeState struct {
 	epochs  []int32        // the leader epoch after the creation, and after each restart
 	edges   map[int64]bool // the offsets at which a server may have begun a segment
 	senders [producersPerScript]sender
+	writers [writersPerScript]sender
+	// strayed says that a writer's batch of another epoch or transaction was refused, and none was stored since.
+	strayed [writersPerScript]bool
 	// compacted is the offset below which the log was compacted.
 	compacted int64
 	// emptyAtRestart is set once the range has had a restart with all of its records deleted.
@@ -103,12 +114,15 @@ func (s *side) state(index int32) *rangeState { return s.ranges[s.existing(index
 // has closed the connection.
 func (s *side) send(req kmsg.Request) kmsg.Response {
 	req.SetVersion(s.step.version)
-	user := admin
-	if s.step.asGuest {
-		user = guest
-	}
-	resp, _ := s.server.ask(user, req)
+	resp, _ := s.server.ask(s.user(), req)
 	return resp
+}
+
+func (s *side) user() string {
+	if s.step.asGuest {
+		return guest
+	}
+	return admin
 }
 
 // ask is send for an action that needs nothing from the response.
@@ -173,6 +187,9 @@ func (s *side) awaitLeader() {
 		}
 		return kerr.ErrorForCode(resp.ErrorCode)
 	})
+	if s.transactions {
+		s.awaitTransactions()
+	}
 }
 
 func (s *side) listOffset(index int32, at int64) (p kmsg.ListOffsetsResponseTopicPartition, err error) {
@@ -206,15 +223,10 @@ func (s *side) readAll(index int32) (*contents, error) {
 	start, err := s.listOffset(index, -2)
 	c := &contents{start: start.Offset, end: start.Offset + 1}
 	for at := c.start; err == nil && at < c.end; {
-		req, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
-		p.Partition, p.FetchOffset, p.PartitionMaxBytes = index, at, noLimit
-		req.Topics = []kmsg.FetchRequestTopic{{Topic: s.name(theTopic), Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-		req.MinBytes = 0
-		resp, err := query[*kmsg.FetchResponse](s, 12, req)
+		got, err := s.fetchFrom(index, at, 0)
 		if err != nil {
 			return c, err
 		}
-		got := resp.Topics[0].Partitions[0]
 		batches := completeBatches(got.RecordBatches)
 		if c.end = got.HighWatermark; got.ErrorCode != 0 || at < c.end && endOf(batches) <= at {
 			return c, errors.Join(fmt.Errorf("a consumer is stuck at offset %d of %d", at, c.end),
@@ -223,6 +235,39 @@ func (s *side) readAll(index int32) (*contents, error) {
 		c.batches, at = append(c.batches, batches...), max(at, endOf(batches))
 	}
 	return c, err
+}
+
+func (s *side) fetchFrom(index int32, at int64, isolation int8) (*kmsg.FetchResponseTopicPartition, error) {
+	req, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+	p.Partition, p.FetchOffset, p.PartitionMaxBytes = index, at, noLimit
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: s.name(theTopic), Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	req.MinBytes, req.IsolationLevel = 0, isolation
+	resp, err := query[*kmsg.FetchResponse](s, 12, req)
+	if err != nil {
+		return nil, err
+	}
+	return &resp.Topics[0].Partitions[0], nil
+}
+
+// readCommitted returns what franz-go gives a read_committed application, one line for each record, and the last
+// stable offset.
+func (s *side) readCommitted(index int32) (records string, stable int64) {
+	var lines strings.Builder
+	for at := s.contents(index).start; ; {
+		got, err := s.fetchFrom(index, at, 1)
+		if s.fail(err); err != nil {
+			return "", 0
+		}
+		p, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: at, IsolationLevel: kgo.ReadCommitted()},
+			got, decompressor, nil)
+		for _, r := range p.Records {
+			fmt.Fprintf(&lines, "%d key=%s value=%s\n", r.Offset, digest(r.Key), digest(r.Value))
+		}
+		if s.fail(p.Err); next <= at {
+			return fmt.Sprintf("%sstops at %d\n", &lines, at), got.LastStableOffset
+		}
+		at = next
+	}
 }
 
 // from returns the batches that end above an offset.
@@ -255,12 +300,14 @@ func sizeOf(batches []batch.Batch) (size int) {
 
 var decompressor = kgo.DefaultDecompressor()
 
-// decode returns the records from an offset on, as franz-go gives them to an application.
+// decode returns the records from an offset on, as franz-go gives them to an application that wants markers.
 func decode(batches []batch.Batch, from int64) ([]*kgo.Record, error) {
-	p, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: from},
+	p, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: from, KeepControlRecords: true},
 		&kmsg.FetchResponseTopicPartition{RecordBatches: slices.Concat(batches...)}, decompressor, nil)
 	return p.Records, p.Err
 }
+
+func isMarker(r *kgo.Record) bool { return r.Attrs.IsControl() }
 
 // position is an offset in relative terms.
 type position struct {
