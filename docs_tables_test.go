@@ -136,6 +136,10 @@ func summary(client string, tables [][][]string) string {
 			if result == "–" && strings.HasPrefix(feature, "KIP-848") {
 				feature = "KIP-848"
 			}
+			if result == "–" && strings.HasPrefix(feature, "txn") && slices.Contains(features[result], "transactions") ||
+				result == "–" && feature == "txn commit" {
+				feature = "transactions"
+			}
 			if !slices.Contains(features[result], feature) {
 				features[result] = append(features[result], feature)
 			}

@@ -79,3 +79,5 @@ func (a *apache) killCoordinator(group string) (func() error, error) {
 	}
 	return a.Kill(id)
 }
+
+func (a *apache) killNode(id int32) (func() error, error) { return a.Kill(id) }

@@ -17,10 +17,12 @@ type client struct {
 	prepare func(c *client) error
 	// madeByProducing marks a client without admin requests. Its topics are created by its first produce request.
 	madeByProducing bool
-	argv, env       []string
-	version         string
-	once            sync.Once
-	missing         error // of prepare
+	// sendsOffsetsLate marks a client that sends the offsets of a transaction only as part of its commit.
+	sendsOffsetsLate bool
+	argv, env        []string
+	version          string
+	once             sync.Once
+	missing          error // of prepare
 }
 
 // prepared prepares the client once, and returns an error if it can't run.
@@ -36,8 +38,9 @@ func allClients() []*client {
 		{name: "kcat, newest librdkafka", prepare: kcat(newest), madeByProducing: true},
 		{name: "confluent-kafka", prepare: python(newest, "confluent.py")},
 		{name: "kafka-python", prepare: python(newest, "kafkapython.py")},
-		{name: "franz-go", prepare: golang(newest, "franz")},
-		{name: "sarama", prepare: golang(newest, "sarama")},
+		{name: "aiokafka", prepare: python(newest, "aio.py")},
+		{name: "franz-go", prepare: golang(newest, "franz"), sendsOffsetsLate: true},
+		{name: "sarama", prepare: golang(newest, "sarama"), sendsOffsetsLate: true},
 		{name: "kafka-go", prepare: golang(newest, "kafkago")},
 		{name: "kafkajs", prepare: kafkajs},
 		{name: "Java client", prepare: java(newest)},

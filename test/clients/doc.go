@@ -14,11 +14,16 @@
 //	{"id":3,"op":"consume","topic":"t","count":100}
 //	{"id":4,"op":"group","topic":"t","group":"g","protocol":"classic","instance":""}
 //	{"id":5,"op":"stop","of":4}
+//	{"id":6,"op":"transact","topic":"t","transactional_id":"x","first":0,"count":100,"endings":["abort","commit"]}
 //
 // produce writes the values first, first+1, … with acks=all to a topic with one range. Without count, it runs until
 // stop. codec is empty, gzip, snappy, lz4 or zstd. consume reads all ranges from the start, without a group. group
 // runs a member until stop; it starts at the beginning if no offset is committed, and commits the records that it has
 // read. stop ends a command gracefully: flush, commit, leave. Closing standard input stops all commands.
+//
+// transact runs one transaction of count values for each ending, with one producer. The last transaction stays open
+// until stop. With "source" and "group", a member of the group reads the values from that topic, and the transaction
+// includes its offset. consume with "committed":true uses read_committed.
 //
 // With "reset_to_end":true, a consumer that has lost its position continues at the end, as most libraries do by
 // default. consume still begins at the start, and ignores the field if its library cannot separate the two.

@@ -128,7 +128,8 @@ const docSecure = `
 ## With TLS, SCRAM and ACLs
 
 The same tests run against a cluster that requires TLS and SCRAM-SHA-512, and enforces ACLs. The client is not a super
-user. It has the ACLs of ` + "`--producer` and `--consumer`" + ` for a prefix of topics and groups, and none on the cluster.
+user. It has the ACLs of ` + "`--producer` and `--consumer`" + ` for a prefix of topics, groups and transactional ids, and none on
+the cluster.
 `
 
 const docSettings = `
@@ -149,6 +150,7 @@ The libraries use their default settings, with these exceptions:
   the error to the application.
 - The test ignores the ERROR that kafka-console-consumer logs when its LeaveGroup request reaches a former coordinator. The
   Java consumer does not look up the new coordinator, and its session expires instead.
+- kcat waits 60 s for the transaction coordinator (` + "`-m`" + `) instead of 5 s. It runs once for each transaction.
 - Command-line consumers commit every 100 ms. With their default of 5 s, a killed member would repeat more records than the
   test writes.
 `
@@ -171,6 +173,7 @@ func writeResults(b *strings.Builder, cells ...[]result) error {
 	b.WriteString("\n## Versions and results\n")
 	writeVersions(b, allClients(), cells[0])
 	writeTable(b, allClients(), allFeatures(), cells[0])
+	writeReasons(b, "vtop", cells[0])
 	writeFeatures(b, allFeatures())
 	return nil
 }
@@ -186,14 +189,19 @@ func writeOld(b *strings.Builder, cells ...[]result) error {
 	b.WriteString(docOld)
 	writeVersions(b, oldClients(), cells[0])
 	writeTable(b, oldClients(), oldFeatures(), cells[0])
+	writeReasons(b, "old", cells[0])
+	return nil
+}
+
+// writeReasons writes the explanation of each failure once.
+func writeReasons(b *strings.Builder, server string, cells []result) {
 	var reasons []string
-	for _, c := range cells[0] {
-		if why := explained("old", c.Client, c.Feature, c.Detail); why != "" && !slices.Contains(reasons, why) {
+	for _, c := range cells {
+		if why := explained(server, c.Client, c.Feature, c.Detail); why != "" && !slices.Contains(reasons, why) {
 			reasons = append(reasons, why)
 			fmt.Fprintf(b, "\n%s.\n", why)
 		}
 	}
-	return nil
 }
 
 func writeVersions(b *strings.Builder, clients []*client, cells []result) {
@@ -251,6 +259,7 @@ func writeTable(b *strings.Builder, clients []*client, features []feature, cells
 func writeSecure(b *strings.Builder, cells ...[]result) error {
 	b.WriteString(docSecure)
 	writeTable(b, allClients(), secureFeatures(), cells[0])
+	writeReasons(b, "secure", cells[0])
 	writeFeatures(b, refusalFeatures())
 	return nil
 }
@@ -359,7 +368,7 @@ func writeFranz(b *strings.Builder, cells ...[]result) error {
 	}
 	fmt.Fprintf(b, "The unmodified tests of franz-go's kgo package run against vtop: %d tests and sub-tests "+
 		"pass. Many of them need no\nbroker. TestGroupETL does, and covers all balancers and both group protocols. "+
-		"TestSCRAMAuth and\nTestSCRAMAuthBadCredentials run against a port that requires SCRAM.\n\n%s",
+		"TestTxnEtl does the\nsame with transactions. TestSCRAMAuth and TestSCRAMAuthBadCredentials run against a port that requires SCRAM.\n\n%s",
 		passed,
 		strings.Join(rest, ""))
 	for _, s := range franzSkips {
@@ -376,6 +385,10 @@ var differences = []struct{ cells, failure, why string }{
 			"Upgrade sarama"},
 	{`old/franz-go/coordinator killed`, `commit: unable to dial`,
 		"franz-go 1.18 returns the error of a commit to the application if it cannot connect to the dead coordinator"},
+	{`old/franz-go/txn failover`, `unable to dial`, "franz-go 1.18 does the same with the commit of a transaction"},
+	{`.*/kafka-python/txn failover`, `(?s)the end of the operation: timed out.*ECONNREFUSED`,
+		"kafka-python 3.0 drops a request if it cannot connect to the transaction coordinator, so its commit never " +
+			"returns. It does the same on Apache Kafka"},
 	{`kfake/kcat/(gzip|snappy|lz4)`, `is stored with codec 0`,
 		"librdkafka up to 2.0 silently disables all codecs except zstd unless the server supports Produce " +
 			"version 0. vtop advertises version 0"},

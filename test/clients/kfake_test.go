@@ -39,15 +39,17 @@ func (f fake) move(topic string) error {
 	return f.c.MoveTopicPartition(topic, 0, (f.c.LeaderFor(topic, 0)+1)%3)
 }
 
-func (f fake) killHolder(topic string) (func() error, error) { return f.kill(f.c.LeaderFor(topic, 0)) }
-
-func (f fake) killCoordinator(group string) (func() error, error) {
-	return f.kill(f.c.CoordinatorFor(group))
+func (f fake) killHolder(topic string) (func() error, error) {
+	return f.killNode(f.c.LeaderFor(topic, 0))
 }
 
-// kill removes a node and closes its connections. kfake reassigns its ranges and groups immediately. The node returns
+func (f fake) killCoordinator(group string) (func() error, error) {
+	return f.killNode(f.c.CoordinatorFor(group))
+}
+
+// killNode removes a node and closes its connections. kfake reassigns its ranges and groups immediately. The node returns
 // at the same address.
-func (f fake) kill(node int32) (func() error, error) {
+func (f fake) killNode(node int32) (func() error, error) {
 	_, port, err := net.SplitHostPort(f.addrs[node])
 	if err != nil {
 		return nil, err

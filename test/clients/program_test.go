@@ -36,6 +36,11 @@ type command struct {
 	Instance   string `json:"instance,omitempty"`
 	Protocol   string `json:"protocol,omitempty"`
 	ResetToEnd bool   `json:"reset_to_end,omitempty"`
+	Committed  bool   `json:"committed,omitempty"`
+
+	TransactionalID string   `json:"transactional_id,omitempty"`
+	Endings         []string `json:"endings,omitempty"`
+	Source          string   `json:"source,omitempty"`
 }
 
 // event is one line from a program.

@@ -28,7 +28,7 @@ func TestClients_Secure(t *testing.T) {
 		createUser(v.c, appUser)
 		// Without a group of the test, kafkajs, kafka-console-consumer and confluent-kafka use one of their own.
 		ctl(v.c, "acl", "add", "--allow-principal", "User:"+appUser, "--producer", "--consumer",
-			"--resource-pattern-type", "prefixed", "--topic", "secure-",
+			"--resource-pattern-type", "prefixed", "--topic", "secure-", "--transactional-id", "secure-",
 			"--group", "secure-", "--group", "kafkajs-", "--group", "console-consumer-", "--group", "none")
 		clusters = append(clusters, v)
 	}

@@ -24,6 +24,8 @@ type target interface {
 	killHolder(topic string) (restore func() error, err error)
 	// killCoordinator does the same with the coordinator of group.
 	killCoordinator(group string) (restore func() error, err error)
+	// killNode does the same with the node that has a Kafka id.
+	killNode(id int32) (restore func() error, err error)
 }
 
 // notHere is the error for a feature that cannot be tested on a target.
@@ -118,6 +120,10 @@ func (v vtop) killCoordinator(group string) (func() error, error) {
 	if err != nil {
 		return nil, err
 	}
+	return v.killNode(id)
+}
+
+func (v vtop) killNode(id int32) (func() error, error) {
 	lines, err := v.c.NodeLines()
 	if err != nil {
 		return nil, err
@@ -127,7 +133,7 @@ func (v vtop) killCoordinator(group string) (func() error, error) {
 			return v.kill(v.c.Node(l.Name)), nil
 		}
 	}
-	return nil, fmt.Errorf("node %d coordinates %s, and is none of %+v", id, group, lines)
+	return nil, fmt.Errorf("node %d is none of %+v", id, lines)
 }
 
 // coordinator asks for the node that coordinates group.

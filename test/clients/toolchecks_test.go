@@ -36,7 +36,7 @@ func allTools() []toolCheck {
 		{"kafka-broker-api-versions", toolVersions},
 		{"kafka-features describe", toolFeatures},
 		{"kafka-cluster cluster-id", toolCluster},
-		{"kafka-transactions list", toolTransactions},
+		{"kafka-transactions list describe describe-producers find-hanging abort", toolTransactions},
 		{"kafka-acls --add --list --remove", toolACLs},
 		{"kafka-acls --producer --consumer", toolACLRoles},
 		{"kafka-acls --deny-principal --allow-host --deny-host", toolACLHosts},
@@ -325,5 +325,21 @@ func toolCluster(k *kafkaTools) error {
 }
 
 func toolTransactions(k *kafkaTools) error {
-	return k.want([]string{`TransactionalId`}, txnTool, "list")
+	cl, err := k.transactional()
+	if err = errors.Join(err, k.makeTopic(1)); err != nil {
+		return err
+	}
+	defer cl.Close()
+	if err := begin(cl, 0); err != nil {
+		return err
+	}
+	inRange := []string{"--topic", k.topic, "--partition", "0"}
+	return errors.Join(
+		k.want([]string{k.topic + `\s.*\sOngoing`}, txnTool, "list"),
+		k.want([]string{`\sOngoing\s.*\s` + k.topic + `-0`}, txnTool, "describe", "--transactional-id", k.topic),
+		k.want([]string{`^\d+\s+0\s.*\s0\s*$`}, txnTool, append([]string{"describe-producers"}, inRange...)...),
+		k.want([]string{`\ATopic.*\s*\z`}, txnTool,
+			append([]string{"find-hanging", "--max-transaction-timeout", "0"}, inRange...)...),
+		k.want(nil, txnTool, append([]string{"abort", "--start-offset", "0"}, inRange...)...),
+		k.hasEnded(), k.hasCommitted(nil, true))
 }

@@ -10,6 +10,7 @@ import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Properties;
@@ -22,6 +23,7 @@ import org.apache.kafka.clients.consumer.CommitFailedException;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
@@ -89,6 +91,7 @@ public final class Program {
         case "produce" -> done.put("acked", produce(command, stop));
         case "consume" -> consume(command, stop);
         case "group" -> group(command, stop);
+        case "transact" -> transact(command, stop);
         default -> throw new IllegalArgumentException("no such operation");
       }
     } catch (Exception e) {
@@ -134,8 +137,7 @@ public final class Program {
         while (pace > 0 && !stop.asked && System.nanoTime() - started < n * 1_000_000_000L / pace) {
           Thread.sleep(2);
         }
-        byte[] value = String.format("%08d-%s", first + n, "vtop".repeat(16)).getBytes(StandardCharsets.UTF_8);
-        producer.send(new ProducerRecord<>(text(command, "topic"), value), (metadata, e) -> {
+        producer.send(new ProducerRecord<>(text(command, "topic"), value(first + n)), (metadata, e) -> {
           if (e == null) {
             acked.incrementAndGet();
           } else {
@@ -151,9 +153,58 @@ public final class Program {
     return acked.get();
   }
 
+  private static byte[] value(int id) {
+    return String.format("%08d-%s", id, "vtop".repeat(16)).getBytes(StandardCharsets.UTF_8);
+  }
+
+  private static void transact(JsonNode command, Stop stop) throws Exception {
+    Properties p = config("transactional.id", text(command, "transactional_id"));
+    String topic = text(command, "topic");
+    int count = command.get("count").asInt();
+    JsonNode endings = command.get("endings");
+    try (KafkaProducer<byte[], byte[]> producer = new KafkaProducer<>(p, new ByteArraySerializer(), new ByteArraySerializer());
+        KafkaConsumer<byte[], byte[]> consumer = command.has("source") ? member(command, text(command, "source")) : null) {
+      producer.initTransactions();
+      for (int i = 0; i < endings.size(); i++) {
+        producer.beginTransaction();
+        if (consumer != null) {
+          copy(consumer, producer, topic, count);
+        } else {
+          for (int n = 0; n < count; n++) {
+            producer.send(new ProducerRecord<>(topic, value(command.path("first").asInt(0) + i * count + n)));
+          }
+        }
+        producer.flush();
+        while (i == endings.size() - 1 && !stop.asked) {
+          Thread.sleep(20);
+        }
+        if (endings.get(i).asText().equals("commit")) {
+          producer.commitTransaction();
+        } else {
+          producer.abortTransaction();
+        }
+      }
+    }
+  }
+
+  private static void copy(KafkaConsumer<byte[], byte[]> consumer, KafkaProducer<byte[], byte[]> producer, String topic, int count) {
+    Map<TopicPartition, OffsetAndMetadata> offsets = new HashMap<>();
+    for (int n = 0; n < count; ) {
+      for (ConsumerRecord<byte[], byte[]> r : consumer.poll(Duration.ofMillis(100))) {
+        producer.send(new ProducerRecord<>(topic, r.value()));
+        offsets.put(new TopicPartition(r.topic(), r.partition()), new OffsetAndMetadata(r.offset() + 1));
+        n++;
+      }
+    }
+    producer.sendOffsetsToTransaction(offsets, consumer.groupMetadata());
+  }
+
   private static KafkaConsumer<byte[], byte[]> consumer(JsonNode command, Properties p) {
     p.put("auto.offset.reset", command.path("reset_to_end").asBoolean(false) ? "latest" : "earliest");
     p.put("enable.auto.commit", "false");
+    if (command.path("committed").asBoolean(false)) {
+      p.put("isolation.level", "read_committed");
+    }
     return new KafkaConsumer<>(p, new ByteArrayDeserializer(), new ByteArrayDeserializer());
   }
 
@@ -183,7 +234,7 @@ public final class Program {
     }
   }
 
-  private static void group(JsonNode command, Stop stop) {
+  private static KafkaConsumer<byte[], byte[]> member(JsonNode command, String topic) {
     Properties p = config("group.id", text(command, "group"));
     if (text(command, "protocol").equals("consumer")) {
       p.put("group.protocol", "consumer");
@@ -194,8 +245,13 @@ public final class Program {
     if (!text(command, "instance").isEmpty()) {
       p.put("group.instance.id", text(command, "instance"));
     }
-    try (KafkaConsumer<byte[], byte[]> consumer = consumer(command, p)) {
-      consumer.subscribe(List.of(text(command, "topic")));
+    KafkaConsumer<byte[], byte[]> consumer = consumer(command, p);
+    consumer.subscribe(List.of(topic));
+    return consumer;
+  }
+
+  private static void group(JsonNode command, Stop stop) {
+    try (KafkaConsumer<byte[], byte[]> consumer = member(command, text(command, "topic"))) {
       while (!stop.asked) {
         if (poll(command, consumer) == 0) {
           continue;

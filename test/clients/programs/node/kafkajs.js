@@ -27,6 +27,7 @@ class Unsupported extends Error {}
 
 const write = event => process.stdout.write(JSON.stringify(event) + '\n')
 const sleep = ms => new Promise(resolve => setTimeout(resolve, ms))
+const value = id => String(id).padStart(8, '0') + '-' + 'vtop'.repeat(16)
 const brokers = process.argv[2].split(',')
 const { VTOP_USER: username, VTOP_PASSWORD: password, VTOP_CA: ca } = process.env
 const login = username ? { ssl: { ca: fs.readFileSync(ca) }, sasl: { mechanism: 'scram-sha-512', username, password } } : {}
@@ -63,7 +64,7 @@ async function produce(command, stop) {
     }
     const messages = []
     for (let i = 0; i < batch; i++, n++) {
-      messages.push({ value: String((command.first || 0) + n).padStart(8, '0') + '-' + 'vtop'.repeat(16) })
+      messages.push({ value: value((command.first || 0) + n) })
     }
     await producer.send({ topic: command.topic, acks: -1, compression: CompressionTypes[codecs[command.codec || '']], messages })
     acked += batch
@@ -103,7 +104,8 @@ async function run(command, stop, config, { on, each }) {
 }
 
 // consume uses a group, because kafkajs requires one. It commits nothing and tracks its own positions, because
-// kafkajs rejoins the group after every leader change and would restart from the committed offsets.
+// kafkajs rejoins the group after every leader change and would restart from the committed offsets. It reads only
+// committed records by default.
 function consume(command, stop) {
   const next = {}
   const on = consumer => consumer.on(consumer.events.GROUP_JOIN, ({ payload }) => {
@@ -134,7 +136,37 @@ function group(command, stop) {
   return run(command, stop, config, { on: () => {}, each })
 }
 
-const ops = { create_topic, produce, consume, group }
+async function transact(command, stop) {
+  const producer = open(command.id).producer({ transactionalId: command.transactional_id, idempotent: true, maxInFlightRequests: 1 })
+  await producer.connect()
+  for (const [i, ending] of command.endings.entries()) {
+    const first = (command.first || 0) + i * command.count
+    const read = command.source && await readSource(command, stop)
+    const values = read ? read.map(m => m.value) : Array.from({ length: command.count }, (_, n) => value(first + n))
+    const transaction = await producer.transaction()
+    await transaction.send({ topic: command.topic, messages: values.map(value => ({ value })) })
+    if (read) {
+      const partitions = [{ partition: 0, offset: String(BigInt(read.at(-1).offset) + 1n) }]
+      await transaction.sendOffsets({ consumerGroupId: command.group, topics: [{ topic: command.source, partitions }] })
+    }
+    while (i === command.endings.length - 1 && !stop.asked) await sleep(20)
+    await transaction[ending]()
+  }
+  await producer.disconnect()
+}
+
+// readSource leaves the group before the commit, because kafkajs does not name the member in TxnOffsetCommit.
+async function readSource(command, stop) {
+  const read = []
+  const each = async ({ batch }) => {
+    read.push(...batch.messages)
+    return batch.messages
+  }
+  await run({ ...command, topic: command.source }, stop, { groupId: command.group, maxWaitTimeInMs: 500 }, { on: () => {}, each })
+  return read
+}
+
+const ops = { create_topic, produce, consume, group, transact }
 const stops = {}
 
 async function serve(command) {

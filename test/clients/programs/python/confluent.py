@@ -45,6 +45,7 @@ class Client:
         return acked
 
     def consume(self, command, stop, out):
+        # read_committed is the default of librdkafka.
         consumer = Consumer({
             **self.common, "group.id": "none", "enable.auto.commit": False,
             "auto.offset.reset": program.reset_policy(command), "error_cb": out.warn,
@@ -56,7 +57,32 @@ class Client:
             n += len(self._poll(consumer, out))
         consumer.close()
 
-    def group(self, command, stop, out):
+    def transact(self, command, stop, out):
+        producer = Producer({**self.common, "transactional.id": command["transactional_id"], "error_cb": out.warn})
+        producer.init_transactions()
+        consumer = self._member(command["source"], command, out) if command.get("source") else None
+        for values, commit, last in program.transactions(command):
+            producer.begin_transaction()
+            if consumer:
+                values = []
+                while len(values) < command["count"]:
+                    values += [value for _, _, value in self._poll(consumer, out)]
+            for value in values:
+                producer.produce(command["topic"], value=value)
+            if consumer:
+                producer.send_offsets_to_transaction(consumer.position(consumer.assignment()),
+                                                     consumer.consumer_group_metadata())
+            producer.flush()
+            if last:
+                stop.wait(None)
+            if commit:
+                producer.commit_transaction()
+            else:
+                producer.abort_transaction()
+        if consumer:
+            consumer.close()
+
+    def _member(self, topic, command, out):
         config = {
             **self.common, "group.id": command["group"], "enable.auto.commit": False,
             "auto.offset.reset": program.reset_policy(command), "error_cb": out.warn,
@@ -68,7 +94,11 @@ class Client:
         if command.get("instance"):
             config["group.instance.id"] = command["instance"]
         consumer = Consumer(config)
-        consumer.subscribe([command["topic"]])
+        consumer.subscribe([topic])
+        return consumer
+
+    def group(self, command, stop, out):
+        consumer = self._member(command["topic"], command, out)
         while not stop.asked():
             if self._poll(consumer, out):
                 self._commit(consumer, out)

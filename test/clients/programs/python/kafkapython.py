@@ -4,7 +4,7 @@ import logging
 import os
 
 import kafka
-from kafka import KafkaConsumer, KafkaProducer, TopicPartition
+from kafka import KafkaConsumer, KafkaProducer, OffsetAndMetadata, TopicPartition
 from kafka.admin import KafkaAdminClient, NewTopic
 from kafka.errors import CommitFailedError, RebalanceInProgressError
 
@@ -46,22 +46,52 @@ class Client:
         return len(futures)
 
     def consume(self, command, stop, out):
-        consumer = KafkaConsumer(**self.common, group_id=None, auto_offset_reset=program.reset_policy(command))
+        level = setting(KafkaConsumer, "isolation_level", "read_committed", "read_committed") if command.get("committed") else {}
+        consumer = KafkaConsumer(**self.common, group_id=None, auto_offset_reset=program.reset_policy(command), **level)
         ranges = consumer.partitions_for_topic(command["topic"])
         consumer.assign([TopicPartition(command["topic"], r) for r in ranges])
         consumer.seek_to_beginning()
         n, count = 0, command.get("count", 0)
         while not stop.asked() and not (count and n >= count):
-            n += self._poll(consumer, out)
+            n += len(self._poll(consumer, out))
         consumer.close()
+
+    def transact(self, command, stop, out):
+        producer = KafkaProducer(
+            **self.common, **setting(KafkaProducer, "transactional_id", command["transactional_id"], "transactions"))
+        producer.init_transactions()
+        consumer = self._member(command["source"], command) if command.get("source") else None
+        for values, commit, last in program.transactions(command):
+            producer.begin_transaction()
+            if consumer:
+                values = []
+                while len(values) < command["count"]:
+                    values += [value for _, _, value in self._poll(consumer, out)]
+            for future in [producer.send(command["topic"], value=value) for value in values]:
+                future.get(timeout=180)
+            if consumer:
+                offsets = {r: OffsetAndMetadata(consumer.position(r), "", -1) for r in consumer.assignment()}
+                producer.send_offsets_to_transaction(offsets, consumer.group_metadata())
+            if last:
+                stop.wait(None)
+            if commit:
+                producer.commit_transaction()
+            else:
+                producer.abort_transaction()
+        producer.close()
+        if consumer:
+            consumer.close(autocommit=False)
+
+    def _member(self, topic, command):
+        return KafkaConsumer(
+            topic, **self.common, group_id=command["group"], auto_offset_reset=program.reset_policy(command),
+            enable_auto_commit=False, session_timeout_ms=6000, heartbeat_interval_ms=1000,
+            **setting(KafkaConsumer, "group_instance_id", command.get("instance") or None, "static members"))
 
     def group(self, command, stop, out):
         if command.get("protocol") == "consumer":
             raise program.Unsupported("it speaks the classic protocol only")
-        consumer = KafkaConsumer(
-            command["topic"], **self.common, group_id=command["group"], auto_offset_reset=program.reset_policy(command),
-            enable_auto_commit=False, session_timeout_ms=6000, heartbeat_interval_ms=1000,
-            **setting(KafkaConsumer, "group_instance_id", command.get("instance") or None, "static members"))
+        consumer = self._member(command["topic"], command)
         while not stop.asked():
             if not self._poll(consumer, out):
                 continue
@@ -77,7 +107,7 @@ class Client:
         # kafka-python 3.0 loses an assignment that arrives just as a poll times out. Long polls make that rare.
         records = [(m.partition, m.offset, m.value) for batch in consumer.poll(timeout_ms=2000).values() for m in batch]
         out.records(records)
-        return len(records)
+        return records
 
 
 if __name__ == "__main__":

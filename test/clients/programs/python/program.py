@@ -53,6 +53,22 @@ def reset_policy(command):
     return "latest" if command.get("reset_to_end") else "earliest"
 
 
+def isolation(command):
+    """The value of isolation.level."""
+    return "read_committed" if command.get("committed") else "read_uncommitted"
+
+
+def _value(number):
+    return b"%08d-%s" % (number, b"vtop" * 16)
+
+
+def transactions(command):
+    """Yield the values of each transaction of a transact command, whether it commits, and whether it is the last."""
+    for i, ending in enumerate(command["endings"]):
+        first = command.get("first", 0) + i * command["count"]
+        yield [_value(first + n) for n in range(command["count"])], ending == "commit", i == len(command["endings"]) - 1
+
+
 def values(command, stop):
     """Yield the values of a produce command at its pace until its count is reached or stop is asked."""
     started, n = time.monotonic(), 0
@@ -62,7 +78,7 @@ def values(command, stop):
             ahead = n / pace - (time.monotonic() - started)
             if ahead > 0 and stop.wait(ahead):
                 return
-        yield b"%08d-%s" % (command.get("first", 0) + n, b"vtop" * 16)
+        yield _value(command.get("first", 0) + n)
         n += 1
 
 

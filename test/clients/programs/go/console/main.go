@@ -84,6 +84,9 @@ func (c console) consumer(args ...string) []string {
 }
 
 func (c console) consume(cmd program.Command) []string {
+	if cmd.Committed {
+		return c.consumer("--topic", cmd.Topic, "--from-beginning", "--isolation-level", "read_committed")
+	}
 	return c.consumer("--topic", cmd.Topic, "--from-beginning")
 }
 

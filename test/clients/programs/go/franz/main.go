@@ -24,12 +24,16 @@ func main() {
 }
 
 func (c client) open(opts ...kgo.Opt) (*kgo.Client, error) {
+	return kgo.NewClient(c.options(opts...)...)
+}
+
+func (c client) options(opts ...kgo.Opt) []kgo.Opt {
 	if user, password, tls := program.Login(); tls != nil {
 		opts = append(opts, kgo.DialTLSConfig(tls), kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism()))
 		// A producer retries a failed login without end, and reports it only in the log.
 		opts = append(opts, kgo.WithLogger(kgo.BasicLogger(os.Stderr, kgo.LogLevelError, nil)))
 	}
-	return kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(c.seeds...)}, opts...)...)
+	return append(opts, kgo.SeedBrokers(c.seeds...))
 }
 
 func (c client) CreateTopic(ctx context.Context, cmd program.Command) error {
@@ -81,7 +85,11 @@ func (c client) Produce(ctx context.Context, cmd program.Command, _ *program.Out
 }
 
 func (c client) Consume(ctx context.Context, cmd program.Command, out *program.Out) error {
-	cl, err := c.open(kgo.ConsumeTopics(cmd.Topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	opts := []kgo.Opt{kgo.ConsumeTopics(cmd.Topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart())}
+	if cmd.Committed {
+		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	}
+	cl, err := c.open(opts...)
 	if err != nil {
 		return err
 	}

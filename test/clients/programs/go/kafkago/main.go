@@ -83,6 +83,9 @@ func (c client) reader(topic string) kafka.ReaderConfig {
 }
 
 func (c client) Consume(ctx context.Context, cmd program.Command, out *program.Out) error {
+	if cmd.Committed {
+		return program.Unsupported("its Reader does not skip the markers of transactions, also on Apache Kafka")
+	}
 	conn, err := (&kafka.Client{Addr: kafka.TCP(c.seeds...)}).
 		Metadata(ctx, &kafka.MetadataRequest{Topics: []string{cmd.Topic}})
 	if err != nil {

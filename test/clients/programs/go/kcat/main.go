@@ -24,10 +24,10 @@ func main() {
 	}
 	program.Main(program.Hello{Client: "kcat", Version: version()}, func(seeds []string) program.Client {
 		k := kcat{strings.Join(seeds, ",")}
-		return lines.Tool{
+		return lines.Transactional{TransactLine: k.transact, Tool: lines.Tool{
 			CreateLine: k.create, ProduceLine: k.produce, ConsumeLine: k.consume, GroupLine: k.group,
 			Parse: parse, Failed: failed,
-		}
+		}}
 	})
 }
 
@@ -59,8 +59,15 @@ func (k kcat) produce(cmd program.Command) []string {
 	return line
 }
 
+// transact raises the timeout of kcat's requests to the coordinator. The default of 5 s may end before a failover.
+// kcat prints each value that it has taken.
+func (k kcat) transact(cmd program.Command) []string {
+	return k.line("-P", "-t", cmd.Topic, "-m", "60", "-T", "-u", "-X", "transactional.id="+cmd.TransactionalID)
+}
+
 const format = "%p %o %s\n"
 
+// consume needs no option for read_committed, which is the default of librdkafka.
 func (k kcat) consume(cmd program.Command) []string {
 	return k.line("-C", "-t", cmd.Topic, "-o", "beginning", "-u", "-f", format)
 }

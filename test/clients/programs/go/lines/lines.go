@@ -4,6 +4,7 @@ package lines
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -52,6 +53,44 @@ func (t Tool) Produce(ctx context.Context, cmd program.Command, out *program.Out
 		return 0, err
 	}
 	return sent, nil
+}
+
+// Transactional is a Tool whose producer commits at the end of its input, and aborts after SIGTERM. It prints the
+// values that it has taken, without separators, and ignores empty lines.
+type Transactional struct {
+	Tool
+	TransactLine func(cmd program.Command) []string
+}
+
+// Transact starts the tool once for each transaction.
+func (t Transactional) Transact(ctx context.Context, cmd program.Command, out *program.Out) error {
+	if cmd.Source != "" {
+		return program.Unsupported("it cannot add offsets to a transaction")
+	}
+	for _, txn := range program.Transactions(ctx, cmd) {
+		tool := t.Tool
+		if !txn.Commit { // an abort reports the values that were not sent yet
+			tool.Failed = func(string) bool { return false }
+		}
+		p, err := tool.start(t.TransactLine(cmd), out)
+		if err != nil {
+			return err
+		}
+		// kcat reads in blocks. If a signal finds it with a value left, it exits without the abort.
+		_, err = p.in.Write(append(bytes.Join(txn.Values, []byte("\n")), bytes.Repeat([]byte("\n"), 4096)...))
+		if err == nil {
+			_, err = io.CopyN(io.Discard, p.out, int64(len(bytes.Join(txn.Values, nil))))
+		}
+		go func() { _, _ = io.Copy(io.Discard, p.out) }()
+		if <-txn.MayEnd; !txn.Commit {
+			p.term()
+		}
+		_ = p.in.Close()
+		if err := errors.Join(err, p.wait(!txn.Commit)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Consume ends after cmd.Count records, or when ctx ends.

@@ -32,6 +32,11 @@ type Command struct {
 	Instance   string `json:"instance"`
 	Protocol   string `json:"protocol"`
 	ResetToEnd bool   `json:"reset_to_end"`
+	Committed  bool   `json:"committed"`
+
+	TransactionalID string   `json:"transactional_id"`
+	Endings         []string `json:"endings"`
+	Source          string   `json:"source"`
 }
 
 // Record is a record as an application got it: range, offset and value.
@@ -147,6 +152,11 @@ func run(ctx context.Context, client Client, cmd Command, w *writer) {
 		err = client.Consume(ctx, cmd, out)
 	case "group":
 		err = client.Group(ctx, cmd, out)
+	case "transact":
+		err = Unsupported("its producer has no transactions")
+		if t, ok := client.(Transactor); ok {
+			err = t.Transact(ctx, cmd, out)
+		}
 	default:
 		err = fmt.Errorf("no such operation: %q", cmd.Op)
 	}

@@ -62,16 +62,21 @@ var codecs = map[string]sarama.CompressionCodec{
 	"lz4": sarama.CompressionLZ4, "zstd": sarama.CompressionZSTD,
 }
 
-func (c client) Produce(ctx context.Context, cmd program.Command, _ *program.Out) (int, error) {
+func producerConfig(idempotent bool) *sarama.Config {
 	cfg := config()
 	cfg.Producer.RequiredAcks = sarama.WaitForAll
-	cfg.Producer.Compression = codecs[cmd.Codec]
 	cfg.Producer.Return.Successes = true
 	// The default of three tries, 100 ms apart, is shorter than a change of leader.
 	cfg.Producer.Retry.Max, cfg.Producer.Retry.Backoff = 60, 250*time.Millisecond
-	if cmd.Idempotent {
+	if idempotent {
 		cfg.Producer.Idempotent, cfg.Net.MaxOpenRequests = true, 1
 	}
+	return cfg
+}
+
+func (c client) Produce(ctx context.Context, cmd program.Command, _ *program.Out) (int, error) {
+	cfg := producerConfig(cmd.Idempotent)
+	cfg.Producer.Compression = codecs[cmd.Codec]
 	p, err := sarama.NewAsyncProducer(c.seeds, cfg)
 	if err != nil {
 		return 0, err
@@ -100,6 +105,9 @@ func (c client) Produce(ctx context.Context, cmd program.Command, _ *program.Out
 func (c client) Consume(ctx context.Context, cmd program.Command, out *program.Out) error {
 	cfg := config()
 	cfg.Consumer.Return.Errors = true
+	if cmd.Committed {
+		cfg.Consumer.IsolationLevel = sarama.ReadCommitted
+	}
 	consumer, err := sarama.NewConsumer(c.seeds, cfg)
 	if err != nil {
 		return err
