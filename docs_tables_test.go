@@ -136,8 +136,8 @@ func summary(client string, tables [][][]string) string {
 			if result == "–" && strings.HasPrefix(feature, "KIP-848") {
 				feature = "KIP-848"
 			}
-			if result == "–" && strings.HasPrefix(feature, "txn") && slices.Contains(features[result], "transactions") ||
-				result == "–" && feature == "txn commit" {
+			lacksAll := feature == "txn commit" || slices.Contains(features[result], "transactions")
+			if result == "–" && strings.HasPrefix(feature, "txn") && lacksAll {
 				feature = "transactions"
 			}
 			if !slices.Contains(features[result], feature) {
