@@ -368,7 +368,8 @@ func writeFranz(b *strings.Builder, cells ...[]result) error {
 	}
 	fmt.Fprintf(b, "The unmodified tests of franz-go's kgo package run against vtop: %d tests and sub-tests "+
 		"pass. Many of them need no\nbroker. TestGroupETL does, and covers all balancers and both group protocols. "+
-		"TestTxnEtl does the\nsame with transactions. TestSCRAMAuth and TestSCRAMAuthBadCredentials run against a port that requires SCRAM.\n\n%s",
+		"TestTxnEtl does the\nsame with transactions. TestSCRAMAuth and TestSCRAMAuthBadCredentials run against a port "+
+		"that requires SCRAM.\n\n%s",
 		passed,
 		strings.Join(rest, ""))
 	for _, s := range franzSkips {

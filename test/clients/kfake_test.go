@@ -47,8 +47,8 @@ func (f fake) killCoordinator(group string) (func() error, error) {
 	return f.killNode(f.c.CoordinatorFor(group))
 }
 
-// killNode removes a node and closes its connections. kfake reassigns its ranges and groups immediately. The node returns
-// at the same address.
+// killNode removes a node and closes its connections. kfake reassigns its ranges and groups immediately. The node
+// returns at the same address.
 func (f fake) killNode(node int32) (func() error, error) {
 	_, port, err := net.SplitHostPort(f.addrs[node])
 	if err != nil {
