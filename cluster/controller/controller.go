@@ -150,8 +150,8 @@ func (c *Controller) Stuck() map[vtop.Range]string {
 
 // observe runs on the state machine's apply goroutine.
 func (c *Controller) observe(ch fsm.Change) {
-	if ch.FloorsOnly || groupsAlone(ch) {
-		return // floors and offset commits are frequent, and never make a range need attention
+	if ch.FloorsOnly || clientsAlone(ch) {
+		return // floors, offset commits and transactions are frequent, and never make a range need attention
 	}
 	if ch.Nodes || ch.Restored {
 		c.checkAll()
@@ -169,10 +169,10 @@ func (c *Controller) checkAll() {
 	c.targets.addAll()
 }
 
-// groupsAlone reports whether only consumer groups changed.
-func groupsAlone(ch fsm.Change) bool {
-	return len(ch.Groups) > 0 && len(ch.Ranges)+len(ch.Coordinators) == 0 && !ch.Topics && !ch.Nodes && !ch.Repairs &&
-		!ch.Restored
+// clientsAlone reports whether only consumer groups and transactions changed.
+func clientsAlone(ch fsm.Change) bool {
+	return len(ch.Groups)+len(ch.Transactions) > 0 && len(ch.Ranges)+len(ch.Coordinators) == 0 && !ch.Topics &&
+		!ch.Nodes && !ch.Repairs && !ch.Restored
 }
 
 // acknowledge answers the beats of other nodes while this node is the Raft leader. In this order, it notes which

@@ -39,6 +39,7 @@ type Engine struct {
 	promoter *promoter
 	reporter *reporter
 	holes    *holeFiller
+	adder    *adder
 
 	cancel     context.CancelCauseFunc
 	dirty      *work       // ranges that changed in the metadata, for loop
@@ -63,7 +64,7 @@ func New(cfg Config) (*Engine, error) {
 		agenda: newAgenda(),
 	}
 	e.ctx, e.cancel = context.WithCancelCause(context.Background())
-	e.promoter, e.reporter = newPromoter(e), newReporter(e.env)
+	e.promoter, e.reporter, e.adder = newPromoter(e), newReporter(e.env), newAdder(e.env)
 	e.sender = &sender{env: e.env, reporter: e.reporter, peers: make(map[vtop.NodeName]*peer)}
 	e.Receiver = &Receiver{env: e.env}
 	e.Pressure = &Pressure{env: e.env}
@@ -76,6 +77,7 @@ func New(cfg Config) (*Engine, error) {
 	e.goroutine(e.loop)
 	e.goroutine(e.runCreation)
 	e.goroutine(e.runMarkers)
+	e.goroutine(e.adder.run)
 	e.goroutine(e.promoter.run)
 	e.goroutine(e.reporter.run)
 	e.goroutine(e.awaitCaughtUp)

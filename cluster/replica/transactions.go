@@ -1,8 +1,6 @@
 package replica
 
 import (
-	"context"
-	"errors"
 	"fmt"
 
 	"github.com/vtop-log/vtop"
@@ -55,16 +53,6 @@ func (l *leadership) admitTransactional(w storage.Markers, id string, implicitOn
 			b.BaseSequence(), vtop.ErrOutOfOrderSequence)
 	}
 	return marked, nil
-}
-
-// AddRanges adds ranges to the transaction of a producer that does not ask for that itself (KIP-890), and returns once
-// this node has applied the change. The error is an *fsm.Refusal, or the outcome is unknown.
-func (e *Engine) AddRanges(ctx context.Context, add fsm.RangeAddition) error {
-	out, err := e.propose(ctx, &fsm.AddRanges{Items: []fsm.RangeAddition{add}, At: e.cfg.Now().UnixMilli()})
-	for _, item := range out.Items {
-		err = errors.Join(err, item.Err())
-	}
-	return err
 }
 
 // StableOffset is like EndOffset, but returns the last stable offset.
