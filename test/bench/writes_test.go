@@ -220,3 +220,23 @@ func BenchmarkCostLargeBatches(b *testing.B) {
 	}
 	fmt.Println()
 }
+
+// BenchmarkCostIdle prints the CPU time of idle clusters of this build and VTOP_BASELINE, over the same 30 s.
+func BenchmarkCostIdle(b *testing.B) {
+	const idle = 30 * time.Second
+	builds := slices.Concat(startThisBuild(b), startBaseline(b), startBaseline(b), startThisBuild(b))
+	for _, c := range builds {
+		makeTopic(b, c.Bootstrap(), "idle", ranges)
+	}
+	time.Sleep(10 * time.Second) // until the coordinators are placed and the floors are stored
+	var before []writeCosts
+	for _, c := range builds {
+		before = append(before, readWriteCosts(b, c.Cluster))
+	}
+	time.Sleep(idle)
+	for i, c := range builds {
+		ms := (readWriteCosts(b, c.Cluster).cpuMs - before[i].cpuMs) / float64(len(c.Nodes))
+		fmt.Printf("\nidle, %-8s %.2f %% of a CPU for each node", c.name, 100*ms/float64(idle.Milliseconds()))
+	}
+	fmt.Println()
+}
