@@ -215,7 +215,8 @@ func drawProduced(w io.Writer, p records.Produced) {
 	case records.Aborted:
 		fmt.Fprintln(w, "the transaction is aborted: read_committed readers get none of these records")
 	case records.Unknown:
-		fmt.Fprintln(w, "the commit was not confirmed: readers get all of these records or none; see vtopctl txn describe")
+		fmt.Fprintln(w, "the commit was not confirmed, so readers get all of these records or none: before you repeat "+
+			"them, look for these offsets with vtopctl topic consume")
 	}
 	if p.Unconfirmed > 0 && p.Transaction == "" {
 		fmt.Fprintf(w, "not confirmed, but possibly written: %s\n", counted(p.Unconfirmed, "record"))
