@@ -386,7 +386,7 @@ var differences = []struct{ cells, failure, why string }{
 			"Upgrade sarama"},
 	{`old/franz-go/coordinator killed`, `commit: unable to dial`,
 		"franz-go 1.18 returns the error of a commit to the application if it cannot connect to the dead coordinator"},
-	{`old/franz-go/txn failover`, `unable to dial`, "franz-go 1.18 does the same with the commit of a transaction"},
+	{`old/franz-go/txn failover`, `unable to dial`, "franz-go 1.18 does not retry EndTxn if it cannot connect"},
 	{`.*/kafka-python/txn failover`, `(?s)the end of the operation: timed out.*ECONNREFUSED`,
 		"kafka-python 3.0 drops a request if it cannot connect to the transaction coordinator, so its commit never " +
 			"returns. It does the same on Apache Kafka"},
