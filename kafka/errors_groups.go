@@ -8,6 +8,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/group"
+	"github.com/vtop-log/vtop/fsm"
 )
 
 // groupTable is the only place that maps consumer group errors to Kafka's codes. The first matching row wins.
@@ -36,6 +37,7 @@ var groupTable = [...]struct {
 	{group.ErrGroupNotFound, kerr.GroupIDNotFound},
 	{group.ErrNotConsumerGroup, kerr.GroupIDNotFound},
 	{group.ErrNotEmpty, kerr.NonEmptyGroup},
+	{refusal(fsm.CodePendingOffsets), kerr.NonEmptyGroup},
 	{group.ErrSubscribed, kerr.GroupSubscribedToTopic},
 	{group.ErrMetadataTooLarge, kerr.OffsetMetadataTooLarge},
 	{group.ErrFencedMemberEpoch, kerr.FencedMemberEpoch},

@@ -148,8 +148,9 @@ func (c *Coordinator) Delete(ctx context.Context, id string) error {
 		if n := g.memberCount(); n > 0 {
 			return nil, fmt.Errorf("%w: %q has %d", ErrNotEmpty, id, n)
 		}
-		if v.state.HasPendingOffsets(id) {
-			return nil, fmt.Errorf("%w: an open transaction has offsets for %q", ErrNotEmpty, id)
+		for o := range v.state.PendingOffsets(id) {
+			return nil, &fsm.Refusal{Code: fsm.CodePendingOffsets,
+				Message: fmt.Sprintf("the open transaction of %q has offsets for group %q", o.Transaction, id)}
 		}
 		if _, ok := v.state.Group(id); !ok && g.queued == g.applied {
 			return nil, fmt.Errorf("%w: %q", ErrGroupNotFound, id)

@@ -82,7 +82,7 @@ func TestSweep_KeepsAGroupWithPendingOffsets(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.sweepGroup("g", time.Now().Add(1000*time.Hour))
-	if err := c.Delete(t.Context(), "g"); !errors.Is(err, ErrNotEmpty) {
+	if err := c.Delete(t.Context(), "g"); !errors.Is(err, &fsm.Refusal{Code: fsm.CodePendingOffsets}) {
 		t.Errorf("delete: %v", err)
 	}
 	w.change(c, fsm.TransactionChange{Action: fsm.TransactionCommit, Writer: p})

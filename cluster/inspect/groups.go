@@ -89,6 +89,9 @@ func groupRefusal(err error) error {
 		errors.Is(err, group.ErrStaleMemberEpoch), errors.Is(err, group.ErrIllegalGeneration):
 		return adminapi.Errorf(adminapi.CodeConflict, "%v", err).
 			WithHint("stop its members first; vtopctl group describe shows them")
+	case errors.Is(err, &fsm.Refusal{Code: fsm.CodePendingOffsets}):
+		return adminapi.Errorf(adminapi.CodeConflict, "%v", err).
+			WithHint("wait until it ends, or end it with vtopctl txn abort")
 	case errors.Is(err, group.ErrNotCoordinator):
 		return adminapi.Errorf(adminapi.CodeConflict, "%v", err).WithHint("the coordinator has moved: try again")
 	case errors.Is(err, group.ErrLoading), errors.Is(err, group.ErrNotAvailable):

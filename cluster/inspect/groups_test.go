@@ -174,6 +174,7 @@ func TestGroupRefusal(t *testing.T) {
 	}{
 		{group.ErrGroupNotFound, adminapi.CodeNotFound},
 		{group.ErrNotEmpty, adminapi.CodeConflict},
+		{&fsm.Refusal{Code: fsm.CodePendingOffsets}, adminapi.CodeConflict},
 		{group.ErrUnknownMember, adminapi.CodeConflict},
 		{group.ErrNotCoordinator, adminapi.CodeConflict},
 		{group.ErrLoading, adminapi.CodeUnavailable},

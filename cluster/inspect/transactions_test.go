@@ -106,7 +106,7 @@ func TestRecoverRange_ListsTheTransactionsThatItAborts(t *testing.T) {
 		t.Fatal(err)
 	}
 	warned := slices.ContainsFunc(plan.Warnings, func(r adminapi.Reason) bool {
-		return strings.Contains(r.Message, "stays committed")
+		return strings.Contains(r.Message, "counts as aborted here")
 	})
 	if !slices.Equal(plan.Transactions, []string{"open"}) || !warned {
 		t.Errorf("the plan is %+v", plan)

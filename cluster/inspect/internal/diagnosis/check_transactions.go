@@ -60,7 +60,7 @@ func transactionProblem(t *adminapi.TransactionDetail) adminapi.Problem {
 	if len(t.RangeList) == 0 {
 		readers = "new members of group " + plain.Text(t.Offsets[0].Group)
 	}
-	ends := "its timeout has passed, so check the coordinator and the clocks"
+	ends := "its timeout has passed, but starts again when the node of its coordinator restarts"
 	if age < timeout {
 		ends = "otherwise it times out in " + phrase.Roughly(timeout-age)
 	}
