@@ -390,6 +390,9 @@ var differences = []struct{ cells, failure, why string }{
 	{`.*/kafka-python/txn failover`, `(?s)the end of the operation: timed out.*ECONNREFUSED`,
 		"kafka-python 3.0 drops a request if it cannot connect to the transaction coordinator, so its commit never " +
 			"returns. It does the same on Apache Kafka"},
+	{`kfake/(aiokafka|kafkajs)/txn fencing`, `Unknown error code 90|Unexpected error during batch delivery`,
+		"The commit fails, but with a code that the client does not know. vtop returns INVALID_PRODUCER_EPOCH in the " +
+			"versions before PRODUCER_FENCED"},
 	{`kfake/kcat/(gzip|snappy|lz4)`, `is stored with codec 0`,
 		"librdkafka up to 2.0 silently disables all codecs except zstd unless the server supports Produce " +
 			"version 0. vtop advertises version 0"},
