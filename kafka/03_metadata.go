@@ -22,6 +22,8 @@ import (
 //
 //   - The brokers are the live nodes. The leader of a range is its lease holder if that is alive, even during
 //     promotion. The in-sync replicas are the live voters, because only the leader has more exact information.
+//   - A connection over which librdkafka has used a transactional id also gets the nodes that are down. librdkafka waits
+//     without end for a group's coordinator that has left the list (its issue 5511), but replaces one that is down.
 //   - A range without a live leader gets LEADER_NOT_AVAILABLE and its last epoch, which never decreases.
 //   - A topic that is requested by name and does not exist is created, if both the client (v4) and Config allow it.
 //   - A request waits up to Config.LeaderWait if a holder died in the last few seconds (see also pingTable). A request
@@ -59,6 +61,7 @@ func runMetadata(c *call, kreq kmsg.Request) (kmsg.Response, error) {
 // metadata builds the response from the present state.
 func (c *call) metadata(req *kmsg.MetadataRequest, all bool) *metadataResponse {
 	v := c.frame.conn.view()
+	v.listsDown = c.frame.conn.traffic.IsTransactionalRdkafka()
 	resp, key := newMetadataResponse(req, v), v.key()
 	resp.operations = c.frame.operations(req.IncludeClusterAuthorizedOperations, acl.Cluster, acl.ClusterName)
 	add := func(t *fsm.Topic) {

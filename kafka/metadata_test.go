@@ -116,6 +116,25 @@ func TestMetadata_AutoCreateRefused(t *testing.T) {
 	}
 }
 
+// The names and versions are those that the clients send.
+func TestMetadata_KeepsDeadNodesForTransactionsOfLibrdkafka(t *testing.T) {
+	c := newFakeCluster(t, 3, nil)
+	c.set(func(c *fakeCluster) { c.down["n1"] = true })
+	for _, row := range []struct {
+		software, version string
+		want              int
+	}{{"librdkafka", "2.12.2", 3}, {"confluent-kafka-python", "2.16.1-rdkafka-2.16.1", 3}, {"kgo", "1.22.3", 2}} {
+		conn := dial(t, c.nodes[1])
+		brokers := func() int { return len(conn.ask(t, metadataRequest(9, false)).(*kmsg.MetadataResponse).Brokers) }
+		conn.ask(t, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: row.software, ClientSoftwareVersion: row.version})
+		before := brokers()
+		conn.ask(t, &kmsg.EndTxnRequest{Version: 3, TransactionalID: "x"})
+		if after := brokers(); before != 2 || after != row.want {
+			t.Errorf("%s: %d brokers, and %d with a transactional id, want 2 and %d", row.software, before, after, row.want)
+		}
+	}
+}
+
 // Shortly after a leader dies, Metadata waits and returns the new leader in its first response.
 func TestMetadata_DeadLeaderThatIsReplaced(t *testing.T) {
 	c := newFakeCluster(t, 3, patientServer)

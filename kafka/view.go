@@ -19,7 +19,9 @@ type view struct {
 	node  Node
 	// listener is the position of the listener whose addresses the client needs.
 	listener int
-	judged   map[vtop.NodeName]judgement
+	// listsDown adds the nodes that are down to the list of brokers.
+	listsDown bool
+	judged    map[vtop.NodeName]judgement
 }
 
 func viewOf(n Node) *view { return &view{state: n.State(), node: n} }
@@ -70,11 +72,11 @@ type broker struct {
 // alive says whether clients may be sent to a node.
 func (v *view) alive(n *fsm.Node) bool { return v.judge(n.Name).alive }
 
-// brokers lists the live nodes, sorted by name.
+// brokers lists the live nodes, or with listsDown all that have not been removed, sorted by name.
 func (v *view) brokers() []broker {
 	var out []broker
 	for n := range v.state.Nodes() {
-		if b, ok := v.asBroker(n); ok && v.alive(n) {
+		if b, ok := v.asBroker(n); ok && (v.alive(n) || v.listsDown && n.State != fsm.NodeGone) {
 			out = append(out, b)
 		}
 	}

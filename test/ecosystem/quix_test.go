@@ -29,9 +29,6 @@ var quixExactlyOnce = program{
 	settings: []setting{
 		{"processing_guarantee=exactly-once", exactlyOnceMode}, quixFromStart,
 		{"commit_interval=1", "The test is shorter. The default is 5 s."},
-		{"producer.connections.max.idle.ms=5000", "**Required.** Otherwise librdkafka 2.12 hangs when the node of the " +
-			"group's coordinator fails ([its issue 5511](https://github.com/confluentinc/librdkafka/issues/5511)). " +
-			"Closing an idle connection wakes it."},
 	},
 }
 
