@@ -37,8 +37,8 @@ func segmentFile(t *testing.T, base vtop.Offset, words string) string {
 func TestSegmentExport_SaysWhichRecordsAreNotCommitted(t *testing.T) {
 	first := segmentFile(t, 0, "a1 b1 plain a- a2 b+ b2")
 	for want, args := range map[string][]string{
-		"a1aborted b1 plain a2unknown b2unknown ": {first},
-		"a1aborted b1 plain a2 b2aborted ":        {first, segmentFile(t, 7, "a+ b-")},
+		"a1aborted b1 plain a2unknown b2unknown ":    {first},
+		"a1aborted b1 plain a2 b2aborted ":           {first, segmentFile(t, 7, "a+ b-")},
 		"a1aborted b1 plain a2unknown b2unknown a3 ": {first, segmentFile(t, 8, "a3 a+ b+")}, // offset 7 is missing
 		"b1 plain ": {"--committed", first},
 	} {

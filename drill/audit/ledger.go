@@ -85,17 +85,17 @@ type Ledger struct {
 	cfg    LedgerConfig
 	// cancel stops the writer, and abandon also ends the transaction that it is waiting for.
 	cancel, abandon context.CancelFunc
-	wg sync.WaitGroup
+	wg              sync.WaitGroup
 
 	// turn is full while a record is given to the client, and from Pause to Resume. A channel serves its waiters in
 	// order, so a busy writer cannot starve Pause.
 	turn chan struct{}
 
-	mu      sync.Mutex
-	sent    int64
-	acks    []Ack
-	given   []Attempt
-	skipped int
+	mu           sync.Mutex
+	sent         int64
+	acks         []Ack
+	given        []Attempt
+	skipped      int
 	transactions []Transaction
 }
 
