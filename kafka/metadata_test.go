@@ -126,7 +126,8 @@ func TestMetadata_KeepsDeadNodesForTransactionsOfLibrdkafka(t *testing.T) {
 	}{{"librdkafka", "2.12.2", 3}, {"confluent-kafka-python", "2.16.1-rdkafka-2.16.1", 3}, {"kgo", "1.22.3", 2}} {
 		conn := dial(t, c.nodes[1])
 		brokers := func() int { return len(conn.ask(t, metadataRequest(9, false)).(*kmsg.MetadataResponse).Brokers) }
-		conn.ask(t, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: row.software, ClientSoftwareVersion: row.version})
+		conn.ask(t, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: row.software,
+			ClientSoftwareVersion: row.version})
 		before := brokers()
 		conn.ask(t, &kmsg.EndTxnRequest{Version: 3, TransactionalID: "x"})
 		if after := brokers(); before != 2 || after != row.want {

@@ -30,7 +30,7 @@ func transactionFeatures() []feature {
 		{"txn fencing", "a second producer starts with the id of an open transaction; the first one cannot commit, and " +
 			"the reader gets only the records of the second", fencing, false},
 		{"txn offsets", "a member of a group copies records and sends its offsets in a transaction; they are unstable " +
-			"until its end, are dropped by an abort, and tell the next member where to resume", copyExactlyOnce, false},
+			"until its end, are dropped by an abort, and let the next member resume", copyExactlyOnce, false},
 		{"txn failover", "the coordinator of an open transaction is killed (kill -9), and the producer commits",
 			transactionFailover, false},
 		{"read_committed", "reads committed records in order, skips aborted ones, and waits for an open transaction",

@@ -47,7 +47,7 @@ func (p *Planner) carryOutPlan(ctx context.Context, req adminapi.RecoverRequest,
 	if ids, _ := p.State.TransactionCount(); ids > 0 && len(plan.Lost) > 0 {
 		plan.Warnings = append(plan.Warnings, adminapi.Reason{Subject: plan.Range,
 			Message: "a committed transaction whose marker is lost counts as aborted here, and as committed in other ranges",
-			Hint:    "restart the transactional producers of this range, and compare it with the other ranges that they write to"})
+			Hint:    "restart the transactional producers of this range, and compare it with their other ranges"})
 	}
 	if _, err := p.trial(req.DryRun).propose(ctx, &cmd); err != nil {
 		return nil, lookup.Refusal(err)
