@@ -14,11 +14,13 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/traffic"
 )
 
 // metadataOn builds a response without a connection, and without waiting.
 func metadataOn(n *fakeNode, req *kmsg.MetadataRequest) *metadataResponse {
-	f := &frame{conn: &conn{server: n.server, port: n.server.firstPort()}, api: n.server.api(kmsg.Metadata)}
+	c := &conn{server: n.server, port: n.server.firstPort(), traffic: &traffic.Conn{}}
+	f := &frame{conn: c, api: n.server.api(kmsg.Metadata)}
 	return (&call{server: n.server, node: n, frame: f}).metadata(req, req.Topics == nil)
 }
 
