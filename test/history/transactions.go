@@ -291,12 +291,12 @@ func (r *Reader) Read(from, to int64, records []Record) {
 		r.passed = append(r.passed, [2]int64{from, to})
 	}
 	for _, rec := range records {
-		switch w := r.h.locateLocked(r.rangeIndex, rec); {
-		case w == nil:
-		case w.of.outcome == open:
+		w := r.h.locateLocked(r.rangeIndex, rec)
+		if w == nil {
+			continue
+		}
+		if r.got[w] = true; w.of.outcome == open {
 			r.h.reportLocked(OpenRead, "%s got %s at %s, whose producer has not asked to commit", r.name, w.value, w.place)
-		default:
-			r.got[w] = true
 		}
 	}
 }
