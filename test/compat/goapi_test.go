@@ -65,11 +65,12 @@ func (b *build) goAPI(t *testing.T) string {
 	return b.api
 }
 
-// checkProgram compiles testdata/program with the release and with this tree, and runs both against a node of this
-// tree. They must print the same.
+// checkProgram runs testdata/program with the release's library and node. It must print the same with the library and
+// node of this tree. So must the release's library with this node, except where it decodes the node's files: the node
+// is at a feature level whose manifests no release can read.
 func checkProgram(t *testing.T, old, current *build) {
-	node := current.running(t)
-	run := func(b *build, topic string) string {
+	run := func(b, server *build, topic string) string {
+		node := server.running(t)
 		// The overlay puts the program into the module without a write to the release's source.
 		overlay, err := json.Marshal(map[string]map[string]string{"Replace": {
 			filepath.Join(b.source, "program", "main.go"): filepath.Join(root(t), "test/compat/testdata/program/main.go"),
@@ -82,8 +83,12 @@ func checkProgram(t *testing.T, old, current *build) {
 		}
 		return mustRun(t, b.source, nil, "go", "run", "-overlay", file, "./program", node.Admin, node.Kafka, topic, node.Dir)
 	}
-	want, got := run(old, "for-the-release"), run(current, "for-this-tree")
+	want, got := run(old, old, "for-the-release"), run(current, current, "for-this-tree")
 	if t.Log(want); got != want {
 		t.Errorf("compiled with this tree, the program prints:\n%s", got)
+	}
+	want = strings.Replace(want, "segment: true", "segment: false", 1)
+	if got := run(old, current, "for-the-release"); got != want {
+		t.Errorf("compiled with the release, the program prints for a node of this tree:\n%s", got)
 	}
 }
