@@ -52,10 +52,13 @@ func (o *owners) lost(ctx context.Context, cl *kgo.Client, ranges map[string][]i
 	o.revoked(ctx, cl, ranges)
 }
 
+// OnGroupManageError implements kgo.HookGroupManageError. It logs why a member has lost its ranges.
+func (o *owners) OnGroupManageError(err error) { o.x.t.Logf("a member's session has ended: %v", err) }
+
 func (o *owners) join(protocol kgo.Opt) *kgo.Client {
 	cl, err := o.x.open(protocol, kgo.ConsumerGroup(o.x.topic), kgo.ConsumeTopics(o.x.topic),
 		kgo.HeartbeatInterval(200*time.Millisecond), kgo.OnPartitionsAssigned(o.assigned),
-		kgo.OnPartitionsRevoked(o.revoked), kgo.OnPartitionsLost(o.lost))
+		kgo.OnPartitionsRevoked(o.revoked), kgo.OnPartitionsLost(o.lost), kgo.WithHooks(o))
 	o.x.must(err)
 	o.x.t.Cleanup(cl.Close)
 	return cl
