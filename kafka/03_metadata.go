@@ -22,8 +22,8 @@ import (
 //
 //   - The brokers are the live nodes. The leader of a range is its lease holder if that is alive, even during
 //     promotion. The in-sync replicas are the live voters, because only the leader has more exact information.
-//   - A connection over which librdkafka has used a transactional id also gets the nodes that are down. It waits
-//     without end for a group's coordinator that has left the list (its issue 5511), but replaces one that is down.
+//   - A connection over which librdkafka has used a transactional id also gets the nodes that are down. librdkafka
+//     hangs if a group's coordinator leaves the list (its issue 5511), but looks for a new one if it is only down.
 //   - A range without a live leader gets LEADER_NOT_AVAILABLE and its last epoch, which never decreases.
 //   - A topic that is requested by name and does not exist is created, if both the client (v4) and Config allow it.
 //   - A request waits up to Config.LeaderWait if a holder died in the last few seconds (see also pingTable). A request

@@ -13,6 +13,7 @@
 //
 //	promoter    turns granted leases into started epochs, with one call per node for many ranges
 //	leadership  one epoch of one range: admits batches, advances the high watermark, answers producers
+//	adder       adds ranges to transactions, with one command for many Produce requests
 //	runMarkers  writes the markers of transactions, once the metadata has decided them
 //	sender      the leader's side of replication: one peer per following node, one flow per replica
 //	Receiver    the follower's side: one session per leading node, one link per replica
