@@ -240,3 +240,27 @@ func BenchmarkCostIdle(b *testing.B) {
 	}
 	fmt.Println()
 }
+
+// BenchmarkCostConsume alternates consumers between this build and VTOP_BASELINE, with two clusters of each.
+func BenchmarkCostConsume(b *testing.B) {
+	builds := slices.Concat(startThisBuild(b), startBaseline(b), startBaseline(b), startThisBuild(b))
+	for _, c := range builds {
+		makeTopic(b, c.Bootstrap(), "read", ranges)
+		produce(b, c.Bootstrap(), "read", 1<<10, 300<<20)
+	}
+	unix.Sync()
+	rates := map[string][]float64{}
+	for round := range 9 {
+		for _, i := range rand.Perm(len(builds)) {
+			if mb := consume(b, builds[i].Bootstrap(), "read").mb; round > 0 { // the first round warms up
+				rates[builds[i].name] = append(rates[builds[i].name], mb)
+			}
+		}
+	}
+	for _, c := range builds[:len(builds)/2] {
+		of := rates[c.name]
+		slices.Sort(of)
+		fmt.Printf("\nconsume, 1 KiB, %-8s median %.0f of %4.0f MB/s", c.name, of[len(of)/2], of)
+	}
+	fmt.Println()
+}
