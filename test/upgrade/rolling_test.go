@@ -15,6 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/internal/feature"
+	"github.com/vtop-log/vtop/storage/manifest"
+	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/release"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -198,6 +200,9 @@ func TestRollingUpgrade_WithAWayBack(t *testing.T) {
 			o.restart(n2, "")
 			o.restart(n3, "")
 			waitForStatus(o.c, n2, "ready to finalize")
+			if !feature.Enabled(feature.ManifestIndex, r.Level) {
+				wantNoIndex(o.c)
+			}
 			ctl(t, n2, "upgrade finalize --dry-run", 0, "nothing was changed")
 
 			n2.Kill() // its registration still has the new level, but it may come back with the old build
@@ -227,6 +232,29 @@ func TestRollingUpgrade_WithAWayBack(t *testing.T) {
 			wantNoWayBack(t, o, n3)
 			o.verify()
 		})
+	}
+}
+
+// wantNoIndex seals a segment, and checks that no manifest has the index that the release cannot read.
+func wantNoIndex(c *harness.Cluster) {
+	c.T.Helper()
+	c.Eventually(patience, "a seal", func() error { return succeeds(c.Nodes[0].Ctl("seal", "orders/0")) })
+	var names []string
+	for _, n := range c.Nodes {
+		found, _ := filepath.Glob(filepath.Join(n.Dir, "store/ranges/*/*"+manifest.ManifestSuffix))
+		names = append(names, found...)
+	}
+	if len(names) == 0 {
+		c.T.Error("no node has a manifest")
+	}
+	for _, name := range names {
+		m, err := manifest.ReadFile(vfs.OS(), name)
+		if err == nil && m.Index != nil {
+			err = errors.New("it has an index")
+		}
+		if err != nil && !errors.Is(err, os.ErrNotExist) { // compaction deletes manifests
+			c.T.Fatalf("%s, before the upgrade is finalized: %v", name, err)
+		}
 	}
 }
 
