@@ -72,7 +72,7 @@ func startRealNodeIn(t *testing.T, dir string) *realNode {
 	}
 	ready("leases and slots", func() bool {
 		state := node.State()
-		return len(slices.Collect(state.CoordinatorsOf("n1"))) == fsm.GroupSlots &&
+		return node.TimeLeft() > 0 && len(slices.Collect(state.CoordinatorsOf("n1"))) == fsm.GroupSlots &&
 			!slices.ContainsFunc(slices.Collect(state.Ranges()), func(r *fsm.Range) bool { return !r.Started })
 	})
 	return &realNode{node, at.Kafka, stop}

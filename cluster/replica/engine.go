@@ -231,6 +231,9 @@ func (e *Engine) updateRole(st *fsm.State, r vtop.Range) {
 	}
 }
 
+// fencedPause is the time between a leader's attempts to write the markers that it inherits.
+const fencedPause = 50 * time.Millisecond
+
 // ensureLeading begins or continues to lead an epoch that the metadata has started.
 func (e *Engine) ensureLeading(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.Replica) {
 	if ld := s.leading.Load(); ld != nil {
@@ -257,6 +260,12 @@ func (e *Engine) ensureLeading(s *slot, st *fsm.State, rg *fsm.Range, mine fsm.R
 		if err = ld.markInherited(); err != nil {
 			ld.end(err)
 		}
+	}
+	if fenced := (*vtop.FencedError)(nil); errors.As(err, &fenced) {
+		// The lease has moved, or waits for the answer to a heartbeat. Another epoch would not help.
+		s.become(RoleIdle, err.Error())
+		time.AfterFunc(fencedPause, func() { e.dirty.add(s.r) })
+		return
 	}
 	if err != nil {
 		e.log.Error("cannot lead", "range", st.RangeName(s.r), "epoch", rg.Lease.Epoch, "error", err)

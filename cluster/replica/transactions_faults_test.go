@@ -433,3 +433,28 @@ func TestTransactions_MarkerInAHole(t *testing.T) {
 	c.lead("a", r)
 	c.wantCommitted(a.fetchLeader, 7, "=plain")
 }
+
+// A process has no deadline until its first heartbeat is answered, so it cannot write the markers that it inherits.
+// Giving up the lease for that would use up an epoch every few milliseconds.
+func TestTransactions_NewLeaderWaitsForItsDeadline(t *testing.T) {
+	c, r, a, b := txnCluster(t)
+	x := c.txnClient("x", false)
+	x.write(a, "x=1")
+	c.await("b to have the record", func() bool { return b.store.Get(r).Durable() == 1 })
+	c.kill("a")
+	x.commit()
+	b.machine.Leases().Expire()
+	epoch := c.grant("b", r)
+	c.await("b to try to lead", func() bool {
+		d, _ := b.engine.Describe(r)
+		return strings.Contains(d.Why, "deadline passed") || c.rangeOf(r).Lease.Holder != "b"
+	})
+	b.machine.Leases().SetDeadline(1000 * patience)
+	if lease := c.rangeOf(r).Lease; lease.Holder != "b" || lease.Epoch != epoch {
+		t.Fatalf("the lease is %+v, want epoch %d of b", lease, epoch)
+	}
+	if err := b.engine.WaitLeading(waiting(t), r); err != nil {
+		t.Fatal(err)
+	}
+	c.wantCommitted(b.fetchLeader, 2, "x=1")
+}
