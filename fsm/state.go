@@ -23,6 +23,7 @@ type State struct {
 	topicTables
 	rangeTables
 	segments tree[*Segment]
+	tiered   tree[*TieredSegment]
 	repairTables
 	groups       groupTables
 	groupConfigs treeMap[string, map[string]string]
@@ -48,7 +49,7 @@ type domain struct {
 
 var domains = []domain{
 	clusterDomain, nodeDomain, topicDomain, rangeDomain, catalogueDomain, repairDomain, groupDomain, groupConfigDomain,
-	quotaDomain, accessDomain, transactionDomain,
+	quotaDomain, accessDomain, transactionDomain, tierDomain,
 }
 
 // NewState returns an empty state.

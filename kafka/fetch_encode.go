@@ -24,14 +24,24 @@ type fetchEncoder struct {
 	encoder
 	// committed is set for read_committed. The client then expects an empty list of aborted transactions, not null.
 	committed bool
+	// wide says that the next partition probably has 2 MiB of records or more.
+	wide bool
 
 	head    int // where the open partition begins
 	aborted int // where its list of aborted transactions begins
 	records int // where its records begin
 }
 
-// lengthGuess is the number of bytes reserved for a compact records length. It is exact for 16 KiB to 2 MiB.
-const lengthGuess = 3
+// wideRecords is the size from which a compact length has four bytes. From 16 KiB up to there, it has three.
+const wideRecords = 2 << 20
+
+// lengthGuess returns the number of bytes reserved for a compact records length.
+func (e *fetchEncoder) lengthGuess() int {
+	if e.wide {
+		return 4
+	}
+	return 3
+}
 
 func (e *fetchEncoder) begin(corr int32, code int16, topics int) {
 	e.flexible = e.version >= 12
@@ -78,7 +88,7 @@ func (e *fetchEncoder) open(index int32) {
 		e.int32(-1) // preferred replica
 	}
 	if e.flexible {
-		e.b = append(e.b, make([]byte, lengthGuess)...)
+		e.b = append(e.b, make([]byte, e.lengthGuess())...)
 	} else {
 		e.int32(0)
 	}
@@ -89,7 +99,7 @@ func (e *fetchEncoder) open(index int32) {
 func (e *fetchEncoder) refer(broker int32) {
 	length := 4
 	if e.flexible {
-		length = lengthGuess
+		length = e.lengthGuess()
 	}
 	binary.BigEndian.PutUint32(e.b[e.records-length-4:], uint32(broker))
 }
@@ -162,6 +172,7 @@ func (e *fetchEncoder) close(code int16, high, start vtop.Offset, tail fetchTail
 func (e *fetchEncoder) compactLength(n int) {
 	var width [binary.MaxVarintLen32]byte
 	w := binary.PutUvarint(width[:], uint64(n)+1)
+	lengthGuess := e.lengthGuess()
 	at := e.records - lengthGuess
 	switch {
 	case w < lengthGuess:

@@ -52,10 +52,13 @@ func Keys() []Key { return keys }
 // Listed returns the keys to show for a topic: those of Keys, and vtop's own if the topic has set them. So tools that
 // copy all settings of a topic to Kafka keep working.
 func Listed(config map[string]string) []Key {
-	if _, set := config[ValidateRecords]; set {
-		return append(slices.Clip(keys), validateRecords)
+	listed := slices.Clip(keys)
+	for _, own := range ownKeys {
+		if _, set := config[own.Name]; set {
+			listed = append(listed, own.Key)
+		}
 	}
-	return keys
+	return listed
 }
 
 // Lookup finds a key by its name.
@@ -64,8 +67,10 @@ func Lookup(name string) (Key, bool) {
 	if i < len(keys) && keys[i].Name == name {
 		return keys[i], true
 	}
-	if name == ValidateRecords {
-		return validateRecords, true
+	for i := range ownKeys {
+		if ownKeys[i].Name == name {
+			return ownKeys[i].Key, true
+		}
 	}
 	return Key{}, false
 }
@@ -171,9 +176,11 @@ func Validate(config map[string]string, replicas int) error {
 
 // ValidateAt is Validate for a configuration that a cluster at the given feature level is about to store.
 func ValidateAt(level uint32, config map[string]string, replicas int) error {
-	if _, set := config[ValidateRecords]; set {
-		if err := feature.Require(feature.ValidationSetting, level, ValidateRecords); err != nil {
-			return fmt.Errorf("%w: %w", ErrInvalid, err)
+	for _, own := range ownKeys {
+		if _, set := config[own.Name]; set {
+			if err := feature.Require(own.needs, level, own.Name); err != nil {
+				return fmt.Errorf("%w: %w", ErrInvalid, err)
+			}
 		}
 	}
 	return Validate(config, replicas)
@@ -198,7 +205,10 @@ func Names() []string {
 	for i, k := range keys {
 		out[i] = k.Name
 	}
-	return append(out, ValidateRecords)
+	for _, own := range ownKeys {
+		out = append(out, own.Name)
+	}
+	return out
 }
 
 // Config is the parsed configuration of a topic. A limit of -1 means none.

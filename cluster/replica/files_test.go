@@ -100,7 +100,7 @@ func TestFiles_UnreadableReplicaIDIsALoss(t *testing.T) {
 			c := newCluster(t, 3, 1, withCrashFS())
 			r := c.r(0)
 			c.refuse(func(cmd fsm.Command) error {
-				if _, is := cmd.(*fsm.ReportFloors); is {
+				if _, is := fsm.FloorsOf(cmd); is {
 					return vtop.ErrNotReady
 				}
 				return nil

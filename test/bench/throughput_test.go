@@ -115,6 +115,11 @@ func aim(applies bool, text string) string {
 // makeTopic creates a topic and writes a record to each range, so that all leaders are ready for the measurement.
 func makeTopic(b testing.TB, seeds []string, topic string, ranges int32) {
 	b.Helper()
+	makeTopicWith(b, seeds, topic, ranges, nil)
+}
+
+func makeTopicWith(b testing.TB, seeds []string, topic string, ranges int32, settings map[string]*string) {
+	b.Helper()
 	client, err := kgo.NewClient(append(harness.ClientOptions(seeds), kgo.DefaultProduceTopic(topic),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1))...)
 	if err != nil {
@@ -124,7 +129,7 @@ func makeTopic(b testing.TB, seeds []string, topic string, ranges int32) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	harness.Eventually(b, 20*time.Second, "topic "+topic, func() error {
-		_, err := kadm.NewClient(client).CreateTopic(ctx, ranges, 3, nil, topic)
+		_, err := kadm.NewClient(client).CreateTopic(ctx, ranges, 3, settings, topic)
 		return err
 	})
 	for i := range ranges {
@@ -301,6 +306,11 @@ func rss(out io.Writer, c *harness.Cluster, when string) {
 
 // profile takes a CPU profile of every node under load, if VTOP_PROFILE names a directory.
 func profile(b *testing.B, c *harness.Cluster, name string) (wait func()) {
+	return record(b, c, "profile", name, ".prof")
+}
+
+// record saves three seconds of a page of /debug/pprof from every node, if VTOP_PROFILE names a directory.
+func record(b *testing.B, c *harness.Cluster, page, name, suffix string) (wait func()) {
 	dir := os.Getenv("VTOP_PROFILE")
 	if dir == "" {
 		return func() {}
@@ -311,13 +321,13 @@ func profile(b *testing.B, c *harness.Cluster, name string) (wait func()) {
 	var all sync.WaitGroup
 	for _, n := range c.Nodes {
 		all.Go(func() {
-			resp, err := http.Get(fmt.Sprintf("http://%s/debug/pprof/profile?seconds=3", n.Admin))
+			resp, err := http.Get(fmt.Sprintf("http://%s/debug/pprof/%s?seconds=3", n.Admin, page))
 			if err != nil {
 				b.Error(err)
 				return
 			}
 			defer resp.Body.Close()
-			f, err := os.Create(filepath.Join(dir, name+"-"+n.Name+".prof"))
+			f, err := os.Create(filepath.Join(dir, name+"-"+n.Name+suffix))
 			if err != nil {
 				b.Error(err)
 				return

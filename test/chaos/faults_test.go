@@ -382,8 +382,7 @@ func recreateTopic(b *injection) error {
 		}
 	}()
 	b.inject("topic %s deleted and recreated", phoenix)
-	_, err = b.w.adm.DeleteTopics(ctx, phoenix)
-	err = errors.Join(err, b.createTopic(ctx, phoenix))
+	err = errors.Join(b.deleteTopic(ctx, phoenix), b.createTopic(ctx, phoenix))
 	close(stop)
 	if err = errors.Join(err, <-ended); err != nil {
 		return err
@@ -412,9 +411,13 @@ func (b *injection) createTopic(ctx context.Context, name string) error {
 	return nil
 }
 
+// deleteTopic repeats a request that has timed out, because the topic waits for its last backup.
 func (b *injection) deleteTopic(ctx context.Context, name string) error {
 	return harness.Within(waitLimit, func() error {
-		_, err := b.w.adm.DeleteTopics(ctx, name)
+		_, err := b.w.adm.DeleteTopic(ctx, name)
+		if errors.Is(err, kerr.UnknownTopicOrPartition) {
+			return nil
+		}
 		return err
 	})
 }
