@@ -4,12 +4,12 @@ GO          ?= go
 PREFIX      ?= /usr/local
 FUZZTIME    ?= 60s
 STATICCHECK := $(GO) tool -modfile=tools/go.mod staticcheck
-# SHORT=1 selects the short form of race, cluster-test, repair-test and backup-test.
+# SHORT=1 selects the short form of race, cluster-test and repair-test.
 SHORTEN      = $(if $(SHORT),GOFLAGS="$$($(GO) env GOFLAGS) -short")
 
 .PHONY: kafka-diff kafka-diff-short kafka-diff-mutants
 .PHONY: help docs install static package package-test quick ecosystem ecosystem-short upgrade-test
-.PHONY: build test race check fmt vet lint generated tidy sim metasim sim-transactions sim-mutants fuzz cluster-test repair-test chaos chaos-mixed chaos-long clients bench bench-peers clean
+.PHONY: build test race check fmt vet lint generated tidy sim metasim sim-transactions sim-mutants fuzz cluster-test repair-test chaos chaos-mixed chaos-long clients bench clean
 
 # Without cgo, as in the packages: see cmd/vtopd/timerslack_linux.go.
 build: ## build bin/vtopd and bin/vtopctl
@@ -90,11 +90,6 @@ sim: ## simulate clusters in virtual time: RUNS=1000, starting at SEED=1 (docs/i
 sim-transactions: ## the same with transactions: RUNS=300, starting at SEED=1
 	@$(MAKE) --no-print-directory sim SIM_TEST=TestTransactionRuns RUNS=$(or $(RUNS),300)
 
-.PHONY: sim-backups
-sim-backups: ## the same with transactions and backups: RUNS=300, starting at SEED=1
-	@$(MAKE) --no-print-directory sim SIM_TEST=TestBackupRuns RUNS=$(or $(RUNS),300)
-	$(if $(SEED),,VTOP_SIM_STEPS=all $(GO) test -count=1 -timeout 60m -run '^TestStoreSteps' ./test/sim)
-
 metasim: ## simulate the Raft group on disks that lose data: RUNS=250, starting at SEED=1
 	VTOP_METASIM_SEED=$(or $(SEED),1) VTOP_METASIM_RUNS=$(or $(RUNS),250) GOMAXPROCS=1 \
 	$(GO) test -count=1 -timeout 60m -v -run '^TestRuns$$' ./test/metasim
@@ -106,15 +101,11 @@ fuzz: ## fuzz every decoder for FUZZTIME=60s
 	./tools/fuzz.sh $(FUZZTIME)
 
 cluster-test: build ## test real processes, clients and disks; skipped tests print the reason
-	$(SHORTEN) ./tools/cluster-test.sh ./test/bench ./test/cluster ./test/console
+	$(SHORTEN) ./tools/cluster-test.sh ./test/bench ./test/cluster
 	GOFLAGS="$$($(GO) env GOFLAGS) -run=^TestSame_|^TestGroups_CoordinatorKilled" ./tools/cluster-test.sh ./test/clients
 
 repair-test: build ## test seal, repair, drain and healing with real processes
 	$(SHORTEN) ./tools/cluster-test.sh ./test/repair
-
-.PHONY: backup-test
-backup-test: build ## test backups and restores with real processes, and with SeaweedFS if weed is in PATH
-	$(SHORTEN) ./tools/cluster-test.sh ./test/backup
 
 upgrade-test: build ## test stored data, upgrades and interfaces against every release (needs the Git history)
 	./tools/cluster-test.sh ./test/upgrade ./test/compat
@@ -152,16 +143,7 @@ ecosystem-short: build ## test only Kafka Streams and Connect (needs Java and Ma
 	GOFLAGS="$$($(GO) env GOFLAGS) -short" ./tools/cluster-test.sh ./test/ecosystem
 
 bench: build ## measure the figures of docs/performance.md on this machine
-	$(GO) test -tags cluster -count=1 -run '^$$' -timeout 2h -bench . -benchtime 1x -skip Peers -p 1 ./test/bench/... ./test/console ./test/backup
-
-bench-peers: build ## compare with Apache Kafka, NATS, bare references and the last release: ROWS=a,b PEERS=a,b TURNS=5 SHORT=1
-	VTOP_BIN=$(CURDIR)/bin VTOP_ROWS=$(ROWS) VTOP_PEERS=$(PEERS) VTOP_TURNS=$(TURNS) $(SHORTEN) \
-	$(GO) test -tags cluster -count=1 -run '^$$' -timeout 3h -bench Peers -benchtime 1x ./test/bench
-	$(if $(ROWS),,$(GO) test -count=1 -run '^$$' -bench FloorTraffic -benchtime 1x -v ./test/metascale)
-
-.PHONY: bench-metadata
-bench-metadata: ## measure Raft's traffic for floors, and the metadata of 100 simulated nodes and 200,000 ranges
-	$(GO) test -count=1 -run '^$$' -bench . -benchtime 1x -v ./test/metascale
+	$(GO) test -tags cluster -count=1 -run '^$$' -timeout 2h -bench . -benchtime 1x ./test/bench/...
 
 clean: ## delete bin
 	rm -rf bin

@@ -86,7 +86,7 @@ func TestDocs_FaultsAreNamedByTestsThatExist(t *testing.T) {
 		t.Fatal(err)
 	}
 	exists := testsByName(t)
-	row := regexp.MustCompile(`^\| ([A-HJLMOSX]\d+) \|`)
+	row := regexp.MustCompile(`^\| ([A-HJLMSX]\d+) \|`)
 	named := regexp.MustCompile("`(?:([a-z/]+): )?((?:Test|Fuzz|Benchmark)\\w+)(?:/([a-z-]+))?`")
 	chaos := chaosFaults(t)
 	faults := map[string]bool{}
@@ -125,8 +125,8 @@ func TestDocs_FaultsAreNamedByTestsThatExist(t *testing.T) {
 			}
 		}
 	}
-	reference := regexp.MustCompile(`\b([A-HJLMOSX]\d{1,2})\b`)
-	for _, line := range grep(t, "-E", `(//|"|#).*\b[A-HJLMOSX][0-9]{1,2}\b[,:)]`, "--", "*.go", "*.sh") {
+	reference := regexp.MustCompile(`\b([A-HJLMSX]\d{1,2})\b`)
+	for _, line := range grep(t, "-E", `(//|"|#).*\b[A-HJLMSX][0-9]{1,2}\b[,:)]`, "--", "*.go", "*.sh") {
 		if strings.Contains(line, ".pb.go:") || strings.Contains(line, "docs_test.go") {
 			continue
 		}

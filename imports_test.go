@@ -14,8 +14,7 @@ const module = "github.com/vtop-log/vtop"
 const featureTable = "internal/feature"
 
 // everywhere lists the packages that all others may import.
-var everywhere = []string{featureTable, "internal/diskreserve", "internal/input", "internal/parallel", "internal/plain",
-	"internal/origin"}
+var everywhere = []string{featureTable, "internal/diskreserve", "internal/input", "internal/parallel", "internal/plain"}
 
 // layers lists for each package all packages of this module that it may import. A prefix ending in "/..." includes the
 // packages below it. All other imports are forbidden: packages import only lower layers, never siblings, and nothing
@@ -33,13 +32,8 @@ var layers = []struct {
 	{"internal/input", nil, "all that reads what people type or save uses one set of parsers"},
 	{"internal/doctest", nil, "tests of any package compare the docs with its tables"},
 	{"internal/parallel", nil, "all loops with a limited number of goroutines use one function"},
-	{"internal/origin", nil, "the admin port and the console refuse foreign web pages by one rule"},
 	{"internal/plain", nil, "all that prints a client's text uses one filter"},
 	{"internal/traffic", []string{""}, "the Kafka API counts what clients do, and the admin API reads it"},
-	{"internal/objstore/...", []string{"wait", "storage/vfs", "internal/objstore/..."},
-		"a store knows nothing of what is kept in it"},
-	{"internal/archive", []string{"", "acl", "batch", "fsm", "internal/objstore", "storage/manifest", "storage/producers"},
-		"nodes write backups, and vtopctl lists and verifies them without a cluster"},
 	{"loglimit", nil, "the filters of repeated log lines: every port uses them"},
 	{"wait", nil, "pauses and signals between goroutines: the standard library alone"},
 	{"acl", nil, "ACLs are values and pure functions, for the state machine, the Kafka API and vtopctl"},
@@ -63,29 +57,21 @@ var layers = []struct {
 	{"transport/...", []string{"", "loglimit", "wait", "transport/..."}, "bytes between nodes, whatever they mean"},
 	{"cluster/protocol/...", []string{"", "cluster/protocol/..."}, "the protocol core is pure"},
 	{"cluster/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...",
-		"loglimit", "wait", "acl", "credential", "audit", "internal/traffic", "internal/archive", "internal/objstore"},
-		"one node put together"},
+		"loglimit", "wait", "acl", "credential", "audit", "internal/traffic"}, "one node put together"},
 	{"kafka/...", []string{"", "batch", "topicconfig", "fsm", "cluster/...", "kafka/...", "loglimit", "wait",
 		"transport/tlsid", "auth", "acl", "credential", "audit", "internal/traffic"},
 		"the Kafka API is built on the node; all ports reload their certificates in one way"},
 	{"drill/...", []string{"", "transport/adminapi", "drill/...", "wait"},
 		"a drill sees a cluster as its users do: the Kafka protocol and the admin port; vtopctl and the tests use it"},
 	{"cmd/internal/cli", nil, "both programs use it, and it knows only command lines"},
-	{"cmd/internal/restoredrill", []string{"", "drill", "fsm", "internal/archive", "internal/objstore",
-		"storage/producers", "topicconfig", "transport/adminapi", "wait", "cmd/internal/..."},
-		"it reads a point itself, to judge its restore"},
-	{"cmd/internal/...", []string{"", "acl", "audit", "drill", "topicconfig", "transport/adminapi", "transport/tlsid",
-		"wait", "cmd/internal/..."}, "vtopctl and the console share these clients of the admin port and the Kafka port"},
 	{"cmd/vtopctl/...", []string{"", "batch", "drill/...", "storage/...", "transport/...", "cmd/vtopctl/...", "wait",
-		"cmd/internal/...", "acl", "credential", "internal/archive", "internal/objstore"},
+		"cmd/internal/cli", "acl", "credential"},
 		"the operator's tool speaks to nodes; storage is for offline work only"},
 	{"cmd/vtopd/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...",
-		"kafka/...", "cmd/vtopd/...", "cmd/internal/...", "loglimit", "wait", "acl", "audit", "auth",
-		"internal/archive", "internal/objstore"},
+		"kafka/...", "cmd/vtopd/...", "cmd/internal/cli", "loglimit", "wait", "acl", "audit", "auth"},
 		"the daemon wires all"},
 	{"test/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...",
-		"kafka/...", "drill/...", "test/...", "wait", "acl", "credential", "audit", "internal/archive",
-		"internal/objstore"},
+		"kafka/...", "drill/...", "test/...", "wait", "acl", "credential", "audit"},
 		"tests may use everything, and nobody uses them"},
 }
 

@@ -22,8 +22,6 @@ type Config struct {
 	JournalDir string
 	// OpenFiles and FlushParallel limit the file descriptors of the store; see storage.Options. Optional.
 	OpenFiles, FlushParallel int
-	// NoDirectIO makes all writes use the page cache; see storage.Options.DirectBytes.
-	NoDirectIO bool
 
 	Rack    string
 	Version string
@@ -86,9 +84,6 @@ type Config struct {
 	// never expire.
 	OffsetRetention time.Duration
 
-	// Backup configures the object store. The zero value means that the node has none.
-	Backup BackupSettings
-
 	// FS holds the data directory. nil selects the real file system.
 	FS  vfs.FS
 	Log hclog.Logger
@@ -113,8 +108,6 @@ func (c *Config) withDefaults() {
 	c.DefaultReplicas = cmp.Or(c.DefaultReplicas, 3)
 	c.DefaultRanges = cmp.Or(c.DefaultRanges, 1)
 	c.Groups = cmp.Or(c.Groups, group.DefaultLimits())
-	c.Backup.Interval = cmp.Or(c.Backup.Interval, 5*time.Minute)
-	c.Backup.Keep = cmp.Or(c.Backup.Keep, 7*24*time.Hour)
 	if c.FS == nil {
 		c.FS = vfs.OS()
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/cluster/controller"
 	"github.com/vtop-log/vtop/cluster/group"
-	"github.com/vtop-log/vtop/cluster/internal/backup"
 	"github.com/vtop-log/vtop/cluster/internal/coord"
 	"github.com/vtop-log/vtop/cluster/internal/txn"
 	"github.com/vtop-log/vtop/cluster/liveness"
@@ -41,9 +40,6 @@ type Core struct {
 	belief  liveness.Belief
 	engine  *replica.Engine
 	control *controller.Controller
-	backups *backup.Service
-	// stopBackups is nil until they have started.
-	stopBackups func()
 
 	// joined is set once the node is a member of its cluster and its incarnation is final. The same step sets the
 	// next five fields.
@@ -128,7 +124,7 @@ func (c *Core) start(env Env) (err error) {
 		CaughtUp: func() bool { return c.joined.Load() && env.CaughtUp() }, CatchUp: env.CatchUp, Diverged: env.Diverged,
 		DiskFull:   func(node vtop.NodeName) bool { return c.Verdict(node).Health.NoSpace },
 		RepairHold: c.cfg.RepairHold, RepairRate: c.cfg.RepairRate, TargetInterval: env.Tuning.TargetInterval,
-		Now: c.clock.Now, Expiry: c.clock.Expiry, BeforeMarkers: env.BeforeMarkers, Tiers: lateTiers{c}, Log: c.log,
+		Now: c.clock.Now, Expiry: c.clock.Expiry, BeforeMarkers: env.BeforeMarkers, Log: c.log,
 	})
 	if err != nil {
 		return err
@@ -136,7 +132,7 @@ func (c *Core) start(env Env) (err error) {
 	c.engine.Serve(c.mux)
 	transport.WaitApplied.Handle(c.mux, c.handleWaitApplied)
 	c.startController()
-	return c.startBackups()
+	return nil
 }
 
 func (c *Core) startController() {
@@ -215,9 +211,6 @@ func (c *Core) follows(r vtop.Range) repair.Following {
 // Stop closes the parts in reverse start order, and releases the node's leases and coordinator slots. The metadata and
 // the store must still work. If ctx ends first, the remaining steps are skipped as in a crash. A Node calls it itself.
 func (c *Core) Stop(ctx context.Context) (err error) {
-	if c.stopBackups != nil {
-		c.stopBackups()
-	}
 	if r := c.runner.Load(); r != nil {
 		r.Close()
 	}

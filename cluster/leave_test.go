@@ -81,9 +81,6 @@ func TestNode_CloseGivesCoordinatorSlotsBack(t *testing.T) {
 	dir := t.TempDir()
 	first := startNodes(t, 1, dir)[0]
 	await(t, first, "the only node coordinates", func(s *fsm.State) bool { return slotsOf(s)["n1"] == fsm.GroupSlots })
-	for !first.joined.Load() { // slots are granted as soon as it is registered
-		time.Sleep(time.Millisecond)
-	}
 	if err := first.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -103,14 +103,10 @@ func Start(cfg Config) (_ *Node, err error) {
 }
 
 func (n *Node) openStore() (err error) {
-	var directBytes int64
-	if n.cfg.NoDirectIO {
-		directBytes = -1
-	}
 	n.store, err = storage.Open(n.cfg.FS, filepath.Join(n.cfg.DataDir, "store"), storage.Options{
 		Fence: n.machine.Leases(), Log: n.cfg.Log, Reserve: n.cfg.DiskReserve, OnDamage: n.onDamage,
 		OnSync: n.cfg.OnSync, JournalDir: n.cfg.JournalDir, OpenLazily: true,
-		OpenFiles: n.cfg.OpenFiles, FlushParallel: n.cfg.FlushParallel, DirectBytes: directBytes,
+		OpenFiles: n.cfg.OpenFiles, FlushParallel: n.cfg.FlushParallel,
 	})
 	if err != nil {
 		return fmt.Errorf("open store: %w", err)

@@ -46,6 +46,11 @@ func (n *Node) ReplicasFor(asked int) int {
 	return max(1, min(int(n.cfg.DefaultReplicas), activeNodes(n.State()), fsm.MaxReplicas))
 }
 
+// DeleteTopic deletes the topic with the given id.
+func (n *Node) DeleteTopic(ctx context.Context, id vtop.TopicID) error {
+	return n.propose(ctx, &fsm.DeleteTopic{ID: id, At: time.Now().UnixMilli()})
+}
+
 // CreateRanges increases a topic's number of ranges to `to`. It fails unless the topic currently has `from` ranges.
 // The new ranges get the replication factor of range 0. placed lists their nodes; if it is nil, they are chosen here.
 func (n *Node) CreateRanges(ctx context.Context, id vtop.TopicID, from, to int32, placed [][]vtop.NodeName) error {
@@ -87,7 +92,7 @@ func (n *Node) propose(ctx context.Context, cmd fsm.Command) error {
 }
 
 // assignWait is how long placement waits for more nodes. Just after bootstrap, some nodes may still be registering.
-const assignWait, assignPause = 3 * time.Second, 50 * time.Millisecond
+const assignWait = 3 * time.Second
 
 // assign places ranges on live nodes. replicas is interpreted as in ReplicasFor.
 func (n *Node) assign(ctx context.Context, ranges, replicas int) ([][]vtop.NodeName, error) {
@@ -100,7 +105,7 @@ func (n *Node) assign(ctx context.Context, ranges, replicas int) ([][]vtop.NodeN
 		if !errors.As(err, &few) {
 			return placed, err
 		}
-		if wait.Sleep(ctx, assignPause) != nil {
+		if wait.Sleep(ctx, 50*time.Millisecond) != nil {
 			return n.assignToAbsent(ranges, n.ReplicasFor(replicas), err)
 		}
 	}
@@ -141,14 +146,14 @@ func activeNodes(state *fsm.State) int {
 
 // sites returns the active nodes as placement candidates. Unless absent is set, it omits nodes that appear to be
 // down.
-func (c *Core) sites(state *fsm.State, absent bool) []placement.Site {
+func (n *Node) sites(state *fsm.State, absent bool) []placement.Site {
 	first := map[vtop.NodeName]int{}
 	for r := range state.Ranges() {
 		first[r.Target[0]]++
 	}
 	var out []placement.Site
 	for node := range state.Nodes() {
-		if node.State != fsm.NodeActive || !absent && !c.Alive(node.Name) {
+		if node.State != fsm.NodeActive || !absent && !n.Alive(node.Name) {
 			continue
 		}
 		count := 0
@@ -168,8 +173,6 @@ type producerIDs struct {
 	mu   sync.Mutex
 	next int64
 	end  int64
-	// restore is the cluster's last restore when the block was allocated. A later one may bring producers with its ids.
-	restore uint64
 }
 
 // ProducerID returns a producer id that has never been used in this cluster.
@@ -177,7 +180,7 @@ func (n *Node) ProducerID(ctx context.Context) (int64, error) {
 	p := &n.ids
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if restore := n.State().Restore().ID; p.next == p.end || p.restore != restore {
+	if p.next == p.end {
 		self := n.who.Self()
 		out, err := n.Propose(ctx,
 			&fsm.AllocateProducerIDs{Node: self.Name, Incarnation: self.Incarnation, Count: producerBlock})
@@ -185,7 +188,6 @@ func (n *Node) ProducerID(ctx context.Context) (int64, error) {
 			return 0, err
 		}
 		p.next, p.end = out.ProducerIDs.First, out.ProducerIDs.First+int64(out.ProducerIDs.Count)
-		p.restore = restore
 	}
 	p.next++
 	return p.next - 1, nil

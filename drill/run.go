@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/vtop-log/vtop/drill/audit"
@@ -157,7 +156,7 @@ func (r *runner) load(ctx context.Context) error {
 		return adminapi.Errorf(adminapi.CodeUnreachable,
 			"could not query the Kafka addresses %s for the end offsets of topic %s: %v",
 			strings.Join(r.seeds, ","), r.topic, err).
-			WithHint("%s", clientHint(err))
+			WithHint("pass --bootstrap HOST:PORT if clients use other addresses, and --kafka-tls-ca if the ports use TLS")
 	}
 	r.began = map[int32]int64{}
 	from := map[int32]kgo.Offset{}
@@ -310,12 +309,4 @@ func (r *runner) cleanUp(ctx context.Context, keep bool) error {
 	}
 	r.report.Kept = err != nil
 	return err
-}
-
-// clientHint says what to do if the first request to a Kafka port fails.
-func clientHint(err error) string {
-	if errors.Is(err, kerr.TopicAuthorizationFailed) {
-		return "the login needs ACLs to read and write the topic; the drill's own topics begin with vtop-drill-"
-	}
-	return "pass --bootstrap HOST:PORT if clients use other addresses, and --kafka-tls-ca if the ports use TLS"
 }

@@ -47,9 +47,6 @@ type clusterValues struct {
 	nextProducerID int64
 	// firstEpoch is the number above which the epochs of new ranges begin.
 	firstEpoch vtop.Epoch
-
-	backups Backups
-	restore Restore
 }
 
 const recordCluster = 1
@@ -86,8 +83,6 @@ type clusterRecord struct {
 	NextProducerID int64          `cbor:"7,keyasint,omitempty"`
 	FirstEpoch     vtop.Epoch     `cbor:"8,keyasint,omitempty"`
 	ACLMode        acl.Mode       `cbor:"9,keyasint,omitempty"`
-	Backups        Backups        `cbor:"10,keyasint,omitempty" since:"backups"`
-	Restore        Restore        `cbor:"11,keyasint,omitempty" since:"backups"`
 }
 
 func (s *State) clusterRecord() *clusterRecord {
@@ -95,7 +90,6 @@ func (s *State) clusterRecord() *clusterRecord {
 		Index: s.index, Cluster: s.cluster, Recoveries: s.recoveries,
 		LastBroker: s.lastBroker, LastReplica: s.lastReplica, LastRepair: s.lastRepair,
 		NextProducerID: s.nextProducerID, FirstEpoch: s.firstEpoch, ACLMode: s.access.mode,
-		Backups: s.backups, Restore: s.restore,
 	}
 }
 
@@ -113,7 +107,6 @@ func (s *State) loadCluster(c *clusterRecord) error {
 	s.index, s.cluster, s.recoveries = c.Index, c.Cluster, c.Recoveries
 	s.lastBroker, s.lastReplica, s.lastRepair = c.LastBroker, c.LastReplica, c.LastRepair
 	s.nextProducerID, s.firstEpoch, s.access.mode = c.NextProducerID, c.FirstEpoch, c.ACLMode
-	s.backups, s.restore = c.Backups, c.Restore
 	return nil
 }
 
@@ -121,5 +114,5 @@ func (s *State) checkCounters() error {
 	if s.nextProducerID < 1 || s.firstEpoch < 0 {
 		return fmt.Errorf("invalid next producer id %d or first epoch %d", s.nextProducerID, s.firstEpoch)
 	}
-	return s.checkBackups()
+	return nil
 }

@@ -11,9 +11,9 @@ import (
 //
 //	op            8, since level 1
 //	proposed by   any node, through the Raft leader
-//	precondition  Expected is 0 or the topic's configuration version; RequestPoint has not begun the topic's deletion
+//	precondition  Expected is 0 or the topic's configuration version
 //	effect        deletes the keys in Delete, then sets those in Set; the version rises by one if anything changed
-//	refused       CodeUnknownRange; CodeStaleConfig; CodeConflict; CodeLimit
+//	refused       CodeUnknownRange; CodeStaleConfig; CodeLimit
 //	a repeat      changes nothing and succeeds if Expected is 0; otherwise it is refused with CodeStaleConfig
 type AlterTopicConfig struct {
 	Topic vtop.TopicID `cbor:"1,keyasint,omitempty"`
@@ -39,10 +39,6 @@ func (c *AlterTopicConfig) apply(d *draft) Outcome {
 	if c.Expected != 0 && c.Expected != old.ConfigVersion {
 		return Outcome{Refusal: refusef(CodeStaleConfig, "configuration of topic %q is at version %d, expected %d", old.Name,
 			old.ConfigVersion, c.Expected)}
-	}
-	if d.s.Deleting(c.Topic) {
-		return Outcome{Refusal: refusef(CodeConflict, "topic %q is being deleted, which cannot be stopped: bring it back "+
-			"afterwards with vtopctl topic undelete", old.Name)}
 	}
 	config := changedConfig(old.Config, c.Set, c.Delete)
 	if len(config) > MaxConfigKeys {

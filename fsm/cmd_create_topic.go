@@ -10,8 +10,7 @@ import (
 //
 //	op            5, since level 1
 //	proposed by   any node, through the Raft leader; the proposer chooses the topic id and the placement
-//	precondition  neither the name nor the id is in use, and no restore is about to use the name; every node of the
-//	              placement is registered and not gone
+//	precondition  neither the name nor the id is in use; every node of the placement is registered and not gone
 //	effect        creates ranges 0 to n-1 with one voter on each of their nodes, which are also the target. Replica ids
 //	              are assigned here. Epochs begin above the highest one that any deleted topic has used
 //	refused       CodeTopicExists; CodeUnknownNode; CodeNodeGone; CodeLimit; CodeConflict if the id was used before
@@ -45,9 +44,6 @@ func (c *CreateTopic) apply(d *draft) Outcome {
 			return Outcome{}
 		}
 		return Outcome{Refusal: refusef(CodeTopicExists, "topic %q already exists with id %s", c.Name, old.ID)}
-	}
-	if d.s.restore.reserves(c.Name, c.ID) {
-		return Outcome{Refusal: refusef(CodeTopicExists, "topic %q is being restored", c.Name)}
 	}
 	if _, ok := d.s.Topic(c.ID); ok || d.s.Deleted(c.ID) {
 		return Outcome{Refusal: refusef(CodeConflict, "topic id %s was used before: choose a new one", c.ID)}

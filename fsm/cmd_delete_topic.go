@@ -2,23 +2,21 @@ package fsm
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/internal/feature"
 )
 
 // DeleteTopic deletes a topic. A new topic of the same name gets another id.
 //
 //	op            6, since level 1
 //	proposed by   any node, through the Raft leader
-//	precondition  the topic exists. Since level 3: it is not protected, or RequestPoint has begun its deletion
+//	precondition  the topic exists
 //	effect        removes the topic, its ranges, their segment catalogue, and the offsets that consumer groups have
 //	              committed for it; cancels its repair jobs. A tombstone with the topic id remains: nodes delete
 //	              directories only if they find one. Epochs of new topics begin above the highest one used here. The
 //	              lease view refuses its ranges from now on. Open transactions lose its ranges and their pending offsets
 //	              for it, and can still commit. Its due markers are removed
-//	refused       CodeUnknownRange; CodeProtected
+//	refused       CodeUnknownRange
 //	a repeat      changes nothing and succeeds while the tombstone exists
 type DeleteTopic struct {
 	ID vtop.TopicID `cbor:"1,keyasint,omitempty"`
@@ -38,33 +36,17 @@ func (c *DeleteTopic) apply(d *draft) Outcome {
 		}
 		return Outcome{Refusal: refusef(CodeUnknownRange, "cannot delete topic: no topic has id %s", c.ID)}
 	}
-	if refusal := d.s.mayDelete(topic); refusal != nil {
-		return Outcome{Refusal: refusal}
-	}
 	for _, r := range slices.Collect(d.s.RangesOfTopic(c.ID)) {
 		d.s.firstEpoch = max(d.s.firstEpoch, r.LastEpoch)
 		d.deleteRange(r)
 	}
 	d.dropOffsetsOf(c.ID, c.At)
 	d.dropTransactionsOf(c.ID)
-	d.s.backups.Deleting = without(d.s.backups.Deleting, func(id vtop.TopicID) bool { return id == c.ID })
 	d.s.topics.Delete(topic)
 	d.s.names.Delete(topic.Name)
 	d.topics = true
 	d.addTombstone(&Tombstone{Topic: c.ID, Name: topic.Name, Index: d.index, DeletedAt: c.At})
 	return Outcome{}
-}
-
-// deletionProtection is the only topic setting that the state machine reads. Package topicconfig defines it.
-const deletionProtection = "vtop.deletion.protection"
-
-// mayDelete refuses to begin the deletion of a protected topic.
-func (s *State) mayDelete(t *Topic) *Refusal {
-	if !feature.Enabled(feature.DeletionProtection, s.cluster.Level) || s.Deleting(t.ID) ||
-		!strings.EqualFold(strings.TrimSpace(t.Config[deletionProtection]), "true") {
-		return nil
-	}
-	return refusef(CodeProtected, "topic %q is protected from deletion: set %s=false first", t.Name, deletionProtection)
 }
 
 // addTombstone adds a tombstone, and removes the oldest ones above the limit.

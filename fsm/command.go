@@ -55,15 +55,6 @@ var commands = map[Op]commandType{
 	39: {reflect.TypeFor[ShowOffsetsTopic](), feature.ShownOffsetsTopic, repeatHarmless, usesReserve},
 	40: {reflect.TypeFor[AddRanges](), feature.Transactions, repeatHarmless, waitsForSpace},
 	41: {reflect.TypeFor[AbortTransaction](), feature.Transactions, repeatHarmless, usesReserve},
-	42: {reflect.TypeFor[ReportPackedFloors](), feature.PackedFloors, repeatHarmless, waitsForSpace},
-	43: {reflect.TypeFor[RequestPoint](), feature.Backups, repeatHarmless, usesReserve},
-	44: {reflect.TypeFor[BeginPoint](), feature.Backups, repeatHarmless, usesReserve},
-	45: {reflect.TypeFor[EndPoint](), feature.Backups, repeatHarmless, usesReserve},
-	46: {reflect.TypeFor[UpdatePoints](), feature.Backups, repeatHarmless, usesReserve},
-	47: {reflect.TypeFor[BeginRestore](), feature.Backups, repeatHarmless, waitsForSpace},
-	48: {reflect.TypeFor[UpdateRestore](), feature.Backups, repeatOutdated, usesReserve},
-	49: {reflect.TypeFor[RestoreTopic](), feature.Backups, repeatHarmless, waitsForSpace},
-	50: {reflect.TypeFor[TierSegments](), feature.Tiering, repeatHarmless, usesReserve},
 }
 
 // commandType is one row of the table of commands.

@@ -26,7 +26,7 @@ func samples() []Command {
 	rack := "r"
 	places := [][]vtop.NodeName{{"n1", "n2"}, {"n2", "n3"}}
 	root := [32]byte{1, 2, 3}
-	return append([]Command{
+	return []Command{
 		&BootstrapCluster{ID: uuid(1), Level: 1, At: 2},
 		&RegisterNode{Name: "n1", Identity: identityOf("n1", 7, 3), Expected: 2, HolderAlive: true, ClaimantGone: uuid(6),
 			ReplicasLost: "why", At: 4},
@@ -84,9 +84,7 @@ func samples() []Command {
 		&ShowOffsetsTopic{},
 		&AddRanges{Items: []RangeAddition{{ID: "t", Producer: Producer{2, 3}, Ranges: []vtop.Range{rangeID(3, 1)}}}, At: 4},
 		&AbortTransaction{ID: "t", Producer: Producer{2, 3}, Number: 4, At: 5},
-		&ReportPackedFloors{Items: []FloorReport{{rangeID(3, 1), 4, 5, 90, -1, 100, []ReplicaEnd{{7, 95}, {9, 100}}, 6},
-			{rangeID(3, 4), 4, 5, 80, 80, 80, []ReplicaEnd{{13, 80}, {14, 79}, {15, 78}, {20, 77}}, 6}}},
-	}, everyBackupCommand()...)
+	}
 }
 
 // everyQuota are items of AlterClientQuotas with every field set between them.
@@ -174,17 +172,6 @@ func TestCommands_RoundTripEveryField(t *testing.T) {
 			item := typed.Items[0]
 			item.Marked = 1
 			noZero(t, "ReportFloors.Items[0]", reflect.ValueOf(item))
-		case *BeginRestore: // a new restore has no progress
-			r := typed.Restore
-			r.Step, r.Failure, r.Nodes = RestoreEnded, "f", []RestoreNode{{"n1", 1, 2, RestoreCopying, "down"}}
-			r.Tier, r.Topics = TierProgress{1, 2, true, "down"}, []RestoredTopic{r.Topics[0]}
-			r.Topics[0].Tiered = 1
-			noZero(t, "BeginRestore", reflect.ValueOf(BeginRestore{r, typed.NextProducerID}))
-		case *RestoreTopic: // only the first segment is compacted
-			c, r := *typed, typed.Ranges[0]
-			r.Segments = r.Segments[:1]
-			c.Ranges = []RestoredRange{r}
-			noZero(t, "RestoreTopic", reflect.ValueOf(c))
 		case *ShowOffsetsTopic: // it has no field
 		default:
 			noZero(t, OpOf(cmd).String(), reflect.ValueOf(cmd))

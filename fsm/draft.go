@@ -17,8 +17,7 @@ type draft struct {
 	topics  bool
 	nodes   bool
 	repairs bool // repair jobs or targets have changed
-	backups bool // the points or the restore have changed
-	others  bool // a command other than a report of floors has run
+	others  bool // a command other than ReportFloors has run
 	// These are nil until one changes. markers has the ranges that got a due marker.
 	slots        map[Slot]struct{}
 	groups       map[string]struct{}
@@ -40,7 +39,7 @@ func newDraft(s *State) *draft { return &draft{s: s.fork(), ranges: make(map[vto
 // run applies one command. It cannot fail: a command that cannot be applied is refused.
 func (d *draft) run(index uint64, cmd Command) Outcome {
 	d.index, d.s.index = index, index
-	if _, floors := FloorsOf(cmd); !floors {
+	if _, floors := cmd.(*ReportFloors); !floors {
 		d.others = true
 	}
 	if r := d.s.admits(cmd); r != nil {
@@ -71,6 +70,6 @@ func (d *draft) change() Change {
 	slices.SortFunc(ranges, vtop.Range.Compare)
 	return Change{Index: d.s.index, Ranges: ranges, Topics: d.topics, Nodes: d.nodes, Repairs: d.repairs,
 		Coordinators: slices.Sorted(maps.Keys(d.slots)), Groups: slices.Sorted(maps.Keys(d.groups)), FloorsOnly: !d.others,
-		Transactions: slices.Sorted(maps.Keys(d.transactions)), Backups: d.backups,
-		Markers: slices.SortedFunc(maps.Keys(d.markers), vtop.Range.Compare)}
+		Transactions: slices.Sorted(maps.Keys(d.transactions)),
+		Markers:      slices.SortedFunc(maps.Keys(d.markers), vtop.Range.Compare)}
 }

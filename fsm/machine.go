@@ -45,13 +45,11 @@ type Change struct {
 	// Ranges lists the ranges that changed in any way, in order. This includes created and deleted ranges, and changes of
 	// the segment catalogue or the topic's settings. The slice is shared: do not write to it.
 	Ranges []vtop.Range
-	// FloorsOnly says that all commands were reports of floors. Each range that is written to has one every second.
+	// FloorsOnly says that all commands were ReportFloors. Each range that is written to has one every second.
 	FloorsOnly bool
 	// Topics says that topics changed. Nodes says that nodes or the cluster changed, including a pause of healing.
 	// Repairs says that repair jobs or targets changed.
 	Topics, Nodes, Repairs bool
-	// Backups says that the points or the restore changed.
-	Backups bool
 	// Coordinators lists the slots whose lease changed. Groups lists the groups whose header, members or offsets changed,
 	// including deleted groups and those that lost the offsets of a deleted topic. Both are in order and shared: do not
 	// write to them.

@@ -93,8 +93,6 @@ const (
 	CodeTransactionState Code = 39
 	// CodePendingOffsets: an open transaction has offsets for the group. Retry when it has ended.
 	CodePendingOffsets Code = 40
-	// CodeProtected: a setting of the topic forbids its deletion. Final until that is changed.
-	CodeProtected Code = 41
 )
 
 var codeNames = [...]string{
@@ -111,7 +109,7 @@ var codeNames = [...]string{
 	CodeRepairEnded: "repair ended", CodeStaleStep: "stale step", CodeInUse: "in use",
 	CodeUnknownGroup: "unknown group", CodeOvertaken: "overtaken", CodeLastCopy: "last copy",
 	CodeUnknownProducer: "unknown producer", CodeProducerFenced: "producer fenced",
-	CodeTransactionState: "transaction state", CodePendingOffsets: "pending offsets", CodeProtected: "protected",
+	CodeTransactionState: "transaction state", CodePendingOffsets: "pending offsets",
 }
 
 // String names the code.

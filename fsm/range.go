@@ -134,7 +134,7 @@ type Range struct {
 	Epochs vtop.EpochTable `cbor:"13,keyasint,omitempty"`
 	// Floor is the offset below which all records are committed permanently (I1). Only RecoverRange can lower it.
 	Floor vtop.Offset `cbor:"14,keyasint,omitempty"`
-	// LogStart is the first offset that replicas must have. It is at or below Floor, and never falls. See also Start.
+	// LogStart is at or below Floor, and never falls.
 	LogStart vtop.Offset `cbor:"15,keyasint,omitempty"`
 	// SettleMark is the offset that QuorumPosition must reach before the voters may change again: the leader's log end
 	// when it proposed the last change, or the start of the present epoch.
@@ -155,7 +155,6 @@ type Range struct {
 	Losses  []Loss        `cbor:"23,keyasint,omitempty"`
 	// LostOffsets are the recoveries from a lost majority.
 	LostOffsets []LostOffsets `cbor:"24,keyasint,omitempty"`
-	Tier        Tier          `cbor:"25,keyasint,omitempty" since:"tiering"`
 }
 
 // ReplicaEnd is an offset of one replica's log.

@@ -89,9 +89,6 @@ func rareCommands(w *world) []Command {
 			Transaction: &TransactionChange{Action: TransactionInit, Writer: Writer{ID: "t"}, TimeoutMS: 1}}}},
 		&AddRanges{Items: []RangeAddition{{ID: "t", Producer: Producer{ID: 1}, Ranges: []vtop.Range{r0}}}},
 		&AbortTransaction{ID: "t", Producer: Producer{ID: 1}, Number: 1},
-		&GrantLeases{Items: []Grant{{Range: r0, Holder: "n1", Incarnation: 2}}},
-		&StartEpochs{Items: []EpochStart{{Range: r0, Epoch: 1}}},
-		&ReportPackedFloors{Items: []FloorReport{{Range: r0, Epoch: 1, Config: 1, Floor: 5, LogEnd: 5}}},
 		&AlterTopicConfig{Topic: r0.Topic, Expected: 1, Set: map[string]string{"k": "v"}},
 		&AlterUsers{Items: []UserChange{created}},
 		&AlterUsers{Items: []UserChange{changed}},
@@ -115,11 +112,6 @@ func TestCommands_AppliedTwice(t *testing.T) {
 	}
 	w := newWorld(t)
 	for _, cmd := range rareCommands(w) {
-		c.apply(w.s, cmd)
-		w.ok(cmd)
-	}
-	for _, step := range backupStory() {
-		cmd := step(w.s)
 		c.apply(w.s, cmd)
 		w.ok(cmd)
 	}
@@ -154,7 +146,6 @@ func TestRepeatable(t *testing.T) {
 		{&ReleaseCoordinators{}, true},
 		{&ReleaseLeases{}, true},
 		{&ReportFloors{}, true},
-		{&ReportPackedFloors{}, true},
 	} {
 		if got := Repeatable(c.cmd); got != c.want {
 			t.Errorf("%s: repeatable %t, want %t", OpOf(c.cmd), got, c.want)

@@ -23,7 +23,6 @@ type State struct {
 	topicTables
 	rangeTables
 	segments tree[*Segment]
-	tiered   tree[*TieredSegment]
 	repairTables
 	groups       groupTables
 	groupConfigs treeMap[string, map[string]string]
@@ -49,7 +48,7 @@ type domain struct {
 
 var domains = []domain{
 	clusterDomain, nodeDomain, topicDomain, rangeDomain, catalogueDomain, repairDomain, groupDomain, groupConfigDomain,
-	quotaDomain, accessDomain, transactionDomain, tierDomain,
+	quotaDomain, accessDomain, transactionDomain,
 }
 
 // NewState returns an empty state.

@@ -36,7 +36,6 @@ import (
 //   - Admission waits up to Config.LeaderWait while this node is being promoted to leader, and up to the request's
 //     timeout while the range's buffers are full. After that, only that range fails, with a retriable code.
 //   - After REQUEST_TIMED_OUT the outcome is unknown. A retry by an idempotent producer is deduplicated.
-//   - A batch that follows one with a temporary error gets that error too (produce_order.go).
 //   - From v10, a client that asks the wrong node receives the current leader (KIP-951). v13 uses topic ids.
 //   - With message.timestamp.type=LogAppendTime, the batch gets the time from Node.Now and a new CRC before
 //     admission. The response to a duplicate has the current time, while the stored records keep their original time.
@@ -222,19 +221,13 @@ func (a *admission) topic(p *produceCall, t *kmsg.ProduceRequestTopic) {
 		rp := &t.Partitions[i]
 		switch part := p.add(ref, rp.Partition); {
 		case err != nil:
-			a.fail(part, rp.Records, err)
+			part.fail(err)
 		case !hasRange(topic, rp.Partition):
-			a.fail(part, rp.Records, unlessUnready(a.catchUpErr, ref.noRange(topic != nil, rp.Partition)))
+			part.fail(unlessUnready(a.catchUpErr, ref.noRange(topic != nil, rp.Partition)))
 		default:
 			a.part(part, vtop.Range{Topic: topic.ID, Index: rp.Partition}, rp.Records, topic.Config)
 		}
 	}
-}
-
-// fail refuses a batch before its admission.
-func (a *admission) fail(part *producePart, records []byte, err error) {
-	a.conn.noteGap(part, records, err)
-	part.fail(err)
 }
 
 // find returns a topic that the client may write to, or nil if the topic does not exist. If one of the requested ranges
@@ -280,10 +273,8 @@ func (a *admission) part(part *producePart, r vtop.Range, records []byte, config
 	}
 	if b.IsTransactional() {
 		a.transactionalPart(part, b)
-	} else if err := a.conn.gaps.before(part, b); err != nil {
-		a.fail(part, b, err)
-	} else if err := a.admit(part, b); err != nil { // the part has the result
-		a.conn.noteGap(part, b, err)
+	} else {
+		_ = a.admit(part, b) // the part has the result
 	}
 }
 

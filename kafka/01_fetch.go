@@ -45,8 +45,6 @@ import (
 //   - From v11, a client that names its rack reads from a replica in that rack (fetch_rack.go).
 //   - Every pass over the ranges authorizes them again. A request that waits gets no record that arrives after the
 //     client has lost its permission, and fails within recheckACLs.
-//   - Records that only the object store has are returned once they have arrived. Other ranges don't wait for them. If
-//     the store fails, the range gets KAFKA_STORAGE_ERROR.
 //   - With read_committed, the batches end at the last stable offset. The response lists the aborted transactions that
 //     overlap them, sorted by their first offsets, and the client drops those records.
 
@@ -58,13 +56,10 @@ type fetch struct {
 	quota  int          // maximum record bytes under the client's quota and the free memory
 	ranges []vtop.Range // the requested ranges that exist, for Watch
 	near   rackFetch
-	tier   tierFetch
 	small  bool  // the pass has no memory reserved: see attemptSmall
 	memory claim // for the response
 	// Results of the last pass over the ranges.
 	bytes      int
-	most       int                 // the limit of bytes
-	room       int                 // the buffer that the reads needed, if more records were available than they took
 	gapBytes   int                 // the part of bytes that is in batches without records
 	reads      []rangeRead         // the ranges that had records or an error
 	read       map[vtop.Range]bool // the ranges that had records to read
@@ -108,9 +103,8 @@ func (c *conn) answerFetch(f *frame) error {
 		return err
 	}
 	c.chargeFetch(f, out)
-	w.tier.charge(c)
 	c.countFetched(w.reads)
-	c.fetchSize = max(len(out.b), w.room, w.tier.room)
+	c.fetchSize = len(out.b)
 	began := time.Now()
 	err = w.send(out)
 	c.paceFetch(time.Since(began))
@@ -170,8 +164,7 @@ func (w *fetch) wait() (out *buffer, err error) {
 		if s.node.State().Access().Mode() == acl.Enforce && time.Until(until) > recheckACLs {
 			until = time.Now().Add(recheckACLs)
 		}
-		until = w.tier.beforeWait(c, w.near.beforeWait(c, until))
-		if err := w.tier.watcher(&watch, len(w.ranges)).wait(c, until, w.bytes > 0); err != nil {
+		if err := watch.wait(c, w.near.beforeWait(c, until), w.bytes > 0); err != nil {
 			return nil, err
 		}
 	}
@@ -188,16 +181,6 @@ func (w *fetch) enough() bool {
 
 // limit returns the maximum record bytes of this response.
 func (w *fetch) limit() int { return max(min(int(w.req.MaxBytes), w.conn.fetchCap, w.quota), 0) }
-
-// fitting lowers a large limit that would just fill its buffer. The encoded fields need room too, and so does what the
-// log reads in front of the first batch. Otherwise each such response would be copied into a new buffer.
-func fitting(limit, capacity int) int {
-	const slack = 128 << 10
-	if limit < 16*slack || capacity < limit {
-		return limit
-	}
-	return min(limit, capacity-slack)
-}
 
 // attempt reserves memory and encodes a response from the current state. While memory is short, a client gets a large
 // response only if it has read the last one quickly.
@@ -217,7 +200,6 @@ func (w *fetch) attempt() (*buffer, error) {
 	}
 	out := s.pool.get(min(c.fetchSize, reserved))
 	w.pass(out)
-	c.fetchSize = max(c.fetchSize, w.tier.room)
 	w.memory.resize(int64(min(cap(out.b), max(reserved, len(out.b)))))
 	return out, nil
 }
@@ -259,8 +241,7 @@ func (w *fetch) pass(out *buffer) {
 	e := fetchEncoder{encoder: encoder{b: out.b[:0], version: w.frame.version}, committed: w.req.IsolationLevel == 1}
 	w.bytes, w.final, w.promoting, w.leadBy, w.outdated = 0, false, false, false, false
 	w.ranges, w.leaders, w.doubtful, w.reads = w.ranges[:0], w.leaders[:0], w.doubtful[:0], w.reads[:0]
-	w.near.followed, w.behind, w.gapBytes, w.room = w.near.followed[:0], false, 0, 0
-	w.most, w.tier = fitting(w.limit(), cap(out.b)), tierFetch{}
+	w.near.followed, w.behind, w.gapBytes = w.near.followed[:0], false, 0
 	clear(w.read)
 	e.begin(w.frame.corr, 0, len(w.req.Topics))
 	for i := range w.req.Topics {
@@ -274,7 +255,6 @@ func (w *fetch) pass(out *buffer) {
 		e.topic(ref, len(t.Partitions))
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
-			e.wide = min(int(p.PartitionMaxBytes), w.conn.fetchSize-w.bytes) >= wideRecords
 			switch e.open(p.Partition); {
 			case refused != nil:
 				w.fail(&e, v, vtop.Range{}, refused)
@@ -310,7 +290,7 @@ func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *km
 	w.ranges = append(w.ranges, r)
 	spec := vtop.FetchSpec{
 		Offset:           vtop.Offset(p.FetchOffset),
-		MaxBytes:         max(min(int(p.PartitionMaxBytes), w.most-w.bytes), 0),
+		MaxBytes:         max(min(int(p.PartitionMaxBytes), w.limit()-w.bytes), 0),
 		AtLeastOne:       w.bytes == 0,
 		ClientEpoch:      vtop.Epoch(p.CurrentLeaderEpoch), // -1 before v9
 		LastFetchedEpoch: vtop.Epoch(p.LastFetchedEpoch),   // -1 before v12
@@ -321,7 +301,6 @@ func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *km
 	} else if w.small {
 		spec.MaxBytes, spec.AtLeastOne = min(spec.MaxBytes, smallFetch-w.bytes), false
 	}
-	tiered := w.tier.admit(w.conn, v, r, &spec)
 	var referred *fsm.Node
 	result, err := readPastGaps(spec, e.b, func(spec vtop.FetchSpec, dst []byte) (result vtop.FetchResult, err error) {
 		result, referred, err = w.near.read(v, r, spec, dst)
@@ -336,16 +315,11 @@ func (w *fetch) part(e *fetchEncoder, v *view, ref topicRef, r vtop.Range, p *km
 	}
 	n := len(result.Dst) - len(e.b)
 	e.b = result.Dst
-	if w.bytes += n; tiered {
-		w.tier.bytes += n
-	}
+	w.bytes += n
 	if n > 0 && batch.Batch(e.b[e.records:]).Count() == 0 {
 		w.gapBytes += n // readPastGaps returns such a batch only alone
 	}
 	w.noteAvailable(r, spec.Offset, e.b[e.records:], visibleEnd(spec, result))
-	if w.behind && n > 0 {
-		w.room = e.records + spec.MaxBytes // the log reads that much, or else allocates
-	}
 	w.final = w.final || result.Diverging != nil || referred != nil
 	if referred != nil {
 		e.refer(int32(referred.Broker))

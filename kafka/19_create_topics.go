@@ -98,9 +98,6 @@ func (c *call) createTopic(ctx context.Context, t *kmsg.CreateTopicsRequestTopic
 	if err := topicconfig.ValidateAt(level, config, int(t.ReplicationFactor)); err != nil {
 		return err
 	}
-	if err := c.validateTiering(nil, config); err != nil {
-		return err
-	}
 	var id vtop.TopicID
 	switch {
 	case validateOnly: // nothing is created, and the id stays zero

@@ -1,13 +1,14 @@
 package kafka
 
 import (
+	"context"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/acl"
 	"github.com/vtop-log/vtop/fsm"
-	"github.com/vtop-log/vtop/internal/parallel"
 )
 
 // DeleteTopics: v1-6
@@ -18,7 +19,6 @@ import (
 //   - An entry with both a name and an id, or with neither, gets INVALID_REQUEST. So does a topic that is listed
 //     twice. These topics are not deleted.
 //   - As in Kafka, a name also needs Describe. Delete implies it, unless an ACL denies Describe.
-//   - The topics are deleted at the same time, so that they share their last backup.
 //   - A new topic with the same name starts with an epoch above all epochs of the deleted one.
 
 func runDeleteTopics(c *call, req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopicsResponse) {
@@ -28,32 +28,14 @@ func runDeleteTopics(c *call, req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTo
 		req.Topics = append(req.Topics, kmsg.DeleteTopicsRequestTopic{Topic: &req.TopicNames[i]})
 	}
 	named := c.namedForDeletion(req)
-	var allowed []int
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		rt := kmsg.NewDeleteTopicsResponseTopic()
 		rt.Topic, rt.TopicID = t.Topic, t.TopicID
-		if err := c.checkDeletion(t, named, &rt); err != nil {
-			rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(err)
-		} else {
-			allowed = append(allowed, i)
-		}
+		rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(c.deleteTopic(ctx, t, named, &rt))
 		resp.Topics = append(resp.Topics, rt)
 	}
-	errs := make([]error, len(allowed))
-	parallel.For(len(allowed), deletionsInFlight, func(i int) {
-		errs[i] = c.node.DeleteTopic(ctx, resp.Topics[allowed[i]].TopicID)
-	})
-	for i, err := range errs {
-		rt := &resp.Topics[allowed[i]]
-		c.frame.changed(acl.Topic, *rt.Topic, "", err)
-		rt.ErrorCode, rt.ErrorMessage = c.adminAnswer(err)
-	}
 }
-
-// deletionsInFlight limits the topics that one request deletes at the same time (I13). While some get their last
-// backup, as many others are ready for the next one.
-const deletionsInFlight = 2 * fsm.MaxPointDeletions
 
 // refToDelete returns the topic of an entry, which must have either a name or an id.
 func refToDelete(t *kmsg.DeleteTopicsRequestTopic) (topicRef, error) {
@@ -83,8 +65,7 @@ func (c *call) namedForDeletion(req *kmsg.DeleteTopicsRequest) map[vtop.TopicID]
 	return named
 }
 
-// checkDeletion returns nil if the topic of an entry may be deleted. rt then has its name and its id.
-func (c *call) checkDeletion(t *kmsg.DeleteTopicsRequestTopic, named map[vtop.TopicID]int,
+func (c *call) deleteTopic(ctx context.Context, t *kmsg.DeleteTopicsRequestTopic, named map[vtop.TopicID]int,
 	rt *kmsg.DeleteTopicsResponseTopic) error {
 	if err := c.node.Ready(); err != nil {
 		return err
@@ -121,5 +102,7 @@ func (c *call) checkDeletion(t *kmsg.DeleteTopicsRequestTopic, named map[vtop.To
 		return errTopicTwice
 	}
 	rt.Topic, rt.TopicID = &name, topic.ID
-	return nil
+	err = c.node.DeleteTopic(ctx, topic.ID)
+	c.frame.changed(acl.Topic, name, "", err)
+	return err
 }

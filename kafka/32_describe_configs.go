@@ -155,7 +155,6 @@ var defaultSynonyms = map[string]string{
 	topicconfig.CleanupPolicy:          "log.cleanup.policy",
 	topicconfig.CompressionType:        topicconfig.CompressionType,
 	topicconfig.DeleteRetentionMs:      "log.cleaner.delete.retention.ms",
-	topicconfig.DeletionProtection:     topicconfig.DeletionProtection,
 	topicconfig.GzipLevel:              topicconfig.GzipLevel,
 	topicconfig.LZ4Level:               topicconfig.LZ4Level,
 	topicconfig.MaxCompactionLagMs:     "log.cleaner.max.compaction.lag.ms",

@@ -5,7 +5,6 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 // AlterConfigs: v0-2
 //
 //   - Used by old tools. Sets the listed keys, and resets all other keys of the topic or group to their defaults.
-//   - vtop.deletion.protection changes only if it is listed, because such a tool does not know it.
 //   - Otherwise it works like IncrementalAlterConfigs.
 
 func runAlterConfigs(c *call, req *kmsg.AlterConfigsRequest, resp *kmsg.AlterConfigsResponse) {

@@ -136,9 +136,6 @@ func (c *call) alterTopic(ctx context.Context, change configChange, validateOnly
 	}
 	maps.Copy(after, set)
 	err = topicconfig.ValidateAt(uint32(c.node.State().Cluster().Level), after, viewOf(c.node).replicaCount(t))
-	if err == nil {
-		err = c.validateTiering(t.Config, after)
-	}
 	if err != nil || validateOnly || len(set)+len(unset) == 0 {
 		return err
 	}
@@ -182,7 +179,7 @@ func (change configChange) resolve(current map[string]string) (set map[string]st
 		seen[op.Name] = true
 	}
 	for _, name := range slices.Sorted(maps.Keys(current)) {
-		if change.resetOthers && !seen[name] && name != topicconfig.DeletionProtection {
+		if change.resetOthers && !seen[name] {
 			unset = append(unset, name)
 		}
 	}

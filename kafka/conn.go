@@ -74,23 +74,21 @@ type conn struct {
 	admitting  *frame // the latest Produce
 	expanding  func() // exposeAdmission, allocated once
 	writable   allowedTopics
-	gaps       gaps
 	quota      *quotaClient // for the client id of the last request
 
 	mute muteUntil // the reader pauses until this time
 
 	// Owned by the writer.
-	produceResp  kmsg.ProduceResponse
-	refusals     refusals
-	readable     allowedTopics
-	timer        *time.Timer
-	fetchSize    int          // size of the last Fetch response, used to size the next buffer
-	fetchRanges  []vtop.Range // memory for the ranges of the next fetch
-	fetchReads   []rangeRead
-	tierPauseEnd time.Time // see tierFetch
-	fetchCap     int       // maximum record bytes per response; shrinks for a slow reader
-	reading      standing  // how fast the client has read its last Fetch response
-	failures     int       // consecutive responses that had only errors
+	produceResp kmsg.ProduceResponse
+	refusals    refusals
+	readable    allowedTopics
+	timer       *time.Timer
+	fetchSize   int          // size of the last Fetch response, used to size the next buffer
+	fetchRanges []vtop.Range // memory for the ranges of the next fetch
+	fetchReads  []rangeRead
+	fetchCap    int      // maximum record bytes per response; shrinks for a slow reader
+	reading     standing // how fast the client has read its last Fetch response
+	failures    int      // consecutive responses that had only errors
 }
 
 // The sizes of the buffers that an idle connection keeps.

@@ -24,24 +24,14 @@ type fetchEncoder struct {
 	encoder
 	// committed is set for read_committed. The client then expects an empty list of aborted transactions, not null.
 	committed bool
-	// wide says that the next partition probably has 2 MiB of records or more.
-	wide bool
 
 	head    int // where the open partition begins
 	aborted int // where its list of aborted transactions begins
 	records int // where its records begin
 }
 
-// wideRecords is the size from which a compact length has four bytes. From 16 KiB up to there, it has three.
-const wideRecords = 2 << 20
-
-// lengthGuess returns the number of bytes reserved for a compact records length.
-func (e *fetchEncoder) lengthGuess() int {
-	if e.wide {
-		return 4
-	}
-	return 3
-}
+// lengthGuess is the number of bytes reserved for a compact records length. It is exact for 16 KiB to 2 MiB.
+const lengthGuess = 3
 
 func (e *fetchEncoder) begin(corr int32, code int16, topics int) {
 	e.flexible = e.version >= 12
@@ -88,7 +78,7 @@ func (e *fetchEncoder) open(index int32) {
 		e.int32(-1) // preferred replica
 	}
 	if e.flexible {
-		e.b = append(e.b, make([]byte, e.lengthGuess())...)
+		e.b = append(e.b, make([]byte, lengthGuess)...)
 	} else {
 		e.int32(0)
 	}
@@ -99,7 +89,7 @@ func (e *fetchEncoder) open(index int32) {
 func (e *fetchEncoder) refer(broker int32) {
 	length := 4
 	if e.flexible {
-		length = e.lengthGuess()
+		length = lengthGuess
 	}
 	binary.BigEndian.PutUint32(e.b[e.records-length-4:], uint32(broker))
 }
@@ -172,7 +162,6 @@ func (e *fetchEncoder) close(code int16, high, start vtop.Offset, tail fetchTail
 func (e *fetchEncoder) compactLength(n int) {
 	var width [binary.MaxVarintLen32]byte
 	w := binary.PutUvarint(width[:], uint64(n)+1)
-	lengthGuess := e.lengthGuess()
 	at := e.records - lengthGuess
 	switch {
 	case w < lengthGuess:

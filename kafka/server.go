@@ -27,11 +27,10 @@ type Server struct {
 	// Set once.
 	cfg  Config
 	node Node
-	// levels, transactions, transactionalData and tiers are nil if the Node is none.
+	// levels, transactions and transactionalData are nil if the Node is none.
 	levels            levelRaiser
 	transactions      transactionNode
 	transactionalData transactionalData
-	tiers             tiers
 	log               hclog.Logger
 	audit             *audit.Trail
 	metrics           *serverMetrics
@@ -81,7 +80,6 @@ func New(cfg Config, node Node, reg prometheus.Registerer, log hclog.Logger) (*S
 	s.levels, _ = node.(levelRaiser)
 	s.transactions, _ = node.(transactionNode)
 	s.transactionalData, _ = node.(transactionalData)
-	s.tiers, _ = node.(tiers)
 	if s.audit == nil {
 		s.audit = audit.New(log)
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
-	"github.com/vtop-log/vtop/storage/vfs"
 )
 
 // chunk is a piece of the write buffer. It holds complete, consecutive batches of one segment. Appends extend it
@@ -27,14 +26,7 @@ type chunk struct {
 	taken bool
 	users atomic.Int32
 	class int
-	// blocks is set for a chunk in the arena. It contains data, and begins at a block boundary of the file. References
-	// to such a chunk are pins of its place.
-	blocks []byte
-	place  place
 }
-
-// gap returns the number of bytes of the chunk's first block that are before its data.
-func (c *chunk) gap() int { return int(c.pos % vfs.DirectBlock) }
 
 // Chunk sizes are powers of two from 4 KiB to 1 MiB. A larger batch gets an unpooled chunk of its exact size.
 const (
@@ -46,27 +38,6 @@ const (
 // chunkPool reuses chunks. The limits of the write buffers bound its size.
 type chunkPool struct {
 	classes [maxChunkShift - minChunkShift + 1]sync.Pool
-	arena   arena
-}
-
-// getAligned returns an empty chunk in the arena, for at least n bytes at a file position. It returns nil if the arena
-// has no room.
-func (p *chunkPool) getAligned(n int, pos int64) *chunk {
-	c := &chunk{pos: pos}
-	if c.blocks, c.place = p.arena.take(blocksUp(c.gap() + n)); c.blocks == nil {
-		return nil
-	}
-	c.data = c.blocks[c.gap():c.gap()]
-	return c
-}
-
-// retain adds a reference to a chunk that has one.
-func (p *chunkPool) retain(c *chunk) {
-	if c.blocks != nil {
-		p.arena.pin(c.place)
-		return
-	}
-	c.users.Add(1)
 }
 
 // get returns an empty chunk with room for at least n bytes and a reference count of one.
@@ -84,10 +55,6 @@ func (p *chunkPool) get(n int) *chunk {
 
 // release drops one reference. Dropping the last one returns the chunk to the pool.
 func (p *chunkPool) release(c *chunk) {
-	if c.blocks != nil {
-		p.arena.unpin(c.place)
-		return
-	}
 	if c.users.Add(-1) > 0 || c.class == unpooled {
 		return
 	}
@@ -101,9 +68,6 @@ type writeBuffer struct {
 	pool *chunkPool
 	// all counts the buffered bytes of all logs in the store.
 	all *atomic.Int64
-	// large is Options.DirectBytes. bulk is true if the last round had that size.
-	large int64
-	bulk  bool
 
 	chunks []*chunk
 	// bytes counts the data in the chunks, plus bytes that are reserved but not copied yet.
@@ -156,25 +120,17 @@ func (w *writeBuffer) room(n int, tail *segment) *chunk {
 		}
 		size = max(n, min(4*cap(c.data), 1<<maxChunkShift))
 	}
-	var c *chunk
-	if w.bulk || w.isLarge(int64(n)) {
-		c = w.pool.getAligned(max(n, int(w.large)), tail.size)
-	}
-	if c == nil {
-		c = w.pool.get(size)
-	}
+	c := w.pool.get(size)
 	c.seg, c.pos, c.base, c.end = tail, tail.size, tail.end, tail.end
 	w.chunks = append(w.chunks, c)
 	return c
 }
 
-func (w *writeBuffer) isLarge(bytes int64) bool { return w.large > 0 && bytes >= w.large }
-
 // find returns the chunk that contains an offset and adds a reference to it. It returns nil if no chunk does.
 func (w *writeBuffer) find(o vtop.Offset) *chunk {
 	for _, c := range w.chunks {
 		if c.base <= o && o < c.end {
-			w.pool.retain(c)
+			c.users.Add(1)
 			return c
 		}
 	}

@@ -109,9 +109,7 @@ func (f *flusher) takeJob(job *flushJob) bool {
 		job.end = c.end
 		job.bytes += int64(len(c.data))
 	}
-	l.buffer.bulk = l.buffer.isLarge(job.bytes)
-	job.direct, job.generation = f.isDirectLocked(job), l.generation
-	if job.small = !l.buffer.bulk && f.isSmallLocked(job); job.small && f.unsynced == nil {
+	if job.small = f.isSmallLocked(job); job.small && f.unsynced == nil {
 		f.unsynced = &unsynced{seg: l.segs.tail()} // before the commit, so that recycling cannot overlook this log
 	}
 	job.tag, job.unsynced = f.tag, f.unsynced
@@ -144,7 +142,6 @@ func (f *flusher) finishJob(job *flushJob, err error) {
 		}
 		f.closing = slices.Delete(f.closing, 0, len(job.closing))
 		f.undone = slices.Delete(f.undone, 0, len(job.undone))
-		l.keepRecentLocked(job)
 		l.buffer.drop(len(job.chunks))
 		l.durable = job.end
 		l.store.changes.note(l.rng)

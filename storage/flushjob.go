@@ -28,9 +28,6 @@ type flushJob struct {
 	bytes   int64
 	// start and end are the durable end before and after the round.
 	start, end vtop.Offset
-	// direct is true if the round bypasses the page cache. generation is the log's.
-	direct     bool
-	generation uint64
 
 	tag      uint64
 	unsynced *unsynced
@@ -111,8 +108,10 @@ func (job *flushJob) writeSegment(seg *segment, chunks []*chunk) error {
 	defer job.files.release(h)
 	created := !seg.exists
 	seg.exists = true
-	if err := job.write(seg, h.file, chunks); err != nil {
-		return fmt.Errorf("write %s: %w", seg.path, err)
+	for _, c := range chunks {
+		if _, err := h.file.WriteAt(c.data, c.pos); err != nil {
+			return fmt.Errorf("write %s: %w", seg.path, err)
+		}
 	}
 	if job.journaled = job.small && job.commit(h); job.journaled {
 		return nil
@@ -156,7 +155,7 @@ func (job *flushJob) commit(writer *handle) bool {
 	return true
 }
 
-// finishSegment completes a closed segment whose records are synced. It trims any zeros after
+// finishSegment completes a closed segment whose records are synced. It trims any zeros that a power cut left after
 // them, and writes the producer snapshot and the index, which recovery would otherwise have to compute.
 func (job *flushJob) finishSegment(seg *segment) error {
 	h, err := job.files.acquire(seg, false, false)
@@ -177,7 +176,6 @@ func (job *flushJob) finishSegment(seg *segment) error {
 	if err := job.dir.writeSnapshot(seg.end, seg.snapshot); err != nil {
 		return err
 	}
-	finishHash(seg)
 	job.dir.writeIndex(seg.name(), seg.index.encode(seg.base, seg.size), job.log)
 	return nil
 }

@@ -72,7 +72,6 @@ type Log struct {
 
 	// buffer holds the batches that are not durable yet.
 	buffer  writeBuffer
-	recent  recentChunks
 	flusher flusher
 	// changed is closed when the flusher next makes progress, fails or exits. It is nil if there are no waiters.
 	changed   chan struct{}

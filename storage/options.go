@@ -47,9 +47,6 @@ type Options struct {
 	LogBufferBytes int64
 	// StoreBufferBytes is the same limit for all logs together. Default 64 MiB.
 	StoreBufferBytes int64
-	// DirectBytes is the size from which a round of writes bypasses the page cache. A store with such rounds uses 512
-	// times as much memory for them. Default 128 KiB; at most 1 MiB. A negative value means never.
-	DirectBytes int64
 	// OpenFiles limits how many idle segment files stay open. Default 1024.
 	OpenFiles int
 	// FlushParallel limits how many flushes do I/O at the same time. Default 128.
@@ -105,7 +102,6 @@ func (o Options) withDefaults() (Options, error) {
 	o.MaxBatchBytes = cmp.Or(o.MaxBatchBytes, manifest.MaxBatch)
 	o.LogBufferBytes = cmp.Or(o.LogBufferBytes, 16<<20)
 	o.StoreBufferBytes = cmp.Or(o.StoreBufferBytes, 64<<20)
-	o.DirectBytes = cmp.Or(o.DirectBytes, 128<<10)
 	o.OpenFiles = cmp.Or(o.OpenFiles, 1024)
 	o.FlushParallel = cmp.Or(o.FlushParallel, 128)
 	o.JournalBytes = cmp.Or(o.JournalBytes, defaultJournalBytes)
@@ -117,8 +113,6 @@ func (o Options) withDefaults() (Options, error) {
 	switch {
 	case o.SegmentBytes < 0 || o.SegmentBytes > maxSegmentBytes:
 		return o, fmt.Errorf("storage options: SegmentBytes is %d, want 1 to %d", o.SegmentBytes, maxSegmentBytes)
-	case o.DirectBytes > 1<<20:
-		return o, fmt.Errorf("storage options: DirectBytes is %d, want at most %d", o.DirectBytes, 1<<20)
 	case o.CheckpointBytes < 0:
 		return o, fmt.Errorf("storage options: CheckpointBytes is %d, want at least 1", o.CheckpointBytes)
 	case o.MaxBatchBytes < 0 || int64(o.MaxBatchBytes) > maxSegmentBytes:

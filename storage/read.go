@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
@@ -39,31 +40,6 @@ func (l *Log) ReadPeer(from vtop.Offset, maxBytes int, limit vtop.Offset,
 	return l.read(readSpec{from: from, maxBytes: maxBytes, limit: limit, belowStart: true, peer: true}, buf)
 }
 
-// Loan keeps the batches that LendPeer has returned valid. The zero value holds nothing.
-type Loan struct {
-	pool  *chunkPool
-	chunk *chunk
-}
-
-// Lent reports whether the batches are in the log's memory, and not in the caller's buffer.
-func (l Loan) Lent() bool { return l.chunk != nil }
-
-// Return ends the loan. Call it exactly once.
-func (l Loan) Return() {
-	if l.Lent() {
-		l.pool.release(l.chunk)
-	}
-}
-
-// LendPeer is like ReadPeer, but does not copy batches that are in memory. The caller must not change them, and must
-// not use them after Loan.Return. It does not verify them again, because the peer does.
-func (l *Log) LendPeer(from vtop.Offset, maxBytes int, limit vtop.Offset,
-	buf []byte) (batches []byte, next, segBase vtop.Offset, loan Loan, err error) {
-	batches, next, segBase, err = l.readOrLend(readSpec{from: from, maxBytes: maxBytes, limit: limit, belowStart: true,
-		peer: true}, buf, &loan)
-	return batches, next, segBase, loan, err
-}
-
 type readSpec struct {
 	from, limit vtop.Offset
 	maxBytes    int
@@ -85,10 +61,9 @@ type readPlan struct {
 	seg    *segment
 	sealed bool
 	// chunk is set if the batches are in memory; the reader holds a reference to it. data is a snapshot of its
-	// contents. recent is true if they are durable.
-	chunk  *chunk
-	data   []byte
-	recent bool
+	// contents.
+	chunk *chunk
+	data  []byte
 	// pos is the file position to start from, or -1 if the index must be consulted first. at is the offset of the
 	// batch at pos, and exact is true if that is the requested batch. fileEnd is the end of the file's durable bytes.
 	pos, fileEnd int64
@@ -99,11 +74,6 @@ type readPlan struct {
 }
 
 func (l *Log) read(spec readSpec, buf []byte) (batches []byte, next, segBase vtop.Offset, err error) {
-	return l.readOrLend(spec, buf, nil)
-}
-
-// readOrLend lends batches that are in memory if loan is not nil.
-func (l *Log) readOrLend(spec readSpec, buf []byte, loan *Loan) (batches []byte, next, segBase vtop.Offset, err error) {
 	plan, err := l.planRead(spec)
 	if plan.seg == nil {
 		return nil, spec.from, 0, err
@@ -111,21 +81,9 @@ func (l *Log) readOrLend(spec readSpec, buf []byte, loan *Loan) (batches []byte,
 	if err != nil {
 		return nil, spec.from, plan.seg.base, err
 	}
-	switch {
-	case plan.chunk != nil && loan != nil:
-		*loan = Loan{&l.store.chunks, plan.chunk}
-		batches, next = plan.selectBatches()
-		return batches, next, plan.seg.base, nil
-	case plan.recent:
-		if batches, next, ok := plan.readRecent(buf[:0]); ok {
-			return batches, next, plan.seg.base, nil
-		}
-		return l.read(spec, buf)
-	case plan.chunk != nil: // the batches were verified on append
-		defer l.store.chunks.release(plan.chunk)
-		if batches, next = plan.selectBatches(); batches != nil {
-			batches = append(buf[:0], batches...)
-		}
+	if plan.chunk != nil {
+		batches, next = plan.readChunk(buf)
+		l.store.chunks.release(plan.chunk)
 		return batches, next, plan.seg.base, nil
 	}
 	batches, next, pos, err := plan.readFile(buf)
@@ -204,10 +162,6 @@ func (l *Log) planRead(spec readSpec) (plan readPlan, err error) {
 		plan.data = plan.chunk.data
 		return plan, nil
 	}
-	if plan.chunk = l.findRecentLocked(plan.seg, spec.from); plan.chunk != nil {
-		plan.data, plan.recent = plan.chunk.data, true
-		return plan, nil
-	}
 	plan.sealed = plan.seg.state == SegmentSealed
 	plan.fileEnd = plan.seg.durable
 	if pos, ok := l.hints.find(plan.seg, spec.from); ok {
@@ -220,8 +174,8 @@ func (l *Log) planRead(spec readSpec) (plan readPlan, err error) {
 	return plan, nil
 }
 
-// selectBatches returns the requested batches of the plan's chunk, without copying them.
-func (p *readPlan) selectBatches() (batches []byte, next vtop.Offset) {
+// readChunk copies batches out of the write buffer. They were already verified on append.
+func (p *readPlan) readChunk(buf []byte) (batches []byte, next vtop.Offset) {
 	begin, end := -1, 0
 	next = p.from
 	for pos := 0; pos < len(p.data); {
@@ -240,7 +194,7 @@ func (p *readPlan) selectBatches() (batches []byte, next vtop.Offset) {
 	if begin < 0 {
 		return nil, p.from
 	}
-	return p.data[begin:end:end], next
+	return append(buf[:0], p.data[begin:end]...), next
 }
 
 // readFile reads and verifies batches from a segment's file. pos is the file position after them.
@@ -267,10 +221,7 @@ func (p *readPlan) readFile(buf []byte) (batches []byte, next vtop.Offset, pos i
 	}
 	for {
 		want = min(want, p.fileEnd-p.pos)
-		if int64(cap(buf)) < want {
-			buf = make([]byte, want)
-		}
-		buf = buf[:want]
+		buf = slices.Grow(buf[:0], int(want))[:want]
 		if _, err := h.file.ReadAt(buf, p.pos); err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF) {
 			return nil, 0, 0, p.damaged(p.from, "its file is shorter than its records")
 		} else if err != nil {

@@ -342,9 +342,6 @@ func (r *recovery) openSegment(base vtop.Offset, last bool) error {
 // returns the first invalid batch, if any.
 func (r *recovery) walk(s *segment, f vfs.File, fileSize int64, limit vtop.Offset) (bad *manifest.BadBatch, err error) {
 	from := s.size
-	if s.end >= limit {
-		fileSize = from // read nothing
-	}
 	rest := io.NewSectionReader(f, from, fileSize-from)
 	walked, err := manifest.Walk(rest, fileSize-from, s.end, func(pos int64, b batch.Batch) error {
 		pos += from

@@ -22,7 +22,7 @@ func (s *Store) newLog(r vtop.Range, id vtop.ReplicaID) *Log {
 	l := &Log{
 		store: s, replicaDir: *s.rangeDir(r), replicaID: id, log: s.log.With("range", hclog.Fmt("%s", r)),
 		segLimit: s.opt.SegmentBytes, suspect: -1,
-		buffer: writeBuffer{pool: &s.chunks, all: &s.buffered, large: s.opt.DirectBytes},
+		buffer: writeBuffer{pool: &s.chunks, all: &s.buffered},
 	}
 	l.flusher.log, l.checkpoints.log = l, l
 	return l

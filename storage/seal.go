@@ -110,9 +110,6 @@ func (l *Log) compute(base vtop.Offset) (m *manifest.Manifest, sealed bool, err 
 	l.mu.Lock()
 	plan, err := l.planSegmentLocked(base)
 	computed := l.computed
-	if err == nil && plan.seg.hashed != nil {
-		computed = plan.seg.hashed
-	}
 	l.mu.Unlock()
 	if err != nil {
 		return nil, false, err
@@ -208,7 +205,6 @@ func (l *Log) Seal(base vtop.Offset, want [32]byte) error {
 	}
 	l.mu.Lock()
 	plan.seg.state, plan.seg.root, l.computed = SegmentSealed, m.Root, nil
-	plan.seg.hashed = nil
 	plan.seg.index = nil // the file handle caches it from now on
 	plan.seg.aborts, plan.seg.sealedAborts = nil, len(plan.seg.aborts)
 	l.sealedEnd = max(l.sealedEnd, plan.seg.end)

@@ -50,12 +50,6 @@ type segment struct {
 	// recovery did not read because of a checkpoint, until verifySkipped reads them.
 	checkpointed, skipped int64
 
-	// Only the flusher uses builder and partial. It sets hashed, which others may use while finished is true. All three
-	// are set only for a segment with direct writes.
-	builder *manifest.Builder
-	partial partialBlock
-	hashed  *manifest.Manifest
-
 	// fileCache.mu guards handle and retired. A retired segment never gets a cached handle again.
 	handle  *handle
 	retired bool

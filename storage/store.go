@@ -112,7 +112,6 @@ func Open(fsys vfs.FS, dir string, opt Options) (*Store, error) {
 	}
 	s.pieces.New = func() any { return new([manifest.ChunkSize]byte) }
 	s.leadCalls.New = newLeadCall
-	s.chunks.arena.pageBytes = pageRounds * int(blocksUp(opt.DirectBytes))
 	s.fs = watchedFS{fsys, &s.dirSyncFailed}
 	s.stopped, s.stop = context.WithCancel(context.Background())
 	if err := s.open(); err != nil {
@@ -250,7 +249,6 @@ func (s *Store) Close() error {
 	for _, l := range logs {
 		l.close()
 	}
-	s.chunks.arena.close()
 	err := errors.Join(s.closeWrites(), s.writeMarks(logs), s.journal.Close())
 	if err == nil {
 		s.prepareNextStart(logs)

@@ -1,10 +1,6 @@
 package topicconfig
 
-import (
-	"math"
-
-	"github.com/vtop-log/vtop/internal/feature"
-)
+import "math"
 
 // The keys that vtop acts on, as Kafka names them.
 const (
@@ -31,24 +27,12 @@ const (
 	ZstdLevel              = "compression.zstd.level"
 )
 
-// The keys that Kafka does not have.
-const (
-	DeletionProtection = "vtop.deletion.protection"
-	ValidateRecords    = "vtop.validate.records"
-)
+// ValidateRecords is the only key that Kafka does not have.
+const ValidateRecords = "vtop.validate.records"
 
-// ownKeys describes them, with the feature that a cluster needs to store each.
-var ownKeys = []struct {
-	Key
-	needs feature.Feature
-}{
-	{Key{Name: DeletionProtection, Type: TypeBoolean, Default: "false",
-		Doc: "With true, the topic cannot be deleted. Retention and DeleteRecords still delete its records."},
-		feature.DeletionProtection},
-	{Key{Name: ValidateRecords, Type: TypeBoolean, Default: "true",
-		Doc: "With false, the leader checks only the header and the CRC of a batch. A faulty producer can then store " +
-			"records that consumers cannot read."}, feature.ValidationSetting},
-}
+var validateRecords = Key{Name: ValidateRecords, Type: TypeBoolean, Default: "true",
+	Doc: "With false, the leader checks only the header and the CRC of a batch. A faulty producer can then store " +
+		"records that consumers cannot read."}
 
 // MaxBatchBytes is the size of the largest batch, even if max.message.bytes is higher. Storage, transport and the Kafka
 // server derive their own limits from it.
@@ -66,7 +50,7 @@ const (
 	noFlush    = "No effect: every record is synced to disk before it is acknowledged."
 	noIndex    = "No effect: vtop chooses the size of its indexes."
 	noThrottle = "No effect: repairs adapt their rate to the client load."
-	noCopyLag  = "No effect: backups upload every segment."
+	noTiers    = "No effect: vtop has no tiered storage."
 )
 
 // keys has the topic settings of Kafka 4.4 with their types and defaults, sorted by name.
@@ -94,10 +78,8 @@ var keys = []Key{
 	{Name: "follower.replication.throttled.replicas", Type: TypeList, Doc: noThrottle},
 	{Name: "index.interval.bytes", Type: TypeInt, Default: "4096", max: maxInt, Doc: noIndex},
 	{Name: "leader.replication.throttled.replicas", Type: TypeList, Doc: noThrottle},
-	{Name: LocalRetentionBytes, Type: TypeLong, Default: "-2", min: -2, max: maxLong,
-		Doc: "Bytes that the disks keep per range of a tiered topic; negative for all."},
-	{Name: LocalRetentionMs, Type: TypeLong, Default: "-2", min: -2, max: maxLong,
-		Doc: "Milliseconds for which the disks keep a sealed segment of a tiered topic; negative for no limit."},
+	{Name: "local.retention.bytes", Type: TypeLong, Default: "-2", min: -2, max: maxLong, Doc: noTiers},
+	{Name: "local.retention.ms", Type: TypeLong, Default: "-2", min: -2, max: maxLong, Doc: noTiers},
 	{Name: MaxCompactionLagMs, Type: TypeLong, Default: unlimited, min: 1, max: maxLong,
 		Doc: "Milliseconds after which a record is due for compaction, regardless of min.cleanable.dirty.ratio."},
 	{Name: MaxDecompressedBytes, Type: TypeInt, Default: "2147483639", min: 1, max: maxInt - 8,
@@ -118,14 +100,11 @@ var keys = []Key{
 		Doc: "At most the majority of the replicas. acks=all always waits for that majority, whatever the value."},
 	{Name: "preallocate", Type: TypeBoolean, Default: "false",
 		Doc: "No effect: vtop reserves space ahead of its writes by itself."},
-	{Name: "remote.copy.lag.bytes", Type: TypeLong, Default: "-1", min: -1, max: maxLong, Doc: noCopyLag},
-	{Name: "remote.copy.lag.ms", Type: TypeLong, Default: "0", min: -1, max: maxLong, Doc: noCopyLag},
-	{Name: RemoteCopyDisable, Type: TypeBoolean, Default: "false",
-		Doc: "With true, no more segments leave the disks. Those that have left stay readable."},
-	{Name: RemoteDeleteOnDisable, Type: TypeBoolean, Default: "false",
-		Doc: "With true, remote.storage.enable=false deletes the records that only the store has."},
-	{Name: RemoteStorageEnable, Type: TypeBoolean, Default: "false",
-		Doc: "With true, segments beyond the local retention are only in the store. No effect without --store."},
+	{Name: "remote.copy.lag.bytes", Type: TypeLong, Default: "-1", min: -1, max: maxLong, Doc: noTiers},
+	{Name: "remote.copy.lag.ms", Type: TypeLong, Default: "0", min: -1, max: maxLong, Doc: noTiers},
+	{Name: "remote.log.copy.disable", Type: TypeBoolean, Default: "false", Doc: noTiers},
+	{Name: "remote.log.delete.on.disable", Type: TypeBoolean, Default: "false", Doc: noTiers},
+	{Name: "remote.storage.enable", Type: TypeBoolean, Default: "false", Doc: noTiers},
 	{Name: RetentionBytes, Type: TypeLong, Default: "-1", min: math.MinInt64, max: maxLong,
 		Doc: "Bytes kept per range; negative for no limit."},
 	{Name: RetentionMs, Type: TypeLong, Default: "604800000", max: maxLong, minusOne: "no limit",

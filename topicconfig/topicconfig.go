@@ -52,13 +52,10 @@ func Keys() []Key { return keys }
 // Listed returns the keys to show for a topic: those of Keys, and vtop's own if the topic has set them. So tools that
 // copy all settings of a topic to Kafka keep working.
 func Listed(config map[string]string) []Key {
-	listed := slices.Clip(keys)
-	for _, own := range ownKeys {
-		if _, set := config[own.Name]; set {
-			listed = append(listed, own.Key)
-		}
+	if _, set := config[ValidateRecords]; set {
+		return append(slices.Clip(keys), validateRecords)
 	}
-	return listed
+	return keys
 }
 
 // Lookup finds a key by its name.
@@ -67,10 +64,8 @@ func Lookup(name string) (Key, bool) {
 	if i < len(keys) && keys[i].Name == name {
 		return keys[i], true
 	}
-	for i := range ownKeys {
-		if ownKeys[i].Name == name {
-			return ownKeys[i].Key, true
-		}
+	if name == ValidateRecords {
+		return validateRecords, true
 	}
 	return Key{}, false
 }
@@ -176,11 +171,9 @@ func Validate(config map[string]string, replicas int) error {
 
 // ValidateAt is Validate for a configuration that a cluster at the given feature level is about to store.
 func ValidateAt(level uint32, config map[string]string, replicas int) error {
-	for _, own := range ownKeys {
-		if _, set := config[own.Name]; set {
-			if err := feature.Require(own.needs, level, own.Name); err != nil {
-				return fmt.Errorf("%w: %w", ErrInvalid, err)
-			}
+	if _, set := config[ValidateRecords]; set {
+		if err := feature.Require(feature.ValidationSetting, level, ValidateRecords); err != nil {
+			return fmt.Errorf("%w: %w", ErrInvalid, err)
 		}
 	}
 	return Validate(config, replicas)
@@ -205,10 +198,7 @@ func Names() []string {
 	for i, k := range keys {
 		out[i] = k.Name
 	}
-	for _, own := range ownKeys {
-		out = append(out, own.Name)
-	}
-	return out
+	return append(out, ValidateRecords)
 }
 
 // Config is the parsed configuration of a topic. A limit of -1 means none.

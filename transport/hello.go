@@ -84,10 +84,6 @@ func checkHello(self Self, h *peerpb.Hello, from Caller) error {
 			"the older one",
 			from.Name, from.Addr, h.GetProtocol(), protocolVersion)
 	}
-	if h.GetToServer() != "" && self.ServerID == "" {
-		return refusef(ErrWrongNode, "node %q at %s expects Raft server %q, but node %q is still starting", from.Name,
-			from.Addr, h.GetToServer(), self.Name)
-	}
 	if h.GetToServer() != "" && h.GetToServer() != self.ServerID {
 		return refusef(ErrWrongNode, "node %q at %s expects Raft server %q, but node %q now runs Raft server %q: it has "+
 			"lost its Raft state and joins as a new server", from.Name, from.Addr, h.GetToServer(), self.Name, self.ServerID)

@@ -2,7 +2,6 @@ package compaction
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -112,15 +111,8 @@ func (p *pass) plan() bool {
 	if plan.Reason != "" {
 		p.at = time.UnixMilli(plan.At)
 	}
-	if plan.Due && st.Backups().Open.ID != 0 {
-		p.doubt = errPointOpen
-		return false
-	}
 	return plan.Due && plan.To <= p.keep
 }
-
-// errPointOpen delays a pass. It could replace a record of the backup in favour of one that the backup lacks.
-var errPointOpen = errors.New("a backup is being taken")
 
 func (p *pass) run() error {
 	if err := p.c.passes.Acquire(p.ctx, 1); err != nil {
@@ -271,7 +263,7 @@ func (p *pass) inputs(st *fsm.State, from, to vtop.Offset) (refs []staging.Ref) 
 	return refs
 }
 
-func (p *pass) yield(bytes int) error { return p.c.pace.Take(p.ctx, bytes, 0) }
+func (p *pass) yield(bytes int) error { return p.c.pace.take(p.ctx, bytes, 0) }
 
 // register proposes a round that the replicas in ready have confirmed.
 func (p *pass) register(cmd fsm.CompactSegments, ready []vtop.ReplicaID) error {

@@ -58,7 +58,7 @@ func (a *Admin) local(_ context.Context, req adminapi.LocalRequest) (*adminapi.L
 			out.ClusterProblems = *found
 		}
 	}
-	describeRanges(out, n, state, req)
+	out.Ranges, out.Leases = localRanges(n, state, req)
 	out.Problems = a.localProblems(n, state)
 	if req.Readers {
 		out.Forecasts, out.Rebalances = a.forecasts(0), longRebalances(n)
@@ -87,30 +87,25 @@ func freeBytes(n uint64) int64 {
 	return int64(n)
 }
 
-// describeRanges adds the replicas that a request selects.
-func describeRanges(out *adminapi.Local, n *cluster.Node, state *fsm.State, req adminapi.LocalRequest) {
+// localRanges describes the replicas that a request selects.
+func localRanges(n *cluster.Node, state *fsm.State,
+	req adminapi.LocalRequest) (details []adminapi.LocalRange, _ adminapi.RangeGroups[adminapi.LocalLease]) {
 	leases := map[vtop.Range]adminapi.LocalLease{}
 	topics, timeLeft := strings.Split(req.Topics, ","), n.TimeLeft()
-	out.Bounds = map[string][]adminapi.LocalBounds{}
 	for t := range state.Topics() {
-		selected := req.Topics == adminapi.AllTopics || slices.Contains(topics, t.Name)
-		detailed := selected && !req.Bounds
+		detailed := req.Topics == adminapi.AllTopics || slices.Contains(topics, t.Name)
 		for r := range state.RangesOfTopic(t.ID) {
-			if !detailed && (!selected && !req.Leases || r.Lease.Holder != n.Self()) {
+			if !detailed && (!req.Leases || r.Lease.Holder != n.Self()) {
 				continue
 			}
 			if local, ok := localRange(n, r, timeLeft); ok && detailed {
-				out.Ranges = append(out.Ranges, local)
+				details = append(details, local)
 			} else if ok {
 				leases[r.ID] = summarize(r, &local)
-				if selected {
-					out.Bounds[local.TopicID] = append(out.Bounds[local.TopicID],
-						adminapi.LocalBounds{int64(local.Range), local.LogStart, local.HighWatermark})
-				}
 			}
 		}
 	}
-	out.Leases = adminapi.GroupRanges(leases)
+	return details, adminapi.GroupRanges(leases)
 }
 
 // summarize keeps what the status needs of a holder's replica. reportedRanges reverses it.
@@ -203,7 +198,7 @@ func localSegments(_ context.Context, n *cluster.Node, req adminapi.RangeRequest
 	if err != nil {
 		return nil, err
 	}
-	out := tieredSegments(n.State(), r)
+	out := []adminapi.Segment{}
 	for _, s := range segments {
 		seg := adminapi.Segment{
 			Node: string(n.Self()), Base: int64(s.Base), End: int64(s.End), SizeBytes: s.Bytes, State: s.State.String(),

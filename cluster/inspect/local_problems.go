@@ -25,8 +25,6 @@ func (a *Admin) localProblems(n *cluster.Node, state *fsm.State) []adminapi.Prob
 	out = append(out, a.memoryProblems()...)
 	out = append(out, listenerProblems(n, state)...)
 	out = append(out, setAsideProblems(state, n.SetAside())...)
-	out = append(out, backupProblems(n, state)...)
-	out = append(out, tierProblems(n, state)...)
 	if doubt := n.ClockDoubt(); doubt != nil {
 		out = append(out, clockProblem(doubt))
 	}

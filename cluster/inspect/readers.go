@@ -62,7 +62,7 @@ func (a *Admin) forecasts(maxAge time.Duration) []adminapi.Forecast {
 			r, _ := state.Range(vtop.Range{Topic: t.ID, Index: index})
 			if end, leads := leaderEnd(n, r); leads {
 				w.ranges[r.ID] = cmp.Or(before[r.ID], new(watchedRange))
-				w.ranges[r.ID].observe(offsets, r.Start(), end, now)
+				w.ranges[r.ID].observe(offsets, r.LogStart, end, now)
 				found = append(found, w.ranges[r.ID].forecasts(n, state, r, offsets, now)...)
 			}
 		}
@@ -110,7 +110,7 @@ func (w *watchedRange) forecasts(n *cluster.Node, state *fsm.State, r *fsm.Range
 			log = retainedOf(n, state, t, r, now)
 			log.growth = w.end.perSecond()
 		}
-		e, expires := log.expiryOf(max(o.Offset, r.Start()), now)
+		e, expires := log.expiryOf(max(o.Offset, r.LogStart), now)
 		g, _ := state.Group(id)
 		if why := w.readers[id].whyAtRisk(g, o, e, now); expires && why != "" {
 			out = append(out, adminapi.Forecast{Group: id, Topic: t.Name, LeftMS: e.left.Milliseconds(), Setting: e.setting,
@@ -123,11 +123,7 @@ func (w *watchedRange) forecasts(n *cluster.Node, state *fsm.State, r *fsm.Range
 func retainedOf(n *cluster.Node, state *fsm.State, t *fsm.Topic, r *fsm.Range, now time.Time) *retained {
 	log := &retained{config: topicconfig.Parse(t.Config)}
 	log.segments, _ = n.Segments(r.ID) // a replica that was just deleted has none
-	log.segments = withTiered(state, r, log.segments)
 	log.sealedAt = func(s storage.SegmentInfo) time.Time {
-		if tiered, ok := state.TieredAt(r.ID, s.Base); ok {
-			return time.UnixMilli(tiered.SealedAt)
-		}
 		if sealed, ok := state.SegmentAt(r.ID, s.End-1); ok {
 			return time.UnixMilli(sealed.SealedAt)
 		}

@@ -25,7 +25,6 @@ func (a *Admin) Handler(hosts []string, metrics, profiles http.Handler) *adminap
 	a.handleRepairs(mux)
 	a.handleAccess(mux)
 	a.handleClients(mux)
-	a.handleBackups(mux)
 
 	adminapi.ListGroups.Handle(mux, whenReady(a, a.listGroups))
 	adminapi.GetGroup.Handle(mux, whenReady(a, a.getGroup))
@@ -60,7 +59,6 @@ func (a *Admin) handleTopics(mux *adminapi.Server) {
 	adminapi.TrimTopic.Handle(mux, whenReady(a, a.trimTopic))
 	adminapi.TrimLocal.Handle(mux, whenReady(a, trimLocal))
 	adminapi.ListLeases.Handle(mux, diagnosing(a, ofTopic, diagnosis.Diagnosis.ListLeases))
-	adminapi.ListOutages.Handle(mux, whenReady(a, a.listOutages))
 	adminapi.GetLease.Handle(mux, diagnosing(a, ofTopic, diagnosis.Diagnosis.GetLease))
 	adminapi.GetTopicLeases.Handle(mux, diagnosing(a, ofTopic, diagnosis.Diagnosis.GetTopicLeases))
 	adminapi.TransferLease.Handle(mux, whenReady(a, a.transferLease))

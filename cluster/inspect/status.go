@@ -41,6 +41,5 @@ func (a *Admin) getStatus(ctx context.Context, _ adminapi.None) (*adminapi.Statu
 		p = a.diagnose(ctx, n, req)
 	}
 	p.FillStatus(s, n.Meta().Copies())
-	s.Backup = backupNote(n)
 	return s, nil
 }

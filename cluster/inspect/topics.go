@@ -30,8 +30,9 @@ func (a *Admin) createTopic(ctx context.Context, n *cluster.Node,
 		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%d ranges with %d replicas: the limits are %d and %d", req.Ranges,
 			req.Replicas, fsm.MaxRangesPerTopic, fsm.MaxReplicas)
 	}
-	if err := validateConfig(n, nil, req.Config, n.ReplicasFor(req.Replicas)); err != nil {
-		return nil, err
+	level := uint32(n.State().Cluster().Level)
+	if err := topicconfig.ValidateAt(level, req.Config, n.ReplicasFor(req.Replicas)); err != nil {
+		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%v", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
@@ -45,18 +46,6 @@ func (a *Admin) createTopic(ctx context.Context, n *cluster.Node,
 	}
 	p := a.diagnose(ctx, n, adminapi.LocalRequest{Topics: req.Name})
 	return p.GetTopic(ctx, adminapi.TopicRequest{Topic: req.Name})
-}
-
-// validateConfig checks the settings that a topic is about to get. before is nil for a new topic.
-func validateConfig(n *cluster.Node, before, after map[string]string, replicas int) error {
-	err := topicconfig.ValidateAt(uint32(n.State().Cluster().Level), after, replicas)
-	if err == nil && n.TakesBackups() {
-		err = topicconfig.ValidateTiering(before, after)
-	}
-	if err != nil {
-		return adminapi.Errorf(adminapi.CodeInvalid, "%v", err)
-	}
-	return nil
 }
 
 func deleteTopic(ctx context.Context, n *cluster.Node, req adminapi.TopicRequest) (none adminapi.None, _ error) {
@@ -85,8 +74,9 @@ func configureTopic(ctx context.Context, n *cluster.Node, req adminapi.Configure
 		delete(after.Config, name)
 	}
 	maps.Copy(after.Config, req.Set)
-	if err := validateConfig(n, t.Config, after.Config, min(after.Replicas, after.ReplicationFactor)); err != nil {
-		return nil, err
+	level := uint32(state.Cluster().Level)
+	if err := topicconfig.ValidateAt(level, after.Config, min(after.Replicas, after.ReplicationFactor)); err != nil {
+		return nil, adminapi.Errorf(adminapi.CodeInvalid, "%v", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()

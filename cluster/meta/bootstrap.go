@@ -51,7 +51,7 @@ type bootstrapper struct {
 
 // findCluster returns when the node belongs to a cluster.
 func (bs *bootstrapper) findCluster() (clusterState, error) {
-	err := bs.retryEagerly(bs.began.Add(bs.cfg.BootstrapWait+time.Second), func(log *loglimit.Repeats) (bool, error) {
+	err := bs.retry(func(log *loglimit.Repeats) (bool, error) {
 		if bs.cluster.get().Cluster != "" {
 			return true, nil
 		}

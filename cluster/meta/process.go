@@ -72,18 +72,10 @@ func (pr *process) waitFor(log *loglimit.Repeats, text string, args ...any) {
 
 // retry calls try until it is done or fails, with growing pauses. It ends when the node closes.
 func (pr *process) retry(try func(log *loglimit.Repeats) (done bool, err error)) error {
-	return pr.retryEagerly(time.Time{}, try)
-}
-
-// retryEagerly is like retry, but the pauses don't grow until the given time.
-func (pr *process) retryEagerly(until time.Time, try func(log *loglimit.Repeats) (done bool, err error)) error {
 	pause, log := wait.Backoff{Min: 50 * time.Millisecond, Max: 2 * time.Second}, loglimit.NewRepeats(pr.log)
 	for {
 		if done, err := try(log); done || err != nil {
 			return err
-		}
-		if time.Now().Before(until) {
-			pause.Reset()
 		}
 		if err := pause.Sleep(pr.ctx); err != nil {
 			return err

@@ -58,9 +58,6 @@ func (m *Meta) start(st clusterState) error {
 	}
 	m.server.Store(s)
 	m.group.Go(s.Run)
-	if founders != nil && !m.admission.hadState {
-		m.group.Go(s.ElectFirst)
-	}
 	m.group.Go(func() { m.watchLeadership(s) })
 	m.group.Go(func() { m.reconcileLoop(s) })
 	m.group.Go(m.catchUp)

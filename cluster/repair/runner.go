@@ -196,9 +196,8 @@ func (r *Runner) startLocked(t *task, st *fsm.State) {
 func (r *Runner) sweeper() {
 	for r.sweep.Wait(r.ctx) {
 		removed, err := r.cfg.Store.SweepStaging(func(id vtop.Range) bool {
-			st := r.cfg.Machine.State()
-			_, needed := st.ActiveRepair(id, r.cfg.Self)
-			return needed || st.Restoring(id, r.cfg.Self)
+			_, needed := r.cfg.Machine.State().ActiveRepair(id, r.cfg.Self)
+			return needed
 		})
 		if len(removed) > 0 {
 			r.log.Info("removed the staged data of repairs that have ended", "ranges", len(removed))

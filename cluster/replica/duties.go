@@ -62,8 +62,7 @@ func (e *Engine) checkTimeouts(now time.Time) {
 func (e *Engine) ReportFloors(ctx context.Context) error {
 	var items []fsm.FloorReport
 	var of []*leadership
-	byRange := func(a, b *leadership) int { return a.r.Compare(b.r) } // packed floors are shortest in this order
-	for _, ld := range slices.SortedFunc(e.activeLeaderships, byRange) {
+	for ld := range e.activeLeaderships {
 		if item, ok := ld.floorReport(); ok {
 			items, of = append(items, item), append(of, ld)
 		}
@@ -80,16 +79,15 @@ func (e *Engine) ReportFloors(ctx context.Context) error {
 }
 
 func (e *Engine) reportFloors(ctx context.Context, items []fsm.FloorReport, of []*leadership) error {
-	out, err := e.propose(ctx, fsm.FloorCommand(e.machine.State().Cluster().Level, items))
+	out, err := e.propose(ctx, &fsm.ReportFloors{Items: items})
 	if err != nil {
 		if e.ctx.Err() == nil {
 			e.log.Debug("cannot report floors", "ranges", len(items), "error", err)
 		}
 		return err
 	}
-	allAccepted := len(out.Items) == 0 // see fsm.ReportPackedFloors
 	for i, ld := range of {
-		if allAccepted || i < len(out.Items) && out.Items[i].Refusal == nil {
+		if i < len(out.Items) && out.Items[i].Refusal == nil {
 			ld.mu.Lock()
 			ld.reported = items[i]
 			ld.mu.Unlock()
@@ -193,10 +191,7 @@ func (e *Engine) leaderDuties(ctx context.Context, st *fsm.State, rg *fsm.Range,
 	if full == "" && e.Compactor.Running(ld.r) {
 		return alarm{busy: true}
 	}
-	next = next.or(e.retain(ctx, st, rg, ld, topic, hold)).or(e.offerSegments(st, rg, ld, topic, hold))
-	if rg.Tiered() {
-		return next // compaction would not see the older values of a key
-	}
+	next = next.or(e.retain(ctx, st, rg, ld, cfg, hold))
 	busy, at := e.Compactor.Lead(ld.ctx, ld.log, ld.epoch, hold.until)
 	return next.or(alarm{busy: busy, expiry: at})
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/vtop-log/vtop"
-	"github.com/vtop-log/vtop/cluster/internal/tier"
 	"github.com/vtop-log/vtop/cluster/protocol"
 	"github.com/vtop-log/vtop/fsm"
 	"github.com/vtop-log/vtop/storage"
@@ -28,7 +27,6 @@ type env struct {
 	slots   *slotTable
 	agenda  *agenda
 	watches *watches
-	tier    *tier.Reader
 	slow    *work // ranges that need a slow step
 
 	ready atomic.Bool // this node has caught up with the metadata
@@ -109,15 +107,11 @@ func (e *env) viewOf(st *fsm.State, rg *fsm.Range) protocol.View {
 // receiving reports whether an active repair job is copying the replica to this node and has not yet installed
 // ("adopted") the copy. Until then, the engine does not create, change or serve the replica's directory (I11).
 func (e *env) receiving(st *fsm.State, rg *fsm.Range, mine fsm.Replica) bool {
-	restoring := st.Restoring(rg.ID, e.self)
-	if mine.Role != fsm.Learner && !restoring {
+	if mine.Role != fsm.Learner {
 		return false
 	}
 	if log := e.store.Get(rg.ID); log != nil && log.ReplicaID() == mine.ID {
 		return false // adopted
-	}
-	if mine.Role != fsm.Learner {
-		return true // a restore has its segments in the staging area
 	}
 	job, ok := st.ActiveRepair(rg.ID, e.self)
 	return ok && !job.Holes && job.Step <= fsm.RepairAdopting

@@ -100,7 +100,7 @@ func TestFiles_UnreadableReplicaIDIsALoss(t *testing.T) {
 			c := newCluster(t, 3, 1, withCrashFS())
 			r := c.r(0)
 			c.refuse(func(cmd fsm.Command) error {
-				if _, is := fsm.FloorsOf(cmd); is {
+				if _, is := cmd.(*fsm.ReportFloors); is {
 					return vtop.ErrNotReady
 				}
 				return nil

@@ -4,7 +4,7 @@ import "sync/atomic"
 
 // metrics count events since the engine started.
 type metrics struct {
-	appends, appendedBytes, cuts, storageFailures, noSpace, orphanedSpans atomic.Uint64
+	appends, cuts, storageFailures, noSpace, orphanedSpans atomic.Uint64
 }
 
 // Metrics is a snapshot of the engine's counters and gauges.

@@ -81,12 +81,11 @@ func (p *peer) step(stream *transport.Stream, f *flow, buf *[]byte) (int, error)
 // however far behind the follower is.
 func (p *peer) sendBatches(stream *transport.Stream, f *flow, from vtop.Offset, buf *[]byte) (int, error) {
 	log := f.ld.log
-	batches, next, base, loan, err := log.LendPeer(from, sendChunk, log.End(), *buf)
-	defer loan.Return()
+	batches, next, base, err := log.ReadPeer(from, sendChunk, log.End(), *buf)
 	if err != nil {
 		return p.unreadable(stream, f, err)
 	}
-	if !loan.Lent() && cap(batches) > cap(*buf) && cap(batches) <= 4*sendChunk {
+	if cap(batches) > cap(*buf) && cap(batches) <= 4*sendChunk {
 		*buf = batches[:0]
 	}
 	if len(batches) == 0 {

@@ -16,6 +16,12 @@ import (
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
+var modeMeanings = map[string]string{
+	acl.Off.String():     "every Kafka client has full access",
+	acl.DryRun.String():  "every Kafka client has full access, and requests without an ACL are recorded",
+	acl.Enforce.String(): "requests without an ACL are refused",
+}
+
 func drawACLStatus(w io.Writer, s *adminapi.ACLStatus) {
 	fmt.Fprintf(w, "mode   %s: %s\nACLs   %d\nusers  %d\n", s.Mode, modeMeanings[s.Mode], s.ACLs, s.Users)
 }

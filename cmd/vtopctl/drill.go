@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -39,8 +38,7 @@ The drill injects a fault only when all replicas of the topic vote and follow th
 node safe-to-stop agrees. It injects one fault at a time, unless you set --parallel. After Ctrl-C it injects no more
 faults, waits for the cluster to recover, and prints the report.
 
-leader-kill, leader-pause, node-restart and wipe-replica require vtopd --allow-drills, which vtopd dev sets. drill
-restore is different: it injects no fault, and tests the last backup.
+leader-kill, leader-pause, node-restart and wipe-replica require vtopd --allow-drills, which vtopd dev sets.
 
 Exit codes: 0 faults were injected and all checks passed, 1 a check failed (the topic is kept) or the cluster did not
 recover, 2 usage error or no response, 3 refused, 130 interrupted, but the cluster recovered and all checks passed.`
@@ -86,7 +84,6 @@ func drillCommand(o *options) *cobra.Command {
 	flags.StringVar(&f.html, "html", "",
 		"write the report and its timeline to this file, as a self-contained HTML page")
 	f.login.bind(cmd)
-	cmd.AddCommand(drillRestoreCommand(o, &f, cmd))
 	return cmd
 }
 
@@ -105,15 +102,11 @@ func (o *options) drill(cmd *cobra.Command, f *drillFlags) error {
 		return err
 	}
 	defer page.discard()
-	nodes, err := o.fleet()
-	if err != nil {
-		return err
-	}
-	nodes.Learn(cmd.Context())
+	o.learn(cmd.Context())
 	lines := &drillLines{}
 	lines.out, lines.live = o.progressOut(cmd)
 	f.cfg.Progress = lines
-	report, err := drill.Run(cmd.Context(), f.cfg, nodes.DrillAdmin())
+	report, err := drill.Run(cmd.Context(), f.cfg, &drillAdmin{o})
 	lines.close()
 	if err != nil {
 		if cmd.Context().Err() != nil {
@@ -158,7 +151,7 @@ func openPage(name string) (*pageFile, error) {
 	return &pageFile{name: name, file: file}, nil
 }
 
-func (p *pageFile) write(r interface{ HTML(io.Writer) error }) error {
+func (p *pageFile) write(r *drill.Report) error {
 	if p.file == nil {
 		return nil
 	}

@@ -1,12 +1,16 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -60,11 +64,7 @@ Write it with a time zone (RFC 3339), as @ and milliseconds since 1970, or relat
 			if err := resetTo(&req, to, time.Now()); err != nil {
 				return err
 			}
-			nodes, err := o.fleet()
-			if err != nil {
-				return err
-			}
-			if err := nodes.RefuseTimeAsOffset(cmd.Context(), req, time.Now()); err != nil {
+			if err := refuseTimeAsOffset(o, cmd, req, time.Now()); err != nil {
 				return err
 			}
 			return show(o, cmd, adminapi.ResetOffsets, req, func(w io.Writer, resets []adminapi.OffsetReset) {
@@ -83,4 +83,47 @@ Write it with a time zone (RFC 3339), as @ and milliseconds since 1970, or relat
 		cobra.ShellCompDirectiveNoFileComp))
 	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "show the new offsets without changing them")
 	return cmd
+}
+
+// namedEnds has the words for the two ends of a range, in every command.
+var namedEnds = map[string]string{
+	"start": adminapi.ToEarliest, "beginning": adminapi.ToEarliest, "earliest": adminapi.ToEarliest,
+	"oldest": adminapi.ToEarliest, "end": adminapi.ToLatest, "latest": adminapi.ToLatest, "newest": adminapi.ToLatest,
+}
+
+// resetTo parses the value of --to. Relative times count back from now.
+func resetTo(req *adminapi.ResetRequest, to string, now time.Time) error {
+	if end, ok := namedEnds[strings.ToLower(input.Clean(to))]; ok {
+		req.To = end
+		return nil
+	}
+	offset, notOffset := input.Int(to)
+	if notOffset == nil && offset >= 0 {
+		req.To, req.Offset = adminapi.ToOffset, offset
+		return nil
+	}
+	at, err := input.Time(to, now)
+	if errors.Is(err, input.ErrNoTime) {
+		return usagef("--to %q: want earliest, latest, an offset from 0, %s", to, input.TimeForms)
+	} else if err != nil {
+		return usagef("--to: %w", err)
+	}
+	req.To, req.Time = adminapi.ToTime, at
+	return nil
+}
+
+// refuseTimeAsOffset refuses an offset that is also a Unix time, unless a dry run shows that a range has reached it.
+// The reset would otherwise skip all unread records.
+func refuseTimeAsOffset(o *options, cmd *cobra.Command, req adminapi.ResetRequest, now time.Time) error {
+	at, suspect := input.LooksLikeTime(req.Offset, now)
+	if req.To != adminapi.ToOffset || !suspect {
+		return nil
+	}
+	req.DryRun = true
+	resets, err := call(o, cmd, adminapi.ResetOffsets, req)
+	if slices.ContainsFunc(resets, func(r adminapi.OffsetReset) bool { return r.After >= req.Offset }) {
+		return nil
+	}
+	return errors.Join(usagef("--to %d looks like a time, not an offset: write --to %s or --to @%[1]d for that time, or "+
+		"--to latest for the end", req.Offset, at.Format(time.RFC3339Nano)), err)
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -41,6 +42,14 @@ func groupListCommand(o *options) *cobra.Command {
 	}
 	addSort(cmd, &order, "name", "lag")
 	return cmd
+}
+
+// totalLag does not take the missing field of an older node for 0.
+func totalLag(g adminapi.Group) int64 {
+	if !g.LagKnown {
+		return adminapi.Unknown
+	}
+	return g.Lag
 }
 
 func drawGroups(w io.Writer, groups []adminapi.Group) {
@@ -125,4 +134,8 @@ func drawUnread(w io.Writer, g *adminapi.GroupDetail) {
 	if listed < g.NeverRead {
 		fmt.Fprintf(w, "older entries with %s are no longer listed\n", counted(g.NeverRead-listed, "record"))
 	}
+}
+
+func seconds(ms int64) string {
+	return (time.Duration(ms) * time.Millisecond).Round(time.Second).String()
 }

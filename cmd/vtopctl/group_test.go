@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
 

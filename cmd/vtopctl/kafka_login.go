@@ -19,8 +19,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/vtop-log/vtop/cmd/internal/cli"
-	"github.com/vtop-log/vtop/cmd/internal/fleet"
-	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -240,7 +239,17 @@ func (k *kafkaLogin) cluster(o *options, cmd *cobra.Command) (records.Cluster, e
 		return c, notStarted(fmt.Errorf("can't find the Kafka addresses (set --bootstrap to do without the admin "+
 			"port): %w", err))
 	}
-	c.Bootstrap = fleet.KafkaAddrs(nodes)
+	var down []string
+	for _, n := range nodes {
+		if n.Alive {
+			c.Bootstrap = append(c.Bootstrap, n.KafkaAddr)
+		} else if n.KafkaAddr != "" {
+			down = append(down, n.KafkaAddr)
+		}
+	}
+	if len(c.Bootstrap) == 0 {
+		c.Bootstrap = down
+	}
 	return c, nil
 }
 
@@ -267,8 +276,6 @@ func (k *kafkaLogin) failure(err error) error {
 		hint = "vtopctl topic list and vtopctl topic describe show the topics, their ranges and their offsets"
 	case errors.Is(err, records.ErrDenied):
 		code, hint = exitRefused, "an operator sees the missing ACL with vtopctl acl status"
-	case errors.Is(err, records.ErrReadOnly):
-		code = exitRefused
 	case errors.As(err, &certificate):
 		code, hint = exitRefused, "set --kafka-tls-ca to the CA that issued the nodes' Kafka certificates"
 	case errors.Is(err, records.ErrLogin):

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -67,12 +68,44 @@ func requireNode(o *options, cmd *cobra.Command, name string) error {
 	return adminapi.Errorf(adminapi.CodeNotFound, "node %q not found", name).WithHint("vtopctl node list shows the nodes")
 }
 
+// leaseState returns "serving" only for a range that takes writes.
+func leaseState(l adminapi.Lease) string {
+	switch {
+	case l.Needs != "" && l.State == "serving":
+		return "read-only: needs " + l.Needs
+	case l.Needs != "" && l.State == "unavailable":
+		return "unavailable: needs " + l.Needs
+	case l.Reason != "":
+		return l.State + ": " + l.Reason
+	}
+	return l.State
+}
+
 func drawLeases(w io.Writer, leases []adminapi.Lease) {
 	table(w, "RANGE HOLDER EPOCH FLOOR HIGH-WATERMARK LOG-END LOG-START REPLICAS STATE", leases,
 		func(l adminapi.Lease) row {
 			return row{rangeName(l.Topic, l.Range), l.Holder, l.Epoch, l.Floor, l.HighWatermark, l.LogEnd, l.LogStart,
 				replicasText(l.Replicas), leaseState(l)}
 		})
+}
+
+// replicasText shows each replica by name, with its lag if it has one and its state if it isn't an ordinary one.
+func replicasText(replicas []adminapi.Replica) string {
+	var parts []string
+	for _, r := range replicas {
+		text := r.Node
+		switch {
+		case r.State != "leading" && r.State != "following":
+			text += ":" + r.State
+		case r.Lag > 0:
+			text += ":-" + strconv.FormatInt(r.Lag, 10)
+		}
+		if r.Role == "learner" {
+			text += "(learner)"
+		}
+		parts = append(parts, text)
+	}
+	return strings.Join(parts, ",")
 }
 
 func leaseShowCommand(o *options) *cobra.Command {

@@ -17,7 +17,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/vtop-log/vtop/cmd/internal/cli"
-	"github.com/vtop-log/vtop/cmd/internal/fleet"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -101,7 +100,7 @@ type options struct {
 	flags     *pflag.FlagSet
 
 	open    sync.Once
-	opened  *fleet.Fleet
+	opened  *fleet
 	openErr error
 }
 
@@ -114,7 +113,6 @@ func rootCommand() *cobra.Command {
 A range (orders/0) is a Kafka partition. The node that holds its lease is its leader.
 
   vtopctl status                           show the cluster's health, and what to do about problems
-  vtopctl console                          see and manage the cluster in a browser
   vtopctl topic list --sort bytes          list the topics, the largest first
   vtopctl topic consume orders --key K     find records; topic produce writes them
   vtopctl client list --topic orders       show who writes and reads a topic
@@ -149,8 +147,7 @@ Exit codes: 0 success, 1 failed, 2 usage error or no response, 3 refused or data
 	cmd.AddCommand(statusCommand(o), nodeCommand(o), topicCommand(o), groupCommand(o), leaseCommand(o), segmentCommand(o),
 		txnCommand(o), clientCommand(o), quotaCommand(o), certCommand(), userCommand(o), aclCommand(o),
 		sealCommand(o), repairCommand(o), healCommand(o), balanceCommand(o), scrubCommand(o), rangeCommand(o),
-		backupCommand(o), restoreCommand(o), storeCommand(o),
-		gossipCommand(o), drillCommand(o), upgradeCommand(o), consoleCommand(o), versionCommand(o))
+		gossipCommand(o), drillCommand(o), upgradeCommand(o), versionCommand(o))
 	cmd.InitDefaultCompletionCmd()
 	acceptKafkaNames(cmd)
 	cli.ReadAllAsTyped(cmd)

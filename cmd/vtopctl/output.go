@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/vtop-log/vtop/cmd/internal/display"
 	"github.com/vtop-log/vtop/internal/plain"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -45,6 +45,14 @@ func cellText(cell any) string {
 	return plain.Text(fmt.Sprint(cell))
 }
 
+// number formats an offset or count. An unknown value is a question mark, never 0 (I12).
+func number(n int64) string {
+	if n == adminapi.Unknown {
+		return "?"
+	}
+	return strconv.FormatInt(n, 10)
+}
+
 func orDash(s string) string { return cmp.Or(s, "-") }
 
 func milliseconds(ms int64) string {
@@ -53,6 +61,15 @@ func milliseconds(ms int64) string {
 	}
 	return (time.Duration(ms) * time.Millisecond).String()
 }
+
+func moment(t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return t.UTC().Format(time.RFC3339)
+}
+
+func rangeName(topic string, n int32) string { return fmt.Sprintf("%s/%d", topic, n) }
 
 func drawReasons(w io.Writer, title string, reasons []adminapi.Reason) {
 	if len(reasons) > 0 {
@@ -65,28 +82,3 @@ func drawReasons(w io.Writer, title string, reasons []adminapi.Reason) {
 		}
 	}
 }
-
-// Short names for the formats that the console shares.
-var (
-	number           = display.Number
-	moment           = display.Moment
-	rangeName        = display.RangeName
-	size             = display.Size
-	left             = display.Left
-	recordCount      = display.RecordCount
-	bytesPerSecond   = display.BytesPerSecond
-	recordsPerSecond = display.RecordsPerSecond
-	orUnknown        = display.OrUnknown
-	counted          = display.Counted
-	seconds          = display.Seconds
-	totalLag         = display.TotalLag
-	leaseState       = display.LeaseState
-	replicasText     = display.ReplicasText
-	shellWord        = display.ShellWord
-	progressText     = display.ProgressText
-	nothingFound     = display.NothingFound
-	searchText       = display.SearchText
-	recordText       = display.RecordText
-	topicOrders      = display.TopicOrders
-	modeMeanings     = display.ModeMeanings
-)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/mattn/go-isatty"
@@ -78,6 +79,28 @@ func (l *progressLines) update(jobs []adminapi.Repair) {
 
 func (l *progressLines) note(text string) { fmt.Fprintln(l.out, text) }
 func (l *progressLines) close()           {}
+
+// progressText describes the progress of a job, or why it is waiting.
+func progressText(j *adminapi.Repair) string {
+	parts := []string{fmt.Sprintf("%s (repair %d)", j.Step, j.ID)}
+	if j.BytesTotal > 0 {
+		parts = append(parts, fmt.Sprintf("%s of %s", size(j.BytesDone), size(j.BytesTotal)))
+	}
+	if j.Step == adminapi.StepTransferring && j.BytesPerSecond > 0 {
+		parts = append(parts, size(j.BytesPerSecond)+"/s")
+		if t := left(j.ETAMS); t != "" {
+			parts = append(parts, t)
+		}
+		parts = append(parts, "from "+strings.Join(j.Sources, "+"))
+	}
+	if j.Waiting != "" {
+		parts = append(parts, "waiting: "+j.Waiting)
+	}
+	if j.LastError != "" {
+		parts = append(parts, "last error: "+j.LastError)
+	}
+	return strings.Join(parts, ", ")
+}
 
 // bar is one progress bar for all jobs, labelled with an active job.
 type bar struct {

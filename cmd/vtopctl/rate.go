@@ -1,7 +1,12 @@
 package main
 
 import (
+	"time"
+
+	"github.com/dustin/go-humanize"
+
 	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 // byteRate is a flag in bytes a second: 50MB/s, 50MiB/s, 1.5GB/s, or a plain number. MB is a million, MiB is 1024 ×
@@ -38,9 +43,25 @@ func (r *byteRate) Set(text string) error {
 // minRate copies one chunk of a segment in about 15 seconds.
 const minRate = 64 << 10
 
+// size formats a byte count. An unknown value is a question mark.
+func size(n int64) string {
+	if n < 0 {
+		return "?"
+	}
+	return humanize.IBytes(uint64(n))
+}
+
 func rateText(perSecond int64) string {
 	if perSecond <= 0 {
 		return "the default budget"
 	}
 	return size(perSecond) + "/s"
+}
+
+// left formats the remaining time. It returns "" if that is unknown.
+func left(ms int64) string {
+	if ms == adminapi.Unknown {
+		return ""
+	}
+	return (time.Duration(ms) * time.Millisecond).Round(time.Second).String() + " left"
 }

@@ -16,8 +16,7 @@ func topicCommand(o *options) *cobra.Command {
 	return parentCommand("topic", "Create, inspect, change and delete topics, and write and read records",
 		topicProduceCommand(o), topicConsumeCommand(o),
 		topicCreateCommand(o), topicListCommand(o),
-		topicDescribeCommand(o), topicAlterCommand(o), topicTrimCommand(o), topicDeleteCommand(o),
-		topicUndeleteCommand(o))
+		topicDescribeCommand(o), topicAlterCommand(o), topicTrimCommand(o), topicDeleteCommand(o))
 }
 
 func topicCreateCommand(o *options) *cobra.Command {
@@ -104,28 +103,21 @@ func drawTopic(w io.Writer, t *adminapi.TopicDetail) {
 }
 
 func topicDeleteCommand(o *options) *cobra.Command {
-	var yes, now bool
+	var yes bool
 	cmd := &cobra.Command{
 		Use:   "delete TOPIC",
 		Short: "Delete a topic and all its records",
-		Long: `Deletes a topic and all its records. A cluster with a store takes a last backup first, from which "topic undelete"
-brings it back. Without a store, this cannot be undone. If standard input is a terminal, you must type the topic's name
+		Long: `Deletes a topic and all its records permanently. If standard input is a terminal, you must type the topic's name
 to confirm, unless you pass --yes.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if !yes {
-				fmt.Fprintln(cmd.ErrOrStderr(), deletionWarning(o, cmd, args[0], now))
-			}
 			if !yes && terminal(cmd.InOrStdin()) {
+				fmt.Fprintf(cmd.ErrOrStderr(), "This permanently deletes topic %s and all its records.\n", args[0])
 				if err := confirmByName(cmd, args[0]); err != nil {
 					return err
 				}
 			}
-			route := adminapi.DeleteTopic
-			if now {
-				route = adminapi.DeleteTopicNow
-			}
-			if _, err := call(o, cmd, route, adminapi.TopicRequest{Topic: args[0]}); err != nil {
+			if _, err := call(o, cmd, adminapi.DeleteTopic, adminapi.TopicRequest{Topic: args[0]}); err != nil {
 				return err
 			}
 			gone := struct {
@@ -136,7 +128,6 @@ to confirm, unless you pass --yes.`,
 		},
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "don't ask for confirmation")
-	cmd.Flags().BoolVar(&now, "no-backup", false, "don't take a last backup first, for example while the store is down")
 	return cmd
 }
 

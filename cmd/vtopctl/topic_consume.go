@@ -12,8 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
 	"github.com/vtop-log/vtop/internal/input"
+	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 const consumeHelp = `Prints the records of a topic, or searches them. By default it reads from the start to the present end.
@@ -144,6 +145,21 @@ func (f *consumeFlags) run(o *options, cmd *cobra.Command, arg string) (err erro
 	return nil
 }
 
+func nothingFound(p records.Progress) string {
+	if p.Read == 0 {
+		return "no records"
+	}
+	return "no match in " + counted(p.Read, "record")
+}
+
+func searchText(p records.Progress) string {
+	if p.Remaining == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d%%: %s read, %d found", 100*p.Passed/(p.Passed+p.Remaining), counted(p.Read, "record"),
+		p.Matched)
+}
+
 func (f *consumeFlags) parsePositions(cmd *cobra.Command, now time.Time) (err error) {
 	starts := 0
 	for _, flag := range []string{"from", "offset", "last", "from-beginning"} {
@@ -183,7 +199,7 @@ func (f *consumeFlags) parsePositions(cmd *cobra.Command, now time.Time) (err er
 	return err
 }
 
-// maxLast limits the memory for the search of --last, which is 24 bytes for each record and range.
+// maxLast limits the memory for the search of --last, which is 16 bytes for each record and range.
 const maxLast = 1_000_000
 
 func positive(cmd *cobra.Command, flag, text string, most int64) (int64, error) {
@@ -219,6 +235,36 @@ func cutSpan(text string, now time.Time) (from, until string, ok bool) {
 	return "", "", false
 }
 
+// position reads the value of --from or --until.
+func position(flag, text string, now time.Time) (records.Position, error) {
+	text = input.Clean(text)
+	switch end := namedEnds[strings.ToLower(text)]; {
+	case text == "" || end == adminapi.ToEarliest:
+		return records.Position{}, nil
+	case end == adminapi.ToLatest:
+		return records.BeforeEnd(0), nil
+	}
+	if strings.HasPrefix(text, "+") {
+		return records.Position{}, usagef("--%s %s: want an offset without a sign, or -N for N before the end", flag, text)
+	}
+	if n, err := input.Int(text); err == nil && (n < 0 || strings.HasPrefix(text, "-")) {
+		return records.BeforeEnd(max(0, -n)), nil
+	} else if err == nil {
+		return records.AtOffset(n), nil
+	}
+	if strings.HasPrefix(text, "s@") { // as in kcat
+		text = text[1:]
+	}
+	at, err := input.Time(text, now)
+	if bare, ok := strings.CutPrefix(text, "@"); ok && err != nil {
+		at, err = input.Time(bare, now)
+	}
+	if err != nil {
+		return records.Position{}, usagef("--%s: want start, end, an offset or a time: %w", flag, err)
+	}
+	return records.AtTime(at), nil
+}
+
 func (f *consumeFlags) parseFilter(cmd *cobra.Command) (err error) {
 	filter := &f.query.Filter
 	if cmd.Flags().Changed("key") {
@@ -231,23 +277,21 @@ func (f *consumeFlags) parseFilter(cmd *cobra.Command) (err error) {
 		}
 		filter.Headers = append(filter.Headers, h)
 	}
+	pattern := f.regex
 	switch {
 	case f.text != "" && f.regex != "":
 		return usagef("--grep and --regex both search the text: choose one")
 	case f.ignoreCase && f.text+f.regex == "":
 		return usagef("--ignore-case needs --grep or --regex")
-	case f.regex == "":
-		if filter.Text, err = records.NewSubstring(f.text, f.ignoreCase); err != nil {
-			return usagef("--grep: %w", err)
+	case f.ignoreCase:
+		pattern = "(?i)" + f.regex + regexp.QuoteMeta(f.text)
+	default:
+		filter.Text = []byte(f.text)
+	}
+	if pattern != "" {
+		if filter.Pattern, err = regexp.Compile(pattern); err != nil {
+			return usagef("--regex: %w; --grep searches for plain text", err)
 		}
-		return nil
-	}
-	pattern := f.regex
-	if f.ignoreCase {
-		pattern = "(?i)" + pattern
-	}
-	if filter.Pattern, err = regexp.Compile(pattern); err != nil {
-		return usagef("--regex: %w; --grep searches for plain text", err)
 	}
 	return nil
 }

@@ -4,10 +4,10 @@ import (
 	"math"
 	"strings"
 
+	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/vtop-log/vtop/cmd/internal/records"
 	"github.com/vtop-log/vtop/internal/input"
 	"github.com/vtop-log/vtop/transport/adminapi"
 )
@@ -61,5 +61,10 @@ func topicAndRange(cmd *cobra.Command, arg string) (topic string, index int32, _
 	return r.Topic, int32(n), nil
 }
 
-// Short names for the parsers that the console shares. Their errors are usage errors.
-var position, headerArg, resetTo = records.ParsePosition, records.ParseHeader, records.ParseReset
+// counted returns "1 record" or "1,200 records".
+func counted(n int64, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return humanize.Comma(n) + " " + noun + "s"
+}

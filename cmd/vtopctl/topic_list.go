@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -15,6 +17,18 @@ import (
 const usageHelp = `BYTES is the size of one replica, after compression. It includes deleted records until their segment is removed.
 RECORDS counts the offsets from the start to the end, so it is an upper limit (<=) for a compacted topic. Rates are
 averages over ten seconds. A question mark means that a node did not respond.`
+
+// topicOrders has the values by which topics can be sorted, the largest first.
+var topicOrders = map[string]func(*adminapi.Usage) float64{
+	"bytes":   func(u *adminapi.Usage) float64 { return float64(u.Bytes) },
+	"size":    func(u *adminapi.Usage) float64 { return float64(u.Bytes) },
+	"records": func(u *adminapi.Usage) float64 { return float64(u.Records) },
+	"rate":    func(u *adminapi.Usage) float64 { return u.ProducedBytes + u.FetchedBytes },
+	"in":      func(u *adminapi.Usage) float64 { return u.ProducedBytes },
+	"out":     func(u *adminapi.Usage) float64 { return u.FetchedBytes },
+
+	"records-in": func(u *adminapi.Usage) float64 { return u.ProducedRecords },
+}
 
 func topicListCommand(o *options) *cobra.Command {
 	order := "name"
@@ -53,6 +67,12 @@ func addSort(cmd *cobra.Command, order *string, words ...string) {
 	cmd.Flags().AddFlag(aliasFlag(cmd.Flags().Lookup("sort"), "sort-by"))
 }
 
+func orUnknown(u *adminapi.Usage) *adminapi.Usage {
+	const unknown = adminapi.Unknown
+	return cmp.Or(u, &adminapi.Usage{Size: adminapi.Size{Bytes: unknown, DiskBytes: unknown, Records: unknown},
+		Rates: adminapi.Rates{ProducedRecords: unknown, ProducedBytes: unknown, FetchedBytes: unknown}})
+}
+
 func drawTopics(w io.Writer, topics []adminapi.TopicUsage) {
 	var silent []string
 	table(w, "NAME RANGES REPLICAS BYTES RECORDS RECORDS-IN IN OUT CONFIG", topics, func(t adminapi.TopicUsage) row {
@@ -77,9 +97,6 @@ func drawUsage(w io.Writer, t *adminapi.TopicDetail) {
 	u := t.Usage
 	fmt.Fprintf(w, "size %s (%s on all disks), %s records\n", size(u.Bytes), size(u.DiskBytes),
 		recordCount(u.Records, u.Compacted))
-	if u.TieredBytes > 0 {
-		fmt.Fprintf(w, "another %s are tiered: only the store has them\n", size(u.TieredBytes))
-	}
 	fmt.Fprintf(w, "in %s (records: %s), out %s; vtopctl client list --recent --topic %s shows the clients\n",
 		bytesPerSecond(u.ProducedBytes), recordsPerSecond(u.ProducedRecords), bytesPerSecond(u.FetchedBytes), t.Name)
 	drawSilent(w, u.Silent)
@@ -104,4 +121,28 @@ func sortRanges(t *adminapi.TopicDetail, order string) {
 		place[r.Range] = i
 	}
 	slices.SortStableFunc(t.Leases, func(a, b adminapi.Lease) int { return place[a.Range] - place[b.Range] })
+}
+
+func recordCount(n int64, compacted bool) string {
+	if compacted && n > 0 {
+		return "<=" + number(n)
+	}
+	return number(n)
+}
+
+func bytesPerSecond(rate float64) string {
+	if rate < 0 {
+		return "?"
+	}
+	return size(int64(math.Round(rate))) + "/s"
+}
+
+func recordsPerSecond(rate float64) string {
+	switch {
+	case rate < 0:
+		return "?"
+	case rate < 10:
+		return humanize.Ftoa(math.Round(rate*10)/10) + "/s"
+	}
+	return fmt.Sprintf("%.0f/s", rate)
 }

@@ -13,7 +13,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
+	"github.com/vtop-log/vtop/internal/input"
 )
 
 const produceHelp = `Writes records to a topic, from standard input or a file. Each record is written once, with acks=all.
@@ -220,6 +221,22 @@ func drawProduced(w io.Writer, p records.Produced) {
 	if p.Unconfirmed > 0 && p.Transaction == "" {
 		fmt.Fprintf(w, "not confirmed, but possibly written: %s\n", counted(p.Unconfirmed, "record"))
 	}
+}
+
+// headerArg reads NAME=VALUE, rpk's NAME:VALUE, or NAME, which has a nil value.
+func headerArg(text string) (records.Header, error) {
+	name, value, found := strings.Cut(text, "=")
+	if !found {
+		name, value, found = strings.Cut(text, ":")
+	}
+	h := records.Header{Key: input.Trim(name)}
+	if h.Key == "" {
+		return h, usagef("--header %q has no name: want NAME=VALUE", text)
+	}
+	if found {
+		h.Value = []byte(value)
+	}
+	return h, nil
 }
 
 // separatorFlag reads the escapes \t, \n, \r, \0, \\ and \xFF, which are hard to type in a shell. It returns nil if the

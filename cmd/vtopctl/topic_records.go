@@ -8,7 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
 	"github.com/vtop-log/vtop/internal/plain"
 )
 
@@ -87,6 +87,18 @@ func (p *recordPrinter) appendRow(dst []byte, r *records.Record) []byte {
 		dst = fmt.Appendf(dst, "  [%s]", strings.Join(pairs, ", "))
 	}
 	return append(dst, '\n')
+}
+
+// recordText quotes a text that would be invisible, or look like the word for null.
+func recordText(data []byte, null string) string {
+	switch text := string(data); {
+	case data == nil:
+		return null
+	case text == "" || text == null || strings.TrimSpace(text) != text:
+		return fmt.Sprintf("%q", text)
+	default:
+		return plain.Text(text)
+	}
 }
 
 // meter shows notes and the progress of a long read or write on standard error: as one changing line on a terminal, and

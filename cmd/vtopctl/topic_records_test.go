@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vtop-log/vtop/cmd/internal/records"
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/records"
 	"github.com/vtop-log/vtop/internal/plain"
 )
 

@@ -73,7 +73,7 @@ func upgradeThroughOldNode(o *options, cmd *cobra.Command) (*adminapi.Upgrade, e
 			u.State = adminapi.UpgradeMixed
 		}
 		ctx, cancel := context.WithTimeout(cmd.Context(), upgradeAskTimeout)
-		theirs, err := adminapi.GetUpgrade.Call(ctx, f.Client(n.AdminAddr), adminapi.None{})
+		theirs, err := adminapi.GetUpgrade.Call(ctx, f.client(n.AdminAddr), adminapi.None{})
 		cancel()
 		switch {
 		case err == nil:

@@ -33,7 +33,6 @@ type config struct {
 	kafkaAddr, adminAddr string
 	listenerSettings     []string
 	transferAllow        []string
-	backupKeyFile        string
 
 	tls             tlsid.Files
 	kafkaTLS        kafka.TLSFiles
@@ -76,7 +75,6 @@ func defaults() config {
 			ScrubRate:       8 << 20,
 			RepairHold:      2 * time.Minute,
 			OffsetRetention: 7 * 24 * time.Hour,
-			Backup:          cluster.BackupSettings{Interval: 5 * time.Minute, Keep: 7 * 24 * time.Hour},
 		},
 		kafka:                 kafka.DefaultConfig(),
 		kafkaAddr:             "127.0.0.1:9092",
@@ -152,7 +150,6 @@ func (c *config) validate() error {
 	c.checkLeaseTimes(refuse)
 	c.checkClientPort(refuse)
 	c.checkListeners(refuse)
-	c.checkStore(refuse)
 	checkPrivateKey(refuse, "--tls-key", c.tls.Key)
 	return errors.Join(errs...)
 }

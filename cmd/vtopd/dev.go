@@ -107,9 +107,6 @@ func runDev(ctx context.Context, out io.Writer, dataDir string, count, portBase 
 	if err := portsFree(nodes); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(nodes[0].store(), 0o750); err != nil {
-		return err
-	}
 	exe, err := os.Executable()
 	if err != nil {
 		return fmt.Errorf("own executable: %w", err)
@@ -128,7 +125,7 @@ func runDev(ctx context.Context, out io.Writer, dataDir string, count, portBase 
 			return err
 		}
 		printDevTable(out, nodes)
-		return startDevConsole(ctx, out, nodes)
+		return nil
 	})
 	err = group.Wait()
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
@@ -160,9 +157,6 @@ func portsFree(nodes []*devNode) error {
 
 func loopbackAddr(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
-// store is the directory for backups, which all nodes share.
-func (n *devNode) store() string { return filepath.Join(filepath.Dir(n.dir), "backups") }
-
 func (n *devNode) args(nodes []*devNode) []string {
 	peers := make([]string, len(nodes))
 	for i, p := range nodes {
@@ -173,7 +167,7 @@ func (n *devNode) args(nodes []*devNode) []string {
 		"--kafka-addr", loopbackAddr(n.kafka), "--peer-addr", loopbackAddr(n.peer),
 		"--gossip-addr", loopbackAddr(n.gossip), "--admin-addr", loopbackAddr(n.admin),
 		"--join", strings.Join(peers, ","), "--bootstrap-expect", strconv.Itoa(len(nodes)), "--bootstrap-wait", "0s",
-		"--allow-drills", "--supervised", "--store", n.store(),
+		"--allow-drills", "--supervised",
 	}
 }
 

@@ -20,7 +20,6 @@ func bindFlags(f *pflag.FlagSet, c *config) {
 	f.Var(input.PathFlag(&c.DataDir), "data-dir", "directory for this node's data; nodes must not share a directory")
 	f.Var(input.PathFlag(&c.JournalDir), "journal-dir",
 		"absolute path of a directory for the write journal, such as on a faster disk (default: in data-dir)")
-	f.BoolVar(&c.NoDirectIO, "no-direct-io", c.NoDirectIO, "write large batches through the page cache too")
 	f.Var(input.TextFlag(&c.Rack), "rack", "failure domain of this node; replicas are spread over racks")
 	f.Var(input.TextFlag(&c.kafkaAddr), "kafka-addr", "listen address for Kafka clients, or several with commas")
 	f.Var(input.TextFlag(&c.Advertise.Kafka), "kafka-advertise",
@@ -72,7 +71,6 @@ func bindFlags(f *pflag.FlagSet, c *config) {
 		"allow vtopctl drill to kill, pause and restart this node, and to wipe its replicas")
 	f.BoolVar(&c.supervised, "supervised", c.supervised,
 		"a supervisor restarts this process, so it must not restart itself in a drill (systemd is detected)")
-	bindStoreFlags(f, c)
 	bindClientFlags(f, c)
 	cli.ReadAsTyped(f)
 }

@@ -38,10 +38,6 @@ func fitProcessLimits(c *config, log hclog.Logger) (origin string) {
 			sizeText(c.kafka.RequestBytes), "response_memory", sizeText(c.kafka.ResponseBytes), "max_request",
 			sizeText(c.kafka.MaxProduceFrame))
 	}
-	if why := whyNoDirectIO(os.DirFS("/")); why != "" && !c.NoDirectIO {
-		c.NoDirectIO = true
-		log.Info("large writes use the page cache, which takes more CPU time", "reason", why)
-	}
 	return origin
 }
 

@@ -39,14 +39,6 @@ const (
 	Transactions
 	// ManifestIndex is version 3 of the manifest.
 	ManifestIndex
-	// PackedFloors is the command ReportPackedFloors.
-	PackedFloors
-	// Backups are the points and the restore in the metadata, the call BackUp, and the objects in a store.
-	Backups
-	// DeletionProtection is the topic setting vtop.deletion.protection, which DeleteTopic and RequestPoint obey.
-	DeletionProtection
-	// Tiering is the command TierSegments, and the tiered segments in the metadata and in points.
-	Tiering
 )
 
 // The levels of this build.
@@ -75,11 +67,6 @@ var table = [...]struct {
 	LogComparison:     {3, "log-comparison", "a starting node finds out if the others have another history than it has"},
 	Transactions:      {3, "transactions", "producers may use transactions"},
 	ManifestIndex:     {3, "manifest-index", "the manifest of a new segment has the offset and time of each chunk"},
-	PackedFloors:      {3, "packed-floors", "busy ranges cause less Raft traffic"},
-	Backups:           {3, "backups", "a cluster with --store takes backups, and any cluster can restore one"},
-
-	DeletionProtection: {3, "deletion-protection", "topics may have the setting vtop.deletion.protection"},
-	Tiering:            {3, "tiering", "with --store, remote.storage.enable moves old segments off the disks"},
 }
 
 // All returns the features, ordered by level.

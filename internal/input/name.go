@@ -42,13 +42,10 @@ func CheckPrincipal(principal string) error {
 
 var topicName = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,249}$`)
 
-// TopicRule describes the names that a topic can have.
-const TopicRule = `a name has 1 to 249 characters from a-z A-Z 0-9 . _ -, and is not "." or ".."`
-
 // CheckTopic refuses a name that no topic can have or, if it is a prefix, begin with.
 func CheckTopic(name string, prefix bool) error {
 	if topicName.MatchString(name) && (prefix || name != "." && name != "..") {
 		return nil
 	}
-	return fmt.Errorf("topic %.260q would match no topic: %s", name, TopicRule)
+	return fmt.Errorf("topic %.260q would match no topic: a name has 1 to 249 characters from a-z A-Z 0-9 . _ -", name)
 }

@@ -67,8 +67,7 @@ func keyword(name, text string) string {
 		if word, err := Choice(text, "CreateTime", "LogAppendTime"); err == nil {
 			return word
 		}
-	case name == "preallocate" || name == "vtop.validate.records" || name == "vtop.deletion.protection" ||
-		strings.HasSuffix(name, "able"):
+	case name == "preallocate" || name == "vtop.validate.records" || strings.HasSuffix(name, "able"):
 		if on, err := Bool(text); err == nil {
 			return strconv.FormatBool(on)
 		}

@@ -48,15 +48,10 @@ func ComputeIndexed(r io.ReaderAt, size int64, base vtop.Offset, producers []byt
 	if err != nil {
 		return nil, fmt.Errorf("segment at %d: %w", base, err)
 	}
-	return m.complete(found, index)
-}
-
-// complete adds what the batches say to a manifest that has its chunks, and computes the root.
-func (m *Manifest) complete(found Walked, index *indexer) (*Manifest, error) {
-	index.fill(int64(len(m.Chunks)), found.End, m.Size)
+	index.fill(int64(len(m.Chunks)), found.End, size)
 	m.End, m.Runs, m.Index = found.End, found.Runs, index.entries
 	if err := m.check(); err != nil {
-		return nil, fmt.Errorf("%w: segment at %d: %w", vtop.ErrDamaged, m.Base, err)
+		return nil, fmt.Errorf("%w: segment at %d: %w", vtop.ErrDamaged, base, err)
 	}
 	m.Root = rootOf(m.appendBody(nil))
 	return m, nil

@@ -106,9 +106,6 @@ func (a *Area) checkProducers(first Ref, encoded []byte, limits producers.Limits
 	}); err != nil {
 		return fmt.Errorf("segment %d: %w", first.Base, err)
 	}
-	if bytes.Equal(producers.New(limits).EncodeWith(aborts), m.Producers) {
-		return nil // the last segment of a restore forgets all producers
-	}
 	if !bytes.Equal(state.EncodeWith(aborts), m.Producers) && (state.Len() > 0 || len(m.Producers) > 0) {
 		return fmt.Errorf("%w: the producer state at %d is inconsistent with the manifest of segment %d", vtop.ErrDamaged,
 			first.Base, first.Base)

@@ -13,14 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// bareTopic is the only topic of a bareKafka.
-const bareTopic = "sync"
-
 // bareKafka is a front end for the bare quorum that a Kafka client can use. It checks nothing and keeps no log, so it
 // shows what the client and the Kafka protocol add to the bare quorum.
 type bareKafka struct {
-	addr   *net.TCPAddr
-	ranges int32
+	addr *net.TCPAddr
 	// commit writes a record on a majority. The client has only one connection that produces.
 	commit func(record []byte) error
 	offset int64
@@ -50,30 +46,19 @@ func (k *bareKafka) answer(in io.Reader, out io.Writer) error {
 	if _, err := io.ReadFull(in, frame); err != nil {
 		return err
 	}
-	req, correlation, body := splitRequest(frame)
+	header := kbin.Reader{Src: frame}
+	req := kmsg.RequestForKey(header.Int16())
+	req.SetVersion(header.Int16())
+	correlation := header.Int32()
+	header.NullableString() // the client id
 	resp := req.ResponseKind()
-	if err := k.fill(req, body, resp); err != nil {
+	if err := k.fill(req, header.Src, resp); err != nil {
 		return err
 	}
-	_, err := out.Write(encodeResponse(frame, correlation, resp))
+	frame = resp.AppendTo(kbin.AppendInt32(frame[:4], correlation))
+	binary.BigEndian.PutUint32(frame, uint32(len(frame)-4))
+	_, err := out.Write(frame)
 	return err
-}
-
-// splitRequest reads a request's header. req is still empty.
-func splitRequest(frame []byte) (req kmsg.Request, correlation int32, body []byte) {
-	header := kbin.Reader{Src: frame}
-	req = kmsg.RequestForKey(header.Int16())
-	req.SetVersion(header.Int16())
-	correlation = header.Int32()
-	header.NullableString() // the client id
-	return req, correlation, header.Src
-}
-
-// encodeResponse overwrites buf with the frame of a response.
-func encodeResponse(buf []byte, correlation int32, resp kmsg.Response) []byte {
-	buf = resp.AppendTo(kbin.AppendInt32(kbin.AppendInt32(buf[:0], 0), correlation))
-	binary.BigEndian.PutUint32(buf, uint32(len(buf)-4))
-	return buf
 }
 
 // fill offers only versions without tagged fields, which have the simplest headers.
@@ -85,16 +70,13 @@ func (k *bareKafka) fill(req kmsg.Request, body []byte, resp kmsg.Response) erro
 		}
 	case *kmsg.MetadataResponse:
 		resp.Brokers = []kmsg.MetadataResponseBroker{{Host: k.addr.IP.String(), Port: int32(k.addr.Port)}}
-		topic := kmsg.MetadataResponseTopic{Topic: new(bareTopic)}
-		for i := range k.ranges {
-			topic.Partitions = append(topic.Partitions, kmsg.MetadataResponseTopicPartition{Partition: i})
-		}
-		resp.Topics = []kmsg.MetadataResponseTopic{topic}
+		resp.Topics = []kmsg.MetadataResponseTopic{
+			{Topic: new("sync"), Partitions: []kmsg.MetadataResponseTopicPartition{{}}}}
 	case *kmsg.InitProducerIDResponse:
 		resp.ProducerID = 1
 	case *kmsg.ProduceResponse:
 		resp.Topics = []kmsg.ProduceResponseTopic{
-			{Topic: bareTopic, Partitions: []kmsg.ProduceResponseTopicPartition{{BaseOffset: k.offset}}}}
+			{Topic: "sync", Partitions: []kmsg.ProduceResponseTopicPartition{{BaseOffset: k.offset}}}}
 		k.offset++
 		return k.commit(body[:bareRecord])
 	default:

@@ -34,7 +34,7 @@ const (
 func TestMain(m *testing.M) {
 	if role := os.Getenv(bareEnv); role != "" {
 		err := bareProcess(role)
-		if errors.Is(err, io.EOF) || errors.Is(err, unix.ECONNRESET) || errors.Is(err, unix.EPIPE) {
+		if errors.Is(err, io.EOF) {
 			os.Exit(0) // the client has finished
 		}
 		fmt.Fprintln(os.Stderr, "bare quorum:", err)
@@ -66,40 +66,15 @@ func startBareQuorum(b *testing.B) (write func()) {
 // serves the topic "sync" to a Kafka client.
 func startBareProcesses(b *testing.B, leader string) string {
 	b.Helper()
-	return startTrio(b, "", leader).addr
+	dir := b.TempDir()
+	return bareStart(b, dir, leader, bareStart(b, dir, "f1", "")+","+bareStart(b, dir, "f2", ""))
 }
 
-// trio is a leader and two followers, which this test binary plays.
-type trio struct {
-	addr, dir string
-	commands  []*exec.Cmd
-}
-
-// startTrio starts the processes. A process takes its role from the name of its file, which begins with prefix.
-func startTrio(b *testing.B, prefix, leader string) *trio {
-	b.Helper()
-	t := &trio{dir: b.TempDir()}
-	b.Cleanup(t.stop)
-	t.addr = t.start(b, prefix+leader, t.start(b, prefix+"f1", "")+","+t.start(b, prefix+"f2", ""))
-	return t
-}
-
-// stop ends the processes, the leader first, and removes their files.
-func (t *trio) stop() {
-	for _, cmd := range slices.Backward(t.commands) {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-	}
-	t.commands = nil
-	_ = os.RemoveAll(t.dir)
-}
-
-// start starts one process and returns its address.
-func (t *trio) start(b *testing.B, name, followers string) string {
+// bareStart starts one process and returns its address. The process exits when its standard input closes.
+func bareStart(b *testing.B, dir, name, followers string) string {
 	b.Helper()
 	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), bareEnv+"="+filepath.Join(t.dir, name)+" "+followers)
-	cmd.SysProcAttr = &unix.SysProcAttr{Pdeathsig: unix.SIGKILL}
+	cmd.Env = append(os.Environ(), bareEnv+"="+filepath.Join(dir, name)+" "+followers)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
 	if err == nil {
@@ -108,7 +83,10 @@ func (t *trio) start(b *testing.B, name, followers string) string {
 	if err != nil {
 		b.Fatal(err)
 	}
-	t.commands = append(t.commands, cmd)
+	b.Cleanup(func() {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait()
+	})
 	line, err := bufio.NewReader(out).ReadString('\n')
 	if err != nil {
 		b.Fatal(err)
@@ -119,9 +97,6 @@ func (t *trio) start(b *testing.B, name, followers string) string {
 // bareProcess runs the leader or a follower.
 func bareProcess(role string) error {
 	path, followers, _ := strings.Cut(role, " ")
-	if strings.HasPrefix(filepath.Base(path), relayPrefix) {
-		return relayProcess(path, followers)
-	}
 	f, err := os.Create(path)
 	if err != nil {
 		return err
@@ -149,7 +124,7 @@ func bareProcess(role string) error {
 		return err
 	}
 	if filepath.Base(path) == bareKafkaLeader {
-		return (&bareKafka{addr: l.Addr().(*net.TCPAddr), ranges: 1, commit: commit}).listen(l)
+		return (&bareKafka{addr: l.Addr().(*net.TCPAddr), commit: commit}).listen(l)
 	}
 	return bareServe(l, commit)
 }

@@ -115,11 +115,6 @@ func aim(applies bool, text string) string {
 // makeTopic creates a topic and writes a record to each range, so that all leaders are ready for the measurement.
 func makeTopic(b testing.TB, seeds []string, topic string, ranges int32) {
 	b.Helper()
-	makeTopicWith(b, seeds, topic, ranges, nil)
-}
-
-func makeTopicWith(b testing.TB, seeds []string, topic string, ranges int32, settings map[string]*string) {
-	b.Helper()
 	client, err := kgo.NewClient(append(harness.ClientOptions(seeds), kgo.DefaultProduceTopic(topic),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1))...)
 	if err != nil {
@@ -129,7 +124,7 @@ func makeTopicWith(b testing.TB, seeds []string, topic string, ranges int32, set
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	harness.Eventually(b, 20*time.Second, "topic "+topic, func() error {
-		_, err := kadm.NewClient(client).CreateTopic(ctx, ranges, 3, settings, topic)
+		_, err := kadm.NewClient(client).CreateTopic(ctx, ranges, 3, nil, topic)
 		return err
 	})
 	for i := range ranges {
@@ -306,11 +301,6 @@ func rss(out io.Writer, c *harness.Cluster, when string) {
 
 // profile takes a CPU profile of every node under load, if VTOP_PROFILE names a directory.
 func profile(b *testing.B, c *harness.Cluster, name string) (wait func()) {
-	return record(b, c, "profile", name, ".prof")
-}
-
-// record saves three seconds of a page of /debug/pprof from every node, if VTOP_PROFILE names a directory.
-func record(b *testing.B, c *harness.Cluster, page, name, suffix string) (wait func()) {
 	dir := os.Getenv("VTOP_PROFILE")
 	if dir == "" {
 		return func() {}
@@ -321,13 +311,13 @@ func record(b *testing.B, c *harness.Cluster, page, name, suffix string) (wait f
 	var all sync.WaitGroup
 	for _, n := range c.Nodes {
 		all.Go(func() {
-			resp, err := http.Get(fmt.Sprintf("http://%s/debug/pprof/%s?seconds=3", n.Admin, page))
+			resp, err := http.Get(fmt.Sprintf("http://%s/debug/pprof/profile?seconds=3", n.Admin))
 			if err != nil {
 				b.Error(err)
 				return
 			}
 			defer resp.Body.Close()
-			f, err := os.Create(filepath.Join(dir, name+"-"+n.Name+suffix))
+			f, err := os.Create(filepath.Join(dir, name+"-"+n.Name+".prof"))
 			if err != nil {
 				b.Error(err)
 				return

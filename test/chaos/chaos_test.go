@@ -79,7 +79,7 @@ func run(t *testing.T, seed uint64, faults []fault, rep *report) {
 			t.Logf("run it again: %s", line)
 		}
 	})
-	w := newWorld(t, seed, rep)
+	w := newWorld(t, rep)
 	for what, why := range w.missing {
 		t.Logf("this machine has no %s: %s", what, why)
 	}
@@ -95,7 +95,6 @@ func run(t *testing.T, seed uint64, faults []fault, rep *report) {
 	var background sync.WaitGroup
 	background.Go(func() { w.supervise(ctx) })
 	background.Go(func() { w.watchLeases(ctx) })
-	background.Go(func() { w.store.run(ctx) })
 	end := sync.OnceFunc(func() { cancel(); background.Wait() })
 	defer end()
 	for _, r := range plan(seed, faults) {
@@ -103,13 +102,8 @@ func run(t *testing.T, seed uint64, faults []fault, rep *report) {
 			return
 		}
 	}
-	w.store.heal()
 	w.load.stop()
-	stored := w.checkStore(time.Now())
 	after, err := w.backTo(before)
-	if err = errors.Join(err, stored); err == nil && w.store != nil {
-		err = w.checkRestore()
-	}
 	if err != nil {
 		t.Error(err)
 	}

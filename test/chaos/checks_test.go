@@ -36,7 +36,7 @@ func (w *world) check(checks *[]string) error {
 	for _, l := range leases[exact] {
 		ends[l.Range] = l.HighWatermark
 	}
-	errs = append(errs, w.checkGroups(ends, checks), w.nothingLeft(), w.checkPoints(false, checks))
+	errs = append(errs, w.checkGroups(ends, checks), w.nothingLeft())
 	_, breaches, epochs := w.leases.Outcome()
 	*checks = append(*checks, fmt.Sprintf("K6 %d epochs", epochs))
 	return errors.Join(append(errs, harness.Joined(breaches))...)

@@ -382,7 +382,8 @@ func recreateTopic(b *injection) error {
 		}
 	}()
 	b.inject("topic %s deleted and recreated", phoenix)
-	err = errors.Join(b.deleteTopic(ctx, phoenix), b.createTopic(ctx, phoenix))
+	_, err = b.w.adm.DeleteTopics(ctx, phoenix)
+	err = errors.Join(err, b.createTopic(ctx, phoenix))
 	close(stop)
 	if err = errors.Join(err, <-ended); err != nil {
 		return err
@@ -411,13 +412,9 @@ func (b *injection) createTopic(ctx context.Context, name string) error {
 	return nil
 }
 
-// deleteTopic repeats a request that has timed out, because the topic waits for its last backup.
 func (b *injection) deleteTopic(ctx context.Context, name string) error {
 	return harness.Within(waitLimit, func() error {
-		_, err := b.w.adm.DeleteTopic(ctx, name)
-		if errors.Is(err, kerr.UnknownTopicOrPartition) {
-			return nil
-		}
+		_, err := b.w.adm.DeleteTopics(ctx, name)
 		return err
 	})
 }

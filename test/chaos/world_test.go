@@ -43,8 +43,6 @@ type world struct {
 	adm     *kadm.Client
 	// release is the directory of the older binaries in a run with mixed versions, and otherwise empty.
 	release string
-	// store is nil in a run without backups.
-	store *store
 
 	// claims ensure that a node has one fault at a time, and that the supervisor leaves it alone meanwhile.
 	claims [nodes]sync.Mutex
@@ -65,7 +63,7 @@ type world struct {
 	stalls int             // restarts after the disk watchdog ended a process
 }
 
-func newWorld(t *testing.T, seed uint64, rep *report) *world {
+func newWorld(t *testing.T, rep *report) *world {
 	t.Helper()
 	w := &world{t: t, missing: map[need]string{}, report: rep, began: time.Now(), release: releaseOfRun(t)}
 	w.prepare()
@@ -80,7 +78,6 @@ func newWorld(t *testing.T, seed uint64, rep *report) *world {
 	if w.disks != nil {
 		opt.Dir = func(i int) string { return filepath.Join(w.disks[i].Dir, "data") }
 	}
-	w.startStore(seed, &opt)
 	w.c = harness.Start(t, opt)
 	for len(w.c.Nodes) < nodes {
 		n := w.c.AddNode()

@@ -61,29 +61,6 @@ func TestPowerCut_JournalOnASecondDisk(t *testing.T) {
 	c.VerifyLedger("ledger", ledger.Stop(time.Minute))
 }
 
-// All three nodes lose power twice while they write large batches with direct I/O (I1).
-func TestPowerCut_DuringDirectWrites(t *testing.T) {
-	c, disks := onDisks(t, 3)
-	if strings.Contains(c.Nodes[0].Log(), "large writes use the page cache") {
-		t.Skip("did not run: vtopd does not use direct I/O on this machine")
-	}
-	createTopic(t, c, "ledger", 2, 3)
-	ledger := harness.StartLedger(t, c.Bootstrap(), "ledger", harness.LedgerOptions{Ranges: 2, Size: 150_000, InFlight: 4})
-	for range 2 {
-		ledger.WaitMore(60, time.Minute)
-		for i, n := range c.Nodes {
-			disks[i].PowerCut()
-			n.Kill()
-		}
-		for i, n := range c.Nodes {
-			disks[i].Remount()
-			n.Start()
-		}
-		c.WaitReady()
-	}
-	c.VerifyLedger("ledger", ledger.Stop(time.Minute))
-}
-
 // E2: two of five nodes are paused and fall behind, and one of the other three loses power. Then the two resume, and
 // the two up-to-date nodes are paused. Every record that the three had acknowledged must survive.
 func TestPowerCut_AndPausesMakeNoFork(t *testing.T) {

@@ -28,13 +28,7 @@ func (anyLease) Hold(_ vtop.Range, _ vtop.Epoch, _ vtop.FenceMode, fn func() err
 // A thin-provisioned disk runs out of blocks, so the kernel cannot write back the store's data. The process exits,
 // the disk gets space, and a new process starts. It still sees the lost bytes in the page cache, and syncing them
 // succeeds. All records that it reports as durable must nevertheless survive a power cut (I1).
-// With direct I/O, the write itself fails, and nothing of it is in the cache.
 func TestWriteBack_LostBytesAreNotReportedAsDurable(t *testing.T) {
-	t.Run("page cache", func(t *testing.T) { loseWriteBack(t, -1) })
-	t.Run("direct", func(t *testing.T) { loseWriteBack(t, 4<<10) })
-}
-
-func loseWriteBack(t *testing.T, directBytes int64) {
 	disk := harness.NewThinDisk(t, 128<<20)
 	r := vtop.Range{Topic: vtop.UUID{1}}
 	var store *storage.Store
@@ -42,7 +36,7 @@ func loseWriteBack(t *testing.T, directBytes int64) {
 		t.Helper()
 		var err error
 		store, err = storage.Open(vfs.OS(), filepath.Join(disk.Dir, "store"),
-			storage.Options{Fence: anyLease{}, TickInterval: -1, Reserve: 1, DirectBytes: directBytes})
+			storage.Options{Fence: anyLease{}, TickInterval: -1, Reserve: 1})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -97,8 +91,7 @@ func loseWriteBack(t *testing.T, directBytes int64) {
 	_ = store.Close() // it can't write its journal
 	refill()
 	tail := filepath.Join(disk.Dir, "store", "ranges", r.Topic.String()+"-0", "00000000000000000050.log")
-	if lost, err := os.ReadFile(tail); directBytes < 0 &&
-		(err != nil || batch.Batch(lost).Check() != nil && len(lost) < 10_000) {
+	if lost, err := os.ReadFile(tail); err != nil || batch.Batch(lost).Check() != nil && len(lost) < 10_000 {
 		t.Fatalf("the lost bytes are not in the cache, so that this test shows nothing: %d bytes, %v", len(lost), err)
 	}
 

@@ -3,7 +3,6 @@
 package compat
 
 import (
-	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -22,17 +21,14 @@ var gitEnv = []string{
 	"GIT_COMMITTER_NAME=test", "GIT_COMMITTER_EMAIL=test@example.com", "GIT_COMMITTER_DATE=2026-01-02T15:04:05Z",
 }
 
-// repository returns a new Git repository whose only commit has what a commit of this tree would have, without the
-// tests. So it has the files that packages embed, unless Git ignores them.
+// repository returns a new Git repository whose only commit has the code of this tree, without the tests.
 func repository(t *testing.T, extra map[string]string) string {
-	dir, files := t.TempDir(), map[string]string{}
-	names := mustRun(t, root(t), nil, "git", "ls-files", "--cached", "--others", "--exclude-standard", "--",
-		":!test", ":!*_test.go", ":!*/testdata/*")
-	for name := range strings.SplitSeq(names, "\n") {
-		if text, err := fs.ReadFile(os.DirFS(root(t)), name); !errors.Is(err, fs.ErrNotExist) { // else it is deleted
-			must(t, err)
-			files[name] = string(text)
-		}
+	dir, tree := t.TempDir(), &build{source: root(t)}
+	files := tree.files(t, ".")
+	for _, name := range []string{"go.mod", "go.sum", "drill/page.html"} {
+		text, err := fs.ReadFile(os.DirFS(tree.source), name)
+		must(t, err)
+		files[name] = string(text)
 	}
 	for _, group := range []map[string]string{files, extra} {
 		for name, text := range group {

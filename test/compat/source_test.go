@@ -86,19 +86,11 @@ func exitCodes(t *testing.T, b, _ *build) set {
 	return out
 }
 
-// sharedOutput has the part of vtopctl's output that the console shows too. Older releases lack it.
-const sharedOutput = "cmd/internal/display"
-
 // fields returns the JSON fields of the admin API, the drill report and vtopctl, with the type that has them. Types
 // that are not exported may be renamed, so their fields are listed under the package.
 func fields(t *testing.T, b, _ *build) set {
 	out, declared := set{}, map[string]ast.Expr{} // by directory and name
-	dirs := []string{"transport/adminapi", "drill", "cmd/vtopctl"}
-	if _, err := os.Stat(filepath.Join(b.source, sharedOutput)); err == nil {
-		dirs = append(dirs, sharedOutput)
-	}
-	owners := strings.NewReplacer("/audit", "", sharedOutput, "cmd/vtopctl")
-	for name, text := range b.files(t, dirs...) {
+	for name, text := range b.files(t, "transport/adminapi", "drill", "cmd/vtopctl") {
 		file, err := parser.ParseFile(token.NewFileSet(), name, text, 0)
 		must(t, err)
 		for node := range ast.Preorder(file) {
@@ -107,7 +99,7 @@ func fields(t *testing.T, b, _ *build) set {
 				declared[path.Dir(name)+"."+node.Name.Name] = node.Type
 			case *ast.Field:
 				if field := jsonName(node); field != "" {
-					out[owners.Replace(path.Dir(name))+" "+field] = true
+					out[strings.TrimSuffix(path.Dir(name), "/audit")+" "+field] = true
 				}
 			}
 		}

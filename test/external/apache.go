@@ -113,14 +113,6 @@ func (a *Apache) Seeds() []string {
 	return out
 }
 
-// Processes returns the process id and the directory of each node.
-func (a *Apache) Processes() (pids []int, dirs []string) {
-	for _, n := range a.nodes {
-		pids, dirs = append(pids, n.process.pid), append(dirs, n.dir)
-	}
-	return pids, dirs
-}
-
 // Kill kills a node. restart starts it again and waits until its replicas are in sync.
 func (a *Apache) Kill(id int32) (restart func() error, err error) {
 	n := a.nodes[id-1]

@@ -64,7 +64,7 @@ func TryNetwork(t testing.TB, nodes int) (*Network, error) {
 func (n *Network) build() error {
 	steps := [][]string{
 		{"link", "add", n.bridge(), "type", "bridge"},
-		{"addr", "add", n.TestHost() + "/24", "dev", n.bridge()},
+		{"addr", "add", n.subnet + ".254/24", "dev", n.bridge()},
 		{"link", "set", n.bridge(), "up"},
 	}
 	for i := range n.size {
@@ -133,9 +133,6 @@ func (n *Network) Namespace(i int) string { return fmt.Sprintf("%sn%d", n.id, i)
 
 // Host is the address of node i.
 func (n *Network) Host(i int) string { return fmt.Sprintf("%s.%d", n.subnet, i+1) }
-
-// TestHost is the address at which the nodes reach the test process.
-func (n *Network) TestHost() string { return n.subnet + ".254" }
 
 // Wrap runs a node inside its namespace; use it as Options.Wrap. It avoids ip netns exec, which also copies all
 // mounts and would thereby prevent unmounting another node's disk.

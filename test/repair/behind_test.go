@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/vtop-log/vtop/test/harness"
-	"github.com/vtop-log/vtop/transport/adminapi"
 )
 
 // F3: while a follower is down, retention deletes all records that it had. It returns to an idle range and must catch
@@ -30,7 +29,7 @@ func TestBehind_RetentionPassedTheLogEndAndNoTraffic(t *testing.T) {
 		if _, lease = c.Holder("ledger", 0); lease.LogStart <= end {
 			return fmt.Errorf("log start %d, the follower's end was %d", lease.LogStart, end)
 		}
-		return retentionHasEnded(leader, mib)
+		return nil
 	})
 	began := time.Now()
 	late.Start()
@@ -163,19 +162,6 @@ func caughtUp(leases []harness.Lease, node string) error {
 				return fmt.Errorf("%s/%d: replica %+v, log end %d", l.Topic, l.Range, r, l.LogEnd)
 			}
 		}
-	}
-	return nil
-}
-
-// retentionHasEnded returns an error while the leader's later segments have the bytes to keep without the first.
-func retentionHasEnded(leader *harness.Node, keep int64) error {
-	var segments []adminapi.Segment
-	leader.CtlJSON(&segments, "segment", "list", "ledger/0")
-	for _, s := range segments[1:] {
-		keep -= s.SizeBytes
-	}
-	if keep <= 0 {
-		return fmt.Errorf("retention has yet to delete the segment at %d", segments[0].Base)
 	}
 	return nil
 }

@@ -287,7 +287,7 @@ func (w *world) compare(ctx context.Context) {
 		}) {
 			return
 		}
-		w.oracle.settled(rg.ID, rg.Start(), all)
+		w.oracle.settled(rg.ID, rg.LogStart, all)
 		want := w.process(rg.Lease.Holder).store.Get(rg.ID)
 		for _, rep := range rg.Replicas {
 			if rep.Node != rg.Lease.Holder {
@@ -307,12 +307,11 @@ func (w *world) compare(ctx context.Context) {
 func (w *world) readAll(rg *fsm.Range) (out map[vtop.Offset]string, ok bool) {
 	out = map[vtop.Offset]string{}
 	leader := w.process(rg.Lease.Holder)
-	c := &reader{client: newClient(w, "last"), r: rg.ID, at: rg.Start(), last: -1}
+	c := &reader{client: newClient(w, "last"), r: rg.ID, at: rg.LogStart, last: -1}
 	for c.at < rg.Floor {
 		res, err := leader.engine().Fetch(rg.ID, vtop.FetchSpec{Offset: c.at, MaxBytes: 1 << 16, AtLeastOne: true,
-			ClientEpoch: -1, LastFetchedEpoch: -1, Wait: true}, nil)
-		if errors.Is(err, vtop.ErrNotLeader) || errors.Is(err, vtop.ErrNotReady) ||
-			errors.Is(err, vtop.ErrStorage) && c.at < rg.LogStart { // the last fault of the store
+			ClientEpoch: -1, LastFetchedEpoch: -1}, nil)
+		if errors.Is(err, vtop.ErrNotLeader) || errors.Is(err, vtop.ErrNotReady) {
 			return nil, false
 		}
 		at := c.at
@@ -341,8 +340,7 @@ func (w *world) readAll(rg *fsm.Range) (out map[vtop.Offset]string, ok bool) {
 // same compares one replica with the leader's, byte by byte and segment by segment (K5, I9).
 func (w *world) same(rg *fsm.Range, want *storage.Log, p *process, rep fsm.Replica) {
 	got := p.store.Get(rg.ID)
-	latest, _ := w.ledger.now().Range(rg.ID) // segments may have left the disks while readAll waited for the store
-	for from := latest.LogStart; from < rg.Floor; {
+	for from := rg.LogStart; from < rg.Floor; {
 		a, next, _, err1 := want.Read(from, 1<<16, rg.Floor, nil)
 		b, _, _, err2 := got.Read(from, 1<<16, rg.Floor, nil)
 		n := min(len(a), len(b))

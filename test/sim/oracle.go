@@ -117,9 +117,6 @@ func (o *oracle) decided(index uint64, cmd fsm.Command, out fsm.Outcome, before,
 	if err := after.Check(); err != nil {
 		o.fail("the state machine: %v", err)
 	}
-	if b := o.world.bucket; b != nil {
-		b.decided(before.Backups(), after.Backups())
-	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	switch c := cmd.(type) {
@@ -141,7 +138,6 @@ func (o *oracle) decided(index uint64, cmd fsm.Command, out fsm.Outcome, before,
 			o.failLocked("K3: range %d at %d: floor %d to %d, log start %d to %d", now.ID.Index, index, was.Floor, now.Floor,
 				was.LogStart, now.LogStart)
 		}
-		o.startLocked(index, was, now)
 		o.leasesLocked(index, was, now)
 		if now.Floor > was.Floor {
 			o.majorityLocked(now, now.Floor, fmt.Sprintf("floor %d", now.Floor))
@@ -236,9 +232,8 @@ func brief(cmd fsm.Command, out fsm.Outcome) string {
 		for _, it := range c.Items {
 			text += fmt.Sprintf(" %d@%d from %d", it.Range.Index, it.Epoch, it.Start)
 		}
-	case *fsm.ReportFloors, *fsm.ReportPackedFloors:
-		items, _ := fsm.FloorsOf(c)
-		for _, it := range items {
+	case *fsm.ReportFloors:
+		for _, it := range c.Items {
 			text += fmt.Sprintf(" %d:%d", it.Range.Index, it.Floor)
 		}
 	case *fsm.RegisterSegment:
@@ -253,8 +248,6 @@ func brief(cmd fsm.Command, out fsm.Outcome) string {
 			text += fmt.Sprintf(" %s %d:%d", c.Node, it.Range.Index, it.ReplicaID)
 		}
 		text += " " + c.Reason
-	case *fsm.TierSegments:
-		text = fmt.Sprintf("%d: up to %d", c.Range.Index, c.Segments[len(c.Segments)-1].End)
 	case *fsm.MoveLogStart:
 		text = fmt.Sprintf("%d: %d", c.Range.Index, c.Start)
 	case *fsm.ReleaseLeases:

@@ -15,7 +15,6 @@ type plan struct {
 	config        map[string]string
 	readers       int
 	compacted     bool
-	tiered        bool
 	events        []event
 	// transactionalIDs is 0 in a run without transactions.
 	transactionalIDs int

@@ -106,7 +106,7 @@ func (h *host) open() *process {
 	if p.store, err = storage.Open(h.fs, "/store", storage.Options{
 		Fence: p.machine.Leases(), Log: p.log, Reserve: 1, OpenFiles: 64, IndexBytes: 512,
 		JournalBytes: [...]int64{16 << 10, 64 << 10, 256 << 10}[w.seed%3], OnDamage: p.damaged,
-		OpenLazily: true, CheckpointBytes: 256, DirectBytes: [...]int64{0, 0, 0, 200}[w.seed%4],
+		OpenLazily: true, CheckpointBytes: 256,
 	}); err != nil {
 		w.oracle.fail("open the store of %s: %v", h.name, err)
 		return nil
@@ -151,7 +151,6 @@ func (p *process) startCore() error {
 	w := p.host.world
 	cfg := cluster.Config{
 		Name: p.host.name, NodeTimeout: 2 * time.Second, LeaseTime: 4 * time.Second, HealAfter: 8 * time.Second, Log: p.log,
-		Backup: p.backupSettings(),
 	}
 	core, err := cluster.StartCore(cfg, p.machine, p.store, p.mux, cluster.Env{
 		Self: p.self, Clock: w.clock,

@@ -42,8 +42,6 @@ var (
 
 	ListLeases = Route[OfTopic, []Lease]{"GET", "/v1/leases", Viewers}
 	GetLease   = Route[RangeRequest, *LeaseDetail]{"GET", "/v1/leases/{topic}/{range}", Viewers}
-	// ListOutages names the ranges that take no writes. It is much cheaper than ListLeases.
-	ListOutages = Route[None, []Outage]{"GET", "/v1/outages", Viewers}
 	// GetTopicLeases returns the details of every range of a topic.
 	GetTopicLeases = Route[TopicRequest, []*LeaseDetail]{"GET", "/v1/leases/{topic}", Viewers}
 	// TransferLease returns once the new holder serves, or says why it does not.
@@ -113,21 +111,6 @@ var (
 	// ListRefusals returns the recent requests of Kafka clients, on all nodes, that the present ACLs do not allow.
 	ListRefusals      = Route[None, *Refusals]{"GET", "/v1/acls/refusals", Viewers}
 	ListLocalRefusals = Route[None, *LocalRefusals]{"GET", "/v1/local/refusals", Viewers | Nodes}
-
-	GetBackups = Route[None, *Backups]{"GET", "/v1/backups", Viewers}
-	// RequestPoint returns before the point is taken.
-	RequestPoint = Route[None, *PointRequested]{"POST", "/v1/backups", Admins}
-	CheckStore   = Route[None, []StoreCheck]{"POST", "/v1/store/check", Admins}
-	ClaimStore   = Route[None, *StoreClaim]{"POST", "/v1/store/claim", Admins}
-	// PurgeTopic removes the deleted topics with that name from all backups.
-	PurgeTopic = Route[TopicRequest, *Purged]{"POST", "/v1/topics/{topic}/purge", Admins}
-	// StartRestore and UndeleteTopic return once the restore has begun. GetRestore has its progress.
-	StartRestore  = Route[RestoreRequest, *RestorePlan]{"POST", "/v1/restore", Admins}
-	UndeleteTopic = Route[UndeleteRequest, *RestorePlan]{"POST", "/v1/topics/{topic}/undelete", Admins}
-	GetRestore    = Route[None, *Restore]{"GET", "/v1/restore", Viewers}
-	CancelRestore = Route[None, *Restore]{"POST", "/v1/restore/cancel", Admins}
-	// DeleteTopicNow is DeleteTopic without the last backup that a cluster with a store takes first.
-	DeleteTopicNow = Route[TopicRequest, None]{"DELETE", "/v1/topics/{topic}/now", Admins}
 
 	// ScrubRanges and ScrubLocal read replicas and compare them with the catalogue.
 	ScrubRanges = ScrubRoute{"/v1/scrub", Admins}

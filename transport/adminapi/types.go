@@ -45,8 +45,6 @@ type Status struct {
 	Access *ACLStatus `json:"access,omitempty"`
 	// Upgrade says in one line that versions differ, or that an upgrade can be finalized. Neither is a problem.
 	Upgrade string `json:"upgrade,omitempty"`
-	// Backup says in one line how old the last complete backup is. It is empty without a store.
-	Backup string `json:"backup,omitempty"`
 }
 
 // Recovery is one run of vtopd recover.
@@ -259,12 +257,6 @@ type CreateTopicRequest struct {
 	Config   map[string]string `json:"config,omitempty"`
 }
 
-// Outage names a range that takes no writes.
-type Outage struct {
-	Topic string `json:"topic"`
-	Range int32  `json:"range"`
-}
-
 // Lease is one line of the lease list: one range.
 type Lease struct {
 	Topic string `json:"topic"`
@@ -373,7 +365,7 @@ type Segment struct {
 	Base      int64  `json:"base"`
 	End       int64  `json:"end"`
 	SizeBytes int64  `json:"size_bytes"`
-	// State is tail, closed, sealed or damaged; or tiered, without a Node, and with the key of its object as File.
+	// State is tail, closed, sealed or damaged.
 	State string `json:"state"`
 	// Root is the BLAKE3 root in hexadecimal; empty before sealing.
 	Root string `json:"root,omitempty"`

@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"runtime"
-	"slices"
 	"strconv"
 	"sync"
 	"syscall"
@@ -54,36 +53,24 @@ func FreeAddr(t testing.TB) string {
 // abstract namespace, which goes with the process; elsewhere other processes may be given the same one.
 func FreePort(t testing.TB) string {
 	t.Helper()
-	return FreePorts(t, 0)
-}
-
-// FreePorts is FreePort for a program that derives its ports from one number. It claims the ports at the given
-// distances from its result, which must be at most 2,000.
-func FreePorts(t testing.TB, distances ...int) string {
-	t.Helper()
 	claims.Lock()
 	defer claims.Unlock()
 	for range 5000 {
 		claims.next++
-		base := 15_000 + (os.Getpid()*101+claims.next)%15_000
-		if !slices.ContainsFunc(distances, func(d int) bool { return !claim(strconv.Itoa(base + d)) }) {
-			return strconv.Itoa(base)
+		port := strconv.Itoa(15_000 + (os.Getpid()*101+claims.next)%15_000)
+		if runtime.GOOS == "linux" {
+			claim, err := net.Listen("unix", "@vtop-test-port-"+port)
+			if err != nil {
+				continue
+			}
+			claims.held = append(claims.held, claim)
+		}
+		if isFree(net.JoinHostPort("127.0.0.1", port)) {
+			return port
 		}
 	}
 	t.Fatal("no free port")
 	return ""
-}
-
-// claim reports whether a port is unused, and now belongs to this process. The caller holds claims.
-func claim(port string) bool {
-	if runtime.GOOS == "linux" {
-		name, err := net.Listen("unix", "@vtop-test-port-"+port)
-		if err != nil {
-			return false
-		}
-		claims.held = append(claims.held, name)
-	}
-	return isFree(net.JoinHostPort("127.0.0.1", port))
 }
 
 func isFree(addr string) bool {

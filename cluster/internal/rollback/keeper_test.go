@@ -50,13 +50,8 @@ func fourRecords(t *testing.T) (log *storage.Log, batches [][]byte) {
 
 // floorAt returns a Raft log whose entries, from index 1 on, each report a floor of epoch 1.
 func floorAt(t *testing.T, floor vtop.Offset, entries uint64) raft.LogStore {
-	return floorAtLevel(t, fsm.LevelMax, floor, entries)
-}
-
-// floorAtLevel is floorAt with the command of a feature level.
-func floorAtLevel(t *testing.T, level fsm.Level, floor vtop.Offset, entries uint64) raft.LogStore {
-	data, err := fsm.Encode(fsm.FloorCommand(level, []fsm.FloorReport{{Range: orders, Epoch: 1, Config: 1,
-		Floor: floor, QuorumPosition: floor, LogEnd: floor}}))
+	data, err := fsm.Encode(&fsm.ReportFloors{Items: []fsm.FloorReport{{Range: orders, Epoch: 1, Config: 1,
+		Floor: floor, QuorumPosition: floor, LogEnd: floor}}})
 	must(t, err)
 	log := raft.NewInmemStore()
 	for i := range entries {
@@ -83,12 +78,10 @@ func TestKeepRecords_OnlyIfTheFirstWasCommitted(t *testing.T) {
 		"below the high watermark":     {floor: 2, from: 2, known: 3, want: 1},
 		"written after that floor was": {floor: 9, from: 3},
 	} {
-		for _, level := range []fsm.Level{fsm.LevelFirst, fsm.LevelMax} {
-			k := open(t, vfs.NewCrashFS(1))
-			must(t, k.KeepEntries(floorAtLevel(t, level, c.floor, 1), 1, 1, 0))
-			if must(t, k.KeepRecords(orders, log, c.from, c.known)); len(k.List()) != c.want {
-				t.Errorf("%s, level %d: kept %+v, want %d files", name, level, k.List(), c.want)
-			}
+		k := open(t, vfs.NewCrashFS(1))
+		must(t, k.KeepEntries(floorAt(t, c.floor, 1), 1, 1, 0))
+		if must(t, k.KeepRecords(orders, log, c.from, c.known)); len(k.List()) != c.want {
+			t.Errorf("%s: kept %+v, want %d files", name, k.List(), c.want)
 		}
 	}
 }

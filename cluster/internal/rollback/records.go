@@ -69,9 +69,10 @@ func (k *Keeper) NoteState(state *fsm.State) {
 
 // noteCommand remembers the floors that a command reports.
 func (k *Keeper) noteCommand(cmd fsm.Command) {
-	items, _ := fsm.FloorsOf(cmd)
-	for _, item := range items {
-		k.noteFloor(item.Range, floor{item.Epoch, item.Floor})
+	if report, ok := cmd.(*fsm.ReportFloors); ok {
+		for _, item := range report.Items {
+			k.noteFloor(item.Range, floor{item.Epoch, item.Floor})
+		}
 	}
 }
 

@@ -97,8 +97,8 @@ var All = []Mutant{
 		"known || seg.Base < rg.CatalogueEnd",
 	}}},
 	{"serve above the high watermark", 100, []Edit{{
-		"cluster/replica/read.go", "	hw, start := ld.highWatermark(), ld.visibleStart()\n",
-		"	hw, start := ld.log.End(), ld.visibleStart()\n",
+		"cluster/replica/read.go", "	hw, start := ld.highWatermark(), ld.log.Start()\n",
+		"	hw, start := ld.log.End(), ld.log.Start()\n",
 	}}},
 	{"report the end before the epoch's start is committed", 1500, []Edit{{
 		"cluster/replica/read.go", "	if hw >= ld.start {\n		res.HighWatermark = hw",
@@ -181,19 +181,6 @@ var Transactions = []Mutant{
 	}}},
 }
 
-// Tiering lists the mutants of the simulation with a store.
-var Tiering = []Mutant{
-	{"clients see the start of the disk", 30, []Edit{{
-		"cluster/replica/tier.go", "			return rg.Start()\n", "			return start\n",
-	}}},
-	{"ignore the aborts in tiered segments", 30, []Edit{{
-		"cluster/internal/tier/fetch.go", "spans, next = l.appendAborts(spans, from, to), seg.End", "next, _ = seg.End, from",
-	}}},
-	{"a point omits the tier", 30, []Edit{{
-		"cluster/internal/backup/take.go", "	out.SetTier(view, seen)\n", "",
-	}}},
-}
-
 // Metadata lists the mutants that the metadata simulation must find.
 var Metadata = []Mutant{
 	{"an emptied Raft server votes under its old id", 60, []Edit{
@@ -225,16 +212,6 @@ var Metadata = []Mutant{
 
 // InOrders lists the bugs that depend on the order of a few steps.
 var InOrders = []Elsewhere{
-	{"direct: don't sync", "storage", "TestCrashSweep_DirectWrites", []Edit{{
-		"storage/flushjob.go", "	if job.journaled = job.small &&",
-		"	if job.direct && !created {\n		return nil\n	}\n	if job.journaled = job.small &&",
-	}}},
-	{"direct: overwrite the start of the first block", "storage", "TestCrashSweep_DirectWrites", []Edit{{
-		"storage/direct.go", "} else if len(before) > 0 {", "} else if false {",
-	}}},
-	{"direct: reuse memory that is lent", "storage", "TestDirect_ALoanOutlivesTheArenasTurnsAndTheStore", []Edit{{
-		"storage/arena.go", "a.pages[i].pins == 0 {", "i >= 0 {",
-	}}},
 	{"replay a stale block", "storage", "TestWriteJournal_StaleBlocksAreIgnored", []Edit{{
 		"storage/replay.go", "if b.Tag != tag {", "if false {",
 	}}},

@@ -26,18 +26,6 @@ func (d Diagnosis) ListLeases(_ context.Context, req adminapi.OfTopic) (out []ad
 	return out, nil
 }
 
-// Outages names the ranges that the status does not count as serving. It needs only the summaries of the leases.
-func (d Diagnosis) Outages() (out []adminapi.Outage) {
-	for t := range d.State.Topics() {
-		for r := range d.State.RangesOfTopic(t.ID) {
-			if d.outageOf(r) != nil {
-				out = append(out, adminapi.Outage{Topic: t.Name, Range: r.ID.Index})
-			}
-		}
-	}
-	return out
-}
-
 func (d Diagnosis) leasesOf(t *fsm.Topic) []adminapi.Lease {
 	var out []adminapi.Lease
 	for r := range d.State.RangesOfTopic(t.ID) {
@@ -50,7 +38,7 @@ func (d Diagnosis) leasesOf(t *fsm.Topic) []adminapi.Lease {
 func (d Diagnosis) Lease(t *fsm.Topic, r *fsm.Range) adminapi.Lease {
 	out := adminapi.Lease{
 		Topic: t.Name, Range: r.ID.Index, Holder: string(r.Lease.Holder), Epoch: int32(r.LastEpoch),
-		Floor: int64(r.Floor), LogStart: int64(r.Start()), HighWatermark: adminapi.Unknown, LogEnd: adminapi.Unknown,
+		Floor: int64(r.Floor), LogStart: int64(r.LogStart), HighWatermark: adminapi.Unknown, LogEnd: adminapi.Unknown,
 	}
 	leader := d.LeaderReport(r)
 	out.State, out.Reason = d.StateOf(r, leader)

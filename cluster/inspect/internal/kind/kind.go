@@ -46,10 +46,6 @@ const (
 	CompactionStuck = "compaction_stuck"
 	Opening         = "replicas_opening"
 	SetAside        = "committed_set_aside"
-	BackupFailing   = "backup_failing"
-	BackupsKept     = "backups_not_expiring"
-	TieringStuck    = "tiering_stuck"
-	TierUnreadable  = "tier_unreadable"
 	// A damaged replica has a bad sealed segment; the others are unusable.
 	Damaged     = "segment_damaged"
 	Quarantined = "quarantined"

@@ -67,7 +67,7 @@ func (p *Planner) startEmpty(ctx context.Context, r *fsm.Range,
 			return nil, adminapi.Errorf(adminapi.CodeConflict,
 				"replica %d of %s on %s is not known to be lost: its records may be recoverable", rep.ID, name, rep.Node).
 				WithHint("start %s, then run vtopctl range recover %s --from %s; if its disk is permanently lost, start "+
-					"it with an empty one, and admit that with vtopctl node replace", rep.Node, name, rep.Node)
+					"it with an empty one", rep.Node, name, rep.Node)
 		}
 	}
 	to := max(r.Floor, r.LogEnd)
@@ -76,9 +76,6 @@ func (p *Planner) startEmpty(ctx context.Context, r *fsm.Range,
 		KeepEnd: int64(to),
 		Lost:    []adminapi.LostOffsets{{From: int64(r.LogStart), To: int64(to), Promised: true}},
 		Voters:  []adminapi.RecoverVoter{}, Warnings: []adminapi.Reason{},
-	}
-	if r.Tiered() {
-		plan.LogStart = int64(r.Start())
 	}
 	for _, v := range r.Voters() {
 		plan.Voters = append(plan.Voters,
@@ -147,7 +144,7 @@ func (p *Planner) recoverPlan(ctx context.Context, r *fsm.Range,
 	name := p.State.RangeName(r.ID)
 	plan = &adminapi.RecoverPlan{
 		Range: name, From: string(rep.Node), ReplicaID: uint64(rep.ID), ConfigVersion: r.ConfigVersion, Floor: int64(r.Floor),
-		LogStart: int64(r.Start()),
+		LogStart: int64(r.LogStart),
 		Lost:     []adminapi.LostOffsets{}, Voters: []adminapi.RecoverVoter{}, Warnings: []adminapi.Reason{},
 	}
 	end, last, err := p.node.LogEnd(ctx, rep.Node, r.ID, rep.ID)

@@ -67,13 +67,6 @@ func (n *Node) hintLoop() {
 // ElectEarly polls the voters for up to hintFor, and starts an election when it is this server's turn. It reports
 // whether it did. leader is empty if this server knows none.
 func (n *Node) ElectEarly(leader raft.ServerID) (started bool) {
-	return n.electSoon(leader, "starting a Raft election early: a voter is down and no leader answers")
-}
-
-// ElectFirst is ElectEarly for a cluster that has just been bootstrapped, and so has no leader to wait for.
-func (n *Node) ElectFirst() { n.electSoon("", "starting the first Raft election") }
-
-func (n *Node) electSoon(leader raft.ServerID, message string) (started bool) {
 	start, skip := time.Now(), []raft.ServerID{leader}
 	waiting := start // since when every poll has allowed an election
 	for time.Since(start) < hintFor && wait.Sleep(n.ctx, hintPulse) == nil && !n.hasLeaderSince(leader, start) {
@@ -89,7 +82,7 @@ func (n *Node) electSoon(leader raft.ServerID, message string) (started bool) {
 		case time.Since(waiting) < time.Duration(c.rank)*hintStagger:
 			continue
 		default:
-			n.log.Info(message)
+			n.log.Info("starting a Raft election early: a voter is down and no leader answers")
 			return n.StartElection(n.leaderLease())
 		}
 		waiting = time.Now()

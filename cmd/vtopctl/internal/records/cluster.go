@@ -1,0 +1,268 @@
+package records
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/vtop-log/vtop/wait"
+)
+
+const (
+	defaultPatience = 30 * time.Second
+	dialTime        = 3 * time.Second
+	retryPause      = 200 * time.Millisecond
+)
+
+// Cluster says how to reach the Kafka ports.
+type Cluster struct {
+	Bootstrap []string
+	// Options set the TLS configuration, the login and the client id.
+	Options []kgo.Opt
+	// Patience is how long a range may make no progress before a call fails. The default is 30 seconds.
+	Patience time.Duration
+}
+
+// session is a client for one topic.
+type session struct {
+	*kgo.Client
+	topic    string
+	patience time.Duration
+}
+
+// layout is the metadata of a topic.
+type layout struct {
+	id [16]byte
+	// leaders has the leader of each range, or -1.
+	leaders []int32
+	// allowed has a bit for each kmsg.ACLOperation that the login may perform. It is negative if that is unknown.
+	allowed int32
+}
+
+func (c Cluster) client(more ...kgo.Opt) (*kgo.Client, error) {
+	options := []kgo.Opt{kgo.SeedBrokers(c.Bootstrap...), kgo.DialTimeout(dialTime), kgo.DisableClientMetrics(),
+		kgo.MetadataMinAge(retryPause), kgo.RequestRetries(len(c.Bootstrap) + 2),
+		kgo.RetryBackoffFn(func(int) time.Duration { return retryPause })}
+	client, err := kgo.NewClient(append(append(options, c.Options...), more...)...)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrInput, err)
+	}
+	return client, nil
+}
+
+// open connects and finds the topic. With create, a topic that does not exist is created with the cluster's defaults.
+func (c Cluster) open(ctx context.Context, topic string, create bool) (*session, layout, error) {
+	client, err := c.client()
+	if err != nil {
+		return nil, layout{}, err
+	}
+	s := &session{client, topic, cmp.Or(c.Patience, defaultPatience)}
+	var l layout
+	err = s.retry(ctx, func(ctx context.Context) (err error) {
+		if l, err = s.layout(ctx); create && errors.Is(err, ErrNotFound) {
+			err = s.create(ctx)
+		}
+		var refusal *kerr.Error
+		if err != nil && !final(err) && !errors.As(err, &refusal) {
+			return fmt.Errorf("%w at %s: %w", ErrUnreachable, strings.Join(c.Bootstrap, ", "), err)
+		}
+		return err
+	})
+	if err != nil {
+		client.Close()
+		return nil, l, err
+	}
+	return s, l, nil
+}
+
+// create returns an error that can be retried once the topic exists, so that the caller looks for it again.
+func (s *session) create(ctx context.Context) error {
+	req, topic := kmsg.NewPtrCreateTopicsRequest(), kmsg.NewCreateTopicsRequestTopic()
+	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = s.topic, -1, -1
+	req.Topics = append(req.Topics, topic)
+	resp, err := req.RequestWith(ctx, s)
+	if err != nil {
+		return explain(err, "create topic "+s.topic)
+	}
+	for _, t := range resp.Topics {
+		if err := kerr.ErrorForCode(t.ErrorCode); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
+			return explain(err, "create topic "+s.topic)
+		}
+	}
+	return kerr.LeaderNotAvailable
+}
+
+func (s *session) layout(ctx context.Context) (l layout, _ error) {
+	req, topic := kmsg.NewPtrMetadataRequest(), kmsg.NewMetadataRequestTopic()
+	topic.Topic = &s.topic
+	req.Topics, req.IncludeTopicAuthorizedOperations = append(req.Topics, topic), true
+	resp, err := req.RequestWith(ctx, s)
+	if err == nil && len(resp.Topics) != 1 {
+		err = kerr.LeaderNotAvailable
+	}
+	if err == nil {
+		err = kerr.ErrorForCode(resp.Topics[0].ErrorCode)
+	}
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+		return l, fmt.Errorf("topic %q %w", s.topic, ErrNotFound)
+	}
+	if err != nil {
+		return l, explain(err, fmt.Sprintf("use topic %q", s.topic))
+	}
+	t := resp.Topics[0]
+	l = layout{id: t.TopicID, leaders: make([]int32, len(t.Partitions)), allowed: t.AuthorizedOperations}
+	for _, p := range t.Partitions {
+		if l.has(p.Partition) {
+			l.leaders[p.Partition] = p.Leader
+		}
+	}
+	return l, nil
+}
+
+func (l layout) has(index int32) bool { return index >= 0 && int(index) < len(l.leaders) }
+
+func (s *session) checkRange(l layout, index int32) error {
+	if index != AnyRange && !l.has(index) {
+		return fmt.Errorf("range %s/%d %w: the topic has the ranges 0 to %d", s.topic, index, ErrNotFound,
+			len(l.leaders)-1)
+	}
+	return nil
+}
+
+// retry repeats a step until it succeeds, fails with a final error, or the patience is used up.
+func (s *session) retry(ctx context.Context, step func(context.Context) error) error {
+	limited, cancel := context.WithTimeout(ctx, s.patience)
+	defer cancel()
+	var last error
+	for {
+		err := step(limited)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if last == nil || limited.Err() == nil || err == nil {
+			last = err
+		}
+		if err == nil || final(err) || wait.Sleep(limited, retryPause) != nil {
+			return last
+		}
+	}
+}
+
+// final reports whether a request would fail again in the same way.
+func final(err error) bool {
+	for _, kind := range []error{ErrUnreachable, ErrLogin, ErrDenied, ErrNotFound, ErrInput} {
+		if errors.Is(err, kind) {
+			return true
+		}
+	}
+	var refusal *kerr.Error
+	return errors.As(err, &refusal) && !refusal.Retriable
+}
+
+const fencedCause = "the transaction has timed out, or an operator or another producer with its id has aborted it"
+
+// likelyCauses explains the refusals whose own text does not say what to change.
+var likelyCauses = map[error]string{
+	kerr.InvalidRecord: "a record was refused; in a compacted topic, each one needs a key",
+	kerr.InvalidTimestamp: "a timestamp is outside the topic's message.timestamp.before.max.ms or " +
+		"message.timestamp.after.max.ms",
+	kerr.MessageTooLarge: "a batch is above the topic's max.message.bytes, which the login must be allowed to read " +
+		"(DescribeConfigs)",
+	kerr.InconsistentGroupProtocol: "its members use another assignor; read without joining it",
+	kerr.InvalidTransactionTimeout: "the timeout is above the nodes' --transaction-max-timeout",
+	kerr.ProducerFenced:            fencedCause,
+	kerr.InvalidProducerEpoch:      fencedCause,
+	kerr.UnstableOffsetCommit:      "an open transaction has offsets of the group; see vtopctl txn list",
+}
+
+// explain gives an error of the Kafka client its kind. action says what was tried, such as "read topic orders".
+func explain(err error, action string) error {
+	var certificate *tls.CertificateVerificationError
+	var network *net.OpError
+	switch {
+	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.GroupAuthorizationFailed),
+		errors.Is(err, kerr.ClusterAuthorizationFailed):
+		return fmt.Errorf("%w to %s: the ACLs refuse it", ErrDenied, action)
+	case errors.Is(err, kerr.TransactionalIDAuthorizationFailed):
+		return fmt.Errorf("%w to %s: the ACLs refuse the transactional id, or the cluster gets transactions only after "+
+			"vtopctl upgrade finalize", ErrDenied, action)
+	case errors.Is(err, kerr.IllegalSaslState):
+		return fmt.Errorf("%w: the port has no logins with a password or a token; connect without one", ErrLogin)
+	case errors.Is(err, kerr.SaslAuthenticationFailed), errors.Is(err, kerr.UnsupportedSaslMechanism),
+		errors.As(err, &certificate),
+		errors.As(err, &network) && network.Op == "remote error": // a TLS alert
+		return fmt.Errorf("%w: %w", ErrLogin, err)
+	case errors.Is(err, kerr.InvalidTopicException):
+		return fmt.Errorf("%w: can't %s: the topic is internal, or its name is not 1 to 249 letters, digits, dots, dashes "+
+			"and underscores", ErrInput, action)
+	}
+	for refusal, cause := range likelyCauses {
+		if errors.Is(err, refusal) {
+			return fmt.Errorf("can't %s: %s (%w)", action, cause, err)
+		}
+	}
+	return fmt.Errorf("can't %s: %w", action, err)
+}
+
+// The times that ask offsetsAt for the bounds of a range.
+const (
+	atEnd   = -1
+	atStart = -2
+)
+
+// offsetsAt returns for each range the offset of the first record at or after a time in milliseconds, or -1 if no such
+// record exists.
+func (s *session) offsetsAt(ctx context.Context, ranges []int32, at int64) (map[int32]int64, error) {
+	return s.offsetsWith(ctx, ranges, at, false)
+}
+
+// isolation returns the value of a request's isolation level.
+func isolation(committed bool) int8 {
+	if committed {
+		return 1
+	}
+	return 0
+}
+
+// offsetsWith is offsetsAt with an isolation level. With committed, the end is the last stable offset.
+func (s *session) offsetsWith(ctx context.Context, ranges []int32, at int64, committed bool) (map[int32]int64, error) {
+	found := map[int32]int64{}
+	return found, s.retry(ctx, func(ctx context.Context) error {
+		req, topic := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopic()
+		topic.Topic, req.IsolationLevel = s.topic, isolation(committed)
+		for _, index := range ranges {
+			if _, ok := found[index]; !ok {
+				p := kmsg.NewListOffsetsRequestTopicPartition()
+				p.Partition, p.Timestamp = index, at
+				topic.Partitions = append(topic.Partitions, p)
+			}
+		}
+		if len(topic.Partitions) == 0 {
+			return nil
+		}
+		req.Topics = append(req.Topics, topic)
+		resp, err := req.RequestWith(ctx, s)
+		if err != nil {
+			return explain(err, "find the offsets of topic "+s.topic)
+		}
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				if p.ErrorCode == 0 {
+					found[p.Partition] = p.Offset
+				} else {
+					err = explain(kerr.ErrorForCode(p.ErrorCode), fmt.Sprintf("read %s/%d", s.topic, p.Partition))
+				}
+			}
+		}
+		return err
+	})
+}

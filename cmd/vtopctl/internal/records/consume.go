@@ -1,0 +1,175 @@
+package records
+
+import (
+	"context"
+	"errors"
+	"fmt"
+)
+
+// Sink receives the records that Consume finds. A record is valid only during Write.
+type Sink interface {
+	Write(*Record) error
+	// Flush is called after each response. Offsets are committed only for records that were flushed.
+	Flush() error
+}
+
+// Progress counts the work of Consume.
+type Progress struct {
+	// Passed offsets are done, and Remaining ones exist but are not read yet. Not every offset holds a record.
+	Passed, Remaining int64
+	// Read records were compared with the filter, and Matched ones were written to the sink.
+	Read, Matched int64
+}
+
+// Observer receives news from Consume or Produce. Each function may be nil.
+type Observer struct {
+	// Note reports what a user should know, such as offsets that were deleted before they could be read.
+	Note func(string)
+	// Progress is called a few times a second or more often.
+	Progress func(Progress)
+}
+
+func (o Observer) note(text string) {
+	if o.Note != nil {
+		o.Note(text)
+	}
+}
+
+// errEnough ends a scan that has reached Query.Limit.
+var errEnough = errors.New("enough records")
+
+// consumer is one call of Consume.
+type consumer struct {
+	*scan
+	query    Query
+	sink     Sink
+	observer Observer
+	matched  int64
+	// known is the number of ranges for which a span was added.
+	known int
+}
+
+// Consume writes the records that a query selects to a sink. The records of one range are in order. It returns the
+// context's error if that ends first.
+func Consume(ctx context.Context, cluster Cluster, q Query, sink Sink, observer Observer) (Progress, error) {
+	s, l, err := cluster.open(ctx, q.Topic, false)
+	if err != nil {
+		return Progress{}, err
+	}
+	defer s.Close()
+	if err := s.checkRange(l, q.Range); err != nil {
+		return Progress{}, err
+	}
+	c := &consumer{query: q, sink: sink, observer: observer}
+	c.scan = s.newScan(l, c.write, observer.note)
+	c.onlyCommitted = q.Committed
+	if q.Group != "" && !q.Peek {
+		err = c.readInGroup(ctx, cluster)
+	} else {
+		err = c.readAlone(ctx)
+	}
+	if errors.Is(err, errEnough) {
+		err = nil
+	}
+	if flushErr := sink.Flush(); err == nil {
+		err = flushErr
+	}
+	return c.progress(), err
+}
+
+func (c *consumer) readAlone(ctx context.Context) error {
+	ranges := c.newRanges()
+	if c.query.Range != AnyRange {
+		ranges = []int32{c.query.Range}
+	}
+	spans, err := c.firstSpans(ctx, ranges)
+	if err == nil {
+		err = checkOffset(&c.query, spans)
+	}
+	if err == nil && c.query.Last > 0 {
+		err = c.writeLast(ctx, spans)
+	}
+	if err != nil {
+		return err
+	}
+	c.start(spans)
+	return c.run(ctx, func() (bool, error) {
+		if c.query.Follow && c.query.Range == AnyRange && c.query.Until == (Position{}) {
+			for _, index := range c.newRanges() {
+				c.add(span{index: index, stop: endless})
+			}
+		}
+		return false, c.step()
+	})
+}
+
+// newRanges returns the ranges of the topic that it has not returned before.
+func (c *consumer) newRanges() (out []int32) {
+	for ; c.known < len(c.layout.leaders); c.known++ {
+		out = append(out, int32(c.known))
+	}
+	return out
+}
+
+// firstSpans returns the spans of the query, which start at the group's offsets if it has any.
+func (c *consumer) firstSpans(ctx context.Context, ranges []int32) ([]span, error) {
+	spans, err := c.spans(ctx, ranges, &c.query)
+	for _, sp := range spans {
+		if sp.held {
+			c.note(fmt.Sprintf("%s/%d: an open transaction holds back the offsets from %d on; see vtopctl txn list",
+				c.topic, sp.index, sp.stable))
+		}
+	}
+	if err != nil || c.query.Group == "" {
+		return spans, err
+	}
+	committed, err := c.committed(ctx, c.query.Group, ranges)
+	for i := range spans {
+		if offset, ok := committed[spans[i].index]; ok {
+			spans[i].next = offset
+		}
+	}
+	return spans, err
+}
+
+func (c *consumer) start(spans []span) {
+	if c.follow = c.query.Follow; c.follow && c.query.Until.kind == byTime {
+		c.stopAt = c.query.Until.n
+	}
+	c.add(spans...)
+}
+
+func (c *consumer) write(r *Record) error {
+	if c.enough() {
+		return errEnough
+	}
+	if !c.query.Filter.Matches(r) {
+		return nil
+	}
+	if err := c.sink.Write(r); err != nil {
+		return err
+	}
+	c.matched++
+	return nil
+}
+
+func (c *consumer) enough() bool { return c.query.Limit > 0 && c.matched >= c.query.Limit }
+
+// step flushes the sink and reports the progress.
+func (c *consumer) step() error {
+	if err := c.sink.Flush(); err != nil {
+		return err
+	}
+	if c.observer.Progress != nil {
+		c.observer.Progress(c.progress())
+	}
+	if c.enough() {
+		return errEnough
+	}
+	return nil
+}
+
+func (c *consumer) progress() Progress {
+	remaining, _ := c.remaining()
+	return Progress{Passed: c.passed, Remaining: remaining, Read: c.read, Matched: c.matched}
+}

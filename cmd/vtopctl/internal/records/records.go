@@ -1,0 +1,87 @@
+// Package records reads, searches and writes the records of a topic as an ordinary Kafka client, so that the ACLs of
+// the caller's login apply. It knows nothing about flags or terminals.
+//
+// Consume passes records to a Sink, and Produce takes them from a Source. Both use a constant amount of memory.
+package records
+
+import (
+	"bytes"
+	"errors"
+	"regexp"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// Record is one record. A nil key or value is null, which differs from an empty one. A record with a null value is a
+// tombstone.
+type Record = kgo.Record
+
+// Header is one header of a record. Names may repeat.
+type Header = kgo.RecordHeader
+
+// AnyRange as the range of a record lets its key choose the range. In a Query it means all ranges.
+const AnyRange = -1
+
+// The kinds of errors that this package returns.
+var (
+	ErrUnreachable = errors.New("no Kafka port responds")
+	ErrLogin       = errors.New("login failed")
+	ErrDenied      = errors.New("not allowed")
+	ErrNotFound    = errors.New("not found")
+	ErrInput       = errors.New("invalid input")
+)
+
+// Filter selects records. A record must meet all conditions that are set.
+type Filter struct {
+	// Key must be equal to the record's key. An empty key does not match a null one.
+	Key []byte
+	// Headers must all be present. A nil value matches any value.
+	Headers []Header
+	// Text and Pattern must occur in the key, the value, or the value of a header.
+	Text    []byte
+	Pattern *regexp.Regexp
+}
+
+// Matches reports whether a record meets the conditions.
+func (f *Filter) Matches(r *Record) bool {
+	if f.Key != nil && (r.Key == nil || !bytes.Equal(r.Key, f.Key)) {
+		return false
+	}
+	for _, want := range f.Headers {
+		if !slices.ContainsFunc(r.Headers, func(h Header) bool {
+			return h.Key == want.Key && (want.Value == nil || h.Value != nil && bytes.Equal(h.Value, want.Value))
+		}) {
+			return false
+		}
+	}
+	if len(f.Text) > 0 && !anyPart(r, func(part []byte) bool { return bytes.Contains(part, f.Text) }) {
+		return false
+	}
+	return f.Pattern == nil || anyPart(r, f.Pattern.Match)
+}
+
+// anyPart reports whether the key, the value or the value of a header matches. A null part never does.
+func anyPart(r *Record, matches func([]byte) bool) bool {
+	return r.Value != nil && matches(r.Value) || r.Key != nil && matches(r.Key) ||
+		slices.ContainsFunc(r.Headers, func(h Header) bool { return h.Value != nil && matches(h.Value) })
+}
+
+// sizeOf returns the bytes of a record's key, value and headers.
+func sizeOf(r *Record) int {
+	n := len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		n += len(h.Key) + len(h.Value)
+	}
+	return n
+}
+
+// clone returns a copy that does not keep the response in memory that the record came in.
+func clone(r *Record) *Record {
+	out := &Record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp,
+		Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value)}
+	for _, h := range r.Headers {
+		out.Headers = append(out.Headers, Header{Key: h.Key, Value: bytes.Clone(h.Value)})
+	}
+	return out
+}

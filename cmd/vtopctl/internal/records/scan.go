@@ -1,0 +1,318 @@
+package records
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	fetchBytes = 4 << 20
+	rangeBytes = 1 << 20
+	fetchWait  = 500 * time.Millisecond
+	// layoutEvery is how often a scan that follows a topic looks for new ranges.
+	layoutEvery = 5 * time.Second
+)
+
+// scan reads spans of ranges, with one Fetch request at a time for each leader. It does not use the consumer of the
+// Kafka library, which reports only records: after compaction, the last offsets of a range may hold none, and only the
+// batches show that the end is reached.
+//
+// One goroutine calls its methods.
+type scan struct {
+	*session
+	layout layout
+	// visit receives each record. If it returns an error, the record counts as not read.
+	visit func(*Record) error
+	note  func(string)
+	// follow keeps retrying a range without a leader. stopAt, if positive, ends a range at that time in milliseconds.
+	follow bool
+	stopAt int64
+	// onlyCommitted is Query.Committed.
+	onlyCommitted bool
+
+	cursors map[int32]*cursor
+	// passed counts the offsets that the cursors have moved, and read the records among them.
+	passed, read int64
+
+	results      chan fetched
+	busy         map[int32]bool // by leader
+	fetches      sync.WaitGroup
+	rounds       int
+	layoutAt     time.Time
+	stale        bool // a leader may have changed since layoutAt
+	decompressor kgo.Decompressor
+}
+
+// cursor is the position of a scan in one range.
+type cursor struct {
+	span
+	fetching bool
+	// failingSince is zero unless the last attempt failed. The next one waits for retryAt.
+	failingSince, retryAt time.Time
+	reported              bool
+}
+
+// fetched is the result of one request.
+type fetched struct {
+	leader  int32
+	cursors map[int32]*cursor
+	sentAt  time.Time
+	resp    *kmsg.FetchResponse
+	err     error
+}
+
+func (s *session) newScan(l layout, visit func(*Record) error, note func(string)) *scan {
+	return &scan{session: s, layout: l, visit: visit, note: note, cursors: map[int32]*cursor{},
+		results: make(chan fetched), busy: map[int32]bool{}, layoutAt: time.Now(),
+		decompressor: kgo.DefaultDecompressor()}
+}
+
+// add starts to read spans. One that begins beyond the end of its range begins at the end.
+func (s *scan) add(spans ...span) {
+	for _, sp := range spans {
+		sp.next = min(sp.next, sp.end)
+		c := &cursor{span: sp}
+		s.cursors[sp.index] = c
+		s.skipDeleted(c)
+	}
+}
+
+func (s *scan) skipDeleted(c *cursor) {
+	if c.next >= c.start {
+		return
+	}
+	if c.next < c.stop {
+		s.note(fmt.Sprintf("%s/%d: offsets %d to %d are deleted; continuing at offset %d", s.topic, c.index, c.next,
+			c.start-1, c.start))
+	}
+	c.next = c.start
+}
+
+// remaining returns the number of offsets that exist and are not read yet, and whether all spans are complete.
+func (s *scan) remaining() (offsets int64, done bool) {
+	done = true
+	for _, c := range s.cursors {
+		offsets += max(0, min(c.stop, c.end)-c.next)
+		done = done && c.next >= c.stop
+	}
+	return offsets, done
+}
+
+// run reads until all spans are complete. It calls step after each response, and a few times a second. If step returns
+// true, the scan goes on even without open spans.
+func (s *scan) run(ctx context.Context, step func() (more bool, err error)) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer s.fetches.Wait()
+	defer cancel()
+	clear(s.busy)
+	tick := time.NewTicker(retryPause / 2)
+	defer tick.Stop()
+	for {
+		more, err := step()
+		if _, done := s.remaining(); err != nil || done && !more {
+			return err
+		}
+		if err := s.refresh(ctx); err != nil {
+			return err
+		}
+		if err := s.dispatch(ctx); err != nil {
+			return err
+		}
+		select {
+		case f := <-s.results:
+			err = s.receive(ctx, f)
+		case <-tick.C:
+		case <-ctx.Done():
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
+		} else if err != nil {
+			return err
+		}
+	}
+}
+
+// refresh reads the layout again when that is due.
+func (s *scan) refresh(ctx context.Context) error {
+	if age := time.Since(s.layoutAt); !(s.stale && age > retryPause) && !(s.follow && age > layoutEvery) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*dialTime)
+	defer cancel()
+	l, err := s.session.layout(ctx)
+	s.layoutAt = time.Now()
+	switch {
+	case errors.Is(err, ErrNotFound) && !s.stale: // a node that lags behind may not know a new topic yet
+		s.stale = true
+	case errors.Is(err, ErrNotFound), err == nil && l.id != s.layout.id:
+		return fmt.Errorf("topic %q %w: it was deleted during the read", s.topic, ErrNotFound)
+	case err == nil && len(l.leaders) >= len(s.layout.leaders):
+		s.layout, s.stale = l, false
+	case final(err):
+		return err
+	}
+	return nil
+}
+
+// dispatch sends a request to each leader that has open spans and no request in flight.
+func (s *scan) dispatch(ctx context.Context) error {
+	due, now := map[int32]map[int32]*cursor{}, time.Now()
+	for index, c := range s.cursors {
+		if c.fetching || c.next >= c.stop || now.Before(c.retryAt) {
+			continue
+		}
+		if !s.layout.has(index) || s.layout.leaders[index] < 0 {
+			if err := s.failed(c, kerr.LeaderNotAvailable); err != nil {
+				return err
+			}
+		} else if leader := s.layout.leaders[index]; !s.busy[leader] {
+			if due[leader] == nil {
+				due[leader] = map[int32]*cursor{}
+			}
+			due[leader][index], c.fetching = c, true
+		}
+	}
+	for leader, cursors := range due {
+		s.busy[leader] = true
+		req := s.request(cursors)
+		s.fetches.Go(func() {
+			f := fetched{leader: leader, cursors: cursors, sentAt: now}
+			f.resp, f.err = req.RequestWith(ctx, s.Broker(int(leader)))
+			select {
+			case s.results <- f:
+			case <-ctx.Done():
+			}
+		})
+	}
+	return nil
+}
+
+// request puts another range first each time, because the first ranges can fill the response.
+func (s *scan) request(cursors map[int32]*cursor) *kmsg.FetchRequest {
+	req, topic := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopic()
+	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(fetchWait.Milliseconds()), 1, fetchBytes
+	req.IsolationLevel = isolation(s.onlyCommitted)
+	topic.Topic, topic.TopicID = s.topic, s.layout.id
+	indexes := slices.Sorted(maps.Keys(cursors))
+	s.rounds++
+	for i := range indexes {
+		p := kmsg.NewFetchRequestTopicPartition()
+		p.Partition, p.PartitionMaxBytes = indexes[(i+s.rounds)%len(indexes)], rangeBytes
+		p.FetchOffset = cursors[p.Partition].next
+		topic.Partitions = append(topic.Partitions, p)
+	}
+	req.Topics = append(req.Topics, topic)
+	return req
+}
+
+func (s *scan) receive(ctx context.Context, f fetched) error {
+	s.busy[f.leader] = false
+	if f.err == nil {
+		f.err = kerr.ErrorForCode(f.resp.ErrorCode)
+	}
+	parts := map[int32]*kmsg.FetchResponseTopicPartition{}
+	if f.err == nil {
+		for _, t := range f.resp.Topics {
+			for i := range t.Partitions {
+				parts[t.Partitions[i].Partition] = &t.Partitions[i]
+			}
+		}
+	}
+	for _, index := range slices.Sorted(maps.Keys(f.cursors)) {
+		c, p := f.cursors[index], parts[index]
+		c.fetching = false
+		var err error
+		switch {
+		case s.cursors[index] != c: // the group has taken the range away
+		case f.err != nil:
+			err = s.failed(c, f.err)
+		case p == nil:
+		case p.ErrorCode == kerr.OffsetOutOfRange.Code:
+			err = s.outOfRange(ctx, c)
+		case p.ErrorCode != 0:
+			err = s.failed(c, kerr.ErrorForCode(p.ErrorCode))
+		default:
+			err = s.advance(c, p, f.sentAt)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// advance visits the records of one range in a response.
+func (s *scan) advance(c *cursor, p *kmsg.FetchResponseTopicPartition, sentAt time.Time) error {
+	options := kgo.ProcessFetchPartitionOpts{Offset: c.next, Topic: s.topic, Partition: c.index}
+	if s.onlyCommitted {
+		options.IsolationLevel = kgo.ReadCommitted()
+	}
+	got, next := kgo.ProcessFetchPartition(options, p, s.decompressor, nil)
+	if c.reported {
+		s.note(fmt.Sprintf("%s/%d can be read again", s.topic, c.index))
+	}
+	c.failingSince, c.reported, c.end = time.Time{}, false, max(c.end, p.HighWatermark)
+	from := c.next
+	defer func() { s.passed += c.next - from }()
+	timed := s.stopAt > 0 && c.stop == endless
+	for _, r := range got.Records {
+		if timed && r.Timestamp.UnixMilli() >= s.stopAt {
+			c.stop = r.Offset
+		}
+		if r.Offset >= c.stop {
+			break
+		}
+		if err := s.visit(r); err != nil {
+			return err
+		}
+		c.next = r.Offset + 1
+		s.read++
+	}
+	if got.Err != nil {
+		return fmt.Errorf("can't decode the records of %s/%d at offset %d: %w", s.topic, c.index, c.next, got.Err)
+	}
+	c.next = max(c.next, min(next, c.stop))
+	if timed && c.next >= c.end && sentAt.UnixMilli() >= s.stopAt {
+		c.stop = c.next
+	}
+	return nil
+}
+
+// outOfRange moves a cursor past records that were deleted during the scan.
+func (s *scan) outOfRange(ctx context.Context, c *cursor) error {
+	starts, err := s.offsetsAt(ctx, []int32{c.index}, atStart)
+	if err != nil {
+		return s.failed(c, err)
+	}
+	if c.start = starts[c.index]; c.next >= c.start {
+		return fmt.Errorf("offset %d %w in %s/%d: the range has become shorter", c.next, ErrNotFound, s.topic, c.index)
+	}
+	s.skipDeleted(c)
+	return nil
+}
+
+// failed schedules another attempt, or returns the error that ends the scan.
+func (s *scan) failed(c *cursor, cause error) error {
+	err, now := explain(cause, fmt.Sprintf("read %s/%d", s.topic, c.index)), time.Now()
+	if c.failingSince.IsZero() {
+		c.failingSince = now
+	}
+	c.retryAt, s.stale = now.Add(retryPause), true
+	switch failing := now.Sub(c.failingSince); {
+	case final(err), failing > s.patience && !s.follow:
+		return err
+	case failing > dialTime && !c.reported:
+		c.reported = true
+		s.note(err.Error() + "; retrying")
+	}
+	return nil
+}

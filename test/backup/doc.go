@@ -1,2 +1,0 @@
-// Package backup tests backups and restores with real processes. Its tests need the build tag "cluster".
-package backup
