@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/vtop-log/vtop/test/external"
+	"github.com/vtop-log/vtop/test/internal/release"
 )
 
 const module = "github.com/vtop-log/vtop"
@@ -58,7 +59,7 @@ func (b *build) goAPI(t *testing.T) string {
 		err = write(dir)
 	} else {
 		pins := []string{filepath.Join(root(t), "tools", "go.mod")}
-		dir, err = external.Cached("release-"+b.commit+"-api-"+runtime.Version(), pins, write)
+		dir, err = release.Release{Commit: b.commit}.Cached("api-"+runtime.Version(), pins, write)
 	}
 	must(t, err)
 	b.api = filepath.Join(dir, "api")

@@ -63,7 +63,7 @@ func recordLogs(t *testing.T, r release.Release) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir, err := external.Cached("release-"+r.Commit+"-logs", []string{recorder}, func(dir string) error {
+	dir, err := r.Cached("logs", []string{recorder}, func(dir string) error {
 		overlay := filepath.Join(dir, "overlay.json")
 		text := fmt.Sprintf(`{"Replace": {%q: %q}}`, filepath.Join(source, "fsm/record_test.go"), recorder)
 		if err := os.WriteFile(overlay, []byte(text), 0o600); err != nil {

@@ -3,11 +3,15 @@
 package release
 
 import (
+	"crypto/sha256"
+	"embed"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -23,11 +27,18 @@ type Release struct {
 	Level uint32
 }
 
-// All lists the releases, oldest first. A new line adds a release to all tests of upgrades and compatibility.
+// All lists the releases, oldest first. A new line adds a release to all tests of upgrades and compatibility. The
+// release also needs its files in the directory modules.
 var All = []Release{
 	{Commit: "991e954", Format: 1, Level: 1},
 	{Commit: "617dbfb", Format: 2, Level: 1},
 }
+
+// modules has COMMIT.mod and COMMIT.sum for each release. They replace its go.mod and go.sum, which may require
+// hashicorp/raft v1.8.0. That version is not approved for use, so no test may download or build it.
+//
+//go:embed modules
+var modules embed.FS
 
 // Rolling returns the releases whose nodes can run next to nodes of this build.
 func Rolling() []Release {
@@ -46,12 +57,33 @@ func Latest() Release { return All[len(All)-1] }
 // String returns the commit.
 func (r Release) String() string { return r.Commit }
 
-// Source returns a directory with the release's files. All tests share it, so they must not write to it. The test is
-// skipped if this copy of the repository lacks the commit, except in CI.
+// moduleFiles returns the go.mod and go.sum that the release is built with.
+func (r Release) moduleFiles() (mod, sum []byte, err error) {
+	if mod, err = modules.ReadFile("modules/" + r.Commit + ".mod"); err != nil {
+		return nil, nil, err
+	}
+	sum, err = modules.ReadFile("modules/" + r.Commit + ".sum")
+	return mod, sum, err
+}
+
+// Cached is external.Cached for files that are made from the release. It adds the commit and the module files to the
+// key.
+func (r Release) Cached(name string, pins []string, fill func(dir string) error) (string, error) {
+	mod, sum, err := r.moduleFiles()
+	if err != nil {
+		return "", err
+	}
+	digest := sha256.Sum256(slices.Concat(mod, sum))
+	return external.Cached(fmt.Sprintf("release-%s-%.6x-%s", r, digest, name), pins, fill)
+}
+
+// Source returns a directory with the release's files, and with go.mod and go.sum from the directory modules. All tests
+// share it, so they must not write to it. The test is skipped if this copy of the repository lacks the commit, except
+// in CI.
 func (r Release) Source(t testing.TB) string {
 	t.Helper()
 	root := r.repository(t)
-	dir, err := external.Cached("release-"+r.Commit+"-source", nil, func(dir string) error {
+	dir, err := r.Cached("source", nil, func(dir string) error {
 		archive := filepath.Join(dir, "source.tar")
 		if err := external.Run(root, "git", "archive", "-o", archive, r.Commit); err != nil {
 			return err
@@ -59,7 +91,12 @@ func (r Release) Source(t testing.TB) string {
 		if err := external.Run(dir, "tar", "-xf", archive); err != nil {
 			return err
 		}
-		return os.Remove(archive)
+		mod, sum, err := r.moduleFiles()
+		if err != nil {
+			return err
+		}
+		return errors.Join(os.Remove(archive), os.WriteFile(filepath.Join(dir, "go.mod"), mod, 0o600),
+			os.WriteFile(filepath.Join(dir, "go.sum"), sum, 0o600))
 	})
 	if err != nil {
 		t.Fatalf("check out release %s: %v", r, err)
@@ -71,7 +108,7 @@ func (r Release) Source(t testing.TB) string {
 func (r Release) Binaries(t testing.TB) string {
 	t.Helper()
 	source := r.Source(t)
-	dir, err := external.Cached(fmt.Sprintf("release-%s-%s", r.Commit, runtime.Version()), nil, func(dir string) error {
+	dir, err := r.Cached(runtime.Version(), nil, func(dir string) error {
 		return external.Download(source, "env", "CGO_ENABLED=0", external.GoFlags("-buildvcs=false"), "go", "build", "-o",
 			dir+"/", "./cmd/vtopd", "./cmd/vtopctl")
 	})

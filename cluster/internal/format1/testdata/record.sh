@@ -8,7 +8,11 @@ out=$(realpath -m "$1")
 cd "$(dirname "$0")"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-git -C "$(git rev-parse --show-toplevel)" archive 991e954 | tar -x -C "$work"
+root=$(git rev-parse --show-toplevel)
+git -C "$root" archive 991e954 | tar -x -C "$work"
+# The release's own module files require hashicorp/raft v1.8.0, which is not approved for use.
+cp "$root/test/internal/release/modules/991e954.mod" "$work/go.mod"
+cp "$root/test/internal/release/modules/991e954.sum" "$work/go.sum"
 cp record_test.go.txt "$work/fsm/record_test.go"
 cd "$work"
 OUT=$out LOGS=${2:-8} ENTRIES=${3:-2500} go test -trimpath -count=1 -run '^TestRecord$' ./fsm
