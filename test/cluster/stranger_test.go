@@ -47,6 +47,7 @@ func speakGossip(t *testing.T, label, name string, meta, key []byte) *memberlist
 	cfg := memberlist.DefaultLANConfig()
 	cfg.Name, cfg.Label, cfg.Delegate, cfg.SecretKey = name, label, stranger{meta}, key
 	cfg.BindAddr, cfg.BindPort, cfg.AdvertisePort = "127.0.0.1", 0, 0
+	cfg.EnableCompression = false // nodes refuse compressed messages
 	cfg.Logger = log.New(io.Discard, "", 0)
 	list, err := memberlist.Create(cfg)
 	if err != nil {

@@ -24,6 +24,10 @@ type gossipNet struct {
 	cut   map[*gossipEnd]bool
 }
 
+func newGossipNet() *gossipNet {
+	return &gossipNet{nodes: map[string]*gossipEnd{}, cut: map[*gossipEnd]bool{}}
+}
+
 // gossipEnd is the connection of one node.
 type gossipEnd struct {
 	net     *gossipNet
@@ -97,7 +101,7 @@ func (w *gossipEnd) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 // remembers dead nodes and tries to reach them. Afterwards they find each other again without any intervention.
 func TestGossip_RecoversFromALongPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ws := &gossipNet{nodes: map[string]*gossipEnd{}, cut: map[*gossipEnd]bool{}}
+		ws := newGossipNet()
 		names := []vtop.NodeName{"a", "b", "c"}
 		seeds := map[vtop.NodeName]string{}
 		var all []*memberList

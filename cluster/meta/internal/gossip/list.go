@@ -3,6 +3,7 @@ package gossip
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -89,23 +90,36 @@ func startList(cfg listConfig) (*memberList, error) {
 	mc.Label = cfg.cluster.String()
 	mc.Keyring = cfg.keys
 	mc.Delegate, mc.Events, mc.Conflict, mc.Alive = g, g, g, g
-	mc.Transport = cfg.transport
 	mc.Logger = g.lines.standard()
 	mc.LogOutput = nil
 	mc.DeadNodeReclaimTime = time.Millisecond // a member may return with another address: see Service.Run
 	mc.TCPTimeout = tcpTimeout
-	mc.EnableCompression = false // the messages are short, and compressing one allocates a table of 64 KiB
+	mc.EnableCompression = false // the messages are short, and the screen refuses compressed ones
 	if cfg.probeInterval > 0 {
 		mc.ProbeInterval, mc.ProbeTimeout = cfg.probeInterval, cfg.probeInterval/2
 	}
 	if err := setAddress(mc, cfg.bind, cfg.adv); err != nil {
 		return nil, err
 	}
-	if g.list, err = memberlist.Create(mc); err != nil {
+	if g.list, err = createScreened(mc, cfg.transport); err != nil {
 		g.lines.counts.Close()
 		return nil, fmt.Errorf("gossip on %s: %w", cfg.bind, err)
 	}
 	return g, nil
+}
+
+// createScreened starts memberlist behind a screen.
+func createScreened(mc *memberlist.Config, inner memberlist.Transport) (*memberlist.Memberlist, error) {
+	screen, err := newScreen(mc, inner)
+	if err != nil {
+		return nil, err
+	}
+	mc.Transport = screen
+	list, err := memberlist.Create(mc)
+	if err != nil {
+		return nil, errors.Join(err, screen.Shutdown())
+	}
+	return list, nil
 }
 
 func setAddress(mc *memberlist.Config, bind, adv string) (err error) {
