@@ -78,10 +78,10 @@ func (c *Core) slotsToTransfer() int {
 }
 
 // releaseSlots releases the coordinator slots that were not transferred, so that the next Raft leader can reassign
-// them without waiting for this node to time out.
+// them without waiting for this node to time out. A node can hold slots as soon as it is registered, before Join.
 func (c *Core) releaseSlots(ctx context.Context) {
-	if !c.joined.Load() {
-		return // never joined
+	if c.control == nil {
+		return // the core never started
 	}
 	held := c.slotsHeld()
 	if held == 0 {

@@ -3,6 +3,8 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -10,11 +12,19 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/storage/layout"
+	"github.com/vtop-log/vtop/storage/vfs"
 	"github.com/vtop-log/vtop/transport/transporttest"
 )
 
 // startNodes starts a cluster of n nodes in this process. The first nodes reuse the given data directories.
 func startNodes(t *testing.T, n int, dirs ...string) []*Node {
+	t.Helper()
+	return startNodesOn(t, vfs.OS(), n, dirs...)
+}
+
+// startNodesOn is startNodes with the file system of the nodes' stores.
+func startNodesOn(t *testing.T, fsys vfs.FS, n int, dirs ...string) []*Node {
 	t.Helper()
 	var peers []string
 	var nodes []*Node
@@ -31,7 +41,7 @@ func startNodes(t *testing.T, n int, dirs ...string) []*Node {
 			Name: vtop.NodeName(fmt.Sprint("n", i+1)), DataDir: dir, PeerBind: peers[i], GossipBind: gossip,
 			Advertise: fsm.Addresses{Peer: peers[i], Gossip: gossip, Kafka: "127.0.0.1:1"},
 			Join:      peers, BootstrapExpect: n, RaftHeartbeat: 500 * time.Millisecond, OnDiskStall: func(time.Duration) {},
-			Log: hclog.NewNullLogger(),
+			FS: fsys, Log: hclog.NewNullLogger(),
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -94,6 +104,33 @@ func TestNode_CloseGivesCoordinatorSlotsBack(t *testing.T) {
 	})
 	if c := second.State().Coordinator(5); c.Epoch != 2 {
 		t.Errorf("slot %+v", c)
+	}
+}
+
+// slowJoin holds a node between its registration and Core.Join, where it lists store/aside, until the node closes.
+type slowJoin struct {
+	vfs.FS
+	node atomic.Pointer[Node]
+}
+
+func (s *slowJoin) ReadDir(name string) ([]string, error) {
+	if n := s.node.Load(); n != nil && filepath.Base(name) == layout.AsideDir {
+		<-n.ctx.Done()
+	}
+	return s.FS.ReadDir(name)
+}
+
+// The controller grants slots as soon as a node is registered. The node stops before it has started its coordinators.
+func TestNode_CloseBeforeJoinGivesCoordinatorSlotsBack(t *testing.T) {
+	fsys := &slowJoin{FS: vfs.OS()}
+	n := startNodesOn(t, fsys, 1)[0]
+	fsys.node.Store(n)
+	await(t, n, "the only node coordinates", func(s *fsm.State) bool { return slotsOf(s)["n1"] == fsm.GroupSlots })
+	if err := n.Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if held := slotsOf(n.State()); held[""] != fsm.GroupSlots || n.joined.Load() {
+		t.Fatalf("slots are %v and joined is %v, want no holder and false", held, n.joined.Load())
 	}
 }
 
