@@ -16,8 +16,11 @@ func (w *world) disableTimeouts(leader *box) (followers []*box) {
 		if b == leader {
 			continue
 		}
-		w.until("all follow the leader", func() bool { name, _ := b.meta.LeaderName(); return name == leader.name })
 		r := b.meta.server.Load().Raft
+		w.until("all follow the leader", func() bool {
+			name, _ := b.meta.LeaderName()
+			return name == leader.name && r.State() == raft.Follower // a candidate can know the leader too
+		})
 		c := r.ReloadableConfig()
 		c.HeartbeatTimeout, c.ElectionTimeout = time.Hour, time.Hour
 		if err := r.ReloadConfig(c); err != nil {
@@ -151,5 +154,31 @@ func TestMeta_OthersFormMajority(t *testing.T) {
 	other.kill()
 	if leader.meta.OthersFormMajority() {
 		t.Fatal("one of three voters counts as a majority")
+	}
+}
+
+// Two servers start an early election in the same term. The library keeps the loser a candidate until its election
+// times out, although it already names the winner as its leader. disableTimeouts must wait for that.
+func TestMeta_LoserOfAnEarlyElectionBecomesAFollower(t *testing.T) {
+	t.Parallel()
+	w, cables := newCabledWorld(t, nil)
+	w.startVoters("a", "b", "c")
+	old, loser := w.leaderAndFollower()
+	term, line := old.meta.Term(), cables[loser.name]
+	line.sever()
+	tries := line.tries.Load()
+	loser.meta.server.Load().StartElection(patience)
+	w.until("its vote requests to fail", func() bool { return line.tries.Load() >= tries+2 })
+	for _, b := range w.boxes {
+		if b != old && b != loser {
+			b.meta.server.Load().StartElection(patience)
+		}
+	}
+	w.until("a leader in a later term", func() bool { return old.meta.Term() > term && w.leader().meta.Term() > term })
+	line.heal()
+	for _, b := range w.disableTimeouts(w.leader()) {
+		if state := b.meta.server.Load().Raft.State(); state != raft.Follower {
+			t.Errorf("%s is a %s, want a follower", b.name, state)
+		}
 	}
 }
