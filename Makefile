@@ -5,8 +5,12 @@ PREFIX      ?= /usr/local
 FUZZTIME    ?= 60s
 STATICCHECK := $(GO) tool -modfile=tools/go.mod staticcheck
 # SHORT=1 selects the short form of race, cluster-test and repair-test.
-SHORTEN      = $(if $(SHORT),GOFLAGS="$$($(GO) env GOFLAGS) -short")
+SHORTEN      = $(if $(SHORT),-short)
+# TESTFLAGS has more flags for go test, each as one word: TESTFLAGS="-count=1 -failfast".
+TEST         = $(GO) run ./test/internal/runtests $(TESTFLAGS)
+PROCESS_TEST = VTOP_BIN=$(or $(VTOP_BIN),$(CURDIR)/bin) $(TEST) -tags=cluster -count=1 -p=1 -timeout=30m
 
+.PHONY: check-all style smoke-test release-test cluster-disks cluster-failover cluster-features
 .PHONY: kafka-diff kafka-diff-short kafka-diff-mutants
 .PHONY: help docs install static package package-test quick ecosystem ecosystem-short upgrade-test
 .PHONY: build test race check fmt vet lint generated tidy sim metasim sim-transactions sim-mutants fuzz cluster-test repair-test chaos chaos-mixed chaos-long clients bench clean
@@ -36,22 +40,29 @@ package-test: package ## lint, install, run and remove the packages in a sandbox
 	./packaging/test.sh
 
 quick: fmt vet tidy ## run before every commit: format, vet and the short tests (needs only Go, no root)
-	@./tools/test.sh -short -timeout 20m
+	$(TEST) -short -timeout=20m ./...
 
 test: ## run the unit, property and protocol tests of all packages (no root, loopback only)
-	@./tools/test.sh -timeout 20m
+	$(TEST) -timeout=20m ./...
 
-# The rules of format 1 and the checks of wording are left out: they start no goroutine, and are slow under the detector.
+style: ## advice on words, and on the lengths of lines and functions
+	$(TEST) -tags=style -count=1 -run='^(TestWords_|TestLines_|TestFunctions_)' ./test/repo
+
+check-all: ## the long suites that .ci/run leaves out, one at a time (root; ".ci/install all" installs their tools)
+	@./tools/steps.sh "race SHORT=1" "sim RUNS=60" "sim-transactions RUNS=20" "metasim RUNS=60" \
+		$(foreach suite,$(CLUSTER_SUITES) repair-test,"$(suite) SHORT=1") \
+		upgrade-test "chaos RUNS=1" chaos-mixed package-test ecosystem-short
+
+# The rules of format 1 are left out: they start no goroutine, and are slow under the detector.
 # The short form also leaves out the other pure packages, and the tests that spend their time in one goroutine.
-NO_RACE       = internal/format1
-NO_RACE_TESTS = Words_
+NO_RACE = internal/format1
 ifdef SHORT
 NO_RACE       := $(NO_RACE)|vtop|acl|batch|input|migrate|protocol|placement|compact|manifest|cmd/vtopctl|test/.*
-NO_RACE_TESTS := $(NO_RACE_TESTS)|CrashSweep_|Hostile_|HostileLogin_Ten|RepeatedElements_|FetchEncoder_|State_|Commands_
+NO_RACE_TESTS := CrashSweep_|Hostile_|HostileLogin_Ten|RepeatedElements_|FetchEncoder_|State_|Commands_
 endif
 
 race: ## run the short tests with the race detector
-	CGO_ENABLED=1 $(GO) test -race -short -skip '^Test($(NO_RACE_TESTS))' -timeout 30m \
+	CGO_ENABLED=1 $(TEST) -race -short $(if $(SHORT),-skip='^Test($(NO_RACE_TESTS))') -timeout=30m \
 	$$($(GO) list ./... | grep -vE '/($(NO_RACE))$$')
 
 check: fmt vet lint generated tidy ## check format, vet, lint, generated files and go.mod (needs protoc)
@@ -60,10 +71,10 @@ fmt:
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "gofmt needed:"; echo "$$out"; exit 1; fi
 
 vet:
-	$(GO) vet -tags cluster ./...
+	$(GO) vet -tags cluster,style ./...
 
 lint:
-	GOGC=400 $(STATICCHECK) -tags cluster ./...
+	GOGC=400 $(STATICCHECK) -tags cluster,style ./...
 
 generated:
 	./tools/generate.sh --check
@@ -71,7 +82,7 @@ generated:
 # One package at a time, because several write to the same page.
 docs: ## regenerate the tables in the docs, and the sample configuration
 	VTOP_UPDATE_DOCS=1 $(GO) test -count=1 -p 1 -run '^TestDocs_|^TestRoutes_RolesAreAsDocumented$$' \
-		. ./cluster/inspect/... ./cmd/vtopd ./kafka ./topicconfig
+		./test/repo ./cluster/inspect/... ./cmd/vtopd ./kafka ./topicconfig
 	$(GO) test -count=1 -run '^TestSample_IsUpToDate$$' ./cmd/vtopd -update
 	$(GO) test -count=1 -tags cluster -run '^TestDocs_' ./test/kafkadiff -update
 
@@ -100,15 +111,34 @@ sim-mutants: ## insert known bugs and check that the simulation finds each one
 fuzz: ## fuzz every decoder for FUZZTIME=60s
 	./tools/fuzz.sh $(FUZZTIME)
 
-cluster-test: build ## test real processes, clients and disks; skipped tests print the reason
-	$(SHORTEN) ./tools/cluster-test.sh ./test/bench ./test/cluster
-	GOFLAGS="$$($(GO) env GOFLAGS) -run=^TestSame_|^TestGroups_CoordinatorKilled" ./tools/cluster-test.sh ./test/clients
+smoke-test: build ## test the README's first steps, a killed leader, a transaction, seal and repair with real processes
+	$(PROCESS_TEST) -run='^(TestDev_|TestTransactions_Commands|TestSeal_Twice|TestRepair_LostNodeIsReplaced)' \
+		./test/cluster ./test/repair
+
+# test/cluster is split by the names of its tests. cluster-features has all that the other two suites don't.
+CLUSTER_SUITES = cluster-disks cluster-failover cluster-features
+DISK_TESTS     = Disk|Damage|PowerCut|WriteBack|Wipe|Forgot|SetAside|LastCopy
+FAILOVER_TESTS = Bootstrap|Failover|Network|Pause|Stability|Drill|RemovedNode|Versions|StateHash
+
+cluster-test: ## test real processes, clients and disks: the next three suites
+	@./tools/steps.sh $(CLUSTER_SUITES)
+
+cluster-disks: build ## test disks that are full, slow, damaged, emptied or restored
+	$(PROCESS_TEST) $(SHORTEN) -run='^Test($(DISK_TESTS))_' ./test/cluster
+
+cluster-failover: build ## test nodes that join, die, pause or are cut off
+	$(PROCESS_TEST) $(SHORTEN) -run='^Test($(FAILOVER_TESTS))_' ./test/cluster
+	$(PROCESS_TEST) -run='^TestGroups_CoordinatorKilled' ./test/clients
+
+cluster-features: build ## test topics, groups, security, monitoring and the commands in the docs
+	$(PROCESS_TEST) $(SHORTEN) -skip='^Test($(DISK_TESTS)|$(FAILOVER_TESTS))_' ./test/bench ./test/cluster
+	$(PROCESS_TEST) -run='^TestSame_' ./test/clients
 
 repair-test: build ## test seal, repair, drain and healing with real processes
-	$(SHORTEN) ./tools/cluster-test.sh ./test/repair
+	$(PROCESS_TEST) $(SHORTEN) ./test/repair
 
 upgrade-test: build ## test stored data, upgrades and interfaces against every release (needs the Git history)
-	./tools/cluster-test.sh ./test/upgrade ./test/compat
+	$(PROCESS_TEST) ./test/upgrade ./test/compat
 
 CHAOS = VTOP_BIN=$(CURDIR)/bin VTOP_CHAOS_SEED=$(SEED) VTOP_CHAOS_FAULTS=$(FAULTS) VTOP_CHAOS_MIXED=$(MIXED)
 
@@ -129,7 +159,7 @@ kafka-diff: build ## compare vtop with Apache Kafka on generated scripts: RUNS=1
 	$(GO) test -tags cluster -count=1 -timeout 0 -v ./test/kafkadiff
 
 kafka-diff-short: build ## the same with a few seeds
-	./tools/cluster-test.sh ./test/kafkadiff
+	$(PROCESS_TEST) ./test/kafkadiff
 
 kafka-diff-mutants: ## insert known bugs and check that the comparison with Kafka finds each one
 	VTOP_DIFF_MUTANTS=all $(GO) test -tags cluster -count=1 -timeout 60m -v -run AreFound ./test/kafkadiff
@@ -137,10 +167,10 @@ kafka-diff-mutants: ## insert known bugs and check that the comparison with Kafk
 ecosystem: build ## test Kafka Streams, Connect, Flink and other programs, and write the results into the docs
 	VTOP_BIN=$(CURDIR)/bin VTOP_ECOSYSTEM_DOC=$(CURDIR)/test/ecosystem/README.md \
 	$(GO) test -tags cluster -count=1 -timeout 90m -v ./test/ecosystem; status=$$?; \
-	VTOP_UPDATE_DOCS=1 $(GO) test -count=1 -run '^TestDocs_Clients$$' . && exit $$status
+	VTOP_UPDATE_DOCS=1 $(GO) test -count=1 -run '^TestDocs_Clients$$' ./test/repo && exit $$status
 
 ecosystem-short: build ## test only Kafka Streams and Connect (needs Java and Maven)
-	GOFLAGS="$$($(GO) env GOFLAGS) -short" ./tools/cluster-test.sh ./test/ecosystem
+	$(PROCESS_TEST) -short ./test/ecosystem
 
 bench: build ## measure the figures of docs/performance.md on this machine
 	$(GO) test -tags cluster -count=1 -run '^$$' -timeout 2h -bench . -benchtime 1x ./test/bench/...

@@ -49,6 +49,6 @@ done
 # Write the page unless VTOP_CLIENTS or VTOP_FEATURES selected a subset.
 if [ -z "${VTOP_CLIENTS:-}${VTOP_FEATURES:-}" ] && [ "$*" != same ] && [ "$*" != migrate ]; then
   run 1m TestDocument || status=1
-  VTOP_UPDATE_DOCS=1 go test -count=1 -run '^TestDocs_Clients$' . || status=1 # its summary in docs/kafka.md
+  VTOP_UPDATE_DOCS=1 go test -count=1 -run '^TestDocs_Clients$' ./test/repo || status=1 # its summary in docs/kafka.md
 fi
 exit $status

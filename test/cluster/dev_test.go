@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vtop-log/vtop/internal/doctest"
 	"github.com/vtop-log/vtop/test/harness"
 )
 
@@ -126,6 +127,27 @@ func stopDev(t *testing.T, cmd *exec.Cmd) {
 		_ = cmd.Process.Kill()
 		t.Error("vtopd dev did not stop within 2 minutes")
 	}
+}
+
+// The README's first steps: vtopd dev, a record, a killed leader, and the record again.
+func TestDev_FirstStepsOfTheReadme(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "vtop-data")
+	defer stopDev(t, startDev(t, dir))
+	shell := func(script string) string {
+		t.Helper()
+		cmd := exec.Command("bash", "-eo", "pipefail", "-c", script)
+		cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(harness.Binary(t, "vtopctl"))+":"+os.Getenv("PATH"))
+		out, err := cmd.CombinedOutput()
+		if err != nil {
+			t.Fatalf("%s: %v\n%s", script, err, out)
+		}
+		return string(out)
+	}
+	blocks := doctest.Blocks(t, "README.md", "sh run", "sh")
+	list, rest, _ := strings.Cut(blocks[1], "kill -9 PID")
+	regexpFind(t, `(?m)^(hello)$`, shell(blocks[0]))
+	killDevNode(t, dir, regexpFind(t, `greetings/0 +(n\d)`, shell(list)))
+	regexpFind(t, `(?m)^(hello)$`, shell(rest))
 }
 
 // The basic use case: a real file is produced with kcat and consumed byte for byte, also after the leader was killed

@@ -1,4 +1,6 @@
-package vtop_test
+//go:build style
+
+package repo
 
 import (
 	"go/ast"

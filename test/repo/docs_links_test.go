@@ -1,4 +1,4 @@
-package vtop_test
+package repo
 
 import (
 	"os"
