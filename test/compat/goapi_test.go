@@ -68,7 +68,7 @@ func (b *build) goAPI(t *testing.T) string {
 
 // checkProgram runs testdata/program with the release's library and node. It must print the same with the library and
 // node of this tree. So must the release's library with this node, except where it decodes the node's files: the node
-// is at a feature level whose manifests no release can read.
+// is at a feature level whose manifests that release can't read.
 func checkProgram(t *testing.T, old, current *build) {
 	run := func(b, server *build, topic string) string {
 		node := server.running(t)

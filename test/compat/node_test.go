@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"regexp"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/transport/adminapi"
@@ -93,14 +95,32 @@ func routes(t *testing.T, b, old *build) set {
 // responses returns the JSON fields, with their types, that b returns for the GET routes of old.
 func responses(t *testing.T, b, old *build) set {
 	out, names := set{}, strings.NewReplacer("{topic}", "orders", "{n}", "0", "{range}", "0", "{node}", "n1")
+	reader := harness.DialRaw(t, b.running(t).Kafka)
 	for path := range old.paths(t) {
+		fetchOrders(t, reader) // a node omits the rates of a range without recent traffic
 		status, body := b.request(t, "GET", names.Replace(path)+"?id=readers&topics=orders&index=0&wait_ms=0")
 		if status == http.StatusOK {
 			out.addJSON("GET "+path+" ", body)
 		}
 	}
+	// Only a node that has just started reports this field, and the nodes differ in age. The function fields covers it.
+	maps.DeleteFunc(out, func(field string, _ bool) bool { return strings.Contains(field, ".balancing.settling_ms") })
 	return out
 }
+
+// fetchOrders reads the record of the topic orders.
+func fetchOrders(t *testing.T, reader *harness.Raw) {
+	req := kmsg.NewPtrFetchRequest()
+	req.Version, req.ReplicaID = 4, -1
+	req.Topics = []kmsg.FetchRequestTopic{
+		{Topic: "orders", Partitions: []kmsg.FetchRequestTopicPartition{{PartitionMaxBytes: 1 << 20}}},
+	}
+	_, err := reader.Ask(req, time.Minute)
+	must(t, err)
+}
+
+// randomID matches a key that differs between clusters, such as the id of a topic.
+var randomID = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
 
 // addJSON adds the path and the type of every value in data, if data is JSON.
 func (s set) addJSON(path string, data []byte) {
@@ -112,7 +132,7 @@ func (s set) addJSON(path string, data []byte) {
 	case json.Unmarshal(data, &object) == nil:
 		s[path+" object"] = true
 		for name, field := range object {
-			s.addJSON(path+"."+name, field)
+			s.addJSON(path+"."+randomID.ReplaceAllString(name, "{id}"), field)
 		}
 	case json.Unmarshal(data, &list) == nil:
 		s[path+" list"] = true

@@ -61,7 +61,10 @@ func problemKinds(t *testing.T, b, old *build) set {
 	if b != old {
 		return matches(b.files(t, "cluster", "transport/adminapi", "cmd/vtopd"), anyWord)
 	}
-	return matches(b.files(t, "cluster/inspect"), `(?:\bKind: +|\bkind[A-Z]\w* += )`+anyWord)
+	if b.commit == "991e954" || b.commit == "617dbfb" { // they have no package kind
+		return matches(b.files(t, "cluster/inspect"), `(?:\bKind: +|\bkind[A-Z]\w* += )`+anyWord)
+	}
+	return matches(b.files(t, "cluster/inspect/internal/kind"), `\b[A-Z]\w* += `+anyWord)
 }
 
 // metricNames returns the names of metrics as the source spells them, which may be without their prefix. It includes
