@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/test/external"
 	"github.com/vtop-log/vtop/test/internal/release"
 )
@@ -22,13 +23,37 @@ func TestRecordings_ComeFromTheReleases(t *testing.T) {
 	for _, r := range release.Rolling() {
 		dir := filepath.Join("../../fsm/testdata/releases", r.Commit)
 		keys := mustRead(t, filepath.Join(r.Source(t), "fsm/testdata/keys.golden"))
-		logs := recordLogs(t, r)
+		logs := record(t, r, "fsm", "record_test.go.txt")
+		if r.Has(feature.Transactions) {
+			logs = append(logs, record(t, r, "fsm", "transactions_test.go.txt")...)
+		}
 		if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
 			writeRecordings(t, dir, keys, logs)
 			t.Fatalf("release %s had no recordings: commit %s", r, dir)
 		}
 		if !bytes.Equal(keys, mustRead(t, filepath.Join(dir, "keys"))) || !bytes.Equal(logs, unzip(t, dir+"/logs.gz")) {
 			t.Errorf("%s differs from what release %s writes: delete it, and run this test again", dir, r)
+		}
+	}
+}
+
+// The same for the tests of package feature.
+func TestRecordings_OfFeaturesComeFromTheReleases(t *testing.T) {
+	for _, r := range release.All {
+		if r.Level == feature.First {
+			t.Logf("release %s has no table of features", r)
+			continue
+		}
+		file := filepath.Join("../../internal/feature/testdata/releases", r.Commit)
+		features := record(t, r, "internal/feature", "features_test.go.txt")
+		if _, err := os.Stat(file); errors.Is(err, os.ErrNotExist) {
+			if err := os.WriteFile(file, features, 0o644); err != nil {
+				t.Fatal(err)
+			}
+			t.Fatalf("release %s had no recording: commit %s", r, file)
+		}
+		if !bytes.Equal(features, mustRead(t, file)) {
+			t.Errorf("%s differs from what release %s writes: delete it, and run this test again", file, r)
 		}
 	}
 }
@@ -55,27 +80,27 @@ func TestGoldenFiles_OfEveryReleaseAreUnchanged(t *testing.T) {
 	}
 }
 
-// recordLogs runs testdata/record_test.go.txt in the release's package fsm.
-func recordLogs(t *testing.T, r release.Release) []byte {
+// record runs a file of testdata as a test in a package of the release, and returns what it writes.
+func record(t *testing.T, r release.Release, pkg, file string) []byte {
 	t.Helper()
 	source := r.Source(t)
-	recorder, err := filepath.Abs("testdata/record_test.go.txt")
+	recorder, err := filepath.Abs(filepath.Join("testdata", file))
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir, err := r.Cached("logs", []string{recorder}, func(dir string) error {
+	dir, err := r.Cached("recording", []string{recorder}, func(dir string) error {
 		overlay := filepath.Join(dir, "overlay.json")
-		text := fmt.Sprintf(`{"Replace": {%q: %q}}`, filepath.Join(source, "fsm/record_test.go"), recorder)
+		text := fmt.Sprintf(`{"Replace": {%q: %q}}`, filepath.Join(source, pkg, "record_test.go"), recorder)
 		if err := os.WriteFile(overlay, []byte(text), 0o600); err != nil {
 			return err
 		}
-		return external.Run(source, "env", "VTOP_RECORD="+filepath.Join(dir, "logs"), external.GoFlags("-buildvcs=false"),
-			"go", "test", "-overlay", overlay, "-vet=off", "-count=1", "-run", "^TestRecord$", "./fsm")
+		return external.Run(source, "env", "VTOP_RECORD="+filepath.Join(dir, "out"), external.GoFlags("-buildvcs=false"),
+			"go", "test", "-overlay", overlay, "-vet=off", "-count=1", "-run", "^TestRecord$", "./"+pkg)
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return mustRead(t, filepath.Join(dir, "logs"))
+	return mustRead(t, filepath.Join(dir, "out"))
 }
 
 func writeRecordings(t *testing.T, dir string, keys, logs []byte) {

@@ -178,7 +178,7 @@ func (o *rollout) verify() {
 }
 
 // Three nodes of a release are upgraded one by one under load. One goes back and is upgraded again, and the upgrade is
-// finalized. After that, the release can neither open a data directory nor join.
+// finalized. After that, the release can neither open a data directory nor join, unless it has this build's level.
 func TestRollingUpgrade_WithAWayBack(t *testing.T) {
 	for _, r := range release.Rolling() {
 		t.Run(r.Commit, func(t *testing.T) {
@@ -191,6 +191,7 @@ func TestRollingUpgrade_WithAWayBack(t *testing.T) {
 			ctl(t, n1, "status", 0, "The nodes run different versions")
 			ctl(t, n3, "upgrade status", 0, "n2")
 			if r.Level == feature.Max { // this build has no feature that the release lacks
+				o.finishAtTheSameLevel()
 				o.verify()
 				return
 			}
@@ -200,7 +201,7 @@ func TestRollingUpgrade_WithAWayBack(t *testing.T) {
 			o.restart(n2, "")
 			o.restart(n3, "")
 			waitForStatus(o.c, n2, "ready to finalize")
-			if !feature.Enabled(feature.ManifestIndex, r.Level) {
+			if !r.Has(feature.ManifestIndex) {
 				wantNoIndex(o.c)
 			}
 			ctl(t, n2, "upgrade finalize --dry-run", 0, "nothing was changed")
@@ -215,12 +216,8 @@ func TestRollingUpgrade_WithAWayBack(t *testing.T) {
 			ctl(t, n1, "upgrade finalize", 3, "upgrade it first")
 			o.restart(n2, "")
 
-			input := filepath.Join(t.TempDir(), "input")
-			if err := os.WriteFile(input, []byte("in-a-transaction\n"), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			transact := "topic produce t1 --transactional-id import --file " + input
-			if !feature.Enabled(feature.Transactions, r.Level) {
+			transact := transactCommand(t, "in-a-transaction")
+			if !r.Has(feature.Transactions) {
 				ctl(t, n1, transact, 3, "upgrade finalize")
 			}
 			finalizeThroughKafka(t, o.c)
@@ -233,6 +230,46 @@ func TestRollingUpgrade_WithAWayBack(t *testing.T) {
 			o.verify()
 		})
 	}
+}
+
+// transactCommand returns the arguments of vtopctl that write a value to the topic t1 in a transaction.
+func transactCommand(t *testing.T, value string) string {
+	t.Helper()
+	input := filepath.Join(t.TempDir(), "input")
+	if err := os.WriteFile(input, []byte(value+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return "topic produce t1 --transactional-id import --file " + input
+}
+
+// finishAtTheSameLevel continues after the first node if there is nothing to finalize. Transactions work throughout,
+// and a node can go back even after vtopctl upgrade finalize.
+func (o *rollout) finishAtTheSameLevel() {
+	t, n1, n2, n3 := o.t, o.c.Nodes[0], o.c.Nodes[1], o.c.Nodes[2]
+	ctl(t, n1, transactCommand(t, "mixed"), 0, "is committed")
+	o.restart(n2, "")
+	o.restart(n3, "")
+	ctl(t, n1, transactCommand(t, "discarded")+" --abort", 0, "is aborted")
+	ctl(t, n1, transactCommand(t, "upgraded"), 0, "is committed")
+	ctl(t, n3, "upgrade status", 0, "the upgrade is complete")
+	ctl(t, n2, "upgrade finalize --dry-run", 0, fmt.Sprint("already at feature level ", feature.Max))
+	ctl(t, n2, "upgrade finalize", 0, fmt.Sprint("the cluster is at feature level ", feature.Max))
+
+	n2.Kill()
+	n2.Bin = o.old
+	n2.Start()
+	n2.WaitReady()
+	o.restart(n2, o.old)
+	o.c.LeadAt("t1", 0, n2)
+	ctl(t, n2, transactCommand(t, "back"), 0, "is committed")
+	o.c.Eventually(patience, "the committed records", func() error {
+		stdout, stderr, _ := n2.Ctl("topic", "consume", "t1", "--isolation-level", "read_committed", "-o", "raw")
+		if want := "mixed\nupgraded\nback\n"; stdout != want {
+			return fmt.Errorf("got %q, want %q: %s", stdout, want, stderr)
+		}
+		return nil
+	})
+	o.restart(n2, "")
 }
 
 // wantNoIndex seals a segment, and checks that no manifest has the index that the release cannot read.

@@ -46,7 +46,7 @@ func (c *storedCluster) ask() (found answers) {
 			}
 		}
 		return errors.Join(found.addGroups(ctx, admin, meta.Topics), found.addQuotas(ctx, admin),
-			c.addUsers(ctx, found, admin))
+			c.addUsers(ctx, found, admin), c.addTransactions(ctx, found, admin))
 	})
 	return found
 }
@@ -82,9 +82,11 @@ func (c *storedCluster) addRanges(a answers, topic kadm.TopicDetail) error {
 			return err
 		}
 		a.addHistory(key, lease, end)
-		if a[key+" records"], err = c.digest(topic.Topic, index, start, end); err != nil {
+		records, err := c.read(topic.Topic, index, start, end, kgo.ReadUncommitted())
+		if err != nil {
 			return err
 		}
+		a[key+" records"] = digest(records)
 	}
 	return nil
 }
@@ -97,28 +99,38 @@ func (a answers) addHistory(key string, lease *adminapi.LeaseDetail, end int64) 
 		}
 	}
 	for _, change := range lease.Changes {
-		a[fmt.Sprint(key, " lease ", change.Epoch)] = fmt.Sprint(change.Holder, change.At.UnixMilli(), change.Why)
+		event, _, _ := strings.Cut(change.Why, ":")
+		a[fmt.Sprint(key, " lease ", change.Epoch, " ", event)] = fmt.Sprint(change.Holder, change.At.UnixMilli(),
+			change.Why)
 	}
 }
 
-// digest reads a range, and hashes everything that a consumer sees of its records.
-func (c *storedCluster) digest(topic string, index int32, start, end int64) (string, error) {
+// read returns the records and the markers of a range.
+func (c *storedCluster) read(topic string, index int32, start, end int64,
+	isolation kgo.IsolationLevel) (records []*kgo.Record, err error) {
 	from := map[string]map[int32]kgo.Offset{topic: {index: kgo.NewOffset().At(start)}}
-	client, ctx := c.connect(kgo.ConsumePartitions(from))
+	client, ctx := c.connect(kgo.ConsumePartitions(from), kgo.FetchIsolationLevel(isolation), kgo.KeepControlRecords())
 	defer client.Close()
-	hash, count := sha256.New(), 0
 	for next := start; next < end; {
 		fetches := client.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
-			return "", err
+			return nil, err
 		}
 		for _, r := range fetches.Records() {
-			fmt.Fprintln(hash, r.Offset, r.LeaderEpoch, r.Timestamp.UnixMilli(), r.Attrs, r.ProducerID, r.ProducerEpoch,
-				r.Headers, r.Key, r.Value == nil, sha256.Sum256(r.Value))
-			next, count = r.Offset+1, count+1
+			next, records = r.Offset+1, append(records, r)
 		}
 	}
-	return fmt.Sprintf("%d with hash %x", count, hash.Sum(nil)), nil
+	return records, nil
+}
+
+// digest hashes everything that a consumer sees of records.
+func digest(records []*kgo.Record) string {
+	hash := sha256.New()
+	for _, r := range records {
+		fmt.Fprintln(hash, r.Offset, r.LeaderEpoch, r.Timestamp.UnixMilli(), r.Attrs, r.ProducerID, r.ProducerEpoch,
+			r.Headers, r.Key, r.Value == nil, sha256.Sum256(r.Value))
+	}
+	return fmt.Sprintf("%d with hash %x", len(records), hash.Sum(nil))
 }
 
 func (a answers) addGroups(ctx context.Context, admin *kadm.Client, topics kadm.TopicDetails) error {
@@ -165,17 +177,17 @@ func (c *storedCluster) addUsers(ctx context.Context, a answers, admin *kadm.Cli
 	return err
 }
 
-// historyIsFull reports whether key is a lease that later ones may have pushed out of the history of its range. A lease
-// takes up to three events there.
+// historyIsFull reports whether key is an event of a lease that later ones may have pushed out of the history of its
+// range.
 func (a answers) historyIsFull(key string) bool {
 	ofRange, _, isLease := strings.Cut(key, " lease ")
-	leases := 0
+	events := 0
 	for other := range a {
 		if isLease && strings.HasPrefix(other, ofRange+" lease ") {
-			leases++
+			events++
 		}
 	}
-	return leases >= fsm.MaxLeaseChanges/3
+	return events >= fsm.MaxLeaseChanges
 }
 
 // requireAnswers fails the test unless the cluster still gives all answers of the release. It may know more settings,

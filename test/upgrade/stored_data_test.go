@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/release"
 )
@@ -33,6 +34,8 @@ type storedCluster struct {
 	release release.Release
 	// producer is an idempotent producer that has written one batch to "idempotent".
 	producer *kmsg.InitProducerIDResponse
+	// transactions is empty if the release has none.
+	transactions transactionLog
 }
 
 func startRelease(t *testing.T, r release.Release, opt harness.Options) *storedCluster {
@@ -142,6 +145,9 @@ func (c *storedCluster) writeDataSet() {
 	_, err = admin.AlterUserSCRAMs(ctx, nil,
 		[]kadm.UpsertSCRAM{{User: "alice", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "a test password"}})
 	c.must(err)
+	if c.release.Has(feature.Transactions) {
+		c.writeTransactions()
+	}
 }
 
 func (c *storedCluster) writeTopics() {

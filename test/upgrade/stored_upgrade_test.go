@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/internal/release"
 )
@@ -83,20 +85,36 @@ func TestStored_AfterAKill(t *testing.T) {
 	}
 }
 
-// stopAll sends SIGTERM to all nodes at the same time. A node of release 991e954 exits with 1 if it can't release its
-// leases because the others have stopped first.
+// stopAll sends SIGTERM to all nodes of the release at the same time. A node exits with 1 if it can't release its
+// leases because the others have stopped first. That is accepted of release 991e954. A later release is started and
+// stopped again, until all its nodes exit with 0.
 func (c *storedCluster) stopAll() {
 	c.t.Helper()
-	running := c.Running()
-	for _, n := range running {
-		n.Signal(syscall.SIGTERM)
-	}
-	for _, n := range running {
-		if code := n.WaitEnd(storedLimit); code != 0 && (code != 1 || c.release.Format > 1) {
-			c.t.Fatalf("%s stopped with exit code %d", n.Name, code)
+	c.Eventually(storedLimit, "a clean stop of all nodes", func() (err error) {
+		running := c.Running()
+		for _, n := range running {
+			n.Signal(syscall.SIGTERM)
 		}
-	}
+		for _, n := range running {
+			switch code := n.WaitEnd(storedLimit); {
+			case code == 0 || code == 1 && c.release.Format == 1:
+			case code == 1 && stoppedWithoutQuorum.MatchString(n.LogTail(3)):
+				err = fmt.Errorf("%s lost the Raft quorum while it stopped: %s", n.Name, n.LogTail(1))
+			default:
+				c.t.Fatalf("%s stopped with exit code %d: %s", n.Name, code, n.LogTail(1))
+			}
+		}
+		if err != nil {
+			c.t.Logf("starting release %s again, because %v", c.release, err)
+			c.startAll(c.release.Binaries(c.t))
+			c.WaitInSync("", storedLimit)
+		}
+		return err
+	})
 }
+
+// stoppedWithoutQuorum matches the error of a node whose last proposals have failed.
+var stoppedWithoutQuorum = regexp.MustCompile(`(?im)^vtopd: .*(release.*(leases|coordinator)|report.*floors)`)
 
 func (c *storedCluster) killAll() {
 	for _, n := range c.Running() {
@@ -191,6 +209,9 @@ func (c *storedCluster) requireContinues() {
 	c.createTopic("new", 1, 3)
 	if c.produceAhead("new") == nil {
 		c.t.Error("a new topic accepted a record that is dated a year ahead")
+	}
+	if c.release.Has(feature.Transactions) {
+		c.continueTransactions()
 	}
 }
 

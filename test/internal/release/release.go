@@ -15,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/test/external"
 )
 
@@ -32,6 +33,7 @@ type Release struct {
 var All = []Release{
 	{Commit: "991e954", Format: 1, Level: 1},
 	{Commit: "617dbfb", Format: 2, Level: 1},
+	{Commit: "62ba44a", Format: 2, Level: 3},
 }
 
 // modules has COMMIT.mod and COMMIT.sum for each release. They replace its go.mod and go.sum, which may require
@@ -53,6 +55,9 @@ func Rolling() []Release {
 
 // Latest returns the newest release.
 func Latest() Release { return All[len(All)-1] }
+
+// Has reports whether a cluster that the release has bootstrapped may use a feature.
+func (r Release) Has(f feature.Feature) bool { return feature.Enabled(f, r.Level) }
 
 // String returns the commit.
 func (r Release) String() string { return r.Commit }
@@ -104,13 +109,16 @@ func (r Release) Source(t testing.TB) string {
 	return dir
 }
 
-// Binaries returns a directory with the release's vtopd and vtopctl.
+// Binaries returns a directory with the release's vtopd and vtopctl. They get a build id of their own, from which vtopd
+// derives its version. So their version differs from this build's, even if no code has changed since the release.
 func (r Release) Binaries(t testing.TB) string {
 	t.Helper()
 	source := r.Source(t)
-	dir, err := r.Cached(runtime.Version(), nil, func(dir string) error {
+	// With another form than Go's four parts of 20 characters, every command would hash its complete executable.
+	buildID := strings.Repeat(fmt.Sprintf("/%020.20s", r.Commit), 4)[1:]
+	dir, err := r.Cached("binaries-"+runtime.Version(), nil, func(dir string) error {
 		return external.Download(source, "env", "CGO_ENABLED=0", external.GoFlags("-buildvcs=false"), "go", "build", "-o",
-			dir+"/", "./cmd/vtopd", "./cmd/vtopctl")
+			dir+"/", "-ldflags=-buildid="+buildID, "./cmd/vtopd", "./cmd/vtopctl")
 	})
 	if err != nil {
 		t.Fatalf("build release %s: %v", r, err)
