@@ -26,7 +26,7 @@ const defaultSeed = 20_241
 //   - VTOP_CHAOS_MINUTES starts one cluster after another for that long.
 //   - VTOP_CHAOS_FAULTS is a comma-separated list of the faults to inject. Without it, even seeds skip the faults
 //     that are always injected alone.
-//   - VTOP_CHAOS_MIXED runs the latest release on half of the nodes.
+//   - VTOP_CHAOS_MIXED runs a release on half of the nodes. It is the commit, or 1 for the latest release.
 func TestChaos(t *testing.T) {
 	first, runs, minutes := number(t, "VTOP_CHAOS_SEED", defaultSeed), number(t, "VTOP_CHAOS_RUNS", 1),
 		number(t, "VTOP_CHAOS_MINUTES", 0)
@@ -73,8 +73,8 @@ func run(t *testing.T, seed uint64, faults []fault, rep *report) {
 			if names := os.Getenv("VTOP_CHAOS_FAULTS"); names != "" {
 				line += " FAULTS=" + names
 			}
-			if os.Getenv("VTOP_CHAOS_MIXED") != "" {
-				line += " MIXED=1"
+			if mixed := os.Getenv("VTOP_CHAOS_MIXED"); mixed != "" {
+				line += " MIXED=" + mixed
 			}
 			t.Logf("run it again: %s", line)
 		}

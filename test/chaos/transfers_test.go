@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/vtop-log/vtop/drill/audit"
+	"github.com/vtop-log/vtop/internal/feature"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/history"
 )
@@ -42,9 +43,9 @@ type transfers struct {
 	busy   atomic.Int32
 }
 
-// startTransfers returns nil in a run with mixed versions, whose feature level has no transactions.
+// startTransfers returns nil in a run with a release whose feature level has no transactions.
 func (w *world) startTransfers() *transfers {
-	if w.release != "" {
+	if r, mixed := releaseOfRun(w.t); mixed && !r.Has(feature.Transactions) {
 		w.t.Log("no transactions in this run: the cluster stays at the feature level of the release")
 		return nil
 	}

@@ -6,18 +6,28 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"testing"
 
 	"github.com/vtop-log/vtop/test/internal/release"
 )
 
-// releaseOfRun returns the binaries of the latest release if VTOP_CHAOS_MIXED is set, and otherwise "". The release
-// then bootstraps the cluster, which stays at its feature level.
-func releaseOfRun(t *testing.T) string {
-	if os.Getenv("VTOP_CHAOS_MIXED") == "" {
-		return ""
+// releaseOfRun returns the release that VTOP_CHAOS_MIXED names, where 1 means the latest one. The release then
+// bootstraps the cluster, which stays at its feature level.
+func releaseOfRun(t *testing.T) (r release.Release, mixed bool) {
+	name := os.Getenv("VTOP_CHAOS_MIXED")
+	switch name {
+	case "":
+		return r, false
+	case "1":
+		return release.Latest(), true
 	}
-	return release.Latest().Binaries(t)
+	rolling := release.Rolling()
+	i := slices.IndexFunc(rolling, func(r release.Release) bool { return r.Commit == name })
+	if i < 0 {
+		t.Fatalf("VTOP_CHAOS_MIXED=%s: expected 1 or one of %v", name, rolling)
+	}
+	return rolling[i], true
 }
 
 // mixVersions makes two neighbouring nodes run this build, and the others the release. The pair moves on with each

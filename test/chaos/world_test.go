@@ -65,7 +65,10 @@ type world struct {
 
 func newWorld(t *testing.T, rep *report) *world {
 	t.Helper()
-	w := &world{t: t, missing: map[need]string{}, report: rep, began: time.Now(), release: releaseOfRun(t)}
+	w := &world{t: t, missing: map[need]string{}, report: rep, began: time.Now()}
+	if r, mixed := releaseOfRun(t); mixed {
+		w.release = r.Binaries(t)
+	}
 	w.prepare()
 	opt := harness.Options{Nodes: founders, Bin: w.release, Flags: []string{
 		"--log-level", "debug", "--heal-after", healAfter, "--disk-reserve", "64MiB", "--auto-create-topics=false",
