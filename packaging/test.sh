@@ -7,6 +7,7 @@
 set -euo pipefail
 
 unit=/usr/lib/systemd/system/vtopd.service
+modules=test/internal/release/modules # the libraries that each release is built with
 step() { echo "package-test: $*"; }
 fail() { echo "package-test: FAIL: $*" >&2; exit 1; }
 setting() { sed -n "s/^$1=//p" "$unit"; }
@@ -39,11 +40,11 @@ check_removal() {
   [[ -n $before && $(data_checksums) = "$before" ]] || fail "$* changed the data"
 }
 
-# check_upgrade runs the latest release, and upgrades it in place while it runs. The arguments install a package.
+# check_upgrade runs the package of a release, and upgrades it in place while it runs. The other arguments install one.
 check_upgrade() {
-  local format=$1 settings
+  local old=$1 format=${1##*.} settings
   shift
-  "$@" "/tmp/release.$format"
+  "$@" "$old"
   echo 'node-id = "packaged"' >>/etc/vtop/vtopd.toml
   settings=$(cksum </etc/vtop/vtopd.toml)
   start_node
@@ -62,15 +63,15 @@ check_upgrade() {
 
 in_overlay() {
   trap '[ $? = 0 ] || tail -n 30 /tmp/vtopd.log' EXIT
-  if [ -e /tmp/release.deb ]; then
-    step "upgrade the deb and the rpm of the latest release: the settings and the record stay"
-    check_upgrade deb dpkg --no-triggers --force-confold -i
+  for release in "${!release_packages[@]}"; do
+    step "upgrade the deb and the rpm of release $release: the settings and the record stay"
+    check_upgrade "/tmp/$release.deb" dpkg --no-triggers --force-confold -i
     dpkg --no-triggers --purge vtop
     rm -rf /etc/vtop /var/lib/vtop
-    check_upgrade rpm rpm --upgrade --nodeps --force-debian
+    check_upgrade "/tmp/$release.rpm" rpm --upgrade --nodeps --force-debian
     rpm --erase --force-debian vtop
     rm -rf /etc/vtop /var/lib/vtop
-  fi
+  done
 
   step "install the deb"
   dpkg --no-triggers -i /tmp/vtop.deb
@@ -118,12 +119,12 @@ in_namespaces() {
   ip link set lo up
   cp bin/package/*.deb "$root/tmp/vtop.deb"
   cp bin/package/*.rpm "$root/tmp/vtop.rpm"
-  if [ -n "$release_packages" ]; then
-    cp "$release_packages"/*.deb "$root/tmp/release.deb"
-    cp "$release_packages"/*.rpm "$root/tmp/release.rpm"
-  fi
+  for release in "${!release_packages[@]}"; do
+    cp "${release_packages[$release]}"/*.deb "$root/tmp/$release.deb"
+    cp "${release_packages[$release]}"/*.rpm "$root/tmp/$release.rpm"
+  done
   exec env -i HOME=/tmp PATH=/usr/sbin:/usr/bin:/sbin:/bin \
-    chroot "$root" bash -euo pipefail -c "$(declare -p unit; declare -f); in_overlay"
+    chroot "$root" bash -euo pipefail -c "$(declare -p unit release_packages; declare -f); in_overlay"
 }
 
 # build_release builds the packages of a commit into a directory, unless it exists.
@@ -133,6 +134,8 @@ build_release() {
   source=$(mktemp -d)
   git clone -q --no-checkout . "$source"
   git -C "$source" checkout -q --detach "$commit"
+  cp "$modules/$commit.mod" "$source/go.mod"
+  cp "$modules/$commit.sum" "$source/go.sum"
   make -s -C "$source" package
   mkdir -p "$(dirname "$dir")"
   mv "$source/bin/package" "$dir"
@@ -159,15 +162,19 @@ step "the binaries run in an empty root, as in the container image"
 chroot bin/static /vtopd --version
 chroot bin/static /vtopctl version
 
-release=$(sed -n 's/.*{Commit: "\([0-9a-f]*\)".*/\1/p' test/internal/release/release.go | tail -n 1)
-release_packages=${VTOP_TEST_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/vtop-tests}/release-$release-packages
-if git cat-file -e "$release^{commit}" 2>/dev/null; then
-  step "build the packages of release $release"
-  build_release "$release" "$release_packages"
-else
-  step "SKIPPED the upgrade: release $release is not in the Git history here"
-  release_packages=
-fi
+cache=${VTOP_TEST_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/vtop-tests}
+releases=$(sed -n 's/.*{Commit: "\([0-9a-f]*\)", Format: 2.*/\1/p' test/internal/release/release.go)
+[ -n "$releases" ] || fail "found no release of format 2 in test/internal/release/release.go"
+declare -A release_packages=()
+for release in $releases; do
+  if git cat-file -e "$release^{commit}" 2>/dev/null; then
+    step "build the packages of release $release"
+    release_packages[$release]=$cache/release-$release-$(cat "$modules/$release".* | sha256sum | cut -c 1-12)-packages
+    build_release "$release" "${release_packages[$release]}"
+  else
+    step "SKIPPED the upgrade: release $release is not in the Git history here"
+  fi
+done
 
 scratch=$(mktemp -d)
 trap 'rmdir "$scratch"' EXIT
