@@ -36,6 +36,8 @@ static: ## build static binaries in bin/static, for packages and the Containerfi
 package: static ## build a deb and an rpm in bin/package
 	./packaging/build.sh
 
+# The test upgrades packages, and only versions from Git have an order.
+package-test: export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -buildvcs=true
 package-test: package ## lint, install, run and remove the packages in a sandbox (Debian, root)
 	./packaging/test.sh
 
@@ -51,7 +53,7 @@ style: ## advice on words, and on the lengths of lines and functions
 check-all: ## the long suites that .ci/run leaves out, one at a time (root; ".ci/install all" installs their tools)
 	@./tools/steps.sh "race SHORT=1" "sim RUNS=60" "sim-transactions RUNS=20" "metasim RUNS=60" \
 		$(foreach suite,$(CLUSTER_SUITES) repair-test,"$(suite) SHORT=1") \
-		upgrade-test "chaos RUNS=1" chaos-mixed package-test ecosystem-short
+		upgrade-test "chaos RUNS=1" chaos-mixed "chaos-mixed MIXED=617dbfb" package-test ecosystem-short
 
 # The rules of format 1 are left out: they start no goroutine, and are slow under the detector.
 # The short form also leaves out the other pure packages, and the tests that spend their time in one goroutine.
@@ -137,6 +139,10 @@ cluster-features: build ## test topics, groups, security, monitoring and the com
 repair-test: build ## test seal, repair, drain and healing with real processes
 	$(PROCESS_TEST) $(SHORTEN) ./test/repair
 
+release-test: build ## the part of upgrade-test that compares the API and opens the stored data of every release
+	$(PROCESS_TEST) -run='^(TestCompat|TestStored_AfterACleanStop|TestGoldenFiles_|TestRecordings_)' \
+		./test/compat ./test/upgrade
+
 upgrade-test: build ## test stored data, upgrades and interfaces against every release (needs the Git history)
 	$(PROCESS_TEST) ./test/upgrade ./test/compat
 
@@ -145,8 +151,8 @@ CHAOS = VTOP_BIN=$(CURDIR)/bin VTOP_CHAOS_SEED=$(SEED) VTOP_CHAOS_FAULTS=$(FAULT
 chaos: build ## inject every fault into clusters under load: SEED, RUNS=2, FAULTS=a,b, MIXED=1 (docs/internals/testing.md)
 	$(CHAOS) VTOP_CHAOS_RUNS=$(or $(RUNS),2) $(GO) test -tags cluster -count=1 -timeout 90m -v ./test/chaos
 
-chaos-mixed: build ## a short chaos run with half of the nodes on the latest release
-	$(MAKE) -o build chaos RUNS=1 MIXED=1 FAULTS=kill-leader-of-both,kill-coordinator,power-one,wipe-disk,cut-raft-leader,flip-sealed
+chaos-mixed: build ## a short chaos run with half of the nodes on the latest release, or on MIXED=COMMIT
+	$(MAKE) -o build chaos RUNS=1 MIXED=$(or $(MIXED),1) FAULTS=kill-leader-of-both,kill-coordinator,power-one,wipe-disk,cut-raft-leader,flip-sealed
 
 chaos-long: build ## repeat chaos on new clusters for MINUTES=60, starting at SEED
 	$(CHAOS) VTOP_CHAOS_MINUTES=$(or $(MINUTES),60) $(GO) test -tags cluster -count=1 -timeout 0 -v -run '^TestChaos$$' ./test/chaos

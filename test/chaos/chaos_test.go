@@ -17,7 +17,7 @@ import (
 	"github.com/vtop-log/vtop/test/harness"
 )
 
-// defaultSeed is the seed of the short run that CI does for every change.
+// defaultSeed is the seed of the short run in "make check-all".
 const defaultSeed = 20_241
 
 // TestChaos injects every fault once into a cluster under load. These variables configure it:

@@ -28,7 +28,7 @@ const churnTopic, churnRanges = "work", 24
 
 var errWentBack = errors.New("a committed offset went back")
 
-// churnTime returns how long members join and leave: VTOP_CHURN (for example 2m), or a short default for CI.
+// churnTime returns how long members join and leave: VTOP_CHURN (for example 2m), or a short default.
 func churnTime(t *testing.T) time.Duration {
 	text := os.Getenv("VTOP_CHURN")
 	if text == "" {

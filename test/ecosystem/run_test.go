@@ -54,7 +54,7 @@ func newRun(t *testing.T, row *row) *run {
 
 func keepFiles(t *testing.T) bool { return t.Failed() || os.Getenv("VTOP_KEEP") != "" }
 
-// must ends the scenario if err is not nil. A missing runtime fails the short suite, because CI relies on it.
+// must ends the scenario if err is not nil. A missing runtime fails the short suite, because check-all relies on it.
 func (r *run) must(err error) {
 	r.t.Helper()
 	if err == nil {
