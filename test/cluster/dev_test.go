@@ -145,9 +145,9 @@ func TestDev_FirstStepsOfTheReadme(t *testing.T) {
 	}
 	blocks := doctest.Blocks(t, "README.md", "sh run", "sh")
 	list, rest, _ := strings.Cut(blocks[1], "kill -9 PID")
-	regexpFind(t, `(?m)^(hello)$`, shell(blocks[0]))
+	regexpFind(t, `(?m)^greetings/0 +0 .* (hello)$`, shell(blocks[0]))
 	killDevNode(t, dir, regexpFind(t, `greetings/0 +(n\d)`, shell(list)))
-	regexpFind(t, `(?m)^(hello)$`, shell(rest))
+	regexpFind(t, `(?m)^greetings/0 +0 .* (hello)$`, shell(rest))
 }
 
 // The basic use case: a real file is produced with kcat and consumed byte for byte, also after the leader was killed
