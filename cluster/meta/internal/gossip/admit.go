@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/memberlist"
 )
 
@@ -36,8 +35,6 @@ const (
 	encryptionVersion = 1
 	// memberVersions is the length of a member's list of protocol versions.
 	memberVersions = 6
-	// maxValueBytes limits one msgpack value. The largest one is a member, with less than 1 KiB.
-	maxValueBytes = 4 << 10
 	// maxStreamBytes limits the message of a connection.
 	maxStreamBytes = 4 << 20
 	// maxListed limits the members in a push/pull, which also lists dead ones.
@@ -49,7 +46,7 @@ var (
 	errOtherKey = errors.New("the sender's encryption differs from this node's: give all nodes the same --gossip-key")
 )
 
-// These types have memberlist's fields in its order, because msgpack may encode a struct as an array.
+// These types have memberlist's fields.
 type (
 	userHeader     struct{ UserMsgLen int }
 	pushPullHeader struct {
@@ -118,7 +115,7 @@ func checkPart(part []byte) error {
 	}
 	switch part[0] {
 	case msgPing, msgIndirectPing, msgAck, msgNack, msgSuspect, msgAlive, msgDead:
-		_, err := nextValue[struct{}](newValues(bytes.NewReader(part[1:])))
+		_, err := readStruct(bytes.NewReader(part[1:]))
 		return err
 	}
 	return fmt.Errorf("no vtop node sends a packet of type %d", part[0])
@@ -159,12 +156,12 @@ func checkPlainStream(r io.Reader) error {
 	}
 	switch kind[0] {
 	case msgPing, msgAck, msgError:
-		_, err := nextValue[struct{}](newValues(r))
+		_, err := readStruct(r)
 		return err
 	case msgUser:
 		return checkUserMessage(r)
 	case msgPushPull:
-		return checkPushPull(newValues(r))
+		return checkPushPull(r)
 	case msgEncrypted:
 		return errOtherKey
 	}
@@ -173,7 +170,7 @@ func checkPlainStream(r io.Reader) error {
 
 // checkUserMessage admits the one byte with which memberList.ping checks a port.
 func checkUserMessage(r io.Reader) error {
-	header, err := nextValue[userHeader](newValues(r))
+	header, err := decodeStruct[userHeader](r)
 	if err != nil {
 		return err
 	}
@@ -184,8 +181,8 @@ func checkUserMessage(r io.Reader) error {
 	return err
 }
 
-func checkPushPull(in *values) error {
-	header, err := nextValue[pushPullHeader](in)
+func checkPushPull(r io.Reader) error {
+	header, err := decodeStruct[pushPullHeader](r)
 	if err != nil {
 		return err
 	}
@@ -194,7 +191,7 @@ func checkPushPull(in *values) error {
 			header.Nodes, header.UserStateLen, maxListed)
 	}
 	for range header.Nodes {
-		member, err := nextValue[listedMember](in)
+		member, err := decodeStruct[listedMember](r)
 		if err != nil {
 			return err
 		}
@@ -228,32 +225,4 @@ func newGCM(key []byte) (cipher.AEAD, error) {
 		return nil, err
 	}
 	return cipher.NewGCMWithRandomNonce(block)
-}
-
-// msgpack decodes as memberlist does, but allocates less for a length that the sender only claims.
-var msgpack = func() *codec.MsgpackHandle {
-	var h codec.MsgpackHandle
-	h.MaxInitLen = maxValueBytes
-	return &h
-}()
-
-// values is a sequence of msgpack values, each of at most maxValueBytes. It never reads ahead.
-type values struct {
-	limit   io.LimitedReader
-	decoder *codec.Decoder
-}
-
-func newValues(r io.Reader) *values {
-	in := &values{limit: io.LimitedReader{R: r}}
-	in.decoder = codec.NewDecoder(&in.limit, msgpack)
-	return in
-}
-
-// nextValue decodes one value. With struct{} as T, it checks only that the value is complete.
-func nextValue[T struct{} | userHeader | pushPullHeader | listedMember](in *values) (value T, err error) {
-	in.limit.N = maxValueBytes
-	if err := in.decoder.Decode(&value); err != nil {
-		return value, fmt.Errorf("want a msgpack value of at most %d bytes: %w", maxValueBytes, err)
-	}
-	return value, nil
 }

@@ -6,5 +6,5 @@
 // the nodes run.
 //
 // memberlist trusts what it reads, so a screen (screen.go) gives it only the messages that vtop's nodes send
-// (admit.go). Compare admit.go with memberlist's net.go after each upgrade of that library.
+// (admit.go, msgpack.go). Compare them with memberlist's net.go after each upgrade of that library.
 package gossip

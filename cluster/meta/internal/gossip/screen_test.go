@@ -214,7 +214,7 @@ func TestScreen_RefusesMalformedStreams(t *testing.T) {
 		{"expands a thousand times", compressed(expanded), "type 9"},
 		{"claims a million members", message(msgPushPull, pushPullHeader{Nodes: 1 << 20}), "1048576 members"},
 		{"claims user state", message(msgPushPull, pushPullHeader{UserStateLen: 20 << 20}), "20971520 bytes"},
-		{"a long name", pushPull(1, listedMember{Name: strings.Repeat("n", 1<<16)}), "at most 4096 bytes"},
+		{"a long name", pushPull(1, listedMember{Name: strings.Repeat("n", 1<<15)}), "at most 4096 bytes"},
 	} {
 		for name, from := range senders {
 			t.Run(c.name+"/request/"+name, func(t *testing.T) { wantRefusal(t, asRequest, from, c.message, c.reason) })
@@ -234,7 +234,8 @@ func TestScreen_RefusesMalformedPackets(t *testing.T) {
 		{"compressed behind a checksum and a ping", checksummed(compound(testPing, bomb)), "type 9"},
 		{"nested", compound(compound(bomb)), "type 7"},
 		{"cut short", compound(testPing)[:6], "cut short"},
-		{"claims a name of 2 GiB", []byte("\x00\x81\xa4Node\xdb\x7f\xff\xff\xff"), "at most 4096 bytes"},
+		{"claims a name of 2 GiB", []byte("\x00\x81\xa4Node\xdb\x7f\xff\xff\xff"), "type 0xdb"},
+		{"claims an extension of 2 GiB", []byte("\x00\x81\xa1X\xc9\x7f\xff\xff\xff\xff"), "type 0xc9"},
 	} {
 		for name, from := range senders {
 			t.Run(c.name+"/"+name, func(t *testing.T) { wantRefusal(t, asPacket, from, c.message, c.reason) })
