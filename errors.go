@@ -34,6 +34,9 @@ var (
 	ErrUnsupportedBatch = errors.New("unsupported record batch")
 	// ErrOutOfOrderSequence: the batch of an idempotent producer does not follow its previous one. Final for that batch.
 	ErrOutOfOrderSequence = errors.New("out of order sequence number")
+	// ErrUnknownProducer: the log has no batch of the producer, so it cannot rule out that an earlier one is missing.
+	// Retriable.
+	ErrUnknownProducer = errors.New("the range does not know the producer")
 	// ErrStaleProducerEpoch: the same producer id has already written with a newer epoch. Final.
 	ErrStaleProducerEpoch = errors.New("producer epoch is too old")
 	// ErrNotInTransaction: the applied state has no open transaction with the batch's producer, epoch and range. Final

@@ -17,6 +17,7 @@ import (
 	"github.com/vtop-log/vtop/audit"
 	"github.com/vtop-log/vtop/batch"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/resend"
 	"github.com/vtop-log/vtop/topicconfig"
 )
 
@@ -36,6 +37,8 @@ import (
 //   - Admission waits up to Config.LeaderWait while this node is being promoted to leader, and up to the request's
 //     timeout while the range's buffers are full. After that, only that range fails, with a retriable code.
 //   - After REQUEST_TIMED_OUT the outcome is unknown. A retry by an idempotent producer is deduplicated.
+//   - If the range does not know a producer, a sequence number above 0 gets NOT_ENOUGH_REPLICAS until the client's
+//     retry shows that no earlier batch is missing (I14, produce_order.go).
 //   - From v10, a client that asks the wrong node receives the current leader (KIP-951). v13 uses topic ids.
 //   - With message.timestamp.type=LogAppendTime, the batch gets the time from Node.Now and a new CRC before
 //     admission. The response to a duplicate has the current time, while the stored records keep their original time.
@@ -66,8 +69,9 @@ type producePart struct {
 	topic topicRef
 	index int32
 	r     vtop.Range // zero if the topic is not known
-	key   producerKey
-	first int32 // sequence of the first record
+	// attempt is zero unless the producer is idempotent. oldest is true if the producer may begin with this batch.
+	attempt resend.Attempt
+	oldest  bool
 	// records and bytes are the size of the batch, for the metrics. They are set once the batch is validated.
 	records, bytes int
 	// appended is the LogAppendTime of the records, or -1 if they keep the producer's timestamps.
@@ -113,18 +117,27 @@ func (p *produceCall) add(topic topicRef, index int32) *producePart {
 	part := p.parts[p.used]
 	p.used++
 	p.pending.Add(1)
-	part.topic, part.index, part.r, part.key, part.first, part.appended = topic, index, vtop.Range{}, producerKey{}, 0, -1
-	part.result = vtop.AppendResult{}
+	part.topic, part.index, part.r, part.appended = topic, index, vtop.Range{}, -1
+	part.attempt, part.oldest, part.result = resend.Attempt{}, false, vtop.AppendResult{}
 	part.state.Store(partWaiting)
 	return part
 }
 
 // finish stores the result of a part. The node calls it once for each Append.
 func (part *producePart) finish(result vtop.AppendResult) {
+	if result.Err != nil && result.Base >= 0 && part.idempotent() { // it is in the log, but may be truncated
+		part.call.conn.server.resends.Failed(part.attempt, false)
+	}
 	part.result = result
 	if part.state.CompareAndSwap(partWaiting, partDone) {
 		part.call.drop()
 	}
+}
+
+// refused reports whether the batch was not admitted; otherwise the result would have a base offset. Only the reader
+// uses such a result until the request is queued.
+func (part *producePart) refused() bool {
+	return part.state.Load() == partDone && part.result.Err != nil && part.result.Base < 0
 }
 
 // reopen discards the result of a part that was not admitted, so that it can be tried again.
@@ -171,19 +184,20 @@ func (c *conn) admitProduce(f *frame) error {
 	f.memory.secure() // from here on, the admission waits only for this node
 	state, unready := c.server.metadata()
 	a := admission{conn: c, frame: f, state: state, at: f.at, leadBy: f.at.Add(min(wait, c.server.cfg.LeaderWait)),
-		roomBy: p.deadline, acks: req.Acks, byID: f.version >= 13}
+		roomBy: p.deadline, acks: req.Acks, byID: f.version >= 13, overQuota: overQuota}
 	switch {
 	case req.Acks < -1 || req.Acks > 1:
 		a.refuse = refusef(kerr.InvalidRequiredAcks, "invalid required acks: acks=%d: must be 0, 1 or -1", req.Acks)
 	case req.TransactionID != nil:
-		a.refuse = cmp.Or(a.beginTransactional(*req.TransactionID), unready, overQuota)
+		a.refuse = cmp.Or(a.beginTransactional(*req.TransactionID), unready)
 	default:
-		a.refuse = cmp.Or(unready, overQuota)
+		a.refuse = unready
 	}
 	for i := range req.Topics {
 		a.topic(p, &req.Topics[i])
 	}
 	a.finishTransactional()
+	a.noteRefusals(p)
 	f.release()
 	req.Topics = nil // they point into the buffer that was just released
 	return nil
@@ -202,6 +216,7 @@ type admission struct {
 	acks           int16
 	byID           bool  // topics are named by id
 	refuse         error // if set, every part fails with this error
+	overQuota      error // if set, every part of a known range fails with this error
 	caughtUp       bool  // catchUp was called
 	catchUpErr     error // the Raft leader did not answer
 	// txn is set if the request has a transactional id.
@@ -257,6 +272,11 @@ func (a *admission) find(ref topicRef, parts []kmsg.ProduceRequestTopicPartition
 // part validates one batch and admits it.
 func (a *admission) part(part *producePart, r vtop.Range, records []byte, config map[string]string) {
 	part.r = r
+	a.identify(part, records)
+	if a.overQuota != nil {
+		part.fail(a.overQuota)
+		return
+	}
 	node, rules := a.conn.server.node, topicconfig.ParseProduce(config)
 	now := node.Now().UnixMilli()
 	b, err := prepareBatch(a.conn.ctx, records, a.frame.version, rules, now, a.conn.expanding)
@@ -265,9 +285,6 @@ func (a *admission) part(part *producePart, r vtop.Range, records []byte, config
 		return
 	}
 	part.records, part.bytes = int(b.Count()), len(b)
-	if id := b.ProducerID(); id >= 0 {
-		part.key, part.first = producerKey{r, id, b.ProducerEpoch()}, b.BaseSequence()
-	}
 	if rules.AppendTime {
 		part.appended = now
 	}
@@ -282,17 +299,10 @@ func (a *admission) part(part *producePart, r vtop.Range, records []byte, config
 // returns the error that is also the part's result.
 func (a *admission) admit(part *producePart, b batch.Batch) error {
 	for r := part.r; ; part.reopen() {
-		if b.IsTransactional() {
-			a.txn.node.AppendTransactional(r, a.txn.id, a.txn.implicitOnly, b, part.done)
-		} else {
-			a.conn.server.node.Append(a.conn.ctx, r, -1, b, a.acks, part.done)
-		}
-		if part.state.Load() != partDone || part.result.Err == nil || part.result.Base >= 0 {
+		if a.write(part, b); !part.refused() {
 			return nil
 		}
-		// The batch was not admitted; otherwise the result would have a base offset. Only this goroutine uses the
-		// result until the request is queued.
-		if !a.waitFor(r, part.result.Err) {
+		if !a.mayBegin(part) && !a.waitFor(r, part.result.Err) {
 			part.result.Err = a.confirmed(r, part.result.Err)
 			return part.result.Err
 		}
@@ -400,10 +410,13 @@ func (c *conn) partAnswer(part *producePart) kmsg.ProduceResponseTopicPartition 
 	if err == nil {
 		rp.BaseOffset, rp.LogStartOffset, rp.LogAppendTime = int64(part.result.Base), int64(part.result.LogStart),
 			part.appended
-		c.refusals.clear(part.key)
+		if c.refusals.clear(part.attempt.Producer) || part.oldest {
+			c.server.resends.Delivered(part.attempt.Producer)
+		}
 		return rp
 	}
-	rp.ErrorCode = c.refusals.code(part.key, part.first, c.server.code(classProduce, err), time.Now())
+	rp.ErrorCode = c.refusals.code(part.attempt.Producer, part.attempt.Sequence, c.server.code(classProduce, err),
+		time.Now())
 	rp.ErrorMessage = text(err)
 	c.server.metrics.failed(kmsg.Produce, rp.ErrorCode)
 	return rp

@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"io"
 	"testing"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/cluster/replica"
 )
 
 // sinkNode acknowledges immediately and stores nothing, so benchmarks measure only this package.
@@ -19,8 +19,7 @@ type sinkNode struct {
 	data batch.Batch
 }
 
-func (n *sinkNode) Append(_ context.Context, _ vtop.Range, _ vtop.Epoch, _ batch.Batch, _ int16,
-	done func(vtop.AppendResult)) {
+func (n *sinkNode) Write(_ replica.Write, done func(vtop.AppendResult)) {
 	done(vtop.AppendResult{Base: 1})
 }
 
@@ -58,7 +57,8 @@ func sinkServer(tb testing.TB, ranges int32, data batch.Batch) *Server {
 	c := newFakeCluster(tb, 1, nil)
 	c.topic("t", ranges)
 	s := c.nodes[0].server
-	s.node = &sinkNode{c.nodes[0], data}
+	sink := &sinkNode{c.nodes[0], data}
+	s.node, s.orderedData = sink, sink
 	return s
 }
 

@@ -74,6 +74,8 @@ var codeTable = [...]codeRow{
 	{errTimestamp, kerr.InvalidTimestamp, kerr.InvalidTimestamp, kerr.InvalidTimestamp},
 	{vtop.ErrOutOfOrderSequence, kerr.OutOfOrderSequenceNumber, kerr.OutOfOrderSequenceNumber,
 		kerr.OutOfOrderSequenceNumber},
+	// UNKNOWN_PRODUCER_ID would abort a transaction, and is fatal for librdkafka if the batch is a retry.
+	{vtop.ErrUnknownProducer, kerr.NotEnoughReplicas, kerr.NotLeaderForPartition, kerr.RequestTimedOut},
 	{vtop.ErrStaleProducerEpoch, kerr.InvalidProducerEpoch, kerr.InvalidProducerEpoch, kerr.InvalidProducerEpoch},
 	{vtop.ErrNotInTransaction, kerr.InvalidTxnState, kerr.InvalidTxnState, kerr.InvalidTxnState},
 	{vtop.ErrTransactionOpen, kerr.InvalidTxnState, kerr.InvalidTxnState, kerr.InvalidTxnState},

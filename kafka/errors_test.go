@@ -31,13 +31,13 @@ var sentinels = map[string]error{
 	"ErrOutOfOrderSequence": vtop.ErrOutOfOrderSequence,
 	"ErrStaleProducerEpoch": vtop.ErrStaleProducerEpoch, "ErrNoSpace": vtop.ErrNoSpace, "ErrStorage": vtop.ErrStorage,
 	"ErrDamaged": vtop.ErrDamaged, "ErrReplicaLost": vtop.ErrReplicaLost, "ErrOverloaded": vtop.ErrOverloaded,
-	"ErrTimeout": vtop.ErrTimeout, "ErrClosed": vtop.ErrClosed,
+	"ErrTimeout": vtop.ErrTimeout, "ErrClosed": vtop.ErrClosed, "ErrUnknownProducer": vtop.ErrUnknownProducer,
 	"ErrNotInTransaction": vtop.ErrNotInTransaction, "ErrTransactionOpen": vtop.ErrTransactionOpen,
 }
 
 // transient lists the temporary errors. A client that receives one must retry and keep its producer state (D2).
 var transient = []string{"ErrFenced", "ErrNotLeader", "ErrNotReady", "ErrReplicaLost", "ErrNoSpace", "ErrStorage",
-	"ErrOverloaded", "ErrTimeout", "ErrClosed", "ErrOffsetNotAvailable"}
+	"ErrOverloaded", "ErrTimeout", "ErrClosed", "ErrOffsetNotAvailable", "ErrUnknownProducer"}
 
 func TestErrors_EverySentinelHasARow(t *testing.T) {
 	file, err := parser.ParseFile(token.NewFileSet(), "../errors.go", nil, 0)

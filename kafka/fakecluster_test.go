@@ -223,6 +223,9 @@ func (c *fakeCluster) cut(r vtop.Range) {
 	l := c.log(r)
 	l.batches = slices.DeleteFunc(l.batches, func(b batch.Batch) bool { return b.BaseOffset() >= l.high })
 	l.end = l.high
+	for id, seen := range l.producers {
+		l.producers[id] = slices.DeleteFunc(seen, func(s fakeSeq) bool { return s.base >= l.end })
+	}
 }
 
 func (c *fakeCluster) log(r vtop.Range) *fakeLog {

@@ -84,6 +84,15 @@ func (n *fakeNode) leadLocked(r vtop.Range, clientEpoch vtop.Epoch) (*fsm.Range,
 
 func (n *fakeNode) Append(_ context.Context, r vtop.Range, clientEpoch vtop.Epoch, b batch.Batch, acks int16,
 	done func(vtop.AppendResult)) {
+	n.write(replica.Write{Range: r, Batch: b, Acks: acks, Oldest: true}, clientEpoch, done)
+}
+
+func (n *fakeNode) Write(w replica.Write, done func(vtop.AppendResult)) {
+	n.write(w, vtop.AnyEpoch, done)
+}
+
+func (n *fakeNode) write(w replica.Write, clientEpoch vtop.Epoch, done func(vtop.AppendResult)) {
+	r, b, acks := w.Range, w.Batch, w.Acks
 	n.c.appends.Add(1)
 	n.c.mu.Lock()
 	fr, err := n.leadLocked(r, clientEpoch)
@@ -92,6 +101,9 @@ func (n *fakeNode) Append(_ context.Context, r vtop.Range, clientEpoch vtop.Epoc
 	}
 	l := n.c.log(r)
 	base := l.end
+	if id := b.ProducerID(); err == nil && id >= 0 && !w.Oldest && b.BaseSequence() != 0 && len(l.producers[id]) == 0 {
+		err = vtop.ErrUnknownProducer
+	}
 	if err == nil {
 		base, err = l.sequence(b)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/internal/resend"
 )
 
 func TestProduce_Refusals(t *testing.T) {
@@ -205,7 +206,7 @@ func TestProduce_BatchesAfterARefusedOneGetItsCode(t *testing.T) {
 
 func TestRefusals_AgeAndWrap(t *testing.T) {
 	var r refusals
-	key := producerKey{r: vtop.Range{Index: 1}, id: 1}
+	key := resend.Producer{Range: vtop.Range{Index: 1}, ID: 1}
 	now := time.Unix(1000, 0)
 	gap, busy := kerr.OutOfOrderSequenceNumber.Code, kerr.KafkaStorageError.Code
 	r.code(key, 1<<31-1, busy, now)
@@ -218,11 +219,11 @@ func TestRefusals_AgeAndWrap(t *testing.T) {
 	if got := r.code(key, 3, gap, now.Add(refusalAge)); got != gap {
 		t.Errorf("long after: %d", got)
 	}
-	if got := r.code(producerKey{}, 3, gap, now); got != gap {
+	if got := r.code(resend.Producer{}, 3, gap, now); got != gap {
 		t.Errorf("without a producer: %d", got)
 	}
 	for i := range int64(5 * maxRefusals) {
-		r.code(producerKey{id: i + 5}, 0, busy, now)
+		r.code(resend.Producer{ID: i + 5}, 0, busy, now)
 		if len(r.seen) > maxRefusals {
 			t.Fatal("the table grows without bound (I13)")
 		}

@@ -67,7 +67,8 @@ func TestProduce_Transactions(t *testing.T) {
 	n := startRealNode(t)
 	for name, test := range map[string]func(t *testing.T, n *realNode, topic string){
 		"reads": testReadCommitted, "explicit": testExplicitProduce, "implicit": testImplicitProduce,
-		"waiting": testWaitingFetch, "upgrade": testChangeOfGeneration,
+		"waiting": testWaitingFetch, "upgrade": testChangeOfGeneration, "early": testWriteBeforeAddition,
+		"marker": testKnownFromAMarker,
 	} {
 		t.Run(name, func(t *testing.T) {
 			id, err := n.CreateTopic(t.Context(), name, 2, 1, nil)

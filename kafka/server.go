@@ -14,6 +14,7 @@ import (
 
 	"github.com/vtop-log/vtop"
 	"github.com/vtop-log/vtop/audit"
+	"github.com/vtop-log/vtop/internal/resend"
 	"github.com/vtop-log/vtop/internal/traffic"
 	"github.com/vtop-log/vtop/loglimit"
 )
@@ -27,10 +28,11 @@ type Server struct {
 	// Set once.
 	cfg  Config
 	node Node
-	// levels, transactions and transactionalData are nil if the Node is none.
+	// levels, transactions, transactionalData and orderedData are nil if the Node is none.
 	levels            levelRaiser
 	transactions      transactionNode
 	transactionalData transactionalData
+	orderedData       orderedData
 	log               hclog.Logger
 	audit             *audit.Trail
 	metrics           *serverMetrics
@@ -45,6 +47,7 @@ type Server struct {
 	leaders   leaderTable
 	encoded   rangeCache
 	pings     pingTable
+	resends   resend.Table
 	traffic   traffic.Table
 	quotas    clientQuotas
 	logins    serverLogins
@@ -80,6 +83,7 @@ func New(cfg Config, node Node, reg prometheus.Registerer, log hclog.Logger) (*S
 	s.levels, _ = node.(levelRaiser)
 	s.transactions, _ = node.(transactionNode)
 	s.transactionalData, _ = node.(transactionalData)
+	s.orderedData, _ = node.(orderedData)
 	if s.audit == nil {
 		s.audit = audit.New(log)
 	}

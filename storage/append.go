@@ -21,11 +21,14 @@ import (
 // Errors: vtop.ErrFenced, ErrNoSpace, ErrOverloaded, ErrNotReady (an exclusive operation is running), ErrStorage,
 // ErrReplicaLost, ErrOutOfOrderSequence, ErrStaleProducerEpoch, ErrTransactionOpen, ErrBatchTooLarge.
 func (l *Log) AppendLead(e vtop.Epoch, b batch.Batch) (base vtop.Offset, dup *producers.Duplicate, err error) {
-	return l.lead(e, b, nil)
+	return l.AppendInOrder(e, b, nil, true)
 }
 
-// lead appends a client's batch. admit is set for a transactional one.
-func (l *Log) lead(e vtop.Epoch, b batch.Batch, admit Admit) (base vtop.Offset, dup *producers.Duplicate, err error) {
+// AppendInOrder is like AppendLead, or with admit like AppendTransactional. Those two let a producer that the log does
+// not know begin with any sequence number. Here it must begin with 0 or gets vtop.ErrUnknownProducer, unless oldest
+// says that the client will send no earlier batch again (I14).
+func (l *Log) AppendInOrder(e vtop.Epoch, b batch.Batch, admit Admit,
+	oldest bool) (base vtop.Offset, dup *producers.Duplicate, err error) {
 	if err := l.store.checkLeadSize(len(b)); err != nil {
 		return 0, nil, fmt.Errorf("range %s: %w: %w", l.rng, vtop.ErrBatchTooLarge, err)
 	}
@@ -34,7 +37,7 @@ func (l *Log) lead(e vtop.Epoch, b batch.Batch, admit Admit) (base vtop.Offset, 
 			b.Attributes())
 	}
 	call := l.store.leadCalls.Get().(*leadCall)
-	call.log, call.epoch, call.batch, call.admit, call.base = l, e, b, admit, 0
+	call.log, call.epoch, call.batch, call.admit, call.oldest, call.base = l, e, b, admit, oldest, 0
 	err = l.store.opt.Fence.Hold(l.rng, e, vtop.FenceLead, call.fn)
 	base, dup = call.base, call.dup
 	call.log, call.batch, call.admit, call.dup = nil, nil, nil, nil
@@ -56,13 +59,14 @@ func (s *Store) checkLeadSize(size int) error {
 
 // leadCall passes an append through Fence.Hold without allocating a closure per batch.
 type leadCall struct {
-	log   *Log
-	epoch vtop.Epoch
-	batch batch.Batch
-	admit Admit
-	base  vtop.Offset
-	dup   *producers.Duplicate
-	fn    func() error
+	log    *Log
+	epoch  vtop.Epoch
+	batch  batch.Batch
+	admit  Admit
+	oldest bool
+	base   vtop.Offset
+	dup    *producers.Duplicate
+	fn     func() error
 }
 
 func newLeadCall() any {
@@ -90,6 +94,10 @@ func (c *leadCall) run() error {
 		if dup != nil || err != nil {
 			c.dup = dup
 			return err
+		}
+		if b := c.batch; !c.oldest && b.BaseSequence() != 0 && !l.producers.HasBatch(b.ProducerID(), b.ProducerEpoch()) {
+			return fmt.Errorf("%w: producer %d begins with sequence %d; retry from its oldest unacknowledged batch",
+				vtop.ErrUnknownProducer, b.ProducerID(), b.BaseSequence())
 		}
 	}
 	if err := l.admitLocked(len(c.batch), false); err != nil {

@@ -21,7 +21,7 @@ type Admit func(Markers) error
 // returns the errors of admit. Markers may have been appended even if the batch was not.
 func (l *Log) AppendTransactional(e vtop.Epoch, b batch.Batch,
 	admit Admit) (base vtop.Offset, dup *producers.Duplicate, err error) {
-	return l.lead(e, b, admit)
+	return l.AppendInOrder(e, b, admit, true)
 }
 
 // Mark lets write append markers as the leader of epoch e, and returns the log end after them. The rules of Admit apply

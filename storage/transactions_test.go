@@ -96,7 +96,7 @@ func leadAny(l *Log, e vtop.Epoch, b batch.Batch) (base vtop.Offset, duplicate b
 	if b.IsTransactional() {
 		admit = func(Markers) error { return nil }
 	}
-	base, dup, err := l.lead(e, b, admit)
+	base, dup, err := l.AppendInOrder(e, b, admit, true)
 	return base, dup != nil, err
 }
 

@@ -20,12 +20,16 @@ import (
 // generation then does not count: it may have ended, and the client may have changed generations within the epoch.
 func (e *Engine) AppendTransactional(r vtop.Range, id string, implicitOnly bool, b batch.Batch,
 	done func(vtop.AppendResult)) {
-	e.append(r, vtop.AnyEpoch, -1, b, done, func(ld *leadership) (vtop.Offset, *producers.Duplicate, error) {
+	e.writeTransactional(Write{Range: r, Batch: b, TransactionalID: id, ImplicitOnly: implicitOnly, Oldest: true}, done)
+}
+
+func (e *Engine) writeTransactional(w Write, done func(vtop.AppendResult)) {
+	e.append(w.Range, vtop.AnyEpoch, -1, w.Batch, done, func(ld *leadership) (vtop.Offset, *producers.Duplicate, error) {
 		var marked bool
-		base, dup, err := ld.log.AppendTransactional(ld.epoch, b, func(w storage.Markers) (err error) {
-			marked, err = ld.admitTransactional(w, id, implicitOnly, b)
+		base, dup, err := ld.log.AppendInOrder(ld.epoch, w.Batch, func(m storage.Markers) (err error) {
+			marked, err = ld.admitTransactional(m, w.TransactionalID, w.ImplicitOnly, w.Batch)
 			return err
-		})
+		}, w.Oldest)
 		if marked {
 			ld.marked()
 		}

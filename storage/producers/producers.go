@@ -77,7 +77,8 @@ func New(limits Limits) *Table {
 func (t *Table) Len() int { return len(t.byID) }
 
 // Check validates a batch from an idempotent producer on the leader. It returns nil, nil if the batch should be
-// appended. An unknown producer may begin with any sequence number (D4).
+// appended. An unknown producer may have been forgotten, so any sequence number passes (D4). The caller must then rule
+// out that an earlier batch is missing (I14).
 func (t *Table) Check(b batch.Batch) (*Duplicate, error) {
 	p := t.byID[b.ProducerID()]
 	if p != nil {

@@ -34,6 +34,7 @@ var layers = []struct {
 	{"internal/parallel", nil, "all loops with a limited number of goroutines use one function"},
 	{"internal/plain", nil, "all that prints a client's text uses one filter"},
 	{"internal/traffic", []string{""}, "the Kafka API counts what clients do, and the admin API reads it"},
+	{"internal/resend", []string{""}, "the Kafka API and the simulation order a producer's batches by one rule"},
 	{"loglimit", nil, "the filters of repeated log lines: every port uses them"},
 	{"wait", nil, "pauses and signals between goroutines: the standard library alone"},
 	{"acl", nil, "ACLs are values and pure functions, for the state machine, the Kafka API and vtopctl"},
@@ -59,7 +60,7 @@ var layers = []struct {
 	{"cluster/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...",
 		"loglimit", "wait", "acl", "credential", "audit", "internal/traffic"}, "one node put together"},
 	{"kafka/...", []string{"", "batch", "topicconfig", "fsm", "cluster/...", "kafka/...", "loglimit", "wait",
-		"transport/tlsid", "auth", "acl", "credential", "audit", "internal/traffic"},
+		"transport/tlsid", "auth", "acl", "credential", "audit", "internal/traffic", "internal/resend"},
 		"the Kafka API is built on the node; all ports reload their certificates in one way"},
 	{"drill/...", []string{"", "transport/adminapi", "drill/...", "wait"},
 		"a drill sees a cluster as its users do: the Kafka protocol and the admin port; vtopctl and the tests use it"},
@@ -71,7 +72,7 @@ var layers = []struct {
 		"kafka/...", "cmd/vtopd/...", "cmd/internal/cli", "loglimit", "wait", "acl", "audit", "auth"},
 		"the daemon wires all"},
 	{"test/...", []string{"", "batch", "topicconfig", "fsm", "storage/...", "transport/...", "cluster/...",
-		"kafka/...", "drill/...", "test/...", "wait", "acl", "credential", "audit"},
+		"kafka/...", "drill/...", "test/...", "wait", "acl", "credential", "audit", "internal/resend"},
 		"tests may use everything, and nobody uses them"},
 }
 

@@ -37,6 +37,15 @@ var All = []Mutant{
 	{"recycle the write journal before the segments are synced", 100, []Edit{{
 		"storage/writejournal/recycle.go", "err := syncSegments();", "err := error(nil);",
 	}}},
+	{"an unknown producer begins anywhere", 60, []Edit{{
+		"storage/append.go", "!c.oldest && b.BaseSequence() != 0", "!c.oldest && b.BaseSequence() < 0",
+	}}},
+	{"an unknown producer begins with any batch after a failed one", 60, []Edit{{
+		"internal/resend/resend.go", "case known && f.sequence == a.Sequence:", "case known:",
+	}}},
+	{"an unknown producer must begin with 0", 60, []Edit{{
+		"storage/append.go", "!c.oldest && b.BaseSequence() != 0", "b.BaseSequence() != 0",
+	}}},
 	{"forget the promise", 60, []Edit{{
 		"storage/promises.go", "if err := s.journal.Promise(entries); err != nil {", "if err := error(nil); err != nil {",
 	}}},
@@ -86,7 +95,7 @@ var All = []Mutant{
 			"	if ld := s.leading.Load(); ld != nil && ld.epoch < 0 {\n		s.giveUp(ld.epoch, err)"},
 	}},
 	{"answer a duplicate from the table", 200, []Edit{{
-		"cluster/replica/read.go", "		base, last = dup.Base, dup.Last\n",
+		"cluster/replica/write.go", "		base, last = dup.Base, dup.Last\n",
 		"		done(vtop.AppendResult{Base: dup.Base, LogStart: ld.log.Start()})\n		return\n",
 	}}},
 	{"do not look for duplicates", 60, []Edit{{

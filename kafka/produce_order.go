@@ -1,0 +1,79 @@
+package kafka
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/vtop-log/vtop"
+	"github.com/vtop-log/vtop/batch"
+	"github.com/vtop-log/vtop/cluster/replica"
+	"github.com/vtop-log/vtop/internal/resend"
+)
+
+// How Produce keeps the order of a producer that the log does not know (I14). Package resend has the rule.
+
+// orderedData is the part of a Node that can refuse such a producer; replica.Engine documents it. On a Node without it,
+// the producer begins wherever Append allows.
+type orderedData interface {
+	Write(w replica.Write, done func(vtop.AppendResult))
+}
+
+// identify reads the producer from a batch that is not validated yet, because a client also repeats a batch that is
+// refused before that, or for its checksum.
+func (a *admission) identify(part *producePart, b batch.Batch) {
+	if len(b) >= batch.HeaderSize && b.Magic() == batch.Magic && b.ProducerID() >= 0 {
+		part.attempt = resend.Attempt{Sequence: b.BaseSequence(), Arrived: a.at,
+			Producer: resend.Producer{Range: part.r, ID: b.ProducerID(), Epoch: b.ProducerEpoch()}}
+	}
+}
+
+// write passes a batch to the node once.
+func (a *admission) write(part *producePart, b batch.Batch) {
+	s, w := a.conn.server, replica.Write{Range: part.r, Batch: b, Acks: a.acks, Oldest: part.oldest}
+	if b.IsTransactional() {
+		w.TransactionalID, w.ImplicitOnly = a.txn.id, a.txn.implicitOnly
+	}
+	switch {
+	case s.orderedData != nil:
+		s.orderedData.Write(w, part.done)
+	case b.IsTransactional():
+		a.txn.node.AppendTransactional(w.Range, w.TransactionalID, w.ImplicitOnly, b, part.done)
+	default:
+		s.node.Append(a.conn.ctx, w.Range, vtop.AnyEpoch, b, w.Acks, part.done)
+	}
+}
+
+// mayBegin reports whether a part was refused only because its producer is unknown, and has turned out to be the
+// producer's oldest batch. After a final error of an earlier batch, it changes the result to a gap, as in Kafka.
+func (a *admission) mayBegin(part *producePart) bool {
+	if part.oldest || !errors.Is(part.result.Err, vtop.ErrUnknownProducer) {
+		return false
+	}
+	position := a.conn.server.resends.Position(part.attempt)
+	if position == resend.AfterFinal {
+		part.result.Err = fmt.Errorf("producer %d sends sequence %d, but an earlier batch was refused: %w",
+			part.attempt.Producer.ID, part.attempt.Sequence, vtop.ErrOutOfOrderSequence)
+	}
+	part.oldest = position == resend.Oldest || a.acks == 0 // without a response, no batch is sent again
+	return part.oldest
+}
+
+// noteRefusals records the refused batches of a request. Outside of a transaction, a final error holds nothing back:
+// the application learns of it, and some clients continue with the next sequence number.
+func (a *admission) noteRefusals(p *produceCall) {
+	s := a.conn.server
+	for _, part := range p.parts[:p.used] {
+		if !part.idempotent() || !part.refused() {
+			continue
+		}
+		if final := !retriable(s.code(classProduce, part.result.Err)); !final || a.txn != nil {
+			s.resends.Failed(part.attempt, final)
+		}
+	}
+}
+
+func (part *producePart) idempotent() bool { return part.attempt.Producer != resend.Producer{} }
+
+func retriable(code int16) bool { return kerr.IsRetriable(kerr.ErrorForCode(code)) }
