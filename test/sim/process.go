@@ -15,6 +15,7 @@ import (
 	"github.com/vtop-log/vtop/cluster"
 	"github.com/vtop-log/vtop/cluster/replica"
 	"github.com/vtop-log/vtop/fsm"
+	"github.com/vtop-log/vtop/internal/resend"
 	"github.com/vtop-log/vtop/storage"
 	"github.com/vtop-log/vtop/test/simnet"
 	"github.com/vtop-log/vtop/transport"
@@ -38,6 +39,7 @@ type process struct {
 	store    *storage.Store
 	mux      *transport.Mux
 	dialer   *transport.Dialer
+	resends  resend.Table
 	// core is nil until the process listens.
 	core atomic.Pointer[cluster.Core]
 

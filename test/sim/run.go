@@ -231,8 +231,11 @@ func (w *world) runPlan(ctx context.Context) {
 	}
 }
 
+// finisher is a client with a last check, for which the cluster must be healthy.
+type finisher interface{ last(context.Context) }
+
 // startRecords starts the producers and readers that use no transactions. They run until ctx ends.
-func (w *world) startRecords(ctx context.Context, clients *sync.WaitGroup) (producers []*producer) {
+func (w *world) startRecords(ctx context.Context, clients *sync.WaitGroup) (producers []finisher) {
 	for i := range w.plan.ranges {
 		for k := range 3 {
 			p := &producer{client: newClient(w, fmt.Sprintf("p%d%d", i, k)), r: w.r(i), id: int64(10*i + k + 1),
@@ -246,6 +249,10 @@ func (w *world) startRecords(ctx context.Context, clients *sync.WaitGroup) (prod
 			producers = append(producers, p)
 			clients.Go(func() { p.run(ctx) })
 		}
+		p := &pipeline{producer: producer{client: newClient(w, fmt.Sprintf("l%d", i)), r: w.r(i), id: int64(i+1) * 100_000,
+			idempotent: true}}
+		producers = append(producers, p)
+		clients.Go(func() { p.run(ctx) })
 		for k := range w.plan.readers {
 			c := &reader{client: newClient(w, fmt.Sprintf("r%d%d", i, k)), r: w.r(i)}
 			clients.Go(func() { c.run(ctx) })
