@@ -36,7 +36,8 @@ import (
 //     NOT_LEADER_OR_FOLLOWER. If the range has no live leader, the request waits up to Config.LeaderWait.
 //   - Admission waits up to Config.LeaderWait while this node is being promoted to leader, and up to the request's
 //     timeout while the range's buffers are full. After that, only that range fails, with a retriable code.
-//   - After REQUEST_TIMED_OUT the outcome is unknown. A retry by an idempotent producer is deduplicated.
+//   - After REQUEST_TIMED_OUT the outcome is unknown. A retry by an idempotent producer is deduplicated. A batch that
+//     has reached the log gets no other error, even if the lease has moved: clients would report it as not stored.
 //   - If the range does not know a producer, a sequence number above 0 gets NOT_ENOUGH_REPLICAS until the client's
 //     retry shows that no earlier batch is missing (I14, produce_order.go).
 //   - From v10, a client that asks the wrong node receives the current leader (KIP-951). v13 uses topic ids.
@@ -403,6 +404,8 @@ func (c *conn) partAnswer(part *producePart) kmsg.ProduceResponseTopicPartition 
 	var err error
 	if part.state.CompareAndSwap(partWaiting, partAbandoned) {
 		err = fmt.Errorf("%w: the batch was not acknowledged within the request timeout", vtop.ErrTimeout)
+	} else if part.result.Err != nil && part.result.Base >= 0 {
+		err = refuse(kerr.RequestTimedOut, "the batch may be stored: "+part.result.Err.Error())
 	} else {
 		err = part.topic.checkDeleted(c.server.node.State(), part.result.Err)
 	}

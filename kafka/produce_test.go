@@ -112,7 +112,7 @@ func TestProduce_AckUnderAnOldEpochIsNoSuccess(t *testing.T) {
 	c.cut(r)
 	c.grant(r, "n2", true)
 	c.release(false)
-	if _, resp := conn.receive(t, req); produced(resp).ErrorCode != kerr.NotLeaderForPartition.Code {
+	if _, resp := conn.receive(t, req); produced(resp).ErrorCode != kerr.RequestTimedOut.Code {
 		t.Fatalf("code %d for a record that was truncated (I1)", produced(resp).ErrorCode)
 	}
 }
@@ -248,6 +248,7 @@ func TestProduce_RefusalNamesTheLeader(t *testing.T) {
 }
 
 // A batch that was admitted before its leader was deposed is in the log: admitting it again here would write it twice.
+// The code must say that the outcome is unknown: librdkafka and franz-go read NOT_LEADER_OR_FOLLOWER as "not stored".
 func TestProduce_AdmittedBatchIsNotAdmittedAgain(t *testing.T) {
 	c := newFakeCluster(t, 1, nil)
 	c.topic("t", 1)
@@ -255,7 +256,7 @@ func TestProduce_AdmittedBatchIsNotAdmittedAgain(t *testing.T) {
 		c.unknown = fmt.Errorf("%w: deposed between append and answer", vtop.ErrNotLeader)
 	})
 	p := produced(dial(t, c.nodes[0]).ask(t, produceRequest(10, -1, "t", 0, oneBatch("x", nil))))
-	if p.ErrorCode != kerr.NotLeaderForPartition.Code || p.BaseOffset != -1 || c.appends.Load() != 1 {
+	if p.ErrorCode != kerr.RequestTimedOut.Code || p.BaseOffset != -1 || c.appends.Load() != 1 {
 		t.Fatalf("code %d, base %d, admitted %d times", p.ErrorCode, p.BaseOffset, c.appends.Load())
 	}
 }

@@ -260,7 +260,7 @@ func TestTransactions_RecoveryOfTheMetadata(t *testing.T) {
 	marked.expectOffsets(true, "7/0 -1/0")
 	open.expectOffsets(true, "-1/0 -1/0")
 	marked.expect(marked.end(5, true))
-	open.expect(open.end(5, true), kerr.InvalidProducerIDMapping)
+	open.expect(open.end(5, true), kerr.ProducerFenced) // librdkafka reads INVALID_PRODUCER_ID_MAPPING as "not committed"
 	if next := n.producer(t, "new"); next.ID <= lost.ID {
 		t.Errorf("producer id %d follows %d", next.ID, lost.ID)
 	}
