@@ -83,7 +83,8 @@ type abortList struct {
 	root   [32]byte
 }
 
-// abortLists returns the aborts of all segments in which a span can end that overlaps the offsets.
+// abortLists returns the aborts of all segments in which a span can end that overlaps the offsets. One long
+// transaction makes those many, so it leaves out the sealed ones whose aborted spans all begin later.
 //
 // Compaction goes from the oldest segment to the newest and leaves no transactional records, so a compacted segment
 // has no such span to report. If one is in the way, the records were read from a segment that is being replaced.
@@ -101,7 +102,7 @@ func (l *Log) abortLists(from, to vtop.Offset) (lists []abortList, _ error) {
 				from, vtop.ErrDamaged, s.hole)
 		case s.generation > 0:
 			return nil, fmt.Errorf("range %s: %w: offset %d is being compacted", l.rng, vtop.ErrNotReady, from)
-		case len(s.aborts) > 0 || s.sealedAborts > 0:
+		case len(s.aborts) > 0 || s.sealedAborts > 0 && s.firstAborted < to:
 			lists = append(lists, abortList{s.aborts, s.base, s.root})
 		}
 		if min(s.end, s.firstOpen) >= to {

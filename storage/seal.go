@@ -206,7 +206,7 @@ func (l *Log) Seal(base vtop.Offset, want [32]byte) error {
 	l.mu.Lock()
 	plan.seg.state, plan.seg.root, l.computed = SegmentSealed, m.Root, nil
 	plan.seg.index = nil // the file handle caches it from now on
-	plan.seg.aborts, plan.seg.sealedAborts = nil, len(plan.seg.aborts)
+	plan.seg.sealAborts()
 	l.sealedEnd = max(l.sealedEnd, plan.seg.end)
 	l.store.changes.note(l.rng)
 	l.mu.Unlock()

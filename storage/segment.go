@@ -38,9 +38,11 @@ type segment struct {
 	// snapshot is the encoded producer state at end. It is kept from closing until the flusher has written it.
 	snapshot []byte
 	// aborts has the spans whose abort marker is in the segment. It only grows, so a reader may keep it without the lock.
-	// A sealed segment has them in its manifest instead, and sealedAborts is their number.
+	// A sealed segment has them in its manifest instead: sealedAborts is their number, and firstAborted their lowest
+	// offset.
 	aborts       []producers.Abort
 	sealedAborts int
+	firstAborted vtop.Offset
 	// firstOpen is the first offset of the spans that are open at end, or producers.NoSpan. It is not set for the tail,
 	// and a hole may not know it.
 	firstOpen vtop.Offset
@@ -65,7 +67,7 @@ func (l *Log) newSealed(m *manifest.Manifest) *segment {
 	return &segment{
 		base: m.Base, generation: m.Generation, path: l.file(m.Name(), layout.Log), end: m.End, size: m.Size,
 		durable: m.Size, root: m.Root, state: SegmentSealed, finished: true, exists: true,
-		sealedAborts: spans.Aborts, firstOpen: spans.FirstOpen,
+		sealedAborts: spans.Aborts, firstAborted: producers.FirstAborted(m.Producers), firstOpen: spans.FirstOpen,
 	}
 }
 
@@ -83,6 +85,15 @@ func (s *segment) track(state *producers.Table, b batch.Batch) {
 	if abort, ok := state.Apply(b); ok {
 		s.aborts = append(s.aborts, abort)
 	}
+}
+
+// sealAborts drops the aborts from memory, once the manifest has them.
+func (s *segment) sealAborts() {
+	s.firstAborted = producers.NoSpan
+	for _, a := range s.aborts {
+		s.firstAborted = min(s.firstAborted, a.First)
+	}
+	s.aborts, s.sealedAborts = nil, len(s.aborts)
 }
 
 // segments lists the segments of a log in order, without gaps.

@@ -126,6 +126,16 @@ func readHeader(r *codec.Reader) header {
 // Summarize reads the beginning of a state whose checksum has been verified. Its time does not depend on the size.
 func Summarize(data []byte) Summary { return readHeader(&codec.Reader{Rest: data}).Summary }
 
+// FirstAborted returns the lowest offset of the aborts in a state whose checksum has been verified, or NoSpan.
+func FirstAborted(data []byte) vtop.Offset {
+	r := &codec.Reader{Rest: data}
+	first := NoSpan
+	for left := readHeader(r).Aborts; left > 0 && !r.Bad; left-- {
+		first = min(first, readAbort(r).First)
+	}
+	return first
+}
+
 // Decode parses the output of Encode or EncodeWith. Empty input is the empty state. It rejects input that they could
 // not have written, so that each state has one encoding.
 func Decode(limits Limits, data []byte) (*Table, error) {
@@ -170,14 +180,18 @@ func (t *Table) decode(r *codec.Reader) ([]Abort, error) {
 func readAborts(r *codec.Reader, count int) (aborts []Abort, _ error) {
 	var last Abort
 	for range count {
-		span := vtop.AbortedSpan{ProducerID: int64(r.U64()), First: vtop.Offset(r.U64()), Marker: vtop.Offset(r.U64())}
-		a := Abort{span, vtop.Offset(r.U64())}
+		a := readAbort(r)
 		if a.First < last.Stable || a.Marker <= max(a.First, last.Marker) || a.Stable < last.Stable {
 			return nil, fmt.Errorf("%w: the abort at offset %d is out of order", vtop.ErrDamaged, a.Marker)
 		}
 		aborts, last = append(aborts, a), a
 	}
 	return aborts, nil
+}
+
+func readAbort(r *codec.Reader) Abort {
+	span := vtop.AbortedSpan{ProducerID: int64(r.U64()), First: vtop.Offset(r.U64()), Marker: vtop.Offset(r.U64())}
+	return Abort{span, vtop.Offset(r.U64())}
 }
 
 // readProducer reads one producer, and reports whether its fields are consistent.

@@ -164,9 +164,16 @@ func FuzzDecodeWith(f *testing.F) {
 		f.Add(h.EncodeWith(h.aborts))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
+		got, first := FirstAborted(data), NoSpan
 		table, aborts, err := DecodeWith(h.limits, data)
 		if err != nil || len(data) == 0 {
 			return
+		}
+		for _, a := range aborts {
+			first = min(first, a.First)
+		}
+		if got != first {
+			t.Fatalf("the aborts %v begin at %d", aborts, got)
 		}
 		if !bytes.Equal(table.EncodeWith(aborts), data) || Summarize(data) != (Summary{table.FirstOpen(), len(aborts)}) {
 			t.Fatalf("%x is encoded again as %x", data, table.EncodeWith(aborts))
