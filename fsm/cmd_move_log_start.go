@@ -15,7 +15,8 @@ import (
 //	              active repair still has to copy, unless Overtakes gives a reason
 //	effect        the log start rises to Start; it never falls. Catalogue entries and epoch table entries that end at or
 //	              below it are removed. Repairs that were still copying below Start store the reason. With the feature
-//	              unread-records, each group whose committed offset is below Start stores the offsets that it missed
+//	              unread-records, each group whose committed offset is below Start stores the offsets that it missed,
+//	              unless they are all Empty
 //	refused       CodeUnknownRange; CodeStaleEpoch; CodeNotStarted; CodeAboveFloor (I1); CodeConflict (a repair)
 //	a repeat      changes nothing and succeeds
 type MoveLogStart struct {
@@ -28,6 +29,8 @@ type MoveLogStart struct {
 	Overtakes string `cbor:"5,keyasint,omitempty"`
 	// At is for display only: Unix milliseconds by the proposer's clock.
 	At int64 `cbor:"6,keyasint,omitempty" since:"unread-records"`
+	// Empty has the deleted offsets that no group misses. It may be nil.
+	Empty *EmptyOffsets `cbor:"7,keyasint,omitempty" since:"empty-offsets"`
 }
 
 func (c *MoveLogStart) check(s *shape) {
@@ -36,6 +39,9 @@ func (c *MoveLogStart) check(s *shape) {
 	s.offset("start", c.Start)
 	s.text("overtakes", c.Overtakes)
 	s.must(c.Retention || c.Overtakes == "", "only retention waits for repairs")
+	if c.Empty != nil {
+		s.emptyOffsets(c.Empty, c.Start)
+	}
 }
 
 func (c *MoveLogStart) apply(d *draft) Outcome {

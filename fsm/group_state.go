@@ -166,6 +166,15 @@ func (s *State) OffsetsOf(topic vtop.TopicID) iter.Seq2[string, *GroupOffset] {
 	}
 }
 
+// OffsetsOn is like OffsetsOf for one range.
+func (s *State) OffsetsOn(r vtop.Range) iter.Seq2[string, *GroupOffset] {
+	return func(yield func(string, *GroupOffset) bool) {
+		s.groups.byRange.Ascend(&groupOffset{GroupOffset: GroupOffset{Range: r}}, func(o *groupOffset) bool {
+			return o.Range == r && yield(o.Group, &o.GroupOffset)
+		})
+	}
+}
+
 // OffsetCount is the number of committed offsets of all groups.
 func (s *State) OffsetCount() int { return s.groups.offsets.Len() }
 

@@ -25,9 +25,13 @@ type UnreadSpan struct {
 	// FirstAt and LastAt are the times of the first and the last deletion in Unix milliseconds, or 0 if unknown.
 	FirstAt int64 `cbor:"6,keyasint,omitempty"`
 	LastAt  int64 `cbor:"7,keyasint,omitempty"`
+	// Empty is the number of offsets that are known to have held nothing for a reader.
+	Empty int64 `cbor:"8,keyasint,omitempty" since:"empty-offsets"`
 }
 
-// UnreadTotal counts the offsets of all unread spans of a topic, including the spans that were dropped.
+func (u UnreadSpan) records() int64 { return int64(u.To-u.From) - u.Empty }
+
+// UnreadTotal counts the records of all unread spans of a topic, including the spans that were dropped.
 type UnreadTotal struct {
 	Topic   string `cbor:"1,keyasint,omitempty"`
 	Records int64  `cbor:"2,keyasint,omitempty"`
@@ -37,23 +41,20 @@ type UnreadTotal struct {
 // log start. A group without an offset for the range has no position, so it misses nothing.
 func (d *draft) noteUnread(c *MoveLogStart, from vtop.Offset) {
 	topic, _ := d.s.Topic(c.Range.Topic)
-	d.s.groups.byRange.Ascend(&groupOffset{GroupOffset: GroupOffset{Range: c.Range}}, func(o *groupOffset) bool {
-		if o.Range != c.Range {
-			return false
+	for id, o := range d.s.OffsetsOn(c.Range) {
+		span := UnreadSpan{Topic: topic.Name, Index: c.Range.Index, From: max(from, o.Offset), To: c.Start,
+			Retention: c.Retention, FirstAt: c.At, LastAt: c.At}
+		if span.Empty = c.Empty.From(span.From); o.Offset >= 0 && span.records() > 0 {
+			old, _ := d.s.Group(id)
+			d.s.groups.all.Set(old.withUnread(span))
+			d.touchGroup(id)
 		}
-		if o.Offset >= 0 && o.Offset < c.Start {
-			old, _ := d.s.Group(o.Group)
-			d.s.groups.all.Set(old.withUnread(UnreadSpan{Topic: topic.Name, Index: c.Range.Index, From: max(from, o.Offset),
-				To: c.Start, Retention: c.Retention, FirstAt: c.At, LastAt: c.At}))
-			d.touchGroup(o.Group)
-		}
-		return true
-	})
+	}
 }
 
 // withUnread returns a copy of the group with one more span, which extends an adjacent one with the same cause.
 func (g Group) withUnread(span UnreadSpan) *Group {
-	total := UnreadTotal{Topic: span.Topic, Records: int64(span.To - span.From)}
+	total := UnreadTotal{Topic: span.Topic, Records: span.records()}
 	g.UnreadTotals, g.Unread = slices.Clone(g.UnreadTotals), slices.Clone(g.Unread)
 	if i := slices.IndexFunc(g.UnreadTotals, func(u UnreadTotal) bool { return u.Topic == span.Topic }); i >= 0 {
 		total.Records += g.UnreadTotals[i].Records
@@ -62,7 +63,7 @@ func (g Group) withUnread(span UnreadSpan) *Group {
 	if i := slices.IndexFunc(g.Unread, func(u UnreadSpan) bool {
 		return u.Topic == span.Topic && u.Index == span.Index && u.To == span.From && u.Retention == span.Retention
 	}); i >= 0 {
-		span.From, span.FirstAt = g.Unread[i].From, g.Unread[i].FirstAt
+		span.From, span.FirstAt, span.Empty = g.Unread[i].From, g.Unread[i].FirstAt, span.Empty+g.Unread[i].Empty
 		g.Unread = slices.Delete(g.Unread, i, i+1)
 	}
 	g.UnreadTotals = append(g.UnreadTotals[max(0, len(g.UnreadTotals)-MaxUnreadTopics+1):], total)
@@ -75,7 +76,7 @@ func (g *Group) checkUnread() error {
 		return fmt.Errorf("I13: %d spans of unread records in %d topics", len(g.Unread), len(g.UnreadTotals))
 	}
 	for _, u := range g.Unread {
-		if u.Topic == "" || u.From < 0 || u.To <= u.From {
+		if u.Topic == "" || u.From < 0 || u.To <= u.From || u.Empty < 0 || u.records() <= 0 {
 			return fmt.Errorf("invalid span of unread records %+v", u)
 		}
 	}

@@ -41,8 +41,8 @@ func TestMoveLogStart_NotesWhatAGroupHasNotRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	g, _ := loaded.Group("g")
-	want := []UnreadSpan{{"lines", 0, 10, 30, true, 20, 30}, {"lines", 0, 30, 35, false, 35, 35},
-		{"lines", 0, 50, 60, false, 60, 60}}
+	want := []UnreadSpan{{"lines", 0, 10, 30, true, 20, 30, 0}, {"lines", 0, 30, 35, false, 35, 35, 0},
+		{"lines", 0, 50, 60, false, 60, 60, 0}}
 	if !slices.Equal(g.Unread, want) || !slices.Equal(g.UnreadTotals, []UnreadTotal{{"lines", 35}}) {
 		t.Errorf("got %+v and %+v, want %+v", g.Unread, g.UnreadTotals, want)
 	}
@@ -69,5 +69,30 @@ func TestMoveLogStart_NotesNothingBelowItsLevel(t *testing.T) {
 	cmd.At = 0
 	if w.ok(cmd); w.group("g").Unread != nil || w.group("g").UnreadTotals != nil {
 		t.Errorf("the group is %+v", w.group("g"))
+	}
+}
+
+func TestMoveLogStart_EmptyOffsetsAreNoLoss(t *testing.T) {
+	w, move := unreadWorld(t)
+	with := func(start vtop.Offset, counts ...EmptyCount) *MoveLogStart {
+		cmd := move(start, true)
+		cmd.Empty = &EmptyOffsets{counts}
+		return cmd
+	}
+	w.s.cluster.Level = Level(feature.EmptyOffsets.Level() - 1)
+	w.refused(with(12, EmptyCount{10, 2}), CodeLevel)
+	w.s.cluster.Level++
+	for _, counts := range [][]EmptyCount{nil, {{10, 3}}, {{10, 0}}, {{-1, 1}}, {{11, 1}, {10, 2}}} {
+		if _, err := Encode(with(12, counts...)); err == nil {
+			t.Errorf("the counts %v are accepted", counts)
+		}
+	}
+	w.ok(with(12, EmptyCount{9, 3})) // the group has committed after the count
+	w.ok(with(14, EmptyCount{12, 2}))
+	w.ok(with(20, EmptyCount{14, 3}, EmptyCount{19, 1}))
+	w.ok(with(30, EmptyCount{29, 1})) // the count has not reached the group's offset
+	g, want := w.group("g"), []UnreadSpan{{"lines", 0, 14, 30, true, 20, 30, 4}}
+	if !slices.Equal(g.Unread, want) || !slices.Equal(g.UnreadTotals, []UnreadTotal{{"lines", 12}}) {
+		t.Errorf("got %+v and %+v, want %+v", g.Unread, g.UnreadTotals, want)
 	}
 }

@@ -36,6 +36,7 @@ func transactionState(t *testing.T) *State {
 
 func TestTransactions_SaveAndLoadEveryField(t *testing.T) {
 	s := transactionState(t)
+	s.cluster.Level = 3 // that of the golden file
 	saved := save(t, s)
 	back, err := Load(bytes.NewReader(saved))
 	if err != nil {

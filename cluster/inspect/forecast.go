@@ -102,12 +102,22 @@ func (t *trend) observe(value int64, now time.Time) {
 
 func (t *trend) perSecond() float64 { return t.change / max(t.seconds, 1) }
 
+// position says that the offsets from a group's committed one to before next hold nothing for it. atRecord is true once
+// a record was found at next.
+type position struct {
+	next     vtop.Offset
+	atRecord bool
+}
+
 // reader is what the leader of a range has observed of one group.
 type reader struct {
-	offset vtop.Offset
-	lag    trend
+	offset   vtop.Offset
+	position position
+	lag      trend
 	// movedAt is when the offset last changed, or zero. waitingSince is since when unread records have waited at it.
 	movedAt, waitingSince time.Time
+	// idle is true if the last search found no record to read.
+	idle bool
 }
 
 func (r *reader) observe(offset vtop.Offset, lag int64, now time.Time) {
@@ -120,6 +130,24 @@ func (r *reader) observe(offset vtop.Offset, lag int64, now time.Time) {
 	}
 	r.offset = offset
 	r.lag.observe(lag, now)
+}
+
+// forecast returns when the group's first unread record expires, and whyAtRisk. advance reads the log, so it is not
+// called for a group that keeps reading, or whose offsets are far from their expiry.
+func (r *reader) forecast(g *fsm.Group, o *fsm.GroupOffset, log *retained, advance func(position) position,
+	now time.Time) (expiry, string) {
+	e, expires := log.expiryOf(r.position.next, now)
+	if expires && (!r.movedAt.Equal(now) || r.whyAtRisk(g, o, e, now) != "") {
+		if r.position = advance(r.position); r.idle {
+			r.waitingSince = now
+		}
+		r.idle = !r.position.atRecord
+		e, expires = log.expiryOf(r.position.next, now)
+	}
+	if !expires || !r.position.atRecord {
+		return e, ""
+	}
+	return e, r.whyAtRisk(g, o, e, now)
 }
 
 // whyAtRisk returns why a group is not expected to read a record before it expires, or "" if it is. A group that keeps

@@ -25,6 +25,7 @@ type readerWatch struct {
 	// found is the result of the last look, which was at lookedAt.
 	found    []adminapi.Forecast
 	lookedAt time.Time
+	search   recordSearch
 }
 
 type watchedRange struct {
@@ -55,6 +56,7 @@ func (a *Admin) forecasts(maxAge time.Duration) []adminapi.Forecast {
 		return w.found
 	}
 	var found []adminapi.Forecast
+	w.search.nextRecord, w.search.left = n.Engine().NextRecord, searchTime
 	before := w.ranges
 	w.ranges = map[vtop.Range]*watchedRange{}
 	for t := range state.Topics() {
@@ -63,7 +65,7 @@ func (a *Admin) forecasts(maxAge time.Duration) []adminapi.Forecast {
 			if end, leads := leaderEnd(n, r); leads {
 				w.ranges[r.ID] = cmp.Or(before[r.ID], new(watchedRange))
 				w.ranges[r.ID].observe(offsets, r.LogStart, end, now)
-				found = append(found, w.ranges[r.ID].forecasts(n, state, r, offsets, now)...)
+				found = append(found, w.ranges[r.ID].forecasts(n, state, r, offsets, &w.search, now)...)
 			}
 		}
 	}
@@ -93,13 +95,17 @@ func (w *watchedRange) observe(offsets map[string]*fsm.GroupOffset, start, end v
 	before := w.readers
 	w.readers = make(map[string]*reader, len(offsets))
 	for id, o := range offsets {
-		w.readers[id] = cmp.Or(before[id], new(reader))
-		w.readers[id].observe(o.Offset, survey.LagOf(int64(o.Offset), int64(start), int64(end)), now)
+		r := cmp.Or(before[id], new(reader))
+		if r.offset != o.Offset || r.position.next < start || r.position.next > end {
+			r.position = position{next: max(o.Offset, start)}
+		}
+		r.observe(o.Offset, survey.LagOf(int64(o.Offset), int64(start), int64(end)), now)
+		w.readers[id] = r
 	}
 }
 
 func (w *watchedRange) forecasts(n *cluster.Node, state *fsm.State, r *fsm.Range, offsets map[string]*fsm.GroupOffset,
-	now time.Time) (out []adminapi.Forecast) {
+	search *recordSearch, now time.Time) (out []adminapi.Forecast) {
 	t, _ := state.Topic(r.ID.Topic)
 	var log *retained
 	for id, o := range offsets {
@@ -110,9 +116,9 @@ func (w *watchedRange) forecasts(n *cluster.Node, state *fsm.State, r *fsm.Range
 			log = retainedOf(n, state, t, r, now)
 			log.growth = w.end.perSecond()
 		}
-		e, expires := log.expiryOf(max(o.Offset, r.LogStart), now)
 		g, _ := state.Group(id)
-		if why := w.readers[id].whyAtRisk(g, o, e, now); expires && why != "" {
+		advance := func(from position) position { return search.advance(r.ID, from) }
+		if e, why := w.readers[id].forecast(g, o, log, advance, now); why != "" {
 			out = append(out, adminapi.Forecast{Group: id, Topic: t.Name, LeftMS: e.left.Milliseconds(), Setting: e.setting,
 				Reason: why, Lag: w.readers[id].lag.last})
 		}

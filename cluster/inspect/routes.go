@@ -58,6 +58,7 @@ func (a *Admin) handleTopics(mux *adminapi.Server) {
 	adminapi.AddRanges.Handle(mux, whenReady(a, addRanges))
 	adminapi.TrimTopic.Handle(mux, whenReady(a, a.trimTopic))
 	adminapi.TrimLocal.Handle(mux, whenReady(a, trimLocal))
+	adminapi.CountLocalUnread.Handle(mux, whenReady(a, localUnread))
 	adminapi.ListLeases.Handle(mux, diagnosing(a, ofTopic, diagnosis.Diagnosis.ListLeases))
 	adminapi.GetLease.Handle(mux, diagnosing(a, ofTopic, diagnosis.Diagnosis.GetLease))
 	adminapi.GetTopicLeases.Handle(mux, diagnosing(a, ofTopic, diagnosis.Diagnosis.GetTopicLeases))

@@ -71,13 +71,15 @@ func (a *Admin) trimTopic(ctx context.Context, n *cluster.Node, req adminapi.Tri
 		}
 	}
 	out, err := p.PlanTrim(t, ranges, req)
-	if err == nil && !req.DryRun {
+	if err != nil {
+		return nil, err
+	}
+	unread := a.unreadByRange(ctx, p.State, t, out.Ranges)
+	if !req.DryRun {
 		a.trimOnLeaders(ctx, p.State, t, out)
 	}
-	if err == nil {
-		out.Unread = unreadAfter(p.State, t, out.Ranges)
-	}
-	return out, err
+	out.Unread = sumUnread(unread, out.Ranges)
+	return out, nil
 }
 
 func trimmable(state *fsm.State, name, id string) (*fsm.Topic, error) {
@@ -161,19 +163,4 @@ func trimRange(ctx context.Context, n *cluster.Node, r vtop.Range, before vtop.O
 		cancel()
 	}
 	return n.Engine().DeleteRecords(ctx, r, before)
-}
-
-// unreadAfter counts for each group the offsets that a trim deletes although the group has not read them.
-func unreadAfter(state *fsm.State, t *fsm.Topic, ranges []adminapi.TrimmedRange) map[string]int64 {
-	byIndex, out := map[int32]adminapi.TrimmedRange{}, map[string]int64{}
-	for _, r := range ranges {
-		byIndex[r.Range] = r
-	}
-	for id, o := range state.OffsetsOf(t.ID) {
-		r := byIndex[o.Range.Index]
-		if lost := r.After - max(r.Before, int64(o.Offset)); o.Offset >= 0 && lost > 0 {
-			out[id] += lost
-		}
-	}
-	return out
 }

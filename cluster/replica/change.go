@@ -185,7 +185,7 @@ func (e *Engine) DeleteRecords(ctx context.Context, r vtop.Range, before vtop.Of
 			}
 		}
 	}
-	out, err := e.cfg.Propose(ctx, &fsm.MoveLogStart{Range: r, Epoch: ld.epoch, Start: before, At: e.deletionTime()})
+	out, err := e.cfg.Propose(ctx, e.deletion(ctx, ld, before))
 	if err := cmp.Or(err, out.Err()); err != nil {
 		return -1, fmt.Errorf("move the log start of range %s to %d: %w", r, before, err)
 	}

@@ -48,7 +48,8 @@ func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *l
 		start, left = seg.End, left-seg.Bytes
 	}
 	if start > rg.LogStart {
-		move := &fsm.MoveLogStart{Range: ld.r, Epoch: ld.epoch, Start: start, Retention: true, At: e.deletionTime()}
+		move := e.deletion(ctx, ld, start)
+		move.Retention = true
 		if start > hold.overtakes {
 			move.Overtakes = fsm.Clip(hold.why)
 		}
@@ -66,12 +67,16 @@ func (e *Engine) retain(ctx context.Context, st *fsm.State, rg *fsm.Range, ld *l
 	return next
 }
 
-// deletionTime returns MoveLogStart.At, which must be empty below its feature level.
-func (e *Engine) deletionTime() int64 {
-	if !feature.Enabled(feature.UnreadRecords, e.machine.State().Cluster().Level) {
-		return 0
+// deletion returns the command that moves the log start, with the fields that the feature level allows.
+func (e *Engine) deletion(ctx context.Context, ld *leadership, start vtop.Offset) *fsm.MoveLogStart {
+	move, level := &fsm.MoveLogStart{Range: ld.r, Epoch: ld.epoch, Start: start}, e.machine.State().Cluster().Level
+	if feature.Enabled(feature.UnreadRecords, level) {
+		move.At = e.cfg.Now().UnixMilli()
 	}
-	return e.cfg.Now().UnixMilli()
+	if feature.Enabled(feature.EmptyOffsets, level) {
+		move.Empty = e.EmptyOffsets(ctx, ld.r, start)
+	}
+	return move
 }
 
 // fullDisk returns a message that names a replica's node whose disk is nearly full, or "" if all have space.

@@ -127,9 +127,9 @@ func drawUnread(w io.Writer, g *adminapi.GroupDetail) {
 	fmt.Fprintf(w, "\nnever read: %s, deleted before the group reached them\n", counted(g.NeverRead, "record"))
 	var listed int64
 	table(w, "RANGE OFFSETS RECORDS CAUSE FIRST-DELETED LAST-DELETED", g.Unread, func(u adminapi.UnreadSpan) row {
-		listed += u.To - u.From
-		return row{rangeName(u.Topic, u.Range), fmt.Sprintf("%d-%d", u.From, u.To-1), u.To - u.From, u.Cause, u.FirstAt,
-			u.LastAt}
+		records := u.To - u.From - u.Empty
+		listed += records
+		return row{rangeName(u.Topic, u.Range), fmt.Sprintf("%d-%d", u.From, u.To-1), records, u.Cause, u.FirstAt, u.LastAt}
 	})
 	if listed < g.NeverRead {
 		fmt.Fprintf(w, "older entries with %s are no longer listed\n", counted(g.NeverRead-listed, "record"))

@@ -39,6 +39,8 @@ const (
 	Transactions
 	// ManifestIndex is version 3 of the manifest.
 	ManifestIndex
+	// EmptyOffsets are the counts in the metadata of deleted offsets that held nothing for a reader.
+	EmptyOffsets
 )
 
 // The levels of this build.
@@ -46,7 +48,7 @@ const (
 	// First is the lowest level.
 	First = 1
 	// Max is the highest level. A new cluster starts at it.
-	Max = 3
+	Max = 4
 )
 
 // table has one row for each feature, ordered by level. The rows of a released level never change.
@@ -67,6 +69,7 @@ var table = [...]struct {
 	LogComparison:     {3, "log-comparison", "a starting node finds out if the others have another history than it has"},
 	Transactions:      {3, "transactions", "producers may use transactions"},
 	ManifestIndex:     {3, "manifest-index", "the manifest of a new segment has the offset and time of each chunk"},
+	EmptyOffsets:      {4, "empty-offsets", "markers, aborted records and compacted offsets don't count as never read"},
 }
 
 // All returns the features, ordered by level.

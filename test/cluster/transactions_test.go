@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"github.com/vtop-log/vtop/test/harness"
 )
 
@@ -16,6 +18,7 @@ func TestTransactions_Commands(t *testing.T) {
 	d := daily{t: t, c: harness.Start(t, harness.Options{Nodes: 3, Flags: steady}), user: "ANONYMOUS"}
 	d.run("commit and abort", daily.commitAndAbort)
 	d.run("an open transaction", daily.openTransaction)
+	d.run("empty offsets", daily.emptyOffsets)
 	d.run("a drill", func(d daily) {
 		d.want(0, `K7 .*\d+ transactions`, "", "drill leader-transfer --transactions --duration 3s --interval 500ms")
 	})
@@ -95,4 +98,32 @@ func (d daily) openTransaction() {
 	leader.Start()
 	d.c.WaitReady()
 	d.awaitValues("before after kept", "held")
+}
+
+// Markers and aborted records are no loss. The log is a, marker, b, marker, two aborted records, marker.
+func (d daily) emptyOffsets() {
+	d.topic("paid", 1, "--config", "retention.ms=3h,segment.ms=1m")
+	d.want(0, "is committed", "a\n", "topic produce paid --transactional-id payer")
+	d.want(0, "is committed", "b\n", "topic produce paid --transactional-id payer")
+	d.want(0, "is aborted", "x\ny\n", "topic produce paid --transactional-id payer --abort")
+	for i, group := range []string{"finished", "behind"} {
+		var offsets kadm.Offsets
+		offsets.AddOffset("paid", 0, int64(3-2*i), -1)
+		d.ok(kadm.NewClient(d.client()).CommitAllOffsets(d.context(), group, offsets))
+	}
+	lacks := func(text, pattern, args string) {
+		d.t.Helper()
+		d.eventually(pattern, args)
+		if out := d.want(0, "", "", args); strings.Contains(out, text) {
+			d.t.Errorf("%s counts empty offsets as a loss:\n%s", args, out)
+		}
+	}
+	lacks("finished", "group behind will lose unread records of paid", "status --all")
+	lacks("finished", "group behind has not read", "topic trim paid --before end --dry-run")
+	lacks("finished", "deleted", "topic trim paid --before 2")
+	lacks("never read", "total lag", "group describe behind")
+	d.want(0, "", "", "topic alter paid --config retention.ms=1,segment.ms=1s")
+	lacks("never read", "total lag 0", "group describe finished")
+	d.want(0, `(?s)never read: 1 record,.*paid/0 +2-6 +1 +retention`, "", "group describe behind")
+	d.metric(`vtop_consumer_group_never_read_records_total{group="behind",topic="paid"}`, 1)
 }

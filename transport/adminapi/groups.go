@@ -28,7 +28,7 @@ type Group struct {
 	// in the response of an older node, which has no Lag.
 	Lag      int64 `json:"lag"`
 	LagKnown bool  `json:"lag_known"`
-	// NeverRead counts the offsets that were deleted before the group had read them.
+	// NeverRead counts the records that were deleted before the group had read them.
 	NeverRead int64 `json:"never_read"`
 	// Rebalance is nil unless the coordinator reports one.
 	Rebalance *Rebalance `json:"rebalance,omitempty"`
@@ -69,6 +69,8 @@ type UnreadSpan struct {
 	// Adjacent deletions form one span, from FirstAt to LastAt.
 	FirstAt time.Time `json:"first_at,omitzero"`
 	LastAt  time.Time `json:"last_at,omitzero"`
+	// Empty counts the offsets that held no record for a reader, such as the markers of transactions.
+	Empty int64 `json:"empty_offsets"`
 }
 
 // Forecast says that retention is expected to delete records of a topic before a group reads them.

@@ -29,6 +29,9 @@ var (
 	// TrimTopic reports for each range whether its records were deleted.
 	TrimTopic = Route[TrimRequest, *Trimmed]{"POST", "/v1/topics/{topic}/trim", Admins}
 	TrimLocal = Route[LocalTrimRequest, *Trimmed]{"POST", "/v1/local/trim/{topic}", Admins | Nodes}
+	// CountLocalUnread returns the records that a trim would take from each group.
+	CountLocalUnread = Route[LocalUnreadRequest, map[string]int64]{"GET", "/v1/local/unread/{topic}/{range}",
+		Viewers | Nodes}
 
 	// ListTopicUsage is ListTopics with sizes and rates, for which it asks all nodes.
 	ListTopicUsage   = Route[None, []TopicUsage]{"GET", "/v1/usage", Viewers}

@@ -45,7 +45,7 @@ type Trimmed struct {
 	TopicID string         `json:"topic_id"`
 	DryRun  bool           `json:"dry_run"`
 	Ranges  []TrimmedRange `json:"ranges"`
-	// Unread has the number of deleted offsets that each group had not read.
+	// Unread has the number of deleted records that each group had not read.
 	Unread map[string]int64 `json:"unread_by_group"`
 }
 
@@ -76,4 +76,10 @@ type LocalTrimRequest struct {
 
 func (r LocalTrimRequest) changes() []change {
 	return changeOf("Topic:"+r.Topic, fields{"offsets": r.Offsets})
+}
+
+// LocalUnreadRequest asks the leader of a range about the records before an offset.
+type LocalUnreadRequest struct {
+	RangeRequest
+	Before int64 `query:"before"`
 }

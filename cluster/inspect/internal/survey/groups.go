@@ -87,7 +87,7 @@ func MergeForecasts(all []adminapi.Forecast) []adminapi.Forecast {
 func describeUnread(g *fsm.Group) (spans []adminapi.UnreadSpan) {
 	spans = lookup.Convert(g.Unread, func(u fsm.UnreadSpan) adminapi.UnreadSpan {
 		out := adminapi.UnreadSpan{Topic: u.Topic, Range: u.Index, From: int64(u.From), To: int64(u.To),
-			Cause: adminapi.CauseTrim, FirstAt: lookup.TimeOf(u.FirstAt), LastAt: lookup.TimeOf(u.LastAt)}
+			Cause: adminapi.CauseTrim, FirstAt: lookup.TimeOf(u.FirstAt), LastAt: lookup.TimeOf(u.LastAt), Empty: u.Empty}
 		if u.Retention {
 			out.Cause = adminapi.CauseRetention
 		}
