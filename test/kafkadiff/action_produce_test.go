@@ -103,7 +103,7 @@ func (p produce) run(s *side) answer {
 	}
 	name, id := s.topic(p.target)
 	before := s.end(p.Range)
-	a := s.ask(produceRequest(name, id, p.Range, p.Acks, records))
+	a := s.deliver(produceRequest(name, id, p.Range, p.Acks, records), from)
 	appended := s.end(p.Range) - before
 	if a["Appended"] = fmt.Sprint(appended); appended > 0 {
 		state.read = nil
@@ -112,6 +112,18 @@ func (p produce) run(s *side) answer {
 			from.epoch, from.next, from.sent = sent.ProducerEpoch(), sent.LastSequence()+1, append(from.sent, records)
 		}
 		nextMillisecond()
+	}
+	return a
+}
+
+// deliver is ask for Produce. Like a client, it repeats a producer's first batch once after NOT_ENOUGH_REPLICAS, with
+// which vtop answers a sequence above 0. from is nil without idempotence.
+func (s *side) deliver(req *kmsg.ProduceRequest, from *sender) answer {
+	a, b := s.ask(req), batch.Batch(req.Topics[0].Partitions[0].Records)
+	for _, value := range a {
+		if value == "NOT_ENOUGH_REPLICAS" && from != nil && len(from.sent) == 0 && b.BaseSequence() > 0 {
+			return s.ask(req)
+		}
 	}
 	return a
 }

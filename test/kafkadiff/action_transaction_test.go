@@ -307,7 +307,7 @@ func (w write) run(s *side) answer {
 	}
 	req.Topics[0].Partitions[0].Records = records
 	before := s.end(w.Range)
-	a := s.ask(req)
+	a := s.deliver(req, from)
 	appended := s.end(w.Range) - before
 	strayed := &state.strayed[w.Writer-1]
 	a["AfterStray"], a["FirstOfEpoch"] = fmt.Sprint(*strayed), fmt.Sprint(len(from.sent) == 0 || from.epoch != who.epoch)

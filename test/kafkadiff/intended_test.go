@@ -56,6 +56,11 @@ var intendedDifferences = []intended{
 		kafka: "remembers only its last batch, and forgets the producer if all records of the range were deleted",
 		vtop:  "remembers its last five batches", matches: forgottenByKafka,
 		diverges: func(d *difference) bool { return d.kafkaAnswer["Appended"] != d.vtopAnswer["Appended"] }},
+	{when: "A producer that a partition does not know begins with a sequence above 0",
+		kafka: "stores the batch, even if an earlier one is missing",
+		vtop:  "NOT_ENOUGH_REPLICAS, and [stores the client's retry](guarantees.md#idempotent-producers)"},
+	{when: "The leader changes after it has appended a batch",
+		kafka: "NOT_LEADER_OR_FOLLOWER", vtop: "REQUEST_TIMED_OUT, because the batch may be stored"},
 	{when: "A batch decompresses to more than [the limits](#validation-of-batches)",
 		kafka: "stores it", vtop: "MESSAGE_TOO_LARGE"},
 
