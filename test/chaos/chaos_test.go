@@ -118,6 +118,8 @@ func (w *world) round(r round) {
 	if err := errors.Join(w.mixVersions(r.number), w.load.more(10, waitLimit)); err != nil {
 		w.t.Fatalf("round %d (%s): before the first fault: %v", r.number, r, err)
 	}
+	newcomers := w.startNewcomers(r)
+	defer newcomers.stop()
 	admins := w.startChurn(r)
 	injected := w.inject(r)
 	healed := time.Now()
@@ -129,10 +131,12 @@ func (w *world) round(r round) {
 		err = fmt.Errorf("unavailable after the last fault: %w", err)
 	}
 	served := time.Now()
+	newcomers.cancel()
 	err = errors.Join(err, admins.stop())
+	newcomers.stop()
 	var checks []string
 	if err == nil && w.taken() == nil {
-		err = w.check(&checks)
+		err = errors.Join(w.check(&checks), newcomers.checkProgress(served.Sub(began)+w.stallTime()))
 	}
 	err = errors.Join(err, w.taken())
 	w.report.rounds++

@@ -91,6 +91,8 @@ func (w *world) checkTopic(topic string, leases []harness.Lease, checks *[]strin
 	switch {
 	case topic == keyed:
 		return w.checkKeyed(leases, checks)
+	case topic == reported:
+		return w.checkReported(leases, checks)
 	case topic == accounts && w.load.transfers == nil:
 		return nil
 	case topic == accounts:

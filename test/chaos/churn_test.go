@@ -56,7 +56,7 @@ func (c *churn) work(ctx context.Context, number int) {
 func (c *churn) act(ctx context.Context, number, n int) (what string, err error) {
 	topic := topics[c.rng.IntN(len(topics))]
 	index := c.rng.Int32N(map[string]int32{exact: exactRanges, plain: plainRanges, trim: trimRanges, keyed: 1,
-		accounts: accountRanges}[topic])
+		accounts: accountRanges, reported: reportedRanges}[topic])
 	node := c.w.c.Nodes[c.rng.IntN(nodes)].Name
 	dice, brokers := c.rng.IntN(10), c.rng.Perm(nodes)[:3]
 	running := c.w.c.Running()

@@ -14,6 +14,7 @@ import (
 	"github.com/vtop-log/vtop/drill/audit"
 	"github.com/vtop-log/vtop/test/harness"
 	"github.com/vtop-log/vtop/test/history"
+	"github.com/vtop-log/vtop/test/internal/reporters"
 )
 
 // The permanent topics of a run. The churn uses other names.
@@ -24,11 +25,13 @@ const (
 	keyed = "keyed" // one compacted range with small segments, so that passes run constantly
 	// accounts has transactions, and segments that close within seconds, so that spans cross them.
 	accounts = "accounts"
+	// reported has the short-lived producers of librdkafka and the Java client.
+	reported = "reported"
 
-	exactRanges, plainRanges, trimRanges, accountRanges = 3, 2, 1, 2
+	exactRanges, plainRanges, trimRanges, accountRanges, reportedRanges = 3, 2, 1, 2, 6
 )
 
-var topics = []string{exact, plain, trim, keyed, accounts}
+var topics = []string{exact, plain, trim, keyed, accounts, reported}
 
 // load holds the clients of a run.
 type load struct {
@@ -39,6 +42,7 @@ type load struct {
 	groups    []*harness.Members
 	histories []*history.History
 	transfers *transfers // nil in a run without transactions
+	hosts     []*reporters.Host
 
 	mu   sync.Mutex
 	ends [exactRanges][]end // asked for since the last check
@@ -61,6 +65,7 @@ func (w *world) createTopics() {
 	w.createTopic(keyed, 1, map[string]*string{"segment.bytes": &mib, "segment.ms": new("2000"),
 		"cleanup.policy": new("compact"), "min.cleanable.dirty.ratio": new("0"), "delete.retention.ms": new("5000")})
 	w.createTopic(accounts, accountRanges, map[string]*string{"segment.ms": new("3000")})
+	w.createTopic(reported, reportedRanges, nil)
 }
 
 func (w *world) startLoad() {
@@ -90,6 +95,7 @@ func (w *world) startLoad() {
 		harness.StartMembers(t, seeds, "consumer", exact, 1, kgo.ServerSideBalancer()),
 	}
 	l.transfers = w.startTransfers()
+	l.hosts = w.startHosts()
 }
 
 // SawRecords implements audit.Witness.

@@ -10,14 +10,17 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"github.com/vtop-log/vtop/test/internal/reporters"
 )
 
 // report collects the results of all runs, by kind of fault.
 type report struct {
-	silences map[string]*silences
-	skipped  map[string]string
-	rounds   int
-	runs     int
+	silences   map[string]*silences
+	skipped    map[string]string
+	deliveries map[reporters.Client]reporters.Counts
+	rounds     int
+	runs       int
 }
 
 // silences are the pauses in acknowledgements after faults of one kind. Overlapping faults are listed separately,
@@ -27,7 +30,8 @@ type silences struct {
 }
 
 func newReport() *report {
-	return &report{silences: map[string]*silences{}, skipped: map[string]string{}}
+	return &report{silences: map[string]*silences{}, skipped: map[string]string{},
+		deliveries: map[reporters.Client]reporters.Counts{}}
 }
 
 // saw records the pause after a fault.
@@ -57,6 +61,9 @@ func (r *report) String() string {
 		fmt.Fprintf(tab, "%s\t%s\t%s\n", name, columns(s.alone), columns(s.overlapped))
 	}
 	_ = tab.Flush()
+	for _, client := range slices.Sorted(maps.Keys(r.deliveries)) {
+		fmt.Fprintf(&out, "%s: %s\n", client, r.deliveries[client])
+	}
 	for _, name := range slices.Sorted(maps.Keys(r.skipped)) {
 		fmt.Fprintf(&out, "did not run: %s: %s\n", name, r.skipped[name])
 	}
