@@ -171,7 +171,8 @@ func (w *world) checkReported(leases []harness.Lease, checks *[]string) error {
 		*checks = append(*checks, fmt.Sprintf("%s %d delivered", host.Client, counts.Delivered))
 		all = append(all, histories...)
 	}
-	if err := errors.Join(reporters.Check(reported, log, all), w.compareOnDisk(leases)); err != nil {
+	written := slices.DeleteFunc(slices.Clone(leases), func(l harness.Lease) bool { return l.LogEnd == 0 })
+	if err := errors.Join(reporters.Check(reported, log, all), w.compareOnDisk(written)); err != nil {
 		return fmt.Errorf("%s: %w", reported, err)
 	}
 	return nil
