@@ -51,7 +51,7 @@ func (a *admission) mayBegin(part *producePart) bool {
 	if part.oldest || !errors.Is(part.result.Err, vtop.ErrUnknownProducer) {
 		return false
 	}
-	position := a.conn.server.resends.Position(part.attempt)
+	position := a.conn.server.resends.Position(a.attemptOf(part))
 	if position == resend.AfterFinal {
 		part.result.Err = fmt.Errorf("producer %d sends sequence %d, but an earlier batch was refused: %w",
 			part.attempt.Producer.ID, part.attempt.Sequence, vtop.ErrOutOfOrderSequence)
@@ -69,9 +69,23 @@ func (a *admission) noteRefusals(p *produceCall) {
 			continue
 		}
 		if final := !retriable(s.code(classProduce, part.result.Err)); !final || a.txn != nil {
-			s.resends.Failed(part.attempt, final)
+			s.resends.Failed(a.attemptOf(part), final)
 		}
 	}
+}
+
+// attemptOf completes the attempt of a refused part from the newest state, because the admission may have caught up.
+func (a *admission) attemptOf(part *producePart) resend.Attempt {
+	attempt := part.attempt
+	if a.txn == nil {
+		return attempt
+	}
+	if t, ok := a.conn.server.node.State().Transaction(a.txn.id); ok {
+		if attempt.Ended = t.Number; t.Open != nil {
+			attempt.Ended--
+		}
+	}
+	return attempt
 }
 
 func (part *producePart) idempotent() bool { return part.attempt.Producer != resend.Producer{} }

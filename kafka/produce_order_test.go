@@ -130,3 +130,14 @@ func testKnownFromAMarker(t *testing.T, n *realNode, topic string) {
 	p.expect(p.end(3, true))
 	p.expectRead(12, topic, 0, "a b/4/4")
 }
+
+// testRefusalEndsWithItsTransaction is what librdkafka does if its topic is created again during a transaction.
+func testRefusalEndsWithItsTransaction(t *testing.T, n *realNode, topic string) {
+	p := n.producer(t, topic)
+	p.expect(p.add(3, topic, 1))
+	p.expect(p.produce(10, topic, 40, "a", 0), kerr.InvalidTxnState)
+	p.expect(p.end(3, false))
+	p.expect(p.add(3, topic, 0))
+	p.expect(p.produce(10, topic, 41, "b", 0), kerr.NotEnoughReplicas)
+	p.expect(p.produce(10, topic, 41, "b", 0))
+}

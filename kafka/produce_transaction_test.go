@@ -68,7 +68,7 @@ func TestProduce_Transactions(t *testing.T) {
 	for name, test := range map[string]func(t *testing.T, n *realNode, topic string){
 		"reads": testReadCommitted, "explicit": testExplicitProduce, "implicit": testImplicitProduce,
 		"waiting": testWaitingFetch, "upgrade": testChangeOfGeneration, "early": testWriteBeforeAddition,
-		"marker": testKnownFromAMarker,
+		"marker": testKnownFromAMarker, "next": testRefusalEndsWithItsTransaction,
 	} {
 		t.Run(name, func(t *testing.T) {
 			id, err := n.CreateTopic(t.Context(), name, 2, 1, nil)

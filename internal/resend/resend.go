@@ -1,6 +1,6 @@
 // Package resend finds the oldest batch that an idempotent producer has yet to deliver (I14).
 //
-// A log that does not know a producer cannot judge a sequence number above 0: it may have forgotten the earlier
+// A log that does not know a producer cannot judge a sequence number above 0: it may have dropped the earlier
 // batches, or the client may be about to send them again. Only the client knows, and it shows it after a temporary
 // error, because it then goes back to its oldest unacknowledged batch. So a batch is the oldest if it has failed on
 // this node before, and no earlier one has.
@@ -34,6 +34,8 @@ type Attempt struct {
 	// Sequence is that of the first record.
 	Sequence int32
 	Arrived  time.Time
+	// Ended counts the ended transactions of the producer. A final error matters only until the next ending.
+	Ended uint64
 }
 
 // Position is the place of a batch among the failed batches of its producer.
@@ -57,11 +59,12 @@ type Table struct {
 type failure struct {
 	sequence int32
 	final    bool
+	ended    uint64
 	at       time.Time
 }
 
 func (f failure) holdsBack(a Attempt) bool {
-	return After(a.Sequence, f.sequence) && a.Arrived.Sub(f.at) < Patience
+	return After(a.Sequence, f.sequence) && a.Arrived.Sub(f.at) < Patience && (!f.final || f.ended == a.Ended)
 }
 
 // Failed records the end of an attempt, whether or not the batch reached the log. For a refused batch, call it before
@@ -80,7 +83,7 @@ func (t *Table) Failed(a Attempt, final bool) {
 			break
 		}
 	}
-	t.earliest[a.Producer] = failure{a.Sequence, final, time.Now()}
+	t.earliest[a.Producer] = failure{a.Sequence, final, a.Ended, time.Now()}
 }
 
 // Position compares a batch with those that have failed.

@@ -9,7 +9,7 @@ import (
 )
 
 func attempt(sequence int32) Attempt {
-	return Attempt{Producer{ID: 7}, sequence & math.MaxInt32, time.Now()}
+	return Attempt{Producer: Producer{ID: 7}, Sequence: sequence & math.MaxInt32, Arrived: time.Now()}
 }
 
 // The client sends up to five batches in each round, always from its oldest one. Rounds may be far apart, the table may
