@@ -110,6 +110,9 @@ already has that level, the command succeeds.`,
 			} else if err != nil {
 				return err
 			}
+			if err := checkNoneIsNewer(u); err != nil {
+				return err
+			}
 			return o.print(cmd, u, func(w io.Writer) {
 				switch {
 				case req.DryRun && u.Target > u.Level:
@@ -124,6 +127,17 @@ already has that level, the command succeeds.`,
 	}
 	cmd.Flags().BoolVar(&req.DryRun, "dry-run", false, "check that every node is ready; change nothing")
 	return cmd
+}
+
+// checkNoneIsNewer finds an endpoint that is not upgraded yet. Such a node reports success at its own highest level.
+func checkNoneIsNewer(u *adminapi.Upgrade) error {
+	for _, n := range u.Nodes {
+		if n.MaxLevel > u.Target {
+			return adminapi.Errorf(adminapi.CodeConflict, "cannot finalize feature level %d: the node at the endpoint is not "+
+				"upgraded yet, and the cluster is at level %d", n.MaxLevel, u.Level).WithHint("%s", u.NextStep)
+		}
+	}
+	return nil
 }
 
 func drawUpgrade(w io.Writer, u *adminapi.Upgrade) {
