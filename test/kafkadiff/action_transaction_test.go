@@ -311,6 +311,7 @@ func (w write) run(s *side) answer {
 	appended := s.end(w.Range) - before
 	strayed := &state.strayed[w.Writer-1]
 	a["AfterStray"], a["FirstOfEpoch"] = fmt.Sprint(*strayed), fmt.Sprint(len(from.sent) == 0 || from.epoch != who.epoch)
+	a["HasAdded"] = fmt.Sprint(s.hasAdded[w.Writer-1])
 	*strayed = appended == 0 && (*strayed || (w.Mistake == "repeat" || w.As != "") && !a.succeeded())
 	if a["Appended"] = fmt.Sprint(appended); appended > 0 {
 		sent := batch.Batch(records)

@@ -104,12 +104,20 @@ var intendedDifferences = []intended{
 		kafka: "still adds the partition or the group, which may open a transaction", vtop: "changes nothing",
 		matches: refusalAddsNothing, diverges: always},
 	{when: "A producer's first batch of a transaction of KIP-890 in a partition has a sequence above 0",
-		kafka: "stores it if the producer is new to the partition",
+		kafka: "usually refuses it too, but may store it",
 		vtop:  "OUT_OF_ORDER_SEQUENCE_NUMBER, because an earlier batch is missing",
 		matches: func(d *difference) bool {
 			w, _ := d.step.action.(write)
 			return w.Mistake == "gap" && d.kafkaAnswer["FirstOfEpoch"] == "true" &&
 				d.codes("NONE", "OUT_OF_ORDER_SEQUENCE_NUMBER")
+		}, diverges: always},
+	{when: "Such a batch comes in Produce 12 or later, but the client has opened the transaction in the older protocol",
+		kafka: "OUT_OF_ORDER_SEQUENCE_NUMBER",
+		vtop:  "stores the client's retry, because such a producer keeps its sequence from one transaction to the next",
+		matches: func(d *difference) bool {
+			w, _ := d.step.action.(write)
+			return w.Mistake == "gap" && d.step.version >= 12 && d.kafkaAnswer["FirstOfEpoch"] == "true" &&
+				d.kafkaAnswer["HasAdded"] == "true" && d.codes("OUT_OF_ORDER_SEQUENCE_NUMBER", "NONE")
 		}, diverges: always},
 	{when: "A producer continues after its batch of another transaction or epoch was refused",
 		kafka: "may return OUT_OF_ORDER_SEQUENCE_NUMBER", vtop: "answers as without that batch",
