@@ -142,6 +142,7 @@ The libraries use their default settings, with these exceptions:
 - kafka-console-producer's ` + "`--message-send-max-retries`" + ` is set to the Java producer's default instead of three.
 - kafkajs uses kafkajs-snappy, lz4js and zstd-codec, because it lacks these codecs. It cannot consume without a group, so in
   tests without one it uses a private group and tracks its own positions.
+- The kafkajs program marks lz4js's blocks as independent. Otherwise Apache Kafka and vtop both refuse the batch.
 - kafkajs retries 30 times, at most 2 s apart. Its default of five retries ends after ten seconds, and a killed node may need
   that long to return on a busy machine.
 - kafka-python polls for 2 s at a time. It permanently loses an assignment that arrives just as a poll times out.

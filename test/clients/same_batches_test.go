@@ -102,6 +102,7 @@ func sameInvalidBatches(x *sameTopic) {
 	three := threeRecords()
 	record := func(fields ...byte) []byte { return append(binary.AppendVarint(nil, int64(len(fields))), fields...) }
 	one, frame := record(0, 0, 0, 1, 1, 0), lz4With(three, lz4.ChecksumOption(false))
+	lz4jsHeader := []byte("\x04\x22\x4d\x18\x40\x70\xdf")
 	x.create()
 	for name, b := range map[string]batch.Batch{
 		"20 bytes of 0xff":          rawBatch(batch.CodecNone, 1, bytes.Repeat([]byte{0xff}, 20)),
@@ -122,6 +123,7 @@ func sameInvalidBatches(x *sameTopic) {
 		"gzip without its trailer":  rawBatch(batch.CodecGzip, 3, gzipped(three)[:len(gzipped(three))-8]),
 		"lz4 without its end mark":  rawBatch(batch.CodecLZ4, 3, frame[:len(frame)-4]),
 		"lz4 in the legacy format":  rawBatch(batch.CodecLZ4, 3, lz4With(three, lz4.LegacyOption(true))),
+		"lz4 with dependent blocks": rawBatch(batch.CodecLZ4, 3, slices.Concat(lz4jsHeader, frame[len(lz4jsHeader):])),
 		"lz4 in two frames":         rawBatch(batch.CodecLZ4, 3, append(lz4With(three[:99]), lz4With(three[99:])...)),
 		"S2 instead of snappy":      rawBatch(batch.CodecSnappy, 3, s2.Encode(nil, three)),
 		"zstd that ends in a block": rawBatch(batch.CodecZstd, 3, zstdWith(three)[:len(zstdWith(three))-6]),

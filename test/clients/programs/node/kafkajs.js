@@ -9,11 +9,25 @@ const { createRequire } = require('module')
 const need = createRequire(process.env.VTOP_NODE_MODULES + '/')
 const { Kafka, CompressionTypes, CompressionCodecs, logLevel } = need('kafkajs')
 const lz4 = need('lz4js')
+const xxh32 = need('lz4js/xxh32')
 const { ZstdCodec } = need('zstd-codec')
+
+// lz4js marks its blocks as dependent, which Kafka and vtop refuse. A single block depends on nothing, so lz4Frame
+// corrects the flag and the header's checksum.
+function lz4Frame(plain) {
+  const blockSize = 4 << 20, flags = 4, checksum = 6, independent = 0x20
+  if (plain.length > blockSize) {
+    throw new Error(`${plain.length} bytes do not fit into one lz4 block`)
+  }
+  const frame = Buffer.from(lz4.compress(plain))
+  frame[flags] |= independent
+  frame[checksum] = xxh32.hash(0, frame, flags, checksum - flags) >> 8
+  return frame
+}
 
 CompressionCodecs[CompressionTypes.Snappy] = need('kafkajs-snappy')
 CompressionCodecs[CompressionTypes.LZ4] = () => ({
-  compress: async encoder => Buffer.from(lz4.compress(encoder.buffer)),
+  compress: async encoder => lz4Frame(encoder.buffer),
   decompress: async buffer => Buffer.from(lz4.decompress(buffer)),
 })
 const zstd = new Promise(resolve => ZstdCodec.run(resolve))
