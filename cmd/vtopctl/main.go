@@ -151,6 +151,7 @@ Exit codes: 0 success, 1 failed, 2 usage error or no response, 3 refused or data
 	cmd.InitDefaultCompletionCmd()
 	acceptKafkaNames(cmd)
 	cli.ReadAllAsTyped(cmd)
+	cli.WatchRepeats(cmd)
 	explainUsageErrors(cmd)
 	o.addCompletion(cmd)
 	return cmd
@@ -158,6 +159,9 @@ Exit codes: 0 success, 1 failed, 2 usage error or no response, 3 refused or data
 
 // prepare runs before every command.
 func (o *options) prepare(cmd *cobra.Command, args []string) error {
+	for _, repeat := range cli.Repeats(cmd.Flags()) {
+		warnf(cmd, "%s", repeat)
+	}
 	for _, flag := range []string{"endpoint", "tls-cert", "tls-key", "tls-ca"} {
 		if !o.flags.Changed(flag) && os.Getenv(variableFor(flag)) != "" {
 			o.variables = append(o.variables, variableFor(flag))

@@ -75,10 +75,18 @@ Exit codes: 0 stopped on request, 1 failed, 2 invalid settings or damaged data d
 		Args:          noArgs,
 		SilenceUsage:  true,
 		SilenceErrors: true,
+		PersistentPreRun: func(cmd *cobra.Command, _ []string) {
+			if cmd.HasParent() { // a node warns once it knows the format of its log
+				warnOfRepeats(auditLoggerTo(cmd.ErrOrStderr(), c), cli.Repeats(cmd.Flags()))
+			}
+		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			repeats := cli.Repeats(cmd.Flags())
 			err := load(cmd.Flags(), &c, os.LookupEnv)
-			// A mistyped variable may be the cause of an error. --log-level does not hide the warning.
-			warnOfStrayVariables(auditLoggerTo(cmd.ErrOrStderr(), c), os.Environ())
+			// A mistyped variable may be the cause of an error. --log-level does not hide the warnings.
+			log := auditLoggerTo(cmd.ErrOrStderr(), c)
+			warnOfStrayVariables(log, os.Environ())
+			warnOfRepeats(log, append(repeats, repeatedListenerSettings(c.listenerSettings)...))
 			if err != nil {
 				return fmt.Errorf("%w: %w", errUsage, err)
 			}
@@ -95,6 +103,7 @@ Exit codes: 0 stopped on request, 1 failed, 2 invalid settings or damaged data d
 	bindFlags(cmd.Flags(), &c)
 	cmd.AddCommand(devCommand(), recoverCommand(), markRestoredCommand(), upgradeCheckCommand(), helperCommand())
 	cli.ReadAllAsTyped(cmd)
+	cli.WatchRepeats(cmd)
 	return cmd
 }
 

@@ -39,6 +39,28 @@ func warnOfStrayVariables(log hclog.Logger, environ []string) {
 	}
 }
 
+func warnOfRepeats(log hclog.Logger, repeats []cli.Repeat) {
+	for _, r := range repeats {
+		log.Warn("a flag is given more than once: using its last value", "flag", "--"+r.Flag, "ignored", r.Ignored,
+			"used", r.Used)
+	}
+}
+
+// repeatedListenerSettings returns the values that a later one for the same listener and name replaces.
+func repeatedListenerSettings(settings []string) (repeats []cli.Repeat) {
+	used := map[string]string{}
+	for _, setting := range slices.Backward(settings) {
+		key, value, _ := strings.Cut(setting, "=")
+		flag := "kafka-listener-settings " + strings.NewReplacer(" ", "", "--", "").Replace(key)
+		if last, repeated := used[flag]; !repeated {
+			used[flag] = value
+		} else if input.Trim(value) != input.Trim(last) {
+			repeats = append(repeats, cli.Repeat{Flag: flag, UsedFlag: flag, Ignored: value, Used: last})
+		}
+	}
+	return repeats
+}
+
 // checkKafkaCertificate returns why clients that verify the certificate of the Kafka port would refuse it. Clients can
 // turn that check off, so a node starts in spite of it.
 func (c *config) checkKafkaCertificate(t *kafka.TLS) error {

@@ -1,5 +1,5 @@
-// Package cli contains the parts of the command line that vtopd and vtopctl share: the version, and suggestions for
-// typos.
+// Package cli contains the parts of the command line that vtopd and vtopctl share: the version, suggestions for
+// typos, and the detection of repeated flags.
 package cli
 
 import (
