@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -49,7 +48,10 @@ func groupOffsetsResetCommand(o *options) *cobra.Command {
 
 A time selects the first record whose timestamp is that time or later, or the end of the range if no such record exists.
 Write it with a time zone (RFC 3339), as @ and milliseconds since 1970, or relative to this machine's clock: -90s,
--1h30m, -7d. Producers set the timestamps, unless the topic has message.timestamp.type=LogAppendTime.`,
+-1h30m, -7d. Producers set the timestamps, unless the topic has message.timestamp.type=LogAppendTime.
+
+An offset beyond the end of a range selects the end, with a warning. A number that looks like a date, such as 20260214,
+is refused unless a range has reached that offset. A warning says how many unread offsets the group skips.`,
 		Example: `  vtopctl group offsets reset billing orders --to earliest --dry-run
   vtopctl group offsets reset billing orders/3 --to 1200
   vtopctl group offsets reset billing orders --to 2026-02-14T08:00:00Z
@@ -64,10 +66,16 @@ Write it with a time zone (RFC 3339), as @ and milliseconds since 1970, or relat
 			if err := resetTo(&req, to, time.Now()); err != nil {
 				return err
 			}
-			if err := refuseTimeAsOffset(o, cmd, req, time.Now()); err != nil {
+			if err := refuseTimeAsOffset(o, cmd, req, to); err != nil {
 				return err
 			}
-			return show(o, cmd, adminapi.ResetOffsets, req, func(w io.Writer, resets []adminapi.OffsetReset) {
+			resets, err := call(o, cmd, adminapi.ResetOffsets, req)
+			if err != nil {
+				return err
+			}
+			warnOfClamping(cmd, req, resets)
+			warnOfSkipping(o, cmd, req, resets)
+			return o.print(cmd, resets, func(w io.Writer) {
 				table(w, "RANGE BEFORE AFTER", resets, func(r adminapi.OffsetReset) row {
 					return row{rangeName(r.Topic, r.Range), r.Before, r.After}
 				})
@@ -110,20 +118,4 @@ func resetTo(req *adminapi.ResetRequest, to string, now time.Time) error {
 	}
 	req.To, req.Time = adminapi.ToTime, at
 	return nil
-}
-
-// refuseTimeAsOffset refuses an offset that is also a Unix time, unless a dry run shows that a range has reached it.
-// The reset would otherwise skip all unread records.
-func refuseTimeAsOffset(o *options, cmd *cobra.Command, req adminapi.ResetRequest, now time.Time) error {
-	at, suspect := input.LooksLikeTime(req.Offset, now)
-	if req.To != adminapi.ToOffset || !suspect {
-		return nil
-	}
-	req.DryRun = true
-	resets, err := call(o, cmd, adminapi.ResetOffsets, req)
-	if slices.ContainsFunc(resets, func(r adminapi.OffsetReset) bool { return r.After >= req.Offset }) {
-		return nil
-	}
-	return errors.Join(usagef("--to %d looks like a time, not an offset: write --to %s or --to @%[1]d for that time, or "+
-		"--to latest for the end", req.Offset, at.Format(time.RFC3339Nano)), err)
 }

@@ -188,10 +188,3 @@ func unixTime(n int64) time.Time {
 	}
 	return time.Unix(0, n)
 }
-
-// LooksLikeTime reports whether a number that was given as an offset is also a Unix time of recent years, and returns
-// that time. The caller should refuse such an offset unless the range has reached it.
-func LooksLikeTime(n int64, now time.Time) (time.Time, bool) {
-	at := unixTime(n).UTC()
-	return at, at.Year() >= 2010 && at.Before(now.AddDate(5, 0, 0))
-}

@@ -30,7 +30,7 @@ func (p *Planner) PlanTrim(t *fsm.Topic, ranges []*fsm.Range, req adminapi.TrimR
 			err := adminapi.Errorf(adminapi.CodeInvalid, "offset %d is not in %s, which ends at offset %d: nothing was changed",
 				to, p.State.RangeName(r.ID), end)
 			if at, ok := input.LooksLikeTime(to, time.Now()); ok {
-				return nil, err.WithHint("for the time %s, write @%d", at.UTC().Format(time.RFC3339), to)
+				return nil, err.WithHint("%s", input.TimeAdvice(to, at))
 			}
 			return nil, err.WithHint("each range has its own offsets: name one range, or use a time or end")
 		}

@@ -150,8 +150,7 @@ func checkOffset(q *Query, spans []span) error {
 	}
 	for _, p := range []Position{q.From, q.Until} {
 		if at, ok := input.LooksLikeTime(p.n, time.Now()); ok && p.kind == byOffset && p.n > highest {
-			return fmt.Errorf("%w: offset %d is far beyond the end of %s; for the time %s, write @%[2]d", ErrInput, p.n,
-				q.Topic, at.UTC().Format(time.RFC3339))
+			return fmt.Errorf("%w: offset %d is beyond the end of %s; %s", ErrInput, p.n, q.Topic, input.TimeAdvice(p.n, at))
 		}
 	}
 	if q.From.kind == byOffset && q.From.n > highest {
