@@ -55,7 +55,8 @@ func repeatedListenerSettings(settings []string) (repeats []cli.Repeat) {
 		if last, repeated := used[flag]; !repeated {
 			used[flag] = value
 		} else if input.Trim(value) != input.Trim(last) {
-			repeats = append(repeats, cli.Repeat{Flag: flag, UsedFlag: flag, Ignored: value, Used: last})
+			repeats = append(repeats, cli.Repeat{Flag: flag, UsedFlag: flag, Ignored: cli.Redact(flag, value),
+				Used: cli.Redact(flag, last)})
 		}
 	}
 	return repeats

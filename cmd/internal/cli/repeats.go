@@ -39,11 +39,12 @@ var (
 	secretURL = regexp.MustCompile(`://.*[@?]`)
 )
 
-func (u flagUse) shown() string {
-	if secretFlag.MatchString(u.flag) || secretURL.MatchString(u.typed) {
+// Redact returns the value of a flag, or a placeholder if it may contain a secret.
+func Redact(flag, value string) string {
+	if secretFlag.MatchString(flag) || secretURL.MatchString(value) {
 		return "(hidden)"
 	}
-	return u.typed
+	return value
 }
 
 // watchedValue records each use of a flag. A flag and its aliases share one list.
@@ -99,7 +100,7 @@ func Repeats(flags *pflag.FlagSet) (repeats []Repeat) {
 		for i, use := range uses {
 			last := uses[len(uses)-1]
 			if use.flag == v.flag && !use.sameValue(last) && !slices.ContainsFunc(uses[:i], use.sameValue) {
-				repeats = append(repeats, Repeat{use.flag, last.flag, use.shown(), last.shown()})
+				repeats = append(repeats, Repeat{use.flag, last.flag, Redact(use.flag, use.typed), Redact(last.flag, last.typed)})
 			}
 		}
 	})
