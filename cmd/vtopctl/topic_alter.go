@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -14,12 +13,14 @@ import (
 func topicAlterCommand(o *options) *cobra.Command {
 	var req adminapi.AlterTopicRequest
 	w := &waiter{options: o}
-	var set, unset []string
+	var settings configureFlags
 	var ranges int
 	cmd := &cobra.Command{
 		Use:   "alter TOPIC",
 		Short: "Change the settings, the number of ranges or the replication factor of a topic",
 		Long: `With --config and --delete-config, changes settings such as retention.ms. Either all changes are applied or none.
+If the change deletes stored records, the command says how many, and which groups have not read them. If standard input
+is a terminal, you must type the topic's name to confirm. Otherwise, or with --yes, it only warns.
 
 With --ranges N, adds ranges until the topic has N. Records stay where they are, but new records of a key may go to
 another range, so consumers may see them before the older ones. Ranges can't be removed.
@@ -35,17 +36,20 @@ Exit codes:
   3    refused: the cluster has fewer than N nodes, min.insync.replicas is too high for N, or the topic has more ranges
   130  stopped waiting; the change continues`,
 		Example: `  vtopctl topic alter orders --config retention.ms=1d --config retention.bytes=50GB
-  vtopctl topic alter orders --delete-config retention.ms
+  vtopctl topic alter orders --delete-config retention.ms --dry-run
   vtopctl topic alter orders --ranges 24
   vtopctl topic alter orders --replicas 5`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Topic = args[0]
+			if settings.dryRun && !settings.given() {
+				return usagef("--dry-run works only with --config and --delete-config: nothing was changed")
+			}
 			if cmd.Flags().Changed("ranges") {
 				return o.addRanges(cmd, adminapi.AddRangesRequest{TopicRequest: req.TopicRequest, Ranges: ranges})
 			}
-			if len(set)+len(unset) > 0 {
-				return o.configureTopic(cmd, req.TopicRequest, set, unset)
+			if settings.given() {
+				return settings.run(o, cmd, req.TopicRequest)
 			}
 			if req.ReplicationFactor < 1 {
 				return usagef("nothing to change: use --config NAME=VALUE, --delete-config NAME, --ranges N, or " +
@@ -65,8 +69,7 @@ Exit codes:
 			})
 		},
 	}
-	cmd.Flags().StringArrayVar(&set, "config", nil, settingHelp)
-	cmd.Flags().StringSliceVar(&unset, "delete-config", nil, "setting to reset to its default; may be repeated")
+	settings.bind(cmd)
 	cmd.Flags().IntVar(&ranges, "ranges", 0, "new number of ranges; also --partitions")
 	cmd.Flags().IntVar(&req.ReplicationFactor, "replicas", 0, "new replication factor")
 	w.addFlags(cmd, "return as soon as the change has started")
@@ -82,20 +85,6 @@ func (o *options) addRanges(cmd *cobra.Command, req adminapi.AddRangesRequest) e
 	}
 	return notStarted(show(o, cmd, adminapi.AddRanges, req, func(w io.Writer, t *adminapi.Topic) {
 		fmt.Fprintf(w, "topic %s: %s\n", t.Name, counted(int64(t.Ranges), "range"))
-	}))
-}
-
-func (o *options) configureTopic(cmd *cobra.Command, topic adminapi.TopicRequest, set, unset []string) error {
-	if cmd.Flags().Changed("replicas") {
-		return usagef("settings and --replicas can't be changed in one step: run two commands")
-	}
-	settings, err := parseSettings(set)
-	if err != nil {
-		return err
-	}
-	req := adminapi.ConfigureTopicRequest{TopicRequest: topic, Set: settings, Delete: unset}
-	return notStarted(show(o, cmd, adminapi.ConfigureTopic, req, func(w io.Writer, t *adminapi.Topic) {
-		fmt.Fprintf(w, "topic %s: %s\n", t.Name, cmp.Or(configText(t.Config), "all settings have their defaults"))
 	}))
 }
 

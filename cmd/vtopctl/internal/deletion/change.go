@@ -1,0 +1,82 @@
+// Package deletion predicts which stored records a change of a topic's settings deletes. It only sends queries, so it
+// changes nothing on a node of any release.
+package deletion
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/vtop-log/vtop/topicconfig"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// change has the settings of a topic before and after a request.
+//
+// Settings such as min.cleanable.dirty.ratio don't count as deleting. They only decide when compaction removes records
+// that it may remove already.
+type change struct{ before, after topicconfig.Config }
+
+func newChange(config map[string]string, req adminapi.ConfigureTopicRequest) change {
+	return change{topicconfig.Parse(config), topicconfig.Parse(applied(config, req))}
+}
+
+func applied(config map[string]string, req adminapi.ConfigureTopicRequest) map[string]string {
+	after := map[string]string{}
+	maps.Copy(after, config)
+	for _, name := range req.Delete {
+		delete(after, name)
+	}
+	maps.Copy(after, req.Set)
+	return after
+}
+
+// lowered reports whether a limit becomes stricter. A negative limit means none.
+func lowered[T int64 | time.Duration](before, after T) bool {
+	return after >= 0 && (before < 0 || after < before)
+}
+
+func (c change) lowersTime() bool       { return lowered(c.before.RetentionTime, c.after.RetentionTime) }
+func (c change) lowersBytes() bool      { return lowered(c.before.RetentionBytes, c.after.RetentionBytes) }
+func (c change) startsCompaction() bool { return c.after.Compact && !c.before.Compact }
+
+// exposesTail reports whether the open segment closes sooner, so that retention.bytes can delete it.
+func (c change) exposesTail() bool {
+	return c.after.RetentionBytes >= 0 && c.after.RollAge() < c.before.RollAge()
+}
+
+func (c change) lowersLag() bool {
+	return c.after.Compact && lowered(c.before.MinCompactionLag, c.after.MinCompactionLag)
+}
+
+func (c change) lowersTombstoneTime() bool {
+	return c.after.Compact && lowered(c.before.DeleteRetention, c.after.DeleteRetention)
+}
+
+// mayTighten reports whether a request could delete records of a topic whose settings are not known.
+func mayTighten(req adminapi.ConfigureTopicRequest) bool {
+	return slices.ContainsFunc([]string{topicconfig.CleanupPolicy, topicconfig.RetentionMs, topicconfig.RetentionBytes,
+		topicconfig.MinCompactionLagMs, topicconfig.DeleteRetentionMs}, func(name string) bool {
+		value, set := req.Set[name]
+		return set && value != "-1" || slices.Contains(req.Delete, name) && name != topicconfig.RetentionBytes
+	})
+}
+
+// validate returns the error for which a node of this release refuses the request.
+func validate(t adminapi.Topic, req adminapi.ConfigureTopicRequest) error {
+	for _, name := range req.Delete {
+		if _, known := topicconfig.Lookup(name); !known {
+			return topicconfig.Validate(map[string]string{name: ""}, 0)
+		}
+		if _, set := req.Set[name]; set {
+			return fmt.Errorf("can't both set and delete %s: choose one", name)
+		}
+	}
+	stored := maps.Clone(t.Config)
+	maps.DeleteFunc(stored, func(name, _ string) bool { // a later release may have more settings
+		_, known := topicconfig.Lookup(name)
+		return !known
+	})
+	return topicconfig.Validate(applied(stored, req), min(t.Replicas, t.ReplicationFactor))
+}

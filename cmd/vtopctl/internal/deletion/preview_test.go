@@ -1,0 +1,43 @@
+package deletion
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// The node has no CountLocalUnread, like an earlier release, and each row takes one more route away.
+func TestPredict_NodeLacksARoute(t *testing.T) {
+	responses := map[string]any{
+		"/v1/topics":       []adminapi.Topic{{Name: "t"}},
+		"/v1/leases/t":     []adminapi.Lease{{Topic: "t"}},
+		"/v1/segments/t/0": []adminapi.Segment{{End: 10, SizeBytes: 500, State: "tail"}},
+		"/v1/groups":       []adminapi.Group{{Group: "g"}},
+		"/v1/group":        adminapi.GroupDetail{CommittedDetail: []adminapi.GroupOffset{{Topic: "t", Offset: 3}, {}}},
+	}
+	for missing, want := range map[string]struct{ records, unread int64 }{
+		"": {10, 7}, "/v1/group": {10, 0}, "/v1/groups": {10, 0}, "/v1/segments/t/0": {}, "/v1/leases/t": {},
+		"/v1/topics": {},
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method != http.MethodGet {
+				t.Errorf("the preview sent %s %s", r.Method, r.URL)
+			}
+			if response, ok := responses[r.URL.Path]; ok && r.URL.Path != missing {
+				_ = json.NewEncoder(w).Encode(response) // the client reports a failure
+			} else {
+				http.NotFound(w, r)
+			}
+		}))
+		p := Predict(t.Context(), adminapi.NewClient(server.Listener.Addr().String(), nil), adminapi.ConfigureTopicRequest{
+			TopicRequest: adminapi.TopicRequest{Topic: "t"}, Set: map[string]string{"retention.ms": "7"}})
+		server.Close()
+		if !p.Deletes() || p.Refusal != nil || p.Expired.Records != want.records || p.Unread["g"] != want.unread ||
+			(p.LossUnknown+p.UnreadUnknown == "") != (missing == "") {
+			t.Errorf("without %q: got %+v, want %+v", missing, p, want)
+		}
+	}
+}

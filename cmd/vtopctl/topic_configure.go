@@ -1,0 +1,114 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/vtop-log/vtop/cmd/vtopctl/internal/deletion"
+	"github.com/vtop-log/vtop/internal/plain"
+	"github.com/vtop-log/vtop/transport/adminapi"
+)
+
+// configureFlags are the flags with which topic alter changes settings.
+type configureFlags struct {
+	set, unset  []string
+	yes, dryRun bool
+}
+
+func (f *configureFlags) bind(cmd *cobra.Command) {
+	cmd.Flags().StringArrayVar(&f.set, "config", nil, settingHelp)
+	cmd.Flags().StringSliceVar(&f.unset, "delete-config", nil, "setting to reset to its default; may be repeated")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "show what the new settings would delete")
+	cmd.Flags().BoolVarP(&f.yes, "yes", "y", false, "don't ask for confirmation")
+}
+
+func (f *configureFlags) given() bool { return len(f.set)+len(f.unset) > 0 }
+
+func (f *configureFlags) run(o *options, cmd *cobra.Command, topic adminapi.TopicRequest) error {
+	if cmd.Flags().Changed("replicas") {
+		return usagef("settings and --replicas can't be changed in one step: run two commands")
+	}
+	settings, err := parseSettings(f.set)
+	if err != nil {
+		return err
+	}
+	node, err := o.client(cmd.Context())
+	if err != nil {
+		return notStarted(err)
+	}
+	req := adminapi.ConfigureTopicRequest{TopicRequest: topic, Set: settings, Delete: f.unset}
+	preview := deletion.Predict(cmd.Context(), node, req)
+	asks := preview.Deletes() && preview.Refusal == nil && !f.yes && terminal(cmd.InOrStdin())
+	switch {
+	case cmd.Context().Err() != nil:
+		return exitf(exitInterrupted, "interrupted: nothing was changed")
+	case f.dryRun:
+		return o.printDeletion(cmd, preview)
+	case asks:
+		drawDeletion(cmd.ErrOrStderr(), "", preview)
+		if err := confirmByName(cmd, req.Topic); err != nil {
+			return err
+		}
+	}
+	t, err := call(o, cmd, adminapi.ConfigureTopic, req)
+	if mayBeApplied := err == nil || hasCode(err, adminapi.CodeTimeout); mayBeApplied && preview.Deletes() && !asks {
+		drawDeletion(cmd.ErrOrStderr(), "warning: ", preview)
+	}
+	if err != nil {
+		return notStarted(err)
+	}
+	return o.print(cmd, t, func(w io.Writer) {
+		fmt.Fprintf(w, "topic %s: %s\n", t.Name, cmp.Or(configText(t.Config), "all settings have their defaults"))
+	})
+}
+
+// printDeletion prints the result of a dry run, which fails if the amount is not known.
+func (o *options) printDeletion(cmd *cobra.Command, p *deletion.Preview) error {
+	if p.Refusal != nil {
+		return usagef("%w", p.Refusal)
+	}
+	err := o.print(cmd, p, func(w io.Writer) {
+		drawDeletion(w, "", p)
+		fmt.Fprintln(w, "nothing was changed (--dry-run)")
+	})
+	if err == nil && p.LossUnknown != "" {
+		return usagef("the dry run is incomplete: see vtopctl status")
+	}
+	return err
+}
+
+func drawDeletion(w io.Writer, prefix string, p *deletion.Preview) {
+	line := func(format string, args ...any) { fmt.Fprintln(w, prefix+plain.Line(fmt.Sprintf(format, args...))) }
+	part := func(a deletion.Amount, upperLimit bool, how string) {
+		records := counted(a.Records, "record")
+		if upperLimit {
+			records = "up to " + records
+		}
+		if a.Records > 0 {
+			line("this change permanently deletes %s (%s) of %s%s", records, size(a.Bytes), p.Topic, how)
+		}
+	}
+	for _, cause := range p.Causes {
+		line("%s", cause)
+	}
+	part(p.Expired, p.Compacted, "")
+	part(p.Oversize, p.Compacted, " in segments larger than the limit, once newer records fill it or if disks are full")
+	part(p.Compactable, true, " by compaction, depending on their keys")
+	for _, id := range slices.Sorted(maps.Keys(p.Unread)) {
+		line("group %s has not read %d of them", plain.Text(id), p.Unread[id])
+	}
+	if p.UnreadUnknown != "" {
+		line("can't find all groups that have not read them: %s", p.UnreadUnknown)
+	}
+	if p.LossUnknown != "" {
+		line("this change may delete an unknown number of records of %s: %s", p.Topic, p.LossUnknown)
+	}
+	if !p.Deletes() {
+		line("this change deletes no records now")
+	}
+}
