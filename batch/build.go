@@ -2,6 +2,8 @@ package batch
 
 import (
 	"encoding/binary"
+	"slices"
+	"sync"
 
 	"github.com/vtop-log/vtop"
 )
@@ -28,15 +30,21 @@ type Producer struct {
 
 // Build creates a batch that passes Check if it has at least one record. It panics if the codec does not exist.
 func Build(spec Spec) Batch {
-	b := make(Batch, HeaderSize)
+	const usualFields = 16
+	size := HeaderSize
+	for i := range spec.Records {
+		size += usualFields + len(spec.Records[i].Key) + len(spec.Records[i].Value)
+	}
+	b := make(Batch, HeaderSize, size)
 	var baseTime, maxTime int64 = noTimestamp, noTimestamp
-	var body []byte
+	var fields []byte
 	for i, r := range spec.Records {
 		if i == 0 {
 			baseTime, maxTime = r.Timestamp, r.Timestamp
 		}
 		maxTime = max(maxTime, r.Timestamp)
-		body = appendRecord(body, r, r.Timestamp-baseTime, int64(i))
+		fields = appendFields(fields[:0], r, r.Timestamp-baseTime, int64(i))
+		b = appendBytes(b, fields)
 	}
 	producer := Producer{ID: NoProducer, Epoch: -1, Sequence: -1}
 	if spec.Producer != nil {
@@ -52,10 +60,17 @@ func Build(spec Spec) Batch {
 	binary.BigEndian.PutUint16(b[offProducerEpoch:], uint16(producer.Epoch))
 	binary.BigEndian.PutUint32(b[offBaseSequence:], uint32(producer.Sequence))
 	binary.BigEndian.PutUint32(b[offCount:], uint32(len(spec.Records)))
-	b = append(b, new(compressor).compress(spec.Codec, DefaultLevel, body)...)
+	if spec.Codec != CodecNone {
+		c := builders.Get().(*compressor)
+		b = slices.Concat(b[:HeaderSize], Batch(c.compress(spec.Codec, DefaultLevel, b[HeaderSize:])))
+		builders.Put(c)
+	}
 	b.Reseal()
 	return b
 }
+
+// builders keeps the encoders of Build, because a new one costs more than a small batch.
+var builders = sync.Pool{New: func() any { return new(compressor) }}
 
 // Reseal computes the length and the CRC32C again, after the batch was edited.
 func (b Batch) Reseal() {
@@ -63,8 +78,9 @@ func (b Batch) Reseal() {
 	binary.BigEndian.PutUint32(b[offCRC:], b.ComputeCRC())
 }
 
-func appendRecord(out []byte, r Record, timeDelta, offsetDelta int64) []byte {
-	fields := []byte{0}
+// appendFields appends a record without its length.
+func appendFields(fields []byte, r Record, timeDelta, offsetDelta int64) []byte {
+	fields = append(fields, 0)
 	fields = binary.AppendVarint(fields, timeDelta)
 	fields = binary.AppendVarint(fields, offsetDelta)
 	fields = appendBytes(fields, r.Key)
@@ -75,7 +91,7 @@ func appendRecord(out []byte, r Record, timeDelta, offsetDelta int64) []byte {
 		fields = append(fields, h.Key...)
 		fields = appendBytes(fields, h.Value)
 	}
-	return append(binary.AppendVarint(out, int64(len(fields))), fields...)
+	return fields
 }
 
 func appendBytes(out, value []byte) []byte {

@@ -76,6 +76,17 @@ func FuzzRecords(f *testing.F) {
 		if total > max(limit, len(b)) || err == nil && count != b.Count() {
 			t.Fatalf("%d bytes in %d of %d records: %v", total, count, b.Count(), err)
 		}
+		if errors.Is(err, vtop.ErrBatchTooLarge) || b.Count() == 0 {
+			return
+		}
+		streamed := 0
+		streamErr := new(Decoder).Each(b, func(r Record) error {
+			streamed += len(r.Key) + len(r.Value)
+			return nil
+		})
+		if err == nil && (streamErr != nil || streamed != total) || err != nil && !known(streamErr) {
+			t.Fatalf("Records has %d bytes and %v, but a Decoder has %d and %v", total, err, streamed, streamErr)
+		}
 	})
 }
 

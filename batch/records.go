@@ -39,14 +39,15 @@ func (b Batch) Records(limit int, fn func(Record) error) error {
 	if err != nil {
 		return err
 	}
-	var headers []Header
+	return eachPlain(b, plain, fn)
+}
+
+// eachPlain visits records that are in memory.
+func eachPlain(b Batch, plain []byte, fn func(Record) error) error {
+	var record Record
 	c := newCursor(b, plain)
 	for c.next() {
-		headers = headers[:0]
-		for r := (reader{rest: c.headers}); len(r.rest) > 0; {
-			headers = append(headers, Header{Key: string(r.bytes(r.varint())), Value: r.bytes(r.varint())})
-		}
-		record := Record{Offset: c.offset(), Timestamp: c.timestamp(), Key: c.key, Value: c.value, Headers: headers}
+		record = c.record(record.Headers)
 		if err := fn(record); err != nil {
 			return err
 		}
@@ -119,6 +120,15 @@ func (c *cursor) decode(fields []byte) bool {
 		r.bytes(r.varint())
 	}
 	return !r.bad && count >= 0 && len(r.rest) == 0
+}
+
+// record returns the current record. It reuses the memory of headers.
+func (c *cursor) record(headers []Header) Record {
+	headers = headers[:0]
+	for r := (reader{rest: c.headers}); len(r.rest) > 0; {
+		headers = append(headers, Header{Key: string(r.bytes(r.varint())), Value: r.bytes(r.varint())})
+	}
+	return Record{Offset: c.offset(), Timestamp: c.timestamp(), Key: c.key, Value: c.value, Headers: headers}
 }
 
 func (c *cursor) offset() vtop.Offset { return c.batch.BaseOffset() + vtop.Offset(c.offsetDelta) }

@@ -103,6 +103,49 @@ func TestStream_MemoryDoesNotGrowWithTheRecords(t *testing.T) {
 	}
 }
 
+func TestDecoder_ReadsJavaBatchesLikeRecords(t *testing.T) {
+	var d Decoder
+	for _, b := range javaBatches(t) {
+		want := decoded(t, b)
+		ok(t, d.Each(b, func(r Record) error {
+			if r.Headers = append([]Header(nil), r.Headers...); len(want) == 0 || !reflect.DeepEqual(r, want[0]) {
+				t.Fatalf("%s: the record at offset %d differs", b.Codec(), r.Offset)
+			}
+			want = want[1:]
+			return nil
+		}))
+		if len(want) > 0 {
+			t.Errorf("%s: %d records are missing", b.Codec(), len(want))
+		}
+	}
+}
+
+func TestDecoder_KeepsOneRecordInMemory(t *testing.T) {
+	const count = 50
+	b, seen := Build(Spec{Codec: CodecZstd, Records: slices.Repeat([]Record{{Value: make([]byte, 1<<20)}}, count)}), 0
+	got := allocated(func() { ok(t, new(Decoder).Each(b, func(Record) error { seen++; return nil })) })
+	if seen != count || got > 2*smallWindow {
+		t.Errorf("allocated %d MiB for %d records", got>>20, seen)
+	}
+}
+
+// The second block needs the large window, so the batch is decoded twice.
+func TestDecoder_VisitsEachRecordOnce(t *testing.T) {
+	plain := Build(Spec{Records: []Record{{}, {Value: make([]byte, smallWindow+200)}}})[HeaderSize:]
+	var c compressor
+	c.begin(CodecSnappy, DefaultLevel)
+	c.stream(plain[:100])
+	c.stream(plain[100:])
+	var offsets []vtop.Offset
+	ok(t, new(Decoder).Each(withBody(CodecSnappy, 2, c.close()), func(r Record) error {
+		offsets = append(offsets, r.Offset)
+		return nil
+	}))
+	if !slices.Equal(offsets, []vtop.Offset{40, 41}) {
+		t.Errorf("visited the offsets %v", offsets)
+	}
+}
+
 func TestInspect_HighLevelsNeedNoLargeWindow(t *testing.T) {
 	for _, b := range javaBatches(t)[:13] {
 		if got := allocated(func() { _, err := b.Inspect(); ok(t, err) }); got > 2*smallWindow {
